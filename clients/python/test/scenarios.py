@@ -113,6 +113,16 @@ class Scenarios(unittest.TestCase):
         self.behind("lose").publish_to("python.eu.new", "a", "b")
         self.client.publish_to("python.a/b ü", "c")
         self.assertFalse(self.client.publish_to("python.us.old", "d").interested)
+        with self.fails(NotDoneError, "UNWANTED"):
+            self.client.publish_to("python.us.old", "d", must_be_wanted=True)
+        with self.fails(NotDoneError, "UNWANTED"):
+            self.client.publish(BILLS, "d", must_be_wanted=True)
+        with self.fails(NotDoneError, "UNWANTED"):
+            self.client.transact(publish={BILLS: "d"}, must_be_wanted=True)
+        with self.assertLogs("perdure") as logged:
+            self.addCleanup(self.client.subscribe_to("python.#", "hash", "shared").delete)
+            self.addCleanup(self.client.durable(BILLS, "plus").create("shared", subjects="python.+").delete)
+        self.assertEqual([line.split("write ")[-1] for line in logged.output], ['"python.>"', '"python.*"'])
         self.assertEqual([d.subject for d in new.receive(10, wait=0)], ["python.eu.new"] * 2)
         self.assertEqual(self.drain(both), ["a", "b", "c"])
         with self.fails(NotDoneError, "NO_SUCH_ENDPOINT"):

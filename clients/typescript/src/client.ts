@@ -1,5 +1,5 @@
 import { noteTransaction } from "./consume.js";
-import { type CreateOptions, type Delivery, describe, Durable, receiptOf } from "./durable.js";
+import { type CreatedJson, type CreateOptions, type Delivery, describe, Durable, printWarnings, receiptOf } from "./durable.js";
 import { KeyValueMap } from "./map.js";
 import { duration, encode, type MessageJson, Received, type Sendable, withJson } from "./message.js";
 import { type Published, type PublishedJson, Publisher, type PublishOptions } from "./publish.js";
@@ -11,6 +11,8 @@ export interface Transaction extends Bounded {
   ack?: readonly (Delivery | string)[];
   /** The id of the newest message, by endpoint. */
   expectLast?: Readonly<Record<string, bigint>>;
+  /** The transaction fails with UNWANTED if no durable wants one of the messages. */
+  mustBeWanted?: boolean;
   idempotencyKey?: string;
 }
 
@@ -43,13 +45,13 @@ export class Client {
 
   /** Stores up to 1,000 messages, all or none. Concurrent calls may share a request: see `ClientOptions.join`. */
   async publish(endpoint: string, messages: Sendable | readonly Sendable[], options: PublishOptions = {}): Promise<Published> {
-    checkOptions(options, "idempotencyKey", "delay", "ifLast", "signal", "timeout");
+    checkOptions(options, "idempotencyKey", "delay", "ifLast", "mustBeWanted", "signal", "timeout");
     return this.#publisher.publish(path(endpoint, "messages"), messages, options);
   }
 
   /** Is `publish` to the endpoint that has a subject, such as "orders.eu.new". Each message gets that subject. */
   async publishTo(subject: string, messages: Sendable | readonly Sendable[], options: Omit<PublishOptions, "ifLast"> = {}): Promise<Published> {
-    checkOptions(options, "idempotencyKey", "delay", "signal", "timeout");
+    checkOptions(options, "idempotencyKey", "delay", "mustBeWanted", "signal", "timeout");
     return this.#publisher.publish(route("subjects", subject, "messages"), messages, options);
   }
 
@@ -58,12 +60,14 @@ export class Client {
     checkOptions(options, "kind", "matcher", "from", "signal", "timeout");
     const { signal, timeout } = options;
     const call = { method: "PUT", path: route("durables", name), body: describe({ ...options, subjects }), expects: "endpoint", signal, timeout };
-    return this.durable((await this.#transport.call<{ endpoint: string }>(call)).endpoint, name);
+    const answer = await this.#transport.call<CreatedJson & { endpoint: string }>(call);
+    printWarnings(name, answer);
+    return this.durable(answer.endpoint, name);
   }
 
   /** Publishes to endpoints and acknowledges deliveries in one step. After CONFLICT, nothing was done. */
   async transact(transaction: Transaction): Promise<Transacted> {
-    checkOptions(transaction, "publish", "ack", "expectLast", "idempotencyKey", "signal", "timeout");
+    checkOptions(transaction, "publish", "ack", "expectLast", "mustBeWanted", "idempotencyKey", "signal", "timeout");
     const { publish = {}, ack = [], expectLast = {}, idempotencyKey, signal, timeout } = transaction;
     const some = <T>(list: T[]) => (list.length > 0 ? list : undefined);
     const batches = Object.entries(publish).map(([endpoint, messages]) => ({ endpoint, messages: [messages].flat().map((m) => encode(m, idempotencyKey)) }));
@@ -71,6 +75,7 @@ export class Client {
       publish: some(batches.filter((batch) => batch.messages.length > 0)),
       ack: some(ack.map(receiptOf)),
       expect_last: some(Object.entries(expectLast).map(([endpoint, id]) => ({ endpoint, id: id.toString() }))),
+      must_be_wanted: transaction.mustBeWanted ? true : undefined,
     };
     const call = { method: "POST", path: "/v1/transactions", body, expects: "ids", signal, timeout };
     const deliveries = ack.filter((delivery) => typeof delivery !== "string");

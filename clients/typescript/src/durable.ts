@@ -183,6 +183,15 @@ export function receiptOf(delivery: Delivery | string): string {
   return typeof delivery === "string" ? delivery : delivery.receipt;
 }
 
+export interface CreatedJson {
+  warnings?: string[];
+}
+
+/** Prints the server's doubts about the matcher and the subjects of a durable. */
+export function printWarnings(durable: string, { warnings = [] }: CreatedJson): void {
+  for (const text of warnings) console.warn(`perdure: durable ${durable}: ${text}`);
+}
+
 /** A standard or shared durable. The handle has no state on any server. */
 export class Durable {
   readonly #transport: Transport;
@@ -200,7 +209,8 @@ export class Durable {
   /** Creates the durable unless it exists. */
   async create(options: CreateOptions = {}): Promise<this> {
     checkOptions(options, "kind", "matcher", "subjects", "from", "signal", "timeout");
-    await this.#transport.call({ method: "PUT", path: this.#path, body: describe(options), signal: options.signal, timeout: options.timeout });
+    const call = { method: "PUT", path: this.#path, body: describe(options), signal: options.signal, timeout: options.timeout };
+    printWarnings(this.name, await this.#transport.call<CreatedJson>(call));
     return this;
   }
 

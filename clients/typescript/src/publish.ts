@@ -11,6 +11,8 @@ export interface PublishOptions extends Bounded {
   delay?: number;
   /** The newest message of the store must have this id. */
   ifLast?: bigint;
+  /** The call fails with UNWANTED if no durable wants one of the messages. */
+  mustBeWanted?: boolean;
 }
 
 export interface Published {
@@ -70,8 +72,8 @@ function remember(key: string, request: Doubtful): void {
   }
 }
 
-function callFor(path: string, calls: Messages[], { delay, ifLast, signal, timeout }: PublishOptions): Call {
-  const rest = JSON.stringify({ delay: duration(delay), if_last: ifLast?.toString() }).slice(1);
+function callFor(path: string, calls: Messages[], { delay, ifLast, mustBeWanted, signal, timeout }: PublishOptions): Call {
+  const rest = JSON.stringify({ delay: duration(delay), if_last: ifLast?.toString(), must_be_wanted: mustBeWanted ? true : undefined }).slice(1);
   const body = `{"messages":[${calls.map((call) => call.json).join(",")}]${rest === "}" ? "" : ","}${rest}`;
   return { method: "POST", path, body, expects: "ids", signal, timeout };
 }
@@ -104,7 +106,8 @@ export class Publisher {
     if (key !== undefined) return this.#repeat(key, Number(index), path, own, options);
     const { join = false } = this.#transport.options;
     const full = performance.now() < (this.#full.get(path) ?? 0);
-    if (!join || full || idempotencyKey !== undefined || ifLast !== undefined || own.count === 0) return this.#alone(path, own, options);
+    const special = idempotencyKey !== undefined || ifLast !== undefined || options.mustBeWanted;
+    if (!join || full || special || own.count === 0) return this.#alone(path, own, options);
     // The server says only whether a durable wants some message of a request. Matchers look at the fields, and a map wants a key.
     const fields = join === "all" ? "" : [...new Set(encoded.map((m) => `${m.key ? "key" : ""}${m.fields ?? ""}`))].join("\n");
     const lane = `${path} ${duration(delay) ?? ""} ${timeout ?? ""} ${signalKey(signal)} ${fields}`;

@@ -104,6 +104,13 @@ scenario("subjects", async ({ t }) => {
   await behind(["lose"]).publishTo("typescript.eu.new", ["a", "b"]);
   await client.publishTo("typescript.a/b ü", "c");
   same((await client.publishTo("typescript.us.old", "d")).interested, false);
+  await notDone(client.publishTo("typescript.us.old", "d", { mustBeWanted: true }), "UNWANTED");
+  await notDone(client.publish(bills, "d", { mustBeWanted: true }), "UNWANTED");
+  await notDone(client.transact({ publish: { [bills]: "d" }, mustBeWanted: true }), "UNWANTED");
+  const warn = t.mock.method(console, "warn", () => undefined);
+  await (await client.subscribeTo("typescript.#", "hash", { kind: "shared" })).delete();
+  await (await client.durable(bills, "plus").create({ kind: "shared", subjects: "typescript.+" })).delete();
+  same(warn.mock.calls.map((call) => call.arguments[0].split("write ")[1]), ['"typescript.>"', '"typescript.*"']);
   same((await fresh.receive({ max: 10, wait: 0 })).map((d) => d.subject), ["typescript.eu.new", "typescript.eu.new"]);
   same(await drain(both), ["a", "b", "c"]);
   await notDone(client.publishTo("nowhere", "a"), "NO_SUCH_ENDPOINT");

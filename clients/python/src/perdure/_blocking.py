@@ -311,15 +311,23 @@ class Client:
         idempotency_key: str | None = None,
         delay: float | None = None,
         if_last: int | None = None,
+        must_be_wanted: bool = False,
         timeout: float | None = None,
     ) -> Published:
         """Stores up to 1,000 messages, all or none. With if_last, the store's newest message must have that id.
 
         Give an idempotency_key that your program finds again after a restart, such as the number of an order.
+        With must_be_wanted, the call fails with UNWANTED if no durable wants one of the messages.
         """
         return run(
             self._calls.publish(
-                endpoint, *messages, idempotency_key=idempotency_key, delay=delay, if_last=if_last, timeout=timeout
+                endpoint,
+                *messages,
+                idempotency_key=idempotency_key,
+                delay=delay,
+                if_last=if_last,
+                must_be_wanted=must_be_wanted,
+                timeout=timeout,
             )
         )
 
@@ -329,11 +337,19 @@ class Client:
         *messages: Publishable,
         idempotency_key: str | None = None,
         delay: float | None = None,
+        must_be_wanted: bool = False,
         timeout: float | None = None,
     ) -> Published:
         """Is publish to the endpoint that has a subject, such as "orders.eu.new". Each message gets that subject."""
         return run(
-            self._calls.publish_to(subject, *messages, idempotency_key=idempotency_key, delay=delay, timeout=timeout)
+            self._calls.publish_to(
+                subject,
+                *messages,
+                idempotency_key=idempotency_key,
+                delay=delay,
+                must_be_wanted=must_be_wanted,
+                timeout=timeout,
+            )
         )
 
     def subscribe_to(
@@ -360,13 +376,19 @@ class Client:
         | None = None,
         ack: Iterable[Delivery | str] = (),
         expect_last: Mapping[str, int] | None = None,
+        must_be_wanted: bool = False,
         idempotency_key: str | None = None,
         timeout: float | None = None,
     ) -> Transacted:
         """Publishes to endpoints and acknowledges deliveries in one step. After CONFLICT, nothing was done."""
         return run(
             self._calls.transact(
-                publish=publish, ack=ack, expect_last=expect_last, idempotency_key=idempotency_key, timeout=timeout
+                publish=publish,
+                ack=ack,
+                expect_last=expect_last,
+                must_be_wanted=must_be_wanted,
+                idempotency_key=idempotency_key,
+                timeout=timeout,
             )
         )
 

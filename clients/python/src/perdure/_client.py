@@ -9,7 +9,7 @@ from dataclasses import dataclass
 from itertools import islice
 from typing import Literal, Self
 
-from ._durable import AsyncDurable, Kind, Matcher, Start, describe
+from ._durable import AsyncDurable, Kind, Matcher, Start, describe, log_warnings
 from ._lease import Leased, receipt_of, settling
 from ._map import AsyncMap
 from ._message import Publishable, Received, Sendable, duration, encode, given
@@ -51,9 +51,11 @@ class Calls:
         idempotency_key: str | None = None,
         delay: float | None = None,
         if_last: int | None = None,
+        must_be_wanted: bool = False,
         timeout: float | None = None,
     ) -> Published:
         options = given(delay=duration(delay), if_last=None if if_last is None else str(if_last))
+        options |= given(must_be_wanted=must_be_wanted or None)
         to, keyed = path(endpoint, "messages"), idempotency_key is not None
         return await publish(
             self._transport, to, [encode(m, keyed) for m in messages], options, idempotency_key, timeout
@@ -65,10 +67,11 @@ class Calls:
         *messages: Publishable,
         idempotency_key: str | None = None,
         delay: float | None = None,
+        must_be_wanted: bool = False,
         timeout: float | None = None,
     ) -> Published:
-        to, options = route("subjects", subject, "messages"), given(delay=duration(delay))
-        keyed = idempotency_key is not None
+        options = given(delay=duration(delay), must_be_wanted=must_be_wanted or None)
+        to, keyed = route("subjects", subject, "messages"), idempotency_key is not None
         return await publish(
             self._transport, to, [encode(m, keyed) for m in messages], options, idempotency_key, timeout
         )
@@ -85,7 +88,9 @@ class Calls:
     ) -> AsyncDurable:
         body = describe(kind, matcher, subjects, start)
         request = Request("PUT", route("durables", name), body, timeout=timeout, needs="endpoint")
-        durable = self.durable((await self._transport.call(request))["endpoint"], name)
+        answer = await self._transport.call(request)
+        log_warnings(name, answer)
+        durable = self.durable(answer["endpoint"], name)
         durable._standard = kind == "standard"
         return durable
 
@@ -95,6 +100,7 @@ class Calls:
         publish: Mapping[str, Publishable | Sequence[Publishable]] | None = None,
         ack: Iterable[Leased | str] = (),
         expect_last: Mapping[str, int] | None = None,
+        must_be_wanted: bool = False,
         idempotency_key: str | None = None,
         timeout: float | None = None,
     ) -> Transacted:
@@ -105,6 +111,7 @@ class Calls:
             or None,
             ack=[receipt_of(d) for d in acked] or None,
             expect_last=[{"endpoint": e, "id": str(last)} for e, last in (expect_last or {}).items()] or None,
+            must_be_wanted=must_be_wanted or None,
         )
         request = Request("POST", "/v1/transactions", body, timeout=timeout, needs="ids")
         with settling(acked):

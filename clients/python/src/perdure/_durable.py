@@ -9,7 +9,7 @@ from functools import partial
 from typing import Literal, Self, TypeAlias, TypeVar
 
 from ._consumer import Consumer, Options
-from ._errors import Error, NotDoneError, is_refusal, unknown
+from ._errors import Error, NotDoneError, is_refusal, log, unknown
 from ._join import Group
 from ._lease import MIN_LEASE, Action, Leased, note_intent, receipt_of, settling
 from ._message import Json, Publishable, duration, encode, given, moment
@@ -77,6 +77,12 @@ def describe(kind: Kind, matcher: Matcher | None, subjects: str | Sequence[str] 
     return body
 
 
+def log_warnings(durable: str, answer: Json) -> None:
+    """Logs the server's doubts about the matcher and the subjects of a durable."""
+    for text in answer.get("warnings", ()):
+        log.warning("durable %s: %s", durable, text)
+
+
 class AsyncDurable:
     """Is Durable for asyncio."""
 
@@ -97,7 +103,7 @@ class AsyncDurable:
         timeout: float | None = None,
     ) -> Self:
         body = describe(kind, matcher, subjects, start)
-        await self._transport.call(Request("PUT", self._path, body, timeout=timeout))
+        log_warnings(self.name, await self._transport.call(Request("PUT", self._path, body, timeout=timeout)))
         self._standard = kind == "standard"
         return self
 

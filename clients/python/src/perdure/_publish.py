@@ -45,7 +45,7 @@ async def publish(
     if key is not None and (joined := JOINED_KEY.fullmatch(key)):
         return await _repeat(transport, to, items, options, joined, timeout)
     joins = transport.join and began >= transport.local().full.get(to, began)
-    if key is None and joins and len(items) == 1 and len(items[0]) <= MAX_ITEM and "if_last" not in options:
+    if key is None and joins and len(items) == 1 and len(items[0]) <= MAX_ITEM and options.keys() <= {"delay"}:
         # A server says only whether a durable wants some message of a request. Matchers see the fields and the key.
         alike = dumps(messages[0]["fields"]) if "fields" in messages[0] else None, bool(messages[0].get("key"))
         lane = to, options.get("delay"), timeout, transport.join == "all" or alike
