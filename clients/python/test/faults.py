@@ -235,7 +235,7 @@ class Consume(Base):
         self.server.add("a")
         self.server.says["lease_ms"] = 1000
         self.server.answer = lambda call: (
-            refusal("SUSPENDED", True) if "extend" in call.body and not back.is_set() else self.server.usual(call)
+            refusal("NO_LEADER", True) if "extend" in call.body and not back.is_set() else self.server.usual(call)
         )
         self.redeliver("a")
         with self.assertLogs("perdure") as logs:
@@ -249,6 +249,22 @@ class Consume(Base):
             with self.consuming(handle):
                 until(lambda: ("ack", "a") in self.server.settled)
         self.assertEqual(len(begun), 1)
+
+    def test_lease_stands_still_during_a_suspension(self) -> None:
+        forward, told = self.clock(), []
+        self.server.add("a")
+        self.server.answer = lambda c: refusal("SUSPENDED", True) if "extend" in c.body else self.server.usual(c)
+
+        def handle(d: Any) -> None:
+            for _ in range(2):  # each time, two thirds of the lease pass
+                forward(400)
+                self.server.calls.clear()
+                until(lambda: len(self.server.of("settle")) > 1)
+            told.append(d.lost.is_set())
+
+        with self.consuming(handle):
+            until(self.server.verdicts)
+        self.assertEqual((told, self.server.verdicts()), ([False], [("ack", "a")]))
 
     def test_no_handler_begins_without_a_lease(self) -> None:
         handled = []

@@ -45,7 +45,12 @@ class Source(Protocol):
     ) -> tuple[list[Any], Json]: ...
 
     async def _settle(
-        self, action: Action, deliveries: Sequence[Leased | str], options: Json, timeout: float | None
+        self,
+        action: Action,
+        deliveries: Sequence[Leased | str],
+        options: Json,
+        timeout: float | None,
+        give_up: Callable[[Error], bool] = ...,
     ) -> list[str]: ...
 
 
@@ -492,14 +497,14 @@ class Consumer:
                 self._wake_workers()
 
     async def _extend_by(self, lease: float, deliveries: list[Leased]) -> None:
-        began, usual = time.monotonic(), deliveries[0].lease
+        began, usual, suspended = time.monotonic(), deliveries[0].lease, False
         try:
             # The short timeout leaves time to ask another server before the leases end.
             timeout = min(max(usual * 2 / 3, 3), 30)
-            results = await self._source._settle("extend", deliveries, {"lease": duration(lease)}, timeout)
+            results = await self._source._settle("extend", deliveries, {"lease": duration(lease)}, timeout, _suspends)
         except Error as e:
             log.warning("extend the leases of %s: %s", self._source.name, e)
-            results = ["OUTCOME_UNKNOWN"] * len(deliveries)
+            results, suspended = ["OUTCOME_UNKNOWN"] * len(deliveries), _suspends(e)
         with self._lock:
             for d, result in zip(deliveries, results, strict=True):
                 if result == "OK":
@@ -509,9 +514,15 @@ class Consumer:
                         d._loss.clear()
                 elif result == "OUTCOME_UNKNOWN" or d._settling:
                     d._renew = time.monotonic() + min(usual / 10, 1)
+                    if suspended and d._state == "held":  # its lease stands still
+                        d._ends = max(d._ends, time.monotonic() + usual)
                 elif not d.settled and d._state != "overdue":
                     d._state = "gone"
                     self._lose(d, f"has lost its lease ({result})")
+
+
+def _suspends(e: BaseException | None) -> bool:
+    return isinstance(e, Error) and (e.reason == "SUSPENDED" or _suspends(e.__cause__))
 
 
 def _interrupts(e: BaseException) -> bool:

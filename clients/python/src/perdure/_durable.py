@@ -199,12 +199,18 @@ class AsyncDurable:
         return [new(m, answer["lease_ms"] / 1000) for m in answer["messages"]], answer
 
     async def _settle(
-        self, action: Action, deliveries: Sequence[Leased | str], options: Json, timeout: float | None
+        self,
+        action: Action,
+        deliveries: Sequence[Leased | str],
+        options: Json,
+        timeout: float | None,
+        give_up: Callable[[Error], bool] = lambda _: False,
     ) -> list[str]:
         if not deliveries:
             return []
         body = options | {action: [receipt_of(d) for d in deliveries]}
         request = Request("POST", self._path + "/settle", body, timeout=timeout, slot="settle", needs=action)
+        request.give_up = give_up
         results: list[str] = (await self._transport.call(request))[action]
         if action == "extend":
             return results
