@@ -13,5 +13,6 @@ export default defineConfig(
     languageOptions: { parserOptions: { projectService: true } },
     rules: { "@typescript-eslint/restrict-template-expressions": ["error", { allowNumber: true }] },
   },
+  { files: ["test/*.ts"], extends: [ts.configs.strict] }, // tsc checks their types against the installed package
   { files: ["test/*.js"], languageOptions: { globals: Object.fromEntries(globals.map((name) => [name, "readonly"])) } },
 );

@@ -31,6 +31,10 @@ func TestMain(m *testing.M) {
 		}
 		os.Exit(0)
 	}
+	if name := os.Getenv(doorVariable); name != "" {
+		drive(goDoors[name])
+		return
+	}
 	if signal.Ignored(os.Interrupt) { // as in a background job; otherwise the examples would inherit that
 		signal.Notify(make(chan os.Signal, 1), os.Interrupt)
 	}
@@ -55,14 +59,20 @@ func (l language) command(program string, args ...string) *exec.Cmd {
 	return cmd
 }
 
-// startFleet starts three servers with the data API.
-func startFleet(t *testing.T, definition string) *harness.Fleet {
+// newFleet prepares three servers with the data API.
+func newFleet(t *testing.T) *harness.Fleet {
 	t.Helper()
 	if *installed == "" {
 		t.Fatal("the flag -installed is missing; start these tests with integration/clients/run")
 	}
 	f := harness.New(t, 3)
 	f.ServeHTTP()
+	return f
+}
+
+func startFleet(t *testing.T, definition string) *harness.Fleet {
+	t.Helper()
+	f := newFleet(t)
 	f.StartAll()
 	f.Apply(definition)
 	f.Cluster("main")
@@ -83,7 +93,10 @@ func start(t *testing.T, cmd *exec.Cmd) *process {
 	log, err := os.Create(p.log)
 	must(t, err)
 	defer log.Close()
-	cmd.Stdout, cmd.Stderr, cmd.SysProcAttr = log, log, &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
+	if cmd.Stdout == nil {
+		cmd.Stdout = log
+	}
+	cmd.Stderr, cmd.SysProcAttr = log, &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
 	must(t, cmd.Start())
 	go func() {
 		_ = cmd.Wait() // ProcessState has the result
@@ -91,8 +104,7 @@ func start(t *testing.T, cmd *exec.Cmd) *process {
 	}()
 	t.Cleanup(func() {
 		p.signal(syscall.SIGKILL)
-		if t.Failed() {
-			output := p.output()
+		if output := p.output(); t.Failed() && output != "" {
 			t.Logf("%s has written:\n%s", cmd, output[max(0, len(output)-8000):])
 		}
 	})

@@ -122,15 +122,8 @@ func startSecured(t *testing.T) map[string]any {
 	must(t, err)
 	f.StartAll()
 
-	const issuer, password = "https://login.invalid", "a password: with ü"
-	encode := base64.RawURLEncoding.EncodeToString
-	public, private, err := ed25519.GenerateKey(nil)
-	must(t, err)
-	keys := write(t, "keys.json", fmt.Appendf(nil, `{"keys":[{"kty":"OKP","crv":"Ed25519","kid":"1","alg":"EdDSA","x":%q}]}`, encode(public)))
-	token := encode([]byte(`{"alg":"EdDSA","kid":"1"}`)) + "." +
-		encode(fmt.Appendf(nil, `{"iss":%q,"aud":"perdure","sub":"shop","exp":%d}`, issuer, time.Now().Add(time.Hour).Unix()))
-	token += "." + encode(ed25519.Sign(private, []byte(token)))
-
+	const password = "a password: with ü"
+	login := newIssuer(t)
 	admin := f.Client(client.WithTLSFiles(ca, cert, key)).Admin()
 	_, err = admin.ApplyRealm(t.Context(), fmt.Appendf(nil, `
 realm: secured
@@ -140,11 +133,33 @@ security:
   users:
     - {name: admin, allow: [{may: [write-realm]}]}
     - {name: shop, allow: [{may: [publish], endpoints: [default]}]}
-`, issuer, keys), "realm.yaml")
+`, issuerURL, login.keys), "realm.yaml")
 	must(t, err)
 	_, err = admin.AddUser(t.Context(), "shop", password)
 	must(t, err)
-	return map[string]any{"secured": "https://" + n.HTTP, "ca": ca, "cert": cert, "key": key, "password": password, "token": token}
+	return map[string]any{"secured": "https://" + n.HTTP, "ca": ca, "cert": cert, "key": key, "password": password, "token": login.token("shop", time.Hour)}
+}
+
+const issuerURL = "https://login.invalid"
+
+// issuer signs tokens. Servers read its key from a file, and never ask its URL.
+type issuer struct {
+	keys    string
+	private ed25519.PrivateKey
+}
+
+var encode = base64.RawURLEncoding.EncodeToString
+
+func newIssuer(t *testing.T) issuer {
+	public, private, err := ed25519.GenerateKey(nil)
+	must(t, err)
+	return issuer{write(t, "keys.json", fmt.Appendf(nil, `{"keys":[{"kty":"OKP","crv":"Ed25519","kid":"1","alg":"EdDSA","x":%q}]}`, encode(public))), private}
+}
+
+func (i issuer) token(user string, life time.Duration) string {
+	token := encode([]byte(`{"alg":"EdDSA","kid":"1"}`)) + "." +
+		encode(fmt.Appendf(nil, `{"iss":%q,"aud":"perdure","sub":%q,"exp":%d}`, issuerURL, user, time.Now().Add(life).Unix()))
+	return token + "." + encode(ed25519.Sign(i.private, []byte(token)))
 }
 
 func browse(t *testing.T, c *client.Client, endpoint string) (list []*message.Message) {

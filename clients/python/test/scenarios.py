@@ -313,17 +313,6 @@ class Scenarios(unittest.TestCase):
         self.client.transact(publish={ORDERS: letter}, ack=[letter])
         self.assertEqual([(d.text, d.headers) for d in self.work.receive()], [("a", {})])
 
-    def test_consume_extends_the_lease(self):
-        self.client.publish(ORDERS, "a")
-        stop = threading.Event()
-
-        def handle(d):  # if a busy machine loses the lease, the message comes again
-            if not d.lost.wait(1.5):
-                d.extend()  # fails after the end of the lease
-                stop.set()
-
-        self.work.consume(handle, lease=1, stop=stop)
-
     def test_consume_keeps_a_message_whose_lease_is_lost(self):
         self.client.publish(ORDERS, "a")
         stop = threading.Event()

@@ -8,7 +8,6 @@ import { readFileSync } from "node:fs";
 import { createServer } from "node:http";
 import { connect } from "node:net";
 import { test } from "node:test";
-import { setTimeout as sleep } from "node:timers/promises";
 import { Client, NotDoneError } from "perdure";
 import { Agent, ProxyAgent } from "undici";
 
@@ -335,17 +334,6 @@ scenario("dead letter has the error of the handler", async ({ stop, signal }) =>
   await client.transact({ publish: { "typescript-jobs": letter }, ack: [letter] });
   const [again] = await client.durable("typescript-jobs", "once").receive({ wait: 60_000 });
   same([again.text, again.headers], ["a", {}]);
-});
-
-scenario("consume extends the lease", async ({ work, stop, signal }) => {
-  await client.publish(orders, "a");
-  // If a busy machine loses the lease, the message comes again.
-  const handle = async (d, lost) => {
-    await sleep(1500, undefined, { signal: lost });
-    await d.extend(); // fails after the end of the lease
-    stop.abort();
-  };
-  await work.consume(handle, { lease: 1000, signal });
 });
 
 scenario("consume keeps a message whose lease is lost", async ({ work, stop, signal }) => {
