@@ -55,7 +55,9 @@ func (d *Dispatcher) expire(now int64) {
 			d.setFree(c)
 			continue
 		case d.subs[c.slot].lease:
-			d.lapse(c, now)
+			if d.lapse(c, now); d.rules.Hasty {
+				d.Recorded(c.first, c.last)
+			}
 		default:
 			d.takeClaim(c.first, c.last)
 			d.trials.acquit(c.first, c.last)

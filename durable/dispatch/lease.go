@@ -87,11 +87,15 @@ func (d *Dispatcher) Has(sub uint64) bool {
 func (d *Dispatcher) Leases() int { return d.leases }
 
 // Lapsed returns the ids whose leases the last call of Next has ended, and forgets them. [Dispatcher.Overdue] has the failed
-// ones too. The excused ones have become suspects instead. They wait for Recorded, as after Return.
-func (d *Dispatcher) Lapsed() (failed, excused []Range) {
+// ones too. The excused ones have become suspects instead. They wait for Recorded, as after Return. last is the
+// highest of these, or 0.
+func (d *Dispatcher) Lapsed() (failed, excused []Range, last message.ID) {
 	failed, excused = d.lapsed, d.excused
 	d.lapsed, d.excused = nil, nil
-	return failed, excused
+	for _, r := range excused {
+		last = max(last, r.Last)
+	}
+	return failed, excused, last
 }
 
 // lapse ends the lease of messages whose time has passed.

@@ -18,6 +18,9 @@ type Rules struct {
 	Backoff bool
 	// Patience is how long other messages wait for the trial of a suspect, in ns; with 0 there are no trials.
 	Patience int64
+	// Hasty hands out the messages of a lease before the record has its end. That is a bug, which a simulation plants to show
+	// that it would notice.
+	Hasty bool
 }
 
 // Follow sets the rules. They apply to what happens from now on.

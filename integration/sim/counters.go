@@ -119,6 +119,7 @@ const (
 	CustodyChecked
 	LeaseLapsed
 	LeaseInherited
+	LapseUnrecorded
 	TurnCame
 	JobStayed
 	LockStolen
@@ -169,7 +170,7 @@ var eventNames = [events]string{
 	"dead letter stored", "dead-letter store full", "dead letter redriven", "delivery timed out", "message waited for its key",
 	"deletion of a key watched", "values conflated", "map read", "epoch began with pending jobs",
 	"holder returned and kept messages", "holder returned late or never", "holder crashed", "stream interrupted by its server", "message checked against other holders",
-	"lease ended by its time", "lease ended under a later leader",
+	"lease ended by its time", "lease ended under a later leader", "leader killed between the end of a lease and its record",
 	"turn of a waiting subscriber came", "job redelivered within its group", "lock stolen", "lock kept on another stream",
 	"write with a token stored", "write fenced",
 	"link refused by its destination", "late command of a link refused", "link cut for two hours before an answer", "batch moved while a link read it",

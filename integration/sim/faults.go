@@ -95,6 +95,20 @@ func (n *node) meets(d doom) bool {
 	return !n.up
 }
 
+// dieUnheard ends a leader whose next entries reach no other node. Its clients hear from it a little longer.
+func (n *node) dieUnheard() {
+	w := n.w
+	if !n.mayCrash(false) {
+		return
+	}
+	w.seen.hit(LapseUnrecorded)
+	d := w.draw(60 * ms)
+	for _, o := range w.everyone() {
+		w.cutLink(n, o, d+10*ms)
+	}
+	n.after(d, func() { n.crash(false) })
+}
+
 // checkpoint makes a checkpoint, unless a snapshot is being installed.
 func (n *node) checkpoint(now cluster.Now) {
 	if n.receive == 0 {

@@ -15,7 +15,7 @@ import (
 // A holder forfeits the first promise for the messages that it has if it crashes, if its connection breaks,
 // or if it does not return within clientTimeout. Such a message may also fail, if the holder had no other
 // one. A message loses both promises when its ack_timeout may have passed, or when it goes to a subscriber
-// of the previous release. The checks use the times of the simulator, and not the leader's lists.
+// of the previous release, or from a subscriber into a lease. The checks use the times of the simulator, and not the leader's lists.
 
 // standing says whether a holder has always returned in time.
 type standing struct {
@@ -39,7 +39,9 @@ func (k *kinds) dispatched(s *shift, id message.ID) {
 	c := a.custodies[id]
 	if c == nil {
 		c = &custody{since: k.w.now, rewinds: s.rewinds, failures: a.pending[id]}
-		a.custodies[id] = c
+		if a.custodies[id] = c; a.leases[id] != 0 {
+			c.failures++ // the end of that lease
+		}
 	}
 	c.exempt = c.exempt || s.holder == nil
 	s.got = append(s.got, id)
@@ -74,6 +76,7 @@ func (h *holder) arrived(s *shift) {
 	for _, named := range s.named {
 		s.w.note(s.node.id, "names", h.durable, s.sub.ID, uint64(named.First))
 		s.got = append(s.got, named.First)
+		h.checkUnleased(s, named.First)
 	}
 	h.standing = standing{attached: s}
 }

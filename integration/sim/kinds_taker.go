@@ -30,6 +30,7 @@ type taker struct {
 	abandoned []uint64   // leases, until a leader confirms that
 	unsettled []*receipt // the same
 	jobs      int        // that the program has
+	deadUntil int64
 }
 
 // line is one stream of a taker.
@@ -128,11 +129,13 @@ func (x *taker) call(c service.Call, done func(refusals []byte)) {
 // take asks for messages, unless the program has enough. Some takes end early.
 func (x *taker) take() {
 	w, l := x.k.w, x.line
-	if l == nil || x.asking != nil || x.jobs > 10 {
+	if l == nil || x.asking != nil || x.jobs > 10 || w.now < x.deadUntil {
 		return
 	}
 	p := &promise{lease: 1<<63 | w.rng.Uint64(), time: 200*ms + w.draw(2*second), since: w.moment(), epoch: l.epoch, term: l.term, rewinds: l.rewinds}
-	x.asking = p
+	if x.asking = p; x.k.sharedWithHolder(x.durable) && w.fault(w.setup.lapse/3) {
+		p.time, p.forgotten = 20*ms+w.draw(100*ms), true
+	}
 	k := service.Take{Lease: p.lease, Credit: dispatch.Credit{Messages: 1 + w.rng.Uint64N(8), Bytes: 1 << 20}, For: p.time}
 	k.Client = p.lease % 4 // unknown, or one of three that have leases of several durables
 	if w.opts.Mutant == ShortLease {
@@ -194,9 +197,13 @@ func (x *taker) answer(l *line, a *service.Answer) {
 			x.jobs++
 			w.after(w.draw(w.setup.think), func() { x.handle(id, &mine) })
 		}
-		if a.Refused != nil {
+		switch {
+		case a.Refused != nil:
 			w.after(w.draw(200*ms), x.take)
-		} else {
+		case p.forgotten: // a subscriber shall get the messages
+			x.deadUntil = w.now + p.time + dispatch.TimeoutStep
+			w.after(x.deadUntil-w.now, x.take)
+		default:
 			x.take()
 		}
 	})
@@ -214,7 +221,7 @@ func (x *taker) handle(id message.ID, p *promise) {
 		by.send(r)
 	}
 	switch {
-	case p.epoch != w.epoch, w.fault(0.03): // the program dies
+	case p.epoch != w.epoch, p.forgotten, w.fault(0.03): // the program dies
 	case w.fault(0.15): // it takes long
 		if w.chance(0.7) {
 			settle(verbExtend, p.time)

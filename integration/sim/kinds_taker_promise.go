@@ -16,6 +16,7 @@ import (
 //   - Until the lease may have ended, or its taker gives the message back, no other client gets the message. No
 //     delivery of it fails, and its settlements succeed.
 //   - A take keeps the order of keys, and gets no message that a subscriber holds.
+//   - A subscriber that gets a message after its lease keeps it at the next leader.
 
 const kindLease = 13
 
@@ -32,6 +33,7 @@ type promise struct {
 	epoch         uint16
 	term, rewinds uint64
 	given         bool // back
+	forgotten     bool // the taker settles nothing
 }
 
 // leasing is the part of an account that concerns takers.
@@ -152,10 +154,40 @@ func (k *kinds) learnLease(c []byte) {
 			if had != 0 && had != lease && lease != store.Rejected {
 				k.w.judge.Failf("%s: message %v gets lease %x, and still has %x", store.Command(c), id, lease, had)
 			}
-			a.leases[id], a.custodies[id] = lease, &custody{exempt: true}
+			if a.leases[id] = lease; a.custodies[id] != nil { // otherwise a custody begins after the lease
+				a.custodies[id].exempt = true
+			}
 			a.rejected[id] = a.rejected[id] || k.w.again && lease == store.Rejected // the new epoch inherits the rejection
 			delete(a.unseen, id)
 		}
+	}
+}
+
+// sharedWithHolder reports whether a durable has a holder to which the checks of custody apply.
+func (k *kinds) sharedWithHolder(durable uint64) bool {
+	return k.judges(k.durables[durable]) && slices.ContainsFunc(k.holders, func(h *holder) bool { return h.durable == durable })
+}
+
+// lapses reports whether a command ends a lease that its taker has not given back, and whose messages a holder may get.
+func (k *kinds) lapses(c []byte) bool {
+	le := binary.LittleEndian
+	if c[0] != kindLease || !k.sharedWithHolder(le.Uint64(c[1:])) {
+		return false
+	}
+	for run := range slices.Chunk(c[17:], 32) {
+		a, id := k.durables[le.Uint64(c[1:])], message.ID(le.Uint64(run))
+		if p := a.promises[id]; le.Uint64(run[16:]) == 0 && p != nil && p.lease == a.leases[id] && !p.given {
+			return true
+		}
+	}
+	return false
+}
+
+// checkUnleased checks a message that a holder names to the leader to which it returns.
+func (h *holder) checkUnleased(s *shift, id message.ID) {
+	k, a := h.k, h.k.durables[h.durable]
+	if c := k.custodyOf(a, id); k.judges(a) && s.sub.Resumes && s.epoch == k.w.epoch && c != nil && !c.disputed && a.leases[id] != 0 {
+		k.w.judge.Failf("holder %x returns in time with message %v of durable %d, which the log still has in lease %x", h.id, id, h.durable, a.leases[id])
 	}
 }
 

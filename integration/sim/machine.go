@@ -2,6 +2,7 @@ package sim
 
 import (
 	"encoding/binary"
+	"slices"
 
 	"github.com/cespare/xxhash/v2"
 	"google.golang.org/protobuf/proto"
@@ -109,6 +110,16 @@ func (l leading) Lead(term uint64, now cluster.Now) {
 	l.n.w.leadBegins(term)
 	l.n.leads = term
 	l.Service.Lead(term, now)
+}
+
+// Commands implements cluster.Leading.
+func (l leading) Commands(dst [][]byte, piggyback bool, now cluster.Now) [][]byte {
+	from := len(dst)
+	dst = l.Service.Commands(dst, piggyback, now)
+	if k, ok := l.n.w.work.(*kinds); ok && slices.ContainsFunc(dst[from:], k.lapses) && l.n.w.fault(l.n.w.setup.lapse) {
+		l.n.dieUnheard()
+	}
+	return dst
 }
 
 // Unlead implements cluster.Leading.

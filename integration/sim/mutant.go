@@ -61,6 +61,7 @@ const (
 	DropInterrupted Mutant = "drop-interrupted" // an interrupted stream loses its messages at once
 	ShortLease      Mutant = "short-lease"      // a lease has only a part of its time
 	LoseExtension   Mutant = "lose-extension"   // the extension of a lease is confirmed, and has no effect
+	HastyLapse      Mutant = "hasty-lapse"      // a message gets its next holder before the log has the end of its lease
 )
 
 // The bugs that can be planted in the workload Groups.
@@ -83,7 +84,9 @@ const (
 	PromoteMinority Mutant = "promote-minority" // one server's pledge counts as a majority
 )
 
-var kindsMutants = []Mutant{ForgetKey, SkipReplayed, LoseLetter, LaxTransaction, KeyOfSession, WatchBehind, StaleGet, ForgetHeld, DropInterrupted, ShortLease, LoseExtension}
+var kindsMutants = []Mutant{
+	ForgetKey, SkipReplayed, LoseLetter, LaxTransaction, KeyOfSession, WatchBehind, StaleGet, ForgetHeld, DropInterrupted, ShortLease, LoseExtension, HastyLapse,
+}
 
 // Workload returns the workload that finds the bug.
 func (m Mutant) Workload() Workload {

@@ -59,6 +59,7 @@ type setup struct {
 	partition, oneWay      float64
 	isolate                float64 // of the leader, or of one node for long
 	oneFlow                float64 // a node's dialled connections are blocked, or those that others have dialled to it
+	lapse                  float64 // the leader dies between the end of a lease and its record; a third of that: a taker forgets a lease
 	slowDisk, stallDisk    float64
 	freeze                 float64 // a process that does not run for a while
 	clock, frozenClock     float64
@@ -173,6 +174,7 @@ func drawSetup(o Options) setup {
 	if s.adopt == 0 && s.amnesia == 0 && rng.IntN(2) == 0 {
 		s.ttl = second/5 + rng.Int64N(2*second)
 	}
+	s.lapse = 0.3 + 0.5*rng.Float64() // few seeds have takers beside holders
 	return s
 }
 

@@ -1,9 +1,6 @@
 package service
 
 import (
-	"cmp"
-	"slices"
-
 	"github.com/perdure/perdure/cluster"
 	"github.com/perdure/perdure/durable"
 	"github.com/perdure/perdure/durable/dispatch"
@@ -29,7 +26,7 @@ func (s *Service) follow(t *durableDispatch) {
 		return
 	}
 	r := src.durable.Rules()
-	rules := dispatch.Rules{Backoff: len(r.GetBackoff()) > 0, Patience: t.rules.Patience}
+	rules := dispatch.Rules{Backoff: len(r.GetBackoff()) > 0, Patience: t.rules.Patience, Hasty: s.Hasty}
 	if src.durable.Kind() == durable.KindShared {
 		rules.Timeout = r.GetAckTimeout()
 	}
@@ -107,14 +104,12 @@ func (s *Service) mayHold(sub *Subscription, delay int64) bool {
 
 // overdue proposes the end of the deliveries that subscribers and leases did not settle in time.
 func (s *Service) overdue(t *durableDispatch) {
-	failed, excused := t.d.Lapsed()
+	failed, excused, last := t.d.Lapsed()
 	for _, r := range failed {
 		t.leasing.end(r)
 		t.explain(Nack{Range: r, Reason: "the lease ended before its worker settled this message"}, uint64(r.Last-r.First)+1)
 	}
-	if len(excused) > 0 {
-		s.mark(t, slices.MaxFunc(excused, func(a, b Range) int { return cmp.Compare(a.Last, b.Last) }).Last)
-	}
+	s.mark(t, last)
 	if late := t.d.Overdue(nil); s.endLeases(t, excused) || len(late) > 0 {
 		t.hold(0, late)
 		s.want(t, true)

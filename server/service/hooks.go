@@ -40,6 +40,9 @@ type Hooks struct {
 	MayRaise func(store.Level) bool
 	// OnRaised, if set, runs when the service has raised the level, because something needed it.
 	OnRaised func(level store.Level, what string)
+
+	// Hasty plants a bug for a simulation; see [dispatch.Rules].
+	Hasty bool
 }
 
 // defaultHooks are those of a service that has no server around it.
