@@ -103,6 +103,8 @@ const (
 	TransactionRefused
 	PublishKeyRepeated
 	PublishKeyConflict
+	UnwantedCounted
+	UnwantedRefused
 	LetterStored
 	LettersFull
 	LetterRedriven
@@ -167,6 +169,7 @@ var eventNames = [events]string{
 	"batch moved by compaction", "compaction came too late", "delivery followed its batch", "compacted batch read", "batch saved without its dead messages",
 	"message purged", "message replayed", "transaction recognised as repeated", "transaction refused",
 	"repeat recognised by its publish key", "publish key used for other content",
+	"unwanted message counted", "unwanted message refused",
 	"dead letter stored", "dead-letter store full", "dead letter redriven", "delivery timed out", "message waited for its key",
 	"deletion of a key watched", "values conflated", "map read", "epoch began with pending jobs",
 	"holder returned and kept messages", "holder returned late or never", "holder crashed", "stream interrupted by its server", "message checked against other holders",

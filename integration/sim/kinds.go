@@ -18,15 +18,17 @@ const (
 	resultStore            // gets a result for each job of the durable work
 	letterStore            // takes dead letters, and may be full
 	mapStore
+	pickyStore // wants only some messages, and may refuse the others
 )
 
-// Its durables. All but the last are in the store of jobs.
+// Its durables. All but the last two are in the store of jobs.
 const (
 	auditDurable   = 1 + iota // standard; rewound and purged
 	orderedDurable            // shared, ordered by key; rewound and purged
 	workDurable               // shared; each job ends as one result or one dead letter
 	latestDurable             // last-value
 	tableDurable              // map
+	pickyDurable              // last-value, with a matcher
 )
 
 // kinds is the workload Kinds. Producers publish jobs, workers process them, and watchers follow
@@ -40,6 +42,7 @@ type kinds struct {
 	ledger
 	table     table
 	repeater  repeater
+	offerer   *caller // see offer
 	producers []*caller
 	callers   []*caller // all
 	watchers  []*watcher
@@ -59,6 +62,7 @@ func (k *kinds) open() {
 	}
 	k.table.open(k)
 	k.repeater.open(k)
+	k.offerer = k.newCaller()
 	w.takes = w.opts.Seed%4 == 1 || w.opts.Seed%4 == 2
 	for _, d := range []uint64{auditDurable, orderedDurable, orderedDurable, orderedDurable, workDurable, workDurable} {
 		if w.takes && w.chance(0.6) {
@@ -113,6 +117,7 @@ func (k *kinds) define() {
 		{Id: resultStore, Name: "results"},
 		{Id: letterStore, Name: "letters"},
 		{Id: mapStore, Name: "map", Durables: []*statepb.Durable{of(tableDurable, "table", durable.KindMap)}},
+		{Id: pickyStore, Name: "picky", Durables: []*statepb.Durable{{Id: pickyDurable, Name: "picky", Kind: uint32(durable.KindLastValue), Matcher: `{"g":0}`}}},
 	}
 	failing := func(id uint64) *statepb.Rules {
 		r := &statepb.Rules{Durable: id, KeyOrder: id == orderedDurable, MaxDeliveries: w.rng.Uint32N(5)}
@@ -134,6 +139,7 @@ func (k *kinds) define() {
 		{Store: jobStore, All: &statepb.Rules{}, Durables: []*statepb.Rules{failing(auditDurable), failing(orderedDurable), failing(workDurable)}},
 		{Store: resultStore, All: &statepb.Rules{}},
 		{Store: letterStore, All: &statepb.Rules{}},
+		{Store: pickyStore, RefuseUnwanted: w.opts.Seed%4 == 0},
 	}}
 }
 
@@ -141,6 +147,7 @@ func (k *kinds) act() {
 	k.actOnJobs()
 	k.table.act()
 	k.repeater.act()
+	k.offer()
 }
 
 // actOnJobs lets the producers and the operator act.

@@ -30,6 +30,7 @@ type ledger struct {
 	decided  map[[2]uint64]store.Result // transactions, by session and sequence
 	results  map[uint64]int             // by number of the job; all jobs of the durable work are there
 	book     keyBook
+	unwanted uint64 // messages that pickyStore has dropped since store.LevelUnwanted
 }
 
 type place struct {
@@ -94,7 +95,9 @@ func (k *kinds) openLedger() {
 		}
 	}
 	for _, s := range k.rules.Stores {
-		open(s.Store, store.RetainedBy(s.Store), "")
+		if s.All != nil {
+			open(s.Store, store.RetainedBy(s.Store), "")
+		}
 		for _, r := range s.Durables {
 			k.durables[r.Durable].rules = r
 		}
@@ -294,6 +297,8 @@ func (k *kinds) learnTransaction(c []byte, r store.Result) {
 		w.judge.Failf("transaction %v has the result %v (%s), want %v", &t, r.Code, r.Detail, want)
 	case want == store.Conflict:
 		w.seen.hit(TransactionRefused)
+	case want == store.Unwanted:
+		w.seen.hit(UnwantedRefused)
 	case want == store.StoreFull:
 		w.seen.hit(LettersFull)
 	default:
@@ -344,6 +349,9 @@ func (k *kinds) decide(t *statepb.Transact, posts [][]*item) store.Code {
 		}
 	}
 	for i, p := range t.Posts {
+		if k.refuses(t, p, posts[i]) {
+			return store.Unwanted
+		}
 		if limit := k.w.definition.Stores[p.Store-1].MessageLimit; limit > 0 && len(k.durables[store.RetainedBy(p.Store)].pending)+len(posts[i]) > int(limit) {
 			return store.StoreFull
 		}
@@ -390,6 +398,10 @@ func (k *kinds) add(p *statepb.Post, m *item) {
 	if p.Store == resultStore {
 		k.results[numberOf(&m.Message)]++
 	}
+	if k.drops(p, m) {
+		k.unwanted++
+		k.w.seen.hit(UnwantedCounted)
+	}
 	if p.Durable != 0 {
 		k.w.seen.hit(LetterRedriven)
 	}
@@ -433,6 +445,7 @@ func (k *kinds) compare(n *node) {
 	if !k.defined {
 		return
 	}
+	k.compareUnwanted(n)
 	for _, id := range slices.Sorted(maps.Keys(k.durables)) {
 		a := k.durables[id]
 		d, ok := n.svc.Durable(id)
