@@ -65,6 +65,7 @@ func (r *reader) launchServers(command string) {
 			"PERDURE_LISTEN_CLIENT=" + address(i, 0), "PERDURE_LISTEN_PEER=" + address(i, 1), "PERDURE_LISTEN_OPS=" + address(i, 2),
 		}
 		if _, err := os.Stat(r.path("tls/" + name)); err == nil { // each machine has its own in /etc/perdure/tls
+			environ = append(environ, "PERDURE_LISTEN_HTTP=127.0.0.1:0")
 			for key, file := range map[string]string{"TLS_CERT": "server.crt", "TLS_KEY": "server.key", "TLS_CA": "ca.crt", "PEER_TLS_CERT": "peer.crt", "PEER_TLS_KEY": "peer.key", "PEER_TLS_CA": "peer-ca.crt"} {
 				environ = append(environ, "PERDURE_"+key+"="+r.path("tls/"+name+"/"+file))
 			}

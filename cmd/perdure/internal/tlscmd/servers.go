@@ -31,6 +31,7 @@ const (
 	clientPort = "7400"
 	peerPort   = "7401"
 	opsPort    = "7402"
+	httpPort   = "7403"
 )
 
 // parseServers reads the value of --servers.
@@ -66,6 +67,7 @@ func (s coreServer) configuration(core []coreServer, place string) []byte {
 	set("listen_client", net.JoinHostPort(s.host, clientPort))
 	set("listen_peer", net.JoinHostPort(s.host, peerPort))
 	set("listen_ops", net.JoinHostPort(s.host, opsPort))
+	set("listen_http", net.JoinHostPort(s.host, httpPort))
 	peers := make([]string, len(core))
 	for i, c := range core {
 		peers[i] = c.name + "=" + net.JoinHostPort(c.host, peerPort)
