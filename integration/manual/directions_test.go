@@ -32,7 +32,7 @@ var directions = map[string]map[string]direction{
 		"perdure browse default": {prints: "hello"},
 		"perdure sub default --durable d --ack --count 2": {prints: "hello"},
 		"perdure dev kill leader":                         {prints: "was killed"},
-		"perdure realm apply shop.yaml --allow-delete":    {prints: "stores[default]"},
+		"perdure realm apply shop.yaml":                   {prints: "stores[orders]"},
 		"perdure dev restart":                             {prints: "was restarted"},
 	},
 	"docs/operations.md": {
