@@ -214,7 +214,7 @@ func durableInfoOf(d *perdurepb.DurableInfo) DurableInfo {
 // EnsureDurable creates a durable without subscribing to it, and reports whether it did not exist
 // before. The options that describe the durable are those of Subscribe: by default, it is standard and
 // wants every message. A durable of another kind or with another matcher is an error: ErrKindMismatch
-// or ErrMatcherMismatch.
+// or ErrMatcherMismatch. Without a matcher or subjects, an existing durable may have any matcher.
 func (a *Admin) EnsureDurable(ctx context.Context, endpoint, name string, opts ...SubscribeOption) (created bool, err error) {
 	s := &Subscription{c: a.c, endpoint: endpoint}
 	for _, o := range append(opts[:len(opts):len(opts)], Durable(name)) {
@@ -222,9 +222,6 @@ func (a *Admin) EnsureDurable(ctx context.Context, endpoint, name string, opts .
 	}
 	if s.cfg.kind == KindAny {
 		s.cfg.kind = KindStandard
-	}
-	if s.cfg.matcher == "" {
-		s.cfg.matcher = "{}"
 	}
 	if err := s.cfg.validate(); err != nil {
 		return false, err

@@ -258,3 +258,17 @@ func testReceiveOfACallerWhoLeavesLate(t *testing.T) {
 type deadlined struct{ *httptest.ResponseRecorder }
 
 func (deadlined) SetWriteDeadline(time.Time) error { return nil }
+
+// A program that only makes sure that its durable exists need not repeat the subjects.
+func TestCreateWithoutTheMatcher(t *testing.T) {
+	t.Parallel()
+	testnet.Bubble(t, testCreateWithoutTheMatcher)
+}
+
+func testCreateWithoutTheMatcher(t *testing.T) {
+	_, v := single(t)
+	const bar = orders + "/durables/bar"
+	v.Do("PUT "+bar, object{"kind": "shared", "subjects": "orders.*.new"}).Has("created", "true")
+	v.Do("PUT "+bar, object{"kind": "shared"}).Has("created", "false")
+	v.Ask("PUT "+bar, object{"kind": "shared", "matcher": object{}}).Refused(409, "MATCHER_MISMATCH", "or none")
+}
