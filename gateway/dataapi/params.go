@@ -70,6 +70,11 @@ func (c *call) readParams() error {
 			return err
 		}
 	}
+	for _, name := range [...]string{"delay", "ttl"} { // serializers write null for a time that is not set
+		if string(given[name]) == "null" {
+			delete(given, name)
+		}
+	}
 	names := c.route.params
 	if c.raw != nil {
 		names = c.route.raw

@@ -272,3 +272,21 @@ func testCreateWithoutTheMatcher(t *testing.T) {
 	v.Do("PUT "+bar, object{"kind": "shared"}).Has("created", "false")
 	v.Ask("PUT "+bar, object{"kind": "shared", "matcher": object{}}).Refused(409, "MATCHER_MISMATCH", "or none")
 }
+
+func TestHabitsOfSerializers(t *testing.T) {
+	t.Parallel()
+	testnet.Bubble(t, testHabitsOfSerializers)
+}
+
+func testHabitsOfSerializers(t *testing.T) {
+	_, v := single(t)
+	for _, body := range []string{`{"messages":[{}],"delay":null}`, `{"messages":[{"headers":{"a": 9007199254740993, "b":-1.50,"c":true,"d":"7"}}]}`} {
+		answer := must(v.Open(v.Prepare("POST "+orders+"/messages", body))) // the OpenAPI document has only the plain forms
+		if _ = answer.Body.Close(); answer.StatusCode != http.StatusOK {
+			t.Fatalf("%s: %s", body, answer.Status)
+		}
+	}
+	v.Do("POST "+kitchen+"/receive?max=2", nil).Has("messages.1.headers", `{"a":"9007199254740993","b":"-1.50","c":"true","d":"7"}`)
+	v.Ask("POST "+orders+"/messages", `{"messages":[{"headers":{"a":{}}}]}`).Refused(400, "INVALID_ARGUMENT", "text in quotes")
+	v.Ask("POST "+orders+"/messages", `{"messages":[{}],"if_last":null}`).Refused(400, "INVALID_ARGUMENT", "is null")
+}

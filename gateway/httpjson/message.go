@@ -9,6 +9,7 @@ import (
 	"regexp"
 	"slices"
 	"strconv"
+	"strings"
 	"time"
 	"unicode/utf8"
 
@@ -59,6 +60,9 @@ func ParseMessage(raw json.RawMessage) (any, error) {
 		}
 		members["ttl"] = message.AppendText(nil, ttl.(time.Duration).String())
 	}
+	if headers := members["headers"]; headers != nil {
+		members["headers"] = headersAsText(headers)
+	}
 	record := []byte{'{'} // json.Marshal would change the text of a body that is JSON
 	for i, name := range slices.Sorted(maps.Keys(members)) {
 		if i > 0 {
@@ -76,6 +80,26 @@ func ParseMessage(raw json.RawMessage) (any, error) {
 		return nil, fmt.Errorf(`%s; any JSON can be published as a body: {"body": {...}}`, problem)
 	}
 	return nil, errors.New(problem)
+}
+
+// headersAsText puts the numbers and truth values of headers in quotes, as they are written. It leaves all else to the parser of messages.
+func headersAsText(raw json.RawMessage) json.RawMessage {
+	if raw[0] != '{' {
+		return raw
+	}
+	out, isKey := []byte{'{'}, true
+	for part := range parts(raw) {
+		if !isKey {
+			out = append(out, ':')
+		} else if len(out) > 1 {
+			out = append(out, ',')
+		}
+		if isKey = !isKey; strings.IndexByte(`"{[n`, part[0]) < 0 {
+			part = message.AppendText(nil, string(part))
+		}
+		out = append(out, part...)
+	}
+	return append(out, '}')
 }
 
 // place is the beginning of an error of message.FromRecord. It counts the bytes of a record that the caller has not sent.

@@ -59,7 +59,7 @@ func testWrongRequestsChangeNothing(t *testing.T) {
 		{"POST /endpoints/orders/messages", `{"messages": [` + strings.Repeat("{},", httpjson.MaxLimit) + `{}]}`, "more than 1000"},
 		{"POST /endpoints/orders/messages", `{"messages": [{"fields": {"_id": 1}}]}`, "published as a body"},
 		{"POST /endpoints/orders/messages", `{"messages": [{"order": 7}]}`, "published as a body"},
-		{"POST /endpoints/orders/messages", `{"messages": [{"headers": {"n": 7}}]}`, "text in quotes"},
+		{"POST /endpoints/orders/messages", `{"messages": [{"headers": {"n": [7]}}]}`, "text in quotes"},
 		{"GET /clients?limit=1001", "", "1 to 1000"},
 		{"GET /stores/orders/durables?sort=size", "", "pending"},
 		{"GET /realm/revisions/0", "", "begin with 1"},
