@@ -13,7 +13,7 @@ import (
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
 )
 
-// ClientInfo describes a client that publishes, subscribes or browses.
+// ClientInfo describes a client that publishes, subscribes, takes or browses.
 type ClientInfo struct {
 	// ID identifies the client as long as it is open. It is empty for publishers of earlier versions.
 	ID      string         `json:"id"`
@@ -24,16 +24,25 @@ type ClientInfo struct {
 	Since   string         `json:"since"`
 	Unacked uint64         `json:"unacked"` // messages that it holds
 	Streams []ClientStream `json:"streams"`
+	// LastCall and Leases are those of all its takes.
+	LastCall string `json:"last_call,omitempty"`
+	Leases   uint64 `json:"leases,omitempty"`
+	// Gateway says that it calls through a gateway, such as the data API. DisconnectClient does not reach it.
+	Gateway bool `json:"gateway,omitempty"`
 }
 
 // ClientStream is what a client does with an endpoint.
 type ClientStream struct {
-	What     string `json:"what"` // publish, subscribe or browse
+	What     string `json:"what"` // publish, subscribe, take, browse, group or lock
 	Endpoint string `json:"endpoint"`
 	Store    string `json:"store"`
 	Durable  string `json:"durable,omitempty"`
 	Unacked  uint64 `json:"unacked"`
 	Count    uint64 `json:"count"` // how many such streams it has
+	// A take has these, as in SubscriberInfo.
+	State    string `json:"state,omitempty"`
+	LastCall string `json:"last_call,omitempty"`
+	Leases   uint64 `json:"leases,omitempty"`
 }
 
 func clientID(process uint64) string {
@@ -58,13 +67,16 @@ func (a *Admin) Clients(ctx context.Context) ([]ClientInfo, error) {
 			if !known || c.Process == 0 {
 				i = len(list)
 				at[c.Process] = i
-				list = append(list, ClientInfo{ID: clientID(c.Process), Name: c.Name, User: c.User, Address: c.Address, Since: c.Since})
+				list = append(list, ClientInfo{ID: clientID(c.Process), Name: c.Name, User: c.User, Address: c.Address, Since: c.Since, Gateway: c.Gateway})
 			}
 			o := &list[i]
 			o.Servers, o.Since = append(o.Servers, r.Server), min(o.Since, c.Since)
 			for _, s := range c.Streams {
-				o.Unacked += s.Unacked
-				o.Streams = append(o.Streams, ClientStream{What: s.What, Endpoint: s.Endpoint, Store: s.Store, Durable: s.Durable, Unacked: s.Unacked, Count: s.Count})
+				o.Unacked, o.Leases, o.LastCall = o.Unacked+s.Unacked, o.Leases+s.Leases, max(o.LastCall, s.LastCall)
+				o.Streams = append(o.Streams, ClientStream{
+					What: s.What, Endpoint: s.Endpoint, Store: s.Store, Durable: s.Durable, Unacked: s.Unacked, Count: s.Count,
+					State: s.State, LastCall: s.LastCall, Leases: s.Leases,
+				})
 			}
 		}
 	}

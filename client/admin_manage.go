@@ -81,7 +81,7 @@ type DurableInfo struct {
 	Subscribed []SubscriberInfo `json:"subscribed,omitempty"`
 }
 
-// SubscriberInfo describes a subscriber of a durable.
+// SubscriberInfo describes a subscriber of a durable, or a worker, which takes messages under leases.
 type SubscriberInfo struct {
 	Client  string `json:"client"` // its ID, as in ClientInfo
 	Name    string `json:"name"`
@@ -92,6 +92,15 @@ type SubscriberInfo struct {
 	LastDispatched message.ID `json:"last_dispatched_id,omitempty"`
 	LastSent       message.ID `json:"last_sent_id,omitempty"`
 	LastAcked      message.ID `json:"last_acked_id,omitempty"`
+
+	// Only a worker has the following. State is waiting (for messages), working, idle, or gone if only its leases are left.
+	// One entry may have the state unknown: it has the leases whose workers the leader does not know.
+	State    string     `json:"state,omitempty"`
+	User     string     `json:"user,omitempty"`
+	Address  string     `json:"address,omitempty"`
+	LastCall string     `json:"last_call,omitempty"` // RFC 3339
+	Leases   uint64     `json:"leases,omitempty"`
+	Oldest   message.ID `json:"oldest_id,omitempty"` // of the messages that it holds
 }
 
 // Stores describes all stores, by cluster. If some clusters do not answer, it returns the stores of the
@@ -206,6 +215,7 @@ func durableInfoOf(d *perdurepb.DurableInfo) DurableInfo {
 		out.Subscribed = append(out.Subscribed, SubscriberInfo{
 			Client: clientID(s.Process), Name: s.Name, Unacked: s.Unacked,
 			LastDispatched: message.ID(s.LastDispatchedId), LastSent: message.ID(s.LastSentId), LastAcked: message.ID(s.LastAckedId),
+			State: s.State, User: s.User, Address: s.Address, LastCall: s.LastCall, Leases: s.Leases, Oldest: message.ID(s.OldestId),
 		})
 	}
 	return out

@@ -3,6 +3,7 @@ package client
 import (
 	"context"
 	"encoding/hex"
+	"strings"
 	"time"
 
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
@@ -43,6 +44,27 @@ type TakeOptions struct {
 	// Worker is for gateways: a random number of the program for which they take. When that program crashes with several messages,
 	// the leader finds out which one is the cause. 0 means this client.
 	Worker uint64
+	// Caller is for gateways, too. Operators see it as the worker of the durable, instead of this client.
+	Caller *Caller
+}
+
+// Caller describes the program for which a gateway calls. Do not change it after its first use.
+type Caller struct {
+	// ID is not 0, and is the same in all calls of the program.
+	ID uint64
+	// Name and Address are cut to 256 bytes.
+	Name, Address string
+	// Brief says that the program may never call under this ID again. Then it counts only while it waits or has a lease.
+	Brief bool
+}
+
+// proto returns nil for nil. A text that is not UTF-8 would end the stream of all callers.
+func (c *Caller) proto() *perdurepb.Caller {
+	if c == nil {
+		return nil
+	}
+	fit := func(text string) string { return strings.ToValidUTF8(text[:min(len(text), message.MaxNameLen)], "?") }
+	return &perdurepb.Caller{Id: c.ID, Name: fit(c.Name), Address: fit(c.Address), Brief: c.Brief}
 }
 
 func (o TakeOptions) validate() error {
@@ -91,7 +113,7 @@ func (c *Client) settleAndTake(ctx context.Context, key takeKey, settlements []S
 	if err := key.validate(); err != nil {
 		return nil, nil, err
 	}
-	settle, err := newSettleCall(key.durable, settlements)
+	settle, err := newSettleCall(key, settlements)
 	if err != nil {
 		return nil, nil, err
 	}

@@ -2,6 +2,7 @@ package client
 
 import (
 	"context"
+	"strings"
 	"time"
 
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
@@ -14,6 +15,16 @@ type Settlement struct {
 	verb    perdurepb.LeaseSettlement_Verb
 	time    time.Duration
 	reason  string
+	caller  *Caller
+}
+
+// By is for gateways: it names the program that extends a lease. A new leader does not know the workers of the leases that
+// it finds, and learns them in this way. Other settlements ignore it.
+func (s Settlement) By(c *Caller) Settlement {
+	if s.verb == perdurepb.LeaseSettlement_VERB_EXTEND {
+		s.caller = c
+	}
+	return s
 }
 
 // Ack acknowledges a message. It may be repeated, and also succeeds after the lease has ended.
@@ -51,7 +62,7 @@ func Reject(r LeaseReceipt, reason string) Settlement {
 //   - ErrNotOwner: a later delivery holds the message.
 //   - ErrEpochChanged: the durable was rewound, created again or restored since, and no longer has the lease.
 //     The result is also ErrOutcomeUnknown if the client has lost the answer to an earlier attempt.
-//   - ErrInvalidArgument: the receipt is not one of this durable.
+//   - ErrInvalidArgument: the receipt is not one of this durable, or of its store.
 //
 // If err is not nil, there are no results. After ErrOutcomeUnknown, repeat the call.
 func (c *Client) Settle(ctx context.Context, endpoint, durable string, settlements ...Settlement) (results []error, err error) {
@@ -74,7 +85,7 @@ type settleCall struct {
 }
 
 // newSettleCall checks settlements, and joins neighbours.
-func newSettleCall(durable string, settlements []Settlement) (*settleCall, error) {
+func newSettleCall(key takeKey, settlements []Settlement) (*settleCall, error) {
 	if len(settlements) > MaxSettlements {
 		return nil, refusal(ErrInvalidArgument, nil, "%d settlements: at most %d are allowed in one call", len(settlements), MaxSettlements)
 	}
@@ -95,13 +106,16 @@ func newSettleCall(durable string, settlements []Settlement) (*settleCall, error
 		case !r.valid():
 			call.results[i] = errNoReceipt
 			continue
-		case r.Durable != durable:
+		case r.Durable != key.durable:
 			call.results[i] = refusal(ErrInvalidArgument, nil, "the receipt belongs to durable %q; settle it there", r.Durable)
 			continue
 		case last != nil && last.Last+1 == id && last.Lease == r.lease && last.Lineage == r.lineage && last.Verb == s.verb && last.Ms == ms && last.Reason == s.reason:
 			last.Last = id
 		default:
 			last = &perdurepb.LeaseSettlement{Verb: s.verb, Lineage: r.lineage, Lease: r.lease, First: id, Last: id, Ms: ms, Reason: s.reason}
+			if last.Caller = s.caller.proto(); r.Endpoint != key.endpoint {
+				last.Endpoint = strings.ToValidUTF8(r.Endpoint, "?")
+			}
 			call.runs = append(call.runs, last)
 		}
 		call.messages++
@@ -114,6 +128,7 @@ func newSettleCall(durable string, settlements []Settlement) (*settleCall, error
 
 var (
 	errLeaseOver    = refusal(ErrNotOwner, nil, "the lease of the message has ended; a later delivery has it, or will have it")
+	errOtherStore   = refusal(ErrInvalidArgument, nil, "the receipt belongs to another store; settle it at the endpoint through which the message was taken")
 	errOtherLineage = refusal(ErrEpochChanged, nil, "the durable was rewound, created again or restored since the message was taken; it delivers its pending messages again")
 )
 
@@ -127,6 +142,8 @@ func (call *settleCall) refuse(refusals []byte) []byte {
 		case perdurepb.Reason_REASON_UNSPECIFIED:
 		case perdurepb.Reason_REASON_NOT_OWNER:
 			call.results[i] = errLeaseOver
+		case perdurepb.Reason_REASON_INVALID_ARGUMENT:
+			call.results[i] = errOtherStore
 		case perdurepb.Reason_REASON_EPOCH_CHANGED:
 			if call.results[i] = errOtherLineage; call.repeated {
 				call.results[i] = unknown(errOtherLineage)

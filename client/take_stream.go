@@ -444,7 +444,7 @@ func (s *takeStream) nextFrame(l *takeLink) *perdurepb.TakeRequest {
 		s.mu.flights[s.mu.tickets] = &takeFlight{f.abandon, f.settles, time.Now()}
 		frame.Abandon, frame.Ticket = f.abandon, s.mu.tickets
 	}
-	if len(s.mu.abandon)+len(s.mu.settles) > 0 {
+	if len(s.mu.abandon)+len(s.mu.settles) > 0 || len(frame.Settlements) > MaxSettlements/2 { // the takes may not fit beside so many
 		s.wake.nudge()
 		return frame
 	}
@@ -455,6 +455,7 @@ func (s *takeStream) nextFrame(l *takeLink) *perdurepb.TakeRequest {
 		take.sent, s.mu.open[lease] = true, take
 		frame.Takes = append(frame.Takes, &perdurepb.Take{
 			Lease: lease, MaxMessages: uint32(max(o.Max, 1)), MaxBytes: uint64(o.MaxBytes), LeaseMs: milliseconds(o.Lease), Worker: o.Worker,
+			Caller: o.Caller.proto(),
 		})
 		if take.hurried {
 			frame.Hurry = append(frame.Hurry, lease)

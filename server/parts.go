@@ -168,13 +168,14 @@ func (s *Server) build(ctx context.Context, network Network, core []CoreServer, 
 		Upkeep: upkeep.New(upkeep.Options{Process: pr, Realm: s.realm, Finder: s.finder}), WakeReconciler: wake, WakeReadOnly: wakeReadOnly,
 		AfterPass: func() { s.report.Health.Refresh(); s.mender.Noticed() }, Attend: h.Attend, WakeLinks: s.links.Wake, Elected: elected,
 	})
-	s.host = inproc.New(pr, s.tls, s.guard, s.realm, s.relay)
+	s.host = inproc.New(pr, s.tls, s.guard, s.realm, s.relay, h.Refusals.Add)
 	s.history = history.New(history.Options{Peers: s.peers, Realm: s.realm, Services: s.services, Step: cmp.Or(network.tuned.step, history.Step)})
 
 	h.Reporter = report.New(report.Options{
 		Process: pr, Engines: s.engines, TLS: s.tls, Streams: s.streams, Meter: s.meter, Peers: s.peers, Guard: s.guard, Realm: s.realm,
 		Services: s.services, Finder: s.finder, States: saved, StartLoads: loads, Transfer: s.transfer, Repair: s.repair, Mender: s.mender,
 		Messaging: h.Messaging, Links: s.links, Data: c.Data, Clients: s.clients, Describe: func() *perdurepb.DiagnoseResponse { return c.describe(s.tls) },
+		Gateway: s.host.Collect,
 	})
 	h.Editor = realmedit.New(realmedit.Options{
 		Process: pr, Peers: s.peers, Guard: s.guard, Realm: s.realm, Services: s.services, Transfer: s.transfer, ClientCertificates: c.TLSCA != "",

@@ -57,7 +57,7 @@ groups:
   - name: perdure-messages
     rules:
       - alert: PerdurePublishingRefused
-        expr: sum by (job, reason) (rate(perdure_publish_refusals_total{reason=~"STORE_FULL|MESSAGE_TOO_LARGE|BATCH_TOO_LARGE|BATCH_CORRUPT|UNWANTED"}[1m])) > 0
+        expr: sum by (job, reason) (rate(perdure_publish_refusals_total{reason=~"STORE_FULL|(MESSAGE|BATCH)_TOO_LARGE|BATCH_CORRUPT|UNWANTED|OVERLOADED"}[1m])) > 0
         for: 2m
         labels: {severity: warning}
         annotations:

@@ -26,11 +26,12 @@ const nowhere = -1
 type subscriber struct {
 	id       uint64
 	client   *client
-	term     int64 // of a lease: the time that it got last
-	messages int64 // of credit
-	bytes    int64 // of credit; below 0 after a message larger than all of it
-	window   int64 // the most messages of credit it ever had: its prefetch
-	burst    int64 // see SetBurst
+	worker   *Worker // of a lease, if it is known
+	term     int64   // of a lease: the time that it got last
+	messages int64   // of credit
+	bytes    int64   // of credit; below 0 after a message larger than all of it
+	window   int64   // the most messages of credit it ever had: its prefetch
+	burst    int64   // see SetBurst
 	held     uint64
 	low      message.ID // no id below it is held
 	served   uint64     // when it was served last, counted in portions

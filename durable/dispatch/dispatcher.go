@@ -126,6 +126,8 @@ type Totals struct {
 //
 // It is not safe for concurrent use: only turns of its group may call it.
 type Dispatcher struct {
+	Workers Workers
+
 	kind Kind
 	src  Source
 
@@ -222,8 +224,9 @@ func (d *Dispatcher) vacate(slot int32) {
 	delete(d.slots, s.id)
 	d.endTrial(s)
 	s.leave()
+	s.worker.lent(-1)
 	d.credit -= uint64(s.messages)
-	s.messages, s.bytes, s.attached = 0, 0, false
+	s.messages, s.bytes, s.attached, s.worker = 0, 0, false, nil
 	d.vacant = append(d.vacant, slot)
 }
 

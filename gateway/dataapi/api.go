@@ -27,6 +27,9 @@ type api struct {
 
 	working, waiting, memory *room
 
+	tallies []tally // as routes
+	strays  tally   // of the requests that reach no route
+
 	running  context.Context // ends in Stop
 	stop     context.CancelCauseFunc
 	starting sync.RWMutex   // Stop locks it, so that requests counts none afterwards
@@ -36,7 +39,7 @@ type api struct {
 // Open returns the data API of a server. It is the value for server.Network.DataAPI.
 func Open(host *inproc.Host, web inproc.Web) inproc.Gateway {
 	a := &api{
-		host: host, web: web, mux: http.NewServeMux(), document: sync.OnceValues(describe),
+		host: host, web: web, mux: http.NewServeMux(), document: sync.OnceValues(describe), tallies: make([]tally, len(routes)),
 		working: newRoom(maxWorking, maxWorking/2), waiting: newRoom(maxWaiting, maxWaiting), memory: newRoom(maxMemory, maxMemory/2),
 	}
 	a.running, a.stop = context.WithCancelCause(context.Background())
@@ -45,10 +48,11 @@ func Open(host *inproc.Host, web inproc.Web) inproc.Gateway {
 	for i := range routes {
 		// The key of a map is the rest of the path, so curl need not encode its slashes.
 		route, pattern := &routes[i], strings.Replace(routes[i].pattern, "{key}", "{key...}", 1)
-		a.mux.HandleFunc(pattern, func(w http.ResponseWriter, r *http.Request) { a.serve(route, w, r) })
+		a.mux.HandleFunc(pattern, func(w http.ResponseWriter, r *http.Request) { a.serve(route, &a.tallies[i], w, r) })
 		patterns = append(patterns, pattern)
 	}
-	httpjson.RefuseOthers(a.mux, patterns, "docs/http.md lists the paths, such as /v1/endpoints/default/messages")
+	httpjson.RefuseOthers(a.mux, patterns, "docs/http.md lists the paths, such as /v1/endpoints/default/messages", a.refuse)
+	host.OnScrape(a.collect)
 	return a
 }
 
@@ -68,9 +72,9 @@ func (a *api) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	}
 	switch given := r.URL.EscapedPath(); {
 	case err != nil:
-		httpjson.WriteFailure(w, httpjson.Describe(err))
+		a.refuse(w, httpjson.Describe(err))
 	case path.Clean(given) != given: // the mux would redirect the request to another name
-		httpjson.WriteFailure(w, httpjson.Invalid("the path %.200q has an empty part, . or ..; give each name, percent-encode it, and put _ before . and ..", given))
+		a.refuse(w, httpjson.Invalid("the path %.200q has an empty part, . or ..; give each name, percent-encode it, and put _ before . and ..", given))
 	case r.Method == http.MethodOptions && h.Get("Access-Control-Allow-Origin") != "":
 		h.Set("Access-Control-Allow-Methods", "GET, POST, PUT, DELETE")
 		h.Set("Access-Control-Allow-Headers", "Accept, Authorization, Content-Type, Idempotency-Key, If-Match, If-None-Match, Last-Event-ID, "+
@@ -80,6 +84,12 @@ func (a *api) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	default:
 		a.mux.ServeHTTP(w, r)
 	}
+}
+
+// refuse answers a request that has reached no route.
+func (a *api) refuse(w http.ResponseWriter, f *httpjson.Failure) {
+	a.strays.fail(f.Reason)
+	httpjson.WriteFailure(w, f)
 }
 
 // checkOrigin refuses the request of a web page, unless the operator has listed its origin. Then it sets the headers of CORS.

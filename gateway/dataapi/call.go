@@ -27,6 +27,8 @@ type call struct {
 	httpjson.Params
 	api      *api
 	route    *route
+	tally    *tally // of the route
+	began    time.Time
 	w        http.ResponseWriter
 	r        *http.Request
 	who      access.Principal
@@ -47,8 +49,8 @@ type (
 	answered struct{} // the handler has sent the answer
 )
 
-func (a *api) serve(route *route, w http.ResponseWriter, r *http.Request) {
-	c := &call{api: a, route: route, w: w, r: r, endpoint: pathName(r, "endpoint")}
+func (a *api) serve(route *route, tally *tally, w http.ResponseWriter, r *http.Request) {
+	c := &call{api: a, route: route, tally: tally, began: time.Now(), w: w, r: r, endpoint: pathName(r, "endpoint")}
 	if route.open {
 		c.finish(route.serve(r.Context(), c))
 		return
@@ -231,6 +233,7 @@ func (c *call) howToCreate() string {
 // finish sends the answer.
 func (c *call) finish(answer any, err error) {
 	if _, sent := answer.(answered); sent {
+		c.count(nil, nil)
 		return
 	}
 	var body []byte
@@ -245,8 +248,10 @@ func (c *call) finish(answer any, err error) {
 		if rest, ok := strings.CutPrefix(f.Message, "transaction: "); ok && (c.endpoint != "" || c.name("subject") != "") {
 			f.Message = rest // the caller has asked for no transaction, although the gateway uses one
 		}
+		c.count(f, err)
 		httpjson.WriteFailure(c.w, f)
 	} else {
+		c.count(nil, nil)
 		err = httpjson.Answer(c.w, http.StatusOK, body)
 	}
 	if err == nil && c.buffer != nil { // after an error, HTTP/2 may still read it

@@ -12,7 +12,7 @@ import (
 	"github.com/perdure/perdure/server/inproc"
 )
 
-// clientName is the name under which operators see the clients of the API.
+// clientName is the name under which operators see the streams of the API. They see workers under their own names.
 const clientName = "http-data-api"
 
 // clients has the clients that requests share.
@@ -115,6 +115,16 @@ func (p *clients) put(s *sharedClient) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	s.requests, s.used = s.requests-1, true
+}
+
+// inUse returns how many clients have requests. The others make room at once.
+func (p *clients) inUse() (n int) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	for _, s := range p.mu.open {
+		n += min(s.requests, 1)
+	}
+	return n
 }
 
 // evict closes a client without requests, and reports whether there was one. The lock is held.

@@ -3,14 +3,10 @@ package dataapi
 import (
 	"cmp"
 	"context"
-	"crypto/sha256"
-	"encoding/binary"
 	"encoding/json"
 	"errors"
-	"math/rand/v2"
 	"slices"
 	"strconv"
-	"strings"
 	"time"
 
 	"github.com/perdure/perdure/client"
@@ -40,8 +36,9 @@ type leased struct {
 }
 
 func receive(ctx context.Context, c *call) (any, error) {
+	by := c.caller()
 	o := client.TakeOptions{
-		Max: httpjson.ValueOr(c.Params, "max", 1), MaxBytes: takeBytes, Worker: c.worker(),
+		Max: httpjson.ValueOr(c.Params, "max", 1), MaxBytes: takeBytes, Worker: by.worker(), Caller: &by.Caller,
 		Wait: httpjson.ValueOr(c.Params, "wait", defaultWait), Lease: httpjson.Value[time.Duration](c.Params, "lease"),
 	}
 	acks, err := c.settlements(nil, "ack", client.Ack)
@@ -58,19 +55,6 @@ func receive(ctx context.Context, c *call) (any, error) {
 		}
 	}
 	return nil, c.receiveFailed(err, len(results) > 0)
-}
-
-// clientHeader names the process that calls: a random word, and perhaps a space and a name.
-const clientHeader = "Perdure-Client"
-
-// worker returns the number of the calling process, the same on all servers. Without the header, each receive counts as a process.
-func (c *call) worker() uint64 {
-	instance, _, _ := strings.Cut(c.r.Header.Get(clientHeader), " ")
-	if instance == "" {
-		return rand.Uint64() | 1
-	}
-	sum := sha256.Sum256([]byte(instance + " " + c.who.Name)) // no user can act as the worker of another one
-	return binary.BigEndian.Uint64(sum[:]) | 1
 }
 
 // receiveFailed returns the failure of a receive. Its acknowledgements change the outcome but not the status, because
@@ -206,6 +190,10 @@ type settled struct {
 
 func settle(ctx context.Context, c *call) (_ any, err error) {
 	delay, lease, reason := httpjson.Value[time.Duration](c.Params, "delay"), httpjson.Value[time.Duration](c.Params, "lease"), c.Text("reason")
+	var by *client.Caller
+	if c.Has("extend") {
+		by = &c.caller().Caller
+	}
 	var answer settled
 	verbs := [...]struct {
 		name    string
@@ -215,7 +203,7 @@ func settle(ctx context.Context, c *call) (_ any, err error) {
 		{"ack", client.Ack, &answer.Ack},
 		{"nack", func(r client.LeaseReceipt) client.Settlement { return client.Nack(r, delay, reason) }, &answer.Nack},
 		{"release", client.Release, &answer.Release},
-		{"extend", func(r client.LeaseReceipt) client.Settlement { return client.Extend(r, lease) }, &answer.Extend},
+		{"extend", func(r client.LeaseReceipt) client.Settlement { return client.Extend(r, lease).By(by) }, &answer.Extend},
 		{"reject", func(r client.LeaseReceipt) client.Settlement { return client.Reject(r, reason) }, &answer.Reject},
 	}
 	var list []client.Settlement

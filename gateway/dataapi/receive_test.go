@@ -259,6 +259,24 @@ type deadlined struct{ *httptest.ResponseRecorder }
 
 func (deadlined) SetWriteDeadline(time.Time) error { return nil }
 
+func TestReceiptOfAnotherStore(t *testing.T) {
+	t.Parallel()
+	testnet.Bubble(t, testReceiptOfAnotherStore)
+}
+
+func testReceiptOfAnotherStore(t *testing.T) {
+	n := start(t, 1, nil)[0]
+	n.Apply(strings.Replace(shop(1), "1KiB}", "1KiB, durables: [{name: kitchen, type: shared}]}", 1) + "  - {name: alias, store: orders}\n")
+	v := n.visit(nil)
+	const alias = "POST /v1/endpoints/alias/durables/kitchen/settle"
+	v.Do("POST "+orders+"/messages", bodies("a"))
+	one := []string{take(v, 1)[0].Receipt}
+	v.Do("POST "+bills+"/durables/kitchen/settle", object{"ack": one}).Has("ack", `["INVALID_ARGUMENT"]`, "failed", "1")
+	v.Do(alias, object{"extend": one}).Has("extend", `["OK"]`)
+	must(n.Connect().Admin().RewindDurable(t.Context(), "orders", "kitchen", client.FromEarliest()))
+	v.Do(alias, object{"ack": one}).Has("ack", `["EPOCH_CHANGED"]`)
+}
+
 // A program that only makes sure that its durable exists need not repeat the subjects.
 func TestCreateWithoutTheMatcher(t *testing.T) {
 	t.Parallel()

@@ -71,12 +71,6 @@ func single(t *testing.T) (*node, visitor) {
 	return n, n.visit(nil)
 }
 
-func (r *room) inUse() int64 {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	return r.mu.used
-}
-
 // awaitWaiting waits until so many requests wait at the server.
 func (n *node) awaitWaiting(count int64) {
 	n.T.Helper()

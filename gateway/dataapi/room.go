@@ -58,6 +58,12 @@ func (r *room) try(user string, n int64) <-chan struct{} {
 	return r.mu.eased
 }
 
+func (r *room) inUse() int64 {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return r.mu.used
+}
+
 // give returns what take has taken.
 func (r *room) give(user string, n int64) {
 	if n == 0 {

@@ -62,7 +62,10 @@ var routes = []route{
 		pattern: "POST " + durablePath + "/receive", name: "receive", serve: receive, needs: toSubscribe, answer: received{}, waits: 1,
 		params: "max wait lease ack fields", headers: clientHeader,
 	},
-	{pattern: "POST " + durablePath + "/settle", name: "settle", serve: settle, needs: toSubscribe, answer: settled{}, params: "ack nack release extend reject delay lease reason"},
+	{
+		pattern: "POST " + durablePath + "/settle", name: "settle", serve: settle, needs: toSubscribe, answer: settled{},
+		params: "ack nack release extend reject delay lease reason", headers: clientHeader,
+	},
 
 	{pattern: "GET " + mapPath + "/keys/{key}", name: "getKey", serve: getKey, needs: toSubscribe, answer: entry{}, gives: bytesType, tagged: true, params: "fields stale", headers: "If-None-Match"},
 	{

@@ -46,7 +46,7 @@ var explained = map[string]string{
 	"If-Match":        "The ETag that the key must have.",
 	"If-None-Match":   "For a read, the ETag that you have. For a write, *: the key must not exist.",
 	"Last-Event-ID":   "The id of the last event that you have.",
-	"Perdure-Client":  "A random word for each process that calls, and perhaps a space and a name. With it, a crash fails only the message that caused it.",
+	"Perdure-Client":  "A random word for each process, and perhaps a space and a name for operators. With it, a crash fails only the message that caused it.",
 
 	"application/octet-stream": "The body of one message.",
 	"application/x-ndjson":     "A line with the progress every second, then a line with the result or the error.",

@@ -114,7 +114,8 @@ var layers = []layer{
 	{"server/sites", part("cluster/promotion", "server/datadir", "server/guard", "server/hosted", "server/peers", "server/process", "server/realmnode", "server/repair", "server/states", "server/transfer", "store/statefile",
 		"internal/standby", "server/route", "server/submit")},
 	{"server/ops", part("server/listeners", "server/process", "server/streaming")},
-	{"server/inproc", part("server/access", "server/guard", "server/listeners", "server/ops", "server/process", "server/realmnode", "server/relay")},
+	{"server/inproc", part("server/access", "server/guard", "server/listeners", "server/ops", "server/process", "server/realmnode", "server/relay",
+		"server/metrics")},
 	{"server", part(
 		"cluster/peer", "internal/certs", "internal/version", "server/access", "server/admin", "server/datadir", "server/guard",
 		"server/history", "server/hosted", "server/inproc", "server/leaders", "server/link", "server/listeners", "server/messaging", "server/meter", "server/ops", "server/peers",
@@ -141,7 +142,7 @@ var layers = []layer{
 	{"gateway/openapi/openapitest", nil},
 	{"internal/apitest", of("gateway/httpjson", "gateway/openapi/openapitest", "server", "client", "internal/certs", "internal/testnet")},
 	{"gateway/dataapi", of("gateway/httpjson", "gateway/openapi", "server/inproc", "server/access", "server/fault", "client", "realm", "message", "api/perdure/v1",
-		"internal/longlock", "internal/recycle", "internal/usertext")},
+		"internal/histogram", "internal/longlock", "internal/recycle", "internal/usertext", "server/metrics")},
 	{"server/httpapi", of("gateway/httpjson", "gateway/openapi", "server", "server/access", "server/fault", "server/history", "server/states", "client", "client/backup", "client/health", "realm", "message", "api/perdure/v1", "internal/usertext", "internal/wholefile")},
 
 	// The command line. The kit comes first, then the groups of commands.

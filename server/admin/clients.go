@@ -15,7 +15,7 @@ import (
 )
 
 // A client is known to a server by the streams that it has open there. Each server lists and ends
-// those of its own.
+// those of its own. One stream for takes may serve many programs, so the leader lists its workers instead.
 
 const (
 	// clientsAtOnce bounds the clients in an answer of ListClients, and streamsAtOnce the streams of
@@ -58,28 +58,35 @@ func (adm *Admin) ListClients(ctx context.Context, _ *perdurepb.ListClientsReque
 	streams := adm.Guard.Streams()
 	unacked := unackedBy(ctx, streams)
 	clients := map[clientKey]*perdurepb.ClientInfo{}
-	for i, c := range streams {
-		what := adm.streamOf(c)
-		if what == nil {
-			continue // it has not opened, or is not about messages
-		}
-		who := c.Who
-		key := clientKey{Client: c.Self, user: who.Name}
+	add := func(c *perdurepb.ClientInfo, what *perdurepb.ClientStream) {
+		key := clientKey{Client: guard.Client{Name: c.Name, Process: c.Process}, user: c.User}
 		if key.Process == 0 {
-			key.address = who.Address
+			key.address = c.Address
 		}
-		p := clients[key]
-		if p == nil {
-			p = &perdurepb.ClientInfo{Process: key.Process, Name: key.Name, User: key.user, Address: who.Address, Since: c.Since.UTC().Format(time.RFC3339)}
-			clients[key] = p
-			if len(r.Clients) == clientsAtOnce {
-				r.More++
-				continue
-			}
-			r.Clients = append(r.Clients, p)
+		if known := clients[key]; known != nil {
+			c, known.Since = known, min(known.Since, c.Since)
+		} else if clients[key] = c; len(r.Clients) < clientsAtOnce {
+			r.Clients = append(r.Clients, c)
+		} else {
+			r.More++
 		}
-		what.Unacked = unacked[i]
-		p.Streams = addStream(p.Streams, what)
+		c.Streams = addStream(c.Streams, what)
+	}
+	for i, c := range streams {
+		if what := adm.streamOf(c); what != nil { // otherwise it has not opened, or is not about messages
+			what.Unacked = unacked[i]
+			since := wallText(c.Since.UnixNano())
+			add(&perdurepb.ClientInfo{Process: c.Self.Process, Name: c.Self.Name, User: c.Who.Name, Address: c.Who.Address, Since: since}, what)
+		}
+	}
+	workers, more := adm.workers(ctx)
+	r.More += more
+	for _, w := range workers {
+		add(&perdurepb.ClientInfo{Process: w.ID, Name: w.Name, User: w.User, Address: w.Address, Since: wallText(w.Since), Gateway: w.Gateway},
+			&perdurepb.ClientStream{
+				What: "take", Endpoint: w.Endpoint, Store: w.store, Durable: w.durable, Unacked: w.Held,
+				State: w.State, LastCall: wallText(w.Called), Leases: w.Leases,
+			})
 	}
 	slices.SortStableFunc(r.Clients, func(a, b *perdurepb.ClientInfo) int { return cmp.Compare(a.Name, b.Name) })
 	return r, nil
@@ -113,8 +120,6 @@ func (adm *Admin) streamOf(c guard.Stream) *perdurepb.ClientStream {
 			return nil
 		}
 		out.What, out.Endpoint, out.Durable = "subscribe", m.GetOpen().GetEndpoint(), p.Durable
-	case *perdurepb.TakeRequest:
-		out.What, out.Endpoint, out.Durable = "take", m.GetEndpoint(), m.GetDurable()
 	case *perdurepb.JoinRequest:
 		if out.What, out.Endpoint = "group", m.GetEndpoint(); m.GetLock() {
 			out.What = "lock"

@@ -210,6 +210,7 @@ func durableDetails(t *route.Target, svc *service.Service, d store.Durable) *per
 			LastDispatchedId: uint64(sub.Dispatched), LastSentId: uint64(sub.Sent()), LastAckedId: uint64(sub.Acked),
 		})
 	}
+	p.Subscribed = append(p.Subscribed, workerInfos(svc.Workers(d.ID()))...)
 	return p
 }
 

@@ -216,32 +216,33 @@ func opening(request any) any {
 	switch m := request.(type) {
 	case *perdurepb.PublishRequest:
 		if m.GetOpen() != nil {
-			shorten(&m.Open.Name)
+			Shorten(&m.Open.Name)
 		}
 	case *perdurepb.SubscribeRequest:
 		o := m.GetOpen()
 		if o == nil {
 			return &perdurepb.SubscribeRequest{}
 		}
-		shorten(&o.Name)
+		Shorten(&o.Name)
 		return &perdurepb.SubscribeRequest{Open: &perdurepb.SubscribeOpen{
 			Endpoint: o.GetEndpoint(), Durable: o.GetDurable(), Subscriber: o.GetSubscriber(), Name: o.GetName(), Process: o.GetProcess(),
 		}}
 	case *perdurepb.TakeRequest:
-		shorten(&m.Name)
+		Shorten(&m.Name)
 	case *perdurepb.JoinRequest:
-		shorten(&m.Client)
+		Shorten(&m.Client)
 	case *perdurepb.BrowseRequest:
-		shorten(&m.Name)
+		Shorten(&m.Name)
 	case *perdurepb.GetKeysRequest:
-		shorten(&m.Name)
+		Shorten(&m.Name)
 	case *perdurepb.WatchKeysRequest:
-		shorten(&m.Name)
+		Shorten(&m.Name)
 	}
 	return request
 }
 
-func shorten(name *string) {
+// Shorten bounds a name that a client has given itself.
+func Shorten(name *string) {
 	if len(*name) > message.MaxNameLen {
 		*name = strings.Clone(strings.ToValidUTF8((*name)[:message.MaxNameLen], ""))
 	}

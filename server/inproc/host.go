@@ -7,6 +7,7 @@ import (
 	"net/http"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"google.golang.org/grpc/credentials"
@@ -20,6 +21,7 @@ import (
 	"github.com/perdure/perdure/server/fault"
 	"github.com/perdure/perdure/server/guard"
 	"github.com/perdure/perdure/server/listeners"
+	"github.com/perdure/perdure/server/metrics"
 	"github.com/perdure/perdure/server/ops"
 	"github.com/perdure/perdure/server/process"
 	"github.com/perdure/perdure/server/realmnode"
@@ -33,11 +35,13 @@ type Host struct {
 	guard   *guard.Guard
 	realm   *realmnode.Node
 	relay   *relay.Relay
+	refused func(perdurepb.Reason)
+	collect atomic.Pointer[func(*metrics.Scrape)]
 }
 
-// New returns the Host of a server with these parts.
-func New(pr *process.Process, tls *listeners.TLS, gd *guard.Guard, node *realmnode.Node, r *relay.Relay) *Host {
-	return &Host{pr, tls, gd, node, r}
+// New returns the Host of a server with these parts. refused counts a refused publish.
+func New(pr *process.Process, tls *listeners.TLS, gd *guard.Guard, node *realmnode.Node, r *relay.Relay, refused func(perdurepb.Reason)) *Host {
+	return &Host{process: pr, tls: tls, guard: gd, realm: node, relay: r, refused: refused}
 }
 
 // Web describes the HTTP listener of a gateway.
@@ -133,7 +137,7 @@ const loginAge = time.Second
 // It reuses the last result of the connection, because checking a certificate costs more than a request. Otherwise it
 // calls Identify on another goroutine: that call doubles a goroutine's stack, and a waiting request would keep it.
 func (h *Host) Login(r *http.Request, who *access.Principal) error {
-	note, authorization, secured := ops.Note(r), r.Header["Authorization"], h.guard.Secured()
+	note, authorization, secured := &ops.Notes(r).Login, r.Header["Authorization"], h.guard.Secured()
 	if last, ok := note.Load().(*login); ok && time.Since(last.at) < loginAge && last.secured == secured && slices.Equal(last.authorization, authorization) {
 		if *who = last.who; h.Still(*who) == nil {
 			return h.guard.PermitUser(*who)
@@ -185,6 +189,26 @@ func (h *Host) Permit(who access.Principal, p realm.Permission, endpoint string)
 func (h *Host) Record(who access.Principal, action, object string, err error) {
 	h.guard.RecordAction(who, action, object, err)
 }
+
+// CountRefusal counts a publish that the gateway has refused itself, unless the protocol lacks its reason.
+func (h *Host) CountRefusal(reason string) {
+	if why, known := perdurepb.Reason_value["REASON_"+reason]; known {
+		h.refused(perdurepb.Reason(why))
+	}
+}
+
+// OnScrape lets the gateway add its metrics to those of the server. Several scrapes may call collect at once.
+func (h *Host) OnScrape(collect func(*metrics.Scrape)) { h.collect.Store(&collect) }
+
+// Collect calls the function that OnScrape has got, if any.
+func (h *Host) Collect(out *metrics.Scrape) {
+	if collect := h.collect.Load(); collect != nil {
+		(*collect)(out)
+	}
+}
+
+// Kept returns a place in which the gateway may keep a value as long as the connection of a request is open.
+func Kept(r *http.Request) *atomic.Value { return &ops.Notes(r).Gateway }
 
 // Store returns the definition of an endpoint's store, or nil if the server knows no such endpoint.
 func (h *Host) Store(endpoint string) *catalog.StoreView {

@@ -344,7 +344,7 @@ func (p *publishStream) propose(ctx context.Context, m *perdurepb.PublishFrame) 
 	}
 	if refused != nil {
 		if p.session == 0 {
-			p.messaging.Refusals.refused(refused.Reason)
+			p.messaging.Refusals.Add(refused.Reason)
 			return refused
 		}
 		return p.refuse(ctx, sequence, attempt, refused)
@@ -487,7 +487,7 @@ func (p *publishStream) send(all []published) error {
 		o := &p.outcomes[:len(all)][i]
 		all[i].outcome(o)
 		if o.Error != nil {
-			p.messaging.Refusals.refused(o.Error.GetReason())
+			p.messaging.Refusals.Add(o.Error.GetReason())
 			p.messaging.noteRefusal(p.target, o.Error)
 		}
 		r.Outcomes = append(r.Outcomes, o)

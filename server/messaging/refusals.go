@@ -19,10 +19,11 @@ type Refusals struct {
 var usualRefusals = []perdurepb.Reason{
 	perdurepb.Reason_REASON_STORE_FULL, perdurepb.Reason_REASON_SUSPENDED, perdurepb.Reason_REASON_READ_ONLY, perdurepb.Reason_REASON_UNWANTED,
 	perdurepb.Reason_REASON_MESSAGE_TOO_LARGE, perdurepb.Reason_REASON_BATCH_TOO_LARGE, perdurepb.Reason_REASON_BATCH_CORRUPT,
+	perdurepb.Reason_REASON_OVERLOADED,
 }
 
-// refused counts a refused batch.
-func (o *Refusals) refused(why perdurepb.Reason) {
+// Add counts a refused batch.
+func (o *Refusals) Add(why perdurepb.Reason) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	if o.refusals == nil {

@@ -7,6 +7,7 @@ import (
 	"io"
 	"maps"
 	"math"
+	"math/rand/v2"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -17,6 +18,7 @@ import (
 	"github.com/perdure/perdure/durable/dispatch"
 	"github.com/perdure/perdure/message"
 	"github.com/perdure/perdure/server/fault"
+	"github.com/perdure/perdure/server/guard"
 	"github.com/perdure/perdure/server/meter"
 	"github.com/perdure/perdure/server/route"
 	"github.com/perdure/perdure/server/service"
@@ -53,6 +55,7 @@ type takeStream struct {
 	first     *perdurepb.TakeRequest
 	target    *route.Target
 	taker     *service.Taker
+	own       dispatch.Caller // the client of the stream
 	lineage   uint64
 	ordered   bool // the durable is a standard one
 	out       *streaming.Outbox[taken]
@@ -91,6 +94,10 @@ func (msg *Messaging) Take(stream perdurepb.Messages_TakeServer) error {
 		window: make(streaming.Window, ticketWindow), posted: make(streaming.Window, maxPosted), liveness: liveness(t),
 	}
 	p.mu.unanswered = map[uint64]struct{}{}
+	who := guard.CallerOf(ctx)
+	p.own = dispatch.Caller{
+		ID: cmp.Or(first.GetProcess(), rand.Uint64()|1), Name: first.GetName(), Address: who.Address, User: who.Name, Endpoint: first.GetEndpoint(), Brief: true,
+	}
 	release, err := msg.Streams.AddTo(t.Store.ID, p.out.End)
 	if err != nil {
 		return err
@@ -282,6 +289,10 @@ func (p *takeStream) call(m *perdurepb.TakeRequest) (c service.Call, weight int,
 			Range: service.Range{First: message.ID(s.GetFirst()), Last: message.ID(s.GetLast())}, Lease: s.GetLease(),
 			Verb: s.GetVerb(), Time: int64(s.GetMs()) * 1e6, Reason: s.GetReason(), Foreign: s.GetLineage() != p.lineage,
 		}
+		c.Receipts[i].Astray = c.Receipts[i].Foreign && s.GetEndpoint() != "" && !p.leadsHere(s.GetEndpoint())
+		if s.GetVerb() == perdurepb.LeaseSettlement_VERB_EXTEND {
+			c.Receipts[i].Caller = p.caller(s.GetCaller(), &weight)
+		}
 	}
 	c.Takes = make([]service.Take, len(m.GetTakes()))
 	for i, k := range m.GetTakes() {
@@ -295,9 +306,29 @@ func (p *takeStream) call(m *perdurepb.TakeRequest) (c service.Call, weight int,
 		if credit.Bytes == 0 {
 			credit.Bytes = defaultTakeBytes
 		}
-		c.Takes[i] = service.Take{Lease: k.GetLease(), Client: cmp.Or(k.GetWorker(), p.first.GetProcess()), Credit: credit, For: int64(k.GetLeaseMs()) * 1e6}
+		c.Takes[i] = service.Take{
+			Lease: k.GetLease(), Client: cmp.Or(k.GetWorker(), p.first.GetProcess()), Caller: p.caller(k.GetCaller(), &weight),
+			Credit: credit, For: int64(k.GetLeaseMs()) * 1e6,
+		}
 	}
 	return c, weight + 8*(len(c.Abandon)+len(c.Hurry)) + 64*(len(c.Receipts)+len(c.Takes)) + int(min(m.GetTicket(), 1)), nil
+}
+
+// caller returns the program for which the client calls, and adds its size to weight.
+func (p *takeStream) caller(m *perdurepb.Caller, weight *int) *dispatch.Caller {
+	if m.GetId() == 0 {
+		return &p.own
+	}
+	guard.Shorten(&m.Name)
+	guard.Shorten(&m.Address)
+	*weight += len(m.Name) + len(m.Address)
+	return &dispatch.Caller{ID: m.Id, Name: m.Name, Address: m.Address, User: p.own.User, Endpoint: p.own.Endpoint, Gateway: true, Brief: m.Brief}
+}
+
+// leadsHere reports whether an endpoint leads to the store of the stream. An unknown one does not, so the answer
+// tells no user whether an endpoint of another store exists.
+func (p *takeStream) leadsHere(endpoint string) bool {
+	return p.messaging.Realm.View().Endpoints[endpoint].Store == p.target.Store.Name
 }
 
 // leaseTime reports whether a client may ask for a lease of so many milliseconds.

@@ -33,9 +33,20 @@ var (
 	Streams      = servers.gauge("client_streams", "Open streams of publishers, subscribers and other clients.")
 	ClientMemory = servers.gauge("client_buffer_bytes", "Memory that holds data from and for clients. Above 128 MiB, the server slows clients down.")
 	ValueCache   = servers.gauge("value_cache_bytes", "Memory that caches the values of keys, their places, and batches for partial deliveries.")
-	Refusals     = servers.counter("publish_refusals_total", "Batches that the server refused, by the reason of the error.", "reason")
+	Refusals     = servers.counter("publish_refusals_total", "Batches that the server or its data API refused, by the reason of the error.", "reason")
 	Unconfirmed  = servers.counter("publish_noconfirm_dropped_total", "Batches of noconfirm publishers that may not be stored.")
 	Panics       = servers.counter("panics_total", "Requests that ended with an internal error. The log has the stack.")
+)
+
+var data = section("Data API", "A server with `--listen-http` reports these. `route` is the `operationId` of the OpenAPI document, such as `publish`, "+
+	"or `"+Other+"` for a request that has reached no route.")
+
+// Metrics of the data API.
+var (
+	HTTPRequests   = data.counter("http_requests_total", "Requests that have ended. The reason is `OK`, that of the error, or `CALLER_LEFT`.", "route", "reason")
+	HTTPTime       = data.histogram("http_request_seconds", "Time until the answer is ready, for the routes that do not wait for messages.", "route")
+	HTTPPlaces     = data.gauge("http_places", "Use of the [limits](http.md#limits): requests `waiting` and `working`, their `bytes` and `logins`.", "kind")
+	HTTPMostPlaces = data.gauge("http_places_limit", "These limits. Beyond them, requests get `OVERLOADED`.", "kind")
 )
 
 var peers = section("Other servers", "A server reports those that share a cluster with it. A core server also reports the other core servers.")
@@ -135,8 +146,8 @@ func (s *group) flow(prefix string, labels ...string) Flow {
 		Delayed:      s.gauge(prefix+"delayed_messages", "Pending messages that wait for their delivery time, a back-off or the delay of a nack. The rest of the backlog is due.", labels...),
 		OldestDue:    s.gauge(prefix+"oldest_due_seconds", "The longest time for which a pending message has been due. After a restart, it counts from publishing for the messages that were due before.", labels...),
 		Unacked:      s.gauge(prefix+"unacked_messages", "Messages that subscribers hold and have not acknowledged.", labels...),
-		Subscribers:  s.gauge(prefix+"subscribers", "Connected subscribers.", labels...),
-		Credit:       s.gauge(prefix+"credit_messages", "Messages that the subscribers are ready to take. With a backlog, 0 means that they are the bottleneck.", labels...),
+		Subscribers:  s.gauge(prefix+"subscribers", "Connected subscribers, and the [workers](durables.md#workers) that take messages.", labels...),
+		Credit:       s.gauge(prefix+"credit_messages", "Messages that subscribers and workers ask for. With a backlog, 0 means that they are the bottleneck.", labels...),
 		Delivered:    s.counter(prefix+"delivered_messages_total", "Deliveries, first and repeated ones.", labels...),
 		Redelivered:  s.counter(prefix+"redelivered_messages_total", "Deliveries of messages that may have been delivered before.", labels...),
 		Acknowledged: s.counter(prefix+"acknowledged_messages_total", "Messages that subscribers acknowledged.", labels...),

@@ -121,15 +121,18 @@ type connKey struct{}
 
 type connection struct {
 	net.Conn
-	note atomic.Value
+	notes Noted
 }
 
-// Note returns a place that belongs to the connection of a request. Its owner is the handler of the listener.
-func Note(r *http.Request) *atomic.Value {
+// Noted has what the handler of a listener keeps with a connection.
+type Noted struct{ Login, Gateway atomic.Value }
+
+// Notes returns the notes of the connection of a request.
+func Notes(r *http.Request) *Noted {
 	if c, ok := r.Context().Value(connKey{}).(*connection); ok {
-		return &c.note
+		return &c.notes
 	}
-	return new(atomic.Value)
+	return new(Noted)
 }
 
 // Refuse answers a request outside the admin API that is not permitted.

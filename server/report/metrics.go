@@ -28,6 +28,7 @@ func (rep *Reporter) collect(out *table.Scrape) {
 	ctx, cancel := context.WithTimeout(context.Background(), scrapeTime)
 	defer cancel()
 	rep.collectServer(out)
+	rep.Gateway(out)
 	rep.collectPeers(out)
 	rep.collectEngines(out)
 	if v := rep.Realm.View(); v != nil {

@@ -48,6 +48,8 @@ type Options struct {
 	Clients *listeners.Bounded
 	// Describe returns what the configuration says, for a diagnosis.
 	Describe func() *perdurepb.DiagnoseResponse
+	// Gateway adds the metrics of the data API to a scrape.
+	Gateway func(*table.Scrape)
 }
 
 // Reporter has the handlers. Its methods may be called concurrently.

@@ -125,10 +125,11 @@ func (s *Service) Deadline() int64 {
 
 // due returns when a durable has something to do, in the time of dispatch; 0 is never.
 func (s *Service) due(t *durableDispatch) int64 {
+	due := earliest(t.holding.deadline(), t.d.Workers.Deadline())
 	if s.Machine.Paused(t.id) || s.outdated[t.id] > 0 {
-		return t.holding.deadline() // handOut looks at the rest when the durable continues
+		return due // handOut looks at the rest when the durable continues
 	}
-	due := earliest(earliest(t.d.Deadline(), t.holding.deadline()), earliest(t.until, t.owners.due))
+	due = earliest(earliest(t.d.Deadline(), due), earliest(t.until, t.owners.due))
 	return earliest(due, t.taking.deadline())
 }
 
@@ -175,6 +176,7 @@ func (s *Service) handOut(t *durableDispatch, now cluster.Now) {
 	if s.durables[t.id] != t {
 		return // the durable was deleted meanwhile
 	}
+	t.d.Workers.Sweep(s.clock(now))
 	s.expire(t, now)
 	s.promote(t, now)
 	s.startLeases(t)

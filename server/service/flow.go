@@ -22,7 +22,7 @@ type Flow struct {
 
 	Unacked     uint64
 	Subscribers uint64
-	Credit      uint64 // messages that the subscribers can take
+	Credit      uint64 // messages that the subscribers and the waiting takes can get
 }
 
 // StoreFlow describes a store.
@@ -214,6 +214,7 @@ func (s *Service) addFlow(f *Flow, o *oldest, d store.Durable) {
 	if t := s.durables[d.ID()]; t != nil {
 		f.Unacked += t.d.Held().Held
 		f.Subscribers += t.users()
+		f.Credit += t.taking.credit
 		for _, id := range t.subs {
 			f.Credit += s.subs[id].left
 		}

@@ -28,6 +28,9 @@ type Receipts struct {
 	// Foreign means that the receipts are of another lineage. They count only if the lease holds the messages,
 	// because then a saved state has brought both along.
 	Foreign bool
+	Astray  bool // they are foreign, because they are of another store
+	// Caller becomes the worker of a lease that has none. It may be nil.
+	Caller *dispatch.Caller
 }
 
 // leasing is what the dispatch of a durable has to tell the record about leases, or to learn from it.
@@ -151,10 +154,13 @@ func (s *Service) endLeases(t *durableDispatch, runs []Range) bool {
 }
 
 // settleReceipts carries out settlements, and returns the refusals as Call.Done gets them.
-func (s *Service) settleReceipts(t *durableDispatch, list []Receipts, now cluster.Now) (refusals []byte) {
-	done := 0 // messages
+func (s *Service) settleReceipts(by *Taker, list []Receipts, now cluster.Now) (refusals []byte) {
+	t, done := by.of, 0 // messages
 	for i := range list {
 		t.d.Hear(list[i].Lease, s.clock(now))
+		if !t.d.Called(list[i].Lease, s.clock(now), now.Wall) {
+			t.d.Assign(list[i].Lease, s.hear(by, list[i].Caller, now))
+		}
 		for x := list[i]; x.First <= list[i].Last; x.First = x.Last + 1 {
 			var standing dispatch.Standing
 			standing, x.Last = t.d.Standing(x.Lease, Range{First: x.First, Last: list[i].Last})
@@ -175,6 +181,8 @@ func (s *Service) settleAs(t *durableDispatch, standing dispatch.Standing, x *Re
 	switch {
 	case standing == dispatch.Leased:
 		s.settleLeased(t, x, now)
+	case x.Astray:
+		return perdurepb.Reason_REASON_INVALID_ARGUMENT
 	case x.Foreign:
 		return perdurepb.Reason_REASON_EPOCH_CHANGED
 	case standing == dispatch.Foreign, x.Verb == perdurepb.LeaseSettlement_VERB_EXTEND,

@@ -114,8 +114,8 @@ func (t *durableDispatch) dismiss(why perdurepb.Reason) {
 	t.taking.dismiss(why)
 }
 
-// users returns how many subscribers and takers have a stream.
-func (t *durableDispatch) users() uint64 { return uint64(len(t.subs) + len(t.taking.takers)) }
+// users returns how many subscribers and workers there are.
+func (t *durableDispatch) users() uint64 { return uint64(len(t.subs)) + t.d.Workers.Count() }
 
 type waiter struct {
 	owner bool
@@ -612,7 +612,7 @@ func (t *durableDispatch) join() {
 }
 
 // Unacked returns how many unsettled messages the subscribers and leases of a durable hold, and
-// how many subscribers and takers there are.
+// how many subscribers and workers there are.
 func (s *Service) Unacked(durable uint64) (held, subscribers uint64) {
 	if t := s.durables[durable]; t != nil {
 		return t.d.Held().Held, t.users()

@@ -40,12 +40,14 @@ type Taker struct {
 
 	of    *durableDispatch // nil unless the stream is open
 	leave func()           // see Clients.Attend
+	own   *dispatch.Worker // nil until it has taken for itself
 }
 
 // Take asks for messages.
 type Take struct {
-	Lease  uint64 // names the take, too; see store.IsLease
-	Client uint64 // see Dispatcher.Belong
+	Lease  uint64           // names the take, too; see store.IsLease
+	Client uint64           // see Dispatcher.Belong
+	Caller *dispatch.Caller // for operators; may be nil
 	Credit dispatch.Credit
 	For    int64 // nanoseconds; 0: as the rules of the durable say
 }
@@ -78,6 +80,7 @@ type Call struct {
 type take struct {
 	Take
 	by         *Taker
+	worker     *dispatch.Worker
 	deliveries []Delivery
 	until      int64 // in the time of dispatch; 0 unless it is hurried
 }
@@ -91,6 +94,7 @@ type taking struct {
 	served  []*take          // scratch: by the present call of Next
 	kept    int64            // until when the queue waits for an absent subscriber; otherwise 0
 	used    bool             // since the last Advance
+	credit  uint64           // messages that the waiting takes ask for
 }
 
 // deadline returns when a take must be looked at again, or 0.
@@ -124,8 +128,8 @@ func (s *Service) OpenTaker(x *Taker) error {
 // CloseTaker removes the stream of a taker. It abandons the takes whose answers the client does not have.
 func (s *Service) CloseTaker(x *Taker, unanswered []uint64) {
 	if t := x.of; t != nil {
-		x.leave()
-		x.of, t.taking.takers = nil, slices.DeleteFunc(t.taking.takers, func(o *Taker) bool { return o == x })
+		x.end()
+		t.taking.takers = slices.DeleteFunc(t.taking.takers, func(o *Taker) bool { return o == x })
 	}
 	if t := s.durables[x.Durable]; t != nil {
 		for _, lease := range unanswered {
@@ -137,8 +141,7 @@ func (s *Service) CloseTaker(x *Taker, unanswered []uint64) {
 // dismiss ends the streams of the takers. Their owners then call CloseTaker.
 func (x *taking) dismiss(why perdurepb.Reason) {
 	for _, o := range x.takers {
-		o.of = nil
-		o.leave()
+		o.end()
 		o.Ended(why)
 	}
 	x.takers = nil
@@ -155,9 +158,9 @@ func (s *Service) Call(x *Taker, c Call, now cluster.Now) {
 	for _, lease := range c.Abandon {
 		logged = s.abandon(t, lease) || logged
 	}
-	refusals := s.settleReceipts(t, c.Receipts, now)
+	refusals := s.settleReceipts(x, c.Receipts, now)
 	for _, k := range c.Takes {
-		s.enter(t, &take{Take: k, by: x}, s.clock(now))
+		s.enter(t, &take{Take: k, by: x}, now)
 	}
 	done := func() {
 		if c.Done != nil && x.of != nil {
@@ -179,7 +182,7 @@ func (s *Service) Call(x *Taker, c Call, now cluster.Now) {
 }
 
 // enter makes a take wait, or refuses it.
-func (s *Service) enter(t *durableDispatch, k *take, now int64) {
+func (s *Service) enter(t *durableDispatch, k *take, now cluster.Now) {
 	x := &t.taking
 	var refused error
 	switch {
@@ -190,7 +193,7 @@ func (s *Service) enter(t *durableDispatch, k *take, now int64) {
 	case !t.standard:
 		refused = t.d.AttachTake(k.Lease, k.Credit)
 		t.d.Belong(k.Lease, &s.clients, k.Client)
-		t.d.Hear(k.Lease, now)
+		t.d.Hear(k.Lease, s.clock(now))
 	case !s.unclaimed(t) || len(t.holding.away)+len(t.standbys) > 0:
 		refused = ErrSubscribed
 	default:
@@ -200,7 +203,9 @@ func (s *Service) enter(t *durableDispatch, k *take, now int64) {
 		k.by.Answer(Answer{Lease: k.Lease, Refused: refused})
 		return
 	}
-	x.takes[k.Lease] = k
+	x.takes[k.Lease], k.worker = k, s.hear(k.by, k.Caller, now)
+	x.credit += k.Credit.Messages
+	k.worker.Wait()
 }
 
 // answer ends a take.
@@ -210,12 +215,15 @@ func (t *durableDispatch) answer(k *take, a Answer) {
 		t.taking.dequeue(k)
 	}
 	delete(t.taking.takes, k.Lease)
+	k.worker.Answer(a.Abandoned)
 	if a.Lease = k.Lease; k.by.of != nil {
 		k.by.Answer(a)
 	}
 }
 
+// dequeue notes that a take waits for messages no longer.
 func (x *taking) dequeue(k *take) {
+	x.credit -= k.Credit.Messages
 	if at := slices.Index(x.queue, k); at >= 0 {
 		x.queue = slices.Delete(x.queue, at, at+1)
 	}
@@ -286,6 +294,7 @@ func (s *Service) lend(t *durableDispatch) {
 	ids, limit := []Range(nil), d.Rules().GetAckTimeout()
 	for _, k := range served {
 		t.taking.dequeue(k)
+		t.d.Assign(k.Lease, k.worker)
 		t.d.Lend(k.Lease)
 		k.For = s.leaseTime(t, k.For)
 		for i := range k.deliveries {

@@ -493,7 +493,7 @@ func (x LeaseSettlement_Verb) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use LeaseSettlement_Verb.Descriptor instead.
 func (LeaseSettlement_Verb) EnumDescriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{55, 0}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{56, 0}
 }
 
 // Error is attached to every gRPC status, and part of stream frames.
@@ -5340,6 +5340,7 @@ type Take struct {
 	MaxBytes      uint64                 `protobuf:"varint,3,opt,name=max_bytes,json=maxBytes,proto3" json:"max_bytes,omitempty"`          // 0: 4 MiB. One message always fits
 	LeaseMs       uint64                 `protobuf:"varint,4,opt,name=lease_ms,json=leaseMs,proto3" json:"lease_ms,omitempty"`             // 100 ms to 12 h; 0: the ack_timeout of the durable, or else 30 s
 	Worker        uint64                 `protobuf:"fixed64,5,opt,name=worker,proto3" json:"worker,omitempty"`                             // random, of the program for which a gateway takes; 0: the process of the stream
+	Caller        *Caller                `protobuf:"bytes,6,opt,name=caller,proto3" json:"caller,omitempty"`                               // absent: the client of the stream
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -5409,6 +5410,82 @@ func (x *Take) GetWorker() uint64 {
 	return 0
 }
 
+func (x *Take) GetCaller() *Caller {
+	if x != nil {
+		return x.Caller
+	}
+	return nil
+}
+
+// Caller describes the program for which a gateway calls. The leader shows it to operators, and does not check it.
+type Caller struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Id            uint64                 `protobuf:"fixed64,1,opt,name=id,proto3" json:"id,omitempty"`   // not 0, and the same in all its calls
+	Name          string                 `protobuf:"bytes,2,opt,name=name,proto3" json:"name,omitempty"` // the leader keeps 256 bytes of this and of the address
+	Address       string                 `protobuf:"bytes,3,opt,name=address,proto3" json:"address,omitempty"`
+	Brief         bool                   `protobuf:"varint,4,opt,name=brief,proto3" json:"brief,omitempty"` // it counts only while it waits or has a lease
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Caller) Reset() {
+	*x = Caller{}
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[55]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Caller) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Caller) ProtoMessage() {}
+
+func (x *Caller) ProtoReflect() protoreflect.Message {
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[55]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Caller.ProtoReflect.Descriptor instead.
+func (*Caller) Descriptor() ([]byte, []int) {
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{55}
+}
+
+func (x *Caller) GetId() uint64 {
+	if x != nil {
+		return x.Id
+	}
+	return 0
+}
+
+func (x *Caller) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+func (x *Caller) GetAddress() string {
+	if x != nil {
+		return x.Address
+	}
+	return ""
+}
+
+func (x *Caller) GetBrief() bool {
+	if x != nil {
+		return x.Brief
+	}
+	return false
+}
+
 // LeaseSettlement settles consecutive messages of one lease.
 type LeaseSettlement struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -5417,15 +5494,17 @@ type LeaseSettlement struct {
 	Lease         uint64                 `protobuf:"fixed64,3,opt,name=lease,proto3" json:"lease,omitempty"`
 	First         uint64                 `protobuf:"varint,4,opt,name=first,proto3" json:"first,omitempty"`
 	Last          uint64                 `protobuf:"varint,5,opt,name=last,proto3" json:"last,omitempty"`
-	Ms            uint64                 `protobuf:"varint,6,opt,name=ms,proto3" json:"ms,omitempty"`        // NACK: the delay. EXTEND: as Take.lease_ms, from now on
-	Reason        string                 `protobuf:"bytes,7,opt,name=reason,proto3" json:"reason,omitempty"` // NACK, REJECT: for a dead letter; at most 1024 bytes
+	Ms            uint64                 `protobuf:"varint,6,opt,name=ms,proto3" json:"ms,omitempty"`            // NACK: the delay. EXTEND: as Take.lease_ms, from now on
+	Reason        string                 `protobuf:"bytes,7,opt,name=reason,proto3" json:"reason,omitempty"`     // NACK, REJECT: for a dead letter; at most 1024 bytes
+	Caller        *Caller                `protobuf:"bytes,8,opt,name=caller,proto3" json:"caller,omitempty"`     // EXTEND: as in Take. It gets a lease whose worker the leader does not know
+	Endpoint      string                 `protobuf:"bytes,9,opt,name=endpoint,proto3" json:"endpoint,omitempty"` // through which the messages came, if that is not the one of this stream
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *LeaseSettlement) Reset() {
 	*x = LeaseSettlement{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[55]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[56]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5437,7 +5516,7 @@ func (x *LeaseSettlement) String() string {
 func (*LeaseSettlement) ProtoMessage() {}
 
 func (x *LeaseSettlement) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[55]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[56]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5450,7 +5529,7 @@ func (x *LeaseSettlement) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LeaseSettlement.ProtoReflect.Descriptor instead.
 func (*LeaseSettlement) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{55}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{56}
 }
 
 func (x *LeaseSettlement) GetVerb() LeaseSettlement_Verb {
@@ -5502,6 +5581,20 @@ func (x *LeaseSettlement) GetReason() string {
 	return ""
 }
 
+func (x *LeaseSettlement) GetCaller() *Caller {
+	if x != nil {
+		return x.Caller
+	}
+	return nil
+}
+
+func (x *LeaseSettlement) GetEndpoint() string {
+	if x != nil {
+		return x.Endpoint
+	}
+	return ""
+}
+
 // TakeResponse is a server's frame of Take. The first frame has only opened.
 type TakeResponse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -5515,7 +5608,7 @@ type TakeResponse struct {
 
 func (x *TakeResponse) Reset() {
 	*x = TakeResponse{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[56]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[57]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5527,7 +5620,7 @@ func (x *TakeResponse) String() string {
 func (*TakeResponse) ProtoMessage() {}
 
 func (x *TakeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[56]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[57]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5540,7 +5633,7 @@ func (x *TakeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TakeResponse.ProtoReflect.Descriptor instead.
 func (*TakeResponse) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{56}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{57}
 }
 
 func (x *TakeResponse) GetOpened() *TakeOpened {
@@ -5583,7 +5676,7 @@ type TakeOpened struct {
 
 func (x *TakeOpened) Reset() {
 	*x = TakeOpened{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[57]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[58]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5595,7 +5688,7 @@ func (x *TakeOpened) String() string {
 func (*TakeOpened) ProtoMessage() {}
 
 func (x *TakeOpened) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[57]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[58]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5608,7 +5701,7 @@ func (x *TakeOpened) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TakeOpened.ProtoReflect.Descriptor instead.
 func (*TakeOpened) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{57}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{58}
 }
 
 func (x *TakeOpened) GetLineage() uint64 {
@@ -5650,7 +5743,7 @@ type TakenBatch struct {
 
 func (x *TakenBatch) Reset() {
 	*x = TakenBatch{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[58]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[59]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5662,7 +5755,7 @@ func (x *TakenBatch) String() string {
 func (*TakenBatch) ProtoMessage() {}
 
 func (x *TakenBatch) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[58]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[59]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5675,7 +5768,7 @@ func (x *TakenBatch) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TakenBatch.ProtoReflect.Descriptor instead.
 func (*TakenBatch) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{58}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{59}
 }
 
 func (x *TakenBatch) GetLease() uint64 {
@@ -5712,7 +5805,7 @@ type TakeOutcome struct {
 
 func (x *TakeOutcome) Reset() {
 	*x = TakeOutcome{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[59]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[60]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5724,7 +5817,7 @@ func (x *TakeOutcome) String() string {
 func (*TakeOutcome) ProtoMessage() {}
 
 func (x *TakeOutcome) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[59]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[60]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5737,7 +5830,7 @@ func (x *TakeOutcome) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TakeOutcome.ProtoReflect.Descriptor instead.
 func (*TakeOutcome) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{59}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{60}
 }
 
 func (x *TakeOutcome) GetLease() uint64 {
@@ -5781,7 +5874,7 @@ type SettleResult struct {
 
 func (x *SettleResult) Reset() {
 	*x = SettleResult{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[60]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[61]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5793,7 +5886,7 @@ func (x *SettleResult) String() string {
 func (*SettleResult) ProtoMessage() {}
 
 func (x *SettleResult) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[60]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[61]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5806,7 +5899,7 @@ func (x *SettleResult) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SettleResult.ProtoReflect.Descriptor instead.
 func (*SettleResult) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{60}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{61}
 }
 
 func (x *SettleResult) GetTicket() uint64 {
@@ -5846,7 +5939,7 @@ type BrowseRequest struct {
 
 func (x *BrowseRequest) Reset() {
 	*x = BrowseRequest{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[61]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[62]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5858,7 +5951,7 @@ func (x *BrowseRequest) String() string {
 func (*BrowseRequest) ProtoMessage() {}
 
 func (x *BrowseRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[61]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[62]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5871,7 +5964,7 @@ func (x *BrowseRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BrowseRequest.ProtoReflect.Descriptor instead.
 func (*BrowseRequest) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{61}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{62}
 }
 
 func (x *BrowseRequest) GetEndpoint() string {
@@ -5971,7 +6064,7 @@ type BrowseResponse struct {
 
 func (x *BrowseResponse) Reset() {
 	*x = BrowseResponse{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[62]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[63]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5983,7 +6076,7 @@ func (x *BrowseResponse) String() string {
 func (*BrowseResponse) ProtoMessage() {}
 
 func (x *BrowseResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[62]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[63]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5996,7 +6089,7 @@ func (x *BrowseResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BrowseResponse.ProtoReflect.Descriptor instead.
 func (*BrowseResponse) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{62}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{63}
 }
 
 func (x *BrowseResponse) GetOpened() *BrowseOpened {
@@ -6043,7 +6136,7 @@ type BrowseOpened struct {
 
 func (x *BrowseOpened) Reset() {
 	*x = BrowseOpened{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[63]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[64]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6055,7 +6148,7 @@ func (x *BrowseOpened) String() string {
 func (*BrowseOpened) ProtoMessage() {}
 
 func (x *BrowseOpened) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[63]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[64]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6068,7 +6161,7 @@ func (x *BrowseOpened) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BrowseOpened.ProtoReflect.Descriptor instead.
 func (*BrowseOpened) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{63}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{64}
 }
 
 func (x *BrowseOpened) GetServer() string {
@@ -6136,7 +6229,7 @@ type GetRealmRequest struct {
 
 func (x *GetRealmRequest) Reset() {
 	*x = GetRealmRequest{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[64]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[65]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6148,7 +6241,7 @@ func (x *GetRealmRequest) String() string {
 func (*GetRealmRequest) ProtoMessage() {}
 
 func (x *GetRealmRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[64]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[65]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6161,7 +6254,7 @@ func (x *GetRealmRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetRealmRequest.ProtoReflect.Descriptor instead.
 func (*GetRealmRequest) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{64}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{65}
 }
 
 func (x *GetRealmRequest) GetRevision() uint64 {
@@ -6184,7 +6277,7 @@ type GetRealmResponse struct {
 
 func (x *GetRealmResponse) Reset() {
 	*x = GetRealmResponse{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[65]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[66]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6196,7 +6289,7 @@ func (x *GetRealmResponse) String() string {
 func (*GetRealmResponse) ProtoMessage() {}
 
 func (x *GetRealmResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[65]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[66]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6209,7 +6302,7 @@ func (x *GetRealmResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetRealmResponse.ProtoReflect.Descriptor instead.
 func (*GetRealmResponse) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{65}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{66}
 }
 
 func (x *GetRealmResponse) GetRevision() uint64 {
@@ -6257,7 +6350,7 @@ type PlanRealmRequest struct {
 
 func (x *PlanRealmRequest) Reset() {
 	*x = PlanRealmRequest{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[66]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[67]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6269,7 +6362,7 @@ func (x *PlanRealmRequest) String() string {
 func (*PlanRealmRequest) ProtoMessage() {}
 
 func (x *PlanRealmRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[66]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[67]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6282,7 +6375,7 @@ func (x *PlanRealmRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PlanRealmRequest.ProtoReflect.Descriptor instead.
 func (*PlanRealmRequest) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{66}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{67}
 }
 
 func (x *PlanRealmRequest) GetDocument() []byte {
@@ -6310,7 +6403,7 @@ type PlanRealmResponse struct {
 
 func (x *PlanRealmResponse) Reset() {
 	*x = PlanRealmResponse{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[67]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[68]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6322,7 +6415,7 @@ func (x *PlanRealmResponse) String() string {
 func (*PlanRealmResponse) ProtoMessage() {}
 
 func (x *PlanRealmResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[67]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[68]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6335,7 +6428,7 @@ func (x *PlanRealmResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PlanRealmResponse.ProtoReflect.Descriptor instead.
 func (*PlanRealmResponse) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{67}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{68}
 }
 
 func (x *PlanRealmResponse) GetRevision() uint64 {
@@ -6372,7 +6465,7 @@ type Change struct {
 
 func (x *Change) Reset() {
 	*x = Change{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[68]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[69]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6384,7 +6477,7 @@ func (x *Change) String() string {
 func (*Change) ProtoMessage() {}
 
 func (x *Change) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[68]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[69]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6397,7 +6490,7 @@ func (x *Change) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Change.ProtoReflect.Descriptor instead.
 func (*Change) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{68}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{69}
 }
 
 func (x *Change) GetPath() string {
@@ -6451,7 +6544,7 @@ type Held struct {
 
 func (x *Held) Reset() {
 	*x = Held{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[69]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[70]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6463,7 +6556,7 @@ func (x *Held) String() string {
 func (*Held) ProtoMessage() {}
 
 func (x *Held) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[69]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[70]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6476,7 +6569,7 @@ func (x *Held) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Held.ProtoReflect.Descriptor instead.
 func (*Held) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{69}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{70}
 }
 
 func (x *Held) GetMessages() uint64 {
@@ -6538,7 +6631,7 @@ type HeldDurable struct {
 
 func (x *HeldDurable) Reset() {
 	*x = HeldDurable{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[70]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[71]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6550,7 +6643,7 @@ func (x *HeldDurable) String() string {
 func (*HeldDurable) ProtoMessage() {}
 
 func (x *HeldDurable) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[70]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[71]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6563,7 +6656,7 @@ func (x *HeldDurable) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HeldDurable.ProtoReflect.Descriptor instead.
 func (*HeldDurable) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{70}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{71}
 }
 
 func (x *HeldDurable) GetName() string {
@@ -6596,7 +6689,7 @@ type ApplyRealmRequest struct {
 
 func (x *ApplyRealmRequest) Reset() {
 	*x = ApplyRealmRequest{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[71]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[72]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6608,7 +6701,7 @@ func (x *ApplyRealmRequest) String() string {
 func (*ApplyRealmRequest) ProtoMessage() {}
 
 func (x *ApplyRealmRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[71]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[72]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6621,7 +6714,7 @@ func (x *ApplyRealmRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ApplyRealmRequest.ProtoReflect.Descriptor instead.
 func (*ApplyRealmRequest) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{71}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{72}
 }
 
 func (x *ApplyRealmRequest) GetDocument() []byte {
@@ -6692,7 +6785,7 @@ type ApplyRealmResponse struct {
 
 func (x *ApplyRealmResponse) Reset() {
 	*x = ApplyRealmResponse{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[72]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[73]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6704,7 +6797,7 @@ func (x *ApplyRealmResponse) String() string {
 func (*ApplyRealmResponse) ProtoMessage() {}
 
 func (x *ApplyRealmResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[72]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[73]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6717,7 +6810,7 @@ func (x *ApplyRealmResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ApplyRealmResponse.ProtoReflect.Descriptor instead.
 func (*ApplyRealmResponse) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{72}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{73}
 }
 
 func (x *ApplyRealmResponse) GetRevision() uint64 {
@@ -6758,7 +6851,7 @@ type RealmHistoryRequest struct {
 
 func (x *RealmHistoryRequest) Reset() {
 	*x = RealmHistoryRequest{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[73]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[74]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6770,7 +6863,7 @@ func (x *RealmHistoryRequest) String() string {
 func (*RealmHistoryRequest) ProtoMessage() {}
 
 func (x *RealmHistoryRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[73]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[74]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6783,7 +6876,7 @@ func (x *RealmHistoryRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RealmHistoryRequest.ProtoReflect.Descriptor instead.
 func (*RealmHistoryRequest) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{73}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{74}
 }
 
 func (x *RealmHistoryRequest) GetBefore() uint64 {
@@ -6810,7 +6903,7 @@ type RealmHistoryResponse struct {
 
 func (x *RealmHistoryResponse) Reset() {
 	*x = RealmHistoryResponse{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[74]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[75]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6822,7 +6915,7 @@ func (x *RealmHistoryResponse) String() string {
 func (*RealmHistoryResponse) ProtoMessage() {}
 
 func (x *RealmHistoryResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[74]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[75]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6835,7 +6928,7 @@ func (x *RealmHistoryResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RealmHistoryResponse.ProtoReflect.Descriptor instead.
 func (*RealmHistoryResponse) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{74}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{75}
 }
 
 func (x *RealmHistoryResponse) GetRevisions() []*RealmRevision {
@@ -6866,7 +6959,7 @@ type RealmRevision struct {
 
 func (x *RealmRevision) Reset() {
 	*x = RealmRevision{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[75]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[76]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6878,7 +6971,7 @@ func (x *RealmRevision) String() string {
 func (*RealmRevision) ProtoMessage() {}
 
 func (x *RealmRevision) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[75]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[76]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6891,7 +6984,7 @@ func (x *RealmRevision) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RealmRevision.ProtoReflect.Descriptor instead.
 func (*RealmRevision) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{75}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{76}
 }
 
 func (x *RealmRevision) GetRevision() uint64 {
@@ -6947,7 +7040,7 @@ type LockRealmRequest struct {
 
 func (x *LockRealmRequest) Reset() {
 	*x = LockRealmRequest{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[76]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[77]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6959,7 +7052,7 @@ func (x *LockRealmRequest) String() string {
 func (*LockRealmRequest) ProtoMessage() {}
 
 func (x *LockRealmRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[76]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[77]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6972,7 +7065,7 @@ func (x *LockRealmRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LockRealmRequest.ProtoReflect.Descriptor instead.
 func (*LockRealmRequest) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{76}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{77}
 }
 
 func (x *LockRealmRequest) GetOwner() string {
@@ -7005,7 +7098,7 @@ type LockRealmResponse struct {
 
 func (x *LockRealmResponse) Reset() {
 	*x = LockRealmResponse{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[77]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[78]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7017,7 +7110,7 @@ func (x *LockRealmResponse) String() string {
 func (*LockRealmResponse) ProtoMessage() {}
 
 func (x *LockRealmResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[77]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[78]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7030,7 +7123,7 @@ func (x *LockRealmResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LockRealmResponse.ProtoReflect.Descriptor instead.
 func (*LockRealmResponse) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{77}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{78}
 }
 
 func (x *LockRealmResponse) GetLock() *RealmLock {
@@ -7051,7 +7144,7 @@ type RealmLock struct {
 
 func (x *RealmLock) Reset() {
 	*x = RealmLock{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[78]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[79]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7063,7 +7156,7 @@ func (x *RealmLock) String() string {
 func (*RealmLock) ProtoMessage() {}
 
 func (x *RealmLock) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[78]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[79]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7076,7 +7169,7 @@ func (x *RealmLock) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RealmLock.ProtoReflect.Descriptor instead.
 func (*RealmLock) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{78}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{79}
 }
 
 func (x *RealmLock) GetOwner() string {
@@ -7110,7 +7203,7 @@ type UnlockRealmRequest struct {
 
 func (x *UnlockRealmRequest) Reset() {
 	*x = UnlockRealmRequest{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[79]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[80]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7122,7 +7215,7 @@ func (x *UnlockRealmRequest) String() string {
 func (*UnlockRealmRequest) ProtoMessage() {}
 
 func (x *UnlockRealmRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[79]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[80]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7135,7 +7228,7 @@ func (x *UnlockRealmRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UnlockRealmRequest.ProtoReflect.Descriptor instead.
 func (*UnlockRealmRequest) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{79}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{80}
 }
 
 func (x *UnlockRealmRequest) GetOwner() string {
@@ -7160,7 +7253,7 @@ type UnlockRealmResponse struct {
 
 func (x *UnlockRealmResponse) Reset() {
 	*x = UnlockRealmResponse{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[80]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[81]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7172,7 +7265,7 @@ func (x *UnlockRealmResponse) String() string {
 func (*UnlockRealmResponse) ProtoMessage() {}
 
 func (x *UnlockRealmResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[80]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[81]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7185,7 +7278,7 @@ func (x *UnlockRealmResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UnlockRealmResponse.ProtoReflect.Descriptor instead.
 func (*UnlockRealmResponse) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{80}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{81}
 }
 
 type SuspendClusterRequest struct {
@@ -7197,7 +7290,7 @@ type SuspendClusterRequest struct {
 
 func (x *SuspendClusterRequest) Reset() {
 	*x = SuspendClusterRequest{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[81]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[82]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7209,7 +7302,7 @@ func (x *SuspendClusterRequest) String() string {
 func (*SuspendClusterRequest) ProtoMessage() {}
 
 func (x *SuspendClusterRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[81]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[82]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7222,7 +7315,7 @@ func (x *SuspendClusterRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SuspendClusterRequest.ProtoReflect.Descriptor instead.
 func (*SuspendClusterRequest) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{81}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{82}
 }
 
 func (x *SuspendClusterRequest) GetCluster() string {
@@ -7241,7 +7334,7 @@ type SuspendClusterResponse struct {
 
 func (x *SuspendClusterResponse) Reset() {
 	*x = SuspendClusterResponse{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[82]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[83]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7253,7 +7346,7 @@ func (x *SuspendClusterResponse) String() string {
 func (*SuspendClusterResponse) ProtoMessage() {}
 
 func (x *SuspendClusterResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[82]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[83]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7266,7 +7359,7 @@ func (x *SuspendClusterResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SuspendClusterResponse.ProtoReflect.Descriptor instead.
 func (*SuspendClusterResponse) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{82}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{83}
 }
 
 func (x *SuspendClusterResponse) GetRecalled() uint64 {
@@ -7285,7 +7378,7 @@ type ResumeClusterRequest struct {
 
 func (x *ResumeClusterRequest) Reset() {
 	*x = ResumeClusterRequest{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[83]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[84]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7297,7 +7390,7 @@ func (x *ResumeClusterRequest) String() string {
 func (*ResumeClusterRequest) ProtoMessage() {}
 
 func (x *ResumeClusterRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[83]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[84]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7310,7 +7403,7 @@ func (x *ResumeClusterRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResumeClusterRequest.ProtoReflect.Descriptor instead.
 func (*ResumeClusterRequest) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{83}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{84}
 }
 
 func (x *ResumeClusterRequest) GetCluster() string {
@@ -7328,7 +7421,7 @@ type ResumeClusterResponse struct {
 
 func (x *ResumeClusterResponse) Reset() {
 	*x = ResumeClusterResponse{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[84]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[85]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7340,7 +7433,7 @@ func (x *ResumeClusterResponse) String() string {
 func (*ResumeClusterResponse) ProtoMessage() {}
 
 func (x *ResumeClusterResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[84]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[85]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7353,7 +7446,7 @@ func (x *ResumeClusterResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResumeClusterResponse.ProtoReflect.Descriptor instead.
 func (*ResumeClusterResponse) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{84}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{85}
 }
 
 type SetReadOnlyRequest struct {
@@ -7367,7 +7460,7 @@ type SetReadOnlyRequest struct {
 
 func (x *SetReadOnlyRequest) Reset() {
 	*x = SetReadOnlyRequest{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[85]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[86]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7379,7 +7472,7 @@ func (x *SetReadOnlyRequest) String() string {
 func (*SetReadOnlyRequest) ProtoMessage() {}
 
 func (x *SetReadOnlyRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[85]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[86]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7392,7 +7485,7 @@ func (x *SetReadOnlyRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetReadOnlyRequest.ProtoReflect.Descriptor instead.
 func (*SetReadOnlyRequest) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{85}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{86}
 }
 
 func (x *SetReadOnlyRequest) GetCluster() string {
@@ -7426,7 +7519,7 @@ type SetReadOnlyResponse struct {
 
 func (x *SetReadOnlyResponse) Reset() {
 	*x = SetReadOnlyResponse{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[86]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[87]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7438,7 +7531,7 @@ func (x *SetReadOnlyResponse) String() string {
 func (*SetReadOnlyResponse) ProtoMessage() {}
 
 func (x *SetReadOnlyResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[86]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[87]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7451,7 +7544,7 @@ func (x *SetReadOnlyResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetReadOnlyResponse.ProtoReflect.Descriptor instead.
 func (*SetReadOnlyResponse) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{86}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{87}
 }
 
 func (x *SetReadOnlyResponse) GetUntil() string {
@@ -7478,7 +7571,7 @@ type PauseLinkRequest struct {
 
 func (x *PauseLinkRequest) Reset() {
 	*x = PauseLinkRequest{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[87]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[88]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7490,7 +7583,7 @@ func (x *PauseLinkRequest) String() string {
 func (*PauseLinkRequest) ProtoMessage() {}
 
 func (x *PauseLinkRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[87]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[88]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7503,7 +7596,7 @@ func (x *PauseLinkRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PauseLinkRequest.ProtoReflect.Descriptor instead.
 func (*PauseLinkRequest) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{87}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{88}
 }
 
 func (x *PauseLinkRequest) GetLink() string {
@@ -7529,7 +7622,7 @@ type PauseLinkResponse struct {
 
 func (x *PauseLinkResponse) Reset() {
 	*x = PauseLinkResponse{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[88]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[89]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7541,7 +7634,7 @@ func (x *PauseLinkResponse) String() string {
 func (*PauseLinkResponse) ProtoMessage() {}
 
 func (x *PauseLinkResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[88]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[89]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7554,7 +7647,7 @@ func (x *PauseLinkResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PauseLinkResponse.ProtoReflect.Descriptor instead.
 func (*PauseLinkResponse) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{88}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{89}
 }
 
 func (x *PauseLinkResponse) GetWarnings() []string {
@@ -7574,7 +7667,7 @@ type LeadClusterRequest struct {
 
 func (x *LeadClusterRequest) Reset() {
 	*x = LeadClusterRequest{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[89]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[90]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7586,7 +7679,7 @@ func (x *LeadClusterRequest) String() string {
 func (*LeadClusterRequest) ProtoMessage() {}
 
 func (x *LeadClusterRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[89]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[90]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7599,7 +7692,7 @@ func (x *LeadClusterRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LeadClusterRequest.ProtoReflect.Descriptor instead.
 func (*LeadClusterRequest) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{89}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{90}
 }
 
 func (x *LeadClusterRequest) GetCluster() string {
@@ -7626,7 +7719,7 @@ type LeadClusterResponse struct {
 
 func (x *LeadClusterResponse) Reset() {
 	*x = LeadClusterResponse{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[90]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[91]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7638,7 +7731,7 @@ func (x *LeadClusterResponse) String() string {
 func (*LeadClusterResponse) ProtoMessage() {}
 
 func (x *LeadClusterResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[90]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[91]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7651,7 +7744,7 @@ func (x *LeadClusterResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LeadClusterResponse.ProtoReflect.Descriptor instead.
 func (*LeadClusterResponse) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{90}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{91}
 }
 
 func (x *LeadClusterResponse) GetServer() string {
@@ -7677,7 +7770,7 @@ type VerifyClusterRequest struct {
 
 func (x *VerifyClusterRequest) Reset() {
 	*x = VerifyClusterRequest{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[91]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[92]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7689,7 +7782,7 @@ func (x *VerifyClusterRequest) String() string {
 func (*VerifyClusterRequest) ProtoMessage() {}
 
 func (x *VerifyClusterRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[91]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[92]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7702,7 +7795,7 @@ func (x *VerifyClusterRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VerifyClusterRequest.ProtoReflect.Descriptor instead.
 func (*VerifyClusterRequest) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{91}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{92}
 }
 
 func (x *VerifyClusterRequest) GetCluster() string {
@@ -7722,7 +7815,7 @@ type VerifyClusterResponse struct {
 
 func (x *VerifyClusterResponse) Reset() {
 	*x = VerifyClusterResponse{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[92]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[93]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7734,7 +7827,7 @@ func (x *VerifyClusterResponse) String() string {
 func (*VerifyClusterResponse) ProtoMessage() {}
 
 func (x *VerifyClusterResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[92]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[93]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7747,7 +7840,7 @@ func (x *VerifyClusterResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VerifyClusterResponse.ProtoReflect.Descriptor instead.
 func (*VerifyClusterResponse) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{92}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{93}
 }
 
 func (x *VerifyClusterResponse) GetReplicas() []*VerifiedReplica {
@@ -7784,7 +7877,7 @@ type VerifiedReplica struct {
 
 func (x *VerifiedReplica) Reset() {
 	*x = VerifiedReplica{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[93]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[94]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7796,7 +7889,7 @@ func (x *VerifiedReplica) String() string {
 func (*VerifiedReplica) ProtoMessage() {}
 
 func (x *VerifiedReplica) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[93]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[94]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7809,7 +7902,7 @@ func (x *VerifiedReplica) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VerifiedReplica.ProtoReflect.Descriptor instead.
 func (*VerifiedReplica) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{93}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{94}
 }
 
 func (x *VerifiedReplica) GetCluster() string {
@@ -7913,7 +8006,7 @@ type SaveClusterRequest struct {
 
 func (x *SaveClusterRequest) Reset() {
 	*x = SaveClusterRequest{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[94]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[95]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7925,7 +8018,7 @@ func (x *SaveClusterRequest) String() string {
 func (*SaveClusterRequest) ProtoMessage() {}
 
 func (x *SaveClusterRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[94]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[95]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7938,7 +8031,7 @@ func (x *SaveClusterRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SaveClusterRequest.ProtoReflect.Descriptor instead.
 func (*SaveClusterRequest) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{94}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{95}
 }
 
 func (x *SaveClusterRequest) GetCluster() string {
@@ -8002,7 +8095,7 @@ type SaveClusterResponse struct {
 
 func (x *SaveClusterResponse) Reset() {
 	*x = SaveClusterResponse{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[95]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[96]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8014,7 +8107,7 @@ func (x *SaveClusterResponse) String() string {
 func (*SaveClusterResponse) ProtoMessage() {}
 
 func (x *SaveClusterResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[95]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[96]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8027,7 +8120,7 @@ func (x *SaveClusterResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SaveClusterResponse.ProtoReflect.Descriptor instead.
 func (*SaveClusterResponse) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{95}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{96}
 }
 
 func (x *SaveClusterResponse) GetProgress() *StateProgress {
@@ -8063,7 +8156,7 @@ type StateProgress struct {
 
 func (x *StateProgress) Reset() {
 	*x = StateProgress{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[96]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[97]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8075,7 +8168,7 @@ func (x *StateProgress) String() string {
 func (*StateProgress) ProtoMessage() {}
 
 func (x *StateProgress) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[96]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[97]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8088,7 +8181,7 @@ func (x *StateProgress) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StateProgress.ProtoReflect.Descriptor instead.
 func (*StateProgress) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{96}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{97}
 }
 
 func (x *StateProgress) GetBytes() uint64 {
@@ -8127,7 +8220,7 @@ type StateSaved struct {
 
 func (x *StateSaved) Reset() {
 	*x = StateSaved{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[97]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[98]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8139,7 +8232,7 @@ func (x *StateSaved) String() string {
 func (*StateSaved) ProtoMessage() {}
 
 func (x *StateSaved) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[97]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[98]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8152,7 +8245,7 @@ func (x *StateSaved) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StateSaved.ProtoReflect.Descriptor instead.
 func (*StateSaved) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{97}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{98}
 }
 
 func (x *StateSaved) GetServer() string {
@@ -8216,7 +8309,7 @@ type LoadClusterRequest struct {
 
 func (x *LoadClusterRequest) Reset() {
 	*x = LoadClusterRequest{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[98]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[99]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8228,7 +8321,7 @@ func (x *LoadClusterRequest) String() string {
 func (*LoadClusterRequest) ProtoMessage() {}
 
 func (x *LoadClusterRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[98]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[99]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8241,7 +8334,7 @@ func (x *LoadClusterRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LoadClusterRequest.ProtoReflect.Descriptor instead.
 func (*LoadClusterRequest) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{98}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{99}
 }
 
 func (x *LoadClusterRequest) GetOpen() *LoadOpen {
@@ -8279,7 +8372,7 @@ type LoadOpen struct {
 
 func (x *LoadOpen) Reset() {
 	*x = LoadOpen{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[99]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[100]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8291,7 +8384,7 @@ func (x *LoadOpen) String() string {
 func (*LoadOpen) ProtoMessage() {}
 
 func (x *LoadOpen) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[99]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[100]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8304,7 +8397,7 @@ func (x *LoadOpen) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LoadOpen.ProtoReflect.Descriptor instead.
 func (*LoadOpen) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{99}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{100}
 }
 
 func (x *LoadOpen) GetCluster() string {
@@ -8361,7 +8454,7 @@ type LoadClusterResponse struct {
 
 func (x *LoadClusterResponse) Reset() {
 	*x = LoadClusterResponse{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[100]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[101]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8373,7 +8466,7 @@ func (x *LoadClusterResponse) String() string {
 func (*LoadClusterResponse) ProtoMessage() {}
 
 func (x *LoadClusterResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[100]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[101]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8386,7 +8479,7 @@ func (x *LoadClusterResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LoadClusterResponse.ProtoReflect.Descriptor instead.
 func (*LoadClusterResponse) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{100}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{101}
 }
 
 func (x *LoadClusterResponse) GetProgress() *StateProgress {
@@ -8420,7 +8513,7 @@ type LoadVerified struct {
 
 func (x *LoadVerified) Reset() {
 	*x = LoadVerified{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[101]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[102]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8432,7 +8525,7 @@ func (x *LoadVerified) String() string {
 func (*LoadVerified) ProtoMessage() {}
 
 func (x *LoadVerified) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[101]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[102]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8445,7 +8538,7 @@ func (x *LoadVerified) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LoadVerified.ProtoReflect.Descriptor instead.
 func (*LoadVerified) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{101}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{102}
 }
 
 func (x *LoadVerified) GetLoad() uint64 {
@@ -8476,7 +8569,7 @@ type StateLoaded struct {
 
 func (x *StateLoaded) Reset() {
 	*x = StateLoaded{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[102]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[103]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8488,7 +8581,7 @@ func (x *StateLoaded) String() string {
 func (*StateLoaded) ProtoMessage() {}
 
 func (x *StateLoaded) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[102]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[103]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8501,7 +8594,7 @@ func (x *StateLoaded) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StateLoaded.ProtoReflect.Descriptor instead.
 func (*StateLoaded) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{102}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{103}
 }
 
 func (x *StateLoaded) GetStateHash() string {
@@ -8559,7 +8652,7 @@ type StoreLoaded struct {
 
 func (x *StoreLoaded) Reset() {
 	*x = StoreLoaded{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[103]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[104]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8571,7 +8664,7 @@ func (x *StoreLoaded) String() string {
 func (*StoreLoaded) ProtoMessage() {}
 
 func (x *StoreLoaded) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[103]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[104]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8584,7 +8677,7 @@ func (x *StoreLoaded) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StoreLoaded.ProtoReflect.Descriptor instead.
 func (*StoreLoaded) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{103}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{104}
 }
 
 func (x *StoreLoaded) GetName() string {
@@ -8631,7 +8724,7 @@ type ReadStateRequest struct {
 
 func (x *ReadStateRequest) Reset() {
 	*x = ReadStateRequest{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[104]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[105]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8643,7 +8736,7 @@ func (x *ReadStateRequest) String() string {
 func (*ReadStateRequest) ProtoMessage() {}
 
 func (x *ReadStateRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[104]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[105]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8656,7 +8749,7 @@ func (x *ReadStateRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadStateRequest.ProtoReflect.Descriptor instead.
 func (*ReadStateRequest) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{104}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{105}
 }
 
 func (x *ReadStateRequest) GetName() string {
@@ -8675,7 +8768,7 @@ type ReadStateResponse struct {
 
 func (x *ReadStateResponse) Reset() {
 	*x = ReadStateResponse{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[105]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[106]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8687,7 +8780,7 @@ func (x *ReadStateResponse) String() string {
 func (*ReadStateResponse) ProtoMessage() {}
 
 func (x *ReadStateResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[105]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[106]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8700,7 +8793,7 @@ func (x *ReadStateResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadStateResponse.ProtoReflect.Descriptor instead.
 func (*ReadStateResponse) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{105}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{106}
 }
 
 func (x *ReadStateResponse) GetChunk() []byte {
@@ -8719,7 +8812,7 @@ type MarkLoadedRequest struct {
 
 func (x *MarkLoadedRequest) Reset() {
 	*x = MarkLoadedRequest{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[106]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[107]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8731,7 +8824,7 @@ func (x *MarkLoadedRequest) String() string {
 func (*MarkLoadedRequest) ProtoMessage() {}
 
 func (x *MarkLoadedRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[106]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[107]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8744,7 +8837,7 @@ func (x *MarkLoadedRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MarkLoadedRequest.ProtoReflect.Descriptor instead.
 func (*MarkLoadedRequest) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{106}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{107}
 }
 
 func (x *MarkLoadedRequest) GetName() string {
@@ -8763,7 +8856,7 @@ type MarkLoadedResponse struct {
 
 func (x *MarkLoadedResponse) Reset() {
 	*x = MarkLoadedResponse{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[107]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[108]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8775,7 +8868,7 @@ func (x *MarkLoadedResponse) String() string {
 func (*MarkLoadedResponse) ProtoMessage() {}
 
 func (x *MarkLoadedResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[107]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[108]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8788,7 +8881,7 @@ func (x *MarkLoadedResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MarkLoadedResponse.ProtoReflect.Descriptor instead.
 func (*MarkLoadedResponse) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{107}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{108}
 }
 
 func (x *MarkLoadedResponse) GetName() string {
@@ -8807,7 +8900,7 @@ type DiscardStateRequest struct {
 
 func (x *DiscardStateRequest) Reset() {
 	*x = DiscardStateRequest{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[108]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[109]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8819,7 +8912,7 @@ func (x *DiscardStateRequest) String() string {
 func (*DiscardStateRequest) ProtoMessage() {}
 
 func (x *DiscardStateRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[108]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[109]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8832,7 +8925,7 @@ func (x *DiscardStateRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DiscardStateRequest.ProtoReflect.Descriptor instead.
 func (*DiscardStateRequest) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{108}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{109}
 }
 
 func (x *DiscardStateRequest) GetName() string {
@@ -8850,7 +8943,7 @@ type DiscardStateResponse struct {
 
 func (x *DiscardStateResponse) Reset() {
 	*x = DiscardStateResponse{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[109]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[110]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8862,7 +8955,7 @@ func (x *DiscardStateResponse) String() string {
 func (*DiscardStateResponse) ProtoMessage() {}
 
 func (x *DiscardStateResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[109]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[110]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8875,7 +8968,7 @@ func (x *DiscardStateResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DiscardStateResponse.ProtoReflect.Descriptor instead.
 func (*DiscardStateResponse) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{109}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{110}
 }
 
 type ForceQuorumRequest struct {
@@ -8889,7 +8982,7 @@ type ForceQuorumRequest struct {
 
 func (x *ForceQuorumRequest) Reset() {
 	*x = ForceQuorumRequest{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[110]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[111]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8901,7 +8994,7 @@ func (x *ForceQuorumRequest) String() string {
 func (*ForceQuorumRequest) ProtoMessage() {}
 
 func (x *ForceQuorumRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[110]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[111]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8914,7 +9007,7 @@ func (x *ForceQuorumRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ForceQuorumRequest.ProtoReflect.Descriptor instead.
 func (*ForceQuorumRequest) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{110}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{111}
 }
 
 func (x *ForceQuorumRequest) GetCluster() string {
@@ -8949,7 +9042,7 @@ type ForceQuorumResponse struct {
 
 func (x *ForceQuorumResponse) Reset() {
 	*x = ForceQuorumResponse{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[111]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[112]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8961,7 +9054,7 @@ func (x *ForceQuorumResponse) String() string {
 func (*ForceQuorumResponse) ProtoMessage() {}
 
 func (x *ForceQuorumResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[111]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[112]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8974,7 +9067,7 @@ func (x *ForceQuorumResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ForceQuorumResponse.ProtoReflect.Descriptor instead.
 func (*ForceQuorumResponse) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{111}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{112}
 }
 
 func (x *ForceQuorumResponse) GetMembers() []*QuorumMember {
@@ -9011,7 +9104,7 @@ type QuorumMember struct {
 
 func (x *QuorumMember) Reset() {
 	*x = QuorumMember{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[112]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[113]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9023,7 +9116,7 @@ func (x *QuorumMember) String() string {
 func (*QuorumMember) ProtoMessage() {}
 
 func (x *QuorumMember) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[112]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[113]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9036,7 +9129,7 @@ func (x *QuorumMember) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use QuorumMember.ProtoReflect.Descriptor instead.
 func (*QuorumMember) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{112}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{113}
 }
 
 func (x *QuorumMember) GetName() string {
@@ -9082,7 +9175,7 @@ type ListSitesRequest struct {
 
 func (x *ListSitesRequest) Reset() {
 	*x = ListSitesRequest{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[113]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[114]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9094,7 +9187,7 @@ func (x *ListSitesRequest) String() string {
 func (*ListSitesRequest) ProtoMessage() {}
 
 func (x *ListSitesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[113]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[114]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9107,7 +9200,7 @@ func (x *ListSitesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListSitesRequest.ProtoReflect.Descriptor instead.
 func (*ListSitesRequest) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{113}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{114}
 }
 
 type ListSitesResponse struct {
@@ -9125,7 +9218,7 @@ type ListSitesResponse struct {
 
 func (x *ListSitesResponse) Reset() {
 	*x = ListSitesResponse{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[114]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[115]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9137,7 +9230,7 @@ func (x *ListSitesResponse) String() string {
 func (*ListSitesResponse) ProtoMessage() {}
 
 func (x *ListSitesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[114]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[115]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9150,7 +9243,7 @@ func (x *ListSitesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListSitesResponse.ProtoReflect.Descriptor instead.
 func (*ListSitesResponse) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{114}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{115}
 }
 
 func (x *ListSitesResponse) GetRealm() string {
@@ -9215,7 +9308,7 @@ type SiteStatus struct {
 
 func (x *SiteStatus) Reset() {
 	*x = SiteStatus{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[115]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[116]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9227,7 +9320,7 @@ func (x *SiteStatus) String() string {
 func (*SiteStatus) ProtoMessage() {}
 
 func (x *SiteStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[115]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[116]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9240,7 +9333,7 @@ func (x *SiteStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SiteStatus.ProtoReflect.Descriptor instead.
 func (*SiteStatus) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{115}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{116}
 }
 
 func (x *SiteStatus) GetName() string {
@@ -9291,7 +9384,7 @@ type SiteServer struct {
 
 func (x *SiteServer) Reset() {
 	*x = SiteServer{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[116]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[117]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9303,7 +9396,7 @@ func (x *SiteServer) String() string {
 func (*SiteServer) ProtoMessage() {}
 
 func (x *SiteServer) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[116]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[117]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9316,7 +9409,7 @@ func (x *SiteServer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SiteServer.ProtoReflect.Descriptor instead.
 func (*SiteServer) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{116}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{117}
 }
 
 func (x *SiteServer) GetName() string {
@@ -9388,7 +9481,7 @@ type ClusterSites struct {
 
 func (x *ClusterSites) Reset() {
 	*x = ClusterSites{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[117]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[118]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9400,7 +9493,7 @@ func (x *ClusterSites) String() string {
 func (*ClusterSites) ProtoMessage() {}
 
 func (x *ClusterSites) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[117]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[118]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9413,7 +9506,7 @@ func (x *ClusterSites) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ClusterSites.ProtoReflect.Descriptor instead.
 func (*ClusterSites) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{117}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{118}
 }
 
 func (x *ClusterSites) GetCluster() string {
@@ -9590,7 +9683,7 @@ type SwitchSiteRequest struct {
 
 func (x *SwitchSiteRequest) Reset() {
 	*x = SwitchSiteRequest{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[118]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[119]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9602,7 +9695,7 @@ func (x *SwitchSiteRequest) String() string {
 func (*SwitchSiteRequest) ProtoMessage() {}
 
 func (x *SwitchSiteRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[118]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[119]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9615,7 +9708,7 @@ func (x *SwitchSiteRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SwitchSiteRequest.ProtoReflect.Descriptor instead.
 func (*SwitchSiteRequest) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{118}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{119}
 }
 
 func (x *SwitchSiteRequest) GetSite() string {
@@ -9665,7 +9758,7 @@ type SwitchSiteResponse struct {
 
 func (x *SwitchSiteResponse) Reset() {
 	*x = SwitchSiteResponse{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[119]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[120]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9677,7 +9770,7 @@ func (x *SwitchSiteResponse) String() string {
 func (*SwitchSiteResponse) ProtoMessage() {}
 
 func (x *SwitchSiteResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[119]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[120]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9690,7 +9783,7 @@ func (x *SwitchSiteResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SwitchSiteResponse.ProtoReflect.Descriptor instead.
 func (*SwitchSiteResponse) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{119}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{120}
 }
 
 func (x *SwitchSiteResponse) GetRevision() uint64 {
@@ -9734,7 +9827,7 @@ type PromoteSiteRequest struct {
 
 func (x *PromoteSiteRequest) Reset() {
 	*x = PromoteSiteRequest{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[120]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[121]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9746,7 +9839,7 @@ func (x *PromoteSiteRequest) String() string {
 func (*PromoteSiteRequest) ProtoMessage() {}
 
 func (x *PromoteSiteRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[120]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[121]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9759,7 +9852,7 @@ func (x *PromoteSiteRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PromoteSiteRequest.ProtoReflect.Descriptor instead.
 func (*PromoteSiteRequest) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{120}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{121}
 }
 
 func (x *PromoteSiteRequest) GetSite() string {
@@ -9813,7 +9906,7 @@ type PromoteSiteResponse struct {
 
 func (x *PromoteSiteResponse) Reset() {
 	*x = PromoteSiteResponse{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[121]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[122]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9825,7 +9918,7 @@ func (x *PromoteSiteResponse) String() string {
 func (*PromoteSiteResponse) ProtoMessage() {}
 
 func (x *PromoteSiteResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[121]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[122]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9838,7 +9931,7 @@ func (x *PromoteSiteResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PromoteSiteResponse.ProtoReflect.Descriptor instead.
 func (*PromoteSiteResponse) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{121}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{122}
 }
 
 func (x *PromoteSiteResponse) GetRealm() string {
@@ -9920,7 +10013,7 @@ type PromotedCluster struct {
 
 func (x *PromotedCluster) Reset() {
 	*x = PromotedCluster{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[122]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[123]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9932,7 +10025,7 @@ func (x *PromotedCluster) String() string {
 func (*PromotedCluster) ProtoMessage() {}
 
 func (x *PromotedCluster) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[122]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[123]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9945,7 +10038,7 @@ func (x *PromotedCluster) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PromotedCluster.ProtoReflect.Descriptor instead.
 func (*PromotedCluster) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{122}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{123}
 }
 
 func (x *PromotedCluster) GetCluster() string {
@@ -10049,7 +10142,7 @@ type ReleaseSiteRequest struct {
 
 func (x *ReleaseSiteRequest) Reset() {
 	*x = ReleaseSiteRequest{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[123]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[124]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10061,7 +10154,7 @@ func (x *ReleaseSiteRequest) String() string {
 func (*ReleaseSiteRequest) ProtoMessage() {}
 
 func (x *ReleaseSiteRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[123]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[124]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10074,7 +10167,7 @@ func (x *ReleaseSiteRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReleaseSiteRequest.ProtoReflect.Descriptor instead.
 func (*ReleaseSiteRequest) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{123}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{124}
 }
 
 func (x *ReleaseSiteRequest) GetSite() string {
@@ -10102,7 +10195,7 @@ type ReleaseSiteResponse struct {
 
 func (x *ReleaseSiteResponse) Reset() {
 	*x = ReleaseSiteResponse{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[124]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[125]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10114,7 +10207,7 @@ func (x *ReleaseSiteResponse) String() string {
 func (*ReleaseSiteResponse) ProtoMessage() {}
 
 func (x *ReleaseSiteResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[124]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[125]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10127,7 +10220,7 @@ func (x *ReleaseSiteResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReleaseSiteResponse.ProtoReflect.Descriptor instead.
 func (*ReleaseSiteResponse) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{124}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{125}
 }
 
 func (x *ReleaseSiteResponse) GetClusters() []string {
@@ -10164,7 +10257,7 @@ type SiteLostRequest struct {
 
 func (x *SiteLostRequest) Reset() {
 	*x = SiteLostRequest{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[125]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[126]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10176,7 +10269,7 @@ func (x *SiteLostRequest) String() string {
 func (*SiteLostRequest) ProtoMessage() {}
 
 func (x *SiteLostRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[125]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[126]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10189,7 +10282,7 @@ func (x *SiteLostRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SiteLostRequest.ProtoReflect.Descriptor instead.
 func (*SiteLostRequest) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{125}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{126}
 }
 
 func (x *SiteLostRequest) GetCluster() string {
@@ -10244,7 +10337,7 @@ type SiteLostResponse struct {
 
 func (x *SiteLostResponse) Reset() {
 	*x = SiteLostResponse{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[126]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[127]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10256,7 +10349,7 @@ func (x *SiteLostResponse) String() string {
 func (*SiteLostResponse) ProtoMessage() {}
 
 func (x *SiteLostResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[126]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[127]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10269,7 +10362,7 @@ func (x *SiteLostResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SiteLostResponse.ProtoReflect.Descriptor instead.
 func (*SiteLostResponse) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{126}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{127}
 }
 
 func (x *SiteLostResponse) GetSource() *LostSource {
@@ -10342,7 +10435,7 @@ type LostSource struct {
 
 func (x *LostSource) Reset() {
 	*x = LostSource{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[127]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[128]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10354,7 +10447,7 @@ func (x *LostSource) String() string {
 func (*LostSource) ProtoMessage() {}
 
 func (x *LostSource) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[127]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[128]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10367,7 +10460,7 @@ func (x *LostSource) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LostSource.ProtoReflect.Descriptor instead.
 func (*LostSource) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{127}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{128}
 }
 
 func (x *LostSource) GetServer() string {
@@ -10421,7 +10514,7 @@ type Lost struct {
 
 func (x *Lost) Reset() {
 	*x = Lost{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[128]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[129]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10433,7 +10526,7 @@ func (x *Lost) String() string {
 func (*Lost) ProtoMessage() {}
 
 func (x *Lost) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[128]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[129]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10446,7 +10539,7 @@ func (x *Lost) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Lost.ProtoReflect.Descriptor instead.
 func (*Lost) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{128}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{129}
 }
 
 func (x *Lost) GetId() uint64 {
@@ -10511,7 +10604,7 @@ type RecoverMessagesRequest struct {
 
 func (x *RecoverMessagesRequest) Reset() {
 	*x = RecoverMessagesRequest{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[129]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[130]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10523,7 +10616,7 @@ func (x *RecoverMessagesRequest) String() string {
 func (*RecoverMessagesRequest) ProtoMessage() {}
 
 func (x *RecoverMessagesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[129]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[130]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10536,7 +10629,7 @@ func (x *RecoverMessagesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RecoverMessagesRequest.ProtoReflect.Descriptor instead.
 func (*RecoverMessagesRequest) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{129}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{130}
 }
 
 func (x *RecoverMessagesRequest) GetStore() string {
@@ -10588,7 +10681,7 @@ type RecoverMessagesResponse struct {
 
 func (x *RecoverMessagesResponse) Reset() {
 	*x = RecoverMessagesResponse{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[130]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[131]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10600,7 +10693,7 @@ func (x *RecoverMessagesResponse) String() string {
 func (*RecoverMessagesResponse) ProtoMessage() {}
 
 func (x *RecoverMessagesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[130]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[131]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10613,7 +10706,7 @@ func (x *RecoverMessagesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RecoverMessagesResponse.ProtoReflect.Descriptor instead.
 func (*RecoverMessagesResponse) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{130}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{131}
 }
 
 func (x *RecoverMessagesResponse) GetStored() uint64 {
@@ -10668,7 +10761,7 @@ type ListStoresRequest struct {
 
 func (x *ListStoresRequest) Reset() {
 	*x = ListStoresRequest{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[131]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[132]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10680,7 +10773,7 @@ func (x *ListStoresRequest) String() string {
 func (*ListStoresRequest) ProtoMessage() {}
 
 func (x *ListStoresRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[131]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[132]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10693,7 +10786,7 @@ func (x *ListStoresRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListStoresRequest.ProtoReflect.Descriptor instead.
 func (*ListStoresRequest) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{131}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{132}
 }
 
 func (x *ListStoresRequest) GetCluster() string {
@@ -10720,7 +10813,7 @@ type ListStoresResponse struct {
 
 func (x *ListStoresResponse) Reset() {
 	*x = ListStoresResponse{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[132]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[133]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10732,7 +10825,7 @@ func (x *ListStoresResponse) String() string {
 func (*ListStoresResponse) ProtoMessage() {}
 
 func (x *ListStoresResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[132]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[133]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10745,7 +10838,7 @@ func (x *ListStoresResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListStoresResponse.ProtoReflect.Descriptor instead.
 func (*ListStoresResponse) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{132}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{133}
 }
 
 func (x *ListStoresResponse) GetClusters() []string {
@@ -10790,7 +10883,7 @@ type StoreInfo struct {
 
 func (x *StoreInfo) Reset() {
 	*x = StoreInfo{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[133]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[134]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10802,7 +10895,7 @@ func (x *StoreInfo) String() string {
 func (*StoreInfo) ProtoMessage() {}
 
 func (x *StoreInfo) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[133]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[134]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10815,7 +10908,7 @@ func (x *StoreInfo) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StoreInfo.ProtoReflect.Descriptor instead.
 func (*StoreInfo) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{133}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{134}
 }
 
 func (x *StoreInfo) GetCluster() string {
@@ -10972,7 +11065,7 @@ type ListDurablesRequest struct {
 
 func (x *ListDurablesRequest) Reset() {
 	*x = ListDurablesRequest{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[134]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[135]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10984,7 +11077,7 @@ func (x *ListDurablesRequest) String() string {
 func (*ListDurablesRequest) ProtoMessage() {}
 
 func (x *ListDurablesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[134]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[135]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10997,7 +11090,7 @@ func (x *ListDurablesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListDurablesRequest.ProtoReflect.Descriptor instead.
 func (*ListDurablesRequest) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{134}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{135}
 }
 
 func (x *ListDurablesRequest) GetCluster() string {
@@ -11053,7 +11146,7 @@ type ListDurablesResponse struct {
 
 func (x *ListDurablesResponse) Reset() {
 	*x = ListDurablesResponse{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[135]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[136]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11065,7 +11158,7 @@ func (x *ListDurablesResponse) String() string {
 func (*ListDurablesResponse) ProtoMessage() {}
 
 func (x *ListDurablesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[135]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[136]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11078,7 +11171,7 @@ func (x *ListDurablesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListDurablesResponse.ProtoReflect.Descriptor instead.
 func (*ListDurablesResponse) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{135}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{136}
 }
 
 func (x *ListDurablesResponse) GetDurables() []*DurableInfo {
@@ -11133,7 +11226,7 @@ type DurableInfo struct {
 
 func (x *DurableInfo) Reset() {
 	*x = DurableInfo{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[136]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[137]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11145,7 +11238,7 @@ func (x *DurableInfo) String() string {
 func (*DurableInfo) ProtoMessage() {}
 
 func (x *DurableInfo) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[136]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[137]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11158,7 +11251,7 @@ func (x *DurableInfo) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DurableInfo.ProtoReflect.Descriptor instead.
 func (*DurableInfo) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{136}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{137}
 }
 
 func (x *DurableInfo) GetCluster() string {
@@ -11324,13 +11417,20 @@ type SubscriberInfo struct {
 	LastDispatchedId uint64 `protobuf:"varint,4,opt,name=last_dispatched_id,json=lastDispatchedId,proto3" json:"last_dispatched_id,omitempty"` // the leader has chosen this subscriber for it
 	LastSentId       uint64 `protobuf:"varint,5,opt,name=last_sent_id,json=lastSentId,proto3" json:"last_sent_id,omitempty"`                   // the leader has written it to the stream
 	LastAckedId      uint64 `protobuf:"varint,6,opt,name=last_acked_id,json=lastAckedId,proto3" json:"last_acked_id,omitempty"`
-	unknownFields    protoimpl.UnknownFields
-	sizeCache        protoimpl.SizeCache
+	// Instead of these three, for a worker, which takes messages under leases:
+	State         string `protobuf:"bytes,7,opt,name=state,proto3" json:"state,omitempty"` // waiting, working, idle or gone; unknown for the leases whose workers are not known
+	User          string `protobuf:"bytes,8,opt,name=user,proto3" json:"user,omitempty"`
+	Address       string `protobuf:"bytes,9,opt,name=address,proto3" json:"address,omitempty"`
+	LastCall      string `protobuf:"bytes,10,opt,name=last_call,json=lastCall,proto3" json:"last_call,omitempty"` // RFC 3339
+	Leases        uint64 `protobuf:"varint,11,opt,name=leases,proto3" json:"leases,omitempty"`
+	OldestId      uint64 `protobuf:"varint,12,opt,name=oldest_id,json=oldestId,proto3" json:"oldest_id,omitempty"` // of the messages that it holds
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *SubscriberInfo) Reset() {
 	*x = SubscriberInfo{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[137]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[138]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11342,7 +11442,7 @@ func (x *SubscriberInfo) String() string {
 func (*SubscriberInfo) ProtoMessage() {}
 
 func (x *SubscriberInfo) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[137]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[138]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11355,7 +11455,7 @@ func (x *SubscriberInfo) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SubscriberInfo.ProtoReflect.Descriptor instead.
 func (*SubscriberInfo) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{137}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{138}
 }
 
 func (x *SubscriberInfo) GetProcess() uint64 {
@@ -11400,6 +11500,48 @@ func (x *SubscriberInfo) GetLastAckedId() uint64 {
 	return 0
 }
 
+func (x *SubscriberInfo) GetState() string {
+	if x != nil {
+		return x.State
+	}
+	return ""
+}
+
+func (x *SubscriberInfo) GetUser() string {
+	if x != nil {
+		return x.User
+	}
+	return ""
+}
+
+func (x *SubscriberInfo) GetAddress() string {
+	if x != nil {
+		return x.Address
+	}
+	return ""
+}
+
+func (x *SubscriberInfo) GetLastCall() string {
+	if x != nil {
+		return x.LastCall
+	}
+	return ""
+}
+
+func (x *SubscriberInfo) GetLeases() uint64 {
+	if x != nil {
+		return x.Leases
+	}
+	return 0
+}
+
+func (x *SubscriberInfo) GetOldestId() uint64 {
+	if x != nil {
+		return x.OldestId
+	}
+	return 0
+}
+
 type DeleteDurableRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Cluster       string                 `protobuf:"bytes,1,opt,name=cluster,proto3" json:"cluster,omitempty"`
@@ -11411,7 +11553,7 @@ type DeleteDurableRequest struct {
 
 func (x *DeleteDurableRequest) Reset() {
 	*x = DeleteDurableRequest{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[138]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[139]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11423,7 +11565,7 @@ func (x *DeleteDurableRequest) String() string {
 func (*DeleteDurableRequest) ProtoMessage() {}
 
 func (x *DeleteDurableRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[138]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[139]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11436,7 +11578,7 @@ func (x *DeleteDurableRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteDurableRequest.ProtoReflect.Descriptor instead.
 func (*DeleteDurableRequest) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{138}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{139}
 }
 
 func (x *DeleteDurableRequest) GetCluster() string {
@@ -11468,7 +11610,7 @@ type DeleteDurableResponse struct {
 
 func (x *DeleteDurableResponse) Reset() {
 	*x = DeleteDurableResponse{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[139]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[140]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11480,7 +11622,7 @@ func (x *DeleteDurableResponse) String() string {
 func (*DeleteDurableResponse) ProtoMessage() {}
 
 func (x *DeleteDurableResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[139]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[140]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11493,7 +11635,7 @@ func (x *DeleteDurableResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteDurableResponse.ProtoReflect.Descriptor instead.
 func (*DeleteDurableResponse) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{139}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{140}
 }
 
 type PurgeRequest struct {
@@ -11508,7 +11650,7 @@ type PurgeRequest struct {
 
 func (x *PurgeRequest) Reset() {
 	*x = PurgeRequest{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[140]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[141]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11520,7 +11662,7 @@ func (x *PurgeRequest) String() string {
 func (*PurgeRequest) ProtoMessage() {}
 
 func (x *PurgeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[140]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[141]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11533,7 +11675,7 @@ func (x *PurgeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PurgeRequest.ProtoReflect.Descriptor instead.
 func (*PurgeRequest) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{140}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{141}
 }
 
 func (x *PurgeRequest) GetCluster() string {
@@ -11573,7 +11715,7 @@ type PurgeResponse struct {
 
 func (x *PurgeResponse) Reset() {
 	*x = PurgeResponse{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[141]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[142]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11585,7 +11727,7 @@ func (x *PurgeResponse) String() string {
 func (*PurgeResponse) ProtoMessage() {}
 
 func (x *PurgeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[141]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[142]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11598,7 +11740,7 @@ func (x *PurgeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PurgeResponse.ProtoReflect.Descriptor instead.
 func (*PurgeResponse) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{141}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{142}
 }
 
 func (x *PurgeResponse) GetMessages() uint64 {
@@ -11622,7 +11764,7 @@ type PurgeMessagesRequest struct {
 
 func (x *PurgeMessagesRequest) Reset() {
 	*x = PurgeMessagesRequest{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[142]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[143]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11634,7 +11776,7 @@ func (x *PurgeMessagesRequest) String() string {
 func (*PurgeMessagesRequest) ProtoMessage() {}
 
 func (x *PurgeMessagesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[142]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[143]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11647,7 +11789,7 @@ func (x *PurgeMessagesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PurgeMessagesRequest.ProtoReflect.Descriptor instead.
 func (*PurgeMessagesRequest) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{142}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{143}
 }
 
 func (x *PurgeMessagesRequest) GetStore() string {
@@ -11702,7 +11844,7 @@ type PurgeMessagesResponse struct {
 
 func (x *PurgeMessagesResponse) Reset() {
 	*x = PurgeMessagesResponse{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[143]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[144]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11714,7 +11856,7 @@ func (x *PurgeMessagesResponse) String() string {
 func (*PurgeMessagesResponse) ProtoMessage() {}
 
 func (x *PurgeMessagesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[143]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[144]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11727,7 +11869,7 @@ func (x *PurgeMessagesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PurgeMessagesResponse.ProtoReflect.Descriptor instead.
 func (*PurgeMessagesResponse) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{143}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{144}
 }
 
 func (x *PurgeMessagesResponse) GetMessages() uint64 {
@@ -11756,7 +11898,7 @@ type PauseDurableRequest struct {
 
 func (x *PauseDurableRequest) Reset() {
 	*x = PauseDurableRequest{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[144]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[145]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11768,7 +11910,7 @@ func (x *PauseDurableRequest) String() string {
 func (*PauseDurableRequest) ProtoMessage() {}
 
 func (x *PauseDurableRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[144]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[145]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11781,7 +11923,7 @@ func (x *PauseDurableRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PauseDurableRequest.ProtoReflect.Descriptor instead.
 func (*PauseDurableRequest) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{144}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{145}
 }
 
 func (x *PauseDurableRequest) GetCluster() string {
@@ -11820,7 +11962,7 @@ type PauseDurableResponse struct {
 
 func (x *PauseDurableResponse) Reset() {
 	*x = PauseDurableResponse{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[145]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[146]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11832,7 +11974,7 @@ func (x *PauseDurableResponse) String() string {
 func (*PauseDurableResponse) ProtoMessage() {}
 
 func (x *PauseDurableResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[145]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[146]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11845,7 +11987,7 @@ func (x *PauseDurableResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PauseDurableResponse.ProtoReflect.Descriptor instead.
 func (*PauseDurableResponse) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{145}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{146}
 }
 
 type RewindDurableRequest struct {
@@ -11860,7 +12002,7 @@ type RewindDurableRequest struct {
 
 func (x *RewindDurableRequest) Reset() {
 	*x = RewindDurableRequest{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[146]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[147]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11872,7 +12014,7 @@ func (x *RewindDurableRequest) String() string {
 func (*RewindDurableRequest) ProtoMessage() {}
 
 func (x *RewindDurableRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[146]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[147]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11885,7 +12027,7 @@ func (x *RewindDurableRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RewindDurableRequest.ProtoReflect.Descriptor instead.
 func (*RewindDurableRequest) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{146}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{147}
 }
 
 func (x *RewindDurableRequest) GetCluster() string {
@@ -11925,7 +12067,7 @@ type RewindDurableResponse struct {
 
 func (x *RewindDurableResponse) Reset() {
 	*x = RewindDurableResponse{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[147]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[148]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11937,7 +12079,7 @@ func (x *RewindDurableResponse) String() string {
 func (*RewindDurableResponse) ProtoMessage() {}
 
 func (x *RewindDurableResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[147]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[148]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11950,7 +12092,7 @@ func (x *RewindDurableResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RewindDurableResponse.ProtoReflect.Descriptor instead.
 func (*RewindDurableResponse) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{147}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{148}
 }
 
 func (x *RewindDurableResponse) GetFromId() uint64 {
@@ -11975,7 +12117,7 @@ type UnsubscribeRequest struct {
 
 func (x *UnsubscribeRequest) Reset() {
 	*x = UnsubscribeRequest{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[148]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[149]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11987,7 +12129,7 @@ func (x *UnsubscribeRequest) String() string {
 func (*UnsubscribeRequest) ProtoMessage() {}
 
 func (x *UnsubscribeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[148]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[149]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12000,7 +12142,7 @@ func (x *UnsubscribeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UnsubscribeRequest.ProtoReflect.Descriptor instead.
 func (*UnsubscribeRequest) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{148}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{149}
 }
 
 func (x *UnsubscribeRequest) GetEndpoint() string {
@@ -12060,7 +12202,7 @@ type UnsubscribeResponse struct {
 
 func (x *UnsubscribeResponse) Reset() {
 	*x = UnsubscribeResponse{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[149]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[150]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12072,7 +12214,7 @@ func (x *UnsubscribeResponse) String() string {
 func (*UnsubscribeResponse) ProtoMessage() {}
 
 func (x *UnsubscribeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[149]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[150]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12085,7 +12227,7 @@ func (x *UnsubscribeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UnsubscribeResponse.ProtoReflect.Descriptor instead.
 func (*UnsubscribeResponse) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{149}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{150}
 }
 
 type EnsureEndpointRequest struct {
@@ -12106,7 +12248,7 @@ type EnsureEndpointRequest struct {
 
 func (x *EnsureEndpointRequest) Reset() {
 	*x = EnsureEndpointRequest{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[150]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[151]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12118,7 +12260,7 @@ func (x *EnsureEndpointRequest) String() string {
 func (*EnsureEndpointRequest) ProtoMessage() {}
 
 func (x *EnsureEndpointRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[150]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[151]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12131,7 +12273,7 @@ func (x *EnsureEndpointRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EnsureEndpointRequest.ProtoReflect.Descriptor instead.
 func (*EnsureEndpointRequest) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{150}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{151}
 }
 
 func (x *EnsureEndpointRequest) GetName() string {
@@ -12216,7 +12358,7 @@ type EnsureEndpointResponse struct {
 
 func (x *EnsureEndpointResponse) Reset() {
 	*x = EnsureEndpointResponse{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[151]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[152]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12228,7 +12370,7 @@ func (x *EnsureEndpointResponse) String() string {
 func (*EnsureEndpointResponse) ProtoMessage() {}
 
 func (x *EnsureEndpointResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[151]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[152]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12241,7 +12383,7 @@ func (x *EnsureEndpointResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EnsureEndpointResponse.ProtoReflect.Descriptor instead.
 func (*EnsureEndpointResponse) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{151}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{152}
 }
 
 func (x *EnsureEndpointResponse) GetRevision() uint64 {
@@ -12280,7 +12422,7 @@ type ListClientsRequest struct {
 
 func (x *ListClientsRequest) Reset() {
 	*x = ListClientsRequest{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[152]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[153]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12292,7 +12434,7 @@ func (x *ListClientsRequest) String() string {
 func (*ListClientsRequest) ProtoMessage() {}
 
 func (x *ListClientsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[152]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[153]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12305,7 +12447,7 @@ func (x *ListClientsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListClientsRequest.ProtoReflect.Descriptor instead.
 func (*ListClientsRequest) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{152}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{153}
 }
 
 type ListClientsResponse struct {
@@ -12319,7 +12461,7 @@ type ListClientsResponse struct {
 
 func (x *ListClientsResponse) Reset() {
 	*x = ListClientsResponse{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[153]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[154]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12331,7 +12473,7 @@ func (x *ListClientsResponse) String() string {
 func (*ListClientsResponse) ProtoMessage() {}
 
 func (x *ListClientsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[153]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[154]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12344,7 +12486,7 @@ func (x *ListClientsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListClientsResponse.ProtoReflect.Descriptor instead.
 func (*ListClientsResponse) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{153}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{154}
 }
 
 func (x *ListClientsResponse) GetServer() string {
@@ -12376,13 +12518,14 @@ type ClientInfo struct {
 	Address       string                 `protobuf:"bytes,4,opt,name=address,proto3" json:"address,omitempty"`
 	Since         string                 `protobuf:"bytes,5,opt,name=since,proto3" json:"since,omitempty"` // RFC 3339, of the oldest stream
 	Streams       []*ClientStream        `protobuf:"bytes,6,rep,name=streams,proto3" json:"streams,omitempty"`
+	Gateway       bool                   `protobuf:"varint,7,opt,name=gateway,proto3" json:"gateway,omitempty"` // it calls through a gateway, so DisconnectClient does not reach it
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *ClientInfo) Reset() {
 	*x = ClientInfo{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[154]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[155]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12394,7 +12537,7 @@ func (x *ClientInfo) String() string {
 func (*ClientInfo) ProtoMessage() {}
 
 func (x *ClientInfo) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[154]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[155]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12407,7 +12550,7 @@ func (x *ClientInfo) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ClientInfo.ProtoReflect.Descriptor instead.
 func (*ClientInfo) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{154}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{155}
 }
 
 func (x *ClientInfo) GetProcess() uint64 {
@@ -12452,21 +12595,31 @@ func (x *ClientInfo) GetStreams() []*ClientStream {
 	return nil
 }
 
+func (x *ClientInfo) GetGateway() bool {
+	if x != nil {
+		return x.Gateway
+	}
+	return false
+}
+
 type ClientStream struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
-	What          string                 `protobuf:"bytes,1,opt,name=what,proto3" json:"what,omitempty"` // publish, subscribe, browse
+	What          string                 `protobuf:"bytes,1,opt,name=what,proto3" json:"what,omitempty"` // publish, subscribe, take, browse, group, lock
 	Endpoint      string                 `protobuf:"bytes,2,opt,name=endpoint,proto3" json:"endpoint,omitempty"`
 	Store         string                 `protobuf:"bytes,3,opt,name=store,proto3" json:"store,omitempty"`
 	Durable       string                 `protobuf:"bytes,4,opt,name=durable,proto3" json:"durable,omitempty"`
 	Unacked       uint64                 `protobuf:"varint,5,opt,name=unacked,proto3" json:"unacked,omitempty"`
 	Count         uint64                 `protobuf:"varint,6,opt,name=count,proto3" json:"count,omitempty"` // equal ones
+	State         string                 `protobuf:"bytes,7,opt,name=state,proto3" json:"state,omitempty"`  // of take: these three are as in SubscriberInfo
+	LastCall      string                 `protobuf:"bytes,8,opt,name=last_call,json=lastCall,proto3" json:"last_call,omitempty"`
+	Leases        uint64                 `protobuf:"varint,9,opt,name=leases,proto3" json:"leases,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *ClientStream) Reset() {
 	*x = ClientStream{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[155]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[156]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12478,7 +12631,7 @@ func (x *ClientStream) String() string {
 func (*ClientStream) ProtoMessage() {}
 
 func (x *ClientStream) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[155]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[156]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12491,7 +12644,7 @@ func (x *ClientStream) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ClientStream.ProtoReflect.Descriptor instead.
 func (*ClientStream) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{155}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{156}
 }
 
 func (x *ClientStream) GetWhat() string {
@@ -12536,6 +12689,27 @@ func (x *ClientStream) GetCount() uint64 {
 	return 0
 }
 
+func (x *ClientStream) GetState() string {
+	if x != nil {
+		return x.State
+	}
+	return ""
+}
+
+func (x *ClientStream) GetLastCall() string {
+	if x != nil {
+		return x.LastCall
+	}
+	return ""
+}
+
+func (x *ClientStream) GetLeases() uint64 {
+	if x != nil {
+		return x.Leases
+	}
+	return 0
+}
+
 type DisconnectClientRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Client        string                 `protobuf:"bytes,1,opt,name=client,proto3" json:"client,omitempty"`                      // its name, or its process in 16 hexadecimal digits
@@ -12546,7 +12720,7 @@ type DisconnectClientRequest struct {
 
 func (x *DisconnectClientRequest) Reset() {
 	*x = DisconnectClientRequest{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[156]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[157]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12558,7 +12732,7 @@ func (x *DisconnectClientRequest) String() string {
 func (*DisconnectClientRequest) ProtoMessage() {}
 
 func (x *DisconnectClientRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[156]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[157]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12571,7 +12745,7 @@ func (x *DisconnectClientRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DisconnectClientRequest.ProtoReflect.Descriptor instead.
 func (*DisconnectClientRequest) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{156}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{157}
 }
 
 func (x *DisconnectClientRequest) GetClient() string {
@@ -12597,7 +12771,7 @@ type DisconnectClientResponse struct {
 
 func (x *DisconnectClientResponse) Reset() {
 	*x = DisconnectClientResponse{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[157]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[158]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12609,7 +12783,7 @@ func (x *DisconnectClientResponse) String() string {
 func (*DisconnectClientResponse) ProtoMessage() {}
 
 func (x *DisconnectClientResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[157]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[158]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12622,7 +12796,7 @@ func (x *DisconnectClientResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DisconnectClientResponse.ProtoReflect.Descriptor instead.
 func (*DisconnectClientResponse) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{157}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{158}
 }
 
 func (x *DisconnectClientResponse) GetStreams() uint64 {
@@ -12640,7 +12814,7 @@ type CoreServersRequest struct {
 
 func (x *CoreServersRequest) Reset() {
 	*x = CoreServersRequest{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[158]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[159]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12652,7 +12826,7 @@ func (x *CoreServersRequest) String() string {
 func (*CoreServersRequest) ProtoMessage() {}
 
 func (x *CoreServersRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[158]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[159]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12665,7 +12839,7 @@ func (x *CoreServersRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CoreServersRequest.ProtoReflect.Descriptor instead.
 func (*CoreServersRequest) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{158}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{159}
 }
 
 type CoreServersResponse struct {
@@ -12679,7 +12853,7 @@ type CoreServersResponse struct {
 
 func (x *CoreServersResponse) Reset() {
 	*x = CoreServersResponse{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[159]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[160]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12691,7 +12865,7 @@ func (x *CoreServersResponse) String() string {
 func (*CoreServersResponse) ProtoMessage() {}
 
 func (x *CoreServersResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[159]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[160]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12704,7 +12878,7 @@ func (x *CoreServersResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CoreServersResponse.ProtoReflect.Descriptor instead.
 func (*CoreServersResponse) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{159}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{160}
 }
 
 func (x *CoreServersResponse) GetRevision() uint64 {
@@ -12740,7 +12914,7 @@ type CoreServer struct {
 
 func (x *CoreServer) Reset() {
 	*x = CoreServer{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[160]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[161]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12752,7 +12926,7 @@ func (x *CoreServer) String() string {
 func (*CoreServer) ProtoMessage() {}
 
 func (x *CoreServer) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[160]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[161]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12765,7 +12939,7 @@ func (x *CoreServer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CoreServer.ProtoReflect.Descriptor instead.
 func (*CoreServer) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{160}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{161}
 }
 
 func (x *CoreServer) GetName() string {
@@ -12807,7 +12981,7 @@ type ChangeCoreServersRequest struct {
 
 func (x *ChangeCoreServersRequest) Reset() {
 	*x = ChangeCoreServersRequest{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[161]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[162]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12819,7 +12993,7 @@ func (x *ChangeCoreServersRequest) String() string {
 func (*ChangeCoreServersRequest) ProtoMessage() {}
 
 func (x *ChangeCoreServersRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[161]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[162]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12832,7 +13006,7 @@ func (x *ChangeCoreServersRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeCoreServersRequest.ProtoReflect.Descriptor instead.
 func (*ChangeCoreServersRequest) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{161}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{162}
 }
 
 func (x *ChangeCoreServersRequest) GetServers() []string {
@@ -12865,7 +13039,7 @@ type ChangeCoreServersResponse struct {
 
 func (x *ChangeCoreServersResponse) Reset() {
 	*x = ChangeCoreServersResponse{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[162]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[163]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12877,7 +13051,7 @@ func (x *ChangeCoreServersResponse) String() string {
 func (*ChangeCoreServersResponse) ProtoMessage() {}
 
 func (x *ChangeCoreServersResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[162]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[163]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12890,7 +13064,7 @@ func (x *ChangeCoreServersResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeCoreServersResponse.ProtoReflect.Descriptor instead.
 func (*ChangeCoreServersResponse) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{162}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{163}
 }
 
 func (x *ChangeCoreServersResponse) GetRevision() uint64 {
@@ -12911,7 +13085,7 @@ type RemoveServerRequest struct {
 
 func (x *RemoveServerRequest) Reset() {
 	*x = RemoveServerRequest{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[163]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[164]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12923,7 +13097,7 @@ func (x *RemoveServerRequest) String() string {
 func (*RemoveServerRequest) ProtoMessage() {}
 
 func (x *RemoveServerRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[163]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[164]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12936,7 +13110,7 @@ func (x *RemoveServerRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveServerRequest.ProtoReflect.Descriptor instead.
 func (*RemoveServerRequest) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{163}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{164}
 }
 
 func (x *RemoveServerRequest) GetServer() string {
@@ -12969,7 +13143,7 @@ type RemoveServerResponse struct {
 
 func (x *RemoveServerResponse) Reset() {
 	*x = RemoveServerResponse{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[164]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[165]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12981,7 +13155,7 @@ func (x *RemoveServerResponse) String() string {
 func (*RemoveServerResponse) ProtoMessage() {}
 
 func (x *RemoveServerResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[164]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[165]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12994,7 +13168,7 @@ func (x *RemoveServerResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveServerResponse.ProtoReflect.Descriptor instead.
 func (*RemoveServerResponse) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{164}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{165}
 }
 
 func (x *RemoveServerResponse) GetRemoved() bool {
@@ -13013,7 +13187,7 @@ type RaiseLevelRequest struct {
 
 func (x *RaiseLevelRequest) Reset() {
 	*x = RaiseLevelRequest{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[165]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[166]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13025,7 +13199,7 @@ func (x *RaiseLevelRequest) String() string {
 func (*RaiseLevelRequest) ProtoMessage() {}
 
 func (x *RaiseLevelRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[165]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[166]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13038,7 +13212,7 @@ func (x *RaiseLevelRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RaiseLevelRequest.ProtoReflect.Descriptor instead.
 func (*RaiseLevelRequest) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{165}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{166}
 }
 
 func (x *RaiseLevelRequest) GetCluster() string {
@@ -13058,7 +13232,7 @@ type RaiseLevelResponse struct {
 
 func (x *RaiseLevelResponse) Reset() {
 	*x = RaiseLevelResponse{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[166]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[167]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13070,7 +13244,7 @@ func (x *RaiseLevelResponse) String() string {
 func (*RaiseLevelResponse) ProtoMessage() {}
 
 func (x *RaiseLevelResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[166]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[167]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13083,7 +13257,7 @@ func (x *RaiseLevelResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RaiseLevelResponse.ProtoReflect.Descriptor instead.
 func (*RaiseLevelResponse) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{166}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{167}
 }
 
 func (x *RaiseLevelResponse) GetBefore() uint32 {
@@ -13112,7 +13286,7 @@ type PutUserRequest struct {
 
 func (x *PutUserRequest) Reset() {
 	*x = PutUserRequest{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[167]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[168]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13124,7 +13298,7 @@ func (x *PutUserRequest) String() string {
 func (*PutUserRequest) ProtoMessage() {}
 
 func (x *PutUserRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[167]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[168]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13137,7 +13311,7 @@ func (x *PutUserRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PutUserRequest.ProtoReflect.Descriptor instead.
 func (*PutUserRequest) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{167}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{168}
 }
 
 func (x *PutUserRequest) GetName() string {
@@ -13177,7 +13351,7 @@ type PutUserResponse struct {
 
 func (x *PutUserResponse) Reset() {
 	*x = PutUserResponse{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[168]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[169]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13189,7 +13363,7 @@ func (x *PutUserResponse) String() string {
 func (*PutUserResponse) ProtoMessage() {}
 
 func (x *PutUserResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[168]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[169]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13202,7 +13376,7 @@ func (x *PutUserResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PutUserResponse.ProtoReflect.Descriptor instead.
 func (*PutUserResponse) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{168}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{169}
 }
 
 func (x *PutUserResponse) GetDefined() bool {
@@ -13221,7 +13395,7 @@ type RemoveUserRequest struct {
 
 func (x *RemoveUserRequest) Reset() {
 	*x = RemoveUserRequest{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[169]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[170]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13233,7 +13407,7 @@ func (x *RemoveUserRequest) String() string {
 func (*RemoveUserRequest) ProtoMessage() {}
 
 func (x *RemoveUserRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[169]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[170]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13246,7 +13420,7 @@ func (x *RemoveUserRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveUserRequest.ProtoReflect.Descriptor instead.
 func (*RemoveUserRequest) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{169}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{170}
 }
 
 func (x *RemoveUserRequest) GetName() string {
@@ -13264,7 +13438,7 @@ type RemoveUserResponse struct {
 
 func (x *RemoveUserResponse) Reset() {
 	*x = RemoveUserResponse{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[170]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[171]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13276,7 +13450,7 @@ func (x *RemoveUserResponse) String() string {
 func (*RemoveUserResponse) ProtoMessage() {}
 
 func (x *RemoveUserResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[170]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[171]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13289,7 +13463,7 @@ func (x *RemoveUserResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveUserResponse.ProtoReflect.Descriptor instead.
 func (*RemoveUserResponse) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{170}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{171}
 }
 
 type ListUsersRequest struct {
@@ -13300,7 +13474,7 @@ type ListUsersRequest struct {
 
 func (x *ListUsersRequest) Reset() {
 	*x = ListUsersRequest{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[171]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[172]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13312,7 +13486,7 @@ func (x *ListUsersRequest) String() string {
 func (*ListUsersRequest) ProtoMessage() {}
 
 func (x *ListUsersRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[171]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[172]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13325,7 +13499,7 @@ func (x *ListUsersRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListUsersRequest.ProtoReflect.Descriptor instead.
 func (*ListUsersRequest) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{171}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{172}
 }
 
 type ListUsersResponse struct {
@@ -13338,7 +13512,7 @@ type ListUsersResponse struct {
 
 func (x *ListUsersResponse) Reset() {
 	*x = ListUsersResponse{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[172]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[173]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13350,7 +13524,7 @@ func (x *ListUsersResponse) String() string {
 func (*ListUsersResponse) ProtoMessage() {}
 
 func (x *ListUsersResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[172]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[173]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13363,7 +13537,7 @@ func (x *ListUsersResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListUsersResponse.ProtoReflect.Descriptor instead.
 func (*ListUsersResponse) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{172}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{173}
 }
 
 func (x *ListUsersResponse) GetUsers() []*User {
@@ -13391,7 +13565,7 @@ type User struct {
 
 func (x *User) Reset() {
 	*x = User{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[173]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[174]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13403,7 +13577,7 @@ func (x *User) String() string {
 func (*User) ProtoMessage() {}
 
 func (x *User) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[173]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[174]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13416,7 +13590,7 @@ func (x *User) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use User.ProtoReflect.Descriptor instead.
 func (*User) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{173}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{174}
 }
 
 func (x *User) GetName() string {
@@ -13448,7 +13622,7 @@ type ExportUsersRequest struct {
 
 func (x *ExportUsersRequest) Reset() {
 	*x = ExportUsersRequest{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[174]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[175]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13460,7 +13634,7 @@ func (x *ExportUsersRequest) String() string {
 func (*ExportUsersRequest) ProtoMessage() {}
 
 func (x *ExportUsersRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[174]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[175]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13473,7 +13647,7 @@ func (x *ExportUsersRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExportUsersRequest.ProtoReflect.Descriptor instead.
 func (*ExportUsersRequest) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{174}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{175}
 }
 
 type ExportUsersResponse struct {
@@ -13485,7 +13659,7 @@ type ExportUsersResponse struct {
 
 func (x *ExportUsersResponse) Reset() {
 	*x = ExportUsersResponse{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[175]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[176]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13497,7 +13671,7 @@ func (x *ExportUsersResponse) String() string {
 func (*ExportUsersResponse) ProtoMessage() {}
 
 func (x *ExportUsersResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[175]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[176]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13510,7 +13684,7 @@ func (x *ExportUsersResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExportUsersResponse.ProtoReflect.Descriptor instead.
 func (*ExportUsersResponse) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{175}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{176}
 }
 
 func (x *ExportUsersResponse) GetUsers() []*UserHash {
@@ -13530,7 +13704,7 @@ type UserHash struct {
 
 func (x *UserHash) Reset() {
 	*x = UserHash{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[176]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[177]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13542,7 +13716,7 @@ func (x *UserHash) String() string {
 func (*UserHash) ProtoMessage() {}
 
 func (x *UserHash) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[176]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[177]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13555,7 +13729,7 @@ func (x *UserHash) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UserHash.ProtoReflect.Descriptor instead.
 func (*UserHash) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{176}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{177}
 }
 
 func (x *UserHash) GetName() string {
@@ -13581,7 +13755,7 @@ type StopServerRequest struct {
 
 func (x *StopServerRequest) Reset() {
 	*x = StopServerRequest{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[177]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[178]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13593,7 +13767,7 @@ func (x *StopServerRequest) String() string {
 func (*StopServerRequest) ProtoMessage() {}
 
 func (x *StopServerRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[177]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[178]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13606,7 +13780,7 @@ func (x *StopServerRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StopServerRequest.ProtoReflect.Descriptor instead.
 func (*StopServerRequest) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{177}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{178}
 }
 
 func (x *StopServerRequest) GetServer() string {
@@ -13624,7 +13798,7 @@ type StopServerResponse struct {
 
 func (x *StopServerResponse) Reset() {
 	*x = StopServerResponse{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[178]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[179]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13636,7 +13810,7 @@ func (x *StopServerResponse) String() string {
 func (*StopServerResponse) ProtoMessage() {}
 
 func (x *StopServerResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[178]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[179]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13649,7 +13823,7 @@ func (x *StopServerResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StopServerResponse.ProtoReflect.Descriptor instead.
 func (*StopServerResponse) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{178}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{179}
 }
 
 type StatusRequest struct {
@@ -13664,7 +13838,7 @@ type StatusRequest struct {
 
 func (x *StatusRequest) Reset() {
 	*x = StatusRequest{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[179]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[180]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13676,7 +13850,7 @@ func (x *StatusRequest) String() string {
 func (*StatusRequest) ProtoMessage() {}
 
 func (x *StatusRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[179]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[180]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13689,7 +13863,7 @@ func (x *StatusRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StatusRequest.ProtoReflect.Descriptor instead.
 func (*StatusRequest) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{179}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{180}
 }
 
 func (x *StatusRequest) GetProcessOnly() bool {
@@ -13747,7 +13921,7 @@ type StatusResponse struct {
 
 func (x *StatusResponse) Reset() {
 	*x = StatusResponse{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[180]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[181]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13759,7 +13933,7 @@ func (x *StatusResponse) String() string {
 func (*StatusResponse) ProtoMessage() {}
 
 func (x *StatusResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[180]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[181]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13772,7 +13946,7 @@ func (x *StatusResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StatusResponse.ProtoReflect.Descriptor instead.
 func (*StatusResponse) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{180}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{181}
 }
 
 func (x *StatusResponse) GetRealm() string {
@@ -13919,7 +14093,7 @@ type ReadOnly struct {
 
 func (x *ReadOnly) Reset() {
 	*x = ReadOnly{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[181]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[182]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13931,7 +14105,7 @@ func (x *ReadOnly) String() string {
 func (*ReadOnly) ProtoMessage() {}
 
 func (x *ReadOnly) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[181]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[182]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13944,7 +14118,7 @@ func (x *ReadOnly) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadOnly.ProtoReflect.Descriptor instead.
 func (*ReadOnly) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{181}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{182}
 }
 
 func (x *ReadOnly) GetUntil() string {
@@ -13981,7 +14155,7 @@ type ProcessStatus struct {
 
 func (x *ProcessStatus) Reset() {
 	*x = ProcessStatus{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[182]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[183]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13993,7 +14167,7 @@ func (x *ProcessStatus) String() string {
 func (*ProcessStatus) ProtoMessage() {}
 
 func (x *ProcessStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[182]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[183]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14006,7 +14180,7 @@ func (x *ProcessStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ProcessStatus.ProtoReflect.Descriptor instead.
 func (*ProcessStatus) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{182}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{183}
 }
 
 func (x *ProcessStatus) GetIncarnation() uint64 {
@@ -14107,7 +14281,7 @@ type ServerStatus struct {
 
 func (x *ServerStatus) Reset() {
 	*x = ServerStatus{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[183]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[184]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14119,7 +14293,7 @@ func (x *ServerStatus) String() string {
 func (*ServerStatus) ProtoMessage() {}
 
 func (x *ServerStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[183]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[184]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14132,7 +14306,7 @@ func (x *ServerStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ServerStatus.ProtoReflect.Descriptor instead.
 func (*ServerStatus) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{183}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{184}
 }
 
 func (x *ServerStatus) GetId() uint64 {
@@ -14253,7 +14427,7 @@ type ClusterStatus struct {
 
 func (x *ClusterStatus) Reset() {
 	*x = ClusterStatus{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[184]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[185]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14265,7 +14439,7 @@ func (x *ClusterStatus) String() string {
 func (*ClusterStatus) ProtoMessage() {}
 
 func (x *ClusterStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[184]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[185]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14278,7 +14452,7 @@ func (x *ClusterStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ClusterStatus.ProtoReflect.Descriptor instead.
 func (*ClusterStatus) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{184}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{185}
 }
 
 func (x *ClusterStatus) GetId() uint64 {
@@ -14430,7 +14604,7 @@ type OldState struct {
 
 func (x *OldState) Reset() {
 	*x = OldState{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[185]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[186]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14442,7 +14616,7 @@ func (x *OldState) String() string {
 func (*OldState) ProtoMessage() {}
 
 func (x *OldState) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[185]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[186]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14455,7 +14629,7 @@ func (x *OldState) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OldState.ProtoReflect.Descriptor instead.
 func (*OldState) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{185}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{186}
 }
 
 func (x *OldState) GetFile() string {
@@ -14540,7 +14714,7 @@ type ServiceStatus struct {
 
 func (x *ServiceStatus) Reset() {
 	*x = ServiceStatus{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[186]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[187]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14552,7 +14726,7 @@ func (x *ServiceStatus) String() string {
 func (*ServiceStatus) ProtoMessage() {}
 
 func (x *ServiceStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[186]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[187]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14565,7 +14739,7 @@ func (x *ServiceStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ServiceStatus.ProtoReflect.Descriptor instead.
 func (*ServiceStatus) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{186}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{187}
 }
 
 func (x *ServiceStatus) GetName() string {
@@ -14712,7 +14886,7 @@ type StoreStatus struct {
 
 func (x *StoreStatus) Reset() {
 	*x = StoreStatus{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[187]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[188]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14724,7 +14898,7 @@ func (x *StoreStatus) String() string {
 func (*StoreStatus) ProtoMessage() {}
 
 func (x *StoreStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[187]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[188]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14737,7 +14911,7 @@ func (x *StoreStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StoreStatus.ProtoReflect.Descriptor instead.
 func (*StoreStatus) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{187}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{188}
 }
 
 func (x *StoreStatus) GetName() string {
@@ -14837,7 +15011,7 @@ type LinkStatus struct {
 
 func (x *LinkStatus) Reset() {
 	*x = LinkStatus{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[188]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[189]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14849,7 +15023,7 @@ func (x *LinkStatus) String() string {
 func (*LinkStatus) ProtoMessage() {}
 
 func (x *LinkStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[188]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[189]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14862,7 +15036,7 @@ func (x *LinkStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LinkStatus.ProtoReflect.Descriptor instead.
 func (*LinkStatus) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{188}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{189}
 }
 
 func (x *LinkStatus) GetLink() string {
@@ -14995,7 +15169,7 @@ type StatsRequest struct {
 
 func (x *StatsRequest) Reset() {
 	*x = StatsRequest{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[189]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[190]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15007,7 +15181,7 @@ func (x *StatsRequest) String() string {
 func (*StatsRequest) ProtoMessage() {}
 
 func (x *StatsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[189]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[190]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15020,7 +15194,7 @@ func (x *StatsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StatsRequest.ProtoReflect.Descriptor instead.
 func (*StatsRequest) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{189}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{190}
 }
 
 func (x *StatsRequest) GetDurables() uint32 {
@@ -15055,7 +15229,7 @@ type StatsResponse struct {
 
 func (x *StatsResponse) Reset() {
 	*x = StatsResponse{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[190]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[191]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15067,7 +15241,7 @@ func (x *StatsResponse) String() string {
 func (*StatsResponse) ProtoMessage() {}
 
 func (x *StatsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[190]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[191]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15080,7 +15254,7 @@ func (x *StatsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StatsResponse.ProtoReflect.Descriptor instead.
 func (*StatsResponse) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{190}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{191}
 }
 
 func (x *StatsResponse) GetServer() string {
@@ -15120,7 +15294,7 @@ type ClusterStats struct {
 
 func (x *ClusterStats) Reset() {
 	*x = ClusterStats{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[191]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[192]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15132,7 +15306,7 @@ func (x *ClusterStats) String() string {
 func (*ClusterStats) ProtoMessage() {}
 
 func (x *ClusterStats) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[191]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[192]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15145,7 +15319,7 @@ func (x *ClusterStats) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ClusterStats.ProtoReflect.Descriptor instead.
 func (*ClusterStats) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{191}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{192}
 }
 
 func (x *ClusterStats) GetName() string {
@@ -15217,7 +15391,7 @@ type ServiceLag struct {
 
 func (x *ServiceLag) Reset() {
 	*x = ServiceLag{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[192]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[193]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15229,7 +15403,7 @@ func (x *ServiceLag) String() string {
 func (*ServiceLag) ProtoMessage() {}
 
 func (x *ServiceLag) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[192]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[193]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15242,7 +15416,7 @@ func (x *ServiceLag) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ServiceLag.ProtoReflect.Descriptor instead.
 func (*ServiceLag) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{192}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{193}
 }
 
 func (x *ServiceLag) GetName() string {
@@ -15291,7 +15465,7 @@ type StoreStats struct {
 
 func (x *StoreStats) Reset() {
 	*x = StoreStats{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[193]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[194]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15303,7 +15477,7 @@ func (x *StoreStats) String() string {
 func (*StoreStats) ProtoMessage() {}
 
 func (x *StoreStats) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[193]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[194]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15316,7 +15490,7 @@ func (x *StoreStats) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StoreStats.ProtoReflect.Descriptor instead.
 func (*StoreStats) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{193}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{194}
 }
 
 func (x *StoreStats) GetName() string {
@@ -15400,7 +15574,7 @@ type DurableStats struct {
 
 func (x *DurableStats) Reset() {
 	*x = DurableStats{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[194]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[195]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15412,7 +15586,7 @@ func (x *DurableStats) String() string {
 func (*DurableStats) ProtoMessage() {}
 
 func (x *DurableStats) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[194]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[195]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15425,7 +15599,7 @@ func (x *DurableStats) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DurableStats.ProtoReflect.Descriptor instead.
 func (*DurableStats) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{194}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{195}
 }
 
 func (x *DurableStats) GetName() string {
@@ -15469,7 +15643,7 @@ type Flow struct {
 
 func (x *Flow) Reset() {
 	*x = Flow{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[195]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[196]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15481,7 +15655,7 @@ func (x *Flow) String() string {
 func (*Flow) ProtoMessage() {}
 
 func (x *Flow) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[195]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[196]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15494,7 +15668,7 @@ func (x *Flow) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Flow.ProtoReflect.Descriptor instead.
 func (*Flow) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{195}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{196}
 }
 
 func (x *Flow) GetPending() uint64 {
@@ -15589,7 +15763,7 @@ type LetterFilter struct {
 
 func (x *LetterFilter) Reset() {
 	*x = LetterFilter{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[196]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[197]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15601,7 +15775,7 @@ func (x *LetterFilter) String() string {
 func (*LetterFilter) ProtoMessage() {}
 
 func (x *LetterFilter) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[196]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[197]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15614,7 +15788,7 @@ func (x *LetterFilter) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LetterFilter.ProtoReflect.Descriptor instead.
 func (*LetterFilter) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{196}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{197}
 }
 
 func (x *LetterFilter) GetStore() string {
@@ -15671,7 +15845,7 @@ type DeadLettersRequest struct {
 
 func (x *DeadLettersRequest) Reset() {
 	*x = DeadLettersRequest{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[197]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[198]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15683,7 +15857,7 @@ func (x *DeadLettersRequest) String() string {
 func (*DeadLettersRequest) ProtoMessage() {}
 
 func (x *DeadLettersRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[197]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[198]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15696,7 +15870,7 @@ func (x *DeadLettersRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeadLettersRequest.ProtoReflect.Descriptor instead.
 func (*DeadLettersRequest) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{197}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{198}
 }
 
 func (x *DeadLettersRequest) GetStore() string {
@@ -15739,7 +15913,7 @@ type DeadLettersResponse struct {
 
 func (x *DeadLettersResponse) Reset() {
 	*x = DeadLettersResponse{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[198]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[199]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15751,7 +15925,7 @@ func (x *DeadLettersResponse) String() string {
 func (*DeadLettersResponse) ProtoMessage() {}
 
 func (x *DeadLettersResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[198]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[199]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15764,7 +15938,7 @@ func (x *DeadLettersResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeadLettersResponse.ProtoReflect.Descriptor instead.
 func (*DeadLettersResponse) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{198}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{199}
 }
 
 func (x *DeadLettersResponse) GetLetters() []*DeadLetter {
@@ -15814,7 +15988,7 @@ type DeadLetter struct {
 
 func (x *DeadLetter) Reset() {
 	*x = DeadLetter{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[199]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[200]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15826,7 +16000,7 @@ func (x *DeadLetter) String() string {
 func (*DeadLetter) ProtoMessage() {}
 
 func (x *DeadLetter) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[199]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[200]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15839,7 +16013,7 @@ func (x *DeadLetter) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeadLetter.ProtoReflect.Descriptor instead.
 func (*DeadLetter) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{199}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{200}
 }
 
 func (x *DeadLetter) GetId() uint64 {
@@ -15930,7 +16104,7 @@ type RedriveDeadLettersRequest struct {
 
 func (x *RedriveDeadLettersRequest) Reset() {
 	*x = RedriveDeadLettersRequest{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[200]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[201]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15942,7 +16116,7 @@ func (x *RedriveDeadLettersRequest) String() string {
 func (*RedriveDeadLettersRequest) ProtoMessage() {}
 
 func (x *RedriveDeadLettersRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[200]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[201]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15955,7 +16129,7 @@ func (x *RedriveDeadLettersRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RedriveDeadLettersRequest.ProtoReflect.Descriptor instead.
 func (*RedriveDeadLettersRequest) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{200}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{201}
 }
 
 func (x *RedriveDeadLettersRequest) GetStore() string {
@@ -15991,7 +16165,7 @@ type RedriveDeadLettersResponse struct {
 
 func (x *RedriveDeadLettersResponse) Reset() {
 	*x = RedriveDeadLettersResponse{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[201]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[202]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16003,7 +16177,7 @@ func (x *RedriveDeadLettersResponse) String() string {
 func (*RedriveDeadLettersResponse) ProtoMessage() {}
 
 func (x *RedriveDeadLettersResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[201]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[202]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16016,7 +16190,7 @@ func (x *RedriveDeadLettersResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RedriveDeadLettersResponse.ProtoReflect.Descriptor instead.
 func (*RedriveDeadLettersResponse) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{201}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{202}
 }
 
 func (x *RedriveDeadLettersResponse) GetLetters() uint64 {
@@ -16060,7 +16234,7 @@ type LostOrigin struct {
 
 func (x *LostOrigin) Reset() {
 	*x = LostOrigin{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[202]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[203]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16072,7 +16246,7 @@ func (x *LostOrigin) String() string {
 func (*LostOrigin) ProtoMessage() {}
 
 func (x *LostOrigin) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[202]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[203]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16085,7 +16259,7 @@ func (x *LostOrigin) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LostOrigin.ProtoReflect.Descriptor instead.
 func (*LostOrigin) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{202}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{203}
 }
 
 func (x *LostOrigin) GetStore() string {
@@ -16126,7 +16300,7 @@ type PurgeDeadLettersRequest struct {
 
 func (x *PurgeDeadLettersRequest) Reset() {
 	*x = PurgeDeadLettersRequest{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[203]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[204]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16138,7 +16312,7 @@ func (x *PurgeDeadLettersRequest) String() string {
 func (*PurgeDeadLettersRequest) ProtoMessage() {}
 
 func (x *PurgeDeadLettersRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[203]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[204]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16151,7 +16325,7 @@ func (x *PurgeDeadLettersRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PurgeDeadLettersRequest.ProtoReflect.Descriptor instead.
 func (*PurgeDeadLettersRequest) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{203}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{204}
 }
 
 func (x *PurgeDeadLettersRequest) GetStore() string {
@@ -16179,7 +16353,7 @@ type PurgeDeadLettersResponse struct {
 
 func (x *PurgeDeadLettersResponse) Reset() {
 	*x = PurgeDeadLettersResponse{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[204]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[205]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16191,7 +16365,7 @@ func (x *PurgeDeadLettersResponse) String() string {
 func (*PurgeDeadLettersResponse) ProtoMessage() {}
 
 func (x *PurgeDeadLettersResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[204]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[205]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16204,7 +16378,7 @@ func (x *PurgeDeadLettersResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PurgeDeadLettersResponse.ProtoReflect.Descriptor instead.
 func (*PurgeDeadLettersResponse) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{204}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{205}
 }
 
 func (x *PurgeDeadLettersResponse) GetLetters() uint64 {
@@ -16252,7 +16426,7 @@ type DurableStatus struct {
 
 func (x *DurableStatus) Reset() {
 	*x = DurableStatus{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[205]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[206]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16264,7 +16438,7 @@ func (x *DurableStatus) String() string {
 func (*DurableStatus) ProtoMessage() {}
 
 func (x *DurableStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[205]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[206]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16277,7 +16451,7 @@ func (x *DurableStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DurableStatus.ProtoReflect.Descriptor instead.
 func (*DurableStatus) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{205}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{206}
 }
 
 func (x *DurableStatus) GetName() string {
@@ -16407,7 +16581,7 @@ type StuckKeys struct {
 
 func (x *StuckKeys) Reset() {
 	*x = StuckKeys{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[206]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[207]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16419,7 +16593,7 @@ func (x *StuckKeys) String() string {
 func (*StuckKeys) ProtoMessage() {}
 
 func (x *StuckKeys) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[206]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[207]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16432,7 +16606,7 @@ func (x *StuckKeys) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StuckKeys.ProtoReflect.Descriptor instead.
 func (*StuckKeys) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{206}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{207}
 }
 
 func (x *StuckKeys) GetCount() uint64 {
@@ -16489,7 +16663,7 @@ type EventsRequest struct {
 
 func (x *EventsRequest) Reset() {
 	*x = EventsRequest{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[207]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[208]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16501,7 +16675,7 @@ func (x *EventsRequest) String() string {
 func (*EventsRequest) ProtoMessage() {}
 
 func (x *EventsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[207]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[208]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16514,7 +16688,7 @@ func (x *EventsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EventsRequest.ProtoReflect.Descriptor instead.
 func (*EventsRequest) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{207}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{208}
 }
 
 func (x *EventsRequest) GetIncarnation() uint64 {
@@ -16559,7 +16733,7 @@ type EventsResponse struct {
 
 func (x *EventsResponse) Reset() {
 	*x = EventsResponse{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[208]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[209]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16571,7 +16745,7 @@ func (x *EventsResponse) String() string {
 func (*EventsResponse) ProtoMessage() {}
 
 func (x *EventsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[208]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[209]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16584,7 +16758,7 @@ func (x *EventsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EventsResponse.ProtoReflect.Descriptor instead.
 func (*EventsResponse) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{208}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{209}
 }
 
 func (x *EventsResponse) GetServer() string {
@@ -16644,7 +16818,7 @@ type Event struct {
 
 func (x *Event) Reset() {
 	*x = Event{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[209]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[210]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16656,7 +16830,7 @@ func (x *Event) String() string {
 func (*Event) ProtoMessage() {}
 
 func (x *Event) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[209]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[210]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16669,7 +16843,7 @@ func (x *Event) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Event.ProtoReflect.Descriptor instead.
 func (*Event) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{209}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{210}
 }
 
 func (x *Event) GetSequence() uint64 {
@@ -16729,7 +16903,7 @@ type LogLevelsRequest struct {
 
 func (x *LogLevelsRequest) Reset() {
 	*x = LogLevelsRequest{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[210]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[211]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16741,7 +16915,7 @@ func (x *LogLevelsRequest) String() string {
 func (*LogLevelsRequest) ProtoMessage() {}
 
 func (x *LogLevelsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[210]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[211]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16754,7 +16928,7 @@ func (x *LogLevelsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LogLevelsRequest.ProtoReflect.Descriptor instead.
 func (*LogLevelsRequest) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{210}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{211}
 }
 
 type SetLogLevelsRequest struct {
@@ -16768,7 +16942,7 @@ type SetLogLevelsRequest struct {
 
 func (x *SetLogLevelsRequest) Reset() {
 	*x = SetLogLevelsRequest{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[211]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[212]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16780,7 +16954,7 @@ func (x *SetLogLevelsRequest) String() string {
 func (*SetLogLevelsRequest) ProtoMessage() {}
 
 func (x *SetLogLevelsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[211]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[212]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16793,7 +16967,7 @@ func (x *SetLogLevelsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetLogLevelsRequest.ProtoReflect.Descriptor instead.
 func (*SetLogLevelsRequest) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{211}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{212}
 }
 
 func (x *SetLogLevelsRequest) GetLevels() string {
@@ -16827,7 +17001,7 @@ type LogLevelsResponse struct {
 
 func (x *LogLevelsResponse) Reset() {
 	*x = LogLevelsResponse{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[212]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[213]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16839,7 +17013,7 @@ func (x *LogLevelsResponse) String() string {
 func (*LogLevelsResponse) ProtoMessage() {}
 
 func (x *LogLevelsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[212]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[213]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16852,7 +17026,7 @@ func (x *LogLevelsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LogLevelsResponse.ProtoReflect.Descriptor instead.
 func (*LogLevelsResponse) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{212}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{213}
 }
 
 func (x *LogLevelsResponse) GetServer() string {
@@ -16881,7 +17055,7 @@ type LogLevel struct {
 
 func (x *LogLevel) Reset() {
 	*x = LogLevel{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[213]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[214]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16893,7 +17067,7 @@ func (x *LogLevel) String() string {
 func (*LogLevel) ProtoMessage() {}
 
 func (x *LogLevel) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[213]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[214]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16906,7 +17080,7 @@ func (x *LogLevel) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LogLevel.ProtoReflect.Descriptor instead.
 func (*LogLevel) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{213}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{214}
 }
 
 func (x *LogLevel) GetComponent() string {
@@ -16945,7 +17119,7 @@ type DiagnoseRequest struct {
 
 func (x *DiagnoseRequest) Reset() {
 	*x = DiagnoseRequest{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[214]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[215]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16957,7 +17131,7 @@ func (x *DiagnoseRequest) String() string {
 func (*DiagnoseRequest) ProtoMessage() {}
 
 func (x *DiagnoseRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[214]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[215]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16970,7 +17144,7 @@ func (x *DiagnoseRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DiagnoseRequest.ProtoReflect.Descriptor instead.
 func (*DiagnoseRequest) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{214}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{215}
 }
 
 type DiagnoseResponse struct {
@@ -16998,7 +17172,7 @@ type DiagnoseResponse struct {
 
 func (x *DiagnoseResponse) Reset() {
 	*x = DiagnoseResponse{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[215]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[216]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17010,7 +17184,7 @@ func (x *DiagnoseResponse) String() string {
 func (*DiagnoseResponse) ProtoMessage() {}
 
 func (x *DiagnoseResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[215]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[216]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17023,7 +17197,7 @@ func (x *DiagnoseResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DiagnoseResponse.ProtoReflect.Descriptor instead.
 func (*DiagnoseResponse) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{215}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{216}
 }
 
 func (x *DiagnoseResponse) GetServer() string {
@@ -17157,7 +17331,7 @@ type DiagnosedListener struct {
 
 func (x *DiagnosedListener) Reset() {
 	*x = DiagnosedListener{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[216]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[217]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17169,7 +17343,7 @@ func (x *DiagnosedListener) String() string {
 func (*DiagnosedListener) ProtoMessage() {}
 
 func (x *DiagnosedListener) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[216]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[217]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17182,7 +17356,7 @@ func (x *DiagnosedListener) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DiagnosedListener.ProtoReflect.Descriptor instead.
 func (*DiagnosedListener) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{216}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{217}
 }
 
 func (x *DiagnosedListener) GetName() string {
@@ -17223,7 +17397,7 @@ type DiagnosedCertificate struct {
 
 func (x *DiagnosedCertificate) Reset() {
 	*x = DiagnosedCertificate{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[217]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[218]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17235,7 +17409,7 @@ func (x *DiagnosedCertificate) String() string {
 func (*DiagnosedCertificate) ProtoMessage() {}
 
 func (x *DiagnosedCertificate) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[217]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[218]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17248,7 +17422,7 @@ func (x *DiagnosedCertificate) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DiagnosedCertificate.ProtoReflect.Descriptor instead.
 func (*DiagnosedCertificate) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{217}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{218}
 }
 
 func (x *DiagnosedCertificate) GetFile() string {
@@ -17279,7 +17453,7 @@ type DiagnosedPeer struct {
 
 func (x *DiagnosedPeer) Reset() {
 	*x = DiagnosedPeer{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[218]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[219]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17291,7 +17465,7 @@ func (x *DiagnosedPeer) String() string {
 func (*DiagnosedPeer) ProtoMessage() {}
 
 func (x *DiagnosedPeer) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[218]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[219]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17304,7 +17478,7 @@ func (x *DiagnosedPeer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DiagnosedPeer.ProtoReflect.Descriptor instead.
 func (*DiagnosedPeer) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{218}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{219}
 }
 
 func (x *DiagnosedPeer) GetName() string {
@@ -17362,7 +17536,7 @@ type Transaction_Post struct {
 
 func (x *Transaction_Post) Reset() {
 	*x = Transaction_Post{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[219]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[220]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17374,7 +17548,7 @@ func (x *Transaction_Post) String() string {
 func (*Transaction_Post) ProtoMessage() {}
 
 func (x *Transaction_Post) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[219]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[220]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17434,7 +17608,7 @@ type Transaction_Acked struct {
 
 func (x *Transaction_Acked) Reset() {
 	*x = Transaction_Acked{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[220]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[221]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17446,7 +17620,7 @@ func (x *Transaction_Acked) String() string {
 func (*Transaction_Acked) ProtoMessage() {}
 
 func (x *Transaction_Acked) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[220]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[221]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17516,7 +17690,7 @@ type Transaction_Keys struct {
 
 func (x *Transaction_Keys) Reset() {
 	*x = Transaction_Keys{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[221]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[222]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17528,7 +17702,7 @@ func (x *Transaction_Keys) String() string {
 func (*Transaction_Keys) ProtoMessage() {}
 
 func (x *Transaction_Keys) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[221]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[222]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17582,7 +17756,7 @@ type Transaction_Condition struct {
 
 func (x *Transaction_Condition) Reset() {
 	*x = Transaction_Condition{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[222]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[223]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17594,7 +17768,7 @@ func (x *Transaction_Condition) String() string {
 func (*Transaction_Condition) ProtoMessage() {}
 
 func (x *Transaction_Condition) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[222]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[223]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18139,13 +18313,19 @@ const file_api_perdure_v1_perdure_proto_rawDesc = "" +
 	"\vsettlements\x18\x06 \x03(\v2\x1b.perdure.v1.LeaseSettlementR\vsettlements\x12&\n" +
 	"\x05takes\x18\a \x03(\v2\x10.perdure.v1.TakeR\x05takes\x12\x14\n" +
 	"\x05hurry\x18\b \x03(\x06R\x05hurry\x12\x16\n" +
-	"\x06ticket\x18\t \x01(\x04R\x06ticket\"\x8f\x01\n" +
+	"\x06ticket\x18\t \x01(\x04R\x06ticket\"\xbb\x01\n" +
 	"\x04Take\x12\x14\n" +
 	"\x05lease\x18\x01 \x01(\x06R\x05lease\x12!\n" +
 	"\fmax_messages\x18\x02 \x01(\rR\vmaxMessages\x12\x1b\n" +
 	"\tmax_bytes\x18\x03 \x01(\x04R\bmaxBytes\x12\x19\n" +
 	"\blease_ms\x18\x04 \x01(\x04R\aleaseMs\x12\x16\n" +
-	"\x06worker\x18\x05 \x01(\x06R\x06worker\"\xb8\x02\n" +
+	"\x06worker\x18\x05 \x01(\x06R\x06worker\x12*\n" +
+	"\x06caller\x18\x06 \x01(\v2\x12.perdure.v1.CallerR\x06caller\"\\\n" +
+	"\x06Caller\x12\x0e\n" +
+	"\x02id\x18\x01 \x01(\x06R\x02id\x12\x12\n" +
+	"\x04name\x18\x02 \x01(\tR\x04name\x12\x18\n" +
+	"\aaddress\x18\x03 \x01(\tR\aaddress\x12\x14\n" +
+	"\x05brief\x18\x04 \x01(\bR\x05brief\"\x80\x03\n" +
 	"\x0fLeaseSettlement\x124\n" +
 	"\x04verb\x18\x01 \x01(\x0e2 .perdure.v1.LeaseSettlement.VerbR\x04verb\x12\x18\n" +
 	"\alineage\x18\x02 \x01(\x06R\alineage\x12\x14\n" +
@@ -18153,7 +18333,9 @@ const file_api_perdure_v1_perdure_proto_rawDesc = "" +
 	"\x05first\x18\x04 \x01(\x04R\x05first\x12\x12\n" +
 	"\x04last\x18\x05 \x01(\x04R\x04last\x12\x0e\n" +
 	"\x02ms\x18\x06 \x01(\x04R\x02ms\x12\x16\n" +
-	"\x06reason\x18\a \x01(\tR\x06reason\"m\n" +
+	"\x06reason\x18\a \x01(\tR\x06reason\x12*\n" +
+	"\x06caller\x18\b \x01(\v2\x12.perdure.v1.CallerR\x06caller\x12\x1a\n" +
+	"\bendpoint\x18\t \x01(\tR\bendpoint\"m\n" +
 	"\x04Verb\x12\x14\n" +
 	"\x10VERB_UNSPECIFIED\x10\x00\x12\f\n" +
 	"\bVERB_ACK\x10\x01\x12\r\n" +
@@ -18649,7 +18831,7 @@ const file_api_perdure_v1_perdure_proto_rawDesc = "" +
 	"stuck_keys\x18< \x01(\v2\x15.perdure.v1.StuckKeysR\tstuckKeys\x1a:\n" +
 	"\fDroppedEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\x04R\x05value:\x028\x01\"\xcc\x01\n" +
+	"\x05value\x18\x02 \x01(\x04R\x05value:\x028\x01\"\xe2\x02\n" +
 	"\x0eSubscriberInfo\x12\x18\n" +
 	"\aprocess\x18\x01 \x01(\x04R\aprocess\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x18\n" +
@@ -18657,7 +18839,14 @@ const file_api_perdure_v1_perdure_proto_rawDesc = "" +
 	"\x12last_dispatched_id\x18\x04 \x01(\x04R\x10lastDispatchedId\x12 \n" +
 	"\flast_sent_id\x18\x05 \x01(\x04R\n" +
 	"lastSentId\x12\"\n" +
-	"\rlast_acked_id\x18\x06 \x01(\x04R\vlastAckedId\"`\n" +
+	"\rlast_acked_id\x18\x06 \x01(\x04R\vlastAckedId\x12\x14\n" +
+	"\x05state\x18\a \x01(\tR\x05state\x12\x12\n" +
+	"\x04user\x18\b \x01(\tR\x04user\x12\x18\n" +
+	"\aaddress\x18\t \x01(\tR\aaddress\x12\x1b\n" +
+	"\tlast_call\x18\n" +
+	" \x01(\tR\blastCall\x12\x16\n" +
+	"\x06leases\x18\v \x01(\x04R\x06leases\x12\x1b\n" +
+	"\toldest_id\x18\f \x01(\x04R\boldestId\"`\n" +
 	"\x14DeleteDurableRequest\x12\x18\n" +
 	"\acluster\x18\x01 \x01(\tR\acluster\x12\x14\n" +
 	"\x05store\x18\x02 \x01(\tR\x05store\x12\x18\n" +
@@ -18728,7 +18917,7 @@ const file_api_perdure_v1_perdure_proto_rawDesc = "" +
 	"\x13ListClientsResponse\x12\x16\n" +
 	"\x06server\x18\x01 \x01(\tR\x06server\x120\n" +
 	"\aclients\x18\x02 \x03(\v2\x16.perdure.v1.ClientInfoR\aclients\x12\x12\n" +
-	"\x04more\x18\x03 \x01(\x04R\x04more\"\xb2\x01\n" +
+	"\x04more\x18\x03 \x01(\x04R\x04more\"\xcc\x01\n" +
 	"\n" +
 	"ClientInfo\x12\x18\n" +
 	"\aprocess\x18\x01 \x01(\x04R\aprocess\x12\x12\n" +
@@ -18736,14 +18925,18 @@ const file_api_perdure_v1_perdure_proto_rawDesc = "" +
 	"\x04user\x18\x03 \x01(\tR\x04user\x12\x18\n" +
 	"\aaddress\x18\x04 \x01(\tR\aaddress\x12\x14\n" +
 	"\x05since\x18\x05 \x01(\tR\x05since\x122\n" +
-	"\astreams\x18\x06 \x03(\v2\x18.perdure.v1.ClientStreamR\astreams\"\x9e\x01\n" +
+	"\astreams\x18\x06 \x03(\v2\x18.perdure.v1.ClientStreamR\astreams\x12\x18\n" +
+	"\agateway\x18\a \x01(\bR\agateway\"\xe9\x01\n" +
 	"\fClientStream\x12\x12\n" +
 	"\x04what\x18\x01 \x01(\tR\x04what\x12\x1a\n" +
 	"\bendpoint\x18\x02 \x01(\tR\bendpoint\x12\x14\n" +
 	"\x05store\x18\x03 \x01(\tR\x05store\x12\x18\n" +
 	"\adurable\x18\x04 \x01(\tR\adurable\x12\x18\n" +
 	"\aunacked\x18\x05 \x01(\x04R\aunacked\x12\x14\n" +
-	"\x05count\x18\x06 \x01(\x04R\x05count\"N\n" +
+	"\x05count\x18\x06 \x01(\x04R\x05count\x12\x14\n" +
+	"\x05state\x18\a \x01(\tR\x05state\x12\x1b\n" +
+	"\tlast_call\x18\b \x01(\tR\blastCall\x12\x16\n" +
+	"\x06leases\x18\t \x01(\x04R\x06leases\"N\n" +
 	"\x17DisconnectClientRequest\x12\x16\n" +
 	"\x06client\x18\x01 \x01(\tR\x06client\x12\x1b\n" +
 	"\trefuse_ms\x18\x02 \x01(\x04R\brefuseMs\"4\n" +
@@ -19350,7 +19543,7 @@ func file_api_perdure_v1_perdure_proto_rawDescGZIP() []byte {
 }
 
 var file_api_perdure_v1_perdure_proto_enumTypes = make([]protoimpl.EnumInfo, 5)
-var file_api_perdure_v1_perdure_proto_msgTypes = make([]protoimpl.MessageInfo, 227)
+var file_api_perdure_v1_perdure_proto_msgTypes = make([]protoimpl.MessageInfo, 228)
 var file_api_perdure_v1_perdure_proto_goTypes = []any{
 	(Reason)(0),                        // 0: perdure.v1.Reason
 	(Durability)(0),                    // 1: perdure.v1.Durability
@@ -19412,184 +19605,185 @@ var file_api_perdure_v1_perdure_proto_goTypes = []any{
 	(*Settled)(nil),                    // 57: perdure.v1.Settled
 	(*TakeRequest)(nil),                // 58: perdure.v1.TakeRequest
 	(*Take)(nil),                       // 59: perdure.v1.Take
-	(*LeaseSettlement)(nil),            // 60: perdure.v1.LeaseSettlement
-	(*TakeResponse)(nil),               // 61: perdure.v1.TakeResponse
-	(*TakeOpened)(nil),                 // 62: perdure.v1.TakeOpened
-	(*TakenBatch)(nil),                 // 63: perdure.v1.TakenBatch
-	(*TakeOutcome)(nil),                // 64: perdure.v1.TakeOutcome
-	(*SettleResult)(nil),               // 65: perdure.v1.SettleResult
-	(*BrowseRequest)(nil),              // 66: perdure.v1.BrowseRequest
-	(*BrowseResponse)(nil),             // 67: perdure.v1.BrowseResponse
-	(*BrowseOpened)(nil),               // 68: perdure.v1.BrowseOpened
-	(*GetRealmRequest)(nil),            // 69: perdure.v1.GetRealmRequest
-	(*GetRealmResponse)(nil),           // 70: perdure.v1.GetRealmResponse
-	(*PlanRealmRequest)(nil),           // 71: perdure.v1.PlanRealmRequest
-	(*PlanRealmResponse)(nil),          // 72: perdure.v1.PlanRealmResponse
-	(*Change)(nil),                     // 73: perdure.v1.Change
-	(*Held)(nil),                       // 74: perdure.v1.Held
-	(*HeldDurable)(nil),                // 75: perdure.v1.HeldDurable
-	(*ApplyRealmRequest)(nil),          // 76: perdure.v1.ApplyRealmRequest
-	(*ApplyRealmResponse)(nil),         // 77: perdure.v1.ApplyRealmResponse
-	(*RealmHistoryRequest)(nil),        // 78: perdure.v1.RealmHistoryRequest
-	(*RealmHistoryResponse)(nil),       // 79: perdure.v1.RealmHistoryResponse
-	(*RealmRevision)(nil),              // 80: perdure.v1.RealmRevision
-	(*LockRealmRequest)(nil),           // 81: perdure.v1.LockRealmRequest
-	(*LockRealmResponse)(nil),          // 82: perdure.v1.LockRealmResponse
-	(*RealmLock)(nil),                  // 83: perdure.v1.RealmLock
-	(*UnlockRealmRequest)(nil),         // 84: perdure.v1.UnlockRealmRequest
-	(*UnlockRealmResponse)(nil),        // 85: perdure.v1.UnlockRealmResponse
-	(*SuspendClusterRequest)(nil),      // 86: perdure.v1.SuspendClusterRequest
-	(*SuspendClusterResponse)(nil),     // 87: perdure.v1.SuspendClusterResponse
-	(*ResumeClusterRequest)(nil),       // 88: perdure.v1.ResumeClusterRequest
-	(*ResumeClusterResponse)(nil),      // 89: perdure.v1.ResumeClusterResponse
-	(*SetReadOnlyRequest)(nil),         // 90: perdure.v1.SetReadOnlyRequest
-	(*SetReadOnlyResponse)(nil),        // 91: perdure.v1.SetReadOnlyResponse
-	(*PauseLinkRequest)(nil),           // 92: perdure.v1.PauseLinkRequest
-	(*PauseLinkResponse)(nil),          // 93: perdure.v1.PauseLinkResponse
-	(*LeadClusterRequest)(nil),         // 94: perdure.v1.LeadClusterRequest
-	(*LeadClusterResponse)(nil),        // 95: perdure.v1.LeadClusterResponse
-	(*VerifyClusterRequest)(nil),       // 96: perdure.v1.VerifyClusterRequest
-	(*VerifyClusterResponse)(nil),      // 97: perdure.v1.VerifyClusterResponse
-	(*VerifiedReplica)(nil),            // 98: perdure.v1.VerifiedReplica
-	(*SaveClusterRequest)(nil),         // 99: perdure.v1.SaveClusterRequest
-	(*SaveClusterResponse)(nil),        // 100: perdure.v1.SaveClusterResponse
-	(*StateProgress)(nil),              // 101: perdure.v1.StateProgress
-	(*StateSaved)(nil),                 // 102: perdure.v1.StateSaved
-	(*LoadClusterRequest)(nil),         // 103: perdure.v1.LoadClusterRequest
-	(*LoadOpen)(nil),                   // 104: perdure.v1.LoadOpen
-	(*LoadClusterResponse)(nil),        // 105: perdure.v1.LoadClusterResponse
-	(*LoadVerified)(nil),               // 106: perdure.v1.LoadVerified
-	(*StateLoaded)(nil),                // 107: perdure.v1.StateLoaded
-	(*StoreLoaded)(nil),                // 108: perdure.v1.StoreLoaded
-	(*ReadStateRequest)(nil),           // 109: perdure.v1.ReadStateRequest
-	(*ReadStateResponse)(nil),          // 110: perdure.v1.ReadStateResponse
-	(*MarkLoadedRequest)(nil),          // 111: perdure.v1.MarkLoadedRequest
-	(*MarkLoadedResponse)(nil),         // 112: perdure.v1.MarkLoadedResponse
-	(*DiscardStateRequest)(nil),        // 113: perdure.v1.DiscardStateRequest
-	(*DiscardStateResponse)(nil),       // 114: perdure.v1.DiscardStateResponse
-	(*ForceQuorumRequest)(nil),         // 115: perdure.v1.ForceQuorumRequest
-	(*ForceQuorumResponse)(nil),        // 116: perdure.v1.ForceQuorumResponse
-	(*QuorumMember)(nil),               // 117: perdure.v1.QuorumMember
-	(*ListSitesRequest)(nil),           // 118: perdure.v1.ListSitesRequest
-	(*ListSitesResponse)(nil),          // 119: perdure.v1.ListSitesResponse
-	(*SiteStatus)(nil),                 // 120: perdure.v1.SiteStatus
-	(*SiteServer)(nil),                 // 121: perdure.v1.SiteServer
-	(*ClusterSites)(nil),               // 122: perdure.v1.ClusterSites
-	(*SwitchSiteRequest)(nil),          // 123: perdure.v1.SwitchSiteRequest
-	(*SwitchSiteResponse)(nil),         // 124: perdure.v1.SwitchSiteResponse
-	(*PromoteSiteRequest)(nil),         // 125: perdure.v1.PromoteSiteRequest
-	(*PromoteSiteResponse)(nil),        // 126: perdure.v1.PromoteSiteResponse
-	(*PromotedCluster)(nil),            // 127: perdure.v1.PromotedCluster
-	(*ReleaseSiteRequest)(nil),         // 128: perdure.v1.ReleaseSiteRequest
-	(*ReleaseSiteResponse)(nil),        // 129: perdure.v1.ReleaseSiteResponse
-	(*SiteLostRequest)(nil),            // 130: perdure.v1.SiteLostRequest
-	(*SiteLostResponse)(nil),           // 131: perdure.v1.SiteLostResponse
-	(*LostSource)(nil),                 // 132: perdure.v1.LostSource
-	(*Lost)(nil),                       // 133: perdure.v1.Lost
-	(*RecoverMessagesRequest)(nil),     // 134: perdure.v1.RecoverMessagesRequest
-	(*RecoverMessagesResponse)(nil),    // 135: perdure.v1.RecoverMessagesResponse
-	(*ListStoresRequest)(nil),          // 136: perdure.v1.ListStoresRequest
-	(*ListStoresResponse)(nil),         // 137: perdure.v1.ListStoresResponse
-	(*StoreInfo)(nil),                  // 138: perdure.v1.StoreInfo
-	(*ListDurablesRequest)(nil),        // 139: perdure.v1.ListDurablesRequest
-	(*ListDurablesResponse)(nil),       // 140: perdure.v1.ListDurablesResponse
-	(*DurableInfo)(nil),                // 141: perdure.v1.DurableInfo
-	(*SubscriberInfo)(nil),             // 142: perdure.v1.SubscriberInfo
-	(*DeleteDurableRequest)(nil),       // 143: perdure.v1.DeleteDurableRequest
-	(*DeleteDurableResponse)(nil),      // 144: perdure.v1.DeleteDurableResponse
-	(*PurgeRequest)(nil),               // 145: perdure.v1.PurgeRequest
-	(*PurgeResponse)(nil),              // 146: perdure.v1.PurgeResponse
-	(*PurgeMessagesRequest)(nil),       // 147: perdure.v1.PurgeMessagesRequest
-	(*PurgeMessagesResponse)(nil),      // 148: perdure.v1.PurgeMessagesResponse
-	(*PauseDurableRequest)(nil),        // 149: perdure.v1.PauseDurableRequest
-	(*PauseDurableResponse)(nil),       // 150: perdure.v1.PauseDurableResponse
-	(*RewindDurableRequest)(nil),       // 151: perdure.v1.RewindDurableRequest
-	(*RewindDurableResponse)(nil),      // 152: perdure.v1.RewindDurableResponse
-	(*UnsubscribeRequest)(nil),         // 153: perdure.v1.UnsubscribeRequest
-	(*UnsubscribeResponse)(nil),        // 154: perdure.v1.UnsubscribeResponse
-	(*EnsureEndpointRequest)(nil),      // 155: perdure.v1.EnsureEndpointRequest
-	(*EnsureEndpointResponse)(nil),     // 156: perdure.v1.EnsureEndpointResponse
-	(*ListClientsRequest)(nil),         // 157: perdure.v1.ListClientsRequest
-	(*ListClientsResponse)(nil),        // 158: perdure.v1.ListClientsResponse
-	(*ClientInfo)(nil),                 // 159: perdure.v1.ClientInfo
-	(*ClientStream)(nil),               // 160: perdure.v1.ClientStream
-	(*DisconnectClientRequest)(nil),    // 161: perdure.v1.DisconnectClientRequest
-	(*DisconnectClientResponse)(nil),   // 162: perdure.v1.DisconnectClientResponse
-	(*CoreServersRequest)(nil),         // 163: perdure.v1.CoreServersRequest
-	(*CoreServersResponse)(nil),        // 164: perdure.v1.CoreServersResponse
-	(*CoreServer)(nil),                 // 165: perdure.v1.CoreServer
-	(*ChangeCoreServersRequest)(nil),   // 166: perdure.v1.ChangeCoreServersRequest
-	(*ChangeCoreServersResponse)(nil),  // 167: perdure.v1.ChangeCoreServersResponse
-	(*RemoveServerRequest)(nil),        // 168: perdure.v1.RemoveServerRequest
-	(*RemoveServerResponse)(nil),       // 169: perdure.v1.RemoveServerResponse
-	(*RaiseLevelRequest)(nil),          // 170: perdure.v1.RaiseLevelRequest
-	(*RaiseLevelResponse)(nil),         // 171: perdure.v1.RaiseLevelResponse
-	(*PutUserRequest)(nil),             // 172: perdure.v1.PutUserRequest
-	(*PutUserResponse)(nil),            // 173: perdure.v1.PutUserResponse
-	(*RemoveUserRequest)(nil),          // 174: perdure.v1.RemoveUserRequest
-	(*RemoveUserResponse)(nil),         // 175: perdure.v1.RemoveUserResponse
-	(*ListUsersRequest)(nil),           // 176: perdure.v1.ListUsersRequest
-	(*ListUsersResponse)(nil),          // 177: perdure.v1.ListUsersResponse
-	(*User)(nil),                       // 178: perdure.v1.User
-	(*ExportUsersRequest)(nil),         // 179: perdure.v1.ExportUsersRequest
-	(*ExportUsersResponse)(nil),        // 180: perdure.v1.ExportUsersResponse
-	(*UserHash)(nil),                   // 181: perdure.v1.UserHash
-	(*StopServerRequest)(nil),          // 182: perdure.v1.StopServerRequest
-	(*StopServerResponse)(nil),         // 183: perdure.v1.StopServerResponse
-	(*StatusRequest)(nil),              // 184: perdure.v1.StatusRequest
-	(*StatusResponse)(nil),             // 185: perdure.v1.StatusResponse
-	(*ReadOnly)(nil),                   // 186: perdure.v1.ReadOnly
-	(*ProcessStatus)(nil),              // 187: perdure.v1.ProcessStatus
-	(*ServerStatus)(nil),               // 188: perdure.v1.ServerStatus
-	(*ClusterStatus)(nil),              // 189: perdure.v1.ClusterStatus
-	(*OldState)(nil),                   // 190: perdure.v1.OldState
-	(*ServiceStatus)(nil),              // 191: perdure.v1.ServiceStatus
-	(*StoreStatus)(nil),                // 192: perdure.v1.StoreStatus
-	(*LinkStatus)(nil),                 // 193: perdure.v1.LinkStatus
-	(*StatsRequest)(nil),               // 194: perdure.v1.StatsRequest
-	(*StatsResponse)(nil),              // 195: perdure.v1.StatsResponse
-	(*ClusterStats)(nil),               // 196: perdure.v1.ClusterStats
-	(*ServiceLag)(nil),                 // 197: perdure.v1.ServiceLag
-	(*StoreStats)(nil),                 // 198: perdure.v1.StoreStats
-	(*DurableStats)(nil),               // 199: perdure.v1.DurableStats
-	(*Flow)(nil),                       // 200: perdure.v1.Flow
-	(*LetterFilter)(nil),               // 201: perdure.v1.LetterFilter
-	(*DeadLettersRequest)(nil),         // 202: perdure.v1.DeadLettersRequest
-	(*DeadLettersResponse)(nil),        // 203: perdure.v1.DeadLettersResponse
-	(*DeadLetter)(nil),                 // 204: perdure.v1.DeadLetter
-	(*RedriveDeadLettersRequest)(nil),  // 205: perdure.v1.RedriveDeadLettersRequest
-	(*RedriveDeadLettersResponse)(nil), // 206: perdure.v1.RedriveDeadLettersResponse
-	(*LostOrigin)(nil),                 // 207: perdure.v1.LostOrigin
-	(*PurgeDeadLettersRequest)(nil),    // 208: perdure.v1.PurgeDeadLettersRequest
-	(*PurgeDeadLettersResponse)(nil),   // 209: perdure.v1.PurgeDeadLettersResponse
-	(*DurableStatus)(nil),              // 210: perdure.v1.DurableStatus
-	(*StuckKeys)(nil),                  // 211: perdure.v1.StuckKeys
-	(*EventsRequest)(nil),              // 212: perdure.v1.EventsRequest
-	(*EventsResponse)(nil),             // 213: perdure.v1.EventsResponse
-	(*Event)(nil),                      // 214: perdure.v1.Event
-	(*LogLevelsRequest)(nil),           // 215: perdure.v1.LogLevelsRequest
-	(*SetLogLevelsRequest)(nil),        // 216: perdure.v1.SetLogLevelsRequest
-	(*LogLevelsResponse)(nil),          // 217: perdure.v1.LogLevelsResponse
-	(*LogLevel)(nil),                   // 218: perdure.v1.LogLevel
-	(*DiagnoseRequest)(nil),            // 219: perdure.v1.DiagnoseRequest
-	(*DiagnoseResponse)(nil),           // 220: perdure.v1.DiagnoseResponse
-	(*DiagnosedListener)(nil),          // 221: perdure.v1.DiagnosedListener
-	(*DiagnosedCertificate)(nil),       // 222: perdure.v1.DiagnosedCertificate
-	(*DiagnosedPeer)(nil),              // 223: perdure.v1.DiagnosedPeer
-	(*Transaction_Post)(nil),           // 224: perdure.v1.Transaction.Post
-	(*Transaction_Acked)(nil),          // 225: perdure.v1.Transaction.Acked
-	(*Transaction_Keys)(nil),           // 226: perdure.v1.Transaction.Keys
-	(*Transaction_Condition)(nil),      // 227: perdure.v1.Transaction.Condition
-	nil,                                // 228: perdure.v1.LoadOpen.RenameEntry
-	nil,                                // 229: perdure.v1.DurableInfo.DroppedEntry
-	nil,                                // 230: perdure.v1.LinkStatus.DroppedEntry
-	nil,                                // 231: perdure.v1.DurableStatus.DroppedEntry
+	(*Caller)(nil),                     // 60: perdure.v1.Caller
+	(*LeaseSettlement)(nil),            // 61: perdure.v1.LeaseSettlement
+	(*TakeResponse)(nil),               // 62: perdure.v1.TakeResponse
+	(*TakeOpened)(nil),                 // 63: perdure.v1.TakeOpened
+	(*TakenBatch)(nil),                 // 64: perdure.v1.TakenBatch
+	(*TakeOutcome)(nil),                // 65: perdure.v1.TakeOutcome
+	(*SettleResult)(nil),               // 66: perdure.v1.SettleResult
+	(*BrowseRequest)(nil),              // 67: perdure.v1.BrowseRequest
+	(*BrowseResponse)(nil),             // 68: perdure.v1.BrowseResponse
+	(*BrowseOpened)(nil),               // 69: perdure.v1.BrowseOpened
+	(*GetRealmRequest)(nil),            // 70: perdure.v1.GetRealmRequest
+	(*GetRealmResponse)(nil),           // 71: perdure.v1.GetRealmResponse
+	(*PlanRealmRequest)(nil),           // 72: perdure.v1.PlanRealmRequest
+	(*PlanRealmResponse)(nil),          // 73: perdure.v1.PlanRealmResponse
+	(*Change)(nil),                     // 74: perdure.v1.Change
+	(*Held)(nil),                       // 75: perdure.v1.Held
+	(*HeldDurable)(nil),                // 76: perdure.v1.HeldDurable
+	(*ApplyRealmRequest)(nil),          // 77: perdure.v1.ApplyRealmRequest
+	(*ApplyRealmResponse)(nil),         // 78: perdure.v1.ApplyRealmResponse
+	(*RealmHistoryRequest)(nil),        // 79: perdure.v1.RealmHistoryRequest
+	(*RealmHistoryResponse)(nil),       // 80: perdure.v1.RealmHistoryResponse
+	(*RealmRevision)(nil),              // 81: perdure.v1.RealmRevision
+	(*LockRealmRequest)(nil),           // 82: perdure.v1.LockRealmRequest
+	(*LockRealmResponse)(nil),          // 83: perdure.v1.LockRealmResponse
+	(*RealmLock)(nil),                  // 84: perdure.v1.RealmLock
+	(*UnlockRealmRequest)(nil),         // 85: perdure.v1.UnlockRealmRequest
+	(*UnlockRealmResponse)(nil),        // 86: perdure.v1.UnlockRealmResponse
+	(*SuspendClusterRequest)(nil),      // 87: perdure.v1.SuspendClusterRequest
+	(*SuspendClusterResponse)(nil),     // 88: perdure.v1.SuspendClusterResponse
+	(*ResumeClusterRequest)(nil),       // 89: perdure.v1.ResumeClusterRequest
+	(*ResumeClusterResponse)(nil),      // 90: perdure.v1.ResumeClusterResponse
+	(*SetReadOnlyRequest)(nil),         // 91: perdure.v1.SetReadOnlyRequest
+	(*SetReadOnlyResponse)(nil),        // 92: perdure.v1.SetReadOnlyResponse
+	(*PauseLinkRequest)(nil),           // 93: perdure.v1.PauseLinkRequest
+	(*PauseLinkResponse)(nil),          // 94: perdure.v1.PauseLinkResponse
+	(*LeadClusterRequest)(nil),         // 95: perdure.v1.LeadClusterRequest
+	(*LeadClusterResponse)(nil),        // 96: perdure.v1.LeadClusterResponse
+	(*VerifyClusterRequest)(nil),       // 97: perdure.v1.VerifyClusterRequest
+	(*VerifyClusterResponse)(nil),      // 98: perdure.v1.VerifyClusterResponse
+	(*VerifiedReplica)(nil),            // 99: perdure.v1.VerifiedReplica
+	(*SaveClusterRequest)(nil),         // 100: perdure.v1.SaveClusterRequest
+	(*SaveClusterResponse)(nil),        // 101: perdure.v1.SaveClusterResponse
+	(*StateProgress)(nil),              // 102: perdure.v1.StateProgress
+	(*StateSaved)(nil),                 // 103: perdure.v1.StateSaved
+	(*LoadClusterRequest)(nil),         // 104: perdure.v1.LoadClusterRequest
+	(*LoadOpen)(nil),                   // 105: perdure.v1.LoadOpen
+	(*LoadClusterResponse)(nil),        // 106: perdure.v1.LoadClusterResponse
+	(*LoadVerified)(nil),               // 107: perdure.v1.LoadVerified
+	(*StateLoaded)(nil),                // 108: perdure.v1.StateLoaded
+	(*StoreLoaded)(nil),                // 109: perdure.v1.StoreLoaded
+	(*ReadStateRequest)(nil),           // 110: perdure.v1.ReadStateRequest
+	(*ReadStateResponse)(nil),          // 111: perdure.v1.ReadStateResponse
+	(*MarkLoadedRequest)(nil),          // 112: perdure.v1.MarkLoadedRequest
+	(*MarkLoadedResponse)(nil),         // 113: perdure.v1.MarkLoadedResponse
+	(*DiscardStateRequest)(nil),        // 114: perdure.v1.DiscardStateRequest
+	(*DiscardStateResponse)(nil),       // 115: perdure.v1.DiscardStateResponse
+	(*ForceQuorumRequest)(nil),         // 116: perdure.v1.ForceQuorumRequest
+	(*ForceQuorumResponse)(nil),        // 117: perdure.v1.ForceQuorumResponse
+	(*QuorumMember)(nil),               // 118: perdure.v1.QuorumMember
+	(*ListSitesRequest)(nil),           // 119: perdure.v1.ListSitesRequest
+	(*ListSitesResponse)(nil),          // 120: perdure.v1.ListSitesResponse
+	(*SiteStatus)(nil),                 // 121: perdure.v1.SiteStatus
+	(*SiteServer)(nil),                 // 122: perdure.v1.SiteServer
+	(*ClusterSites)(nil),               // 123: perdure.v1.ClusterSites
+	(*SwitchSiteRequest)(nil),          // 124: perdure.v1.SwitchSiteRequest
+	(*SwitchSiteResponse)(nil),         // 125: perdure.v1.SwitchSiteResponse
+	(*PromoteSiteRequest)(nil),         // 126: perdure.v1.PromoteSiteRequest
+	(*PromoteSiteResponse)(nil),        // 127: perdure.v1.PromoteSiteResponse
+	(*PromotedCluster)(nil),            // 128: perdure.v1.PromotedCluster
+	(*ReleaseSiteRequest)(nil),         // 129: perdure.v1.ReleaseSiteRequest
+	(*ReleaseSiteResponse)(nil),        // 130: perdure.v1.ReleaseSiteResponse
+	(*SiteLostRequest)(nil),            // 131: perdure.v1.SiteLostRequest
+	(*SiteLostResponse)(nil),           // 132: perdure.v1.SiteLostResponse
+	(*LostSource)(nil),                 // 133: perdure.v1.LostSource
+	(*Lost)(nil),                       // 134: perdure.v1.Lost
+	(*RecoverMessagesRequest)(nil),     // 135: perdure.v1.RecoverMessagesRequest
+	(*RecoverMessagesResponse)(nil),    // 136: perdure.v1.RecoverMessagesResponse
+	(*ListStoresRequest)(nil),          // 137: perdure.v1.ListStoresRequest
+	(*ListStoresResponse)(nil),         // 138: perdure.v1.ListStoresResponse
+	(*StoreInfo)(nil),                  // 139: perdure.v1.StoreInfo
+	(*ListDurablesRequest)(nil),        // 140: perdure.v1.ListDurablesRequest
+	(*ListDurablesResponse)(nil),       // 141: perdure.v1.ListDurablesResponse
+	(*DurableInfo)(nil),                // 142: perdure.v1.DurableInfo
+	(*SubscriberInfo)(nil),             // 143: perdure.v1.SubscriberInfo
+	(*DeleteDurableRequest)(nil),       // 144: perdure.v1.DeleteDurableRequest
+	(*DeleteDurableResponse)(nil),      // 145: perdure.v1.DeleteDurableResponse
+	(*PurgeRequest)(nil),               // 146: perdure.v1.PurgeRequest
+	(*PurgeResponse)(nil),              // 147: perdure.v1.PurgeResponse
+	(*PurgeMessagesRequest)(nil),       // 148: perdure.v1.PurgeMessagesRequest
+	(*PurgeMessagesResponse)(nil),      // 149: perdure.v1.PurgeMessagesResponse
+	(*PauseDurableRequest)(nil),        // 150: perdure.v1.PauseDurableRequest
+	(*PauseDurableResponse)(nil),       // 151: perdure.v1.PauseDurableResponse
+	(*RewindDurableRequest)(nil),       // 152: perdure.v1.RewindDurableRequest
+	(*RewindDurableResponse)(nil),      // 153: perdure.v1.RewindDurableResponse
+	(*UnsubscribeRequest)(nil),         // 154: perdure.v1.UnsubscribeRequest
+	(*UnsubscribeResponse)(nil),        // 155: perdure.v1.UnsubscribeResponse
+	(*EnsureEndpointRequest)(nil),      // 156: perdure.v1.EnsureEndpointRequest
+	(*EnsureEndpointResponse)(nil),     // 157: perdure.v1.EnsureEndpointResponse
+	(*ListClientsRequest)(nil),         // 158: perdure.v1.ListClientsRequest
+	(*ListClientsResponse)(nil),        // 159: perdure.v1.ListClientsResponse
+	(*ClientInfo)(nil),                 // 160: perdure.v1.ClientInfo
+	(*ClientStream)(nil),               // 161: perdure.v1.ClientStream
+	(*DisconnectClientRequest)(nil),    // 162: perdure.v1.DisconnectClientRequest
+	(*DisconnectClientResponse)(nil),   // 163: perdure.v1.DisconnectClientResponse
+	(*CoreServersRequest)(nil),         // 164: perdure.v1.CoreServersRequest
+	(*CoreServersResponse)(nil),        // 165: perdure.v1.CoreServersResponse
+	(*CoreServer)(nil),                 // 166: perdure.v1.CoreServer
+	(*ChangeCoreServersRequest)(nil),   // 167: perdure.v1.ChangeCoreServersRequest
+	(*ChangeCoreServersResponse)(nil),  // 168: perdure.v1.ChangeCoreServersResponse
+	(*RemoveServerRequest)(nil),        // 169: perdure.v1.RemoveServerRequest
+	(*RemoveServerResponse)(nil),       // 170: perdure.v1.RemoveServerResponse
+	(*RaiseLevelRequest)(nil),          // 171: perdure.v1.RaiseLevelRequest
+	(*RaiseLevelResponse)(nil),         // 172: perdure.v1.RaiseLevelResponse
+	(*PutUserRequest)(nil),             // 173: perdure.v1.PutUserRequest
+	(*PutUserResponse)(nil),            // 174: perdure.v1.PutUserResponse
+	(*RemoveUserRequest)(nil),          // 175: perdure.v1.RemoveUserRequest
+	(*RemoveUserResponse)(nil),         // 176: perdure.v1.RemoveUserResponse
+	(*ListUsersRequest)(nil),           // 177: perdure.v1.ListUsersRequest
+	(*ListUsersResponse)(nil),          // 178: perdure.v1.ListUsersResponse
+	(*User)(nil),                       // 179: perdure.v1.User
+	(*ExportUsersRequest)(nil),         // 180: perdure.v1.ExportUsersRequest
+	(*ExportUsersResponse)(nil),        // 181: perdure.v1.ExportUsersResponse
+	(*UserHash)(nil),                   // 182: perdure.v1.UserHash
+	(*StopServerRequest)(nil),          // 183: perdure.v1.StopServerRequest
+	(*StopServerResponse)(nil),         // 184: perdure.v1.StopServerResponse
+	(*StatusRequest)(nil),              // 185: perdure.v1.StatusRequest
+	(*StatusResponse)(nil),             // 186: perdure.v1.StatusResponse
+	(*ReadOnly)(nil),                   // 187: perdure.v1.ReadOnly
+	(*ProcessStatus)(nil),              // 188: perdure.v1.ProcessStatus
+	(*ServerStatus)(nil),               // 189: perdure.v1.ServerStatus
+	(*ClusterStatus)(nil),              // 190: perdure.v1.ClusterStatus
+	(*OldState)(nil),                   // 191: perdure.v1.OldState
+	(*ServiceStatus)(nil),              // 192: perdure.v1.ServiceStatus
+	(*StoreStatus)(nil),                // 193: perdure.v1.StoreStatus
+	(*LinkStatus)(nil),                 // 194: perdure.v1.LinkStatus
+	(*StatsRequest)(nil),               // 195: perdure.v1.StatsRequest
+	(*StatsResponse)(nil),              // 196: perdure.v1.StatsResponse
+	(*ClusterStats)(nil),               // 197: perdure.v1.ClusterStats
+	(*ServiceLag)(nil),                 // 198: perdure.v1.ServiceLag
+	(*StoreStats)(nil),                 // 199: perdure.v1.StoreStats
+	(*DurableStats)(nil),               // 200: perdure.v1.DurableStats
+	(*Flow)(nil),                       // 201: perdure.v1.Flow
+	(*LetterFilter)(nil),               // 202: perdure.v1.LetterFilter
+	(*DeadLettersRequest)(nil),         // 203: perdure.v1.DeadLettersRequest
+	(*DeadLettersResponse)(nil),        // 204: perdure.v1.DeadLettersResponse
+	(*DeadLetter)(nil),                 // 205: perdure.v1.DeadLetter
+	(*RedriveDeadLettersRequest)(nil),  // 206: perdure.v1.RedriveDeadLettersRequest
+	(*RedriveDeadLettersResponse)(nil), // 207: perdure.v1.RedriveDeadLettersResponse
+	(*LostOrigin)(nil),                 // 208: perdure.v1.LostOrigin
+	(*PurgeDeadLettersRequest)(nil),    // 209: perdure.v1.PurgeDeadLettersRequest
+	(*PurgeDeadLettersResponse)(nil),   // 210: perdure.v1.PurgeDeadLettersResponse
+	(*DurableStatus)(nil),              // 211: perdure.v1.DurableStatus
+	(*StuckKeys)(nil),                  // 212: perdure.v1.StuckKeys
+	(*EventsRequest)(nil),              // 213: perdure.v1.EventsRequest
+	(*EventsResponse)(nil),             // 214: perdure.v1.EventsResponse
+	(*Event)(nil),                      // 215: perdure.v1.Event
+	(*LogLevelsRequest)(nil),           // 216: perdure.v1.LogLevelsRequest
+	(*SetLogLevelsRequest)(nil),        // 217: perdure.v1.SetLogLevelsRequest
+	(*LogLevelsResponse)(nil),          // 218: perdure.v1.LogLevelsResponse
+	(*LogLevel)(nil),                   // 219: perdure.v1.LogLevel
+	(*DiagnoseRequest)(nil),            // 220: perdure.v1.DiagnoseRequest
+	(*DiagnoseResponse)(nil),           // 221: perdure.v1.DiagnoseResponse
+	(*DiagnosedListener)(nil),          // 222: perdure.v1.DiagnosedListener
+	(*DiagnosedCertificate)(nil),       // 223: perdure.v1.DiagnosedCertificate
+	(*DiagnosedPeer)(nil),              // 224: perdure.v1.DiagnosedPeer
+	(*Transaction_Post)(nil),           // 225: perdure.v1.Transaction.Post
+	(*Transaction_Acked)(nil),          // 226: perdure.v1.Transaction.Acked
+	(*Transaction_Keys)(nil),           // 227: perdure.v1.Transaction.Keys
+	(*Transaction_Condition)(nil),      // 228: perdure.v1.Transaction.Condition
+	nil,                                // 229: perdure.v1.LoadOpen.RenameEntry
+	nil,                                // 230: perdure.v1.DurableInfo.DroppedEntry
+	nil,                                // 231: perdure.v1.LinkStatus.DroppedEntry
+	nil,                                // 232: perdure.v1.DurableStatus.DroppedEntry
 }
 var file_api_perdure_v1_perdure_proto_depIdxs = []int32{
 	0,   // 0: perdure.v1.Error.reason:type_name -> perdure.v1.Reason
 	7,   // 1: perdure.v1.Error.leader:type_name -> perdure.v1.Leader
 	6,   // 2: perdure.v1.Error.problems:type_name -> perdure.v1.Problem
-	73,  // 3: perdure.v1.Error.deletes:type_name -> perdure.v1.Change
+	74,  // 3: perdure.v1.Error.deletes:type_name -> perdure.v1.Change
 	7,   // 4: perdure.v1.ResolveResponse.leader:type_name -> perdure.v1.Leader
 	7,   // 5: perdure.v1.ResolveResponse.candidates:type_name -> perdure.v1.Leader
 	1,   // 6: perdure.v1.ResolveResponse.durability:type_name -> perdure.v1.Durability
@@ -19599,10 +19793,10 @@ var file_api_perdure_v1_perdure_proto_depIdxs = []int32{
 	16,  // 10: perdure.v1.RepliesResponse.outcomes:type_name -> perdure.v1.ReplyOutcome
 	5,   // 11: perdure.v1.ReplyOutcome.error:type_name -> perdure.v1.Error
 	19,  // 12: perdure.v1.PublishRequest.open:type_name -> perdure.v1.PublishOpen
-	224, // 13: perdure.v1.Transaction.posts:type_name -> perdure.v1.Transaction.Post
-	225, // 14: perdure.v1.Transaction.acked:type_name -> perdure.v1.Transaction.Acked
-	227, // 15: perdure.v1.Transaction.conditions:type_name -> perdure.v1.Transaction.Condition
-	226, // 16: perdure.v1.Transaction.deletes:type_name -> perdure.v1.Transaction.Keys
+	225, // 13: perdure.v1.Transaction.posts:type_name -> perdure.v1.Transaction.Post
+	226, // 14: perdure.v1.Transaction.acked:type_name -> perdure.v1.Transaction.Acked
+	228, // 15: perdure.v1.Transaction.conditions:type_name -> perdure.v1.Transaction.Condition
+	227, // 16: perdure.v1.Transaction.deletes:type_name -> perdure.v1.Transaction.Keys
 	40,  // 17: perdure.v1.Transaction.fences:type_name -> perdure.v1.Fence
 	21,  // 18: perdure.v1.PublishResponse.opened:type_name -> perdure.v1.PublishOpened
 	23,  // 19: perdure.v1.PublishResponse.outcomes:type_name -> perdure.v1.PublishOutcome
@@ -19641,239 +19835,241 @@ var file_api_perdure_v1_perdure_proto_depIdxs = []int32{
 	2,   // 52: perdure.v1.SubscribeOpened.kind:type_name -> perdure.v1.Kind
 	56,  // 53: perdure.v1.Delivery.lifetime:type_name -> perdure.v1.Lifetime
 	5,   // 54: perdure.v1.Settled.error:type_name -> perdure.v1.Error
-	60,  // 55: perdure.v1.TakeRequest.settlements:type_name -> perdure.v1.LeaseSettlement
+	61,  // 55: perdure.v1.TakeRequest.settlements:type_name -> perdure.v1.LeaseSettlement
 	59,  // 56: perdure.v1.TakeRequest.takes:type_name -> perdure.v1.Take
-	4,   // 57: perdure.v1.LeaseSettlement.verb:type_name -> perdure.v1.LeaseSettlement.Verb
-	62,  // 58: perdure.v1.TakeResponse.opened:type_name -> perdure.v1.TakeOpened
-	63,  // 59: perdure.v1.TakeResponse.batches:type_name -> perdure.v1.TakenBatch
-	64,  // 60: perdure.v1.TakeResponse.outcomes:type_name -> perdure.v1.TakeOutcome
-	65,  // 61: perdure.v1.TakeResponse.results:type_name -> perdure.v1.SettleResult
-	55,  // 62: perdure.v1.TakenBatch.delivery:type_name -> perdure.v1.Delivery
-	5,   // 63: perdure.v1.TakeOutcome.error:type_name -> perdure.v1.Error
-	68,  // 64: perdure.v1.BrowseResponse.opened:type_name -> perdure.v1.BrowseOpened
-	55,  // 65: perdure.v1.BrowseResponse.delivery:type_name -> perdure.v1.Delivery
-	22,  // 66: perdure.v1.BrowseOpened.forks:type_name -> perdure.v1.Fork
-	83,  // 67: perdure.v1.GetRealmResponse.lock:type_name -> perdure.v1.RealmLock
-	73,  // 68: perdure.v1.PlanRealmResponse.changes:type_name -> perdure.v1.Change
-	6,   // 69: perdure.v1.PlanRealmResponse.warnings:type_name -> perdure.v1.Problem
-	74,  // 70: perdure.v1.Change.holds:type_name -> perdure.v1.Held
-	75,  // 71: perdure.v1.Held.dynamic:type_name -> perdure.v1.HeldDurable
-	73,  // 72: perdure.v1.ApplyRealmResponse.changes:type_name -> perdure.v1.Change
-	6,   // 73: perdure.v1.ApplyRealmResponse.warnings:type_name -> perdure.v1.Problem
-	80,  // 74: perdure.v1.RealmHistoryResponse.revisions:type_name -> perdure.v1.RealmRevision
-	83,  // 75: perdure.v1.LockRealmResponse.lock:type_name -> perdure.v1.RealmLock
-	98,  // 76: perdure.v1.VerifyClusterResponse.replicas:type_name -> perdure.v1.VerifiedReplica
-	101, // 77: perdure.v1.SaveClusterResponse.progress:type_name -> perdure.v1.StateProgress
-	102, // 78: perdure.v1.SaveClusterResponse.saved:type_name -> perdure.v1.StateSaved
-	104, // 79: perdure.v1.LoadClusterRequest.open:type_name -> perdure.v1.LoadOpen
-	228, // 80: perdure.v1.LoadOpen.rename:type_name -> perdure.v1.LoadOpen.RenameEntry
-	101, // 81: perdure.v1.LoadClusterResponse.progress:type_name -> perdure.v1.StateProgress
-	106, // 82: perdure.v1.LoadClusterResponse.verified:type_name -> perdure.v1.LoadVerified
-	107, // 83: perdure.v1.LoadClusterResponse.loaded:type_name -> perdure.v1.StateLoaded
-	108, // 84: perdure.v1.StateLoaded.stores:type_name -> perdure.v1.StoreLoaded
-	117, // 85: perdure.v1.ForceQuorumResponse.members:type_name -> perdure.v1.QuorumMember
-	120, // 86: perdure.v1.ListSitesResponse.sites:type_name -> perdure.v1.SiteStatus
-	122, // 87: perdure.v1.ListSitesResponse.clusters:type_name -> perdure.v1.ClusterSites
-	121, // 88: perdure.v1.SiteStatus.servers:type_name -> perdure.v1.SiteServer
-	127, // 89: perdure.v1.PromoteSiteResponse.clusters:type_name -> perdure.v1.PromotedCluster
-	132, // 90: perdure.v1.SiteLostResponse.source:type_name -> perdure.v1.LostSource
-	55,  // 91: perdure.v1.SiteLostResponse.delivery:type_name -> perdure.v1.Delivery
-	133, // 92: perdure.v1.SiteLostResponse.messages:type_name -> perdure.v1.Lost
-	133, // 93: perdure.v1.SiteLostResponse.deletions:type_name -> perdure.v1.Lost
-	133, // 94: perdure.v1.RecoverMessagesRequest.messages:type_name -> perdure.v1.Lost
-	133, // 95: perdure.v1.RecoverMessagesRequest.deletions:type_name -> perdure.v1.Lost
-	138, // 96: perdure.v1.ListStoresResponse.stores:type_name -> perdure.v1.StoreInfo
-	186, // 97: perdure.v1.StoreInfo.read_only:type_name -> perdure.v1.ReadOnly
-	141, // 98: perdure.v1.ListDurablesResponse.durables:type_name -> perdure.v1.DurableInfo
-	2,   // 99: perdure.v1.DurableInfo.kind:type_name -> perdure.v1.Kind
-	229, // 100: perdure.v1.DurableInfo.dropped:type_name -> perdure.v1.DurableInfo.DroppedEntry
-	142, // 101: perdure.v1.DurableInfo.subscribed:type_name -> perdure.v1.SubscriberInfo
-	211, // 102: perdure.v1.DurableInfo.stuck_keys:type_name -> perdure.v1.StuckKeys
-	47,  // 103: perdure.v1.RewindDurableRequest.from:type_name -> perdure.v1.From
-	6,   // 104: perdure.v1.EnsureEndpointResponse.warnings:type_name -> perdure.v1.Problem
-	159, // 105: perdure.v1.ListClientsResponse.clients:type_name -> perdure.v1.ClientInfo
-	160, // 106: perdure.v1.ClientInfo.streams:type_name -> perdure.v1.ClientStream
-	165, // 107: perdure.v1.CoreServersResponse.servers:type_name -> perdure.v1.CoreServer
-	178, // 108: perdure.v1.ListUsersResponse.users:type_name -> perdure.v1.User
-	181, // 109: perdure.v1.ExportUsersResponse.users:type_name -> perdure.v1.UserHash
-	188, // 110: perdure.v1.StatusResponse.servers:type_name -> perdure.v1.ServerStatus
-	189, // 111: perdure.v1.StatusResponse.clusters:type_name -> perdure.v1.ClusterStatus
-	187, // 112: perdure.v1.StatusResponse.process:type_name -> perdure.v1.ProcessStatus
-	190, // 113: perdure.v1.StatusResponse.set_aside:type_name -> perdure.v1.OldState
-	193, // 114: perdure.v1.StatusResponse.links:type_name -> perdure.v1.LinkStatus
-	186, // 115: perdure.v1.StatusResponse.read_only:type_name -> perdure.v1.ReadOnly
-	1,   // 116: perdure.v1.ClusterStatus.durability:type_name -> perdure.v1.Durability
-	191, // 117: perdure.v1.ClusterStatus.services:type_name -> perdure.v1.ServiceStatus
-	192, // 118: perdure.v1.ClusterStatus.stores:type_name -> perdure.v1.StoreStatus
-	190, // 119: perdure.v1.ClusterStatus.old_states:type_name -> perdure.v1.OldState
-	186, // 120: perdure.v1.ClusterStatus.read_only:type_name -> perdure.v1.ReadOnly
-	122, // 121: perdure.v1.ClusterStatus.sites:type_name -> perdure.v1.ClusterSites
-	210, // 122: perdure.v1.StoreStatus.durables:type_name -> perdure.v1.DurableStatus
-	186, // 123: perdure.v1.StoreStatus.read_only:type_name -> perdure.v1.ReadOnly
-	230, // 124: perdure.v1.LinkStatus.dropped:type_name -> perdure.v1.LinkStatus.DroppedEntry
-	196, // 125: perdure.v1.StatsResponse.clusters:type_name -> perdure.v1.ClusterStats
-	188, // 126: perdure.v1.StatsResponse.servers:type_name -> perdure.v1.ServerStatus
-	197, // 127: perdure.v1.ClusterStats.services:type_name -> perdure.v1.ServiceLag
-	198, // 128: perdure.v1.ClusterStats.stores:type_name -> perdure.v1.StoreStats
-	200, // 129: perdure.v1.StoreStats.flow:type_name -> perdure.v1.Flow
-	199, // 130: perdure.v1.StoreStats.durables:type_name -> perdure.v1.DurableStats
-	200, // 131: perdure.v1.DurableStats.flow:type_name -> perdure.v1.Flow
-	201, // 132: perdure.v1.DeadLettersRequest.which:type_name -> perdure.v1.LetterFilter
-	204, // 133: perdure.v1.DeadLettersResponse.letters:type_name -> perdure.v1.DeadLetter
-	201, // 134: perdure.v1.RedriveDeadLettersRequest.which:type_name -> perdure.v1.LetterFilter
-	207, // 135: perdure.v1.RedriveDeadLettersResponse.lost:type_name -> perdure.v1.LostOrigin
-	201, // 136: perdure.v1.PurgeDeadLettersRequest.which:type_name -> perdure.v1.LetterFilter
-	231, // 137: perdure.v1.DurableStatus.dropped:type_name -> perdure.v1.DurableStatus.DroppedEntry
-	211, // 138: perdure.v1.DurableStatus.stuck_keys:type_name -> perdure.v1.StuckKeys
-	214, // 139: perdure.v1.EventsResponse.events:type_name -> perdure.v1.Event
-	188, // 140: perdure.v1.EventsResponse.servers:type_name -> perdure.v1.ServerStatus
-	218, // 141: perdure.v1.LogLevelsResponse.components:type_name -> perdure.v1.LogLevel
-	221, // 142: perdure.v1.DiagnoseResponse.listeners:type_name -> perdure.v1.DiagnosedListener
-	222, // 143: perdure.v1.DiagnoseResponse.certificates:type_name -> perdure.v1.DiagnosedCertificate
-	223, // 144: perdure.v1.DiagnoseResponse.peers:type_name -> perdure.v1.DiagnosedPeer
-	8,   // 145: perdure.v1.Messages.Resolve:input_type -> perdure.v1.ResolveRequest
-	10,  // 146: perdure.v1.Messages.ResolveSubjects:input_type -> perdure.v1.ResolveSubjectsRequest
-	17,  // 147: perdure.v1.Messages.Publish:input_type -> perdure.v1.PublishRequest
-	24,  // 148: perdure.v1.Messages.Subscribe:input_type -> perdure.v1.SubscribeRequest
-	24,  // 149: perdure.v1.Messages.SubscribeInTurn:input_type -> perdure.v1.SubscribeRequest
-	58,  // 150: perdure.v1.Messages.Take:input_type -> perdure.v1.TakeRequest
-	36,  // 151: perdure.v1.Messages.Join:input_type -> perdure.v1.JoinRequest
-	13,  // 152: perdure.v1.Messages.Inbox:input_type -> perdure.v1.RepliesRequest
-	13,  // 153: perdure.v1.Messages.Reply:input_type -> perdure.v1.RepliesRequest
-	66,  // 154: perdure.v1.Messages.Browse:input_type -> perdure.v1.BrowseRequest
-	28,  // 155: perdure.v1.Messages.GetKeys:input_type -> perdure.v1.GetKeysRequest
-	30,  // 156: perdure.v1.Messages.WatchKeys:input_type -> perdure.v1.WatchKeysRequest
-	69,  // 157: perdure.v1.Admin.GetRealm:input_type -> perdure.v1.GetRealmRequest
-	71,  // 158: perdure.v1.Admin.PlanRealm:input_type -> perdure.v1.PlanRealmRequest
-	76,  // 159: perdure.v1.Admin.ApplyRealm:input_type -> perdure.v1.ApplyRealmRequest
-	76,  // 160: perdure.v1.Admin.ApplyRealmKeeping:input_type -> perdure.v1.ApplyRealmRequest
-	41,  // 161: perdure.v1.Admin.ListRosters:input_type -> perdure.v1.ListRostersRequest
-	45,  // 162: perdure.v1.Admin.ReleaseGroup:input_type -> perdure.v1.ReleaseGroupRequest
-	78,  // 163: perdure.v1.Admin.RealmHistory:input_type -> perdure.v1.RealmHistoryRequest
-	81,  // 164: perdure.v1.Admin.LockRealm:input_type -> perdure.v1.LockRealmRequest
-	84,  // 165: perdure.v1.Admin.UnlockRealm:input_type -> perdure.v1.UnlockRealmRequest
-	86,  // 166: perdure.v1.Admin.SuspendCluster:input_type -> perdure.v1.SuspendClusterRequest
-	88,  // 167: perdure.v1.Admin.ResumeCluster:input_type -> perdure.v1.ResumeClusterRequest
-	90,  // 168: perdure.v1.Admin.SetReadOnly:input_type -> perdure.v1.SetReadOnlyRequest
-	92,  // 169: perdure.v1.Admin.PauseLink:input_type -> perdure.v1.PauseLinkRequest
-	94,  // 170: perdure.v1.Admin.LeadCluster:input_type -> perdure.v1.LeadClusterRequest
-	96,  // 171: perdure.v1.Admin.VerifyCluster:input_type -> perdure.v1.VerifyClusterRequest
-	202, // 172: perdure.v1.Admin.DeadLetters:input_type -> perdure.v1.DeadLettersRequest
-	205, // 173: perdure.v1.Admin.RedriveDeadLetters:input_type -> perdure.v1.RedriveDeadLettersRequest
-	208, // 174: perdure.v1.Admin.PurgeDeadLetters:input_type -> perdure.v1.PurgeDeadLettersRequest
-	99,  // 175: perdure.v1.Admin.SaveCluster:input_type -> perdure.v1.SaveClusterRequest
-	103, // 176: perdure.v1.Admin.LoadCluster:input_type -> perdure.v1.LoadClusterRequest
-	109, // 177: perdure.v1.Admin.ReadState:input_type -> perdure.v1.ReadStateRequest
-	111, // 178: perdure.v1.Admin.MarkLoaded:input_type -> perdure.v1.MarkLoadedRequest
-	113, // 179: perdure.v1.Admin.DiscardState:input_type -> perdure.v1.DiscardStateRequest
-	115, // 180: perdure.v1.Admin.ForceQuorum:input_type -> perdure.v1.ForceQuorumRequest
-	118, // 181: perdure.v1.Admin.ListSites:input_type -> perdure.v1.ListSitesRequest
-	123, // 182: perdure.v1.Admin.SwitchSite:input_type -> perdure.v1.SwitchSiteRequest
-	125, // 183: perdure.v1.Admin.PromoteSite:input_type -> perdure.v1.PromoteSiteRequest
-	128, // 184: perdure.v1.Admin.ReleaseSite:input_type -> perdure.v1.ReleaseSiteRequest
-	130, // 185: perdure.v1.Admin.SiteLost:input_type -> perdure.v1.SiteLostRequest
-	134, // 186: perdure.v1.Admin.RecoverMessages:input_type -> perdure.v1.RecoverMessagesRequest
-	136, // 187: perdure.v1.Admin.ListStores:input_type -> perdure.v1.ListStoresRequest
-	139, // 188: perdure.v1.Admin.ListDurables:input_type -> perdure.v1.ListDurablesRequest
-	32,  // 189: perdure.v1.Admin.EnsureDurable:input_type -> perdure.v1.SubscribeOpen
-	143, // 190: perdure.v1.Admin.DeleteDurable:input_type -> perdure.v1.DeleteDurableRequest
-	145, // 191: perdure.v1.Admin.Purge:input_type -> perdure.v1.PurgeRequest
-	147, // 192: perdure.v1.Admin.PurgeMessages:input_type -> perdure.v1.PurgeMessagesRequest
-	149, // 193: perdure.v1.Admin.PauseDurable:input_type -> perdure.v1.PauseDurableRequest
-	151, // 194: perdure.v1.Admin.RewindDurable:input_type -> perdure.v1.RewindDurableRequest
-	153, // 195: perdure.v1.Admin.Unsubscribe:input_type -> perdure.v1.UnsubscribeRequest
-	155, // 196: perdure.v1.Admin.EnsureEndpoint:input_type -> perdure.v1.EnsureEndpointRequest
-	157, // 197: perdure.v1.Admin.ListClients:input_type -> perdure.v1.ListClientsRequest
-	161, // 198: perdure.v1.Admin.DisconnectClient:input_type -> perdure.v1.DisconnectClientRequest
-	163, // 199: perdure.v1.Admin.CoreServers:input_type -> perdure.v1.CoreServersRequest
-	166, // 200: perdure.v1.Admin.ChangeCoreServers:input_type -> perdure.v1.ChangeCoreServersRequest
-	168, // 201: perdure.v1.Admin.RemoveServer:input_type -> perdure.v1.RemoveServerRequest
-	170, // 202: perdure.v1.Admin.RaiseLevel:input_type -> perdure.v1.RaiseLevelRequest
-	172, // 203: perdure.v1.Admin.PutUser:input_type -> perdure.v1.PutUserRequest
-	174, // 204: perdure.v1.Admin.RemoveUser:input_type -> perdure.v1.RemoveUserRequest
-	176, // 205: perdure.v1.Admin.ListUsers:input_type -> perdure.v1.ListUsersRequest
-	179, // 206: perdure.v1.Admin.ExportUsers:input_type -> perdure.v1.ExportUsersRequest
-	182, // 207: perdure.v1.Admin.StopServer:input_type -> perdure.v1.StopServerRequest
-	184, // 208: perdure.v1.Admin.Status:input_type -> perdure.v1.StatusRequest
-	194, // 209: perdure.v1.Admin.Stats:input_type -> perdure.v1.StatsRequest
-	212, // 210: perdure.v1.Admin.Events:input_type -> perdure.v1.EventsRequest
-	215, // 211: perdure.v1.Admin.LogLevels:input_type -> perdure.v1.LogLevelsRequest
-	216, // 212: perdure.v1.Admin.SetLogLevels:input_type -> perdure.v1.SetLogLevelsRequest
-	219, // 213: perdure.v1.Admin.Diagnose:input_type -> perdure.v1.DiagnoseRequest
-	9,   // 214: perdure.v1.Messages.Resolve:output_type -> perdure.v1.ResolveResponse
-	11,  // 215: perdure.v1.Messages.ResolveSubjects:output_type -> perdure.v1.ResolveSubjectsResponse
-	20,  // 216: perdure.v1.Messages.Publish:output_type -> perdure.v1.PublishResponse
-	53,  // 217: perdure.v1.Messages.Subscribe:output_type -> perdure.v1.SubscribeResponse
-	53,  // 218: perdure.v1.Messages.SubscribeInTurn:output_type -> perdure.v1.SubscribeResponse
-	61,  // 219: perdure.v1.Messages.Take:output_type -> perdure.v1.TakeResponse
-	37,  // 220: perdure.v1.Messages.Join:output_type -> perdure.v1.JoinResponse
-	14,  // 221: perdure.v1.Messages.Inbox:output_type -> perdure.v1.RepliesResponse
-	14,  // 222: perdure.v1.Messages.Reply:output_type -> perdure.v1.RepliesResponse
-	67,  // 223: perdure.v1.Messages.Browse:output_type -> perdure.v1.BrowseResponse
-	29,  // 224: perdure.v1.Messages.GetKeys:output_type -> perdure.v1.GetKeysResponse
-	31,  // 225: perdure.v1.Messages.WatchKeys:output_type -> perdure.v1.WatchKeysResponse
-	70,  // 226: perdure.v1.Admin.GetRealm:output_type -> perdure.v1.GetRealmResponse
-	72,  // 227: perdure.v1.Admin.PlanRealm:output_type -> perdure.v1.PlanRealmResponse
-	77,  // 228: perdure.v1.Admin.ApplyRealm:output_type -> perdure.v1.ApplyRealmResponse
-	77,  // 229: perdure.v1.Admin.ApplyRealmKeeping:output_type -> perdure.v1.ApplyRealmResponse
-	42,  // 230: perdure.v1.Admin.ListRosters:output_type -> perdure.v1.ListRostersResponse
-	46,  // 231: perdure.v1.Admin.ReleaseGroup:output_type -> perdure.v1.ReleaseGroupResponse
-	79,  // 232: perdure.v1.Admin.RealmHistory:output_type -> perdure.v1.RealmHistoryResponse
-	82,  // 233: perdure.v1.Admin.LockRealm:output_type -> perdure.v1.LockRealmResponse
-	85,  // 234: perdure.v1.Admin.UnlockRealm:output_type -> perdure.v1.UnlockRealmResponse
-	87,  // 235: perdure.v1.Admin.SuspendCluster:output_type -> perdure.v1.SuspendClusterResponse
-	89,  // 236: perdure.v1.Admin.ResumeCluster:output_type -> perdure.v1.ResumeClusterResponse
-	91,  // 237: perdure.v1.Admin.SetReadOnly:output_type -> perdure.v1.SetReadOnlyResponse
-	93,  // 238: perdure.v1.Admin.PauseLink:output_type -> perdure.v1.PauseLinkResponse
-	95,  // 239: perdure.v1.Admin.LeadCluster:output_type -> perdure.v1.LeadClusterResponse
-	97,  // 240: perdure.v1.Admin.VerifyCluster:output_type -> perdure.v1.VerifyClusterResponse
-	203, // 241: perdure.v1.Admin.DeadLetters:output_type -> perdure.v1.DeadLettersResponse
-	206, // 242: perdure.v1.Admin.RedriveDeadLetters:output_type -> perdure.v1.RedriveDeadLettersResponse
-	209, // 243: perdure.v1.Admin.PurgeDeadLetters:output_type -> perdure.v1.PurgeDeadLettersResponse
-	100, // 244: perdure.v1.Admin.SaveCluster:output_type -> perdure.v1.SaveClusterResponse
-	105, // 245: perdure.v1.Admin.LoadCluster:output_type -> perdure.v1.LoadClusterResponse
-	110, // 246: perdure.v1.Admin.ReadState:output_type -> perdure.v1.ReadStateResponse
-	112, // 247: perdure.v1.Admin.MarkLoaded:output_type -> perdure.v1.MarkLoadedResponse
-	114, // 248: perdure.v1.Admin.DiscardState:output_type -> perdure.v1.DiscardStateResponse
-	116, // 249: perdure.v1.Admin.ForceQuorum:output_type -> perdure.v1.ForceQuorumResponse
-	119, // 250: perdure.v1.Admin.ListSites:output_type -> perdure.v1.ListSitesResponse
-	124, // 251: perdure.v1.Admin.SwitchSite:output_type -> perdure.v1.SwitchSiteResponse
-	126, // 252: perdure.v1.Admin.PromoteSite:output_type -> perdure.v1.PromoteSiteResponse
-	129, // 253: perdure.v1.Admin.ReleaseSite:output_type -> perdure.v1.ReleaseSiteResponse
-	131, // 254: perdure.v1.Admin.SiteLost:output_type -> perdure.v1.SiteLostResponse
-	135, // 255: perdure.v1.Admin.RecoverMessages:output_type -> perdure.v1.RecoverMessagesResponse
-	137, // 256: perdure.v1.Admin.ListStores:output_type -> perdure.v1.ListStoresResponse
-	140, // 257: perdure.v1.Admin.ListDurables:output_type -> perdure.v1.ListDurablesResponse
-	54,  // 258: perdure.v1.Admin.EnsureDurable:output_type -> perdure.v1.SubscribeOpened
-	144, // 259: perdure.v1.Admin.DeleteDurable:output_type -> perdure.v1.DeleteDurableResponse
-	146, // 260: perdure.v1.Admin.Purge:output_type -> perdure.v1.PurgeResponse
-	148, // 261: perdure.v1.Admin.PurgeMessages:output_type -> perdure.v1.PurgeMessagesResponse
-	150, // 262: perdure.v1.Admin.PauseDurable:output_type -> perdure.v1.PauseDurableResponse
-	152, // 263: perdure.v1.Admin.RewindDurable:output_type -> perdure.v1.RewindDurableResponse
-	154, // 264: perdure.v1.Admin.Unsubscribe:output_type -> perdure.v1.UnsubscribeResponse
-	156, // 265: perdure.v1.Admin.EnsureEndpoint:output_type -> perdure.v1.EnsureEndpointResponse
-	158, // 266: perdure.v1.Admin.ListClients:output_type -> perdure.v1.ListClientsResponse
-	162, // 267: perdure.v1.Admin.DisconnectClient:output_type -> perdure.v1.DisconnectClientResponse
-	164, // 268: perdure.v1.Admin.CoreServers:output_type -> perdure.v1.CoreServersResponse
-	167, // 269: perdure.v1.Admin.ChangeCoreServers:output_type -> perdure.v1.ChangeCoreServersResponse
-	169, // 270: perdure.v1.Admin.RemoveServer:output_type -> perdure.v1.RemoveServerResponse
-	171, // 271: perdure.v1.Admin.RaiseLevel:output_type -> perdure.v1.RaiseLevelResponse
-	173, // 272: perdure.v1.Admin.PutUser:output_type -> perdure.v1.PutUserResponse
-	175, // 273: perdure.v1.Admin.RemoveUser:output_type -> perdure.v1.RemoveUserResponse
-	177, // 274: perdure.v1.Admin.ListUsers:output_type -> perdure.v1.ListUsersResponse
-	180, // 275: perdure.v1.Admin.ExportUsers:output_type -> perdure.v1.ExportUsersResponse
-	183, // 276: perdure.v1.Admin.StopServer:output_type -> perdure.v1.StopServerResponse
-	185, // 277: perdure.v1.Admin.Status:output_type -> perdure.v1.StatusResponse
-	195, // 278: perdure.v1.Admin.Stats:output_type -> perdure.v1.StatsResponse
-	213, // 279: perdure.v1.Admin.Events:output_type -> perdure.v1.EventsResponse
-	217, // 280: perdure.v1.Admin.LogLevels:output_type -> perdure.v1.LogLevelsResponse
-	217, // 281: perdure.v1.Admin.SetLogLevels:output_type -> perdure.v1.LogLevelsResponse
-	220, // 282: perdure.v1.Admin.Diagnose:output_type -> perdure.v1.DiagnoseResponse
-	214, // [214:283] is the sub-list for method output_type
-	145, // [145:214] is the sub-list for method input_type
-	145, // [145:145] is the sub-list for extension type_name
-	145, // [145:145] is the sub-list for extension extendee
-	0,   // [0:145] is the sub-list for field type_name
+	60,  // 57: perdure.v1.Take.caller:type_name -> perdure.v1.Caller
+	4,   // 58: perdure.v1.LeaseSettlement.verb:type_name -> perdure.v1.LeaseSettlement.Verb
+	60,  // 59: perdure.v1.LeaseSettlement.caller:type_name -> perdure.v1.Caller
+	63,  // 60: perdure.v1.TakeResponse.opened:type_name -> perdure.v1.TakeOpened
+	64,  // 61: perdure.v1.TakeResponse.batches:type_name -> perdure.v1.TakenBatch
+	65,  // 62: perdure.v1.TakeResponse.outcomes:type_name -> perdure.v1.TakeOutcome
+	66,  // 63: perdure.v1.TakeResponse.results:type_name -> perdure.v1.SettleResult
+	55,  // 64: perdure.v1.TakenBatch.delivery:type_name -> perdure.v1.Delivery
+	5,   // 65: perdure.v1.TakeOutcome.error:type_name -> perdure.v1.Error
+	69,  // 66: perdure.v1.BrowseResponse.opened:type_name -> perdure.v1.BrowseOpened
+	55,  // 67: perdure.v1.BrowseResponse.delivery:type_name -> perdure.v1.Delivery
+	22,  // 68: perdure.v1.BrowseOpened.forks:type_name -> perdure.v1.Fork
+	84,  // 69: perdure.v1.GetRealmResponse.lock:type_name -> perdure.v1.RealmLock
+	74,  // 70: perdure.v1.PlanRealmResponse.changes:type_name -> perdure.v1.Change
+	6,   // 71: perdure.v1.PlanRealmResponse.warnings:type_name -> perdure.v1.Problem
+	75,  // 72: perdure.v1.Change.holds:type_name -> perdure.v1.Held
+	76,  // 73: perdure.v1.Held.dynamic:type_name -> perdure.v1.HeldDurable
+	74,  // 74: perdure.v1.ApplyRealmResponse.changes:type_name -> perdure.v1.Change
+	6,   // 75: perdure.v1.ApplyRealmResponse.warnings:type_name -> perdure.v1.Problem
+	81,  // 76: perdure.v1.RealmHistoryResponse.revisions:type_name -> perdure.v1.RealmRevision
+	84,  // 77: perdure.v1.LockRealmResponse.lock:type_name -> perdure.v1.RealmLock
+	99,  // 78: perdure.v1.VerifyClusterResponse.replicas:type_name -> perdure.v1.VerifiedReplica
+	102, // 79: perdure.v1.SaveClusterResponse.progress:type_name -> perdure.v1.StateProgress
+	103, // 80: perdure.v1.SaveClusterResponse.saved:type_name -> perdure.v1.StateSaved
+	105, // 81: perdure.v1.LoadClusterRequest.open:type_name -> perdure.v1.LoadOpen
+	229, // 82: perdure.v1.LoadOpen.rename:type_name -> perdure.v1.LoadOpen.RenameEntry
+	102, // 83: perdure.v1.LoadClusterResponse.progress:type_name -> perdure.v1.StateProgress
+	107, // 84: perdure.v1.LoadClusterResponse.verified:type_name -> perdure.v1.LoadVerified
+	108, // 85: perdure.v1.LoadClusterResponse.loaded:type_name -> perdure.v1.StateLoaded
+	109, // 86: perdure.v1.StateLoaded.stores:type_name -> perdure.v1.StoreLoaded
+	118, // 87: perdure.v1.ForceQuorumResponse.members:type_name -> perdure.v1.QuorumMember
+	121, // 88: perdure.v1.ListSitesResponse.sites:type_name -> perdure.v1.SiteStatus
+	123, // 89: perdure.v1.ListSitesResponse.clusters:type_name -> perdure.v1.ClusterSites
+	122, // 90: perdure.v1.SiteStatus.servers:type_name -> perdure.v1.SiteServer
+	128, // 91: perdure.v1.PromoteSiteResponse.clusters:type_name -> perdure.v1.PromotedCluster
+	133, // 92: perdure.v1.SiteLostResponse.source:type_name -> perdure.v1.LostSource
+	55,  // 93: perdure.v1.SiteLostResponse.delivery:type_name -> perdure.v1.Delivery
+	134, // 94: perdure.v1.SiteLostResponse.messages:type_name -> perdure.v1.Lost
+	134, // 95: perdure.v1.SiteLostResponse.deletions:type_name -> perdure.v1.Lost
+	134, // 96: perdure.v1.RecoverMessagesRequest.messages:type_name -> perdure.v1.Lost
+	134, // 97: perdure.v1.RecoverMessagesRequest.deletions:type_name -> perdure.v1.Lost
+	139, // 98: perdure.v1.ListStoresResponse.stores:type_name -> perdure.v1.StoreInfo
+	187, // 99: perdure.v1.StoreInfo.read_only:type_name -> perdure.v1.ReadOnly
+	142, // 100: perdure.v1.ListDurablesResponse.durables:type_name -> perdure.v1.DurableInfo
+	2,   // 101: perdure.v1.DurableInfo.kind:type_name -> perdure.v1.Kind
+	230, // 102: perdure.v1.DurableInfo.dropped:type_name -> perdure.v1.DurableInfo.DroppedEntry
+	143, // 103: perdure.v1.DurableInfo.subscribed:type_name -> perdure.v1.SubscriberInfo
+	212, // 104: perdure.v1.DurableInfo.stuck_keys:type_name -> perdure.v1.StuckKeys
+	47,  // 105: perdure.v1.RewindDurableRequest.from:type_name -> perdure.v1.From
+	6,   // 106: perdure.v1.EnsureEndpointResponse.warnings:type_name -> perdure.v1.Problem
+	160, // 107: perdure.v1.ListClientsResponse.clients:type_name -> perdure.v1.ClientInfo
+	161, // 108: perdure.v1.ClientInfo.streams:type_name -> perdure.v1.ClientStream
+	166, // 109: perdure.v1.CoreServersResponse.servers:type_name -> perdure.v1.CoreServer
+	179, // 110: perdure.v1.ListUsersResponse.users:type_name -> perdure.v1.User
+	182, // 111: perdure.v1.ExportUsersResponse.users:type_name -> perdure.v1.UserHash
+	189, // 112: perdure.v1.StatusResponse.servers:type_name -> perdure.v1.ServerStatus
+	190, // 113: perdure.v1.StatusResponse.clusters:type_name -> perdure.v1.ClusterStatus
+	188, // 114: perdure.v1.StatusResponse.process:type_name -> perdure.v1.ProcessStatus
+	191, // 115: perdure.v1.StatusResponse.set_aside:type_name -> perdure.v1.OldState
+	194, // 116: perdure.v1.StatusResponse.links:type_name -> perdure.v1.LinkStatus
+	187, // 117: perdure.v1.StatusResponse.read_only:type_name -> perdure.v1.ReadOnly
+	1,   // 118: perdure.v1.ClusterStatus.durability:type_name -> perdure.v1.Durability
+	192, // 119: perdure.v1.ClusterStatus.services:type_name -> perdure.v1.ServiceStatus
+	193, // 120: perdure.v1.ClusterStatus.stores:type_name -> perdure.v1.StoreStatus
+	191, // 121: perdure.v1.ClusterStatus.old_states:type_name -> perdure.v1.OldState
+	187, // 122: perdure.v1.ClusterStatus.read_only:type_name -> perdure.v1.ReadOnly
+	123, // 123: perdure.v1.ClusterStatus.sites:type_name -> perdure.v1.ClusterSites
+	211, // 124: perdure.v1.StoreStatus.durables:type_name -> perdure.v1.DurableStatus
+	187, // 125: perdure.v1.StoreStatus.read_only:type_name -> perdure.v1.ReadOnly
+	231, // 126: perdure.v1.LinkStatus.dropped:type_name -> perdure.v1.LinkStatus.DroppedEntry
+	197, // 127: perdure.v1.StatsResponse.clusters:type_name -> perdure.v1.ClusterStats
+	189, // 128: perdure.v1.StatsResponse.servers:type_name -> perdure.v1.ServerStatus
+	198, // 129: perdure.v1.ClusterStats.services:type_name -> perdure.v1.ServiceLag
+	199, // 130: perdure.v1.ClusterStats.stores:type_name -> perdure.v1.StoreStats
+	201, // 131: perdure.v1.StoreStats.flow:type_name -> perdure.v1.Flow
+	200, // 132: perdure.v1.StoreStats.durables:type_name -> perdure.v1.DurableStats
+	201, // 133: perdure.v1.DurableStats.flow:type_name -> perdure.v1.Flow
+	202, // 134: perdure.v1.DeadLettersRequest.which:type_name -> perdure.v1.LetterFilter
+	205, // 135: perdure.v1.DeadLettersResponse.letters:type_name -> perdure.v1.DeadLetter
+	202, // 136: perdure.v1.RedriveDeadLettersRequest.which:type_name -> perdure.v1.LetterFilter
+	208, // 137: perdure.v1.RedriveDeadLettersResponse.lost:type_name -> perdure.v1.LostOrigin
+	202, // 138: perdure.v1.PurgeDeadLettersRequest.which:type_name -> perdure.v1.LetterFilter
+	232, // 139: perdure.v1.DurableStatus.dropped:type_name -> perdure.v1.DurableStatus.DroppedEntry
+	212, // 140: perdure.v1.DurableStatus.stuck_keys:type_name -> perdure.v1.StuckKeys
+	215, // 141: perdure.v1.EventsResponse.events:type_name -> perdure.v1.Event
+	189, // 142: perdure.v1.EventsResponse.servers:type_name -> perdure.v1.ServerStatus
+	219, // 143: perdure.v1.LogLevelsResponse.components:type_name -> perdure.v1.LogLevel
+	222, // 144: perdure.v1.DiagnoseResponse.listeners:type_name -> perdure.v1.DiagnosedListener
+	223, // 145: perdure.v1.DiagnoseResponse.certificates:type_name -> perdure.v1.DiagnosedCertificate
+	224, // 146: perdure.v1.DiagnoseResponse.peers:type_name -> perdure.v1.DiagnosedPeer
+	8,   // 147: perdure.v1.Messages.Resolve:input_type -> perdure.v1.ResolveRequest
+	10,  // 148: perdure.v1.Messages.ResolveSubjects:input_type -> perdure.v1.ResolveSubjectsRequest
+	17,  // 149: perdure.v1.Messages.Publish:input_type -> perdure.v1.PublishRequest
+	24,  // 150: perdure.v1.Messages.Subscribe:input_type -> perdure.v1.SubscribeRequest
+	24,  // 151: perdure.v1.Messages.SubscribeInTurn:input_type -> perdure.v1.SubscribeRequest
+	58,  // 152: perdure.v1.Messages.Take:input_type -> perdure.v1.TakeRequest
+	36,  // 153: perdure.v1.Messages.Join:input_type -> perdure.v1.JoinRequest
+	13,  // 154: perdure.v1.Messages.Inbox:input_type -> perdure.v1.RepliesRequest
+	13,  // 155: perdure.v1.Messages.Reply:input_type -> perdure.v1.RepliesRequest
+	67,  // 156: perdure.v1.Messages.Browse:input_type -> perdure.v1.BrowseRequest
+	28,  // 157: perdure.v1.Messages.GetKeys:input_type -> perdure.v1.GetKeysRequest
+	30,  // 158: perdure.v1.Messages.WatchKeys:input_type -> perdure.v1.WatchKeysRequest
+	70,  // 159: perdure.v1.Admin.GetRealm:input_type -> perdure.v1.GetRealmRequest
+	72,  // 160: perdure.v1.Admin.PlanRealm:input_type -> perdure.v1.PlanRealmRequest
+	77,  // 161: perdure.v1.Admin.ApplyRealm:input_type -> perdure.v1.ApplyRealmRequest
+	77,  // 162: perdure.v1.Admin.ApplyRealmKeeping:input_type -> perdure.v1.ApplyRealmRequest
+	41,  // 163: perdure.v1.Admin.ListRosters:input_type -> perdure.v1.ListRostersRequest
+	45,  // 164: perdure.v1.Admin.ReleaseGroup:input_type -> perdure.v1.ReleaseGroupRequest
+	79,  // 165: perdure.v1.Admin.RealmHistory:input_type -> perdure.v1.RealmHistoryRequest
+	82,  // 166: perdure.v1.Admin.LockRealm:input_type -> perdure.v1.LockRealmRequest
+	85,  // 167: perdure.v1.Admin.UnlockRealm:input_type -> perdure.v1.UnlockRealmRequest
+	87,  // 168: perdure.v1.Admin.SuspendCluster:input_type -> perdure.v1.SuspendClusterRequest
+	89,  // 169: perdure.v1.Admin.ResumeCluster:input_type -> perdure.v1.ResumeClusterRequest
+	91,  // 170: perdure.v1.Admin.SetReadOnly:input_type -> perdure.v1.SetReadOnlyRequest
+	93,  // 171: perdure.v1.Admin.PauseLink:input_type -> perdure.v1.PauseLinkRequest
+	95,  // 172: perdure.v1.Admin.LeadCluster:input_type -> perdure.v1.LeadClusterRequest
+	97,  // 173: perdure.v1.Admin.VerifyCluster:input_type -> perdure.v1.VerifyClusterRequest
+	203, // 174: perdure.v1.Admin.DeadLetters:input_type -> perdure.v1.DeadLettersRequest
+	206, // 175: perdure.v1.Admin.RedriveDeadLetters:input_type -> perdure.v1.RedriveDeadLettersRequest
+	209, // 176: perdure.v1.Admin.PurgeDeadLetters:input_type -> perdure.v1.PurgeDeadLettersRequest
+	100, // 177: perdure.v1.Admin.SaveCluster:input_type -> perdure.v1.SaveClusterRequest
+	104, // 178: perdure.v1.Admin.LoadCluster:input_type -> perdure.v1.LoadClusterRequest
+	110, // 179: perdure.v1.Admin.ReadState:input_type -> perdure.v1.ReadStateRequest
+	112, // 180: perdure.v1.Admin.MarkLoaded:input_type -> perdure.v1.MarkLoadedRequest
+	114, // 181: perdure.v1.Admin.DiscardState:input_type -> perdure.v1.DiscardStateRequest
+	116, // 182: perdure.v1.Admin.ForceQuorum:input_type -> perdure.v1.ForceQuorumRequest
+	119, // 183: perdure.v1.Admin.ListSites:input_type -> perdure.v1.ListSitesRequest
+	124, // 184: perdure.v1.Admin.SwitchSite:input_type -> perdure.v1.SwitchSiteRequest
+	126, // 185: perdure.v1.Admin.PromoteSite:input_type -> perdure.v1.PromoteSiteRequest
+	129, // 186: perdure.v1.Admin.ReleaseSite:input_type -> perdure.v1.ReleaseSiteRequest
+	131, // 187: perdure.v1.Admin.SiteLost:input_type -> perdure.v1.SiteLostRequest
+	135, // 188: perdure.v1.Admin.RecoverMessages:input_type -> perdure.v1.RecoverMessagesRequest
+	137, // 189: perdure.v1.Admin.ListStores:input_type -> perdure.v1.ListStoresRequest
+	140, // 190: perdure.v1.Admin.ListDurables:input_type -> perdure.v1.ListDurablesRequest
+	32,  // 191: perdure.v1.Admin.EnsureDurable:input_type -> perdure.v1.SubscribeOpen
+	144, // 192: perdure.v1.Admin.DeleteDurable:input_type -> perdure.v1.DeleteDurableRequest
+	146, // 193: perdure.v1.Admin.Purge:input_type -> perdure.v1.PurgeRequest
+	148, // 194: perdure.v1.Admin.PurgeMessages:input_type -> perdure.v1.PurgeMessagesRequest
+	150, // 195: perdure.v1.Admin.PauseDurable:input_type -> perdure.v1.PauseDurableRequest
+	152, // 196: perdure.v1.Admin.RewindDurable:input_type -> perdure.v1.RewindDurableRequest
+	154, // 197: perdure.v1.Admin.Unsubscribe:input_type -> perdure.v1.UnsubscribeRequest
+	156, // 198: perdure.v1.Admin.EnsureEndpoint:input_type -> perdure.v1.EnsureEndpointRequest
+	158, // 199: perdure.v1.Admin.ListClients:input_type -> perdure.v1.ListClientsRequest
+	162, // 200: perdure.v1.Admin.DisconnectClient:input_type -> perdure.v1.DisconnectClientRequest
+	164, // 201: perdure.v1.Admin.CoreServers:input_type -> perdure.v1.CoreServersRequest
+	167, // 202: perdure.v1.Admin.ChangeCoreServers:input_type -> perdure.v1.ChangeCoreServersRequest
+	169, // 203: perdure.v1.Admin.RemoveServer:input_type -> perdure.v1.RemoveServerRequest
+	171, // 204: perdure.v1.Admin.RaiseLevel:input_type -> perdure.v1.RaiseLevelRequest
+	173, // 205: perdure.v1.Admin.PutUser:input_type -> perdure.v1.PutUserRequest
+	175, // 206: perdure.v1.Admin.RemoveUser:input_type -> perdure.v1.RemoveUserRequest
+	177, // 207: perdure.v1.Admin.ListUsers:input_type -> perdure.v1.ListUsersRequest
+	180, // 208: perdure.v1.Admin.ExportUsers:input_type -> perdure.v1.ExportUsersRequest
+	183, // 209: perdure.v1.Admin.StopServer:input_type -> perdure.v1.StopServerRequest
+	185, // 210: perdure.v1.Admin.Status:input_type -> perdure.v1.StatusRequest
+	195, // 211: perdure.v1.Admin.Stats:input_type -> perdure.v1.StatsRequest
+	213, // 212: perdure.v1.Admin.Events:input_type -> perdure.v1.EventsRequest
+	216, // 213: perdure.v1.Admin.LogLevels:input_type -> perdure.v1.LogLevelsRequest
+	217, // 214: perdure.v1.Admin.SetLogLevels:input_type -> perdure.v1.SetLogLevelsRequest
+	220, // 215: perdure.v1.Admin.Diagnose:input_type -> perdure.v1.DiagnoseRequest
+	9,   // 216: perdure.v1.Messages.Resolve:output_type -> perdure.v1.ResolveResponse
+	11,  // 217: perdure.v1.Messages.ResolveSubjects:output_type -> perdure.v1.ResolveSubjectsResponse
+	20,  // 218: perdure.v1.Messages.Publish:output_type -> perdure.v1.PublishResponse
+	53,  // 219: perdure.v1.Messages.Subscribe:output_type -> perdure.v1.SubscribeResponse
+	53,  // 220: perdure.v1.Messages.SubscribeInTurn:output_type -> perdure.v1.SubscribeResponse
+	62,  // 221: perdure.v1.Messages.Take:output_type -> perdure.v1.TakeResponse
+	37,  // 222: perdure.v1.Messages.Join:output_type -> perdure.v1.JoinResponse
+	14,  // 223: perdure.v1.Messages.Inbox:output_type -> perdure.v1.RepliesResponse
+	14,  // 224: perdure.v1.Messages.Reply:output_type -> perdure.v1.RepliesResponse
+	68,  // 225: perdure.v1.Messages.Browse:output_type -> perdure.v1.BrowseResponse
+	29,  // 226: perdure.v1.Messages.GetKeys:output_type -> perdure.v1.GetKeysResponse
+	31,  // 227: perdure.v1.Messages.WatchKeys:output_type -> perdure.v1.WatchKeysResponse
+	71,  // 228: perdure.v1.Admin.GetRealm:output_type -> perdure.v1.GetRealmResponse
+	73,  // 229: perdure.v1.Admin.PlanRealm:output_type -> perdure.v1.PlanRealmResponse
+	78,  // 230: perdure.v1.Admin.ApplyRealm:output_type -> perdure.v1.ApplyRealmResponse
+	78,  // 231: perdure.v1.Admin.ApplyRealmKeeping:output_type -> perdure.v1.ApplyRealmResponse
+	42,  // 232: perdure.v1.Admin.ListRosters:output_type -> perdure.v1.ListRostersResponse
+	46,  // 233: perdure.v1.Admin.ReleaseGroup:output_type -> perdure.v1.ReleaseGroupResponse
+	80,  // 234: perdure.v1.Admin.RealmHistory:output_type -> perdure.v1.RealmHistoryResponse
+	83,  // 235: perdure.v1.Admin.LockRealm:output_type -> perdure.v1.LockRealmResponse
+	86,  // 236: perdure.v1.Admin.UnlockRealm:output_type -> perdure.v1.UnlockRealmResponse
+	88,  // 237: perdure.v1.Admin.SuspendCluster:output_type -> perdure.v1.SuspendClusterResponse
+	90,  // 238: perdure.v1.Admin.ResumeCluster:output_type -> perdure.v1.ResumeClusterResponse
+	92,  // 239: perdure.v1.Admin.SetReadOnly:output_type -> perdure.v1.SetReadOnlyResponse
+	94,  // 240: perdure.v1.Admin.PauseLink:output_type -> perdure.v1.PauseLinkResponse
+	96,  // 241: perdure.v1.Admin.LeadCluster:output_type -> perdure.v1.LeadClusterResponse
+	98,  // 242: perdure.v1.Admin.VerifyCluster:output_type -> perdure.v1.VerifyClusterResponse
+	204, // 243: perdure.v1.Admin.DeadLetters:output_type -> perdure.v1.DeadLettersResponse
+	207, // 244: perdure.v1.Admin.RedriveDeadLetters:output_type -> perdure.v1.RedriveDeadLettersResponse
+	210, // 245: perdure.v1.Admin.PurgeDeadLetters:output_type -> perdure.v1.PurgeDeadLettersResponse
+	101, // 246: perdure.v1.Admin.SaveCluster:output_type -> perdure.v1.SaveClusterResponse
+	106, // 247: perdure.v1.Admin.LoadCluster:output_type -> perdure.v1.LoadClusterResponse
+	111, // 248: perdure.v1.Admin.ReadState:output_type -> perdure.v1.ReadStateResponse
+	113, // 249: perdure.v1.Admin.MarkLoaded:output_type -> perdure.v1.MarkLoadedResponse
+	115, // 250: perdure.v1.Admin.DiscardState:output_type -> perdure.v1.DiscardStateResponse
+	117, // 251: perdure.v1.Admin.ForceQuorum:output_type -> perdure.v1.ForceQuorumResponse
+	120, // 252: perdure.v1.Admin.ListSites:output_type -> perdure.v1.ListSitesResponse
+	125, // 253: perdure.v1.Admin.SwitchSite:output_type -> perdure.v1.SwitchSiteResponse
+	127, // 254: perdure.v1.Admin.PromoteSite:output_type -> perdure.v1.PromoteSiteResponse
+	130, // 255: perdure.v1.Admin.ReleaseSite:output_type -> perdure.v1.ReleaseSiteResponse
+	132, // 256: perdure.v1.Admin.SiteLost:output_type -> perdure.v1.SiteLostResponse
+	136, // 257: perdure.v1.Admin.RecoverMessages:output_type -> perdure.v1.RecoverMessagesResponse
+	138, // 258: perdure.v1.Admin.ListStores:output_type -> perdure.v1.ListStoresResponse
+	141, // 259: perdure.v1.Admin.ListDurables:output_type -> perdure.v1.ListDurablesResponse
+	54,  // 260: perdure.v1.Admin.EnsureDurable:output_type -> perdure.v1.SubscribeOpened
+	145, // 261: perdure.v1.Admin.DeleteDurable:output_type -> perdure.v1.DeleteDurableResponse
+	147, // 262: perdure.v1.Admin.Purge:output_type -> perdure.v1.PurgeResponse
+	149, // 263: perdure.v1.Admin.PurgeMessages:output_type -> perdure.v1.PurgeMessagesResponse
+	151, // 264: perdure.v1.Admin.PauseDurable:output_type -> perdure.v1.PauseDurableResponse
+	153, // 265: perdure.v1.Admin.RewindDurable:output_type -> perdure.v1.RewindDurableResponse
+	155, // 266: perdure.v1.Admin.Unsubscribe:output_type -> perdure.v1.UnsubscribeResponse
+	157, // 267: perdure.v1.Admin.EnsureEndpoint:output_type -> perdure.v1.EnsureEndpointResponse
+	159, // 268: perdure.v1.Admin.ListClients:output_type -> perdure.v1.ListClientsResponse
+	163, // 269: perdure.v1.Admin.DisconnectClient:output_type -> perdure.v1.DisconnectClientResponse
+	165, // 270: perdure.v1.Admin.CoreServers:output_type -> perdure.v1.CoreServersResponse
+	168, // 271: perdure.v1.Admin.ChangeCoreServers:output_type -> perdure.v1.ChangeCoreServersResponse
+	170, // 272: perdure.v1.Admin.RemoveServer:output_type -> perdure.v1.RemoveServerResponse
+	172, // 273: perdure.v1.Admin.RaiseLevel:output_type -> perdure.v1.RaiseLevelResponse
+	174, // 274: perdure.v1.Admin.PutUser:output_type -> perdure.v1.PutUserResponse
+	176, // 275: perdure.v1.Admin.RemoveUser:output_type -> perdure.v1.RemoveUserResponse
+	178, // 276: perdure.v1.Admin.ListUsers:output_type -> perdure.v1.ListUsersResponse
+	181, // 277: perdure.v1.Admin.ExportUsers:output_type -> perdure.v1.ExportUsersResponse
+	184, // 278: perdure.v1.Admin.StopServer:output_type -> perdure.v1.StopServerResponse
+	186, // 279: perdure.v1.Admin.Status:output_type -> perdure.v1.StatusResponse
+	196, // 280: perdure.v1.Admin.Stats:output_type -> perdure.v1.StatsResponse
+	214, // 281: perdure.v1.Admin.Events:output_type -> perdure.v1.EventsResponse
+	218, // 282: perdure.v1.Admin.LogLevels:output_type -> perdure.v1.LogLevelsResponse
+	218, // 283: perdure.v1.Admin.SetLogLevels:output_type -> perdure.v1.LogLevelsResponse
+	221, // 284: perdure.v1.Admin.Diagnose:output_type -> perdure.v1.DiagnoseResponse
+	216, // [216:285] is the sub-list for method output_type
+	147, // [147:216] is the sub-list for method input_type
+	147, // [147:147] is the sub-list for extension type_name
+	147, // [147:147] is the sub-list for extension extendee
+	0,   // [0:147] is the sub-list for field type_name
 }
 
 func init() { file_api_perdure_v1_perdure_proto_init() }
@@ -19887,7 +20083,7 @@ func file_api_perdure_v1_perdure_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_api_perdure_v1_perdure_proto_rawDesc), len(file_api_perdure_v1_perdure_proto_rawDesc)),
 			NumEnums:      5,
-			NumMessages:   227,
+			NumMessages:   228,
 			NumExtensions: 0,
 			NumServices:   2,
 		},

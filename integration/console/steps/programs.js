@@ -23,4 +23,12 @@ export async function clients(user, servers) {
   await user.press('Disconnect web-shop');
   await user.confirm('Disconnect', 'Disconnected web-shop');
   await until('the client to connect again', async () => Date.parse(await since()) > Date.parse(before));
+
+  const courier = user.row(`courier ${HOSTILE}`);
+  await user.see('takes from sensor-00003 at sensors', courier);
+  await user.refused(`Disconnect courier ${HOSTILE}`, 'has no stream');
+  await user.closeDialog();
+  await user.follow('sensor-00003');
+  for (const text of [`courier ${HOSTILE}`, '192.0.2.7:40000', 'waits for messages', 'last call']) await user.see(text, user.region('Subscribers'));
+  await user.look('workers');
 }

@@ -42,6 +42,7 @@ func main() {
 
 	go consume(ctx, must(billing.Subscribe(ctx, "orders", client.Durable("billing"))), 0)
 	go consume(ctx, must(packer.Subscribe(ctx, "orders", client.Durable("picking"))), 5*time.Millisecond)
+	go waitAsCourier(ctx, dial(ctx, "gateway"))
 	orders := must(shop.Publisher(ctx, "orders"))
 	fmt.Println("ready")
 	publish(ctx, orders)
@@ -107,6 +108,13 @@ func publish(ctx context.Context, p *client.Publisher) {
 			n++
 		}
 	}
+}
+
+// waitAsCourier waits for messages as a worker behind a gateway does.
+func waitAsCourier(ctx context.Context, c *client.Client) {
+	o := client.TakeOptions{Wait: time.Hour, Caller: &client.Caller{ID: 7, Name: "courier " + *text, Address: "192.0.2.7:40000"}}
+	_, err := c.Take(ctx, "sensors", "sensor-00003", o)
+	log.Print("the courier has ended: ", err) // the test suspends the cluster
 }
 
 func consume(ctx context.Context, s *client.Subscription, work time.Duration) {

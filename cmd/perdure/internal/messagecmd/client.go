@@ -29,9 +29,9 @@ func ClientCommand(p *cli.Program) *cobra.Command {
 func clientListCommand(p *cli.Program) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "ls",
-		Short: "List the clients that publish, subscribe or browse",
+		Short: "List the clients that publish, subscribe, take or browse",
 		Long: "Lists the clients of all servers, with what they do and how many messages they hold without having\n" +
-			"acknowledged them.",
+			"acknowledged them. A worker, which takes messages over HTTP or with Take, also has its leases and its last call.",
 		Example: "  perdure client ls\n  perdure client ls -o json",
 		Args:    cli.NoArgs,
 	}
@@ -41,10 +41,19 @@ func clientListCommand(p *cli.Program) *cobra.Command {
 			return err
 		}
 		var rows [][]any
+		titles := []string{"client", "id", "from", "server", "unacked"}
+		workers := slices.ContainsFunc(list, func(c client.ClientInfo) bool { return c.LastCall != "" })
+		if workers {
+			titles = append(titles, "leases", "last call")
+		}
 		for _, c := range list {
-			first := []any{cli.Cell(c.Name), cli.Cell(c.ID), cli.Cell(fromText(&c)), cli.Cell(strings.Join(c.Servers, ","))}
+			first := []any{cli.Cell(c.Name), cli.Cell(c.ID), cli.Cell(fromText(c.User, c.Address)), cli.Cell(strings.Join(c.Servers, ","))}
 			for _, s := range c.Streams {
-				rows = append(rows, append(first[:4:4], cli.Grouped(s.Unacked), streamText(&s)))
+				row := append(first[:4:4], cli.Grouped(s.Unacked))
+				if workers {
+					row = append(row, cli.Grouped(s.Leases), agoText(s.LastCall))
+				}
+				rows = append(rows, append(row, streamText(&s)))
 				first = []any{"", "", "", ""}
 			}
 		}
@@ -52,28 +61,39 @@ func clientListCommand(p *cli.Program) *cobra.Command {
 			if len(rows) == 0 {
 				fmt.Fprintln(w, "no client publishes, subscribes or browses")
 			} else {
-				cli.PrintTable(w, []string{"client", "id", "from", "server", "unacked", "does"}, rows)
+				cli.PrintTable(w, append(titles, "does"), rows)
 			}
 		})
 	})
 }
 
 // fromText says who the client is, and where.
-func fromText(c *client.ClientInfo) string {
-	from := c.Address
+func fromText(user, from string) string {
 	if host, _, err := net.SplitHostPort(from); err == nil {
 		from = host
 	}
-	if c.User != "" {
-		from = c.User + "@" + from
+	if user != "" {
+		from = user + "@" + from
 	}
 	return from
+}
+
+// agoText says how long ago a time in RFC 3339 was.
+func agoText(at string) string {
+	t, err := time.Parse(time.RFC3339, at)
+	if err != nil {
+		return "-"
+	}
+	return cli.BriefTime(time.Since(t)) + " ago"
 }
 
 func streamText(s *client.ClientStream) string {
 	text := s.What + " " + s.Endpoint
 	if s.Durable != "" {
 		text += " " + s.Durable
+	}
+	if s.State != "" {
+		text += " (" + s.State + ")"
 	}
 	if s.Count > 1 {
 		text += fmt.Sprintf(" (%d times)", s.Count)
@@ -98,7 +118,7 @@ func clientDisconnectCommand(p *cli.Program) *cobra.Command {
 			return p.CompleteFrom(cmd, func(ctx context.Context, c *client.Client) (names []string, err error) {
 				list, err := c.Admin().Clients(ctx)
 				for _, o := range list {
-					if strings.HasPrefix(o.Name, prefix) {
+					if strings.HasPrefix(o.Name, prefix) && !o.Gateway {
 						names = append(names, o.Name)
 					}
 				}
@@ -112,7 +132,16 @@ func clientDisconnectCommand(p *cli.Program) *cobra.Command {
 			return cli.Usagef(cmd, "--for %v: it cannot be negative", *out)
 		}
 		list, _ := a.Clients(ctx) // an error must not prevent the disconnection
-		if slices.ContainsFunc(list, func(c client.ClientInfo) bool { return (c.Name == args[0] || c.ID == args[0]) && c.Unacked > 0 }) {
+		list = slices.DeleteFunc(list, func(c client.ClientInfo) bool { return c.Name != args[0] && c.ID != args[0] })
+		named := len(list)
+		if list = slices.DeleteFunc(list, func(c client.ClientInfo) bool { return c.Gateway }); len(list) < named {
+			const why = "a worker over HTTP has no stream that a server could end; stop the program, or take away its permission"
+			if len(list) == 0 {
+				return cli.Failuref("INVALID_ARGUMENT", "client %q: %s", args[0], why)
+			}
+			fmt.Fprintf(p.Stderr, "perdure: %s of this name will continue: %s\n", cli.CountOf(named-len(list), "client"), why)
+		}
+		if slices.ContainsFunc(list, func(c client.ClientInfo) bool { return c.Unacked > 0 }) {
 			fmt.Fprintln(p.Stderr, "perdure: the client holds messages; if a subscription holds only one, that delivery fails, and counts for max_deliveries")
 		}
 		n, err := a.DisconnectClient(ctx, args[0], *out)

@@ -188,13 +188,33 @@ func printDurable(p *cli.Program, d *client.DurableInfo, rules []field) error {
 	if err := printFields(p.Stdout, fields); err != nil || len(d.Subscribed) == 0 {
 		return err
 	}
-	rows := make([][]any, len(d.Subscribed))
-	for i, s := range d.Subscribed {
-		rows[i] = []any{cli.Cell(s.Name), cli.Cell(s.Client), cli.Grouped(s.Unacked), idCell(s.LastDispatched), idCell(s.LastSent), idCell(s.LastAcked)}
+	printSubscribed(p.Stdout, d.Subscribed)
+	if listed := uint64(len(d.Subscribed)); d.Subscribers > listed {
+		fmt.Fprintln(p.Stdout, "the list is not complete; perdure client ls has more")
 	}
-	fmt.Fprintln(p.Stdout)
-	cli.PrintTable(p.Stdout, []string{"client", "id", "unacked", "last dispatched", "last sent", "last acked"}, rows)
 	return nil
+}
+
+// printSubscribed prints a table of the subscribers, and one of the workers.
+func printSubscribed(w io.Writer, list []client.SubscriberInfo) {
+	var subscribers, workers [][]any
+	for _, s := range list {
+		row := []any{cli.Cell(s.Name), cli.Cell(s.Client), cli.Grouped(s.Unacked)}
+		if s.State == "" {
+			subscribers = append(subscribers, append(row, idCell(s.LastDispatched), idCell(s.LastSent), idCell(s.LastAcked)))
+		} else {
+			row = append(row, cli.Grouped(s.Leases), idCell(s.Oldest), cli.Cell(s.State))
+			workers = append(workers, append(row, agoText(s.LastCall), cli.Cell(fromText(s.User, s.Address))))
+		}
+	}
+	if len(subscribers) > 0 {
+		fmt.Fprintln(w)
+		cli.PrintTable(w, []string{"client", "id", "unacked", "last dispatched", "last sent", "last acked"}, subscribers)
+	}
+	if len(workers) > 0 {
+		fmt.Fprintln(w)
+		cli.PrintTable(w, []string{"worker", "id", "unacked", "leases", "oldest", "state", "last call", "from"}, workers)
+	}
 }
 
 func idCell(id message.ID) string {

@@ -243,7 +243,7 @@ func (o *subOptions) open(ctx context.Context, p *cli.Program, c *client.Client,
 			return nil, err
 		}
 	}
-	if before != nil && before.Type == "standard" && len(before.Subscribed) > 0 {
+	if before != nil && before.Type == "standard" && len(before.Subscribed) > 0 && before.Subscribed[0].State == "" { // workers come last
 		fmt.Fprintf(p.Stderr, "perdure: taking durable %s over from client %q, whose subscription ends; --standby would wait instead\n", cli.Cell(before.Name), before.Subscribed[0].Name)
 	}
 	var warnings []string

@@ -1,4 +1,4 @@
-// The programs that publish, subscribe or browse at the moment.
+// The programs that publish, subscribe, take or browse at the moment.
 
 import * as api from '../lib/api.js';
 import {h} from '../lib/dom.js';
@@ -11,7 +11,7 @@ import {Pages, table} from '../parts/table.js';
 import {card, empty, field, heading} from '../parts/widgets.js';
 
 const MOST_STREAMS = 4; // that are listed for a client
-const VERBS = {publish: 'publishes to', subscribe: 'subscribes to', browse: 'browses', group: 'is in a group at', lock: 'uses a lock at'};
+const VERBS = {publish: 'publishes to', subscribe: 'subscribes to', take: 'takes from', browse: 'browses', group: 'is in a group at', lock: 'uses a lock at'};
 
 export function clientsPage({live}) {
   const pages = new Pages(50, () => clients.refresh());
@@ -37,18 +37,20 @@ const COLUMNS = [
   {title: 'Activity', kind: 'text bare', cell: c => h('ul', c.streams.slice(0, MOST_STREAMS).map(stream),
     c.streams.length > MOST_STREAMS && h('li.muted', `and ${format.number(c.streams.length - MOST_STREAMS)} more`))},
   {title: 'Connected since', kind: 'double', cell: c => [h('span.nowrap', format.dateTime(c.since)), h('small', `to ${format.names(c.servers)}`)]},
-  {title: 'Unacked', kind: 'number', cell: c => format.number(c.unacked)},
+  {title: 'Unacked', kind: 'number', cell: c => [format.number(c.unacked), c.leases > 0 && h('small', format.count(c.leases, 'lease'))]},
   {title: 'Actions', kind: 'actions', cell: c => h('div.row', action('Disconnect', () => disconnect(c), {
-    looks: 'small danger', about: nameOf(c), denied: cannotAdministerAll(), impossible: !c.id && 'This client is of an earlier version, and has no id.',
+    looks: 'small danger', about: nameOf(c), denied: cannotAdministerAll(),
+    impossible: c.gateway ? 'A worker over HTTP has no stream that a server could end.' : !c.id && 'This client is of an earlier version, and has no id.',
   }))},
 ];
 
-function stream({what, endpoint, store, durable, count}) {
-  const subscribed = what === 'subscribe' && durable;
+function stream({what, endpoint, store, durable, count, state, last_call: lastCall}) {
+  const subscribed = ['subscribe', 'take'].includes(what) && durable;
   return h('li', h('span.muted', VERBS[what] ?? what), ' ',
     subscribed && [h('a', {href: href('durable', {store, name: durable})}, durable), h('span.muted', ' at ')],
     store ? h('a', {href: href('store', {name: store})}, endpoint) : endpoint,
-    count > 1 && ` (${format.number(count)} times)`);
+    count > 1 && ` (${format.number(count)} times)`,
+    state && h('small', `${state}, last call ${format.dateTime(lastCall)}`));
 }
 
 function disconnect(client) {

@@ -45,7 +45,7 @@ export function durablePage({parameters: {store: storeName = '', name = ''}, liv
             d.rules?.dead_letter && d.dropped?.failed ? h('a', {href: lettersOf(d)}, `${format.number(d.dropped.failed)} as dead letters`) : 'by rules or by hand']),
         h('div.columns.three', charts(samples, ['turnover', 'backlog'])),
         h('div.columns', rules(d), properties(d, store.data)),
-        subscribers(d, pages),
+        subscribers(d, store.data, pages),
       ]),
     ],
   };
@@ -90,15 +90,22 @@ function properties(d, store) {
     ['Dropped', Object.entries(d.dropped ?? {}).map(([reason, n]) => `${format.number(n)} ${reason}`).join(', ')])));
 }
 
-function subscribers({subscribed = []}, pages) {
+const STATES = {waiting: 'waits for messages', working: 'works', idle: 'is idle', gone: 'has gone', unknown: 'has not called this leader'};
+
+function subscribers({subscribed = [], name}, store, pages) {
+  const workers = subscribed.some(s => s.state);
   return card({title: 'Subscribers'},
     table({
       label: 'Subscribers', rows: pages.of(subscribed.map((s, i) => ({...s, i}))), key: s => `${s.client} ${s.i}`,
       empty: empty('No subscribers', 'The durable keeps its messages until one connects.'),
       columns: [
-        {title: 'Client', cell: s => [s.name || 'without a name', h('small', s.client)]},
-        {title: 'Unacknowledged', kind: 'number', cell: s => format.number(s.unacked)},
-      ],
+        {title: 'Client', cell: s => [s.name || (s.state === 'unknown' ? 'not known' : 'without a name'),
+          h('small', [s.client, s.user && `user ${s.user}`, s.address].filter(Boolean).join(' · '))]},
+        workers && {title: 'State', kind: 'double',
+          cell: s => [STATES[s.state] ?? 'subscribes', s.last_call && h('small', `last call ${format.dateTime(s.last_call)}`)]},
+        workers && {title: 'Oldest message', cell: s => s.oldest_id ? messageLink(format.messageID(s.oldest_id), store, name, s.oldest_id) : format.UNKNOWN},
+        {title: 'Unacknowledged', kind: 'number', cell: s => [format.number(s.unacked), s.leases > 0 && h('small', format.count(s.leases, 'lease'))]},
+      ].filter(Boolean),
     }),
     pages.footer(subscribed.length));
 }
