@@ -67,6 +67,8 @@ var (
 	// acknowledges is not pending any more. Nothing of the transaction was done.
 	ErrConflict     = newSentinel("CONFLICT", "a condition of the transaction does not hold")
 	ErrEpochChanged = newSentinel("EPOCH_CHANGED", "the store was replaced, or began a new epoch")
+	// ErrKeyForgotten comes with ErrOutcomeUnknown. The call has stored nothing, but an earlier one with its automatic key may have.
+	ErrKeyForgotten = newSentinel("KEY_FORGOTTEN", "the store may have evicted the automatic key")
 	// ErrWrongEndpoint means that the endpoint does not have the subject of a message: see BySubject.
 	ErrWrongEndpoint = newSentinel("WRONG_ENDPOINT", "the endpoint does not have the subject")
 	// ErrUnwanted means that nothing of a batch was stored, because the store would have dropped one of its messages: see MustBeWanted.

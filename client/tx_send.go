@@ -153,7 +153,7 @@ func (p *Publisher) transactionEnded(o *perdurepb.PublishOutcome) bool {
 	case perdurepb.Reason_REASON_SESSION_UNKNOWN, perdurepb.Reason_REASON_EPOCH_CHANGED,
 		perdurepb.Reason_REASON_SEQUENCE_REUSED, perdurepb.Reason_REASON_OUTCOME_UNKNOWN:
 		return false
-	case perdurepb.Reason_REASON_RECEIPT_FORGOTTEN:
+	case perdurepb.Reason_REASON_RECEIPT_FORGOTTEN, perdurepb.Reason_REASON_KEY_FORGOTTEN:
 		err = unknown(err)
 	default:
 		if o.Error.LastSequence < o.Sequence {

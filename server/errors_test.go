@@ -50,6 +50,7 @@ var producers = map[perdurepb.Reason]string{
 	perdurepb.Reason_REASON_SEQUENCE_GAP:       "TestSequencesThroughTheStream",
 	perdurepb.Reason_REASON_SEQUENCE_REUSED:    "TestSequencesThroughTheStream",
 	perdurepb.Reason_REASON_RECEIPT_FORGOTTEN:  "TestSequencesThroughTheStream",
+	perdurepb.Reason_REASON_KEY_FORGOTTEN:      "TestEvictedKeyIsReported",
 	perdurepb.Reason_REASON_ABORTED:            "TestRefusedBatches",
 	perdurepb.Reason_REASON_SESSION_UNKNOWN:    "TestSessionsThatCannotBeResumed",
 	perdurepb.Reason_REASON_EPOCH_CHANGED:      "TestSessionsThatCannotBeResumed",

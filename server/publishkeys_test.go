@@ -3,16 +3,23 @@ package server
 import (
 	"context"
 	"errors"
+	"fmt"
 	"io"
+	"slices"
 	"strings"
 	"testing"
 
 	"google.golang.org/grpc/metadata"
 
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
+	"github.com/perdure/perdure/client"
+	"github.com/perdure/perdure/gateway/httpjson"
 	"github.com/perdure/perdure/internal/passwords"
 	"github.com/perdure/perdure/internal/testnet"
+	"github.com/perdure/perdure/internal/testtier"
+	"github.com/perdure/perdure/message"
 	"github.com/perdure/perdure/server/access"
+	"github.com/perdure/perdure/store"
 )
 
 func underKey(t *testing.T, key, endpoint, body string) []byte {
@@ -108,5 +115,44 @@ func testPublishKeyBelongsToItsUser(t *testing.T) {
 	bob := metadata.AppendToOutgoingContext(nodes[0].as("bob", password), "perdure-relay-principal-bin", forged.String(), "perdure-relay-client", "127.0.0.1:1")
 	if got := [...]uint64{publish(admin, false), publish(admin, true), publish(bob, true), publish(bob, false)}; got != [...]uint64{1, 1, 2, 2} {
 		t.Errorf("admin twice and bob twice get the ids %v", got)
+	}
+}
+
+// Transactions with many batches fill the table of automatic keys. The store refuses none, and says what it cannot tell any more.
+func TestEvictedKeyIsReported(t *testing.T) {
+	testtier.Long(t)
+	t.Parallel()
+	testnet.Bubble(t, testEvictedKeyIsReported)
+}
+
+func testEvictedKeyIsReported(t *testing.T) {
+	n := open(t, single(t))
+	n.apply("realm: test\nclusters: [{name: main, durability: memory, stores: [{name: q, endpoint: true}]}]")
+	c := must(n.connectTo(n.ClientAddr()))
+	defer func() { _ = c.Close(t.Context()) }()
+	const first, batches = "perdure-auto:1:first", 250
+	once := func(key string) error {
+		_, err := c.TxOnce(key).Publish("q", &message.Message{}).Commit(t.Context())
+		return err
+	}
+	if err := once(first); err != nil {
+		t.Fatal(err)
+	}
+	p, head := n.mustPublisher("q"), new(perdurepb.Transaction)
+	for range batches {
+		head.Posts = append(head.Posts, postTo("q"))
+	}
+	for i := range uint64(store.MaxPublishKeys / batches) {
+		head.PublishKey = fmt.Appendf(nil, "perdure-auto:2:%d", i)
+		if o := p.transact(i+1, 1, transactionOf(t, head, slices.Repeat([][]byte{bodies("")}, batches)...)); o.Error != nil {
+			t.Fatal(o.Error)
+		}
+	}
+	err := once(first)
+	if f := httpjson.Describe(err); !errors.Is(err, client.ErrOutcomeUnknown) || f.Reason != "KEY_FORGOTTEN" || f.Outcome != httpjson.Unknown {
+		t.Errorf("the repeat: %v; over HTTP, %+v", err, *f)
+	}
+	if err := errors.Join(once("perdure-auto:3:new"), once("perdure-auto:1"), once("perdure-auto:one:chosen")); err != nil {
+		t.Error(err)
 	}
 }

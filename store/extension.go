@@ -39,6 +39,9 @@ type storeExtensions struct {
 	resumed   resumed // of a destination that has forked
 
 	unwanted unwantedCounts
+
+	automatic publishKeys // those that the store may evict
+	evicted   evictedKeys
 }
 
 func (x *storeExtensions) each(yield func(kind byte, p extension)) {
@@ -56,6 +59,8 @@ func (x *storeExtensions) each(yield func(kind byte, p extension)) {
 		yield(pageResumed, &x.resumed)
 		yield(pageFormer, &x.former)
 		yield(pageUnwanted, &x.unwanted)
+		yield(pageAutomaticKeys, &x.automatic)
+		yield(pageEvictedKeys, &x.evicted)
 	}
 }
 

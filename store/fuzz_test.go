@@ -42,6 +42,7 @@ func FuzzApply(f *testing.F) {
 			AppendRaise(nil, LevelLinks), linked(2, &statepb.Rules{}, &statepb.Link{To: "hq", Relay: true}), forwarded(f, "rio", Position{}, Position{7, 2}, "a", "b"),
 			AppendSettleLink(nil, &statepb.SettleLink{Durable: outletID(1, "hq"), Rewind: true}),
 		},
+		{AppendRaise(nil, LevelAutomaticKeys), automatic(1, 1e6, batch), automatic(1, 1e6, batch), automatic(2, 1<<62), AppendAdvance(nil, nil)},
 		{AppendRaise(nil, LevelPublishKeys), once(1, 7, batch), once(1, 7, batch), once(1, 8), once(2, 7), AppendAdvance(nil, nil)},
 		fuzzRules(f, AppendCreateDurableFrom(nil, &statepb.CreateDurable{Store: 1, Name: "x", Kind: 1, Template: "t"}, &statepb.Start{Time: 5})),
 	} {

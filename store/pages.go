@@ -39,6 +39,9 @@ const (
 	pageFormer      = 27 // the same
 	pageUnwanted    = 28 // of LevelUnwanted
 
+	pageAutomaticKeys = 29 // of LevelAutomaticKeys
+	pageEvictedKeys   = 30 // the same
+
 	// Kinds of extensions of durables; see durableExtensions.
 	pagesOfDurables = 32
 	pageRecord      = 32

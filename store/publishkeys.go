@@ -25,7 +25,7 @@ const (
 	// PublishKeySlack is how much longer it may remember one: a page takes keys for so long.
 	PublishKeySlack = 5e9
 	// MaxPublishKeys bounds the keys of a store. A transaction counts once for each of its batches, because
-	// the store keeps an id for each. At the limit, the store refuses new keys.
+	// the store keeps an id for each. At the limit, the store refuses new keys. It keeps as many automatic keys again.
 	MaxPublishKeys = 1_000_000
 	// DigestLen is the length of the digest that stands for a key and its user.
 	DigestLen = 16
@@ -57,18 +57,23 @@ type publishKeyPage struct {
 }
 
 // keyRecord is what a store remembers of a key. It is saved as the digest, the checksum in 8 bytes, the number
-// of messages in the first batch, a flag and the posts.
+// of messages in the first batch, flags, the posts and, of an automatic key, its time.
 type keyRecord struct {
 	digest     digest
 	checksum   uint64
 	messages   uint32
 	interested bool
 	posts      Posts
+	made       uint64 // 0 unless the store may evict it
 }
 
 func (r *keyRecord) appendTo(dst []byte) []byte {
 	dst = binary.LittleEndian.AppendUint64(append(dst, r.digest[:]...), r.checksum)
-	return putText(putInts(dst, uint64(r.messages), flags(r.interested)), string(r.posts))
+	dst = putText(putInts(dst, uint64(r.messages), flags(r.interested, r.made != 0)), string(r.posts))
+	if r.made != 0 {
+		dst = putInts(dst, r.made)
+	}
+	return dst
 }
 
 func (d *decoder) keyRecord() (r keyRecord) {
@@ -77,7 +82,11 @@ func (d *decoder) keyRecord() (r keyRecord) {
 		return r
 	}
 	r.digest, r.checksum, d.b = digest(d.b), binary.LittleEndian.Uint64(d.b[DigestLen:]), d.b[DigestLen+8:]
-	r.messages, r.interested, r.posts = d.uint32(), d.int(1) == 1, Posts(d.text())
+	r.messages = d.uint32()
+	set := d.int(3)
+	if r.interested, r.posts = set&1 != 0, Posts(d.text()); set&2 != 0 {
+		r.made = d.uint64()
+	}
 	d.failed = d.failed || r.posts != noPosts && (r.posts == "" || len(r.posts)%8 != 0)
 	return r
 }
@@ -232,10 +241,13 @@ func (m *Machine) carryOutOnce(t *transaction, index uint64, offset uint32) (Res
 	if r, known := m.repeats(s, t.Key); known {
 		return r, nil
 	}
+	if r, may := m.forgotten(s, t.Key); may {
+		return r, nil
+	}
 	switch {
 	case t.Key.OnlyRepeat:
 		return Result{Code: Declined, Detail: "the leader has refused the transaction, and its publish key is new"}, nil
-	case !m.roomForKeys(s, weight(len(t.Posts))):
+	case !m.evictable(t.Key) && !m.roomForKeys(s, weight(len(t.Posts))):
 		return Result{Code: StoreFull, Detail: fmt.Sprintf("store %q has %d publish keys of the last 10 minutes, which is its limit; wait, or publish batches under one key",
 			s.spec.name, MaxPublishKeys)}, nil
 	}
@@ -245,10 +257,14 @@ func (m *Machine) carryOutOnce(t *transaction, index uint64, offset uint32) (Res
 	}
 	m.timed(s)
 	m.noteKey(s, t)
-	k := &s.ext.keys
-	m.alarm(s, k.add(keyRecord{digest(t.Key.Digest), t.Key.Checksum, r.Count, r.Interested, r.Posts}, m.now(s)))
+	k, kind, record := &s.ext.keys, byte(pagePublishKeys), keyRecord{digest(t.Key.Digest), t.Key.Checksum, r.Count, r.Interested, r.Posts, 0}
+	if m.evictable(t.Key) {
+		m.evictKeys(s, weight(len(t.Posts)))
+		k, kind, record.made = &s.ext.automatic, pageAutomaticKeys, t.Key.MadeMs
+	}
+	m.alarm(s, k.add(record, m.now(s)))
 	if k.track.Unhashed() > maxUnhashedKeyPages {
-		_, m.buf = k.track.Hash(pagePublishKeys, s.id, k, m.buf)
+		_, m.buf = k.track.Hash(kind, s.id, k, m.buf)
 	}
 	return r, nil
 }
@@ -259,6 +275,9 @@ func (m *Machine) repeats(s *storeState, key *statepb.PublishKey) (_ Result, kno
 		return Result{}, false
 	}
 	first, known := s.ext.keys.get(digest(key.Digest), m.now(s))
+	if !known {
+		first, known = s.ext.automatic.get(digest(key.Digest), m.now(s))
+	}
 	switch {
 	case !known:
 		return Result{}, false
@@ -284,12 +303,13 @@ func (m *Machine) roomForKeys(s *storeState, n int) bool {
 
 // expireKeys deletes the expired publish keys of s, as far as the work allows. It sets the next alarm.
 func (m *Machine) expireKeys(s *storeState, work *budget) {
-	k := &s.ext.keys
-	for len(k.pages) > 0 && work.left() && k.pages[0].until <= m.now(s) {
-		work.spend(k.expire(m.now(s)))
-	}
-	if len(k.pages) > 0 {
-		m.alarm(s, k.pages[0].until)
+	for _, k := range [...]*publishKeys{&s.ext.keys, &s.ext.automatic} {
+		for len(k.pages) > 0 && work.left() && k.pages[0].until <= m.now(s) {
+			work.spend(k.expire(m.now(s)))
+		}
+		if len(k.pages) > 0 {
+			m.alarm(s, k.pages[0].until)
+		}
 	}
 }
 

@@ -48,7 +48,7 @@ func ReadPublications(in io.Reader) (map[string]*Publications, error) {
 		case *statefile.Session:
 			stores[r.Store].loadSession(r)
 		case *statefile.Page:
-			if !r.Durable && r.Kind == pagePublishKeys {
+			if !r.Durable && hasPublishKeys(r.Kind) {
 				stores[r.Owner].loadPublishKeys(r)
 			}
 		}
@@ -114,7 +114,7 @@ func ReadRemains(in io.Reader, cut map[string]func(message.ID) bool) (map[string
 			if r.Durable {
 				return durables[r.Owner].loadKeys(r)
 			}
-			if r.Kind == pagePublishKeys {
+			if hasPublishKeys(r.Kind) {
 				stores[r.Owner].sent.loadPublishKeys(r)
 			}
 			if slices.Contains([]byte{pageBranches, pageInlets, pageOrigins, pageRecovered, pageFormer}, r.Kind) {
@@ -132,6 +132,8 @@ func (s *Publications) loadSession(x *statefile.Session) {
 		}
 	}
 }
+
+func hasPublishKeys(kind byte) bool { return kind == pagePublishKeys || kind == pageAutomaticKeys }
 
 func (s *Publications) loadPublishKeys(p *statefile.Page) {
 	(&publishKeyPage{data: p.Value}).each(func(k keyRecord, _ uint64) {

@@ -100,6 +100,9 @@ const (
 	// Unwanted means that the store would have dropped a message, and that the publisher or the store demands a refusal. A
 	// refused Publish closes its attempt; nothing else changes.
 	Unwanted
+	// KeyForgotten means that the store may have evicted the automatic key of a transaction. Nothing changed, but
+	// the store may have carried the transaction out before.
+	KeyForgotten
 )
 
 var codeNames = [...]string{
@@ -108,7 +111,7 @@ var codeNames = [...]string{
 	"kind mismatch", "matcher mismatch", "invalid matcher", "invalid name", "durable limit",
 	"static durable", "detached", "stale", "name taken", "diverged", "suspended",
 	"not suspended", "loading", "no such load", "not empty", "load refused",
-	"read-only", "conflict", "no retention", "fenced", "sealed", "declined", "unwanted",
+	"read-only", "conflict", "no retention", "fenced", "sealed", "declined", "unwanted", "key forgotten",
 }
 
 // String returns the code in words.

@@ -44,7 +44,7 @@ var statuses = map[string]int{
 	"UNAUTHENTICATED": http.StatusUnauthorized, "PERMISSION_DENIED": http.StatusForbidden, "THROTTLED": http.StatusTooManyRequests,
 	"NOT_FOUND": http.StatusNotFound, "UNSUPPORTED": http.StatusNotImplemented, "OUTCOME_UNKNOWN": http.StatusGatewayTimeout,
 	"INTERNAL": http.StatusInternalServerError, "FILE_FAILED": http.StatusInternalServerError, "INCOMPLETE": http.StatusInternalServerError,
-	"FAILED": http.StatusInternalServerError,
+	"FAILED": http.StatusInternalServerError, "KEY_FORGOTTEN": http.StatusGatewayTimeout,
 }
 
 // Failuref returns the failure of a request that was not done.
@@ -84,6 +84,8 @@ func Describe(err error) *Failure {
 	var answered *client.Error
 	f := Failuref("FAILED", "%s", Plain(err))
 	switch {
+	case errors.Is(err, client.ErrKeyForgotten): // a caller whose key is new knows more than that the outcome is unknown
+		f.Reason, f.Outcome = "KEY_FORGOTTEN", Unknown
 	case errors.Is(err, client.ErrOutcomeUnknown): // it matters more than its cause
 		f.Reason, f.Outcome = "OUTCOME_UNKNOWN", Unknown
 	case errors.As(err, &own):

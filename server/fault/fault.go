@@ -64,6 +64,7 @@ var statusByReason = map[perdurepb.Reason]reasonStatus{
 	perdurepb.Reason_REASON_STORE_FULL:         {codes.ResourceExhausted, true},
 	perdurepb.Reason_REASON_SEQUENCE_GAP:       {codes.FailedPrecondition, true},
 	perdurepb.Reason_REASON_SEQUENCE_REUSED:    {codes.FailedPrecondition, false},
+	perdurepb.Reason_REASON_KEY_FORGOTTEN:      {codes.OutOfRange, false},
 	perdurepb.Reason_REASON_RECEIPT_FORGOTTEN:  {codes.OutOfRange, false},
 	perdurepb.Reason_REASON_ABORTED:            {codes.Aborted, true},
 	perdurepb.Reason_REASON_SESSION_UNKNOWN:    {codes.FailedPrecondition, false},

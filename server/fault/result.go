@@ -32,6 +32,7 @@ var resultReasons = map[store.Code]perdurepb.Reason{
 	store.SequenceGap:      perdurepb.Reason_REASON_SEQUENCE_GAP,
 	store.SequenceReused:   perdurepb.Reason_REASON_SEQUENCE_REUSED,
 	store.ReceiptForgotten: perdurepb.Reason_REASON_RECEIPT_FORGOTTEN,
+	store.KeyForgotten:     perdurepb.Reason_REASON_KEY_FORGOTTEN,
 	store.Aborted:          perdurepb.Reason_REASON_ABORTED,
 	store.SessionUnknown:   perdurepb.Reason_REASON_SESSION_UNKNOWN,
 	store.EpochChanged:     perdurepb.Reason_REASON_EPOCH_CHANGED,

@@ -1,9 +1,11 @@
 package messaging
 
 import (
+	"bytes"
 	"context"
 	"crypto/sha256"
 	"encoding/binary"
+	"strconv"
 
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
 	statepb "github.com/perdure/perdure/api/state/v1"
@@ -31,8 +33,23 @@ func (p *publishStream) publishKey(ctx context.Context, m *perdurepb.Transaction
 	if len(t.into) > 0 && t.into[0].Endpoint.Name == keeper.Endpoint.Name {
 		keeper = t.into[0] // the endpoint may lead to another store by now
 	}
-	t.head.Key = &statepb.PublishKey{Store: keeper.Store.ID, Digest: digestOf(guard.CallerOf(ctx).Name, key), Checksum: m.GetChecksum()}
+	t.head.Key = &statepb.PublishKey{Store: keeper.Store.ID, Digest: digestOf(guard.CallerOf(ctx).Name, key), Checksum: m.GetChecksum(), MadeMs: madeAt(key)}
 	return nil
+}
+
+// madeAt returns the time in an automatic key, which is perdure-auto:MILLISECONDS:ANYTHING. It returns 0 for other keys.
+// Stores rely on the same result for each repeat, so it never changes.
+func madeAt(key []byte) uint64 {
+	rest, automatic := bytes.CutPrefix(key, []byte("perdure-auto:"))
+	digits, _, whole := bytes.Cut(rest, []byte(":"))
+	if !automatic || !whole {
+		return 0
+	}
+	ms, err := strconv.ParseUint(string(digits), 10, 64)
+	if err != nil {
+		return 0
+	}
+	return ms
 }
 
 // allowKeys raises the level of the cluster before the first publish key of the stream.

@@ -108,6 +108,7 @@ var (
 	Bytes          = stores.gauge("store_bytes", "Size of the stored messages.", "cluster", "store")
 	MessageLimit   = stores.gauge("store_limit_messages", "The store's message_limit, if it has one.", "cluster", "store")
 	ByteLimit      = stores.gauge("store_limit_bytes", "The store's byte_limit, if it has one.", "cluster", "store")
+	PublishKeys    = stores.gauge("store_publish_keys", "Publish keys in use, `chosen` or `automatic`.", "cluster", "store", "kind")
 	Durables       = stores.gauge("store_durables", "Durables of the store.", "cluster", "store")
 	Unlisted       = stores.gauge("store_unlisted_durables", "Durables of the store that have no series of their own.", "cluster", "store")
 	Published      = stores.counter("store_published_messages_total", "Messages that the store accepted, wanted or not. Dead letters and non-persistent messages count.", "cluster", "store")

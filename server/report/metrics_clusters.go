@@ -195,6 +195,8 @@ func reportStore(out *table.Scrape, cluster string, st *service.StoreFlow, leads
 	if leads {
 		out.Count(table.Messages, st.Messages, cluster, st.Name)
 		out.Count(table.Bytes, st.Bytes, cluster, st.Name)
+		out.Count(table.PublishKeys, st.ChosenKeys, cluster, st.Name, "chosen")
+		out.Count(table.PublishKeys, st.AutomaticKeys, cluster, st.Name, "automatic")
 		out.Count(table.Durables, st.DurableCount, cluster, st.Name)
 		out.Count(table.Unlisted, st.DurableCount-uint64(len(st.Durables)), cluster, st.Name)
 		out.Count(table.Unwanted, st.EverUnwanted, cluster, st.Name)

@@ -34,6 +34,8 @@ type StoreFlow struct {
 	Flow
 	DurableCount uint64
 	Durables     []DurableFlow // the chosen ones, in the order of the choice
+
+	ChosenKeys, AutomaticKeys uint64 // publish keys
 }
 
 // DurableFlow describes a durable.
@@ -70,6 +72,7 @@ func (s *Service) Flows(c Choice, now cluster.Now) []StoreFlow {
 			v := &surveyed{store: st, StoreFlow: StoreFlow{ID: st.ID(), Name: st.Name(), Flow: Flow{Tally: st.Tally()}}}
 			v.Messages, v.Bytes = st.Size()
 			v.EverUnwanted = s.Machine.Unwanted(st, "")
+			v.ChosenKeys, v.AutomaticKeys = uint64(st.PublishKeys()), uint64(st.AutomaticKeys())
 			all, byID[st.ID()] = append(all, v), v
 		}
 		return true
@@ -264,6 +267,7 @@ func (f *StoreFlow) Add(other *StoreFlow, present bool) {
 	f.Messages += other.Messages
 	f.Bytes += other.Bytes
 	f.EverUnwanted += other.EverUnwanted
+	f.ChosenKeys, f.AutomaticKeys = f.ChosenKeys+other.ChosenKeys, f.AutomaticKeys+other.AutomaticKeys
 	f.DurableCount += other.DurableCount
 	f.Pending += other.Pending
 	f.OldestAge = max(f.OldestAge, other.OldestAge)

@@ -57,6 +57,7 @@ const (
 	Reason_REASON_CONFLICT          Reason = 30 // a condition of a transaction does not hold: nothing of it was done
 	Reason_REASON_WRONG_ENDPOINT    Reason = 31 // a message came by subject, and the endpoint does not have that subject: resolve it again
 	Reason_REASON_UNWANTED          Reason = 32 // nothing in the store wants a message, and the publisher or the store demands this error
+	Reason_REASON_KEY_FORGOTTEN     Reason = 33 // the store may have evicted this automatic key, so it cannot tell whether it has the transaction
 	// Subscribing.
 	Reason_REASON_NOT_OWNER          Reason = 40 // held by another subscriber
 	Reason_REASON_FORCE_CLOSED       Reason = 41 // a newer subscriber of a standard durable won
@@ -137,6 +138,7 @@ var (
 		30:  "REASON_CONFLICT",
 		31:  "REASON_WRONG_ENDPOINT",
 		32:  "REASON_UNWANTED",
+		33:  "REASON_KEY_FORGOTTEN",
 		40:  "REASON_NOT_OWNER",
 		41:  "REASON_FORCE_CLOSED",
 		42:  "REASON_DURABLE_DELETED",
@@ -208,6 +210,7 @@ var (
 		"REASON_CONFLICT":           30,
 		"REASON_WRONG_ENDPOINT":     31,
 		"REASON_UNWANTED":           32,
+		"REASON_KEY_FORGOTTEN":      33,
 		"REASON_NOT_OWNER":          40,
 		"REASON_FORCE_CLOSED":       41,
 		"REASON_DURABLE_DELETED":    42,
@@ -502,11 +505,13 @@ type Error struct {
 	Reason        Reason                 `protobuf:"varint,1,opt,name=reason,proto3,enum=perdure.v1.Reason" json:"reason,omitempty"`
 	Message       string                 `protobuf:"bytes,2,opt,name=message,proto3" json:"message,omitempty"` // what happened, where, what to do
 	Retryable     bool                   `protobuf:"varint,3,opt,name=retryable,proto3" json:"retryable,omitempty"`
-	Leader        *Leader                `protobuf:"bytes,4,opt,name=leader,proto3" json:"leader,omitempty"`                                  // if known
-	LastSequence  uint64                 `protobuf:"varint,5,opt,name=last_sequence,json=lastSequence,proto3" json:"last_sequence,omitempty"` // SEQUENCE_GAP; of a transaction, whether its sequence is taken
-	Problems      []*Problem             `protobuf:"bytes,6,rep,name=problems,proto3" json:"problems,omitempty"`                              // REALM_INVALID
-	Deletes       []*Change              `protobuf:"bytes,10,rep,name=deletes,proto3" json:"deletes,omitempty"`                               // WOULD_DELETE
-	Promotion     uint64                 `protobuf:"varint,11,opt,name=promotion,proto3" json:"promotion,omitempty"`                          // as in ResolveResponse; 0 also if the error does not say
+	Leader        *Leader                `protobuf:"bytes,4,opt,name=leader,proto3" json:"leader,omitempty"`                                   // if known
+	LastSequence  uint64                 `protobuf:"varint,5,opt,name=last_sequence,json=lastSequence,proto3" json:"last_sequence,omitempty"`  // SEQUENCE_GAP; of a transaction, whether its sequence is taken
+	Problems      []*Problem             `protobuf:"bytes,6,rep,name=problems,proto3" json:"problems,omitempty"`                               // REALM_INVALID
+	Deletes       []*Change              `protobuf:"bytes,10,rep,name=deletes,proto3" json:"deletes,omitempty"`                                // WOULD_DELETE
+	Promotion     uint64                 `protobuf:"varint,11,opt,name=promotion,proto3" json:"promotion,omitempty"`                           // as in ResolveResponse; 0 also if the error does not say
+	MessageLimit  uint64                 `protobuf:"varint,12,opt,name=message_limit,json=messageLimit,proto3" json:"message_limit,omitempty"` // STORE_FULL in a PublishOutcome: as in PublishOpened, but of now
+	ByteLimit     uint64                 `protobuf:"varint,13,opt,name=byte_limit,json=byteLimit,proto3" json:"byte_limit,omitempty"`          // the same
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -593,6 +598,20 @@ func (x *Error) GetDeletes() []*Change {
 func (x *Error) GetPromotion() uint64 {
 	if x != nil {
 		return x.Promotion
+	}
+	return 0
+}
+
+func (x *Error) GetMessageLimit() uint64 {
+	if x != nil {
+		return x.MessageLimit
+	}
+	return 0
+}
+
+func (x *Error) GetByteLimit() uint64 {
+	if x != nil {
+		return x.ByteLimit
 	}
 	return 0
 }
@@ -17831,7 +17850,7 @@ var File_api_perdure_v1_perdure_proto protoreflect.FileDescriptor
 const file_api_perdure_v1_perdure_proto_rawDesc = "" +
 	"\n" +
 	"\x1capi/perdure/v1/perdure.proto\x12\n" +
-	"perdure.v1\"\xb9\x02\n" +
+	"perdure.v1\"\xfd\x02\n" +
 	"\x05Error\x12*\n" +
 	"\x06reason\x18\x01 \x01(\x0e2\x12.perdure.v1.ReasonR\x06reason\x12\x18\n" +
 	"\amessage\x18\x02 \x01(\tR\amessage\x12\x1c\n" +
@@ -17841,7 +17860,10 @@ const file_api_perdure_v1_perdure_proto_rawDesc = "" +
 	"\bproblems\x18\x06 \x03(\v2\x13.perdure.v1.ProblemR\bproblems\x12,\n" +
 	"\adeletes\x18\n" +
 	" \x03(\v2\x12.perdure.v1.ChangeR\adeletes\x12\x1c\n" +
-	"\tpromotion\x18\v \x01(\x04R\tpromotion\"}\n" +
+	"\tpromotion\x18\v \x01(\x04R\tpromotion\x12#\n" +
+	"\rmessage_limit\x18\f \x01(\x04R\fmessageLimit\x12\x1d\n" +
+	"\n" +
+	"byte_limit\x18\r \x01(\x04R\tbyteLimit\"}\n" +
 	"\aProblem\x12\x12\n" +
 	"\x04line\x18\x01 \x01(\x05R\x04line\x12\x16\n" +
 	"\x06column\x18\x02 \x01(\x05R\x06column\x12\x12\n" +
@@ -19367,7 +19389,7 @@ const file_api_perdure_v1_perdure_proto_rawDesc = "" +
 	"\bincoming\x18\x04 \x01(\bR\bincoming\x12\x1d\n" +
 	"\n" +
 	"round_trip\x18\x05 \x01(\x04R\troundTrip\x12\x18\n" +
-	"\aproblem\x18\x06 \x01(\tR\aproblem*\xdc\r\n" +
+	"\aproblem\x18\x06 \x01(\tR\aproblem*\xf6\r\n" +
 	"\x06Reason\x12\x16\n" +
 	"\x12REASON_UNSPECIFIED\x10\x00\x12\x1b\n" +
 	"\x17REASON_INVALID_ARGUMENT\x10\x01\x12\x1b\n" +
@@ -19395,7 +19417,8 @@ const file_api_perdure_v1_perdure_proto_rawDesc = "" +
 	"\x14REASON_EPOCH_CHANGED\x10\x1d\x12\x13\n" +
 	"\x0fREASON_CONFLICT\x10\x1e\x12\x19\n" +
 	"\x15REASON_WRONG_ENDPOINT\x10\x1f\x12\x13\n" +
-	"\x0fREASON_UNWANTED\x10 \x12\x14\n" +
+	"\x0fREASON_UNWANTED\x10 \x12\x18\n" +
+	"\x14REASON_KEY_FORGOTTEN\x10!\x12\x14\n" +
 	"\x10REASON_NOT_OWNER\x10(\x12\x17\n" +
 	"\x13REASON_FORCE_CLOSED\x10)\x12\x1a\n" +
 	"\x16REASON_DURABLE_DELETED\x10*\x12\x1d\n" +

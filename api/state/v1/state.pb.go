@@ -2076,6 +2076,7 @@ type PublishKey struct {
 	Digest        []byte                 `protobuf:"bytes,2,opt,name=digest,proto3" json:"digest,omitempty"`                            // 16 bytes, of the user's name and the key
 	Checksum      uint64                 `protobuf:"fixed64,3,opt,name=checksum,proto3" json:"checksum,omitempty"`                      // of the content
 	OnlyRepeat    bool                   `protobuf:"varint,4,opt,name=only_repeat,json=onlyRepeat,proto3" json:"only_repeat,omitempty"` // the leader has refused the transaction, unless it is a repeat
+	MadeMs        uint64                 `protobuf:"varint,5,opt,name=made_ms,json=madeMs,proto3" json:"made_ms,omitempty"`             // of an automatic key: when its client has made it; has an effect from level 2 on
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2136,6 +2137,13 @@ func (x *PublishKey) GetOnlyRepeat() bool {
 		return x.OnlyRepeat
 	}
 	return false
+}
+
+func (x *PublishKey) GetMadeMs() uint64 {
+	if x != nil {
+		return x.MadeMs
+	}
+	return 0
 }
 
 // Post stores the next batch.
@@ -3717,14 +3725,15 @@ const file_api_state_v1_state_proto_rawDesc = "" +
 	"\x05_load\"8\n" +
 	"\x06Resent\x12\x14\n" +
 	"\x05store\x18\x01 \x01(\x04R\x05store\x12\x18\n" +
-	"\aaliases\x18\x02 \x03(\x06R\aaliases\"w\n" +
+	"\aaliases\x18\x02 \x03(\x06R\aaliases\"\x90\x01\n" +
 	"\n" +
 	"PublishKey\x12\x14\n" +
 	"\x05store\x18\x01 \x01(\x04R\x05store\x12\x16\n" +
 	"\x06digest\x18\x02 \x01(\fR\x06digest\x12\x1a\n" +
 	"\bchecksum\x18\x03 \x01(\x06R\bchecksum\x12\x1f\n" +
 	"\vonly_repeat\x18\x04 \x01(\bR\n" +
-	"onlyRepeat\"\x84\x01\n" +
+	"onlyRepeat\x12\x17\n" +
+	"\amade_ms\x18\x05 \x01(\x04R\x06madeMs\"\x84\x01\n" +
 	"\x04Post\x12\x14\n" +
 	"\x05store\x18\x01 \x01(\x04R\x05store\x12\x14\n" +
 	"\x05bytes\x18\x02 \x01(\rR\x05bytes\x12\x18\n" +
