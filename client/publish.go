@@ -349,6 +349,7 @@ func (p *Publisher) seal() bool {
 		next, p.mu.buffers = p.mu.buffers[n-1], p.mu.buffers[:n-1]
 	}
 	b := p.mu.opening
+	b.divisible = !p.cfg.impatient // its callers try alone instead
 	b.encode(&p.mu.open, p.mu.delayed, p.cfg.compression, next)
 	p.mu.win.push(b)
 	p.dropOpen()

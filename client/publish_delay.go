@@ -93,13 +93,17 @@ func (b *batch) schedule(from origin) {
 			panic(err) // the publisher has encoded the batch itself
 		}
 		for _, i := range d.positions {
-			i += d.before
-			b.marks = append(b.marks, make([]byte, max(0, i/8+1-len(b.marks)))...)
-			b.marks[i/8] |= 1 << (i % 8)
+			b.markDelay(d.before + i)
 		}
 		b.origin = from
 	}
 	b.delays = nil
+}
+
+// markDelay notes that message i of b has a delay.
+func (b *batch) markDelay(i int) {
+	b.marks = append(b.marks, make([]byte, max(0, i/8+1-len(b.marks)))...)
+	b.marks[i/8] |= 1 << (i % 8)
 }
 
 // mark tells the server which messages of b have a delay, and how much of it has passed.

@@ -83,6 +83,10 @@ type batch struct {
 	complete bool
 	refused  bool // never taken: nothing of it was or will be sent
 
+	divisible bool     // the publisher has gathered its messages, and the program has not
+	halves    []*batch // that have taken its place; it is complete when both are
+	whole     *batch   // of which it is a half
+
 	delays []delays // until they are delivery times
 	asked  bool     // the publisher has asked for the time since the batch came into the window
 	origin origin
@@ -117,6 +121,9 @@ func (b *batch) finish(r Receipt, err error) {
 	b.complete = true
 	b.receipt, b.err = r, err
 	close(b.done)
+	if w := b.whole; w != nil && w.halves[0].complete && w.halves[1].complete {
+		w.finish(Receipt{}, nil)
+	}
 }
 
 // Future is the pending outcome of one message. It is a small value, and all copies
@@ -153,12 +160,13 @@ func (f Future) Wait(ctx context.Context) (Receipt, error) {
 			return Receipt{}, errors.Join(ErrOutcomeUnknown, context.Cause(ctx))
 		}
 	}
-	if f.b.err != nil {
-		return Receipt{}, f.b.err
+	b, i := f.b.holder(f.i)
+	if b.err != nil {
+		return Receipt{}, b.err
 	}
-	r := f.b.receipt
+	r := b.receipt
 	if r.ID != 0 {
-		r.ID += message.ID(f.i)
+		r.ID += message.ID(i)
 	}
 	return r, nil
 }

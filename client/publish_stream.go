@@ -221,9 +221,6 @@ func (p *Publisher) attach(l *publishLink) error {
 	return nil
 }
 
-// shareOf returns how much of a store's limit one batch may use. A batch of the whole limit would have to wait for an empty store.
-func shareOf(limit uint64) int { return int((min(limit, 1<<30) + 3) / 4) }
-
 // detach records why the stream ended. It returns the channel on which Close waits for that, or nil.
 func (p *Publisher) detach(l *publishLink, err error) (drained chan struct{}) {
 	if p.ctx.Err() == nil && !l.over {

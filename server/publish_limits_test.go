@@ -41,6 +41,46 @@ func TestBurstPassesASmallStore(t *testing.T) {
 	}
 }
 
+// The publisher has connected before the store got its limit. Each message keeps its id, its place and its delay.
+func TestBurstPassesALoweredLimit(t *testing.T) {
+	for _, limit := range []string{"message_limit: 30", "byte_limit: 2KiB"} {
+		t.Run(limit, func(t *testing.T) {
+			t.Parallel()
+			testnet.Bubble(t, func(t *testing.T) {
+				const document = "realm: test\nclusters: [{name: main, stores: [{name: q, endpoint: true, %s, durables: [{name: w, type: shared}]}]}]"
+				n := open(t, single(t))
+				n.apply(fmt.Sprintf(document, "message_limit: 100000"))
+				c := must(n.connectTo(n.ClientAddr()))
+				ctx, cancel := context.WithTimeout(t.Context(), 10*time.Minute)
+				defer cancel()
+				defer func() { _ = c.Close(ctx) }()
+				p, s := must(c.Publisher(ctx, "q")), must(c.Subscribe(ctx, "q", client.Durable("w")))
+				n.apply(fmt.Sprintf(document, limit))
+				const count, delayed = 500, 333
+				var futures []client.Future
+				for i := range count {
+					m := &message.Message{Body: fmt.Appendf(nil, "%20d", i+1)}
+					if i+1 == delayed {
+						m.DeliverAfter = 2 * time.Minute
+					}
+					futures = append(futures, p.PublishAsync(ctx, m))
+				}
+				for i := range count {
+					d := must(s.Receive(ctx))
+					if d.Ack(); string(must(d.Message()).Body) != fmt.Sprintf("%20d", uint64(d.ID())) || (d.ID() == delayed) != (i == count-1) {
+						t.Fatalf("delivery %d has the id %v and the body %s", i+1, d.ID(), must(d.Message()).Body)
+					}
+				}
+				for i, f := range futures {
+					if r := must(f.Wait(ctx)); r.ID != message.ID(i+1) {
+						t.Fatalf("message %d has the id %v", i+1, r.ID)
+					}
+				}
+			})
+		})
+	}
+}
+
 // A message waits for room for so long that the store would forget a repeat under its key.
 func TestKeyedMessageEndsWithItsKey(t *testing.T) {
 	t.Parallel()

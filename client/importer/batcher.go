@@ -26,7 +26,7 @@ type batch struct {
 	err         error                 // why there are no more batches, io.EOF at the end; only warnings is set then
 }
 
-// batcher cuts an input into batches. The content of the input alone decides where a batch
+// batcher cuts an input into batches. Only the input and the head of the session decide where a batch
 // ends, so that the next run makes the same batches. If a line is not a message, the
 // lines before it in the same batch are not published.
 type batcher struct {

@@ -28,6 +28,7 @@ func (i *Import) Check(ctx context.Context, to *Target) (*Summary, error) {
 		}
 	}
 	i.input.builder.SetMaxMessageSize(maxMessage)
+	i.input.builder.SetBatchLimit(i.session.head.MostMessages, i.session.head.MostBytes)
 	s := &Summary{}
 	err := i.input.each(ctx, func(b *batch) error {
 		if s.Messages == 0 {

@@ -12,7 +12,8 @@
 //
 // An import with a session file stores no message twice, even if the process was killed.
 // To continue an import, run it again with the same input and the same session file. The
-// import publishes in batches. The content of the input alone decides where a batch ends.
+// import publishes in batches. The content of the input decides where a batch ends, and a
+// batch has at most a quarter of the limits that the store had at the first run.
 // So the next run makes the same batches, and the store knows which of them it has.
 //
 // The store forgets a publisher session after an hour without use, and when its content is

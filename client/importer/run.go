@@ -50,6 +50,7 @@ func (i *Import) Run(ctx context.Context, c *client.Client, to *Target) (report 
 	r := &run{Import: i, client: c, publisher: p, stored: i.session.stored, linked: to.Linked}
 	i.input.store = to.Store
 	i.input.builder.SetMaxMessageSize(to.MaxMessageSize)
+	i.input.builder.SetBatchLimit(head.MostMessages, head.MostBytes)
 	err = r.publish(ctx)
 	if err == nil || !begun && r.report.Published+r.report.Unknown == 0 {
 		err = errors.Join(err, i.session.remove())
@@ -65,7 +66,7 @@ func (i *Import) openPublisher(ctx context.Context, c *client.Client, to *Target
 	if err := s.belongs(to, i.options); err != nil {
 		return nil, head, err
 	}
-	head = headOf(to, i.options)
+	head = s.headOf(to, i.options)
 	if s.begun() {
 		head = s.head
 	}

@@ -36,6 +36,9 @@ type sessionHead struct {
 	Endpoint string `json:"endpoint"`
 	Format   string `json:"format"`
 	Subject  string `json:"subject,omitempty"` // it moves the ends of batches, so earlier versions rightly refuse it
+	// These bound a batch, so the same holds for them. The first run takes them from the limits of the store.
+	MostMessages int `json:"most_messages,omitempty"`
+	MostBytes    int `json:"most_bytes,omitempty"`
 
 	Session uint64 `json:"session"`
 	Epoch   uint64 `json:"epoch"`
@@ -43,9 +46,21 @@ type sessionHead struct {
 	Before  uint64 `json:"before"` // batches that were published under earlier sessions
 }
 
-// headOf returns the head for an import to a target, without its publisher session.
-func headOf(to *Target, o Options) sessionHead {
-	return sessionHead{Import: sessionVersion, Cluster: to.Cluster, Store: to.Store, Endpoint: to.Endpoint, Format: string(o.Format), Subject: o.Subject}
+// headOf returns the head for an import to a target, without its publisher session. An import that has begun keeps its batches.
+func (s *session) headOf(to *Target, o Options) sessionHead {
+	h := sessionHead{Import: sessionVersion, Cluster: to.Cluster, Store: to.Store, Endpoint: to.Endpoint, Format: string(o.Format), Subject: o.Subject}
+	if h.MostMessages, h.MostBytes = s.head.MostMessages, s.head.MostBytes; !s.begun() {
+		h.MostMessages, h.MostBytes = quarter(to.MessageLimit, client.DefaultBatchTarget/4), quarter(to.ByteLimit, message.MaxBatchSize)
+	}
+	return h
+}
+
+// quarter returns how much of a store's limit one batch may use, or 0 if no batch is so large.
+func quarter(limit, largest uint64) int {
+	if limit >= 4*largest {
+		return 0
+	}
+	return int(limit+3) / 4
 }
 
 // sessionLine says that a batch is about to be sent, or that one is confirmed.
@@ -143,7 +158,7 @@ func (s *session) belongs(to *Target, o Options) error {
 	was := s.head
 	was.Session, was.Epoch, was.StoreID, was.Before = 0, 0, 0, 0
 	was.Cluster = to.Cluster // the store may have moved since
-	if !s.begun() || was == headOf(to, o) {
+	if !s.begun() || was == s.headOf(to, o) {
 		return nil
 	}
 	if was.Subject != o.Subject {

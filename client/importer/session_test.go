@@ -53,7 +53,7 @@ func TestSessionFormat(t *testing.T) {
 	if err != nil || s.begun() {
 		t.Fatal(s, err)
 	}
-	head := headOf(flights, Options{Format: portable.CSV})
+	head := new(session).headOf(flights, Options{Format: portable.CSV})
 	head.Session, head.Epoch, head.StoreID = 7, 2, 3
 	if err := s.open(head); err != nil {
 		t.Fatal(err)

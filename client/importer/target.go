@@ -16,6 +16,8 @@ type Target struct {
 	Endpoint       string // through which clients reach the store
 	MaxMessageSize int    // in bytes
 	Linked         bool   // a link leads from the store
+
+	MessageLimit, ByteLimit uint64 // of the store; 0: none
 }
 
 // Find looks up a store and its endpoint in the current realm definition. cluster may be empty. Its errors
@@ -59,7 +61,7 @@ func find(r *realm.Realm, cluster, store string) (*Target, error) {
 	for _, s := range in.Stores {
 		names = append(names, s.Name)
 		if s.Name == store {
-			t.MaxMessageSize = int(s.MaxMessageSize)
+			t.MaxMessageSize, t.MessageLimit, t.ByteLimit = int(s.MaxMessageSize), uint64(s.MessageLimit), uint64(s.ByteLimit)
 		}
 	}
 	if t.MaxMessageSize < 0 {

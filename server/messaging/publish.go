@@ -489,6 +489,7 @@ func (p *publishStream) send(all []published) error {
 		if o.Error != nil {
 			p.messaging.Refusals.Add(o.Error.GetReason())
 			p.messaging.noteRefusal(p.target, o.Error)
+			p.nameLimits(o.Error)
 		}
 		r.Outcomes = append(r.Outcomes, o)
 	}
@@ -497,6 +498,13 @@ func (p *publishStream) send(all []published) error {
 	}
 	p.window.Release(len(all))
 	return nil
+}
+
+// nameLimits adds the present limits of a full store to its refusal, so that the client can split a batch that never fits.
+func (p *publishStream) nameLimits(e *perdurepb.Error) {
+	if _, st := p.messaging.Realm.View().Store(p.target.Store.ID); st != nil && e.GetReason() == perdurepb.Reason_REASON_STORE_FULL {
+		e.MessageLimit, e.ByteLimit = uint64(st.MessageLimit), uint64(st.ByteLimit)
+	}
 }
 
 // outcome translates the result of a publish for the client.
