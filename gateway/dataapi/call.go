@@ -148,13 +148,16 @@ func (c *call) bounded(ctx context.Context, wait time.Duration) (context.Context
 	return context.WithTimeout(ctx, wait+c.timeout()+httpjson.TimeoutGrace)
 }
 
+// survive turns a panic into an error. Defer it.
+func (c *call) survive(err *error) {
+	if p := recover(); p != nil {
+		c.api.host.Logger().Error("panic while serving the data API", "where", c.route.pattern, "panic", p, "stack", string(debug.Stack()))
+		*err = &httpjson.Failure{Reason: "INTERNAL", Message: "internal error; see the server's log", Outcome: httpjson.Unknown}
+	}
+}
+
 func (c *call) run() (_ any, err error) {
-	defer func() {
-		if p := recover(); p != nil {
-			c.api.host.Logger().Error("panic while serving the data API", "where", c.route.pattern, "panic", p, "stack", string(debug.Stack()))
-			err = &httpjson.Failure{Reason: "INTERNAL", Message: "internal error; see the server's log", Outcome: httpjson.Unknown}
-		}
-	}()
+	defer c.survive(&err)
 	if err := c.readParams(); err != nil {
 		return nil, err
 	}
@@ -216,6 +219,15 @@ func (c *call) describe(err error) *httpjson.Failure {
 	return f
 }
 
+// failure is describe for an answer.
+func (c *call) failure(err error) *httpjson.Failure {
+	f := c.describe(err)
+	if rest, ok := strings.CutPrefix(f.Message, "transaction: "); ok && (c.endpoint != "" || c.name("subject") != "") {
+		f.Message = rest // the caller has asked for no transaction, although the gateway uses one
+	}
+	return f
+}
+
 // howToCreate explains that the durable or map of the path is missing. It returns "" if the path names none.
 func (c *call) howToCreate() string {
 	what, kind := "durable", "shared"
@@ -244,10 +256,7 @@ func (c *call) finish(answer any, err error) {
 		c.w.Header().Set("Connection", "close") // otherwise net/http waits for the body before it answers
 	}
 	if err != nil {
-		f := c.describe(err)
-		if rest, ok := strings.CutPrefix(f.Message, "transaction: "); ok && (c.endpoint != "" || c.name("subject") != "") {
-			f.Message = rest // the caller has asked for no transaction, although the gateway uses one
-		}
+		f := c.failure(err)
 		c.count(f, err)
 		httpjson.WriteFailure(c.w, f)
 	} else {

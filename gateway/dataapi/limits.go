@@ -41,6 +41,8 @@ const (
 	memoryPatience = time.Second
 	// workBytes counts for a request that reads a page, or that has a client of its own.
 	workBytes = 1 << 20
+	// partBytes counts for each goroutine of a joined request.
+	partBytes = 8 << 10
 
 	// maxClients bounds the shared clients. An unused one ends after one to two times clientIdle, or makes room at once.
 	maxClients = 512

@@ -51,6 +51,8 @@ func testEveryRouteKeepsToTheDocument(t *testing.T) {
 	use(v.Ask("PUT /v1/durables/europe", `{"subjects": ["orders.eu.>", "orders.uk.*"], "matcher": {"table": 7}}`))
 	use(v.Ask("PUT "+orders+"/durables/new?subjects=orders.*.new", nil))
 	use(v.Ask("POST /v1/subjects/orders.eu.new/messages", bodies("pizza")))
+	use(v.Ask("POST /v1/subjects/orders.eu.new/publishes", several(keyed("1", "pizza"), bodies("soup"))))
+	use(v.Ask("POST "+orders+"/publishes", several(keyed("1", "salad"), bodies("soup"))))
 
 	tag := use(v.Ask("PUT "+seats+"/keys/12A", `{"body": "Ada", "ttl": "1h"}`)).Header.Get("ETag")
 	use(v.Ask("GET "+seats+"/keys/12A", nil))

@@ -175,7 +175,7 @@ var kinds = map[string]httpjson.Kind{
 
 	"messages": messageList, "message": httpjson.Record, "delay": httpjson.Duration(maxDelay), "if_last": lastKind, "ttl": textKind(httpjson.ParseTTL, "A duration, such as 1h30m."),
 	"publish": optional[post](entryKind("endpoint! messages!", postOf)), "expect_last": optional[expectation](entryKind("endpoint! id!", expectationOf)),
-	"must_be_wanted": httpjson.Flag,
+	"must_be_wanted": httpjson.Flag, "publishes": httpjson.List[part](partKind),
 
 	"kind": httpjson.OneOf("standard", "shared", "last-value", "map"), "matcher": httpjson.Matcher, "subjects": subjectsKind,
 

@@ -51,22 +51,19 @@ func publishTo(ctx context.Context, c *call) (any, error) {
 	return c.publish(ctx, c.name("subject"), c.client.PublishTo, (*client.Tx).PublishTo)
 }
 
+// addMessages is Tx.Publish or Tx.PublishTo.
+type addMessages func(*client.Tx, string, ...*message.Message) *client.Tx
+
 // publish stores the messages of a request at an endpoint or a subject: alone, or as a part of a transaction.
 func (c *call) publish(
-	ctx context.Context, to string,
-	alone func(context.Context, string, *message.Message) (client.Receipt, error),
-	add func(*client.Tx, string, ...*message.Message) *client.Tx,
+	ctx context.Context, to string, alone func(context.Context, string, *message.Message) (client.Receipt, error), add addMessages,
 ) (any, error) {
 	messages := httpjson.Value[[]*message.Message](c.Params, "messages")
 	if c.raw != nil {
 		messages = []*message.Message{{Key: c.Text("key"), TTL: httpjson.Value[time.Duration](c.Params, "ttl"), Body: c.raw}}
 	}
-	if delay := httpjson.Value[time.Duration](c.Params, "delay"); delay > 0 {
-		for i, m := range messages {
-			if m.DeliverAfter = delay; !m.DeliverAt.IsZero() {
-				return nil, httpjson.Invalid("message %d has deliver_at, and the request has delay; remove one of them", i+1)
-			}
-		}
+	if err := postpone(c.Params, messages); err != nil {
+		return nil, err
 	}
 	if len(messages) == 1 && !c.Has("if_last") && !c.Flag("must_be_wanted") && c.r.Header["Idempotency-Key"] == nil {
 		r, err := alone(ctx, to, messages[0])
@@ -79,12 +76,28 @@ func (c *call) publish(
 	if add(tx, to, messages...); c.Has("if_last") {
 		tx.ExpectLast(c.endpoint, c.ID("if_last"))
 	}
+	return commitPublish(ctx, tx)
+}
+
+// postpone gives messages the parameter delay.
+func postpone(p httpjson.Params, messages []*message.Message) error {
+	if delay := httpjson.Value[time.Duration](p, "delay"); delay > 0 {
+		for i, m := range messages {
+			if m.DeliverAfter = delay; !m.DeliverAt.IsZero() {
+				return httpjson.Invalid("message %d has deliver_at, and the request has delay; remove one of them", i+1)
+			}
+		}
+	}
+	return nil
+}
+
+func commitPublish(ctx context.Context, tx *client.Tx) (*published, error) {
 	receipts, err := tx.Commit(ctx)
 	if err != nil {
 		return nil, err
 	}
 	first := &receipts[0]
-	return published{idsOf(receipts), first.Store, first.Confirmed, first.Interested, tx.Duplicate()}, nil
+	return &published{idsOf(receipts), first.Store, first.Confirmed, first.Interested, tx.Duplicate()}, nil
 }
 
 type committed struct {

@@ -53,6 +53,8 @@ var routes = []route{
 		pattern: "POST /v1/subjects/{subject}/messages", name: "publishTo", serve: publishTo, answer: published{}, large: true,
 		params: "messages! delay must_be_wanted", raw: "key ttl delay must_be_wanted", headers: "Idempotency-Key",
 	},
+	{pattern: "POST " + endpointPath + "/publishes", name: "publishJoined", serve: publishJoined, needs: toPublish, answer: joined{}, params: "publishes!"},
+	{pattern: "POST /v1/subjects/{subject}/publishes", name: "publishJoinedTo", serve: publishJoinedTo, answer: joined{}, params: "publishes!"},
 	{pattern: "GET " + endpointPath + "/messages", name: "browse", serve: browse, needs: toBrowse, answer: httpjson.Browsed{}, params: httpjson.BrowseParams},
 
 	{pattern: "PUT " + durablePath, name: "createDurable", serve: createDurable, needs: toCreate, answer: created{}, audited: true, params: "kind matcher subjects from"},
