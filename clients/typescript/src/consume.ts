@@ -143,9 +143,16 @@ function watched(): object {
 
 /** One call of a handler. */
 class Run {
-  readonly #controller = new AbortController();
-  readonly signal = Object.setPrototypeOf(this.#controller.signal, (watchedPrototype ??= watched())) as AbortSignal;
+  readonly #controller: AbortController;
+  readonly signal: AbortSignal;
   #lost = false;
+
+  /** A signal costs more than the rest of a delivery. So a run takes that of an earlier one, if nothing has touched it. */
+  constructor(earlier?: Run) {
+    const spare = earlier && !earlier.#lost && !usedSignals.has(earlier.signal) ? earlier : undefined;
+    this.#controller = spare ? spare.#controller : new AbortController();
+    this.signal = spare?.signal ?? (Object.setPrototypeOf(this.#controller.signal, (watchedPrototype ??= watched())) as AbortSignal);
+  }
 
   lose(why: PerdureError): void {
     this.#lost = true;
@@ -386,8 +393,10 @@ export class Consumer {
   /** Is one worker, for as long as messages wait. */
   async #work(first: Job[]): Promise<void> {
     this.#running++;
+    let earlier: Run | undefined; // of a handler that declares no signal
     for (let batch: Job[] | undefined = first; batch; batch = this.#running <= this.#workers ? this.#nextBatch() : undefined) {
-      const [run, began] = [new Run(), performance.now()];
+      const [run, began] = [new Run(earlier), performance.now()];
+      if (!this.#takesSignal) earlier = run;
       for (const job of batch) {
         job.state = "running";
         job.run = run;

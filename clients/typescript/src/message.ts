@@ -183,7 +183,9 @@ export function isPlain(value: unknown): boolean {
 }
 
 export function encode(message: Sendable, idempotencyKey?: string): Encoded {
-  const m: Message = typeof message === "string" || message instanceof Uint8Array ? { body: message } : message;
+  if (typeof message === "string") return { body: message };
+  if (message instanceof Uint8Array) return { body_base64: toBase64(message) };
+  const m: Message = message;
   // Otherwise publish("orders", order) would store an empty message.
   if (!(message instanceof Received || (isPlain(m) && Object.keys(m).every((name) => members.includes(name))))) {
     throw new TypeError(`a message has only ${members.join(", ")}; put your data into body, json or fields`);
@@ -199,7 +201,8 @@ export function encode(message: Sendable, idempotencyKey?: string): Encoded {
     body = text;
   }
   const encoded = {
-    ...(body instanceof Uint8Array ? { body_base64: toBase64(body) } : { body }),
+    body: typeof body === "string" ? body : undefined,
+    body_base64: typeof body === "object" ? toBase64(body) : undefined,
     key: m.key,
     fields: m.fields && encodeField(m.fields),
     headers: m.headers,

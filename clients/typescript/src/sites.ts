@@ -1,5 +1,7 @@
 // Follows the promotion of a standby site. The old site may still answer, or may swallow requests.
 
+import type { Answer } from "./direct.js";
+
 /** Has the number of the newest promotion that its sender knows. Only realms with sites send it. */
 export const promotionHeader = "Perdure-Promotion";
 
@@ -28,7 +30,7 @@ export class Sites {
     return found >= 0 ? found : first;
   }
 
-  note(server: number, response: Response): void {
+  note(server: number, response: Answer): void {
     const text = response.headers.get(promotionHeader) ?? "";
     const sited = /^\d{1,9}$/.test(text);
     if (sited || response.ok) this.#sited ||= sited;
