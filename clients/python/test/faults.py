@@ -95,7 +95,10 @@ class Fake(ThreadingHTTPServer):
             time.sleep(0.02)
         with self.lock:
             if call.route == "messages":
-                return self.publish(call)
+                return self.publish(call.body["messages"], call.headers["Idempotency-Key"])
+            if call.route == "publishes":
+                each = [self.publish(p["messages"], p.get("idempotency_key")) for p in call.body["publishes"]]
+                return 200, {"results": [{"published": body} if status == 200 else body for status, body in each]}
             answer: dict[str, Any] = {}
             for verb in ("ack", "nack", "release", "reject", "extend"):
                 if verb in call.body:
@@ -106,8 +109,7 @@ class Fake(ThreadingHTTPServer):
                 del self.pending[: call.body["max"]]
             return 200, answer
 
-    def publish(self, call: Call) -> Answer:
-        messages, key = call.body["messages"], call.headers["Idempotency-Key"]
+    def publish(self, messages: list[Any], key: str | None) -> Answer:
         if key in self.keys:
             content, answer = self.keys[key]
             return (200, answer | {"duplicate": True}) if content == messages else refusal("CONFLICT")
@@ -520,12 +522,8 @@ class Consume(Base):
 
 
 class Join(Base):
-    def setUp(self) -> None:
-        super().setUp()
-        self.plain, self.client = self.client, self.connect(self.server.url, join=True)
-
-    def test_publishes_go_alone_by_default(self) -> None:
-        self.alone(self.plain)
+    def test_publishes_go_alone_on_request(self) -> None:
+        self.alone(self.connect(self.server.url, join=False))
 
     def alone(self, client: Any) -> None:
         go, before = self.gate(), len(self.server.calls)
@@ -578,46 +576,65 @@ class Join(Base):
 
     def test_full_store_takes_what_fits(self) -> None:
         def full(call: Call) -> Answer:
-            return refusal("STORE_FULL", True) if len(call.body["messages"]) > 1 else self.server.usual(call)
+            if call.route == "messages":
+                return self.server.usual(call)
+            del call.body["publishes"][1:]
+            return 200, {"results": [*self.server.usual(call)[1]["results"], refusal("STORE_FULL", True)[1]]}
 
-        clock = self.enterContext(patch("perdure._publish.time", SimpleNamespace(monotonic=lambda: 0)))
-        self.publishes(*"abc", then=full)
+        futures = self.publishes(*"abc", then=full)
+        self.assertEqual([self.server.stored[i] for f in futures for i in f.result().ids], list("abc"))
+        self.assertEqual([call.route for call in self.server.calls], ["messages", "publishes", "messages"])
+
+    def test_publishes_go_alone_to_an_earlier_server(self) -> None:
+        def earlier(call: Call) -> Answer:
+            return refusal("NOT_FOUND") if call.route == "publishes" else self.server.usual(call)
+
+        self.publishes(*"abc", then=earlier)
         self.assertEqual(sorted(self.server.stored), list("abc"))
         self.alone(self.client)
-        clock.monotonic = lambda: 61
+        self.client._transport._locals.copy().popitem()[1].alone_until -= 61
         self.publishes(*"abc")
-        self.assertEqual(len(self.server.calls[-1].body["messages"]), 2)
+        self.assertEqual(len(self.server.calls[-1].body["publishes"]), 2)
 
-    def test_all_joins_other_fields(self) -> None:
-        self.client = self.connect(self.server.url, join="all")
-        self.together(*(lambda n=n: self.client.publish("e", Message("a", fields={"n": n})) for n in range(3)))
-        self.assertEqual(len(self.server.calls), 2)
+    def test_other_fields_and_options_join(self) -> None:
+        futures = self.together(
+            lambda: self.client.publish("e", "a"),
+            lambda: self.client.publish("e", Message("b", fields={"n": 1}), delay=1),
+            lambda: self.client.publish("e", "c", idempotency_key='order "17"'),
+        )
+        b, c = self.server.calls[1].body["publishes"]
+        self.assertEqual([f.result().interested for f in futures], [True, False, True])
+        self.assertEqual((b["delay"], c.get("delay"), c["idempotency_key"]), ("1000ms", None, 'order "17"'))
 
-    def test_other_fields_go_alone(self) -> None:
-        go = self.gate()
-        self.enterContext(patch("perdure._join.MAX_DELAY", PATIENCE * 2))
-        self.server.answer = lambda call: go.wait() and self.server.usual(call)
-        futures = [self.beside(self.client.publish, "e", Message("a", fields=f)) for f in (None, {"n": 1}, {"n": 2})]
-        until(lambda: len(self.server.calls) == 3)
-        go.set()
-        self.assertEqual([f.result().interested for f in futures], [True, False, False])
+    def test_group_without_keys_is_not_repeated(self) -> None:
+        self.client = self.connect(self.server.url, auto_keys=False)
+        _, b, c = (f.exception() for f in self.publishes(*"abc", then=lambda call: self.server.usual(call) and LOST))
+        self.assertEqual((b.reason, c.idempotency_key, self.server.stored), ("OUTCOME_UNKNOWN", None, list("abc")))
+
+    def test_forgotten_key_is_replaced_only_if_it_is_new(self) -> None:
+        forgotten = 504, {"error": refusal("KEY_FORGOTTEN")[1]["error"] | {"outcome": "unknown"}}
+        self.first("messages", LOST, forgotten, forgotten, forgotten)
+        with self.assertRaises(OutcomeUnknownError) as caught:
+            self.client.publish("e", "a")
+        key = caught.exception.idempotency_key
+        self.assertRegex(key, r"^perdure-auto:\d{13}:")
+        self.assertRaises(OutcomeUnknownError, self.client.publish, "e", "a", idempotency_key=key)
+        self.client.publish("e", "b")
+        self.assertEqual(self.server.stored, ["b"])
+        self.assertNotIn("perdure-auto", self.server.calls[-1].headers["Idempotency-Key"])
 
     def doubtful(self, stored: bool) -> None:
-        answers = [refusal("PERMISSION_DENIED"), LOST]
+        answers = [LOST]
 
         def lose(call: Call) -> Answer:
-            if stored:
+            if stored and answers:
                 self.server.usual(call)
-            return answers.pop()
+            return answers.pop() if answers else refusal("PERMISSION_DENIED")
 
         _, b, c = (f.exception() for f in self.publishes(*"abc", then=lose))
-        other = self.connect(self.server.url)
-        with self.assertRaisesRegex(NotDoneError, "CONFLICT"):
-            other.publish("e", "c", idempotency_key=b.idempotency_key)
-        self.assertEqual(other.publish("e", "c", idempotency_key=c.idempotency_key).ids, [2])
-        self.assertEqual(other.publish("e", "b", idempotency_key=b.idempotency_key).ids, [1])
-        with patch.dict("perdure._publish._doubts", clear=True), self.assertRaises(OutcomeUnknownError):
-            other.publish("e", "b", idempotency_key=b.idempotency_key)  # as in another process
+        other = self.connect(self.server.url)  # it knows only the keys, as another process does
+        again = [other.publish("e", body, idempotency_key=e.idempotency_key) for body, e in (("b", b), ("c", c))]
+        self.assertEqual([(p.ids, p.duplicate) for p in again], [([1], stored), ([2], stored)])
         self.assertEqual(self.server.stored, list("abc"))
 
     def test_repeat_of_a_stored_group_stores_nothing(self) -> None:
@@ -627,7 +644,6 @@ class Join(Base):
         self.doubtful(stored=False)
 
     def test_each_settlement_has_its_result(self) -> None:
-        self.client = self.plain
         self.server.add("a", "b", "taken", "c")
         deliveries = self.work.receive(4)
         futures = self.together(*(d.ack for d in deliveries))
@@ -879,7 +895,7 @@ class Cancellation(Base):
         go = self.gate()
         self.enterContext(patch("perdure._join.MAX_DELAY", PATIENCE))
         self.server.answer = lambda call: go.wait() and self.server.usual(call)
-        client = self.connect(self.server.url, join=True)
+        client = self.connect(self.server.url)
         _, leader, follower = (self.start(client.inner.publish("e", body)) for body in "abc")
         self.cancel(leader)
         go.set()

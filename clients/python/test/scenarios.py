@@ -147,7 +147,7 @@ class Scenarios(unittest.TestCase):
         self.assertEqual(self.drain(self.work), ["a", "b", "d"])
 
     def test_concurrent_calls_keep_their_results(self):
-        client, bodies = self.connect(rig.servers, join=True), [str(i) for i in range(40)]
+        client, bodies = self.connect(rig.servers), [str(i) for i in range(40)]
         with ThreadPoolExecutor(20) as pool:
             bad = pool.submit(client.publish, ORDERS, Message(headers={"_perdure": "reserved"}))
             ids = list(pool.map(lambda body: client.publish(ORDERS, body).ids[0], bodies))

@@ -31,7 +31,8 @@ export interface ErrorJson {
 }
 
 export function fromJson({ error }: ErrorJson): PerdureError {
-  return error.outcome === "not_done"
+  // After KEY_FORGOTTEN, this attempt has stored nothing. Transport.change knows whether an earlier one may have.
+  return error.outcome === "not_done" || error.reason === "KEY_FORGOTTEN"
     ? new NotDoneError(error.reason, error.message, error.retryable)
     : new OutcomeUnknownError(error.message, error.retryable);
 }

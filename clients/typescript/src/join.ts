@@ -63,7 +63,7 @@ export class Joiner<Input, Result> {
 }
 
 /** Never fails: the parts get the error. */
-export async function sendAll<Input, Result>(send: Send<Input, Result>, parts: Part<Input, Result>[]): Promise<void> {
+async function sendAll<Input, Result>(send: Send<Input, Result>, parts: Part<Input, Result>[]): Promise<void> {
   try {
     await send(parts);
   } catch (error) {

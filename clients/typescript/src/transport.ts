@@ -1,5 +1,6 @@
 // Sends requests to the first server that answers, and decides which of them may be repeated.
 
+import { type Answer, sendDirectly } from "./direct.js";
 import { type ErrorJson, foreignStatus, fromJson, markForeign, NotDoneError, OutcomeUnknownError, PerdureError } from "./errors.js";
 import { instance, onNode, programName } from "./host.js";
 import { duration, isPlain, toBase64 } from "./message.js";
@@ -26,12 +27,8 @@ export interface ClientOptions {
   timeout?: number;
   /** Gives each change an idempotency key, so that the client can repeat it if the answer is lost. The default is true. */
   autoKeys?: boolean;
-  /**
-   * Which concurrent publishes share a request: by default none. With true, those whose messages have the same fields, so that `interested` is exact.
-   * With "all", `interested` is true if a durable wants any message of the request. A call with its own key or `ifLast` never shares one.
-   * Only the same process can repeat a joined publish with the key of its error.
-   */
-  join?: boolean | "all";
+  /** Lets concurrent publishes share requests. Each keeps its own key, result and error. The default is true. */
+  join?: boolean;
   /** Integer fields arrive as numbers if these hold them exactly, and otherwise as bigints. Ids remain bigints. */
   numbers?: boolean;
   /** Replaces the global fetch, for example to show a client certificate. */
@@ -61,14 +58,14 @@ export interface Call extends Bounded {
   headers?: Record<string, string>;
   /** What a repeat does after a lost answer: it only reads, or may make the change twice. By default it is safe. */
   repeat?: "reads" | "unsafe";
+  /** The caller reads the answer while it arrives. */
+  stream?: boolean;
   /** How long the server may hold the request on purpose. */
   wait?: number;
   /** Applies if the client's timeout is longer. */
   retryFor?: number;
   /** When the caller began to wait, if that was earlier. */
   began?: number;
-  /** Ends the retries at an error, unless an attempt was doubtful. */
-  givesUpAt?: (error: PerdureError) => boolean;
   /** Ends the retries, but not the present attempt. */
   stop?: AbortSignal;
   /** An attempt may have made the change without saying so. */
@@ -95,8 +92,12 @@ export function checkOptions<T extends object>(options: T, ...names: (keyof T & 
   if (wrong !== undefined) throw new TypeError(`give the options as an object with ${names.join(", ")}; got ${wrong}`);
 }
 
-export function newKey(): string {
+function randomText(): string {
   return toBase64(crypto.getRandomValues(new Uint8Array(18)));
+}
+
+export function checkKey(key: string): void {
+  if (!/^[!-~]([ -~]*[!-~])?$/.test(key)) throw new NotDoneError("INVALID_ARGUMENT", "give an idempotency key of printable ASCII, without outer spaces");
 }
 
 function checkTimeout(timeout: number): void {
@@ -191,7 +192,7 @@ export class Transport {
     checkOptions(options, "name", "user", "password", "token", "timeout", "autoKeys", "join", "numbers", "fetch");
     const listed = typeof addresses === "string" ? addresses.split(",") : [addresses].flat();
     const urls = listed.every((address) => URL.canParse(address)) ? listed.map((address) => new URL(address)) : [];
-    const { name, user, token, timeout = 30_000, join = false } = options;
+    const { name, user, token, timeout = 30_000 } = options;
     if (urls.length === 0 || urls.some((u) => !/^https?:$/.test(u.protocol) || u.username)) {
       throw new TypeError("give addresses such as http://127.0.0.1:7403, without a user");
     }
@@ -200,7 +201,6 @@ export class Transport {
       throw new TypeError("passwords and tokens leave this machine only over TLS; give https addresses");
     }
     checkTimeout(timeout);
-    if (![true, false, "all"].includes(join)) throw new TypeError('give true, false or "all" as join');
     // A browser may send only the headers that the server lists, and servers of 0.3.0 do not list this one.
     if (onNode || name !== undefined) this.#identity = encodeURIComponent((name ?? programName()).replace(/\p{Surrogate}/gu, "?"));
     this.#urls = urls.map((u) => u.origin + u.pathname.replace(/\/$/, ""));
@@ -253,18 +253,30 @@ export class Transport {
     return Math.min(call.timeout ?? this.timeout, call.retryFor ?? Infinity);
   }
 
-  /** Sends a request under an idempotency key. Without one, it does not repeat a doubtful attempt. */
-  async change<T>(call: Call, key?: string): Promise<T> {
-    if (this.options.autoKeys ?? true) key ??= newKey();
+  /** Returns an automatic key. A busy store may evict it, and then tells that from its time. */
+  newKey(): string | undefined {
+    return (this.options.autoKeys ?? true) ? `perdure-auto:${Date.now()}:${randomText()}` : undefined;
+  }
+
+  /** Sends a request under an idempotency key. Without one, it does not repeat a doubtful attempt. `isNew` says that the key was made for this call. */
+  async change<T>(call: Call, key?: string, isNew = key == null): Promise<T> {
+    key ??= this.newKey();
     if (key === undefined) return this.call({ ...call, repeat: "unsafe" });
-    if (!/^[!-~]([ -~]*[!-~])?$/.test(key)) {
-      throw new NotDoneError("INVALID_ARGUMENT", "give an idempotency key of printable ASCII, without outer spaces");
+    checkKey(key);
+    const began = call.began ?? performance.now();
+    const under = (key: string) => this.call<T>({ ...call, began, headers: { ...call.headers, "Idempotency-Key": key } });
+    try {
+      return await under(key);
+    } catch (error) {
+      if (!(error instanceof NotDoneError && error.reason === "KEY_FORGOTTEN")) throw error;
+      if (!isNew) throw Object.assign(new OutcomeUnknownError(error.message, false, error), { idempotencyKey: key });
+      return under(randomText()); // No attempt is in doubt, so nothing is stored. The clock may be behind, and a plain key needs none.
     }
-    return this.call({ ...call, headers: { ...call.headers, "Idempotency-Key": key } });
   }
 
   /** Yields the whole lines of an answer, until it ends or the connection breaks. */
   async *lines(call: Call): AsyncGenerator<string, void> {
+    call.stream = true;
     const { body, limit } = await this.#retry(call, ({ body }, limit) => Promise.resolve({ body, limit }));
     const reader = body?.pipeThrough(new TextDecoderStream()).getReader();
     try {
@@ -284,7 +296,7 @@ export class Transport {
     }
   }
 
-  async #retry<T>(call: Call, read: (response: Response, limit: Limit) => Promise<T>): Promise<T> {
+  async #retry<T>(call: Call, read: (response: Answer, limit: Limit) => Promise<T>): Promise<T> {
     const [timeout, servers] = [this.#timeoutOf(call), this.#urls.length];
     const steady = call.began ?? performance.now();
     const wall = Date.now() - (performance.now() - steady);
@@ -304,7 +316,6 @@ export class Transport {
         const doubtful = error instanceof OutcomeUnknownError;
         call.doubtful ||= doubtful;
         if (call.signal?.aborted) throw verdict(call, interrupted(call.signal));
-        if (!call.doubtful && call.givesUpAt?.(error)) throw error;
         // A wrong certificate, or a proxy's own answer, concerns one address.
         const local = error.reason === "TLS" || foreignStatus(error) !== undefined;
         if (error.retryable || local) this.#current = (server + 1) % servers;
@@ -320,7 +331,7 @@ export class Transport {
   }
 
   /** Sends a request, and gives `read` an answer that has the status 200. If `read` succeeds, it owns the limit. */
-  async #attempt<T>(server: number, call: Call, attempt: Attempt, read: (response: Response, limit: Limit) => Promise<T>): Promise<T> {
+  async #attempt<T>(server: number, call: Call, attempt: Attempt, read: (response: Answer, limit: Limit) => Promise<T>): Promise<T> {
     const url = this.#urls[server] ?? "";
     call.answered = false;
     const query = new URLSearchParams();
@@ -344,8 +355,9 @@ export class Transport {
       if (call.signal?.aborted) throw interrupted(call.signal);
       limit.ended = this.#sites.watch(server, limit);
       call.sent = performance.now();
-      const init: RequestInit = { method: call.method, headers, body, redirect: "manual", signal: limit.signal };
-      const response = await (this.options.fetch ?? fetch)(`${url}${call.path}?${query.toString()}`, init);
+      const [target, init] = [`${url}${call.path}?${query.toString()}`, { method: call.method, headers, body, signal: limit.signal }];
+      const direct = this.options.fetch || call.stream ? undefined : sendDirectly(target, init);
+      const response = await (direct ?? (this.options.fetch ?? fetch)(target, { ...init, redirect: "manual" }));
       this.#sites.note(server, response);
       if (response.status !== 200) throw refusal(url, response.status, await response.text());
       call.answered = true;

@@ -115,6 +115,12 @@ class Server {
     return answer(200, result);
   }
 
+  async publishes({ body }) {
+    const each = body.publishes.map((part) => this.publish({ body: part, headers: { get: () => part.idempotency_key } }));
+    const results = await Promise.all(each.map(async (one) => (one.ok ? { published: await one.json() } : one.json())));
+    return results.every((result) => result.error?.retryable) ? each[0] : answer(200, { results });
+  }
+
   async receive({ body: { max = 1, wait, lease, ack } }) {
     const acked = ack?.map((receipt) => this.#settle("ack", receipt, {}));
     const ms = lease ? parseInt(lease) : (this.rules.ack_timeout_ms ?? 30_000);

@@ -9,7 +9,7 @@ import { createServer } from "node:http";
 import { connect } from "node:net";
 import { test } from "node:test";
 import { Client, NotDoneError } from "perdure";
-import { Agent, ProxyAgent } from "undici";
+import { Agent, getGlobalDispatcher, ProxyAgent, setGlobalDispatcher } from "undici";
 
 const rig = JSON.parse(process.env.RIG);
 const [orders, bills, seatStore] = ["typescript-orders", "typescript-bills", "typescript-seats"];
@@ -202,14 +202,13 @@ scenario("a message that is passed on keeps its types", async ({ work }) => {
 
 scenario("joined publishes stay apart", async ({ work }) => {
   const bodies = ["a", new Uint8Array(100_000), "b", { headers: { _perdure: "no" } }, "c"];
-  const joining = new Client(rig.servers, { join: true });
-  const results = await Promise.allSettled(bodies.map((body) => joining.publish(orders, body)));
+  const results = await Promise.allSettled(bodies.map((body) => client.publish(orders, body)));
   same(results.map((r) => r.reason?.reason), [undefined, "MESSAGE_TOO_LARGE", undefined, "INVALID_ARGUMENT", undefined]);
-  const lossy = behind(["lose", "denied"], { join: true });
+  const lossy = new Client([`${rig.proxy}/lose`, `${rig.proxy}/denied`]);
   const errors = await Promise.all(["d", "e"].map((body) => lossy.publish(orders, body).catch((error) => error)));
   const { ids, duplicate } = await client.publish(orders, "e", { idempotencyKey: errors[1].idempotencyKey });
   const stored = await work.receive({ max: 10 });
-  same([stored.map((d) => d.text).sort(), duplicate, ids], [[..."abcde"], true, [stored.at(-1).id]]);
+  same([stored.map((d) => d.text).sort(), duplicate, ids], [[..."abcde"], true, [stored.find((d) => d.text === "e").id]]);
 });
 
 scenario("batches with a prefetch", async ({ work, stop, signal }) => {
@@ -227,6 +226,16 @@ async function listen(t, server) {
   t.after(() => (server.close(), server.closeAllConnections()));
   return `http://127.0.0.1:${server.address().port}`;
 }
+
+test("the client obeys a global dispatcher, and a replaced fetch", async (t) => {
+  const [dispatcher, agent, paths] = [getGlobalDispatcher(), new Agent(), []];
+  t.after(() => (setGlobalDispatcher(dispatcher), agent.close()));
+  setGlobalDispatcher({ dispatch: (request, handler) => (paths.push(request.path), agent.dispatch(request, handler)) });
+  await client.publish(bills, "a");
+  ok(paths.some((path) => path.includes("/messages")));
+  t.mock.method(globalThis, "fetch", async () => new globalThis.Response('{"ids":["0"]}'));
+  same((await client.publish(bills, "a")).ids, [0n]);
+});
 
 test("a retry leaves the connection to a bad server", async (t) => {
   // As behind a balancer, the first two connections lead to a server that is cut off.

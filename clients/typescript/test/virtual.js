@@ -234,25 +234,27 @@ modelled("a proxy's 404 sends a call to the next address", async ({ server, conn
 
 modelled("a burst uses few connections, and outlasts the timeout while it moves", async ({ server, connect }) => {
   server.fault = async (_, serve) => (await sleep(1000), serve());
-  const client = connect({ timeout: 5000 });
-  await Promise.all(numbers(600).map((n) => client.publish("jobs", n, { idempotencyKey: n })));
+  const client = connect({ timeout: 5000, join: false });
+  await Promise.all(numbers(600).map((n) => client.publish("jobs", n)));
   same([server.bodies(), server.mostInFlight], [numbers(600), 64]);
 });
 
-modelled("a burst under one signal adds one listener to it", async ({ server, client, stop }) => {
+modelled("a burst under one signal adds one listener to it", async ({ server, connect, stop }) => {
+  const client = connect({ join: false });
   server.fault = unreachable;
-  const calls = outcomes(numbers(100).map((n) => client.publish("jobs", n, { idempotencyKey: n, signal: stop.signal })));
+  const calls = outcomes(numbers(100).map((n) => client.publish("jobs", n, { signal: stop.signal })));
   await sleep(500);
   same(getEventListeners(stop.signal, "abort").length, 1);
   stop.abort();
   same(new Set(await calls), new Set(["INTERRUPTED"]));
 });
 
-modelled("a stuck store delays neither settling nor other stores", async ({ server, client, work }) => {
+modelled("a stuck store delays neither settling nor other stores", async ({ server, connect }) => {
+  const client = connect({ join: false });
   server.add("a");
-  const [d] = await work.receive();
+  const [d] = await client.durable("jobs", "work").receive();
   server.fault = (request, serve) => (request.path.includes("stuck") ? forever() : serve());
-  const stuck = (store) => outcomes(numbers(100).map((n) => client.publish(store, n, { idempotencyKey: n })));
+  const stuck = (store) => outcomes(numbers(100).map((n) => client.publish(store, n)));
   const first = stuck("stuck1");
   await client.publish("jobs", "b");
   void stuck("stuck2");
@@ -261,9 +263,10 @@ modelled("a stuck store delays neither settling nor other stores", async ({ serv
   same(new Set(await first), new Set(["OUTCOME_UNKNOWN", "TIMEOUT"]));
 });
 
-modelled("a call that leaves the queue is not done, and frees its place", async ({ server, client, stop }) => {
+modelled("a call that leaves the queue is not done, and frees its place", async ({ server, connect, stop }) => {
+  const client = connect({ join: false });
   server.fault = async (_, serve) => (await sleep(1000), serve());
-  const publish = (n, options) => client.publish("jobs", n, { idempotencyKey: n, ...options });
+  const publish = (n, options) => client.publish("jobs", n, options);
   const first = numbers(64).map((n) => publish(n));
   const left = outcomes([publish("x", { timeout: 100 }), publish("y", { signal: stop.signal })]);
   stop.abort();
@@ -348,76 +351,93 @@ modelled("the option numbers rounds nothing", async ({ connect }) => {
 
 // Joined calls
 
-const joined = (name, run) => modelled(name, (rig) => run({ ...rig, client: rig.connect({ join: true }) }));
+const sizes = (server) => server.requests.splice(0).map((request) => request.body.publishes?.length ?? "alone");
 
-modelled("by default, the key of an error is that of its own request", async ({ server, client }) => {
+modelled("without joining, the key of an error is that of its own request", async ({ server, connect }) => {
   server.fault = lose;
+  const client = connect({ join: false });
   const keys = await Promise.all(numbers(3).map((n) => client.publish("jobs", n).catch((error) => error.idempotencyKey)));
   same(new Set(keys), new Set(server.requests.map((request) => request.headers.get("Idempotency-Key"))));
 });
 
-joined("concurrent publishes share requests, and keep their ids", async ({ server, client }) => {
+modelled("concurrent publishes share requests, and keep their ids", async ({ server, client }) => {
   const results = await Promise.all(numbers(1500).map((n) => client.publish("jobs", n === "7" ? [n, n] : n)));
   same(results.map(({ ids }) => ids.map((id) => server.messages[id - 1n].body).join()), numbers(1500).with(7, "7,7"));
-  same([server.requests.map((request) => request.body.messages.length), server.messages.length], [[1000, 501], 1501]);
+  same([sizes(server), server.messages.length], [[999, 501], 1501]);
 });
 
-joined("a bad message fails only its own call", async ({ server, client }) => {
+modelled("a bad message fails only its own call", async ({ server, client }) => {
   const bodies = numbers(32).with(9, "bad");
   same(await outcomes(bodies.map((body) => client.publish("jobs", body))), bodies.map((body) => (body === "bad" ? "INVALID_ARGUMENT" : "stored")));
-  same([server.bodies().sort(), server.requests.length], [bodies.toSpliced(9, 1).sort(), 11]);
+  same([server.bodies(), sizes(server)], [bodies.toSpliced(9, 1), [32]]);
 });
 
-joined("a store with little room takes what fits", async ({ server, client }) => {
+modelled("a store with little room takes what fits", async ({ server, client }) => {
   server.room = 3;
   same(await outcomes(numbers(5).map((n) => client.publish("jobs", n))), ["stored", "stored", "stored", "STORE_FULL", "STORE_FULL"]);
+  same(await outcomes(numbers(2).map((n) => client.publish("jobs", n))), ["STORE_FULL", "STORE_FULL"]);
 });
 
-joined("publishes go alone for a minute after a store was full", async ({ server, client }) => {
-  const sizes = async () => {
-    server.requests = [];
-    await Promise.all(numbers(2).map((n) => client.publish("jobs", n)));
-    return server.requests.map((request) => request.body.messages.length);
-  };
-  server.fault = during(0, 60_000, (request, serve) => (request.body.messages.length > 1 ? refusal("STORE_FULL", true) : serve()));
-  same([await sizes(), await sizes(), await sleep(60_000).then(sizes)], [[2, 1, 1], [1, 1], [2]]);
+modelled("publishes go alone for a minute to a server that cannot join them", async ({ server, client }) => {
+  const publish = () => Promise.all(numbers(2).map((n) => client.publish("jobs", n))).then(() => sizes(server));
+  server.fault = during(0, 60_000, (request, serve) => (request.route === "publishes" ? refusal("NOT_FOUND") : serve()));
+  same([await publish(), await publish(), await sleep(60_000).then(publish)], [[2, "alone", "alone"], ["alone", "alone"], [2]]);
 });
 
-joined("a proxy's limit splits a joined request", async ({ server, client }) => {
-  server.fault = (request, serve) => (request.body.messages.length > 2 ? answer(413, "") : serve());
+modelled("a proxy's limit splits a joined request", async ({ server, client }) => {
+  server.fault = (request, serve) => (request.body.publishes?.length > 2 ? answer(413, "") : serve());
   await Promise.all(numbers(8).map((n) => client.publish("jobs", n)));
   same(server.bodies(), numbers(8));
 });
 
-joined("joined publishes keep interest, delay and signal apart", async ({ server, client, connect, stop }) => {
-  const both = (client) => Promise.all([{ body: "a" }, { fields: { unwanted: true } }].map(async (m) => (await client.publish("jobs", m)).interested));
-  same([await both(client), await both(connect({ join: "all" }))], [[true, false], [true, true]]);
-  server.requests = [];
-  const calls = [client.publish("jobs", "a"), client.publish("jobs", "b", { delay: 5 }), client.publish("jobs", "c", { signal: stop.signal })];
+modelled("joined publishes keep interest, delay and signal apart", async ({ server, client, stop }) => {
+  const both = await Promise.all([{ body: "a" }, { fields: { unwanted: true } }].map((m) => client.publish("jobs", m)));
+  same([both.map((result) => result.interested), sizes(server)], [[true, false], [2]]);
+  const calls = [{ idempotencyKey: 'order "17"' }, { delay: 5 }, { signal: stop.signal }].map((options) => client.publish("jobs", "a", options));
   stop.abort();
-  same([await outcomes(calls), server.requests.map((request) => request.body.delay)], [["stored", "stored", "INTERRUPTED"], [undefined, "5ms"]]);
+  same(await outcomes(calls), ["stored", "stored", "INTERRUPTED"]);
+  const [chosen, delayed] = server.requests[0].body.publishes;
+  same([chosen.idempotency_key, chosen.delay, delayed.delay], ['order "17"', undefined, "5ms"]);
 });
 
-joined("a refusal after a lost answer splits nothing", async ({ server, client }) => {
-  const faults = [lose, () => refusal("INVALID_ARGUMENT")];
+modelled("a refusal after a lost answer stores nothing twice", async ({ server, client }) => {
+  const faults = [lose, () => refusal("NOT_FOUND")];
   server.fault = (request, serve) => (faults.shift() ?? serve)(request, serve);
-  same(await outcomes(numbers(2).map((n) => client.publish("jobs", n))), ["OUTCOME_UNKNOWN", "OUTCOME_UNKNOWN"]);
-  same(server.bodies(), numbers(2));
+  same(await outcomes(["a", "b", "bad"].map((body) => client.publish("jobs", body))), ["stored", "stored", "OUTCOME_UNKNOWN"]);
+  same(server.bodies(), ["a", "b"]);
+});
+
+modelled("joined publishes without keys are not repeated", async ({ server, connect }) => {
+  server.fault = lose;
+  const client = connect({ autoKeys: false });
+  same([await outcomes(numbers(2).map((n) => client.publish("jobs", n))), sizes(server)], [["OUTCOME_UNKNOWN", "OUTCOME_UNKNOWN"], [2]]);
 });
 
 for (const [name, fault] of [["stored", lose], ["not stored", forever]]) {
-  joined(`each caller can repeat a joined publish that was ${name}`, async ({ server, client, connect }) => {
+  modelled(`each caller can repeat a joined publish that was ${name}`, async ({ server, client, connect }) => {
     server.fault = during(0, 60_000, fault);
     const keys = await Promise.all(numbers(3).map((n) => client.publish("jobs", n).catch((error) => error.idempotencyKey)));
     await sleep(60_000);
     const repeat = (n, body = `${n}`) => connect().publish("jobs", body, { idempotencyKey: keys[n] });
-    same([(await repeat(2)).ids, (await repeat(0)).ids], [[3n], [1n]]);
+    same([(await repeat(0)).ids, ...(await Promise.all([repeat(1), repeat(2)])).map(({ ids }) => ids)], [[1n], [2n], [3n]]);
     await rejects(repeat(1, "other"), { reason: "CONFLICT" });
-    await sleep(600_000);
-    await rejects(repeat(1), { name: "OutcomeUnknownError", retryable: false });
     same(server.bodies(), numbers(3));
   });
 }
+
+modelled("a forgotten key is replaced only if it is new", async ({ server, client }) => {
+  const error = { reason: "KEY_FORGOTTEN", message: "evicted", outcome: "unknown", retryable: false };
+  const evicted = ({ body, headers }, serve) => {
+    if (body.publishes) return answer(200, { results: body.publishes.map(() => ({ error })) });
+    return /^perdure-auto:\d{13}:/.test(headers.get("Idempotency-Key")) ? answer(504, { error }) : serve();
+  };
+  const faults = [lose];
+  server.fault = (request, serve) => (faults.shift() ?? evicted)(request, serve);
+  const [a, b] = await Promise.all(["a", "b"].map((body) => client.publish("jobs", body).catch((error) => error)));
+  await rejects(client.publish("jobs", "a", { idempotencyKey: a.idempotencyKey }), { name: "OutcomeUnknownError", retryable: false });
+  await Promise.all(["c", "d"].map((body) => client.publish("jobs", body)));
+  same([b.name, server.bodies()], ["OutcomeUnknownError", [..."abcd"]]);
+});
 
 modelled("concurrent settlements share a request, and keep their results", async ({ server, work }) => {
   server.add(...numbers(3));

@@ -4,7 +4,7 @@ import ssl
 import threading
 from collections.abc import AsyncGenerator, Callable, Generator, Iterable, Iterator, Mapping, Sequence
 from functools import partial
-from typing import Any, Literal, Self, TypeVar
+from typing import Any, Self, TypeVar
 
 from ._client import Calls, Transacted, program
 from ._consumer import Consumer, Options
@@ -249,8 +249,7 @@ class Client:
     token may be a function, which the client calls for each request. tls has the authority and a client certificate.
 
     With auto_keys, each change has an idempotency key, so that the client can repeat it if the answer is lost.
-    With join, concurrent publishes share requests. They need the same fields for that, so that Published.interested is
-    their own; "all" gives that up. Only the same process can repeat a joined publish with the key of its error.
+    With join, concurrent publishes share requests. Each keeps its own key, result and error.
 
     Operators see the client under its name, by default that of the program.
     proxy is the URL of an HTTP proxy, or False for none. By default it comes from the environment.
@@ -268,7 +267,7 @@ class Client:
         auto_keys: bool = True,
         name: str | None = None,
         proxy: str | bool = True,
-        join: bool | Literal["all"] = False,
+        join: bool = True,
     ) -> None:
         self._transport = Transport(
             Threads,

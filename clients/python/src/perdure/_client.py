@@ -7,7 +7,7 @@ import sys
 from collections.abc import Awaitable, Callable, Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from itertools import islice
-from typing import Literal, Self
+from typing import Self
 
 from ._durable import AsyncDurable, Kind, Matcher, Start, describe, log_warnings
 from ._lease import Leased, receipt_of, settling
@@ -149,7 +149,7 @@ class AsyncClient(Calls):
         auto_keys: bool = True,
         name: str | None = None,
         proxy: str | bool = True,
-        join: bool | Literal["all"] = False,
+        join: bool = True,
     ) -> None:
         try:
             from ._tasks import Tasks

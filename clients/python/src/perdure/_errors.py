@@ -46,7 +46,8 @@ def foreign(reason: str, message: str, retryable: bool = False) -> NotDoneError:
 
 def from_json(error: dict[str, Any]) -> Error:
     """Converts the member "error" of a server's answer."""
-    if error["outcome"] != "not_done":
+    # That attempt has stored nothing. Transport.change knows whether an earlier one may have.
+    if error["outcome"] != "not_done" and error["reason"] != "KEY_FORGOTTEN":
         return unknown(error["message"], error["retryable"])
     return NotDoneError(error["reason"], error["message"], error["retryable"])
 

@@ -14,7 +14,7 @@ MAX_BYTES = 512 << 10  # half of the largest batch of a store
 MAX_DELAY = 0.1  # a group waits so long for the request before it
 
 
-@dataclass(eq=False)
+@dataclass(eq=False, slots=True)
 class Member:
     item: bytes
     bell: Bell
@@ -28,20 +28,24 @@ class Group:
     go: Bell
     members: list[Member] = field(default_factory=list)  # those whose callers still wait
     size: int = 0
+    ended: bool = False
     items: list[bytes] = field(default_factory=list)  # what was sent
-    key: str | None = None
+    doubtful: bool = False  # an attempt has got no answer
     answer: Json | None = None
     error: Error | None = None
 
 
 @dataclass(eq=False)
 class Lane:
-    requests: int = 0  # in flight, or about to be
+    requests: int = 0  # in flight, about to be, or with callers that have not yet taken their result
     open: Group | None = None
 
 
 class Joiner:
-    """A call goes at once if its lane is empty. Calls that come meanwhile form a group, which goes next."""
+    """A call goes at once if its lane is empty. Calls that come meanwhile form a group, which goes next.
+
+    That group also waits until the callers before it have woken, because they often call again at once.
+    """
 
     def __init__(self, host: Host) -> None:
         self._host = host
@@ -74,11 +78,21 @@ class Joiner:
                 await self._host.shield(self._fly(name, lane, group, send, wait=True))
             else:
                 await member.bell.wait()
-        except BaseException:
+        finally:
             with self._lock:
                 group.members.remove(member)
-            raise
+                self._leave(name, lane, group)
         return group, member.index
+
+    def _leave(self, name: Hashable, lane: Lane, group: Group) -> None:
+        """Lets the next group go if this one is over. The lock is held."""
+        if group.members or not group.ended:
+            return
+        lane.requests -= 1
+        if lane.open:
+            lane.open.go.ring()
+        if not lane.requests:
+            del self._lanes[name]
 
     async def _fly(
         self, name: Hashable, lane: Lane, group: Group, send: Callable[[Group], Awaitable[None]], wait: bool
@@ -98,16 +112,13 @@ class Joiner:
             group.error = e
         except BaseException:
             if group.items:
-                group.error = unknown("another caller was interrupted in the request of this call", key=group.key)
+                group.error = unknown("another caller was interrupted in the request of this call")
             raise
         finally:
             with self._lock:
-                lane.requests -= 1
+                group.ended = True
                 if lane.open is group:
                     lane.open = None
-                elif lane.open:
-                    lane.open.go.ring()
-                if not lane.requests:
-                    del self._lanes[name]
                 for member in group.members:
                     member.bell.ring()
+                self._leave(name, lane, group)

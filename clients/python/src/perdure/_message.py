@@ -112,6 +112,10 @@ def _warn_of_local_time() -> None:
 
 def encode(message: Publishable, keyed: bool = False) -> Json:
     """Returns the JSON of a message. keyed says that the program has chosen an idempotency key."""
+    if type(message) is str:
+        return {"body": message}
+    if type(message) is bytes:
+        return {"body_base64": b64encode(message).decode()}
     if isinstance(message, Received):
         return _encode_again(message, keyed)
     m = message if isinstance(message, Message) else Message(message)

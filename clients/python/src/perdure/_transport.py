@@ -2,6 +2,7 @@
 
 import inspect
 import json
+import math
 import os
 import random
 import re
@@ -10,6 +11,7 @@ import ssl
 import time
 from collections.abc import AsyncGenerator, Awaitable, Callable, Hashable, Sequence
 from dataclasses import dataclass, field
+from functools import lru_cache
 from typing import Literal, TypeAlias
 from urllib.parse import quote, urlencode, urlsplit
 
@@ -56,8 +58,10 @@ class Request:
     stream: bool = False
     give_up: Callable[[Error], bool] = lambda _: False  # ends the retries
     doubtful: bool = False  # an attempt may have made the change without saying so
+    began: float | None = None  # when the caller began to wait, if that was earlier
 
 
+@lru_cache(256)
 def route(*names: str) -> str:
     """Returns a path of the API. URLs cannot carry . and .., so a _ protects those."""
     marked = ("_" + name if name.lstrip("_") in (".", "..") else name for name in names)
@@ -67,6 +71,12 @@ def route(*names: str) -> str:
 def path(endpoint: str, *names: str) -> str:
     """Returns a path below an endpoint."""
     return route("endpoints", endpoint, *names)
+
+
+def check_key(key: str) -> str:
+    if not re.fullmatch(r"[!-~]([ -~]*[!-~])?", key):
+        raise NotDoneError("INVALID_ARGUMENT", "give an idempotency key of printable ASCII, without outer spaces")
+    return key
 
 
 def _check_timeout(timeout: float) -> float:
@@ -84,7 +94,7 @@ class Local:
         self.host = new_host(servers, tls, self.sites)
         self.slots = {name: self.host.slots(count) for name, count in SLOTS.items()}
         self.joiner = Joiner(self.host)
-        self.full: dict[str, float] = {}  # until when the publishes to a path go alone
+        self.alone_until = -math.inf  # no publishes join before
 
 
 class Transport:
@@ -102,7 +112,7 @@ class Transport:
         auto_keys: bool,
         name: str,
         proxy: str | bool,
-        join: bool | Literal["all"],
+        join: bool,
     ) -> None:
         if user is not None and token is not None:
             raise ValueError("give a user or a token, not both")
@@ -141,18 +151,31 @@ class Transport:
         return self._timeout if timeout is None else _check_timeout(timeout)
 
     def new_key(self) -> str | None:
-        return secrets.token_hex(16) if self._auto_keys else None
+        """Returns an automatic key. A busy store may evict it, and then tells that from its time."""
+        return f"perdure-auto:{time.time() * 1000:.0f}:{os.urandom(16).hex()}" if self._auto_keys else None
 
-    async def change(self, request: Request, key: str | None) -> Json:
-        """Sends a request under an idempotency key. Without one, it does not repeat a doubtful attempt."""
+    async def change(self, request: Request, key: str | None, new: bool = False) -> Json:
+        """Sends a request under an idempotency key. Without one, it does not repeat a doubtful attempt.
+
+        new says that the key was made for this call.
+        """
         if key is None:
-            key = self.new_key()
+            key, new = self.new_key(), True
         if key is None:
             request.repeat = "unsafe"
-        elif re.fullmatch(r"[!-~]([ -~]*[!-~])?", key):
-            request.headers["Idempotency-Key"] = key
         else:
-            raise NotDoneError("INVALID_ARGUMENT", "give an idempotency key of printable ASCII, without outer spaces")
+            request.headers["Idempotency-Key"] = key if new else check_key(key)
+        if request.began is None:
+            request.began = time.monotonic()
+        try:
+            return await self.call(request)
+        except NotDoneError as e:
+            if e.reason != "KEY_FORGOTTEN":
+                raise
+            if not new:
+                raise unknown(e.message, False, key) from e
+        # No attempt is in doubt, so nothing is stored. The clock may be behind, and a plain key needs none.
+        request.headers["Idempotency-Key"] = secrets.token_hex(16)
         return await self.call(request)
 
     async def lines(self, request: Request) -> AsyncGenerator[str, None]:
@@ -164,7 +187,9 @@ class Transport:
     async def call(self, request: Request) -> Json:
         timeout = self.limit(request.timeout)
         body = dumps(request.body) if isinstance(request.body, dict) else request.body
-        local, steady, wall = self.local(), time.monotonic(), time.time()
+        local, now = self.local(), time.monotonic()
+        steady = now if request.began is None else request.began
+        wall = time.time() - (now - steady)
 
         def left() -> float:
             # The steady clock stands while the machine sleeps, and the wall clock can be set back.
