@@ -1,6 +1,6 @@
 # Few verbs. What each check does stands in .ci/run.
 
-.PHONY: check ci cross lint test long short race watermill chaos chaos-packages disasters members moves decay decay-cost fuzz sim storm soak long-soak poison fencing takeover urgent links sites ways greedy flights polls bench proto fmt demo release deploy-check deploy-all
+.PHONY: check ci cross lint test long short race watermill chaos chaos-packages disasters members moves decay decay-cost fuzz sim storm soak long-soak poison fencing takeover urgent links sites ways greedy flights polls bench bench-packages proto fmt demo release deploy-check deploy-all
 
 SEED ?= 1
 SEEDS ?= 1
@@ -114,6 +114,9 @@ polls: ## the memory and the processor time of 10,000 waiting receives of the da
 
 flights: ## workers in Python, TypeScript and Go process the 20,000 flights behind HAProxy, while processes are killed
 	integration/clients/run -run TestFlights -flights 20000 -timeout 30m -v
+
+bench-packages: ## the processor time of the packages for Python and TypeScript, beside pika and amqplib on RabbitMQ; ARGS='--rounds 5'
+	bench/packages/run $(ARGS)
 
 bench:
 	go run ./cmd/perdure bench publish
