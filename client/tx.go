@@ -36,6 +36,7 @@ type Tx struct {
 	key        string // the publish key; empty: none
 	duplicate  bool
 	wanted     bool // see MustBeWanted
+	noWait     bool // see NoWait
 }
 
 // txTarget says where messages of a transaction go.
@@ -153,6 +154,15 @@ func (t *Tx) ExpectLast(endpoint string, id message.ID) *Tx {
 		return t.fail(refusal(ErrInvalidName, err, "endpoint: %v", err))
 	}
 	t.expected = append(t.expected, &perdurepb.Transaction_Condition{Endpoint: endpoint, LastId: uint64(id)})
+	return t
+}
+
+// NoWait makes Commit return ErrStoreFull or ErrOverloaded at once if the store has no room for the transaction.
+// Commit still waits for a leader.
+func (t *Tx) NoWait() *Tx {
+	if !t.frozen() {
+		t.noWait = true
+	}
 	return t
 }
 
@@ -274,7 +284,7 @@ func (t *Tx) prepare(ctx context.Context) error {
 		}
 		batches, delayed, contents = append(batches, p.data), append(delayed, p.delayed), append(contents, &p.content)
 	}
-	under := &transacting{c: t.c, endpoint: names[0], keyed: t.key != "", wanted: t.wanted}
+	under := &transacting{c: t.c, endpoint: names[0], keyed: t.key != "", wanted: t.wanted, noWait: t.noWait}
 	if under.keyed {
 		head.PublishKey, head.Checksum = []byte(t.key), checksumOf(names[0], head, contents...)
 	}

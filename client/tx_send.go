@@ -72,6 +72,7 @@ type transacting struct {
 	through  *Publisher // nil: the txPublisher of the endpoint
 	keyed    bool       // it has a publish key
 	wanted   bool       // each message must be wanted
+	noWait   bool       // it does not wait for room
 	data     []byte
 	delays   []delays // in data
 	sent     *batch   // in the window of the publisher; nil if it must be sent
@@ -104,7 +105,7 @@ func (t *transacting) wait(ctx context.Context) (transacted, error) {
 		}
 		from, t.sent = t.sent.origin, nil // it was refused
 		// The publisher has tried again after all other temporary errors.
-		if !errors.Is(err, ErrStoreFull) && !errors.Is(err, ErrOverloaded) || !t.tries.wait(ctx) {
+		if !errors.Is(err, ErrStoreFull) && !errors.Is(err, ErrOverloaded) || t.noWait || !t.tries.wait(ctx) {
 			return transacted{}, err
 		}
 	}

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"github.com/perdure/perdure/client"
 	"github.com/perdure/perdure/gateway/httpjson"
@@ -34,6 +35,7 @@ var partKind = httpjson.Kind{Schema: httpjson.ObjectSchema(partParams, partKinds
 	if err != nil {
 		return nil, fmt.Errorf("it is not a JSON object: %w", err)
 	}
+	dropUnset(given)
 	p, err := given.Parse("a publish", partParams, partKinds)
 	return part{p, err}, nil
 }}
@@ -80,14 +82,15 @@ func (c *call) publishJoined(ctx context.Context, to string, add addMessages) (a
 	var running sync.WaitGroup
 	for range workers {
 		running.Go(func() {
-			var passing error // a temporary refusal has used up the time of this worker, so its further publishes get it, too
+			late := false
 			for i := next.Add(1) - 1; i < int64(len(parts)); i = next.Add(1) - 1 {
-				if errs[i] = passing; passing == nil {
-					results[i].Published, errs[i] = c.publishPart(ctx, parts[i], to, add)
+				if late && parts[i].invalid == nil {
+					errs[i] = httpjson.Failuref("TIMEOUT", "the publish was not tried, because others have used up the time of the request; try again")
+					continue
 				}
-				if errs[i] != nil && httpjson.Describe(errs[i]).Retryable {
-					passing = errs[i]
-				}
+				results[i].Published, errs[i] = c.publishPart(ctx, parts[i], to, add)
+				// The client has retried for the time of the request. Another such wait would outlast the caller.
+				late = late || errs[i] != nil && unserved(httpjson.Describe(errs[i])) && time.Since(c.began) >= retryDurations[0]
 			}
 		})
 	}
@@ -98,20 +101,24 @@ func (c *call) publishJoined(ctx context.Context, to string, add addMessages) (a
 		}
 	}
 	// Callers and balancers leave a server by the status of its answer.
-	decided := func(r partResult) bool {
-		return r.Error == nil || !r.Error.Retryable || r.Error.Outcome != httpjson.NotDone
-	}
-	if !slices.ContainsFunc(results, decided) {
-		return nil, errs[0]
-	}
+	served := slices.ContainsFunc(results, func(r partResult) bool { return r.Error == nil || !unserved(r.Error) })
 	for i, r := range results {
-		if r.Error != nil {
+		if r.Error != nil && (served || i > 0) { // finish counts the error of the request
 			c.countRefusal(r.Error, errs[i])
 		}
+	}
+	if !served {
+		return nil, errs[0]
 	}
 	return joined{results}, nil
 }
 
+// unserved reports whether a publish has failed for a temporary reason that may not hold at another server.
+func unserved(f *httpjson.Failure) bool {
+	return f.Retryable && f.Outcome == httpjson.NotDone && f.Reason != "STORE_FULL"
+}
+
+// publishPart does not wait for room, because the answers of the other parts would wait with it.
 func (c *call) publishPart(ctx context.Context, p part, to string, add addMessages) (_ *published, err error) {
 	defer c.survive(&err)
 	if p.invalid != nil {
@@ -124,5 +131,5 @@ func (c *call) publishPart(ctx context.Context, p part, to string, add addMessag
 	if p.Has("idempotency_key") {
 		tx = c.client.TxOnce(p.Text("idempotency_key"))
 	}
-	return commitPublish(ctx, add(tx, to, p.messages()...))
+	return commitPublish(ctx, add(tx.NoWait(), to, p.messages()...))
 }

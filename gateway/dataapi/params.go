@@ -70,17 +70,22 @@ func (c *call) readParams() error {
 			return err
 		}
 	}
-	for _, name := range [...]string{"delay", "ttl"} { // serializers write null for a time that is not set
-		if string(given[name]) == "null" {
-			delete(given, name)
-		}
-	}
+	dropUnset(given)
 	names := c.route.params
 	if c.raw != nil {
 		names = c.route.raw
 	}
 	c.Params, err = given.Parse(c.route.pattern, names+" timeout", kinds)
 	return err
+}
+
+// dropUnset removes the times that are null. Serializers write that for a time that is not set.
+func dropUnset(given httpjson.Given) {
+	for _, name := range [...]string{"delay", "ttl"} {
+		if string(given[name]) == "null" {
+			delete(given, name)
+		}
+	}
 }
 
 // readBody returns the members of the body, or sets c.raw.
