@@ -16,6 +16,7 @@ import warnings
 from collections.abc import Callable, Iterator
 from concurrent.futures import Future, ThreadPoolExecutor
 from contextlib import closing, contextmanager
+from contextvars import ContextVar
 from dataclasses import dataclass
 from datetime import UTC, datetime, timedelta
 from email.message import Message as Headers
@@ -32,6 +33,7 @@ from perdure import Client, Message, NotDoneError, OutcomeUnknownError
 
 PATIENCE = float(os.environ.get("PATIENCE", "90"))  # a test fails after it
 LOST = (0, b"")  # the server closes the connection without an answer
+CALLER: ContextVar[str] = ContextVar("caller")
 Answer = tuple[int, Any]
 
 logging.getLogger("perdure").addHandler(logging.NullHandler())
@@ -40,6 +42,11 @@ logging.getLogger("perdure").addHandler(logging.NullHandler())
 def refusal(reason: str, retryable: bool = False) -> Answer:
     error = {"reason": reason, "message": "says the test", "outcome": "not_done", "retryable": retryable}
     return 503 if retryable else 400, {"error": error}
+
+
+def called_by(name: str, call: Callable[..., Any], *args: Any) -> Any:
+    CALLER.set(name)
+    return call(*args)
 
 
 def until(condition: Callable[[], object]) -> None:
@@ -525,6 +532,51 @@ class Join(Base):
     def test_publishes_go_alone_on_request(self) -> None:
         self.alone(self.connect(self.server.url, join=False))
 
+    def test_each_caller_keeps_its_token(self) -> None:
+        self.server.add(*"abc")
+        client, go = self.connect(self.server.url, token=lambda: CALLER.get("nobody")), self.gate()
+        deliveries = client.durable("e", "d").receive(3)
+        self.enterContext(patch("perdure._join.MAX_DELAY", PATIENCE * 2))
+        self.server.answer = lambda call: go.wait() and self.server.usual(call)
+        futures = [self.beside(called_by, d.text, d.ack) for d in deliveries]
+        futures += [self.beside(called_by, name, client.publish, "e", name) for name in "abc"]
+        until(lambda: len(self.server.calls) == 7)
+        go.set()
+        for future in futures:
+            future.result(PATIENCE)
+        for call in self.server.calls[1:]:
+            [name] = call.body.get("ack") or [m["body"] for m in call.body["messages"]]
+            self.assertEqual(call.headers["Authorization"], f"Bearer {name}")
+
+    def test_function_for_tokens_joins_on_request(self) -> None:
+        self.client = self.connect(self.server.url, token=lambda: "same", join=True)
+        self.publishes(*"abc")
+        self.assertEqual(len(self.server.calls), 2)
+
+    def test_stuck_request_delays_only_one_group(self) -> None:
+        never = self.gate()
+        self.server.answer = lambda call: ("stuck" not in str(call.body) or never.wait()) and self.server.usual(call)
+        stuck = self.beside(self.client.publish, "e", "stuck")
+        until(lambda: self.server.calls)
+        self.client.publish("e", "a")
+        with patch("perdure._join.MAX_DELAY", PATIENCE * 2):
+            self.beside(self.client.publish, "e", "b").result(PATIENCE)
+        never.set()
+        stuck.result(PATIENCE)
+
+    def test_publish_is_not_repeated_after_its_timeout(self) -> None:
+        passed = [0]
+        self.enterContext(
+            patch("perdure._publish.time", SimpleNamespace(monotonic=lambda: time.monotonic() + passed[0]))
+        )
+
+        def full(_: Call) -> Answer:
+            passed[0] = 300
+            return 200, {"results": [refusal("STORE_FULL", True)[1]] * 2}
+
+        _, b, c = (f.exception() for f in self.publishes(*"abc", then=full))
+        self.assertEqual((b.reason, c.reason, len(self.server.calls)), ("STORE_FULL", "STORE_FULL", 2))
+
     def alone(self, client: Any) -> None:
         go, before = self.gate(), len(self.server.calls)
         self.enterContext(patch("perdure._join.MAX_DELAY", PATIENCE * 2))
@@ -901,6 +953,40 @@ class Cancellation(Base):
         go.set()
         until(follower.done)
         self.assertEqual((follower.result().ids, self.server.stored), ([1], ["a", "c"]))
+
+    def cancel_last(self, jobs: list[Any]) -> list[asyncio.Task[Any]]:
+        """The last two of three calls share a request. Its answer is lost after the last call is cancelled."""
+        go, before = self.gate(), len(self.server.calls)
+
+        def answer(call: Call) -> Answer:
+            shared = len(call.body.get("publishes") or call.body.get("ack", [])) == 2
+            if shared and not go.is_set():
+                go.wait()
+                return LOST
+            return self.server.usual(call)
+
+        async def start() -> list[asyncio.Task[Any]]:
+            return [asyncio.create_task(job) for job in jobs]
+
+        self.server.answer = answer
+        tasks = doors.wait(start())
+        until(lambda: len(self.server.calls) == before + 2)
+        self.cancel(tasks[2])
+        go.set()
+        until(lambda: all(task.done() for task in tasks))
+        return tasks
+
+    def test_cancelled_publish_is_not_repeated_with_its_group(self) -> None:
+        _, b, _ = self.cancel_last([self.client.inner.publish("e", body) for body in "abc"])
+        self.assertEqual((self.server.stored[b.result().ids[0]], sorted(self.server.stored)), ("b", ["a", "b"]))
+        key = self.server.of("publishes")[0].body["publishes"][0]["idempotency_key"]
+        self.assertIn(key, self.server.keys)
+
+    def test_cancelled_settlement_is_not_repeated_with_its_group(self) -> None:
+        self.server.add("a", "taken", "c")
+        _, taken, _ = self.cancel_last([d.inner.ack() for d in self.work.receive(3)])
+        self.assertEqual(sorted(self.server.settled), [("ack", "a"), ("ack", "taken")])
+        self.assertIsInstance(taken.exception(), OutcomeUnknownError)  # the lost attempt may have settled it
 
     def test_client_serves_one_loop_after_another(self) -> None:
         client = perdure.AsyncClient(self.server.url, token=lambda: asyncio.sleep(0, "late"), timeout=300)

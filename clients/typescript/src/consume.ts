@@ -226,12 +226,15 @@ export class Consumer {
 
   async run(): Promise<void> {
     const { signal } = this.#options;
-    signal?.addEventListener("abort", this.#wake);
+    // A listener runs in the context of whoever aborts. The promise leads back to that of this call, which may have another login.
+    let aborted = (): void => undefined;
+    void new Promise<void>((resolve) => (aborted = resolve)).then(this.#wake);
+    signal?.addEventListener("abort", aborted);
     await new Promise<void>((resolve) => {
       this.#finish = resolve;
       this.#step();
     });
-    signal?.removeEventListener("abort", this.#wake);
+    signal?.removeEventListener("abort", aborted);
     if (this.#failure) throw this.#failure.error;
   }
 

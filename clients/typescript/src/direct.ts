@@ -1,6 +1,8 @@
 // Sends a request through the dispatcher behind the fetch of Node.js. The streams and objects of fetch cost several times as much
 // as the rest of a request. Connections, proxies, certificates and errors stay the same.
 
+import { onNode } from "./host.js";
+
 /** What the package reads of a Response. */
 export interface Answer extends Pick<Response, "status" | "ok" | "text" | "body"> {
   headers: Pick<Headers, "get">;
@@ -34,12 +36,24 @@ interface Dispatcher {
 const host = globalThis as { Buffer?: { concat(chunks: Bytes[]): Bytes } } & Record<symbol, Dispatcher | undefined>;
 const dispatcherKey = Symbol.for("undici.globalDispatcher.1");
 
+const isNodesFetch = () => String(fetch).includes("internal/deps/undici");
+
+/** Reports whether the program has replaced the global fetch, or has put code of its own into the global dispatcher. */
+export function isIntercepted(): boolean {
+  if (!onNode) return !String(fetch).includes("[native code]");
+  const dispatcher = host[dispatcherKey];
+  if (!isNodesFetch()) return true;
+  if (!dispatcher) return false;
+  return !dispatcher.constructor.name.endsWith("Agent") || dispatcher.dispatch !== (Object.getPrototypeOf(dispatcher) as Dispatcher).dispatch;
+}
+
 /** Sends a request, and reads the whole answer. Returns undefined on other hosts, and if the program has replaced fetch. */
 export function sendDirectly(url: string, { method, headers, body, signal }: Outgoing): Promise<Answer> | undefined {
   const [dispatcher, { Buffer }] = [host[dispatcherKey], host];
-  if (!dispatcher || !Buffer || !String(fetch).includes("internal/deps/undici")) return undefined;
+  if (!dispatcher || !Buffer || !isNodesFetch()) return undefined;
   const pathAt = url.indexOf("/", "https://".length);
-  const request = { origin: url.slice(0, pathAt), path: url.slice(pathAt), method, headers: {} as Record<string, string>, body };
+  const usual: Record<string, string> = { "user-agent": "node", accept: "*/*" }; // fetch adds them, and some proxies demand them
+  const request = { origin: url.slice(0, pathAt), path: url.slice(pathAt), method, headers: usual, body };
   headers.forEach((value, name) => (request.headers[name] = value));
   return new Promise((resolve, reject) => {
     const chunks: Bytes[] = [];

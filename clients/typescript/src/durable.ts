@@ -10,7 +10,7 @@ import {
   settleError,
   type Taken,
 } from "./consume.js";
-import { Joiner, type Part, signalKey } from "./join.js";
+import { beginOf, boundsKey, Joiner, type Part } from "./join.js";
 import { duration, encode, encodeField, type Fields, type MessageJson, Received, type Sendable } from "./message.js";
 import { type Bounded, type Call, checkOptions, path, type Transport } from "./transport.js";
 
@@ -73,25 +73,33 @@ interface ReceivedJson {
 /** Joins the settlements of one client, whichever handles of a durable they use. */
 const joiners = new WeakMap<Transport, Joiner<string, string>>();
 
-/** Settles one message in a request that it shares with others. Returns "OK" or an error reason. */
-function settleJoined(transport: Transport, to: string, action: Action, receipt: string, options: SettleOptions, retryFor?: number): Promise<string> {
+/** Returns the joiner for one caller. Unless the client's callers may share requests, nobody else has it. */
+function joinerFor(transport: Transport): Joiner<string, string> {
+  if (!transport.shares()) return new Joiner();
   const joiner = joiners.get(transport) ?? new Joiner();
   joiners.set(transport, joiner);
-  const { delay, lease, reason, signal, timeout } = options;
-  const key = JSON.stringify([to, action, duration(delay), duration(lease), reason, timeout, retryFor, signalKey(signal)]);
+  return joiner;
+}
+
+interface Settlement extends SettleOptions, Pick<Call, "retryFor" | "began"> {}
+
+/** Settles one message in a request that it shares with others. Returns "OK" or an error reason. */
+function settleJoined(transport: Transport, joiner: Joiner<string, string>, to: string, action: Action, receipt: string, options: Settlement): Promise<string> {
+  const { delay, lease, reason, retryFor } = options;
+  const key = JSON.stringify([to, action, duration(delay), duration(lease), reason, retryFor, boundsKey(options)]);
   const send = async (parts: Part<string, string>[]) => {
     const receipts = [...new Set(parts.map((part) => part.input))]; // the server refuses a request that has one twice
-    const results = await settleReceipts(transport, to, action, receipts, options, retryFor);
+    const results = await settleReceipts(transport, to, action, receipts, { ...options, began: beginOf(parts, options) });
     const byReceipt = new Map(receipts.map((receipt, i) => [receipt, results[i]]));
     for (const part of parts) part.resolve(byReceipt.get(part.input) ?? "OUTCOME_UNKNOWN");
   };
   return joiner.add(key, receipt, 1, receipt.length, send);
 }
 
-async function settleReceipts(transport: Transport, to: string, action: Action, receipts: string[], options: SettleOptions, retryFor?: number) {
-  const { delay, lease, reason, signal, timeout } = options;
+async function settleReceipts(transport: Transport, to: string, action: Action, receipts: string[], options: Settlement) {
+  const { delay, lease, reason, signal, timeout, retryFor, began } = options;
   const body = { [action]: receipts, delay: duration(delay), lease: duration(lease), reason };
-  const call: Call = { method: "POST", path: `${to}/settle`, body, places: "settling", expects: action, retryFor, signal, timeout };
+  const call: Call = { method: "POST", path: `${to}/settle`, body, places: "settling", expects: action, retryFor, began, signal, timeout };
   const results = (await transport.call<Record<Action, string[]>>(call))[action];
   return action === "extend" ? results : judge(call, results);
 }
@@ -172,7 +180,8 @@ export class Delivery extends Received {
     const began = performance.now();
     duration(how.delay); // refuses a wrong one before consume notes it
     noteIntent(this, action, how);
-    const result = await settleJoined(this.#transport, this.#path, action, this.receipt, { ...how, signal: bounds?.signal, timeout: bounds?.timeout });
+    const options = { ...how, signal: bounds?.signal, timeout: bounds?.timeout };
+    const result = await settleJoined(this.#transport, joinerFor(this.#transport), this.#path, action, this.receipt, options);
     if (result !== "OK") throw settleError(action, this, result);
     if (how.lease === undefined) this.settled = true;
     else noteExtension(this, began + how.lease);
@@ -262,9 +271,10 @@ export class Durable {
 
   #consume(handler: BatchHandler, takesSignal: boolean, options: BatchOptions): Promise<void> {
     const { lease, signal } = options;
+    const joiner = joinerFor(this.#transport);
     return new Consumer(handler, takesSignal, options, {
       receive: (max, wait, ack) => this.#receive({ max, wait, lease }, ack, signal),
-      settle: (action, receipt, how = {}, retryFor) => settleJoined(this.#transport, this.#path, action, receipt, how, retryFor),
+      settle: (action, receipt, how = {}, retryFor) => settleJoined(this.#transport, joiner, this.#path, action, receipt, { ...how, retryFor }),
     }).run();
   }
 

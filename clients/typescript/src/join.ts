@@ -1,5 +1,7 @@
 // Joins concurrent calls into one request.
 
+import type { Bounded } from "./transport.js";
+
 /** The most messages or receipts of a request. */
 export const maxItems = 1000;
 /** Characters of JSON. Even at three bytes each, they are below the 1 MiB of a batch, and the usual limit of a proxy. */
@@ -10,6 +12,7 @@ const linger = 10;
 /** One call. */
 export interface Part<Input, Result> {
   input: Input;
+  began: number;
   resolve: (result: Result | Promise<Result>) => void;
   reject: (error: unknown) => void;
 }
@@ -39,12 +42,16 @@ export class Joiner<Input, Result> {
       const flush = () => {
         this.#flush(key, lane);
       };
-      if (lane.flying > 0) lane.timer = setTimeout(flush, linger);
+      const overtake = () => {
+        this.#close(key, lane); // later calls need not wait for that request, too
+        flush();
+      };
+      if (lane.flying > 0) lane.timer = setTimeout(overtake, linger);
       else void Promise.resolve().then(flush);
     }
     lane.items += items;
     lane.size += size;
-    return new Promise((resolve, reject) => lane.parts.push({ input, resolve, reject }));
+    return new Promise((resolve, reject) => lane.parts.push({ input, began: performance.now(), resolve, reject }));
   }
 
   #flush(key: string, lane: Lane<Input, Result>): void {
@@ -57,8 +64,12 @@ export class Joiner<Input, Result> {
     void sendAll(lane.send, parts).then(() => {
       lane.flying--;
       this.#flush(key, lane);
-      if (lane.flying === 0) this.#lanes.delete(key);
+      if (lane.flying === 0) this.#close(key, lane);
     });
+  }
+
+  #close(key: string, lane: Lane<Input, Result>): void {
+    if (this.#lanes.get(key) === lane) this.#lanes.delete(key);
   }
 }
 
@@ -74,8 +85,17 @@ async function sendAll<Input, Result>(send: Send<Input, Result>, parts: Part<Inp
 const signalIds = new WeakMap<AbortSignal, number>();
 let signalCount = 0;
 
-/** Returns a part of a key. Only calls with the same signal share a request, so that no abort ends another's call. */
-export function signalKey(signal?: AbortSignal): number {
+/** Returns a part of a key. Only calls that end together share a request: they have one signal, and nearly one deadline. */
+export function boundsKey({ signal, timeout }: Bounded): string {
+  return `${signalKey(signal)} ${timeout === undefined ? "" : `${timeout} ${Math.floor((performance.now() * 20) / timeout)}`}`;
+}
+
+/** Returns from when the time of a request counts. The client's timeout counts from the first attempt, and a call's own from the call. */
+export function beginOf(parts: { began: number }[], { timeout }: Bounded): number | undefined {
+  return timeout === undefined ? undefined : parts[0]?.began;
+}
+
+function signalKey(signal?: AbortSignal): number {
   if (!signal) return 0;
   if (!signalIds.has(signal)) signalIds.set(signal, ++signalCount);
   return signalIds.get(signal) ?? 0;

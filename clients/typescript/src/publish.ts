@@ -1,7 +1,7 @@
 // Publishes messages. Concurrent calls share a request, and each keeps its own result, key and error.
 
 import { type ErrorJson, fromJson, NotDoneError, OutcomeUnknownError, PerdureError } from "./errors.js";
-import { Joiner, type Part, signalKey } from "./join.js";
+import { beginOf, boundsKey, Joiner, type Part } from "./join.js";
 import { duration, encode, type Sendable, withJson } from "./message.js";
 import { type Bounded, type Call, checkKey, type Transport } from "./transport.js";
 
@@ -63,11 +63,11 @@ export class Publisher {
     const encoded = (Array.isArray(messages) ? (messages as Sendable[]) : [messages as Sendable]).map((m) => encode(m, chosenKey));
     const body = JSON.stringify({ messages: encoded, delay: duration(delay), if_last: ifLast?.toString(), must_be_wanted: mustBeWanted ? true : undefined });
     const { join = true, autoKeys = true } = this.#transport.options;
-    if (!join || ifLast !== undefined || mustBeWanted || encoded.length === 0 || performance.now() < this.#aloneUntil) {
+    if (!join || !this.#transport.shares() || ifLast !== undefined || mustBeWanted || encoded.length === 0 || performance.now() < this.#aloneUntil) {
       return this.#alone({ path, body, timeout, signal }, chosenKey);
     }
     if (chosenKey !== undefined) checkKey(chosenKey);
-    const lane = `${path} ${timeout ?? ""} ${signalKey(signal)} ${autoKeys || chosenKey !== undefined ? "keyed" : ""}`;
+    const lane = `${path} ${boundsKey(options)} ${autoKeys || chosenKey !== undefined ? "keyed" : ""}`;
     return this.#joiner.add(lane, { body, chosenKey }, encoded.length, body.length, (parts) => this.#send(path, parts, { timeout, signal }));
   }
 
@@ -77,8 +77,9 @@ export class Publisher {
 
   async #send(path: string, parts: Part<Publish, Published>[], bounds: Bounded): Promise<void> {
     const [first] = parts;
+    const began = beginOf(parts, bounds);
     if (first && parts.length === 1) {
-      first.resolve(await this.#alone({ ...bounds, path, body: first.input.body }, first.input.chosenKey));
+      first.resolve(await this.#alone({ ...bounds, path, body: first.input.body, began }, first.input.chosenKey));
       return;
     }
     const stem = this.#transport.newKey();
@@ -86,6 +87,7 @@ export class Publisher {
     const keyed = keys[0] !== undefined;
     const entries = parts.map(({ input }, i) => (keyed ? `${input.body.slice(0, -1)},"idempotency_key":${JSON.stringify(keys[i])}}` : input.body));
     const call: Call = { ...bounds, method: "POST", path: path.replace(/messages$/, "publishes"), expects: "results", repeat: keyed ? undefined : "unsafe" };
+    call.began = began;
     call.body = `{"publishes":[${entries.join(",")}]}`;
     let results: PartJson[] = [];
     let failure: PerdureError | undefined;
@@ -96,6 +98,7 @@ export class Publisher {
       failure = error;
       if (!error.retryable && /^(NOT_FOUND|UNAVAILABLE)$/.test(error.reason)) this.#aloneUntil = performance.now() + aloneTime;
     }
+    const late = performance.now() - (call.began ?? 0) >= (bounds.timeout ?? this.#transport.timeout);
     parts.forEach(({ input, resolve, reject }, i) => {
       const { published, error: own } = results[i] ?? {};
       if (published) {
@@ -104,7 +107,7 @@ export class Publisher {
       }
       const error = own ? fromJson({ error: own }) : (failure ?? new OutcomeUnknownError("the answer has no result for this publish"));
       // If the whole request has failed for a temporary reason, the time is over. Its refusal may concern only the joined request.
-      const final = own ? !error.retryable && error.reason !== "KEY_FORGOTTEN" : error.retryable;
+      const final = error.retryable ? late || !own : own !== undefined && error.reason !== "KEY_FORGOTTEN";
       const doubtful = call.doubtful === true || !(error instanceof NotDoneError);
       if (doubtful && (final || !keyed)) reject(unknownUnder(keys[i], error));
       else if (final) reject(error);

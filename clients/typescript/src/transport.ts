@@ -1,6 +1,6 @@
 // Sends requests to the first server that answers, and decides which of them may be repeated.
 
-import { type Answer, sendDirectly } from "./direct.js";
+import { type Answer, isIntercepted, sendDirectly } from "./direct.js";
 import { type ErrorJson, foreignStatus, fromJson, markForeign, NotDoneError, OutcomeUnknownError, PerdureError } from "./errors.js";
 import { instance, onNode, programName } from "./host.js";
 import { duration, isPlain, toBase64 } from "./message.js";
@@ -27,7 +27,10 @@ export interface ClientOptions {
   timeout?: number;
   /** Gives each change an idempotency key, so that the client can repeat it if the answer is lost. The default is true. */
   autoKeys?: boolean;
-  /** Lets concurrent publishes share requests. Each keeps its own key, result and error. The default is true. */
+  /**
+   * Concurrent publishes share requests, unless this is false. Each keeps its own key, result and error. With a function for `token`,
+   * or with a fetch or a dispatcher of your own, calls share requests only if it is true. Then these must treat all callers alike.
+   */
   join?: boolean;
   /** Integer fields arrive as numbers if these hold them exactly, and otherwise as bigints. Ids remain bigints. */
   numbers?: boolean;
@@ -251,6 +254,12 @@ export class Transport {
 
   #timeoutOf(call: Call): number {
     return Math.min(call.timeout ?? this.timeout, call.retryFor ?? Infinity);
+  }
+
+  /** Reports whether callers may share a request. Code of the program may give each its own login, and a request has only one. */
+  shares(): boolean {
+    const { join, token, fetch } = this.options;
+    return join === true || !(typeof token === "function" || fetch !== undefined || isIntercepted());
   }
 
   /** Returns an automatic key. A busy store may evict it, and then tells that from its time. */

@@ -1,5 +1,6 @@
 // A model of a server with one durable, and a virtual clock. Tests on them depend on no speed, and can take hours of virtual time.
 
+import { AsyncResource } from "node:async_hooks";
 import { test } from "node:test";
 import { Client } from "perdure";
 
@@ -18,11 +19,11 @@ async function virtually(run) {
   const real = { setTimeout, setImmediate, clearTimeout: globalThis.clearTimeout };
   const [dateNow, random, timers, turns] = [Date.now, Math.random, new Set(), []];
   const add = (run, ms = 0) => {
-    const timer = { run, at: now + Math.max(ms, 1) };
+    const timer = { run: AsyncResource.bind(run), at: now + Math.max(ms, 1) };
     timers.add(timer);
     return timer;
   };
-  Object.assign(globalThis, { setTimeout: add, clearTimeout: (timer) => timers.delete(timer), setImmediate: (run) => turns.push(run) });
+  Object.assign(globalThis, { setTimeout: add, clearTimeout: (timer) => timers.delete(timer), setImmediate: (run) => turns.push(AsyncResource.bind(run)) });
   [now, performance.now, Date.now] = [0, () => now, () => Date.UTC(2030, 0) + now];
   Math.random = () => 0.5;
   try {
@@ -118,7 +119,7 @@ class Server {
   async publishes({ body }) {
     const each = body.publishes.map((part) => this.publish({ body: part, headers: { get: () => part.idempotency_key } }));
     const results = await Promise.all(each.map(async (one) => (one.ok ? { published: await one.json() } : one.json())));
-    return results.every((result) => result.error?.retryable) ? each[0] : answer(200, { results });
+    return results.every((result) => result.error?.retryable && result.error.reason !== "STORE_FULL") ? each[0] : answer(200, { results });
   }
 
   async receive({ body: { max = 1, wait, lease, ack } }) {
@@ -163,7 +164,7 @@ export function modelled(name, run) {
   test(name, () =>
     virtually(async () => {
       const [server, stop, errors] = [new Server(), new AbortController(), []];
-      const connect = (options, addresses = "http://127.0.0.1:1") => new Client(addresses, { fetch: server.fetch, ...options });
+      const connect = (options, addresses = "http://127.0.0.1:1") => new Client(addresses, { fetch: server.fetch, join: true, ...options });
       const client = connect();
       const options = { signal: stop.signal, onError: (error) => errors.push(error.reason ?? error.message) };
       const stopAt = (ms) => setTimeout(() => stop.abort(), ms);

@@ -3,6 +3,7 @@
 // clients/python/test/scenarios.py has most of these scenarios, too. virtual.js has those that need exact times.
 
 import { deepEqual as same, ok, rejects, throws } from "node:assert/strict";
+import { AsyncLocalStorage } from "node:async_hooks";
 import { EventEmitter, once } from "node:events";
 import { readFileSync } from "node:fs";
 import { createServer } from "node:http";
@@ -226,6 +227,27 @@ async function listen(t, server) {
   t.after(() => (server.close(), server.closeAllConnections()));
   return `http://127.0.0.1:${server.address().port}`;
 }
+
+test("plain requests are joined, and have the usual headers, but each caller keeps its token", async (t) => {
+  const [caller, seen] = [new AsyncLocalStorage(), []];
+  const published = { ids: ["1"], interested: true, duplicate: false };
+  const serve = ({ url, headers }, response) => {
+    seen.push([/\w+(?=\?)/.exec(url)[0], headers["user-agent"], headers.accept, headers.authorization].join(" "));
+    response.end(JSON.stringify({ ...published, results: [{ published }, { published }] }));
+  };
+  const url = await listen(t, createServer(serve));
+  const both = (client) => Promise.all(["a", "b"].map((name) => caller.run(name, () => client.publish("jobs", name))));
+  await both(new Client(url, { token: () => caller.getStore() }));
+  await both(new Client(url, { token: "c" }));
+  same(seen.sort(), ["messages node */* Bearer a", "messages node */* Bearer b", "publishes node */* Bearer c"]);
+
+  const dispatcher = getGlobalDispatcher();
+  t.after(() => setGlobalDispatcher(dispatcher));
+  const sign = (request) => ({ ...request, headers: { ...request.headers, authorization: caller.getStore() } });
+  setGlobalDispatcher({ dispatch: (request, handler) => dispatcher.dispatch(sign(request), handler) });
+  await both(new Client(url));
+  same(seen.slice(3).sort(), ["messages node */* a", "messages node */* b"]);
+});
 
 test("the client obeys a global dispatcher, and a replaced fetch", async (t) => {
   const [dispatcher, agent, paths] = [getGlobalDispatcher(), new Agent(), []];

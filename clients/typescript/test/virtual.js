@@ -1,6 +1,7 @@
 // Tests the installed package against the model of model.js: blocked handlers, outages, bursts and other faults that need exact times.
 
 import { deepEqual as same, match, ok, rejects } from "node:assert/strict";
+import { AsyncLocalStorage } from "node:async_hooks";
 import { getEventListeners } from "node:events";
 import { answer, block, forever, modelled, refusal, sleep, unreachable } from "./model.js";
 
@@ -364,6 +365,56 @@ modelled("concurrent publishes share requests, and keep their ids", async ({ ser
   const results = await Promise.all(numbers(1500).map((n) => client.publish("jobs", n === "7" ? [n, n] : n)));
   same(results.map(({ ids }) => ids.map((id) => server.messages[id - 1n].body).join()), numbers(1500).with(7, "7,7"));
   same([sizes(server), server.messages.length], [[999, 501], 1501]);
+});
+
+for (const hook of ["token", "fetch", "global fetch"]) {
+  modelled(`each caller keeps the login that its ${hook} gives`, async ({ server, connect, stop, options }) => {
+    const [caller, { fetch }] = [new AsyncLocalStorage(), globalThis];
+    const signing = (url, init) => (init.headers.set("Authorization", `Bearer ${caller.getStore()}`), server.fetch(url, init));
+    const hooks = { token: { token: () => caller.getStore() }, fetch: { fetch: signing }, "global fetch": { fetch: undefined } };
+    const client = connect({ join: undefined, ...hooks[hook] });
+    const [work, each] = [client.durable("jobs", "work"), (run) => Promise.all(["1", "2", "3"].map((name) => caller.run(name, run, name)))];
+    const held = {}; // by receipt: who has received it
+    if (hook === "global fetch") globalThis.fetch = signing;
+    try {
+      await each((name) => client.publish("jobs", name));
+      const all = await caller.run("1", () => work.receive({ max: 3 }));
+      await each((name) => ((held[all[name - 1].receipt] = name), all[name - 1].release()));
+      await each((name) => work.consume((d) => ((held[d.receipt] = name), sleep(3000).then(() => stop.abort())), { ...options, lease: 2000 }));
+    } finally {
+      globalThis.fetch = fetch;
+    }
+    for (const { headers, body } of server.requests) {
+      const parts = (body.publishes ?? [body]).flatMap((part) => part.messages ?? []).map((m) => m.body);
+      for (const name of [...parts, ...(body.release ?? body.extend ?? body.ack ?? []).map((receipt) => held[receipt])]) {
+        same(headers.get("Authorization"), `Bearer ${name}`);
+      }
+    }
+  });
+}
+
+modelled("a joined call ends at its own timeout or abort, and is not sent afterwards", async ({ server, client, stop }) => {
+  server.fault = during(0, 3000, forever);
+  const end = (body, options) => client.publish("jobs", body, options).then(() => "stored", now);
+  const calls = [end("a", { timeout: 1000 }), sleep(2).then(() => Promise.all([end("b", { timeout: 1000 }), end("c", { timeout: 1000 })]))];
+  calls.push(end("d", { signal: stop.signal }), end("e", { signal: stop.signal }), end("f"), end("g"));
+  setTimeout(() => stop.abort(), 500);
+  same([(await Promise.all(calls)).flat(), server.bodies()], [[1000, 1002, 1002, 500, 500, "stored", "stored"], ["f", "g"]]);
+});
+
+modelled("a refused part is not repeated after the client's timeout", async ({ server, connect }) => {
+  server.room = 0;
+  server.fault = async (_, serve) => (await sleep(1000), serve());
+  const client = connect({ timeout: 1000 });
+  same([await outcomes(numbers(2).map((n) => client.publish("jobs", n))), sizes(server)], [["STORE_FULL", "STORE_FULL"], [2]]);
+});
+
+modelled("a stuck publish delays only one request", async ({ server, client }) => {
+  server.fault = (request, serve) => (request.body.messages[0].body === "stuck" ? forever() : serve());
+  void client.publish("jobs", "stuck").catch(() => undefined);
+  await sleep(1);
+  for (const n of numbers(20)) await client.publish("jobs", n).then(() => sleep(1));
+  ok(now() < 70);
 });
 
 modelled("a bad message fails only its own call", async ({ server, client }) => {

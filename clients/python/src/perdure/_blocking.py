@@ -249,7 +249,8 @@ class Client:
     token may be a function, which the client calls for each request. tls has the authority and a client certificate.
 
     With auto_keys, each change has an idempotency key, so that the client can repeat it if the answer is lost.
-    With join, concurrent publishes share requests. Each keeps its own key, result and error.
+    Concurrent publishes share requests, unless join is False. Each keeps its own key, result and error.
+    If token is a function, calls share requests only if join is True. Then it must give all callers the same login.
 
     Operators see the client under its name, by default that of the program.
     proxy is the URL of an HTTP proxy, or False for none. By default it comes from the environment.
@@ -267,7 +268,7 @@ class Client:
         auto_keys: bool = True,
         name: str | None = None,
         proxy: str | bool = True,
-        join: bool = True,
+        join: bool | None = None,
     ) -> None:
         self._transport = Transport(
             Threads,

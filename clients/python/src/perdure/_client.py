@@ -149,7 +149,7 @@ class AsyncClient(Calls):
         auto_keys: bool = True,
         name: str | None = None,
         proxy: str | bool = True,
-        join: bool = True,
+        join: bool | None = None,
     ) -> None:
         try:
             from ._tasks import Tasks

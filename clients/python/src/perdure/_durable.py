@@ -208,9 +208,17 @@ class AsyncDurable:
     ) -> list[str]:
         if not deliveries:
             return []
-        body = options | {action: [receipt_of(d) for d in deliveries]}
-        request = Request("POST", self._path + "/settle", body, timeout=timeout, slot="settle", needs=action)
+        request = self._settlement(action, deliveries, options, timeout)
         request.give_up = give_up
+        return await self._send_settlement(request, action, deliveries)
+
+    def _settlement(
+        self, action: Action, deliveries: Sequence[Leased | str], options: Json, timeout: float | None
+    ) -> Request:
+        body = options | {action: [receipt_of(d) for d in deliveries]}
+        return Request("POST", self._path + "/settle", body, timeout=timeout, slot="settle", needs=action)
+
+    async def _send_settlement(self, request: Request, action: Action, deliveries: Sequence[Leased | str]) -> list[str]:
         results: list[str] = (await self._transport.call(request))[action]
         if action == "extend":
             return results
@@ -223,23 +231,38 @@ class AsyncDurable:
     async def _settle_one(self, action: Action, delivery: Leased, options: Json, timeout: float | None) -> None:
         note_intent([delivery], action, options)
         with settling([delivery]):
-            await self._settle_joined(action, delivery, options, timeout)
+            await self._settle_joined(action, delivery, options, self._transport.limit(timeout))
 
-    async def _settle_joined(self, action: Action, delivery: Leased, options: Json, timeout: float | None) -> None:
+    async def _settle_joined(self, action: Action, delivery: Leased, options: Json, timeout: float) -> None:
+        began = time.monotonic()
+
+        async def alone(doubtful: bool) -> str:
+            request = self._settlement(action, [delivery], options, timeout)
+            request.began, request.doubtful = began, doubtful
+            return (await self._send_settlement(request, action, [delivery]))[0]
+
         async def send(group: Group) -> None:
             receipts = [item.decode() for item in group.items]
-            group.answer = {action: await self._settle(action, receipts, options, timeout)}
+            request = self._settlement(action, receipts, options, timeout)
+            request.began, request.withdrawn = began, group.broken
+            try:
+                group.answer = {action: await self._send_settlement(request, action, receipts)}
+            finally:
+                group.doubtful = request.doubtful
 
-        lane = self._path, action, self._transport.limit(timeout), *options.items()
-        group, index = await self._transport.local().joiner.join(lane, delivery.receipt.encode(), send)
-        if group.answer:
-            result = group.answer[action][index]
-        elif group.error and len(group.items) == 1:
-            raise group.error
-        elif group.error and not is_refusal(group.error):  # a refusal may concern another receipt
-            raise copy(group.error)
+        if not self._transport.shares(timeout):
+            result = await alone(False)
         else:
-            [result] = await self._settle(action, [delivery], options, timeout)
+            lane = self._path, action, timeout, *options.items()
+            group, index = await self._transport.local().joiner.join(lane, delivery.receipt.encode(), send)
+            if group.answer:
+                result = group.answer[action][index]
+            elif group.error and len(group.items) == 1:
+                raise group.error
+            elif group.error and not is_refusal(group.error):  # a refusal may concern another receipt
+                raise copy(group.error)
+            else:
+                result = await alone(group.doubtful)
         if result == "OUTCOME_UNKNOWN":
             raise unknown(f"{action} of message {delivery.id} may have failed; expect it again", retryable=False)
         if result != "OK":

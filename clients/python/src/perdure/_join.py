@@ -12,6 +12,11 @@ MAX_ITEMS = 1000  # of one request
 MAX_ITEM = 32 << 10  # bytes; a larger message gains nothing from company
 MAX_BYTES = 512 << 10  # half of the largest batch of a store
 MAX_DELAY = 0.1  # a group waits so long for the request before it
+MIN_TIMEOUT = 1.0  # a call with less cannot spare that time
+
+
+class WithdrawnError(Exception):
+    """A request makes no further attempt, because one of its callers has left."""
 
 
 @dataclass(eq=False, slots=True)
@@ -33,6 +38,10 @@ class Group:
     doubtful: bool = False  # an attempt has got no answer
     answer: Json | None = None
     error: Error | None = None
+
+    def broken(self) -> bool:
+        """Reports whether the request has an item whose caller has left."""
+        return len(self.members) < len(self.items)
 
 
 @dataclass(eq=False)
@@ -91,16 +100,17 @@ class Joiner:
         lane.requests -= 1
         if lane.open:
             lane.open.go.ring()
-        if not lane.requests:
+        if not lane.requests and self._lanes.get(name) is lane:
             del self._lanes[name]
 
     async def _fly(
         self, name: Hashable, lane: Lane, group: Group, send: Callable[[Group], Awaitable[None]], wait: bool
     ) -> None:
         try:
-            if wait:
-                await group.go.wait(MAX_DELAY)
+            stuck = wait and not await group.go.wait(MAX_DELAY)
             with self._lock:
+                if stuck and self._lanes.get(name) is lane:  # later calls need not wait for that request, too
+                    del self._lanes[name]
                 if lane.open is group:
                     lane.open = None
                 for member in group.members:
@@ -108,6 +118,8 @@ class Joiner:
                     group.items.append(member.item)
             if group.items:
                 await send(group)
+        except WithdrawnError:
+            pass
         except Error as e:
             group.error = e
         except BaseException:

@@ -7,7 +7,7 @@ from dataclasses import dataclass
 from ._errors import NotDoneError, from_json, unknown
 from ._join import MAX_ITEM, Group
 from ._message import Json, dumps
-from ._transport import Request, Transport, check_key
+from ._transport import Request, Transport, check_key, shortest_attempt
 
 ALONE_TIME = 60.0  # publishes go alone so long after a server or a proxy has not known the route that joins them
 
@@ -29,7 +29,7 @@ async def publish(
         return Request("POST", to, body, timeout=timeout, needs="ids", began=began, doubtful=doubtful)
 
     joins = len(messages) == 1 and len(body) <= MAX_ITEM and options.keys() <= {"delay"}
-    if not (joins and transport.join and began >= local.alone_until):
+    if not (joins and transport.joins_publishes and transport.shares(timeout) and began >= local.alone_until):
         return _result(await transport.change(alone(False), key, chosen is None))
     item = body if key is None else b'%s,"idempotency_key":%s}' % (body[:-1], dumps(key))
     lone = False
@@ -38,13 +38,13 @@ async def publish(
         nonlocal lone
         if lone := len(group.items) == 1 and group.items[0] is item:
             request = alone(False)
-            request.give_up = lambda _: not group.members
+            request.withdrawn = group.broken
             group.answer = await transport.change(request, key, chosen is None)
             return
         text = b'{"publishes":[' + b",".join(group.items) + b"]}"
         request = Request("POST", to.removesuffix("messages") + "publishes", text, timeout=timeout, needs="results")
         request.began, request.repeat = began, "unsafe" if key is None else "safe"
-        request.give_up = lambda _: not group.members
+        request.withdrawn = group.broken
         try:
             group.answer = await transport.call(request)
         finally:
@@ -56,9 +56,10 @@ async def publish(
         if "published" in result:
             return _result(result["published"])
         error = from_json(result["error"])
-        final = not error.retryable and error.reason != "KEY_FORGOTTEN"
+        late = time.monotonic() - began >= timeout - shortest_attempt(timeout)
+        final = late if error.retryable else error.reason != "KEY_FORGOTTEN"
     elif group.error is None:
-        return _result(await transport.change(alone(False), key, chosen is None))
+        return _result(await transport.change(alone(group.doubtful), key, chosen is None))
     elif lone:
         raise group.error
     else:

@@ -17,7 +17,7 @@ from urllib.parse import quote, urlencode, urlsplit
 
 from ._errors import Error, NotDoneError, foreign, from_json, unknown
 from ._host import Answer, Attempt, Host, Server, basic, is_loopback
-from ._join import Joiner
+from ._join import MIN_TIMEOUT, Joiner, WithdrawnError
 from ._message import Json, dumps, duration
 from ._sites import HEADER, SURVEY_EVERY, Sites
 from ._threads import Dialer
@@ -57,6 +57,7 @@ class Request:
     needs: str | None = None  # a member that each answer of Perdure has
     stream: bool = False
     give_up: Callable[[Error], bool] = lambda _: False  # ends the retries
+    withdrawn: Callable[[], bool] = lambda: False  # is asked before each attempt
     doubtful: bool = False  # an attempt may have made the change without saying so
     began: float | None = None  # when the caller began to wait, if that was earlier
 
@@ -83,6 +84,11 @@ def _check_timeout(timeout: float) -> float:
     if not 0 < timeout <= MAX_TIMEOUT:
         raise ValueError(f"give a timeout of at most {MAX_TIMEOUT:g} s, because stores forget idempotency keys")
     return timeout
+
+
+def shortest_attempt(timeout: float) -> float:
+    """An attempt that is too short for the server would turn a known outcome into an unknown one."""
+    return min(MIN_ATTEMPT, timeout / 2)
 
 
 class Local:
@@ -112,7 +118,7 @@ class Transport:
         auto_keys: bool,
         name: str,
         proxy: str | bool,
-        join: bool,
+        join: bool | None,
     ) -> None:
         if user is not None and token is not None:
             raise ValueError("give a user or a token, not both")
@@ -126,7 +132,9 @@ class Transport:
             raise ValueError("passwords and tokens leave this machine only over TLS; give https addresses")
         if not isinstance(tls, ssl.SSLContext | None):
             raise TypeError("tls is an ssl.SSLContext, such as ssl.create_default_context(cafile=FILE)")
-        self._timeout, self._auto_keys, self.join = _check_timeout(timeout), auto_keys, join
+        self._timeout, self._auto_keys = _check_timeout(timeout), auto_keys
+        # A function may give each thread or task its own token, and a request has only one.
+        self._shares, self.joins_publishes = bool(join) or not callable(token), join is None or join
         self._new_host, self._loop, self._tls, self._name = new_host, loop, tls, quote(name, safe="")
         self._current = 0  # the server to ask first
         self._locals: dict[tuple[str, Hashable], Local] = {}
@@ -149,6 +157,10 @@ class Transport:
     def limit(self, timeout: float | None) -> float:
         """Returns the timeout of a call."""
         return self._timeout if timeout is None else _check_timeout(timeout)
+
+    def shares(self, timeout: float) -> bool:
+        """Reports whether a call with this timeout may share a request with other callers."""
+        return self._shares and timeout >= MIN_TIMEOUT
 
     def new_key(self) -> str | None:
         """Returns an automatic key. A busy store may evict it, and then tells that from its time."""
@@ -195,12 +207,13 @@ class Transport:
             # The steady clock stands while the machine sleeps, and the wall clock can be set back.
             return timeout - max(time.monotonic() - steady, time.time() - wall)
 
-        # An attempt that is too short for the server would turn a known outcome into an unknown one.
-        shortest, slots, failures = min(MIN_ATTEMPT, timeout / 2), local.slots[request.slot], 0
+        shortest, slots, failures = shortest_attempt(timeout), local.slots[request.slot], 0
         error: Error = NotDoneError("OVERLOADED", "the client has too many requests in flight; make fewer calls", True)
         while await slots.take(max(left() - shortest, 0)):
             server = local.sites.choose(self._current)
             try:
+                if request.withdrawn():
+                    raise WithdrawnError
                 patience = min(max(timeout / 3, MIN_ATTEMPT), max(left(), shortest))
                 return await self._attempt(local, server, request, body, patience)
             except Error as e:
