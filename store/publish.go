@@ -26,6 +26,7 @@ func (m *Machine) publish(c []byte, index uint64, offset uint32, how posting) Re
 		return Result{Code: NoSuchStore, Session: p.session, Detail: fmt.Sprintf("store %d does not exist", p.store)}
 	}
 	if p.session == 0 {
+		how.unheard = true
 		return m.accept(s, p.batch, index, offset+publishHeader, how).result
 	}
 	x := m.sessions.byID[p.session]
@@ -96,6 +97,7 @@ type posting struct {
 	origin  Origin // of such a batch, or of a recovered one
 
 	mustBeWanted bool // the publisher demands a refusal instead of a drop
+	unheard      bool // the publisher gets no answer
 
 	recovery *statepb.Recovery // nil unless a fork has cut the messages off
 }

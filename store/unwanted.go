@@ -14,7 +14,8 @@ import (
 // and counts it. A publisher or the definition of the store can demand that the store refuses the whole command instead.
 //
 // The store never refuses the messages of a link: the refusal would stop all later messages of the pair. It neither
-// refuses nor counts recovered messages, because these go only to the durables that have lost them.
+// refuses nor counts recovered messages, because these go only to the durables that have lost them. Nor does it refuse
+// a publisher that has connected while the store was noconfirm: that one would lose the wanted messages of the batch in silence.
 
 // LevelUnwanted makes the counts of unwanted messages a part of the state, and adds the demands to refuse such messages.
 const LevelUnwanted Level = 2
@@ -70,7 +71,7 @@ func (m *Machine) leftOver(first message.ID, count int) leftOver {
 // refuseUnwanted returns why s refuses the batch whose matches are in scratch, or a result that is OK. A refusal clears scratch.
 func (m *Machine) refuseUnwanted(s *storeState, b message.Batch, how *posting) Result {
 	left := m.scratch.left
-	if left.count == 0 || m.level < LevelUnwanted || how.via != "" || !how.mustBeWanted && !m.rules.refusing[s.id] {
+	if left.count == 0 || m.level < LevelUnwanted || how.via != "" || !how.mustBeWanted && (how.unheard || !m.rules.refusing[s.id]) {
 		return Result{}
 	}
 	m.forgetMatches()

@@ -125,6 +125,12 @@ func TestUnwantedBatchIsRefused(t *testing.T) {
 	}
 }
 
+func TestPublisherWithoutAnswersIsNotRefused(t *testing.T) {
+	r, _ := pickyRig(t, LevelUnwanted, true)
+	r.want(OK, AppendPublish(nil, 1, 0, 0, 0, keyBatch(t, 1, "a", "x")))
+	r.wantUnwanted("", 1)
+}
+
 func TestUnwantedTransactionIsRefused(t *testing.T) {
 	r, x := pickyRig(t, LevelUnwanted, false)
 	good, bad := keyBatch(t, 1, "a"), subjectBatch(t, "orders.eu")
