@@ -48,7 +48,7 @@ type Progress struct {
 	Resumes    bool        `json:"-"` // continuing uses the same publisher session
 	Handed     []LineRange `json:"-"` // sent to an endpoint that confirms nothing
 	NotStored  []LineRange `json:"-"`
-	OutOfOrder []LineRange `json:"-"` // confirmed lines behind Next
+	OutOfOrder []LineRange `json:"-"` // confirmed or handed lines behind Next
 }
 
 // Print prints the progress as text. wrong says that the input has an error, which the user must
@@ -70,7 +70,7 @@ func (g *Progress) Print(w io.Writer, wrong bool) {
 	}
 	fmt.Fprintf(w, "  %scontinue with: %s\n", first, g.Continue)
 	if len(g.OutOfOrder) > 0 {
-		fmt.Fprintf(w, "  and omit the confirmed ones: %s\n", g.list(g.OutOfOrder))
+		fmt.Fprintf(w, "  that omits the later ones that are published: %s\n", g.list(g.OutOfOrder))
 	}
 	if g.Unknown > 0 && !g.Resumes {
 		fmt.Fprintln(w, "  messages with an unknown outcome may then be stored twice: another run is another publisher")

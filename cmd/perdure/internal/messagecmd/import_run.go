@@ -110,12 +110,12 @@ func (r *importing) progress(t *tally, report *importer.Report) *cli.Progress {
 	}
 	command += cli.ShellQuote(r.store) + " " + cli.ShellQuote(r.file) + r.flags
 	switch {
-	case g.Resumes || g.Next == 1 || r.file != "-" && t.published()+report.Skipped == 0:
+	case g.Resumes || g.Next == 1 && len(g.OutOfOrder) == 0 || r.file != "-" && t.published()+report.Skipped == 0:
 		g.Continue = command
 	case r.options.Format == portable.CSV:
-		g.Continue = fmt.Sprintf("(head -n 1 FILE; tail -n +%d FILE) | %s", g.Next, command)
+		g.Continue = fmt.Sprintf("(head -n 1 FILE; %s FILE) | %s", linesLeft(g), command)
 	default:
-		g.Continue = fmt.Sprintf("tail -n +%d FILE | %s", g.Next, command)
+		g.Continue = fmt.Sprintf("%s FILE | %s", linesLeft(g), command)
 	}
 	return g
 }

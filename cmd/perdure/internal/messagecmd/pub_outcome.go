@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
@@ -131,7 +132,7 @@ func (t *tally) progress() *cli.Progress {
 	if g.Next == 0 {
 		g.Next = t.last + 1
 	}
-	for _, r := range g.ConfirmedLines {
+	for _, r := range slices.Concat(g.ConfirmedLines, g.Handed) {
 		if r.First > g.Next {
 			g.OutOfOrder = append(g.OutOfOrder, r)
 		}
@@ -142,25 +143,42 @@ func (t *tally) progress() *cli.Progress {
 // progress returns the progress, with the command that publishes the rest of the input.
 func (in *pubInput) progress(endpoint string, t *tally) *cli.Progress {
 	g := t.progress()
-	g.Continue = in.rest(endpoint, g.Next)
+	g.Continue = in.rest(endpoint, g)
 	if in.lines == nil {
 		g.Noun = "BODY"
 	}
 	return g
 }
 
-// rest returns the command that publishes the input from a line or BODY on.
-func (in *pubInput) rest(endpoint string, next int) string {
+// linesLeft returns the command that prints the lines from g.Next on, without those that are published.
+func linesLeft(g *cli.Progress) string {
+	if len(g.OutOfOrder) == 0 {
+		return fmt.Sprintf("tail -n +%d", g.Next)
+	}
+	var omitted []string
+	if g.Next > 1 {
+		omitted = append(omitted, fmt.Sprintf("1,%dd", g.Next-1))
+	}
+	for _, r := range g.OutOfOrder {
+		omitted = append(omitted, fmt.Sprintf("%d,%dd", r.First, r.Last))
+	}
+	return "sed '" + strings.Join(omitted, ";") + "'"
+}
+
+// rest returns the command that publishes the lines or BODYs that are left.
+func (in *pubInput) rest(endpoint string, g *cli.Progress) string {
 	pub := "perdure pub"
 	if endpoint != "" { // else the flags have a subject
 		pub += " " + cli.ShellQuote(endpoint)
 	}
 	switch {
-	case in.lines == nil && next > len(in.bodies):
+	case in.lines == nil && g.Next > len(in.bodies):
 		return "nothing; every BODY was published"
 	case in.lines == nil:
-		for _, body := range in.bodies[next-1:] {
-			pub += " " + cli.ShellQuote(body)
+		for i, body := range in.bodies {
+			if n := i + 1; n >= g.Next && !slices.ContainsFunc(g.OutOfOrder, func(r cli.LineRange) bool { return r.First <= n && n <= r.Last }) {
+				pub += " " + cli.ShellQuote(body)
+			}
 		}
 		return pub + in.flags
 	case in.jsonl:
@@ -171,9 +189,9 @@ func (in *pubInput) rest(endpoint string, next int) string {
 		file = cli.ShellQuote(in.name)
 	}
 	if in.encoding != "" {
-		return fmt.Sprintf("iconv -f %s -t UTF-8 %s | tail -n +%d | %s%s", in.encoding, file, next, pub, in.flags)
+		return fmt.Sprintf("iconv -f %s -t UTF-8 %s | %s | %s%s", in.encoding, file, linesLeft(g), pub, in.flags)
 	}
-	return fmt.Sprintf("tail -n +%d %s | %s%s", next, file, pub, in.flags)
+	return fmt.Sprintf("%s %s | %s%s", linesLeft(g), file, pub, in.flags)
 }
 
 // sameFlags returns the flags that the command to continue needs. It omits flags from the

@@ -31,15 +31,15 @@ func TestTally(t *testing.T) {
 	want := `  published 5 messages, confirmed 3: lines 1 to 3, 7
   unknown whether stored: lines 4 to 5
   not stored: line 6
-  continue with: tail -n +4 FILE | perdure pub default --jsonl - --timeout 5s
-  and omit the confirmed ones: line 7
+  continue with: sed '1,3d;7,7d' FILE | perdure pub default --jsonl - --timeout 5s
+  that omits the later ones that are published: line 7
   messages with an unknown outcome may then be stored twice: another run is another publisher
 `
 	if text.String() != want {
 		t.Errorf("says\n%s, want\n%s", text.String(), want)
 	}
 	bodies := &pubInput{bodies: []string{"one", "two words", "it's", "", "five", "six", "seven"}}
-	if got, want := bodies.progress("e", tl).Continue, `perdure pub e '' five six seven`; got != want {
+	if got, want := bodies.progress("e", tl).Continue, `perdure pub e '' five six`; got != want {
 		t.Errorf("says %s, want %s", got, want)
 	}
 	bodies.bodies[3], bodies.bodies = "it's", bodies.bodies[:4]
