@@ -86,7 +86,8 @@ func (rp *Repairer) askForBehind(ctx context.Context, c *catalog.ClusterView, me
 		if _, there := members[svc.ReplicaID]; there {
 			behind := rescue{Cluster: c.ID, Epoch: c.Epoch, Seat: svc.ReplicaID, End: true, Behind: true, Held: kept}
 			if _, err := rescueCall.Ask(ctx, rp.Peers, svc.ServerID, behind); err != nil {
-				return fmt.Errorf("service %s: %w", svc.Name, err)
+				return fmt.Errorf("service %s: %w; if that lasts, stop server %s, keep its data, and run force-quorum with --missing %[1]s",
+					svc.Name, err, svc.ServerName)
 			}
 		}
 	}
@@ -254,7 +255,10 @@ func (rp *Repairer) SaveBehind(c *catalog.ClusterView, service string, log *raft
 	if err != nil {
 		return fmt.Errorf("the messages behind its damaged entry %d are not set aside: %w", first, err)
 	}
-	if n > 0 {
+	if n > 0 && len(entries) == 0 {
+		rp.Process.Events.Add(eventlog.MessagesLost, c.Name, "cluster %s continues without the state that server %s has lost; "+
+			"that server has set the %s of its journal aside, in %s", c.Name, rp.Process.Name, usertext.Count(n, "message"), file)
+	} else if n > 0 {
 		rp.Process.Events.Add(eventlog.MessagesLost, c.Name, "cluster %s continues without its entries from %d on, of which %d had no whole copy; "+
 			"server %s has set the %s of the others aside, in %s", c.Name, first, damaged, rp.Process.Name, usertext.Count(n, "message"), file)
 	}

@@ -75,8 +75,8 @@ func (rep *Reporter) waysBack(part, file string) string {
 		}
 	}
 	if states.IsOfBehind(file) {
-		return "they followed a damaged entry; for each store, perdure state export --store prints them and perdure store import stores them again; " +
-			"perdure cluster discard " + name + " deletes the file"
+		return "they followed a damaged entry, or had lost their state; for each store, perdure state export --store prints them " +
+			"and perdure store import stores them again; perdure cluster discard " + name + " deletes the file"
 	}
 	c := v.Cluster(part)
 	if states.IsOfSite(file) || states.IsOfMissing(file) && c != nil && c.HasSites() || home != name && v.Promotions.Number() > 0 {

@@ -17,7 +17,7 @@ export interface PublishOptions extends Bounded {
 
 export interface Published {
   ids: bigint[];
-  /** A durable wants the messages. Otherwise the store has dropped them. */
+  /** False if no durable wants the messages. Without an idempotency key, true may be due to the message of another caller. */
   interested: boolean;
   /** An earlier request with the same idempotency key has stored them. */
   duplicate: boolean;

@@ -15,7 +15,7 @@ ALONE_TIME = 60.0  # publishes go alone so long after a server or a proxy has no
 @dataclass(frozen=True)
 class Published:
     ids: list[int]
-    interested: bool  # a durable wants the messages; otherwise the store has dropped them
+    interested: bool  # False: no durable wants them. Without a key, True may be due to another caller's message
     duplicate: bool  # an earlier request with the same idempotency key has stored them
 
 
