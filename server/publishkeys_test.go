@@ -148,6 +148,10 @@ func testEvictedKeyIsReported(t *testing.T) {
 			t.Fatal(o.Error)
 		}
 	}
+	head = &perdurepb.Transaction{PublishKey: []byte(first), Posts: head.Posts[:1]}
+	if o := p.transact(store.MaxPublishKeys/batches+1, 1, transactionOf(t, head, bodies(""))); o.Error.GetReason() != perdurepb.Reason_REASON_KEY_FORGOTTEN {
+		t.Errorf("the repeat on the wire: %v", o)
+	}
 	err := once(first)
 	if f := httpjson.Describe(err); !errors.Is(err, client.ErrOutcomeUnknown) || f.Reason != "KEY_FORGOTTEN" || f.Outcome != httpjson.Unknown {
 		t.Errorf("the repeat: %v; over HTTP, %+v", err, *f)

@@ -46,7 +46,8 @@ func TestMain(m *testing.M) {
 		}
 		if code == 0 && flag.Lookup("test.run").Value.String() == "" && flag.Lookup("test.list").Value.String() == "" {
 			for _, reason := range reasons() {
-				if _, ok := produced.Load(reason); !ok {
+				// Only the long tier has the time for a million keys.
+				if _, ok := produced.Load(reason); !ok && (reason != perdurepb.Reason_REASON_KEY_FORGOTTEN || !testtier.Quick()) {
 					fmt.Fprintf(os.Stderr, "no test produces %v\n", reason)
 					code = 1
 				}

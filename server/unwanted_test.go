@@ -58,6 +58,7 @@ func testPublisherDemandsThatMessagesAreWanted(t *testing.T) {
 			t.Errorf("%v, want ErrUnwanted", err)
 		}
 	}
+	must(n.publisher(&perdurepb.PublishOpen{Endpoint: "orders", MustBeWanted: true})).refused(1, 1, bodies("no subject"), perdurepb.Reason_REASON_UNWANTED)
 	eu, us := about("orders.eu"), about("orders.us")
 	p := must(c.Publisher(ctx, "orders", client.MustBeWanted(), client.WithBatchTarget(1)))
 	futures := []client.Future{p.PublishAsync(ctx, eu), p.PublishAsync(ctx, us), p.PublishAsync(ctx, eu)}
