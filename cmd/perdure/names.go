@@ -42,6 +42,7 @@ var names = map[string]string{
 	"state diff":             "FILE FILE",
 	"state export --durable": "SAVED-DURABLE",
 	"state export --store":   "SAVED-STORE",
+	"state salvage --store":  "TEXT",
 
 	"table serve --last-values": "DURABLE",
 

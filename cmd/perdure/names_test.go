@@ -43,7 +43,8 @@ func TestNamesAreCompleted(t *testing.T) {
 		cmd.Flags().VisitAll(func(f *pflag.Flag) {
 			used[path+" --"+f.Name] = true
 			named := strings.HasPrefix(f.Value.Type(), "string") || strings.HasSuffix(f.Name, "revision")
-			if _, has := cmd.GetFlagCompletionFunc(f.Name); named && !has && !slices.Contains(freeFlags, f.Name) {
+			free := slices.Contains(freeFlags, f.Name) || names[path+" --"+f.Name] == "TEXT"
+			if _, has := cmd.GetFlagCompletionFunc(f.Name); named && !has && !free {
 				t.Errorf("%s: nothing completes --%s; say in names.go what it names", path, f.Name)
 			}
 		})
