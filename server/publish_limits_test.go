@@ -67,7 +67,10 @@ func TestBurstPassesALoweredLimit(t *testing.T) {
 				}
 				for i := range count {
 					d := must(s.Receive(ctx))
-					if d.Ack(); string(must(d.Message()).Body) != fmt.Sprintf("%20d", uint64(d.ID())) || (d.ID() == delayed) != (i == count-1) {
+					if err := d.Ack(); err != nil {
+						t.Fatal(err)
+					}
+					if string(must(d.Message()).Body) != fmt.Sprintf("%20d", uint64(d.ID())) || (d.ID() == delayed) != (i == count-1) {
 						t.Fatalf("delivery %d has the id %v and the body %s", i+1, d.ID(), must(d.Message()).Body)
 					}
 				}
