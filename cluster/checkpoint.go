@@ -14,8 +14,11 @@ func (r *Replica) maybeCheckpoint(now Now) error {
 	if r.releasesStandbyLog(now) {
 		return r.Checkpoint(now)
 	}
-	if r.installs || r.applied == r.edges.checkpoint && !r.strands(now) {
+	if r.installs || r.applied == r.edges.checkpoint {
 		r.edges.checkpointMono = now.Mono
+		if !r.installs && r.strands(now) {
+			return r.Checkpoint(now)
+		}
 		return nil
 	}
 	if !r.edges.due(now.Mono) {

@@ -88,7 +88,7 @@ func (r *Replica) strands(now Now) (any bool) {
 	}
 	r.looked = now.Mono
 	r.rn.WithProgress(func(id uint64, _ raft.ProgressType, pr trackerProgress) {
-		any = any || r.stranded(id, pr, now) && pr.Match+1 >= r.edges.first
+		any = any || r.stranded(id, pr, now) && r.hears(id, now) && pr.Match+1 >= r.edges.first
 	})
 	return any
 }
