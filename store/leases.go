@@ -293,6 +293,17 @@ func (m *Machine) Leases(v Durable, first, last message.ID, yield func(Lease)) {
 	}
 }
 
+// LevelRejected makes a transaction fail that acknowledges a rejected message, even before that has become a dead letter.
+const LevelRejected Level = 2
+
+// rejected reports whether a lease has rejected a message of r. It is false below LevelRejected.
+func (m *Machine) rejected(d *durableState, r Range) (found bool) {
+	if m.level >= LevelRejected {
+		m.Leases(Durable{d}, r.First, r.Last, func(x Lease) { found = found || x.ID == Rejected })
+	}
+	return found
+}
+
 // WithLeases returns the durables that have leased messages.
 func (m *Machine) WithLeases() (ids []uint64) {
 	for _, d := range m.durables {

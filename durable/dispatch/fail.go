@@ -81,8 +81,20 @@ func (d *Dispatcher) Reject(sub uint64, first, last message.ID, dst []Range) ([]
 	dst, verdict := d.Nack(sub, first, last, 0, dst)
 	for _, r := range dst[from:] {
 		d.park(r.First, r.Last)
+		d.markRejected(r)
 	}
 	return dst, verdict
+}
+
+// markRejected notes why messages are parked.
+func (d *Dispatcher) markRejected(r Range) {
+	d.claims.each(r.First, r.Last, func(c span) {
+		if c.state == parked && !c.rejected {
+			d.takeClaim(c.first, c.last)
+			c.rejected = true
+			d.addClaim(c)
+		}
+	})
 }
 
 // Parked appends to dst the first parked messages at or above from, at most n. Span.Ended is the
@@ -104,10 +116,10 @@ func (d *Dispatcher) Parked(from message.ID, n uint64, dst []Span) []Span {
 // Failures returns how many messages are parked.
 func (d *Dispatcher) Failures() uint64 { return d.total[parked] }
 
-// Unpark makes parked messages available again.
+// Unpark makes parked messages available again, unless they were rejected.
 func (d *Dispatcher) Unpark(first, last message.ID) {
 	d.claims.each(first, last, func(c span) {
-		if c.state != parked {
+		if c.state != parked || c.rejected {
 			return
 		}
 		d.takeClaim(c.first, c.last)

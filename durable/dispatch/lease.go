@@ -65,6 +65,7 @@ func (d *Dispatcher) RestoreParked(r Range) {
 			}
 		}
 	}
+	d.markRejected(r)
 }
 
 // Start lets a lease run for a time, for those of its messages that have no end yet. now is as in Next.

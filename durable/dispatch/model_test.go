@@ -17,6 +17,7 @@ type place struct {
 	due    int64
 	ended  uint32
 	nacked bool // so it may come out of order
+	reject bool
 }
 
 // member is a subscriber as the model sees it.
@@ -198,7 +199,7 @@ func (m *model) ack() {
 			case known && p.state == held && p.sub != sub:
 				verdict = NotOwner
 				continue
-			case !known && !m.rec.contains(id):
+			case p.reject, !known && !m.rec.contains(id):
 				continue
 			case !known && id > m.rec.watermark:
 				verdict = NotOwner
@@ -245,7 +246,7 @@ func (m *model) nack() {
 				m.at[id] = place{state: delayed, due: roundUp(notBefore), ended: p.ended + 1, nacked: true}
 			}
 			if m.at[id] = m.fails(id, m.at[id]); reject {
-				m.at[id] = place{state: parked, ended: p.ended + 1}
+				m.at[id] = place{state: parked, ended: p.ended + 1, reject: true}
 			}
 			want = append(want, id)
 		}
@@ -376,7 +377,7 @@ func (m *model) compare() {
 		for _, s := range list {
 			for id := s.first; id <= s.last; id++ {
 				n++
-				got := place{state: s.state, due: s.due, ended: uint32(s.ended)}
+				got := place{state: s.state, due: s.due, ended: uint32(s.ended), reject: s.rejected}
 				if s.state == held {
 					got.sub = m.d.subs[s.slot].id
 				}

@@ -27,6 +27,7 @@ type span struct {
 	slot        int32  // held: the subscriber; reserved: the group
 	ended       uint16 // releases that are not applied yet
 	state       state
+	rejected    bool // parked: by a rejection, which no acknowledgement undoes
 }
 
 // size is how many ids s holds.
@@ -34,7 +35,7 @@ func (s span) size() uint64 { return uint64(s.last-s.first) + 1 }
 
 // like reports whether s and o differ only in their ids.
 func (s span) like(o span) bool {
-	return s.state == o.state && s.slot == o.slot && s.due == o.due && s.ended == o.ended
+	return s.state == o.state && s.slot == o.slot && s.due == o.due && s.ended == o.ended && s.rejected == o.rejected
 }
 
 // chunkSpans is the capacity of a chunk: small enough that moving half of it is

@@ -19,7 +19,7 @@ const (
 // them from any attached subscriber. Ids above the watermark were never delivered, so
 // for them the result is NotOwner. Ids that are already being settled are appended
 // again, so that the caller can wait for that settlement. Ids that are not pending are
-// OK and are not appended.
+// OK and are not appended. The same holds for rejected ids, which must become dead letters.
 //
 // The result is NotOwner if another subscriber holds some of the ids, which then stay
 // with it. It is also NotOwner if sub is not attached, because it was replaced or timed
@@ -56,6 +56,7 @@ func (d *Dispatcher) ack(slot int32, first, last message.ID, dst []Range) ([]Ran
 		switch {
 		case c.state == held && c.slot != slot:
 			verdict = NotOwner
+		case c.rejected:
 		case c.state == settling:
 			dst = appendRun(dst, from, at, end)
 		default:

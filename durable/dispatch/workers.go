@@ -41,6 +41,7 @@ type Workers struct {
 	byKey  map[callerKey]*Worker
 	recent []*Worker // that linger, or did so at the last sweep
 	count  uint64
+	leases int // of all workers
 	now    int64
 	due    int64 // of the next sweep; 0 if none is recent
 }
@@ -62,6 +63,11 @@ type Worker struct {
 
 // Count returns how many workers there are, without those that have gone.
 func (all *Workers) Count() uint64 { return all.count }
+
+// Working is Workers.Count, but at least 1 while a lease has no worker. A new leader learns that worker from its next call.
+func (d *Dispatcher) Working() uint64 {
+	return max(d.Workers.count, uint64(min(1, d.leases-d.Workers.leases)))
+}
 
 // Deadline returns when Sweep has something to do, or 0.
 func (all *Workers) Deadline() int64 { return all.due }
@@ -165,7 +171,7 @@ func (w *Worker) Streams(n int) {
 // lent adds to the number of its leases.
 func (w *Worker) lent(n int) {
 	if w != nil {
-		w.leases += n
+		w.leases, w.of.leases = w.leases+n, w.of.leases+n
 		w.review()
 	}
 }
@@ -203,10 +209,10 @@ type WorkerState struct {
 
 // ListWorkers returns the workers that count or have leases, in no order. One further entry has the leases without a worker, if there are any.
 func (d *Dispatcher) ListWorkers() (list []WorkerState) {
-	at, unknown := make(map[*Worker]int, len(d.Workers.byKey)), d.leases
+	at, unknown := make(map[*Worker]int, len(d.Workers.byKey)), d.leases-d.Workers.leases
 	for _, w := range d.Workers.byKey {
 		if w.counts || w.leases > 0 {
-			at[w], unknown = len(list), unknown-w.leases
+			at[w] = len(list)
 			list = append(list, WorkerState{Caller: w.Caller, Since: w.Since, Called: w.Called, State: w.state(), Leases: uint64(w.leases)})
 		}
 	}

@@ -300,6 +300,9 @@ func testWorkersAtANewLeader(t *testing.T) {
 	receipt := take(ada, 1)[0].Receipt
 	take(v.With(clientHeader, "2 bob"), 2)
 	must(admin.LeadCluster(t.Context(), "main", "main-3"))
+	if got, want := states(t, admin), "1,  unknown 3"; got != want { // otherwise the tools would warn of a durable without a subscriber
+		t.Errorf("before their next calls the workers are %q, want %q", got, want)
+	}
 	ada.Do("POST "+kitchen+"/settle", object{"extend": []string{receipt}}).Has("failed", "0")
 	if got, want := states(t, admin), "1, ada working 1,  unknown 2"; got != want {
 		t.Errorf("the workers are %q, want %q", got, want)

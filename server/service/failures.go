@@ -95,13 +95,7 @@ func (s *Service) limitDeliveries(t *durableDispatch) {
 		return
 	}
 	if n := d.Rules().GetMaxDeliveries(); n != t.failing.most {
-		for _, r := range t.d.Parked(0, t.d.Failures(), nil) {
-			for id := r.First; id <= r.Last; id++ {
-				if _, rejected := t.failing.reasons.of(id); !rejected {
-					t.d.Unpark(id, id)
-				}
-			}
-		}
+		t.d.Unpark(0, ^message.ID(0))
 		t.failing.most = n
 		t.d.LimitDeliveries(n)
 		s.markReady(t)

@@ -115,7 +115,7 @@ func (t *durableDispatch) dismiss(why perdurepb.Reason) {
 }
 
 // users returns how many subscribers and workers there are.
-func (t *durableDispatch) users() uint64 { return uint64(len(t.subs)) + t.d.Workers.Count() }
+func (t *durableDispatch) users() uint64 { return uint64(len(t.subs)) + t.d.Working() }
 
 type waiter struct {
 	owner bool
