@@ -47,5 +47,6 @@ func (p *Publisher) PublishFenced(ctx context.Context, f Fence, ms ...*message.M
 	if len(ms) == 0 {
 		return Receipt{}, refusal(ErrInvalidArgument, nil, "there is no message to publish")
 	}
-	return p.publishIf(ctx, &perdurepb.Transaction{Fences: fencesProto(f)}, ms...)
+	r, err := p.publishIf(ctx, &perdurepb.Transaction{Fences: fencesProto(f)}, ms...)
+	return r.Receipt, err
 }

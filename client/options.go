@@ -51,6 +51,7 @@ type clientConfig struct {
 	region         string
 	login          Credentials
 	onEvent        func(Event) // nil: none
+	roomWaiters    int32       // 0: no limit
 }
 
 type publisherConfig struct {
@@ -156,6 +157,13 @@ func WithName(name string) Option {
 		name = strings.ToValidUTF8(name[:message.MaxNameLen], "")
 	}
 	return clientOption(func(c *clientConfig) { c.name = name })
+}
+
+// WithRoomWaiters limits how many transactions of one endpoint wait for room in a full store. Further ones fail at
+// once, as with [Tx.NoWait]. [Client.Publish], calls with a publish key and changes of maps count as transactions.
+// It suits a program that serves others, whose requests would otherwise pile up. By default there is no limit.
+func WithRoomWaiters(n int) Option {
+	return clientOption(func(c *clientConfig) { c.roomWaiters = int32(min(max(n, 0), 1<<30)) })
 }
 
 // WithLogger makes the client log new connections, lost connections and failed

@@ -176,17 +176,15 @@ func (p *Publisher) PublishBatch(ctx context.Context, ms []*message.Message) ([]
 	if err != nil {
 		return nil, err
 	}
-	return receiptsFrom(first, len(ms)), nil
+	return b.receipts(first.Store, len(ms)), nil
 }
 
-// receiptsFrom returns the receipts of a batch of n messages.
-func receiptsFrom(first Receipt, n int) []Receipt {
+// receipts returns the receipts of the n messages of a complete batch.
+func (b *batch) receipts(store string, n int) []Receipt {
 	receipts := make([]Receipt, n)
 	for i := range receipts {
-		receipts[i] = first
-		if first.ID != 0 {
-			receipts[i].ID += message.ID(i)
-		}
+		receipts[i] = b.receiptOf(i)
+		receipts[i].Store = store
 	}
 	return receipts
 }

@@ -27,6 +27,9 @@ type Receipt struct {
 	// Interested says that at least one durable wants some message of the batch. It is
 	// false if the endpoint confirms nothing, because then it is unknown.
 	Interested bool
+	// Unwanted says that the store has dropped this message, because no durable wants it. It is false if that
+	// is unknown. Servers of 0.3.0, and the repeat of a transaction, tell it only if nothing is Interested.
+	Unwanted bool
 	// Durability is that of the store's cluster.
 	Durability Durability
 }
@@ -101,6 +104,22 @@ type batch struct {
 	done    chan struct{}
 	receipt Receipt // of the first message; the others have the following ids
 	err     error
+
+	unwanted []byte // see PublishOutcome.Unwanted
+}
+
+// dropped reports whether the store has dropped message i. The batch is complete.
+func (b *batch) dropped(i int) bool {
+	return b.receipt.ID != 0 && (!b.receipt.Interested || i/8 < len(b.unwanted) && b.unwanted[i/8]&(1<<(i%8)) != 0)
+}
+
+// receiptOf returns the receipt of message i. The batch is complete.
+func (b *batch) receiptOf(i int) Receipt {
+	r := b.receipt
+	if r.ID != 0 {
+		r.ID, r.Unwanted = r.ID+message.ID(i), b.dropped(i)
+	}
+	return r
 }
 
 func newBatch() *batch { return &batch{done: make(chan struct{})} }
@@ -164,9 +183,21 @@ func (f Future) Wait(ctx context.Context) (Receipt, error) {
 	if b.err != nil {
 		return Receipt{}, b.err
 	}
-	r := b.receipt
-	if r.ID != 0 {
-		r.ID += message.ID(i)
+	return b.receiptOf(i), nil
+}
+
+// Unwanted returns how many messages of the batch of [Publisher.PublishBatchAsync] the store has dropped,
+// because no durable wants them. It is 0 until Wait can return a receipt.
+func (f Future) Unwanted() (n int) {
+	select {
+	case <-f.b.done:
+	default:
+		return 0
 	}
-	return r, nil
+	for i := range f.b.count {
+		if f.b.dropped(i) {
+			n++
+		}
+	}
+	return n
 }

@@ -40,7 +40,7 @@ func (p *Publisher) PublishOnce(ctx context.Context, key string, ms ...*message.
 	if err != nil {
 		return nil, err
 	}
-	return receiptsFrom(first, len(ms)), nil
+	return first.sent.receipts(first.Store, len(ms)), nil
 }
 
 // TxOnce begins a transaction under a publish key; see Publisher.PublishOnce. The key belongs to the store of

@@ -223,7 +223,7 @@ func (p *Publisher) outcome(l *publishLink, o *perdurepb.PublishOutcome) error {
 		l.measure(l.progress.Sub(b.left))
 		r := p.mu.receipt
 		r.Duplicate, r.Interested = o.Duplicate || o.Error != nil, o.Interested
-		r.ID, b.posts, b.stores = message.ID(o.FirstId), o.Posts, o.Stores
+		r.ID, b.posts, b.stores, b.unwanted = message.ID(o.FirstId), o.Posts, o.Stores, o.Unwanted
 		p.mu.missed += o.Missed
 		p.settle(b, r, nil)
 		p.recycle(b)

@@ -77,6 +77,7 @@ func (c *Client) shared(key sharedKey) *sharedPublisher {
 type sharedPublisher struct {
 	opening chan struct{} // its one place belongs to the caller that opens
 	current atomic.Pointer[Publisher]
+	waiters atomic.Int32 // transactions that wait for room; see WithRoomWaiters
 }
 
 func newSharedPublisher() *sharedPublisher { return &sharedPublisher{opening: make(chan struct{}, 1)} }

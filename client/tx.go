@@ -297,12 +297,18 @@ func (t *Tx) prepare(ctx context.Context) error {
 }
 
 func (t *Tx) receiptsOf(r transacted) []Receipt {
-	receipts := make([]Receipt, len(t.order))
+	receipts, before := make([]Receipt, len(t.order)), make([]int, len(t.into)+1) // the messages before each post
+	for _, at := range t.order {
+		before[at.post+1]++
+	}
+	for i := range t.into {
+		before[i+1] += before[i]
+	}
 	for i, at := range t.order {
 		route := t.routes[t.into[at.post].endpoint]
 		receipts[i] = Receipt{
 			Store: route.GetStore(), Confirmed: true, Durability: r.Durability,
-			Duplicate: r.Duplicate, Interested: r.Interested,
+			Duplicate: r.Duplicate, Interested: r.Interested, Unwanted: r.sent.dropped(before[at.post] + at.at),
 		}
 		if at.post < len(r.stores) { // the endpoint may lead elsewhere by now
 			receipts[i].Store = r.stores[at.post]
@@ -452,23 +458,24 @@ func (c *Client) forgetRoutes(endpoints []string) {
 // can continue one history, each from what it has read. Messages that this publisher has taken
 // before come first, and count.
 func (p *Publisher) PublishIfLast(ctx context.Context, last message.ID, m *message.Message) (Receipt, error) {
-	return p.publishIf(ctx, &perdurepb.Transaction{Conditions: []*perdurepb.Transaction_Condition{{Endpoint: p.endpoint, LastId: uint64(last)}}}, m)
+	r, err := p.publishIf(ctx, &perdurepb.Transaction{Conditions: []*perdurepb.Transaction_Condition{{Endpoint: p.endpoint, LastId: uint64(last)}}}, m)
+	return r.Receipt, err
 }
 
 // publishIf publishes a batch under the conditions or the publish key in head.
-func (p *Publisher) publishIf(ctx context.Context, head *perdurepb.Transaction, ms ...*message.Message) (Receipt, error) {
+func (p *Publisher) publishIf(ctx context.Context, head *perdurepb.Transaction, ms ...*message.Message) (transacted, error) {
 	if err := ctx.Err(); err != nil {
-		return Receipt{}, context.Cause(ctx)
+		return transacted{}, context.Cause(ctx)
 	}
 	b, err := p.encodeBatch(ms)
 	if err != nil {
-		return Receipt{}, err
+		return transacted{}, err
 	}
 	if p.cfg.nonpersistent {
-		return Receipt{}, refusal(ErrInvalidArgument, nil, "a condition or a publish key needs a message that is stored, and this publisher's are not")
+		return transacted{}, refusal(ErrInvalidArgument, nil, "a condition or a publish key needs a message that is stored, and this publisher's are not")
 	}
 	if !p.transactional() {
-		return Receipt{}, errNoTransactions
+		return transacted{}, errNoTransactions
 	}
 	head.Posts = []*perdurepb.Transaction_Post{{Endpoint: p.endpoint, BySubject: p.cfg.bySubject}}
 	t := transacting{c: p.c, endpoint: p.endpoint, through: p, keyed: head.PublishKey != nil}
@@ -480,7 +487,7 @@ func (p *Publisher) publishIf(ctx context.Context, head *perdurepb.Transaction, 
 		head.Checksum = checksumOf(p.endpoint, head, &all)
 	}
 	if t.data, err = encodeTransaction(head, [][]byte{b.data}); err != nil {
-		return Receipt{}, err
+		return transacted{}, err
 	}
 	for _, d := range b.delays {
 		t.delays = append(t.delays, delays{len(t.data) - len(b.data), len(t.data), 0, d.positions})
@@ -489,5 +496,5 @@ func (p *Publisher) publishIf(ctx context.Context, head *perdurepb.Transaction, 
 	if len(r.stores) > 0 {
 		r.Store = r.stores[0] // the endpoint may lead elsewhere by now
 	}
-	return r.Receipt, err
+	return r, err
 }

@@ -42,6 +42,7 @@ type transacted struct {
 	Receipt              // of the first message
 	posts   []message.ID // the first id of each batch
 	stores  []string     // the store of each batch; earlier servers name none
+	sent    *batch
 }
 
 func encodeTransaction(head *perdurepb.Transaction, batches [][]byte) ([]byte, error) {
@@ -86,7 +87,7 @@ func (t *transacting) wait(ctx context.Context) (transacted, error) {
 		t.tries = *retryFor(t.c.cfg.retry)
 	}
 	var from origin
-	for {
+	for waits := false; ; waits = true {
 		if t.sent == nil {
 			if err := t.send(ctx, from); err != nil {
 				return transacted{}, err
@@ -98,14 +99,24 @@ func (t *transacting) wait(ctx context.Context) (transacted, error) {
 			for i, id := range t.sent.posts {
 				ids[i] = message.ID(id)
 			}
-			return transacted{r, ids, t.sent.stores}, nil
+			return transacted{r, ids, t.sent.stores, t.sent}, nil
 		}
 		if errors.Is(err, ErrOutcomeUnknown) {
 			return transacted{}, err
 		}
 		from, t.sent = t.sent.origin, nil // it was refused
 		// The publisher has tried again after all other temporary errors.
-		if !errors.Is(err, ErrStoreFull) && !errors.Is(err, ErrOverloaded) || t.noWait || !t.tries.wait(ctx) {
+		if !errors.Is(err, ErrStoreFull) && !errors.Is(err, ErrOverloaded) || t.noWait {
+			return transacted{}, err
+		}
+		if most := t.c.cfg.roomWaiters; most > 0 && !waits {
+			waiters := &t.c.shared(sharedKey{endpoint: t.endpoint, transactions: true}).waiters
+			defer waiters.Add(-1) // it runs once
+			if waiters.Add(1) > most {
+				return transacted{}, err
+			}
+		}
+		if !t.tries.wait(ctx) {
 			return transacted{}, err
 		}
 	}

@@ -42,7 +42,11 @@ func (m *Machine) publish(c []byte, index uint64, offset uint32, how posting) Re
 // publishIn decides whether p is new, repeated or out of order in session x.
 func (m *Machine) publishIn(x *session, s *storeState, p publication, index uint64, offset uint32, how posting) Result {
 	if p.sequence <= x.last {
-		return x.repeated(p)
+		r := x.repeated(p)
+		if r.Interested && r.Count > 1 { // the session does not remember which messages were dropped
+			r.Unwanted = m.WouldDrop(s.id, p.batch)
+		}
+		return r
 	}
 	switch {
 	case p.attempt < x.attempt || p.attempt == x.attempt && x.closed:
@@ -157,6 +161,7 @@ func (m *Machine) accept(s *storeState, data []byte, entry uint64, offset uint32
 	if pairs == 0 {
 		return acceptance{result: r, sum: b.Sum()}
 	}
+	r.Unwanted = m.leftMarks(b.Count())
 	for _, d := range how.whole(s) {
 		m.gain(d, s.last(), func() uint64 { return d.pending.AddRange(first, n) })
 	}

@@ -144,6 +144,8 @@ type Result struct {
 	Posts   Posts  // Transact: the first id of each batch
 	Detail  string // what was wrong; empty when OK
 
+	Unwanted Marks // Publish, Transact: the dropped messages, if Interested says that others are wanted
+
 	positions string // Forward: see [Result.Positions]; a string, so that results can be compared
 }
 

@@ -158,6 +158,7 @@ func (m *Machine) carryOut(t *transaction, index uint64, offset uint32) (Result,
 		return r, nil
 	}
 	r, before := Result{Posts: noPosts}, 0
+	var dropped []byte
 	for i, p := range t.Posts {
 		how := m.posting(t, p)
 		how.decided, how.control, how.before, how.matched, how.pairs = true, true, before, t.matched, t.pairs
@@ -170,7 +171,13 @@ func (m *Machine) carryOut(t *transaction, index uint64, offset uint32) (Result,
 		} else {
 			r.Interested = r.Interested || a.result.Interested
 		}
+		if part := &a.result; len(t.Posts) > 1 && (!part.Interested || part.Unwanted != "") {
+			dropped = appendMarks(dropped, before, int(part.Count), func(i int) bool { return !part.Interested || part.Unwanted.Has(i) })
+		}
 		r.Posts, before = r.Posts.with(a.result.First), before+int(a.result.Count)
+	}
+	if r.Interested && dropped != nil {
+		r.Unwanted = Marks(dropped)
 	}
 	m.noteAliases(m.store(t.Resent.GetStore()), t.Resent.GetAliases()...)
 	for _, c := range t.Removes {
@@ -251,6 +258,10 @@ func (m *Machine) possible(t *transaction) Result {
 			}
 			if s.Strict && !d.wantsAll(at) {
 				return Result{Code: Conflict, Durable: s.Durable, Detail: fmt.Sprintf("not all messages from %v to %v are pending in durable %q", at.First, at.Last, d.name)}
+			}
+			if s.Strict && s.Why == 0 && m.rejected(d, at) {
+				detail := fmt.Sprintf("durable %q has given up a message from %v to %v after a rejection", d.name, at.First, at.Last)
+				return Result{Code: Conflict, Durable: s.Durable, Detail: detail}
 			}
 		}
 	}

@@ -68,6 +68,45 @@ func (m *Machine) leftOver(first message.ID, count int) leftOver {
 	return left
 }
 
+// Marks has a bit for each message of a command. It is a string so that results can be compared.
+type Marks string
+
+// Has reports whether the message at a position is marked.
+func (x Marks) Has(i int) bool { return i/8 < len(x) && x[i/8]&(1<<(i%8)) != 0 }
+
+// appendMarks marks those of n messages for which marked is true. The first of them has the position from.
+func appendMarks(x []byte, from, n int, marked func(int) bool) []byte {
+	for i := range n {
+		if at := from + i; marked(i) {
+			x = append(x, make([]byte, max(0, at/8+1-len(x)))...)
+			x[at/8] |= 1 << (at % 8)
+		}
+	}
+	return x
+}
+
+// leftMarks returns the unwanted ones of the n messages whose matches are in scratch.
+func (m *Machine) leftMarks(n int) Marks {
+	x := &m.scratch
+	if x.left.count == 0 {
+		return ""
+	}
+	marks := make([]byte, 0, n/8+1)
+	return Marks(appendMarks(marks, 0, n, func(i int) bool { return x.left.count == uint64(n) || x.wanted[i/64]&(1<<(i%64)) == 0 }))
+}
+
+// WouldDrop returns the messages of a batch that a store does not want now. It changes no state.
+func (m *Machine) WouldDrop(store uint64, batch []byte) Marks {
+	b, err := message.OpenBatch(batch)
+	s := m.store(store)
+	if err != nil || s == nil {
+		return ""
+	}
+	defer m.forgetMatches()
+	m.wants(s, b, s.last()+1, posting{})
+	return m.leftMarks(b.Count())
+}
+
 // refuseUnwanted returns why s refuses the batch whose matches are in scratch, or a result that is OK. A refusal clears scratch.
 func (m *Machine) refuseUnwanted(s *storeState, b message.Batch, how *posting) Result {
 	left := m.scratch.left

@@ -195,3 +195,14 @@ func BenchmarkLeftOver(b *testing.B) {
 		m.leftOver(1, 100)
 	}
 }
+
+// The result marks the dropped messages, also for a batch that comes again.
+func TestResultMarksDroppedMessages(t *testing.T) {
+	r, x := pickyRig(t, 0, false)
+	command := AppendPublish(nil, 1, x, 1, 1, keyBatch(t, 1, "a", "x", "c1", "c1", "b", "x", "a", "a", "x"))
+	for range 2 {
+		if got := r.want(OK, command).Unwanted; got != "\x22\x01" {
+			t.Errorf("the marks are %x", got)
+		}
+	}
+}

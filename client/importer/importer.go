@@ -21,6 +21,8 @@ type Options struct {
 	// Subject gives each message a subject, such as flights.{origin}.{destination}: see
 	// [portable.SubjectTemplate]. By default the messages stay as they are.
 	Subject string
+	// MustBeWanted ends the import at a batch with a message that no durable wants: see [client.MustBeWanted].
+	MustBeWanted bool
 
 	// Session is the name of the session file, which records the progress. By default
 	// Open uses the name of the input with ".import" appended, and New uses no file. Run
@@ -62,6 +64,7 @@ func (o *Options) complete(input string) error {
 type Outcome struct {
 	First, Last int            // lines of the input
 	Messages    int            // number of messages on these lines
+	Unwanted    int            // how many of them the store has dropped, because no durable wants them
 	Receipt     client.Receipt // of the first message; the others have the ids that follow
 	Err         error          // as client.Future returns it
 }

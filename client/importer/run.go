@@ -70,11 +70,17 @@ func (i *Import) openPublisher(ctx context.Context, c *client.Client, to *Target
 	if s.begun() {
 		head = s.head
 	}
-	p, err = c.Publisher(ctx, to.Endpoint, client.WithSession(s.client()), client.WithLineage(s.last().Lineage))
+	open := func(options ...client.PublisherOption) (*client.Publisher, error) {
+		if i.options.MustBeWanted {
+			options = append(options, client.MustBeWanted())
+		}
+		return c.Publisher(ctx, to.Endpoint, options...)
+	}
+	p, err = open(client.WithSession(s.client()), client.WithLineage(s.last().Lineage))
 	var gone error
 	if s.begun() && (errors.Is(err, client.ErrSessionUnknown) || errors.Is(err, client.ErrEpochChanged) || errors.Is(err, client.ErrNoSuchStore)) {
 		gone, head.Before = err, s.confirmed
-		p, err = c.Publisher(ctx, to.Endpoint, client.WithSession(client.Session{}))
+		p, err = open(client.WithSession(client.Session{}))
 	}
 	if err != nil {
 		return nil, head, err
@@ -97,7 +103,7 @@ func (i *Import) openPublisher(ctx context.Context, c *client.Client, to *Target
 		s.passLost()
 		if head.Before = s.stored; now.Last > 0 {
 			_ = p.Close(ctx)
-			if p, err = c.Publisher(ctx, to.Endpoint, client.WithSession(client.Session{})); err != nil {
+			if p, err = open(client.WithSession(client.Session{})); err != nil {
 				return nil, head, err
 			}
 			now = p.Session()
@@ -204,9 +210,15 @@ func (r *run) awaitOutcomes(ctx context.Context, sent <-chan sentBatch, stop con
 			r.report.Published += b.messages
 		case errors.Is(err, client.ErrOutcomeUnknown):
 			r.report.Unknown += b.messages
+		case errors.Is(err, client.ErrUnwanted): // the store counts the messages of the batch
+			err = fmt.Errorf("%s, lines %d to %d: %w", r.input.name, b.first, b.last, err)
+		}
+		o := Outcome{First: b.first, Last: b.last, Messages: b.messages, Receipt: receipt, Err: err}
+		if f, ok := b.Pending.(client.Future); ok && err == nil {
+			o.Unwanted = f.Unwanted()
 		}
 		if r.options.OnOutcome != nil {
-			r.options.OnOutcome(Outcome{First: b.first, Last: b.last, Messages: b.messages, Receipt: receipt, Err: err})
+			r.options.OnOutcome(o)
 		}
 		if err == nil && receipt.Confirmed && b.number > 0 {
 			line := sessionLine{Confirmed: b.number}

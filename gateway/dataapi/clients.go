@@ -64,6 +64,7 @@ func openClients(running context.Context, host *inproc.Host, address string) *cl
 // connect opens a client in the name of a user. It reaches other servers only through this one.
 func (p *clients) connect(who access.Principal, retry time.Duration) (*client.Client, error) {
 	return client.Connect(p.running, p.host.Address(), client.WithName(clientName), client.WithRetry(retry), client.WithProxy(client.ProxyAlways),
+		client.WithRoomWaiters(roomWaiters),
 		client.WithDialer(func(context.Context, string) (net.Conn, error) { return p.host.Dial(who), nil }))
 }
 

@@ -13,6 +13,9 @@ import (
 // A change of a store is a transaction: the cluster confirms it on every endpoint, and a refused one does not delay
 // those of other callers on the same stream. Only single messages without a key or a condition share batches.
 
+// roomWaiters bounds the requests of one shared client that wait for room at an endpoint. Further ones get STORE_FULL at once.
+const roomWaiters = 64
+
 // begin begins the transaction of a request, under its Idempotency-Key if it has one.
 func (c *call) begin() (*client.Tx, error) {
 	key, err := httpjson.IdempotencyKey(c.r)
@@ -67,7 +70,7 @@ func (c *call) publish(
 	}
 	if len(messages) == 1 && !c.Has("if_last") && !c.Flag("must_be_wanted") && c.r.Header["Idempotency-Key"] == nil {
 		r, err := alone(ctx, to, messages[0])
-		return published{[]string{httpjson.IDText(r.ID)}, r.Store, r.Confirmed, r.Interested, false}, err
+		return published{[]string{httpjson.IDText(r.ID)}, r.Store, r.Confirmed, r.Interested && !r.Unwanted, false}, err
 	}
 	tx, err := c.begin()
 	if err != nil {

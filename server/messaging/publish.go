@@ -512,7 +512,7 @@ func (p *published) outcome(o *perdurepb.PublishOutcome) {
 	r := &p.result
 	o.Sequence, o.Attempt, o.FirstId, o.Count = p.sequence, p.attempt, uint64(r.First), r.Count
 	o.Duplicate, o.Interested, o.Error, o.Posts, o.Stores = r.Duplicate, r.Interested, nil, nil, nil
-	o.Missed = p.missed
+	o.Missed, o.Unwanted = p.missed, []byte(r.Unwanted)
 	if r.Posts != "" {
 		o.Posts, o.Stores = postsOf(r.Posts), p.stores
 	}

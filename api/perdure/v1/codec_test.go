@@ -50,6 +50,7 @@ func responsesWithOneField() (all []proto.Message) {
 	set := func(m protoreflect.Message, f protoreflect.FieldDescriptor) {
 		one := map[protoreflect.Kind]any{
 			protoreflect.BoolKind: true, protoreflect.Uint32Kind: uint32(1), protoreflect.Uint64Kind: uint64(1), protoreflect.Int64Kind: int64(1),
+			protoreflect.BytesKind: []byte{1},
 		}[f.Kind()]
 		switch {
 		case f.IsList():

@@ -11,7 +11,7 @@ func (m *PublishResponse) appendPlain(b []byte) (_ []byte, ok bool) {
 		return nil, false
 	}
 	for _, o := range m.Outcomes {
-		if o == nil || o.Error != nil || len(o.Posts)+len(o.Stores)+len(o.unknownFields) > 0 || o.Missed != 0 {
+		if o == nil || o.Error != nil || len(o.Posts)+len(o.Stores)+len(o.Unwanted)+len(o.unknownFields) > 0 || o.Missed != 0 {
 			return nil, false
 		}
 		b = append(b, 2<<3|2, 0)

@@ -2210,6 +2210,7 @@ type PublishOutcome struct {
 	Posts         []uint64               `protobuf:"varint,8,rep,packed,name=posts,proto3" json:"posts,omitempty"`    // of a transaction: the first id of each batch
 	Missed        uint64                 `protobuf:"varint,9,opt,name=missed,proto3" json:"missed,omitempty"`         // of a batch that is not stored: deliveries that subscribers had no credit for
 	Stores        []string               `protobuf:"bytes,10,rep,name=stores,proto3" json:"stores,omitempty"`         // of a transaction: the store of each batch
+	Unwanted      []byte                 `protobuf:"bytes,11,opt,name=unwanted,proto3" json:"unwanted,omitempty"`     // if only a part is wanted: bit i%8 of byte i/8 says that the store has dropped message i
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2310,6 +2311,13 @@ func (x *PublishOutcome) GetMissed() uint64 {
 func (x *PublishOutcome) GetStores() []string {
 	if x != nil {
 		return x.Stores
+	}
+	return nil
+}
+
+func (x *PublishOutcome) GetUnwanted() []byte {
+	if x != nil {
+		return x.Unwanted
 	}
 	return nil
 }
@@ -18047,7 +18055,7 @@ const file_api_perdure_v1_perdure_proto_rawDesc = "" +
 	"byte_limit\x188 \x01(\x04R\tbyteLimit\"5\n" +
 	"\x04Fork\x12\x17\n" +
 	"\alast_id\x18\x01 \x01(\x04R\x06lastId\x12\x14\n" +
-	"\x05epoch\x18\x02 \x01(\rR\x05epoch\"\xa4\x02\n" +
+	"\x05epoch\x18\x02 \x01(\rR\x05epoch\"\xc0\x02\n" +
 	"\x0ePublishOutcome\x12\x1a\n" +
 	"\bsequence\x18\x01 \x01(\x04R\bsequence\x12\x18\n" +
 	"\aattempt\x18\x02 \x01(\rR\aattempt\x12\x19\n" +
@@ -18061,7 +18069,8 @@ const file_api_perdure_v1_perdure_proto_rawDesc = "" +
 	"\x05posts\x18\b \x03(\x04R\x05posts\x12\x16\n" +
 	"\x06missed\x18\t \x01(\x04R\x06missed\x12\x16\n" +
 	"\x06stores\x18\n" +
-	" \x03(\tR\x06stores\"\xf6\x01\n" +
+	" \x03(\tR\x06stores\x12\x1a\n" +
+	"\bunwanted\x18\v \x01(\fR\bunwanted\"\xf6\x01\n" +
 	"\x10SubscribeRequest\x12-\n" +
 	"\x04open\x18\x01 \x01(\v2\x19.perdure.v1.SubscribeOpenR\x04open\x12*\n" +
 	"\x06settle\x18\x02 \x01(\v2\x12.perdure.v1.SettleR\x06settle\x12*\n" +

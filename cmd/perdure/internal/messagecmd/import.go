@@ -57,6 +57,7 @@ func storeImportCommand(p *cli.Program) *cobra.Command {
 	cmd.Flags().StringVar(&o.Subject, "subject", "", subjectUsage)
 	cmd.Flags().StringVar(&o.Session, "session", "", "file that records the progress; FILE.import unless given, none for -")
 	cmd.Flags().BoolVar(&o.Again, "new-session", false, "continue under a new publisher session if the servers have forgotten the old one")
+	cmd.Flags().BoolVar(&o.MustBeWanted, "must-be-wanted", false, wantedUsage)
 	cli.Alias(cmd, "new-session", "again")
 	dryRun := cmd.Flags().Bool("dry-run", false, "only read the file, and show its columns and first message")
 	output := cli.OutputFlag(cmd)
@@ -118,7 +119,11 @@ func importFlags(cmd *cobra.Command) string {
 		if _, there := f.Annotations[cli.FromVariable]; there || f.Name == "new-session" || f.Name == "output" {
 			return
 		}
-		fmt.Fprintf(&b, " --%s %s", f.Name, cli.ShellQuote(f.Value.String()))
+		separator := " "
+		if f.NoOptDefVal != "" { // a switch would take its value for an argument
+			separator = "="
+		}
+		fmt.Fprintf(&b, " --%s%s%s", f.Name, separator, cli.ShellQuote(f.Value.String()))
 	})
 	return b.String()
 }

@@ -38,6 +38,7 @@ func (r *importing) run(ctx context.Context) error {
 	defer meter.End()
 	r.options.OnOutcome = func(o importer.Outcome) {
 		t.count(cli.LineRange{First: o.First, Last: o.Last}, o.Messages, o.Receipt, o.Err)
+		t.unwanted += o.Unwanted
 		meter.Update(func(s *cli.Step) { s.Done = uint64(o.Last) })
 	}
 	in, err := r.open()
@@ -148,6 +149,7 @@ func (r *importing) print(to *importer.Target, t *tally, report *importer.Report
 				"name it %[2]s:int64 or %[2]s:float64\n", name, usertext.Shown(name))
 		}
 	}
+	warnOfUnwanted(r.p, result.PubResult)
 	return err
 }
 

@@ -23,6 +23,8 @@ import (
 // and bytes.
 const pubWaiting = 64 << 10
 
+const wantedUsage = "fail at a message that no durable wants; otherwise the store drops it"
+
 // PubResult is the output of `pub -o json`.
 type PubResult struct {
 	Endpoint   string     `json:"endpoint"`
@@ -34,6 +36,7 @@ type PubResult struct {
 	FirstID    message.ID `json:"first_id"`
 	LastID     message.ID `json:"last_id"`
 	Interested bool       `json:"interested"`
+	Unwanted   int        `json:"unwanted,omitempty"`
 	Confirms   bool       `json:"confirms"` // false: publisher_mode noconfirm
 }
 
@@ -83,7 +86,7 @@ func PubCommand(p *cli.Program) *cobra.Command {
 	endpoint := cmd.Flags().String("endpoint", "", "with --subject: publish to this endpoint, whatever subjects it has")
 	after := cmd.Flags().StringArray("after", nil, "fail if the store has lost this message of an earlier run, which prints the value; may be repeated")
 	cli.Choices(cmd, "after") // only an earlier run knows the value
-	wanted := cmd.Flags().Bool("must-be-wanted", false, "fail at a message that no durable wants; otherwise the store drops it")
+	wanted := cmd.Flags().Bool("must-be-wanted", false, wantedUsage)
 	timing := timingFlags(cmd)
 	return conn.Run(func(cmd *cobra.Command, args []string) error {
 		to, bodies, err := pubArguments(p, cmd, args, *endpoint)
@@ -260,7 +263,16 @@ func printPublished(p *cli.Program, r PubResult, output cli.Format) error {
 	if r.Published > 0 && !r.Interested {
 		fmt.Fprintln(p.Stderr, "perdure: no durable wants the messages, so none was stored; subscribe first, as with: perdure sub "+cli.ShellQuote(cmp.Or(r.Endpoint, "ENDPOINT"))+" --durable NAME")
 	}
+	warnOfUnwanted(p, r)
 	return err
+}
+
+// warnOfUnwanted says that the store has dropped a part of the messages.
+func warnOfUnwanted(p *cli.Program, r PubResult) {
+	if r.Interested && r.Unwanted > 0 {
+		fmt.Fprintf(p.Stderr, "perdure: warning: no durable wants %s of the messages, so only the others were stored; "+
+			"--must-be-wanted makes that an error\n", cli.Grouped(r.Unwanted))
+	}
 }
 
 func idRange(r PubResult) string {

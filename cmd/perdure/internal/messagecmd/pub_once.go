@@ -17,6 +17,7 @@ type keyedBatch struct {
 	pub      *client.Publisher
 	key      string
 	messages []*message.Message
+	unwanted *int // Wait counts them
 }
 
 // Wait implements outcome.Pending.
@@ -25,12 +26,18 @@ func (b keyedBatch) Wait(ctx context.Context) (client.Receipt, error) {
 	if err != nil {
 		return client.Receipt{}, err
 	}
+	for _, r := range receipts {
+		if r.Unwanted {
+			*b.unwanted++
+		}
+	}
 	return receipts[0], nil
 }
 
 // pubOnce publishes the whole input as one batch under its publish key. A part of it would use up the key.
 func pubOnce(ctx context.Context, to *pubTarget, in *pubInput, timeout time.Duration) (*tally, error) {
-	batch, t := keyedBatch{key: in.publishKey}, new(tally)
+	t := new(tally)
+	batch := keyedBatch{key: in.publishKey, unwanted: &t.unwanted}
 	var sizes message.Builder // ends a long input early
 	sizes.SetMaxMessageSize(message.HardMaxMessageSize)
 	err := in.each(ctx, func(_ int, m *message.Message) error {

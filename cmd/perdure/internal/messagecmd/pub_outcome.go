@@ -56,6 +56,7 @@ type tally struct {
 	first, high message.ID
 	confirmedBy map[*client.Publisher]message.ID // the last id of each
 	interested  bool
+	unwanted    int
 	err         error // the first error
 }
 
@@ -65,6 +66,9 @@ func awaitOutcomes(ctx context.Context, way <-chan sent, timeout time.Duration, 
 	t := &tally{confirmedBy: map[*client.Publisher]message.ID{}}
 	outcome.Each(ctx, way, timeout, func(one sent, receipt client.Receipt, err error) {
 		t.count(cli.LineRange{First: one.line, Last: one.line}, 1, receipt, err)
+		if receipt.Unwanted {
+			t.unwanted++
+		}
 		if err == nil && receipt.ID != 0 {
 			t.confirmedBy[one.by] = receipt.ID
 		}
@@ -118,7 +122,7 @@ func (t *tally) published() int { return t.counts[confirmed] + t.counts[handed] 
 func (t *tally) result(endpoint string) PubResult {
 	return PubResult{
 		Endpoint: endpoint, Store: t.store, Published: t.published(), Confirmed: t.counts[confirmed],
-		Duplicates: t.duplicates, FirstID: t.first, LastID: t.high, Interested: t.interested, Confirms: t.counts[handed] == 0,
+		Duplicates: t.duplicates, FirstID: t.first, LastID: t.high, Interested: t.interested, Unwanted: t.unwanted, Confirms: t.counts[handed] == 0,
 	}
 }
 
