@@ -110,6 +110,7 @@ type Redriven struct {
 	Letters uint64 `json:"letters"` // that were moved
 	// Lost are letters that stay, because the durable that they come from does not exist any more,
 	// keeps only the newest message of each key, or is in another cluster. Name an endpoint to move them.
+	// With an endpoint, those letters stay that no durable of its store wants.
 	Lost []LostOrigin `json:"lost,omitempty"`
 }
 

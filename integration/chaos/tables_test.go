@@ -2,7 +2,7 @@ package chaos
 
 var workloads = []workload{
 	plain, pipeline, bank, registers, keyed, jobs, fenced, timed, history, values, requests, rows, steps, steady, sparse, purged,
-	leased, once, overHTTP, subjects, priorities, mesh, hub, packages,
+	leased, once, overHTTP, subjects, unwanted, priorities, mesh, hub, packages,
 }
 
 var faults = []fault{
@@ -51,6 +51,7 @@ var (
 var (
 	storeOrder       = promise("store-order")
 	matcherHolds     = promise("matcher")
+	dropIsTold       = promise("drop-is-told")
 	ackIsFinal       = promise("ack-is-final")
 	purgeIsFinal     = promise("purge-is-final")
 	exactlyOnce      = promise("exactly-once")

@@ -44,6 +44,7 @@ type letter struct {
 	id              message.ID
 	stamp           int64
 	store, durable  string // that it comes from
+	unwanted        bool   // by the store to which an operator sends it
 }
 
 // letterBox is a dead-letter store in which an operator looks for letters.
@@ -54,8 +55,8 @@ type letterBox struct {
 	matcher *message.Matcher
 	next    message.ID // 0: there are no more
 	until   message.ID
-	load    uint64   // the last load when the page was read
-	letters []letter // of the page
+	load    uint64    // the last load when the page was read
+	letters []*letter // of the page
 }
 
 // letterBox opens a store whose cluster this server leads.
@@ -149,7 +150,7 @@ func (b *letterBox) page(ctx context.Context, most int) error {
 					b.next = id
 					return nil
 				}
-				b.letters = append(b.letters, x)
+				b.letters = append(b.letters, &x)
 			}
 		}
 	}
@@ -254,7 +255,7 @@ func (x *letter) proto(content bool) (*perdurepb.DeadLetter, error) {
 }
 
 // take removes letters from the store, and does what else is in the transaction.
-func (b *letterBox) take(ctx context.Context, letters []letter, why uint32, t *statepb.Transact, batches ...[]byte) (done bool, err error) {
+func (b *letterBox) take(ctx context.Context, letters []*letter, why uint32, t *statepb.Transact, batches ...[]byte) (done bool, err error) {
 	if len(letters) == 0 {
 		return true, nil
 	}
@@ -271,8 +272,8 @@ func (b *letterBox) take(ctx context.Context, letters []letter, why uint32, t *s
 	if err != nil {
 		return false, err
 	}
-	if r.Code == store.Conflict {
-		return false, nil // another operator has taken some of them
+	if r.Code == store.Conflict || r.Code == store.Unwanted {
+		return false, nil // another operator has taken some of them, or has deleted the durable that wanted them
 	}
 	if r.Code != store.OK {
 		return false, fault.OfResult(r)
@@ -330,7 +331,7 @@ type redriving struct {
 	to      *catalog.StoreView // of the operator's endpoint; nil: back to their durables
 	posts   []*redriven
 	lost    map[[2]string]uint64
-	letters []letter // that go
+	letters []*letter // that go
 }
 
 // redriven are messages for one durable, or for all of a store.
@@ -375,7 +376,7 @@ func (adm *Admin) RedriveDeadLetters(ctx context.Context, m *perdurepb.RedriveDe
 	r := &perdurepb.RedriveDeadLettersResponse{Letters: n, NextId: uint64(b.next), UntilId: uint64(b.until)}
 	for from, letters := range d.lost {
 		lost := &perdurepb.LostOrigin{Store: from[0], Durable: from[1], Letters: letters}
-		if c, _ := adm.Realm.View().StoreNamed(from[0]); c != nil && c.ID != b.target.Cluster.ID { // a link has brought the letters
+		if c, _ := adm.Realm.View().StoreNamed(from[0]); c != nil && c.ID != b.target.Cluster.ID && d.to == nil { // a link has brought the letters
 			lost.Cluster = c.Name
 		}
 		r.Lost = append(r.Lost, lost)
@@ -394,19 +395,15 @@ func (d *redriving) page(ctx context.Context) (moved int, done bool, err error) 
 	}
 	d.posts, d.letters = nil, nil
 	lost := map[[2]string]uint64{}
-	for i := range d.box.letters {
-		x := &d.box.letters[i]
+	for i, x := range d.box.letters {
 		from := [2]string{x.store, x.durable}
-		if d.to != nil {
-			from = [2]string{}
-		}
 		at, ok := places[from]
-		if !ok {
+		if !ok || x.unwanted {
 			lost[from]++
 			continue
 		}
 		if err := d.post(at, x); errors.Is(err, message.ErrFull) {
-			d.box.next = x.id
+			d.box.next, d.box.letters = x.id, d.box.letters[:i]
 			break
 		} else if errors.Is(err, errNoRoom) && i > 0 { // the batch has the letter already, so begin again
 			d.box.next, d.box.letters = x.id, d.box.letters[:i]
@@ -417,9 +414,9 @@ func (d *redriving) page(ctx context.Context) (moved int, done bool, err error) 
 		} else if err != nil {
 			return 0, false, fault.Newf(perdurepb.Reason_REASON_INVALID_ARGUMENT, "letter %v cannot be sent: %v", x.id, err)
 		}
-		d.letters = append(d.letters, *x)
+		d.letters = append(d.letters, x)
 	}
-	t := &statepb.Transact{}
+	t := &statepb.Transact{MustBeWanted: d.to != nil}
 	var batches [][]byte
 	for _, p := range d.posts {
 		if f := d.box.target.ArrivingOther(ctx, p.store); f != nil {
@@ -428,6 +425,13 @@ func (d *redriving) page(ctx context.Context) (moved int, done bool, err error) 
 		batch := p.AppendTo(nil, message.Options{})
 		batches = append(batches, batch)
 		t.Posts = append(t.Posts, &statepb.Post{Store: p.store, Durable: p.durable, Bytes: uint32(len(batch))})
+	}
+	if d.to != nil && len(batches) > 0 {
+		if found, err := d.markUnwanted(ctx, batches[0]); err != nil {
+			return 0, false, err
+		} else if found {
+			return d.page(ctx)
+		}
 	}
 	if done, err := d.box.take(ctx, d.letters, 0, t, batches...); !done {
 		return 0, false, err
@@ -438,16 +442,29 @@ func (d *redriving) page(ctx context.Context) (moved int, done bool, err error) 
 	return len(d.letters), true, nil
 }
 
+// markUnwanted marks the letters that the store of the endpoint would drop, and reports whether there are any. batch has the letters that go.
+func (d *redriving) markUnwanted(ctx context.Context, batch []byte) (found bool, err error) {
+	var marks store.Marks
+	if err := d.box.target.Do(ctx, func(svc *service.Service) { marks = svc.WouldDrop(d.to.ID, batch) }); err != nil {
+		return false, err
+	}
+	for i, x := range d.letters {
+		x.unwanted = marks.Has(i)
+	}
+	return marks != "", nil
+}
+
 // places finds where the letters of the page go, by the names of their store and durable.
 func (d *redriving) places(ctx context.Context) (map[[2]string]place, error) {
 	places := map[[2]string]place{}
 	if d.to != nil {
-		places[[2]string{}] = place{store: d.to.ID}
+		for _, x := range d.box.letters {
+			places[[2]string{x.store, x.durable}] = place{store: d.to.ID}
+		}
 		return places, nil
 	}
 	return places, d.box.target.Do(ctx, func(svc *service.Service) {
-		for i := range d.box.letters {
-			x := &d.box.letters[i]
+		for _, x := range d.box.letters {
 			from := [2]string{x.store, x.durable}
 			if _, ok := places[from]; ok {
 				continue

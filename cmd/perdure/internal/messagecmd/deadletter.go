@@ -347,8 +347,9 @@ func redriveCommand(p *cli.Program) *cobra.Command {
 			"publishes them to an endpoint instead, which must lead to a store of the same cluster. Without ids and\n" +
 			"flags, it sends all letters that the store has.\n\n" +
 			"Each letter moves in one step, so the command may be repeated after an error. Letters whose durable\n" +
-			"does not exist any more, or is in another cluster, stay; then the exit status is 3. If a durable is at\n" +
-			"its message_limit or byte_limit, the command waits for room, up to --timeout.\n\n" + unknownIDsHelp,
+			"does not exist any more, or is in another cluster, stay. With --to, those stay that no durable wants.\n" +
+			"Then the exit status is 3. If a durable is at its message_limit or byte_limit, the command waits for\n" +
+			"room, up to --timeout.\n\n" + unknownIDsHelp,
 		Example: "  perdure deadletter redrive failed\n" +
 			"  perdure deadletter redrive failed 12 13\n" +
 			"  perdure deadletter redrive failed --durable old-billing --to orders",
@@ -398,13 +399,17 @@ func redrive(ctx context.Context, p *cli.Program, a *client.Admin, store string,
 			distant = append(distant, text+" in cluster "+usertext.Shown(l.Cluster))
 		}
 	}
+	if to != "" {
+		why := "these letters stay, because no durable at endpoint " + usertext.Shown(to) + " wants them; create one, or choose another endpoint"
+		return errors.Join(err, cli.Incomplete(why, lost))
+	}
 	return errors.Join(err,
 		cli.Incomplete("these letters stay, because their durable is in another cluster; redrive them from the dead-letter store there, or send them with --to ENDPOINT", distant),
 		cli.Incomplete("these letters stay, because their durable does not exist any more or takes no single messages; send them with --to ENDPOINT", lost))
 }
 
-// checkWanted is for letters that are published to an endpoint: its store deletes those that no durable wants. It
-// refuses if the store would keep none, and warns if it may not keep all.
+// checkWanted is for letters that are published to an endpoint. It refuses if the store would keep none, and warns
+// if it may not keep all: a server of 0.3.0 deletes the letters that no durable wants.
 func checkWanted(ctx context.Context, p *cli.Program, a *client.Admin, endpoint string) error {
 	r, err := definition(ctx, a)
 	if err != nil {
@@ -437,7 +442,8 @@ func checkWanted(ctx context.Context, p *cli.Program, a *client.Admin, endpoint 
 		return cli.Failuref("INVALID_ARGUMENT", "store %s has no durable and no retention, so it would delete the letters; nothing was sent. "+
 			"Create a durable first, or use perdure deadletter purge", e.Store)
 	}
-	fmt.Fprintf(p.Stderr, "perdure: warning: no durable of store %s wants every message; letters that none wants are deleted\n", cli.Cell(e.Store))
+	fmt.Fprintf(p.Stderr, "perdure: warning: no durable of store %s wants every message; "+
+		"letters that none wants stay, but a server of 0.3.0 or earlier deletes them\n", cli.Cell(e.Store))
 	return nil
 }
 

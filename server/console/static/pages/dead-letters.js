@@ -130,7 +130,8 @@ async function redrive(store, wanted) {
         title: `Redrove ${format.count(sent, 'dead letter')}`,
         body: () => banner('warning', 'Some letters stay',
           h('ul', lost.map(origin => h('li', `${format.count(origin.letters, 'letter')} from ${origin.durable} of ${origin.store}`))),
-          h('p', 'Their durable no longer exists, or keeps only the newest message of each key. Redrive them to an endpoint.')),
+          h('p', endpoint ? 'No durable at that endpoint wants them.'
+            : 'Their durable no longer exists, or keeps only the newest message of each key. Redrive them to an endpoint.')),
       };
     },
   });
