@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"github.com/perdure/perdure/cluster"
+	"github.com/perdure/perdure/durable/dispatch"
 	"github.com/perdure/perdure/message"
 	"github.com/perdure/perdure/store"
 )
@@ -24,14 +25,14 @@ const (
 
 // failing is what the leader knows of the failed messages of a durable, beside the dispatcher.
 type failing struct {
-	most    uint32     // failed deliveries of a message; the dispatcher has the same number
-	listed  bool       // in Service.failing
-	reasons reasons    // of rejected messages
-	errors  reasons    // of the last delivery of other failed messages
-	from    message.ID // what is below was tried in this round
-	due     int64      // Mono, of the next attempt
-	pause   int64      // the last one
-	why     string     // the messages are still here
+	most    uint32           // failed deliveries of a message; the dispatcher has the same number
+	listed  bool             // in Service.failing
+	reasons dispatch.Reasons // of rejected messages
+	errors  dispatch.Reasons // of the last delivery of other failed messages
+	from    message.ID       // what is below was tried in this round
+	due     int64            // Mono, of the next attempt
+	pause   int64            // the last one
+	why     string           // the messages are still here
 }
 
 // Reject ends deliveries: the messages are not delivered again.
@@ -60,7 +61,7 @@ type Failures struct {
 
 func (f *failing) reject(runs []Range, reason string) {
 	for _, r := range runs {
-		f.reasons.set(r, reason)
+		f.reasons.Set(r, reason)
 	}
 }
 
@@ -68,7 +69,7 @@ func (f *failing) reject(runs []Range, reason string) {
 func (t *durableDispatch) explain(n Nack, failed uint64) {
 	for _, r := range t.d.Parked(n.First, failed, nil) {
 		if r.First <= n.Last {
-			t.failing.errors.set(Range{First: r.First, Last: min(r.Last, n.Last)}, n.Reason)
+			t.failing.errors.Set(Range{First: r.First, Last: min(r.Last, n.Last)}, n.Reason)
 		}
 	}
 }
@@ -163,8 +164,8 @@ func (s *Service) failuresOf(t *durableDispatch, n uint64) Failures {
 			}
 			ended, _ := d.Counts(id)
 			x := Failure{ID: id, Failed: ended + r.Ended, Batch: b}
-			if x.Reason, x.Rejected = t.failing.reasons.of(id); !x.Rejected {
-				x.Reason, _ = t.failing.errors.of(id)
+			if x.Reason, x.Rejected = t.failing.reasons.Of(id); !x.Rejected {
+				x.Reason, _ = t.failing.errors.Of(id)
 			}
 			f.Messages = append(f.Messages, x)
 		}
@@ -176,8 +177,8 @@ func (s *Service) failuresOf(t *durableDispatch, n uint64) Failures {
 func (s *Service) Buried(durable uint64) {
 	if t := s.durables[durable]; t != nil {
 		t.failing.pause, t.failing.why = 0, ""
-		t.failing.reasons.sweep(t.source)
-		t.failing.errors.sweep(t.source)
+		t.failing.reasons.Sweep(t.source)
+		t.failing.errors.Sweep(t.source)
 	}
 }
 

@@ -100,7 +100,7 @@ func (s *Service) restoreLeases(t *durableDispatch) {
 	s.Machine.Leases(d, 0, ^message.ID(0), func(x store.Lease) {
 		if r := x.Range; x.ID == store.Rejected {
 			t.d.RestoreParked(r)
-			t.failing.reasons.set(r, "")
+			t.failing.reasons.Set(r, "")
 		} else {
 			t.d.Restore(x.ID, r)
 			inherited = append(inherited, r)
@@ -211,7 +211,7 @@ func (s *Service) settleLeased(t *durableDispatch, x *Receipts, now cluster.Now)
 		t.leasing.record(store.Lease{Range: x.Range, ID: x.Lease, For: time})
 	case perdurepb.LeaseSettlement_VERB_REJECT:
 		t.releases, _ = t.d.Reject(x.Lease, x.First, x.Last, t.releases)
-		t.failing.reasons.set(x.Range, x.Reason)
+		t.failing.reasons.Set(x.Range, x.Reason)
 		t.leasing.record(store.Lease{Range: x.Range, ID: store.Rejected})
 	}
 }

@@ -1,10 +1,9 @@
-package service
+package dispatch
 
 import (
 	"slices"
 	"sort"
 
-	"github.com/perdure/perdure/durable/dispatch"
 	"github.com/perdure/perdure/message"
 )
 
@@ -13,15 +12,15 @@ const (
 	reasonsRoom = 16 << 20
 	// reasonCost is what a run takes besides its text.
 	reasonCost = 32
-	// sweptPerCall is how many runs one call of sweep looks at, on average.
+	// sweptPerCall is how many runs one call of Sweep looks at, on average.
 	sweptPerCall = 1024
 )
 
-// reasons has a text for runs of failed messages. Neighbours with the same text are one run.
-type reasons struct {
+// Reasons has a text for runs of failed messages. Neighbours with the same text are one run.
+type Reasons struct {
 	runs  []reason // ascending and disjoint
 	bytes int      // of runs
-	calls int      // of sweep, since it last looked
+	calls int      // of Sweep, since it last looked
 }
 
 type reason struct {
@@ -30,20 +29,20 @@ type reason struct {
 }
 
 // from returns the position of the first run that does not end below id.
-func (r *reasons) from(id message.ID) int {
+func (r *Reasons) from(id message.ID) int {
 	return sort.Search(len(r.runs), func(i int) bool { return r.runs[i].Last >= id })
 }
 
-// of returns the text of a message, and reports whether the list has the message.
-func (r *reasons) of(id message.ID) (string, bool) {
+// Of returns the text of a message, and reports whether the list has the message.
+func (r *Reasons) Of(id message.ID) (string, bool) {
 	if i := r.from(id); i < len(r.runs) && r.runs[i].First <= id {
 		return r.runs[i].text, true
 	}
 	return "", false
 }
 
-// set gives messages a text, in place of an earlier one.
-func (r *reasons) set(run Range, text string) {
+// Set gives messages a text, in place of an earlier one.
+func (r *Reasons) Set(run Range, text string) {
 	if r.bytes >= reasonsRoom {
 		text = ""
 	}
@@ -72,8 +71,8 @@ func (r *reasons) set(run Range, text string) {
 	r.runs = slices.Replace(r.runs, i, j, with...)
 }
 
-// sweep forgets the runs without a pending message. It looks at a long list only now and then.
-func (r *reasons) sweep(src dispatch.Source) {
+// Sweep forgets the runs without a pending message. It looks at a long list only now and then.
+func (r *Reasons) Sweep(src Source) {
 	if r.calls++; r.calls*sweptPerCall < len(r.runs) {
 		return
 	}
