@@ -18,6 +18,7 @@ import (
 	"github.com/perdure/perdure/internal/loglevel"
 	"github.com/perdure/perdure/message"
 	"github.com/perdure/perdure/realm/catalog"
+	"github.com/perdure/perdure/server/internal/proxies"
 	"github.com/perdure/perdure/server/listeners"
 	"github.com/perdure/perdure/server/ops"
 	"github.com/perdure/perdure/server/spans"
@@ -61,6 +62,7 @@ type Config struct {
 	OpenAdminAPI    bool   `mapstructure:"open_admin_api"`
 	OpsHosts        string `mapstructure:"ops_hosts"`
 	HoldLevel       bool   `mapstructure:"hold_level"`
+	TrustedProxies  string `mapstructure:"trusted_proxies"`
 }
 
 // Flags declares the flags of Config on f.
@@ -77,6 +79,7 @@ func Flags(f *pflag.FlagSet) {
 	f.String("listen-http", "", "address for clients (HTTP data API), such as 127.0.0.1:7403; off unless given")
 	f.String("http-origins", "", "web pages that may use the data API: https://HOST,...")
 	f.String("ops-hosts", "", "further names of this server for HTTP without TLS: NAME,*.DOMAIN,...")
+	f.String("trusted-proxies", "", "proxies whose X-Forwarded-For or PROXY header names the caller: IP,NETWORK/BITS,...")
 	f.Bool("open-admin-api", false, "let anonymous users on other machines use the admin API and the console")
 	f.Bool("no-admin-api", false, "serve neither the admin API nor the console on --listen-ops, only probes and metrics")
 	f.String("advertise-client", "", "address that clients are told, where it differs from --listen-client")
@@ -182,6 +185,9 @@ func (c *Config) validate(source func(key string) string) []error {
 	}
 	if err := ops.ValidOrigins(c.HTTPOrigins); err != nil {
 		bad("http_origins", "%w", err)
+	}
+	if _, err := proxies.Parse(c.TrustedProxies); err != nil {
+		bad("trusted_proxies", "%w", err)
 	}
 	if err := validLogLevel(c.LogLevel); err != nil {
 		bad("log_level", "%w", err)

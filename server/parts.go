@@ -126,7 +126,7 @@ func (s *Server) build(ctx context.Context, network Network, core []CoreServer, 
 	tokens, _ := parseIssuerTokens(c.IssuerTokens) // the configuration is valid
 	if s.guard, err = guard.Open(guard.Options{
 		Process: pr, TLS: s.tls, Meter: s.meter, Realm: s.realm, AuditLog: cmp.Or(c.AuditLog, filepath.Join(c.Data, "audit.log")),
-		Issuers: access.IssuerFiles{CA: c.IssuerCA, Tokens: tokens}, Now: network.credentialsClock(),
+		Issuers: access.IssuerFiles{CA: c.IssuerCA, Tokens: tokens}, Now: network.credentialsClock(), Proxies: s.proxies,
 	}); err != nil {
 		return err
 	}
@@ -166,7 +166,8 @@ func (s *Server) build(ctx context.Context, network Network, core []CoreServer, 
 		Process: pr, Engines: s.engines, Seats: s.seats, Identity: s.id, Peers: s.peers, Realm: s.realm, Services: s.services,
 		Finder: s.finder, StartLoads: loads, Tracing: s.tracing, Transfer: s.transfer, Repair: s.repair,
 		Upkeep: upkeep.New(upkeep.Options{Process: pr, Realm: s.realm, Finder: s.finder}), WakeReconciler: wake, WakeReadOnly: wakeReadOnly,
-		AfterPass: func() { s.report.Health.Refresh(); s.mender.Noticed() }, Attend: h.Attend, WakeLinks: s.links.Wake, Elected: elected,
+		AfterPass: func() { s.report.NoteReach(); s.report.Health.Refresh(); s.mender.Noticed() },
+		Attend:    h.Attend, WakeLinks: s.links.Wake, Elected: elected,
 	})
 	s.host = inproc.New(pr, s.tls, s.guard, s.realm, s.relay, h.Refusals.Add)
 	s.history = history.New(history.Options{Peers: s.peers, Realm: s.realm, Services: s.services, Step: cmp.Or(network.tuned.step, history.Step)})

@@ -47,16 +47,19 @@ var probes = map[string]func(*Server) (problems []string){
 	"GET /readyz": func(s *Server) []string { return s.report.Unready() },
 }
 
-// serveData serves the data API on l. Its /readyz tells a load balancer only whether this server accepts requests,
-// because the server relays them to leaders that its own services do not concern.
+// serveData serves the data API on l. Its /readyz tells a load balancer only whether this server accepts requests
+// and reaches a cluster, because the server relays them to leaders that its own services do not concern.
 func (s *Server) serveData(network Network, l net.Listener) {
 	s.httpAddr, s.http = l.Addr().String(), ops.New(s.process, 0, s.config.opsHosts())
-	s.data = network.DataAPI(s.host, inproc.Web{Address: s.httpAddr, Origins: ops.GivenOrigins(s.config.HTTPOrigins), CheckHost: s.http.CheckHost})
+	s.http.Proxies = s.proxies
+	s.data = network.DataAPI(s.host, inproc.Web{
+		Address: s.httpAddr, Origins: ops.GivenOrigins(s.config.HTTPOrigins), CheckHost: s.http.CheckHost, Stranded: s.report.Stranded,
+	})
 	s.http.ServePrograms(s.clients.Beside(s.tls.Programs(l)), http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		var problems []string
 		switch r.URL.Path {
 		case "/readyz":
-			if err := cmp.Or(s.host.Stopping(), s.host.Forming()); err != nil {
+			if err := cmp.Or(s.host.Stopping(), s.host.Forming(), s.report.CutOff()); err != nil {
 				problems = append(problems, fault.Of(err).Text)
 			}
 		case "/livez":
@@ -71,7 +74,7 @@ func (s *Server) serveData(network Network, l net.Listener) {
 // mayScrape returns why a request may not read the metrics, or nil.
 func (g *Gateway) mayScrape(r *http.Request) error {
 	// Scrapers on other machines use names that the server cannot know.
-	if ops.FromThisMachine(r) {
+	if ops.OverLoopback(r) {
 		if err := g.CheckHost(r); err != nil {
 			return err
 		}

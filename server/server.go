@@ -24,6 +24,7 @@ import (
 	"github.com/perdure/perdure/server/fault"
 	"github.com/perdure/perdure/server/guard"
 	"github.com/perdure/perdure/server/inproc"
+	"github.com/perdure/perdure/server/internal/proxies"
 	"github.com/perdure/perdure/server/listeners"
 	"github.com/perdure/perdure/server/ops"
 	"github.com/perdure/perdure/server/process"
@@ -41,7 +42,8 @@ type Server struct {
 	UnimplementedMessagesServer perdurepb.UnimplementedMessagesServer
 	UnimplementedAdminServer    perdurepb.UnimplementedAdminServer
 
-	config Config
+	config  Config
+	proxies proxies.Trusted
 	parts
 
 	grpc                *grpc.Server
@@ -71,6 +73,10 @@ func OpenOn(ctx context.Context, network Network, config Config, logger *slog.Lo
 	if err != nil {
 		return nil, err
 	}
+	trusted, err := proxies.Parse(config.TrustedProxies)
+	if err != nil {
+		return nil, fmt.Errorf("trusted_proxies: %w", err)
+	}
 	if config.ListenHTTP != "" && network.DataAPI == nil {
 		return nil, errors.New("listen_http: this program has no data API; set Network.DataAPI, or leave the address out")
 	}
@@ -82,7 +88,7 @@ func OpenOn(ctx context.Context, network Network, config Config, logger *slog.Lo
 			return nil, err
 		}
 	}
-	s := &Server{config: config, done: make(chan struct{})}
+	s := &Server{config: config, proxies: trusted, done: make(chan struct{})}
 	if s.process, err = process.New(ctx, config.Name, logger, config.LogLevel); err != nil {
 		return nil, err
 	}
@@ -103,6 +109,10 @@ func OpenOn(ctx context.Context, network Network, config Config, logger *slog.Lo
 		ln, err := network.listen(l.addr)
 		if err != nil {
 			return nil, fmt.Errorf("%s: cannot listen on %s: %w; stop what uses the port, or choose another", l.key, l.addr, err)
+		}
+		if l.key != "listen_peer" {
+			_, most := listeners.MostConnections() // those that wait for their header use the reserved files
+			ln = trusted.Listen(ln, max(1, most/2), s.process.LimitLog(s.process.ClientLog))
 		}
 		open = append(open, ln)
 	}
@@ -140,6 +150,7 @@ func (s *Server) start(ctx context.Context, network Network, core []CoreServer, 
 	services = append(services, guard.Service{Desc: &healthpb.Health_ServiceDesc, Server: s.report.Health})
 	s.grpc = s.guard.ClientServer(s.tls.Clients(s.guard.Secured), s.relay.Carry, services)
 	s.ops = ops.New(pr, mostOperators, s.config.opsHosts())
+	s.ops.Proxies = s.proxies
 
 	for _, l := range []struct{ kind, listen, advertise string }{
 		{"client", s.clientAddr, s.config.AdvertiseClient}, {"peer", peerAddr, s.config.AdvertisePeer},

@@ -26,7 +26,7 @@ type caller struct {
 // Another one is its connection.
 func (c *call) caller() *caller {
 	header, kept := c.r.Header.Get(clientHeader), inproc.Kept(c.r)
-	if last, ok := kept.Load().(*caller); ok && last.header == header && last.user == c.who.Name {
+	if last, ok := kept.Load().(*caller); ok && last.header == header && last.user == c.who.Name && last.Address == c.r.RemoteAddr {
 		return last
 	}
 	instance, name, _ := strings.Cut(header, " ")

@@ -26,6 +26,9 @@ func (a *api) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	if err == nil {
 		err = a.checkPromotion(h, r)
 	}
+	if err == nil && (r.Method == http.MethodPost || r.Method == http.MethodPut || r.Method == http.MethodDelete) {
+		err = a.web.Stranded() // a read may allow staleness, and then needs no leader
+	}
 	switch given := r.URL.EscapedPath(); {
 	case err != nil:
 		a.refuse(w, httpjson.Describe(err))

@@ -21,8 +21,20 @@ const (
 
 var buffers = sync.Pool{New: func() any { return new([readAhead]byte) }}
 
-// Wrapper is a connection that can tell which socket its bytes pass unchanged.
-type Wrapper interface{ Socket() *net.TCPConn }
+// Wrapper is a connection that can tell which socket its bytes pass unchanged. It hands over the bytes that it has
+// read ahead, which must be few.
+type Wrapper interface {
+	Socket() (tcp *net.TCPConn, ahead []byte)
+}
+
+// Of returns the socket of a connection or a Wrapper, or nil. The caller reads ahead first.
+func Of(c net.Conn) (tcp *net.TCPConn, ahead []byte) {
+	if w, ok := c.(Wrapper); ok {
+		return w.Socket()
+	}
+	tcp, _ = c.(*net.TCPConn)
+	return tcp, nil
+}
 
 // Conn is a connection that one goroutine at a time reads. Any goroutine may write.
 type Conn struct {
@@ -50,9 +62,9 @@ type call struct {
 // New returns a Conn that takes the place of c.
 func New(c net.Conn) *Conn {
 	s := &Conn{Conn: c}
-	tcp, _ := c.(*net.TCPConn)
-	if w, ok := c.(Wrapper); ok {
-		tcp = w.Socket()
+	tcp, ahead := Of(c)
+	if len(ahead) > 0 {
+		s.w = copy(s.target(), ahead)
 	}
 	if tcp != nil && direct {
 		s.raw, _ = tcp.SyscallConn() // without it, Read waits with a buffer

@@ -36,7 +36,7 @@ func pair(t *testing.T) (client, server net.Conn) {
 
 type withSocket struct{ net.Conn }
 
-func (w withSocket) Socket() *net.TCPConn { return w.Conn.(*net.TCPConn) }
+func (w withSocket) Socket() (*net.TCPConn, []byte) { return Of(w.Conn) }
 
 // The reader returns what was sent, with and without its socket, and has no buffer while it waits.
 func TestReady(t *testing.T) {

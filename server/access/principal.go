@@ -13,6 +13,7 @@ import (
 
 	"github.com/perdure/perdure/internal/certs"
 	"github.com/perdure/perdure/realm"
+	"github.com/perdure/perdure/server/internal/proxies"
 )
 
 // Method is how a client has shown who it is.
@@ -90,6 +91,7 @@ func (p Principal) Shared(address string) Principal {
 type connection struct {
 	Principal
 	source  string // throttles attempts: the address without the port
+	proxy   string // the other end of the connection, if that has forwarded the call
 	private bool   // no one can listen on the way
 
 	nameless bool // the client has a certificate without a common name
@@ -105,6 +107,11 @@ func connectionOf(ctx context.Context) connection {
 		c.Address = remote.Addr.String()
 		c.source, c.private = sourceOf(c.Address)
 	}
+	if f, ok := proxies.Of(ctx); ok { // the caller's address says nothing about the way
+		c.Address, c.proxy = f.Caller, f.Proxy
+		c.source, _ = sourceOf(f.Caller)
+		_, c.private = sourceOf(f.Proxy)
+	}
 	if secured, ok := remote.AuthInfo.(credentials.TLSInfo); ok {
 		c.private = true
 		if name := certs.Name(secured.State); name != "" {
@@ -117,7 +124,7 @@ func connectionOf(ctx context.Context) connection {
 }
 
 // Private reports whether no one can read on the way what the client of a call and the server send to
-// each other: the connection uses TLS, or stays on this machine.
+// each other: the connection uses TLS, or stays on this machine. Behind a proxy, that is the proxy's connection.
 func Private(ctx context.Context) bool { return connectionOf(ctx).private }
 
 // sourceOf returns the part of an address that stands for one attacker, and whether it belongs to

@@ -42,11 +42,7 @@ func OnBehalf(ctx context.Context) (context.Context, error) {
 	if c == nil {
 		return nil, errUnguarded
 	}
-	client := ""
-	if p, ok := grpcpeer.FromContext(ctx); ok {
-		client = p.Addr.String()
-	}
-	return metadata.NewOutgoingContext(ctx, metadata.Pairs(relayedPrincipal, c.principal().String(), relayedClient, client)), nil
+	return metadata.NewOutgoingContext(ctx, metadata.Pairs(relayedPrincipal, c.principal().String(), relayedClient, addressOf(ctx))), nil
 }
 
 // fromServer reports whether another server makes a call of the trusting gRPC server for itself, and not for a client.

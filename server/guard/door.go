@@ -10,13 +10,17 @@ import (
 
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
 	"github.com/perdure/perdure/server/fault"
+	"github.com/perdure/perdure/server/internal/proxies"
 	"github.com/perdure/perdure/server/streaming"
 )
 
 // This file has what the server decides from the headers of a call, before it reads a request.
 
-// tap refuses a call whose headers are too large. gRPC's own limit is higher, because gRPC gives no reason.
+// tap finds the caller behind a trusted proxy. It refuses a call whose headers are too large. gRPC's own limit is higher, because gRPC gives no reason.
 func (gd *Guard) tap(ctx context.Context, info *tap.Info) (context.Context, error) {
+	if p, ok := grpcpeer.FromContext(ctx); ok && len(gd.Proxies) > 0 {
+		ctx = gd.Proxies.Mark(ctx, p.Addr.String(), p.LocalAddr, info.Header["x-forwarded-for"])
+	}
 	n := 0
 	for name, values := range info.Header {
 		for _, v := range values {
@@ -76,10 +80,12 @@ func (gd *Guard) Closed(ownDiagnosis bool) error {
 }
 
 // ownMachine reports whether the client of a call runs on the machine of this server: it connects from
-// a loopback address, or from the address to which it connects. A call that another server relays never does.
+// a loopback address, or from the address to which it connects. A call that another server relays never does,
+// nor one that a trusted proxy has forwarded.
 func ownMachine(ctx context.Context) bool {
 	p, ok := grpcpeer.FromContext(ctx)
-	if _, relayed := relayedBy(ctx); relayed || !ok {
+	_, forwarded := proxies.Of(ctx)
+	if _, relayed := relayedBy(ctx); relayed || forwarded || !ok {
 		return false
 	}
 	from, err := netip.ParseAddrPort(p.Addr.String())

@@ -18,6 +18,7 @@ import (
 	"github.com/perdure/perdure/server/access"
 	"github.com/perdure/perdure/server/audit"
 	"github.com/perdure/perdure/server/fault"
+	"github.com/perdure/perdure/server/internal/proxies"
 	"github.com/perdure/perdure/server/listeners"
 	"github.com/perdure/perdure/server/meter"
 	"github.com/perdure/perdure/server/process"
@@ -38,6 +39,7 @@ type Options struct {
 	Process *process.Process
 	TLS     *listeners.TLS
 	Meter   *meter.Meter
+	Proxies proxies.Trusted
 
 	Realm    Realm
 	AuditLog string // the path of the file

@@ -15,6 +15,7 @@ import (
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
 	"github.com/perdure/perdure/internal/eventlog"
 	"github.com/perdure/perdure/server/fault"
+	"github.com/perdure/perdure/server/internal/proxies"
 )
 
 // loggedCall is guardCall with a line for clients=debug.
@@ -62,6 +63,9 @@ func (gd *Guard) noteEnd(ctx context.Context, err error) {
 
 // addressOf returns the address of the client of a call.
 func addressOf(ctx context.Context) string {
+	if f, ok := proxies.Of(ctx); ok {
+		return f.Caller
+	}
 	if p, ok := grpcpeer.FromContext(ctx); ok && p.Addr != nil {
 		return p.Addr.String()
 	}

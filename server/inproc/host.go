@@ -49,6 +49,7 @@ type Web struct {
 	Address   string
 	Origins   []string                  // of the web pages that may send requests
 	CheckHost func(*http.Request) error // refuses a request that names a host which is not known as this server
+	Stranded  func() error              // fails while the server has reached no cluster for some seconds
 }
 
 // Gateway serves the requests of an HTTP listener.
@@ -138,7 +139,8 @@ const loginAge = time.Second
 // calls Identify on another goroutine: that call doubles a goroutine's stack, and a waiting request would keep it.
 func (h *Host) Login(r *http.Request, who *access.Principal) error {
 	note, authorization, secured := &ops.Notes(r).Login, r.Header["Authorization"], h.guard.Secured()
-	if last, ok := note.Load().(*login); ok && time.Since(last.at) < loginAge && last.secured == secured && slices.Equal(last.authorization, authorization) {
+	if last, ok := note.Load().(*login); ok && time.Since(last.at) < loginAge && last.secured == secured && slices.Equal(last.authorization, authorization) &&
+		last.who.Address == r.RemoteAddr { // a proxy sends the requests of many callers through one connection
 		if *who = last.who; h.Still(*who) == nil {
 			return h.guard.PermitUser(*who)
 		}

@@ -9,6 +9,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/perdure/perdure/internal/socket"
 	"github.com/perdure/perdure/server/secure"
 )
 
@@ -172,11 +173,8 @@ type boundedConn struct {
 	replaced bool // it is being closed to make room; guarded by listener.mu
 }
 
-// Socket returns the socket of the connection, or nil if its bytes come from elsewhere.
-func (c *boundedConn) Socket() *net.TCPConn {
-	tcp, _ := c.Conn.(*net.TCPConn)
-	return tcp
-}
+// Socket implements [socket.Wrapper].
+func (c *boundedConn) Socket() (tcp *net.TCPConn, ahead []byte) { return socket.Of(c.Conn) }
 
 // SetDeadline implements [net.Conn]. gRPC sets a deadline for the handshake, and clears
 // it when the handshake is over.

@@ -15,6 +15,7 @@ import (
 
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
 	"github.com/perdure/perdure/server/fault"
+	"github.com/perdure/perdure/server/internal/proxies"
 	"github.com/perdure/perdure/server/listeners"
 	"github.com/perdure/perdure/server/process"
 	"github.com/perdure/perdure/server/streaming"
@@ -35,7 +36,8 @@ const (
 
 // Listener serves the requests of operators, or of programs.
 type Listener struct {
-	Most int // connections
+	Most    int             // connections
+	Proxies proxies.Trusted // may name the caller of a request; set it before Serve
 
 	process  *process.Process
 	server   *http.Server
@@ -82,7 +84,7 @@ func (b *Listener) ServePrograms(l net.Listener, routes http.Handler) {
 func (b *Listener) serve(l net.Listener, name string) {
 	base, cancel := context.WithCancelCause(context.Background())
 	s, logger := b.server, b.process.Logger.With("listener", name)
-	b.cancel = cancel
+	b.cancel, s.Handler = cancel, b.findCallers(s.Handler)
 	s.MaxHeaderBytes, s.ReadHeaderTimeout, s.ReadTimeout = streaming.MaxHeaderList, streaming.ConnectionTimeout, transferTimeout
 	s.ErrorLog = slog.NewLogLogger(logger.Handler(), slog.LevelWarn)
 	s.BaseContext = func(net.Listener) context.Context { return base }
@@ -209,10 +211,4 @@ func TLSOf(r *http.Request) *tls.ConnectionState {
 		return listeners.TLSOf(c.Conn)
 	}
 	return nil
-}
-
-// FromThisMachine reports whether a request comes from a loopback address.
-func FromThisMachine(r *http.Request) bool {
-	host, _, _ := net.SplitHostPort(r.RemoteAddr) // without a host, it is not this machine
-	return listeners.Loopback(host)
 }

@@ -34,6 +34,12 @@ func (rep *Reporter) problems() (problems, pauses []string) {
 	if why := rep.Realm.Unready(); why != "" {
 		return []string{"realm: " + why}, nil
 	}
+	// A server outside the core, and a read replica, would not miss a leader.
+	if !rep.Realm.IsCore() && !rep.reachesRealm(rep.reached()) {
+		if err := rep.CutOff(); err != nil {
+			problems = append(problems, fault.Of(err).Text)
+		}
+	}
 	v := rep.Realm.View()
 	for i := range v.Clusters {
 		c := &v.Clusters[i]

@@ -3,6 +3,8 @@ package report
 import (
 	"net/http"
 	"sync"
+	"sync/atomic"
+	"time"
 
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
 	"github.com/perdure/perdure/server/datadir"
@@ -59,6 +61,7 @@ type Reporter struct {
 
 	eventsOver chan struct{} // closed when calls must not wait for events any more
 	probe      diskProbe
+	cutSince   atomic.Pointer[time.Time] // see NoteReach
 	scrapes    func() http.Handler
 }
 
