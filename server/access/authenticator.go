@@ -50,6 +50,8 @@ type Authenticator struct {
 	mu       sync.Mutex // of the fields below
 	throttle *throttle
 	proven   *recent[sum, proof]
+	shown    *recent[sum, shown]     // by connection and user
+	checks   map[pair]*check         // the newest one that has not ended
 	wrong    *recent[sum, struct{}]  // passwords that were refused, each with its source
 	renewed  *recent[sum, time.Time] // when the latest token or certificate of a login expires
 }
@@ -69,7 +71,7 @@ func NewAuthenticator(o Options) *Authenticator {
 	_, _ = rand.Read(key) // it never fails
 	return &Authenticator{
 		options: o, key: key, turns: newTurns(), issuers: issuers{logger: o.Logger, now: o.Now, client: o.Issuers.client()},
-		throttle: newThrottle(), proven: newRecent[sum, proof](remembered),
+		throttle: newThrottle(), proven: newRecent[sum, proof](remembered), shown: newRecent[sum, shown](remembered), checks: map[pair]*check{},
 		wrong: newRecent[sum, struct{}](remembered), renewed: newRecent[sum, time.Time](remembered),
 	}
 }

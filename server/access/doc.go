@@ -9,6 +9,6 @@
 // An attempt to log in costs the server some 20 ms, and must not let others wait. So few passwords
 // are checked at a time, failed attempts have to wait longer and longer, and a right password is
 // remembered for a while. So is a wrong one, which counts once however often a client repeats it.
-// Only keyed sums of them are kept. An attacker at one address does not lock
-// out users at other addresses.
+// Equal attempts at the same time share one check. Only keyed sums of them are kept. An attacker at one address
+// does not lock out users at other addresses.
 package access

@@ -44,15 +44,20 @@ func newThrottle() *throttle {
 	return &throttle{newRecent[pair, attempts](throttled), newRecent[string, attempts](throttled), newRecent[string, attempts](throttled)}
 }
 
-// wait returns how long an attempt must wait, or 0 if it may begin.
-func (t *throttle) wait(name, source string, now time.Time) time.Duration {
+// pause returns how long an attempt must wait, or 0.
+func (t *throttle) pause(name, source string, now time.Time) time.Duration {
 	p := t.pairs.get(pair{name, source})
 	pause := max(p.wait(now), t.sources.get(source).wait(now))
 	if p != nil && p.proven {
 		return pause
 	}
-	n := t.names.get(name)
-	if pause = max(pause, n.wait(now)); pause == 0 && n != nil && !n.stale(now) && n.failed >= freeSources {
+	return max(pause, t.names.get(name).wait(now))
+}
+
+// wait is pause for an attempt that begins if it gets 0. Call it once for each attempt.
+func (t *throttle) wait(name, source string, now time.Time) time.Duration {
+	pause, p, n := t.pause(name, source, now), t.pairs.get(pair{name, source}), t.names.get(name)
+	if pause == 0 && (p == nil || !p.proven) && n != nil && !n.stale(now) && n.failed >= freeSources {
 		n.next = now.Add(shortestPause) // this attempt takes the turn
 	}
 	return pause
@@ -75,6 +80,9 @@ func (t *throttle) fail(name, source string, now time.Time) {
 func (t *throttle) succeed(name, source string) {
 	*t.pairs.put(pair{name, source}) = attempts{proven: true}
 }
+
+// know is succeed for a remembered password. It forgives no failure, because a program may log in with each request.
+func (t *throttle) know(name, source string) { t.pairs.put(pair{name, source}).proven = true }
 
 func (a *attempts) wait(now time.Time) time.Duration {
 	if a == nil {

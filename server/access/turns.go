@@ -10,9 +10,10 @@ const (
 	// checksAtOnce is how many passwords are checked at the same time. Each takes 19 MiB and one
 	// processor. One source gets one of them, so an attacker does not stop others.
 	checksAtOnce = 2
-	// waitingChecks and waitingOfSource bound the attempts that wait for their turn.
-	waitingChecks   = 256
-	waitingOfSource = 64
+	// waitingChecks and waitingOfSource bound the attempts that wait for their turn. Equal ones count once.
+	// So many users of one address may log in at the same moment, which takes some 10 s.
+	waitingChecks   = 2048
+	waitingOfSource = 512
 )
 
 var errCrowded = errors.New("too many attempts to log in wait already")
