@@ -1,5 +1,4 @@
-import { noteTransaction } from "./consume.js";
-import { type CreatedJson, type CreateOptions, type Delivery, describe, Durable, printWarnings, receiptOf } from "./durable.js";
+import { type CreatedJson, type CreateOptions, type Delivery, describe, Durable, noteTransaction, printWarnings, receiptOf } from "./durable.js";
 import { KeyValueMap } from "./map.js";
 import { duration, encode, type MessageJson, Received, type Sendable, withJson } from "./message.js";
 import { type Published, type PublishedJson, Publisher, type PublishOptions } from "./publish.js";
@@ -21,6 +20,21 @@ export interface Transacted {
   ids: Record<string, bigint[]>;
   duplicate: boolean;
 }
+
+/** Remembers the paths of up to 256 names. */
+function cached(make: (name: string) => string): (name: string) => string {
+  const known = new Map<string, string>();
+  return (name) => {
+    let made = known.get(name);
+    if (made !== undefined) return made;
+    if (known.size === 256) known.clear();
+    known.set(name, (made = make(name)));
+    return made;
+  };
+}
+
+const endpointPath = cached((endpoint) => path(endpoint, "messages"));
+const subjectPath = cached((subject) => route("subjects", subject, "messages"));
 
 /** Talks to the servers of one realm. All durations are in milliseconds. */
 export class Client {
@@ -46,13 +60,13 @@ export class Client {
   /** Stores up to 1,000 messages, all or none. Concurrent calls may share a request: see `ClientOptions.join`. */
   async publish(endpoint: string, messages: Sendable | readonly Sendable[], options: PublishOptions = {}): Promise<Published> {
     checkOptions(options, "idempotencyKey", "delay", "ifLast", "mustBeWanted", "signal", "timeout");
-    return this.#publisher.publish(path(endpoint, "messages"), messages, options);
+    return await this.#publisher.publish(endpointPath(endpoint), messages, options);
   }
 
   /** Is `publish` to the endpoint that has a subject, such as "orders.eu.new". Each message gets that subject. */
   async publishTo(subject: string, messages: Sendable | readonly Sendable[], options: Omit<PublishOptions, "ifLast"> = {}): Promise<Published> {
     checkOptions(options, "idempotencyKey", "delay", "mustBeWanted", "signal", "timeout");
-    return this.#publisher.publish(route("subjects", subject, "messages"), messages, options);
+    return await this.#publisher.publish(subjectPath(subject), messages, options);
   }
 
   /** Is `Durable.create` at the endpoint that has all subjects of these patterns, such as "orders.*.new". */

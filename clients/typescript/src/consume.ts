@@ -66,6 +66,8 @@ export interface Source {
   receive(max: number, wait: number, ack: Delivery[]): Promise<Taken>;
   /** Returns "OK" or an error reason. */
   settle(action: Action, receipt: string, options?: SettleOptions, retryFor?: number): Promise<string>;
+  /** Lets a delivery write into these notes. */
+  follow(delivery: Delivery, notes: Notes): void;
 }
 
 interface Settlement {
@@ -73,8 +75,18 @@ interface Settlement {
   options?: SettleOptions;
 }
 
+/** What the program has done with a delivery. */
+export interface Notes {
+  /** The end of the lease that the handler has asked for. */
+  asked: number;
+  /** How the handler has tried to settle the message. */
+  intent: Settlement | undefined;
+  /** Resolves when the last transaction has ended that acknowledges the message. */
+  transaction: Promise<unknown> | undefined;
+}
+
 /** A message from its receive until its settlement. Times are those of performance.now. */
-interface Job {
+interface Job extends Notes {
   delivery: Delivery;
   received: number;
   /** The end of the lease, as far as consume knows. */
@@ -82,43 +94,17 @@ interface Job {
   renewAt: number;
   /** When the time of the handler is over, unless it has asked for more. */
   limit: number;
-  /** The end that the handler has asked for. */
-  asked: number;
   extending: boolean;
   /** Consume no longer keeps the lease. */
   dropped: boolean;
   /** It has reported that the message is lost. */
   told: boolean;
   /** The time of its handler is over. */
-  overdue?: boolean;
+  overdue: boolean;
   /** Consume has failed the delivery for that reason. */
-  failed?: boolean;
+  failed: boolean;
   state: "waiting" | "running" | "finished";
-  run?: Run;
-  /** How the handler has tried to settle the message. */
-  intent?: Settlement;
-  /** Resolves when the last transaction has ended that acknowledges the message. */
-  transaction?: Promise<unknown>;
-}
-
-const jobOf = new WeakMap<Delivery, Job>();
-
-/** Notes that the program begins to settle a message. If that fails, consume repeats it, and does not acknowledge instead. */
-export function noteIntent(delivery: Delivery, action: Action, { delay, reason }: SettleOptions): void {
-  const job = jobOf.get(delivery);
-  if (job && action !== "extend") job.intent = { action, options: { delay, reason } };
-}
-
-/** Notes that the program has extended a lease until this time. */
-export function noteExtension(delivery: Delivery, until: number): void {
-  const job = jobOf.get(delivery);
-  if (job) job.asked = until;
-}
-
-/** Notes that a transaction acknowledges a message. Its commit ends the lease before the program hears of it. */
-export function noteTransaction(delivery: Delivery, transaction: Promise<unknown>): void {
-  const job = jobOf.get(delivery);
-  if (job) job.transaction = transaction.catch(() => undefined);
+  run: Run | undefined;
 }
 
 const usedSignals = new WeakSet<AbortSignal>();
@@ -145,6 +131,8 @@ function watched(): object {
 class Run {
   readonly #controller: AbortController;
   readonly signal: AbortSignal;
+  readonly began = performance.now();
+  failure: { reason: string | undefined } | undefined;
   #lost = false;
 
   /** A signal costs more than the rest of a delivery. So a run takes that of an earlier one, if nothing has touched it. */
@@ -164,6 +152,8 @@ class Run {
     return this.#lost && (usedSignals.has(this.signal) || (takesSignal && !onNode));
   }
 }
+
+const deliveryOf = (job: Job) => job.delivery;
 
 function reasonOf(error: unknown): string | undefined {
   try {
@@ -192,6 +182,7 @@ export class Consumer {
   #waiting: Job[] = [];
   #running = 0; // handlers
   readonly #overdue = new Set<Run>(); // those of them whose time is over
+  #spare: Run | undefined; // no handler needs its signal any more
   readonly #acks: Job[] = []; // they wait for the next receive
   #acksSince = 0;
   #settling = 0; // messages in settle requests
@@ -213,7 +204,7 @@ export class Consumer {
   #finish: (() => void) | undefined;
 
   constructor(handler: BatchHandler, takesSignal: boolean, options: BatchOptions, source: Source) {
-    const { workers = 1, prefetch = 0, size = 1, wait = 2000, maxTime = Infinity } = options;
+    const { workers = 1, prefetch = 0, size = 1, wait = 2000, maxTime = Infinity, lease, signal, onError } = options;
     checkCount("workers", workers, 1);
     checkCount("prefetch", prefetch, 0);
     checkCount("size", size, 1);
@@ -221,7 +212,7 @@ export class Consumer {
     this.#handler = handler;
     this.#takesSignal = takesSignal;
     this.#source = source;
-    this.#options = { ...options, workers, prefetch, size, wait, maxTime };
+    this.#options = { workers, prefetch, size, wait, maxTime, lease, signal, onError };
   }
 
   async run(): Promise<void> {
@@ -305,12 +296,12 @@ export class Consumer {
     const wait = acks.length > 0 || this.#refusal ? 0 : this.#options.wait;
     this.#receiving = wait > 0 ? "waiting" : "briefly";
     try {
-      const taken = await this.#source.receive(max, wait, acks.map((job) => job.delivery));
+      const taken = await this.#source.receive(max, wait, acks.map(deliveryOf));
       this.#refusal = undefined;
       acks.forEach((job, i) => {
         this.#settled(job, "ack", taken.acked[i] ?? "OUTCOME_UNKNOWN");
       });
-      this.#accept(taken, wait);
+      if (taken.deliveries.length > 0) this.#accept(taken, wait);
     } catch (error) {
       for (const job of acks) void this.#settle(job, { action: "ack" });
       this.#receiveFailed(error);
@@ -329,7 +320,6 @@ export class Consumer {
   }
 
   #accept({ deliveries, ordered, ackTimeout, sent }: Taken, wait: number): void {
-    if (deliveries.length === 0) return;
     this.#ordered = ordered;
     const { lease: given = 0 } = this.#options;
     this.#ackTimeout = Math.max(ackTimeout, given);
@@ -351,9 +341,14 @@ export class Consumer {
         extending: false,
         dropped: false,
         told: false,
+        overdue: false,
+        failed: false,
         state: "waiting",
+        run: undefined,
+        intent: undefined,
+        transaction: undefined,
       };
-      jobOf.set(delivery, job);
+      this.#source.follow(delivery, job);
       this.#jobs.add(job);
       this.#waiting.push(job);
     }
@@ -396,38 +391,48 @@ export class Consumer {
   /** Is one worker, for as long as messages wait. */
   async #work(first: Job[]): Promise<void> {
     this.#running++;
-    let earlier: Run | undefined; // of a handler that declares no signal
     for (let batch: Job[] | undefined = first; batch; batch = this.#running <= this.#workers ? this.#nextBatch() : undefined) {
-      const [run, began] = [new Run(earlier), performance.now()];
-      if (!this.#takesSignal) earlier = run;
-      for (const job of batch) {
-        job.state = "running";
-        job.run = run;
-        job.limit = Math.min(job.limit, began + this.#options.maxTime);
-      }
-      this.#wake(); // for the new limits, and the room
-      let failure: { reason: string | undefined } | undefined;
+      const run = this.#begin(batch);
       try {
-        await this.#handler(batch.map((job) => job.delivery), run.signal);
+        await this.#handler(batch.map(deliveryOf), run.signal);
       } catch (error) {
         this.#report(error, batch[0]?.delivery);
-        failure = { reason: reasonOf(error) };
+        run.failure = { reason: reasonOf(error) };
       }
-      const now = performance.now();
-      this.#handlerTime = 0.75 * (this.#handlerTime ?? now - began) + 0.25 * (now - began);
-      this.#overdue.delete(run);
-      const gaveUp = run.mayHaveGivenUp(this.#takesSignal);
-      for (const job of batch) {
-        job.state = "finished";
-        if (job.delivery.settled || (job.failed && !job.intent && (failure || gaveUp))) this.#jobs.delete(job);
-        else if (job.intent) void this.#settle(job, job.intent);
-        else if (failure) void this.#settle(job, nack(job, failure.reason));
-        else if (gaveUp) void this.#settle(job, { action: "release" });
-        else if (this.#acks.push(job) === 1) this.#acksSince = now;
-      }
-      this.#wake();
+      this.#end(batch, run);
     }
     this.#running--;
+  }
+
+  #begin(batch: Job[]): Run {
+    const run = new Run(this.#spare);
+    this.#spare = undefined;
+    for (const job of batch) {
+      job.state = "running";
+      job.run = run;
+      job.limit = Math.min(job.limit, run.began + this.#options.maxTime);
+    }
+    this.#wake(); // for the new limits, and the room
+    return run;
+  }
+
+  #end(batch: Job[], run: Run): void {
+    const now = performance.now();
+    const { failure } = run;
+    const took = now - run.began;
+    this.#handlerTime = 0.75 * (this.#handlerTime ?? took) + 0.25 * took;
+    this.#overdue.delete(run);
+    if (!this.#takesSignal) this.#spare = run;
+    const gaveUp = run.mayHaveGivenUp(this.#takesSignal);
+    for (const job of batch) {
+      job.state = "finished";
+      if (job.delivery.settled || (job.failed && !job.intent && (failure || gaveUp))) this.#jobs.delete(job);
+      else if (job.intent) void this.#settle(job, job.intent);
+      else if (failure) void this.#settle(job, nack(job, failure.reason));
+      else if (gaveUp) void this.#settle(job, { action: "release" });
+      else if (this.#acks.push(job) === 1) this.#acksSince = now;
+    }
+    this.#wake();
   }
 
   // Settling

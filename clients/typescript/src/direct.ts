@@ -8,11 +8,19 @@ export interface Answer extends Pick<Response, "status" | "ok" | "text" | "body"
   headers: Pick<Headers, "get">;
 }
 
+/** The names of the headers are in lower case. */
 export interface Outgoing {
+  origin: string;
+  path: string;
   method: string;
-  headers: Headers;
+  headers: Record<string, string>;
   body: string | undefined;
-  signal: AbortSignal;
+}
+
+/** Ends a request early. */
+export interface Stopper {
+  /** Calls a function at the abort, or at once if that is past. A later function replaces it. */
+  onAbort(run: (reason: unknown) => void): void;
 }
 
 interface Bytes extends Uint8Array {
@@ -22,7 +30,7 @@ interface Bytes extends Uint8Array {
 /** The first version of undici's interface. */
 interface Dispatcher {
   dispatch(
-    request: { origin: string; path: string; method: string; headers: Record<string, string>; body: string | undefined },
+    request: Outgoing,
     handler: {
       onConnect(abort: (reason: unknown) => void): void;
       onHeaders(status: number, namesAndValues: Bytes[]): boolean;
@@ -36,50 +44,57 @@ interface Dispatcher {
 const host = globalThis as { Buffer?: { concat(chunks: Bytes[]): Bytes } } & Record<symbol, Dispatcher | undefined>;
 const dispatcherKey = Symbol.for("undici.globalDispatcher.1");
 
-const isNodesFetch = () => String(fetch).includes("internal/deps/undici");
+/** Remembers the last result of a test, because each publish asks. */
+function remembered<T>(test: (value: T) => boolean): (value: T) => boolean {
+  let last: { value: T; result: boolean } | undefined;
+  return (value) => {
+    if (!last || last.value !== value) last = { value, result: test(value) };
+    return last.result;
+  };
+}
+
+const isHostsFetch = remembered((given: unknown) => String(given).includes(onNode ? "internal/deps/undici" : "[native code]"));
+const isAgent = remembered((dispatcher: Dispatcher) => dispatcher.constructor.name.endsWith("Agent"));
 
 /** Reports whether the program has replaced the global fetch, or has put code of its own into the global dispatcher. */
 export function isIntercepted(): boolean {
-  if (!onNode) return !String(fetch).includes("[native code]");
-  const dispatcher = host[dispatcherKey];
-  if (!isNodesFetch()) return true;
-  if (!dispatcher) return false;
-  return !dispatcher.constructor.name.endsWith("Agent") || dispatcher.dispatch !== (Object.getPrototypeOf(dispatcher) as Dispatcher).dispatch;
+  if (!isHostsFetch(fetch)) return true;
+  const dispatcher = onNode ? host[dispatcherKey] : undefined;
+  return dispatcher !== undefined && (!isAgent(dispatcher) || dispatcher.dispatch !== (Object.getPrototypeOf(dispatcher) as Dispatcher).dispatch);
 }
 
 /** Sends a request, and reads the whole answer. Returns undefined on other hosts, and if the program has replaced fetch. */
-export function sendDirectly(url: string, { method, headers, body, signal }: Outgoing): Promise<Answer> | undefined {
-  const [dispatcher, { Buffer }] = [host[dispatcherKey], host];
-  if (!dispatcher || !Buffer || !isNodesFetch()) return undefined;
-  const pathAt = url.indexOf("/", "https://".length);
-  const usual: Record<string, string> = { "user-agent": "node", accept: "*/*" }; // fetch adds them, and some proxies demand them
-  const request = { origin: url.slice(0, pathAt), path: url.slice(pathAt), method, headers: usual, body };
-  headers.forEach((value, name) => (request.headers[name] = value));
+export function sendDirectly(request: Outgoing, stopper: Stopper): Promise<Answer> | undefined {
+  const dispatcher = host[dispatcherKey];
+  const { Buffer } = host;
+  if (!dispatcher || !Buffer || !onNode || !isHostsFetch(fetch)) return undefined;
+  // Fetch adds them, and some proxies demand them.
+  request.headers["user-agent"] = "node";
+  request.headers.accept = "*/*";
   return new Promise((resolve, reject) => {
     const chunks: Bytes[] = [];
-    let [status, head] = [0, [] as string[]];
-    let abort: ((reason: unknown) => void) | undefined;
+    let status = 0;
+    let head: string[] = [];
     const fail = (cause: unknown) => {
       reject(new TypeError("fetch failed", { cause }));
     };
     const get = (name: string) => head.find((_, i) => i % 2 === 1 && head[i - 1]?.toLowerCase() === name.toLowerCase()) ?? null;
-    signal.throwIfAborted();
-    signal.addEventListener("abort", () => {
-      fail(signal.reason);
-      abort?.(signal.reason);
-    });
+    stopper.onAbort(fail);
     dispatcher.dispatch(request, {
-      onConnect(end) {
-        abort = end;
-        if (signal.aborted) end(signal.reason);
+      onConnect(abort) {
+        stopper.onAbort((reason) => {
+          fail(reason);
+          abort(reason);
+        });
       },
       onHeaders(code, namesAndValues) {
-        [status, head] = [code, namesAndValues.map((bytes) => bytes.toString("latin1"))];
+        status = code;
+        head = namesAndValues.map((bytes) => bytes.toString("latin1"));
         return true;
       },
       onData: (chunk) => chunks.push(chunk) > 0,
       onComplete() {
-        const text = Buffer.concat(chunks).toString();
+        const text = (chunks.length === 1 && chunks[0] ? chunks[0] : Buffer.concat(chunks)).toString();
         resolve({ status, ok: status >= 200 && status < 300, headers: { get }, body: null, text: () => Promise.resolve(text) });
       },
       onError: fail,

@@ -1,15 +1,4 @@
-import {
-  type BatchHandler,
-  type BatchOptions,
-  type ConsumeOptions,
-  Consumer,
-  type Handler,
-  minLease,
-  noteExtension,
-  noteIntent,
-  settleError,
-  type Taken,
-} from "./consume.js";
+import { type BatchHandler, type BatchOptions, type ConsumeOptions, Consumer, type Handler, minLease, type Notes, settleError, type Taken } from "./consume.js";
 import { beginOf, boundsKey, Joiner, type Part } from "./join.js";
 import { duration, encode, encodeField, type Fields, type MessageJson, Received, type Sendable } from "./message.js";
 import { type Bounded, type Call, checkOptions, path, type Transport } from "./transport.js";
@@ -109,6 +98,28 @@ function judge(call: Call, results: string[]): string[] {
   return results.map((result) => (call.doubtful && result !== "OK" ? "OUTCOME_UNKNOWN" : result));
 }
 
+/** Only a delivery of consume has notes. A WeakMap would do, but it costs the garbage collector much more than a field. */
+let notesOf: (delivery: Delivery) => Notes | undefined;
+let follow: (delivery: Delivery, notes: Notes) => void;
+
+/** Notes that the program begins to settle a message. If that fails, consume repeats it, and does not acknowledge instead. */
+function noteIntent(delivery: Delivery, action: Action, { delay, reason }: SettleOptions): void {
+  const notes = notesOf(delivery);
+  if (notes && action !== "extend") notes.intent = { action, options: { delay, reason } };
+}
+
+/** Notes that the program has extended a lease until this time. */
+function noteExtension(delivery: Delivery, until: number): void {
+  const notes = notesOf(delivery);
+  if (notes) notes.asked = until;
+}
+
+/** Notes that a transaction acknowledges a message. Its commit ends the lease before the program hears of it. */
+export function noteTransaction(delivery: Delivery, transaction: Promise<unknown>): void {
+  const notes = notesOf(delivery);
+  if (notes) notes.transaction = transaction.catch(() => undefined);
+}
+
 /** A message under a lease. Settle it before the lease ends, or the durable delivers it again. */
 export class Delivery extends Received {
   readonly id: bigint;
@@ -124,6 +135,12 @@ export class Delivery extends Received {
   readonly #transport: Transport;
   readonly #durable: Durable;
   readonly #path: string;
+  #notes: Notes | undefined;
+
+  static {
+    notesOf = (delivery) => (#notes in delivery ? delivery.#notes : undefined); // JavaScript may give a copy
+    follow = (delivery, notes) => (delivery.#notes = notes);
+  }
 
   constructor(
     transport: Transport,
@@ -259,7 +276,7 @@ export class Durable {
   async consume(handler: Handler, options: ConsumeOptions = {}): Promise<void> {
     checkOptions(options, ...consumeOptions);
     checkHandler(handler);
-    return this.#consume(([delivery], lost) => delivery && handler(delivery, lost), handler.length > 1, options);
+    return this.#consume((batch, lost) => batch[0] && handler(batch[0], lost), handler.length > 1, options);
   }
 
   /** Is `consume` with a handler for several messages. Its return or exception counts for each message that it has not settled. */
@@ -275,6 +292,7 @@ export class Durable {
     return new Consumer(handler, takesSignal, options, {
       receive: (max, wait, ack) => this.#receive({ max, wait, lease }, ack, signal),
       settle: (action, receipt, how = {}, retryFor) => settleJoined(this.#transport, joiner, this.#path, action, receipt, { ...how, retryFor }),
+      follow,
     }).run();
   }
 

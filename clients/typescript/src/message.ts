@@ -44,9 +44,14 @@ interface Encoded {
 /** The Buffer of Node.js converts Base64 many times as fast as atob and btoa. */
 const NodeBuffer = (globalThis as { Buffer?: BufferClass }).Buffer;
 
+interface NodeBytes extends Uint8Array {
+  toString(encoding?: "base64"): string;
+}
+
 interface BufferClass {
+  isBuffer(bytes: Uint8Array): boolean;
   from(text: string, encoding: "base64"): Uint8Array;
-  from(buffer: ArrayBufferLike, offset: number, length: number): { toString(encoding: "base64"): string };
+  from(buffer: ArrayBufferLike, offset: number, length: number): NodeBytes;
 }
 
 const encoder = new TextEncoder();
@@ -163,6 +168,7 @@ export function duration(ms: number | undefined): string | undefined {
 
 export function toBase64(data: string | Uint8Array): string {
   const bytes = typeof data === "string" ? encoder.encode(data) : data;
+  if (NodeBuffer?.isBuffer(bytes)) return (bytes as NodeBytes).toString("base64");
   if (NodeBuffer) return NodeBuffer.from(bytes.buffer, bytes.byteOffset, bytes.length).toString("base64");
   let text = "";
   for (let i = 0; i < bytes.length; i += 8192) text += String.fromCharCode(...bytes.subarray(i, i + 8192));
@@ -180,6 +186,11 @@ const members = ["body", "json", "key", "fields", "headers", "ttl", "deliverAt"]
 /** Reports whether the members of an object are its content, unlike those of a Map, a promise or an ArrayBuffer. */
 export function isPlain(value: unknown): boolean {
   return Object.prototype.toString.call(value) === "[object Object]";
+}
+
+/** Returns the JSON of a message. Base64 needs no escapes, and JSON.stringify would look at each of its characters. */
+export function encodeJson(message: Sendable, idempotencyKey?: string): string {
+  return message instanceof Uint8Array ? `{"body_base64":"${toBase64(message)}"}` : JSON.stringify(encode(message, idempotencyKey));
 }
 
 export function encode(message: Sendable, idempotencyKey?: string): Encoded {

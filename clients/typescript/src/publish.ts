@@ -2,7 +2,7 @@
 
 import { type ErrorJson, fromJson, NotDoneError, OutcomeUnknownError, PerdureError } from "./errors.js";
 import { beginOf, boundsKey, Joiner, type Part } from "./join.js";
-import { duration, encode, type Sendable, withJson } from "./message.js";
+import { duration, encodeJson, type Sendable, withJson } from "./message.js";
 import { type Bounded, type Call, checkKey, type Transport } from "./transport.js";
 
 export interface PublishOptions extends Bounded {
@@ -31,8 +31,8 @@ export interface PublishedJson {
 
 /** One call. */
 interface Publish {
-  /** The body of its own request. */
-  body: string;
+  /** The JSON of its parameters, without the braces. */
+  members: string;
   chosenKey: string | undefined;
 }
 
@@ -43,6 +43,13 @@ interface PartJson extends Partial<ErrorJson> {
 
 /** Publishes go alone so long after a server or a proxy has not known the route that joins them. */
 const aloneTime = 60_000;
+
+/** Returns the further members of a publish, each after a comma. */
+function optionsJson({ delay, ifLast, mustBeWanted }: PublishOptions): string {
+  const last = ifLast?.toString();
+  const after = delay === undefined ? "" : `,"delay":"${duration(delay)}"`;
+  return after + (last === undefined ? "" : `,"if_last":${JSON.stringify(last)}`) + (mustBeWanted ? ',"must_be_wanted":true' : "");
+}
 
 function resultOf({ ids, interested, duplicate }: PublishedJson): Published {
   return withJson({ ids: ids.map(BigInt), interested, duplicate });
@@ -58,17 +65,20 @@ export class Publisher {
   }
 
   publish(path: string, messages: Sendable | readonly Sendable[], options: PublishOptions): Promise<Published> {
-    const { idempotencyKey, ifLast, mustBeWanted, delay, timeout, signal } = options;
-    const chosenKey = (idempotencyKey as string | number | null | undefined)?.toString(); // JavaScript may give others
-    const encoded = (Array.isArray(messages) ? (messages as Sendable[]) : [messages as Sendable]).map((m) => encode(m, chosenKey));
-    const body = JSON.stringify({ messages: encoded, delay: duration(delay), if_last: ifLast?.toString(), must_be_wanted: mustBeWanted ? true : undefined });
-    const { join = true, autoKeys = true } = this.#transport.options;
-    if (!join || !this.#transport.shares() || ifLast !== undefined || mustBeWanted || encoded.length === 0 || performance.now() < this.#aloneUntil) {
-      return this.#alone({ path, body, timeout, signal }, chosenKey);
-    }
+    const chosenKey = (options.idempotencyKey as string | number | null | undefined)?.toString(); // JavaScript may give others
+    const batch = Array.isArray(messages) ? (messages as Sendable[]) : undefined;
+    const list = batch ? batch.map((m) => encodeJson(m, chosenKey)).join(",") : encodeJson(messages as Sendable, chosenKey);
+    const members = `"messages":[${list}]${optionsJson(options)}`;
+    const { signal, timeout } = options;
+    if (batch?.length === 0 || !this.#joins(options)) return this.#alone({ path, body: `{${members}}`, timeout, signal }, chosenKey);
     if (chosenKey !== undefined) checkKey(chosenKey);
-    const lane = `${path} ${boundsKey(options)} ${autoKeys || chosenKey !== undefined ? "keyed" : ""}`;
-    return this.#joiner.add(lane, { body, chosenKey }, encoded.length, body.length, (parts) => this.#send(path, parts, { timeout, signal }));
+    const lane = path + boundsKey(options) + ((this.#transport.options.autoKeys ?? true) || chosenKey !== undefined ? "" : " unkeyed");
+    return this.#joiner.add(lane, { members, chosenKey }, batch?.length ?? 1, members.length, (parts) => this.#send(path, parts, { timeout, signal }));
+  }
+
+  #joins({ ifLast, mustBeWanted }: PublishOptions): boolean {
+    const { join = true } = this.#transport.options;
+    return join && ifLast === undefined && !mustBeWanted && this.#transport.shares() && performance.now() >= this.#aloneUntil;
   }
 
   async #alone(call: Omit<Call, "method">, key: string | undefined, isNew?: boolean): Promise<Published> {
@@ -76,19 +86,22 @@ export class Publisher {
   }
 
   async #send(path: string, parts: Part<Publish, Published>[], bounds: Bounded): Promise<void> {
-    const [first] = parts;
+    const first = parts[0];
     const began = beginOf(parts, bounds);
     if (first && parts.length === 1) {
-      first.resolve(await this.#alone({ ...bounds, path, body: first.input.body, began }, first.input.chosenKey));
+      first.resolve(await this.#alone({ ...bounds, path, body: `{${first.input.members}}`, began }, first.input.chosenKey));
       return;
     }
     const stem = this.#transport.newKey();
     const keys = parts.map(({ input }, i) => input.chosenKey ?? (stem && `${stem}.${i}`));
     const keyed = keys[0] !== undefined;
-    const entries = parts.map(({ input }, i) => (keyed ? `${input.body.slice(0, -1)},"idempotency_key":${JSON.stringify(keys[i])}}` : input.body));
-    const call: Call = { ...bounds, method: "POST", path: path.replace(/messages$/, "publishes"), expects: "results", repeat: keyed ? undefined : "unsafe" };
-    call.began = began;
-    call.body = `{"publishes":[${entries.join(",")}]}`;
+    // An automatic key needs no escapes.
+    const keyOf = ({ chosenKey }: Publish, i: number) => (chosenKey === undefined ? `"${keys[i]}"` : JSON.stringify(chosenKey));
+    const entries = parts.map(({ input }, i) => (keyed ? `{${input.members},"idempotency_key":${keyOf(input, i)}}` : `{${input.members}}`));
+    const { signal, timeout } = bounds;
+    const body = `{"publishes":[${entries.join(",")}]}`;
+    const call: Call = { method: "POST", path: path.replace(/messages$/, "publishes"), body, expects: "results", began, signal, timeout };
+    if (!keyed) call.repeat = "unsafe";
     let results: PartJson[] = [];
     let failure: PerdureError | undefined;
     try {
@@ -111,7 +124,7 @@ export class Publisher {
       const doubtful = call.doubtful === true || !(error instanceof NotDoneError);
       if (doubtful && (final || !keyed)) reject(unknownUnder(keys[i], error));
       else if (final) reject(error);
-      else resolve(this.#alone({ ...bounds, path, body: input.body, began: call.began, doubtful }, keys[i], input.chosenKey === undefined));
+      else resolve(this.#alone({ ...bounds, path, body: `{${input.members}}`, began: call.began, doubtful }, keys[i], input.chosenKey === undefined));
     });
   }
 }

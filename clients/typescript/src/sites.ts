@@ -3,16 +3,20 @@
 import type { Answer } from "./direct.js";
 
 /** Has the number of the newest promotion that its sender knows. Only realms with sites send it. */
-export const promotionHeader = "Perdure-Promotion";
+export const promotionHeader = "perdure-promotion";
 
 /** A client in use asks all servers for their numbers this often. */
 const surveyEvery = 2000;
 const surveyTimeout = 1000;
 
+export interface Follower {
+  abort(reason: unknown): void;
+}
+
 export class Sites {
   highest = 0;
   readonly #said: number[];
-  readonly #attempts = new Map<AbortController, number>(); // with their servers
+  readonly #attempts = new Map<Follower, number>(); // with their servers
   #sited: boolean | undefined; // not known before the first answer
   #surveyed = -Infinity;
 
@@ -39,7 +43,7 @@ export class Sites {
   }
 
   /** Aborts an attempt if its server turns out to lack a promotion. The caller calls the result when the attempt has ended. */
-  watch(server: number, attempt: AbortController): (() => void) | undefined {
+  watch(server: number, attempt: Follower): (() => void) | undefined {
     if (this.#said.length < 2 || this.#sited === false) return undefined;
     this.#attempts.set(attempt, server);
     if (this.#sited) void this.#survey();

@@ -1,11 +1,11 @@
 // Sends requests to the first server that answers, and decides which of them may be repeated.
 
-import { type Answer, isIntercepted, sendDirectly } from "./direct.js";
+import { type Answer, isIntercepted, type Outgoing, sendDirectly, type Stopper } from "./direct.js";
 import { type ErrorJson, foreignStatus, fromJson, markForeign, NotDoneError, OutcomeUnknownError, PerdureError } from "./errors.js";
 import { instance, onNode, programName } from "./host.js";
 import { duration, isPlain, toBase64 } from "./message.js";
 import { Places } from "./places.js";
-import { promotionHeader, Sites } from "./sites.js";
+import { type Follower, promotionHeader, Sites } from "./sites.js";
 
 /** A store remembers an idempotency key for 10 minutes. An attempt takes a third of the timeout, so the last one ends in time. */
 const maxTimeout = 300_000;
@@ -109,10 +109,6 @@ function checkTimeout(timeout: number): void {
   }
 }
 
-interface Follower {
-  abort(reason: unknown): void;
-}
-
 /** Has all that wait for each caller's signal. One listener serves them, so Node.js sees no leak in a burst. */
 const followers = new WeakMap<AbortSignal, Set<Follower>>();
 
@@ -142,16 +138,37 @@ export function sleep(ms: number, signal?: AbortSignal): Promise<void> {
 }
 
 /** Aborts one attempt when its time is over, or when the caller's signal aborts. */
-class Limit extends AbortController {
+class Limit implements Stopper {
   #timer: ReturnType<typeof setTimeout> | undefined;
+  #aborted: { reason: unknown } | undefined;
+  #listener: ((reason: unknown) => void) | undefined;
+  #controller: AbortController | undefined;
 
   /** Runs when the attempt has ended. */
   ended?: () => void;
 
   constructor(private readonly caller?: AbortSignal) {
-    super();
     if (caller?.aborted) this.abort(caller.reason);
     else if (caller) followersOf(caller).add(this);
+  }
+
+  /** A signal is costly in Node.js, so only those get one who need it. */
+  get signal(): AbortSignal {
+    this.#controller ??= new AbortController();
+    if (this.#aborted) this.#controller.abort(this.#aborted.reason);
+    return this.#controller.signal;
+  }
+
+  onAbort(run: (reason: unknown) => void): void {
+    if (this.#aborted) run(this.#aborted.reason);
+    else this.#listener = run;
+  }
+
+  abort(reason?: unknown): void {
+    if (this.#aborted) return;
+    this.#aborted = { reason };
+    this.#controller?.abort(reason);
+    this.#listener?.(reason);
   }
 
   /** Begins the time again; without an argument, it only stops the clock. */
@@ -306,7 +323,8 @@ export class Transport {
   }
 
   async #retry<T>(call: Call, read: (response: Answer, limit: Limit) => Promise<T>): Promise<T> {
-    const [timeout, servers] = [this.#timeoutOf(call), this.#urls.length];
+    const timeout = this.#timeoutOf(call);
+    const servers = this.#urls.length;
     const steady = call.began ?? performance.now();
     const wall = Date.now() - (performance.now() - steady);
     // The steady clock stands while the machine sleeps, and the wall clock can be set back.
@@ -343,30 +361,18 @@ export class Transport {
   async #attempt<T>(server: number, call: Call, attempt: Attempt, read: (response: Answer, limit: Limit) => Promise<T>): Promise<T> {
     const url = this.#urls[server] ?? "";
     call.answered = false;
-    const query = new URLSearchParams();
-    for (const [name, value] of Object.entries({ timeout: duration(attempt.patience * 0.8), ...call.query })) {
-      if (value) query.set(name, value);
-    }
-    const headers = new Headers(call.headers);
-    const body = typeof call.body === "object" ? JSON.stringify(call.body) : call.body;
-    if (body) headers.set("Content-Type", "application/json");
-    // Even 0 lets the server of a second realm refuse.
-    if (this.#sites.highest > 0 || this.#urls.length > 1) headers.set(promotionHeader, String(this.#sites.highest));
-    if (this.#identity !== undefined) headers.set("Perdure-Client", `${instance()} ${this.#identity}`);
-    // A balancer keeps a connection at its server. So a retry uses up its connection, and the next one can get another server.
-    if (attempt.again && onNode) headers.set("Connection", "close");
+    const request = this.#request(url, call, attempt);
     if (call.signal?.aborted) throw interrupted(call.signal);
     const limit = new Limit(call.signal);
     limit.allow(attempt.allowed);
     try {
-      const authorization = await this.#authorization(limit.signal);
-      if (authorization !== undefined) headers.set("Authorization", authorization);
+      const authorization = await this.#authorization(limit);
+      if (authorization !== undefined) request.headers.authorization = authorization;
       if (call.signal?.aborted) throw interrupted(call.signal);
       limit.ended = this.#sites.watch(server, limit);
       call.sent = performance.now();
-      const [target, init] = [`${url}${call.path}?${query.toString()}`, { method: call.method, headers, body, signal: limit.signal }];
-      const direct = this.options.fetch || call.stream ? undefined : sendDirectly(target, init);
-      const response = await (direct ?? (this.options.fetch ?? fetch)(target, { ...init, redirect: "manual" }));
+      const direct = this.options.fetch || call.stream ? undefined : sendDirectly(request, limit);
+      const response = await (direct ?? this.#fetch(request, limit.signal));
       this.#sites.note(server, response);
       if (response.status !== 200) throw refusal(url, response.status, await response.text());
       call.answered = true;
@@ -377,14 +383,33 @@ export class Transport {
     }
   }
 
-  async #authorization(over: AbortSignal): Promise<string | undefined> {
+  #request(url: string, call: Call, attempt: Attempt): Outgoing {
+    const headers: Record<string, string> = {};
+    if (call.headers) new Headers(call.headers).forEach((value, name) => (headers[name] = value)); // refuses what HTTP cannot carry
+    const body = typeof call.body === "object" ? JSON.stringify(call.body) : call.body;
+    if (body) headers["content-type"] = "application/json";
+    // Even 0 lets the server of a second realm refuse.
+    if (this.#sites.highest > 0 || this.#urls.length > 1) headers[promotionHeader] = String(this.#sites.highest);
+    if (this.#identity !== undefined) headers["perdure-client"] = `${instance()} ${this.#identity}`;
+    // A balancer keeps a connection at its server. So a retry uses up its connection, and the next one can get another server.
+    if (attempt.again && onNode) headers.connection = "close";
+    const pathAt = `${url}/`.indexOf("/", "https://".length);
+    const path = `${url.slice(pathAt)}${call.path}?${queryOf(attempt.patience * 0.8, call.query)}`;
+    return { origin: url.slice(0, pathAt), path, method: call.method, headers, body };
+  }
+
+  #fetch({ origin, path, method, headers, body }: Outgoing, signal: AbortSignal): Promise<Response> {
+    return (this.options.fetch ?? fetch)(origin + path, { method, headers: new Headers(headers), body, signal, redirect: "manual" });
+  }
+
+  async #authorization(limit: Limit): Promise<string | undefined> {
     const { user, password = "", token } = this.options;
     if (user !== undefined) return `Basic ${toBase64(`${user}:${password}`)}`;
     if (token === undefined) return undefined;
     if (typeof token === "string") return bearer(token);
     try {
       const late = new Promise<never>((_, reject) => {
-        over.addEventListener("abort", () => {
+        limit.onAbort(() => {
           reject(new Error("it has not returned in time"));
         });
       });
@@ -393,6 +418,15 @@ export class Transport {
       throw new NotDoneError("UNAUTHENTICATED", `the function that gives tokens has failed: ${String(error)}`, true, error);
     }
   }
+}
+
+function queryOf(timeout: number, others: Call["query"]): string {
+  if (!others) return `timeout=${duration(timeout)}`;
+  const query = new URLSearchParams();
+  for (const [name, value] of Object.entries({ timeout: duration(timeout), ...others })) {
+    if (value) query.set(name, value);
+  }
+  return query.toString();
 }
 
 function bearer(token: string): string {

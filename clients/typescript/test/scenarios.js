@@ -259,6 +259,22 @@ test("the client obeys a global dispatcher, and a replaced fetch", async (t) => 
   same((await client.publish(bills, "a")).ids, [0n]);
 });
 
+for (const connects of ["before", "after"]) {
+  test(`a signal ends a request whose connection comes ${connects} it`, async (t) => {
+    const [dispatcher, stop, ended] = [getGlobalDispatcher(), new AbortController(), []];
+    t.after(() => setGlobalDispatcher(dispatcher));
+    const dispatched = new Promise((resolve) => setGlobalDispatcher({ dispatch: (request, handler) => resolve({ request, handler: { ...handler } }) }));
+    const publishing = new Client("http://127.0.0.1:1/below/").publish("jobs", "a", { signal: stop.signal });
+    const { request, handler } = await dispatched;
+    const connect = () => handler.onConnect((reason) => ended.push(reason));
+    if (connects === "before") connect();
+    stop.abort("enough");
+    await rejects(publishing, { reason: "OUTCOME_UNKNOWN" });
+    if (connects === "after") connect();
+    same([request.origin, request.path, ended], ["http://127.0.0.1:1", "/below/v1/endpoints/jobs/messages?timeout=8000ms", ["enough"]]);
+  });
+}
+
 test("a retry leaves the connection to a bad server", async (t) => {
   // As behind a balancer, the first two connections lead to a server that is cut off.
   const sockets = [];

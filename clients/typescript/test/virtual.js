@@ -2,6 +2,7 @@
 
 import { deepEqual as same, match, ok, rejects } from "node:assert/strict";
 import { AsyncLocalStorage } from "node:async_hooks";
+import { Buffer } from "node:buffer";
 import { getEventListeners } from "node:events";
 import { answer, block, forever, modelled, refusal, sleep, unreachable } from "./model.js";
 
@@ -365,6 +366,26 @@ modelled("concurrent publishes share requests, and keep their ids", async ({ ser
   const results = await Promise.all(numbers(1500).map((n) => client.publish("jobs", n === "7" ? [n, n] : n)));
   same(results.map(({ ids }) => ids.map((id) => server.messages[id - 1n].body).join()), numbers(1500).with(7, "7,7"));
   same([sizes(server), server.messages.length], [[999, 501], 1501]);
+});
+
+modelled("publishers that call again at once stay in one request", async ({ server, client }) => {
+  const publisher = async (name) => {
+    for (const round of numbers(3)) await client.publish("jobs", name + round);
+  };
+  await Promise.all(numbers(50).map(publisher));
+  same(sizes(server), [50, 50, 50]);
+});
+
+modelled("a joined publish keeps its bytes, delay and key", async ({ server, client }) => {
+  const bytes = [0, 255, 1, 2];
+  await Promise.all([
+    client.publish("jobs", [new Uint8Array(bytes).subarray(1, 3), Buffer.from(bytes).subarray(1, 3)], { delay: 5, idempotencyKey: 'a "b" \\' }),
+    client.publish("jobs", '"', { idempotencyKey: 7 }),
+  ]);
+  same(server.requests[0].body.publishes, [
+    { messages: [{ body_base64: "/wE=" }, { body_base64: "/wE=" }], delay: "5ms", idempotency_key: 'a "b" \\' },
+    { messages: [{ body: '"' }], idempotency_key: "7" },
+  ]);
 });
 
 for (const hook of ["token", "fetch", "global fetch"]) {
