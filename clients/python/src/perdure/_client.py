@@ -54,12 +54,9 @@ class Calls:
         must_be_wanted: bool = False,
         timeout: float | None = None,
     ) -> Published:
-        options = given(delay=duration(delay), if_last=None if if_last is None else str(if_last))
-        options |= given(must_be_wanted=must_be_wanted or None)
-        to, keyed = path(endpoint, "messages"), idempotency_key is not None
-        return await publish(
-            self._transport, to, [encode(m, keyed) for m in messages], options, idempotency_key, timeout
-        )
+        last = None if if_last is None else str(if_last)
+        options = given(delay=duration(delay), if_last=last, must_be_wanted=must_be_wanted or None)
+        return await publish(self._transport, path(endpoint, "messages"), messages, options, idempotency_key, timeout)
 
     async def publish_to(
         self,
@@ -71,10 +68,8 @@ class Calls:
         timeout: float | None = None,
     ) -> Published:
         options = given(delay=duration(delay), must_be_wanted=must_be_wanted or None)
-        to, keyed = route("subjects", subject, "messages"), idempotency_key is not None
-        return await publish(
-            self._transport, to, [encode(m, keyed) for m in messages], options, idempotency_key, timeout
-        )
+        to = route("subjects", subject, "messages")
+        return await publish(self._transport, to, messages, options, idempotency_key, timeout)
 
     async def subscribe_to(
         self,

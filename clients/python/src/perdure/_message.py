@@ -134,6 +134,15 @@ def encode(message: Publishable, keyed: bool = False) -> Json:
     )
 
 
+def encode_text(message: Publishable, keyed: bool) -> bytes:
+    """Is encode, but returns the text. It spares a bare body the encoder, which costs much for each call."""
+    if type(message) is bytes:
+        return b'{"body_base64":"%s"}' % b64encode(message)
+    if type(message) is str:
+        return b'{"body":%s}' % dumps(message)
+    return dumps(encode(message, keyed))
+
+
 def _encode_again(m: Received, keyed: bool) -> Json:
     """Encodes a message that is passed on. What the program has not changed stays as the server has sent it."""
     # A packed letter keeps its mark, so the server refuses it. Without the mark it would be another message.

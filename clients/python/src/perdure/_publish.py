@@ -1,12 +1,13 @@
 """Publishes messages. Concurrent calls share a request, in which each has its own key, result and error."""
 
 import time
+from collections.abc import Sequence
 from copy import copy
 from dataclasses import dataclass
 
 from ._errors import NotDoneError, from_json, unknown
 from ._join import MAX_ITEM, Group
-from ._message import Json, dumps
+from ._message import Json, Publishable, dumps, encode_text
 from ._transport import Request, Transport, check_key, shortest_attempt
 
 ALONE_TIME = 60.0  # publishes go alone so long after a server or a proxy has not known the route that joins them
@@ -20,18 +21,28 @@ class Published:
 
 
 async def publish(
-    transport: Transport, to: str, messages: list[Json], options: Json, chosen: str | None, timeout: float | None
+    transport: Transport,
+    to: str,
+    messages: Sequence[Publishable],
+    options: Json,
+    chosen: str | None,
+    timeout: float | None,
 ) -> Published:
-    body, timeout, began = dumps({"messages": messages, **options}), transport.limit(timeout), time.monotonic()
+    listed = b",".join([encode_text(message, chosen is not None) for message in messages])
+    members = b'"messages":[%s]%s' % (listed, b"," + dumps(options)[1:-1] if options else b"")
+    timeout, began = transport.limit(timeout), time.monotonic()
     key, local = transport.new_key() if chosen is None else check_key(chosen), transport.local()
 
     def alone(doubtful: bool) -> Request:
-        return Request("POST", to, body, timeout=timeout, needs="ids", began=began, doubtful=doubtful)
+        return Request("POST", to, b"{%s}" % members, timeout=timeout, needs="ids", began=began, doubtful=doubtful)
 
-    joins = len(messages) == 1 and len(body) <= MAX_ITEM and options.keys() <= {"delay"}
+    joins = len(messages) == 1 and len(members) <= MAX_ITEM and (not options or options.keys() == {"delay"})
     if not (joins and transport.joins_publishes and transport.shares(timeout) and began >= local.alone_until):
         return _result(await transport.change(alone(False), key, chosen is None))
-    item = body if key is None else b'%s,"idempotency_key":%s}' % (body[:-1], dumps(key))
+    if key is None:
+        item = b"{%s}" % members
+    else:  # an automatic key needs no escapes
+        item = b'{%s,"idempotency_key":%s}' % (members, b'"%s"' % key.encode() if chosen is None else dumps(key))
     lone = False
 
     async def send(group: Group) -> None:
@@ -77,4 +88,4 @@ async def publish(
 
 
 def _result(answer: Json) -> Published:
-    return Published([int(i) for i in answer["ids"]], answer["interested"], answer["duplicate"])
+    return Published(list(map(int, answer["ids"])), answer["interested"], answer["duplicate"])

@@ -3,7 +3,7 @@
 import asyncio
 import socket
 import ssl
-from collections.abc import AsyncGenerator, Awaitable, Callable, Sequence
+from collections.abc import AsyncGenerator, Callable, Sequence
 from contextlib import AsyncExitStack, suppress
 from contextvars import ContextVar
 from http.client import HTTPResponse
@@ -23,19 +23,33 @@ _connected = ContextVar("connected", default=False)  # the attempt of this task 
 
 
 class Bell:
-    def __init__(self) -> None:
-        self._rung = asyncio.Event()
+    """Each joined call waits for one, and an asyncio.Event would cost it several times as much."""
+
+    __slots__ = ("_loop", "_rung", "_waiter")
+
+    def __init__(self, loop: asyncio.AbstractEventLoop) -> None:
+        self._loop, self._rung = loop, False
+        self._waiter: asyncio.Future[None] | None = None
 
     def ring(self) -> None:
-        self._rung.set()
+        self._rung = True
+        self._wake()
 
     async def wait(self, timeout: float | None = None) -> bool:
-        if timeout is None:
-            await self._rung.wait()
-        elif not await _within(timeout, self._rung.wait()):
-            return False
-        self._rung.clear()
-        return True
+        if not self._rung:
+            self._waiter = self._loop.create_future()
+            timer = None if timeout is None else self._loop.call_later(timeout, self._wake)
+            try:
+                await self._waiter
+            finally:
+                if timer:
+                    timer.cancel()
+        rung, self._rung = self._rung, False
+        return rung
+
+    def _wake(self) -> None:
+        if self._waiter and not self._waiter.done():
+            self._waiter.set_result(None)
 
 
 class Slots:
@@ -43,7 +57,12 @@ class Slots:
         self._free = asyncio.Semaphore(count)
 
     async def take(self, timeout: float) -> bool:
-        return await (_within(timeout, self._free.acquire()) if self._free.locked() else self._free.acquire())
+        if not self._free.locked():
+            return await self._free.acquire()
+        with suppress(TimeoutError):
+            async with asyncio.timeout(timeout):
+                return await self._free.acquire()
+        return False
 
     def give(self) -> None:
         self._free.release()
@@ -58,13 +77,6 @@ class Task:
 
     def cancel(self) -> None:
         self._task.cancel()
-
-
-async def _within(timeout: float, waiting: Awaitable[bool]) -> bool:
-    with suppress(TimeoutError):
-        async with asyncio.timeout(timeout):
-            return await waiting
-    return False
 
 
 class Resolver(aiohttp.ThreadedResolver):
@@ -162,7 +174,7 @@ class Tasks:
         self._tasks: set[asyncio.Task[None]] = set()  # the loop keeps only weak references
 
     def bell(self) -> Bell:
-        return Bell()
+        return Bell(self._loop)
 
     def slots(self, count: int) -> Slots:
         return Slots(count)

@@ -164,7 +164,7 @@ class Transport:
 
     def new_key(self) -> str | None:
         """Returns an automatic key. A busy store may evict it, and then tells that from its time."""
-        return f"perdure-auto:{time.time() * 1000:.0f}:{os.urandom(16).hex()}" if self._auto_keys else None
+        return f"perdure-auto:{int(time.time() * 1000)}:{os.urandom(16).hex()}" if self._auto_keys else None
 
     async def change(self, request: Request, key: str | None, new: bool = False) -> Json:
         """Sends a request under an idempotency key. Without one, it does not repeat a doubtful attempt.
