@@ -53,7 +53,7 @@ type child interface {
 func Connect(ctx context.Context, addrs string, opts ...Option) (*Client, error) {
 	c := &Client{
 		cfg: clientConfig{
-			retry: RetryForever, connectTimeout: connectTimeout, log: slog.New(slog.DiscardHandler),
+			retry: RetryForever, connectTimeout: connectTimeout, streamWindow: streamWindow, log: slog.New(slog.DiscardHandler),
 		},
 		process: rand.Uint64() | 1,
 		done:    make(chan struct{}),

@@ -44,6 +44,7 @@ type clientConfig struct {
 	retry          time.Duration
 	connectTimeout time.Duration
 	log            *slog.Logger
+	streamWindow   int32
 	dialer         func(context.Context, string) (net.Conn, error)
 	tls            *tls.Config                 // nil: none
 	tlsSource      func() (*tls.Config, error) // of each connection; nil: tls stays
@@ -182,6 +183,12 @@ func WithConnectTimeout(d time.Duration) Option {
 // It gets an address that was given to Connect or that a server named.
 func WithDialer(dial func(ctx context.Context, address string) (net.Conn, error)) Option {
 	return clientOption(func(c *clientConfig) { c.dialer = dial })
+}
+
+// WithStreamWindow is for gateways with many slow callers. It sets how many bytes a server may send on one stream before the
+// program reads them. The default is 4 MiB, and the least is 64 KiB.
+func WithStreamWindow(bytes int) Option {
+	return clientOption(func(c *clientConfig) { c.streamWindow = int32(min(max(bytes, 64<<10), connWindow)) })
 }
 
 // WithTLS connects with TLS. The certificates of servers must be valid for the addresses that

@@ -152,7 +152,7 @@ func (r *router) dialOptions() []grpc.DialOption {
 		grpc.WithNoProxy(),
 		grpc.WithDisableRetry(), // a stream is resumed above it, batches are not kept twice
 		grpc.WithIdleTimeout(0),
-		grpc.WithStaticStreamWindowSize(streamWindow),
+		grpc.WithStaticStreamWindowSize(r.cfg.streamWindow),
 		grpc.WithStaticConnWindowSize(connWindow),
 		grpc.WithReadBufferSize(0),          // socket.Conn reads ahead
 		grpc.WithWriteBufferSize(128 << 10), // a batch of usual size in one system call

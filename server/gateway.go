@@ -12,6 +12,7 @@ import (
 	"github.com/perdure/perdure/server/access"
 	"github.com/perdure/perdure/server/fault"
 	"github.com/perdure/perdure/server/history"
+	"github.com/perdure/perdure/server/meter"
 	"github.com/perdure/perdure/server/ops"
 )
 
@@ -29,8 +30,11 @@ func (g *Gateway) Address() string { return g.s.host.Address() }
 // StateDir returns the directory of saved states.
 func (g *Gateway) StateDir() string { return g.s.config.stateDir() }
 
-// Connections returns how many connections the operators' listener accepts.
-func (g *Gateway) Connections() int { return g.s.ops.Most }
+// Meter returns the meter that admits the requests.
+func (g *Gateway) Meter() *meter.Meter { return g.s.meter }
+
+// Metered returns the request whose answer w writes.
+func (g *Gateway) Metered(w http.ResponseWriter) *meter.Request { return ops.Metered(w) }
 
 // Secured reports whether the realm definition has the section security.
 func (g *Gateway) Secured() bool { return g.s.guard.Secured() }

@@ -26,6 +26,7 @@ import (
 	"github.com/perdure/perdure/server/inproc"
 	"github.com/perdure/perdure/server/internal/proxies"
 	"github.com/perdure/perdure/server/listeners"
+	"github.com/perdure/perdure/server/meter"
 	"github.com/perdure/perdure/server/ops"
 	"github.com/perdure/perdure/server/process"
 )
@@ -149,8 +150,9 @@ func (s *Server) start(ctx context.Context, network Network, core []CoreServer, 
 	services := s.relay.Offer(guard.Service{Desc: &perdurepb.Messages_ServiceDesc, Server: s.rpcs}, guard.Service{Desc: &perdurepb.Admin_ServiceDesc, Server: s.rpcs})
 	services = append(services, guard.Service{Desc: &healthpb.Health_ServiceDesc, Server: s.report.Health})
 	s.grpc = s.guard.ClientServer(s.tls.Clients(s.guard.Secured), s.relay.Carry, services)
-	s.ops = ops.New(pr, mostOperators, s.config.opsHosts())
+	s.ops = ops.New(pr, s.meter, mostOperators, s.config.opsHosts())
 	s.ops.Proxies = s.proxies
+	s.meter.SetPlaces(meter.Administers, int64(min(meter.MostAdministering, max(1, mostOperators/2)))) // probes need connections too
 
 	for _, l := range []struct{ kind, listen, advertise string }{
 		{"client", s.clientAddr, s.config.AdvertiseClient}, {"peer", peerAddr, s.config.AdvertisePeer},

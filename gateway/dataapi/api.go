@@ -20,7 +20,7 @@ type api struct {
 	clients  *clients
 	document func() (json.RawMessage, error) // OpenAPI
 
-	working, waiting, memory *room
+	sizes sizes
 
 	tallies []tally // as routes
 	strays  tally   // of the requests that reach no route
@@ -35,7 +35,6 @@ type api struct {
 func Open(host *inproc.Host, web inproc.Web) inproc.Gateway {
 	a := &api{
 		host: host, web: web, mux: http.NewServeMux(), document: sync.OnceValues(describe), tallies: make([]tally, len(routes)),
-		working: newRoom(maxWorking, maxWorking/2), waiting: newRoom(maxWaiting, maxWaiting), memory: newRoom(maxMemory, maxMemory/2),
 	}
 	a.running, a.stop = context.WithCancelCause(context.Background())
 	a.clients = openClients(a.running, host, web.Address)

@@ -1,7 +1,6 @@
 package dataapi
 
 import (
-	"io"
 	"mime"
 
 	"github.com/perdure/perdure/gateway/httpjson"
@@ -40,7 +39,14 @@ func (c *call) readBody() (_ httpjson.Given, err error) {
 	if err != nil && !httpjson.BeginsLikeObject(body) { // a typing error must not lead the caller to store the whole request
 		return nil, c.orBytes(err)
 	}
-	return given, err
+	if err != nil {
+		return nil, err
+	}
+	weight, err := given.Weigh()
+	if err != nil {
+		return nil, err
+	}
+	return given, c.hold(weight)
 }
 
 // orBytes adds to the refusal of a body how the route takes bytes, if it does.
@@ -54,32 +60,7 @@ func (c *call) orBytes(err error) error {
 
 // readAll returns a body of at most so many bytes, and counts its memory.
 func (c *call) readAll(most int64) ([]byte, error) {
-	r := c.r
-	if r.ContentLength < 0 {
-		r = r.WithContext(r.Context()) // net/http must still see its own body
-		r.Body = &countedBody{ReadCloser: r.Body, c: c}
-	} else if r.ContentLength <= most {
-		if err := c.hold(r.ContentLength - freeBytes); err != nil {
-			return nil, err
-		}
-	}
-	body, err := httpjson.ReadBody(c.w, r, most)
-	c.read = err == nil
+	body, err := httpjson.ReadBody(c.held, c.r, most)
+	c.read, c.needs = err == nil, int64(cap(body))
 	return body, err
-}
-
-// countedBody is a body of unknown length.
-type countedBody struct {
-	io.ReadCloser
-	c    *call
-	read int64
-}
-
-func (b *countedBody) Read(p []byte) (int, error) {
-	n, err := b.ReadCloser.Read(p)
-	b.read += int64(n)
-	if full := b.c.hold(b.read - freeBytes - b.c.held); full != nil {
-		return n, full
-	}
-	return n, err
 }

@@ -3,7 +3,6 @@ package dataapi
 import (
 	"cmp"
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"net/http"
@@ -20,6 +19,8 @@ import (
 	"github.com/perdure/perdure/realm"
 	"github.com/perdure/perdure/server/access"
 	"github.com/perdure/perdure/server/fault"
+	"github.com/perdure/perdure/server/inproc"
+	"github.com/perdure/perdure/server/meter"
 )
 
 // call is one request.
@@ -36,9 +37,18 @@ type call struct {
 	client   *sharedClient  // acts in the name of who; nil for an audited route
 	own      *client.Client // of an audited route
 
+	held     *meter.Request
+	kind     meter.Kind              // of its place
+	store    string                  // in whose share it counts
+	usage    usage                   // of client
+	end      context.CancelCauseFunc // of a request that waits
+	noWait   error                   // why a receive may not wait
+	needs    int64                   // bytes that it keeps until its end
+	wanted   int64                   // bytes in all that it has asked for last
+	fetching bool                    // see fetch
+
 	read   bool            // the body was read
 	raw    []byte          // a body that is not JSON; nil if it is
-	held   int64           // of the API's memory
 	buffer *recycle.Buffer // of the answer, or nil
 	unsent func()          // if it is set, finish calls it when the answer does not reach the caller
 }
@@ -50,7 +60,7 @@ type (
 )
 
 func (a *api) serve(route *route, tally *tally, w http.ResponseWriter, r *http.Request) {
-	c := &call{api: a, route: route, tally: tally, began: time.Now(), w: w, r: r, endpoint: pathName(r, "endpoint")}
+	c := &call{api: a, route: route, tally: tally, began: time.Now(), w: w, r: r, held: inproc.Metered(w), endpoint: pathName(r, "endpoint")}
 	if route.open {
 		c.finish(route.serve(r.Context(), c))
 		return
@@ -64,25 +74,22 @@ func (a *api) serve(route *route, tally *tally, w http.ResponseWriter, r *http.R
 		return
 	}
 	defer a.requests.Done()
-	place, weight, what := a.working, int64(1), "in progress"
-	if route.waits > 0 {
-		place, weight, what = a.waiting, route.waits, "that wait"
+	ctx := r.Context()
+	if route.waits {
+		ctx, c.end = context.WithCancelCause(ctx)
 	}
-	if !place.take(r.Context(), c.who.Name, weight, 0) {
-		c.finish(nil, httpjson.Failuref("OVERLOADED", "the server has too many requests %s; try again soon, or ask another server", what))
-		return
-	}
-	defer c.leave(place, weight)
-	c.finish(c.run())
+	defer c.leave()
+	c.finish(c.run(ctx))
 }
 
-// leave gives back what a request has taken. The answer needs it until the caller has read it.
-func (c *call) leave(place *room, weight int64) {
+// leave gives back what a request has taken. The listener does that for its place and its memory.
+func (c *call) leave() {
 	if c.client != nil {
-		c.api.clients.put(c.client)
+		c.api.clients.put(c.client, c.usage)
 	}
-	c.api.memory.give(c.who.Name, c.held)
-	place.give(c.who.Name, weight)
+	if c.end != nil {
+		c.end(nil)
+	}
 }
 
 // admit decides from the headers whether the server reads the request.
@@ -101,6 +108,11 @@ func (c *call) admit() error {
 	}
 	if err := c.checkNames(); err != nil {
 		return err
+	}
+	if c.publishesAnywhere() {
+		if err := host.PermitSomewhere(c.who, realm.MayPublish); err != nil {
+			return c.refused(err)
+		}
 	}
 	for _, p := range c.route.needs {
 		if err := c.permit(p, c.endpoint); err != nil {
@@ -127,18 +139,6 @@ func (c *call) refused(err error) error {
 	return err
 }
 
-// hold counts memory of the request, until its end. One request never counts more than a user may have.
-func (c *call) hold(n int64) error {
-	if n = min(n, c.api.memory.share-c.held); n <= 0 {
-		return nil
-	}
-	if !c.api.memory.take(c.r.Context(), c.who.Name, n, memoryPatience) {
-		return httpjson.Failuref("OVERLOADED", "the server holds too many large requests and answers; try again soon, or ask another server")
-	}
-	c.held += n
-	return nil
-}
-
 func (c *call) timeout() time.Duration {
 	return httpjson.ValueOr(c.Params, "timeout", httpjson.DefaultTimeout)
 }
@@ -156,27 +156,31 @@ func (c *call) survive(err *error) {
 	}
 }
 
-func (c *call) run() (_ any, err error) {
+func (c *call) run(ctx context.Context) (_ any, err error) {
 	defer c.survive(&err)
+	if err := c.enterFirst(); err != nil {
+		return nil, err
+	}
 	if err := c.readParams(); err != nil {
 		return nil, err
 	}
 	if c.route.audited {
 		return c.runAudited()
 	}
-	if c.client, err = c.api.clients.get(c.who, c.timeout()); err != nil {
+	if err := c.enterAgain(); err != nil {
 		return nil, err
 	}
-	if c.route.waits == 0 {
-		ctx, cancel := c.bounded(c.r.Context(), 0)
+	if !c.route.waits {
+		ctx, cancel := c.bounded(ctx, 0)
 		defer cancel()
+		if c.r.Method == http.MethodGet || c.r.Method == http.MethodHead {
+			return c.fetch(ctx)
+		}
 		return c.route.serve(ctx, c)
 	}
 	// The guard ends the streams of a user who loses a permission or a password, but it does not know this caller's expiry.
-	ctx, cancel := context.WithCancelCause(c.r.Context())
-	defer cancel(nil)
-	defer c.api.host.OnExpiry(c.who, cancel)()
-	defer context.AfterFunc(c.api.running, func() { cancel(context.Cause(c.api.running)) })()
+	defer c.api.host.OnExpiry(c.who, c.end)()
+	defer context.AfterFunc(c.api.running, func() { c.end(context.Cause(c.api.running)) })()
 	return c.route.serve(ctx, c)
 }
 
@@ -185,7 +189,7 @@ func (c *call) runAudited() (any, error) {
 	if err := c.hold(workBytes); err != nil {
 		return nil, err
 	}
-	own, err := c.api.clients.connect(c.who, c.timeout())
+	own, err := c.api.clients.connect(c.who, c.timeout(), false)
 	if err != nil {
 		return nil, err
 	}
@@ -270,12 +274,12 @@ func (c *call) finish(answer any, err error) {
 	}
 }
 
+// encode returns the JSON of an answer. From then on, the request counts that instead of what it was built from.
 func (c *call) encode(answer any) (body []byte, err error) {
-	if text, ok := answer.(encoded); ok {
-		return text, nil
+	body, ready := answer.(encoded)
+	if !ready {
+		body, err = httpjson.Marshal(answer)
 	}
-	if body, err = json.Marshal(answer); err == nil && c.r.Method == http.MethodGet {
-		err = c.hold(int64(len(body)) - freeBytes - c.held)
-	}
+	c.held.Count(c.needs + int64(cap(body)))
 	return body, err
 }

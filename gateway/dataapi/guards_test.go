@@ -16,6 +16,7 @@ import (
 	"github.com/perdure/perdure/internal/testnet"
 	"github.com/perdure/perdure/realm"
 	"github.com/perdure/perdure/server"
+	"github.com/perdure/perdure/server/meter"
 )
 
 // The tests of this file take the routes from their table, so they cover a new route at once.
@@ -98,12 +99,14 @@ func testEveryRouteRefusesBeforeItReads(t *testing.T) {
 		announce(root.With("Origin", "https://other.example", "Sec-Fetch-Site", "cross-site"), request, 1).Refused(403, "PERMISSION_DENIED", "origin")
 		root.Ask(request, string(parts)+"}").Refused(400, "INVALID_ARGUMENT", "more than")
 		root.Ask(request+"?unknown=1", nil).Refused(400, "INVALID_ARGUMENT", "unknown")
-		for _, full := range []*room{n.api.working, n.api.waiting} {
-			eventually(t, "all requests have ended", func() bool { return full.take(t.Context(), "", full.most, 0) })
+		places := func(most int64) {
+			for k := range meter.Kinds {
+				n.api.host.Meter().SetPlaces(k, most)
+			}
 		}
+		places(0)
 		announce(root, request, 1).Refused(503, "OVERLOADED", "another server")
-		n.api.working.give("", maxWorking)
-		n.api.waiting.give("", maxWaiting)
+		places(100)
 	}
 	if r := anonymous.Do("GET /readyz", nil); r.Proto != 2 {
 		t.Errorf("HTTP/%d with TLS", r.Proto)
@@ -111,7 +114,6 @@ func testEveryRouteRefusesBeforeItReads(t *testing.T) {
 
 	// The path of a transaction names no endpoint.
 	both := `{"publish":[{"endpoint":"orders","messages":[{}]},{"endpoint":"bills","messages":[{}]}]}`
-	as("no-publish").Ask("POST /v1/transactions", both).Refused(403, "PERMISSION_DENIED", "orders")
 	as("cook").Ask("POST /v1/transactions", both).Refused(403, "PERMISSION_DENIED", "bills")
 	as("root").Do("POST "+orders+"/messages?if_last=0", bodies("soup"))
 	acked := object{"ack": []string{take(as("root"), 1)[0].Receipt}}

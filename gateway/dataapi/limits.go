@@ -25,28 +25,30 @@ const (
 	commentEvery = 15 * time.Second
 )
 
-// Limits of a server. Beyond them, a request gets OVERLOADED. A user who has logged in gets at most half of
-// maxWorking and of maxMemory.
+// Limits of a server. Package meter has those of places and memory.
 const (
-	// maxWorking bounds the requests that do not wait for messages.
-	maxWorking = 4096
-	// maxWaiting bounds those that do. A watch counts as watchWeight of them, because it has a stream of its own.
-	maxWaiting  = 10_000
-	watchWeight = 10
-
-	// maxMemory bounds the bodies and answers of all requests. The first freeBytes of each do not count, so that
-	// large requests never delay small ones. A request waits for memoryPatience.
-	maxMemory      = 128 << 20
-	freeBytes      = 16 << 10
-	memoryPatience = time.Second
+	// holdAhead is how much more memory a growing answer takes at once, if there is room.
+	holdAhead = 256 << 10
+	// maxSizes bounds the stores of which the API remembers the size of values.
+	maxSizes = 4096
+	// narrowWindow is the window of the streams within the process that a caller may read slowly.
+	narrowWindow = 64 << 10
+	// watchBytes counts for a watch that is behind: its window, and the frames on both sides of it.
+	watchBytes = 512 << 10
+	// lagEvery is how often a busy watch looks whether it is behind.
+	lagEvery = 100 * time.Millisecond
 	// workBytes counts for a request that reads a page, or that has a client of its own.
 	workBytes = 1 << 20
 	// partBytes counts for each goroutine of a joined request.
 	partBytes = 8 << 10
 
-	// maxClients bounds the shared clients. An unused one ends after one to two times clientIdle, or makes room at once.
-	maxClients = 512
-	clientIdle = time.Minute
+	// maxClients bounds the shared clients that requests of one kind use. An unused one ends after one to two times
+	// clientIdle, or makes room at once. When half of them are in use, a user gets no more than clientsOfUser.
+	// spareClients more are for the first client of a user, at a store that has less than half.
+	maxClients    = 512
+	clientsOfUser = 16
+	spareClients  = 64
+	clientIdle    = time.Minute
 	// maxMaps bounds the open maps of a client. It opens a map again after mapAge, because its key field may have changed.
 	maxMaps = 1024
 	mapAge  = 10 * time.Second

@@ -118,7 +118,7 @@ func getKey(ctx context.Context, c *call) (any, error) {
 	if c.r.Header.Get("Accept") != bytesType {
 		return c.entry(e.Key, e.Version(), e.Time, e.Message)
 	}
-	if err := c.hold(int64(len(e.Value)) - freeBytes); err != nil {
+	if err := c.hold(int64(len(e.Value))); err != nil {
 		return nil, err
 	}
 	c.w.Header().Set("Content-Type", bytesType)

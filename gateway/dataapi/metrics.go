@@ -16,6 +16,7 @@ import (
 	"github.com/perdure/perdure/message"
 	"github.com/perdure/perdure/realm"
 	"github.com/perdure/perdure/server/fault"
+	"github.com/perdure/perdure/server/meter"
 	"github.com/perdure/perdure/server/metrics"
 )
 
@@ -60,7 +61,7 @@ func (t *tally) collect(out *metrics.Scrape, route string) {
 
 // count counts a request before its answer is sent. f is nil if it has succeeded, and otherwise describes err.
 func (c *call) count(f *httpjson.Failure, err error) {
-	if c.route.waits == 0 {
+	if !c.route.waits {
 		c.tally.times.Record(time.Since(c.began))
 	}
 	switch {
@@ -76,7 +77,7 @@ func (c *call) count(f *httpjson.Failure, err error) {
 
 // countRefusal counts refused messages among those of the server, unless a leader has refused and counted them.
 func (c *call) countRefusal(f *httpjson.Failure, err error) {
-	publishes := slices.Contains(c.route.needs, realm.MayPublish) || c.route.needs == nil && c.r.Method == http.MethodPost
+	publishes := slices.Contains(c.route.needs, realm.MayPublish) || c.publishesAnywhere()
 	switch {
 	case !publishes || f.Outcome != httpjson.NotDone || !refusedHere(err):
 	case f.Status() == http.StatusRequestEntityTooLarge && f.Reason == "INVALID_ARGUMENT": // the body was not read
@@ -101,10 +102,18 @@ func (a *api) collect(out *metrics.Scrape) {
 		a.tallies[i].collect(out, routes[i].name)
 	}
 	a.strays.collect(out, metrics.Other)
-	for kind, r := range map[string]*room{"working": a.working, "waiting": a.waiting, "bytes": a.memory} {
-		out.Value(metrics.HTTPPlaces, float64(r.inUse()), kind)
-		out.Value(metrics.HTTPMostPlaces, float64(r.most), kind)
+	m := a.host.Meter()
+	report := func(name string, use func(meter.Kind) (used, most int64), k meter.Kind) {
+		used, most := use(k)
+		out.Value(metrics.HTTPPlaces, float64(used), name)
+		out.Value(metrics.HTTPMostPlaces, float64(most), name)
 	}
+	report("working", m.Places, meter.Works)
+	report("settling", m.Places, meter.Settles)
+	report("waiting", m.Places, meter.Polls)
+	report("watching", m.Places, meter.Watches)
+	report("bytes", m.Bytes, meter.Works)
+	report("settling_bytes", m.Bytes, meter.Settles)
 	out.Value(metrics.HTTPPlaces, float64(a.clients.inUse()), "logins")
 	out.Value(metrics.HTTPMostPlaces, maxClients, "logins")
 }

@@ -33,5 +33,5 @@ func describe() (json.RawMessage, error) {
 
 func getOpenAPI(_ context.Context, c *call) (any, error) {
 	document, err := c.api.document()
-	return encoded(slices.Clip(document)), err // requests share it, and each appends a line end
+	return encoded(slices.Clip(document)), err // requests share it, so none may append to it
 }

@@ -3,7 +3,6 @@ package dataapi
 import (
 	"cmp"
 	"context"
-	"encoding/json"
 	"errors"
 	"slices"
 	"strconv"
@@ -13,6 +12,7 @@ import (
 	"github.com/perdure/perdure/gateway/httpjson"
 	"github.com/perdure/perdure/internal/recycle"
 	"github.com/perdure/perdure/message"
+	"github.com/perdure/perdure/server/meter"
 )
 
 // received describes the answer of a receive. For speed, receive writes that JSON itself.
@@ -45,13 +45,34 @@ func receive(ctx context.Context, c *call) (any, error) {
 	if err != nil {
 		return nil, err
 	}
+	if c.noWait != nil {
+		o.Wait = 0
+	}
 	ctx, cancel := c.bounded(ctx, o.Wait)
 	defer cancel()
 	results, taken, err := c.client.SettleAndTake(ctx, c.endpoint, c.name("durable"), acks, o)
-	if err == nil {
+	return c.answerReceive(ctx, &o, len(results) == len(acks), results, taken, err)
+}
+
+// answerReceive returns the answer to a take. settled says that results has all acknowledgements.
+func (c *call) answerReceive(ctx context.Context, o *client.TakeOptions, settled bool, results []error, taken []client.Taken, err error) (any, error) {
+	if err != nil && settled && errors.Is(context.Cause(ctx), meter.ErrYielded) { // its wait ends early
+		err = nil
+	} else if err == nil && len(taken) == 0 {
+		err = c.noWait // after an empty answer, the caller would ask again at once
+	}
+	for err == nil {
 		var answer encoded
 		if answer, err = c.encodeReceived(taken, results); err == nil {
 			return answer, nil
+		} else if !errors.Is(err, errNoRoom) {
+			break
+		}
+		// Not even the first message has room. It waits in its durable, and not in memory that nothing counts.
+		c.unsent, o.Wait = nil, 0
+		c.release(releasesOf(taken))
+		if err = c.held.Hold(ctx, c.wanted); err == nil {
+			taken, err = c.client.Take(ctx, c.endpoint, c.name("durable"), *o)
 		}
 	}
 	return nil, c.receiveFailed(err, len(results) > 0)
@@ -73,7 +94,7 @@ func (c *call) receiveFailed(err error, acknowledged bool) error {
 // encodeReceived returns the answer with taken messages. Those that do not fit go back to the durable.
 func (c *call) encodeReceived(taken []client.Taken, acks []error) (encoded, error) {
 	sent, lease := taken, time.Duration(0)
-	c.unsent = func() { c.release(sent) }
+	c.unsent = func() { c.release(releasesOf(sent)) }
 	out, asText := append(make([]byte, 0, 512), `{"messages":[`...), c.Text("fields") == "text"
 	for i, t := range taken {
 		m, err := t.Message()
@@ -81,22 +102,29 @@ func (c *call) encodeReceived(taken []client.Taken, acks []error) (encoded, erro
 			c.api.host.Logger().Warn("a message cannot be read", "endpoint", c.endpoint, "id", t.ID(), "err", err)
 			continue
 		}
+		// The messages and their JSON both take memory.
 		before := len(out)
-		if lease != 0 {
-			out = append(out, ',')
+		fits := c.fits(2 * int64(before+httpjson.EncodedSize(m.Body)))
+		if fits {
+			if lease != 0 {
+				out = append(out, ',')
+			}
+			if out, err = c.appendLeased(out, t, &m, asText); err != nil {
+				return nil, err
+			}
+			fits = c.fits(2 * int64(len(out)))
 		}
-		if out, err = c.appendLeased(out, t, &m, asText); err != nil {
-			return nil, err
-		}
-		if lease == 0 { // the others are probably as large as the first
-			if size := len(out) + min((len(taken)-1)*(len(out)-before+8), httpjson.MaxPage) + 5*len(acks) + 128; size > cap(out) {
+		if lease == 0 && !fits {
+			return nil, errNoRoom
+		} else if lease == 0 { // the others are probably as large as the first
+			if size := len(out) + min((len(taken)-1)*(len(out)-before+8), httpjson.MaxPage) + 5*len(acks) + 128; size > cap(out) && c.fits(2*int64(size)) {
 				var room []byte
 				room, c.buffer = recycle.Get(size)
 				out = append(room[:0], out...)
 			}
-		} else if len(out) > httpjson.MaxPage {
+		} else if !fits || len(out) > httpjson.MaxPage {
 			out, sent = out[:before], taken[:i]
-			c.release(taken[i:])
+			c.release(releasesOf(taken[i:]))
 			break
 		}
 		lease = t.Lease()
@@ -118,7 +146,11 @@ func (c *call) encodeReceived(taken []client.Taken, acks []error) (encoded, erro
 		}
 		out = append(out, ']')
 	}
-	return append(out, '}'), cmp.Or(c.hold(int64(len(out))-freeBytes), c.r.Context().Err()) // the caller may have left
+	if len(out) > holdAhead { // a slow caller must not keep the messages in memory, too
+		list := releasesOf(sent)
+		c.unsent = func() { c.release(list) }
+	}
+	return append(out, '}'), c.r.Context().Err() // the caller may have left
 }
 
 // appendLeased appends the JSON of a [leased].
@@ -135,19 +167,23 @@ func (c *call) appendLeased(out []byte, t client.Taken, m *message.Message, asTe
 	if out = append(out, ','); !asText {
 		return append(m.AppendMembers(out), '}'), err
 	}
-	whole, unfit := json.Marshal(c.Whole(m))
+	whole, unfit := httpjson.Marshal(c.Whole(m))
 	if unfit != nil {
 		return nil, unfit
 	}
 	return append(out, whole[1:]...), err
 }
 
-// release gives messages back that the caller does not get, without a failed delivery.
-func (c *call) release(taken []client.Taken) {
+func releasesOf(taken []client.Taken) []client.Settlement {
 	list := make([]client.Settlement, len(taken))
 	for i, t := range taken {
 		list[i] = client.Release(t.Receipt())
 	}
+	return list
+}
+
+// release gives messages back that the caller does not get, without a failed delivery.
+func (c *call) release(list []client.Settlement) {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(c.r.Context()), releasePatience)
 	defer cancel()
 	_, _ = c.client.Settle(ctx, c.endpoint, c.name("durable"), list...) // otherwise their lease ends by itself

@@ -131,7 +131,7 @@ func testLargeMessages(t *testing.T) {
 			}
 		}
 	}
-	eventually(t, "the requests hold no memory", func() bool { return n.api.memory.inUse() == 0 })
+	eventually(t, "the requests hold no memory", func() bool { return n.api.host.Meter().Held() == 0 })
 }
 
 func TestMessagesOfACallerWhoLeftComeAgain(t *testing.T) {
@@ -213,7 +213,7 @@ func testAnyServerContinues(t *testing.T) {
 	stopped, continued := v.Later("POST "+kitchen+"/receive?wait=1m", nil), second.visit(nil).Later("POST "+kitchen+"/receive?wait=1m", nil)
 	watch := openWatch(v, seats+"/watch")
 	watch.expect("reset", "put a", "ready")
-	leader.awaitWaiting(1 + watchWeight)
+	leader.awaitWaiting(2)
 	second.awaitWaiting(1)
 	if err := leader.Close(t.Context()); err != nil {
 		t.Fatal(err)

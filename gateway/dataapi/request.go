@@ -21,7 +21,7 @@ func request(ctx context.Context, c *call) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	if err := c.hold(int64(len(m.Body)) - freeBytes); err != nil {
+	if err := c.hold(3 * int64(httpjson.EncodedSize(m.Body))); err != nil {
 		return nil, errors.Join(client.ErrOutcomeUnknown, err) // a subscriber has processed the request
 	}
 	return response{c.Whole(&m)}, nil

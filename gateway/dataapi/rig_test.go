@@ -15,6 +15,7 @@ import (
 	"github.com/perdure/perdure/internal/testtier"
 	"github.com/perdure/perdure/server"
 	"github.com/perdure/perdure/server/inproc"
+	"github.com/perdure/perdure/server/meter"
 )
 
 func TestMain(m *testing.M) {
@@ -74,7 +75,13 @@ func single(t *testing.T) (*node, visitor) {
 // awaitWaiting waits until so many requests wait at the server.
 func (n *node) awaitWaiting(count int64) {
 	n.T.Helper()
-	eventually(n.T, fmt.Sprint(count, " requests wait"), func() bool { return n.api.waiting.inUse() == count })
+	eventually(n.T, fmt.Sprint(count, " requests wait"), func() bool { return n.places(meter.Polls)+n.places(meter.Watches) == count })
+}
+
+// places returns how many places the requests of a kind have.
+func (n *node) places(k meter.Kind) int64 {
+	used, _ := n.api.host.Meter().Places(k)
+	return used
 }
 
 // shop returns a realm on some servers.

@@ -21,10 +21,10 @@ type route struct {
 	gives   string             // the media type of an answer that is not JSON
 	tagged  bool               // the answer has an ETag
 
-	open    bool  // it needs no login, and reads nothing
-	large   bool  // the body may have the largest message
-	audited bool  // the audit log records its changes
-	waits   int64 // how many waiting requests it counts as; its handler sets the deadline
+	open    bool // it needs no login, and reads nothing
+	large   bool // the body may have the largest message
+	audited bool // the audit log records its changes
+	waits   bool // it may wait for messages; its handler sets the deadline
 }
 
 const (
@@ -61,7 +61,7 @@ var routes = []route{
 	{pattern: "PUT /v1/durables/{durable}", name: "subscribeTo", serve: subscribeTo, answer: createdAt{}, audited: true, params: "subjects! kind matcher from"},
 	{pattern: "DELETE " + durablePath, name: "deleteDurable", serve: deleteDurable, needs: toCreate, answer: done{}, audited: true},
 	{
-		pattern: "POST " + durablePath + "/receive", name: "receive", serve: receive, needs: toSubscribe, answer: received{}, waits: 1,
+		pattern: "POST " + durablePath + "/receive", name: "receive", serve: receive, needs: toSubscribe, answer: received{}, waits: true,
 		params: "max wait lease ack fields", headers: clientHeader,
 	},
 	{
@@ -76,9 +76,9 @@ var routes = []route{
 	},
 	{pattern: "DELETE " + mapPath + "/keys/{key}", name: "deleteKey", serve: deleteKey, needs: toChangeMap, answer: done{}, headers: "If-Match Idempotency-Key"},
 	{pattern: "GET " + mapPath + "/keys", name: "listKeys", serve: listKeys, needs: toSubscribe, answer: entries{}, params: "prefix from limit fields stale"},
-	{pattern: "GET " + mapPath + "/watch", name: "watchKeys", serve: watch, needs: toSubscribe, gives: eventsType, waits: watchWeight, params: "prefix after fields", headers: "Last-Event-ID"},
+	{pattern: "GET " + mapPath + "/watch", name: "watchKeys", serve: watch, needs: toSubscribe, gives: eventsType, waits: true, params: "prefix after fields", headers: "Last-Event-ID"},
 
-	{pattern: "POST " + endpointPath + "/requests", name: "request", serve: request, needs: toPublish, answer: response{}, large: true, waits: 1, params: "message! fields"},
+	{pattern: "POST " + endpointPath + "/requests", name: "request", serve: request, needs: toPublish, answer: response{}, large: true, waits: true, params: "message! fields"},
 	{pattern: "POST " + endpointPath + "/replies", name: "reply", serve: reply, needs: toSubscribe, answer: replied{}, large: true, params: "receipt! message!"},
 	{
 		pattern: "POST /v1/transactions", name: "transact", serve: transact, answer: committed{}, large: true,

@@ -3,7 +3,6 @@ package dataapi
 import (
 	"cmp"
 	"context"
-	"encoding/json"
 	"fmt"
 	"net/http"
 	"strconv"
@@ -29,7 +28,7 @@ const resetEvent = "event: reset\nid:\ndata: {}\n\n"
 // events is the answer of a watch, in server-sent events.
 type events struct {
 	*call
-	end     context.CancelCauseFunc
+	lag     lag
 	ready   bool           // the caller has all present values, so it can resume after each event
 	writing longlock.Mutex // comments come from another goroutine
 }
@@ -52,6 +51,10 @@ func watch(ctx context.Context, c *call) (any, error) {
 	if cancel(); err != nil {
 		return nil, err
 	}
+	defer s.lag.stop()
+	if err := s.lag.start(ctx, c, s.ready); err != nil {
+		return nil, err
+	}
 	c.w.Header().Set("Content-Type", eventsType)
 	c.w.Header().Set("X-Accel-Buffering", "no") // for nginx
 	if c.r.Method == http.MethodHead {
@@ -59,7 +62,6 @@ func watch(ctx context.Context, c *call) (any, error) {
 	}
 	var commenting sync.WaitGroup
 	defer commenting.Wait()
-	ctx, s.end = context.WithCancelCause(ctx)
 	defer s.end(nil)
 	if s.ready {
 		s.send([]byte(":\n\n"), true)
@@ -114,16 +116,19 @@ func (s *events) pass(d client.Delivery) (err error) {
 	if v := d.Version(); s.ready && v.Revision != 0 {
 		id = eventID(v, d.MapID())
 	}
-	text, err := json.Marshal(data)
-	if err == nil {
-		err = s.hold(int64(len(text)) - freeBytes)
+	size := sizeOf(data)
+	if err := s.held.Hold(s.r.Context(), s.needs+size); err != nil {
+		return err
 	}
+	text, err := httpjson.Marshal(data)
 	if err != nil {
 		return err
 	}
+	s.lag.busy(size)
 	s.send(event(name, id, text), s.ready)
-	s.api.memory.give(s.who.Name, s.held)
-	s.held = 0
+	if s.held.Count(s.needs); d.EndOfSnapshot() {
+		s.lag.caughtUp()
+	}
 	return nil
 }
 

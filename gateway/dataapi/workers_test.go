@@ -15,6 +15,7 @@ import (
 	"github.com/perdure/perdure/client"
 	"github.com/perdure/perdure/internal/testnet"
 	"github.com/perdure/perdure/message"
+	"github.com/perdure/perdure/server/meter"
 )
 
 // scrape returns the metrics of a server.
@@ -326,14 +327,14 @@ func testMetricsCountEachRequestOnce(t *testing.T) {
 	v.Ask("POST /v1/endpoints/nowhere/messages", bodies("e")).Refused(404, "NO_SUCH_ENDPOINT", "")
 	v.Raw("GET /v1/nothing", nil).Refused(404, "NOT_FOUND", "")
 	v.With("Origin", "https://other.example").Raw("POST "+orders+"/messages", bodies("f")).Refused(403, "PERMISSION_DENIED", "")
-	n.api.working.take(t.Context(), "", maxWorking, 0)
+	n.api.host.Meter().SetPlaces(meter.Works, 0)
 	v.Ask("POST "+orders+"/messages", bodies("g")).Refused(503, "OVERLOADED", "")
 	v.Ask("GET "+orders+"/messages", nil).Refused(503, "OVERLOADED", "")
 	expectMetrics(t, []*node{n}, map[string]int{
 		"http_requests_total": 12, `http_requests_total route="publish"`: 8, `http_requests_total route="publish" reason="OK"`: 2,
 		`http_requests_total route="receive" reason="OK"`: 1, `http_requests_total reason="OVERLOADED"`: 2, `http_requests_total route="_other"`: 2,
 		`http_request_seconds_count route="publish"`: 8, `http_request_seconds_count route="receive"`: 0,
-		`http_places kind="working"`: maxWorking, `http_places_limit kind="waiting"`: maxWaiting, `http_places kind="logins"`: 0,
+		`http_places_limit kind="working"`: 0, `http_places_limit kind="waiting"`: meter.MostWaiting, `http_places kind="logins"`: 0,
 
 		"publish_refusals_total": 6, `publish_refusals_total reason="OVERLOADED"`: 1, `publish_refusals_total reason="MESSAGE_TOO_LARGE"`: 2,
 		`publish_refusals_total reason="CONFLICT"`: 1, `publish_refusals_total reason="NO_SUCH_ENDPOINT"`: 1,

@@ -26,6 +26,40 @@ func Encode(answer any) ([]byte, error) {
 	return quoteIDs(text), err
 }
 
+// Marshal is json.Marshal without the escapes for HTML, which take six bytes for one. No answer is HTML.
+func Marshal(v any) ([]byte, error) {
+	var text line
+	e := json.NewEncoder(&text)
+	e.SetEscapeHTML(false)
+	err := e.Encode(v)
+	return bytes.TrimSuffix(text, lineEnd), err // Send finds room for its line end
+}
+
+type line []byte
+
+func (l *line) Write(p []byte) (int, error) {
+	*l = append(*l, p...)
+	return len(p), nil
+}
+
+var (
+	lineEnd  = []byte("\n")
+	jsonType = []string{"application/json"} // answers share it, and nothing changes it
+)
+
+// EncodedSize returns about how many bytes a body has in an answer: a control character takes six.
+func EncodedSize[T string | []byte](body T) int {
+	size := len(body) / 3 * 4
+	if len(body) > 4<<10 { // the escapes of a small one do not matter
+		for i := range len(body) {
+			if c := body[i]; c < ' ' || c == 0x7f {
+				size += 5
+			}
+		}
+	}
+	return size
+}
+
 // idKeys are the endings of the keys whose numbers can exceed 2^53.
 var idKeys = [][]byte{[]byte(`"id`), []byte(`_id`), []byte(`"token`), []byte(`"incarnation`)}
 
@@ -71,19 +105,27 @@ func Answer(w http.ResponseWriter, status int, body []byte) error {
 	if !printable(body) {
 		body = usertext.Harmless(body) // curl prints it to a terminal
 	}
-	w.Header().Set("Content-Type", "application/json")
+	w.Header()["Content-Type"] = jsonType
 	w.Header().Set("Content-Length", strconv.Itoa(len(body)+1))
 	w.WriteHeader(status)
 	return Send(w, body)
 }
 
-// Send sends a line at once.
+// Send sends a line at once. It may use the capacity behind the line, and never copies the line.
 func Send(w http.ResponseWriter, line []byte) error {
 	control := http.NewResponseController(w)
 	if err := control.SetWriteDeadline(time.Now().Add(WritePatience)); err != nil {
 		return err
 	}
-	if _, err := w.Write(append(line, '\n')); err != nil {
+	if len(line) == cap(line) {
+		if _, err := w.Write(line); err != nil {
+			return err
+		}
+		line = lineEnd
+	} else {
+		line = append(line, '\n')
+	}
+	if _, err := w.Write(line); err != nil {
 		return err
 	}
 	return control.Flush()

@@ -3,7 +3,6 @@ package httpjson
 import (
 	"bytes"
 	"context"
-	"encoding/json"
 	"errors"
 	"reflect"
 	"slices"
@@ -37,7 +36,7 @@ func (p *Page[T]) Full() bool { return len(p.Items) >= p.limit || p.bytes >= Max
 
 // Add adds an item, which writes its ids as strings itself.
 func (p *Page[T]) Add(item T) error {
-	text, err := json.Marshal(item)
+	text, err := Marshal(item)
 	p.Items, p.bytes = append(p.Items, text), p.bytes+len(text)
 	return err
 }

@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"encoding/json"
 	"errors"
-	"io"
 	"maps"
 	"net/http"
 	"net/url"
@@ -114,29 +113,6 @@ func WrongType(header string) *Failure {
 // TooLarge refuses a body of more than most bytes.
 func TooLarge(most int64) *Failure {
 	return Invalid("the body has more than %d bytes; send less", most).WithStatus(http.StatusRequestEntityTooLarge)
-}
-
-// ReadBody returns a body of at most so many bytes. It does not read one whose announced length is larger.
-func ReadBody(w http.ResponseWriter, r *http.Request, most int64) (body []byte, err error) {
-	switch {
-	case r.ContentLength > most:
-		return nil, TooLarge(most)
-	case r.ContentLength >= 0:
-		body = make([]byte, r.ContentLength)
-		_, err = io.ReadFull(r.Body, body)
-	default:
-		body, err = io.ReadAll(http.MaxBytesReader(w, r.Body, most))
-	}
-	var refused *Failure
-	switch {
-	case err == nil:
-		return body, nil
-	case errors.As(err, &refused):
-		return nil, refused
-	case errors.As(err, new(*http.MaxBytesError)):
-		return nil, TooLarge(most)
-	}
-	return nil, Invalid("the body did not arrive: %v", err)
 }
 
 // AsText returns a body in UTF-8. It accepts what editors and shells save.

@@ -73,7 +73,7 @@ var layers = []layer{
 	{"server/audit", nil},
 	{"server/internal/proxies", of("internal/socket")},
 	{"server/access", of("server/internal/proxies", "internal/certs", "internal/passwords", "internal/usertext", "realm", "server/fault", "api/perdure/v1")},
-	{"server/meter", of("api/perdure/v1", "internal/socket")},
+	{"server/meter", of("server/fault", "api/perdure/v1", "internal/socket")},
 	{"server/metrics", of("internal/histogram")},
 	{"server/spans", of("message", "internal/spannames")},
 	{"server/console", nil},
@@ -114,9 +114,9 @@ var layers = []layer{
 		"server/repair", "server/route", "server/states", "server/stored", "server/submit", "server/transfer", "server/translate")},
 	{"server/sites", part("cluster/promotion", "server/datadir", "server/guard", "server/hosted", "server/peers", "server/process", "server/realmnode", "server/repair", "server/states", "server/transfer", "store/statefile",
 		"internal/standby", "server/route", "server/submit")},
-	{"server/ops", part("server/internal/proxies", "server/listeners", "server/process", "server/streaming")},
+	{"server/ops", part("server/internal/proxies", "server/listeners", "server/meter", "server/process", "server/streaming")},
 	{"server/inproc", part("server/access", "server/guard", "server/listeners", "server/ops", "server/process", "server/realmnode", "server/relay",
-		"server/metrics")},
+		"server/meter", "server/metrics")},
 	{"server", part(
 		"cluster/peer", "internal/certs", "internal/version", "server/access", "server/admin", "server/datadir", "server/guard",
 		"server/history", "server/hosted", "server/inproc", "server/leaders", "server/link", "server/listeners", "server/messaging", "server/meter", "server/ops", "server/peers",
@@ -138,13 +138,14 @@ var layers = []layer{
 	{"perduretest", of("gateway/dataapi", "server", "client", "api/perdure/v1", "internal/testnet")},
 
 	// The APIs over HTTP are clients of their own server. The program gives them to package server.
-	{"gateway/httpjson", of("server/fault", "client", "realm", "message", "api/perdure/v1", "internal/usertext")},
+	{"gateway/httpjson", of("server/fault", "server/meter", "client", "realm", "message", "api/perdure/v1", "internal/usertext")},
 	{"gateway/openapi", of("gateway/httpjson")},
 	{"gateway/openapi/openapitest", nil},
 	{"internal/apitest", of("gateway/httpjson", "gateway/openapi/openapitest", "server", "client", "internal/certs", "internal/testnet")},
 	{"gateway/dataapi", of("gateway/httpjson", "gateway/openapi", "server/inproc", "server/access", "server/fault", "client", "realm", "message", "api/perdure/v1",
-		"internal/histogram", "internal/longlock", "internal/recycle", "internal/usertext", "server/metrics")},
-	{"server/httpapi", of("gateway/httpjson", "gateway/openapi", "server", "server/access", "server/fault", "server/history", "server/states", "client", "client/backup", "client/health", "realm", "message", "api/perdure/v1", "internal/usertext", "internal/wholefile")},
+		"internal/histogram", "internal/longlock", "internal/recycle", "internal/usertext", "server/meter", "server/metrics")},
+	{"server/httpapi", of("gateway/httpjson", "gateway/openapi", "server", "server/access", "server/fault", "server/history", "server/meter", "server/states",
+		"client", "client/backup", "client/health", "realm", "message", "api/perdure/v1", "internal/usertext", "internal/wholefile")},
 
 	// The command line. The kit comes first, then the groups of commands.
 	{"cmd/perdure/internal/contexts", of("client", "realm", "internal/usertext", "internal/wholefile")},

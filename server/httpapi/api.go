@@ -17,6 +17,7 @@ import (
 	"github.com/perdure/perdure/gateway/httpjson"
 	"github.com/perdure/perdure/server"
 	"github.com/perdure/perdure/server/access"
+	"github.com/perdure/perdure/server/meter"
 )
 
 // prefix is the beginning of every path.
@@ -35,7 +36,6 @@ type API struct {
 	server    *server.Gateway
 	options   Options
 	mux       *http.ServeMux
-	slots     *slots
 	sessions  *sessions
 	rates     *storeRates
 	backingUp atomic.Bool
@@ -46,7 +46,7 @@ type API struct {
 func New(g *server.Gateway, o Options) *API {
 	a := &API{
 		server: g, options: o, mux: http.NewServeMux(),
-		slots: newSlots(min(maxRequests, max(1, g.Connections()/2))), sessions: newSessions(), rates: new(storeRates),
+		sessions: newSessions(), rates: new(storeRates),
 		document: sync.OnceValues(describe),
 	}
 	var patterns []string
@@ -80,6 +80,7 @@ type call struct {
 	route  *route
 	w      http.ResponseWriter
 	r      *http.Request
+	held   *meter.Request
 	who    access.Principal
 	client *client.Client // acts in the name of who
 	admin  *client.Admin
@@ -90,7 +91,7 @@ type call struct {
 var diagnoses = []string{"GET /session", "GET /status", "GET /health", "GET /events", "GET /log-levels"}
 
 func (a *API) serve(route *route, w http.ResponseWriter, r *http.Request) {
-	c := &call{api: a, route: route, w: w, r: r}
+	c := &call{api: a, route: route, w: w, r: r, held: a.server.Metered(w)}
 	if err := a.server.Closed(r, slices.Contains(diagnoses, route.pattern)); err != nil {
 		c.finish(nil, err)
 		return
@@ -108,13 +109,11 @@ func (a *API) serve(route *route, w http.ResponseWriter, r *http.Request) {
 		c.finish(nil, c.refused(err))
 		return
 	}
-	// The slot also covers the answer, which takes memory until the caller has read it.
-	leave, err := a.slots.enter(r.Context(), c.who.Name)
-	if err != nil {
+	// The place also covers the answer, which takes memory until the caller has read it.
+	if err := c.held.Enter(r.Context(), meter.Administers, meter.Party{User: c.who.Name}, nil); err != nil {
 		c.finish(nil, err)
 		return
 	}
-	defer leave()
 	c.finish(c.guarded(c.run))
 }
 
@@ -137,7 +136,7 @@ func (c *call) refused(err error) error {
 
 // runOpen serves a route that needs no login, and makes no calls.
 func (c *call) runOpen() (_ any, err error) {
-	if c.Params, err = readParams(c.route, c.w, c.r); err != nil {
+	if c.Params, err = readParams(c.route, c.held, c.r); err != nil {
 		return nil, err
 	}
 	return c.route.serve.run(c.r.Context(), c)
@@ -149,7 +148,7 @@ func (c *call) run() (_ any, err error) {
 			return nil, c.refused(err)
 		}
 	}
-	if c.Params, err = readParams(c.route, c.w, c.r); err != nil {
+	if c.Params, err = readParams(c.route, c.held, c.r); err != nil {
 		return nil, err
 	}
 	if err := c.api.server.Stopping(); err != nil {
@@ -192,8 +191,11 @@ func (c *call) name(key string) string { return httpjson.PathName(c.r, key) }
 // finish sends the answer.
 func (c *call) finish(answer any, err error) {
 	var body []byte
-	if err == nil {
+	if document, shared := answer.(json.RawMessage); shared {
+		body = document
+	} else if err == nil {
 		body, err = httpjson.Encode(answer)
+		c.held.Count(c.held.Held() + int64(len(body)))
 	}
 	var f *httpjson.Failure
 	if err != nil {

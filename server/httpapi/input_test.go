@@ -1,6 +1,7 @@
 package httpapi
 
 import (
+	"bufio"
 	"context"
 	"encoding/json"
 	"errors"
@@ -19,6 +20,7 @@ import (
 	"github.com/perdure/perdure/internal/testnet"
 	"github.com/perdure/perdure/realm"
 	"github.com/perdure/perdure/server/access"
+	"github.com/perdure/perdure/server/meter"
 )
 
 func TestWrongRequestsChangeNothing(t *testing.T) {
@@ -85,13 +87,13 @@ func TestBodyIsBounded(t *testing.T) {
 		r := httptest.NewRequestWithContext(t.Context(), http.MethodPost, "/", strings.NewReader(strings.Repeat(" ", maxBody+1)))
 		r.Header.Set("Content-Type", "application/json")
 		r.ContentLength = length
-		if _, err := readParams(&route{}, httptest.NewRecorder(), r); err == nil || httpjson.Describe(err).Status() != http.StatusRequestEntityTooLarge {
+		if _, err := readParams(&route{}, nil, r); err == nil || httpjson.Describe(err).Status() != http.StatusRequestEntityTooLarge {
 			t.Errorf("Content-Length %d: %v", length, err)
 		}
 	}
 }
 
-// Callers who do not finish their requests take all slots. Probes and the login page still answer.
+// Callers who do not finish their requests take all slots. Probes and the login page still answer, and an operator gets the slot of the first.
 func TestProbesAnswerUnderLoad(t *testing.T) {
 	t.Parallel()
 	testnet.Bubble(t, testProbesAnswerUnderLoad)
@@ -100,34 +102,25 @@ func TestProbesAnswerUnderLoad(t *testing.T) {
 func testProbesAnswerUnderLoad(t *testing.T) {
 	n, v := single(t, shop(1))
 	var slow []net.Conn
-	eventually(t, "all slots are free", func() bool { return len(n.api.slots.taken) == 0 })
-	for range cap(n.api.slots.taken) {
+	eventually(t, "all slots are free", func() bool { return n.places() == 0 })
+	_, most := n.api.server.Meter().Places(meter.Administers)
+	for range most {
 		c := must(n.Dial(t.Context(), n.OpsAddr()))
 		defer c.Close()
 		must(fmt.Fprintf(c, "POST %s/realm/plan HTTP/1.1\r\nHost: localhost\r\nContent-Type: application/json\r\nContent-Length: 9\r\n\r\n{", prefix))
 		slow = append(slow, c)
+		time.Sleep(time.Millisecond)
 	}
-	eventually(t, "all slots are taken", func() bool { return len(n.api.slots.taken) == len(slow) })
-	v.Ask("GET /status", nil).Refused(503, "OVERLOADED", "limit").Has("error.retryable", "true")
+	eventually(t, "all slots are taken", func() bool { return n.places() == most })
 	for _, path := range []string{"/livez", "/readyz", "/metrics", "/", prefix + "/session"} {
 		eventually(t, path+" answers", func() bool { return v.Raw("GET "+path, nil).Status == http.StatusOK })
 	}
-	if err := slow[0].Close(); err != nil {
-		t.Fatal(err)
+	v.Do("GET /status", nil)
+	if ended := must(http.ReadResponse(bufio.NewReader(slow[0]), nil)); ended.Body.Close() != nil || ended.StatusCode != http.StatusServiceUnavailable {
+		t.Errorf("the slowest caller got %s", ended.Status)
 	}
-	eventually(t, "the API answers again", func() bool { return v.Ask("GET /status", nil).Status == http.StatusOK })
-}
-
-func TestOneUserGetsHalfOfTheSlots(t *testing.T) {
-	s := newSlots(4)
-	leave := must(s.enter(t.Context(), "alice"))
-	must(s.enter(t.Context(), "alice"))
-	if _, err := s.enter(t.Context(), "alice"); err == nil {
-		t.Error("alice got a third slot")
-	}
-	must(s.enter(t.Context(), "bob"))
-	leave()
-	must(s.enter(t.Context(), "alice"))
+	n.api.server.Meter().SetPlaces(meter.Administers, 0)
+	v.Ask("GET /status", nil).Refused(503, "OVERLOADED", "limit").Has("error.retryable", "true")
 }
 
 func TestSessionsAreBounded(t *testing.T) {
@@ -213,7 +206,7 @@ func FuzzReadParams(f *testing.F) {
 		r := httptest.NewRequestWithContext(t.Context(), http.MethodPost, "/", strings.NewReader(body))
 		r.URL = &url.URL{RawQuery: query}
 		r.Header.Set("Content-Type", "application/json")
-		if _, err := readParams(all, httptest.NewRecorder(), r); err != nil && httpjson.Describe(err).Reason != "INVALID_ARGUMENT" {
+		if _, err := readParams(all, nil, r); err != nil && httpjson.Describe(err).Reason != "INVALID_ARGUMENT" {
 			t.Error(err)
 		}
 	})

@@ -4,11 +4,6 @@ import "time"
 
 // Limits of requests.
 const (
-	// maxRequests bounds the requests that a server works on, and with maxBody and httpjson.MaxPage their
-	// memory. A further one waits for slotPatience, and then gets OVERLOADED. One user who has logged
-	// in gets at most half.
-	maxRequests  = 32
-	slotPatience = time.Second
 	// maxBody has room for a batch or a realm definition of 1 MiB in JSON.
 	maxBody = 4 << 20
 	// maxLogin bounds the body of a request whose sender is not known yet.

@@ -3,8 +3,10 @@ package httpapi
 import (
 	"context"
 	"encoding/json"
+	"slices"
 	"strings"
 
+	"github.com/perdure/perdure/gateway/httpjson"
 	"github.com/perdure/perdure/gateway/openapi"
 )
 
@@ -29,7 +31,11 @@ func describe() (json.RawMessage, error) {
 		}
 		api.Operations = append(api.Operations, o)
 	}
-	return api.Document()
+	document, err := api.Document()
+	if err == nil {
+		document, err = httpjson.Encode(document)
+	}
+	return slices.Clip(document), err // requests share it
 }
 
 func getOpenAPI(_ context.Context, c *call) (json.RawMessage, error) { return c.api.document() }

@@ -9,19 +9,20 @@ import (
 
 	"github.com/perdure/perdure/gateway/httpjson"
 	"github.com/perdure/perdure/message"
+	"github.com/perdure/perdure/server/meter"
 )
 
 // yamlType is the media type of a body that is a realm definition.
 const yamlType = "application/yaml"
 
 // readParams checks the names in the path, and reads the parameters.
-func readParams(route *route, w http.ResponseWriter, r *http.Request) (httpjson.Params, error) {
+func readParams(route *route, held *meter.Request, r *http.Request) (httpjson.Params, error) {
 	for _, key := range []string{"cluster", "store", "durable", "endpoint", "client", "server", "link", "site"} {
 		if r.PathValue(key) != "" && httpjson.PathName(r, key) == "" {
 			return nil, httpjson.Failuref("INVALID_NAME", "the name of the %s is empty", key)
 		}
 	}
-	given, err := readBody(route, w, r)
+	given, err := readBody(route, held, r)
 	if err != nil {
 		return nil, err
 	}
@@ -39,7 +40,7 @@ func readParams(route *route, w http.ResponseWriter, r *http.Request) (httpjson.
 
 // readBody returns the members of the body. A browser sends none of the accepted media types to another
 // origin without asking it first.
-func readBody(route *route, w http.ResponseWriter, r *http.Request) (httpjson.Given, error) {
+func readBody(route *route, held *meter.Request, r *http.Request) (httpjson.Given, error) {
 	header := r.Header.Get("Content-Type")
 	if r.ContentLength == 0 && (header == "" || r.Method == http.MethodGet) {
 		return httpjson.Given{}, nil
@@ -53,7 +54,7 @@ func readBody(route *route, w http.ResponseWriter, r *http.Request) (httpjson.Gi
 	if route.open {
 		most = maxLogin
 	}
-	body, err := httpjson.ReadBody(w, r, most)
+	body, err := httpjson.ReadBody(held, r, most)
 	if err == nil {
 		body, err = httpjson.AsText(body)
 	}
@@ -63,7 +64,18 @@ func readBody(route *route, w http.ResponseWriter, r *http.Request) (httpjson.Gi
 	case definition:
 		return httpjson.Given{"document": message.AppendText(nil, string(body))}, nil
 	}
-	return httpjson.ParseBody(body)
+	given, err := httpjson.ParseBody(body)
+	if err != nil {
+		return nil, err
+	}
+	if route.open { // its parameters are texts, and a stranger gets none of the users' memory
+		return given, nil
+	}
+	weight, err := given.Weigh()
+	if err != nil {
+		return nil, err
+	}
+	return given, held.Hold(r.Context(), int64(len(body))+weight)
 }
 
 // kinds has all parameters that are not texts.

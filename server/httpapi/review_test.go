@@ -25,13 +25,14 @@ func testLongRoutesAreReviewed(t *testing.T) {
 	root := n.visit(a.Trusted(a.Issue("root")))
 	const leaver = "    - {name: leaver, allow: [{may: [write-realm]}, {may: [administer], clusters: ['*']}]}\n"
 	v := n.visit(a.Trusted(a.Issue("leaver")))
-	working := func() int { return n.api.slots.count("leaver", 0) }
+	working := n.places
 	names := strings.NewReplacer("{cluster}", "main", "{store}", "orders")
 	for _, route := range routes {
 		if !route.long {
 			continue
 		}
 		root.Do("POST /realm/apply", object{"document": shop(1) + grants() + leaver})
+		eventually(t, "the last request has ended", func() bool { return working() == 0 })
 		body, rest := io.Pipe()
 		method, path, _ := strings.Cut(names.Replace(route.pattern), " ")
 		request := must(http.NewRequestWithContext(t.Context(), method, v.Origin+prefix+path, body))

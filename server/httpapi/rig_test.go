@@ -14,6 +14,7 @@ import (
 	"github.com/perdure/perdure/internal/testtier"
 	"github.com/perdure/perdure/server"
 	"github.com/perdure/perdure/server/console"
+	"github.com/perdure/perdure/server/meter"
 )
 
 func TestMain(m *testing.M) {
@@ -59,6 +60,12 @@ func start(t *testing.T, count int, change func(*server.Config)) []*node {
 		n.AwaitReady()
 	}
 	return nodes
+}
+
+// places returns how many requests the API works on.
+func (n *node) places() int64 {
+	used, _ := n.api.server.Meter().Places(meter.Administers)
+	return used
 }
 
 // visit returns a visitor. config is nil for one without TLS.

@@ -4,4 +4,6 @@
 // This package is not offered to users, and may change in any version.
 //
 // The server guards, records and relays these calls like those of every client. No other part knows a gateway.
+//
+// [Host.Meter] admits the connections and requests of all gateways, so a gateway has no limits of a server of its own.
 package inproc

@@ -15,12 +15,14 @@ import (
 	grpcpeer "google.golang.org/grpc/peer"
 
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
+	"github.com/perdure/perdure/message"
 	"github.com/perdure/perdure/realm"
 	"github.com/perdure/perdure/realm/catalog"
 	"github.com/perdure/perdure/server/access"
 	"github.com/perdure/perdure/server/fault"
 	"github.com/perdure/perdure/server/guard"
 	"github.com/perdure/perdure/server/listeners"
+	"github.com/perdure/perdure/server/meter"
 	"github.com/perdure/perdure/server/metrics"
 	"github.com/perdure/perdure/server/ops"
 	"github.com/perdure/perdure/server/process"
@@ -31,6 +33,7 @@ import (
 // Host is a server as a gateway sees it. Its errors are of type *fault.Fault. Its methods may be called concurrently.
 type Host struct {
 	process *process.Process
+	meter   *meter.Meter
 	tls     *listeners.TLS
 	guard   *guard.Guard
 	realm   *realmnode.Node
@@ -40,8 +43,10 @@ type Host struct {
 }
 
 // New returns the Host of a server with these parts. refused counts a refused publish.
-func New(pr *process.Process, tls *listeners.TLS, gd *guard.Guard, node *realmnode.Node, r *relay.Relay, refused func(perdurepb.Reason)) *Host {
-	return &Host{process: pr, tls: tls, guard: gd, realm: node, relay: r, refused: refused}
+func New(
+	pr *process.Process, m *meter.Meter, tls *listeners.TLS, gd *guard.Guard, node *realmnode.Node, r *relay.Relay, refused func(perdurepb.Reason),
+) *Host {
+	return &Host{process: pr, meter: m, tls: tls, guard: gd, realm: node, relay: r, refused: refused}
 }
 
 // Web describes the HTTP listener of a gateway.
@@ -68,6 +73,12 @@ func (h *Host) Logger() *slog.Logger { return h.process.ClientLog }
 
 // Dial returns a connection to the gRPC services of the server. All calls on it are those of who.
 func (h *Host) Dial(who access.Principal) net.Conn { return h.relay.Dial(who) }
+
+// Meter returns the meter that admits the connections and requests of all gateways.
+func (h *Host) Meter() *meter.Meter { return h.meter }
+
+// Metered returns the request whose answer w writes. An HTTP listener has begun it, and closes it.
+func Metered(w http.ResponseWriter) *meter.Request { return ops.Metered(w) }
 
 // Forming returns an error while the server does not know its realm, and so does not know who may do what.
 func (h *Host) Forming() error { return h.guard.Closed(false) }
@@ -187,6 +198,15 @@ func (h *Host) Permit(who access.Principal, p realm.Permission, endpoint string)
 	return h.guard.PermitOn(who, p, endpoint)
 }
 
+// PermitSomewhere is Permit for a request that names its endpoints only in its body.
+func (h *Host) PermitSomewhere(who access.Principal, p realm.Permission) error {
+	if v := h.realm.View(); v != nil && v.Realm != nil && !v.Realm.Security.AllowsSomewhere(who.Subject, p) {
+		return fault.Newf(perdurepb.Reason_REASON_PERMISSION_DENIED,
+			"user %q does not have the permission %v on any endpoint; the section security of the realm definition must grant it", who.Name, p)
+	}
+	return nil
+}
+
 // Record writes to the audit log what a gateway did or refused itself.
 func (h *Host) Record(who access.Principal, action, object string, err error) {
 	h.guard.RecordAction(who, action, object, err)
@@ -221,6 +241,18 @@ func (h *Host) Store(endpoint string) *catalog.StoreView {
 		}
 	}
 	return nil
+}
+
+// EndpointOf returns the endpoint that has a subject, or "". It checks no permission, so a caller must not learn the result.
+func (h *Host) EndpointOf(subject string) string {
+	if v := h.realm.View(); v != nil && v.Realm != nil {
+		for i := range v.Realm.Endpoints {
+			if e := &v.Realm.Endpoints[i]; slices.ContainsFunc(e.Subjects, func(p string) bool { return message.MatchSubject(p, subject) }) {
+				return e.Name
+			}
+		}
+	}
+	return ""
 }
 
 // LargestMessage returns the max_message_size of an endpoint's store. If the server knows no such endpoint, it

@@ -90,7 +90,7 @@ func Of(ctx context.Context) *Call {
 // Disconnect closes the connection of the client.
 func (c *Call) Disconnect() {
 	if c != nil {
-		_ = c.conn.Close() // gRPC closes it again
+		c.conn.disconnect()
 	}
 }
 

@@ -250,6 +250,10 @@ func (c *Conn) Close() error {
 	return c.Conn.Close()
 }
 
+func (c *Conn) disconnect() {
+	_ = c.Close() // gRPC closes it again
+}
+
 // stalled returns since when the client has kept the server waiting at the longest, and how much
 // the server holds for it. ok is false if that began after a time, or if the server does not wait
 // for the client, or holds nothing for it.

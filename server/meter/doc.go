@@ -22,4 +22,9 @@
 //
 // The meter sees the frames of HTTP/2 as they pass, because gRPC reports none of this. It also
 // slows down connections that begin calls at an excessive rate.
+//
+// A gateway for another protocol counts in the same accounts. It opens a [Line] for each connection, and begins a
+// [Request] with the first header. After the login, [Request.Enter] gives the request a place of its [Kind], in the shares
+// of its user and its store. The request then asks for memory before it allocates it, and reads and writes through
+// the meter, which so knows who keeps it waiting. The meter knows nothing of the protocol but how to interrupt a request.
 package meter

@@ -1,9 +1,9 @@
 package meter
 
 import (
-	"cmp"
 	"log/slog"
 	"maps"
+	"net"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -33,6 +33,9 @@ type Meter struct {
 	calls  shared // allowance of all connections of users that have used up their own
 
 	strangers strangers
+	rooms     rooms
+	halted    atomic.Int32 // bodies whose rest waits for memory
+	epoch     time.Time    // of clock
 
 	sweeping atomic.Bool
 	sweeps   sync.WaitGroup
@@ -40,6 +43,7 @@ type Meter struct {
 	mu struct {
 		sync.Mutex
 		conns map[*Conn]struct{}
+		lines map[*Line]struct{}
 		eased chan struct{} // closed and replaced when held falls below a limit
 		over  bool          // Close was called
 	}
@@ -47,8 +51,8 @@ type Meter struct {
 
 // New returns a meter. The limit is in bytes; see [Limit].
 func New(limit int64, logger *slog.Logger) *Meter {
-	m := &Meter{limit: limit, logger: logger}
-	m.mu.conns, m.mu.eased = map[*Conn]struct{}{}, make(chan struct{})
+	m := &Meter{limit: limit, logger: logger, epoch: time.Now().Add(-time.Hour)}
+	m.mu.conns, m.mu.lines, m.mu.eased, m.rooms = map[*Conn]struct{}{}, map[*Line]struct{}{}, make(chan struct{}), m.newRooms()
 	return m
 }
 
@@ -171,28 +175,40 @@ func (m *Meter) stopped() bool {
 	return m.mu.over
 }
 
-// relieve ends the connections whose clients have kept the server waiting longest, until half of
+// debtor is a connection or a request that keeps the server waiting.
+type debtor struct {
+	since time.Time
+	held  int
+	conn  net.Conn
+	end   func()
+}
+
+// endOldest ends the debtors that have kept the server waiting longest, until they make up an amount. It returns them.
+func endOldest(all []debtor, amount int64) []debtor {
+	slices.SortFunc(all, func(a, b debtor) int { return a.since.Compare(b.since) })
+	for i, d := range all {
+		if amount <= 0 {
+			return all[:i]
+		}
+		amount -= int64(d.held)
+		d.end()
+	}
+	return all
+}
+
+// relieve ends the connections and requests whose clients have kept the server waiting longest, until half of
 // the limit is free. It reports whether there were any.
 func (m *Meter) relieve(conns []*Conn, now time.Time) bool {
-	type stalled struct {
-		conn  *Conn
-		since time.Time
-		held  int
-	}
-	var all []stalled
+	all := m.debtors(nil, false)
 	for _, c := range conns {
 		if since, held, ok := c.stalled(now.Add(-patience)); ok {
-			all = append(all, stalled{c, since, held})
+			all = append(all, debtor{since, held, c.Conn, c.disconnect})
 		}
 	}
-	slices.SortFunc(all, func(a, b stalled) int { return cmp.Compare(a.since.UnixNano(), b.since.UnixNano()) })
-	for _, s := range all {
-		if m.held.Load() <= m.limit/2 {
-			break
-		}
-		m.logger.Warn("ended a connection: clients hold too much memory, and this one has not read its answers, or not finished its requests, for the longest time",
-			"address", s.conn.Conn.RemoteAddr().String(), "bytes", s.held, "waited", now.Sub(s.since).Round(time.Millisecond))
-		_ = s.conn.Close() // gRPC closes it again
+	for _, d := range endOldest(all, m.held.Load()-m.limit/2) {
+		m.logger.Warn("ended a connection or a request: clients hold too much memory, and this one has not read its answers, "+
+			"or not finished its requests, for the longest time",
+			"address", d.conn.RemoteAddr().String(), "bytes", d.held, "waited", now.Sub(d.since).Round(time.Millisecond))
 	}
 	return len(all) > 0
 }

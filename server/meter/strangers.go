@@ -1,7 +1,6 @@
 package meter
 
 import (
-	"slices"
 	"sync/atomic"
 	"time"
 )
@@ -109,36 +108,27 @@ func (c *Conn) room() {
 	c.meter.wait(c, &c.held, share)
 }
 
-// dismiss ends the connections of the strangers that have held memory longest, until half of their
+// dismiss ends the connections and requests of the strangers that have held memory longest, until half of their
 // limit is free. It spares those whose credentials the server is checking.
 func (m *Meter) dismiss(conns []*Conn) {
-	type holder struct {
-		conn  *Conn
-		since time.Time
-	}
-	var all []holder
+	all := m.debtors(nil, true)
 	before := time.Now().Add(-patience)
 	for _, c := range conns {
 		if c.known.Load() || c.checks.Load() > 0 {
 			continue
 		}
-		if since := c.holdsSince(); !since.IsZero() && !since.After(before) {
-			all = append(all, holder{c, since})
+		if since, held := c.holdsSince(); !since.IsZero() && !since.After(before) {
+			all = append(all, debtor{since, held, c.Conn, c.disconnect})
 		}
 	}
-	slices.SortFunc(all, func(a, b holder) int { return a.since.Compare(b.since) })
-	ended := 0
-	for ; ended < len(all) && m.strangers.held.Load() > StrangersLimit/2; ended++ {
-		_ = all[ended].conn.Close() // gRPC closes it again
-	}
-	if ended > 0 {
-		m.logger.Warn("ended connections: clients that have not shown who they are hold too much memory",
-			"connections", ended, "address", all[0].conn.Conn.RemoteAddr().String())
+	if ended := endOldest(all, m.strangers.held.Load()-StrangersLimit/2); len(ended) > 0 {
+		m.logger.Warn("ended connections or requests: clients that have not shown who they are hold too much memory",
+			"connections", len(ended), "address", ended[0].conn.RemoteAddr().String())
 	}
 }
 
-// holdsSince returns since when the server has held anything for the connection, or zero.
-func (c *Conn) holdsSince() (since time.Time) {
+// holdsSince returns since when the server has held anything for the connection, or zero, and how much it holds.
+func (c *Conn) holdsSince() (since time.Time, held int) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	for _, call := range c.open {
@@ -146,5 +136,5 @@ func (c *Conn) holdsSince() (since time.Time) {
 			since = at
 		}
 	}
-	return since
+	return since, c.held
 }

@@ -17,6 +17,7 @@ import (
 	"github.com/perdure/perdure/server/fault"
 	"github.com/perdure/perdure/server/internal/proxies"
 	"github.com/perdure/perdure/server/listeners"
+	"github.com/perdure/perdure/server/meter"
 	"github.com/perdure/perdure/server/process"
 	"github.com/perdure/perdure/server/streaming"
 )
@@ -28,10 +29,12 @@ const (
 	// answerTimeout is how long a stopping server lets requests send their last answer.
 	answerTimeout = time.Second
 
-	// programsIdle is longer than the time for which the usual load balancers keep an unused connection.
-	programsIdle = 2 * time.Minute
+	// programsIdle is longer than the time for which the usual load balancers keep an unused connection. Google's keeps one for 600 s.
+	programsIdle = 620 * time.Second
 	// programsStreams bounds the requests of one connection with HTTP/2.
 	programsStreams = 1024
+	// programsWindow is what HTTP/2 reads ahead of one body. A request that waits leaves most of the connection's 1 MiB to its neighbours.
+	programsWindow = 256 << 10
 )
 
 // Listener serves the requests of operators, or of programs.
@@ -40,6 +43,7 @@ type Listener struct {
 	Proxies proxies.Trusted // may name the caller of a request; set it before Serve
 
 	process  *process.Process
+	meter    *meter.Meter
 	server   *http.Server
 	hosts    []string // the names under which browsers may reach a listener without TLS
 	open     atomic.Int64
@@ -53,8 +57,8 @@ type Listener struct {
 }
 
 // New returns a Listener that accepts most connections. hosts are the names of this server.
-func New(pr *process.Process, most int, hosts []string) *Listener {
-	return &Listener{Most: most, process: pr, hosts: hosts}
+func New(pr *process.Process, m *meter.Meter, most int, hosts []string) *Listener {
+	return &Listener{Most: most, process: pr, meter: m, hosts: hosts}
 }
 
 // Serve passes the requests of operators on l to routes, until Close. It does not block.
@@ -71,10 +75,14 @@ func (b *Listener) ServePrograms(l net.Listener, routes http.Handler) {
 			if b.begin() {
 				defer b.requests.Done()
 			}
-			routes.ServeHTTP(w, r)
+			x := beginExchange(w, r)
+			defer x.close()
+			routes.ServeHTTP(x, r)
 		}),
 		IdleTimeout: programsIdle, Protocols: new(http.Protocols),
-		HTTP2: &http.HTTP2Config{MaxConcurrentStreams: programsStreams, MaxReadFrameSize: 16 << 10, WriteByteTimeout: transferTimeout},
+		HTTP2: &http.HTTP2Config{
+			MaxConcurrentStreams: programsStreams, MaxReadFrameSize: 16 << 10, MaxReceiveBufferPerStream: programsWindow, WriteByteTimeout: transferTimeout,
+		},
 	}
 	b.server.Protocols.SetHTTP1(true)
 	b.server.Protocols.SetUnencryptedHTTP2(true) // also with TLS, because l hides that from net/http
@@ -89,10 +97,10 @@ func (b *Listener) serve(l net.Listener, name string) {
 	s.ErrorLog = slog.NewLogLogger(logger.Handler(), slog.LevelWarn)
 	s.BaseContext = func(net.Listener) context.Context { return base }
 	s.ConnContext = func(ctx context.Context, c net.Conn) context.Context {
-		return context.WithValue(ctx, connKey{}, &connection{Conn: c})
+		return context.WithValue(ctx, connKey{}, c)
 	}
 	b.process.Go(func() {
-		if err := s.Serve(l); !errors.Is(err, http.ErrServerClosed) {
+		if err := s.Serve(metered{l, b.meter}); !errors.Is(err, http.ErrServerClosed) {
 			logger.Error("the listener has failed", "err", err)
 		}
 	})
@@ -116,14 +124,6 @@ func (b *Listener) Close() error {
 	err := b.server.Close()
 	<-ended
 	return err
-}
-
-// connKey is the key of a request's connection in its context.
-type connKey struct{}
-
-type connection struct {
-	net.Conn
-	notes Noted
 }
 
 // Noted has what the handler of a listener keeps with a connection.
@@ -171,7 +171,9 @@ func (b *Listener) wrap(next http.Handler) http.Handler {
 		if b.open.Load() > int64(b.Most/2) {
 			h.Set("Connection", "close") // idle connections must leave room for probes
 		}
-		next.ServeHTTP(w, r)
+		x := beginExchange(w, r)
+		defer x.close()
+		next.ServeHTTP(x, r)
 	})
 }
 

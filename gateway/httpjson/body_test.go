@@ -1,0 +1,40 @@
+package httpjson
+
+import (
+	"strings"
+	"testing"
+)
+
+func TestWeigh(t *testing.T) {
+	items := "[{}" + strings.Repeat(",{}", 999) + "]"
+	for body, heavy := range map[string]bool{
+		`{"messages":[{"fields":{"a":` + items + `}}]}`:                               true,
+		`{"messages":[{"fields":{"body":` + items + `}}]}`:                            true,
+		`{"messages":[{"body":{"a":"}"},"fields":{"a":` + items + `}}]}`:              true,
+		`{"message":{"body":1,"fields":"{\"a\":` + items + `}"}}`:                     true,
+		`{"message":{"fields":"` + strings.ReplaceAll(items, "{", `\u007b`) + `"}}`:   true,
+		`{"publish":[{"messages":[{"key":"body","fields":{"a":` + items + `}}]}]}`:    true,
+		`{"messages":[{"body" : ` + items + `},{"body":"\\\"` + items + `"}]}`:        false,
+		`{"publishes":[{"messages":[{"key":"a","body":` + items + `}]}],"delay":"1"}`: false,
+		`{"body":` + items + `}`: false,
+	} {
+		given, err := ParseBody([]byte(body))
+		if err != nil {
+			t.Fatal(err)
+		}
+		if weight, err := given.Weigh(); err != nil || weight > 1000*objectCost != heavy || weight < int64(len(items)) {
+			t.Errorf("%.60s weighs %d: %v", body, weight, err)
+		}
+	}
+}
+
+func FuzzWeigh(f *testing.F) {
+	f.Add(`{"messages":[{"body":"a\\","fields":"{}"},{"body":[1,{"a":"]"}]}],"message":{"body":1},"publish":"x"}`)
+	f.Fuzz(func(t *testing.T, body string) {
+		if given, err := ParseBody([]byte(body)); err == nil {
+			if weight, _ := given.Weigh(); weight < 0 || weight > int64(len(body))*(objectCost+1) {
+				t.Errorf("the weight is %d", weight)
+			}
+		}
+	})
+}
