@@ -7,6 +7,7 @@ import (
 	"net"
 	"net/http"
 	"strings"
+	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -123,6 +124,27 @@ func TestAWatchThatFallsBehindIsCounted(t *testing.T) {
 		eventually(t, "the watch counts", func() bool { return n.held() >= watchBytes })
 		must(io.CopyN(io.Discard, answer.Body, 2<<10))
 		eventually(t, "the watch has caught up", func() bool { return n.held() == 0 })
+	})
+}
+
+// Together they would need more than the room has.
+func TestALargeValueReachesManyWatchersInTurn(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
+		n, v := withValues(t, 1, "a")
+		var reading sync.WaitGroup
+		b := n.balancer(1 << 20)
+		for range 50 {
+			answer := b.open("GET " + values + "/watch")
+			reading.Go(func() {
+				if _, err := io.CopyN(io.Discard, answer.Body, 1<<20); err != nil {
+					t.Errorf("a watcher does not get the value: %v", err)
+				}
+			})
+		}
+		time.Sleep(time.Second)
+		v.With("Content-Type", bytesType).Do("PUT "+values+"/keys/x", strings.Repeat("a", 1<<20))
+		reading.Wait()
+		eventually(t, "the idle watches hold nothing", func() bool { return n.held() == 0 })
 	})
 }
 

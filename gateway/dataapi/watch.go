@@ -14,6 +14,7 @@ import (
 	"github.com/perdure/perdure/gateway/httpjson"
 	"github.com/perdure/perdure/internal/longlock"
 	"github.com/perdure/perdure/internal/usertext"
+	"github.com/perdure/perdure/server/meter"
 )
 
 // deleted is the data of the event delete.
@@ -117,7 +118,7 @@ func (s *events) pass(d client.Delivery) (err error) {
 		id = eventID(v, d.MapID())
 	}
 	size := sizeOf(data)
-	if err := s.held.Hold(s.r.Context(), s.needs+size); err != nil {
+	if err := s.take(size); err != nil {
 		return err
 	}
 	text, err := httpjson.Marshal(data)
@@ -129,6 +130,19 @@ func (s *events) pass(d client.Delivery) (err error) {
 	if s.held.Count(s.needs); d.EndOfSnapshot() {
 		s.lag.caughtUp()
 	}
+	return nil
+}
+
+// take gets room for an event. Its value is there already, and the server has had room for it until now. So the
+// event may exceed the shares, as long as it leaves room for others.
+func (s *events) take(size int64) error {
+	if s.held.Fits(s.needs + size) {
+		return nil
+	}
+	if used, most := s.api.host.Meter().Bytes(meter.Watches); used+size > most/8*7 {
+		return s.held.Hold(s.r.Context(), s.needs+size)
+	}
+	s.held.Count(s.needs + size)
 	return nil
 }
 

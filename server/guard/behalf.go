@@ -8,6 +8,7 @@ import (
 	grpcpeer "google.golang.org/grpc/peer"
 
 	"github.com/perdure/perdure/server/access"
+	"github.com/perdure/perdure/server/meter"
 )
 
 // A relaying server says on whose behalf it calls, and so does the admin API.
@@ -89,3 +90,11 @@ func operatorOf(ctx context.Context) *operator {
 
 // OperatorAddress returns the remote address of a connection within the process, whose calls are those of who.
 func OperatorAddress(who access.Principal) net.Addr { return &operator{who} }
+
+// Feed returns what counts the memory of a stream that a gateway of this server has opened at a store. For other streams, it returns nil.
+func (gd *Guard) Feed(ctx context.Context, store string) *meter.Feed {
+	if o := operatorOf(ctx); o != nil {
+		return gd.Meter.Feed(meter.Party{User: o.who.Name, Store: store})
+	}
+	return nil
+}

@@ -119,6 +119,10 @@ func testProbesAnswerUnderLoad(t *testing.T) {
 	if ended := must(http.ReadResponse(bufio.NewReader(slow[0]), nil)); ended.Body.Close() != nil || ended.StatusCode != http.StatusServiceUnavailable {
 		t.Errorf("the slowest caller got %s", ended.Status)
 	}
+	for _, c := range slow {
+		_ = c.Close() // the server may have closed it
+	}
+	eventually(t, "all slots are free again", func() bool { return n.places() == 0 })
 	n.api.server.Meter().SetPlaces(meter.Administers, 0)
 	v.Ask("GET /status", nil).Refused(503, "OVERLOADED", "limit").Has("error.retryable", "true")
 }

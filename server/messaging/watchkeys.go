@@ -30,6 +30,8 @@ const (
 	watchKeys = 256
 	// watchBytes is about how much is sent in one frame.
 	watchBytes = 256 << 10
+	// feedBytes is that for a gateway, whose watches have small windows.
+	feedBytes = 64 << 10
 	// narrowKeys is the most keys of a prefix that a new watcher takes from the tree of keys, in one turn. For
 	// a wider prefix it goes through all keys in the order of their ids.
 	narrowKeys = 8192
@@ -51,6 +53,7 @@ type keyWatch struct {
 	*keyStream
 	matcher *message.Matcher
 	watcher service.Watcher
+	feed    *meter.Feed // nil unless the watcher is a gateway of this server
 
 	at      message.ID      // the watcher has everything up to it
 	until   message.ID      // up to here it gets present values only
@@ -98,7 +101,7 @@ func (msg *Messaging) WatchKeys(m *perdurepb.WatchKeysRequest, stream perdurepb.
 	if w.opened, err = msg.openKeyed(ctx, w.target, m.GetDurable(), m.GetKind(), m.GetName(), keysKnown{m.GetLineage(), max(w.at, w.until), true}); err != nil {
 		return msg.keysFault(err, w.target)
 	}
-	w.read = msg.keyReader(ctx, w.target, w.opened.GetDurable())
+	w.read, w.feed = msg.keyReader(ctx, w.target, w.opened.GetDurable()), msg.Guard.Feed(ctx, w.target.Store.Name)
 	if err = msg.Process.SendUntil(ctx, run); err == nil {
 		return nil
 	}
@@ -124,6 +127,7 @@ func (s *keyStream) lostValue(v *store.Value, err error) error {
 
 // run sends values until the watcher has enough.
 func (w *keyWatch) run(ctx context.Context) error {
+	defer w.feed.Release()
 	t, o := w.target, w.opened
 	if known := w.request.GetLineage(); known != 0 && known != o.GetLineage() {
 		return w.replaced()
@@ -207,7 +211,13 @@ func (w *keyWatch) logAhead() error {
 // wait waits for changes, and sends heartbeats meanwhile.
 func (w *keyWatch) wait(ctx context.Context, beat <-chan time.Time) error {
 	if len(w.owed) == 0 {
-		w.missing = 0
+		if w.missing = 0; w.feed.Holds() {
+			w.read = w.messaging.keyReader(ctx, w.target, w.opened.GetDurable())
+			if err := w.heartbeat(ctx); err != nil { // gRPC takes it when the values have left
+				return err
+			}
+			w.feed.Release()
+		}
 	} else { // the log is ahead of the service, or the next change is about to come
 		if w.missing++; w.missing > missingMost {
 			return w.logAhead()
@@ -332,8 +342,16 @@ func (w *keyWatch) send(ctx context.Context, found []store.Value, all bool) erro
 		return err
 	}
 	r := &perdurepb.WatchKeysResponse{}
-	size := 0
+	size, full := 0, watchBytes
+	if w.feed != nil {
+		full = feedBytes
+	}
 	for i := range found {
+		if b := &found[i].Batch; strings.HasPrefix(found[i].Key, w.request.GetPrefix()) { // the batch, and a value in each of two frames
+			if err := w.feed.Hold(ctx, int64(b.Bytes)+2*int64(b.Bytes)/max(1, int64(b.Count))); err != nil {
+				return err
+			}
+		}
 		v, err := w.value(ctx, &found[i])
 		if n := len(r.Values); n > 0 && errors.Is(err, cluster.ErrDamaged) { // the client gets the values before it
 			if !w.scans {
@@ -350,7 +368,7 @@ func (w *keyWatch) send(ctx context.Context, found []store.Value, all bool) erro
 			continue
 		}
 		r.Values = append(r.Values, v)
-		if size += len(v.Key) + len(v.Body) + len(v.Message); size < watchBytes {
+		if size += len(v.Key) + len(v.Body) + len(v.Message); size < full {
 			continue
 		}
 		if !w.scans {

@@ -175,7 +175,7 @@ func (r *Request) Behind(ctx context.Context, bytes int64) error {
 		return nil
 	}
 	if r.window == nil {
-		r.window = &stake{request: r}
+		r.window = &stake{request: r, window: true}
 	}
 	p := r.memory(r.window)
 	if bytes = min(bytes, r.window.room.largest/2); !r.window.room.take(ctx, r.window, p, bytes, true) {
@@ -333,5 +333,35 @@ func (r *Request) end() {
 	r.mu.Unlock()
 	if waits && at != 0 && now-at >= patience {
 		r.line.disconnect()
+	}
+}
+
+// Feed is the memory of a handler that loads data for a gateway's watch. Otherwise one large value would be loaded for
+// all watches at once. A nil Feed counts nothing.
+type Feed struct{ r Request }
+
+// Feed returns a Feed that holds nothing yet, in the shares of the watch.
+func (m *Meter) Feed(p Party) *Feed {
+	f := new(Feed)
+	f.r.line, f.r.kind, f.r.party, f.r.bytes.request = &Line{meter: m}, Watches, p, &f.r
+	return f
+}
+
+// Hold gets room for at least so many bytes, as [Request.Hold] does.
+func (f *Feed) Hold(ctx context.Context, bytes int64) error {
+	if f == nil || bytes <= stride { // that much is part of the watch's window
+		return nil
+	}
+	return f.r.Hold(ctx, min(bytes, MostBytes/4))
+}
+
+// Holds reports whether Release would give anything back.
+func (f *Feed) Holds() bool { return f != nil && f.r.held.Load() > 0 }
+
+// Release gives everything back.
+func (f *Feed) Release() {
+	if f != nil {
+		f.r.held.Store(0)
+		f.r.bytes.leave()
 	}
 }

@@ -42,7 +42,7 @@ type room struct {
 type tally struct {
 	key         tallyKey
 	used        int64
-	blocked     int64 // of that, by requests that wait for more
+	blocked     int64 // of that, by windows, and by requests that wait for more
 	members     int
 	user, store *tally // of a party
 }
@@ -60,6 +60,14 @@ type stake struct {
 	n, want int64
 	at      int           // in stakes
 	granted chan struct{} // nil unless it waits for want
+	window  bool          // it is for data that others must load first
+}
+
+// block says whether the stake waits, with 1, or waits no longer, with -1.
+func (s *stake) block(sign int64) {
+	if !s.window { // that always counts as blocked
+		s.party.owner().blocked += sign * s.n
+	}
 }
 
 // withinShare reports whether a request may have a claim while so much of a room is free.
@@ -140,6 +148,9 @@ func (o *room) set(s *stake, n int64) {
 	if p.user != p.store { // they are one tally if both have no name
 		p.user.used += more
 	}
+	if s.window {
+		p.owner().blocked += more
+	}
 	if o.memory && more != 0 {
 		o.meter.hold(int(more))
 	}
@@ -162,7 +173,7 @@ func (o *room) fits(s *stake, n int64) bool {
 	if s.granted == nil {
 		running -= s.n
 	}
-	return o.memory && running == 0 && free-more >= o.mu.most/8
+	return o.memory && !s.window && running == 0 && free-more >= o.mu.most/8
 }
 
 // grant serves the waiting requests that fit now.
@@ -172,7 +183,7 @@ func (o *room) grant() {
 			return false
 		}
 		close(s.granted)
-		s.party.owner().blocked -= s.n
+		s.block(-1)
 		s.granted = nil
 		o.set(s, s.want)
 		return true
@@ -229,7 +240,7 @@ func (o *room) take(ctx context.Context, s *stake, p Party, n int64, wait bool) 
 	}
 	granted := make(chan struct{})
 	s.want, s.granted, o.mu.queue = n, granted, append(o.mu.queue, s)
-	s.party.owner().blocked += s.n
+	s.block(1)
 	o.mu.Unlock()
 	return o.await(ctx, s, granted)
 }
@@ -249,7 +260,7 @@ func (o *room) await(ctx context.Context, s *stake, granted chan struct{}) bool 
 	if s.granted == nil {
 		return true
 	}
-	s.party.owner().blocked -= s.n
+	s.block(-1)
 	s.granted, o.mu.queue = nil, slices.DeleteFunc(o.mu.queue, func(other *stake) bool { return other == s })
 	return false
 }

@@ -43,9 +43,10 @@ var data = section("Data API", "A server with `--listen-http` reports these. `ro
 
 // Metrics of the data API.
 var (
-	HTTPRequests   = data.counter("http_requests_total", "Requests that have ended. The reason is `OK`, that of the error, or `CALLER_LEFT`.", "route", "reason")
-	HTTPTime       = data.histogram("http_request_seconds", "Time until the answer is ready, for the routes that do not wait for messages.", "route")
-	HTTPPlaces     = data.gauge("http_places", "Use of the [limits](http.md#limits): requests `waiting` and `working`, their `bytes` and `logins`.", "kind")
+	HTTPRequests = data.counter("http_requests_total", "Requests that have ended. The reason is `OK`, that of the error, or `CALLER_LEFT`.", "route", "reason")
+	HTTPTime     = data.histogram("http_request_seconds", "Time until the answer is ready, for the routes that do not wait for messages.", "route")
+	HTTPPlaces   = data.gauge("http_places", "Use of the [limits](http.md#limits): requests `working`, `settling`, `waiting` and `watching`; "+
+		"their `bytes`, `settling_bytes` and `logins`.", "kind")
 	HTTPMostPlaces = data.gauge("http_places_limit", "These limits. Beyond them, requests get `OVERLOADED`.", "kind")
 )
 

@@ -40,6 +40,8 @@ const (
 	// relayWindow bounds what the relaying server holds of a stream whose client does not
 	// read. For the other direction, streaming.StreamWindow does.
 	relayWindow = 1 << 20
+	// narrowWindow does that for the watches of a gateway, which have a connection of their own.
+	narrowWindow = 64 << 10
 
 	// relayIdle is how long a connection to another server stays open without calls.
 	relayIdle = time.Minute
@@ -68,12 +70,17 @@ type Relay struct {
 
 	mu     longlock.Mutex
 	closed bool
-	conns  map[uint64]*grpc.ClientConn // by server id
+	conns  map[connKey]*grpc.ClientConn
+}
+
+type connKey struct {
+	server uint64
+	window int32 // of each stream
 }
 
 // New returns a Relay. It serves nothing before Offer.
 func New(o Options) *Relay {
-	return &Relay{Options: o, from: newListener(), conns: map[uint64]*grpc.ClientConn{}, ofServers: []*grpc.ServiceDesc{&interruptions}}
+	return &Relay{Options: o, from: newListener(), conns: map[connKey]*grpc.ClientConn{}, ofServers: []*grpc.ServiceDesc{&interruptions}}
 }
 
 // OfferToServers adds a stream that only servers may open, over [Relay.Conn]. The name of its service begins
@@ -181,13 +188,15 @@ func (r *Relay) reach(ctx context.Context, to catalog.Server) error {
 
 // Conn returns the connection to a server, which may be this one. It connects when it is used. All calls
 // to that server share it.
-func (r *Relay) Conn(to catalog.Server) (*grpc.ClientConn, error) {
+func (r *Relay) Conn(to catalog.Server) (*grpc.ClientConn, error) { return r.conn(to, relayWindow) }
+
+func (r *Relay) conn(to catalog.Server, window int32) (*grpc.ClientConn, error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if r.closed {
 		return nil, errors.New("this server is stopping")
 	}
-	if c := r.conns[to.ID]; c != nil {
+	if c := r.conns[connKey{to.ID, window}]; c != nil {
 		return c, nil
 	}
 	c, err := grpc.NewClient("passthrough:///peer",
@@ -205,7 +214,7 @@ func (r *Relay) Conn(to catalog.Server) (*grpc.ClientConn, error) {
 			return c, err
 		}),
 		grpc.WithNoProxy(), grpc.WithDisableRetry(), grpc.WithIdleTimeout(relayIdle),
-		grpc.WithStaticStreamWindowSize(relayWindow), grpc.WithStaticConnWindowSize(streaming.ConnectionWindow),
+		grpc.WithStaticStreamWindowSize(window), grpc.WithStaticConnWindowSize(streaming.ConnectionWindow),
 		grpc.WithReadBufferSize(streaming.ReadBuffer), grpc.WithWriteBufferSize(streaming.ReadBuffer),
 		grpc.WithKeepaliveParams(keepalive.ClientParameters{Time: 10 * time.Second, Timeout: 5 * time.Second}), experimental.WithBufferPool(perdurepb.Pool()),
 		grpc.WithConnectParams(grpc.ConnectParams{Backoff: relayBackoff, MinConnectTimeout: streaming.ConnectionTimeout}),
@@ -214,7 +223,7 @@ func (r *Relay) Conn(to catalog.Server) (*grpc.ClientConn, error) {
 	if err != nil {
 		return nil, err
 	}
-	r.conns[to.ID] = c
+	r.conns[connKey{to.ID, window}] = c
 	return c, nil
 }
 
@@ -233,7 +242,11 @@ func (r *Relay) Carry(_ any, stream grpc.ServerStream) error {
 	if to.Name == r.Process.Name {
 		return r.Guard.ServeHere(r.ownServices, method, stream)
 	}
-	c, err := r.Conn(to)
+	window := int32(relayWindow)
+	if meter.Of(stream.Context()) == nil && method == perdurepb.Messages_WatchKeys_FullMethodName {
+		window = narrowWindow
+	}
+	c, err := r.conn(to, window)
 	if err != nil {
 		return fault.Unrelayed(err)
 	}
