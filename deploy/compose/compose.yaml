@@ -27,6 +27,7 @@ x-environment: &environment
   PERDURE_INSECURE: "true"
   PERDURE_LISTEN_OPS: "0.0.0.0:7402"
   PERDURE_LISTEN_HTTP: "0.0.0.0:7403"
+  # Behind a load balancer, also give its address as PERDURE_TRUSTED_PROXIES.
   PERDURE_OPEN_ADMIN_API: "true" # to a container, the host is another machine
   PERDURE_CONNECT: s1:7400,s2:7400,s3:7400 # for "docker compose exec"
 

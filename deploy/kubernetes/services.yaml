@@ -24,6 +24,7 @@ metadata:
 spec:
   # While one cluster is suspended or has no leader, none of its servers is ready. Clients must
   # still reach the other clusters, and operators must be able to resume or repair that one.
+  # So a load balancer must ask /readyz on the port data itself, to avoid a pod that is cut off.
   publishNotReadyAddresses: true
   selector: {app.kubernetes.io/name: perdure}
   ports:

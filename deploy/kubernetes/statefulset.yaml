@@ -60,6 +60,8 @@ spec:
             - {name: PERDURE_LISTEN_OPS, value: "0.0.0.0:7402"}
             # The data API. It accepts the same clients as port 7400.
             - {name: PERDURE_LISTEN_HTTP, value: "0.0.0.0:7403"}
+            # Behind an Ingress or a load balancer, list its addresses, but not those of other pods.
+            # - {name: PERDURE_TRUSTED_PROXIES, value: "10.0.8.0/28"}
             - {name: PERDURE_LOG_FORMAT, value: json}
             - {name: PERDURE_TLS_CERT, value: "/run/tls/$(POD).server.crt"}
             - {name: PERDURE_TLS_KEY, value: "/run/tls/$(POD).server.key"}

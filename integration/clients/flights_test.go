@@ -10,7 +10,6 @@ import (
 	"flag"
 	"fmt"
 	"net"
-	"net/http"
 	"os"
 	"os/exec"
 	"os/signal"
@@ -209,27 +208,8 @@ func work(connect string) error {
 
 // startBalancer starts HAProxy with the configuration in deploy. It returns its URL, and the socket of its statistics.
 func startBalancer(t *testing.T, f *harness.Fleet) (url, stats string) {
-	text, err := os.ReadFile("../../deploy/haproxy/haproxy.cfg")
-	must(t, err)
-	config, address := string(text), harness.FreeAddresses(t, 1)[0]
-	for from, to := range map[string]string{
-		"127.0.0.1:7480": address, "127.0.0.1:7403": f.Nodes[0].HTTP, "127.0.0.1:7413": f.Nodes[1].HTTP, "127.0.0.1:7423": f.Nodes[2].HTTP,
-	} {
-		if !strings.Contains(config, from) {
-			t.Fatalf("haproxy.cfg lacks the address %s, which this test replaces", from)
-		}
-		config = strings.ReplaceAll(config, from, to)
-	}
-	url, stats = "http://"+address, filepath.Join(t.TempDir(), "stats")
-	config += "global\n  maxconn 256\n  stats socket " + stats + "\n"
-	start(t, exec.Command("haproxy", "-db", "-f", write(t, "haproxy.cfg", []byte(config))))
-	harness.Await(t, patience, "HAProxy", func(context.Context) error {
-		answer, err := http.Get(url + "/readyz")
-		if err != nil {
-			return err
-		}
-		return answer.Body.Close()
-	})
+	stats = filepath.Join(t.TempDir(), "stats")
+	url, _ = haproxy.start(t, [3]string{f.Nodes[0].HTTP, f.Nodes[1].HTTP, f.Nodes[2].HTTP}, "global\n  stats socket "+stats+"\n")
 	return url, stats
 }
 
@@ -238,7 +218,7 @@ func requestsByServer(t *testing.T, stats string) map[string]string {
 	conn, err := net.Dial("unix", stats)
 	must(t, err)
 	defer conn.Close()
-	fmt.Fprintln(conn, "show stat -1 4 -1") // 4 selects the servers
+	fmt.Fprintln(conn, "show stat ready 4 -1") // 4 selects the servers
 	rows, err := csv.NewReader(conn).ReadAll()
 	must(t, err)
 	counts := map[string]string{}

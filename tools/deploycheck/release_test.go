@@ -60,6 +60,7 @@ func TestRelease(t *testing.T) {
 		"share/doc/perdure/licences/go.etcd.io/raft/v3/LICENSE": "Apache License",
 		"share/doc/perdure/deploy/systemd/server.yaml":          "core: ",
 		"share/doc/perdure/deploy/kubernetes/statefulset.yaml":  "StatefulSet",
+		"share/doc/perdure/deploy/nginx/nginx.conf":             "X-Forwarded-For",
 		"share/doc/perdure/sbom.cdx.json":                       read(t, dist, base+".cdx.json"),
 	} {
 		contains(t, read(t, prefix, name), want)
