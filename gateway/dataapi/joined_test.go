@@ -85,7 +85,8 @@ func TestJoinedPublishesWithoutALeader(t *testing.T) {
 
 func testJoinedPublishesWithoutALeader(t *testing.T) {
 	nodes := start(t, 3, nil)
-	nodes[0].Apply(shop(3))
+	// With a cluster of its own, s1 is not cut off, so its requests wait for a leader.
+	nodes[0].Apply(strings.Replace(shop(3), "endpoints:", "  - {name: side, services: [{name: side-1, server: s1}], stores: [{name: notes}]}\nendpoints:", 1))
 	v, many := nodes[0].visit(nil), slices.Repeat([]object{bodies("soup")}, 200)
 	const join = "POST " + orders + "/publishes?timeout=1s"
 	v.Do(join, several(bodies("tea")))

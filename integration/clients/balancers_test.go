@@ -31,7 +31,7 @@ type balancer struct {
 }
 
 var (
-	haproxy = balancer{"haproxy/haproxy.cfg", func(config string) *exec.Cmd { return exec.Command("haproxy", "-db", "-f", config) }}
+	haproxy = balancer{"haproxy/haproxy.cfg", func(config string) *exec.Cmd { return exec.Command("haproxy", "-db", "-n", "256", "-f", config) }}
 	nginx   = balancer{"nginx/nginx.conf", func(config string) *exec.Cmd {
 		return exec.Command("nginx", "-e", "stderr", "-p", filepath.Dir(config), "-c", config, "-g", "daemon off; master_process off;")
 	}}
@@ -48,9 +48,6 @@ func (b balancer) start(t *testing.T, servers [3]string, more string) (string, *
 		if !bytes.Contains(text, []byte(pairs[i])) {
 			t.Fatalf("%s lacks the address %s, which this test replaces", b.file, pairs[i])
 		}
-	}
-	if b.file == haproxy.file {
-		more += "global\n  maxconn 256\n"
 	}
 	p := start(t, b.command(write(t, filepath.Base(b.file), []byte(strings.NewReplacer(pairs...).Replace(string(text))+more))))
 	harness.Await(t, patience, b.file, func(context.Context) error {
