@@ -161,6 +161,9 @@ type Error struct {
 	// Deletes lists what a definition would delete, with its messages. It is set for
 	// WOULD_DELETE.
 	Deletes []Change
+	// KeyReused says that a CONFLICT concerns the publish key, and no condition. Servers up to
+	// 0.3.0 do not set it.
+	KeyReused bool
 
 	cause error // of what the client refused itself, or nil
 }
@@ -252,6 +255,7 @@ func errorOf(pb *perdurepb.Error) *Error {
 		LastSequence: pb.LastSequence,
 		Problems:     problemsOf(pb.Problems),
 		Deletes:      changesOf(pb.Deletes),
+		KeyReused:    pb.KeyReused,
 	}
 	if pb.Leader.GetAddress() != "" {
 		e.Leader = &Leader{Server: pb.Leader.Server, Address: pb.Leader.Address}

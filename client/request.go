@@ -33,24 +33,58 @@ const (
 // processed the request. After any other error no subscriber gets it. ErrNoReplier means that no
 // durable wants the request.
 func (c *Client) Request(ctx context.Context, endpoint string, m *message.Message) (message.Message, error) {
+	return c.request(ctx, replyKey{endpoint: endpoint}, m)
+}
+
+// RequestTo is Request to the endpoint that has a subject, as in [Client.PublishTo].
+func (c *Client) RequestTo(ctx context.Context, subject string, m *message.Message) (message.Message, error) {
+	return c.requestTo(ctx, subject, "", m)
+}
+
+// requestTo sends a request to a subject. key is a publish key, or "".
+func (c *Client) requestTo(ctx context.Context, subject, key string, m *message.Message) (reply message.Message, err error) {
+	if m, err = withSubject(subject, m); err != nil {
+		return reply, err
+	}
+	ctx, cancel := requestContext(ctx)
+	defer cancel()
+	err = c.followSubjects(ctx, []string{subject}, func(endpoints []string) (err error) {
+		reply, err = c.request(ctx, replyKey{endpoint: endpoints[0], bySubject: true, publishKey: key}, m)
+		return err
+	})
+	return reply, err
+}
+
+// requestContext returns a context that has a deadline.
+func requestContext(ctx context.Context) (context.Context, context.CancelFunc) {
+	if _, ok := ctx.Deadline(); ok {
+		return ctx, func() {}
+	}
+	return context.WithTimeout(ctx, DefaultRequestTimeout)
+}
+
+// request sends a request whose reply comes to the inbox with this key.
+func (c *Client) request(ctx context.Context, to replyKey, m *message.Message) (reply message.Message, err error) {
 	if m == nil {
-		return message.Message{}, errNilMessage
+		return reply, errNilMessage
 	}
-	if err := message.ValidName(endpoint); err != nil {
-		return message.Message{}, refusal(ErrInvalidName, err, "endpoint: %v", err)
+	if err := message.ValidName(to.endpoint); err != nil {
+		return reply, refusal(ErrInvalidName, err, "endpoint: %v", err)
 	}
-	if _, ok := ctx.Deadline(); !ok {
-		var cancel context.CancelFunc
-		ctx, cancel = context.WithTimeout(ctx, DefaultRequestTimeout)
-		defer cancel()
-	}
-	s, err := c.replyStream(replyKey{endpoint: endpoint, inbox: true})
+	ctx, cancel := requestContext(ctx)
+	defer cancel()
+	to.inbox = true
+	s, err := c.replyStream(to)
 	if err != nil {
-		return message.Message{}, err
+		return reply, err
 	}
-	reply, err := s.request(ctx, *m)
+	if to.publishKey == "" {
+		reply, err = s.request(ctx, *m)
+	} else {
+		reply, err = s.requestOnce(ctx, *m)
+	}
 	if err != nil {
-		return message.Message{}, during(err, "request to %q", endpoint)
+		return message.Message{}, during(err, "request to %q", to.endpoint)
 	}
 	return reply, nil
 }
@@ -64,9 +98,20 @@ func (s *replyStream) request(ctx context.Context, m message.Message) (message.M
 		return message.Message{}, err
 	}
 	defer s.forget(number)
+	address := perdurepb.InboxAddress(s.secret)
+	return awaitReply(ctx, answer, s.publish(ctx, addressed(m, address[:], number)))
+}
+
+// addressed returns a request that says where its reply goes.
+func addressed(m message.Message, inbox []byte, number uint64) *message.Message {
 	m.Headers = slices.Clone(m.Headers)
-	m.SetHeader(replyHeader, fmt.Sprintf("%x%016x", perdurepb.InboxAddress(s.secret), number))
-	if err = s.publish(ctx, &m); err == nil {
+	m.SetHeader(replyHeader, fmt.Sprintf("%x%016x", inbox, number))
+	return &m
+}
+
+// awaitReply waits for the reply to a request. err is the result of publishing the request.
+func awaitReply(ctx context.Context, answer <-chan replyAnswer, err error) (message.Message, error) {
+	if err == nil {
 		select {
 		case a := <-answer:
 			return decodeReply(a.batch)
@@ -102,7 +147,9 @@ func (s *replyStream) publish(ctx context.Context, m *message.Message) error {
 	if s.c.cfg.retry != RetryForever {
 		retry = min(retry, s.c.cfg.retry)
 	}
-	p, err := s.requests.get(ctx, func() (*Publisher, error) { return s.c.confirmedPublisher(ctx, s.endpoint, retry) })
+	p, err := s.requests.get(ctx, func() (*Publisher, error) {
+		return s.c.confirmedPublisher(ctx, s.endpoint, retry, publisherOption(func(cfg *publisherConfig) { cfg.bySubject = s.bySubject }))
+	})
 	if err != nil {
 		return err
 	}
@@ -111,7 +158,11 @@ func (s *replyStream) publish(ctx context.Context, m *message.Message) error {
 		m.TTL = left
 	}
 	// The request is a batch of its own, because Interested describes a whole batch.
-	receipts, err := p.PublishBatch(ctx, []*message.Message{m})
+	return s.wanted(p.PublishBatch(ctx, []*message.Message{m}))
+}
+
+// wanted returns the error of publishing a request, or ErrNoReplier if no durable has the request.
+func (s *replyStream) wanted(receipts []Receipt, err error) error {
 	if errors.Is(err, ErrUnwanted) {
 		return refusal(ErrNoReplier, err, "no durable at endpoint %s wants the request; start a replier, or check the matcher of its durable", s.endpoint)
 	}

@@ -22,6 +22,9 @@ const maxExpected = 4096
 type replyKey struct {
 	endpoint string
 	inbox    bool // the replyStream receives replies; otherwise it sends them
+
+	bySubject  bool   // the leader checks the subjects of the requests
+	publishKey string // if it is set, the replyStream serves only one call
 }
 
 // replyStream keeps a stream of Inbox or Reply open at the leader of an endpoint. The first call that needs it
@@ -34,7 +37,9 @@ type replyStream struct {
 	secret   []byte // of the inbox
 	ctx      context.Context
 	stop     context.CancelCauseFunc
+	begun    chan struct{} // closed by begin
 	closing  chan struct{} // closed by Close
+	closed   sync.Once
 	done     chan struct{} // closed when run has ended
 	places   chan struct{} // has an element for each expected answer
 	requests *sharedPublisher
@@ -64,7 +69,7 @@ type replyLink struct {
 	wake     wakeUp
 }
 
-// replyStream returns a replyStream, and starts it if necessary.
+// replyStream returns a replyStream, and starts it if necessary. With a publish key it is a new one, which waits for begin.
 func (c *Client) replyStream(key replyKey) (*replyStream, error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -75,7 +80,7 @@ func (c *Client) replyStream(key replyKey) (*replyStream, error) {
 		return s, nil
 	}
 	s := &replyStream{
-		replyKey: key, c: c, closing: make(chan struct{}), done: make(chan struct{}),
+		replyKey: key, c: c, begun: make(chan struct{}), closing: make(chan struct{}), done: make(chan struct{}),
 		places: make(chan struct{}, maxExpected), requests: newSharedPublisher(),
 	}
 	if key.inbox {
@@ -83,10 +88,17 @@ func (c *Client) replyStream(key replyKey) (*replyStream, error) {
 	}
 	s.ctx, s.stop = context.WithCancelCause(c.ctx)
 	s.mu.replaced, s.mu.expected = make(chan struct{}), map[uint64]chan replyAnswer{}
-	c.mu.replyStreams[key], c.mu.children[s] = s, struct{}{}
+	c.mu.children[s] = struct{}{}
+	if key.publishKey == "" {
+		c.mu.replyStreams[key] = s
+		s.begin()
+	}
 	c.spawned.Go(s.run)
 	return s, nil
 }
+
+// begin lets run open the first stream.
+func (s *replyStream) begin() { close(s.begun) }
 
 func randomBytes(n int) []byte {
 	b := make([]byte, n)
@@ -97,9 +109,9 @@ func randomBytes(n int) []byte {
 func (s *replyStream) uses() string { return s.endpoint }
 
 // Close confirms the last replies and tells the server that the requester will not return, so that no
-// replier waits for it. Only Client.Close calls it, once.
+// replier waits for it.
 func (s *replyStream) Close(context.Context) error {
-	close(s.closing)
+	s.closed.Do(func() { close(s.closing) })
 	s.mu.Lock()
 	l := s.mu.link
 	s.mu.Unlock()
@@ -114,6 +126,10 @@ func (s *replyStream) Close(context.Context) error {
 // run serves the stream, and cleans up when it has ended.
 func (s *replyStream) run() {
 	defer close(s.done)
+	select {
+	case <-s.begun:
+	case <-s.ctx.Done():
+	}
 	stream := resumable[*replyLink]{
 		target: s.c.router.leaderOf(s.endpoint), life: s.ctx, policy: resumeAlways, open: s.openLink, serve: s.serve,
 		resuming: func(err error) { s.c.cfg.log.Info("stream of replies lost", "endpoint", s.endpoint, "err", err) },
@@ -143,7 +159,7 @@ func (s *replyStream) openLink(ctx context.Context, to *link) (*replyLink, error
 		if l.stream, err = open(l.ctx); err != nil {
 			return err
 		}
-		_ = l.stream.Send(&perdurepb.RepliesRequest{Endpoint: s.endpoint, Secret: s.secret}) // Recv has the reason
+		_ = l.stream.Send(&perdurepb.RepliesRequest{Endpoint: s.endpoint, Secret: s.secret, PublishKey: []byte(s.publishKey)}) // Recv has the reason
 		l.opened, err = l.stream.Recv()
 		if why := l.opened.GetUnsupported(); why != "" {
 			return refusal(ErrUnsupported, nil, "%s", why)
@@ -169,7 +185,8 @@ func (s *replyStream) serve(l *replyLink) error {
 		return ErrClosed
 	default:
 	}
-	if errors.Is(err, ErrForceClosed) { // the server has handled an abandoned attempt to connect after this one
+	// The server has handled an abandoned attempt to connect after this one. With a key, a repeat has taken the inbox.
+	if errors.Is(err, ErrForceClosed) && s.publishKey == "" {
 		return reopening{err}
 	}
 	return err
@@ -233,16 +250,22 @@ func (s *replyStream) answer(number uint64, a replyAnswer) {
 // expect returns a number, and the channel for the answer with that number. The caller must call forget.
 // The number is random, so that a subscriber can reply only to requests that it has seen.
 func (s *replyStream) expect(ctx context.Context) (uint64, <-chan replyAnswer, error) {
+	number := binary.BigEndian.Uint64(randomBytes(8))
+	answer, err := s.expectNumber(ctx, number)
+	return number, answer, err
+}
+
+func (s *replyStream) expectNumber(ctx context.Context, number uint64) (<-chan replyAnswer, error) {
 	select {
 	case s.places <- struct{}{}:
 	case <-ctx.Done():
-		return 0, nil, context.Cause(ctx)
+		return nil, context.Cause(ctx)
 	}
-	number, answer := binary.BigEndian.Uint64(randomBytes(8)), make(chan replyAnswer, 1)
+	answer := make(chan replyAnswer, 1)
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.mu.expected[number] = answer
-	return number, answer, nil
+	return answer, nil
 }
 
 func (s *replyStream) forget(number uint64) {

@@ -282,7 +282,8 @@ func (m *Machine) repeats(s *storeState, key *statepb.PublishKey) (_ Result, kno
 	case !known:
 		return Result{}, false
 	case first.checksum != key.Checksum:
-		return Result{Code: Conflict, Detail: fmt.Sprintf("store %q has this publish key with other content; repeat the same content, or use a new key", s.spec.name)}, true
+		why := fmt.Sprintf("store %q has this publish key with other content; repeat the same content, or use a new key", s.spec.name)
+		return Result{Code: Conflict, KeyReused: true, Detail: why}, true
 	}
 	r := Result{Duplicate: true, Count: first.messages, Interested: first.interested, Posts: first.posts}
 	if ids := first.posts.IDs(); len(ids) > 0 {

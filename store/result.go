@@ -129,6 +129,7 @@ type Result struct {
 	Interested bool // Publish: some durable wants some of the batch
 	Duplicate  bool // Publish: it was accepted before; First, Count and Interested are as they were then
 	Created    bool // CreateDurable: it did not exist before
+	KeyReused  bool // Transact: the Conflict is that the store has the publish key with other content
 
 	Count   uint32     // Publish: messages, their ids are First and on
 	First   message.ID // Publish: id of the first message

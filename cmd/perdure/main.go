@@ -73,7 +73,7 @@ func root(p *cli.Program) *cobra.Command {
 			"  perdure sub default --durable d --ack  # receives and acknowledges it",
 	})
 	cli.Section(root, "Try it", democmd.Command(p), devcmd.Command(p), benchcmd.Command(p))
-	cli.Section(root, "Messages", messagecmd.PubCommand(p), messagecmd.SubCommand(p), messagecmd.BrowseCommand(p),
+	cli.Section(root, "Messages", messagecmd.PubCommand(p), messagecmd.SubCommand(p), messagecmd.BrowseCommand(p), messagecmd.RequestCommand(p),
 		messagecmd.DeadLetterCommand(p), messagecmd.MapCommand(p), tablecmd.Command(p))
 	cli.Section(root, "The realm and its parts", realmcmd.Command(p), clustercmd.Command(p), messagecmd.StoreCommand(p), messagecmd.DurableCommand(p),
 		realmcmd.EndpointCommand(p), clustercmd.LinkCommand(p), clustercmd.SiteCommand(p), messagecmd.ClientCommand(p), groupcmd.GroupCommand(p), groupcmd.LockCommand(p))

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"time"
 
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
@@ -27,6 +28,9 @@ type Fault struct {
 
 	Final     bool   // no server will answer otherwise, although the reason is usually temporary
 	Promotion uint64 // the number of the newest promotion that the server knows
+	KeyReused bool   // the conflict concerns the publish key, and no condition
+
+	Pause time.Duration // before which a repeat fails again, if it is known; only HTTP has a place for it
 }
 
 // Newf returns a fault with a formatted text.
@@ -121,7 +125,7 @@ var statusByReason = map[perdurepb.Reason]reasonStatus{
 func (f *Fault) Proto() *perdurepb.Error {
 	return &perdurepb.Error{
 		Reason: f.Reason, Message: f.Text, Retryable: statusByReason[f.Reason].retry && !f.Final,
-		Leader: f.Leader, LastSequence: f.Last, Problems: f.Problems, Deletes: f.Deletes, Promotion: f.Promotion,
+		Leader: f.Leader, LastSequence: f.Last, Problems: f.Problems, Deletes: f.Deletes, Promotion: f.Promotion, KeyReused: f.KeyReused,
 	}
 }
 

@@ -20,7 +20,7 @@ func OfResult(r store.Result) *Fault {
 	default:
 		text += ": " + r.Detail
 	}
-	return &Fault{Reason: reason, Text: text, Last: r.Last}
+	return &Fault{Reason: reason, Text: text, Last: r.Last, KeyReused: r.KeyReused}
 }
 
 var resultReasons = map[store.Code]perdurepb.Reason{

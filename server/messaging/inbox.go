@@ -12,6 +12,7 @@ import (
 	"github.com/perdure/perdure/cluster"
 	"github.com/perdure/perdure/message"
 	"github.com/perdure/perdure/server/fault"
+	"github.com/perdure/perdure/server/guard"
 	"github.com/perdure/perdure/server/peers"
 	"github.com/perdure/perdure/server/route"
 	"github.com/perdure/perdure/server/service"
@@ -30,6 +31,8 @@ type repliesStream struct {
 	target    *route.Target
 	liveness  *streaming.Liveness
 	limit     int // on the size of one message, in bytes; used by the receiver
+
+	address []byte // of the inbox of a publish key, or nil
 }
 
 // Inbox implements perdurepb.MessagesServer.
@@ -46,7 +49,13 @@ func (msg *Messaging) Inbox(stream perdurepb.Messages_InboxServer) error {
 	if missing := msg.Peers.Lacking(stream.Context(), peers.FeatureDurables, p.target.Cluster.Servers(), peers.AskIfNeeded).Until(); missing != "" {
 		return stream.Send(&perdurepb.RepliesResponse{Unsupported: "store " + p.target.Store.Name + " takes requests when " + missing})
 	}
-	in := &inbox{key: inboxKey{p.target.Store.ID, perdurepb.InboxAddress(secret)}, out: streaming.NewOutbox[*perdurepb.Reply]()}
+	address := perdurepb.InboxAddress(secret)
+	if key := p.first.GetPublishKey(); len(key) > 0 {
+		// A digest is shorter than a secret, so no other user can open this inbox.
+		address = perdurepb.InboxAddress(digestOf(guard.CallerOf(stream.Context()).Name, key))
+		p.address = address[:]
+	}
+	in := &inbox{key: inboxKey{p.target.Store.ID, address}, out: streaming.NewOutbox[*perdurepb.Reply]()}
 	msg.inboxes.add(in)
 	take := func(_ context.Context, m *perdurepb.RepliesRequest) error {
 		// Heartbeats do not count while a confirmation is due, because repliers wait for it.
@@ -173,6 +182,7 @@ func serveReplies[T any](p *repliesStream, out *streaming.Outbox[T], take func(c
 		return refused
 	}
 	opened := &perdurepb.RepliesResponse{HeartbeatMs: uint64(p.liveness.Heartbeat.Milliseconds()), TimeoutMs: uint64(p.liveness.Timeout.Milliseconds())}
+	opened.Inbox = p.address
 	if err := p.stream.Send(opened); err != nil {
 		return err
 	}

@@ -512,6 +512,7 @@ type Error struct {
 	Promotion     uint64                 `protobuf:"varint,11,opt,name=promotion,proto3" json:"promotion,omitempty"`                           // as in ResolveResponse; 0 also if the error does not say
 	MessageLimit  uint64                 `protobuf:"varint,12,opt,name=message_limit,json=messageLimit,proto3" json:"message_limit,omitempty"` // STORE_FULL in a PublishOutcome: as in PublishOpened, but of now
 	ByteLimit     uint64                 `protobuf:"varint,13,opt,name=byte_limit,json=byteLimit,proto3" json:"byte_limit,omitempty"`          // the same
+	KeyReused     bool                   `protobuf:"varint,20,opt,name=key_reused,json=keyReused,proto3" json:"key_reused,omitempty"`          // CONFLICT: the store has the publish key with other content. Releases up to 0.3.0 do not say
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -614,6 +615,13 @@ func (x *Error) GetByteLimit() uint64 {
 		return x.ByteLimit
 	}
 	return 0
+}
+
+func (x *Error) GetKeyReused() bool {
+	if x != nil {
+		return x.KeyReused
+	}
+	return false
 }
 
 // Problem is one thing wrong with a realm definition.
@@ -1161,14 +1169,18 @@ func (x *StoreState) GetLosslessEpochs() uint32 {
 // The address of an inbox is the first 16 bytes of the SHA-256 of its secret. It is valid for all
 // endpoints of one store. A request is a message with the header perdure-reply-to. Its value has 48
 // hexadecimal digits: the address, and a random number of the request (8 bytes, big endian).
+//
+// With a publish key, the server derives the address from the user and the key. So the repeat of a
+// request can open the same inbox. Releases up to 0.3.0 name no address, and use that of the secret.
 type RepliesRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Endpoint      string                 `protobuf:"bytes,1,opt,name=endpoint,proto3" json:"endpoint,omitempty"`
-	Secret        []byte                 `protobuf:"bytes,2,opt,name=secret,proto3" json:"secret,omitempty"`      // Inbox, first frame: 32 random bytes; an earlier stream with them ends
-	Received      uint64                 `protobuf:"varint,3,opt,name=received,proto3" json:"received,omitempty"` // Inbox: confirms so many more replies, in their order
-	Reply         *Reply                 `protobuf:"bytes,4,opt,name=reply,proto3" json:"reply,omitempty"`        // Reply
-	Inbox         []byte                 `protobuf:"bytes,5,opt,name=inbox,proto3" json:"inbox,omitempty"`        // with reply: the address
-	Ticket        uint64                 `protobuf:"varint,6,opt,name=ticket,proto3" json:"ticket,omitempty"`     // with reply: any number; the outcome repeats it
+	Secret        []byte                 `protobuf:"bytes,2,opt,name=secret,proto3" json:"secret,omitempty"`                           // Inbox, first frame: 32 random bytes; an earlier stream with them ends
+	Received      uint64                 `protobuf:"varint,3,opt,name=received,proto3" json:"received,omitempty"`                      // Inbox: confirms so many more replies, in their order
+	Reply         *Reply                 `protobuf:"bytes,4,opt,name=reply,proto3" json:"reply,omitempty"`                             // Reply
+	Inbox         []byte                 `protobuf:"bytes,5,opt,name=inbox,proto3" json:"inbox,omitempty"`                             // with reply: the address
+	Ticket        uint64                 `protobuf:"varint,6,opt,name=ticket,proto3" json:"ticket,omitempty"`                          // with reply: any number; the outcome repeats it
+	PublishKey    []byte                 `protobuf:"bytes,7,opt,name=publish_key,json=publishKey,proto3" json:"publish_key,omitempty"` // Inbox, first frame: of the only request; an earlier stream with this user and key ends
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1245,6 +1257,13 @@ func (x *RepliesRequest) GetTicket() uint64 {
 	return 0
 }
 
+func (x *RepliesRequest) GetPublishKey() []byte {
+	if x != nil {
+		return x.PublishKey
+	}
+	return nil
+}
+
 // RepliesResponse is a server's frame of Inbox or Reply. The first frame has the two times.
 type RepliesResponse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -1253,6 +1272,7 @@ type RepliesResponse struct {
 	Reply         *Reply                 `protobuf:"bytes,3,opt,name=reply,proto3" json:"reply,omitempty"`             // Inbox
 	Outcomes      []*ReplyOutcome        `protobuf:"bytes,4,rep,name=outcomes,proto3" json:"outcomes,omitempty"`       // Reply: one for each reply, in any order
 	Unsupported   string                 `protobuf:"bytes,5,opt,name=unsupported,proto3" json:"unsupported,omitempty"` // Inbox, as the only frame: names servers that must be upgraded first
+	Inbox         []byte                 `protobuf:"bytes,6,opt,name=inbox,proto3" json:"inbox,omitempty"`             // Inbox, first frame: the address for publish_key
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1320,6 +1340,13 @@ func (x *RepliesResponse) GetUnsupported() string {
 		return x.Unsupported
 	}
 	return ""
+}
+
+func (x *RepliesResponse) GetInbox() []byte {
+	if x != nil {
+		return x.Inbox
+	}
+	return nil
 }
 
 type Reply struct {
@@ -17858,7 +17885,7 @@ var File_api_perdure_v1_perdure_proto protoreflect.FileDescriptor
 const file_api_perdure_v1_perdure_proto_rawDesc = "" +
 	"\n" +
 	"\x1capi/perdure/v1/perdure.proto\x12\n" +
-	"perdure.v1\"\xfd\x02\n" +
+	"perdure.v1\"\x9c\x03\n" +
 	"\x05Error\x12*\n" +
 	"\x06reason\x18\x01 \x01(\x0e2\x12.perdure.v1.ReasonR\x06reason\x12\x18\n" +
 	"\amessage\x18\x02 \x01(\tR\amessage\x12\x1c\n" +
@@ -17871,7 +17898,9 @@ const file_api_perdure_v1_perdure_proto_rawDesc = "" +
 	"\tpromotion\x18\v \x01(\x04R\tpromotion\x12#\n" +
 	"\rmessage_limit\x18\f \x01(\x04R\fmessageLimit\x12\x1d\n" +
 	"\n" +
-	"byte_limit\x18\r \x01(\x04R\tbyteLimit\"}\n" +
+	"byte_limit\x18\r \x01(\x04R\tbyteLimit\x12\x1d\n" +
+	"\n" +
+	"key_reused\x18\x14 \x01(\bR\tkeyReused\"}\n" +
 	"\aProblem\x12\x12\n" +
 	"\x04line\x18\x01 \x01(\x05R\x04line\x12\x16\n" +
 	"\x06column\x18\x02 \x01(\x05R\x06column\x12\x12\n" +
@@ -17922,21 +17951,24 @@ const file_api_perdure_v1_perdure_proto_rawDesc = "" +
 	"\tsuspended\x18\x03 \x01(\bR\tsuspended\x12\x1b\n" +
 	"\tread_only\x18\x04 \x01(\bR\breadOnly\x12\"\n" +
 	"\rread_only_why\x18\x05 \x01(\tR\vreadOnlyWhy\x12'\n" +
-	"\x0flossless_epochs\x18\x06 \x01(\rR\x0elosslessEpochs\"\xb7\x01\n" +
+	"\x0flossless_epochs\x18\x06 \x01(\rR\x0elosslessEpochs\"\xd8\x01\n" +
 	"\x0eRepliesRequest\x12\x1a\n" +
 	"\bendpoint\x18\x01 \x01(\tR\bendpoint\x12\x16\n" +
 	"\x06secret\x18\x02 \x01(\fR\x06secret\x12\x1a\n" +
 	"\breceived\x18\x03 \x01(\x04R\breceived\x12'\n" +
 	"\x05reply\x18\x04 \x01(\v2\x11.perdure.v1.ReplyR\x05reply\x12\x14\n" +
 	"\x05inbox\x18\x05 \x01(\fR\x05inbox\x12\x16\n" +
-	"\x06ticket\x18\x06 \x01(\x04R\x06ticket\"\xd4\x01\n" +
+	"\x06ticket\x18\x06 \x01(\x04R\x06ticket\x12\x1f\n" +
+	"\vpublish_key\x18\a \x01(\fR\n" +
+	"publishKey\"\xea\x01\n" +
 	"\x0fRepliesResponse\x12!\n" +
 	"\fheartbeat_ms\x18\x01 \x01(\x04R\vheartbeatMs\x12\x1d\n" +
 	"\n" +
 	"timeout_ms\x18\x02 \x01(\x04R\ttimeoutMs\x12'\n" +
 	"\x05reply\x18\x03 \x01(\v2\x11.perdure.v1.ReplyR\x05reply\x124\n" +
 	"\boutcomes\x18\x04 \x03(\v2\x18.perdure.v1.ReplyOutcomeR\boutcomes\x12 \n" +
-	"\vunsupported\x18\x05 \x01(\tR\vunsupported\"7\n" +
+	"\vunsupported\x18\x05 \x01(\tR\vunsupported\x12\x14\n" +
+	"\x05inbox\x18\x06 \x01(\fR\x05inbox\"7\n" +
 	"\x05Reply\x12\x18\n" +
 	"\arequest\x18\x01 \x01(\x06R\arequest\x12\x14\n" +
 	"\x05batch\x18\x02 \x01(\fR\x05batch\"\x81\x01\n" +
