@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"net"
 	"net/http"
+	"strings"
 
 	"github.com/perdure/perdure/realm"
 	"github.com/perdure/perdure/server/fault"
@@ -19,7 +20,7 @@ func (s *Server) webRoutes(network Network) http.Handler {
 	}
 	mux.HandleFunc("GET /metrics", func(w http.ResponseWriter, r *http.Request) {
 		if err := gateway.mayScrape(r); err != nil {
-			ops.Refuse(w, err)
+			ops.Refuse(w, r, err)
 			return
 		}
 		s.report.ServeMetrics(w, r)
@@ -27,17 +28,24 @@ func (s *Server) webRoutes(network Network) http.Handler {
 	if s.config.NoAdminAPI || network.API == nil {
 		return mux
 	}
-	mux.Handle("/api/", network.API(gateway))
+	api := network.API(gateway)
+	mux.Handle("/api/", api)
 	if network.Console != nil {
 		mux.HandleFunc("/", func(w http.ResponseWriter, r *http.Request) {
 			if err := gateway.CheckHost(r); err != nil {
-				ops.Refuse(w, err)
+				ops.Refuse(w, r, err)
 				return
 			}
 			network.Console.ServeHTTP(w, r)
 		})
 	}
-	return mux
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if strings.HasPrefix(r.URL.Path, "/api/") { // the mux would redirect a path with .. to another object
+			api.ServeHTTP(w, r)
+		} else {
+			mux.ServeHTTP(w, r)
+		}
+	})
 }
 
 // probes are open to everyone who reaches the listener. /livez answers as long as the process works. /readyz

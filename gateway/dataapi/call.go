@@ -132,7 +132,7 @@ func (c *call) permit(p realm.Permission, endpoint string) error {
 // refused records a refusal in the audit log, with the address of the caller.
 func (c *call) refused(err error) error {
 	object := c.route.pattern
-	if message.ValidName(c.endpoint) == nil {
+	if c.who.Method != access.Anonymous && message.ValidName(c.endpoint) == nil { // a stranger chooses no text of the log
 		object = strings.Replace(object, "{endpoint}", c.endpoint, 1)
 	}
 	c.api.host.Record(c.who, "HTTP", object, err)
@@ -262,7 +262,7 @@ func (c *call) finish(answer any, err error) {
 	if err != nil {
 		f := c.failure(err)
 		c.count(f, err)
-		httpjson.WriteFailure(c.w, f)
+		writeFailure(c.w, c.r, f)
 	} else {
 		c.count(nil, nil)
 		err = httpjson.Answer(c.w, http.StatusOK, body)

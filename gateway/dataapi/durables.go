@@ -46,6 +46,9 @@ func (c *call) ensureDurable(ctx context.Context) (answer created, err error) {
 		options = append(options, client.Subjects(httpjson.Value[[]string](c.Params, "subjects")...))
 	}
 	answer.Created, err = c.own.Admin().EnsureDurable(ctx, c.endpoint, c.name("durable"), options...)
+	if err == nil && !answer.Created && httpjson.TagsOf(c.r, "If-None-Match").Any() {
+		err = httpjson.Unmet("If-None-Match does not hold, because endpoint %s has a durable %q", c.endpoint, c.name("durable"))
+	}
 	return answer, err
 }
 
@@ -71,5 +74,9 @@ func startOf(from string) (client.SubscribeOption, error) {
 }
 
 func deleteDurable(ctx context.Context, c *call) (any, error) {
+	// A repeat could delete a new durable of this name. The header also shows that a proxy has changed the path of a key.
+	if err := httpjson.RefuseKey(c.r); err != nil {
+		return nil, err
+	}
 	return done{}, c.own.Admin().Unsubscribe(ctx, c.endpoint, c.name("durable"))
 }

@@ -2,7 +2,6 @@ package dataapi
 
 import (
 	"net/http"
-	"path"
 	"slices"
 	"strconv"
 	"strings"
@@ -29,26 +28,37 @@ func (a *api) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	if err == nil && (r.Method == http.MethodPost || r.Method == http.MethodPut || r.Method == http.MethodDelete) {
 		err = a.web.Stranded() // a read may allow staleness, and then needs no leader
 	}
-	switch given := r.URL.EscapedPath(); {
+	routable := r
+	if err == nil {
+		routable, err = httpjson.Routable(r, "/v1/")
+	}
+	switch {
 	case err != nil:
-		a.refuse(w, httpjson.Describe(err))
-	case path.Clean(given) != given: // the mux would redirect the request to another name
-		a.refuse(w, httpjson.Invalid("the path %.200q has an empty part, . or ..; give each name, percent-encode it, and put _ before . and ..", given))
+		a.refuse(w, r, httpjson.Describe(err))
 	case r.Method == http.MethodOptions && h.Get("Access-Control-Allow-Origin") != "":
 		h.Set("Access-Control-Allow-Methods", "GET, POST, PUT, DELETE")
 		h.Set("Access-Control-Allow-Headers", "Accept, Authorization, Content-Type, Idempotency-Key, If-Match, If-None-Match, Last-Event-ID, "+
-			clientHeader+", "+promotionHeader)
+			clientHeader+", "+promotionHeader+", traceparent, tracestate, baggage")
 		h.Set("Access-Control-Max-Age", "600")
 		w.WriteHeader(http.StatusNoContent)
 	default:
-		a.mux.ServeHTTP(w, r)
+		a.mux.ServeHTTP(w, routable)
 	}
 }
 
 // refuse answers a request that has reached no route.
-func (a *api) refuse(w http.ResponseWriter, f *httpjson.Failure) {
+func (a *api) refuse(w http.ResponseWriter, r *http.Request, f *httpjson.Failure) {
 	a.strays.fail(f.Reason)
-	httpjson.WriteFailure(w, f)
+	writeFailure(w, r, f)
+}
+
+// writeFailure sends a failure. An EventSource gets a temporary one as an event, because any other status than 200 ends it for good.
+func writeFailure(w http.ResponseWriter, r *http.Request, f *httpjson.Failure) {
+	if f.Retryable && r.Method == http.MethodGet && strings.HasSuffix(r.URL.Path, "/watch") && httpjson.AsksFor(r, eventsType) {
+		httpjson.WriteFailureEvent(w, f)
+	} else {
+		httpjson.WriteFailure(w, r, f)
+	}
 }
 
 // checkOrigin refuses the request of a web page, unless the operator has listed its origin. Then it sets the headers of CORS.

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"net/http"
 	"strconv"
-	"strings"
 	"sync"
 	"time"
 
@@ -83,11 +82,6 @@ func (c *call) entry(key string, v client.Version, stamp time.Time, read func() 
 
 func (c *call) setTag(v client.Version) { c.w.Header()["ETag"] = []string{`"` + v.String() + `"`} }
 
-// untagged returns the version in an entity tag. A proxy that compresses answers makes their tags weak.
-func untagged(tag string) string {
-	return strings.Trim(strings.TrimPrefix(strings.TrimSpace(tag), "W/"), `"`)
-}
-
 // readOptions returns what the parameter stale says.
 func (c *call) readOptions() []client.ReadOption {
 	if stale := httpjson.Value[time.Duration](c.Params, "stale"); stale > 0 {
@@ -109,13 +103,14 @@ func getKey(ctx context.Context, c *call) (any, error) {
 		return nil, httpjson.Failuref("NOT_FOUND", "map %s has no key %q", c.name("map"), e.Key)
 	}
 	c.setTag(e.Version())
-	for tag := range strings.SplitSeq(strings.Join(c.r.Header["If-None-Match"], ","), ",") {
-		if tag = untagged(tag); tag == "*" || tag == e.Version().String() {
-			c.w.WriteHeader(http.StatusNotModified)
-			return answered{}, nil
-		}
+	switch want := conditionOf(c.r); {
+	case !want.matches(e):
+		return nil, want.unmet(e)
+	case !want.differs(e):
+		c.w.WriteHeader(http.StatusNotModified)
+		return answered{}, nil
 	}
-	if c.r.Header.Get("Accept") != bytesType {
+	if !httpjson.Prefers(c.r, bytesType) {
 		return c.entry(e.Key, e.Version(), e.Time, e.Message)
 	}
 	if err := c.hold(int64(len(e.Value))); err != nil {
@@ -139,61 +134,17 @@ func (c *call) write(part []byte, flush bool) error {
 	return control.Flush()
 }
 
-// change is a change of the key in the path.
-type change struct {
-	*client.Tx
-	key    string
-	match  *client.Version // that the key must have
-	absent bool            // the key must not exist
-}
-
-// beginChange checks the headers of a change.
-func (c *call) beginChange() (ch change, err error) {
-	match, none := c.r.Header["If-Match"], c.r.Header["If-None-Match"]
-	switch {
-	case len(match)+len(none) > 1:
-		return ch, httpjson.Invalid("the request has several conditions; give one header If-Match or If-None-Match")
-	case len(none) == 1 && (none[0] != "*" || c.r.Method != http.MethodPut):
-		return ch, httpjson.Invalid("a change takes If-None-Match only as *, and only with PUT; use If-Match with the ETag of the key")
-	case len(match) == 1:
-		v, err := client.ParseVersion(untagged(match[0]))
-		if err != nil {
-			return ch, httpjson.Invalid(`If-Match is %.60q; give one ETag of the key, such as "17@5d41402abc4b2a76"`, match[0])
-		}
-		ch.match = &v
-	}
-	ch.key, ch.absent = c.name("key"), len(none) == 1
-	ch.Tx, err = c.begin()
-	return ch, err
-}
-
-// commit carries out the change under its condition.
-func (ch change) commit(ctx context.Context, m *client.Map) ([]client.Receipt, error) {
-	if ch.absent {
-		ch.ExpectRevision(m, ch.key, 0)
-	} else if ch.match != nil {
-		ch.ExpectVersion(m, ch.key, *ch.match)
-	}
-	receipts, err := ch.Commit(ctx)
-	// A reused Idempotency-Key has the same reason as a condition.
-	if errors.Is(err, client.ErrConflict) && !strings.Contains(err.Error(), "publish key with other content") {
-		return nil, httpjson.Describe(err).WithStatus(http.StatusPreconditionFailed)
-	}
-	return receipts, err
-}
-
 func putKey(ctx context.Context, c *call) (any, error) {
 	value := httpjson.ValueOr(c.Params, "body", httpjson.ValueOr(c.Params, "body_base64", c.raw))
 	if c.raw == nil && c.Has("body") == c.Has("body_base64") {
 		return nil, c.orBytes(httpjson.Invalid(`give the value either as body or as body_base64, as in {"body":"text"}`))
 	}
-	ch, err := c.beginChange()
-	if err != nil {
+	if _, err := httpjson.IdempotencyKey(c.r); err != nil { // a refused request creates no map
 		return nil, err
 	}
 	// The lineage comes first. If a restore follows, the version of the answer matches no value.
 	m, lineage, err := c.confirmMap(ctx)
-	if errors.Is(err, client.ErrNoSuchDurable) && ch.match == nil {
+	if errors.Is(err, client.ErrNoSuchDurable) && c.r.Header["If-Match"] == nil {
 		if _, err = c.client.Map(ctx, c.endpoint, c.name("map")); err == nil {
 			m, lineage, err = c.confirmMap(ctx)
 		}
@@ -201,8 +152,8 @@ func putKey(ctx context.Context, c *call) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	ch.Put(m, ch.key, value, client.WithTTL(httpjson.Value[time.Duration](c.Params, "ttl")))
-	receipts, err := ch.commit(ctx, m)
+	ttl := client.WithTTL(httpjson.Value[time.Duration](c.Params, "ttl"))
+	receipts, err := c.changeKey(ctx, m, func(tx *client.Tx, key string) { tx.Put(m, key, value, ttl) })
 	if err != nil {
 		return nil, err
 	}
@@ -212,16 +163,11 @@ func putKey(ctx context.Context, c *call) (any, error) {
 }
 
 func deleteKey(ctx context.Context, c *call) (any, error) {
-	ch, err := c.beginChange()
-	if err != nil {
-		return nil, err
-	}
 	m, err := c.openMap(ctx)
 	if err != nil {
 		return nil, err
 	}
-	ch.Delete(m, ch.key)
-	_, err = ch.commit(ctx, m)
+	_, err = c.changeKey(ctx, m, func(tx *client.Tx, key string) { tx.Delete(m, key) })
 	return done{}, err
 }
 

@@ -50,6 +50,9 @@ func testEveryRouteKeepsToTheDocument(t *testing.T) {
 
 	use(v.Ask("PUT /v1/durables/europe", `{"subjects": ["orders.eu.>", "orders.uk.*"], "matcher": {"table": 7}}`))
 	use(v.Ask("PUT "+orders+"/durables/new?subjects=orders.*.new", nil))
+	asking = v.Later("POST /v1/subjects/orders.eu.price/requests", `{"message": {}}`)
+	use(v.Ask("POST "+orders+"/replies", object{"receipt": take(v, 1)[0].Receipt, "message": object{}}))
+	use(<-asking)
 	use(v.Ask("POST /v1/subjects/orders.eu.new/messages", bodies("pizza")))
 	use(v.Ask("POST /v1/subjects/orders.eu.new/publishes", several(keyed("1", "pizza"), bodies("soup"))))
 	use(v.Ask("POST "+orders+"/publishes", several(keyed("1", "salad"), bodies("soup"))))

@@ -30,7 +30,7 @@ func (c *call) name(of string) string { return pathName(c.r, of) }
 // pathName returns a name or a key of the path. URLs cannot carry . and .., so those have an underscore
 // before them, also after underscores of their own. Every other key stands for itself.
 func pathName(r *http.Request, of string) string {
-	name := r.PathValue(of)
+	name := httpjson.PathValue(r, of)
 	if dots := strings.TrimLeft(name, "_"); dots == "." || dots == ".." {
 		return strings.TrimPrefix(name, "_")
 	}
@@ -59,6 +59,9 @@ func (c *call) checkNames() error {
 
 // readParams reads the body and the query.
 func (c *call) readParams() error {
+	if err := httpjson.CheckConditions(c.r, c.route.headers); err != nil {
+		return err
+	}
 	given, err := c.readBody()
 	if err != nil {
 		return err
@@ -108,6 +111,7 @@ var kinds = map[string]httpjson.Kind{
 	"max": httpjson.Number(1, httpjson.MaxLimit), "wait": httpjson.Duration(maxWait), "receipt": receiptKind,
 	"lease": textKind(parseLease, fmt.Sprintf("A duration from %v to %v.", minLease, client.MaxLease)),
 	"ack":   receiptList, "nack": receiptList, "release": receiptList, "extend": receiptList, "reject": receiptList,
+	"reason": {Parse: parseReason, Schema: httpjson.Text.Schema},
 
 	"body":        {Parse: parseValue, Schema: httpjson.Schema{"description": "A text. Another value is stored as its JSON."}},
 	"body_base64": textKind(parseBase64, "Bytes in Base64."),
@@ -157,7 +161,10 @@ func parsePattern(raw json.RawMessage) (any, error) {
 	if raw[0] != '"' {
 		return nil, errors.New("a pattern must be a string")
 	}
-	pattern := httpjson.Literal(raw)
+	pattern, err := httpjson.Exact(raw)
+	if err != nil {
+		return nil, err
+	}
 	if err := message.ValidPattern(pattern); err != nil {
 		return nil, fmt.Errorf("%.400s", httpjson.Plain(err))
 	}
@@ -181,7 +188,18 @@ func parseLease(raw json.RawMessage) (any, error) {
 }
 
 // parseValue returns the content of a string, and the JSON of every other value, as bytes.
-func parseValue(raw json.RawMessage) (any, error) { return []byte(httpjson.Literal(raw)), nil }
+func parseValue(raw json.RawMessage) (any, error) {
+	value, err := httpjson.Exact(raw)
+	return []byte(value), err
+}
+
+// parseReason returns a text for operators. A program may have cut it within a character, and its settlement must not fail for that.
+func parseReason(raw json.RawMessage) (any, error) {
+	if raw[0] != '"' {
+		return httpjson.ParseText(raw)
+	}
+	return httpjson.Literal(raw), nil
+}
 
 func parseBase64(raw json.RawMessage) (any, error) {
 	value, err := base64.StdEncoding.DecodeString(httpjson.Literal(raw))
@@ -192,7 +210,7 @@ func parseBase64(raw json.RawMessage) (any, error) {
 }
 
 // parseFrom returns a text: a key, or where a durable begins. An id may be a number.
-func parseFrom(raw json.RawMessage) (any, error) { return httpjson.Literal(raw), nil }
+func parseFrom(raw json.RawMessage) (any, error) { return httpjson.Exact(raw) }
 
 // post is an entry of the parameter publish.
 type post struct {

@@ -49,8 +49,8 @@ func testBadInputChangesNothing(t *testing.T) {
 		{"POST /v1/endpoints/ordres/messages", `{"messages":[{}]}`, "", 404, "NO_SUCH_ENDPOINT", "ordres"},
 		{"POST /v1/endpoints/_/messages", `{"messages":[{}]}`, "", 400, "INVALID_NAME", "endpoint"},
 		{"POST /v1/endpoints//messages", `{"messages":[{}]}`, "", 400, "", "empty part"},
-		{"PUT " + orders + "/messages", ``, "", 405, "", "POST, GET"},
-		{"GET /v1/status", ``, "", 404, "NOT_FOUND", "docs/http.md"},
+		{"PUT " + orders + "/messages", ``, "", 405, "", "POST, GET, HEAD"},
+		{"GET /v1/status", ``, "", 404, "NO_SUCH_PATH", "docs/http.md"},
 		{receive + "?max=0", ``, "", 400, "", "1 to 1000"},
 		{receive + "?wait=2m", ``, "", 400, "", "limit"},
 		{receive, `{"wait":20}`, "", 400, "", "30s"},
@@ -64,9 +64,15 @@ func testBadInputChangesNothing(t *testing.T) {
 		{"PUT " + orders + "/durables/d", `{"kind":"map"}`, "", 409, "NO_TEMPLATE", "templates"},
 		{put, `{}`, "", 400, "", "body_base64"},
 		{put, `{"body_base64":"?"}`, "", 400, "", "Base64"},
-		{put, `{"body":1}`, "If-Match: 17", 400, "", "ETag"},
+		{put, `{"body":1}`, "If-Match: 17", 404, "NO_SUCH_DURABLE", "seats"},
+		{put, `{"body":1}`, "Idempotency-Key: " + strings.Repeat("k", 257), 400, "", "257"},
+		{put, `{"body":"a\ud800b"}`, "", 400, "", "surrogate"},
+		{"PUT " + orders + "/durables/d", `{"subjects":"a\ud800b"}`, "", 400, "", "surrogate"},
+		{"PUT " + orders + "/durables/d", `{"matcher":"{\"a\":\"\ud800\"}"}`, "", 400, "", "surrogate"},
 		{put + "%ff", `{"body":1}`, "", 400, "", "UTF-8"},
-		{"DELETE " + seats + "/keys/k", ``, "If-None-Match: *", 400, "", "If-Match"},
+		{publish, `{"messages":[{}]}`, "If-None-Match: *", 400, "", "cannot check"},
+		{publish, `{"messages":[{}]}`, `If-Match: "7"`, 412, "CONFLICT", "no ETag"},
+		{"PUT " + orders + "/durables/d", ``, "If-Match: *", 400, "", "cannot check"},
 		{"GET " + seats + "/watch?after=17", ``, "", 400, "", "id of an event"},
 		{"POST /v1/transactions", `{}`, "", 400, "", "empty"},
 		{"POST /v1/transactions", `{"publish":[{"messages":[{}]}]}`, "", 400, "", "endpoint"},
@@ -114,7 +120,7 @@ func testListedOriginsGetHeadersOfCORS(t *testing.T) {
 	asked := page.With("Access-Control-Request-Method", "POST").Ask("OPTIONS "+orders+"/messages", nil)
 	allowed := strings.Split(asked.Header.Get("Access-Control-Allow-Headers"), ", ")
 	for _, route := range routes {
-		for name := range strings.FieldsSeq(route.headers) {
+		for name := range strings.FieldsSeq(route.headers + " traceparent tracestate baggage") {
 			if asked.Status != http.StatusNoContent || !slices.Contains(allowed, name) {
 				t.Errorf("the preflight has status %d, and allows %v, not %s", asked.Status, allowed, name)
 			}

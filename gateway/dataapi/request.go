@@ -15,9 +15,32 @@ type response struct {
 }
 
 func request(ctx context.Context, c *call) (any, error) {
+	return c.request(ctx, c.endpoint, c.client.Request, c.client.RequestOnce)
+}
+
+// requestTo needs no check of its own, like publishTo.
+func requestTo(ctx context.Context, c *call) (any, error) {
+	return c.request(ctx, c.name("subject"), c.client.RequestTo, c.client.RequestToOnce)
+}
+
+// request sends a request to an endpoint or a subject, under its Idempotency-Key if it has one.
+func (c *call) request(
+	ctx context.Context, to string,
+	plain func(ctx context.Context, to string, m *message.Message) (message.Message, error),
+	once func(ctx context.Context, key, to string, m *message.Message) (message.Message, error),
+) (any, error) {
+	key, err := httpjson.IdempotencyKey(c.r)
+	if err != nil {
+		return nil, err
+	}
 	ctx, cancel := context.WithTimeout(ctx, httpjson.ValueOr(c.Params, "timeout", client.DefaultRequestTimeout))
 	defer cancel()
-	m, err := c.client.Request(ctx, c.endpoint, httpjson.Value[*message.Message](c.Params, "message"))
+	var m message.Message
+	if question := httpjson.Value[*message.Message](c.Params, "message"); key == "" {
+		m, err = plain(ctx, to, question)
+	} else {
+		m, err = once(ctx, key, to, question)
+	}
 	if err != nil {
 		return nil, err
 	}

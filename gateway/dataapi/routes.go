@@ -57,8 +57,14 @@ var routes = []route{
 	{pattern: "POST /v1/subjects/{subject}/publishes", name: "publishJoinedTo", serve: publishJoinedTo, answer: joined{}, params: "publishes!"},
 	{pattern: "GET " + endpointPath + "/messages", name: "browse", serve: browse, needs: toBrowse, answer: httpjson.Browsed{}, params: httpjson.BrowseParams},
 
-	{pattern: "PUT " + durablePath, name: "createDurable", serve: createDurable, needs: toCreate, answer: created{}, audited: true, params: "kind matcher subjects from"},
-	{pattern: "PUT /v1/durables/{durable}", name: "subscribeTo", serve: subscribeTo, answer: createdAt{}, audited: true, params: "subjects! kind matcher from"},
+	{
+		pattern: "PUT " + durablePath, name: "createDurable", serve: createDurable, needs: toCreate, answer: created{}, audited: true,
+		params: "kind matcher subjects from", headers: "If-None-Match",
+	},
+	{
+		pattern: "PUT /v1/durables/{durable}", name: "subscribeTo", serve: subscribeTo, answer: createdAt{}, audited: true,
+		params: "subjects! kind matcher from", headers: "If-None-Match",
+	},
 	{pattern: "DELETE " + durablePath, name: "deleteDurable", serve: deleteDurable, needs: toCreate, answer: done{}, audited: true},
 	{
 		pattern: "POST " + durablePath + "/receive", name: "receive", serve: receive, needs: toSubscribe, answer: received{}, waits: true,
@@ -69,16 +75,29 @@ var routes = []route{
 		params: "ack nack release extend reject delay lease reason", headers: clientHeader,
 	},
 
-	{pattern: "GET " + mapPath + "/keys/{key}", name: "getKey", serve: getKey, needs: toSubscribe, answer: entry{}, gives: bytesType, tagged: true, params: "fields stale", headers: "If-None-Match"},
+	{
+		pattern: "GET " + mapPath + "/keys/{key}", name: "getKey", serve: getKey, needs: toSubscribe, answer: entry{}, gives: bytesType, tagged: true,
+		params: "fields stale", headers: "If-Match If-None-Match",
+	},
 	{
 		pattern: "PUT " + mapPath + "/keys/{key}", name: "putKey", serve: putKey, needs: toChangeMap, answer: written{}, tagged: true, large: true,
 		params: "body body_base64 ttl", raw: "ttl", headers: "If-Match If-None-Match Idempotency-Key",
 	},
-	{pattern: "DELETE " + mapPath + "/keys/{key}", name: "deleteKey", serve: deleteKey, needs: toChangeMap, answer: done{}, headers: "If-Match Idempotency-Key"},
+	{
+		pattern: "DELETE " + mapPath + "/keys/{key}", name: "deleteKey", serve: deleteKey, needs: toChangeMap, answer: done{},
+		headers: "If-Match If-None-Match Idempotency-Key",
+	},
 	{pattern: "GET " + mapPath + "/keys", name: "listKeys", serve: listKeys, needs: toSubscribe, answer: entries{}, params: "prefix from limit fields stale"},
 	{pattern: "GET " + mapPath + "/watch", name: "watchKeys", serve: watch, needs: toSubscribe, gives: eventsType, waits: true, params: "prefix after fields", headers: "Last-Event-ID"},
 
-	{pattern: "POST " + endpointPath + "/requests", name: "request", serve: request, needs: toPublish, answer: response{}, large: true, waits: true, params: "message! fields"},
+	{
+		pattern: "POST " + endpointPath + "/requests", name: "request", serve: request, needs: toPublish, answer: response{}, large: true, waits: true,
+		params: "message! fields", headers: "Idempotency-Key",
+	},
+	{
+		pattern: "POST /v1/subjects/{subject}/requests", name: "requestTo", serve: requestTo, answer: response{}, large: true, waits: true,
+		params: "message! fields", headers: "Idempotency-Key",
+	},
 	{pattern: "POST " + endpointPath + "/replies", name: "reply", serve: reply, needs: toSubscribe, answer: replied{}, large: true, params: "receipt! message!"},
 	{
 		pattern: "POST /v1/transactions", name: "transact", serve: transact, answer: committed{}, large: true,

@@ -325,7 +325,7 @@ func testMetricsCountEachRequestOnce(t *testing.T) {
 	v.Ask("POST "+bills+"/messages", bodies(strings.Repeat("x", 2000))).Refused(413, "MESSAGE_TOO_LARGE", "")
 	v.With("Content-Type", bytesType).Ask("POST "+bills+"/messages", strings.Repeat("x", 2000)).Refused(413, "INVALID_ARGUMENT", "")
 	v.Ask("POST /v1/endpoints/nowhere/messages", bodies("e")).Refused(404, "NO_SUCH_ENDPOINT", "")
-	v.Raw("GET /v1/nothing", nil).Refused(404, "NOT_FOUND", "")
+	v.Raw("GET /v1/nothing", nil).Refused(404, "NO_SUCH_PATH", "")
 	v.With("Origin", "https://other.example").Raw("POST "+orders+"/messages", bodies("f")).Refused(403, "PERMISSION_DENIED", "")
 	n.api.host.Meter().SetPlaces(meter.Works, 0)
 	v.Ask("POST "+orders+"/messages", bodies("g")).Refused(503, "OVERLOADED", "")

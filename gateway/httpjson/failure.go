@@ -8,6 +8,7 @@ import (
 	"io/fs"
 	"net/http"
 	"strings"
+	"time"
 
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
 	"github.com/perdure/perdure/client"
@@ -32,7 +33,8 @@ type Failure struct {
 	Deletes   []client.Change  `json:"deletes,omitempty"`
 	Result    any              `json:"result,omitempty"`
 
-	status int // 0: that of the reason
+	status int           // 0: that of the reason
+	pause  time.Duration // 0: unknown
 }
 
 func (f *Failure) Error() string { return f.Message }
@@ -61,6 +63,12 @@ func Invalid(format string, args ...any) *Failure {
 // WithStatus replaces the HTTP status of the reason.
 func (f *Failure) WithStatus(status int) *Failure {
 	f.status = status
+	return f
+}
+
+// WithPause says how long the caller must wait before a repeat can succeed.
+func (f *Failure) WithPause(pause time.Duration) *Failure {
+	f.pause = pause
 	return f
 }
 
@@ -94,7 +102,7 @@ func Describe(err error) *Failure {
 		f.Reason, f.Retryable, f.Problems, f.Deletes = answered.Reason, answered.Retryable, answered.Problems, answered.Deletes
 	case errors.As(err, &refusal):
 		f = Failuref(strings.TrimPrefix(refusal.Reason.String(), "REASON_"), "%s", refusal.Text)
-		f.Retryable = f.Retryable || refusal.Proto().GetRetryable()
+		f.Retryable, f.pause = f.Retryable || refusal.Proto().GetRetryable(), refusal.Pause
 	case errors.As(err, new(*fs.PathError)):
 		f.Reason = "FILE_FAILED"
 	case errors.Is(err, context.DeadlineExceeded), errors.Is(err, context.Canceled), errors.Is(err, client.ErrTimeout):
@@ -129,14 +137,15 @@ func (f *Failure) Encode() []byte {
 	return text
 }
 
-// WriteFailure sends a failure as the whole answer.
-func WriteFailure(w http.ResponseWriter, f *Failure) {
-	status := f.Status()
-	switch status {
-	case http.StatusUnauthorized:
-		w.Header().Set("WWW-Authenticate", `Bearer realm="perdure"`) // Basic would open a dialog of the browser
-	case http.StatusTooManyRequests, http.StatusServiceUnavailable:
-		w.Header().Set("Retry-After", "1")
-	}
-	Write(w, status, f.Encode())
+// WriteFailure sends a failure as the whole answer to a request.
+func WriteFailure(w http.ResponseWriter, r *http.Request, f *Failure) {
+	fault.Advise(w.Header(), r, f.Status(), f.pause)
+	Write(w, f.Status(), f.Encode())
+}
+
+// WriteFailureEvent sends a failure as a stream of one server-sent event, with the status 200 and the time of the next attempt.
+func WriteFailureEvent(w http.ResponseWriter, f *Failure) {
+	w.Header().Set("Content-Type", "text/event-stream")
+	event := fmt.Appendf(nil, "retry: %d\nevent: error\ndata: %s\n", fault.Seconds(f.pause)*1000, usertext.Harmless(f.Encode()))
+	_ = Send(w, event) // the caller may have disconnected
 }

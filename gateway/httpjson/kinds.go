@@ -31,8 +31,11 @@ var (
 	Text    = Kind{ParseText, Schema{"type": "string"}}
 	Flag    = Kind{ParseFlag, Schema{"type": "boolean"}}
 	ID      = Kind{ParseID, Schema{"type": []string{"string", "integer"}, "description": "The id of a message.", "examples": []any{"17"}}}
-	Matcher = Kind{ParseMatcher, Schema{"type": []string{"object", "string"}, "description": "Fields and their values, as JSON.", "examples": []any{`{"origin":"LAS"}`}}}
-	Time    = Kind{ParseTime, Schema{"type": "string", "description": "A time, or how long ago.", "examples": []any{"2026-03-04T10:00:00Z", "10m"}}}
+	Matcher = Kind{ParseMatcher, Schema{
+		"type": []string{"object", "string"}, "additionalProperties": true,
+		"description": "Fields and their values, as JSON.", "examples": []any{`{"origin":"LAS"}`},
+	}}
+	Time = Kind{ParseTime, Schema{"type": "string", "description": "A time, or how long ago.", "examples": []any{"2026-03-04T10:00:00Z", "10m"}}}
 )
 
 // KindOf returns the kind of a parameter. One that is not among kinds is a text.
@@ -61,26 +64,54 @@ func ObjectSchema(names string, kinds map[string]Kind) Schema {
 
 // ParseText returns a string.
 func ParseText(raw json.RawMessage) (any, error) {
+	if raw[0] != '"' {
+		return nil, errors.New("it must be a string") // the value may be a password
+	}
+	return Exact(raw)
+}
+
+// Literal returns the content of a string, and the JSON of every other value. Half of a surrogate pair becomes U+FFFD.
+func Literal(raw json.RawMessage) string {
 	if raw[0] == '"' && bytes.IndexByte(raw, '\\') < 0 {
-		return string(raw[1 : len(raw)-1]), nil
+		return string(raw[1 : len(raw)-1])
 	}
 	var s string
 	if raw[0] != '"' || json.Unmarshal(raw, &s) != nil {
-		return nil, errors.New("it must be a string") // the value may be a password
+		return string(raw)
+	}
+	return s
+}
+
+// Exact is Literal for a text that is stored or compared. It refuses a string that Literal would change.
+func Exact(raw json.RawMessage) (string, error) {
+	s := Literal(raw)
+	if raw[0] == '"' && strings.Contains(s, "\ufffd") && hasHalfPair(raw) {
+		return "", errors.New("it has half of a surrogate pair, which is not a character; send whole characters")
 	}
 	return s, nil
 }
 
-// Literal returns the content of a string, and the JSON of every other value.
-func Literal(raw json.RawMessage) string {
-	if s, err := ParseText(raw); err == nil {
-		return s.(string)
+// hasHalfPair reports whether a valid JSON string has the escape of a surrogate without its partner.
+func hasHalfPair(raw []byte) bool {
+	open := false // the last character was the first half of a pair
+	for i := 1; i < len(raw); i++ {
+		var unit uint64
+		if raw[i] == '\\' {
+			if i++; raw[i] == 'u' {
+				unit, _ = strconv.ParseUint(string(raw[i+1:i+5]), 16, 16) // the JSON is valid
+				i += 4
+			}
+		}
+		if second := unit&0xfc00 == 0xdc00; second != open {
+			return true
+		}
+		open = unit&0xfc00 == 0xd800
 	}
-	return string(raw)
+	return false
 }
 
 // ParseMatcher takes the matcher as an object or as a string. Package client checks it.
-func ParseMatcher(raw json.RawMessage) (any, error) { return Literal(raw), nil }
+func ParseMatcher(raw json.RawMessage) (any, error) { return Exact(raw) }
 
 // ParseFlag returns a bool.
 func ParseFlag(raw json.RawMessage) (any, error) {

@@ -26,3 +26,17 @@ func TestKindsParseWhatTheirSchemasOffer(t *testing.T) {
 		}
 	}
 }
+
+func TestHalfOfASurrogatePairIsRefused(t *testing.T) {
+	for text, whole := range map[string]bool{
+		`"\ud83d\ude00\ufffd"`: true, `"\ufffd\\ud800"`: true,
+		`"a\ud800b"`: false, `"\ud800"`: false, `"\udc00"`: false, `"\ud800\n\udc00"`: false, `"\ud800\ud83d\ude00"`: false,
+	} {
+		if _, err := ParseText([]byte(text)); (err == nil) != whole {
+			t.Errorf("%s: %v", text, err)
+		}
+	}
+	if _, err := ParseMessage([]byte(`{"fields": "{\"a\":\"\ud800\"}"}`)); err == nil {
+		t.Error("fields in a string may have half of a pair")
+	}
+}

@@ -24,7 +24,7 @@ var Record = Kind{ParseMessage, Schema{
 		"key":         Text.Schema,
 		"ttl":         {"type": "string", "description": "A duration, such as 1h30m."},
 		"deliver_at":  {"type": "string", "format": "date-time"},
-		"fields":      {"type": []string{"object", "string"}, "description": "An object, or a string with its JSON."},
+		"fields":      {"type": []string{"object", "string"}, "additionalProperties": true, "description": "An object, or a string with its JSON."},
 		"headers":     {"type": "object", "additionalProperties": Text.Schema},
 		"body":        {"description": "A text. Another value is stored as its JSON."},
 		"body_base64": {"type": "string", "contentEncoding": "base64"},
@@ -49,7 +49,11 @@ func ParseMessage(raw json.RawMessage) (any, error) {
 	}
 	delete(members, "body_bytes") // of a message that was browsed
 	if fields := members["fields"]; len(fields) > 0 && fields[0] == '"' {
-		if members["fields"] = json.RawMessage(Literal(fields)); !json.Valid(members["fields"]) {
+		text, err := Exact(fields)
+		if err != nil {
+			return nil, fmt.Errorf("fields: %w", err)
+		}
+		if members["fields"] = json.RawMessage(text); !json.Valid(members["fields"]) {
 			return nil, errors.New(`fields is not a JSON object, such as {"origin":"LAS"}`)
 		}
 	}

@@ -52,10 +52,6 @@ func (p Params) Has(name string) bool {
 	return ok
 }
 
-// PathName returns a name of the path. No name begins with an underscore, so one can protect the names
-// that are special in paths.
-func PathName(r *http.Request, key string) string { return strings.TrimPrefix(r.PathValue(key), "_") }
-
 // Given is the JSON of parameters that are not checked yet.
 type Given map[string]json.RawMessage
 

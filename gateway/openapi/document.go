@@ -42,9 +42,9 @@ const jsonType = "application/json"
 
 // explained has the headers and media types that an operation may name.
 var explained = map[string]string{
-	"Idempotency-Key": "1 to 256 bytes. For 10 minutes, a repeat with the same key stores nothing, and gets the first answer.",
-	"If-Match":        "The ETag that the key must have.",
-	"If-None-Match":   "For a read, the ETag that you have. For a write, *: the key must not exist.",
+	"Idempotency-Key": "1 to 256 bytes. For 10 minutes, a repeat with the same key stores nothing, and gets the first answer if that is stored.",
+	"If-Match":        "The ETags of which the key must have one, or *: the key must exist.",
+	"If-None-Match":   "The ETags that the key must not have, or *: the key or the durable must not exist.",
 	"Last-Event-ID":   "The id of the last event that you have.",
 	"Perdure-Client":  "A random word for each process, and perhaps a space and a name for operators. With it, a crash fails only the message that caused it.",
 
@@ -84,6 +84,7 @@ func (a API) Document() (json.RawMessage, error) {
 	return json.Marshal(object{
 		"openapi":  "3.1.0",
 		"info":     object{"title": a.Title, "description": a.Description, "version": "1", "license": object{"name": "Apache-2.0", "identifier": "Apache-2.0"}},
+		"servers":  []object{{"url": "/", "description": "The server that has sent this document."}},
 		"paths":    paths,
 		"security": []object{{"password": []string{}}, {"token": []string{}}, {"certificate": []string{}}, {}},
 		"components": object{
@@ -167,6 +168,7 @@ func (b *builder) inQuery(name string) object {
 	s := httpjson.KindOf(name, b.kinds).Schema
 	if types, _ := s["type"].([]string); slices.Contains(types, "string") {
 		s = with(s, "type", "string")
+		delete(s, "additionalProperties")
 	}
 	return object{"name": name, "in": "query", "schema": s}
 }

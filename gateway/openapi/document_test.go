@@ -124,3 +124,9 @@ func TestWrongTablesAreRefused(t *testing.T) {
 		}
 	}
 }
+
+func TestDocumentNamesItsServer(t *testing.T) {
+	if document := string(must(shop.Document())); !strings.Contains(document, `"servers":[{`) {
+		t.Errorf("linters refuse a document without servers: %s", document)
+	}
+}

@@ -116,7 +116,9 @@ func (b *builder) structSchema(t reflect.Type) httpjson.Schema {
 				required = append(required, key)
 			}
 			if types := strings.Fields(f.Tag.Get("types")); len(types) > 0 {
-				s = with(s, "type", types)
+				if s = with(s, "type", types); slices.Contains(types, "object") {
+					s["additionalProperties"] = true // otherwise some generators allow no members
+				}
 			} else if always && (kind == reflect.Pointer || exported(queue[0]) && (kind == reflect.Slice || kind == reflect.Map)) {
 				s = orNull(s)
 			}

@@ -66,6 +66,7 @@ func breaks(path string, old, now any) (found []string) {
 		}
 		switch {
 		case keyword == "description", keyword == "summary", keyword == "examples":
+		case keyword == "additionalProperties" && before == nil && after == true: // the default
 		case keyword == "parameters":
 			found = append(found, breaks(at, byName(before), byName(after))...)
 		case keyword == "required" && strings.Contains(path, " paths "):
@@ -125,6 +126,8 @@ func TestPlantedBreaksOfOpenAPIAreSeen(t *testing.T) {
 		{"new field of a request", `{"max"`, `{"type": {}, "max"`, false},
 		{"field of a request that becomes optional", `["to"]`, `[]`, false},
 		{"field that each answer has", `["id"]`, `["id", "description"]`, false},
+		{"object that says that it is open", `"schema": {"properties"`, `"schema": {"additionalProperties": true, "properties"`, false},
+		{"closed object", `"schema": {"properties"`, `"schema": {"additionalProperties": false, "properties"`, true},
 		{"moved route", `"/a"`, `"/b"`, true},
 		{"renamed operation", `"send"`, `"post"`, true},
 		{"moved parameter", `"query"`, `"header"`, true},

@@ -182,5 +182,7 @@ func (a *Authenticator) admit(at *attempt, ask func(name, source string, now tim
 	if pause == 0 {
 		return nil
 	}
-	return fault.Newf(perdurepb.Reason_REASON_THROTTLED, "too many failed attempts to log in; the next one is possible in %v", pause.Round(100*time.Millisecond))
+	f := fault.Newf(perdurepb.Reason_REASON_THROTTLED, "too many failed attempts to log in; the next one is possible in %v", pause.Round(100*time.Millisecond))
+	f.Pause = pause
+	return f
 }

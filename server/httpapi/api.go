@@ -8,7 +8,6 @@ import (
 	"net/http"
 	"runtime/debug"
 	"slices"
-	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -63,14 +62,20 @@ func New(g *server.Gateway, o Options) *API {
 func (a *API) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	w.Header().Set("Cache-Control", "no-store")
 	if err := a.server.CheckHost(r); err != nil {
-		httpjson.WriteFailure(w, httpjson.Describe(err))
+		httpjson.WriteFailure(w, r, httpjson.Describe(err))
 		return
 	}
 	if httpjson.FromOtherOrigin(r) {
-		httpjson.WriteFailure(w, httpjson.Failuref("PERMISSION_DENIED", "a page of another origin sent this request; open the console of this server, or use a program such as curl"))
+		const why = "a page of another origin sent this request; open the console of this server, or use a program such as curl"
+		httpjson.WriteFailure(w, r, httpjson.Failuref("PERMISSION_DENIED", why))
 		return
 	}
-	a.mux.ServeHTTP(w, r)
+	routable, err := httpjson.Routable(r, prefix+"/")
+	if err != nil {
+		httpjson.WriteFailure(w, r, httpjson.Describe(err))
+		return
+	}
+	a.mux.ServeHTTP(w, routable)
 }
 
 // call is one request.
@@ -168,7 +173,7 @@ func (c *call) run() (_ any, err error) {
 		cancel()
 		_ = c.client.Close(ended) // the answer has the outcome already
 	}()
-	if c.route.long && strings.Contains(c.r.Header.Get("Accept"), linesType) {
+	if c.route.long && httpjson.AsksFor(c.r, linesType) {
 		defer c.lines.start(c.w)()
 	}
 	return c.route.serve.run(ctx, c)
@@ -216,7 +221,7 @@ func (c *call) finish(answer any, err error) {
 	case c.lines.begun || f == nil && c.lines.wanted:
 		_ = writeLine(c.w, []byte(`{"result":`+string(body)+`}`)) // the same
 	case f != nil:
-		httpjson.WriteFailure(c.w, f)
+		httpjson.WriteFailure(c.w, c.r, f)
 	default:
 		httpjson.Write(c.w, http.StatusOK, body)
 	}

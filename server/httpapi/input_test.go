@@ -73,7 +73,7 @@ func testWrongRequestsChangeNothing(t *testing.T) {
 	}
 	v.Ask("POST /clusters/_/suspend", nil).Refused(400, "INVALID_NAME", "empty")
 	v.Ask("GET /stores/orders/purge", nil).Refused(405, "INVALID_ARGUMENT", "POST")
-	v.Ask("GET /store", nil).Refused(404, "NOT_FOUND", "/store")
+	v.Ask("GET /store", nil).Refused(404, "NO_SUCH_PATH", "/store")
 	v.Do("GET /endpoints/orders/messages", nil).Has("messages.#", "1", "messages.0.body", `"UTF-16"`)
 
 	const anyJSON = `{"_id": [1, null, "<"]}`

@@ -103,8 +103,11 @@ func logIn(_ context.Context, c *call) (*sessionView, error) {
 		return nil, httpjson.Invalid("give either a user, whose name has no colon, and a password, or a token")
 	}
 	who, err := g.Identify(c.r, []string{authorization})
-	if err == nil && !c.api.sessions.mayBegin(who.Name, time.Now()) {
-		return nil, httpjson.Failuref("THROTTLED", "user %q has logged in %d times within a minute; keep the cookie, or send the header Authorization", who.Name, maxLogins)
+	if err == nil {
+		if pause := c.api.sessions.countLogin(who.Name, time.Now()); pause > 0 {
+			const why = "user %q has logged in %d times within a minute; keep the cookie, or send the header Authorization"
+			return nil, httpjson.Failuref("THROTTLED", why, who.Name, maxLogins).WithPause(pause)
+		}
 	}
 	if g.Record(who, "LogIn", "session", err); err != nil {
 		return nil, err

@@ -163,8 +163,10 @@ func testLogIn(t *testing.T) {
 	must(admin.ApplyRealm(t.Context(), []byte(shop(1)+grants()+issuers), "shop.yaml"))
 	v := n.visit(a.Trusted())
 	v.Do("GET /session", nil).Has("login_required", "true", "login", `["certificate","password","token"]`, "realm", `""`, "may.publish", "[]")
-	if got := v.Ask("GET /status", nil).Header.Get("WWW-Authenticate"); !strings.HasPrefix(got, "Bearer") {
-		t.Errorf("WWW-Authenticate: %s", got)
+	for by, want := range map[*visitor]string{&v: "Basic", new(v.With("Sec-Fetch-Site", "same-origin")): "Bearer"} {
+		if got := by.Ask("GET /status", nil).Header.Get("WWW-Authenticate"); !strings.HasPrefix(got, want) {
+			t.Errorf("WWW-Authenticate: %s, want %s", got, want)
+		}
 	}
 	v.With("Authorization", basic("keeper", password)).Do("GET /status", nil)
 	v.With("Authorization", "Bearer "+sign("read-realm", time.Hour)).Do("GET /status", nil)
@@ -284,11 +286,11 @@ func testOpenAdminAPI(t *testing.T) {
 func TestLoginsAreLimitedForEachUser(t *testing.T) {
 	s, now := newSessions(), time.Now()
 	for i := range maxLogins + 1 {
-		if got := s.mayBegin("ann", now); got != (i < maxLogins) {
+		if got := s.countLogin("ann", now); got != map[bool]time.Duration{true: time.Minute}[i >= maxLogins] {
 			t.Fatalf("login %d: %v", i+1, got)
 		}
 	}
-	if !s.mayBegin("bob", now) || !s.mayBegin("ann", now.Add(time.Minute)) {
+	if s.countLogin("bob", now) > 0 || s.countLogin("ann", now.Add(time.Minute)) > 0 {
 		t.Error("the limit holds for another user, or in the next minute")
 	}
 }

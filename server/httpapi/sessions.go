@@ -39,15 +39,17 @@ func newSessions() *sessions {
 	return s
 }
 
-// mayBegin counts a login of a user, and reports whether it is within the limit.
-func (s *sessions) mayBegin(user string, now time.Time) bool {
+// countLogin counts a login of a user. Beyond the limit, it returns how long the user must wait.
+func (s *sessions) countLogin(user string, now time.Time) (pause time.Duration) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if now.Sub(s.mu.minute) >= time.Minute {
 		s.mu.logins, s.mu.minute = map[string]int{}, now
 	}
-	s.mu.logins[user]++
-	return s.mu.logins[user] <= maxLogins
+	if s.mu.logins[user]++; s.mu.logins[user] <= maxLogins {
+		return 0
+	}
+	return s.mu.minute.Add(time.Minute).Sub(now)
 }
 
 // begin returns the cookie of a new session. A user with too many sessions loses one of them, and not

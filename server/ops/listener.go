@@ -138,11 +138,10 @@ func Notes(r *http.Request) *Noted {
 }
 
 // Refuse answers a request outside the admin API that is not permitted.
-func Refuse(w http.ResponseWriter, err error) {
+func Refuse(w http.ResponseWriter, r *http.Request, err error) {
 	f, status := fault.Of(err), http.StatusForbidden
 	switch f.Reason {
 	case perdurepb.Reason_REASON_UNAUTHENTICATED:
-		w.Header().Set("WWW-Authenticate", `Bearer realm="perdure"`)
 		status = http.StatusUnauthorized
 	case perdurepb.Reason_REASON_THROTTLED:
 		status = http.StatusTooManyRequests
@@ -151,6 +150,7 @@ func Refuse(w http.ResponseWriter, err error) {
 			status = http.StatusServiceUnavailable
 		}
 	}
+	fault.Advise(w.Header(), r, status, f.Pause)
 	http.Error(w, fmt.Sprintf("%s (%s)", f.Text, f.Reason.String()[len("REASON_"):]), status)
 }
 

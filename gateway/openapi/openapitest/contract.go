@@ -65,10 +65,34 @@ func Parse(document []byte) (*Contract, error) {
 			c.mux.Handle(pattern, http.NotFoundHandler())
 		}
 	}
+	if at := vagueObject("", tree); at != "" {
+		return nil, fmt.Errorf("the object at %s has neither properties nor additionalProperties, so generated clients may allow no members", at)
+	}
 	closeObjects(tree)
 	c.mu.compiler = jsonschema.NewCompiler()
 	c.mu.compiler.AssertFormat()
 	return c, c.mu.compiler.AddResource("urn:document", tree)
+}
+
+// vagueObject returns where a schema allows an object without a word about its members, or "".
+func vagueObject(at string, tree any) string {
+	children, _ := tree.([]any)
+	for i, child := range children {
+		if found := vagueObject(fmt.Sprint(at, "/", i), child); found != "" {
+			return found
+		}
+	}
+	node, _ := tree.(map[string]any)
+	types, _ := node["type"].([]any)
+	if (node["type"] == "object" || slices.Contains(types, any("object"))) && node["properties"] == nil && node["additionalProperties"] == nil {
+		return at
+	}
+	for key, child := range node {
+		if found := vagueObject(at+"/"+key, child); found != "" {
+			return found
+		}
+	}
+	return ""
 }
 
 // closeObjects forbids other keys in each schema that lists properties, and does not mention others.

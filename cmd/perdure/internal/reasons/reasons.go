@@ -14,6 +14,7 @@ const (
 	Server  = "server"
 	Client  = "client"
 	Command = "command"
+	HTTP    = "http"
 )
 
 // Reason describes a reason. Means and Do are Markdown, with links relative to docs/.
@@ -90,6 +91,6 @@ func Page() string {
 		"The program has this page built in:\n\n" +
 		"```sh\nperdure explain store_full\n```\n\n" +
 		"| reason | means | what to do | retryable |\n|---|---|---|---|\n" + servers.String() +
-		"\nThe Go client and the commands have more reasons, for errors that no server reports:\n\n" +
+		"\nThe Go client, the HTTP APIs and the commands have more reasons, which gRPC does not carry:\n\n" +
 		"| source | reason | means | what to do | retryable |\n|---|---|---|---|---|\n" + others.String()
 }

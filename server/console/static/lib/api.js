@@ -30,11 +30,17 @@ export const remove = (route, {signal} = {}) => request('DELETE', route, {signal
 
 const withoutEmpty = parameters => Object.fromEntries(Object.entries(parameters).filter(([, value]) => value != null && value !== ''));
 
+/** Writes ~ for % if a name has a character that needs an escape. Otherwise a proxy that decodes the path could lead to another object. */
+function undecodable(route) {
+  const [names] = route.split('?', 1);
+  return names.includes('%') ? '/~' + names.replaceAll('~', '%7E').replaceAll('%', '~') + route.slice(names.length) : route;
+}
+
 async function request(method, route, options, progress) {
   const outcome = method === 'GET' ? 'not_done' : 'unknown';
   let response, answer;
   try {
-    response = await fetch('api/v1' + route, {method, cache: 'no-store', ...options});
+    response = await fetch('api/v1' + undecodable(route), {method, cache: 'no-store', ...options});
     answer = response.headers.get('Content-Type')?.includes('ndjson') ? await lastLine(response, progress) : await response.json();
   } catch {
     // A proxy in front of a dead server answers with a page of its own.
