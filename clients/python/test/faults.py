@@ -66,6 +66,12 @@ class Call:
     port: int  # of the client
 
 
+def no_path(call: Call) -> Answer:
+    """Is the answer of release 0.3.0 to an unknown path."""
+    text = f'the API has no path "{urlsplit(call.target).path}"; docs/http.md lists the paths'
+    return 404, {"error": refusal("NOT_FOUND")[1]["error"] | {"message": text}}
+
+
 class Fake(ThreadingHTTPServer):
     """A store with one durable, whose leases never end. A test replaces answer, and may call usual."""
 
@@ -522,7 +528,7 @@ class Consume(Base):
     def test_watch_outlasts_passing_failures(self) -> None:
         expired = f"event: error\ndata: {json.dumps(refusal('UNAUTHENTICATED')[1])}\n\n".encode()
         ready = b"event: ready\ndata: {}\n\n"
-        self.first("watch", (404, b"<html>"), (200, expired), (200, ready), *[refusal("NO_SUCH_DURABLE")] * 2)
+        self.first("watch", (404, b"<html>"), *[(200, expired)] * 3, (200, ready), *[refusal("NO_SUCH_DURABLE")] * 2)
         with closing(self.client.map("e", "m").watch()) as watch:
             self.assertEqual(next(watch).kind, "ready")
             self.assertRaisesRegex(NotDoneError, "NO_SUCH_DURABLE", next, watch)
@@ -639,7 +645,7 @@ class Join(Base):
 
     def test_publishes_go_alone_to_an_earlier_server(self) -> None:
         def earlier(call: Call) -> Answer:
-            return refusal("NOT_FOUND") if call.route == "publishes" else self.server.usual(call)
+            return no_path(call) if call.route == "publishes" else self.server.usual(call)
 
         self.publishes(*"abc", then=earlier)
         self.assertEqual(sorted(self.server.stored), list("abc"))
@@ -721,6 +727,29 @@ class Hosts(Base):
         named, plain = (call.headers["Perdure-Client"] for call in self.server.calls)
         self.assertRegex(named, "^[0-9a-f]{16} bill%20%C3%BC$")
         self.assertEqual(plain, named[:17] + "faults.py")
+
+    def test_path_has_nothing_that_a_proxy_could_misread(self) -> None:
+        for key in ("users/17", "a:b ü", "..", "../../d", "a//b", "a/", "~%2F?#", "a\\b", "a;b", "a\nb", ""):
+            self.client.map("e", "m").delete(key)
+        self.client.map("e", "m/keys").delete("a")
+        self.client.durable("e", "x/../d").delete()
+        plain, safe = "/v1/endpoints/e/maps/m/keys/", "/v1/~/endpoints/e/"
+        encoded = ("..~2F..~2Fd", "a~2F~2Fb", "a~2F", "~7E~252F~3F~23", "a~5Cb", "a~3Bb", "a~0Ab", "~")
+        self.assertEqual(
+            [urlsplit(call.target).path for call in self.server.calls],
+            [plain + key for key in ("users%2F17", "a%3Ab%20%C3%BC", "_..")]
+            + [f"{safe}maps/m/keys/{key}" for key in encoded]
+            + [safe + "maps/m~2Fkeys/keys/a", safe + "durables/x~2F..~2Fd"],
+        )
+
+    def test_unknown_path_is_not_a_missing_key(self) -> None:
+        self.server.answer = no_path
+        self.assertRaisesRegex(NotDoneError, "NO_SUCH_PATH", self.client.map("e", "m").get, "a")
+        self.assertRaisesRegex(NotDoneError, "UNSUPPORTED", self.client.map("e", "m").get, "../a")
+
+    def test_limit_of_a_proxy_is_named(self) -> None:
+        self.server.answer = lambda _: (413, b"<html>")
+        self.assertRaisesRegex(NotDoneError, "MESSAGE_TOO_LARGE", self.client.publish, "e", "a")
 
     def test_call_has_its_own_timeout(self) -> None:
         never = self.gate()

@@ -233,7 +233,7 @@ class Scenarios(unittest.TestCase):
 
     def test_map(self):
         seats = self.client.map(SEATS, "seats").create()
-        for key in ("a/b c?%#+ü", "..", "_.", "_x"):
+        for key in ("a/b c?%#+ü", "..", "_.", "_x", "a/b", "../~", "/"):
             self.assertIsNone(seats.get(key))
             version = seats.put(key, b"\xff", if_absent=True, ttl=3600)
             entry = seats.get(key)
@@ -274,6 +274,14 @@ class Scenarios(unittest.TestCase):
         self.assertEqual((reply.text, reply.fields), ("aa", {"asked": True}))
         with self.fails(NotDoneError, "NO_REPLIER"):
             self.client.request(BILLS, "a")
+
+    def test_request_to_a_subject(self):
+        self.work, stop = self.client.subscribe_to("python.price", "prices", "shared"), threading.Event()
+        self.addCleanup(self.work.delete)
+        with self.consuming(lambda d: d.reply(d.subject), stop):
+            reply = self.client.request_to("python.price", "a")
+            stop.set()
+        self.assertEqual(reply.text, "python.price")
 
     def test_consume_takes_one_message_for_each_worker(self):
         self.client.publish(ORDERS, *"abcde")

@@ -1,8 +1,9 @@
 import { type CreatedJson, type CreateOptions, type Delivery, describe, Durable, noteTransaction, printWarnings, receiptOf } from "./durable.js";
 import { KeyValueMap } from "./map.js";
 import { duration, encode, type MessageJson, Received, type Sendable, withJson } from "./message.js";
+import { path, route } from "./paths.js";
 import { type Published, type PublishedJson, Publisher, type PublishOptions } from "./publish.js";
-import { type Bounded, checkOptions, type ClientOptions, path, route, Transport } from "./transport.js";
+import { type Bounded, checkOptions, type ClientOptions, Transport } from "./transport.js";
 
 export interface Transaction extends Bounded {
   /** Messages by endpoint. */
@@ -104,11 +105,20 @@ export class Client {
 
   /** Publishes a message, and waits for the first `Delivery.reply`. Without one, the outcome is unknown. */
   async request(endpoint: string, message: Sendable, options: Bounded & { wait?: number } = {}): Promise<Received> {
+    return this.#request(path(endpoint, "requests"), message, options);
+  }
+
+  /** Is `request` to the endpoint that has a subject, such as "prices.eu". The message gets that subject. */
+  async requestTo(subject: string, message: Sendable, options: Bounded & { wait?: number } = {}): Promise<Received> {
+    return this.#request(route("subjects", subject, "requests"), message, options);
+  }
+
+  async #request(to: string, message: Sendable, options: Bounded & { wait?: number }): Promise<Received> {
     checkOptions(options, "wait", "signal", "timeout");
     const { timeout, wait = Math.min(timeout ?? Infinity, 30_000), signal } = options;
     const answer = await this.#transport.call<{ message: MessageJson }>({
       method: "POST",
-      path: path(endpoint, "requests"),
+      path: to,
       body: { message: encode(message), fields: "text" },
       query: { timeout: duration(wait) },
       repeat: "unsafe",

@@ -1,7 +1,8 @@
 import { type BatchHandler, type BatchOptions, type ConsumeOptions, Consumer, type Handler, minLease, type Notes, settleError, type Taken } from "./consume.js";
 import { beginOf, boundsKey, Joiner, type Part } from "./join.js";
 import { duration, encode, encodeField, type Fields, type MessageJson, Received, type Sendable } from "./message.js";
-import { type Bounded, type Call, checkOptions, path, type Transport } from "./transport.js";
+import { path } from "./paths.js";
+import { type Bounded, type Call, checkOptions, type Transport } from "./transport.js";
 
 export type Action = "ack" | "nack" | "release" | "extend" | "reject";
 

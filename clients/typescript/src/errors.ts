@@ -31,6 +31,12 @@ export interface ErrorJson {
 }
 
 export function fromJson({ error }: ErrorJson): PerdureError {
+  // Release 0.3.0 gives an unknown path the reason of a missing key.
+  if (error.reason === "NOT_FOUND" && error.message.startsWith("the API has no path")) {
+    return error.message.startsWith('the API has no path "/v1/~/')
+      ? new NotDoneError("UNSUPPORTED", "the server cannot get this name safely through a proxy; upgrade it")
+      : new NotDoneError("NO_SUCH_PATH", error.message);
+  }
   // After KEY_FORGOTTEN, this attempt has stored nothing. Transport.change knows whether an earlier one may have.
   return error.outcome === "not_done" || error.reason === "KEY_FORGOTTEN"
     ? new NotDoneError(error.reason, error.message, error.retryable)
@@ -53,7 +59,7 @@ export function foreignStatus(error: PerdureError): number | undefined {
 export function isRefusal(error: unknown): error is PerdureError {
   if (!(error instanceof PerdureError) || error.retryable) return false;
   if (error instanceof OutcomeUnknownError && error.cause instanceof PerdureError) return isRefusal(error.cause);
-  return error.reason !== "UNAVAILABLE" && error.reason !== "TLS";
+  return error.reason !== "UNAVAILABLE" && error.reason !== "TLS" && !foreign.has(error);
 }
 
 /** Gives a failure that does not end a loop to the program. */

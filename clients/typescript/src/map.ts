@@ -1,6 +1,7 @@
 import { type ErrorJson, fromJson, isRefusal, NotDoneError, PerdureError, report } from "./errors.js";
 import { encode, type MessageJson, Received } from "./message.js";
-import { type Abortable, type Bounded, type Call, checkOptions, path, sleep, type Transport } from "./transport.js";
+import { path } from "./paths.js";
+import { type Abortable, type Bounded, type Call, checkOptions, sleep, type Transport } from "./transport.js";
 
 interface EntryJson extends MessageJson {
   key: string;
@@ -126,7 +127,8 @@ export class KeyValueMap {
         if (!(error instanceof PerdureError)) throw error;
         // A stream is refused when its token expires. Only a new request shows whether a refusal lasts.
         if (!isRefusal(error)) report(onError, error);
-        else if (refusal && !(call.answered && error.reason === "UNAUTHENTICATED")) throw refusal;
+        else if (call.answered && error.reason === "UNAUTHENTICATED") refusal = undefined;
+        else if (refusal) throw refusal;
         else refusal = error;
       }
       await sleep(200, signal);

@@ -109,7 +109,7 @@ export class Publisher {
     } catch (error) {
       if (!(error instanceof PerdureError)) throw error;
       failure = error;
-      if (!error.retryable && /^(NOT_FOUND|UNAVAILABLE)$/.test(error.reason)) this.#aloneUntil = performance.now() + aloneTime;
+      if (!error.retryable && /^(NO_SUCH_PATH|UNAVAILABLE|MESSAGE_TOO_LARGE)$/.test(error.reason)) this.#aloneUntil = performance.now() + aloneTime;
     }
     const late = performance.now() - (call.began ?? 0) >= (bounds.timeout ?? this.#transport.timeout);
     parts.forEach(({ input, resolve, reject }, i) => {

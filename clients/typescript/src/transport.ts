@@ -79,16 +79,6 @@ export interface Call extends Bounded {
   answered?: boolean;
 }
 
-/** Returns a path below an endpoint. */
-export function path(...names: string[]): string {
-  return route("endpoints", ...names);
-}
-
-/** Returns a path of the API. URLs cannot carry . and .., so a _ protects those. */
-export function route(...names: string[]): string {
-  return `/v1/${names.map((name) => (/^_*\.{1,2}$/.test(name) ? "_" : "") + encodeURIComponent(name)).join("/")}`;
-}
-
 /** Refuses options that a call would ignore. In JavaScript, a misspelt idempotencyKey would store a message twice. */
 export function checkOptions<T extends object>(options: T, ...names: (keyof T & string)[]): void {
   const wrong = isPlain(options) ? Object.keys(options).find((name) => !(names as string[]).includes(name)) : typeof options;
@@ -458,6 +448,7 @@ function refusal(url: string, status: number, body: string): PerdureError {
   }
   const text = `${url} has answered with the status ${status}, but not as Perdure does; check address and proxy`;
   if (status >= 500) return new OutcomeUnknownError(text); // a proxy may have passed the request on
+  if (status === 413) return markForeign(new NotDoneError("MESSAGE_TOO_LARGE", `a proxy at ${url} takes no body of this size; raise its limit`), status);
   return markForeign(new NotDoneError("UNAVAILABLE", text, status === 408 || status === 429), status);
 }
 

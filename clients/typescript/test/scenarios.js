@@ -303,7 +303,7 @@ scenario("a proxy for outgoing requests", async ({ t, work }) => {
 
 scenario("map", async () => {
   const seats = await client.map(seatStore, "seats").create();
-  for (const key of ["a/b c?%#+ü", "..", "_.", "_x"]) {
+  for (const key of ["a/b c?%#+ü", "..", "_.", "_x", "a/b", "../~", "/"]) {
     same(await seats.get(key), undefined);
     const version = await seats.put(key, Uint8Array.of(255), { ifAbsent: true, ttl: hour });
     const entry = await seats.get(key);
@@ -345,6 +345,16 @@ scenario("request and reply", async ({ work, stop, signal }) => {
   await consumed;
   same([reply.text, reply.fields], ["aa", { asked: true }]);
   await notDone(client.request(bills, "a"), "NO_REPLIER");
+});
+
+scenario("request to a subject", async ({ t, stop, signal }) => {
+  const prices = await client.subscribeTo("typescript.price", "prices", { kind: "shared" });
+  t.after(() => prices.delete());
+  const consumed = prices.consume((d) => d.reply(d.subject), { wait: 100, signal });
+  const reply = await client.requestTo("typescript.price", "a");
+  stop.abort();
+  await consumed;
+  same(reply.text, "typescript.price");
 });
 
 scenario("consume takes one message for each worker", async ({ work, stop, signal }) => {

@@ -12,6 +12,9 @@ const aborted = (signal) => new Promise((resolve) => signal.addEventListener("ab
 const outcomes = async (calls) => (await Promise.allSettled(calls)).map((r) => r.reason?.reason ?? "stored");
 const during = (from, to, fault) => (request, serve) => (now() >= from && now() < to ? fault(request, serve) : serve());
 
+/** Is the answer of release 0.3.0 to an unknown path. */
+const noPath = ({ path }) => answer(404, { error: { reason: "NOT_FOUND", message: `the API has no path "${path}"`, outcome: "not_done", retryable: false } });
+
 async function lose(_, serve) {
   await serve();
   throw new Error("reset");
@@ -219,6 +222,12 @@ modelled("watch outlasts tokens that expire, but no refusal", async ({ server, c
   await rejects(changes.next(), { reason: "PERMISSION_DENIED" });
 });
 
+modelled("a watch ends with the refusal that follows an expired token", async ({ server, client }) => {
+  const answers = [answer(200, 'event: error\ndata: {"error":{"reason":"UNAUTHENTICATED","outcome":"not_done","retryable":false}}\n\n')];
+  server.watch = () => answers.shift() ?? refusal("NO_SUCH_DURABLE");
+  await rejects(client.map("jobs", "m").watch().next(), { reason: "NO_SUCH_DURABLE" });
+});
+
 modelled("a lasting refusal ends consume after its handlers", async ({ server, work, options }) => {
   server.add("a");
   server.fault = (request, serve) => (request.route === "receive" && now() > 1 ? refusal("PERMISSION_DENIED") : serve());
@@ -230,6 +239,33 @@ modelled("a proxy's 404 sends a call to the next address", async ({ server, conn
   server.fault = (request, serve) => (request.host === "127.0.0.1:1" ? answer(404, "") : serve());
   await connect({}, "http://127.0.0.1:1,http://127.0.0.1:2").publish("jobs", "a");
   same(server.bodies(), ["a"]);
+});
+
+modelled("a path has nothing that a proxy could misread", async ({ server, client }) => {
+  server.fault = () => answer(200, {});
+  for (const key of ["users/17", "a:b ü😀", "..", "../../d", "a//b", "a/", "~%2F?#", "a\\b", "a;b", "a\nb", ""]) await client.map("e", "m").delete(key);
+  await client.map("e", "m/keys").delete("a");
+  await client.durable("e", "x/../d").delete();
+  same(
+    server.requests.map((request) => request.path),
+    [
+      ...["users%2F17", "a%3Ab%20%C3%BC%F0%9F%98%80", "_.."].map((key) => `/v1/endpoints/e/maps/m/keys/${key}`),
+      ...["..~2F..~2Fd", "a~2F~2Fb", "a~2F", "~7E~252F~3F~23", "a~5Cb", "a~3Bb", "a~0Ab", "~"].map((key) => `/v1/~/endpoints/e/maps/m/keys/${key}`),
+      "/v1/~/endpoints/e/maps/m~2Fkeys/keys/a",
+      "/v1/~/endpoints/e/durables/x~2F..~2Fd",
+    ],
+  );
+});
+
+modelled("an unknown path is not a missing key", async ({ server, client }) => {
+  server.fault = noPath;
+  await rejects(client.map("e", "m").get("a"), { reason: "NO_SUCH_PATH" });
+  await rejects(client.map("e", "m").get("../a"), { reason: "UNSUPPORTED" });
+});
+
+modelled("the limit of a proxy is named", async ({ server, client }) => {
+  server.fault = () => answer(413, "<html>");
+  await rejects(client.publish("jobs", "a"), { name: "NotDoneError", reason: "MESSAGE_TOO_LARGE" });
 });
 
 // Hosts
@@ -452,7 +488,7 @@ modelled("a store with little room takes what fits", async ({ server, client }) 
 
 modelled("publishes go alone for a minute to a server that cannot join them", async ({ server, client }) => {
   const publish = () => Promise.all(numbers(2).map((n) => client.publish("jobs", n))).then(() => sizes(server));
-  server.fault = during(0, 60_000, (request, serve) => (request.route === "publishes" ? refusal("NOT_FOUND") : serve()));
+  server.fault = during(0, 60_000, (request, serve) => (request.route === "publishes" ? noPath(request) : serve()));
   same([await publish(), await publish(), await sleep(60_000).then(publish)], [[2, "alone", "alone"], ["alone", "alone"], [2]]);
 });
 

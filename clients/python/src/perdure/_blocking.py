@@ -397,3 +397,9 @@ class Client:
     ) -> Received:
         """Publishes a message, and waits for the first Delivery.reply. Without one, the outcome is unknown."""
         return run(self._calls.request(endpoint, message, wait=wait, timeout=timeout))
+
+    def request_to(
+        self, subject: str, message: Publishable, *, wait: float = 30, timeout: float | None = None
+    ) -> Received:
+        """Is request to the endpoint that has a subject, such as "prices.eu". The message gets that subject."""
+        return run(self._calls.request_to(subject, message, wait=wait, timeout=timeout))

@@ -13,8 +13,9 @@ from ._durable import AsyncDurable, Kind, Matcher, Start, describe, log_warnings
 from ._lease import Leased, receipt_of, settling
 from ._map import AsyncMap
 from ._message import Publishable, Received, Sendable, duration, encode, given
+from ._paths import path, route
 from ._publish import Published, publish
-from ._transport import Request, Transport, path, route
+from ._transport import Request, Transport
 
 
 @dataclass(frozen=True)
@@ -120,8 +121,16 @@ class Calls:
     async def request(
         self, endpoint: str, message: Publishable, *, wait: float = 30, timeout: float | None = None
     ) -> Received:
+        return await self._request(path(endpoint, "requests"), message, wait, timeout)
+
+    async def request_to(
+        self, subject: str, message: Publishable, *, wait: float = 30, timeout: float | None = None
+    ) -> Received:
+        return await self._request(route("subjects", subject, "requests"), message, wait, timeout)
+
+    async def _request(self, to: str, message: Publishable, wait: float, timeout: float | None) -> Received:
         body, query = {"message": encode(message)}, {"timeout": duration(wait)}
-        request = Request("POST", path(endpoint, "requests"), body, query, repeat="unsafe", wait=wait)
+        request = Request("POST", to, body, query, repeat="unsafe", wait=wait)
         request.timeout, request.slot, request.needs = timeout, "wait", "message"
         return Received((await self._transport.call(request))["message"])
 

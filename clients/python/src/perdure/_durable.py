@@ -13,7 +13,8 @@ from ._errors import Error, NotDoneError, is_refusal, log, unknown
 from ._join import Group
 from ._lease import MIN_LEASE, Action, Leased, note_intent, receipt_of, settling
 from ._message import Json, Publishable, duration, encode, given, moment
-from ._transport import Request, Transport, path
+from ._paths import path
+from ._transport import Request, Transport
 
 Kind: TypeAlias = Literal["standard", "shared"]
 Matcher: TypeAlias = str | Mapping[str, object]

@@ -44,11 +44,23 @@ def foreign(reason: str, message: str, retryable: bool = False) -> NotDoneError:
     return error
 
 
+def of_proxy(address: str, status: int, text: str) -> NotDoneError:
+    """Returns the error for a refusal by another program than Perdure."""
+    if status == 413:
+        return foreign("MESSAGE_TOO_LARGE", f"a proxy at {address} takes no body of this size; raise its limit")
+    return foreign("UNAVAILABLE", text, status in (408, 429))
+
+
 def from_json(error: dict[str, Any]) -> Error:
     """Converts the member "error" of a server's answer."""
     # That attempt has stored nothing. Transport.change knows whether an earlier one may have.
     if error["outcome"] != "not_done" and error["reason"] != "KEY_FORGOTTEN":
         return unknown(error["message"], error["retryable"])
+    # Release 0.3.0 gives an unknown path the reason of a missing key.
+    if error["reason"] == "NOT_FOUND" and error["message"].startswith('the API has no path "/v1/~/'):
+        return NotDoneError("UNSUPPORTED", "the server cannot get this name safely through a proxy; upgrade it")
+    if error["reason"] == "NOT_FOUND" and error["message"].startswith("the API has no path"):
+        return NotDoneError("NO_SUCH_PATH", error["message"])
     return NotDoneError(error["reason"], error["message"], error["retryable"])
 
 

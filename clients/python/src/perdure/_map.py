@@ -9,7 +9,8 @@ from typing import Any, Literal, Self
 
 from ._errors import Endurance, Error, NotDoneError, from_json
 from ._message import Json, Message, Received, encode, given
-from ._transport import Request, Transport, path
+from ._paths import path
+from ._transport import Request, Transport
 
 
 class Entry(Received):
@@ -92,6 +93,9 @@ class AsyncMap:
                 async with aclosing(lines), aclosing(_events(lines)) as events:
                     async for event in events:
                         kind, data = event["event"], json.loads(event["data"])
+                        if kind == "error" and data["error"]["reason"] == "UNAUTHENTICATED":
+                            endurance.succeeded()  # the server had accepted the token, and the next one may be fresh
+                            break
                         if kind == "error":
                             raise from_json(data["error"])
                         if kind in ("reset", "put", "delete", "ready"):

@@ -76,7 +76,7 @@ async def publish(
     else:
         # After a temporary failure the time is over. A refusal may concern only the joined request.
         error, final = copy(group.error), group.error.retryable
-        if not final and error.reason in ("NOT_FOUND", "UNAVAILABLE"):
+        if not final and error.reason in ("NO_SUCH_PATH", "UNAVAILABLE", "MESSAGE_TOO_LARGE"):
             local.alone_until = time.monotonic() + ALONE_TIME
     doubtful = group.doubtful or not isinstance(error, NotDoneError)
     if doubtful and (final or key is None):

@@ -11,11 +11,10 @@ import ssl
 import time
 from collections.abc import AsyncGenerator, Awaitable, Callable, Hashable, Sequence
 from dataclasses import dataclass, field
-from functools import lru_cache
 from typing import Literal, TypeAlias
 from urllib.parse import quote, urlencode, urlsplit
 
-from ._errors import Error, NotDoneError, foreign, from_json, unknown
+from ._errors import Error, NotDoneError, foreign, from_json, of_proxy, unknown
 from ._host import Answer, Attempt, Host, Server, basic, is_loopback
 from ._join import MIN_TIMEOUT, Joiner, WithdrawnError
 from ._message import Json, dumps, duration
@@ -60,18 +59,6 @@ class Request:
     withdrawn: Callable[[], bool] = lambda: False  # is asked before each attempt
     doubtful: bool = False  # an attempt may have made the change without saying so
     began: float | None = None  # when the caller began to wait, if that was earlier
-
-
-@lru_cache(256)
-def route(*names: str) -> str:
-    """Returns a path of the API. URLs cannot carry . and .., so a _ protects those."""
-    marked = ("_" + name if name.lstrip("_") in (".", "..") else name for name in names)
-    return "/v1/" + "/".join(quote(name, safe="") for name in marked)
-
-
-def path(endpoint: str, *names: str) -> str:
-    """Returns a path below an endpoint."""
-    return route("endpoints", endpoint, *names)
 
 
 def check_key(key: str) -> str:
@@ -295,4 +282,4 @@ def _parse(address: str, answer: Answer, needs: str | None) -> Json:
     text = f"{address} has answered with the status {answer.status}, but not as Perdure does; check address and proxy"
     if answer.status >= 500 or answer.status == 200:  # a proxy may have passed the request on
         raise unknown(text)
-    raise foreign("UNAVAILABLE", text, answer.status in (408, 429))
+    raise of_proxy(address, answer.status, text)
