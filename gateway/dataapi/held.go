@@ -20,7 +20,7 @@ func (r *route) kind() meter.Kind {
 	switch r.name {
 	case "receive", "settle":
 		return meter.Settles
-	case "request":
+	case "request", "requestTo":
 		return meter.Asks
 	case "watchKeys":
 		return meter.Watches
@@ -48,10 +48,13 @@ func (c *call) findStore(endpoint string) {
 
 // enterFirst gives the request its first place.
 func (c *call) enterFirst() error {
-	if subject := c.r.PathValue("subject"); subject != "" {
+	if subject := c.name("subject"); subject != "" {
 		c.findStore(c.api.host.EndpointOf(subject))
 	} else {
 		c.findStore(c.endpoint)
+	}
+	if c.route.kind() == meter.Asks && c.r.Header["Idempotency-Key"] != nil { // it has a stream of its own, like a watch
+		return c.enter(meter.Watches)
 	}
 	err := c.enter(c.route.kind())
 	if err != nil && c.route.name == "receive" && c.enter(meter.Polls) == nil { // many workers may begin at the same moment
