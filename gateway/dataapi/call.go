@@ -37,20 +37,21 @@ type call struct {
 	client   *sharedClient  // acts in the name of who; nil for an audited route
 	own      *client.Client // of an audited route
 
-	held     *meter.Request
-	kind     meter.Kind              // of its place
-	store    string                  // in whose share it counts
-	usage    usage                   // of client
-	end      context.CancelCauseFunc // of a request that waits
-	noWait   error                   // why a receive may not wait
-	needs    int64                   // bytes that it keeps until its end
-	wanted   int64                   // bytes in all that it has asked for last
-	fetching bool                    // see fetch
+	held   *meter.Request
+	kind   meter.Kind              // of its place
+	store  string                  // in whose share it counts
+	usage  usage                   // of client
+	end    context.CancelCauseFunc // of a request that waits
+	noWait error                   // why a receive may not wait
+	needs  int64                   // bytes that it keeps until its end
+	wanted int64                   // bytes in all that it has asked for last
 
-	read   bool            // the body was read
-	raw    []byte          // a body that is not JSON; nil if it is
-	buffer *recycle.Buffer // of the answer, or nil
-	unsent func()          // if it is set, finish calls it when the answer does not reach the caller
+	fetching     bool            // see fetch
+	asText, acks bool            // a receive has fields=text, or ack
+	read         bool            // the body was read
+	raw          []byte          // a body that is not JSON; nil if it is
+	buffer       *recycle.Buffer // of the answer, or nil
+	unsent       func()          // if it is set, finish calls it when the answer does not reach the caller
 }
 
 // A handler returns a value for json.Marshal, or one of these.

@@ -48,8 +48,9 @@ func receive(ctx context.Context, c *call) (any, error) {
 	if c.noWait != nil {
 		o.Wait = 0
 	}
-	ctx, cancel := c.bounded(ctx, o.Wait)
-	defer cancel()
+	// Thousands of receives wait, so each keeps neither a context for its deadline nor its parameters.
+	defer time.AfterFunc(o.Wait+c.timeout()+httpjson.TimeoutGrace, func() { c.end(context.DeadlineExceeded) }).Stop()
+	c.asText, c.acks, c.Params = c.Text("fields") == "text", c.Has("ack"), nil
 	results, taken, err := c.client.SettleAndTake(ctx, c.endpoint, c.name("durable"), acks, o)
 	return c.answerReceive(ctx, &o, len(results) == len(acks), results, taken, err)
 }
@@ -95,7 +96,7 @@ func (c *call) receiveFailed(err error, acknowledged bool) error {
 func (c *call) encodeReceived(taken []client.Taken, acks []error) (encoded, error) {
 	sent, lease := taken, time.Duration(0)
 	c.unsent = func() { c.release(releasesOf(sent)) }
-	out, asText := append(make([]byte, 0, 512), `{"messages":[`...), c.Text("fields") == "text"
+	out := append(make([]byte, 0, 512), `{"messages":[`...)
 	for i, t := range taken {
 		m, err := t.Message()
 		if err != nil { // its lease ends, and that counts as a failed delivery
@@ -109,7 +110,7 @@ func (c *call) encodeReceived(taken []client.Taken, acks []error) (encoded, erro
 			if lease != 0 {
 				out = append(out, ',')
 			}
-			if out, err = c.appendLeased(out, t, &m, asText); err != nil {
+			if out, err = c.appendLeased(out, t, &m); err != nil {
 				return nil, err
 			}
 			fits = c.fits(2 * int64(len(out)))
@@ -136,7 +137,7 @@ func (c *call) encodeReceived(taken []client.Taken, acks []error) (encoded, erro
 	if lease != 0 && taken[0].Ordered() {
 		out = append(out, `,"ordered":true`...)
 	}
-	if c.Has("ack") {
+	if c.acks {
 		out = append(out, `,"ack":[`...)
 		for i, err := range acks {
 			if i > 0 {
@@ -154,7 +155,7 @@ func (c *call) encodeReceived(taken []client.Taken, acks []error) (encoded, erro
 }
 
 // appendLeased appends the JSON of a [leased].
-func (c *call) appendLeased(out []byte, t client.Taken, m *message.Message, asText bool) ([]byte, error) {
+func (c *call) appendLeased(out []byte, t client.Taken, m *message.Message) ([]byte, error) {
 	receipt := t.Receipt()
 	out = strconv.AppendUint(append(out, `{"id":"`...), uint64(t.ID()), 10)
 	out = t.Stamp().UTC().AppendFormat(append(out, `","stamp":"`...), time.RFC3339Nano)
@@ -164,10 +165,10 @@ func (c *call) appendLeased(out []byte, t client.Taken, m *message.Message, asTe
 	if receipt.IsRequest() {
 		out = append(out, `,"request":true`...)
 	}
-	if out = append(out, ','); !asText {
+	if out = append(out, ','); !c.asText {
 		return append(m.AppendMembers(out), '}'), err
 	}
-	whole, unfit := httpjson.Marshal(c.Whole(m))
+	whole, unfit := httpjson.Marshal(httpjson.Params{"fields": "text"}.Whole(m))
 	if unfit != nil {
 		return nil, unfit
 	}

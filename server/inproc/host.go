@@ -182,8 +182,9 @@ func (h *Host) OnExpiry(who access.Principal, end func(error)) (stop func() bool
 	if who.Expires.IsZero() {
 		return func() bool { return true }
 	}
+	kept := who // only this copy is allocated
 	return time.AfterFunc(h.guard.Access.Left(who)+expirySlack, func() {
-		if err := h.Still(who); err != nil {
+		if err := h.Still(kept); err != nil {
 			end(err)
 		}
 	}).Stop
