@@ -2,12 +2,14 @@ package dataapi
 
 import (
 	"net/http"
+	"strings"
 	"sync"
 	"testing"
 
 	"github.com/perdure/perdure/gateway/openapi/openapitest"
 	"github.com/perdure/perdure/internal/apitest"
 	"github.com/perdure/perdure/internal/testnet"
+	"github.com/perdure/perdure/server"
 )
 
 // contract is the OpenAPI document. Visitors compare their requests and answers with it.
@@ -18,8 +20,17 @@ func TestEveryRouteKeepsToTheDocument(t *testing.T) {
 	testnet.Bubble(t, testEveryRouteKeepsToTheDocument)
 }
 
-func testEveryRouteKeepsToTheDocument(t *testing.T) {
-	n := start(t, 1, nil)[0]
+func testEveryRouteKeepsToTheDocument(t *testing.T) { useEveryRoute(t, start(t, 1, nil)[0]) }
+
+// The second server hosts no service, and is not a core server.
+func TestOutsiderAnswersEveryRoute(t *testing.T) {
+	t.Parallel()
+	testnet.Bubble(t, func(t *testing.T) {
+		useEveryRoute(t, start(t, 2, func(c *server.Config) { c.Core, _, _ = strings.Cut(c.Core, ",") })[1])
+	})
+}
+
+func useEveryRoute(t *testing.T, n *node) {
 	n.Apply(withSubjects(shop(1), "orders.>", "bills.>"))
 	v := n.visit(nil)
 	use := func(r apitest.Answer) apitest.Answer {

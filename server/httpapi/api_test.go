@@ -17,12 +17,26 @@ import (
 	"github.com/perdure/perdure/client/backup"
 	"github.com/perdure/perdure/internal/testnet"
 	"github.com/perdure/perdure/internal/testtier"
+	"github.com/perdure/perdure/server"
 )
 
 // behindFollower starts three servers, of which s2 leads. It returns a visitor of s1.
 func behindFollower(t *testing.T) ([]*node, visitor) {
 	t.Helper()
-	nodes := start(t, 3, nil)
+	return ledByS2(t, start(t, 3, nil))
+}
+
+// behindOutsider is behindFollower with a fourth server, s4, which hosts no service and is not a core server.
+// It comes first in the list, and has the visitor.
+func behindOutsider(t *testing.T) ([]*node, visitor) {
+	t.Helper()
+	nodes := start(t, 4, func(c *server.Config) { c.Core, _, _ = strings.Cut(c.Core, ",s4=") })
+	return ledByS2(t, slices.Concat(nodes[3:], nodes[:3]))
+}
+
+// ledByS2 applies the realm shop through the first server, and returns its visitor.
+func ledByS2(t *testing.T, nodes []*node) ([]*node, visitor) {
+	t.Helper()
 	v := nodes[0].visit(nil)
 	v.Do("GET /realm", nil).Has("revision", "0", "document", `""`)
 	v.Do("GET /groups", nil).Has("groups", "[]")
@@ -34,10 +48,22 @@ func behindFollower(t *testing.T) ([]*node, visitor) {
 	return nodes, v
 }
 
-// All requests go to a server that does not lead. Each part has its own servers, and repeats the steps that it builds on.
+// All requests go to a server that does not lead.
 func TestFollowerAnswersEverything(t *testing.T) {
 	testtier.Long(t)
 	t.Parallel()
+	useEveryRoute(t, behindFollower)
+}
+
+// All requests go to a server that hosts nothing.
+func TestOutsiderAnswersEverything(t *testing.T) {
+	testtier.Long(t)
+	t.Parallel()
+	useEveryRoute(t, behindOutsider)
+}
+
+// useEveryRoute asks the first of some servers. Each part has its own servers, and repeats the steps that it builds on.
+func useEveryRoute(t *testing.T, behind func(*testing.T) ([]*node, visitor)) {
 	type steps []func(*testing.T, visitor, *client.Client)
 	unused := contract().Names()
 	for _, part := range []struct {
@@ -60,7 +86,7 @@ func TestFollowerAnswersEverything(t *testing.T) {
 	} {
 		t.Run(part.name, func(t *testing.T) {
 			testnet.Bubble(t, func(t *testing.T) {
-				nodes, v := behindFollower(t)
+				nodes, v := behind(t)
 				c := nodes[0].Connect(client.WithName("cook"))
 				for _, step := range part.steps {
 					step(t, v, c)
@@ -102,6 +128,14 @@ func testFollowerWithoutTheOthers(t *testing.T) {
 	if r.Status != http.StatusServiceUnavailable {
 		t.Errorf("without a leader: %d %s", r.Status, r.Text)
 	}
+}
+
+// serverCount returns the number of servers.
+func serverCount(v visitor) string {
+	if v.Do("GET /session", nil).TextAt("server") == "s4" {
+		return "4"
+	}
+	return "3"
 }
 
 func testMessages(_ *testing.T, v visitor, _ *client.Client) {
@@ -150,7 +184,7 @@ func testDurables(t *testing.T, v visitor, c *client.Client) {
 	v.Do("GET "+durables+"?sort=-pending&limit=1", nil).Has("durables.0.name", `"kitchen"`, "durables.0.first_id", `"1"`)
 	v.Do("GET "+durables+"?search=zE", nil).Has("total", "1")
 	v.Do("GET "+durables+"?offset=99", nil).Has("durables", "[]")
-	v.Do("GET /status?durables=false", nil).Has("clusters.0.stores.0.durables", "[]", "servers.#", "3")
+	v.Do("GET /status?durables=false", nil).Has("clusters.0.stores.0.durables", "[]", "servers.#", serverCount(v))
 	v.Do("GET /durables?sort=-oldest&limit=2", nil).Has("total", "5", "durables.#", "2", "durables.0.name", `"kitchen"`, "durables.0.store", `"orders"`,
 		"durables.0.unread", "true", "durables.1.name", `".."`, "durables.1.unread", "false")
 	v.Do("GET /durables?search=ORD&offset=4", nil).Has("total", "5", "durables.0.name", `"kitchen"`)
@@ -237,7 +271,7 @@ func testStates(t *testing.T, v visitor, _ *client.Client) {
 	v.Do("POST /clusters/main/resume", nil)
 	v.Ask("POST /clusters/mian/resume", nil).Refused(404, "NO_SUCH_CLUSTER", "mian")
 
-	made := v.Do("POST /backups", `{"name": "nightly"}`).Has("server", `"s1"`, "manifest.clusters.0.name", `"main"`)
+	made := v.Do("POST /backups", `{"name": "nightly"}`).Has("server", v.Do("GET /session", nil).At("server"), "manifest.clusters.0.name", `"main"`)
 	if err := must(backup.Read(must(strconv.Unquote(made.At("directory"))))).Verify(t.Context()); err != nil {
 		t.Error(err)
 	}
@@ -297,7 +331,7 @@ func testEvents(t *testing.T, v visitor, _ *client.Client) {
 	}
 	const debug = `"component":"raft","level":"debug"`
 	v.Do("POST /log-levels", `{"levels": "raft=debug", "for": "5m", "server": "s3"}`).Has("servers.#", "1")
-	if r := v.Do("GET /log-levels", nil).Has("servers.#", "3"); strings.Count(r.Text, debug) != 1 {
+	if r := v.Do("GET /log-levels", nil).Has("servers.#", serverCount(v)); strings.Count(r.Text, debug) != 1 {
 		t.Errorf("levels: %s", r.Text)
 	}
 	if r := v.Do("POST /log-levels", `{"reset": true}`); strings.Contains(r.Text, debug) {

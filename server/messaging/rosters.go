@@ -17,9 +17,6 @@ const listedMembers = 1024
 
 // ListRosters implements perdurepb.AdminServer.
 func (msg *Messaging) ListRosters(ctx context.Context, m *perdurepb.ListRostersRequest) (*perdurepb.ListRostersResponse, error) {
-	if t, err := msg.Finder.Resolve(m.GetEndpoint()); err == nil && len(msg.Services.Of(t.Cluster.ID)) == 0 {
-		return nil, msg.Finder.Elsewhere(t.Cluster) // the client may know no other server
-	}
 	t, err := msg.Finder.FreshTarget(ctx, m.GetEndpoint(), 0)
 	var r *perdurepb.ListRostersResponse
 	if err == nil {

@@ -1,6 +1,7 @@
 package route
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -170,7 +171,7 @@ func (fd *Finder) ReadTarget(endpoint string) (*Target, error) {
 	}
 	if t.Service == nil {
 		f := fault.Newf(perdurepb.Reason_REASON_NOT_LEADER, "no service of cluster %s runs on server %s, or it has weight 0; ask another server", t.Cluster.Name, fd.Process.Name)
-		f.Leader = fd.Leader(t.Cluster)
+		f.Leader = cmp.Or(fd.Leader(t.Cluster), fd.elsewhere(t.Cluster))
 		return nil, f
 	}
 	if f := t.Arriving(context.Background()); f != nil {
@@ -261,11 +262,7 @@ func (fd *Finder) ClusterTarget(name string) (*Target, error) {
 	if f := t.Held(); f != nil { // it was elected, and cannot commit its first entry
 		return nil, f
 	}
-	f := t.NotLeader()
-	if f.Leader == nil && len(fd.Services.Of(c.ID)) == 0 {
-		f = fd.Elsewhere(c)
-	}
-	return nil, f
+	return nil, t.NotLeader()
 }
 
 // ClusterNamed finds a cluster in the realm.

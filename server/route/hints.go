@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"io"
+	"math/rand/v2"
 	"time"
 
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
@@ -31,8 +32,8 @@ func (fd *Finder) Leader(c *catalog.ClusterView) *perdurepb.Leader {
 	return nil
 }
 
-// NotLeader returns the error that names the leader of the cluster, if this server
-// knows it.
+// NotLeader returns the error that names the leader of the cluster, if this server knows it. A server
+// without a service of the cluster names a server that has one, because the client may know no other.
 func (t *Target) NotLeader() *fault.Fault {
 	leader := t.finder.Leader(t.Cluster)
 	if leader == nil {
@@ -45,6 +46,11 @@ func (t *Target) NotLeader() *fault.Fault {
 					h.Name, t.Cluster.Name, t.finder.Process.Name, hosted.Unready(h))
 			}
 		}
+		if other := t.finder.elsewhere(t.Cluster); other != nil {
+			f := fault.Newf(perdurepb.Reason_REASON_NOT_LEADER, "server %s hosts no service of cluster %s", t.finder.Process.Name, t.Cluster.Name)
+			f.Leader = other
+			return f
+		}
 		return fault.Newf(perdurepb.Reason_REASON_NO_LEADER, "cluster %s has no leader that server %s knows of; try again, or another server", t.Cluster.Name, t.finder.Process.Name)
 	}
 	f := fault.Newf(perdurepb.Reason_REASON_NOT_LEADER, "server %s does not lead cluster %s; %s does", t.finder.Process.Name, t.Cluster.Name, leader.Server)
@@ -52,22 +58,33 @@ func (t *Target) NotLeader() *fault.Fault {
 	return f
 }
 
-// Elsewhere returns the error that names a server with a service of a cluster, which
-// therefore knows the leader. It prefers a server that is up.
-func (fd *Finder) Elsewhere(c *catalog.ClusterView) *fault.Fault {
-	f := fault.Newf(perdurepb.Reason_REASON_NOT_LEADER, "server %s hosts no service of cluster %s", fd.Process.Name, c.Name)
+// elsewhere returns another server with a service of a cluster, which therefore knows the leader. It returns nil if this
+// server has a service itself. It draws one of the servers that are up, because the service of one may be lost or cut off.
+func (fd *Finder) elsewhere(c *catalog.ClusterView) *perdurepb.Leader {
+	if len(fd.Services.Of(c.ID)) > 0 {
+		return nil
+	}
 	up := map[uint64]bool{}
 	for _, p := range fd.Peers.Transport.Peers() {
 		up[p.Server] = p.Up
 	}
+	var all, answering []*perdurepb.Leader
 	v := fd.Realm.View()
 	for _, svc := range c.Services {
-		srv, ok := v.ServerByID(svc.ServerID)
-		if ok && srv.Client != "" && (f.Leader == nil || up[svc.ServerID]) {
-			f.Leader = &perdurepb.Leader{Server: srv.Name, Address: srv.Client}
+		if srv, ok := v.ServerByID(svc.ServerID); ok && srv.Client != "" && srv.Name != fd.Process.Name {
+			other := &perdurepb.Leader{Server: srv.Name, Address: srv.Client, Region: srv.Region}
+			if all = append(all, other); up[svc.ServerID] {
+				answering = append(answering, other)
+			}
 		}
 	}
-	return f
+	if len(answering) > 0 {
+		all = answering
+	}
+	if len(all) == 0 {
+		return nil
+	}
+	return all[rand.N(len(all))]
 }
 
 // When a stream ends because this server does not lead, the server waits this long for
