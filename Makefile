@@ -1,6 +1,6 @@
 # Few verbs. What each check does stands in .ci/run.
 
-.PHONY: check ci cross lint test long short race watermill chaos chaos-packages disasters members moves decay decay-cost fuzz sim storm soak long-soak poison fencing takeover urgent links sites ways greedy flights polls bench bench-packages proto fmt demo release deploy-check deploy-all
+.PHONY: check ci cross lint test long short race watermill chaos chaos-packages disasters members moves decay decay-cost fuzz sim storm soak long-soak poison fencing takeover urgent links sites ways greedy flights polls bench bench-packages newest-grpc proto fmt demo release deploy-check deploy-all
 
 SEED ?= 1
 SEEDS ?= 1
@@ -120,6 +120,11 @@ bench-packages: ## the processor time of the packages for Python and TypeScript,
 
 bench:
 	go run ./cmd/perdure bench publish
+
+newest-grpc: ## tests the server and the client with the newest gRPC, and leaves go.mod as it is; GRPC=v1.86.0 names a version
+	dir=$$(mktemp -d) && trap 'rm -rf "$$dir"' EXIT && cp go.mod go.sum "$$dir" && export GOWORK=off && \
+		go get -modfile="$$dir/go.mod" google.golang.org/grpc@$(or $(GRPC),latest) && \
+		go test -mod=mod -modfile="$$dir/go.mod" -short $(or $(PACKAGES),./server/guard ./perduretest ./client)
 
 proto: ## regenerate the code of api/
 	cd tools && go run ./protogen

@@ -58,8 +58,12 @@ type Guard struct {
 	lists   *listRoom
 }
 
-// Open opens the audit log. A server does not start without it. If the file cannot be written later, the server continues.
+// Open checks the linked gRPC, and opens the audit log. A server does not start without the log.
+// If the file cannot be written later, the server continues.
 func Open(o Options) (gd *Guard, err error) {
+	if err := checkWire(); err != nil {
+		return nil, err
+	}
 	gd = &Guard{Options: o, lists: newListRoom()}
 	if gd.audit, err = audit.Open(audit.Options{Path: o.AuditLog, Server: o.Process.Name, Logger: o.Process.Logger, Now: time.Now}); err != nil {
 		return nil, fmt.Errorf("audit_log: %w; choose another --audit-log", err)
