@@ -8,16 +8,23 @@ import (
 // condition is the list or the operators of one member of a matcher. A field must satisfy each
 // operator that is set.
 type condition struct {
-	is       []scalar // ascending
-	like     []string // valid patterns, ascending
-	min, max number   // zero if missing
+	is       []scalar   // ascending
+	like     []string   // valid patterns, ascending
+	set      patternSet // of like, if that has several
+	min, max number     // zero if missing
 	not      *condition
 }
 
+func (c *condition) setLike(patterns []string) {
+	if c.like, c.set = patterns, nil; len(patterns) > 1 {
+		c.set = newPatternSet(patterns)
+	}
+}
+
 // accepts reports whether the value of a field satisfies c.
-func (c *condition) accepts(v scalar) bool {
+func (c *condition) accepts(v *operand) bool {
 	switch {
-	case c.is != nil && !slices.Contains(c.is, v),
+	case c.is != nil && !c.lists(v),
 		c.like != nil && !c.likes(v),
 		c.min.numeric() && (!v.numeric() || v.compare(c.min) < 0),
 		c.max.numeric() && (!v.numeric() || v.compare(c.max) > 0):
@@ -26,17 +33,25 @@ func (c *condition) accepts(v scalar) bool {
 	return c.not == nil || !c.not.accepts(v)
 }
 
-// likes reports whether v is a subject that matches one of the patterns.
-func (c *condition) likes(v scalar) bool {
-	if !isSubject(v.text) {
-		return false
-	}
-	for _, pattern := range c.like {
-		if matchParts(pattern, v.text) {
-			return true
+// lists reports whether v is one of the values.
+func (c *condition) lists(v *operand) bool {
+	low, high := 0, len(c.is)
+	for high-low > 2 { // by hand: with slices.BinarySearchFunc the batch would escape to the heap
+		if mid := (low + high) / 2; compareScalars(c.is[mid], v.scalar) > 0 {
+			high = mid
+		} else {
+			low = mid
 		}
 	}
-	return false
+	return slices.Contains(c.is[low:high], v.scalar)
+}
+
+// likes reports whether v is a subject that matches one of the patterns.
+func (c *condition) likes(v *operand) bool {
+	if c.set != nil {
+		return v.subject() && c.set.matches(v)
+	}
+	return v.subject() && v.matches(c.like[0])
 }
 
 func (c *condition) ranged() bool { return c.min.numeric() || c.max.numeric() }
@@ -85,7 +100,9 @@ func (c *condition) parseOperator(p *scanner, at int, name string, negated bool)
 	case "is":
 		c.is, err = parseList(p, parseScalar, compareScalars)
 	case "like":
-		c.like, err = parseList(p, parsePattern, strings.Compare)
+		var patterns []string
+		patterns, err = parseList(p, parsePattern, strings.Compare)
+		c.setLike(patterns)
 	case "min":
 		c.min, err = parseNumber(p)
 	case "max":

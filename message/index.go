@@ -2,6 +2,7 @@ package message
 
 import (
 	"cmp"
+	"math"
 	"slices"
 )
 
@@ -16,21 +17,32 @@ import (
 type Index struct {
 	byKey  map[uint64]*filed
 	fields map[string]*fieldFile
-	always []uint64    // keys of matchers that match everything, ascending
-	absent []candidate // matchers that need no field, ascending by key
+	always []uint64 // keys of matchers that match everything, ascending
+	absent list     // matchers that need no field
+
+	vacant []int32 // numbers that files have had, and no file has now
+	steps  peaks   // of the files
+	bytes  int
 }
 
 // filed is a matcher and the term it is filed under.
 type filed struct {
 	matcher *Matcher
-	under   *term // nil for always and absent
+	under   *term   // nil for always and absent
+	checks  []int32 // for each term, the number of its file; nil if the lists decide alone
 }
 
 // candidate is a matcher whose term, under which it is filed, matches. The lists hold
 // candidates by value, which saves cache misses.
 type candidate struct {
 	key  uint64
-	rest *Matcher // the matcher to check; nil if the list decides alone
+	rest *filed // the matcher to check; nil if the list decides alone
+}
+
+// list has the matchers that a message reaches together.
+type list struct {
+	candidates []candidate // ascending by key
+	steps      int         // of them all
 }
 
 // Add adds a matcher under a key, and replaces an earlier matcher of that key. A
@@ -49,11 +61,20 @@ func (x *Index) Add(key uint64, m *Matcher) {
 		return
 	}
 	e.under = x.choose(m)
-	c := candidate{key, m}
-	if t := e.under; t != nil && len(m.terms) == 1 && (t.op != opCondition || t.cond.oneList()) {
-		c.rest = nil
+	c, checks := candidate{key: key}, make([]int32, len(m.terms))
+	for k := range m.terms {
+		checks[k] = x.use(m.terms[k].name)
 	}
-	x.edit(e.under, func(list []candidate) []candidate { return insert(list, c) })
+	if t := e.under; t == nil || len(m.terms) > 1 || t.op == opCondition && !t.cond.oneList() {
+		c.rest, e.checks = e, checks
+	}
+	cost := e.cost()
+	x.bytes += cost.Bytes
+	x.edit(e.under, func(l *list) {
+		at, _ := slices.BinarySearchFunc(l.candidates, key, byKey)
+		l.candidates, l.steps = slices.Insert(l.candidates, at, c), l.steps+cost.Steps
+		x.bytes += bytesOfCandidate
+	})
 }
 
 // Remove removes the matcher of a key and reports whether there was one.
@@ -68,67 +89,82 @@ func (x *Index) Remove(key uint64) bool {
 		x.always = slices.Delete(x.always, at, at+1)
 		return true
 	}
-	x.edit(e.under, func(list []candidate) []candidate { return remove(list, key) })
+	cost := e.cost()
+	x.bytes -= cost.Bytes
+	x.edit(e.under, func(l *list) {
+		at, _ := slices.BinarySearchFunc(l.candidates, key, byKey)
+		l.candidates, l.steps = slices.Delete(l.candidates, at, at+1), l.steps-cost.Steps
+		x.bytes -= bytesOfCandidate
+	})
+	for k := range e.matcher.terms {
+		x.release(e.matcher.terms[k].name)
+	}
 	return true
 }
 
+// cost returns the steps of a message that reaches e, and the memory of e without its lists.
+func (e *filed) cost() Cost {
+	c := e.matcher.checkCost()
+	if e.checks == nil {
+		c.Steps = 0
+	}
+	return c.Plus(Cost{Steps: stepsOfHit})
+}
+
+// use makes sure that a name has a file until release, and returns its number.
+func (x *Index) use(name string) int32 {
+	f := x.fields[name]
+	if f == nil {
+		f = &fieldFile{number: int32(len(x.fields))}
+		if n := len(x.vacant); n > 0 {
+			f.number, x.vacant = x.vacant[n-1], x.vacant[:n-1]
+		}
+		x.fields[name] = f
+		x.bytes += bytesOfField
+	}
+	f.users++
+	return f.number
+}
+
+func (x *Index) release(name string) {
+	f := x.fields[name]
+	if f.users--; f.users == 0 {
+		delete(x.fields, name)
+		x.vacant = append(x.vacant, f.number)
+		x.bytes -= bytesOfField
+	}
+}
+
 // edit changes each list in which a term files its matcher. A nil term stands for the list absent.
-func (x *Index) edit(t *term, change listChange) {
+func (x *Index) edit(t *term, change func(*list)) {
 	if t == nil {
-		x.absent = change(x.absent)
+		change(&x.absent)
 		return
 	}
 	f := x.fields[t.name]
-	if f == nil {
-		f = &fieldFile{}
-		x.fields[t.name] = f
-	}
-	if f.edit(t, change); f.empty() {
-		delete(x.fields, t.name)
-	}
+	before := f.steps()
+	f.edit(t, edit{change: change, bytes: &x.bytes})
+	x.steps.change(before, f.steps())
 }
 
 // Len returns how many matchers the index holds.
 func (x *Index) Len() int { return len(x.byKey) }
 
-// match is Search.Match; files are those of the names of the batch.
-func (x *Index) match(b *Batch, i int, files []*fieldFile, dst []uint64) []uint64 {
-	start := len(dst)
-	dst = append(dst, x.always...)
-	if len(x.byKey) == len(x.always) {
-		return dst
-	}
-	if len(x.absent) > 0 {
-		dst = confirm(x.absent, b, i, dst)
-	}
-	if len(x.fields) == 0 {
-		return ascending(dst, start)
-	}
-	for fields, n := b.fields(i); n > 0; n-- {
-		number, kind, raw, rest, ok := field(fields)
-		if !ok || number >= b.dict.names {
-			break
-		}
-		fields = rest
-		if f := files[number]; f != nil {
-			dst = f.match(b, i, kind, raw, dst)
-		}
-	}
-	return ascending(dst, start)
+// Cost returns what the matchers cost. The index keeps the figures up to date, so Cost visits no matcher.
+// Unlike the answers of a search, they may depend on the order in which matchers were added and removed.
+func (x *Index) Cost() Cost {
+	return Cost{Steps: stepsOfHit*len(x.always) + x.absent.steps + x.steps.highest(MaxNames), Bytes: x.bytes}
 }
 
-// ascending puts the keys from start on in order, each once. Each list was ascending,
-// so keys from a single list need no sorting. A key is there twice if several patterns
-// of its matcher match, or if the message was never validated and has a field twice.
-func ascending(dst []uint64, start int) []uint64 {
-	found := dst[start:]
-	for i := 1; i < len(found); i++ {
-		if found[i-1] >= found[i] {
-			slices.Sort(found)
-			return dst[:start+len(slices.Compact(found))]
-		}
+// CostWith returns the cost that the index would have with a further matcher. It changes the index while it runs.
+func (x *Index) CostWith(m *Matcher) Cost {
+	key := uint64(math.MaxUint64)
+	for x.byKey[key] != nil {
+		key--
 	}
-	return dst
+	x.Add(key, m)
+	defer x.Remove(key)
+	return x.Cost()
 }
 
 // choose returns the term under which a matcher is filed. It prefers a term that names
@@ -143,43 +179,11 @@ func (x *Index) choose(m *Matcher) *term {
 		if !t.needsField() || !t.selective() && best != nil {
 			continue
 		}
-		if n := x.sharing(t); best == nil || !best.selective() || n < fewest {
+		if n := x.fields[t.name].sharing(t); best == nil || !best.selective() || n < fewest {
 			best, fewest = t, n
 		}
 	}
 	return best
 }
 
-// sharing returns how many candidates are in the lists of a term.
-func (x *Index) sharing(t *term) (n int) {
-	x.edit(t, func(list []candidate) []candidate {
-		n += len(list)
-		return list
-	})
-	return n
-}
-
-// confirm appends the keys of the candidates whose other terms match message i.
-func confirm(list []candidate, b *Batch, i int, dst []uint64) []uint64 {
-	for _, c := range list {
-		if c.rest == nil || c.rest.match(b, i) {
-			dst = append(dst, c.key)
-		}
-	}
-	return dst
-}
-
 func byKey(c candidate, key uint64) int { return cmp.Compare(c.key, key) }
-
-func insert(list []candidate, c candidate) []candidate {
-	at, _ := slices.BinarySearchFunc(list, c.key, byKey)
-	return slices.Insert(list, at, c)
-}
-
-func remove(list []candidate, key uint64) []candidate {
-	at, found := slices.BinarySearchFunc(list, key, byKey)
-	if !found {
-		return list
-	}
-	return slices.Delete(list, at, at+1)
-}

@@ -138,8 +138,8 @@ func TestIndexForgetsEverything(t *testing.T) {
 	for key := range uint64(500) {
 		x.Remove(key)
 	}
-	if len(x.byKey)+len(x.fields)+len(x.always)+len(x.absent) != 0 {
-		t.Fatalf("%d keys, %d fields, %d always, %d absent are left", len(x.byKey), len(x.fields), len(x.always), len(x.absent))
+	if len(x.byKey)+len(x.fields)+len(x.always)+len(x.absent.candidates) != 0 {
+		t.Fatalf("%d keys, %d fields, %d always, %d absent are left", len(x.byKey), len(x.fields), len(x.always), len(x.absent.candidates))
 	}
 }
 
@@ -200,11 +200,11 @@ func TestIndexFilesUnderWhatTellsApart(t *testing.T) {
 	}
 	longest := 0
 	for _, f := range x.fields {
-		for _, list := range f.texts {
-			longest = max(longest, len(list))
+		for _, list := range f.texts.lists {
+			longest = max(longest, len(list.candidates))
 		}
-		for _, list := range f.nums {
-			longest = max(longest, len(list))
+		for _, list := range f.nums.lists {
+			longest = max(longest, len(list.candidates))
 		}
 	}
 	if longest > 2 {

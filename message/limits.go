@@ -45,6 +45,12 @@ const (
 	// MaxUnindexed limits the durables of a store whose matcher is [Matcher.Unindexed]. Every
 	// replica compares each message with each of them.
 	MaxUnindexed = 1024
+	// MaxMatchSteps is the budget of a store for the [Cost.Steps] of its matchers.
+	MaxMatchSteps = 10_000
+	// MaxStoreMatcherBytes is the budget of a store for the [Cost.Bytes] of its matchers.
+	MaxStoreMatcherBytes = 64 << 20
+	// MaxClusterMatcherBytes is that budget for all stores of a cluster together.
+	MaxClusterMatcherBytes = 256 << 20
 	// MaxSubjectParts limits the parts of a subject or a pattern.
 	MaxSubjectParts = 16
 )

@@ -239,6 +239,7 @@ func (m *Matcher) Match(b Batch, i int) bool {
 
 func (m *Matcher) match(b *Batch, i int) bool {
 	var met uint64 // a bit for each term; MaxMatcherTerms are that many
+	var v operand
 	for fields, n := b.fields(i); n > 0; n-- {
 		number, kind, raw, rest, ok := field(fields)
 		if !ok || number >= b.dict.names {
@@ -249,7 +250,7 @@ func (m *Matcher) match(b *Batch, i int) bool {
 		if k < 0 {
 			continue
 		}
-		if !m.terms[k].accepts(kind, raw) {
+		if v.set(kind, raw); !m.terms[k].accepts(&v) {
 			return false
 		}
 		met |= 1 << k
@@ -289,15 +290,14 @@ func (m *Matcher) find(name []byte) int {
 }
 
 // accepts reports whether a field of the term's name satisfies it.
-func (t *term) accepts(kind Kind, raw []byte) bool {
+func (t *term) accepts(v *operand) bool {
 	switch t.op {
 	case opString:
-		return kind == KindString && string(raw) == t.text
+		return v.kind == KindString && v.text == t.text
 	case opInt:
-		n, ok := intValue(kind, raw)
-		return ok && n == t.num
+		return v.integer && v.bits == t.num
 	case opCondition:
-		return t.cond.accepts(scalarOf(kind, raw))
+		return t.cond.accepts(v)
 	default:
 		return t.op == opPresent
 	}

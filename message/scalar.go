@@ -76,7 +76,10 @@ func compareScalars(a, b scalar) int {
 	if a.numeric() && b.numeric() {
 		return a.compare(b.number)
 	}
-	return cmp.Or(cmp.Compare(a.kind, b.kind), cmp.Compare(a.bits, b.bits), strings.Compare(a.text, b.text))
+	if a.kind == KindString && b.kind == KindString {
+		return strings.Compare(a.text, b.text)
+	}
+	return cmp.Or(cmp.Compare(a.kind, b.kind), cmp.Compare(a.bits, b.bits))
 }
 
 func parseScalar(p *scanner) (v scalar, err error) {

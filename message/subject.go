@@ -75,25 +75,8 @@ func patternProblem(pattern string) string {
 	return ""
 }
 
-// isSubject is ValidSubject for the strings of batches, which are known to be UTF-8.
-func isSubject(s string) bool {
-	if len(s) > MaxNameLen {
-		return false
-	}
-	start, dots := 0, 0
-	for i := range len(s) {
-		switch s[i] {
-		case '.':
-			if i == start {
-				return false
-			}
-			start, dots = i+1, dots+1
-		case '*', '>':
-			return false
-		}
-	}
-	return start < len(s) && dots < MaxSubjectParts
-}
+// isSubject is ValidSubject for strings that are known to be UTF-8.
+func isSubject(s string) bool { return (&operand{scalar: scalar{text: s}}).subject() }
 
 // cutPart returns the first part of a valid subject or pattern, and the rest. The rest is empty
 // after the last part. Parts are short, so the loop is faster than strings.Cut.
@@ -228,10 +211,11 @@ func (m *Matcher) addSubjects(patterns []string) error {
 	case k < 0 && len(m.terms) == MaxMatcherTerms:
 		return p.fail(0, ErrTooLarge, "a matcher has at most %d members, and the subjects need one", MaxMatcherTerms)
 	case k < 0:
-		m.terms = append(m.terms, term{name: SubjectField, op: opCondition, cond: &condition{like: patterns}})
+		m.terms = append(m.terms, term{name: SubjectField, op: opCondition, cond: &condition{}})
+		m.terms[len(m.terms)-1].cond.setLike(patterns)
 		m.sort()
 	case m.terms[k].op == opCondition && (m.terms[k].cond.onlyNot() || slices.Equal(m.terms[k].cond.like, patterns)):
-		m.terms[k].cond.like = patterns
+		m.terms[k].cond.setLike(patterns)
 	default:
 		p.enter(SubjectField)
 		return p.fail(0, ErrDuplicate, "the matcher selects subjects too; give either subjects or this member")

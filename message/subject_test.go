@@ -101,7 +101,7 @@ func TestIndexFilesPatternsAndListsApart(t *testing.T) {
 		x.Add(k, mustMatcher(t, fmt.Sprintf(`{"all":{"like":">"},"min":{"min":0},"subject":{"like":["a.%d.*","*.%[1]d.>"]}}`, k)))
 		x.Add(1000+k, mustMatcher(t, fmt.Sprintf(`{"all":{"like":">"},"n":[%d,%[1]d.5]}`, k)))
 	}
-	if len(x.absent) > 0 || x.fields["min"] != nil || len(x.fields["all"].patterns.tails) > 1 {
+	if len(x.absent.candidates) > 0 || x.fields["min"].steps() > 0 || len(x.fields["all"].patterns.tails.candidates) > 1 {
 		t.Fatal("the index checks matchers one by one")
 	}
 	b := encode(t, Options{}, new(Message).SetString("all", "x").SetInt("min", 1).SetSubject("a.7.b").SetFloat("n", 9.5))
