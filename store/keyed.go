@@ -49,15 +49,23 @@ func (m *Machine) create(d *durableState) {
 }
 
 // latest finds out which messages of a batch are the newest of their keys for the keyed
-// durables of s. As match does, it puts the durables into scratch.hits.
+// durables of s. It follows match. As that does, it puts the durables into scratch.hits.
 func (m *Machine) latest(s *storeState, b message.Batch, first message.ID, how *posting) (pairs uint64) {
 	for _, d := range s.keyed {
 		next := d.extend().table.next[:0]
+		wanted := b.Count()
+		if d.matcher != nil {
+			wanted = len(d.scratch)
+		}
+		if wanted == 0 {
+			d.ext.table.next = next
+			continue
+		}
 		keys := b.Keys(d.rules.GetKey())
 		clear(m.scratch.latest)
-		for i := range b.Count() {
-			if d.matcher != nil && !d.matcher.Match(b, i) {
-				continue
+		for i := range wanted {
+			if d.matcher != nil {
+				i = int(d.scratch[i] - first)
 			}
 			m.scratch.text = keys.Key(i, m.scratch.text[:0])
 			if len(m.scratch.text) == 0 || how.recovery != nil && (how.skips(d) || d.changedSince(string(m.scratch.text), message.ID(how.recovery.Ids[i]))) {
@@ -81,6 +89,7 @@ func (m *Machine) latest(s *storeState, b message.Batch, first message.ID, how *
 			next = append(next, c)
 		}
 		slices.SortFunc(next, func(a, b renewal) int { return cmp.Compare(a.id, b.id) })
+		d.scratch = d.scratch[:0]
 		for _, c := range next {
 			d.scratch = append(d.scratch, c.id)
 		}

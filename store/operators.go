@@ -34,18 +34,9 @@ func WithOperators(definition *statepb.Deploy) string {
 
 // tooManyUnindexed returns why s cannot have a further durable with this matcher, or "".
 func (s *storeState) tooManyUnindexed(matcher *message.Matcher) string {
-	if !matcher.Unindexed() {
-		return ""
-	}
-	n := 0
-	for _, d := range s.durables {
-		if d.matcher.Unindexed() {
-			n++
-		}
-	}
-	if n < message.MaxUnindexed {
+	if !matcher.Unindexed() || s.unindexed < message.MaxUnindexed {
 		return ""
 	}
 	return fmt.Sprintf("store %q has %d durables whose matchers have only ranges, not, true and false, and each message is compared with each of them; "+
-		"add a value or a pattern to the matcher, or delete such a durable", s.spec.name, n)
+		"add a value or a pattern to the matcher, or delete such a durable", s.spec.name, s.unindexed)
 }

@@ -258,9 +258,9 @@ func (m *Machine) wants(s *storeState, b message.Batch, first message.ID, how po
 
 // match finds out which durables with matchers want which messages of b, whose ids
 // begin at first. It puts the durables into scratch.hits, each with its ids, and
-// returns the number of pairs.
+// returns the number of pairs. A keyed durable only gets its ids, and latest chooses among them.
 func (m *Machine) match(s *storeState, b message.Batch, first message.ID) (pairs uint64) {
-	if s.matched == 0 {
+	if s.matchers.Len() == 0 {
 		return 0
 	}
 	m.scratch.search.Start(&s.matchers, b)
@@ -276,6 +276,14 @@ func (m *Machine) match(s *storeState, b message.Batch, first message.ID) (pairs
 		}
 	}
 	m.scratch.search.End()
+	if len(s.keyed) > 0 {
+		m.scratch.hits = slices.DeleteFunc(m.scratch.hits, func(d *durableState) bool {
+			if d.keyed() {
+				pairs -= uint64(len(d.scratch))
+			}
+			return d.keyed()
+		})
+	}
 	return pairs
 }
 

@@ -25,11 +25,11 @@ type storeState struct {
 	bytes     uint64          // accounted
 	durables  []*durableState // all, ascending by id
 	unmatched []*durableState // without matcher, ascending by id
-	matchers  message.Index   // the others, by slot
-	slots     []*durableState // the others, where their slot says; nil if none
+	matchers  message.Index   // all that have a matcher, by slot
+	slots     []*durableState // these, where their slot says; nil if none
 	vacant    []uint64        // slots without a durable
-	matched   int             // how many are in matchers
-	keyed     []*durableState // last-value and map durables, ascending by id; they are in none of the above
+	unindexed int             // how many of their matchers are [message.Matcher.Unindexed]
+	keyed     []*durableState // last-value and map durables, ascending by id; they are not in unmatched
 	outlets   []*durableState // of links, ascending by id; they are in the lists above too
 	names     map[string]*durableState
 	dynamic   uint32           // how many are dynamic
@@ -182,10 +182,13 @@ func (s *storeState) file(d *durableState) {
 		s.keyed = insertDurable(s.keyed, d)
 	} else if d.matcher == nil {
 		s.unmatched = insertDurable(s.unmatched, d)
-	} else {
+	}
+	if d.matcher != nil {
 		s.assignSlot(d)
 		s.matchers.Add(d.slot, d.matcher)
-		s.matched++
+	}
+	if d.matcher.Unindexed() {
+		s.unindexed++
 	}
 }
 
@@ -225,11 +228,14 @@ func (s *storeState) unfile(d *durableState) {
 		s.keyed = removeDurable(s.keyed, d)
 	} else if d.matcher == nil {
 		s.unmatched = removeDurable(s.unmatched, d)
-	} else {
+	}
+	if d.matcher != nil {
 		s.matchers.Remove(d.slot)
 		s.slots[d.slot] = nil
 		s.vacant = append(s.vacant, d.slot)
-		s.matched--
+	}
+	if d.matcher.Unindexed() {
+		s.unindexed--
 	}
 }
 

@@ -224,20 +224,6 @@ func (m *Machine) Batch(store uint64, id message.ID) (Batch, bool) {
 	return b.place(), true
 }
 
-// Wants returns which messages of a batch the durable would take by its matcher, and how many. at is
-// nil if it takes all.
-func (v Durable) Wants(b message.Batch) (at []int, n int) {
-	if v.d.matcher == nil {
-		return nil, b.Count()
-	}
-	for i := range b.Count() {
-		if v.d.matcher.Match(b, i) {
-			at = append(at, i)
-		}
-	}
-	return at, len(at)
-}
-
 // Matched returns how many messages the durable ever wanted.
 func (v Durable) Matched() uint64 { return v.d.matched }
 

@@ -31,12 +31,13 @@ func (s *Service) Pass(p Passing, now cluster.Now) (handed, missed uint64, err e
 		return 0, 0, cluster.ErrNotLeader
 	}
 	s.Machine.TallyPassed(p.Store, uint64(p.Batch.Count()), len(p.Data))
+	wanted := s.Machine.Wanted(p.Store, p.Batch)
 	s.Machine.Durables(p.Store, func(d store.Durable) bool {
 		t := s.durables[d.ID()]
 		if t == nil || len(t.subs) == 0 || !d.Kind().First() || p.Process != 0 && d.NoLocal() == p.Process {
 			return true
 		}
-		at, n := d.Wants(p.Batch)
+		at, n := wanted.By(d)
 		if n == 0 {
 			return true
 		}
