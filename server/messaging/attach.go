@@ -117,13 +117,13 @@ func durableName(e *catalog.EndpointView, open *perdurepb.SubscribeOpen) (name s
 // template for the requested kind.
 func (p *subscribeStream) durable(ctx context.Context, open *perdurepb.SubscribeOpen, name string, mayCreate bool) (d durableInfo, created bool, err error) {
 	t := p.target
-	matcher, operators := "", false
+	m, err := message.ParseMatcher(open.GetMatcher())
+	if err != nil {
+		return d, false, err
+	}
+	matcher := ""
 	if open.GetMatcher() != "" {
-		m, err := message.ParseMatcher(open.GetMatcher())
-		if err != nil {
-			return d, false, err
-		}
-		matcher, operators = m.String(), m.HasOperators()
+		matcher = m.String()
 	}
 	if _, known := perdurepb.Kind_name[int32(open.GetKind())]; !known {
 		return d, false, fault.Newf(perdurepb.Reason_REASON_INVALID_ARGUMENT, "kind %d is not known", open.GetKind())
@@ -175,7 +175,7 @@ func (p *subscribeStream) durable(ctx context.Context, open *perdurepb.Subscribe
 		if pairs := t.Store.Incoming; kind == durable.KindMap && len(pairs) > 0 {
 			return d, false, fault.Newf(perdurepb.Reason_REASON_KIND_MISMATCH, "durable %s cannot be a map: link %s leads to store %s, and does not forward deletions of keys; use a last-value durable, or another store", name, pairs[0].Link, t.Store.Name)
 		}
-		if operators {
+		if m.HasOperators() {
 			if err := t.ReachLevel(ctx, store.LevelOperators, "the matcher of durable "+name); err != nil {
 				return d, false, err
 			}
@@ -190,7 +190,7 @@ func (p *subscribeStream) durable(ctx context.Context, open *perdurepb.Subscribe
 			}
 			command = store.AppendCreateDurableFrom(nil, create, translate.Start(from))
 		}
-		r, err := t.Propose(ctx, command)
+		r, err := p.messaging.budgets.create(ctx, t, name, m, command)
 		if err != nil {
 			return d, false, err
 		}

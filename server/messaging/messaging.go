@@ -37,6 +37,7 @@ type Messaging struct {
 	cuts      cutCache
 	lineups   lineups
 	inboxes   inboxes
+	budgets   budgets
 	inflating turns
 }
 

@@ -60,6 +60,7 @@ const (
 	CallRecall      = 90
 	CallLend        = 95
 	CallVerify      = 96
+	CallMatching    = 100
 )
 
 // Call is a kind of call to another server, with the question Q and the answer A. The types decide the

@@ -41,11 +41,14 @@ func (ed *Editor) PlanRealm(ctx context.Context, m *perdurepb.PlanRealmRequest) 
 // clusters which durables subscribers created, and checks that the servers exist.
 func (ed *Editor) plan(ctx context.Context, v *catalog.View, r catalog.Result, next *realm.Realm) catalog.Result {
 	made, silent := ed.dynamicDurables(ctx, v, next)
-	if problems := slices.Concat(ed.unknownKeys(ctx, v, next), realm.CheckMade(next, made), ed.beginsAway(ctx, v, next)); len(problems) > 0 {
+	tooCostly, costly := realm.CheckMatching(v.Realm, next, ed.matchingCosts(ctx, v))
+	if problems := slices.Concat(ed.unknownKeys(ctx, v, next), realm.CheckMade(next, made), tooCostly, ed.beginsAway(ctx, v, next)); len(problems) > 0 {
 		return catalog.Result{Code: catalog.Invalid, Revision: v.Revision, Problems: problems, Detail: "the change is not possible; see the problems"}
 	}
 	r.Changes = realm.Adopting(r.Changes, made)
-	r.Problems = slices.Concat(r.Problems, realm.CheckServers(next, v.Registered), realm.CheckDurability(v.Realm, next), realm.CheckReach(next), realm.CheckRerouting(v.Realm, next), undoes(v, next), unheard(silent), refusesNow(v, next), ed.movesLater(ctx, v, next), asWarnings(ed.lockedOut(ctx, v, next)))
+	r.Problems = slices.Concat(r.Problems, realm.CheckServers(next, v.Registered), realm.CheckDurability(v.Realm, next), realm.CheckReach(next),
+		realm.CheckLinkReach(next), realm.CheckRerouting(v.Realm, next), undoes(v, next), unheard(silent), refusesNow(v, next),
+		ed.movesLater(ctx, v, next), asWarnings(ed.lockedOut(ctx, v, next)), costly)
 	return r
 }
 
@@ -120,11 +123,13 @@ func (ed *Editor) checkDefinition(ctx context.Context, v *catalog.View, next *re
 		return findings{}, f
 	}
 	made, silent := ed.dynamicDurables(ctx, v, next)
-	problems := slices.Concat(ed.unknownKeys(ctx, v, next), ed.lockedOut(ctx, v, next), realm.CheckMade(next, made), ed.beginsAway(ctx, v, next))
+	tooCostly, costly := realm.CheckMatching(v.Realm, next, nil)
+	problems := slices.Concat(ed.unknownKeys(ctx, v, next), ed.lockedOut(ctx, v, next), realm.CheckMade(next, made), tooCostly, ed.beginsAway(ctx, v, next))
 	if len(problems) > 0 {
 		return findings{}, realmnode.Fault(catalog.Result{Code: catalog.Invalid, Problems: problems})
 	}
-	return findings{resizes, made, slices.Concat(realm.CheckReach(next), realm.CheckRerouting(v.Realm, next), unheard(silent))}, nil
+	warnings := slices.Concat(realm.CheckReach(next), realm.CheckLinkReach(next), realm.CheckRerouting(v.Realm, next), unheard(silent), costly)
+	return findings{resizes, made, warnings}, nil
 }
 
 // levelFor returns the level that the realm needs for its next definition, and what needs it.

@@ -32,6 +32,7 @@ func New(o Options) *Editor {
 	ed := &Editor{Options: o}
 	heldCall.Serve(ed.Peers, ed.heldHere)
 	madeCall.Serve(ed.Peers, ed.localDynamicDurables)
+	matchingCall.Serve(ed.Peers, ed.matchingHere)
 	usersCall.Serve(ed.Peers, ed.onUsers)
 	saveCall.Serve(ed.Peers, ed.onSave)
 	return ed

@@ -1,0 +1,116 @@
+package messaging
+
+import (
+	"context"
+	"slices"
+	"sync"
+
+	perdurepb "github.com/perdure/perdure/api/perdure/v1"
+	"github.com/perdure/perdure/message"
+	"github.com/perdure/perdure/server/fault"
+	"github.com/perdure/perdure/server/route"
+	"github.com/perdure/perdure/server/service"
+	"github.com/perdure/perdure/store"
+)
+
+// budgets keeps new durables within the budget for matchers. The leader judges one durable of a cluster at a
+// time, and counts those that it has proposed and not applied. A new leader has applied all earlier ones.
+type budgets struct {
+	// turns has a chan []creation for the id of each cluster. The channel holds the list while no creation is judged.
+	turns sync.Map
+}
+
+// creation is a durable that has passed the budget, and that its store may not have yet.
+type creation struct {
+	store uint64
+	cost  message.Cost // of its matcher alone
+	ended chan struct{}
+}
+
+func (c creation) hasEnded() bool {
+	select {
+	case <-c.ended:
+		return true
+	default:
+		return false
+	}
+}
+
+// create proposes the command that creates a durable, unless its matcher exceeds the budget.
+func (b *budgets) create(ctx context.Context, t *route.Target, name string, m *message.Matcher, command []byte) (store.Result, error) {
+	if m.All() {
+		return t.Propose(ctx, command)
+	}
+	own := creation{store: t.Store.ID, cost: new(message.Index).CostWith(m), ended: make(chan struct{})}
+	defer close(own.ended)
+	if err := b.admit(ctx, t, name, m, own); err != nil {
+		return store.Result{}, err
+	}
+	return t.Propose(context.WithoutCancel(ctx), command) // the durable of a client that has left still counts
+}
+
+// admit adds own to the creations of the cluster, or returns why it does not fit.
+func (b *budgets) admit(ctx context.Context, t *route.Target, name string, m *message.Matcher, own creation) error {
+	fresh := make(chan []creation, 1)
+	fresh <- nil
+	found, _ := b.turns.LoadOrStore(t.Cluster.ID, fresh)
+	turn := found.(chan []creation)
+	var open []creation
+	select {
+	case open = <-turn:
+		defer func() { turn <- open }()
+	case <-ctx.Done():
+		return context.Cause(ctx)
+	}
+	for {
+		open = slices.DeleteFunc(open, creation.hasEnded)
+		var exists bool
+		var now, with, others message.Cost
+		if err := t.Do(ctx, func(svc *service.Service) {
+			if _, exists = svc.DurableByName(t.Store.ID, name); !exists {
+				now, with, others = svc.MatchingWith(t.Store.ID, m)
+			}
+		}); err != nil {
+			return err
+		}
+		if f := overBudget(t, name, now, with, others); f != nil {
+			return f
+		}
+		// The sum overstates the open creations: a message seldom reaches them all, and the store may have them already.
+		for _, c := range open {
+			if c.store == own.store {
+				with = with.Plus(c.cost)
+			} else {
+				others = others.Plus(c.cost)
+			}
+		}
+		if exists || len(open) == 0 || with.Excess() == "" && with.Plus(others).ClusterExcess() == "" {
+			open = append(open, own)
+			return nil
+		}
+		for _, c := range open {
+			select {
+			case <-c.ended:
+			case <-ctx.Done():
+				return context.Cause(ctx)
+			}
+		}
+	}
+}
+
+// overBudget returns the refusal of a durable with which the matchers of its store cost too much, or nil. A store
+// that has too many steps already still takes a durable that adds none.
+func overBudget(t *route.Target, name string, now, with, others message.Cost) *fault.Fault {
+	if with.Steps <= now.Steps {
+		with.Steps = 0
+	}
+	where, why := "store "+t.Store.Name, with.Excess()
+	if why == "" {
+		where, why = "cluster "+t.Cluster.Name, with.Plus(others).ClusterExcess()
+	}
+	if why == "" {
+		return nil
+	}
+	// Clients would retry STORE_FULL, and would take INVALID_MATCHER for the answer of an earlier version.
+	return fault.Newf(perdurepb.Reason_REASON_INVALID_ARGUMENT, "durable %s was not created, because the matchers of %s would cost too much: %s", name, where, why)
+}
