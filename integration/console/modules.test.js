@@ -91,3 +91,12 @@ test('the history precedes the samples of the browser, whatever the clock of the
   assert.deepEqual(samples.over(60_000).map(({time, values, pause}) => [time / 1000, values?.pending, values?.arrived, pause]), [
     [10, 0, undefined, undefined], [20, undefined, undefined, undefined], [90, 10, undefined, true], [100, 50, 6, undefined], [110, 40, 0, undefined], [115, 7, 3, undefined]]);
 });
+
+test('a path has nothing that a proxy could decode', async t => {
+  const api = await load('api');
+  const fetch = t.mock.method(globalThis, 'fetch', async () => Response.json({}));
+  await api.get(api.path`/stores/${'s'}/durables/${'x/../_~'}`, {search: 'a/b'});
+  await api.get(api.path`/stores/${'~'}`, {search: 'a/b'});
+  assert.deepEqual(fetch.mock.calls.map(call => call.arguments[0]),
+    ['api/v1/~/stores/_s/durables/_x~2F..~2F_~7E?search=a%2Fb', 'api/v1/stores/_~?search=a%2Fb']);
+});
