@@ -20,11 +20,6 @@ import (
 
 const values = orders + "/maps/values"
 
-func inBubble(t *testing.T, test func(*testing.T)) {
-	t.Parallel()
-	testnet.Bubble(t, test)
-}
-
 // balancer sends all requests through one connection with HTTP/2. Each answer stops after window bytes until it is read.
 type balancer struct {
 	*node
@@ -63,27 +58,27 @@ func withValues(t *testing.T, count int, value string) (*node, visitor) {
 }
 
 func TestStrangersWhoDoNotReadHoldLittle(t *testing.T) {
-	inBubble(t, func(t *testing.T) {
+	t.Parallel()
+	testnet.Bubble(t, func(t *testing.T) {
 		n, v := single(t)
 		b := n.balancer(1)
 		for _, request := range []string{"GET /v1/openapi.json", "GET /livez", "GET /nowhere"} {
 			before := n.held()
-			if b.open(request); n.held() <= before {
-				eventually(t, request+" counts", func() bool { return n.held() > before })
-			}
+			b.open(request)
+			eventually(t, request+" counts", func() bool { return n.held() > before })
 		}
 		for range 200 {
 			b.open("GET /nowhere")
 		}
-		if synctest.Wait(); b.conn.InFlight() > 128 {
+		if time.Sleep(100 * time.Millisecond); b.conn.InFlight() > 128 {
 			t.Errorf("a connection without a login has %d streams", b.conn.InFlight())
 		}
-		watch := b.open("GET " + orders + "/messages") // a user's
+		neighbour := b.open("GET " + orders + "/messages") // a user's
 		for range 300 {
 			b.open("GET /v1/openapi.json")
 		}
 		time.Sleep(2 * time.Second)
-		if _, err := io.ReadAll(watch.Body); err != nil || n.held() > meter.StrangersLimit {
+		if _, err := io.ReadAll(neighbour.Body); err != nil || n.held() > meter.StrangersLimit {
 			t.Errorf("strangers hold %d bytes; their neighbour: %v", n.held(), err)
 		}
 		v.Do("POST "+orders+"/messages", bodies("soup"))
@@ -91,7 +86,8 @@ func TestStrangersWhoDoNotReadHoldLittle(t *testing.T) {
 }
 
 func TestSlowWatchersAreCounted(t *testing.T) {
-	inBubble(t, func(t *testing.T) {
+	t.Parallel()
+	testnet.Bubble(t, func(t *testing.T) {
 		n, v := withValues(t, 3, strings.Repeat("a", 10<<10))
 		quick := openWatch(v, values+"/watch?prefix=x")
 		quick.expect("reset", "ready")
@@ -116,7 +112,8 @@ func TestSlowWatchersAreCounted(t *testing.T) {
 }
 
 func TestAWatchThatFallsBehindIsCounted(t *testing.T) {
-	inBubble(t, func(t *testing.T) {
+	t.Parallel()
+	testnet.Bubble(t, func(t *testing.T) {
 		n, v := withValues(t, 1, "a")
 		answer := n.balancer(1 << 10).open("GET " + values + "/watch")
 		time.Sleep(time.Second)
@@ -129,7 +126,8 @@ func TestAWatchThatFallsBehindIsCounted(t *testing.T) {
 
 // Together they would need more than the room has.
 func TestALargeValueReachesManyWatchersInTurn(t *testing.T) {
-	inBubble(t, func(t *testing.T) {
+	t.Parallel()
+	testnet.Bubble(t, func(t *testing.T) {
 		n, v := withValues(t, 1, "a")
 		var reading sync.WaitGroup
 		b := n.balancer(1 << 20)
@@ -149,7 +147,8 @@ func TestALargeValueReachesManyWatchersInTurn(t *testing.T) {
 }
 
 func TestWorkersAlwaysHaveRoom(t *testing.T) {
-	inBubble(t, func(t *testing.T) {
+	t.Parallel()
+	testnet.Bubble(t, func(t *testing.T) {
 		n, v := single(t)
 		v.Do("POST "+orders+"/messages", bodies("soup", "salad"))
 		for _, k := range []meter.Kind{meter.Works, meter.Polls, meter.Watches} {
@@ -164,7 +163,8 @@ func TestWorkersAlwaysHaveRoom(t *testing.T) {
 }
 
 func TestPollsAndWatchesGiveWayToAnotherStore(t *testing.T) {
-	inBubble(t, func(t *testing.T) {
+	t.Parallel()
+	testnet.Bubble(t, func(t *testing.T) {
 		n, v := withValues(t, 1, "a")
 		v.Do("PUT "+seats+"/keys/a", object{"body": 1})
 		v.Do("PUT "+orders+"/durables/bar?kind=shared", nil)
@@ -194,7 +194,8 @@ func TestPollsAndWatchesGiveWayToAnotherStore(t *testing.T) {
 }
 
 func TestItemsAreCountedBeforeTheyAreDecoded(t *testing.T) {
-	inBubble(t, func(t *testing.T) {
+	t.Parallel()
+	testnet.Bubble(t, func(t *testing.T) {
 		a := apitest.NewAuthority(t)
 		n := start(t, 1, a.Secure)[0]
 		n.Apply(shop(1)+grants(), client.WithTLS(a.Trusted(a.Issue("root"))))
@@ -215,7 +216,8 @@ func TestItemsAreCountedBeforeTheyAreDecoded(t *testing.T) {
 }
 
 func TestSlowSendersDoNotBlockLargeRequests(t *testing.T) {
-	inBubble(t, func(t *testing.T) {
+	t.Parallel()
+	testnet.Bubble(t, func(t *testing.T) {
 		n, v := single(t)
 		send := func(bytes int) {
 			c := must(n.Dial(t.Context(), n.HTTPAddr()))
@@ -238,7 +240,8 @@ func TestSlowSendersDoNotBlockLargeRequests(t *testing.T) {
 }
 
 func TestAnswersGetRoomBeforeTheyAreBuilt(t *testing.T) {
-	inBubble(t, func(t *testing.T) {
+	t.Parallel()
+	testnet.Bubble(t, func(t *testing.T) {
 		n, v := withValues(t, 1, strings.Repeat("<a>", 1<<17))
 		if text := v.Do("GET "+values+"/keys/k0", nil).Text; len(text) > 4<<17 {
 			t.Errorf("the answer has %d bytes: %.200s", len(text), text)
@@ -272,6 +275,18 @@ func TestAnswersGetRoomBeforeTheyAreBuilt(t *testing.T) {
 		}
 		if got := messagesOf(<-large); len(got) != 1 || len(*got[0].Body) != 1<<20 || got[0].FailedDeliveries != 0 {
 			t.Errorf("a receive that has waited for room got %d messages", len(got))
+		}
+	})
+}
+
+// Google's balancer keeps a connection for 600 s.
+func TestIdleConnectionsOutlastThoseOfBalancers(t *testing.T) {
+	t.Parallel()
+	testnet.Bubble(t, func(t *testing.T) {
+		b := start(t, 1, nil)[0].balancer(1 << 10)
+		must(io.ReadAll(b.open("GET /livez").Body))
+		if time.Sleep(610 * time.Second); b.open("GET /livez") == nil {
+			t.Error("the server has closed the connection")
 		}
 	})
 }

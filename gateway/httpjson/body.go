@@ -88,7 +88,8 @@ func weigh(text json.RawMessage, ofMessages int) (cost, messages int) {
 			}
 			value, isKey := bytes.CutPrefix(bytes.TrimLeft(text[i+1:], " \t\r\n"), []byte(":"))
 			if !isKey { // fields may be a string with their JSON, and any character may be an escape
-				cost += objectCost*(bytes.Count(s, []byte("{"))+bytes.Count(s, []byte(`\u00`))) + memberCost*bytes.Count(s, []byte(":")) + elementCost*bytes.Count(s, []byte(","))
+				cost += objectCost * (bytes.Count(s, []byte("{")) + bytes.Count(s, []byte(`\u00`)))
+				cost += memberCost*bytes.Count(s, []byte(":")) + elementCost*bytes.Count(s, []byte(","))
 			} else if string(s) == `"body"` || string(s) == `"body_base64"` { // a body stays as it is
 				value = bytes.TrimLeft(value, " \t\r\n")
 				i = len(text) - len(value) + memberEnd(value) - 1

@@ -1,8 +1,10 @@
 package httpjson
 
 import (
+	"net/http/httptest"
 	"strings"
 	"testing"
+	"time"
 )
 
 func TestWeigh(t *testing.T) {
@@ -25,6 +27,28 @@ func TestWeigh(t *testing.T) {
 		if weight, err := given.Weigh(); err != nil || weight > 1000*objectCost != heavy || weight < int64(len(items)) {
 			t.Errorf("%.60s weighs %d: %v", body, weight, err)
 		}
+	}
+}
+
+// firstWrite keeps what it is given first.
+type firstWrite struct {
+	*httptest.ResponseRecorder
+	got []byte
+}
+
+func (w *firstWrite) SetWriteDeadline(time.Time) error { return nil }
+
+func (w *firstWrite) Write(p []byte) (int, error) {
+	if w.got == nil {
+		w.got = p
+	}
+	return w.ResponseRecorder.Write(p)
+}
+
+func TestASharedDocumentIsNotCopied(t *testing.T) {
+	w, document := &firstWrite{ResponseRecorder: httptest.NewRecorder()}, []byte{'{', '}'}
+	if err := Answer(w, 200, document); err != nil || &w.got[0] != &document[0] || w.Body.String() != "{}\n" {
+		t.Errorf("the answer %q is a copy, or wrong: %v", w.Body, err)
 	}
 }
 
