@@ -75,8 +75,9 @@ func startOf(from string) (client.SubscribeOption, error) {
 
 func deleteDurable(ctx context.Context, c *call) (any, error) {
 	// A repeat could delete a new durable of this name. The header also shows that a proxy has changed the path of a key.
-	if err := httpjson.RefuseKey(c.r); err != nil {
-		return nil, err
+	if c.r.Header["Idempotency-Key"] != nil {
+		return nil, httpjson.Invalid("this route takes no header Idempotency-Key, and a repeat would act again; " +
+			"leave it out, and look before you repeat the request")
 	}
 	return done{}, c.own.Admin().Unsubscribe(ctx, c.endpoint, c.name("durable"))
 }

@@ -42,14 +42,6 @@ func IdempotencyKey(r *http.Request) (string, error) {
 	}
 }
 
-// RefuseKey refuses the header Idempotency-Key, for a route whose repeat has an effect of its own.
-func RefuseKey(r *http.Request) error {
-	if r.Header["Idempotency-Key"] != nil {
-		return Invalid("this route takes no header Idempotency-Key, and a repeat would act again; leave it out, and look before you repeat the request")
-	}
-	return nil
-}
-
 // Tags are the entries of If-Match or If-None-Match. They are nil if a request lacks the header.
 type Tags []string
 

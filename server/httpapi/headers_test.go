@@ -1,7 +1,6 @@
 package httpapi
 
 import (
-	"slices"
 	"testing"
 
 	"github.com/perdure/perdure/client"
@@ -30,14 +29,8 @@ func testPathsAndHeadersKeepTheirMeaning(t *testing.T) {
 	v.With("If-Match", `"7"`).Ask("DELETE "+work, nil).Refused(412, "CONFLICT", "ETag")
 	v.With("If-None-Match", "*").Ask("POST /backups", nil).Refused(400, "INVALID_ARGUMENT", "If-None-Match")
 	keyed := v.With("Idempotency-Key", "k")
-	keyed.Ask("POST "+work+"/purge", nil).Refused(400, "INVALID_ARGUMENT", "Idempotency-Key")
+	keyed.Do("POST "+work+"/purge", nil) // some programs send a key with every change
 	keyed.Do("POST "+work+"/pause", nil)
 	keyed.Do("GET "+work, nil)
 	v.With("Accept", "application/json, application/x-ndjson;q=0").Do("POST /clusters/main/suspend", nil).Has("recalled", "0")
-
-	for _, name := range repeatable {
-		if !slices.ContainsFunc(routes, func(r route) bool { return r.name == name }) {
-			t.Errorf("there is no route %s", name)
-		}
-	}
 }

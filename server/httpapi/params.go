@@ -5,7 +5,6 @@ import (
 	"math"
 	"mime"
 	"net/http"
-	"slices"
 	"strings"
 
 	"github.com/perdure/perdure/gateway/httpjson"
@@ -23,7 +22,7 @@ func readParams(route *route, held *meter.Request, r *http.Request) (httpjson.Pa
 			return nil, httpjson.Failuref("INVALID_NAME", "the name of the %s is empty", key)
 		}
 	}
-	if err := checkHeaders(route, r); err != nil {
+	if err := httpjson.CheckConditions(r, route.headers); err != nil {
 		return nil, err
 	}
 	given, err := readBody(route, held, r)
@@ -40,19 +39,6 @@ func readParams(route *route, held *meter.Request, r *http.Request) (httpjson.Pa
 		return nil, err
 	}
 	return given.Parse(route.pattern, names, kinds)
-}
-
-// repeatable has the changes whose repeat has no further effect, so that they need no Idempotency-Key.
-var repeatable = strings.Fields(`logIn logOut suspendCluster resumeCluster leadCluster verifyCluster pauseDurable resumeDurable
-	pauseLink resumeLink validateRealm planRealm upgradeRealm setLogLevels`)
-
-// checkHeaders refuses a request whose sender relies on a header that the route does not obey.
-func checkHeaders(route *route, r *http.Request) error {
-	safe := strings.HasPrefix(route.pattern, http.MethodGet) || strings.Contains(route.headers, "Idempotency-Key") || slices.Contains(repeatable, route.name)
-	if err := httpjson.RefuseKey(r); err != nil && !safe {
-		return err
-	}
-	return httpjson.CheckConditions(r, route.headers)
 }
 
 // readBody returns the members of the body. A browser sends none of the accepted media types to another
