@@ -6,7 +6,8 @@
 //
 // The garbage collector also waits until some garbage has gathered, even if the server
 // keeps little data. Otherwise it would run several times a second under the load of a
-// single publisher, and delay some of its messages.
+// single publisher, and delay some of its messages. Near the memory that the process
+// may have, the collector runs earlier.
 //
 // The control is a hint to the kernel and the runtime. If they ignore it, the server
 // is as fast as without it. ADR 3 has the figures.

@@ -4,7 +4,6 @@ import (
 	"io/fs"
 	"os"
 	"path"
-	"runtime/debug"
 	"strconv"
 	"strings"
 	"sync"
@@ -19,7 +18,7 @@ var processLimit = sync.OnceValue(func() uint64 {
 // Tight reports whether the kept bytes exceed a third of the memory that this process may have. The heap
 // grows to twice its data before the garbage is collected.
 func (r *Room) Tight() bool {
-	limit := uint64(debug.SetMemoryLimit(-1)) // GOMEMLIMIT
+	limit := uint64(givenLimit()) // GOMEMLIMIT
 	if l := processLimit(); l != 0 {
 		limit = min(limit, l)
 	}

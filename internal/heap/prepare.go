@@ -1,6 +1,8 @@
 package heap
 
 import (
+	"math"
+	"runtime/debug"
 	"slices"
 	"strings"
 )
@@ -17,6 +19,17 @@ const (
 // ballast is never touched, so it takes no memory. The collector counts it as kept.
 var ballast []byte
 
+// ownLimit is the limit that Prepare has given to the runtime, or 0.
+var ownLimit int64
+
+// givenLimit returns the runtime's memory limit, unless that is ownLimit. math.MaxInt64 means none.
+func givenLimit() int64 {
+	if limit := debug.SetMemoryLimit(-1); limit != ownLimit {
+		return limit
+	}
+	return math.MaxInt64
+}
+
 // Prepare sets up the heap of a server that has just started. It does nothing if an
 // administrator has set GOGC or GOMEMLIMIT.
 func Prepare(environ []string) {
@@ -27,5 +40,9 @@ func Prepare(environ []string) {
 	if ballast == nil && !slices.ContainsFunc(environ, decided) {
 		ballast = make([]byte, ballastBytes)
 		Process.begin(baseBytes)
+		// Otherwise garbage doubles the heap, whatever the process may have. The last quarter is for the program and the kernel.
+		if ownLimit = int64(processLimit() / 4 * 3); ownLimit > 0 {
+			debug.SetMemoryLimit(ownLimit)
+		}
 	}
 }

@@ -4,7 +4,6 @@ import (
 	"io/fs"
 	"math"
 	"os"
-	"runtime/debug"
 	"strconv"
 	"strings"
 	"syscall"
@@ -14,9 +13,9 @@ import (
 
 // reserveHuge allocates a block of n bytes, asks the kernel to back it with huge pages,
 // and frees it untouched, so that the heap can use it. It does nothing unless huge pages
-// serve, the process has no memory limit, and the kernel grants that much address space.
+// serve, no administrator has set GOMEMLIMIT, and the kernel grants that much address space.
 func reserveHuge(n int64) bool {
-	if !hugePagesServe(os.DirFS("/")) || debug.SetMemoryLimit(-1) != math.MaxInt64 {
+	if !hugePagesServe(os.DirFS("/")) || givenLimit() != math.MaxInt64 {
 		return false
 	}
 	// The runtime gives up the process where it is refused memory: ask first.
