@@ -1,6 +1,6 @@
 # Few verbs. What each check does stands in .ci/run.
 
-.PHONY: check ci cross lint test long short race watermill chaos chaos-packages disasters members moves decay decay-cost fuzz sim storm soak long-soak poison fencing takeover urgent links sites ways greedy flights polls bench bench-packages newest-grpc proto fmt demo release deploy-check deploy-all
+.PHONY: check ci cross lint test long short race watermill chaos chaos-packages disasters members moves decay decay-cost fuzz sim storm soak long-soak poison fencing takeover urgent links sites ways greedy guards unguarded flights polls bench bench-packages newest-grpc proto fmt demo release deploy-check deploy-all
 
 SEED ?= 1
 SEEDS ?= 1
@@ -104,9 +104,15 @@ sites: ## a standby site, 40 ms away: times, bytes, switches, promotions and out
 ways: ## a deeper search for states of two sites from which status names no way out; DEEPER= adds events
 	go test -tags long ./integration/sitemodel -run TestStatusNamesAWayOut -timeout 0 -v -deeper $(or $(DEEPER),1)
 
-greedy: ## what one greedy client with 10,000 connections costs the others, and the memory of the servers
+greedy: ## what one greedy client with 10,000 connections costs the others; then the rate of a bystander beside a greedy user of HTTP and gRPC
 	go build -o $(GREEDY) ./cmd/perdure
-	go test -tags long ./integration/greedy -run GreedyClient -v -count 1 -program $(GREEDY) -connections 10000 -lasting 10s -flat-out; status=$$?; rm -f $(GREEDY); exit $$status
+	go test -tags long ./integration/greedy -run 'GreedyClient|KeepsItsRate' -v -count 1 -timeout 30m -program $(GREEDY) -connections 10000 -lasting 10s -flat-out; status=$$?; rm -f $(GREEDY); exit $$status
+
+guards: ## every route under every misuse at a server with 1 GiB: three times the requests of CI, and all kinds at once; ARGS=
+	go test -tags long ./integration/greedy -run TestGuards -v -count 1 -timeout 1h -times 3 -stay 5s -mixed $(ARGS)
+
+unguarded: ## each kind of misuse fails against a server that is built without its guard
+	go test -tags long ./integration/greedy -run NeedsItsGuard -v -count 1 -timeout 1h -unguarded
 
 polls: ## the memory and the processor time of 10,000 waiting receives of the data API
 	go build -o $(GREEDY) ./cmd/perdure

@@ -7,7 +7,11 @@
 // protocol, over sockets of its own, because the real client does not behave like that. It has a
 // process of its own with the lowest priority: in reality it has its own machine, too.
 //
-//	go test -tags long ./integration/greedy        a small form, in seconds
-//	make greedy                                    10,000 connections
+// The test of guards is here, too. It misuses every route of a server that has 1 GiB, and needs Linux. docs/testing.md describes it.
+//
+//	go test -tags long ./integration/greedy        the small forms
+//	make greedy                                    10,000 connections, and the rate of a bystander
+//	make guards                                    the long form of the test of guards
+//	make unguarded                                 each of its kinds against a server without the guard
 //	make polls                                     10,000 waiting receives of the data API
 package greedy
