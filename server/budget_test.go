@@ -2,7 +2,9 @@ package server
 
 import (
 	"context"
+	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -10,7 +12,9 @@ import (
 	"time"
 
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
+	"github.com/perdure/perdure/client"
 	"github.com/perdure/perdure/internal/testnet"
+	"github.com/perdure/perdure/message"
 )
 
 // costly returns a matcher of 1,000 steps, which every message of one kind reaches.
@@ -98,6 +102,39 @@ func testMatchersHaveABudget(t *testing.T) {
 	must(n.admin.DeleteDurable(ctx, &perdurepb.DeleteDurableRequest{Store: "orders", Durable: "a"}))
 	if err := n.ensureMatching(ctx, "orders", "c", costly("sale")); err != nil {
 		t.Errorf("after a deletion: %v", err)
+	}
+}
+
+func TestCommandsHaveABudget(t *testing.T) {
+	t.Parallel()
+	testnet.Bubble(t, testCommandsHaveABudget)
+}
+
+func testCommandsHaveABudget(t *testing.T) {
+	n := start(t, listing(0))
+	ctx, c := n.ctx(), must(n.connectTo(n.ClientAddr()))
+	defer c.Close(ctx)
+	ms := slices.Repeat([]*message.Message{{}}, 17000)
+	must(c.TxOnce("early").Publish("orders", ms...).Commit(ctx))
+	n.apply(listing(10))
+	p := must(c.Publisher(ctx, "orders"))
+	if _, err := p.PublishBatch(ctx, ms); !errors.Is(err, client.ErrBatchTooLarge) || !strings.Contains(err.Error(), "at most 16384") {
+		t.Errorf("a batch: %v", err)
+	}
+	if _, err := c.Tx().Publish("payroll", ms[0]).Publish("orders", ms...).Commit(ctx); !errors.Is(err, client.ErrBatchTooLarge) {
+		t.Errorf("a transaction: %v", err)
+	}
+	if receipts, err := c.TxOnce("early").Publish("orders", ms...).Commit(ctx); err != nil || !receipts[0].Duplicate {
+		t.Errorf("the repeat of a stored transaction: %v", err)
+	}
+	must(p.PublishBatch(ctx, ms[:16384]))
+	must(c.Tx().Publish("payroll", ms...).Publish("orders", ms[:16384]...).Commit(ctx))
+	var futures []client.Future
+	for _, m := range slices.Repeat(ms, 3) { // the publisher's own batches always fit
+		futures = append(futures, p.PublishAsync(ctx, m))
+	}
+	for _, f := range futures {
+		must(f.Wait(ctx))
 	}
 }
 

@@ -6,11 +6,19 @@ import (
 	"sync"
 
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
+	"github.com/perdure/perdure/cluster"
 	"github.com/perdure/perdure/message"
 	"github.com/perdure/perdure/server/fault"
 	"github.com/perdure/perdure/server/route"
 	"github.com/perdure/perdure/server/service"
 	"github.com/perdure/perdure/store"
+)
+
+const (
+	// freeMessages is how many messages every batch and transaction may have. A publisher's batch of 64 KiB has fewer.
+	freeMessages = 16384
+	// maxCommandSteps bounds the matching of one batch or transaction, which every replica does in one turn.
+	maxCommandSteps = freeMessages * message.MaxMatchSteps
 )
 
 // budgets keeps new durables within the budget for matchers. The leader judges one durable of a cluster at a
@@ -113,4 +121,36 @@ func overBudget(t *route.Target, name string, now, with, others message.Cost) *f
 	}
 	// Clients would retry STORE_FULL, and would take INVALID_MATCHER for the answer of an earlier version.
 	return fault.Newf(perdurepb.Reason_REASON_INVALID_ARGUMENT, "durable %s was not created, because the matchers of %s would cost too much: %s", name, where, why)
+}
+
+// checkMatching refuses the batches of one command if their stores may need too long to match them. into has the target of each.
+func (p *publishStream) checkMatching(ctx context.Context, batches [][]byte, into ...*route.Target) (refused *fault.Fault, err error) {
+	count := func(i int) int {
+		h, _ := message.ParseHeader(batches[i]) // it is valid
+		return h.Count
+	}
+	messages, steps := 0, 0
+	for i := range batches {
+		messages += count(i)
+	}
+	if messages <= freeMessages {
+		return nil, nil
+	}
+	stepsOf, h := map[string]int{}, p.target.Service
+	if err := p.liveness.Hold(func() error {
+		return h.Group.Do(ctx, func(cluster.Now) { // the log decides whether a store has moved
+			for name, cost := range h.Machine.MatchingCosts {
+				stepsOf[name] = min(cost.Steps, message.MaxMatchSteps) // a store beyond its budget keeps working
+			}
+		})
+	}); err != nil {
+		return nil, err
+	}
+	for i := range batches {
+		if steps += count(i) * stepsOf[into[i].Store.Name]; steps > maxCommandSteps {
+			return fault.Newf(perdurepb.Reason_REASON_BATCH_TOO_LARGE, "the matchers of store %s would delay its cluster too long with %d messages at once; "+
+				"send at most %d in a batch or transaction", into[i].Store.Name, messages, freeMessages), nil
+		}
+	}
+	return nil, nil
 }

@@ -47,13 +47,17 @@ func inflates(batch []byte) bool {
 	return err == nil && n >= inflatedBytes && n >= inflatedTimes*len(batch)
 }
 
-// checkInTurn is check for batches of any kind.
+// checkInTurn is check for batches of any kind, and then checkMatching.
 func (p *publishStream) checkInTurn(ctx context.Context, sequence uint64, batch []byte) (refused *fault.Fault, err error) {
 	if !inflates(batch) {
-		return p.check(sequence, batch), nil
+		refused = p.check(sequence, batch)
+	} else {
+		err = p.liveness.Hold(func() error {
+			return p.messaging.inflating.do(ctx, func() { refused = p.check(sequence, batch) })
+		})
 	}
-	err = p.liveness.Hold(func() error {
-		return p.messaging.inflating.do(ctx, func() { refused = p.check(sequence, batch) })
-	})
-	return refused, err
+	if refused != nil || err != nil || p.stored(sequence) {
+		return refused, err
+	}
+	return p.checkMatching(ctx, [][]byte{batch}, p.target)
 }

@@ -434,11 +434,16 @@ func (p *publishStream) unconfirmed(sequence uint64, r store.Result, err error) 
 	}
 }
 
+// stored reports whether the session is known to have stored a batch.
+func (p *publishStream) stored(sequence uint64) bool {
+	return p.session != 0 && sequence <= p.last.Load()
+}
+
 // check validates a batch before it enters the log. After that its checksums are right,
 // everything in it decodes, and no message exceeds the store's limit. Batches that the
 // session has already stored are not checked again.
 func (p *publishStream) check(sequence uint64, batch []byte) *fault.Fault {
-	if p.session != 0 && sequence <= p.last.Load() {
+	if p.stored(sequence) {
 		return nil
 	}
 	b, err := message.ParseBatch(batch)

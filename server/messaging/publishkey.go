@@ -79,7 +79,7 @@ func sparesRepeats(f *fault.Fault) bool {
 	switch f.Reason {
 	case perdurepb.Reason_REASON_CONFLICT, perdurepb.Reason_REASON_STORE_FULL, perdurepb.Reason_REASON_READ_ONLY,
 		perdurepb.Reason_REASON_MESSAGE_TOO_LARGE, perdurepb.Reason_REASON_NO_SUCH_DURABLE, perdurepb.Reason_REASON_KIND_MISMATCH,
-		perdurepb.Reason_REASON_WRONG_ENDPOINT:
+		perdurepb.Reason_REASON_WRONG_ENDPOINT, perdurepb.Reason_REASON_BATCH_TOO_LARGE:
 		return true
 	}
 	return false

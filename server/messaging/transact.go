@@ -263,10 +263,13 @@ func (p *publishStream) checkPosts(ctx context.Context, t *transaction) (refused
 	}
 	if !inflated {
 		check()
-		return refused, nil
+	} else {
+		err = p.liveness.Hold(func() error { return p.messaging.inflating.do(ctx, check) })
 	}
-	err = p.liveness.Hold(func() error { return p.messaging.inflating.do(ctx, check) })
-	return refused, err
+	if refused != nil || err != nil {
+		return refused, err
+	}
+	return p.checkMatching(ctx, batches, t.into...)
 }
 
 // accepts returns why a store does not accept a batch of a transaction, or nil if it does.
