@@ -52,12 +52,14 @@ func testNamesInPaths(t *testing.T) {
 		seats + "/keys/a%2F%2Fb":              seats + "/keys/a/b",
 		seats + "/keys/x/../a/b":              seats + "/keys/a/b",
 		bills + "/maps/seats%2Fkeys%2Fa/keys": seats + "/keys/a/keys",
+
+		seats + "/keys/../../../../../.." + seats + "/keys/a": seats + "/keys/a",
 	} {
 		for _, header := range []string{"X-Original-URI", "X-Envoy-Original-Path"} {
 			v.With(header, "/perdure"+sent+"?timeout=1s").Ask("DELETE "+passed, nil).Refused(400, "INVALID_ARGUMENT", "a proxy has changed")
 		}
 	}
-	for _, harmless := range []string{"//perdure" + seats + "/keys/a%2Fb?x=//", "/v1/seats/a%20b", "/seat"} {
+	for _, harmless := range []string{"//perdure" + seats + "/keys/a%2Fb?x=//", "/v1/perdure" + seats + "/keys/a%2Fb", "/v1/seats/a%20b", "/seat"} {
 		v.With("X-Original-URI", harmless).Do("GET "+seats+"/keys/a/b", nil)
 	}
 }

@@ -68,17 +68,27 @@ func checkRewriting(h http.Header, root, rest string) error {
 		for _, uri := range h[header] {
 			original, _, _ := strings.Cut(uri, "?")
 			_, sent, found := strings.Cut(original, root)
-			decoded := "/" + unescaped(sent)
-			// The operator may map other paths on purpose.
-			normal := path.Clean(decoded) == decoded && strings.Count(decoded[1:], "/") == strings.Count(sent, "/")
-			if found && !normal && !slices.Equal(partsOf(sent), partsOf(rest)) {
-				return Invalid("a proxy has changed the path %.200q to %.200q; let it pass paths on unchanged, or begin with %s~/ and write ~ for each %%",
-					root+sent, root+rest, root)
+			if !found || normal(sent) || sameParts(sent, rest) { // the operator may map other paths on purpose
+				continue
 			}
+			// The proxy's own prefix may have root, too, as in /v1/perdure/v1/.
+			if prefix, below, again := strings.Cut("/"+sent, root); again && normal(strings.TrimPrefix(prefix, "/")) && sameParts(below, rest) {
+				continue
+			}
+			return Invalid("a proxy has changed the path %.200q to %.200q; let it pass paths on unchanged, or begin with %s~/ and write ~ for each %%",
+				root+sent, root+rest, root)
 		}
 	}
 	return nil
 }
+
+// normal reports whether a path without its first slash keeps its parts if a proxy decodes and normalizes it.
+func normal(sent string) bool {
+	decoded := "/" + unescaped(sent)
+	return path.Clean(decoded) == decoded && strings.Count(decoded[1:], "/") == strings.Count(sent, "/")
+}
+
+func sameParts(a, b string) bool { return slices.Equal(partsOf(a), partsOf(b)) }
 
 // mostParts is how many parts a path has after its root, at most. Further slashes belong to the key of a map.
 const mostParts = 6
