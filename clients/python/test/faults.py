@@ -747,6 +747,17 @@ class Hosts(Base):
         self.assertRaisesRegex(NotDoneError, "NO_SUCH_PATH", self.client.map("e", "m").get, "a")
         self.assertRaisesRegex(NotDoneError, "UNSUPPORTED", self.client.map("e", "m").get, "../a")
 
+    def test_earlier_server_gets_the_names_that_keep_their_slashes(self) -> None:
+        self.server.answer = lambda call: no_path(call) if "/~/" in call.target else (200, {})
+        for key in ("~%2F?#", "a;b/c\\d"):
+            self.client.map("e", "m").delete(key)
+        self.assertEqual(
+            [urlsplit(call.target).path for call in self.server.calls[1::2]],
+            ["/v1/endpoints/e/maps/m/keys/" + key for key in ("%7E%252F%3F%23", "a%3Bb%2Fc%5Cd")],
+        )
+        for name, key in (("m", "?/../a"), ("m", "a//?"), ("m", "?/"), ("m", ""), ("m/keys", "?")):
+            self.assertRaisesRegex(NotDoneError, "UNSUPPORTED", self.client.map("e", name).delete, key)
+
     def test_limit_of_a_proxy_is_named(self) -> None:
         self.server.answer = lambda _: (413, b"<html>")
         self.assertRaisesRegex(NotDoneError, "MESSAGE_TOO_LARGE", self.client.publish, "e", "a")

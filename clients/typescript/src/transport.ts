@@ -4,6 +4,7 @@ import { type Answer, isIntercepted, type Outgoing, sendDirectly, type Stopper }
 import { type ErrorJson, foreignStatus, fromJson, markForeign, NotDoneError, OutcomeUnknownError, PerdureError } from "./errors.js";
 import { instance, onNode, programName } from "./host.js";
 import { duration, isPlain, toBase64 } from "./message.js";
+import { plainForm } from "./paths.js";
 import { Places } from "./places.js";
 import { type Follower, promotionHeader, Sites } from "./sites.js";
 
@@ -181,6 +182,8 @@ class Limit implements Stopper {
 }
 
 interface Attempt {
+  /** That of the call, or its form for an earlier server. */
+  path: string;
   /** The time for the server, apart from a wait on purpose. */
   patience: number;
   /** The whole time. */
@@ -320,6 +323,7 @@ export class Transport {
     // The steady clock stands while the machine sleeps, and the wall clock can be set back.
     const left = () => timeout - Math.max(performance.now() - steady, Date.now() - wall);
     const stop = call.stop ?? call.signal;
+    let { path } = call;
     for (let failures = 1; ; failures++) {
       const server = this.#sites.choose(this.#current);
       const patience = Math.max(timeout / 3, minPatience);
@@ -327,9 +331,15 @@ export class Transport {
       const began = performance.now();
       if (allowed <= 0) throw verdict(call, new NotDoneError("TIMEOUT", "the time of the call is over", true));
       try {
-        return await this.#attempt(server, call, { patience: Math.min(patience, allowed), allowed, again: failures > 1 }, read);
+        return await this.#attempt(server, call, { path, patience: Math.min(patience, allowed), allowed, again: failures > 1 }, read);
       } catch (error) {
         if (!(error instanceof PerdureError)) throw error;
+        const plain = error.reason === "UNSUPPORTED" ? plainForm(path) : undefined;
+        if (plain !== undefined) {
+          path = plain;
+          failures--;
+          continue;
+        }
         const doubtful = error instanceof OutcomeUnknownError;
         call.doubtful ||= doubtful;
         if (call.signal?.aborted) throw verdict(call, interrupted(call.signal));
@@ -384,7 +394,7 @@ export class Transport {
     // A balancer keeps a connection at its server. So a retry uses up its connection, and the next one can get another server.
     if (attempt.again && onNode) headers.connection = "close";
     const pathAt = `${url}/`.indexOf("/", "https://".length);
-    const path = `${url.slice(pathAt)}${call.path}?${queryOf(attempt.patience * 0.8, call.query)}`;
+    const path = `${url.slice(pathAt)}${attempt.path}?${queryOf(attempt.patience * 0.8, call.query)}`;
     return { origin: url.slice(0, pathAt), path, method: call.method, headers, body };
   }
 

@@ -263,6 +263,17 @@ modelled("an unknown path is not a missing key", async ({ server, client }) => {
   await rejects(client.map("e", "m").get("../a"), { reason: "UNSUPPORTED" });
 });
 
+modelled("an earlier server gets the names that keep their slashes", async ({ server, client }) => {
+  server.fault = (request) => (request.path.includes("/~/") ? noPath(request) : answer(200, {}));
+  for (const key of ["~%2F?#", "a;b/c\\d"]) await client.map("e", "m").delete(key);
+  same(
+    [server.requests[1].path, server.requests[3].path],
+    ["%7E%252F%3F%23", "a%3Bb%2Fc%5Cd"].map((key) => `/v1/endpoints/e/maps/m/keys/${key}`),
+  );
+  for (const key of ["?/../a", "a//?", "?/", ""]) await rejects(client.map("e", "m").delete(key), { reason: "UNSUPPORTED" });
+  await rejects(client.map("e", "m/keys").delete("?"), { reason: "UNSUPPORTED" });
+});
+
 modelled("the limit of a proxy is named", async ({ server, client }) => {
   server.fault = () => answer(413, "<html>");
   await rejects(client.publish("jobs", "a"), { name: "NotDoneError", reason: "MESSAGE_TOO_LARGE" });

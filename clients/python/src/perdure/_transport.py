@@ -18,6 +18,7 @@ from ._errors import Error, NotDoneError, foreign, from_json, of_proxy, unknown
 from ._host import Answer, Attempt, Host, Server, basic, is_loopback
 from ._join import MIN_TIMEOUT, Joiner, WithdrawnError
 from ._message import Json, dumps, duration
+from ._paths import plain_form
 from ._sites import HEADER, SURVEY_EVERY, Sites
 from ._threads import Dialer
 
@@ -207,6 +208,9 @@ class Transport:
                 error = e
             finally:
                 slots.give()
+            if error.reason == "UNSUPPORTED" and (plain := plain_form(request.path)):
+                request.path = plain
+                continue
             failures += 1
             doubtful = not isinstance(error, NotDoneError)
             request.doubtful |= doubtful
