@@ -18,6 +18,8 @@ import (
 //
 // A repeat cannot renew the time to live of the request. So that time is PublishKeyWindow, unless m has a shorter one.
 // Each call has a stream of its own, and costs more than Request.
+//
+// Choose a key that others cannot guess: the address of the reply follows from the user, the key and the content.
 func (c *Client) RequestOnce(ctx context.Context, key, endpoint string, m *message.Message) (message.Message, error) {
 	if err := checkPublishKey(key); err != nil {
 		return message.Message{}, err
@@ -55,7 +57,7 @@ func (s *replyStream) requestOnce(ctx context.Context, m message.Message) (reply
 	if plain.err != nil {
 		return reply, plain.err
 	}
-	// Only a subscriber that knows the key and the content can compute the number.
+	// Only those who know the key and the content can compute the number.
 	sum := sha256.Sum256(plain.into[0].content.hash.Sum([]byte(s.publishKey)))
 	number := binary.BigEndian.Uint64(sum[:])
 	answer, err := s.expectNumber(ctx, number)
