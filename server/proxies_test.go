@@ -186,3 +186,39 @@ func testCutOffServerIsNotReady(t *testing.T) {
 	}
 	heal()
 }
+
+func TestStandbySiteIsReady(t *testing.T) {
+	t.Parallel()
+	testnet.Bubble(t, testStandbySiteIsReady)
+}
+
+func testStandbySiteIsReady(t *testing.T) {
+	r := sitesWith(t, 1, 1, "standby: sync")
+	network := Network{DataAPI: func(*inproc.Host, inproc.Web) inproc.Gateway { return probesOnly{http.NotFoundHandler()} }}
+	start := func(name string) {
+		config := r.configs[name]
+		config.ListenHTTP = "127.0.0.1:0"
+		r.nodes[name] = openOn(t, network, config)
+	}
+	web := browser(t, nil)
+	want := func(when string, status int, names ...string) {
+		t.Helper()
+		time.Sleep(12 * time.Second)
+		for _, name := range names {
+			answer := must(web.Get("http://" + r.nodes[name].HTTPAddr() + "/readyz"))
+			if _ = answer.Body.Close(); answer.StatusCode != status { // only the status counts
+				t.Errorf("%s, %s answers %d", when, name, answer.StatusCode)
+			}
+		}
+	}
+	r.stop("e1", "w1")
+	start("e1")
+	want("without the standby site", http.StatusOK, "e1")
+	start("w1")
+	want("with both sites", http.StatusOK, "e1", "w1")
+	r.protected("e")
+	r.stop("e1")
+	want("without the active site", http.StatusServiceUnavailable, "w1")
+	r.nodes["w1"].promote("west")
+	want("after the promotion", http.StatusOK, "w1")
+}

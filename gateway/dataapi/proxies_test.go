@@ -34,6 +34,41 @@ func behindProxy(t *testing.T) *node {
 	return n
 }
 
+// passOn dials as a proxy that passes the TCP connection of a caller on.
+func (n *node) passOn(caller string) func(context.Context, string) (net.Conn, error) {
+	return func(ctx context.Context, address string) (net.Conn, error) {
+		c, err := n.Dial(ctx, address)
+		if err == nil {
+			_, err = fmt.Fprintf(c, "PROXY TCP4 %s 127.0.0.1 77 7403\r\n", caller)
+		}
+		return c, err
+	}
+}
+
+// The certificate names the user, and the header its address.
+func TestTLSBehindAProxyHeader(t *testing.T) {
+	t.Parallel()
+	testnet.Bubble(t, testTLSBehindAProxyHeader)
+}
+
+func testTLSBehindAProxyHeader(t *testing.T) {
+	a := apitest.NewAuthority(t)
+	n := start(t, 1, func(c *server.Config) { a.Secure(c); c.TrustedProxies = "127.0.0.1" })[0]
+	root := a.Trusted(a.Issue("root"))
+	n.Apply(shop(1)+grants(), client.WithTLS(root))
+	for caller, http2 := range map[string]bool{"192.0.2.1": false, "192.0.2.2": true} {
+		v := n.visit(a.Trusted(a.Issue("nobody"))).With("X-Forwarded-For", "198.51.100.6")
+		v.Transport.ForceAttemptHTTP2 = http2
+		v.Transport.DialContext = func(ctx context.Context, _, address string) (net.Conn, error) { return n.passOn(caller)(ctx, address) }
+		v.Ask("POST "+orders+"/messages", bodies("soup")).Refused(403, "PERMISSION_DENIED", "nobody")
+		eventually(t, "the audit log has the caller", func() bool { return n.Audited(`"`+caller+`:77"`, "nobody") })
+	}
+	c := must(client.Connect(t.Context(), n.ClientAddr(), client.WithTLS(root), client.WithDialer(n.passOn("192.0.2.3"))))
+	defer c.Close(t.Context())
+	must(c.Admin().AddUser(t.Context(), "cook", cookPassword))
+	eventually(t, "the audit log has the caller of gRPC", func() bool { return n.Audited(`"192.0.2.3:77"`, "root") })
+}
+
 // All requests of a visitor use one connection, as those of a balancer may.
 func TestCallersBehindAProxyAreToldApart(t *testing.T) {
 	t.Parallel()
@@ -69,9 +104,7 @@ func testCallersBehindAProxyAreToldApart(t *testing.T) {
 
 	passed := withPassword(n.visit(nil), "cook", "wrong")
 	passed.Transport.DialContext = func(ctx context.Context, _, address string) (net.Conn, error) {
-		c := must(n.Dial(ctx, address))
-		_, err := fmt.Fprint(c, "PROXY TCP4 192.0.2.77 127.0.0.1 77 7403\r\n")
-		return c, err
+		return n.passOn("192.0.2.77")(ctx, address)
 	}
 	passed.Ask(publish, bodies("soup")).Refused(401, "UNAUTHENTICATED", "wrong")
 	eventually(t, "the audit log has the caller of the PROXY header", func() bool { return n.Audited(`"192.0.2.77:77"`) })
