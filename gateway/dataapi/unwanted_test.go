@@ -1,6 +1,7 @@
 package dataapi
 
 import (
+	"errors"
 	"fmt"
 	"strings"
 	"sync"
@@ -127,8 +128,15 @@ func testRedriveLeavesUnwantedLetters(t *testing.T) {
 		v.Do("POST "+kitchen+"/settle", object{"reject": receipts})
 	}
 	eventually(t, "all are letters", func() bool { return must(admin.Store(ctx, "failed")).Messages == count })
+	// A store with little room takes what fits.
+	n.Apply(strings.Replace(shop(1), "max_message_size: 1KiB", `message_limit: 100, durables: [{name: third, type: shared, matcher: '{"rest":0}'}]`, 1))
+	first, err := n.Connect(client.WithRetry(time.Second)).Admin().RedriveDeadLetters(ctx, "failed", client.Letters{}, "bills")
+	if first.Letters != 100 || !errors.Is(err, client.ErrStoreFull) {
+		t.Errorf("%d letters have moved into a store for 100: %v", first.Letters, err)
+	}
+	n.Apply(strings.Replace(shop(1), "max_message_size: 1KiB", `durables: [{name: third, type: shared, matcher: '{"rest":0}'}]`, 1))
 	got := must(admin.RedriveDeadLetters(ctx, "failed", client.Letters{}, "bills"))
-	if got.Letters != count/3 || len(got.Lost) != 1 || got.Lost[0] != (client.LostOrigin{Store: "orders", Durable: "kitchen", Letters: 2 * count / 3}) {
+	if got.Letters != count/3-100 || len(got.Lost) != 1 || got.Lost[0] != (client.LostOrigin{Store: "orders", Durable: "kitchen", Letters: 2 * count / 3}) {
 		t.Errorf("the result is %+v", got)
 	}
 	if left, moved := must(admin.Store(ctx, "failed")).Messages, must(admin.Store(ctx, "bills")).Messages; left != 2*count/3 || moved != count/3 {

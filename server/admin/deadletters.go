@@ -433,7 +433,13 @@ func (d *redriving) page(ctx context.Context) (moved int, done bool, err error) 
 			return d.page(ctx)
 		}
 	}
-	if done, err := d.box.take(ctx, d.letters, 0, t, batches...); !done {
+	done, err = d.box.take(ctx, d.letters, 0, t, batches...)
+	if err != nil && fault.Of(err).Reason == perdurepb.Reason_REASON_STORE_FULL && len(d.letters) > 1 { // fewer may fit
+		half := slices.Index(d.box.letters, d.letters[len(d.letters)/2])
+		d.box.next, d.box.letters = d.box.letters[half].id, d.box.letters[:half]
+		return d.page(ctx)
+	}
+	if !done {
 		return 0, false, err
 	}
 	for from, n := range lost {
