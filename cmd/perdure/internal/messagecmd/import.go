@@ -6,7 +6,6 @@ import (
 	"strings"
 
 	"github.com/spf13/cobra"
-	"github.com/spf13/pflag"
 
 	"github.com/perdure/perdure/client"
 	"github.com/perdure/perdure/client/importer"
@@ -75,7 +74,7 @@ func storeImportCommand(p *cli.Program) *cobra.Command {
 		o.Timeout = conn.Timeout
 		r := &importing{
 			p: p, conn: conn, cluster: args[0], store: args[1], file: args[2],
-			options: o, flags: importFlags(cmd), output: *output,
+			options: o, flags: sameFlags(cmd, "new-session"), output: *output,
 		}
 		if *dryRun {
 			return withImportFlags(r.check(cmd.Context()))
@@ -111,22 +110,6 @@ func (s *separator) Set(text string) error {
 
 // Type implements [pflag.Value].
 func (s *separator) Type() string { return "character" }
-
-// importFlags returns the flags that the command to continue needs.
-func importFlags(cmd *cobra.Command) string {
-	var b strings.Builder
-	cmd.Flags().Visit(func(f *pflag.Flag) {
-		if _, there := f.Annotations[cli.FromVariable]; there || f.Name == "new-session" || f.Name == "output" {
-			return
-		}
-		separator := " "
-		if f.NoOptDefVal != "" { // a switch would take its value for an argument
-			separator = "="
-		}
-		fmt.Fprintf(&b, " --%s%s%s", f.Name, separator, cli.ShellQuote(f.Value.String()))
-	})
-	return b.String()
-}
 
 // formatFlags names the flags that may help to read a file.
 var formatFlags = map[portable.Remedy]string{

@@ -125,7 +125,7 @@ func PubCommand(p *cli.Program) *cobra.Command {
 		}
 		defer in.close()
 		in.timing, in.fields, in.publishKey, in.subject = common, typed, *publishKey, template
-		in.headers, in.flags = list, sameFlags(cmd, *headers)
+		in.headers, in.flags = list, sameFlags(cmd, "jsonl", "after", "publish-key")
 		return pub(cmd.Context(), p, conn, to, in, *output)
 	})
 }

@@ -74,6 +74,9 @@ func awaitOutcomes(ctx context.Context, way <-chan sent, timeout time.Duration, 
 		}
 		meter.Update(func(s *cli.Step) { s.Done = uint64(one.line) })
 		if err != nil && t.err == nil {
+			if errors.Is(err, client.ErrUnwanted) { // the store counts the messages of the batch
+				err = fmt.Errorf("in the batch that begins with line %d: %w", one.line, err)
+			}
 			t.err = err
 			stop(err)
 		}
@@ -198,28 +201,22 @@ func (in *pubInput) rest(endpoint string, g *cli.Progress) string {
 	return fmt.Sprintf("%s %s | %s%s", linesLeft(g), file, pub, in.flags)
 }
 
-// sameFlags returns the flags that the command to continue needs. It omits flags from the
+// sameFlags returns the flags that the command to continue needs: all but some. It omits flags from the
 // environment, because their variables still exist then.
-func sameFlags(cmd *cobra.Command, headers []string) string {
+func sameFlags(cmd *cobra.Command, but ...string) string {
 	var b strings.Builder
 	cmd.Flags().Visit(func(f *pflag.Flag) {
-		if _, there := f.Annotations[cli.FromVariable]; there {
+		if _, there := f.Annotations[cli.FromVariable]; there || f.Name == "output" || slices.Contains(but, f.Name) {
 			return
 		}
-		switch f.Name {
-		case "connect", "context", "timeout", "ttl", "at", "delay", "key", "subject", "endpoint":
-			fmt.Fprintf(&b, " --%s %s", f.Name, cli.ShellQuote(f.Value.String()))
-		case "must-be-wanted":
-			b.WriteString(" --must-be-wanted=" + f.Value.String())
-		case "field":
-			fields, _ := cmd.Flags().GetStringArray("field") // it has that type
-			for _, field := range fields {
-				b.WriteString(" --field " + cli.ShellQuote(field))
-			}
-		case "header":
-			for _, h := range headers {
-				b.WriteString(" --header " + cli.ShellQuote(h))
-			}
+		values, separator := []string{f.Value.String()}, " "
+		if list, ok := f.Value.(pflag.SliceValue); ok {
+			values = list.GetSlice()
+		} else if f.NoOptDefVal != "" { // a switch would take its value for an argument
+			separator = "="
+		}
+		for _, value := range values {
+			fmt.Fprintf(&b, " --%s%s%s", f.Name, separator, cli.ShellQuote(value))
 		}
 	})
 	return b.String()

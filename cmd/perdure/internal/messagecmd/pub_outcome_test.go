@@ -6,6 +6,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/spf13/cobra"
+
 	"github.com/perdure/perdure/client"
 	"github.com/perdure/perdure/cmd/perdure/internal/cli"
 )
@@ -45,5 +47,17 @@ func TestTally(t *testing.T) {
 	bodies.bodies[3], bodies.bodies = "it's", bodies.bodies[:4]
 	if got, want := bodies.progress("an endpoint", tl).Continue, `perdure pub 'an endpoint' 'it'\''s'`; got != want {
 		t.Errorf("says %s, want %s", got, want)
+	}
+}
+
+func TestCommandToContinueKeepsTheLogin(t *testing.T) {
+	cmd := &cobra.Command{}
+	cli.ConnectionFlags(cmd)
+	cmd.Flags().String("jsonl", "", "")
+	if err := cmd.ParseFlags([]string{"--user", "ada", "--password-file", "my secret", "--jsonl", "in"}); err != nil {
+		t.Fatal(err)
+	}
+	if got, want := sameFlags(cmd, "jsonl"), " --password-file 'my secret' --user ada"; got != want {
+		t.Errorf("the flags are %q, want %q", got, want)
 	}
 }
