@@ -840,6 +840,51 @@ class Hosts(Base):
         go.set()
         self.assertEqual(sum(len(f.result().ids) for f in futures), 160)
 
+    def passes(self, stuck: Callable[[int], object], count: int, *others: Callable[[], object]) -> None:
+        """Makes calls that the server holds until each has a place or waits for one. Then the others must end."""
+        go, held, usual = self.gate(), [], self.server.usual
+        self.server.answer = lambda call: (held.append(call), go.wait(), refusal("SUSPENDED"))[2]
+        futures = [self.beside(stuck, i) for i in range(count)]
+
+        def waiting() -> int:
+            places = [p for local in self.client._transport._locals.values() for p in local.places.values()]
+            return sum(len(queue) for p in places for queue in list(p._queues.values()))
+
+        until(lambda: len(held) + waiting() == count)
+        self.assertLess(len(held), count)
+        more = {"ids": ["1"], "duplicate": False, "version": "1"}
+        self.server.answer = lambda call: (200, more | usual(call)[1])
+        for other in others:
+            self.beside(other).result(PATIENCE)
+        self.server.answer = lambda _: refusal("SUSPENDED")
+        go.set()
+        self.assertEqual({future.exception(PATIENCE).reason for future in futures}, {"SUSPENDED"})
+
+    def test_stuck_stores_delay_no_other(self) -> None:
+        c = self.client
+        others = (lambda: c.publish("e", "a"), lambda: c.publish_to("a.b", "a"), lambda: c.map("s0", "m").put("k", "v"))
+        self.passes(lambda i: c.publish(f"s{i % 20}", "a", "b"), 260, *others)
+
+    def test_stuck_subjects_delay_no_other(self) -> None:
+        c = self.client
+        others = (lambda: c.publish_to("orders.us.1", "a"), lambda: c.publish("e", "a"))
+        self.passes(lambda i: c.publish_to(f"orders.eu.{i}", "a", "b"), 130, *others)
+
+    def test_stuck_map_delays_no_other(self) -> None:
+        self.passes(lambda i: self.client.map("s", "m").get(f"{i}"), 70, lambda: self.client.map("e", "m").put("k", ""))
+
+    def test_stuck_transactions_delay_no_other(self) -> None:
+        self.server.add("a")
+        stuck, transact = self.client.durable("s", "d").receive(), self.client.transact
+        self.passes(lambda _: transact(publish={"e": "a"}, ack=stuck), 70, lambda: transact(publish={"e": "a"}))
+
+    def test_stuck_settlements_delay_no_other(self) -> None:
+        stuck = self.client.durable("s", "d")
+        self.passes(lambda _: stuck.settle("ack", ["r"]), 30, lambda: self.work.settle("ack", ["r"]))
+
+    def test_stuck_requests_delay_no_receive(self) -> None:
+        self.passes(lambda _: self.client.request("e", "a"), 260, self.work.receive)
+
 
 class Values(Base):
     def test_message_that_is_passed_on_stays_as_it_was(self) -> None:

@@ -1,7 +1,8 @@
-import { type CreatedJson, type CreateOptions, type Delivery, describe, Durable, noteTransaction, printWarnings, receiptOf } from "./durable.js";
+import { type CreatedJson, type CreateOptions, type Delivery, describe, Durable, endpointOf, noteTransaction, printWarnings, receiptOf } from "./durable.js";
 import { KeyValueMap } from "./map.js";
 import { duration, encode, type MessageJson, Received, type Sendable, withJson } from "./message.js";
 import { path, route } from "./paths.js";
+import { unnamed } from "./places.js";
 import { type Published, type PublishedJson, Publisher, type PublishOptions } from "./publish.js";
 import { type Bounded, checkOptions, type ClientOptions, Transport } from "./transport.js";
 
@@ -92,8 +93,9 @@ export class Client {
       expect_last: some(Object.entries(expectLast).map(([endpoint, id]) => ({ endpoint, id: id.toString() }))),
       must_be_wanted: transaction.mustBeWanted ? true : undefined,
     };
-    const call = { method: "POST", path: "/v1/transactions", body, expects: "ids", signal, timeout };
     const deliveries = ack.filter((delivery) => typeof delivery !== "string");
+    const endpoints = new Set([...Object.keys(publish), ...Object.keys(expectLast), ...deliveries.map(endpointOf)]);
+    const call = { method: "POST", path: "/v1/transactions", target: unnamed("transactions", [...endpoints].sort()), body, expects: "ids", signal, timeout };
     const committed = this.#transport.change<PublishedJson>(call, idempotencyKey).then((answer) => {
       for (const delivery of deliveries) delivery.settled = true;
       return answer;

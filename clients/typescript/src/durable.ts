@@ -101,6 +101,7 @@ function judge(call: Call, results: string[]): string[] {
 
 /** Only a delivery of consume has notes. A WeakMap would do, but it costs the garbage collector much more than a field. */
 let notesOf: (delivery: Delivery) => Notes | undefined;
+let durableOf: (delivery: Delivery) => Durable | undefined;
 let follow: (delivery: Delivery, notes: Notes) => void;
 
 /** Notes that the program begins to settle a message. If that fails, consume repeats it, and does not acknowledge instead. */
@@ -119,6 +120,10 @@ function noteExtension(delivery: Delivery, until: number): void {
 export function noteTransaction(delivery: Delivery, transaction: Promise<unknown>): void {
   const notes = notesOf(delivery);
   if (notes) notes.transaction = transaction.catch(() => undefined);
+}
+
+export function endpointOf(delivery: Delivery): string {
+  return durableOf(delivery)?.endpoint ?? "";
 }
 
 /** A message under a lease. Settle it before the lease ends, or the durable delivers it again. */
@@ -140,6 +145,7 @@ export class Delivery extends Received {
 
   static {
     notesOf = (delivery) => (#notes in delivery ? delivery.#notes : undefined); // JavaScript may give a copy
+    durableOf = (delivery) => (#durable in delivery ? delivery.#durable : undefined);
     follow = (delivery, notes) => (delivery.#notes = notes);
   }
 

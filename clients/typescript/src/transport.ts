@@ -5,7 +5,7 @@ import { type ErrorJson, foreignStatus, fromJson, markForeign, NotDoneError, Out
 import { instance, onNode, programName } from "./host.js";
 import { duration, isPlain, toBase64 } from "./message.js";
 import { plainForm } from "./paths.js";
-import { Places } from "./places.js";
+import { Places, type Target, targetOf } from "./places.js";
 import { type Follower, promotionHeader, Sites } from "./sites.js";
 
 /** A store remembers an idempotency key for 10 minutes. An attempt takes a third of the timeout, so the last one ends in time. */
@@ -58,6 +58,8 @@ export interface Call extends Bounded {
   expects?: string;
   /** Settling has places of its own, so that it never waits behind publishes. A receive or a watch that waits needs none. */
   places?: "settling" | "requests" | "none";
+  /** Is needed if the path does not tell it. */
+  target?: Target;
   query?: Record<string, string | undefined>;
   headers?: Record<string, string>;
   /** What a repeat does after a lost answer: it only reads, or may make the change twice. By default it is safe. */
@@ -198,7 +200,7 @@ export class Transport {
   readonly timeout: number;
   readonly #sites: Sites;
   readonly #identity: string | undefined;
-  readonly #places = { calls: new Places(128), settling: new Places(64), requests: new Places(512) };
+  readonly #places = { calls: new Places(256, 32), settling: new Places(64, 8), requests: new Places(384, 16) };
   #current = 0; // the server to ask first
 
   constructor(addresses: string | readonly string[], options: ClientOptions) {
@@ -228,7 +230,8 @@ export class Transport {
     if (call.timeout !== undefined) checkTimeout(call.timeout);
     call.began ??= performance.now();
     const places = call.places === "none" ? undefined : this.#places[call.places ?? "calls"];
-    if (places && !places.tryTake(call.path)) call.began = await this.#queue(call, call.began, places);
+    const target = call.target ?? targetOf(call.path);
+    if (places && !places.tryTake(target)) call.began = await this.#queue(call, call.began, places, target);
     try {
       const answer = await this.#retry(call, async (response, limit) => {
         const json = JSON.parse(await response.text()) as T;
@@ -239,12 +242,12 @@ export class Transport {
       if (places) places.moved = performance.now();
       return answer;
     } finally {
-      places?.give(call.path);
+      places?.give(target);
     }
   }
 
   /** Waits for a place, and returns from when the time of the call counts. The client's timeout does not run out in a queue that moves. */
-  async #queue(call: Call, began: number, places: Places): Promise<number> {
+  async #queue(call: Call, began: number, places: Places, target: Target): Promise<number> {
     const limit = new Limit(call.signal);
     const start = () => (call.timeout === undefined ? Math.max(began, places.moved) : began);
     let timer: ReturnType<typeof setTimeout> | undefined;
@@ -254,7 +257,7 @@ export class Transport {
       else limit.abort();
     };
     check();
-    const taken = await places.take(call.path, limit.signal);
+    const taken = await places.take(target, limit.signal);
     clearTimeout(timer);
     limit.end();
     if (taken) return start();

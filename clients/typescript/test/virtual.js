@@ -312,6 +312,28 @@ modelled("a stuck store delays neither settling nor other stores", async ({ serv
   same(new Set(await first), new Set(["OUTCOME_UNKNOWN", "TIMEOUT"]));
 });
 
+for (const [name, stuck] of Object.entries({
+  "publishes to many stores": (client, n) => client.publish(`stuck${Math.floor(n / 70)}`, "a"),
+  "publishes to many subjects": (client, n) => client.publishTo(`orders.stuck.${n}`, "a"),
+  "reads of many keys": (client, n) => client.map("stuck", "m").get(n),
+  transactions: (client, _, d) => client.transact({ publish: { jobs: "a" }, ack: [d] }),
+  "settlements of many stores": (client, n, d) => client.durable(`stuck${n % 10}`, "work").settle("ack", [d]),
+})) {
+  modelled(`stuck ${name} delay no other store`, async ({ server, connect }) => {
+    const client = connect({ join: false });
+    server.add("a");
+    const [d] = await client.durable("stuck", "work").receive();
+    server.transactions = ({ body }) => (body.ack ? forever() : answer(200, { ids: ["1"] }));
+    server.k = () => answer(200, { version: "1" });
+    server.fault = (request, serve) => (request.path.includes("stuck") ? forever() : serve());
+    void outcomes(numbers(1000).map((n) => stuck(client, n, d)));
+    await sleep(10);
+    await Promise.all([client.publish("jobs", "b"), client.publishTo("orders.us.1", "b"), client.transact({ publish: { jobs: "b" } })]);
+    await Promise.all([client.map("jobs", "m").put("k", "v"), client.durable("jobs", "work").settle("ack", [d])]);
+    ok(now() < 100 && server.mostInFlight <= 256);
+  });
+}
+
 modelled("a call that leaves the queue is not done, and frees its place", async ({ server, connect, stop }) => {
   const client = connect({ join: false });
   server.fault = async (_, serve) => (await sleep(1000), serve());

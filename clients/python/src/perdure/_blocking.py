@@ -39,7 +39,7 @@ class Delivery(Leased):
 
     def __init__(self, durable: AsyncDurable, json: Json, lease: float) -> None:
         loss = _Loss()
-        super().__init__(json, lease, loss)
+        super().__init__(durable.endpoint, json, lease, loss)
         self.lost: threading.Event = loss  # consume sets it while the lease may be lost, and at the time limit
         self._durable = durable
 

@@ -14,6 +14,7 @@ from ._lease import Leased, receipt_of, settling
 from ._map import AsyncMap
 from ._message import Publishable, Received, Sendable, duration, encode, given
 from ._paths import path, route
+from ._places import unnamed
 from ._publish import Published, publish
 from ._transport import Request, Transport
 
@@ -110,6 +111,8 @@ class Calls:
             must_be_wanted=must_be_wanted or None,
         )
         request = Request("POST", "/v1/transactions", body, timeout=timeout, needs="ids")
+        endpoints = {*batches, *(expect_last or ()), *(d._endpoint for d in acked if isinstance(d, Leased))}
+        request.target = unnamed("transactions", sorted(endpoints))
         with settling(acked):
             answer = await self._transport.change(request, idempotency_key)
             for delivery in acked:

@@ -42,7 +42,7 @@ class AsyncDelivery(Leased):
 
     def __init__(self, durable: "AsyncDurable", json: Json, lease: float) -> None:
         loss = _Loss()
-        super().__init__(json, lease, loss)
+        super().__init__(durable.endpoint, json, lease, loss)
         self.lost: asyncio.Event = loss
         self._durable = durable
 

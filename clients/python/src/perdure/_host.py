@@ -100,14 +100,6 @@ class Bell(Protocol):
     async def wait(self, timeout: float | None = None) -> bool: ...
 
 
-class Slots(Protocol):
-    """A semaphore."""
-
-    async def take(self, timeout: float) -> bool: ...
-
-    def give(self) -> None: ...
-
-
 class Task(Protocol):
     async def join(self) -> None: ...
 
@@ -116,8 +108,6 @@ class Task(Protocol):
 
 class Host(Protocol):
     def bell(self) -> Bell: ...
-
-    def slots(self, count: int) -> Slots: ...
 
     async def sleep(self, seconds: float) -> None: ...
 

@@ -28,7 +28,7 @@ class Loss(Protocol):
 
 
 class Leased(Received):
-    def __init__(self, json: Json, lease: float, loss: Loss) -> None:
+    def __init__(self, endpoint: str, json: Json, lease: float, loss: Loss) -> None:
         super().__init__(json)
         self.id = int(json["id"])
         self.stamp = datetime.fromisoformat(json["stamp"])
@@ -38,7 +38,7 @@ class Leased(Received):
         self.is_request: bool = json.get("request", False)  # its sender waits for a reply
         self.lease = lease
         self.settled = False
-        self._loss = loss
+        self._endpoint, self._loss = endpoint, loss
         self._given_back = False  # by a nack or a release, so it comes again
         self._settling = False  # the program waits for the answer to its settlement
         self._intent: Verdict | None = None  # how the program has last tried to settle the message

@@ -52,22 +52,6 @@ class Bell:
             self._waiter.set_result(None)
 
 
-class Slots:
-    def __init__(self, count: int) -> None:
-        self._free = asyncio.Semaphore(count)
-
-    async def take(self, timeout: float) -> bool:
-        if not self._free.locked():
-            return await self._free.acquire()
-        with suppress(TimeoutError):
-            async with asyncio.timeout(timeout):
-                return await self._free.acquire()
-        return False
-
-    def give(self) -> None:
-        self._free.release()
-
-
 class Task:
     def __init__(self, task: asyncio.Task[None]) -> None:
         self._task = task
@@ -175,9 +159,6 @@ class Tasks:
 
     def bell(self) -> Bell:
         return Bell(self._loop)
-
-    def slots(self, count: int) -> Slots:
-        return Slots(count)
 
     async def sleep(self, seconds: float) -> None:
         await asyncio.sleep(seconds)

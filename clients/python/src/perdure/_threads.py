@@ -32,17 +32,6 @@ class Bell:
         return self._silent.acquire(timeout=-1 if timeout is None else timeout)
 
 
-class Slots:
-    def __init__(self, count: int) -> None:
-        self._free = threading.Semaphore(count)
-
-    async def take(self, timeout: float) -> bool:
-        return self._free.acquire(timeout=timeout)
-
-    def give(self) -> None:
-        self._free.release()
-
-
 class Task:
     def __init__(self, name: str, job: Callable[[], Job[None]]) -> None:
         self._thread = threading.Thread(target=lambda: run(job()), name=name)
@@ -144,9 +133,6 @@ class Threads:
 
     def bell(self) -> Bell:
         return Bell()
-
-    def slots(self, count: int) -> Slots:
-        return Slots(count)
 
     async def sleep(self, seconds: float) -> None:
         time.sleep(seconds)

@@ -19,14 +19,15 @@ from ._host import Answer, Attempt, Host, Server, basic, is_loopback
 from ._join import MIN_TIMEOUT, Joiner, WithdrawnError
 from ._message import Json, dumps, duration
 from ._paths import plain_form
+from ._places import Places, Target, target_of
 from ._sites import HEADER, SURVEY_EVERY, Sites
 from ._threads import Dialer
 
 # A store remembers an idempotency key for 600 s, so the last attempt ends in time.
 MAX_TIMEOUT = 300.0
 MIN_ATTEMPT = 1.25  # a server retries for at least 1 s, and must give up first
-# Bounds on the requests in flight, and so on the open files. No burst of publishes delays a settlement.
-SLOTS = {"work": 64, "settle": 16, "wait": 256}
+# The size and the step of each kind of places. No burst of publishes delays a settlement or a receive.
+PLACES = {"work": (256, 32), "settle": (64, 8), "wait": (384, 16)}
 
 Login: TypeAlias = tuple[str, str] | str | Callable[[], str | Awaitable[str]] | None
 NewHost: TypeAlias = Callable[[Sequence[Server], Callable[[], ssl.SSLContext], Sites], Host]
@@ -54,6 +55,7 @@ class Request:
     wait: float = 0  # how long the server may hold the request on purpose
     timeout: float | None = None  # instead of the client's
     slot: Literal["work", "settle", "wait"] = "work"
+    target: Target | None = None  # if the path does not tell it
     needs: str | None = None  # a member that each answer of Perdure has
     stream: bool = False
     give_up: Callable[[Error], bool] = lambda _: False  # ends the retries
@@ -86,7 +88,7 @@ class Local:
         dialers = [Dialer(server, tls) for server in servers]
         self.sites = Sites(len(servers), lambda server, patience: dialers[server].head(patience))
         self.host = new_host(servers, tls, self.sites)
-        self.slots = {name: self.host.slots(count) for name, count in SLOTS.items()}
+        self.places = {name: Places(self.host, size, step) for name, (size, step) in PLACES.items()}
         self.joiner = Joiner(self.host)
         self.alone_until = -math.inf  # no publishes join before
 
@@ -195,9 +197,10 @@ class Transport:
             # The steady clock stands while the machine sleeps, and the wall clock can be set back.
             return timeout - max(time.monotonic() - steady, time.time() - wall)
 
-        shortest, slots, failures = shortest_attempt(timeout), local.slots[request.slot], 0
+        shortest, failures = shortest_attempt(timeout), 0
+        places, target = local.places[request.slot], request.target or target_of(request.path)
         error: Error = NotDoneError("OVERLOADED", "the client has too many requests in flight; make fewer calls", True)
-        while await slots.take(max(left() - shortest, 0)):
+        while await places.take(target, max(left() - shortest, 0)):
             server = local.sites.choose(self._current)
             try:
                 if request.withdrawn():
@@ -207,7 +210,7 @@ class Transport:
             except Error as e:
                 error = e
             finally:
-                slots.give()
+                places.give(target)
             if error.reason == "UNSUPPORTED" and (plain := plain_form(request.path)):
                 request.path = plain
                 continue
