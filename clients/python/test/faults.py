@@ -13,6 +13,7 @@ import time
 import unittest
 import uuid
 import warnings
+from base64 import b64decode
 from collections.abc import Callable, Iterator
 from concurrent.futures import Future, ThreadPoolExecutor
 from contextlib import closing, contextmanager
@@ -908,6 +909,16 @@ class Values(Base):
         first, repeat, chosen = (call.body["messages"][0]["ttl"] for call in self.server.of("messages"))
         self.assertIn(int(first.removesuffix("ms")) // 1000, range(3600, 5401))
         self.assertEqual((repeat, chosen), (first, "2h30m0s"))
+
+    def test_long_text_with_many_escapes_goes_as_base64(self) -> None:
+        lines, plain, short = "1\n" * 300_000, "a line\n" * 90_000, "\0" * 1000
+        self.client.publish("e", lines, Message(lines), plain, "\n")
+        self.client.publish("e", *[short] * 1000)
+        first, second = (call.body["messages"] for call in self.server.calls)
+        self.assertEqual(
+            [list(m) for m in (*first, second[0])], [["body_base64"]] * 2 + [["body"]] * 2 + [["body_base64"]]
+        )
+        self.assertEqual(b64decode(first[0]["body_base64"]), lines.encode())
 
     def test_dict_is_json(self) -> None:
         self.client.publish("e", {"n": 1}, Message({"n": 2}, key="k"))

@@ -86,7 +86,8 @@ export class Client {
     checkOptions(transaction, "publish", "ack", "expectLast", "mustBeWanted", "idempotencyKey", "signal", "timeout");
     const { publish = {}, ack = [], expectLast = {}, idempotencyKey, signal, timeout } = transaction;
     const some = <T>(list: T[]) => (list.length > 0 ? list : undefined);
-    const batches = Object.entries(publish).map(([endpoint, messages]) => ({ endpoint, messages: [messages].flat().map((m) => encode(m, idempotencyKey)) }));
+    const count = Object.values(publish).flat().length;
+    const batches = Object.entries(publish).map(([endpoint, all]) => ({ endpoint, messages: [all].flat().map((m) => encode(m, idempotencyKey, count)) }));
     const body = {
       publish: some(batches.filter((batch) => batch.messages.length > 0)),
       ack: some(ack.map(receiptOf)),

@@ -189,12 +189,28 @@ export function isPlain(value: unknown): boolean {
 }
 
 /** Returns the JSON of a message. Base64 needs no escapes, and JSON.stringify would look at each of its characters. */
-export function encodeJson(message: Sendable, idempotencyKey?: string): string {
-  return message instanceof Uint8Array ? `{"body_base64":"${toBase64(message)}"}` : JSON.stringify(encode(message, idempotencyKey));
+export function encodeJson(message: Sendable, idempotencyKey?: string, count?: number): string {
+  return message instanceof Uint8Array ? `{"body_base64":"${toBase64(message)}"}` : JSON.stringify(encode(message, idempotencyKey, count));
 }
 
-export function encode(message: Sendable, idempotencyKey?: string): Encoded {
-  if (typeof message === "string") return { body: message };
+/** Characters of a request's bodies. With escapes, fewer stay below the 4 MiB of any request. */
+const longText = 512 << 10;
+
+/** Returns the bytes of a text if escapes make it longer than Base64. A server allows only that length. */
+function shorter(text: string): string | Uint8Array {
+  let growth = 0;
+  for (let i = 0; i < text.length; i++) {
+    const code = text.charCodeAt(i);
+    if (code < 0x20) growth += code >= 8 && code <= 13 && code !== 11 ? 1 : 5;
+    else if (code === 0x22 || code === 0x5c) growth++;
+  }
+  // The encoder would replace half of a surrogate pair, which the server refuses in a text.
+  return growth * 3 > text.length && !/\p{Surrogate}/u.test(text) ? encoder.encode(text) : text;
+}
+
+/** Encodes one of `count` messages of a request. */
+export function encode(message: Sendable, idempotencyKey?: string, count = 1): Encoded {
+  if (typeof message === "string") return message.length * count > longText ? encode({ body: message }, idempotencyKey, count) : { body: message };
   if (message instanceof Uint8Array) return { body_base64: toBase64(message) };
   const m: Message = message;
   // Otherwise publish("orders", order) would store an empty message.
@@ -211,6 +227,7 @@ export function encode(message: Sendable, idempotencyKey?: string): Encoded {
     if (body !== undefined || text === undefined) throw new TypeError("give a message either a body, or as json a value that JSON can hold");
     body = text;
   }
+  if (typeof body === "string" && body.length * count > longText) body = shorter(body);
   const encoded = {
     body: typeof body === "string" ? body : undefined,
     body_base64: typeof body === "object" ? toBase64(body) : undefined,

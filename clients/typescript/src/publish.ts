@@ -67,7 +67,7 @@ export class Publisher {
   publish(path: string, messages: Sendable | readonly Sendable[], options: PublishOptions): Promise<Published> {
     const chosenKey = (options.idempotencyKey as string | number | null | undefined)?.toString(); // JavaScript may give others
     const batch = Array.isArray(messages) ? (messages as Sendable[]) : undefined;
-    const list = batch ? batch.map((m) => encodeJson(m, chosenKey)).join(",") : encodeJson(messages as Sendable, chosenKey);
+    const list = batch ? batch.map((m) => encodeJson(m, chosenKey, batch.length)).join(",") : encodeJson(messages as Sendable, chosenKey);
     const members = `"messages":[${list}]${optionsJson(options)}`;
     const { signal, timeout } = options;
     if (batch?.length === 0 || !this.#joins(options)) return this.#alone({ path, body: `{${members}}`, timeout, signal }, chosenKey);

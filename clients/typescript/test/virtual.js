@@ -279,6 +279,14 @@ modelled("the limit of a proxy is named", async ({ server, client }) => {
   await rejects(client.publish("jobs", "a"), { name: "NotDoneError", reason: "MESSAGE_TOO_LARGE" });
 });
 
+modelled("a long text with many escapes goes as Base64", async ({ server, client }) => {
+  const lines = "1\n".repeat(300_000);
+  await client.publish("jobs", [lines, { body: lines }, "a line\n".repeat(90_000), "\n", `${lines}\ud800`]);
+  await client.publish("jobs", Array(1000).fill("\0".repeat(1000)));
+  same(server.messages.slice(0, 6).map((m) => "body_base64" in m), [true, true, false, false, false, true]);
+  ok(Buffer.from(server.messages[0].body_base64, "base64").toString() === lines);
+});
+
 // Hosts
 
 modelled("a burst uses few connections, and outlasts the timeout while it moves", async ({ server, connect }) => {

@@ -103,9 +103,10 @@ class Calls:
     ) -> Transacted:
         batches = {e: [m] if isinstance(m, Sendable | dict) else m for e, m in (publish or {}).items()}
         acked, keyed = list(ack), idempotency_key is not None
+        count = sum(map(len, batches.values()))
+        encoded = {e: [encode(m, keyed, count) for m in ms] for e, ms in batches.items() if ms}
         body = given(
-            publish=[{"endpoint": e, "messages": [encode(m, keyed) for m in ms]} for e, ms in batches.items() if ms]
-            or None,
+            publish=[{"endpoint": e, "messages": ms} for e, ms in encoded.items()] or None,
             ack=[receipt_of(d) for d in acked] or None,
             expect_last=[{"endpoint": e, "id": str(last)} for e, last in (expect_last or {}).items()] or None,
             must_be_wanted=must_be_wanted or None,

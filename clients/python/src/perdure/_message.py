@@ -17,7 +17,9 @@ Json: TypeAlias = dict[str, Any]
 
 UNITS = {"h": 3600, "m": 60, "s": 1, "ms": 1e-3, "µs": 1e-6, "ns": 1e-9}  # of a duration in an answer
 PACKED = "_perdure-packed"  # the header of a dead letter whose body is the whole message
+LONG_TEXT = 512 << 10  # characters of a request's bodies; with escapes, fewer stay below the 4 MiB of any request
 
+_NOT_ESCAPED = bytes(byte for byte in range(0x20, 0x100) if byte not in b'"\\')
 _encoder = jsonlib.JSONEncoder(separators=(",", ":"), ensure_ascii=False, allow_nan=False)
 
 
@@ -110,9 +112,17 @@ def _warn_of_local_time() -> None:
     log.warning("a datetime without tzinfo counts as local time; use datetime.now(UTC), and not utcnow()")
 
 
-def encode(message: Publishable, keyed: bool = False) -> Json:
-    """Returns the JSON of a message. keyed says that the program has chosen an idempotency key."""
-    if type(message) is str:
+def _shorter(text: str) -> str | bytes:
+    """Returns the bytes of a text if escapes make it longer than Base64. A server allows only that length."""
+    data = text.encode()
+    escaped = data.translate(None, _NOT_ESCAPED)
+    growth = len(escaped) + 4 * len(escaped.translate(None, b'"\\\b\f\n\r\t'))
+    return data if growth * 3 > len(data) else text
+
+
+def encode(message: Publishable, keyed: bool = False, count: int = 1) -> Json:
+    """Returns the JSON of one of count messages. keyed says that the program has chosen an idempotency key."""
+    if type(message) is str and len(message) * count <= LONG_TEXT:
         return {"body": message}
     if type(message) is bytes:
         return {"body_base64": b64encode(message).decode()}
@@ -123,9 +133,10 @@ def encode(message: Publishable, keyed: bool = False) -> Json:
         raise TypeError(f"a body is str, bytes or dict, not {type(m.body).__name__}; put * before a batch")
     if not isinstance(m.key, str | None):
         raise TypeError(f"key is a str, not {type(m.key).__name__}")
+    body = _shorter(m.body) if isinstance(m.body, str) and len(m.body) * count > LONG_TEXT else m.body
     return given(
-        body=m.body if isinstance(m.body, str) else None,
-        body_base64=None if isinstance(m.body, str) else b64encode(m.body).decode(),
+        body=body if isinstance(body, str) else None,
+        body_base64=None if isinstance(body, str) else b64encode(body).decode(),
         key=m.key,
         fields=_encode_field("fields", m.fields) if m.fields else None,
         headers=dict(m.headers) if m.headers else None,
@@ -134,13 +145,13 @@ def encode(message: Publishable, keyed: bool = False) -> Json:
     )
 
 
-def encode_text(message: Publishable, keyed: bool) -> bytes:
+def encode_text(message: Publishable, keyed: bool, count: int) -> bytes:
     """Is encode, but returns the text. It spares a bare body the encoder, which costs much for each call."""
     if type(message) is bytes:
         return b'{"body_base64":"%s"}' % b64encode(message)
-    if type(message) is str:
+    if type(message) is str and len(message) * count <= LONG_TEXT:
         return b'{"body":%s}' % dumps(message)
-    return dumps(encode(message, keyed))
+    return dumps(encode(message, keyed, count))
 
 
 def _encode_again(m: Received, keyed: bool) -> Json:

@@ -28,7 +28,7 @@ async def publish(
     chosen: str | None,
     timeout: float | None,
 ) -> Published:
-    listed = b",".join([encode_text(message, chosen is not None) for message in messages])
+    listed = b",".join([encode_text(message, chosen is not None, len(messages)) for message in messages])
     members = b'"messages":[%s]%s' % (listed, b"," + dumps(options)[1:-1] if options else b"")
     timeout, began = transport.limit(timeout), time.monotonic()
     key, local = transport.new_key() if chosen is None else check_key(chosen), transport.local()
