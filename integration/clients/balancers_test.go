@@ -7,6 +7,7 @@ import (
 	"bytes"
 	"context"
 	"encoding/base64"
+	"encoding/json"
 	"fmt"
 	"io"
 	"net"
@@ -160,6 +161,13 @@ func TestBalancerWithoutServers(t *testing.T) {
 		wantRetry(t, url)
 		wantAnswer(t, send(t, "GET", url+"/v1/endpoints/jobs/messages", nil), http.StatusServiceUnavailable, "no server answers")
 		wantAnswer(t, send(t, "POST", url+"/v1/endpoints/jobs/messages", nil, "Accept", "text/event-stream"), http.StatusServiceUnavailable, "")
+		answer := send(t, "POST", url+"/v1/endpoints/jobs/messages", []byte("{}"))
+		kind := answer.Header.Get("Content-Type")
+		var body struct{ Error map[string]any }
+		must(t, json.NewDecoder(answer.Body).Decode(&body))
+		if f := body.Error; f["reason"] != "UNAVAILABLE" || f["outcome"] != "not_done" || f["retryable"] != true || kind != "application/json" {
+			t.Errorf("the error is %+v, with the type %s", f, kind)
+		}
 	})
 }
 
