@@ -49,7 +49,13 @@ func (c *caller) enter(ctx context.Context) (*requests, error) {
 	}
 	c.rule = m.rule
 	if m.rule != nil {
-		return in, in.held.Admit(func() error { return c.admit(ctx) })
+		return in, in.held.Admit(func() error {
+			err := c.admit(ctx)
+			if err == nil {
+				in.held.SetUser(c.principal().Name)
+			}
+			return err
+		})
 	}
 	if !in.held.Public() {
 		return nil, fault.Newf(perdurepb.Reason_REASON_OVERLOADED, "the connection has too many health calls at a time; end some")

@@ -18,6 +18,9 @@ import (
 // them.
 const maxKeptFiles = 4096
 
+// mostNewcomers bounds the connections without a user for which the users of the same address make room.
+const mostNewcomers = 64
+
 // MostConnections returns how many client and operator connections this process accepts.
 func MostConnections() (clients, operators int) {
 	files, known := OpenFiles()
@@ -37,7 +40,7 @@ func connectionsFor(files uint64) (clients, operators int) {
 // Bounded accepts a limited number of connections, and closes further ones at
 // once: a server that runs out of file descriptors cannot write its log. Only if another
 // address has more connections, one of those makes room instead, so that one machine cannot
-// take all places for long. The listener also tracks
+// take all places for long. The users of one address share its places likewise. The listener also tracks
 // the connections that are still in their handshake, because gRPC waits for those when
 // it stops.
 type Bounded struct {
@@ -52,13 +55,34 @@ type Bounded struct {
 		stopping bool
 		greeting map[*boundedConn]struct{}            // in their handshake
 		from     map[string]map[*boundedConn]struct{} // all, by the address of the client without its port
+		of       map[owner]map[*boundedConn]struct{}  // all, by their owner
 	}
+}
+
+// owner is a user at an address. The user is "" before a login, and in an open realm.
+type owner struct{ host, user string }
+
+func addTo[K comparable](sets map[K]map[*boundedConn]struct{}, key K, c *boundedConn) {
+	if sets[key] == nil {
+		sets[key] = map[*boundedConn]struct{}{}
+	}
+	sets[key][c] = struct{}{}
+}
+
+// removeFrom reports whether c was in the set.
+func removeFrom[K comparable](sets map[K]map[*boundedConn]struct{}, key K, c *boundedConn) bool {
+	_, found := sets[key][c]
+	if delete(sets[key], c); len(sets[key]) == 0 {
+		delete(sets, key)
+	}
+	return found
 }
 
 // NewBounded returns a listener that keeps at most so many connections of l.
 func NewBounded(l net.Listener, most int, logger *slog.Logger) *Bounded {
 	c := &Bounded{Listener: l, most: most, logger: logger}
 	c.mu.greeting, c.mu.from = map[*boundedConn]struct{}{}, map[string]map[*boundedConn]struct{}{}
+	c.mu.of = map[owner]map[*boundedConn]struct{}{}
 	return c
 }
 
@@ -101,7 +125,7 @@ func (l *Bounded) admit(conn net.Conn) (c, instead *boundedConn) {
 	if l.mu.stopping {
 		return nil, nil
 	}
-	c = &boundedConn{Conn: conn, listener: l, host: hostOf(conn)}
+	c = &boundedConn{Conn: conn, listener: l, owner: owner{host: hostOf(conn)}}
 	if l.mu.open >= l.most {
 		if !l.mu.full {
 			l.mu.full = true
@@ -113,23 +137,27 @@ func (l *Bounded) admit(conn net.Conn) (c, instead *boundedConn) {
 	}
 	l.mu.open++
 	l.mu.greeting[c] = struct{}{}
-	if l.mu.from[c.host] == nil {
-		l.mu.from[c.host] = map[*boundedConn]struct{}{}
-	}
-	l.mu.from[c.host][c] = struct{}{}
+	addTo(l.mu.from, c.host, c)
+	addTo(l.mu.of, c.owner, c)
 	return c, instead
 }
 
-// surplus returns a connection of the host that has most, if host will have fewer. The caller
-// has locked l.mu.
+// surplus returns a connection of the host that has most, if host will have fewer, and otherwise of host itself. It is of
+// the user who has most there. The caller has locked l.mu.
 func (l *Bounded) surplus(host string) *boundedConn {
+	giver, beyond := host, len(l.mu.from[host])+1
+	for other, conns := range l.mu.from {
+		if len(conns) > beyond {
+			giver, beyond = other, len(conns)
+		}
+	}
 	var most map[*boundedConn]struct{}
-	for _, conns := range l.mu.from {
-		if len(conns) > len(most) {
+	for o, conns := range l.mu.of {
+		if o.host == giver && len(conns) > len(most) {
 			most = conns
 		}
 	}
-	if len(l.mu.from[host])+1 >= len(most) {
+	if newcomers := len(l.mu.of[owner{host: host}]); giver == host && newcomers >= min(len(most)-1, mostNewcomers) {
 		return nil
 	}
 	for c := range most {
@@ -168,13 +196,24 @@ func (l *Bounded) Stop() {
 type boundedConn struct {
 	net.Conn
 	listener *Bounded
-	host     string
+	owner    // listener.mu guards its user
 	once     sync.Once
 	replaced bool // it is being closed to make room; guarded by listener.mu
 }
 
 // Socket implements [socket.Wrapper].
 func (c *boundedConn) Socket() (tcp *net.TCPConn, ahead []byte) { return socket.Of(c.Conn) }
+
+// SetUser says who has logged in on the connection.
+func (c *boundedConn) SetUser(user string) {
+	l := c.listener
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if user != c.user && removeFrom(l.mu.of, c.owner, c) {
+		c.user = user
+		addTo(l.mu.of, c.owner, c)
+	}
+}
 
 // SetDeadline implements [net.Conn]. gRPC sets a deadline for the handshake, and clears
 // it when the handshake is over.
@@ -204,9 +243,8 @@ func (l *Bounded) left(c *boundedConn) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	delete(l.mu.greeting, c)
-	if delete(l.mu.from[c.host], c); len(l.mu.from[c.host]) == 0 {
-		delete(l.mu.from, c.host)
-	}
+	removeFrom(l.mu.from, c.host, c)
+	removeFrom(l.mu.of, c.owner, c)
 	l.mu.open--
 	if l.mu.open <= l.most-max(1, l.most/10) {
 		l.mu.full = false

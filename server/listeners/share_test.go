@@ -48,3 +48,27 @@ func TestOneAddressCannotKeepAllPlaces(t *testing.T) {
 		t.Errorf("%d open: %d and %d", l.mu.open, len(l.mu.from["10.0.0.1"]), len(l.mu.from["10.0.0.2"]))
 	}
 }
+
+// A TCP balancer or a NAT gives all users one address.
+func TestOneUserCannotKeepAllPlacesOfAnAddress(t *testing.T) {
+	l := NewBounded(nil, 400, slog.New(slog.DiscardHandler))
+	fill := func(user string) (got int) {
+		for ; got < 400; got++ {
+			c, instead := l.admit(&from{address: "10.0.0.1"})
+			if c == nil {
+				break
+			}
+			if c.SetUser(user); instead != nil && instead.Close() == nil {
+				instead.SetUser("late") // a login may end after its connection
+			}
+		}
+		return got
+	}
+	has := func(user string) int { return len(l.mu.of[owner{"10.0.0.1", user}]) }
+	if fill("ada"); fill("bob") == 0 || has("bob") < 199 || has("ada") < 199 || has("late") > 0 {
+		t.Errorf("ada has %d connections, and bob %d", has("ada"), has("bob"))
+	}
+	if got := fill(""); got != mostNewcomers {
+		t.Errorf("a stranger has taken %d connections from users", got)
+	}
+}

@@ -10,6 +10,7 @@ import (
 // Conn is a connection of a client, after the handshake. It follows the frames of HTTP/2.
 type Conn struct {
 	net.Conn
+	raw    net.Conn // as its listener has accepted it
 	meter  *Meter
 	closed chan struct{}
 	once   sync.Once

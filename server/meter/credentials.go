@@ -33,7 +33,9 @@ func (c *Credentials) ServerHandshake(raw net.Conn) (net.Conn, credentials.AuthI
 			return nil, nil, err
 		}
 	}
-	return c.meter.join(conn), info, nil
+	joined := c.meter.join(conn)
+	joined.raw = raw
+	return joined, info, nil
 }
 
 func (m *Meter) join(conn net.Conn) *Conn {

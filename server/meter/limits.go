@@ -46,6 +46,8 @@ const (
 	bodyGrowth = 4
 	// mostHalted bounds the bodies whose rest waits for memory. Their connections may have read ahead.
 	mostHalted = 256
+	// mostSearched bounds the requests among which a full room seeks one to end.
+	mostSearched = 256
 
 	// lineCost is about what a connection of a gateway costs while it has no request.
 	lineCost = 16 << 10

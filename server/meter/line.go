@@ -1,7 +1,9 @@
 package meter
 
 import (
+	"maps"
 	"net"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -111,13 +113,21 @@ func (r *Request) holdAsStranger(n int) {
 }
 
 // admit takes a request, and its line, out of the strangers' account.
-func (l *Line) admit(r *Request) {
+func (l *Line) admit(r *Request, user string) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if r.holdAsStranger(0); !l.known.Load() {
 		l.known.Store(true)
+		tellUser(l.conn, user)
 		l.hold(0)
 		l.mu.fewer.Broadcast()
+	}
+}
+
+// tellUser tells a connection its first user, if its listener gives users a share of the connections.
+func tellUser(conn net.Conn, user string) {
+	if c, ok := conn.(interface{ SetUser(string) }); ok {
+		c.SetUser(user)
 	}
 }
 
@@ -163,16 +173,27 @@ func (l *Line) remove(r *Request) {
 	l.mu.fewer.Broadcast()
 }
 
+func (m *Meter) lines() []*Line {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return slices.Collect(maps.Keys(m.mu.lines))
+}
+
+// EndWaiting calls the function yield of all requests that have one. It is for a server that stops.
+func (m *Meter) EndWaiting(cause error) {
+	for _, l := range m.lines() {
+		l.mu.Lock()
+		for _, r := range l.mu.requests {
+			r.yield(cause)
+		}
+		l.mu.Unlock()
+	}
+}
+
 // debtors appends what has kept the server waiting for too long on all lines: what holds memory of the strangers, or of the users.
 func (m *Meter) debtors(all []debtor, strangers bool) []debtor {
-	m.mu.Lock()
-	lines := make([]*Line, 0, len(m.mu.lines))
-	for l := range m.mu.lines {
-		lines = append(lines, l)
-	}
-	m.mu.Unlock()
 	before := m.clock() - patience
-	for _, l := range lines {
+	for _, l := range m.lines() {
 		l.mu.Lock()
 		if strangers && l.mu.held > 0 && len(l.mu.requests) == 0 && l.mu.since <= before {
 			all = append(all, debtor{m.epoch.Add(l.mu.since), l.mu.held, l.conn, l.disconnect})

@@ -49,8 +49,9 @@ type Request struct {
 }
 
 // Enter gives the request a place among those of a kind, in the shares of a party. If the request has a place already, it
-// exchanges that, and keeps it if there is no other. Requests that poll, ask or watch must give a function yield, which
-// the meter calls with [ErrYielded] when it takes their place back. Errors are of type *fault.Fault.
+// exchanges that, and keeps it if there is no other. It keeps its memory, so both kinds must have one room for that.
+// Requests that poll, ask or watch must give a function yield, which the meter calls with [ErrYielded] when it takes their
+// place back. Errors are of type *fault.Fault.
 func (r *Request) Enter(ctx context.Context, k Kind, p Party, yield context.CancelCauseFunc) error {
 	if r == nil {
 		return nil
@@ -70,13 +71,12 @@ func (r *Request) Enter(ctx context.Context, k Kind, p Party, yield context.Canc
 		return places.full
 	}
 	if !r.placed.Load() {
-		r.line.admit(r)
+		r.line.admit(r, p.User)
 	}
-	held := r.held.Swap(0)
-	r.bytes.leave()
-	if r.kind, r.party = k, p; held > 0 && !r.take(context.Background(), held, false) {
+	if o := r.bytes.room; o != nil && p != r.party && !o.move(ctx, &r.bytes, p) {
 		return errNoMemory
 	}
+	r.kind, r.party = k, p
 	return r.Hold(ctx, FreeBytes) // large headers count
 }
 
@@ -86,10 +86,14 @@ func (r *Request) losePlace(stalled bool) {
 	if stalled {
 		r.end()
 	}
+	r.yield(ErrYielded)
+}
+
+func (r *Request) yield(cause error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if r.mu.yield != nil {
-		r.mu.yield(ErrYielded)
+		r.mu.yield(cause)
 	}
 }
 
@@ -347,9 +351,12 @@ func (m *Meter) Feed(p Party) *Feed {
 	return f
 }
 
+// Counts reports whether so many bytes need room. Fewer are part of the watch's window.
+func (f *Feed) Counts(bytes int64) bool { return f != nil && bytes > stride }
+
 // Hold gets room for at least so many bytes, as [Request.Hold] does.
 func (f *Feed) Hold(ctx context.Context, bytes int64) error {
-	if f == nil || bytes <= stride { // that much is part of the watch's window
+	if !f.Counts(bytes) {
 		return nil
 	}
 	return f.r.Hold(ctx, min(bytes, MostBytes/4))

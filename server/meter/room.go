@@ -35,6 +35,7 @@ type room struct {
 		spare      []*tally // for reuse, so that a request allocates none
 		stakes     []*stake // that have something, or wait
 		queue      []*stake // that wait, the oldest first
+		searches   int      // for a victim
 	}
 }
 
@@ -192,10 +193,14 @@ func (o *room) grant() {
 
 // victim returns the stake that must give its place to s, or nil. That is the one whose caller has kept the server waiting
 // longest, unless it claims less than s. A room that lends also ends a request of the party that claims most.
+// In a large room it looks at an even sample, because each refused request comes here.
 func (o *room) victim(s *stake) (victim *stake, stalled bool) {
 	var greediest *stake
 	own, most, longest := s.party.claim(0), s.party.claim(1), o.meter.clock()-patience
-	for _, other := range o.mu.stakes {
+	step := len(o.mu.stakes)/mostSearched + 1
+	o.mu.searches++
+	for i := o.mu.searches % step; i < len(o.mu.stakes); i += step {
+		other := o.mu.stakes[i]
 		claim := other.party.claim(0)
 		if other.n == 0 || claim < own {
 			continue
@@ -272,6 +277,23 @@ func (o *room) force(s *stake, p Party, n int64) {
 	o.join(s, p)
 	o.set(s, n)
 	o.grant()
+}
+
+// move lets a stake of memory count for another store of its user. It waits while that store has its share already.
+// The memory exists, so the stake never lets go of it.
+func (o *room) move(ctx context.Context, s *stake, p Party) bool {
+	probe := &stake{request: s.request, room: o}
+	defer probe.leave()
+	if s.request.held.Load() > 0 && !o.take(ctx, probe, Party{Store: p.Store}, 1, true) {
+		return false
+	}
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	n := s.n
+	o.drop(s)
+	o.join(s, p)
+	o.set(s, n)
+	return true
 }
 
 // leave gives everything back.

@@ -173,6 +173,17 @@ func TestWaitingPlacesAreOnlyLent(t *testing.T) {
 	}
 }
 
+// The search for a place to take back looks only at some of them.
+func TestALargeRoomIsSharedToo(t *testing.T) {
+	withGateway(t, func(t *testing.T, g *gateway) {
+		g.SetPlaces(Polls, 8*mostSearched)
+		g.fill(Polls, "ada", "a")
+		if got := len(g.fill(Polls, "bob", "b")); got < 4*mostSearched-1 {
+			t.Errorf("the second user got %d places", got)
+		}
+	})
+}
+
 // Nothing tells these callers apart, but the longest wait.
 func TestAStalledRequestLosesItsPlace(t *testing.T) {
 	withGateway(t, func(t *testing.T, g *gateway) {
@@ -312,4 +323,51 @@ func TestASmallRequestAllocatesNothing(t *testing.T) {
 	}); n > 0 {
 		t.Errorf("%v allocations", n)
 	}
+}
+
+// A transaction learns its store from its body. Its user's other requests wait for memory meanwhile.
+func TestARequestKeepsItsMemoryWhenItMoves(t *testing.T) {
+	withGateway(t, func(t *testing.T, g *gateway) {
+		first, second, full := g.enter(Works, "ada", "_"), g.enter(Works, "ada", "_"), g.enter(Works, "", "full")
+		first.Count(MostBytes)
+		waited := make(chan error)
+		go func() { waited <- second.Hold(t.Context(), 1<<20) }()
+		synctest.Wait()
+		if err := first.Enter(t.Context(), Works, Party{"ada", "a"}, nil); err != nil || first.Held() < MostBytes/2 {
+			t.Errorf("the request has %d bytes: %v", first.Held(), err)
+		}
+		first.leave()
+		if err := <-waited; err != nil {
+			t.Error(err)
+		}
+		full.Count(MostBytes)
+		g.enter(Works, "", "full").Count(MostBytes / 4)
+		if second.Enter(t.Context(), Works, Party{"ada", "full"}, nil) == nil {
+			t.Error("a store gets more than its share")
+		}
+	})
+}
+
+// owned is a connection whose listener gives users a share.
+type owned struct {
+	net.Conn
+	user string
+}
+
+func (o *owned) SetUser(user string) { o.user = user }
+
+func TestAConnectionLearnsItsFirstUser(t *testing.T) {
+	withGateway(t, func(t *testing.T, g *gateway) {
+		web, rpc := new(owned), new(owned)
+		g.line = g.Open(web)
+		conn, _, _ := g.Credentials(nil).ServerHandshake(rpc)
+		for _, user := range []string{"ada", "bob"} {
+			g.enter(Works, user, "a")
+			call := &Call{conn: conn.(*Conn)}
+			_ = call.Admit(func() error { call.SetUser(user); return nil })
+		}
+		if web.user != "ada" || rpc.user != "ada" {
+			t.Errorf("the users are %q and %q", web.user, rpc.user)
+		}
+	})
 }

@@ -46,6 +46,13 @@ func (c *Call) Admit(check func() error) error {
 	return err
 }
 
+// SetUser names the user of an admitted call. The first one owns the connection.
+func (c *Call) SetUser(user string) {
+	if c != nil && !c.conn.known.Load() {
+		tellUser(c.conn.raw, user)
+	}
+}
+
 // admit moves the connection to the account of the users.
 func (c *Conn) admit() {
 	c.mu.Lock()
