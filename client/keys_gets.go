@@ -32,6 +32,7 @@ type gets struct {
 // oneGet is a caller of Get.
 type oneGet struct {
 	key  string
+	omit uint64 // see OmitAbove
 	done chan struct{}
 	v    Entry
 	err  error
@@ -60,14 +61,14 @@ func (f *getting) unwanted() {
 	}
 }
 
-func (g *gets) get(ctx context.Context, key string) (Entry, error) {
+func (g *gets) get(ctx context.Context, key string, omit uint64) (Entry, error) {
 	if ctx.Err() != nil {
 		return Entry{}, context.Cause(ctx)
 	}
 	if err := checkKeys(key); err != nil { // it would spoil the request for the others
 		return Entry{}, err
 	}
-	one := &oneGet{key: key, done: make(chan struct{})}
+	one := &oneGet{key: key, omit: omit, done: make(chan struct{})}
 	g.mu.Lock()
 	g.mu.waiting = append(g.mu.waiting, one)
 	fly := g.mu.flights < maxFlights
@@ -113,7 +114,12 @@ func (g *gets) ask(now []*oneGet) {
 	f.wanted.Store(int64(len(now)) + 1)
 	r := &perdurepb.GetKeysRequest{Durable: g.m.opened.GetDurable(), Keys: make([]string, len(now))}
 	for i, one := range now {
-		r.Keys[i] = one.key
+		if r.Keys[i] = one.key; one.omit != 0 {
+			if r.MaxBytes == nil {
+				r.MaxBytes = make([]uint64, len(now))
+			}
+			r.MaxBytes[i] = one.omit
+		}
 		one.request.Store(f)
 		one.leave()
 	}

@@ -51,10 +51,13 @@ type Entry struct {
 // Exists reports whether there is such a key.
 func (e Entry) Exists() bool { return e.Revision != 0 }
 
+// Omitted returns about how many bytes the value has if [OmitAbove] has left it out. Otherwise it returns 0.
+func (e Entry) Omitted() int { return int(e.v.GetOmittedBytes()) }
+
 // Message returns the whole message. It shares the bytes that were received: you may keep it, but
 // must not change it.
 func (e Entry) Message() (message.Message, error) {
-	if !e.Exists() {
+	if !e.Exists() || e.Omitted() > 0 {
 		return message.Message{}, errNoStored
 	}
 	return messageOf(e.v, e.field)
@@ -145,9 +148,18 @@ type readConfig struct {
 	from     string
 	limit    int
 	bytes    int
+	omit     uint64
 	buffered bool
 	err      error
 }
+
+// OmitAbove makes Get and GetMany leave out each value that may have more than so many bytes: see [Entry.Omitted].
+// It is for gateways, which take memory before they fetch. Servers of 0.3.0 and earlier ignore it.
+func OmitAbove(bytes int) ReadOption { return omitAbove(max(bytes, 1)) }
+
+type omitAbove uint64
+
+func (n omitAbove) applyRead(c *readConfig) { c.omit = uint64(n) }
 
 func readOptions(opts []ReadOption) (cfg readConfig, err error) {
 	for _, o := range opts {
@@ -209,14 +221,18 @@ func (m *Map) get(ctx context.Context, r *perdurepb.GetKeysRequest) (out *perdur
 // Get returns the value of a key. If there is no such key, the Revision of the result is 0. Calls of
 // many goroutines travel together.
 func (m *Map) Get(ctx context.Context, key string, opts ...ReadOption) (Entry, error) {
-	if len(opts) > 0 {
+	var omit omitAbove
+	if len(opts) == 1 {
+		omit, _ = opts[0].(omitAbove)
+	}
+	if len(opts) > 0 && omit == 0 {
 		all, err := m.GetMany(ctx, []string{key}, opts...)
 		if err != nil {
 			return Entry{}, err
 		}
 		return all[0], nil
 	}
-	e, err := m.gets.get(ctx, key)
+	e, err := m.gets.get(ctx, key, uint64(omit))
 	if err != nil {
 		return Entry{}, during(err, "get %q from map %s", key, m.opened.GetDurable())
 	}
@@ -229,7 +245,11 @@ func (m *Map) GetMany(ctx context.Context, keys []string, opts ...ReadOption) ([
 	if err = errors.Join(err, checkKeys(keys...)); err != nil {
 		return nil, err
 	}
-	r, err := m.get(ctx, &perdurepb.GetKeysRequest{Durable: m.opened.GetDurable(), Keys: keys, StaleMs: cfg.stale})
+	ask := &perdurepb.GetKeysRequest{Durable: m.opened.GetDurable(), Keys: keys, StaleMs: cfg.stale}
+	if cfg.omit != 0 {
+		ask.MaxBytes = slices.Repeat([]uint64{cfg.omit}, len(keys))
+	}
+	r, err := m.get(ctx, ask)
 	if err != nil {
 		return nil, during(err, "get %d keys from map %s", len(keys), m.opened.GetDurable())
 	}

@@ -18,6 +18,7 @@ import (
 const (
 	relayedPrincipal = "perdure-relay-principal-bin"
 	relayedClient    = "perdure-relay-client"
+	relayedGateway   = "perdure-relay-gateway"
 )
 
 // relayedCall says where a call comes from that another server relays.
@@ -25,6 +26,7 @@ type relayedCall struct {
 	Server    string // that relays it
 	Client    string // address from which the client has connected to that server
 	Principal string // for whom the client acts, as access.Principal writes it
+	Gateway   bool   // the client is a gateway of that server
 }
 
 type relayedKey struct{}
@@ -62,7 +64,7 @@ func marked(ctx context.Context) context.Context {
 		}
 		return ""
 	}
-	c := relayedCall{Client: first(relayedClient), Principal: first(relayedPrincipal)}
+	c := relayedCall{Client: first(relayedClient), Principal: first(relayedPrincipal), Gateway: first(relayedGateway) != ""}
 	if p, ok := grpcpeer.FromContext(ctx); ok {
 		c.Server = p.Addr.String()
 	}
@@ -91,10 +93,19 @@ func operatorOf(ctx context.Context) *operator {
 // OperatorAddress returns the remote address of a connection within the process, whose calls are those of who.
 func OperatorAddress(who access.Principal) net.Addr { return &operator{who} }
 
-// Feed returns what counts the memory of a stream that a gateway of this server has opened at a store. For other streams, it returns nil.
-func (gd *Guard) Feed(ctx context.Context, store string) *meter.Feed {
+// ForGateway adds to a context from OnBehalf that the call is of a gateway of this server.
+func ForGateway(ctx context.Context) context.Context {
+	return metadata.AppendToOutgoingContext(ctx, relayedGateway, "1")
+}
+
+// Feed returns what counts the memory of a stream that a gateway has opened at a store. For other streams, it returns nil.
+// relayed says that the gateway is of another server.
+func (gd *Guard) Feed(ctx context.Context, store string) (_ *meter.Feed, relayed bool) {
 	if o := operatorOf(ctx); o != nil {
-		return gd.Meter.Feed(meter.Party{User: o.who.Name, Store: store})
+		return gd.Meter.Feed(meter.Party{User: o.who.Name, Store: store}), false
 	}
-	return nil
+	if c, _ := relayedBy(ctx); c.Gateway {
+		return gd.Meter.Feed(meter.Party{User: callerIn(ctx).principal().Name, Store: store}), true
+	}
+	return nil, false
 }

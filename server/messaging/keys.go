@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"math"
 
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
 	"github.com/perdure/perdure/cluster"
@@ -151,7 +152,7 @@ func (msg *Messaging) getKeys(ctx context.Context, t *route.Target, m *perdurepb
 		if err = errors.Join(err, none); err != nil {
 			return err
 		}
-		r.Values, err = read.all(found)
+		r.Values, err = read.all(found, m.GetMaxBytes())
 		if !errors.Is(err, cluster.ErrCollected) {
 			return err
 		}
@@ -193,8 +194,8 @@ func (msg *Messaging) keyReader(ctx context.Context, t *route.Target, name strin
 	return keyReader{log: t.Service.Log, values: &msg.values, alive: alive}
 }
 
-// all reads the messages of keys for one answer. Those without a message get an empty value.
-func (k *keyReader) all(found []store.Value) ([]*perdurepb.KeyedValue, error) {
+// all reads the messages of keys for one answer. Those without a message get an empty value. most has the limits of the request.
+func (k *keyReader) all(found []store.Value, most []uint64) ([]*perdurepb.KeyedValue, error) {
 	values := make([]perdurepb.KeyedValue, len(found))
 	out := make([]*perdurepb.KeyedValue, len(found))
 	size := 0
@@ -203,7 +204,11 @@ func (k *keyReader) all(found []store.Value) ([]*perdurepb.KeyedValue, error) {
 		if found[i].ID == 0 {
 			continue
 		}
-		if err := k.read(&found[i], out[i]); err != nil {
+		limit := uint64(math.MaxUint64)
+		if i < len(most) && most[i] != 0 {
+			limit = most[i]
+		}
+		if err := k.readWithin(&found[i], out[i], limit); err != nil {
 			return nil, err
 		}
 		if size += len(out[i].Body) + len(out[i].Message); size > maxKeysAnswer && len(found) > 1 {
@@ -211,6 +216,21 @@ func (k *keyReader) all(found []store.Value) ([]*perdurepb.KeyedValue, error) {
 		}
 	}
 	return out, nil
+}
+
+// readWithin is read for a message of at most so many bytes. It does not load one that is probably larger.
+func (k *keyReader) readWithin(v *store.Value, out *perdurepb.KeyedValue, most uint64) error {
+	size := uint64(v.Batch.Bytes / max(1, v.Batch.Count))
+	if size <= most {
+		if err := k.read(v, out); err != nil {
+			return err
+		}
+		size = uint64(len(out.Body) + len(out.Message))
+	}
+	if size > most {
+		*out = perdurepb.KeyedValue{Id: uint64(v.ID), Stamp: v.Batch.Stamp, Updates: v.Updates, OmittedBytes: size}
+	}
+	return nil
 }
 
 // has reports whether the message of a key is among the present ones. The place counts too, because a batch

@@ -53,7 +53,8 @@ type keyWatch struct {
 	*keyStream
 	matcher *message.Matcher
 	watcher service.Watcher
-	feed    *meter.Feed // nil unless the watcher is a gateway of this server
+	feed    *meter.Feed // nil unless the watcher is a gateway
+	relayed bool        // that gateway is of another server
 
 	at      message.ID      // the watcher has everything up to it
 	until   message.ID      // up to here it gets present values only
@@ -101,7 +102,8 @@ func (msg *Messaging) WatchKeys(m *perdurepb.WatchKeysRequest, stream perdurepb.
 	if w.opened, err = msg.openKeyed(ctx, w.target, m.GetDurable(), m.GetKind(), m.GetName(), keysKnown{m.GetLineage(), max(w.at, w.until), true}); err != nil {
 		return msg.keysFault(err, w.target)
 	}
-	w.read, w.feed = msg.keyReader(ctx, w.target, w.opened.GetDurable()), msg.Guard.Feed(ctx, w.target.Store.Name)
+	w.read = msg.keyReader(ctx, w.target, w.opened.GetDurable())
+	w.feed, w.relayed = msg.Guard.Feed(ctx, w.target.Store.Name)
 	if err = msg.Process.SendUntil(ctx, run); err == nil {
 		return nil
 	}
@@ -347,11 +349,6 @@ func (w *keyWatch) send(ctx context.Context, found []store.Value, all bool) erro
 		full = feedBytes
 	}
 	for i := range found {
-		if b := &found[i].Batch; strings.HasPrefix(found[i].Key, w.request.GetPrefix()) { // the batch, and a value in each of two frames
-			if err := w.feed.Hold(ctx, int64(b.Bytes)+2*int64(b.Bytes)/max(1, int64(b.Count))); err != nil {
-				return err
-			}
-		}
 		v, err := w.value(ctx, &found[i])
 		if n := len(r.Values); n > 0 && errors.Is(err, cluster.ErrDamaged) { // the client gets the values before it
 			if !w.scans {
@@ -392,11 +389,33 @@ func (w *keyWatch) send(ctx context.Context, found []store.Value, all bool) erro
 	return w.held.Behind(size, func() error { return w.stream.Send(r) })
 }
 
-// value returns what the watcher gets of a change, or nil.
+// value returns what the watcher gets of a change, or nil. For a gateway, it takes room before it loads a large value.
 func (w *keyWatch) value(ctx context.Context, f *store.Value) (*perdurepb.KeyedValue, error) {
 	if !strings.HasPrefix(f.Key, w.request.GetPrefix()) {
 		return nil, nil
 	}
+	room := int64(f.Batch.Bytes) + 2*int64(f.Batch.Bytes/max(1, f.Batch.Count)) // the batch, and a value in each of two frames
+	for {
+		if err := w.feed.Hold(ctx, room); err != nil {
+			return nil, err
+		}
+		v, err := w.newest(ctx, f)
+		size := 2 * int64(len(v.GetBody())+len(v.GetMessage()))
+		switch {
+		case err != nil || !w.feed.Counts(size):
+			return v, err
+		case size > room: // it is compressed, or larger than its neighbours; it waits for room in the log
+			room, w.read = size/2*3, w.messaging.keyReader(ctx, w.target, w.opened.GetDurable())
+		case w.relayed:
+			return v, w.stream.Send(&perdurepb.WatchKeysResponse{RoomBytes: uint64(size / 2 * 3)})
+		default:
+			return v, nil
+		}
+	}
+}
+
+// newest is value without the room.
+func (w *keyWatch) newest(ctx context.Context, f *store.Value) (*perdurepb.KeyedValue, error) {
 	delete(w.owed, f.Key)
 	for polls := 0; ; {
 		v, err := w.load(f)
@@ -428,7 +447,7 @@ func (w *keyWatch) value(ctx context.Context, f *store.Value) (*perdurepb.KeyedV
 	}
 }
 
-// load is value for a change that has the prefix. Its error may be cluster.ErrCollected.
+// load reads the message of a change. Its error may be cluster.ErrCollected.
 func (w *keyWatch) load(f *store.Value) (*perdurepb.KeyedValue, error) {
 	v := &perdurepb.KeyedValue{Key: f.Key, Id: uint64(f.ID), Updates: f.Updates, Deleted: f.Deleted}
 	if f.Deleted {

@@ -242,17 +242,17 @@ func (r *Relay) Carry(_ any, stream grpc.ServerStream) error {
 	if to.Name == r.Process.Name {
 		return r.Guard.ServeHere(r.ownServices, method, stream)
 	}
-	window := int32(relayWindow)
+	behalf, err := guard.OnBehalf(stream.Context())
+	if err != nil {
+		return fault.Of(err)
+	}
+	window, copyBack := int32(relayWindow), back
 	if meter.Of(stream.Context()) == nil && method == perdurepb.Messages_WatchKeys_FullMethodName {
-		window = narrowWindow
+		window, copyBack, behalf = narrowWindow, r.feed, guard.ForGateway(behalf)
 	}
 	c, err := r.conn(to, window)
 	if err != nil {
 		return fault.Unrelayed(err)
-	}
-	behalf, err := guard.OnBehalf(stream.Context())
-	if err != nil {
-		return fault.Of(err)
 	}
 	ctx, cancel := context.WithCancelCause(behalf)
 	defer cancel(nil)
@@ -270,7 +270,7 @@ func (r *Relay) Carry(_ any, stream grpc.ServerStream) error {
 	there, err := c.NewStream(onward, &grpc.StreamDesc{ClientStreams: true, ServerStreams: true}, method)
 	if err == nil {
 		r.Process.Spawn(func() { forward(stream, there, cancel) })
-		err = back(there, stream)
+		err = copyBack(there, stream)
 	}
 	if cause := context.Cause(ctx); cause != nil && stream.Context().Err() == nil {
 		return cause
@@ -316,6 +316,34 @@ func back(from grpc.ClientStream, to grpc.ServerStream) error {
 		}
 		if err := held.Behind(relayWindow, func() error { return to.SendMsg(&f) }); err != nil {
 			f.Release()
+			return err
+		}
+	}
+}
+
+// feed is back for the watch of a gateway. The other server announces each large value, and feed takes room before it reads that.
+func (r *Relay) feed(from grpc.ClientStream, to grpc.ServerStream) error {
+	var feed *meter.Feed
+	defer func() { feed.Release() }()
+	for {
+		f := new(perdurepb.WatchKeysResponse)
+		err := from.RecvMsg(f)
+		switch {
+		case errors.Is(err, io.EOF):
+			return nil
+		case err != nil:
+		case f.GetRoomBytes() > 0:
+			err = feed.Hold(to.Context(), int64(f.GetRoomBytes()))
+		default:
+			if feed == nil {
+				feed, _ = r.Guard.Feed(to.Context(), f.GetOpened().GetStore())
+			}
+			idle := len(f.GetValues()) == 0
+			if err = to.SendMsg(f); idle { // gRPC takes it when the values have left
+				feed.Release()
+			}
+		}
+		if err != nil {
 			return err
 		}
 	}

@@ -2489,7 +2489,8 @@ type KeyedValue struct {
 	Updates       uint64                 `protobuf:"varint,4,opt,name=updates,proto3" json:"updates,omitempty"` // how often the key was set or deleted
 	Deleted       bool                   `protobuf:"varint,5,opt,name=deleted,proto3" json:"deleted,omitempty"` // or, for a request with a matcher: the message does not match
 	Body          []byte                 `protobuf:"bytes,6,opt,name=body,proto3" json:"body,omitempty"`
-	Message       []byte                 `protobuf:"bytes,7,opt,name=message,proto3" json:"message,omitempty"` // a batch with the whole message, if it has more than a key and a body
+	Message       []byte                 `protobuf:"bytes,7,opt,name=message,proto3" json:"message,omitempty"`                                // a batch with the whole message, if it has more than a key and a body
+	OmittedBytes  uint64                 `protobuf:"varint,8,opt,name=omitted_bytes,json=omittedBytes,proto3" json:"omitted_bytes,omitempty"` // not 0: the message is left out for GetKeysRequest.max_bytes, and has about this size
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2571,6 +2572,13 @@ func (x *KeyedValue) GetMessage() []byte {
 		return x.Message
 	}
 	return nil
+}
+
+func (x *KeyedValue) GetOmittedBytes() uint64 {
+	if x != nil {
+		return x.OmittedBytes
+	}
+	return 0
 }
 
 type KeysOpened struct {
@@ -2714,8 +2722,9 @@ type GetKeysRequest struct {
 	Kind     Kind                   `protobuf:"varint,5,opt,name=kind,proto3,enum=perdure.v1.Kind" json:"kind,omitempty"` // set: answer opened, and create a missing durable of this kind
 	Name     string                 `protobuf:"bytes,6,opt,name=name,proto3" json:"name,omitempty"`                       // of the client
 	// With kind, of an earlier KeysOpened: a missing durable is created only if a load or a fork may have lost it.
-	Lineage       uint64 `protobuf:"fixed64,7,opt,name=lineage,proto3" json:"lineage,omitempty"`
-	LastId        uint64 `protobuf:"varint,8,opt,name=last_id,json=lastId,proto3" json:"last_id,omitempty"`
+	Lineage       uint64   `protobuf:"fixed64,7,opt,name=lineage,proto3" json:"lineage,omitempty"`
+	LastId        uint64   `protobuf:"varint,8,opt,name=last_id,json=lastId,proto3" json:"last_id,omitempty"`
+	MaxBytes      []uint64 `protobuf:"varint,9,rep,packed,name=max_bytes,json=maxBytes,proto3" json:"max_bytes,omitempty"` // for each key: leave out a message that may be larger; 0 or absent: no limit
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2804,6 +2813,13 @@ func (x *GetKeysRequest) GetLastId() uint64 {
 		return x.LastId
 	}
 	return 0
+}
+
+func (x *GetKeysRequest) GetMaxBytes() []uint64 {
+	if x != nil {
+		return x.MaxBytes
+	}
+	return nil
 }
 
 type GetKeysResponse struct {
@@ -3052,9 +3068,10 @@ type WatchKeysResponse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Opened        *KeysOpened            `protobuf:"bytes,1,opt,name=opened,proto3" json:"opened,omitempty"` // the first frame has nothing else
 	Values        []*KeyedValue          `protobuf:"bytes,2,rep,name=values,proto3" json:"values,omitempty"`
-	NextId        uint64                 `protobuf:"varint,3,opt,name=next_id,json=nextId,proto3" json:"next_id,omitempty"` // the client has everything up to and including this id
-	Present       bool                   `protobuf:"varint,4,opt,name=present,proto3" json:"present,omitempty"`             // all present values were sent
-	Complete      bool                   `protobuf:"varint,5,opt,name=complete,proto3" json:"complete,omitempty"`           // no change is outstanding: the client has all keys as they were at next_id
+	NextId        uint64                 `protobuf:"varint,3,opt,name=next_id,json=nextId,proto3" json:"next_id,omitempty"`          // the client has everything up to and including this id
+	Present       bool                   `protobuf:"varint,4,opt,name=present,proto3" json:"present,omitempty"`                      // all present values were sent
+	Complete      bool                   `protobuf:"varint,5,opt,name=complete,proto3" json:"complete,omitempty"`                    // no change is outstanding: the client has all keys as they were at next_id
+	RoomBytes     uint64                 `protobuf:"varint,6,opt,name=room_bytes,json=roomBytes,proto3" json:"room_bytes,omitempty"` // alone, and only to a server that relays for its gateway: the next frame needs this memory
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3122,6 +3139,13 @@ func (x *WatchKeysResponse) GetComplete() bool {
 		return x.Complete
 	}
 	return false
+}
+
+func (x *WatchKeysResponse) GetRoomBytes() uint64 {
+	if x != nil {
+		return x.RoomBytes
+	}
+	return 0
 }
 
 type SubscribeOpen struct {
@@ -18111,7 +18135,7 @@ const file_api_perdure_v1_perdure_proto_rawDesc = "" +
 	"\x05close\x18\x05 \x01(\bR\x05close\x12'\n" +
 	"\x05begun\x18\x06 \x01(\v2\x11.perdure.v1.BegunR\x05begun\"\x19\n" +
 	"\x05Begun\x12\x10\n" +
-	"\x03ids\x18\x01 \x03(\x04R\x03ids\"\xa6\x01\n" +
+	"\x03ids\x18\x01 \x03(\x04R\x03ids\"\xcb\x01\n" +
 	"\n" +
 	"KeyedValue\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x0e\n" +
@@ -18120,7 +18144,8 @@ const file_api_perdure_v1_perdure_proto_rawDesc = "" +
 	"\aupdates\x18\x04 \x01(\x04R\aupdates\x12\x18\n" +
 	"\adeleted\x18\x05 \x01(\bR\adeleted\x12\x12\n" +
 	"\x04body\x18\x06 \x01(\fR\x04body\x12\x18\n" +
-	"\amessage\x18\a \x01(\fR\amessage\"\xe8\x02\n" +
+	"\amessage\x18\a \x01(\fR\amessage\x12#\n" +
+	"\romitted_bytes\x18\b \x01(\x04R\fomittedBytes\"\xe8\x02\n" +
 	"\n" +
 	"KeysOpened\x12\x16\n" +
 	"\x06server\x18\x01 \x01(\tR\x06server\x12\x14\n" +
@@ -18137,7 +18162,7 @@ const file_api_perdure_v1_perdure_proto_rawDesc = "" +
 	" \x01(\x04R\ttimeoutMs\x12!\n" +
 	"\fnew_snapshot\x18\v \x01(\bR\vnewSnapshot\x12\x1d\n" +
 	"\n" +
-	"durable_id\x18\f \x01(\x04R\tdurableId\"\xe2\x01\n" +
+	"durable_id\x18\f \x01(\x04R\tdurableId\"\xff\x01\n" +
 	"\x0eGetKeysRequest\x12\x1a\n" +
 	"\bendpoint\x18\x01 \x01(\tR\bendpoint\x12\x18\n" +
 	"\adurable\x18\x02 \x01(\tR\adurable\x12\x12\n" +
@@ -18146,7 +18171,8 @@ const file_api_perdure_v1_perdure_proto_rawDesc = "" +
 	"\x04kind\x18\x05 \x01(\x0e2\x10.perdure.v1.KindR\x04kind\x12\x12\n" +
 	"\x04name\x18\x06 \x01(\tR\x04name\x12\x18\n" +
 	"\alineage\x18\a \x01(\x06R\alineage\x12\x17\n" +
-	"\alast_id\x18\b \x01(\x04R\x06lastId\"\xa1\x01\n" +
+	"\alast_id\x18\b \x01(\x04R\x06lastId\x12\x1b\n" +
+	"\tmax_bytes\x18\t \x03(\x04R\bmaxBytes\"\xa1\x01\n" +
 	"\x0fGetKeysResponse\x12.\n" +
 	"\x06values\x18\x01 \x03(\v2\x16.perdure.v1.KeyedValueR\x06values\x12\x14\n" +
 	"\x05count\x18\x02 \x01(\x04R\x05count\x12.\n" +
@@ -18175,13 +18201,15 @@ const file_api_perdure_v1_perdure_proto_rawDesc = "" +
 	"\x05Start\x12\x15\n" +
 	"\x11START_UNSPECIFIED\x10\x00\x12\x12\n" +
 	"\x0eSTART_REVISION\x10\x01\x12\x11\n" +
-	"\rSTART_VERSION\x10\x02\"\xc2\x01\n" +
+	"\rSTART_VERSION\x10\x02\"\xe1\x01\n" +
 	"\x11WatchKeysResponse\x12.\n" +
 	"\x06opened\x18\x01 \x01(\v2\x16.perdure.v1.KeysOpenedR\x06opened\x12.\n" +
 	"\x06values\x18\x02 \x03(\v2\x16.perdure.v1.KeyedValueR\x06values\x12\x17\n" +
 	"\anext_id\x18\x03 \x01(\x04R\x06nextId\x12\x18\n" +
 	"\apresent\x18\x04 \x01(\bR\apresent\x12\x1a\n" +
-	"\bcomplete\x18\x05 \x01(\bR\bcomplete\"\xd4\x04\n" +
+	"\bcomplete\x18\x05 \x01(\bR\bcomplete\x12\x1d\n" +
+	"\n" +
+	"room_bytes\x18\x06 \x01(\x04R\troomBytes\"\xd4\x04\n" +
 	"\rSubscribeOpen\x12\x1a\n" +
 	"\bendpoint\x18\x01 \x01(\tR\bendpoint\x12\x18\n" +
 	"\adurable\x18\x02 \x01(\tR\adurable\x12\x1e\n" +
