@@ -33,14 +33,18 @@ func ReadBody(held *meter.Request, r *http.Request, most int64) ([]byte, error) 
 // About what the parts of JSON take once they are decoded.
 const (
 	objectCost  = 160 // a message
-	memberCost  = 96  // a field or a header
-	elementCost = 32
+	memberCost  = 64  // a field or a header
+	elementCost = 16
+
+	// maxItemBytes bounds these costs for one request. With a body of 4 MiB and its texts, that makes the most that a
+	// request counts. Only hundreds of thousands of nested objects or arrays reach it, and never those of one message.
+	maxItemBytes = meter.MostBytes/2 - 8<<20
 )
 
-// Weigh returns about how much memory the parameters take once they are decoded. It refuses more messages than a
-// request may have. It decodes nothing.
+// Weigh returns about how much memory the parameters take once they are decoded. It refuses more messages or items
+// than a request may have. It decodes nothing.
 func (g Given) Weigh() (weight int64, err error) {
-	messages := 0
+	messages, items := 0, 0
 	for name, raw := range g {
 		depth := 0 // of the messages in the parameter
 		switch name {
@@ -55,12 +59,16 @@ func (g Given) Weigh() (weight int64, err error) {
 			continue
 		}
 		cost, found := weigh(raw, depth)
-		if weight += int64(len(raw) + cost); depth == 4 { // a single list refuses its own surplus
+		if weight, items = weight+int64(len(raw)+cost), items+cost; depth == 4 { // a single list refuses its own surplus
 			messages += found
 		}
 	}
 	if messages > MaxLimit {
 		return 0, Invalid("the request has more than %d messages together; send fewer", MaxLimit)
+	}
+	if items > maxItemBytes {
+		const why = "the fields of the request would take %d MiB once they are decoded, and the limit is %d MiB; send fewer messages at a time"
+		return 0, Invalid(why, items>>20, maxItemBytes>>20).WithStatus(http.StatusRequestEntityTooLarge)
 	}
 	return weight, nil
 }
@@ -88,8 +96,8 @@ func weigh(text json.RawMessage, ofMessages int) (cost, messages int) {
 			}
 			value, isKey := bytes.CutPrefix(bytes.TrimLeft(text[i+1:], " \t\r\n"), []byte(":"))
 			if !isKey { // fields may be a string with their JSON, and any character may be an escape
-				cost += objectCost * (bytes.Count(s, []byte("{")) + bytes.Count(s, []byte(`\u00`)))
-				cost += memberCost*bytes.Count(s, []byte(":")) + elementCost*bytes.Count(s, []byte(","))
+				count := func(char, escape string) int { return bytes.Count(s, []byte(char)) + bytes.Count(s, []byte(escape)) }
+				cost += objectCost*count("{", `\u007`) + memberCost*count(":", `\u003`) + elementCost*count(",", `\u002`)
 			} else if string(s) == `"body"` || string(s) == `"body_base64"` { // a body stays as it is
 				value = bytes.TrimLeft(value, " \t\r\n")
 				i = len(text) - len(value) + memberEnd(value) - 1

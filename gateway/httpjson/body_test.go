@@ -30,6 +30,19 @@ func TestWeigh(t *testing.T) {
 	}
 }
 
+func TestARequestDecodesToNoMoreThanItCounts(t *testing.T) {
+	for item, fits := range map[string]bool{`{}`: false, `{"a":{"a":{}}}`: false, `1`: true, `"\u00e9"`: true, `{"x":12.345,"y":12.345,"z":"a name"}`: true} {
+		fields := `{"a":[` + item + strings.Repeat(","+item, 4000/len(item+",")) + "]}"
+		for _, form := range []string{fields, `"` + strings.ReplaceAll(fields, `"`, `'`) + `"`} { // the second is a text
+			one := `{"fields":` + form + "}"
+			weight, err := Given{"messages": []byte("[" + one + strings.Repeat(","+one, 999) + "]")}.Weigh()
+			if fits != (err == nil) || weight > 60<<20 || !fits && Describe(err).Status() != 413 {
+				t.Errorf("4 MB of %.40s weigh %d: %v", form, weight, err)
+			}
+		}
+	}
+}
+
 // firstWrite keeps what it is given first.
 type firstWrite struct {
 	*httptest.ResponseRecorder
