@@ -20,8 +20,6 @@ type api struct {
 	clients  *clients
 	document func() (json.RawMessage, error) // OpenAPI
 
-	sizes sizes
-
 	tallies []tally // as routes
 	strays  tally   // of the requests that reach no route
 
@@ -66,6 +64,7 @@ func (a *api) Stop() {
 	a.starting.Lock()
 	a.stop(a.host.Stopping())
 	a.starting.Unlock()
+	a.host.Meter().EndWaiting(context.Cause(a.running))
 	ended := make(chan struct{})
 	go func() { // it ends at the latest when the server closes the connections
 		a.requests.Wait()

@@ -32,10 +32,10 @@ type call struct {
 	began    time.Time
 	w        http.ResponseWriter
 	r        *http.Request
-	who      access.Principal
-	endpoint string         // of the path
-	client   *sharedClient  // acts in the name of who; nil for an audited route
-	own      *client.Client // of an audited route
+	who      *access.Principal // shared with other requests of the connection; nil before the login
+	endpoint string            // of the path
+	client   *sharedClient     // acts in the name of who; nil for an audited route
+	own      *client.Client    // of an audited route
 
 	held   *meter.Request
 	kind   meter.Kind              // of its place
@@ -104,14 +104,15 @@ func (c *call) admit() error {
 	if err := httpjson.CheckEncoding(c.r); err != nil {
 		return err
 	}
-	if err := host.Login(c.r, &c.who); err != nil {
+	var err error
+	if c.who, err = host.Login(c.r); err != nil {
 		return c.refused(err)
 	}
 	if err := c.checkNames(); err != nil {
 		return err
 	}
 	if c.publishesAnywhere() {
-		if err := host.PermitSomewhere(c.who, realm.MayPublish); err != nil {
+		if err := host.PermitSomewhere(*c.who, realm.MayPublish); err != nil {
 			return c.refused(err)
 		}
 	}
@@ -124,7 +125,7 @@ func (c *call) admit() error {
 }
 
 func (c *call) permit(p realm.Permission, endpoint string) error {
-	if err := c.api.host.Permit(c.who, p, endpoint); err != nil {
+	if err := c.api.host.Permit(*c.who, p, endpoint); err != nil {
 		return c.refused(err)
 	}
 	return nil
@@ -136,7 +137,7 @@ func (c *call) refused(err error) error {
 	if c.who.Method != access.Anonymous && message.ValidName(c.endpoint) == nil { // a stranger chooses no text of the log
 		object = strings.Replace(object, "{endpoint}", c.endpoint, 1)
 	}
-	c.api.host.Record(c.who, "HTTP", object, err)
+	c.api.host.Record(*c.who, "HTTP", object, err)
 	return err
 }
 
@@ -180,8 +181,10 @@ func (c *call) run(ctx context.Context) (_ any, err error) {
 		return c.route.serve(ctx, c)
 	}
 	// The guard ends the streams of a user who loses a permission or a password, but it does not know this caller's expiry.
-	defer c.api.host.OnExpiry(c.who, c.end)()
-	defer context.AfterFunc(c.api.running, func() { c.end(context.Cause(c.api.running)) })()
+	defer c.api.host.OnExpiry(*c.who, c.end)()
+	if c.api.running.Err() != nil { // Stop has ended only the requests that had a place
+		c.end(context.Cause(c.api.running))
+	}
 	return c.route.serve(ctx, c)
 }
 
@@ -190,7 +193,7 @@ func (c *call) runAudited() (any, error) {
 	if err := c.hold(workBytes); err != nil {
 		return nil, err
 	}
-	own, err := c.api.clients.connect(c.who, c.timeout(), false)
+	own, err := c.api.clients.connect(*c.who, c.timeout(), false)
 	if err != nil {
 		return nil, err
 	}

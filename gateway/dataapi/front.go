@@ -11,13 +11,9 @@ import (
 	"github.com/perdure/perdure/server/fault"
 )
 
-// Values of headers that every answer has. Nothing changes them.
-var noStore, noSniffing = []string{"no-store"}, []string{"nosniff"}
-
 // ServeHTTP implements [http.Handler].
 func (a *api) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	h := w.Header()
-	h["Cache-Control"], h["X-Content-Type-Options"] = noStore, noSniffing
 	err := a.web.CheckHost(r)
 	if err == nil {
 		err = a.checkOrigin(h, r)

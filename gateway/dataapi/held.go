@@ -4,8 +4,8 @@ import (
 	"context"
 	"errors"
 	"net/http"
-	"sync"
 
+	"github.com/perdure/perdure/client"
 	"github.com/perdure/perdure/gateway/httpjson"
 	"github.com/perdure/perdure/server/meter"
 )
@@ -87,7 +87,7 @@ func (c *call) enterAgain() (err error) {
 // connect gives the request a shared client.
 func (c *call) connect(k meter.Kind) (err error) {
 	c.usage = usage{k, c.store, k == meter.Watches || c.route.name == "browse"}
-	c.client, err = c.api.clients.get(c.who, c.timeout(), c.usage)
+	c.client, err = c.api.clients.get(*c.who, c.timeout(), c.usage)
 	return err
 }
 
@@ -111,13 +111,12 @@ func (c *call) fits(n int64) bool {
 	return c.wanted <= c.held.Held() || c.held.Fits(c.wanted+holdAhead) || c.held.Fits(c.wanted)
 }
 
-// fetch serves a request that only reads. It takes room before it fetches anything: as much as such answers needed
-// lately. If the answer needs more and must wait for that, fetch drops it meanwhile.
+// fetch serves a request that only reads. It takes room before it fetches a page. If the answer needs more and must wait
+// for that, fetch drops it meanwhile.
 func (c *call) fetch(ctx context.Context) (any, error) {
 	base := c.needs
-	c.fetching, c.wanted = true, base+c.api.sizes.expected(c.store)
-	if c.route.name != "getKey" || c.Has("stale") { // other reads of keys travel together, and so fetch little at a time
-		c.wanted = max(c.wanted, base+httpjson.MaxPage)
+	if c.fetching, c.wanted = true, base; c.route.name != "getKey" {
+		c.wanted += httpjson.MaxPage
 	}
 	for {
 		if err := c.held.Hold(ctx, c.wanted); err != nil {
@@ -127,11 +126,22 @@ func (c *call) fetch(ctx context.Context) (any, error) {
 		if err == nil {
 			err = c.hold(sizeOf(answer))
 		}
-		if c.route.name == "getKey" {
-			c.api.sizes.note(c.store, c.needs-base)
-		}
 		if c.needs = base; !errors.Is(err, errNoRoom) {
 			return answer, err
+		}
+	}
+}
+
+// get reads the key of the path. The store leaves out a large value until the request has room for it.
+func (c *call) get(ctx context.Context, m *client.Map) (client.Entry, error) {
+	for most := max(smallValue, int(c.wanted-c.needs)/3); ; {
+		e, err := m.Get(ctx, c.name("key"), append(c.readOptions(), client.OmitAbove(most))...)
+		if err != nil || e.Omitted() == 0 {
+			return e, err
+		}
+		most = e.Omitted() + e.Omitted()/8 // it may grow a little meanwhile
+		if err := c.held.Hold(ctx, c.needs+3*int64(most)); err != nil {
+			return e, err
 		}
 	}
 }
@@ -160,31 +170,6 @@ func sizeOfMessage(m *httpjson.Message) int64 {
 		n += httpjson.EncodedSize(*m.Body)
 	}
 	return 3 * int64(n)
-}
-
-// sizes remembers how much memory the values of each store have needed lately.
-type sizes struct {
-	mu sync.Mutex
-	of map[string]int64
-}
-
-// expected is careful with a store of which nothing was read yet.
-func (s *sizes) expected(store string) int64 {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if n, known := s.of[store]; known {
-		return n
-	}
-	return httpjson.MaxPage
-}
-
-func (s *sizes) note(store string, n int64) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if s.of == nil || len(s.of) > maxSizes {
-		s.of = map[string]int64{}
-	}
-	s.of[store] = max(n, s.of[store]/2)
 }
 
 // publishesAnywhere reports whether the route publishes at endpoints that its path does not name.

@@ -1,6 +1,8 @@
 package dataapi
 
 import (
+	"bufio"
+	"bytes"
 	"context"
 	"fmt"
 	"io"
@@ -8,6 +10,7 @@ import (
 	"net/http"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -15,6 +18,7 @@ import (
 	"github.com/perdure/perdure/client"
 	"github.com/perdure/perdure/internal/apitest"
 	"github.com/perdure/perdure/internal/testnet"
+	"github.com/perdure/perdure/message"
 	"github.com/perdure/perdure/server/meter"
 )
 
@@ -287,6 +291,198 @@ func TestIdleConnectionsOutlastThoseOfBalancers(t *testing.T) {
 		must(io.ReadAll(b.open("GET /livez").Body))
 		if time.Sleep(610 * time.Second); b.open("GET /livez") == nil {
 			t.Error("the server has closed the connection")
+		}
+	})
+}
+
+// More of them start than the store has windows for, and none is slow.
+func TestManyWatchersStartTogether(t *testing.T) {
+	t.Parallel()
+	testnet.Bubble(t, func(t *testing.T) {
+		n, _ := withValues(t, 4, strings.Repeat("a", 8<<10))
+		b := n.balancer(8 << 10)
+		must(io.ReadAll(b.open("GET " + orders + "/messages").Body))
+		var reading sync.WaitGroup
+		var failed atomic.Int32
+		for range 200 {
+			reading.Go(func() {
+				lines := bufio.NewScanner(b.open("GET " + values + "/watch").Body)
+				for lines.Scan() && lines.Text() != "event: ready" {
+					if len(lines.Text()) > 8<<10 {
+						time.Sleep(lagEvery)
+					}
+				}
+				if lines.Text() != "event: ready" {
+					failed.Add(1)
+				}
+			})
+		}
+		began := time.Now()
+		if reading.Wait(); failed.Load() > 0 || time.Since(began) > 2*time.Second {
+			t.Errorf("%d watchers have failed, and all took %v", failed.Load(), time.Since(began))
+		}
+	})
+}
+
+// storeShare is the memory that a store gets for publishes, reads and watches in an open realm.
+const storeShare = meter.MostBytes * 2 / 3
+
+// occupy takes memory of the store orders, until the test calls free.
+func (n *node) occupy(bytes int64) (free func()) {
+	line, others := n.api.host.Meter().Open(nil), new([2]meter.Request)
+	for i := range others {
+		line.Begin(&others[i], 0, nil)
+		if err := others[i].Enter(n.T.Context(), meter.Works, meter.Party{Store: "orders"}, nil); err != nil {
+			n.T.Fatal(err)
+		}
+		others[i].Count(bytes/2 + meter.FreeBytes)
+	}
+	return func() {
+		others[0].Close()
+		others[1].Close()
+		line.Close()
+	}
+}
+
+// elsewhere returns a server that has the map values, and one that relays to it.
+func elsewhere(t *testing.T) (host, relay *node) {
+	nodes := start(t, 3, nil)
+	nodes[0].Apply(strings.Replace(shop(1), "ftl.shared.template]", "ftl.shared.template, ftl.map.template]", 1))
+	nodes[1].visit(nil).Do("PUT "+values+"/keys/small", object{"body": 1})
+	return nodes[0], nodes[1]
+}
+
+// putLarge sets the key large to a MiB.
+func (n *node) putLarge(options ...client.PublisherOption) {
+	p := must(n.Connect().Publisher(n.T.Context(), "orders", options...))
+	must(p.Publish(n.T.Context(), &message.Message{Key: "large", Body: bytes.Repeat([]byte("a"), 1<<20)}))
+}
+
+var packings = [][]client.PublisherOption{nil, {client.WithCompression(message.CompressZstd)}}
+
+func TestALargeValueIsFetchedOnlyWithRoom(t *testing.T) {
+	t.Parallel()
+	testnet.Bubble(t, func(t *testing.T) {
+		host, relay := elsewhere(t)
+		v := relay.visit(nil)
+		for _, packing := range packings {
+			host.putLarge(packing...)
+			free, before := relay.occupy(storeShare), relay.Traffic()
+			for _, query := range []string{"", "?stale=1m"} {
+				v.Do("GET "+values+"/keys/small"+query, nil)
+				v.Ask("GET "+values+"/keys/large"+query, nil).Refused(503, "OVERLOADED", "large")
+			}
+			if moved := relay.Traffic() - before; moved > 1<<20 {
+				t.Errorf("the server has fetched %d bytes without room", moved)
+			}
+			if free(); len(v.Do("GET "+values+"/keys/large", nil).Text) < 1<<20 {
+				t.Error("the value is missing")
+			}
+		}
+	})
+}
+
+func TestAPageTakesRoomBeforeItIsFetched(t *testing.T) {
+	t.Parallel()
+	testnet.Bubble(t, func(t *testing.T) {
+		n, v := withValues(t, 1, "a")
+		defer n.occupy(storeShare - 2*workBytes)()
+		v.Ask("GET "+values+"/keys", nil).Refused(503, "OVERLOADED", "large")
+	})
+}
+
+func TestAWatchTakesRoomBeforeItLoadsAValue(t *testing.T) {
+	t.Parallel()
+	testnet.Bubble(t, func(t *testing.T) {
+		n, _ := withValues(t, 1, "a")
+		answer := n.balancer(4 << 20).open("GET " + values + "/watch")
+		time.Sleep(time.Second)
+		free, before := n.occupy(storeShare), n.Traffic()
+		n.putLarge(client.WithCompression(message.CompressZstd))
+		if time.Sleep(time.Second); n.Traffic()-before > 1<<19 {
+			t.Error("the watch has sent the value without room")
+		}
+		free()
+		must(io.CopyN(io.Discard, answer.Body, 1<<20))
+	})
+}
+
+func TestBothServersOfARelayedWatchTakeRoom(t *testing.T) {
+	t.Parallel()
+	testnet.Bubble(t, func(t *testing.T) {
+		host, relay := elsewhere(t)
+		answer := relay.balancer(4 << 20).open("GET " + values + "/watch")
+		for _, packing := range packings {
+			for _, full := range []*node{host, relay} {
+				time.Sleep(time.Second)
+				free, before, own := full.occupy(storeShare), relay.Traffic(), int64(1<<20)
+				if host.putLarge(packing...); packing != nil {
+					own = 0
+				}
+				if time.Sleep(time.Second); relay.Traffic()-before-own > 1<<19 {
+					t.Errorf("%d bytes have moved while %s had no room", relay.Traffic()-before-own, full.Config.Name)
+				}
+				free()
+				must(io.CopyN(io.Discard, answer.Body, 1<<20))
+				eventually(t, "the idle watch holds nothing", func() bool { return host.held()+relay.held() == 0 })
+			}
+		}
+	})
+}
+
+// displace takes the place of the one request that waits at the store orders.
+func (n *node) displace() {
+	m := n.api.host.Meter()
+	m.SetPlaces(meter.Polls, 2)
+	line := m.Open(nil)
+	n.T.Cleanup(line.Close)
+	for _, store := range []string{"orders", "bills"} {
+		r := new(meter.Request)
+		line.Begin(r, 0, nil)
+		if n.T.Cleanup(r.Close); r.Enter(n.T.Context(), meter.Polls, meter.Party{Store: store}, func(error) {}) != nil {
+			n.T.Fatalf("store %s gets no place", store)
+		}
+	}
+}
+
+func TestAReceiveThatGivesWayStillAcknowledges(t *testing.T) {
+	t.Parallel()
+	testnet.Bubble(t, func(t *testing.T) {
+		_, relay := elsewhere(t)
+		v := relay.visit(nil)
+		v.Do("POST "+orders+"/messages", bodies("soup"))
+		receipts := []string{take(v, 1)[0].Receipt}
+		answer := v.Later("POST "+kitchen+"/receive", object{"ack": receipts})
+		for relay.places(meter.Polls) == 0 { // the acknowledgement is then on its way to the other server
+			time.Sleep(testnet.Latency / 4)
+		}
+		relay.displace()
+		(<-answer).Has("ack", `["OK"]`, "messages", "[]")
+	})
+}
+
+func TestARequestThatGivesWayMayHaveBeenDone(t *testing.T) {
+	t.Parallel()
+	testnet.Bubble(t, func(t *testing.T) {
+		n, v := single(t)
+		answer := v.Later("POST "+orders+"/requests?timeout=1m", object{"message": object{}})
+		take(v, 1)
+		n.displace()
+		if a := (<-answer).Has("error.outcome", `"unknown"`); a.Status != http.StatusGatewayTimeout {
+			t.Errorf("the status is %d", a.Status)
+		}
+	})
+}
+
+func TestNoBrowserStoresAnAnswer(t *testing.T) {
+	t.Parallel()
+	testnet.Bubble(t, func(t *testing.T) {
+		n, _ := withValues(t, 1, "a")
+		b := n.balancer(1 << 10)
+		for _, request := range []string{"GET /nowhere", "POST " + kitchen + "/receive", "GET " + values + "/watch", "HEAD " + values + "/watch"} {
+			if h := b.open(request).Header; h.Get("Cache-Control") != "no-store" || h.Get("X-Content-Type-Options") != "nosniff" {
+				t.Errorf("%s has the headers %v", request, h)
+			}
 		}
 	})
 }

@@ -2,6 +2,7 @@ package dataapi
 
 import (
 	"context"
+	"sync/atomic"
 	"time"
 
 	"github.com/perdure/perdure/internal/longlock"
@@ -9,16 +10,16 @@ import (
 
 // lag counts the memory that waits behind the events of a watch, in its stream within the process. That stream is full
 // while the watch gets the present values, and while its caller does not keep up. Otherwise it is empty, and costs nothing.
+// The stream's handler counts large values itself.
 type lag struct {
-	ctx  context.Context
-	call *call
+	ctx   context.Context
+	call  *call
+	timer *time.Timer
+	armed atomic.Bool
 
 	mu struct {
 		longlock.Mutex
-		timer    *time.Timer
-		armed    bool
-		snapshot bool  // the present values are on their way
-		event    int64 // memory of the last event
+		snapshot bool // the present values are on their way
 		over     bool
 	}
 }
@@ -31,17 +32,15 @@ func (l *lag) start(ctx context.Context, c *call, resumes bool) error {
 		return err
 	}
 	l.ctx, l.call = ctx, c
-	l.mu.snapshot, l.mu.armed, l.mu.timer = !resumes, true, time.AfterFunc(lagEvery, l.look)
+	l.armed.Store(true)
+	l.mu.snapshot, l.timer = !resumes, time.AfterFunc(lagEvery, l.look)
 	return nil
 }
 
-// busy says that the watch is about to write an event that takes so much memory.
-func (l *lag) busy(event int64) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	if l.mu.event = event; !l.mu.armed {
-		l.mu.armed = true
-		l.mu.timer.Reset(lagEvery)
+// busy says that the watch is about to write an event. It does not wait for a look, so the watch can catch up meanwhile.
+func (l *lag) busy() {
+	if !l.armed.Swap(true) {
+		l.timer.Reset(lagEvery)
 	}
 }
 
@@ -53,21 +52,20 @@ func (l *lag) caughtUp() {
 	_ = l.call.held.Behind(l.ctx, 0) // less always fits
 }
 
-// look counts the stream if the watch is behind, and ends the watch if that has no room. The next events may be as large as the last.
+// look counts the stream if the watch is behind. It ends the watch if that finds no room, and is still behind.
 func (l *lag) look() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.mu.over {
 		return
 	}
-	var behind int64
-	if l.mu.armed = l.mu.snapshot || l.call.held.Stalls(); l.mu.armed {
-		behind = watchBytes + l.mu.event
-	}
-	if err := l.call.held.Behind(l.ctx, behind); err != nil {
+	l.armed.Store(false)
+	if !l.mu.snapshot && !l.call.held.Stalls() {
+		_ = l.call.held.Behind(l.ctx, 0) // less always fits
+	} else if err := l.call.held.Behind(l.ctx, watchBytes); err != nil && l.call.held.Stalls() {
 		l.call.end(err)
-	} else if l.mu.armed {
-		l.mu.timer.Reset(lagEvery)
+	} else {
+		l.busy()
 	}
 }
 
@@ -75,7 +73,7 @@ func (l *lag) look() {
 func (l *lag) stop() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if l.mu.over = true; l.mu.timer != nil {
-		l.mu.timer.Stop()
+	if l.mu.over = true; l.timer != nil {
+		l.timer.Stop()
 	}
 }

@@ -29,8 +29,8 @@ const (
 const (
 	// holdAhead is how much more memory a growing answer takes at once, if there is room.
 	holdAhead = 256 << 10
-	// maxSizes bounds the stores of which the API remembers the size of values.
-	maxSizes = 4096
+	// smallValue is the largest value that a read fetches before it has room.
+	smallValue = 16 << 10
 	// narrowWindow is the window of the streams within the process that a caller may read slowly.
 	narrowWindow = 64 << 10
 	// watchBytes counts for a watch that is behind: its window, and the frames on both sides of it.

@@ -95,7 +95,7 @@ func getKey(ctx context.Context, c *call) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	e, err := m.Get(ctx, c.name("key"), c.readOptions()...)
+	e, err := c.get(ctx, m)
 	if err != nil {
 		return nil, err
 	}

@@ -179,8 +179,10 @@ func parseLast(raw json.RawMessage) (any, error) {
 	return httpjson.ParseID(raw)
 }
 
+var leaseDuration = httpjson.Duration(client.MaxLease)
+
 func parseLease(raw json.RawMessage) (any, error) {
-	d, err := httpjson.Duration(client.MaxLease).Parse(raw)
+	d, err := leaseDuration.Parse(raw)
 	if err == nil && d.(time.Duration) < minLease {
 		return nil, fmt.Errorf("%v is shorter than the shortest lease, %v", d, minLease)
 	}

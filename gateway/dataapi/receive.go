@@ -52,13 +52,17 @@ func receive(ctx context.Context, c *call) (any, error) {
 	defer time.AfterFunc(o.Wait+c.timeout()+httpjson.TimeoutGrace, func() { c.end(context.DeadlineExceeded) }).Stop()
 	c.asText, c.acks, c.Params = c.Text("fields") == "text", c.Has("ack"), nil
 	results, taken, err := c.client.SettleAndTake(ctx, c.endpoint, c.name("durable"), acks, o)
-	return c.answerReceive(ctx, &o, len(results) == len(acks), results, taken, err)
+	return c.answerReceive(ctx, &o, acks, results, taken, err)
 }
 
-// answerReceive returns the answer to a take. settled says that results has all acknowledgements.
-func (c *call) answerReceive(ctx context.Context, o *client.TakeOptions, settled bool, results []error, taken []client.Taken, err error) (any, error) {
-	if err != nil && settled && errors.Is(context.Cause(ctx), meter.ErrYielded) { // its wait ends early
-		err = nil
+// answerReceive returns the answer to a take.
+func (c *call) answerReceive(
+	ctx context.Context, o *client.TakeOptions, acks []client.Settlement, results []error, taken []client.Taken, err error,
+) (any, error) {
+	if err != nil && errors.Is(context.Cause(ctx), meter.ErrYielded) { // only its wait ends early
+		if err = nil; len(results) < len(acks) {
+			results, err = c.acknowledge(acks)
+		}
 	} else if err == nil && len(taken) == 0 {
 		err = c.noWait // after an empty answer, the caller would ask again at once
 	}
@@ -77,6 +81,17 @@ func (c *call) answerReceive(ctx context.Context, o *client.TakeOptions, settled
 		}
 	}
 	return nil, c.receiveFailed(err, len(results) > 0)
+}
+
+// acknowledge repeats the acknowledgements of a receive that has lost its place. The first attempt may have arrived.
+func (c *call) acknowledge(acks []client.Settlement) ([]error, error) {
+	ctx, cancel := c.bounded(c.r.Context(), 0)
+	defer cancel()
+	results, err := c.client.Settle(ctx, c.endpoint, c.name("durable"), acks...)
+	if err != nil {
+		err = errors.Join(client.ErrOutcomeUnknown, err)
+	}
+	return results, err
 }
 
 // receiveFailed returns the failure of a receive. Its acknowledgements change the outcome but not the status, because

@@ -91,7 +91,7 @@ func (s *events) comment(ctx context.Context) {
 		case <-tick:
 		}
 		s.send([]byte(":\n\n"), true)
-		if err := s.api.host.Still(s.who); err != nil { // a certificate may have expired before the realm was secured
+		if err := s.api.host.Still(*s.who); err != nil { // a certificate may have expired before the realm was secured
 			s.end(err)
 		}
 	}
@@ -117,15 +117,14 @@ func (s *events) pass(d client.Delivery) (err error) {
 	if v := d.Version(); s.ready && v.Revision != 0 {
 		id = eventID(v, d.MapID())
 	}
-	size := sizeOf(data)
-	if err := s.take(size); err != nil {
+	if err := s.take(sizeOf(data)); err != nil {
 		return err
 	}
 	text, err := httpjson.Marshal(data)
 	if err != nil {
 		return err
 	}
-	s.lag.busy(size)
+	s.lag.busy()
 	s.send(event(name, id, text), s.ready)
 	if s.held.Count(s.needs); d.EndOfSnapshot() {
 		s.lag.caughtUp()

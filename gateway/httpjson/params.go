@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"encoding/json"
 	"errors"
-	"maps"
 	"net/http"
 	"net/url"
 	"slices"
@@ -73,12 +72,27 @@ func (g Given) AddQuery(raw string) error {
 	return nil
 }
 
+// lists reports whether the names of Parse include one.
+func lists(names, name string) bool {
+	for known := range strings.FieldsSeq(names) {
+		if strings.TrimSuffix(known, "!") == name {
+			return true
+		}
+	}
+	return false
+}
+
 // Parse checks the parameters of what, such as a route. names has those that it takes, with spaces between
 // them, and a ! after each required one. A parameter without a kind is a text.
 func (g Given) Parse(what, names string, kinds map[string]Kind) (_ Params, err error) {
-	known, p := strings.Fields(strings.ReplaceAll(names, "!", "")), make(Params, len(g))
-	for _, name := range slices.Sorted(maps.Keys(g)) {
-		if !slices.Contains(known, name) {
+	given, p := make([]string, 0, 8), make(Params, len(g))
+	for name := range g {
+		given = append(given, name)
+	}
+	slices.Sort(given)
+	for _, name := range given {
+		if !lists(names, name) {
+			known := strings.Fields(strings.ReplaceAll(names, "!", ""))
 			advice := fault.Suggest(name[:min(len(name), 100)], known)
 			if advice == "" && len(known) > 0 {
 				advice = "; it takes " + strings.Join(known, ", ")

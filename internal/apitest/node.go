@@ -51,14 +51,19 @@ type Node struct {
 	// Served has the names of the routes that a visitor has used with success.
 	Served sync.Map
 
+	network   *testnet.Network        // nil on sockets
 	host      *testnet.Host           // nil on sockets
 	listeners map[string]net.Listener // of all servers, by address
 }
 
 // InMemory prepares the servers s1, s2 and so on, on a network in memory.
 func InMemory(t *testing.T, count int) []*Node {
-	host := testnet.New().Host("test")
-	return prepare(t, count, &host)
+	network := testnet.New()
+	nodes := prepare(t, count, new(network.Host("test")))
+	for _, n := range nodes {
+		n.network = network
+	}
+	return nodes
 }
 
 // OnSockets is InMemory for servers that other programs can reach. They cannot run in a bubble.
@@ -100,6 +105,9 @@ func (n *Node) Dial(ctx context.Context, address string) (net.Conn, error) {
 	}
 	return n.host.Dial(ctx, address)
 }
+
+// Traffic returns how many bytes the network in memory has carried, between all servers and clients.
+func (n *Node) Traffic() int64 { return n.network.Bytes(testnet.All) }
 
 // Logger returns a logger that shows errors in the output of the test.
 func (n *Node) Logger() *slog.Logger {

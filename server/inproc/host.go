@@ -107,7 +107,7 @@ func (h *Host) Stopping() error {
 // any, of the certificate. The user may be anonymous. With an error, the principal has what the audit
 // log may say.
 func (h *Host) Identify(r *http.Request, authorization []string) (access.Principal, error) {
-	remote := &grpcpeer.Peer{Addr: guard.OperatorAddress(access.Principal{Address: r.RemoteAddr})}
+	remote := &grpcpeer.Peer{Addr: sender(r.RemoteAddr)}
 	var invalid error // why the certificate does not count
 	if state := ops.TLSOf(r); state != nil {
 		if len(state.PeerCertificates) > 0 {
@@ -117,7 +117,11 @@ func (h *Host) Identify(r *http.Request, authorization []string) (access.Princip
 		}
 		remote.AuthInfo = credentials.TLSInfo{State: *state}
 	}
-	ctx := metadata.NewIncomingContext(grpcpeer.NewContext(r.Context(), remote), metadata.MD{"authorization": authorization})
+	var given metadata.MD
+	if len(authorization) > 0 {
+		given = metadata.MD{"authorization": authorization}
+	}
+	ctx := metadata.NewIncomingContext(grpcpeer.NewContext(r.Context(), remote), given)
 	who, err := h.guard.Access.Identify(ctx)
 	who.Private = access.Private(ctx)
 	switch {
@@ -133,6 +137,14 @@ func (h *Host) Identify(r *http.Request, authorization []string) (access.Princip
 	return who, err
 }
 
+// sender is the address of a request.
+type sender string
+
+// Network implements [net.Addr].
+func (sender) Network() string { return "tcp" }
+
+func (s sender) String() string { return string(s) }
+
 // login is the result of Identify for a request, and what it depended on besides the connection.
 type login struct {
 	who           access.Principal
@@ -144,30 +156,33 @@ type login struct {
 // loginAge is how long Login relies on a result of Identify. It bounds how long a withdrawn authority still counts.
 const loginAge = time.Second
 
-// Login returns why the sender of a request may make no call at all, or nil. It sets who as Identify does.
+// Login returns why the sender of a request may make no call at all, or nil. It also returns the sender as Identify does.
+// Requests share that value, so nobody may change it.
 //
 // It reuses the last result of the connection, because checking a certificate costs more than a request. Otherwise it
 // calls Identify on another goroutine: that call doubles a goroutine's stack, and a waiting request would keep it.
-func (h *Host) Login(r *http.Request, who *access.Principal) error {
+func (h *Host) Login(r *http.Request) (*access.Principal, error) {
 	note, authorization, secured := &ops.Notes(r).Login, r.Header["Authorization"], h.guard.Secured()
 	if last, ok := note.Load().(*login); ok && time.Since(last.at) < loginAge && last.secured == secured && slices.Equal(last.authorization, authorization) &&
 		last.who.Address == r.RemoteAddr { // a proxy sends the requests of many callers through one connection
-		if *who = last.who; h.Still(*who) == nil {
-			return h.guard.PermitUser(*who)
+		if h.Still(last.who) == nil {
+			return &last.who, h.guard.PermitUser(last.who)
 		}
 	}
+	now := &login{authorization: authorization, secured: secured}
 	var err error
 	var identifying sync.WaitGroup
 	identifying.Go(func() {
 		defer h.process.Recovered("login", &err)
-		if *who, err = h.Identify(r, authorization); err == nil && secured == h.guard.Secured() {
-			note.Store(&login{*who, authorization, secured, time.Now()})
+		if now.who, err = h.Identify(r, authorization); err == nil && secured == h.guard.Secured() {
+			now.at = time.Now()
+			note.Store(now)
 		}
 	})
 	if identifying.Wait(); err != nil {
-		return err
+		return &now.who, err
 	}
-	return h.guard.PermitUser(*who)
+	return &now.who, h.guard.PermitUser(now.who)
 }
 
 func unauthenticated(format string, args ...any) *fault.Fault {

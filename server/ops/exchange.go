@@ -55,6 +55,24 @@ type exchange struct {
 	r         *http.Request
 	begun     bool // a part of the answer was written
 	unflushed bool
+	unmarked  bool // the answer still needs the headers of mark
+}
+
+// Values of headers. Nothing changes them.
+var noStore, noSniffing = []string{"no-store"}, []string{"nosniff"}
+
+// mark adds the headers of an answer to a program. It does that late, because thousands of requests wait.
+func (x *exchange) mark() {
+	if x.unmarked {
+		h := x.Header()
+		h["Cache-Control"], h["X-Content-Type-Options"], x.unmarked = noStore, noSniffing, false
+	}
+}
+
+// WriteHeader implements [http.ResponseWriter].
+func (x *exchange) WriteHeader(status int) {
+	x.mark()
+	x.ResponseWriter.WriteHeader(status)
 }
 
 // beginExchange counts a request. The caller defers close.
@@ -88,7 +106,7 @@ func (x *exchange) Unwrap() http.ResponseWriter { return x.ResponseWriter }
 
 // Write implements [http.ResponseWriter].
 func (x *exchange) Write(p []byte) (int, error) {
-	if !x.begun && x.r.ProtoMajor == 2 {
+	if x.mark(); !x.begun && x.r.ProtoMajor == 2 {
 		_ = x.r.Body.Close() // it cannot fail; HTTP/2 would keep a window of the body while the answer waits
 	}
 	x.begun, x.unflushed = true, true
@@ -113,7 +131,7 @@ func (x *exchange) Interrupt(reading bool) {
 
 // close sends the rest of the answer, because net/http would wait for an HTTP/2 window where nothing counts it.
 func (x *exchange) close() {
-	if x.unflushed && http.NewResponseController(x.ResponseWriter).SetWriteDeadline(time.Now().Add(transferTimeout)) == nil && x.r.ProtoMajor == 2 {
+	if x.mark(); x.unflushed && http.NewResponseController(x.ResponseWriter).SetWriteDeadline(time.Now().Add(transferTimeout)) == nil && x.r.ProtoMajor == 2 {
 		_ = x.FlushError() // the caller may have disconnected
 	}
 	x.request.Close()

@@ -68,7 +68,7 @@ func (b *Listener) Serve(l net.Listener, routes http.Handler) {
 }
 
 // ServePrograms is Serve for the data API. The caller bounds the connections of l. routes sets the deadlines for
-// writing, and refuses requests when the server stops.
+// writing, and refuses requests when the server stops. No browser stores or sniffs an answer.
 func (b *Listener) ServePrograms(l net.Listener, routes http.Handler) {
 	b.server = &http.Server{
 		Handler: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
@@ -76,6 +76,7 @@ func (b *Listener) ServePrograms(l net.Listener, routes http.Handler) {
 				defer b.requests.Done()
 			}
 			x := beginExchange(w, r)
+			x.unmarked = true
 			defer x.close()
 			routes.ServeHTTP(x, r)
 		}),
