@@ -127,7 +127,9 @@ func fromFlags(t *testing.T) options {
 		return o.back != "" && (f.inside || slices.Contains([]string{raiseLevel.name, decay.name, olderDisk.name}, f.name))
 	})
 	o.workloads = choose(t, workloads, func(w workload) string { return w.name }, *workloadsFlag)
-	o.workloads = slices.DeleteFunc(o.workloads, func(w workload) bool { return w.notOld && o.old != "" || w.name == packages.name && !*packagesFlag })
+	o.workloads = slices.DeleteFunc(o.workloads, func(w workload) bool {
+		return w.notOld && o.old != "" || w.onlyNew && o.back != "" || w.name == packages.name && !*packagesFlag
+	})
 	if !slices.ContainsFunc(o.workloads, func(w workload) bool { return w.name == packages.name }) {
 		o.faults = slices.DeleteFunc(o.faults, func(f fault) bool { return f.name == killWorker.name })
 	}

@@ -50,7 +50,7 @@ type taskName struct{ durable, body string }
 
 // task is what the handlers of one durable have done with a job.
 type task struct {
-	began, done int          // the first such lines; 0 if there is none
+	began, done int          // the line of the log in which a handler has first begun it, and finished it; 0 if none has
 	times       int          // that it was done
 	crashes     map[int]bool // its failed deliveries when a poison job crashed its process
 }

@@ -20,8 +20,9 @@ var unwanted = workload{
 		{name: "picky-dead"},
 		{name: "picky-out", keys: `durables: [{name: out, type: standard, matcher: '{"kind":"moved"}'}]`},
 	},
-	drains: []string{"picky/work"},
-	notOld: true,
+	drains:  []string{"picky/work"},
+	notOld:  true,
+	onlyNew: true,
 	start: func(r *run) checks {
 		g := r.ledger("picky")
 		r.sources("unwanted-publisher", 1, func(l *life) error {

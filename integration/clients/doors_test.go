@@ -53,7 +53,7 @@ type order struct {
 	Do     string `json:"do,omitempty"`
 }
 
-// What a handler can do. After the last two, it waits for its next order.
+// The orders for a handler. After doExtend and doWatch, it waits for its next order.
 const (
 	doReturn = "return"
 	doFail   = "fail"
