@@ -131,7 +131,7 @@ func testRedriveLeavesUnwantedLetters(t *testing.T) {
 	// A store with little room takes what fits.
 	n.Apply(strings.Replace(shop(1), "max_message_size: 1KiB", `message_limit: 100, durables: [{name: third, type: shared, matcher: '{"rest":0}'}]`, 1))
 	first, err := n.Connect(client.WithRetry(time.Second)).Admin().RedriveDeadLetters(ctx, "failed", client.Letters{}, "bills")
-	if first.Letters != 100 || !errors.Is(err, client.ErrStoreFull) {
+	if first.Letters != 100 || !errors.Is(err, client.ErrStoreFull) || !strings.Contains(err.Error(), "letter 301 does not fit") {
 		t.Errorf("%d letters have moved into a store for 100: %v", first.Letters, err)
 	}
 	n.Apply(strings.Replace(shop(1), "max_message_size: 1KiB", `durables: [{name: third, type: shared, matcher: '{"rest":0}'}]`, 1))

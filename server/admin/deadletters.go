@@ -434,7 +434,12 @@ func (d *redriving) page(ctx context.Context) (moved int, done bool, err error) 
 		}
 	}
 	done, err = d.box.take(ctx, d.letters, 0, t, batches...)
-	if err != nil && fault.Of(err).Reason == perdurepb.Reason_REASON_STORE_FULL && len(d.letters) > 1 { // fewer may fit
+	full := err != nil && fault.Of(err).Reason == perdurepb.Reason_REASON_STORE_FULL
+	if full && len(d.letters) == 1 {
+		return 0, false, fault.Newf(perdurepb.Reason_REASON_STORE_FULL, "letter %v does not fit: %s; wait for room, raise the limit, or select other letters",
+			d.letters[0].id, fault.Of(err).Text)
+	}
+	if full { // fewer may fit
 		half := slices.Index(d.box.letters, d.letters[len(d.letters)/2])
 		d.box.next, d.box.letters = d.box.letters[half].id, d.box.letters[:half]
 		return d.page(ctx)
