@@ -30,6 +30,9 @@ func (g *Gateway) Address() string { return g.s.host.Address() }
 // StateDir returns the directory of saved states.
 func (g *Gateway) StateDir() string { return g.s.config.stateDir() }
 
+// Connections returns how many connections the operators' listener accepts.
+func (g *Gateway) Connections() int { return g.s.ops.Most }
+
 // Meter returns the meter that admits the requests.
 func (g *Gateway) Meter() *meter.Meter { return g.s.meter }
 

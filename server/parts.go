@@ -126,7 +126,7 @@ func (s *Server) build(ctx context.Context, network Network, core []CoreServer, 
 	tokens, _ := parseIssuerTokens(c.IssuerTokens) // the configuration is valid
 	if s.guard, err = guard.Open(guard.Options{
 		Process: pr, TLS: s.tls, Meter: s.meter, Realm: s.realm, AuditLog: cmp.Or(c.AuditLog, filepath.Join(c.Data, "audit.log")),
-		Issuers: access.IssuerFiles{CA: c.IssuerCA, Tokens: tokens}, Now: network.credentialsClock(), Proxies: s.proxies,
+		Issuers: access.IssuerFiles{CA: c.IssuerCA, Tokens: tokens}, Now: network.credentialsClock(), Proxies: *s.proxies,
 	}); err != nil {
 		return err
 	}

@@ -59,7 +59,7 @@ var probes = map[string]func(*Server) (problems []string){
 // and reaches a cluster, because the server relays them to leaders that its own services do not concern.
 func (s *Server) serveData(network Network, l net.Listener) {
 	s.httpAddr, s.http = l.Addr().String(), ops.New(s.process, s.meter, 0, s.config.opsHosts())
-	s.http.Proxies = s.proxies
+	s.http.Proxies = *s.proxies
 	s.data = network.DataAPI(s.host, inproc.Web{
 		Address: s.httpAddr, Origins: ops.GivenOrigins(s.config.HTTPOrigins), CheckHost: s.http.CheckHost, Stranded: s.report.Stranded,
 	})

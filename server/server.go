@@ -44,7 +44,7 @@ type Server struct {
 	UnimplementedAdminServer    perdurepb.UnimplementedAdminServer
 
 	config  Config
-	proxies proxies.Trusted
+	proxies *proxies.Trusted // a slice would keep programs from comparing a Server
 	parts
 
 	grpc                *grpc.Server
@@ -89,7 +89,7 @@ func OpenOn(ctx context.Context, network Network, config Config, logger *slog.Lo
 			return nil, err
 		}
 	}
-	s := &Server{config: config, proxies: trusted, done: make(chan struct{})}
+	s := &Server{config: config, proxies: &trusted, done: make(chan struct{})}
 	if s.process, err = process.New(ctx, config.Name, logger, config.LogLevel); err != nil {
 		return nil, err
 	}
@@ -151,7 +151,7 @@ func (s *Server) start(ctx context.Context, network Network, core []CoreServer, 
 	services = append(services, guard.Service{Desc: &healthpb.Health_ServiceDesc, Server: s.report.Health})
 	s.grpc = s.guard.ClientServer(s.tls.Clients(s.guard.Secured), s.relay.Carry, services)
 	s.ops = ops.New(pr, s.meter, mostOperators, s.config.opsHosts())
-	s.ops.Proxies = s.proxies
+	s.ops.Proxies = *s.proxies
 	s.meter.SetPlaces(meter.Administers, int64(min(meter.MostAdministering, max(1, mostOperators/2)))) // probes need connections too
 
 	for _, l := range []struct{ kind, listen, advertise string }{
