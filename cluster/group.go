@@ -156,12 +156,12 @@ func startGroup(h *Host, cfg GroupConfig, log Log, machine applier, leading Lead
 		return nil, err
 	}
 	g.replica.timings = &g.timings
-	if err := h.add(replicaKey{cfg.Group, cfg.ID}, g); err != nil {
-		return nil, err
-	}
 	voters := g.replica.Voters()
 	g.voters.Store(&voters)
 	g.ticking.Store(true)
+	if err := h.add(replicaKey{cfg.Group, cfg.ID}, g); err != nil { // from now on, a message may run a turn
+		return nil, err
+	}
 	h.arrive(g)
 	go pprof.Do(context.Background(), pprof.Labels("group", cfg.Name), func(context.Context) { g.run() })
 	return g, nil

@@ -4,14 +4,19 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
 
+	pb "go.etcd.io/raft/v3/raftpb"
+
 	"github.com/perdure/perdure/cluster"
+	"github.com/perdure/perdure/cluster/clustertest"
 )
 
 // leader waits, in fake time, until one replica leads, and returns its number.
@@ -358,4 +363,33 @@ func TestACommandInTwoPartsIsOne(t *testing.T) {
 			t.Errorf("got %v", a)
 		}
 	})
+}
+
+// The host passes messages to a replica before StartGroup returns, and a message may run a turn at once.
+func TestMessagesArriveWhileAReplicaStarts(t *testing.T) {
+	host := cluster.OpenHost(cluster.HostOptions{Transport: wire{&network{}, 2}, Server: 2, Incarnation: 2, Logger: slog.New(slog.DiscardHandler)})
+	var over atomic.Bool
+	var sender sync.WaitGroup
+	sender.Go(func() {
+		for !over.Load() {
+			heartbeat := &pb.Message{Type: pb.MsgHeartbeat.Enum(), From: new(uint64(1)), To: new(uint64(2)), Term: new(uint64(1))}
+			host.Receive(1, cluster.Envelope{Group: 7, From: 1, To: 2}, heartbeat, cluster.Arrival{Lone: true})
+		}
+	})
+	var err error
+	for i := 0; i < 3000 && err == nil; i++ {
+		var g *cluster.Group
+		machine := &tally{}
+		if g, err = cluster.StartGroup(host, cluster.GroupConfig{
+			Options: cluster.Options{Group: 7, ID: 2, Tick: 50 * time.Millisecond, HeartbeatTicks: 2, ElectionTicks: 10},
+			Name:    "test", Members: []cluster.Member{{Replica: 1, Server: 1}, {Replica: 2, Server: 2}}, OnFail: func(error) { /* Close returns it */ },
+		}, clustertest.NewMemLog(clustertest.Async, 2, []uint64{1, 2}), machine, machine); err == nil {
+			err = g.Close()
+		}
+	}
+	over.Store(true)
+	sender.Wait()
+	if err = errors.Join(err, host.Close()); err != nil {
+		t.Error(err)
+	}
 }
