@@ -42,7 +42,7 @@ var all = []Reason{
 		Means: "over the store's `max_message_size`",
 		Do:    "Send less, or raise `max_message_size`"},
 	{Name: "BATCH_TOO_LARGE", From: Server,
-		Means: "an atomic batch over 1 MiB or 65,535 messages",
+		Means: "an atomic batch over 1 MiB or 65,535 messages, or over 16,384 at a store with [costly matchers](matchers.md#budget)",
 		Do:    "Split the batch"},
 	{Name: "BATCH_CORRUPT", From: Server,
 		Means: "the bytes are not a batch, or a checksum differs",
