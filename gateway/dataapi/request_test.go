@@ -40,7 +40,7 @@ func testRepeatedRequestGetsTheReply(t *testing.T) {
 		time.Sleep(time.Second)
 		at(1, "late").Do(route, question).Has("message.body", `"paid"`)
 		(<-replied).Has("confirmed", "true")
-		unknown(at(0, "late").Ask(route+"?timeout=2s", question)) // nobody has kept the reply
+		unknown(at(0, "late").Ask(route+"?timeout=2s", question)) // servers do not store replies
 		at(0, "late").Ask(route, `{"message": {"body": "pay 200"}}`).Refused(409, "CONFLICT", "other content")
 
 		// The first attempt still waits.

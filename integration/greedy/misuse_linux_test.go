@@ -131,7 +131,7 @@ func (l *line) advance() {
 	}
 }
 
-// attempt returns the status of the answer, or "ended" or "waiting" if there is none.
+// attempt returns the status of the answer. Without an answer, it returns "ended" or "waiting".
 func (l *line) attempt(left func()) string {
 	ctx, cancel := context.WithCancel(l.ctx)
 	defer cancel()

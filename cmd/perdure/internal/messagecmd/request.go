@@ -31,7 +31,7 @@ func RequestCommand(p *cli.Program) *cobra.Command {
 		Use:   "request ENDPOINT BODY",
 		Short: "Send a request, and print its reply",
 		Long: "Publishes BODY as a request, and waits for the first reply of a subscriber, at most for --timeout.\n" +
-			"It prints the body of the reply or, if there is none, its fields as JSON.\n\n" +
+			"It prints the body of the reply. If the reply has no body, it prints the fields as JSON.\n\n" +
 			"With --subject there is no ENDPOINT: the request goes to the endpoint that has the subject.\n\n" +
 			"If no reply comes, a subscriber may have processed the request all the same. A repeat with the same\n" +
 			"--publish-key stores nothing, and waits for the reply to the first request.",
