@@ -34,6 +34,8 @@ const (
 	LevelLossless Level = 2
 	// LevelUnwanted accepts the key unwanted of a store.
 	LevelUnwanted Level = 2
+	// LevelSecret keeps Raise.Secret.
+	LevelSecret Level = 2
 
 	// NewestLevel is the highest level that this version knows.
 	NewestLevel Level = 2
@@ -67,16 +69,27 @@ func LevelOf(r *realm.Realm) (level Level, what string) {
 
 // Raise raises the level. Repeating it is harmless. A replica stops at a level that it does not
 // know. So a server proposes it only when all core servers have announced the level.
-type Raise struct{ To Level }
+type Raise struct {
+	To     Level
+	Secret [32]byte // random; it becomes View.Secret if the realm has none yet
+}
 
 // Encode returns the command for the log.
 func (c Raise) Encode() []byte {
-	return encode(&statepb.CatalogCommand{Command: &statepb.CatalogCommand_Raise{Raise: &statepb.CatalogRaise{Level: uint32(c.To)}}})
+	raise := &statepb.CatalogRaise{Level: uint32(c.To)}
+	if c.To >= LevelSecret && c.Secret != [32]byte{} { // release 0.3.0 would stop at the field
+		raise.Secret = c.Secret[:]
+	}
+	return encode(&statepb.CatalogCommand{Command: &statepb.CatalogCommand_Raise{Raise: raise}})
 }
 
-func (m *Machine) raise(to Level) Result {
-	if to > m.level() {
-		m.extended = &statepb.CatalogExtended{Changes: m.extended.GetChanges(), Level: uint32(to)}
+func (m *Machine) raise(c *statepb.CatalogRaise) Result {
+	if Level(c.GetLevel()) > m.level() {
+		secret := m.extended.GetSecret()
+		if len(secret) == 0 {
+			secret = c.GetSecret()
+		}
+		m.extended = &statepb.CatalogExtended{Changes: m.extended.GetChanges(), Level: c.GetLevel(), Secret: secret}
 		m.extend()
 		m.pack()
 	}

@@ -125,7 +125,7 @@ func (m *Machine) Apply(index, term uint64, stamp int64, commands [][]byte, out 
 		case *statepb.CatalogCommand_RaiseTokens:
 			r = m.raiseTokens(c.RaiseTokens.GetToken(), stamp)
 		case *statepb.CatalogCommand_Raise:
-			r = m.raise(Level(c.Raise.GetLevel()))
+			r = m.raise(c.Raise)
 		default:
 			return out, fmt.Errorf("entry %d of term %d: %w", index, term, ErrUnknownCommand)
 		}

@@ -39,6 +39,8 @@ type View struct {
 	Changes uint64
 	Access  Access
 	Level   Level
+	// Secret is random, and only servers may know it. It is empty below [LevelSecret].
+	Secret []byte
 
 	Sites      []SiteView // none or two, by index
 	Promotions Promotions // they stay when a definition removes the sites
@@ -393,6 +395,7 @@ func (m *Machine) View() *View {
 		Changes:   m.extended.GetChanges(),
 		Access:    m.viewAccess(),
 		Level:     m.level(),
+		Secret:    m.extended.GetSecret(),
 		pages:     m.viewPages(),
 	}
 	copy(v.RealmID[:], m.meta.GetRealmId())

@@ -3,6 +3,7 @@ package realmnode
 import (
 	"cmp"
 	"context"
+	"crypto/rand"
 	"fmt"
 	"strings"
 
@@ -143,11 +144,18 @@ func (n *Node) RaiseRealm(ctx context.Context, level catalog.Level, what string)
 	if n.View().Level >= level {
 		return nil
 	}
-	if _, err := n.Submit(ctx, catalog.Raise{To: level}.Encode(), true); err != nil {
+	if _, err := n.Submit(ctx, raise(level), true); err != nil {
 		return fmt.Errorf("raise the level of the realm: %w", err)
 	}
 	n.Process.NoteRaised("", uint32(level), what)
 	return nil
+}
+
+// raise returns the command that raises the level of the realm group.
+func raise(level catalog.Level) []byte {
+	c := catalog.Raise{To: level}
+	_, _ = rand.Read(c.Secret[:]) // never fails
+	return c.Encode()
 }
 
 // foundersLevel returns the newest level that all founders of a realm offer. They were all up a moment ago. The

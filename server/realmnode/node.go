@@ -404,7 +404,7 @@ func (n *Node) found(ctx context.Context) bool {
 	var r catalog.Result
 	level, err := n.foundersLevel(ctx)
 	if err == nil && level > 0 { // first, so that no founded realm has a lower one
-		_, err = submit.One[catalog.Result](ctx, n.Group(), catalog.Raise{To: level}.Encode())
+		_, err = submit.One[catalog.Result](ctx, n.Group(), raise(level))
 	}
 	if err == nil {
 		r, err = submit.One[catalog.Result](ctx, n.Group(), f.Encode())

@@ -1170,8 +1170,8 @@ func (x *StoreState) GetLosslessEpochs() uint32 {
 // endpoints of one store. A request is a message with the header perdure-reply-to. Its value has 48
 // hexadecimal digits: the address, and a random number of the request (8 bytes, big endian).
 //
-// With a publish key, the server derives the address from the user and the key. So the repeat of a
-// request can open the same inbox. Releases up to 0.3.0 name no address, and use that of the secret.
+// With a publish key, the server derives the address from the user, the key and a secret of the realm. So the
+// repeat of a request can open the same inbox. Below level 2, the server names no address, and uses that of the client's secret.
 type RepliesRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Endpoint      string                 `protobuf:"bytes,1,opt,name=endpoint,proto3" json:"endpoint,omitempty"`
@@ -1180,7 +1180,7 @@ type RepliesRequest struct {
 	Reply         *Reply                 `protobuf:"bytes,4,opt,name=reply,proto3" json:"reply,omitempty"`                             // Reply
 	Inbox         []byte                 `protobuf:"bytes,5,opt,name=inbox,proto3" json:"inbox,omitempty"`                             // with reply: the address
 	Ticket        uint64                 `protobuf:"varint,6,opt,name=ticket,proto3" json:"ticket,omitempty"`                          // with reply: any number; the outcome repeats it
-	PublishKey    []byte                 `protobuf:"bytes,7,opt,name=publish_key,json=publishKey,proto3" json:"publish_key,omitempty"` // Inbox, first frame: of the only request; an earlier stream with this user and key ends
+	PublishKey    []byte                 `protobuf:"bytes,7,opt,name=publish_key,json=publishKey,proto3" json:"publish_key,omitempty"` // Inbox, first frame: a digest of the only request and its key; an earlier stream of the user with it ends
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }

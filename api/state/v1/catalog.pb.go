@@ -496,6 +496,7 @@ func (*CatalogCommand_RaiseTokens) isCatalogCommand_Command() {}
 type CatalogRaise struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Level         uint32                 `protobuf:"varint,1,opt,name=level,proto3" json:"level,omitempty"`
+	Secret        []byte                 `protobuf:"bytes,2,opt,name=secret,proto3" json:"secret,omitempty"` // from level 2 on: 32 random bytes; the catalog keeps the first that it gets
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -535,6 +536,13 @@ func (x *CatalogRaise) GetLevel() uint32 {
 		return x.Level
 	}
 	return 0
+}
+
+func (x *CatalogRaise) GetSecret() []byte {
+	if x != nil {
+		return x.Secret
+	}
+	return nil
 }
 
 // CatalogRemoveServer forgets a server.
@@ -2071,6 +2079,7 @@ type CatalogExtended struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Changes       uint64                 `protobuf:"varint,1,opt,name=changes,proto3" json:"changes,omitempty"` // of everything that is no part of the definition, and of definitions that need this page
 	Level         uint32                 `protobuf:"varint,2,opt,name=level,proto3" json:"level,omitempty"`     // see CatalogRaise
+	Secret        []byte                 `protobuf:"bytes,3,opt,name=secret,proto3" json:"secret,omitempty"`    // likewise
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2117,6 +2126,13 @@ func (x *CatalogExtended) GetLevel() uint32 {
 		return x.Level
 	}
 	return 0
+}
+
+func (x *CatalogExtended) GetSecret() []byte {
+	if x != nil {
+		return x.Secret
+	}
+	return nil
 }
 
 type CatalogDefinedCluster struct {
@@ -5059,9 +5075,10 @@ const file_api_state_v1_catalog_proto_rawDesc = "" +
 	"switchSite\x12<\n" +
 	"\arelease\x183 \x01(\v2 .perdure.state.v1.CatalogReleaseH\x00R\arelease\x12I\n" +
 	"\fraise_tokens\x184 \x01(\v2$.perdure.state.v1.CatalogRaiseTokensH\x00R\vraiseTokensB\t\n" +
-	"\acommand\"$\n" +
+	"\acommand\"<\n" +
 	"\fCatalogRaise\x12\x14\n" +
-	"\x05level\x18\x01 \x01(\rR\x05level\")\n" +
+	"\x05level\x18\x01 \x01(\rR\x05level\x12\x16\n" +
+	"\x06secret\x18\x02 \x01(\fR\x06secret\")\n" +
 	"\x13CatalogRemoveServer\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\"\\\n" +
 	"\fCatalogFound\x12\x19\n" +
@@ -5168,10 +5185,11 @@ const file_api_state_v1_catalog_proto_rawDesc = "" +
 	"\x04time\x18\x03 \x01(\x03R\x04time\"S\n" +
 	"\vCatalogHand\x124\n" +
 	"\x03set\x18\x01 \x01(\v2\".perdure.state.v1.CatalogSetAccessR\x03set\x12\x0e\n" +
-	"\x02at\x18\x02 \x01(\x03R\x02at\"A\n" +
+	"\x02at\x18\x02 \x01(\x03R\x02at\"Y\n" +
 	"\x0fCatalogExtended\x12\x18\n" +
 	"\achanges\x18\x01 \x01(\x04R\achanges\x12\x14\n" +
-	"\x05level\x18\x02 \x01(\rR\x05level\"\xed\x03\n" +
+	"\x05level\x18\x02 \x01(\rR\x05level\x12\x16\n" +
+	"\x06secret\x18\x03 \x01(\fR\x06secret\"\xed\x03\n" +
 	"\x15CatalogDefinedCluster\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x1e\n" +
 	"\n" +
