@@ -223,7 +223,10 @@ func (t *Tx) try(ctx context.Context) ([]Receipt, error) {
 	r, err := t.under.wait(ctx)
 	if err != nil {
 		if !errors.Is(err, ErrOutcomeUnknown) {
-			t.under = nil // the next call tries again, with a new look at the endpoints
+			t.under = nil // the next call tries again
+		}
+		// That call takes a new look at the endpoints, unless the store was only short of room: such refusals come by the thousand.
+		if t.under == nil && !errors.Is(err, ErrStoreFull) && !errors.Is(err, ErrOverloaded) {
 			t.c.forgetRoutes(t.endpoints())
 		}
 		return nil, during(err, "transaction")
