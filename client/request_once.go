@@ -19,7 +19,7 @@ import (
 // A repeat cannot renew the time to live of the request. So that time is PublishKeyWindow, unless m has a shorter one.
 // Each call has a stream of its own, and costs more than Request.
 //
-// Choose a key that others cannot guess: the address of the reply follows from the user, the key and the content.
+// Below level 2 of the realm, only the first call can get the reply.
 func (c *Client) RequestOnce(ctx context.Context, key, endpoint string, m *message.Message) (message.Message, error) {
 	if err := checkPublishKey(key); err != nil {
 		return message.Message{}, err
@@ -57,13 +57,14 @@ func (s *replyStream) requestOnce(ctx context.Context, m message.Message) (reply
 	if plain.err != nil {
 		return reply, plain.err
 	}
-	// Only those who know the key and the content can compute the number.
+	// A call with the same key and other content has another inbox, so it does not end the first call.
 	sum := sha256.Sum256(plain.into[0].content.hash.Sum([]byte(s.publishKey)))
 	number := binary.BigEndian.Uint64(sum[:])
 	answer, err := s.expectNumber(ctx, number)
 	if err != nil {
 		return reply, err
 	}
+	s.digest = sum[:]
 	s.begin() // the reply may come at once
 
 	l, err := s.connected(ctx)

@@ -35,6 +35,7 @@ type replyStream struct {
 	replyKey
 	c        *Client
 	secret   []byte // of the inbox
+	digest   []byte // of the publish key and the request; it is set before begin
 	ctx      context.Context
 	stop     context.CancelCauseFunc
 	begun    chan struct{} // closed by begin
@@ -159,7 +160,7 @@ func (s *replyStream) openLink(ctx context.Context, to *link) (*replyLink, error
 		if l.stream, err = open(l.ctx); err != nil {
 			return err
 		}
-		_ = l.stream.Send(&perdurepb.RepliesRequest{Endpoint: s.endpoint, Secret: s.secret, PublishKey: []byte(s.publishKey)}) // Recv has the reason
+		_ = l.stream.Send(&perdurepb.RepliesRequest{Endpoint: s.endpoint, Secret: s.secret, PublishKey: s.digest}) // Recv has the reason
 		l.opened, err = l.stream.Recv()
 		if why := l.opened.GetUnsupported(); why != "" {
 			return refusal(ErrUnsupported, nil, "%s", why)

@@ -3,12 +3,14 @@ package client_test
 import (
 	"context"
 	"errors"
+	"fmt"
 	"strings"
 	"testing"
 	"time"
 
 	"github.com/perdure/perdure/client"
 	"github.com/perdure/perdure/internal/testnet"
+	"github.com/perdure/perdure/message"
 	"github.com/perdure/perdure/perduretest"
 )
 
@@ -59,5 +61,39 @@ func testRequestOnce(t *testing.T) {
 	}
 	if receipt, err := r.c.Publish(r.ctx, "prices", body("next")); err != nil || receipt.ID != 2 {
 		t.Errorf("the next message has the id %v: %v", receipt.ID, err)
+	}
+}
+
+// Another publisher knows the user, the key and the content of a request. It learns in a realm of its own where the reply would go.
+func TestNobodyComputesTheAddressOfAReply(t *testing.T) {
+	t.Parallel()
+	testnet.Bubble(t, testNobodyComputesTheAddressOfAReply)
+}
+
+func testNobodyComputesTheAddressOfAReply(t *testing.T) {
+	ask := func(r *requestRig) (client.Delivery, <-chan string) {
+		replies := make(chan string, 1)
+		go func() {
+			got, err := r.c.RequestOnce(r.ctx, "order-7", "prices", body("how much?"))
+			replies <- fmt.Sprintf("%s, %v", got.Body, err)
+		}()
+		return must[client.Delivery](t)(r.s.Receive(r.ctx)), replies
+	}
+	forged := body("how little?")
+	seen, _ := ask(newRequestRig(t))
+	forged.Headers = must[message.Message](t)(seen.Message()).Headers
+
+	r := newRequestRig(t)
+	genuine, replies := ask(r)
+	must[client.Receipt](t)(r.Connect(t).Publish(r.ctx, "prices", forged))
+	if confirmed, err := must[client.Delivery](t)(r.s.Receive(r.ctx)).Reply(r.ctx, body("1")); confirmed || err != nil {
+		t.Errorf("the reply to the forged request: %v, %v", confirmed, err)
+	}
+	if _, err := r.Connect(t).RequestOnce(r.ctx, "order-7", "prices", body("other")); !errors.Is(err, client.ErrConflict) {
+		t.Errorf("the same key with other content: %v", err)
+	}
+	must[bool](t)(genuine.Reply(r.ctx, body("100")))
+	if got := <-replies; got != "100, <nil>" {
+		t.Errorf("the requester has got %s", got)
 	}
 }

@@ -50,9 +50,9 @@ func (msg *Messaging) Inbox(stream perdurepb.Messages_InboxServer) error {
 		return stream.Send(&perdurepb.RepliesResponse{Unsupported: "store " + p.target.Store.Name + " takes requests when " + missing})
 	}
 	address := perdurepb.InboxAddress(secret)
-	if key := p.first.GetPublishKey(); len(key) > 0 {
-		// A digest is shorter than a secret, so no other user can open this inbox.
-		address = perdurepb.InboxAddress(digestOf(guard.CallerOf(stream.Context()).Name, key))
+	if key, ours := p.first.GetPublishKey(), msg.Realm.View().Secret; len(key) > 0 && len(ours) > 0 {
+		// Without the realm's secret, another publisher could compute the address, and direct the reply to its own request here.
+		address = perdurepb.InboxAddress(append(digestOf(guard.CallerOf(stream.Context()).Name, key), ours...))
 		p.address = address[:]
 	}
 	in := &inbox{key: inboxKey{p.target.Store.ID, address}, out: streaming.NewOutbox[*perdurepb.Reply]()}
