@@ -50,31 +50,57 @@ func (codec) Marshal(v any) (mem.BufferSlice, error) {
 		return m.marshal()
 	case *RawFrame:
 		return m.take(), nil
-	case *PublishResponse:
-		if b, ok := m.appendPlain(make([]byte, 0, 32)); ok {
-			return mem.BufferSlice{mem.SliceBuffer(b)}, nil
+	}
+	head, batch, err := Append(make([]byte, 0, 64), v)
+	switch {
+	case err != nil:
+		return nil, err
+	case len(batch) == 0:
+		return mem.BufferSlice{mem.SliceBuffer(head)}, nil
+	}
+	return mem.BufferSlice{mem.SliceBuffer(head), mem.SliceBuffer(batch)}, nil
+}
+
+// Append encodes a message as Codec does, for a transport that has buffers of its own. The encoding is what Append
+// has added to dst, followed by batch. batch may be empty. It may belong to the message, so do not change it.
+func Append(dst []byte, v any) (head, batch []byte, err error) {
+	plain := false
+	switch m := v.(type) {
+	case *Counted:
+		if head, batch, err = Append(dst, m.Message); err == nil {
+			m.Count(len(head) - len(dst) + len(batch))
 		}
+		return head, batch, err
+	case *RawFrame:
+		defer m.Release()
+		return dst, m.data.Materialize(), nil
+	case *PublishResponse:
+		head, plain = m.appendPlain(dst)
+	case *SubscribeRequest:
+		head, plain = m.appendPlain(dst)
+	case batchFrame:
+		if r := m.ProtoReflect(); !r.IsValid() || len(r.GetUnknown()) > 0 {
+			break
+		}
+		if head, err = m.appendHead(dst); err != nil {
+			return nil, nil, fmt.Errorf("perdurepb: encode %T: %w", v, err)
+		}
+		if batch = m.GetBatch(); len(batch) > 0 {
+			head = protowire.AppendVarint(append(head, batchTag), uint64(len(batch)))
+		}
+		return head, batch, nil
+	}
+	if plain {
+		return head, nil, nil
 	}
 	m, ok := v.(proto.Message)
 	if !ok {
-		return nil, fmt.Errorf("perdurepb: encode %T: not a protobuf message", v)
+		return nil, nil, fmt.Errorf("perdurepb: encode %T: not a protobuf message", v)
 	}
-	frame, ok := v.(batchFrame)
-	if !ok || len(frame.GetBatch()) == 0 || len(m.ProtoReflect().GetUnknown()) > 0 {
-		b, err := proto.Marshal(m)
-		if err != nil {
-			return nil, fmt.Errorf("perdurepb: encode %T: %w", v, err)
-		}
-		return mem.BufferSlice{mem.SliceBuffer(b)}, nil
+	if head, err = (proto.MarshalOptions{}).MarshalAppend(dst, m); err != nil {
+		return nil, nil, fmt.Errorf("perdurepb: encode %T: %w", v, err)
 	}
-	batch := frame.GetBatch()
-	head, err := frame.appendHead(make([]byte, 0, 32))
-	if err != nil {
-		return nil, fmt.Errorf("perdurepb: encode %T: %w", v, err)
-	}
-	head = append(head, batchTag)
-	head = protowire.AppendVarint(head, uint64(len(batch)))
-	return mem.BufferSlice{mem.SliceBuffer(head), mem.SliceBuffer(batch)}, nil
+	return head, nil, nil
 }
 
 // Unmarshal decodes a message of this contract. data is not kept.
@@ -85,12 +111,6 @@ func (codec) Unmarshal(data mem.BufferSlice, v any) error {
 	case *RawFrame:
 		m.receive(data)
 		return nil
-	}
-	m, ok := v.(proto.Message)
-	if !ok {
-		return fmt.Errorf("perdurepb: decode %T: not a protobuf message", v)
-	}
-	switch m := v.(type) {
 	case *PublishFrame:
 		return m.receive(data)
 	case batchFrame:
@@ -102,12 +122,24 @@ func (codec) Unmarshal(data mem.BufferSlice, v any) error {
 		}
 		return unmarshal(b, m)
 	}
-	b := data.MaterializeToBuffer(pool)
-	defer b.Free()
-	if r, ok := m.(*PublishResponse); ok && r.decodePlain(b.ReadOnlyData()) {
-		return nil
+	whole := data.MaterializeToBuffer(pool)
+	defer whole.Free()
+	b := whole.ReadOnlyData()
+	switch m := v.(type) {
+	case *OutcomeFrame:
+		if *m = (OutcomeFrame{}); m.decodePlain(b) {
+			return nil
+		}
+	case *SubscribeRequest:
+		if m.Reset(); m.decodePlain(b) {
+			return nil
+		}
 	}
-	return unmarshal(b.ReadOnlyData(), m)
+	m, ok := v.(proto.Message)
+	if !ok {
+		return fmt.Errorf("perdurepb: decode %T: not a protobuf message", v)
+	}
+	return unmarshal(b, m)
 }
 
 // join copies data into one buffer that belongs to the caller.
@@ -147,6 +179,9 @@ func (m *PublishRequest) appendHead(b []byte) ([]byte, error) {
 }
 
 func (m *SubscribeResponse) appendHead(b []byte) ([]byte, error) {
+	if head, ok := m.appendPlain(b); ok {
+		return head, nil
+	}
 	var err error
 	if m.Opened != nil {
 		if b, err = appendMessage(b, 1, m.Opened); err != nil {
@@ -286,8 +321,8 @@ func (m *BrowseResponse) decode(b []byte) bool {
 	return !f.bad
 }
 
-// fields walks over the fields of a frame. All fields of the three frames have
-// numbers up to 15, thus keys of one byte.
+// fields walks over the fields of a message. It reads only those with numbers up to
+// 15, thus with keys of one byte.
 type fields struct {
 	rest   []byte
 	seen   uint16 // numbers that came already

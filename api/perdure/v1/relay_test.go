@@ -30,4 +30,11 @@ func TestRawFrame(t *testing.T) {
 	}
 	passed.Free()
 	f.Release() // nothing is left
+
+	if err := Codec().Unmarshal(sent, &f); err != nil {
+		t.Fatal(err)
+	}
+	if head, rest, err := Append(nil, &f); err != nil || !bytes.Equal(append(head, rest...), want) {
+		t.Errorf("appended %x %x, want %x: %v", head, rest, want, err)
+	}
 }
