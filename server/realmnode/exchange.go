@@ -63,7 +63,7 @@ func (n *Node) standing() standing {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	s.Heard, s.Conflict, s.Vouches = n.mu.promised.Heard, n.mu.promised.Conflict, n.mu.vouches
-	s.HasView, s.Has = n.mu.view != nil && n.mu.view.Founded, promotionsOf(n.mu.view)
+	s.HasView, s.Has = n.View() != nil && n.View().Founded, promotionsOf(n.View())
 	return s
 }
 

@@ -57,9 +57,10 @@ type Node struct {
 	formation *formation
 	logger    *slog.Logger
 
+	view atomic.Pointer[catalog.View] // changes only while mu is held; each published batch reads it
+
 	mu struct {
 		sync.Mutex
-		view   *catalog.View
 		change chan struct{} // closed when view changes
 		group  *cluster.Group
 		err    error // why this core server does not take part
@@ -112,7 +113,8 @@ func New(o Options) *Node {
 	}
 	if data, err := os.ReadFile(filepath.Join(n.Data, ViewFile)); err == nil {
 		if v, err := catalog.DecodeView(data); err == nil {
-			n.mu.view, n.Cached = v, v
+			n.view.Store(v)
+			n.Cached = v
 		} else {
 			n.logger.Warn("cached view of the realm is not readable", "err", err)
 		}

@@ -135,7 +135,7 @@ func promotedSite(v *catalog.View, p catalog.Promotions) string {
 func (n *Node) halted() bool {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	return promotionsOf(n.mu.view) != n.mu.promised.Heard
+	return promotionsOf(n.View()) != n.mu.promised.Heard
 }
 
 // AwaitsPromotion returns a site if this server has heard of its promotion, and waits for the view that has it.

@@ -21,17 +21,13 @@ const ViewFile = catalog.ViewFile
 const viewWait = 10 * time.Second
 
 // View returns the newest view of the realm, or nil if there never was one.
-func (n *Node) View() *catalog.View {
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	return n.mu.view
-}
+func (n *Node) View() *catalog.View { return n.view.Load() }
 
 // Watch returns the newest view and a channel that is closed when it changes.
 func (n *Node) Watch() (*catalog.View, <-chan struct{}) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	return n.mu.view, n.mu.change
+	return n.View(), n.mu.change
 }
 
 func (n *Node) setView(v *catalog.View) { n.advance(v) }
@@ -42,8 +38,8 @@ func (n *Node) setView(v *catalog.View) { n.advance(v) }
 func (n *Node) advance(v *catalog.View) bool {
 	n.mu.Lock()
 	heard := n.mu.promised.Heard
-	same := v.Promotions == heard && promotionsOf(n.mu.view) == heard
-	newer := same && !older(v, n.mu.view)
+	same := v.Promotions == heard && promotionsOf(n.View()) == heard
+	newer := same && !older(v, n.View())
 	if newer {
 		n.show(v)
 	}
@@ -56,7 +52,7 @@ func (n *Node) advance(v *catalog.View) bool {
 
 // show gives a view to the other parts. mu is held.
 func (n *Node) show(v *catalog.View) {
-	n.mu.view = v
+	n.view.Store(v)
 	close(n.mu.change)
 	n.mu.change = make(chan struct{})
 }

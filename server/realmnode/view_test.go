@@ -28,7 +28,7 @@ func TestViewsNeverGoBack(t *testing.T) {
 		for next := range views {
 			n := &Node{}
 			n.mu.change = make(chan struct{})
-			n.mu.view = views[have]
+			n.view.Store(views[have])
 			// Before a realm is founded nothing can be lost.
 			want := next >= have
 			if got := n.advance(views[next]); got != want {
@@ -113,7 +113,8 @@ func TestPromotionsOrderViews(t *testing.T) {
 		t.Error("after a conflict, a site does not continue its own history")
 	}
 	n := &Node{}
-	n.mu.change, n.mu.view, n.mu.promised.Heard = make(chan struct{}), view(1, 0, 0), west.Promotions
+	n.mu.change, n.mu.promised.Heard = make(chan struct{}), west.Promotions
+	n.view.Store(view(1, 0, 0))
 	if n.advance(cutOff) {
 		t.Error("a server that has heard of a promotion takes a view without it")
 	}
