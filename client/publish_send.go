@@ -176,7 +176,7 @@ func (p *Publisher) receive(l *publishLink) error {
 		}
 		if l.opened.Noconfirm {
 			l.done = max(l.done, l.received.Done)
-			p.tells(&l.received)
+			p.tells(&l.received.PublishResponse)
 			continue
 		}
 		if len(l.received.Outcomes) == 0 {

@@ -34,7 +34,7 @@ type publishLink struct {
 	done     uint64        // the last of these that the server has reported; used by the receiver
 	over     bool          // the server ended the stream without an error
 	request  perdurepb.PublishRequest
-	received perdurepb.PublishResponse
+	received perdurepb.OutcomeFrame
 }
 
 // stream returns the publisher's stream. It outlasts the retry duration, which limits only how long each

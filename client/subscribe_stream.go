@@ -304,8 +304,9 @@ func (s *Subscription) needsAnswers(l *subscribeLink) bool {
 
 // receive reads frames until the stream ends, and returns why it did.
 func (s *Subscription) receive(l *subscribeLink) error {
-	for {
-		frame, err := l.stream.Recv()
+	received := new(perdurepb.DeliveryFrame)
+	for frame := &received.SubscribeResponse; ; {
+		err := l.stream.RecvMsg(received)
 		if l.left = errors.Is(err, io.EOF); l.left && l.moving.Load() {
 			l.move()
 		} else if l.left {
