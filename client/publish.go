@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/perdure/perdure/message"
@@ -30,6 +31,8 @@ type Publisher struct {
 	ctx      context.Context // ends when the publisher gives up its stream
 	stop     context.CancelCauseFunc
 	done     chan struct{} // closed when run has ended
+
+	spare atomic.Pointer[batch] // whose outcome Publish has read; see begin
 
 	mu struct {
 		sync.Mutex
@@ -109,7 +112,15 @@ func (c *Client) Publisher(ctx context.Context, endpoint string, opts ...Publish
 // message was not sent. If ctx ends later, the message is still being sent, and the
 // error is ErrOutcomeUnknown joined with the error of ctx.
 func (p *Publisher) Publish(ctx context.Context, m *message.Message) (Receipt, error) {
-	return p.PublishAsync(ctx, m).Wait(ctx)
+	f := p.add(ctx, m, true)
+	if f.i > 0 || f.b.told == nil {
+		return f.Wait(ctx)
+	}
+	r, err := f.await(ctx, f.b.told)
+	if err == nil { // otherwise the batch may still be in the window
+		p.spare.Store(f.b)
+	}
+	return r, err
 }
 
 // PublishAsync encodes a message and returns without waiting for the outcome, which
@@ -117,6 +128,11 @@ func (p *Publisher) Publish(ctx context.Context, m *message.Message) (Receipt, e
 // window is full, PublishAsync waits for room until ctx ends; with WithFailWhenFull
 // it fails with ErrWindowFull instead.
 func (p *Publisher) PublishAsync(ctx context.Context, m *message.Message) Future {
+	return p.add(ctx, m, false)
+}
+
+// add is PublishAsync. waits says that the caller is Publish, which passes the Future to nobody.
+func (p *Publisher) add(ctx context.Context, m *message.Message, waits bool) Future {
 	if ctx.Err() != nil {
 		return Future{b: failedBatch(context.Cause(ctx))} // definite: not sent
 	}
@@ -147,14 +163,29 @@ func (p *Publisher) PublishAsync(ctx context.Context, m *message.Message) Future
 			return Future{b: failedBatch(err)}
 		}
 	}
-	if p.mu.opening == nil {
-		p.mu.opening = newBatch()
+	if p.mu.opening != nil {
+		p.mu.opening.share()
+	} else {
+		p.mu.opening = p.begin(waits)
 		p.mu.opening.born = time.Now()
 		p.armExpiry()
 	}
 	f := Future{b: p.mu.opening, i: p.mu.open.Len() - 1}
 	p.kick()
 	return f
+}
+
+// begin returns an empty batch. For Publish, it uses that of an earlier call again, if only that call has seen it.
+// So a program that publishes one message after the other allocates nothing. The lock is held.
+func (p *Publisher) begin(waits bool) *batch {
+	if !waits {
+		return newBatch()
+	}
+	if b := p.spare.Swap(nil); b != nil && b.done == nil {
+		*b = batch{told: b.told}
+		return b
+	}
+	return &batch{told: newWakeUp()}
 }
 
 // PublishBatch sends messages as one batch and waits for the outcome: either all of
@@ -259,6 +290,9 @@ func (p *Publisher) Flush(ctx context.Context) error {
 func (p *Publisher) await(ctx context.Context) error {
 	p.mu.Lock()
 	last := p.last()
+	if last != nil {
+		last.share()
+	}
 	if p.mu.opening != nil {
 		p.mu.flush = true
 		p.kick()

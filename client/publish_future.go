@@ -72,7 +72,7 @@ func durabilityOf(d perdurepb.Durability) Durability {
 
 // batch is a group of messages that are sent together and share one outcome. The
 // publisher's lock guards the fields that change. Read receipt and err only after
-// done is closed.
+// done is closed, or told was nudged.
 type batch struct {
 	data     []byte // encoded; nil while messages are still added
 	memory   []byte // that data is a part of, to be used again; nil if it is not
@@ -101,8 +101,9 @@ type batch struct {
 	posts       []uint64 // the first id of each of them, when done is closed
 	stores      []string // and the store of each, unless the server runs an earlier version
 
-	done    chan struct{}
-	receipt Receipt // of the first message; the others have the following ids
+	told    wakeUp        // wakes the call of Publish that has begun the batch; nil if none has
+	done    chan struct{} // nil as long as only that call waits; see share
+	receipt Receipt       // of the first message; the others have the following ids
 	err     error
 
 	unwanted []byte // see PublishOutcome.Unwanted
@@ -124,6 +125,13 @@ func (b *batch) receiptOf(i int) Receipt {
 
 func newBatch() *batch { return &batch{done: make(chan struct{})} }
 
+// share lets others wait for a batch that is not complete. The publisher then never uses the batch again.
+func (b *batch) share() {
+	if b.done == nil {
+		b.done = make(chan struct{})
+	}
+}
+
 // failedBatch returns the batch of a message that was refused at once.
 func failedBatch(err error) *batch {
 	b := newBatch()
@@ -139,7 +147,9 @@ func (b *batch) finish(r Receipt, err error) {
 	}
 	b.complete = true
 	b.receipt, b.err = r, err
-	close(b.done)
+	if b.told.nudge(); b.done != nil {
+		close(b.done)
+	}
 	if w := b.whole; w != nil && w.halves[0].complete && w.halves[1].complete {
 		w.finish(Receipt{}, nil)
 	}
@@ -169,12 +179,14 @@ func (f Future) Refused() error {
 // Wait waits for the outcome and returns it. If ctx ends first, the message is
 // still being sent, and the error is ErrOutcomeUnknown joined with the error of
 // ctx.
-func (f Future) Wait(ctx context.Context) (Receipt, error) {
+func (f Future) Wait(ctx context.Context) (Receipt, error) { return f.await(ctx, f.b.done) }
+
+func (f Future) await(ctx context.Context, done <-chan struct{}) (Receipt, error) {
 	select {
-	case <-f.b.done:
+	case <-done:
 	default:
 		select {
-		case <-f.b.done:
+		case <-done:
 		case <-ctx.Done():
 			return Receipt{}, errors.Join(ErrOutcomeUnknown, context.Cause(ctx))
 		}
