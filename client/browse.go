@@ -314,7 +314,7 @@ func newBrowseFrame(opened *perdurepb.BrowseOpened, r *perdurepb.BrowseResponse)
 	if err != nil {
 		return nil, err
 	}
-	ids, err := parseRanges(r.GetDelivery().GetIds(), batch.Count())
+	ids, err := appendRanges(nil, r.GetDelivery().GetIds(), batch.Count())
 	return &browseFrame{opened: opened, delivery: r.GetDelivery(), batch: batch, ids: ids, bytes: len(r.GetBatch())}, err
 }
 

@@ -2,6 +2,7 @@ package client
 
 import (
 	"fmt"
+	"slices"
 	"time"
 
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
@@ -39,6 +40,10 @@ type chunk struct {
 	notes         map[int]*note // by position
 	listed        bool          // in the subscription's holding
 	before, after *chunk        // there
+
+	// The memory of ids and settled, if they are short.
+	oneRange [1]idRange
+	oneWord  [1]uint64
 }
 
 // mark sets the bit of a position, and reports whether it was not set before.
@@ -110,24 +115,24 @@ func newChunk(s *Subscription, l *subscribeLink, frame *perdurepb.SubscribeRespo
 		sub: s, link: l, batch: batch, stamp: d.Stamp, timeout: time.Duration(d.AckTimeoutMs) * time.Millisecond,
 		counted: d.Counted, ended: d.Ended, possible: d.Possible, lifetime: lifetimeOf(d),
 	}
-	if c.ids, err = parseRanges(d.Ids, batch.Count()); err != nil {
+	if c.ids, err = appendRanges(c.oneRange[:0], d.Ids, batch.Count()); err != nil {
 		return nil, err
 	}
 	c.id = c.ids[0].first
 	c.left = batch.Count()
-	c.settled = make([]uint64, (c.left+63)/64)
+	c.settled = append(c.oneWord[:], make([]uint64, (c.left-1)/64)...)
 	c.each = d.Bytes / uint64(c.left)
 	c.rest = d.Bytes % uint64(c.left)
 	return c, nil
 }
 
-// parseRanges checks the ids of the messages in a frame: ranges, first and last each.
-func parseRanges(ends []uint64, messages int) (idRanges, error) {
+// appendRanges checks the ids of the messages in a frame, and appends them to an empty list. They are ranges, first and last each.
+func appendRanges(ids idRanges, ends []uint64, messages int) (idRanges, error) {
 	count := uint64(0)
 	if len(ends)%2 != 0 || len(ends) == 0 {
 		return nil, fmt.Errorf("%w: %d ends of id ranges", message.ErrCorrupt, len(ends))
 	}
-	ids := make(idRanges, 0, len(ends)/2)
+	ids = slices.Grow(ids, len(ends)/2)
 	for i := 0; i < len(ends); i += 2 {
 		r := idRange{message.ID(ends[i]), message.ID(ends[i+1])}
 		disorder := r.last < r.first || i > 0 && r.first <= ids[len(ids)-1].last
