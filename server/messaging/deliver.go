@@ -60,28 +60,30 @@ func (p *subscribeStream) deliver(read *cutter, d *service.Delivery) error {
 	if d.Passed != nil {
 		return p.deliverPassed(d)
 	}
-	described, batch, err := load(p.target, read, d)
+	batch, err := load(p.target, read, d, &p.described)
 	if errors.Is(err, cluster.ErrCollected) {
 		return p.deliverMoved(read, d)
 	}
 	if err != nil {
 		return err
 	}
-	r := &perdurepb.SubscribeResponse{Delivery: described, Batch: batch}
-	p.sent.Store(described.Ids[len(described.Ids)-1])
+	r := &p.response
+	r.Delivery, r.Batch = &p.described, batch
+	defer func() { r.Batch = nil }()
+	p.sent.Store(p.described.Ids[len(p.described.Ids)-1])
 	if p.messaging.Tracing != nil {
 		return p.sendTraced(r)
 	}
 	return p.stream.Send(r)
 }
 
-// load returns a delivery as a client gets it, and its batch.
-func load(t *route.Target, read *cutter, d *service.Delivery) (*perdurepb.Delivery, []byte, error) {
-	batch, ids, err := read.delivery(d)
+// load returns the batch of a delivery, and describes it in out as a client gets it. It uses the memory of out again.
+func load(t *route.Target, read *cutter, d *service.Delivery, out *perdurepb.Delivery) ([]byte, error) {
+	batch, ids, err := read.delivery(d, out.Ids[:0])
 	if err != nil {
-		return nil, nil, err
+		return nil, err
 	}
-	out := &perdurepb.Delivery{Ids: ids, Stamp: d.Batch.Stamp, Bytes: d.Bytes, AckTimeoutMs: uint64(d.Timeout / 1e6), Awaited: d.Awaited}
+	*out = perdurepb.Delivery{Ids: ids, Stamp: d.Batch.Stamp, Bytes: d.Bytes, AckTimeoutMs: uint64(d.Timeout / 1e6), Awaited: d.Awaited}
 	if l := d.Lifetime; l.Mortal && (l.TTL != 0 || hasControl(batch)) {
 		out.Lifetime = &perdurepb.Lifetime{Age: t.Service.Group.Mono() - l.Born, MessageTtl: l.TTL}
 	}
@@ -90,7 +92,7 @@ func load(t *route.Target, read *cutter, d *service.Delivery) (*perdurepb.Delive
 		out.Ended = append(out.Ended, c.Ended)
 		out.Possible = append(out.Possible, c.Possible)
 	}
-	return out, batch, nil
+	return batch, nil
 }
 
 // corrupt reports damage in what this server has stored, which is not the client's
@@ -99,13 +101,13 @@ func corrupt(d *service.Delivery, err error) *fault.Fault {
 	return fault.Newf(perdurepb.Reason_REASON_CORRUPT, "the batch of message %v in log entry %d is damaged on this server: %v; stop this server, and another one takes over", d.Batch.First, d.Batch.Index, err)
 }
 
-// delivery returns the batch that a delivery sends, and the first and last id of each run in it.
-func (c *cutter) delivery(d *service.Delivery) (batch []byte, ids []uint64, err error) {
+// delivery returns the batch that a delivery sends. It appends the first and last id of each run in it to ids.
+func (c *cutter) delivery(d *service.Delivery, ids []uint64) (batch []byte, _ []uint64, err error) {
 	if d.Ranges == nil {
-		ids = []uint64{uint64(d.Batch.First), uint64(d.Batch.Last())}
+		ids = append(ids, uint64(d.Batch.First), uint64(d.Batch.Last()))
 		batch, err = c.whole(d.Batch)
 	} else {
-		c.at, ids = c.at[:0], make([]uint64, 0, 2*len(d.Ranges))
+		c.at = c.at[:0]
 		for _, run := range d.Ranges {
 			ids = append(ids, uint64(run.First), uint64(run.Last))
 			for id := run.First; id <= run.Last; id++ {

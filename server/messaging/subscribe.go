@@ -58,6 +58,9 @@ type subscribeStream struct {
 	at        []int      // scratch
 	withholds bool       // a delivery was damaged; used by the sender
 
+	response  perdurepb.SubscribeResponse // used by the sender, again and again
+	described perdurepb.Delivery
+
 	settlements uint64 // that the client has sent; used by the receiver
 	urged       uint64 // the client waits for the answers up to this settlement; used in turns
 	continues   bool   // the subscription has ended, and the next stream decides about its settlements; used in turns

@@ -389,7 +389,8 @@ func (p *takeStream) add(ctx context.Context, read *cutter, lease uint64, d *ser
 	if err := meter.Of(ctx).Room(ctx); err != nil {
 		return err
 	}
-	described, batch, err := load(p.target, read, d)
+	described := new(perdurepb.Delivery)
+	batch, err := load(p.target, read, d, described)
 	if errors.Is(err, cluster.ErrCollected) { // compaction has moved the messages, or they were deleted
 		var moved service.Delivery
 		err := p.target.Do(ctx, func(svc *service.Service) { moved = svc.StillPending(p.taker.Durable, *d) })
