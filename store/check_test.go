@@ -122,7 +122,7 @@ func (m *Machine) checkStore(s *storeState, entryLives map[uint64]uint32) error 
 		if d.matched != d.acked+d.pending.Len() {
 			return fmt.Errorf("durable %q: matched %d, acked %d, pending %d", d.name, d.matched, d.acked, d.pending.Len())
 		}
-		if m.byID[d.id] != d || s.names[d.name] != d || len(d.scratch) > 0 {
+		if m.byID[d.id] != d || s.names[d.name] != d || d.scratch.count > 0 {
 			return fmt.Errorf("durable %q is not linked as it should be", d.name)
 		}
 		if err := m.checkMore(d); err != nil {

@@ -149,7 +149,7 @@ func (m *Machine) beforeSupersede(d *durableState, b message.Batch, first messag
 	}
 	keys := b.Keys(d.rules.GetKey())
 	var key []byte
-	for _, id := range d.scratch {
+	for _, id := range m.wantedIDs(d, first) {
 		key = keys.Key(int(id-first), key[:0])
 		if old, ok := (Durable{d}).Value(key); ok {
 			m.keepReplaced(d, &old)

@@ -53,9 +53,9 @@ func (m *Machine) create(d *durableState) {
 func (m *Machine) latest(s *storeState, b message.Batch, first message.ID, how *posting) (pairs uint64) {
 	for _, d := range s.keyed {
 		next := d.extend().table.next[:0]
-		wanted := b.Count()
+		wanted, ids := b.Count(), m.wantedIDs(d, first)
 		if d.matcher != nil {
-			wanted = len(d.scratch)
+			wanted = len(ids)
 		}
 		if wanted == 0 {
 			d.ext.table.next = next
@@ -65,7 +65,7 @@ func (m *Machine) latest(s *storeState, b message.Batch, first message.ID, how *
 		clear(m.scratch.latest)
 		for i := range wanted {
 			if d.matcher != nil {
-				i = int(d.scratch[i] - first)
+				i = int(ids[i] - first)
 			}
 			m.scratch.text = keys.Key(i, m.scratch.text[:0])
 			if len(m.scratch.text) == 0 || how.recovery != nil && (how.skips(d) || d.changedSince(string(m.scratch.text), message.ID(how.recovery.Ids[i]))) {
@@ -89,9 +89,9 @@ func (m *Machine) latest(s *storeState, b message.Batch, first message.ID, how *
 			next = append(next, c)
 		}
 		slices.SortFunc(next, func(a, b renewal) int { return cmp.Compare(a.id, b.id) })
-		d.scratch = d.scratch[:0]
+		d.scratch.clear()
 		for _, c := range next {
-			d.scratch = append(d.scratch, c.id)
+			d.scratch.add(int(c.id - first))
 		}
 		if d.ext.table.next = next; len(next) > 0 {
 			m.scratch.hits = append(m.scratch.hits, d)
@@ -104,7 +104,7 @@ func (m *Machine) latest(s *storeState, b message.Batch, first message.ID, how *
 // supersede makes the messages that latest found the newest ones of their keys. The caller adds
 // them to the pending messages.
 func (m *Machine) supersede(d *durableState) error {
-	if len(d.scratch) == 0 {
+	if d.scratch.count == 0 {
 		return nil
 	}
 	t, r := &d.ext.table, &d.ext.record
@@ -167,7 +167,7 @@ func (m *Machine) relieved(s *storeState) (messages, bytes uint64) {
 	}
 	var old []message.ID
 	for _, d := range s.keyed {
-		if len(d.scratch) == 0 {
+		if d.scratch.count == 0 {
 			continue
 		}
 		for _, c := range d.ext.table.next {

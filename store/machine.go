@@ -81,6 +81,7 @@ type scratch struct {
 	search message.Search  // of one batch
 	keys   []uint64        // durables that want one message
 	hits   []*durableState // durables with matchers that want some of a batch
+	ids    []message.ID    // see wantedIDs
 	key    [durable.KeyLen]byte
 	latest map[string]int // of one batch: positions in table.next; for look-ups only
 	text   []byte         // a key

@@ -31,7 +31,7 @@ func (m *Machine) MatchingWith(store uint64, more *message.Matcher) (now, with, 
 // machine changes.
 type Wanted struct {
 	count  int
-	bySlot [][]int
+	bySlot []positions
 }
 
 // Wanted matches a batch that is not stored.
@@ -40,12 +40,12 @@ func (m *Machine) Wanted(store uint64, b message.Batch) Wanted {
 	if s == nil || s.matchers.Len() == 0 {
 		return w
 	}
-	w.bySlot = make([][]int, len(s.slots))
+	w.bySlot = make([]positions, len(s.slots))
 	m.scratch.search.Start(&s.matchers, b)
 	for i := range b.Count() {
 		m.scratch.keys = m.scratch.search.Match(i, m.scratch.keys[:0])
 		for _, slot := range m.scratch.keys {
-			w.bySlot[slot] = append(w.bySlot[slot], i)
+			w.bySlot[slot].add(i)
 		}
 	}
 	m.scratch.search.End()
@@ -58,5 +58,6 @@ func (w Wanted) By(v Durable) (at []int, n int) {
 	if v.d.matcher == nil {
 		return nil, w.count
 	}
-	return w.bySlot[v.d.slot], len(w.bySlot[v.d.slot])
+	at = appendPositions(nil, &w.bySlot[v.d.slot], 0)
+	return at, len(at)
 }

@@ -1,7 +1,9 @@
 package store
 
 import (
+	"fmt"
 	"maps"
+	"runtime"
 	"slices"
 	"testing"
 
@@ -46,5 +48,30 @@ func TestAllMatchersOfAStoreHaveACost(t *testing.T) {
 		if at, n := wanted.By(d); !slices.Equal(at, want) || want == nil && n != 3 || want != nil && n != len(want) {
 			t.Errorf("durable %d wants %d messages at %v", id, n, at)
 		}
+	}
+}
+
+// The replicas would all run out of memory at the same entry.
+func TestMatchingNeedsLittleMemory(t *testing.T) {
+	const durables, messages = 200, 4096
+	r := newRig(t)
+	r.want(OK, AppendRaise(nil, LevelOperators))
+	var all []*statepb.Durable
+	for i := range durables {
+		all = append(all, withMatcher(uint64(10+i), fmt.Sprint("eu", i), euOrders))
+	}
+	r.deploy(&statepb.Store{}, all...)
+	command := append(AppendPublishHeader(nil, 1, 0, 1, 1), subjectBatch(t, slices.Repeat([]string{"orders.eu.de"}, messages)...)...)
+	var before, after runtime.MemStats
+	runtime.ReadMemStats(&before)
+	r.want(OK, command)
+	runtime.ReadMemStats(&after)
+	for _, d := range r.m.byID {
+		if d.pending.Len() != messages {
+			t.Fatalf("durable %s has %d messages", d.name, d.pending.Len())
+		}
+	}
+	if took := after.TotalAlloc - before.TotalAlloc; took > 6*durables*messages {
+		t.Errorf("the batch has taken %d bytes for each durable and message", took/durables/messages)
 	}
 }

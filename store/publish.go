@@ -167,9 +167,9 @@ func (m *Machine) accept(s *storeState, data []byte, entry uint64, offset uint32
 	}
 	m.noteThin(entry, Thin{offset, uint32(len(data))})
 	for _, d := range m.scratch.hits {
-		ids := d.scratch
+		ids := m.wantedIDs(d, first)
 		m.gain(d, ids[len(ids)-1], func() uint64 { return d.pending.AddIDs(ids) })
-		d.scratch = ids[:0]
+		d.scratch.clear()
 	}
 	added := batch{first: first, live: pairs, entry: entry, stamp: m.time, count: uint32(n), offset: offset, bytes: uint32(len(data))}
 	s.index.add(added)
@@ -231,8 +231,8 @@ func (m *Machine) leaveOut(pairs uint64, how *posting) uint64 {
 		if !how.skips(d) {
 			return false
 		}
-		pairs -= uint64(len(d.scratch))
-		d.scratch = d.scratch[:0]
+		pairs -= uint64(d.scratch.count)
+		d.scratch.clear()
 		return true
 	})
 	return pairs
@@ -246,7 +246,7 @@ func (m *Machine) wants(s *storeState, b message.Batch, first message.ID, how po
 		return uint64(b.Count())
 	}
 	whole := len(how.whole(s))
-	pairs := uint64(b.Count())*uint64(whole) + m.leaveOut(m.match(s, b, first), &how)
+	pairs := uint64(b.Count())*uint64(whole) + m.leaveOut(m.match(s, b), &how)
 	if len(s.keyed) > 0 {
 		pairs += m.latest(s, b, first, &how)
 	}
@@ -256,10 +256,10 @@ func (m *Machine) wants(s *storeState, b message.Batch, first message.ID, how po
 	return pairs
 }
 
-// match finds out which durables with matchers want which messages of b, whose ids
-// begin at first. It puts the durables into scratch.hits, each with its ids, and
-// returns the number of pairs. A keyed durable only gets its ids, and latest chooses among them.
-func (m *Machine) match(s *storeState, b message.Batch, first message.ID) (pairs uint64) {
+// match finds out which durables with matchers want which messages of b.
+// It puts the durables into scratch.hits, each with its messages, and
+// returns the number of pairs. A keyed durable only gets its messages, and latest chooses among them.
+func (m *Machine) match(s *storeState, b message.Batch) (pairs uint64) {
 	if s.matchers.Len() == 0 {
 		return 0
 	}
@@ -269,17 +269,17 @@ func (m *Machine) match(s *storeState, b message.Batch, first message.ID) (pairs
 		pairs += uint64(len(m.scratch.keys))
 		for _, slot := range m.scratch.keys {
 			d := s.slots[slot]
-			if len(d.scratch) == 0 {
+			if d.scratch.count == 0 {
 				m.scratch.hits = append(m.scratch.hits, d)
 			}
-			d.scratch = append(d.scratch, first+message.ID(i))
+			d.scratch.add(i)
 		}
 	}
 	m.scratch.search.End()
 	if len(s.keyed) > 0 {
 		m.scratch.hits = slices.DeleteFunc(m.scratch.hits, func(d *durableState) bool {
 			if d.keyed() {
-				pairs -= uint64(len(d.scratch))
+				pairs -= uint64(d.scratch.count)
 			}
 			return d.keyed()
 		})
@@ -287,10 +287,16 @@ func (m *Machine) match(s *storeState, b message.Batch, first message.ID) (pairs
 	return pairs
 }
 
+// wantedIDs returns the ids of the messages in d.scratch. They are valid until the next call.
+func (m *Machine) wantedIDs(d *durableState, first message.ID) []message.ID {
+	m.scratch.ids = appendPositions(m.scratch.ids[:0], &d.scratch, first)
+	return m.scratch.ids
+}
+
 // forgetMatches makes scratch ready for the next batch.
 func (m *Machine) forgetMatches() {
 	for _, d := range m.scratch.hits {
-		d.scratch = d.scratch[:0]
+		d.scratch.clear()
 	}
 	m.scratch.hits = m.scratch.hits[:0]
 }

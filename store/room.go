@@ -63,7 +63,7 @@ type loss struct{ pairs, retained uint64 }
 func (p *roomPlan) post(count, bytes int, pairs uint64) {
 	p.fresh = append(p.fresh, batch{live: pairs, count: uint32(count), bytes: uint32(bytes)})
 	for _, d := range p.s.keyed {
-		if len(d.scratch) == 0 {
+		if d.scratch.count == 0 {
 			continue
 		}
 		for _, c := range d.ext.table.next {

@@ -86,9 +86,9 @@ type durableState struct {
 	quota  quota              // for its limits
 	tally  *durableTally      // nil until something is counted
 
-	number  uint64       // of the last attachment; only grows
-	slot    uint64       // of one with a matcher, in store.slots
-	scratch []message.ID // ids of the batch being applied
+	number  uint64    // of the last attachment; only grows
+	slot    uint64    // of one with a matcher, in store.slots
+	scratch positions // what it wants of the batch being applied
 
 	touched bool // in events.touched
 }

@@ -16,7 +16,7 @@ type thinBatches struct {
 // noteThin notes a new batch if it is thin. scratch.hits has the durables that want some of it.
 func (m *Machine) noteThin(entry uint64, at Thin) {
 	for _, d := range m.scratch.hits {
-		if len(d.scratch)*PickCost >= int(at.Bytes) {
+		if d.scratch.count*PickCost >= int(at.Bytes) {
 			continue
 		}
 		t := &m.events.thin

@@ -46,18 +46,17 @@ func (m *Machine) leftOver(first message.ID, count int) leftOver {
 	switch {
 	case len(x.hits) == 0:
 		return leftOver{count: uint64(count)}
-	case len(x.hits[0].scratch) == count:
+	case x.hits[0].scratch.count == count:
 		return leftOver{}
 	}
 	x.wanted = append(x.wanted[:0], make([]uint64, count/64+1)...)
-	mark := func(ids []message.ID) {
-		for _, id := range ids {
-			x.wanted[(id-first)/64] |= 1 << ((id - first) % 64)
-		}
+	for _, id := range x.replaced {
+		x.wanted[(id-first)/64] |= 1 << ((id - first) % 64)
 	}
-	mark(x.replaced)
 	for _, d := range x.hits {
-		mark(d.scratch)
+		for _, w := range d.scratch.words {
+			x.wanted[w.number] |= w.bits
+		}
 	}
 	left := leftOver{count: uint64(count)}
 	for i, word := range slices.Backward(x.wanted) {

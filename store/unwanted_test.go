@@ -9,7 +9,6 @@ import (
 
 	statepb "github.com/perdure/perdure/api/state/v1"
 	"github.com/perdure/perdure/durable"
-	"github.com/perdure/perdure/message"
 )
 
 // pickyRig has a store whose durables want the messages of keyBatch whose key begins with a, b or c.
@@ -187,7 +186,7 @@ func BenchmarkLeftOver(b *testing.B) {
 	for i := range 10 {
 		d := new(durableState)
 		for id := i; id < 100; id += 10 {
-			d.scratch = append(d.scratch, message.ID(1+id))
+			d.scratch.add(id)
 		}
 		m.scratch.hits = append(m.scratch.hits, d)
 	}
