@@ -1,0 +1,56 @@
+package lean
+
+import (
+	"bytes"
+	"io"
+	"net"
+
+	"golang.org/x/net/http2"
+)
+
+// Mark is the setting by which a [Client] asks for a [Server]. HTTP/2 obliges others to ignore it.
+var Mark = http2.Setting{ID: 0xf0d1, Val: 1}
+
+// mostGreeting bounds the first settings of a client with the mark: 16 of 6 bytes.
+const mostGreeting = 16 * 6
+
+// ReadGreeting reads the preface and the first settings of a client, and reports whether they have the mark. It stops
+// as soon as they cannot have it, and reads 129 bytes at most. The deadline of c applies.
+func ReadGreeting(c io.Reader) (greeting []byte, marked bool, err error) {
+	var seen bytes.Buffer
+	from := io.TeeReader(c, &seen)
+	preface := make([]byte, len(http2.ClientPreface))
+	if _, err := io.ReadFull(from, preface); err != nil || string(preface) != http2.ClientPreface {
+		return seen.Bytes(), false, err
+	}
+	h, err := http2.ReadFrameHeader(from)
+	if err != nil || h.Type != http2.FrameSettings || h.Length > mostGreeting {
+		return seen.Bytes(), false, err
+	}
+	if _, err := io.ReadFull(from, make([]byte, h.Length)); err != nil {
+		return nil, false, err
+	}
+	f, _ := http2.NewFramer(nil, bytes.NewReader(seen.Bytes()[len(preface):])).ReadFrame() // the transport refuses a wrong one
+	if settings, ok := f.(*http2.SettingsFrame); ok {
+		value, _ := settings.Value(Mark.ID)
+		marked = value == Mark.Val
+	}
+	return seen.Bytes(), marked, nil
+}
+
+// Replay returns a connection that reads greeting, and then c.
+func Replay(greeting []byte, c net.Conn) net.Conn { return &replay{c, greeting} }
+
+type replay struct {
+	net.Conn
+	rest []byte
+}
+
+func (r *replay) Read(p []byte) (int, error) {
+	if len(r.rest) == 0 {
+		return r.Conn.Read(p)
+	}
+	n := copy(p, r.rest)
+	r.rest = r.rest[n:]
+	return n, nil
+}
