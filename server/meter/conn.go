@@ -31,6 +31,7 @@ type Conn struct {
 	mu      sync.Mutex
 	open    map[uint32]*Call
 	held    int           // bytes, of all calls
+	spare   int           // bytes that the meter counts beyond held; see count
 	public  int           // open calls that need no credentials
 	gone    bool          // nothing counts any more
 	paused  time.Time     // since when it does not read, because clients hold too much; or zero
@@ -59,9 +60,14 @@ func (c *Conn) Read(p []byte) (int, error) {
 		}
 		c.in.pass(p[:n], c.receives)
 	}
+	return c.unlessClosed(n, err)
+}
+
+// unlessClosed returns the result of a read. A closed connection does not return what it has read ahead.
+func (c *Conn) unlessClosed(n int, err error) (int, error) {
 	select {
 	case <-c.closed:
-		return 0, net.ErrClosed // not what was read ahead
+		return 0, net.ErrClosed
 	default:
 		return n, err
 	}
@@ -181,13 +187,33 @@ func (c *Conn) hold(n int) {
 	}
 	c.held += n
 	if c.known.Load() {
-		c.meter.hold(n)
+		c.count(n)
 	} else {
 		c.meter.holdForStranger(n)
 	}
 	if n < 0 {
 		c.wake()
 	}
+}
+
+// count passes a change on to the meter's counter, which all processors share. While memory is plentiful, that counter
+// includes a spare amount for the connection, within which small changes stay. It never counts less than is held.
+// The caller has locked c.mu.
+func (c *Conn) count(n int) {
+	m, spare := c.meter, c.spare-n
+	step := int(m.limit / spareSteps)
+	if m.held.Load() > m.limit/2 {
+		step = 0
+	}
+	if c.spare = spare; spare < 0 || spare > 2*step {
+		c.setSpare(step)
+	}
+}
+
+// setSpare changes the spare amount. The caller has locked c.mu.
+func (c *Conn) setSpare(n int) {
+	c.meter.hold(n - c.spare)
+	c.spare = n
 }
 
 // await returns a channel that is closed when the connection holds less. The caller has locked c.mu,
@@ -246,6 +272,7 @@ func (c *Conn) Close() error {
 		c.mu.Lock()
 		defer c.mu.Unlock()
 		c.hold(-c.held)
+		c.setSpare(0)
 		c.gone = true
 	})
 	return c.Conn.Close()

@@ -25,10 +25,16 @@ func (m *Meter) Credentials(inner credentials.TransportCredentials) *Credentials
 
 // ServerHandshake implements [credentials.TransportCredentials].
 func (c *Credentials) ServerHandshake(raw net.Conn) (net.Conn, credentials.AuthInfo, error) {
-	var info credentials.AuthInfo
-	conn := net.Conn(socket.New(raw))
+	conn, info, err := c.Join(raw, socket.New(raw))
+	if err != nil {
+		return nil, nil, err
+	}
+	return conn, info, nil
+}
+
+// Join is ServerHandshake for a caller that has its own layer above raw. That layer, conn, must read ahead.
+func (c *Credentials) Join(raw, conn net.Conn) (_ *Conn, info credentials.AuthInfo, err error) {
 	if c.inner != nil {
-		var err error
 		if conn, info, err = c.inner.ServerHandshake(conn); err != nil {
 			return nil, nil, err
 		}

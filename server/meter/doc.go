@@ -20,8 +20,8 @@
 // continues: a publisher learns what became of its messages, and messages that were delivered
 // and not acknowledged are delivered again.
 //
-// The meter sees the frames of HTTP/2 as they pass, because gRPC reports none of this. It also
-// slows down connections that begin calls at an excessive rate.
+// The meter sees the frames of HTTP/2 as they pass, because grpc-go reports none of this. The lean transport
+// does report them: see [Told]. The meter also slows down connections that begin calls at an excessive rate.
 //
 // A gateway for another protocol counts in the same accounts. It opens a [Line] for each connection, and begins a
 // [Request] with the first header. After the login, [Request.Enter] gives the request a place of its [Kind], in the shares

@@ -17,6 +17,8 @@ const (
 	// share is what a connection may hold while all together hold more than the limit: a batch
 	// of usual size, and the beginning of the next.
 	share = 128 << 10
+	// spareSteps divides the limit into the steps by which a connection changes the meter's counter: 16 KiB for Limit.
+	spareSteps = 8192
 	// largest is more than any request.
 	largest = 36 << 20
 	// patience is how long a client may keep the server waiting while memory is short.
@@ -29,8 +31,8 @@ const (
 type Meter struct {
 	limit  int64
 	logger *slog.Logger
-	held   atomic.Int64
-	calls  shared // allowance of all connections of users that have used up their own
+	held   atomic.Int64 // with the spare amounts of the connections
+	calls  shared       // allowance of all connections of users that have used up their own
 
 	strangers strangers
 	rooms     rooms
@@ -66,7 +68,15 @@ func (m *Meter) Close() {
 }
 
 // Held returns how much data is held, for users and for strangers.
-func (m *Meter) Held() int64 { return m.held.Load() + m.strangers.held.Load() }
+func (m *Meter) Held() int64 {
+	held := m.held.Load()
+	for _, c := range m.conns(nil) {
+		c.mu.Lock()
+		held -= int64(c.spare)
+		c.mu.Unlock()
+	}
+	return max(held, 0) + m.strangers.held.Load()
+}
 
 func (m *Meter) hold(n int) {
 	now := m.held.Add(int64(n))
@@ -134,8 +144,14 @@ func (m *Meter) sweep() {
 	if m.sweeping.Load() {
 		return
 	}
-	m.sweepWhile(&m.sweeping, func() bool { return m.held.Load() > m.limit }, func(conns []*Conn) {
-		if !m.relieve(conns, time.Now()) {
+	short := func() bool { return m.held.Load() > m.limit }
+	m.sweepWhile(&m.sweeping, short, func(conns []*Conn) {
+		for _, c := range conns { // no client loses its connection to the spare amounts of others
+			c.mu.Lock()
+			c.setSpare(0)
+			c.mu.Unlock()
+		}
+		if short() && !m.relieve(conns, time.Now()) {
 			m.advance(conns)
 		}
 	})

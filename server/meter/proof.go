@@ -37,7 +37,12 @@ func (p *proof) read(b []byte) {
 		return
 	}
 	p.coming, p.have = false, 0
-	if p.answer != p.asked {
+	p.hear(p.answer)
+}
+
+// hear takes the content of an answer.
+func (p *proof) hear(answer [pingLen]byte) {
+	if answer != p.asked {
 		return // it answers a ping of gRPC
 	}
 	select {
