@@ -18,6 +18,7 @@ import (
 	"github.com/perdure/perdure/internal/loglevel"
 	"github.com/perdure/perdure/message"
 	"github.com/perdure/perdure/realm/catalog"
+	"github.com/perdure/perdure/server/guard"
 	"github.com/perdure/perdure/server/internal/proxies"
 	"github.com/perdure/perdure/server/listeners"
 	"github.com/perdure/perdure/server/ops"
@@ -63,6 +64,19 @@ type Config struct {
 	OpsHosts        string `mapstructure:"ops_hosts"`
 	HoldLevel       bool   `mapstructure:"hold_level"`
 	TrustedProxies  string `mapstructure:"trusted_proxies"`
+	NoLeanTransport bool   `mapstructure:"no_lean_transport"`
+}
+
+// leanShare returns which connections of clients the lean transport serves. The variable is for tests, whose
+// clients and checkers of HTTP/2 do not ask for that transport.
+func (c *Config) leanShare() guard.Share {
+	switch {
+	case c.NoLeanTransport:
+		return guard.LeanNone
+	case os.Getenv("PERDURE_TEST_ALL_LEAN") != "":
+		return guard.LeanAll
+	}
+	return guard.LeanMarked
 }
 
 // Flags declares the flags of Config on f.
@@ -99,6 +113,7 @@ func Flags(f *pflag.FlagSet) {
 	f.String("log-format", "text", "text or json")
 	f.String("trace-endpoint", "", "URL of an OTLP/HTTP collector for spans; tracing is off unless given")
 	f.Bool("hold-level", false, "keep the way back to release 0.2.0 open: level 0 rises only by perdure realm upgrade")
+	f.Bool("no-lean-transport", false, "serve the Go client with grpc-go, like all other clients")
 	f.Bool("allow-network-filesystem", false, "allow a data directory on a network file system")
 }
 

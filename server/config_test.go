@@ -73,6 +73,7 @@ var settings = []struct {
 	{"trusted_proxies", func(c *Config) any { return c.TrustedProxies }, "", "10.0.0.1", "10.0.0.0/8, ::1", "fd00::/8"},
 	{"open_admin_api", func(c *Config) any { return c.OpenAdminAPI }, "false", "true", "false", "true"},
 	{"no_admin_api", func(c *Config) any { return c.NoAdminAPI }, "false", "true", "false", "true"},
+	{"no_lean_transport", func(c *Config) any { return c.NoLeanTransport }, "false", "true", "false", "true"},
 	{"hold_level", func(c *Config) any { return c.HoldLevel }, "false", "true", "false", "true"},
 	{"allow_network_filesystem", func(c *Config) any { return c.NetworkFS }, "false", "true", "false", "true"},
 }

@@ -348,7 +348,7 @@ func (h heldCalls) ApplyRealm(ctx context.Context, _ *perdurepb.ApplyRealmReques
 
 // guarded serves a service of the test behind the guard of the server, and returns a connection to it.
 func (n *node) guarded(service guard.Service) *grpc.ClientConn {
-	g := n.guard.ClientServer(nil, nil, []guard.Service{service})
+	g, other := n.guard.ClientServers(nil, n.config.leanShare(), nil, []guard.Service{service})
 	l := must(networkOf(n.t).Host(n.config.Name).Listen("127.0.0.1:0"))
 	var serving sync.WaitGroup
 	serving.Go(func() { _ = g.Serve(l) }) // until Stop
@@ -356,6 +356,7 @@ func (n *node) guarded(service guard.Service) *grpc.ClientConn {
 	n.t.Cleanup(func() {
 		_ = conn.Close() // its calls end with it
 		g.Stop()
+		other.Stop()
 		serving.Wait()
 	})
 	return conn

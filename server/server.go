@@ -18,6 +18,7 @@ import (
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
 	"github.com/perdure/perdure/cluster/peer"
 	"github.com/perdure/perdure/internal/eventlog"
+	"github.com/perdure/perdure/internal/lean"
 	"github.com/perdure/perdure/internal/version"
 	"github.com/perdure/perdure/realm/catalog"
 	"github.com/perdure/perdure/server/datadir"
@@ -48,6 +49,7 @@ type Server struct {
 	parts
 
 	grpc                *grpc.Server
+	lean                *lean.Server // gets its connections from grpc
 	clients             *listeners.Bounded
 	ops                 *ops.Listener
 	clientAddr, opsAddr string
@@ -149,7 +151,7 @@ func (s *Server) start(ctx context.Context, network Network, core []CoreServer, 
 
 	services := s.relay.Offer(guard.Service{Desc: &perdurepb.Messages_ServiceDesc, Server: s.rpcs}, guard.Service{Desc: &perdurepb.Admin_ServiceDesc, Server: s.rpcs})
 	services = append(services, guard.Service{Desc: &healthpb.Health_ServiceDesc, Server: s.report.Health})
-	s.grpc = s.guard.ClientServer(s.tls.Clients(s.guard.Secured), s.relay.Carry, services)
+	s.grpc, s.lean = s.guard.ClientServers(s.tls.Clients(s.guard.Secured), s.config.leanShare(), s.relay.Carry, services)
 	s.ops = ops.New(pr, s.meter, mostOperators, s.config.opsHosts())
 	s.ops.Proxies = *s.proxies
 	s.meter.SetPlaces(meter.Administers, int64(min(meter.MostAdministering, max(1, mostOperators/2)))) // probes need connections too
@@ -240,7 +242,7 @@ func (s *Server) close(ctx context.Context) error {
 		}
 		s.report.EndWaits()
 		s.streams.EndAll(fault.Newf(perdurepb.Reason_REASON_STOPPING, "server %s is stopping; reconnect to another", pr.Name))
-		s.stopGRPC(ctx, s.grpc, s.relay.Trusting)
+		s.stopGRPC(ctx, s.grpc, s.lean, s.relay.Trusting)
 		s.relay.Close()
 		pr.JoinSpawned()
 		errs = append(errs, s.ops.Close())
@@ -279,8 +281,14 @@ const (
 	roomTimeout = 10 * time.Second
 )
 
+// stoppable is a gRPC server of either transport.
+type stoppable interface {
+	GracefulStop()
+	Stop()
+}
+
 // stopGRPC waits a little for handlers to return, then cuts them off.
-func (s *Server) stopGRPC(ctx context.Context, servers ...*grpc.Server) {
+func (s *Server) stopGRPC(ctx context.Context, servers ...stoppable) {
 	s.clients.Stop()
 	var wait sync.WaitGroup
 	for _, g := range servers {

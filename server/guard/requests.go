@@ -18,7 +18,7 @@ import (
 	"github.com/perdure/perdure/server/streaming"
 )
 
-// wire is a call as gRPC's transport has it. The server reads requests from it, and not through RecvMsg.
+// wire is a call as either transport has it. The server reads requests from it, and not through RecvMsg.
 // RecvMsg has one limit for all methods, answers a larger request without a reason, and inflates
 // with every compressor that any package of the program has registered.
 type wire interface {

@@ -13,6 +13,7 @@ import (
 	"google.golang.org/grpc/keepalive"
 
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
+	"github.com/perdure/perdure/internal/lean"
 	"github.com/perdure/perdure/server/fault"
 	"github.com/perdure/perdure/server/streaming"
 )
@@ -27,11 +28,23 @@ type Service struct {
 	Server any
 }
 
-// ClientServer returns the gRPC server for clients. creds is nil without TLS. unknown handles the calls of all
-// other services.
-func (gd *Guard) ClientServer(creds credentials.TransportCredentials, unknown grpc.StreamHandler, services []Service) *grpc.Server {
+// ClientServers returns the servers for clients. grpc-go's server takes the listener, and passes the connections that
+// share names to the lean one. creds is nil without TLS. unknown handles the calls of all other services.
+func (gd *Guard) ClientServers(
+	creds credentials.TransportCredentials, share Share, unknown grpc.StreamHandler, services []Service,
+) (*grpc.Server, *lean.Server) {
+	l := lean.NewServer(lean.ServerOptions{
+		Options: lean.Options{
+			Append: perdurepb.Append, Unmarshal: perdurepb.Codec().Unmarshal, PingAfter: pingAfter, PingTimeout: pingTimeout,
+			StreamWindow: streaming.StreamWindow, ConnectionWindow: streaming.ConnectionWindow,
+			MaxReceive: streaming.MaxReceive, MaxHeaderList: streaming.MaxHeadersRead,
+		},
+		MaxStreams: streaming.MaxStreams, Tap: gd.tap, Interceptor: gd.loggedStream, Unknown: unknown,
+	})
+	register(l, services, gd.loggedCall)
 	return newGRPC(services, gd.loggedCall, grpc.StreamInterceptor(gd.loggedStream), grpc.UnknownServiceHandler(unknown),
-		grpc.Creds(gd.Meter.Credentials(creds)), grpc.InTapHandle(gd.tap), grpc.ReadBufferSize(0), grpc.MaxConcurrentStreams(streaming.MaxStreams))
+		grpc.Creds(sorter{gd.Meter.Credentials(creds), share, l}), grpc.InTapHandle(gd.tap), grpc.ReadBufferSize(0),
+		grpc.MaxConcurrentStreams(streaming.MaxStreams)), l
 }
 
 // TrustingServer returns the gRPC server for calls whose user is known already: those that other servers relay, and
@@ -58,17 +71,30 @@ func (gd *Guard) TrustingServer(begin func(context.Context) (_ context.Context, 
 	return newGRPC(services, call, grpc.StreamInterceptor(stream), grpc.UnknownServiceHandler(unknown), grpc.ReadBufferSize(streaming.ReadBuffer))
 }
 
+// A server pings a silent client after pingAfter, and ends its connection after a further pingTimeout.
+const pingAfter, pingTimeout = 30 * time.Second, 10 * time.Second
+
+// callGuard serves a unary call, if its client may make it.
+type callGuard func(ctx context.Context, method string, handle unary) (any, error)
+
 // newGRPC returns a gRPC server whose unary calls pass guard.
-func newGRPC(services []Service, guard func(ctx context.Context, method string, handle unary) (any, error), options ...grpc.ServerOption) *grpc.Server {
+func newGRPC(services []Service, guard callGuard, options ...grpc.ServerOption) *grpc.Server {
 	g := grpc.NewServer(append(options,
 		grpc.ForceServerCodecV2(perdurepb.Codec()), experimental.BufferPool(perdurepb.Pool()),
 		grpc.MaxRecvMsgSize(streaming.MaxReceive), grpc.MaxSendMsgSize(math.MaxInt32),
 		grpc.InitialWindowSize(streaming.StreamWindow), grpc.InitialConnWindowSize(streaming.ConnectionWindow),
 		grpc.ConnectionTimeout(streaming.ConnectionTimeout), grpc.MaxHeaderListSize(streaming.MaxHeadersRead),
-		grpc.KeepaliveParams(keepalive.ServerParameters{Time: 30 * time.Second, Timeout: 10 * time.Second}),
+		grpc.KeepaliveParams(keepalive.ServerParameters{Time: pingAfter, Timeout: pingTimeout}),
 		grpc.KeepaliveEnforcementPolicy(keepalive.EnforcementPolicy{MinTime: 5 * time.Second, PermitWithoutStream: true}),
 		grpc.WaitForHandlers(true), grpc.UnaryInterceptor(notOffered),
 	)...)
+	register(g, services, guard)
+	mustBeGuarded(g)
+	return g
+}
+
+// register adds services to a server, so that their unary calls pass guard.
+func register(g grpc.ServiceRegistrar, services []Service, guard callGuard) {
 	for _, service := range services {
 		// An interceptor cannot guard a unary call: gRPC reads and decodes the request before it calls one.
 		d := *service.Desc
@@ -81,8 +107,6 @@ func newGRPC(services []Service, guard func(ctx context.Context, method string, 
 		}
 		g.RegisterService(&d, service.Server)
 	}
-	mustBeGuarded(g)
-	return g
 }
 
 // relaysOnce returns an error if another server asks this one to relay a call. Only the admin API of this

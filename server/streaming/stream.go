@@ -8,6 +8,7 @@ import (
 	"time"
 
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
+	"github.com/perdure/perdure/internal/lean"
 	"github.com/perdure/perdure/server/fault"
 	"github.com/perdure/perdure/server/process"
 )
@@ -230,7 +231,7 @@ func transmit[T any](ctx context.Context, o *Outbox[T], p *Liveness, send func([
 	})
 	defer beat.Stop()
 	var items []T
-	quiet := true
+	cork, quiet := lean.CorkOf(ctx), true
 	for {
 		<-o.wake
 		if ctx.Err() != nil {
@@ -238,8 +239,11 @@ func transmit[T any](ctx context.Context, o *Outbox[T], p *Liveness, send func([
 		}
 		var end error
 		if items, end = o.Take(items); len(items) > 0 {
-			quiet = false
-			if err := p.send(func() error { return send(items) }); err != nil {
+			if quiet = false; len(items) > 1 {
+				cork.Hold()
+			}
+			err := p.send(func() error { return send(items) })
+			if cork.Flush(); err != nil {
 				return err
 			}
 		}
