@@ -53,6 +53,7 @@ type clientConfig struct {
 	login          Credentials
 	onEvent        func(Event) // nil: none
 	roomWaiters    int32       // 0: no limit
+	noLean         bool
 }
 
 type publisherConfig struct {
@@ -224,7 +225,7 @@ func (c *clientConfig) validate() error {
 			return refusal(ErrInvalidArgument, err, "tls: %v", err)
 		}
 	}
-	return nil
+	return c.readVariables()
 }
 
 type publisherOption func(*publisherConfig)

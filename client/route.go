@@ -10,20 +10,6 @@ import (
 	"strings"
 	"sync"
 	"time"
-
-	"google.golang.org/grpc"
-	"google.golang.org/grpc/backoff"
-	"google.golang.org/grpc/experimental"
-	"google.golang.org/grpc/keepalive"
-
-	perdurepb "github.com/perdure/perdure/api/perdure/v1"
-)
-
-const (
-	// maxFrame is above the largest legal batch with its envelope.
-	maxFrame     = 33 << 20
-	streamWindow = 4 << 20
-	connWindow   = 16 << 20
 )
 
 // router finds the server for a call or stream, and owns the connections. It knows nothing of messages.
@@ -137,40 +123,12 @@ func (r *router) conn(address string) (*connection, error) {
 	if err := r.cfg.mayLogIn(address); err != nil {
 		return nil, err
 	}
-	cc, err := newConnection(address, r.cfg, func(more ...grpc.DialOption) (*grpc.ClientConn, error) {
-		return grpc.NewClient("passthrough:///"+address, append(r.dialOptions(), more...)...)
-	})
+	cc, err := newConnection(address, r.cfg, r.newTransport)
 	if err != nil {
 		return nil, fmt.Errorf("client: address %q: %w", address, err)
 	}
 	r.mu.conns[address] = cc
 	return cc, nil
-}
-
-func (r *router) dialOptions() []grpc.DialOption {
-	opts := []grpc.DialOption{
-		grpc.WithNoProxy(),
-		grpc.WithDisableRetry(), // a stream is resumed above it, batches are not kept twice
-		grpc.WithIdleTimeout(0),
-		grpc.WithStaticStreamWindowSize(r.cfg.streamWindow),
-		grpc.WithStaticConnWindowSize(connWindow),
-		grpc.WithReadBufferSize(0),          // socket.Conn reads ahead
-		grpc.WithWriteBufferSize(128 << 10), // a batch of usual size in one system call
-		experimental.WithBufferPool(perdurepb.Pool()),
-		grpc.WithKeepaliveParams(keepalive.ClientParameters{
-			Time: 10 * time.Second, Timeout: 5 * time.Second, PermitWithoutStream: true,
-		}),
-		grpc.WithConnectParams(grpc.ConnectParams{
-			Backoff:           backoff.Config{BaseDelay: firstPause, Multiplier: pauseGrowth, Jitter: 0.3, MaxDelay: longestPause},
-			MinConnectTimeout: openTimeout,
-		}),
-		grpc.WithDefaultCallOptions(
-			grpc.ForceCodecV2(perdurepb.Codec()),
-			grpc.MaxCallRecvMsgSize(maxFrame),
-			grpc.MaxCallSendMsgSize(maxFrame),
-		),
-	}
-	return append(opts, grpc.WithContextDialer(r.dial))
 }
 
 // dial makes a connection, and remembers why it could not.

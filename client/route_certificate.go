@@ -81,7 +81,7 @@ func (c *connection) renewCertificate() {
 			return
 		case <-c.shown:
 		case <-due:
-			if l, err := c.newLine(); err == nil && (c.greet(c.identified(c.ctx), l) != nil || !c.moveTo(l)) {
+			if l, err := c.newLine(0); err == nil && (c.greet(c.identified(c.ctx), l) != nil || !c.moveTo(l)) {
 				_ = l.Close() // it has carried nothing else
 			}
 		}

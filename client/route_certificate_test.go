@@ -11,9 +11,8 @@ import (
 // After a move to a renewed certificate, the earlier line takes no calls, and closes with its last one.
 func TestEarlierLineClosesWhenUnused(t *testing.T) {
 	t.Parallel()
-	c, err := newConnection("nowhere", &clientConfig{}, func(opts ...grpc.DialOption) (*grpc.ClientConn, error) {
-		return grpc.NewClient("passthrough:///nowhere", opts...) // it never connects
-	})
+	cfg := &clientConfig{}
+	c, err := newConnection("nowhere", cfg, newRouter(cfg, "").newTransport) // it never connects
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -21,7 +20,7 @@ func TestEarlierLineClosesWhenUnused(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	next, err := c.newLine()
+	next, err := c.newLine(0)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -29,7 +28,7 @@ func TestEarlierLineClosesWhenUnused(t *testing.T) {
 	if next.expires = c.mu.expires; c.moveTo(next) {
 		t.Error("the client moves to the same certificate")
 	}
-	if next.expires = time.Unix(2, 0); !c.moveTo(next) || c.first() != next.ClientConn || old.GetState() == connectivity.Shutdown {
+	if next.expires = time.Unix(2, 0); !c.moveTo(next) || c.first() != next.transport || old.GetState() == connectivity.Shutdown {
 		t.Errorf("after the move, the earlier line is %v", old.GetState())
 	}
 	c.release(old).(grpc.OnFinishCallOption).OnFinish(nil)

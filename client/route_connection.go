@@ -10,6 +10,7 @@ import (
 
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/connectivity"
+	"google.golang.org/grpc/credentials"
 	"google.golang.org/grpc/metadata"
 )
 
@@ -26,7 +27,7 @@ const (
 // connection unless that is full: then it opens another.
 type connection struct {
 	address string
-	dial    func(...grpc.DialOption) (*grpc.ClientConn, error)
+	open    opener
 	cfg     *clientConfig
 	login   Credentials // of each call and stream
 	detour  detour
@@ -54,19 +55,22 @@ type connection struct {
 
 // line is a gRPC connection and how many calls and streams it carries.
 type line struct {
-	*grpc.ClientConn
+	transport
 	calls    int
 	renewing bool          // a goroutine renews the token of its streams
 	expires  time.Time     // of the certificate that it has shown
 	unused   chan struct{} // nil while it takes new calls; closed when the last one has ended
 }
 
+// opener is router.newTransport.
+type opener func(address string, creds credentials.TransportCredentials, idle time.Duration) (transport, error)
+
 // newConnection returns a connection that connects when it is used.
-func newConnection(address string, cfg *clientConfig, dial func(...grpc.DialOption) (*grpc.ClientConn, error)) (*connection, error) {
+func newConnection(address string, cfg *clientConfig, open opener) (*connection, error) {
 	c := &connection{
-		address: address, dial: dial, cfg: cfg, login: cfg.login, loginID: rand.Text(), trying: make(chan struct{}, 1), shown: newWakeUp(),
+		address: address, open: open, cfg: cfg, login: cfg.login, loginID: rand.Text(), trying: make(chan struct{}, 1), shown: newWakeUp(),
 	}
-	first, err := c.newLine()
+	first, err := c.newLine(0)
 	if err != nil {
 		return nil, err
 	}
@@ -75,23 +79,23 @@ func newConnection(address string, cfg *clientConfig, dial func(...grpc.DialOpti
 	return c, nil
 }
 
-// newLine returns a line that connects when it is used.
-func (c *connection) newLine(opts ...grpc.DialOption) (*line, error) {
+// newLine returns a line that connects when it is used. Unless idle is 0, it disconnects after that time without calls.
+func (c *connection) newLine(idle time.Duration) (*line, error) {
 	l := &line{}
 	var shown func(time.Time)
 	if c.cfg.renewsCertificate() {
 		shown = func(expires time.Time) { c.noteCertificate(l, expires) }
 	}
 	var err error
-	l.ClientConn, err = c.dial(append(opts, grpc.WithTransportCredentials(c.cfg.credentials(shown)))...)
+	l.transport, err = c.open(c.address, c.cfg.credentials(shown), idle)
 	return l, err
 }
 
 // first returns the gRPC connection whose state stands for that of c.
-func (c *connection) first() *grpc.ClientConn {
+func (c *connection) first() transport {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return c.mu.lines[0].ClientConn
+	return c.mu.lines[0].transport
 }
 
 // await waits until c is connected. It returns false when ctx ends, or when it has seen the given number
@@ -183,7 +187,7 @@ func (c *connection) take() (*line, error) {
 			return l, nil
 		}
 	}
-	l, err := c.newLine(grpc.WithIdleTimeout(spareIdle))
+	l, err := c.newLine(spareIdle)
 	if err != nil {
 		return nil, err
 	}
@@ -215,7 +219,7 @@ func (c *connection) Close() error {
 	c.renewing.Wait()
 	var errs []error
 	for _, l := range lines {
-		errs = append(errs, l.ClientConn.Close())
+		errs = append(errs, l.Close())
 	}
 	return errors.Join(errs...)
 }

@@ -47,7 +47,7 @@ func expiryOf(ctx context.Context) time.Time {
 func (c *connection) greet(ctx context.Context, l *line) error {
 	ctx, cancel := context.WithTimeout(ctx, openTimeout)
 	defer cancel()
-	_, err := perdurepb.NewRelayClient(l.ClientConn).Reach(ctx, &perdurepb.ReachRequest{})
+	_, err := perdurepb.NewRelayClient(l).Reach(ctx, &perdurepb.ReachRequest{})
 	return fromStatus(c.address, err)
 }
 

@@ -15,6 +15,7 @@ import (
 	"google.golang.org/grpc/credentials"
 	"google.golang.org/grpc/credentials/insecure"
 
+	"github.com/perdure/perdure/internal/lean"
 	"github.com/perdure/perdure/internal/records"
 	"github.com/perdure/perdure/internal/socket"
 )
@@ -73,6 +74,14 @@ func (c *clientConfig) credentials(shown func(expires time.Time)) credentials.Tr
 	return &batched{credentials.NewTLS(c.tls), c, shown}
 }
 
+// readingAhead returns a connection for small reads.
+func readingAhead(c net.Conn) net.Conn {
+	if _, does := c.(*lean.Socket); does {
+		return c
+	}
+	return socket.New(c)
+}
+
 // plain makes connections without TLS.
 type plain struct {
 	credentials.TransportCredentials
@@ -80,7 +89,7 @@ type plain struct {
 
 // ClientHandshake implements [credentials.TransportCredentials].
 func (p plain) ClientHandshake(ctx context.Context, authority string, c net.Conn) (net.Conn, credentials.AuthInfo, error) {
-	return p.TransportCredentials.ClientHandshake(ctx, authority, socket.New(c))
+	return p.TransportCredentials.ClientHandshake(ctx, authority, readingAhead(c))
 }
 
 // Clone implements [credentials.TransportCredentials].
@@ -105,7 +114,7 @@ func (b *batched) ClientHandshake(ctx context.Context, authority string, c net.C
 	if b.shown != nil {
 		config = reporting(config, b.shown)
 	}
-	raw := records.NewRaw(socket.New(c), 0)
+	raw := records.NewRaw(readingAhead(c), 0)
 	secured, info, err := credentials.NewTLS(config).ClientHandshake(ctx, authority, raw)
 	if err != nil {
 		return nil, nil, err
@@ -153,9 +162,12 @@ func (r *router) explainTLS(parent context.Context) (why error, all bool) {
 	return why, !slices.Contains(reasons, nil)
 }
 
+// emptyGreeting is the preface of HTTP/2, and a frame without settings.
+const emptyGreeting = "PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n" + "\x00\x00\x00\x04\x00\x00\x00\x00\x00"
+
 // differs tries TLS on a connection, and returns why the server cannot be used.
 func differs(ctx context.Context, conn net.Conn, address string, own *tls.Config) error {
-	config := &tls.Config{InsecureSkipVerify: true} // nothing is sent over it
+	config := &tls.Config{InsecureSkipVerify: true} // no call is sent over it
 	if own != nil {
 		config = own.Clone()
 	}
@@ -180,7 +192,8 @@ func differs(ctx context.Context, conn net.Conn, address string, own *tls.Config
 	}
 	// The server checks the certificate of the client only after the client's handshake.
 	deadline, _ := ctx.Deadline()
-	_ = secured.SetReadDeadline(deadline) // the connection is open
+	_ = secured.SetReadDeadline(deadline)       // the connection is open
+	_, _ = secured.Write([]byte(emptyGreeting)) // a server that accepts the client answers it at once; Read reports a failure
 	if _, err = secured.Read(make([]byte, 1)); err != nil && !errors.Is(err, os.ErrDeadlineExceeded) {
 		return fmt.Errorf("does not accept the certificate of this client: %w", err)
 	}

@@ -12,6 +12,7 @@ import (
 	"google.golang.org/grpc"
 
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
+	"github.com/perdure/perdure/internal/lean"
 	"github.com/perdure/perdure/internal/usertext"
 )
 
@@ -232,6 +233,7 @@ func (s *Subscription) opened() *perdurepb.SubscribeOpened {
 func (s *Subscription) sendLoop(l *subscribeLink) {
 	tick := time.NewTicker(beat(l.opened.HeartbeatMs))
 	defer tick.Stop()
+	cork := lean.CorkOf(l.stream.Context())
 	sent := false // since the last tick
 	for {
 		silent := false
@@ -251,12 +253,15 @@ func (s *Subscription) sendLoop(l *subscribeLink) {
 			frames = append(frames, &perdurepb.SubscribeRequest{Heartbeat: true})
 		}
 		sent = len(frames) > 0 && !silent
+		if len(frames) > 1 {
+			cork.Hold()
+		}
 		for _, f := range frames {
 			if l.stream.Send(f) != nil {
 				return // receive finds out why
 			}
 		}
-		if closing {
+		if cork.Flush(); closing {
 			_ = l.stream.CloseSend() // receive finds out why it failed
 			return
 		}

@@ -81,7 +81,7 @@ func openClients(running context.Context, host *inproc.Host, address string) *cl
 func (p *clients) connect(who access.Principal, retry time.Duration, narrow bool) (*client.Client, error) {
 	options := []client.Option{
 		client.WithName(clientName), client.WithRetry(retry), client.WithProxy(client.ProxyAlways), client.WithRoomWaiters(roomWaiters),
-		client.WithDialer(func(context.Context, string) (net.Conn, error) { return p.host.Dial(who), nil }),
+		client.WithDialer(func(context.Context, string) (net.Conn, error) { return p.host.Dial(who), nil }), client.WithoutLeanTransport(),
 	}
 	if narrow {
 		options = append(options, client.WithStreamWindow(narrowWindow))

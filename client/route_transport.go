@@ -1,0 +1,89 @@
+package client
+
+import (
+	"context"
+	"os"
+	"strconv"
+	"strings"
+	"time"
+
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/backoff"
+	"google.golang.org/grpc/connectivity"
+	"google.golang.org/grpc/credentials"
+	"google.golang.org/grpc/experimental"
+	"google.golang.org/grpc/keepalive"
+
+	perdurepb "github.com/perdure/perdure/api/perdure/v1"
+	"github.com/perdure/perdure/internal/lean"
+)
+
+const (
+	// maxFrame is above the largest legal batch with its envelope.
+	maxFrame     = 33 << 20
+	streamWindow = 4 << 20
+	connWindow   = 16 << 20
+	// maxHeaders bounds the headers of an answer, and so the details of an error. It is the limit of grpc-go.
+	maxHeaders = 16 << 20
+	// The client pings a silent server after pingAfter, and ends the connection after a further pingTimeout.
+	pingAfter, pingTimeout = 10 * time.Second, 5 * time.Second
+
+	noLeanVariable = "PERDURE_NO_LEAN_TRANSPORT"
+)
+
+// WithoutLeanTransport makes the client use grpc-go for its connections, as releases up to 0.3.0 did. Servers then do
+// so too. Both transports send gRPC, but grpc-go needs more processor time for each message. The environment variable
+// PERDURE_NO_LEAN_TRANSPORT=true has the same effect on all clients of a program.
+func WithoutLeanTransport() Option {
+	return clientOption(func(c *clientConfig) { c.noLean = true })
+}
+
+// readVariables takes what the environment says.
+func (c *clientConfig) readVariables() error {
+	text := strings.TrimSpace(os.Getenv(noLeanVariable))
+	off, err := strconv.ParseBool(text)
+	if err != nil && text != "" {
+		return refusal(ErrInvalidArgument, nil, "%s=%s: it must be true or false", noLeanVariable, text)
+	}
+	c.noLean = c.noLean || off
+	return nil
+}
+
+// transport is a gRPC connection that connects when it is used, and again after a failure: a [lean.Client] or a [grpc.ClientConn].
+type transport interface {
+	grpc.ClientConnInterface
+	GetState() connectivity.State
+	WaitForStateChange(context.Context, connectivity.State) bool
+	Connect()
+	Close() error
+}
+
+// newTransport returns a transport to a server. Unless idle is 0, it disconnects after that time without calls.
+func (r *router) newTransport(address string, creds credentials.TransportCredentials, idle time.Duration) (transport, error) {
+	connect := grpc.ConnectParams{
+		Backoff:           backoff.Config{BaseDelay: firstPause, Multiplier: pauseGrowth, Jitter: 0.3, MaxDelay: longestPause},
+		MinConnectTimeout: openTimeout,
+	}
+	// grpc-go reads an address as a part of a URL, in which some characters have a meaning.
+	literal := !strings.ContainsFunc(address, func(r rune) bool { return r <= ' ' || r > '~' || strings.ContainsRune("%?#", r) })
+	if literal && !r.cfg.noLean {
+		return lean.NewClient(address, lean.ClientOptions{
+			Options: lean.Options{
+				Append: perdurepb.Append, Unmarshal: perdurepb.Codec().Unmarshal, PingAfter: pingAfter, PingTimeout: pingTimeout,
+				StreamWindow: int(r.cfg.streamWindow), ConnectionWindow: connWindow, MaxReceive: maxFrame, MaxHeaderList: maxHeaders,
+			},
+			Dial: r.dial, Credentials: creds, Connect: connect, MaxSend: maxFrame, IdleTimeout: idle,
+		}), nil
+	}
+	return grpc.NewClient("passthrough:///"+address,
+		grpc.WithContextDialer(r.dial), grpc.WithTransportCredentials(creds), grpc.WithConnectParams(connect), grpc.WithIdleTimeout(idle),
+		grpc.WithNoProxy(),
+		grpc.WithDisableRetry(), // a stream is resumed above it, batches are not kept twice
+		grpc.WithStaticStreamWindowSize(r.cfg.streamWindow), grpc.WithStaticConnWindowSize(connWindow),
+		grpc.WithReadBufferSize(0),        // socket.Conn reads ahead
+		grpc.WithWriteBufferSize(128<<10), // a batch of usual size in one system call
+		experimental.WithBufferPool(perdurepb.Pool()),
+		grpc.WithKeepaliveParams(keepalive.ClientParameters{Time: pingAfter, Timeout: pingTimeout, PermitWithoutStream: true}),
+		grpc.WithDefaultCallOptions(grpc.ForceCodecV2(perdurepb.Codec()), grpc.MaxCallRecvMsgSize(maxFrame), grpc.MaxCallSendMsgSize(maxFrame)),
+	)
+}
