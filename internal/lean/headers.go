@@ -195,7 +195,7 @@ func foreignStatus(httpStatus int, contentType string) error {
 	case http.StatusTooManyRequests, http.StatusBadGateway, http.StatusServiceUnavailable, http.StatusGatewayTimeout:
 		code = codes.Unavailable
 	}
-	return status.Errorf(code, "the answer is not of gRPC: it has the HTTP status %d (%s) and the content type %q", httpStatus, http.StatusText(httpStatus), contentType)
+	return status.Errorf(code, "the answer is not of gRPC: it has the HTTP status %d and the content type %q", httpStatus, contentType)
 }
 
 // resetStatus returns the error of a stream that the peer has reset.
