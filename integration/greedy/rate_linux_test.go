@@ -24,17 +24,17 @@ type order struct {
 }
 
 // TestBystanderKeepsItsRate compares the rate of a bystander beside the greedy user with its rate before. With -flat-out, it
-// tries each kind, and fails if a protocol keeps less than a third. That needs a machine that does nothing else.
-// Without the flag, it tries only the cheapest kind, and asks only for progress.
+// tries each kind three times, and fails if a protocol keeps less than a third in the median. One try would not do, because the
+// speed of a virtual machine can halve within seconds. Without the flag, it tries only the cheapest kind, and asks only for progress.
 func TestBystanderKeepsItsRate(t *testing.T) {
 	testtier.Long(t)
 	if text := os.Getenv(orderVariable); text != "" {
 		beGreedyUser(t, text)
 		return
 	}
-	tried, each := kinds, 8
+	tried, each, tries := kinds, 8, 3
 	if !*flatOut {
-		tried, each = kinds[len(kinds)-1:], 1
+		tried, each, tries = kinds[len(kinds)-1:], 1, 1
 	}
 	file := builtProgram(t)
 	for _, k := range tried {
@@ -42,13 +42,14 @@ func TestBystanderKeepsItsRate(t *testing.T) {
 			s := newScene(t, t, file, each)
 			ctx, b, stop := s.startBystanders(t, *flatOut)
 			defer stop()
-			alone := s.rates(ctx, t, b)
-			defer startGreedyUser(t, order{s.at, k.name})()
-			pause(ctx, *lasting/2)
-			beside := s.rates(ctx, t, b)
+			span, kept := min(*lasting, 20*time.Second)/time.Duration(tries), map[string][]float64{}
+			for range tries {
+				s.compare(ctx, t, b, k, span, kept)
+			}
 			for _, p := range protocols {
-				t.Logf("%-8s %6.0f rounds/s alone, %6.0f beside the greedy user: %3.0f %%", p, alone[p], beside[p], 100*beside[p]/alone[p])
-				if *flatOut && beside[p] < alone[p]/3 {
+				median := slices.Sorted(slices.Values(kept[p]))[tries/2]
+				t.Logf("%-8s keeps %3.0f %% of its rate beside the greedy user: %.0f", p, median, kept[p])
+				if *flatOut && median < 100.0/3 {
 					t.Errorf("with %s, the bystander keeps less than a third of its rate", p)
 				}
 			}
@@ -57,14 +58,26 @@ func TestBystanderKeepsItsRate(t *testing.T) {
 	}
 }
 
+// compare appends to kept how many percent of its rate each protocol keeps when the greedy user comes.
+func (s *scene) compare(ctx context.Context, t *testing.T, b *bystanders, k kind, span time.Duration, kept map[string][]float64) {
+	t.Helper()
+	alone := s.rates(ctx, t, b, span)
+	defer pause(ctx, span/3) // the server cleans up
+	defer startGreedyUser(t, order{s.at, k.name})()
+	pause(ctx, span)
+	for p, beside := range s.rates(ctx, t, b, span) {
+		kept[p] = append(kept[p], 100*beside/alone[p])
+	}
+}
+
 // rates returns the rounds a second of each protocol.
-func (s *scene) rates(ctx context.Context, t *testing.T, b *bystanders) map[string]float64 {
+func (s *scene) rates(ctx context.Context, t *testing.T, b *bystanders, span time.Duration) map[string]float64 {
 	t.Helper()
 	if err := s.awaitRounds(ctx, b); err != nil {
 		t.Fatal(err)
 	}
 	began, before := time.Now(), b.rounds()
-	if !pause(ctx, min(*lasting, 20*time.Second)) {
+	if !pause(ctx, span) {
 		t.Fatal(context.Cause(ctx))
 	}
 	rates := map[string]float64{}
