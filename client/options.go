@@ -163,6 +163,7 @@ func WithName(name string) Option {
 
 // WithRoomWaiters limits how many transactions of one endpoint wait for room in a full store. Further ones fail at
 // once, as with [Tx.NoWait]. [Client.Publish], calls with a publish key and changes of maps count as transactions.
+// A further [Client.RequestOnce] fails with ErrOverloaded: the client does not ask the store whether it is a repeat.
 // It suits a program that serves others, whose requests would otherwise pile up. By default there is no limit.
 func WithRoomWaiters(n int) Option {
 	return clientOption(func(c *clientConfig) { c.roomWaiters = int32(min(max(n, 0), 1<<30)) })

@@ -71,6 +71,14 @@ func (c *Client) shared(key sharedKey) *sharedPublisher {
 	return c.mu.publishers[key]
 }
 
+// crowded reports whether as many transactions wait for room at an endpoint as WithRoomWaiters allows.
+func (c *Client) crowded(endpoint string) bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	s := c.mu.publishers[sharedKey{endpoint: endpoint, transactions: true}]
+	return s != nil && c.cfg.roomWaiters > 0 && s.waiters.Load() >= c.cfg.roomWaiters
+}
+
 // sharedPublisher is a publisher that the client opens for its own use: for the messages, the transactions or the
 // requests of an endpoint. One caller opens it, and the others wait. If it ends, the next caller opens
 // another.

@@ -71,6 +71,12 @@ func (c *Client) request(ctx context.Context, to replyKey, m *message.Message) (
 	if err := message.ValidName(to.endpoint); err != nil {
 		return reply, refusal(ErrInvalidName, err, "endpoint: %v", err)
 	}
+	if to.publishKey != "" && c.crowded(to.endpoint) { // it would open a stream for a refusal
+		full := refusal(ErrOverloaded, nil, "the store of endpoint %q is full, and %d calls wait for room; this attempt was not sent; try again later",
+			to.endpoint, c.cfg.roomWaiters)
+		full.Retryable = true
+		return reply, full
+	}
 	ctx, cancel := requestContext(ctx)
 	defer cancel()
 	to.inbox = true
@@ -143,12 +149,8 @@ func (s *replyStream) publish(ctx context.Context, m *message.Message) error {
 	if _, err := s.connected(ctx); err != nil {
 		return err
 	}
-	retry := requestRetry
-	if s.c.cfg.retry != RetryForever {
-		retry = min(retry, s.c.cfg.retry)
-	}
 	p, err := s.requests.get(ctx, func() (*Publisher, error) {
-		return s.c.confirmedPublisher(ctx, s.endpoint, retry, publisherOption(func(cfg *publisherConfig) { cfg.bySubject = s.bySubject }))
+		return s.c.confirmedPublisher(ctx, s.endpoint, s.retry(), publisherOption(func(cfg *publisherConfig) { cfg.bySubject = s.bySubject }))
 	})
 	if err != nil {
 		return err
@@ -159,6 +161,14 @@ func (s *replyStream) publish(ctx context.Context, m *message.Message) error {
 	}
 	// The request is a batch of its own, because Interested describes a whole batch.
 	return s.wanted(p.PublishBatch(ctx, []*message.Message{m}))
+}
+
+// retry returns how long the client tries to store a request.
+func (s *replyStream) retry() time.Duration {
+	if s.c.cfg.retry == RetryForever {
+		return requestRetry
+	}
+	return min(requestRetry, s.c.cfg.retry)
 }
 
 // wanted returns the error of publishing a request, or ErrNoReplier if no durable has the request.

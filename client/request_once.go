@@ -76,7 +76,10 @@ func (s *replyStream) requestOnce(ctx context.Context, m message.Message) (reply
 			return reply, tx.err
 		}
 		tx.into[0].content = plain.into[0].content
-		err = s.wanted(tx.try(ctx))
+		if err = tx.prepare(ctx); err == nil {
+			tx.under.tries = *retryFor(s.retry()) // for a full store
+			err = s.wanted(tx.try(ctx))
+		}
 	}
 	if reply, err = awaitReply(ctx, answer, err); errors.Is(err, ErrForceClosed) {
 		err = unknown(fmt.Errorf("a later call with the same key waits for the reply: %w", ErrForceClosed))

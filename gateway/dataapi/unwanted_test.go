@@ -144,6 +144,29 @@ func testRedriveLeavesUnwantedLetters(t *testing.T) {
 	}
 }
 
+// Each request with a key has a stream of its own. That costs too much for a refusal.
+func TestCrowdAtAFullStoreOpensNoMoreInboxes(t *testing.T) {
+	t.Parallel()
+	testnet.Bubble(t, testCrowdAtAFullStoreOpensNoMoreInboxes)
+}
+
+func testCrowdAtAFullStoreOpensNoMoreInboxes(t *testing.T) {
+	n, v := single(t)
+	n.Apply(strings.Replace(shop(1), "retention: {time: 1h}", "message_limit: 1", 1))
+	v.Do("POST "+orders+"/messages", bodies("a"))
+	ask := func(key int, reason string) {
+		v.With("Idempotency-Key", fmt.Sprint(key)).Ask("POST "+orders+"/requests?timeout=20s", `{"message":{"body":"b"}}`).Refused(503, reason, "orders")
+	}
+	var callers sync.WaitGroup
+	for i := range roomWaiters {
+		callers.Go(func() { ask(i, "STORE_FULL") })
+	}
+	time.Sleep(3 * time.Second) // of virtual time
+	ask(-1, "OVERLOADED")
+	callers.Wait()
+	ask(-1, "STORE_FULL")
+}
+
 func TestFullStoreLetsOnlySomeWait(t *testing.T) {
 	t.Parallel()
 	testnet.Bubble(t, testFullStoreLetsOnlySomeWait)
