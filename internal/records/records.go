@@ -2,11 +2,13 @@ package records
 
 import (
 	"bufio"
+	"bytes"
 	"io"
 	"net"
 	"sync"
 
 	"github.com/perdure/perdure/internal/longlock"
+	"github.com/perdure/perdure/internal/socket"
 )
 
 const (
@@ -28,19 +30,25 @@ var buffers = sync.Pool{New: func() any {
 // Raw is the connection below TLS.
 type Raw struct {
 	net.Conn
-	ahead io.Reader
+	ahead  io.Reader
+	socket *socket.Conn // nil if nothing can be written without waiting
 
 	mu   longlock.Mutex
 	held *[]byte // nil: records are sent at once
+	late []byte  // records that the socket did not take from a TryWrite
 	err  error   // of a Write. Records were lost, so nothing may follow
 }
 
 // NewRaw returns the connection over which TLS runs. If ahead is not 0, it reads so many bytes
-// ahead.
+// ahead, and uses the socket of c directly if there is one.
 func NewRaw(c net.Conn, ahead int) *Raw {
-	r := &Raw{Conn: c, ahead: c}
-	if ahead > 0 {
-		r.ahead = bufio.NewReaderSize(c, ahead)
+	if ahead == 0 {
+		return &Raw{Conn: c, ahead: c}
+	}
+	s := socket.New(c)
+	r := &Raw{Conn: s, ahead: bufio.NewReaderSize(s, ahead)}
+	if s.Direct() {
+		r.socket = s
 	}
 	return r
 }
@@ -59,9 +67,20 @@ func (r *Raw) Write(b []byte) (int, error) {
 		*r.held = append(*r.held, b...)
 		return len(b), nil
 	}
-	var n int
-	n, r.err = r.Conn.Write(b)
+	n := r.send(b)
 	return n, r.err
+}
+
+// send writes b behind the late records. The caller holds mu.
+func (r *Raw) send(b []byte) (n int) {
+	if r.err == nil && len(r.late) > 0 {
+		_, r.err = r.Conn.Write(r.late)
+		r.late = nil
+	}
+	if r.err == nil && len(b) > 0 {
+		n, r.err = r.Conn.Write(b)
+	}
+	return n
 }
 
 // hold keeps what is written until flush.
@@ -71,17 +90,42 @@ func (r *Raw) hold() {
 	r.held = buffers.Get().(*[]byte)
 }
 
+// tryHold is hold, unless an earlier write is not complete.
+func (r *Raw) tryHold() bool {
+	if !r.mu.TryLock() {
+		return false
+	}
+	defer r.mu.Unlock()
+	if r.err != nil || len(r.late) > 0 {
+		return false
+	}
+	r.held = buffers.Get().(*[]byte)
+	return true
+}
+
 func (r *Raw) flush() error {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	held := r.held
-	r.held = nil
-	if r.err == nil && len(*held) > 0 {
-		_, r.err = r.Conn.Write(*held)
-	}
-	*held = (*held)[:0]
-	buffers.Put(held)
+	r.send(*r.held)
+	r.release()
 	return r.err
+}
+
+// tryFlush is flush without waiting. It reports whether the socket has taken all.
+func (r *Raw) tryFlush() bool {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if n := r.socket.TryWrite(*r.held); n < len(*r.held) {
+		r.late = bytes.Clone((*r.held)[n:])
+	}
+	r.release()
+	return len(r.late) == 0
+}
+
+func (r *Raw) release() {
+	*r.held = (*r.held)[:0]
+	buffers.Put(r.held)
+	r.held = nil
 }
 
 // Conn is the connection above TLS.
@@ -113,5 +157,25 @@ func (c *Conn) Write(p []byte) (n int, err error) {
 		return n, nil
 	}
 	sent, err := c.Conn.Write(p[n:])
+	if err == nil && len(p) == 0 {
+		_, err = c.raw.Write(nil) // what a TryWrite has left
+	}
 	return n + sent, err
+}
+
+// Direct reports whether the connection runs over a socket, which TryWrite needs.
+func (c *Conn) Direct() bool { return c.raw.socket != nil }
+
+// TryWrite encrypts a small p, and sends as much as the socket takes without waiting. The handshake must be
+// complete. Unless sent is true, the caller must Write p[n:] next, even if that is empty. That Write reports any error.
+func (c *Conn) TryWrite(p []byte) (n int, sent bool) {
+	if !c.writing.TryLock() {
+		return 0, false
+	}
+	defer c.writing.Unlock()
+	if !c.raw.tryHold() {
+		return 0, false
+	}
+	n, err := c.Conn.Write(p)
+	return n, c.raw.tryFlush() && err == nil
 }

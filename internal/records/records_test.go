@@ -37,6 +37,14 @@ func (c *counted) Write(b []byte) (int, error) {
 // secured returns both ends of a connection with TLS.
 func secured(t *testing.T) (client *Conn, wire *counted, server *tls.Conn) {
 	t.Helper()
+	a, b := net.Pipe()
+	wire = &counted{Conn: a}
+	client, server = securedOver(t, wire, b)
+	return client, wire, server
+}
+
+func securedOver(t *testing.T, a, b net.Conn) (client *Conn, server *tls.Conn) {
+	t.Helper()
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
 	if err != nil {
 		t.Fatal(err)
@@ -46,21 +54,19 @@ func secured(t *testing.T) (client *Conn, wire *counted, server *tls.Conn) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	a, b := net.Pipe()
 	t.Cleanup(func() {
 		_ = a.Close()
 		_ = b.Close()
 	})
 	server = tls.Server(b, &tls.Config{Certificates: []tls.Certificate{{Certificate: [][]byte{cert}, PrivateKey: key}}})
-	wire = &counted{Conn: a}
-	raw := NewRaw(wire, 1000)
+	raw := NewRaw(a, 1000)
 	inner := tls.Client(raw, &tls.Config{InsecureSkipVerify: true, DynamicRecordSizingDisabled: true})
 	shaken := make(chan error, 1)
 	go func() { shaken <- server.Handshake() }()
 	if err := errors.Join(inner.Handshake(), <-shaken); err != nil {
 		t.Fatal(err)
 	}
-	return NewConn(inner, raw), wire, server
+	return NewConn(inner, raw), server
 }
 
 // Writes of all sizes arrive as they were, in few writes to the connection.
@@ -86,6 +92,49 @@ func TestWrite(t *testing.T) {
 		go func() { _, _ = server.Write(want) }()
 		if _, err := io.ReadFull(client, got); err != nil || !bytes.Equal(got, want) {
 			t.Errorf("read %d bytes: %v", size, err)
+		}
+	}
+}
+
+// TryWrite does not wait for a full socket. The next Write sends what it has left, and nothing overtakes that.
+func TestTryWrite(t *testing.T) {
+	l, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer l.Close()
+	a, err := net.Dial("tcp", l.Addr().String())
+	if err != nil {
+		t.Fatal(err)
+	}
+	b, err := l.Accept()
+	if err != nil {
+		t.Fatal(err)
+	}
+	client, server := securedOver(t, a, b)
+	if piped, _, _ := secured(t); piped.Direct() || !client.Direct() {
+		t.Fatalf("direct over a pipe: %v, over a socket: %v", piped.Direct(), client.Direct())
+	}
+	for _, next := range []string{"", "next"} {
+		var want []byte
+		piece := make([]byte, 4000)
+		for n, sent := 0, true; sent; want = append(want, piece[:n]...) {
+			_, _ = rand.Read(piece)
+			n, sent = client.TryWrite(piece)
+		}
+		if n, sent := client.TryWrite(piece); n > 0 || sent {
+			t.Fatalf("%d bytes were taken behind an incomplete record", n)
+		}
+		wrote := make(chan error, 1)
+		go func() {
+			_, err := client.Write([]byte(next))
+			wrote <- err
+		}()
+		want = append(want, next...)
+		got := make([]byte, len(want))
+		_, err := io.ReadFull(server, got)
+		if err = errors.Join(err, <-wrote); err != nil || !bytes.Equal(got, want) {
+			t.Fatalf("%d bytes: %v; equal: %v", len(want), err, bytes.Equal(got, want))
 		}
 	}
 }

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/perdure/perdure/internal/records"
+	"github.com/perdure/perdure/internal/socket"
 )
 
 // errPlain means that the other side does not use TLS.
@@ -87,6 +88,9 @@ func (c *Conn) TLS() (*tls.Conn, error) {
 	return c.secured, c.secured.Handshake()
 }
 
+// Settled returns the connection through which reads and writes go. It is nil before the first of them.
+func (c *Conn) Settled() net.Conn { return c.settled }
+
 func (c *Conn) Read(b []byte) (int, error) {
 	if err := c.settle(); err != nil {
 		return 0, err
@@ -114,6 +118,14 @@ func (p *prefixed) Read(b []byte) (int, error) {
 		return n, nil
 	}
 	return p.Conn.Read(b)
+}
+
+// Socket implements [socket.Wrapper].
+func (p *prefixed) Socket() (tcp *net.TCPConn, ahead []byte) {
+	if tcp, ahead = socket.Of(p.Conn); tcp != nil {
+		ahead, p.first = append(p.first, ahead...), nil
+	}
+	return tcp, ahead
 }
 
 // Listener accepts connections with TLS.

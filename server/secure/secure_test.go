@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/perdure/perdure/internal/certs"
+	"github.com/perdure/perdure/internal/records"
 )
 
 // member returns the certificates of a server.
@@ -118,6 +119,9 @@ func serve(raw net.Listener, config *tls.Config, plain bool, identified func(str
 			return
 		}
 		name, err := Identify(c)
+		if secured, _ := c.(*Conn).Settled().(*records.Conn); name != "" && !secured.Direct() {
+			err = errors.New("TLS hides the socket, so a server cannot answer without waiting")
+		}
 		text := make([]byte, 5)
 		if err == nil {
 			_, err = io.ReadFull(c, text)
