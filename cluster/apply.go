@@ -85,6 +85,9 @@ func (r *Replica) answer(term uint64) {
 	s := r.sealed.Pop()
 	r.uncommitted -= s.bytes
 	r.timings.committed(r.now.Mono - s.mono)
+	if s.proposals > 0 {
+		r.release(r.queue.All()[:s.proposals])
+	}
 	for i := range s.proposals {
 		p := r.queue.Pop()
 		r.inEntries--

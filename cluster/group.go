@@ -155,7 +155,7 @@ func startGroup(h *Host, cfg GroupConfig, log Log, machine applier, leading Lead
 	if g.replica, err = newReplica(cfg.Options, log, machine, heralded{leading, &g.led}, h.now()); err != nil {
 		return nil, err
 	}
-	g.replica.timings = &g.timings
+	g.replica.timings, g.replica.release = &g.timings, g.release
 	voters := g.replica.Voters()
 	g.voters.Store(&voters)
 	g.ticking.Store(true)
@@ -370,6 +370,7 @@ func (g *Group) end() {
 	rest := g.mu.inbox
 	g.mu.inbox = inbox{}
 	g.mu.Unlock()
+	g.release(rest.proposals)
 	for _, p := range rest.proposals {
 		p.finish(ErrStopped)
 	}
@@ -522,7 +523,7 @@ func (g *Group) receive(server uint64, e Envelope, m *pb.Message, a Arrival) {
 	}
 	g.mu.Unlock()
 	if a.Lone && weight(m) <= inlineBytes {
-		g.runInline(true)
+		g.runInline(m.GetType() != pb.MsgAppResp) // further answers must not wait for the leader's disk
 		return
 	}
 	g.signal()

@@ -12,13 +12,7 @@ import (
 // inline, and runs the callbacks of every proposal that it completes. So the caller
 // must not hold a lock that these callbacks need, and ctx does not bound this part.
 func (g *Group) Propose(ctx context.Context, p Proposal) error {
-	n, done := p.size(), p.Done
-	p.Done = untyped(func(result any, err error) {
-		g.release(n)
-		if done != nil {
-			done.tell(result, err)
-		}
-	})
+	n := p.size()
 	g.mu.Lock()
 	if g.stopped() {
 		g.mu.Unlock()
@@ -59,8 +53,9 @@ func (g *Group) Propose(ctx context.Context, p Proposal) error {
 // accept puts a proposal into the inbox. The caller has locked the inbox, as for
 // admit.
 func (g *Group) accept(p Proposal) {
-	g.mu.admission.enter(p.size())
-	g.mu.bytes += p.size()
+	p.admitted, p.room = true, p.size()
+	g.mu.admission.enter(p.room)
+	g.mu.bytes += p.room
 	g.mu.count++
 	g.timings.Proposals.Add(1)
 	g.mu.proposals = append(g.mu.proposals, p)
@@ -79,14 +74,21 @@ func (g *Group) admit() {
 	}
 }
 
-// release frees the room of a completed proposal. It runs where the proposal is answered.
-func (g *Group) release(n int) {
+// release frees the room of proposals that are about to be answered, once for each.
+func (g *Group) release(proposals []Proposal) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	g.mu.bytes -= n
-	g.mu.count--
-	if pause := g.mu.admission.done(n); pause > 0 {
-		time.AfterFunc(pause, g.resume)
+	for i := range proposals {
+		p := &proposals[i]
+		if !p.admitted {
+			continue
+		}
+		p.admitted = false
+		g.mu.bytes -= p.room
+		g.mu.count--
+		if pause := g.mu.admission.done(p.room); pause > 0 {
+			time.AfterFunc(pause, g.resume)
+		}
 	}
 	g.admit()
 }

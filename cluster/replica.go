@@ -36,6 +36,9 @@ type Proposal struct {
 	// error is ErrNotLeader or ErrStopped if nothing happened, and ErrUnknownOutcome
 	// if the command may still be carried out.
 	Done Waiter
+
+	admitted bool // the group counts it, with room bytes
+	room     int
 }
 
 // giveBack returns the memory of Body to its owner.
@@ -97,7 +100,8 @@ type Replica struct {
 	leading Leading
 	rn      *raft.RawNode
 	rand    *rand.Rand
-	timings *Timings // nil without a group
+	timings *Timings         // nil without a group
+	release func([]Proposal) // gets proposals before their answers: see Group.release
 
 	term   uint64
 	role   raft.StateType
@@ -200,7 +204,7 @@ func newReplica(opts Options, log Log, machine applier, leading Leading, now Now
 	r := &Replica{
 		opts: opts, log: log, borrows: log.Trim(0), machine: machine.state(), applier: machine, leading: leading, confState: cs,
 		rand: rand.New(rand.NewPCG(opts.Seed, opts.ID)), heard: map[uint64]int64{}, echoed: map[uint64]int64{}, gone: map[uint64]bool{}, still: map[uint64]standstill{}, born: now.Mono, told: nothingTold,
-		edges: edges{keep: defaultRetention()},
+		edges: edges{keep: defaultRetention()}, release: func([]Proposal) {},
 	}
 	if err := r.load(); err != nil {
 		return nil, err
@@ -422,15 +426,20 @@ func (r *Replica) Transfer(to uint64) {
 func (r *Replica) Propose(p Proposal) {
 	switch {
 	case r.role != raft.StateLeader || p.Term != 0 && p.Term != r.term:
-		p.finish(ErrNotLeader)
+		r.refuse(p, ErrNotLeader)
 	case p.size() > MaxCommand:
-		p.finish(fmt.Errorf("%w: %d bytes, at most %d", ErrTooLarge, p.size(), MaxCommand))
+		r.refuse(p, fmt.Errorf("%w: %d bytes, at most %d", ErrTooLarge, p.size(), MaxCommand))
 	default:
 		r.wake()
 		r.queue.Push(p)
 		r.unsealed += commandHeader + p.size()
 		r.crowd.add(p.Seldom)
 	}
+}
+
+func (r *Replica) refuse(p Proposal, err error) {
+	r.release([]Proposal{p})
+	p.finish(err)
 }
 
 func (p Proposal) finish(err error) {
@@ -536,6 +545,7 @@ func (r *Replica) unlead() {
 	queue := r.queue.All()
 	r.queue, r.inEntries, r.sealed, r.held = fifo.Queue[Proposal]{}, 0, fifo.Queue[sealed]{}, held{}
 	r.uncommitted, r.unsealed, r.sealMono, r.crowd = 0, 0, 0, crowd{}
+	r.release(queue)
 	for i, p := range queue {
 		if i < given {
 			p.finish(ErrUnknownOutcome)
@@ -558,9 +568,8 @@ func (r *Replica) storageWrite(m *pb.Message) (StorageWrite, error) {
 	w := StorageWrite{Write: Write{Entries: m.GetEntries(), Summed: true, Lent: len(m.GetEntries()) > 0 && len(r.loans.open) > 0}, responses: m.GetResponses()}
 	r.past.wrote(m)
 	// If the hard state is unchanged, all three are 0 and must not overwrite it.
-	hs := &pb.HardState{Term: m.Term, Vote: m.Vote, Commit: m.Commit}
-	if !raft.IsEmptyHardState(hs) {
-		w.Write.HardState = hs
+	if m.GetTerm()|m.GetVote()|m.GetCommit() != 0 {
+		w.Write.HardState = &pb.HardState{Term: m.Term, Vote: m.Vote, Commit: m.Commit}
 	}
 	if len(w.Write.Entries) > 0 {
 		r.formed = true

@@ -21,10 +21,6 @@ func (f typed[R]) tell(result any, err error) {
 	f(*result.(*R), err)
 }
 
-type untyped func(result any, err error)
-
-func (f untyped) tell(result any, err error) { f(result, err) }
-
 // applier applies entries to a machine, and keeps the results of the last one.
 type applier interface {
 	state() State

@@ -83,7 +83,7 @@ func (r *Replica) give() bool {
 			h.offered[n].Data = h.data[n]
 			n++
 		}
-		h.message.Type, h.message.From, h.message.Entries = pb.MsgProp.Enum(), &r.opts.ID, h.offered[:n]
+		h.message.Type, h.message.From, h.message.Entries = &msgProp, &r.opts.ID, h.offered[:n]
 		err := r.rn.Step(&h.message)
 		// Raft has copied the data (v3.7). Drop it here, so that a large entry can be freed.
 		for _, e := range h.offered[:n] {
@@ -111,6 +111,9 @@ func (r *Replica) give() bool {
 	}
 	return true
 }
+
+// msgProp is the type of held.message. Nobody changes it.
+var msgProp = pb.MsgProp
 
 // entryOverhead is at least what Raft counts for an entry besides its data.
 const entryOverhead = 32

@@ -36,7 +36,7 @@ const Beat = 50 * time.Millisecond
 
 // Arrival says how a message was received.
 type Arrival struct {
-	// Lone says that only appends for the same group wait behind this message, as far
+	// Lone says that only messages for the same group wait behind this one, as far
 	// as the transport can tell. The receiver may then take as long as the disk does.
 	Lone bool
 	// Release, if not nil, returns the memory that holds the data of the message's

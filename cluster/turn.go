@@ -13,7 +13,6 @@ import (
 // for it.
 const (
 	inlineBytes  = 32 << 10
-	inlineCount  = 8
 	inlinePasses = 4
 )
 
@@ -54,8 +53,8 @@ func (g *Group) pass(write bool) (waits, stop bool, err error) {
 }
 
 // runInline runs a turn on the calling goroutine, which has just put something into
-// the inbox. It does so only if no other turn is running, the inbox holds little, and
-// at most one proposal is in flight. Otherwise it wakes the loop.
+// the inbox. It does so only if no other turn is running, and the inbox and the
+// proposals in flight are small. Otherwise it wakes the loop.
 //
 // Each hand-over of a lone message to another goroutine wakes a sleeping thread,
 // which costs more than processing the message. If write is set, the calling
@@ -121,8 +120,7 @@ func (g *Group) takeIfSmall() bool {
 			return false // installing it reads the whole state
 		}
 	}
-	if size > inlineBytes || g.mu.count > 1 || len(in.messages)+len(in.proposals)+len(in.stored) > inlineCount ||
-		in.ticks > 0 || len(in.snapshots) > 0 || len(in.calls) > 0 || len(in.down) > 0 || len(in.silent) > 0 || in.stop {
+	if size > inlineBytes || in.ticks > 0 || len(in.snapshots) > 0 || len(in.calls) > 0 || len(in.down) > 0 || len(in.silent) > 0 || in.stop {
 		return false
 	}
 	g.takeLocked()
@@ -247,8 +245,10 @@ func (g *Group) perform(eff *Effects, write bool) (waits bool) {
 			g.replica.Unreachable(m.GetTo())
 		}
 	}
+	if write && len(eff.Writes) == 1 {
+		eff.Writes[0].Write.Here = true
+	}
 	for _, w := range eff.Writes {
-		w.Write.Here = write && len(eff.Writes) == 1
 		waits = g.log.Append(w.Write, func(here bool) { g.stored(w, here) }) || waits
 		g.writing++ // after Append: a write that panics never completes
 	}

@@ -266,13 +266,17 @@ func (l *Log) entries(lo, hi, maxSize uint64) ([]*pb.Entry, error) {
 			return nil, raft.ErrUnavailable
 		}
 		if err := s.fill(); err != nil {
-			if err = l.settle(s, err); err != nil {
+			if err = l.settle(&s, err); err != nil {
 				return nil, err
 			}
 			continue
 		}
 		version = s.version
-		entries = append(entries, s.entries...)
+		if entries == nil {
+			entries = s.entries
+		} else {
+			entries = append(entries, s.entries...)
+		}
 		at += uint64(len(s.entries))
 		if at < s.want.Hi {
 			break // the limit is reached
@@ -322,7 +326,7 @@ func (l *Log) entry(index uint64) (*pb.Entry, error) {
 			}
 			err = cluster.ErrCollected
 		}
-		if err := l.settle(s, err); err != nil {
+		if err := l.settle(&s, err); err != nil {
 			return nil, err
 		}
 	}
@@ -346,10 +350,10 @@ type sight struct {
 // cached entries alone exceed the limit. hi is the end of the whole request. keeps says
 // that the caller may read the entries after a Trim; it then gets copies of entries
 // that were Lent.
-func (l *Log) look(want cluster.Range, hi uint64, m limit, keeps bool) *sight {
+func (l *Log) look(want cluster.Range, hi uint64, m limit, keeps bool) sight {
 	l.mu.RLock()
 	defer l.mu.RUnlock()
-	s := &sight{
+	s := sight{
 		log: l, want: want, limit: m, generation: l.mu.generation, first: l.mu.first, last: l.mu.last,
 		terms: l.mu.terms, version: l.mu.version, pending: l.pending.Load() > 0, closed: l.mu.closed,
 	}
