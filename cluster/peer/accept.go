@@ -1,6 +1,7 @@
 package peer
 
 import (
+	"context"
 	"encoding/binary"
 	"errors"
 	"fmt"
@@ -31,7 +32,7 @@ func (t *Transport) accept() {
 				return
 			}
 			t.log.Warn("accept peer connection; trying again", "err", err)
-			t.pause(t.opts.Limits.MinBackoff)
+			pause(t.ctx, t.opts.Limits.MinBackoff)
 			continue
 		}
 		if !t.connections.take() {
@@ -49,13 +50,13 @@ func (t *Transport) accept() {
 	}
 }
 
-// pause waits, but not longer than the transport lives.
-func (t *Transport) pause(d time.Duration) {
+// pause waits, but not beyond the end of ctx.
+func pause(ctx context.Context, d time.Duration) {
 	timer := time.NewTimer(d)
 	defer timer.Stop()
 	select {
 	case <-timer.C:
-	case <-t.ctx.Done():
+	case <-ctx.Done():
 	}
 }
 
@@ -92,7 +93,7 @@ func (t *Transport) serveKind(c *conn, kind peerpb.ConnectionKind, p *peer) erro
 	case peerpb.ConnectionKind_CONNECTION_KIND_STREAM:
 		return p.serveStream(c)
 	case peerpb.ConnectionKind_CONNECTION_KIND_APPEND:
-		return p.receive(c, &p.inAppend, p.receiveAppends)
+		return p.receive(c, &p.lanes[c.remote.lane].in, p.receiveAppends)
 	default:
 		return p.receive(c, &p.in, p.receiveControl)
 	}
@@ -139,13 +140,16 @@ func (p *peer) receive(c *conn, place **line, serve func(*line) error) error {
 func (p *peer) receiveControl(l *line) error {
 	limits := &p.t.opts.Limits
 	for {
-		kind, payload, err := l.read(oneOf(frameControl, frameClock), false, limits.Silence)
+		if err := l.reading.renew(limits.Silence, l.SetReadDeadline); err != nil {
+			return err
+		}
+		kind, payload, err := l.in.next(oneOf(frameControl, frameClock), false)
 		if err != nil {
 			return ended(err, limits.Silence)
 		}
 		l.heard.Store(int64(p.t.monotonic()))
 		if kind == frameControl {
-			err = p.deliver(l.conn, payload, nil, false)
+			err = p.deliver(l, controlTraffic, payload, nil)
 		} else {
 			err = p.hearClock(l.conn, payload)
 		}
@@ -163,19 +167,22 @@ func (p *peer) hearClock(c *conn, payload []byte) error {
 		return fmt.Errorf("%w: server %q is of %x, this one of %x", ErrRealm, c.remote.name, c.remote.realm, own)
 	}
 	p.t.opts.Receiving.Wall(p.id, int64(binary.LittleEndian.Uint64(payload)))
-	return stalled(c.write(frameEcho, payload, p.t.opts.Limits.Silence))
+	return writeAll(c, appendFrame(nil, frameEcho, payload), p.t.opts.Limits.Silence)
 }
 
 // receiveAppends reads the frames of an append connection. The entries of a frame alias
 // its buffer. If a frame has only one message, the receiver of that message may return
 // the buffer for reuse.
 func (p *peer) receiveAppends(l *line) error {
+	if l.speaks >= laneVersion {
+		defer p.writeAnswers(l)()
+	}
 	for {
 		_, payload, err := l.in.next(oneOf(frameAppend), true)
 		if err != nil {
 			return ended(err, 0)
 		}
-		if err := p.deliver(l.conn, payload[:l.in.covered], payload[l.in.covered:], true); err != nil {
+		if err := p.deliver(l, appendTraffic, payload[:l.in.covered], payload[l.in.covered:]); err != nil {
 			return err
 		}
 	}
@@ -185,7 +192,8 @@ func (p *peer) receiveAppends(l *line) error {
 // already. bodies has the data of entries that carry their own checksums, which
 // deliver compares. It drops and counts messages that may not pass. After an error
 // the connection must be closed.
-func (p *peer) deliver(c *conn, payload, bodies []byte, appends bool) error {
+func (p *peer) deliver(l *line, kind traffic, payload, bodies []byte) error {
+	c, appends := l.conn, kind == appendTraffic
 	b, err := p.t.realmOf(payload)
 	if err != nil {
 		return err
@@ -198,15 +206,16 @@ func (p *peer) deliver(c *conn, payload, bodies []byte, appends bool) error {
 		if d.end(); d.err != nil {
 			break
 		}
-		if isAppend(m) != appends || m.GetType() == pb.MsgSnap || !p.mayPass(c, &e, m) {
+		if !kind.has(m) || !p.mayPass(c, &e, m) {
 			p.t.counts.rejected.Add(1)
 			continue
 		}
 		p.received.Add(1)
 		var a cluster.Arrival
-		if appends && len(d.b) == 0 {
-			a.Lone = c.sole(e.Group, now) && c.in.r.Buffered() == 0
-			if first && c.in.lent != nil {
+		a.Lone = kind != controlTraffic && c.sole(e.Group, now) && len(d.b) == 0 && c.in.r.Buffered() == 0
+		if appends {
+			p.back.place(e.Group).Store(l.answers)
+			if first && len(d.b) == 0 && c.in.lent != nil {
 				a.Release = c.in.lent.Release
 			}
 		}

@@ -8,6 +8,7 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
+	"github.com/perdure/perdure/internal/records"
 	"github.com/perdure/perdure/internal/socket"
 )
 
@@ -19,6 +20,7 @@ type identity struct {
 	incarnation uint64
 
 	foreign bool // it is known to be of another realm
+	lane    int  // of an append connection
 }
 
 // conn is one connection. One goroutine reads and one writes.
@@ -28,9 +30,11 @@ type conn struct {
 	in     frameReader
 	remote identity  // set by the handshake
 	speaks uint32    // the version of the protocol, set by the handshake
-	group  uint64    // of the last append that was received
-	mixed  time.Time // when the group of the received appends last changed
+	group  uint64    // of the last append or answer that was received
+	mixed  time.Time // when that group last changed
 	ties   []func() bool
+
+	reading, writing deadline
 }
 
 func newConn(nc net.Conn) *conn {
@@ -44,15 +48,42 @@ func newConn(nc net.Conn) *conn {
 	return &conn{Conn: nc, socket: s, in: frameReader{r: bufio.NewReaderSize(s, socket.OwnBuffer)}}
 }
 
-// quickWriter returns nil if bytes must not go straight to a socket, as with TLS.
+// quickWriter returns nil if the connection cannot write without waiting. Call it after the handshake.
 func (c *conn) quickWriter() quickWriter {
-	if !c.socket.Direct() {
-		return nil
+	if c.socket.Direct() {
+		return func(b []byte) (int, bool) {
+			n := c.socket.TryWrite(b)
+			return n, n == len(b)
+		}
 	}
-	return c.socket.TryWrite
+	nc := c.Conn
+	if either, ok := nc.(interface{ Settled() net.Conn }); ok { // accepted with or without TLS
+		nc = either.Settled()
+	}
+	if secured, ok := nc.(*records.Conn); ok && secured.Direct() {
+		return secured.TryWrite
+	}
+	return nil
 }
 
-// soleAfter is how long a connection must have carried appends of only one group before
+// deadline is the time at which a connection's reads end, or its writes. Each change resets a timer, so a deadline
+// lies a little further than asked, and serves all frames until then. Nothing else may set it in between.
+type deadline struct{ at time.Time }
+
+// deadlineSlack is the part of a timeout by which a deadline may be late.
+const deadlineSlack = 128
+
+// renew calls set unless the deadline is still about timeout away.
+func (d *deadline) renew(timeout time.Duration, set func(time.Time) error) error {
+	now, most := time.Now(), timeout+timeout/deadlineSlack
+	if left := d.at.Sub(now); left >= timeout && left <= most {
+		return nil
+	}
+	d.at = now.Add(most)
+	return set(d.at)
+}
+
+// soleAfter is how long a connection must have carried messages of only one group before
 // work for that group may delay it.
 const soleAfter = time.Second
 

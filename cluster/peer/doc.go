@@ -12,8 +12,8 @@
 //     is authenticated; from the same realm; and never of a type that only a
 //     local Raft node may produce.
 //   - Messages of one group to one server keep their order within their
-//     connection: all MsgApp among each other, all other messages among each
-//     other. Any message may be lost. None is repeated.
+//     connection. "Connections" below says which one a message takes. Any message
+//     may be lost. None is repeated.
 //   - Every queue is bounded, Send never blocks, and a peer that is slow, silent
 //     or broken costs its own connection and nothing else.
 //   - A snapshot's reader sees io.EOF only when the whole stream arrived.
@@ -35,13 +35,21 @@
 // a stream (DialStream) carries another protocol instead, in both directions. So two servers
 // that know each other have two control connections, one for each direction.
 //
-// All MsgApp share the append connection, empty ones too: an empty MsgApp that
+// All MsgApp of a group share an append connection, empty ones too: an empty MsgApp that
 // overtook the entries before it would be rejected and cost the follower its
 // place in the pipeline. cluster.MsgHollow and cluster.MsgFetched travel there too.
 //
+// Version 3 of the protocol adds two things. A server uses them only if the other one speaks it.
+//
+//   - A MsgAppResp that accepts an append returns on that append's connection, in a control
+//     frame. It does so only while the control connection works, and overtakes only
+//     heartbeats, their answers, MsgReadIndex and its own kind. See answers.go.
+//   - If several groups are busy, the server dials up to seven more append connections, each for
+//     one group. These lanes have numbers in their Hello. See lanes.go.
+//
 // If a connection is idle, Send itself writes a small message, as far as the socket
 // takes it without waiting. The connection's writer, a goroutine of its own, sends
-// everything else, and the rest of such a frame. Over TLS the writer sends everything.
+// everything else, and the rest of such a frame.
 //
 // The transport calls PeerUp when the control connections of both directions stand,
 // and PeerDown as soon as either ends. These calls alternate, and never overlap for

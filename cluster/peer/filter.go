@@ -48,3 +48,24 @@ func isAppend(m *pb.Message) bool {
 	t := m.GetType()
 	return t == pb.MsgApp || t == cluster.MsgHollow || t == cluster.MsgFetched
 }
+
+// traffic is what a server reads on a connection.
+type traffic int
+
+const (
+	controlTraffic traffic = iota
+	appendTraffic
+	answerTraffic // on an append connection that it has dialed
+)
+
+// has reports whether m belongs to the traffic.
+func (t traffic) has(m *pb.Message) bool {
+	switch t {
+	case appendTraffic:
+		return isAppend(m)
+	case answerTraffic:
+		return accepts(m)
+	default:
+		return !isAppend(m) && m.GetType() != pb.MsgSnap
+	}
+}

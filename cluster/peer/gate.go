@@ -1,7 +1,6 @@
 package peer
 
 import (
-	"bytes"
 	"sync"
 	"time"
 )
@@ -14,8 +13,9 @@ const quickBytes = 4 << 10
 // writer is better: it collects waiting messages into one frame.
 const quickPause = 50 * time.Microsecond
 
-// quickWriter writes as much as a socket takes without waiting.
-type quickWriter func([]byte) int
+// quickWriter writes as much as a socket takes without waiting. Unless it has sent all, a write of the rest must follow.
+// That rest may be empty: TLS takes all, and keeps what the socket has not taken.
+type quickWriter func([]byte) (n int, sent bool)
 
 // gate decides who may write to a connection: its writer, or a sender that finds the
 // connection idle and has a small message. A sender that writes saves waking the
@@ -30,7 +30,7 @@ type gate struct {
 	busy  bool // the writer or a sender is writing
 	wrote time.Time
 	quick quickWriter
-	rest  []byte // of a frame that went out in part
+	rest  []byte // of a frame that went out in part; nil if there is none
 }
 
 func (g *gate) init() {
@@ -40,7 +40,7 @@ func (g *gate) init() {
 
 // idle reports whether a sender may write by itself. The caller holds mu.
 func (g *gate) idle() bool {
-	return g.quick != nil && !g.busy && len(g.rest) == 0 && time.Since(g.wrote) > quickPause
+	return g.quick != nil && !g.busy && g.rest == nil && time.Since(g.wrote) > quickPause
 }
 
 // enter waits until the connection is free, and takes it. The caller holds mu.
@@ -67,15 +67,15 @@ func (g *gate) leave(err error) {
 // whether it wrote anything. The caller has found the gate idle and made it busy.
 // more reports whether messages wait for the writer.
 func (g *gate) try(frame []byte, more func() bool) bool {
-	n := g.quick(frame)
+	n, sent := g.quick(frame)
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	if n < len(frame) {
-		g.rest = bytes.Clone(frame[n:])
+	if !sent {
+		g.rest = append([]byte{}, frame[n:]...)
 	}
 	g.busy, g.wrote = false, time.Now()
 	g.freed.Signal()
-	if len(g.rest) > 0 || more() {
+	if g.rest != nil || more() {
 		signal(g.wake)
 	}
 	return n > 0

@@ -4,16 +4,16 @@ import (
 	"bytes"
 	"errors"
 	"testing"
+	"testing/synctest"
 	"time"
 )
 
 // opened returns a queue whose connection takes at most n bytes of each write.
 func opened(n int) (*controlQueue, *bytes.Buffer) {
 	q, wire := newControlQueue(), &bytes.Buffer{}
-	q.setOpen(true, func(b []byte) int {
-		b = b[:min(n, len(b))]
-		wire.Write(b)
-		return len(b)
+	q.setOpen(true, func(b []byte) (int, bool) {
+		wire.Write(b[:min(n, len(b))])
+		return min(n, len(b)), n >= len(b)
 	})
 	return q, wire
 }
@@ -44,6 +44,40 @@ func TestWhatIsLeftOfAFrameGoesFirst(t *testing.T) {
 		t.Errorf("the frame is % x, want % x", got, whole)
 	}
 	q.leave(nil)
+}
+
+// TLS takes a whole frame, and keeps what the socket has not taken. The writer must send that.
+func TestWriterCompletesWhatTLSHasKept(t *testing.T) {
+	q := newControlQueue()
+	q.setOpen(true, func(b []byte) (int, bool) { return len(b), false })
+	_, frame, _ := q.put(heartbeat(1, 1, 2))
+	if q.try(frame, q.waiting); len(q.wake) == 0 {
+		t.Error("the writer is not woken")
+	}
+	if rest, _, _ := q.take(); rest == nil || len(rest) > 0 {
+		t.Errorf("the writer gets the rest %#v, want an empty one", rest)
+	}
+}
+
+func TestDeadlineServesManyFrames(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var d deadline
+		var at time.Time
+		sets := 0
+		for i := range 1000 {
+			timeout := time.Duration(5-i/999) * time.Second // the last one is shorter
+			if err := d.renew(timeout, func(to time.Time) error { at, sets = to, sets+1; return nil }); err != nil {
+				t.Fatal(err)
+			}
+			if left := time.Until(at); left < timeout || left > timeout+timeout/deadlineSlack {
+				t.Fatalf("frame %d has %v, want about %v", i, left, timeout)
+			}
+			time.Sleep(100 * time.Microsecond)
+		}
+		if sets != 4 {
+			t.Errorf("the deadline was set %d times in 100 ms, want 4", sets)
+		}
+	})
 }
 
 func TestNobodyWritesBehindAFrameThatFailed(t *testing.T) {

@@ -15,10 +15,12 @@ import (
 // side chooses the highest one that both support.
 const (
 	minVersion = 1
-	maxVersion = 2
+	maxVersion = 3
 
 	// offerVersion is the first version in which the receiver of a snapshot sends an offer.
 	offerVersion = 2
+	// laneVersion is the first version with several append connections, on which answers return.
+	laneVersion = 3
 )
 
 // sameRealm reports whether two servers may talk to each other: their realm ids are
@@ -63,9 +65,12 @@ func (t *Transport) introduce(c *conn, kind peerpb.ConnectionKind, self uint64, 
 		realm, self = [16]byte{}, 0
 	}
 	hello := &peerpb.Hello{
-		MinVersion: minVersion, MaxVersion: maxVersion, Kind: kind,
+		MinVersion: minVersion, MaxVersion: t.opts.newest, Kind: kind,
 		Server: self, Name: t.opts.Name, Realm: realm[:], Incarnation: t.opts.Incarnation,
-		ToServer: want.server,
+		ToServer: want.server, Lane: uint32(want.lane),
+	}
+	if want.lane > 0 {
+		hello.MinVersion = laneVersion // an earlier version would end lane 0 for it
 	}
 	if err := c.writeProto(frameHello, hello, t.opts.Limits.Handshake); err != nil {
 		return err
@@ -88,8 +93,8 @@ func (t *Transport) introduce(c *conn, kind peerpb.ConnectionKind, self uint64, 
 }
 
 func (t *Transport) checkWelcome(c *conn, w *peerpb.Welcome, want identity, proven string) error {
-	if v := w.GetVersion(); v < minVersion || v > maxVersion {
-		return fmt.Errorf("%w: server %q chose %d, this one speaks %d to %d", ErrVersion, w.GetName(), v, minVersion, maxVersion)
+	if v := w.GetVersion(); v < minVersion || v > t.opts.newest {
+		return fmt.Errorf("%w: server %q chose %d, this one speaks %d to %d", ErrVersion, w.GetName(), v, minVersion, t.opts.newest)
 	}
 	c.remote, c.speaks = identity{server: w.GetServer(), name: w.GetName(), incarnation: w.GetIncarnation()}, w.GetVersion()
 	if copy(c.remote.realm[:], w.GetRealm()) != realmLen || len(w.GetRealm()) != realmLen {
@@ -170,10 +175,10 @@ func (t *Transport) newWelcome(c *conn) *peerpb.Welcome {
 
 func (t *Transport) checkHello(c *conn, h *peerpb.Hello, proven string) (*peer, error) {
 	c.remote = identity{server: h.GetServer(), name: h.GetName(), incarnation: h.GetIncarnation()}
-	c.speaks = max(minVersion, min(maxVersion, h.GetMaxVersion()))
-	if h.GetMinVersion() > maxVersion || h.GetMaxVersion() < minVersion {
+	c.speaks = max(minVersion, min(t.opts.newest, h.GetMaxVersion()))
+	if h.GetMinVersion() > t.opts.newest || h.GetMaxVersion() < minVersion {
 		return nil, refuse(peerpb.Refusal_REFUSAL_VERSION, "server %q speaks %d to %d, this one %d to %d",
-			h.GetName(), h.GetMinVersion(), h.GetMaxVersion(), minVersion, maxVersion)
+			h.GetName(), h.GetMinVersion(), h.GetMaxVersion(), minVersion, t.opts.newest)
 	}
 	if copy(c.remote.realm[:], h.GetRealm()) != realmLen || len(h.GetRealm()) != realmLen {
 		return nil, fmt.Errorf("%w: hello: realm id of %d bytes", ErrCorrupt, len(h.GetRealm()))
@@ -195,6 +200,10 @@ func (t *Transport) checkHello(c *conn, h *peerpb.Hello, proven string) (*peer, 
 	if p != nil && p.Name != "" && p.Name != h.GetName() {
 		return nil, refuse(peerpb.Refusal_REFUSAL_IDENTITY, "server %d is %q here, not %q", p.id, p.Name, h.GetName())
 	}
+	if h.GetLane() >= maxLanes {
+		return nil, refuse(peerpb.Refusal_REFUSAL_KIND, "append connection %d: there are only %d here", h.GetLane(), maxLanes)
+	}
+	c.remote.lane = int(h.GetLane())
 	switch h.GetKind() {
 	case peerpb.ConnectionKind_CONNECTION_KIND_CALL:
 		return p, nil

@@ -5,7 +5,7 @@ import (
 	"time"
 )
 
-// A message is lone only if it is an append on a connection that no other group uses.
+// An append is lone only on a connection that no other group uses. A control message never is.
 func TestLoneAppends(t *testing.T) {
 	a, b := pair(t, nil)
 	e, m := heartbeat(5, 1, 2)

@@ -24,7 +24,9 @@ type peer struct {
 	ctx     context.Context // ends when the peer is no longer known
 	cancel  context.CancelFunc
 	control *controlQueue
-	appends *appendQueue
+	lanes   [maxLanes]lane
+	choice  laneChoice
+	back    waysBack
 	// knock has one channel for each of the two goroutines that keep a connection to
 	// the peer. It has a value when the peer has just shown that it is alive.
 	knock [2]chan struct{}
@@ -36,8 +38,6 @@ type peer struct {
 	gone      bool
 	wg        sync.WaitGroup // grows under mu while not gone
 	in, out   *line          // control connections
-	inAppend  *line
-	outAppend *line
 	lastErr   error
 	lastErrAt time.Time
 	logged    map[error]struct{} // causes logged since the peer was last up
@@ -49,7 +49,8 @@ type peer struct {
 // line is a control or append connection that stands.
 type line struct {
 	*conn
-	heard atomic.Int64 // on the transport's monotonic clock
+	heard   atomic.Int64  // on the transport's monotonic clock
+	answers *controlQueue // of an accepted append connection; nil if the other server reads none there
 
 	clocks struct {
 		sync.Mutex
@@ -60,7 +61,7 @@ type line struct {
 // sentClock is a clock frame that waits for its echo.
 type sentClock struct {
 	wall uint64        // what it says
-	at   time.Duration // when it left, on the transport's monotonic clock
+	at   time.Duration // just before it left, on the transport's monotonic clock
 }
 
 // maxClocks bounds the clock frames that are remembered. A connection with more
@@ -94,9 +95,12 @@ func newPeer(t *Transport, id uint64, p Peer) *peer {
 	n := &peer{
 		Peer: p, id: id, t: t,
 		log:     t.log.With("peer", id, "name", p.Name, "address", p.Address),
-		control: newControlQueue(), appends: newAppendQueue(),
-		logged: map[error]struct{}{},
-		knock:  [2]chan struct{}{make(chan struct{}, 1), make(chan struct{}, 1)},
+		control: newControlQueue(),
+		logged:  map[error]struct{}{},
+		knock:   [2]chan struct{}{make(chan struct{}, 1), make(chan struct{}, 1)},
+	}
+	for i := range n.lanes {
+		n.lanes[i].appends = newAppendQueue()
 	}
 	n.ctx, n.cancel = context.WithCancel(t.ctx)
 	return n
@@ -106,7 +110,7 @@ func newPeer(t *Transport, id uint64, p Peer) *peer {
 func (p *peer) begin() {
 	p.wg.Add(2)
 	go p.keep(peerpb.ConnectionKind_CONNECTION_KIND_CONTROL, p.knock[0], p.serveControl)
-	go p.keep(peerpb.ConnectionKind_CONNECTION_KIND_APPEND, p.knock[1], p.serveAppend)
+	go p.keep(peerpb.ConnectionKind_CONNECTION_KIND_APPEND, p.knock[1], func(c *conn) error { return p.serveAppend(c, 0) })
 }
 
 // stop ends everything of the peer; wg says when it has ended.

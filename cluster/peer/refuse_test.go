@@ -257,16 +257,20 @@ func single(t *testing.T, change func(*Options)) *node {
 func TestVersionsAndKinds(t *testing.T) {
 	n := single(t, nil)
 	h := hello(peerpb.ConnectionKind_CONNECTION_KIND_CONTROL)
-	h.MinVersion, h.MaxVersion = 3, 9
+	h.MinVersion, h.MaxVersion = maxVersion+1, 9
 	if w := connect(t, n).greet(t, h); w.Refusal != peerpb.Refusal_REFUSAL_VERSION {
 		t.Fatalf("got %v", w)
 	}
 	if w := connect(t, n).greet(t, hello(99)); w.Refusal != peerpb.Refusal_REFUSAL_KIND {
 		t.Fatalf("got %v", w)
 	}
+	h = hello(peerpb.ConnectionKind_CONNECTION_KIND_APPEND)
+	if h.Lane = maxLanes; connect(t, n).greet(t, h).Refusal != peerpb.Refusal_REFUSAL_KIND {
+		t.Fatal("a lane beyond the last one is not refused")
+	}
 	h = hello(peerpb.ConnectionKind_CONNECTION_KIND_CONTROL)
 	h.MaxVersion = 7 // a later release that still speaks ours
-	if w := connect(t, n).greet(t, h); w.Refusal != 0 || w.Version != 2 {
+	if w := connect(t, n).greet(t, h); w.Refusal != 0 || w.Version != maxVersion {
 		t.Fatalf("got %v", w)
 	}
 }

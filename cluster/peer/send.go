@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io"
 	"net"
+	"sync/atomic"
 	"time"
 
 	pb "go.etcd.io/raft/v3/raftpb"
@@ -52,7 +53,7 @@ func (p *peer) serveControl(c *conn) error {
 func (p *peer) writeControl(l *line, heard chan error) error {
 	clock := time.NewTimer(p.t.untilBeat())
 	defer clock.Stop()
-	if err := p.writeWaiting(l, true); err != nil {
+	if err := p.writeWaiting(l, p.control, true); err != nil {
 		return err
 	}
 	for {
@@ -66,7 +67,7 @@ func (p *peer) writeControl(l *line, heard chan error) error {
 			due = true
 		case <-p.control.wake:
 		}
-		if err := p.writeWaiting(l, due); err != nil {
+		if err := p.writeWaiting(l, p.control, due); err != nil {
 			return err
 		}
 	}
@@ -83,13 +84,12 @@ func (t *Transport) untilBeat() time.Duration {
 	return beat - time.Duration(t.opts.Now().UnixNano())%beat
 }
 
-// writeWaiting writes the messages that wait for the control connection, and the clock
-// if it is due.
-func (p *peer) writeWaiting(l *line, clock bool) (err error) {
-	c := l.conn
-	rest, frame, n := p.control.take()
-	defer func() { p.control.leave(err) }()
-	if len(rest) > 0 {
+// writeWaiting writes the messages that wait in the queue of a line, and the clock if it is due.
+func (p *peer) writeWaiting(l *line, q *controlQueue, clock bool) (err error) {
+	c, began := l.conn, p.t.monotonic()
+	rest, frame, n := q.take()
+	defer func() { q.leave(err) }()
+	if rest != nil {
 		if err := writeAll(c, rest, p.t.opts.Limits.Stall); err != nil {
 			return err
 		}
@@ -102,7 +102,7 @@ func (p *peer) writeWaiting(l *line, clock bool) (err error) {
 		p.sent.Add(uint64(n))
 	}
 	if clock {
-		return p.writeClock(l)
+		return p.writeClock(l, began)
 	}
 	return nil
 }
@@ -114,12 +114,33 @@ func (p *peer) finishControl(frame []byte) {
 	finishFrame(frame, frameControl)
 }
 
-// sendControl queues m, or writes it at once where the connection is idle.
+// sendControl sends a message that is not an append.
 func (p *peer) sendControl(e cluster.Envelope, m *pb.Message) bool {
-	ok, frame, n := p.control.put(e, m)
+	if accepts(m) && p.up.Load() {
+		if q := p.back.of(e.Group, p.t.monotonic()); q != nil && p.sendOn(q, e, m) {
+			return true
+		}
+	}
+	ok := p.sendOn(p.control, e, m)
+	if !mayBeOvertaken(m) {
+		storeMax(&p.back.ahead, int64(p.t.monotonic()))
+	}
+	return ok
+}
+
+// storeMax raises a number that several goroutines raise.
+func storeMax(n *atomic.Int64, to int64) {
+	for was := n.Load(); was < to && !n.CompareAndSwap(was, to); {
+		was = n.Load()
+	}
+}
+
+// sendOn queues m, or writes it at once where the connection is idle.
+func (p *peer) sendOn(q *controlQueue, e cluster.Envelope, m *pb.Message) bool {
+	ok, frame, n := q.put(e, m)
 	if frame != nil {
 		p.finishControl(frame)
-		if p.control.try(frame, p.control.waiting) {
+		if q.try(frame, q.waiting) {
 			p.sent.Add(uint64(n))
 		}
 	}
@@ -129,13 +150,18 @@ func (p *peer) sendControl(e cluster.Envelope, m *pb.Message) bool {
 // sendAppend queues m, or writes it at once where the connection is idle and m
 // is small.
 func (p *peer) sendAppend(e cluster.Envelope, m *pb.Message) bool {
-	ok, frame := p.appends.put(e, m)
+	lane, dial := p.choice.choose(e.Group, p.t.monotonic())
+	if dial != 0 && p.join() {
+		go p.dialLane(dial)
+	}
+	q := p.lanes[lane].appends
+	ok, frame := q.put(e, m)
 	if frame == nil {
 		return ok
 	}
 	frame, x, err := p.beginAppend(frame, e, m)
 	if err != nil {
-		p.appends.leave(nil)
+		q.leave(nil)
 		return false
 	}
 	for data, carried := range bodies(m.GetEntries()) {
@@ -143,8 +169,8 @@ func (p *peer) sendAppend(e cluster.Envelope, m *pb.Message) bool {
 		x.add(data, carried)
 	}
 	x.put(frame, frameAppend)
-	p.appends.frame = frame // safe: this sender has the gate
-	if p.appends.try(frame, p.appends.waiting) {
+	q.frame = frame // safe: this sender has the gate
+	if q.try(frame, q.waiting) {
 		p.sent.Add(1)
 	}
 	return true
@@ -164,10 +190,11 @@ func (p *peer) beginAppend(dst []byte, e cluster.Envelope, m *pb.Message) (frame
 	return dst, x, nil
 }
 
-func (p *peer) writeClock(l *line) error {
+// writeClock writes a clock frame. All messages that were queued before at have been written.
+func (p *peer) writeClock(l *line, at time.Duration) error {
 	wall := uint64(p.t.opts.Now().UnixNano())
-	l.sends(sentClock{wall, p.t.monotonic()})
-	return l.write(frameClock, binary.LittleEndian.AppendUint64(nil, wall), p.t.opts.Limits.Stall)
+	l.sends(sentClock{wall, at})
+	return writeAll(l.conn, appendFrame(nil, frameClock, binary.LittleEndian.AppendUint64(nil, wall)), p.t.opts.Limits.Stall)
 }
 
 // hearEchoes reads the echoes of the clock frames until the connection ends or
@@ -186,6 +213,8 @@ func (p *peer) hearEchoes(l *line) error {
 		l.heard.Store(int64(now))
 		if at, ok := l.answered(binary.LittleEndian.Uint64(payload)); ok {
 			p.rtt.Store(int64(now - at))
+			p.back.heard.Store(int64(now))
+			p.back.echoed.Store(int64(at))
 			p.t.opts.Receiving.Echo(p.id, p.t.start.Add(at))
 		}
 	}
@@ -204,7 +233,7 @@ func ended(err error, silence time.Duration) error {
 }
 
 func writeAll(c *conn, b []byte, timeout time.Duration) error {
-	if err := c.SetWriteDeadline(time.Now().Add(timeout)); err != nil {
+	if err := c.writing.renew(timeout, c.SetWriteDeadline); err != nil {
 		return err
 	}
 	_, err := c.socket.Write(b)
@@ -220,28 +249,29 @@ func stalled(err error) error {
 }
 
 // serveAppend is the dialing side of an append connection.
-func (p *peer) serveAppend(c *conn) error {
-	p.appends.setOpen(true, c.quickWriter())
-	l, err := p.attach(c, &p.outAppend)
+func (p *peer) serveAppend(c *conn, lane int) error {
+	q, place := p.lanes[lane].appends, &p.lanes[lane].out
+	q.setOpen(true, c.quickWriter())
+	l, err := p.attach(c, place)
 	if err != nil {
-		p.appends.setOpen(false, nil)
+		q.setOpen(false, nil)
 		return err
 	}
-	defer p.detach(l, &p.outAppend)
-	defer p.appends.setOpen(false, nil)
-	// The other side never writes: a read that returns says that it is gone.
+	defer p.detach(l, place)
+	defer q.setOpen(false, nil)
+	p.choice.opened(lane, c.speaks)
+	defer p.choice.closed(lane, false)
 	heard := make(chan error, 1)
 	go func() {
-		_, _, err := c.in.next(0, false)
-		heard <- ended(err, 0)
+		heard <- p.hearAnswers(l)
 		c.Close()
 	}()
-	w := newAppendWriter(p, c)
+	w := newAppendWriter(p, q, c)
 	for err == nil {
 		select {
 		case err = <-heard:
 			return err
-		case <-p.appends.wake:
+		case <-q.wake:
 			err = w.writeWaiting()
 		}
 	}
@@ -254,6 +284,7 @@ func (p *peer) serveAppend(c *conn) error {
 // data of entries by reference.
 type appendWriter struct {
 	p     *peer
+	q     *appendQueue
 	c     *conn
 	heads []byte
 	parts [][]byte
@@ -263,8 +294,8 @@ type appendWriter struct {
 	gather *bufio.Writer
 }
 
-func newAppendWriter(p *peer, c *conn) *appendWriter {
-	w := &appendWriter{p: p, c: c}
+func newAppendWriter(p *peer, q *appendQueue, c *conn) *appendWriter {
+	w := &appendWriter{p: p, q: q, c: c}
 	if _, socket := c.Conn.(*net.TCPConn); !socket {
 		w.gather = bufio.NewWriterSize(c.Conn, gatherSize)
 	}
@@ -273,9 +304,9 @@ func newAppendWriter(p *peer, c *conn) *appendWriter {
 
 // writeWaiting writes what waits for the append connection.
 func (w *appendWriter) writeWaiting() (err error) {
-	rest, items := w.p.appends.take()
-	defer func() { w.p.appends.leave(err) }()
-	if len(rest) > 0 {
+	rest, items := w.q.take()
+	defer func() { w.q.leave(err) }()
+	if rest != nil {
 		if err := writeAll(w.c, rest, w.p.t.opts.Limits.Stall); err != nil {
 			return err
 		}
@@ -299,7 +330,7 @@ func (w *appendWriter) write(items []appendItem) error {
 			return err
 		}
 		w.p.sent.Add(uint64(n))
-		w.p.appends.written(items[:n])
+		w.q.written(items[:n])
 		items = items[n:]
 	}
 	return nil
@@ -328,7 +359,7 @@ func (w *appendWriter) add(it *appendItem) error {
 func (w *appendWriter) flush(size int) error {
 	// Allow a second more for each MiB, because one entry may have 32 MiB.
 	timeout := w.p.t.opts.Limits.Stall + time.Duration(size>>20)*time.Second
-	if err := w.c.SetWriteDeadline(time.Now().Add(timeout)); err != nil {
+	if err := w.c.writing.renew(timeout, w.c.SetWriteDeadline); err != nil {
 		return err
 	}
 	defer clear(w.parts) // lets go of the entries

@@ -43,7 +43,7 @@ func (p *peer) status() PeerStatus {
 	defer p.mu.Unlock()
 	s := PeerStatus{
 		Server: p.id, Name: p.Name, Address: p.Address, Up: p.up.Load(),
-		Outgoing: p.out != nil, Incoming: p.in != nil, Appends: p.outAppend != nil,
+		Outgoing: p.out != nil, Incoming: p.in != nil, Appends: p.lanes[0].out != nil,
 		RoundTrip: time.Duration(p.rtt.Load()),
 		Sent:      p.sent.Load(), Unsent: p.unsent.Load(), Received: p.received.Load(),
 		LastError: p.lastErr, LastErrorAt: p.lastErrAt,

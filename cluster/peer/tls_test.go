@@ -13,6 +13,8 @@ import (
 	"net"
 	"testing"
 	"time"
+
+	"github.com/perdure/perdure/internal/records"
 )
 
 // certificate is a self-signed one for a name.
@@ -61,6 +63,36 @@ func secure(t *testing.T, certified string) func(*Options) {
 			return s.ConnectionState().PeerCertificates[0].Subject.CommonName, nil
 		}
 	}
+}
+
+// secureDirectly puts TLS on the connections as a server does, so that senders can write by themselves.
+func secureDirectly(t *testing.T) func(*Options) {
+	config := &tls.Config{Certificates: []tls.Certificate{certificate(t, "any")}, InsecureSkipVerify: true}
+	return func(o *Options) {
+		o.Listener = recordsListener{listen(t), config}
+		o.Dial = func(ctx context.Context, address string) (net.Conn, error) {
+			c, err := dialTCP(ctx, address)
+			if err != nil {
+				return nil, err
+			}
+			raw := records.NewRaw(c, 64<<10)
+			return records.NewConn(tls.Client(raw, config), raw), nil
+		}
+	}
+}
+
+type recordsListener struct {
+	net.Listener
+	config *tls.Config
+}
+
+func (l recordsListener) Accept() (net.Conn, error) {
+	c, err := l.Listener.Accept()
+	if err != nil {
+		return nil, err
+	}
+	raw := records.NewRaw(c, 64<<10)
+	return records.NewConn(tls.Server(raw, l.config), raw), nil
 }
 
 func TestOverTLS(t *testing.T) {

@@ -380,7 +380,15 @@ func TestCloseTwiceAndUseAfter(t *testing.T) {
 // A receiver does not read, so the socket is full and only a part of a frame is sent.
 // The writer must send the rest of that frame before anything else.
 func TestAStalledReceiverGetsWholeFramesInOrder(t *testing.T) {
-	a, b := pair(t, nil)
+	t.Run("plain", func(t *testing.T) { stallReceiver(t, nil) })
+	t.Run("TLS", func(t *testing.T) { stallReceiver(t, secureDirectly(t)) })
+}
+
+func stallReceiver(t *testing.T, change func(*Options)) {
+	a, b := pair(t, change)
+	if a.peer(2).lanes[0].appends.quick == nil {
+		t.Fatal("senders never write by themselves")
+	}
 	gate := make(chan struct{})
 	wait := func(*pb.Message) { <-gate }
 	b.hold.Store(&wait)

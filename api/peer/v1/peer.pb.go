@@ -32,7 +32,7 @@ type ConnectionKind int32
 const (
 	ConnectionKind_CONNECTION_KIND_UNSPECIFIED ConnectionKind = 0
 	ConnectionKind_CONNECTION_KIND_CONTROL     ConnectionKind = 1 // all messages but appends, and clocks
-	ConnectionKind_CONNECTION_KIND_APPEND      ConnectionKind = 2 // MsgApp
+	ConnectionKind_CONNECTION_KIND_APPEND      ConnectionKind = 2 // MsgApp, and from version 3 on their answers
 	ConnectionKind_CONNECTION_KIND_SNAPSHOT    ConnectionKind = 3 // one snapshot
 	ConnectionKind_CONNECTION_KIND_CALL        ConnectionKind = 4 // one request and its answer
 	ConnectionKind_CONNECTION_KIND_STREAM      ConnectionKind = 5 // bytes of another protocol, both ways
@@ -161,6 +161,7 @@ type Hello struct {
 	Realm         []byte                 `protobuf:"bytes,6,opt,name=realm,proto3" json:"realm,omitempty"`                        // 16 bytes, all zero while the realm is not formed
 	Incarnation   uint64                 `protobuf:"fixed64,7,opt,name=incarnation,proto3" json:"incarnation,omitempty"`          // random, of the dialing process
 	ToServer      uint64                 `protobuf:"varint,8,opt,name=to_server,json=toServer,proto3" json:"to_server,omitempty"` // the id that the dialing side expects, 0 if it does not know
+	Lane          uint32                 `protobuf:"varint,9,opt,name=lane,proto3" json:"lane,omitempty"`                         // number of an append connection; above 0 it needs version 3
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -247,6 +248,13 @@ func (x *Hello) GetIncarnation() uint64 {
 func (x *Hello) GetToServer() uint64 {
 	if x != nil {
 		return x.ToServer
+	}
+	return 0
+}
+
+func (x *Hello) GetLane() uint32 {
+	if x != nil {
+		return x.Lane
 	}
 	return 0
 }
@@ -348,7 +356,7 @@ var File_api_peer_v1_peer_proto protoreflect.FileDescriptor
 
 const file_api_peer_v1_peer_proto_rawDesc = "" +
 	"\n" +
-	"\x16api/peer/v1/peer.proto\x12\x0fperdure.peer.v1\"\xff\x01\n" +
+	"\x16api/peer/v1/peer.proto\x12\x0fperdure.peer.v1\"\x93\x02\n" +
 	"\x05Hello\x12\x1f\n" +
 	"\vmin_version\x18\x01 \x01(\rR\n" +
 	"minVersion\x12\x1f\n" +
@@ -359,7 +367,8 @@ const file_api_peer_v1_peer_proto_rawDesc = "" +
 	"\x04name\x18\x05 \x01(\tR\x04name\x12\x14\n" +
 	"\x05realm\x18\x06 \x01(\fR\x05realm\x12 \n" +
 	"\vincarnation\x18\a \x01(\x06R\vincarnation\x12\x1b\n" +
-	"\tto_server\x18\b \x01(\x04R\btoServer\"\xd3\x01\n" +
+	"\tto_server\x18\b \x01(\x04R\btoServer\x12\x12\n" +
+	"\x04lane\x18\t \x01(\rR\x04lane\"\xd3\x01\n" +
 	"\aWelcome\x12\x18\n" +
 	"\aversion\x18\x01 \x01(\rR\aversion\x12\x16\n" +
 	"\x06server\x18\x02 \x01(\x04R\x06server\x12\x12\n" +
