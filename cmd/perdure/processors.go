@@ -10,77 +10,123 @@ import (
 	"time"
 )
 
-// The parameters of processors. The limits for switching to one processor and back differ, so that
-// a load between them changes nothing.
+// The parameters of processors. None of them depends on the speed of the machine.
 const (
 	sampleEvery = 100 * time.Millisecond
-	lightBurst  = 40 * time.Microsecond
-	heavyBurst  = 80 * time.Microsecond
-	idleLoad    = 0.02 // part of one processor, as the next two
-	lightLoad   = 0.8
-	heavyLoad   = 0.9
-	calmSamples = 5
-	calmMost    = 600
-	trySamples  = 300 // samples on one processor under load before the server tries all again
+
+	idleLoad  = 0.02 // part of one processor, as the next three
+	lowLoad   = 0.4  // up to which goroutines hardly wait for a single one, so that it needs no proof
+	lightLoad = 0.8  // up to which the server tries one processor
+	heavyLoad = 0.9  // from which it leaves it
+
+	// A load is bulk if it moves more than bulkBytes for each write. A sample may have spareBytes
+	// more, for a checkpoint or the zeros ahead of the journal.
+	bulkBytes  = 16 << 10
+	spareBytes = 2 << 20
+
+	// A trial may lose this part of the rate, which is about its noise.
+	rateNoise = 0.05
+	// A rate that has grown by this factor is another load.
+	otherLoad = 2
+
+	baseSamples  = 3   // on all processors before a trial; the first only lets the load begin
+	trialSamples = 3   // on one processor before the server compares
+	holdSamples  = 100 // on one processor before it measures again
+	restSamples  = 600 // at most, after trials that have failed
 )
+
+// usage is what a process has used and done, since it began or in a sample.
+type usage struct {
+	elapsed, cpu time.Duration
+	writes       int64 // system calls, for sockets and files
+	bytes        int64 // read and written
+}
+
+func (u usage) plus(o usage) usage {
+	return usage{u.elapsed + o.elapsed, u.cpu + o.cpu, u.writes + o.writes, u.bytes + o.bytes}
+}
+
+func (u usage) minus(o usage) usage {
+	return u.plus(usage{-o.elapsed, -o.cpu, -o.writes, -o.bytes})
+}
+
+func (u usage) load() float64 { return float64(u.cpu) / float64(max(u.elapsed, 1)) }
+func (u usage) rate() float64 { return float64(u.writes) / float64(max(u.elapsed, 1)) }
+func (u usage) cost() float64 { return float64(u.cpu) / float64(max(u.writes, 1)) }
+
+// fits reports whether the load consists of small messages, and needs at most this part of a processor.
+func (u usage) fits(load float64) bool {
+	return u.load() <= load && u.writes > 0 && u.bytes <= u.writes*bulkBytes+spareBytes
+}
 
 // processors decides when a server should run on one processor. The Go runtime wakes a
 // second thread whenever a goroutine becomes ready while a processor is idle. With single
 // messages that thread finds nothing to do, because each step takes microseconds and ends by
-// waking the next one. Waking the threads costs a fifth of the processor time. If servers share
-// a machine, it is also a fifth of the time that the publisher waits.
+// waking the next one.
 //
-// A load is light if its bursts are short and one processor has time for all of it. A burst is
-// the processor time between two waits of a thread. With a light load, a goroutine waits for the
-// single processor no longer than a wake-up takes.
+// The cost of that depends on the machine. So the server tries one processor whenever the load
+// fits, and keeps it if the same work gets cheaper and no slower. Writes are the measure of work:
+// leaders, followers and relays all make about the same number of them for each message.
 type processors struct {
-	one   bool // run on one processor
-	calm  int  // consecutive light samples while one is false
-	need  int  // how many of these set one
-	since int  // samples since one was set
-	held  int  // samples of earlier periods on one processor, if only a try interrupted them
+	one      bool  // run on one processor
+	samples  int   // since the measurement on all processors, or the trial, began
+	all, own usage // measured on all processors, and in the trial
+	rest     int   // samples until the next measurement
+	rested   int   // length of the last rest; 0 after a success
 }
 
-// judge evaluates a sample: the processor time that the process used since the last one, and how
-// often its threads waited. It reports whether to run on one processor.
-func (p *processors) judge(elapsed, used time.Duration, waits int64) (one bool) {
-	load := float64(used) / float64(max(elapsed, 1))
-	burst := used / time.Duration(max(waits, 1))
-	if p.one {
-		p.since++
-		switch {
-		case load > heavyLoad || load > idleLoad && burst > heavyBurst:
-			// Avoid constant changes for a load that is light only on several processors.
-			p.need *= 2
-			if p.held+p.since > calmMost {
-				p.need = calmSamples
-			}
-			p.one, p.calm, p.held = false, 0, 0
-		case load > idleLoad && p.since >= trySamples:
-			// Try all processors again. The single one may be busier than it looks: it also
-			// stands still during short waits for the disk, which count as waits between bursts.
-			p.held += p.since
-			p.one, p.calm = false, 0
+// judge evaluates a sample, and reports whether to run on one processor.
+func (p *processors) judge(u usage) (one bool) {
+	p.samples++
+	switch {
+	case u.load() <= idleLoad:
+		*p = processors{} // the next load may be another one
+	case p.one:
+		p.judgeOne(u)
+	case p.rest > 0 || !u.fits(lightLoad):
+		*p = processors{rest: max(p.rest-1, 0), rested: p.rested}
+	case p.samples > 1:
+		if p.all = p.all.plus(u); p.samples == baseSamples {
+			p.one, p.samples = true, 0
 		}
-		return p.one
-	}
-	if load <= idleLoad || load > lightLoad || burst > lightBurst {
-		p.calm = 0
-		return false
-	}
-	p.need = min(max(p.need, calmSamples), calmMost)
-	if p.calm++; p.calm >= p.need {
-		p.one, p.since = true, 0
 	}
 	return p.one
+}
+
+func (p *processors) judgeOne(u usage) {
+	switch {
+	case !u.fits(heavyLoad):
+		p.fail()
+	case p.samples < trialSamples:
+		p.own = p.own.plus(u)
+	case p.samples == trialSamples:
+		switch p.own = p.own.plus(u); {
+		case p.own.load() <= lowLoad:
+			p.rested = 0 // a comparison would be noise: a follower's work changes whenever it becomes a spare
+		case p.own.rate() > otherLoad*p.all.rate():
+			*p = processors{rested: p.rested}
+		case p.own.cost() >= p.all.cost() || p.own.rate() < (1-rateNoise)*p.all.rate():
+			p.fail()
+		default:
+			p.rested = 0
+		}
+	case u.load() > lowLoad && (p.samples >= holdSamples || u.rate() > otherLoad*p.own.rate()):
+		// A full processor may not look full: it also stands still while the disk or another process has its turn.
+		*p = processors{}
+	}
+}
+
+// fail returns to all processors. Each further failure makes the rest four times as long.
+func (p *processors) fail() {
+	rest := min(max(1, 4*p.rested), restSamples)
+	*p = processors{rest: rest, rested: rest}
 }
 
 // follow evaluates a sample every sampleEvery, and calls set when the decision changes. It ends when
 // ctx ends or used fails. Then the server may use all processors again.
 func (p *processors) follow(ctx context.Context, used func() (usage, error), set func(one bool)) {
 	last, err := used()
-	at := time.Now()
-	tick := time.NewTimer(untilSample(at))
+	tick := time.NewTimer(untilSample(time.Now()))
 	defer tick.Stop()
 	for err == nil {
 		select {
@@ -93,12 +139,11 @@ func (p *processors) follow(ctx context.Context, used func() (usage, error), set
 		if u, err = used(); err != nil {
 			continue
 		}
-		now, was := time.Now(), p.one
-		if one := p.judge(now.Sub(at), u.cpu-last.cpu, u.waits-last.waits); one != was {
-			set(one)
+		if was := p.one; p.judge(u.minus(last)) != was {
+			set(p.one)
 		}
-		at, last = now, u
-		tick.Reset(untilSample(now))
+		last = u
+		tick.Reset(untilSample(time.Now()))
 	}
 	if p.one {
 		set(false)
@@ -127,7 +172,13 @@ func followLoad(ctx context.Context, log *slog.Logger, environ []string) {
 	if runtime.GOMAXPROCS(0) == 1 || processorsSet(environ) {
 		return
 	}
-	new(processors).follow(ctx, processUsage, func(one bool) {
+	m, err := openUsage()
+	if err != nil {
+		log.Debug("the server keeps all processors", "err", err)
+		return
+	}
+	defer m.close()
+	new(processors).follow(ctx, m.read, func(one bool) {
 		if one {
 			runtime.GOMAXPROCS(1)
 		} else {
@@ -135,10 +186,4 @@ func followLoad(ctx context.Context, log *slog.Logger, environ []string) {
 		}
 		log.Debug("processors follow the load", "processors", runtime.GOMAXPROCS(0))
 	})
-}
-
-// usage is what a process has used since it began.
-type usage struct {
-	cpu   time.Duration
-	waits int64 // how often a thread gave up its processor to wait
 }

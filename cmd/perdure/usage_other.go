@@ -4,5 +4,9 @@ package main
 
 import "errors"
 
-// processUsage is not supported on this system.
-func processUsage() (usage, error) { return usage{}, errors.ErrUnsupported }
+// usageReader is not supported on this system.
+type usageReader struct{}
+
+func openUsage() (*usageReader, error)    { return nil, errors.ErrUnsupported }
+func (*usageReader) close()               {}
+func (*usageReader) read() (usage, error) { return usage{}, errors.ErrUnsupported }
