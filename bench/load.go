@@ -58,9 +58,9 @@ type Load struct {
 	Durables int // durables that consume; 1
 	Prefetch int // unacknowledged messages that a subscriber holds; default: the durable's limit
 	Matchers int // durables with matchers; each wants one value of a field, or the subjects of one pattern
-	Clusters int // each with a publisher of its own; 1
+	Clusters int // each with a publisher of its own, or in everyday with a part of the queues; 1
 	Keys     int // of the map, in the scenario map; 100,000
-	Queues   int // stores of one cluster, among which everyday divides its publishers and workers; 1
+	Queues   int // stores among which everyday divides its publishers and workers; at least one for each cluster
 
 	Warmup, Duration time.Duration // 2 s and 5 s; a negative Warmup is none
 	Count            int           // instead of Duration: number of messages, besides a twentieth for the warm-up
@@ -254,7 +254,7 @@ func (l Load) withDefaults() Load {
 	set := func(value *int, unless int) { *value = cmp.Or(*value, unless) }
 	switch l.Scenario {
 	case "everyday":
-		l.Sync = true
+		l.Sync, l.Queues = true, max(l.Queues, l.Clusters)
 		set(&l.Publishers, EverydayClients)
 		set(&l.Workers, EverydayClients)
 		set(&l.Prefetch, EverydayPrefetch)
@@ -299,7 +299,7 @@ func (l Load) Realm(durability string, servers int) Realm {
 	r := Realm{Durability: durability, Servers: servers, Clusters: l.Clusters, Durables: l.Durables, Fast: l.Fast}
 	switch l.Scenario {
 	case "everyday":
-		r.Queues = l.Queues
+		r.Queues = max(l.Queues, l.Clusters)
 	case "match":
 		r.Matchers, r.Subjects = max(1, l.Matchers), l.By == BySubject
 	case "rare":

@@ -21,8 +21,8 @@ const (
 )
 
 // Realm describes the realm of a benchmark: clusters with a member on each server. The
-// first cluster has two stores and endpoints, "bench" and "shared". Others have one,
-// "bench-2" and so on.
+// first cluster has two stores and endpoints, "bench" and "shared". Others have
+// "bench-2" and so on, and their part of the queues.
 type Realm struct {
 	Durability string   // memory, async or sync
 	Servers    int      // s1, s2 and so on
@@ -31,7 +31,7 @@ type Realm struct {
 	Durables   int      // standard ones of store bench: keep, keep-2 and so on; at least one
 	Matchers   int      // if not 0, the store has this many durables with matchers instead: match-0 wants the messages with key 0, and so on
 	Subjects   bool     // these durables have patterns: match-0 wants the subjects bench.0.*, and so on
-	Queues     int      // stores of the first cluster with a shared durable: shared, shared-2 and so on; at least one
+	Queues     int      // stores with a shared durable, dealt to the clusters: shared, shared-2 and so on; at least one
 	Map        bool     // the first cluster has a store with a map
 	Fast       bool     // the profile with short election timeouts
 }
@@ -79,6 +79,7 @@ func (r Realm) cluster(b *strings.Builder, i int) {
 	fmt.Fprintf(b, "    stores:\n      - name: %s\n        durables:\n", name)
 	if i > 0 {
 		fmt.Fprintf(b, "          - {name: %s, type: standard, prefetch: %d}\n", standardDurable, prefetch)
+		r.queues(b, i)
 		return
 	}
 	for k := range r.Matchers {
@@ -93,12 +94,17 @@ func (r Realm) cluster(b *strings.Builder, i int) {
 			fmt.Fprintf(b, "          - {name: %s, type: standard, prefetch: %d}\n", numbered(standardDurable, k), prefetch)
 		}
 	}
-	for k := range max(1, r.Queues) {
-		fmt.Fprintf(b, "      - name: %s\n        durables:\n          - {name: %s, type: shared, prefetch: %d}\n",
-			numbered(SharedEndpoint, k), sharedDurable, prefetch)
-	}
+	r.queues(b, i)
 	if r.Map {
 		fmt.Fprintf(b, "      - name: %s\n        durables:\n          - {name: %s, type: map}\n", MapEndpoint, mapDurable)
+	}
+}
+
+// queues writes the queues of cluster i.
+func (r Realm) queues(b *strings.Builder, i int) {
+	for k := i; k < max(1, r.Queues); k += max(1, r.Clusters) {
+		fmt.Fprintf(b, "      - name: %s\n        durables:\n          - {name: %s, type: shared, prefetch: %d}\n",
+			numbered(SharedEndpoint, k), sharedDurable, prefetch)
 	}
 }
 

@@ -69,6 +69,9 @@ func carry(r *run, broker Broker) (*Figures, error) {
 
 	f := r.windowFigures(from, to)
 	f.Rate, f.Backlog, f.Queues, f.Protocol = l.Rate, l.Backlog, l.Queues, l.Protocol
+	if l.Clusters > 1 {
+		f.Clusters = l.Clusters
+	}
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	f.Times, f.ReceiveTimes = t.toConfirm, t.toHandle

@@ -79,7 +79,7 @@ func flagErrors(err error) string {
 func (o *benchOptions) checkZeros(cmd *cobra.Command, v benchVerb) error {
 	positive := []string{"count", "publishers", "window", "batch", "rate", "durables", "matchers", "clusters", "backlog", "kills"}
 	if v.clients > 0 {
-		positive = []string{"publishers", "workers", "queues", "prefetch", "backlog"}
+		positive = []string{"publishers", "workers", "queues", "clusters", "prefetch", "backlog"}
 	}
 	for _, name := range positive {
 		f := cmd.Flags().Lookup(name)

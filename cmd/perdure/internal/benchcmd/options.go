@@ -127,7 +127,7 @@ func (o *benchOptions) ownFlags(cmd *cobra.Command, v benchVerb) {
 			}
 			numbersFlag(f, &o.workers, name, v.clients, usage)
 		case "queues":
-			numbersFlag(f, &o.queues, name, 1, "stores of one cluster, among which the publishers and workers are divided")
+			numbersFlag(f, &o.queues, name, 1, "stores among which the publishers and workers are divided; at least one in each cluster")
 		case "durables":
 			numbersFlag(f, &o.durables, name, 1, "durables that consume, each with a subscriber")
 		case "prefetch":

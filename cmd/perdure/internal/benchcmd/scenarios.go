@@ -19,7 +19,7 @@ type benchVerb struct {
 
 // benchVerbs are all scenarios that have a command.
 var benchVerbs = []benchVerb{{
-	name: "everyday", flags: []string{"workers", "queues", "rate", "prefetch", "backlog"}, lacks: []string{"window", "batch"},
+	name: "everyday", flags: []string{"workers", "queues", "clusters", "rate", "prefetch", "backlog"}, lacks: []string{"window", "batch"},
 	size: bench.EverydaySize, clients: bench.EverydayClients,
 	long: "Each publisher and each worker has a connection. A publisher sends one message at a time, and\n" +
 		"waits for its confirmation. The workers share a durable, and handle and acknowledge each message.\n" +
@@ -28,6 +28,7 @@ var benchVerbs = []benchVerb{{
 	example: "  perdure bench everyday --durability async,sync\n" +
 		"  perdure bench everyday --publishers 256 --workers 64 --rate 2000\n" +
 		"  perdure bench everyday --queues 100 --publishers 100 --workers 100\n" +
+		"  perdure bench everyday --clusters 1,2\n" +
 		"  perdure bench everyday --round-trip 0,1ms --runs 3",
 }, {
 	name: "http", flags: []string{"protocol", "atomic-batches", "workers", "prefetch", "backlog"}, lacks: []string{"window", "batch"},
