@@ -42,7 +42,7 @@ func WithoutLeanTransport() Option {
 func (c *clientConfig) readVariables() error {
 	text := strings.TrimSpace(os.Getenv(noLeanVariable))
 	off, err := strconv.ParseBool(text)
-	if err != nil && text != "" {
+	if err != nil && text != "" && !c.noLean {
 		return refusal(ErrInvalidArgument, nil, "%s=%s: it must be true or false", noLeanVariable, text)
 	}
 	c.noLean = c.noLean || off

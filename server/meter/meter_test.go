@@ -197,3 +197,47 @@ func TestAllowance(t *testing.T) {
 		t.Errorf("the last call waits %v", waits)
 	}
 }
+
+// The counter that all processors share stays as it is while a connection publishes small messages.
+func TestSmallMessagesSpareTheCounter(t *testing.T) {
+	m := New(Limit, slog.New(slog.DiscardHandler))
+	defer m.Close()
+	c, _ := newConn(t, m)
+	call := c.handle(1)
+	counted := m.held.Load()
+	for range 100 {
+		for _, step := range []func(){
+			func() { c.data(1, 600) }, func() { call.Received(600 - messagePrefix) }, call.Await,
+			func() { call.sends(20) }, func() { c.sends(frame{kind: frameData, stream: 1, length: 20 + messagePrefix}) },
+		} {
+			if step(); m.held.Load() != counted || m.Held() > counted {
+				t.Fatalf("the counter has changed from %d to %d, while %d bytes are held", counted, m.held.Load(), m.Held())
+			}
+		}
+	}
+	if c.data(1, 1<<20); m.held.Load() < 1<<20 {
+		t.Errorf("the counter has only %d bytes", m.held.Load())
+	}
+	if err := c.Close(); err != nil || m.held.Load() != 0 {
+		t.Errorf("the counter keeps %d bytes: %v", m.held.Load(), err)
+	}
+}
+
+// The spare amounts of idle connections neither end nor stop a client that fits into the limit.
+func TestSpareAmountsAreTakenBack(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		m := New(4*callCost, slog.New(slog.DiscardHandler))
+		defer m.Close()
+		for range 10 {
+			idle, _ := newConn(t, m)
+			idle.handle(1)
+		}
+		slow, _ := newConn(t, m)
+		slow.handle(1).Await()
+		slow.data(1, 4*callCost-10)
+		time.Sleep(time.Minute)
+		if slow.data(1, 1); isClosed(slow) || m.held.Load() != 4*callCost-9 {
+			t.Errorf("the counter has %d bytes; ended: %v", m.held.Load(), isClosed(slow))
+		}
+	})
+}
