@@ -66,12 +66,16 @@ func (c *crowd) start(k kind, user string, routes []*route) {
 				own.path = cmp.Or(m.path, r.path)
 				c.unsent.Add(1)
 				sent := sync.OnceFunc(func() { c.unsent.Add(-1) })
-				var l *line
-				for i := range m.copies * *times {
-					if version == 1 || i%streamsOfConnection == 0 {
-						l = &line{crowd: c, misuse: m, route: &own, user: user, http2: version == 2, sent: sent}
+				lines := make([]*line, 1)
+				if r.listener == grpcListener {
+					lines = make([]*line, 2) // the copies take turns between the transports
+				}
+				for i := range max(m.copies**times, len(lines)) {
+					k := i % len(lines)
+					if version == 1 || i/len(lines)%streamsOfConnection == 0 {
+						lines[k] = &line{crowd: c, misuse: m, route: &own, user: user, http2: version == 2, lean: k == 1, sent: sent}
 					}
-					c.running.Go(l.run)
+					c.running.Go(lines[k].run)
 				}
 			}
 		}
@@ -97,6 +101,7 @@ type line struct {
 	route *route
 	user  string
 	http2 bool
+	lean  bool // it asks for the lean transport
 	sent  func()
 
 	dialing sync.Mutex
@@ -249,10 +254,28 @@ func (l *line) dial(ctx context.Context, network, address string) (net.Conn, err
 	}
 	_ = conn.(*net.TCPConn).SetLinger(0) // otherwise thousands of ports stay in use for a minute
 	context.AfterFunc(l.ctx, func() { conn.Close() })
+	if l.lean {
+		conn = &markedConn{Conn: conn}
+	}
 	if l.slowSocket {
 		return slowConn{conn, l.ctx}, nil
 	}
 	return conn, nil
+}
+
+// markedConn adds the mark of the lean transport to the first write of package http, which has the preface and the settings.
+type markedConn struct {
+	net.Conn
+	begun bool
+}
+
+func (c *markedConn) Write(b []byte) (int, error) {
+	if c.begun || !bytes.HasPrefix(b, []byte(preface)) {
+		return c.Conn.Write(b)
+	}
+	c.begun = true
+	_, err := c.Conn.Write(withMark(b))
+	return len(b), err
 }
 
 type slowConn struct {

@@ -28,7 +28,7 @@ const sharedDurable = "everyone"
 // deafStreams is how many subscriptions a connection opens that does not read.
 const deafStreams = 16
 
-// wastes are used in turns.
+// wastes are used in turns, each with both transports.
 var wastes = []waste{
 	{"silent connections", false, func(context.Context, *wire, *client) error { return nil }},
 	{"connections without calls", false, func(_ context.Context, w *wire, _ *client) error { return w.greet(0) }},
@@ -68,7 +68,7 @@ func (c *client) run(ctx context.Context, n, each int) error {
 	for i := range n {
 		all.Go(func() {
 			for wait(ctx, c.dials) == nil {
-				c.use(ctx, wastes[i%len(wastes)])
+				c.use(ctx, wastes[i%len(wastes)], i/len(wastes)%2 == 0)
 			}
 		})
 	}
@@ -114,7 +114,7 @@ func wait(ctx context.Context, turns <-chan struct{}) error {
 func (c *client) wait(ctx context.Context) error { return wait(ctx, c.acts) }
 
 // use wastes one connection, and keeps it until the server closes it.
-func (c *client) use(ctx context.Context, how waste) {
+func (c *client) use(ctx context.Context, how waste, lean bool) {
 	address, relayTo := c.leader, ""
 	if how.relayed {
 		address, relayTo = c.other, c.leader
@@ -123,7 +123,7 @@ func (c *client) use(ctx context.Context, how waste) {
 	if err != nil {
 		return
 	}
-	w.relayTo = relayTo
+	w.relayTo, w.lean = relayTo, lean
 	defer w.Close()
 	stop := context.AfterFunc(ctx, func() { w.Close() })
 	defer stop()

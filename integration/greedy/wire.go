@@ -4,11 +4,13 @@ import (
 	"context"
 	"encoding/binary"
 	"net"
+	"slices"
 	"time"
 
 	"google.golang.org/protobuf/proto"
 
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
+	"github.com/perdure/perdure/internal/lean"
 )
 
 // HTTP/2 frame types, flags and settings that a greedy client needs.
@@ -33,6 +35,7 @@ const (
 // wire is a connection that writes HTTP/2 frames as it likes, and reads nothing unless told.
 type wire struct {
 	net.Conn
+	lean    bool   // it asks for the lean transport
 	stream  uint32 // last one that it opened; streams of clients have odd numbers
 	relayTo string // another server, to which calls are relayed; empty: they are for this one
 }
@@ -49,7 +52,19 @@ func dial(ctx context.Context, address string) (*wire, error) {
 // allows more, which it never does.
 func (w *wire) greet(window uint32) error {
 	setting := binary.BigEndian.AppendUint16(nil, settingWindow)
-	return w.write(appendFrame([]byte(preface), frameSettings, 0, 0, binary.BigEndian.AppendUint32(setting, window)))
+	greeting := appendFrame([]byte(preface), frameSettings, 0, 0, binary.BigEndian.AppendUint32(setting, window))
+	if w.lean {
+		greeting = withMark(greeting)
+	}
+	return w.write(greeting)
+}
+
+// withMark adds the mark of the lean transport to bytes that begin with the preface and a few settings.
+func withMark(greeting []byte) []byte {
+	mark := binary.BigEndian.AppendUint32(binary.BigEndian.AppendUint16(nil, uint16(lean.Mark.ID)), lean.Mark.Val)
+	greeting = slices.Insert(slices.Clone(greeting), len(preface)+9, mark...)
+	greeting[len(preface)+2] += byte(len(mark))
+	return greeting
 }
 
 func (w *wire) write(b []byte) error {

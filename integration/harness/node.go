@@ -74,6 +74,13 @@ func (n *Node) Args() []string {
 	return append(args, n.Flags...)
 }
 
+// SetVariable gives the server an environment variable, NAME=VALUE, from its next start on.
+func (n *Node) SetVariable(variable string) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	n.environ = append(n.environ, variable)
+}
+
 // URL returns where the data API of a server without TLS is.
 func (n *Node) URL() string { return "http://" + n.HTTP }
 

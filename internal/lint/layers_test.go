@@ -171,7 +171,7 @@ var layers = []layer{
 
 	{"integration/sitemodel", of()},
 	{"integration/...", of("api/...", "message", "realm/...", "durable/...", "store/...", "cluster/...", "server/...",
-		"client", "bench", "gateway/dataapi", "internal/fleet", "internal/flights", "internal/heap", "internal/recovery", "integration/...")},
+		"client", "bench", "gateway/dataapi", "internal/fleet", "internal/flights", "internal/heap", "internal/lean", "internal/recovery", "integration/...")},
 }
 
 // testOnly packages hold harnesses. Only tests, integration and other harnesses import them, so
