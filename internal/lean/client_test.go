@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"golang.org/x/net/http2"
@@ -121,6 +122,7 @@ func TestRefusedStreamKeepsItsMessages(t *testing.T) {
 		go func() { opened <- r.open() }()
 		p, s := r.rawServer(), <-opened
 		go func() { ended <- s.RecvMsg(new([]byte)) }()
+		synctest.Wait()
 		var want []byte
 		for i := range byte(10) {
 			if want = append(want, 0, 0, 0, 0, 1, i); i == 3 {
