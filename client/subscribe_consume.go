@@ -131,11 +131,10 @@ func work(ctx context.Context, from source, handle Handler, cfg *consumeConfig, 
 		if err != nil {
 			return err
 		}
-		var panicked *PanicError
 		switch err := protect(ctx, handle, d); {
 		case err == nil:
 			_ = d.Ack() // fails only when the subscription has ended: Receive says so
-		case ctx.Err() != nil && !errors.As(err, &panicked):
+		case ctx.Err() != nil && !errors.As(err, new(*PanicError)):
 			*cancelled = d
 		default:
 			delay := cfg.delay(d.FailedDeliveries())
