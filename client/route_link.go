@@ -25,12 +25,10 @@ type link struct {
 	watchdog *time.Timer
 	frames   atomic.Uint64 // that the server has sent since the stream is open
 	doubt    doubt
-	began    time.Time
-	fresh    atomic.Int64 // until then, in nanoseconds after began, a frame does not restart the timers
 }
 
 func (t target) newLink(parent context.Context, address string) *link {
-	l := &link{target: t, address: address, began: time.Now()}
+	l := &link{target: t, address: address}
 	l.ctx, l.cancel = context.WithCancelCause(parent)
 	return l
 }
@@ -75,15 +73,12 @@ func (l *link) watch(heartbeatMillis, silenceMillis uint64) {
 	})
 }
 
-// heard is called for each frame of the server. It restarts the timers only now and then, so they may end 3 % early.
+// heard is called for each frame of the server.
 func (l *link) heard() {
 	l.leaveOutdated()
 	l.frames.Add(1)
-	if now := time.Since(l.began); int64(now) >= l.fresh.Load() {
-		l.fresh.Store(int64(now + min(l.silence, l.doubt.idle)/32))
-		l.watchdog.Reset(l.silence)
-		l.doubt.timer.Reset(l.doubt.idle)
-	}
+	l.watchdog.Reset(l.silence)
+	l.doubt.timer.Reset(l.doubt.idle)
 }
 
 // errSilent is the cause of an *Error about a silent server. The client tries that server last.

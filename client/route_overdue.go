@@ -51,8 +51,6 @@ func (l *link) suspect() {
 	d.mu.Lock() // the timer may run at once
 	defer d.mu.Unlock()
 	d.timer = time.AfterFunc(overdue, func() {
-		l.fresh.Store(0) // the next frame starts this timer again
-
 		if !l.member || l.retry != RetryNever { // else a slow member would end the read
 			l.ask()
 		}
