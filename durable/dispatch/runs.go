@@ -66,44 +66,13 @@ type chunk struct {
 type runs struct {
 	chunks []*chunk
 	free   []*chunk
-	c, i   int    // the last result of seek; it may be out of date
 	looked uint64 // steps of searches, for tests
 }
 
 // seek returns the position of the first span that ends at id or above, or
 // (len(chunks), 0).
-//
-// One acknowledgement searches, removes and inserts at almost the same place. So seek
-// tries the result of the last search first, which saves most of the cost.
 func (r *runs) seek(id message.ID) (c, i int) {
 	r.looked++
-	for i := r.i; i <= r.i+1; i++ {
-		if r.leads(r.c, i, id) {
-			r.i = i
-			return r.c, i
-		}
-	}
-	r.c, r.i = r.search(id)
-	return r.c, r.i
-}
-
-// leads reports whether (c, i) is the position that seek wants.
-func (r *runs) leads(c, i int, id message.ID) bool {
-	if c >= len(r.chunks) {
-		return false
-	}
-	k := r.chunks[c]
-	if i >= k.n || k.spans[i].last < id {
-		return false
-	}
-	if i > 0 {
-		return k.spans[i-1].last < id
-	}
-	return c == 0 || r.chunks[c-1].end() < id
-}
-
-// search finds what seek wants in the whole list.
-func (r *runs) search(id message.ID) (c, i int) {
 	n := len(r.chunks)
 	if n == 0 || r.chunks[n-1].end() < id {
 		return n, 0
@@ -145,7 +114,6 @@ func (r *runs) findIn(want state, first, last message.ID) (span, bool) {
 		}
 		for j := i; j < k.n; j++ {
 			if r.looked++; k.spans[j].state == want {
-				r.c, r.i = c, j
 				return k.spans[j], k.spans[j].first <= last
 			}
 		}
