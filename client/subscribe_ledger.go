@@ -158,7 +158,6 @@ type ledger struct {
 	syncs       []*syncAck
 	waiting     map[uint64]*syncAck // by token
 	token       uint64              // the last one used
-	urged       uint64              // the server may defer its answers to higher tokens
 }
 
 func (g *ledger) ack(id message.ID) {
@@ -229,29 +228,6 @@ func (g *ledger) credited(messages, bytes uint64) {
 
 // unanswered reports whether the server owes the answer to a settlement.
 func (g *ledger) unanswered() bool { return len(g.flights) > 0 || len(g.waiting) > 0 }
-
-// owes reports whether the server owes an answer that it may not defer.
-func (g *ledger) owes() bool { return !g.confirmed(g.urged) }
-
-// deferAnswers lets the server defer its answers to frames, if the program waits for none of them.
-// Otherwise it also asks for the answers that were deferred before.
-func (g *ledger) deferAnswers(frames []*perdurepb.SubscribeRequest, waits bool) []*perdurepb.SubscribeRequest {
-	settles := false
-	for _, f := range frames {
-		if s := f.Settle; s != nil {
-			settles, waits = true, waits || s.Now || len(s.Nacks)+len(s.Rejects) > 0
-			if s.Later = !waits; waits {
-				g.urged = g.token
-			}
-		}
-	}
-	if waits && !settles && g.urged < g.token {
-		if g.urged = g.token; g.unanswered() {
-			frames = append(frames, &perdurepb.SubscribeRequest{Settle: new(perdurepb.Settle)})
-		}
-	}
-	return frames
-}
 
 // flush returns the frames to send now, settlements first, and the credit in
 // them. Without grant, credit is kept.

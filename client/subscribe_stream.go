@@ -276,7 +276,7 @@ func (s *Subscription) flush(l *subscribeLink, tick bool) (frames []*perdurepb.S
 	if s.mu.link != l {
 		return nil, false
 	}
-	if tick && !l.owed.IsZero() && s.mu.ledger.owes() {
+	if tick && !l.owed.IsZero() {
 		l.late(l.owed)
 	}
 	// The subscriber closes this stream, so it must hold nothing.
@@ -288,7 +288,6 @@ func (s *Subscription) flush(l *subscribeLink, tick bool) (frames []*perdurepb.S
 	if messages > 0 {
 		s.mu.tempo.announce(frames)
 	}
-	frames = s.mu.ledger.deferAnswers(frames, tick || s.needsAnswers(l))
 	s.mu.out -= min(messages, s.mu.out)
 	s.mu.outBytes -= min(bytes, s.mu.outBytes)
 	s.mu.echoes.flushed(s.mu.ledger.token)
@@ -299,12 +298,6 @@ func (s *Subscription) flush(l *subscribeLink, tick bool) (frames []*perdurepb.S
 		s.mu.closing = true
 	}
 	return frames, s.mu.closing || l.moving.Load()
-}
-
-// needsAnswers reports whether something waits until the server has answered all settlements. A
-// relayed stream waits for that to move to the direct path. The caller holds the lock.
-func (s *Subscription) needsAnswers(l *subscribeLink) bool {
-	return s.mu.settled != nil || s.mu.draining || !s.mu.echoes.empty() || l.path.Load().relayed()
 }
 
 // receive reads frames until the stream ends, and returns why it did.

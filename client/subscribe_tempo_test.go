@@ -51,8 +51,8 @@ func TestASubscriberAnnouncesItsTempo(t *testing.T) {
 	}
 }
 
-// The fake server holds deferred answers until the client asks for them.
-func TestOnlyAWaitingProgramAsksForAnswers(t *testing.T) {
+// The fake server holds an answer that may wait, as a server of 0.3.0 does. So the client must never let one wait.
+func TestAWaitingProgramGetsItsAnswersAtOnce(t *testing.T) {
 	for name, wait := range map[string]func(*testing.T, *client.Subscription) error{
 		"Drain":   func(t *testing.T, s *client.Subscription) error { return s.Drain(t.Context()) },
 		"Close":   func(t *testing.T, s *client.Subscription) error { return s.Close(t.Context()) },
@@ -70,8 +70,8 @@ func TestOnlyAWaitingProgramAsksForAnswers(t *testing.T) {
 				time.Sleep(5 * time.Millisecond)
 				synctest.Wait()
 				w.with(func() {
-					if len(w.settles) != 1 || !w.settles[0].Later {
-						t.Errorf("settlements %v, want one whose answer may wait", w.settles)
+					if len(w.settles) != 1 || w.settles[0].Later {
+						t.Errorf("settlements %v, want one whose answer must not wait", w.settles)
 					}
 				})
 				began := time.Now() // of the fake clock

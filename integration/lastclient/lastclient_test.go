@@ -27,6 +27,8 @@ var differences = map[string]string{
 	"client/TestRaiseLevels":                       expectsLevel0,
 	"client/TestTransactionInFullStoreRaisesLevel": expectsLevel0,
 
+	"client/TestOnlyAWaitingProgramAsksForAnswers": "it expects the flag later in a frame; the client now gets each answer at once, and no program can see that",
+
 	"client/TestUnknownSession": "it expects an unknown outcome for a message that only an expired session has refused; it is now stored (docs/upgrading.md)",
 }
 

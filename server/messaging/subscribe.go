@@ -61,9 +61,7 @@ type subscribeStream struct {
 	response  perdurepb.SubscribeResponse // used by the sender, again and again
 	described perdurepb.Delivery
 
-	settlements uint64 // that the client has sent; used by the receiver
-	urged       uint64 // the client waits for the answers up to this settlement; used in turns
-	continues   bool   // the subscription has ended, and the next stream decides about its settlements; used in turns
+	continues bool // the subscription has ended, and the next stream decides about its settlements; used in turns
 
 	inTurn   bool   // the subscriber must not displace another one
 	await    func() // attaches a subscriber that waits for its turn; nil for others
@@ -170,7 +168,6 @@ func (p *subscribeStream) receive(ctx context.Context) error {
 // the client is answered.
 func (p *subscribeStream) finish(ctx context.Context, begun *perdurepb.Begun) error {
 	p.over.Store(true)
-	p.target.Service.Group.Go(func(cluster.Now) { p.urge(math.MaxUint64) })
 	if begun == nil {
 		p.detach()
 	} else if err := p.leave(begun.GetIds()); err != nil {
@@ -225,13 +222,10 @@ func (p *subscribeStream) take(ctx context.Context, m *perdurepb.SubscribeReques
 	if err != nil {
 		return err
 	}
-	svc, settle, n, c := p.target.Service.Machine, m.GetSettle(), p.settlements, m.GetCredit()
+	svc, settles, c := p.target.Service.Machine, m.GetSettle() != nil, m.GetCredit()
 	p.target.Service.Group.Go(func(now cluster.Now) {
 		<-p.posted
-		if settle != nil {
-			if !settle.GetLater() {
-				p.urge(n)
-			}
+		if settles {
 			svc.Settle(p.sub.ID, settlement, now)
 		}
 		if c != nil {
@@ -311,30 +305,19 @@ func (p *subscribeStream) settlement(m *perdurepb.Settle) (service.Settlement, e
 		return service.Settlement{}, err
 	}
 	if token := m.GetToken(); token != 0 {
-		p.settlements++
-		n := p.settlements
-		s.Done = func(owner, lost bool) { p.answer(n, token, owner, lost) }
+		s.Done = func(owner, lost bool) { p.answer(token, owner, lost) }
 	}
 	return s, nil
 }
 
-// urge sends the answers up to the nth settlement without delay. It runs in a turn of the group.
-func (p *subscribeStream) urge(n uint64) {
-	p.urged = n
-	p.out.Flush()
-}
-
-// answer sends the result of the nth settlement. It runs in a turn of the group.
-func (p *subscribeStream) answer(n, token uint64, owner, lost bool) {
+// answer sends the result of a settlement. It runs in a turn of the group.
+func (p *subscribeStream) answer(token uint64, owner, lost bool) {
 	a := &perdurepb.Settled{Token: token}
 	switch {
 	case lost, !owner && p.continues:
 		a.Error = fault.Newf(perdurepb.Reason_REASON_OUTCOME_UNKNOWN, "leadership was lost before the acknowledgement was applied").Proto()
 	case !owner:
 		a.Error = fault.Newf(perdurepb.Reason_REASON_NOT_OWNER, "another subscriber has some of these messages; the rest was settled").Proto()
-	case n > p.urged:
-		p.out.Defer(delivered{settled: a})
-		return
 	}
 	p.out.Put(delivered{settled: a})
 }

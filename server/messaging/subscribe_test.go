@@ -17,7 +17,7 @@ func TestSettlementAfterTheEnd(t *testing.T) {
 	} {
 		p := &subscribeStream{messaging: New(Options{Process: &process.Process{}}), out: streaming.NewOutbox[delivered]()}
 		p.ended(why, "audit")
-		p.answer(1, 7, false, false)
+		p.answer(7, false, false)
 		sent, _ := p.out.Take(nil)
 		if len(sent) != 1 || sent[0].settled.GetError().GetReason() != want {
 			t.Errorf("after %v: %v, want %v", why, sent, want)

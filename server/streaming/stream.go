@@ -34,28 +34,6 @@ func (o *Outbox[T]) Put(item T) {
 	o.wake.Send()
 }
 
-// mostDeferred bounds the items that wait for another one.
-const mostDeferred = 64
-
-// Defer adds an item that may wait for the next one, for Flush, or for the time of a heartbeat. So
-// it costs no packet of its own.
-func (o *Outbox[T]) Defer(item T) {
-	o.mu.Lock()
-	defer o.mu.Unlock()
-	if o.items = append(o.items, item); len(o.items) >= mostDeferred {
-		o.wake.Send()
-	}
-}
-
-// Flush sends the deferred items.
-func (o *Outbox[T]) Flush() {
-	o.mu.Lock()
-	defer o.mu.Unlock()
-	if len(o.items) > 0 {
-		o.wake.Send()
-	}
-}
-
 // End makes the stream end with err, after the waiting items were sent. Only the first
 // call counts.
 func (o *Outbox[T]) End(err error) {

@@ -1,9 +1,6 @@
 package streaming
 
 import (
-	"context"
-	"errors"
-	"io"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -30,43 +27,4 @@ func TestASendThatHasJustBegunIsNoSilence(t *testing.T) {
 			t.Errorf("silent for %v, %v", got, err)
 		}
 	})
-}
-
-func TestDeferredItemsWaitForCompany(t *testing.T) {
-	for name, c := range map[string]struct {
-		then func(*Outbox[int])
-		want int
-	}{
-		"nothing":      {func(*Outbox[int]) {}, 0},
-		"another item": {func(o *Outbox[int]) { o.Put(2) }, 2},
-		"a flush":      {(*Outbox[int]).Flush, 1},
-		"a heartbeat":  {func(*Outbox[int]) { time.Sleep(time.Second) }, 1},
-		"the end":      {func(o *Outbox[int]) { o.End(io.EOF) }, 1},
-		"many others": {func(o *Outbox[int]) {
-			for i := range mostDeferred - 1 {
-				o.Defer(i)
-			}
-		}, mostDeferred},
-	} {
-		synctest.Test(t, func(t *testing.T) {
-			o, sent := NewOutbox[int](), make(chan int, 1)
-			go func() {
-				send := func(items []int) error { sent <- len(items); return nil }
-				if err := transmit(t.Context(), o, NewLiveness(time.Second, time.Hour), send, func() error { return nil }); !errors.Is(err, io.EOF) && !errors.Is(err, context.Canceled) {
-					t.Error(err)
-				}
-			}()
-			o.Defer(1)
-			synctest.Wait()
-			c.then(o)
-			synctest.Wait()
-			got := 0
-			if len(sent) > 0 {
-				got = <-sent
-			}
-			if got != c.want {
-				t.Errorf("after %s, %d items were sent together, want %d", name, got, c.want)
-			}
-		})
-	}
 }
