@@ -24,15 +24,16 @@ const (
 	bulkBytes  = 16 << 10
 	spareBytes = 2 << 20
 
-	// A trial may lose this part of the rate, which is about its noise.
-	rateNoise = 0.05
 	// A rate that has grown by this factor is another load.
 	otherLoad = 2
 
 	baseSamples  = 3   // on all processors before a trial; the first only lets the load begin
 	trialSamples = 3   // on one processor before the server compares
-	holdSamples  = 100 // on one processor before it measures again
-	restSamples  = 600 // at most, after trials that have failed
+	holdSamples  = 10  // on one processor before it measures again, after the first success
+	mostSamples  = 600 // of a hold, or of a rest after a failure
+	// Each further success makes the hold so much longer, and each further failure the rest. So a verdict
+	// that was only noise costs little.
+	growth = 4
 )
 
 // usage is what a process has used and done, since it began or in a sample.
@@ -73,6 +74,7 @@ type processors struct {
 	all, own usage // measured on all processors, and in the trial
 	rest     int   // samples until the next measurement
 	rested   int   // length of the last rest; 0 after a success
+	held     int   // length of the last hold; 0 after a failure
 }
 
 // judge evaluates a sample, and reports whether to run on one processor.
@@ -105,20 +107,23 @@ func (p *processors) judgeOne(u usage) {
 			p.rested = 0 // a comparison would be noise: a follower's work changes whenever it becomes a spare
 		case p.own.rate() > otherLoad*p.all.rate():
 			*p = processors{rested: p.rested}
-		case p.own.cost() >= p.all.cost() || p.own.rate() < (1-rateNoise)*p.all.rate():
+		case p.own.cost() >= p.all.cost() || p.own.rate() < p.all.rate():
 			p.fail()
 		default:
-			p.rested = 0
+			p.rested, p.held = 0, min(max(holdSamples, growth*p.held), mostSamples)
 		}
-	case u.load() > lowLoad && (p.samples >= holdSamples || u.rate() > otherLoad*p.own.rate()):
-		// A full processor may not look full: it also stands still while the disk or another process has its turn.
+	case u.load() <= lowLoad:
+	case u.rate() > otherLoad*p.own.rate():
 		*p = processors{}
+	case p.samples >= p.held:
+		// A full processor may not look full: it also stands still while the disk or another process has its turn.
+		*p = processors{held: p.held}
 	}
 }
 
-// fail returns to all processors. Each further failure makes the rest four times as long.
+// fail returns to all processors for a rest.
 func (p *processors) fail() {
-	rest := min(max(1, 4*p.rested), restSamples)
+	rest := min(max(1, growth*p.rested), mostSamples)
 	*p = processors{rest: rest, rested: rest}
 }
 

@@ -73,7 +73,7 @@ func TestProcessorsFollowLoad(t *testing.T) {
 		{"more comes, and does not look full", [][]workload{times(7, lone), times(7, hampered)}, "--11111---111-"},
 		{"more comes during the trial", [][]workload{times(3, paced), times(9, hampered)}, "--111---111-"},
 		{"the load ends", [][]workload{times(7, lone), times(2, idle)}, "--11111--"},
-		{"again", [][]workload{times(holdSamples+7, lone)}, "--" + strings.Repeat("1", holdSamples) + "---11"},
+		{"again", [][]workload{times(5*holdSamples+10, lone)}, "--" + strings.Repeat("1", holdSamples) + "---" + strings.Repeat("1", 4*holdSamples) + "---11"},
 	} {
 		if got := decisions(new(processors), c.loads...); got != c.want {
 			t.Errorf("%s: %s, want %s", c.name, got, c.want)
@@ -97,7 +97,7 @@ func TestProcessorsForget(t *testing.T) {
 	t.Parallel()
 	failed := func() *processors {
 		p := new(processors)
-		if got := decisions(p, times(10*restSamples, hampered)); strings.Count(got[restSamples:], "1") > 9*trialSamples {
+		if got := decisions(p, times(10*mostSamples, hampered)); strings.Count(got[mostSamples:], "1") > 9*trialSamples {
 			t.Fatalf("%d samples on one processor", strings.Count(got, "1"))
 		}
 		return p
