@@ -67,63 +67,16 @@ func TestLargeProposalsAreNotGathered(t *testing.T) {
 	}
 }
 
-// crowded proposes a command in each of n steps of the given length, and commits what the leader seals.
-// It returns the number of entries.
-func (p *puppet) crowded(n int, step time.Duration, seldom bool) (entries int) {
-	for range n {
-		p.Propose(Proposal{Command: make([]byte, 100), Seldom: seldom})
-		p.advance(step)
-		entries += p.appended(2)
+// A proposal waits only for an entry that is being replicated, however soon it follows the last one.
+func TestProposalsDoNotWaitForEachOther(t *testing.T) {
+	p := gatheringLeader(t, 1, 2)
+	for i := range 100 {
+		if p.proposeEach(1, 100); p.appended(2) != 1 {
+			t.Fatalf("proposal %d waits", i)
+		}
 		p.store()
 		p.answer()
 		p.advance(0)
-	}
-	return entries
-}
-
-func TestOnlyACrowdLingers(t *testing.T) {
-	for _, c := range []struct {
-		name    string
-		step    time.Duration
-		seldom  bool
-		entries int
-	}{
-		{"a crowd", crowdPace / 2, true, 25},
-		{"a few proposers", crowdPace, true, 100},
-		{"a proposer that waits for each answer", crowdPace / 2, false, 100},
-	} {
-		p := gatheringLeader(t, 1, 2)
-		p.crowded(100, c.step, c.seldom)
-		if got := p.crowded(100, c.step, c.seldom); got != c.entries {
-			t.Errorf("%s: 100 proposals took %d entries, want %d", c.name, got, c.entries)
-		}
-	}
-}
-
-func TestLingeringEnds(t *testing.T) {
-	lingering := func() *puppet {
-		p := gatheringLeader(t, 1, 2)
-		p.crowded(100, crowdPace/2, true)
-		for p.unsealed == 0 {
-			p.crowded(1, 0, true)
-		}
-		return p
-	}
-	p := lingering()
-	if wait := time.Duration(p.Deadline() - p.now.Mono); wait <= 0 || wait > lingerGathers*Gather {
-		t.Fatalf("the leader wakes in %v", wait)
-	}
-	if p.advance(lingerGathers * Gather); p.unsealed > 0 {
-		t.Error("a proposal lingers beyond its deadline")
-	}
-	p = lingering()
-	if p.crowded(1, 0, false); p.unsealed > 0 {
-		t.Error("a busy proposer waits for the crowd")
-	}
-	p = lingering()
-	p.crowded(1, 2*crowdLead, true)
-	if p.crowded(1, 0, true); p.unsealed > 0 {
-		t.Error("a proposal lingers after the crowd has left")
 	}
 }
 

@@ -102,11 +102,6 @@ type Group struct {
 	confirmed  atomic.Int64  // Mono at which the latest successful Confirm began; 0 if there was none
 	confirming confirming    // see ConfirmTogether
 
-	// gathers says that proposals wait in the replica, whose deadline brings another turn. Further small
-	// ones then need not wake the loop. The loop looks into the inbox after it has cleared the flag.
-	gathers atomic.Bool
-	lingers atomic.Bool // they are those of a crowd, so another kind must wake the loop; it is set first
-
 	quiet   atomic.Bool // the replica needs no ticks
 	ticking atomic.Bool // the host's ticker has this group on its list
 }

@@ -68,8 +68,7 @@ type Options struct {
 	// replica whose election timeout is too short for it is never quiet.
 	Beat time.Duration
 	// Gather is the longest time for which small proposals wait while an entry is being replicated,
-	// so that they share the next one. Those of a crowd wait twice as long. With 0 they never wait, and
-	// no follower is a spare.
+	// so that they share the next one. With 0 they never wait, and no follower is a spare.
 	Gather time.Duration
 	// Wary is how long a replica that starts waits for silent members before it votes: see past.go. With 0 it
 	// exchanges no testimonies, and its term never leaps.

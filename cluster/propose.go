@@ -21,11 +21,10 @@ func (g *Group) Propose(ctx context.Context, p Proposal) error {
 	if g.mu.admission.free(n) {
 		g.accept(p)
 		lone := g.mu.count == 1 && n <= inlineBytes
-		waits := g.gathers.Load() && g.mu.bytes < gatherBytes && (p.Seldom || !g.lingers.Load())
 		g.mu.Unlock()
 		if lone {
 			g.runInline(false)
-		} else if !waits {
+		} else {
 			g.signal() // and leave the turn to the loop, so that simultaneous proposals share a write
 		}
 		return nil

@@ -29,9 +29,6 @@ type Proposal struct {
 	// Term, if not 0, is the term in which the command was decided. The replica
 	// refuses the command in any other term, so a deposed leader cannot act.
 	Term uint64
-	// Seldom says that the proposer has been silent for at least [Silence], so a short wait hardly
-	// slows it down. See crowd.
-	Seldom bool
 	// Done, if not nil, runs once in a turn of the group and must not block. Its
 	// error is ErrNotLeader or ErrStopped if nothing happened, and ErrUnknownOutcome
 	// if the command may still be carried out.
@@ -110,8 +107,7 @@ type Replica struct {
 	queue       fifo.Queue[Proposal] // not answered yet
 	inEntries   int                  // of queue's first: those in sealed and held
 	unsealed    int                  // bytes of the others, with their headers
-	crowd       crowd
-	sealed      fifo.Queue[sealed] // sealed in sealedTerm
+	sealed      fifo.Queue[sealed]   // sealed in sealedTerm
 	sealedTerm  uint64
 	held        held
 	uncommitted int // bytes sealed and not applied
@@ -433,7 +429,6 @@ func (r *Replica) Propose(p Proposal) {
 		r.wake()
 		r.queue.Push(p)
 		r.unsealed += commandHeader + p.size()
-		r.crowd.add(p.Seldom)
 	}
 }
 
@@ -544,7 +539,7 @@ func (r *Replica) unlead() {
 	}
 	queue := r.queue.All()
 	r.queue, r.inEntries, r.sealed, r.held = fifo.Queue[Proposal]{}, 0, fifo.Queue[sealed]{}, held{}
-	r.uncommitted, r.unsealed, r.sealMono, r.crowd = 0, 0, 0, crowd{}
+	r.uncommitted, r.unsealed, r.sealMono = 0, 0, 0
 	r.release(queue)
 	for i, p := range queue {
 		if i < given {

@@ -19,7 +19,6 @@ func (r *Replica) seal(now Now) {
 	if !r.led || r.gate.held || r.gathering(now) != 0 {
 		return
 	}
-	r.crowd.sealed(now)
 	for {
 		if len(r.held.entries) == 0 {
 			for r.held.bytes < sealBytes && r.sealNext(now) {
@@ -39,15 +38,10 @@ const gatherBytes = 32 << 10
 
 // gathering returns until when the next entry waits for more proposals, or 0. An entry costs each
 // replica a write and a round trip, whatever it holds. So small proposals wait for the entry before
-// them, and those of a crowd also for each other. An idle group has neither, and seals at once.
+// them. An idle group has none, and seals at once.
 func (r *Replica) gathering(now Now) (until int64) {
-	switch {
-	case r.crowd.lingers():
-		until = r.sealMono + lingerGathers*int64(r.opts.Gather)
-	case r.inEntries > 0:
-		until = r.sealMono + int64(r.opts.Gather)
-	}
-	if r.unsealed >= gatherBytes || now.Mono >= until || r.opts.Gather == 0 {
+	until = r.sealMono + int64(r.opts.Gather)
+	if r.inEntries == 0 || r.unsealed >= gatherBytes || now.Mono >= until || r.opts.Gather == 0 {
 		return 0
 	}
 	return until

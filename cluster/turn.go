@@ -43,8 +43,6 @@ func (g *Group) pass(write bool) (waits, stop bool, err error) {
 	if err := g.replica.Advance(now, &g.effects); err != nil {
 		return false, false, err
 	}
-	g.lingers.Store(g.replica.crowd.lingers())
-	g.gathers.Store(g.replica.unsealed > 0 && g.replica.gathering(now) != 0)
 	waits = g.perform(&g.effects, write)
 	g.publish()
 	// Even while more input keeps coming: a busy group must still deliver.

@@ -249,15 +249,15 @@ func (n *node) proposeIn(term uint64, command []byte, done func(store.Result, er
 // lend proposes two of three commands in memory that is overwritten as soon as it is
 // released. One of the two has room for the header of an entry before it.
 func lend(command []byte) cluster.Proposal {
-	front, seldom := 0, len(command)%5 > 0
+	front := 0
 	switch len(command) % 3 {
 	case 0:
-		return cluster.Proposal{Command: command, Seldom: seldom}
+		return cluster.Proposal{Command: command}
 	case 1:
 		front = cluster.EntryFront
 	}
 	memory := append(make([]byte, front), command...)
-	return cluster.Proposal{Body: memory[front:], Memory: memory, Seldom: seldom, Release: func() { overwrite(memory) }}
+	return cluster.Proposal{Body: memory[front:], Memory: memory, Release: func() { overwrite(memory) }}
 }
 
 func overwrite(memory []byte) {

@@ -47,7 +47,6 @@ type publishStream struct {
 	frame      perdurepb.PublishFrame // used by the receiver, again and again
 	view       *catalog.View          // source of limit; used by the receiver
 	limit      int                    // on the size of one message, in bytes
-	proposed   time.Duration          // when the latest batch was, since the process began; used by the receiver
 	durability perdurepb.Durability   // that the client's receipts name
 	leveled    bool                   // the cluster has the level of publish keys; used by the receiver
 	resent     *statepb.Resent        // until the first batch after a fork; used by the receiver
@@ -374,7 +373,6 @@ func (p *publishStream) submit(ctx context.Context, sequence uint64, attempt uin
 		return err
 	}
 	began := time.Since(p.messaging.Process.Began)
-	proposal.Seldom, p.proposed = began-p.proposed >= cluster.Silence, began
 	var done func(store.Result, error)
 	if p.session == 0 {
 		done = func(r store.Result, err error) {
