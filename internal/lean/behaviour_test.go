@@ -41,6 +41,7 @@ var behaviours = []struct {
 	{"the server ends first", true, serverEndsFirst},
 	{"cancellation", true, cancels},
 	{"closing the client", true, closesClient},
+	{"closing waits for no dialer", false, closesWhileDialing},
 	{"deadline", false, deadlines},
 	{"an unread stream stops only its sender", false, backPressure},
 	{"calls wait for a place", false, waitsForPlace},
@@ -260,6 +261,19 @@ func closesClient(r *rig) {
 	for _, err := range []error{<-ended, s.RecvMsg(new([]byte)), r.call(1)} {
 		wantCode(r.t, err, codes.Canceled)
 	}
+}
+
+// Some dialers, such as those for SSH or SOCKS, ignore their context.
+func closesWhileDialing(r *rig) {
+	r.dialing = func() { time.Sleep(time.Hour) }
+	r.start(echo)
+	r.client.Connect()
+	time.Sleep(time.Second)
+	began := time.Now()
+	if err := r.client.Close(); err != nil || time.Since(began) > time.Second {
+		r.t.Errorf("%v after %v", err, time.Since(began))
+	}
+	time.Sleep(time.Hour)
 }
 
 func deadlines(r *rig) {

@@ -101,7 +101,7 @@ func (c *Client) Connect() {
 	}
 }
 
-// Close ends all calls and connections, and waits for its goroutines. It returns nil.
+// Close ends all calls and connections, and waits for its goroutines, but not for Dial. It returns nil.
 func (c *Client) Close() error {
 	c.mu.Lock()
 	c.become(connectivity.Shutdown, nil)
@@ -146,7 +146,7 @@ func (c *Client) keepTrying(ctx context.Context) {
 func (c *Client) try(life context.Context) error {
 	ctx, cancel := context.WithTimeout(life, c.options.Connect.MinConnectTimeout)
 	defer cancel()
-	raw, err := c.options.Dial(ctx, c.address)
+	raw, err := c.dial(ctx, life)
 	if err != nil {
 		return err
 	}
@@ -160,6 +160,29 @@ func (c *Client) try(life context.Context) error {
 	conn := newClientConn(life, c, nc, socket, info)
 	c.work.Go(conn.serve)
 	return conn.awaitSettings(ctx)
+}
+
+// dial returns at the latest when life ends, even if Dial ignores its context.
+func (c *Client) dial(ctx, life context.Context) (net.Conn, error) {
+	var conn net.Conn
+	dialed := make(chan error)
+	go func() {
+		var err error
+		conn, err = c.options.Dial(ctx, c.address)
+		select {
+		case dialed <- err:
+		case <-life.Done():
+			if err == nil {
+				_ = conn.Close() // nobody has used it
+			}
+		}
+	}()
+	select {
+	case err := <-dialed:
+		return conn, err
+	case <-life.Done():
+		return nil, errClosed
+	}
 }
 
 // adopt gives the next calls to a connection.

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"io"
 	"net"
 	"strconv"
@@ -54,7 +55,7 @@ func (c *clientConn) serve() {
 	defer context.AfterFunc(c.life, func() {
 		c.mu.Lock()
 		defer c.release()
-		c.leave(http2.ErrCodeNo, errClosed)
+		c.leave(violation{}, errClosed)
 	})()
 	c.run()
 }
@@ -153,7 +154,7 @@ func (c *clientConn) changed() {
 	if c.err != nil {
 		c.retire()
 	} else if c.retired && len(c.streams) == 0 {
-		c.leave(http2.ErrCodeNo, lost(errRetired))
+		c.leave(violation{}, lost(errRetired))
 	}
 }
 
@@ -164,7 +165,9 @@ func (c *clientConn) goAway(f *http2.GoAwayFrame) error {
 	if f.LastStreamID > 0 && f.LastStreamID%2 == 0 {
 		return errIdleStream
 	}
-	c.retire()
+	if c.retire(); f.ErrCode != http2.ErrCodeNo {
+		c.farewell = fmt.Errorf("the server has complained of %.100q (%v)", f.DebugData(), f.ErrCode)
+	}
 	c.allowance -= settingsCost
 	for id, s := range c.streams {
 		if id > f.LastStreamID && !s.answered {

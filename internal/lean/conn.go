@@ -1,6 +1,7 @@
 package lean
 
 import (
+	"cmp"
 	"errors"
 	"io"
 	"net"
@@ -62,6 +63,8 @@ type conn struct {
 	pinged   time.Duration // age at the last ping
 	deadline time.Duration // age at which the connection ends with doom; 0: none
 	doom     error
+	drained  bool  // a server that stops has framed its last answer
+	farewell error // the reason in the GOAWAY of a server; may be nil
 	err      error // a status; it has ended all streams
 	shut     bool  // net is being closed
 }
@@ -90,9 +93,9 @@ func (c *conn) run() {
 	err := c.read()
 	c.mu.Lock()
 	if v, ok := errors.AsType[violation](err); ok {
-		c.leave(v.code, lost(err))
+		c.leave(v, lost(err))
 	} else if c.err == nil {
-		c.cut(lost(err))
+		c.cut(lost(cmp.Or(c.farewell, err)))
 	}
 	c.release()
 	<-c.closed
@@ -143,10 +146,10 @@ func (c *conn) fail(err error) {
 	c.roomy.Broadcast()
 }
 
-// leave ends all streams, tells the peer, and closes the connection when that is written.
-func (c *conn) leave(code http2.ErrCode, err error) {
+// leave ends all streams, tells the peer why, and closes the connection when that is written. why is zero if the peer is not at fault.
+func (c *conn) leave(why violation, err error) {
 	if c.err == nil {
-		_ = c.framer.WriteGoAway(c.served, code, nil)
+		_ = c.framer.WriteGoAway(c.served, why.code, []byte(why.what))
 		c.due = true
 		c.fail(err)
 		c.cutSoon(err)

@@ -2,6 +2,8 @@ package lean
 
 import (
 	"bytes"
+	"context"
+	"net"
 	"slices"
 	"strings"
 	"sync/atomic"
@@ -188,6 +190,102 @@ func TestBusyClientIsNoFlood(t *testing.T) {
 			}
 			p.grant(0, f.Header().Length)
 			p.grant(p.last, f.Header().Length)
+		}
+	})
+}
+
+// allowOnly spares a test the frames that would use up the first allowance.
+func (c *conn) allowOnly(n int) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.allowance, c.restored = n, c.age()
+}
+
+func TestShortTimeoutsAreNoFlood(t *testing.T) {
+	inMemory(t, true, true, func(r *rig) {
+		r.start(waits)
+		r.mustCall()
+		r.conns()[0].allowOnly(10)
+		for range 100 {
+			ctx, cancel := context.WithTimeout(r.t.Context(), time.Millisecond)
+			wantCode(r.t, r.client.Invoke(ctx, streamMethod, random(1), new([]byte)), codes.DeadlineExceeded)
+			cancel()
+		}
+		if dials := r.dials.Load(); dials != 1 {
+			r.t.Errorf("the client has connected %d times", dials)
+		}
+	})
+}
+
+// HAProxy returns the window for each part of a frame that it has read.
+func TestUpdatesForEachPacketAreNoFlood(t *testing.T) {
+	const packet, size = 536, 1 << 18
+	inMemory(t, true, false, func(r *rig) {
+		r.listen()
+		r.connect()
+		r.client.Connect()
+		p, s := r.rawServer(), r.open()
+		must(r.client.(*Client).pick(r.t.Context())).allowOnly(10)
+		wantCode(r.t, s.SendMsg(random(size)), codes.OK)
+		for got := 0; got < size; {
+			f := p.next(http2.FrameData)
+			if f == nil {
+				r.t.Fatalf("the connection has ended after %d bytes", got)
+			}
+			got += int(f.Header().Length)
+			for n := int(f.Header().Length); n > 0; n -= packet {
+				p.grant(0, uint32(min(n, packet)))
+				p.grant(1, uint32(min(n, packet)))
+			}
+		}
+	})
+}
+
+func TestClientLearnsWhyItsConnectionHasEnded(t *testing.T) {
+	inMemory(t, true, true, func(r *rig) {
+		r.start(waits)
+		s := r.open()
+		time.Sleep(time.Second)
+		r.conns()[0].allowOnly(-firstAllowance)
+		wantCode(r.t, s.SendMsg(random(1)), codes.OK)
+		if err := s.RecvMsg(new([]byte)); !strings.Contains(err.Error(), errFlood.what) {
+			r.t.Error(err)
+		}
+	})
+}
+
+// pipedClient connects to the lean server without any buffer. So the server's writes wait until the client reads.
+func (r *rig) pipedClient() *rawPeer {
+	near, far := net.Pipe()
+	r.t.Cleanup(func() { _ = far.Close() }) // a pipe has no errors
+	socket, p := NewSocket(near), newRawPeer(far)
+	r.server.(*Server).Serve(Replay([]byte(http2.ClientPreface), socket), socket, nil, nil)
+	p.settings()
+	return p
+}
+
+// The meter counts none of these answers.
+func TestUnreadAnswersToWrongFramesAreFew(t *testing.T) {
+	inMemory(t, true, true, func(r *rig) {
+		r.serve(waits)
+		p := r.pipedClient()
+		c, id := r.conns()[0], p.open()
+		for range firstAllowance / 2 {
+			p.grant(id, 0)
+		}
+		if synctest.Wait(); c.held() > 16<<10 {
+			r.t.Errorf("the connection holds %d bytes", c.held())
+		}
+	})
+}
+
+func TestAnswerIsNoLongerForALongContentType(t *testing.T) {
+	inMemory(t, true, true, func(r *rig) {
+		r.serve(echo)
+		p := r.rawClient()
+		p.headers(1, http2.FlagHeadersEndStream, append(slices.Clone(requestHeaders[:8]), "content-type", grpcType+"+"+strings.Repeat("x", 10_000))...)
+		if f := p.next(http2.FrameHeaders); f.Header().Length > 100 {
+			r.t.Errorf("the answer is %v", f.Header())
 		}
 	})
 }

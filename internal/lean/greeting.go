@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"io"
 	"net"
+	"strings"
 
 	"golang.org/x/net/http2"
 )
@@ -20,8 +21,10 @@ func ReadGreeting(c io.Reader) (greeting []byte, marked bool, err error) {
 	var seen bytes.Buffer
 	from := io.TeeReader(c, &seen)
 	preface := make([]byte, len(http2.ClientPreface))
-	if _, err := io.ReadFull(from, preface); err != nil || string(preface) != http2.ClientPreface {
-		return seen.Bytes(), false, err
+	for seen.Len() < len(preface) { // a client of another protocol may send less, and wait
+		if _, err := from.Read(preface[seen.Len():]); err != nil || !strings.HasPrefix(http2.ClientPreface, seen.String()) {
+			return seen.Bytes(), false, err
+		}
 	}
 	h, err := http2.ReadFrameHeader(from)
 	if err != nil || h.Type != http2.FrameSettings || h.Length > mostGreeting {

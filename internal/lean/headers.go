@@ -135,8 +135,9 @@ func parseTimeout(text string) (time.Duration, bool) {
 	return min(time.Duration(n), math.MaxInt64/timeoutUnits[unit]) * timeoutUnits[unit], true
 }
 
-func responseFields(httpStatus, contentType string) []hpack.HeaderField {
-	return append(make([]hpack.HeaderField, 0, 4), field(":status", httpStatus), field("content-type", contentType))
+// responseFields does not repeat the content type of the request, whose length the client chooses.
+func responseFields(httpStatus string) []hpack.HeaderField {
+	return append(make([]hpack.HeaderField, 0, 4), field(":status", httpStatus), field("content-type", grpcType))
 }
 
 func appendStatus(fields []hpack.HeaderField, st *status.Status) []hpack.HeaderField {

@@ -44,6 +44,9 @@ func TestGreetings(t *testing.T) {
 			t.Errorf("%.50q: %v after %d bytes, %v", sent, marked, len(greeting), err)
 		}
 	}
+	if greeting, marked, err := ReadGreeting(strings.NewReader("AMQP")); err != nil || marked || string(greeting) != "AMQP" {
+		t.Errorf("a short greeting of another protocol: %q, %v, %v", greeting, marked, err)
+	}
 	if _, marked, err := ReadGreeting(strings.NewReader(settings(Mark)[:35])); err == nil || marked {
 		t.Errorf("half a greeting: %v, %v", marked, err)
 	}

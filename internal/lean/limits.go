@@ -45,26 +45,31 @@ const (
 	corkMost = 10 * time.Millisecond
 	// replayMost is how much a call keeps so that it can begin again if the server refuses it unseen.
 	replayMost = 256 << 10
+	// longQueue is the number of pieces from which a queue of a stream frees its memory when it becomes empty.
+	longQueue = 64
 	// linger is how long a connection that ends may take to write its last frames, or to read those of the peer.
 	linger = time.Second
 )
 
 // Limits against floods. Each frame that carries no work costs a part of the connection's allowance, and the connection
-// ends when that is used up. Such frames are resets, pings, settings, window updates, empty data, and all that are ignored.
+// ends when that is used up. Such frames are resets, pings, settings, window updates, empty data, and unknown ones.
+// Data of a stream that has ended is free, because a whole window of it may be on its way.
 const (
 	// firstAllowance lets a peer reset all its streams at once. Time restores it, by one for each allowanceEvery.
 	firstAllowance = 10_000
 	allowanceEvery = 10 * time.Millisecond
 	// A sent frame of a stream earns frameEarns, because the peer may answer it with window updates, a ping or a reset.
+	// Data earns one more for each bytesEarn, because a proxy may send two window updates for each packet of a frame.
 	frameEarns    = 4
+	bytesEarn     = 128
 	mostAllowance = 1 << 20
 	// settingsCost is higher than 1, because settings may change all streams.
 	settingsCost = 100
-	// A stream earns its own reset after rashReset, because callers give up.
-	rashReset = 5 * time.Millisecond
+	// A stream earns its own reset after rashReset, because callers give up. A call with a timeout of 1 ms lasts longer.
+	rashReset = 250 * time.Microsecond
 
-	// mostUnsent bounds the frames without data that wait for a peer that does not read. An answer to a ping or to
-	// settings counts answerWeight times, because a peer has no reason to await many.
+	// mostUnsent bounds the frames without data that wait for a peer that does not read. An answer to a ping, to
+	// settings or to a wrong frame counts answerWeight times, because a peer has no reason to await many.
 	mostUnsent   = 16 << 10
 	answerWeight = 64
 	// mostBacklog bounds the writes that wait in a socket. TLS answers some records by itself.

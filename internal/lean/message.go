@@ -66,6 +66,9 @@ func (o *outbox) moveTo(dst *buffer, n int) {
 			o.pieces.Pop()
 		}
 	}
+	if o.size == 0 && cap(o.pieces.All()) > longQueue {
+		*o = outbox{}
+	}
 }
 
 // inbox has the bytes that a stream has received and not read. It allocates only for bytes that have arrived, and small
@@ -73,6 +76,7 @@ func (o *outbox) moveTo(dst *buffer, n int) {
 type inbox struct {
 	chunks fifo.Queue[chunk]
 	size   int
+	long   bool          // chunks has reached longQueue
 	parts  [6]mem.Buffer // for the result of take; a batch of usual size fits
 }
 
@@ -98,6 +102,7 @@ func (in *inbox) add(data *[]byte) {
 	}
 	*data = b[:cap(b)]
 	in.chunks.Push(chunk{memory: mem.NewBuffer(data, buffers), filled: b})
+	in.long = in.long || in.chunks.Len() >= longQueue
 }
 
 // copyTo moves the next bytes to dst. They must be there.
@@ -129,10 +134,15 @@ func (in *inbox) skip(first *chunk, n int) {
 	if first.read += n; first.read == len(first.filled) && (in.chunks.Len() > 1 || cap(first.filled) > smallest) {
 		in.chunks.Pop().memory.Free()
 	}
+	if in.size == 0 && in.long {
+		in.drop()
+	}
 }
 
+// drop frees all memory of the inbox.
 func (in *inbox) drop() {
-	for in.size = 0; in.chunks.Len() > 0; {
+	for in.chunks.Len() > 0 {
 		in.chunks.Pop().memory.Free()
 	}
+	in.chunks, in.size, in.long = fifo.Queue[chunk]{}, 0, false
 }

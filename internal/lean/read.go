@@ -192,6 +192,7 @@ func (c *conn) control(frame http2.Frame) error {
 	case *http2.WindowUpdateFrame:
 		return c.windowUpdate(f)
 	case *http2.RSTStreamFrame:
+		c.keep()
 		s, err := c.find(f.StreamID)
 		if s != nil {
 			s.unseen = f.ErrCode == http2.ErrCodeRefusedStream && !s.answered
@@ -269,7 +270,9 @@ func (c *conn) settings(f *http2.SettingsFrame) error {
 
 // refuse resets the stream of a frame that is wrong, or for which there is no room.
 func (c *conn) refuse(h http2.FrameHeader, wrong http2.StreamError) error {
-	c.allowance--
+	if c.allowance--; wrong.Code != http2.ErrCodeRefusedStream {
+		c.owe(answerWeight)
+	}
 	if c.server && h.Type == http2.FrameHeaders {
 		c.last = max(c.last, h.StreamID)
 	}

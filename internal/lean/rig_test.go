@@ -140,6 +140,7 @@ type rig struct {
 	}
 	listener net.Listener
 	dials    atomic.Int32
+	dialing  func() // runs before each dial; may be nil
 }
 
 // selfSigned returns a configuration for both sides.
@@ -173,7 +174,9 @@ func (r *rig) listen() net.Listener {
 }
 
 func (r *rig) dial(ctx context.Context, address string) (net.Conn, error) {
-	r.dials.Add(1)
+	if r.dials.Add(1); r.dialing != nil {
+		r.dialing()
+	}
 	if r.network != nil {
 		return r.network.Host("client").Dial(ctx, address)
 	}

@@ -34,6 +34,9 @@ type Watcher interface {
 	// Sent gets the header of each frame that has data or ends a stream, when the socket has taken the frame. It
 	// runs on one goroutine at a time, and must not block.
 	Sent(kind, flags byte, stream uint32, length int)
+	// Keeps says that up to n bytes wait to be sent for streams that the client has reset. Sent later reports them as
+	// data of stream 0. Keeps runs on the reader, and must not block.
+	Keeps(n int)
 	// Ping returns the content of a ping that follows the first settings.
 	Ping() [8]byte
 	// Pong gets the content of each answer to a ping, on the reader. It must not block.

@@ -89,7 +89,7 @@ func (c *serverCall) finish(httpStatus string, st *status.Status) {
 	if c.answered || len(c.header) > 0 {
 		c.answer()
 	} else {
-		c.final = responseFields(httpStatus, c.contentType)
+		c.final = responseFields(httpStatus)
 	}
 	c.final = appendMetadata(appendStatus(c.final, st), c.trailer)
 	c.stop(errEnded)

@@ -48,7 +48,7 @@ func (c *serverConn) pong(data [8]byte) {
 // changed leaves it to the client to close a drained connection. If the server did, the system could drop the last answers.
 func (c *serverConn) changed() {
 	if c.draining && len(c.streams) == 0 {
-		c.cutSoon(errStopped)
+		c.drained, c.due = true, true
 	}
 }
 
@@ -74,7 +74,7 @@ func (c *serverConn) receiveHeaders(f *http2.MetaHeadersFrame) error {
 	}
 	c.last, c.served = id, id
 	call := &serverCall{stream: c.open(c.ctx, id), method: f.PseudoValue("path"), encoding: valueOf(f.Fields, "grpc-encoding")}
-	call.cancel, call.contentType = func() {}, grpcType
+	call.cancel = func() {}
 	if f.StreamEnded() {
 		call.halfClose()
 	}
@@ -100,11 +100,9 @@ func (c *serverConn) receiveHeaders(f *http2.MetaHeadersFrame) error {
 
 // admit gives a call its context, or returns why it gets no handler.
 func (c *serverConn) admit(call *serverCall, f *http2.MetaHeadersFrame) (httpStatus string, err error) {
-	contentType := valueOf(f.Fields, "content-type")
-	if !isGRPC(contentType) {
+	if contentType := valueOf(f.Fields, "content-type"); !isGRPC(contentType) {
 		return "415", status.Errorf(codes.InvalidArgument, "the content type %.100q is not that of gRPC", contentType)
 	}
-	call.contentType = contentType
 	md, err := metadataOf(f.Fields)
 	given := valueOf(f.Fields, "grpc-timeout")
 	timeout, timed := parseTimeout(given)

@@ -49,7 +49,6 @@ type stream struct {
 	answered        bool        // the server has sent its headers
 	header, trailer metadata.MD // of the server
 	unseen          bool        // the server has said that it has not handled the stream, and never will
-	contentType     string      // of a server
 	cancel          func()      // of a server; ends ctx
 }
 
@@ -193,6 +192,7 @@ func (s *stream) put(e *message, next follows) bool {
 	if s.queue.size > 0 || len(c.ready) > 0 || e.size() > min(s.window, c.window, maxFrame) || !c.hasRoom() {
 		s.queue.add(e)
 		c.schedule(s)
+		c.due = true // the peer may give the stream a window only when it has the headers
 		return true
 	}
 	s.begin()
@@ -211,7 +211,7 @@ func (s *stream) put(e *message, next follows) bool {
 // answer fixes the headers of a server.
 func (s *stream) answer() {
 	if !s.answered {
-		s.answered, s.first = true, appendMetadata(responseFields("200", s.contentType), s.header)
+		s.answered, s.first = true, appendMetadata(responseFields("200"), s.header)
 	}
 }
 

@@ -22,6 +22,7 @@ type output struct {
 	corkTimer *time.Timer
 
 	framed  []http2.FrameHeader // of out, for the watcher
+	kept    bool                // framed has the end of a call of Watcher.Keeps
 	writing bool                // one goroutine has the turn to write, and owns the fields below
 	stalled bool                // the socket has a backlog
 	leaving []http2.FrameHeader // of the present write
@@ -69,9 +70,13 @@ func (c *conn) pending() bool {
 	if !c.shut && (c.stalled || len(c.out.b) > 0) {
 		return true
 	}
-	c.writing, c.due = false, false
+	if c.writing, c.due = false, false; c.kept && !c.shut {
+		c.framed, c.kept = c.report(c.framed), false
+	}
 	if c.err != nil {
 		c.cut(c.err)
+	} else if c.drained {
+		c.cutSoon(errStopped)
 	}
 	return false
 }
@@ -85,7 +90,7 @@ func (c *conn) write() bool {
 			c.roomy.Broadcast()
 		}
 		c.uncork()
-		frames, c.unsent, c.leaving, c.framed = c.out.take(), 0, c.framed, c.leaving
+		frames, c.unsent, c.kept, c.leaving, c.framed = c.out.take(), 0, false, c.framed, c.leaving
 	}
 	c.mu.Unlock()
 	err := c.transmit(frames)
@@ -113,16 +118,31 @@ func (c *conn) transmit(frames buffer) (err error) {
 		frames.free()
 		c.stalled = c.socket.behind()
 	}
-	if err != nil || c.stalled {
-		return err
+	if err == nil && !c.stalled {
+		c.leaving = c.report(c.leaving)
 	}
-	for _, h := range c.leaving {
+	return err
+}
+
+// report tells the watcher that frames were sent, and returns an empty list. It needs no lock.
+func (c *conn) report(sent []http2.FrameHeader) []http2.FrameHeader {
+	for _, h := range sent {
 		c.watcher.Sent(byte(h.Type), byte(h.Flags), h.StreamID, int(h.Length))
 	}
-	if c.leaving = c.leaving[:0]; cap(c.leaving) > 128 {
-		c.leaving = nil
+	if cap(sent) > 128 {
+		return nil
 	}
-	return nil
+	return sent[:0]
+}
+
+// keep follows a reset by the peer. The watcher forgets that stream, but its frames may wait in the buffer and in the
+// backlog. So these count as a whole until they are written.
+func (c *conn) keep() {
+	if c.watcher != nil && c.writing && !c.kept {
+		c.kept = true
+		c.watcher.Keeps(2 * outMost)
+		c.note(http2.FrameHeader{Type: http2.FrameData, Length: 2 * outMost})
+	}
 }
 
 // hasRoom reports whether the buffer takes another frame of a stream.
@@ -173,7 +193,7 @@ func (c *conn) beginData(s *stream, n int, last bool) {
 	c.out.b = append(c.out.b, byte(n>>16), byte(n>>8), byte(n), byte(http2.FrameData), byte(flags), byte(s.id>>24), byte(s.id>>16), byte(s.id>>8), byte(s.id))
 	s.window -= n
 	c.window -= n
-	c.earn(frameEarns)
+	c.earn(frameEarns + n/bytesEarn)
 	c.note(http2.FrameHeader{Type: http2.FrameData, Flags: flags, StreamID: s.id, Length: uint32(n)})
 }
 

@@ -131,3 +131,55 @@ func TestSocketKeepsABacklog(t *testing.T) {
 		t.Errorf("%d of %d bytes: %v", len(got), len(want), err)
 	}
 }
+
+// The meter counts the bytes in a queue, and so nothing for an empty one.
+func TestEmptyQueuesAreSmall(t *testing.T) {
+	var in inbox
+	var out outbox
+	for range 1000 {
+		in.add(buffers.Get(smallest/2 + 1))
+		out.add(&message{head: []byte{1}})
+	}
+	in.take(in.size).Free()
+	out.moveTo(new(buffer), out.size)
+	if in.chunks.Len() > 0 || cap(in.chunks.All()) > longQueue || cap(out.pieces.All()) > longQueue {
+		t.Errorf("%d chunks; room for %d chunks and %d pieces", in.chunks.Len(), cap(in.chunks.All()), cap(out.pieces.All()))
+	}
+}
+
+func TestSlowClientGetsTheLastAnswer(t *testing.T) {
+	inMemory(t, true, true, func(r *rig) {
+		r.serve(echo)
+		p := r.pipedClient()
+		id := p.open()
+		go r.server.GracefulStop()
+		p.next(http2.FramePing)
+		p.frame(http2.FramePing, http2.FlagPingAck, 0, drainPing[:]...)
+		p.frame(http2.FrameData, http2.FlagDataEndStream, id, 0, 0, 0, 0, 0)
+		time.Sleep(2 * linger)
+		if p.next(http2.FrameData) == nil || p.next(http2.FrameHeaders) == nil {
+			r.t.Fatal("the answer is lost")
+		}
+		time.Sleep(2 * linger)
+		if len(r.conns()) > 0 {
+			r.t.Error("the connection is open")
+		}
+	})
+}
+
+// A server may begin its streams without a window, and give one when it has the headers.
+func TestHeadersWaitForNoWindow(t *testing.T) {
+	inMemory(t, true, false, func(r *rig) {
+		r.listen()
+		r.connect()
+		r.client.Connect()
+		p := r.rawServer()
+		p.settings(http2.Setting{ID: http2.SettingInitialWindowSize})
+		time.Sleep(time.Second)
+		began := time.Now()
+		wantCode(r.t, must(r.client.NewStream(r.t.Context(), unary, unaryMethod)).SendMsg(random(1)), codes.OK)
+		if p.next(http2.FrameHeaders); time.Since(began) > time.Second {
+			r.t.Errorf("the headers have come after %v", time.Since(began))
+		}
+	})
+}

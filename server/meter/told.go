@@ -1,5 +1,7 @@
 package meter
 
+import "time"
+
 // Told is a connection whose transport tells the meter of its frames, so that nobody parses them twice. It has the
 // methods of the lean transport's Watcher. Nobody reads or writes the [Conn] itself any more.
 type Told struct{ *Conn }
@@ -18,6 +20,17 @@ func (t Told) Receives(kind, flags byte, stream uint32, length int) {
 // Sent takes the header of a frame that was sent.
 func (t Told) Sent(kind, flags byte, stream uint32, length int) {
 	t.sends(frame{length, kind, flags, stream})
+}
+
+// Keeps counts n bytes that wait to be sent, and belong to no open call. They count as an answer on stream 0, which no call has.
+func (t Told) Keeps(n int) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if t.open[0] == nil {
+		t.open[0] = &Call{conn: t.Conn, opened: true}
+	}
+	t.open[0].out.add(n, time.Now())
+	t.hold(n)
 }
 
 // Ping returns what the client must send back to show that it reads.

@@ -4,6 +4,7 @@ import (
 	"context"
 	"log/slog"
 	"net"
+	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -17,6 +18,14 @@ import (
 	"github.com/perdure/perdure/internal/lean"
 )
 
+func leanOptions(m *Meter, handle grpc.StreamHandler) lean.ServerOptions {
+	const window = 64 << 10
+	return lean.ServerOptions{MaxStreams: 10, Tap: m.Tap, Unknown: handle, Options: lean.Options{
+		Append: perdurepb.Append, Unmarshal: perdurepb.Codec().Unmarshal, StreamWindow: window, ConnectionWindow: window,
+		MaxReceive: window, MaxHeaderList: window, PingAfter: time.Hour, PingTimeout: time.Hour,
+	}}
+}
+
 // The other tests give frames to the meter. This one shows that both transports give it the same.
 func TestBothTransportsAreCounted(t *testing.T) {
 	const window = 64 << 10
@@ -28,10 +37,7 @@ func TestBothTransportsAreCounted(t *testing.T) {
 			return g.Stop
 		},
 		"lean": func(m *Meter, l net.Listener, handle grpc.StreamHandler) func() {
-			s := lean.NewServer(lean.ServerOptions{MaxStreams: 10, Tap: m.Tap, Unknown: handle, Options: lean.Options{
-				Append: perdurepb.Append, Unmarshal: perdurepb.Codec().Unmarshal, StreamWindow: window, ConnectionWindow: window,
-				MaxReceive: window, MaxHeaderList: window, PingAfter: time.Hour, PingTimeout: time.Hour,
-			}})
+			s := lean.NewServer(leanOptions(m, handle))
 			go func() {
 				if raw, err := l.Accept(); err == nil {
 					socket := lean.NewSocket(raw)
@@ -92,4 +98,54 @@ func TestBothTransportsAreCounted(t *testing.T) {
 			})
 		})
 	}
+}
+
+// deaf is a connection that writes only when the counter of hears is 0.
+type deaf struct {
+	net.Conn
+	hears *sync.WaitGroup
+}
+
+func (d deaf) Write(p []byte) (int, error) {
+	d.hears.Wait()
+	return d.Conn.Write(p)
+}
+
+// A client that does not read cannot hide an answer from the meter by cancelling its call.
+func TestUnreadAnswerOfACancelledCallCounts(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const size = 50_000
+		m := New(Limit, slog.New(slog.DiscardHandler))
+		defer m.Close()
+		var hears sync.WaitGroup
+		s := lean.NewServer(leanOptions(m, func(_ any, s grpc.ServerStream) error {
+			hears.Add(1)
+			return Of(s.Context()).Send(s, &perdurepb.PublishRequest{Batch: make([]byte, size)})
+		}))
+		defer s.Stop()
+		near, far := net.Pipe()
+		socket := lean.NewSocket(deaf{near, &hears})
+		told := Told{m.join(socket)}
+		s.Serve(told, socket, nil, told)
+		conn, err := grpc.NewClient("passthrough:///test", grpc.WithTransportCredentials(insecure.NewCredentials()),
+			grpc.WithContextDialer(func(context.Context, string) (net.Conn, error) { return far, nil }))
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer conn.Close()
+		conn.Connect()
+		synctest.Wait()
+		ctx, cancel := context.WithCancel(t.Context())
+		if _, err := conn.NewStream(ctx, &grpc.StreamDesc{ClientStreams: true, ServerStreams: true}, "/test/Call"); err != nil {
+			t.Fatal(err)
+		}
+		synctest.Wait()
+		cancel()
+		if synctest.Wait(); m.Held() < size {
+			t.Errorf("the meter counts %d bytes", m.Held())
+		}
+		hears.Done()
+		synctest.Wait()
+		m.has(t, 0)
+	})
 }
