@@ -82,6 +82,7 @@ func (p *peer) writeAnswers(l *line) (stop func()) {
 }
 
 // hearAnswers reads a dialed append connection until it ends. Servers of earlier versions never write there.
+// It returns nil after endAppends, because the control connection reports that cause.
 func (p *peer) hearAnswers(l *line) error {
 	var allowed kinds
 	if l.speaks >= laneVersion {
@@ -89,7 +90,9 @@ func (p *peer) hearAnswers(l *line) error {
 	}
 	for {
 		_, payload, err := l.in.next(allowed, false)
-		if err != nil {
+		if timedOut(err) {
+			return nil
+		} else if err != nil {
 			return ended(err, 0)
 		}
 		if err := p.deliver(l, answerTraffic, payload, nil); err != nil {

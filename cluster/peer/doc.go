@@ -59,7 +59,8 @@
 // Every 50 to 100 ms ([Options].Beat) the dialing side of a control
 // connection sends its clock, and the accepting side echoes it. These keepalives show
 // that the servers are alive, so groups without traffic need no heartbeats of their
-// own. A side that hears nothing for 5 s closes the connection.
+// own. A side that hears nothing for 5 s closes the connection. Whenever a dialed control
+// connection ends, its server also ends the append connections that it has dialed.
 //
 // A second process with a server's id is refused while the first is alive, that is
 // if the first was heard on a control connection within the last 1.5 s.

@@ -1,6 +1,9 @@
 package peer
 
 import (
+	"context"
+	"net"
+	"sync/atomic"
 	"testing"
 	"time"
 )
@@ -97,4 +100,56 @@ func TestBusyGroupsHaveLanesOfTheirOwn(t *testing.T) {
 	if len(a.links)+len(b.links) > 0 {
 		t.Error("a server went down with the lane")
 	}
+}
+
+// forgettable is a connection through a firewall. It loses all that is written after the firewall's next restart.
+type forgettable struct {
+	net.Conn
+	restarts *atomic.Int64
+	born     int64
+}
+
+func (c forgettable) Write(b []byte) (int, error) {
+	if c.restarts.Load() > c.born {
+		return len(b), nil
+	}
+	return c.Conn.Write(b)
+}
+
+// Only the control connection notices the silence. The appends of all lanes must continue after it.
+func TestAppendsContinueAfterAFirewallForgetsAllConnections(t *testing.T) {
+	var restarts atomic.Int64
+	a, b := pair(t, func(o *Options) {
+		o.Limits.Silence = 300 * time.Millisecond
+		o.Dial = func(ctx context.Context, address string) (net.Conn, error) {
+			born := restarts.Load()
+			c, err := dialTCP(ctx, address)
+			return forgettable{c, &restarts, born}, err
+		}
+	})
+	arrived := map[uint64]uint64{} // the highest index of each group
+	send := func(index uint64) {
+		for _, group := range []uint64{5, 6} {
+			e, m := entries(group, 1, 2, index, []byte("x"))
+			a.Send(2, e, m)
+		}
+		for len(b.messages) > 0 {
+			d := <-b.messages
+			arrived[d.envelope.Group] = max(arrived[d.envelope.Group], d.message.GetIndex())
+		}
+	}
+	until(t, "a second lane", func() bool {
+		for range laneChanges {
+			send(1)
+		}
+		choice := &a.peer(2).choice
+		choice.mu.Lock()
+		defer choice.mu.Unlock()
+		return choice.lanes[1].open
+	})
+	restarts.Add(1)
+	until(t, "appends of both groups", func() bool {
+		send(2)
+		return arrived[5] == 2 && arrived[6] == 2
+	})
 }

@@ -31,6 +31,7 @@ func (p *peer) serveControl(c *conn) error {
 		p.control.setOpen(false, nil)
 		return err
 	}
+	defer p.endAppends()
 	defer p.detach(l, &p.out)
 	defer p.control.setOpen(false, nil)
 	heard := make(chan error, 1)
@@ -47,6 +48,18 @@ func (p *peer) serveControl(c *conn) error {
 		return first
 	}
 	return err
+}
+
+// endAppends ends the dialed append connections. They have no keepalives, so they share the fate of the control connection.
+// If a firewall has forgotten them, TCP would repeat their data for a quarter of an hour, while heartbeats keep the leader in office.
+func (p *peer) endAppends() {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	for i := range p.lanes {
+		if l := p.lanes[i].out; l != nil {
+			_ = l.SetReadDeadline(time.Now()) // Close may wait with TLS. This fails only if the connection has ended
+		}
+	}
 }
 
 // writeControl returns nil when reading has ended: the reader returns the reason.
@@ -276,7 +289,9 @@ func (p *peer) serveAppend(c *conn, lane int) error {
 		}
 	}
 	c.Close()
-	<-heard
+	if <-heard == nil {
+		return nil
+	}
 	return err
 }
 
