@@ -39,7 +39,7 @@ func newMember(name, dir string, n *network, http bool) (*member, error) {
 		addresses = append(addresses, &m.config.ListenHTTP)
 	}
 	for _, address := range addresses {
-		p, err := n.open(name)
+		p, err := n.open(name, address == &m.config.ListenClient)
 		if err != nil {
 			return nil, errors.Join(err, m.end())
 		}

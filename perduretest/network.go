@@ -55,6 +55,18 @@ type conn struct {
 	network *network
 	server  string // the server that has this end
 	to      string // the server that it dialled; "" if it was dialled
+
+	stops <-chan struct{} // of a client's connection: closed when the server has begun to stop
+}
+
+// Read implements [net.Conn]. A killed server sees the end of a client's connection only after it has begun to stop.
+// Otherwise it would take the client for crashed, and log that its messages are free.
+func (c *conn) Read(b []byte) (int, error) {
+	n, err := c.Conn.Read(b)
+	if err != nil && c.stops != nil && !c.network.plugged(c.server) {
+		<-c.stops
+	}
+	return n, err
 }
 
 // Close implements [net.Conn].
@@ -66,13 +78,13 @@ func (c *conn) Close() error {
 }
 
 // adopt returns the connection as one that can be cut, or closes it if it already is.
-func (n *network) adopt(nc net.Conn, from, to string) (net.Conn, error) {
+func (n *network) adopt(nc net.Conn, from, to string) (*conn, error) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	if !n.mu.plugged[from] || to != "" && n.mu.part[from] != n.mu.part[to] {
 		return nil, errors.Join(errCut, nc.Close())
 	}
-	c := &conn{nc, n, from, to}
+	c := &conn{Conn: nc, network: n, server: from, to: to}
 	n.mu.conns[c] = struct{}{}
 	return c, nil
 }
@@ -91,6 +103,12 @@ func (n *network) plug(server string) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	n.mu.plugged[server] = true
+}
+
+func (n *network) plugged(server string) bool {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	return n.mu.plugged[server]
 }
 
 // unplug breaks all connections of a server, and refuses new ones.
@@ -151,7 +169,11 @@ func (n *network) of(name string) server.Network {
 			if err != nil {
 				return nil, err
 			}
-			return n.adopt(nc, name, to)
+			c, err := n.adopt(nc, name, to)
+			if err != nil {
+				return nil, err
+			}
+			return c, nil
 		},
 	}
 }
@@ -162,6 +184,7 @@ type port struct {
 	net.Listener
 	network *network
 	server  string
+	clients bool          // it is the server's address for them
 	joined  chan struct{} // closed when nothing is accepted any more
 
 	mu struct {
@@ -171,12 +194,12 @@ type port struct {
 }
 
 // open opens a port for a server.
-func (n *network) open(server string) (*port, error) {
+func (n *network) open(server string, clients bool) (*port, error) {
 	l, err := n.listen("127.0.0.1:0")
 	if err != nil {
 		return nil, fmt.Errorf("listen on loopback for %s: %w", server, err)
 	}
-	p := &port{Listener: l, network: n, server: server, joined: make(chan struct{})}
+	p := &port{Listener: l, network: n, server: server, clients: clients, joined: make(chan struct{})}
 	n.mu.Lock()
 	n.mu.ports[l.Addr().String()] = p
 	n.mu.Unlock()
@@ -202,6 +225,9 @@ func (p *port) accept() {
 		if e == nil {
 			_ = c.Close() // the server is about to start
 			continue
+		}
+		if p.clients {
+			c.stops = e.closed
 		}
 		select {
 		case e.conns <- c:
