@@ -23,6 +23,8 @@ const (
 	// more, for a checkpoint or the zeros ahead of the journal.
 	bulkBytes  = 16 << 10
 	spareBytes = 2 << 20
+	// It is also bulk if it gets more than bulkRead for each read. The many small writes of those zeros can hide it otherwise.
+	bulkRead = 10 << 10
 
 	// A rate that has grown by this factor is another load.
 	otherLoad = 2
@@ -41,14 +43,15 @@ type usage struct {
 	elapsed, cpu time.Duration
 	writes       int64 // system calls, for sockets and files
 	bytes        int64 // read and written
+	bulky        int64 // the bytes read, less bulkRead for each read
 }
 
 func (u usage) plus(o usage) usage {
-	return usage{u.elapsed + o.elapsed, u.cpu + o.cpu, u.writes + o.writes, u.bytes + o.bytes}
+	return usage{u.elapsed + o.elapsed, u.cpu + o.cpu, u.writes + o.writes, u.bytes + o.bytes, u.bulky + o.bulky}
 }
 
 func (u usage) minus(o usage) usage {
-	return u.plus(usage{-o.elapsed, -o.cpu, -o.writes, -o.bytes})
+	return u.plus(usage{-o.elapsed, -o.cpu, -o.writes, -o.bytes, -o.bulky})
 }
 
 func (u usage) load() float64 { return float64(u.cpu) / float64(max(u.elapsed, 1)) }
@@ -57,7 +60,7 @@ func (u usage) cost() float64 { return float64(u.cpu) / float64(max(u.writes, 1)
 
 // fits reports whether the load consists of small messages, and needs at most this part of a processor.
 func (u usage) fits(load float64) bool {
-	return u.load() <= load && u.writes > 0 && u.bytes <= u.writes*bulkBytes+spareBytes
+	return u.load() <= load && u.writes > 0 && u.bulky <= 0 && u.bytes <= u.writes*bulkBytes+spareBytes
 }
 
 // processors decides when a server should run on one processor. The Go runtime wakes a

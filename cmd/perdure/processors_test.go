@@ -51,6 +51,8 @@ func TestProcessorsFollowLoad(t *testing.T) {
 	t.Parallel()
 	zeros := lone
 	zeros.one.bytes += 1 << 20
+	hidden := spare
+	hidden.all.bulky = 1
 	for _, c := range []struct {
 		name  string
 		loads [][]workload
@@ -68,6 +70,7 @@ func TestProcessorsFollowLoad(t *testing.T) {
 		{"a low load grows", [][]workload{times(7, spare), times(7, hampered)}, "--11111---111-"},
 		{"the samples follow each other", [][]workload{times(2, lone), times(1, idle), times(4, lone)}, "-----11"},
 		{"zeros ahead are not bulk", [][]workload{times(4, lone), times(4, zeros)}, "--111111"},
+		{"small writes do not hide large reads", [][]workload{times(8, hidden)}, "--------"},
 		{"bulk comes", [][]workload{times(7, lone), times(3, bulk)}, "--11111---"},
 		{"much comes", [][]workload{times(7, lone), times(3, wide)}, "--11111---"},
 		{"more comes, and does not look full", [][]workload{times(7, lone), times(7, hampered)}, "--11111---111-"},

@@ -42,5 +42,6 @@ func (m *usageReader) read() (usage, error) {
 	if _, err := fmt.Sscanf(string(m.text[:n]), "rchar: %d\nwchar: %d\nsyscr: %d\nsyscw: %d", &read, &written, &reads, &writes); err != nil {
 		return usage{}, fmt.Errorf("%s: %w", m.file.Name(), err)
 	}
-	return usage{elapsed: time.Since(m.began), cpu: time.Duration(r.Utime.Nano() + r.Stime.Nano()), writes: writes, bytes: read + written}, nil
+	cpu := time.Duration(r.Utime.Nano() + r.Stime.Nano())
+	return usage{elapsed: time.Since(m.began), cpu: cpu, writes: writes, bytes: read + written, bulky: read - reads*bulkRead}, nil
 }
