@@ -4,11 +4,13 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"net"
 	"time"
 
 	"google.golang.org/protobuf/proto"
 
 	peerpb "github.com/perdure/perdure/api/peer/v1"
+	"github.com/perdure/perdure/internal/socket"
 )
 
 // The versions of the protocol after the handshake that this build supports. The accepting
@@ -29,6 +31,16 @@ func sameRealm(a, b [16]byte) bool {
 	return a == b || a == [16]byte{} || b == [16]byte{}
 }
 
+// appendSilence is how long a peer may leave appends unacknowledged by TCP. No heartbeat would show that their connection is dead.
+const appendSilence = 20 * time.Second
+
+func newDialed(nc net.Conn, kind peerpb.ConnectionKind) *conn {
+	if kind == peerpb.ConnectionKind_CONNECTION_KIND_APPEND {
+		socket.LimitSilence(nc, appendSilence)
+	}
+	return newConn(nc)
+}
+
 // dial connects to want at address and shakes hands. The connection ends with ctx. If
 // want.server is 0 and want.name is empty, any server will do.
 func (t *Transport) dial(ctx context.Context, address string, kind peerpb.ConnectionKind, want identity) (*conn, error) {
@@ -42,7 +54,7 @@ func (t *Transport) dial(ctx context.Context, address string, kind peerpb.Connec
 	if err != nil {
 		return nil, fmt.Errorf("%w to %s: %w", ErrUnreachable, address, err)
 	}
-	c := newConn(nc)
+	c := newDialed(nc, kind)
 	c.tie(ctx)
 	if err := t.introduce(c, kind, self, want); err != nil {
 		c.end()

@@ -14,6 +14,8 @@ import (
 	"google.golang.org/grpc/connectivity"
 	"google.golang.org/grpc/credentials"
 	"google.golang.org/grpc/status"
+
+	"github.com/perdure/perdure/internal/socket"
 )
 
 // ClientOptions are what a Client needs.
@@ -150,14 +152,14 @@ func (c *Client) try(life context.Context) error {
 	if err != nil {
 		return err
 	}
-	limitSilence(raw, c.options.PingTimeout)
-	socket := NewSocket(raw)
-	nc, info, err := c.options.Credentials.ClientHandshake(ctx, c.authority, socket)
+	socket.LimitSilence(raw, c.options.PingTimeout)
+	below := NewSocket(raw)
+	nc, info, err := c.options.Credentials.ClientHandshake(ctx, c.authority, below)
 	if err != nil {
 		_ = raw.Close() // the handshake may have closed it
 		return err
 	}
-	conn := newClientConn(life, c, nc, socket, info)
+	conn := newClientConn(life, c, nc, below, info)
 	c.work.Go(conn.serve)
 	return conn.awaitSettings(ctx)
 }

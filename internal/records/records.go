@@ -163,6 +163,9 @@ func (c *Conn) Write(p []byte) (n int, err error) {
 	return n + sent, err
 }
 
+// NetConn returns the connection below TLS, for its options.
+func (c *Conn) NetConn() net.Conn { return c.raw.Conn }
+
 // Direct reports whether the connection runs over a socket, which TryWrite needs.
 func (c *Conn) Direct() bool { return c.raw.socket != nil }
 
