@@ -247,7 +247,8 @@ func (c *conn) settings(f *http2.SettingsFrame) error {
 		case http2.SettingMaxHeaderListSize:
 			c.peerHeaderList = value
 		case http2.SettingHeaderTableSize:
-			c.encoder.SetMaxDynamicTableSize(s.Val) // it never exceeds headerTable
+			// The table never grows again. That could take two updates in one block, and Go's decoder refuses the second.
+			c.encoder.SetMaxDynamicTableSize(min(s.Val, c.encoder.MaxDynamicTableSize()))
 		}
 		return s.Valid()
 	}); err != nil {
