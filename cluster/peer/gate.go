@@ -30,7 +30,7 @@ type gate struct {
 	busy  bool // the writer or a sender is writing
 	wrote time.Time
 	quick quickWriter
-	rest  []byte // of a frame that went out in part; nil if there is none
+	rest  []byte // the writer must still send this end of a frame; nil if no frame is incomplete
 }
 
 func (g *gate) init() {

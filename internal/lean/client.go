@@ -175,7 +175,7 @@ func (c *Client) dial(ctx, life context.Context) (net.Conn, error) {
 		case dialed <- err:
 		case <-life.Done():
 			if err == nil {
-				_ = conn.Close() // nobody has used it
+				_ = conn.Close() // the client has sent nothing on it, so an error does not matter
 			}
 		}
 	}()

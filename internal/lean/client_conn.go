@@ -182,7 +182,7 @@ func (c *clientConn) goAway(f *http2.GoAwayFrame) error {
 // receiveHeaders takes the headers or the trailers of an answer.
 func (c *clientConn) receiveHeaders(f *http2.MetaHeadersFrame) error {
 	s, err := c.find(f.StreamID)
-	httpStatus, _ := strconv.Atoi(f.PseudoValue("status")) // 0 if there is none
+	httpStatus, _ := strconv.Atoi(f.PseudoValue("status")) // a frame without a status gives 0
 	if s == nil || httpStatus/100 == 1 && !f.StreamEnded() {
 		c.allowance--
 		return err

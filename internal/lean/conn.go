@@ -51,7 +51,7 @@ type conn struct {
 	roomy   sync.Cond // there may be room for another stream
 	output
 
-	// What the peer has announced.
+	// The settings of the peer set these fields.
 	greeted                                 bool
 	peerWindow, peerStreams, peerHeaderList int
 
