@@ -7,7 +7,7 @@
 // unacknowledged messages: its [Pending] set. For the few redelivered messages it also
 // keeps how many deliveries ended without an acknowledgement ([Counts]), and how many
 // more may have happened under earlier leaders ([Marks]). A [Calendar] says when messages
-// expire or become due.
+// expire or become due. [Sets] sort pending messages by their priority, or by why they must leave.
 //
 // # Replicated, so deterministic
 //

@@ -89,14 +89,17 @@ func (p *Pending) LoadPage(page uint64, value []byte) error {
 func (p *Pending) Loaded() error {
 	slices.SortFunc(p.spans, func(a, b span) int { return cmp.Compare(a.page, b.page) })
 	for i := range p.spans {
-		s := &p.spans[i]
-		if i > 0 {
-			prev := &p.spans[i-1]
-			if prev.end() > s.page || prev.end() == s.page && prev.full > 0 && s.full > 0 {
-				return fmt.Errorf("%w: pending page %d overlaps or should be part of %d", ErrPage, s.page, prev.page)
-			}
+		p.track.Loaded(&p.spans[i].mark, p.spans[i].page)
+	}
+	return p.valid()
+}
+
+// valid checks pages that were loaded, and are in order.
+func (p *Pending) valid() error {
+	for i := 1; i < len(p.spans); i++ {
+		if prev, s := &p.spans[i-1], &p.spans[i]; prev.end() > s.page || prev.end() == s.page && prev.full > 0 && s.full > 0 {
+			return fmt.Errorf("%w: pending page %d overlaps or should be part of %d", ErrPage, s.page, prev.page)
 		}
-		p.track.Loaded(&s.mark, s.page)
 	}
 	return p.listed()
 }

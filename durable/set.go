@@ -12,6 +12,15 @@ func (s *Set) Add(first, last message.ID) {
 	s.track = Tracker{}
 }
 
+// AddAll adds the ids of another set.
+func (s *Set) AddAll(p *Pending) {
+	p.Runs(0, ^message.ID(0), func(first message.ID, n uint64) bool {
+		s.AddRange(first, n)
+		return true
+	})
+	s.track = Tracker{}
+}
+
 // Delete removes the ids from first to last.
 func (s *Set) Delete(first, last message.ID) {
 	if s.size > 0 {

@@ -103,6 +103,20 @@ func (t *Tracker) Loaded(m *Mark, page uint64) {
 	t.unhashed = append(t.unhashed, page)
 }
 
+// absorb takes over all that another tracker has noted. base is added to the numbers of its pages.
+func (t *Tracker) absorb(from *Tracker, base uint64) {
+	move := func(to, from *[]uint64) {
+		for _, page := range *from {
+			*to = append(*to, base+page)
+		}
+		*from = (*from)[:0]
+	}
+	move(&t.unhashed, &from.unhashed)
+	move(&t.unsaved, &from.unsaved)
+	move(&t.gone, &from.gone)
+	t.sum, from.sum = t.sum+from.sum, 0
+}
+
 // Unsaved reports whether [Tracker.Changed] has anything to yield.
 func (t *Tracker) Unsaved() bool { return len(t.unsaved)+len(t.gone) > 0 }
 

@@ -56,6 +56,26 @@ func (k *Keys) key(i int, dst []byte, order bool) []byte {
 	return dst
 }
 
+// Priority returns the field of message i as a priority level from 0 to highest. The field is a number, or a text with
+// one. A fraction is cut off. Every other message has level 0.
+func (k *Keys) Priority(i, highest int) int {
+	if !k.field || k.number < 0 {
+		return 0
+	}
+	var buf [32]byte
+	key := k.key(i, buf[:0], false)
+	if len(key) == 1 && key[0] >= '0' && key[0] <= '9' {
+		return min(int(key[0]-'0'), highest)
+	}
+	if len(key) == 2 && key[0] >= '0' && key[0] <= '9' && key[1] >= '0' && key[1] <= '9' {
+		return min(int(key[0]-'0')*10+int(key[1]-'0'), highest)
+	}
+	if n, err := strconv.ParseFloat(string(key), 64); err == nil && n >= 1 { // NaN is not
+		return int(min(n, float64(highest)))
+	}
+	return 0
+}
+
 // appendKey appends the value of a field as a key.
 func (f *FieldReader) appendKey(dst []byte) []byte {
 	r := reader{b: f.raw}

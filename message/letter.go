@@ -10,7 +10,7 @@ import (
 // The headers that servers add to a dead letter: a message that a durable has given up, in the
 // dead-letter store of that durable.
 const (
-	HeaderReason     = "_perdure-reason"     // ReasonDeliveries, ReasonRejected, or the text that the subscriber gave
+	HeaderReason     = "_perdure-reason"     // one of the reasons below, or the text that the subscriber gave
 	HeaderDeliveries = "_perdure-deliveries" // how many deliveries have failed
 	HeaderStore      = "_perdure-store"      // where the message was
 	HeaderDurable    = "_perdure-durable"    // that gave it up
@@ -27,6 +27,10 @@ const (
 	ReasonDeliveries = "max_deliveries"
 	// ReasonRejected is the reason of a message that a subscriber rejected without a text.
 	ReasonRejected = "rejected"
+	// ReasonExpired is the reason of a message whose time to live has ended.
+	ReasonExpired = "expired"
+	// ReasonDiscarded is the reason of a message beyond a limit of its durable.
+	ReasonDiscarded = "discarded"
 )
 
 // letterRoom is how much larger a dead letter may be than other messages. It has room for its headers,

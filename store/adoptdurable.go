@@ -53,6 +53,7 @@ func (m *Machine) adoptDurable(c *statepb.AdoptDurable) Result {
 	m.unlink(old)
 	d.inherit(old)
 	m.link(d)
+	d.rerank()
 	d.touch()
 	m.events.Adopted = append(m.events.Adopted, old.id)
 	return Result{Durable: d.id}

@@ -131,11 +131,11 @@ func (m *Machine) expire(d *durableState, work *budget) error {
 		}
 	}
 	ttl := d.rules.MessageTtl
-	if ttl <= 0 || d.pending.Len() == 0 {
+	if ttl <= 0 || d.open().Len() == 0 {
 		return nil
 	}
 	over, next := message.ID(0), int64(0)
-	for id := d.pending.Floor(); ; {
+	for id := d.open().Floor(); ; {
 		b, ok := s.index.get(id)
 		if !ok {
 			return nil // release reports such damage
@@ -145,11 +145,11 @@ func (m *Machine) expire(d *durableState, work *budget) error {
 		}
 		keys := 0
 		if d.keyed() {
-			keys = int(d.pending.Count(id, b.last()))
+			keys = int(d.open().Count(id, b.last()))
 		}
 		work.spend(keys)
 		over = b.last()
-		if id, _, ok = d.pending.NextRun(over + 1); !ok {
+		if id, _, ok = d.open().NextRun(over + 1); !ok {
 			next = 0
 			break
 		}
@@ -160,8 +160,7 @@ func (m *Machine) expire(d *durableState, work *budget) error {
 	if over == 0 {
 		return nil
 	}
-	_, err := m.drop(d, 0, over, Expired)
-	return err
+	return m.shed(d, 0, over, Expired)
 }
 
 // alarmAt notes that something is due at a time T.

@@ -1,6 +1,10 @@
 package store
 
-import "fmt"
+import (
+	"fmt"
+
+	statepb "github.com/perdure/perdure/api/state/v1"
+)
 
 // Assume applies a Deploy or a Define outside the log, also if the cluster is suspended. Afterwards
 // the machine has the stores and durables that the cluster will have when it adopts that definition.
@@ -10,6 +14,12 @@ func (m *Machine) Assume(definition []byte) error {
 	suspended := m.suspended
 	m.suspended = false
 	m.extended = m.extended || extends(definition)
+	if c, _ := decodeProto(definition); m.level < LevelQueues {
+		define, _ := c.(*statepb.Define)
+		if set, err := decodeRules(define.GetRules()); err == nil && NeedsQueues(set) {
+			m.level = LevelQueues // the cluster is raised before it adopts such rules
+		}
+	}
 	out, err := m.apply(definition, m.applied, 0)
 	if len(m.scratch.limited) > 0 || m.scratch.err != nil {
 		err = m.limit(err)

@@ -182,21 +182,29 @@ func (m *Machine) checkMore(d *durableState) error {
 	if !d.agreesOnKeys() {
 		return fmt.Errorf("its keys and %v differ", &d.pending)
 	}
-	counted := d.pending.Len()
-	d.pending.Runs(0, d.reprieve().last, func(_ message.ID, n uint64) bool {
+	if err := d.checkSets(); err != nil {
+		return err
+	}
+	open := d.open()
+	if open.Len()+d.extensions().condemned.Len() != d.pending.Len() {
+		return fmt.Errorf("%v, of which %v are open", &d.pending, open)
+	}
+	enforced := !m.suspended && !d.rules.GetDiscardRefuse()
+	counted := open.Len()
+	open.Runs(0, d.reprieve().last, func(_ message.ID, n uint64) bool {
 		counted -= n
 		return true
 	})
-	if r := d.rules; !m.suspended && (r.GetMessageLimit() > 0 && counted > r.MessageLimit) {
+	if r := d.rules; enforced && (r.GetMessageLimit() > 0 && counted > r.MessageLimit) {
 		return fmt.Errorf("%d messages, %d are allowed", counted, r.MessageLimit)
 	}
 	if d.quota.id != 0 {
 		bytes := uint64(0)
-		d.pending.Runs(d.reprieve().last+1, d.quota.id, func(first message.ID, n uint64) bool {
+		open.Runs(d.reprieve().last+1, d.quota.id, func(first message.ID, n uint64) bool {
 			bytes += d.store.index.weigh(first, n)
 			return true
 		})
-		if bytes != d.quota.bytes || !m.suspended && d.rules.GetByteLimit() > 0 && bytes > d.rules.ByteLimit {
+		if bytes != d.quota.bytes || enforced && d.rules.GetByteLimit() > 0 && bytes > d.rules.ByteLimit {
 			return fmt.Errorf("%d bytes, %d are counted, %d allowed", bytes, d.quota.bytes, d.rules.GetByteLimit())
 		}
 	}

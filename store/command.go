@@ -288,6 +288,8 @@ func Command(c []byte) string {
 		return fmt.Sprintf("watermark durable=%d id=%v", le.Uint64(c[1:]), message.ID(le.Uint64(c[9:])))
 	case c[0] == kindHolder && len(c) == holderLen:
 		return fmt.Sprintf("holder durable=%d id=%016x holds=%d", le.Uint64(c[1:]), le.Uint64(c[9:]), c[17])
+	case c[0] == kindRankWatermark && len(c) == rankWatermarkLen:
+		return fmt.Sprintf("watermark durable=%d id=%v priority=%d", le.Uint64(c[1:]), message.ID(le.Uint64(c[9:])), c[17])
 	case c[0] == kindMark && len(c) == markLen:
 		return fmt.Sprintf("mark durable=%d id=%v", le.Uint64(c[1:]), message.ID(le.Uint64(c[9:])))
 	case c[0] == kindLease && len(c) >= leaseHeader:

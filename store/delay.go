@@ -85,8 +85,13 @@ func (w *waits) next(first message.ID, n uint64) (message.ID, uint64) {
 // many follow it without a gap. If there is none, it returns the id at which to continue. It passes
 // over each run of waiting messages on its way, so keep until low.
 func (v Durable) NextDue(from, until message.ID) (first message.ID, n uint64, ok bool) {
-	for d := v.d; ; from = first {
-		if first, n, ok = d.pending.NextRun(from); !ok || first > until {
+	return v.d.nextDue(v.d.open(), from, until)
+}
+
+// nextDue is NextDue among some open messages of d.
+func (d *durableState) nextDue(among *durable.Pending, from, until message.ID) (first message.ID, n uint64, ok bool) {
+	for ; ; from = first {
+		if first, n, ok = among.NextRun(from); !ok || first > until {
 			return from, 0, false
 		}
 		if x := d.store.ext; x != nil {
@@ -204,8 +209,7 @@ func (p *indexPage) begin() message.ID {
 func (m *Machine) applyCalendars(s *storeState, work *budget) error {
 	x := s.ext
 	err := m.share(s, m.takeDue(s, &x.expiry, m.now(s), work), func(d *durableState, r Range) error {
-		_, err := m.drop(d, r.First, r.Last, Expired)
-		return err
+		return m.shed(d, r.First, r.Last, Expired)
 	})
 	if err != nil {
 		return err

@@ -36,6 +36,8 @@
 //     [AppendAdvance]. [Machine.Due] tells it when.
 //   - A rewind replays retained messages ([AppendRewind]). The leader finds those that
 //     match, and names them in [AppendBackfill].
+//   - The leader removes expired and discarded messages that must become dead letters, or that a
+//     subscriber may hold ([Durable.Condemned]). Priorities sort the messages of a durable ([Rank]).
 //   - Clients join and leave groups and locks ([Roster]).
 //
 // # State in pages

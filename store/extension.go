@@ -76,6 +76,11 @@ type durableExtensions struct {
 	leases  leases
 	outlet  outletRecord
 	crossed crossed // of an outlet
+
+	ranks     ranks
+	ranked    durable.Sets // the messages of each rank
+	condemned durable.Sets
+	open      *durable.Set // see durableState.open; not saved, and nil until it is needed
 }
 
 func (x *durableExtensions) each(yield func(kind byte, p extension)) {
@@ -89,6 +94,9 @@ func (x *durableExtensions) each(yield func(kind byte, p extension)) {
 		yield(pageLeases, &x.leases)
 		yield(pageOutlet, &x.outlet)
 		yield(pageCrossed, &x.crossed)
+		yield(pageRanks, &x.ranks)
+		yield(pageRanked, &x.ranked)
+		yield(pageCondemned, &x.condemned)
 	}
 }
 

@@ -95,13 +95,12 @@ func (m *Machine) applyMark(c []byte) Result {
 		return refused
 	}
 	if at := min(message.ID(id), d.watermark, d.store.last()); d.pending.Len() > 0 && at >= d.pending.Floor() {
-		d.touch()
-		d.marks.Add(at)
+		d.addMark(at)
 	}
 	return Result{Durable: d.id}
 }
 
-// subjectOf returns the durable and the number that a Holder, a Mark or a Lease names, or else why it is refused.
+// subjectOf returns the durable and the number that a Holder, a Mark, a Lease or the Watermark of a rank names, or else why it is refused.
 func (m *Machine) subjectOf(c []byte, whole bool) (*durableState, uint64, Result) {
 	switch kind := &commandKinds[c[0]]; {
 	case m.level < kind.level:

@@ -34,6 +34,7 @@ func (d *durableState) keyed() bool { return d.options.Kind.Keyed() }
 // a deletion does, and counts as a forgotten one.
 func (m *Machine) create(d *durableState) {
 	m.link(d)
+	d.rerank()
 	s := d.store
 	if d.outlet() && s.sealed == 0 {
 		m.noteAliases(s, uint64(s.newOutlet(d.name)))

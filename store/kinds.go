@@ -59,6 +59,7 @@ const (
 
 	// Further fixed commands.
 	kindPublishWanted = 46 // as PublishControl; see AppendPublishWantedHeader
+	kindRankWatermark = 47 // durable u64, id u64, rank u8
 )
 
 // commandKind describes the commands of one kind. The zero value is a kind of a newer version.
@@ -110,6 +111,7 @@ func init() {
 		kindForward:        {feature: extendedState, subject: aStore, level: LevelLinks, what: "a link"},
 		kindDelays:         {feature: extendedState, level: LevelSteady, what: "a delay"},
 		kindPublishWanted:  {feature: extendedState, subject: aStore, level: LevelUnwanted, what: "a publish that must be wanted"},
+		kindRankWatermark:  {feature: extendedState, subject: aDurable, level: LevelQueues, what: "a priority"},
 
 		kindOpenSession:       {feature: firstRelease, proto: applying((*Machine).openSession)},
 		kindCloseSession:      {feature: firstRelease, proto: applying((*Machine).closeSession)},

@@ -1,7 +1,6 @@
 package store
 
 import (
-	"cmp"
 	"math"
 	"slices"
 
@@ -12,7 +11,7 @@ import (
 // quota is what counts for the limits of a durable, if it has a limit on bytes or a reprieve. It follows
 // from the rest of the state, so it is not saved.
 type quota struct {
-	volume            // of the pending messages after the reprieve and up to id, as accounted in the store
+	volume            // of the open messages after the reprieve and up to id, as accounted in the store
 	id     message.ID // 0 if nothing is counted yet
 	listed bool       // in scratch.limited
 }
@@ -48,6 +47,18 @@ func (d *durableState) relieve(first message.ID, n uint64) {
 	if d.quota.id >= first {
 		d.quota.volume = d.quota.minus(d.counted(first, n))
 	}
+}
+
+// relieveOpen is relieve for pending messages, of which some may be condemned.
+func (d *durableState) relieveOpen(first message.ID, n uint64) {
+	if d.ext == nil || d.ext.condemned.Len() == 0 {
+		d.relieve(first, n)
+		return
+	}
+	d.open().Runs(first, first+message.ID(n-1), func(id message.ID, k uint64) bool {
+		d.relieve(id, k)
+		return true
+	})
 }
 
 // burden notes that n messages from first on come back to d.
@@ -91,10 +102,10 @@ func (m *Machine) limit(err error) error {
 		return nil // the limits apply after the suspension
 	}
 	// The order must not depend on how the list came about, because deletions of keys get ids.
-	slices.SortFunc(m.scratch.limited, func(a, b *durableState) int { return cmp.Compare(a.id, b.id) })
+	slices.SortFunc(m.scratch.limited, compareDurables)
 	for _, d := range m.scratch.limited {
 		d.quota.listed = false
-		if err == nil && m.byID[d.id] == d && limits(d.rules) {
+		if err == nil && m.byID[d.id] == d && limits(d.rules) && !d.rules.DiscardRefuse {
 			err = m.discard(d)
 		}
 	}
@@ -104,14 +115,14 @@ func (m *Machine) limit(err error) error {
 
 // discard removes the messages of d that exceed its limits.
 func (m *Machine) discard(d *durableState) error {
-	r, from, n := d.rules, d.reprieve().last+1, d.pending.Len()
+	r, from, n := d.rules, d.reprieve().last+1, d.open().Len()
 	if d.reprieve().last != 0 {
 		d.count()
 		n = d.quota.messages
 	}
 	if r.MessageLimit > 0 && n > r.MessageLimit {
 		first, last := d.excess(n - r.MessageLimit)
-		if _, err := m.drop(d, first, last, Discarded); err != nil {
+		if err := m.shed(d, first, last, Discarded); err != nil {
 			return err
 		}
 	}
@@ -120,18 +131,18 @@ func (m *Machine) discard(d *durableState) error {
 	}
 	d.count()
 	for d.quota.bytes > r.ByteLimit && d.quota.messages > 0 {
-		id, _, _ := d.pending.NextRun(from)
+		id, _, _ := d.open().NextRun(from)
 		if r.DiscardNewest {
-			id = d.pending.Last()
+			id = d.open().Last()
 		}
 		b, ok := d.store.index.get(id)
 		if !ok {
 			return nil // drop reports such damage
 		}
 		each := max(1, b.share())
-		n := min((d.quota.bytes-r.ByteLimit+each-1)/each, d.pending.Count(b.first, b.last()))
+		n := min((d.quota.bytes-r.ByteLimit+each-1)/each, d.open().Count(b.first, b.last()))
 		first, last := d.excess(max(1, n))
-		if _, err := m.drop(d, first, last, Discarded); err != nil {
+		if err := m.shed(d, first, last, Discarded); err != nil {
 			return err
 		}
 	}
@@ -144,7 +155,7 @@ func (d *durableState) count() { d.quota = d.wholeQuota() }
 // wholeQuota returns the quota of d with the messages that it lacks.
 func (d *durableState) wholeQuota() quota {
 	q := d.quota
-	d.pending.Runs(max(q.id, d.reprieve().last)+1, ^message.ID(0), func(first message.ID, n uint64) bool {
+	d.open().Runs(max(q.id, d.reprieve().last)+1, ^message.ID(0), func(first message.ID, n uint64) bool {
 		q.volume = q.plus(volume{n, d.store.index.weigh(first, n)})
 		q.id = first + message.ID(n-1)
 		return true
@@ -158,7 +169,7 @@ type Room struct{ messages, bytes uint64 }
 // Room returns the room that the limits of the durable leave now.
 func (v Durable) Room() Room {
 	d, room := v.d, Room{math.MaxUint64, math.MaxUint64}
-	held := volume{messages: d.pending.Len()}
+	held := volume{messages: d.open().Len()}
 	if d.rules.GetByteLimit() > 0 || d.reprieve().last != 0 {
 		held = d.wholeQuota().volume
 	}
@@ -177,13 +188,13 @@ func (r Room) Holds(n, size uint64) bool { return n <= r.messages && n*share(siz
 // excess returns the range of the n messages that d gives up first.
 func (d *durableState) excess(n uint64) (first, last message.ID) {
 	if d.rules.DiscardNewest {
-		return d.pending.At(d.pending.Len() - n), ^message.ID(0)
+		return d.open().At(d.open().Len() - n), ^message.ID(0)
 	}
 	if d.reprieve().last == 0 {
-		return 0, d.pending.At(n - 1)
+		return 0, d.open().At(n - 1)
 	}
 	first = d.reprieve().last + 1
-	d.pending.Runs(first, ^message.ID(0), func(id message.ID, k uint64) bool {
+	d.open().Runs(first, ^message.ID(0), func(id message.ID, k uint64) bool {
 		k = min(k, n)
 		last, n = id+message.ID(k-1), n-k
 		return n > 0

@@ -183,7 +183,7 @@ func (m *Machine) rewindOutlet(d *durableState, through message.ID) Result {
 	x := d.ext
 	d.touch()
 	x.crossed.ids.Runs(through+1, ^message.ID(0), func(first message.ID, n uint64) bool {
-		m.refill(d, first, first+message.ID(n-1))
+		m.refill(d, first, first+message.ID(n-1), 0)
 		return true
 	})
 	x.crossed.remove(through+1, ^message.ID(0))

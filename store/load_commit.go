@@ -182,6 +182,7 @@ func (m *Machine) adopt(a *adoption, g *staging) {
 			continue
 		}
 		m.rule(d) // durables that the file lacks may need a clock too
+		d.rerank()
 	}
 	if g.state.time > m.time { // the next stamp may be lower than those of the file
 		m.timed(s)

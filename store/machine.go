@@ -91,6 +91,7 @@ type scratch struct {
 	wanted   []uint64     // a bit for each of its messages
 	replaced []message.ID // those that a keyed durable wants, and that a later one of the batch supersedes
 
+	demands []demand        // of one batch
 	limited []*durableState // they may have more than they are allowed
 	err     error           // of making room for a batch, or of superseding messages
 }
@@ -204,6 +205,8 @@ func (m *Machine) apply(c []byte, index uint64, offset uint32) (Result, error) {
 		return m.applyRelease(c), nil
 	case kindWatermark:
 		return m.applyWatermark(c), nil
+	case kindRankWatermark:
+		return m.applyRankWatermark(c), nil
 	case kindLoadPart:
 		return m.loadPart(c, index, offset), nil
 	case kindTransact:

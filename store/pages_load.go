@@ -140,6 +140,9 @@ func (m *Machine) agrees(live []uint64) error {
 		if !d.agreesOnKeys() {
 			return fmt.Errorf("durable %q: its keys and its messages differ, %v", d.name, &d.pending)
 		}
+		if err := d.checkSets(); err != nil {
+			return fmt.Errorf("durable %q: %w", d.name, err)
+		}
 		i, _ := findStore(m.stores, d.store.id)
 		if pairs[i] += d.pending.Len(); pairs[i] < d.pending.Len() {
 			return fmt.Errorf("store %q: more messages are pending than can be, %v in durable %q", d.store.spec.name, &d.pending, d.name)

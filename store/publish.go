@@ -135,6 +135,12 @@ func (m *Machine) accept(s *storeState, data []byte, entry uint64, offset uint32
 		if r := m.refuseUnwanted(s, b, &how); r.Code != OK {
 			return acceptance{result: r}
 		}
+		if m.scratch.demands = m.demands(m.scratch.demands[:0], s, &how, b.Count(), len(data)); len(m.scratch.demands) > 0 {
+			if r := refusal(m.scratch.demands, nil); r.Code != OK {
+				m.forgetMatches()
+				return acceptance{result: r}
+			}
+		}
 		if why := m.roomForBatch(s, b.Count(), len(data), pairs); why != "" {
 			m.forgetMatches()
 			return acceptance{result: Result{Code: StoreFull, Detail: why}}
@@ -164,11 +170,17 @@ func (m *Machine) accept(s *storeState, data []byte, entry uint64, offset uint32
 	r.Unwanted = m.leftMarks(b.Count())
 	for _, d := range how.whole(s) {
 		m.gain(d, s.last(), func() uint64 { return d.pending.AddRange(first, n) })
+		if d.ranked() {
+			d.rankBatch(b, first, nil)
+		}
 	}
 	m.noteThin(entry, Thin{offset, uint32(len(data))})
 	for _, d := range m.scratch.hits {
 		ids := m.wantedIDs(d, first)
 		m.gain(d, ids[len(ids)-1], func() uint64 { return d.pending.AddIDs(ids) })
+		if d.ranked() {
+			d.rankBatch(b, first, ids)
+		}
 		d.scratch.clear()
 	}
 	added := batch{first: first, live: pairs, entry: entry, stamp: m.time, count: uint32(n), offset: offset, bytes: uint32(len(data))}
@@ -187,6 +199,7 @@ func (m *Machine) accept(s *storeState, data []byte, entry uint64, offset uint32
 	if s.ext != nil { // else nothing waits
 		for _, list := range [][]*durableState{how.whole(s), m.scratch.hits} {
 			for _, d := range list {
+				d.opened(Range{first, s.last()})
 				d.sortOut(Range{first, s.last()}, 0)
 			}
 		}
@@ -326,7 +339,7 @@ func (s *storeState) passes(more volume) string {
 // gain adds pending messages to d by calling add. last is the highest of them.
 func (m *Machine) gain(d *durableState, last message.ID, add func() uint64) {
 	d.touch()
-	if d.handing && d.pending.Len() <= caughtUp {
+	if d.handing && d.pending.Len() <= caughtUp && !d.ranked() {
 		d.watermark = max(d.watermark, last)
 	}
 	d.matched += add()

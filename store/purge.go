@@ -33,20 +33,20 @@ func (m *Machine) PurgePiece(c *statepb.Purge) (last uint64, ok bool) {
 	}
 	end := message.ID(cmp.Or(c.Last, math.MaxUint64))
 	for _, d := range list {
-		if id := d.reach(max(purgeWork/len(list), 2*pageBatches), end); id < end {
+		if id := d.reach(max(purgeWork/len(list), 2*pageBatches), message.ID(c.First), end); id < end {
 			end, ok = id, true
 		}
 	}
 	return uint64(end), ok
 }
 
-// reach returns the id up to which so many steps remove the pending messages of d, but at most end.
-func (d *durableState) reach(work int, end message.ID) message.ID {
+// reach returns the id up to which so many steps remove the pending messages of d from an id on, but at most end.
+func (d *durableState) reach(work int, from, end message.ID) message.ID {
 	if keys := uint64(work / keyWork); d.keyed() && d.pending.Len() > keys {
 		end = min(end, d.pending.At(keys-1))
 	}
 	x := &d.store.index
-	for last := message.ID(0); last < end; {
+	for last := max(from, 1) - 1; last < end; {
 		first, n, ok := d.pending.NextRun(last + 1)
 		page := x.pageOf(first)
 		switch {
@@ -100,8 +100,7 @@ func (m *Machine) purge(c *statepb.Purge) (Result, error) {
 		return isSuspended("nothing is deleted"), nil
 	case c.Store == 0:
 		m.skip(d, last)
-		n, err := m.drop(d, 0, last, Purged)
-		return Result{Durable: d.id, Last: n}, err
+		return m.purgeAround(d, c, last)
 	}
 	before := s.messages
 	for _, d := range m.durablesOf(s) {
@@ -110,6 +109,29 @@ func (m *Machine) purge(c *statepb.Purge) (Result, error) {
 		}
 	}
 	return Result{Last: before - s.messages}, nil
+}
+
+// purgeAround deletes the messages of d up to last that a Purge does not spare.
+func (m *Machine) purgeAround(d *durableState, c *statepb.Purge, last message.ID) (Result, error) {
+	r, from, spared := Result{Durable: d.id}, message.ID(0), []uint64(nil)
+	if m.level >= LevelQueues {
+		from, spared = message.ID(c.First), c.Spared
+	}
+	for ; len(spared) >= 2; spared = spared[2:] {
+		if first := message.ID(spared[0]); first > from {
+			n, err := m.drop(d, from, min(first-1, last), Purged)
+			if r.Last += n; err != nil {
+				return r, err
+			}
+		}
+		if message.ID(spared[1]) >= last {
+			return r, nil
+		}
+		from = max(from, message.ID(spared[1])+1)
+	}
+	n, err := m.drop(d, from, last, Purged)
+	r.Last += n
+	return r, err
 }
 
 // Selection holds those of some named messages that a durable wants.

@@ -88,15 +88,22 @@ func (m *Machine) backfill(c *statepb.Backfill) Result {
 	if len(c.Ranges)%2 != 0 || d.ext == nil || d.ext.record.replay.next == 0 || uint64(d.ext.record.replay.next) != c.Next || c.End < c.Next {
 		return Result{Code: Stale, Durable: d.id, Detail: fmt.Sprintf("no replay of durable %q is at message %v", d.name, message.ID(c.Next))}
 	}
+	if d.ranked() && (c.All || 2*len(c.Levels) != len(c.Ranges)) {
+		return Result{Code: Stale, Durable: d.id, Detail: fmt.Sprintf("durable %q has got priorities", d.name)}
+	}
 	r := &d.ext.record
 	end := min(message.ID(c.End), r.replay.end)
 	d.touch()
 	d.ext.held.keep(&d.pending) // replayed messages do not wait because of earlier failures
 	if c.All {
-		m.refill(d, r.replay.next, end)
+		m.refill(d, r.replay.next, end, 0)
 	}
 	for i := 0; i+1 < len(c.Ranges); i += 2 {
-		m.refill(d, max(message.ID(c.Ranges[i]), r.replay.next), min(message.ID(c.Ranges[i+1]), end))
+		rank := 0
+		if d.ranked() {
+			rank = int(c.Levels[i/2])
+		}
+		m.refill(d, max(message.ID(c.Ranges[i]), r.replay.next), min(message.ID(c.Ranges[i+1]), end), rank)
 	}
 	m.events.ripe(d, Range{r.replay.next, end}) // the dispatcher may have looked past these ids
 	r.touch()
@@ -113,13 +120,14 @@ func (m *Machine) backfill(c *statepb.Backfill) Result {
 }
 
 // refill makes d want the messages in [first, last] that the store retains.
-func (m *Machine) refill(d *durableState, first, last message.ID) {
+func (m *Machine) refill(d *durableState, first, last message.ID, rank int) {
 	all := m.retained(d.store)
 	if all == nil || first > last {
 		return // the retention was removed meanwhile
 	}
 	s := d.store
 	all.pending.Runs(first, last, func(from message.ID, n uint64) bool {
+		d.pardon(Range{from, from + message.ID(n-1)}, rank)
 		// Unacknowledged messages are pending already. Do not count them again.
 		for end := from + message.ID(n); from < end; {
 			next, there := end, uint64(0)
@@ -130,8 +138,8 @@ func (m *Machine) refill(d *durableState, first, last message.ID) {
 				messages, bytes := s.index.want(from, k, func(b *batch, needed uint32) { m.entries.change(b, needed, m.applied) })
 				s.messages += messages
 				s.bytes += bytes
-				d.burden(from, k)
 				d.matched += d.pending.AddRange(from, k)
+				d.regain(from, k, rank)
 				d.sortOut(Range{from, from + message.ID(k-1)}, 0)
 			}
 			from = next + message.ID(there)
@@ -189,6 +197,9 @@ type Replay struct {
 	Store     uint64
 	Matcher   string
 	Next, End message.ID // the ids that the leader has not searched yet
+
+	Priority   string // as in the rules
+	Priorities int    // 0 if the durable has none
 }
 
 // Reading selects the retained messages that the replay has not looked through yet.
@@ -201,7 +212,11 @@ func (m *Machine) Replays() (list []Replay) {
 	for _, d := range m.durables {
 		if d.replaying() {
 			r := d.ext.record.replay
-			list = append(list, Replay{d.id, d.store.id, d.options.Matcher, r.next, r.end})
+			x := Replay{Durable: d.id, Store: d.store.id, Matcher: d.options.Matcher, Next: r.next, End: r.end}
+			if d.ranked() {
+				x.Priority, x.Priorities = d.rules.Priority, min(int(d.rules.Priorities), len(d.ext.ranks.list))
+			}
+			list = append(list, x)
 		}
 	}
 	return list

@@ -87,6 +87,9 @@ func (b *ruleBook) take(raw []byte, set *statepb.RuleSet) {
 		}
 		for _, r := range s.Templates {
 			b.templates[templateOf{s.Store, r.Template}], b.letters[r.DeadLetter] = r, true
+			for _, id := range r.DeadLetterStores {
+				b.letters[id] = true
+			}
 		}
 	}
 }
@@ -114,10 +117,11 @@ func (m *Machine) setRules(raw []byte, set *statepb.RuleSet) {
 			d.ext.record.used = 0
 		}
 		m.rule(d)
+		d.rerank()
 	}
 }
 
-// rule gives d its rules.
+// rule gives d its rules. If they are new to d, call rerank when it has its messages.
 func (m *Machine) rule(d *durableState) {
 	d.rules, d.link = m.rules.of(d), m.rules.links[d.id]
 	if d.rules == nil {
@@ -147,6 +151,9 @@ func (m *Machine) define(c *statepb.Define) (Result, error) {
 	set, err := decodeRules(c.Rules)
 	if err != nil || c.Deploy == nil {
 		return invalid(fmt.Sprintf("a definition without a Deploy, or with wrong rules: %v", err)), nil
+	}
+	if m.level < LevelQueues && NeedsQueues(set) {
+		return invalid(fmt.Sprintf("the rules of the definition need level %d, and the cluster has level %d", LevelQueues, m.level)), nil
 	}
 	r, err := m.deploy(c.Deploy, set)
 	if err != nil || r.Code != OK && r.Code != NameTaken {

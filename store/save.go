@@ -147,7 +147,7 @@ func (m *Machine) walk(names []string, yield func(r statefile.Record, at *batch)
 		err = m.walkExtensions(&statefile.Page{Owner: uint32(i)}, stores[i].ext.each, yield)
 	}
 	for i := 0; i < len(durables) && err == nil; i++ {
-		err = m.walkExtensions(&statefile.Page{Durable: true, Owner: uint32(i)}, durables[i].ext.each, yield)
+		err = m.walkExtensions(&statefile.Page{Durable: true, Owner: uint32(i)}, durables[i].savedExtensions(m.suspended), yield)
 	}
 	return err
 }
@@ -224,7 +224,7 @@ func (m *Machine) chosen(names []string) (stores []*storeState, durables []*dura
 // messages. So a state that is saved during it counts no open delivery.
 func (d *durableState) saved(store uint32, suspended bool) *statefile.Durable {
 	marks := d.marks.Clone()
-	if at, ok := d.handed(); ok && !suspended {
+	if at, ok := d.handed(); ok && !suspended && !d.ranked() {
 		marks.Add(at)
 	}
 	return &statefile.Durable{

@@ -93,7 +93,7 @@ func (m *Machine) remove(d *durableState, first, last message.ID) (uint64, error
 	}
 	s.crammed = false
 	d.pending.Runs(first, last, func(id message.ID, n uint64) bool {
-		d.relieve(id, n)
+		d.relieveOpen(id, n)
 		s.spare.leave(d, id, n)
 		messages, bytes, ok := s.index.release(id, n, changed)
 		s.messages -= messages
@@ -120,6 +120,7 @@ func (m *Machine) remove(d *durableState, first, last message.ID) (uint64, error
 			d.ext.held.set.Delete(first, last)
 			d.ext.owners.remove(first, last)
 			d.ext.leases.remove(first, last)
+			d.leaveSets(first, last, n)
 		}
 		d.unsort(first, last)
 	}

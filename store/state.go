@@ -114,9 +114,19 @@ func (d *durableState) mark() {
 	}
 	d.touch()
 	if at, ok := d.handed(); ok {
-		d.marks.Add(at)
+		d.addMark(at)
 	}
 	d.handing = false
+}
+
+// addMark records that the pending messages up to an id may have been delivered once more.
+func (d *durableState) addMark(id message.ID) {
+	if d.ranked() {
+		d.markRanks(&d.ext.ranks, id)
+		return
+	}
+	d.touch()
+	d.marks.Add(id)
 }
 
 // handed returns the highest id that the present leader may have delivered, if a
@@ -145,6 +155,8 @@ func findStore(list []*storeState, id uint64) (int, bool) {
 func findDurable(list []*durableState, id uint64) (int, bool) {
 	return slices.BinarySearchFunc(list, id, func(d *durableState, id uint64) int { return cmp.Compare(d.id, id) })
 }
+
+func compareDurables(a, b *durableState) int { return cmp.Compare(a.id, b.id) }
 
 // insertDurable puts d into a list that ascends by id.
 func insertDurable(list []*durableState, d *durableState) []*durableState {

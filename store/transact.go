@@ -271,7 +271,7 @@ func (m *Machine) possible(t *transaction) Result {
 // mayPost returns why the batches of t cannot be stored, or a result that is OK.
 func (m *Machine) mayPost(t *transaction) Result {
 	messages, bytes := map[*storeState]uint64{}, map[*storeState]uint64{} // for look-ups only
-	tight := false
+	tight, demands := false, []demand(nil)
 	for i, p := range t.Posts {
 		s, only := m.store(p.Store), m.byID[p.Durable]
 		switch {
@@ -303,6 +303,7 @@ func (m *Machine) mayPost(t *transaction) Result {
 		if r := m.refuseUnwanted(s, b, &how); r.Code != OK {
 			return r
 		}
+		demands = m.demands(demands, s, &how, b.Count(), len(t.batches[i]))
 		stored := min(n, pairs)
 		messages[s] += stored
 		bytes[s] += stored * share(uint64(len(t.batches[i])), n)
@@ -319,6 +320,10 @@ func (m *Machine) mayPost(t *transaction) Result {
 		if m.level < LevelRoom && detail != "" && !m.makeRoom(s, messages[s], bytes[s]) {
 			return Result{Code: StoreFull, Detail: detail}
 		}
+	}
+	if r := refusal(demands, t.Settles); r.Code != OK {
+		m.forgetMatches()
+		return r
 	}
 	if tight {
 		var why string

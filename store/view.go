@@ -165,11 +165,13 @@ func (v Durable) Limit() message.ID {
 // Counts returns how many deliveries of a message have ended without an
 // acknowledgement, and how many more may have happened under earlier leaders.
 func (v Durable) Counts(id message.ID) (ended, possible uint32) {
-	return v.d.counts.Get(id), v.d.marks.Count(id)
+	return v.d.counts.Get(id), v.d.marks.Count(id) + v.d.rankMarks(id)
 }
 
 // Counted reports whether any pending message may have a count above 0.
-func (v Durable) Counted() bool { return !v.d.counts.Empty() || !v.d.marks.Empty() }
+func (v Durable) Counted() bool {
+	return !v.d.counts.Empty() || !v.d.marks.Empty() || v.d.ranksMarked()
+}
 
 // Attachment returns who holds a standard durable.
 func (v Durable) Attachment() Attachment { return v.d.attach }

@@ -145,3 +145,5 @@ func BenchmarkNack(b *testing.B) {
 		t.out = t.d.Next(1, t.out[:0])
 	}
 }
+
+func (*stretch) NextCondemned(message.ID) (message.ID, uint64, bool) { return 0, 0, false }

@@ -70,8 +70,8 @@ func (d *Dispatcher) check(rec *record) error {
 			if s.due != 0 && !entries[delay{s.due, s.first}] {
 				return fmt.Errorf("%+v would never return", s)
 			}
-			if s.state != settling && s.state != parked && s.last >= d.cursor {
-				return fmt.Errorf("%+v is above the cursor %d", s, d.cursor)
+			if s.state != settling && s.state != parked && s.last >= d.lanes[0].cursor {
+				return fmt.Errorf("%+v is above the cursor %d", s, d.lanes[0].cursor)
 			}
 			for id := s.first; id <= s.last; id++ {
 				if _, twice := where[id]; twice {
@@ -82,8 +82,8 @@ func (d *Dispatcher) check(rec *record) error {
 		}
 	}
 	for _, id := range rec.ids {
-		if _, ok := where[id]; !ok && id > d.withheld && id < d.cursor && !rec.hidden[id] {
-			return fmt.Errorf("%d is pending, below the cursor %d, and nowhere", id, d.cursor)
+		if _, ok := where[id]; !ok && id > d.withheld && id < d.lanes[0].cursor && !rec.hidden[id] {
+			return fmt.Errorf("%d is pending, below the cursor %d, and nowhere", id, d.lanes[0].cursor)
 		}
 	}
 	if total != d.total {

@@ -63,6 +63,8 @@ type Source interface {
 	// the caller calls Ripe. It does not look for a first id above until. If ok is false, first is
 	// the id at which to continue.
 	NextDue(from, until message.ID) (first message.ID, n uint64, ok bool)
+	// NextCondemned is NextRun for the pending ids that have expired or were discarded. They are not due.
+	NextCondemned(from message.ID) (first message.ID, n uint64, ok bool)
 	// Batch returns the batch that holds id. It exists for each pending id.
 	Batch(id message.ID) (Batch, bool)
 	// Counted reports whether any of these messages may have a count above 0.
@@ -119,7 +121,7 @@ type Totals struct {
 // Invariants, in the order that check tests them:
 //
 //  1. claims and free are sound and disjoint, so an id is in one place;
-//  2. every pending id between withheld and cursor is in one of them, unless it is not due;
+//  2. every pending id between withheld and the cursor of its lane is in one of them, unless it is not due;
 //  3. total and the subscribers' held count what claims and free hold;
 //  4. each delayed span has an entry in delays;
 //  5. a subscriber is in ready if it is open for messages and is not tight.
@@ -131,11 +133,10 @@ type Dispatcher struct {
 	kind Kind
 	src  Source
 
-	cursor  message.ID // one past the highest id handed out
-	skip    message.ID // nothing from the cursor up to here may be delivered yet
-	idle    runs       // above the cursor, with nothing due; see nextDue
-	claims  runs       // held, delayed, settling
-	free    runs       // returned
+	lanes   []lane
+	ranked  bool // the lanes are levels; see Prioritize
+	claims  runs // held, delayed, settling
+	free    runs // returned
 	total   [states]uint64
 	delays  []delay // a heap by due; may hold entries of spans that are gone
 	sweepAt int     // length of delays at which those are swept out
@@ -170,10 +171,6 @@ type Dispatcher struct {
 	owners   runs    // slot is the group
 	disowned []Range // see Disowned
 
-	done    bool       // no pending id at or above cursor, as of the last look
-	asked   message.ID // the watermark last wanted
-	askedAt message.ID // the watermark that there was then
-
 	pass pass // the current call of Next
 }
 
@@ -185,6 +182,7 @@ func New(kind Kind, src Source) *Dispatcher {
 	return &Dispatcher{
 		kind:    kind,
 		src:     src,
+		lanes:   []lane{{src: src}},
 		sweepAt: minSweep,
 		slots:   make(map[uint64]int32),
 		room:    math.MinInt64,
@@ -281,7 +279,11 @@ func (d *Dispatcher) eachHeld(slot int32, f func(span)) {
 }
 
 // Added tells the Dispatcher that pending ids were added above the cursor.
-func (d *Dispatcher) Added() { d.done = false }
+func (d *Dispatcher) Added() {
+	for i := range d.lanes {
+		d.lanes[i].done = false
+	}
+}
 
 // Unacked returns how many messages a subscriber holds.
 func (d *Dispatcher) Unacked(sub uint64) uint64 {
@@ -369,7 +371,9 @@ func (d *Dispatcher) setFree(c span) { d.addFree(span{first: c.first, last: c.la
 func (d *Dispatcher) addFree(c span) {
 	c.state = returned
 	d.total[returned] += c.size()
-	d.free.add(c)
+	if d.free.add(c); d.ranked {
+		d.sortBack(c.first, c.last)
+	}
 }
 
 // takeFree removes the free ids from first to last.

@@ -45,6 +45,8 @@
 //     the lowest id that is pending. Only messages that a nack delays are
 //     delivered out of order, and the delay outlives the attachment that asked
 //     for it.
+//   - With priorities, that holds within each level, and the highest level that is due goes first: see lanes.go.
+//   - No id is handed out after the record has condemned it. Its holder keeps it.
 //   - With an order of keys, a message is delivered only when all messages of its key
 //     before it are gone: see order.go.
 //   - Messages that the subscribers of an earlier Dispatcher may still have wait for them: see holders.go.

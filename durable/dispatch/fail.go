@@ -24,9 +24,9 @@ func (d *Dispatcher) LimitDeliveries(n uint32) {
 			d.fails(c.first, c.last, c.ended)
 		}
 	})
-	unseen := d.cursor
-	if d.withheld != 0 {
-		unseen = 0 // Withhold has moved the cursor past them
+	unseen := d.lanes[0].cursor
+	if d.withheld != 0 || d.ranked {
+		unseen = 0 // Withhold has moved the cursor past them, or other lanes are behind it
 	}
 	for at := unseen; ; {
 		id, ok := d.src.Failed(at, lastID, n)

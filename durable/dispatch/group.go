@@ -168,7 +168,9 @@ func (d *Dispatcher) serveGroups(dst []Delivery) []Delivery {
 func (d *Dispatcher) serve(dst []Delivery, group, slot int32) []Delivery {
 	p := &d.pass
 	for d.groups[group].reserved > 0 {
-		p.head = d.nextReserved(group)
+		if p.head = d.nextReserved(group); !d.spareCondemned() {
+			continue
+		}
 		d.enterBatch(dst)
 		room := d.subs[slot].fits(p.size)
 		if room == 0 {

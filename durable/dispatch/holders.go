@@ -18,15 +18,24 @@ type Held struct {
 }
 
 // Withhold keeps a new Dispatcher from handing out the ids up to last, unless a subscriber claims
-// them and gives them back. With an order of keys, the later messages of their keys wait, too.
+// them and gives them back. With an order of keys, the later messages of their keys wait, too. With
+// priorities, so do the later ones of their level, and all of lower levels.
 func (d *Dispatcher) Withhold(last message.ID) {
-	d.withheld = min(last, lastID)
-	d.cursor = d.withheld + 1
+	if d.withheld = min(last, lastID); !d.ranked {
+		d.lanes[0].cursor = d.withheld + 1
+	}
 }
+
+// Withheld returns the id up to which subscribers of an earlier Dispatcher may hold messages, or 0.
+func (d *Dispatcher) Withheld() message.ID { return d.withheld }
 
 // Reopen hands out what Withhold has kept and no subscriber has claimed.
 func (d *Dispatcher) Reopen() {
-	d.withheld, d.cursor, d.skip, d.done = 0, 0, 0, false
+	d.withheld = 0
+	for i := range d.lanes {
+		l := &d.lanes[i]
+		l.cursor, l.skip, l.done = 0, 0, false
+	}
 }
 
 // Claim makes sub hold the messages of h again, and returns how many it holds by that. It leaves out

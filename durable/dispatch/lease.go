@@ -47,9 +47,9 @@ func (d *Dispatcher) Restore(lease uint64, r Range) {
 		d.leases++
 	}
 	d.Claim(lease, Held{Range: r, Failed: math.MaxUint32}, 0)
-	if from := d.cursor; d.kind == Standard && from <= r.Last {
+	if from := d.lanes[0].cursor; d.kind == Standard && from <= r.Last {
 		// Returned ids come before new ones. So the lower ids count as returned, too, and keep their place.
-		d.cursor = r.Last + 1
+		d.lanes[0].cursor = r.Last + 1
 		d.Ripe(from, r.Last)
 	}
 }
@@ -127,8 +127,12 @@ func (d *Dispatcher) inLease() bool {
 	return d.kind == Standard && (d.leases > 0 || d.ending)
 }
 
-// Blocked reports whether messages wait for the watermark that WantWatermark has asked for.
-func (d *Dispatcher) Blocked() bool { return !d.done && d.asked > d.src.Limit() }
+// Blocked reports whether messages wait for the watermark that WantWatermark has asked for. With priorities, they
+// also wait while more urgent ones are withheld.
+func (d *Dispatcher) Blocked() bool {
+	l, _ := d.current()
+	return l != nil && (l.asked > l.src.Limit() || d.ranked && l.skip <= d.withheld)
+}
 
 // Standing says what a lease may do with messages.
 type Standing uint8

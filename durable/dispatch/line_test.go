@@ -246,3 +246,5 @@ func TestTimeComesDuringAReading(t *testing.T) {
 		t.Errorf("delivered: %v", got)
 	}
 }
+
+func (*backlog) NextCondemned(message.ID) (message.ID, uint64, bool) { return 0, 0, false }

@@ -311,7 +311,7 @@ func (m *model) want() {
 		}
 		// Raise the watermark less than requested, so that dispatch often reaches it.
 		m.raises = append(m.raises, min(w, m.rec.Limit()+message.ID(1+m.rng.IntN(30))))
-		m.d.asked = 0 // so that it asks again
+		m.d.lanes[0].asked = 0 // so that it asks again
 	}
 }
 

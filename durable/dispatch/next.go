@@ -10,6 +10,7 @@ import (
 // pass is the state of one call of Next.
 type pass struct {
 	head  span // the ids to hand out next; empty if first > last
+	lane  int  // of the head, if that is new; the higher ones have nothing
 	batch Batch
 	size  int64 // bytes of one message of batch
 	now   int64
@@ -50,7 +51,7 @@ func (d *Dispatcher) handOutAll(dst []Delivery) []Delivery {
 	p := &d.pass
 	p.spans = p.spans[:0]
 	p.head = span{first: 1, last: 0}
-	p.batch = Batch{}
+	p.batch, p.lane = Batch{}, len(d.lanes)-1
 	if d.total[reserved] > 0 {
 		dst = d.serveGroups(dst)
 	}
@@ -98,6 +99,9 @@ func (d *Dispatcher) findHead() bool {
 	if d.order.unsure() {
 		return false
 	}
+	if d.ranked {
+		return d.findRanked()
+	}
 	for {
 		c, ok := d.free.find(0)
 		if !ok {
@@ -112,38 +116,60 @@ func (d *Dispatcher) findHead() bool {
 			d.takeFree(c.first, first-1)
 		}
 		c.first, c.last = first, min(c.last, lastOf(first, n))
-		d.pass.head = c
-		return true
+		if d.pass.head = c; d.spareCondemned() {
+			return true
+		}
 	}
-	return d.findNew()
+	return d.findNew(&d.lanes[0])
 }
 
-// findNew sets pass.head to the next run of ids that were never handed out.
-func (d *Dispatcher) findNew() bool {
-	for !d.done {
-		first, n, ok := d.nextDue(max(d.cursor, d.skip))
-		d.skip = first
-		if !ok {
-			d.done = true
-			break
-		}
-		last := min(lastOf(first, n), d.src.Limit())
-		if first > last {
+// spareCondemned ends a head that was handed out before at its first condemned id. It reports whether ids are left. If
+// the head begins with condemned ids, these lose their place: the record removes them, or calls Ripe.
+func (d *Dispatcher) spareCondemned() bool {
+	head := &d.pass.head
+	first, n, ok := d.src.NextCondemned(head.first)
+	switch {
+	case !ok:
+	case first > head.first:
+		head.last = min(head.last, first-1)
+	default:
+		head.last = min(head.last, lastOf(first, n))
+		d.takeHead(head.last)
+		return false
+	}
+	return true
+}
+
+// findNew sets pass.head to the next run of ids in a lane that were never handed out.
+func (d *Dispatcher) findNew(l *lane) bool {
+	first, last, ok := d.seek(l)
+	if last = min(last, l.src.Limit()); !ok || first > last {
+		return false
+	}
+	d.pass.head = span{first: first, last: last}
+	return true
+}
+
+// seek returns the next run of due ids in a lane that are in no place, whatever the watermark allows.
+func (d *Dispatcher) seek(l *lane) (first, last message.ID, ok bool) {
+	for !l.done {
+		first, n, ok := l.nextDue(max(l.cursor, l.skip))
+		if l.skip, l.done = first, !ok; l.done {
 			break
 		}
 		// Ids above the cursor may have a place already: subscribers have claimed or
 		// acknowledged them, or they have failed.
+		last := lastOf(first, n)
 		if c, ok := d.claims.find(first); ok && c.first <= last {
 			if c.first <= first {
-				d.cursor = c.last + 1
+				l.cursor = c.last + 1
 				continue
 			}
 			last = c.first - 1
 		}
-		d.pass.head = span{first: first, last: last}
-		return true
+		return first, last, true
 	}
-	return false
+	return 0, 0, false
 }
 
 // enterBatch sets pass.batch to the batch of the head. A delivery has messages of one
@@ -239,7 +265,7 @@ func (d *Dispatcher) takeHead(last message.ID) {
 	case reserved:
 		d.takeClaim(head.first, last)
 	default:
-		d.cursor = last + 1
+		d.lanes[d.pass.lane].cursor = last + 1
 	}
 	head.first = last + 1
 }

@@ -77,7 +77,7 @@ func (d *Dispatcher) OrderByKey() {
 		Source: d.src, ahead: readAhead, room: queueRoom, mostKeys: MaxKeys,
 		lines: make(map[uint64]*queue), turns: make(map[message.ID]uint64), heads: make(map[uint64]message.ID),
 	}
-	d.src = d.order
+	d.src, d.lanes[0].src = d.order, d.order
 }
 
 // Queues reports whether messages wait for the settlement of others with their keys.
@@ -97,7 +97,7 @@ func (d *Dispatcher) WantsKeys(complete message.ID) bool {
 // wantsMore reports whether the order should read messages that are in no line yet.
 func (d *Dispatcher) wantsMore(complete message.ID) bool {
 	o := d.order
-	starved := d.done && len(d.ready) > 0
+	starved := d.lanes[0].done && len(d.ready) > 0
 	if d.KeysFull() || o.open.Len()+o.queued+o.aside.Len() >= o.ahead && !starved {
 		return false
 	}

@@ -3,6 +3,7 @@ package dispatch
 import (
 	"slices"
 
+	"github.com/perdure/perdure/durable"
 	"github.com/perdure/perdure/message"
 )
 
@@ -12,6 +13,7 @@ type record struct {
 	batches   []Batch
 	ended     map[message.ID]uint32 // counts above 0
 	hidden    map[message.ID]bool   // pending, and not to be delivered yet
+	condemned durable.Set           // these are hidden too
 	watermark message.ID
 	idle      bool       // this leader has not raised it yet
 	top       message.ID // the highest id given
@@ -43,6 +45,10 @@ func (r *record) NextDue(from, until message.ID) (message.ID, uint64, bool) {
 		from = r.ids[i] + 1
 	}
 	return from, 0, false
+}
+
+func (r *record) NextCondemned(from message.ID) (message.ID, uint64, bool) {
+	return r.condemned.NextRun(from)
 }
 
 func (r *record) Batch(id message.ID) (Batch, bool) {

@@ -87,13 +87,26 @@ func (d *Dispatcher) Recorded(first, last message.ID) {
 func (d *Dispatcher) Ripe(first, last message.ID) {
 	last = min(last, lastID)
 	d.order.appear(first, last)
-	d.idle.clear(first, last)
-	if last >= d.cursor {
-		d.skip, d.done = min(d.skip, first), false
+	for i := range d.lanes {
+		d.ripen(&d.lanes[i], first, last)
 	}
-	for at := max(first, d.withheld+1); at <= last && at < d.cursor; {
-		until := min(last, d.cursor-1)
-		id, n, ok := d.src.NextDue(at, until)
+	if d.ranked { // they may have returned while they were condemned, and in no level
+		d.free.each(first, last, func(c span) { d.sortBack(c.first, c.last) })
+	}
+}
+
+// ripen is Ripe for the ids of one lane.
+func (d *Dispatcher) ripen(l *lane, first, last message.ID) {
+	l.idle.clear(first, last)
+	if d.ranked && first <= d.withheld {
+		l.cursor = min(l.cursor, first) // the lane waits for them
+	}
+	if last >= l.cursor {
+		l.skip, l.done = min(l.skip, first), false
+	}
+	for at := max(first, d.withheld+1); at <= last && at < l.cursor; {
+		until := min(last, l.cursor-1)
+		id, n, ok := l.src.NextDue(at, until)
 		if !ok {
 			return
 		}

@@ -54,7 +54,7 @@ func (m *model) record() {
 // revealed notes which ids are available again that were in no place.
 func (m *model) revealed(first, last message.ID) {
 	for id := first; id <= min(last, m.rec.top); id++ {
-		if _, known := m.at[id]; !known && m.rec.contains(id) && !m.rec.hidden[id] && id < m.d.cursor {
+		if _, known := m.at[id]; !known && m.rec.contains(id) && !m.rec.hidden[id] && id < m.d.lanes[0].cursor {
 			m.at[id] = place{state: returned, nacked: true}
 		}
 	}
@@ -156,8 +156,8 @@ func TestWaitingMessagesCostNothing(t *testing.T) {
 	if out := d.Next(1, nil); len(out) > 0 {
 		t.Fatalf("delivered %+v", out)
 	}
-	if d.skip <= rec.top {
-		t.Errorf("the next search begins at %d of %d", d.skip, rec.top)
+	if d.lanes[0].skip <= rec.top {
+		t.Errorf("the next search begins at %d of %d", d.lanes[0].skip, rec.top)
 	}
 	b := rec.publish(1, 1, nil)
 	d.Added()

@@ -20,16 +20,34 @@ const raiseRuns = 256
 //
 // It asks once for each value of Limit, so it also asks if an earlier leader set the
 // present watermark. So the caller must propose the watermark for as long as it leads.
+// With priorities, each level has its own watermark: see [Dispatcher.Level].
 func (d *Dispatcher) WantWatermark() (message.ID, bool) {
-	w := d.src.Limit()
-	if len(d.slots) == 0 || d.done || w >= lastID || (d.asked > w && d.askedAt == w) {
+	if len(d.slots) == 0 {
 		return 0, false
 	}
-	n := min(max(minRaise, 2*(d.credit+d.total[held])), maxRaise)
-	if next := max(d.cursor, d.skip); w >= next && uint64(w-next) >= n/2 {
+	l, _ := d.current()
+	if l == nil {
 		return 0, false
 	}
-	first, count, ok := d.nextDue(max(w+1, d.cursor, d.skip))
+	return l.want(min(max(minRaise, 2*(d.credit+d.total[held])), maxRaise))
+}
+
+// Level returns the priority level of the watermark that WantWatermark has just returned.
+func (d *Dispatcher) Level() int {
+	_, level := d.current()
+	return level
+}
+
+// want returns a watermark that leaves room for n messages, unless the present one will do.
+func (l *lane) want(n uint64) (message.ID, bool) {
+	w := l.src.Limit()
+	if w >= lastID || (l.asked > w && l.askedAt == w) {
+		return 0, false
+	}
+	if next := max(l.cursor, l.skip); w >= next && uint64(w-next) >= n/2 {
+		return 0, false
+	}
+	first, count, ok := l.nextDue(max(w+1, l.cursor, l.skip))
 	if !ok {
 		return 0, false
 	}
@@ -42,10 +60,10 @@ func (d *Dispatcher) WantWatermark() (message.ID, bool) {
 		if left == 0 || looked == raiseRuns {
 			break
 		}
-		if first, count, ok = d.nextDue(end + 1); !ok {
+		if first, count, ok = l.nextDue(end + 1); !ok {
 			break
 		}
 	}
-	d.asked, d.askedAt = want, w
+	l.asked, l.askedAt = want, w
 	return want, true
 }

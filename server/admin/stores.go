@@ -1,14 +1,11 @@
 package admin
 
 import (
-	"cmp"
 	"context"
-	"math"
 	"slices"
 	"strings"
 
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
-	statepb "github.com/perdure/perdure/api/state/v1"
 	"github.com/perdure/perdure/internal/eventlog"
 	"github.com/perdure/perdure/internal/usertext"
 	"github.com/perdure/perdure/message"
@@ -179,6 +176,7 @@ func durableInfo(t *route.Target, svc *service.Service, d store.Durable) *perdur
 		Cluster: t.Cluster.Name, Store: t.Store.Name, Name: d.Name(), Kind: perdurepb.Kind(d.Kind()), Matcher: d.Matcher(), Prefetch: uint64(t.Prefetch(d)),
 		Dynamic: d.Dynamic(), Template: d.Template(), Paused: d.Paused(), Pending: d.Pending().Len(), Unacked: unacked, Subscribers: subscribers,
 		FirstId: uint64(d.Pending().Floor()), Matched: d.Matched(), Acked: d.Acked(), Delayed: d.Backlog().Delayed,
+		Levels: d.Priorities(), Leaving: d.Condemned().Len(),
 	}
 	p.StuckKeys = translate.Stuck(svc.Stuck(d.ID()))
 	for _, why := range store.Whys() {
@@ -234,65 +232,6 @@ func (adm *Admin) DeleteDurable(ctx context.Context, m *perdurepb.DeleteDurableR
 	adm.Process.Logger.Info("durable deleted", "cluster", t.Cluster.Name, "store", t.Store.Name, "durable", m.GetDurable())
 	adm.noteDurable(ctx, t, m.GetDurable(), "deleted")
 	return &perdurepb.DeleteDurableResponse{}, nil
-}
-
-// Purge implements perdurepb.AdminServer.
-func (adm *Admin) Purge(ctx context.Context, m *perdurepb.PurgeRequest) (*perdurepb.PurgeResponse, error) {
-	t, err := adm.Finder.StoreTarget(ctx, m.GetCluster(), m.GetStore())
-	if err != nil {
-		return nil, fault.Of(err)
-	}
-	purge := &statepb.Purge{Store: t.Store.ID, Last: m.GetLastId()}
-	if m.GetDurable() != "" {
-		err = onDurable(ctx, t, m.GetDurable(), func(_ *service.Service, d store.Durable) { purge.Store, purge.Durable = 0, d.ID() })
-	}
-	if err == nil {
-		err = adm.Finder.RequireDurables(ctx, t.Cluster)
-	}
-	var n uint64
-	if err == nil {
-		n, err = purgeInPieces(ctx, t, purge)
-	}
-	if err == nil || n > 0 {
-		adm.Process.Logger.Info("messages purged", "cluster", t.Cluster.Name, "store", t.Store.Name, "durable", m.GetDurable(), "last", m.GetLastId(), "messages", n)
-		adm.notePurge(ctx, t, m.GetDurable(), n)
-	}
-	if err != nil {
-		return nil, t.Fault(err)
-	}
-	return &perdurepb.PurgeResponse{Messages: n}, nil
-}
-
-// purgeInPieces proposes a purge, the oldest messages first, so that none of its turns takes long. It
-// returns how many messages were deleted, also with an error.
-func purgeInPieces(ctx context.Context, t *route.Target, whole *statepb.Purge) (n uint64, err error) {
-	newest := uint64(0) // the store's last id at the beginning: publishers must not prolong the purge
-	for more := true; more; {
-		piece := &statepb.Purge{Store: whole.Store, Durable: whole.Durable}
-		most := uint64(math.MaxUint64) // the result for a store may count a message for each of its durables
-		err := t.Do(ctx, func(svc *service.Service) {
-			if s, ok := svc.Store(t.Store.ID); ok && newest == 0 {
-				newest = uint64(s.LastID())
-			}
-			piece.Last, more = svc.PurgePiece(whole)
-			if more = more && piece.Last < newest; !more {
-				piece.Last = whole.Last
-			}
-			if whole.Store != 0 {
-				piece.Last = cmp.Or(piece.Last, newest)
-				most = svc.Distinct(whole.Store, message.ID(piece.Last))
-			}
-		})
-		if err != nil {
-			return n, err
-		}
-		r, err := t.Propose(ctx, store.AppendPurge(nil, piece))
-		if err != nil {
-			return n, err
-		}
-		n += min(r.Last, most)
-	}
-	return n, nil
 }
 
 // PauseDurable implements perdurepb.AdminServer.

@@ -492,7 +492,7 @@ func (p *publishStream) send(all []published) error {
 		if o.Error != nil {
 			p.messaging.Refusals.Add(o.Error.GetReason())
 			p.messaging.noteRefusal(p.target, o.Error)
-			p.nameLimits(o.Error)
+			p.nameLimits(o.Error, all[i].result.Durable)
 		}
 		r.Outcomes = append(r.Outcomes, o)
 	}
@@ -504,9 +504,25 @@ func (p *publishStream) send(all []published) error {
 }
 
 // nameLimits adds the present limits of a full store to its refusal, so that the client can split a batch that never fits.
-func (p *publishStream) nameLimits(e *perdurepb.Error) {
-	if _, st := p.messaging.Realm.View().Store(p.target.Store.ID); st != nil && e.GetReason() == perdurepb.Reason_REASON_STORE_FULL {
+// If a durable has refused the batch, the lower limits of both count.
+func (p *publishStream) nameLimits(e *perdurepb.Error, durable uint64) {
+	if e.GetReason() != perdurepb.Reason_REASON_STORE_FULL {
+		return
+	}
+	if _, st := p.messaging.Realm.View().Store(p.target.Store.ID); st != nil {
 		e.MessageLimit, e.ByteLimit = uint64(st.MessageLimit), uint64(st.ByteLimit)
+	}
+	if durable == 0 {
+		return
+	}
+	var rules *statepb.Rules
+	err := p.target.Do(p.stream.Context(), func(svc *service.Service) {
+		if d, ok := svc.Durable(durable); ok {
+			rules = d.Rules()
+		}
+	})
+	if lower := func(a, b uint64) uint64 { return min(a-1, b-1) + 1 }; err == nil { // 0 is no limit
+		e.MessageLimit, e.ByteLimit = lower(e.MessageLimit, rules.GetMessageLimit()), lower(e.ByteLimit, rules.GetByteLimit())
 	}
 }
 

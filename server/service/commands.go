@@ -60,6 +60,11 @@ func (s *Service) take(t *durableDispatch, dst [][]byte) [][]byte {
 		s.issued.Push(issued{durable: t})
 		t.mark = 0
 	}
+	for _, r := range t.raises {
+		dst = append(dst, store.AppendRankWatermark(nil, t.id, r.rank, r.to))
+		s.issued.Push(issued{durable: t})
+	}
+	t.raises = nil
 	var last *issued
 	for ranges := range slices.Chunk(t.releases, maxRanges) {
 		dst = append(dst, store.AppendRelease(nil, t.id, ranges, true))
@@ -126,11 +131,16 @@ func (s *Service) Deadline() int64 {
 // due returns when a durable has something to do, in the time of dispatch; 0 is never.
 func (s *Service) due(t *durableDispatch) int64 {
 	due := earliest(t.holding.deadline(), t.d.Workers.Deadline())
-	if s.Machine.Paused(t.id) || s.outdated[t.id] > 0 {
+	if s.halted(t) {
 		return due // handOut looks at the rest when the durable continues
 	}
 	due = earliest(earliest(t.d.Deadline(), due), earliest(t.until, t.owners.due))
 	return earliest(due, t.taking.deadline())
+}
+
+// halted reports whether a durable hands out nothing for now.
+func (s *Service) halted(t *durableDispatch) bool {
+	return s.Machine.Paused(t.id) || s.outdated[t.id] > 0 || t.purges > 0
 }
 
 func earliest(a, b int64) int64 {
@@ -181,7 +191,7 @@ func (s *Service) handOut(t *durableDispatch, now cluster.Now) {
 	s.promote(t, now)
 	s.startLeases(t)
 	s.callTake(t)
-	if !s.Machine.Paused(t.id) && s.outdated[t.id] == 0 {
+	if !s.halted(t) {
 		s.deliver(t, now)
 	}
 	s.answerHurried(t)
@@ -222,7 +232,11 @@ func (s *Service) deliver(t *durableDispatch, now cluster.Now) {
 	s.lend(t)
 	s.readAhead(t)
 	if id, ok := t.d.WantWatermark(); ok {
-		t.mark = uint64(id)
+		if t.ranks > 0 {
+			t.raises = append(t.raises, raise{t.d.Level(), id})
+		} else {
+			t.mark = uint64(id)
+		}
 		s.want(t, true)
 	}
 }

@@ -1,6 +1,7 @@
 package service
 
 import (
+	"cmp"
 	"slices"
 
 	"github.com/perdure/perdure/cluster"
@@ -13,6 +14,7 @@ import (
 // transactions that move them to a dead-letter store or delete them. If that is not possible, they
 // stay parked and are tried again. The next leader finds those that have had too many deliveries
 // in the replicated record; a message that a stream has rejected is delivered once more.
+// Condemned messages take the same way: see condemned.go.
 
 const (
 	// MaxReason is the longest reason of a rejected message, in bytes.
@@ -44,6 +46,8 @@ type Reject struct {
 // Failure is a message that a durable gives up.
 type Failure struct {
 	ID       message.ID
+	Why      store.Why
+	Letter   bool   // it moves to the dead-letter store; otherwise it is deleted
 	Failed   uint32 // deliveries
 	Rejected bool
 	Reason   string // that the subscriber gave with its rejection, or else with its last nack
@@ -54,7 +58,7 @@ type Failure struct {
 type Failures struct {
 	Durable         uint64
 	Name, StoreName string
-	To              uint64 // the dead-letter store; 0: the messages are deleted
+	To              uint64 // the dead-letter store; 0: all these messages are deleted
 	Load, Rewinds   uint64 // with others, the ids may belong to other messages or deliveries
 	Messages        []Failure
 }
@@ -86,6 +90,7 @@ func (s *Service) seek() {
 			s.markReady(t)
 		}
 	}
+	s.noteCondemned(s.Machine.WithCondemned())
 }
 
 // limitDeliveries tells the dispatcher how many deliveries may fail. If that has changed, parked
@@ -105,12 +110,17 @@ func (s *Service) limitDeliveries(t *durableDispatch) {
 
 // noteFailures tells the server that the durable has failed messages.
 func (s *Service) noteFailures(t *durableDispatch) {
-	if t.failing.listed || t.d.Failures() == 0 {
-		return
+	if t.d.Failures() > 0 {
+		s.listFailing(t)
 	}
-	t.failing.listed = true
-	s.failing = append(s.failing, t)
-	s.OnFailed()
+}
+
+func (s *Service) listFailing(t *durableDispatch) {
+	if !t.failing.listed {
+		t.failing.listed = true
+		s.failing = append(s.failing, t)
+		s.OnFailed()
+	}
 }
 
 // NextFailures returns at most n failed messages of one durable. If ok is false, there are none
@@ -125,17 +135,21 @@ func (s *Service) NextFailures(n uint64, now cluster.Now) (f Failures, wait int6
 	s.failing = slices.DeleteFunc(s.failing, func(t *durableDispatch) bool {
 		if s.durables[t.id] == t {
 			s.limitDeliveries(t)
-			if t.d.Failures() > 0 {
+			if t.d.Failures()+s.condemned(t) > 0 {
 				return false
 			}
 		}
 		t.failing = failing{most: t.failing.most}
 		return true
 	})
-	for _, t := range s.failing {
+	for i, t := range s.failing {
 		if t.failing.due <= now.Mono {
-			if f = s.failuresOf(t, n); len(f.Messages) > 0 {
+			if f = s.failuresOf(t, n, now); len(f.Messages) > 0 {
+				s.failing = append(slices.Delete(s.failing, i, i+1), t) // a durable that keeps discarding must not hold up the others
 				return f, 0, true
+			}
+			if t.failing.from == 0 { // nothing was skipped, so subscribers hold all that is left
+				t.failing.pause, t.failing.why = 0, ""
 			}
 			t.failing.from = 0
 			t.failing.postpone(now)
@@ -147,27 +161,38 @@ func (s *Service) NextFailures(n uint64, now cluster.Now) (f Failures, wait int6
 	return f, wait, false
 }
 
-func (s *Service) failuresOf(t *durableDispatch, n uint64) Failures {
+func (s *Service) failuresOf(t *durableDispatch, n uint64, now cluster.Now) Failures {
 	d, ok := s.Machine.Durable(t.id)
 	if !ok {
 		return Failures{}
 	}
-	f := Failures{Durable: t.id, Name: d.Name(), To: d.Rules().GetDeadLetter(), Load: s.Machine.LastLoad(), Rewinds: d.Rewinds()}
+	f := Failures{Durable: t.id, Name: d.Name(), Load: s.Machine.LastLoad(), Rewinds: d.Rewinds()}
 	if st, ok := s.Machine.Store(d.Store()); ok {
 		f.StoreName = st.Name()
 	}
 	for _, r := range t.d.Parked(t.failing.from, n, nil) {
 		for id := r.First; id <= r.Last; id++ {
-			b, ok := s.Machine.Batch(d.Store(), id)
-			if !ok || !d.Pending().Contains(id) {
-				continue // an acknowledgement was applied
+			if d.Pending().Contains(id) { // else an acknowledgement was applied
+				x := Failure{ID: id, Why: store.Failed, Failed: r.Ended}
+				if x.Reason, x.Rejected = t.failing.reasons.Of(id); !x.Rejected {
+					x.Reason, _ = t.failing.errors.Of(id)
+				}
+				f.Messages = append(f.Messages, x)
 			}
-			ended, _ := d.Counts(id)
-			x := Failure{ID: id, Failed: ended + r.Ended, Batch: b}
-			if x.Reason, x.Rejected = t.failing.reasons.Of(id); !x.Rejected {
-				x.Reason, _ = t.failing.errors.Of(id)
-			}
-			f.Messages = append(f.Messages, x)
+		}
+	}
+	// A message that has failed and is condemned leaves as a failed one.
+	f.Messages = append(f.Messages, s.unheldCondemned(t, d, n, now)...)
+	slices.SortStableFunc(f.Messages, func(a, b Failure) int { return cmp.Compare(a.ID, b.ID) })
+	f.Messages = slices.CompactFunc(f.Messages, func(a, b Failure) bool { return a.ID == b.ID })
+	f.Messages = f.Messages[:min(uint64(len(f.Messages)), n)]
+	for i := range f.Messages {
+		x := &f.Messages[i]
+		ended, _ := d.Counts(x.ID)
+		x.Failed += ended
+		x.Batch, _ = s.Machine.Batch(d.Store(), x.ID)
+		if x.Letter = d.Rules().GetDeadLetter() != 0 && d.Letters(x.Why); x.Letter {
+			f.To = d.Rules().GetDeadLetter()
 		}
 	}
 	return f
@@ -205,8 +230,12 @@ func (f *failing) postpone(now cluster.Now) {
 
 // Failed returns how many failed messages a durable still has, and why.
 func (s *Service) Failed(durable uint64) (messages uint64, why string) {
-	if t := s.durables[durable]; t != nil {
-		return t.d.Failures(), t.failing.why
+	t := s.durables[durable]
+	if t == nil {
+		return 0, ""
 	}
-	return 0, ""
+	if t.failing.why != "" { // else the condemned ones wait only for their holders
+		messages = s.condemned(t)
+	}
+	return messages + t.d.Failures(), t.failing.why
 }

@@ -32,12 +32,19 @@ func orderOf(d store.Durable) (field string, ordered bool) {
 	return d.Rules().GetKey(), true
 }
 
-// order makes a new dispatch follow the order by key and the redelivery that the rules demand.
+// order makes a new dispatch follow the order by key, the priorities and the redelivery that the rules demand.
 func (s *Service) order(t *durableDispatch) {
 	d, _ := s.Machine.Durable(t.id)
 	t.owners.on = d.Rules().GetByGroup()
 	if t.field, t.ordered = orderOf(d); t.ordered {
 		t.d.OrderByKey()
+	}
+	if t.ranks = d.Ranks(); t.ranks > 0 {
+		levels := make([]dispatch.Level, t.ranks)
+		for i := range levels {
+			levels[i] = d.Rank(i)
+		}
+		t.d.Prioritize(levels)
 	}
 }
 
@@ -48,14 +55,21 @@ func (s *Service) reorder() {
 	}
 	s.ordered = s.Machine.Revision()
 	for _, id := range sorted(s.durables) {
-		t := s.durables[id]
-		if d, ok := s.Machine.Durable(id); ok {
-			if field, ordered := orderOf(d); field != t.field || ordered != t.ordered || d.Rules().GetByGroup() != t.owners.on {
-				s.adopted(id)
-			} else if t.owners.on {
-				s.markReady(t) // the lease may have changed
-			}
-		}
+		s.reorderOne(id)
+	}
+}
+
+// reorderOne is reorder for one durable.
+func (s *Service) reorderOne(id uint64) {
+	t := s.durables[id]
+	d, ok := s.Machine.Durable(id)
+	if t == nil || !ok {
+		return
+	}
+	if field, ordered := orderOf(d); field != t.field || ordered != t.ordered || d.Rules().GetByGroup() != t.owners.on || d.Ranks() != t.ranks {
+		s.adopted(id)
+	} else if t.owners.on {
+		s.markReady(t) // the lease may have changed
 	}
 }
 

@@ -10,6 +10,7 @@ import (
 	"github.com/perdure/perdure/cluster"
 	"github.com/perdure/perdure/durable/dispatch"
 	"github.com/perdure/perdure/internal/fifo"
+	"github.com/perdure/perdure/message"
 	"github.com/perdure/perdure/store"
 )
 
@@ -97,6 +98,10 @@ type durableDispatch struct {
 	waiters  []waiter // for the results of acks and releases
 	detached []uint64 // attachments to end
 	mark     uint64   // watermark to propose; 0 for none
+	raises   []raise  // the same for priority levels
+	ranks    int      // how many levels d has; 0 without priorities
+	purges   int      // that spare held messages, and are not applied yet
+	began    int64    // when a command first needed to know its holders, in the time of dispatch
 	newest   uint64   // the newest attachment under this leader
 	ordered  bool     // by key
 	field    string   // that is the key; empty for the messages' own keys
@@ -116,6 +121,12 @@ func (t *durableDispatch) dismiss(why perdurepb.Reason) {
 
 // users returns how many subscribers and workers there are.
 func (t *durableDispatch) users() uint64 { return uint64(len(t.subs)) + t.d.Working() }
+
+// raise is the watermark of a priority level.
+type raise struct {
+	rank int
+	to   message.ID
+}
 
 type waiter struct {
 	owner bool
@@ -205,6 +216,7 @@ func (s *Service) Apply(e cluster.Entry, out []store.Result) ([]store.Result, er
 	for _, id := range events.Removed {
 		s.removed(id)
 	}
+	s.noteCondemned(events.Condemned)
 	for _, name := range slices.Compact(events.Revised) {
 		s.revised(name)
 	}
@@ -321,7 +333,7 @@ func (s *Service) drop(t *durableDispatch) []waiter {
 	s.delayed = slices.DeleteFunc(s.delayed, func(o *durableDispatch) bool { return o == t })
 	s.queued = slices.DeleteFunc(s.queued, func(q queued) bool { return q.durable == t })
 	waiters := t.waiters
-	t.holds, t.leasing = nil, leasing{}
+	t.holds, t.raises, t.leasing = nil, nil, leasing{}
 	t.acks, t.releases, t.mark, t.detached, t.waiters = nil, nil, 0, nil, nil
 	return waiters
 }

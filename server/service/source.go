@@ -33,6 +33,10 @@ func (s source) NextDue(from, until message.ID) (message.ID, uint64, bool) {
 	return s.durable.NextDue(from, until)
 }
 
+func (s source) NextCondemned(from message.ID) (message.ID, uint64, bool) {
+	return s.durable.Condemned().NextRun(from)
+}
+
 func (s source) Batch(id message.ID) (dispatch.Batch, bool) {
 	b, ok := s.machine.Batch(s.durable.Store(), id)
 	return dispatch.Batch(b), ok

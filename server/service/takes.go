@@ -323,7 +323,7 @@ func (s *Service) answerHurried(t *durableDispatch) {
 		return
 	}
 	d, _ := s.Machine.Durable(t.id)
-	looking := !d.Paused() && (t.d.Blocked() || t.unread || x.kept != 0 || d.Replaying())
+	looking := !d.Paused() && (t.d.Blocked() || t.unread || x.kept != 0 || d.Replaying() || t.purges > 0)
 	x.hurried = slices.DeleteFunc(x.hurried, func(k *take) bool {
 		switch {
 		case x.takes[k.Lease] != k || k.deliveries != nil:

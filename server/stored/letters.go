@@ -3,6 +3,7 @@ package stored
 import (
 	"cmp"
 	"errors"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -17,14 +18,13 @@ import (
 // Letters returns a transaction for the first n of some failed messages, with its batch. An error
 // concerns the first message.
 func Letters(log Log, f *service.Failures) (t *statepb.Transact, batches [][]byte, n int, err error) {
-	in := &statepb.SettleIn{Durable: f.Durable, Why: 1 + uint32(store.Failed), Strict: true, Rewinds: &f.Rewinds}
-	t = &statepb.Transact{Settles: []*statepb.SettleIn{in}, Load: &f.Load}
+	t = &statepb.Transact{Load: &f.Load}
 	var b message.Builder
 	b.AllowReserved()
 	r := Reader{Log: log}
 	for i := range f.Messages {
 		x := &f.Messages[i]
-		if f.To != 0 {
+		if x.Letter {
 			m, err := r.Message(x.Batch, x.ID)
 			if errors.Is(err, cluster.ErrCollected) {
 				continue // it was acknowledged meanwhile, or it has moved, and the service names it again
@@ -39,6 +39,12 @@ func Letters(log Log, f *service.Failures) (t *statepb.Transact, batches [][]byt
 				break // full, or an error that the next attempt reports
 			}
 		}
+		at := slices.IndexFunc(t.Settles, func(in *statepb.SettleIn) bool { return in.Why == 1+uint32(x.Why) })
+		if at < 0 {
+			at = len(t.Settles)
+			t.Settles = append(t.Settles, &statepb.SettleIn{Durable: f.Durable, Why: 1 + uint32(x.Why), Strict: true, Rewinds: &f.Rewinds})
+		}
+		in := t.Settles[at]
 		in.Ranges = append(in.Ranges, uint64(x.ID), uint64(x.ID))
 		n++
 	}
@@ -58,8 +64,13 @@ func address(b *message.Builder, m message.Message, f *service.Failures, x *serv
 	m.TTL, m.DeliverAt = 0, time.Time{}
 	text := strings.ToValidUTF8(x.Reason, "")
 	reason := message.ReasonDeliveries
-	if x.Rejected {
+	switch {
+	case x.Rejected:
 		reason = cmp.Or(text, message.ReasonRejected)
+	case x.Why == store.Expired:
+		reason = message.ReasonExpired
+	case x.Why == store.Discarded:
+		reason = message.ReasonDiscarded
 	}
 	headers := []message.Header{
 		{Name: message.HeaderReason, Value: reason},

@@ -5,6 +5,7 @@ import (
 
 	"github.com/perdure/perdure/message"
 	"github.com/perdure/perdure/server/service"
+	"github.com/perdure/perdure/store"
 )
 
 // The text of a reject is the reason of a letter, and that of a nack is its error.
@@ -13,10 +14,12 @@ func TestLetterHasTheLastError(t *testing.T) {
 		failure       service.Failure
 		reason, error string
 	}{
-		{service.Failure{}, message.ReasonDeliveries, ""},
-		{service.Failure{Reason: "no database\xc3"}, message.ReasonDeliveries, "no database"},
+		{service.Failure{Why: store.Failed}, message.ReasonDeliveries, ""},
+		{service.Failure{Why: store.Failed, Reason: "no database\xc3"}, message.ReasonDeliveries, "no database"},
 		{service.Failure{Rejected: true}, message.ReasonRejected, ""},
 		{service.Failure{Rejected: true, Reason: "no customer"}, "no customer", ""},
+		{service.Failure{Why: store.Expired}, message.ReasonExpired, ""},
+		{service.Failure{Why: store.Discarded}, message.ReasonDiscarded, ""},
 	} {
 		var b message.Builder
 		b.AllowReserved()

@@ -16,8 +16,8 @@ import (
 	"github.com/perdure/perdure/store"
 )
 
-// A durable gives up a message that a subscriber rejects, or whose deliveries fail too often. The
-// leader then reads the message from its log, and proposes a transaction: it adds the message to
+// A durable gives up a message that a subscriber rejects, or whose deliveries fail too often. Its rules may
+// add expired and discarded messages. The leader then reads the message from its log, and proposes a transaction: it adds the message to
 // the dead-letter store, and removes it from the durable. So the letter has an entry of its own in
 // the log, and the entry with the acknowledged messages around the failed one can be freed.
 
@@ -95,6 +95,10 @@ func (up *Upkeep) takesLetters(ctx context.Context, h *hosted.Service, to uint64
 
 // noteLetters makes an event of failed messages. err says why they stay in their durable.
 func (up *Upkeep) noteLetters(h *hosted.Service, f *service.Failures, err error) {
+	why := f.Messages[0].Why
+	if err == nil && f.To == 0 && why != store.Failed {
+		return // as without spare_held
+	}
 	name, fate := "", "moved to the dead-letter store"
 	if c := up.Realm.View().ClusterByID(h.Cluster); c != nil {
 		name = c.Name
@@ -104,5 +108,5 @@ func (up *Upkeep) noteLetters(h *hosted.Service, f *service.Failures, err error)
 	} else if f.To == 0 {
 		fate = "are deleted, because it has no dead-letter store"
 	}
-	up.Process.Events.AddRarely(eventlog.DeadLetters, fmt.Sprint(h.Cluster, f.Durable, err == nil), name, "failed messages of durable %s of store %s %s", f.Name, f.StoreName, fate)
+	up.Process.Events.AddRarely(eventlog.DeadLetters, fmt.Sprint(h.Cluster, f.Durable, why, err == nil), name, "%v messages of durable %s of store %s %s", why, f.Name, f.StoreName, fate)
 }

@@ -55,7 +55,7 @@ func (up *Upkeep) backfill(ctx context.Context, h *hosted.Service, r store.Repla
 		return err
 	}
 	most := replayBatches
-	if matcher.All() {
+	if matcher.All() && r.Priorities == 0 {
 		most = replayWhole
 	}
 	var found []store.Found

@@ -11293,11 +11293,14 @@ type DurableInfo struct {
 	Subscribers uint64                 `protobuf:"varint,16,opt,name=subscribers,proto3" json:"subscribers,omitempty"`
 	Delayed     uint64                 `protobuf:"varint,50,opt,name=delayed,proto3" json:"delayed,omitempty"` // of pending, as in Flow
 	// Only if the request has name:
-	Bytes         uint64            `protobuf:"varint,20,opt,name=bytes,proto3" json:"bytes,omitempty"`                                     // of pending; an estimate if there are many batches
-	DurableTtlMs  uint64            `protobuf:"varint,21,opt,name=durable_ttl_ms,json=durableTtlMs,proto3" json:"durable_ttl_ms,omitempty"` // 0: it does not expire
-	ExpiresMs     uint64            `protobuf:"varint,22,opt,name=expires_ms,json=expiresMs,proto3" json:"expires_ms,omitempty"`            // how long it will still exist without subscribers
-	Subscribed    []*SubscriberInfo `protobuf:"bytes,23,rep,name=subscribed,proto3" json:"subscribed,omitempty"`
-	StuckKeys     *StuckKeys        `protobuf:"bytes,60,opt,name=stuck_keys,json=stuckKeys,proto3" json:"stuck_keys,omitempty"` // as in DurableStatus
+	Bytes        uint64            `protobuf:"varint,20,opt,name=bytes,proto3" json:"bytes,omitempty"`                                     // of pending; an estimate if there are many batches
+	DurableTtlMs uint64            `protobuf:"varint,21,opt,name=durable_ttl_ms,json=durableTtlMs,proto3" json:"durable_ttl_ms,omitempty"` // 0: it does not expire
+	ExpiresMs    uint64            `protobuf:"varint,22,opt,name=expires_ms,json=expiresMs,proto3" json:"expires_ms,omitempty"`            // how long it will still exist without subscribers
+	Subscribed   []*SubscriberInfo `protobuf:"bytes,23,rep,name=subscribed,proto3" json:"subscribed,omitempty"`
+	StuckKeys    *StuckKeys        `protobuf:"bytes,60,opt,name=stuck_keys,json=stuckKeys,proto3" json:"stuck_keys,omitempty"` // as in DurableStatus
+	// In all answers:
+	Levels        []uint64 `protobuf:"varint,70,rep,packed,name=levels,proto3" json:"levels,omitempty"` // of a durable with priorities: the pending messages of each level, the lowest first, without leaving
+	Leaving       uint64   `protobuf:"varint,71,opt,name=leaving,proto3" json:"leaving,omitempty"`      // of pending: expired or discarded. They wait for their holders, or for the dead-letter store
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -11484,6 +11487,20 @@ func (x *DurableInfo) GetStuckKeys() *StuckKeys {
 		return x.StuckKeys
 	}
 	return nil
+}
+
+func (x *DurableInfo) GetLevels() []uint64 {
+	if x != nil {
+		return x.Levels
+	}
+	return nil
+}
+
+func (x *DurableInfo) GetLeaving() uint64 {
+	if x != nil {
+		return x.Leaving
+	}
+	return 0
 }
 
 type SubscriberInfo struct {
@@ -18891,7 +18908,7 @@ const file_api_perdure_v1_perdure_proto_rawDesc = "" +
 	"\x14ListDurablesResponse\x123\n" +
 	"\bdurables\x18\x01 \x03(\v2\x17.perdure.v1.DurableInfoR\bdurables\x12\x12\n" +
 	"\x04next\x18\x02 \x01(\tR\x04next\x12\x14\n" +
-	"\x05total\x18\x03 \x01(\x04R\x05total\"\xff\x05\n" +
+	"\x05total\x18\x03 \x01(\x04R\x05total\"\xb1\x06\n" +
 	"\vDurableInfo\x12\x18\n" +
 	"\acluster\x18\x01 \x01(\tR\acluster\x12\x14\n" +
 	"\x05store\x18\x02 \x01(\tR\x05store\x12\x12\n" +
@@ -18919,7 +18936,9 @@ const file_api_perdure_v1_perdure_proto_rawDesc = "" +
 	"subscribed\x18\x17 \x03(\v2\x1a.perdure.v1.SubscriberInfoR\n" +
 	"subscribed\x124\n" +
 	"\n" +
-	"stuck_keys\x18< \x01(\v2\x15.perdure.v1.StuckKeysR\tstuckKeys\x1a:\n" +
+	"stuck_keys\x18< \x01(\v2\x15.perdure.v1.StuckKeysR\tstuckKeys\x12\x16\n" +
+	"\x06levels\x18F \x03(\x04R\x06levels\x12\x18\n" +
+	"\aleaving\x18G \x01(\x04R\aleaving\x1a:\n" +
 	"\fDroppedEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\x04R\x05value:\x028\x01\"\xe2\x02\n" +

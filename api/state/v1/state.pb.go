@@ -1607,8 +1607,16 @@ type Rules struct {
 	KeyOrder      bool                   `protobuf:"varint,13,opt,name=key_order,json=keyOrder,proto3" json:"key_order,omitempty"`
 	ByGroup       bool                   `protobuf:"varint,14,opt,name=by_group,json=byGroup,proto3" json:"by_group,omitempty"`          // unfinished messages wait for the group that got them
 	GroupLease    int64                  `protobuf:"varint,15,opt,name=group_lease,json=groupLease,proto3" json:"group_lease,omitempty"` // for so long after its last subscriber has gone; 0: for ever
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	// The rules from here on need level 2.
+	Priority            string   `protobuf:"bytes,16,opt,name=priority,proto3" json:"priority,omitempty"`                                                     // the field that has the level of a message
+	Priorities          uint32   `protobuf:"varint,17,opt,name=priorities,proto3" json:"priorities,omitempty"`                                                // how many levels there are; see store/ranks.go
+	DiscardRefuse       bool     `protobuf:"varint,18,opt,name=discard_refuse,json=discardRefuse,proto3" json:"discard_refuse,omitempty"`                     // the store refuses a publish that would pass a limit of the durable
+	DeadLetterExpired   bool     `protobuf:"varint,19,opt,name=dead_letter_expired,json=deadLetterExpired,proto3" json:"dead_letter_expired,omitempty"`       // expired messages move to dead_letter; see store/condemn.go
+	DeadLetterDiscarded bool     `protobuf:"varint,20,opt,name=dead_letter_discarded,json=deadLetterDiscarded,proto3" json:"dead_letter_discarded,omitempty"` // those beyond a limit do
+	SpareHeld           bool     `protobuf:"varint,21,opt,name=spare_held,json=spareHeld,proto3" json:"spare_held,omitempty"`                                 // times to live, limits and purges delete no message that a subscriber holds
+	DeadLetterStores    []uint64 `protobuf:"varint,22,rep,packed,name=dead_letter_stores,json=deadLetterStores,proto3" json:"dead_letter_stores,omitempty"`   // of a template: those that OwnRules may name, ascending
+	unknownFields       protoimpl.UnknownFields
+	sizeCache           protoimpl.SizeCache
 }
 
 func (x *Rules) Reset() {
@@ -1746,6 +1754,177 @@ func (x *Rules) GetGroupLease() int64 {
 	return 0
 }
 
+func (x *Rules) GetPriority() string {
+	if x != nil {
+		return x.Priority
+	}
+	return ""
+}
+
+func (x *Rules) GetPriorities() uint32 {
+	if x != nil {
+		return x.Priorities
+	}
+	return 0
+}
+
+func (x *Rules) GetDiscardRefuse() bool {
+	if x != nil {
+		return x.DiscardRefuse
+	}
+	return false
+}
+
+func (x *Rules) GetDeadLetterExpired() bool {
+	if x != nil {
+		return x.DeadLetterExpired
+	}
+	return false
+}
+
+func (x *Rules) GetDeadLetterDiscarded() bool {
+	if x != nil {
+		return x.DeadLetterDiscarded
+	}
+	return false
+}
+
+func (x *Rules) GetSpareHeld() bool {
+	if x != nil {
+		return x.SpareHeld
+	}
+	return false
+}
+
+func (x *Rules) GetDeadLetterStores() []uint64 {
+	if x != nil {
+		return x.DeadLetterStores
+	}
+	return nil
+}
+
+// OwnRules are the rules that a program has given to one dynamic durable. They lie over those of its template.
+type OwnRules struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Rules         *Rules                 `protobuf:"bytes,1,opt,name=rules,proto3" json:"rules,omitempty"`                                       // without ids: a saved state carries them to other clusters
+	DeadLetter    string                 `protobuf:"bytes,2,opt,name=dead_letter,json=deadLetter,proto3" json:"dead_letter,omitempty"`           // the name of a store
+	DiscardFailed bool                   `protobuf:"varint,3,opt,name=discard_failed,json=discardFailed,proto3" json:"discard_failed,omitempty"` // in place of the template's dead_letter
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *OwnRules) Reset() {
+	*x = OwnRules{}
+	mi := &file_api_state_v1_state_proto_msgTypes[26]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *OwnRules) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*OwnRules) ProtoMessage() {}
+
+func (x *OwnRules) ProtoReflect() protoreflect.Message {
+	mi := &file_api_state_v1_state_proto_msgTypes[26]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use OwnRules.ProtoReflect.Descriptor instead.
+func (*OwnRules) Descriptor() ([]byte, []int) {
+	return file_api_state_v1_state_proto_rawDescGZIP(), []int{26}
+}
+
+func (x *OwnRules) GetRules() *Rules {
+	if x != nil {
+		return x.Rules
+	}
+	return nil
+}
+
+func (x *OwnRules) GetDeadLetter() string {
+	if x != nil {
+		return x.DeadLetter
+	}
+	return ""
+}
+
+func (x *OwnRules) GetDiscardFailed() bool {
+	if x != nil {
+		return x.DiscardFailed
+	}
+	return false
+}
+
+// ChangeDurable changes a dynamic durable, and keeps its backlog. It needs level 2.
+type ChangeDurable struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Durable       uint64                 `protobuf:"varint,1,opt,name=durable,proto3" json:"durable,omitempty"`
+	Matcher       *string                `protobuf:"bytes,2,opt,name=matcher,proto3,oneof" json:"matcher,omitempty"` // for later messages; "": every message
+	Own           []byte                 `protobuf:"bytes,3,opt,name=own,proto3,oneof" json:"own,omitempty"`         // encoded OwnRules, in place of the earlier ones; empty: none
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ChangeDurable) Reset() {
+	*x = ChangeDurable{}
+	mi := &file_api_state_v1_state_proto_msgTypes[27]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ChangeDurable) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ChangeDurable) ProtoMessage() {}
+
+func (x *ChangeDurable) ProtoReflect() protoreflect.Message {
+	mi := &file_api_state_v1_state_proto_msgTypes[27]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ChangeDurable.ProtoReflect.Descriptor instead.
+func (*ChangeDurable) Descriptor() ([]byte, []int) {
+	return file_api_state_v1_state_proto_rawDescGZIP(), []int{27}
+}
+
+func (x *ChangeDurable) GetDurable() uint64 {
+	if x != nil {
+		return x.Durable
+	}
+	return 0
+}
+
+func (x *ChangeDurable) GetMatcher() string {
+	if x != nil && x.Matcher != nil {
+		return *x.Matcher
+	}
+	return ""
+}
+
+func (x *ChangeDurable) GetOwn() []byte {
+	if x != nil {
+		return x.Own
+	}
+	return nil
+}
+
 // Advance moves the time, and ends what is due: messages and durables that expire, and
 // delays. Replicas decide by the time of the log what that is.
 type Advance struct {
@@ -1757,7 +1936,7 @@ type Advance struct {
 
 func (x *Advance) Reset() {
 	*x = Advance{}
-	mi := &file_api_state_v1_state_proto_msgTypes[26]
+	mi := &file_api_state_v1_state_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1769,7 +1948,7 @@ func (x *Advance) String() string {
 func (*Advance) ProtoMessage() {}
 
 func (x *Advance) ProtoReflect() protoreflect.Message {
-	mi := &file_api_state_v1_state_proto_msgTypes[26]
+	mi := &file_api_state_v1_state_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1782,7 +1961,7 @@ func (x *Advance) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Advance.ProtoReflect.Descriptor instead.
 func (*Advance) Descriptor() ([]byte, []int) {
-	return file_api_state_v1_state_proto_rawDescGZIP(), []int{26}
+	return file_api_state_v1_state_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *Advance) GetUsed() []uint64 {
@@ -1794,17 +1973,20 @@ func (x *Advance) GetUsed() []uint64 {
 
 // Purge deletes messages from durables, for good.
 type Purge struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Store         uint64                 `protobuf:"varint,1,opt,name=store,proto3" json:"store,omitempty"`     // of which every durable is purged, and everything that it retains; or
-	Durable       uint64                 `protobuf:"varint,2,opt,name=durable,proto3" json:"durable,omitempty"` // the only one
-	Last          uint64                 `protobuf:"varint,3,opt,name=last,proto3" json:"last,omitempty"`       // the last id that is deleted; 0: all
+	state   protoimpl.MessageState `protogen:"open.v1"`
+	Store   uint64                 `protobuf:"varint,1,opt,name=store,proto3" json:"store,omitempty"`     // of which every durable is purged, and everything that it retains; or
+	Durable uint64                 `protobuf:"varint,2,opt,name=durable,proto3" json:"durable,omitempty"` // the only one
+	Last    uint64                 `protobuf:"varint,3,opt,name=last,proto3" json:"last,omitempty"`       // the last id that is deleted; 0: all
+	// Only with durable, and from level 2 on:
+	First         uint64   `protobuf:"varint,4,opt,name=first,proto3" json:"first,omitempty"`          // the first id that is deleted
+	Spared        []uint64 `protobuf:"varint,5,rep,packed,name=spared,proto3" json:"spared,omitempty"` // runs that stay: first and last id of each, ascending
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Purge) Reset() {
 	*x = Purge{}
-	mi := &file_api_state_v1_state_proto_msgTypes[27]
+	mi := &file_api_state_v1_state_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1816,7 +1998,7 @@ func (x *Purge) String() string {
 func (*Purge) ProtoMessage() {}
 
 func (x *Purge) ProtoReflect() protoreflect.Message {
-	mi := &file_api_state_v1_state_proto_msgTypes[27]
+	mi := &file_api_state_v1_state_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1829,7 +2011,7 @@ func (x *Purge) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Purge.ProtoReflect.Descriptor instead.
 func (*Purge) Descriptor() ([]byte, []int) {
-	return file_api_state_v1_state_proto_rawDescGZIP(), []int{27}
+	return file_api_state_v1_state_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *Purge) GetStore() uint64 {
@@ -1853,6 +2035,20 @@ func (x *Purge) GetLast() uint64 {
 	return 0
 }
 
+func (x *Purge) GetFirst() uint64 {
+	if x != nil {
+		return x.First
+	}
+	return 0
+}
+
+func (x *Purge) GetSpared() []uint64 {
+	if x != nil {
+		return x.Spared
+	}
+	return nil
+}
+
 // Pause makes the leader deliver nothing from a durable, or deliver again.
 type Pause struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -1864,7 +2060,7 @@ type Pause struct {
 
 func (x *Pause) Reset() {
 	*x = Pause{}
-	mi := &file_api_state_v1_state_proto_msgTypes[28]
+	mi := &file_api_state_v1_state_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1876,7 +2072,7 @@ func (x *Pause) String() string {
 func (*Pause) ProtoMessage() {}
 
 func (x *Pause) ProtoReflect() protoreflect.Message {
-	mi := &file_api_state_v1_state_proto_msgTypes[28]
+	mi := &file_api_state_v1_state_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1889,7 +2085,7 @@ func (x *Pause) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Pause.ProtoReflect.Descriptor instead.
 func (*Pause) Descriptor() ([]byte, []int) {
-	return file_api_state_v1_state_proto_rawDescGZIP(), []int{28}
+	return file_api_state_v1_state_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *Pause) GetDurable() uint64 {
@@ -1925,7 +2121,7 @@ type Transact struct {
 
 func (x *Transact) Reset() {
 	*x = Transact{}
-	mi := &file_api_state_v1_state_proto_msgTypes[29]
+	mi := &file_api_state_v1_state_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1937,7 +2133,7 @@ func (x *Transact) String() string {
 func (*Transact) ProtoMessage() {}
 
 func (x *Transact) ProtoReflect() protoreflect.Message {
-	mi := &file_api_state_v1_state_proto_msgTypes[29]
+	mi := &file_api_state_v1_state_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1950,7 +2146,7 @@ func (x *Transact) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Transact.ProtoReflect.Descriptor instead.
 func (*Transact) Descriptor() ([]byte, []int) {
-	return file_api_state_v1_state_proto_rawDescGZIP(), []int{29}
+	return file_api_state_v1_state_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *Transact) GetPosts() []*Post {
@@ -2027,7 +2223,7 @@ type Resent struct {
 
 func (x *Resent) Reset() {
 	*x = Resent{}
-	mi := &file_api_state_v1_state_proto_msgTypes[30]
+	mi := &file_api_state_v1_state_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2039,7 +2235,7 @@ func (x *Resent) String() string {
 func (*Resent) ProtoMessage() {}
 
 func (x *Resent) ProtoReflect() protoreflect.Message {
-	mi := &file_api_state_v1_state_proto_msgTypes[30]
+	mi := &file_api_state_v1_state_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2052,7 +2248,7 @@ func (x *Resent) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Resent.ProtoReflect.Descriptor instead.
 func (*Resent) Descriptor() ([]byte, []int) {
-	return file_api_state_v1_state_proto_rawDescGZIP(), []int{30}
+	return file_api_state_v1_state_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *Resent) GetStore() uint64 {
@@ -2083,7 +2279,7 @@ type PublishKey struct {
 
 func (x *PublishKey) Reset() {
 	*x = PublishKey{}
-	mi := &file_api_state_v1_state_proto_msgTypes[31]
+	mi := &file_api_state_v1_state_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2095,7 +2291,7 @@ func (x *PublishKey) String() string {
 func (*PublishKey) ProtoMessage() {}
 
 func (x *PublishKey) ProtoReflect() protoreflect.Message {
-	mi := &file_api_state_v1_state_proto_msgTypes[31]
+	mi := &file_api_state_v1_state_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2108,7 +2304,7 @@ func (x *PublishKey) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PublishKey.ProtoReflect.Descriptor instead.
 func (*PublishKey) Descriptor() ([]byte, []int) {
-	return file_api_state_v1_state_proto_rawDescGZIP(), []int{31}
+	return file_api_state_v1_state_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *PublishKey) GetStore() uint64 {
@@ -2159,7 +2355,7 @@ type Post struct {
 
 func (x *Post) Reset() {
 	*x = Post{}
-	mi := &file_api_state_v1_state_proto_msgTypes[32]
+	mi := &file_api_state_v1_state_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2171,7 +2367,7 @@ func (x *Post) String() string {
 func (*Post) ProtoMessage() {}
 
 func (x *Post) ProtoReflect() protoreflect.Message {
-	mi := &file_api_state_v1_state_proto_msgTypes[32]
+	mi := &file_api_state_v1_state_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2184,7 +2380,7 @@ func (x *Post) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Post.ProtoReflect.Descriptor instead.
 func (*Post) Descriptor() ([]byte, []int) {
-	return file_api_state_v1_state_proto_rawDescGZIP(), []int{32}
+	return file_api_state_v1_state_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *Post) GetStore() uint64 {
@@ -2229,7 +2425,7 @@ type Recovery struct {
 
 func (x *Recovery) Reset() {
 	*x = Recovery{}
-	mi := &file_api_state_v1_state_proto_msgTypes[33]
+	mi := &file_api_state_v1_state_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2241,7 +2437,7 @@ func (x *Recovery) String() string {
 func (*Recovery) ProtoMessage() {}
 
 func (x *Recovery) ProtoReflect() protoreflect.Message {
-	mi := &file_api_state_v1_state_proto_msgTypes[33]
+	mi := &file_api_state_v1_state_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2254,7 +2450,7 @@ func (x *Recovery) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Recovery.ProtoReflect.Descriptor instead.
 func (*Recovery) Descriptor() ([]byte, []int) {
-	return file_api_state_v1_state_proto_rawDescGZIP(), []int{33}
+	return file_api_state_v1_state_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *Recovery) GetIds() []uint64 {
@@ -2306,7 +2502,7 @@ type SettleIn struct {
 
 func (x *SettleIn) Reset() {
 	*x = SettleIn{}
-	mi := &file_api_state_v1_state_proto_msgTypes[34]
+	mi := &file_api_state_v1_state_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2318,7 +2514,7 @@ func (x *SettleIn) String() string {
 func (*SettleIn) ProtoMessage() {}
 
 func (x *SettleIn) ProtoReflect() protoreflect.Message {
-	mi := &file_api_state_v1_state_proto_msgTypes[34]
+	mi := &file_api_state_v1_state_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2331,7 +2527,7 @@ func (x *SettleIn) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SettleIn.ProtoReflect.Descriptor instead.
 func (*SettleIn) Descriptor() ([]byte, []int) {
-	return file_api_state_v1_state_proto_rawDescGZIP(), []int{34}
+	return file_api_state_v1_state_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *SettleIn) GetDurable() uint64 {
@@ -2382,7 +2578,7 @@ type NoLocal struct {
 
 func (x *NoLocal) Reset() {
 	*x = NoLocal{}
-	mi := &file_api_state_v1_state_proto_msgTypes[35]
+	mi := &file_api_state_v1_state_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2394,7 +2590,7 @@ func (x *NoLocal) String() string {
 func (*NoLocal) ProtoMessage() {}
 
 func (x *NoLocal) ProtoReflect() protoreflect.Message {
-	mi := &file_api_state_v1_state_proto_msgTypes[35]
+	mi := &file_api_state_v1_state_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2407,7 +2603,7 @@ func (x *NoLocal) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NoLocal.ProtoReflect.Descriptor instead.
 func (*NoLocal) Descriptor() ([]byte, []int) {
-	return file_api_state_v1_state_proto_rawDescGZIP(), []int{35}
+	return file_api_state_v1_state_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *NoLocal) GetDurable() uint64 {
@@ -2445,7 +2641,7 @@ type Condition struct {
 
 func (x *Condition) Reset() {
 	*x = Condition{}
-	mi := &file_api_state_v1_state_proto_msgTypes[36]
+	mi := &file_api_state_v1_state_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2457,7 +2653,7 @@ func (x *Condition) String() string {
 func (*Condition) ProtoMessage() {}
 
 func (x *Condition) ProtoReflect() protoreflect.Message {
-	mi := &file_api_state_v1_state_proto_msgTypes[36]
+	mi := &file_api_state_v1_state_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2470,7 +2666,7 @@ func (x *Condition) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Condition.ProtoReflect.Descriptor instead.
 func (*Condition) Descriptor() ([]byte, []int) {
-	return file_api_state_v1_state_proto_rawDescGZIP(), []int{36}
+	return file_api_state_v1_state_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *Condition) GetStore() uint64 {
@@ -2520,7 +2716,7 @@ type RemoveKeys struct {
 
 func (x *RemoveKeys) Reset() {
 	*x = RemoveKeys{}
-	mi := &file_api_state_v1_state_proto_msgTypes[37]
+	mi := &file_api_state_v1_state_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2532,7 +2728,7 @@ func (x *RemoveKeys) String() string {
 func (*RemoveKeys) ProtoMessage() {}
 
 func (x *RemoveKeys) ProtoReflect() protoreflect.Message {
-	mi := &file_api_state_v1_state_proto_msgTypes[37]
+	mi := &file_api_state_v1_state_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2545,7 +2741,7 @@ func (x *RemoveKeys) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveKeys.ProtoReflect.Descriptor instead.
 func (*RemoveKeys) Descriptor() ([]byte, []int) {
-	return file_api_state_v1_state_proto_rawDescGZIP(), []int{37}
+	return file_api_state_v1_state_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *RemoveKeys) GetDurable() uint64 {
@@ -2575,13 +2771,14 @@ type Rewind struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Durable       uint64                 `protobuf:"varint,1,opt,name=durable,proto3" json:"durable,omitempty"`
 	Start         *Start                 `protobuf:"bytes,2,opt,name=start,proto3" json:"start,omitempty"`
+	Own           []byte                 `protobuf:"bytes,3,opt,name=own,proto3" json:"own,omitempty"` // encoded OwnRules; needs level 2
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Rewind) Reset() {
 	*x = Rewind{}
-	mi := &file_api_state_v1_state_proto_msgTypes[38]
+	mi := &file_api_state_v1_state_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2593,7 +2790,7 @@ func (x *Rewind) String() string {
 func (*Rewind) ProtoMessage() {}
 
 func (x *Rewind) ProtoReflect() protoreflect.Message {
-	mi := &file_api_state_v1_state_proto_msgTypes[38]
+	mi := &file_api_state_v1_state_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2606,7 +2803,7 @@ func (x *Rewind) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Rewind.ProtoReflect.Descriptor instead.
 func (*Rewind) Descriptor() ([]byte, []int) {
-	return file_api_state_v1_state_proto_rawDescGZIP(), []int{38}
+	return file_api_state_v1_state_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *Rewind) GetDurable() uint64 {
@@ -2623,6 +2820,13 @@ func (x *Rewind) GetStart() *Start {
 	return nil
 }
 
+func (x *Rewind) GetOwn() []byte {
+	if x != nil {
+		return x.Own
+	}
+	return nil
+}
+
 // Start is a position in a store.
 type Start struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -2634,7 +2838,7 @@ type Start struct {
 
 func (x *Start) Reset() {
 	*x = Start{}
-	mi := &file_api_state_v1_state_proto_msgTypes[39]
+	mi := &file_api_state_v1_state_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2646,7 +2850,7 @@ func (x *Start) String() string {
 func (*Start) ProtoMessage() {}
 
 func (x *Start) ProtoReflect() protoreflect.Message {
-	mi := &file_api_state_v1_state_proto_msgTypes[39]
+	mi := &file_api_state_v1_state_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2659,7 +2863,7 @@ func (x *Start) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Start.ProtoReflect.Descriptor instead.
 func (*Start) Descriptor() ([]byte, []int) {
-	return file_api_state_v1_state_proto_rawDescGZIP(), []int{39}
+	return file_api_state_v1_state_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *Start) GetId() uint64 {
@@ -2687,7 +2891,7 @@ type CreateDurableFrom struct {
 
 func (x *CreateDurableFrom) Reset() {
 	*x = CreateDurableFrom{}
-	mi := &file_api_state_v1_state_proto_msgTypes[40]
+	mi := &file_api_state_v1_state_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2699,7 +2903,7 @@ func (x *CreateDurableFrom) String() string {
 func (*CreateDurableFrom) ProtoMessage() {}
 
 func (x *CreateDurableFrom) ProtoReflect() protoreflect.Message {
-	mi := &file_api_state_v1_state_proto_msgTypes[40]
+	mi := &file_api_state_v1_state_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2712,7 +2916,7 @@ func (x *CreateDurableFrom) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateDurableFrom.ProtoReflect.Descriptor instead.
 func (*CreateDurableFrom) Descriptor() ([]byte, []int) {
-	return file_api_state_v1_state_proto_rawDescGZIP(), []int{40}
+	return file_api_state_v1_state_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *CreateDurableFrom) GetCreate() *CreateDurable {
@@ -2738,13 +2942,14 @@ type Backfill struct {
 	End           uint64                 `protobuf:"varint,3,opt,name=end,proto3" json:"end,omitempty"`              // the last id that this one is about
 	All           bool                   `protobuf:"varint,4,opt,name=all,proto3" json:"all,omitempty"`              // it wants all of them
 	Ranges        []uint64               `protobuf:"varint,5,rep,packed,name=ranges,proto3" json:"ranges,omitempty"` // else these: first and last id of each, ascending
+	Levels        []byte                 `protobuf:"bytes,6,opt,name=levels,proto3" json:"levels,omitempty"`         // of a durable with priorities: the level of each of these runs
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Backfill) Reset() {
 	*x = Backfill{}
-	mi := &file_api_state_v1_state_proto_msgTypes[41]
+	mi := &file_api_state_v1_state_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2756,7 +2961,7 @@ func (x *Backfill) String() string {
 func (*Backfill) ProtoMessage() {}
 
 func (x *Backfill) ProtoReflect() protoreflect.Message {
-	mi := &file_api_state_v1_state_proto_msgTypes[41]
+	mi := &file_api_state_v1_state_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2769,7 +2974,7 @@ func (x *Backfill) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Backfill.ProtoReflect.Descriptor instead.
 func (*Backfill) Descriptor() ([]byte, []int) {
-	return file_api_state_v1_state_proto_rawDescGZIP(), []int{41}
+	return file_api_state_v1_state_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *Backfill) GetDurable() uint64 {
@@ -2807,6 +3012,13 @@ func (x *Backfill) GetRanges() []uint64 {
 	return nil
 }
 
+func (x *Backfill) GetLevels() []byte {
+	if x != nil {
+		return x.Levels
+	}
+	return nil
+}
+
 // Join adds a client to a group or a lock, or continues its membership on another stream.
 type Join struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -2829,7 +3041,7 @@ type Join struct {
 
 func (x *Join) Reset() {
 	*x = Join{}
-	mi := &file_api_state_v1_state_proto_msgTypes[42]
+	mi := &file_api_state_v1_state_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2841,7 +3053,7 @@ func (x *Join) String() string {
 func (*Join) ProtoMessage() {}
 
 func (x *Join) ProtoReflect() protoreflect.Message {
-	mi := &file_api_state_v1_state_proto_msgTypes[42]
+	mi := &file_api_state_v1_state_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2854,7 +3066,7 @@ func (x *Join) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Join.ProtoReflect.Descriptor instead.
 func (*Join) Descriptor() ([]byte, []int) {
-	return file_api_state_v1_state_proto_rawDescGZIP(), []int{42}
+	return file_api_state_v1_state_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *Join) GetLock() bool {
@@ -2961,7 +3173,7 @@ type Leave struct {
 
 func (x *Leave) Reset() {
 	*x = Leave{}
-	mi := &file_api_state_v1_state_proto_msgTypes[43]
+	mi := &file_api_state_v1_state_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2973,7 +3185,7 @@ func (x *Leave) String() string {
 func (*Leave) ProtoMessage() {}
 
 func (x *Leave) ProtoReflect() protoreflect.Message {
-	mi := &file_api_state_v1_state_proto_msgTypes[43]
+	mi := &file_api_state_v1_state_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2986,7 +3198,7 @@ func (x *Leave) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Leave.ProtoReflect.Descriptor instead.
 func (*Leave) Descriptor() ([]byte, []int) {
-	return file_api_state_v1_state_proto_rawDescGZIP(), []int{43}
+	return file_api_state_v1_state_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *Leave) GetLock() bool {
@@ -3029,7 +3241,7 @@ type Fence struct {
 
 func (x *Fence) Reset() {
 	*x = Fence{}
-	mi := &file_api_state_v1_state_proto_msgTypes[44]
+	mi := &file_api_state_v1_state_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3041,7 +3253,7 @@ func (x *Fence) String() string {
 func (*Fence) ProtoMessage() {}
 
 func (x *Fence) ProtoReflect() protoreflect.Message {
-	mi := &file_api_state_v1_state_proto_msgTypes[44]
+	mi := &file_api_state_v1_state_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3054,7 +3266,7 @@ func (x *Fence) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Fence.ProtoReflect.Descriptor instead.
 func (*Fence) Descriptor() ([]byte, []int) {
-	return file_api_state_v1_state_proto_rawDescGZIP(), []int{44}
+	return file_api_state_v1_state_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *Fence) GetLock() bool {
@@ -3090,7 +3302,7 @@ type Assign struct {
 
 func (x *Assign) Reset() {
 	*x = Assign{}
-	mi := &file_api_state_v1_state_proto_msgTypes[45]
+	mi := &file_api_state_v1_state_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3102,7 +3314,7 @@ func (x *Assign) String() string {
 func (*Assign) ProtoMessage() {}
 
 func (x *Assign) ProtoReflect() protoreflect.Message {
-	mi := &file_api_state_v1_state_proto_msgTypes[45]
+	mi := &file_api_state_v1_state_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3115,7 +3327,7 @@ func (x *Assign) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Assign.ProtoReflect.Descriptor instead.
 func (*Assign) Descriptor() ([]byte, []int) {
-	return file_api_state_v1_state_proto_rawDescGZIP(), []int{45}
+	return file_api_state_v1_state_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *Assign) GetDurable() uint64 {
@@ -3153,7 +3365,7 @@ type Seal struct {
 
 func (x *Seal) Reset() {
 	*x = Seal{}
-	mi := &file_api_state_v1_state_proto_msgTypes[46]
+	mi := &file_api_state_v1_state_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3165,7 +3377,7 @@ func (x *Seal) String() string {
 func (*Seal) ProtoMessage() {}
 
 func (x *Seal) ProtoReflect() protoreflect.Message {
-	mi := &file_api_state_v1_state_proto_msgTypes[46]
+	mi := &file_api_state_v1_state_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3178,7 +3390,7 @@ func (x *Seal) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Seal.ProtoReflect.Descriptor instead.
 func (*Seal) Descriptor() ([]byte, []int) {
-	return file_api_state_v1_state_proto_rawDescGZIP(), []int{46}
+	return file_api_state_v1_state_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *Seal) GetStore() uint64 {
@@ -3229,7 +3441,7 @@ type Fork struct {
 
 func (x *Fork) Reset() {
 	*x = Fork{}
-	mi := &file_api_state_v1_state_proto_msgTypes[47]
+	mi := &file_api_state_v1_state_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3241,7 +3453,7 @@ func (x *Fork) String() string {
 func (*Fork) ProtoMessage() {}
 
 func (x *Fork) ProtoReflect() protoreflect.Message {
-	mi := &file_api_state_v1_state_proto_msgTypes[47]
+	mi := &file_api_state_v1_state_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3254,7 +3466,7 @@ func (x *Fork) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Fork.ProtoReflect.Descriptor instead.
 func (*Fork) Descriptor() ([]byte, []int) {
-	return file_api_state_v1_state_proto_rawDescGZIP(), []int{47}
+	return file_api_state_v1_state_proto_rawDescGZIP(), []int{49}
 }
 
 func (x *Fork) GetDefinition() []byte {
@@ -3298,7 +3510,7 @@ type ForkInPlace struct {
 
 func (x *ForkInPlace) Reset() {
 	*x = ForkInPlace{}
-	mi := &file_api_state_v1_state_proto_msgTypes[48]
+	mi := &file_api_state_v1_state_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3310,7 +3522,7 @@ func (x *ForkInPlace) String() string {
 func (*ForkInPlace) ProtoMessage() {}
 
 func (x *ForkInPlace) ProtoReflect() protoreflect.Message {
-	mi := &file_api_state_v1_state_proto_msgTypes[48]
+	mi := &file_api_state_v1_state_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3323,7 +3535,7 @@ func (x *ForkInPlace) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ForkInPlace.ProtoReflect.Descriptor instead.
 func (*ForkInPlace) Descriptor() ([]byte, []int) {
-	return file_api_state_v1_state_proto_rawDescGZIP(), []int{48}
+	return file_api_state_v1_state_proto_rawDescGZIP(), []int{50}
 }
 
 func (x *ForkInPlace) GetRealm() []byte {
@@ -3365,7 +3577,7 @@ type EpochFloor struct {
 
 func (x *EpochFloor) Reset() {
 	*x = EpochFloor{}
-	mi := &file_api_state_v1_state_proto_msgTypes[49]
+	mi := &file_api_state_v1_state_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3377,7 +3589,7 @@ func (x *EpochFloor) String() string {
 func (*EpochFloor) ProtoMessage() {}
 
 func (x *EpochFloor) ProtoReflect() protoreflect.Message {
-	mi := &file_api_state_v1_state_proto_msgTypes[49]
+	mi := &file_api_state_v1_state_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3390,7 +3602,7 @@ func (x *EpochFloor) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EpochFloor.ProtoReflect.Descriptor instead.
 func (*EpochFloor) Descriptor() ([]byte, []int) {
-	return file_api_state_v1_state_proto_rawDescGZIP(), []int{49}
+	return file_api_state_v1_state_proto_rawDescGZIP(), []int{51}
 }
 
 func (x *EpochFloor) GetStore() uint64 {
@@ -3421,7 +3633,7 @@ type Link struct {
 
 func (x *Link) Reset() {
 	*x = Link{}
-	mi := &file_api_state_v1_state_proto_msgTypes[50]
+	mi := &file_api_state_v1_state_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3433,7 +3645,7 @@ func (x *Link) String() string {
 func (*Link) ProtoMessage() {}
 
 func (x *Link) ProtoReflect() protoreflect.Message {
-	mi := &file_api_state_v1_state_proto_msgTypes[50]
+	mi := &file_api_state_v1_state_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3446,7 +3658,7 @@ func (x *Link) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Link.ProtoReflect.Descriptor instead.
 func (*Link) Descriptor() ([]byte, []int) {
-	return file_api_state_v1_state_proto_rawDescGZIP(), []int{50}
+	return file_api_state_v1_state_proto_rawDescGZIP(), []int{52}
 }
 
 func (x *Link) GetName() string {
@@ -3498,7 +3710,7 @@ type SettleLink struct {
 
 func (x *SettleLink) Reset() {
 	*x = SettleLink{}
-	mi := &file_api_state_v1_state_proto_msgTypes[51]
+	mi := &file_api_state_v1_state_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3510,7 +3722,7 @@ func (x *SettleLink) String() string {
 func (*SettleLink) ProtoMessage() {}
 
 func (x *SettleLink) ProtoReflect() protoreflect.Message {
-	mi := &file_api_state_v1_state_proto_msgTypes[51]
+	mi := &file_api_state_v1_state_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3523,7 +3735,7 @@ func (x *SettleLink) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SettleLink.ProtoReflect.Descriptor instead.
 func (*SettleLink) Descriptor() ([]byte, []int) {
-	return file_api_state_v1_state_proto_rawDescGZIP(), []int{51}
+	return file_api_state_v1_state_proto_rawDescGZIP(), []int{53}
 }
 
 func (x *SettleLink) GetDurable() uint64 {
@@ -3676,7 +3888,7 @@ const file_api_state_v1_state_proto_rawDesc = "" +
 	"\bdurables\x18\x03 \x03(\v2\x17.perdure.state.v1.RulesR\bdurables\x125\n" +
 	"\ttemplates\x18\x04 \x03(\v2\x17.perdure.state.v1.RulesR\ttemplates\x12,\n" +
 	"\x05links\x18\x05 \x03(\v2\x16.perdure.state.v1.LinkR\x05links\x12'\n" +
-	"\x0frefuse_unwanted\x18\x06 \x01(\bR\x0erefuseUnwanted\"\xd8\x03\n" +
+	"\x0frefuse_unwanted\x18\x06 \x01(\bR\x0erefuseUnwanted\"\xec\x05\n" +
 	"\x05Rules\x12\x18\n" +
 	"\adurable\x18\x01 \x01(\x04R\adurable\x12\x1a\n" +
 	"\btemplate\x18\x02 \x01(\tR\btemplate\x12\x1f\n" +
@@ -3699,13 +3911,37 @@ const file_api_state_v1_state_proto_rawDesc = "" +
 	"\tkey_order\x18\r \x01(\bR\bkeyOrder\x12\x19\n" +
 	"\bby_group\x18\x0e \x01(\bR\abyGroup\x12\x1f\n" +
 	"\vgroup_lease\x18\x0f \x01(\x03R\n" +
-	"groupLease\"\x1d\n" +
+	"groupLease\x12\x1a\n" +
+	"\bpriority\x18\x10 \x01(\tR\bpriority\x12\x1e\n" +
+	"\n" +
+	"priorities\x18\x11 \x01(\rR\n" +
+	"priorities\x12%\n" +
+	"\x0ediscard_refuse\x18\x12 \x01(\bR\rdiscardRefuse\x12.\n" +
+	"\x13dead_letter_expired\x18\x13 \x01(\bR\x11deadLetterExpired\x122\n" +
+	"\x15dead_letter_discarded\x18\x14 \x01(\bR\x13deadLetterDiscarded\x12\x1d\n" +
+	"\n" +
+	"spare_held\x18\x15 \x01(\bR\tspareHeld\x12,\n" +
+	"\x12dead_letter_stores\x18\x16 \x03(\x04R\x10deadLetterStores\"\x81\x01\n" +
+	"\bOwnRules\x12-\n" +
+	"\x05rules\x18\x01 \x01(\v2\x17.perdure.state.v1.RulesR\x05rules\x12\x1f\n" +
+	"\vdead_letter\x18\x02 \x01(\tR\n" +
+	"deadLetter\x12%\n" +
+	"\x0ediscard_failed\x18\x03 \x01(\bR\rdiscardFailed\"s\n" +
+	"\rChangeDurable\x12\x18\n" +
+	"\adurable\x18\x01 \x01(\x04R\adurable\x12\x1d\n" +
+	"\amatcher\x18\x02 \x01(\tH\x00R\amatcher\x88\x01\x01\x12\x15\n" +
+	"\x03own\x18\x03 \x01(\fH\x01R\x03own\x88\x01\x01B\n" +
+	"\n" +
+	"\b_matcherB\x06\n" +
+	"\x04_own\"\x1d\n" +
 	"\aAdvance\x12\x12\n" +
-	"\x04used\x18\x01 \x03(\x04R\x04used\"K\n" +
+	"\x04used\x18\x01 \x03(\x04R\x04used\"y\n" +
 	"\x05Purge\x12\x14\n" +
 	"\x05store\x18\x01 \x01(\x04R\x05store\x12\x18\n" +
 	"\adurable\x18\x02 \x01(\x04R\adurable\x12\x12\n" +
-	"\x04last\x18\x03 \x01(\x04R\x04last\"9\n" +
+	"\x04last\x18\x03 \x01(\x04R\x04last\x12\x14\n" +
+	"\x05first\x18\x04 \x01(\x04R\x05first\x12\x16\n" +
+	"\x06spared\x18\x05 \x03(\x04R\x06spared\"9\n" +
 	"\x05Pause\x12\x18\n" +
 	"\adurable\x18\x01 \x01(\x04R\adurable\x12\x16\n" +
 	"\x06paused\x18\x02 \x01(\bR\x06paused\"\xbe\x03\n" +
@@ -3768,22 +4004,24 @@ const file_api_state_v1_state_proto_rawDesc = "" +
 	"RemoveKeys\x12\x18\n" +
 	"\adurable\x18\x01 \x01(\x04R\adurable\x12\x12\n" +
 	"\x04keys\x18\x02 \x03(\tR\x04keys\x12\x12\n" +
-	"\x04lost\x18\x03 \x01(\x04R\x04lost\"Q\n" +
+	"\x04lost\x18\x03 \x01(\x04R\x04lost\"c\n" +
 	"\x06Rewind\x12\x18\n" +
 	"\adurable\x18\x01 \x01(\x04R\adurable\x12-\n" +
-	"\x05start\x18\x02 \x01(\v2\x17.perdure.state.v1.StartR\x05start\"+\n" +
+	"\x05start\x18\x02 \x01(\v2\x17.perdure.state.v1.StartR\x05start\x12\x10\n" +
+	"\x03own\x18\x03 \x01(\fR\x03own\"+\n" +
 	"\x05Start\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12\x12\n" +
 	"\x04time\x18\x02 \x01(\x03R\x04time\"{\n" +
 	"\x11CreateDurableFrom\x127\n" +
 	"\x06create\x18\x01 \x01(\v2\x1f.perdure.state.v1.CreateDurableR\x06create\x12-\n" +
-	"\x05start\x18\x02 \x01(\v2\x17.perdure.state.v1.StartR\x05start\"t\n" +
+	"\x05start\x18\x02 \x01(\v2\x17.perdure.state.v1.StartR\x05start\"\x8c\x01\n" +
 	"\bBackfill\x12\x18\n" +
 	"\adurable\x18\x01 \x01(\x04R\adurable\x12\x12\n" +
 	"\x04next\x18\x02 \x01(\x04R\x04next\x12\x10\n" +
 	"\x03end\x18\x03 \x01(\x04R\x03end\x12\x10\n" +
 	"\x03all\x18\x04 \x01(\bR\x03all\x12\x16\n" +
-	"\x06ranges\x18\x05 \x03(\x04R\x06ranges\"\xb3\x02\n" +
+	"\x06ranges\x18\x05 \x03(\x04R\x06ranges\x12\x16\n" +
+	"\x06levels\x18\x06 \x01(\fR\x06levels\"\xb3\x02\n" +
 	"\x04Join\x12\x12\n" +
 	"\x04lock\x18\x01 \x01(\bR\x04lock\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x16\n" +
@@ -3861,7 +4099,7 @@ func file_api_state_v1_state_proto_rawDescGZIP() []byte {
 	return file_api_state_v1_state_proto_rawDescData
 }
 
-var file_api_state_v1_state_proto_msgTypes = make([]protoimpl.MessageInfo, 52)
+var file_api_state_v1_state_proto_msgTypes = make([]protoimpl.MessageInfo, 54)
 var file_api_state_v1_state_proto_goTypes = []any{
 	(*OpenSession)(nil),       // 0: perdure.state.v1.OpenSession
 	(*CloseSession)(nil),      // 1: perdure.state.v1.CloseSession
@@ -3889,32 +4127,34 @@ var file_api_state_v1_state_proto_goTypes = []any{
 	(*RuleSet)(nil),           // 23: perdure.state.v1.RuleSet
 	(*StoreRules)(nil),        // 24: perdure.state.v1.StoreRules
 	(*Rules)(nil),             // 25: perdure.state.v1.Rules
-	(*Advance)(nil),           // 26: perdure.state.v1.Advance
-	(*Purge)(nil),             // 27: perdure.state.v1.Purge
-	(*Pause)(nil),             // 28: perdure.state.v1.Pause
-	(*Transact)(nil),          // 29: perdure.state.v1.Transact
-	(*Resent)(nil),            // 30: perdure.state.v1.Resent
-	(*PublishKey)(nil),        // 31: perdure.state.v1.PublishKey
-	(*Post)(nil),              // 32: perdure.state.v1.Post
-	(*Recovery)(nil),          // 33: perdure.state.v1.Recovery
-	(*SettleIn)(nil),          // 34: perdure.state.v1.SettleIn
-	(*NoLocal)(nil),           // 35: perdure.state.v1.NoLocal
-	(*Condition)(nil),         // 36: perdure.state.v1.Condition
-	(*RemoveKeys)(nil),        // 37: perdure.state.v1.RemoveKeys
-	(*Rewind)(nil),            // 38: perdure.state.v1.Rewind
-	(*Start)(nil),             // 39: perdure.state.v1.Start
-	(*CreateDurableFrom)(nil), // 40: perdure.state.v1.CreateDurableFrom
-	(*Backfill)(nil),          // 41: perdure.state.v1.Backfill
-	(*Join)(nil),              // 42: perdure.state.v1.Join
-	(*Leave)(nil),             // 43: perdure.state.v1.Leave
-	(*Fence)(nil),             // 44: perdure.state.v1.Fence
-	(*Assign)(nil),            // 45: perdure.state.v1.Assign
-	(*Seal)(nil),              // 46: perdure.state.v1.Seal
-	(*Fork)(nil),              // 47: perdure.state.v1.Fork
-	(*ForkInPlace)(nil),       // 48: perdure.state.v1.ForkInPlace
-	(*EpochFloor)(nil),        // 49: perdure.state.v1.EpochFloor
-	(*Link)(nil),              // 50: perdure.state.v1.Link
-	(*SettleLink)(nil),        // 51: perdure.state.v1.SettleLink
+	(*OwnRules)(nil),          // 26: perdure.state.v1.OwnRules
+	(*ChangeDurable)(nil),     // 27: perdure.state.v1.ChangeDurable
+	(*Advance)(nil),           // 28: perdure.state.v1.Advance
+	(*Purge)(nil),             // 29: perdure.state.v1.Purge
+	(*Pause)(nil),             // 30: perdure.state.v1.Pause
+	(*Transact)(nil),          // 31: perdure.state.v1.Transact
+	(*Resent)(nil),            // 32: perdure.state.v1.Resent
+	(*PublishKey)(nil),        // 33: perdure.state.v1.PublishKey
+	(*Post)(nil),              // 34: perdure.state.v1.Post
+	(*Recovery)(nil),          // 35: perdure.state.v1.Recovery
+	(*SettleIn)(nil),          // 36: perdure.state.v1.SettleIn
+	(*NoLocal)(nil),           // 37: perdure.state.v1.NoLocal
+	(*Condition)(nil),         // 38: perdure.state.v1.Condition
+	(*RemoveKeys)(nil),        // 39: perdure.state.v1.RemoveKeys
+	(*Rewind)(nil),            // 40: perdure.state.v1.Rewind
+	(*Start)(nil),             // 41: perdure.state.v1.Start
+	(*CreateDurableFrom)(nil), // 42: perdure.state.v1.CreateDurableFrom
+	(*Backfill)(nil),          // 43: perdure.state.v1.Backfill
+	(*Join)(nil),              // 44: perdure.state.v1.Join
+	(*Leave)(nil),             // 45: perdure.state.v1.Leave
+	(*Fence)(nil),             // 46: perdure.state.v1.Fence
+	(*Assign)(nil),            // 47: perdure.state.v1.Assign
+	(*Seal)(nil),              // 48: perdure.state.v1.Seal
+	(*Fork)(nil),              // 49: perdure.state.v1.Fork
+	(*ForkInPlace)(nil),       // 50: perdure.state.v1.ForkInPlace
+	(*EpochFloor)(nil),        // 51: perdure.state.v1.EpochFloor
+	(*Link)(nil),              // 52: perdure.state.v1.Link
+	(*SettleLink)(nil),        // 53: perdure.state.v1.SettleLink
 }
 var file_api_state_v1_state_proto_depIdxs = []int32{
 	7,  // 0: perdure.state.v1.Deploy.stores:type_name -> perdure.state.v1.Store
@@ -3929,26 +4169,27 @@ var file_api_state_v1_state_proto_depIdxs = []int32{
 	25, // 9: perdure.state.v1.StoreRules.all:type_name -> perdure.state.v1.Rules
 	25, // 10: perdure.state.v1.StoreRules.durables:type_name -> perdure.state.v1.Rules
 	25, // 11: perdure.state.v1.StoreRules.templates:type_name -> perdure.state.v1.Rules
-	50, // 12: perdure.state.v1.StoreRules.links:type_name -> perdure.state.v1.Link
-	32, // 13: perdure.state.v1.Transact.posts:type_name -> perdure.state.v1.Post
-	34, // 14: perdure.state.v1.Transact.settles:type_name -> perdure.state.v1.SettleIn
-	36, // 15: perdure.state.v1.Transact.conditions:type_name -> perdure.state.v1.Condition
-	37, // 16: perdure.state.v1.Transact.removes:type_name -> perdure.state.v1.RemoveKeys
-	44, // 17: perdure.state.v1.Transact.fences:type_name -> perdure.state.v1.Fence
-	31, // 18: perdure.state.v1.Transact.key:type_name -> perdure.state.v1.PublishKey
-	30, // 19: perdure.state.v1.Transact.resent:type_name -> perdure.state.v1.Resent
-	33, // 20: perdure.state.v1.Post.recovery:type_name -> perdure.state.v1.Recovery
-	39, // 21: perdure.state.v1.Rewind.start:type_name -> perdure.state.v1.Start
-	2,  // 22: perdure.state.v1.CreateDurableFrom.create:type_name -> perdure.state.v1.CreateDurable
-	39, // 23: perdure.state.v1.CreateDurableFrom.start:type_name -> perdure.state.v1.Start
-	49, // 24: perdure.state.v1.Fork.floors:type_name -> perdure.state.v1.EpochFloor
-	48, // 25: perdure.state.v1.Fork.in_place:type_name -> perdure.state.v1.ForkInPlace
-	25, // 26: perdure.state.v1.Link.limits:type_name -> perdure.state.v1.Rules
-	27, // [27:27] is the sub-list for method output_type
-	27, // [27:27] is the sub-list for method input_type
-	27, // [27:27] is the sub-list for extension type_name
-	27, // [27:27] is the sub-list for extension extendee
-	0,  // [0:27] is the sub-list for field type_name
+	52, // 12: perdure.state.v1.StoreRules.links:type_name -> perdure.state.v1.Link
+	25, // 13: perdure.state.v1.OwnRules.rules:type_name -> perdure.state.v1.Rules
+	34, // 14: perdure.state.v1.Transact.posts:type_name -> perdure.state.v1.Post
+	36, // 15: perdure.state.v1.Transact.settles:type_name -> perdure.state.v1.SettleIn
+	38, // 16: perdure.state.v1.Transact.conditions:type_name -> perdure.state.v1.Condition
+	39, // 17: perdure.state.v1.Transact.removes:type_name -> perdure.state.v1.RemoveKeys
+	46, // 18: perdure.state.v1.Transact.fences:type_name -> perdure.state.v1.Fence
+	33, // 19: perdure.state.v1.Transact.key:type_name -> perdure.state.v1.PublishKey
+	32, // 20: perdure.state.v1.Transact.resent:type_name -> perdure.state.v1.Resent
+	35, // 21: perdure.state.v1.Post.recovery:type_name -> perdure.state.v1.Recovery
+	41, // 22: perdure.state.v1.Rewind.start:type_name -> perdure.state.v1.Start
+	2,  // 23: perdure.state.v1.CreateDurableFrom.create:type_name -> perdure.state.v1.CreateDurable
+	41, // 24: perdure.state.v1.CreateDurableFrom.start:type_name -> perdure.state.v1.Start
+	51, // 25: perdure.state.v1.Fork.floors:type_name -> perdure.state.v1.EpochFloor
+	50, // 26: perdure.state.v1.Fork.in_place:type_name -> perdure.state.v1.ForkInPlace
+	25, // 27: perdure.state.v1.Link.limits:type_name -> perdure.state.v1.Rules
+	28, // [28:28] is the sub-list for method output_type
+	28, // [28:28] is the sub-list for method input_type
+	28, // [28:28] is the sub-list for extension type_name
+	28, // [28:28] is the sub-list for extension extendee
+	0,  // [0:28] is the sub-list for field type_name
 }
 
 func init() { file_api_state_v1_state_proto_init() }
@@ -3956,15 +4197,16 @@ func file_api_state_v1_state_proto_init() {
 	if File_api_state_v1_state_proto != nil {
 		return
 	}
-	file_api_state_v1_state_proto_msgTypes[29].OneofWrappers = []any{}
-	file_api_state_v1_state_proto_msgTypes[34].OneofWrappers = []any{}
+	file_api_state_v1_state_proto_msgTypes[27].OneofWrappers = []any{}
+	file_api_state_v1_state_proto_msgTypes[31].OneofWrappers = []any{}
+	file_api_state_v1_state_proto_msgTypes[36].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_api_state_v1_state_proto_rawDesc), len(file_api_state_v1_state_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   52,
+			NumMessages:   54,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

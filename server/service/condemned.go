@@ -1,0 +1,111 @@
+package service
+
+import (
+	"errors"
+
+	statepb "github.com/perdure/perdure/api/state/v1"
+	"github.com/perdure/perdure/cluster"
+	"github.com/perdure/perdure/message"
+	"github.com/perdure/perdure/store"
+)
+
+// Only the leader knows which messages subscribers hold. So it removes the messages that the record has condemned, and
+// it names those that a purge spares. While a subscriber holds a condemned message, the leader looks again every minPostpone.
+
+// condemned returns how many condemned messages a durable has.
+func (s *Service) condemned(t *durableDispatch) uint64 {
+	if d, ok := s.Machine.Durable(t.id); ok {
+		return d.Condemned().Len()
+	}
+	return 0
+}
+
+// noteCondemned tells the server that durables have condemned messages.
+func (s *Service) noteCondemned(durables []uint64) {
+	for _, id := range durables {
+		if t, err := s.dispatchOf(id); err == nil && !t.failing.listed {
+			s.listFailing(t)
+			s.markReady(t) // a new dispatch begins to wait for its holders
+		}
+	}
+}
+
+// uncertain returns the id up to which a subscriber may hold messages that it has not named to this leader yet.
+// It is 0 when the leader knows all holders.
+func (s *Service) uncertain(t *durableDispatch, d store.Durable, now cluster.Now) message.ID {
+	if t.began == 0 {
+		t.began = max(1, s.clock(now))
+	}
+	absent := t.standard && t.newest == 0 && d.Attachment().Number != 0 && s.clock(now) < t.began+s.Patience()
+	if absent || s.outdated[t.id] > 0 {
+		return d.Delivered()
+	}
+	return t.d.Withheld()
+}
+
+// unheldCondemned returns the first n condemned messages that nobody holds, from failing.from on.
+func (s *Service) unheldCondemned(t *durableDispatch, d store.Durable, n uint64, now cluster.Now) (list []Failure) {
+	all := d.Condemned()
+	if all.Len() == 0 || d.Replaying() { // the replay may want them again
+		return nil
+	}
+	var unheld []Range
+	for from := max(t.failing.from, s.uncertain(t, d, now)+1); uint64(len(list)) < n; {
+		first, k, ok := all.NextRun(from)
+		if !ok {
+			break
+		}
+		why, _ := all.Find(first)
+		from = first + message.ID(min(k, n))
+		unheld = t.d.Unheld(first, from-1, unheld[:0])
+		for _, r := range unheld {
+			for id := r.First; id <= r.Last; id++ {
+				list = append(list, Failure{ID: id, Why: store.Why(why)})
+			}
+		}
+	}
+	return list
+}
+
+// ErrHoldersUnknown means that subscribers of an earlier leader have not named their messages yet. That ends within the
+// cluster's client_timeout.
+var ErrHoldersUnknown = errors.New("service: the holders of some messages are not known yet")
+
+// PurgeUnheld issues a Purge of one durable that spares the messages that subscribers hold. The durable hands out nothing
+// until it is applied. done gets its result; ok is false if the service has stopped leading before.
+func (s *Service) PurgeUnheld(c *statepb.Purge, now cluster.Now, done func(r store.Result, ok bool)) error {
+	if !s.led {
+		return cluster.ErrNotLeader
+	}
+	if s.Machine.Suspended() {
+		return ErrSuspended
+	}
+	t, err := s.dispatchOf(c.Durable)
+	if err != nil {
+		return err
+	}
+	d, _ := s.Machine.Durable(t.id)
+	first, last := max(message.ID(c.First), d.Pending().Floor()), d.Delivered()
+	if c.Last != 0 {
+		last = min(last, message.ID(c.Last))
+	}
+	if s.markReady(t); d.Pending().Overlaps(first, min(last, s.uncertain(t, d, now))) {
+		return ErrHoldersUnknown
+	}
+	for _, r := range append(t.d.Unheld(first, last, nil), Range{First: last + 1, Last: last + 1}) {
+		if first < r.First {
+			c.Spared = append(c.Spared, uint64(first), uint64(r.First-1))
+		}
+		first = r.Last + 1
+	}
+	t.purges++
+	var result store.Result
+	s.enqueue(store.AppendPurge(nil, c), issued{
+		then: func(r store.Result) {
+			result, t.purges = r, t.purges-1
+			s.markReady(t)
+		},
+		waiters: []waiter{{done: func(_, lost bool) { done(result, !lost) }}},
+	})
+	return nil
+}
