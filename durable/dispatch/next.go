@@ -173,7 +173,7 @@ func (d *Dispatcher) seek(l *lane) (first, last message.ID, ok bool) {
 }
 
 // enterBatch sets pass.batch to the batch of the head. A delivery has messages of one
-// batch only.
+// batch only, in ascending order. So a lower level may need a delivery of its own.
 func (d *Dispatcher) enterBatch(dst []Delivery) {
 	p := &d.pass
 	if id := p.head.first; p.batch.Count == 0 || id < p.batch.First || id > p.batch.Last() {
@@ -184,6 +184,8 @@ func (d *Dispatcher) enterBatch(dst []Delivery) {
 			panic(fmt.Sprintf("dispatch: %v is pending but no batch holds it", id))
 		}
 		p.batch, p.size = b, int64(b.MessageBytes())
+	} else if n := len(p.spans); p.open && n > p.from && id < p.spans[n-1].Last {
+		d.closeDelivery(dst)
 	}
 }
 

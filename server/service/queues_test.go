@@ -121,6 +121,19 @@ func TestTheHighestDueLevelGoesFirst(t *testing.T) {
 	}
 }
 
+// The ids of a delivery ascend, and a whole batch is sent as it is stored. So neither may mix the order of the levels.
+func TestTheLevelsOfOneBatchArriveInOrder(t *testing.T) {
+	r := queueRig(t, &statepb.Rules{Priorities: 3})
+	r.publishLevels(0, 1, 2, 1, 0)
+	s := r.holder(delays, 7, 5)
+	for _, d := range s.got {
+		if !slices.IsSortedFunc(d.Ranges, func(a, b Range) int { return int(a.First) - int(b.First) }) {
+			t.Errorf("a delivery has the ids %v", d.Ranges)
+		}
+	}
+	s.wantIDs(t, 3, 2, 4, 1, 5)
+}
+
 // A holder that has not returned may have urgent messages, or may not. Lower levels wait until the leader knows.
 func TestNoLevelPassesWithheldMessages(t *testing.T) {
 	r := queueRig(t, &statepb.Rules{Priorities: 3})
