@@ -8,13 +8,23 @@ import (
 
 // CheckChange returns the impossible changes from old to new. new itself must be
 // valid. old may be nil. The problems have the places in new's document.
-func CheckChange(old, new *Realm) []Problem { return checkChange(old, new, false) }
+// A new matcher is among them, unless [CheckChangeWith] permits it.
+func CheckChange(old, new *Realm) []Problem { return CheckChangeWith(old, new, Permitted{}) }
 
 // CheckResize is CheckChange for a definition that may also change the services and the
 // durability of clusters.
-func CheckResize(old, new *Realm) []Problem { return checkChange(old, new, true) }
+func CheckResize(old, new *Realm) []Problem {
+	return CheckChangeWith(old, new, Permitted{Services: true})
+}
 
-func checkChange(old, new *Realm, services bool) []Problem {
+// Permitted are the changes that not every realm can make.
+type Permitted struct {
+	Services bool // of the services and the durability of clusters
+	Matchers bool // of the matchers of standard and shared durables
+}
+
+// CheckChangeWith is CheckChange for a realm that can make further changes.
+func CheckChangeWith(old, new *Realm, may Permitted) []Problem {
 	if old == nil {
 		return nil
 	}
@@ -23,7 +33,7 @@ func checkChange(old, new *Realm, services bool) []Problem {
 	for i := range new.Clusters {
 		n := &new.Clusters[i]
 		path := fmt.Sprintf("clusters[%d]", i)
-		if at, ok := clusters[n.Name]; ok && !services {
+		if at, ok := clusters[n.Name]; ok && !may.Services {
 			o := &old.Clusters[at]
 			if o.Durability != n.Durability {
 				c.errorf(join(path, "durability"), "cannot change from %s to %s, the replicas keep their logs in other ways; make a new cluster", o.Durability, n.Durability)
@@ -33,7 +43,7 @@ func checkChange(old, new *Realm, services bool) []Problem {
 		for j := range n.Stores {
 			// A store keeps its durables when it moves.
 			if s := before[n.Stores[j].Name]; s != nil && (s.home.Defined() == n.Defined() || leaving[s.Name].store != nil) {
-				checkStore(c, fmt.Sprintf("%s.stores[%d]", path, j), s, &n.Stores[j])
+				checkStore(c, fmt.Sprintf("%s.stores[%d]", path, j), s, &n.Stores[j], may)
 			}
 		}
 	}
@@ -62,13 +72,18 @@ func checkMembers(c *collector, path string, old, new *Cluster) {
 }
 
 // checkStore refuses changes that would change which stored messages a durable wants.
-func checkStore(c *collector, path string, old *indexedStore, new *Store) {
+func checkStore(c *collector, path string, old *indexedStore, new *Store, may Permitted) {
 	for i, n := range new.Durables {
 		o, at := old.durables[n.Name], fmt.Sprintf("%s.durables[%d]", path, i)
 		switch {
 		case o == nil:
 		case o.Kind != n.Kind:
 			c.errorf(join(at, "type"), "durable %q is %s and cannot become %s; define one under another name", n.Name, o.Kind, n.Kind)
+		case o.Matcher != n.Matcher && !n.Kind.Current():
+			if !may.Matchers {
+				c.errorf(join(at, "matcher"), "durable %q keeps %s, which cannot change below level 2; run perdure realm upgrade, or define one under another name",
+					n.Name, matching(o.Matcher))
+			}
 		case o.Matcher != n.Matcher:
 			c.errorf(join(at, "matcher"), "durable %q keeps %s, which cannot change; define one under another name", n.Name, matching(o.Matcher))
 		case o.Key != n.Key && n.Kind.Current():
@@ -127,10 +142,11 @@ func CheckServers(r *Realm, registered func(server string) bool) []Problem {
 // types and built-in templates that came with them. "durability" is the key of a store. "audiences" also
 // stands for users whose name begins with '_'. "durables" is the key of an endpoint. "operators" stands for
 // matchers with lists or operators, "no-lead" for weight: 0, and "service-durability" for that key of a service.
-// "sites" also stands for standby and standby_log.
+// "sites" also stands for standby and standby_log. "refuse" is that value of discard. "queues" stands for the rules
+// that came with it, for own_rules and dead_letter_stores, and for the key template of a durable.
 var LaterKeys = []string{
 	"prefer", "security", "voter", "read_write", "rules", "durability", "audiences", "durables", "subjects", "operators", "links", "no-lead",
-	"service-durability", "sites", "unwanted",
+	"service-durability", "sites", "unwanted", "queues", "refuse",
 }
 
 // Uses returns where a definition has one of [LaterKeys].
@@ -199,6 +215,7 @@ type Made struct {
 	Kind                 Kind
 	Matcher              string // canonical
 	Key                  string // of last-value and map: see Rules
+	Rules                string // those in force, as [Rules.Text] writes them; empty if they are not known
 }
 
 // CheckMade returns a problem for each durable of r that cannot adopt the durable that

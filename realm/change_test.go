@@ -149,9 +149,9 @@ func TestCheckChange(t *testing.T) {
 		{"kind", []string{"{name: audit, type: standard}", "{name: audit, type: shared}"}, []string{
 			`new.yaml:12:33: clusters[0].stores[0].durables[0].type: durable "audit" is standard and cannot become shared; define one under another name`}},
 		{"matcher", []string{`{"delayed":true}`, `{"delayed":false}`}, []string{
-			`new.yaml:13:51: clusters[0].stores[0].durables[1].matcher: durable "delays" keeps messages that match {"delayed":true}, which cannot change; define one under another name`}},
+			`new.yaml:13:51: clusters[0].stores[0].durables[1].matcher: durable "delays" keeps messages that match {"delayed":true}, which cannot change below level 2; run perdure realm upgrade, or define one under another name`}},
 		{"matcher removed", []string{`, matcher: '{"delayed":true}'`, ""}, []string{
-			`new.yaml:13:13: clusters[0].stores[0].durables[1].matcher: durable "delays" keeps messages that match {"delayed":true}, which cannot change; define one under another name`}},
+			`new.yaml:13:13: clusters[0].stores[0].durables[1].matcher: durable "delays" keeps messages that match {"delayed":true}, which cannot change below level 2; run perdure realm upgrade, or define one under another name`}},
 		{"template kind", []string{"{name: by-airport, type: standard}", "{name: by-airport, type: shared}"}, []string{
 			`new.yaml:15:38: clusters[0].stores[0].templates[0].type: template "by-airport" is standard and durables made from it cannot become shared; define one under another name`}},
 		{"durability", []string{"name: main\n", "name: main\n    durability: memory\n"}, []string{

@@ -86,7 +86,7 @@ func DiffWithoutMoves(old, new *Realm) []Change {
 func Adopting(changes []Change, made []Made) []Change {
 	byPath := make(map[string]Made, len(made))
 	for _, m := range made {
-		byPath[clusterPath(m.Cluster)+"."+byName("stores", m.Store)+"."+byName("durables", m.Name)] = m
+		byPath[madePath(m.Cluster, m)] = m
 	}
 	changes = slices.Clone(changes)
 	for i := range changes {
@@ -97,12 +97,18 @@ func Adopting(changes []Change, made []Made) []Change {
 	return changes
 }
 
+// madePath returns the path of a durable in changes.
+func madePath(cluster string, m Made) string {
+	return clusterPath(cluster) + "." + byName("stores", m.Store) + "." + byName("durables", m.Name)
+}
+
 // differ collects changes, and the details of the present one.
 type differ struct {
 	changes  []Change
 	details  []string
 	destroys bool
 	leavers  leavers
+	template Template // whose rules are compared, as it was; its durables may have rules of their own
 }
 
 // set records a field that differs.
@@ -242,9 +248,10 @@ func (d *differ) store(path string, old, new *Store) {
 		}
 	})
 	pairs(old.Templates, new.Templates, func(o, n *Template) {
-		t := cmp.Or(n, o)
-		templateKeys.change(d, path+"."+byName("templates", t.Name), o, n, t.Kind.String(), "durables made from it stay")
+		d.template = *cmp.Or(o, n)
+		templateKeys.change(d, path+"."+byName("templates", d.template.Name), o, n, d.template.Kind.String(), "durables made from it stay")
 	})
+	d.template = Template{}
 }
 
 // wanted is what a durable keeps.

@@ -69,3 +69,20 @@ func indexStores(r *Realm) map[string]*indexedStore {
 	}
 	return stores
 }
+
+// templateFinder is [Store.Template] without a search.
+func (s *Store) templateFinder() func(name string) (Template, bool) {
+	var at map[string]int // most stores do not need it
+	return func(name string) (Template, bool) {
+		if name == "" {
+			return Template{}, false
+		}
+		if at == nil {
+			at = positions(s.Templates)
+		}
+		if i, ok := at[name]; ok {
+			return s.Templates[i], true
+		}
+		return Builtin(name)
+	}
+}

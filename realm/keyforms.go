@@ -185,17 +185,48 @@ func (d decoder) voter(reads *bool) reader {
 	}
 }
 
-// discardForm shows Rules.DiscardNewest.
+// discardForm shows Link.DiscardNewest.
 var discardForm = optional(decoder.discard, func(bool) string { return discardWords[1] })
 
-var discardWords = []string{"oldest", "newest"}
+var discardWords = []string{"oldest", "newest", "refuse"} // a link cannot refuse
 
 func (d decoder) discard(newest *bool) reader {
 	return func(n *node, path string) {
 		var which uint8
-		choice(d, &which, discardWords)(n, path)
+		choice(d, &which, discardWords[:2])(n, path)
 		*newest = which == 2
 	}
+}
+
+// ruleDiscardForm shows Rules.DiscardNewest and Rules.DiscardRefuse.
+var ruleDiscardForm = required(decoder.ruleDiscard, func(r Rules) string { return strings.TrimPrefix(discardWord(r), discardWords[0]) }).
+	since("rules").sinceIf("refuse", func(r Rules) bool { return r.DiscardRefuse })
+
+func discardWord(r Rules) string {
+	switch {
+	case r.DiscardRefuse:
+		return discardWords[2]
+	case r.DiscardNewest:
+		return discardWords[1]
+	}
+	return discardWords[0]
+}
+
+func (d decoder) ruleDiscard(r *Rules) reader {
+	return func(n *node, path string) {
+		var which uint8
+		choice(d, &which, discardWords)(n, path)
+		r.DiscardNewest, r.DiscardRefuse = which == 2, which == 3
+	}
+}
+
+func takeDiscard(to, from *Rules) {
+	to.DiscardNewest, to.DiscardRefuse = from.DiscardNewest, from.DiscardRefuse
+}
+
+// lettersForm shows a rule that makes dead letters of some messages.
+func lettersForm(which string) form[bool] {
+	return optionalFlag.destroying(which+" messages that are not dead letters yet", func(old, new bool) bool { return old && !new }).since("queues")
 }
 
 // unwantedForm shows Store.RefuseUnwanted.

@@ -72,7 +72,7 @@ func tuningRows() (rows keyTable[Cluster]) {
 var serviceKeys = keyTable[Service]{
 	keyOf("name", textForm, func(s *Service) *string { return &s.Name }),
 	keyOf("server", textForm, func(s *Service) *string { return &s.Server }),
-	{"weight", weightForm.sinceIf("no-lead", func(s Service) bool { return s.NoLead })},
+	{name: "weight", form: weightForm.sinceIf("no-lead", func(s Service) bool { return s.NoLead })},
 	keyOf("description", textForm, func(s *Service) *string { return &s.Description }),
 	keyOf("prefer", scalar(decoder.truth, unlessZero(plain[bool]), plain).since("prefer"), func(s *Service) *bool { return &s.Prefer }),
 	keyOf("voter", voterForm.since("voter"), func(s *Service) *bool { return &s.Reader }),
@@ -91,7 +91,7 @@ var storeKeys = keyTable[Store]{
 	keyOf("unwanted", unwantedForm.since("unwanted"), func(s *Store) *bool { return &s.RefuseUnwanted }),
 	keyOf("read_write", windowsForm, func(s *Store) *[]Window { return &s.ReadWrite }),
 	keyOf("retention", retentionForm.sinceIf("rules", Retention.Any), func(s *Store) *Retention { return &s.Retention }),
-	keyOf("durables", listOf(durableKeys, durableKeys.inBraces), func(s *Store) *[]Durable { return &s.Durables }),
+	keyOf("durables", listOf(durableKeys, durableText).readWith(itemsOf(decoder.durable)), func(s *Store) *[]Durable { return &s.Durables }),
 	keyOf("templates", listOf(templateKeys, templateKeys.inBraces), func(s *Store) *[]Template { return &s.Templates }),
 }
 
@@ -105,8 +105,9 @@ var retentionKeys = keyTable[Retention]{
 
 var durableKeys = append(keyTable[Durable]{
 	keyOf("name", textForm, func(d *Durable) *string { return &d.Name }),
+	keyOf("template", optionalText.since("queues"), func(d *Durable) *string { return &d.Template }),
 	keyOf("type", kindForm, func(d *Durable) *Kind { return &d.Kind }),
-	keyOf("matcher", matcherForm, func(d *Durable) *string { return &d.Matcher }),
+	keyOf("matcher", matcherForm, func(d *Durable) *string { return &d.Matcher }).causing(newMatcher),
 	keyOf("subjects", subjectsForm, func(d *Durable) *[]string { return &d.Subjects }),
 	keyOf("prefetch", prefetchForm, func(d *Durable) *int { return &d.Prefetch }),
 }, embedded(ruleKeys.without(durableTTL), func(d *Durable) *Rules { return &d.Rules })...)
@@ -115,6 +116,8 @@ var templateKeys = append(keyTable[Template]{
 	keyOf("name", textForm, func(t *Template) *string { return &t.Name }),
 	keyOf("type", kindForm, func(t *Template) *Kind { return &t.Kind }),
 	keyOf("prefetch", prefetchForm, func(t *Template) *int { return &t.Prefetch }),
+	keyOf("own_rules", oneOrMoreForm.since("queues"), func(t *Template) *[]string { return &t.OwnRules }),
+	keyOf("dead_letter_stores", oneOrMoreForm.since("queues"), func(t *Template) *[]string { return &t.DeadLetterStores }),
 }, embedded(ruleKeys, func(t *Template) *Rules { return &t.Rules })...)
 
 // durableTTL is the rule that only templates have.
@@ -123,12 +126,17 @@ const durableTTL = "durable_ttl"
 var ruleKeys = keyTable[Rules]{
 	keyOf("key", optionalText.since("rules"), func(r *Rules) *string { return &r.Key }),
 	keyOf("key_order", optionalFlag.since("rules"), func(r *Rules) *bool { return &r.KeyOrder }),
-	keyOf("message_ttl", deleting(optionalDuration, "pending messages that are older").since("rules"), func(r *Rules) *time.Duration { return &r.MessageTTL }),
-	keyOf("message_limit", deleting(optionalCount, "pending messages beyond it").since("rules"), func(r *Rules) *int64 { return &r.MessageLimit }),
-	keyOf("byte_limit", deleting(optionalSize, "pending messages beyond it").since("rules"), func(r *Rules) *int64 { return &r.ByteLimit }),
-	keyOf("discard", discardForm.since("rules"), func(r *Rules) *bool { return &r.DiscardNewest }),
+	keyOf("priorities", optional(numberIn(2, MaxPriorities), plain).since("queues"), func(r *Rules) *int { return &r.Priorities }),
+	keyOf("priority", optionalText.since("queues"), func(r *Rules) *string { return &r.Priority }),
+	keyOf("message_ttl", optionalDuration.since("rules"), func(r *Rules) *time.Duration { return &r.MessageTTL }).causing(newTTL),
+	keyOf("message_limit", optionalCount.since("rules"), func(r *Rules) *int64 { return &r.MessageLimit }).causing(newMessageLimit),
+	keyOf("byte_limit", optionalSize.since("rules"), func(r *Rules) *int64 { return &r.ByteLimit }).causing(newByteLimit),
+	keyRow[Rules]{name: "discard", form: ruleDiscardForm, take: takeDiscard}.causing(newDiscard),
+	keyOf("spare_held", optionalFlag.since("queues"), func(r *Rules) *bool { return &r.SpareHeld }),
 	keyOf("max_deliveries", optional(numberIn(1, maxTries), plain).since("rules"), func(r *Rules) *int { return &r.MaxDeliveries }),
 	keyOf("dead_letter", optionalText.since("rules"), func(r *Rules) *string { return &r.DeadLetter }),
+	keyOf("dead_letter_expired", lettersForm("expired"), func(r *Rules) *bool { return &r.DeadLetterExpired }),
+	keyOf("dead_letter_discarded", lettersForm("discarded"), func(r *Rules) *bool { return &r.DeadLetterDiscarded }),
 	keyOf("discard_failed", optionalFlag.since("rules"), func(r *Rules) *bool { return &r.DiscardFailed }),
 	keyOf("backoff", backoffForm.since("rules"), func(r *Rules) *[]time.Duration { return &r.Backoff }),
 	keyOf("ack_timeout", optionalDuration.since("rules"), func(r *Rules) *time.Duration { return &r.AckTimeout }),
@@ -144,7 +152,7 @@ var endpointKeys = keyTable[Endpoint]{
 	keyOf("templates", textsForm, func(e *Endpoint) *[]string { return &e.Templates }),
 	keyOf("default_durable", textForm, func(e *Endpoint) *string { return &e.DefaultDurable }),
 	keyOf("subscribers", subscribersForm, func(e *Endpoint) *map[string]string { return &e.Subscribers }),
-	{"durables", reachForm.since("durables")},
+	{name: "durables", form: reachForm.since("durables")},
 	keyOf("subjects", subjectsForm, func(e *Endpoint) *[]string { return &e.Subjects }),
 }
 

@@ -29,11 +29,12 @@ type form[V any] struct {
 type keyRow[T any] struct {
 	name string
 	form[T]
+	take func(to, from *T) // copies the value; only rules need it
 }
 
 // keyOf returns the row of a key. field returns where a T keeps its value.
 func keyOf[T, V any](name string, f form[V], field func(*T) *V) keyRow[T] {
-	k := keyRow[T]{name: name}
+	k := keyRow[T]{name: name, take: func(to, from *T) { *field(to) = *field(from) }}
 	k.read = func(d decoder, x *T) reader { return f.read(d, field(x)) }
 	k.write = func(x *T) string { return f.write(field(x)) }
 	if f.compare != nil {
@@ -67,6 +68,27 @@ func (t keyTable[T]) leading(names ...string) (rows keyTable[T]) {
 // without returns the table without the named keys.
 func (t keyTable[T]) without(names ...string) keyTable[T] {
 	return slices.DeleteFunc(slices.Clone(t), func(k keyRow[T]) bool { return slices.Contains(names, k.name) })
+}
+
+func (t keyTable[T]) names() []string { return textsOf(t, func(k keyRow[T]) string { return k.name }) }
+
+// An effect says what the change of a key does to stored messages, or "" if it does nothing.
+type effect[T any] func(d *differ, old, new *T) (what string, deletes bool)
+
+// causing returns the row of a key whose change may have an effect that also depends on other keys.
+func (k keyRow[T]) causing(effect effect[T]) keyRow[T] {
+	compare := k.compare
+	k.compare = func(d *differ, key string, old, new *T) {
+		n := len(d.details)
+		if compare(d, key, old, new); len(d.details) == n {
+			return
+		}
+		if what, deletes := effect(d, old, new); what != "" {
+			d.details[n] += " (" + what + ")"
+			d.destroys = d.destroys || deletes
+		}
+	}
+	return k
 }
 
 // fields returns the readers that fill x.

@@ -1,5 +1,7 @@
 package realm
 
+import "strings"
+
 // Deletion is a cluster, store, durable or pair of a link that a new definition omits, or to which it gives
 // rules that keep less. Its messages would be deleted.
 type Deletion struct {
@@ -12,6 +14,8 @@ type Deletion struct {
 	// it lose messages.
 	Template bool
 	Keeps    int64 // pending messages that each of these durables has afterwards in any case, if it has so many
+	Leaving  bool  // they also lose the expired or discarded messages that wait to become dead letters
+	Adopted  bool  // a subscriber made the durable, and it gets the rules of the definition
 }
 
 // Deletions returns the elements that would lose messages if next replaced old: one for each
@@ -57,26 +61,55 @@ func Deletions(old, next *Realm) (list []Deletion) {
 
 // durableDeletions returns what the durables of a store lose. in has the names of the store.
 func durableDeletions(in Deletion, old, new *Store) (list []Deletion) {
-	add := func(what, name string, template bool, keeps int64) {
-		d := in
-		d.Path, d.Durable, d.Template, d.Keeps = in.Path+"."+byName(what, name), name, template, keeps
-		list = append(list, d)
-	}
+	in.Path += "."
 	pairs(old.Durables, new.Durables, func(o, n *Durable) {
-		if o != nil && n == nil {
-			add("durables", o.Name, false, 0)
-		} else if o != nil {
-			if deletes, keeps := cuts(&o.Rules, &n.Rules); deletes {
-				add("durables", o.Name, false, keeps)
-			}
+		if d := in; o != nil && (n == nil || d.cuts(&o.Rules, &n.Rules, Template{})) {
+			d.Path, d.Durable = d.Path+byName("durables", o.Name), o.Name
+			list = append(list, d)
 		}
 	})
 	pairs(old.Templates, new.Templates, func(o, n *Template) {
-		if o != nil && n != nil {
-			if deletes, keeps := cuts(&o.Rules, &n.Rules); deletes {
-				add("templates", o.Name, true, keeps)
-			}
+		if d := in; o != nil && n != nil && d.cuts(&o.Rules, &n.Rules, *o) {
+			d.Path, d.Durable, d.Template = d.Path+byName("templates", o.Name), o.Name, true
+			list = append(list, d)
 		}
 	})
 	return list
+}
+
+// Adoptions completes the result of [Adopting]. An adopted durable gets the rules that next lists, in place of those
+// of its template and its own. Adoptions adds these differences to the changes, and returns what they delete.
+func Adoptions(changes []Change, next *Realm, made []Made) (_ []Change, losses []Deletion) {
+	if len(made) == 0 {
+		return changes, nil
+	}
+	changes = Adopting(changes, made)
+	stores, created := indexStores(next), map[string]*Change{}
+	for i := range changes {
+		if changes[i].Action == Create {
+			created[changes[i].Path] = &changes[i]
+		}
+	}
+	for _, m := range made {
+		s := stores[m.Store]
+		if s == nil || s.durables[m.Name] == nil {
+			continue
+		}
+		loss := Deletion{Path: madePath(s.home.Defined(), m), Cluster: m.Cluster, Store: m.Store, Durable: m.Name, Adopted: true}
+		change := created[loss.Path]
+		if change == nil {
+			continue
+		}
+		was, _ := ParseRules(m.Rules) // if they are not known, every limit counts as a new one
+		is := s.durables[m.Name].Complete()
+		is.DiscardFailed = is.DiscardFailed && is.MaxDeliveries > 0 // a cluster knows it only so
+		var d differ
+		if ruleKeys.compare(&d, &was, &is); len(d.details) > 0 {
+			change.Detail += oneLine("; " + strings.Join(d.details, ", "))
+		}
+		if change.Destroys = loss.cuts(&was, &is, Template{}); change.Destroys {
+			losses = append(losses, loss)
+		}
+	}
+	return changes, losses
 }

@@ -3,6 +3,7 @@ package realm
 import (
 	"iter"
 	"maps"
+	"slices"
 )
 
 // letterStores returns the stores to which durables of the cluster send their failed messages. Such a
@@ -10,23 +11,24 @@ import (
 func (c *Cluster) letterStores() map[string]bool {
 	stores := map[string]bool{}
 	for _, s := range c.Stores {
-		for name := range s.letterStores() {
+		for name := range s.LetterStores() {
 			stores[name] = true
 		}
 	}
 	return stores
 }
 
-// letterStores yields the dead_letter of each durable and template. It is "" for those without one.
-func (s *Store) letterStores() iter.Seq[string] {
+// LetterStores yields the stores to which durables of s may send dead letters. It may yield a name several times.
+func (s *Store) LetterStores() iter.Seq[string] {
 	return func(yield func(string) bool) {
+		stops := func(name string) bool { return name != "" && !yield(name) }
 		for i := range s.Durables {
-			if !yield(s.Durables[i].DeadLetter) {
+			if stops(s.Durables[i].DeadLetter) {
 				return
 			}
 		}
 		for i := range s.Templates {
-			if !yield(s.Templates[i].DeadLetter) {
+			if stops(s.Templates[i].DeadLetter) || slices.ContainsFunc(s.Templates[i].DeadLetterStores, stops) {
 				return
 			}
 		}

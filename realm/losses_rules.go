@@ -1,5 +1,7 @@
 package realm
 
+import "math"
+
 // Some new rules delete messages that the old ones kept.
 
 // RetentionDurable is the hidden durable by which a store keeps what its retention says.
@@ -8,20 +10,73 @@ const RetentionDurable = "_all"
 // lower reports whether a limit is lower than before. 0 is no limit.
 func lower[N ~int64](old, new N) bool { return new != 0 && (old == 0 || new < old) }
 
-// cuts reports whether a change of rules deletes messages. keeps is how many of the newest pending
-// messages of a durable stay in any case.
-func cuts(old, new *Rules) (deletes bool, keeps int64) {
-	keeps = new.MessageLimit
+func newTTL(d *differ, old, new *Rules) (string, bool) {
+	if !lower(old.MessageTTL, new.MessageTTL) {
+		return "", false
+	}
+	return d.removes("pending messages that are older", new, new.DeadLetterExpired)
+}
+
+func newMessageLimit(d *differ, old, new *Rules) (string, bool) {
+	return d.newLimit(old.MessageLimit, new.MessageLimit, new)
+}
+func newByteLimit(d *differ, old, new *Rules) (string, bool) {
+	return d.newLimit(old.ByteLimit, new.ByteLimit, new)
+}
+
+func (d *differ) newLimit(old, new int64, r *Rules) (string, bool) {
+	switch {
+	case !lower(old, new):
+		return "", false
+	case r.DiscardRefuse && !d.template.allows("discard"):
+		return "publishers wait until the durable is below it", false
+	}
+	return d.removes("pending messages beyond it", r, r.DeadLetterDiscarded)
+}
+
+// newDiscard is an effect, because a durable that refuses may be beyond its limits.
+func newDiscard(d *differ, old, new *Rules) (string, bool) {
+	if !old.DiscardRefuse || !new.limited() && len(d.template.OwnRules) == 0 {
+		return "", false
+	}
+	return d.removes("pending messages beyond the limits", new, new.DeadLetterDiscarded)
+}
+
+// removes returns the effect of a change that takes messages from a durable. With letters, its rules make dead letters of them.
+func (d *differ) removes(which string, r *Rules, letters bool) (string, bool) {
+	if letters && !d.template.allows("discard_failed") {
+		return "moves " + which + " to store " + r.DeadLetter, false
+	}
+	return "deletes " + which, true
+}
+
+func newMatcher(_ *differ, _, new *Durable) (string, bool) {
+	if new.Kind.Current() {
+		return "", false // CheckChange refuses it
+	}
+	return "for later messages; the backlog stays", false
+}
+
+// cuts reports whether a change of rules deletes messages. If so, it sets Keeps and Leaving. t is the template that
+// has the old rules, or zero.
+func (loss *Deletion) cuts(old, new *Rules, t Template) (deletes bool) {
+	keeps := int64(math.MaxInt64)
 	for _, k := range ruleKeys {
-		var d differ
-		if k.compare(&d, k.name, old, new); d.destroys {
-			deletes = true
-			if k.name != "message_limit" {
-				keeps = 0
-			}
+		d := differ{template: t}
+		if k.compare(&d, k.name, old, new); !d.destroys {
+			continue
+		}
+		switch deletes = true; {
+		case k.name == "dead_letter_expired" || k.name == "dead_letter_discarded":
+			loss.Leaving = true
+		case k.name == "message_limit" || k.name == "discard" && new.ByteLimit == 0 && len(t.OwnRules) == 0:
+			keeps = min(keeps, new.MessageLimit)
+		default:
+			keeps = 0
 		}
 	}
-	return deletes, keeps
+	loss.Keeps = keeps
+	return deletes
 }
 
 // cuts reports whether the store keeps less with a new retention than with r.

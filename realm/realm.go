@@ -3,6 +3,7 @@ package realm
 import (
 	"cmp"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/perdure/perdure/message"
@@ -151,6 +152,12 @@ type Durable struct {
 	Prefetch int    // unacknowledged messages that one subscriber may hold
 	// Subjects are patterns for the member "subject" of the matcher. Parse and Validate move them into Matcher.
 	Subjects []string
+	// Template is empty, or names a template of the store. Parse and Validate give its kind, prefetch and rules to the
+	// durable, wherever that has none. So Rules are always those in force.
+	Template string
+	// Off has the keys of the rules that the durable does not take from its template, although it has no value for
+	// them. A document writes false, 0 or the default for these.
+	Off []string
 	Rules
 }
 
@@ -160,6 +167,10 @@ type Template struct {
 	Name     string // unique in the store
 	Kind     Kind
 	Prefetch int
+	// OwnRules has the keys of the rules that a program may give to its durable, or AllRules. See [Template.Own].
+	OwnRules []string
+	// DeadLetterStores are the stores that such a rule may name, beside the template's DeadLetter.
+	DeadLetterStores []string
 	Rules
 }
 
@@ -248,20 +259,27 @@ func (s *Store) Template(name string) (Template, bool) {
 
 // Builtin returns the built-in template of that name.
 func Builtin(name string) (Template, bool) {
+	t := Template{Name: name, OwnRules: builtinOwnRules}
 	switch name {
 	case BuiltinStandard:
-		return Template{Name: name, Kind: Standard, Prefetch: DefaultStandardPrefetch}, true
+		t.Kind = Standard
 	case BuiltinShared:
-		return Template{Name: name, Kind: Shared, Prefetch: DefaultSharedPrefetch}, true
+		t.Kind = Shared
 	case BuiltinLastValue:
-		return Template{Name: name, Kind: LastValue, Prefetch: DefaultStandardPrefetch}, true
+		t.Kind = LastValue
 	case BuiltinMap:
-		return Template{Name: name, Kind: Map, Prefetch: DefaultStandardPrefetch}, true
+		t.Kind = Map
 	case BuiltinPubSub:
-		return Template{Name: name, Kind: Standard, Prefetch: DefaultStandardPrefetch, Rules: Rules{DurableTTL: pubSubTTL}}, true
+		t.Kind, t.DurableTTL = Standard, pubSubTTL
+	default:
+		return Template{}, false
 	}
-	return Template{}, false
+	t.Prefetch = DefaultPrefetch(t.Kind)
+	return t, true
 }
+
+// builtinOwnRules lack discard, because with refuse one subscriber could stop all publishers.
+var builtinOwnRules = slices.Clip(ruleKeys.without("discard").names())
 
 // laterTemplate reports whether a template is built in, and earlier versions do not know it.
 func laterTemplate(name string) bool {
@@ -336,15 +354,19 @@ func (s *Store) fill() {
 		s.MaxMessageSize = DefaultMaxMessageSize
 	}
 	fillWindows(s.ReadWrite)
-	for i := range s.Durables {
-		if d := &s.Durables[i]; d.Prefetch == 0 {
-			d.Prefetch = DefaultPrefetch(d.Kind)
-		}
-	}
 	for i := range s.Templates {
 		if t := &s.Templates[i]; t.Prefetch == 0 {
 			t.Prefetch = DefaultPrefetch(t.Kind)
 		}
+	}
+	template := s.templateFinder()
+	for i := range s.Durables {
+		d := &s.Durables[i]
+		if t, ok := template(d.Template); ok {
+			d.Kind, d.Prefetch, t.DurableTTL = cmp.Or(d.Kind, t.Kind), cmp.Or(d.Prefetch, t.Prefetch), 0
+			d.Rules = d.over(t.Rules, d.Kind, d.Off)
+		}
+		d.Prefetch = cmp.Or(d.Prefetch, DefaultPrefetch(d.Kind))
 	}
 }
 

@@ -1,6 +1,9 @@
 package realm
 
-import "time"
+import (
+	"cmp"
+	"time"
+)
 
 // Rules say which messages a durable keeps, and how they are redelivered. A rule that is zero does
 // not apply.
@@ -11,12 +14,20 @@ type Rules struct {
 	MessageLimit  int64 // pending messages
 	ByteLimit     int64 // bytes of pending messages
 	DiscardNewest bool  // beyond a limit, new messages are dropped instead of the oldest ones
+	DiscardRefuse bool  // at a limit, the store refuses the publish, and nothing is dropped
+	SpareHeld     bool  // times to live, limits and purges delete no message that a subscriber holds
 
 	MaxDeliveries int             // failed deliveries of one message
 	DeadLetter    string          // store of the same cluster that gets the message after them
 	DiscardFailed bool            // the message is discarded after them
 	Backoff       []time.Duration // before the 2nd, 3rd and so on delivery; the last one also before all later ones
 	AckTimeout    time.Duration   // a delivery fails if it is not acknowledged within it
+
+	DeadLetterExpired   bool // expired messages move to DeadLetter too
+	DeadLetterDiscarded bool // so do those beyond a limit
+
+	Priorities int    // levels of a shared durable; 0 is MaxPriorities if Priority is set
+	Priority   string // field that has the level of a message; empty is DefaultPriority
 
 	Key      string // field that is the key of a message; if it is empty, the message's Key is
 	KeyOrder bool   // messages with one key go to one subscriber at a time, in order
@@ -46,8 +57,30 @@ const DefaultGroupLease = 30 * time.Second
 func (r *Rules) Any() bool {
 	return r.MessageTTL != 0 || r.DurableTTL != 0 || r.MessageLimit != 0 || r.ByteLimit != 0 || r.DiscardNewest ||
 		r.MaxDeliveries != 0 || r.DeadLetter != "" || r.DiscardFailed || len(r.Backoff) > 0 || r.AckTimeout != 0 ||
-		r.Key != "" || r.KeyOrder || r.Redelivery != RedeliverToAny || r.GroupLease != 0
+		r.Key != "" || r.KeyOrder || r.Redelivery != RedeliverToAny || r.GroupLease != 0 ||
+		r.DiscardRefuse || r.SpareHeld || r.DeadLetterExpired || r.DeadLetterDiscarded || r.Priorities != 0 || r.Priority != ""
 }
+
+// MaxPriorities is the most levels that a durable can have.
+const MaxPriorities = 32
+
+// DefaultPriority is the field that has the level of a message, if the rules name none.
+const DefaultPriority = "priority"
+
+// Complete returns the rules with the defaults that other rules imply.
+func (r *Rules) Complete() Rules {
+	out := *r
+	if r.Priorities != 0 || r.Priority != "" {
+		out.Priorities, out.Priority = cmp.Or(r.Priorities, MaxPriorities), cmp.Or(r.Priority, DefaultPriority)
+	}
+	if r.Redelivery == RedeliverAfterLease {
+		out.GroupLease = cmp.Or(r.GroupLease, DefaultGroupLease)
+	}
+	return out
+}
+
+// limited reports whether the rules limit the pending messages.
+func (r *Rules) limited() bool { return r.MessageLimit > 0 || r.ByteLimit > 0 }
 
 // Retention says which messages a store keeps, also if no durable wants them: the newest ones that
 // are within all limits. A limit that is 0 does not apply. If all are 0, the store keeps only what

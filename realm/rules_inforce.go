@@ -1,9 +1,14 @@
 package realm
 
-import "cmp"
+import (
+	"encoding/json"
+	"fmt"
+	"strings"
+)
 
 // RulesOf returns the rules of a durable: those of its entry in the definition or, if it is dynamic, those that
-// its template has now. It returns nil if the definition lacks the store, or the entry.
+// its template has now. It knows nothing of a dynamic durable's own rules. It returns nil if the definition lacks the
+// store, or the entry.
 func (r *Realm) RulesOf(store, durable string, dynamic bool, template string) *Rules {
 	if _, s := r.Store(store); s != nil && dynamic {
 		t, _ := s.Template(template) // without its template, a durable has no rules
@@ -23,6 +28,22 @@ type Rule struct {
 // InForce lists the rules that apply, with their defaults. It omits durable_ttl, which the leader reports with the
 // time that is left.
 func (r *Rules) InForce() []Rule {
+	complete := r.Complete()
+	complete.DurableTTL = 0
+	return complete.list(r.limited())
+}
+
+// Text returns the rules as a JSON object with the keys and values of a definition. Equal rules give equal texts.
+// [ParseRules] reads it.
+func (r *Rules) Text() string {
+	return "{" + strings.Join(textsOf(r.list(false), func(rule Rule) string {
+		value, _ := json.Marshal(rule.Value) // texts, numbers and truth values can always be encoded
+		return fmt.Sprintf("%q:%s", rule.Key, value)
+	}), ",") + "}"
+}
+
+// list returns the rules that are set. With oldest, it also names that default of discard.
+func (r *Rules) list(oldest bool) []Rule {
 	var backoff []string
 	for _, wait := range r.Backoff {
 		backoff = append(backoff, wait.String())
@@ -35,18 +56,23 @@ func (r *Rules) InForce() []Rule {
 	}
 	add(r.Key != "", "key", r.Key)
 	add(r.KeyOrder, "key_order", true)
+	add(r.Priorities > 0, "priorities", r.Priorities)
+	add(r.Priority != "", "priority", r.Priority)
 	add(r.MessageTTL > 0, "message_ttl", r.MessageTTL.String())
 	add(r.MessageLimit > 0, "message_limit", r.MessageLimit)
 	add(r.ByteLimit > 0, "byte_limit", ruleSize(r.ByteLimit))
-	add(r.DiscardNewest, "discard", "newest")
-	add(!r.DiscardNewest && (r.MessageLimit > 0 || r.ByteLimit > 0), "discard", "oldest")
+	add(oldest || r.DiscardNewest || r.DiscardRefuse, "discard", discardWord(*r))
+	add(r.SpareHeld, "spare_held", true)
 	add(r.MaxDeliveries > 0, "max_deliveries", r.MaxDeliveries)
 	add(r.DeadLetter != "", "dead_letter", r.DeadLetter)
+	add(r.DeadLetterExpired, "dead_letter_expired", true)
+	add(r.DeadLetterDiscarded, "dead_letter_discarded", true)
 	add(r.DiscardFailed, "discard_failed", true)
 	add(len(backoff) > 0, "backoff", backoff)
 	add(r.AckTimeout > 0, "ack_timeout", r.AckTimeout.String())
 	add(r.Redelivery != RedeliverToAny, "redelivery", r.Redelivery.String())
-	add(r.GroupLease > 0 || r.Redelivery == RedeliverAfterLease, "group_lease", cmp.Or(r.GroupLease, DefaultGroupLease).String())
+	add(r.GroupLease > 0, "group_lease", r.GroupLease.String())
+	add(r.DurableTTL > 0, durableTTL, r.DurableTTL.String())
 	return list
 }
 

@@ -199,7 +199,7 @@ func noticed(t *testing.T, text string, full *Realm, l leaf, scalars []leaf) boo
 // others returns values that may replace that of a scalar.
 func others(l leaf, scalars []leaf) []string {
 	values := map[string]bool{}
-	for _, words := range [][]string{durabilityWords, kindWords, modeWords, profileWords, discardWords, unwantedWords, {"true", "false"}} {
+	for _, words := range [][]string{durabilityWords, kindWords, modeWords, profileWords, unwantedWords, discardWords, {"true", "false"}} {
 		if slices.Contains(words, l.node.text) {
 			return slices.DeleteFunc(slices.Clone(words), func(w string) bool { return w == l.node.text })
 		}
@@ -213,6 +213,9 @@ func others(l leaf, scalars []leaf) []string {
 			list = append(list, fmt.Sprint(digit+1)+l.node.text[1:])
 		}
 		return list
+	}
+	if strings.HasSuffix(l.path, ".own_rules") {
+		return ruleKeys.names()
 	}
 	for _, other := range scalars {
 		values[quote(other.node.text)] = true

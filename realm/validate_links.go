@@ -278,7 +278,7 @@ func (c checker) returningLetters(r *Realm, n *network) {
 		for j := range r.Clusters[i].Stores {
 			s := &r.Clusters[i].Stores[j]
 			from, linked := n.numbers[s.Name]
-			for name := range s.letterStores() {
+			for name := range s.LetterStores() {
 				if to, ok := n.numbers[name]; ok && linked {
 					failsTo[to] = append(failsTo[to], from)
 				}

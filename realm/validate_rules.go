@@ -20,7 +20,7 @@ const (
 // rules checks the rules of a durable or template of a kind. Some rules make no sense for some
 // kinds.
 func (c checker) rules(path string, kind Kind, r *Rules) {
-	discards := r.DiscardNewest || c.source.has(join(path, "discard"))
+	discards := c.source.has(join(path, "discard"))
 	for _, k := range ruleKeys {
 		advice := unfit(k.name, kind, r)
 		if set := k.write(r) != "" || k.name == "discard" && discards; set && advice != "" && known(uint8(kind), kindWords) {
@@ -28,7 +28,20 @@ func (c checker) rules(path string, kind Kind, r *Rules) {
 		}
 	}
 	c.ages(path, r)
-	c.limits(path, r.MessageLimit, r.ByteLimit, r.DiscardNewest)
+	c.limits(path, r.MessageLimit, r.ByteLimit, r.DiscardNewest || r.DiscardRefuse)
+	if r.DiscardNewest && r.DiscardRefuse {
+		c.errorf(join(path, "discard"), "is both newest and refuse; set one")
+	}
+	c.priorities(path, r)
+	const noStore = "needs a store for the letters; add dead_letter: STORE, or remove it"
+	if r.DeadLetter == "" && !c.reported[join(path, "dead_letter")] {
+		if r.DeadLetterExpired {
+			c.errorf(join(path, "dead_letter_expired"), noStore)
+		}
+		if r.DeadLetterDiscarded {
+			c.errorf(join(path, "dead_letter_discarded"), noStore)
+		}
+	}
 	if r.GroupLease != 0 && r.Redelivery != RedeliverAfterLease && !c.reported[join(path, "redelivery")] {
 		c.errorf(join(path, "group_lease"), "has no effect with redelivery: %s; write redelivery: lease, or remove it", r.Redelivery)
 	}
@@ -49,11 +62,25 @@ func (c checker) rules(path string, kind Kind, r *Rules) {
 	}
 }
 
+func (c checker) priorities(path string, r *Rules) {
+	at := join(path, "priority")
+	if r.Priority != "" || c.source.has(at) {
+		c.name(at, r.Priority, "field")
+	}
+	if r.Priorities != 0 {
+		at = join(path, "priorities")
+		c.within(at, int64(r.Priorities), 2, MaxPriorities)
+	}
+	if r.KeyOrder && (r.Priorities != 0 || r.Priority != "") {
+		c.errorf(at, "does not go with key_order, because an urgent message would have to wait for the earlier ones of its key; keep one of them")
+	}
+}
+
 // limits checks the limits of pending messages.
-func (c checker) limits(path string, messages, bytes int64, discardNewest bool) {
+func (c checker) limits(path string, messages, bytes int64, discards bool) {
 	c.notNegative(join(path, "message_limit"), messages)
 	c.notNegative(join(path, "byte_limit"), bytes)
-	if at := join(path, "discard"); messages == 0 && bytes == 0 && (discardNewest || c.source.has(at)) {
+	if at := join(path, "discard"); messages == 0 && bytes == 0 && (discards || c.source.has(at)) {
 		c.errorf(at, "says what happens beyond a limit, and there is none; add message_limit or byte_limit")
 	}
 }
@@ -101,6 +128,17 @@ func unfit(key string, kind Kind, r *Rules) string {
 		if kind.Current() {
 			return "it is for shared"
 		}
+	case "priorities", "priority":
+		if kind == Standard {
+			return "a standard durable delivers all messages in order, so use type shared"
+		}
+		if kind.Current() {
+			return "it is for shared"
+		}
+	case "spare_held":
+		if kind.Current() {
+			return "it is for standard and shared"
+		}
 	case "ack_timeout", "redelivery", "group_lease":
 		if kind != Shared {
 			return "it is for shared"
@@ -109,7 +147,7 @@ func unfit(key string, kind Kind, r *Rules) string {
 		if kind.Current() {
 			return "it keeps one message of each key; use message_ttl to forget old ones"
 		}
-	case "max_deliveries", "dead_letter", "discard_failed", "backoff":
+	case "max_deliveries", "dead_letter", "dead_letter_expired", "dead_letter_discarded", "discard_failed", "backoff":
 		if kind.Current() {
 			return "it delivers the newest message of a key until a newer one comes, so remove it"
 		}
@@ -172,7 +210,11 @@ func (c checker) deadLetters(path string, r *Realm, cluster *Cluster) {
 			each(fmt.Sprintf("%s.stores[%d].durables[%d].dead_letter", path, i, j), s.Durables[j].DeadLetter)
 		}
 		for j := range s.Templates {
-			each(fmt.Sprintf("%s.stores[%d].templates[%d].dead_letter", path, i, j), s.Templates[j].DeadLetter)
+			at := fmt.Sprintf("%s.stores[%d].templates[%d]", path, i, j)
+			each(join(at, "dead_letter"), s.Templates[j].DeadLetter)
+			for k, name := range s.Templates[j].DeadLetterStores {
+				each(fmt.Sprintf("%s.dead_letter_stores[%d]", at, k), name)
+			}
 		}
 	}
 	if index == nil {

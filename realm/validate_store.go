@@ -21,11 +21,16 @@ func (c checker) store(path string, s *Store) {
 	}
 	c.windows(join(path, "read_write"), s.ReadWrite)
 	c.retention(path, s)
-	durables := newNames("durable", "a store")
+	durables, template := newNames("durable", "a store"), s.templateFinder()
 	for i := range s.Durables {
 		at, d := fmt.Sprintf("%s.durables[%d]", path, i), &s.Durables[i]
 		c.unique(durables, join(at, "name"), d.Name)
-		c.kind(at, d.Kind)
+		_, known := template(d.Template)
+		if named := join(at, "template"); !known && (d.Template != "" || c.source.has(named)) {
+			c.errorf(named, "store %q has no template %q; %s", s.Name, d.Template, didYouMean(d.Template, "templates", templateNames(s)))
+		} else {
+			c.kind(at, d.Kind)
+		}
 		c.within(join(at, "prefetch"), int64(d.Prefetch), 1, MaxPrefetch)
 		c.selection(at, &d.Matcher, &d.Subjects, c.offered[s.Name])
 		c.rules(at, d.Kind, &d.Rules)
@@ -40,6 +45,7 @@ func (c checker) store(path string, s *Store) {
 		c.kind(at, t.Kind)
 		c.within(join(at, "prefetch"), int64(t.Prefetch), 1, MaxPrefetch)
 		c.rules(at, t.Kind, &t.Rules)
+		c.ownRules(at, &t)
 		if _, builtin := Builtin(t.Name); builtin && laterTemplate(t.Name) {
 			// Definitions of earlier versions may have it, and stay valid.
 			c.warnf(join(at, "name"), "%q hides the built-in template of that name; choose another name", t.Name)

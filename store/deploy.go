@@ -30,8 +30,8 @@ type plannedDurable struct {
 func (m *Machine) deployWithoutRules(c *statepb.Deploy) (Result, error) { return m.deploy(c, nil) }
 
 // deploy applies a definition, either completely or, if the definition is invalid, not at
-// all. A durable never changes its kind or matcher. A definition that changes them must
-// give the durable another id, which deletes the old one. Only an outlet may change its matcher.
+// all. A durable never changes its kind. A definition that changes it must give the durable another
+// id, which deletes the old one. So it is with a matcher, unless [durableState.mayRematch].
 // rules belong to a Define, and are nil for a Deploy.
 func (m *Machine) deploy(c *statepb.Deploy, rules *statepb.RuleSet) (Result, error) {
 	if c.Revision <= m.revision {
@@ -190,11 +190,42 @@ func (m *Machine) deployStore(p *plannedStore) (taken []string, err error) {
 			m.create(d)
 		}
 		d.touch()
-		d.rematch(w)
+		if d.mayRematch(m.level) {
+			d.rematch(w.options.Matcher, w.matcher)
+		}
 		d.name, d.options.Prefetch = w.name, w.options.Prefetch
 		s.names[d.name] = d
 	}
 	return taken, nil
+}
+
+// mayRematch reports whether the matcher of d can change at a level.
+func (d *durableState) mayRematch(level Level) bool {
+	return d.outlet() || level >= LevelQueues && !d.keyed()
+}
+
+// rematch gives d a matcher for later messages. Its backlog stays. text is canonical.
+func (d *durableState) rematch(text string, matcher *message.Matcher) {
+	if d.options.Matcher != text {
+		d.store.unfile(d)
+		d.options.Matcher, d.matcher = text, matcher
+		d.store.file(d)
+	}
+}
+
+// Rematched returns the name of a durable to which a definition gives another matcher, or "". Below [LevelQueues], the
+// machine would deploy that definition, and keep the old matcher.
+func (m *Machine) Rematched(c *statepb.Deploy) string {
+	for _, s := range c.Stores {
+		for _, w := range s.Durables {
+			if d := m.byID[w.Id]; d != nil && !d.keyed() && d.options.Matcher != w.Matcher {
+				if options, _, err := m.definedOptions(w); err == nil && options.Matcher != d.options.Matcher {
+					return w.Name
+				}
+			}
+		}
+	}
+	return ""
 }
 
 // blocked returns which durables of want cannot get their names. The name belongs to a

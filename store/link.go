@@ -59,15 +59,6 @@ func (p *plannedStore) planOutlets(m *Machine, links []*statepb.Link, seen map[u
 	return nil
 }
 
-// rematch gives an outlet the matcher of a new definition. Its backlog stays.
-func (d *durableState) rematch(to plannedDurable) {
-	if d.outlet() && d.options.Matcher != to.options.Matcher {
-		d.store.unfile(d)
-		d.options, d.matcher = to.options, to.matcher
-		d.store.file(d)
-	}
-}
-
 // limitsOf returns the rules of a link's outlet, or nil.
 func limitsOf(link *statepb.Link) *statepb.Rules {
 	l := link.Limits

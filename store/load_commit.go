@@ -107,7 +107,7 @@ func (m *Machine) planAdoption(g *staging) ([]adoption, Result) {
 		}
 		for _, d := range g.durables[i] {
 			o := to.heir(d.name)
-			if why := to.misfit(d.name, d.dynamic, d.options.Kind, d.options.Matcher); why != "" {
+			if why := to.misfit(d.name, d.dynamic, d.options.Kind, d.options.Matcher, m.level); why != "" {
 				return nil, refuse("%s", why)
 			}
 			a.heirs = append(a.heirs, heir{to: o, from: d})
@@ -132,7 +132,7 @@ func (s *storeState) heir(name string) *durableState {
 }
 
 // misfit returns why s cannot take a saved durable, or "" if it can.
-func (s *storeState) misfit(name string, dynamic bool, kind durable.Kind, matcher string) string {
+func (s *storeState) misfit(name string, dynamic bool, kind durable.Kind, matcher string, level Level) string {
 	switch o := s.heir(name); {
 	case statefile.IsOutlet(name) && !dynamic && kind == durable.KindStandard:
 		return "" // its matcher may change, and the load drops it if the definition lacks the link
@@ -140,7 +140,7 @@ func (s *storeState) misfit(name string, dynamic bool, kind durable.Kind, matche
 		return fmt.Sprintf("durable %q of store %q cannot belong to a link", name, s.spec.name)
 	case o == nil && !dynamic:
 		return fmt.Sprintf("store %q has no durable %q in its definition", s.spec.name, name)
-	case o != nil && (o.options.Kind != kind || o.options.Matcher != matcher):
+	case o != nil && (o.options.Kind != kind || o.options.Matcher != matcher && !o.mayRematch(level)):
 		return fmt.Sprintf("durable %q of store %q is %v with matcher %q, the saved one is %v with matcher %q",
 			name, s.spec.name, o.options.Kind, o.options.Matcher, kind, matcher)
 	}

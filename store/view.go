@@ -71,10 +71,10 @@ func (v Store) LastID() message.ID { return v.s.last() }
 // no subscriber created a durable there. A saved state can then be loaded into it.
 func (v Store) Untouched() bool { return v.s.untouched() }
 
-// Misfit returns why the store's definition does not allow a saved durable, or "" if it
+// Misfit returns why the store's definition does not allow a saved durable at a level, or "" if it
 // does.
-func (v Store) Misfit(d *statefile.Durable) string {
-	return v.s.misfit(d.Name, d.Dynamic, d.Kind, d.Matcher)
+func (v Store) Misfit(d *statefile.Durable, level Level) string {
+	return v.s.misfit(d.Name, d.Dynamic, d.Kind, d.Matcher, level)
 }
 
 // Durable is a view of a durable.

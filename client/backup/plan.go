@@ -131,7 +131,7 @@ func misfit(c *realm.Cluster, store *realm.Store, d *statefile.Durable) string {
 		}
 		return fmt.Sprintf("the definition has no durable %s", d.Name)
 	}
-	if o := &store.Durables[i]; o.Kind.String() != d.Kind.String() || o.Matcher != d.Matcher {
+	if o := &store.Durables[i]; o.Kind.String() != d.Kind.String() || o.Matcher != d.Matcher && o.Kind.Current() {
 		return fmt.Sprintf("durable %s is %v with matcher %q, the saved one is %v with matcher %q", d.Name, o.Kind, o.Matcher, d.Kind, d.Matcher)
 	}
 	return ""
@@ -140,8 +140,7 @@ func misfit(c *realm.Cluster, store *realm.Store, d *statefile.Durable) string {
 // takesDeadLetters reports whether a durable of the cluster moves failed messages to the store.
 func takesDeadLetters(c *realm.Cluster, store string) bool {
 	return slices.ContainsFunc(c.Stores, func(s realm.Store) bool {
-		return slices.ContainsFunc(s.Durables, func(d realm.Durable) bool { return d.DeadLetter == store }) ||
-			slices.ContainsFunc(s.Templates, func(t realm.Template) bool { return t.DeadLetter == store })
+		return slices.Contains(slices.Collect(s.LetterStores()), store)
 	})
 }
 

@@ -33,7 +33,7 @@ func (m *Machine) define(c *statepb.CatalogApply, stamp int64, resize bool) Resu
 		kept = realm.WithoutLeavers(m.current, next)
 	}
 	next = realm.Keeping(kept, next)
-	r := evaluate(kept, next, resize)
+	r := evaluate(kept, next, resize, m.level())
 	if r.Code == OK && kept != m.current {
 		r.Changes = append(r.Changes, realm.Diff(m.current, kept)...)
 	}
@@ -77,12 +77,8 @@ func (m *Machine) define(c *statepb.CatalogApply, stamp int64, resize bool) Resu
 }
 
 // evaluate returns the result of replacing current by next.
-func evaluate(current, next *realm.Realm, resize bool) Result {
-	check := realm.CheckChange
-	if resize {
-		check = realm.CheckResize
-	}
-	if problems := check(current, next); len(problems) > 0 {
+func evaluate(current, next *realm.Realm, resize bool, level Level) Result {
+	if problems := realm.CheckChangeWith(current, next, realm.Permitted{Services: resize, Matchers: level >= LevelQueues}); len(problems) > 0 {
 		return Result{Code: Invalid, Problems: problems, Detail: "the change is not possible; see the problems"}
 	}
 	return Result{Code: OK, Changes: realm.Diff(current, next), Problems: next.Warnings()}

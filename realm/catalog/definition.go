@@ -58,11 +58,13 @@ func clusterDefinition(c *realm.Cluster) *statepb.CatalogDefinedCluster {
 		for _, d := range s.Durables {
 			page.Durables = append(page.Durables, &statepb.CatalogDefinedDurable{
 				Name: d.Name, Kind: uint32(d.Kind), Matcher: d.Matcher, Prefetch: uint32(d.Prefetch), Rules: rulesPage(&d.Rules),
+				Template: d.Template, Off: d.Off,
 			})
 		}
 		for _, t := range s.Templates {
 			page.Templates = append(page.Templates, &statepb.CatalogDefinedDurable{
 				Name: t.Name, Kind: uint32(t.Kind), Prefetch: uint32(t.Prefetch), Rules: rulesPage(&t.Rules),
+				OwnRules: t.OwnRules, DeadLetterStores: t.DeadLetterStores,
 			})
 		}
 		out.Stores = append(out.Stores, page)
@@ -131,11 +133,13 @@ func definedCluster(p *statepb.CatalogDefinedCluster) realm.Cluster {
 		for _, d := range s.GetDurables() {
 			out.Durables = append(out.Durables, realm.Durable{
 				Name: d.GetName(), Kind: realm.Kind(narrow(d.GetKind())), Matcher: d.GetMatcher(), Prefetch: int(d.GetPrefetch()), Rules: definedRules(d.GetRules()),
+				Template: d.GetTemplate(), Off: d.GetOff(),
 			})
 		}
 		for _, t := range s.GetTemplates() {
 			out.Templates = append(out.Templates, realm.Template{
 				Name: t.GetName(), Kind: realm.Kind(narrow(t.GetKind())), Prefetch: int(t.GetPrefetch()), Rules: definedRules(t.GetRules()),
+				OwnRules: t.GetOwnRules(), DeadLetterStores: t.GetDeadLetterStores(),
 			})
 		}
 		c.Stores = append(c.Stores, out)

@@ -1,6 +1,9 @@
 package catalog
 
 import (
+	"cmp"
+	"strings"
+
 	statepb "github.com/perdure/perdure/api/state/v1"
 	"github.com/perdure/perdure/realm"
 )
@@ -36,12 +39,15 @@ const (
 	LevelUnwanted Level = 2
 	// LevelSecret keeps Raise.Secret.
 	LevelSecret Level = 2
+	// LevelQueues accepts priorities and the other keys that came with them, and a new matcher for a standard or shared durable.
+	LevelQueues Level = 2
 
 	// NewestLevel is the highest level that this version knows.
 	NewestLevel Level = 2
 )
 
 // keyLevels has those of realm.LaterKeys that a definition may use only from a level on, each with words for errors.
+// Without words, an error names the key that the definition has.
 var keyLevels = []struct {
 	key   string
 	level Level
@@ -54,14 +60,19 @@ var keyLevels = []struct {
 	{"service-durability", LevelServices, "a read replica in memory"},
 	{"sites", LevelSites, "the key sites"},
 	{"unwanted", LevelUnwanted, "the key unwanted"},
+	{"queues", LevelQueues, ""},
+	{"refuse", LevelQueues, "discard: refuse"},
 }
 
 // LevelOf returns the level that a definition needs, and what needs it. Below that level, the machine refuses the
 // definition. r may be nil.
 func LevelOf(r *realm.Realm) (level Level, what string) {
 	for _, k := range keyLevels {
-		if k.level > level && len(realm.Uses(r, k.key)) > 0 {
-			level, what = k.level, k.what
+		if k.level <= level {
+			continue
+		}
+		if paths := realm.Uses(r, k.key); len(paths) > 0 {
+			level, what = k.level, cmp.Or(k.what, "the key "+paths[0][strings.LastIndex(paths[0], ".")+1:])
 		}
 	}
 	return level, what

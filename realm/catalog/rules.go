@@ -18,6 +18,8 @@ func rulesPage(r *realm.Rules) *statepb.CatalogRules {
 		MessageLimit: r.MessageLimit, ByteLimit: r.ByteLimit, DiscardNewest: r.DiscardNewest,
 		MaxDeliveries: uint32(r.MaxDeliveries), DeadLetter: r.DeadLetter, DiscardFailed: r.DiscardFailed,
 		AckTimeout: int64(r.AckTimeout), Key: r.Key, KeyOrder: r.KeyOrder, Redelivery: uint32(r.Redelivery), GroupLease: int64(r.GroupLease),
+		Priorities: uint32(r.Priorities), Priority: r.Priority, DiscardRefuse: r.DiscardRefuse, SpareHeld: r.SpareHeld,
+		DeadLetterExpired: r.DeadLetterExpired, DeadLetterDiscarded: r.DeadLetterDiscarded,
 	}
 	for _, wait := range r.Backoff {
 		page.Backoff = append(page.Backoff, int64(wait))
@@ -32,6 +34,8 @@ func definedRules(p *statepb.CatalogRules) realm.Rules {
 		MaxDeliveries: int(p.GetMaxDeliveries()), DeadLetter: p.GetDeadLetter(), DiscardFailed: p.GetDiscardFailed(),
 		AckTimeout: time.Duration(p.GetAckTimeout()), Key: p.GetKey(), KeyOrder: p.GetKeyOrder(),
 		Redelivery: realm.Redelivery(p.GetRedelivery()), GroupLease: time.Duration(p.GetGroupLease()),
+		Priorities: int(p.GetPriorities()), Priority: p.GetPriority(), DiscardRefuse: p.GetDiscardRefuse(), SpareHeld: p.GetSpareHeld(),
+		DeadLetterExpired: p.GetDeadLetterExpired(), DeadLetterDiscarded: p.GetDeadLetterDiscarded(),
 	}
 	for _, wait := range p.GetBackoff() {
 		r.Backoff = append(r.Backoff, time.Duration(wait))

@@ -193,6 +193,7 @@ type StoreView struct {
 	Retention           realm.Retention
 	Durables            []DurableView
 	Templates           []realm.Template // without the built-in ones
+	LetterStores        []string         // to which its durables may send dead letters, ascending
 	ReadWrite           []realm.Window
 	Endpoints           []string    // that lead to it, ascending by id
 	Outgoing, Incoming  []*PairView // the pairs of links from it and to it, in the order of the definition
@@ -366,7 +367,7 @@ func (v *View) Site() realm.Site {
 // Judge is Foresee for a definition that [realm.Read] has returned.
 func (v *View) Judge(next *realm.Realm) (Result, *realm.Realm) {
 	next = realm.Keeping(v.Realm, next.Split())
-	r := evaluate(v.Realm, next, true)
+	r := evaluate(v.Realm, next, true, v.Level)
 	if r.Code == OK {
 		r = v.judgeSites(next, r)
 	}
@@ -539,6 +540,7 @@ func viewStore(page *statepb.CatalogStore, s *realm.Store) StoreView {
 		MaxMessageSize: s.MaxMessageSize, DynamicDurableLimit: s.DynamicDurableLimit, Retention: s.Retention,
 		Templates: s.Templates, ReadWrite: s.ReadWrite, CreatedRevision: page.GetCreated(), MovedFrom: page.GetMovedFrom(), MovedID: page.GetMovedId(), Epochs: page.GetMovedEpochs(),
 	}
+	out.LetterStores = slices.Compact(slices.Sorted(s.LetterStores()))
 	for i, d := range s.Durables {
 		p := page.GetDurables()[i]
 		out.Durables = append(out.Durables, DurableView{

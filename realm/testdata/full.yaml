@@ -41,7 +41,11 @@ clusters:
           - {name: engines, type: shared, redelivery: group}
           - {name: workers, type: shared, key_order: true, backoff: [1s, 10s, 1m], ack_timeout: 30s, redelivery: lease, group_lease: 1m, max_deliveries: 5, dead_letter: failed}
           - {name: screens, type: standard, message_limit: 5000, byte_limit: 2MiB, discard: newest, discard_failed: true}
+          - {name: urgent, type: shared, priorities: 10, priority: urgency, message_limit: 50, discard: refuse, spare_held: true}
+          - {name: careful, template: by-town, dead_letter: failed, dead_letter_expired: true, dead_letter_discarded: true}
         templates:
+          - {name: by-urgency, type: shared, priorities: 10, priority: urgency, message_limit: 50, discard: refuse, spare_held: true, own_rules: [backoff]}
+          - {name: by-care, type: standard, dead_letter: failed, dead_letter_expired: true, dead_letter_discarded: true, own_rules: all, dead_letter_stores: [failed]}
           - {name: by-shop, type: standard, prefetch: 100}
           - {name: by-town, type: standard}
           - {name: by-article, type: last-value, key: article, message_ttl: 24h, durable_ttl: 48h}

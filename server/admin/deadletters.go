@@ -3,7 +3,6 @@ package admin
 import (
 	"context"
 	"errors"
-	"maps"
 	"slices"
 	"strconv"
 	"strings"
@@ -90,18 +89,10 @@ func (adm *Admin) letterBox(ctx context.Context, name string, which *perdurepb.L
 
 // lettersElsewhere returns advice that names the stores to which a store sends its failed messages, if there are any.
 func lettersElsewhere(s *catalog.StoreView) string {
-	names := map[string]bool{}
-	for _, d := range s.Durables {
-		names[d.DeadLetter] = true
-	}
-	for _, t := range s.Templates {
-		names[t.DeadLetter] = true
-	}
-	delete(names, "")
-	if len(names) == 0 {
+	if len(s.LetterStores) == 0 {
 		return ""
 	}
-	return "; its own failed messages go to " + strings.Join(slices.Sorted(maps.Keys(names)), ", ")
+	return "; its own failed messages go to " + strings.Join(s.LetterStores, ", ")
 }
 
 // page reads the next letters that the filter selects, at most the given number. There may be none

@@ -17,16 +17,11 @@ func listLetterStores(_ context.Context, c *call) (*letterStores, error) {
 	var names []string
 	for _, cluster := range c.api.server.Definition().Clusters {
 		for _, store := range cluster.Stores {
-			for _, d := range store.Durables {
-				names = append(names, d.DeadLetter)
-			}
-			for _, t := range store.Templates {
-				names = append(names, t.DeadLetter)
-			}
+			names = slices.AppendSeq(names, store.LetterStores())
 		}
 	}
 	slices.Sort(names)
-	return &letterStores{httpjson.ListOf(slices.DeleteFunc(slices.Compact(names), func(name string) bool { return name == "" }))}, nil
+	return &letterStores{httpjson.ListOf(slices.Compact(names))}, nil
 }
 
 // letters returns the dead letters that the parameters select.

@@ -54,6 +54,8 @@ var KeyFeatures = map[string]Feature{
 	"no-lead":            FeatureLevel(uint32(catalog.LevelServices)),
 	"service-durability": FeatureLevel(uint32(catalog.LevelServices)),
 	"unwanted":           FeatureLevel(uint32(catalog.LevelUnwanted)),
+	"queues":             FeatureLevel(uint32(catalog.LevelQueues)),
+	"refuse":             FeatureLevel(uint32(catalog.LevelQueues)),
 }
 
 // features are the features of this version. A server reports them when another asks

@@ -50,7 +50,10 @@ func (ed *Editor) localDynamicDurables(ctx context.Context, queries []madeQuery)
 				}
 				for _, name := range names {
 					if d, made := h.Machine.DurableByName(q.Store, name); ok && made && d.Dynamic() {
-						a.Made = append(a.Made, realm.Made{Cluster: c.Name, Store: st.Name(), Name: name, Kind: translate.RealmKind(d.Kind()), Matcher: d.Matcher(), Key: d.Rules().GetKey()})
+						rules := translate.RealmRules(c, d.Rules())
+						a.Made = append(a.Made, realm.Made{
+							Cluster: c.Name, Store: st.Name(), Name: name, Kind: translate.RealmKind(d.Kind()), Matcher: d.Matcher(), Key: rules.Key, Rules: rules.Text(),
+						})
 					}
 				}
 			})

@@ -92,7 +92,8 @@ func (ed *Editor) apply(ctx context.Context, m *perdurepb.ApplyRealmRequest, c c
 	planned, next := v.Judge(c.read)
 	moves := realm.ChangesClusters(v.Realm, next)
 	if planned.Code != catalog.OK {
-		if moves { // the state machine may not have the level to judge that
+		// The state machine may not have the level to judge a move. It may have got the level for a new matcher just now.
+		if moves || len(realm.CheckChangeWith(v.Realm, next, realm.Permitted{Services: true, Matchers: true})) < len(realm.CheckResize(v.Realm, next)) {
 			return nil, realmnode.Fault(planned)
 		}
 		// The state machine reports what is wrong. But a core server that does not know a key would stop at the command.
@@ -104,7 +105,7 @@ func (ed *Editor) apply(ctx context.Context, m *perdurepb.ApplyRealmRequest, c c
 			return nil, f
 		}
 		if keep && v.Revision == m.GetExpectedRevision() { // otherwise the realm has the definition already
-			if f := ed.wouldDelete(ctx, v, m.GetFile(), planned.Changes, next); f != nil {
+			if f := ed.wouldDelete(ctx, v, m.GetFile(), planned.Changes, next, found.made); f != nil {
 				return nil, f
 			}
 		}
@@ -146,8 +147,9 @@ func (ed *Editor) apply(ctx context.Context, m *perdurepb.ApplyRealmRequest, c c
 		}
 		r.Problems = append(r.Problems, waits...)
 	}
+	changes, _ := realm.Adoptions(r.Changes, next, found.made)
 	return &perdurepb.ApplyRealmResponse{
-		Revision: r.Revision, Changes: changesProto(realm.Adopting(r.Changes, found.made)), Warnings: translate.Problems(r.Problems), Unfinished: unfinished,
+		Revision: r.Revision, Changes: changesProto(changes), Warnings: translate.Problems(r.Problems), Unfinished: unfinished,
 	}, nil
 }
 

@@ -33,6 +33,8 @@ type heldStores struct {
 	Level   uint32                   `json:"level,omitempty"`
 	// Backlogs has the messages that wait for links, by source and destination.
 	Backlogs map[string]map[string]uint64 `json:"backlogs,omitempty"`
+	// Leaving has the expired and discarded messages that are still pending, by store and durable.
+	Leaving map[string]map[string]uint64 `json:"leaving,omitempty"`
 }
 
 // The calls with which a server examines a change of the realm, and makes it known.
@@ -50,13 +52,15 @@ func (ed *Editor) heldHere(ctx context.Context, clusters []uint64) (held []heldS
 				continue
 			}
 			stores := report.Stores(ctx, h)
-			var level uint32
-			var waiting map[string]map[string]uint64
-			if h.Group.Do(ctx, func(cluster.Now) { level, waiting = h.Machine.StateLevel(), backlogs(h.Machine.Machine) }) != nil {
+			found := heldStores{Cluster: id, Stores: stores}
+			if h.Group.Do(ctx, func(cluster.Now) {
+				found.Level, found.Backlogs, found.Leaving = h.Machine.StateLevel(), backlogs(h.Machine.Machine), leaving(h.Machine.Machine)
+			}) != nil {
 				continue
 			}
 			if status, err := h.Group.Status(ctx); err == nil && status.Role == "leader" {
-				held = append(held, heldStores{Cluster: id, Term: status.Term, Stores: stores, Level: level, Backlogs: waiting})
+				found.Term = status.Term
+				held = append(held, found)
 			}
 		}
 	}
@@ -77,14 +81,30 @@ func backlogs(m *store.Machine) map[string]map[string]uint64 {
 	return counts
 }
 
+// leaving counts the condemned messages, by store and durable.
+func leaving(m *store.Machine) map[string]map[string]uint64 {
+	counts := map[string]map[string]uint64{}
+	m.Durables(0, func(d store.Durable) bool {
+		if n := d.Condemned().Len(); n > 0 {
+			s, _ := m.Store(d.Store())
+			if counts[s.Name()] == nil {
+				counts[s.Name()] = map[string]uint64{}
+			}
+			counts[s.Name()][d.Name()] = n
+		}
+		return true
+	})
+	return counts
+}
+
 // leaderTimeout limits how long to wait for leaders to report their messages. It is longer than an
 // election.
 const leaderTimeout = 3 * time.Second
 
-// losses returns the messages in everything that next omits, by the path of the change. It waits a
+// losses returns the messages in everything that next omits or adopts, by the path of the change. It waits a
 // little for clusters without a leader.
-func (ed *Editor) losses(ctx context.Context, v *catalog.View, next *realm.Realm) map[string]*perdurepb.Held {
-	deletions := realm.Deletions(v.Realm, next)
+func (ed *Editor) losses(ctx context.Context, v *catalog.View, next *realm.Realm, adopted []realm.Deletion) map[string]*perdurepb.Held {
+	deletions := append(realm.Deletions(v.Realm, next), adopted...)
 	if len(deletions) == 0 {
 		return nil
 	}
@@ -175,12 +195,13 @@ type heldStore struct {
 	*perdurepb.StoreStatus
 	durables map[string]*perdurepb.DurableStatus
 	backlogs map[string]uint64 // by destination
+	leaving  map[string]uint64 // by durable
 }
 
 func byName(h heldStores) map[string]*heldStore {
 	stores := make(map[string]*heldStore, len(h.Stores))
 	for _, s := range h.Stores {
-		held := &heldStore{s, map[string]*perdurepb.DurableStatus{}, h.Backlogs[s.GetName()]}
+		held := &heldStore{s, map[string]*perdurepb.DurableStatus{}, h.Backlogs[s.GetName()], h.Leaving[s.GetName()]}
 		for _, d := range s.GetDurables() {
 			held.durables[d.GetName()] = d
 		}
@@ -225,6 +246,12 @@ func heldIn(c *catalog.ClusterView, d realm.Deletion, stores map[string]*heldSto
 
 func heldByDurable(d realm.Deletion, held *heldStore) *perdurepb.Held {
 	beyond := func(pending uint64) uint64 { return pending - min(pending, uint64(d.Keeps)) }
+	loses := func(s *perdurepb.DurableStatus) uint64 {
+		if d.Leaving {
+			return max(beyond(s.GetPending()), held.leaving[s.GetName()])
+		}
+		return beyond(s.GetPending())
+	}
 	switch {
 	case d.To != "":
 		backlog, listed := held.backlogs[d.To]
@@ -237,9 +264,9 @@ func heldByDurable(d realm.Deletion, held *heldStore) *perdurepb.Held {
 	case d.Template:
 		sum := &perdurepb.Held{}
 		for _, s := range held.GetDurables() {
-			if s.GetTemplate() == d.Durable && beyond(s.GetPending()) > 0 {
-				sum.Dynamic = append(sum.Dynamic, &perdurepb.HeldDurable{Name: s.GetName(), Pending: beyond(s.GetPending())})
-				sum.Pending += beyond(s.GetPending())
+			if s.GetTemplate() == d.Durable && loses(s) > 0 {
+				sum.Dynamic = append(sum.Dynamic, &perdurepb.HeldDurable{Name: s.GetName(), Pending: loses(s)})
+				sum.Pending += loses(s)
 			}
 		}
 		return sum
@@ -247,19 +274,20 @@ func heldByDurable(d realm.Deletion, held *heldStore) *perdurepb.Held {
 	switch s := held.durables[d.Durable]; {
 	case s == nil:
 		return &perdurepb.Held{Unknown: "the leader of cluster " + d.Cluster + " does not list durable " + d.Durable}
-	case s.GetDynamic():
+	case s.GetDynamic() && !d.Adopted:
 		return &perdurepb.Held{Stays: true}
 	default:
-		return &perdurepb.Held{Pending: beyond(s.GetPending())}
+		return &perdurepb.Held{Pending: loses(s)}
 	}
 }
 
 // addHeldMessages adds to the changes of a plan what each deletion would delete.
-func (ed *Editor) addHeldMessages(ctx context.Context, v *catalog.View, next *realm.Realm, changes []*perdurepb.Change) []*perdurepb.Change {
+func (ed *Editor) addHeldMessages(ctx context.Context, v *catalog.View, next *realm.Realm, adopted []realm.Deletion,
+	changes []*perdurepb.Change) []*perdurepb.Change {
 	if !slices.ContainsFunc(changes, (*perdurepb.Change).GetDestroys) {
 		return changes
 	}
-	found := ed.losses(ctx, v, next)
+	found := ed.losses(ctx, v, next, adopted)
 	for _, c := range changes {
 		c.Holds = found[c.GetPath()]
 	}
@@ -267,8 +295,9 @@ func (ed *Editor) addHeldMessages(ctx context.Context, v *catalog.View, next *re
 }
 
 // wouldDelete returns a fault if a definition deletes messages, or may delete some.
-func (ed *Editor) wouldDelete(ctx context.Context, v *catalog.View, file string, changes []realm.Change, next *realm.Realm) *fault.Fault {
-	found := ed.losses(ctx, v, next)
+func (ed *Editor) wouldDelete(ctx context.Context, v *catalog.View, file string, changes []realm.Change, next *realm.Realm, made []realm.Made) *fault.Fault {
+	changes, adopted := realm.Adoptions(changes, next, made)
+	found := ed.losses(ctx, v, next, adopted)
 	f := fault.Newf(perdurepb.Reason_REASON_WOULD_DELETE, "%s would delete messages, so nothing was applied; add the missing parts to the definition, or allow the deletion", cmp.Or(file, "the definition"))
 	for _, c := range changesProto(changes) {
 		if c.Holds = found[c.GetPath()]; holdsAny(c.GetHolds()) {

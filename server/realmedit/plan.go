@@ -23,8 +23,9 @@ func (ed *Editor) PlanRealm(ctx context.Context, m *perdurepb.PlanRealmRequest) 
 	}
 	v := ed.Realm.View()
 	r, next := v.Foresee(m.GetFile(), m.GetDocument())
+	var adopted []realm.Deletion
 	if r.Code == catalog.OK {
-		r = ed.plan(ctx, v, r, next)
+		r, adopted = ed.plan(ctx, v, r, next)
 	}
 	if r.Code != catalog.OK {
 		return nil, realmnode.Fault(r)
@@ -34,22 +35,22 @@ func (ed *Editor) PlanRealm(ctx context.Context, m *perdurepb.PlanRealmRequest) 
 			return nil, f
 		}
 	}
-	return &perdurepb.PlanRealmResponse{Revision: r.Revision, Changes: ed.addHeldMessages(ctx, v, next, changesProto(r.Changes)), Warnings: translate.Problems(append(r.Problems, unsecuring(m.GetFile(), r.Changes)...))}, nil
+	return &perdurepb.PlanRealmResponse{Revision: r.Revision, Changes: ed.addHeldMessages(ctx, v, next, adopted, changesProto(r.Changes)), Warnings: translate.Problems(append(r.Problems, unsecuring(m.GetFile(), r.Changes)...))}, nil
 }
 
 // plan completes r, which the realm's state machine would answer to a definition. It asks the
-// clusters which durables subscribers created, and checks that the servers exist.
-func (ed *Editor) plan(ctx context.Context, v *catalog.View, r catalog.Result, next *realm.Realm) catalog.Result {
+// clusters which durables subscribers created, and checks that the servers exist. It also returns what adoptions delete.
+func (ed *Editor) plan(ctx context.Context, v *catalog.View, r catalog.Result, next *realm.Realm) (_ catalog.Result, adopted []realm.Deletion) {
 	made, silent := ed.dynamicDurables(ctx, v, next)
 	tooCostly, costly := realm.CheckMatching(v.Realm, next, ed.matchingCosts(ctx, v))
 	if problems := slices.Concat(ed.unknownKeys(ctx, v, next), realm.CheckMade(next, made), tooCostly, ed.beginsAway(ctx, v, next)); len(problems) > 0 {
-		return catalog.Result{Code: catalog.Invalid, Revision: v.Revision, Problems: problems, Detail: "the change is not possible; see the problems"}
+		return catalog.Result{Code: catalog.Invalid, Revision: v.Revision, Problems: problems, Detail: "the change is not possible; see the problems"}, nil
 	}
-	r.Changes = realm.Adopting(r.Changes, made)
+	r.Changes, adopted = realm.Adoptions(r.Changes, next, made)
 	r.Problems = slices.Concat(r.Problems, realm.CheckServers(next, v.Registered), realm.CheckDurability(v.Realm, next), realm.CheckReach(next),
 		realm.CheckLinkReach(next), realm.CheckRerouting(v.Realm, next), undoes(v, next), unheard(silent), refusesNow(v, next),
 		ed.movesLater(ctx, v, next), asWarnings(ed.lockedOut(ctx, v, next)), costly)
-	return r
+	return r, adopted
 }
 
 // moves reports whether a service of both definitions gets another server.

@@ -65,7 +65,7 @@ func partsOfMoves(v *catalog.View, next *realm.Realm, moves []realm.StoreMove) (
 		}
 		switch {
 		case !sameDurables(from.StoreByName(m.Store), stores[m.Store]):
-			return nil, fmt.Sprintf("store %s also gets or loses durables; change these before or after that", m.Store)
+			return nil, fmt.Sprintf("store %s also gets or loses durables, or their matchers change; change these before or after that", m.Store)
 		case relinked[m.Store]:
 			return nil, fmt.Sprintf("the links of store %s change, too; change these before or after that", m.Store)
 		case left[m.To]:
@@ -172,7 +172,7 @@ func (ed *Editor) disturbsMove(ctx context.Context, v *catalog.View, next *realm
 }
 
 func sameDurables(was *catalog.StoreView, is *realm.Store) bool {
-	return slices.EqualFunc(was.Durables, is.Durables, func(a catalog.DurableView, b realm.Durable) bool { return a.Name == b.Name })
+	return slices.EqualFunc(was.Durables, is.Durables, func(a catalog.DurableView, b realm.Durable) bool { return a.Name == b.Name && a.Matcher == b.Matcher })
 }
 
 // unarrived returns the deletions whose messages are not known, because a store has not arrived where they

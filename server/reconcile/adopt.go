@@ -21,9 +21,14 @@ import (
 // next pass tries those again.
 func (r *Reconciler) adopt(ctx context.Context, h *hosted.Service, v *catalog.View, c *catalog.ClusterView) {
 	var list []store.Unplaced
+	var notes []string
 	suspended, definition := false, translate.Deployment(v.Revision, c)
 	if err := h.Group.Do(ctx, func(cluster.Now) {
 		list, suspended = h.Machine.Unplaced(definition), h.Machine.Suspended()
+		// An earlier definition may have been under way when deploy looked whether this one needs a level.
+		if name := h.Machine.Rematched(definition); name != "" && h.Machine.Revision() == v.Revision {
+			notes = append(notes, "durable "+name+" still has its old matcher; it gets the new one with the next revision of the definition")
+		}
 	}); err != nil {
 		return
 	}
@@ -35,7 +40,6 @@ func (r *Reconciler) adopt(ctx context.Context, h *hosted.Service, v *catalog.Vi
 			later = "until " + why
 		}
 	}
-	var notes []string
 	for _, u := range list {
 		what := fmt.Sprintf("durable %s of store %s is still the one that a subscriber made", u.Adopt.Durable.Name, u.Store)
 		switch {

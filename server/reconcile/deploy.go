@@ -65,10 +65,14 @@ func (r *Reconciler) deploy(ctx context.Context, h *hosted.Service, v *catalog.V
 	var have uint64
 	waits := false // the definition has to wait until the cluster is resumed
 	revives := false
+	var rematched string // a durable that gets another matcher
 	if err := h.Group.Do(ctx, func(cluster.Now) {
 		have = h.Machine.Revision()
 		revives = v.Forced() && revivesStore(h.Machine.Machine, c)
 		waits = h.Machine.Suspended() && h.Machine.Deletes(definition, rules)
+		if v.Level >= catalog.LevelQueues {
+			rematched = h.Machine.Rematched(definition)
+		}
 	}); err != nil {
 		return
 	}
@@ -105,7 +109,7 @@ func (r *Reconciler) deploy(ctx context.Context, h *hosted.Service, v *catalog.V
 			rules, define = translate.RuleSet(v, c)
 		}
 	}
-	if err := errors.Join(r.reachLevel(ctx, h, c, definition), r.floorTokens(ctx, h, v, c, definition)); err != nil {
+	if err := errors.Join(r.reachLevel(ctx, h, c, definition, rules, rematched), r.floorTokens(ctx, h, v, c, definition)); err != nil {
 		r.Process.Logger.Warn("definition not deployed", "cluster", c.Name, "revision", v.Revision, "err", err)
 		return
 	}
@@ -148,9 +152,16 @@ func (r *Reconciler) beginAtRealmLevel(ctx context.Context, h *hosted.Service, v
 }
 
 // reachLevel raises the level of a cluster as far as its definition needs. Below that, the cluster would refuse
-// operators, and overlook links and the key unwanted.
-func (r *Reconciler) reachLevel(ctx context.Context, h *hosted.Service, c *catalog.ClusterView, definition *statepb.Deploy) error {
+// operators and the rules of queues, and overlook links, the key unwanted, and the new matcher of the durable rematched.
+func (r *Reconciler) reachLevel(ctx context.Context, h *hosted.Service, c *catalog.ClusterView, definition *statepb.Deploy,
+	rules *statepb.RuleSet, rematched string) error {
 	t := r.Finder.TargetOf(c, h)
+	if rematched != "" {
+		return t.ReachLevel(ctx, store.LevelQueues, "the new matcher of durable "+rematched)
+	}
+	if store.NeedsQueues(rules) {
+		return t.ReachLevel(ctx, store.LevelQueues, "a rule of the definition")
+	}
 	if i := slices.IndexFunc(c.Stores, func(s catalog.StoreView) bool { return s.RefuseUnwanted }); i >= 0 {
 		return t.ReachLevel(ctx, store.LevelUnwanted, "the key unwanted of store "+c.Stores[i].Name)
 	}

@@ -269,11 +269,8 @@ func stores(ctx context.Context, h *hosted.Service, omitIdle bool) []*perdurepb.
 func addLetters(ctx context.Context, c *catalog.ClusterView, h *hosted.Service, list []*perdurepb.StoreStatus) {
 	takes := map[string]bool{}
 	for i := range c.Stores {
-		for j := range c.Stores[i].Durables {
-			takes[c.Stores[i].Durables[j].DeadLetter] = true
-		}
-		for j := range c.Stores[i].Templates {
-			takes[c.Stores[i].Templates[j].DeadLetter] = true
+		for _, name := range c.Stores[i].LetterStores {
+			takes[name] = true
 		}
 	}
 	var boxes []*perdurepb.StoreStatus

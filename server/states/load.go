@@ -314,7 +314,7 @@ func (l *loading) fit(m *store.Machine) error {
 			return fault.Newf(perdurepb.Reason_REASON_NOT_EMPTY, "store %q of cluster %s has been used; --replace puts the saved one in its place", name, l.t.Cluster.Name)
 		}
 		for _, saved := range durables[uint32(i)] {
-			if why := to.Misfit(saved); why != "" {
+			if why := to.Misfit(saved, max(m.Level(), store.Level(l.manifest.Level))); why != "" {
 				return fault.Newf(perdurepb.Reason_REASON_LOAD_REFUSED, "%s: the definition of cluster %s must be as it was when the state was saved", why, l.t.Cluster.Name)
 			}
 		}

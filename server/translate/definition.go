@@ -61,6 +61,13 @@ func RuleSet(v *catalog.View, c *catalog.ClusterView) (set *statepb.RuleSet, nee
 			needed = needed || t.Any() || !durableKind(t.Kind).First()
 			r := rulesOf(c, &t.Rules)
 			r.Template = t.Name
+			for _, name := range t.DeadLetterStores {
+				if to := c.StoreByName(name); to != nil {
+					r.DeadLetterStores = append(r.DeadLetterStores, to.ID)
+				}
+			}
+			slices.Sort(r.DeadLetterStores)
+			r.DeadLetterStores = slices.Compact(r.DeadLetterStores)
 			p.Templates = append(p.Templates, r)
 		}
 		if p.All != nil || p.RefuseUnwanted || len(p.Durables)+len(p.Templates)+len(p.Links) > 0 {
@@ -85,11 +92,8 @@ func linksOf(s *catalog.StoreView) (links []*statepb.Link) {
 func letterStores(c *catalog.ClusterView) map[string]bool {
 	stores := map[string]bool{}
 	for i := range c.Stores {
-		for _, d := range c.Stores[i].Durables {
-			stores[d.DeadLetter] = true
-		}
-		for _, t := range c.Stores[i].Templates {
-			stores[t.DeadLetter] = true
+		for _, name := range c.Stores[i].LetterStores {
+			stores[name] = true
 		}
 	}
 	return stores
@@ -107,20 +111,65 @@ func templatesOf(v *catalog.View, s *catalog.StoreView) []realm.Template {
 }
 
 func rulesOf(c *catalog.ClusterView, r *realm.Rules) *statepb.Rules {
-	p := &statepb.Rules{
-		MessageTtl: int64(r.MessageTTL), DurableTtl: int64(r.DurableTTL), MessageLimit: uint64(r.MessageLimit), ByteLimit: uint64(r.ByteLimit),
-		DiscardNewest: r.DiscardNewest, MaxDeliveries: uint32(r.MaxDeliveries), AckTimeout: int64(r.AckTimeout), Key: r.Key, KeyOrder: r.KeyOrder,
-	}
-	if p.ByGroup = r.Redelivery != realm.RedeliverToAny; r.Redelivery == realm.RedeliverAfterLease {
-		p.GroupLease = int64(cmp.Or(r.GroupLease, realm.DefaultGroupLease))
-	}
-	for _, d := range r.Backoff {
-		p.Backoff = append(p.Backoff, int64(d/time.Nanosecond))
-	}
+	p := rulesWithoutIDs(r.Complete())
 	if s := c.StoreByName(r.DeadLetter); s != nil {
 		p.DeadLetter = s.ID
 	}
 	return p
+}
+
+func rulesWithoutIDs(r realm.Rules) *statepb.Rules {
+	p := &statepb.Rules{
+		MessageTtl: int64(r.MessageTTL), DurableTtl: int64(r.DurableTTL), MessageLimit: uint64(r.MessageLimit), ByteLimit: uint64(r.ByteLimit),
+		DiscardNewest: r.DiscardNewest, MaxDeliveries: uint32(r.MaxDeliveries), AckTimeout: int64(r.AckTimeout), Key: r.Key, KeyOrder: r.KeyOrder,
+		ByGroup: r.Redelivery != realm.RedeliverToAny, GroupLease: int64(r.GroupLease), Priorities: uint32(r.Priorities), Priority: r.Priority,
+		DiscardRefuse: r.DiscardRefuse, DeadLetterExpired: r.DeadLetterExpired, DeadLetterDiscarded: r.DeadLetterDiscarded, SpareHeld: r.SpareHeld,
+	}
+	for _, d := range r.Backoff {
+		p.Backoff = append(p.Backoff, int64(d))
+	}
+	return p
+}
+
+// OwnRules returns a result of [realm.Template.Own] in the form of a cluster. Two pairs of fields are set together or not
+// at all: Priorities with Priority, and ByGroup with GroupLease. The template or the default gives the missing one.
+func OwnRules(t *realm.Template, own realm.Rules) *statepb.OwnRules {
+	all := t.With(own)
+	all = all.Complete()
+	if own.Priorities != 0 || own.Priority != "" {
+		own.Priorities, own.Priority = all.Priorities, all.Priority
+	}
+	if own.Redelivery != realm.RedeliverToAny || own.GroupLease != 0 {
+		own.Redelivery, own.GroupLease = all.Redelivery, all.GroupLease
+	}
+	return &statepb.OwnRules{Rules: rulesWithoutIDs(own), DeadLetter: own.DeadLetter, DiscardFailed: own.DiscardFailed}
+}
+
+// RealmRules returns the rules of a cluster's durable as a definition names them, complete. p may be nil. A cluster
+// knows discard_failed only together with max_deliveries.
+func RealmRules(c *catalog.ClusterView, p *statepb.Rules) realm.Rules {
+	if p == nil {
+		return realm.Rules{}
+	}
+	r := realm.Rules{
+		MessageTTL: time.Duration(p.MessageTtl), DurableTTL: time.Duration(p.DurableTtl), MessageLimit: int64(p.MessageLimit), ByteLimit: int64(p.ByteLimit),
+		DiscardNewest: p.DiscardNewest, MaxDeliveries: int(p.MaxDeliveries), DiscardFailed: p.MaxDeliveries > 0 && p.DeadLetter == 0,
+		AckTimeout: time.Duration(p.AckTimeout), Key: p.Key, KeyOrder: p.KeyOrder, Priorities: int(p.Priorities), Priority: p.Priority,
+		DiscardRefuse: p.DiscardRefuse, DeadLetterExpired: p.DeadLetterExpired, DeadLetterDiscarded: p.DeadLetterDiscarded, SpareHeld: p.SpareHeld,
+	}
+	switch {
+	case p.ByGroup && p.GroupLease > 0:
+		r.Redelivery, r.GroupLease = realm.RedeliverAfterLease, time.Duration(p.GroupLease)
+	case p.ByGroup:
+		r.Redelivery = realm.RedeliverToGroup
+	}
+	for _, d := range p.Backoff {
+		r.Backoff = append(r.Backoff, time.Duration(d))
+	}
+	if s := c.Store(p.DeadLetter); s != nil {
+		r.DeadLetter = s.Name
+	}
+	return r
 }
 
 func durableKind(k realm.Kind) durable.Kind {

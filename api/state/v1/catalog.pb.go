@@ -2569,14 +2569,19 @@ func (x *CatalogDefinedStore) GetRefuseUnwanted() bool {
 }
 
 type CatalogDefinedDurable struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Name          string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
-	Kind          uint32                 `protobuf:"varint,2,opt,name=kind,proto3" json:"kind,omitempty"`      // standard 1, shared 2, last-value 3, map 4; above 2 only in CatalogCommand.extended
-	Matcher       string                 `protobuf:"bytes,3,opt,name=matcher,proto3" json:"matcher,omitempty"` // canonical; "": every message
-	Prefetch      uint32                 `protobuf:"varint,4,opt,name=prefetch,proto3" json:"prefetch,omitempty"`
-	Rules         *CatalogRules          `protobuf:"bytes,5,opt,name=rules,proto3" json:"rules,omitempty"` // only in CatalogCommand.extended; not set: none
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	state    protoimpl.MessageState `protogen:"open.v1"`
+	Name     string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
+	Kind     uint32                 `protobuf:"varint,2,opt,name=kind,proto3" json:"kind,omitempty"`      // standard 1, shared 2, last-value 3, map 4; above 2 only in CatalogCommand.extended
+	Matcher  string                 `protobuf:"bytes,3,opt,name=matcher,proto3" json:"matcher,omitempty"` // canonical; "": every message
+	Prefetch uint32                 `protobuf:"varint,4,opt,name=prefetch,proto3" json:"prefetch,omitempty"`
+	Rules    *CatalogRules          `protobuf:"bytes,5,opt,name=rules,proto3" json:"rules,omitempty"` // only in CatalogCommand.extended; not set: none
+	// The fields from here on need level 2.
+	Template         string   `protobuf:"bytes,6,opt,name=template,proto3" json:"template,omitempty"`                                           // of a durable; the fields above have what it takes from there
+	Off              []string `protobuf:"bytes,7,rep,name=off,proto3" json:"off,omitempty"`                                                     // the rules that it does not take
+	OwnRules         []string `protobuf:"bytes,8,rep,name=own_rules,json=ownRules,proto3" json:"own_rules,omitempty"`                           // of a template
+	DeadLetterStores []string `protobuf:"bytes,9,rep,name=dead_letter_stores,json=deadLetterStores,proto3" json:"dead_letter_stores,omitempty"` // likewise
+	unknownFields    protoimpl.UnknownFields
+	sizeCache        protoimpl.SizeCache
 }
 
 func (x *CatalogDefinedDurable) Reset() {
@@ -2644,6 +2649,34 @@ func (x *CatalogDefinedDurable) GetRules() *CatalogRules {
 	return nil
 }
 
+func (x *CatalogDefinedDurable) GetTemplate() string {
+	if x != nil {
+		return x.Template
+	}
+	return ""
+}
+
+func (x *CatalogDefinedDurable) GetOff() []string {
+	if x != nil {
+		return x.Off
+	}
+	return nil
+}
+
+func (x *CatalogDefinedDurable) GetOwnRules() []string {
+	if x != nil {
+		return x.OwnRules
+	}
+	return nil
+}
+
+func (x *CatalogDefinedDurable) GetDeadLetterStores() []string {
+	if x != nil {
+		return x.DeadLetterStores
+	}
+	return nil
+}
+
 // CatalogRules say which messages a durable keeps, and how they are redelivered. A rule that is
 // not set does not apply. Times are in ns.
 type CatalogRules struct {
@@ -2662,8 +2695,15 @@ type CatalogRules struct {
 	KeyOrder      bool                   `protobuf:"varint,12,opt,name=key_order,json=keyOrder,proto3" json:"key_order,omitempty"`
 	Redelivery    uint32                 `protobuf:"varint,13,opt,name=redelivery,proto3" json:"redelivery,omitempty"` // realm.Redelivery
 	GroupLease    int64                  `protobuf:"varint,14,opt,name=group_lease,json=groupLease,proto3" json:"group_lease,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	// The rules from here on need level 2.
+	Priorities          uint32 `protobuf:"varint,15,opt,name=priorities,proto3" json:"priorities,omitempty"`
+	Priority            string `protobuf:"bytes,16,opt,name=priority,proto3" json:"priority,omitempty"` // field
+	DiscardRefuse       bool   `protobuf:"varint,17,opt,name=discard_refuse,json=discardRefuse,proto3" json:"discard_refuse,omitempty"`
+	DeadLetterExpired   bool   `protobuf:"varint,18,opt,name=dead_letter_expired,json=deadLetterExpired,proto3" json:"dead_letter_expired,omitempty"`
+	DeadLetterDiscarded bool   `protobuf:"varint,19,opt,name=dead_letter_discarded,json=deadLetterDiscarded,proto3" json:"dead_letter_discarded,omitempty"`
+	SpareHeld           bool   `protobuf:"varint,20,opt,name=spare_held,json=spareHeld,proto3" json:"spare_held,omitempty"`
+	unknownFields       protoimpl.UnknownFields
+	sizeCache           protoimpl.SizeCache
 }
 
 func (x *CatalogRules) Reset() {
@@ -2792,6 +2832,48 @@ func (x *CatalogRules) GetGroupLease() int64 {
 		return x.GroupLease
 	}
 	return 0
+}
+
+func (x *CatalogRules) GetPriorities() uint32 {
+	if x != nil {
+		return x.Priorities
+	}
+	return 0
+}
+
+func (x *CatalogRules) GetPriority() string {
+	if x != nil {
+		return x.Priority
+	}
+	return ""
+}
+
+func (x *CatalogRules) GetDiscardRefuse() bool {
+	if x != nil {
+		return x.DiscardRefuse
+	}
+	return false
+}
+
+func (x *CatalogRules) GetDeadLetterExpired() bool {
+	if x != nil {
+		return x.DeadLetterExpired
+	}
+	return false
+}
+
+func (x *CatalogRules) GetDeadLetterDiscarded() bool {
+	if x != nil {
+		return x.DeadLetterDiscarded
+	}
+	return false
+}
+
+func (x *CatalogRules) GetSpareHeld() bool {
+	if x != nil {
+		return x.SpareHeld
+	}
+	return false
 }
 
 // CatalogRetention says which messages a store keeps, also if no durable wants them.
@@ -5238,13 +5320,17 @@ const file_api_state_v1_catalog_proto_rawDesc = "" +
 	"\n" +
 	"read_write\x18\f \x03(\v2\x1f.perdure.state.v1.CatalogWindowR\treadWrite\x12@\n" +
 	"\tretention\x18\x14 \x01(\v2\".perdure.state.v1.CatalogRetentionR\tretention\x12'\n" +
-	"\x0frefuse_unwanted\x18( \x01(\bR\x0erefuseUnwanted\"\xab\x01\n" +
+	"\x0frefuse_unwanted\x18( \x01(\bR\x0erefuseUnwanted\"\xa4\x02\n" +
 	"\x15CatalogDefinedDurable\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x12\n" +
 	"\x04kind\x18\x02 \x01(\rR\x04kind\x12\x18\n" +
 	"\amatcher\x18\x03 \x01(\tR\amatcher\x12\x1a\n" +
 	"\bprefetch\x18\x04 \x01(\rR\bprefetch\x124\n" +
-	"\x05rules\x18\x05 \x01(\v2\x1e.perdure.state.v1.CatalogRulesR\x05rules\"\xd5\x03\n" +
+	"\x05rules\x18\x05 \x01(\v2\x1e.perdure.state.v1.CatalogRulesR\x05rules\x12\x1a\n" +
+	"\btemplate\x18\x06 \x01(\tR\btemplate\x12\x10\n" +
+	"\x03off\x18\a \x03(\tR\x03off\x12\x1b\n" +
+	"\town_rules\x18\b \x03(\tR\bownRules\x12,\n" +
+	"\x12dead_letter_stores\x18\t \x03(\tR\x10deadLetterStores\"\xbb\x05\n" +
 	"\fCatalogRules\x12\x1f\n" +
 	"\vmessage_ttl\x18\x01 \x01(\x03R\n" +
 	"messageTtl\x12\x1f\n" +
@@ -5268,7 +5354,16 @@ const file_api_state_v1_catalog_proto_rawDesc = "" +
 	"redelivery\x18\r \x01(\rR\n" +
 	"redelivery\x12\x1f\n" +
 	"\vgroup_lease\x18\x0e \x01(\x03R\n" +
-	"groupLease\"X\n" +
+	"groupLease\x12\x1e\n" +
+	"\n" +
+	"priorities\x18\x0f \x01(\rR\n" +
+	"priorities\x12\x1a\n" +
+	"\bpriority\x18\x10 \x01(\tR\bpriority\x12%\n" +
+	"\x0ediscard_refuse\x18\x11 \x01(\bR\rdiscardRefuse\x12.\n" +
+	"\x13dead_letter_expired\x18\x12 \x01(\bR\x11deadLetterExpired\x122\n" +
+	"\x15dead_letter_discarded\x18\x13 \x01(\bR\x13deadLetterDiscarded\x12\x1d\n" +
+	"\n" +
+	"spare_held\x18\x14 \x01(\bR\tspareHeld\"X\n" +
 	"\x10CatalogRetention\x12\x12\n" +
 	"\x04time\x18\x01 \x01(\x03R\x04time\x12\x14\n" +
 	"\x05bytes\x18\x02 \x01(\x03R\x05bytes\x12\x1a\n" +

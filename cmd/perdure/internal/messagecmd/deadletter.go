@@ -148,15 +148,11 @@ func letterStores(r *realm.Realm) []string {
 	stores := map[string]bool{}
 	for _, c := range r.Clusters {
 		for _, s := range c.Stores {
-			for _, d := range s.Durables {
-				stores[d.DeadLetter] = true
-			}
-			for _, t := range s.Templates {
-				stores[t.DeadLetter] = true
+			for name := range s.LetterStores() {
+				stores[name] = true
 			}
 		}
 	}
-	delete(stores, "")
 	return slices.Sorted(maps.Keys(stores))
 }
 
