@@ -140,7 +140,7 @@ func (s *Service) due(t *durableDispatch) int64 {
 
 // halted reports whether a durable hands out nothing for now.
 func (s *Service) halted(t *durableDispatch) bool {
-	return s.Machine.Paused(t.id) || s.outdated[t.id] > 0 || t.purges > 0
+	return s.Machine.Paused(t.id) || s.outdated[t.id] > 0 || s.purges[t.id] > 0
 }
 
 func earliest(a, b int64) int64 {

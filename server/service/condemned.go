@@ -98,12 +98,17 @@ func (s *Service) PurgeUnheld(c *statepb.Purge, now cluster.Now, done func(r sto
 		}
 		first = r.Last + 1
 	}
-	t.purges++
+	s.purges[t.id]++
 	var result store.Result
 	s.enqueue(store.AppendPurge(nil, c), issued{
 		then: func(r store.Result) {
-			result, t.purges = r, t.purges-1
-			s.markReady(t)
+			result = r
+			if s.purges[t.id]--; s.purges[t.id] == 0 {
+				delete(s.purges, t.id)
+			}
+			if present := s.durables[t.id]; present != nil { // the dispatch may have started again
+				s.markReady(present)
+			}
 		},
 		waiters: []waiter{{done: func(_, lost bool) { done(result, !lost) }}},
 	})

@@ -143,7 +143,8 @@ func (s *Service) Learn(u Unread, keyed []dispatch.Keyed) {
 		k := &keyed[i]
 		if _, _, due := d.NextDue(k.ID, k.ID); !due {
 			failed, _ := d.Counts(k.ID)
-			k.Later = failed == 0
+			_, condemned := d.Condemned().Find(k.ID) // it keeps its place, because it may have a holder
+			k.Later = failed == 0 && !condemned
 		}
 	}
 	t.unread = false

@@ -168,6 +168,26 @@ func TestAHeldMessageExpiresOnlyWhenItReturns(t *testing.T) {
 	}
 }
 
+// The next leader must not pass a condemned message of a key, because its holder may still return.
+func TestACondemnedMessageKeepsItsKey(t *testing.T) {
+	r := queueRig(t, &statepb.Rules{KeyOrder: true, MessageLimit: 1, SpareHeld: true})
+	oneKey := func(message.ID) uint64 { return 1 }
+	s := r.holder(delays, 7, 1)
+	held := r.publish(1).First
+	r.learnKeys(oneKey)
+	s.wantIDs(t, held)
+	r.changeLeader()
+	other := r.holder(delays, 8, 1)
+	r.publish(1)
+	r.learnKeys(oneKey)
+	other.wantIDs(t)
+	s = r.holder(delays, 7, 0, has(held, held))
+	r.learnKeys(oneKey)
+	r.s.Settle(s.ID, Settlement{Acks: []Range{{First: held, Last: held}}, Now: true}, r.now())
+	r.settle()
+	other.wantIDs(t, held+1)
+}
+
 func TestDiscardedMessagesLeaveWithoutASubscriber(t *testing.T) {
 	r := queueRig(t, &statepb.Rules{MessageLimit: 2, DeadLetter: letters, DeadLetterDiscarded: true})
 	calls := 0
@@ -205,4 +225,25 @@ func TestAPurgeSparesHeldMessages(t *testing.T) {
 	if s.wantIDs(t, 3); deleted != 4 || r.pending(delays) != 2 {
 		t.Fatalf("%d were deleted, and %d are left", deleted, r.pending(delays))
 	}
+}
+
+// A rewind or a new definition starts the dispatch again. The new one must wait for the purge, too.
+func TestAPurgeHaltsTheNextDispatch(t *testing.T) {
+	r := queueRig(t, &statepb.Rules{SpareHeld: true})
+	r.publish(3)
+	r.subscribe(delays, 1, 1)
+	if err := r.s.PurgeUnheld(&statepb.Purge{Durable: delays, Last: 2}, r.now(), func(store.Result, bool) {}); err != nil {
+		t.Fatal(err)
+	}
+	r.s.adopted(delays)
+	r.seal()
+	s := r.make(delays, 2)
+	if err := r.s.Attach(s.Subscription, dispatch.Credit{Messages: 5, Bytes: 1 << 20}); err != nil {
+		t.Fatal(err)
+	}
+	r.s.Settled(true, r.now())
+	s.wantIDs(t)
+	r.commit()
+	r.settle()
+	s.wantIDs(t, 1, 3)
 }

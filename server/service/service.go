@@ -31,6 +31,7 @@ type Service struct {
 	clients    dispatch.Clients
 	claims     map[claim]*Subscription
 	outdated   map[uint64]int     // by durable: commands of its earlier dispatch that are not applied yet
+	purges     map[uint64]int     // by durable: those that spare held messages, and are not applied yet
 	ready      []*durableDispatch // may have something to hand out
 	waiting    []*durableDispatch // have commands to issue
 	delayed    []*durableDispatch // have messages that a nack delays
@@ -72,6 +73,7 @@ func New() *Service {
 		Machine: store.New(), Hooks: defaultHooks,
 		durables: map[uint64]*durableDispatch{}, subs: map[uint64]*Subscription{}, claims: map[claim]*Subscription{}, outdated: map[uint64]int{},
 		publishers: map[uint64]*Publisher{}, refusing: map[claim]struct{}{}, watchers: watchers{}, seats: map[string][]*Seat{},
+		purges: map[uint64]int{},
 	}
 }
 
@@ -100,7 +102,6 @@ type durableDispatch struct {
 	mark     uint64   // watermark to propose; 0 for none
 	raises   []raise  // the same for priority levels
 	ranks    int      // how many levels d has; 0 without priorities
-	purges   int      // that spare held messages, and are not applied yet
 	began    int64    // when a command first needed to know its holders, in the time of dispatch
 	newest   uint64   // the newest attachment under this leader
 	ordered  bool     // by key
@@ -360,6 +361,7 @@ func (s *Service) Unlead() {
 		s.issued.Push(q.issued)
 	}
 	s.queued = nil
+	clear(s.purges)
 	s.dismiss()
 	s.dismissSeats()
 	s.unleadSuspended()

@@ -37,6 +37,8 @@ type Taker struct {
 	// Ended is called once when the service ends the stream. Takes and settlements without an answer may or may
 	// not have been recorded.
 	Ended func(perdurepb.Reason)
+	// Served, if not nil, gets each delivery of a take before the log has its lease. A simulation judges the choice then.
+	Served func(Delivery)
 
 	of    *durableDispatch // nil unless the stream is open
 	leave func()           // see Clients.Attend
@@ -280,7 +282,9 @@ func (t *durableDispatch) fill(lease uint64, d Delivery) {
 		t.taking.served = append(t.taking.served, k)
 	}
 	d.Timeout, d.Awaited = 0, false
-	k.deliveries = append(k.deliveries, d)
+	if k.deliveries = append(k.deliveries, d); k.by.Served != nil {
+		k.by.Served(d)
+	}
 }
 
 // lend gives leases to the takes that Next has served, and answers them when the log has the leases.
@@ -323,7 +327,7 @@ func (s *Service) answerHurried(t *durableDispatch) {
 		return
 	}
 	d, _ := s.Machine.Durable(t.id)
-	looking := !d.Paused() && (t.d.Blocked() || t.unread || x.kept != 0 || d.Replaying() || t.purges > 0)
+	looking := !d.Paused() && (t.d.Blocked() || t.unread || x.kept != 0 || d.Replaying() || s.purges[t.id] > 0)
 	x.hurried = slices.DeleteFunc(x.hurried, func(k *take) bool {
 		switch {
 		case x.takes[k.Lease] != k || k.deliveries != nil:
