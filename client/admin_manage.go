@@ -57,10 +57,19 @@ type DurableInfo struct {
 	Dynamic  bool   `json:"dynamic"`
 	Template string `json:"template,omitempty"`
 	Paused   bool   `json:"paused"`
+	// Rules are those in force, and RulesText is the same as a JSON object. That is "" if the server runs 0.3.0 or an earlier
+	// release, which does not tell them. OwnRules has those that a program has given, or is "". WithRulesText takes both texts.
+	Rules     Rules  `json:"-"`
+	RulesText string `json:"-"`
+	OwnRules  string `json:"-"`
 
-	Pending     uint64     `json:"pending"`
-	Unacked     uint64     `json:"unacked"`           // of these: subscribers hold them
-	Delayed     uint64     `json:"delayed,omitempty"` // of these: they wait for their time
+	Pending uint64 `json:"pending"`
+	Unacked uint64 `json:"unacked"`           // of these: subscribers hold them
+	Delayed uint64 `json:"delayed,omitempty"` // of these: they wait for their time
+	// Leaving counts the pending messages that have expired or were discarded. They wait for their holders, or for the dead-letter store.
+	Leaving uint64 `json:"leaving,omitempty"`
+	// Levels counts the other ones by their priority, the lowest level first. It is empty without priorities.
+	Levels      []uint64   `json:"levels,omitempty"`
 	FirstID     message.ID `json:"first_id"`
 	Subscribers uint64     `json:"subscribers"`
 	// Matched is how many messages the durable ever wanted, and Acked how many of them were
@@ -209,7 +218,7 @@ func durableInfoOf(d *perdurepb.DurableInfo) DurableInfo {
 		Dynamic: d.Dynamic, Template: d.Template, Paused: d.Paused, Pending: d.Pending, Unacked: d.Unacked, FirstID: message.ID(d.FirstId),
 		Delayed: d.Delayed, Subscribers: d.Subscribers, Matched: d.Matched, Acked: d.Acked, Dropped: droppedOf(d.Dropped), Bytes: d.Bytes,
 		TTL: time.Duration(d.DurableTtlMs) * time.Millisecond, Expires: time.Duration(d.ExpiresMs) * time.Millisecond,
-		StuckKeys: stuckKeysOf(d.StuckKeys),
+		StuckKeys: stuckKeysOf(d.StuckKeys), Levels: d.Levels, Leaving: d.Leaving, Rules: rulesOf(d.Rules), RulesText: d.Rules, OwnRules: d.OwnRules,
 	}
 	for _, s := range d.Subscribed {
 		out.Subscribed = append(out.Subscribed, SubscriberInfo{
@@ -224,31 +233,53 @@ func durableInfoOf(d *perdurepb.DurableInfo) DurableInfo {
 // EnsureDurable creates a durable without subscribing to it, and reports whether it did not exist
 // before. The options that describe the durable are those of Subscribe: by default, it is standard and
 // wants every message. A durable of another kind or with another matcher is an error: ErrKindMismatch
-// or ErrMatcherMismatch. Without a matcher or subjects, an existing durable may have any matcher.
+// or ErrMatcherMismatch. Without a matcher or subjects, an existing durable may have any matcher. It must have the rules
+// that [WithRules] gives, or the error is ErrRulesMismatch.
 func (a *Admin) EnsureDurable(ctx context.Context, endpoint, name string, opts ...SubscribeOption) (created bool, err error) {
-	s := &Subscription{c: a.c, endpoint: endpoint}
-	for _, o := range append(opts[:len(opts):len(opts)], Durable(name)) {
-		o.applySubscribe(&s.cfg)
+	_, created, err = a.DeclareDurable(ctx, endpoint, name, opts...)
+	return created, err
+}
+
+// DeclareDurable is [Admin.EnsureDurable], and also describes the durable: its store, name, type, matcher and rules in force.
+func (a *Admin) DeclareDurable(ctx context.Context, endpoint, name string, opts ...SubscribeOption) (_ *DurableInfo, created bool, err error) {
+	s, err := a.c.described(ctx, endpoint, name, opts)
+	if err != nil {
+		return nil, false, err
 	}
 	if s.cfg.kind == KindAny {
 		s.cfg.kind = KindStandard
 	}
+	r, err := s.ensure(ctx, s.open())
+	if err != nil {
+		return nil, false, err
+	}
+	s.warn(r.Warnings)
+	d := durableInfoOf(&perdurepb.DurableInfo{Store: r.Store, Name: r.Durable, Kind: r.Kind, Matcher: r.Matcher, Rules: r.Rules})
+	return &d, r.Created, nil
+}
+
+// described returns a subscription that never opens. It has checked options that describe a durable.
+func (c *Client) described(ctx context.Context, endpoint, name string, opts []SubscribeOption) (*Subscription, error) {
+	s := &Subscription{c: c, endpoint: endpoint}
+	for _, o := range append(opts[:len(opts):len(opts)], Durable(name)) {
+		o.applySubscribe(&s.cfg)
+	}
 	if err := s.cfg.validate(); err != nil {
-		return false, err
+		return nil, err
 	}
 	if err := s.applySubjects(ctx); err != nil {
-		return false, err
+		return nil, err
 	}
 	for _, name := range []string{s.endpoint, name} {
 		if err := message.ValidName(name); err != nil {
-			return false, refusal(ErrInvalidName, err, "%v", err)
+			return nil, refusal(ErrInvalidName, err, "%v", err)
 		}
 	}
-	r, err := ask(ctx, a.c.router, "create durable", repeats, rpc(perdurepb.AdminClient.EnsureDurable, s.open()).withMatcher(s.cfg.matcher))
-	if err == nil {
-		s.warn(r.Warnings)
-	}
-	return r.GetCreated(), err
+	return s, nil
+}
+
+func (s *Subscription) ensure(ctx context.Context, open *perdurepb.SubscribeOpen) (*perdurepb.SubscribeOpened, error) {
+	return ask(ctx, s.c.router, "create durable", repeats, rpc(perdurepb.AdminClient.EnsureDurable, open).withMatcher(open.Matcher))
 }
 
 // DeleteDurable deletes a dynamic durable with its messages. Its subscriptions end with
@@ -269,7 +300,7 @@ func (a *Admin) DeleteDurable(ctx context.Context, store, name string) error {
 
 // PurgeDurable deletes messages of a durable for good: those up to an id, or with 0 all that it has
 // now. The durable itself stays, and other durables keep the messages. PurgeDurable returns how many
-// there were.
+// it has deleted. With the rule spare_held, the messages stay that subscribers hold.
 func (a *Admin) PurgeDurable(ctx context.Context, store, name string, last message.ID) (uint64, error) {
 	if name == "" {
 		return 0, refusal(ErrInvalidName, nil, "the name of the durable is empty")

@@ -249,6 +249,8 @@ type DurableStatus struct {
 	// store yet. FailedWhy says what prevents that. The leader tries again.
 	Failed    uint64 `json:"failed,omitempty"`
 	FailedWhy string `json:"failed_why,omitempty"`
+	// MaxDeliveries is that rule, as it is in force. Servers up to 0.3.0 never set it.
+	MaxDeliveries int `json:"-"`
 	// Paused says that nothing is delivered until ResumeDurable is called.
 	Paused bool `json:"paused,omitempty"`
 	// NonPersistentMissed is how many non-persistent messages its subscribers had no room for, since
@@ -612,7 +614,8 @@ func clusterOf(p *perdurepb.ClusterStatus, server string) ClusterStatus {
 			store.Durables = append(store.Durables, DurableStatus{
 				Name: d.Name, Type: d.Type, Pending: d.Pending, Unacked: d.Unacked, Subscribers: d.Subscribers, Matcher: d.Matcher, Dynamic: d.Dynamic, Paused: d.Paused,
 				Dropped: droppedOf(d.Dropped), Delayed: d.Delayed, OldestDueAge: time.Duration(d.OldestDueAge),
-				Failed: d.Failed, FailedWhy: d.FailedWhy, NonPersistentMissed: d.NonpersistentMissed, StuckKeys: stuckKeysOf(d.StuckKeys),
+				MaxDeliveries: int(d.MaxDeliveries), Failed: d.Failed, FailedWhy: d.FailedWhy,
+				NonPersistentMissed: d.NonpersistentMissed, StuckKeys: stuckKeysOf(d.StuckKeys),
 			})
 		}
 		c.Stores = append(c.Stores, store)

@@ -10,10 +10,25 @@ import (
 	"google.golang.org/grpc/status"
 
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
+	"github.com/perdure/perdure/message"
 )
 
 // A server of an earlier release refuses a later feature in its own words, which do not say that an upgrade
 // would help. So after such a refusal, the client asks that server for its name.
+
+// laterOnly stands before the matcher of a request that has rules or a reason. Servers up to 0.3.0 would ignore these, and
+// do the wrong thing. They refuse such a matcher first.
+const laterOnly = "+"
+
+// refusesMark reports whether err is such a refusal.
+func refusesMark(matcher string, err error) bool {
+	rest, marked := strings.CutPrefix(matcher, laterOnly)
+	if !marked || !errors.Is(fromStatus("", err), ErrInvalidMatcher) {
+		return false
+	}
+	_, invalid := message.ParseMatcher(rest)
+	return invalid == nil
+}
 
 // earlierServer returns words such as "server s3" if a server runs release 0.2.0 or one before it. It returns "" for
 // a later one, and if the server does not say.

@@ -51,6 +51,7 @@ var (
 	ErrInvalidName     = newSentinel("INVALID_NAME", "invalid name")
 	ErrInvalidMatcher  = newSentinel("INVALID_MATCHER", "the matcher does not parse")
 	ErrMatcherMismatch = newSentinel("MATCHER_MISMATCH", "the durable has another matcher")
+	ErrRulesMismatch   = newSentinel("RULES_MISMATCH", "the durable has other rules")
 	ErrKindMismatch    = newSentinel("KIND_MISMATCH", "the durable is of another kind")
 	ErrNoTemplate      = newSentinel("NO_TEMPLATE", "the endpoint has no template of that kind")
 
@@ -155,8 +156,8 @@ type Error struct {
 	// LastSequence is the last sequence that the store has. It is set for
 	// SEQUENCE_GAP.
 	LastSequence uint64
-	// Problems lists what is wrong with a realm definition. It is set for
-	// REALM_INVALID.
+	// Problems lists what is wrong with a realm definition, or with the rules of a durable. It is set for
+	// REALM_INVALID, and for INVALID_ARGUMENT about rules.
 	Problems []Problem
 	// Deletes lists what a definition would delete, with its messages. It is set for
 	// WOULD_DELETE.
@@ -377,6 +378,10 @@ var errTooOld = errors.New("client: the server runs an earlier version")
 // tooOldFor explains err if a server has refused a valid matcher with operators, which only an earlier version does.
 // It returns other errors unchanged. server names that server.
 func tooOldFor(matcher string, err error, server func() string) error {
+	if refusesMark(matcher, err) {
+		return refusal(ErrUnsupported, errTooOld, "%s runs an earlier version, whose durables have no rules of their own; "+
+			"upgrade all servers, and run perdure realm upgrade", server())
+	}
 	if !errors.Is(fromStatus("", err), ErrInvalidMatcher) || !message.UsesOperators(matcher) {
 		return err
 	}

@@ -44,6 +44,16 @@ func (s *Subscription) subscribeKeys(ctx context.Context) error {
 	if s.cfg.subscriber != "" {
 		return refusal(ErrInvalidArgument, nil, "a subscriber name cannot choose a durable with keys; name the durable")
 	}
+	var declared *perdurepb.SubscribeOpened
+	if s.cfg.hasRules() && s.cfg.kind.keyed() { // without a kind, the first attempt has compared them
+		var err error
+		if declared, err = s.declareKeyed(ctx); err != nil {
+			return err
+		}
+	}
+	if s.cfg.hasRules() {
+		kind = perdurepb.Kind_KIND_UNSPECIFIED // a later stream must not create the durable without them
+	}
 	f := follow(s.ctx, s.target(), &perdurepb.WatchKeysRequest{Durable: s.cfg.durable, Kind: kind, Matcher: s.cfg.matcher})
 	f.take = s.queueKeys(f)
 	if err := f.stream.connect(ctx); err != nil {
@@ -52,6 +62,9 @@ func (s *Subscription) subscribeKeys(ctx context.Context) error {
 	o := f.opened
 	s.mu.Lock()
 	s.mu.opened = &perdurepb.SubscribeOpened{Durable: o.GetDurable(), Store: o.GetStore(), Kind: o.GetKind(), Created: o.GetCreated()}
+	if declared != nil {
+		s.mu.opened = declared
+	}
 	s.mu.Unlock()
 	go func() {
 		defer close(s.done)

@@ -80,7 +80,8 @@ type subscribeConfig struct {
 	subscriber    string
 	kind          Kind
 	matcher       string
-	bySubject     bool // the option Subjects was given, perhaps without any
+	rules         string // a JSON object; "" if none are given
+	bySubject     bool   // the option Subjects was given, perhaps without any
 	subjects      []string
 	warnings      []string // about the matcher and the subjects
 	onWarning     func(string)
@@ -324,7 +325,7 @@ func Standard() SubscribeOption {
 }
 
 // Match sets the matcher, a JSON object such as `{"origin":"LAS"}`. If the durable
-// exists, its matcher must be the same.
+// exists, its matcher must be the same; [Client.ChangeDurable] changes it.
 func Match(matcher string) SubscribeOption {
 	return subscribeOption(func(c *subscribeConfig) { c.matcher = matcher })
 }

@@ -71,6 +71,7 @@ type Subscription struct {
 		opened   *perdurepb.SubscribeOpened // the last one
 		history  uint64                     // counts how often earlier deliveries became void
 		missed   missed
+		changed  declaration // by Client.ChangeDurable
 
 		waitsSince int64 // for its turn, by the clock of the cluster; 0 if it does not wait
 	}

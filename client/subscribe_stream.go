@@ -95,6 +95,7 @@ func (s *Subscription) open() *perdurepb.SubscribeOpen {
 	if last := s.opened(); last != nil {
 		open.ResumesDurable, open.ResumesLineage = last.DurableId, last.Lineage
 	}
+	s.declare(open)
 	return open
 }
 

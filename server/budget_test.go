@@ -88,6 +88,15 @@ func testMatchersHaveABudget(t *testing.T) {
 			t.Error(err)
 		}
 	}
+	change := func(name string) error {
+		return second(n.admin.ChangeDurable(ctx, &perdurepb.ChangeDurableRequest{Endpoint: "orders", Durable: name, Matcher: costly("sale")}))
+	}
+	if text := wantReason(t, change("all"), perdurepb.Reason_REASON_INVALID_ARGUMENT).GetMessage(); !strings.Contains(text, "all was not changed") {
+		t.Error(text)
+	}
+	if err := change("a"); err != nil {
+		t.Errorf("with the same matcher: %v", err)
+	}
 	if status, plan := n.matchingWarnings(listing(8)); status+plan != "" {
 		t.Errorf("within the budget: %s%s", status, plan)
 	}

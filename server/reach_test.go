@@ -76,6 +76,11 @@ func testConfinedEndpoint(t *testing.T) {
 			_, err := ensure("eu", d+".ensured")
 			return of(err)
 		},
+		"change": func(d string) *perdurepb.Error {
+			must(ensure("us", d+".changed"))
+			_, err := n.admin.ChangeDurable(n.ctx(), &perdurepb.ChangeDurableRequest{Endpoint: "eu", Durable: d + ".changed", Matcher: "{}"})
+			return of(err)
+		},
 		"unsubscribe by id": func(d string) *perdurepb.Error {
 			_, err := n.admin.Unsubscribe(n.ctx(), &perdurepb.UnsubscribeRequest{Endpoint: "eu", DurableId: must(ensure("us", d+".made")).GetDurableId(), Durable: "eu.made"})
 			return of(err)

@@ -12,6 +12,7 @@ type Events struct {
 	Adopted []uint64
 	Sealed  []uint64     // their store was sealed
 	Rewound []uint64     // their subscribers must start again
+	Changed []uint64     // got another matcher or other own rules
 	Lost    []Lost       // messages that were dropped, or settled by a transaction
 	Ripe    []Lost       // messages whose wait has ended
 	Revised []RosterName // rosters that have changed; see [Machine.Renewed]
@@ -41,7 +42,7 @@ func (m *Machine) Events() Events {
 	m.events.touched = m.events.touched[:0]
 	m.events.Events = Events{
 		Touched: e.Touched[:0], Removed: e.Removed[:0], Adopted: e.Adopted[:0], Sealed: e.Sealed[:0], Rewound: e.Rewound[:0],
-		Lost: e.Lost[:0], Ripe: e.Ripe[:0], Revised: e.Revised[:0], Condemned: e.Condemned[:0],
+		Lost: e.Lost[:0], Ripe: e.Ripe[:0], Revised: e.Revised[:0], Condemned: e.Condemned[:0], Changed: e.Changed[:0],
 	}
 	m.rosters.before, m.rosters.reported = m.rosters.reported, m.rosters.token
 	return e

@@ -76,6 +76,7 @@ type durableExtensions struct {
 	leases  leases
 	outlet  outletRecord
 	crossed crossed // of an outlet
+	own     ownRules
 
 	ranks     ranks
 	ranked    durable.Sets // the messages of each rank
@@ -97,6 +98,7 @@ func (x *durableExtensions) each(yield func(kind byte, p extension)) {
 		yield(pageRanks, &x.ranks)
 		yield(pageRanked, &x.ranked)
 		yield(pageCondemned, &x.condemned)
+		yield(pageOwnRules, &x.own)
 	}
 }
 

@@ -45,6 +45,8 @@ func FuzzApply(f *testing.F) {
 		{AppendRaise(nil, LevelAutomaticKeys), automatic(1, 1e6, batch), automatic(1, 1e6, batch), automatic(2, 1<<62), AppendAdvance(nil, nil)},
 		{AppendRaise(nil, LevelPublishKeys), once(1, 7, batch), once(1, 7, batch), once(1, 8), once(2, 7), AppendAdvance(nil, nil)},
 		fuzzRules(f, AppendCreateDurableFrom(nil, &statepb.CreateDurable{Store: 1, Name: "x", Kind: 1, Template: "t"}, &statepb.Start{Time: 5})),
+		fuzzRules(f, AppendRaise(nil, LevelQueues), createOwn("x", &statepb.OwnRules{Rules: &statepb.Rules{Priorities: 3, MessageLimit: 1}, DeadLetter: "y"}),
+			changeMatcher(dynamicBit|1, `{"k":"a"}`), changeOwn(dynamicBit|1, nil)),
 	} {
 		var in []byte
 		for _, c := range commands {

@@ -60,6 +60,9 @@ const (
 	// Further fixed commands.
 	kindPublishWanted = 46 // as PublishControl; see AppendPublishWantedHeader
 	kindRankWatermark = 47 // durable u64, id u64, rank u8
+
+	// Further protobuf commands.
+	kindChangeDurable = 48
 )
 
 // commandKind describes the commands of one kind. The zero value is a kind of a newer version.
@@ -143,6 +146,7 @@ func init() {
 		kindSeal:              {feature: extendedState, proto: applying((*Machine).seal), level: LevelSeal, what: "a seal"},
 		kindFork:              {feature: extendedState, proto: fallible((*Machine).fork), level: LevelFork, what: "a fork"},
 		kindSettleLink:        {feature: extendedState, proto: fallible((*Machine).settleLink), level: LevelLinks, what: "a link"},
+		kindChangeDurable:     {feature: extendedState, proto: applying((*Machine).changeDurable), level: LevelQueues, what: "a change of a durable"},
 	}
 }
 

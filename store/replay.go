@@ -58,10 +58,16 @@ func (s *storeState) position(start *statepb.Start) message.ID {
 	return max(s.at(start.GetTime()), 1)
 }
 
-// createDurableFrom applies a CreateDurableFrom. A durable that exists is not rewound.
+// createDurableFrom applies a CreateDurableFrom. A durable that exists keeps its rules, and is not rewound.
 func (m *Machine) createDurableFrom(c *statepb.CreateDurableFrom) Result {
 	if c.Create == nil {
 		return invalid("no durable is described")
+	}
+	var own ownRules
+	if m.level >= LevelQueues { // below it, the field was unknown
+		if err := own.decode(c.Own); err != nil {
+			return invalid(err.Error())
+		}
 	}
 	s := m.store(c.Create.Store)
 	if s != nil && c.Start != nil && s.names[c.Create.Name] == nil {
@@ -73,6 +79,9 @@ func (m *Machine) createDurableFrom(c *statepb.CreateDurableFrom) Result {
 		}
 	}
 	r := m.makeDurable(c.Create, durable.Kind.Valid)
+	if r.Created && own.rules != nil {
+		m.setOwn(m.byID[r.Durable], &own)
+	}
 	if r.Code == OK && r.Created && c.Start != nil {
 		r.First = m.rewind(&statepb.Rewind{Durable: r.Durable, Start: c.Start}).First
 	}

@@ -94,7 +94,7 @@ func (b *ruleBook) take(raw []byte, set *statepb.RuleSet) {
 	}
 }
 
-// of returns the rules of a durable, or nil.
+// of returns the rules that the definition gives a durable, or nil.
 func (b *ruleBook) of(d *durableState) *statepb.Rules {
 	if d.dynamic {
 		return b.templates[templateOf{d.store.id, d.template}]
@@ -111,19 +111,24 @@ func (m *Machine) setRules(raw []byte, set *statepb.RuleSet) {
 	}
 	m.rules.take(raw, set)
 	for _, d := range m.durables {
-		continues := d.rules.GetDurableTtl() > 0 && m.rules.of(d).GetDurableTtl() > 0
-		if d.ext != nil && d.ext.record.used != 0 && !continues {
-			d.ext.record.touch()
-			d.ext.record.used = 0
-		}
-		m.rule(d)
-		d.rerank()
+		m.rerule(d)
 	}
+}
+
+// rerule gives d the rules that may have changed. A durable_ttl that d did not have before begins now.
+func (m *Machine) rerule(d *durableState) {
+	continues := d.rules.GetDurableTtl() > 0 && m.inForce(d).GetDurableTtl() > 0
+	if d.ext != nil && d.ext.record.used != 0 && !continues {
+		d.ext.record.touch()
+		d.ext.record.used = 0
+	}
+	m.rule(d)
+	d.rerank()
 }
 
 // rule gives d its rules. If they are new to d, call rerank when it has its messages.
 func (m *Machine) rule(d *durableState) {
-	d.rules, d.link = m.rules.of(d), m.rules.links[d.id]
+	d.rules, d.link = m.inForce(d), m.rules.links[d.id]
 	if d.rules == nil {
 		d.quota.id = 0
 		return
@@ -170,7 +175,7 @@ func (m *Machine) define(c *statepb.Define) (Result, error) {
 	return r, nil
 }
 
-// Rules returns the rules of the durable. They are not to be changed. Their methods work
+// Rules returns the rules in force for the durable. They are not to be changed. Their methods work
 // if the result is nil, which means that there are none.
 func (v Durable) Rules() *statepb.Rules { return v.d.rules }
 

@@ -79,7 +79,7 @@ type durableState struct {
 	acked     uint64     // number of messages that were ever settled
 
 	attach Attachment
-	rules  *statepb.Rules     // of the definition; nil if there are none
+	rules  *statepb.Rules     // in force; nil if there are none
 	link   *statepb.Link      // of an outlet
 	ext    *durableExtensions // nil if the durable needs none
 	due    *dueSet            // nil while no message waits for its time
@@ -101,6 +101,9 @@ func (d *durableState) inherit(from *durableState) {
 	d.pending, d.counts, d.marks, d.ext, d.due = from.pending, from.counts, from.marks, from.ext, nil
 	d.pending.Move()
 	d.counts.Move()
+	if d.ext != nil && !d.dynamic {
+		d.ext.own = ownRules{} // only the definition gives rules to a listed durable
+	}
 	moveExtensions(d.ext.each)
 	d.watermark, d.matched, d.acked = from.watermark, from.matched, from.acked
 	d.attach, d.number = from.attach, max(d.number, from.number)

@@ -65,7 +65,11 @@ func (adm *Admin) letterBox(ctx context.Context, name string, which *perdurepb.L
 		return nil, err
 	}
 	b := &letterBox{admin: adm, target: t, which: which, next: message.ID(max(which.GetNextId(), 1)), until: message.ID(which.GetUntilId())}
-	if b.matcher, err = message.ParseMatcher(translate.OrAll(which.GetMatcher())); err != nil {
+	matcher := which.GetMatcher()
+	if which.GetReason() != "" {
+		matcher = strings.TrimPrefix(matcher, "+") // the mark keeps earlier servers from ignoring the reason
+	}
+	if b.matcher, err = message.ParseMatcher(translate.OrAll(matcher)); err != nil {
 		return nil, err
 	}
 	if len(which.GetIds())%2 != 0 {
@@ -178,8 +182,9 @@ func (b *letterBox) letter(r *stored.Reader, f *store.Found, id message.ID) (x l
 	if err = x.Unpack(); err != nil {
 		return x, false, err
 	}
-	if _, ok = x.Header(message.HeaderReason); !ok {
-		return x, false, nil // a message that was published here
+	reason, ok := x.Header(message.HeaderReason) // a message that was published here has none
+	if want := b.which.GetReason(); !ok || want != "" && want != reason {
+		return x, false, nil
 	}
 	x.store, _ = x.Header(message.HeaderStore)
 	x.durable, _ = x.Header(message.HeaderDurable)

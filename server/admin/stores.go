@@ -172,12 +172,9 @@ func onDurable(ctx context.Context, t *route.Target, name string, f func(*servic
 // durableInfo describes a durable, in a turn of the group.
 func durableInfo(t *route.Target, svc *service.Service, d store.Durable) *perdurepb.DurableInfo {
 	unacked, subscribers := svc.Unacked(d.ID())
-	p := &perdurepb.DurableInfo{
-		Cluster: t.Cluster.Name, Store: t.Store.Name, Name: d.Name(), Kind: perdurepb.Kind(d.Kind()), Matcher: d.Matcher(), Prefetch: uint64(t.Prefetch(d)),
-		Dynamic: d.Dynamic(), Template: d.Template(), Paused: d.Paused(), Pending: d.Pending().Len(), Unacked: unacked, Subscribers: subscribers,
-		FirstId: uint64(d.Pending().Floor()), Matched: d.Matched(), Acked: d.Acked(), Delayed: d.Backlog().Delayed,
-		Levels: d.Priorities(), Leaving: d.Condemned().Len(),
-	}
+	p := t.Describe(svc, d)
+	p.Cluster, p.Unacked, p.Subscribers = t.Cluster.Name, unacked, subscribers
+	p.FirstId, p.Matched, p.Acked, p.Delayed = uint64(d.Pending().Floor()), d.Matched(), d.Acked(), d.Backlog().Delayed
 	p.StuckKeys = translate.Stuck(svc.Stuck(d.ID()))
 	for _, why := range store.Whys() {
 		if n := d.Dropped(why); n > 0 {

@@ -56,6 +56,7 @@ var statusByReason = map[perdurepb.Reason]reasonStatus{
 	perdurepb.Reason_REASON_NO_SUCH_DURABLE:    {codes.NotFound, false},
 	perdurepb.Reason_REASON_INVALID_NAME:       {codes.InvalidArgument, false},
 	perdurepb.Reason_REASON_INVALID_MATCHER:    {codes.InvalidArgument, false},
+	perdurepb.Reason_REASON_RULES_MISMATCH:     {codes.FailedPrecondition, false},
 	perdurepb.Reason_REASON_MATCHER_MISMATCH:   {codes.FailedPrecondition, false},
 	perdurepb.Reason_REASON_KIND_MISMATCH:      {codes.FailedPrecondition, false},
 	perdurepb.Reason_REASON_NO_TEMPLATE:        {codes.FailedPrecondition, false},

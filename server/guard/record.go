@@ -111,6 +111,8 @@ func objectOf(request any) string {
 		return fmt.Sprintf("durable %s of store %s", m.GetDurable(), m.GetStore())
 	case *perdurepb.SubscribeOpen:
 		return fmt.Sprintf("durable %s of endpoint %s", m.GetDurable(), m.GetEndpoint())
+	case *perdurepb.ChangeDurableRequest:
+		return fmt.Sprintf("durable %s of endpoint %s", m.GetDurable(), m.GetEndpoint())
 	case *perdurepb.UnsubscribeRequest:
 		return fmt.Sprintf("durable %s of endpoint %s", m.GetDurable(), m.GetEndpoint())
 	case *perdurepb.EnsureEndpointRequest:

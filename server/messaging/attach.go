@@ -3,6 +3,7 @@ package messaging
 import (
 	"context"
 	"fmt"
+	"strings"
 
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
 	statepb "github.com/perdure/perdure/api/state/v1"
@@ -15,6 +16,7 @@ import (
 	"github.com/perdure/perdure/server/fault"
 	"github.com/perdure/perdure/server/guard"
 	"github.com/perdure/perdure/server/peers"
+	"github.com/perdure/perdure/server/route"
 	"github.com/perdure/perdure/server/service"
 	"github.com/perdure/perdure/server/translate"
 	"github.com/perdure/perdure/store"
@@ -36,6 +38,7 @@ type durableInfo struct {
 	kind     durable.Kind
 	matcher  string
 	prefetch uint32
+	rules    realm.Rules // in force
 }
 
 // open finds or creates the durable and attaches the subscriber to it.
@@ -86,7 +89,7 @@ func (p *subscribeStream) open(ctx context.Context, open *perdurepb.SubscribeOpe
 	p.rejects = len(p.messaging.Peers.Lacking(ctx, peers.FeatureDurables, t.Cluster.Servers(), peers.AskBriefly)) == 0
 	return &perdurepb.SubscribeOpened{
 		Rejects: p.rejects, WaitsSince: since, Token: p.token, Resumed: p.sub.Resumes, Kept: p.sub.Kept, Warnings: t.Warnings(guard.CallerOf(ctx), open.GetMatcher()),
-		Subscription: p.sub.ID, DurableId: d.id, Durable: name, Kind: perdurepb.Kind(d.kind), Matcher: d.matcher,
+		Subscription: p.sub.ID, DurableId: d.id, Durable: name, Kind: perdurepb.Kind(d.kind), Matcher: d.matcher, Rules: translate.RulesText(&d.rules),
 		Term: term, CreditMessages: credit.Messages, CreditBytes: credit.Bytes, Created: created, Store: t.Store.Name, Lineage: lineage, LastingLineage: p.lasting, FromId: uint64(p.from), NoLocal: p.noLocal,
 		HeartbeatMs: uint64(p.liveness.Heartbeat.Milliseconds()), TimeoutMs: uint64(p.liveness.Timeout.Milliseconds()),
 	}, nil
@@ -113,35 +116,65 @@ func durableName(e *catalog.EndpointView, open *perdurepb.SubscribeOpen) (name s
 	return "", false, fault.Newf(perdurepb.Reason_REASON_NO_SUCH_DURABLE, "endpoint %s has no default durable; name a durable", e.Name)
 }
 
+// wish is what a subscriber says of its durable.
+type wish struct {
+	name    string
+	parsed  *message.Matcher
+	matcher string // canonical; "" if it names none
+	text    string // of the rules
+	rules   realm.Rules
+}
+
+// wishOf checks the forms of a request. It removes the mark that keeps earlier servers from ignoring the rules.
+func wishOf(open *perdurepb.SubscribeOpen, name string) (w wish, err error) {
+	if w.name, w.text = name, open.GetRules(); w.text != "" {
+		open.Matcher = strings.TrimPrefix(open.Matcher, "+")
+		if w.rules, err = realm.ParseRules(w.text); err != nil {
+			return w, badRules(err)
+		}
+	}
+	if w.parsed, err = message.ParseMatcher(open.GetMatcher()); err != nil {
+		return w, err
+	}
+	if open.GetMatcher() != "" {
+		w.matcher = w.parsed.String()
+	}
+	if _, known := perdurepb.Kind_name[int32(open.GetKind())]; !known {
+		return w, fault.Newf(perdurepb.Reason_REASON_INVALID_ARGUMENT, "kind %d is not known", open.GetKind())
+	}
+	return w, nil
+}
+
+// temporary reports whether the subscriber expects a durable of a kind to expire. It then accepts a new one.
+func (w *wish) temporary(t *route.Target, kind durable.Kind) bool {
+	template, _ := t.Endpoint.Template(translate.RealmKind(kind))
+	return template.DurableTTL != 0 || w.rules.DurableTTL != 0
+}
+
 // durable returns the existing durable of that name, or creates it from the endpoint's
 // template for the requested kind.
 func (p *subscribeStream) durable(ctx context.Context, open *perdurepb.SubscribeOpen, name string, mayCreate bool) (d durableInfo, created bool, err error) {
 	t := p.target
-	m, err := message.ParseMatcher(open.GetMatcher())
+	w, err := wishOf(open, name)
 	if err != nil {
 		return d, false, err
 	}
-	matcher := ""
-	if open.GetMatcher() != "" {
-		matcher = m.String()
-	}
-	if _, known := perdurepb.Kind_name[int32(open.GetKind())]; !known {
-		return d, false, fault.Newf(perdurepb.Reason_REASON_INVALID_ARGUMENT, "kind %d is not known", open.GetKind())
-	}
-	found, deleted := false, false
+	found, deleted, resumes := false, false, false
 	look := func(svc *service.Service) {
 		var v store.Durable
 		if v, found = svc.DurableByName(t.Store.ID, name); found {
-			d = durableInfo{v.ID(), v.Name(), v.Kind(), v.Matcher(), t.Prefetch(v)}
+			d = durableInfo{v.ID(), v.Name(), v.Kind(), v.Matcher(), t.Prefetch(v), t.Rules(svc, v)}
 		}
 		// In the same lineage, a durable that existed was deleted since. In another one, the
 		// cluster has lost or replaced it. Another subscriber may have created one of the same name.
 		// If the durable still exists, the endpoint may lead to another one now.
 		_, exists := svc.Durable(open.GetResumesDurable())
-		deleted = !exists && open.GetResumesLineage() != 0 && t.Lineage(svc, open.GetResumesDurable()) == open.GetResumesLineage()
+		same := open.GetResumesLineage() != 0 && t.Lineage(svc, open.GetResumesDurable()) == open.GetResumesLineage()
+		redirected := same && exists && d.id != open.GetResumesDurable()
+		deleted, resumes = same && !exists, open.GetResumesLineage() != 0 && !redirected
 	}
 	err = t.Do(ctx, look)
-	if err == nil && (!found || deleted) { // a deposed leader may lack the durable
+	if err == nil && (!found || deleted || !resumes && w.differs(&d) != nil) { // a deposed leader may lack the durable, or a change
 		if err = t.Confirm(ctx); err == nil {
 			err = t.Do(ctx, look)
 		}
@@ -149,48 +182,15 @@ func (p *subscribeStream) durable(ctx context.Context, open *perdurepb.Subscribe
 	if err != nil {
 		return d, false, err
 	}
-	if found && deleted {
-		if template, _ := t.Endpoint.Template(translate.RealmKind(d.kind)); template.DurableTTL == 0 {
-			return d, false, fault.Newf(perdurepb.Reason_REASON_DURABLE_DELETED, "durable %s was deleted with its messages, and created again; subscribe again to use the new one", name)
-		}
+	if found && deleted && !w.temporary(t, d.kind) {
+		return d, false, fault.Newf(perdurepb.Reason_REASON_DURABLE_DELETED,
+			"durable %s was deleted with its messages, and created again; subscribe again to use the new one", name)
 	}
 	if !found {
 		if !mayCreate {
 			return d, false, fault.Newf(perdurepb.Reason_REASON_NO_SUCH_DURABLE, "store %s has no durable %s yet", t.Store.Name, name)
 		}
-		if open.GetMustExist() {
-			return d, false, fault.Newf(perdurepb.Reason_REASON_NO_SUCH_DURABLE, "store %s has no durable %s, and this subscriber does not create one", t.Store.Name, name)
-		}
-		if err := guard.MayOn(ctx, realm.MayCreateDurables, t.Endpoint.Name, ""); err != nil {
-			return d, false, err
-		}
-		kind := durable.Kind(max(open.GetKind(), perdurepb.Kind_KIND_STANDARD))
-		template, ok := t.Endpoint.Template(translate.RealmKind(kind))
-		if deleted && template.DurableTTL == 0 {
-			return d, false, fault.Newf(perdurepb.Reason_REASON_DURABLE_DELETED, "durable %s was deleted with its messages; subscribe again to create a new one", name)
-		}
-		if !ok {
-			return d, false, fault.Newf(perdurepb.Reason_REASON_NO_TEMPLATE, "durable %s does not exist, and endpoint %s has no template to make a %v one; add one under templates, or create the durable in the realm", name, t.Endpoint.Name, kind)
-		}
-		if pairs := t.Store.Incoming; kind == durable.KindMap && len(pairs) > 0 {
-			return d, false, fault.Newf(perdurepb.Reason_REASON_KIND_MISMATCH, "durable %s cannot be a map: link %s leads to store %s, and does not forward deletions of keys; use a last-value durable, or another store", name, pairs[0].Link, t.Store.Name)
-		}
-		if m.HasOperators() {
-			if err := t.ReachLevel(ctx, store.LevelOperators, "the matcher of durable "+name); err != nil {
-				return d, false, err
-			}
-		}
-		create := &statepb.CreateDurable{
-			Store: t.Store.ID, Name: name, Kind: uint32(kind), Matcher: matcher, Prefetch: uint32(template.Prefetch), Template: template.Name,
-		}
-		command := store.AppendCreateDurable(nil, create)
-		if from := open.GetFrom(); from != nil || !kind.First() {
-			if why := p.messaging.Peers.Lacking(ctx, peers.FeatureDurables, t.Cluster.Servers(), peers.AskAlways).Until(); why != "" {
-				return d, false, fault.Newf(perdurepb.Reason_REASON_NO_SUCH_DURABLE, "durable %s can be created when %s", name, why)
-			}
-			command = store.AppendCreateDurableFrom(nil, create, translate.Start(from))
-		}
-		r, err := p.messaging.budgets.create(ctx, t, name, m, command)
+		r, err := p.create(ctx, open, &w, deleted)
 		if err != nil {
 			return d, false, err
 		}
@@ -205,10 +205,74 @@ func (p *subscribeStream) durable(ctx context.Context, open *perdurepb.Subscribe
 	if k := open.GetKind(); open.GetTurn() == nil && k != perdurepb.Kind_KIND_UNSPECIFIED && durable.Kind(k) != d.kind {
 		return d, false, fault.Newf(perdurepb.Reason_REASON_KIND_MISMATCH, "durable %s is %v, not %v; ask for its kind, or use another name", name, d.kind, durable.Kind(k))
 	}
-	if matcher != "" && matcher != translate.OrAll(d.matcher) {
-		return d, false, fault.Newf(perdurepb.Reason_REASON_MATCHER_MISMATCH, "durable %s has the matcher %s, not %s; it cannot be changed: give the same or none, or use another name", name, translate.OrAll(d.matcher), matcher)
+	if created || resumes { // matcher and rules may have changed since the subscriber began
+		return d, created, nil
 	}
-	return d, created, nil
+	return d, false, w.differs(&d)
+}
+
+// differs returns an error if a durable has another matcher or other rules than the subscriber names.
+func (w *wish) differs(d *durableInfo) error {
+	const advice = "give the same or none, or use another name; perdure durable change or the call ChangeDurable changes a dynamic durable, " +
+		"and the realm definition a listed one"
+	if have := translate.OrAll(d.matcher); w.matcher != "" && w.matcher != have {
+		return fault.Newf(perdurepb.Reason_REASON_MATCHER_MISMATCH, "durable %s has the matcher %s, not %s; %s", w.name, have, w.matcher, advice)
+	}
+	if text := translate.Difference(&d.rules, w.text); text != "" {
+		return fault.Newf(perdurepb.Reason_REASON_RULES_MISMATCH, "durable %s has %s; %s", w.name, text, advice)
+	}
+	return nil
+}
+
+// create proposes a durable that did not exist a moment ago. deleted says that the subscriber has had one of that name.
+func (p *subscribeStream) create(ctx context.Context, open *perdurepb.SubscribeOpen, w *wish, deleted bool) (r store.Result, err error) {
+	t, name := p.target, w.name
+	if open.GetMustExist() {
+		return r, fault.Newf(perdurepb.Reason_REASON_NO_SUCH_DURABLE, "store %s has no durable %s, and this subscriber does not create one", t.Store.Name, name)
+	}
+	if err := guard.MayOn(ctx, realm.MayCreateDurables, t.Endpoint.Name, ""); err != nil {
+		return r, err
+	}
+	kind := durable.Kind(max(open.GetKind(), perdurepb.Kind_KIND_STANDARD))
+	if deleted && !w.temporary(t, kind) {
+		return r, fault.Newf(perdurepb.Reason_REASON_DURABLE_DELETED, "durable %s was deleted with its messages; subscribe again to create a new one", name)
+	}
+	template, ok := t.Endpoint.Template(translate.RealmKind(kind))
+	if !ok {
+		return r, fault.Newf(perdurepb.Reason_REASON_NO_TEMPLATE, "durable %s does not exist, and endpoint %s has no template to make a %v one; "+
+			"add one under templates, or create the durable in the realm", name, t.Endpoint.Name, kind)
+	}
+	if pairs := t.Store.Incoming; kind == durable.KindMap && len(pairs) > 0 {
+		return r, fault.Newf(perdurepb.Reason_REASON_KIND_MISMATCH, "durable %s cannot be a map: link %s leads to store %s, and does not forward deletions of keys; "+
+			"use a last-value durable, or another store", name, pairs[0].Link, t.Store.Name)
+	}
+	own, err := ownRules(&template, w.text)
+	if err == nil && len(own) > 0 {
+		err = t.ReachLevel(ctx, store.LevelQueues, "a durable with rules of its own")
+	}
+	if err == nil && w.parsed.HasOperators() {
+		err = t.ReachLevel(ctx, store.LevelOperators, "the matcher of durable "+name)
+	}
+	if err != nil {
+		return r, err
+	}
+	create := &statepb.CreateDurable{
+		Store: t.Store.ID, Name: name, Kind: uint32(kind), Matcher: w.matcher, Prefetch: uint32(template.Prefetch), Template: template.Name,
+	}
+	command := store.AppendCreateDurable(nil, create)
+	if from := open.GetFrom(); len(own) > 0 {
+		command = store.AppendCreateOwnDurable(nil, create, translate.Start(from), own)
+	} else if from != nil || !kind.First() {
+		if why := p.messaging.Peers.Lacking(ctx, peers.FeatureDurables, t.Cluster.Servers(), peers.AskAlways).Until(); why != "" {
+			return r, fault.Newf(perdurepb.Reason_REASON_NO_SUCH_DURABLE, "durable %s can be created when %s", name, why)
+		}
+		command = store.AppendCreateDurableFrom(nil, create, translate.Start(from))
+	}
+	r, err = p.messaging.budgets.propose(ctx, t, claimant{name: name, matcher: w.parsed}, command)
+	if r.Code == store.MatcherMismatch {
+		err = nil // another subscriber was faster, and the caller compares
+	}
+	return r, err
 }
 
 // attach registers the subscriber with dispatch, and returns the durable's lineage at

@@ -44,21 +44,28 @@ func (c creation) hasEnded() bool {
 	}
 }
 
-// create proposes the command that creates a durable, unless its matcher exceeds the budget.
-func (b *budgets) create(ctx context.Context, t *route.Target, name string, m *message.Matcher, command []byte) (store.Result, error) {
-	if m.All() {
+// claimant is a durable that is to get a matcher.
+type claimant struct {
+	name    string
+	matcher *message.Matcher
+	changes bool // the durable exists. Its present matcher counts too, because that stays until the command is applied
+}
+
+// propose proposes the command that creates or changes a durable, unless its matcher exceeds the budget.
+func (b *budgets) propose(ctx context.Context, t *route.Target, c claimant, command []byte) (store.Result, error) {
+	if c.matcher.All() {
 		return t.Propose(ctx, command)
 	}
-	own := creation{store: t.Store.ID, cost: new(message.Index).CostWith(m), ended: make(chan struct{})}
+	own := creation{store: t.Store.ID, cost: new(message.Index).CostWith(c.matcher), ended: make(chan struct{})}
 	defer close(own.ended)
-	if err := b.admit(ctx, t, name, m, own); err != nil {
+	if err := b.admit(ctx, t, c, own); err != nil {
 		return store.Result{}, err
 	}
 	return t.Propose(context.WithoutCancel(ctx), command) // the durable of a client that has left still counts
 }
 
 // admit adds own to the creations of the cluster, or returns why it does not fit.
-func (b *budgets) admit(ctx context.Context, t *route.Target, name string, m *message.Matcher, own creation) error {
+func (b *budgets) admit(ctx context.Context, t *route.Target, d claimant, own creation) error {
 	fresh := make(chan []creation, 1)
 	fresh <- nil
 	found, _ := b.turns.LoadOrStore(t.Cluster.ID, fresh)
@@ -75,13 +82,14 @@ func (b *budgets) admit(ctx context.Context, t *route.Target, name string, m *me
 		var exists bool
 		var now, with, others message.Cost
 		if err := t.Do(ctx, func(svc *service.Service) {
-			if _, exists = svc.DurableByName(t.Store.ID, name); !exists {
-				now, with, others = svc.MatchingWith(t.Store.ID, m)
+			_, exists = svc.DurableByName(t.Store.ID, d.name)
+			if exists = exists && !d.changes; !exists {
+				now, with, others = svc.MatchingWith(t.Store.ID, d.matcher)
 			}
 		}); err != nil {
 			return err
 		}
-		if f := overBudget(t, name, now, with, others); f != nil {
+		if f := overBudget(t, d, now, with, others); f != nil {
 			return f
 		}
 		// The sum overstates the open creations: a message seldom reaches them all, and the store may have them already.
@@ -108,7 +116,7 @@ func (b *budgets) admit(ctx context.Context, t *route.Target, name string, m *me
 
 // overBudget returns the refusal of a durable with which the matchers of its store cost too much, or nil. A store
 // that has too many steps already still takes a durable that adds none.
-func overBudget(t *route.Target, name string, now, with, others message.Cost) *fault.Fault {
+func overBudget(t *route.Target, d claimant, now, with, others message.Cost) *fault.Fault {
 	if with.Steps <= now.Steps {
 		with.Steps = 0
 	}
@@ -119,8 +127,12 @@ func overBudget(t *route.Target, name string, now, with, others message.Cost) *f
 	if why == "" {
 		return nil
 	}
+	done := "created"
+	if d.changes {
+		done = "changed"
+	}
 	// Clients would retry STORE_FULL, and would take INVALID_MATCHER for the answer of an earlier version.
-	return fault.Newf(perdurepb.Reason_REASON_INVALID_ARGUMENT, "durable %s was not created, because the matchers of %s would cost too much: %s", name, where, why)
+	return fault.Newf(perdurepb.Reason_REASON_INVALID_ARGUMENT, "durable %s was not %s, because the matchers of %s would cost too much: %s", d.name, done, where, why)
 }
 
 // checkMatching refuses the batches of one command if their stores may need too long to match them. into has the target of each.

@@ -11,6 +11,7 @@ import (
 	"github.com/perdure/perdure/server/route"
 	"github.com/perdure/perdure/server/service"
 	"github.com/perdure/perdure/server/streaming"
+	"github.com/perdure/perdure/server/translate"
 	"github.com/perdure/perdure/store"
 )
 
@@ -30,7 +31,7 @@ func (msg *Messaging) EnsureDurable(ctx context.Context, m *perdurepb.SubscribeO
 	}
 	return &perdurepb.SubscribeOpened{
 		DurableId: d.id, Durable: d.name, Kind: perdurepb.Kind(d.kind), Matcher: d.matcher, Created: created, Store: t.Store.Name,
-		Warnings: t.Warnings(guard.CallerOf(ctx), m.GetMatcher()),
+		Warnings: t.Warnings(guard.CallerOf(ctx), m.GetMatcher()), Rules: translate.RulesText(&d.rules),
 	}, nil
 }
 

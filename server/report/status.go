@@ -304,7 +304,7 @@ func durableStatus(svc *service.Service, d *store.DurableStats, now cluster.Now)
 	return &perdurepb.DurableStatus{
 		Name: d.Name, Type: d.Kind.String(), Pending: d.Pending, Unacked: unacked, Subscribers: subscribers, Matcher: d.Matcher, Dynamic: d.Dynamic, Template: d.Template, Paused: svc.Paused(d.ID),
 		Dropped: droppedProto(d.Dropped), Delayed: flow.Delayed, OldestDueAge: flow.OldestDue,
-		Failed: failed, FailedWhy: why,
+		Failed: failed, FailedWhy: why, MaxDeliveries: view.Rules().GetMaxDeliveries(),
 		NonpersistentMissed: svc.Missed(d.ID), StuckKeys: translate.Stuck(svc.Stuck(d.ID)),
 	}
 }

@@ -59,6 +59,7 @@ type Failures struct {
 	Durable         uint64
 	Name, StoreName string
 	To              uint64 // the dead-letter store; 0: all these messages are deleted
+	Named           string // the dead-letter store in the own rules of the durable, if they have one
 	Load, Rewinds   uint64 // with others, the ids may belong to other messages or deliveries
 	Messages        []Failure
 }
@@ -166,7 +167,7 @@ func (s *Service) failuresOf(t *durableDispatch, n uint64, now cluster.Now) Fail
 	if !ok {
 		return Failures{}
 	}
-	f := Failures{Durable: t.id, Name: d.Name(), Load: s.Machine.LastLoad(), Rewinds: d.Rewinds()}
+	f := Failures{Durable: t.id, Name: d.Name(), Load: s.Machine.LastLoad(), Rewinds: d.Rewinds(), Named: d.Own().GetDeadLetter()}
 	if st, ok := s.Machine.Store(d.Store()); ok {
 		f.StoreName = st.Name()
 	}

@@ -73,6 +73,19 @@ func (s *Service) reorderOne(id uint64) {
 	}
 }
 
+// changed makes the dispatch of a durable follow its new own rules.
+func (s *Service) changed(id uint64) {
+	s.reorderOne(id)
+	s.sought = 0 // its messages may have failed often enough now
+	if t := s.durables[id]; t != nil {
+		t.failing.due = 0
+		s.markReady(t)
+		if t.failing.listed {
+			s.OnFailed()
+		}
+	}
+}
+
 // readAhead asks for the keys of the next messages, if a durable will soon need them.
 func (s *Service) readAhead(t *durableDispatch) {
 	t.d.Clock(s.now)

@@ -214,6 +214,9 @@ func (s *Service) Apply(e cluster.Entry, out []store.Result) ([]store.Result, er
 		s.OnReplay()
 	}
 	s.reorder()
+	for _, id := range events.Changed {
+		s.changed(id)
+	}
 	for _, id := range events.Removed {
 		s.removed(id)
 	}

@@ -131,20 +131,6 @@ func rulesWithoutIDs(r realm.Rules) *statepb.Rules {
 	return p
 }
 
-// OwnRules returns a result of [realm.Template.Own] in the form of a cluster. Two pairs of fields are set together or not
-// at all: Priorities with Priority, and ByGroup with GroupLease. The template or the default gives the missing one.
-func OwnRules(t *realm.Template, own realm.Rules) *statepb.OwnRules {
-	all := t.With(own)
-	all = all.Complete()
-	if own.Priorities != 0 || own.Priority != "" {
-		own.Priorities, own.Priority = all.Priorities, all.Priority
-	}
-	if own.Redelivery != realm.RedeliverToAny || own.GroupLease != 0 {
-		own.Redelivery, own.GroupLease = all.Redelivery, all.GroupLease
-	}
-	return &statepb.OwnRules{Rules: rulesWithoutIDs(own), DeadLetter: own.DeadLetter, DiscardFailed: own.DiscardFailed}
-}
-
 // RealmRules returns the rules of a cluster's durable as a definition names them, complete. p may be nil. A cluster
 // knows discard_failed only together with max_deliveries.
 func RealmRules(c *catalog.ClusterView, p *statepb.Rules) realm.Rules {

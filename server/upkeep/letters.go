@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"time"
 
+	perdurepb "github.com/perdure/perdure/api/perdure/v1"
 	"github.com/perdure/perdure/cluster"
 	"github.com/perdure/perdure/internal/eventlog"
 	"github.com/perdure/perdure/server/fault"
@@ -56,7 +57,7 @@ func (up *Upkeep) moveNextFailed(ctx context.Context, h *hosted.Service) time.Du
 			return report(func(cluster.Now) { h.Machine.Skip(f.Durable, f.Messages[0].ID, err.Error()) })
 		}
 		var r store.Result
-		if err = up.takesLetters(ctx, h, f.To); err == nil {
+		if err = up.takesLetters(ctx, h, &f); err == nil {
 			r, err = submit.One[store.Result](ctx, h.Group, store.AppendTransact(nil, 0, 0, 0, t, batch...))
 		}
 		if err == nil && r.Code == store.StoreFull && n > 1 {
@@ -81,10 +82,19 @@ func (up *Upkeep) moveNextFailed(ctx context.Context, h *hosted.Service) time.Du
 	}
 }
 
-// takesLetters returns an error if a dead-letter store has moved here, and its data may not have arrived.
-func (up *Upkeep) takesLetters(ctx context.Context, h *hosted.Service, to uint64) error {
-	if to == 0 {
+// takesLetters returns an error if the own rules of a durable have lost their dead-letter store. It also does so if that
+// store has moved here, and its data may not have arrived.
+func (up *Upkeep) takesLetters(ctx context.Context, h *hosted.Service, failed *service.Failures) error {
+	to := failed.To
+	switch to {
+	case 0:
 		return nil
+	case store.NoLetterStore:
+		why := "its own rules need a dead-letter store, and its template has none"
+		if failed.Named != "" {
+			why = "its own rules name the dead-letter store " + failed.Named + ", and its template does not offer that store"
+		}
+		return fault.Newf(perdurepb.Reason_REASON_NO_SUCH_STORE, "%s; restore that in the realm definition, or give other rules with perdure durable change", why)
 	}
 	c := cmp.Or(up.Realm.View().ClusterByID(h.Cluster), h.Known)
 	if f := up.Finder.TargetOf(c, h).ArrivingOther(ctx, to); f != nil {

@@ -43,6 +43,7 @@ const (
 	Reason_REASON_NO_SUCH_CLUSTER  Reason = 10
 	Reason_REASON_NO_SUCH_LINK     Reason = 12
 	Reason_REASON_NO_SUCH_SITE     Reason = 13
+	Reason_REASON_RULES_MISMATCH   Reason = 14 // a given rule differs from the one in force
 	// Publishing.
 	Reason_REASON_MESSAGE_TOO_LARGE Reason = 20
 	Reason_REASON_BATCH_TOO_LARGE   Reason = 21
@@ -125,6 +126,7 @@ var (
 		10:  "REASON_NO_SUCH_CLUSTER",
 		12:  "REASON_NO_SUCH_LINK",
 		13:  "REASON_NO_SUCH_SITE",
+		14:  "REASON_RULES_MISMATCH",
 		20:  "REASON_MESSAGE_TOO_LARGE",
 		21:  "REASON_BATCH_TOO_LARGE",
 		22:  "REASON_BATCH_CORRUPT",
@@ -197,6 +199,7 @@ var (
 		"REASON_NO_SUCH_CLUSTER":    10,
 		"REASON_NO_SUCH_LINK":       12,
 		"REASON_NO_SUCH_SITE":       13,
+		"REASON_RULES_MISMATCH":     14,
 		"REASON_MESSAGE_TOO_LARGE":  20,
 		"REASON_BATCH_TOO_LARGE":    21,
 		"REASON_BATCH_CORRUPT":      22,
@@ -3169,8 +3172,11 @@ type SubscribeOpen struct {
 	From           *From   `protobuf:"bytes,23,opt,name=from,proto3" json:"from,omitempty"`     // a durable that this creates also gets earlier messages; absent: only new ones
 	Turn           *Turn   `protobuf:"bytes,24,opt,name=turn,proto3" json:"turn,omitempty"`     // see SubscribeInTurn
 	Holder         *Holder `protobuf:"bytes,25,opt,name=holder,proto3" json:"holder,omitempty"` // without it, the subscriber's messages do not outlive this stream
-	unknownFields  protoimpl.UnknownFields
-	sizeCache      protoimpl.SizeCache
+	// A JSON object with rules of the realm definition. A new durable gets them as its own; one that exists must have them.
+	// Earlier servers ignore this field. So put "+" before the matcher, even an empty one: only they refuse that.
+	Rules         string `protobuf:"bytes,50,opt,name=rules,proto3" json:"rules,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *SubscribeOpen) Reset() {
@@ -3320,6 +3326,13 @@ func (x *SubscribeOpen) GetHolder() *Holder {
 		return x.Holder
 	}
 	return nil
+}
+
+func (x *SubscribeOpen) GetRules() string {
+	if x != nil {
+		return x.Rules
+	}
+	return ""
 }
 
 // Holder lets a subscriber keep its messages from one stream to the next, also at another leader.
@@ -4876,6 +4889,7 @@ type SubscribeOpened struct {
 	Resumed        bool     `protobuf:"varint,23,opt,name=resumed,proto3" json:"resumed,omitempty"`                                      // the server took Holder.held. The credit is 0: send the open settlements, and then grant it
 	Kept           uint64   `protobuf:"varint,24,opt,name=kept,proto3" json:"kept,omitempty"`                                            // with resumed: how many of these messages the subscriber holds now
 	Warnings       []string `protobuf:"bytes,50,rep,name=warnings,proto3" json:"warnings,omitempty"`                                     // about SubscribeOpen.matcher, such as a pattern that no published subject matches
+	Rules          string   `protobuf:"bytes,51,opt,name=rules,proto3" json:"rules,omitempty"`                                           // as in DurableInfo
 	unknownFields  protoimpl.UnknownFields
 	sizeCache      protoimpl.SizeCache
 }
@@ -5062,6 +5076,13 @@ func (x *SubscribeOpened) GetWarnings() []string {
 		return x.Warnings
 	}
 	return nil
+}
+
+func (x *SubscribeOpened) GetRules() string {
+	if x != nil {
+		return x.Rules
+	}
+	return ""
 }
 
 // Delivery describes the messages in batch, in the batch's order.
@@ -11299,8 +11320,10 @@ type DurableInfo struct {
 	Subscribed   []*SubscriberInfo `protobuf:"bytes,23,rep,name=subscribed,proto3" json:"subscribed,omitempty"`
 	StuckKeys    *StuckKeys        `protobuf:"bytes,60,opt,name=stuck_keys,json=stuckKeys,proto3" json:"stuck_keys,omitempty"` // as in DurableStatus
 	// In all answers:
-	Levels        []uint64 `protobuf:"varint,70,rep,packed,name=levels,proto3" json:"levels,omitempty"` // of a durable with priorities: the pending messages of each level, the lowest first, without leaving
-	Leaving       uint64   `protobuf:"varint,71,opt,name=leaving,proto3" json:"leaving,omitempty"`      // of pending: expired or discarded. They wait for their holders, or for the dead-letter store
+	Levels        []uint64 `protobuf:"varint,70,rep,packed,name=levels,proto3" json:"levels,omitempty"`             // of a durable with priorities: the pending messages of each level, the lowest first, without leaving
+	Leaving       uint64   `protobuf:"varint,71,opt,name=leaving,proto3" json:"leaving,omitempty"`                  // of pending: expired or discarded. They wait for their holders, or for the dead-letter store
+	Rules         string   `protobuf:"bytes,72,opt,name=rules,proto3" json:"rules,omitempty"`                       // in force, as a JSON object. Sizes are numbers. Earlier servers send ""
+	OwnRules      string   `protobuf:"bytes,73,opt,name=own_rules,json=ownRules,proto3" json:"own_rules,omitempty"` // those that a program has given; "" if there are none
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -11503,6 +11526,140 @@ func (x *DurableInfo) GetLeaving() uint64 {
 	return 0
 }
 
+func (x *DurableInfo) GetRules() string {
+	if x != nil {
+		return x.Rules
+	}
+	return ""
+}
+
+func (x *DurableInfo) GetOwnRules() string {
+	if x != nil {
+		return x.OwnRules
+	}
+	return ""
+}
+
+type ChangeDurableRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Endpoint      string                 `protobuf:"bytes,1,opt,name=endpoint,proto3" json:"endpoint,omitempty"`
+	Durable       string                 `protobuf:"bytes,2,opt,name=durable,proto3" json:"durable,omitempty"`
+	Matcher       string                 `protobuf:"bytes,3,opt,name=matcher,proto3" json:"matcher,omitempty"` // for later messages; "": it stays; "{}": every message
+	Rules         string                 `protobuf:"bytes,4,opt,name=rules,proto3" json:"rules,omitempty"`     // as in SubscribeOpen, in place of all its own rules; "": they stay; "{}": none
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ChangeDurableRequest) Reset() {
+	*x = ChangeDurableRequest{}
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[138]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ChangeDurableRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ChangeDurableRequest) ProtoMessage() {}
+
+func (x *ChangeDurableRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[138]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ChangeDurableRequest.ProtoReflect.Descriptor instead.
+func (*ChangeDurableRequest) Descriptor() ([]byte, []int) {
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{138}
+}
+
+func (x *ChangeDurableRequest) GetEndpoint() string {
+	if x != nil {
+		return x.Endpoint
+	}
+	return ""
+}
+
+func (x *ChangeDurableRequest) GetDurable() string {
+	if x != nil {
+		return x.Durable
+	}
+	return ""
+}
+
+func (x *ChangeDurableRequest) GetMatcher() string {
+	if x != nil {
+		return x.Matcher
+	}
+	return ""
+}
+
+func (x *ChangeDurableRequest) GetRules() string {
+	if x != nil {
+		return x.Rules
+	}
+	return ""
+}
+
+type ChangeDurableResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Durable       *DurableInfo           `protobuf:"bytes,1,opt,name=durable,proto3" json:"durable,omitempty"`
+	Warnings      []string               `protobuf:"bytes,2,rep,name=warnings,proto3" json:"warnings,omitempty"` // as in SubscribeOpened
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ChangeDurableResponse) Reset() {
+	*x = ChangeDurableResponse{}
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[139]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ChangeDurableResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ChangeDurableResponse) ProtoMessage() {}
+
+func (x *ChangeDurableResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[139]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ChangeDurableResponse.ProtoReflect.Descriptor instead.
+func (*ChangeDurableResponse) Descriptor() ([]byte, []int) {
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{139}
+}
+
+func (x *ChangeDurableResponse) GetDurable() *DurableInfo {
+	if x != nil {
+		return x.Durable
+	}
+	return nil
+}
+
+func (x *ChangeDurableResponse) GetWarnings() []string {
+	if x != nil {
+		return x.Warnings
+	}
+	return nil
+}
+
 type SubscriberInfo struct {
 	state   protoimpl.MessageState `protogen:"open.v1"`
 	Process uint64                 `protobuf:"varint,1,opt,name=process,proto3" json:"process,omitempty"`
@@ -11525,7 +11682,7 @@ type SubscriberInfo struct {
 
 func (x *SubscriberInfo) Reset() {
 	*x = SubscriberInfo{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[138]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[140]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11537,7 +11694,7 @@ func (x *SubscriberInfo) String() string {
 func (*SubscriberInfo) ProtoMessage() {}
 
 func (x *SubscriberInfo) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[138]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[140]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11550,7 +11707,7 @@ func (x *SubscriberInfo) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SubscriberInfo.ProtoReflect.Descriptor instead.
 func (*SubscriberInfo) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{138}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{140}
 }
 
 func (x *SubscriberInfo) GetProcess() uint64 {
@@ -11648,7 +11805,7 @@ type DeleteDurableRequest struct {
 
 func (x *DeleteDurableRequest) Reset() {
 	*x = DeleteDurableRequest{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[139]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[141]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11660,7 +11817,7 @@ func (x *DeleteDurableRequest) String() string {
 func (*DeleteDurableRequest) ProtoMessage() {}
 
 func (x *DeleteDurableRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[139]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[141]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11673,7 +11830,7 @@ func (x *DeleteDurableRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteDurableRequest.ProtoReflect.Descriptor instead.
 func (*DeleteDurableRequest) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{139}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{141}
 }
 
 func (x *DeleteDurableRequest) GetCluster() string {
@@ -11705,7 +11862,7 @@ type DeleteDurableResponse struct {
 
 func (x *DeleteDurableResponse) Reset() {
 	*x = DeleteDurableResponse{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[140]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[142]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11717,7 +11874,7 @@ func (x *DeleteDurableResponse) String() string {
 func (*DeleteDurableResponse) ProtoMessage() {}
 
 func (x *DeleteDurableResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[140]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[142]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11730,7 +11887,7 @@ func (x *DeleteDurableResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteDurableResponse.ProtoReflect.Descriptor instead.
 func (*DeleteDurableResponse) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{140}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{142}
 }
 
 type PurgeRequest struct {
@@ -11745,7 +11902,7 @@ type PurgeRequest struct {
 
 func (x *PurgeRequest) Reset() {
 	*x = PurgeRequest{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[141]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[143]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11757,7 +11914,7 @@ func (x *PurgeRequest) String() string {
 func (*PurgeRequest) ProtoMessage() {}
 
 func (x *PurgeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[141]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[143]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11770,7 +11927,7 @@ func (x *PurgeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PurgeRequest.ProtoReflect.Descriptor instead.
 func (*PurgeRequest) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{141}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{143}
 }
 
 func (x *PurgeRequest) GetCluster() string {
@@ -11810,7 +11967,7 @@ type PurgeResponse struct {
 
 func (x *PurgeResponse) Reset() {
 	*x = PurgeResponse{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[142]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[144]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11822,7 +11979,7 @@ func (x *PurgeResponse) String() string {
 func (*PurgeResponse) ProtoMessage() {}
 
 func (x *PurgeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[142]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[144]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11835,7 +11992,7 @@ func (x *PurgeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PurgeResponse.ProtoReflect.Descriptor instead.
 func (*PurgeResponse) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{142}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{144}
 }
 
 func (x *PurgeResponse) GetMessages() uint64 {
@@ -11859,7 +12016,7 @@ type PurgeMessagesRequest struct {
 
 func (x *PurgeMessagesRequest) Reset() {
 	*x = PurgeMessagesRequest{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[143]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[145]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11871,7 +12028,7 @@ func (x *PurgeMessagesRequest) String() string {
 func (*PurgeMessagesRequest) ProtoMessage() {}
 
 func (x *PurgeMessagesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[143]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[145]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11884,7 +12041,7 @@ func (x *PurgeMessagesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PurgeMessagesRequest.ProtoReflect.Descriptor instead.
 func (*PurgeMessagesRequest) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{143}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{145}
 }
 
 func (x *PurgeMessagesRequest) GetStore() string {
@@ -11939,7 +12096,7 @@ type PurgeMessagesResponse struct {
 
 func (x *PurgeMessagesResponse) Reset() {
 	*x = PurgeMessagesResponse{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[144]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[146]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11951,7 +12108,7 @@ func (x *PurgeMessagesResponse) String() string {
 func (*PurgeMessagesResponse) ProtoMessage() {}
 
 func (x *PurgeMessagesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[144]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[146]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11964,7 +12121,7 @@ func (x *PurgeMessagesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PurgeMessagesResponse.ProtoReflect.Descriptor instead.
 func (*PurgeMessagesResponse) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{144}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{146}
 }
 
 func (x *PurgeMessagesResponse) GetMessages() uint64 {
@@ -11993,7 +12150,7 @@ type PauseDurableRequest struct {
 
 func (x *PauseDurableRequest) Reset() {
 	*x = PauseDurableRequest{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[145]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[147]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12005,7 +12162,7 @@ func (x *PauseDurableRequest) String() string {
 func (*PauseDurableRequest) ProtoMessage() {}
 
 func (x *PauseDurableRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[145]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[147]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12018,7 +12175,7 @@ func (x *PauseDurableRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PauseDurableRequest.ProtoReflect.Descriptor instead.
 func (*PauseDurableRequest) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{145}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{147}
 }
 
 func (x *PauseDurableRequest) GetCluster() string {
@@ -12057,7 +12214,7 @@ type PauseDurableResponse struct {
 
 func (x *PauseDurableResponse) Reset() {
 	*x = PauseDurableResponse{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[146]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[148]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12069,7 +12226,7 @@ func (x *PauseDurableResponse) String() string {
 func (*PauseDurableResponse) ProtoMessage() {}
 
 func (x *PauseDurableResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[146]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[148]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12082,7 +12239,7 @@ func (x *PauseDurableResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PauseDurableResponse.ProtoReflect.Descriptor instead.
 func (*PauseDurableResponse) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{146}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{148}
 }
 
 type RewindDurableRequest struct {
@@ -12097,7 +12254,7 @@ type RewindDurableRequest struct {
 
 func (x *RewindDurableRequest) Reset() {
 	*x = RewindDurableRequest{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[147]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[149]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12109,7 +12266,7 @@ func (x *RewindDurableRequest) String() string {
 func (*RewindDurableRequest) ProtoMessage() {}
 
 func (x *RewindDurableRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[147]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[149]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12122,7 +12279,7 @@ func (x *RewindDurableRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RewindDurableRequest.ProtoReflect.Descriptor instead.
 func (*RewindDurableRequest) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{147}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{149}
 }
 
 func (x *RewindDurableRequest) GetCluster() string {
@@ -12162,7 +12319,7 @@ type RewindDurableResponse struct {
 
 func (x *RewindDurableResponse) Reset() {
 	*x = RewindDurableResponse{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[148]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[150]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12174,7 +12331,7 @@ func (x *RewindDurableResponse) String() string {
 func (*RewindDurableResponse) ProtoMessage() {}
 
 func (x *RewindDurableResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[148]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[150]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12187,7 +12344,7 @@ func (x *RewindDurableResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RewindDurableResponse.ProtoReflect.Descriptor instead.
 func (*RewindDurableResponse) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{148}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{150}
 }
 
 func (x *RewindDurableResponse) GetFromId() uint64 {
@@ -12212,7 +12369,7 @@ type UnsubscribeRequest struct {
 
 func (x *UnsubscribeRequest) Reset() {
 	*x = UnsubscribeRequest{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[149]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[151]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12224,7 +12381,7 @@ func (x *UnsubscribeRequest) String() string {
 func (*UnsubscribeRequest) ProtoMessage() {}
 
 func (x *UnsubscribeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[149]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[151]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12237,7 +12394,7 @@ func (x *UnsubscribeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UnsubscribeRequest.ProtoReflect.Descriptor instead.
 func (*UnsubscribeRequest) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{149}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{151}
 }
 
 func (x *UnsubscribeRequest) GetEndpoint() string {
@@ -12297,7 +12454,7 @@ type UnsubscribeResponse struct {
 
 func (x *UnsubscribeResponse) Reset() {
 	*x = UnsubscribeResponse{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[150]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[152]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12309,7 +12466,7 @@ func (x *UnsubscribeResponse) String() string {
 func (*UnsubscribeResponse) ProtoMessage() {}
 
 func (x *UnsubscribeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[150]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[152]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12322,7 +12479,7 @@ func (x *UnsubscribeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UnsubscribeResponse.ProtoReflect.Descriptor instead.
 func (*UnsubscribeResponse) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{150}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{152}
 }
 
 type EnsureEndpointRequest struct {
@@ -12343,7 +12500,7 @@ type EnsureEndpointRequest struct {
 
 func (x *EnsureEndpointRequest) Reset() {
 	*x = EnsureEndpointRequest{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[151]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[153]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12355,7 +12512,7 @@ func (x *EnsureEndpointRequest) String() string {
 func (*EnsureEndpointRequest) ProtoMessage() {}
 
 func (x *EnsureEndpointRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[151]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[153]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12368,7 +12525,7 @@ func (x *EnsureEndpointRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EnsureEndpointRequest.ProtoReflect.Descriptor instead.
 func (*EnsureEndpointRequest) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{151}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{153}
 }
 
 func (x *EnsureEndpointRequest) GetName() string {
@@ -12453,7 +12610,7 @@ type EnsureEndpointResponse struct {
 
 func (x *EnsureEndpointResponse) Reset() {
 	*x = EnsureEndpointResponse{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[152]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[154]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12465,7 +12622,7 @@ func (x *EnsureEndpointResponse) String() string {
 func (*EnsureEndpointResponse) ProtoMessage() {}
 
 func (x *EnsureEndpointResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[152]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[154]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12478,7 +12635,7 @@ func (x *EnsureEndpointResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EnsureEndpointResponse.ProtoReflect.Descriptor instead.
 func (*EnsureEndpointResponse) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{152}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{154}
 }
 
 func (x *EnsureEndpointResponse) GetRevision() uint64 {
@@ -12517,7 +12674,7 @@ type ListClientsRequest struct {
 
 func (x *ListClientsRequest) Reset() {
 	*x = ListClientsRequest{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[153]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[155]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12529,7 +12686,7 @@ func (x *ListClientsRequest) String() string {
 func (*ListClientsRequest) ProtoMessage() {}
 
 func (x *ListClientsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[153]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[155]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12542,7 +12699,7 @@ func (x *ListClientsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListClientsRequest.ProtoReflect.Descriptor instead.
 func (*ListClientsRequest) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{153}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{155}
 }
 
 type ListClientsResponse struct {
@@ -12556,7 +12713,7 @@ type ListClientsResponse struct {
 
 func (x *ListClientsResponse) Reset() {
 	*x = ListClientsResponse{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[154]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[156]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12568,7 +12725,7 @@ func (x *ListClientsResponse) String() string {
 func (*ListClientsResponse) ProtoMessage() {}
 
 func (x *ListClientsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[154]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[156]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12581,7 +12738,7 @@ func (x *ListClientsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListClientsResponse.ProtoReflect.Descriptor instead.
 func (*ListClientsResponse) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{154}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{156}
 }
 
 func (x *ListClientsResponse) GetServer() string {
@@ -12620,7 +12777,7 @@ type ClientInfo struct {
 
 func (x *ClientInfo) Reset() {
 	*x = ClientInfo{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[155]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[157]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12632,7 +12789,7 @@ func (x *ClientInfo) String() string {
 func (*ClientInfo) ProtoMessage() {}
 
 func (x *ClientInfo) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[155]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[157]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12645,7 +12802,7 @@ func (x *ClientInfo) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ClientInfo.ProtoReflect.Descriptor instead.
 func (*ClientInfo) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{155}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{157}
 }
 
 func (x *ClientInfo) GetProcess() uint64 {
@@ -12714,7 +12871,7 @@ type ClientStream struct {
 
 func (x *ClientStream) Reset() {
 	*x = ClientStream{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[156]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[158]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12726,7 +12883,7 @@ func (x *ClientStream) String() string {
 func (*ClientStream) ProtoMessage() {}
 
 func (x *ClientStream) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[156]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[158]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12739,7 +12896,7 @@ func (x *ClientStream) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ClientStream.ProtoReflect.Descriptor instead.
 func (*ClientStream) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{156}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{158}
 }
 
 func (x *ClientStream) GetWhat() string {
@@ -12815,7 +12972,7 @@ type DisconnectClientRequest struct {
 
 func (x *DisconnectClientRequest) Reset() {
 	*x = DisconnectClientRequest{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[157]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[159]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12827,7 +12984,7 @@ func (x *DisconnectClientRequest) String() string {
 func (*DisconnectClientRequest) ProtoMessage() {}
 
 func (x *DisconnectClientRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[157]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[159]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12840,7 +12997,7 @@ func (x *DisconnectClientRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DisconnectClientRequest.ProtoReflect.Descriptor instead.
 func (*DisconnectClientRequest) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{157}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{159}
 }
 
 func (x *DisconnectClientRequest) GetClient() string {
@@ -12866,7 +13023,7 @@ type DisconnectClientResponse struct {
 
 func (x *DisconnectClientResponse) Reset() {
 	*x = DisconnectClientResponse{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[158]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[160]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12878,7 +13035,7 @@ func (x *DisconnectClientResponse) String() string {
 func (*DisconnectClientResponse) ProtoMessage() {}
 
 func (x *DisconnectClientResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[158]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[160]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12891,7 +13048,7 @@ func (x *DisconnectClientResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DisconnectClientResponse.ProtoReflect.Descriptor instead.
 func (*DisconnectClientResponse) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{158}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{160}
 }
 
 func (x *DisconnectClientResponse) GetStreams() uint64 {
@@ -12909,7 +13066,7 @@ type CoreServersRequest struct {
 
 func (x *CoreServersRequest) Reset() {
 	*x = CoreServersRequest{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[159]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[161]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12921,7 +13078,7 @@ func (x *CoreServersRequest) String() string {
 func (*CoreServersRequest) ProtoMessage() {}
 
 func (x *CoreServersRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[159]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[161]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12934,7 +13091,7 @@ func (x *CoreServersRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CoreServersRequest.ProtoReflect.Descriptor instead.
 func (*CoreServersRequest) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{159}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{161}
 }
 
 type CoreServersResponse struct {
@@ -12948,7 +13105,7 @@ type CoreServersResponse struct {
 
 func (x *CoreServersResponse) Reset() {
 	*x = CoreServersResponse{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[160]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[162]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12960,7 +13117,7 @@ func (x *CoreServersResponse) String() string {
 func (*CoreServersResponse) ProtoMessage() {}
 
 func (x *CoreServersResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[160]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[162]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12973,7 +13130,7 @@ func (x *CoreServersResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CoreServersResponse.ProtoReflect.Descriptor instead.
 func (*CoreServersResponse) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{160}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{162}
 }
 
 func (x *CoreServersResponse) GetRevision() uint64 {
@@ -13009,7 +13166,7 @@ type CoreServer struct {
 
 func (x *CoreServer) Reset() {
 	*x = CoreServer{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[161]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[163]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13021,7 +13178,7 @@ func (x *CoreServer) String() string {
 func (*CoreServer) ProtoMessage() {}
 
 func (x *CoreServer) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[161]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[163]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13034,7 +13191,7 @@ func (x *CoreServer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CoreServer.ProtoReflect.Descriptor instead.
 func (*CoreServer) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{161}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{163}
 }
 
 func (x *CoreServer) GetName() string {
@@ -13076,7 +13233,7 @@ type ChangeCoreServersRequest struct {
 
 func (x *ChangeCoreServersRequest) Reset() {
 	*x = ChangeCoreServersRequest{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[162]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[164]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13088,7 +13245,7 @@ func (x *ChangeCoreServersRequest) String() string {
 func (*ChangeCoreServersRequest) ProtoMessage() {}
 
 func (x *ChangeCoreServersRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[162]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[164]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13101,7 +13258,7 @@ func (x *ChangeCoreServersRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeCoreServersRequest.ProtoReflect.Descriptor instead.
 func (*ChangeCoreServersRequest) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{162}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{164}
 }
 
 func (x *ChangeCoreServersRequest) GetServers() []string {
@@ -13134,7 +13291,7 @@ type ChangeCoreServersResponse struct {
 
 func (x *ChangeCoreServersResponse) Reset() {
 	*x = ChangeCoreServersResponse{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[163]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[165]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13146,7 +13303,7 @@ func (x *ChangeCoreServersResponse) String() string {
 func (*ChangeCoreServersResponse) ProtoMessage() {}
 
 func (x *ChangeCoreServersResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[163]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[165]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13159,7 +13316,7 @@ func (x *ChangeCoreServersResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeCoreServersResponse.ProtoReflect.Descriptor instead.
 func (*ChangeCoreServersResponse) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{163}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{165}
 }
 
 func (x *ChangeCoreServersResponse) GetRevision() uint64 {
@@ -13180,7 +13337,7 @@ type RemoveServerRequest struct {
 
 func (x *RemoveServerRequest) Reset() {
 	*x = RemoveServerRequest{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[164]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[166]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13192,7 +13349,7 @@ func (x *RemoveServerRequest) String() string {
 func (*RemoveServerRequest) ProtoMessage() {}
 
 func (x *RemoveServerRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[164]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[166]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13205,7 +13362,7 @@ func (x *RemoveServerRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveServerRequest.ProtoReflect.Descriptor instead.
 func (*RemoveServerRequest) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{164}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{166}
 }
 
 func (x *RemoveServerRequest) GetServer() string {
@@ -13238,7 +13395,7 @@ type RemoveServerResponse struct {
 
 func (x *RemoveServerResponse) Reset() {
 	*x = RemoveServerResponse{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[165]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[167]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13250,7 +13407,7 @@ func (x *RemoveServerResponse) String() string {
 func (*RemoveServerResponse) ProtoMessage() {}
 
 func (x *RemoveServerResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[165]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[167]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13263,7 +13420,7 @@ func (x *RemoveServerResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveServerResponse.ProtoReflect.Descriptor instead.
 func (*RemoveServerResponse) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{165}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{167}
 }
 
 func (x *RemoveServerResponse) GetRemoved() bool {
@@ -13282,7 +13439,7 @@ type RaiseLevelRequest struct {
 
 func (x *RaiseLevelRequest) Reset() {
 	*x = RaiseLevelRequest{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[166]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[168]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13294,7 +13451,7 @@ func (x *RaiseLevelRequest) String() string {
 func (*RaiseLevelRequest) ProtoMessage() {}
 
 func (x *RaiseLevelRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[166]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[168]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13307,7 +13464,7 @@ func (x *RaiseLevelRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RaiseLevelRequest.ProtoReflect.Descriptor instead.
 func (*RaiseLevelRequest) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{166}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{168}
 }
 
 func (x *RaiseLevelRequest) GetCluster() string {
@@ -13327,7 +13484,7 @@ type RaiseLevelResponse struct {
 
 func (x *RaiseLevelResponse) Reset() {
 	*x = RaiseLevelResponse{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[167]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[169]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13339,7 +13496,7 @@ func (x *RaiseLevelResponse) String() string {
 func (*RaiseLevelResponse) ProtoMessage() {}
 
 func (x *RaiseLevelResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[167]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[169]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13352,7 +13509,7 @@ func (x *RaiseLevelResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RaiseLevelResponse.ProtoReflect.Descriptor instead.
 func (*RaiseLevelResponse) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{167}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{169}
 }
 
 func (x *RaiseLevelResponse) GetBefore() uint32 {
@@ -13381,7 +13538,7 @@ type PutUserRequest struct {
 
 func (x *PutUserRequest) Reset() {
 	*x = PutUserRequest{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[168]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[170]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13393,7 +13550,7 @@ func (x *PutUserRequest) String() string {
 func (*PutUserRequest) ProtoMessage() {}
 
 func (x *PutUserRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[168]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[170]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13406,7 +13563,7 @@ func (x *PutUserRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PutUserRequest.ProtoReflect.Descriptor instead.
 func (*PutUserRequest) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{168}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{170}
 }
 
 func (x *PutUserRequest) GetName() string {
@@ -13446,7 +13603,7 @@ type PutUserResponse struct {
 
 func (x *PutUserResponse) Reset() {
 	*x = PutUserResponse{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[169]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[171]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13458,7 +13615,7 @@ func (x *PutUserResponse) String() string {
 func (*PutUserResponse) ProtoMessage() {}
 
 func (x *PutUserResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[169]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[171]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13471,7 +13628,7 @@ func (x *PutUserResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PutUserResponse.ProtoReflect.Descriptor instead.
 func (*PutUserResponse) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{169}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{171}
 }
 
 func (x *PutUserResponse) GetDefined() bool {
@@ -13490,7 +13647,7 @@ type RemoveUserRequest struct {
 
 func (x *RemoveUserRequest) Reset() {
 	*x = RemoveUserRequest{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[170]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[172]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13502,7 +13659,7 @@ func (x *RemoveUserRequest) String() string {
 func (*RemoveUserRequest) ProtoMessage() {}
 
 func (x *RemoveUserRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[170]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[172]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13515,7 +13672,7 @@ func (x *RemoveUserRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveUserRequest.ProtoReflect.Descriptor instead.
 func (*RemoveUserRequest) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{170}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{172}
 }
 
 func (x *RemoveUserRequest) GetName() string {
@@ -13533,7 +13690,7 @@ type RemoveUserResponse struct {
 
 func (x *RemoveUserResponse) Reset() {
 	*x = RemoveUserResponse{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[171]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[173]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13545,7 +13702,7 @@ func (x *RemoveUserResponse) String() string {
 func (*RemoveUserResponse) ProtoMessage() {}
 
 func (x *RemoveUserResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[171]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[173]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13558,7 +13715,7 @@ func (x *RemoveUserResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveUserResponse.ProtoReflect.Descriptor instead.
 func (*RemoveUserResponse) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{171}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{173}
 }
 
 type ListUsersRequest struct {
@@ -13569,7 +13726,7 @@ type ListUsersRequest struct {
 
 func (x *ListUsersRequest) Reset() {
 	*x = ListUsersRequest{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[172]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[174]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13581,7 +13738,7 @@ func (x *ListUsersRequest) String() string {
 func (*ListUsersRequest) ProtoMessage() {}
 
 func (x *ListUsersRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[172]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[174]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13594,7 +13751,7 @@ func (x *ListUsersRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListUsersRequest.ProtoReflect.Descriptor instead.
 func (*ListUsersRequest) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{172}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{174}
 }
 
 type ListUsersResponse struct {
@@ -13607,7 +13764,7 @@ type ListUsersResponse struct {
 
 func (x *ListUsersResponse) Reset() {
 	*x = ListUsersResponse{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[173]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[175]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13619,7 +13776,7 @@ func (x *ListUsersResponse) String() string {
 func (*ListUsersResponse) ProtoMessage() {}
 
 func (x *ListUsersResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[173]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[175]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13632,7 +13789,7 @@ func (x *ListUsersResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListUsersResponse.ProtoReflect.Descriptor instead.
 func (*ListUsersResponse) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{173}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{175}
 }
 
 func (x *ListUsersResponse) GetUsers() []*User {
@@ -13660,7 +13817,7 @@ type User struct {
 
 func (x *User) Reset() {
 	*x = User{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[174]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[176]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13672,7 +13829,7 @@ func (x *User) String() string {
 func (*User) ProtoMessage() {}
 
 func (x *User) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[174]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[176]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13685,7 +13842,7 @@ func (x *User) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use User.ProtoReflect.Descriptor instead.
 func (*User) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{174}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{176}
 }
 
 func (x *User) GetName() string {
@@ -13717,7 +13874,7 @@ type ExportUsersRequest struct {
 
 func (x *ExportUsersRequest) Reset() {
 	*x = ExportUsersRequest{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[175]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[177]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13729,7 +13886,7 @@ func (x *ExportUsersRequest) String() string {
 func (*ExportUsersRequest) ProtoMessage() {}
 
 func (x *ExportUsersRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[175]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[177]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13742,7 +13899,7 @@ func (x *ExportUsersRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExportUsersRequest.ProtoReflect.Descriptor instead.
 func (*ExportUsersRequest) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{175}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{177}
 }
 
 type ExportUsersResponse struct {
@@ -13754,7 +13911,7 @@ type ExportUsersResponse struct {
 
 func (x *ExportUsersResponse) Reset() {
 	*x = ExportUsersResponse{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[176]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[178]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13766,7 +13923,7 @@ func (x *ExportUsersResponse) String() string {
 func (*ExportUsersResponse) ProtoMessage() {}
 
 func (x *ExportUsersResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[176]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[178]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13779,7 +13936,7 @@ func (x *ExportUsersResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExportUsersResponse.ProtoReflect.Descriptor instead.
 func (*ExportUsersResponse) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{176}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{178}
 }
 
 func (x *ExportUsersResponse) GetUsers() []*UserHash {
@@ -13799,7 +13956,7 @@ type UserHash struct {
 
 func (x *UserHash) Reset() {
 	*x = UserHash{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[177]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[179]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13811,7 +13968,7 @@ func (x *UserHash) String() string {
 func (*UserHash) ProtoMessage() {}
 
 func (x *UserHash) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[177]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[179]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13824,7 +13981,7 @@ func (x *UserHash) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UserHash.ProtoReflect.Descriptor instead.
 func (*UserHash) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{177}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{179}
 }
 
 func (x *UserHash) GetName() string {
@@ -13850,7 +14007,7 @@ type StopServerRequest struct {
 
 func (x *StopServerRequest) Reset() {
 	*x = StopServerRequest{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[178]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[180]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13862,7 +14019,7 @@ func (x *StopServerRequest) String() string {
 func (*StopServerRequest) ProtoMessage() {}
 
 func (x *StopServerRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[178]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[180]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13875,7 +14032,7 @@ func (x *StopServerRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StopServerRequest.ProtoReflect.Descriptor instead.
 func (*StopServerRequest) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{178}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{180}
 }
 
 func (x *StopServerRequest) GetServer() string {
@@ -13893,7 +14050,7 @@ type StopServerResponse struct {
 
 func (x *StopServerResponse) Reset() {
 	*x = StopServerResponse{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[179]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[181]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13905,7 +14062,7 @@ func (x *StopServerResponse) String() string {
 func (*StopServerResponse) ProtoMessage() {}
 
 func (x *StopServerResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[179]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[181]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13918,7 +14075,7 @@ func (x *StopServerResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StopServerResponse.ProtoReflect.Descriptor instead.
 func (*StopServerResponse) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{179}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{181}
 }
 
 type StatusRequest struct {
@@ -13933,7 +14090,7 @@ type StatusRequest struct {
 
 func (x *StatusRequest) Reset() {
 	*x = StatusRequest{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[180]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[182]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13945,7 +14102,7 @@ func (x *StatusRequest) String() string {
 func (*StatusRequest) ProtoMessage() {}
 
 func (x *StatusRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[180]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[182]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13958,7 +14115,7 @@ func (x *StatusRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StatusRequest.ProtoReflect.Descriptor instead.
 func (*StatusRequest) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{180}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{182}
 }
 
 func (x *StatusRequest) GetProcessOnly() bool {
@@ -14016,7 +14173,7 @@ type StatusResponse struct {
 
 func (x *StatusResponse) Reset() {
 	*x = StatusResponse{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[181]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[183]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14028,7 +14185,7 @@ func (x *StatusResponse) String() string {
 func (*StatusResponse) ProtoMessage() {}
 
 func (x *StatusResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[181]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[183]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14041,7 +14198,7 @@ func (x *StatusResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StatusResponse.ProtoReflect.Descriptor instead.
 func (*StatusResponse) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{181}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{183}
 }
 
 func (x *StatusResponse) GetRealm() string {
@@ -14188,7 +14345,7 @@ type ReadOnly struct {
 
 func (x *ReadOnly) Reset() {
 	*x = ReadOnly{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[182]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[184]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14200,7 +14357,7 @@ func (x *ReadOnly) String() string {
 func (*ReadOnly) ProtoMessage() {}
 
 func (x *ReadOnly) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[182]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[184]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14213,7 +14370,7 @@ func (x *ReadOnly) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadOnly.ProtoReflect.Descriptor instead.
 func (*ReadOnly) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{182}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{184}
 }
 
 func (x *ReadOnly) GetUntil() string {
@@ -14250,7 +14407,7 @@ type ProcessStatus struct {
 
 func (x *ProcessStatus) Reset() {
 	*x = ProcessStatus{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[183]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[185]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14262,7 +14419,7 @@ func (x *ProcessStatus) String() string {
 func (*ProcessStatus) ProtoMessage() {}
 
 func (x *ProcessStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[183]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[185]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14275,7 +14432,7 @@ func (x *ProcessStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ProcessStatus.ProtoReflect.Descriptor instead.
 func (*ProcessStatus) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{183}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{185}
 }
 
 func (x *ProcessStatus) GetIncarnation() uint64 {
@@ -14376,7 +14533,7 @@ type ServerStatus struct {
 
 func (x *ServerStatus) Reset() {
 	*x = ServerStatus{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[184]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[186]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14388,7 +14545,7 @@ func (x *ServerStatus) String() string {
 func (*ServerStatus) ProtoMessage() {}
 
 func (x *ServerStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[184]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[186]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14401,7 +14558,7 @@ func (x *ServerStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ServerStatus.ProtoReflect.Descriptor instead.
 func (*ServerStatus) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{184}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{186}
 }
 
 func (x *ServerStatus) GetId() uint64 {
@@ -14522,7 +14679,7 @@ type ClusterStatus struct {
 
 func (x *ClusterStatus) Reset() {
 	*x = ClusterStatus{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[185]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[187]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14534,7 +14691,7 @@ func (x *ClusterStatus) String() string {
 func (*ClusterStatus) ProtoMessage() {}
 
 func (x *ClusterStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[185]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[187]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14547,7 +14704,7 @@ func (x *ClusterStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ClusterStatus.ProtoReflect.Descriptor instead.
 func (*ClusterStatus) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{185}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{187}
 }
 
 func (x *ClusterStatus) GetId() uint64 {
@@ -14699,7 +14856,7 @@ type OldState struct {
 
 func (x *OldState) Reset() {
 	*x = OldState{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[186]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[188]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14711,7 +14868,7 @@ func (x *OldState) String() string {
 func (*OldState) ProtoMessage() {}
 
 func (x *OldState) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[186]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[188]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14724,7 +14881,7 @@ func (x *OldState) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OldState.ProtoReflect.Descriptor instead.
 func (*OldState) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{186}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{188}
 }
 
 func (x *OldState) GetFile() string {
@@ -14809,7 +14966,7 @@ type ServiceStatus struct {
 
 func (x *ServiceStatus) Reset() {
 	*x = ServiceStatus{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[187]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[189]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14821,7 +14978,7 @@ func (x *ServiceStatus) String() string {
 func (*ServiceStatus) ProtoMessage() {}
 
 func (x *ServiceStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[187]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[189]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14834,7 +14991,7 @@ func (x *ServiceStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ServiceStatus.ProtoReflect.Descriptor instead.
 func (*ServiceStatus) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{187}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{189}
 }
 
 func (x *ServiceStatus) GetName() string {
@@ -14981,7 +15138,7 @@ type StoreStatus struct {
 
 func (x *StoreStatus) Reset() {
 	*x = StoreStatus{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[188]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[190]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14993,7 +15150,7 @@ func (x *StoreStatus) String() string {
 func (*StoreStatus) ProtoMessage() {}
 
 func (x *StoreStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[188]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[190]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15006,7 +15163,7 @@ func (x *StoreStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StoreStatus.ProtoReflect.Descriptor instead.
 func (*StoreStatus) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{188}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{190}
 }
 
 func (x *StoreStatus) GetName() string {
@@ -15106,7 +15263,7 @@ type LinkStatus struct {
 
 func (x *LinkStatus) Reset() {
 	*x = LinkStatus{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[189]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[191]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15118,7 +15275,7 @@ func (x *LinkStatus) String() string {
 func (*LinkStatus) ProtoMessage() {}
 
 func (x *LinkStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[189]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[191]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15131,7 +15288,7 @@ func (x *LinkStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LinkStatus.ProtoReflect.Descriptor instead.
 func (*LinkStatus) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{189}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{191}
 }
 
 func (x *LinkStatus) GetLink() string {
@@ -15264,7 +15421,7 @@ type StatsRequest struct {
 
 func (x *StatsRequest) Reset() {
 	*x = StatsRequest{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[190]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[192]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15276,7 +15433,7 @@ func (x *StatsRequest) String() string {
 func (*StatsRequest) ProtoMessage() {}
 
 func (x *StatsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[190]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[192]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15289,7 +15446,7 @@ func (x *StatsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StatsRequest.ProtoReflect.Descriptor instead.
 func (*StatsRequest) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{190}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{192}
 }
 
 func (x *StatsRequest) GetDurables() uint32 {
@@ -15324,7 +15481,7 @@ type StatsResponse struct {
 
 func (x *StatsResponse) Reset() {
 	*x = StatsResponse{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[191]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[193]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15336,7 +15493,7 @@ func (x *StatsResponse) String() string {
 func (*StatsResponse) ProtoMessage() {}
 
 func (x *StatsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[191]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[193]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15349,7 +15506,7 @@ func (x *StatsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StatsResponse.ProtoReflect.Descriptor instead.
 func (*StatsResponse) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{191}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{193}
 }
 
 func (x *StatsResponse) GetServer() string {
@@ -15389,7 +15546,7 @@ type ClusterStats struct {
 
 func (x *ClusterStats) Reset() {
 	*x = ClusterStats{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[192]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[194]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15401,7 +15558,7 @@ func (x *ClusterStats) String() string {
 func (*ClusterStats) ProtoMessage() {}
 
 func (x *ClusterStats) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[192]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[194]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15414,7 +15571,7 @@ func (x *ClusterStats) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ClusterStats.ProtoReflect.Descriptor instead.
 func (*ClusterStats) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{192}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{194}
 }
 
 func (x *ClusterStats) GetName() string {
@@ -15486,7 +15643,7 @@ type ServiceLag struct {
 
 func (x *ServiceLag) Reset() {
 	*x = ServiceLag{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[193]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[195]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15498,7 +15655,7 @@ func (x *ServiceLag) String() string {
 func (*ServiceLag) ProtoMessage() {}
 
 func (x *ServiceLag) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[193]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[195]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15511,7 +15668,7 @@ func (x *ServiceLag) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ServiceLag.ProtoReflect.Descriptor instead.
 func (*ServiceLag) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{193}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{195}
 }
 
 func (x *ServiceLag) GetName() string {
@@ -15560,7 +15717,7 @@ type StoreStats struct {
 
 func (x *StoreStats) Reset() {
 	*x = StoreStats{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[194]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[196]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15572,7 +15729,7 @@ func (x *StoreStats) String() string {
 func (*StoreStats) ProtoMessage() {}
 
 func (x *StoreStats) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[194]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[196]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15585,7 +15742,7 @@ func (x *StoreStats) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StoreStats.ProtoReflect.Descriptor instead.
 func (*StoreStats) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{194}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{196}
 }
 
 func (x *StoreStats) GetName() string {
@@ -15669,7 +15826,7 @@ type DurableStats struct {
 
 func (x *DurableStats) Reset() {
 	*x = DurableStats{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[195]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[197]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15681,7 +15838,7 @@ func (x *DurableStats) String() string {
 func (*DurableStats) ProtoMessage() {}
 
 func (x *DurableStats) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[195]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[197]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15694,7 +15851,7 @@ func (x *DurableStats) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DurableStats.ProtoReflect.Descriptor instead.
 func (*DurableStats) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{195}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{197}
 }
 
 func (x *DurableStats) GetName() string {
@@ -15738,7 +15895,7 @@ type Flow struct {
 
 func (x *Flow) Reset() {
 	*x = Flow{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[196]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[198]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15750,7 +15907,7 @@ func (x *Flow) String() string {
 func (*Flow) ProtoMessage() {}
 
 func (x *Flow) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[196]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[198]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15763,7 +15920,7 @@ func (x *Flow) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Flow.ProtoReflect.Descriptor instead.
 func (*Flow) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{196}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{198}
 }
 
 func (x *Flow) GetPending() uint64 {
@@ -15852,13 +16009,14 @@ type LetterFilter struct {
 	Ids           []uint64               `protobuf:"varint,4,rep,packed,name=ids,proto3" json:"ids,omitempty"`                 // ranges of ids of the letters, first and last each, ascending
 	NextId        uint64                 `protobuf:"varint,5,opt,name=next_id,json=nextId,proto3" json:"next_id,omitempty"`    // where to continue, from the last answer
 	UntilId       uint64                 `protobuf:"varint,6,opt,name=until_id,json=untilId,proto3" json:"until_id,omitempty"` // the last letter, from the first answer; 0: all that there are now
+	Reason        string                 `protobuf:"bytes,7,opt,name=reason,proto3" json:"reason,omitempty"`                   // as in DeadLetter. Put "+" before the matcher, for the same cause as with SubscribeOpen.rules
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *LetterFilter) Reset() {
 	*x = LetterFilter{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[197]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[199]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15870,7 +16028,7 @@ func (x *LetterFilter) String() string {
 func (*LetterFilter) ProtoMessage() {}
 
 func (x *LetterFilter) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[197]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[199]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15883,7 +16041,7 @@ func (x *LetterFilter) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LetterFilter.ProtoReflect.Descriptor instead.
 func (*LetterFilter) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{197}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{199}
 }
 
 func (x *LetterFilter) GetStore() string {
@@ -15928,6 +16086,13 @@ func (x *LetterFilter) GetUntilId() uint64 {
 	return 0
 }
 
+func (x *LetterFilter) GetReason() string {
+	if x != nil {
+		return x.Reason
+	}
+	return ""
+}
+
 type DeadLettersRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Store         string                 `protobuf:"bytes,1,opt,name=store,proto3" json:"store,omitempty"` // that has the letters
@@ -15940,7 +16105,7 @@ type DeadLettersRequest struct {
 
 func (x *DeadLettersRequest) Reset() {
 	*x = DeadLettersRequest{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[198]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[200]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15952,7 +16117,7 @@ func (x *DeadLettersRequest) String() string {
 func (*DeadLettersRequest) ProtoMessage() {}
 
 func (x *DeadLettersRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[198]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[200]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15965,7 +16130,7 @@ func (x *DeadLettersRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeadLettersRequest.ProtoReflect.Descriptor instead.
 func (*DeadLettersRequest) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{198}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{200}
 }
 
 func (x *DeadLettersRequest) GetStore() string {
@@ -16008,7 +16173,7 @@ type DeadLettersResponse struct {
 
 func (x *DeadLettersResponse) Reset() {
 	*x = DeadLettersResponse{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[199]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[201]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16020,7 +16185,7 @@ func (x *DeadLettersResponse) String() string {
 func (*DeadLettersResponse) ProtoMessage() {}
 
 func (x *DeadLettersResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[199]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[201]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16033,7 +16198,7 @@ func (x *DeadLettersResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeadLettersResponse.ProtoReflect.Descriptor instead.
 func (*DeadLettersResponse) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{199}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{201}
 }
 
 func (x *DeadLettersResponse) GetLetters() []*DeadLetter {
@@ -16083,7 +16248,7 @@ type DeadLetter struct {
 
 func (x *DeadLetter) Reset() {
 	*x = DeadLetter{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[200]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[202]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16095,7 +16260,7 @@ func (x *DeadLetter) String() string {
 func (*DeadLetter) ProtoMessage() {}
 
 func (x *DeadLetter) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[200]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[202]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16108,7 +16273,7 @@ func (x *DeadLetter) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeadLetter.ProtoReflect.Descriptor instead.
 func (*DeadLetter) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{200}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{202}
 }
 
 func (x *DeadLetter) GetId() uint64 {
@@ -16199,7 +16364,7 @@ type RedriveDeadLettersRequest struct {
 
 func (x *RedriveDeadLettersRequest) Reset() {
 	*x = RedriveDeadLettersRequest{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[201]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[203]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16211,7 +16376,7 @@ func (x *RedriveDeadLettersRequest) String() string {
 func (*RedriveDeadLettersRequest) ProtoMessage() {}
 
 func (x *RedriveDeadLettersRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[201]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[203]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16224,7 +16389,7 @@ func (x *RedriveDeadLettersRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RedriveDeadLettersRequest.ProtoReflect.Descriptor instead.
 func (*RedriveDeadLettersRequest) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{201}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{203}
 }
 
 func (x *RedriveDeadLettersRequest) GetStore() string {
@@ -16260,7 +16425,7 @@ type RedriveDeadLettersResponse struct {
 
 func (x *RedriveDeadLettersResponse) Reset() {
 	*x = RedriveDeadLettersResponse{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[202]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[204]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16272,7 +16437,7 @@ func (x *RedriveDeadLettersResponse) String() string {
 func (*RedriveDeadLettersResponse) ProtoMessage() {}
 
 func (x *RedriveDeadLettersResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[202]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[204]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16285,7 +16450,7 @@ func (x *RedriveDeadLettersResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RedriveDeadLettersResponse.ProtoReflect.Descriptor instead.
 func (*RedriveDeadLettersResponse) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{202}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{204}
 }
 
 func (x *RedriveDeadLettersResponse) GetLetters() uint64 {
@@ -16329,7 +16494,7 @@ type LostOrigin struct {
 
 func (x *LostOrigin) Reset() {
 	*x = LostOrigin{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[203]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[205]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16341,7 +16506,7 @@ func (x *LostOrigin) String() string {
 func (*LostOrigin) ProtoMessage() {}
 
 func (x *LostOrigin) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[203]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[205]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16354,7 +16519,7 @@ func (x *LostOrigin) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LostOrigin.ProtoReflect.Descriptor instead.
 func (*LostOrigin) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{203}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{205}
 }
 
 func (x *LostOrigin) GetStore() string {
@@ -16395,7 +16560,7 @@ type PurgeDeadLettersRequest struct {
 
 func (x *PurgeDeadLettersRequest) Reset() {
 	*x = PurgeDeadLettersRequest{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[204]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[206]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16407,7 +16572,7 @@ func (x *PurgeDeadLettersRequest) String() string {
 func (*PurgeDeadLettersRequest) ProtoMessage() {}
 
 func (x *PurgeDeadLettersRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[204]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[206]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16420,7 +16585,7 @@ func (x *PurgeDeadLettersRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PurgeDeadLettersRequest.ProtoReflect.Descriptor instead.
 func (*PurgeDeadLettersRequest) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{204}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{206}
 }
 
 func (x *PurgeDeadLettersRequest) GetStore() string {
@@ -16448,7 +16613,7 @@ type PurgeDeadLettersResponse struct {
 
 func (x *PurgeDeadLettersResponse) Reset() {
 	*x = PurgeDeadLettersResponse{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[205]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[207]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16460,7 +16625,7 @@ func (x *PurgeDeadLettersResponse) String() string {
 func (*PurgeDeadLettersResponse) ProtoMessage() {}
 
 func (x *PurgeDeadLettersResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[205]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[207]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16473,7 +16638,7 @@ func (x *PurgeDeadLettersResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PurgeDeadLettersResponse.ProtoReflect.Descriptor instead.
 func (*PurgeDeadLettersResponse) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{205}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{207}
 }
 
 func (x *PurgeDeadLettersResponse) GetLetters() uint64 {
@@ -16515,13 +16680,14 @@ type DurableStatus struct {
 	NonpersistentMissed uint64                 `protobuf:"varint,40,opt,name=nonpersistent_missed,json=nonpersistentMissed,proto3" json:"nonpersistent_missed,omitempty"`                        // messages that were not stored, and for which its subscribers had no credit, since this leader leads
 	StuckKeys           *StuckKeys             `protobuf:"bytes,60,opt,name=stuck_keys,json=stuckKeys,proto3" json:"stuck_keys,omitempty"`                                                       // of a durable with key_order, on the leader; absent if no key is stuck
 	OldestDueAge        int64                  `protobuf:"varint,51,opt,name=oldest_due_age,json=oldestDueAge,proto3" json:"oldest_due_age,omitempty"`                                           // as in Flow
+	MaxDeliveries       uint32                 `protobuf:"varint,70,opt,name=max_deliveries,json=maxDeliveries,proto3" json:"max_deliveries,omitempty"`                                          // the rule in force
 	unknownFields       protoimpl.UnknownFields
 	sizeCache           protoimpl.SizeCache
 }
 
 func (x *DurableStatus) Reset() {
 	*x = DurableStatus{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[206]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[208]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16533,7 +16699,7 @@ func (x *DurableStatus) String() string {
 func (*DurableStatus) ProtoMessage() {}
 
 func (x *DurableStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[206]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[208]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16546,7 +16712,7 @@ func (x *DurableStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DurableStatus.ProtoReflect.Descriptor instead.
 func (*DurableStatus) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{206}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{208}
 }
 
 func (x *DurableStatus) GetName() string {
@@ -16661,6 +16827,13 @@ func (x *DurableStatus) GetOldestDueAge() int64 {
 	return 0
 }
 
+func (x *DurableStatus) GetMaxDeliveries() uint32 {
+	if x != nil {
+		return x.MaxDeliveries
+	}
+	return 0
+}
+
 // A key is stuck if its first message was delivered and stays unacknowledged, while others wait behind it.
 type StuckKeys struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -16676,7 +16849,7 @@ type StuckKeys struct {
 
 func (x *StuckKeys) Reset() {
 	*x = StuckKeys{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[207]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[209]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16688,7 +16861,7 @@ func (x *StuckKeys) String() string {
 func (*StuckKeys) ProtoMessage() {}
 
 func (x *StuckKeys) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[207]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[209]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16701,7 +16874,7 @@ func (x *StuckKeys) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StuckKeys.ProtoReflect.Descriptor instead.
 func (*StuckKeys) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{207}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{209}
 }
 
 func (x *StuckKeys) GetCount() uint64 {
@@ -16758,7 +16931,7 @@ type EventsRequest struct {
 
 func (x *EventsRequest) Reset() {
 	*x = EventsRequest{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[208]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[210]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16770,7 +16943,7 @@ func (x *EventsRequest) String() string {
 func (*EventsRequest) ProtoMessage() {}
 
 func (x *EventsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[208]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[210]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16783,7 +16956,7 @@ func (x *EventsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EventsRequest.ProtoReflect.Descriptor instead.
 func (*EventsRequest) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{208}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{210}
 }
 
 func (x *EventsRequest) GetIncarnation() uint64 {
@@ -16828,7 +17001,7 @@ type EventsResponse struct {
 
 func (x *EventsResponse) Reset() {
 	*x = EventsResponse{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[209]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[211]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16840,7 +17013,7 @@ func (x *EventsResponse) String() string {
 func (*EventsResponse) ProtoMessage() {}
 
 func (x *EventsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[209]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[211]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16853,7 +17026,7 @@ func (x *EventsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EventsResponse.ProtoReflect.Descriptor instead.
 func (*EventsResponse) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{209}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{211}
 }
 
 func (x *EventsResponse) GetServer() string {
@@ -16913,7 +17086,7 @@ type Event struct {
 
 func (x *Event) Reset() {
 	*x = Event{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[210]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[212]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16925,7 +17098,7 @@ func (x *Event) String() string {
 func (*Event) ProtoMessage() {}
 
 func (x *Event) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[210]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[212]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16938,7 +17111,7 @@ func (x *Event) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Event.ProtoReflect.Descriptor instead.
 func (*Event) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{210}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{212}
 }
 
 func (x *Event) GetSequence() uint64 {
@@ -16998,7 +17171,7 @@ type LogLevelsRequest struct {
 
 func (x *LogLevelsRequest) Reset() {
 	*x = LogLevelsRequest{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[211]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[213]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17010,7 +17183,7 @@ func (x *LogLevelsRequest) String() string {
 func (*LogLevelsRequest) ProtoMessage() {}
 
 func (x *LogLevelsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[211]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[213]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17023,7 +17196,7 @@ func (x *LogLevelsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LogLevelsRequest.ProtoReflect.Descriptor instead.
 func (*LogLevelsRequest) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{211}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{213}
 }
 
 type SetLogLevelsRequest struct {
@@ -17037,7 +17210,7 @@ type SetLogLevelsRequest struct {
 
 func (x *SetLogLevelsRequest) Reset() {
 	*x = SetLogLevelsRequest{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[212]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[214]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17049,7 +17222,7 @@ func (x *SetLogLevelsRequest) String() string {
 func (*SetLogLevelsRequest) ProtoMessage() {}
 
 func (x *SetLogLevelsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[212]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[214]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17062,7 +17235,7 @@ func (x *SetLogLevelsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetLogLevelsRequest.ProtoReflect.Descriptor instead.
 func (*SetLogLevelsRequest) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{212}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{214}
 }
 
 func (x *SetLogLevelsRequest) GetLevels() string {
@@ -17096,7 +17269,7 @@ type LogLevelsResponse struct {
 
 func (x *LogLevelsResponse) Reset() {
 	*x = LogLevelsResponse{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[213]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[215]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17108,7 +17281,7 @@ func (x *LogLevelsResponse) String() string {
 func (*LogLevelsResponse) ProtoMessage() {}
 
 func (x *LogLevelsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[213]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[215]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17121,7 +17294,7 @@ func (x *LogLevelsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LogLevelsResponse.ProtoReflect.Descriptor instead.
 func (*LogLevelsResponse) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{213}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{215}
 }
 
 func (x *LogLevelsResponse) GetServer() string {
@@ -17150,7 +17323,7 @@ type LogLevel struct {
 
 func (x *LogLevel) Reset() {
 	*x = LogLevel{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[214]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[216]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17162,7 +17335,7 @@ func (x *LogLevel) String() string {
 func (*LogLevel) ProtoMessage() {}
 
 func (x *LogLevel) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[214]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[216]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17175,7 +17348,7 @@ func (x *LogLevel) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LogLevel.ProtoReflect.Descriptor instead.
 func (*LogLevel) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{214}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{216}
 }
 
 func (x *LogLevel) GetComponent() string {
@@ -17214,7 +17387,7 @@ type DiagnoseRequest struct {
 
 func (x *DiagnoseRequest) Reset() {
 	*x = DiagnoseRequest{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[215]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[217]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17226,7 +17399,7 @@ func (x *DiagnoseRequest) String() string {
 func (*DiagnoseRequest) ProtoMessage() {}
 
 func (x *DiagnoseRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[215]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[217]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17239,7 +17412,7 @@ func (x *DiagnoseRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DiagnoseRequest.ProtoReflect.Descriptor instead.
 func (*DiagnoseRequest) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{215}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{217}
 }
 
 type DiagnoseResponse struct {
@@ -17267,7 +17440,7 @@ type DiagnoseResponse struct {
 
 func (x *DiagnoseResponse) Reset() {
 	*x = DiagnoseResponse{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[216]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[218]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17279,7 +17452,7 @@ func (x *DiagnoseResponse) String() string {
 func (*DiagnoseResponse) ProtoMessage() {}
 
 func (x *DiagnoseResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[216]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[218]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17292,7 +17465,7 @@ func (x *DiagnoseResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DiagnoseResponse.ProtoReflect.Descriptor instead.
 func (*DiagnoseResponse) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{216}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{218}
 }
 
 func (x *DiagnoseResponse) GetServer() string {
@@ -17426,7 +17599,7 @@ type DiagnosedListener struct {
 
 func (x *DiagnosedListener) Reset() {
 	*x = DiagnosedListener{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[217]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[219]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17438,7 +17611,7 @@ func (x *DiagnosedListener) String() string {
 func (*DiagnosedListener) ProtoMessage() {}
 
 func (x *DiagnosedListener) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[217]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[219]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17451,7 +17624,7 @@ func (x *DiagnosedListener) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DiagnosedListener.ProtoReflect.Descriptor instead.
 func (*DiagnosedListener) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{217}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{219}
 }
 
 func (x *DiagnosedListener) GetName() string {
@@ -17492,7 +17665,7 @@ type DiagnosedCertificate struct {
 
 func (x *DiagnosedCertificate) Reset() {
 	*x = DiagnosedCertificate{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[218]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[220]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17504,7 +17677,7 @@ func (x *DiagnosedCertificate) String() string {
 func (*DiagnosedCertificate) ProtoMessage() {}
 
 func (x *DiagnosedCertificate) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[218]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[220]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17517,7 +17690,7 @@ func (x *DiagnosedCertificate) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DiagnosedCertificate.ProtoReflect.Descriptor instead.
 func (*DiagnosedCertificate) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{218}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{220}
 }
 
 func (x *DiagnosedCertificate) GetFile() string {
@@ -17548,7 +17721,7 @@ type DiagnosedPeer struct {
 
 func (x *DiagnosedPeer) Reset() {
 	*x = DiagnosedPeer{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[219]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[221]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17560,7 +17733,7 @@ func (x *DiagnosedPeer) String() string {
 func (*DiagnosedPeer) ProtoMessage() {}
 
 func (x *DiagnosedPeer) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[219]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[221]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17573,7 +17746,7 @@ func (x *DiagnosedPeer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DiagnosedPeer.ProtoReflect.Descriptor instead.
 func (*DiagnosedPeer) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{219}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{221}
 }
 
 func (x *DiagnosedPeer) GetName() string {
@@ -17631,7 +17804,7 @@ type Transaction_Post struct {
 
 func (x *Transaction_Post) Reset() {
 	*x = Transaction_Post{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[220]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[222]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17643,7 +17816,7 @@ func (x *Transaction_Post) String() string {
 func (*Transaction_Post) ProtoMessage() {}
 
 func (x *Transaction_Post) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[220]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[222]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17703,7 +17876,7 @@ type Transaction_Acked struct {
 
 func (x *Transaction_Acked) Reset() {
 	*x = Transaction_Acked{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[221]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[223]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17715,7 +17888,7 @@ func (x *Transaction_Acked) String() string {
 func (*Transaction_Acked) ProtoMessage() {}
 
 func (x *Transaction_Acked) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[221]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[223]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17785,7 +17958,7 @@ type Transaction_Keys struct {
 
 func (x *Transaction_Keys) Reset() {
 	*x = Transaction_Keys{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[222]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[224]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17797,7 +17970,7 @@ func (x *Transaction_Keys) String() string {
 func (*Transaction_Keys) ProtoMessage() {}
 
 func (x *Transaction_Keys) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[222]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[224]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17851,7 +18024,7 @@ type Transaction_Condition struct {
 
 func (x *Transaction_Condition) Reset() {
 	*x = Transaction_Condition{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[223]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[225]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17863,7 +18036,7 @@ func (x *Transaction_Condition) String() string {
 func (*Transaction_Condition) ProtoMessage() {}
 
 func (x *Transaction_Condition) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[223]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[225]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18226,7 +18399,7 @@ const file_api_perdure_v1_perdure_proto_rawDesc = "" +
 	"\apresent\x18\x04 \x01(\bR\apresent\x12\x1a\n" +
 	"\bcomplete\x18\x05 \x01(\bR\bcomplete\x12\x1d\n" +
 	"\n" +
-	"room_bytes\x18\x06 \x01(\x04R\troomBytes\"\xd4\x04\n" +
+	"room_bytes\x18\x06 \x01(\x04R\troomBytes\"\xea\x04\n" +
 	"\rSubscribeOpen\x12\x1a\n" +
 	"\bendpoint\x18\x01 \x01(\tR\bendpoint\x12\x18\n" +
 	"\adurable\x18\x02 \x01(\tR\adurable\x12\x1e\n" +
@@ -18247,7 +18420,8 @@ const file_api_perdure_v1_perdure_proto_rawDesc = "" +
 	"\x0fresumes_lineage\x18\x16 \x01(\x06R\x0eresumesLineage\x12$\n" +
 	"\x04from\x18\x17 \x01(\v2\x10.perdure.v1.FromR\x04from\x12$\n" +
 	"\x04turn\x18\x18 \x01(\v2\x10.perdure.v1.TurnR\x04turn\x12*\n" +
-	"\x06holder\x18\x19 \x01(\v2\x12.perdure.v1.HolderR\x06holder\"\xb2\x01\n" +
+	"\x06holder\x18\x19 \x01(\v2\x12.perdure.v1.HolderR\x06holder\x12\x14\n" +
+	"\x05rules\x182 \x01(\tR\x05rules\"\xb2\x01\n" +
 	"\x06Holder\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x06R\x02id\x12\x16\n" +
 	"\x06stream\x18\x02 \x01(\x04R\x06stream\x12\x16\n" +
@@ -18365,7 +18539,7 @@ const file_api_perdure_v1_perdure_proto_rawDesc = "" +
 	"\theartbeat\x18\x03 \x01(\bR\theartbeat\x12'\n" +
 	"\x05error\x18\x04 \x01(\v2\x11.perdure.v1.ErrorR\x05error\x120\n" +
 	"\bdelivery\x18\x05 \x01(\v2\x14.perdure.v1.DeliveryR\bdelivery\x12\x14\n" +
-	"\x05batch\x18\x0f \x01(\fR\x05batch\"\x92\x05\n" +
+	"\x05batch\x18\x0f \x01(\fR\x05batch\"\xa8\x05\n" +
 	"\x0fSubscribeOpened\x12\"\n" +
 	"\fsubscription\x18\x01 \x01(\x04R\fsubscription\x12\x1d\n" +
 	"\n" +
@@ -18392,7 +18566,8 @@ const file_api_perdure_v1_perdure_proto_rawDesc = "" +
 	"\afrom_id\x18\x14 \x01(\x04R\x06fromId\x12\x18\n" +
 	"\aresumed\x18\x17 \x01(\bR\aresumed\x12\x12\n" +
 	"\x04kept\x18\x18 \x01(\x04R\x04kept\x12\x1a\n" +
-	"\bwarnings\x182 \x03(\tR\bwarnings\"\xc4\x02\n" +
+	"\bwarnings\x182 \x03(\tR\bwarnings\x12\x14\n" +
+	"\x05rules\x183 \x01(\tR\x05rules\"\xc4\x02\n" +
 	"\bDelivery\x12\x10\n" +
 	"\x03ids\x18\x01 \x03(\x04R\x03ids\x12\x14\n" +
 	"\x05stamp\x18\x02 \x01(\x03R\x05stamp\x12\x18\n" +
@@ -18908,7 +19083,7 @@ const file_api_perdure_v1_perdure_proto_rawDesc = "" +
 	"\x14ListDurablesResponse\x123\n" +
 	"\bdurables\x18\x01 \x03(\v2\x17.perdure.v1.DurableInfoR\bdurables\x12\x12\n" +
 	"\x04next\x18\x02 \x01(\tR\x04next\x12\x14\n" +
-	"\x05total\x18\x03 \x01(\x04R\x05total\"\xb1\x06\n" +
+	"\x05total\x18\x03 \x01(\x04R\x05total\"\xe4\x06\n" +
 	"\vDurableInfo\x12\x18\n" +
 	"\acluster\x18\x01 \x01(\tR\acluster\x12\x14\n" +
 	"\x05store\x18\x02 \x01(\tR\x05store\x12\x12\n" +
@@ -18938,10 +19113,20 @@ const file_api_perdure_v1_perdure_proto_rawDesc = "" +
 	"\n" +
 	"stuck_keys\x18< \x01(\v2\x15.perdure.v1.StuckKeysR\tstuckKeys\x12\x16\n" +
 	"\x06levels\x18F \x03(\x04R\x06levels\x12\x18\n" +
-	"\aleaving\x18G \x01(\x04R\aleaving\x1a:\n" +
+	"\aleaving\x18G \x01(\x04R\aleaving\x12\x14\n" +
+	"\x05rules\x18H \x01(\tR\x05rules\x12\x1b\n" +
+	"\town_rules\x18I \x01(\tR\bownRules\x1a:\n" +
 	"\fDroppedEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\x04R\x05value:\x028\x01\"\xe2\x02\n" +
+	"\x05value\x18\x02 \x01(\x04R\x05value:\x028\x01\"|\n" +
+	"\x14ChangeDurableRequest\x12\x1a\n" +
+	"\bendpoint\x18\x01 \x01(\tR\bendpoint\x12\x18\n" +
+	"\adurable\x18\x02 \x01(\tR\adurable\x12\x18\n" +
+	"\amatcher\x18\x03 \x01(\tR\amatcher\x12\x14\n" +
+	"\x05rules\x18\x04 \x01(\tR\x05rules\"f\n" +
+	"\x15ChangeDurableResponse\x121\n" +
+	"\adurable\x18\x01 \x01(\v2\x17.perdure.v1.DurableInfoR\adurable\x12\x1a\n" +
+	"\bwarnings\x18\x02 \x03(\tR\bwarnings\"\xe2\x02\n" +
 	"\x0eSubscriberInfo\x12\x18\n" +
 	"\aprocess\x18\x01 \x01(\x04R\aprocess\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x18\n" +
@@ -19317,14 +19502,15 @@ const file_api_perdure_v1_perdure_proto_rawDesc = "" +
 	"\fdead_letters\x18\b \x01(\x04R\vdeadLetters\x12\x18\n" +
 	"\aexpired\x18\t \x01(\x04R\aexpired\x12\x18\n" +
 	"\adelayed\x182 \x01(\x04R\adelayed\x12$\n" +
-	"\x0eoldest_due_age\x183 \x01(\x03R\foldestDueAge\"\x9e\x01\n" +
+	"\x0eoldest_due_age\x183 \x01(\x03R\foldestDueAge\"\xb6\x01\n" +
 	"\fLetterFilter\x12\x14\n" +
 	"\x05store\x18\x01 \x01(\tR\x05store\x12\x18\n" +
 	"\adurable\x18\x02 \x01(\tR\adurable\x12\x18\n" +
 	"\amatcher\x18\x03 \x01(\tR\amatcher\x12\x10\n" +
 	"\x03ids\x18\x04 \x03(\x04R\x03ids\x12\x17\n" +
 	"\anext_id\x18\x05 \x01(\x04R\x06nextId\x12\x19\n" +
-	"\buntil_id\x18\x06 \x01(\x04R\auntilId\"\x8a\x01\n" +
+	"\buntil_id\x18\x06 \x01(\x04R\auntilId\x12\x16\n" +
+	"\x06reason\x18\a \x01(\tR\x06reason\"\x8a\x01\n" +
 	"\x12DeadLettersRequest\x12\x14\n" +
 	"\x05store\x18\x01 \x01(\tR\x05store\x12.\n" +
 	"\x05which\x18\x02 \x01(\v2\x18.perdure.v1.LetterFilterR\x05which\x12\x14\n" +
@@ -19372,7 +19558,7 @@ const file_api_perdure_v1_perdure_proto_rawDesc = "" +
 	"\x18PurgeDeadLettersResponse\x12\x18\n" +
 	"\aletters\x18\x01 \x01(\x04R\aletters\x12\x17\n" +
 	"\anext_id\x18\x02 \x01(\x04R\x06nextId\x12\x19\n" +
-	"\buntil_id\x18\x03 \x01(\x04R\auntilId\"\xd3\x04\n" +
+	"\buntil_id\x18\x03 \x01(\x04R\auntilId\"\xfa\x04\n" +
 	"\rDurableStatus\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x12\n" +
 	"\x04type\x18\x02 \x01(\tR\x04type\x12\x18\n" +
@@ -19391,7 +19577,8 @@ const file_api_perdure_v1_perdure_proto_rawDesc = "" +
 	"\x14nonpersistent_missed\x18( \x01(\x04R\x13nonpersistentMissed\x124\n" +
 	"\n" +
 	"stuck_keys\x18< \x01(\v2\x15.perdure.v1.StuckKeysR\tstuckKeys\x12$\n" +
-	"\x0eoldest_due_age\x183 \x01(\x03R\foldestDueAge\x1a:\n" +
+	"\x0eoldest_due_age\x183 \x01(\x03R\foldestDueAge\x12%\n" +
+	"\x0emax_deliveries\x18F \x01(\rR\rmaxDeliveries\x1a:\n" +
 	"\fDroppedEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\x04R\x05value:\x028\x01\"\x97\x01\n" +
@@ -19477,7 +19664,7 @@ const file_api_perdure_v1_perdure_proto_rawDesc = "" +
 	"\bincoming\x18\x04 \x01(\bR\bincoming\x12\x1d\n" +
 	"\n" +
 	"round_trip\x18\x05 \x01(\x04R\troundTrip\x12\x18\n" +
-	"\aproblem\x18\x06 \x01(\tR\aproblem*\xf6\r\n" +
+	"\aproblem\x18\x06 \x01(\tR\aproblem*\x91\x0e\n" +
 	"\x06Reason\x12\x16\n" +
 	"\x12REASON_UNSPECIFIED\x10\x00\x12\x1b\n" +
 	"\x17REASON_INVALID_ARGUMENT\x10\x01\x12\x1b\n" +
@@ -19492,7 +19679,8 @@ const file_api_perdure_v1_perdure_proto_rawDesc = "" +
 	"\x16REASON_NO_SUCH_CLUSTER\x10\n" +
 	"\x12\x17\n" +
 	"\x13REASON_NO_SUCH_LINK\x10\f\x12\x17\n" +
-	"\x13REASON_NO_SUCH_SITE\x10\r\x12\x1c\n" +
+	"\x13REASON_NO_SUCH_SITE\x10\r\x12\x19\n" +
+	"\x15REASON_RULES_MISMATCH\x10\x0e\x12\x1c\n" +
 	"\x18REASON_MESSAGE_TOO_LARGE\x10\x14\x12\x1a\n" +
 	"\x16REASON_BATCH_TOO_LARGE\x10\x15\x12\x18\n" +
 	"\x14REASON_BATCH_CORRUPT\x10\x16\x12\x15\n" +
@@ -19574,7 +19762,7 @@ const file_api_perdure_v1_perdure_proto_rawDesc = "" +
 	"\x05Reply\x12\x1a.perdure.v1.RepliesRequest\x1a\x1b.perdure.v1.RepliesResponse(\x010\x01\x12A\n" +
 	"\x06Browse\x12\x19.perdure.v1.BrowseRequest\x1a\x1a.perdure.v1.BrowseResponse0\x01\x12B\n" +
 	"\aGetKeys\x12\x1a.perdure.v1.GetKeysRequest\x1a\x1b.perdure.v1.GetKeysResponse\x12J\n" +
-	"\tWatchKeys\x12\x1c.perdure.v1.WatchKeysRequest\x1a\x1d.perdure.v1.WatchKeysResponse0\x012\xcb#\n" +
+	"\tWatchKeys\x12\x1c.perdure.v1.WatchKeysRequest\x1a\x1d.perdure.v1.WatchKeysResponse0\x012\xa1$\n" +
 	"\x05Admin\x12E\n" +
 	"\bGetRealm\x12\x1b.perdure.v1.GetRealmRequest\x1a\x1c.perdure.v1.GetRealmResponse\x12H\n" +
 	"\tPlanRealm\x12\x1c.perdure.v1.PlanRealmRequest\x1a\x1d.perdure.v1.PlanRealmResponse\x12K\n" +
@@ -19613,6 +19801,7 @@ const file_api_perdure_v1_perdure_proto_rawDesc = "" +
 	"ListStores\x12\x1d.perdure.v1.ListStoresRequest\x1a\x1e.perdure.v1.ListStoresResponse\x12Q\n" +
 	"\fListDurables\x12\x1f.perdure.v1.ListDurablesRequest\x1a .perdure.v1.ListDurablesResponse\x12G\n" +
 	"\rEnsureDurable\x12\x19.perdure.v1.SubscribeOpen\x1a\x1b.perdure.v1.SubscribeOpened\x12T\n" +
+	"\rChangeDurable\x12 .perdure.v1.ChangeDurableRequest\x1a!.perdure.v1.ChangeDurableResponse\x12T\n" +
 	"\rDeleteDurable\x12 .perdure.v1.DeleteDurableRequest\x1a!.perdure.v1.DeleteDurableResponse\x12<\n" +
 	"\x05Purge\x12\x18.perdure.v1.PurgeRequest\x1a\x19.perdure.v1.PurgeResponse\x12T\n" +
 	"\rPurgeMessages\x12 .perdure.v1.PurgeMessagesRequest\x1a!.perdure.v1.PurgeMessagesResponse\x12Q\n" +
@@ -19654,7 +19843,7 @@ func file_api_perdure_v1_perdure_proto_rawDescGZIP() []byte {
 }
 
 var file_api_perdure_v1_perdure_proto_enumTypes = make([]protoimpl.EnumInfo, 5)
-var file_api_perdure_v1_perdure_proto_msgTypes = make([]protoimpl.MessageInfo, 228)
+var file_api_perdure_v1_perdure_proto_msgTypes = make([]protoimpl.MessageInfo, 230)
 var file_api_perdure_v1_perdure_proto_goTypes = []any{
 	(Reason)(0),                        // 0: perdure.v1.Reason
 	(Durability)(0),                    // 1: perdure.v1.Durability
@@ -19799,96 +19988,98 @@ var file_api_perdure_v1_perdure_proto_goTypes = []any{
 	(*ListDurablesRequest)(nil),        // 140: perdure.v1.ListDurablesRequest
 	(*ListDurablesResponse)(nil),       // 141: perdure.v1.ListDurablesResponse
 	(*DurableInfo)(nil),                // 142: perdure.v1.DurableInfo
-	(*SubscriberInfo)(nil),             // 143: perdure.v1.SubscriberInfo
-	(*DeleteDurableRequest)(nil),       // 144: perdure.v1.DeleteDurableRequest
-	(*DeleteDurableResponse)(nil),      // 145: perdure.v1.DeleteDurableResponse
-	(*PurgeRequest)(nil),               // 146: perdure.v1.PurgeRequest
-	(*PurgeResponse)(nil),              // 147: perdure.v1.PurgeResponse
-	(*PurgeMessagesRequest)(nil),       // 148: perdure.v1.PurgeMessagesRequest
-	(*PurgeMessagesResponse)(nil),      // 149: perdure.v1.PurgeMessagesResponse
-	(*PauseDurableRequest)(nil),        // 150: perdure.v1.PauseDurableRequest
-	(*PauseDurableResponse)(nil),       // 151: perdure.v1.PauseDurableResponse
-	(*RewindDurableRequest)(nil),       // 152: perdure.v1.RewindDurableRequest
-	(*RewindDurableResponse)(nil),      // 153: perdure.v1.RewindDurableResponse
-	(*UnsubscribeRequest)(nil),         // 154: perdure.v1.UnsubscribeRequest
-	(*UnsubscribeResponse)(nil),        // 155: perdure.v1.UnsubscribeResponse
-	(*EnsureEndpointRequest)(nil),      // 156: perdure.v1.EnsureEndpointRequest
-	(*EnsureEndpointResponse)(nil),     // 157: perdure.v1.EnsureEndpointResponse
-	(*ListClientsRequest)(nil),         // 158: perdure.v1.ListClientsRequest
-	(*ListClientsResponse)(nil),        // 159: perdure.v1.ListClientsResponse
-	(*ClientInfo)(nil),                 // 160: perdure.v1.ClientInfo
-	(*ClientStream)(nil),               // 161: perdure.v1.ClientStream
-	(*DisconnectClientRequest)(nil),    // 162: perdure.v1.DisconnectClientRequest
-	(*DisconnectClientResponse)(nil),   // 163: perdure.v1.DisconnectClientResponse
-	(*CoreServersRequest)(nil),         // 164: perdure.v1.CoreServersRequest
-	(*CoreServersResponse)(nil),        // 165: perdure.v1.CoreServersResponse
-	(*CoreServer)(nil),                 // 166: perdure.v1.CoreServer
-	(*ChangeCoreServersRequest)(nil),   // 167: perdure.v1.ChangeCoreServersRequest
-	(*ChangeCoreServersResponse)(nil),  // 168: perdure.v1.ChangeCoreServersResponse
-	(*RemoveServerRequest)(nil),        // 169: perdure.v1.RemoveServerRequest
-	(*RemoveServerResponse)(nil),       // 170: perdure.v1.RemoveServerResponse
-	(*RaiseLevelRequest)(nil),          // 171: perdure.v1.RaiseLevelRequest
-	(*RaiseLevelResponse)(nil),         // 172: perdure.v1.RaiseLevelResponse
-	(*PutUserRequest)(nil),             // 173: perdure.v1.PutUserRequest
-	(*PutUserResponse)(nil),            // 174: perdure.v1.PutUserResponse
-	(*RemoveUserRequest)(nil),          // 175: perdure.v1.RemoveUserRequest
-	(*RemoveUserResponse)(nil),         // 176: perdure.v1.RemoveUserResponse
-	(*ListUsersRequest)(nil),           // 177: perdure.v1.ListUsersRequest
-	(*ListUsersResponse)(nil),          // 178: perdure.v1.ListUsersResponse
-	(*User)(nil),                       // 179: perdure.v1.User
-	(*ExportUsersRequest)(nil),         // 180: perdure.v1.ExportUsersRequest
-	(*ExportUsersResponse)(nil),        // 181: perdure.v1.ExportUsersResponse
-	(*UserHash)(nil),                   // 182: perdure.v1.UserHash
-	(*StopServerRequest)(nil),          // 183: perdure.v1.StopServerRequest
-	(*StopServerResponse)(nil),         // 184: perdure.v1.StopServerResponse
-	(*StatusRequest)(nil),              // 185: perdure.v1.StatusRequest
-	(*StatusResponse)(nil),             // 186: perdure.v1.StatusResponse
-	(*ReadOnly)(nil),                   // 187: perdure.v1.ReadOnly
-	(*ProcessStatus)(nil),              // 188: perdure.v1.ProcessStatus
-	(*ServerStatus)(nil),               // 189: perdure.v1.ServerStatus
-	(*ClusterStatus)(nil),              // 190: perdure.v1.ClusterStatus
-	(*OldState)(nil),                   // 191: perdure.v1.OldState
-	(*ServiceStatus)(nil),              // 192: perdure.v1.ServiceStatus
-	(*StoreStatus)(nil),                // 193: perdure.v1.StoreStatus
-	(*LinkStatus)(nil),                 // 194: perdure.v1.LinkStatus
-	(*StatsRequest)(nil),               // 195: perdure.v1.StatsRequest
-	(*StatsResponse)(nil),              // 196: perdure.v1.StatsResponse
-	(*ClusterStats)(nil),               // 197: perdure.v1.ClusterStats
-	(*ServiceLag)(nil),                 // 198: perdure.v1.ServiceLag
-	(*StoreStats)(nil),                 // 199: perdure.v1.StoreStats
-	(*DurableStats)(nil),               // 200: perdure.v1.DurableStats
-	(*Flow)(nil),                       // 201: perdure.v1.Flow
-	(*LetterFilter)(nil),               // 202: perdure.v1.LetterFilter
-	(*DeadLettersRequest)(nil),         // 203: perdure.v1.DeadLettersRequest
-	(*DeadLettersResponse)(nil),        // 204: perdure.v1.DeadLettersResponse
-	(*DeadLetter)(nil),                 // 205: perdure.v1.DeadLetter
-	(*RedriveDeadLettersRequest)(nil),  // 206: perdure.v1.RedriveDeadLettersRequest
-	(*RedriveDeadLettersResponse)(nil), // 207: perdure.v1.RedriveDeadLettersResponse
-	(*LostOrigin)(nil),                 // 208: perdure.v1.LostOrigin
-	(*PurgeDeadLettersRequest)(nil),    // 209: perdure.v1.PurgeDeadLettersRequest
-	(*PurgeDeadLettersResponse)(nil),   // 210: perdure.v1.PurgeDeadLettersResponse
-	(*DurableStatus)(nil),              // 211: perdure.v1.DurableStatus
-	(*StuckKeys)(nil),                  // 212: perdure.v1.StuckKeys
-	(*EventsRequest)(nil),              // 213: perdure.v1.EventsRequest
-	(*EventsResponse)(nil),             // 214: perdure.v1.EventsResponse
-	(*Event)(nil),                      // 215: perdure.v1.Event
-	(*LogLevelsRequest)(nil),           // 216: perdure.v1.LogLevelsRequest
-	(*SetLogLevelsRequest)(nil),        // 217: perdure.v1.SetLogLevelsRequest
-	(*LogLevelsResponse)(nil),          // 218: perdure.v1.LogLevelsResponse
-	(*LogLevel)(nil),                   // 219: perdure.v1.LogLevel
-	(*DiagnoseRequest)(nil),            // 220: perdure.v1.DiagnoseRequest
-	(*DiagnoseResponse)(nil),           // 221: perdure.v1.DiagnoseResponse
-	(*DiagnosedListener)(nil),          // 222: perdure.v1.DiagnosedListener
-	(*DiagnosedCertificate)(nil),       // 223: perdure.v1.DiagnosedCertificate
-	(*DiagnosedPeer)(nil),              // 224: perdure.v1.DiagnosedPeer
-	(*Transaction_Post)(nil),           // 225: perdure.v1.Transaction.Post
-	(*Transaction_Acked)(nil),          // 226: perdure.v1.Transaction.Acked
-	(*Transaction_Keys)(nil),           // 227: perdure.v1.Transaction.Keys
-	(*Transaction_Condition)(nil),      // 228: perdure.v1.Transaction.Condition
-	nil,                                // 229: perdure.v1.LoadOpen.RenameEntry
-	nil,                                // 230: perdure.v1.DurableInfo.DroppedEntry
-	nil,                                // 231: perdure.v1.LinkStatus.DroppedEntry
-	nil,                                // 232: perdure.v1.DurableStatus.DroppedEntry
+	(*ChangeDurableRequest)(nil),       // 143: perdure.v1.ChangeDurableRequest
+	(*ChangeDurableResponse)(nil),      // 144: perdure.v1.ChangeDurableResponse
+	(*SubscriberInfo)(nil),             // 145: perdure.v1.SubscriberInfo
+	(*DeleteDurableRequest)(nil),       // 146: perdure.v1.DeleteDurableRequest
+	(*DeleteDurableResponse)(nil),      // 147: perdure.v1.DeleteDurableResponse
+	(*PurgeRequest)(nil),               // 148: perdure.v1.PurgeRequest
+	(*PurgeResponse)(nil),              // 149: perdure.v1.PurgeResponse
+	(*PurgeMessagesRequest)(nil),       // 150: perdure.v1.PurgeMessagesRequest
+	(*PurgeMessagesResponse)(nil),      // 151: perdure.v1.PurgeMessagesResponse
+	(*PauseDurableRequest)(nil),        // 152: perdure.v1.PauseDurableRequest
+	(*PauseDurableResponse)(nil),       // 153: perdure.v1.PauseDurableResponse
+	(*RewindDurableRequest)(nil),       // 154: perdure.v1.RewindDurableRequest
+	(*RewindDurableResponse)(nil),      // 155: perdure.v1.RewindDurableResponse
+	(*UnsubscribeRequest)(nil),         // 156: perdure.v1.UnsubscribeRequest
+	(*UnsubscribeResponse)(nil),        // 157: perdure.v1.UnsubscribeResponse
+	(*EnsureEndpointRequest)(nil),      // 158: perdure.v1.EnsureEndpointRequest
+	(*EnsureEndpointResponse)(nil),     // 159: perdure.v1.EnsureEndpointResponse
+	(*ListClientsRequest)(nil),         // 160: perdure.v1.ListClientsRequest
+	(*ListClientsResponse)(nil),        // 161: perdure.v1.ListClientsResponse
+	(*ClientInfo)(nil),                 // 162: perdure.v1.ClientInfo
+	(*ClientStream)(nil),               // 163: perdure.v1.ClientStream
+	(*DisconnectClientRequest)(nil),    // 164: perdure.v1.DisconnectClientRequest
+	(*DisconnectClientResponse)(nil),   // 165: perdure.v1.DisconnectClientResponse
+	(*CoreServersRequest)(nil),         // 166: perdure.v1.CoreServersRequest
+	(*CoreServersResponse)(nil),        // 167: perdure.v1.CoreServersResponse
+	(*CoreServer)(nil),                 // 168: perdure.v1.CoreServer
+	(*ChangeCoreServersRequest)(nil),   // 169: perdure.v1.ChangeCoreServersRequest
+	(*ChangeCoreServersResponse)(nil),  // 170: perdure.v1.ChangeCoreServersResponse
+	(*RemoveServerRequest)(nil),        // 171: perdure.v1.RemoveServerRequest
+	(*RemoveServerResponse)(nil),       // 172: perdure.v1.RemoveServerResponse
+	(*RaiseLevelRequest)(nil),          // 173: perdure.v1.RaiseLevelRequest
+	(*RaiseLevelResponse)(nil),         // 174: perdure.v1.RaiseLevelResponse
+	(*PutUserRequest)(nil),             // 175: perdure.v1.PutUserRequest
+	(*PutUserResponse)(nil),            // 176: perdure.v1.PutUserResponse
+	(*RemoveUserRequest)(nil),          // 177: perdure.v1.RemoveUserRequest
+	(*RemoveUserResponse)(nil),         // 178: perdure.v1.RemoveUserResponse
+	(*ListUsersRequest)(nil),           // 179: perdure.v1.ListUsersRequest
+	(*ListUsersResponse)(nil),          // 180: perdure.v1.ListUsersResponse
+	(*User)(nil),                       // 181: perdure.v1.User
+	(*ExportUsersRequest)(nil),         // 182: perdure.v1.ExportUsersRequest
+	(*ExportUsersResponse)(nil),        // 183: perdure.v1.ExportUsersResponse
+	(*UserHash)(nil),                   // 184: perdure.v1.UserHash
+	(*StopServerRequest)(nil),          // 185: perdure.v1.StopServerRequest
+	(*StopServerResponse)(nil),         // 186: perdure.v1.StopServerResponse
+	(*StatusRequest)(nil),              // 187: perdure.v1.StatusRequest
+	(*StatusResponse)(nil),             // 188: perdure.v1.StatusResponse
+	(*ReadOnly)(nil),                   // 189: perdure.v1.ReadOnly
+	(*ProcessStatus)(nil),              // 190: perdure.v1.ProcessStatus
+	(*ServerStatus)(nil),               // 191: perdure.v1.ServerStatus
+	(*ClusterStatus)(nil),              // 192: perdure.v1.ClusterStatus
+	(*OldState)(nil),                   // 193: perdure.v1.OldState
+	(*ServiceStatus)(nil),              // 194: perdure.v1.ServiceStatus
+	(*StoreStatus)(nil),                // 195: perdure.v1.StoreStatus
+	(*LinkStatus)(nil),                 // 196: perdure.v1.LinkStatus
+	(*StatsRequest)(nil),               // 197: perdure.v1.StatsRequest
+	(*StatsResponse)(nil),              // 198: perdure.v1.StatsResponse
+	(*ClusterStats)(nil),               // 199: perdure.v1.ClusterStats
+	(*ServiceLag)(nil),                 // 200: perdure.v1.ServiceLag
+	(*StoreStats)(nil),                 // 201: perdure.v1.StoreStats
+	(*DurableStats)(nil),               // 202: perdure.v1.DurableStats
+	(*Flow)(nil),                       // 203: perdure.v1.Flow
+	(*LetterFilter)(nil),               // 204: perdure.v1.LetterFilter
+	(*DeadLettersRequest)(nil),         // 205: perdure.v1.DeadLettersRequest
+	(*DeadLettersResponse)(nil),        // 206: perdure.v1.DeadLettersResponse
+	(*DeadLetter)(nil),                 // 207: perdure.v1.DeadLetter
+	(*RedriveDeadLettersRequest)(nil),  // 208: perdure.v1.RedriveDeadLettersRequest
+	(*RedriveDeadLettersResponse)(nil), // 209: perdure.v1.RedriveDeadLettersResponse
+	(*LostOrigin)(nil),                 // 210: perdure.v1.LostOrigin
+	(*PurgeDeadLettersRequest)(nil),    // 211: perdure.v1.PurgeDeadLettersRequest
+	(*PurgeDeadLettersResponse)(nil),   // 212: perdure.v1.PurgeDeadLettersResponse
+	(*DurableStatus)(nil),              // 213: perdure.v1.DurableStatus
+	(*StuckKeys)(nil),                  // 214: perdure.v1.StuckKeys
+	(*EventsRequest)(nil),              // 215: perdure.v1.EventsRequest
+	(*EventsResponse)(nil),             // 216: perdure.v1.EventsResponse
+	(*Event)(nil),                      // 217: perdure.v1.Event
+	(*LogLevelsRequest)(nil),           // 218: perdure.v1.LogLevelsRequest
+	(*SetLogLevelsRequest)(nil),        // 219: perdure.v1.SetLogLevelsRequest
+	(*LogLevelsResponse)(nil),          // 220: perdure.v1.LogLevelsResponse
+	(*LogLevel)(nil),                   // 221: perdure.v1.LogLevel
+	(*DiagnoseRequest)(nil),            // 222: perdure.v1.DiagnoseRequest
+	(*DiagnoseResponse)(nil),           // 223: perdure.v1.DiagnoseResponse
+	(*DiagnosedListener)(nil),          // 224: perdure.v1.DiagnosedListener
+	(*DiagnosedCertificate)(nil),       // 225: perdure.v1.DiagnosedCertificate
+	(*DiagnosedPeer)(nil),              // 226: perdure.v1.DiagnosedPeer
+	(*Transaction_Post)(nil),           // 227: perdure.v1.Transaction.Post
+	(*Transaction_Acked)(nil),          // 228: perdure.v1.Transaction.Acked
+	(*Transaction_Keys)(nil),           // 229: perdure.v1.Transaction.Keys
+	(*Transaction_Condition)(nil),      // 230: perdure.v1.Transaction.Condition
+	nil,                                // 231: perdure.v1.LoadOpen.RenameEntry
+	nil,                                // 232: perdure.v1.DurableInfo.DroppedEntry
+	nil,                                // 233: perdure.v1.LinkStatus.DroppedEntry
+	nil,                                // 234: perdure.v1.DurableStatus.DroppedEntry
 }
 var file_api_perdure_v1_perdure_proto_depIdxs = []int32{
 	0,   // 0: perdure.v1.Error.reason:type_name -> perdure.v1.Reason
@@ -19904,10 +20095,10 @@ var file_api_perdure_v1_perdure_proto_depIdxs = []int32{
 	16,  // 10: perdure.v1.RepliesResponse.outcomes:type_name -> perdure.v1.ReplyOutcome
 	5,   // 11: perdure.v1.ReplyOutcome.error:type_name -> perdure.v1.Error
 	19,  // 12: perdure.v1.PublishRequest.open:type_name -> perdure.v1.PublishOpen
-	225, // 13: perdure.v1.Transaction.posts:type_name -> perdure.v1.Transaction.Post
-	226, // 14: perdure.v1.Transaction.acked:type_name -> perdure.v1.Transaction.Acked
-	228, // 15: perdure.v1.Transaction.conditions:type_name -> perdure.v1.Transaction.Condition
-	227, // 16: perdure.v1.Transaction.deletes:type_name -> perdure.v1.Transaction.Keys
+	227, // 13: perdure.v1.Transaction.posts:type_name -> perdure.v1.Transaction.Post
+	228, // 14: perdure.v1.Transaction.acked:type_name -> perdure.v1.Transaction.Acked
+	230, // 15: perdure.v1.Transaction.conditions:type_name -> perdure.v1.Transaction.Condition
+	229, // 16: perdure.v1.Transaction.deletes:type_name -> perdure.v1.Transaction.Keys
 	40,  // 17: perdure.v1.Transaction.fences:type_name -> perdure.v1.Fence
 	21,  // 18: perdure.v1.PublishResponse.opened:type_name -> perdure.v1.PublishOpened
 	23,  // 19: perdure.v1.PublishResponse.outcomes:type_name -> perdure.v1.PublishOutcome
@@ -19973,7 +20164,7 @@ var file_api_perdure_v1_perdure_proto_depIdxs = []int32{
 	102, // 79: perdure.v1.SaveClusterResponse.progress:type_name -> perdure.v1.StateProgress
 	103, // 80: perdure.v1.SaveClusterResponse.saved:type_name -> perdure.v1.StateSaved
 	105, // 81: perdure.v1.LoadClusterRequest.open:type_name -> perdure.v1.LoadOpen
-	229, // 82: perdure.v1.LoadOpen.rename:type_name -> perdure.v1.LoadOpen.RenameEntry
+	231, // 82: perdure.v1.LoadOpen.rename:type_name -> perdure.v1.LoadOpen.RenameEntry
 	102, // 83: perdure.v1.LoadClusterResponse.progress:type_name -> perdure.v1.StateProgress
 	107, // 84: perdure.v1.LoadClusterResponse.verified:type_name -> perdure.v1.LoadVerified
 	108, // 85: perdure.v1.LoadClusterResponse.loaded:type_name -> perdure.v1.StateLoaded
@@ -19990,197 +20181,200 @@ var file_api_perdure_v1_perdure_proto_depIdxs = []int32{
 	134, // 96: perdure.v1.RecoverMessagesRequest.messages:type_name -> perdure.v1.Lost
 	134, // 97: perdure.v1.RecoverMessagesRequest.deletions:type_name -> perdure.v1.Lost
 	139, // 98: perdure.v1.ListStoresResponse.stores:type_name -> perdure.v1.StoreInfo
-	187, // 99: perdure.v1.StoreInfo.read_only:type_name -> perdure.v1.ReadOnly
+	189, // 99: perdure.v1.StoreInfo.read_only:type_name -> perdure.v1.ReadOnly
 	142, // 100: perdure.v1.ListDurablesResponse.durables:type_name -> perdure.v1.DurableInfo
 	2,   // 101: perdure.v1.DurableInfo.kind:type_name -> perdure.v1.Kind
-	230, // 102: perdure.v1.DurableInfo.dropped:type_name -> perdure.v1.DurableInfo.DroppedEntry
-	143, // 103: perdure.v1.DurableInfo.subscribed:type_name -> perdure.v1.SubscriberInfo
-	212, // 104: perdure.v1.DurableInfo.stuck_keys:type_name -> perdure.v1.StuckKeys
-	47,  // 105: perdure.v1.RewindDurableRequest.from:type_name -> perdure.v1.From
-	6,   // 106: perdure.v1.EnsureEndpointResponse.warnings:type_name -> perdure.v1.Problem
-	160, // 107: perdure.v1.ListClientsResponse.clients:type_name -> perdure.v1.ClientInfo
-	161, // 108: perdure.v1.ClientInfo.streams:type_name -> perdure.v1.ClientStream
-	166, // 109: perdure.v1.CoreServersResponse.servers:type_name -> perdure.v1.CoreServer
-	179, // 110: perdure.v1.ListUsersResponse.users:type_name -> perdure.v1.User
-	182, // 111: perdure.v1.ExportUsersResponse.users:type_name -> perdure.v1.UserHash
-	189, // 112: perdure.v1.StatusResponse.servers:type_name -> perdure.v1.ServerStatus
-	190, // 113: perdure.v1.StatusResponse.clusters:type_name -> perdure.v1.ClusterStatus
-	188, // 114: perdure.v1.StatusResponse.process:type_name -> perdure.v1.ProcessStatus
-	191, // 115: perdure.v1.StatusResponse.set_aside:type_name -> perdure.v1.OldState
-	194, // 116: perdure.v1.StatusResponse.links:type_name -> perdure.v1.LinkStatus
-	187, // 117: perdure.v1.StatusResponse.read_only:type_name -> perdure.v1.ReadOnly
-	1,   // 118: perdure.v1.ClusterStatus.durability:type_name -> perdure.v1.Durability
-	192, // 119: perdure.v1.ClusterStatus.services:type_name -> perdure.v1.ServiceStatus
-	193, // 120: perdure.v1.ClusterStatus.stores:type_name -> perdure.v1.StoreStatus
-	191, // 121: perdure.v1.ClusterStatus.old_states:type_name -> perdure.v1.OldState
-	187, // 122: perdure.v1.ClusterStatus.read_only:type_name -> perdure.v1.ReadOnly
-	123, // 123: perdure.v1.ClusterStatus.sites:type_name -> perdure.v1.ClusterSites
-	211, // 124: perdure.v1.StoreStatus.durables:type_name -> perdure.v1.DurableStatus
-	187, // 125: perdure.v1.StoreStatus.read_only:type_name -> perdure.v1.ReadOnly
-	231, // 126: perdure.v1.LinkStatus.dropped:type_name -> perdure.v1.LinkStatus.DroppedEntry
-	197, // 127: perdure.v1.StatsResponse.clusters:type_name -> perdure.v1.ClusterStats
-	189, // 128: perdure.v1.StatsResponse.servers:type_name -> perdure.v1.ServerStatus
-	198, // 129: perdure.v1.ClusterStats.services:type_name -> perdure.v1.ServiceLag
-	199, // 130: perdure.v1.ClusterStats.stores:type_name -> perdure.v1.StoreStats
-	201, // 131: perdure.v1.StoreStats.flow:type_name -> perdure.v1.Flow
-	200, // 132: perdure.v1.StoreStats.durables:type_name -> perdure.v1.DurableStats
-	201, // 133: perdure.v1.DurableStats.flow:type_name -> perdure.v1.Flow
-	202, // 134: perdure.v1.DeadLettersRequest.which:type_name -> perdure.v1.LetterFilter
-	205, // 135: perdure.v1.DeadLettersResponse.letters:type_name -> perdure.v1.DeadLetter
-	202, // 136: perdure.v1.RedriveDeadLettersRequest.which:type_name -> perdure.v1.LetterFilter
-	208, // 137: perdure.v1.RedriveDeadLettersResponse.lost:type_name -> perdure.v1.LostOrigin
-	202, // 138: perdure.v1.PurgeDeadLettersRequest.which:type_name -> perdure.v1.LetterFilter
-	232, // 139: perdure.v1.DurableStatus.dropped:type_name -> perdure.v1.DurableStatus.DroppedEntry
-	212, // 140: perdure.v1.DurableStatus.stuck_keys:type_name -> perdure.v1.StuckKeys
-	215, // 141: perdure.v1.EventsResponse.events:type_name -> perdure.v1.Event
-	189, // 142: perdure.v1.EventsResponse.servers:type_name -> perdure.v1.ServerStatus
-	219, // 143: perdure.v1.LogLevelsResponse.components:type_name -> perdure.v1.LogLevel
-	222, // 144: perdure.v1.DiagnoseResponse.listeners:type_name -> perdure.v1.DiagnosedListener
-	223, // 145: perdure.v1.DiagnoseResponse.certificates:type_name -> perdure.v1.DiagnosedCertificate
-	224, // 146: perdure.v1.DiagnoseResponse.peers:type_name -> perdure.v1.DiagnosedPeer
-	8,   // 147: perdure.v1.Messages.Resolve:input_type -> perdure.v1.ResolveRequest
-	10,  // 148: perdure.v1.Messages.ResolveSubjects:input_type -> perdure.v1.ResolveSubjectsRequest
-	17,  // 149: perdure.v1.Messages.Publish:input_type -> perdure.v1.PublishRequest
-	24,  // 150: perdure.v1.Messages.Subscribe:input_type -> perdure.v1.SubscribeRequest
-	24,  // 151: perdure.v1.Messages.SubscribeInTurn:input_type -> perdure.v1.SubscribeRequest
-	58,  // 152: perdure.v1.Messages.Take:input_type -> perdure.v1.TakeRequest
-	36,  // 153: perdure.v1.Messages.Join:input_type -> perdure.v1.JoinRequest
-	13,  // 154: perdure.v1.Messages.Inbox:input_type -> perdure.v1.RepliesRequest
-	13,  // 155: perdure.v1.Messages.Reply:input_type -> perdure.v1.RepliesRequest
-	67,  // 156: perdure.v1.Messages.Browse:input_type -> perdure.v1.BrowseRequest
-	28,  // 157: perdure.v1.Messages.GetKeys:input_type -> perdure.v1.GetKeysRequest
-	30,  // 158: perdure.v1.Messages.WatchKeys:input_type -> perdure.v1.WatchKeysRequest
-	70,  // 159: perdure.v1.Admin.GetRealm:input_type -> perdure.v1.GetRealmRequest
-	72,  // 160: perdure.v1.Admin.PlanRealm:input_type -> perdure.v1.PlanRealmRequest
-	77,  // 161: perdure.v1.Admin.ApplyRealm:input_type -> perdure.v1.ApplyRealmRequest
-	77,  // 162: perdure.v1.Admin.ApplyRealmKeeping:input_type -> perdure.v1.ApplyRealmRequest
-	41,  // 163: perdure.v1.Admin.ListRosters:input_type -> perdure.v1.ListRostersRequest
-	45,  // 164: perdure.v1.Admin.ReleaseGroup:input_type -> perdure.v1.ReleaseGroupRequest
-	79,  // 165: perdure.v1.Admin.RealmHistory:input_type -> perdure.v1.RealmHistoryRequest
-	82,  // 166: perdure.v1.Admin.LockRealm:input_type -> perdure.v1.LockRealmRequest
-	85,  // 167: perdure.v1.Admin.UnlockRealm:input_type -> perdure.v1.UnlockRealmRequest
-	87,  // 168: perdure.v1.Admin.SuspendCluster:input_type -> perdure.v1.SuspendClusterRequest
-	89,  // 169: perdure.v1.Admin.ResumeCluster:input_type -> perdure.v1.ResumeClusterRequest
-	91,  // 170: perdure.v1.Admin.SetReadOnly:input_type -> perdure.v1.SetReadOnlyRequest
-	93,  // 171: perdure.v1.Admin.PauseLink:input_type -> perdure.v1.PauseLinkRequest
-	95,  // 172: perdure.v1.Admin.LeadCluster:input_type -> perdure.v1.LeadClusterRequest
-	97,  // 173: perdure.v1.Admin.VerifyCluster:input_type -> perdure.v1.VerifyClusterRequest
-	203, // 174: perdure.v1.Admin.DeadLetters:input_type -> perdure.v1.DeadLettersRequest
-	206, // 175: perdure.v1.Admin.RedriveDeadLetters:input_type -> perdure.v1.RedriveDeadLettersRequest
-	209, // 176: perdure.v1.Admin.PurgeDeadLetters:input_type -> perdure.v1.PurgeDeadLettersRequest
-	100, // 177: perdure.v1.Admin.SaveCluster:input_type -> perdure.v1.SaveClusterRequest
-	104, // 178: perdure.v1.Admin.LoadCluster:input_type -> perdure.v1.LoadClusterRequest
-	110, // 179: perdure.v1.Admin.ReadState:input_type -> perdure.v1.ReadStateRequest
-	112, // 180: perdure.v1.Admin.MarkLoaded:input_type -> perdure.v1.MarkLoadedRequest
-	114, // 181: perdure.v1.Admin.DiscardState:input_type -> perdure.v1.DiscardStateRequest
-	116, // 182: perdure.v1.Admin.ForceQuorum:input_type -> perdure.v1.ForceQuorumRequest
-	119, // 183: perdure.v1.Admin.ListSites:input_type -> perdure.v1.ListSitesRequest
-	124, // 184: perdure.v1.Admin.SwitchSite:input_type -> perdure.v1.SwitchSiteRequest
-	126, // 185: perdure.v1.Admin.PromoteSite:input_type -> perdure.v1.PromoteSiteRequest
-	129, // 186: perdure.v1.Admin.ReleaseSite:input_type -> perdure.v1.ReleaseSiteRequest
-	131, // 187: perdure.v1.Admin.SiteLost:input_type -> perdure.v1.SiteLostRequest
-	135, // 188: perdure.v1.Admin.RecoverMessages:input_type -> perdure.v1.RecoverMessagesRequest
-	137, // 189: perdure.v1.Admin.ListStores:input_type -> perdure.v1.ListStoresRequest
-	140, // 190: perdure.v1.Admin.ListDurables:input_type -> perdure.v1.ListDurablesRequest
-	32,  // 191: perdure.v1.Admin.EnsureDurable:input_type -> perdure.v1.SubscribeOpen
-	144, // 192: perdure.v1.Admin.DeleteDurable:input_type -> perdure.v1.DeleteDurableRequest
-	146, // 193: perdure.v1.Admin.Purge:input_type -> perdure.v1.PurgeRequest
-	148, // 194: perdure.v1.Admin.PurgeMessages:input_type -> perdure.v1.PurgeMessagesRequest
-	150, // 195: perdure.v1.Admin.PauseDurable:input_type -> perdure.v1.PauseDurableRequest
-	152, // 196: perdure.v1.Admin.RewindDurable:input_type -> perdure.v1.RewindDurableRequest
-	154, // 197: perdure.v1.Admin.Unsubscribe:input_type -> perdure.v1.UnsubscribeRequest
-	156, // 198: perdure.v1.Admin.EnsureEndpoint:input_type -> perdure.v1.EnsureEndpointRequest
-	158, // 199: perdure.v1.Admin.ListClients:input_type -> perdure.v1.ListClientsRequest
-	162, // 200: perdure.v1.Admin.DisconnectClient:input_type -> perdure.v1.DisconnectClientRequest
-	164, // 201: perdure.v1.Admin.CoreServers:input_type -> perdure.v1.CoreServersRequest
-	167, // 202: perdure.v1.Admin.ChangeCoreServers:input_type -> perdure.v1.ChangeCoreServersRequest
-	169, // 203: perdure.v1.Admin.RemoveServer:input_type -> perdure.v1.RemoveServerRequest
-	171, // 204: perdure.v1.Admin.RaiseLevel:input_type -> perdure.v1.RaiseLevelRequest
-	173, // 205: perdure.v1.Admin.PutUser:input_type -> perdure.v1.PutUserRequest
-	175, // 206: perdure.v1.Admin.RemoveUser:input_type -> perdure.v1.RemoveUserRequest
-	177, // 207: perdure.v1.Admin.ListUsers:input_type -> perdure.v1.ListUsersRequest
-	180, // 208: perdure.v1.Admin.ExportUsers:input_type -> perdure.v1.ExportUsersRequest
-	183, // 209: perdure.v1.Admin.StopServer:input_type -> perdure.v1.StopServerRequest
-	185, // 210: perdure.v1.Admin.Status:input_type -> perdure.v1.StatusRequest
-	195, // 211: perdure.v1.Admin.Stats:input_type -> perdure.v1.StatsRequest
-	213, // 212: perdure.v1.Admin.Events:input_type -> perdure.v1.EventsRequest
-	216, // 213: perdure.v1.Admin.LogLevels:input_type -> perdure.v1.LogLevelsRequest
-	217, // 214: perdure.v1.Admin.SetLogLevels:input_type -> perdure.v1.SetLogLevelsRequest
-	220, // 215: perdure.v1.Admin.Diagnose:input_type -> perdure.v1.DiagnoseRequest
-	9,   // 216: perdure.v1.Messages.Resolve:output_type -> perdure.v1.ResolveResponse
-	11,  // 217: perdure.v1.Messages.ResolveSubjects:output_type -> perdure.v1.ResolveSubjectsResponse
-	20,  // 218: perdure.v1.Messages.Publish:output_type -> perdure.v1.PublishResponse
-	53,  // 219: perdure.v1.Messages.Subscribe:output_type -> perdure.v1.SubscribeResponse
-	53,  // 220: perdure.v1.Messages.SubscribeInTurn:output_type -> perdure.v1.SubscribeResponse
-	62,  // 221: perdure.v1.Messages.Take:output_type -> perdure.v1.TakeResponse
-	37,  // 222: perdure.v1.Messages.Join:output_type -> perdure.v1.JoinResponse
-	14,  // 223: perdure.v1.Messages.Inbox:output_type -> perdure.v1.RepliesResponse
-	14,  // 224: perdure.v1.Messages.Reply:output_type -> perdure.v1.RepliesResponse
-	68,  // 225: perdure.v1.Messages.Browse:output_type -> perdure.v1.BrowseResponse
-	29,  // 226: perdure.v1.Messages.GetKeys:output_type -> perdure.v1.GetKeysResponse
-	31,  // 227: perdure.v1.Messages.WatchKeys:output_type -> perdure.v1.WatchKeysResponse
-	71,  // 228: perdure.v1.Admin.GetRealm:output_type -> perdure.v1.GetRealmResponse
-	73,  // 229: perdure.v1.Admin.PlanRealm:output_type -> perdure.v1.PlanRealmResponse
-	78,  // 230: perdure.v1.Admin.ApplyRealm:output_type -> perdure.v1.ApplyRealmResponse
-	78,  // 231: perdure.v1.Admin.ApplyRealmKeeping:output_type -> perdure.v1.ApplyRealmResponse
-	42,  // 232: perdure.v1.Admin.ListRosters:output_type -> perdure.v1.ListRostersResponse
-	46,  // 233: perdure.v1.Admin.ReleaseGroup:output_type -> perdure.v1.ReleaseGroupResponse
-	80,  // 234: perdure.v1.Admin.RealmHistory:output_type -> perdure.v1.RealmHistoryResponse
-	83,  // 235: perdure.v1.Admin.LockRealm:output_type -> perdure.v1.LockRealmResponse
-	86,  // 236: perdure.v1.Admin.UnlockRealm:output_type -> perdure.v1.UnlockRealmResponse
-	88,  // 237: perdure.v1.Admin.SuspendCluster:output_type -> perdure.v1.SuspendClusterResponse
-	90,  // 238: perdure.v1.Admin.ResumeCluster:output_type -> perdure.v1.ResumeClusterResponse
-	92,  // 239: perdure.v1.Admin.SetReadOnly:output_type -> perdure.v1.SetReadOnlyResponse
-	94,  // 240: perdure.v1.Admin.PauseLink:output_type -> perdure.v1.PauseLinkResponse
-	96,  // 241: perdure.v1.Admin.LeadCluster:output_type -> perdure.v1.LeadClusterResponse
-	98,  // 242: perdure.v1.Admin.VerifyCluster:output_type -> perdure.v1.VerifyClusterResponse
-	204, // 243: perdure.v1.Admin.DeadLetters:output_type -> perdure.v1.DeadLettersResponse
-	207, // 244: perdure.v1.Admin.RedriveDeadLetters:output_type -> perdure.v1.RedriveDeadLettersResponse
-	210, // 245: perdure.v1.Admin.PurgeDeadLetters:output_type -> perdure.v1.PurgeDeadLettersResponse
-	101, // 246: perdure.v1.Admin.SaveCluster:output_type -> perdure.v1.SaveClusterResponse
-	106, // 247: perdure.v1.Admin.LoadCluster:output_type -> perdure.v1.LoadClusterResponse
-	111, // 248: perdure.v1.Admin.ReadState:output_type -> perdure.v1.ReadStateResponse
-	113, // 249: perdure.v1.Admin.MarkLoaded:output_type -> perdure.v1.MarkLoadedResponse
-	115, // 250: perdure.v1.Admin.DiscardState:output_type -> perdure.v1.DiscardStateResponse
-	117, // 251: perdure.v1.Admin.ForceQuorum:output_type -> perdure.v1.ForceQuorumResponse
-	120, // 252: perdure.v1.Admin.ListSites:output_type -> perdure.v1.ListSitesResponse
-	125, // 253: perdure.v1.Admin.SwitchSite:output_type -> perdure.v1.SwitchSiteResponse
-	127, // 254: perdure.v1.Admin.PromoteSite:output_type -> perdure.v1.PromoteSiteResponse
-	130, // 255: perdure.v1.Admin.ReleaseSite:output_type -> perdure.v1.ReleaseSiteResponse
-	132, // 256: perdure.v1.Admin.SiteLost:output_type -> perdure.v1.SiteLostResponse
-	136, // 257: perdure.v1.Admin.RecoverMessages:output_type -> perdure.v1.RecoverMessagesResponse
-	138, // 258: perdure.v1.Admin.ListStores:output_type -> perdure.v1.ListStoresResponse
-	141, // 259: perdure.v1.Admin.ListDurables:output_type -> perdure.v1.ListDurablesResponse
-	54,  // 260: perdure.v1.Admin.EnsureDurable:output_type -> perdure.v1.SubscribeOpened
-	145, // 261: perdure.v1.Admin.DeleteDurable:output_type -> perdure.v1.DeleteDurableResponse
-	147, // 262: perdure.v1.Admin.Purge:output_type -> perdure.v1.PurgeResponse
-	149, // 263: perdure.v1.Admin.PurgeMessages:output_type -> perdure.v1.PurgeMessagesResponse
-	151, // 264: perdure.v1.Admin.PauseDurable:output_type -> perdure.v1.PauseDurableResponse
-	153, // 265: perdure.v1.Admin.RewindDurable:output_type -> perdure.v1.RewindDurableResponse
-	155, // 266: perdure.v1.Admin.Unsubscribe:output_type -> perdure.v1.UnsubscribeResponse
-	157, // 267: perdure.v1.Admin.EnsureEndpoint:output_type -> perdure.v1.EnsureEndpointResponse
-	159, // 268: perdure.v1.Admin.ListClients:output_type -> perdure.v1.ListClientsResponse
-	163, // 269: perdure.v1.Admin.DisconnectClient:output_type -> perdure.v1.DisconnectClientResponse
-	165, // 270: perdure.v1.Admin.CoreServers:output_type -> perdure.v1.CoreServersResponse
-	168, // 271: perdure.v1.Admin.ChangeCoreServers:output_type -> perdure.v1.ChangeCoreServersResponse
-	170, // 272: perdure.v1.Admin.RemoveServer:output_type -> perdure.v1.RemoveServerResponse
-	172, // 273: perdure.v1.Admin.RaiseLevel:output_type -> perdure.v1.RaiseLevelResponse
-	174, // 274: perdure.v1.Admin.PutUser:output_type -> perdure.v1.PutUserResponse
-	176, // 275: perdure.v1.Admin.RemoveUser:output_type -> perdure.v1.RemoveUserResponse
-	178, // 276: perdure.v1.Admin.ListUsers:output_type -> perdure.v1.ListUsersResponse
-	181, // 277: perdure.v1.Admin.ExportUsers:output_type -> perdure.v1.ExportUsersResponse
-	184, // 278: perdure.v1.Admin.StopServer:output_type -> perdure.v1.StopServerResponse
-	186, // 279: perdure.v1.Admin.Status:output_type -> perdure.v1.StatusResponse
-	196, // 280: perdure.v1.Admin.Stats:output_type -> perdure.v1.StatsResponse
-	214, // 281: perdure.v1.Admin.Events:output_type -> perdure.v1.EventsResponse
-	218, // 282: perdure.v1.Admin.LogLevels:output_type -> perdure.v1.LogLevelsResponse
-	218, // 283: perdure.v1.Admin.SetLogLevels:output_type -> perdure.v1.LogLevelsResponse
-	221, // 284: perdure.v1.Admin.Diagnose:output_type -> perdure.v1.DiagnoseResponse
-	216, // [216:285] is the sub-list for method output_type
-	147, // [147:216] is the sub-list for method input_type
-	147, // [147:147] is the sub-list for extension type_name
-	147, // [147:147] is the sub-list for extension extendee
-	0,   // [0:147] is the sub-list for field type_name
+	232, // 102: perdure.v1.DurableInfo.dropped:type_name -> perdure.v1.DurableInfo.DroppedEntry
+	145, // 103: perdure.v1.DurableInfo.subscribed:type_name -> perdure.v1.SubscriberInfo
+	214, // 104: perdure.v1.DurableInfo.stuck_keys:type_name -> perdure.v1.StuckKeys
+	142, // 105: perdure.v1.ChangeDurableResponse.durable:type_name -> perdure.v1.DurableInfo
+	47,  // 106: perdure.v1.RewindDurableRequest.from:type_name -> perdure.v1.From
+	6,   // 107: perdure.v1.EnsureEndpointResponse.warnings:type_name -> perdure.v1.Problem
+	162, // 108: perdure.v1.ListClientsResponse.clients:type_name -> perdure.v1.ClientInfo
+	163, // 109: perdure.v1.ClientInfo.streams:type_name -> perdure.v1.ClientStream
+	168, // 110: perdure.v1.CoreServersResponse.servers:type_name -> perdure.v1.CoreServer
+	181, // 111: perdure.v1.ListUsersResponse.users:type_name -> perdure.v1.User
+	184, // 112: perdure.v1.ExportUsersResponse.users:type_name -> perdure.v1.UserHash
+	191, // 113: perdure.v1.StatusResponse.servers:type_name -> perdure.v1.ServerStatus
+	192, // 114: perdure.v1.StatusResponse.clusters:type_name -> perdure.v1.ClusterStatus
+	190, // 115: perdure.v1.StatusResponse.process:type_name -> perdure.v1.ProcessStatus
+	193, // 116: perdure.v1.StatusResponse.set_aside:type_name -> perdure.v1.OldState
+	196, // 117: perdure.v1.StatusResponse.links:type_name -> perdure.v1.LinkStatus
+	189, // 118: perdure.v1.StatusResponse.read_only:type_name -> perdure.v1.ReadOnly
+	1,   // 119: perdure.v1.ClusterStatus.durability:type_name -> perdure.v1.Durability
+	194, // 120: perdure.v1.ClusterStatus.services:type_name -> perdure.v1.ServiceStatus
+	195, // 121: perdure.v1.ClusterStatus.stores:type_name -> perdure.v1.StoreStatus
+	193, // 122: perdure.v1.ClusterStatus.old_states:type_name -> perdure.v1.OldState
+	189, // 123: perdure.v1.ClusterStatus.read_only:type_name -> perdure.v1.ReadOnly
+	123, // 124: perdure.v1.ClusterStatus.sites:type_name -> perdure.v1.ClusterSites
+	213, // 125: perdure.v1.StoreStatus.durables:type_name -> perdure.v1.DurableStatus
+	189, // 126: perdure.v1.StoreStatus.read_only:type_name -> perdure.v1.ReadOnly
+	233, // 127: perdure.v1.LinkStatus.dropped:type_name -> perdure.v1.LinkStatus.DroppedEntry
+	199, // 128: perdure.v1.StatsResponse.clusters:type_name -> perdure.v1.ClusterStats
+	191, // 129: perdure.v1.StatsResponse.servers:type_name -> perdure.v1.ServerStatus
+	200, // 130: perdure.v1.ClusterStats.services:type_name -> perdure.v1.ServiceLag
+	201, // 131: perdure.v1.ClusterStats.stores:type_name -> perdure.v1.StoreStats
+	203, // 132: perdure.v1.StoreStats.flow:type_name -> perdure.v1.Flow
+	202, // 133: perdure.v1.StoreStats.durables:type_name -> perdure.v1.DurableStats
+	203, // 134: perdure.v1.DurableStats.flow:type_name -> perdure.v1.Flow
+	204, // 135: perdure.v1.DeadLettersRequest.which:type_name -> perdure.v1.LetterFilter
+	207, // 136: perdure.v1.DeadLettersResponse.letters:type_name -> perdure.v1.DeadLetter
+	204, // 137: perdure.v1.RedriveDeadLettersRequest.which:type_name -> perdure.v1.LetterFilter
+	210, // 138: perdure.v1.RedriveDeadLettersResponse.lost:type_name -> perdure.v1.LostOrigin
+	204, // 139: perdure.v1.PurgeDeadLettersRequest.which:type_name -> perdure.v1.LetterFilter
+	234, // 140: perdure.v1.DurableStatus.dropped:type_name -> perdure.v1.DurableStatus.DroppedEntry
+	214, // 141: perdure.v1.DurableStatus.stuck_keys:type_name -> perdure.v1.StuckKeys
+	217, // 142: perdure.v1.EventsResponse.events:type_name -> perdure.v1.Event
+	191, // 143: perdure.v1.EventsResponse.servers:type_name -> perdure.v1.ServerStatus
+	221, // 144: perdure.v1.LogLevelsResponse.components:type_name -> perdure.v1.LogLevel
+	224, // 145: perdure.v1.DiagnoseResponse.listeners:type_name -> perdure.v1.DiagnosedListener
+	225, // 146: perdure.v1.DiagnoseResponse.certificates:type_name -> perdure.v1.DiagnosedCertificate
+	226, // 147: perdure.v1.DiagnoseResponse.peers:type_name -> perdure.v1.DiagnosedPeer
+	8,   // 148: perdure.v1.Messages.Resolve:input_type -> perdure.v1.ResolveRequest
+	10,  // 149: perdure.v1.Messages.ResolveSubjects:input_type -> perdure.v1.ResolveSubjectsRequest
+	17,  // 150: perdure.v1.Messages.Publish:input_type -> perdure.v1.PublishRequest
+	24,  // 151: perdure.v1.Messages.Subscribe:input_type -> perdure.v1.SubscribeRequest
+	24,  // 152: perdure.v1.Messages.SubscribeInTurn:input_type -> perdure.v1.SubscribeRequest
+	58,  // 153: perdure.v1.Messages.Take:input_type -> perdure.v1.TakeRequest
+	36,  // 154: perdure.v1.Messages.Join:input_type -> perdure.v1.JoinRequest
+	13,  // 155: perdure.v1.Messages.Inbox:input_type -> perdure.v1.RepliesRequest
+	13,  // 156: perdure.v1.Messages.Reply:input_type -> perdure.v1.RepliesRequest
+	67,  // 157: perdure.v1.Messages.Browse:input_type -> perdure.v1.BrowseRequest
+	28,  // 158: perdure.v1.Messages.GetKeys:input_type -> perdure.v1.GetKeysRequest
+	30,  // 159: perdure.v1.Messages.WatchKeys:input_type -> perdure.v1.WatchKeysRequest
+	70,  // 160: perdure.v1.Admin.GetRealm:input_type -> perdure.v1.GetRealmRequest
+	72,  // 161: perdure.v1.Admin.PlanRealm:input_type -> perdure.v1.PlanRealmRequest
+	77,  // 162: perdure.v1.Admin.ApplyRealm:input_type -> perdure.v1.ApplyRealmRequest
+	77,  // 163: perdure.v1.Admin.ApplyRealmKeeping:input_type -> perdure.v1.ApplyRealmRequest
+	41,  // 164: perdure.v1.Admin.ListRosters:input_type -> perdure.v1.ListRostersRequest
+	45,  // 165: perdure.v1.Admin.ReleaseGroup:input_type -> perdure.v1.ReleaseGroupRequest
+	79,  // 166: perdure.v1.Admin.RealmHistory:input_type -> perdure.v1.RealmHistoryRequest
+	82,  // 167: perdure.v1.Admin.LockRealm:input_type -> perdure.v1.LockRealmRequest
+	85,  // 168: perdure.v1.Admin.UnlockRealm:input_type -> perdure.v1.UnlockRealmRequest
+	87,  // 169: perdure.v1.Admin.SuspendCluster:input_type -> perdure.v1.SuspendClusterRequest
+	89,  // 170: perdure.v1.Admin.ResumeCluster:input_type -> perdure.v1.ResumeClusterRequest
+	91,  // 171: perdure.v1.Admin.SetReadOnly:input_type -> perdure.v1.SetReadOnlyRequest
+	93,  // 172: perdure.v1.Admin.PauseLink:input_type -> perdure.v1.PauseLinkRequest
+	95,  // 173: perdure.v1.Admin.LeadCluster:input_type -> perdure.v1.LeadClusterRequest
+	97,  // 174: perdure.v1.Admin.VerifyCluster:input_type -> perdure.v1.VerifyClusterRequest
+	205, // 175: perdure.v1.Admin.DeadLetters:input_type -> perdure.v1.DeadLettersRequest
+	208, // 176: perdure.v1.Admin.RedriveDeadLetters:input_type -> perdure.v1.RedriveDeadLettersRequest
+	211, // 177: perdure.v1.Admin.PurgeDeadLetters:input_type -> perdure.v1.PurgeDeadLettersRequest
+	100, // 178: perdure.v1.Admin.SaveCluster:input_type -> perdure.v1.SaveClusterRequest
+	104, // 179: perdure.v1.Admin.LoadCluster:input_type -> perdure.v1.LoadClusterRequest
+	110, // 180: perdure.v1.Admin.ReadState:input_type -> perdure.v1.ReadStateRequest
+	112, // 181: perdure.v1.Admin.MarkLoaded:input_type -> perdure.v1.MarkLoadedRequest
+	114, // 182: perdure.v1.Admin.DiscardState:input_type -> perdure.v1.DiscardStateRequest
+	116, // 183: perdure.v1.Admin.ForceQuorum:input_type -> perdure.v1.ForceQuorumRequest
+	119, // 184: perdure.v1.Admin.ListSites:input_type -> perdure.v1.ListSitesRequest
+	124, // 185: perdure.v1.Admin.SwitchSite:input_type -> perdure.v1.SwitchSiteRequest
+	126, // 186: perdure.v1.Admin.PromoteSite:input_type -> perdure.v1.PromoteSiteRequest
+	129, // 187: perdure.v1.Admin.ReleaseSite:input_type -> perdure.v1.ReleaseSiteRequest
+	131, // 188: perdure.v1.Admin.SiteLost:input_type -> perdure.v1.SiteLostRequest
+	135, // 189: perdure.v1.Admin.RecoverMessages:input_type -> perdure.v1.RecoverMessagesRequest
+	137, // 190: perdure.v1.Admin.ListStores:input_type -> perdure.v1.ListStoresRequest
+	140, // 191: perdure.v1.Admin.ListDurables:input_type -> perdure.v1.ListDurablesRequest
+	32,  // 192: perdure.v1.Admin.EnsureDurable:input_type -> perdure.v1.SubscribeOpen
+	143, // 193: perdure.v1.Admin.ChangeDurable:input_type -> perdure.v1.ChangeDurableRequest
+	146, // 194: perdure.v1.Admin.DeleteDurable:input_type -> perdure.v1.DeleteDurableRequest
+	148, // 195: perdure.v1.Admin.Purge:input_type -> perdure.v1.PurgeRequest
+	150, // 196: perdure.v1.Admin.PurgeMessages:input_type -> perdure.v1.PurgeMessagesRequest
+	152, // 197: perdure.v1.Admin.PauseDurable:input_type -> perdure.v1.PauseDurableRequest
+	154, // 198: perdure.v1.Admin.RewindDurable:input_type -> perdure.v1.RewindDurableRequest
+	156, // 199: perdure.v1.Admin.Unsubscribe:input_type -> perdure.v1.UnsubscribeRequest
+	158, // 200: perdure.v1.Admin.EnsureEndpoint:input_type -> perdure.v1.EnsureEndpointRequest
+	160, // 201: perdure.v1.Admin.ListClients:input_type -> perdure.v1.ListClientsRequest
+	164, // 202: perdure.v1.Admin.DisconnectClient:input_type -> perdure.v1.DisconnectClientRequest
+	166, // 203: perdure.v1.Admin.CoreServers:input_type -> perdure.v1.CoreServersRequest
+	169, // 204: perdure.v1.Admin.ChangeCoreServers:input_type -> perdure.v1.ChangeCoreServersRequest
+	171, // 205: perdure.v1.Admin.RemoveServer:input_type -> perdure.v1.RemoveServerRequest
+	173, // 206: perdure.v1.Admin.RaiseLevel:input_type -> perdure.v1.RaiseLevelRequest
+	175, // 207: perdure.v1.Admin.PutUser:input_type -> perdure.v1.PutUserRequest
+	177, // 208: perdure.v1.Admin.RemoveUser:input_type -> perdure.v1.RemoveUserRequest
+	179, // 209: perdure.v1.Admin.ListUsers:input_type -> perdure.v1.ListUsersRequest
+	182, // 210: perdure.v1.Admin.ExportUsers:input_type -> perdure.v1.ExportUsersRequest
+	185, // 211: perdure.v1.Admin.StopServer:input_type -> perdure.v1.StopServerRequest
+	187, // 212: perdure.v1.Admin.Status:input_type -> perdure.v1.StatusRequest
+	197, // 213: perdure.v1.Admin.Stats:input_type -> perdure.v1.StatsRequest
+	215, // 214: perdure.v1.Admin.Events:input_type -> perdure.v1.EventsRequest
+	218, // 215: perdure.v1.Admin.LogLevels:input_type -> perdure.v1.LogLevelsRequest
+	219, // 216: perdure.v1.Admin.SetLogLevels:input_type -> perdure.v1.SetLogLevelsRequest
+	222, // 217: perdure.v1.Admin.Diagnose:input_type -> perdure.v1.DiagnoseRequest
+	9,   // 218: perdure.v1.Messages.Resolve:output_type -> perdure.v1.ResolveResponse
+	11,  // 219: perdure.v1.Messages.ResolveSubjects:output_type -> perdure.v1.ResolveSubjectsResponse
+	20,  // 220: perdure.v1.Messages.Publish:output_type -> perdure.v1.PublishResponse
+	53,  // 221: perdure.v1.Messages.Subscribe:output_type -> perdure.v1.SubscribeResponse
+	53,  // 222: perdure.v1.Messages.SubscribeInTurn:output_type -> perdure.v1.SubscribeResponse
+	62,  // 223: perdure.v1.Messages.Take:output_type -> perdure.v1.TakeResponse
+	37,  // 224: perdure.v1.Messages.Join:output_type -> perdure.v1.JoinResponse
+	14,  // 225: perdure.v1.Messages.Inbox:output_type -> perdure.v1.RepliesResponse
+	14,  // 226: perdure.v1.Messages.Reply:output_type -> perdure.v1.RepliesResponse
+	68,  // 227: perdure.v1.Messages.Browse:output_type -> perdure.v1.BrowseResponse
+	29,  // 228: perdure.v1.Messages.GetKeys:output_type -> perdure.v1.GetKeysResponse
+	31,  // 229: perdure.v1.Messages.WatchKeys:output_type -> perdure.v1.WatchKeysResponse
+	71,  // 230: perdure.v1.Admin.GetRealm:output_type -> perdure.v1.GetRealmResponse
+	73,  // 231: perdure.v1.Admin.PlanRealm:output_type -> perdure.v1.PlanRealmResponse
+	78,  // 232: perdure.v1.Admin.ApplyRealm:output_type -> perdure.v1.ApplyRealmResponse
+	78,  // 233: perdure.v1.Admin.ApplyRealmKeeping:output_type -> perdure.v1.ApplyRealmResponse
+	42,  // 234: perdure.v1.Admin.ListRosters:output_type -> perdure.v1.ListRostersResponse
+	46,  // 235: perdure.v1.Admin.ReleaseGroup:output_type -> perdure.v1.ReleaseGroupResponse
+	80,  // 236: perdure.v1.Admin.RealmHistory:output_type -> perdure.v1.RealmHistoryResponse
+	83,  // 237: perdure.v1.Admin.LockRealm:output_type -> perdure.v1.LockRealmResponse
+	86,  // 238: perdure.v1.Admin.UnlockRealm:output_type -> perdure.v1.UnlockRealmResponse
+	88,  // 239: perdure.v1.Admin.SuspendCluster:output_type -> perdure.v1.SuspendClusterResponse
+	90,  // 240: perdure.v1.Admin.ResumeCluster:output_type -> perdure.v1.ResumeClusterResponse
+	92,  // 241: perdure.v1.Admin.SetReadOnly:output_type -> perdure.v1.SetReadOnlyResponse
+	94,  // 242: perdure.v1.Admin.PauseLink:output_type -> perdure.v1.PauseLinkResponse
+	96,  // 243: perdure.v1.Admin.LeadCluster:output_type -> perdure.v1.LeadClusterResponse
+	98,  // 244: perdure.v1.Admin.VerifyCluster:output_type -> perdure.v1.VerifyClusterResponse
+	206, // 245: perdure.v1.Admin.DeadLetters:output_type -> perdure.v1.DeadLettersResponse
+	209, // 246: perdure.v1.Admin.RedriveDeadLetters:output_type -> perdure.v1.RedriveDeadLettersResponse
+	212, // 247: perdure.v1.Admin.PurgeDeadLetters:output_type -> perdure.v1.PurgeDeadLettersResponse
+	101, // 248: perdure.v1.Admin.SaveCluster:output_type -> perdure.v1.SaveClusterResponse
+	106, // 249: perdure.v1.Admin.LoadCluster:output_type -> perdure.v1.LoadClusterResponse
+	111, // 250: perdure.v1.Admin.ReadState:output_type -> perdure.v1.ReadStateResponse
+	113, // 251: perdure.v1.Admin.MarkLoaded:output_type -> perdure.v1.MarkLoadedResponse
+	115, // 252: perdure.v1.Admin.DiscardState:output_type -> perdure.v1.DiscardStateResponse
+	117, // 253: perdure.v1.Admin.ForceQuorum:output_type -> perdure.v1.ForceQuorumResponse
+	120, // 254: perdure.v1.Admin.ListSites:output_type -> perdure.v1.ListSitesResponse
+	125, // 255: perdure.v1.Admin.SwitchSite:output_type -> perdure.v1.SwitchSiteResponse
+	127, // 256: perdure.v1.Admin.PromoteSite:output_type -> perdure.v1.PromoteSiteResponse
+	130, // 257: perdure.v1.Admin.ReleaseSite:output_type -> perdure.v1.ReleaseSiteResponse
+	132, // 258: perdure.v1.Admin.SiteLost:output_type -> perdure.v1.SiteLostResponse
+	136, // 259: perdure.v1.Admin.RecoverMessages:output_type -> perdure.v1.RecoverMessagesResponse
+	138, // 260: perdure.v1.Admin.ListStores:output_type -> perdure.v1.ListStoresResponse
+	141, // 261: perdure.v1.Admin.ListDurables:output_type -> perdure.v1.ListDurablesResponse
+	54,  // 262: perdure.v1.Admin.EnsureDurable:output_type -> perdure.v1.SubscribeOpened
+	144, // 263: perdure.v1.Admin.ChangeDurable:output_type -> perdure.v1.ChangeDurableResponse
+	147, // 264: perdure.v1.Admin.DeleteDurable:output_type -> perdure.v1.DeleteDurableResponse
+	149, // 265: perdure.v1.Admin.Purge:output_type -> perdure.v1.PurgeResponse
+	151, // 266: perdure.v1.Admin.PurgeMessages:output_type -> perdure.v1.PurgeMessagesResponse
+	153, // 267: perdure.v1.Admin.PauseDurable:output_type -> perdure.v1.PauseDurableResponse
+	155, // 268: perdure.v1.Admin.RewindDurable:output_type -> perdure.v1.RewindDurableResponse
+	157, // 269: perdure.v1.Admin.Unsubscribe:output_type -> perdure.v1.UnsubscribeResponse
+	159, // 270: perdure.v1.Admin.EnsureEndpoint:output_type -> perdure.v1.EnsureEndpointResponse
+	161, // 271: perdure.v1.Admin.ListClients:output_type -> perdure.v1.ListClientsResponse
+	165, // 272: perdure.v1.Admin.DisconnectClient:output_type -> perdure.v1.DisconnectClientResponse
+	167, // 273: perdure.v1.Admin.CoreServers:output_type -> perdure.v1.CoreServersResponse
+	170, // 274: perdure.v1.Admin.ChangeCoreServers:output_type -> perdure.v1.ChangeCoreServersResponse
+	172, // 275: perdure.v1.Admin.RemoveServer:output_type -> perdure.v1.RemoveServerResponse
+	174, // 276: perdure.v1.Admin.RaiseLevel:output_type -> perdure.v1.RaiseLevelResponse
+	176, // 277: perdure.v1.Admin.PutUser:output_type -> perdure.v1.PutUserResponse
+	178, // 278: perdure.v1.Admin.RemoveUser:output_type -> perdure.v1.RemoveUserResponse
+	180, // 279: perdure.v1.Admin.ListUsers:output_type -> perdure.v1.ListUsersResponse
+	183, // 280: perdure.v1.Admin.ExportUsers:output_type -> perdure.v1.ExportUsersResponse
+	186, // 281: perdure.v1.Admin.StopServer:output_type -> perdure.v1.StopServerResponse
+	188, // 282: perdure.v1.Admin.Status:output_type -> perdure.v1.StatusResponse
+	198, // 283: perdure.v1.Admin.Stats:output_type -> perdure.v1.StatsResponse
+	216, // 284: perdure.v1.Admin.Events:output_type -> perdure.v1.EventsResponse
+	220, // 285: perdure.v1.Admin.LogLevels:output_type -> perdure.v1.LogLevelsResponse
+	220, // 286: perdure.v1.Admin.SetLogLevels:output_type -> perdure.v1.LogLevelsResponse
+	223, // 287: perdure.v1.Admin.Diagnose:output_type -> perdure.v1.DiagnoseResponse
+	218, // [218:288] is the sub-list for method output_type
+	148, // [148:218] is the sub-list for method input_type
+	148, // [148:148] is the sub-list for extension type_name
+	148, // [148:148] is the sub-list for extension extendee
+	0,   // [0:148] is the sub-list for field type_name
 }
 
 func init() { file_api_perdure_v1_perdure_proto_init() }
@@ -20194,7 +20388,7 @@ func file_api_perdure_v1_perdure_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_api_perdure_v1_perdure_proto_rawDesc), len(file_api_perdure_v1_perdure_proto_rawDesc)),
 			NumEnums:      5,
-			NumMessages:   228,
+			NumMessages:   230,
 			NumExtensions: 0,
 			NumServices:   2,
 		},

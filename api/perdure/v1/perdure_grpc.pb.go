@@ -594,6 +594,7 @@ const (
 	Admin_ListStores_FullMethodName         = "/perdure.v1.Admin/ListStores"
 	Admin_ListDurables_FullMethodName       = "/perdure.v1.Admin/ListDurables"
 	Admin_EnsureDurable_FullMethodName      = "/perdure.v1.Admin/EnsureDurable"
+	Admin_ChangeDurable_FullMethodName      = "/perdure.v1.Admin/ChangeDurable"
 	Admin_DeleteDurable_FullMethodName      = "/perdure.v1.Admin/DeleteDurable"
 	Admin_Purge_FullMethodName              = "/perdure.v1.Admin/Purge"
 	Admin_PurgeMessages_FullMethodName      = "/perdure.v1.Admin/PurgeMessages"
@@ -718,6 +719,9 @@ type AdminClient interface {
 	// EnsureDurable is Subscribe without a subscription: it finds a durable, or creates it. An existing
 	// one must be exactly as requested.
 	EnsureDurable(ctx context.Context, in *SubscribeOpen, opts ...grpc.CallOption) (*SubscribeOpened, error)
+	// ChangeDurable changes the matcher or the own rules of a dynamic standard or shared durable, and keeps its backlog.
+	// The answer has the properties, pending, levels and leaving. It needs level 2, and may be repeated.
+	ChangeDurable(ctx context.Context, in *ChangeDurableRequest, opts ...grpc.CallOption) (*ChangeDurableResponse, error)
 	// DeleteDurable deletes a dynamic durable with its messages, and ends its subscriptions.
 	DeleteDurable(ctx context.Context, in *DeleteDurableRequest, opts ...grpc.CallOption) (*DeleteDurableResponse, error)
 	// Purge deletes messages of a durable, or of a whole store. It may be repeated.
@@ -1154,6 +1158,16 @@ func (c *adminClient) EnsureDurable(ctx context.Context, in *SubscribeOpen, opts
 	return out, nil
 }
 
+func (c *adminClient) ChangeDurable(ctx context.Context, in *ChangeDurableRequest, opts ...grpc.CallOption) (*ChangeDurableResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(ChangeDurableResponse)
+	err := c.cc.Invoke(ctx, Admin_ChangeDurable_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
 func (c *adminClient) DeleteDurable(ctx context.Context, in *DeleteDurableRequest, opts ...grpc.CallOption) (*DeleteDurableResponse, error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
 	out := new(DeleteDurableResponse)
@@ -1492,6 +1506,9 @@ type AdminServer interface {
 	// EnsureDurable is Subscribe without a subscription: it finds a durable, or creates it. An existing
 	// one must be exactly as requested.
 	EnsureDurable(context.Context, *SubscribeOpen) (*SubscribeOpened, error)
+	// ChangeDurable changes the matcher or the own rules of a dynamic standard or shared durable, and keeps its backlog.
+	// The answer has the properties, pending, levels and leaving. It needs level 2, and may be repeated.
+	ChangeDurable(context.Context, *ChangeDurableRequest) (*ChangeDurableResponse, error)
 	// DeleteDurable deletes a dynamic durable with its messages, and ends its subscriptions.
 	DeleteDurable(context.Context, *DeleteDurableRequest) (*DeleteDurableResponse, error)
 	// Purge deletes messages of a durable, or of a whole store. It may be repeated.
@@ -1657,6 +1674,9 @@ func (UnimplementedAdminServer) ListDurables(context.Context, *ListDurablesReque
 }
 func (UnimplementedAdminServer) EnsureDurable(context.Context, *SubscribeOpen) (*SubscribeOpened, error) {
 	return nil, status.Error(codes.Unimplemented, "method EnsureDurable not implemented")
+}
+func (UnimplementedAdminServer) ChangeDurable(context.Context, *ChangeDurableRequest) (*ChangeDurableResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method ChangeDurable not implemented")
 }
 func (UnimplementedAdminServer) DeleteDurable(context.Context, *DeleteDurableRequest) (*DeleteDurableResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method DeleteDurable not implemented")
@@ -2306,6 +2326,24 @@ func _Admin_EnsureDurable_Handler(srv interface{}, ctx context.Context, dec func
 	return interceptor(ctx, in, info, handler)
 }
 
+func _Admin_ChangeDurable_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(ChangeDurableRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(AdminServer).ChangeDurable(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Admin_ChangeDurable_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(AdminServer).ChangeDurable(ctx, req.(*ChangeDurableRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 func _Admin_DeleteDurable_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
 	in := new(DeleteDurableRequest)
 	if err := dec(in); err != nil {
@@ -2856,6 +2894,10 @@ var Admin_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "EnsureDurable",
 			Handler:    _Admin_EnsureDurable_Handler,
+		},
+		{
+			MethodName: "ChangeDurable",
+			Handler:    _Admin_ChangeDurable_Handler,
 		},
 		{
 			MethodName: "DeleteDurable",

@@ -1809,6 +1809,7 @@ type OwnRules struct {
 	Rules         *Rules                 `protobuf:"bytes,1,opt,name=rules,proto3" json:"rules,omitempty"`                                       // without ids: a saved state carries them to other clusters
 	DeadLetter    string                 `protobuf:"bytes,2,opt,name=dead_letter,json=deadLetter,proto3" json:"dead_letter,omitempty"`           // the name of a store
 	DiscardFailed bool                   `protobuf:"varint,3,opt,name=discard_failed,json=discardFailed,proto3" json:"discard_failed,omitempty"` // in place of the template's dead_letter
+	MayDiscard    bool                   `protobuf:"varint,4,opt,name=may_discard,json=mayDiscard,proto3" json:"may_discard,omitempty"`          // the template had discard_failed when the program gave these rules
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1860,6 +1861,13 @@ func (x *OwnRules) GetDeadLetter() string {
 func (x *OwnRules) GetDiscardFailed() bool {
 	if x != nil {
 		return x.DiscardFailed
+	}
+	return false
+}
+
+func (x *OwnRules) GetMayDiscard() bool {
+	if x != nil {
+		return x.MayDiscard
 	}
 	return false
 }
@@ -2771,7 +2779,6 @@ type Rewind struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Durable       uint64                 `protobuf:"varint,1,opt,name=durable,proto3" json:"durable,omitempty"`
 	Start         *Start                 `protobuf:"bytes,2,opt,name=start,proto3" json:"start,omitempty"`
-	Own           []byte                 `protobuf:"bytes,3,opt,name=own,proto3" json:"own,omitempty"` // encoded OwnRules; needs level 2
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2816,13 +2823,6 @@ func (x *Rewind) GetDurable() uint64 {
 func (x *Rewind) GetStart() *Start {
 	if x != nil {
 		return x.Start
-	}
-	return nil
-}
-
-func (x *Rewind) GetOwn() []byte {
-	if x != nil {
-		return x.Own
 	}
 	return nil
 }
@@ -2885,6 +2885,7 @@ type CreateDurableFrom struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Create        *CreateDurable         `protobuf:"bytes,1,opt,name=create,proto3" json:"create,omitempty"`
 	Start         *Start                 `protobuf:"bytes,2,opt,name=start,proto3" json:"start,omitempty"`
+	Own           []byte                 `protobuf:"bytes,3,opt,name=own,proto3" json:"own,omitempty"` // encoded OwnRules; needs level 2
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2929,6 +2930,13 @@ func (x *CreateDurableFrom) GetCreate() *CreateDurable {
 func (x *CreateDurableFrom) GetStart() *Start {
 	if x != nil {
 		return x.Start
+	}
+	return nil
+}
+
+func (x *CreateDurableFrom) GetOwn() []byte {
+	if x != nil {
+		return x.Own
 	}
 	return nil
 }
@@ -3921,12 +3929,14 @@ const file_api_state_v1_state_proto_rawDesc = "" +
 	"\x15dead_letter_discarded\x18\x14 \x01(\bR\x13deadLetterDiscarded\x12\x1d\n" +
 	"\n" +
 	"spare_held\x18\x15 \x01(\bR\tspareHeld\x12,\n" +
-	"\x12dead_letter_stores\x18\x16 \x03(\x04R\x10deadLetterStores\"\x81\x01\n" +
+	"\x12dead_letter_stores\x18\x16 \x03(\x04R\x10deadLetterStores\"\xa2\x01\n" +
 	"\bOwnRules\x12-\n" +
 	"\x05rules\x18\x01 \x01(\v2\x17.perdure.state.v1.RulesR\x05rules\x12\x1f\n" +
 	"\vdead_letter\x18\x02 \x01(\tR\n" +
 	"deadLetter\x12%\n" +
-	"\x0ediscard_failed\x18\x03 \x01(\bR\rdiscardFailed\"s\n" +
+	"\x0ediscard_failed\x18\x03 \x01(\bR\rdiscardFailed\x12\x1f\n" +
+	"\vmay_discard\x18\x04 \x01(\bR\n" +
+	"mayDiscard\"s\n" +
 	"\rChangeDurable\x12\x18\n" +
 	"\adurable\x18\x01 \x01(\x04R\adurable\x12\x1d\n" +
 	"\amatcher\x18\x02 \x01(\tH\x00R\amatcher\x88\x01\x01\x12\x15\n" +
@@ -4004,17 +4014,17 @@ const file_api_state_v1_state_proto_rawDesc = "" +
 	"RemoveKeys\x12\x18\n" +
 	"\adurable\x18\x01 \x01(\x04R\adurable\x12\x12\n" +
 	"\x04keys\x18\x02 \x03(\tR\x04keys\x12\x12\n" +
-	"\x04lost\x18\x03 \x01(\x04R\x04lost\"c\n" +
+	"\x04lost\x18\x03 \x01(\x04R\x04lost\"Q\n" +
 	"\x06Rewind\x12\x18\n" +
 	"\adurable\x18\x01 \x01(\x04R\adurable\x12-\n" +
-	"\x05start\x18\x02 \x01(\v2\x17.perdure.state.v1.StartR\x05start\x12\x10\n" +
-	"\x03own\x18\x03 \x01(\fR\x03own\"+\n" +
+	"\x05start\x18\x02 \x01(\v2\x17.perdure.state.v1.StartR\x05start\"+\n" +
 	"\x05Start\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12\x12\n" +
-	"\x04time\x18\x02 \x01(\x03R\x04time\"{\n" +
+	"\x04time\x18\x02 \x01(\x03R\x04time\"\x8d\x01\n" +
 	"\x11CreateDurableFrom\x127\n" +
 	"\x06create\x18\x01 \x01(\v2\x1f.perdure.state.v1.CreateDurableR\x06create\x12-\n" +
-	"\x05start\x18\x02 \x01(\v2\x17.perdure.state.v1.StartR\x05start\"\x8c\x01\n" +
+	"\x05start\x18\x02 \x01(\v2\x17.perdure.state.v1.StartR\x05start\x12\x10\n" +
+	"\x03own\x18\x03 \x01(\fR\x03own\"\x8c\x01\n" +
 	"\bBackfill\x12\x18\n" +
 	"\adurable\x18\x01 \x01(\x04R\adurable\x12\x12\n" +
 	"\x04next\x18\x02 \x01(\x04R\x04next\x12\x10\n" +
