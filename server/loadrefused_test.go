@@ -126,7 +126,7 @@ func testLoadRefused(t *testing.T) {
 
 	for _, tc := range []struct{ from, to, says string }{
 		{"          - {name: audit, type: standard}\n", "          - {name: audit, type: shared}\n", `durable "audit"`},
-		{`matcher: '{"origin":"LAS"}'`, `matcher: '{"origin":"JFK"}'`, `durable "vegas"`},
+		{`vegas, type: shared`, `vegas, type: last-value`, `durable "vegas"`},
 		{"          - {name: vegas, type: shared, matcher: '{\"origin\":\"LAS\"}'}\n", "", `durable "vegas"`},
 	} {
 		other := start(t, replace(t, testRealm, tc.from, tc.to))

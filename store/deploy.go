@@ -219,7 +219,8 @@ func (m *Machine) Rematched(c *statepb.Deploy) string {
 	for _, s := range c.Stores {
 		for _, w := range s.Durables {
 			if d := m.byID[w.Id]; d != nil && !d.keyed() && d.options.Matcher != w.Matcher {
-				if options, _, err := m.definedOptions(w); err == nil && options.Matcher != d.options.Matcher {
+				// The level may not accept the new matcher yet.
+				if options, _, err := m.definedOptions(w); err != nil || options.Matcher != d.options.Matcher {
 					return w.Name
 				}
 			}

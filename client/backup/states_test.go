@@ -279,6 +279,8 @@ func testVerifyComparesWithTheDefinition(t *testing.T) {
 		{withStores("a", "b"), 2, state, "saved with retention", ""},
 		{withStores(retained, "b, durables: [{name: keep, type: standard}]"), 2, state, "has no durable latest", ""},
 		{strings.ReplaceAll(withStores(retained, "b"), "standard", "shared"), 2, state, "durable keep is shared", ""},
+		{strings.ReplaceAll(withStores(retained, "b"), "standard", "standard, subjects: eu"), 2, state, "", ""},
+		{strings.ReplaceAll(withStores(retained, "b"), "last-value", "last-value, subjects: eu"), 2, state, "durable latest is last-value with matcher", ""},
 	} {
 		b, err := Read(assemble(t, tc.definition, tc.revision, tc.state))
 		if err != nil {
@@ -341,4 +343,14 @@ func testRealmWithoutMajority(t *testing.T) {
 		t.Fatalf("%+v, %v", m, err)
 	}
 	wantRestored(t, dir, map[string]uint64{"a": 1})
+}
+
+// The cluster was saved before it had adopted the new matcher.
+func TestRestoreAcrossANewMatcher(t *testing.T) {
+	t.Parallel()
+	testnet.Bubble(t, func(t *testing.T) {
+		const stores = "a, durables: [{name: keep, type: standard%s}]"
+		state := savedAsIs(t, filled(t, withStores(fmt.Sprintf(stores, ""))), "main")
+		wantRestored(t, assemble(t, withStores(fmt.Sprintf(stores, ", subjects: eu")), 2, state), map[string]uint64{"a": 1})
+	})
 }
