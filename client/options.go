@@ -87,6 +87,9 @@ type subscribeConfig struct {
 	onWarning     func(string)
 	prefetch      int
 	prefetchBytes int
+	noPrefetch    bool
+	pooled        bool // the option InPool was given, perhaps with nil
+	pool          *Pool
 	mustExist     bool
 	noLocal       bool
 	standby       bool

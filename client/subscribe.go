@@ -52,6 +52,7 @@ type Subscription struct {
 		token   uint64 // of the group, under which the program got its messages
 		echoes  echoes
 		tempo   tempo
+		steer   steering
 		awaited bool        // the last delivery said that messages wait for settlements
 		timer   *time.Timer // flushes settlements
 
@@ -92,6 +93,9 @@ func (c *Client) Subscribe(ctx context.Context, endpoint string, opts ...Subscri
 	if err := s.cfg.validate(); err != nil {
 		return nil, err
 	}
+	if err := s.checkLimits(); err != nil {
+		return nil, err
+	}
 	if err := s.applySubjects(ctx); err != nil {
 		return nil, err
 	}
@@ -113,11 +117,11 @@ func (c *Client) Subscribe(ctx context.Context, endpoint string, opts ...Subscri
 		return nil, err
 	}
 	stream := &resumable[*subscribeLink]{target: s.target(), life: s.ctx, open: s.openLink, serve: s.serve}
-	var err error
-	if !s.cfg.kind.keyed() {
+	err := s.beginSteering()
+	if err == nil && !s.cfg.kind.keyed() {
 		err = stream.connect(ctx)
 	}
-	if s.cfg.kind.keyed() || s.cfg.kind == KindAny && errors.Is(err, ErrKindMismatch) {
+	if s.cfg.kind.keyed() || s.cfg.kind == KindAny && errors.Is(err, ErrKindMismatch) && !s.cfg.steered() {
 		mismatch := err
 		if err = s.subscribeKeys(ctx); err == nil {
 			s.warn(nil)
@@ -138,6 +142,10 @@ func (c *Client) Subscribe(ctx context.Context, endpoint string, opts ...Subscri
 		return nil, during(err, "subscribe %q", endpoint)
 	}
 	go s.run(stream)
+	if s.cfg.steered() && !s.opened().Steers {
+		_ = s.Close(ctx) // it never fails
+		return nil, during(s.Err(), "subscribe %q", endpoint)
+	}
 	s.warn(s.opened().Warnings)
 	return s, nil
 }
@@ -348,6 +356,7 @@ func (s *Subscription) end(why error) {
 		s.mu.ledger.fail(why)
 	}
 	s.mu.timer.Stop()
+	s.leavePool()
 	s.wakeQuiescing()
 }
 

@@ -245,6 +245,11 @@ func (s *Subscription) resume(l *subscribeLink, given []nack, acknowledged idRan
 			delete(latest, id)
 		}
 	}
+	if l.idle {
+		s.mu.outBytes = s.mu.windowBytes
+		g.credited(0, s.mu.windowBytes) // a Steer grants the messages
+		return
+	}
 	// The messages that the program still has count towards the prefetch.
 	l.carried = min(l.opened.Kept, uint64(s.mu.handed), s.mu.window)
 	s.mu.out, s.mu.outBytes = s.mu.window, s.mu.windowBytes

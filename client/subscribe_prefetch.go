@@ -26,17 +26,22 @@ const (
 )
 
 // RaisePrefetch raises the prefetch to this many messages, or to 65,536 if that is less. It never
-// lowers it. A program that keeps its messages unsettled can so ask for more as it goes on.
+// lowers it, and does not wait; see SetPrefetch. A program that keeps its messages unsettled can so ask for more as it goes on.
 func (s *Subscription) RaisePrefetch(messages int) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.mu.raised = max(s.mu.raised, uint64(min(max(messages, 0), maxCredit)))
+	if x := &s.mu.steer; x.set {
+		x.prefetch = max(x.prefetch, uint64(min(max(messages, 0), maxCredit)))
+	}
 	s.widen()
 }
 
 // widen grants the credit that the present link lacks for the raised prefetch. The caller holds the lock.
 func (s *Subscription) widen() {
-	if l := s.mu.link; l != nil && s.mu.window < s.mu.raised {
+	if s.mu.steer.on {
+		s.nudgeLocked()
+	} else if l := s.mu.link; l != nil && s.mu.window < s.mu.raised {
 		more := s.mu.raised - s.mu.window
 		s.mu.window += more
 		s.mu.out += more

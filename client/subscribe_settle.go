@@ -124,10 +124,7 @@ func (s *Subscription) takeOne(d Delivery, acked bool) (first, copies bool) {
 	if d.c.left == 0 {
 		s.mu.holding.remove(d.c)
 	}
-	if l := s.mu.link; l != nil && l.carried > 0 {
-		l.carried--
-		s.mu.ledger.credited(1, 0)
-	}
+	s.settleCarried()
 	if !acked || s.replaced(d) {
 		return true, false
 	}
@@ -151,6 +148,7 @@ func (s *Subscription) giveBack(c *chunk) {
 		s.mu.holding.remove(c)
 	}
 	s.mu.ledger.credited(1, bytes)
+	s.mu.steer.count(-1)
 }
 
 // dropEchoes marks the messages of c that the application has already acknowledged,
@@ -175,11 +173,12 @@ func (s *Subscription) starves() bool { return s.mu.awaited && s.mu.handed == 0 
 // Otherwise it sends them within ackDelay.
 func (s *Subscription) flushSoon() {
 	g := &s.mu.ledger
-	if 2*g.messages >= s.mu.window || 2*g.bytes >= s.mu.windowBytes || s.mu.draining || s.starves() {
+	if 2*g.messages >= s.mu.window || 2*g.bytes >= s.mu.windowBytes || s.mu.draining || s.starves() || s.mu.steer.pool.needs(g.messages) {
 		s.nudgeLocked()
 		return
 	}
-	if g.unsent == 1 {
+	if x := &s.mu.steer; g.unsent == 1 || x.on && !x.timed { // a transaction leaves only credit to send
+		x.timed = true
 		s.mu.timer.Reset(ackDelay)
 	}
 }

@@ -29,6 +29,7 @@ type subscribeLink struct {
 	wake    wakeUp
 	owed    time.Time // since when the server owes the answer to a settlement; zero if it does not
 
+	idle    bool        // the stream began without credit in messages
 	carried uint64      // messages of credit that deliveries of earlier streams use
 	moving  atomic.Bool // the stream is being closed, and a direct one takes its place
 	left    bool        // the server has ended the stream after the client's close
@@ -92,6 +93,7 @@ func (s *Subscription) open() *perdurepb.SubscribeOpen {
 		Kind: s.cfg.kind.proto(), Matcher: s.cfg.matcher, Process: s.c.process, Name: s.c.cfg.name, Turn: s.turn(),
 		CreditMessages: uint64(s.cfg.prefetch), CreditBytes: uint64(s.cfg.prefetchBytes), MustExist: s.cfg.mustExist, NoLocal: s.cfg.noLocal, NonpersistentBytes: nonPersistentRoom, From: s.cfg.from,
 	}
+	open.Idle = s.steered()
 	if last := s.opened(); last != nil {
 		open.ResumesDurable, open.ResumesLineage = last.DurableId, last.Lineage
 	}
@@ -102,7 +104,7 @@ func (s *Subscription) open() *perdurepb.SubscribeOpen {
 // openLink opens a stream at one server.
 func (s *Subscription) openLink(ctx context.Context, to *link) (*subscribeLink, error) {
 	open, address := s.open(), to.address
-	l := &subscribeLink{link: to, wake: newWakeUp(), prefetch: newPrefetch()}
+	l := &subscribeLink{link: to, idle: open.Idle, wake: newWakeUp(), prefetch: newPrefetch()}
 	err := l.handshake(ctx, func(messages perdurepb.MessagesClient) (err error) {
 		subscribe := messages.Subscribe
 		if open.Turn != nil {
@@ -131,7 +133,10 @@ func (s *Subscription) openLink(ctx context.Context, to *link) (*subscribeLink, 
 		if s.cfg.mustExist && l.opened.Created {
 			return refusal(ErrNoSuchDurable, ErrUnsupported, "durable %s did not exist; server %s runs an earlier version, which does not know MustExist and has created it", l.opened.Durable, address)
 		}
-		return s.checkTerm(l)
+		if err := s.checkTerm(l); err != nil {
+			return err
+		}
+		return s.checkPool(l)
 	})
 	if s.deposed(err) {
 		err = notItsTurn(err)
@@ -186,6 +191,7 @@ func (s *Subscription) attach(l *subscribeLink) {
 		s.mu.window = max(s.mu.window, s.mu.raised)
 		s.resume(l, given, again)
 	}
+	s.attachSteering(l)
 	s.widen()
 	s.mu.echoes = echoes{ranges: again, open: len(again) > 0}
 	if s.mu.ledger.idle() {
@@ -210,6 +216,7 @@ func (s *Subscription) detach(err error) bool {
 		s.mu.holding.clear() // an operator has taken the messages from the program
 	}
 	s.mu.link, s.mu.queue = nil, nil
+	s.detachSteering()
 	s.c.observer.look()
 	return s.mu.closing && !s.needsFlushStream()
 }
@@ -285,7 +292,10 @@ func (s *Subscription) flush(l *subscribeLink, tick bool) (frames []*perdurepb.S
 	if tick && !s.cfg.standby && s.drained() && !slices.ContainsFunc(s.mu.queue, (*chunk).holds) && l.mayMove(false) {
 		l.moving.Store(true)
 	}
-	frames, messages, bytes := s.mu.ledger.flush(!s.mu.draining && !s.mu.closing && !l.prefetch.stalled)
+	frames, messages, bytes := s.mu.ledger.flush(!s.mu.closing && (s.mu.steer.on || !s.mu.draining && !l.prefetch.stalled))
+	if s.mu.steer.on && !s.mu.closing {
+		frames = s.steer(l, frames)
+	}
 	if messages > 0 {
 		s.mu.tempo.announce(frames)
 	}
@@ -328,6 +338,8 @@ func (s *Subscription) receive(l *subscribeLink) error {
 			if err := s.confirmed(l, frame.Settled); err != nil {
 				return err
 			}
+		case frame.Steered != nil:
+			s.takeSteered(frame.Steered)
 		case frame.Delivery.GetNonpersistent():
 			if err := s.receivePassed(l, frame); err != nil {
 				return err
@@ -399,6 +411,7 @@ func (s *Subscription) deliver(l *subscribeLink, frame *perdurepb.SubscribeRespo
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.mu.out += uint64(c.left)
+	s.mu.steer.count(c.left)
 	s.mu.outBytes += frame.Delivery.Bytes
 	s.mu.awaited = frame.Delivery.Awaited
 	if !s.mu.echoes.empty() {

@@ -214,14 +214,14 @@ func (t Taken) Receipt() LeaseReceipt {
 	return r
 }
 
-// appendTaken appends the messages of a batch. It leaves out those that have expired: the leader deletes them soon.
-func appendTaken(dst []Taken, of *grant, b *perdurepb.TakenBatch) ([]Taken, error) {
+// appendTaken appends the messages of a batch. It leaves out those that have expired, and returns their ids.
+func appendTaken(dst []Taken, of *grant, b *perdurepb.TakenBatch) (_ []Taken, expired idRanges, _ error) {
 	if b.GetDelivery() == nil {
-		return dst, message.ErrCorrupt
+		return dst, nil, message.ErrCorrupt
 	}
 	c, err := newChunk(nil, nil, &perdurepb.SubscribeResponse{Delivery: b.GetDelivery(), Batch: b.GetBatch()})
 	if err != nil {
-		return dst, err
+		return dst, nil, err
 	}
 	if dst == nil {
 		dst = make([]Taken, 0, c.left)
@@ -229,7 +229,9 @@ func appendTaken(dst []Taken, of *grant, b *perdurepb.TakenBatch) ([]Taken, erro
 	for d, ok := c.pop(); ok; d, ok = c.pop() {
 		if c.lifetime == nil || !d.expired() {
 			dst = append(dst, Taken{d, of})
+		} else {
+			expired.add(d.id)
 		}
 	}
-	return dst, nil
+	return dst, expired, nil
 }

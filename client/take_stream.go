@@ -52,6 +52,7 @@ type takeStream struct {
 		down    error // why the last attempt to connect failed; nil while there is a link
 		used    bool  // a call came since the sender has looked
 		tickets uint64
+		paused  int // releases that wait; see releaseExpired
 
 		// Not sent on the present link.
 		abandon []uint64
@@ -291,7 +292,7 @@ func (s *takeStream) endTakes(err error) {
 
 // busy reports whether the stream has something to send, or waits for an answer. The lock is held.
 func (s *takeStream) busy() bool {
-	return len(s.mu.abandon)+len(s.mu.settles)+len(s.mu.takes)+len(s.mu.open)+len(s.mu.flights) > 0
+	return len(s.mu.abandon)+len(s.mu.settles)+len(s.mu.takes)+len(s.mu.open)+len(s.mu.flights)+s.mu.paused > 0
 }
 
 // endIfIdle ends the stream unless it is busy. The lock is held.
@@ -480,14 +481,37 @@ func (s *takeStream) receive(l *takeLink) error {
 	}
 }
 
+// releaseExpired gives back messages that have expired on their way, after releasePause. Some rules keep an expired message
+// for its holder, so the end of the lease would count as a failed delivery. The lock is held.
+func (s *takeStream) releaseExpired(of *grant, ids idRanges) {
+	call := &settleCall{messages: ids.messages(), results: make([]error, ids.messages()), done: make(chan struct{})}
+	for _, r := range ids {
+		call.runs = append(call.runs, &perdurepb.LeaseSettlement{
+			Verb: perdurepb.LeaseSettlement_VERB_RELEASE, Lineage: of.lineage, Lease: of.lease, First: uint64(r.first), Last: uint64(r.last),
+		})
+	}
+	s.mu.paused++
+	time.AfterFunc(releasePause, func() {
+		s.mu.Lock()
+		defer s.mu.Unlock()
+		s.mu.paused--
+		s.mu.settles = append(s.mu.settles, call)
+		s.wake.nudge()
+	})
+}
+
 // answer takes a frame of the server. It ignores the answers to abandoned takes.
 func (s *takeStream) answer(frame *perdurepb.TakeResponse) (err error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for _, b := range frame.GetBatches() {
 		if take := s.mu.open[b.GetLease()]; take != nil {
-			if take.taken, err = appendTaken(take.taken, take.of, b); err != nil {
+			var expired idRanges
+			if take.taken, expired, err = appendTaken(take.taken, take.of, b); err != nil {
 				return err
+			}
+			if len(expired) > 0 {
+				s.releaseExpired(take.of, expired)
 			}
 		}
 	}

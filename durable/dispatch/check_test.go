@@ -128,7 +128,7 @@ func (d *Dispatcher) checkSubscribers(heldBy []uint64) error {
 			}
 			room = max(room, s.bytes)
 		}
-		credit += uint64(s.messages)
+		credit += uint64(max(s.messages, 0))
 	}
 	for i := int32(1); int(i) < len(d.ready); i++ {
 		if d.less(i, (i-1)/2) {

@@ -143,7 +143,7 @@ func (d *Dispatcher) idlest(strict bool, among [][]int32) (slot int32, ok bool) 
 	for _, list := range among {
 		for _, slot := range list {
 			switch s := &d.subs[slot]; {
-			case !s.open():
+			case !s.open(), s.lacksRoom():
 			case d.barred(s.client):
 				d.recheck = d.pass.now + recheckStep
 			case s.client.held == 0, !strict && !holdsHere[s.client]:

@@ -27,8 +27,9 @@ type subscriber struct {
 	id       uint64
 	client   *client
 	worker   *Worker // of a lease, if it is known
+	seat     *Seat   // nil unless it shares a limit
 	term     int64   // of a lease: the time that it got last
-	messages int64   // of credit
+	messages int64   // of credit; below 0 after Shift or Ask
 	bytes    int64   // of credit; below 0 after a message larger than all of it
 	window   int64   // the most messages of credit it ever had: its prefetch
 	burst    int64   // see SetBurst
@@ -43,13 +44,15 @@ type subscriber struct {
 	paused   bool // see Pause
 	trial    bool // has a suspect on trial
 	benched  bool // see bench
+	asks     bool // see Ask
+	lined    bool // waits for room in its pool
 	tight    bool // waits for bytes of credit
 	listed   bool // is in the list of tight ones, though perhaps no longer tight
 }
 
 // open reports whether s takes messages.
 func (s *subscriber) open() bool {
-	return s.attached && s.messages > 0 && !s.paused && !s.trial && !s.benched
+	return s.attached && (s.messages > 0 && !s.lined || s.asks) && !s.paused && !s.trial && !s.benched
 }
 
 // fits returns how many messages of size bytes s may be sent. If s holds nothing, one
@@ -58,13 +61,27 @@ func (s *subscriber) fits(size int64) int64 {
 	if !s.open() {
 		return 0
 	}
-	if s.bytes >= size {
-		return min(s.messages, s.bytes/size)
+	n := s.allowed()
+	switch {
+	case s.bytes >= size:
+		n = min(n, s.bytes/size)
+	case s.held == 0:
+		n = min(n, 1)
+	default:
+		n = 0
 	}
-	if s.held == 0 {
-		return 1
+	if s.asks {
+		return max(n, 1)
 	}
-	return 0
+	return n
+}
+
+// allowed returns how many messages the credit and the pool of s allow.
+func (s *subscriber) allowed() int64 {
+	if s.seat != nil {
+		return max(0, min(s.messages, s.seat.room()))
+	}
+	return max(0, s.messages)
 }
 
 // hold notes that c was handed to s.
@@ -79,13 +96,63 @@ func (s *subscriber) hold(c span) {
 // grant adds credit. A tight subscriber may then be able to take messages again.
 func (d *Dispatcher) grant(slot int32, c Credit) {
 	s := &d.subs[slot]
-	before := s.messages
-	s.messages = min(maxMessages, s.messages+int64(min(c.Messages, maxMessages)))
+	n := int64(min(c.Messages, maxMessages))
+	if d.addCredit(s, n); s.seat != nil {
+		s.seat.refund(n)
+	}
 	s.bytes = min(maxBytes, s.bytes+int64(min(c.Bytes, maxBytes)))
 	s.window = max(s.window, s.messages)
-	d.credit += uint64(s.messages - before)
 	s.tight = false
 	d.rank(slot)
+}
+
+// addCredit changes the credit of s by n messages.
+func (d *Dispatcher) addCredit(s *subscriber, n int64) {
+	d.credit -= uint64(max(s.messages, 0))
+	s.messages = min(max(s.messages+n, -maxMessages), maxMessages)
+	d.credit += uint64(max(s.messages, 0))
+}
+
+// Shift raises or lowers the limit of a subscriber by n messages. Unlike Grant, it returns no credit to a pool. If the subscriber
+// has more messages than its new limit, its credit is below 0, and it gets nothing until grants have made up for that.
+func (d *Dispatcher) Shift(sub uint64, n int64) {
+	if slot, ok := d.slots[sub]; ok {
+		s := &d.subs[slot]
+		d.addCredit(s, n)
+		s.window = max(s.window+min(n, 0), s.messages)
+		d.rank(slot)
+	}
+}
+
+// Allowed returns how many messages the credit and the pool of a subscriber allow now.
+func (d *Dispatcher) Allowed(sub uint64) uint64 {
+	if slot, ok := d.slots[sub]; ok {
+		return uint64(d.subs[slot].allowed())
+	}
+	return 0
+}
+
+// Ask lets a subscriber have one message whatever its credit and its pool allow, or ends that. The message uses credit like any other.
+func (d *Dispatcher) Ask(sub uint64, asks bool) {
+	if slot, ok := d.slots[sub]; ok {
+		d.subs[slot].asks, d.subs[slot].tight = asks, false
+		d.rank(slot)
+	}
+}
+
+// Asks reports whether a subscriber has got no message since Ask, and whether that is because of Pause.
+func (d *Dispatcher) Asks(sub uint64) (asks, paused bool) {
+	slot, ok := d.slots[sub]
+	return ok && d.subs[slot].asks, ok && d.subs[slot].paused
+}
+
+// Unrecorded reports whether messages may become due when the record has the settlements that were accepted so far.
+func (d *Dispatcher) Unrecorded() bool {
+	waits := d.order != nil && d.total[settling]+d.total[parked] > 0
+	if !waits && d.total[delayed] > 0 {
+		d.claims.each(0, lastID, func(c span) { waits = waits || c.state == delayed && c.due == 0 })
+	}
+	return waits
 }
 
 // rank moves a subscriber to its place in the ready heap. Call it after any change that
@@ -138,6 +205,10 @@ func (d *Dispatcher) pick(size int64) (int32, bool) {
 		}
 		if s.fits(size) > 0 {
 			return slot, true
+		}
+		if s.lined = s.lacksRoom(); s.lined {
+			d.rank(slot)
+			continue
 		}
 		// Set it aside until it has more credit or a smaller message comes. Otherwise
 		// full subscribers would be examined again for each message.

@@ -23,6 +23,8 @@ func (m *model) deliver() {
 	late := m.expire()
 	prev := message.ID(0)
 	handed := m.d.Next(m.now, nil)
+	m.woken = false
+	m.d.EndTurns()
 	m.overdue(late)
 	for _, d := range handed {
 		s := m.subs[d.Sub]
@@ -50,6 +52,10 @@ func (m *model) deliver() {
 		if d.Messages != n || int64(d.Bytes) != int64(n)*size || d.Counted != counted || d.Whole() != (n == uint64(d.Batch.Count)) {
 			m.t.Fatalf("%+v should be %d messages, counted %t", d, n, counted)
 		}
+	}
+	if m.woken {
+		m.deliver()
+		return
 	}
 	m.leftBehind()
 }
@@ -80,6 +86,9 @@ func (m *model) take(s *member, sub uint64, id message.ID, ended uint32, size in
 			}
 		}
 		m.cursor = id + 1
+	}
+	if s.asks = false; s.pool != nil {
+		s.pool.out[sub]++
 	}
 	s.messages--
 	s.bytes -= size

@@ -150,6 +150,7 @@ type Dispatcher struct {
 	serves uint64           // portions handed out: the order of service
 	credit uint64           // messages of credit of all subscribers
 	burst  burst
+	called []*Seat // to which their pools have allotted room; see EndTurns
 
 	benched []int32 // slots; see bench
 	recheck int64   // when to look at their clients again; 0 is never
@@ -223,8 +224,10 @@ func (d *Dispatcher) vacate(slot int32) {
 	d.endTrial(s)
 	s.leave()
 	s.worker.lent(-1)
-	d.credit -= uint64(s.messages)
-	s.messages, s.bytes, s.attached, s.worker = 0, 0, false, nil
+	if d.addCredit(s, -s.messages); s.seat != nil {
+		s.seat.d = nil
+	}
+	s.bytes, s.attached, s.worker, s.seat = 0, false, nil, nil
 	d.vacant = append(d.vacant, slot)
 }
 

@@ -54,6 +54,7 @@
 //   - A message whose time or lease has ended gets another holder only after the record has that end.
 //   - A message that belongs to a group goes only to subscribers of that group: see group.go.
 //   - A standard durable hands out nothing while a lease holds messages: see lease.go.
+//   - Subscribers that share a limit take turns, and together never pass it: see pool.go. Only Ask passes a limit.
 //   - Otherwise Next leaves nothing behind that a subscriber has credit for.
 //   - Losing a Dispatcher loses no message and acknowledges none: a new one
 //     starts from the record.

@@ -172,8 +172,9 @@ func (d *Dispatcher) serve(dst []Delivery, group, slot int32) []Delivery {
 			continue
 		}
 		d.enterBatch(dst)
-		room := d.subs[slot].fits(p.size)
-		if room == 0 {
+		s := &d.subs[slot]
+		room := s.fits(p.size)
+		if s.open() && s.lacksRoom() || room == 0 {
 			break
 		}
 		if d.barred(d.subs[slot].client) {

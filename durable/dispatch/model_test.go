@@ -25,10 +25,13 @@ type member struct {
 	messages, bytes int64
 	held            int
 	last            message.ID // highest delivered in this attachment
+	asks            bool
+	pool            *modelPool // nil unless it shares a limit
+	seat            *Seat
 }
 
 func (m *member) fits(size int64) bool {
-	return m.messages > 0 && (m.bytes >= size || m.held == 0)
+	return m.asks || m.messages > 0 && (m.bytes >= size || m.held == 0) && m.pool.hasRoom()
 }
 
 // model does the same as a Dispatcher, with one id at a time in maps.
@@ -46,6 +49,8 @@ type model struct {
 	now    int64
 	nextID uint64
 	seen   uint64 // messages delivered
+	pool   *modelPool
+	woken  bool // by the pool
 
 	settles, releases []Range // proposed, not applied
 	holds             []Range // the same, with back-off
@@ -88,6 +93,7 @@ func (m *model) failover() {
 	m.d = New(m.kind, m.rec)
 	m.d.Follow(m.rules)
 	m.at, m.cursor, m.subs = make(map[message.ID]place), 0, make(map[uint64]*member)
+	m.pool = nil
 	m.d.LimitDeliveries(m.most)
 	for _, id := range m.rec.ids {
 		if p := m.fails(id, place{}); p.state == parked {
@@ -138,6 +144,9 @@ func (m *model) grant() {
 	if s := m.subs[sub]; s != nil {
 		s.messages += int64(credit.Messages)
 		s.bytes += int64(credit.Bytes)
+		if s.pool != nil {
+			s.pool.out[sub] = max(0, s.pool.out[sub]-int64(credit.Messages))
+		}
 	}
 }
 
@@ -152,6 +161,12 @@ func (m *model) detach() {
 	}
 	got := m.d.Detach(sub, nil)
 	m.same("detach", got, want)
+	if s := m.subs[sub]; s != nil && s.seat != nil {
+		s.seat.Leave()
+		if s.pool.open--; s.pool.open == 0 {
+			m.pool = nil
+		}
+	}
 	delete(m.subs, sub)
 	m.propose(got)
 }
@@ -359,6 +374,8 @@ func (m *model) step() {
 		m.failover()
 	case n < 77 && m.rng.IntN(4) == 0:
 		m.recall()
+	case n >= 77 && n < 81:
+		m.steer()
 	default:
 		m.now += m.rng.Int64N(2 * DelayStep)
 		m.want()

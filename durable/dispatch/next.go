@@ -34,6 +34,7 @@ func (d *Dispatcher) Next(now int64, dst []Delivery) []Delivery {
 	p.now, p.due, d.recheck = now, d.rules.due(now), 0
 	d.expire(now)
 	d.adjourn(now)
+	d.beginTurns()
 	if d.unbench(); !d.inLease() {
 		dst = d.handOutAll(dst)
 	}
@@ -245,9 +246,10 @@ func (d *Dispatcher) handOut(to *Delivery, last message.ID) {
 	if s.group != nowhere {
 		d.own(c, s.group)
 	}
-	s.messages -= n
-	s.bytes -= n * p.size
-	d.credit -= uint64(n)
+	if d.addCredit(s, -n); s.seat != nil {
+		s.seat.use(n)
+	}
+	s.bytes, s.asks = s.bytes-n*p.size, false
 	to.Messages += uint64(n)
 	to.Bytes += uint64(n * p.size)
 	to.Counted = to.Counted || c.ended > 0 || d.src.Counted(c.first, c.last)

@@ -290,6 +290,9 @@ func (p *subscribeStream) attach(ctx context.Context, d durableInfo, credit disp
 		if p.resume(svc, now); p.sub.Resumes {
 			credit = dispatch.Credit{} // no delivery overtakes the settlements that the client sends first
 		}
+		if p.idle {
+			credit.Messages = 0
+		}
 		if attachErr = svc.Attach(p.sub, credit); attachErr == nil && p.sub.Group != "" {
 			p.token = svc.Roster(store.RosterName{Name: p.sub.Group}).Token
 		}

@@ -34,6 +34,8 @@ func (p *subscribeStream) send(items []delivered) error {
 		}
 		var err error
 		switch d := &items[i].delivery; {
+		case items[i].steered != nil:
+			err = p.sendSteered(items[i].steered)
 		case items[i].again:
 			err = p.deliverAgain()
 		case p.withholds && d.Passed == nil:

@@ -36,6 +36,7 @@ const (
 type delivered struct {
 	delivery service.Delivery
 	settled  *perdurepb.Settled
+	steered  *perdurepb.Steered
 	opened   *perdurepb.SubscribeOpened // ends the wait of a subscriber
 	again    bool                       // ends the withholding of deliveries
 }
@@ -72,6 +73,11 @@ type subscribeStream struct {
 
 	sent atomic.Uint64 // the id of the last message
 
+	idle    bool             // the subscriber begins without credit in messages
+	steered bool             // the client has sent a Steer; used by the receiver
+	pooled  bool             // the first one had a pool
+	steers  streaming.Window // of those without an answer
+
 	resumes *resumption // nil for a new subscriber, and once it has attached
 	heard   atomic.Bool // the client has sent more than its first frame
 }
@@ -94,7 +100,7 @@ func (msg *Messaging) Subscribe(stream perdurepb.Messages_SubscribeServer) error
 	defer cancel(nil)
 	p := &subscribeStream{
 		messaging: msg, stream: stream, target: t, out: streaming.NewOutbox[delivered](), window: make(streaming.Window, settleWindow),
-		posted: make(chan struct{}, maxPosted), liveness: liveness(t),
+		posted: make(chan struct{}, maxPosted), liveness: liveness(t), idle: open.GetIdle(), steers: make(streaming.Window, settleWindow),
 	}
 	release, err := msg.Streams.AddTo(t.Store.ID, p.out.End)
 	if err != nil {
@@ -109,6 +115,7 @@ func (msg *Messaging) Subscribe(stream perdurepb.Messages_SubscribeServer) error
 		return t.StreamFault(err)
 	}
 	defer p.detach()
+	opened.Steers, opened.ClusterId = true, t.Cluster.ID
 	guard.DescribeStream(ctx, hosted.Subscriber{Durable: p.name, Service: t.Service, ID: p.sub.ID})
 	if err := stream.Send(&perdurepb.SubscribeResponse{Opened: opened}); err != nil {
 		p.end(stream.Context(), err)
@@ -142,6 +149,7 @@ func (p *subscribeStream) detach() {
 	t.Service.Group.Go(func(cluster.Now) {
 		t.Service.Machine.Withdraw(p.sub)
 		t.Service.Machine.Detach(p.sub.ID)
+		t.Service.Machine.Unsteer(p.sub)
 	})
 }
 
@@ -197,7 +205,7 @@ func (p *subscribeStream) take(ctx context.Context, m *perdurepb.SubscribeReques
 	switch {
 	case m.GetOpen() != nil:
 		return fault.Newf(perdurepb.Reason_REASON_INVALID_ARGUMENT, "this subscribe stream is open already")
-	case m.GetSettle() == nil && m.GetCredit() == nil:
+	case m.GetSettle() == nil && m.GetCredit() == nil && m.GetSteer() == nil:
 		return nil
 	}
 	settlement, err := p.settlement(m.GetSettle())
@@ -208,6 +216,10 @@ func (p *subscribeStream) take(ctx context.Context, m *perdurepb.SubscribeReques
 		if err := p.liveness.Acquire(ctx, p.window); err != nil {
 			return err
 		}
+	}
+	steer, err := p.steer(ctx, m.GetSteer())
+	if err != nil {
+		return err
 	}
 	err = p.liveness.Hold(func() error {
 		select {
@@ -228,13 +240,16 @@ func (p *subscribeStream) take(ctx context.Context, m *perdurepb.SubscribeReques
 		if settles {
 			svc.Settle(p.sub.ID, settlement, now)
 		}
+		if steer != nil {
+			svc.Steer(p.sub, *steer, now)
+		}
 		if c != nil {
 			svc.GrantPassed(p.sub.ID, c.GetNonpersistentBytes())
 			svc.SetBurst(p.sub.ID, c.GetBurst())
 			svc.Grant(p.sub.ID, dispatch.Credit{Messages: c.GetMessages(), Bytes: min(c.GetBytes(), maxCreditBytes)})
 		}
 	})
-	if weightOf(settlement) <= lightSettlement {
+	if weightOf(settlement)+8*len(m.GetSteer().GetPool().GetStreams()) <= lightSettlement {
 		return nil
 	}
 	// The meter counts a frame until the next Recv. So a heavy settlement ends its turn before that.

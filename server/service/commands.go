@@ -135,7 +135,7 @@ func (s *Service) due(t *durableDispatch) int64 {
 		return due // handOut looks at the rest when the durable continues
 	}
 	due = earliest(earliest(t.d.Deadline(), due), earliest(t.until, t.owners.due))
-	return earliest(due, t.taking.deadline())
+	return earliest(earliest(due, t.taking.deadline()), t.steersDue())
 }
 
 // halted reports whether a durable hands out nothing for now.
@@ -194,7 +194,9 @@ func (s *Service) handOut(t *durableDispatch, now cluster.Now) {
 	if !s.halted(t) {
 		s.deliver(t, now)
 	}
+	t.d.EndTurns()
 	s.answerHurried(t)
+	s.answerSteers(t)
 	if !t.delays && s.due(t) != 0 {
 		t.delays = true
 		s.delayed = append(s.delayed, t)
@@ -220,7 +222,7 @@ func (s *Service) deliver(t *durableDispatch, now cluster.Now) {
 			continue
 		}
 		sub := s.subs[d.Sub]
-		sub.left -= min(d.Messages, sub.left)
+		sub.left -= int64(d.Messages)
 		sub.Dispatched = d.Spans[len(d.Spans)-1].Last
 		if t.assigns(sub) {
 			s.deliverOwned(t, sub, out)

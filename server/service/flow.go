@@ -219,7 +219,7 @@ func (s *Service) addFlow(f *Flow, o *oldest, d store.Durable) {
 		f.Subscribers += t.users()
 		f.Credit += t.taking.credit
 		for _, id := range t.subs {
-			f.Credit += s.subs[id].left
+			f.Credit += t.d.Allowed(id)
 		}
 	}
 	n := backlog(d)

@@ -29,6 +29,7 @@ type Service struct {
 	durables   map[uint64]*durableDispatch
 	subs       map[uint64]*Subscription
 	clients    dispatch.Clients
+	pools      dispatch.Pools
 	claims     map[claim]*Subscription
 	outdated   map[uint64]int     // by durable: commands of its earlier dispatch that are not applied yet
 	purges     map[uint64]int     // by durable: those that spare held messages, and are not applied yet
@@ -92,6 +93,7 @@ type durableDispatch struct {
 	holding holding
 	taking  taking
 	leasing leasing
+	steers  []*steering // that have no answer yet
 
 	acks     []Range  // accepted, not in a command yet
 	compact  int      // length of acks at which they are merged
@@ -416,7 +418,7 @@ func (s *Service) dismiss() {
 		s.publishers[id].Ended(perdurepb.Reason_REASON_NOT_LEADER)
 	}
 	clear(s.durables)
-	s.clients = dispatch.Clients{}
+	s.clients, s.pools = dispatch.Clients{}, dispatch.Pools{}
 	clear(s.outdated)
 	clear(s.subs)
 	clear(s.publishers)
@@ -467,8 +469,9 @@ func (s *Service) Attach(sub *Subscription, credit dispatch.Credit) error {
 	if t.d.Belong(sub.ID, &s.clients, sub.Process); t.owners.on && sub.Group != "" {
 		t.d.Enrol(sub.ID, sub.Group)
 	}
-	sub.left, sub.room = credit.Messages, sub.Room
+	sub.left, sub.room = int64(credit.Messages), sub.Room
 	s.subs[sub.ID] = sub
+	s.limit(t, sub)
 	at, _ := slices.BinarySearch(t.subs, sub.ID)
 	t.subs = slices.Insert(t.subs, at, sub.ID)
 	s.admit(t, sub)
@@ -557,8 +560,8 @@ func (s *Service) release(t *durableDispatch, sub *Subscription) {
 // Grant gives a subscriber more credit, up to [MaxCredit].
 func (s *Service) Grant(id uint64, credit dispatch.Credit) {
 	if sub := s.subs[id]; sub != nil {
-		credit.Messages = min(credit.Messages, MaxCredit-sub.left)
-		sub.left += credit.Messages
+		credit.Messages = min(credit.Messages, uint64(MaxCredit-sub.left))
+		sub.left += int64(credit.Messages)
 		t := s.durables[sub.Durable]
 		t.d.Grant(id, credit)
 		s.markReady(t)

@@ -87,8 +87,9 @@ type Subscription struct {
 	// Room is the credit for messages that are not stored, in bytes.
 	Room uint64
 
-	left   uint64 // messages of credit
-	listed bool   // the record lists its holder
+	left   int64 // messages of credit; see Steer for less than 0
+	listed bool  // the record lists its holder
+	limits limits
 
 	room, missed, told uint64 // see Pass
 }

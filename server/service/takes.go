@@ -319,6 +319,12 @@ func (s *Service) lend(t *durableDispatch) {
 	s.callTake(t) // so that it is there when the lease ends
 }
 
+// looking reports whether the leader is still finding out what a durable can deliver.
+func (s *Service) looking(t *durableDispatch) bool {
+	d, _ := s.Machine.Durable(t.id)
+	return !d.Paused() && (t.d.Blocked() || t.unread || t.taking.kept != 0 || d.Replaying() || s.purges[t.id] > 0)
+}
+
 // answerHurried gives empty answers to the hurried takes. While the leader is still finding out what is
 // deliverable, they wait, but at most for the cluster's client_timeout.
 func (s *Service) answerHurried(t *durableDispatch) {
@@ -326,8 +332,7 @@ func (s *Service) answerHurried(t *durableDispatch) {
 	if len(x.hurried) == 0 {
 		return
 	}
-	d, _ := s.Machine.Durable(t.id)
-	looking := !d.Paused() && (t.d.Blocked() || t.unread || x.kept != 0 || d.Replaying() || s.purges[t.id] > 0)
+	looking := s.looking(t)
 	x.hurried = slices.DeleteFunc(x.hurried, func(k *take) bool {
 		switch {
 		case x.takes[k.Lease] != k || k.deliveries != nil:

@@ -200,7 +200,12 @@ func (m *SubscribeResponse) appendHead(b []byte) ([]byte, error) {
 		}
 	}
 	if m.Delivery != nil {
-		return appendMessage(b, 5, m.Delivery)
+		if b, err = appendMessage(b, 5, m.Delivery); err != nil {
+			return nil, err
+		}
+	}
+	if m.Steered != nil {
+		return appendMessage(b, 6, m.Steered)
 	}
 	return b, nil
 }
@@ -287,6 +292,9 @@ func (m *SubscribeResponse) decode(b []byte) bool {
 		case 5<<3 | 2:
 			m.Delivery = new(Delivery)
 			part = m.Delivery
+		case 6<<3 | 2:
+			m.Steered = new(Steered)
+			part = m.Steered
 		case batchTag:
 			m.Batch = f.bytes
 		default:

@@ -441,7 +441,7 @@ func (x WatchKeysRequest_Start) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use WatchKeysRequest_Start.Descriptor instead.
 func (WatchKeysRequest_Start) EnumDescriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{25, 0}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{28, 0}
 }
 
 type LeaseSettlement_Verb int32
@@ -499,7 +499,7 @@ func (x LeaseSettlement_Verb) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use LeaseSettlement_Verb.Descriptor instead.
 func (LeaseSettlement_Verb) EnumDescriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{56, 0}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{59, 0}
 }
 
 // Error is attached to every gRPC status, and part of stream frames.
@@ -2361,6 +2361,7 @@ type SubscribeRequest struct {
 	Heartbeat     bool                   `protobuf:"varint,4,opt,name=heartbeat,proto3" json:"heartbeat,omitempty"`
 	Close         bool                   `protobuf:"varint,5,opt,name=close,proto3" json:"close,omitempty"` // take back all unacknowledged messages now
 	Begun         *Begun                 `protobuf:"bytes,6,opt,name=begun,proto3" json:"begun,omitempty"`  // with close. Without it, the program may have begun every message
+	Steer         *Steer                 `protobuf:"bytes,7,opt,name=steer,proto3" json:"steer,omitempty"`  // only if SubscribeOpened.steers is set. It takes effect after settle, and before credit
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2437,6 +2438,228 @@ func (x *SubscribeRequest) GetBegun() *Begun {
 	return nil
 }
 
+func (x *SubscribeRequest) GetSteer() *Steer {
+	if x != nil {
+		return x.Steer
+	}
+	return nil
+}
+
+// Steer changes the limits of a subscriber, or asks for one message. The server answers each one with Steered.
+type Steer struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Token         uint64                 `protobuf:"varint,1,opt,name=token,proto3" json:"token,omitempty"`
+	Shift         int64                  `protobuf:"varint,2,opt,name=shift,proto3" json:"shift,omitempty"` // added to the credit in messages, which may then be below 0
+	Now           bool                   `protobuf:"varint,3,opt,name=now,proto3" json:"now,omitempty"`     // deliver one message, whatever the limits allow, or answer that there is none
+	Pool          *PoolState             `protobuf:"bytes,4,opt,name=pool,proto3" json:"pool,omitempty"`    // needs SubscribeOpen.idle, and begins with the first Steer. Absent: as before
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Steer) Reset() {
+	*x = Steer{}
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[20]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Steer) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Steer) ProtoMessage() {}
+
+func (x *Steer) ProtoReflect() protoreflect.Message {
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[20]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Steer.ProtoReflect.Descriptor instead.
+func (*Steer) Descriptor() ([]byte, []int) {
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{20}
+}
+
+func (x *Steer) GetToken() uint64 {
+	if x != nil {
+		return x.Token
+	}
+	return 0
+}
+
+func (x *Steer) GetShift() int64 {
+	if x != nil {
+		return x.Shift
+	}
+	return 0
+}
+
+func (x *Steer) GetNow() bool {
+	if x != nil {
+		return x.Now
+	}
+	return false
+}
+
+func (x *Steer) GetPool() *PoolState {
+	if x != nil {
+		return x.Pool
+	}
+	return nil
+}
+
+// PoolState is the state of a limit that subscribers of one user share at one leader.
+type PoolState struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Id            uint64                 `protobuf:"fixed64,1,opt,name=id,proto3" json:"id,omitempty"`                 // random. It and stream count only in the first Steer
+	Stream        uint64                 `protobuf:"varint,2,opt,name=stream,proto3" json:"stream,omitempty"`          // the number of this stream in the pool; never used again
+	Version       uint64                 `protobuf:"varint,3,opt,name=version,proto3" json:"version,omitempty"`        // rises with each change of the rest. The highest one counts, from whichever stream
+	Limit         uint64                 `protobuf:"varint,4,opt,name=limit,proto3" json:"limit,omitempty"`            // of messages
+	Carried       uint64                 `protobuf:"varint,5,opt,name=carried,proto3" json:"carried,omitempty"`        // messages that the program has from streams that have ended
+	Streams       []uint64               `protobuf:"varint,6,rep,packed,name=streams,proto3" json:"streams,omitempty"` // the numbers of the open streams, ascending; at most 1,024
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *PoolState) Reset() {
+	*x = PoolState{}
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[21]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *PoolState) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*PoolState) ProtoMessage() {}
+
+func (x *PoolState) ProtoReflect() protoreflect.Message {
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[21]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use PoolState.ProtoReflect.Descriptor instead.
+func (*PoolState) Descriptor() ([]byte, []int) {
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{21}
+}
+
+func (x *PoolState) GetId() uint64 {
+	if x != nil {
+		return x.Id
+	}
+	return 0
+}
+
+func (x *PoolState) GetStream() uint64 {
+	if x != nil {
+		return x.Stream
+	}
+	return 0
+}
+
+func (x *PoolState) GetVersion() uint64 {
+	if x != nil {
+		return x.Version
+	}
+	return 0
+}
+
+func (x *PoolState) GetLimit() uint64 {
+	if x != nil {
+		return x.Limit
+	}
+	return 0
+}
+
+func (x *PoolState) GetCarried() uint64 {
+	if x != nil {
+		return x.Carried
+	}
+	return 0
+}
+
+func (x *PoolState) GetStreams() []uint64 {
+	if x != nil {
+		return x.Streams
+	}
+	return nil
+}
+
+// Steered follows all deliveries that were made under the earlier limits, and the one that Steer.now has asked for.
+type Steered struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Token         uint64                 `protobuf:"varint,1,opt,name=token,proto3" json:"token,omitempty"`
+	None          bool                   `protobuf:"varint,2,opt,name=none,proto3" json:"none,omitempty"`                                  // Steer.now has found no message
+	PoolVersion   uint64                 `protobuf:"varint,3,opt,name=pool_version,json=poolVersion,proto3" json:"pool_version,omitempty"` // of the Steer
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Steered) Reset() {
+	*x = Steered{}
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[22]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Steered) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Steered) ProtoMessage() {}
+
+func (x *Steered) ProtoReflect() protoreflect.Message {
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[22]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Steered.ProtoReflect.Descriptor instead.
+func (*Steered) Descriptor() ([]byte, []int) {
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{22}
+}
+
+func (x *Steered) GetToken() uint64 {
+	if x != nil {
+		return x.Token
+	}
+	return 0
+}
+
+func (x *Steered) GetNone() bool {
+	if x != nil {
+		return x.None
+	}
+	return false
+}
+
+func (x *Steered) GetPoolVersion() uint64 {
+	if x != nil {
+		return x.PoolVersion
+	}
+	return 0
+}
+
 // Begun names the messages that a program has received from its client, and has not settled. The
 // other messages of the subscriber were only prefetched.
 type Begun struct {
@@ -2448,7 +2671,7 @@ type Begun struct {
 
 func (x *Begun) Reset() {
 	*x = Begun{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[20]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2460,7 +2683,7 @@ func (x *Begun) String() string {
 func (*Begun) ProtoMessage() {}
 
 func (x *Begun) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[20]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2473,7 +2696,7 @@ func (x *Begun) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Begun.ProtoReflect.Descriptor instead.
 func (*Begun) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{20}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *Begun) GetIds() []uint64 {
@@ -2500,7 +2723,7 @@ type KeyedValue struct {
 
 func (x *KeyedValue) Reset() {
 	*x = KeyedValue{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[21]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2512,7 +2735,7 @@ func (x *KeyedValue) String() string {
 func (*KeyedValue) ProtoMessage() {}
 
 func (x *KeyedValue) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[21]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2525,7 +2748,7 @@ func (x *KeyedValue) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use KeyedValue.ProtoReflect.Descriptor instead.
 func (*KeyedValue) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{21}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *KeyedValue) GetKey() string {
@@ -2604,7 +2827,7 @@ type KeysOpened struct {
 
 func (x *KeysOpened) Reset() {
 	*x = KeysOpened{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[22]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2616,7 +2839,7 @@ func (x *KeysOpened) String() string {
 func (*KeysOpened) ProtoMessage() {}
 
 func (x *KeysOpened) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[22]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2629,7 +2852,7 @@ func (x *KeysOpened) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use KeysOpened.ProtoReflect.Descriptor instead.
 func (*KeysOpened) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{22}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *KeysOpened) GetServer() string {
@@ -2734,7 +2957,7 @@ type GetKeysRequest struct {
 
 func (x *GetKeysRequest) Reset() {
 	*x = GetKeysRequest{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[23]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2746,7 +2969,7 @@ func (x *GetKeysRequest) String() string {
 func (*GetKeysRequest) ProtoMessage() {}
 
 func (x *GetKeysRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[23]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2759,7 +2982,7 @@ func (x *GetKeysRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetKeysRequest.ProtoReflect.Descriptor instead.
 func (*GetKeysRequest) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{23}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *GetKeysRequest) GetEndpoint() string {
@@ -2837,7 +3060,7 @@ type GetKeysResponse struct {
 
 func (x *GetKeysResponse) Reset() {
 	*x = GetKeysResponse{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[24]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2849,7 +3072,7 @@ func (x *GetKeysResponse) String() string {
 func (*GetKeysResponse) ProtoMessage() {}
 
 func (x *GetKeysResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[24]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2862,7 +3085,7 @@ func (x *GetKeysResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetKeysResponse.ProtoReflect.Descriptor instead.
 func (*GetKeysResponse) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{24}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *GetKeysResponse) GetValues() []*KeyedValue {
@@ -2920,7 +3143,7 @@ type WatchKeysRequest struct {
 
 func (x *WatchKeysRequest) Reset() {
 	*x = WatchKeysRequest{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[25]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2932,7 +3155,7 @@ func (x *WatchKeysRequest) String() string {
 func (*WatchKeysRequest) ProtoMessage() {}
 
 func (x *WatchKeysRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[25]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2945,7 +3168,7 @@ func (x *WatchKeysRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchKeysRequest.ProtoReflect.Descriptor instead.
 func (*WatchKeysRequest) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{25}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *WatchKeysRequest) GetEndpoint() string {
@@ -3081,7 +3304,7 @@ type WatchKeysResponse struct {
 
 func (x *WatchKeysResponse) Reset() {
 	*x = WatchKeysResponse{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[26]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3093,7 +3316,7 @@ func (x *WatchKeysResponse) String() string {
 func (*WatchKeysResponse) ProtoMessage() {}
 
 func (x *WatchKeysResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[26]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3106,7 +3329,7 @@ func (x *WatchKeysResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchKeysResponse.ProtoReflect.Descriptor instead.
 func (*WatchKeysResponse) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{26}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *WatchKeysResponse) GetOpened() *KeysOpened {
@@ -3171,6 +3394,7 @@ type SubscribeOpen struct {
 	ResumesLineage uint64  `protobuf:"fixed64,22,opt,name=resumes_lineage,json=resumesLineage,proto3" json:"resumes_lineage,omitempty"`
 	From           *From   `protobuf:"bytes,23,opt,name=from,proto3" json:"from,omitempty"`     // a durable that this creates also gets earlier messages; absent: only new ones
 	Turn           *Turn   `protobuf:"bytes,24,opt,name=turn,proto3" json:"turn,omitempty"`     // see SubscribeInTurn
+	Idle           bool    `protobuf:"varint,60,opt,name=idle,proto3" json:"idle,omitempty"`    // begin without credit in messages; Steer gives it. Earlier servers ignore this
 	Holder         *Holder `protobuf:"bytes,25,opt,name=holder,proto3" json:"holder,omitempty"` // without it, the subscriber's messages do not outlive this stream
 	// A JSON object with rules of the realm definition. A new durable gets them as its own; one that exists must have them.
 	// Earlier servers ignore this field. So put "+" before the matcher, even an empty one: only they refuse that.
@@ -3181,7 +3405,7 @@ type SubscribeOpen struct {
 
 func (x *SubscribeOpen) Reset() {
 	*x = SubscribeOpen{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[27]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3193,7 +3417,7 @@ func (x *SubscribeOpen) String() string {
 func (*SubscribeOpen) ProtoMessage() {}
 
 func (x *SubscribeOpen) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[27]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3206,7 +3430,7 @@ func (x *SubscribeOpen) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SubscribeOpen.ProtoReflect.Descriptor instead.
 func (*SubscribeOpen) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{27}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *SubscribeOpen) GetEndpoint() string {
@@ -3321,6 +3545,13 @@ func (x *SubscribeOpen) GetTurn() *Turn {
 	return nil
 }
 
+func (x *SubscribeOpen) GetIdle() bool {
+	if x != nil {
+		return x.Idle
+	}
+	return false
+}
+
 func (x *SubscribeOpen) GetHolder() *Holder {
 	if x != nil {
 		return x.Holder
@@ -3351,7 +3582,7 @@ type Holder struct {
 
 func (x *Holder) Reset() {
 	*x = Holder{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[28]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3363,7 +3594,7 @@ func (x *Holder) String() string {
 func (*Holder) ProtoMessage() {}
 
 func (x *Holder) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[28]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3376,7 +3607,7 @@ func (x *Holder) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Holder.ProtoReflect.Descriptor instead.
 func (*Holder) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{28}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *Holder) GetId() uint64 {
@@ -3433,7 +3664,7 @@ type HeldRange struct {
 
 func (x *HeldRange) Reset() {
 	*x = HeldRange{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[29]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3445,7 +3676,7 @@ func (x *HeldRange) String() string {
 func (*HeldRange) ProtoMessage() {}
 
 func (x *HeldRange) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[29]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3458,7 +3689,7 @@ func (x *HeldRange) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HeldRange.ProtoReflect.Descriptor instead.
 func (*HeldRange) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{29}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *HeldRange) GetFirst() uint64 {
@@ -3497,7 +3728,7 @@ type Turn struct {
 
 func (x *Turn) Reset() {
 	*x = Turn{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[30]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3509,7 +3740,7 @@ func (x *Turn) String() string {
 func (*Turn) ProtoMessage() {}
 
 func (x *Turn) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[30]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3522,7 +3753,7 @@ func (x *Turn) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Turn.ProtoReflect.Descriptor instead.
 func (*Turn) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{30}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *Turn) GetWeight() uint32 {
@@ -3579,7 +3810,7 @@ type JoinRequest struct {
 
 func (x *JoinRequest) Reset() {
 	*x = JoinRequest{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[31]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3591,7 +3822,7 @@ func (x *JoinRequest) String() string {
 func (*JoinRequest) ProtoMessage() {}
 
 func (x *JoinRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[31]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3604,7 +3835,7 @@ func (x *JoinRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JoinRequest.ProtoReflect.Descriptor instead.
 func (*JoinRequest) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{31}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *JoinRequest) GetEndpoint() string {
@@ -3735,7 +3966,7 @@ type JoinResponse struct {
 
 func (x *JoinResponse) Reset() {
 	*x = JoinResponse{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[32]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3747,7 +3978,7 @@ func (x *JoinResponse) String() string {
 func (*JoinResponse) ProtoMessage() {}
 
 func (x *JoinResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[32]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3760,7 +3991,7 @@ func (x *JoinResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JoinResponse.ProtoReflect.Descriptor instead.
 func (*JoinResponse) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{32}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *JoinResponse) GetPlace() *Place {
@@ -3787,7 +4018,7 @@ type Place struct {
 
 func (x *Place) Reset() {
 	*x = Place{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[33]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3799,7 +4030,7 @@ func (x *Place) String() string {
 func (*Place) ProtoMessage() {}
 
 func (x *Place) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[33]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3812,7 +4043,7 @@ func (x *Place) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Place.ProtoReflect.Descriptor instead.
 func (*Place) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{33}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *Place) GetOrdinal() uint32 {
@@ -3872,7 +4103,7 @@ type RosterMember struct {
 
 func (x *RosterMember) Reset() {
 	*x = RosterMember{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[34]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3884,7 +4115,7 @@ func (x *RosterMember) String() string {
 func (*RosterMember) ProtoMessage() {}
 
 func (x *RosterMember) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[34]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3897,7 +4128,7 @@ func (x *RosterMember) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RosterMember.ProtoReflect.Descriptor instead.
 func (*RosterMember) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{34}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *RosterMember) GetClient() string {
@@ -3961,7 +4192,7 @@ type Fence struct {
 
 func (x *Fence) Reset() {
 	*x = Fence{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[35]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3973,7 +4204,7 @@ func (x *Fence) String() string {
 func (*Fence) ProtoMessage() {}
 
 func (x *Fence) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[35]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3986,7 +4217,7 @@ func (x *Fence) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Fence.ProtoReflect.Descriptor instead.
 func (*Fence) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{35}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *Fence) GetLock() bool {
@@ -4021,7 +4252,7 @@ type ListRostersRequest struct {
 
 func (x *ListRostersRequest) Reset() {
 	*x = ListRostersRequest{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[36]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4033,7 +4264,7 @@ func (x *ListRostersRequest) String() string {
 func (*ListRostersRequest) ProtoMessage() {}
 
 func (x *ListRostersRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[36]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4046,7 +4277,7 @@ func (x *ListRostersRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListRostersRequest.ProtoReflect.Descriptor instead.
 func (*ListRostersRequest) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{36}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *ListRostersRequest) GetEndpoint() string {
@@ -4080,7 +4311,7 @@ type ListRostersResponse struct {
 
 func (x *ListRostersResponse) Reset() {
 	*x = ListRostersResponse{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[37]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4092,7 +4323,7 @@ func (x *ListRostersResponse) String() string {
 func (*ListRostersResponse) ProtoMessage() {}
 
 func (x *ListRostersResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[37]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4105,7 +4336,7 @@ func (x *ListRostersResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListRostersResponse.ProtoReflect.Descriptor instead.
 func (*ListRostersResponse) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{37}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *ListRostersResponse) GetRosters() []*Roster {
@@ -4136,7 +4367,7 @@ type Roster struct {
 
 func (x *Roster) Reset() {
 	*x = Roster{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[38]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4148,7 +4379,7 @@ func (x *Roster) String() string {
 func (*Roster) ProtoMessage() {}
 
 func (x *Roster) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[38]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4161,7 +4392,7 @@ func (x *Roster) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Roster.ProtoReflect.Descriptor instead.
 func (*Roster) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{38}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *Roster) GetName() string {
@@ -4211,7 +4442,7 @@ type GroupWork struct {
 
 func (x *GroupWork) Reset() {
 	*x = GroupWork{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[39]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4223,7 +4454,7 @@ func (x *GroupWork) String() string {
 func (*GroupWork) ProtoMessage() {}
 
 func (x *GroupWork) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[39]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4236,7 +4467,7 @@ func (x *GroupWork) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GroupWork.ProtoReflect.Descriptor instead.
 func (*GroupWork) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{39}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *GroupWork) GetStore() string {
@@ -4270,7 +4501,7 @@ type ReleaseGroupRequest struct {
 
 func (x *ReleaseGroupRequest) Reset() {
 	*x = ReleaseGroupRequest{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[40]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4282,7 +4513,7 @@ func (x *ReleaseGroupRequest) String() string {
 func (*ReleaseGroupRequest) ProtoMessage() {}
 
 func (x *ReleaseGroupRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[40]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4295,7 +4526,7 @@ func (x *ReleaseGroupRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReleaseGroupRequest.ProtoReflect.Descriptor instead.
 func (*ReleaseGroupRequest) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{40}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *ReleaseGroupRequest) GetEndpoint() string {
@@ -4321,7 +4552,7 @@ type ReleaseGroupResponse struct {
 
 func (x *ReleaseGroupResponse) Reset() {
 	*x = ReleaseGroupResponse{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[41]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4333,7 +4564,7 @@ func (x *ReleaseGroupResponse) String() string {
 func (*ReleaseGroupResponse) ProtoMessage() {}
 
 func (x *ReleaseGroupResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[41]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4346,7 +4577,7 @@ func (x *ReleaseGroupResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReleaseGroupResponse.ProtoReflect.Descriptor instead.
 func (*ReleaseGroupResponse) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{41}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *ReleaseGroupResponse) GetMessages() uint64 {
@@ -4367,7 +4598,7 @@ type From struct {
 
 func (x *From) Reset() {
 	*x = From{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[42]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4379,7 +4610,7 @@ func (x *From) String() string {
 func (*From) ProtoMessage() {}
 
 func (x *From) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[42]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4392,7 +4623,7 @@ func (x *From) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use From.ProtoReflect.Descriptor instead.
 func (*From) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{42}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *From) GetId() uint64 {
@@ -4426,7 +4657,7 @@ type Settle struct {
 
 func (x *Settle) Reset() {
 	*x = Settle{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[43]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4438,7 +4669,7 @@ func (x *Settle) String() string {
 func (*Settle) ProtoMessage() {}
 
 func (x *Settle) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[43]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4451,7 +4682,7 @@ func (x *Settle) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Settle.ProtoReflect.Descriptor instead.
 func (*Settle) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{43}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *Settle) GetAcks() []uint64 {
@@ -4516,7 +4747,7 @@ type Reject struct {
 
 func (x *Reject) Reset() {
 	*x = Reject{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[44]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4528,7 +4759,7 @@ func (x *Reject) String() string {
 func (*Reject) ProtoMessage() {}
 
 func (x *Reject) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[44]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4541,7 +4772,7 @@ func (x *Reject) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Reject.ProtoReflect.Descriptor instead.
 func (*Reject) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{44}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *Reject) GetFirst() uint64 {
@@ -4579,7 +4810,7 @@ type Nack struct {
 
 func (x *Nack) Reset() {
 	*x = Nack{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[45]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4591,7 +4822,7 @@ func (x *Nack) String() string {
 func (*Nack) ProtoMessage() {}
 
 func (x *Nack) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[45]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4604,7 +4835,7 @@ func (x *Nack) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Nack.ProtoReflect.Descriptor instead.
 func (*Nack) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{45}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *Nack) GetFirst() uint64 {
@@ -4661,7 +4892,7 @@ type Extension struct {
 
 func (x *Extension) Reset() {
 	*x = Extension{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[46]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4673,7 +4904,7 @@ func (x *Extension) String() string {
 func (*Extension) ProtoMessage() {}
 
 func (x *Extension) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[46]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4686,7 +4917,7 @@ func (x *Extension) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Extension.ProtoReflect.Descriptor instead.
 func (*Extension) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{46}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{49}
 }
 
 func (x *Extension) GetFirst() uint64 {
@@ -4722,7 +4953,7 @@ type Credit struct {
 
 func (x *Credit) Reset() {
 	*x = Credit{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[47]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4734,7 +4965,7 @@ func (x *Credit) String() string {
 func (*Credit) ProtoMessage() {}
 
 func (x *Credit) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[47]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4747,7 +4978,7 @@ func (x *Credit) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Credit.ProtoReflect.Descriptor instead.
 func (*Credit) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{47}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{50}
 }
 
 func (x *Credit) GetMessages() uint64 {
@@ -4787,6 +5018,7 @@ type SubscribeResponse struct {
 	Heartbeat     bool                   `protobuf:"varint,3,opt,name=heartbeat,proto3" json:"heartbeat,omitempty"`
 	Error         *Error                 `protobuf:"bytes,4,opt,name=error,proto3" json:"error,omitempty"`
 	Delivery      *Delivery              `protobuf:"bytes,5,opt,name=delivery,proto3" json:"delivery,omitempty"`
+	Steered       *Steered               `protobuf:"bytes,6,opt,name=steered,proto3" json:"steered,omitempty"`
 	Batch         []byte                 `protobuf:"bytes,15,opt,name=batch,proto3" json:"batch,omitempty"` // of delivery
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -4794,7 +5026,7 @@ type SubscribeResponse struct {
 
 func (x *SubscribeResponse) Reset() {
 	*x = SubscribeResponse{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[48]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4806,7 +5038,7 @@ func (x *SubscribeResponse) String() string {
 func (*SubscribeResponse) ProtoMessage() {}
 
 func (x *SubscribeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[48]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4819,7 +5051,7 @@ func (x *SubscribeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SubscribeResponse.ProtoReflect.Descriptor instead.
 func (*SubscribeResponse) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{48}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{51}
 }
 
 func (x *SubscribeResponse) GetOpened() *SubscribeOpened {
@@ -4857,6 +5089,13 @@ func (x *SubscribeResponse) GetDelivery() *Delivery {
 	return nil
 }
 
+func (x *SubscribeResponse) GetSteered() *Steered {
+	if x != nil {
+		return x.Steered
+	}
+	return nil
+}
+
 func (x *SubscribeResponse) GetBatch() []byte {
 	if x != nil {
 		return x.Batch
@@ -4887,6 +5126,8 @@ type SubscribeOpened struct {
 	Rejects        bool     `protobuf:"varint,30,opt,name=rejects,proto3" json:"rejects,omitempty"`                                      // Settle.rejects is known to all servers of the cluster
 	FromId         uint64   `protobuf:"varint,20,opt,name=from_id,json=fromId,proto3" json:"from_id,omitempty"`                          // with created and SubscribeOpen.from: the first message that the durable may get
 	Resumed        bool     `protobuf:"varint,23,opt,name=resumed,proto3" json:"resumed,omitempty"`                                      // the server took Holder.held. The credit is 0: send the open settlements, and then grant it
+	Steers         bool     `protobuf:"varint,60,opt,name=steers,proto3" json:"steers,omitempty"`                                        // the server knows Steer and SubscribeOpen.idle
+	ClusterId      uint64   `protobuf:"varint,61,opt,name=cluster_id,json=clusterId,proto3" json:"cluster_id,omitempty"`                 // with steers. Only streams with the same one have the same leader
 	Kept           uint64   `protobuf:"varint,24,opt,name=kept,proto3" json:"kept,omitempty"`                                            // with resumed: how many of these messages the subscriber holds now
 	Warnings       []string `protobuf:"bytes,50,rep,name=warnings,proto3" json:"warnings,omitempty"`                                     // about SubscribeOpen.matcher, such as a pattern that no published subject matches
 	Rules          string   `protobuf:"bytes,51,opt,name=rules,proto3" json:"rules,omitempty"`                                           // as in DurableInfo
@@ -4896,7 +5137,7 @@ type SubscribeOpened struct {
 
 func (x *SubscribeOpened) Reset() {
 	*x = SubscribeOpened{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[49]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4908,7 +5149,7 @@ func (x *SubscribeOpened) String() string {
 func (*SubscribeOpened) ProtoMessage() {}
 
 func (x *SubscribeOpened) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[49]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4921,7 +5162,7 @@ func (x *SubscribeOpened) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SubscribeOpened.ProtoReflect.Descriptor instead.
 func (*SubscribeOpened) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{49}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{52}
 }
 
 func (x *SubscribeOpened) GetSubscription() uint64 {
@@ -5064,6 +5305,20 @@ func (x *SubscribeOpened) GetResumed() bool {
 	return false
 }
 
+func (x *SubscribeOpened) GetSteers() bool {
+	if x != nil {
+		return x.Steers
+	}
+	return false
+}
+
+func (x *SubscribeOpened) GetClusterId() uint64 {
+	if x != nil {
+		return x.ClusterId
+	}
+	return 0
+}
+
 func (x *SubscribeOpened) GetKept() uint64 {
 	if x != nil {
 		return x.Kept
@@ -5106,7 +5361,7 @@ type Delivery struct {
 
 func (x *Delivery) Reset() {
 	*x = Delivery{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[50]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5118,7 +5373,7 @@ func (x *Delivery) String() string {
 func (*Delivery) ProtoMessage() {}
 
 func (x *Delivery) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[50]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5131,7 +5386,7 @@ func (x *Delivery) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Delivery.ProtoReflect.Descriptor instead.
 func (*Delivery) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{50}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{53}
 }
 
 func (x *Delivery) GetIds() []uint64 {
@@ -5222,7 +5477,7 @@ type Lifetime struct {
 
 func (x *Lifetime) Reset() {
 	*x = Lifetime{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[51]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[54]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5234,7 +5489,7 @@ func (x *Lifetime) String() string {
 func (*Lifetime) ProtoMessage() {}
 
 func (x *Lifetime) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[51]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[54]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5247,7 +5502,7 @@ func (x *Lifetime) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Lifetime.ProtoReflect.Descriptor instead.
 func (*Lifetime) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{51}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{54}
 }
 
 func (x *Lifetime) GetAge() int64 {
@@ -5274,7 +5529,7 @@ type Settled struct {
 
 func (x *Settled) Reset() {
 	*x = Settled{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[52]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[55]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5286,7 +5541,7 @@ func (x *Settled) String() string {
 func (*Settled) ProtoMessage() {}
 
 func (x *Settled) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[52]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[55]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5299,7 +5554,7 @@ func (x *Settled) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Settled.ProtoReflect.Descriptor instead.
 func (*Settled) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{52}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{55}
 }
 
 func (x *Settled) GetToken() uint64 {
@@ -5340,7 +5595,7 @@ type TakeRequest struct {
 
 func (x *TakeRequest) Reset() {
 	*x = TakeRequest{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[53]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[56]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5352,7 +5607,7 @@ func (x *TakeRequest) String() string {
 func (*TakeRequest) ProtoMessage() {}
 
 func (x *TakeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[53]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[56]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5365,7 +5620,7 @@ func (x *TakeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TakeRequest.ProtoReflect.Descriptor instead.
 func (*TakeRequest) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{53}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{56}
 }
 
 func (x *TakeRequest) GetEndpoint() string {
@@ -5446,7 +5701,7 @@ type Take struct {
 
 func (x *Take) Reset() {
 	*x = Take{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[54]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[57]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5458,7 +5713,7 @@ func (x *Take) String() string {
 func (*Take) ProtoMessage() {}
 
 func (x *Take) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[54]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[57]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5471,7 +5726,7 @@ func (x *Take) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Take.ProtoReflect.Descriptor instead.
 func (*Take) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{54}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{57}
 }
 
 func (x *Take) GetLease() uint64 {
@@ -5529,7 +5784,7 @@ type Caller struct {
 
 func (x *Caller) Reset() {
 	*x = Caller{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[55]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[58]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5541,7 +5796,7 @@ func (x *Caller) String() string {
 func (*Caller) ProtoMessage() {}
 
 func (x *Caller) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[55]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[58]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5554,7 +5809,7 @@ func (x *Caller) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Caller.ProtoReflect.Descriptor instead.
 func (*Caller) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{55}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{58}
 }
 
 func (x *Caller) GetId() uint64 {
@@ -5603,7 +5858,7 @@ type LeaseSettlement struct {
 
 func (x *LeaseSettlement) Reset() {
 	*x = LeaseSettlement{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[56]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[59]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5615,7 +5870,7 @@ func (x *LeaseSettlement) String() string {
 func (*LeaseSettlement) ProtoMessage() {}
 
 func (x *LeaseSettlement) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[56]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[59]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5628,7 +5883,7 @@ func (x *LeaseSettlement) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LeaseSettlement.ProtoReflect.Descriptor instead.
 func (*LeaseSettlement) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{56}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{59}
 }
 
 func (x *LeaseSettlement) GetVerb() LeaseSettlement_Verb {
@@ -5707,7 +5962,7 @@ type TakeResponse struct {
 
 func (x *TakeResponse) Reset() {
 	*x = TakeResponse{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[57]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[60]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5719,7 +5974,7 @@ func (x *TakeResponse) String() string {
 func (*TakeResponse) ProtoMessage() {}
 
 func (x *TakeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[57]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[60]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5732,7 +5987,7 @@ func (x *TakeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TakeResponse.ProtoReflect.Descriptor instead.
 func (*TakeResponse) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{57}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{60}
 }
 
 func (x *TakeResponse) GetOpened() *TakeOpened {
@@ -5775,7 +6030,7 @@ type TakeOpened struct {
 
 func (x *TakeOpened) Reset() {
 	*x = TakeOpened{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[58]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[61]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5787,7 +6042,7 @@ func (x *TakeOpened) String() string {
 func (*TakeOpened) ProtoMessage() {}
 
 func (x *TakeOpened) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[58]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[61]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5800,7 +6055,7 @@ func (x *TakeOpened) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TakeOpened.ProtoReflect.Descriptor instead.
 func (*TakeOpened) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{58}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{61}
 }
 
 func (x *TakeOpened) GetLineage() uint64 {
@@ -5842,7 +6097,7 @@ type TakenBatch struct {
 
 func (x *TakenBatch) Reset() {
 	*x = TakenBatch{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[59]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[62]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5854,7 +6109,7 @@ func (x *TakenBatch) String() string {
 func (*TakenBatch) ProtoMessage() {}
 
 func (x *TakenBatch) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[59]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[62]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5867,7 +6122,7 @@ func (x *TakenBatch) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TakenBatch.ProtoReflect.Descriptor instead.
 func (*TakenBatch) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{59}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{62}
 }
 
 func (x *TakenBatch) GetLease() uint64 {
@@ -5904,7 +6159,7 @@ type TakeOutcome struct {
 
 func (x *TakeOutcome) Reset() {
 	*x = TakeOutcome{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[60]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[63]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5916,7 +6171,7 @@ func (x *TakeOutcome) String() string {
 func (*TakeOutcome) ProtoMessage() {}
 
 func (x *TakeOutcome) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[60]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[63]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5929,7 +6184,7 @@ func (x *TakeOutcome) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TakeOutcome.ProtoReflect.Descriptor instead.
 func (*TakeOutcome) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{60}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{63}
 }
 
 func (x *TakeOutcome) GetLease() uint64 {
@@ -5973,7 +6228,7 @@ type SettleResult struct {
 
 func (x *SettleResult) Reset() {
 	*x = SettleResult{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[61]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[64]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5985,7 +6240,7 @@ func (x *SettleResult) String() string {
 func (*SettleResult) ProtoMessage() {}
 
 func (x *SettleResult) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[61]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[64]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5998,7 +6253,7 @@ func (x *SettleResult) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SettleResult.ProtoReflect.Descriptor instead.
 func (*SettleResult) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{61}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{64}
 }
 
 func (x *SettleResult) GetTicket() uint64 {
@@ -6038,7 +6293,7 @@ type BrowseRequest struct {
 
 func (x *BrowseRequest) Reset() {
 	*x = BrowseRequest{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[62]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[65]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6050,7 +6305,7 @@ func (x *BrowseRequest) String() string {
 func (*BrowseRequest) ProtoMessage() {}
 
 func (x *BrowseRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[62]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[65]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6063,7 +6318,7 @@ func (x *BrowseRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BrowseRequest.ProtoReflect.Descriptor instead.
 func (*BrowseRequest) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{62}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{65}
 }
 
 func (x *BrowseRequest) GetEndpoint() string {
@@ -6163,7 +6418,7 @@ type BrowseResponse struct {
 
 func (x *BrowseResponse) Reset() {
 	*x = BrowseResponse{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[63]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[66]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6175,7 +6430,7 @@ func (x *BrowseResponse) String() string {
 func (*BrowseResponse) ProtoMessage() {}
 
 func (x *BrowseResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[63]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[66]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6188,7 +6443,7 @@ func (x *BrowseResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BrowseResponse.ProtoReflect.Descriptor instead.
 func (*BrowseResponse) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{63}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{66}
 }
 
 func (x *BrowseResponse) GetOpened() *BrowseOpened {
@@ -6235,7 +6490,7 @@ type BrowseOpened struct {
 
 func (x *BrowseOpened) Reset() {
 	*x = BrowseOpened{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[64]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[67]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6247,7 +6502,7 @@ func (x *BrowseOpened) String() string {
 func (*BrowseOpened) ProtoMessage() {}
 
 func (x *BrowseOpened) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[64]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[67]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6260,7 +6515,7 @@ func (x *BrowseOpened) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BrowseOpened.ProtoReflect.Descriptor instead.
 func (*BrowseOpened) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{64}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{67}
 }
 
 func (x *BrowseOpened) GetServer() string {
@@ -6328,7 +6583,7 @@ type GetRealmRequest struct {
 
 func (x *GetRealmRequest) Reset() {
 	*x = GetRealmRequest{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[65]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[68]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6340,7 +6595,7 @@ func (x *GetRealmRequest) String() string {
 func (*GetRealmRequest) ProtoMessage() {}
 
 func (x *GetRealmRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[65]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[68]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6353,7 +6608,7 @@ func (x *GetRealmRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetRealmRequest.ProtoReflect.Descriptor instead.
 func (*GetRealmRequest) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{65}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{68}
 }
 
 func (x *GetRealmRequest) GetRevision() uint64 {
@@ -6376,7 +6631,7 @@ type GetRealmResponse struct {
 
 func (x *GetRealmResponse) Reset() {
 	*x = GetRealmResponse{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[66]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[69]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6388,7 +6643,7 @@ func (x *GetRealmResponse) String() string {
 func (*GetRealmResponse) ProtoMessage() {}
 
 func (x *GetRealmResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[66]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[69]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6401,7 +6656,7 @@ func (x *GetRealmResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetRealmResponse.ProtoReflect.Descriptor instead.
 func (*GetRealmResponse) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{66}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{69}
 }
 
 func (x *GetRealmResponse) GetRevision() uint64 {
@@ -6449,7 +6704,7 @@ type PlanRealmRequest struct {
 
 func (x *PlanRealmRequest) Reset() {
 	*x = PlanRealmRequest{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[67]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[70]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6461,7 +6716,7 @@ func (x *PlanRealmRequest) String() string {
 func (*PlanRealmRequest) ProtoMessage() {}
 
 func (x *PlanRealmRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[67]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[70]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6474,7 +6729,7 @@ func (x *PlanRealmRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PlanRealmRequest.ProtoReflect.Descriptor instead.
 func (*PlanRealmRequest) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{67}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{70}
 }
 
 func (x *PlanRealmRequest) GetDocument() []byte {
@@ -6502,7 +6757,7 @@ type PlanRealmResponse struct {
 
 func (x *PlanRealmResponse) Reset() {
 	*x = PlanRealmResponse{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[68]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[71]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6514,7 +6769,7 @@ func (x *PlanRealmResponse) String() string {
 func (*PlanRealmResponse) ProtoMessage() {}
 
 func (x *PlanRealmResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[68]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[71]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6527,7 +6782,7 @@ func (x *PlanRealmResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PlanRealmResponse.ProtoReflect.Descriptor instead.
 func (*PlanRealmResponse) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{68}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{71}
 }
 
 func (x *PlanRealmResponse) GetRevision() uint64 {
@@ -6564,7 +6819,7 @@ type Change struct {
 
 func (x *Change) Reset() {
 	*x = Change{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[69]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[72]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6576,7 +6831,7 @@ func (x *Change) String() string {
 func (*Change) ProtoMessage() {}
 
 func (x *Change) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[69]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[72]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6589,7 +6844,7 @@ func (x *Change) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Change.ProtoReflect.Descriptor instead.
 func (*Change) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{69}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{72}
 }
 
 func (x *Change) GetPath() string {
@@ -6643,7 +6898,7 @@ type Held struct {
 
 func (x *Held) Reset() {
 	*x = Held{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[70]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[73]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6655,7 +6910,7 @@ func (x *Held) String() string {
 func (*Held) ProtoMessage() {}
 
 func (x *Held) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[70]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[73]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6668,7 +6923,7 @@ func (x *Held) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Held.ProtoReflect.Descriptor instead.
 func (*Held) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{70}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{73}
 }
 
 func (x *Held) GetMessages() uint64 {
@@ -6730,7 +6985,7 @@ type HeldDurable struct {
 
 func (x *HeldDurable) Reset() {
 	*x = HeldDurable{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[71]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[74]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6742,7 +6997,7 @@ func (x *HeldDurable) String() string {
 func (*HeldDurable) ProtoMessage() {}
 
 func (x *HeldDurable) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[71]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[74]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6755,7 +7010,7 @@ func (x *HeldDurable) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HeldDurable.ProtoReflect.Descriptor instead.
 func (*HeldDurable) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{71}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{74}
 }
 
 func (x *HeldDurable) GetName() string {
@@ -6788,7 +7043,7 @@ type ApplyRealmRequest struct {
 
 func (x *ApplyRealmRequest) Reset() {
 	*x = ApplyRealmRequest{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[72]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[75]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6800,7 +7055,7 @@ func (x *ApplyRealmRequest) String() string {
 func (*ApplyRealmRequest) ProtoMessage() {}
 
 func (x *ApplyRealmRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[72]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[75]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6813,7 +7068,7 @@ func (x *ApplyRealmRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ApplyRealmRequest.ProtoReflect.Descriptor instead.
 func (*ApplyRealmRequest) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{72}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{75}
 }
 
 func (x *ApplyRealmRequest) GetDocument() []byte {
@@ -6884,7 +7139,7 @@ type ApplyRealmResponse struct {
 
 func (x *ApplyRealmResponse) Reset() {
 	*x = ApplyRealmResponse{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[73]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[76]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6896,7 +7151,7 @@ func (x *ApplyRealmResponse) String() string {
 func (*ApplyRealmResponse) ProtoMessage() {}
 
 func (x *ApplyRealmResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[73]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[76]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6909,7 +7164,7 @@ func (x *ApplyRealmResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ApplyRealmResponse.ProtoReflect.Descriptor instead.
 func (*ApplyRealmResponse) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{73}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{76}
 }
 
 func (x *ApplyRealmResponse) GetRevision() uint64 {
@@ -6950,7 +7205,7 @@ type RealmHistoryRequest struct {
 
 func (x *RealmHistoryRequest) Reset() {
 	*x = RealmHistoryRequest{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[74]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[77]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6962,7 +7217,7 @@ func (x *RealmHistoryRequest) String() string {
 func (*RealmHistoryRequest) ProtoMessage() {}
 
 func (x *RealmHistoryRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[74]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[77]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6975,7 +7230,7 @@ func (x *RealmHistoryRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RealmHistoryRequest.ProtoReflect.Descriptor instead.
 func (*RealmHistoryRequest) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{74}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{77}
 }
 
 func (x *RealmHistoryRequest) GetBefore() uint64 {
@@ -7002,7 +7257,7 @@ type RealmHistoryResponse struct {
 
 func (x *RealmHistoryResponse) Reset() {
 	*x = RealmHistoryResponse{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[75]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[78]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7014,7 +7269,7 @@ func (x *RealmHistoryResponse) String() string {
 func (*RealmHistoryResponse) ProtoMessage() {}
 
 func (x *RealmHistoryResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[75]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[78]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7027,7 +7282,7 @@ func (x *RealmHistoryResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RealmHistoryResponse.ProtoReflect.Descriptor instead.
 func (*RealmHistoryResponse) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{75}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{78}
 }
 
 func (x *RealmHistoryResponse) GetRevisions() []*RealmRevision {
@@ -7058,7 +7313,7 @@ type RealmRevision struct {
 
 func (x *RealmRevision) Reset() {
 	*x = RealmRevision{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[76]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[79]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7070,7 +7325,7 @@ func (x *RealmRevision) String() string {
 func (*RealmRevision) ProtoMessage() {}
 
 func (x *RealmRevision) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[76]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[79]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7083,7 +7338,7 @@ func (x *RealmRevision) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RealmRevision.ProtoReflect.Descriptor instead.
 func (*RealmRevision) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{76}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{79}
 }
 
 func (x *RealmRevision) GetRevision() uint64 {
@@ -7139,7 +7394,7 @@ type LockRealmRequest struct {
 
 func (x *LockRealmRequest) Reset() {
 	*x = LockRealmRequest{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[77]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[80]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7151,7 +7406,7 @@ func (x *LockRealmRequest) String() string {
 func (*LockRealmRequest) ProtoMessage() {}
 
 func (x *LockRealmRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[77]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[80]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7164,7 +7419,7 @@ func (x *LockRealmRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LockRealmRequest.ProtoReflect.Descriptor instead.
 func (*LockRealmRequest) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{77}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{80}
 }
 
 func (x *LockRealmRequest) GetOwner() string {
@@ -7197,7 +7452,7 @@ type LockRealmResponse struct {
 
 func (x *LockRealmResponse) Reset() {
 	*x = LockRealmResponse{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[78]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[81]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7209,7 +7464,7 @@ func (x *LockRealmResponse) String() string {
 func (*LockRealmResponse) ProtoMessage() {}
 
 func (x *LockRealmResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[78]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[81]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7222,7 +7477,7 @@ func (x *LockRealmResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LockRealmResponse.ProtoReflect.Descriptor instead.
 func (*LockRealmResponse) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{78}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{81}
 }
 
 func (x *LockRealmResponse) GetLock() *RealmLock {
@@ -7243,7 +7498,7 @@ type RealmLock struct {
 
 func (x *RealmLock) Reset() {
 	*x = RealmLock{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[79]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[82]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7255,7 +7510,7 @@ func (x *RealmLock) String() string {
 func (*RealmLock) ProtoMessage() {}
 
 func (x *RealmLock) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[79]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[82]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7268,7 +7523,7 @@ func (x *RealmLock) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RealmLock.ProtoReflect.Descriptor instead.
 func (*RealmLock) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{79}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{82}
 }
 
 func (x *RealmLock) GetOwner() string {
@@ -7302,7 +7557,7 @@ type UnlockRealmRequest struct {
 
 func (x *UnlockRealmRequest) Reset() {
 	*x = UnlockRealmRequest{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[80]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[83]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7314,7 +7569,7 @@ func (x *UnlockRealmRequest) String() string {
 func (*UnlockRealmRequest) ProtoMessage() {}
 
 func (x *UnlockRealmRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[80]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[83]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7327,7 +7582,7 @@ func (x *UnlockRealmRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UnlockRealmRequest.ProtoReflect.Descriptor instead.
 func (*UnlockRealmRequest) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{80}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{83}
 }
 
 func (x *UnlockRealmRequest) GetOwner() string {
@@ -7352,7 +7607,7 @@ type UnlockRealmResponse struct {
 
 func (x *UnlockRealmResponse) Reset() {
 	*x = UnlockRealmResponse{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[81]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[84]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7364,7 +7619,7 @@ func (x *UnlockRealmResponse) String() string {
 func (*UnlockRealmResponse) ProtoMessage() {}
 
 func (x *UnlockRealmResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[81]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[84]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7377,7 +7632,7 @@ func (x *UnlockRealmResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UnlockRealmResponse.ProtoReflect.Descriptor instead.
 func (*UnlockRealmResponse) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{81}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{84}
 }
 
 type SuspendClusterRequest struct {
@@ -7389,7 +7644,7 @@ type SuspendClusterRequest struct {
 
 func (x *SuspendClusterRequest) Reset() {
 	*x = SuspendClusterRequest{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[82]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[85]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7401,7 +7656,7 @@ func (x *SuspendClusterRequest) String() string {
 func (*SuspendClusterRequest) ProtoMessage() {}
 
 func (x *SuspendClusterRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[82]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[85]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7414,7 +7669,7 @@ func (x *SuspendClusterRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SuspendClusterRequest.ProtoReflect.Descriptor instead.
 func (*SuspendClusterRequest) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{82}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{85}
 }
 
 func (x *SuspendClusterRequest) GetCluster() string {
@@ -7433,7 +7688,7 @@ type SuspendClusterResponse struct {
 
 func (x *SuspendClusterResponse) Reset() {
 	*x = SuspendClusterResponse{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[83]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[86]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7445,7 +7700,7 @@ func (x *SuspendClusterResponse) String() string {
 func (*SuspendClusterResponse) ProtoMessage() {}
 
 func (x *SuspendClusterResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[83]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[86]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7458,7 +7713,7 @@ func (x *SuspendClusterResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SuspendClusterResponse.ProtoReflect.Descriptor instead.
 func (*SuspendClusterResponse) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{83}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{86}
 }
 
 func (x *SuspendClusterResponse) GetRecalled() uint64 {
@@ -7477,7 +7732,7 @@ type ResumeClusterRequest struct {
 
 func (x *ResumeClusterRequest) Reset() {
 	*x = ResumeClusterRequest{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[84]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[87]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7489,7 +7744,7 @@ func (x *ResumeClusterRequest) String() string {
 func (*ResumeClusterRequest) ProtoMessage() {}
 
 func (x *ResumeClusterRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[84]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[87]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7502,7 +7757,7 @@ func (x *ResumeClusterRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResumeClusterRequest.ProtoReflect.Descriptor instead.
 func (*ResumeClusterRequest) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{84}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{87}
 }
 
 func (x *ResumeClusterRequest) GetCluster() string {
@@ -7520,7 +7775,7 @@ type ResumeClusterResponse struct {
 
 func (x *ResumeClusterResponse) Reset() {
 	*x = ResumeClusterResponse{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[85]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[88]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7532,7 +7787,7 @@ func (x *ResumeClusterResponse) String() string {
 func (*ResumeClusterResponse) ProtoMessage() {}
 
 func (x *ResumeClusterResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[85]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[88]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7545,7 +7800,7 @@ func (x *ResumeClusterResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResumeClusterResponse.ProtoReflect.Descriptor instead.
 func (*ResumeClusterResponse) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{85}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{88}
 }
 
 type SetReadOnlyRequest struct {
@@ -7559,7 +7814,7 @@ type SetReadOnlyRequest struct {
 
 func (x *SetReadOnlyRequest) Reset() {
 	*x = SetReadOnlyRequest{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[86]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[89]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7571,7 +7826,7 @@ func (x *SetReadOnlyRequest) String() string {
 func (*SetReadOnlyRequest) ProtoMessage() {}
 
 func (x *SetReadOnlyRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[86]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[89]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7584,7 +7839,7 @@ func (x *SetReadOnlyRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetReadOnlyRequest.ProtoReflect.Descriptor instead.
 func (*SetReadOnlyRequest) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{86}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{89}
 }
 
 func (x *SetReadOnlyRequest) GetCluster() string {
@@ -7618,7 +7873,7 @@ type SetReadOnlyResponse struct {
 
 func (x *SetReadOnlyResponse) Reset() {
 	*x = SetReadOnlyResponse{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[87]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[90]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7630,7 +7885,7 @@ func (x *SetReadOnlyResponse) String() string {
 func (*SetReadOnlyResponse) ProtoMessage() {}
 
 func (x *SetReadOnlyResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[87]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[90]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7643,7 +7898,7 @@ func (x *SetReadOnlyResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetReadOnlyResponse.ProtoReflect.Descriptor instead.
 func (*SetReadOnlyResponse) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{87}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{90}
 }
 
 func (x *SetReadOnlyResponse) GetUntil() string {
@@ -7670,7 +7925,7 @@ type PauseLinkRequest struct {
 
 func (x *PauseLinkRequest) Reset() {
 	*x = PauseLinkRequest{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[88]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[91]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7682,7 +7937,7 @@ func (x *PauseLinkRequest) String() string {
 func (*PauseLinkRequest) ProtoMessage() {}
 
 func (x *PauseLinkRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[88]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[91]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7695,7 +7950,7 @@ func (x *PauseLinkRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PauseLinkRequest.ProtoReflect.Descriptor instead.
 func (*PauseLinkRequest) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{88}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{91}
 }
 
 func (x *PauseLinkRequest) GetLink() string {
@@ -7721,7 +7976,7 @@ type PauseLinkResponse struct {
 
 func (x *PauseLinkResponse) Reset() {
 	*x = PauseLinkResponse{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[89]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[92]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7733,7 +7988,7 @@ func (x *PauseLinkResponse) String() string {
 func (*PauseLinkResponse) ProtoMessage() {}
 
 func (x *PauseLinkResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[89]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[92]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7746,7 +8001,7 @@ func (x *PauseLinkResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PauseLinkResponse.ProtoReflect.Descriptor instead.
 func (*PauseLinkResponse) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{89}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{92}
 }
 
 func (x *PauseLinkResponse) GetWarnings() []string {
@@ -7766,7 +8021,7 @@ type LeadClusterRequest struct {
 
 func (x *LeadClusterRequest) Reset() {
 	*x = LeadClusterRequest{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[90]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[93]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7778,7 +8033,7 @@ func (x *LeadClusterRequest) String() string {
 func (*LeadClusterRequest) ProtoMessage() {}
 
 func (x *LeadClusterRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[90]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[93]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7791,7 +8046,7 @@ func (x *LeadClusterRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LeadClusterRequest.ProtoReflect.Descriptor instead.
 func (*LeadClusterRequest) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{90}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{93}
 }
 
 func (x *LeadClusterRequest) GetCluster() string {
@@ -7818,7 +8073,7 @@ type LeadClusterResponse struct {
 
 func (x *LeadClusterResponse) Reset() {
 	*x = LeadClusterResponse{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[91]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[94]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7830,7 +8085,7 @@ func (x *LeadClusterResponse) String() string {
 func (*LeadClusterResponse) ProtoMessage() {}
 
 func (x *LeadClusterResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[91]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[94]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7843,7 +8098,7 @@ func (x *LeadClusterResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LeadClusterResponse.ProtoReflect.Descriptor instead.
 func (*LeadClusterResponse) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{91}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{94}
 }
 
 func (x *LeadClusterResponse) GetServer() string {
@@ -7869,7 +8124,7 @@ type VerifyClusterRequest struct {
 
 func (x *VerifyClusterRequest) Reset() {
 	*x = VerifyClusterRequest{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[92]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[95]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7881,7 +8136,7 @@ func (x *VerifyClusterRequest) String() string {
 func (*VerifyClusterRequest) ProtoMessage() {}
 
 func (x *VerifyClusterRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[92]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[95]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7894,7 +8149,7 @@ func (x *VerifyClusterRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VerifyClusterRequest.ProtoReflect.Descriptor instead.
 func (*VerifyClusterRequest) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{92}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{95}
 }
 
 func (x *VerifyClusterRequest) GetCluster() string {
@@ -7914,7 +8169,7 @@ type VerifyClusterResponse struct {
 
 func (x *VerifyClusterResponse) Reset() {
 	*x = VerifyClusterResponse{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[93]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[96]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7926,7 +8181,7 @@ func (x *VerifyClusterResponse) String() string {
 func (*VerifyClusterResponse) ProtoMessage() {}
 
 func (x *VerifyClusterResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[93]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[96]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7939,7 +8194,7 @@ func (x *VerifyClusterResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VerifyClusterResponse.ProtoReflect.Descriptor instead.
 func (*VerifyClusterResponse) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{93}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{96}
 }
 
 func (x *VerifyClusterResponse) GetReplicas() []*VerifiedReplica {
@@ -7976,7 +8231,7 @@ type VerifiedReplica struct {
 
 func (x *VerifiedReplica) Reset() {
 	*x = VerifiedReplica{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[94]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[97]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7988,7 +8243,7 @@ func (x *VerifiedReplica) String() string {
 func (*VerifiedReplica) ProtoMessage() {}
 
 func (x *VerifiedReplica) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[94]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[97]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8001,7 +8256,7 @@ func (x *VerifiedReplica) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VerifiedReplica.ProtoReflect.Descriptor instead.
 func (*VerifiedReplica) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{94}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{97}
 }
 
 func (x *VerifiedReplica) GetCluster() string {
@@ -8105,7 +8360,7 @@ type SaveClusterRequest struct {
 
 func (x *SaveClusterRequest) Reset() {
 	*x = SaveClusterRequest{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[95]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[98]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8117,7 +8372,7 @@ func (x *SaveClusterRequest) String() string {
 func (*SaveClusterRequest) ProtoMessage() {}
 
 func (x *SaveClusterRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[95]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[98]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8130,7 +8385,7 @@ func (x *SaveClusterRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SaveClusterRequest.ProtoReflect.Descriptor instead.
 func (*SaveClusterRequest) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{95}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{98}
 }
 
 func (x *SaveClusterRequest) GetCluster() string {
@@ -8194,7 +8449,7 @@ type SaveClusterResponse struct {
 
 func (x *SaveClusterResponse) Reset() {
 	*x = SaveClusterResponse{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[96]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[99]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8206,7 +8461,7 @@ func (x *SaveClusterResponse) String() string {
 func (*SaveClusterResponse) ProtoMessage() {}
 
 func (x *SaveClusterResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[96]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[99]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8219,7 +8474,7 @@ func (x *SaveClusterResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SaveClusterResponse.ProtoReflect.Descriptor instead.
 func (*SaveClusterResponse) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{96}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{99}
 }
 
 func (x *SaveClusterResponse) GetProgress() *StateProgress {
@@ -8255,7 +8510,7 @@ type StateProgress struct {
 
 func (x *StateProgress) Reset() {
 	*x = StateProgress{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[97]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[100]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8267,7 +8522,7 @@ func (x *StateProgress) String() string {
 func (*StateProgress) ProtoMessage() {}
 
 func (x *StateProgress) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[97]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[100]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8280,7 +8535,7 @@ func (x *StateProgress) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StateProgress.ProtoReflect.Descriptor instead.
 func (*StateProgress) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{97}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{100}
 }
 
 func (x *StateProgress) GetBytes() uint64 {
@@ -8319,7 +8574,7 @@ type StateSaved struct {
 
 func (x *StateSaved) Reset() {
 	*x = StateSaved{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[98]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[101]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8331,7 +8586,7 @@ func (x *StateSaved) String() string {
 func (*StateSaved) ProtoMessage() {}
 
 func (x *StateSaved) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[98]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[101]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8344,7 +8599,7 @@ func (x *StateSaved) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StateSaved.ProtoReflect.Descriptor instead.
 func (*StateSaved) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{98}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{101}
 }
 
 func (x *StateSaved) GetServer() string {
@@ -8408,7 +8663,7 @@ type LoadClusterRequest struct {
 
 func (x *LoadClusterRequest) Reset() {
 	*x = LoadClusterRequest{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[99]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[102]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8420,7 +8675,7 @@ func (x *LoadClusterRequest) String() string {
 func (*LoadClusterRequest) ProtoMessage() {}
 
 func (x *LoadClusterRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[99]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[102]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8433,7 +8688,7 @@ func (x *LoadClusterRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LoadClusterRequest.ProtoReflect.Descriptor instead.
 func (*LoadClusterRequest) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{99}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{102}
 }
 
 func (x *LoadClusterRequest) GetOpen() *LoadOpen {
@@ -8471,7 +8726,7 @@ type LoadOpen struct {
 
 func (x *LoadOpen) Reset() {
 	*x = LoadOpen{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[100]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[103]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8483,7 +8738,7 @@ func (x *LoadOpen) String() string {
 func (*LoadOpen) ProtoMessage() {}
 
 func (x *LoadOpen) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[100]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[103]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8496,7 +8751,7 @@ func (x *LoadOpen) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LoadOpen.ProtoReflect.Descriptor instead.
 func (*LoadOpen) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{100}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{103}
 }
 
 func (x *LoadOpen) GetCluster() string {
@@ -8553,7 +8808,7 @@ type LoadClusterResponse struct {
 
 func (x *LoadClusterResponse) Reset() {
 	*x = LoadClusterResponse{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[101]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[104]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8565,7 +8820,7 @@ func (x *LoadClusterResponse) String() string {
 func (*LoadClusterResponse) ProtoMessage() {}
 
 func (x *LoadClusterResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[101]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[104]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8578,7 +8833,7 @@ func (x *LoadClusterResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LoadClusterResponse.ProtoReflect.Descriptor instead.
 func (*LoadClusterResponse) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{101}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{104}
 }
 
 func (x *LoadClusterResponse) GetProgress() *StateProgress {
@@ -8612,7 +8867,7 @@ type LoadVerified struct {
 
 func (x *LoadVerified) Reset() {
 	*x = LoadVerified{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[102]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[105]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8624,7 +8879,7 @@ func (x *LoadVerified) String() string {
 func (*LoadVerified) ProtoMessage() {}
 
 func (x *LoadVerified) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[102]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[105]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8637,7 +8892,7 @@ func (x *LoadVerified) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LoadVerified.ProtoReflect.Descriptor instead.
 func (*LoadVerified) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{102}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{105}
 }
 
 func (x *LoadVerified) GetLoad() uint64 {
@@ -8668,7 +8923,7 @@ type StateLoaded struct {
 
 func (x *StateLoaded) Reset() {
 	*x = StateLoaded{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[103]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[106]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8680,7 +8935,7 @@ func (x *StateLoaded) String() string {
 func (*StateLoaded) ProtoMessage() {}
 
 func (x *StateLoaded) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[103]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[106]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8693,7 +8948,7 @@ func (x *StateLoaded) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StateLoaded.ProtoReflect.Descriptor instead.
 func (*StateLoaded) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{103}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{106}
 }
 
 func (x *StateLoaded) GetStateHash() string {
@@ -8751,7 +9006,7 @@ type StoreLoaded struct {
 
 func (x *StoreLoaded) Reset() {
 	*x = StoreLoaded{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[104]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[107]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8763,7 +9018,7 @@ func (x *StoreLoaded) String() string {
 func (*StoreLoaded) ProtoMessage() {}
 
 func (x *StoreLoaded) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[104]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[107]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8776,7 +9031,7 @@ func (x *StoreLoaded) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StoreLoaded.ProtoReflect.Descriptor instead.
 func (*StoreLoaded) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{104}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{107}
 }
 
 func (x *StoreLoaded) GetName() string {
@@ -8823,7 +9078,7 @@ type ReadStateRequest struct {
 
 func (x *ReadStateRequest) Reset() {
 	*x = ReadStateRequest{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[105]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[108]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8835,7 +9090,7 @@ func (x *ReadStateRequest) String() string {
 func (*ReadStateRequest) ProtoMessage() {}
 
 func (x *ReadStateRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[105]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[108]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8848,7 +9103,7 @@ func (x *ReadStateRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadStateRequest.ProtoReflect.Descriptor instead.
 func (*ReadStateRequest) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{105}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{108}
 }
 
 func (x *ReadStateRequest) GetName() string {
@@ -8867,7 +9122,7 @@ type ReadStateResponse struct {
 
 func (x *ReadStateResponse) Reset() {
 	*x = ReadStateResponse{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[106]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[109]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8879,7 +9134,7 @@ func (x *ReadStateResponse) String() string {
 func (*ReadStateResponse) ProtoMessage() {}
 
 func (x *ReadStateResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[106]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[109]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8892,7 +9147,7 @@ func (x *ReadStateResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadStateResponse.ProtoReflect.Descriptor instead.
 func (*ReadStateResponse) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{106}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{109}
 }
 
 func (x *ReadStateResponse) GetChunk() []byte {
@@ -8911,7 +9166,7 @@ type MarkLoadedRequest struct {
 
 func (x *MarkLoadedRequest) Reset() {
 	*x = MarkLoadedRequest{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[107]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[110]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8923,7 +9178,7 @@ func (x *MarkLoadedRequest) String() string {
 func (*MarkLoadedRequest) ProtoMessage() {}
 
 func (x *MarkLoadedRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[107]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[110]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8936,7 +9191,7 @@ func (x *MarkLoadedRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MarkLoadedRequest.ProtoReflect.Descriptor instead.
 func (*MarkLoadedRequest) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{107}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{110}
 }
 
 func (x *MarkLoadedRequest) GetName() string {
@@ -8955,7 +9210,7 @@ type MarkLoadedResponse struct {
 
 func (x *MarkLoadedResponse) Reset() {
 	*x = MarkLoadedResponse{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[108]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[111]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8967,7 +9222,7 @@ func (x *MarkLoadedResponse) String() string {
 func (*MarkLoadedResponse) ProtoMessage() {}
 
 func (x *MarkLoadedResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[108]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[111]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8980,7 +9235,7 @@ func (x *MarkLoadedResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MarkLoadedResponse.ProtoReflect.Descriptor instead.
 func (*MarkLoadedResponse) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{108}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{111}
 }
 
 func (x *MarkLoadedResponse) GetName() string {
@@ -8999,7 +9254,7 @@ type DiscardStateRequest struct {
 
 func (x *DiscardStateRequest) Reset() {
 	*x = DiscardStateRequest{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[109]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[112]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9011,7 +9266,7 @@ func (x *DiscardStateRequest) String() string {
 func (*DiscardStateRequest) ProtoMessage() {}
 
 func (x *DiscardStateRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[109]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[112]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9024,7 +9279,7 @@ func (x *DiscardStateRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DiscardStateRequest.ProtoReflect.Descriptor instead.
 func (*DiscardStateRequest) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{109}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{112}
 }
 
 func (x *DiscardStateRequest) GetName() string {
@@ -9042,7 +9297,7 @@ type DiscardStateResponse struct {
 
 func (x *DiscardStateResponse) Reset() {
 	*x = DiscardStateResponse{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[110]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[113]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9054,7 +9309,7 @@ func (x *DiscardStateResponse) String() string {
 func (*DiscardStateResponse) ProtoMessage() {}
 
 func (x *DiscardStateResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[110]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[113]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9067,7 +9322,7 @@ func (x *DiscardStateResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DiscardStateResponse.ProtoReflect.Descriptor instead.
 func (*DiscardStateResponse) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{110}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{113}
 }
 
 type ForceQuorumRequest struct {
@@ -9081,7 +9336,7 @@ type ForceQuorumRequest struct {
 
 func (x *ForceQuorumRequest) Reset() {
 	*x = ForceQuorumRequest{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[111]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[114]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9093,7 +9348,7 @@ func (x *ForceQuorumRequest) String() string {
 func (*ForceQuorumRequest) ProtoMessage() {}
 
 func (x *ForceQuorumRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[111]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[114]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9106,7 +9361,7 @@ func (x *ForceQuorumRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ForceQuorumRequest.ProtoReflect.Descriptor instead.
 func (*ForceQuorumRequest) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{111}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{114}
 }
 
 func (x *ForceQuorumRequest) GetCluster() string {
@@ -9141,7 +9396,7 @@ type ForceQuorumResponse struct {
 
 func (x *ForceQuorumResponse) Reset() {
 	*x = ForceQuorumResponse{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[112]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[115]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9153,7 +9408,7 @@ func (x *ForceQuorumResponse) String() string {
 func (*ForceQuorumResponse) ProtoMessage() {}
 
 func (x *ForceQuorumResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[112]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[115]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9166,7 +9421,7 @@ func (x *ForceQuorumResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ForceQuorumResponse.ProtoReflect.Descriptor instead.
 func (*ForceQuorumResponse) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{112}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{115}
 }
 
 func (x *ForceQuorumResponse) GetMembers() []*QuorumMember {
@@ -9203,7 +9458,7 @@ type QuorumMember struct {
 
 func (x *QuorumMember) Reset() {
 	*x = QuorumMember{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[113]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[116]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9215,7 +9470,7 @@ func (x *QuorumMember) String() string {
 func (*QuorumMember) ProtoMessage() {}
 
 func (x *QuorumMember) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[113]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[116]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9228,7 +9483,7 @@ func (x *QuorumMember) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use QuorumMember.ProtoReflect.Descriptor instead.
 func (*QuorumMember) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{113}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{116}
 }
 
 func (x *QuorumMember) GetName() string {
@@ -9274,7 +9529,7 @@ type ListSitesRequest struct {
 
 func (x *ListSitesRequest) Reset() {
 	*x = ListSitesRequest{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[114]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[117]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9286,7 +9541,7 @@ func (x *ListSitesRequest) String() string {
 func (*ListSitesRequest) ProtoMessage() {}
 
 func (x *ListSitesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[114]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[117]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9299,7 +9554,7 @@ func (x *ListSitesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListSitesRequest.ProtoReflect.Descriptor instead.
 func (*ListSitesRequest) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{114}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{117}
 }
 
 type ListSitesResponse struct {
@@ -9317,7 +9572,7 @@ type ListSitesResponse struct {
 
 func (x *ListSitesResponse) Reset() {
 	*x = ListSitesResponse{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[115]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[118]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9329,7 +9584,7 @@ func (x *ListSitesResponse) String() string {
 func (*ListSitesResponse) ProtoMessage() {}
 
 func (x *ListSitesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[115]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[118]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9342,7 +9597,7 @@ func (x *ListSitesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListSitesResponse.ProtoReflect.Descriptor instead.
 func (*ListSitesResponse) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{115}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{118}
 }
 
 func (x *ListSitesResponse) GetRealm() string {
@@ -9407,7 +9662,7 @@ type SiteStatus struct {
 
 func (x *SiteStatus) Reset() {
 	*x = SiteStatus{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[116]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[119]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9419,7 +9674,7 @@ func (x *SiteStatus) String() string {
 func (*SiteStatus) ProtoMessage() {}
 
 func (x *SiteStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[116]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[119]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9432,7 +9687,7 @@ func (x *SiteStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SiteStatus.ProtoReflect.Descriptor instead.
 func (*SiteStatus) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{116}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{119}
 }
 
 func (x *SiteStatus) GetName() string {
@@ -9483,7 +9738,7 @@ type SiteServer struct {
 
 func (x *SiteServer) Reset() {
 	*x = SiteServer{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[117]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[120]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9495,7 +9750,7 @@ func (x *SiteServer) String() string {
 func (*SiteServer) ProtoMessage() {}
 
 func (x *SiteServer) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[117]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[120]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9508,7 +9763,7 @@ func (x *SiteServer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SiteServer.ProtoReflect.Descriptor instead.
 func (*SiteServer) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{117}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{120}
 }
 
 func (x *SiteServer) GetName() string {
@@ -9580,7 +9835,7 @@ type ClusterSites struct {
 
 func (x *ClusterSites) Reset() {
 	*x = ClusterSites{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[118]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[121]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9592,7 +9847,7 @@ func (x *ClusterSites) String() string {
 func (*ClusterSites) ProtoMessage() {}
 
 func (x *ClusterSites) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[118]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[121]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9605,7 +9860,7 @@ func (x *ClusterSites) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ClusterSites.ProtoReflect.Descriptor instead.
 func (*ClusterSites) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{118}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{121}
 }
 
 func (x *ClusterSites) GetCluster() string {
@@ -9782,7 +10037,7 @@ type SwitchSiteRequest struct {
 
 func (x *SwitchSiteRequest) Reset() {
 	*x = SwitchSiteRequest{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[119]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[122]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9794,7 +10049,7 @@ func (x *SwitchSiteRequest) String() string {
 func (*SwitchSiteRequest) ProtoMessage() {}
 
 func (x *SwitchSiteRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[119]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[122]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9807,7 +10062,7 @@ func (x *SwitchSiteRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SwitchSiteRequest.ProtoReflect.Descriptor instead.
 func (*SwitchSiteRequest) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{119}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{122}
 }
 
 func (x *SwitchSiteRequest) GetSite() string {
@@ -9857,7 +10112,7 @@ type SwitchSiteResponse struct {
 
 func (x *SwitchSiteResponse) Reset() {
 	*x = SwitchSiteResponse{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[120]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[123]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9869,7 +10124,7 @@ func (x *SwitchSiteResponse) String() string {
 func (*SwitchSiteResponse) ProtoMessage() {}
 
 func (x *SwitchSiteResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[120]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[123]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9882,7 +10137,7 @@ func (x *SwitchSiteResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SwitchSiteResponse.ProtoReflect.Descriptor instead.
 func (*SwitchSiteResponse) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{120}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{123}
 }
 
 func (x *SwitchSiteResponse) GetRevision() uint64 {
@@ -9926,7 +10181,7 @@ type PromoteSiteRequest struct {
 
 func (x *PromoteSiteRequest) Reset() {
 	*x = PromoteSiteRequest{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[121]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[124]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9938,7 +10193,7 @@ func (x *PromoteSiteRequest) String() string {
 func (*PromoteSiteRequest) ProtoMessage() {}
 
 func (x *PromoteSiteRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[121]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[124]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9951,7 +10206,7 @@ func (x *PromoteSiteRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PromoteSiteRequest.ProtoReflect.Descriptor instead.
 func (*PromoteSiteRequest) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{121}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{124}
 }
 
 func (x *PromoteSiteRequest) GetSite() string {
@@ -10005,7 +10260,7 @@ type PromoteSiteResponse struct {
 
 func (x *PromoteSiteResponse) Reset() {
 	*x = PromoteSiteResponse{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[122]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[125]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10017,7 +10272,7 @@ func (x *PromoteSiteResponse) String() string {
 func (*PromoteSiteResponse) ProtoMessage() {}
 
 func (x *PromoteSiteResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[122]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[125]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10030,7 +10285,7 @@ func (x *PromoteSiteResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PromoteSiteResponse.ProtoReflect.Descriptor instead.
 func (*PromoteSiteResponse) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{122}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{125}
 }
 
 func (x *PromoteSiteResponse) GetRealm() string {
@@ -10112,7 +10367,7 @@ type PromotedCluster struct {
 
 func (x *PromotedCluster) Reset() {
 	*x = PromotedCluster{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[123]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[126]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10124,7 +10379,7 @@ func (x *PromotedCluster) String() string {
 func (*PromotedCluster) ProtoMessage() {}
 
 func (x *PromotedCluster) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[123]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[126]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10137,7 +10392,7 @@ func (x *PromotedCluster) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PromotedCluster.ProtoReflect.Descriptor instead.
 func (*PromotedCluster) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{123}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{126}
 }
 
 func (x *PromotedCluster) GetCluster() string {
@@ -10241,7 +10496,7 @@ type ReleaseSiteRequest struct {
 
 func (x *ReleaseSiteRequest) Reset() {
 	*x = ReleaseSiteRequest{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[124]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[127]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10253,7 +10508,7 @@ func (x *ReleaseSiteRequest) String() string {
 func (*ReleaseSiteRequest) ProtoMessage() {}
 
 func (x *ReleaseSiteRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[124]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[127]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10266,7 +10521,7 @@ func (x *ReleaseSiteRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReleaseSiteRequest.ProtoReflect.Descriptor instead.
 func (*ReleaseSiteRequest) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{124}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{127}
 }
 
 func (x *ReleaseSiteRequest) GetSite() string {
@@ -10294,7 +10549,7 @@ type ReleaseSiteResponse struct {
 
 func (x *ReleaseSiteResponse) Reset() {
 	*x = ReleaseSiteResponse{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[125]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[128]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10306,7 +10561,7 @@ func (x *ReleaseSiteResponse) String() string {
 func (*ReleaseSiteResponse) ProtoMessage() {}
 
 func (x *ReleaseSiteResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[125]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[128]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10319,7 +10574,7 @@ func (x *ReleaseSiteResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReleaseSiteResponse.ProtoReflect.Descriptor instead.
 func (*ReleaseSiteResponse) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{125}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{128}
 }
 
 func (x *ReleaseSiteResponse) GetClusters() []string {
@@ -10356,7 +10611,7 @@ type SiteLostRequest struct {
 
 func (x *SiteLostRequest) Reset() {
 	*x = SiteLostRequest{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[126]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[129]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10368,7 +10623,7 @@ func (x *SiteLostRequest) String() string {
 func (*SiteLostRequest) ProtoMessage() {}
 
 func (x *SiteLostRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[126]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[129]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10381,7 +10636,7 @@ func (x *SiteLostRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SiteLostRequest.ProtoReflect.Descriptor instead.
 func (*SiteLostRequest) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{126}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{129}
 }
 
 func (x *SiteLostRequest) GetCluster() string {
@@ -10436,7 +10691,7 @@ type SiteLostResponse struct {
 
 func (x *SiteLostResponse) Reset() {
 	*x = SiteLostResponse{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[127]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[130]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10448,7 +10703,7 @@ func (x *SiteLostResponse) String() string {
 func (*SiteLostResponse) ProtoMessage() {}
 
 func (x *SiteLostResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[127]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[130]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10461,7 +10716,7 @@ func (x *SiteLostResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SiteLostResponse.ProtoReflect.Descriptor instead.
 func (*SiteLostResponse) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{127}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{130}
 }
 
 func (x *SiteLostResponse) GetSource() *LostSource {
@@ -10534,7 +10789,7 @@ type LostSource struct {
 
 func (x *LostSource) Reset() {
 	*x = LostSource{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[128]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[131]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10546,7 +10801,7 @@ func (x *LostSource) String() string {
 func (*LostSource) ProtoMessage() {}
 
 func (x *LostSource) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[128]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[131]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10559,7 +10814,7 @@ func (x *LostSource) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LostSource.ProtoReflect.Descriptor instead.
 func (*LostSource) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{128}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{131}
 }
 
 func (x *LostSource) GetServer() string {
@@ -10613,7 +10868,7 @@ type Lost struct {
 
 func (x *Lost) Reset() {
 	*x = Lost{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[129]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[132]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10625,7 +10880,7 @@ func (x *Lost) String() string {
 func (*Lost) ProtoMessage() {}
 
 func (x *Lost) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[129]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[132]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10638,7 +10893,7 @@ func (x *Lost) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Lost.ProtoReflect.Descriptor instead.
 func (*Lost) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{129}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{132}
 }
 
 func (x *Lost) GetId() uint64 {
@@ -10703,7 +10958,7 @@ type RecoverMessagesRequest struct {
 
 func (x *RecoverMessagesRequest) Reset() {
 	*x = RecoverMessagesRequest{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[130]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[133]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10715,7 +10970,7 @@ func (x *RecoverMessagesRequest) String() string {
 func (*RecoverMessagesRequest) ProtoMessage() {}
 
 func (x *RecoverMessagesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[130]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[133]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10728,7 +10983,7 @@ func (x *RecoverMessagesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RecoverMessagesRequest.ProtoReflect.Descriptor instead.
 func (*RecoverMessagesRequest) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{130}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{133}
 }
 
 func (x *RecoverMessagesRequest) GetStore() string {
@@ -10780,7 +11035,7 @@ type RecoverMessagesResponse struct {
 
 func (x *RecoverMessagesResponse) Reset() {
 	*x = RecoverMessagesResponse{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[131]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[134]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10792,7 +11047,7 @@ func (x *RecoverMessagesResponse) String() string {
 func (*RecoverMessagesResponse) ProtoMessage() {}
 
 func (x *RecoverMessagesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[131]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[134]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10805,7 +11060,7 @@ func (x *RecoverMessagesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RecoverMessagesResponse.ProtoReflect.Descriptor instead.
 func (*RecoverMessagesResponse) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{131}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{134}
 }
 
 func (x *RecoverMessagesResponse) GetStored() uint64 {
@@ -10860,7 +11115,7 @@ type ListStoresRequest struct {
 
 func (x *ListStoresRequest) Reset() {
 	*x = ListStoresRequest{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[132]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[135]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10872,7 +11127,7 @@ func (x *ListStoresRequest) String() string {
 func (*ListStoresRequest) ProtoMessage() {}
 
 func (x *ListStoresRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[132]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[135]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10885,7 +11140,7 @@ func (x *ListStoresRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListStoresRequest.ProtoReflect.Descriptor instead.
 func (*ListStoresRequest) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{132}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{135}
 }
 
 func (x *ListStoresRequest) GetCluster() string {
@@ -10912,7 +11167,7 @@ type ListStoresResponse struct {
 
 func (x *ListStoresResponse) Reset() {
 	*x = ListStoresResponse{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[133]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[136]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10924,7 +11179,7 @@ func (x *ListStoresResponse) String() string {
 func (*ListStoresResponse) ProtoMessage() {}
 
 func (x *ListStoresResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[133]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[136]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10937,7 +11192,7 @@ func (x *ListStoresResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListStoresResponse.ProtoReflect.Descriptor instead.
 func (*ListStoresResponse) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{133}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{136}
 }
 
 func (x *ListStoresResponse) GetClusters() []string {
@@ -10982,7 +11237,7 @@ type StoreInfo struct {
 
 func (x *StoreInfo) Reset() {
 	*x = StoreInfo{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[134]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[137]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10994,7 +11249,7 @@ func (x *StoreInfo) String() string {
 func (*StoreInfo) ProtoMessage() {}
 
 func (x *StoreInfo) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[134]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[137]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11007,7 +11262,7 @@ func (x *StoreInfo) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StoreInfo.ProtoReflect.Descriptor instead.
 func (*StoreInfo) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{134}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{137}
 }
 
 func (x *StoreInfo) GetCluster() string {
@@ -11164,7 +11419,7 @@ type ListDurablesRequest struct {
 
 func (x *ListDurablesRequest) Reset() {
 	*x = ListDurablesRequest{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[135]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[138]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11176,7 +11431,7 @@ func (x *ListDurablesRequest) String() string {
 func (*ListDurablesRequest) ProtoMessage() {}
 
 func (x *ListDurablesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[135]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[138]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11189,7 +11444,7 @@ func (x *ListDurablesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListDurablesRequest.ProtoReflect.Descriptor instead.
 func (*ListDurablesRequest) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{135}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{138}
 }
 
 func (x *ListDurablesRequest) GetCluster() string {
@@ -11245,7 +11500,7 @@ type ListDurablesResponse struct {
 
 func (x *ListDurablesResponse) Reset() {
 	*x = ListDurablesResponse{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[136]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[139]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11257,7 +11512,7 @@ func (x *ListDurablesResponse) String() string {
 func (*ListDurablesResponse) ProtoMessage() {}
 
 func (x *ListDurablesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[136]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[139]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11270,7 +11525,7 @@ func (x *ListDurablesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListDurablesResponse.ProtoReflect.Descriptor instead.
 func (*ListDurablesResponse) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{136}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{139}
 }
 
 func (x *ListDurablesResponse) GetDurables() []*DurableInfo {
@@ -11330,7 +11585,7 @@ type DurableInfo struct {
 
 func (x *DurableInfo) Reset() {
 	*x = DurableInfo{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[137]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[140]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11342,7 +11597,7 @@ func (x *DurableInfo) String() string {
 func (*DurableInfo) ProtoMessage() {}
 
 func (x *DurableInfo) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[137]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[140]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11355,7 +11610,7 @@ func (x *DurableInfo) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DurableInfo.ProtoReflect.Descriptor instead.
 func (*DurableInfo) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{137}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{140}
 }
 
 func (x *DurableInfo) GetCluster() string {
@@ -11552,7 +11807,7 @@ type ChangeDurableRequest struct {
 
 func (x *ChangeDurableRequest) Reset() {
 	*x = ChangeDurableRequest{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[138]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[141]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11564,7 +11819,7 @@ func (x *ChangeDurableRequest) String() string {
 func (*ChangeDurableRequest) ProtoMessage() {}
 
 func (x *ChangeDurableRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[138]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[141]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11577,7 +11832,7 @@ func (x *ChangeDurableRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeDurableRequest.ProtoReflect.Descriptor instead.
 func (*ChangeDurableRequest) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{138}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{141}
 }
 
 func (x *ChangeDurableRequest) GetEndpoint() string {
@@ -11618,7 +11873,7 @@ type ChangeDurableResponse struct {
 
 func (x *ChangeDurableResponse) Reset() {
 	*x = ChangeDurableResponse{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[139]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[142]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11630,7 +11885,7 @@ func (x *ChangeDurableResponse) String() string {
 func (*ChangeDurableResponse) ProtoMessage() {}
 
 func (x *ChangeDurableResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[139]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[142]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11643,7 +11898,7 @@ func (x *ChangeDurableResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeDurableResponse.ProtoReflect.Descriptor instead.
 func (*ChangeDurableResponse) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{139}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{142}
 }
 
 func (x *ChangeDurableResponse) GetDurable() *DurableInfo {
@@ -11682,7 +11937,7 @@ type SubscriberInfo struct {
 
 func (x *SubscriberInfo) Reset() {
 	*x = SubscriberInfo{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[140]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[143]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11694,7 +11949,7 @@ func (x *SubscriberInfo) String() string {
 func (*SubscriberInfo) ProtoMessage() {}
 
 func (x *SubscriberInfo) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[140]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[143]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11707,7 +11962,7 @@ func (x *SubscriberInfo) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SubscriberInfo.ProtoReflect.Descriptor instead.
 func (*SubscriberInfo) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{140}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{143}
 }
 
 func (x *SubscriberInfo) GetProcess() uint64 {
@@ -11805,7 +12060,7 @@ type DeleteDurableRequest struct {
 
 func (x *DeleteDurableRequest) Reset() {
 	*x = DeleteDurableRequest{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[141]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[144]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11817,7 +12072,7 @@ func (x *DeleteDurableRequest) String() string {
 func (*DeleteDurableRequest) ProtoMessage() {}
 
 func (x *DeleteDurableRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[141]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[144]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11830,7 +12085,7 @@ func (x *DeleteDurableRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteDurableRequest.ProtoReflect.Descriptor instead.
 func (*DeleteDurableRequest) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{141}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{144}
 }
 
 func (x *DeleteDurableRequest) GetCluster() string {
@@ -11862,7 +12117,7 @@ type DeleteDurableResponse struct {
 
 func (x *DeleteDurableResponse) Reset() {
 	*x = DeleteDurableResponse{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[142]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[145]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11874,7 +12129,7 @@ func (x *DeleteDurableResponse) String() string {
 func (*DeleteDurableResponse) ProtoMessage() {}
 
 func (x *DeleteDurableResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[142]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[145]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11887,7 +12142,7 @@ func (x *DeleteDurableResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteDurableResponse.ProtoReflect.Descriptor instead.
 func (*DeleteDurableResponse) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{142}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{145}
 }
 
 type PurgeRequest struct {
@@ -11902,7 +12157,7 @@ type PurgeRequest struct {
 
 func (x *PurgeRequest) Reset() {
 	*x = PurgeRequest{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[143]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[146]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11914,7 +12169,7 @@ func (x *PurgeRequest) String() string {
 func (*PurgeRequest) ProtoMessage() {}
 
 func (x *PurgeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[143]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[146]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11927,7 +12182,7 @@ func (x *PurgeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PurgeRequest.ProtoReflect.Descriptor instead.
 func (*PurgeRequest) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{143}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{146}
 }
 
 func (x *PurgeRequest) GetCluster() string {
@@ -11967,7 +12222,7 @@ type PurgeResponse struct {
 
 func (x *PurgeResponse) Reset() {
 	*x = PurgeResponse{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[144]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[147]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11979,7 +12234,7 @@ func (x *PurgeResponse) String() string {
 func (*PurgeResponse) ProtoMessage() {}
 
 func (x *PurgeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[144]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[147]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11992,7 +12247,7 @@ func (x *PurgeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PurgeResponse.ProtoReflect.Descriptor instead.
 func (*PurgeResponse) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{144}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{147}
 }
 
 func (x *PurgeResponse) GetMessages() uint64 {
@@ -12016,7 +12271,7 @@ type PurgeMessagesRequest struct {
 
 func (x *PurgeMessagesRequest) Reset() {
 	*x = PurgeMessagesRequest{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[145]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[148]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12028,7 +12283,7 @@ func (x *PurgeMessagesRequest) String() string {
 func (*PurgeMessagesRequest) ProtoMessage() {}
 
 func (x *PurgeMessagesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[145]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[148]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12041,7 +12296,7 @@ func (x *PurgeMessagesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PurgeMessagesRequest.ProtoReflect.Descriptor instead.
 func (*PurgeMessagesRequest) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{145}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{148}
 }
 
 func (x *PurgeMessagesRequest) GetStore() string {
@@ -12096,7 +12351,7 @@ type PurgeMessagesResponse struct {
 
 func (x *PurgeMessagesResponse) Reset() {
 	*x = PurgeMessagesResponse{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[146]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[149]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12108,7 +12363,7 @@ func (x *PurgeMessagesResponse) String() string {
 func (*PurgeMessagesResponse) ProtoMessage() {}
 
 func (x *PurgeMessagesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[146]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[149]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12121,7 +12376,7 @@ func (x *PurgeMessagesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PurgeMessagesResponse.ProtoReflect.Descriptor instead.
 func (*PurgeMessagesResponse) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{146}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{149}
 }
 
 func (x *PurgeMessagesResponse) GetMessages() uint64 {
@@ -12150,7 +12405,7 @@ type PauseDurableRequest struct {
 
 func (x *PauseDurableRequest) Reset() {
 	*x = PauseDurableRequest{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[147]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[150]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12162,7 +12417,7 @@ func (x *PauseDurableRequest) String() string {
 func (*PauseDurableRequest) ProtoMessage() {}
 
 func (x *PauseDurableRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[147]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[150]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12175,7 +12430,7 @@ func (x *PauseDurableRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PauseDurableRequest.ProtoReflect.Descriptor instead.
 func (*PauseDurableRequest) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{147}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{150}
 }
 
 func (x *PauseDurableRequest) GetCluster() string {
@@ -12214,7 +12469,7 @@ type PauseDurableResponse struct {
 
 func (x *PauseDurableResponse) Reset() {
 	*x = PauseDurableResponse{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[148]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[151]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12226,7 +12481,7 @@ func (x *PauseDurableResponse) String() string {
 func (*PauseDurableResponse) ProtoMessage() {}
 
 func (x *PauseDurableResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[148]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[151]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12239,7 +12494,7 @@ func (x *PauseDurableResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PauseDurableResponse.ProtoReflect.Descriptor instead.
 func (*PauseDurableResponse) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{148}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{151}
 }
 
 type RewindDurableRequest struct {
@@ -12254,7 +12509,7 @@ type RewindDurableRequest struct {
 
 func (x *RewindDurableRequest) Reset() {
 	*x = RewindDurableRequest{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[149]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[152]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12266,7 +12521,7 @@ func (x *RewindDurableRequest) String() string {
 func (*RewindDurableRequest) ProtoMessage() {}
 
 func (x *RewindDurableRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[149]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[152]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12279,7 +12534,7 @@ func (x *RewindDurableRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RewindDurableRequest.ProtoReflect.Descriptor instead.
 func (*RewindDurableRequest) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{149}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{152}
 }
 
 func (x *RewindDurableRequest) GetCluster() string {
@@ -12319,7 +12574,7 @@ type RewindDurableResponse struct {
 
 func (x *RewindDurableResponse) Reset() {
 	*x = RewindDurableResponse{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[150]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[153]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12331,7 +12586,7 @@ func (x *RewindDurableResponse) String() string {
 func (*RewindDurableResponse) ProtoMessage() {}
 
 func (x *RewindDurableResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[150]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[153]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12344,7 +12599,7 @@ func (x *RewindDurableResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RewindDurableResponse.ProtoReflect.Descriptor instead.
 func (*RewindDurableResponse) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{150}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{153}
 }
 
 func (x *RewindDurableResponse) GetFromId() uint64 {
@@ -12369,7 +12624,7 @@ type UnsubscribeRequest struct {
 
 func (x *UnsubscribeRequest) Reset() {
 	*x = UnsubscribeRequest{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[151]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[154]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12381,7 +12636,7 @@ func (x *UnsubscribeRequest) String() string {
 func (*UnsubscribeRequest) ProtoMessage() {}
 
 func (x *UnsubscribeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[151]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[154]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12394,7 +12649,7 @@ func (x *UnsubscribeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UnsubscribeRequest.ProtoReflect.Descriptor instead.
 func (*UnsubscribeRequest) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{151}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{154}
 }
 
 func (x *UnsubscribeRequest) GetEndpoint() string {
@@ -12454,7 +12709,7 @@ type UnsubscribeResponse struct {
 
 func (x *UnsubscribeResponse) Reset() {
 	*x = UnsubscribeResponse{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[152]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[155]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12466,7 +12721,7 @@ func (x *UnsubscribeResponse) String() string {
 func (*UnsubscribeResponse) ProtoMessage() {}
 
 func (x *UnsubscribeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[152]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[155]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12479,7 +12734,7 @@ func (x *UnsubscribeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UnsubscribeResponse.ProtoReflect.Descriptor instead.
 func (*UnsubscribeResponse) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{152}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{155}
 }
 
 type EnsureEndpointRequest struct {
@@ -12500,7 +12755,7 @@ type EnsureEndpointRequest struct {
 
 func (x *EnsureEndpointRequest) Reset() {
 	*x = EnsureEndpointRequest{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[153]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[156]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12512,7 +12767,7 @@ func (x *EnsureEndpointRequest) String() string {
 func (*EnsureEndpointRequest) ProtoMessage() {}
 
 func (x *EnsureEndpointRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[153]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[156]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12525,7 +12780,7 @@ func (x *EnsureEndpointRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EnsureEndpointRequest.ProtoReflect.Descriptor instead.
 func (*EnsureEndpointRequest) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{153}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{156}
 }
 
 func (x *EnsureEndpointRequest) GetName() string {
@@ -12610,7 +12865,7 @@ type EnsureEndpointResponse struct {
 
 func (x *EnsureEndpointResponse) Reset() {
 	*x = EnsureEndpointResponse{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[154]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[157]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12622,7 +12877,7 @@ func (x *EnsureEndpointResponse) String() string {
 func (*EnsureEndpointResponse) ProtoMessage() {}
 
 func (x *EnsureEndpointResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[154]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[157]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12635,7 +12890,7 @@ func (x *EnsureEndpointResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EnsureEndpointResponse.ProtoReflect.Descriptor instead.
 func (*EnsureEndpointResponse) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{154}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{157}
 }
 
 func (x *EnsureEndpointResponse) GetRevision() uint64 {
@@ -12674,7 +12929,7 @@ type ListClientsRequest struct {
 
 func (x *ListClientsRequest) Reset() {
 	*x = ListClientsRequest{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[155]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[158]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12686,7 +12941,7 @@ func (x *ListClientsRequest) String() string {
 func (*ListClientsRequest) ProtoMessage() {}
 
 func (x *ListClientsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[155]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[158]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12699,7 +12954,7 @@ func (x *ListClientsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListClientsRequest.ProtoReflect.Descriptor instead.
 func (*ListClientsRequest) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{155}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{158}
 }
 
 type ListClientsResponse struct {
@@ -12713,7 +12968,7 @@ type ListClientsResponse struct {
 
 func (x *ListClientsResponse) Reset() {
 	*x = ListClientsResponse{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[156]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[159]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12725,7 +12980,7 @@ func (x *ListClientsResponse) String() string {
 func (*ListClientsResponse) ProtoMessage() {}
 
 func (x *ListClientsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[156]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[159]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12738,7 +12993,7 @@ func (x *ListClientsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListClientsResponse.ProtoReflect.Descriptor instead.
 func (*ListClientsResponse) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{156}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{159}
 }
 
 func (x *ListClientsResponse) GetServer() string {
@@ -12777,7 +13032,7 @@ type ClientInfo struct {
 
 func (x *ClientInfo) Reset() {
 	*x = ClientInfo{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[157]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[160]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12789,7 +13044,7 @@ func (x *ClientInfo) String() string {
 func (*ClientInfo) ProtoMessage() {}
 
 func (x *ClientInfo) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[157]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[160]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12802,7 +13057,7 @@ func (x *ClientInfo) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ClientInfo.ProtoReflect.Descriptor instead.
 func (*ClientInfo) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{157}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{160}
 }
 
 func (x *ClientInfo) GetProcess() uint64 {
@@ -12871,7 +13126,7 @@ type ClientStream struct {
 
 func (x *ClientStream) Reset() {
 	*x = ClientStream{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[158]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[161]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12883,7 +13138,7 @@ func (x *ClientStream) String() string {
 func (*ClientStream) ProtoMessage() {}
 
 func (x *ClientStream) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[158]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[161]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12896,7 +13151,7 @@ func (x *ClientStream) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ClientStream.ProtoReflect.Descriptor instead.
 func (*ClientStream) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{158}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{161}
 }
 
 func (x *ClientStream) GetWhat() string {
@@ -12972,7 +13227,7 @@ type DisconnectClientRequest struct {
 
 func (x *DisconnectClientRequest) Reset() {
 	*x = DisconnectClientRequest{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[159]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[162]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12984,7 +13239,7 @@ func (x *DisconnectClientRequest) String() string {
 func (*DisconnectClientRequest) ProtoMessage() {}
 
 func (x *DisconnectClientRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[159]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[162]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12997,7 +13252,7 @@ func (x *DisconnectClientRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DisconnectClientRequest.ProtoReflect.Descriptor instead.
 func (*DisconnectClientRequest) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{159}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{162}
 }
 
 func (x *DisconnectClientRequest) GetClient() string {
@@ -13023,7 +13278,7 @@ type DisconnectClientResponse struct {
 
 func (x *DisconnectClientResponse) Reset() {
 	*x = DisconnectClientResponse{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[160]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[163]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13035,7 +13290,7 @@ func (x *DisconnectClientResponse) String() string {
 func (*DisconnectClientResponse) ProtoMessage() {}
 
 func (x *DisconnectClientResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[160]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[163]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13048,7 +13303,7 @@ func (x *DisconnectClientResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DisconnectClientResponse.ProtoReflect.Descriptor instead.
 func (*DisconnectClientResponse) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{160}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{163}
 }
 
 func (x *DisconnectClientResponse) GetStreams() uint64 {
@@ -13066,7 +13321,7 @@ type CoreServersRequest struct {
 
 func (x *CoreServersRequest) Reset() {
 	*x = CoreServersRequest{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[161]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[164]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13078,7 +13333,7 @@ func (x *CoreServersRequest) String() string {
 func (*CoreServersRequest) ProtoMessage() {}
 
 func (x *CoreServersRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[161]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[164]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13091,7 +13346,7 @@ func (x *CoreServersRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CoreServersRequest.ProtoReflect.Descriptor instead.
 func (*CoreServersRequest) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{161}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{164}
 }
 
 type CoreServersResponse struct {
@@ -13105,7 +13360,7 @@ type CoreServersResponse struct {
 
 func (x *CoreServersResponse) Reset() {
 	*x = CoreServersResponse{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[162]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[165]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13117,7 +13372,7 @@ func (x *CoreServersResponse) String() string {
 func (*CoreServersResponse) ProtoMessage() {}
 
 func (x *CoreServersResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[162]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[165]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13130,7 +13385,7 @@ func (x *CoreServersResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CoreServersResponse.ProtoReflect.Descriptor instead.
 func (*CoreServersResponse) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{162}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{165}
 }
 
 func (x *CoreServersResponse) GetRevision() uint64 {
@@ -13166,7 +13421,7 @@ type CoreServer struct {
 
 func (x *CoreServer) Reset() {
 	*x = CoreServer{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[163]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[166]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13178,7 +13433,7 @@ func (x *CoreServer) String() string {
 func (*CoreServer) ProtoMessage() {}
 
 func (x *CoreServer) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[163]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[166]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13191,7 +13446,7 @@ func (x *CoreServer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CoreServer.ProtoReflect.Descriptor instead.
 func (*CoreServer) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{163}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{166}
 }
 
 func (x *CoreServer) GetName() string {
@@ -13233,7 +13488,7 @@ type ChangeCoreServersRequest struct {
 
 func (x *ChangeCoreServersRequest) Reset() {
 	*x = ChangeCoreServersRequest{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[164]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[167]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13245,7 +13500,7 @@ func (x *ChangeCoreServersRequest) String() string {
 func (*ChangeCoreServersRequest) ProtoMessage() {}
 
 func (x *ChangeCoreServersRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[164]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[167]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13258,7 +13513,7 @@ func (x *ChangeCoreServersRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeCoreServersRequest.ProtoReflect.Descriptor instead.
 func (*ChangeCoreServersRequest) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{164}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{167}
 }
 
 func (x *ChangeCoreServersRequest) GetServers() []string {
@@ -13291,7 +13546,7 @@ type ChangeCoreServersResponse struct {
 
 func (x *ChangeCoreServersResponse) Reset() {
 	*x = ChangeCoreServersResponse{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[165]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[168]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13303,7 +13558,7 @@ func (x *ChangeCoreServersResponse) String() string {
 func (*ChangeCoreServersResponse) ProtoMessage() {}
 
 func (x *ChangeCoreServersResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[165]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[168]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13316,7 +13571,7 @@ func (x *ChangeCoreServersResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeCoreServersResponse.ProtoReflect.Descriptor instead.
 func (*ChangeCoreServersResponse) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{165}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{168}
 }
 
 func (x *ChangeCoreServersResponse) GetRevision() uint64 {
@@ -13337,7 +13592,7 @@ type RemoveServerRequest struct {
 
 func (x *RemoveServerRequest) Reset() {
 	*x = RemoveServerRequest{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[166]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[169]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13349,7 +13604,7 @@ func (x *RemoveServerRequest) String() string {
 func (*RemoveServerRequest) ProtoMessage() {}
 
 func (x *RemoveServerRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[166]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[169]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13362,7 +13617,7 @@ func (x *RemoveServerRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveServerRequest.ProtoReflect.Descriptor instead.
 func (*RemoveServerRequest) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{166}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{169}
 }
 
 func (x *RemoveServerRequest) GetServer() string {
@@ -13395,7 +13650,7 @@ type RemoveServerResponse struct {
 
 func (x *RemoveServerResponse) Reset() {
 	*x = RemoveServerResponse{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[167]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[170]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13407,7 +13662,7 @@ func (x *RemoveServerResponse) String() string {
 func (*RemoveServerResponse) ProtoMessage() {}
 
 func (x *RemoveServerResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[167]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[170]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13420,7 +13675,7 @@ func (x *RemoveServerResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveServerResponse.ProtoReflect.Descriptor instead.
 func (*RemoveServerResponse) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{167}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{170}
 }
 
 func (x *RemoveServerResponse) GetRemoved() bool {
@@ -13439,7 +13694,7 @@ type RaiseLevelRequest struct {
 
 func (x *RaiseLevelRequest) Reset() {
 	*x = RaiseLevelRequest{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[168]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[171]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13451,7 +13706,7 @@ func (x *RaiseLevelRequest) String() string {
 func (*RaiseLevelRequest) ProtoMessage() {}
 
 func (x *RaiseLevelRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[168]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[171]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13464,7 +13719,7 @@ func (x *RaiseLevelRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RaiseLevelRequest.ProtoReflect.Descriptor instead.
 func (*RaiseLevelRequest) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{168}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{171}
 }
 
 func (x *RaiseLevelRequest) GetCluster() string {
@@ -13484,7 +13739,7 @@ type RaiseLevelResponse struct {
 
 func (x *RaiseLevelResponse) Reset() {
 	*x = RaiseLevelResponse{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[169]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[172]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13496,7 +13751,7 @@ func (x *RaiseLevelResponse) String() string {
 func (*RaiseLevelResponse) ProtoMessage() {}
 
 func (x *RaiseLevelResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[169]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[172]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13509,7 +13764,7 @@ func (x *RaiseLevelResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RaiseLevelResponse.ProtoReflect.Descriptor instead.
 func (*RaiseLevelResponse) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{169}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{172}
 }
 
 func (x *RaiseLevelResponse) GetBefore() uint32 {
@@ -13538,7 +13793,7 @@ type PutUserRequest struct {
 
 func (x *PutUserRequest) Reset() {
 	*x = PutUserRequest{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[170]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[173]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13550,7 +13805,7 @@ func (x *PutUserRequest) String() string {
 func (*PutUserRequest) ProtoMessage() {}
 
 func (x *PutUserRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[170]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[173]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13563,7 +13818,7 @@ func (x *PutUserRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PutUserRequest.ProtoReflect.Descriptor instead.
 func (*PutUserRequest) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{170}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{173}
 }
 
 func (x *PutUserRequest) GetName() string {
@@ -13603,7 +13858,7 @@ type PutUserResponse struct {
 
 func (x *PutUserResponse) Reset() {
 	*x = PutUserResponse{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[171]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[174]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13615,7 +13870,7 @@ func (x *PutUserResponse) String() string {
 func (*PutUserResponse) ProtoMessage() {}
 
 func (x *PutUserResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[171]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[174]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13628,7 +13883,7 @@ func (x *PutUserResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PutUserResponse.ProtoReflect.Descriptor instead.
 func (*PutUserResponse) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{171}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{174}
 }
 
 func (x *PutUserResponse) GetDefined() bool {
@@ -13647,7 +13902,7 @@ type RemoveUserRequest struct {
 
 func (x *RemoveUserRequest) Reset() {
 	*x = RemoveUserRequest{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[172]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[175]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13659,7 +13914,7 @@ func (x *RemoveUserRequest) String() string {
 func (*RemoveUserRequest) ProtoMessage() {}
 
 func (x *RemoveUserRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[172]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[175]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13672,7 +13927,7 @@ func (x *RemoveUserRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveUserRequest.ProtoReflect.Descriptor instead.
 func (*RemoveUserRequest) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{172}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{175}
 }
 
 func (x *RemoveUserRequest) GetName() string {
@@ -13690,7 +13945,7 @@ type RemoveUserResponse struct {
 
 func (x *RemoveUserResponse) Reset() {
 	*x = RemoveUserResponse{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[173]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[176]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13702,7 +13957,7 @@ func (x *RemoveUserResponse) String() string {
 func (*RemoveUserResponse) ProtoMessage() {}
 
 func (x *RemoveUserResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[173]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[176]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13715,7 +13970,7 @@ func (x *RemoveUserResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveUserResponse.ProtoReflect.Descriptor instead.
 func (*RemoveUserResponse) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{173}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{176}
 }
 
 type ListUsersRequest struct {
@@ -13726,7 +13981,7 @@ type ListUsersRequest struct {
 
 func (x *ListUsersRequest) Reset() {
 	*x = ListUsersRequest{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[174]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[177]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13738,7 +13993,7 @@ func (x *ListUsersRequest) String() string {
 func (*ListUsersRequest) ProtoMessage() {}
 
 func (x *ListUsersRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[174]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[177]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13751,7 +14006,7 @@ func (x *ListUsersRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListUsersRequest.ProtoReflect.Descriptor instead.
 func (*ListUsersRequest) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{174}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{177}
 }
 
 type ListUsersResponse struct {
@@ -13764,7 +14019,7 @@ type ListUsersResponse struct {
 
 func (x *ListUsersResponse) Reset() {
 	*x = ListUsersResponse{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[175]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[178]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13776,7 +14031,7 @@ func (x *ListUsersResponse) String() string {
 func (*ListUsersResponse) ProtoMessage() {}
 
 func (x *ListUsersResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[175]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[178]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13789,7 +14044,7 @@ func (x *ListUsersResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListUsersResponse.ProtoReflect.Descriptor instead.
 func (*ListUsersResponse) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{175}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{178}
 }
 
 func (x *ListUsersResponse) GetUsers() []*User {
@@ -13817,7 +14072,7 @@ type User struct {
 
 func (x *User) Reset() {
 	*x = User{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[176]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[179]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13829,7 +14084,7 @@ func (x *User) String() string {
 func (*User) ProtoMessage() {}
 
 func (x *User) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[176]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[179]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13842,7 +14097,7 @@ func (x *User) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use User.ProtoReflect.Descriptor instead.
 func (*User) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{176}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{179}
 }
 
 func (x *User) GetName() string {
@@ -13874,7 +14129,7 @@ type ExportUsersRequest struct {
 
 func (x *ExportUsersRequest) Reset() {
 	*x = ExportUsersRequest{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[177]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[180]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13886,7 +14141,7 @@ func (x *ExportUsersRequest) String() string {
 func (*ExportUsersRequest) ProtoMessage() {}
 
 func (x *ExportUsersRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[177]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[180]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13899,7 +14154,7 @@ func (x *ExportUsersRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExportUsersRequest.ProtoReflect.Descriptor instead.
 func (*ExportUsersRequest) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{177}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{180}
 }
 
 type ExportUsersResponse struct {
@@ -13911,7 +14166,7 @@ type ExportUsersResponse struct {
 
 func (x *ExportUsersResponse) Reset() {
 	*x = ExportUsersResponse{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[178]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[181]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13923,7 +14178,7 @@ func (x *ExportUsersResponse) String() string {
 func (*ExportUsersResponse) ProtoMessage() {}
 
 func (x *ExportUsersResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[178]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[181]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13936,7 +14191,7 @@ func (x *ExportUsersResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExportUsersResponse.ProtoReflect.Descriptor instead.
 func (*ExportUsersResponse) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{178}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{181}
 }
 
 func (x *ExportUsersResponse) GetUsers() []*UserHash {
@@ -13956,7 +14211,7 @@ type UserHash struct {
 
 func (x *UserHash) Reset() {
 	*x = UserHash{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[179]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[182]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13968,7 +14223,7 @@ func (x *UserHash) String() string {
 func (*UserHash) ProtoMessage() {}
 
 func (x *UserHash) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[179]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[182]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13981,7 +14236,7 @@ func (x *UserHash) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UserHash.ProtoReflect.Descriptor instead.
 func (*UserHash) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{179}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{182}
 }
 
 func (x *UserHash) GetName() string {
@@ -14007,7 +14262,7 @@ type StopServerRequest struct {
 
 func (x *StopServerRequest) Reset() {
 	*x = StopServerRequest{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[180]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[183]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14019,7 +14274,7 @@ func (x *StopServerRequest) String() string {
 func (*StopServerRequest) ProtoMessage() {}
 
 func (x *StopServerRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[180]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[183]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14032,7 +14287,7 @@ func (x *StopServerRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StopServerRequest.ProtoReflect.Descriptor instead.
 func (*StopServerRequest) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{180}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{183}
 }
 
 func (x *StopServerRequest) GetServer() string {
@@ -14050,7 +14305,7 @@ type StopServerResponse struct {
 
 func (x *StopServerResponse) Reset() {
 	*x = StopServerResponse{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[181]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[184]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14062,7 +14317,7 @@ func (x *StopServerResponse) String() string {
 func (*StopServerResponse) ProtoMessage() {}
 
 func (x *StopServerResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[181]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[184]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14075,7 +14330,7 @@ func (x *StopServerResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StopServerResponse.ProtoReflect.Descriptor instead.
 func (*StopServerResponse) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{181}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{184}
 }
 
 type StatusRequest struct {
@@ -14090,7 +14345,7 @@ type StatusRequest struct {
 
 func (x *StatusRequest) Reset() {
 	*x = StatusRequest{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[182]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[185]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14102,7 +14357,7 @@ func (x *StatusRequest) String() string {
 func (*StatusRequest) ProtoMessage() {}
 
 func (x *StatusRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[182]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[185]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14115,7 +14370,7 @@ func (x *StatusRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StatusRequest.ProtoReflect.Descriptor instead.
 func (*StatusRequest) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{182}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{185}
 }
 
 func (x *StatusRequest) GetProcessOnly() bool {
@@ -14173,7 +14428,7 @@ type StatusResponse struct {
 
 func (x *StatusResponse) Reset() {
 	*x = StatusResponse{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[183]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[186]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14185,7 +14440,7 @@ func (x *StatusResponse) String() string {
 func (*StatusResponse) ProtoMessage() {}
 
 func (x *StatusResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[183]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[186]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14198,7 +14453,7 @@ func (x *StatusResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StatusResponse.ProtoReflect.Descriptor instead.
 func (*StatusResponse) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{183}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{186}
 }
 
 func (x *StatusResponse) GetRealm() string {
@@ -14345,7 +14600,7 @@ type ReadOnly struct {
 
 func (x *ReadOnly) Reset() {
 	*x = ReadOnly{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[184]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[187]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14357,7 +14612,7 @@ func (x *ReadOnly) String() string {
 func (*ReadOnly) ProtoMessage() {}
 
 func (x *ReadOnly) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[184]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[187]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14370,7 +14625,7 @@ func (x *ReadOnly) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadOnly.ProtoReflect.Descriptor instead.
 func (*ReadOnly) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{184}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{187}
 }
 
 func (x *ReadOnly) GetUntil() string {
@@ -14407,7 +14662,7 @@ type ProcessStatus struct {
 
 func (x *ProcessStatus) Reset() {
 	*x = ProcessStatus{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[185]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[188]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14419,7 +14674,7 @@ func (x *ProcessStatus) String() string {
 func (*ProcessStatus) ProtoMessage() {}
 
 func (x *ProcessStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[185]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[188]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14432,7 +14687,7 @@ func (x *ProcessStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ProcessStatus.ProtoReflect.Descriptor instead.
 func (*ProcessStatus) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{185}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{188}
 }
 
 func (x *ProcessStatus) GetIncarnation() uint64 {
@@ -14533,7 +14788,7 @@ type ServerStatus struct {
 
 func (x *ServerStatus) Reset() {
 	*x = ServerStatus{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[186]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[189]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14545,7 +14800,7 @@ func (x *ServerStatus) String() string {
 func (*ServerStatus) ProtoMessage() {}
 
 func (x *ServerStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[186]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[189]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14558,7 +14813,7 @@ func (x *ServerStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ServerStatus.ProtoReflect.Descriptor instead.
 func (*ServerStatus) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{186}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{189}
 }
 
 func (x *ServerStatus) GetId() uint64 {
@@ -14679,7 +14934,7 @@ type ClusterStatus struct {
 
 func (x *ClusterStatus) Reset() {
 	*x = ClusterStatus{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[187]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[190]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14691,7 +14946,7 @@ func (x *ClusterStatus) String() string {
 func (*ClusterStatus) ProtoMessage() {}
 
 func (x *ClusterStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[187]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[190]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14704,7 +14959,7 @@ func (x *ClusterStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ClusterStatus.ProtoReflect.Descriptor instead.
 func (*ClusterStatus) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{187}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{190}
 }
 
 func (x *ClusterStatus) GetId() uint64 {
@@ -14856,7 +15111,7 @@ type OldState struct {
 
 func (x *OldState) Reset() {
 	*x = OldState{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[188]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[191]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14868,7 +15123,7 @@ func (x *OldState) String() string {
 func (*OldState) ProtoMessage() {}
 
 func (x *OldState) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[188]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[191]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14881,7 +15136,7 @@ func (x *OldState) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OldState.ProtoReflect.Descriptor instead.
 func (*OldState) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{188}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{191}
 }
 
 func (x *OldState) GetFile() string {
@@ -14966,7 +15221,7 @@ type ServiceStatus struct {
 
 func (x *ServiceStatus) Reset() {
 	*x = ServiceStatus{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[189]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[192]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14978,7 +15233,7 @@ func (x *ServiceStatus) String() string {
 func (*ServiceStatus) ProtoMessage() {}
 
 func (x *ServiceStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[189]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[192]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14991,7 +15246,7 @@ func (x *ServiceStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ServiceStatus.ProtoReflect.Descriptor instead.
 func (*ServiceStatus) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{189}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{192}
 }
 
 func (x *ServiceStatus) GetName() string {
@@ -15138,7 +15393,7 @@ type StoreStatus struct {
 
 func (x *StoreStatus) Reset() {
 	*x = StoreStatus{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[190]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[193]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15150,7 +15405,7 @@ func (x *StoreStatus) String() string {
 func (*StoreStatus) ProtoMessage() {}
 
 func (x *StoreStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[190]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[193]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15163,7 +15418,7 @@ func (x *StoreStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StoreStatus.ProtoReflect.Descriptor instead.
 func (*StoreStatus) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{190}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{193}
 }
 
 func (x *StoreStatus) GetName() string {
@@ -15263,7 +15518,7 @@ type LinkStatus struct {
 
 func (x *LinkStatus) Reset() {
 	*x = LinkStatus{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[191]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[194]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15275,7 +15530,7 @@ func (x *LinkStatus) String() string {
 func (*LinkStatus) ProtoMessage() {}
 
 func (x *LinkStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[191]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[194]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15288,7 +15543,7 @@ func (x *LinkStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LinkStatus.ProtoReflect.Descriptor instead.
 func (*LinkStatus) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{191}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{194}
 }
 
 func (x *LinkStatus) GetLink() string {
@@ -15421,7 +15676,7 @@ type StatsRequest struct {
 
 func (x *StatsRequest) Reset() {
 	*x = StatsRequest{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[192]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[195]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15433,7 +15688,7 @@ func (x *StatsRequest) String() string {
 func (*StatsRequest) ProtoMessage() {}
 
 func (x *StatsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[192]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[195]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15446,7 +15701,7 @@ func (x *StatsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StatsRequest.ProtoReflect.Descriptor instead.
 func (*StatsRequest) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{192}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{195}
 }
 
 func (x *StatsRequest) GetDurables() uint32 {
@@ -15481,7 +15736,7 @@ type StatsResponse struct {
 
 func (x *StatsResponse) Reset() {
 	*x = StatsResponse{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[193]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[196]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15493,7 +15748,7 @@ func (x *StatsResponse) String() string {
 func (*StatsResponse) ProtoMessage() {}
 
 func (x *StatsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[193]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[196]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15506,7 +15761,7 @@ func (x *StatsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StatsResponse.ProtoReflect.Descriptor instead.
 func (*StatsResponse) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{193}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{196}
 }
 
 func (x *StatsResponse) GetServer() string {
@@ -15546,7 +15801,7 @@ type ClusterStats struct {
 
 func (x *ClusterStats) Reset() {
 	*x = ClusterStats{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[194]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[197]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15558,7 +15813,7 @@ func (x *ClusterStats) String() string {
 func (*ClusterStats) ProtoMessage() {}
 
 func (x *ClusterStats) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[194]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[197]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15571,7 +15826,7 @@ func (x *ClusterStats) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ClusterStats.ProtoReflect.Descriptor instead.
 func (*ClusterStats) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{194}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{197}
 }
 
 func (x *ClusterStats) GetName() string {
@@ -15643,7 +15898,7 @@ type ServiceLag struct {
 
 func (x *ServiceLag) Reset() {
 	*x = ServiceLag{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[195]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[198]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15655,7 +15910,7 @@ func (x *ServiceLag) String() string {
 func (*ServiceLag) ProtoMessage() {}
 
 func (x *ServiceLag) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[195]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[198]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15668,7 +15923,7 @@ func (x *ServiceLag) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ServiceLag.ProtoReflect.Descriptor instead.
 func (*ServiceLag) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{195}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{198}
 }
 
 func (x *ServiceLag) GetName() string {
@@ -15717,7 +15972,7 @@ type StoreStats struct {
 
 func (x *StoreStats) Reset() {
 	*x = StoreStats{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[196]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[199]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15729,7 +15984,7 @@ func (x *StoreStats) String() string {
 func (*StoreStats) ProtoMessage() {}
 
 func (x *StoreStats) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[196]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[199]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15742,7 +15997,7 @@ func (x *StoreStats) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StoreStats.ProtoReflect.Descriptor instead.
 func (*StoreStats) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{196}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{199}
 }
 
 func (x *StoreStats) GetName() string {
@@ -15826,7 +16081,7 @@ type DurableStats struct {
 
 func (x *DurableStats) Reset() {
 	*x = DurableStats{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[197]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[200]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15838,7 +16093,7 @@ func (x *DurableStats) String() string {
 func (*DurableStats) ProtoMessage() {}
 
 func (x *DurableStats) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[197]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[200]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15851,7 +16106,7 @@ func (x *DurableStats) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DurableStats.ProtoReflect.Descriptor instead.
 func (*DurableStats) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{197}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{200}
 }
 
 func (x *DurableStats) GetName() string {
@@ -15895,7 +16150,7 @@ type Flow struct {
 
 func (x *Flow) Reset() {
 	*x = Flow{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[198]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[201]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15907,7 +16162,7 @@ func (x *Flow) String() string {
 func (*Flow) ProtoMessage() {}
 
 func (x *Flow) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[198]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[201]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15920,7 +16175,7 @@ func (x *Flow) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Flow.ProtoReflect.Descriptor instead.
 func (*Flow) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{198}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{201}
 }
 
 func (x *Flow) GetPending() uint64 {
@@ -16016,7 +16271,7 @@ type LetterFilter struct {
 
 func (x *LetterFilter) Reset() {
 	*x = LetterFilter{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[199]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[202]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16028,7 +16283,7 @@ func (x *LetterFilter) String() string {
 func (*LetterFilter) ProtoMessage() {}
 
 func (x *LetterFilter) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[199]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[202]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16041,7 +16296,7 @@ func (x *LetterFilter) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LetterFilter.ProtoReflect.Descriptor instead.
 func (*LetterFilter) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{199}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{202}
 }
 
 func (x *LetterFilter) GetStore() string {
@@ -16105,7 +16360,7 @@ type DeadLettersRequest struct {
 
 func (x *DeadLettersRequest) Reset() {
 	*x = DeadLettersRequest{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[200]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[203]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16117,7 +16372,7 @@ func (x *DeadLettersRequest) String() string {
 func (*DeadLettersRequest) ProtoMessage() {}
 
 func (x *DeadLettersRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[200]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[203]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16130,7 +16385,7 @@ func (x *DeadLettersRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeadLettersRequest.ProtoReflect.Descriptor instead.
 func (*DeadLettersRequest) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{200}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{203}
 }
 
 func (x *DeadLettersRequest) GetStore() string {
@@ -16173,7 +16428,7 @@ type DeadLettersResponse struct {
 
 func (x *DeadLettersResponse) Reset() {
 	*x = DeadLettersResponse{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[201]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[204]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16185,7 +16440,7 @@ func (x *DeadLettersResponse) String() string {
 func (*DeadLettersResponse) ProtoMessage() {}
 
 func (x *DeadLettersResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[201]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[204]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16198,7 +16453,7 @@ func (x *DeadLettersResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeadLettersResponse.ProtoReflect.Descriptor instead.
 func (*DeadLettersResponse) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{201}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{204}
 }
 
 func (x *DeadLettersResponse) GetLetters() []*DeadLetter {
@@ -16248,7 +16503,7 @@ type DeadLetter struct {
 
 func (x *DeadLetter) Reset() {
 	*x = DeadLetter{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[202]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[205]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16260,7 +16515,7 @@ func (x *DeadLetter) String() string {
 func (*DeadLetter) ProtoMessage() {}
 
 func (x *DeadLetter) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[202]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[205]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16273,7 +16528,7 @@ func (x *DeadLetter) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeadLetter.ProtoReflect.Descriptor instead.
 func (*DeadLetter) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{202}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{205}
 }
 
 func (x *DeadLetter) GetId() uint64 {
@@ -16364,7 +16619,7 @@ type RedriveDeadLettersRequest struct {
 
 func (x *RedriveDeadLettersRequest) Reset() {
 	*x = RedriveDeadLettersRequest{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[203]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[206]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16376,7 +16631,7 @@ func (x *RedriveDeadLettersRequest) String() string {
 func (*RedriveDeadLettersRequest) ProtoMessage() {}
 
 func (x *RedriveDeadLettersRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[203]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[206]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16389,7 +16644,7 @@ func (x *RedriveDeadLettersRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RedriveDeadLettersRequest.ProtoReflect.Descriptor instead.
 func (*RedriveDeadLettersRequest) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{203}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{206}
 }
 
 func (x *RedriveDeadLettersRequest) GetStore() string {
@@ -16425,7 +16680,7 @@ type RedriveDeadLettersResponse struct {
 
 func (x *RedriveDeadLettersResponse) Reset() {
 	*x = RedriveDeadLettersResponse{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[204]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[207]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16437,7 +16692,7 @@ func (x *RedriveDeadLettersResponse) String() string {
 func (*RedriveDeadLettersResponse) ProtoMessage() {}
 
 func (x *RedriveDeadLettersResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[204]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[207]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16450,7 +16705,7 @@ func (x *RedriveDeadLettersResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RedriveDeadLettersResponse.ProtoReflect.Descriptor instead.
 func (*RedriveDeadLettersResponse) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{204}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{207}
 }
 
 func (x *RedriveDeadLettersResponse) GetLetters() uint64 {
@@ -16494,7 +16749,7 @@ type LostOrigin struct {
 
 func (x *LostOrigin) Reset() {
 	*x = LostOrigin{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[205]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[208]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16506,7 +16761,7 @@ func (x *LostOrigin) String() string {
 func (*LostOrigin) ProtoMessage() {}
 
 func (x *LostOrigin) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[205]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[208]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16519,7 +16774,7 @@ func (x *LostOrigin) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LostOrigin.ProtoReflect.Descriptor instead.
 func (*LostOrigin) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{205}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{208}
 }
 
 func (x *LostOrigin) GetStore() string {
@@ -16560,7 +16815,7 @@ type PurgeDeadLettersRequest struct {
 
 func (x *PurgeDeadLettersRequest) Reset() {
 	*x = PurgeDeadLettersRequest{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[206]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[209]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16572,7 +16827,7 @@ func (x *PurgeDeadLettersRequest) String() string {
 func (*PurgeDeadLettersRequest) ProtoMessage() {}
 
 func (x *PurgeDeadLettersRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[206]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[209]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16585,7 +16840,7 @@ func (x *PurgeDeadLettersRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PurgeDeadLettersRequest.ProtoReflect.Descriptor instead.
 func (*PurgeDeadLettersRequest) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{206}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{209}
 }
 
 func (x *PurgeDeadLettersRequest) GetStore() string {
@@ -16613,7 +16868,7 @@ type PurgeDeadLettersResponse struct {
 
 func (x *PurgeDeadLettersResponse) Reset() {
 	*x = PurgeDeadLettersResponse{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[207]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[210]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16625,7 +16880,7 @@ func (x *PurgeDeadLettersResponse) String() string {
 func (*PurgeDeadLettersResponse) ProtoMessage() {}
 
 func (x *PurgeDeadLettersResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[207]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[210]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16638,7 +16893,7 @@ func (x *PurgeDeadLettersResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PurgeDeadLettersResponse.ProtoReflect.Descriptor instead.
 func (*PurgeDeadLettersResponse) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{207}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{210}
 }
 
 func (x *PurgeDeadLettersResponse) GetLetters() uint64 {
@@ -16687,7 +16942,7 @@ type DurableStatus struct {
 
 func (x *DurableStatus) Reset() {
 	*x = DurableStatus{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[208]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[211]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16699,7 +16954,7 @@ func (x *DurableStatus) String() string {
 func (*DurableStatus) ProtoMessage() {}
 
 func (x *DurableStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[208]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[211]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16712,7 +16967,7 @@ func (x *DurableStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DurableStatus.ProtoReflect.Descriptor instead.
 func (*DurableStatus) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{208}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{211}
 }
 
 func (x *DurableStatus) GetName() string {
@@ -16849,7 +17104,7 @@ type StuckKeys struct {
 
 func (x *StuckKeys) Reset() {
 	*x = StuckKeys{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[209]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[212]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16861,7 +17116,7 @@ func (x *StuckKeys) String() string {
 func (*StuckKeys) ProtoMessage() {}
 
 func (x *StuckKeys) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[209]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[212]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16874,7 +17129,7 @@ func (x *StuckKeys) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StuckKeys.ProtoReflect.Descriptor instead.
 func (*StuckKeys) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{209}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{212}
 }
 
 func (x *StuckKeys) GetCount() uint64 {
@@ -16931,7 +17186,7 @@ type EventsRequest struct {
 
 func (x *EventsRequest) Reset() {
 	*x = EventsRequest{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[210]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[213]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16943,7 +17198,7 @@ func (x *EventsRequest) String() string {
 func (*EventsRequest) ProtoMessage() {}
 
 func (x *EventsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[210]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[213]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16956,7 +17211,7 @@ func (x *EventsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EventsRequest.ProtoReflect.Descriptor instead.
 func (*EventsRequest) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{210}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{213}
 }
 
 func (x *EventsRequest) GetIncarnation() uint64 {
@@ -17001,7 +17256,7 @@ type EventsResponse struct {
 
 func (x *EventsResponse) Reset() {
 	*x = EventsResponse{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[211]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[214]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17013,7 +17268,7 @@ func (x *EventsResponse) String() string {
 func (*EventsResponse) ProtoMessage() {}
 
 func (x *EventsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[211]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[214]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17026,7 +17281,7 @@ func (x *EventsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EventsResponse.ProtoReflect.Descriptor instead.
 func (*EventsResponse) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{211}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{214}
 }
 
 func (x *EventsResponse) GetServer() string {
@@ -17086,7 +17341,7 @@ type Event struct {
 
 func (x *Event) Reset() {
 	*x = Event{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[212]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[215]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17098,7 +17353,7 @@ func (x *Event) String() string {
 func (*Event) ProtoMessage() {}
 
 func (x *Event) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[212]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[215]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17111,7 +17366,7 @@ func (x *Event) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Event.ProtoReflect.Descriptor instead.
 func (*Event) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{212}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{215}
 }
 
 func (x *Event) GetSequence() uint64 {
@@ -17171,7 +17426,7 @@ type LogLevelsRequest struct {
 
 func (x *LogLevelsRequest) Reset() {
 	*x = LogLevelsRequest{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[213]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[216]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17183,7 +17438,7 @@ func (x *LogLevelsRequest) String() string {
 func (*LogLevelsRequest) ProtoMessage() {}
 
 func (x *LogLevelsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[213]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[216]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17196,7 +17451,7 @@ func (x *LogLevelsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LogLevelsRequest.ProtoReflect.Descriptor instead.
 func (*LogLevelsRequest) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{213}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{216}
 }
 
 type SetLogLevelsRequest struct {
@@ -17210,7 +17465,7 @@ type SetLogLevelsRequest struct {
 
 func (x *SetLogLevelsRequest) Reset() {
 	*x = SetLogLevelsRequest{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[214]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[217]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17222,7 +17477,7 @@ func (x *SetLogLevelsRequest) String() string {
 func (*SetLogLevelsRequest) ProtoMessage() {}
 
 func (x *SetLogLevelsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[214]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[217]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17235,7 +17490,7 @@ func (x *SetLogLevelsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetLogLevelsRequest.ProtoReflect.Descriptor instead.
 func (*SetLogLevelsRequest) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{214}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{217}
 }
 
 func (x *SetLogLevelsRequest) GetLevels() string {
@@ -17269,7 +17524,7 @@ type LogLevelsResponse struct {
 
 func (x *LogLevelsResponse) Reset() {
 	*x = LogLevelsResponse{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[215]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[218]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17281,7 +17536,7 @@ func (x *LogLevelsResponse) String() string {
 func (*LogLevelsResponse) ProtoMessage() {}
 
 func (x *LogLevelsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[215]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[218]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17294,7 +17549,7 @@ func (x *LogLevelsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LogLevelsResponse.ProtoReflect.Descriptor instead.
 func (*LogLevelsResponse) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{215}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{218}
 }
 
 func (x *LogLevelsResponse) GetServer() string {
@@ -17323,7 +17578,7 @@ type LogLevel struct {
 
 func (x *LogLevel) Reset() {
 	*x = LogLevel{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[216]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[219]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17335,7 +17590,7 @@ func (x *LogLevel) String() string {
 func (*LogLevel) ProtoMessage() {}
 
 func (x *LogLevel) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[216]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[219]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17348,7 +17603,7 @@ func (x *LogLevel) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LogLevel.ProtoReflect.Descriptor instead.
 func (*LogLevel) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{216}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{219}
 }
 
 func (x *LogLevel) GetComponent() string {
@@ -17387,7 +17642,7 @@ type DiagnoseRequest struct {
 
 func (x *DiagnoseRequest) Reset() {
 	*x = DiagnoseRequest{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[217]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[220]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17399,7 +17654,7 @@ func (x *DiagnoseRequest) String() string {
 func (*DiagnoseRequest) ProtoMessage() {}
 
 func (x *DiagnoseRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[217]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[220]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17412,7 +17667,7 @@ func (x *DiagnoseRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DiagnoseRequest.ProtoReflect.Descriptor instead.
 func (*DiagnoseRequest) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{217}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{220}
 }
 
 type DiagnoseResponse struct {
@@ -17440,7 +17695,7 @@ type DiagnoseResponse struct {
 
 func (x *DiagnoseResponse) Reset() {
 	*x = DiagnoseResponse{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[218]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[221]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17452,7 +17707,7 @@ func (x *DiagnoseResponse) String() string {
 func (*DiagnoseResponse) ProtoMessage() {}
 
 func (x *DiagnoseResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[218]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[221]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17465,7 +17720,7 @@ func (x *DiagnoseResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DiagnoseResponse.ProtoReflect.Descriptor instead.
 func (*DiagnoseResponse) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{218}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{221}
 }
 
 func (x *DiagnoseResponse) GetServer() string {
@@ -17599,7 +17854,7 @@ type DiagnosedListener struct {
 
 func (x *DiagnosedListener) Reset() {
 	*x = DiagnosedListener{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[219]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[222]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17611,7 +17866,7 @@ func (x *DiagnosedListener) String() string {
 func (*DiagnosedListener) ProtoMessage() {}
 
 func (x *DiagnosedListener) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[219]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[222]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17624,7 +17879,7 @@ func (x *DiagnosedListener) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DiagnosedListener.ProtoReflect.Descriptor instead.
 func (*DiagnosedListener) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{219}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{222}
 }
 
 func (x *DiagnosedListener) GetName() string {
@@ -17665,7 +17920,7 @@ type DiagnosedCertificate struct {
 
 func (x *DiagnosedCertificate) Reset() {
 	*x = DiagnosedCertificate{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[220]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[223]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17677,7 +17932,7 @@ func (x *DiagnosedCertificate) String() string {
 func (*DiagnosedCertificate) ProtoMessage() {}
 
 func (x *DiagnosedCertificate) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[220]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[223]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17690,7 +17945,7 @@ func (x *DiagnosedCertificate) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DiagnosedCertificate.ProtoReflect.Descriptor instead.
 func (*DiagnosedCertificate) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{220}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{223}
 }
 
 func (x *DiagnosedCertificate) GetFile() string {
@@ -17721,7 +17976,7 @@ type DiagnosedPeer struct {
 
 func (x *DiagnosedPeer) Reset() {
 	*x = DiagnosedPeer{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[221]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[224]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17733,7 +17988,7 @@ func (x *DiagnosedPeer) String() string {
 func (*DiagnosedPeer) ProtoMessage() {}
 
 func (x *DiagnosedPeer) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[221]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[224]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17746,7 +18001,7 @@ func (x *DiagnosedPeer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DiagnosedPeer.ProtoReflect.Descriptor instead.
 func (*DiagnosedPeer) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{221}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{224}
 }
 
 func (x *DiagnosedPeer) GetName() string {
@@ -17804,7 +18059,7 @@ type Transaction_Post struct {
 
 func (x *Transaction_Post) Reset() {
 	*x = Transaction_Post{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[222]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[225]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17816,7 +18071,7 @@ func (x *Transaction_Post) String() string {
 func (*Transaction_Post) ProtoMessage() {}
 
 func (x *Transaction_Post) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[222]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[225]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17876,7 +18131,7 @@ type Transaction_Acked struct {
 
 func (x *Transaction_Acked) Reset() {
 	*x = Transaction_Acked{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[223]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[226]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17888,7 +18143,7 @@ func (x *Transaction_Acked) String() string {
 func (*Transaction_Acked) ProtoMessage() {}
 
 func (x *Transaction_Acked) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[223]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[226]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17958,7 +18213,7 @@ type Transaction_Keys struct {
 
 func (x *Transaction_Keys) Reset() {
 	*x = Transaction_Keys{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[224]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[227]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17970,7 +18225,7 @@ func (x *Transaction_Keys) String() string {
 func (*Transaction_Keys) ProtoMessage() {}
 
 func (x *Transaction_Keys) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[224]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[227]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18024,7 +18279,7 @@ type Transaction_Condition struct {
 
 func (x *Transaction_Condition) Reset() {
 	*x = Transaction_Condition{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[225]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[228]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18036,7 +18291,7 @@ func (x *Transaction_Condition) String() string {
 func (*Transaction_Condition) ProtoMessage() {}
 
 func (x *Transaction_Condition) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[225]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[228]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18316,14 +18571,31 @@ const file_api_perdure_v1_perdure_proto_rawDesc = "" +
 	"\x06missed\x18\t \x01(\x04R\x06missed\x12\x16\n" +
 	"\x06stores\x18\n" +
 	" \x03(\tR\x06stores\x12\x1a\n" +
-	"\bunwanted\x18\v \x01(\fR\bunwanted\"\xf6\x01\n" +
+	"\bunwanted\x18\v \x01(\fR\bunwanted\"\x9f\x02\n" +
 	"\x10SubscribeRequest\x12-\n" +
 	"\x04open\x18\x01 \x01(\v2\x19.perdure.v1.SubscribeOpenR\x04open\x12*\n" +
 	"\x06settle\x18\x02 \x01(\v2\x12.perdure.v1.SettleR\x06settle\x12*\n" +
 	"\x06credit\x18\x03 \x01(\v2\x12.perdure.v1.CreditR\x06credit\x12\x1c\n" +
 	"\theartbeat\x18\x04 \x01(\bR\theartbeat\x12\x14\n" +
 	"\x05close\x18\x05 \x01(\bR\x05close\x12'\n" +
-	"\x05begun\x18\x06 \x01(\v2\x11.perdure.v1.BegunR\x05begun\"\x19\n" +
+	"\x05begun\x18\x06 \x01(\v2\x11.perdure.v1.BegunR\x05begun\x12'\n" +
+	"\x05steer\x18\a \x01(\v2\x11.perdure.v1.SteerR\x05steer\"p\n" +
+	"\x05Steer\x12\x14\n" +
+	"\x05token\x18\x01 \x01(\x04R\x05token\x12\x14\n" +
+	"\x05shift\x18\x02 \x01(\x03R\x05shift\x12\x10\n" +
+	"\x03now\x18\x03 \x01(\bR\x03now\x12)\n" +
+	"\x04pool\x18\x04 \x01(\v2\x15.perdure.v1.PoolStateR\x04pool\"\x97\x01\n" +
+	"\tPoolState\x12\x0e\n" +
+	"\x02id\x18\x01 \x01(\x06R\x02id\x12\x16\n" +
+	"\x06stream\x18\x02 \x01(\x04R\x06stream\x12\x18\n" +
+	"\aversion\x18\x03 \x01(\x04R\aversion\x12\x14\n" +
+	"\x05limit\x18\x04 \x01(\x04R\x05limit\x12\x18\n" +
+	"\acarried\x18\x05 \x01(\x04R\acarried\x12\x18\n" +
+	"\astreams\x18\x06 \x03(\x04R\astreams\"V\n" +
+	"\aSteered\x12\x14\n" +
+	"\x05token\x18\x01 \x01(\x04R\x05token\x12\x12\n" +
+	"\x04none\x18\x02 \x01(\bR\x04none\x12!\n" +
+	"\fpool_version\x18\x03 \x01(\x04R\vpoolVersion\"\x19\n" +
 	"\x05Begun\x12\x10\n" +
 	"\x03ids\x18\x01 \x03(\x04R\x03ids\"\xcb\x01\n" +
 	"\n" +
@@ -18399,7 +18671,7 @@ const file_api_perdure_v1_perdure_proto_rawDesc = "" +
 	"\apresent\x18\x04 \x01(\bR\apresent\x12\x1a\n" +
 	"\bcomplete\x18\x05 \x01(\bR\bcomplete\x12\x1d\n" +
 	"\n" +
-	"room_bytes\x18\x06 \x01(\x04R\troomBytes\"\xea\x04\n" +
+	"room_bytes\x18\x06 \x01(\x04R\troomBytes\"\xfe\x04\n" +
 	"\rSubscribeOpen\x12\x1a\n" +
 	"\bendpoint\x18\x01 \x01(\tR\bendpoint\x12\x18\n" +
 	"\adurable\x18\x02 \x01(\tR\adurable\x12\x1e\n" +
@@ -18419,7 +18691,8 @@ const file_api_perdure_v1_perdure_proto_rawDesc = "" +
 	"\x0fresumes_durable\x18\x15 \x01(\x04R\x0eresumesDurable\x12'\n" +
 	"\x0fresumes_lineage\x18\x16 \x01(\x06R\x0eresumesLineage\x12$\n" +
 	"\x04from\x18\x17 \x01(\v2\x10.perdure.v1.FromR\x04from\x12$\n" +
-	"\x04turn\x18\x18 \x01(\v2\x10.perdure.v1.TurnR\x04turn\x12*\n" +
+	"\x04turn\x18\x18 \x01(\v2\x10.perdure.v1.TurnR\x04turn\x12\x12\n" +
+	"\x04idle\x18< \x01(\bR\x04idle\x12*\n" +
 	"\x06holder\x18\x19 \x01(\v2\x12.perdure.v1.HolderR\x06holder\x12\x14\n" +
 	"\x05rules\x182 \x01(\tR\x05rules\"\xb2\x01\n" +
 	"\x06Holder\x12\x0e\n" +
@@ -18532,14 +18805,15 @@ const file_api_perdure_v1_perdure_proto_rawDesc = "" +
 	"\bmessages\x18\x01 \x01(\x04R\bmessages\x12\x14\n" +
 	"\x05bytes\x18\x02 \x01(\x04R\x05bytes\x12\x14\n" +
 	"\x05burst\x18\x03 \x01(\rR\x05burst\x12/\n" +
-	"\x13nonpersistent_bytes\x18( \x01(\x04R\x12nonpersistentBytes\"\x86\x02\n" +
+	"\x13nonpersistent_bytes\x18( \x01(\x04R\x12nonpersistentBytes\"\xb5\x02\n" +
 	"\x11SubscribeResponse\x123\n" +
 	"\x06opened\x18\x01 \x01(\v2\x1b.perdure.v1.SubscribeOpenedR\x06opened\x12-\n" +
 	"\asettled\x18\x02 \x01(\v2\x13.perdure.v1.SettledR\asettled\x12\x1c\n" +
 	"\theartbeat\x18\x03 \x01(\bR\theartbeat\x12'\n" +
 	"\x05error\x18\x04 \x01(\v2\x11.perdure.v1.ErrorR\x05error\x120\n" +
-	"\bdelivery\x18\x05 \x01(\v2\x14.perdure.v1.DeliveryR\bdelivery\x12\x14\n" +
-	"\x05batch\x18\x0f \x01(\fR\x05batch\"\xa8\x05\n" +
+	"\bdelivery\x18\x05 \x01(\v2\x14.perdure.v1.DeliveryR\bdelivery\x12-\n" +
+	"\asteered\x18\x06 \x01(\v2\x13.perdure.v1.SteeredR\asteered\x12\x14\n" +
+	"\x05batch\x18\x0f \x01(\fR\x05batch\"\xdf\x05\n" +
 	"\x0fSubscribeOpened\x12\"\n" +
 	"\fsubscription\x18\x01 \x01(\x04R\fsubscription\x12\x1d\n" +
 	"\n" +
@@ -18564,7 +18838,10 @@ const file_api_perdure_v1_perdure_proto_rawDesc = "" +
 	"\x05token\x18\x16 \x01(\x04R\x05token\x12\x18\n" +
 	"\arejects\x18\x1e \x01(\bR\arejects\x12\x17\n" +
 	"\afrom_id\x18\x14 \x01(\x04R\x06fromId\x12\x18\n" +
-	"\aresumed\x18\x17 \x01(\bR\aresumed\x12\x12\n" +
+	"\aresumed\x18\x17 \x01(\bR\aresumed\x12\x16\n" +
+	"\x06steers\x18< \x01(\bR\x06steers\x12\x1d\n" +
+	"\n" +
+	"cluster_id\x18= \x01(\x04R\tclusterId\x12\x12\n" +
 	"\x04kept\x18\x18 \x01(\x04R\x04kept\x12\x1a\n" +
 	"\bwarnings\x182 \x03(\tR\bwarnings\x12\x14\n" +
 	"\x05rules\x183 \x01(\tR\x05rules\"\xc4\x02\n" +
@@ -19843,7 +20120,7 @@ func file_api_perdure_v1_perdure_proto_rawDescGZIP() []byte {
 }
 
 var file_api_perdure_v1_perdure_proto_enumTypes = make([]protoimpl.EnumInfo, 5)
-var file_api_perdure_v1_perdure_proto_msgTypes = make([]protoimpl.MessageInfo, 230)
+var file_api_perdure_v1_perdure_proto_msgTypes = make([]protoimpl.MessageInfo, 233)
 var file_api_perdure_v1_perdure_proto_goTypes = []any{
 	(Reason)(0),                        // 0: perdure.v1.Reason
 	(Durability)(0),                    // 1: perdure.v1.Durability
@@ -19870,222 +20147,225 @@ var file_api_perdure_v1_perdure_proto_goTypes = []any{
 	(*Fork)(nil),                       // 22: perdure.v1.Fork
 	(*PublishOutcome)(nil),             // 23: perdure.v1.PublishOutcome
 	(*SubscribeRequest)(nil),           // 24: perdure.v1.SubscribeRequest
-	(*Begun)(nil),                      // 25: perdure.v1.Begun
-	(*KeyedValue)(nil),                 // 26: perdure.v1.KeyedValue
-	(*KeysOpened)(nil),                 // 27: perdure.v1.KeysOpened
-	(*GetKeysRequest)(nil),             // 28: perdure.v1.GetKeysRequest
-	(*GetKeysResponse)(nil),            // 29: perdure.v1.GetKeysResponse
-	(*WatchKeysRequest)(nil),           // 30: perdure.v1.WatchKeysRequest
-	(*WatchKeysResponse)(nil),          // 31: perdure.v1.WatchKeysResponse
-	(*SubscribeOpen)(nil),              // 32: perdure.v1.SubscribeOpen
-	(*Holder)(nil),                     // 33: perdure.v1.Holder
-	(*HeldRange)(nil),                  // 34: perdure.v1.HeldRange
-	(*Turn)(nil),                       // 35: perdure.v1.Turn
-	(*JoinRequest)(nil),                // 36: perdure.v1.JoinRequest
-	(*JoinResponse)(nil),               // 37: perdure.v1.JoinResponse
-	(*Place)(nil),                      // 38: perdure.v1.Place
-	(*RosterMember)(nil),               // 39: perdure.v1.RosterMember
-	(*Fence)(nil),                      // 40: perdure.v1.Fence
-	(*ListRostersRequest)(nil),         // 41: perdure.v1.ListRostersRequest
-	(*ListRostersResponse)(nil),        // 42: perdure.v1.ListRostersResponse
-	(*Roster)(nil),                     // 43: perdure.v1.Roster
-	(*GroupWork)(nil),                  // 44: perdure.v1.GroupWork
-	(*ReleaseGroupRequest)(nil),        // 45: perdure.v1.ReleaseGroupRequest
-	(*ReleaseGroupResponse)(nil),       // 46: perdure.v1.ReleaseGroupResponse
-	(*From)(nil),                       // 47: perdure.v1.From
-	(*Settle)(nil),                     // 48: perdure.v1.Settle
-	(*Reject)(nil),                     // 49: perdure.v1.Reject
-	(*Nack)(nil),                       // 50: perdure.v1.Nack
-	(*Extension)(nil),                  // 51: perdure.v1.Extension
-	(*Credit)(nil),                     // 52: perdure.v1.Credit
-	(*SubscribeResponse)(nil),          // 53: perdure.v1.SubscribeResponse
-	(*SubscribeOpened)(nil),            // 54: perdure.v1.SubscribeOpened
-	(*Delivery)(nil),                   // 55: perdure.v1.Delivery
-	(*Lifetime)(nil),                   // 56: perdure.v1.Lifetime
-	(*Settled)(nil),                    // 57: perdure.v1.Settled
-	(*TakeRequest)(nil),                // 58: perdure.v1.TakeRequest
-	(*Take)(nil),                       // 59: perdure.v1.Take
-	(*Caller)(nil),                     // 60: perdure.v1.Caller
-	(*LeaseSettlement)(nil),            // 61: perdure.v1.LeaseSettlement
-	(*TakeResponse)(nil),               // 62: perdure.v1.TakeResponse
-	(*TakeOpened)(nil),                 // 63: perdure.v1.TakeOpened
-	(*TakenBatch)(nil),                 // 64: perdure.v1.TakenBatch
-	(*TakeOutcome)(nil),                // 65: perdure.v1.TakeOutcome
-	(*SettleResult)(nil),               // 66: perdure.v1.SettleResult
-	(*BrowseRequest)(nil),              // 67: perdure.v1.BrowseRequest
-	(*BrowseResponse)(nil),             // 68: perdure.v1.BrowseResponse
-	(*BrowseOpened)(nil),               // 69: perdure.v1.BrowseOpened
-	(*GetRealmRequest)(nil),            // 70: perdure.v1.GetRealmRequest
-	(*GetRealmResponse)(nil),           // 71: perdure.v1.GetRealmResponse
-	(*PlanRealmRequest)(nil),           // 72: perdure.v1.PlanRealmRequest
-	(*PlanRealmResponse)(nil),          // 73: perdure.v1.PlanRealmResponse
-	(*Change)(nil),                     // 74: perdure.v1.Change
-	(*Held)(nil),                       // 75: perdure.v1.Held
-	(*HeldDurable)(nil),                // 76: perdure.v1.HeldDurable
-	(*ApplyRealmRequest)(nil),          // 77: perdure.v1.ApplyRealmRequest
-	(*ApplyRealmResponse)(nil),         // 78: perdure.v1.ApplyRealmResponse
-	(*RealmHistoryRequest)(nil),        // 79: perdure.v1.RealmHistoryRequest
-	(*RealmHistoryResponse)(nil),       // 80: perdure.v1.RealmHistoryResponse
-	(*RealmRevision)(nil),              // 81: perdure.v1.RealmRevision
-	(*LockRealmRequest)(nil),           // 82: perdure.v1.LockRealmRequest
-	(*LockRealmResponse)(nil),          // 83: perdure.v1.LockRealmResponse
-	(*RealmLock)(nil),                  // 84: perdure.v1.RealmLock
-	(*UnlockRealmRequest)(nil),         // 85: perdure.v1.UnlockRealmRequest
-	(*UnlockRealmResponse)(nil),        // 86: perdure.v1.UnlockRealmResponse
-	(*SuspendClusterRequest)(nil),      // 87: perdure.v1.SuspendClusterRequest
-	(*SuspendClusterResponse)(nil),     // 88: perdure.v1.SuspendClusterResponse
-	(*ResumeClusterRequest)(nil),       // 89: perdure.v1.ResumeClusterRequest
-	(*ResumeClusterResponse)(nil),      // 90: perdure.v1.ResumeClusterResponse
-	(*SetReadOnlyRequest)(nil),         // 91: perdure.v1.SetReadOnlyRequest
-	(*SetReadOnlyResponse)(nil),        // 92: perdure.v1.SetReadOnlyResponse
-	(*PauseLinkRequest)(nil),           // 93: perdure.v1.PauseLinkRequest
-	(*PauseLinkResponse)(nil),          // 94: perdure.v1.PauseLinkResponse
-	(*LeadClusterRequest)(nil),         // 95: perdure.v1.LeadClusterRequest
-	(*LeadClusterResponse)(nil),        // 96: perdure.v1.LeadClusterResponse
-	(*VerifyClusterRequest)(nil),       // 97: perdure.v1.VerifyClusterRequest
-	(*VerifyClusterResponse)(nil),      // 98: perdure.v1.VerifyClusterResponse
-	(*VerifiedReplica)(nil),            // 99: perdure.v1.VerifiedReplica
-	(*SaveClusterRequest)(nil),         // 100: perdure.v1.SaveClusterRequest
-	(*SaveClusterResponse)(nil),        // 101: perdure.v1.SaveClusterResponse
-	(*StateProgress)(nil),              // 102: perdure.v1.StateProgress
-	(*StateSaved)(nil),                 // 103: perdure.v1.StateSaved
-	(*LoadClusterRequest)(nil),         // 104: perdure.v1.LoadClusterRequest
-	(*LoadOpen)(nil),                   // 105: perdure.v1.LoadOpen
-	(*LoadClusterResponse)(nil),        // 106: perdure.v1.LoadClusterResponse
-	(*LoadVerified)(nil),               // 107: perdure.v1.LoadVerified
-	(*StateLoaded)(nil),                // 108: perdure.v1.StateLoaded
-	(*StoreLoaded)(nil),                // 109: perdure.v1.StoreLoaded
-	(*ReadStateRequest)(nil),           // 110: perdure.v1.ReadStateRequest
-	(*ReadStateResponse)(nil),          // 111: perdure.v1.ReadStateResponse
-	(*MarkLoadedRequest)(nil),          // 112: perdure.v1.MarkLoadedRequest
-	(*MarkLoadedResponse)(nil),         // 113: perdure.v1.MarkLoadedResponse
-	(*DiscardStateRequest)(nil),        // 114: perdure.v1.DiscardStateRequest
-	(*DiscardStateResponse)(nil),       // 115: perdure.v1.DiscardStateResponse
-	(*ForceQuorumRequest)(nil),         // 116: perdure.v1.ForceQuorumRequest
-	(*ForceQuorumResponse)(nil),        // 117: perdure.v1.ForceQuorumResponse
-	(*QuorumMember)(nil),               // 118: perdure.v1.QuorumMember
-	(*ListSitesRequest)(nil),           // 119: perdure.v1.ListSitesRequest
-	(*ListSitesResponse)(nil),          // 120: perdure.v1.ListSitesResponse
-	(*SiteStatus)(nil),                 // 121: perdure.v1.SiteStatus
-	(*SiteServer)(nil),                 // 122: perdure.v1.SiteServer
-	(*ClusterSites)(nil),               // 123: perdure.v1.ClusterSites
-	(*SwitchSiteRequest)(nil),          // 124: perdure.v1.SwitchSiteRequest
-	(*SwitchSiteResponse)(nil),         // 125: perdure.v1.SwitchSiteResponse
-	(*PromoteSiteRequest)(nil),         // 126: perdure.v1.PromoteSiteRequest
-	(*PromoteSiteResponse)(nil),        // 127: perdure.v1.PromoteSiteResponse
-	(*PromotedCluster)(nil),            // 128: perdure.v1.PromotedCluster
-	(*ReleaseSiteRequest)(nil),         // 129: perdure.v1.ReleaseSiteRequest
-	(*ReleaseSiteResponse)(nil),        // 130: perdure.v1.ReleaseSiteResponse
-	(*SiteLostRequest)(nil),            // 131: perdure.v1.SiteLostRequest
-	(*SiteLostResponse)(nil),           // 132: perdure.v1.SiteLostResponse
-	(*LostSource)(nil),                 // 133: perdure.v1.LostSource
-	(*Lost)(nil),                       // 134: perdure.v1.Lost
-	(*RecoverMessagesRequest)(nil),     // 135: perdure.v1.RecoverMessagesRequest
-	(*RecoverMessagesResponse)(nil),    // 136: perdure.v1.RecoverMessagesResponse
-	(*ListStoresRequest)(nil),          // 137: perdure.v1.ListStoresRequest
-	(*ListStoresResponse)(nil),         // 138: perdure.v1.ListStoresResponse
-	(*StoreInfo)(nil),                  // 139: perdure.v1.StoreInfo
-	(*ListDurablesRequest)(nil),        // 140: perdure.v1.ListDurablesRequest
-	(*ListDurablesResponse)(nil),       // 141: perdure.v1.ListDurablesResponse
-	(*DurableInfo)(nil),                // 142: perdure.v1.DurableInfo
-	(*ChangeDurableRequest)(nil),       // 143: perdure.v1.ChangeDurableRequest
-	(*ChangeDurableResponse)(nil),      // 144: perdure.v1.ChangeDurableResponse
-	(*SubscriberInfo)(nil),             // 145: perdure.v1.SubscriberInfo
-	(*DeleteDurableRequest)(nil),       // 146: perdure.v1.DeleteDurableRequest
-	(*DeleteDurableResponse)(nil),      // 147: perdure.v1.DeleteDurableResponse
-	(*PurgeRequest)(nil),               // 148: perdure.v1.PurgeRequest
-	(*PurgeResponse)(nil),              // 149: perdure.v1.PurgeResponse
-	(*PurgeMessagesRequest)(nil),       // 150: perdure.v1.PurgeMessagesRequest
-	(*PurgeMessagesResponse)(nil),      // 151: perdure.v1.PurgeMessagesResponse
-	(*PauseDurableRequest)(nil),        // 152: perdure.v1.PauseDurableRequest
-	(*PauseDurableResponse)(nil),       // 153: perdure.v1.PauseDurableResponse
-	(*RewindDurableRequest)(nil),       // 154: perdure.v1.RewindDurableRequest
-	(*RewindDurableResponse)(nil),      // 155: perdure.v1.RewindDurableResponse
-	(*UnsubscribeRequest)(nil),         // 156: perdure.v1.UnsubscribeRequest
-	(*UnsubscribeResponse)(nil),        // 157: perdure.v1.UnsubscribeResponse
-	(*EnsureEndpointRequest)(nil),      // 158: perdure.v1.EnsureEndpointRequest
-	(*EnsureEndpointResponse)(nil),     // 159: perdure.v1.EnsureEndpointResponse
-	(*ListClientsRequest)(nil),         // 160: perdure.v1.ListClientsRequest
-	(*ListClientsResponse)(nil),        // 161: perdure.v1.ListClientsResponse
-	(*ClientInfo)(nil),                 // 162: perdure.v1.ClientInfo
-	(*ClientStream)(nil),               // 163: perdure.v1.ClientStream
-	(*DisconnectClientRequest)(nil),    // 164: perdure.v1.DisconnectClientRequest
-	(*DisconnectClientResponse)(nil),   // 165: perdure.v1.DisconnectClientResponse
-	(*CoreServersRequest)(nil),         // 166: perdure.v1.CoreServersRequest
-	(*CoreServersResponse)(nil),        // 167: perdure.v1.CoreServersResponse
-	(*CoreServer)(nil),                 // 168: perdure.v1.CoreServer
-	(*ChangeCoreServersRequest)(nil),   // 169: perdure.v1.ChangeCoreServersRequest
-	(*ChangeCoreServersResponse)(nil),  // 170: perdure.v1.ChangeCoreServersResponse
-	(*RemoveServerRequest)(nil),        // 171: perdure.v1.RemoveServerRequest
-	(*RemoveServerResponse)(nil),       // 172: perdure.v1.RemoveServerResponse
-	(*RaiseLevelRequest)(nil),          // 173: perdure.v1.RaiseLevelRequest
-	(*RaiseLevelResponse)(nil),         // 174: perdure.v1.RaiseLevelResponse
-	(*PutUserRequest)(nil),             // 175: perdure.v1.PutUserRequest
-	(*PutUserResponse)(nil),            // 176: perdure.v1.PutUserResponse
-	(*RemoveUserRequest)(nil),          // 177: perdure.v1.RemoveUserRequest
-	(*RemoveUserResponse)(nil),         // 178: perdure.v1.RemoveUserResponse
-	(*ListUsersRequest)(nil),           // 179: perdure.v1.ListUsersRequest
-	(*ListUsersResponse)(nil),          // 180: perdure.v1.ListUsersResponse
-	(*User)(nil),                       // 181: perdure.v1.User
-	(*ExportUsersRequest)(nil),         // 182: perdure.v1.ExportUsersRequest
-	(*ExportUsersResponse)(nil),        // 183: perdure.v1.ExportUsersResponse
-	(*UserHash)(nil),                   // 184: perdure.v1.UserHash
-	(*StopServerRequest)(nil),          // 185: perdure.v1.StopServerRequest
-	(*StopServerResponse)(nil),         // 186: perdure.v1.StopServerResponse
-	(*StatusRequest)(nil),              // 187: perdure.v1.StatusRequest
-	(*StatusResponse)(nil),             // 188: perdure.v1.StatusResponse
-	(*ReadOnly)(nil),                   // 189: perdure.v1.ReadOnly
-	(*ProcessStatus)(nil),              // 190: perdure.v1.ProcessStatus
-	(*ServerStatus)(nil),               // 191: perdure.v1.ServerStatus
-	(*ClusterStatus)(nil),              // 192: perdure.v1.ClusterStatus
-	(*OldState)(nil),                   // 193: perdure.v1.OldState
-	(*ServiceStatus)(nil),              // 194: perdure.v1.ServiceStatus
-	(*StoreStatus)(nil),                // 195: perdure.v1.StoreStatus
-	(*LinkStatus)(nil),                 // 196: perdure.v1.LinkStatus
-	(*StatsRequest)(nil),               // 197: perdure.v1.StatsRequest
-	(*StatsResponse)(nil),              // 198: perdure.v1.StatsResponse
-	(*ClusterStats)(nil),               // 199: perdure.v1.ClusterStats
-	(*ServiceLag)(nil),                 // 200: perdure.v1.ServiceLag
-	(*StoreStats)(nil),                 // 201: perdure.v1.StoreStats
-	(*DurableStats)(nil),               // 202: perdure.v1.DurableStats
-	(*Flow)(nil),                       // 203: perdure.v1.Flow
-	(*LetterFilter)(nil),               // 204: perdure.v1.LetterFilter
-	(*DeadLettersRequest)(nil),         // 205: perdure.v1.DeadLettersRequest
-	(*DeadLettersResponse)(nil),        // 206: perdure.v1.DeadLettersResponse
-	(*DeadLetter)(nil),                 // 207: perdure.v1.DeadLetter
-	(*RedriveDeadLettersRequest)(nil),  // 208: perdure.v1.RedriveDeadLettersRequest
-	(*RedriveDeadLettersResponse)(nil), // 209: perdure.v1.RedriveDeadLettersResponse
-	(*LostOrigin)(nil),                 // 210: perdure.v1.LostOrigin
-	(*PurgeDeadLettersRequest)(nil),    // 211: perdure.v1.PurgeDeadLettersRequest
-	(*PurgeDeadLettersResponse)(nil),   // 212: perdure.v1.PurgeDeadLettersResponse
-	(*DurableStatus)(nil),              // 213: perdure.v1.DurableStatus
-	(*StuckKeys)(nil),                  // 214: perdure.v1.StuckKeys
-	(*EventsRequest)(nil),              // 215: perdure.v1.EventsRequest
-	(*EventsResponse)(nil),             // 216: perdure.v1.EventsResponse
-	(*Event)(nil),                      // 217: perdure.v1.Event
-	(*LogLevelsRequest)(nil),           // 218: perdure.v1.LogLevelsRequest
-	(*SetLogLevelsRequest)(nil),        // 219: perdure.v1.SetLogLevelsRequest
-	(*LogLevelsResponse)(nil),          // 220: perdure.v1.LogLevelsResponse
-	(*LogLevel)(nil),                   // 221: perdure.v1.LogLevel
-	(*DiagnoseRequest)(nil),            // 222: perdure.v1.DiagnoseRequest
-	(*DiagnoseResponse)(nil),           // 223: perdure.v1.DiagnoseResponse
-	(*DiagnosedListener)(nil),          // 224: perdure.v1.DiagnosedListener
-	(*DiagnosedCertificate)(nil),       // 225: perdure.v1.DiagnosedCertificate
-	(*DiagnosedPeer)(nil),              // 226: perdure.v1.DiagnosedPeer
-	(*Transaction_Post)(nil),           // 227: perdure.v1.Transaction.Post
-	(*Transaction_Acked)(nil),          // 228: perdure.v1.Transaction.Acked
-	(*Transaction_Keys)(nil),           // 229: perdure.v1.Transaction.Keys
-	(*Transaction_Condition)(nil),      // 230: perdure.v1.Transaction.Condition
-	nil,                                // 231: perdure.v1.LoadOpen.RenameEntry
-	nil,                                // 232: perdure.v1.DurableInfo.DroppedEntry
-	nil,                                // 233: perdure.v1.LinkStatus.DroppedEntry
-	nil,                                // 234: perdure.v1.DurableStatus.DroppedEntry
+	(*Steer)(nil),                      // 25: perdure.v1.Steer
+	(*PoolState)(nil),                  // 26: perdure.v1.PoolState
+	(*Steered)(nil),                    // 27: perdure.v1.Steered
+	(*Begun)(nil),                      // 28: perdure.v1.Begun
+	(*KeyedValue)(nil),                 // 29: perdure.v1.KeyedValue
+	(*KeysOpened)(nil),                 // 30: perdure.v1.KeysOpened
+	(*GetKeysRequest)(nil),             // 31: perdure.v1.GetKeysRequest
+	(*GetKeysResponse)(nil),            // 32: perdure.v1.GetKeysResponse
+	(*WatchKeysRequest)(nil),           // 33: perdure.v1.WatchKeysRequest
+	(*WatchKeysResponse)(nil),          // 34: perdure.v1.WatchKeysResponse
+	(*SubscribeOpen)(nil),              // 35: perdure.v1.SubscribeOpen
+	(*Holder)(nil),                     // 36: perdure.v1.Holder
+	(*HeldRange)(nil),                  // 37: perdure.v1.HeldRange
+	(*Turn)(nil),                       // 38: perdure.v1.Turn
+	(*JoinRequest)(nil),                // 39: perdure.v1.JoinRequest
+	(*JoinResponse)(nil),               // 40: perdure.v1.JoinResponse
+	(*Place)(nil),                      // 41: perdure.v1.Place
+	(*RosterMember)(nil),               // 42: perdure.v1.RosterMember
+	(*Fence)(nil),                      // 43: perdure.v1.Fence
+	(*ListRostersRequest)(nil),         // 44: perdure.v1.ListRostersRequest
+	(*ListRostersResponse)(nil),        // 45: perdure.v1.ListRostersResponse
+	(*Roster)(nil),                     // 46: perdure.v1.Roster
+	(*GroupWork)(nil),                  // 47: perdure.v1.GroupWork
+	(*ReleaseGroupRequest)(nil),        // 48: perdure.v1.ReleaseGroupRequest
+	(*ReleaseGroupResponse)(nil),       // 49: perdure.v1.ReleaseGroupResponse
+	(*From)(nil),                       // 50: perdure.v1.From
+	(*Settle)(nil),                     // 51: perdure.v1.Settle
+	(*Reject)(nil),                     // 52: perdure.v1.Reject
+	(*Nack)(nil),                       // 53: perdure.v1.Nack
+	(*Extension)(nil),                  // 54: perdure.v1.Extension
+	(*Credit)(nil),                     // 55: perdure.v1.Credit
+	(*SubscribeResponse)(nil),          // 56: perdure.v1.SubscribeResponse
+	(*SubscribeOpened)(nil),            // 57: perdure.v1.SubscribeOpened
+	(*Delivery)(nil),                   // 58: perdure.v1.Delivery
+	(*Lifetime)(nil),                   // 59: perdure.v1.Lifetime
+	(*Settled)(nil),                    // 60: perdure.v1.Settled
+	(*TakeRequest)(nil),                // 61: perdure.v1.TakeRequest
+	(*Take)(nil),                       // 62: perdure.v1.Take
+	(*Caller)(nil),                     // 63: perdure.v1.Caller
+	(*LeaseSettlement)(nil),            // 64: perdure.v1.LeaseSettlement
+	(*TakeResponse)(nil),               // 65: perdure.v1.TakeResponse
+	(*TakeOpened)(nil),                 // 66: perdure.v1.TakeOpened
+	(*TakenBatch)(nil),                 // 67: perdure.v1.TakenBatch
+	(*TakeOutcome)(nil),                // 68: perdure.v1.TakeOutcome
+	(*SettleResult)(nil),               // 69: perdure.v1.SettleResult
+	(*BrowseRequest)(nil),              // 70: perdure.v1.BrowseRequest
+	(*BrowseResponse)(nil),             // 71: perdure.v1.BrowseResponse
+	(*BrowseOpened)(nil),               // 72: perdure.v1.BrowseOpened
+	(*GetRealmRequest)(nil),            // 73: perdure.v1.GetRealmRequest
+	(*GetRealmResponse)(nil),           // 74: perdure.v1.GetRealmResponse
+	(*PlanRealmRequest)(nil),           // 75: perdure.v1.PlanRealmRequest
+	(*PlanRealmResponse)(nil),          // 76: perdure.v1.PlanRealmResponse
+	(*Change)(nil),                     // 77: perdure.v1.Change
+	(*Held)(nil),                       // 78: perdure.v1.Held
+	(*HeldDurable)(nil),                // 79: perdure.v1.HeldDurable
+	(*ApplyRealmRequest)(nil),          // 80: perdure.v1.ApplyRealmRequest
+	(*ApplyRealmResponse)(nil),         // 81: perdure.v1.ApplyRealmResponse
+	(*RealmHistoryRequest)(nil),        // 82: perdure.v1.RealmHistoryRequest
+	(*RealmHistoryResponse)(nil),       // 83: perdure.v1.RealmHistoryResponse
+	(*RealmRevision)(nil),              // 84: perdure.v1.RealmRevision
+	(*LockRealmRequest)(nil),           // 85: perdure.v1.LockRealmRequest
+	(*LockRealmResponse)(nil),          // 86: perdure.v1.LockRealmResponse
+	(*RealmLock)(nil),                  // 87: perdure.v1.RealmLock
+	(*UnlockRealmRequest)(nil),         // 88: perdure.v1.UnlockRealmRequest
+	(*UnlockRealmResponse)(nil),        // 89: perdure.v1.UnlockRealmResponse
+	(*SuspendClusterRequest)(nil),      // 90: perdure.v1.SuspendClusterRequest
+	(*SuspendClusterResponse)(nil),     // 91: perdure.v1.SuspendClusterResponse
+	(*ResumeClusterRequest)(nil),       // 92: perdure.v1.ResumeClusterRequest
+	(*ResumeClusterResponse)(nil),      // 93: perdure.v1.ResumeClusterResponse
+	(*SetReadOnlyRequest)(nil),         // 94: perdure.v1.SetReadOnlyRequest
+	(*SetReadOnlyResponse)(nil),        // 95: perdure.v1.SetReadOnlyResponse
+	(*PauseLinkRequest)(nil),           // 96: perdure.v1.PauseLinkRequest
+	(*PauseLinkResponse)(nil),          // 97: perdure.v1.PauseLinkResponse
+	(*LeadClusterRequest)(nil),         // 98: perdure.v1.LeadClusterRequest
+	(*LeadClusterResponse)(nil),        // 99: perdure.v1.LeadClusterResponse
+	(*VerifyClusterRequest)(nil),       // 100: perdure.v1.VerifyClusterRequest
+	(*VerifyClusterResponse)(nil),      // 101: perdure.v1.VerifyClusterResponse
+	(*VerifiedReplica)(nil),            // 102: perdure.v1.VerifiedReplica
+	(*SaveClusterRequest)(nil),         // 103: perdure.v1.SaveClusterRequest
+	(*SaveClusterResponse)(nil),        // 104: perdure.v1.SaveClusterResponse
+	(*StateProgress)(nil),              // 105: perdure.v1.StateProgress
+	(*StateSaved)(nil),                 // 106: perdure.v1.StateSaved
+	(*LoadClusterRequest)(nil),         // 107: perdure.v1.LoadClusterRequest
+	(*LoadOpen)(nil),                   // 108: perdure.v1.LoadOpen
+	(*LoadClusterResponse)(nil),        // 109: perdure.v1.LoadClusterResponse
+	(*LoadVerified)(nil),               // 110: perdure.v1.LoadVerified
+	(*StateLoaded)(nil),                // 111: perdure.v1.StateLoaded
+	(*StoreLoaded)(nil),                // 112: perdure.v1.StoreLoaded
+	(*ReadStateRequest)(nil),           // 113: perdure.v1.ReadStateRequest
+	(*ReadStateResponse)(nil),          // 114: perdure.v1.ReadStateResponse
+	(*MarkLoadedRequest)(nil),          // 115: perdure.v1.MarkLoadedRequest
+	(*MarkLoadedResponse)(nil),         // 116: perdure.v1.MarkLoadedResponse
+	(*DiscardStateRequest)(nil),        // 117: perdure.v1.DiscardStateRequest
+	(*DiscardStateResponse)(nil),       // 118: perdure.v1.DiscardStateResponse
+	(*ForceQuorumRequest)(nil),         // 119: perdure.v1.ForceQuorumRequest
+	(*ForceQuorumResponse)(nil),        // 120: perdure.v1.ForceQuorumResponse
+	(*QuorumMember)(nil),               // 121: perdure.v1.QuorumMember
+	(*ListSitesRequest)(nil),           // 122: perdure.v1.ListSitesRequest
+	(*ListSitesResponse)(nil),          // 123: perdure.v1.ListSitesResponse
+	(*SiteStatus)(nil),                 // 124: perdure.v1.SiteStatus
+	(*SiteServer)(nil),                 // 125: perdure.v1.SiteServer
+	(*ClusterSites)(nil),               // 126: perdure.v1.ClusterSites
+	(*SwitchSiteRequest)(nil),          // 127: perdure.v1.SwitchSiteRequest
+	(*SwitchSiteResponse)(nil),         // 128: perdure.v1.SwitchSiteResponse
+	(*PromoteSiteRequest)(nil),         // 129: perdure.v1.PromoteSiteRequest
+	(*PromoteSiteResponse)(nil),        // 130: perdure.v1.PromoteSiteResponse
+	(*PromotedCluster)(nil),            // 131: perdure.v1.PromotedCluster
+	(*ReleaseSiteRequest)(nil),         // 132: perdure.v1.ReleaseSiteRequest
+	(*ReleaseSiteResponse)(nil),        // 133: perdure.v1.ReleaseSiteResponse
+	(*SiteLostRequest)(nil),            // 134: perdure.v1.SiteLostRequest
+	(*SiteLostResponse)(nil),           // 135: perdure.v1.SiteLostResponse
+	(*LostSource)(nil),                 // 136: perdure.v1.LostSource
+	(*Lost)(nil),                       // 137: perdure.v1.Lost
+	(*RecoverMessagesRequest)(nil),     // 138: perdure.v1.RecoverMessagesRequest
+	(*RecoverMessagesResponse)(nil),    // 139: perdure.v1.RecoverMessagesResponse
+	(*ListStoresRequest)(nil),          // 140: perdure.v1.ListStoresRequest
+	(*ListStoresResponse)(nil),         // 141: perdure.v1.ListStoresResponse
+	(*StoreInfo)(nil),                  // 142: perdure.v1.StoreInfo
+	(*ListDurablesRequest)(nil),        // 143: perdure.v1.ListDurablesRequest
+	(*ListDurablesResponse)(nil),       // 144: perdure.v1.ListDurablesResponse
+	(*DurableInfo)(nil),                // 145: perdure.v1.DurableInfo
+	(*ChangeDurableRequest)(nil),       // 146: perdure.v1.ChangeDurableRequest
+	(*ChangeDurableResponse)(nil),      // 147: perdure.v1.ChangeDurableResponse
+	(*SubscriberInfo)(nil),             // 148: perdure.v1.SubscriberInfo
+	(*DeleteDurableRequest)(nil),       // 149: perdure.v1.DeleteDurableRequest
+	(*DeleteDurableResponse)(nil),      // 150: perdure.v1.DeleteDurableResponse
+	(*PurgeRequest)(nil),               // 151: perdure.v1.PurgeRequest
+	(*PurgeResponse)(nil),              // 152: perdure.v1.PurgeResponse
+	(*PurgeMessagesRequest)(nil),       // 153: perdure.v1.PurgeMessagesRequest
+	(*PurgeMessagesResponse)(nil),      // 154: perdure.v1.PurgeMessagesResponse
+	(*PauseDurableRequest)(nil),        // 155: perdure.v1.PauseDurableRequest
+	(*PauseDurableResponse)(nil),       // 156: perdure.v1.PauseDurableResponse
+	(*RewindDurableRequest)(nil),       // 157: perdure.v1.RewindDurableRequest
+	(*RewindDurableResponse)(nil),      // 158: perdure.v1.RewindDurableResponse
+	(*UnsubscribeRequest)(nil),         // 159: perdure.v1.UnsubscribeRequest
+	(*UnsubscribeResponse)(nil),        // 160: perdure.v1.UnsubscribeResponse
+	(*EnsureEndpointRequest)(nil),      // 161: perdure.v1.EnsureEndpointRequest
+	(*EnsureEndpointResponse)(nil),     // 162: perdure.v1.EnsureEndpointResponse
+	(*ListClientsRequest)(nil),         // 163: perdure.v1.ListClientsRequest
+	(*ListClientsResponse)(nil),        // 164: perdure.v1.ListClientsResponse
+	(*ClientInfo)(nil),                 // 165: perdure.v1.ClientInfo
+	(*ClientStream)(nil),               // 166: perdure.v1.ClientStream
+	(*DisconnectClientRequest)(nil),    // 167: perdure.v1.DisconnectClientRequest
+	(*DisconnectClientResponse)(nil),   // 168: perdure.v1.DisconnectClientResponse
+	(*CoreServersRequest)(nil),         // 169: perdure.v1.CoreServersRequest
+	(*CoreServersResponse)(nil),        // 170: perdure.v1.CoreServersResponse
+	(*CoreServer)(nil),                 // 171: perdure.v1.CoreServer
+	(*ChangeCoreServersRequest)(nil),   // 172: perdure.v1.ChangeCoreServersRequest
+	(*ChangeCoreServersResponse)(nil),  // 173: perdure.v1.ChangeCoreServersResponse
+	(*RemoveServerRequest)(nil),        // 174: perdure.v1.RemoveServerRequest
+	(*RemoveServerResponse)(nil),       // 175: perdure.v1.RemoveServerResponse
+	(*RaiseLevelRequest)(nil),          // 176: perdure.v1.RaiseLevelRequest
+	(*RaiseLevelResponse)(nil),         // 177: perdure.v1.RaiseLevelResponse
+	(*PutUserRequest)(nil),             // 178: perdure.v1.PutUserRequest
+	(*PutUserResponse)(nil),            // 179: perdure.v1.PutUserResponse
+	(*RemoveUserRequest)(nil),          // 180: perdure.v1.RemoveUserRequest
+	(*RemoveUserResponse)(nil),         // 181: perdure.v1.RemoveUserResponse
+	(*ListUsersRequest)(nil),           // 182: perdure.v1.ListUsersRequest
+	(*ListUsersResponse)(nil),          // 183: perdure.v1.ListUsersResponse
+	(*User)(nil),                       // 184: perdure.v1.User
+	(*ExportUsersRequest)(nil),         // 185: perdure.v1.ExportUsersRequest
+	(*ExportUsersResponse)(nil),        // 186: perdure.v1.ExportUsersResponse
+	(*UserHash)(nil),                   // 187: perdure.v1.UserHash
+	(*StopServerRequest)(nil),          // 188: perdure.v1.StopServerRequest
+	(*StopServerResponse)(nil),         // 189: perdure.v1.StopServerResponse
+	(*StatusRequest)(nil),              // 190: perdure.v1.StatusRequest
+	(*StatusResponse)(nil),             // 191: perdure.v1.StatusResponse
+	(*ReadOnly)(nil),                   // 192: perdure.v1.ReadOnly
+	(*ProcessStatus)(nil),              // 193: perdure.v1.ProcessStatus
+	(*ServerStatus)(nil),               // 194: perdure.v1.ServerStatus
+	(*ClusterStatus)(nil),              // 195: perdure.v1.ClusterStatus
+	(*OldState)(nil),                   // 196: perdure.v1.OldState
+	(*ServiceStatus)(nil),              // 197: perdure.v1.ServiceStatus
+	(*StoreStatus)(nil),                // 198: perdure.v1.StoreStatus
+	(*LinkStatus)(nil),                 // 199: perdure.v1.LinkStatus
+	(*StatsRequest)(nil),               // 200: perdure.v1.StatsRequest
+	(*StatsResponse)(nil),              // 201: perdure.v1.StatsResponse
+	(*ClusterStats)(nil),               // 202: perdure.v1.ClusterStats
+	(*ServiceLag)(nil),                 // 203: perdure.v1.ServiceLag
+	(*StoreStats)(nil),                 // 204: perdure.v1.StoreStats
+	(*DurableStats)(nil),               // 205: perdure.v1.DurableStats
+	(*Flow)(nil),                       // 206: perdure.v1.Flow
+	(*LetterFilter)(nil),               // 207: perdure.v1.LetterFilter
+	(*DeadLettersRequest)(nil),         // 208: perdure.v1.DeadLettersRequest
+	(*DeadLettersResponse)(nil),        // 209: perdure.v1.DeadLettersResponse
+	(*DeadLetter)(nil),                 // 210: perdure.v1.DeadLetter
+	(*RedriveDeadLettersRequest)(nil),  // 211: perdure.v1.RedriveDeadLettersRequest
+	(*RedriveDeadLettersResponse)(nil), // 212: perdure.v1.RedriveDeadLettersResponse
+	(*LostOrigin)(nil),                 // 213: perdure.v1.LostOrigin
+	(*PurgeDeadLettersRequest)(nil),    // 214: perdure.v1.PurgeDeadLettersRequest
+	(*PurgeDeadLettersResponse)(nil),   // 215: perdure.v1.PurgeDeadLettersResponse
+	(*DurableStatus)(nil),              // 216: perdure.v1.DurableStatus
+	(*StuckKeys)(nil),                  // 217: perdure.v1.StuckKeys
+	(*EventsRequest)(nil),              // 218: perdure.v1.EventsRequest
+	(*EventsResponse)(nil),             // 219: perdure.v1.EventsResponse
+	(*Event)(nil),                      // 220: perdure.v1.Event
+	(*LogLevelsRequest)(nil),           // 221: perdure.v1.LogLevelsRequest
+	(*SetLogLevelsRequest)(nil),        // 222: perdure.v1.SetLogLevelsRequest
+	(*LogLevelsResponse)(nil),          // 223: perdure.v1.LogLevelsResponse
+	(*LogLevel)(nil),                   // 224: perdure.v1.LogLevel
+	(*DiagnoseRequest)(nil),            // 225: perdure.v1.DiagnoseRequest
+	(*DiagnoseResponse)(nil),           // 226: perdure.v1.DiagnoseResponse
+	(*DiagnosedListener)(nil),          // 227: perdure.v1.DiagnosedListener
+	(*DiagnosedCertificate)(nil),       // 228: perdure.v1.DiagnosedCertificate
+	(*DiagnosedPeer)(nil),              // 229: perdure.v1.DiagnosedPeer
+	(*Transaction_Post)(nil),           // 230: perdure.v1.Transaction.Post
+	(*Transaction_Acked)(nil),          // 231: perdure.v1.Transaction.Acked
+	(*Transaction_Keys)(nil),           // 232: perdure.v1.Transaction.Keys
+	(*Transaction_Condition)(nil),      // 233: perdure.v1.Transaction.Condition
+	nil,                                // 234: perdure.v1.LoadOpen.RenameEntry
+	nil,                                // 235: perdure.v1.DurableInfo.DroppedEntry
+	nil,                                // 236: perdure.v1.LinkStatus.DroppedEntry
+	nil,                                // 237: perdure.v1.DurableStatus.DroppedEntry
 }
 var file_api_perdure_v1_perdure_proto_depIdxs = []int32{
 	0,   // 0: perdure.v1.Error.reason:type_name -> perdure.v1.Reason
 	7,   // 1: perdure.v1.Error.leader:type_name -> perdure.v1.Leader
 	6,   // 2: perdure.v1.Error.problems:type_name -> perdure.v1.Problem
-	74,  // 3: perdure.v1.Error.deletes:type_name -> perdure.v1.Change
+	77,  // 3: perdure.v1.Error.deletes:type_name -> perdure.v1.Change
 	7,   // 4: perdure.v1.ResolveResponse.leader:type_name -> perdure.v1.Leader
 	7,   // 5: perdure.v1.ResolveResponse.candidates:type_name -> perdure.v1.Leader
 	1,   // 6: perdure.v1.ResolveResponse.durability:type_name -> perdure.v1.Durability
@@ -20095,286 +20375,289 @@ var file_api_perdure_v1_perdure_proto_depIdxs = []int32{
 	16,  // 10: perdure.v1.RepliesResponse.outcomes:type_name -> perdure.v1.ReplyOutcome
 	5,   // 11: perdure.v1.ReplyOutcome.error:type_name -> perdure.v1.Error
 	19,  // 12: perdure.v1.PublishRequest.open:type_name -> perdure.v1.PublishOpen
-	227, // 13: perdure.v1.Transaction.posts:type_name -> perdure.v1.Transaction.Post
-	228, // 14: perdure.v1.Transaction.acked:type_name -> perdure.v1.Transaction.Acked
-	230, // 15: perdure.v1.Transaction.conditions:type_name -> perdure.v1.Transaction.Condition
-	229, // 16: perdure.v1.Transaction.deletes:type_name -> perdure.v1.Transaction.Keys
-	40,  // 17: perdure.v1.Transaction.fences:type_name -> perdure.v1.Fence
+	230, // 13: perdure.v1.Transaction.posts:type_name -> perdure.v1.Transaction.Post
+	231, // 14: perdure.v1.Transaction.acked:type_name -> perdure.v1.Transaction.Acked
+	233, // 15: perdure.v1.Transaction.conditions:type_name -> perdure.v1.Transaction.Condition
+	232, // 16: perdure.v1.Transaction.deletes:type_name -> perdure.v1.Transaction.Keys
+	43,  // 17: perdure.v1.Transaction.fences:type_name -> perdure.v1.Fence
 	21,  // 18: perdure.v1.PublishResponse.opened:type_name -> perdure.v1.PublishOpened
 	23,  // 19: perdure.v1.PublishResponse.outcomes:type_name -> perdure.v1.PublishOutcome
 	1,   // 20: perdure.v1.PublishOpened.durability:type_name -> perdure.v1.Durability
 	22,  // 21: perdure.v1.PublishOpened.forks:type_name -> perdure.v1.Fork
 	5,   // 22: perdure.v1.PublishOutcome.error:type_name -> perdure.v1.Error
-	32,  // 23: perdure.v1.SubscribeRequest.open:type_name -> perdure.v1.SubscribeOpen
-	48,  // 24: perdure.v1.SubscribeRequest.settle:type_name -> perdure.v1.Settle
-	52,  // 25: perdure.v1.SubscribeRequest.credit:type_name -> perdure.v1.Credit
-	25,  // 26: perdure.v1.SubscribeRequest.begun:type_name -> perdure.v1.Begun
-	2,   // 27: perdure.v1.KeysOpened.kind:type_name -> perdure.v1.Kind
-	2,   // 28: perdure.v1.GetKeysRequest.kind:type_name -> perdure.v1.Kind
-	26,  // 29: perdure.v1.GetKeysResponse.values:type_name -> perdure.v1.KeyedValue
-	27,  // 30: perdure.v1.GetKeysResponse.opened:type_name -> perdure.v1.KeysOpened
-	2,   // 31: perdure.v1.WatchKeysRequest.kind:type_name -> perdure.v1.Kind
-	3,   // 32: perdure.v1.WatchKeysRequest.start:type_name -> perdure.v1.WatchKeysRequest.Start
-	27,  // 33: perdure.v1.WatchKeysResponse.opened:type_name -> perdure.v1.KeysOpened
-	26,  // 34: perdure.v1.WatchKeysResponse.values:type_name -> perdure.v1.KeyedValue
-	2,   // 35: perdure.v1.SubscribeOpen.kind:type_name -> perdure.v1.Kind
-	47,  // 36: perdure.v1.SubscribeOpen.from:type_name -> perdure.v1.From
-	35,  // 37: perdure.v1.SubscribeOpen.turn:type_name -> perdure.v1.Turn
-	33,  // 38: perdure.v1.SubscribeOpen.holder:type_name -> perdure.v1.Holder
-	34,  // 39: perdure.v1.Holder.held:type_name -> perdure.v1.HeldRange
-	38,  // 40: perdure.v1.JoinResponse.place:type_name -> perdure.v1.Place
-	39,  // 41: perdure.v1.Place.members:type_name -> perdure.v1.RosterMember
-	43,  // 42: perdure.v1.ListRostersResponse.rosters:type_name -> perdure.v1.Roster
-	39,  // 43: perdure.v1.Roster.members:type_name -> perdure.v1.RosterMember
-	44,  // 44: perdure.v1.Roster.work:type_name -> perdure.v1.GroupWork
-	50,  // 45: perdure.v1.Settle.nacks:type_name -> perdure.v1.Nack
-	51,  // 46: perdure.v1.Settle.extensions:type_name -> perdure.v1.Extension
-	49,  // 47: perdure.v1.Settle.rejects:type_name -> perdure.v1.Reject
-	54,  // 48: perdure.v1.SubscribeResponse.opened:type_name -> perdure.v1.SubscribeOpened
-	57,  // 49: perdure.v1.SubscribeResponse.settled:type_name -> perdure.v1.Settled
-	5,   // 50: perdure.v1.SubscribeResponse.error:type_name -> perdure.v1.Error
-	55,  // 51: perdure.v1.SubscribeResponse.delivery:type_name -> perdure.v1.Delivery
-	2,   // 52: perdure.v1.SubscribeOpened.kind:type_name -> perdure.v1.Kind
-	56,  // 53: perdure.v1.Delivery.lifetime:type_name -> perdure.v1.Lifetime
-	5,   // 54: perdure.v1.Settled.error:type_name -> perdure.v1.Error
-	61,  // 55: perdure.v1.TakeRequest.settlements:type_name -> perdure.v1.LeaseSettlement
-	59,  // 56: perdure.v1.TakeRequest.takes:type_name -> perdure.v1.Take
-	60,  // 57: perdure.v1.Take.caller:type_name -> perdure.v1.Caller
-	4,   // 58: perdure.v1.LeaseSettlement.verb:type_name -> perdure.v1.LeaseSettlement.Verb
-	60,  // 59: perdure.v1.LeaseSettlement.caller:type_name -> perdure.v1.Caller
-	63,  // 60: perdure.v1.TakeResponse.opened:type_name -> perdure.v1.TakeOpened
-	64,  // 61: perdure.v1.TakeResponse.batches:type_name -> perdure.v1.TakenBatch
-	65,  // 62: perdure.v1.TakeResponse.outcomes:type_name -> perdure.v1.TakeOutcome
-	66,  // 63: perdure.v1.TakeResponse.results:type_name -> perdure.v1.SettleResult
-	55,  // 64: perdure.v1.TakenBatch.delivery:type_name -> perdure.v1.Delivery
-	5,   // 65: perdure.v1.TakeOutcome.error:type_name -> perdure.v1.Error
-	69,  // 66: perdure.v1.BrowseResponse.opened:type_name -> perdure.v1.BrowseOpened
-	55,  // 67: perdure.v1.BrowseResponse.delivery:type_name -> perdure.v1.Delivery
-	22,  // 68: perdure.v1.BrowseOpened.forks:type_name -> perdure.v1.Fork
-	84,  // 69: perdure.v1.GetRealmResponse.lock:type_name -> perdure.v1.RealmLock
-	74,  // 70: perdure.v1.PlanRealmResponse.changes:type_name -> perdure.v1.Change
-	6,   // 71: perdure.v1.PlanRealmResponse.warnings:type_name -> perdure.v1.Problem
-	75,  // 72: perdure.v1.Change.holds:type_name -> perdure.v1.Held
-	76,  // 73: perdure.v1.Held.dynamic:type_name -> perdure.v1.HeldDurable
-	74,  // 74: perdure.v1.ApplyRealmResponse.changes:type_name -> perdure.v1.Change
-	6,   // 75: perdure.v1.ApplyRealmResponse.warnings:type_name -> perdure.v1.Problem
-	81,  // 76: perdure.v1.RealmHistoryResponse.revisions:type_name -> perdure.v1.RealmRevision
-	84,  // 77: perdure.v1.LockRealmResponse.lock:type_name -> perdure.v1.RealmLock
-	99,  // 78: perdure.v1.VerifyClusterResponse.replicas:type_name -> perdure.v1.VerifiedReplica
-	102, // 79: perdure.v1.SaveClusterResponse.progress:type_name -> perdure.v1.StateProgress
-	103, // 80: perdure.v1.SaveClusterResponse.saved:type_name -> perdure.v1.StateSaved
-	105, // 81: perdure.v1.LoadClusterRequest.open:type_name -> perdure.v1.LoadOpen
-	231, // 82: perdure.v1.LoadOpen.rename:type_name -> perdure.v1.LoadOpen.RenameEntry
-	102, // 83: perdure.v1.LoadClusterResponse.progress:type_name -> perdure.v1.StateProgress
-	107, // 84: perdure.v1.LoadClusterResponse.verified:type_name -> perdure.v1.LoadVerified
-	108, // 85: perdure.v1.LoadClusterResponse.loaded:type_name -> perdure.v1.StateLoaded
-	109, // 86: perdure.v1.StateLoaded.stores:type_name -> perdure.v1.StoreLoaded
-	118, // 87: perdure.v1.ForceQuorumResponse.members:type_name -> perdure.v1.QuorumMember
-	121, // 88: perdure.v1.ListSitesResponse.sites:type_name -> perdure.v1.SiteStatus
-	123, // 89: perdure.v1.ListSitesResponse.clusters:type_name -> perdure.v1.ClusterSites
-	122, // 90: perdure.v1.SiteStatus.servers:type_name -> perdure.v1.SiteServer
-	128, // 91: perdure.v1.PromoteSiteResponse.clusters:type_name -> perdure.v1.PromotedCluster
-	133, // 92: perdure.v1.SiteLostResponse.source:type_name -> perdure.v1.LostSource
-	55,  // 93: perdure.v1.SiteLostResponse.delivery:type_name -> perdure.v1.Delivery
-	134, // 94: perdure.v1.SiteLostResponse.messages:type_name -> perdure.v1.Lost
-	134, // 95: perdure.v1.SiteLostResponse.deletions:type_name -> perdure.v1.Lost
-	134, // 96: perdure.v1.RecoverMessagesRequest.messages:type_name -> perdure.v1.Lost
-	134, // 97: perdure.v1.RecoverMessagesRequest.deletions:type_name -> perdure.v1.Lost
-	139, // 98: perdure.v1.ListStoresResponse.stores:type_name -> perdure.v1.StoreInfo
-	189, // 99: perdure.v1.StoreInfo.read_only:type_name -> perdure.v1.ReadOnly
-	142, // 100: perdure.v1.ListDurablesResponse.durables:type_name -> perdure.v1.DurableInfo
-	2,   // 101: perdure.v1.DurableInfo.kind:type_name -> perdure.v1.Kind
-	232, // 102: perdure.v1.DurableInfo.dropped:type_name -> perdure.v1.DurableInfo.DroppedEntry
-	145, // 103: perdure.v1.DurableInfo.subscribed:type_name -> perdure.v1.SubscriberInfo
-	214, // 104: perdure.v1.DurableInfo.stuck_keys:type_name -> perdure.v1.StuckKeys
-	142, // 105: perdure.v1.ChangeDurableResponse.durable:type_name -> perdure.v1.DurableInfo
-	47,  // 106: perdure.v1.RewindDurableRequest.from:type_name -> perdure.v1.From
-	6,   // 107: perdure.v1.EnsureEndpointResponse.warnings:type_name -> perdure.v1.Problem
-	162, // 108: perdure.v1.ListClientsResponse.clients:type_name -> perdure.v1.ClientInfo
-	163, // 109: perdure.v1.ClientInfo.streams:type_name -> perdure.v1.ClientStream
-	168, // 110: perdure.v1.CoreServersResponse.servers:type_name -> perdure.v1.CoreServer
-	181, // 111: perdure.v1.ListUsersResponse.users:type_name -> perdure.v1.User
-	184, // 112: perdure.v1.ExportUsersResponse.users:type_name -> perdure.v1.UserHash
-	191, // 113: perdure.v1.StatusResponse.servers:type_name -> perdure.v1.ServerStatus
-	192, // 114: perdure.v1.StatusResponse.clusters:type_name -> perdure.v1.ClusterStatus
-	190, // 115: perdure.v1.StatusResponse.process:type_name -> perdure.v1.ProcessStatus
-	193, // 116: perdure.v1.StatusResponse.set_aside:type_name -> perdure.v1.OldState
-	196, // 117: perdure.v1.StatusResponse.links:type_name -> perdure.v1.LinkStatus
-	189, // 118: perdure.v1.StatusResponse.read_only:type_name -> perdure.v1.ReadOnly
-	1,   // 119: perdure.v1.ClusterStatus.durability:type_name -> perdure.v1.Durability
-	194, // 120: perdure.v1.ClusterStatus.services:type_name -> perdure.v1.ServiceStatus
-	195, // 121: perdure.v1.ClusterStatus.stores:type_name -> perdure.v1.StoreStatus
-	193, // 122: perdure.v1.ClusterStatus.old_states:type_name -> perdure.v1.OldState
-	189, // 123: perdure.v1.ClusterStatus.read_only:type_name -> perdure.v1.ReadOnly
-	123, // 124: perdure.v1.ClusterStatus.sites:type_name -> perdure.v1.ClusterSites
-	213, // 125: perdure.v1.StoreStatus.durables:type_name -> perdure.v1.DurableStatus
-	189, // 126: perdure.v1.StoreStatus.read_only:type_name -> perdure.v1.ReadOnly
-	233, // 127: perdure.v1.LinkStatus.dropped:type_name -> perdure.v1.LinkStatus.DroppedEntry
-	199, // 128: perdure.v1.StatsResponse.clusters:type_name -> perdure.v1.ClusterStats
-	191, // 129: perdure.v1.StatsResponse.servers:type_name -> perdure.v1.ServerStatus
-	200, // 130: perdure.v1.ClusterStats.services:type_name -> perdure.v1.ServiceLag
-	201, // 131: perdure.v1.ClusterStats.stores:type_name -> perdure.v1.StoreStats
-	203, // 132: perdure.v1.StoreStats.flow:type_name -> perdure.v1.Flow
-	202, // 133: perdure.v1.StoreStats.durables:type_name -> perdure.v1.DurableStats
-	203, // 134: perdure.v1.DurableStats.flow:type_name -> perdure.v1.Flow
-	204, // 135: perdure.v1.DeadLettersRequest.which:type_name -> perdure.v1.LetterFilter
-	207, // 136: perdure.v1.DeadLettersResponse.letters:type_name -> perdure.v1.DeadLetter
-	204, // 137: perdure.v1.RedriveDeadLettersRequest.which:type_name -> perdure.v1.LetterFilter
-	210, // 138: perdure.v1.RedriveDeadLettersResponse.lost:type_name -> perdure.v1.LostOrigin
-	204, // 139: perdure.v1.PurgeDeadLettersRequest.which:type_name -> perdure.v1.LetterFilter
-	234, // 140: perdure.v1.DurableStatus.dropped:type_name -> perdure.v1.DurableStatus.DroppedEntry
-	214, // 141: perdure.v1.DurableStatus.stuck_keys:type_name -> perdure.v1.StuckKeys
-	217, // 142: perdure.v1.EventsResponse.events:type_name -> perdure.v1.Event
-	191, // 143: perdure.v1.EventsResponse.servers:type_name -> perdure.v1.ServerStatus
-	221, // 144: perdure.v1.LogLevelsResponse.components:type_name -> perdure.v1.LogLevel
-	224, // 145: perdure.v1.DiagnoseResponse.listeners:type_name -> perdure.v1.DiagnosedListener
-	225, // 146: perdure.v1.DiagnoseResponse.certificates:type_name -> perdure.v1.DiagnosedCertificate
-	226, // 147: perdure.v1.DiagnoseResponse.peers:type_name -> perdure.v1.DiagnosedPeer
-	8,   // 148: perdure.v1.Messages.Resolve:input_type -> perdure.v1.ResolveRequest
-	10,  // 149: perdure.v1.Messages.ResolveSubjects:input_type -> perdure.v1.ResolveSubjectsRequest
-	17,  // 150: perdure.v1.Messages.Publish:input_type -> perdure.v1.PublishRequest
-	24,  // 151: perdure.v1.Messages.Subscribe:input_type -> perdure.v1.SubscribeRequest
-	24,  // 152: perdure.v1.Messages.SubscribeInTurn:input_type -> perdure.v1.SubscribeRequest
-	58,  // 153: perdure.v1.Messages.Take:input_type -> perdure.v1.TakeRequest
-	36,  // 154: perdure.v1.Messages.Join:input_type -> perdure.v1.JoinRequest
-	13,  // 155: perdure.v1.Messages.Inbox:input_type -> perdure.v1.RepliesRequest
-	13,  // 156: perdure.v1.Messages.Reply:input_type -> perdure.v1.RepliesRequest
-	67,  // 157: perdure.v1.Messages.Browse:input_type -> perdure.v1.BrowseRequest
-	28,  // 158: perdure.v1.Messages.GetKeys:input_type -> perdure.v1.GetKeysRequest
-	30,  // 159: perdure.v1.Messages.WatchKeys:input_type -> perdure.v1.WatchKeysRequest
-	70,  // 160: perdure.v1.Admin.GetRealm:input_type -> perdure.v1.GetRealmRequest
-	72,  // 161: perdure.v1.Admin.PlanRealm:input_type -> perdure.v1.PlanRealmRequest
-	77,  // 162: perdure.v1.Admin.ApplyRealm:input_type -> perdure.v1.ApplyRealmRequest
-	77,  // 163: perdure.v1.Admin.ApplyRealmKeeping:input_type -> perdure.v1.ApplyRealmRequest
-	41,  // 164: perdure.v1.Admin.ListRosters:input_type -> perdure.v1.ListRostersRequest
-	45,  // 165: perdure.v1.Admin.ReleaseGroup:input_type -> perdure.v1.ReleaseGroupRequest
-	79,  // 166: perdure.v1.Admin.RealmHistory:input_type -> perdure.v1.RealmHistoryRequest
-	82,  // 167: perdure.v1.Admin.LockRealm:input_type -> perdure.v1.LockRealmRequest
-	85,  // 168: perdure.v1.Admin.UnlockRealm:input_type -> perdure.v1.UnlockRealmRequest
-	87,  // 169: perdure.v1.Admin.SuspendCluster:input_type -> perdure.v1.SuspendClusterRequest
-	89,  // 170: perdure.v1.Admin.ResumeCluster:input_type -> perdure.v1.ResumeClusterRequest
-	91,  // 171: perdure.v1.Admin.SetReadOnly:input_type -> perdure.v1.SetReadOnlyRequest
-	93,  // 172: perdure.v1.Admin.PauseLink:input_type -> perdure.v1.PauseLinkRequest
-	95,  // 173: perdure.v1.Admin.LeadCluster:input_type -> perdure.v1.LeadClusterRequest
-	97,  // 174: perdure.v1.Admin.VerifyCluster:input_type -> perdure.v1.VerifyClusterRequest
-	205, // 175: perdure.v1.Admin.DeadLetters:input_type -> perdure.v1.DeadLettersRequest
-	208, // 176: perdure.v1.Admin.RedriveDeadLetters:input_type -> perdure.v1.RedriveDeadLettersRequest
-	211, // 177: perdure.v1.Admin.PurgeDeadLetters:input_type -> perdure.v1.PurgeDeadLettersRequest
-	100, // 178: perdure.v1.Admin.SaveCluster:input_type -> perdure.v1.SaveClusterRequest
-	104, // 179: perdure.v1.Admin.LoadCluster:input_type -> perdure.v1.LoadClusterRequest
-	110, // 180: perdure.v1.Admin.ReadState:input_type -> perdure.v1.ReadStateRequest
-	112, // 181: perdure.v1.Admin.MarkLoaded:input_type -> perdure.v1.MarkLoadedRequest
-	114, // 182: perdure.v1.Admin.DiscardState:input_type -> perdure.v1.DiscardStateRequest
-	116, // 183: perdure.v1.Admin.ForceQuorum:input_type -> perdure.v1.ForceQuorumRequest
-	119, // 184: perdure.v1.Admin.ListSites:input_type -> perdure.v1.ListSitesRequest
-	124, // 185: perdure.v1.Admin.SwitchSite:input_type -> perdure.v1.SwitchSiteRequest
-	126, // 186: perdure.v1.Admin.PromoteSite:input_type -> perdure.v1.PromoteSiteRequest
-	129, // 187: perdure.v1.Admin.ReleaseSite:input_type -> perdure.v1.ReleaseSiteRequest
-	131, // 188: perdure.v1.Admin.SiteLost:input_type -> perdure.v1.SiteLostRequest
-	135, // 189: perdure.v1.Admin.RecoverMessages:input_type -> perdure.v1.RecoverMessagesRequest
-	137, // 190: perdure.v1.Admin.ListStores:input_type -> perdure.v1.ListStoresRequest
-	140, // 191: perdure.v1.Admin.ListDurables:input_type -> perdure.v1.ListDurablesRequest
-	32,  // 192: perdure.v1.Admin.EnsureDurable:input_type -> perdure.v1.SubscribeOpen
-	143, // 193: perdure.v1.Admin.ChangeDurable:input_type -> perdure.v1.ChangeDurableRequest
-	146, // 194: perdure.v1.Admin.DeleteDurable:input_type -> perdure.v1.DeleteDurableRequest
-	148, // 195: perdure.v1.Admin.Purge:input_type -> perdure.v1.PurgeRequest
-	150, // 196: perdure.v1.Admin.PurgeMessages:input_type -> perdure.v1.PurgeMessagesRequest
-	152, // 197: perdure.v1.Admin.PauseDurable:input_type -> perdure.v1.PauseDurableRequest
-	154, // 198: perdure.v1.Admin.RewindDurable:input_type -> perdure.v1.RewindDurableRequest
-	156, // 199: perdure.v1.Admin.Unsubscribe:input_type -> perdure.v1.UnsubscribeRequest
-	158, // 200: perdure.v1.Admin.EnsureEndpoint:input_type -> perdure.v1.EnsureEndpointRequest
-	160, // 201: perdure.v1.Admin.ListClients:input_type -> perdure.v1.ListClientsRequest
-	164, // 202: perdure.v1.Admin.DisconnectClient:input_type -> perdure.v1.DisconnectClientRequest
-	166, // 203: perdure.v1.Admin.CoreServers:input_type -> perdure.v1.CoreServersRequest
-	169, // 204: perdure.v1.Admin.ChangeCoreServers:input_type -> perdure.v1.ChangeCoreServersRequest
-	171, // 205: perdure.v1.Admin.RemoveServer:input_type -> perdure.v1.RemoveServerRequest
-	173, // 206: perdure.v1.Admin.RaiseLevel:input_type -> perdure.v1.RaiseLevelRequest
-	175, // 207: perdure.v1.Admin.PutUser:input_type -> perdure.v1.PutUserRequest
-	177, // 208: perdure.v1.Admin.RemoveUser:input_type -> perdure.v1.RemoveUserRequest
-	179, // 209: perdure.v1.Admin.ListUsers:input_type -> perdure.v1.ListUsersRequest
-	182, // 210: perdure.v1.Admin.ExportUsers:input_type -> perdure.v1.ExportUsersRequest
-	185, // 211: perdure.v1.Admin.StopServer:input_type -> perdure.v1.StopServerRequest
-	187, // 212: perdure.v1.Admin.Status:input_type -> perdure.v1.StatusRequest
-	197, // 213: perdure.v1.Admin.Stats:input_type -> perdure.v1.StatsRequest
-	215, // 214: perdure.v1.Admin.Events:input_type -> perdure.v1.EventsRequest
-	218, // 215: perdure.v1.Admin.LogLevels:input_type -> perdure.v1.LogLevelsRequest
-	219, // 216: perdure.v1.Admin.SetLogLevels:input_type -> perdure.v1.SetLogLevelsRequest
-	222, // 217: perdure.v1.Admin.Diagnose:input_type -> perdure.v1.DiagnoseRequest
-	9,   // 218: perdure.v1.Messages.Resolve:output_type -> perdure.v1.ResolveResponse
-	11,  // 219: perdure.v1.Messages.ResolveSubjects:output_type -> perdure.v1.ResolveSubjectsResponse
-	20,  // 220: perdure.v1.Messages.Publish:output_type -> perdure.v1.PublishResponse
-	53,  // 221: perdure.v1.Messages.Subscribe:output_type -> perdure.v1.SubscribeResponse
-	53,  // 222: perdure.v1.Messages.SubscribeInTurn:output_type -> perdure.v1.SubscribeResponse
-	62,  // 223: perdure.v1.Messages.Take:output_type -> perdure.v1.TakeResponse
-	37,  // 224: perdure.v1.Messages.Join:output_type -> perdure.v1.JoinResponse
-	14,  // 225: perdure.v1.Messages.Inbox:output_type -> perdure.v1.RepliesResponse
-	14,  // 226: perdure.v1.Messages.Reply:output_type -> perdure.v1.RepliesResponse
-	68,  // 227: perdure.v1.Messages.Browse:output_type -> perdure.v1.BrowseResponse
-	29,  // 228: perdure.v1.Messages.GetKeys:output_type -> perdure.v1.GetKeysResponse
-	31,  // 229: perdure.v1.Messages.WatchKeys:output_type -> perdure.v1.WatchKeysResponse
-	71,  // 230: perdure.v1.Admin.GetRealm:output_type -> perdure.v1.GetRealmResponse
-	73,  // 231: perdure.v1.Admin.PlanRealm:output_type -> perdure.v1.PlanRealmResponse
-	78,  // 232: perdure.v1.Admin.ApplyRealm:output_type -> perdure.v1.ApplyRealmResponse
-	78,  // 233: perdure.v1.Admin.ApplyRealmKeeping:output_type -> perdure.v1.ApplyRealmResponse
-	42,  // 234: perdure.v1.Admin.ListRosters:output_type -> perdure.v1.ListRostersResponse
-	46,  // 235: perdure.v1.Admin.ReleaseGroup:output_type -> perdure.v1.ReleaseGroupResponse
-	80,  // 236: perdure.v1.Admin.RealmHistory:output_type -> perdure.v1.RealmHistoryResponse
-	83,  // 237: perdure.v1.Admin.LockRealm:output_type -> perdure.v1.LockRealmResponse
-	86,  // 238: perdure.v1.Admin.UnlockRealm:output_type -> perdure.v1.UnlockRealmResponse
-	88,  // 239: perdure.v1.Admin.SuspendCluster:output_type -> perdure.v1.SuspendClusterResponse
-	90,  // 240: perdure.v1.Admin.ResumeCluster:output_type -> perdure.v1.ResumeClusterResponse
-	92,  // 241: perdure.v1.Admin.SetReadOnly:output_type -> perdure.v1.SetReadOnlyResponse
-	94,  // 242: perdure.v1.Admin.PauseLink:output_type -> perdure.v1.PauseLinkResponse
-	96,  // 243: perdure.v1.Admin.LeadCluster:output_type -> perdure.v1.LeadClusterResponse
-	98,  // 244: perdure.v1.Admin.VerifyCluster:output_type -> perdure.v1.VerifyClusterResponse
-	206, // 245: perdure.v1.Admin.DeadLetters:output_type -> perdure.v1.DeadLettersResponse
-	209, // 246: perdure.v1.Admin.RedriveDeadLetters:output_type -> perdure.v1.RedriveDeadLettersResponse
-	212, // 247: perdure.v1.Admin.PurgeDeadLetters:output_type -> perdure.v1.PurgeDeadLettersResponse
-	101, // 248: perdure.v1.Admin.SaveCluster:output_type -> perdure.v1.SaveClusterResponse
-	106, // 249: perdure.v1.Admin.LoadCluster:output_type -> perdure.v1.LoadClusterResponse
-	111, // 250: perdure.v1.Admin.ReadState:output_type -> perdure.v1.ReadStateResponse
-	113, // 251: perdure.v1.Admin.MarkLoaded:output_type -> perdure.v1.MarkLoadedResponse
-	115, // 252: perdure.v1.Admin.DiscardState:output_type -> perdure.v1.DiscardStateResponse
-	117, // 253: perdure.v1.Admin.ForceQuorum:output_type -> perdure.v1.ForceQuorumResponse
-	120, // 254: perdure.v1.Admin.ListSites:output_type -> perdure.v1.ListSitesResponse
-	125, // 255: perdure.v1.Admin.SwitchSite:output_type -> perdure.v1.SwitchSiteResponse
-	127, // 256: perdure.v1.Admin.PromoteSite:output_type -> perdure.v1.PromoteSiteResponse
-	130, // 257: perdure.v1.Admin.ReleaseSite:output_type -> perdure.v1.ReleaseSiteResponse
-	132, // 258: perdure.v1.Admin.SiteLost:output_type -> perdure.v1.SiteLostResponse
-	136, // 259: perdure.v1.Admin.RecoverMessages:output_type -> perdure.v1.RecoverMessagesResponse
-	138, // 260: perdure.v1.Admin.ListStores:output_type -> perdure.v1.ListStoresResponse
-	141, // 261: perdure.v1.Admin.ListDurables:output_type -> perdure.v1.ListDurablesResponse
-	54,  // 262: perdure.v1.Admin.EnsureDurable:output_type -> perdure.v1.SubscribeOpened
-	144, // 263: perdure.v1.Admin.ChangeDurable:output_type -> perdure.v1.ChangeDurableResponse
-	147, // 264: perdure.v1.Admin.DeleteDurable:output_type -> perdure.v1.DeleteDurableResponse
-	149, // 265: perdure.v1.Admin.Purge:output_type -> perdure.v1.PurgeResponse
-	151, // 266: perdure.v1.Admin.PurgeMessages:output_type -> perdure.v1.PurgeMessagesResponse
-	153, // 267: perdure.v1.Admin.PauseDurable:output_type -> perdure.v1.PauseDurableResponse
-	155, // 268: perdure.v1.Admin.RewindDurable:output_type -> perdure.v1.RewindDurableResponse
-	157, // 269: perdure.v1.Admin.Unsubscribe:output_type -> perdure.v1.UnsubscribeResponse
-	159, // 270: perdure.v1.Admin.EnsureEndpoint:output_type -> perdure.v1.EnsureEndpointResponse
-	161, // 271: perdure.v1.Admin.ListClients:output_type -> perdure.v1.ListClientsResponse
-	165, // 272: perdure.v1.Admin.DisconnectClient:output_type -> perdure.v1.DisconnectClientResponse
-	167, // 273: perdure.v1.Admin.CoreServers:output_type -> perdure.v1.CoreServersResponse
-	170, // 274: perdure.v1.Admin.ChangeCoreServers:output_type -> perdure.v1.ChangeCoreServersResponse
-	172, // 275: perdure.v1.Admin.RemoveServer:output_type -> perdure.v1.RemoveServerResponse
-	174, // 276: perdure.v1.Admin.RaiseLevel:output_type -> perdure.v1.RaiseLevelResponse
-	176, // 277: perdure.v1.Admin.PutUser:output_type -> perdure.v1.PutUserResponse
-	178, // 278: perdure.v1.Admin.RemoveUser:output_type -> perdure.v1.RemoveUserResponse
-	180, // 279: perdure.v1.Admin.ListUsers:output_type -> perdure.v1.ListUsersResponse
-	183, // 280: perdure.v1.Admin.ExportUsers:output_type -> perdure.v1.ExportUsersResponse
-	186, // 281: perdure.v1.Admin.StopServer:output_type -> perdure.v1.StopServerResponse
-	188, // 282: perdure.v1.Admin.Status:output_type -> perdure.v1.StatusResponse
-	198, // 283: perdure.v1.Admin.Stats:output_type -> perdure.v1.StatsResponse
-	216, // 284: perdure.v1.Admin.Events:output_type -> perdure.v1.EventsResponse
-	220, // 285: perdure.v1.Admin.LogLevels:output_type -> perdure.v1.LogLevelsResponse
-	220, // 286: perdure.v1.Admin.SetLogLevels:output_type -> perdure.v1.LogLevelsResponse
-	223, // 287: perdure.v1.Admin.Diagnose:output_type -> perdure.v1.DiagnoseResponse
-	218, // [218:288] is the sub-list for method output_type
-	148, // [148:218] is the sub-list for method input_type
-	148, // [148:148] is the sub-list for extension type_name
-	148, // [148:148] is the sub-list for extension extendee
-	0,   // [0:148] is the sub-list for field type_name
+	35,  // 23: perdure.v1.SubscribeRequest.open:type_name -> perdure.v1.SubscribeOpen
+	51,  // 24: perdure.v1.SubscribeRequest.settle:type_name -> perdure.v1.Settle
+	55,  // 25: perdure.v1.SubscribeRequest.credit:type_name -> perdure.v1.Credit
+	28,  // 26: perdure.v1.SubscribeRequest.begun:type_name -> perdure.v1.Begun
+	25,  // 27: perdure.v1.SubscribeRequest.steer:type_name -> perdure.v1.Steer
+	26,  // 28: perdure.v1.Steer.pool:type_name -> perdure.v1.PoolState
+	2,   // 29: perdure.v1.KeysOpened.kind:type_name -> perdure.v1.Kind
+	2,   // 30: perdure.v1.GetKeysRequest.kind:type_name -> perdure.v1.Kind
+	29,  // 31: perdure.v1.GetKeysResponse.values:type_name -> perdure.v1.KeyedValue
+	30,  // 32: perdure.v1.GetKeysResponse.opened:type_name -> perdure.v1.KeysOpened
+	2,   // 33: perdure.v1.WatchKeysRequest.kind:type_name -> perdure.v1.Kind
+	3,   // 34: perdure.v1.WatchKeysRequest.start:type_name -> perdure.v1.WatchKeysRequest.Start
+	30,  // 35: perdure.v1.WatchKeysResponse.opened:type_name -> perdure.v1.KeysOpened
+	29,  // 36: perdure.v1.WatchKeysResponse.values:type_name -> perdure.v1.KeyedValue
+	2,   // 37: perdure.v1.SubscribeOpen.kind:type_name -> perdure.v1.Kind
+	50,  // 38: perdure.v1.SubscribeOpen.from:type_name -> perdure.v1.From
+	38,  // 39: perdure.v1.SubscribeOpen.turn:type_name -> perdure.v1.Turn
+	36,  // 40: perdure.v1.SubscribeOpen.holder:type_name -> perdure.v1.Holder
+	37,  // 41: perdure.v1.Holder.held:type_name -> perdure.v1.HeldRange
+	41,  // 42: perdure.v1.JoinResponse.place:type_name -> perdure.v1.Place
+	42,  // 43: perdure.v1.Place.members:type_name -> perdure.v1.RosterMember
+	46,  // 44: perdure.v1.ListRostersResponse.rosters:type_name -> perdure.v1.Roster
+	42,  // 45: perdure.v1.Roster.members:type_name -> perdure.v1.RosterMember
+	47,  // 46: perdure.v1.Roster.work:type_name -> perdure.v1.GroupWork
+	53,  // 47: perdure.v1.Settle.nacks:type_name -> perdure.v1.Nack
+	54,  // 48: perdure.v1.Settle.extensions:type_name -> perdure.v1.Extension
+	52,  // 49: perdure.v1.Settle.rejects:type_name -> perdure.v1.Reject
+	57,  // 50: perdure.v1.SubscribeResponse.opened:type_name -> perdure.v1.SubscribeOpened
+	60,  // 51: perdure.v1.SubscribeResponse.settled:type_name -> perdure.v1.Settled
+	5,   // 52: perdure.v1.SubscribeResponse.error:type_name -> perdure.v1.Error
+	58,  // 53: perdure.v1.SubscribeResponse.delivery:type_name -> perdure.v1.Delivery
+	27,  // 54: perdure.v1.SubscribeResponse.steered:type_name -> perdure.v1.Steered
+	2,   // 55: perdure.v1.SubscribeOpened.kind:type_name -> perdure.v1.Kind
+	59,  // 56: perdure.v1.Delivery.lifetime:type_name -> perdure.v1.Lifetime
+	5,   // 57: perdure.v1.Settled.error:type_name -> perdure.v1.Error
+	64,  // 58: perdure.v1.TakeRequest.settlements:type_name -> perdure.v1.LeaseSettlement
+	62,  // 59: perdure.v1.TakeRequest.takes:type_name -> perdure.v1.Take
+	63,  // 60: perdure.v1.Take.caller:type_name -> perdure.v1.Caller
+	4,   // 61: perdure.v1.LeaseSettlement.verb:type_name -> perdure.v1.LeaseSettlement.Verb
+	63,  // 62: perdure.v1.LeaseSettlement.caller:type_name -> perdure.v1.Caller
+	66,  // 63: perdure.v1.TakeResponse.opened:type_name -> perdure.v1.TakeOpened
+	67,  // 64: perdure.v1.TakeResponse.batches:type_name -> perdure.v1.TakenBatch
+	68,  // 65: perdure.v1.TakeResponse.outcomes:type_name -> perdure.v1.TakeOutcome
+	69,  // 66: perdure.v1.TakeResponse.results:type_name -> perdure.v1.SettleResult
+	58,  // 67: perdure.v1.TakenBatch.delivery:type_name -> perdure.v1.Delivery
+	5,   // 68: perdure.v1.TakeOutcome.error:type_name -> perdure.v1.Error
+	72,  // 69: perdure.v1.BrowseResponse.opened:type_name -> perdure.v1.BrowseOpened
+	58,  // 70: perdure.v1.BrowseResponse.delivery:type_name -> perdure.v1.Delivery
+	22,  // 71: perdure.v1.BrowseOpened.forks:type_name -> perdure.v1.Fork
+	87,  // 72: perdure.v1.GetRealmResponse.lock:type_name -> perdure.v1.RealmLock
+	77,  // 73: perdure.v1.PlanRealmResponse.changes:type_name -> perdure.v1.Change
+	6,   // 74: perdure.v1.PlanRealmResponse.warnings:type_name -> perdure.v1.Problem
+	78,  // 75: perdure.v1.Change.holds:type_name -> perdure.v1.Held
+	79,  // 76: perdure.v1.Held.dynamic:type_name -> perdure.v1.HeldDurable
+	77,  // 77: perdure.v1.ApplyRealmResponse.changes:type_name -> perdure.v1.Change
+	6,   // 78: perdure.v1.ApplyRealmResponse.warnings:type_name -> perdure.v1.Problem
+	84,  // 79: perdure.v1.RealmHistoryResponse.revisions:type_name -> perdure.v1.RealmRevision
+	87,  // 80: perdure.v1.LockRealmResponse.lock:type_name -> perdure.v1.RealmLock
+	102, // 81: perdure.v1.VerifyClusterResponse.replicas:type_name -> perdure.v1.VerifiedReplica
+	105, // 82: perdure.v1.SaveClusterResponse.progress:type_name -> perdure.v1.StateProgress
+	106, // 83: perdure.v1.SaveClusterResponse.saved:type_name -> perdure.v1.StateSaved
+	108, // 84: perdure.v1.LoadClusterRequest.open:type_name -> perdure.v1.LoadOpen
+	234, // 85: perdure.v1.LoadOpen.rename:type_name -> perdure.v1.LoadOpen.RenameEntry
+	105, // 86: perdure.v1.LoadClusterResponse.progress:type_name -> perdure.v1.StateProgress
+	110, // 87: perdure.v1.LoadClusterResponse.verified:type_name -> perdure.v1.LoadVerified
+	111, // 88: perdure.v1.LoadClusterResponse.loaded:type_name -> perdure.v1.StateLoaded
+	112, // 89: perdure.v1.StateLoaded.stores:type_name -> perdure.v1.StoreLoaded
+	121, // 90: perdure.v1.ForceQuorumResponse.members:type_name -> perdure.v1.QuorumMember
+	124, // 91: perdure.v1.ListSitesResponse.sites:type_name -> perdure.v1.SiteStatus
+	126, // 92: perdure.v1.ListSitesResponse.clusters:type_name -> perdure.v1.ClusterSites
+	125, // 93: perdure.v1.SiteStatus.servers:type_name -> perdure.v1.SiteServer
+	131, // 94: perdure.v1.PromoteSiteResponse.clusters:type_name -> perdure.v1.PromotedCluster
+	136, // 95: perdure.v1.SiteLostResponse.source:type_name -> perdure.v1.LostSource
+	58,  // 96: perdure.v1.SiteLostResponse.delivery:type_name -> perdure.v1.Delivery
+	137, // 97: perdure.v1.SiteLostResponse.messages:type_name -> perdure.v1.Lost
+	137, // 98: perdure.v1.SiteLostResponse.deletions:type_name -> perdure.v1.Lost
+	137, // 99: perdure.v1.RecoverMessagesRequest.messages:type_name -> perdure.v1.Lost
+	137, // 100: perdure.v1.RecoverMessagesRequest.deletions:type_name -> perdure.v1.Lost
+	142, // 101: perdure.v1.ListStoresResponse.stores:type_name -> perdure.v1.StoreInfo
+	192, // 102: perdure.v1.StoreInfo.read_only:type_name -> perdure.v1.ReadOnly
+	145, // 103: perdure.v1.ListDurablesResponse.durables:type_name -> perdure.v1.DurableInfo
+	2,   // 104: perdure.v1.DurableInfo.kind:type_name -> perdure.v1.Kind
+	235, // 105: perdure.v1.DurableInfo.dropped:type_name -> perdure.v1.DurableInfo.DroppedEntry
+	148, // 106: perdure.v1.DurableInfo.subscribed:type_name -> perdure.v1.SubscriberInfo
+	217, // 107: perdure.v1.DurableInfo.stuck_keys:type_name -> perdure.v1.StuckKeys
+	145, // 108: perdure.v1.ChangeDurableResponse.durable:type_name -> perdure.v1.DurableInfo
+	50,  // 109: perdure.v1.RewindDurableRequest.from:type_name -> perdure.v1.From
+	6,   // 110: perdure.v1.EnsureEndpointResponse.warnings:type_name -> perdure.v1.Problem
+	165, // 111: perdure.v1.ListClientsResponse.clients:type_name -> perdure.v1.ClientInfo
+	166, // 112: perdure.v1.ClientInfo.streams:type_name -> perdure.v1.ClientStream
+	171, // 113: perdure.v1.CoreServersResponse.servers:type_name -> perdure.v1.CoreServer
+	184, // 114: perdure.v1.ListUsersResponse.users:type_name -> perdure.v1.User
+	187, // 115: perdure.v1.ExportUsersResponse.users:type_name -> perdure.v1.UserHash
+	194, // 116: perdure.v1.StatusResponse.servers:type_name -> perdure.v1.ServerStatus
+	195, // 117: perdure.v1.StatusResponse.clusters:type_name -> perdure.v1.ClusterStatus
+	193, // 118: perdure.v1.StatusResponse.process:type_name -> perdure.v1.ProcessStatus
+	196, // 119: perdure.v1.StatusResponse.set_aside:type_name -> perdure.v1.OldState
+	199, // 120: perdure.v1.StatusResponse.links:type_name -> perdure.v1.LinkStatus
+	192, // 121: perdure.v1.StatusResponse.read_only:type_name -> perdure.v1.ReadOnly
+	1,   // 122: perdure.v1.ClusterStatus.durability:type_name -> perdure.v1.Durability
+	197, // 123: perdure.v1.ClusterStatus.services:type_name -> perdure.v1.ServiceStatus
+	198, // 124: perdure.v1.ClusterStatus.stores:type_name -> perdure.v1.StoreStatus
+	196, // 125: perdure.v1.ClusterStatus.old_states:type_name -> perdure.v1.OldState
+	192, // 126: perdure.v1.ClusterStatus.read_only:type_name -> perdure.v1.ReadOnly
+	126, // 127: perdure.v1.ClusterStatus.sites:type_name -> perdure.v1.ClusterSites
+	216, // 128: perdure.v1.StoreStatus.durables:type_name -> perdure.v1.DurableStatus
+	192, // 129: perdure.v1.StoreStatus.read_only:type_name -> perdure.v1.ReadOnly
+	236, // 130: perdure.v1.LinkStatus.dropped:type_name -> perdure.v1.LinkStatus.DroppedEntry
+	202, // 131: perdure.v1.StatsResponse.clusters:type_name -> perdure.v1.ClusterStats
+	194, // 132: perdure.v1.StatsResponse.servers:type_name -> perdure.v1.ServerStatus
+	203, // 133: perdure.v1.ClusterStats.services:type_name -> perdure.v1.ServiceLag
+	204, // 134: perdure.v1.ClusterStats.stores:type_name -> perdure.v1.StoreStats
+	206, // 135: perdure.v1.StoreStats.flow:type_name -> perdure.v1.Flow
+	205, // 136: perdure.v1.StoreStats.durables:type_name -> perdure.v1.DurableStats
+	206, // 137: perdure.v1.DurableStats.flow:type_name -> perdure.v1.Flow
+	207, // 138: perdure.v1.DeadLettersRequest.which:type_name -> perdure.v1.LetterFilter
+	210, // 139: perdure.v1.DeadLettersResponse.letters:type_name -> perdure.v1.DeadLetter
+	207, // 140: perdure.v1.RedriveDeadLettersRequest.which:type_name -> perdure.v1.LetterFilter
+	213, // 141: perdure.v1.RedriveDeadLettersResponse.lost:type_name -> perdure.v1.LostOrigin
+	207, // 142: perdure.v1.PurgeDeadLettersRequest.which:type_name -> perdure.v1.LetterFilter
+	237, // 143: perdure.v1.DurableStatus.dropped:type_name -> perdure.v1.DurableStatus.DroppedEntry
+	217, // 144: perdure.v1.DurableStatus.stuck_keys:type_name -> perdure.v1.StuckKeys
+	220, // 145: perdure.v1.EventsResponse.events:type_name -> perdure.v1.Event
+	194, // 146: perdure.v1.EventsResponse.servers:type_name -> perdure.v1.ServerStatus
+	224, // 147: perdure.v1.LogLevelsResponse.components:type_name -> perdure.v1.LogLevel
+	227, // 148: perdure.v1.DiagnoseResponse.listeners:type_name -> perdure.v1.DiagnosedListener
+	228, // 149: perdure.v1.DiagnoseResponse.certificates:type_name -> perdure.v1.DiagnosedCertificate
+	229, // 150: perdure.v1.DiagnoseResponse.peers:type_name -> perdure.v1.DiagnosedPeer
+	8,   // 151: perdure.v1.Messages.Resolve:input_type -> perdure.v1.ResolveRequest
+	10,  // 152: perdure.v1.Messages.ResolveSubjects:input_type -> perdure.v1.ResolveSubjectsRequest
+	17,  // 153: perdure.v1.Messages.Publish:input_type -> perdure.v1.PublishRequest
+	24,  // 154: perdure.v1.Messages.Subscribe:input_type -> perdure.v1.SubscribeRequest
+	24,  // 155: perdure.v1.Messages.SubscribeInTurn:input_type -> perdure.v1.SubscribeRequest
+	61,  // 156: perdure.v1.Messages.Take:input_type -> perdure.v1.TakeRequest
+	39,  // 157: perdure.v1.Messages.Join:input_type -> perdure.v1.JoinRequest
+	13,  // 158: perdure.v1.Messages.Inbox:input_type -> perdure.v1.RepliesRequest
+	13,  // 159: perdure.v1.Messages.Reply:input_type -> perdure.v1.RepliesRequest
+	70,  // 160: perdure.v1.Messages.Browse:input_type -> perdure.v1.BrowseRequest
+	31,  // 161: perdure.v1.Messages.GetKeys:input_type -> perdure.v1.GetKeysRequest
+	33,  // 162: perdure.v1.Messages.WatchKeys:input_type -> perdure.v1.WatchKeysRequest
+	73,  // 163: perdure.v1.Admin.GetRealm:input_type -> perdure.v1.GetRealmRequest
+	75,  // 164: perdure.v1.Admin.PlanRealm:input_type -> perdure.v1.PlanRealmRequest
+	80,  // 165: perdure.v1.Admin.ApplyRealm:input_type -> perdure.v1.ApplyRealmRequest
+	80,  // 166: perdure.v1.Admin.ApplyRealmKeeping:input_type -> perdure.v1.ApplyRealmRequest
+	44,  // 167: perdure.v1.Admin.ListRosters:input_type -> perdure.v1.ListRostersRequest
+	48,  // 168: perdure.v1.Admin.ReleaseGroup:input_type -> perdure.v1.ReleaseGroupRequest
+	82,  // 169: perdure.v1.Admin.RealmHistory:input_type -> perdure.v1.RealmHistoryRequest
+	85,  // 170: perdure.v1.Admin.LockRealm:input_type -> perdure.v1.LockRealmRequest
+	88,  // 171: perdure.v1.Admin.UnlockRealm:input_type -> perdure.v1.UnlockRealmRequest
+	90,  // 172: perdure.v1.Admin.SuspendCluster:input_type -> perdure.v1.SuspendClusterRequest
+	92,  // 173: perdure.v1.Admin.ResumeCluster:input_type -> perdure.v1.ResumeClusterRequest
+	94,  // 174: perdure.v1.Admin.SetReadOnly:input_type -> perdure.v1.SetReadOnlyRequest
+	96,  // 175: perdure.v1.Admin.PauseLink:input_type -> perdure.v1.PauseLinkRequest
+	98,  // 176: perdure.v1.Admin.LeadCluster:input_type -> perdure.v1.LeadClusterRequest
+	100, // 177: perdure.v1.Admin.VerifyCluster:input_type -> perdure.v1.VerifyClusterRequest
+	208, // 178: perdure.v1.Admin.DeadLetters:input_type -> perdure.v1.DeadLettersRequest
+	211, // 179: perdure.v1.Admin.RedriveDeadLetters:input_type -> perdure.v1.RedriveDeadLettersRequest
+	214, // 180: perdure.v1.Admin.PurgeDeadLetters:input_type -> perdure.v1.PurgeDeadLettersRequest
+	103, // 181: perdure.v1.Admin.SaveCluster:input_type -> perdure.v1.SaveClusterRequest
+	107, // 182: perdure.v1.Admin.LoadCluster:input_type -> perdure.v1.LoadClusterRequest
+	113, // 183: perdure.v1.Admin.ReadState:input_type -> perdure.v1.ReadStateRequest
+	115, // 184: perdure.v1.Admin.MarkLoaded:input_type -> perdure.v1.MarkLoadedRequest
+	117, // 185: perdure.v1.Admin.DiscardState:input_type -> perdure.v1.DiscardStateRequest
+	119, // 186: perdure.v1.Admin.ForceQuorum:input_type -> perdure.v1.ForceQuorumRequest
+	122, // 187: perdure.v1.Admin.ListSites:input_type -> perdure.v1.ListSitesRequest
+	127, // 188: perdure.v1.Admin.SwitchSite:input_type -> perdure.v1.SwitchSiteRequest
+	129, // 189: perdure.v1.Admin.PromoteSite:input_type -> perdure.v1.PromoteSiteRequest
+	132, // 190: perdure.v1.Admin.ReleaseSite:input_type -> perdure.v1.ReleaseSiteRequest
+	134, // 191: perdure.v1.Admin.SiteLost:input_type -> perdure.v1.SiteLostRequest
+	138, // 192: perdure.v1.Admin.RecoverMessages:input_type -> perdure.v1.RecoverMessagesRequest
+	140, // 193: perdure.v1.Admin.ListStores:input_type -> perdure.v1.ListStoresRequest
+	143, // 194: perdure.v1.Admin.ListDurables:input_type -> perdure.v1.ListDurablesRequest
+	35,  // 195: perdure.v1.Admin.EnsureDurable:input_type -> perdure.v1.SubscribeOpen
+	146, // 196: perdure.v1.Admin.ChangeDurable:input_type -> perdure.v1.ChangeDurableRequest
+	149, // 197: perdure.v1.Admin.DeleteDurable:input_type -> perdure.v1.DeleteDurableRequest
+	151, // 198: perdure.v1.Admin.Purge:input_type -> perdure.v1.PurgeRequest
+	153, // 199: perdure.v1.Admin.PurgeMessages:input_type -> perdure.v1.PurgeMessagesRequest
+	155, // 200: perdure.v1.Admin.PauseDurable:input_type -> perdure.v1.PauseDurableRequest
+	157, // 201: perdure.v1.Admin.RewindDurable:input_type -> perdure.v1.RewindDurableRequest
+	159, // 202: perdure.v1.Admin.Unsubscribe:input_type -> perdure.v1.UnsubscribeRequest
+	161, // 203: perdure.v1.Admin.EnsureEndpoint:input_type -> perdure.v1.EnsureEndpointRequest
+	163, // 204: perdure.v1.Admin.ListClients:input_type -> perdure.v1.ListClientsRequest
+	167, // 205: perdure.v1.Admin.DisconnectClient:input_type -> perdure.v1.DisconnectClientRequest
+	169, // 206: perdure.v1.Admin.CoreServers:input_type -> perdure.v1.CoreServersRequest
+	172, // 207: perdure.v1.Admin.ChangeCoreServers:input_type -> perdure.v1.ChangeCoreServersRequest
+	174, // 208: perdure.v1.Admin.RemoveServer:input_type -> perdure.v1.RemoveServerRequest
+	176, // 209: perdure.v1.Admin.RaiseLevel:input_type -> perdure.v1.RaiseLevelRequest
+	178, // 210: perdure.v1.Admin.PutUser:input_type -> perdure.v1.PutUserRequest
+	180, // 211: perdure.v1.Admin.RemoveUser:input_type -> perdure.v1.RemoveUserRequest
+	182, // 212: perdure.v1.Admin.ListUsers:input_type -> perdure.v1.ListUsersRequest
+	185, // 213: perdure.v1.Admin.ExportUsers:input_type -> perdure.v1.ExportUsersRequest
+	188, // 214: perdure.v1.Admin.StopServer:input_type -> perdure.v1.StopServerRequest
+	190, // 215: perdure.v1.Admin.Status:input_type -> perdure.v1.StatusRequest
+	200, // 216: perdure.v1.Admin.Stats:input_type -> perdure.v1.StatsRequest
+	218, // 217: perdure.v1.Admin.Events:input_type -> perdure.v1.EventsRequest
+	221, // 218: perdure.v1.Admin.LogLevels:input_type -> perdure.v1.LogLevelsRequest
+	222, // 219: perdure.v1.Admin.SetLogLevels:input_type -> perdure.v1.SetLogLevelsRequest
+	225, // 220: perdure.v1.Admin.Diagnose:input_type -> perdure.v1.DiagnoseRequest
+	9,   // 221: perdure.v1.Messages.Resolve:output_type -> perdure.v1.ResolveResponse
+	11,  // 222: perdure.v1.Messages.ResolveSubjects:output_type -> perdure.v1.ResolveSubjectsResponse
+	20,  // 223: perdure.v1.Messages.Publish:output_type -> perdure.v1.PublishResponse
+	56,  // 224: perdure.v1.Messages.Subscribe:output_type -> perdure.v1.SubscribeResponse
+	56,  // 225: perdure.v1.Messages.SubscribeInTurn:output_type -> perdure.v1.SubscribeResponse
+	65,  // 226: perdure.v1.Messages.Take:output_type -> perdure.v1.TakeResponse
+	40,  // 227: perdure.v1.Messages.Join:output_type -> perdure.v1.JoinResponse
+	14,  // 228: perdure.v1.Messages.Inbox:output_type -> perdure.v1.RepliesResponse
+	14,  // 229: perdure.v1.Messages.Reply:output_type -> perdure.v1.RepliesResponse
+	71,  // 230: perdure.v1.Messages.Browse:output_type -> perdure.v1.BrowseResponse
+	32,  // 231: perdure.v1.Messages.GetKeys:output_type -> perdure.v1.GetKeysResponse
+	34,  // 232: perdure.v1.Messages.WatchKeys:output_type -> perdure.v1.WatchKeysResponse
+	74,  // 233: perdure.v1.Admin.GetRealm:output_type -> perdure.v1.GetRealmResponse
+	76,  // 234: perdure.v1.Admin.PlanRealm:output_type -> perdure.v1.PlanRealmResponse
+	81,  // 235: perdure.v1.Admin.ApplyRealm:output_type -> perdure.v1.ApplyRealmResponse
+	81,  // 236: perdure.v1.Admin.ApplyRealmKeeping:output_type -> perdure.v1.ApplyRealmResponse
+	45,  // 237: perdure.v1.Admin.ListRosters:output_type -> perdure.v1.ListRostersResponse
+	49,  // 238: perdure.v1.Admin.ReleaseGroup:output_type -> perdure.v1.ReleaseGroupResponse
+	83,  // 239: perdure.v1.Admin.RealmHistory:output_type -> perdure.v1.RealmHistoryResponse
+	86,  // 240: perdure.v1.Admin.LockRealm:output_type -> perdure.v1.LockRealmResponse
+	89,  // 241: perdure.v1.Admin.UnlockRealm:output_type -> perdure.v1.UnlockRealmResponse
+	91,  // 242: perdure.v1.Admin.SuspendCluster:output_type -> perdure.v1.SuspendClusterResponse
+	93,  // 243: perdure.v1.Admin.ResumeCluster:output_type -> perdure.v1.ResumeClusterResponse
+	95,  // 244: perdure.v1.Admin.SetReadOnly:output_type -> perdure.v1.SetReadOnlyResponse
+	97,  // 245: perdure.v1.Admin.PauseLink:output_type -> perdure.v1.PauseLinkResponse
+	99,  // 246: perdure.v1.Admin.LeadCluster:output_type -> perdure.v1.LeadClusterResponse
+	101, // 247: perdure.v1.Admin.VerifyCluster:output_type -> perdure.v1.VerifyClusterResponse
+	209, // 248: perdure.v1.Admin.DeadLetters:output_type -> perdure.v1.DeadLettersResponse
+	212, // 249: perdure.v1.Admin.RedriveDeadLetters:output_type -> perdure.v1.RedriveDeadLettersResponse
+	215, // 250: perdure.v1.Admin.PurgeDeadLetters:output_type -> perdure.v1.PurgeDeadLettersResponse
+	104, // 251: perdure.v1.Admin.SaveCluster:output_type -> perdure.v1.SaveClusterResponse
+	109, // 252: perdure.v1.Admin.LoadCluster:output_type -> perdure.v1.LoadClusterResponse
+	114, // 253: perdure.v1.Admin.ReadState:output_type -> perdure.v1.ReadStateResponse
+	116, // 254: perdure.v1.Admin.MarkLoaded:output_type -> perdure.v1.MarkLoadedResponse
+	118, // 255: perdure.v1.Admin.DiscardState:output_type -> perdure.v1.DiscardStateResponse
+	120, // 256: perdure.v1.Admin.ForceQuorum:output_type -> perdure.v1.ForceQuorumResponse
+	123, // 257: perdure.v1.Admin.ListSites:output_type -> perdure.v1.ListSitesResponse
+	128, // 258: perdure.v1.Admin.SwitchSite:output_type -> perdure.v1.SwitchSiteResponse
+	130, // 259: perdure.v1.Admin.PromoteSite:output_type -> perdure.v1.PromoteSiteResponse
+	133, // 260: perdure.v1.Admin.ReleaseSite:output_type -> perdure.v1.ReleaseSiteResponse
+	135, // 261: perdure.v1.Admin.SiteLost:output_type -> perdure.v1.SiteLostResponse
+	139, // 262: perdure.v1.Admin.RecoverMessages:output_type -> perdure.v1.RecoverMessagesResponse
+	141, // 263: perdure.v1.Admin.ListStores:output_type -> perdure.v1.ListStoresResponse
+	144, // 264: perdure.v1.Admin.ListDurables:output_type -> perdure.v1.ListDurablesResponse
+	57,  // 265: perdure.v1.Admin.EnsureDurable:output_type -> perdure.v1.SubscribeOpened
+	147, // 266: perdure.v1.Admin.ChangeDurable:output_type -> perdure.v1.ChangeDurableResponse
+	150, // 267: perdure.v1.Admin.DeleteDurable:output_type -> perdure.v1.DeleteDurableResponse
+	152, // 268: perdure.v1.Admin.Purge:output_type -> perdure.v1.PurgeResponse
+	154, // 269: perdure.v1.Admin.PurgeMessages:output_type -> perdure.v1.PurgeMessagesResponse
+	156, // 270: perdure.v1.Admin.PauseDurable:output_type -> perdure.v1.PauseDurableResponse
+	158, // 271: perdure.v1.Admin.RewindDurable:output_type -> perdure.v1.RewindDurableResponse
+	160, // 272: perdure.v1.Admin.Unsubscribe:output_type -> perdure.v1.UnsubscribeResponse
+	162, // 273: perdure.v1.Admin.EnsureEndpoint:output_type -> perdure.v1.EnsureEndpointResponse
+	164, // 274: perdure.v1.Admin.ListClients:output_type -> perdure.v1.ListClientsResponse
+	168, // 275: perdure.v1.Admin.DisconnectClient:output_type -> perdure.v1.DisconnectClientResponse
+	170, // 276: perdure.v1.Admin.CoreServers:output_type -> perdure.v1.CoreServersResponse
+	173, // 277: perdure.v1.Admin.ChangeCoreServers:output_type -> perdure.v1.ChangeCoreServersResponse
+	175, // 278: perdure.v1.Admin.RemoveServer:output_type -> perdure.v1.RemoveServerResponse
+	177, // 279: perdure.v1.Admin.RaiseLevel:output_type -> perdure.v1.RaiseLevelResponse
+	179, // 280: perdure.v1.Admin.PutUser:output_type -> perdure.v1.PutUserResponse
+	181, // 281: perdure.v1.Admin.RemoveUser:output_type -> perdure.v1.RemoveUserResponse
+	183, // 282: perdure.v1.Admin.ListUsers:output_type -> perdure.v1.ListUsersResponse
+	186, // 283: perdure.v1.Admin.ExportUsers:output_type -> perdure.v1.ExportUsersResponse
+	189, // 284: perdure.v1.Admin.StopServer:output_type -> perdure.v1.StopServerResponse
+	191, // 285: perdure.v1.Admin.Status:output_type -> perdure.v1.StatusResponse
+	201, // 286: perdure.v1.Admin.Stats:output_type -> perdure.v1.StatsResponse
+	219, // 287: perdure.v1.Admin.Events:output_type -> perdure.v1.EventsResponse
+	223, // 288: perdure.v1.Admin.LogLevels:output_type -> perdure.v1.LogLevelsResponse
+	223, // 289: perdure.v1.Admin.SetLogLevels:output_type -> perdure.v1.LogLevelsResponse
+	226, // 290: perdure.v1.Admin.Diagnose:output_type -> perdure.v1.DiagnoseResponse
+	221, // [221:291] is the sub-list for method output_type
+	151, // [151:221] is the sub-list for method input_type
+	151, // [151:151] is the sub-list for extension type_name
+	151, // [151:151] is the sub-list for extension extendee
+	0,   // [0:151] is the sub-list for field type_name
 }
 
 func init() { file_api_perdure_v1_perdure_proto_init() }
@@ -20388,7 +20671,7 @@ func file_api_perdure_v1_perdure_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_api_perdure_v1_perdure_proto_rawDesc), len(file_api_perdure_v1_perdure_proto_rawDesc)),
 			NumEnums:      5,
-			NumMessages:   230,
+			NumMessages:   233,
 			NumExtensions: 0,
 			NumServices:   2,
 		},
