@@ -42,7 +42,7 @@ func Command(p *cli.Program) *cobra.Command {
 		Short: "Run a cluster for development on this machine, until Ctrl-C",
 		Long: "Starts servers, each a process of its own, waits until they are ready, applies a realm and stays\n" +
 			"in the foreground. The files stay in DIR, and the next dev continues with them.\n" +
-			"Without --realm a new cluster gets a realm with an endpoint `default`.\n\n" +
+			"Without --realm a new cluster gets a realm with an endpoint `default`, and a store `dead-letters`.\n\n" +
 			"If a majority of a cluster has lost its files, dev continues with a warning, and ends at once if no\n" +
 			"cluster has a majority left. It reports which clusters are ready, and why others are not.\n\n" +
 			"dev ends if the realm omits stores, durables or clusters that hold messages. --allow-delete\n" +

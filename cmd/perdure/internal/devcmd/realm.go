@@ -14,17 +14,26 @@ import (
 	"github.com/perdure/perdure/realm"
 )
 
-// DefaultRealm returns the realm definition that perdure dev gives to new servers. It has one store
-// and an endpoint of the same name. Subscribers create durables as they need them.
+// defaultStores ends the default realm.
+const defaultStores = `    stores:
+      - name: default
+        templates:
+          - {name: standard, type: standard, own_rules: all, dead_letter_stores: [dead-letters]}
+          - {name: shared, type: shared, own_rules: all, dead_letter_stores: [dead-letters]}
+      - name: dead-letters
+endpoints:
+  - {name: default, store: default, templates: [standard, shared]}
+`
+
+// DefaultRealm returns the realm definition that perdure dev gives to new servers. It has a store and an endpoint
+// of the same name. Subscribers create durables as they need them, with any rules. A second store takes their dead letters.
 func DefaultRealm(nodes []*fleet.Node) string {
 	var b strings.Builder
 	b.WriteString("realm: dev\nclusters:\n  - name: main\n    services:\n")
 	for i, n := range nodes {
 		fmt.Fprintf(&b, "      - {name: main-%d, server: %s}\n", i+1, n.Name)
 	}
-	fmt.Fprintf(&b, "    stores:\n      - name: default\n"+
-		"endpoints:\n  - {name: default, store: default, templates: [%s, %s]}\n", realm.BuiltinStandard, realm.BuiltinShared)
-	return b.String()
+	return b.String() + defaultStores
 }
 
 // defaultRealm is DefaultRealm, with the sites if there are any.
