@@ -24,7 +24,8 @@ clusters:
           - {name: mail, template: bounded}
           - {name: prices, type: last-value}
         templates:
-          - {name: bounded, type: shared, prefetch: 9, priorities: 10, message_limit: 500, max_deliveries: 5, dead_letter: failed, durable_ttl: 1h, own_rules: all}
+          - {name: bounded, type: shared, prefetch: 9, priorities: 10, message_limit: 500, max_deliveries: 5, dead_letter: failed,
+             durable_ttl: 1h, own_rules: all}
           - {name: ordered, type: shared, key_order: true, key: customer, byte_limit: 1KiB, discard: refuse, own_rules: all, dead_letter_stores: [other]}
           - {name: strict, type: standard, dead_letter: failed, dead_letter_expired: true, own_rules: [backoff, discard_failed]}
       - name: failed
@@ -68,7 +69,8 @@ func TestOwnRules(t *testing.T) {
 		{shared, ``, `{}`},
 		{shared, ` null `, `{}`},
 		{shared, `{"backoff":null,"key_order":false,"message_limit":0,"dead_letter":"","discard":"oldest","redelivery":"any"}`, `{}`},
-		{shared, `{"byte_limit":1e6,"message_limit":5.0,"priorities":"4","backoff":"1 day"}`, `{"priorities":4,"message_limit":5,"byte_limit":1000000,"backoff":["24h0m0s"]}`},
+		{shared, `{"byte_limit":1e6,"message_limit":5.0,"priorities":"4","backoff":"1 day"}`,
+			`{"priorities":4,"message_limit":5,"byte_limit":1000000,"backoff":["24h0m0s"]}`},
 		{shared, `{"byte_limit":"1KiB","durable_ttl":"5m"}`, `{"byte_limit":1024,"durable_ttl":"5m0s"}`},
 		{shared, `{"message_ttl":5}`, `rules.message_ttl: 5 has no unit`},
 		{shared, `{"message_limit":1.5}`, `rules.message_limit: is a number with a fraction`},
@@ -106,7 +108,8 @@ func TestOwnRules(t *testing.T) {
 		{"ordered", `{"key_order":false}`, `rules.key_order: would switch off`},
 		{"ordered", `{"discard":"oldest"}`, `rules.discard: would switch off`},
 		{"ordered", `{"priority":"p"}`, `rules.priority: does not go with key_order`},
-		{"strict", `{"message_ttl":"1s"}`, `rules.message_ttl: is not allowed by template "strict"; leave it out, or add it to the template's own_rules, which has backoff,`},
+		{"strict", `{"message_ttl":"1s"}`,
+			`rules.message_ttl: is not allowed by template "strict"; leave it out, or add it to the template's own_rules, which has backoff,`},
 		{"strict", `{"discard_failed":true}`, `rules.discard_failed: would end the dead letters`},
 	} {
 		template := templateOf(t, tc[0])
@@ -132,7 +135,8 @@ func TestBadRulesOfQueues(t *testing.T) {
 		{"[other]", "[jobs]", "templates[1].dead_letter_stores[0]: is the store itself"},
 		{"- name: other", "- {name: other, durability: memory}", `templates[1].dead_letter_stores[0]: store "other" has durability memory`},
 		{"- name: other", "- {name: other, durables: [{name: d, type: shared, dead_letter: jobs}]}", "in a circle (jobs, other, jobs)"},
-		{"- name: other", "- name: other\nlinks: [{name: l, from: jobs, to: other, byte_limit: 1, discard: refuse}]", `links[0].discard: "refuse" is not one of oldest, newest`},
+		{"- name: other", "- name: other\nlinks: [{name: l, from: jobs, to: other, byte_limit: 1, discard: refuse}]",
+			`links[0].discard: "refuse" is not one of oldest, newest`},
 	} {
 		if _, err := realm.Parse("", []byte(edit(t, queued, tc[0], tc[1]))); !strings.Contains(fmt.Sprint(err), tc[2]) {
 			t.Errorf("%s: %v; want %s", tc[1], err, tc[2])

@@ -69,7 +69,8 @@ func TestListedPrioritiesSortTheBacklog(t *testing.T) {
 		if got := strings.Join(takeListed(ctx, c), ""); got != "132504" {
 			t.Errorf("the order is %s", got)
 		}
-		if stored := string(must(c.Admin().GetRealm(ctx, 0)).Document); !strings.Contains(stored, "template: limited") || strings.Count(stored, "message_limit") != 1 {
+		stored := string(must(c.Admin().GetRealm(ctx, 0)).Document)
+		if !strings.Contains(stored, "template: limited") || strings.Count(stored, "message_limit") != 1 {
 			t.Errorf("the realm has\n%s", stored)
 		}
 	})
