@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"fmt"
 	"math/rand/v2"
+	"runtime"
 	"slices"
 	"strconv"
 	"strings"
@@ -272,4 +273,52 @@ func (r *queueRig) replayRanked(levels map[message.ID]int) {
 			}
 		}
 	}
+}
+
+// BenchmarkMemoryOfPriorities reports the heap for each of 10,000,000 pending messages, with levels in random order.
+func BenchmarkMemoryOfPriorities(b *testing.B) {
+	for _, levels := range []uint32{0, 32} {
+		b.Run(fmt.Sprint("levels=", levels), func(b *testing.B) {
+			b.ReportMetric(0, "ns/op")
+			b.ReportMetric(heapForEach(b, levels, 10_000_000), "B/message")
+		})
+	}
+}
+
+func TestPrioritiesTakeLittleMemory(t *testing.T) {
+	if more := heapForEach(t, 32, 500_000) - heapForEach(t, 0, 500_000); more > 8 {
+		t.Fatalf("32 levels take %.1f bytes more for each message", more)
+	}
+}
+
+// heapForEach returns the heap that a machine takes for each of n pending messages.
+func heapForEach(t testing.TB, levels uint32, n int) float64 {
+	const each = 500
+	r, rng := newQueueRig(t, &statepb.Rules{Priorities: levels}), rand.New(rand.NewPCG(1, 2))
+	commands := make([][]byte, 61)
+	for i := range commands {
+		keys := make([]string, each)
+		for k := range keys {
+			keys[k] = strconv.Itoa(rng.IntN(32))
+		}
+		commands[i] = AppendPublish(nil, 1, 0, 0, 0, newBatch(t, 1, keys...))
+	}
+	heap := func() float64 {
+		var stats runtime.MemStats
+		r.m.Changed(func(_, _ []byte) {})
+		runtime.GC()
+		runtime.GC()
+		runtime.ReadMemStats(&stats)
+		return float64(stats.HeapAlloc)
+	}
+	before := heap()
+	for range n / each {
+		r.unchecked(commands[rng.IntN(len(commands))])
+	}
+	after := heap()
+	runtime.KeepAlive(commands)
+	if got := r.durable(10).Pending().Len(); got != uint64(n) {
+		t.Fatalf("%d messages are pending, want %d", got, n)
+	}
+	return (after - before) / float64(n)
 }
