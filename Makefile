@@ -1,6 +1,6 @@
 # Few verbs. What each check does stands in .ci/run.
 
-.PHONY: check ci cross lint test long short race watermill chaos chaos-packages disasters members moves decay decay-cost fuzz sim storm soak long-soak poison fencing takeover urgent links sites ways greedy guards unguarded flights polls bench bench-packages newest-grpc proto fmt demo release deploy-check deploy-all
+.PHONY: check ci cross lint test long short race watermill chaos chaos-packages disasters members moves decay decay-cost fuzz sim storm soak long-soak poison fencing takeover urgent priorities links sites ways greedy guards unguarded flights polls bench bench-packages newest-grpc proto fmt demo release deploy-check deploy-all
 
 SEED ?= 1
 SEEDS ?= 1
@@ -94,6 +94,10 @@ takeover: ## how long standbys and members of groups need to take over
 
 urgent: ## how long an urgent message waits behind 100,000 others, with client.Merge
 	go test ./integration -run '^$$' -bench Urgent -benchtime 1000x
+
+priorities: ## 32 levels behind 10,000,000 messages: the wait of an urgent one, the rate of draining, and memory; needs 12 GB of disk
+	go test ./integration -run '^$$' -bench Levels -benchtime 1x -timeout 0 $(ARGS)
+	go test ./store -run '^$$' -bench MemoryOfPriorities -benchtime 1x
 
 links: ## a mesh of three sites, 40 ms apart: times, bytes, the drain of a backlog, and 30 killed leaders; ARGS=
 	go test ./integration -run '^$$' -bench Links -benchtime 1x $(ARGS)

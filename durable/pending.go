@@ -2,7 +2,6 @@ package durable
 
 import (
 	"fmt"
-	"slices"
 
 	"github.com/perdure/perdure/message"
 )
@@ -230,15 +229,19 @@ func (p *Pending) find(page uint64) (int, bool) {
 	if first := &p.spans[0]; page < first.end() {
 		return 0, page >= first.page
 	}
-	return slices.BinarySearchFunc(p.spans, page, func(s span, page uint64) int {
-		switch {
-		case s.page > page:
-			return 1
-		case s.end() <= page:
-			return -1
+	// The generic search would copy a span for each step. The span at lo begins at or below page, and that at hi above it.
+	lo, hi := 0, n-1
+	for hi-lo > 1 {
+		if mid := int(uint(lo+hi) / 2); p.spans[mid].page <= page {
+			lo = mid
+		} else {
+			hi = mid
 		}
-		return 0
-	})
+	}
+	if page < p.spans[lo].end() {
+		return lo, true
+	}
+	return hi, false
 }
 
 // At returns the pending id that has n others below it. There must be more than n.

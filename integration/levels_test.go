@@ -70,20 +70,17 @@ func BenchmarkLevels(tb *testing.B) {
 				b.urgent("grpc", b.subscriber)
 				b.urgent("http", b.receiver)
 			}
-			for _, way := range []struct {
-				name     string
-				prefetch int
-			}{{"workers", 16}, {"fetch", 1024}} {
+			for _, prefetch := range []int{1, 16, 256} {
 				const rounds = 5 // in turns, because the speed of a machine varies
 				var plain, ranked time.Duration
-				n := min(load.messages/(3*rounds), way.prefetch*5000, 200_000)
+				n, name := min(load.messages/(4*rounds), prefetch*3000, 200_000), fmt.Sprint("prefetch", prefetch)
 				for range rounds {
-					plain += b.drain("plain", n, way.prefetch)
-					ranked += b.drain("ranked", n, way.prefetch)
+					plain += b.drain("plain", n, prefetch)
+					ranked += b.drain("ranked", n, prefetch)
 				}
-				b.ReportMetric(float64(n*rounds)/plain.Seconds(), way.name+"-plain/s")
-				b.ReportMetric(float64(n*rounds)/ranked.Seconds(), way.name+"-ranked/s")
-				b.ReportMetric(plain.Seconds()/ranked.Seconds(), way.name+"-ratio")
+				b.ReportMetric(float64(n*rounds)/plain.Seconds(), name+"-plain/s")
+				b.ReportMetric(float64(n*rounds)/ranked.Seconds(), name+"-ranked/s")
+				b.ReportMetric(plain.Seconds()/ranked.Seconds(), name+"-ratio")
 			}
 		})
 	}

@@ -79,6 +79,41 @@ func (o *Outline) AppendSelection(dst []byte, sel []int, read func(from, to int)
 	return b.appendCut(dst, all, true)
 }
 
+// AppendSpread is AppendSelection with at most three reads, which also cover the messages between the selected ones.
+func (o *Outline) AppendSpread(dst []byte, sel []int, read func(from, to int) ([]byte, error)) ([]byte, error) {
+	if err := (&Batch{count: o.count}).selects(sel); err != nil {
+		return dst, err
+	}
+	type piece struct {
+		at    int
+		bytes []byte
+	}
+	first, last := max(sel[0]-1, 0), sel[len(sel)-1]
+	ends, err := read(HeaderSize+first*o.stride, HeaderSize+(last+1)*o.stride)
+	if err != nil {
+		return dst, err
+	}
+	pieces, directory := []piece{{HeaderSize + first*o.stride, ends}}, Batch{head: ends, stride: o.stride}
+	for _, s := range []struct{ column, at, end int }{{0, o.partsAt, o.bodiesAt}, {o.stride - 4, o.bodiesAt, o.end}} {
+		from, _ := directory.bounds(sel[0]-first, s.column)
+		if _, to := directory.bounds(last-first, s.column); from >= 0 && from < to && to <= s.end-s.at {
+			bytes, err := read(s.at+from, s.at+to)
+			if err != nil {
+				return dst, err
+			}
+			pieces = append(pieces, piece{s.at + from, bytes})
+		}
+	}
+	return o.AppendSelection(dst, sel, func(from, to int) ([]byte, error) {
+		for _, p := range pieces {
+			if from >= p.at && to <= p.at+len(p.bytes) {
+				return p.bytes[from-p.at : to-p.at], nil
+			}
+		}
+		return read(from, to) // the directory does not ascend
+	})
+}
+
 // message reads the body of message i, and its part if withPart is set.
 func (o *Outline) message(i int, withPart bool, read func(from, to int) ([]byte, error)) (part, body []byte, err error) {
 	first := max(i-1, 0) // a message begins where the previous one ends

@@ -59,6 +59,12 @@ func TestOutlineCutsAsTheBatchDoes(t *testing.T) {
 		if got, err := b.Outline().AppendSelection([]byte("x"), sel, readerOf(b.Bytes())); err != nil || !bytes.Equal(got, want) {
 			t.Fatalf("seed %d, messages %v: %v\n got %x\nwant %x", seed, sel, err, got, want)
 		}
+		sel, reads := sel[g.IntN(len(sel)):], 0
+		want, _ = AppendSelection(nil, b.Bytes(), sel)
+		got, err := b.Outline().AppendSpread(nil, sel, func(from, to int) ([]byte, error) { reads++; return readerOf(b.Bytes())(from, to) })
+		if err != nil || !bytes.Equal(got, want) || reads > 3 {
+			t.Fatalf("seed %d, messages %v in %d reads: %v\n got %x\nwant %x", seed, sel, reads, err, got, want)
+		}
 		if _, err := b.Outline().AppendSelection(nil, []int{b.Count()}, readerOf(b.Bytes())); !errors.Is(err, ErrRange) {
 			t.Fatalf("a message after the last: %v", err)
 		}
@@ -78,6 +84,7 @@ func FuzzOutline(f *testing.F) {
 				_, _ = one.Message(0)
 			}
 			_, _ = b.Outline().AppendSelection(nil, []int{i}, readerOf(raw))
+			_, _ = b.Outline().AppendSpread(nil, []int{0, 1}[i:], readerOf(raw))
 		}
 	})
 }

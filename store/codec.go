@@ -247,13 +247,15 @@ func (p *indexPage) appendTo(dst []byte) []byte {
 		return append(dst, p.closed...)
 	}
 	var next, entry, stamp uint64
+	put := func(dst []byte, v uint64) []byte { return binary.AppendUvarint(dst, v) } // unlike putInts, it needs no list
 	for i := range p.batches {
 		b := &p.batches[i]
-		dst = putInts(dst, uint64(b.first)-next, b.entry-min(b.entry, entry))
+		dst = put(put(dst, uint64(b.first)-next), b.entry-min(b.entry, entry))
 		if b.kept > 0 || b.entry < entry {
 			dst = putInts(dst, 0, entry-min(b.entry, entry), uint64(b.kept), uint64(b.stored))
 		}
-		dst = putInts(dst, uint64(b.count), uint64(b.offset), uint64(b.bytes), uint64(b.stamp)-stamp, b.live)
+		dst = put(put(put(dst, uint64(b.count)), uint64(b.offset)), uint64(b.bytes))
+		dst = put(put(dst, uint64(b.stamp)-stamp), b.live)
 		next, entry, stamp = uint64(b.last())+1, b.entry, uint64(b.stamp)
 	}
 	return dst
@@ -262,12 +264,21 @@ func (p *indexPage) appendTo(dst []byte) []byte {
 // decodeBatches appends the batches that appendTo encoded, without a check.
 func decodeBatches(b []byte, dst []batch) []batch {
 	var next, entry, stamp uint64
+	at := 0
 	more := func() uint64 {
-		v, used := binary.Uvarint(b)
-		b = b[used:]
-		return v
+		v := uint64(b[at])
+		if at++; v < 0x80 { // most numbers are small
+			return v
+		}
+		v &= 0x7f
+		for shift := 7; ; shift += 7 {
+			c := b[at]
+			if v, at = v|uint64(c&0x7f)<<(shift&63), at+1; c < 0x80 {
+				return v
+			}
+		}
 	}
-	for len(b) > 0 {
+	for at < len(b) {
 		n := batch{first: message.ID(next + more())}
 		entry += more()
 		if n.count = uint32(more()); n.count == 0 {

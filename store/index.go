@@ -5,6 +5,7 @@ import (
 	"cmp"
 	"iter"
 	"slices"
+	"sort"
 
 	"github.com/perdure/perdure/durable"
 	"github.com/perdure/perdure/message"
@@ -181,16 +182,8 @@ func (x *index) find(id message.ID) (page, at int, found bool) {
 	}
 	p := x.pages[page]
 	x.open(p)
-	at, found = slices.BinarySearchFunc(p.batches, id, func(b batch, id message.ID) int {
-		switch {
-		case b.last() < id:
-			return -1
-		case b.first > id:
-			return 1
-		}
-		return 0
-	})
-	return page, at, found
+	at = sort.Search(len(p.batches), func(i int) bool { return p.batches[i].last() >= id }) // the last one does
+	return page, at, p.batches[at].first <= id
 }
 
 // release removes one pending pair from each of the n messages from first on. It

@@ -3,6 +3,7 @@ package store
 import (
 	"encoding/binary"
 	"fmt"
+	"math/bits"
 
 	statepb "github.com/perdure/perdure/api/state/v1"
 	"github.com/perdure/perdure/durable"
@@ -162,8 +163,8 @@ func (d *durableState) markRanks(r *ranks, id message.ID) {
 // leaveRanks removes ids from the ranks of d, which have at most so many of them.
 func (d *durableState) leaveRanks(first, last message.ID, most uint64) {
 	x := d.ext
-	x.ranked.Remove(first, last, most)
-	for i := range x.ranks.list {
+	for changed := x.ranked.Remove(first, last, most); changed != 0; changed &= changed - 1 {
+		i := bits.TrailingZeros32(changed)
 		if marks, p := &x.ranks.list[i].marks, x.ranked.Of(i); !marks.Empty() && (p.Len() == 0 && marks.Clear() || marks.Prune(p.Floor())) {
 			x.ranks.touch()
 		}

@@ -90,6 +90,9 @@ func (s *journalShelf) scanAfter(generation uint32, r cluster.Range, before func
 	if s.life.closed {
 		return ErrClosed
 	}
+	if r.Hi == r.Lo+1 && before == nil { // as for a delivery; an iterator would cost more than the read
+		return s.scanOne(generation, r.Lo, yield)
+	}
 	// Look at the hot end before Pebble. Then an entry that moves in between is found in Pebble.
 	return s.each(s.db, generation, r, func(from uint64) ([]placed, uint64) {
 		s.mu.RLock()
@@ -101,6 +104,22 @@ func (s *journalShelf) scanAfter(generation uint32, r cluster.Range, before func
 		entries, base := h.window(from)
 		return slices.Clone(entries), base
 	}, before, yield)
+}
+
+// scanOne yields the entry at an index, if there is one.
+func (s *journalShelf) scanOne(generation uint32, index uint64, yield func(*pb.Entry) bool) error {
+	p, err := s.lookUpUnlocked(generation, index)
+	if err != nil || p == nil {
+		return err
+	}
+	e, err := s.read(generation, index, *p)
+	if err == nil && e == nil {
+		e, err = s.readAgain(generation, index, *p)
+	}
+	if err == nil && e != nil {
+		yield(e)
+	}
+	return err
 }
 
 // each yields entries in r until yield returns false. hot is asked again for each

@@ -25,6 +25,7 @@ const (
 type cutCache struct {
 	batches  placeCache[message.Batch] // verified; those that were read last
 	outlines placeCache[outlined]      // of many more batches
+	sums     placeCache[*raftlog.Sums] // of entries with small batches, for scattered deliveries
 }
 
 // outlined has the means to read single messages of a batch.
@@ -76,14 +77,27 @@ type cutter struct {
 	cache *cutCache
 	entry raftlog.EntryReader
 	at    []int // scratch
+	// Priorities take a few messages from each entry, and return much later for the next few. No cache of batches lasts that long.
+	scattered bool
 }
 
-// whole returns a stored batch as it is.
+// whole returns a stored batch as it is. Scattered deliveries of small batches read each entry completely only once.
 func (c *cutter) whole(b dispatch.Batch) ([]byte, error) {
-	if c.entry.Index() != b.Index {
-		c.entry = c.log.EntryReader(b.Index, nil)
+	if c.entry.Index() == b.Index {
+		return readBatch(&c.entry, b, 0, int(b.Bytes))
 	}
-	return readBatch(&c.entry, b, 0, int(b.Bytes))
+	if !c.scattered || b.Bytes >= aloneCost {
+		c.entry = c.log.EntryReader(b.Index, nil)
+		return readBatch(&c.entry, b, 0, int(b.Bytes))
+	}
+	at := valueAt{log: c.log, entry: b.Index}
+	sums, _ := c.cache.sums.get(at)
+	c.entry = c.log.EntryReader(b.Index, sums)
+	data, err := readBatch(&c.entry, b, 0, int(b.Bytes))
+	if sums = c.entry.NewSums(); sums != nil {
+		c.cache.sums.put(at, sums, sums.Bytes(), cutOutlinesMost)
+	}
+	return data, err
 }
 
 // readBatch returns the bytes [from, to) of a batch.
@@ -98,12 +112,17 @@ func readBatch(entry *raftlog.EntryReader, b dispatch.Batch, from, to int) ([]by
 // some returns a new batch with the messages of b at the positions sel.
 func (c *cutter) some(b dispatch.Batch, sel []int) ([]byte, error) {
 	at := valueAt{log: c.log, entry: b.Index, offset: b.Offset}
-	few := len(sel)*aloneCost < int(b.Bytes)
+	span := sel[len(sel)-1] - sel[0] + 1
+	few := len(sel)*aloneCost < int(b.Bytes) || c.scattered
 	batch, ok := c.cache.batches.get(at)
 	if !ok {
 		if o, ok := c.cache.outlines.get(at); ok && few && o.picks(len(sel), b) {
 			entry := c.log.EntryReader(b.Index, o.sums)
-			return damaged(o.outline.AppendSelection(nil, sel, func(from, to int) ([]byte, error) { return readBatch(&entry, b, from, to) }))
+			read := func(from, to int) ([]byte, error) { return readBatch(&entry, b, from, to) }
+			if (len(sel)-1)*aloneCost > span*int(b.Bytes/b.Count) {
+				return damaged(o.outline.AppendSpread(nil, sel, read))
+			}
+			return damaged(o.outline.AppendSelection(nil, sel, read))
 		}
 		var err error
 		if batch, err = c.verify(b, at); err != nil {

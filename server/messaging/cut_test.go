@@ -116,3 +116,33 @@ func TestThinBatchesAreNotReadWhole(t *testing.T) {
 		}
 	}
 }
+
+// A durable with priorities returns to an entry once for each level, after the caches of batches have forgotten it.
+func TestScatteredDeliveriesReadOnlyTheirPartOfAnEntry(t *testing.T) {
+	r, cache := newValueRig(t, raftlog.Async, 1, false, message.Options{}), new(cutCache)
+	for i, v := range r.found {
+		before := r.fs.bytes.Load()
+		data, err := (&cutter{log: r.log, cache: cache, scattered: true}).whole(dispatch.Batch(v.Batch))
+		if _, parsed := message.ParseBatch(data); err != nil || parsed != nil || i > 0 && r.fs.bytes.Load()-before > 4<<10 {
+			t.Fatalf("batch %d took %d bytes: %v, %v", i, r.fs.bytes.Load()-before, err, parsed)
+		}
+	}
+
+	r, cache = newValueRig(t, raftlog.Async, 500, true, message.Options{}), new(cutCache)
+	for level := range 4 {
+		var sel []int
+		for i := level; i < 500; i += 4 {
+			sel = append(sel, i)
+		}
+		before := r.fs.reads.Load()
+		data, err := (&cutter{log: r.log, cache: cache, scattered: true}).some(dispatch.Batch(r.found[0].Batch), sel)
+		got, parsed := message.ParseBatch(data)
+		if err != nil || parsed != nil || r.fs.reads.Load()-before > 3 || level > 0 && cache.batches.size() > 0 {
+			t.Fatalf("level %d took %d reads: %v, %v", level, r.fs.reads.Load()-before, err, parsed)
+		}
+		if m, err := got.Message(1); err != nil || !m.Equal(r.want[sel[1]]) {
+			t.Fatalf("level %d has %+v: %v", level, m, err)
+		}
+		cache.batches = placeCache[message.Batch]{}
+	}
+}

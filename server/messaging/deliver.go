@@ -105,7 +105,7 @@ func corrupt(d *service.Delivery, err error) *fault.Fault {
 
 // delivery returns the batch that a delivery sends. It appends the first and last id of each run in it to ids.
 func (c *cutter) delivery(d *service.Delivery, ids []uint64) (batch []byte, _ []uint64, err error) {
-	if d.Ranges == nil {
+	if c.scattered = d.Scattered; d.Ranges == nil {
 		ids = append(ids, uint64(d.Batch.First), uint64(d.Batch.Last()))
 		batch, err = c.whole(d.Batch)
 	} else {

@@ -133,7 +133,7 @@ func (c *placeCache[V]) put(at valueAt, v V, size, most int) {
 // CachedBytes returns the memory that keeps parts of logs for readers of keys and for partial deliveries.
 func (msg *Messaging) CachedBytes() int {
 	c := &msg.values
-	n := c.values.size() + c.outlines.size() + c.sums.size() + c.directories.size() + msg.cuts.batches.size() + msg.cuts.outlines.size()
+	n := c.values.size() + c.outlines.size() + c.sums.size() + c.directories.size() + msg.cuts.batches.size() + msg.cuts.outlines.size() + msg.cuts.sums.size()
 	for _, h := range msg.Services.All() {
 		if h.Log != nil {
 			n += h.Log.RescuedBytes()

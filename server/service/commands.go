@@ -246,7 +246,7 @@ func (s *Service) deliver(t *durableDispatch, now cluster.Now) {
 // delivery copies what the dispatcher will reuse, and adds the delivery counts above 0.
 func (s *Service) delivery(t *durableDispatch, d *dispatch.Delivery) Delivery {
 	out := Delivery{Batch: d.Batch, Bytes: d.Bytes, Timeout: t.rules.Timeout, Awaited: t.d.Queues(), Lifetime: s.lifetime(t.id, d.Batch.First)}
-	if !d.Whole() {
+	if out.Scattered = t.ranks > 0; !d.Whole() {
 		out.Ranges = make([]Range, len(d.Spans))
 		for i, sp := range d.Spans {
 			out.Ranges[i] = Range{First: sp.First, Last: sp.Last}

@@ -13,13 +13,14 @@ type Range = store.Range
 // Delivery holds messages of one batch for one subscription. The receiver may keep it:
 // nothing that it refers to changes later.
 type Delivery struct {
-	Batch   dispatch.Batch
-	Ranges  []Range // of ids, ascending; nil if it is the whole batch
-	Counts  []Count // of messages that have one above 0
-	Bytes   uint64  // of credit
-	Timeout int64   // nanoseconds within which the subscriber must settle the messages; 0 is no limit
-	Awaited bool    // messages of the durable wait until others with their keys are settled
-	Passed  *Passed // messages that are not stored; nil for stored ones
+	Batch     dispatch.Batch
+	Ranges    []Range // of ids, ascending; nil if it is the whole batch
+	Counts    []Count // of messages that have one above 0
+	Bytes     uint64  // of credit
+	Timeout   int64   // nanoseconds within which the subscriber must settle the messages; 0 is no limit
+	Awaited   bool    // messages of the durable wait until others with their keys are settled
+	Scattered bool    // the durable has priorities, so its next deliveries may be far from this one
+	Passed    *Passed // messages that are not stored; nil for stored ones
 
 	Lifetime Lifetime
 }
