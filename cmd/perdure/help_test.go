@@ -55,6 +55,7 @@ func TestJSONKeysAreDocumented(t *testing.T) {
 	for _, v := range []any{
 		cli.ErrorView{}, cli.Progress{}, cli.LineRange{}, cli.Deletion{}, cli.HeldMessages{}, messagecmd.PubResult{}, messagecmd.MessageView{}, messagecmd.KeyView{}, democmd.Report{}, democmd.Durable{},
 		clustercmd.StatusView{}, clustercmd.ServerStatusView{}, clustercmd.ProcessView{}, clustercmd.ClusterStatusView{}, clustercmd.ServiceStatusView{}, clustercmd.StoreStatusView{}, clustercmd.DurableStatusView{},
+		messagecmd.ChangedView{},
 		messagecmd.DurableView{}, messagecmd.DestroyedView{}, client.StoreInfo{}, client.DurableInfo{}, client.SubscriberInfo{}, client.ClientInfo{}, client.ClientStream{},
 		client.Sites{}, client.Site{}, client.SiteServer{}, client.ClusterSites{}, client.SiteSwitch{}, client.Promotion{}, client.PromotedCluster{}, client.SiteRelease{},
 		clustercmd.LinkView{}, client.LinkStatus{}, clustercmd.ReadOnlyView{}, cli.ReadOnlyResult{}, client.ReadOnly{},

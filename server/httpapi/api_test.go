@@ -192,6 +192,10 @@ func testDurables(t *testing.T, v visitor, c *client.Client) {
 	v.Do("GET /health", nil).Has("notices.#", "1", "notices.0.kind", `"no-subscriber"`, "notices.0.durable", `"kitchen"`, "notices.0.messages", "10")
 	v.Do("GET "+durables+"/kitchen", nil).Has("rules", `{"dead_letter":"failed"}`)
 	v.Do("GET "+durables+"/Zed", nil).Has("rules", "{}")
+	const change = "POST /endpoints/orders/durables/Zed/change"
+	v.Ask(change, `{"rules": {"backoff": ["soon"]}}`).Refused(400, "INVALID_ARGUMENT", "rules.backoff[0]")
+	v.Do(change, `{"rules": {"message_limit": 1000000, "durable_ttl": "1h"}, "matcher": {"id": 1}}`).Has("matcher", `"{\"id\":1}"`, "rules.discard", `"oldest"`)
+	v.Do("GET "+durables+"/Zed", nil).Has("rules", `{"discard":"oldest","message_limit":1000000}`, "own_rules.durable_ttl", `"1h0m0s"`)
 	v.Do("DELETE "+durables+"/a%2Fb%20%25", nil)
 	v.Ask("GET "+durables+"/a%2Fb%20%25", nil).Refused(404, "NO_SUCH_DURABLE", "")
 

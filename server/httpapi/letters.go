@@ -27,7 +27,7 @@ func listLetterStores(_ context.Context, c *call) (*letterStores, error) {
 // letters returns the dead letters that the parameters select.
 func (c *call) letters() client.Letters {
 	return client.Letters{
-		Store: c.Text("origin_store"), Durable: c.Text("durable"), Matcher: c.Text("matcher"),
+		Store: c.Text("origin_store"), Durable: c.Text("durable"), Reason: c.Text("reason"), Matcher: c.Text("matcher"),
 		IDs: httpjson.Value[[]message.ID](c.Params, "ids"), From: c.ID("from_id"), Until: c.ID("until_id"),
 		Progress: func(letters uint64) { c.lines.set(progress{Messages: letters}) },
 	}

@@ -88,7 +88,7 @@ var kinds = map[string]httpjson.Kind{
 	"expected_revision": httpjson.Number(0, math.MaxInt32), "from_id": httpjson.ID, "until_id": httpjson.ID, "from_time": httpjson.Time, "since": httpjson.Time,
 	"timeout": httpjson.Duration(httpjson.MaxTimeout), "stale": httpjson.Duration(math.MaxInt64), "keep_out": httpjson.Duration(math.MaxInt64), "for": httpjson.Duration(math.MaxInt64),
 	"ids": httpjson.List[message.ID](httpjson.ID), "stores": httpjson.List[string](httpjson.Text), "messages": httpjson.List[*message.Message](httpjson.Record),
-	"matcher": httpjson.Matcher, "fields": httpjson.OneOf("json", "text"), "free": httpjson.Flag, "lineage": lineageKind,
+	"matcher": httpjson.Matcher, "fields": httpjson.OneOf("json", "text"), "free": httpjson.Flag, "lineage": lineageKind, "rules": rulesKind,
 	"brief": httpjson.Flag, "sum": httpjson.Flag, "rates": httpjson.Flag, "endpoints": httpjson.Flag, "newest_first": httpjson.Flag, "release": httpjson.Flag,
 }
 

@@ -53,7 +53,7 @@ func (r *route) takesDefinition() bool { return slices.Contains(r.names(), "docu
 
 const (
 	durablePath  = "/stores/{store}/durables/{durable}"
-	letterFilter = "origin_store durable matcher "
+	letterFilter = "origin_store durable reason matcher "
 )
 
 var readRealm = []realm.Permission{realm.MayReadRealm}
@@ -92,6 +92,7 @@ var routes = []route{
 	{pattern: "POST " + durablePath + "/messages/purge", name: "purgeMessages", serve: typed(purgeMessages), params: "ids! lineage dry_run"},
 	{pattern: "POST " + durablePath + "/rewind", name: "rewindDurable", serve: typed(rewindDurable), params: "from_id from_time"},
 
+	{pattern: "POST /endpoints/{endpoint}/durables/{durable}/change", name: "changeDurable", serve: typed(changeDurable), params: "matcher rules"},
 	{pattern: "GET /endpoints/{endpoint}/messages", name: "browse", serve: typed(browse), params: httpjson.BrowseParams},
 	{pattern: "POST /endpoints/{endpoint}/messages", name: "publish", serve: typed(publish), params: "messages!", headers: "Idempotency-Key"},
 

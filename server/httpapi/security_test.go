@@ -18,7 +18,7 @@ import (
 
 // grants are the users of a secured realm. Each permission has a user of its name.
 func grants() string {
-	text := "security:\n  users:\n    - {name: root, allow: [{may: [write-realm]}, {may: [administer], clusters: ['*']}, {may: [publish, browse], endpoints: ['*']}]}\n" +
+	text := "security:\n  users:\n    - {name: root, allow: [{may: [write-realm]}, {may: [administer], clusters: ['*']}, {may: [publish, browse, create-durables], endpoints: ['*']}]}\n" +
 		"    - {name: keeper, allow: [{may: [administer], clusters: [main]}]}\n"
 	for _, p := range realm.Permissions() {
 		on := ", endpoints: [orders]"
@@ -40,8 +40,9 @@ var permitted = map[string][]string{
 	"`administer`":          {"administer", "keeper"},
 	"`administer` on `'*'`": {"administer"},
 	"`administer` on `'*'`, and `write-realm`": {},
-	"`publish`": {"publish"},
-	"`browse`":  {"browse"},
+	"`publish`":         {"publish"},
+	"`browse`":          {"browse"},
+	"`create-durables`": {"create-durables"},
 }
 
 // The requests go to s1, which relays those for the cluster to s2.

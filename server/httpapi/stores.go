@@ -2,7 +2,9 @@ package httpapi
 
 import (
 	"context"
+	"encoding/json"
 	"math"
+	"strings"
 	"time"
 
 	"github.com/perdure/perdure/client"
@@ -37,9 +39,10 @@ func purgeStore(ctx context.Context, c *call) (*purgeCount, error) {
 
 type shownDurable struct {
 	*client.DurableInfo
-	Rules   map[string]any `json:"rules,omitzero"`
-	TTL     time.Duration  `json:"ttl,omitempty"`
-	Expires time.Duration  `json:"expires,omitempty"`
+	Rules    map[string]any `json:"rules,omitzero"`
+	OwnRules map[string]any `json:"own_rules,omitempty"`
+	TTL      time.Duration  `json:"ttl,omitempty"`
+	Expires  time.Duration  `json:"expires,omitempty"`
 }
 
 func getDurable(ctx context.Context, c *call) (*shownDurable, error) {
@@ -47,14 +50,47 @@ func getDurable(ctx context.Context, c *call) (*shownDurable, error) {
 	if err != nil {
 		return nil, err
 	}
-	var rules map[string]any // nil if this server's definition lacks the durable
-	if r := c.api.server.Definition().RulesOf(d.Store, d.Name, d.Dynamic, d.Template); r != nil {
+	rules := rulesByKey(d.RulesText) // nil if the leader runs an earlier release, and this server's definition lacks the durable
+	if r := c.api.server.Definition().RulesOf(d.Store, d.Name, d.Dynamic, d.Template); r != nil && rules == nil {
 		rules = map[string]any{}
 		for _, rule := range r.InForce() {
 			rules[rule.Key] = rule.Value
 		}
 	}
-	return &shownDurable{d, rules, d.TTL, d.Expires}, nil
+	delete(rules, "durable_ttl") // ttl has it
+	return &shownDurable{d, rules, rulesByKey(d.OwnRules), d.TTL, d.Expires}, nil
+}
+
+// rulesByKey reads the rules that a leader has sent. It returns nil for "".
+func rulesByKey(text string) (rules map[string]any) {
+	d := json.NewDecoder(strings.NewReader(text))
+	d.UseNumber()
+	_ = d.Decode(&rules) // it is a JSON object, or empty
+	return rules
+}
+
+// rulesKind is a JSON object with rules, or a text with one. The leader judges it.
+var rulesKind = httpjson.Kind{
+	Parse: func(raw json.RawMessage) (any, error) {
+		text := string(raw)
+		_ = json.Unmarshal(raw, &text) // an object stays as it is
+		return text, nil
+	},
+	Schema: httpjson.Schema{"type": []string{"object", "string"}, "additionalProperties": true, "description": "Rules of the realm definition, as JSON."},
+}
+
+type changedDurable struct {
+	Matcher  string         `json:"matcher,omitempty"`
+	Rules    map[string]any `json:"rules"`
+	OwnRules map[string]any `json:"own_rules,omitempty"`
+}
+
+func changeDurable(ctx context.Context, c *call) (*changedDurable, error) {
+	d, err := c.client.ChangeDurable(ctx, c.name("endpoint"), c.name("durable"), client.Match(c.Text("matcher")), client.WithRulesText(c.Text("rules")))
+	if err != nil {
+		return nil, err
+	}
+	return &changedDurable{d.Matcher, rulesByKey(d.RulesText), rulesByKey(d.OwnRules)}, nil
 }
 
 func deleteDurable(ctx context.Context, c *call) (nothing, error) {

@@ -109,7 +109,9 @@ func keyed(d client.DurableStatus) bool { return d.Type == "map" || d.Type == "l
 // dropsOldest reports whether a durable may have a limit at which it discards its oldest messages. The status
 // does not name the template of a dynamic durable, so all templates count.
 func dropsOldest(s *realm.Store, d client.DurableStatus) bool {
-	drops := func(r realm.Rules) bool { return (r.MessageLimit > 0 || r.ByteLimit > 0) && !r.DiscardNewest }
+	drops := func(r realm.Rules) bool {
+		return (r.MessageLimit > 0 || r.ByteLimit > 0) && !r.DiscardNewest && !r.DiscardRefuse
+	}
 	if static := s.Durable(d.Name); static != nil {
 		return drops(static.Rules)
 	}

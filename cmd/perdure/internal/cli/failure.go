@@ -153,7 +153,9 @@ func (p *Program) Fail(cmd *cobra.Command, err error) int {
 	}
 	fmt.Fprintf(p.Stderr, "perdure: %s (%s)\n", text, c.Reason)
 	for _, problem := range c.Problems {
-		fmt.Fprintf(p.Stderr, "  %s\n", ProblemLine("", problem))
+		if line := ProblemLine("", problem); c.Reason != "INVALID_ARGUMENT" || !strings.Contains(text, line) { // a refusal of rules has them in its text
+			fmt.Fprintf(p.Stderr, "  %s\n", line)
+		}
 	}
 	if c.Progress != nil {
 		c.Progress.Print(p.Stderr, c.Reason == "INVALID_ARGUMENT")

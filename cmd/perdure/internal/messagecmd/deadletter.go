@@ -36,7 +36,8 @@ func DeadLetterCommand(p *cli.Program) *cobra.Command {
 		Use:   "deadletter",
 		Short: "Manage messages that could not be processed",
 		Long: "A durable gives up a message that a subscriber rejects, or whose deliveries have failed as often as\n" +
-			"max_deliveries allows. The message then goes to the store that the durable names as its dead_letter.",
+			"max_deliveries allows. The message then goes to the store that the durable names as its dead_letter.\n" +
+			"With dead_letter_expired and dead_letter_discarded, so do messages that expire or pass a limit.",
 		Example: "  perdure deadletter ls failed\n" +
 			"  perdure deadletter show failed 12\n" +
 			"  perdure deadletter redrive failed --durable billing\n" +
@@ -54,13 +55,15 @@ func newLetterFlags(cmd *cobra.Command) *letterFlags {
 	f := cmd.Flags()
 	f.StringVar(&o.which.Store, "store", "", "only letters that come from this store")
 	f.StringVar(&o.which.Durable, "durable", "", "only letters that come from this durable")
+	f.StringVar(&o.which.Reason, "reason", "", "only letters with this reason, such as expired, or the whole text of a rejection")
+	cli.Choices(cmd, "reason", message.ReasonDeliveries, message.ReasonRejected, message.ReasonExpired, message.ReasonDiscarded)
 	f.StringVar(&o.which.Matcher, "match", "", "only letters that match, a JSON object")
 	return &o
 }
 
 // parse checks the flags and ids.
 func (o *letterFlags) parse(cmd *cobra.Command, ids []string) error {
-	if err := notEmpty(cmd, "store", "durable", "match", "to"); err != nil {
+	if err := notEmpty(cmd, "store", "durable", "reason", "match", "to"); err != nil {
 		return err
 	}
 	if err := checkMatch(cmd, o.which.Matcher); err != nil {
@@ -78,7 +81,7 @@ func (o *letterFlags) parse(cmd *cobra.Command, ids []string) error {
 
 // filtered reports whether a flag selects letters.
 func filtered(which client.Letters) bool {
-	return which.Store != "" || which.Durable != "" || which.Matcher != ""
+	return which.Store != "" || which.Durable != "" || which.Reason != "" || which.Matcher != ""
 }
 
 // noLetters says why a command has found no letter.
@@ -348,6 +351,7 @@ func redriveCommand(p *cli.Program) *cobra.Command {
 			"room, up to --timeout.\n\n" + unknownIDsHelp,
 		Example: "  perdure deadletter redrive failed\n" +
 			"  perdure deadletter redrive failed 12 13\n" +
+			"  perdure deadletter redrive failed --reason expired\n" +
 			"  perdure deadletter redrive failed --durable old-billing --to orders",
 		Args: storeAndIDs, ValidArgsFunction: completeLetterStore(p),
 	}
@@ -416,25 +420,30 @@ func checkWanted(ctx context.Context, p *cli.Program, a *client.Admin, endpoint 
 		return nil // the server refuses
 	}
 	_, s := r.Store(e.Store)
-	limited := func(r realm.Rules) bool { return r.MessageLimit > 0 || r.ByteLimit > 0 }
-	if slices.ContainsFunc(s.Durables, func(d realm.Durable) bool { return limited(d.Rules) }) ||
+	var durables []client.DurableInfo
+	for d, err := range a.Durables(ctx, e.Store, "") {
+		if err != nil {
+			return err
+		}
+		durables = append(durables, d)
+	}
+	limited := func(r realm.Rules) bool { return (r.MessageLimit > 0 || r.ByteLimit > 0) && !r.DiscardRefuse }
+	ownLimit := func(d client.DurableInfo) bool {
+		return (d.Rules.MessageLimit > 0 || d.Rules.ByteLimit > 0) && d.Rules.Discard != client.DiscardRefuse
+	}
+	if slices.ContainsFunc(durables, ownLimit) || slices.ContainsFunc(s.Durables, func(d realm.Durable) bool { return limited(d.Rules) }) ||
 		slices.ContainsFunc(s.Templates, func(t realm.Template) bool { return limited(t.Rules) }) {
 		fmt.Fprintf(p.Stderr, "perdure: warning: durables of store %s have limits; they discard messages if the letters pass these\n", cli.Cell(e.Store))
 	}
 	if s.Retention.Any() || slices.Contains(letterStores(r), s.Name) {
 		return nil
 	}
-	durables := 0
-	for d, err := range a.Durables(ctx, e.Store, "") {
-		if err != nil {
-			return err
-		}
+	for _, d := range durables {
 		if (d.Matcher == "" || d.Matcher == "{}") && (d.Type == "standard" || d.Type == "shared") {
 			return nil
 		}
-		durables++
 	}
-	if durables == 0 {
+	if len(durables) == 0 {
 		return cli.Failuref("INVALID_ARGUMENT", "store %s has no durable and no retention, so it would delete the letters; nothing was sent. "+
 			"Create a durable first, or use perdure deadletter purge", e.Store)
 	}

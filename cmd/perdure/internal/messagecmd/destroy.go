@@ -20,7 +20,9 @@ type DestroyedView struct {
 	Messages    uint64 `json:"messages"`
 	Bytes       uint64 `json:"bytes"`
 	Subscribers uint64 `json:"subscribers"`
+	Spared      uint64 `json:"spared,omitempty"` // messages that subscribers held before a purge that spares them
 
+	spares   bool             // the durable has the rule spare_held
 	last     message.ID       // that is deleted
 	which    client.Selection // without IDs, the command deletes all up to last
 	durables uint64           // of the store
@@ -46,6 +48,14 @@ func (v *DestroyedView) subscribers() string {
 		return ""
 	}
 	return " It has " + cli.CountOf(v.Subscribers, "subscriber") + ", which may hold some of them."
+}
+
+// sparing says which messages a purge leaves.
+func (v *DestroyedView) sparing() string {
+	if !v.spares {
+		return ""
+	}
+	return " It spares the messages that subscribers hold at that moment; they now hold " + cli.Grouped(v.Spared) + "."
 }
 
 // destruction is what a command deletes.
@@ -126,6 +136,9 @@ func (d *destruction) print(p *cli.Program, output cli.Format, list []*Destroyed
 				fmt.Fprintln(w, d.tell(v))
 			} else {
 				fmt.Fprintf(w, d.done+"\n", v.name(), cli.CountOf(v.Messages, "message"))
+				if v.Spared > 0 {
+					fmt.Fprintln(w, "the messages that subscribers held have stayed, because the durable has the rule spare_held")
+				}
 			}
 		}
 	})

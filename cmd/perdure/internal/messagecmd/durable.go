@@ -1,6 +1,7 @@
 package messagecmd
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -14,21 +15,22 @@ import (
 	"github.com/perdure/perdure/cmd/perdure/internal/cli"
 	"github.com/perdure/perdure/internal/usertext"
 	"github.com/perdure/perdure/message"
+	"github.com/perdure/perdure/realm"
 )
 
 // DurableCommand returns perdure durable.
 func DurableCommand(p *cli.Program) *cobra.Command {
 	cmd := p.Group(&cobra.Command{
 		Use:   "durable",
-		Short: "List, create, browse, purge, pause and delete durables",
+		Short: "List, create, change, browse, purge, pause and delete durables",
 		Long: "A durable keeps the messages of a store that it wants, until they are acknowledged. The realm definition\n" +
 			"lists static durables. Clients create dynamic ones.",
 		Example: "  perdure durable ls\n" +
 			"  perdure durable show default d\n" +
 			"  perdure durable purge default d",
 	})
-	cmd.AddCommand(durableListCommand(p), durableShowCommand(p), durableCreateCommand(p), durableDeleteCommand(p), durablePurgeCommand(p),
-		durableBrowseCommand(p), durableRewindCommand(p), durablePauseCommand(p, true), durablePauseCommand(p, false))
+	cmd.AddCommand(durableListCommand(p), durableShowCommand(p), durableCreateCommand(p), durableChangeCommand(p), durableDeleteCommand(p),
+		durablePurgeCommand(p), durableBrowseCommand(p), durableRewindCommand(p), durablePauseCommand(p, true), durablePauseCommand(p, false))
 	return cmd
 }
 
@@ -39,6 +41,8 @@ type DurableView struct {
 	Expires float64 `json:"expires_in_s,omitempty"`
 	// Rules are by their keys in the definition. Lists omit them.
 	Rules map[string]any `json:"rules,omitzero"`
+	// OwnRules are those that a program has given.
+	OwnRules map[string]any `json:"own_rules,omitempty"`
 }
 
 func durableView(d *client.DurableInfo) DurableView {
@@ -123,6 +127,7 @@ func showDurable(ctx context.Context, p *cli.Program, a *client.Admin, store, na
 		return err
 	}
 	view := durableView(d)
+	view.OwnRules = ruleSetOf(d.OwnRules)
 	var rules []field
 	if r, err := rulesOf(ctx, a, d); err != nil {
 		rules = []field{{"rules", "unknown: " + cli.Describe(err).Message}}
@@ -155,14 +160,19 @@ func printDurable(p *cli.Program, d *client.DurableInfo, rules []field) error {
 		pending += ", about " + cli.BytesText(d.Bytes)
 	}
 	if d.Delayed > 0 {
-		pending += fmt.Sprintf("; %s due, %s delayed", cli.Grouped(d.Pending-d.Delayed), cli.Grouped(d.Delayed))
+		pending += fmt.Sprintf("; %s due, %s delayed", cli.Grouped(d.Pending-min(d.Pending, d.Delayed+d.Leaving)), cli.Grouped(d.Delayed))
+	}
+	leaving := ""
+	if d.Leaving > 0 {
+		leaving = cli.Grouped(d.Leaving) + ": expired or discarded; waiting for a holder or for the dead-letter store"
 	}
 	fields := []field{
 		{"durable", cli.Cell(d.Name)}, {"store", cli.Cell(d.Store)}, {"cluster", cli.Cell(d.Cluster)}, {"type", d.Type}, {"made", made}, {"state", state},
 		{"matcher", d.Matcher}, {"prefetch", cli.Grouped(d.Prefetch)},
 	}
 	fields = append(fields, rules...)
-	fields = append(fields, field{"pending", pending}, field{"unacked", cli.Grouped(d.Unacked)}, field{"acknowledged", cli.Grouped(d.Acked)})
+	fields = append(fields, field{"own rules", ownKeys(d)}, field{"pending", pending}, field{"by priority", levelsText(d.Levels)}, field{"leaving", leaving})
+	fields = append(fields, field{"unacked", cli.Grouped(d.Unacked)}, field{"acknowledged", cli.Grouped(d.Acked)})
 	for _, dropped := range []struct {
 		why string
 		n   uint64
@@ -229,11 +239,13 @@ func durableCreateCommand(p *cli.Program) *cobra.Command {
 		Use:   "create STORE DURABLE",
 		Short: "Create a durable without subscribing to it",
 		Long: "Creates a dynamic durable, as a subscriber would. It keeps the messages that are published from now on. If\n" +
-			"the durable exists already with the same properties, nothing changes.\n\n" +
+			"the durable exists already with the same properties, nothing changes. --rule gives it rules of its own, as\n" +
+			"far as its template allows them.\n\n" +
 			"The template is that of the first endpoint of the store that has one of the type. To choose the endpoint,\n" +
 			"give its name instead of STORE. If an endpoint and a store have the same name, the endpoint counts.",
 		Example: "  perdure durable create default d\n  perdure durable create default las --type shared --match '{\"origin\":\"LAS\"}'\n" +
-			"  perdure durable create default europe --subject 'orders.eu.>'",
+			"  perdure durable create default europe --subject 'orders.eu.>'\n" +
+			"  perdure durable create default work --type shared --rule priorities=10 --rule max_deliveries=5 --rule dead_letter=dead-letters",
 		Args: namesOf("STORE", "DURABLE"),
 	}
 	var kind string
@@ -241,6 +253,7 @@ func durableCreateCommand(p *cli.Program) *cobra.Command {
 	subjectsFlag(cmd, &subjects)
 	typeFlag(cmd, &kind, "standard", "standard, shared, last-value or map")
 	match := cmd.Flags().String("match", "", "only messages that match, a JSON object")
+	given := ruleFlag(cmd, "a rule of the durable's own")
 	return calling(cmd, func(ctx context.Context, a *client.Admin, args []string, output cli.Format) error {
 		wanted, known := durableKinds[strings.ToLower(kind)]
 		if !known {
@@ -250,13 +263,19 @@ func durableCreateCommand(p *cli.Program) *cobra.Command {
 		if err != nil {
 			return err
 		}
+		rules, err := given()
+		if err != nil {
+			return err
+		}
 		var warnings []string
-		options := []client.SubscribeOption{wanted, client.Match(matcher), client.OnWarning(func(text string) { warnings = append(warnings, text) })}
+		warn := client.OnWarning(func(text string) { warnings = append(warnings, text) })
+		options := []client.SubscribeOption{wanted, client.Match(matcher), client.WithRulesText(rules.text()), warn}
 		endpoint := args[0]
 		created, err := a.EnsureDurable(ctx, endpoint, args[1], options...)
 		// A user with few permissions does not learn whether an endpoint exists.
 		if errors.Is(err, client.ErrNoSuchEndpoint) || errors.Is(err, client.ErrPermissionDenied) {
-			if endpoint = endpointToCreate(ctx, a, args[0], args[1], strings.ToLower(kind)); endpoint != "" {
+			fits := func(t realm.Template) bool { return t.Kind.String() == wanted.String() }
+			if endpoint = endpointWith(ctx, a, args[0], args[1], fits); endpoint != "" {
 				created, err = a.EnsureDurable(ctx, endpoint, args[1], options...)
 			}
 		}
@@ -279,9 +298,9 @@ func durableCreateCommand(p *cli.Program) *cobra.Command {
 	})
 }
 
-// endpointToCreate returns the endpoint through which a durable of a store is created. It prefers one that reaches
-// the durable and has a template of its type. It returns "" if there is none, or if an endpoint has the store's name.
-func endpointToCreate(ctx context.Context, a *client.Admin, store, durable, kind string) (endpoint string) {
+// endpointWith returns the endpoint through which a durable of a store is created or changed. It prefers one that reaches
+// the durable and has a template that suits it. It returns "" if there is none, or if an endpoint has the store's name.
+func endpointWith(ctx context.Context, a *client.Admin, store, durable string, suits func(realm.Template) bool) (endpoint string) {
 	r, err := definition(ctx, a)
 	if err != nil || endpointNamed(r, store) != nil {
 		return ""
@@ -289,7 +308,7 @@ func endpointToCreate(ctx context.Context, a *client.Admin, store, durable, kind
 	_, s := r.Store(store)
 	fits := func(template string) bool {
 		t, _ := s.Template(template)
-		return t.Kind.String() == kind
+		return suits(t)
 	}
 	for _, e := range r.Endpoints {
 		if e.Store != store {
@@ -303,13 +322,13 @@ func endpointToCreate(ctx context.Context, a *client.Admin, store, durable, kind
 	return endpoint
 }
 
-// findDurable says what a durable has to lose, and whether it is dynamic.
-func findDurable(ctx context.Context, a *client.Admin, args []string) (v *DestroyedView, dynamic bool, err error) {
+// findDurable says what a durable has to lose, and describes it.
+func findDurable(ctx context.Context, a *client.Admin, args []string) (*DestroyedView, *client.DurableInfo, error) {
 	d, err := a.Durable(ctx, args[0], args[1])
 	if err != nil {
-		return nil, false, err
+		return nil, nil, err
 	}
-	return &DestroyedView{Store: d.Store, Durable: d.Name, Messages: d.Pending, Bytes: d.Bytes, Subscribers: d.Subscribers}, d.Dynamic, nil
+	return &DestroyedView{Store: d.Store, Durable: d.Name, Messages: d.Pending, Bytes: d.Bytes, Subscribers: d.Subscribers}, d, nil
 }
 
 func durableDeleteCommand(p *cli.Program) *cobra.Command {
@@ -324,8 +343,8 @@ func durableDeleteCommand(p *cli.Program) *cobra.Command {
 	}
 	return destroying(p, cmd, destruction{
 		find: func(ctx context.Context, a *client.Admin, names []string) (*DestroyedView, error) {
-			v, dynamic, err := findDurable(ctx, a, names)
-			if err == nil && !dynamic {
+			v, d, err := findDurable(ctx, a, names)
+			if err == nil && !d.Dynamic {
 				err = cli.Failuref("INVALID_ARGUMENT", "%s belongs to the realm definition; remove it there, with perdure realm edit. perdure durable purge deletes only its messages", v.name())
 			}
 			return v, err
@@ -349,7 +368,8 @@ func durablePurgeCommand(p *cli.Program) *cobra.Command {
 		Use:   "purge STORE DURABLE...",
 		Short: "Delete the messages of durables, for good",
 		Long: "Deletes the messages that the durable has at this moment, also those that subscribers hold. Later messages,\n" +
-			"the durable and its subscribers stay, and other durables keep their messages. This cannot be undone.\n\n" +
+			"the durable and its subscribers stay, and other durables keep their messages. This cannot be undone.\n" +
+			"If the durable has the rule spare_held, the held messages stay, except with --ids.\n\n" +
 			"With --ids it deletes only these messages, at most 10,000, and skips those that the durable does not have.\n" +
 			"After a restore, an id may name another message. So scripts give the version that perdure browse -o json\n" +
 			"prints: the command refuses a version from before a restore.",
@@ -384,17 +404,13 @@ func durablePurgeCommand(p *cli.Program) *cobra.Command {
 					return nil, cli.Usagef(cmd, "--until-id %q: it must be an id, as perdure durable browse prints it", *until)
 				}
 			}
-			v, _, err := findDurable(ctx, a, names)
-			if err == nil {
-				v.last = last
-			}
-			return v, err
+			return findPurged(ctx, a, names, last, *until == "")
 		},
 		tell: func(v *DestroyedView) string {
 			if *until != "" {
-				return fmt.Sprintf("This deletes the messages up to id %v from %s, which has %s, for good.", v.last, v.name(), v.held())
+				return fmt.Sprintf("This deletes the messages up to id %v from %s, which has %s, for good.%s", v.last, v.name(), v.held(), v.sparing())
 			}
-			return fmt.Sprintf("This deletes %s from %s, for good.%s", v.held(), v.name(), v.subscribers())
+			return fmt.Sprintf("This deletes %s from %s, for good.%s", v.held(), v.name(), cmp.Or(v.sparing(), v.subscribers()))
 		},
 		do: func(ctx context.Context, a *client.Admin, v *DestroyedView) (uint64, error) {
 			if len(v.which.IDs) > 0 {

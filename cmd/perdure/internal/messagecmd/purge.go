@@ -14,6 +14,22 @@ import (
 	"github.com/perdure/perdure/message"
 )
 
+// findPurged says what a purge up to an id deletes from a durable. whole says that the durable has no later message.
+func findPurged(ctx context.Context, a *client.Admin, names []string, last message.ID, whole bool) (*DestroyedView, error) {
+	v, d, err := findDurable(ctx, a, names)
+	if err != nil {
+		return nil, err
+	}
+	if v.last, v.spares = last, d.Rules.SpareHeld; v.spares {
+		v.Spared = min(d.Unacked, d.Pending)
+	}
+	if whole && v.Spared > 0 {
+		v.Messages -= v.Spared
+		v.Bytes = v.Bytes / d.Pending * v.Messages
+	}
+	return v, nil
+}
+
 // findSelected counts the selected messages that a durable has. The view keeps the lineage of that moment,
 // because the user may take long to agree.
 func findSelected(ctx context.Context, a *client.Admin, names []string, which client.Selection) (*DestroyedView, error) {

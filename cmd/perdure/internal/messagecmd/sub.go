@@ -28,6 +28,7 @@ type subOptions struct {
 	match      string
 	subjects   []string
 	joined     string // the matcher with the subjects
+	rules      string // of --rule, as a JSON object
 	shares     []int
 	repeated   bool // the flag --durable was, so durable is not one name
 	several    bool // durable is a list
@@ -71,6 +72,7 @@ func SubCommand(p *cli.Program) *cobra.Command {
 			"  perdure sub flights --durable lv --match '{\"origin\":\"LAS\"}' -o json\n" +
 			"  perdure sub flights --durable work --type shared --ack --idle-timeout 5s\n" +
 			"  perdure sub --subject 'flights.LAS.*' --durable las\n" +
+			"  perdure sub default --durable peek --rule durable_ttl=5m\n" +
 			"  perdure sub jobs --durable jobs-high,jobs-rest --shares 9,1 --ack",
 		Args: cli.OptionalArg("ENDPOINT"),
 	}
@@ -82,6 +84,7 @@ func SubCommand(p *cli.Program) *cobra.Command {
 	typeFlag(cmd, &o.kind, "", "type that the durable must have: standard, shared, last-value or map")
 	f.StringVar(&o.match, "match", "", "matcher of the durable, a JSON object")
 	subjectsFlag(cmd, &o.subjects)
+	given := ruleFlag(cmd, "a rule that the durable must have, or gets when it is created")
 	f.IntSliceVar(&o.shares, "shares", nil, "with several durables: the share of each, such as 9,1, so that none starves")
 	o.start = newStartFlags(cmd, "a new durable begins with")
 	f.BoolVar(&o.ack, "ack", false, "acknowledge printed messages, even if a pipe still holds them")
@@ -95,9 +98,11 @@ func SubCommand(p *cli.Program) *cobra.Command {
 		if len(args) == 0 && len(o.subjects) == 0 {
 			return cli.Usagef(cmd, "no ENDPOINT given")
 		}
-		if err := errors.Join(conn.Check(cmd), o.check(cmd)); err != nil {
+		rules, err := given()
+		if err := errors.Join(conn.Check(cmd), o.check(cmd), err); err != nil {
 			return err
 		}
+		o.rules = rules.text()
 		return sub(cmd.Context(), p, conn, args, o, *output)
 	}
 	return cmd
@@ -132,7 +137,7 @@ func (o *subOptions) check(cmd *cobra.Command) (err error) {
 }
 
 func (o *subOptions) subscribe() []client.SubscribeOption {
-	var list []client.SubscribeOption
+	list := []client.SubscribeOption{client.WithRulesText(o.rules)}
 	if o.durable != "" {
 		list = append(list, client.Durable(o.durable))
 	}
@@ -182,7 +187,11 @@ func (o *subOptions) kept(s *client.Subscription) string {
 	if keyed(s) {
 		return "the newest message of each key " + since
 	}
-	return which + " " + since + " until acknowledged"
+	text := which + " " + since + " until acknowledged"
+	if o.rules != "" {
+		text += ", with the rules " + usertext.Shown(s.Rules().String())
+	}
+	return text
 }
 
 func sub(ctx context.Context, p *cli.Program, conn *cli.Connection, args []string, o subOptions, output cli.Format) error {

@@ -38,7 +38,7 @@ func (r *report) production(definition *realm.Realm, s *client.Status) {
 	created, unread := subscribed(s, stores)
 	r.lacking("store", "no limit, and can fill the disk", "set byte_limit", unlimited)
 	r.lacking("durable", "no max_deliveries, so a message that always fails is delivered for ever",
-		"set max_deliveries and dead_letter, for durables that subscribers create in a template", append(endless, created...))
+		"set max_deliveries and dead_letter, for durables that subscribers create in a template or as their own rules", append(endless, created...))
 	r.lacking("durable", "no subscriber, so messages pile up", "start the subscribers, or delete durables that nobody needs", unread)
 	r.lacking("cluster", "no scheduled backups", "set backup: {every: 1h}, or run perdure backup regularly", unsaved)
 	r.otherwise("production", "stores have limits, durables have max_deliveries and subscribers, and backups are scheduled")
@@ -53,9 +53,9 @@ func subscribed(s *client.Status, stores map[string]*realm.Store) (endless, unre
 				if d.Type != realm.Standard.String() && d.Type != realm.Shared.String() {
 					continue
 				}
-				// The status does not name the template. So a durable counts only if none can have given it the key.
+				// Earlier servers do not report the rule. So a durable counts only if no template can have given it the key.
 				limits := func(t realm.Template) bool { return t.Kind.String() == d.Type && t.MaxDeliveries != 0 }
-				if defined := stores[store.Name]; d.Dynamic && defined != nil && !slices.ContainsFunc(defined.Templates, limits) {
+				if defined := stores[store.Name]; d.Dynamic && d.MaxDeliveries == 0 && defined != nil && !slices.ContainsFunc(defined.Templates, limits) {
 					endless = append(endless, store.Name+"/"+d.Name)
 				}
 				if d.Subscribers == 0 && c.Leader != "" { // only the leader knows the subscribers

@@ -38,11 +38,12 @@ export function durablePage({parameters: {store: storeName = '', name = ''}, liv
       loaded(durable, d => [
         d.stuck_keys && stuck(d, store.data),
         tiles(
-          ['Pending', format.number(d.pending), format.bytes(d.bytes ?? 0) + (d.delayed ? `, ${format.number(d.delayed)} delayed` : '')],
+          ['Pending', format.number(d.pending), [format.bytes(d.bytes ?? 0), d.delayed && `${format.number(d.delayed)} delayed`,
+            d.leaving && `${format.number(d.leaving)} leaving`].filter(Boolean).join(', ')],
           ['Unacknowledged', format.number(d.unacked), `held by ${format.count(d.subscribers, 'subscriber')}`],
           ['Acknowledged', format.number(d.acked), `of ${format.number(d.matched)} so far`],
           ['Dropped', format.number(Object.values(d.dropped ?? {}).reduce((a, b) => a + b, 0)),
-            d.rules?.dead_letter && d.dropped?.failed ? h('a', {href: lettersOf(d)}, `${format.number(d.dropped.failed)} as dead letters`) : 'by rules or by hand']),
+            letters(d) > 0 ? h('a', {href: lettersOf(d)}, `${format.number(letters(d))} as dead letters`) : 'by rules or by hand']),
         h('div.columns.three', charts(samples, ['turnover', 'backlog'])),
         h('div.columns', rules(d), properties(d, store.data)),
         subscribers(d, store.data, pages),
@@ -52,16 +53,27 @@ export function durablePage({parameters: {store: storeName = '', name = ''}, liv
 }
 
 const RULES = {
-  key: 'Key field', key_order: 'Order by key', message_ttl: 'Message time to live', message_limit: 'Message limit', byte_limit: 'Size limit', discard: 'At a limit, discard',
+  key: 'Key field', key_order: 'Order by key', message_ttl: 'Message time to live', message_limit: 'Message limit', byte_limit: 'Size limit', discard: 'At a limit',
   max_deliveries: 'Most deliveries', dead_letter: 'Dead-letter store', discard_failed: 'Discard failed messages', backoff: 'Back-off', ack_timeout: 'Time to acknowledge',
-  redelivery: 'Redelivery to', group_lease: 'Lease of a group',
+  redelivery: 'Redelivery to', group_lease: 'Lease of a group', priorities: 'Priority levels', priority: 'Priority field', spare_held: 'Spare held messages',
+  dead_letter_expired: 'Letters of expired messages', dead_letter_discarded: 'Letters of discarded messages',
 };
 
 const lettersOf = d => href('dead-letters', {store: d.rules.dead_letter, origin_store: d.store, durable: d.name});
 
+const AT_LIMIT = {oldest: 'discard the oldest', newest: 'discard the newest', refuse: 'refuse publishers'};
+
+/** Counts the dropped messages of which the present rules make dead letters. */
+function letters({rules = {}, dropped: {failed = 0, expired = 0, discarded = 0} = {}}) {
+  return rules.dead_letter ? failed + (rules.dead_letter_expired ? expired : 0) + (rules.dead_letter_discarded ? discarded : 0) : 0;
+}
+
 function rules(d) {
   if (!d.rules) return card({title: 'Rules'}, empty('The rules are not known', 'The realm definition at this server does not list the durable.'));
-  const write = {dead_letter: name => h('a', {href: href('store', {name})}, name), byte_limit: format.bytes, message_limit: format.number, backoff: list => list.join(', ')};
+  const write = {
+    dead_letter: name => h('a', {href: href('store', {name})}, name), byte_limit: format.bytes, message_limit: format.number, backoff: list => list.join(', '),
+    discard: how => AT_LIMIT[how] ?? how,
+  };
   const shown = {...!keyed(d) && {max_deliveries: 'no limit'}, ...d.rules};
   const keys = [...new Set([...Object.keys(RULES), ...Object.keys(shown)])].filter(key => key in shown);
   return card({title: 'Rules', actions: d.rules.dead_letter && h('a.button.small', {href: lettersOf(d)}, 'Its dead letters')}, h('div.padded', facts(
@@ -85,6 +97,9 @@ function properties(d, store) {
     ['Cluster', d.cluster],
     ['Created by', d.dynamic ? 'a client' : 'the definition'],
     ['Template', d.template],
+    ['Rules of its own', Object.keys(d.own_rules ?? {}).join(', ')],
+    ...(d.levels ?? []).map((n, level) => [`Pending at priority ${level}`, n > 0 && format.number(n)]).reverse(),
+    ['Leaving', d.leaving > 0 && `${format.number(d.leaving)} expired or discarded, waiting for a holder or for the dead-letter store`],
     ['Oldest pending id', d.pending > 0 && messageLink(format.messageID(d.first_id), store, d.name, d.first_id)],
     ['Expires in', d.expires > 0 && format.duration(d.expires / 1e9)],
     ['Dropped', Object.entries(d.dropped ?? {}).map(([reason, n]) => `${format.number(n)} ${reason}`).join(', ')])));

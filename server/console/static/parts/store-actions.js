@@ -38,12 +38,16 @@ export function purgeButton(store, durable) {
   const act = async () => {
     // The purge ends at the message that is the last one now, so it deletes no more than the dialog says.
     const now = await api.get(api.path`/stores/${store.name}`);
-    const messages = durable ? (await api.get(route)).pending : now.messages;
+    const shown = durable && await api.get(route);
+    const messages = durable ? shown.pending : now.messages;
+    const spares = shown?.rules?.spare_held;
     if (messages === 0 || !Number(now.last_id)) return ask({title: 'There is nothing to purge', body: () => h('p', `No messages are in ${what}.`)});
     ask({
       title: `Purge ${what}?`,
       body: () => [
-        h('p', 'This deletes ', h('b', format.count(messages, 'message')), durable ? ' of this durable. Other durables keep theirs.' : ' from the store and all its durables.', ' You cannot undo it.'),
+        h('p', spares ? 'This deletes up to ' : 'This deletes ', h('b', format.count(messages, 'message')),
+          durable ? ' of this durable. Other durables keep theirs.' : ' from the store and all its durables.', ' You cannot undo it.'),
+        spares && h('p', `It spares the messages that subscribers hold at that moment. They now hold ${format.number(shown.unacked)}.`),
         h('p.muted', `Messages after the id ${format.messageID(now.last_id)} stay.`),
       ],
       confirm: 'Purge', danger: true,

@@ -1,0 +1,140 @@
+package messagecmd
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"github.com/perdure/perdure/client"
+	"github.com/perdure/perdure/cmd/perdure/internal/cli"
+	"github.com/perdure/perdure/internal/usertext"
+	"github.com/perdure/perdure/realm"
+)
+
+// ChangedView is the output of perdure durable change with -o json.
+type ChangedView struct {
+	Endpoint string         `json:"endpoint"`
+	Durable  string         `json:"durable"`
+	Matcher  string         `json:"matcher,omitempty"`
+	Rules    map[string]any `json:"rules"`
+	OwnRules map[string]any `json:"own_rules,omitempty"`
+}
+
+func durableChangeCommand(p *cli.Program) *cobra.Command {
+	cmd := &cobra.Command{
+		Use:   "change STORE DURABLE",
+		Short: "Change the matcher or the rules of a dynamic durable",
+		Long: "Changes a dynamic standard or shared durable. It keeps its messages and its subscribers.\n\n" +
+			"--match and --subject together are the whole new matcher, so repeat the patterns that are to stay. It applies\n" +
+			"to later messages. With --match '{}' the durable wants all of them.\n\n" +
+			"--rule sets one of the durable's own rules, and leaves the others as they are. KEY= removes one. Rules apply\n" +
+			"to pending messages too, so the command asks before it lowers a limit or a time to live.\n\n" +
+			"STORE may be an endpoint, as in perdure durable create. To change a static durable, edit the realm definition.",
+		Example: "  perdure durable change default europe --subject 'orders.eu.>' --subject 'orders.uk.>'\n" +
+			"  perdure durable change default work --rule max_deliveries=3 --rule backoff=",
+		Args: namesOf("STORE", "DURABLE"),
+	}
+	var subjects []string
+	subjectsFlag(cmd, &subjects)
+	match := cmd.Flags().String("match", "", "only messages that match, a JSON object")
+	given := ruleFlag(cmd, "a rule of the durable's own")
+	fresh := cmd.Flags().Bool("reset-rules", false, "remove all own rules that --rule does not give")
+	yes := cli.YesFlag(cmd)
+	conn, output := cli.ConnectionFlags(cmd), cli.OutputFlag(cmd)
+	return conn.RunWork(func(ctx context.Context, c *client.Client, args []string) error {
+		matcher, badMatcher := matcherOf(cmd, *match, subjects)
+		rules, badRules := given()
+		if err := errors.Join(notEmpty(cmd, "match"), badMatcher, badRules); err != nil {
+			return err
+		}
+		if matcher == "" && rules == nil && !*fresh {
+			return cli.Usagef(cmd, "say what changes, with --match, --subject, --rule or --reset-rules")
+		}
+		endpoint, before, err := findChangeable(ctx, c, args[0], args[1])
+		if err != nil {
+			return err
+		}
+		if rules != nil || *fresh {
+			rules = changedRules(before, rules, *fresh)
+		}
+		if risk := lowered(before, rules); risk != "" && !*yes {
+			fmt.Fprintln(p.Stderr, risk)
+			if err := p.CheckYes(cmd, false); err != nil {
+				return err
+			}
+			if p.Ask("Continue? [y/N]") != "y" {
+				return cli.Failuref("INTERRUPTED", "nothing was changed")
+			}
+		}
+		var warnings []string
+		d, err := c.ChangeDurable(ctx, endpoint, args[1], client.Match(matcher), client.WithRulesText(rules.text()),
+			client.OnWarning(func(text string) { warnings = append(warnings, text) }))
+		if err != nil {
+			return err
+		}
+		printHints(p.Stderr, *match, subjects, true, warnings...)
+		return p.Print(*output, ChangedView{endpoint, d.Name, d.Matcher, ruleSetOf(d.RulesText), ruleSetOf(d.OwnRules)}, func(w io.Writer) {
+			wants := "every message"
+			if d.Matcher != "" {
+				wants = usertext.Shown(d.Matcher)
+			}
+			fmt.Fprintf(w, "durable %s changed: it wants %s, and has the rules %s\n", cli.Cell(d.Name), wants, usertext.Shown(d.RulesText))
+		})
+	})
+}
+
+// findChangeable describes a durable, and returns the endpoint through which it is changed. where is that endpoint, or the store.
+func findChangeable(ctx context.Context, c *client.Client, where, name string) (endpoint string, d *client.DurableInfo, err error) {
+	d, err = c.ChangeDurable(ctx, where, name)
+	if !errors.Is(err, client.ErrNoSuchEndpoint) && !errors.Is(err, client.ErrPermissionDenied) {
+		return where, d, err
+	}
+	made, unknown := c.Admin().Durable(ctx, where, name)
+	if errors.Is(unknown, client.ErrNoSuchDurable) {
+		return "", nil, unknown
+	} else if unknown != nil {
+		return "", nil, err
+	}
+	if endpoint = endpointWith(ctx, c.Admin(), where, name, func(t realm.Template) bool { return t.Name == made.Template }); endpoint != "" {
+		d, err = c.ChangeDurable(ctx, endpoint, name)
+	}
+	return endpoint, d, err
+}
+
+// changedRules returns all own rules that a durable is to have.
+func changedRules(d *client.DurableInfo, given ruleSet, fresh bool) ruleSet {
+	all := ruleSet{}
+	if !fresh {
+		maps.Copy(all, ruleSetOf(d.OwnRules))
+	}
+	maps.Copy(all, given)
+	return all
+}
+
+// lowered warns if new own rules may delete messages at once. Otherwise it returns "".
+func lowered(d *client.DurableInfo, own ruleSet) string {
+	next, err := realm.ParseRules(own.text())
+	if err != nil || own == nil || d.Pending == 0 {
+		return "" // the server explains the error
+	}
+	var keys []string
+	for key, limit := range map[string][2]int64{
+		"message_ttl": {int64(d.Rules.MessageTTL), int64(next.MessageTTL)}, "durable_ttl": {int64(d.Rules.DurableTTL), int64(next.DurableTTL)},
+		"message_limit": {d.Rules.MessageLimit, next.MessageLimit}, "byte_limit": {d.Rules.ByteLimit, next.ByteLimit},
+	} {
+		if was, is := limit[0], limit[1]; is > 0 && (was == 0 || is < was) {
+			keys = append(keys, key)
+		}
+	}
+	if len(keys) == 0 {
+		return ""
+	}
+	slices.Sort(keys)
+	return fmt.Sprintf("Durable %s has %s. A lower %s may delete them for good.", cli.Cell(d.Name), cli.CountOf(d.Pending, "message"), strings.Join(keys, " or "))
+}
