@@ -110,7 +110,8 @@ func purgeUnheld(ctx context.Context, t *route.Target, piece *statepb.Purge) (st
 		return store.Result{}, ctx.Err()
 	case ok := <-applied:
 		if !ok {
-			return store.Result{}, fault.Newf(perdurepb.Reason_REASON_OUTCOME_UNKNOWN, "the leader has changed during the purge, which may have deleted messages; repeat it")
+			return store.Result{}, fault.Newf(perdurepb.Reason_REASON_OUTCOME_UNKNOWN,
+				"the leader has changed during the purge, which may have deleted messages; repeat it")
 		}
 	}
 	if result.Code != store.OK {

@@ -132,7 +132,8 @@ func overBudget(t *route.Target, d claimant, now, with, others message.Cost) *fa
 		done = "changed"
 	}
 	// Clients would retry STORE_FULL, and would take INVALID_MATCHER for the answer of an earlier version.
-	return fault.Newf(perdurepb.Reason_REASON_INVALID_ARGUMENT, "durable %s was not %s, because the matchers of %s would cost too much: %s", d.name, done, where, why)
+	return fault.Newf(perdurepb.Reason_REASON_INVALID_ARGUMENT, "durable %s was not %s, because the matchers of %s would cost too much: %s",
+		d.name, done, where, why)
 }
 
 // checkMatching refuses the batches of one command if their stores may need too long to match them. into has the target of each.
