@@ -37,10 +37,19 @@ func lifetimeOf(d *perdurepb.Delivery) *lifetime {
 
 // expired reports whether the time to live of a delivery is over. Its chunk must have a lifetime.
 func (d Delivery) expired() bool {
+	left, expires := d.timeLeft()
+	return expires && left == 0
+}
+
+// timeLeft returns the rest of the time to live of a delivery, if it has one. Its chunk must have a lifetime.
+func (d Delivery) timeLeft() (time.Duration, bool) {
 	l := d.c.lifetime
-	age := l.age + time.Since(l.arrived)
 	own, _, _ := d.c.batch.Control(d.pos)
-	return own > 0 && age >= time.Duration(own) || l.ttl > 0 && age >= l.ttl
+	ttl := l.ttl
+	if own > 0 && (ttl <= 0 || time.Duration(own) < ttl) {
+		ttl = time.Duration(own)
+	}
+	return max(ttl-l.age-time.Since(l.arrived), 0), ttl > 0
 }
 
 // releaseExpired gives back a message of the queue that the program has not got. The caller holds

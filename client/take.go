@@ -197,6 +197,15 @@ func (t Taken) AckTimeout() time.Duration {
 	return t.of.limit
 }
 
+// TimeLeft returns the rest of the message's time to live, or false if it has none. A program that keeps messages in a queue of
+// its own should release one whose time is over.
+func (t Taken) TimeLeft() (time.Duration, bool) {
+	if t.of == nil || t.d.c.lifetime == nil {
+		return 0, false
+	}
+	return t.d.timeLeft()
+}
+
 // Ordered reports whether the message is of a standard durable. Its order holds only if the program handles one message after the other.
 func (t Taken) Ordered() bool { return t.of != nil && t.of.ordered }
 
