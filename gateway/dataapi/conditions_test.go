@@ -85,7 +85,7 @@ func TestEveryChangeObeysItsKeyOrRefusesIt(t *testing.T) {
 
 func testEveryChangeObeysItsKeyOrRefusesIt(t *testing.T) {
 	_, v := single(t)
-	repeatable := strings.Fields("createDurable subscribeTo receive settle reply")
+	repeatable := strings.Fields("createDurable subscribeTo changeDurable receive settle reply")
 	for route, request := range guardedRoutes {
 		if strings.HasPrefix(request, "GET") || strings.Contains(route.headers, "Idempotency-Key") || slices.Contains(repeatable, route.name) {
 			continue

@@ -49,9 +49,12 @@ const devRealm = `realm: dev
 clusters:
   - name: main
     services: [{name: main-1, server: s1}]
-    stores: [{name: default}, {name: cinema}]
+    stores:
+      - {name: default, templates: [{name: shared, type: shared, own_rules: all, dead_letter_stores: [dead-letters]}]}
+      - {name: dead-letters}
+      - {name: cinema}
 endpoints:
-  - {name: default, store: default, templates: [ftl.standard.template, ftl.shared.template]}
+  - {name: default, store: default, templates: [ftl.standard.template, shared]}
   - {name: cinema, store: cinema, templates: [ftl.map.template]}
 `
 

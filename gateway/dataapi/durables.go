@@ -2,6 +2,7 @@ package dataapi
 
 import (
 	"context"
+	"encoding/json"
 	"time"
 
 	"github.com/perdure/perdure/client"
@@ -11,9 +12,22 @@ import (
 
 var durableKinds = map[string]client.Kind{"shared": client.KindShared, "last-value": client.KindLastValue, "map": client.KindMap}
 
+// described is a durable after a request has created, found or changed it. A leader of an earlier version tells no rules.
+type described struct {
+	Matcher  json.RawMessage `json:"matcher,omitempty" types:"object"`
+	Rules    json.RawMessage `json:"rules,omitempty" types:"object"`
+	Warnings []string        `json:"warnings,omitempty"`
+}
+
+func (d *described) set(info *client.DurableInfo) {
+	if info != nil {
+		d.Matcher, d.Rules = json.RawMessage(info.Matcher), json.RawMessage(info.RulesText)
+	}
+}
+
 type created struct {
-	Created  bool     `json:"created"`
-	Warnings []string `json:"warnings,omitempty"`
+	Created bool `json:"created"`
+	described
 }
 
 func createDurable(ctx context.Context, c *call) (any, error) {
@@ -21,9 +35,9 @@ func createDurable(ctx context.Context, c *call) (any, error) {
 }
 
 type createdAt struct {
-	Created  bool     `json:"created"`
-	Endpoint string   `json:"endpoint"`
-	Warnings []string `json:"warnings,omitempty"`
+	Created  bool   `json:"created"`
+	Endpoint string `json:"endpoint"`
+	described
 }
 
 // subscribeTo creates a durable at the endpoint of its subjects. Its client is new, and so knows no outdated endpoint.
@@ -32,7 +46,7 @@ func subscribeTo(ctx context.Context, c *call) (_ any, err error) {
 		return nil, err
 	}
 	answer, err := c.ensureDurable(ctx)
-	return createdAt{answer.Created, c.endpoint, answer.Warnings}, err
+	return createdAt{answer.Created, c.endpoint, answer.described}, err
 }
 
 func (c *call) ensureDurable(ctx context.Context) (answer created, err error) {
@@ -40,16 +54,40 @@ func (c *call) ensureDurable(ctx context.Context) (answer created, err error) {
 	if err != nil {
 		return answer, err
 	}
-	warn := client.OnWarning(func(text string) { answer.Warnings = append(answer.Warnings, text) })
-	options := []client.SubscribeOption{durableKinds[c.Text("kind")], client.Match(c.Text("matcher")), start, warn}
-	if c.Has("subjects") {
-		options = append(options, client.Subjects(httpjson.Value[[]string](c.Params, "subjects")...))
-	}
-	answer.Created, err = c.own.Admin().EnsureDurable(ctx, c.endpoint, c.name("durable"), options...)
-	if err == nil && !answer.Created && httpjson.TagsOf(c.r, "If-None-Match").Any() {
+	options := append(c.changeable(&answer.described), durableKinds[c.Text("kind")], start)
+	var info *client.DurableInfo
+	info, answer.Created, err = c.own.Admin().DeclareDurable(ctx, c.endpoint, c.name("durable"), options...)
+	if answer.set(info); err == nil && !answer.Created && httpjson.TagsOf(c.r, "If-None-Match").Any() {
 		err = httpjson.Unmet("If-None-Match does not hold, because endpoint %s has a durable %q", c.endpoint, c.name("durable"))
 	}
 	return answer, err
+}
+
+// changeable returns the options for the matcher, the subjects and the rules of a request. Their warnings go to the answer.
+func (c *call) changeable(answer *described) []client.SubscribeOption {
+	warn := client.OnWarning(func(text string) { answer.Warnings = append(answer.Warnings, text) })
+	options := []client.SubscribeOption{client.Match(c.Text("matcher")), client.WithRulesText(c.Text("rules")), warn}
+	if c.Has("subjects") {
+		options = append(options, client.Subjects(httpjson.Value[[]string](c.Params, "subjects")...))
+	}
+	return options
+}
+
+type changed struct {
+	described
+	Pending uint64   `json:"pending"`
+	Levels  []uint64 `json:"levels,omitempty"`
+}
+
+func changeDurable(ctx context.Context, c *call) (any, error) {
+	var answer changed
+	info, err := c.own.ChangeDurable(ctx, c.endpoint, c.name("durable"), c.changeable(&answer.described)...)
+	if err != nil {
+		return nil, err
+	}
+	answer.set(info)
+	answer.Pending, answer.Levels = info.Pending, info.Levels
+	return answer, nil
 }
 
 // startOf returns where a new durable begins.

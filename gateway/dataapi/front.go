@@ -11,6 +11,9 @@ import (
 	"github.com/perdure/perdure/server/fault"
 )
 
+// changing has the methods that change something.
+var changing = []string{http.MethodPost, http.MethodPut, http.MethodPatch, http.MethodDelete}
+
 // ServeHTTP implements [http.Handler].
 func (a *api) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	h := w.Header()
@@ -21,7 +24,7 @@ func (a *api) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	if err == nil {
 		err = a.checkPromotion(h, r)
 	}
-	if err == nil && (r.Method == http.MethodPost || r.Method == http.MethodPut || r.Method == http.MethodDelete) {
+	if err == nil && slices.Contains(changing, r.Method) {
 		err = a.web.Stranded() // a read may allow staleness, and then needs no leader
 	}
 	routable := r
@@ -32,7 +35,7 @@ func (a *api) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	case err != nil:
 		a.refuse(w, r, httpjson.Describe(err))
 	case r.Method == http.MethodOptions && h.Get("Access-Control-Allow-Origin") != "":
-		h.Set("Access-Control-Allow-Methods", "GET, POST, PUT, DELETE")
+		h.Set("Access-Control-Allow-Methods", "GET, "+strings.Join(changing, ", "))
 		h.Set("Access-Control-Allow-Headers", "Accept, Authorization, Content-Type, Idempotency-Key, If-Match, If-None-Match, Last-Event-ID, "+
 			clientHeader+", "+promotionHeader+", traceparent, tracestate, baggage")
 		h.Set("Access-Control-Max-Age", "600")

@@ -45,6 +45,7 @@ func useEveryRoute(t *testing.T, n *node) {
 	}
 
 	use(v.Ask("PUT "+orders+"/durables/audit", `{"kind": "shared", "matcher": {"table": 7}, "from": "earliest"}`))
+	use(v.Ask("PATCH "+orders+"/durables/audit", `{"matcher": {"table": [7, 8]}, "rules": {"priorities": 3, "backoff": ["1s"]}}`))
 	use(v.Ask("DELETE "+orders+"/durables/audit", nil))
 	use(v.Ask("POST "+orders+"/messages", `{"if_last": 0, "messages": [
 		{"key": "k", "ttl": "1h", "deliver_at": "2020-01-01T00:00:00Z", "fields": {"b": {"_bytes": "AA=="}}, "headers": {"h": "v"}, "body_base64": "/w=="}]}`))

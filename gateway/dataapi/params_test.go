@@ -120,6 +120,9 @@ func testListedOriginsGetHeadersOfCORS(t *testing.T) {
 	asked := page.With("Access-Control-Request-Method", "POST").Ask("OPTIONS "+orders+"/messages", nil)
 	allowed := strings.Split(asked.Header.Get("Access-Control-Allow-Headers"), ", ")
 	for _, route := range routes {
+		if method, _, _ := strings.Cut(route.pattern, " "); !strings.Contains(asked.Header.Get("Access-Control-Allow-Methods"), method) {
+			t.Errorf("the preflight does not allow %s", method)
+		}
 		for name := range strings.FieldsSeq(route.headers + " traceparent tracestate baggage") {
 			if asked.Status != http.StatusNoContent || !slices.Contains(allowed, name) {
 				t.Errorf("the preflight has status %d, and allows %v, not %s", asked.Status, allowed, name)

@@ -32,6 +32,7 @@ type leased struct {
 	DeliveryCount    int       `json:"delivery_count"`
 	FailedDeliveries int       `json:"failed_deliveries"`
 	Request          bool      `json:"request,omitempty"`
+	ExpiresMS        int64     `json:"expires_ms,omitempty"`
 	httpjson.Message
 }
 
@@ -179,6 +180,9 @@ func (c *call) appendLeased(out []byte, t client.Taken, m *message.Message) ([]b
 	out = strconv.AppendInt(append(out, `,"failed_deliveries":`...), int64(t.FailedDeliveries()), 10)
 	if receipt.IsRequest() {
 		out = append(out, `,"request":true`...)
+	}
+	if left, expires := t.TimeLeft(); expires {
+		out = strconv.AppendInt(append(out, `,"expires_ms":`...), left.Milliseconds()+1, 10)
 	}
 	if out = append(out, ','); !c.asText {
 		return append(m.AppendMembers(out), '}'), err

@@ -59,11 +59,15 @@ var routes = []route{
 
 	{
 		pattern: "PUT " + durablePath, name: "createDurable", serve: createDurable, needs: toCreate, answer: created{}, audited: true,
-		params: "kind matcher subjects from", headers: "If-None-Match",
+		params: "kind matcher subjects rules from", headers: "If-None-Match",
 	},
 	{
 		pattern: "PUT /v1/durables/{durable}", name: "subscribeTo", serve: subscribeTo, answer: createdAt{}, audited: true,
-		params: "subjects! kind matcher from", headers: "If-None-Match",
+		params: "subjects! kind matcher rules from", headers: "If-None-Match",
+	},
+	{
+		pattern: "PATCH " + durablePath, name: "changeDurable", serve: changeDurable, needs: toCreate, answer: changed{}, audited: true,
+		params: "matcher subjects rules",
 	},
 	{pattern: "DELETE " + durablePath, name: "deleteDurable", serve: deleteDurable, needs: toCreate, answer: done{}, audited: true},
 	{

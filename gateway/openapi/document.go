@@ -130,7 +130,7 @@ func (b *builder) operation(o Operation) object {
 	return described
 }
 
-// request puts the parameters of POST and PUT into the body, and those of other methods into the query.
+// request puts the parameters of POST, PUT and PATCH into the body, and those of other methods into the query.
 // The timeout is always in the query, so that an operation without other parameters needs no body.
 func (b *builder) request(o Operation) (parameters []object, body object) {
 	parameters = []object{}
@@ -147,7 +147,7 @@ func (b *builder) request(o Operation) (parameters []object, body object) {
 	var members []string
 	for param := range strings.FieldsSeq(o.Params) {
 		name, required := strings.CutSuffix(param, "!")
-		if (method == http.MethodPost || method == http.MethodPut) && name != "timeout" {
+		if (method == http.MethodPost || method == http.MethodPut || method == http.MethodPatch) && name != "timeout" {
 			members = append(members, param)
 		} else {
 			parameters = append(parameters, with(b.inQuery(name), "required", required))
