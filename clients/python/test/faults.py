@@ -30,7 +30,7 @@ from urllib.parse import parse_qs, urlsplit
 import doors
 
 import perdure
-from perdure import Client, Message, NotDoneError, OutcomeUnknownError
+from perdure import Client, Limit, Message, NotDoneError, OutcomeUnknownError
 
 PATIENCE = float(os.environ.get("PATIENCE", "90"))  # a test fails after it
 LOST = (0, b"")  # the server closes the connection without an answer
@@ -156,7 +156,7 @@ class Handler(BaseHTTPRequestHandler):
         self.end_headers()
         self.wfile.write(text)
 
-    do_GET = do_PUT = do_DELETE = do_CONNECT = do_POST  # noqa: N815
+    do_GET = do_PUT = do_PATCH = do_DELETE = do_CONNECT = do_POST  # noqa: N815
 
     def log_message(self, *_: object) -> None:
         pass
@@ -509,6 +509,78 @@ class Consume(Base):
         ended.result(PATIENCE)
         self.assertEqual(self.server.verdicts(), [*(("release", r) for r in "bcd"), ("ack", "a")])
 
+    def test_prefetch_returns_when_the_ack_timeout_is_gone(self) -> None:
+        finish = self.gate()
+        self.server.add("a", "b")
+        self.server.says["ack_timeout_ms"] = 2000
+        with self.consuming(lambda _: finish.wait(), prefetch=50):
+            until(lambda: ("release", "b") in self.server.settled)
+            del self.server.says["ack_timeout_ms"]
+            self.server.add("c")
+            finish.set()
+            until(lambda: self.server.of("receive")[-1].body["max"] == 51 and len(self.server.verdicts()) > 1)
+
+    def test_expired_message_goes_back_and_the_others_keep_their_order(self) -> None:
+        advance, finish, seen = self.clock(), self.gate(), []
+        self.server.add("a", "b")
+        self.server.add("c", expires_ms=100_000)
+        self.server.add("d", "e", expires_ms=10_000_000)
+
+        def handle(d: Any) -> None:
+            seen.append(d.text)
+            finish.wait()
+
+        with self.consuming(handle, prefetch=9):
+            until(lambda: seen)
+            advance(100)
+            until(lambda: self.server.verdicts() == [("release", "c")])
+            finish.set()
+            until(lambda: len(self.server.verdicts()) == 5)
+        self.assertEqual(seen, [*"abde"])
+
+    def test_limit_falls_and_rises(self) -> None:
+        limit, gates, begun = Limit(4), {name: self.gate() for name in "abcdefgh"}, set()
+        self.server.add(*gates)
+
+        def handle(d: Any) -> None:
+            begun.add(d.text)
+            gates[d.text].wait()
+
+        with self.consuming(handle, workers=2, prefetch=10, limit=limit):
+            until(lambda: len(begun) == 2)
+            limit.messages = 0
+            until(lambda: self.server.verdicts() == [("release", "c"), ("release", "d")])
+            for gate in gates.values():
+                gate.set()
+            until(lambda: len(self.server.verdicts()) == 4)
+            self.assertEqual([call.body["max"] for call in self.server.of("receive")], [4])
+            limit.messages = 1
+            until(lambda: len(self.server.verdicts()) == 8)
+        self.assertEqual({call.body["max"] for call in self.server.of("receive")[1:]}, {1})
+        self.assertRaises(ValueError, Limit, -1)
+
+    def test_consumers_take_turns_at_a_shared_limit(self) -> None:
+        limit, stop, held, seen = Limit(0), self.gate(), [], []
+        servers = [self.fake(), self.fake(), self.server]  # the last one has no messages
+        for server, name in zip(servers, "ab", strict=False):
+            server.add(*[name] * 10)
+
+        def handle(d: Any) -> None:
+            seen.append(d.text)
+            held.append(20 - sum(len(s.pending) + len(s.verdicts()) for s in servers))
+
+        durables = [self.connect(server.url).durable("e", "d") for server in servers]
+        ended = [self.beside(d.consume, handle, workers=4, limit=limit, stop=stop) for d in durables]
+        until(lambda: len(limit._line) == 3)
+        limit.messages = 1
+        until(lambda: len(seen) == 20)
+        stop.set()
+        for call in ended:
+            call.result(PATIENCE)
+        self.assertEqual((max(held), set(seen[:2])), (1, {"a", "b"}))
+        self.assertEqual({call.body["wait"] for call in self.server.of("receive")[:5]}, {"0ms"})  # it keeps no place
+        self.assertEqual((limit._shares, limit._line), ([], []))
+
     def test_batches(self) -> None:
         batches = []
         self.server.add(*"abcd")
@@ -758,6 +830,18 @@ class Hosts(Base):
         )
         for name, key in (("m", "?/../a"), ("m", "a//?"), ("m", "?/"), ("m", ""), ("m/keys", "?")):
             self.assertRaisesRegex(NotDoneError, "UNSUPPORTED", self.client.map("e", name).delete, key)
+
+    def test_earlier_server_creates_no_durable_without_its_rules(self) -> None:
+        def says(status: int, text: str) -> Answer:
+            return status, {"error": refusal("INVALID_ARGUMENT")[1]["error"] | {"message": text}}
+
+        unknown = 'PUT /v1/endpoints/{endpoint}/durables/{durable} has no parameter "rules"; it takes kind, matcher'
+        self.first("d", says(400, unknown), says(405, "this path takes PUT, DELETE, not PATCH"))
+        self.assertRaisesRegex(NotDoneError, "UNSUPPORTED.*upgrade", self.work.create, rules={"backoff": [0.5, 2]})
+        self.assertRaisesRegex(NotDoneError, "UNSUPPORTED.*upgrade", self.work.change, subjects="a")
+        self.assertEqual(
+            [call.body.get("rules") for call in self.server.calls], [{"backoff": ["500ms", "2000ms"]}, None]
+        )
 
     def test_limit_of_a_proxy_is_named(self) -> None:
         self.server.answer = lambda _: (413, b"<html>")

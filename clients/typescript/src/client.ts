@@ -1,4 +1,4 @@
-import { type CreatedJson, type CreateOptions, type Delivery, describe, Durable, endpointOf, noteTransaction, printWarnings, receiptOf } from "./durable.js";
+import { type CreatedJson, type CreateOptions, type Delivery, describe, described, Durable, endpointOf, noteTransaction, receiptOf } from "./durable.js";
 import { KeyValueMap } from "./map.js";
 import { duration, encode, type MessageJson, Received, type Sendable, withJson } from "./message.js";
 import { path, route } from "./paths.js";
@@ -73,12 +73,11 @@ export class Client {
 
   /** Is `Durable.create` at the endpoint that has all subjects of these patterns, such as "orders.*.new". */
   async subscribeTo(subjects: string | readonly string[], name: string, options: Omit<CreateOptions, "subjects"> = {}): Promise<Durable> {
-    checkOptions(options, "kind", "matcher", "from", "signal", "timeout");
+    checkOptions(options, "kind", "matcher", "rules", "from", "signal", "timeout");
     const { signal, timeout } = options;
     const call = { method: "PUT", path: route("durables", name), body: describe({ ...options, subjects }), expects: "endpoint", signal, timeout };
     const answer = await this.#transport.call<CreatedJson & { endpoint: string }>(call);
-    printWarnings(name, answer);
-    return this.durable(answer.endpoint, name);
+    return described(this.durable(answer.endpoint, name), answer);
   }
 
   /** Publishes to endpoints and acknowledges deliveries in one step. After CONFLICT, nothing was done. */

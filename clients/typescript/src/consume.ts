@@ -4,6 +4,7 @@ import type { Action, Delivery, SettleOptions } from "./durable.js";
 import { isRefusal, NotDoneError, OutcomeUnknownError, PerdureError, report } from "./errors.js";
 import { nextTurn, onNode } from "./host.js";
 import { maxItems } from "./join.js";
+import { type Limit, Share } from "./limit.js";
 import { sleep } from "./transport.js";
 
 /** The shortest lease that a request may ask for. A durable's ack_timeout can be shorter. */
@@ -18,6 +19,8 @@ const timeSlice = 20;
 const waitShare = 0.1;
 /** The pause after a failure. */
 const pause = 200;
+/** An idle consumer that may not keep a place of its limit asks again after this time. */
+const poll = 100;
 
 /**
  * `lost` aborts if the lease is lost, or the handler's time is over. A handler that uses this signal may give up by returning, so
@@ -33,6 +36,8 @@ export interface ConsumeOptions {
   workers?: number;
   /** How many messages wait beyond those of the workers: 0 by default, at most 1,000. */
   prefetch?: number;
+  /** Bounds all these messages together. It can change meanwhile, and other consumers can share it. */
+  limit?: Limit;
   /** By default the durable's ack_timeout, or else 30,000. If it is longer than ack_timeout, handlers get this time instead. */
   lease?: number;
   /** After this time of a handler, consume aborts its signal and fails the delivery. By default only the durable's ack_timeout does that. */
@@ -53,6 +58,8 @@ export interface BatchOptions extends ConsumeOptions {
 /** The answer to a receive. */
 export interface Taken {
   deliveries: Delivery[];
+  /** How much of its time to live each has left. */
+  lives: number[];
   /** A result for each acknowledgement of the request. */
   acked: string[];
   ordered: boolean;
@@ -92,6 +99,8 @@ interface Job extends Notes {
   /** The end of the lease, as far as consume knows. */
   expires: number;
   renewAt: number;
+  /** The end of the message's time to live. No handler begins then. */
+  livesUntil: number;
   /** When the time of the handler is over, unless it has asked for more. */
   limit: number;
   extending: boolean;
@@ -176,10 +185,12 @@ export class Consumer {
   readonly #handler: BatchHandler;
   readonly #takesSignal: boolean;
   readonly #source: Source;
-  readonly #options: Required<Omit<BatchOptions, "lease" | "signal" | "onError">> & ConsumeOptions;
+  readonly #options: Required<Omit<BatchOptions, "limit" | "lease" | "signal" | "onError">> & ConsumeOptions;
 
   readonly #jobs = new Set<Job>();
   #waiting: Job[] = [];
+  #firstExpiry = Infinity; // no waiting message expires before
+  #share: Share | undefined; // of the limit
   #running = 0; // handlers
   readonly #overdue = new Set<Run>(); // those of them whose time is over
   #spare: Run | undefined; // no handler needs its signal any more
@@ -204,7 +215,7 @@ export class Consumer {
   #finish: (() => void) | undefined;
 
   constructor(handler: BatchHandler, takesSignal: boolean, options: BatchOptions, source: Source) {
-    const { workers = 1, prefetch = 0, size = 1, wait = 2000, maxTime = Infinity, lease, signal, onError } = options;
+    const { workers = 1, prefetch = 0, size = 1, wait = 2000, maxTime = Infinity, limit, lease, signal, onError } = options;
     checkCount("workers", workers, 1);
     checkCount("prefetch", prefetch, 0);
     checkCount("size", size, 1);
@@ -212,25 +223,39 @@ export class Consumer {
     this.#handler = handler;
     this.#takesSignal = takesSignal;
     this.#source = source;
-    this.#options = { workers, prefetch, size, wait, maxTime, lease, signal, onError };
+    this.#options = { workers, prefetch, size, wait, maxTime, limit, lease, signal, onError };
   }
 
   async run(): Promise<void> {
-    const { signal } = this.#options;
+    const { limit, signal } = this.#options;
     // A listener runs in the context of whoever aborts. The promise leads back to that of this call, which may have another login.
     let aborted = (): void => undefined;
     void new Promise<void>((resolve) => (aborted = resolve)).then(this.#wake);
     signal?.addEventListener("abort", aborted);
+    // The same holds for whoever changes the limit or frees a place.
+    let changed = (): void => undefined;
+    const follow = (): void => void new Promise<void>((resolve) => (changed = resolve)).then(follow).then(this.#wake);
+    const wake = (): void => {
+      changed();
+    };
+    follow();
+    this.#share = limit && new Share(limit, () => this.#jobs.size, wake);
     await new Promise<void>((resolve) => {
       this.#finish = resolve;
       this.#step();
     });
     signal?.removeEventListener("abort", aborted);
+    this.#share?.leave();
     if (this.#failure) throw this.#failure.error;
   }
 
   get #stopped(): boolean {
     return this.#failure !== undefined || this.#options.signal?.aborted === true;
+  }
+
+  /** No handler begins. */
+  get #halted(): boolean {
+    return this.#stopped || (this.#share?.free ?? 0) < 0;
   }
 
   get #workers(): number {
@@ -253,13 +278,16 @@ export class Consumer {
     this.#beginHandlers();
     const now = performance.now();
     let due = Math.min(this.#giveBack(now), this.#keepLeases(now));
-    if (this.#receiving === "no" && !this.#stopped) {
-      const room = this.#room();
-      if (now < this.#receiveAt) due = Math.min(due, this.#receiveAt);
-      else if (room > 0) void this.#receive(room);
+    if (this.#receiving === "no") {
+      const pauses = now < this.#receiveAt && !this.#stopped;
+      if (pauses) due = Math.min(due, this.#receiveAt);
+      const wanted = pauses || this.#stopped ? 0 : this.#room();
+      const room = this.#share?.ask(wanted) ?? wanted;
+      if (room > 0) void this.#receive(room);
     }
+    this.#share?.offer();
     if (this.#acks.length > 0) {
-      if (this.#stopped || this.#receiving === "waiting" || now >= this.#acksSince + ackLinger) {
+      if (this.#stopped || this.#receiving === "waiting" || this.#share?.inLine || now >= this.#acksSince + ackLinger) {
         for (const job of this.#acks.splice(0)) void this.#settle(job, { action: "ack" });
       } else {
         due = Math.min(due, this.#acksSince + ackLinger);
@@ -293,7 +321,7 @@ export class Consumer {
   async #receive(max: number): Promise<void> {
     const acks = this.#acks.splice(0, maxItems);
     // The results of acknowledgements come only with the answer, so such a receive does not wait.
-    const wait = acks.length > 0 || this.#refusal ? 0 : this.#options.wait;
+    const wait = acks.length > 0 || this.#refusal || this.#share?.waits === false ? 0 : this.#options.wait;
     this.#receiving = wait > 0 ? "waiting" : "briefly";
     try {
       const taken = await this.#source.receive(max, wait, acks.map(deliveryOf));
@@ -301,8 +329,10 @@ export class Consumer {
       acks.forEach((job, i) => {
         this.#settled(job, "ack", taken.acked[i] ?? "OUTCOME_UNKNOWN");
       });
+      if (this.#share?.answered(taken.deliveries.length === 0)) this.#receiveAt = performance.now() + poll;
       if (taken.deliveries.length > 0) this.#accept(taken, wait);
     } catch (error) {
+      this.#share?.answered(true);
       for (const job of acks) void this.#settle(job, { action: "ack" });
       this.#receiveFailed(error);
     }
@@ -319,7 +349,7 @@ export class Consumer {
     else if (!this.#refusal) this.#report(error);
   }
 
-  #accept({ deliveries, ordered, ackTimeout, sent }: Taken, wait: number): void {
+  #accept({ deliveries, lives, ordered, ackTimeout, sent }: Taken, wait: number): void {
     this.#ordered = ordered;
     const { lease: given = 0 } = this.#options;
     this.#ackTimeout = Math.max(ackTimeout, given);
@@ -328,7 +358,7 @@ export class Consumer {
       console.warn(`perdure: the lease of ${given} ms is longer than the durable's ack_timeout of ${ackTimeout} ms; handlers get the longer time`);
     }
     const received = performance.now();
-    for (const delivery of deliveries) {
+    for (const [i, delivery] of deliveries.entries()) {
       // The answer may have lain unread while a handler blocked the event loop. Then only an extension shows that the lease lasts.
       const lease = received - sent - wait > Math.max(delivery.lease, minLease) ? 0 : delivery.lease;
       const job: Job = {
@@ -336,6 +366,7 @@ export class Consumer {
         received,
         expires: received + lease,
         renewAt: received + lease / 3,
+        livesUntil: received + (lives[i] ?? Infinity),
         limit: received + this.#ackTimeout,
         asked: 0,
         extending: false,
@@ -351,17 +382,26 @@ export class Consumer {
       this.#source.follow(delivery, job);
       this.#jobs.add(job);
       this.#waiting.push(job);
+      this.#firstExpiry = Math.min(this.#firstExpiry, job.livesUntil);
     }
   }
 
   /** Releases the waiting messages that no handler will begin in time. Returns when it must look again. */
   #giveBack(now: number): number {
-    const patience = this.#stopped || this.#overdue.size >= this.#workers ? 0 : Math.max(this.#ackTimeout * waitShare, timeSlice);
+    if (now >= this.#firstExpiry) this.#releaseExpired(now);
+    const patience = this.#halted || this.#overdue.size >= this.#workers ? 0 : Math.max(this.#ackTimeout * waitShare, timeSlice);
     for (let job; (job = this.#waiting[0]); this.#waiting.shift()) {
-      if (now < job.received + patience) return job.received + patience;
+      if (now < job.received + patience) return Math.min(job.received + patience, this.#firstExpiry);
       void this.#settle(job, { action: "release" });
     }
     return Infinity;
+  }
+
+  /** A durable may wait for the holder of an expired message before it deletes it, or makes it a dead letter. */
+  #releaseExpired(now: number): void {
+    for (const job of this.#waiting) if (now >= job.livesUntil) void this.#settle(job, { action: "release" });
+    this.#waiting = this.#waiting.filter((job) => now < job.livesUntil);
+    this.#firstExpiry = this.#waiting.reduce((first, job) => Math.min(first, job.livesUntil), Infinity);
   }
 
   // Handlers
@@ -371,8 +411,9 @@ export class Consumer {
   }
 
   #nextBatch(): Job[] | undefined {
-    if (this.#stopped) return undefined;
+    if (this.#halted) return undefined;
     const now = performance.now();
+    if (now >= this.#firstExpiry) this.#releaseExpired(now);
     if (this.#waiting.length > 0 && now - this.#turn > timeSlice) {
       this.#wake();
       return undefined;

@@ -2,25 +2,32 @@ import { type BatchHandler, type BatchOptions, type ConsumeOptions, Consumer, ty
 import { beginOf, boundsKey, Joiner, type Part } from "./join.js";
 import { duration, encode, encodeField, type Fields, type MessageJson, Received, type Sendable } from "./message.js";
 import { path } from "./paths.js";
+import { decodeRules, encodeRules, type Rules } from "./rules.js";
 import { type Bounded, type Call, checkOptions, type Transport } from "./transport.js";
 
 export type Action = "ack" | "nack" | "release" | "extend" | "reject";
 
-export interface CreateOptions extends Bounded {
-  /** Several workers need a shared durable. The default is standard. */
-  kind?: "standard" | "shared";
+export interface ChangeOptions extends Bounded {
   matcher?: string | Fields;
   /** Patterns, such as "orders.*.new" or "orders.>". A message must match one of them, and the matcher. */
   subjects?: string | readonly string[];
+  /** They lie over those of the endpoint's template. */
+  rules?: Rules;
+}
+
+export interface CreateOptions extends ChangeOptions {
+  /** Several workers need a shared durable. The default is standard. */
+  kind?: "standard" | "shared";
   from?: "new" | "earliest" | bigint | Date;
 }
 
-/** Returns the body of a request that creates a durable. */
-export function describe({ kind, matcher, subjects, from }: CreateOptions) {
+/** Returns the body of a request that creates or changes a durable. */
+export function describe({ kind, matcher, subjects, rules, from }: CreateOptions) {
   return {
     kind,
     matcher: typeof matcher === "object" ? encodeField(matcher) : matcher,
     subjects,
+    rules: rules && encodeRules(rules),
     from: from instanceof Date ? from.toISOString() : from?.toString(),
   };
 }
@@ -50,6 +57,7 @@ interface DeliveryJson extends MessageJson {
   delivery_count: number;
   failed_deliveries: number;
   request?: boolean;
+  expires_ms?: number;
 }
 
 interface ReceivedJson {
@@ -217,16 +225,21 @@ export function receiptOf(delivery: Delivery | string): string {
 }
 
 export interface CreatedJson {
+  rules?: Record<string, unknown>;
   warnings?: string[];
 }
 
-/** Prints the server's doubts about the matcher and the subjects of a durable. */
-export function printWarnings(durable: string, { warnings = [] }: CreatedJson): void {
-  for (const text of warnings) console.warn(`perdure: durable ${durable}: ${text}`);
+/** Notes the rules in force, and prints the server's doubts about the matcher and the subjects. */
+export function described<T extends Durable>(durable: T, { rules = {}, warnings = [] }: CreatedJson): T {
+  durable.rules = decodeRules(rules);
+  for (const text of warnings) console.warn(`perdure: durable ${durable.name}: ${text}`);
+  return durable;
 }
 
 /** A standard or shared durable. The handle has no state on any server. */
 export class Durable {
+  /** The rules in force, as of the last `create` or `change`. */
+  rules: Readonly<Rules> = {};
   readonly #transport: Transport;
   readonly #path: string;
 
@@ -239,12 +252,23 @@ export class Durable {
     this.#path = path(endpoint, "durables", name);
   }
 
-  /** Creates the durable unless it exists. */
+  /** Creates the durable unless it exists. If it has other subjects or rules, the call fails with MATCHER_MISMATCH or RULES_MISMATCH. */
   async create(options: CreateOptions = {}): Promise<this> {
-    checkOptions(options, "kind", "matcher", "subjects", "from", "signal", "timeout");
+    checkOptions(options, "kind", "matcher", "subjects", "rules", "from", "signal", "timeout");
     const call = { method: "PUT", path: this.#path, body: describe(options), signal: options.signal, timeout: options.timeout };
-    printWarnings(this.name, await this.#transport.call<CreatedJson>(call));
-    return this;
+    return described(this, await this.#transport.call<CreatedJson>(call));
+  }
+
+  /**
+   * Changes a durable that a program has created. Its backlog stays, and its consumers continue.
+   *
+   * `matcher` and `subjects` together replace the earlier ones, for later messages. To add a pattern, give all of them.
+   * `rules` replace those that a program has given before.
+   */
+  async change(options: ChangeOptions): Promise<this> {
+    checkOptions(options, "matcher", "subjects", "rules", "signal", "timeout");
+    const call = { method: "PATCH", path: this.#path, body: describe(options), signal: options.signal, timeout: options.timeout };
+    return described(this, await this.#transport.call<CreatedJson>(call));
   }
 
   /** Deletes the durable with its messages. */
@@ -313,6 +337,7 @@ export class Durable {
     const answer = await this.#transport.call<ReceivedJson>(call);
     return {
       deliveries: answer.messages.map((json) => new Delivery(this.#transport, this, this.#path, json, answer.lease_ms)),
+      lives: answer.messages.map((json) => json.expires_ms ?? Infinity),
       acked: judge(call, answer.ack ?? []),
       ordered: answer.ordered ?? false,
       ackTimeout: answer.ack_timeout_ms || Infinity,
@@ -321,7 +346,7 @@ export class Durable {
   }
 }
 
-const consumeOptions = ["workers", "prefetch", "lease", "maxTime", "wait", "signal", "onError"] as const;
+const consumeOptions = ["workers", "prefetch", "limit", "lease", "maxTime", "wait", "signal", "onError"] as const;
 
 /** A generator returns at once, without running its body. So consume would acknowledge messages that nobody has handled. */
 function checkHandler(handler: unknown): void {

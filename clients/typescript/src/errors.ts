@@ -37,6 +37,10 @@ export function fromJson({ error }: ErrorJson): PerdureError {
       ? new NotDoneError("UNSUPPORTED", "the server cannot get this name safely through a proxy; upgrade it")
       : new NotDoneError("NO_SUCH_PATH", error.message);
   }
+  // Release 0.3.0 knows neither this parameter nor this method.
+  if (error.reason === "INVALID_ARGUMENT" && /^PUT \S+ has no parameter "rules"|^this path takes .*, not PATCH$/.test(error.message)) {
+    return new NotDoneError("UNSUPPORTED", "the server can neither give a durable rules nor change one; upgrade it");
+  }
   // After KEY_FORGOTTEN, this attempt has stored nothing. Transport.change knows whether an earlier one may have.
   return error.outcome === "not_done" || error.reason === "KEY_FORGOTTEN"
     ? new NotDoneError(error.reason, error.message, error.retryable)

@@ -156,7 +156,7 @@ export function withJson<T extends object>(result: T): T {
 const units: Record<string, number> = { h: 3_600_000, m: 60_000, s: 1000, ms: 1, µs: 1e-3, ns: 1e-6 };
 
 /** Returns the milliseconds of a text such as 1h30m0s. */
-function parseDuration(text: string): number {
+export function parseDuration(text: string): number {
   return [...text.matchAll(/([\d.]+)([^\d.]+)/g)].reduce((sum, [, count, unit = ""]) => sum + Number(count) * (units[unit] ?? 0), 0);
 }
 

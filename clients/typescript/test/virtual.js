@@ -4,6 +4,7 @@ import { deepEqual as same, match, ok, rejects } from "node:assert/strict";
 import { AsyncLocalStorage } from "node:async_hooks";
 import { Buffer } from "node:buffer";
 import { getEventListeners } from "node:events";
+import { Limit } from "perdure";
 import { answer, block, forever, modelled, refusal, sleep, unreachable } from "./model.js";
 
 const now = () => performance.now();
@@ -115,6 +116,71 @@ modelled("a handler with yield is refused", async ({ server, work, stopAt, optio
   stopAt(1000);
   await rejects(work.consume(async function* () { yield; }, options), TypeError);
   same(server.bodies(), ["a"]);
+});
+
+// Rules and limits
+
+modelled("an expired message goes back, and the others keep their order", async ({ server, work, stopAt, options }) => {
+  server.add("a", "b", "c", "d");
+  const c = Object.assign(server.messages[2], { expires_ms: 1000 });
+  setTimeout(() => (c.due = Infinity), 1000);
+  const seen = [];
+  stopAt(20_000);
+  await work.consume((d) => (seen.push(d.text), sleep(5000)), { ...options, prefetch: 9 });
+  const released = server.requests.filter((request) => request.body.release).map((request) => [request.body.release, request.at < 1100]);
+  same([seen, released, c.failed], [["a", "b", "d"], [[["3/1"], true]], 0]);
+});
+
+modelled("a limit falls and rises", async ({ server, work, stop, options }) => {
+  server.add(...numbers(20));
+  const limit = new Limit(6);
+  const consumed = work.consume(() => sleep(10_000), { ...options, workers: 3, prefetch: 10, limit });
+  const held = [];
+  for (const [messages, time] of [[6, 1000], [1, 1000], [1, 10_000], [0, 10_000], [2, 1000]]) {
+    limit.messages = messages;
+    await sleep(time);
+    held.push(server.messages.filter((m) => m.until).length);
+  }
+  stop.abort();
+  await consumed;
+  same([held, server.messages.filter((m) => m.failed)], [[6, 3, 1, 0, 2], []]);
+  await rejects(async () => new Limit(-1), RangeError);
+});
+
+for (const messages of [1, 4]) {
+  modelled(`consumers take turns at a shared limit of ${messages}, and an idle one delays none`, async ({ server, client, stop, options }) => {
+    server.add(...numbers(40));
+    const idle = async ({ body }) => (await sleep(parseInt(body.wait)), answer(200, { messages: [], lease_ms: 0 }));
+    server.fault = (request, serve) => (request.path.includes("idle") ? idle(request) : serve());
+    const [limit, counts, held] = [new Limit(messages), { idle: 0, a: 0, b: 0 }, []];
+    const handle = async (name) => {
+      counts[name]++;
+      if (held.push(server.messages.filter((m) => m.until).length) === 40) stop.abort();
+      await sleep(50);
+    };
+    await Promise.all(Object.keys(counts).map((name) => client.durable("jobs", name).consume(() => handle(name), { ...options, workers: 8, limit })));
+    same(Math.max(...held), messages);
+    ok(Math.min(counts.a, counts.b) >= 10 && now() < 3000, `${counts.a} and ${counts.b} in ${now()} ms`);
+  });
+}
+
+modelled("a consumer keeps its login when another caller changes its limit", async ({ server, connect, stopAt, options }) => {
+  server.add("a");
+  const [caller, limit] = [new AsyncLocalStorage(), new Limit(0)];
+  const work = connect({ token: () => caller.getStore(), join: undefined }).durable("jobs", "work");
+  stopAt(1000);
+  caller.run("other", () => setTimeout(() => (limit.messages = 1), 100));
+  await caller.run("worker", () => work.consume(() => undefined, { ...options, limit }));
+  same([...new Set(server.requests.map((request) => request.headers.get("Authorization")))], ["Bearer worker"]);
+});
+
+modelled("an earlier server creates no durable without its rules", async ({ server, work }) => {
+  const says = (status, message) => () => answer(status, { error: { reason: "INVALID_ARGUMENT", message, outcome: "not_done", retryable: false } });
+  server.fault = says(400, 'PUT /v1/endpoints/{endpoint}/durables/{durable} has no parameter "rules"; it takes kind, matcher');
+  await rejects(work.create({ rules: { maxDeliveries: 3, backoff: [500, 2000] } }), { reason: "UNSUPPORTED" });
+  server.fault = says(405, "this path takes PUT, DELETE, not PATCH");
+  await rejects(work.change({ subjects: "a" }), { reason: "UNSUPPORTED" });
+  same(server.requests.map((request) => request.body), [{ rules: { max_deliveries: 3, backoff: ["500ms", "2000ms"] } }, { subjects: "a" }]);
 });
 
 // Time limits and order

@@ -5,9 +5,11 @@ from ._client import AsyncClient, Transacted
 from ._durable import AsyncDelivery, AsyncDurable
 from ._errors import Error, NotDoneError, OutcomeUnknownError
 from ._lease import Action
+from ._limit import Limit
 from ._map import AsyncMap, Change, Entry
 from ._message import Field, Message, Received
 from ._publish import Published
+from ._rules import Rules
 
 __all__ = [
     "Action",
@@ -22,11 +24,13 @@ __all__ = [
     "Entry",
     "Error",
     "Field",
+    "Limit",
     "Map",
     "Message",
     "NotDoneError",
     "OutcomeUnknownError",
     "Published",
     "Received",
+    "Rules",
     "Transacted",
 ]

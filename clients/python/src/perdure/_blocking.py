@@ -11,9 +11,11 @@ from ._consumer import Consumer, Options
 from ._durable import AsyncDurable, Kind, Matcher, Start
 from ._host import run
 from ._lease import Action, Leased
+from ._limit import Limit
 from ._map import AsyncMap, Change, Entry
 from ._message import Json, Publishable, Received, Sendable, duration, given
 from ._publish import Published
+from ._rules import Rules
 from ._threads import Threads
 from ._transport import Transport
 
@@ -75,20 +77,44 @@ class Durable:
         self.name = name
         self._calls = AsyncDurable(transport, endpoint, name)
 
+    @property
+    def rules(self) -> Rules:
+        """The rules in force, as of the last create or change."""
+        return self._calls.rules
+
     def create(
         self,
         kind: Kind = "standard",
         *,
         matcher: Matcher | None = None,
         subjects: str | Sequence[str] | None = None,
+        rules: Rules | None = None,
         start: Start = "new",
         timeout: float | None = None,
     ) -> Self:
         """Creates the durable unless it exists. Several workers need a shared one.
 
         subjects are patterns, such as "orders.*.new" or "orders.>". A message must match one of them, and the matcher.
+        rules lie over those of the endpoint's template. If the durable exists with other subjects or rules, the call
+        fails with MATCHER_MISMATCH or RULES_MISMATCH.
         """
-        run(self._calls.create(kind, matcher=matcher, subjects=subjects, start=start, timeout=timeout))
+        run(self._calls.create(kind, matcher=matcher, subjects=subjects, rules=rules, start=start, timeout=timeout))
+        return self
+
+    def change(
+        self,
+        *,
+        matcher: Matcher | None = None,
+        subjects: str | Sequence[str] | None = None,
+        rules: Rules | None = None,
+        timeout: float | None = None,
+    ) -> Self:
+        """Changes a durable that a program has created. Its backlog stays, and its consumers continue.
+
+        matcher and subjects together replace the earlier ones, for later messages. To add a pattern, give all of them.
+        rules replace those that a program has given before.
+        """
+        run(self._calls.change(matcher=matcher, subjects=subjects, rules=rules, timeout=timeout))
         return self
 
     def delete(self, *, timeout: float | None = None) -> None:
@@ -127,11 +153,13 @@ class Durable:
         lease: float | None = None,
         wait: float = 2,
         max_time: float | None = None,
+        limit: Limit | None = None,
         stop: threading.Event | None = None,
     ) -> None:
         """Calls handler for each message, in up to workers threads, until stop is set or Ctrl-C is pressed.
 
         Up to prefetch further messages wait for a worker. The handlers of a standard durable run one after the other.
+        A limit bounds all these messages together. It can change meanwhile, and other consumers can share it.
 
         It extends the lease while the handler runs, and fails the delivery after max_time or the durable's ack_timeout.
         A longer lease takes the place of ack_timeout. If a settlement by the handler has failed, it repeats that.
@@ -142,7 +170,7 @@ class Durable:
         Before it returns, it lets the handlers finish, and also its last receive, which takes up to wait.
         After Ctrl-C it then raises KeyboardInterrupt.
         """
-        self._consume(Options(handler, None, workers, prefetch, lease, wait, max_time), stop or threading.Event())
+        self._consume(Options(handler, None, workers, prefetch, lease, wait, max_time, limit), stop)
 
     def consume_batches(
         self,
@@ -154,15 +182,17 @@ class Durable:
         lease: float | None = None,
         wait: float = 2,
         max_time: float | None = None,
+        limit: Limit | None = None,
         stop: threading.Event | None = None,
     ) -> None:
         """Is consume with a handler for up to size messages. It does not wait for a batch to fill.
 
         An exception fails each message that the handler has not settled. A message that has failed comes alone.
         """
-        self._consume(Options(handler, size, workers, prefetch, lease, wait, max_time), stop or threading.Event())
+        self._consume(Options(handler, size, workers, prefetch, lease, wait, max_time, limit), stop)
 
-    def _consume(self, options: Options, stop: threading.Event) -> None:
+    def _consume(self, options: Options, stop: threading.Event | None) -> None:
+        stop = stop or threading.Event()
         host, new = self._calls._transport.local().host, partial(Delivery, self._calls)
         consumer = Consumer(host, self._calls, new, options, stop.is_set, awaits=False)
         done, failures = threading.Event(), []
@@ -359,11 +389,14 @@ class Client:
         kind: Kind = "standard",
         *,
         matcher: Matcher | None = None,
+        rules: Rules | None = None,
         start: Start = "new",
         timeout: float | None = None,
     ) -> Durable:
         """Is Durable.create at the endpoint that has all subjects of these patterns, such as "orders.*.new"."""
-        created = run(self._calls.subscribe_to(subjects, name, kind, matcher=matcher, start=start, timeout=timeout))
+        created = run(
+            self._calls.subscribe_to(subjects, name, kind, matcher=matcher, rules=rules, start=start, timeout=timeout)
+        )
         durable = self.durable(created.endpoint, name)
         durable._calls = created
         return durable

@@ -9,13 +9,14 @@ from dataclasses import dataclass
 from itertools import islice
 from typing import Self
 
-from ._durable import AsyncDurable, Kind, Matcher, Start, describe, log_warnings
+from ._durable import AsyncDurable, Kind, Matcher, Start, changeable, describe
 from ._lease import Leased, receipt_of, settling
 from ._map import AsyncMap
 from ._message import Publishable, Received, Sendable, duration, encode, given
 from ._paths import path, route
 from ._places import unnamed
 from ._publish import Published, publish
+from ._rules import Rules
 from ._transport import Request, Transport
 
 
@@ -80,14 +81,15 @@ class Calls:
         kind: Kind = "standard",
         *,
         matcher: Matcher | None = None,
+        rules: Rules | None = None,
         start: Start = "new",
         timeout: float | None = None,
     ) -> AsyncDurable:
-        body = describe(kind, matcher, subjects, start)
+        body = describe(kind, start) | changeable(matcher, subjects, rules)
         request = Request("PUT", route("durables", name), body, timeout=timeout, needs="endpoint")
         answer = await self._transport.call(request)
-        log_warnings(name, answer)
         durable = self.durable(answer["endpoint"], name)
+        durable._described(answer)
         durable._standard = kind == "standard"
         return durable
 

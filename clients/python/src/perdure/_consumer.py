@@ -16,6 +16,7 @@ from ._errors import Endurance, Error, is_refusal, log
 from ._host import Bell, Host, Job, Task
 from ._join import MAX_ITEMS
 from ._lease import MAX_LEASE, MIN_LEASE, Action, Leased, Verdict, reason_of
+from ._limit import POLL, Limit, Share
 from ._message import Json, duration, given
 
 MAX_PREFETCH = 10_000
@@ -63,6 +64,7 @@ class Options:
     lease: float | None
     wait: float
     max_time: float | None
+    limit: Limit | None
 
     def __post_init__(self) -> None:
         if not 1 <= self.workers <= MAX_ITEMS or self.wait <= 0:
@@ -116,6 +118,7 @@ class Consumer:
         self._drained = False  # no further verdict comes
         self._ended = False
         self._failure: BaseException | None = None
+        self._share: Share | None = None  # of the limit, while run runs
 
     def end(self) -> None:
         with self._lock:
@@ -130,6 +133,17 @@ class Consumer:
             worker.cancel()
 
     async def run(self) -> None:
+        if not self._options.limit:
+            return await self._run()
+        ring = self._receiver.ring  # another thread may change the limit
+        wake = partial(asyncio.get_running_loop().call_soon_threadsafe, ring) if self._awaits else ring
+        self._share = Share(self._options.limit, wake)
+        try:
+            return await self._run()
+        finally:
+            self._share.leave()
+
+    async def _run(self) -> None:
         keeper = settler = None
         try:
             keeper, settler = self._spawn("keep", self._keep), self._spawn("settle", self._settle)
@@ -139,6 +153,8 @@ class Consumer:
         except BaseException as e:  # noqa: BLE001 - raised below
             self._failure = self._failure or e
         self.end()
+        if self._share:
+            self._share.ask(0)  # leaves the line
         try:
             for worker in self._workers:
                 await worker.join()
@@ -186,23 +202,28 @@ class Consumer:
         endurance, failed, o = Endurance(), False, self._options
         while not self._stopping():
             with self._lock:
-                room = min(self._room(), MAX_ITEMS)
+                room, wait = min(self._room(), MAX_ITEMS), o.wait
+                if self._share:
+                    room, wait = self._share.ask(room), o.wait if self._share.waits else 0
                 self._receiving = room > 0
                 # After a failure the acknowledgements go alone, because they may have caused it.
                 # They also go alone if handlers wait for them, because a receive can take long.
-                alone = failed or (self._waiting and self._behind())
+                # The same holds if other consumers may wait for their places.
+                alone = failed or (self._waiting and self._behind()) or (self._share and wait)
                 acks = self._take(ACK) if room and not alone else []
                 if self._outbox:
                     self._settler.ring()
             if not room:
-                await self._receiver.wait()
+                # In the line of a limit, it may hold nothing. Then no other job looks for the stop.
+                await self._receiver.wait(TICK if self._share else None)
                 continue
             body = given(max=room, lease=duration(o.lease), ack=[d.receipt for d in acks] or None)
             give_up = partial(self._gives_up, bool(acks))
             try:
-                deliveries, answer = await self._source._receive(body, o.wait, self._new, None, give_up)
+                deliveries, answer = await self._source._receive(body, wait, self._new, None, give_up)
             except BaseException as e:
                 with self._lock:
+                    self._answered([])
                     self._post(ACK, acks)
                     self._settler.ring()
                 if not isinstance(e, Error):
@@ -213,17 +234,23 @@ class Consumer:
                 continue
             endurance.succeeded()
             failed = False
-            self._accept(deliveries, answer)
+            pauses = self._accept(deliveries, answer)
             self._conclude("ack", acks, answer.get("ack", []))
+            if pauses:
+                await self._receiver.wait(POLL)
 
     def _gives_up(self, has_acks: bool, _: Error) -> bool:
         return has_acks or self._stopping()
 
-    def _accept(self, deliveries: list[Leased], answer: Json) -> None:
+    def _answered(self, deliveries: list[Leased]) -> bool:
+        return self._share is not None and self._share.answered(len(self._held) + len(deliveries), not deliveries)
+
+    def _accept(self, deliveries: list[Leased], answer: Json) -> bool:
+        """Reports whether the receiver must pause."""
         with self._lock:
-            self._receiving = False
+            self._receiving, pauses = False, self._answered(deliveries)
             if not deliveries:
-                return
+                return pauses
             self._ordered = answer.get("ordered", self._source._standard)
             self._ack_timeout = answer.get("ack_timeout_ms", math.inf) / 1000
             if (lease := self._options.lease) and lease > self._ack_timeout:
@@ -241,6 +268,17 @@ class Consumer:
             if self._stopping():
                 self._give_back(len(self._waiting))
             self._wake_workers()
+            return False
+
+    def _drop(self, deliveries: list[Leased]) -> None:
+        """Forgets messages, which frees their places of the limit."""
+        self._held.difference_update(deliveries)
+        if self._share and deliveries:
+            self._share.holds(len(self._held))
+
+    def _keep_to_limit(self) -> None:
+        if self._share and self._waiting and self._share.exceeded():
+            self._give_back(len(self._waiting))
 
     def _give_back(self, count: int) -> None:
         """Releases the first waiting messages."""
@@ -295,8 +333,12 @@ class Consumer:
         """Takes the messages for one call of the handler."""
         batch: list[Leased] = []
         now = time.monotonic()
+        self._keep_to_limit()
         while self._waiting and len(batch) < self._size and self._free_workers() > 0:
             d = self._waiting[0]
+            if now >= d._expires:
+                self._give_back(1)
+                continue
             if d._state != "held" or now >= min(d._ends, d._limit):
                 log.warning("the lease of message %d of %s has ended before its handler began", d.id, self._source.name)
                 self._give_back(len(self._waiting) if self._ordered else 1)
@@ -334,7 +376,7 @@ class Consumer:
             returns = False  # a message comes again
             for d in batch:
                 if d.settled or (d._state == "overdue" and not d._intent and (gave_up or failure is not None)):
-                    self._held.discard(d)
+                    self._drop([d])
                     returns |= d._given_back
                     continue
                 if d._intent:
@@ -350,6 +392,8 @@ class Consumer:
             if (patience := self._patience()) < math.inf:
                 pace = self._options.workers * len(batch) / max(took, 1e-6)
                 self._ahead = min(self._options.prefetch, int(patience * pace / 2))
+            else:  # the durable may have lost its ack_timeout
+                self._ahead = self._options.prefetch
             if not self._receiving and self._room():
                 self._receiver.ring()  # it takes the acknowledgements along
             elif self._outbox:
@@ -412,7 +456,7 @@ class Consumer:
 
     def _conclude(self, action: Action, deliveries: list[Leased], results: list[str]) -> None:
         with self._lock:
-            self._held.difference_update(deliveries)
+            self._drop(deliveries)
             if action != "ack":
                 self._returning.difference_update(deliveries)
                 self._receiver.ring()
@@ -447,6 +491,11 @@ class Consumer:
 
     def _review(self, now: float) -> list[Leased]:
         """Notes the leases that have ended, and returns those to extend."""
+        self._keep_to_limit()
+        # A durable may wait for the holder of an expired message before it deletes it, or makes it a dead letter.
+        if any(now >= d._expires for d in self._waiting):
+            self._waiting = deque(sorted(self._waiting, key=lambda d: now < d._expires))
+            self._give_back(sum(now >= d._expires for d in self._waiting))
         if self._free_workers() <= 0 and (stale := sum(now - d._received > self._patience() for d in self._waiting)):
             self._ahead = 0
             self._give_back(len(self._waiting) if self._ordered else stale)

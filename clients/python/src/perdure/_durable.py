@@ -12,8 +12,10 @@ from ._consumer import Consumer, Options
 from ._errors import Error, NotDoneError, is_refusal, log, unknown
 from ._join import Group
 from ._lease import MIN_LEASE, Action, Leased, note_intent, receipt_of, settling
+from ._limit import Limit
 from ._message import Json, Publishable, duration, encode, given, moment
 from ._paths import path
+from ._rules import Rules, decode_rules, encode_rules
 from ._transport import Request, Transport
 
 Kind: TypeAlias = Literal["standard", "shared"]
@@ -67,21 +69,18 @@ class AsyncDelivery(Leased):
         await self._durable._reply(self, message, timeout)
 
 
-def describe(kind: Kind, matcher: Matcher | None, subjects: str | Sequence[str] | None, start: Start) -> Json:
-    """Returns the body of a request that creates a durable."""
-    body = given(
-        kind=kind,
+def changeable(matcher: Matcher | None, subjects: str | Sequence[str] | None, rules: Rules | None) -> Json:
+    """Returns the body of a request that changes a durable."""
+    return given(
         matcher=dict(matcher) if isinstance(matcher, Mapping) else matcher,
         subjects=subjects if subjects is None or isinstance(subjects, str) else list(subjects),
+        rules=None if rules is None else encode_rules(rules),
     )
-    body["from"] = moment(start) if isinstance(start, datetime) else str(start)
-    return body
 
 
-def log_warnings(durable: str, answer: Json) -> None:
-    """Logs the server's doubts about the matcher and the subjects of a durable."""
-    for text in answer.get("warnings", ()):
-        log.warning("durable %s: %s", durable, text)
+def describe(kind: Kind, start: Start) -> Json:
+    """Returns what a request that creates a durable has besides."""
+    return {"kind": kind, "from": moment(start) if isinstance(start, datetime) else str(start)}
 
 
 class AsyncDurable:
@@ -90,6 +89,7 @@ class AsyncDurable:
     def __init__(self, transport: Transport, endpoint: str, name: str) -> None:
         self.endpoint = endpoint
         self.name = name
+        self.rules: Rules = {}  # in force, as of the last create or change
         self._transport = transport
         self._path = path(endpoint, "durables", name)
         self._standard = False  # known from create, because servers of 0.3.0 do not say it in a receive
@@ -100,13 +100,32 @@ class AsyncDurable:
         *,
         matcher: Matcher | None = None,
         subjects: str | Sequence[str] | None = None,
+        rules: Rules | None = None,
         start: Start = "new",
         timeout: float | None = None,
     ) -> Self:
-        body = describe(kind, matcher, subjects, start)
-        log_warnings(self.name, await self._transport.call(Request("PUT", self._path, body, timeout=timeout)))
+        body = describe(kind, start) | changeable(matcher, subjects, rules)
+        self._described(await self._transport.call(Request("PUT", self._path, body, timeout=timeout)))
         self._standard = kind == "standard"
         return self
+
+    async def change(
+        self,
+        *,
+        matcher: Matcher | None = None,
+        subjects: str | Sequence[str] | None = None,
+        rules: Rules | None = None,
+        timeout: float | None = None,
+    ) -> Self:
+        body = changeable(matcher, subjects, rules)
+        self._described(await self._transport.call(Request("PATCH", self._path, body, timeout=timeout)))
+        return self
+
+    def _described(self, answer: Json) -> None:
+        """Notes the rules in force, and logs the server's doubts about the matcher and the subjects."""
+        self.rules = decode_rules(answer.get("rules", {}))
+        for text in answer.get("warnings", ()):
+            log.warning("durable %s: %s", self.name, text)
 
     async def delete(self, *, timeout: float | None = None) -> None:
         await self._transport.call(Request("DELETE", self._path, timeout=timeout))
@@ -149,10 +168,11 @@ class AsyncDurable:
         lease: float | None = None,
         wait: float = 2,
         max_time: float | None = None,
+        limit: Limit | None = None,
         stop: asyncio.Event | None = None,
     ) -> None:
         """Is Durable.consume with tasks as workers. A cancellation stops it cleanly; a second one cancels handlers."""
-        await self._consume(Options(handler, None, workers, prefetch, lease, wait, max_time), stop)
+        await self._consume(Options(handler, None, workers, prefetch, lease, wait, max_time, limit), stop)
 
     async def consume_batches(
         self,
@@ -164,9 +184,10 @@ class AsyncDurable:
         lease: float | None = None,
         wait: float = 2,
         max_time: float | None = None,
+        limit: Limit | None = None,
         stop: asyncio.Event | None = None,
     ) -> None:
-        await self._consume(Options(handler, size, workers, prefetch, lease, wait, max_time), stop)
+        await self._consume(Options(handler, size, workers, prefetch, lease, wait, max_time, limit), stop)
 
     async def _consume(self, options: Options, stop: asyncio.Event | None) -> None:
         host, new = self._transport.local().host, partial(AsyncDelivery, self)

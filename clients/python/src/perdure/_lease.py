@@ -45,6 +45,7 @@ class Leased(Received):
         # Times of the steady clock:
         self._received = time.monotonic()
         self._ends = self._received + lease  # of the lease, as far as the client knows
+        self._expires: float = self._received + json.get("expires_ms", math.inf) / 1000  # no handler begins then
         self._renew = self._received + lease / 3  # consume extends the lease then
         self._asked = 0.0  # the end that the program has asked for
         self._limit = math.inf  # consume fails the delivery then, or at _asked if that is later

@@ -101,6 +101,11 @@ def duration(seconds: float | None) -> str | None:
     return None if seconds is None else f"{math.ceil(seconds * 1000)}ms"
 
 
+def seconds_of(text: str) -> float:
+    """Reads a duration of an answer, such as 1h30m."""
+    return sum(float(count) * UNITS[unit] for count, unit in re.findall(r"([0-9.]+)([^0-9.]+)", text))
+
+
 def moment(time: datetime) -> str:
     if time.utcoffset() is None:
         _warn_of_local_time()
@@ -170,8 +175,7 @@ def _expiry(ttl: str, stamp: str | None) -> float | None:
     """Returns when the life of a message ends, or None if the clock cannot tell."""
     if stamp is None:
         return None
-    life = sum(float(count) * UNITS[unit] for count, unit in re.findall(r"([0-9.]+)([^0-9.]+)", ttl))
-    end: float = datetime.fromisoformat(stamp).timestamp() + life
+    end = datetime.fromisoformat(stamp).timestamp() + seconds_of(ttl)
     # A server has just sent the message. So an end in the past means a wrong clock, or that the cluster stood still.
     return end if end > datetime.now(UTC).timestamp() else None
 
