@@ -40,7 +40,7 @@ const (
 	complaint    = "no cheese" // the text with which handlers fail and reject
 )
 
-// order starts a consumer, or tells a handler what to do.
+// order starts a consumer, makes a call, or tells a handler what to do.
 type order struct {
 	Consume  []string `json:"consume,omitempty"`  // durables
 	Workers  int      `json:"workers,omitempty"`  // how many handlers may run at once
@@ -48,10 +48,34 @@ type order struct {
 	Lease    int64    `json:"lease,omitempty"`    // in ms; 0 is the default of the door
 	Wait     int64    `json:"wait,omitempty"`     // of a receive, in ms
 	Renew    bool     `json:"renew,omitempty"`    // the driver extends leases, unless the door does
+	Limit    int      `json:"limit,omitempty"`    // of the messages that the consumers of this order hold together
+
+	// A driver answers each call with an event.
+	Call     string   `json:"call,omitempty"`
+	Durable  string   `json:"durable,omitempty"`
+	Subjects []string `json:"subjects,omitempty"`
+	Rules    *rules   `json:"rules,omitempty"`
+	Body     string   `json:"body,omitempty"`
 
 	Ticket int    `json:"ticket,omitempty"` // of the handler
 	Do     string `json:"do,omitempty"`
 }
+
+// rules are those that a program gives its durable. Each driver passes them in the form of its door.
+type rules struct {
+	MaxDeliveries int    `json:"max_deliveries"`
+	Backoff       int64  `json:"backoff"` // one time, in ms
+	DeadLetter    string `json:"dead_letter"`
+	Priorities    int    `json:"priorities"`
+}
+
+// The calls of a program.
+const (
+	callCreate  = "create"  // a shared durable, with Subjects and perhaps Rules
+	callChange  = "change"  // its Subjects
+	callPublish = "publish" // Body, with the field "to": Durable. It waits for room for at most 2 s
+	callLimit   = "limit"   // sets the Limit of the order that has named Durable first
+)
 
 // The orders for a handler. After doExtend and doWatch, it waits for its next order.
 const (
@@ -63,6 +87,7 @@ const (
 )
 
 // event is a report of a driver. The first is "ready". Later a handler does "begin", its message is "lost", or a consumer has "ended" with an error.
+// The "answer" to a call has the text OK, or the reason and the text of its error.
 type event struct {
 	Event   string `json:"event"`
 	Durable string `json:"durable"`

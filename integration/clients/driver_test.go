@@ -20,14 +20,20 @@ import (
 
 	"github.com/perdure/perdure/client"
 	"github.com/perdure/perdure/integration/harness"
+	"github.com/perdure/perdure/message"
 )
 
-// goDoors have their drivers in the test binary. Each function runs a consumer until the driver stops.
-var goDoors = map[string]func(*driver, order){
-	"subscription": (*driver).subscription,
-	"merge":        (*driver).merge,
-	"take":         func(d *driver, o order) { d.lease(o, d.take) },
-	"http":         func(d *driver, o order) { d.lease(o, d.receive) },
+// goDoor has its driver in the test binary.
+type goDoor struct {
+	consume func(*driver, order) // runs a consumer until the driver stops
+	call    func(*driver, order) error
+}
+
+var goDoors = map[string]goDoor{
+	"subscription": {(*driver).subscription, (*driver).callWithStream},
+	"merge":        {(*driver).merge, (*driver).callWithStream},
+	"take":         {func(d *driver, o order) { d.lease(o, d.take) }, (*driver).call},
+	"http":         {func(d *driver, o order) { d.lease(o, d.receive) }, (*driver).callOverHTTP},
 }
 
 type driver struct {
@@ -36,10 +42,11 @@ type driver struct {
 	running sync.WaitGroup
 	tickets atomic.Int64
 	orders  sync.Map     // a channel for each ticket
+	pools   sync.Map     // by the first durable of their order
 	server  atomic.Int64 // of plain HTTP: counts the failures
 }
 
-func drive(consume func(*driver, order)) {
+func drive(door goDoor) {
 	stopped, cancel := signal.NotifyContext(context.Background(), syscall.SIGTERM)
 	defer cancel()
 	d := &driver{stopped: stopped, connect: sync.OnceValues(func() (*client.Client, error) {
@@ -53,8 +60,10 @@ func drive(consume func(*driver, order)) {
 			}
 			if handler, ok := d.orders.Load(o.Ticket); ok {
 				handler.(chan string) <- o.Do
+			} else if o.Call != "" {
+				d.running.Go(func() { say(event{Event: "answer", Durable: o.Durable, Text: answerOf(door.call(d, o))}) })
 			} else {
-				d.running.Go(func() { consume(d, o) })
+				d.running.Go(func() { door.consume(d, o) })
 			}
 		}
 	}()
@@ -107,12 +116,84 @@ func (d *driver) handle(ctx context.Context, e event, settle func(verb string, l
 	return err
 }
 
+// Calls
+
+func answerOf(err error) string {
+	if refusal, ok := errors.AsType[*client.Error](err); ok {
+		return refusal.Reason + ": " + err.Error()
+	} else if err != nil {
+		return err.Error()
+	}
+	return "OK"
+}
+
+func (o order) options() []client.SubscribeOption {
+	options := []client.SubscribeOption{client.Shared(), client.Subjects(o.Subjects...)}
+	if r := o.Rules; r != nil {
+		options = append(options, client.WithRules(client.Rules{
+			MaxDeliveries: r.MaxDeliveries, Backoff: []time.Duration{time.Duration(r.Backoff) * time.Millisecond}, DeadLetter: r.DeadLetter, Priorities: r.Priorities,
+		}))
+	}
+	return options
+}
+
+func (d *driver) call(o order) error {
+	ctx := context.Background()
+	c, err := d.connect()
+	if err != nil {
+		return err
+	}
+	switch o.Call {
+	case callCreate:
+		_, err = c.Admin().EnsureDurable(ctx, jobsEndpoint, o.Durable, o.options()...)
+	case callChange:
+		_, err = c.ChangeDurable(ctx, jobsEndpoint, o.Durable, client.Subjects(o.Subjects...))
+	case callPublish:
+		_, err = c.Tx().NoWait().Publish(jobsEndpoint, (&message.Message{Body: []byte(o.Body)}).SetString("to", o.Durable)).Commit(ctx)
+	case callLimit:
+		pool, _ := d.pools.Load(o.Durable)
+		err = pool.(*client.Pool).SetLimit(ctx, o.Limit)
+	}
+	return err
+}
+
+// callWithStream creates a durable by subscribing to it.
+func (d *driver) callWithStream(o order) error {
+	c, err := d.connect()
+	if err != nil || o.Call != callCreate {
+		return d.call(o)
+	}
+	s, err := c.Subscribe(context.Background(), jobsEndpoint, append(o.options(), client.Durable(o.Durable))...)
+	if err != nil {
+		return err
+	}
+	return s.Close(context.Background())
+}
+
+func (d *driver) callOverHTTP(o order) error {
+	method, path, request := http.MethodPatch, "durables/"+o.Durable, map[string]any{"subjects": o.Subjects}
+	switch o.Call {
+	case callCreate:
+		method, request["kind"] = http.MethodPut, "shared"
+	case callPublish:
+		method, path = http.MethodPost, "messages?timeout=2s"
+		request = map[string]any{"messages": []any{map[string]any{"body": o.Body, "fields": map[string]any{"to": o.Durable}}}}
+	}
+	if r := o.Rules; r != nil {
+		request["rules"] = map[string]any{
+			"max_deliveries": r.MaxDeliveries, "backoff": []string{fmt.Sprint(r.Backoff, "ms")}, "dead_letter": r.DeadLetter, "priorities": r.Priorities,
+		}
+	}
+	return d.request(method, path, request, new(any))
+}
+
 // Subscriptions
 
 func (d *driver) subscription(o order) {
+	subscribe := d.subscriber(o)
 	for _, durable := range o.Consume {
 		d.run(durable, func() error {
-			s, err := d.subscribe(durable)
+			s, err := subscribe(durable)
 			if err != nil {
 				return err
 			}
@@ -124,8 +205,9 @@ func (d *driver) subscription(o order) {
 func (d *driver) merge(o order) {
 	d.run(o.Consume[0], func() error {
 		var subs []*client.Subscription
+		subscribe := d.subscriber(o)
 		for _, durable := range append([]string{idleDurable}, o.Consume...) {
-			s, err := d.subscribe(durable)
+			s, err := subscribe(durable)
 			if err != nil {
 				return err
 			}
@@ -135,12 +217,22 @@ func (d *driver) merge(o order) {
 	})
 }
 
-func (d *driver) subscribe(durable string) (*client.Subscription, error) {
+// subscriber returns a function that opens the subscriptions of an order.
+func (d *driver) subscriber(o order) func(durable string) (*client.Subscription, error) {
+	options := []client.SubscribeOption{client.MustExist()}
 	c, err := d.connect()
-	if err != nil {
-		return nil, err
+	if err == nil && o.Limit > 0 {
+		var pool *client.Pool
+		pool, err = c.NewPool(o.Limit)
+		d.pools.Store(o.Consume[0], pool)
+		options = append(options, client.InPool(pool))
 	}
-	return c.Subscribe(context.Background(), jobsEndpoint, client.Durable(durable), client.MustExist())
+	return func(durable string) (*client.Subscription, error) {
+		if err != nil {
+			return nil, err
+		}
+		return c.Subscribe(context.Background(), jobsEndpoint, append([]client.SubscribeOption{client.Durable(durable)}, options...)...)
+	}
 }
 
 type consumable interface {
@@ -266,17 +358,21 @@ func (d *driver) receive(durable string, o order) (*leased, error) {
 	}}, nil
 }
 
-// post repeats a request at the next server, unless its status is 200 or 4xx.
 func (d *driver) post(path string, request, answer any) error {
+	return d.request(http.MethodPost, "durables/"+path, request, answer)
+}
+
+// request repeats a request at the next server, unless its status is 200 or 4xx, or the store is full.
+func (d *driver) request(method, path string, request, answer any) error {
 	body, err := json.Marshal(request)
 	if err != nil {
 		return err
 	}
 	for urls := strings.Split(os.Getenv(httpVariable), ","); ; harness.Pause(300 * time.Millisecond) {
 		server := d.server.Load()
-		status, text, err := postOnce(urls[int(server)%len(urls)]+"/v1/endpoints/"+jobsEndpoint+"/durables/"+path, body)
+		status, text, err := requestOnce(method, urls[int(server)%len(urls)]+"/v1/endpoints/"+jobsEndpoint+"/"+path, body)
 		switch {
-		case err != nil || status >= 500:
+		case err != nil || status >= 500 && !bytes.Contains(text, []byte("STORE_FULL")):
 			d.server.CompareAndSwap(server, server+1)
 		case status == http.StatusOK:
 			return json.Unmarshal(text, answer)
@@ -286,12 +382,12 @@ func (d *driver) post(path string, request, answer any) error {
 	}
 }
 
-func postOnce(url string, body []byte) (status int, text []byte, err error) {
+func requestOnce(method, url string, body []byte) (status int, text []byte, err error) {
 	token, err := os.ReadFile(os.Getenv(tokenVariable))
 	if err != nil {
 		return 0, nil, err
 	}
-	r, err := http.NewRequest(http.MethodPost, url, bytes.NewReader(body))
+	r, err := http.NewRequest(method, url, bytes.NewReader(body))
 	if err != nil {
 		return 0, nil, err
 	}

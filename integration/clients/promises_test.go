@@ -13,11 +13,12 @@ import (
 // if it keeps less than its cell says, and also if it keeps more.
 //
 // No scenario asks how fast anything was. Each waits for the events that must come, lets time pass in which others must not
-// come, and compares its ledger. The first letter of a body is the key of its message.
+// come, and compares its ledger. The first letter of a body is the key of its message,
+// and the end of its subject. The digit after it is its priority. A message with the key t has the short lease as its time to live.
 type promise struct {
 	name, text string
 	rules      string // of its durables. LEASE stands for the short lease
-	fault      func(*rig) (end func())
+	fault      *fault
 	scenarios  map[string]func(*stage)
 }
 
@@ -28,6 +29,10 @@ const (
 	twice    = ", max_deliveries: 2, dead_letter: failed"
 	timed    = shared + ", ack_timeout: LEASE"
 	keyed    = shared + ", key_order: true"
+	ranked   = shared + ", priorities: 4"
+	buried   = shared + ", dead_letter: failed"
+	single   = ", prefetch: 1"
+	dynamic  = "" // the scenario creates its durable
 	backoff  = 2 * time.Second
 )
 
@@ -54,10 +59,20 @@ var promises = []promise{
 	{"late", "Its late work counts, unless another has the message", shared, nil, yes(finishLate)},
 	{"stop", "A clean stop finishes the handlers, and fails nothing", shared + once, nil, yes(stopCleanly)},
 	{"credentials", "Handlers keep their messages while tokens are renewed", keyed + once, nil, yes(renewTokens)},
-	{"move", "The same while the leader moves", keyed + once, (*rig).moveLeader, yes(outlastFault)},
-	{"kill", "The same while the leader dies", keyed + once, (*rig).killLeader, yes(outlastFault)},
-	{"suspension", "The same during a suspension that outlasts a lease", keyed + once, (*rig).suspend, yes(outlastFault)},
-	{"outage", "The same while all servers are down for as long", keyed + once, (*rig).killAll, yes(outlastFault)},
+	{"move", "The same while the leader moves", keyed + once, leaderMoves, yes(outlastFault)},
+	{"kill", "The same while the leader dies", keyed + once, leaderDies, yes(outlastFault)},
+	{"suspension", "The same during a suspension that outlasts a lease", keyed + once, suspension, yes(outlastFault)},
+	{"outage", "The same while all servers are down for as long", keyed + once, outage, yes(outlastFault)},
+	{"priorities", "A backlog comes by priority, and each level in order", ranked, nil, yes(byPriority)},
+	{"urgent", "An urgent message passes the backlog, also if the leader dies", ranked + single, leaderDies, yes(overtake)},
+	{"pattern", "A program adds a pattern; no message is lost or doubled", dynamic, nil, yes(addPattern)},
+	{"rules", "A program gives its durable rules; bad ones create nothing", dynamic, nil, yes(giveRules)},
+	{"expired", "An expired message becomes a letter, unless its holder finishes it", buried + ", dead_letter_expired: true", nil, yes(expire)},
+	{"discarded", "The same for a message beyond a limit", buried + single + ", message_limit: 2, dead_letter_discarded: true", nil, yes(discard)},
+	{"spared", "With `spare_held`, a purge spares a held message", shared + single + ", spare_held: true", nil, yes(purge)},
+	{"full", "A full durable refuses the publisher", shared + ", message_limit: 2, discard: refuse", nil, yes(fill)},
+	{"limit", "A limit on held messages can fall and rise", shared + once, nil, map[string]func(*stage){"yes": changeLimit, "if it counts": holdWhatItAsks}},
+	{"pool", "Several consumers share one limit", shared + once, nil, map[string]func(*stage){"yes": shareLimit, "if it counts": holdWhatItAsks}},
 }
 
 // Order

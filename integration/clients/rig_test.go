@@ -147,7 +147,7 @@ realm: tests
 security:
   issuers: [{url: %q, audience: perdure, keys: %q}]
   users:
-    - {name: worker, allow: [{may: [subscribe], endpoints: [jobs]}]}
+    - {name: worker, allow: [{may: [subscribe, publish, create-durables], endpoints: [jobs]}]}
     - {name: admin, allow: [{may: [write-realm]}, {may: [administer], clusters: ['*']}, {may: [publish, browse], stores: ['*']}]}
 clusters:
   - name: main
@@ -159,9 +159,15 @@ clusters:
     stores:
       - {name: failed, endpoint: true}
       - name: jobs
-        endpoint: true
         durables:
 `
+
+// The end of the definition. Earlier releases know only the first form.
+const (
+	withoutTemplate = "        endpoint: true\n"
+	withTemplate    = "        endpoint: {templates: [own]}\n" +
+		"        templates: [{name: own, type: shared, own_rules: all, dead_letter_stores: [failed]}]\n"
+)
 
 func startRig(t *testing.T, lease time.Duration, cells []cell) *rig {
 	r, login := &rig{t: t, lease: lease, byDurable: map[string]*stage{}}, newIssuer(t)
@@ -170,12 +176,17 @@ func startRig(t *testing.T, lease time.Duration, cells []cell) *rig {
 		definition += fmt.Sprintf("          - {name: %s, matcher: '{\"to\": %[1]q}', %s}\n", durable, strings.ReplaceAll(rules, "LEASE", lease.String()))
 	}
 	define(idleDurable, shared)
+	end := withoutTemplate
 	for _, c := range cells {
 		name := strings.ReplaceAll(c.String(), "/", ".")
 		s := &stage{rig: r, cell: c, durables: []string{name, name + ".2"}, changed: make(chan struct{}, 1)}
+		if c.promise.rules == dynamic {
+			s.durables, end = s.durables[:1], withTemplate
+		}
 		for _, durable := range s.durables {
-			define(durable, c.promise.rules)
-			r.byDurable[durable] = s
+			if r.byDurable[durable] = s; c.promise.rules != dynamic {
+				define(durable, c.promise.rules)
+			}
 		}
 		r.stages = append(r.stages, s)
 	}
@@ -189,7 +200,7 @@ func startRig(t *testing.T, lease time.Duration, cells []cell) *rig {
 	r.client, err = connectWith(r.fleet.Connect(), write(t, "token", []byte(login.token("admin", time.Hour))))
 	must(t, err)
 	t.Cleanup(func() { _ = r.client.Close(t.Context()) }) // that has ended, so it does not wait
-	_, err = r.client.Admin().ApplyRealm(r.bounded(), []byte(definition), "realm.yaml")
+	_, err = r.client.Admin().ApplyRealm(r.bounded(), []byte(definition+end), "realm.yaml")
 	must(t, err)
 	r.leader()
 
@@ -230,18 +241,15 @@ type act struct {
 
 // play returns the stages with their verdicts.
 func (r *rig) play() []*stage {
-	r.playAct(nil, func(p *promise) bool { return p.fault == nil })
-	for i := range promises {
-		if p := &promises[i]; p.fault != nil {
-			r.playAct(p.fault, func(other *promise) bool { return other == p })
-		}
+	for _, f := range []*fault{nil, leaderMoves, leaderDies, suspension, outage} {
+		r.playAct(f)
 	}
 	return r.stages
 }
 
-func (r *rig) playAct(fault func(*rig) func(), has func(*promise) bool) {
+func (r *rig) playAct(f *fault) {
 	a := &act{make(chan struct{}), make(chan struct{}), map[string]func() (*puppet, error){}}
-	stages := slices.DeleteFunc(slices.Clone(r.stages), func(s *stage) bool { return !has(s.promise) })
+	stages := slices.DeleteFunc(slices.Clone(r.stages), func(s *stage) bool { return s.promise.fault != f })
 	for _, s := range stages {
 		a.common[s.door.name] = sync.OnceValues(func() (*puppet, error) { return r.startDriver(s.door, r.token) })
 	}
@@ -252,9 +260,9 @@ func (r *rig) playAct(fault func(*rig) func(), has func(*promise) bool) {
 		s.ctx, s.cancel = context.WithCancelCause(r.t.Context())
 		playing.Go(s.play)
 	}
-	if fault != nil && len(stages) > 0 {
+	if f != nil && len(stages) > 0 {
 		ready.Wait()
-		end := fault(r)
+		end := f.strike(r)
 		close(a.struck)
 		end()
 		r.leader()
@@ -268,7 +276,12 @@ func (r *rig) playAct(fault func(*rig) func(), has func(*promise) bool) {
 	}
 }
 
-// Faults. Each returns a function that ends it.
+// Faults
+
+// fault strikes once for all promises that name it. strike returns a function that ends it.
+type fault struct{ strike func(*rig) (end func()) }
+
+var leaderMoves, leaderDies, suspension, outage = &fault{(*rig).moveLeader}, &fault{(*rig).killLeader}, &fault{(*rig).suspend}, &fault{(*rig).killAll}
 
 // leader waits for one.
 func (r *rig) leader() (n *harness.Node) {

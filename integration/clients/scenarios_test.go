@@ -10,6 +10,7 @@ import (
 	"net"
 	"os"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"syscall"
 	"testing"
@@ -68,7 +69,8 @@ clusters:
 		running = append(running, start(t, cmd))
 	}
 	for _, l := range languages {
-		runExample(t, f, l)
+		runExample(t, l, f.Nodes[0].URL(), `(?s)\n(const )?rules =.*`, "one pizza")
+		f.AwaitPending("default", "kitchen", 0)
 	}
 	for _, p := range running {
 		p.succeeds()
@@ -86,19 +88,18 @@ clusters:
 	}
 }
 
-// runExample runs the example of a package's README, and ends it with Ctrl-C.
-func runExample(t *testing.T, f *harness.Fleet, l language) {
+// runExample runs the examples of a package's README without the part that matches omit. Once they print a text, it ends them with Ctrl-C.
+func runExample(t *testing.T, l language, url, omit, prints string) {
 	text, err := os.ReadFile(filepath.Join(*installed, "example"+l.extension))
 	must(t, err)
-	before, after, found := strings.Cut(string(text), "http://127.0.0.1:7403")
+	before, after, found := strings.Cut(regexp.MustCompile(omit).ReplaceAllString(string(text), ""), "http://127.0.0.1:7403")
 	if !found {
 		t.Fatalf("the example lacks the address of perdure dev:\n%s", text)
 	}
-	must(t, os.WriteFile(filepath.Join(*installed, "redirected"+l.extension), []byte(before+f.Nodes[0].URL()+after), 0o600))
+	must(t, os.WriteFile(filepath.Join(*installed, "redirected"+l.extension), []byte(before+url+after), 0o600))
 	p := start(t, l.command("redirected"))
-	p.await("one pizza", 1)
+	p.await(prints, 1)
 	p.signal(syscall.SIGINT)
-	f.AwaitPending("default", "kitchen", 0)
 }
 
 // startSecured starts a server that wants certificates. Only the user shop may publish, with a password or a

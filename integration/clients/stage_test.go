@@ -41,6 +41,7 @@ type stage struct {
 		sync.Mutex
 		ledger []entry
 		calls  []call // that the scenario has not looked at
+		answer string // to the last call, once it has come
 	}
 }
 
@@ -100,6 +101,8 @@ func (s *stage) hear(c call) {
 	switch c.Event {
 	case "begin":
 		e.detail, s.mu.calls = fmt.Sprint("/", c.Failed), append(s.mu.calls, c)
+	case "answer":
+		s.mu.answer = c.Text
 	case "ended":
 		s.cancel(fmt.Errorf("the consumer has ended: %s", c.Text))
 	}
@@ -116,7 +119,7 @@ func (s *stage) ledger(prefix string) string {
 	defer s.mu.Unlock()
 	var lines []string
 	for _, e := range s.mu.ledger {
-		if strings.HasPrefix(e.body, prefix) {
+		if strings.HasPrefix(e.body, prefix) && e.verb != "answer" {
 			lines = append(lines, e.verb+" "+e.body+e.detail)
 		}
 	}
@@ -206,6 +209,38 @@ func (s *stage) consume(by *puppet, o order) {
 	s.must(by.tell(o))
 }
 
+// order lets the common driver make a call for the first durable.
+func (s *stage) order(o order) {
+	s.mu.Lock()
+	s.mu.answer, o.Durable = "", s.durables[0]
+	s.mu.Unlock()
+	s.must(s.common.tell(o))
+}
+
+// answer is empty until the call has ended.
+func (s *stage) answer() string {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.mu.answer
+}
+
+// ask makes a call, and returns its answer.
+func (s *stage) ask(o order) string {
+	s.order(o)
+	s.await("the answer to "+o.Call, func() bool { return s.answer() != "" })
+	return s.answer()
+}
+
+// call makes a call whose answer must have these texts.
+func (s *stage) call(o order, texts ...string) {
+	answer := s.ask(o)
+	for _, text := range texts {
+		if !strings.Contains(answer, text) {
+			s.fail("%s has the answer %q, want %q", o.Call, answer, text)
+		}
+	}
+}
+
 // rival starts a consumer that gets each message that the others lose.
 func (s *stage) rival() { s.consume(s.common, order{Workers: 1, Lease: forever}) }
 
@@ -260,7 +295,7 @@ func (s *stage) finish(dead ...string) []message.Message {
 	return s.serve(func(c call) { s.do(c, doReturn) }, dead...)
 }
 
-// serve passes each new handler to f, until the durables are empty. It returns their dead letters, which must have these bodies.
+// serve passes each new handler to f, until the durables are empty. It returns their dead letters, which must have these bodies, which are sorted.
 func (s *stage) serve(f func(call), dead ...string) (letters []message.Message) {
 	for _, durable := range s.durables {
 		s.await("an empty durable", func() bool {
@@ -277,7 +312,7 @@ func (s *stage) serve(f func(call), dead ...string) (letters []message.Message) 
 			letters, bodies = append(letters, m), append(bodies, string(m.Body))
 		}
 	}
-	if !slices.Equal(bodies, dead) {
+	if slices.Sort(bodies); !slices.Equal(bodies, dead) {
 		s.fail("the dead letters are %v, want %v", bodies, dead)
 	}
 	return letters
@@ -291,7 +326,11 @@ func (s *stage) publishTo(durable string, bodies ...string) {
 	tx := s.client.Tx()
 	s.published = time.Now()
 	for _, body := range bodies {
-		tx.Publish(jobsEndpoint, (&message.Message{Key: body[:1], Body: []byte(body)}).SetString("to", durable))
+		m := &message.Message{Key: body[:1], Body: []byte(body)}
+		if m.Key == "t" {
+			m.TTL = s.lease
+		}
+		tx.Publish(jobsEndpoint, m.SetString("to", durable).SetString("priority", body[1:2]).SetSubject(durable+"."+m.Key))
 	}
 	_, err := tx.Commit(s.ctx)
 	s.must(err)

@@ -10,7 +10,8 @@ import os
 import signal
 import sys
 import threading
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager
 from functools import partial
 from pathlib import Path
 from queue import SimpleQueue
@@ -24,6 +25,7 @@ COMPLAINT = "no cheese"
 Options = dict[str, Any]
 tickets = itertools.count(1)
 handlers: dict[int, Callable[[str], object]] = {}  # each takes the orders of a ticket
+limits: dict[str, perdure.Limit] = {}  # by the first durable of their order
 
 
 def say(event: str, durable: str, text: str, **more: int) -> None:
@@ -35,15 +37,43 @@ def begin(durable: str, d: "perdure.Delivery | perdure.AsyncDelivery", tell: Cal
     say("begin", durable, d.text, ticket=ticket, failed=d.failed_deliveries)
 
 
-def read_orders(start: Callable[[str, Options], object]) -> None:
+def begin_call(client: "perdure.Client | perdure.AsyncClient", order: Options) -> Any:
+    name, rules = order["durable"], order.get("rules")
+    if order["call"] == "limit":
+        limits[name].messages = order.get("limit", 0)
+        return None
+    if order["call"] == "publish":
+        return client.publish("jobs", perdure.Message(order["body"], fields={"to": name}), timeout=2)
+    if order["call"] == "change":
+        return client.durable("jobs", name).change(subjects=order["subjects"])
+    rules = rules and rules | {"backoff": [rules["backoff"] / 1000]}
+    return client.durable("jobs", name).create("shared", subjects=order["subjects"], rules=rules)
+
+
+@contextmanager
+def answering(order: Options) -> Iterator[None]:
+    try:
+        yield
+    except Exception as e:  # noqa: BLE001 - the test reports it
+        say("answer", order["durable"], str(e))
+    else:
+        say("answer", order["durable"], "OK")
+
+
+def read_orders(start: Callable[[str, Options], object], call: Callable[[Options], object]) -> None:
     def read() -> None:
         with open(0, closefd=False) as lines:  # a thread that reads sys.stdin would hinder the exit
             for order in map(json.loads, lines):
                 if "ticket" in order:
                     handlers[order["ticket"]](order["do"])
                     continue
+                if "call" in order:
+                    call(order)
+                    continue
                 options = {name: order[name] for name in ("workers", "prefetch") if name in order}
                 options |= {name: order[name] / 1000 for name in ("lease", "wait") if name in order}
+                if "limit" in order:
+                    options["limit"] = limits[order["consume"][0]] = perdure.Limit(order["limit"])
                 for durable in order["consume"]:
                     start(durable, options)
 
@@ -74,8 +104,15 @@ def with_threads() -> None:
         except Exception as e:  # noqa: BLE001 - the test reports it
             say("ended", durable, repr(e))
 
+    def call(order: Options) -> None:
+        with answering(order):
+            begin_call(client, order)
+
     signal.signal(signal.SIGTERM, lambda *_: stop.set())
-    read_orders(lambda *arguments: threading.Thread(target=consume, args=arguments, daemon=False).start())
+    read_orders(
+        lambda *arguments: threading.Thread(target=consume, args=arguments, daemon=False).start(),
+        lambda order: threading.Thread(target=call, args=[order]).start(),
+    )
     while not stop.wait(0.5):  # another thread may get the signal, and only this one can handle it
         pass
 
@@ -103,9 +140,17 @@ async def with_asyncio() -> None:
         except Exception as e:  # noqa: BLE001 - the test reports it
             say("ended", durable, repr(e))
 
+    async def call(order: Options) -> None:
+        with answering(order):
+            if begun := begin_call(client, order):
+                await begun
+
     loop.add_signal_handler(signal.SIGTERM, stop.set)
     async with perdure.AsyncClient(URLS, token=TOKEN) as client, asyncio.TaskGroup() as consumers:
-        read_orders(lambda *arguments: loop.call_soon_threadsafe(consumers.create_task, consume(*arguments)))
+        read_orders(
+            lambda *arguments: loop.call_soon_threadsafe(consumers.create_task, consume(*arguments)),
+            lambda order: loop.call_soon_threadsafe(consumers.create_task, call(order)),
+        )
         await stop.wait()
 
 
