@@ -62,18 +62,19 @@ decay-cost: ## what the verification in the background costs publishers and idle
 fuzz: ## guided fuzzing, two seconds for each target; the ordinary tests run only their seeds
 	.ci/run fuzz
 
-sim: ## make sim SEED=42 replays a seed; SEEDS= STEPS= FAULTS=default|all WORKLOAD=streams|kinds|groups|links|sites
+sim: ## make sim SEED=42 replays a seed; SEEDS= STEPS= FAULTS=default|all WORKLOAD=streams|kinds|queues|groups|links|sites
 	go test ./integration/sim -run TestSim -seed $(SEED) -seeds $(SEEDS) -steps $(STEPS) -workload $(WORKLOAD) -faults $(FAULTS) -timeout 0
 
 storm: ## storms over whole servers in virtual time; make storm SEED=42 SEEDS=20 ARGS='-faults wipe,resize'
 	go test ./integration/storm -run TestStorms -count 1 -timeout 0 -v -seed $(SEED) -seeds $(SEEDS) $(ARGS)
 
-soak: ## all tests with their large sizes, the chaos test in each mode, also with sites, and 9,000 seeds of the simulator
+soak: ## all tests with their large sizes, the chaos test in each mode, also with sites, and 14,000 seeds of the simulator
 	go test -tags long,soak -timeout 0 ./...
 	$(MAKE) chaos SEEDS=3
 	$(MAKE) chaos SEEDS=3 ARGS='-sites sync'
 	$(MAKE) chaos SEEDS=3 ARGS='-sites async'
 	go test ./integration/sim -run TestSim -seed $(SEED) -seeds 5000 -steps $(STEPS) -workload $(WORKLOAD) -faults all -timeout 0
+	$(MAKE) sim WORKLOAD=queues SEEDS=5000
 	$(MAKE) sim WORKLOAD=links SEEDS=2000
 	$(MAKE) sim WORKLOAD=sites SEEDS=2000
 

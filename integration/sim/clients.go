@@ -32,7 +32,7 @@ type clients struct {
 	batches       map[uint64]*model.Batch // by hash of the bytes
 	numbers       uint64
 	definition    statepb.Deploy
-	fixedRules    *statepb.RuleSet // of all revisions; nil in the workload Streams
+	fixedRules    *statepb.RuleSet // of the newest revision; nil in the workload Streams
 	created       int
 	poisoned      map[string]bool
 	builder       message.Builder

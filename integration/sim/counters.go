@@ -122,6 +122,19 @@ const (
 	LeaseLapsed
 	LeaseInherited
 	LapseUnrecorded
+	LevelOvertook
+	PrioritiesSwitched
+	ExpiredLetter
+	DiscardedLetter
+	HeldCondemned
+	CondemnedAcknowledged
+	CondemnedReplayed
+	PurgeSpared
+	DurableRefused
+	MatcherChanged
+	OwnDurableChanged
+	PoolFilled
+	AskedBeyondCredit
 	TurnCame
 	JobStayed
 	LockStolen
@@ -174,6 +187,9 @@ var eventNames = [events]string{
 	"deletion of a key watched", "values conflated", "map read", "epoch began with pending jobs",
 	"holder returned and kept messages", "holder returned late or never", "holder crashed", "stream interrupted by its server", "message checked against other holders",
 	"lease ended by its time", "lease ended under a later leader", "leader killed between the end of a lease and its record",
+	"message passed by one of a higher level", "priorities began or ended with a backlog", "letter of an expired message", "letter of a discarded message",
+	"held message condemned", "condemned message acknowledged", "condemned message replayed", "message spared by a purge", "publish refused by a full durable",
+	"matcher changed with a backlog", "dynamic durable changed", "pool filled", "message asked for beyond the credit",
 	"turn of a waiting subscriber came", "job redelivered within its group", "lock stolen", "lock kept on another stream",
 	"write with a token stored", "write fenced",
 	"link refused by its destination", "late command of a link refused", "link cut for two hours before an answer", "batch moved while a link read it",

@@ -35,6 +35,7 @@
 // In two of three seeds, its workers keep their messages from one stream to the next (kinds_holder.go).
 // In every other seed, some take messages under leases instead (kinds_taker.go).
 // Its files begin with "kinds". The workload [Groups] builds on it, with a lock, groups and standbys.
+// The workload [Queues] adds priorities, expiry and limits to it, and changes these rules. Its files begin with "queues".
 //
 // The workload [Links] has several clusters, and links between their stores. It runs the real state machines and
 // [forward.Sender], but no Raft: a cluster is its committed log and its leader. Streams break, commands come late,

@@ -18,9 +18,11 @@ const (
 func (w *world) floor() message.ID { return message.MakeID(w.epoch*store.EpochGap, 0) }
 
 // forking returns what a leader proposes for a definition, as server/reconcile/fork.go does. In a cluster that was
-// formed again, the first one is a fork. ready is false if the command only raises the level for that.
+// formed again, the first one is a fork. ready is false if the command only raises the level for that, or for the rules.
 func (w *world) forking(m *store.Machine, definition []byte) (command []byte, ready bool) {
 	switch {
+	case w.queues && m.Level() < store.LevelQueues:
+		return store.AppendRaise(nil, store.LevelQueues), false
 	case w.epoch == 0 || m.Revision() != 0 || definition[0] == kindRaise:
 		return definition, true
 	case m.Level() < store.LevelFork:

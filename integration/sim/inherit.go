@@ -86,7 +86,7 @@ func (l *lone) Apply(e cluster.Entry, out []store.Result) ([]store.Result, error
 	}
 	w, results := l.n.w, out[first:]
 	if e.Index > l.from {
-		t := w.tellOf(e, results)
+		t := w.tellOf(l.Machine, e, results)
 		l.tail = append(l.tail, t)
 		return out, nil
 	}
@@ -164,7 +164,7 @@ func (w *world) nameHeirs(svc *service.Service) {
 // save saves the state of a service that has run alone.
 func (w *world) save(n *node, l *lone) {
 	s := &saved{definition: &statepb.Deploy{}, rules: w.fixedRules}
-	if s.rules != nil { // all revisions are equal
+	if s.rules != nil { // revisions differ only in their rules and matchers
 		s.definition = proto.CloneOf(&w.definition)
 	}
 	for _, t := range w.past {

@@ -50,12 +50,18 @@ type kinds struct {
 	holders []*holder
 	crashed []*holder
 	takers  []*taker
+
+	// Of the workload Queues.
+	own     *statepb.Rules // those of the dynamic durable that never change; nil if the run has none
+	credits credits
 }
 
 func (k *kinds) open() {
 	w := k.w
 	k.keys = 4 + w.rng.IntN(60)
-	k.define()
+	if k.define(); w.queues {
+		k.defineQueues()
+	}
 	k.deploy()
 	for range 2 {
 		k.producers = append(k.producers, k.newCaller())
@@ -73,6 +79,9 @@ func (k *kinds) open() {
 	}
 	if w.takes { // beside another taker, or beside a subscriber
 		k.hireTaker(auditDurable)
+	}
+	if w.queues {
+		k.openQueues()
 	}
 	for _, d := range []uint64{latestDurable, latestDurable, tableDurable} {
 		x := &watcher{k: k, durable: d, values: map[string]store.Value{}}
@@ -147,7 +156,9 @@ func (k *kinds) act() {
 	k.actOnJobs()
 	k.table.act()
 	k.repeater.act()
-	k.offer()
+	if k.offer(); k.w.queues {
+		k.steer()
+	}
 }
 
 // actOnJobs lets the producers and the operator act.
@@ -165,7 +176,9 @@ func (k *kinds) actOnJobs() {
 		w.suspend()
 	}
 	if n := w.serving(); n != nil && k.defined {
-		k.operate(n)
+		if k.operate(n); w.queues {
+			k.operateQueues(n)
+		}
 	}
 }
 
@@ -182,6 +195,9 @@ func (k *kinds) produce(p *caller) {
 		} else if w.time > 0 && w.chance(0.5) {
 			m.DeliverAt = time.Unix(0, w.time+w.draw(second))
 			w.allDue = max(w.allDue, m.DeliverAt.UnixNano()+second)
+		}
+		if w.queues {
+			k.prioritize(&m)
 		}
 		jobs[i] = m
 	}
@@ -204,7 +220,7 @@ func numberOf(m *message.Message) uint64 { return binary.LittleEndian.Uint64(m.B
 func (k *kinds) operate(n *node) {
 	w := k.w
 	propose := func(command []byte) { n.propose(command, func(store.Result, error) {}) }
-	some := uint64(auditDurable + w.rng.IntN(2))
+	some := k.rewindable()
 	recent := uint64(1)
 	if at := int64(len(k.jobs)) - 1 - w.draw(100); at >= 0 {
 		recent = uint64(k.jobs[at])
@@ -220,7 +236,7 @@ func (k *kinds) operate(n *node) {
 		propose(store.AppendPause(nil, some, true))
 	case k.durables[some].paused && (w.healed || w.chance(0.05)):
 		propose(store.AppendPause(nil, some, false))
-	case w.healed || w.chance(0.005):
+	case w.healed || w.chance(0.005) || w.queues && w.chance(0.03):
 		if t := k.redrive(); t != nil {
 			propose(t.command(0, 0, 0))
 		}
@@ -233,8 +249,11 @@ func (k *kinds) redrive() *transaction {
 	if len(ids) == 0 {
 		return nil
 	}
-	t := k.transaction()
-	for _, id := range ids[:min(len(ids), 30)] {
+	t, most := k.transaction(), 30
+	if k.w.queues {
+		most = leastLimit
+	}
+	for _, id := range ids[:min(len(ids), most)] {
 		letter := k.messages[place{letterStore, id}]
 		m := letter.Message
 		name, _ := m.Header(message.HeaderDurable)
@@ -243,6 +262,9 @@ func (k *kinds) redrive() *transaction {
 			if d.Name == name {
 				t.post(jobStore, d.Id, m)
 			}
+		}
+		if name == ownName {
+			t.post(jobStore, ownDurable, m)
 		}
 		t.settle(store.RetainedBy(letterStore), id)
 	}

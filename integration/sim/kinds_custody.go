@@ -76,6 +76,7 @@ func (h *holder) arrived(s *shift) {
 	for _, named := range s.named {
 		s.w.note(s.node.id, "names", h.durable, s.sub.ID, uint64(named.First))
 		s.got = append(s.got, named.First)
+		h.k.durables[h.durable].outs[tenure{s.term, s.rewinds, named.First}]++
 		h.checkUnleased(s, named.First)
 	}
 	h.standing = standing{attached: s}

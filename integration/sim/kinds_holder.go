@@ -42,6 +42,7 @@ func (k *kinds) hire(x *worker) {
 	if x.k, x.process, x.caller = k, k.w.rng.Uint64(), k.newCaller(); k.w.keeps && k.w.chance(0.92) {
 		x.holder = k.newHolder(x)
 	}
+	k.credits.workers = append(k.credits.workers, x)
 	x.connectSoon()
 }
 
@@ -149,7 +150,7 @@ func (h *holder) opened(s *shift) {
 		}
 	}
 	s.toServer(func() {
-		s.node.call(func(cluster.Now) { s.node.svc.Grant(s.sub.ID, s.w.window()) })
+		s.node.call(func(cluster.Now) { s.refund(s.w.window()) })
 	})
 }
 

@@ -105,6 +105,9 @@ func (n *node) bury(now cluster.Now, done func(bool)) {
 		done(false)
 		return
 	}
+	if w.opts.Mutant == ExpireHeld {
+		n.buryHeld(&f)
+	}
 	n.aside(func() {
 		t, batches, _, err := stored.Letters(n.log, &f)
 		if w.judge.Check(err); err != nil {

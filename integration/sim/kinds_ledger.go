@@ -30,6 +30,7 @@ type ledger struct {
 	decided  map[[2]uint64]store.Result // transactions, by session and sequence
 	results  map[uint64]int             // by number of the job; all jobs of the durable work are there
 	book     keyBook
+	calendar calendar
 	unwanted uint64 // messages that pickyStore has dropped since store.LevelUnwanted
 }
 
@@ -42,6 +43,11 @@ type place struct {
 type item struct {
 	message.Message
 	group int
+
+	// Of a job.
+	born     int64 // the time of its store
+	batchEnd message.ID
+	early    bool // its delivery time has not come
 }
 
 // account is a durable in the ledger.
@@ -65,12 +71,18 @@ type account struct {
 	holders   map[tenure]holding
 	custodies map[message.ID]*custody
 	leasing
+	queueing
 }
 
 func (a *account) ids() []message.ID { return slices.Sorted(maps.Keys(a.pending)) }
 
 func (a *account) wants(m *item) bool {
 	return (a.interest.All || a.interest.Group == m.group) && (a.newest == nil || m.Key != "")
+}
+
+// gets reports whether the durable with an id gets a message of a post.
+func (a *account) gets(id uint64, p *statepb.Post, m *item) bool {
+	return a.store == p.Store && !a.absent && (p.Durable == id || p.Durable == 0 && a.wants(m))
 }
 
 func (k *kinds) openLedger() {
@@ -83,7 +95,7 @@ func (k *kinds) openLedger() {
 		k.durables[id] = &account{
 			store: in, interest: interestOf(matcher), pending: map[message.ID]uint32{}, holders: map[tenure]holding{}, replayed: map[message.ID]uint64{},
 			unseen: map[message.ID]bool{}, acked: map[message.ID]bool{}, rejected: map[message.ID]bool{}, custodies: map[message.ID]*custody{},
-			leasing: leasing{map[message.ID]uint64{}, map[message.ID]*promise{}, map[uint64]bool{}},
+			leasing: leasing{map[message.ID]uint64{}, map[message.ID]*promise{}, map[uint64]bool{}}, queueing: newQueueing(),
 		}
 		return k.durables[id]
 	}
@@ -93,6 +105,10 @@ func (k *kinds) openLedger() {
 				a.newest, a.deleted = map[string]message.ID{}, map[string]message.ID{}
 			}
 		}
+	}
+	if k.w.queues {
+		a := open(jobStore, ownDurable, "")
+		a.absent, a.rules = true, &statepb.Rules{Durable: ownDurable}
 	}
 	for _, s := range k.rules.Stores {
 		if s.All != nil {
@@ -104,8 +120,8 @@ func (k *kinds) openLedger() {
 	}
 }
 
-func (k *kinds) learn(_ *machine, e cluster.Entry, results []store.Result) {
-	t := k.w.tellOf(e, results)
+func (k *kinds) learn(m *machine, e cluster.Entry, results []store.Result) {
+	t := k.w.tellOf(m.Machine, e, results)
 	if k.w.setup.amnesia > 0 {
 		k.w.log = append(k.w.log, t)
 	}
@@ -118,6 +134,7 @@ func (k *kinds) tell(t *told, index uint64) {
 	w := k.w
 	w.time = max(w.time, t.stamp)
 	k.book.advance(t.stamp, len(t.commands) == 0)
+	k.beginEntry(t)
 	for i, c := range t.commands {
 		r := t.results[i]
 		if w.opts.Verbose && !w.again {
@@ -129,6 +146,9 @@ func (k *kinds) tell(t *told, index uint64) {
 		case c[0] == kindTransact:
 			k.learnTransaction(c, r)
 		case c[0] == kindSuspend, c[0] == kindResume:
+			if r.Code == store.OK {
+				k.calendar.suspended = c[0] == kindSuspend
+			}
 			if !w.again {
 				k.resumed = index
 				w.learnRare(c, resultOf(r))
@@ -136,7 +156,9 @@ func (k *kinds) tell(t *told, index uint64) {
 		case r.Code == store.OK:
 			k.learnCommand(c)
 		}
+		k.discard()
 	}
+	k.endEntry(t)
 }
 
 // learnCommand applies a command that has succeeded.
@@ -154,32 +176,40 @@ func (k *kinds) learnCommand(c []byte) {
 	}
 	fail := func(a *account, id message.ID) {
 		a.pending[id]++
+		a.ended(tenure{k.calendar.entry.raft, a.rewinds, id})
 		k.checkFailure(a, id)
 		k.checkLapse(a, id)
 	}
 	switch c[0] {
 	case kindDefine:
-		k.defined = true
+		k.learnRules(c)
+	case kindCreateDurableFrom, kindChangeDurable:
+		k.learnOwn(c)
+	case kindAdvance:
+		k.advance()
 	case kindRaise:
 		k.raised, k.level = true, max(k.level, store.Level(binary.LittleEndian.Uint32(c[1:])))
 	case kindFork:
-		k.defined = true
+		k.learnRules(w.forkOf(c).Definition)
 		for _, f := range w.forkOf(c).Floors {
 			k.last[f.Store] = max(k.last[f.Store], message.MakeID(uint16(f.Epoch), 0))
 		}
 	case kindLoadCommit:
-		w.loads = w.loads && w.again
+		w.loads, k.calendar.loading = w.loads && w.again, false
 	case kindSettle:
 		pending(9, func(a *account, id message.ID) {
 			if !w.again && (!a.acked[id] || a.unseen[id]) {
 				w.judge.Failf("%s: message %v is settled, and no subscriber has acknowledged it", store.Command(c), id)
 			}
-			k.remove(a, id)
+			k.acknowledge(a, id)
 		})
 	case kindRelease:
 		pending(10, fail)
 	case kindHold:
-		pending(17, fail)
+		pending(17, func(a *account, id message.ID) {
+			fail(a, id)
+			k.delay(a, id, int64(binary.LittleEndian.Uint64(c[9:])))
+		})
 	case kindLease:
 		k.learnLease(c)
 	case kindPause:
@@ -189,15 +219,7 @@ func (k *kinds) learnCommand(c []byte) {
 	case kindPurge:
 		var p statepb.Purge
 		w.judge.Check(proto.Unmarshal(c[1:], &p))
-		for a, ids := k.durables[p.Durable], k.durables[p.Durable].ids(); len(ids) > 0 && uint64(ids[0]) <= p.Last; ids = ids[1:] {
-			w.seen.hit(MessagePurged)
-			k.remove(a, ids[0])
-		}
-		if a := k.durables[p.Durable]; k.raised && a.next != 0 { // the purge also ends that part of a replay
-			if a.next = max(a.next, message.ID(p.Last)+1); a.next > a.end {
-				a.next = 0
-			}
-		}
+		k.purge(k.durables[p.Durable], &p)
 	case kindRewind:
 		var p statepb.Rewind
 		w.judge.Check(proto.Unmarshal(c[1:], &p))
@@ -205,7 +227,25 @@ func (k *kinds) learnCommand(c []byte) {
 	case kindBackfill:
 		var p statepb.Backfill
 		w.judge.Check(proto.Unmarshal(c[1:], &p))
-		k.replay(k.durables[p.Durable], message.ID(p.End))
+		k.replay(k.durables[p.Durable], &p)
+	}
+}
+
+// purge applies a Purge. One with a first id comes from the leader, and must spare the held messages.
+func (k *kinds) purge(a *account, c *statepb.Purge) {
+	for _, id := range a.ids() {
+		if uint64(id) < c.First || uint64(id) > c.Last || spares(c, id) {
+			continue
+		}
+		if k.w.seen.hit(MessagePurged); c.First != 0 {
+			k.checkUnheld(a, id, "purges")
+		}
+		k.remove(a, id)
+	}
+	if k.raised && a.next != 0 { // the purge also ends that part of a replay
+		if a.next = max(a.next, message.ID(c.Last)+1); a.next > a.end {
+			a.next = 0
+		}
 	}
 }
 
@@ -215,19 +255,25 @@ func (k *kinds) rewind(a *account, from message.ID) {
 	if k.raised && a.next != 0 { // a replay that is under way continues
 		if from <= k.last[a.store] {
 			a.next, a.end = min(a.next, from), k.last[a.store]
+			k.reprieve(a)
 		}
 		return
 	}
 	if a.next, a.end = from, k.last[a.store]; a.next > a.end {
 		a.next = 0
+	} else {
+		k.reprieve(a)
 	}
 }
 
 // replay continues a replay. The ledger finds the matching messages by itself.
-func (k *kinds) replay(a *account, until message.ID) {
+func (k *kinds) replay(a *account, c *statepb.Backfill) {
+	until := message.ID(c.End)
+	a.renewed = k.calendar.now
 	for _, id := range k.jobsIn(a.next, min(until, a.end)) {
-		if _, retained := k.durables[store.RetainedBy(a.store)].pending[id]; retained && a.wants(k.messages[place{a.store, id}]) {
+		if _, retained := k.durables[store.RetainedBy(a.store)].pending[id]; retained && a.replays(id, k.messages[place{a.store, id}], c) {
 			k.w.seen.hit(MessageReplayed)
+			k.regain(a, id, c)
 			a.pending[id] += 0 // a pending message keeps its count
 			a.unseen[id], a.replayed[id] = true, a.rewinds
 		}
@@ -256,6 +302,10 @@ func (k *kinds) remove(a *account, id message.ID) {
 	delete(a.pending, id)
 	delete(a.custodies, id)
 	delete(a.leases, id)
+	delete(a.levels, id)
+	delete(a.condemned, id)
+	delete(a.waits, id)
+	delete(a.terms, id)
 	if a.newest != nil {
 		delete(a.newest, k.messages[place{a.store, id}].Key)
 		a.deleted[k.messages[place{a.store, id}].Key] = k.assign(a.store)
@@ -299,6 +349,8 @@ func (k *kinds) learnTransaction(c []byte, r store.Result) {
 		w.seen.hit(TransactionRefused)
 	case want == store.Unwanted:
 		w.seen.hit(UnwantedRefused)
+	case want == store.StoreFull && k.overflows(&t, posts):
+		w.seen.hit(DurableRefused)
 	case want == store.StoreFull:
 		w.seen.hit(LettersFull)
 	default:
@@ -316,7 +368,7 @@ func (k *kinds) parse(data []byte) (items []*item) {
 		k.w.judge.Check(err)
 		field, _ := m.Get("g")
 		group, _ := field.AsInt()
-		items = append(items, &item{m, int(group)})
+		items = append(items, &item{Message: m, group: int(group)})
 	}
 	return items
 }
@@ -343,7 +395,8 @@ func (k *kinds) decide(t *statepb.Transact, posts [][]*item) store.Code {
 			return store.Conflict
 		}
 		for _, id := range settledBy(s) {
-			if _, ok := a.pending[id]; !ok && s.Strict {
+			rejected := a.leases[id] == store.Rejected && s.Why == 0 && k.level >= store.LevelRejected
+			if _, ok := a.pending[id]; s.Strict && (!ok || rejected) {
 				return store.Conflict
 			}
 		}
@@ -356,6 +409,9 @@ func (k *kinds) decide(t *statepb.Transact, posts [][]*item) store.Code {
 			return store.StoreFull
 		}
 	}
+	if k.overflows(t, posts) {
+		return store.StoreFull
+	}
 	return store.OK
 }
 
@@ -365,6 +421,7 @@ func (k *kinds) carryOut(t *statepb.Transact, posts [][]*item, firsts []message.
 			k.w.judge.Failf("store %d assigns id %v after %v", p.Store, firsts[i], k.last[p.Store])
 		}
 		for _, m := range posts[i] {
+			m.batchEnd = firsts[i] + message.ID(len(posts[i])-1)
 			k.add(p, m)
 		}
 	}
@@ -377,13 +434,13 @@ func (k *kinds) carryOut(t *statepb.Transact, posts [][]*item, firsts []message.
 			}
 		}
 	}
+	if len(t.Settles) > 0 && t.Settles[0].Why != 0 {
+		k.giveUp(t.Settles, slices.Concat(posts...))
+		return
+	}
 	for _, s := range t.Settles {
-		a, ids := k.durables[s.Durable], settledBy(s)
-		if s.Why != 0 {
-			k.checkLetters(a, ids, slices.Concat(posts...))
-		}
-		for _, id := range ids {
-			k.remove(a, id)
+		for _, id := range settledBy(s) {
+			k.acknowledge(k.durables[s.Durable], id)
 		}
 	}
 }
@@ -393,6 +450,7 @@ func (k *kinds) add(p *statepb.Post, m *item) {
 	id := k.assign(p.Store)
 	if p.Store == jobStore {
 		k.jobs = append(k.jobs, id)
+		k.date(id, m)
 	}
 	k.messages[place{p.Store, id}] = m
 	if p.Store == resultStore {
@@ -406,37 +464,18 @@ func (k *kinds) add(p *statepb.Post, m *item) {
 		k.w.seen.hit(LetterRedriven)
 	}
 	for durable, a := range k.durables { // the order does not matter
-		if a.store != p.Store || !a.wants(m) || p.Durable != 0 && p.Durable != durable {
+		if !a.gets(durable, p, m) {
 			continue
 		}
-		a.pending[id], a.unseen[id] = 0, true
+		if a.pending[id], a.unseen[id] = 0, true; a.ranks > 0 {
+			a.levels[id] = levelOf(m, a.rules)
+		}
 		if a.newest != nil {
 			delete(a.pending, a.newest[m.Key])
 			a.newest[m.Key] = id
 		}
 		if durable == workDurable {
 			k.results[numberOf(&m.Message)] += 0
-		}
-	}
-}
-
-// checkLetters checks that a durable gives up only failed messages, and that each has its letter.
-func (k *kinds) checkLetters(a *account, ids []message.ID, letters []*item) {
-	j := k.w.judge
-	if a.rules.DeadLetter != 0 && len(letters) != len(ids) {
-		j.Failf("durable %d gives up the messages %v, with %d dead letters", a.rules.Durable, ids, len(letters))
-		return
-	}
-	for _, id := range ids {
-		if most := a.rules.MaxDeliveries; !k.w.again && !a.rejected[id] && (most == 0 || a.pending[id] < most) {
-			j.Failf("durable %d gives up message %v after %d of %d failed deliveries", a.rules.Durable, id, a.pending[id], most)
-		}
-	}
-	for i, l := range letters {
-		k.w.seen.hit(LetterStored)
-		m := k.messages[place{a.store, ids[i]}]
-		if origin, _ := l.Header(message.HeaderID); origin != ids[i].String() || numberOf(&l.Message) != numberOf(&m.Message) || l.Key != m.Key {
-			j.Failf("the dead letter of message %v is %+v", ids[i], l)
 		}
 	}
 }
@@ -449,11 +488,15 @@ func (k *kinds) compare(n *node) {
 	for _, id := range slices.Sorted(maps.Keys(k.durables)) {
 		a := k.durables[id]
 		d, ok := n.svc.Durable(id)
+		if a.absent && !ok {
+			continue
+		}
 		if !ok || d.Pending().Len() != uint64(len(a.pending)) {
 			k.w.judge.Failf("replica %d: durable %d has %v; by the log it has %v", n.id, id, d.Pending(), a.ids())
 			return
 		}
 		k.compareLeases(n, d)
+		k.compareLevels(n, d)
 		for _, m := range a.ids() {
 			if failed, _ := d.Counts(m); !d.Pending().Contains(m) || failed != a.pending[m] {
 				k.w.judge.Failf("replica %d: durable %d has %v, and %d failures of message %v; by the log it is pending with %d", n.id, id, d.Pending(), failed, m, a.pending[m])

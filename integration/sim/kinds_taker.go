@@ -92,6 +92,11 @@ func (x *taker) attach(l *line) {
 	l.taker = &service.Taker{
 		Durable: x.durable, Answer: func(a service.Answer) { x.answer(l, &a) },
 		Ended: func(perdurepb.Reason) { l.end(errNotLeader) },
+		Served: func(d service.Delivery) {
+			if l.epoch == l.w.epoch {
+				x.k.checkHandOut(n, x.durable, tenure{term: l.term, rewinds: l.rewinds}, &d)
+			}
+		},
 	}
 	if l.serverDone || !ok || !d.Leasing() || n.svc.OpenTaker(l.taker) != nil {
 		l.end(errNotLeader)
@@ -120,7 +125,7 @@ func (x *taker) call(c service.Call, done func(refusals []byte)) {
 			l.unanswered = append(l.unanswered, k.Lease)
 		}
 		l.node.call(func(now cluster.Now) {
-			x.k.received(x.durable, &c)
+			x.k.received(x.durable, l, &c)
 			l.node.svc.Call(l.taker, c, now)
 		})
 	})

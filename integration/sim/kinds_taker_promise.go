@@ -93,7 +93,7 @@ func (k *kinds) promised(durable uint64, id message.ID, p *promise) {
 // checkLeased checks a message of the answer to a take, while the leader applies the lease.
 func (k *kinds) checkLeased(durable uint64, l *line, id message.ID) {
 	w, a := k.w, k.durables[durable]
-	if _, pending := a.pending[id]; !pending || l.epoch != w.epoch || w.judge.AppliedBy(l.node.replicaID) != w.judge.Last() {
+	if _, pending := a.pending[id]; !pending || l.epoch != w.epoch || !k.current(l.node) {
 		return
 	}
 	k.checkPromise(a, id, l.term, "leases")
@@ -109,14 +109,14 @@ func (k *kinds) checkLeased(durable uint64, l *line, id message.ID) {
 }
 
 // received records what a call asks of a leader.
-func (k *kinds) received(durable uint64, c *service.Call) {
+func (k *kinds) received(durable uint64, l *line, c *service.Call) {
 	a := k.durables[durable]
 	for i := range c.Receipts {
 		switch r := &c.Receipts[i]; r.Verb {
 		case verbAck:
-			a.acked[r.First] = true
+			a.acked[r.First], a.outs[tenure{l.term, l.rewinds, r.First}] = true, forGood
 		case verbReject:
-			a.rejected[r.First] = true
+			a.rejected[r.First], a.outs[tenure{l.term, l.rewinds, r.First}] = true, forGood
 		case verbExtend:
 			if k.w.opts.Mutant == LoseExtension {
 				c.Receipts = nil
@@ -149,6 +149,7 @@ func (k *kinds) learnLease(c []byte) {
 			had := a.leases[id]
 			if _, pending := a.pending[id]; !pending || lease == 0 {
 				delete(a.leases, id)
+				a.ended(tenure{k.calendar.entry.raft, a.rewinds, id})
 				continue
 			}
 			if had != 0 && had != lease && lease != store.Rejected {

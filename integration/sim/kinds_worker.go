@@ -35,6 +35,7 @@ type shift struct {
 	term    uint64
 	rewinds uint64
 	token   uint64 // of its group
+	allowance
 
 	// Of a holder.
 	holder      *holder
@@ -144,7 +145,7 @@ func (x *worker) attach(s *shift) {
 	if s.resumes() {
 		credit = dispatch.Credit{}
 	}
-	if n.svc.Attach(s.sub, credit) != nil {
+	if s.credit = int64(credit.Messages); n.svc.Attach(s.sub, credit) != nil {
 		s.end(errNotLeader)
 		return
 	}
@@ -184,9 +185,12 @@ func (x *worker) leave(s *shift) {
 // deliver runs in a turn of the leader's group.
 func (x *worker) deliver(s *shift, d *service.Delivery) {
 	w, a := s.w, x.k.durables[x.durable]
+	if s.epoch == w.epoch {
+		x.k.checkHandOut(s.node, x.durable, tenure{term: s.term, rewinds: s.rewinds}, d)
+	}
 	eachID(d, func(id message.ID) {
 		w.note(s.node.id, "deliver", x.durable, s.sub.ID, uint64(id))
-		if x.member != nil {
+		if s.spend(); x.member != nil {
 			x.member.g.checkJob(s, id)
 		} else {
 			x.checkHolder(s, id, d.Timeout)
@@ -213,7 +217,7 @@ func (x *worker) deliver(s *shift, d *service.Delivery) {
 // checkHolder checks a delivery at the moment of its dispatch, and records its holder.
 func (x *worker) checkHolder(s *shift, id message.ID, timeout int64) {
 	k, w, a := x.k, s.w, x.k.durables[x.durable]
-	if w.judge.AppliedBy(s.node.replicaID) == w.judge.Last() { // else the ledger is ahead of this leader
+	if k.current(s.node) { // else the ledger is ahead of this leader
 		k.checkDelivery(a, s, id)
 	}
 	at := tenure{s.term, s.rewinds, id}
@@ -252,6 +256,9 @@ func (k *kinds) checkDelivery(a *account, s *shift, id message.ID) {
 	overtaken, queued := id, false
 	for other, failed := range a.pending { // the order does not matter
 		o := k.messages[place{a.store, other}]
+		if a.ranks > 0 || a.condemned[other] != nil && !a.rules.KeyOrder {
+			continue
+		}
 		if a.rules.KeyOrder {
 			if same := m.Key != "" && o.Key == m.Key; same {
 				overtaken, queued = min(overtaken, other), queued || other > id
@@ -307,7 +314,7 @@ func (x *worker) handle(j job) {
 }
 
 func (s *shift) grant() {
-	s.toServer(func() { s.node.call(func(cluster.Now) { s.node.svc.Grant(s.sub.ID, dispatch.Credit{Messages: 1}) }) })
+	s.toServer(func() { s.node.call(func(cluster.Now) { s.refund(dispatch.Credit{Messages: 1}) }) })
 }
 
 // settle settles one job.
@@ -328,12 +335,17 @@ func (x *worker) send(j job, m service.Settlement) {
 			s.w.noteText(s.node.id, "settle", x.durable, s.sub.ID, uint64(j.id), wordFor(m))
 			switch h := a.holders[at]; {
 			case len(m.Acks) > 0:
-				a.acked[j.id] = true
+				a.acked[j.id], a.outs[at] = true, forGood
 			case len(m.Rejects) > 0:
-				a.rejected[j.id] = true
+				a.rejected[j.id], a.outs[at] = true, forGood
 			case h.by != s:
 			case m.Nacks[0].How != service.Extended:
 				a.holders[at] = holding{}
+				if m.Nacks[0].How == service.Released && (h.until == 0 || s.w.now < h.until) {
+					a.ended(at) // the log tells when other deliveries end
+				} else if m.Nacks[0].Delay > 0 && s.holder == nil {
+					a.outs[at]++ // only this leader may know the delay
+				}
 			case h.until > s.w.now:
 				h.until = s.w.now + m.Nacks[0].Delay
 				a.holders[at] = h

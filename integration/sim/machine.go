@@ -144,7 +144,7 @@ const (
 // learn applies an entry to the model.
 func (w *world) learn(m *machine, e cluster.Entry, results []store.Result) {
 	loads := w.loads
-	t := w.tellOf(e, results)
+	t := w.tellOf(m.Machine, e, results)
 	if w.setup.amnesia > 0 {
 		w.log = append(w.log, t)
 	}

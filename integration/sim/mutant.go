@@ -64,6 +64,12 @@ const (
 	HastyLapse      Mutant = "hasty-lapse"      // a message gets its next holder before the log has the end of its lease
 )
 
+// The bugs that can be planted in the workload Queues.
+const (
+	LowerFirst Mutant = "lower-first" // a message of the second level from the top goes before one of the highest
+	ExpireHeld Mutant = "expire-held" // an expired message becomes a dead letter although a subscriber has it
+)
+
 // The bugs that can be planted in the workload Groups.
 const (
 	NoFence  Mutant = "no-fence"  // the token of a write is not compared
@@ -93,6 +99,9 @@ func (m Mutant) Workload() Workload {
 	if slices.Contains(kindsMutants, m) {
 		return Kinds
 	}
+	if m == LowerFirst || m == ExpireHeld {
+		return Queues
+	}
 	if m == NoFence || m == AnyGroup {
 		return Groups
 	}
@@ -111,7 +120,7 @@ func Mutants() []Mutant {
 		AckUnstored, ForgetHard, ApplyTwice, DropPending, DropSessions, MapOrder, KeepSuffix, CollectPending, LocalClock,
 		CompactFar, ConfirmEarly, SecondSession, LoseRelease, RejoinOld, UnknownRefused, DeafQuiet, EchoHears, AdoptUnasked, VoteEarly, PromoteEarly, ReuseReplica,
 		LeastSource, HideResize, OldMessages, OldAck, ReadLocally, HollowPending,
-		NoFence, AnyGroup, NoPosition, OtherLineage, NoOrigin, NoGate, NoFork, PromoteMinority,
+		LowerFirst, ExpireHeld, NoFence, AnyGroup, NoPosition, OtherLineage, NoOrigin, NoGate, NoFork, PromoteMinority,
 	}, kindsMutants...)
 }
 
@@ -221,6 +230,8 @@ func (m *machine) apply(e cluster.Entry, out []store.Result) ([]store.Result, er
 		if len(e.Commands) > 1 {
 			return m.applyMixed(e, out)
 		}
+	case LowerFirst:
+		e.Commands = m.n.w.fewerLevels(e.Commands)
 	case LocalClock:
 		e.Stamp = max(e.Stamp, m.n.now().Wall)
 	}

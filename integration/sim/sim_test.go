@@ -21,13 +21,13 @@ var (
 	seedsFlag    = flag.Int("seeds", few(8, 3), "how many seeds")
 	stepsFlag    = flag.Int("steps", 2000, "steps of a run")
 	faultsFlag   = flag.String("faults", "default", "what goes wrong: none, default (a subset drawn from the seed) or all")
-	workloadFlag = flag.String("workload", "streams", "the clients: streams, kinds, groups, links or sites")
+	workloadFlag = flag.String("workload", "streams", "the clients: streams, kinds, queues, groups, links or sites")
 	mutantFlag   = flag.String("mutant", "", "a bug to plant")
 	workersFlag  = flag.Int("workers", 1, "processes that share the seeds: seeds of one process run one after the other")
 	traceFlag    = flag.Bool("trace", false, "print the last events also of runs in which all is well")
 )
 
-var workloads = []Workload{Streams, Kinds, Groups, Links, Sites}
+var workloads = []Workload{Streams, Kinds, Groups, Queues, Links, Sites}
 
 // few returns the number of runs: n, or raced with the race detector.
 func few(n, raced int) int {
@@ -102,7 +102,7 @@ func spread(t *testing.T, workers int) {
 func TestSameSeedSameRun(t *testing.T) {
 	hashes := map[uint64]uint64{}
 	for seed := uint64(1); seed <= uint64(few(5, 2)); seed++ {
-		o := Options{Seed: seed, Steps: 700, Faults: AllFaults, Workload: workloads[seed%3]}
+		o := Options{Seed: seed, Steps: 700, Faults: AllFaults, Workload: workloads[seed%4]}
 		first, second := run(t, o), run(t, o)
 		if first.Hash != second.Hash || fmt.Sprint(first.Err) != fmt.Sprint(second.Err) {
 			t.Errorf("seed %d: one run has hash %016x (%v), the next %016x (%v)", seed, first.Hash, first.Err, second.Hash, second.Err)
@@ -206,6 +206,8 @@ func workloadOf(e Event) Workload {
 		return Links
 	case e >= TurnCame:
 		return Groups
+	case e >= LevelOvertook:
+		return Queues
 	case e >= MessagePurged:
 		return Kinds
 	}
@@ -223,7 +225,7 @@ var found = map[Mutant]uint64{
 	DropSessions: 3, LoseRelease: 8, KeepSuffix: 37, RejoinOld: 6, UnknownRefused: 4, DeafQuiet: 8, EchoHears: 18,
 	AdoptUnasked: 8, VoteEarly: 6, PromoteEarly: 6, ReuseReplica: 6, LeastSource: 84, HideResize: 43, OldMessages: 16,
 	OldAck: 88, ForgetHeld: 11, DropInterrupted: 16, HollowPending: 2, SkipReplayed: 8, LaxTransaction: 3, LoseExtension: 9, ShortLease: 13, HastyLapse: 37,
-	NoPosition: 1, OtherLineage: 2, NoOrigin: 3, NoGate: 3, NoFork: 2, PromoteMinority: 105,
+	LowerFirst: 1, ExpireHeld: 2, NoPosition: 1, OtherLineage: 2, NoOrigin: 3, NoGate: 3, NoFork: 2, PromoteMinority: 105,
 }
 
 // A simulation that finds nothing proves nothing: each planted bug must be

@@ -25,6 +25,10 @@ type told struct {
 	loads    bool // the state with which the epoch begins was not there yet
 	commands [][]byte
 	results  []store.Result
+
+	// Of the workload Queues.
+	sighting
+	handed []handOut // before the next entry
 }
 
 // history is what the judge was told.
@@ -56,8 +60,11 @@ type durableName struct {
 
 // tellOf returns what the judge is to be told of an entry. It copies the commands if they
 // may be needed again.
-func (w *world) tellOf(e cluster.Entry, results []store.Result) told {
+func (w *world) tellOf(m *store.Machine, e cluster.Entry, results []store.Result) told {
 	t := told{term: w.terms + e.Term, raft: e.Term, stamp: e.Stamp, loads: w.loads, commands: e.Commands, results: results}
+	if w.queues {
+		t.sighting = sight(m)
+	}
 	for _, c := range e.Commands {
 		if sum := w.proposed[xxhash.Sum64(c)]; sum != nil {
 			sum.applied++

@@ -48,6 +48,8 @@ type world struct {
 	work  workload
 	keeps bool // workers keep their messages from one stream to the next
 	takes bool // some workers take messages under leases
+	// queues says that the durables have the rules of work queues.
+	queues bool
 	// compacts says that leaders raise the level, and compact.
 	compacts bool
 	ledger   *ledger // of the workloads that have one
@@ -112,8 +114,8 @@ func newWorld(o Options) *world {
 	switch o.Workload {
 	case Links, Sites:
 		return w // they have clusters of their own
-	case Kinds:
-		w.work = &kinds{w: w}
+	case Kinds, Queues:
+		w.work, w.queues = &kinds{w: w}, o.Workload == Queues
 	case Groups:
 		w.work = &teams{kinds: &kinds{w: w}}
 	default:
