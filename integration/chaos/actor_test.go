@@ -34,7 +34,9 @@ type store struct {
 	mayLimit bool   // an operator may give it a message_limit for a while
 	reach    string // the key durables of its endpoint; empty: the endpoint is not confined
 	subjects string // the key subjects of its endpoint
+	template string // the only one of its endpoint; empty: ftl.pubsub.template
 	second   bool   // it begins in the second cluster
+	apart    bool   // it moves alone, although the other stores of its workload move together
 }
 
 // checks judge a workload. Each may be nil.

@@ -1,6 +1,7 @@
 package chaos
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -50,7 +51,7 @@ func (r *run) definition() []byte {
 		if s.subjects != "" {
 			more += ", subjects: " + s.subjects
 		}
-		fmt.Fprintf(&b, "  - {name: %s, store: %[1]s, templates: [ftl.pubsub.template]%s}\n", s.name, more)
+		fmt.Fprintf(&b, "  - {name: %s, store: %[1]s, templates: [%s]%s}\n", s.name, cmp.Or(s.template, "ftl.pubsub.template"), more)
 	}
 	if links != nil {
 		fmt.Fprintf(&b, "links: [%s]\n", strings.Join(links, ", "))

@@ -43,12 +43,17 @@ var moveStores = fault{name: "move", kind: operation, notOld: true, early: true,
 // alone counts as a workload.
 func (u *turn) movable(def *realm.Realm, cluster string) (list []workload) {
 	for _, w := range u.workloads {
-		if !w.apart {
-			list = append(list, w)
-			continue
+		stores := w.stores
+		w.stores = nil
+		for _, s := range stores {
+			if w.apart || s.apart {
+				list = append(list, workload{stores: []store{s}})
+			} else {
+				w.stores = append(w.stores, s)
+			}
 		}
-		for _, s := range w.stores {
-			list = append(list, workload{stores: []store{s}})
+		if w.stores != nil {
+			list = append(list, w)
 		}
 	}
 	return shuffled(u.rng, slices.DeleteFunc(list, func(w workload) bool {

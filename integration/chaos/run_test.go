@@ -35,7 +35,8 @@ type run struct {
 	last     atomic.Pointer[client.Status] // the newest one in which the leaders have answered
 
 	checks   []checks
-	witness  *ledger // of the store in which faults write
+	witness  *ledger  // of the store in which faults write
+	jobs     *jobBook // of the workload queues, or nil
 	cast     cast
 	hazards  hazards
 	docket   docket

@@ -2,7 +2,7 @@ package chaos
 
 var workloads = []workload{
 	plain, pipeline, bank, registers, keyed, jobs, fenced, timed, history, values, requests, rows, steps, steady, sparse, purged,
-	leased, once, overHTTP, subjects, unwanted, priorities, mesh, hub, packages,
+	leased, once, overHTTP, subjects, unwanted, priorities, queues, mesh, hub, packages,
 }
 
 var faults = []fault{
@@ -13,7 +13,7 @@ var faults = []fault{
 	killClient, closeClient, freezeClient, killWorker,
 	// The operator.
 	resize, readReplica, replace, changeCore, changeDurability, changeClass, suspend, lead, backUp, fullStores, raiseLevel, removeServer,
-	moveStores, pauseLink, weightZero, memoryReplica,
+	moveStores, rematch, pauseLink, weightZero, memoryReplica,
 	// Alone.
 	minorityDown, lostMajority, failedSync, fullDisks, classBehindLink, backupAtDeposed, durabilityAndWipe, onlyAtWeightZero, olderDisk,
 	// Last.
@@ -82,6 +82,10 @@ var (
 	gateHolds        = promise("gate-holds")
 	promotes         = promise("promotes")
 	noFalseAlarm     = promise("no-false-alarm")
+	urgentFirst      = promise("urgent-first")
+	withinCredit     = promise("within-credit")
+	withinLimit      = promise("within-limit")
+	rulesStay        = promise("rules-stay")
 	accountedFor     = promise("accounted-for")
 )
 
