@@ -8,6 +8,7 @@ import (
 	"time"
 
 	statepb "github.com/perdure/perdure/api/state/v1"
+	"github.com/perdure/perdure/cluster"
 	"github.com/perdure/perdure/durable/dispatch"
 	"github.com/perdure/perdure/message"
 	"github.com/perdure/perdure/store"
@@ -246,4 +247,26 @@ func TestAPurgeHaltsTheNextDispatch(t *testing.T) {
 	r.commit()
 	r.settle()
 	s.wantIDs(t, 1, 3)
+}
+
+// New priorities start the dispatch again. A subscriber then names a message whose nack has had no answer, and repeats that nack.
+func TestANackBehindNewPrioritiesCountsOnce(t *testing.T) {
+	r := queueRig(t, &statepb.Rules{Priorities: 2})
+	r.publish(1)
+	s := r.holder(delays, 7, 1)
+	r.s.Settle(s.ID, nack(1, 0, Failed), r.now())
+	r.seal()
+	r.s.adopted(delays)
+	s = r.make(delays, 7)
+	s.Holder, s.Stream, s.Resumes, s.Held = 7, s.ID, true, []Held{has(1, 1)}
+	if err := r.s.Attach(s.Subscription, dispatch.Credit{}); !errors.Is(err, cluster.ErrNotLeader) {
+		t.Fatalf("before the record has the nack, the subscriber keeps %d messages: %v", s.Kept, err)
+	}
+	r.commit()
+	s = r.holder(delays, 7, 0, has(1, 1))
+	r.s.Settle(s.ID, nack(1, 0, Failed), r.now())
+	r.settle()
+	if failed, _ := r.s.counts(delays, 1); failed != 1 {
+		t.Fatalf("%d deliveries have failed", failed)
+	}
 }

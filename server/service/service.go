@@ -434,7 +434,7 @@ func (s *Service) Leads() (term uint64, ok bool) { return s.term, s.led }
 // present subscriber, which is told. The caller must have had the attachment applied
 // before.
 func (s *Service) Attach(sub *Subscription, credit dispatch.Credit) error {
-	if !s.led {
+	if !s.led || len(sub.Held) > 0 && s.outdated[sub.Durable] > 0 { // only the complete record tells which deliveries have ended
 		return cluster.ErrNotLeader
 	}
 	if s.Machine.Suspended() {
