@@ -71,9 +71,14 @@ func (k *kinds) checkHandOut(n *node, durable uint64, at tenure, d *service.Deli
 		if i := slices.IndexFunc(d.Counts, func(c service.Count) bool { return c.ID == id }); i >= 0 {
 			count = int(d.Counts[i].Ended + d.Counts[i].Possible)
 		}
-		if a.handedIn(w.terms+at.term, id); count < len(a.terms[id])-1 {
-			w.judge.Failf("durable %d hands out message %v with the count %d; the terms of its deliveries are %v", durable, id, count, a.terms[id])
+		earlier := slices.DeleteFunc(slices.Clone(a.terms[id]), func(term uint64) bool { return term == w.terms+at.term })
+		if count < len(earlier) {
+			w.judge.Failf("durable %d hands out message %v with the count %d; the terms of its deliveries are %v", durable, id, count, earlier)
 		}
+		if v, _ := n.svc.Durable(durable); v.Limit() == 0 {
+			return // a holder of an earlier leader has given it back, so this delivery may use the count of that one
+		}
+		a.handedIn(w.terms+at.term, id)
 		if last := len(w.log) - 1; last >= 0 { // an epoch that begins with this entry must count the delivery, too
 			w.log[last].handed = append(w.log[last].handed, handOut{durable, id})
 		}
