@@ -277,6 +277,9 @@ type Rank struct {
 // Rank returns a rank of the durable.
 func (v Durable) Rank(at int) Rank { return Rank{v.d, at} }
 
+// Len returns how many messages the rank has.
+func (r Rank) Len() uint64 { return r.d.extensions().ranked.Of(r.at).Len() }
+
 // NextRun is that of [durable.Pending] for the messages of the rank.
 func (r Rank) NextRun(from message.ID) (first message.ID, n uint64, ok bool) {
 	return r.d.extensions().ranked.Of(r.at).NextRun(from)

@@ -9,8 +9,14 @@ import (
 // durable has one. Next serves the highest lane that has something due. If that message must wait for the watermark,
 // or for the holders of an earlier leader, no lower lane passes it.
 
-// Level is the part of a durable's record that belongs to one priority level. Its methods are those of [Source].
+// Level is the part of a durable's record that belongs to one priority level. Len counts its ids.
 type Level interface {
+	part
+	Len() uint64
+}
+
+// part is what a lane reads of the record. Its methods are those of [Source].
+type part interface {
 	NextRun(from message.ID) (first message.ID, n uint64, ok bool)
 	NextDue(from, until message.ID) (first message.ID, n uint64, ok bool)
 	Limit() message.ID
@@ -18,7 +24,8 @@ type Level interface {
 
 // lane is the position of a Dispatcher in the ids of a level.
 type lane struct {
-	src    Level
+	src    part
+	level  Level      // the same with priorities; otherwise nil
 	cursor message.ID // one past the highest id handed out
 	skip   message.ID // nothing from the cursor up to here may be delivered yet
 	idle   runs       // above the cursor, with nothing due; see nextDue
@@ -26,6 +33,7 @@ type lane struct {
 
 	asked   message.ID // the watermark last wanted
 	askedAt message.ID // the watermark that there was then
+	halfway message.ID // half of the messages that it has added lie below this id
 
 	back durable.Set // with priorities: the ids of this level in Dispatcher.free, and some that have left it
 }
@@ -35,7 +43,7 @@ type lane struct {
 func (d *Dispatcher) Prioritize(levels []Level) {
 	d.lanes, d.ranked = make([]lane, len(levels)), true
 	for i := range levels {
-		d.lanes[i].src = levels[i]
+		d.lanes[i].src, d.lanes[i].level = levels[i], levels[i]
 	}
 }
 
@@ -98,16 +106,16 @@ func (d *Dispatcher) sortBack(first, last message.ID) {
 	}
 }
 
-// current returns the lane whose new ids come next, and its level. It returns nil if no lane has any.
-func (d *Dispatcher) current() (*lane, int) {
+// current returns the lane whose new ids come next. It returns nil if no lane has any.
+func (d *Dispatcher) current() *lane {
 	for i := len(d.lanes) - 1; i >= 0; i-- {
 		l := &d.lanes[i]
 		if !l.done && d.ranked {
 			d.seek(l) // without credit, Next has not looked
 		}
 		if !l.done {
-			return l, i
+			return l
 		}
 	}
-	return nil, 0
+	return nil
 }

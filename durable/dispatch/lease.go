@@ -130,7 +130,7 @@ func (d *Dispatcher) inLease() bool {
 // Blocked reports whether messages wait for the watermark that WantWatermark has asked for. With priorities, they
 // also wait while more urgent ones are withheld.
 func (d *Dispatcher) Blocked() bool {
-	l, _ := d.current()
+	l := d.current()
 	return l != nil && (l.asked > l.src.Limit() || d.ranked && l.skip <= d.withheld)
 }
 

@@ -61,7 +61,7 @@ func (s *Service) take(t *durableDispatch, dst [][]byte) [][]byte {
 		t.mark = 0
 	}
 	for _, r := range t.raises {
-		dst = append(dst, store.AppendRankWatermark(nil, t.id, r.rank, r.to))
+		dst = append(dst, store.AppendRankWatermark(nil, t.id, r.Level, r.To))
 		s.issued.Push(issued{durable: t})
 	}
 	t.raises = nil
@@ -233,12 +233,12 @@ func (s *Service) deliver(t *durableDispatch, now cluster.Now) {
 	clear(s.next)
 	s.lend(t)
 	s.readAhead(t)
-	if id, ok := t.d.WantWatermark(); ok {
-		if t.ranks > 0 {
-			t.raises = append(t.raises, raise{t.d.Level(), id})
-		} else {
-			t.mark = uint64(id)
+	if t.ranks > 0 {
+		if t.raises = t.d.WantWatermarks(t.raises); len(t.raises) > 0 {
+			s.want(t, true)
 		}
+	} else if id, ok := t.d.WantWatermark(); ok {
+		t.mark = uint64(id)
 		s.want(t, true)
 	}
 }

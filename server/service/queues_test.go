@@ -270,3 +270,10 @@ func TestANackBehindNewPrioritiesCountsOnce(t *testing.T) {
 		t.Fatalf("%d deliveries have failed", failed)
 	}
 }
+
+// Each level has its own watermark, which must not end a take early.
+func TestATakeGetsSeveralLevels(t *testing.T) {
+	r := queueRig(t, &statepb.Rules{Priorities: 3})
+	r.publishLevels(0, 1, 2, 0)
+	r.taker(delays).take(3, 3, 2, 1)
+}

@@ -10,7 +10,6 @@ import (
 	"github.com/perdure/perdure/cluster"
 	"github.com/perdure/perdure/durable/dispatch"
 	"github.com/perdure/perdure/internal/fifo"
-	"github.com/perdure/perdure/message"
 	"github.com/perdure/perdure/store"
 )
 
@@ -95,20 +94,20 @@ type durableDispatch struct {
 	leasing leasing
 	steers  []*steering // that have no answer yet
 
-	acks     []Range  // accepted, not in a command yet
-	compact  int      // length of acks at which they are merged
-	releases []Range  // given back, not in a command yet
-	holds    []hold   // the same, of those that the record delays
-	waiters  []waiter // for the results of acks and releases
-	detached []uint64 // attachments to end
-	mark     uint64   // watermark to propose; 0 for none
-	raises   []raise  // the same for priority levels
-	ranks    int      // how many levels d has; 0 without priorities
-	began    int64    // when a command first needed to know its holders, in the time of dispatch
-	newest   uint64   // the newest attachment under this leader
-	ordered  bool     // by key
-	field    string   // that is the key; empty for the messages' own keys
-	unread   bool     // its next messages are being read
+	acks     []Range          // accepted, not in a command yet
+	compact  int              // length of acks at which they are merged
+	releases []Range          // given back, not in a command yet
+	holds    []hold           // the same, of those that the record delays
+	waiters  []waiter         // for the results of acks and releases
+	detached []uint64         // attachments to end
+	mark     uint64           // watermark to propose; 0 for none
+	raises   []dispatch.Raise // the same for priority levels
+	ranks    int              // how many levels d has; 0 without priorities
+	began    int64            // when a command first needed to know its holders, in the time of dispatch
+	newest   uint64           // the newest attachment under this leader
+	ordered  bool             // by key
+	field    string           // that is the key; empty for the messages' own keys
+	unread   bool             // its next messages are being read
 	failing  failing
 	ready    bool
 	waits    bool
@@ -124,12 +123,6 @@ func (t *durableDispatch) dismiss(why perdurepb.Reason) {
 
 // users returns how many subscribers and workers there are.
 func (t *durableDispatch) users() uint64 { return uint64(len(t.subs)) + t.d.Working() }
-
-// raise is the watermark of a priority level.
-type raise struct {
-	rank int
-	to   message.ID
-}
 
 type waiter struct {
 	owner bool
