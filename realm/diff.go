@@ -249,7 +249,12 @@ func (d *differ) store(path string, old, new *Store) {
 	})
 	pairs(old.Templates, new.Templates, func(o, n *Template) {
 		d.template = *cmp.Or(o, n)
-		templateKeys.change(d, path+"."+byName("templates", d.template.Name), o, n, d.template.Kind.String(), "durables made from it stay")
+		at := path + "." + byName("templates", d.template.Name)
+		if n == nil && (&Deletion{}).cuts(&o.Rules, &Rules{}, *o) {
+			d.add(at, Delete, true, "durables made from it stay, and may delete the messages that its rules have kept")
+			return
+		}
+		templateKeys.change(d, at, o, n, d.template.Kind.String(), "durables made from it stay")
 	})
 	d.template = Template{}
 }

@@ -1,6 +1,9 @@
 package realm
 
-import "strings"
+import (
+	"cmp"
+	"strings"
+)
 
 // Deletion is a cluster, store, durable or pair of a link that a new definition omits, or to which it gives
 // rules that keep less. Its messages would be deleted.
@@ -69,7 +72,7 @@ func durableDeletions(in Deletion, old, new *Store) (list []Deletion) {
 		}
 	})
 	pairs(old.Templates, new.Templates, func(o, n *Template) {
-		if d := in; o != nil && n != nil && d.cuts(&o.Rules, &n.Rules, *o) {
+		if d := in; o != nil && d.cuts(&o.Rules, &cmp.Or(n, &Template{}).Rules, *o) { // without it, its durables have only their own rules
 			d.Path, d.Durable, d.Template = d.Path+byName("templates", o.Name), o.Name, true
 			list = append(list, d)
 		}

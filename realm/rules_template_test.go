@@ -186,6 +186,8 @@ func TestLossesOfQueues(t *testing.T) {
 		{"message_limit: 500", "message_limit: 50", "(deletes pending messages beyond it)", map[string]int64{"mail": 50, "bounded": 50}},
 		{"byte_limit: 1KiB", "byte_limit: 1KB", "(deletes pending messages beyond it)", map[string]int64{"ordered": 0}}, // a program may have replaced refuse
 		{", dead_letter_stores: [other]", "", "dead letters: all kept -> only within retention", map[string]int64{realm.RetentionDurable: 0}},
+		{"- {name: strict,", "# ", "may delete the messages that its rules have kept", map[string]int64{"strict": leaving}},
+		{"- {name: ordered,", "# ", "may delete the messages that its rules have kept", map[string]int64{"ordered": 0, realm.RetentionDurable: 0}},
 		{"name: full,", "name: full, subjects: eu,", "(for later messages; the backlog stays)", nil},
 	} {
 		old, next := parse(t, queued), parse(t, edit(t, queued, tc.old, tc.new))
