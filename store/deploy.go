@@ -51,6 +51,7 @@ func (m *Machine) deploy(c *statepb.Deploy, rules *statepb.RuleSet) (Result, err
 	}
 	if rules == nil && m.rules.there {
 		m.setRules(nil, new(statepb.RuleSet))
+		m.rerankAll()
 	}
 	for _, s := range slices.Clone(m.stores) {
 		if _, ok := slices.BinarySearchFunc(plan, s.id, plannedStore.compare); !ok {

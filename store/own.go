@@ -119,6 +119,7 @@ func (m *Machine) setOwn(d *durableState, to *ownRules) {
 	}
 	o.raw, o.rules = to.raw, to.rules
 	m.rerule(d)
+	d.rerank()
 }
 
 // inForce returns the rules that apply to d, or nil.

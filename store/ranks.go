@@ -26,6 +26,7 @@ const rankWatermarkLen = watermarkLen + 1
 type ranks struct {
 	singlePage
 	list []rank // it never shrinks, because a backlog keeps its ranks when the definition lowers their number
+	made int    // how often the backlog was sorted into the lowest rank; not saved
 }
 
 type rank struct {
@@ -71,7 +72,7 @@ func (d *durableState) rerank() {
 	}
 	r := &d.extend().ranks
 	if !r.there {
-		r.list = []rank{{watermark: d.watermark}}
+		r.list, r.made = []rank{{watermark: d.watermark}}, r.made+1
 		r.touch()
 		d.open().Runs(0, ^message.ID(0), func(first message.ID, n uint64) bool {
 			d.ext.ranked.Add(0, first, n)
@@ -81,6 +82,12 @@ func (d *durableState) rerank() {
 	if more := want - len(r.list); more > 0 {
 		r.touch()
 		r.list = append(r.list, make([]rank, more)...)
+	}
+}
+
+func (m *Machine) rerankAll() {
+	for _, d := range m.durables {
+		d.rerank()
 	}
 }
 
@@ -256,6 +263,10 @@ func NeedsQueues(set *statepb.RuleSet) bool {
 
 // Ranks returns how many ranks the durable has, or 0 if it has no priorities.
 func (v Durable) Ranks() int { return len(v.d.extensions().ranks.list) }
+
+// Reranked changes when the durable gets priorities, also if it has lost them in the same entry. Pending messages
+// have then changed their ranks. Replicas may differ in it.
+func (v Durable) Reranked() int { return v.d.extensions().ranks.made }
 
 // Priorities returns the number of messages of each rank, the lowest first. The list has as many entries as the rules
 // say, or more while a backlog has higher ranks.

@@ -322,3 +322,15 @@ func heapForEach(t testing.TB, levels uint32, n int) float64 {
 	}
 	return (after - before) / float64(n)
 }
+
+func TestAdoptionKeepsThePrioritiesOfATemplateThatGoes(t *testing.T) {
+	r, shared := &queueRig{newRig(t), map[uint64][]byte{}}, uint32(durable.KindShared)
+	r.want(OK, AppendRaise(nil, LevelQueues))
+	r.define(&statepb.Store{}, &statepb.StoreRules{Templates: []*statepb.Rules{{Template: "urgent", Priorities: 2, Priority: "k"}}})
+	r.want(OK, AppendCreateDurable(nil, &statepb.CreateDurable{Store: 1, Name: "jobs", Kind: shared, Template: "urgent"}))
+	r.put("0", "1", "1")
+	listing := &statepb.Store{Id: 1, Name: "flights", Durables: []*statepb.Durable{{Id: 10, Name: "jobs", Kind: shared}}}
+	rules := &statepb.StoreRules{Store: 1, Durables: []*statepb.Rules{{Durable: 10, Priorities: 2, Priority: "k"}}}
+	r.want(NameTaken, AppendDefine(nil, &statepb.Deploy{Revision: 2, Stores: []*statepb.Store{listing}}, &statepb.RuleSet{Stores: []*statepb.StoreRules{rules}}))
+	r.wantPriorities(1, 2)
+}

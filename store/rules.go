@@ -102,7 +102,7 @@ func (b *ruleBook) of(d *durableState) *statepb.Rules {
 	return b.durables[d.id]
 }
 
-// setRules makes these the rules of all durables.
+// setRules makes these the rules of all durables. Call rerankAll after it.
 func (m *Machine) setRules(raw []byte, set *statepb.RuleSet) {
 	if len(raw) == 0 {
 		m.rules.drop()
@@ -123,7 +123,6 @@ func (m *Machine) rerule(d *durableState) {
 		d.ext.record.used = 0
 	}
 	m.rule(d)
-	d.rerank()
 }
 
 // rule gives d its rules. If they are new to d, call rerank when it has its messages.
@@ -172,6 +171,7 @@ func (m *Machine) define(c *statepb.Define) (Result, error) {
 			}
 		}
 	}
+	m.rerankAll() // only now, so an adopted backlog keeps its ranks if its template has gone
 	return r, nil
 }
 

@@ -39,7 +39,7 @@ func (s *Service) order(t *durableDispatch) {
 	if t.field, t.ordered = orderOf(d); t.ordered {
 		t.d.OrderByKey()
 	}
-	if t.ranks = d.Ranks(); t.ranks > 0 {
+	if t.ranks, t.reranked = d.Ranks(), d.Reranked(); t.ranks > 0 {
 		levels := make([]dispatch.Level, t.ranks)
 		for i := range levels {
 			levels[i] = d.Rank(i)
@@ -66,7 +66,8 @@ func (s *Service) reorderOne(id uint64) {
 	if t == nil || !ok {
 		return
 	}
-	if field, ordered := orderOf(d); field != t.field || ordered != t.ordered || d.Rules().GetByGroup() != t.owners.on || d.Ranks() != t.ranks {
+	field, ordered := orderOf(d)
+	if field != t.field || ordered != t.ordered || d.Rules().GetByGroup() != t.owners.on || d.Ranks() != t.ranks || d.Reranked() != t.reranked {
 		s.adopted(id)
 	} else if t.owners.on {
 		s.markReady(t) // the lease may have changed

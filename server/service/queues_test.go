@@ -9,6 +9,7 @@ import (
 
 	statepb "github.com/perdure/perdure/api/state/v1"
 	"github.com/perdure/perdure/cluster"
+	"github.com/perdure/perdure/durable"
 	"github.com/perdure/perdure/durable/dispatch"
 	"github.com/perdure/perdure/message"
 	"github.com/perdure/perdure/store"
@@ -276,4 +277,24 @@ func TestATakeGetsSeveralLevels(t *testing.T) {
 	r := queueRig(t, &statepb.Rules{Priorities: 3})
 	r.publishLevels(0, 1, 2, 0)
 	r.taker(delays).take(3, 3, 2, 1)
+}
+
+// One entry ends the priorities and brings them back. Message 1 then has the lowest level, whose lane has passed its id.
+func TestPrioritiesThatReturnInTheSameEntryStrandNoMessage(t *testing.T) {
+	r := queueRig(t, &statepb.Rules{Priorities: 2})
+	define := func(revision uint64, priorities uint32) []byte {
+		shared := &statepb.Durable{Id: delays, Name: "delays", Kind: uint32(durable.KindShared)}
+		rules := &statepb.StoreRules{Store: flights, Durables: []*statepb.Rules{{Durable: delays, Priorities: priorities, Priority: "p"}}}
+		deploy := &statepb.Deploy{Revision: revision, Stores: []*statepb.Store{{Id: flights, Name: "flights", Durables: []*statepb.Durable{shared}}}}
+		return store.AppendDefine(nil, deploy, &statepb.RuleSet{Stores: []*statepb.StoreRules{rules}})
+	}
+	r.publishLevels(1, 0)
+	s := r.holder(delays, 7, 2)
+	r.s.Settle(s.ID, acks(2, 2), r.now())
+	r.s.Settle(s.ID, nack(1, 0, Released), r.now())
+	r.passBy(time.Second)
+	r.seal(define(3, 0), define(4, 2))
+	r.commit()
+	r.settle()
+	r.holder(delays, 7, 1).wantIDs(t, 1)
 }

@@ -103,6 +103,7 @@ type durableDispatch struct {
 	mark     uint64           // watermark to propose; 0 for none
 	raises   []dispatch.Raise // the same for priority levels
 	ranks    int              // how many levels d has; 0 without priorities
+	reranked int              // see store.Durable.Reranked
 	began    int64            // when a command first needed to know its holders, in the time of dispatch
 	newest   uint64           // the newest attachment under this leader
 	ordered  bool             // by key
