@@ -16,6 +16,9 @@ import (
 	"github.com/perdure/perdure/internal/testnet"
 	"github.com/perdure/perdure/message"
 	"github.com/perdure/perdure/realm/catalog"
+	"github.com/perdure/perdure/server/submit"
+	"github.com/perdure/perdure/server/translate"
+	"github.com/perdure/perdure/store"
 )
 
 // listingWork returns a realm whose store jobs lists the shared durable work, with further keys.
@@ -224,6 +227,49 @@ func TestListedQueuesWaitForTheUpgrade(t *testing.T) {
 			}
 		})
 	}
+}
+
+// A cluster at level 1 has deployed a definition, and has overlooked its new matcher.
+func TestOverlookedMatcherChangesByItself(t *testing.T) {
+	t.Parallel()
+	testnet.Bubble(t, func(t *testing.T) {
+		n := startAtLevel0(t, listingWork("matcher: {subject: old}"))
+		c, ctx := clientOf(t, n), n.ctx()
+		if err := n.realm.RaiseRealm(ctx, catalog.LevelQueues, "a test"); err != nil {
+			t.Fatal(err)
+		}
+		v := n.realm.View()
+		early := translate.Deployment(v.Revision+1, v.Cluster("main"))
+		must(submit.One[store.Result](ctx, n.services.All()[0].Group, store.AppendDeploy(nil, early)))
+		plan := must(c.Admin().ApplyRealm(ctx, []byte(listingWork("subjects: new")), ""))
+		if d := must(c.Admin().Durable(ctx, "jobs", "work")); plan.Revision != early.Revision || !strings.Contains(d.Matcher, "new") {
+			t.Errorf("after %+v, the matcher is %s", plan, d.Matcher)
+		}
+	})
+}
+
+// The old site had the messages for the durable. Its matcher has changed since, and it has room for fewer of them.
+func TestWayBackServesADurableThatHasChanged(t *testing.T) {
+	t.Parallel()
+	testnet.Bubble(t, func(t *testing.T) {
+		w := openWayBack(t, `{name: work, endpoint: true, durables: [{name: a, type: standard}]}`, "", "")
+		w.part()
+		w.pub("work", "1", "2", "3")
+		w.lose("west")
+		w.cut(nil)
+		lost, _ := w.lists(ofMain, "work:1[a] work:2[a] work:3[a]")
+		document := string(must(w.c.Admin().GetRealm(w.ctx(), 0)).Document)
+		must(w.c.Admin().ApplyRealm(w.ctx(), []byte(replace(t, document, "name: a,", "name: a, subjects: other, message_limit: 2, discard: refuse,")), ""))
+		impatient := must(w.connectTo(w.ClientAddr(), client.WithRetry(time.Second)))
+		_, err := impatient.Admin().RecoverMessages(w.ctx(), "work", lost)
+		if w.check(impatient.Close(w.ctx())); !errors.Is(err, client.ErrStoreFull) {
+			t.Errorf("beyond the limit: %v", err)
+		}
+		w.has("work", "1 2", client.OfDurable("a"))
+		w.ack("work", "a", 1)
+		w.recovers(lost)
+		w.has("work", "2 3", client.OfDurable("a"))
+	})
 }
 
 func TestAdoptionCountsWhatItDeletes(t *testing.T) {

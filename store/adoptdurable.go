@@ -23,7 +23,7 @@ func (m *Machine) adoptDurable(c *statepb.AdoptDurable) Result {
 	case s == nil:
 		return noStore(c.Store)
 	case m.byID[w.Id] != nil:
-		return Result{Durable: w.Id}
+		return m.catchUp(m.byID[w.Id], w)
 	case m.suspended:
 		return isSuspended("no durable is adopted")
 	}

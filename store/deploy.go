@@ -200,36 +200,6 @@ func (m *Machine) deployStore(p *plannedStore) (taken []string, err error) {
 	return taken, nil
 }
 
-// mayRematch reports whether the matcher of d can change at a level.
-func (d *durableState) mayRematch(level Level) bool {
-	return d.outlet() || level >= LevelQueues && !d.keyed()
-}
-
-// rematch gives d a matcher for later messages. Its backlog stays. text is canonical.
-func (d *durableState) rematch(text string, matcher *message.Matcher) {
-	if d.options.Matcher != text {
-		d.store.unfile(d)
-		d.options.Matcher, d.matcher = text, matcher
-		d.store.file(d)
-	}
-}
-
-// Rematched returns the name of a durable to which a definition gives another matcher, or "". Below [LevelQueues], the
-// machine would deploy that definition, and keep the old matcher.
-func (m *Machine) Rematched(c *statepb.Deploy) string {
-	for _, s := range c.Stores {
-		for _, w := range s.Durables {
-			if d := m.byID[w.Id]; d != nil && !d.keyed() && d.options.Matcher != w.Matcher {
-				// The level may not accept the new matcher yet.
-				if options, _, err := m.definedOptions(w); err != nil || options.Matcher != d.options.Matcher {
-					return w.Name
-				}
-			}
-		}
-	}
-	return ""
-}
-
 // blocked returns which durables of want cannot get their names. The name belongs to a
 // dynamic durable, or to one that cannot release it because it is blocked itself.
 func (s *storeState) blocked(want []plannedDurable) []bool {

@@ -77,6 +77,7 @@ type durableExtensions struct {
 	outlet  outletRecord
 	crossed crossed // of an outlet
 	own     ownRules
+	rematch lastRematch
 
 	ranks     ranks
 	ranked    durable.Sets // the messages of each rank
@@ -99,6 +100,7 @@ func (x *durableExtensions) each(yield func(kind byte, p extension)) {
 		yield(pageRanked, &x.ranked)
 		yield(pageCondemned, &x.condemned)
 		yield(pageOwnRules, &x.own)
+		yield(pageRematch, &x.rematch)
 	}
 }
 

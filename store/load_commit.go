@@ -173,7 +173,9 @@ func (m *Machine) adopt(a *adoption, g *staging) {
 			m.link(d)
 		}
 		d.touch()
-		d.inherit(h.from)
+		if d.inherit(h.from); d.options.Matcher != h.from.options.Matcher {
+			d.noteRematch()
+		}
 		m.events.touch(d)
 	}
 	for _, d := range m.durablesOf(s) {

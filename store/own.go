@@ -99,7 +99,6 @@ func (m *Machine) changeDurable(c *statepb.ChangeDurable) Result {
 		if why := d.store.tooManyUnindexed(matcher); why != "" && !d.matcher.Unindexed() {
 			return Result{Code: DurableLimit, Detail: why}
 		}
-		d.touch()
 		d.rematch(options.Matcher, matcher)
 	}
 	if c.Own != nil {

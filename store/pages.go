@@ -53,10 +53,11 @@ const (
 	pageLeases      = 48
 	pageOutlet      = 49
 	pageCrossed     = 50
-	pageRanks       = 51 // of LevelQueues, as the next three
+	pageRanks       = 51 // of LevelQueues, as the next four
 	pageRanked      = 52
 	pageCondemned   = 53
 	pageOwnRules    = 54
+	pageRematch     = 55
 
 	// pageStaged is added to the kinds of the pages of a state that is being loaded.
 	pageStaged = 64

@@ -215,6 +215,9 @@ func (h *posting) whole(s *storeState) []*durableState {
 	if h.only != nil {
 		return []*durableState{h.only}
 	}
+	if h.recovery.GetHad() { // their matchers may have changed since
+		return slices.DeleteFunc(slices.Clone(s.durables), func(d *durableState) bool { return d.keyed() || h.skips(d) })
+	}
 	if h.skipsNone() || !slices.ContainsFunc(s.unmatched, h.skips) {
 		return s.unmatched
 	}
@@ -234,14 +237,14 @@ func (h *posting) skips(d *durableState) bool {
 	return d.refuses(h.from)
 }
 
-// leaveOut takes the durables out of scratch.hits that the posting skips. It returns the number of pairs
-// that are left.
+// leaveOut takes the durables out of scratch.hits that the posting skips, or that get the whole batch.
+// It returns the number of pairs that are left.
 func (m *Machine) leaveOut(pairs uint64, how *posting) uint64 {
 	if how.skipsNone() {
 		return pairs
 	}
 	m.scratch.hits = slices.DeleteFunc(m.scratch.hits, func(d *durableState) bool {
-		if !how.skips(d) {
+		if !how.skips(d) && !how.recovery.GetHad() {
 			return false
 		}
 		pairs -= uint64(d.scratch.count)

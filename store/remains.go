@@ -77,6 +77,7 @@ type remainingDurable struct {
 	*Remains
 	name    string
 	matcher *message.Matcher
+	rematch lastRematch
 	pending durable.Pending
 	keys    map[message.ID]string // of the messages that are cut off
 	deleted []LostMessage
@@ -111,6 +112,9 @@ func ReadRemains(in io.Reader, cut map[string]func(message.ID) bool) (map[string
 		case *statefile.Session:
 			stores[r.Store].sent.loadSession(r)
 		case *statefile.Page:
+			if r.Durable && r.Kind == pageRematch {
+				return durables[r.Owner].rematch.LoadPage(r.Number, r.Value)
+			}
 			if r.Durable {
 				return durables[r.Owner].loadKeys(r)
 			}
@@ -169,7 +173,7 @@ func (d *remainingDurable) loadKeys(p *statefile.Page) error {
 }
 
 // Message describes message i of a batch, which has an id. The state must keep that message. acknowledged reports
-// that a durable wants such messages, and does not have this one.
+// that a durable wants such messages, and does not have this one. A durable does not count for the messages from before its matcher.
 func (r *Remains) Message(b message.Batch, i int, id message.ID) (l LostMessage, acknowledged bool) {
 	l = r.sent.Describe(b, i, id)
 	if s, _ := r.pages.former.at(id); uint64(id) <= s.series {
@@ -188,7 +192,7 @@ func (r *Remains) Message(b message.Batch, i int, id message.ID) (l LostMessage,
 				}
 				l.Keys[d.name] = key
 			}
-		case !outlet && !acknowledged:
+		case !outlet && !acknowledged && id > d.rematch.through:
 			acknowledged = d.matcher.All() || d.matcher.Match(b, i)
 		}
 	}

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	statepb "github.com/perdure/perdure/api/state/v1"
 	"github.com/perdure/perdure/cluster"
 	"github.com/perdure/perdure/realm/catalog"
 	"github.com/perdure/perdure/server/fault"
@@ -21,16 +22,22 @@ import (
 // next pass tries those again.
 func (r *Reconciler) adopt(ctx context.Context, h *hosted.Service, v *catalog.View, c *catalog.ClusterView) {
 	var list []store.Unplaced
-	var notes []string
+	var rematched []*statepb.AdoptDurable
 	suspended, definition := false, translate.Deployment(v.Revision, c)
 	if err := h.Group.Do(ctx, func(cluster.Now) {
 		list, suspended = h.Machine.Unplaced(definition), h.Machine.Suspended()
-		// An earlier definition may have been under way when deploy looked whether this one needs a level.
-		if name := h.Machine.Rematched(definition); name != "" && h.Machine.Revision() == v.Revision {
-			notes = append(notes, "durable "+name+" still has its old matcher; it gets the new one with the next revision of the definition")
+		if h.Machine.Revision() == v.Revision {
+			rematched = h.Machine.Rematched(definition)
 		}
 	}); err != nil {
 		return
+	}
+	var notes []string
+	for _, x := range rematched {
+		if err := r.rematch(ctx, h, c, x); err != nil {
+			notes = append(notes, fmt.Sprintf("durable %s still has its old matcher: %s; it is tried again", x.Durable.Name, fault.Of(err).Text))
+			break // the others would fail for the same reason
+		}
 	}
 	var later string
 	if slices.ContainsFunc(list, func(u store.Unplaced) bool { return u.Conflict == "" }) {
@@ -68,4 +75,17 @@ func (r *Reconciler) adopt(ctx context.Context, h *hosted.Service, v *catalog.Vi
 		return
 	}
 	h.Unadopted.Store(&notes)
+}
+
+// rematch gives a durable the matcher of the deployed definition. The cluster has overlooked it if an earlier definition
+// was still under way when deploy looked whether this one needs a level.
+func (r *Reconciler) rematch(ctx context.Context, h *hosted.Service, c *catalog.ClusterView, x *statepb.AdoptDurable) error {
+	if err := r.Finder.TargetOf(c, h).ReachLevel(ctx, store.LevelQueues, "the new matcher of durable "+x.Durable.Name); err != nil {
+		return err
+	}
+	result, err := submit.One[store.Result](ctx, h.Group, store.AppendAdoptDurable(nil, x))
+	if err == nil && result.Code != store.OK {
+		return fault.OfResult(result)
+	}
+	return err
 }

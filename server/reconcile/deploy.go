@@ -65,7 +65,7 @@ func (r *Reconciler) deploy(ctx context.Context, h *hosted.Service, v *catalog.V
 	var have uint64
 	waits := false // the definition has to wait until the cluster is resumed
 	revives := false
-	var rematched string // a durable that gets another matcher
+	var rematched []*statepb.AdoptDurable
 	if err := h.Group.Do(ctx, func(cluster.Now) {
 		have = h.Machine.Revision()
 		revives = v.Forced() && revivesStore(h.Machine.Machine, c)
@@ -152,12 +152,12 @@ func (r *Reconciler) beginAtRealmLevel(ctx context.Context, h *hosted.Service, v
 }
 
 // reachLevel raises the level of a cluster as far as its definition needs. Below that, the cluster would refuse
-// operators and the rules of queues, and overlook links, the key unwanted, and the new matcher of the durable rematched.
+// operators and the rules of queues, and overlook links, the key unwanted, and new matchers.
 func (r *Reconciler) reachLevel(ctx context.Context, h *hosted.Service, c *catalog.ClusterView, definition *statepb.Deploy,
-	rules *statepb.RuleSet, rematched string) error {
+	rules *statepb.RuleSet, rematched []*statepb.AdoptDurable) error {
 	t := r.Finder.TargetOf(c, h)
-	if rematched != "" {
-		return t.ReachLevel(ctx, store.LevelQueues, "the new matcher of durable "+rematched)
+	if len(rematched) > 0 {
+		return t.ReachLevel(ctx, store.LevelQueues, "the new matcher of durable "+rematched[0].Durable.Name)
 	}
 	if store.NeedsQueues(rules) {
 		return t.ReachLevel(ctx, store.LevelQueues, "a rule of the definition")

@@ -27,6 +27,7 @@ type recovery struct {
 	request *perdurepb.RecoverMessagesRequest
 	answer  *perdurepb.RecoverMessagesResponse
 	missing map[string]bool
+	atOnce  int                        // messages of a transaction
 	crossed map[string]store.Positions // by outlet, for the messages of a publisher
 }
 
@@ -42,7 +43,7 @@ func (s *Sites) RecoverMessages(ctx context.Context, m *perdurepb.RecoverMessage
 	if err != nil {
 		return nil, fault.Of(err)
 	}
-	r := &recovery{target: t, request: m, answer: &perdurepb.RecoverMessagesResponse{}, missing: map[string]bool{}}
+	r := &recovery{target: t, request: m, answer: &perdurepb.RecoverMessagesResponse{}, missing: map[string]bool{}, atOnce: recoverAtOnce}
 	if err := r.check(); err != nil {
 		return nil, err
 	}
@@ -119,7 +120,7 @@ func (r *recovery) onStore(ctx context.Context, f func(*service.Service, store.S
 func (r *recovery) store(ctx context.Context, from int) (next int, err error) {
 	var posts []*recoveredPost
 	var unwanted []int // positions
-	next = min(from+recoverAtOnce, r.batch.Count())
+	next = min(from+r.atOnce, r.batch.Count())
 	if err := r.onStore(ctx, func(_ *service.Service, st store.Store) { posts, unwanted = r.sort(st, from, next) }); err != nil {
 		return from, err
 	}
@@ -141,6 +142,9 @@ func (r *recovery) store(ctx context.Context, from int) (next int, err error) {
 		switch {
 		case err != nil || result.Code == store.Conflict: // a link or another call has brought one of them meanwhile
 			return from, err
+		case result.Code == store.StoreFull && next-from > 1: // so many may never fit
+			r.atOnce = (next - from) / 2
+			return from, nil
 		case result.Code != store.OK:
 			return from, fault.OfResult(result)
 		}
@@ -187,7 +191,7 @@ func (r *recovery) sort(st store.Store, from, to int) (posts []*recoveredPost, u
 			continue
 		}
 		if p == nil || p.Series != l.Series || !slices.Equal(p.Durables, durables) || l.Series != 0 && uint64(l.Number) <= p.Numbers[len(p.Numbers)-1] {
-			p = &recoveredPost{Recovery: &statepb.Recovery{Durables: durables, Series: l.Series}}
+			p = &recoveredPost{Recovery: &statepb.Recovery{Durables: durables, Series: l.Series, Had: !r.request.GetOfPublisher()}}
 			posts = append(posts, p)
 		}
 		if p.positions, p.Ids = append(p.positions, i), append(p.Ids, uint64(l.ID)); l.Series != 0 {

@@ -684,7 +684,8 @@ func (x *Template) GetPrefetch() uint32 {
 
 // AdoptDurable turns a dynamic durable into the durable of the deployed definition that
 // has the same name. All pending messages are kept. Versions that do not know this
-// command stop when they reach it.
+// command stop when they reach it. From level 2 on, it also gives a listed durable the
+// matcher that it has missed; see Machine.Rematched.
 type AdoptDurable struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Revision      uint64                 `protobuf:"varint,1,opt,name=revision,proto3" json:"revision,omitempty"` // of the definition; another one is deployed: nothing changes
@@ -2427,6 +2428,7 @@ type Recovery struct {
 	Series        uint64                 `protobuf:"fixed64,3,opt,name=series,proto3" json:"series,omitempty"`          // of their origin; 0: none
 	Numbers       []uint64               `protobuf:"varint,4,rep,packed,name=numbers,proto3" json:"numbers,omitempty"`  // of their origin, ascending
 	Aliases       []uint64               `protobuf:"fixed64,5,rep,packed,name=aliases,proto3" json:"aliases,omitempty"` // of those that have one; see internal/alias
+	Had           bool                   `protobuf:"varint,6,opt,name=had,proto3" json:"had,omitempty"`                 // durables had the messages, so only the matchers of keyed ones count
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2494,6 +2496,13 @@ func (x *Recovery) GetAliases() []uint64 {
 		return x.Aliases
 	}
 	return nil
+}
+
+func (x *Recovery) GetHad() bool {
+	if x != nil {
+		return x.Had
+	}
+	return false
 }
 
 // SettleIn removes messages from a durable.
@@ -3984,13 +3993,14 @@ const file_api_state_v1_state_proto_rawDesc = "" +
 	"\x05store\x18\x01 \x01(\x04R\x05store\x12\x14\n" +
 	"\x05bytes\x18\x02 \x01(\rR\x05bytes\x12\x18\n" +
 	"\adurable\x18\x03 \x01(\x04R\adurable\x126\n" +
-	"\brecovery\x18\x04 \x01(\v2\x1a.perdure.state.v1.RecoveryR\brecovery\"\x84\x01\n" +
+	"\brecovery\x18\x04 \x01(\v2\x1a.perdure.state.v1.RecoveryR\brecovery\"\x96\x01\n" +
 	"\bRecovery\x12\x10\n" +
 	"\x03ids\x18\x01 \x03(\x04R\x03ids\x12\x1a\n" +
 	"\bdurables\x18\x02 \x03(\tR\bdurables\x12\x16\n" +
 	"\x06series\x18\x03 \x01(\x06R\x06series\x12\x18\n" +
 	"\anumbers\x18\x04 \x03(\x04R\anumbers\x12\x18\n" +
-	"\aaliases\x18\x05 \x03(\x06R\aaliases\"\x91\x01\n" +
+	"\aaliases\x18\x05 \x03(\x06R\aaliases\x12\x10\n" +
+	"\x03had\x18\x06 \x01(\bR\x03had\"\x91\x01\n" +
 	"\bSettleIn\x12\x18\n" +
 	"\adurable\x18\x01 \x01(\x04R\adurable\x12\x16\n" +
 	"\x06ranges\x18\x02 \x03(\x04R\x06ranges\x12\x10\n" +
