@@ -92,7 +92,7 @@ func (s *Seat) Report(state PoolState) {
 func (s *Seat) Leave() {
 	p := s.pool
 	s.retire()
-	if p.open--; p.open == 0 {
+	if p.open--; p.open == 0 && p.of.byKey[p.key] == p { // the caller may have reset the pools since
 		delete(p.of.byKey, p.key)
 	}
 	p.call()

@@ -207,3 +207,16 @@ func TestPoolCountsStreamsThatItCannotSee(t *testing.T) {
 		t.Errorf("%d pools have no stream", n)
 	}
 }
+
+// A leader resets its pools when it ends all streams. One of these may leave after its client has come back.
+func TestLateStreamLeavesTheNextPoolAlone(t *testing.T) {
+	var all Pools
+	late := all.Join(PoolKey{}, 1, PoolState{Version: 1, Limit: 5, Streams: []uint64{1}})
+	all = Pools{}
+	first := all.Join(PoolKey{}, 2, PoolState{Version: 2, Limit: 5, Streams: []uint64{1, 2}})
+	late.Leave()
+	second := all.Join(PoolKey{}, 3, PoolState{Version: 4, Limit: 5, Streams: []uint64{2, 3}})
+	if first.room() != 5 || second.room() != 5 {
+		t.Errorf("the streams have room for %d and %d messages, want 5", first.room(), second.room())
+	}
+}
