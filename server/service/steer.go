@@ -76,10 +76,14 @@ func (s *Service) Steer(sub *Subscription, m Steer, now cluster.Now) {
 	}})
 }
 
+// minCredit is the lowest credit that a shift leaves. The dispatcher has a floor too. If that one took effect, the
+// dispatcher would have more credit than the service knows, and so more than MaxCredit.
+const minCredit = -1 << 32
+
 // limit tells the dispatcher the limits of an attached subscriber.
 func (s *Service) limit(t *durableDispatch, sub *Subscription) {
 	x := &sub.limits
-	if n := min(x.shift, MaxCredit-sub.left); n != 0 {
+	if n := min(max(x.shift, minCredit-sub.left), MaxCredit-sub.left); n != 0 {
 		sub.left += n
 		t.d.Shift(sub.ID, n)
 	}

@@ -34,3 +34,16 @@ func TestCreditFollowsTheLimits(t *testing.T) {
 		t.Errorf("%d answers, and %d pools without a stream", answers, r.s.pools.Len())
 	}
 }
+
+func TestShiftsDoNotPassTheHighestCredit(t *testing.T) {
+	r := holdersRig(t)
+	s := r.holder(delays, 7, 0)
+	for _, shift := range []int64{-1 << 30, 1 << 30} {
+		for range 2000 {
+			r.s.Steer(s.Subscription, Steer{Shift: shift, Done: func(bool) {}}, r.now())
+		}
+	}
+	r.s.Steer(s.Subscription, Steer{Shift: MaxCredit, Done: func(bool) {}}, r.now())
+	r.settle()
+	r.wantCredit(MaxCredit)
+}
