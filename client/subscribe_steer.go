@@ -243,7 +243,7 @@ func (s *Subscription) settleCarried() {
 	}
 	switch {
 	case l == nil || l.carried == 0:
-	case l.idle:
+	case x.on: // the leader ignores the credit frames of a subscriber that waits for its turn
 		l.carried--
 		s.mu.out -= min(1, s.mu.out)
 		x.shift++

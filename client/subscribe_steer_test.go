@@ -243,6 +243,23 @@ func TestPrefetchOfASubscriberThatWaits(t *testing.T) {
 	})
 }
 
+func TestDeposedStandbyKeepsItsPrefetch(t *testing.T) {
+	steerTest(t, func(r steerRig) {
+		r.fill("line", 20)
+		standby := r.open("line", client.Standby(), client.Prefetch(3))
+		held := r.gets(standby, 3)
+		other, err := r.cluster.Connect(r.t).Subscribe(r.ctx, "line", client.Durable("line"))
+		r.check(err)
+		pass(5 * time.Second)
+		r.check(standby.SetPrefetch(r.ctx, 2))
+		r.ack(held...)
+		pass(time.Second)
+		r.check(other.Close(r.ctx))
+		r.reconnected(standby)
+		r.wantUnacked("line", 2)
+	})
+}
+
 func TestPoolLeavesTheRestToOthers(t *testing.T) {
 	steerTest(t, func(r steerRig) {
 		pool := r.pool(3)
