@@ -318,3 +318,20 @@ endpoints:
 		t.Errorf("after the move: %v, %v", receipts, err)
 	}
 }
+
+// Without templates, a confined endpoint shows only the messages that others have chosen for its durables.
+func TestEndpointWithoutTemplatesChangesNoMatcher(t *testing.T) {
+	t.Parallel()
+	testnet.Bubble(t, testEndpointWithoutTemplatesChangesNoMatcher)
+}
+
+func testEndpointWithoutTemplatesChangesNoMatcher(t *testing.T) {
+	n := start(t, replace(t, regions, "['eu.*'], template: ftl.shared.template", "['eu.*']"))
+	c, ctx := clientOf(t, n), t.Context()
+	const own = `{"region":"eu"}`
+	must(c.Admin().EnsureDurable(ctx, "us", "eu.made", client.Shared(), client.Match(own)))
+	wantError(t, second(c.ChangeDurable(ctx, "eu", "eu.made", client.Match("{}"))), client.ErrNoTemplate, "another matcher")
+	if d := must(c.ChangeDurable(ctx, "eu", "eu.made")); d.Matcher != own {
+		t.Errorf("the matcher is %q", d.Matcher)
+	}
+}

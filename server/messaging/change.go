@@ -51,6 +51,12 @@ func (msg *Messaging) change(ctx context.Context, t *route.Target, m *perdurepb.
 	}
 	c, claim := &statepb.ChangeDurable{Durable: id}, claimant{name: m.GetDurable(), changes: true}
 	if m.GetMatcher() != "" {
+		// A matcher chooses which messages of the store the user reads. Only an endpoint with a template lets users choose.
+		kind := durable.Kind(before.Kind)
+		if _, ok := t.Endpoint.Template(translate.RealmKind(kind)); !ok {
+			return nil, fault.Newf(perdurepb.Reason_REASON_NO_TEMPLATE, "endpoint %s has no template for %v durables, so it cannot give durable %s "+
+				"another matcher; add one under templates, or use an endpoint that has one", t.Endpoint.Name, kind, before.Name)
+		}
 		if c.Matcher = new(matcher.String()); *c.Matcher != translate.OrAll(before.Matcher) {
 			claim.matcher = matcher
 		}
