@@ -263,6 +263,48 @@ func testTemporaryDurableReturnsWithItsChanges(t *testing.T) {
 	}
 }
 
+func TestSubscriberComparesASuccessorOfItsDurable(t *testing.T) {
+	t.Parallel()
+	testnet.Bubble(t, testSubscriberComparesASuccessorOfItsDurable)
+}
+
+func testSubscriberComparesASuccessorOfItsDurable(t *testing.T) {
+	n := start(t, ownRealm)
+	c, admin, ctx := clientOf(t, n), clientOf(t, n).Admin(), t.Context()
+	s := must(c.Subscribe(ctx, "jobs", client.Durable("work"), client.Shared(), client.Subjects("a"), client.WithRules(client.Rules{DurableTTL: time.Second})))
+	id := must(admin.Durable(ctx, "jobs", "work")).Subscribed[0].Client
+	must(n.admin.DisconnectClient(ctx, &perdurepb.DisconnectClientRequest{Client: id, RefuseMs: 10000}))
+	time.Sleep(8 * time.Second)
+	if !must(admin.EnsureDurable(ctx, "jobs", "work", client.Shared(), client.Subjects("b"))) {
+		t.Fatal("the first durable has not expired")
+	}
+	time.Sleep(20 * time.Second)
+	wantError(t, s.Err(), client.ErrMatcherMismatch, "")
+}
+
+func TestUsersDoNotShareAPool(t *testing.T) {
+	t.Parallel()
+	testnet.Bubble(t, testUsersDoNotShareAPool)
+}
+
+func testUsersDoNotShareAPool(t *testing.T) {
+	r := startReviewed(t)
+	join := func(user, durable string, version, limit uint64) *subscribing {
+		s := &subscribing{t: t, stream: must(r.messages.Subscribe(r.with(r.bearer(user, time.Hour))))}
+		s.say(&perdurepb.SubscribeRequest{Open: &perdurepb.SubscribeOpen{Endpoint: "flights", Durable: durable, Idle: true}})
+		pool := &perdurepb.PoolState{Id: 7, Stream: 1, Version: version, Limit: limit, Streams: []uint64{1}}
+		s.say(&perdurepb.SubscribeRequest{Steer: &perdurepb.Steer{Token: 1, Shift: 10, Pool: pool}})
+		if opened, answer := s.frame(), s.frame(); opened.GetOpened() == nil || answer.GetSteered() == nil {
+			t.Fatal(opened, answer)
+		}
+		return s
+	}
+	join("app", "idle", 5, 0)
+	s := join("root", "kept", 1, 1)
+	must(r.connect("app").Publish(r.ctx(), "flights", about("a")))
+	s.receive(1)
+}
+
 func TestOwnRulesWaitForTheUpgrade(t *testing.T) {
 	t.Parallel()
 	testnet.Bubble(t, testOwnRulesWaitForTheUpgrade)

@@ -171,7 +171,8 @@ func (p *subscribeStream) durable(ctx context.Context, open *perdurepb.Subscribe
 		_, exists := svc.Durable(open.GetResumesDurable())
 		same := open.GetResumesLineage() != 0 && t.Lineage(svc, open.GetResumesDurable()) == open.GetResumesLineage()
 		redirected := same && exists && d.id != open.GetResumesDurable()
-		deleted, resumes = same && !exists, open.GetResumesLineage() != 0 && !redirected
+		deleted = same && !exists
+		resumes = open.GetResumesLineage() != 0 && !redirected && !deleted
 	}
 	err = t.Do(ctx, look)
 	if err == nil && (!found || deleted || !resumes && w.differs(&d) != nil) { // a deposed leader may lack the durable, or a change
