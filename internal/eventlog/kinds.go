@@ -69,7 +69,7 @@ var (
 	StoreFull      = kind("store-full", Warning, "a store refuses messages, because it is at a limit")
 	LimitReached   = kind("limit-reached", Warning, "a server is at its limit of connections, streams, queues or memory")
 	DeadLetters    = kind("dead-letters", Warning, "messages have failed for good, or cannot move to the dead-letter store")
-	DurableChanged = kind("durable-changed", Info, "an operator has deleted, paused, resumed or rewound a durable")
+	DurableChanged = kind("durable-changed", Info, "a user has changed, deleted, paused, resumed or rewound a durable")
 	Purged         = kind("messages-purged", Warning, "an operator has deleted messages")
 	MessagesLost   = kind("messages-lost", Error, "a store has moved, was set aside or began an epoch without messages of which no server has a whole copy")
 	LinkPaused     = kind("link-paused", Info, "an operator has paused a link")

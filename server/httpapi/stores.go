@@ -71,11 +71,7 @@ func rulesByKey(text string) (rules map[string]any) {
 
 // rulesKind is a JSON object with rules, or a text with one. The leader judges it.
 var rulesKind = httpjson.Kind{
-	Parse: func(raw json.RawMessage) (any, error) {
-		text := string(raw)
-		_ = json.Unmarshal(raw, &text) // an object stays as it is
-		return text, nil
-	},
+	Parse:  httpjson.Matcher.Parse,
 	Schema: httpjson.Schema{"type": []string{"object", "string"}, "additionalProperties": true, "description": "Rules of the realm definition, as JSON."},
 }
 
