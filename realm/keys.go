@@ -117,7 +117,7 @@ var templateKeys = append(keyTable[Template]{
 	keyOf("type", kindForm, func(t *Template) *Kind { return &t.Kind }),
 	keyOf("prefetch", prefetchForm, func(t *Template) *int { return &t.Prefetch }),
 	keyOf("own_rules", oneOrMoreForm.since("queues"), func(t *Template) *[]string { return &t.OwnRules }),
-	keyOf("dead_letter_stores", oneOrMoreForm.since("queues"), func(t *Template) *[]string { return &t.DeadLetterStores }),
+	keyOf("dead_letter_stores", oneOrMoreForm.since("queues"), func(t *Template) *[]string { return &t.DeadLetterStores }).causing(newLetterStores),
 }, embedded(ruleKeys, func(t *Template) *Rules { return &t.Rules })...)
 
 // durableTTL is the rule that only templates have.

@@ -1,6 +1,9 @@
 package realm
 
-import "math"
+import (
+	"math"
+	"slices"
+)
 
 // Some new rules delete messages that the old ones kept.
 
@@ -48,6 +51,24 @@ func (d *differ) removes(which string, r *Rules, letters bool) (string, bool) {
 		return "moves " + which + " to store " + r.DeadLetter, false
 	}
 	return "deletes " + which, true
+}
+
+func newLetterStores(_ *differ, old, new *Template) (string, bool) {
+	if !slices.ContainsFunc(old.DeadLetterStores, func(name string) bool { return name != new.DeadLetter && !slices.Contains(new.DeadLetterStores, name) }) {
+		return "", false
+	}
+	return "durables that name a removed store keep their failed messages, and deliver them no more", false
+}
+
+// Deletions describes the changes from r to next that delete pending messages, as a plan does.
+func (r *Rules) Deletions(next *Rules) (list []string) {
+	for _, k := range ruleKeys {
+		var d differ
+		if k.compare(&d, k.name, r, next); d.destroys {
+			list = append(list, d.details...)
+		}
+	}
+	return list
 }
 
 func newMatcher(_ *differ, _, new *Durable) (string, bool) {

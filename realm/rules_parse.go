@@ -52,6 +52,8 @@ func readRules(text string, r *Rules) *collector {
 	for _, e := range root.entries {
 		if seen[e.key] {
 			c.errorf(join(rulesPath, e.key), "is given a second time; remove one")
+		} else if e.key == "prefetch" {
+			c.errorf(join(rulesPath, e.key), "is not a rule; each subscriber gives its own prefetch, and the template has the default")
 		} else if e.value.shape != null || find(fields, e.key) == nil {
 			given.entries = append(given.entries, e)
 		}

@@ -3,6 +3,7 @@ package realm
 import (
 	"fmt"
 	"slices"
+	"strconv"
 	"time"
 )
 
@@ -53,6 +54,9 @@ func (c checker) rules(path string, kind Kind, r *Rules) {
 		c.errorf(join(path, "discard_failed"), "is given beside dead_letter; failed messages are either moved or discarded, keep one")
 	case r.MaxDeliveries != 0 && r.DeadLetter == "" && !r.DiscardFailed && !c.reported[join(path, "dead_letter")]:
 		c.errorf(join(path, "max_deliveries"), "leaves open what happens to a message after %d failed deliveries; add dead_letter: STORE, or discard_failed: true", r.MaxDeliveries)
+	}
+	if n, err := strconv.Atoi(r.Priority); err == nil {
+		c.errorf(join(path, "priority"), "is the name of a field, and %d looks like a number of levels; write priorities: %d", n, n)
 	}
 	switch at := join(path, "key"); {
 	case r.Key == "" && c.source.has(at):

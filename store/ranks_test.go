@@ -150,6 +150,9 @@ func TestAFullDurableRefuses(t *testing.T) {
 	if got := r.put("0", "0"); got.Code != StoreFull || got.Durable != 10 || !strings.Contains(got.Detail, `durable "jobs"`) || r.m.Stats()[0].LastID != 2 {
 		t.Fatalf("%+v", got)
 	}
+	if got := r.put("0", "0", "0", "0"); !strings.Contains(got.Detail, "never fit") {
+		t.Fatalf("%+v", got)
+	}
 	if got := r.put("0", "x", "x"); got.Code != OK {
 		t.Fatalf("only one of three is for the durable: %+v", got)
 	}

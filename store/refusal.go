@@ -49,7 +49,10 @@ func refusal(list []demand, settles []*statepb.SettleIn) Result {
 		}
 		d.count()
 		has, growth := d.quota.volume, more.minus(d.freed(settles))
-		const advice = "it refuses publishes until its subscribers have made room"
+		advice := "it refuses publishes until its subscribers have made room"
+		if !growth.within(volume{d.rules.MessageLimit, d.rules.ByteLimit}) {
+			advice = "they never fit at once; publish less at a time, or raise the limit"
+		}
 		if limit := d.rules.MessageLimit; growth.messages > 0 && limit > 0 && has.messages+growth.messages > limit {
 			return Result{Code: StoreFull, Durable: d.id, Detail: fmt.Sprintf("durable %q of store %q holds %d messages; %d more pass its message_limit %d, and %s",
 				d.name, d.store.spec.name, has.messages, growth.messages, limit, advice)}

@@ -119,19 +119,20 @@ func (d *Dispatcher) lapse(c span, now int64) {
 }
 
 // inLease reports whether a standard durable must hand out nothing, because it has a lease, or its record may have one.
+// A durable with priorities only waits until the record has the messages that a lease has given back.
 func (d *Dispatcher) inLease() bool {
 	if d.ending {
 		d.ending = false
 		d.claims.each(0, lastID, func(c span) { d.ending = d.ending || c.state == delayed && c.due == 0 })
 	}
-	return d.kind == Standard && (d.leases > 0 || d.ending)
+	return d.kind == Standard && d.leases > 0 || d.ending
 }
 
 // Blocked reports whether messages wait for the watermark that WantWatermark has asked for. With priorities, they
 // also wait while more urgent ones are withheld.
 func (d *Dispatcher) Blocked() bool {
 	l := d.current()
-	return l != nil && (l.asked > l.src.Limit() || d.ranked && l.skip <= d.withheld)
+	return d.ranked && d.ending || l != nil && (l.asked > l.src.Limit() || d.ranked && l.skip <= d.withheld)
 }
 
 // Standing says what a lease may do with messages.
@@ -185,6 +186,7 @@ func (d *Dispatcher) Return(lease uint64, r Range, dst []Range) []Range {
 	}
 	from := len(dst)
 	back := func(c span) {
+		d.ending = d.ending || d.ranked // as when a client has lost its answer, and asks again: nothing may pass these messages
 		d.await(c, c.ended)
 		dst = appendRun(dst, from, c.first, c.last)
 	}

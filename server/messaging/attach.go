@@ -240,8 +240,12 @@ func (p *subscribeStream) create(ctx context.Context, open *perdurepb.SubscribeO
 	}
 	template, ok := t.Endpoint.Template(translate.RealmKind(kind))
 	if !ok {
-		return r, fault.Newf(perdurepb.Reason_REASON_NO_TEMPLATE, "durable %s does not exist, and endpoint %s has no template to make a %v one; "+
-			"add one under templates, or create the durable in the realm", name, t.Endpoint.Name, kind)
+		advice := "add one under templates, or create the durable in the realm"
+		if offered := t.Endpoint.Templates; len(offered) > 0 {
+			advice = fmt.Sprintf("ask for the type %s, %s", offered[0].Kind, advice)
+		}
+		return r, fault.Newf(perdurepb.Reason_REASON_NO_TEMPLATE, "durable %s does not exist, and endpoint %s has no template to make a %v one; %s",
+			name, t.Endpoint.Name, kind, advice)
 	}
 	if pairs := t.Store.Incoming; kind == durable.KindMap && len(pairs) > 0 {
 		return r, fault.Newf(perdurepb.Reason_REASON_KIND_MISMATCH, "durable %s cannot be a map: link %s leads to store %s, and does not forward deletions of keys; "+

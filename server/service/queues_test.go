@@ -298,3 +298,17 @@ func TestPrioritiesThatReturnInTheSameEntryStrandNoMessage(t *testing.T) {
 	r.settle()
 	r.holder(delays, 7, 1).wantIDs(t, 1)
 }
+
+// A client that has lost an answer with its leader abandons that lease, and takes again in the same frame.
+func TestNothingPassesTheMessagesOfAnAbandonedLease(t *testing.T) {
+	r := queueRig(t, &statepb.Rules{Priorities: 3})
+	r.publishLevels(2, 2, 2, 1, 0)
+	lost := r.taker(delays).take(2, 1, 2)
+	r.changeLeader()
+	r.holder(delays, 7, 0) // the new leader raises its watermarks
+	x := r.taker(delays)
+	again := Take{Lease: lost + 100, Credit: dispatch.Credit{Messages: 2, Bytes: 1 << 20}, For: 10e9}
+	r.s.Call(x.Taker, Call{Abandon: []uint64{lost}, Takes: []Take{again}}, r.now())
+	r.settle()
+	x.got(again.Lease).wantIDs(t, 1, 2)
+}

@@ -75,6 +75,8 @@ class Options:
             raise ValueError(f"give a size of 1 to {MAX_ITEMS}")
         if self.max_time is not None and self.max_time <= 0:
             raise ValueError("give a max_time above 0")
+        if self.limit is not None and not isinstance(self.limit, Limit):
+            raise TypeError("give a Limit as limit, such as Limit(10)")
         if inspect.isgeneratorfunction(self.handler) or inspect.isasyncgenfunction(self.handler):
             raise TypeError(YIELDS)
 

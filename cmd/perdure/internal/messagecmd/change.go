@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"io"
 	"maps"
-	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -34,7 +33,7 @@ func durableChangeCommand(p *cli.Program) *cobra.Command {
 			"--match and --subject together are the whole new matcher, so repeat the patterns that are to stay. It applies\n" +
 			"to later messages. With --match '{}' the durable wants all of them.\n\n" +
 			"--rule sets one of the durable's own rules, and leaves the others as they are. KEY= removes one. Rules apply\n" +
-			"to pending messages too, so the command asks before it lowers a limit or a time to live.\n\n" +
+			"to pending messages too, so the command asks before a change that may delete some.\n\n" +
 			"STORE may be an endpoint, as in perdure durable create. To change a static durable, edit the realm definition.",
 		Example: "  perdure durable change default europe --subject 'orders.eu.>' --subject 'orders.uk.>'\n" +
 			"  perdure durable change default work --rule max_deliveries=3 --rule backoff=",
@@ -63,7 +62,7 @@ func durableChangeCommand(p *cli.Program) *cobra.Command {
 		if rules != nil || *fresh {
 			rules = changedRules(before, rules, *fresh)
 		}
-		if risk := lowered(before, rules); risk != "" && !*yes {
+		if risk := deletions(before, rules); risk != "" && !*yes {
 			fmt.Fprintln(p.Stderr, risk)
 			if err := p.CheckYes(cmd, false); err != nil {
 				return err
@@ -117,24 +116,24 @@ func changedRules(d *client.DurableInfo, given ruleSet, fresh bool) ruleSet {
 	return all
 }
 
-// lowered warns if new own rules may delete messages at once. Otherwise it returns "".
-func lowered(d *client.DurableInfo, own ruleSet) string {
-	next, err := realm.ParseRules(own.text())
-	if err != nil || own == nil || d.Pending == 0 {
-		return "" // the server explains the error
-	}
-	var keys []string
-	for key, limit := range map[string][2]int64{
-		"message_ttl": {int64(d.Rules.MessageTTL), int64(next.MessageTTL)}, "durable_ttl": {int64(d.Rules.DurableTTL), int64(next.DurableTTL)},
-		"message_limit": {d.Rules.MessageLimit, next.MessageLimit}, "byte_limit": {d.Rules.ByteLimit, next.ByteLimit},
-	} {
-		if was, is := limit[0], limit[1]; is > 0 && (was == 0 || is < was) {
-			keys = append(keys, key)
-		}
-	}
-	if len(keys) == 0 {
+// deletions warns if new own rules may delete messages. Otherwise it returns "".
+func deletions(d *client.DurableInfo, own ruleSet) string {
+	if own == nil || d.Pending == 0 {
 		return ""
 	}
-	slices.Sort(keys)
-	return fmt.Sprintf("Durable %s has %s. A lower %s may delete them for good.", cli.Cell(d.Name), cli.CountOf(d.Pending, "message"), strings.Join(keys, " or "))
+	all := ruleSetOf(d.RulesText)
+	if all == nil {
+		all = ruleSet{}
+	}
+	for key := range ruleSetOf(d.OwnRules) {
+		delete(all, key) // the template's value, if there is one, is no stricter
+	}
+	maps.Copy(all, own)
+	was, unknown := realm.ParseRules(d.RulesText)
+	next, wrong := realm.ParseRules(all.text())
+	list := was.Deletions(&next)
+	if unknown != nil || wrong != nil || len(list) == 0 {
+		return "" // the server explains an error
+	}
+	return fmt.Sprintf("Durable %s has %s. This may delete some for good: %s.", cli.Cell(d.Name), cli.CountOf(d.Pending, "message"), strings.Join(list, "; "))
 }
