@@ -83,6 +83,7 @@ func InPool(p *Pool) SubscribeOption {
 }
 
 // SetLimit raises or lowers the limit. It waits, and releases messages, as [Subscription.SetPrefetch] does for one subscription.
+// But the subscription of a standard durable keeps its messages, so that their order holds.
 func (p *Pool) SetLimit(ctx context.Context, messages int) error {
 	if err := checkPoolLimit(messages); err != nil {
 		return err

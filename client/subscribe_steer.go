@@ -327,7 +327,7 @@ func (s *Subscription) trim() {
 	if x.answered >= x.resized && !x.due {
 		excess = x.holds - int(s.mu.window)
 	}
-	if x.pool != nil {
+	if x.pool != nil && kindOf(s.mu.opened.Kind) != KindStandard { // other streams change the pool's room, so a later message may be on its way
 		excess = max(excess, x.pool.excess())
 	}
 	if excess = min(excess, x.holds-s.mu.handed-x.askers); excess <= 0 || l == nil || s.mu.endErr != nil {

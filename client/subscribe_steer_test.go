@@ -217,6 +217,23 @@ func TestFallingPrefetchKeepsTheOrder(t *testing.T) {
 	})
 }
 
+// A later message of a standard durable may be on its way, and would overtake a released one.
+func TestPoolReleasesNoMessageOfAStandardDurable(t *testing.T) {
+	steerTest(t, func(r steerRig) {
+		r.fill("line", 5)
+		pool := r.pool(3)
+		s := r.open("line", client.InPool(pool))
+		r.wantUnacked("line", 3)
+		r.check(pool.SetLimit(r.ctx, 1))
+		r.wantUnacked("line", 3)
+		held := r.gets(s, 3)
+		r.ack(held[:2]...)
+		r.gets(s, 0)
+		r.ack(held[2])
+		r.gets(s, 1)
+	})
+}
+
 // The limit that a subscriber has set while it waited holds when its turn comes.
 func TestPrefetchOfASubscriberThatWaits(t *testing.T) {
 	steerTest(t, func(r steerRig) {

@@ -133,20 +133,17 @@ func (s *Service) NextFailures(n uint64, now cluster.Now) (f Failures, wait int6
 	if s.Machine.Suspended() {
 		return f, maxPostpone, false
 	}
-	s.failing = slices.DeleteFunc(s.failing, func(t *durableDispatch) bool {
-		if s.durables[t.id] == t {
+	for range len(s.failing) { // in turns, so that a durable that keeps discarding holds up no other
+		t := s.failing[0]
+		if s.failing = s.failing[1:]; s.durables[t.id] == t {
 			s.limitDeliveries(t)
-			if t.d.Failures()+s.condemned(t) > 0 {
-				return false
-			}
 		}
-		t.failing = failing{most: t.failing.most}
-		return true
-	})
-	for i, t := range s.failing {
-		if t.failing.due <= now.Mono {
+		if s.durables[t.id] != t || t.d.Failures()+s.condemned(t) == 0 {
+			t.failing = failing{most: t.failing.most}
+			continue
+		}
+		if s.failing = append(s.failing, t); t.failing.due <= now.Mono {
 			if f = s.failuresOf(t, n, now); len(f.Messages) > 0 {
-				s.failing = append(slices.Delete(s.failing, i, i+1), t) // a durable that keeps discarding must not hold up the others
 				return f, 0, true
 			}
 			if t.failing.from == 0 { // nothing was skipped, so subscribers hold all that is left
@@ -235,8 +232,12 @@ func (s *Service) Failed(durable uint64) (messages uint64, why string) {
 	if t == nil {
 		return 0, ""
 	}
-	if t.failing.why != "" { // else the condemned ones wait only for their holders
-		messages = s.condemned(t)
+	d, ok := s.Machine.Durable(durable)
+	if messages = t.d.Failures(); !ok || t.failing.why == "" || d.Condemned().Len() == 0 { // without a why, these wait only for their holders
+		return messages, t.failing.why
 	}
-	return messages + t.d.Failures(), t.failing.why
+	for _, r := range t.d.Parked(0, messages, nil) { // some may have expired too
+		messages -= d.Condemned().Of(int(store.Expired)).Count(r.First, r.Last) + d.Condemned().Of(int(store.Discarded)).Count(r.First, r.Last)
+	}
+	return messages + d.Condemned().Len(), t.failing.why
 }

@@ -77,7 +77,9 @@ func (s *Service) reorderOne(id uint64) {
 // changed makes the dispatch of a durable follow its new own rules.
 func (s *Service) changed(id uint64) {
 	s.reorderOne(id)
-	s.sought = 0 // its messages may have failed often enough now
+	if d, ok := s.Machine.Durable(id); ok && d.Counted() && s.durables[id] == nil {
+		s.sought = 0 // its messages may have failed often enough now
+	}
 	if t := s.durables[id]; t != nil {
 		t.failing.due = 0
 		s.markReady(t)

@@ -312,3 +312,15 @@ func TestNothingPassesTheMessagesOfAnAbandonedLease(t *testing.T) {
 	r.settle()
 	x.got(again.Lease).wantIDs(t, 1, 2)
 }
+
+func TestAMessageThatHasFailedAndExpiredCountsOnce(t *testing.T) {
+	r := queueRig(t, &statepb.Rules{MessageTtl: 1e9, MaxDeliveries: 1, DeadLetter: letters, DeadLetterExpired: true})
+	s := r.subscribe(delays, 1, 1)
+	r.publish(3)
+	r.s.Settle(s.ID, nack(1, 0, 0), r.now())
+	r.passBy(2 * time.Second)
+	r.s.Postpone(delays, "full", r.now())
+	if n, _ := r.s.Failed(delays); n != 3 {
+		t.Fatalf("%d of 3 messages wait for the dead-letter store", n)
+	}
+}
