@@ -43,16 +43,18 @@ type pool struct {
 	line     []*Seat // that wait for room. It is empty unless all room is used or allotted
 	out      int64   // the sum over seats
 	allotted int64   // the same
+	uses     uint64  // counts the hand-outs, from 1 on
 }
 
 // Seat is the place of one stream in a pool.
 type Seat struct {
 	pool   *pool
 	stream uint64
-	out    int64 // messages whose credit the client has not returned
-	allot  int64 // room that is kept for the next call of Next
-	active bool  // the state names it, and it has not left
-	waits  bool  // in the line
+	out    int64  // messages whose credit the client has not returned
+	allot  int64  // room that is kept for the next call of Next
+	passed uint64 // the pool's uses when it last left room unused
+	active bool   // the state names it, and it has not left
+	waits  bool   // in the line
 
 	d    *Dispatcher // nil unless its subscriber is attached
 	slot int32
@@ -66,7 +68,7 @@ func (all *Pools) Join(key PoolKey, stream uint64, state PoolState) *Seat {
 		if all.byKey == nil {
 			all.byKey = map[PoolKey]*pool{}
 		}
-		p = &pool{of: all, key: key, state: state}
+		p = &pool{of: all, key: key, state: state, uses: 1}
 		all.byKey[key] = p
 	}
 	p.open++
@@ -136,6 +138,9 @@ func (p *pool) call() {
 			continue
 		}
 		part := (free + waiting - 1) / waiting
+		if s.passed == p.uses { // two seats that cannot use the room, as during a trial, would pass it to each other for ever
+			part = 0
+		}
 		s.allot, p.allotted, free = s.allot+part, p.allotted+part, free-part
 		s.d.called = append(s.d.called, s)
 		s.wake()
@@ -154,7 +159,7 @@ func (s *Seat) room() int64 {
 // use counts n messages that were handed out. A subscriber that has asked for one may get it from a seat that is not active.
 func (s *Seat) use(n int64) {
 	if s.active {
-		s.out, s.pool.out = s.out+n, s.pool.out+n
+		s.out, s.pool.out, s.pool.uses = s.out+n, s.pool.out+n, s.pool.uses+1
 		s.waive(min(n, s.allot))
 	}
 }
@@ -217,6 +222,9 @@ func (d *Dispatcher) EndTurns() {
 	called := d.called
 	d.called = nil
 	for _, x := range called {
+		if x.allot > 0 {
+			x.passed = x.pool.uses
+		}
 		x.waive(x.allot)
 	}
 	for _, x := range called {

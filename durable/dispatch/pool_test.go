@@ -220,3 +220,44 @@ func TestLateStreamLeavesTheNextPoolAlone(t *testing.T) {
 		t.Errorf("the streams have room for %d and %d messages, want 5", first.room(), second.room())
 	}
 }
+
+// Both subscribers hold a message, so neither can have the suspect. They must not wake the Dispatcher for ever with the room of their pool.
+func TestSeatsDoNotPassUnusedRoomForEver(t *testing.T) {
+	rec, woken := newRecord(), false
+	rec.publish(3, 30, nil)
+	rec.raise(3)
+	d := New(Shared, rec)
+	d.Follow(Rules{Patience: 1e9})
+	d.LimitDeliveries(5)
+	var all Pools
+	var seat *Seat
+	state := PoolState{Version: 1, Limit: 2, Streams: []uint64{1, 2}}
+	for sub := uint64(1); sub <= 3; sub++ {
+		if err := d.Attach(sub, Credit{Messages: 1, Bytes: 100}); err != nil {
+			t.Fatal(err)
+		}
+		if sub < 3 {
+			seat = all.Join(PoolKey{}, sub, state)
+			d.Share(sub, seat, func() { woken = true })
+		}
+	}
+	if got := d.Next(1, nil); len(got) != 3 {
+		t.Fatalf("%+v", got)
+	}
+	d.Suspect(3)
+	d.Shift(1, 1)
+	d.Shift(2, 1)
+	d.Next(1, nil)
+	state.Version, state.Limit = 2, 3
+	seat.Report(state)
+	for turns := 0; woken; turns++ {
+		if woken = false; turns == 100 || len(d.Next(1, nil)) > 0 {
+			t.Fatalf("turn %d", turns)
+		}
+		d.EndTurns()
+	}
+	d.Ack(2, 2, 2, nil)
+	if got := d.Next(1, nil); len(got) != 1 || got[0].Sub != 2 {
+		t.Fatalf("the idle subscriber gets %+v", got)
+	}
+}
