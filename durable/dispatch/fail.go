@@ -24,11 +24,7 @@ func (d *Dispatcher) LimitDeliveries(n uint32) {
 			d.fails(c.first, c.last, c.ended)
 		}
 	})
-	unseen := d.lanes[0].cursor
-	if d.withheld != 0 || d.ranked {
-		unseen = 0 // Withhold has moved the cursor past them, or other lanes are behind it
-	}
-	for at := unseen; ; {
+	for at := message.ID(0); ; { // also below the cursor: a message that waits in the record is in no place
 		id, ok := d.src.Failed(at, lastID, n)
 		if !ok {
 			break
@@ -129,4 +125,14 @@ func (d *Dispatcher) Unpark(first, last message.ID) {
 			d.setFree(c)
 		}
 	})
+}
+
+// Rejections returns how many of the parked messages were rejected.
+func (d *Dispatcher) Rejections() (n uint64) {
+	for c, ok := d.claims.findIn(parked, 0, lastID); ok; c, ok = d.claims.findIn(parked, c.last+1, lastID) {
+		if c.rejected {
+			n += c.size()
+		}
+	}
+	return n
 }

@@ -180,3 +180,17 @@ func TestReasonsOfRejectsThatWait(t *testing.T) {
 		t.Fatalf("%d messages, the last is %+v", len(f.Messages), m)
 	}
 }
+
+func TestALowerLimitFindsMessagesInTheirBackoff(t *testing.T) {
+	r := newRig(t)
+	r.limit(2, &statepb.Rules{MaxDeliveries: 5, DeadLetter: letters, Backoff: []int64{1e9}})
+	s := r.subscribe(delays, 1, 5)
+	r.publish(2)
+	r.nack(s, 1)
+	r.limit(3, &statepb.Rules{MaxDeliveries: 1, DeadLetter: letters, Backoff: []int64{1e9}})
+	r.passBy(2e9)
+	s.wantIDs(t, 1, 2)
+	if f, _, ok := r.s.NextFailures(10, r.now()); !ok || f.Messages[0].ID != 1 {
+		t.Fatalf("%+v", f)
+	}
+}
