@@ -321,7 +321,7 @@ export class Consumer {
   async #receive(max: number): Promise<void> {
     const acks = this.#acks.splice(0, maxItems);
     // The results of acknowledgements come only with the answer, so such a receive does not wait.
-    const wait = acks.length > 0 || this.#refusal || this.#share?.waits === false ? 0 : this.#options.wait;
+    const wait = acks.length > 0 || this.#refusal ? 0 : (this.#share?.patience(this.#options.wait) ?? this.#options.wait);
     this.#receiving = wait > 0 ? "waiting" : "briefly";
     try {
       const taken = await this.#source.receive(max, wait, acks.map(deliveryOf));

@@ -8,6 +8,9 @@ interface Pool {
   line: Set<Share>;
 }
 
+/** Bounds a receive that keeps a place, in ms, because the limit may fall while others need that place. */
+const sharedWait = 1000;
+
 let poolOf: (limit: Limit) => Pool;
 
 /** Bounds the messages that consumers hold together, in handlers and prefetched. Give it to `consume`. */
@@ -78,6 +81,12 @@ export class Share {
     // A waiting receive keeps its place, so it must leave one for each other consumer.
     this.waits = this.#idle && this.#asked > 0 && free >= [...shares].filter((share) => !share.waits).length;
     return this.#asked;
+  }
+
+  /** Returns how long the receive of the last `ask` may wait at the server. */
+  patience(wait: number): number {
+    if (!this.waits) return 0;
+    return this.#pool.shares.size > 1 ? Math.min(wait, sharedWait) : wait;
   }
 
   /** Ends a receive. Reports whether the consumer must pause before the next one. */

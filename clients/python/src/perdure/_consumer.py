@@ -206,7 +206,7 @@ class Consumer:
             with self._lock:
                 room, wait = min(self._room(), MAX_ITEMS), o.wait
                 if self._share:
-                    room, wait = self._share.ask(room), o.wait if self._share.waits else 0
+                    room, wait = self._share.ask(room), self._share.patience(o.wait)
                 self._receiving = room > 0
                 # After a failure the acknowledgements go alone, because they may have caused it.
                 # They also go alone if handlers wait for them, because a receive can take long.

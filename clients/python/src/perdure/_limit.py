@@ -4,6 +4,7 @@ import threading
 from collections.abc import Callable
 
 POLL = 0.1  # an idle consumer that may not keep a place asks again after this time
+SHARED_WAIT = 1.0  # bounds a receive that keeps a place, because the limit may fall while others need that place
 
 
 class Limit:
@@ -65,6 +66,12 @@ class Share:
             self.waits = self._idle and self.asked > 0 and free >= sum(not share.waits for share in limit._shares)
             limit._wake()
             return self.asked
+
+    def patience(self, wait: float) -> float:
+        """Returns how long the receive of the last ask may wait at the server."""
+        if not self.waits:
+            return 0
+        return min(wait, SHARED_WAIT) if len(self._limit._shares) > 1 else wait
 
     def answered(self, held: int, empty: bool) -> bool:
         """Ends a receive. Reports whether the consumer must pause before the next one."""
