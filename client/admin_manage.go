@@ -68,7 +68,10 @@ type DurableInfo struct {
 	Delayed uint64 `json:"delayed,omitempty"` // of these: they wait for their time
 	// Leaving counts the pending messages that have expired or were discarded. They wait for their holders, or for the dead-letter store.
 	Leaving uint64 `json:"leaving,omitempty"`
-	// Levels counts the other ones by their priority, the lowest level first. It is empty without priorities.
+	// Failed and FailedWhy are as in DurableStatus.
+	Failed    uint64 `json:"failed,omitempty"`
+	FailedWhy string `json:"failed_why,omitempty"`
+	// Levels counts the pending messages that are not leaving by their priority, the lowest level first. It is empty without priorities.
 	Levels      []uint64   `json:"levels,omitempty"`
 	FirstID     message.ID `json:"first_id"`
 	Subscribers uint64     `json:"subscribers"`
@@ -219,6 +222,7 @@ func durableInfoOf(d *perdurepb.DurableInfo) DurableInfo {
 		Delayed: d.Delayed, Subscribers: d.Subscribers, Matched: d.Matched, Acked: d.Acked, Dropped: droppedOf(d.Dropped), Bytes: d.Bytes,
 		TTL: time.Duration(d.DurableTtlMs) * time.Millisecond, Expires: time.Duration(d.ExpiresMs) * time.Millisecond,
 		StuckKeys: stuckKeysOf(d.StuckKeys), Levels: d.Levels, Leaving: d.Leaving, Rules: rulesOf(d.Rules), RulesText: d.Rules, OwnRules: d.OwnRules,
+		Failed: d.Failed, FailedWhy: d.FailedWhy,
 	}
 	for _, s := range d.Subscribed {
 		out.Subscribed = append(out.Subscribed, SubscriberInfo{

@@ -134,7 +134,7 @@ var ruleKeys = keyTable[Rules]{
 	keyRow[Rules]{name: "discard", form: ruleDiscardForm, take: takeDiscard}.causing(newDiscard),
 	keyOf("spare_held", optionalFlag.since("queues"), func(r *Rules) *bool { return &r.SpareHeld }),
 	keyOf("max_deliveries", optional(numberIn(1, maxTries), plain).since("rules"), func(r *Rules) *int { return &r.MaxDeliveries }),
-	keyOf("dead_letter", optionalText.since("rules"), func(r *Rules) *string { return &r.DeadLetter }),
+	keyOf("dead_letter", optionalText.since("rules"), func(r *Rules) *string { return &r.DeadLetter }).causing(newDeadLetter),
 	keyOf("dead_letter_expired", lettersForm("expired"), func(r *Rules) *bool { return &r.DeadLetterExpired }),
 	keyOf("dead_letter_discarded", lettersForm("discarded"), func(r *Rules) *bool { return &r.DeadLetterDiscarded }),
 	keyOf("discard_failed", optionalFlag.since("rules"), func(r *Rules) *bool { return &r.DiscardFailed }),

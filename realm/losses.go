@@ -18,6 +18,8 @@ type Deletion struct {
 	Template bool
 	Keeps    int64 // pending messages that each of these durables has afterwards in any case, if it has so many
 	Leaving  bool  // they also lose the expired or discarded messages that wait to become dead letters
+	Rejected bool  // the same for rejected messages
+	Failed   bool  // the same for all failed messages
 	Adopted  bool  // a subscriber made the durable, and it gets the rules of the definition
 }
 

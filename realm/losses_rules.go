@@ -53,6 +53,16 @@ func (d *differ) removes(which string, r *Rules, letters bool) (string, bool) {
 	return "deletes " + which, true
 }
 
+func newDeadLetter(_ *differ, _, new *Rules) (string, bool) {
+	switch {
+	case new.DeadLetter != "":
+		return "", false
+	case new.MaxDeliveries == 0:
+		return "deletes rejected messages that are not dead letters yet", true
+	}
+	return "deletes failed messages that are not dead letters yet", true
+}
+
 func newLetterStores(_ *differ, old, new *Template) (string, bool) {
 	if !slices.ContainsFunc(old.DeadLetterStores, func(name string) bool { return name != new.DeadLetter && !slices.Contains(new.DeadLetterStores, name) }) {
 		return "", false
@@ -78,7 +88,7 @@ func newMatcher(_ *differ, _, new *Durable) (string, bool) {
 	return "for later messages; the backlog stays", false
 }
 
-// cuts reports whether a change of rules deletes messages. If so, it sets Keeps and Leaving. t is the template that
+// cuts reports whether a change of rules deletes messages. If so, it says in loss which ones. t is the template that
 // has the old rules, or zero.
 func (loss *Deletion) cuts(old, new *Rules, t Template) (deletes bool) {
 	keeps := int64(math.MaxInt64)
@@ -90,6 +100,8 @@ func (loss *Deletion) cuts(old, new *Rules, t Template) (deletes bool) {
 		switch deletes = true; {
 		case k.name == "dead_letter_expired" || k.name == "dead_letter_discarded":
 			loss.Leaving = true
+		case k.name == "dead_letter":
+			loss.Failed, loss.Rejected = new.MaxDeliveries != 0, true
 		case k.name == "message_limit" || k.name == "discard" && new.ByteLimit == 0 && len(t.OwnRules) == 0:
 			keeps = min(keeps, new.MessageLimit)
 		default:

@@ -56,6 +56,34 @@ func publishListed(ctx context.Context, c *client.Client, subject, body string, 
 	must(c.Publish(ctx, "jobs", m))
 }
 
+// Message 1 is rejected and message 2 has failed too often. Both wait, because the dead-letter store is full.
+func TestRemovingDeadLetterNeedsConsent(t *testing.T) {
+	t.Parallel()
+	testnet.Bubble(t, func(t *testing.T) {
+		const rules = "max_deliveries: 1, dead_letter: failed"
+		document := strings.Replace(listingWork(rules), "- name: failed", "- {name: failed, byte_limit: 1B}", 1)
+		n := start(t, document)
+		c, ctx := clientOf(t, n), n.ctx()
+		s := must(c.Subscribe(ctx, "jobs", client.Durable("work"), client.Shared()))
+		publishListed(ctx, c, "eu", "1", 0)
+		publishListed(ctx, c, "eu", "2", 0)
+		if err := errors.Join(must(s.Receive(ctx)).Reject("bad"), must(s.Receive(ctx)).Nack()); err != nil {
+			t.Fatal(err)
+		}
+		time.Sleep(time.Second)
+		if d := must(c.Admin().Durable(ctx, "jobs", "work")); d.Failed != 2 || d.FailedWhy == "" {
+			t.Fatalf("%+v", d)
+		}
+		for next, want := range map[string]uint64{"max_deliveries: 1, discard_failed: true": 2, "prefetch: 256": 1} {
+			plan := must(c.Admin().PlanRealm(ctx, []byte(replace(t, document, rules, next)), ""))
+			at := slices.IndexFunc(plan.Changes, func(c client.Change) bool { return strings.HasSuffix(c.Path, "durables[work]") })
+			if holds := plan.Changes[at].Holds; holds == nil || holds.Pending != want {
+				t.Errorf("%s deletes %+v, want %d", next, holds, want)
+			}
+		}
+	})
+}
+
 func TestListedPrioritiesSortTheBacklog(t *testing.T) {
 	t.Parallel()
 	testnet.Bubble(t, func(t *testing.T) {

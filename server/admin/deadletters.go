@@ -405,7 +405,7 @@ func (d *redriving) page(ctx context.Context) (moved int, done bool, err error) 
 			d.box.next, d.box.letters = x.id, d.box.letters[:i]
 			return d.page(ctx)
 		} else if errors.Is(err, errNoRoom) {
-			return 0, false, fault.Newf(perdurepb.Reason_REASON_STORE_FULL, "letter %v would pass a limit of durable %s of store %s, which would then discard a message; "+
+			return 0, false, fault.Newf(perdurepb.Reason_REASON_STORE_FULL, "letter %v would pass a limit of durable %s of store %s; "+
 				"wait until its subscribers have made room, or raise its limit", x.id, x.durable, x.store)
 		} else if err != nil {
 			return 0, false, fault.Newf(perdurepb.Reason_REASON_INVALID_ARGUMENT, "letter %v cannot be sent: %v", x.id, err)

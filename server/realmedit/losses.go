@@ -35,6 +35,8 @@ type heldStores struct {
 	Backlogs map[string]map[string]uint64 `json:"backlogs,omitempty"`
 	// Leaving has the expired and discarded messages that are still pending, by store and durable.
 	Leaving map[string]map[string]uint64 `json:"leaving,omitempty"`
+	// Rejected has the same for rejected messages.
+	Rejected map[string]map[string]uint64 `json:"rejected,omitempty"`
 }
 
 // The calls with which a server examines a change of the realm, and makes it known.
@@ -54,7 +56,10 @@ func (ed *Editor) heldHere(ctx context.Context, clusters []uint64) (held []heldS
 			stores := report.Stores(ctx, h)
 			found := heldStores{Cluster: id, Stores: stores}
 			if h.Group.Do(ctx, func(cluster.Now) {
-				found.Level, found.Backlogs, found.Leaving = h.Machine.StateLevel(), backlogs(h.Machine.Machine), leaving(h.Machine.Machine)
+				m := h.Machine.Machine
+				found.Level, found.Backlogs = m.StateLevel(), backlogs(m)
+				found.Leaving = byDurable(m, func(d store.Durable) uint64 { return d.Condemned().Len() })
+				found.Rejected = byDurable(m, func(d store.Durable) uint64 { return h.Machine.Rejected(d.ID()) })
 			}) != nil {
 				continue
 			}
@@ -81,11 +86,11 @@ func backlogs(m *store.Machine) map[string]map[string]uint64 {
 	return counts
 }
 
-// leaving counts the condemned messages, by store and durable.
-func leaving(m *store.Machine) map[string]map[string]uint64 {
+// byDurable returns the counts above 0, by store and durable.
+func byDurable(m *store.Machine, count func(store.Durable) uint64) map[string]map[string]uint64 {
 	counts := map[string]map[string]uint64{}
 	m.Durables(0, func(d store.Durable) bool {
-		if n := d.Condemned().Len(); n > 0 {
+		if n := count(d); n > 0 {
 			s, _ := m.Store(d.Store())
 			if counts[s.Name()] == nil {
 				counts[s.Name()] = map[string]uint64{}
@@ -196,12 +201,13 @@ type heldStore struct {
 	durables map[string]*perdurepb.DurableStatus
 	backlogs map[string]uint64 // by destination
 	leaving  map[string]uint64 // by durable
+	rejected map[string]uint64 // the same
 }
 
 func byName(h heldStores) map[string]*heldStore {
 	stores := make(map[string]*heldStore, len(h.Stores))
 	for _, s := range h.Stores {
-		held := &heldStore{s, map[string]*perdurepb.DurableStatus{}, h.Backlogs[s.GetName()], h.Leaving[s.GetName()]}
+		held := &heldStore{s, map[string]*perdurepb.DurableStatus{}, h.Backlogs[s.GetName()], h.Leaving[s.GetName()], h.Rejected[s.GetName()]}
 		for _, d := range s.GetDurables() {
 			held.durables[d.GetName()] = d
 		}
@@ -247,10 +253,16 @@ func heldIn(c *catalog.ClusterView, d realm.Deletion, stores map[string]*heldSto
 func heldByDurable(d realm.Deletion, held *heldStore) *perdurepb.Held {
 	beyond := func(pending uint64) uint64 { return pending - min(pending, uint64(d.Keeps)) }
 	loses := func(s *perdurepb.DurableStatus) uint64 {
+		var waiting uint64 // for the dead-letter store
 		if d.Leaving {
-			return max(beyond(s.GetPending()), held.leaving[s.GetName()])
+			waiting = held.leaving[s.GetName()]
 		}
-		return beyond(s.GetPending())
+		if d.Failed {
+			waiting = max(waiting, s.GetFailed())
+		} else if d.Rejected {
+			waiting += held.rejected[s.GetName()]
+		}
+		return max(beyond(s.GetPending()), min(waiting, s.GetPending()))
 	}
 	switch {
 	case d.To != "":

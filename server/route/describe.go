@@ -37,9 +37,10 @@ func (t *Target) discardsFailed(d store.Durable) bool {
 // Describe returns the properties and the backlog of a durable of the target's store, in a turn of the group.
 func (t *Target) Describe(svc *service.Service, d store.Durable) *perdurepb.DurableInfo {
 	rules := t.Rules(svc, d)
+	failed, why := svc.Failed(d.ID())
 	return &perdurepb.DurableInfo{
 		Store: t.Store.Name, Name: d.Name(), Kind: perdurepb.Kind(d.Kind()), Matcher: d.Matcher(), Prefetch: uint64(t.Prefetch(d)),
 		Dynamic: d.Dynamic(), Template: d.Template(), Paused: d.Paused(), Rules: translate.RulesText(&rules), OwnRules: translate.OwnText(d.Own()),
-		Pending: d.Pending().Len(), Levels: d.Priorities(), Leaving: d.Condemned().Len(),
+		Pending: d.Pending().Len(), Levels: d.Priorities(), Leaving: d.Condemned().Len(), Failed: failed, FailedWhy: why,
 	}
 }

@@ -241,3 +241,11 @@ func (s *Service) Failed(durable uint64) (messages uint64, why string) {
 	}
 	return messages + d.Condemned().Len(), t.failing.why
 }
+
+// Rejected returns how many of the failed messages of a durable were rejected. No change of its rules brings these back.
+func (s *Service) Rejected(durable uint64) uint64 {
+	if t := s.durables[durable]; t != nil && t.d.Failures() > 0 {
+		return t.d.Rejections()
+	}
+	return 0
+}

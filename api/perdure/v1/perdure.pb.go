@@ -11579,6 +11579,8 @@ type DurableInfo struct {
 	Leaving       uint64   `protobuf:"varint,71,opt,name=leaving,proto3" json:"leaving,omitempty"`                  // of pending: expired or discarded. They wait for their holders, or for the dead-letter store
 	Rules         string   `protobuf:"bytes,72,opt,name=rules,proto3" json:"rules,omitempty"`                       // in force, as a JSON object. Sizes are numbers. Earlier servers send ""
 	OwnRules      string   `protobuf:"bytes,73,opt,name=own_rules,json=ownRules,proto3" json:"own_rules,omitempty"` // those that a program has given; "" if there are none
+	Failed        uint64   `protobuf:"varint,74,opt,name=failed,proto3" json:"failed,omitempty"`                    // as in DurableStatus, as is the next
+	FailedWhy     string   `protobuf:"bytes,75,opt,name=failed_why,json=failedWhy,proto3" json:"failed_why,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -11791,6 +11793,20 @@ func (x *DurableInfo) GetRules() string {
 func (x *DurableInfo) GetOwnRules() string {
 	if x != nil {
 		return x.OwnRules
+	}
+	return ""
+}
+
+func (x *DurableInfo) GetFailed() uint64 {
+	if x != nil {
+		return x.Failed
+	}
+	return 0
+}
+
+func (x *DurableInfo) GetFailedWhy() string {
+	if x != nil {
+		return x.FailedWhy
 	}
 	return ""
 }
@@ -19360,7 +19376,7 @@ const file_api_perdure_v1_perdure_proto_rawDesc = "" +
 	"\x14ListDurablesResponse\x123\n" +
 	"\bdurables\x18\x01 \x03(\v2\x17.perdure.v1.DurableInfoR\bdurables\x12\x12\n" +
 	"\x04next\x18\x02 \x01(\tR\x04next\x12\x14\n" +
-	"\x05total\x18\x03 \x01(\x04R\x05total\"\xe4\x06\n" +
+	"\x05total\x18\x03 \x01(\x04R\x05total\"\x9b\a\n" +
 	"\vDurableInfo\x12\x18\n" +
 	"\acluster\x18\x01 \x01(\tR\acluster\x12\x14\n" +
 	"\x05store\x18\x02 \x01(\tR\x05store\x12\x12\n" +
@@ -19392,7 +19408,10 @@ const file_api_perdure_v1_perdure_proto_rawDesc = "" +
 	"\x06levels\x18F \x03(\x04R\x06levels\x12\x18\n" +
 	"\aleaving\x18G \x01(\x04R\aleaving\x12\x14\n" +
 	"\x05rules\x18H \x01(\tR\x05rules\x12\x1b\n" +
-	"\town_rules\x18I \x01(\tR\bownRules\x1a:\n" +
+	"\town_rules\x18I \x01(\tR\bownRules\x12\x16\n" +
+	"\x06failed\x18J \x01(\x04R\x06failed\x12\x1d\n" +
+	"\n" +
+	"failed_why\x18K \x01(\tR\tfailedWhy\x1a:\n" +
 	"\fDroppedEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\x04R\x05value:\x028\x01\"|\n" +

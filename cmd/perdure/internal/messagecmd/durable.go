@@ -172,6 +172,9 @@ func printDurable(p *cli.Program, d *client.DurableInfo, rules []field) error {
 	}
 	fields = append(fields, rules...)
 	fields = append(fields, field{"own rules", ownKeys(d)}, field{"pending", pending}, field{"by priority", levelsText(d.Levels)}, field{"leaving", leaving})
+	if d.FailedWhy != "" {
+		fields = append(fields, field{"blocked", cli.CountOf(d.Failed, "message") + " cannot become dead letters: " + usertext.Shown(d.FailedWhy)})
+	}
 	fields = append(fields, field{"unacked", cli.Grouped(d.Unacked)}, field{"acknowledged", cli.Grouped(d.Acked)})
 	for _, dropped := range []struct {
 		why string
@@ -429,7 +432,7 @@ func durablePurgeCommand(p *cli.Program) *cobra.Command {
 func durableBrowseCommand(p *cli.Program) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "browse STORE DURABLE",
-		Short: "Print the next messages of a durable without receiving them",
+		Short: "Print the oldest messages of a durable without receiving them",
 		Long: "Prints messages that the durable has not acknowledged, as perdure browse does, the oldest first. It uses an\n" +
 			"endpoint that leads to the store, and needs the permission to browse there.",
 		Example: "  perdure durable browse default d\n  perdure durable browse default d --count 1 -o json",
