@@ -30,7 +30,7 @@ var producers = map[perdurepb.Reason]string{
 	perdurepb.Reason_REASON_INVALID_NAME:       "TestNames",
 	perdurepb.Reason_REASON_INVALID_MATCHER:    "TestMatchersAndKinds",
 	perdurepb.Reason_REASON_MATCHER_MISMATCH:   "TestMatchersAndKinds",
-	perdurepb.Reason_REASON_RULES_MISMATCH:     "TestOwnRulesAreJudged",
+	perdurepb.Reason_REASON_RULES_MISMATCH:     "TestMatchersAndKinds",
 	perdurepb.Reason_REASON_KIND_MISMATCH:      "TestMatchersAndKinds",
 	perdurepb.Reason_REASON_NO_TEMPLATE:        "TestMatchersAndKinds",
 	perdurepb.Reason_REASON_NO_SUCH_LINK:       "TestPauseLink",

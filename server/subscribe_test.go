@@ -126,6 +126,7 @@ func testMatchersAndKinds(t *testing.T) {
 		{"matcher that does not parse", &perdurepb.SubscribeOpen{Durable: "x", Matcher: `{"a":}`}, perdurepb.Reason_REASON_INVALID_MATCHER, "byte 6"},
 		{"another matcher", &perdurepb.SubscribeOpen{Durable: "vegas", Matcher: `{"origin":"JFK"}`}, perdurepb.Reason_REASON_MATCHER_MISMATCH, "JFK"},
 		{"a matcher where there is none", &perdurepb.SubscribeOpen{Durable: "delays", Matcher: `{"origin":"JFK"}`}, perdurepb.Reason_REASON_MATCHER_MISMATCH, "{}"},
+		{"other rules", &perdurepb.SubscribeOpen{Durable: "delays", Rules: `{"priorities":2}`}, perdurepb.Reason_REASON_RULES_MISMATCH, "priorities"},
 		{"another kind", &perdurepb.SubscribeOpen{Durable: "delays", Kind: perdurepb.Kind_KIND_STANDARD}, perdurepb.Reason_REASON_KIND_MISMATCH, "shared"},
 		{"no template of that kind", &perdurepb.SubscribeOpen{Durable: "new", Kind: perdurepb.Kind_KIND_STANDARD}, perdurepb.Reason_REASON_NO_TEMPLATE, "template"},
 		{"a kind that is none", &perdurepb.SubscribeOpen{Durable: "new", Kind: 77}, perdurepb.Reason_REASON_INVALID_ARGUMENT, "77"},
