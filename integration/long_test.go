@@ -22,7 +22,9 @@ import (
 func TestConsumedStreamLeavesTheDisk(t *testing.T) {
 	testtier.Long(t)
 	const size = 16 << 10
-	modes, total := []string{"sync"}, int64(300<<20)
+	// A follower keeps 64 MiB of log. A kill before its next checkpoint leaves up to as much again. These take five segments of 32 MiB,
+	// and two are spares. So two thirds of the stream must be more than 224 MiB.
+	modes, total := []string{"sync"}, int64(400<<20)
 	if *streamGB > 0 {
 		modes, total = []string{"sync", "async"}, int64(*streamGB)<<30
 	}

@@ -75,17 +75,26 @@ var (
 		"open": {"endpoint": "greedy", "durable": "everyone", "credit_messages": 1000000, "credit_bytes": 1000000000},
 		"document": "cmVhbG06IHRlc3Rz", "member": 1, "observer": true, "secret": "AAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAA="}`
 	inCall = map[protoreflect.Name]string{
-		"GetKeys":     `{"endpoint": "cinema", "durable": "seats", "keys": ["large"]}`,
-		"WatchKeys":   `{"endpoint": "cinema", "durable": "seats"}`,
-		"Unsubscribe": `{"endpoint": "greedy", "durable": "spare"}`,
+		"GetKeys":       `{"endpoint": "cinema", "durable": "seats", "keys": ["large"]}`,
+		"WatchKeys":     `{"endpoint": "cinema", "durable": "seats"}`,
+		"Unsubscribe":   `{"endpoint": "greedy", "durable": "spare"}`,
+		"ChangeDurable": `{"endpoint": "greedy", "durable": "` + changing + `", "rules": "{}"}`,
 	}
 	// inSecondFrame has the request that makes a stream send messages, if the first one does not.
 	inSecondFrame = map[protoreflect.Name]string{"Take": `{"takes": [{"lease": "9223372036854775809", "max_messages": 1000, "lease_ms": 1000}]}`}
 )
 
+// changing is a dynamic durable that no route deletes. Only a dynamic durable can be changed.
+const changing = "changing"
+
 // findRoutes returns all that the listeners serve. It sends the ordinary request of each route once.
 func findRoutes(t testing.TB, at *target) []*route {
 	t.Helper()
+	create := &route{listener: dataListener, method: "PUT", path: "/v1/endpoints/greedy/durables/" + changing + "?timeout=2m",
+		request: []byte(`{"kind":"shared","subjects":["greedy.spare"]}`)}
+	if err := create.sound(t.Context(), at); err != nil {
+		t.Fatal(err)
+	}
 	data, ops := documented(t, at, dataListener, "/v1/openapi.json"), documented(t, at, opsListener, "/api/v1/openapi.json")
 	// No document has the probes and the metrics. Both listeners get the paths that the server's source names, and an unknown one.
 	for _, path := range regexp.MustCompile(`"(?:GET )?(/[a-z/]*)"`).FindAllStringSubmatch(string(must(os.ReadFile("../../server/routes.go")))+`"/unknown"`, -1) {
@@ -169,6 +178,9 @@ func documented(t testing.TB, at *target, listener, path string) (routes []*rout
 			}
 			if method == "put" || method == "delete" { // the other routes need theirs
 				values["durable"], values["key"] = "spare", "spare"
+			}
+			if method == "patch" || strings.HasSuffix(pattern, "/change") {
+				values["durable"] = changing
 			}
 			r.path = regexp.MustCompile(`\{\w+\}`).ReplaceAllStringFunc(pattern, func(name string) string {
 				value, ok := values[strings.Trim(name, "{}")]
