@@ -374,7 +374,7 @@ func ExampleAdmin_ApplyRealm() {
 		log.Fatal(err)
 	}
 	fmt.Println("revision", plan.Revision)
-	// Output: realm.yaml:2:1: stores: unknown key; the keys here are clusters, endpoints, links, read_write, realm, security, sites
+	// Output: realm.yaml:2:1: stores: unknown key; the keys here are amqp, clusters, endpoints, links, read_write, realm, security, sites
 }
 
 // Compare errors with errors.Is, or use the stable Reason.

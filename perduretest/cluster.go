@@ -44,6 +44,7 @@ type options struct {
 	realm  string
 	onDisk bool
 	http   bool
+	amqp   bool
 	memory bool
 }
 
@@ -58,6 +59,9 @@ func OnDisk() Option { return func(o *options) { o.onDisk = true } }
 
 // HTTP makes the servers serve the data API of docs/http.md. [Cluster.URLs] says where.
 func HTTP() Option { return func(o *options) { o.http = true } }
+
+// AMQP makes the servers serve AMQP 0-9-1, and gives the default definition the virtual host /. [Cluster.AMQPAddresses] says where.
+func AMQP() Option { return func(o *options) { o.amqp = true } }
 
 // MemoryNetwork connects servers and clients in memory, and not by sockets. They can then run in the
 // virtual time of a [testing/synctest] bubble. Only [Cluster.Connect] and [Cluster.Dial] reach such servers.
@@ -89,6 +93,9 @@ func StartCluster(t TB, servers int, opts ...Option) *Cluster {
 	for _, opt := range opts {
 		opt(&o)
 	}
+	if o.amqp && o.realm == defaultRealm(servers) {
+		o.realm += "amqp: {vhosts: [{name: /, cluster: main}]}\n"
+	}
 	if inBubble() && !o.memory {
 		t.Fatalf("perduretest: sockets would stop the clock of this synctest bubble; start the servers with the option MemoryNetwork")
 	}
@@ -98,7 +105,7 @@ func StartCluster(t TB, servers int, opts ...Option) *Cluster {
 	var core []string
 	for i := range servers {
 		name := fmt.Sprintf("s%d", i+1)
-		m, err := newMember(name, filepath.Join(dir, name), c.network, o.http)
+		m, err := newMember(name, filepath.Join(dir, name), c.network, o)
 		if err != nil {
 			t.Fatalf("perduretest: %v", err)
 		}
@@ -213,8 +220,21 @@ func (c *Cluster) URLs() []string {
 	return list
 }
 
+// AMQPAddresses returns where s1, s2 and so on serve AMQP, such as 127.0.0.1:41234. It needs the option AMQP.
+// The addresses stay the same while servers are killed and restarted.
+func (c *Cluster) AMQPAddresses() []string {
+	c.t.Helper()
+	list := make([]string, len(c.members))
+	for i, m := range c.members {
+		if list[i] = m.config.ListenAMQP; list[i] == "" {
+			c.t.Fatalf("perduretest: the servers do not serve AMQP; start them with the option AMQP")
+		}
+	}
+	return list
+}
+
 // Dial opens a connection to an address of a server. With [MemoryNetwork], give it to the clients that you
-// build yourself: to [client.WithDialer], or to the transport of an HTTP client.
+// build yourself: to [client.WithDialer], to the transport of an HTTP client, or to an AMQP client.
 func (c *Cluster) Dial(ctx context.Context, address string) (net.Conn, error) {
 	return c.network.dial(ctx, address)
 }

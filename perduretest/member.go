@@ -32,11 +32,14 @@ type member struct {
 	}
 }
 
-func newMember(name, dir string, n *network, http bool) (*member, error) {
+func newMember(name, dir string, n *network, o options) (*member, error) {
 	m := &member{name: name, network: n, log: &tail{}, changing: make(chan struct{}, 1), config: server.Config{Name: name, Data: dir}}
 	addresses := []*string{&m.config.ListenClient, &m.config.ListenPeer, &m.config.ListenOps}
-	if http {
+	if o.http {
 		addresses = append(addresses, &m.config.ListenHTTP)
+	}
+	if o.amqp {
+		addresses = append(addresses, &m.config.ListenAMQP)
 	}
 	for _, address := range addresses {
 		p, err := n.open(name, address == &m.config.ListenClient)

@@ -30,6 +30,7 @@ func CheckChangeWith(old, new *Realm, may Permitted) []Problem {
 	}
 	c, before, clusters := newCollector(new.source), indexStores(old), positions(old.Clusters)
 	leaving := leaversOf(old, new)
+	checkNewVirtualHosts(c, old, new, before)
 	for i := range new.Clusters {
 		n := &new.Clusters[i]
 		path := fmt.Sprintf("clusters[%d]", i)
@@ -146,7 +147,7 @@ func CheckServers(r *Realm, registered func(server string) bool) []Problem {
 // that came with it, for own_rules and dead_letter_stores, and for the key template of a durable.
 var LaterKeys = []string{
 	"prefer", "security", "voter", "read_write", "rules", "durability", "audiences", "durables", "subjects", "operators", "links", "no-lead",
-	"service-durability", "sites", "unwanted", "queues", "refuse",
+	"service-durability", "sites", "unwanted", "queues", "refuse", "amqp",
 }
 
 // Uses returns where a definition has one of [LaterKeys].
@@ -158,7 +159,7 @@ func Uses(r *Realm, key string) (paths []string) {
 		return usesClasses(r)
 	}
 	u := usage{later: key, source: &r.source}
-	writtenRealmKeys.uses(&u, r)
+	writtenRealmKeys.uses(&u, r.listed())
 	if key == "rules" {
 		return append(u.paths, usesLaterTemplates(r)...)
 	}

@@ -65,6 +65,7 @@ func Diff(old, new *Realm) []Change {
 		e := cmp.Or(n, o)
 		endpointKeys.change(&d, byName("endpoints", e.Name), o, n, "store "+e.Store, "clients no longer find it")
 	})
+	d.virtualHosts(old, new)
 	d.links(old, new)
 	d.security(old.Security, new.Security)
 	return d.changes

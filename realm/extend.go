@@ -54,7 +54,10 @@ func (r *Realm) Lacks(a *Addition) (bool, error) {
 	case store != nil && a.Cluster != "" && c.Name != a.Cluster:
 		return false, fmt.Errorf("store %s exists already, in cluster %s and not in %s", a.Store, c.Name, a.Cluster)
 	}
-	i := indexOf(r.Endpoints, a.Name)
+	i, virtual := indexOf(r.Endpoints, a.Name), r.VirtualStores()[a.Store]
+	if i < 0 && virtual != nil {
+		return false, fmt.Errorf("store %s belongs to virtual host %s, and takes no other endpoint", a.Store, virtual.Name)
+	}
 	if i < 0 {
 		return true, nil
 	}
@@ -109,11 +112,11 @@ type group struct {
 
 // with returns the realm with the additions, and the items that its document needs for that.
 func (r *Realm) with(list []*Addition) (want *Realm, groups []group, err error) {
-	want = r.Clone()
+	want = r.listed().Clone()                    // Validate adds the stores of virtual hosts again, behind the new ones
 	stores := make([][]item, len(want.Clusters)) // by cluster
 	var endpoints []item
 	for _, a := range list {
-		if _, s := want.Store(a.Store); s == nil {
+		if _, s := want.Store(a.Store); s == nil && r.VirtualStores()[a.Store] == nil {
 			s, it, err := a.newStore()
 			if err != nil {
 				return nil, nil, err

@@ -17,6 +17,8 @@ func (r Role) name() string     { return r.Name }
 func (u User) name() string     { return u.Name }
 func (i Issuer) name() string   { return i.URL }
 
+func (v VirtualHost) name() string { return v.Name }
+
 func namesOf[T element](list []T) []string { return textsOf(list, T.name) }
 
 // indexOf returns the position of the element with a name, or -1.

@@ -17,6 +17,7 @@ var realmKeys = keyTable[Realm]{
 	keyOf("clusters", listOf(clusterKeys, clusterKeys.inLines), func(r *Realm) *[]Cluster { return &r.Clusters }),
 	keyOf("endpoints", listOf(endpointKeys, endpointKeys.inLines).readWith(itemsOf(decoder.endpoint)), func(r *Realm) *[]Endpoint { return &r.Endpoints }),
 	keyOf("links", listOf(linkKeys, linkKeys.inBraces).since("links"), func(r *Realm) *[]Link { return &r.Links }),
+	keyOf("amqp", amqpForm.since("amqp"), func(r *Realm) *[]VirtualHost { return &r.VirtualHosts }),
 	keyOf("read_write", windowsForm, func(r *Realm) *[]Window { return &r.ReadWrite }),
 	keyOf("security", securityForm.since("security"), func(r *Realm) **Security { return &r.Security }),
 }
@@ -168,6 +169,18 @@ var linkKeys = keyTable[Link]{
 	keyOf("message_limit", optionalCount, func(l *Link) *int64 { return &l.MessageLimit }),
 	keyOf("byte_limit", optionalSize, func(l *Link) *int64 { return &l.ByteLimit }),
 	keyOf("discard", discardForm, func(l *Link) *bool { return &l.DiscardNewest }),
+}
+
+var amqpKeys = keyTable[[]VirtualHost]{
+	keyOf("vhosts", listOf(virtualHostKeys, virtualHostKeys.inBraces), func(list *[]VirtualHost) *[]VirtualHost { return list }),
+}
+
+var virtualHostKeys = keyTable[VirtualHost]{
+	keyOf("name", textForm, func(v *VirtualHost) *string { return &v.Name }),
+	keyOf("cluster", textForm, func(v *VirtualHost) *string { return &v.Cluster }),
+	keyOf("durability", ownDurabilityForm, func(v *VirtualHost) *Durability { return &v.Durability }),
+	keyOf("byte_limit", storeSize, func(v *VirtualHost) *int64 { return &v.ByteLimit }),
+	keyOf("max_message_size", required(sizeFrom(1), FormatSize), func(v *VirtualHost) *int64 { return &v.MaxMessageSize }),
 }
 
 var securityKeys = keyTable[Security]{

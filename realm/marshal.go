@@ -17,14 +17,14 @@ func Marshal(r *Realm) ([]byte, error) {
 	if err := r.Validate(); err != nil {
 		return nil, fmt.Errorf("realm: not written, because it is not valid: %w", err)
 	}
-	return []byte(writtenRealmKeys.inLines(r) + "\n"), nil
+	return []byte(writtenRealmKeys.inLines(r.listed()) + "\n"), nil
 }
 
 // Clone returns a copy that shares nothing that Validate changes.
 func (r *Realm) Clone() *Realm {
 	out := *r
 	out.ReadWrite = slices.Clone(r.ReadWrite)
-	out.Sites = slices.Clone(r.Sites)
+	out.Sites, out.VirtualHosts = slices.Clone(r.Sites), slices.Clone(r.VirtualHosts)
 	for i := range out.Sites {
 		s := &out.Sites[i]
 		s.Servers, s.Core = slices.Clone(s.Servers), slices.Clone(s.Core)

@@ -39,6 +39,7 @@ func parse(data []byte, c *collector) (*Realm, error) {
 				return
 			}
 			realmKeys.read(decoder{c}, r)(root, "")
+			checker{c}.addVirtualHosts(r, false)
 			r.fill()
 			if root.shape == mapping {
 				checker{c}.realm(r)
@@ -51,8 +52,9 @@ func parse(data []byte, c *collector) (*Realm, error) {
 // Validate fills in defaults and checks a realm that was built by hand. The
 // error, if any, is a *Problems without lines.
 func (r *Realm) Validate() error {
-	r.fill()
 	c := newCollector(source{})
+	checker{c}.addVirtualHosts(r, true)
+	r.fill()
 	checker{c}.realm(r)
 	_, err := r.settle(c)
 	return err
@@ -65,6 +67,6 @@ func (r *Realm) settle(c *collector) (*Realm, error) {
 		return nil, (*Problems)(&problems)
 	}
 	r.source, r.warnings = c.source, problems
-	r.Security.index()
+	r.Security.index(r.VirtualHosts)
 	return r, nil
 }

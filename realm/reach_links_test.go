@@ -39,7 +39,7 @@ func TestCheckLinkReachIsBounded(t *testing.T) {
 		name := fmt.Sprint("n", i)
 		r.Endpoints, r.Links = append(r.Endpoints, Endpoint{Name: name, Store: name}), append(r.Links, Link{From: []string{name}, To: []string{"copy"}})
 	}
-	r.Security.index()
+	r.Security.index(nil)
 	if got := CheckLinkReach(r); len(got) != reachWarnings+1 {
 		t.Errorf("%d warnings", len(got))
 	}

@@ -108,7 +108,7 @@ func TestCheckReachIsBounded(t *testing.T) {
 		r.Endpoints = append(r.Endpoints, Endpoint{Name: name, Store: "orders", DefaultDurable: name})
 		r.Security.Users = append(r.Security.Users, User{Name: name, Allow: []Grant{{May: []Permission{MaySubscribe}, Endpoints: []string{name}}}})
 	}
-	r.Security.index()
+	r.Security.index(nil)
 	if got := CheckReach(r); len(got) != reachWarnings+1 {
 		t.Errorf("%d warnings", len(got))
 	}

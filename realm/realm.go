@@ -54,6 +54,8 @@ type Realm struct {
 	Links     []Link
 	Security  *Security // nil: everyone who can connect may do everything
 	ReadWrite []Window  // empty: always; see Window
+	// VirtualHosts are those of the section amqp. Their stores and endpoints are among those above.
+	VirtualHosts []VirtualHost
 
 	source   source
 	warnings []Problem

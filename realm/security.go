@@ -22,6 +22,7 @@ type Security struct {
 
 	users map[string]*User // by name; nil before the section is validated
 	roles map[string]*Role
+	inner map[string]string // the stores that only the door of a virtual host needs, each with its cluster
 }
 
 // Role is a set of grants that several users have.
@@ -138,6 +139,9 @@ func (s *Security) Grant(who Subject, p Permission, on Object) (g Grant, role st
 	if s == nil {
 		return Grant{}, "", true
 	}
+	if cluster := s.inner[on.Store]; cluster != "" && p <= MayBrowse {
+		p, on = MayAdminister, Object{Cluster: cluster}
+	}
 	allowed := func(g Grant) bool { return g.allows(p, on) }
 	roles := who.Roles
 	if u := s.users[who.Name]; u != nil {
@@ -156,10 +160,19 @@ func (s *Security) Grant(who Subject, p Permission, on Object) (g Grant, role st
 	return Grant{}, "", false
 }
 
+// Inner reports whether a store has the topology or the dead letters of a virtual host. No grant on endpoints or
+// stores reaches it, whatever its pattern. The administrators of its cluster have all permissions there.
+func (s *Security) Inner(store string) bool { return s != nil && s.inner[store] != "" }
+
 // index makes users and roles quick to find. Before it, nothing is allowed.
-func (s *Security) index() {
+func (s *Security) index(hosts []VirtualHost) {
 	if s == nil {
 		return
+	}
+	s.inner = make(map[string]string, 2*len(hosts))
+	for _, v := range hosts {
+		_, topology, letters := v.Stores()
+		s.inner[topology], s.inner[letters] = v.Cluster, v.Cluster
 	}
 	s.users, s.roles = make(map[string]*User, len(s.Users)), make(map[string]*Role, len(s.Roles))
 	for i := range s.Users {

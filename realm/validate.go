@@ -37,6 +37,7 @@ func (c checker) realm(r *Realm) {
 		c.unique(endpoints, join(path, "name"), r.Endpoints[i].Name)
 		c.endpoint(path, r, targets, &r.Endpoints[i])
 	}
+	c.apart(r)
 	c.subjects(r)
 	c.links(r, targets)
 	c.unindexed(r)

@@ -13,9 +13,7 @@ func (c checker) store(path string, s *Store) {
 	c.notNegative(join(path, "byte_limit"), s.ByteLimit)
 	c.notNegative(join(path, "message_limit"), s.MessageLimit)
 	c.notNegative(join(path, "dynamic_durable_limit"), s.DynamicDurableLimit)
-	if s.MaxMessageSize < 1 || s.MaxMessageSize > message.HardMaxMessageSize {
-		c.errorf(join(path, "max_message_size"), "is %s; use 1 byte to %s", FormatSize(s.MaxMessageSize), FormatSize(message.HardMaxMessageSize))
-	}
+	c.messageSize(join(path, "max_message_size"), s.MaxMessageSize)
 	if s.RefuseUnwanted && s.PublisherMode == NoConfirm {
 		c.errorf(join(path, "unwanted"), "is refuse, and publishers would not learn of a refusal with publisher_mode: noconfirm; remove one of them")
 	}
@@ -52,6 +50,12 @@ func (c checker) store(path string, s *Store) {
 		} else if builtin {
 			c.errorf(join(at, "name"), "%q is built in; choose another name", t.Name)
 		}
+	}
+}
+
+func (c checker) messageSize(path string, size int64) {
+	if size < 1 || size > message.HardMaxMessageSize {
+		c.errorf(path, "is %s; use 1 byte to %s", FormatSize(size), FormatSize(message.HardMaxMessageSize))
 	}
 }
 

@@ -41,6 +41,7 @@ type Config struct {
 	ListenPeer      string `mapstructure:"listen_peer"`
 	ListenOps       string `mapstructure:"listen_ops"`
 	ListenHTTP      string `mapstructure:"listen_http"`
+	ListenAMQP      string `mapstructure:"listen_amqp"`
 	HTTPOrigins     string `mapstructure:"http_origins"`
 	AdvertiseClient string `mapstructure:"advertise_client"`
 	AdvertisePeer   string `mapstructure:"advertise_peer"`
@@ -91,6 +92,7 @@ func Flags(f *pflag.FlagSet) {
 	f.String("listen-peer", "127.0.0.1:7401", "address for other servers")
 	f.String("listen-ops", "127.0.0.1:7402", "address for operators (HTTP)")
 	f.String("listen-http", "", "address for clients (HTTP data API), such as 127.0.0.1:7403; off unless given")
+	f.String("listen-amqp", "", "address for clients (AMQP 0-9-1), such as localhost:5672; off unless given")
 	f.String("http-origins", "", "web pages that may use the data API: https://HOST,...")
 	f.String("ops-hosts", "", "further names of this server for HTTP without TLS: NAME,*.DOMAIN,...")
 	f.String("trusted-proxies", "", "proxies whose X-Forwarded-For or PROXY header names the caller: IP,NETWORK/BITS,...")
@@ -219,11 +221,14 @@ func (c *Config) validate(source func(key string) string) []error {
 // listening is a listener of the configuration, with the file of its certificate.
 type listening struct{ key, addr, cert string }
 
-// listeners returns those for clients, peers and operators, and that of the data API if there is one.
+// listeners returns those for clients, peers and operators, and then those of the gateways.
 func (c *Config) listeners() []listening {
 	list := []listening{{"listen_client", c.ListenClient, c.TLSCert}, {"listen_peer", c.ListenPeer, c.PeerTLSCert}, {"listen_ops", c.ListenOps, c.TLSCert}}
 	if c.ListenHTTP != "" {
 		list = append(list, listening{"listen_http", c.ListenHTTP, c.TLSCert})
+	}
+	if c.ListenAMQP != "" {
+		list = append(list, listening{"listen_amqp", c.ListenAMQP, c.TLSCert})
 	}
 	return list
 }

@@ -39,6 +39,9 @@ func (c *Config) describe(t *listeners.TLS) *perdurepb.DiagnoseResponse {
 	if c.ListenHTTP != "" {
 		r.Listeners = append(r.Listeners, &perdurepb.DiagnosedListener{Name: "http", Address: c.ListenHTTP, Plain: c.Insecure || c.TLSCert == ""})
 	}
+	if c.ListenAMQP != "" {
+		r.Listeners = append(r.Listeners, &perdurepb.DiagnosedListener{Name: "amqp", Address: c.ListenAMQP, Plain: c.Insecure || c.TLSCert == ""})
+	}
 	r.OpenFiles, _ = listeners.OpenFiles()
 	r.OneAuthority = t.OneAuthority()
 	for _, k := range []*certs.Keeper{t.Own, t.Peer} {

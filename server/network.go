@@ -28,6 +28,8 @@ type Network struct {
 	Console http.Handler
 	// DataAPI opens the gateway that serves Config.ListenHTTP: see package dataapi.
 	DataAPI func(*inproc.Host, inproc.Web) inproc.Gateway
+	// AMQP opens the gateway that serves Config.ListenAMQP: see package amqp.
+	AMQP func(*inproc.Host) inproc.Door
 
 	// tuned has what the tests of this package change. Zero values mean the usual ones.
 	tuned struct {

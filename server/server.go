@@ -59,6 +59,11 @@ type Server struct {
 	data     inproc.Gateway
 	httpAddr string
 
+	// Of the AMQP door; zero without Config.ListenAMQP.
+	amqp     *listeners.Door
+	door     inproc.Door
+	amqpAddr string
+
 	closing atomic.Bool
 	done    chan struct{}
 	err     error // of Close
@@ -82,6 +87,9 @@ func OpenOn(ctx context.Context, network Network, config Config, logger *slog.Lo
 	}
 	if config.ListenHTTP != "" && network.DataAPI == nil {
 		return nil, errors.New("listen_http: this program has no data API; set Network.DataAPI, or leave the address out")
+	}
+	if config.ListenAMQP != "" && network.AMQP == nil {
+		return nil, errors.New("listen_amqp: this program has no AMQP door; set Network.AMQP, or leave the address out")
 	}
 	if err := datadir.Prepare("data", config.Data); err != nil {
 		return nil, err
@@ -109,15 +117,19 @@ func OpenOn(ctx context.Context, network Network, config Config, logger *slog.Lo
 		return nil, err
 	}
 	for _, l := range config.listeners() {
-		ln, err := network.listen(l.addr)
+		ln, err := s.listen(network, l)
 		if err != nil {
-			return nil, fmt.Errorf("%s: cannot listen on %s: %w; stop what uses the port, or choose another", l.key, l.addr, err)
-		}
-		if l.key != "listen_peer" {
-			_, most := listeners.MostConnections() // those that wait for their header use the reserved files
-			ln = trusted.Listen(ln, max(1, most/2), s.process.LimitLog(s.process.ClientLog))
+			return nil, err
 		}
 		open = append(open, ln)
+	}
+	doors := len(open) - 1 // where those of AMQP begin
+	if host, _, _ := net.SplitHostPort(config.ListenAMQP); host == "localhost" && network.Listen == nil {
+		// Some clients try only the first address of that name.
+		_, port, _ := net.SplitHostPort(open[doors].Addr().String())
+		if ln, err := s.listen(network, listening{key: "listen_amqp", addr: net.JoinHostPort("::1", port)}); err == nil { // the machine may lack IPv6
+			open = append(open, ln)
+		}
 	}
 	if err := s.start(ctx, network, core, open[0], open[1], open[2]); err != nil {
 		return nil, err
@@ -126,7 +138,34 @@ func OpenOn(ctx context.Context, network Network, config Config, logger *slog.Lo
 		s.serveData(network, open[3])
 		s.process.Logger.Info("serving the data API", "http", s.httpAddr)
 	}
+	if config.ListenAMQP != "" {
+		s.serveAMQP(network, open[doors:])
+	}
 	return s, nil
+}
+
+// listen opens a listener. Except between servers, it reads the PROXY header of a trusted proxy.
+func (s *Server) listen(network Network, l listening) (net.Listener, error) {
+	ln, err := network.listen(l.addr)
+	if err != nil {
+		return nil, fmt.Errorf("%s: cannot listen on %s: %w; stop what uses the port, or choose another", l.key, l.addr, err)
+	}
+	if l.key == "listen_peer" {
+		return ln, nil
+	}
+	_, most := listeners.MostConnections() // those that wait for their header use the reserved files
+	return s.proxies.Listen(ln, max(1, most/2), s.process.LimitLog(s.process.ClientLog)), nil
+}
+
+// serveAMQP gives the connections of the listeners to the AMQP door. They count among those of clients.
+func (s *Server) serveAMQP(network Network, open []net.Listener) {
+	s.amqpAddr, s.door = open[0].Addr().String(), network.AMQP(s.host)
+	bounded := make([]net.Listener, len(open))
+	for i, l := range open {
+		bounded[i] = s.clients.Beside(s.tls.Frugal(l))
+	}
+	s.amqp = listeners.OpenDoor(s.process, s.door.Serve, bounded...)
+	s.process.Logger.Info("serving AMQP", "amqp", s.amqpAddr)
 }
 
 // start builds the parts, and serves the three listeners until the server stops.
@@ -207,6 +246,9 @@ func (s *Server) OpsAddr() string { return s.opsAddr }
 // HTTPAddr returns the address on which it serves the data API, or "".
 func (s *Server) HTTPAddr() string { return s.httpAddr }
 
+// AMQPAddr returns the address on which it serves AMQP, or "".
+func (s *Server) AMQPAddr() string { return s.amqpAddr }
+
 // Close stops the server: it hands leadership over, ends streams with a leader hint,
 // and closes everything in the reverse order of opening. ctx bounds the handover and
 // the wait for streams; remaining streams are then cut off. Calling Close again is
@@ -233,10 +275,18 @@ func (s *Server) close(ctx context.Context) error {
 	if s.grpc != nil {
 		pr.Events.Add(eventlog.ServerStopping, "", "%s is stopping", pr.Name)
 		s.report.Health.Shutdown()
+		var gateways sync.WaitGroup // their clients release their messages while their streams still work
 		if s.data != nil {
-			s.data.Stop() // its clients release their messages while their streams still work
+			gateways.Go(s.data.Stop)
 		}
+		if s.door != nil {
+			gateways.Go(s.door.Stop)
+		}
+		gateways.Wait()
 		s.leaders.HandOver(ctx)
+		if s.amqp != nil {
+			errs = append(errs, s.amqp.Close())
+		}
 		if s.http != nil {
 			errs = append(errs, s.http.Close())
 		}

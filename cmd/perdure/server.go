@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"log/slog"
 	"net/http"
+	"strings"
 	"sync"
 	"time"
 
@@ -96,6 +97,9 @@ func announce(ctx context.Context, p *cli.Program, cfg server.Config, ready func
 			data := ""
 			if cfg.ListenHTTP != "" {
 				data = fmt.Sprintf(", data API %s://%s", scheme, cfg.ListenHTTP)
+			}
+			if cfg.ListenAMQP != "" {
+				data += fmt.Sprintf(", AMQP %s://%s", strings.Replace(scheme, "http", "amqp", 1), cfg.ListenAMQP)
 			}
 			fmt.Fprintf(p.Stdout, "server %s is ready: clients %s, peers %s, operators %s://%s%s\n",
 				cfg.Name, cfg.ListenClient, cfg.ListenPeer, scheme, cfg.ListenOps, data)

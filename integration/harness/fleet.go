@@ -73,13 +73,13 @@ func (f *Fleet) Add(name string) *Node {
 		region = f.regions[i]
 	}
 	if region != nil && region.inside != "" {
-		addrs = []string{region.inside + ":7400", region.outside + ":7401", region.inside + ":7402", region.inside + ":7403"}
+		addrs = []string{region.inside + ":7400", region.outside + ":7401", region.inside + ":7402", region.inside + ":7403", region.inside + ":7404"}
 	} else {
-		addrs = FreeAddresses(f.t, 4)
+		addrs = FreeAddresses(f.t, 5)
 	}
 	n := &Node{
 		Region: region,
-		Name:   name, Client: addrs[0], Peer: addrs[1], Ops: addrs[2], HTTP: addrs[3], core: f.core, t: f.t,
+		Name:   name, Client: addrs[0], Peer: addrs[1], Ops: addrs[2], HTTP: addrs[3], AMQP: addrs[4], core: f.core, t: f.t,
 		Data: filepath.Join(f.dir, name), Log: filepath.Join(f.dir, name+".log"),
 	}
 	if f.links != nil && f.links.delay != nil {
@@ -143,6 +143,13 @@ func (f *Fleet) StopBy(request func(), servers ...*Node) {
 func (f *Fleet) ServeHTTP() {
 	for _, n := range f.Nodes {
 		n.ServesHTTP = true
+	}
+}
+
+// ServeAMQP gives the present servers the AMQP door from their next start on. The definition must list a virtual host.
+func (f *Fleet) ServeAMQP() {
+	for _, n := range f.Nodes {
+		n.ServesAMQP = true
 	}
 }
 

@@ -30,6 +30,7 @@ type Node struct {
 	Peer   string
 	Ops    string
 	HTTP   string
+	AMQP   string
 	Data   string // the data directory
 	Log    string // the log file, which all processes of the server append to
 	// Program is the file of the program perdure that runs the server from its next
@@ -39,6 +40,7 @@ type Node struct {
 	Flags   []string // additional arguments of each start
 	// ServesHTTP says that the server has the data API at the address HTTP, from its next start on.
 	ServesHTTP bool
+	ServesAMQP bool // likewise
 	// TLS is how Readyz connects to a server whose Flags give it a certificate.
 	TLS *tls.Config
 
@@ -68,6 +70,9 @@ func (n *Node) Args() []string {
 	if n.ServesHTTP {
 		args = append(args, "--listen-http", n.HTTP)
 	}
+	if n.ServesAMQP {
+		args = append(args, "--listen-amqp", n.AMQP)
+	}
 	if n.behind != "" {
 		args = append(args, "--listen-peer", n.behind, "--advertise-peer", n.Peer)
 	}
@@ -83,6 +88,9 @@ func (n *Node) SetVariable(variable string) {
 
 // URL returns where the data API of a server without TLS is.
 func (n *Node) URL() string { return "http://" + n.HTTP }
+
+// AMQPURL returns the URL of the virtual host / at a server without TLS and users.
+func (n *Node) AMQPURL() string { return "amqp://guest:guest@" + n.AMQP + "/" }
 
 // Start starts the server. It does not wait until the server is ready.
 func (n *Node) Start() {

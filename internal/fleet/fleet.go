@@ -48,14 +48,23 @@ func New(binary string, environ []string, dir string, ports []int) *Fleet {
 }
 
 // ServeHTTP gives the servers the data API from their next start on. ports has one port for each; nil picks free ones.
-func (f *Fleet) ServeHTTP(ports []int) (err error) {
+func (f *Fleet) ServeHTTP(ports []int) error {
+	return f.serve(ports, func(n *Node, address string) { n.HTTP = address })
+}
+
+// ServeAMQP is ServeHTTP for the AMQP door.
+func (f *Fleet) ServeAMQP(ports []int) error {
+	return f.serve(ports, func(n *Node, address string) { n.AMQP = address })
+}
+
+func (f *Fleet) serve(ports []int, set func(n *Node, address string)) (err error) {
 	if ports == nil {
 		if ports, err = FreePorts((len(f.Nodes) + 2) / 3); err != nil {
 			return err
 		}
 	}
 	for i, n := range f.Nodes {
-		n.HTTP = fmt.Sprintf("127.0.0.1:%d", ports[i])
+		set(n, fmt.Sprintf("127.0.0.1:%d", ports[i]))
 	}
 	return nil
 }

@@ -40,6 +40,7 @@ type Node struct {
 	Peer   string
 	Ops    string
 	HTTP   string // of the data API; empty: the server has none
+	AMQP   string // of the AMQP door, likewise
 	Data   string // directory
 	Log    string // file that its output is appended to
 	// More are additional arguments of this server. TLS is for asking it whether it is ready; nil: it
@@ -76,6 +77,9 @@ func (n *Node) start(binary string, environ []string, core string, more []string
 		"--listen-client", n.Client, "--listen-peer", n.Peer, "--listen-ops", n.Ops, "--core", core}
 	if n.HTTP != "" {
 		args = append(args, "--listen-http", n.HTTP)
+	}
+	if n.AMQP != "" { // by that name, the server also listens on ::1
+		args = append(args, "--listen-amqp", strings.Replace(n.AMQP, "127.0.0.1", "localhost", 1))
 	}
 	cmd := exec.Command(binary, slices.Concat(args, more, n.More)...)
 	cmd.Args[0] = "perdure" // the name of the program, whatever the name of its file is

@@ -119,7 +119,7 @@ var layers = []layer{
 		"internal/standby", "server/route", "server/submit")},
 	{"server/ops", part("server/internal/proxies", "server/listeners", "server/meter", "server/process", "server/streaming")},
 	{"server/inproc", part("server/access", "server/guard", "server/listeners", "server/ops", "server/process", "server/realmnode", "server/relay",
-		"server/meter", "server/metrics")},
+		"server/meter", "server/metrics", "server/streaming")},
 	{"server", part(
 		"cluster/peer", "internal/certs", "internal/version", "server/access", "server/admin", "server/datadir", "server/guard",
 		"server/history", "server/hosted", "server/inproc", "server/leaders", "server/link", "server/listeners", "server/messaging", "server/meter", "server/ops", "server/peers",

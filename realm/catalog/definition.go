@@ -28,6 +28,11 @@ func definitionPage(r *realm.Realm) *statepb.CatalogDefinition {
 	for _, s := range r.Sites {
 		out.Sites = append(out.Sites, &statepb.CatalogDefinedSite{Name: s.Name, Servers: s.Servers, Core: s.Core})
 	}
+	for _, v := range r.VirtualHosts {
+		out.VirtualHosts = append(out.VirtualHosts, &statepb.CatalogVirtualHost{
+			Name: v.Name, Cluster: v.Cluster, Durability: uint32(v.Durability), ByteLimit: v.ByteLimit, MaxMessageSize: v.MaxMessageSize,
+		})
+	}
 	out.Links = linkPages(r.Links)
 	out.Security = securityPage(r.Security)
 	out.ReadWrite = windowPages(r.ReadWrite)
@@ -100,6 +105,12 @@ func definition(p *statepb.CatalogDefinition) *realm.Realm {
 	}
 	for _, s := range p.GetSites() {
 		r.Sites = append(r.Sites, realm.Location{Name: s.GetName(), Servers: s.GetServers(), Core: s.GetCore()})
+	}
+	for _, v := range p.GetVirtualHosts() {
+		r.VirtualHosts = append(r.VirtualHosts, realm.VirtualHost{
+			Name: v.GetName(), Cluster: v.GetCluster(), Durability: realm.Durability(narrow(v.GetDurability())),
+			ByteLimit: v.GetByteLimit(), MaxMessageSize: v.GetMaxMessageSize(),
+		})
 	}
 	r.Links = definedLinks(p.GetLinks())
 	r.Security = definedSecurity(p.GetSecurity())

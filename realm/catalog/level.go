@@ -41,6 +41,8 @@ const (
 	LevelSecret Level = 2
 	// LevelQueues accepts priorities and the other keys that came with them, and a new matcher for a standard or shared durable.
 	LevelQueues Level = 2
+	// LevelAMQP accepts virtual hosts.
+	LevelAMQP Level = 2
 
 	// NewestLevel is the highest level that this version knows.
 	NewestLevel Level = 2
@@ -59,6 +61,7 @@ var keyLevels = []struct {
 	{"no-lead", LevelServices, "weight: 0"},
 	{"service-durability", LevelServices, "a read replica in memory"},
 	{"sites", LevelSites, "the key sites"},
+	{"amqp", LevelAMQP, "a virtual host"},
 	{"unwanted", LevelUnwanted, "the key unwanted"},
 	{"queues", LevelQueues, ""},
 	{"refuse", LevelQueues, "discard: refuse"},

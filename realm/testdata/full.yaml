@@ -75,6 +75,9 @@ endpoints:
   - {name: returns, store: returns, template: ftl.standard.template}
 links:
   - {name: back, from: [orders], to: returns, matcher: '{"state":"returned"}', subjects: [orders.uk], relay: true, message_ttl: 24h, message_limit: 100, byte_limit: 1MiB, discard: newest}
+amqp:
+  vhosts:
+    - {name: tills, cluster: main, durability: memory, byte_limit: 1GiB, max_message_size: 1MiB}
 security:
   roles:
     - name: trading

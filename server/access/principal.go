@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"net"
 	"net/netip"
+	"strings"
 	"time"
 
 	"google.golang.org/grpc/credentials"
@@ -25,6 +26,8 @@ const (
 	Certificate Method = "certificate"
 	Password    Method = "password"
 	Token       Method = "token"
+	// Keeper is no login. Only a server acts so, for a virtual host: see [KeeperOf].
+	Keeper Method = "keeper"
 )
 
 // Principal is a client whose identity was checked.
@@ -42,6 +45,19 @@ type Principal struct {
 	proof  sum          // of the password's hash, to notice that the password was changed
 	issuer realm.Issuer // of the token
 	login  sum          // under which later tokens or certificates of the client are found; zero: it shows none
+}
+
+// keeperPrefix begins the name of a keeper. The method gives it its rights, so a user of the same name has none of them.
+const keeperPrefix = "amqp:"
+
+// KeeperOf returns the identity under which the server at an address manages the stores of a virtual host.
+func KeeperOf(virtualHost, address string) Principal {
+	return Principal{Subject: realm.Subject{Name: keeperPrefix + virtualHost}, Method: Keeper, Address: address, Private: true}
+}
+
+// Keeps returns the virtual host of a keeper.
+func (p Principal) Keeps() realm.VirtualHost {
+	return realm.VirtualHost{Name: strings.TrimPrefix(p.Name, keeperPrefix)}
 }
 
 // String returns the principal for another server, which reads it with [ParsePrincipal]. It has no

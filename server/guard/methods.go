@@ -93,7 +93,7 @@ var methods = map[string]method{
 	perdurepb.Messages_Take_FullMethodName: {ofReceipts, onEndpoint(realm.MaySubscribe), unaudited},
 
 	perdurepb.Messages_Join_FullMethodName:      {ofSmallFrames, onClusterOfEndpoint(realm.MayCoordinate), unaudited | holding},
-	perdurepb.Admin_ListRosters_FullMethodName:  {ofNames, onRealm(realm.MayReadRealm), unaudited},
+	perdurepb.Admin_ListRosters_FullMethodName:  {ofNames, aboutStore, unaudited},
 	perdurepb.Admin_ReleaseGroup_FullMethodName: {ofNames, onClusterOfEndpoint(realm.MayAdminister), 0},
 
 	perdurepb.Messages_Inbox_FullMethodName: {ofSmallFrames, onEndpoint(realm.MayPublish), unaudited},
@@ -133,8 +133,8 @@ var methods = map[string]method{
 	perdurepb.Admin_PromoteSite_FullMethodName: {ofNames, onRealm(realm.MayWriteRealm), 0},
 	perdurepb.Admin_SiteLost_FullMethodName:    {ofNames, onCluster, 0},
 
-	perdurepb.Admin_ListStores_FullMethodName:     {ofNames, onRealm(realm.MayReadRealm), unaudited},
-	perdurepb.Admin_ListDurables_FullMethodName:   {ofNames, onRealm(realm.MayReadRealm), unaudited},
+	perdurepb.Admin_ListStores_FullMethodName:     {ofNames, aboutStore, unaudited},
+	perdurepb.Admin_ListDurables_FullMethodName:   {ofNames, aboutStore, unaudited},
 	perdurepb.Admin_ListClients_FullMethodName:    {ofNames, onRealm(realm.MayReadRealm), unaudited},
 	perdurepb.Admin_DeleteDurable_FullMethodName:  {ofNames, onStore, 0},
 	perdurepb.Admin_Purge_FullMethodName:          {ofNames, onStore, 0},

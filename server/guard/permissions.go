@@ -1,6 +1,7 @@
 package guard
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -19,6 +20,8 @@ type need struct {
 	on  realm.Object
 	// what names the object in errors; empty for the realm.
 	what string
+	// group is the name of the group or lock that the call joins.
+	group string
 
 	// The endpoint of on must also reach what the call reads.
 	durable string // empty: the call names none
@@ -32,6 +35,18 @@ type rule func(v *catalog.View, request any) need
 
 func onRealm(p realm.Permission) rule {
 	return func(*catalog.View, any) need { return need{any: []realm.Permission{p}} }
+}
+
+// aboutStore is the rule for calls that read the status of the realm, and may name a store or its endpoint.
+func aboutStore(_ *catalog.View, request any) need {
+	n := need{any: []realm.Permission{realm.MayReadRealm}}
+	switch m := request.(type) {
+	case interface{ GetStore() string }:
+		n.on.Store = m.GetStore()
+	case interface{ GetEndpoint() string }:
+		n.on.Store = m.GetEndpoint() // only keepers have rights by that name, and their stores share it
+	}
+	return n
 }
 
 // onEndpoint returns the rule for calls that name an endpoint. One of the permissions is enough.
@@ -78,6 +93,9 @@ func onClusterOfEndpoint(may realm.Permission) rule {
 	return func(v *catalog.View, request any) need {
 		n := onEndpoint(may)(v, request)
 		n.what = "the cluster of " + n.what
+		if m, ok := request.(*perdurepb.JoinRequest); ok {
+			n.group = m.GetName()
+		}
 		return n
 	}
 }
@@ -105,6 +123,7 @@ func onStore(v *catalog.View, request any) need {
 	}
 	// A refusal tells neither the cluster of the store, nor whether the store exists.
 	n := administer("", fmt.Sprintf("the cluster of store %q", name))
+	n.on.Store = name
 	if c, _ := v.StoreNamed(name); c != nil {
 		n.on.Cluster = c.Defined()
 	}
@@ -135,14 +154,24 @@ func permit(v *catalog.View, who access.Principal, n need) *fault.Fault {
 
 // granted returns why the section security does not grant what a client needs, or nil.
 func granted(s *realm.Security, who access.Principal, n need) *fault.Fault {
+	if who.Method == access.Keeper {
+		return kept(who.Keeps(), n)
+	}
 	if s == nil {
 		return nil
+	}
+	if s.Inner(n.group) && slices.Contains(n.any, realm.MayCoordinate) { // the group of a virtual host's doors
+		n.any = []realm.Permission{realm.MayAdminister}
 	}
 	if who.Method == access.Anonymous {
 		return fault.Newf(perdurepb.Reason_REASON_UNAUTHENTICATED, "the realm has permissions, and the client has not shown who it is; give it a certificate, a user and password, or a token")
 	}
 	if len(n.any) == 0 || slices.ContainsFunc(n.any, func(p realm.Permission) bool { return s.Allows(who.Subject, p, n.on) }) {
 		return nil
+	}
+	if s.Inner(n.on.Endpoint) {
+		return fault.Newf(perdurepb.Reason_REASON_PERMISSION_DENIED,
+			"endpoint %q belongs to a virtual host, and user %q does not administer its cluster; no other grant reaches it", n.on.Endpoint, who.Name)
 	}
 	words := make([]string, len(n.any))
 	for i, p := range n.any {
@@ -153,6 +182,16 @@ func granted(s *realm.Security, who access.Principal, n need) *fault.Fault {
 		what += " on " + n.what
 	}
 	return fault.Newf(perdurepb.Reason_REASON_PERMISSION_DENIED, "user %q does not have the permission %s; the section security of the realm definition must grant it%s", who.Name, what, tokenRoles(who))
+}
+
+// kept returns why the keeper of a virtual host may not do something, or nil.
+func kept(v realm.VirtualHost, n need) *fault.Fault {
+	messages, topology, letters := v.Stores()
+	own := slices.Contains([]string{messages, topology, letters}, cmp.Or(n.on.Endpoint, n.on.Store))
+	if len(n.any) == 0 || own && (n.group == "" || n.group == topology) {
+		return nil
+	}
+	return fault.Newf(perdurepb.Reason_REASON_PERMISSION_DENIED, "the door of virtual host %q reaches only its own stores, and the group %q", v.Name, topology)
 }
 
 // rolesShown bounds the roles of a token that a refusal names.

@@ -2,6 +2,8 @@ package inproc
 
 import (
 	"cmp"
+	"context"
+	"crypto/tls"
 	"log/slog"
 	"net"
 	"net/http"
@@ -107,9 +109,14 @@ func (h *Host) Stopping() error {
 // any, of the certificate. The user may be anonymous. With an error, the principal has what the audit
 // log may say.
 func (h *Host) Identify(r *http.Request, authorization []string) (access.Principal, error) {
-	remote := &grpcpeer.Peer{Addr: sender(r.RemoteAddr)}
+	return h.identify(r.Context(), sender(r.RemoteAddr), ops.TLSOf(r), authorization)
+}
+
+// identify is Identify for any connection. state is nil without TLS.
+func (h *Host) identify(ctx context.Context, from net.Addr, state *tls.ConnectionState, authorization []string) (access.Principal, error) {
+	remote := &grpcpeer.Peer{Addr: from}
 	var invalid error // why the certificate does not count
-	if state := ops.TLSOf(r); state != nil {
+	if state != nil {
 		if len(state.PeerCertificates) > 0 {
 			if invalid = h.tls.Verify(*state); invalid != nil {
 				state.PeerCertificates = nil
@@ -121,7 +128,7 @@ func (h *Host) Identify(r *http.Request, authorization []string) (access.Princip
 	if len(authorization) > 0 {
 		given = metadata.MD{"authorization": authorization}
 	}
-	ctx := metadata.NewIncomingContext(grpcpeer.NewContext(r.Context(), remote), given)
+	ctx = metadata.NewIncomingContext(grpcpeer.NewContext(ctx, remote), given)
 	who, err := h.guard.Access.Identify(ctx)
 	who.Private = access.Private(ctx)
 	switch {
@@ -171,18 +178,26 @@ func (h *Host) Login(r *http.Request) (*access.Principal, error) {
 	}
 	now := &login{authorization: authorization, secured: secured}
 	var err error
-	var identifying sync.WaitGroup
-	identifying.Go(func() {
-		defer h.process.Recovered("login", &err)
+	h.aside(&err, func() {
 		if now.who, err = h.Identify(r, authorization); err == nil && secured == h.guard.Secured() {
 			now.at = time.Now()
 			note.Store(now)
 		}
 	})
-	if identifying.Wait(); err != nil {
+	if err != nil {
 		return &now.who, err
 	}
 	return &now.who, h.guard.PermitUser(now.who)
+}
+
+// aside runs a login on another goroutine, and waits for it. A panic sets err.
+func (h *Host) aside(err *error, login func()) {
+	var identifying sync.WaitGroup
+	identifying.Go(func() {
+		defer h.process.Recovered("login", err)
+		login()
+	})
+	identifying.Wait()
 }
 
 func unauthenticated(format string, args ...any) *fault.Fault {
@@ -235,10 +250,19 @@ func (h *Host) CountRefusal(reason string) {
 	}
 }
 
-// OnScrape lets the gateway add its metrics to those of the server. Several scrapes may call collect at once.
-func (h *Host) OnScrape(collect func(*metrics.Scrape)) { h.collect.Store(&collect) }
+// OnScrape lets a gateway add its metrics to those of the server, when it opens. Several scrapes may call collect at once.
+func (h *Host) OnScrape(collect func(*metrics.Scrape)) {
+	both := collect
+	if earlier := h.collect.Load(); earlier != nil {
+		both = func(out *metrics.Scrape) {
+			(*earlier)(out)
+			collect(out)
+		}
+	}
+	h.collect.Store(&both)
+}
 
-// Collect calls the function that OnScrape has got, if any.
+// Collect calls the functions that OnScrape has got.
 func (h *Host) Collect(out *metrics.Scrape) {
 	if collect := h.collect.Load(); collect != nil {
 		(*collect)(out)

@@ -10,7 +10,6 @@ import (
 	"time"
 
 	"github.com/perdure/perdure/internal/socket"
-	"github.com/perdure/perdure/server/secure"
 )
 
 // maxKeptFiles is the most file descriptors that are reserved for logs, states, other
@@ -260,11 +259,7 @@ func (l *Bounded) Count() (open, most int) {
 
 // TLSOf returns the state of a connection that a Bounded has accepted, or nil if it has no TLS.
 func TLSOf(conn net.Conn) *tls.ConnectionState {
-	bounded, _ := conn.(*boundedConn)
-	if bounded == nil {
-		return nil
-	}
-	either, _ := bounded.Conn.(*secure.Conn)
+	either := securedOf(conn)
 	if either == nil {
 		return nil
 	}

@@ -57,6 +57,14 @@ func (t *TLS) Programs(l net.Listener) net.Listener {
 	return secured
 }
 
+// Frugal is Operators for a listener with thousands of connections.
+func (t *TLS) Frugal(l net.Listener) net.Listener {
+	if t.Own == nil {
+		return l
+	}
+	return secure.ListenFrugally(l, t.web(), t.Plain)
+}
+
 // needsTLS is the data API's answer to a request without TLS. After a mere reset, the caller could not know that nothing was done.
 const needsTLS = `{"error":{"reason":"TLS","message":"this port requires TLS; use an address with https://","outcome":"not_done","retryable":false}}` + "\n"
 

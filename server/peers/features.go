@@ -56,6 +56,7 @@ var KeyFeatures = map[string]Feature{
 	"unwanted":           FeatureLevel(uint32(catalog.LevelUnwanted)),
 	"queues":             FeatureLevel(uint32(catalog.LevelQueues)),
 	"refuse":             FeatureLevel(uint32(catalog.LevelQueues)),
+	"amqp":               FeatureLevel(uint32(catalog.LevelAMQP)),
 }
 
 // features are the features of this version. A server reports them when another asks

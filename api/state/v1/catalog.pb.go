@@ -796,10 +796,11 @@ type CatalogDefinition struct {
 	Name          string                    `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
 	Clusters      []*CatalogDefinedCluster  `protobuf:"bytes,2,rep,name=clusters,proto3" json:"clusters,omitempty"`
 	Endpoints     []*CatalogDefinedEndpoint `protobuf:"bytes,3,rep,name=endpoints,proto3" json:"endpoints,omitempty"`
-	Security      *CatalogSecurity          `protobuf:"bytes,4,opt,name=security,proto3" json:"security,omitempty"`                    // only in CatalogCommand.extended
-	ReadWrite     []*CatalogWindow          `protobuf:"bytes,8,rep,name=read_write,json=readWrite,proto3" json:"read_write,omitempty"` // as above, also in clusters and stores
-	Links         []*CatalogDefinedLink     `protobuf:"bytes,9,rep,name=links,proto3" json:"links,omitempty"`                          // from level 1 on
-	Sites         []*CatalogDefinedSite     `protobuf:"bytes,10,rep,name=sites,proto3" json:"sites,omitempty"`                         // as above
+	Security      *CatalogSecurity          `protobuf:"bytes,4,opt,name=security,proto3" json:"security,omitempty"`                              // only in CatalogCommand.extended
+	ReadWrite     []*CatalogWindow          `protobuf:"bytes,8,rep,name=read_write,json=readWrite,proto3" json:"read_write,omitempty"`           // as above, also in clusters and stores
+	Links         []*CatalogDefinedLink     `protobuf:"bytes,9,rep,name=links,proto3" json:"links,omitempty"`                                    // from level 1 on
+	Sites         []*CatalogDefinedSite     `protobuf:"bytes,10,rep,name=sites,proto3" json:"sites,omitempty"`                                   // as above
+	VirtualHosts  []*CatalogVirtualHost     `protobuf:"bytes,11,rep,name=virtual_hosts,json=virtualHosts,proto3" json:"virtual_hosts,omitempty"` // from level 2 on; clusters and endpoints have their stores and endpoints
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -883,6 +884,89 @@ func (x *CatalogDefinition) GetSites() []*CatalogDefinedSite {
 	return nil
 }
 
+func (x *CatalogDefinition) GetVirtualHosts() []*CatalogVirtualHost {
+	if x != nil {
+		return x.VirtualHosts
+	}
+	return nil
+}
+
+type CatalogVirtualHost struct {
+	state          protoimpl.MessageState `protogen:"open.v1"`
+	Name           string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
+	Cluster        string                 `protobuf:"bytes,2,opt,name=cluster,proto3" json:"cluster,omitempty"`
+	Durability     uint32                 `protobuf:"varint,3,opt,name=durability,proto3" json:"durability,omitempty"` // 0: that of the cluster
+	ByteLimit      int64                  `protobuf:"varint,4,opt,name=byte_limit,json=byteLimit,proto3" json:"byte_limit,omitempty"`
+	MaxMessageSize int64                  `protobuf:"varint,5,opt,name=max_message_size,json=maxMessageSize,proto3" json:"max_message_size,omitempty"`
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
+}
+
+func (x *CatalogVirtualHost) Reset() {
+	*x = CatalogVirtualHost{}
+	mi := &file_api_state_v1_catalog_proto_msgTypes[7]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *CatalogVirtualHost) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*CatalogVirtualHost) ProtoMessage() {}
+
+func (x *CatalogVirtualHost) ProtoReflect() protoreflect.Message {
+	mi := &file_api_state_v1_catalog_proto_msgTypes[7]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use CatalogVirtualHost.ProtoReflect.Descriptor instead.
+func (*CatalogVirtualHost) Descriptor() ([]byte, []int) {
+	return file_api_state_v1_catalog_proto_rawDescGZIP(), []int{7}
+}
+
+func (x *CatalogVirtualHost) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+func (x *CatalogVirtualHost) GetCluster() string {
+	if x != nil {
+		return x.Cluster
+	}
+	return ""
+}
+
+func (x *CatalogVirtualHost) GetDurability() uint32 {
+	if x != nil {
+		return x.Durability
+	}
+	return 0
+}
+
+func (x *CatalogVirtualHost) GetByteLimit() int64 {
+	if x != nil {
+		return x.ByteLimit
+	}
+	return 0
+}
+
+func (x *CatalogVirtualHost) GetMaxMessageSize() int64 {
+	if x != nil {
+		return x.MaxMessageSize
+	}
+	return 0
+}
+
 type CatalogDefinedSite struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Name          string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
@@ -894,7 +978,7 @@ type CatalogDefinedSite struct {
 
 func (x *CatalogDefinedSite) Reset() {
 	*x = CatalogDefinedSite{}
-	mi := &file_api_state_v1_catalog_proto_msgTypes[7]
+	mi := &file_api_state_v1_catalog_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -906,7 +990,7 @@ func (x *CatalogDefinedSite) String() string {
 func (*CatalogDefinedSite) ProtoMessage() {}
 
 func (x *CatalogDefinedSite) ProtoReflect() protoreflect.Message {
-	mi := &file_api_state_v1_catalog_proto_msgTypes[7]
+	mi := &file_api_state_v1_catalog_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -919,7 +1003,7 @@ func (x *CatalogDefinedSite) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CatalogDefinedSite.ProtoReflect.Descriptor instead.
 func (*CatalogDefinedSite) Descriptor() ([]byte, []int) {
-	return file_api_state_v1_catalog_proto_rawDescGZIP(), []int{7}
+	return file_api_state_v1_catalog_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *CatalogDefinedSite) GetName() string {
@@ -956,7 +1040,7 @@ type CatalogSwitchSite struct {
 
 func (x *CatalogSwitchSite) Reset() {
 	*x = CatalogSwitchSite{}
-	mi := &file_api_state_v1_catalog_proto_msgTypes[8]
+	mi := &file_api_state_v1_catalog_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -968,7 +1052,7 @@ func (x *CatalogSwitchSite) String() string {
 func (*CatalogSwitchSite) ProtoMessage() {}
 
 func (x *CatalogSwitchSite) ProtoReflect() protoreflect.Message {
-	mi := &file_api_state_v1_catalog_proto_msgTypes[8]
+	mi := &file_api_state_v1_catalog_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -981,7 +1065,7 @@ func (x *CatalogSwitchSite) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CatalogSwitchSite.ProtoReflect.Descriptor instead.
 func (*CatalogSwitchSite) Descriptor() ([]byte, []int) {
-	return file_api_state_v1_catalog_proto_rawDescGZIP(), []int{8}
+	return file_api_state_v1_catalog_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *CatalogSwitchSite) GetSite() string {
@@ -1022,7 +1106,7 @@ type CatalogRelease struct {
 
 func (x *CatalogRelease) Reset() {
 	*x = CatalogRelease{}
-	mi := &file_api_state_v1_catalog_proto_msgTypes[9]
+	mi := &file_api_state_v1_catalog_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1034,7 +1118,7 @@ func (x *CatalogRelease) String() string {
 func (*CatalogRelease) ProtoMessage() {}
 
 func (x *CatalogRelease) ProtoReflect() protoreflect.Message {
-	mi := &file_api_state_v1_catalog_proto_msgTypes[9]
+	mi := &file_api_state_v1_catalog_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1047,7 +1131,7 @@ func (x *CatalogRelease) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CatalogRelease.ProtoReflect.Descriptor instead.
 func (*CatalogRelease) Descriptor() ([]byte, []int) {
-	return file_api_state_v1_catalog_proto_rawDescGZIP(), []int{9}
+	return file_api_state_v1_catalog_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *CatalogRelease) GetClusters() []*CatalogReleased {
@@ -1067,7 +1151,7 @@ type CatalogReleased struct {
 
 func (x *CatalogReleased) Reset() {
 	*x = CatalogReleased{}
-	mi := &file_api_state_v1_catalog_proto_msgTypes[10]
+	mi := &file_api_state_v1_catalog_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1079,7 +1163,7 @@ func (x *CatalogReleased) String() string {
 func (*CatalogReleased) ProtoMessage() {}
 
 func (x *CatalogReleased) ProtoReflect() protoreflect.Message {
-	mi := &file_api_state_v1_catalog_proto_msgTypes[10]
+	mi := &file_api_state_v1_catalog_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1092,7 +1176,7 @@ func (x *CatalogReleased) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CatalogReleased.ProtoReflect.Descriptor instead.
 func (*CatalogReleased) Descriptor() ([]byte, []int) {
-	return file_api_state_v1_catalog_proto_rawDescGZIP(), []int{10}
+	return file_api_state_v1_catalog_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *CatalogReleased) GetCluster() uint64 {
@@ -1119,7 +1203,7 @@ type CatalogRaiseTokens struct {
 
 func (x *CatalogRaiseTokens) Reset() {
 	*x = CatalogRaiseTokens{}
-	mi := &file_api_state_v1_catalog_proto_msgTypes[11]
+	mi := &file_api_state_v1_catalog_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1131,7 +1215,7 @@ func (x *CatalogRaiseTokens) String() string {
 func (*CatalogRaiseTokens) ProtoMessage() {}
 
 func (x *CatalogRaiseTokens) ProtoReflect() protoreflect.Message {
-	mi := &file_api_state_v1_catalog_proto_msgTypes[11]
+	mi := &file_api_state_v1_catalog_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1144,7 +1228,7 @@ func (x *CatalogRaiseTokens) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CatalogRaiseTokens.ProtoReflect.Descriptor instead.
 func (*CatalogRaiseTokens) Descriptor() ([]byte, []int) {
-	return file_api_state_v1_catalog_proto_rawDescGZIP(), []int{11}
+	return file_api_state_v1_catalog_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *CatalogRaiseTokens) GetToken() uint64 {
@@ -1168,7 +1252,7 @@ type CatalogDefinedLink struct {
 
 func (x *CatalogDefinedLink) Reset() {
 	*x = CatalogDefinedLink{}
-	mi := &file_api_state_v1_catalog_proto_msgTypes[12]
+	mi := &file_api_state_v1_catalog_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1180,7 +1264,7 @@ func (x *CatalogDefinedLink) String() string {
 func (*CatalogDefinedLink) ProtoMessage() {}
 
 func (x *CatalogDefinedLink) ProtoReflect() protoreflect.Message {
-	mi := &file_api_state_v1_catalog_proto_msgTypes[12]
+	mi := &file_api_state_v1_catalog_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1193,7 +1277,7 @@ func (x *CatalogDefinedLink) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CatalogDefinedLink.ProtoReflect.Descriptor instead.
 func (*CatalogDefinedLink) Descriptor() ([]byte, []int) {
-	return file_api_state_v1_catalog_proto_rawDescGZIP(), []int{12}
+	return file_api_state_v1_catalog_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *CatalogDefinedLink) GetName() string {
@@ -1249,7 +1333,7 @@ type CatalogPauseLink struct {
 
 func (x *CatalogPauseLink) Reset() {
 	*x = CatalogPauseLink{}
-	mi := &file_api_state_v1_catalog_proto_msgTypes[13]
+	mi := &file_api_state_v1_catalog_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1261,7 +1345,7 @@ func (x *CatalogPauseLink) String() string {
 func (*CatalogPauseLink) ProtoMessage() {}
 
 func (x *CatalogPauseLink) ProtoReflect() protoreflect.Message {
-	mi := &file_api_state_v1_catalog_proto_msgTypes[13]
+	mi := &file_api_state_v1_catalog_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1274,7 +1358,7 @@ func (x *CatalogPauseLink) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CatalogPauseLink.ProtoReflect.Descriptor instead.
 func (*CatalogPauseLink) Descriptor() ([]byte, []int) {
-	return file_api_state_v1_catalog_proto_rawDescGZIP(), []int{13}
+	return file_api_state_v1_catalog_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *CatalogPauseLink) GetName() string {
@@ -1301,7 +1385,7 @@ type CatalogLinks struct {
 
 func (x *CatalogLinks) Reset() {
 	*x = CatalogLinks{}
-	mi := &file_api_state_v1_catalog_proto_msgTypes[14]
+	mi := &file_api_state_v1_catalog_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1313,7 +1397,7 @@ func (x *CatalogLinks) String() string {
 func (*CatalogLinks) ProtoMessage() {}
 
 func (x *CatalogLinks) ProtoReflect() protoreflect.Message {
-	mi := &file_api_state_v1_catalog_proto_msgTypes[14]
+	mi := &file_api_state_v1_catalog_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1326,7 +1410,7 @@ func (x *CatalogLinks) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CatalogLinks.ProtoReflect.Descriptor instead.
 func (*CatalogLinks) Descriptor() ([]byte, []int) {
-	return file_api_state_v1_catalog_proto_rawDescGZIP(), []int{14}
+	return file_api_state_v1_catalog_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *CatalogLinks) GetPaused() []*CatalogPaused {
@@ -1347,7 +1431,7 @@ type CatalogPaused struct {
 
 func (x *CatalogPaused) Reset() {
 	*x = CatalogPaused{}
-	mi := &file_api_state_v1_catalog_proto_msgTypes[15]
+	mi := &file_api_state_v1_catalog_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1359,7 +1443,7 @@ func (x *CatalogPaused) String() string {
 func (*CatalogPaused) ProtoMessage() {}
 
 func (x *CatalogPaused) ProtoReflect() protoreflect.Message {
-	mi := &file_api_state_v1_catalog_proto_msgTypes[15]
+	mi := &file_api_state_v1_catalog_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1372,7 +1456,7 @@ func (x *CatalogPaused) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CatalogPaused.ProtoReflect.Descriptor instead.
 func (*CatalogPaused) Descriptor() ([]byte, []int) {
-	return file_api_state_v1_catalog_proto_rawDescGZIP(), []int{15}
+	return file_api_state_v1_catalog_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *CatalogPaused) GetName() string {
@@ -1401,7 +1485,7 @@ type CatalogSecurity struct {
 
 func (x *CatalogSecurity) Reset() {
 	*x = CatalogSecurity{}
-	mi := &file_api_state_v1_catalog_proto_msgTypes[16]
+	mi := &file_api_state_v1_catalog_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1413,7 +1497,7 @@ func (x *CatalogSecurity) String() string {
 func (*CatalogSecurity) ProtoMessage() {}
 
 func (x *CatalogSecurity) ProtoReflect() protoreflect.Message {
-	mi := &file_api_state_v1_catalog_proto_msgTypes[16]
+	mi := &file_api_state_v1_catalog_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1426,7 +1510,7 @@ func (x *CatalogSecurity) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CatalogSecurity.ProtoReflect.Descriptor instead.
 func (*CatalogSecurity) Descriptor() ([]byte, []int) {
-	return file_api_state_v1_catalog_proto_rawDescGZIP(), []int{16}
+	return file_api_state_v1_catalog_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *CatalogSecurity) GetRoles() []*CatalogRole {
@@ -1462,7 +1546,7 @@ type CatalogRole struct {
 
 func (x *CatalogRole) Reset() {
 	*x = CatalogRole{}
-	mi := &file_api_state_v1_catalog_proto_msgTypes[17]
+	mi := &file_api_state_v1_catalog_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1474,7 +1558,7 @@ func (x *CatalogRole) String() string {
 func (*CatalogRole) ProtoMessage() {}
 
 func (x *CatalogRole) ProtoReflect() protoreflect.Message {
-	mi := &file_api_state_v1_catalog_proto_msgTypes[17]
+	mi := &file_api_state_v1_catalog_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1487,7 +1571,7 @@ func (x *CatalogRole) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CatalogRole.ProtoReflect.Descriptor instead.
 func (*CatalogRole) Descriptor() ([]byte, []int) {
-	return file_api_state_v1_catalog_proto_rawDescGZIP(), []int{17}
+	return file_api_state_v1_catalog_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *CatalogRole) GetName() string {
@@ -1523,7 +1607,7 @@ type CatalogGrant struct {
 
 func (x *CatalogGrant) Reset() {
 	*x = CatalogGrant{}
-	mi := &file_api_state_v1_catalog_proto_msgTypes[18]
+	mi := &file_api_state_v1_catalog_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1535,7 +1619,7 @@ func (x *CatalogGrant) String() string {
 func (*CatalogGrant) ProtoMessage() {}
 
 func (x *CatalogGrant) ProtoReflect() protoreflect.Message {
-	mi := &file_api_state_v1_catalog_proto_msgTypes[18]
+	mi := &file_api_state_v1_catalog_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1548,7 +1632,7 @@ func (x *CatalogGrant) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CatalogGrant.ProtoReflect.Descriptor instead.
 func (*CatalogGrant) Descriptor() ([]byte, []int) {
-	return file_api_state_v1_catalog_proto_rawDescGZIP(), []int{18}
+	return file_api_state_v1_catalog_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *CatalogGrant) GetMay() []uint32 {
@@ -1593,7 +1677,7 @@ type CatalogIssuer struct {
 
 func (x *CatalogIssuer) Reset() {
 	*x = CatalogIssuer{}
-	mi := &file_api_state_v1_catalog_proto_msgTypes[19]
+	mi := &file_api_state_v1_catalog_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1605,7 +1689,7 @@ func (x *CatalogIssuer) String() string {
 func (*CatalogIssuer) ProtoMessage() {}
 
 func (x *CatalogIssuer) ProtoReflect() protoreflect.Message {
-	mi := &file_api_state_v1_catalog_proto_msgTypes[19]
+	mi := &file_api_state_v1_catalog_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1618,7 +1702,7 @@ func (x *CatalogIssuer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CatalogIssuer.ProtoReflect.Descriptor instead.
 func (*CatalogIssuer) Descriptor() ([]byte, []int) {
-	return file_api_state_v1_catalog_proto_rawDescGZIP(), []int{19}
+	return file_api_state_v1_catalog_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *CatalogIssuer) GetUrl() string {
@@ -1674,7 +1758,7 @@ type CatalogUser struct {
 
 func (x *CatalogUser) Reset() {
 	*x = CatalogUser{}
-	mi := &file_api_state_v1_catalog_proto_msgTypes[20]
+	mi := &file_api_state_v1_catalog_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1686,7 +1770,7 @@ func (x *CatalogUser) String() string {
 func (*CatalogUser) ProtoMessage() {}
 
 func (x *CatalogUser) ProtoReflect() protoreflect.Message {
-	mi := &file_api_state_v1_catalog_proto_msgTypes[20]
+	mi := &file_api_state_v1_catalog_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1699,7 +1783,7 @@ func (x *CatalogUser) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CatalogUser.ProtoReflect.Descriptor instead.
 func (*CatalogUser) Descriptor() ([]byte, []int) {
-	return file_api_state_v1_catalog_proto_rawDescGZIP(), []int{20}
+	return file_api_state_v1_catalog_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *CatalogUser) GetName() string {
@@ -1725,7 +1809,7 @@ type CatalogRemoveUser struct {
 
 func (x *CatalogRemoveUser) Reset() {
 	*x = CatalogRemoveUser{}
-	mi := &file_api_state_v1_catalog_proto_msgTypes[21]
+	mi := &file_api_state_v1_catalog_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1737,7 +1821,7 @@ func (x *CatalogRemoveUser) String() string {
 func (*CatalogRemoveUser) ProtoMessage() {}
 
 func (x *CatalogRemoveUser) ProtoReflect() protoreflect.Message {
-	mi := &file_api_state_v1_catalog_proto_msgTypes[21]
+	mi := &file_api_state_v1_catalog_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1750,7 +1834,7 @@ func (x *CatalogRemoveUser) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CatalogRemoveUser.ProtoReflect.Descriptor instead.
 func (*CatalogRemoveUser) Descriptor() ([]byte, []int) {
-	return file_api_state_v1_catalog_proto_rawDescGZIP(), []int{21}
+	return file_api_state_v1_catalog_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *CatalogRemoveUser) GetName() string {
@@ -1773,7 +1857,7 @@ type CatalogSetAccess struct {
 
 func (x *CatalogSetAccess) Reset() {
 	*x = CatalogSetAccess{}
-	mi := &file_api_state_v1_catalog_proto_msgTypes[22]
+	mi := &file_api_state_v1_catalog_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1785,7 +1869,7 @@ func (x *CatalogSetAccess) String() string {
 func (*CatalogSetAccess) ProtoMessage() {}
 
 func (x *CatalogSetAccess) ProtoReflect() protoreflect.Message {
-	mi := &file_api_state_v1_catalog_proto_msgTypes[22]
+	mi := &file_api_state_v1_catalog_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1798,7 +1882,7 @@ func (x *CatalogSetAccess) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CatalogSetAccess.ProtoReflect.Descriptor instead.
 func (*CatalogSetAccess) Descriptor() ([]byte, []int) {
-	return file_api_state_v1_catalog_proto_rawDescGZIP(), []int{22}
+	return file_api_state_v1_catalog_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *CatalogSetAccess) GetCluster() uint64 {
@@ -1835,7 +1919,7 @@ type CatalogSwitch struct {
 
 func (x *CatalogSwitch) Reset() {
 	*x = CatalogSwitch{}
-	mi := &file_api_state_v1_catalog_proto_msgTypes[23]
+	mi := &file_api_state_v1_catalog_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1847,7 +1931,7 @@ func (x *CatalogSwitch) String() string {
 func (*CatalogSwitch) ProtoMessage() {}
 
 func (x *CatalogSwitch) ProtoReflect() protoreflect.Message {
-	mi := &file_api_state_v1_catalog_proto_msgTypes[23]
+	mi := &file_api_state_v1_catalog_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1860,7 +1944,7 @@ func (x *CatalogSwitch) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CatalogSwitch.ProtoReflect.Descriptor instead.
 func (*CatalogSwitch) Descriptor() ([]byte, []int) {
-	return file_api_state_v1_catalog_proto_rawDescGZIP(), []int{23}
+	return file_api_state_v1_catalog_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *CatalogSwitch) GetRevision() uint64 {
@@ -1903,7 +1987,7 @@ type CatalogReadOnly struct {
 
 func (x *CatalogReadOnly) Reset() {
 	*x = CatalogReadOnly{}
-	mi := &file_api_state_v1_catalog_proto_msgTypes[24]
+	mi := &file_api_state_v1_catalog_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1915,7 +1999,7 @@ func (x *CatalogReadOnly) String() string {
 func (*CatalogReadOnly) ProtoMessage() {}
 
 func (x *CatalogReadOnly) ProtoReflect() protoreflect.Message {
-	mi := &file_api_state_v1_catalog_proto_msgTypes[24]
+	mi := &file_api_state_v1_catalog_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1928,7 +2012,7 @@ func (x *CatalogReadOnly) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CatalogReadOnly.ProtoReflect.Descriptor instead.
 func (*CatalogReadOnly) Descriptor() ([]byte, []int) {
-	return file_api_state_v1_catalog_proto_rawDescGZIP(), []int{24}
+	return file_api_state_v1_catalog_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *CatalogReadOnly) GetCluster() uint64 {
@@ -1971,7 +2055,7 @@ type CatalogAccess struct {
 
 func (x *CatalogAccess) Reset() {
 	*x = CatalogAccess{}
-	mi := &file_api_state_v1_catalog_proto_msgTypes[25]
+	mi := &file_api_state_v1_catalog_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1983,7 +2067,7 @@ func (x *CatalogAccess) String() string {
 func (*CatalogAccess) ProtoMessage() {}
 
 func (x *CatalogAccess) ProtoReflect() protoreflect.Message {
-	mi := &file_api_state_v1_catalog_proto_msgTypes[25]
+	mi := &file_api_state_v1_catalog_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1996,7 +2080,7 @@ func (x *CatalogAccess) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CatalogAccess.ProtoReflect.Descriptor instead.
 func (*CatalogAccess) Descriptor() ([]byte, []int) {
-	return file_api_state_v1_catalog_proto_rawDescGZIP(), []int{25}
+	return file_api_state_v1_catalog_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *CatalogAccess) GetHands() []*CatalogHand {
@@ -2031,7 +2115,7 @@ type CatalogHand struct {
 
 func (x *CatalogHand) Reset() {
 	*x = CatalogHand{}
-	mi := &file_api_state_v1_catalog_proto_msgTypes[26]
+	mi := &file_api_state_v1_catalog_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2043,7 +2127,7 @@ func (x *CatalogHand) String() string {
 func (*CatalogHand) ProtoMessage() {}
 
 func (x *CatalogHand) ProtoReflect() protoreflect.Message {
-	mi := &file_api_state_v1_catalog_proto_msgTypes[26]
+	mi := &file_api_state_v1_catalog_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2056,7 +2140,7 @@ func (x *CatalogHand) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CatalogHand.ProtoReflect.Descriptor instead.
 func (*CatalogHand) Descriptor() ([]byte, []int) {
-	return file_api_state_v1_catalog_proto_rawDescGZIP(), []int{26}
+	return file_api_state_v1_catalog_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *CatalogHand) GetSet() *CatalogSetAccess {
@@ -2086,7 +2170,7 @@ type CatalogExtended struct {
 
 func (x *CatalogExtended) Reset() {
 	*x = CatalogExtended{}
-	mi := &file_api_state_v1_catalog_proto_msgTypes[27]
+	mi := &file_api_state_v1_catalog_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2098,7 +2182,7 @@ func (x *CatalogExtended) String() string {
 func (*CatalogExtended) ProtoMessage() {}
 
 func (x *CatalogExtended) ProtoReflect() protoreflect.Message {
-	mi := &file_api_state_v1_catalog_proto_msgTypes[27]
+	mi := &file_api_state_v1_catalog_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2111,7 +2195,7 @@ func (x *CatalogExtended) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CatalogExtended.ProtoReflect.Descriptor instead.
 func (*CatalogExtended) Descriptor() ([]byte, []int) {
-	return file_api_state_v1_catalog_proto_rawDescGZIP(), []int{27}
+	return file_api_state_v1_catalog_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *CatalogExtended) GetChanges() uint64 {
@@ -2156,7 +2240,7 @@ type CatalogDefinedCluster struct {
 
 func (x *CatalogDefinedCluster) Reset() {
 	*x = CatalogDefinedCluster{}
-	mi := &file_api_state_v1_catalog_proto_msgTypes[28]
+	mi := &file_api_state_v1_catalog_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2168,7 +2252,7 @@ func (x *CatalogDefinedCluster) String() string {
 func (*CatalogDefinedCluster) ProtoMessage() {}
 
 func (x *CatalogDefinedCluster) ProtoReflect() protoreflect.Message {
-	mi := &file_api_state_v1_catalog_proto_msgTypes[28]
+	mi := &file_api_state_v1_catalog_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2181,7 +2265,7 @@ func (x *CatalogDefinedCluster) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CatalogDefinedCluster.ProtoReflect.Descriptor instead.
 func (*CatalogDefinedCluster) Descriptor() ([]byte, []int) {
-	return file_api_state_v1_catalog_proto_rawDescGZIP(), []int{28}
+	return file_api_state_v1_catalog_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *CatalogDefinedCluster) GetName() string {
@@ -2288,7 +2372,7 @@ type CatalogWindow struct {
 
 func (x *CatalogWindow) Reset() {
 	*x = CatalogWindow{}
-	mi := &file_api_state_v1_catalog_proto_msgTypes[29]
+	mi := &file_api_state_v1_catalog_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2300,7 +2384,7 @@ func (x *CatalogWindow) String() string {
 func (*CatalogWindow) ProtoMessage() {}
 
 func (x *CatalogWindow) ProtoReflect() protoreflect.Message {
-	mi := &file_api_state_v1_catalog_proto_msgTypes[29]
+	mi := &file_api_state_v1_catalog_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2313,7 +2397,7 @@ func (x *CatalogWindow) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CatalogWindow.ProtoReflect.Descriptor instead.
 func (*CatalogWindow) Descriptor() ([]byte, []int) {
-	return file_api_state_v1_catalog_proto_rawDescGZIP(), []int{29}
+	return file_api_state_v1_catalog_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *CatalogWindow) GetDays() uint32 {
@@ -2360,7 +2444,7 @@ type CatalogDefinedService struct {
 
 func (x *CatalogDefinedService) Reset() {
 	*x = CatalogDefinedService{}
-	mi := &file_api_state_v1_catalog_proto_msgTypes[30]
+	mi := &file_api_state_v1_catalog_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2372,7 +2456,7 @@ func (x *CatalogDefinedService) String() string {
 func (*CatalogDefinedService) ProtoMessage() {}
 
 func (x *CatalogDefinedService) ProtoReflect() protoreflect.Message {
-	mi := &file_api_state_v1_catalog_proto_msgTypes[30]
+	mi := &file_api_state_v1_catalog_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2385,7 +2469,7 @@ func (x *CatalogDefinedService) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CatalogDefinedService.ProtoReflect.Descriptor instead.
 func (*CatalogDefinedService) Descriptor() ([]byte, []int) {
-	return file_api_state_v1_catalog_proto_rawDescGZIP(), []int{30}
+	return file_api_state_v1_catalog_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *CatalogDefinedService) GetName() string {
@@ -2463,7 +2547,7 @@ type CatalogDefinedStore struct {
 
 func (x *CatalogDefinedStore) Reset() {
 	*x = CatalogDefinedStore{}
-	mi := &file_api_state_v1_catalog_proto_msgTypes[31]
+	mi := &file_api_state_v1_catalog_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2475,7 +2559,7 @@ func (x *CatalogDefinedStore) String() string {
 func (*CatalogDefinedStore) ProtoMessage() {}
 
 func (x *CatalogDefinedStore) ProtoReflect() protoreflect.Message {
-	mi := &file_api_state_v1_catalog_proto_msgTypes[31]
+	mi := &file_api_state_v1_catalog_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2488,7 +2572,7 @@ func (x *CatalogDefinedStore) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CatalogDefinedStore.ProtoReflect.Descriptor instead.
 func (*CatalogDefinedStore) Descriptor() ([]byte, []int) {
-	return file_api_state_v1_catalog_proto_rawDescGZIP(), []int{31}
+	return file_api_state_v1_catalog_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *CatalogDefinedStore) GetName() string {
@@ -2586,7 +2670,7 @@ type CatalogDefinedDurable struct {
 
 func (x *CatalogDefinedDurable) Reset() {
 	*x = CatalogDefinedDurable{}
-	mi := &file_api_state_v1_catalog_proto_msgTypes[32]
+	mi := &file_api_state_v1_catalog_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2598,7 +2682,7 @@ func (x *CatalogDefinedDurable) String() string {
 func (*CatalogDefinedDurable) ProtoMessage() {}
 
 func (x *CatalogDefinedDurable) ProtoReflect() protoreflect.Message {
-	mi := &file_api_state_v1_catalog_proto_msgTypes[32]
+	mi := &file_api_state_v1_catalog_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2611,7 +2695,7 @@ func (x *CatalogDefinedDurable) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CatalogDefinedDurable.ProtoReflect.Descriptor instead.
 func (*CatalogDefinedDurable) Descriptor() ([]byte, []int) {
-	return file_api_state_v1_catalog_proto_rawDescGZIP(), []int{32}
+	return file_api_state_v1_catalog_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *CatalogDefinedDurable) GetName() string {
@@ -2708,7 +2792,7 @@ type CatalogRules struct {
 
 func (x *CatalogRules) Reset() {
 	*x = CatalogRules{}
-	mi := &file_api_state_v1_catalog_proto_msgTypes[33]
+	mi := &file_api_state_v1_catalog_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2720,7 +2804,7 @@ func (x *CatalogRules) String() string {
 func (*CatalogRules) ProtoMessage() {}
 
 func (x *CatalogRules) ProtoReflect() protoreflect.Message {
-	mi := &file_api_state_v1_catalog_proto_msgTypes[33]
+	mi := &file_api_state_v1_catalog_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2733,7 +2817,7 @@ func (x *CatalogRules) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CatalogRules.ProtoReflect.Descriptor instead.
 func (*CatalogRules) Descriptor() ([]byte, []int) {
-	return file_api_state_v1_catalog_proto_rawDescGZIP(), []int{33}
+	return file_api_state_v1_catalog_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *CatalogRules) GetMessageTtl() int64 {
@@ -2888,7 +2972,7 @@ type CatalogRetention struct {
 
 func (x *CatalogRetention) Reset() {
 	*x = CatalogRetention{}
-	mi := &file_api_state_v1_catalog_proto_msgTypes[34]
+	mi := &file_api_state_v1_catalog_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2900,7 +2984,7 @@ func (x *CatalogRetention) String() string {
 func (*CatalogRetention) ProtoMessage() {}
 
 func (x *CatalogRetention) ProtoReflect() protoreflect.Message {
-	mi := &file_api_state_v1_catalog_proto_msgTypes[34]
+	mi := &file_api_state_v1_catalog_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2913,7 +2997,7 @@ func (x *CatalogRetention) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CatalogRetention.ProtoReflect.Descriptor instead.
 func (*CatalogRetention) Descriptor() ([]byte, []int) {
-	return file_api_state_v1_catalog_proto_rawDescGZIP(), []int{34}
+	return file_api_state_v1_catalog_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *CatalogRetention) GetTime() int64 {
@@ -2953,7 +3037,7 @@ type CatalogDefinedEndpoint struct {
 
 func (x *CatalogDefinedEndpoint) Reset() {
 	*x = CatalogDefinedEndpoint{}
-	mi := &file_api_state_v1_catalog_proto_msgTypes[35]
+	mi := &file_api_state_v1_catalog_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2965,7 +3049,7 @@ func (x *CatalogDefinedEndpoint) String() string {
 func (*CatalogDefinedEndpoint) ProtoMessage() {}
 
 func (x *CatalogDefinedEndpoint) ProtoReflect() protoreflect.Message {
-	mi := &file_api_state_v1_catalog_proto_msgTypes[35]
+	mi := &file_api_state_v1_catalog_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2978,7 +3062,7 @@ func (x *CatalogDefinedEndpoint) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CatalogDefinedEndpoint.ProtoReflect.Descriptor instead.
 func (*CatalogDefinedEndpoint) Descriptor() ([]byte, []int) {
-	return file_api_state_v1_catalog_proto_rawDescGZIP(), []int{35}
+	return file_api_state_v1_catalog_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *CatalogDefinedEndpoint) GetName() string {
@@ -3047,7 +3131,7 @@ type CatalogDefinedSubscriber struct {
 
 func (x *CatalogDefinedSubscriber) Reset() {
 	*x = CatalogDefinedSubscriber{}
-	mi := &file_api_state_v1_catalog_proto_msgTypes[36]
+	mi := &file_api_state_v1_catalog_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3059,7 +3143,7 @@ func (x *CatalogDefinedSubscriber) String() string {
 func (*CatalogDefinedSubscriber) ProtoMessage() {}
 
 func (x *CatalogDefinedSubscriber) ProtoReflect() protoreflect.Message {
-	mi := &file_api_state_v1_catalog_proto_msgTypes[36]
+	mi := &file_api_state_v1_catalog_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3072,7 +3156,7 @@ func (x *CatalogDefinedSubscriber) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CatalogDefinedSubscriber.ProtoReflect.Descriptor instead.
 func (*CatalogDefinedSubscriber) Descriptor() ([]byte, []int) {
-	return file_api_state_v1_catalog_proto_rawDescGZIP(), []int{36}
+	return file_api_state_v1_catalog_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *CatalogDefinedSubscriber) GetName() string {
@@ -3099,7 +3183,7 @@ type CatalogRegister struct {
 
 func (x *CatalogRegister) Reset() {
 	*x = CatalogRegister{}
-	mi := &file_api_state_v1_catalog_proto_msgTypes[37]
+	mi := &file_api_state_v1_catalog_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3111,7 +3195,7 @@ func (x *CatalogRegister) String() string {
 func (*CatalogRegister) ProtoMessage() {}
 
 func (x *CatalogRegister) ProtoReflect() protoreflect.Message {
-	mi := &file_api_state_v1_catalog_proto_msgTypes[37]
+	mi := &file_api_state_v1_catalog_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3124,7 +3208,7 @@ func (x *CatalogRegister) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CatalogRegister.ProtoReflect.Descriptor instead.
 func (*CatalogRegister) Descriptor() ([]byte, []int) {
-	return file_api_state_v1_catalog_proto_rawDescGZIP(), []int{37}
+	return file_api_state_v1_catalog_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *CatalogRegister) GetServer() *CatalogServer {
@@ -3149,7 +3233,7 @@ type CatalogServer struct {
 
 func (x *CatalogServer) Reset() {
 	*x = CatalogServer{}
-	mi := &file_api_state_v1_catalog_proto_msgTypes[38]
+	mi := &file_api_state_v1_catalog_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3161,7 +3245,7 @@ func (x *CatalogServer) String() string {
 func (*CatalogServer) ProtoMessage() {}
 
 func (x *CatalogServer) ProtoReflect() protoreflect.Message {
-	mi := &file_api_state_v1_catalog_proto_msgTypes[38]
+	mi := &file_api_state_v1_catalog_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3174,7 +3258,7 @@ func (x *CatalogServer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CatalogServer.ProtoReflect.Descriptor instead.
 func (*CatalogServer) Descriptor() ([]byte, []int) {
-	return file_api_state_v1_catalog_proto_rawDescGZIP(), []int{38}
+	return file_api_state_v1_catalog_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *CatalogServer) GetId() uint64 {
@@ -3239,7 +3323,7 @@ type CatalogClaim struct {
 
 func (x *CatalogClaim) Reset() {
 	*x = CatalogClaim{}
-	mi := &file_api_state_v1_catalog_proto_msgTypes[39]
+	mi := &file_api_state_v1_catalog_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3251,7 +3335,7 @@ func (x *CatalogClaim) String() string {
 func (*CatalogClaim) ProtoMessage() {}
 
 func (x *CatalogClaim) ProtoReflect() protoreflect.Message {
-	mi := &file_api_state_v1_catalog_proto_msgTypes[39]
+	mi := &file_api_state_v1_catalog_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3264,7 +3348,7 @@ func (x *CatalogClaim) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CatalogClaim.ProtoReflect.Descriptor instead.
 func (*CatalogClaim) Descriptor() ([]byte, []int) {
-	return file_api_state_v1_catalog_proto_rawDescGZIP(), []int{39}
+	return file_api_state_v1_catalog_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *CatalogClaim) GetCluster() uint64 {
@@ -3312,7 +3396,7 @@ type CatalogFormAgain struct {
 
 func (x *CatalogFormAgain) Reset() {
 	*x = CatalogFormAgain{}
-	mi := &file_api_state_v1_catalog_proto_msgTypes[40]
+	mi := &file_api_state_v1_catalog_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3324,7 +3408,7 @@ func (x *CatalogFormAgain) String() string {
 func (*CatalogFormAgain) ProtoMessage() {}
 
 func (x *CatalogFormAgain) ProtoReflect() protoreflect.Message {
-	mi := &file_api_state_v1_catalog_proto_msgTypes[40]
+	mi := &file_api_state_v1_catalog_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3337,7 +3421,7 @@ func (x *CatalogFormAgain) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CatalogFormAgain.ProtoReflect.Descriptor instead.
 func (*CatalogFormAgain) Descriptor() ([]byte, []int) {
-	return file_api_state_v1_catalog_proto_rawDescGZIP(), []int{40}
+	return file_api_state_v1_catalog_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *CatalogFormAgain) GetCluster() uint64 {
@@ -3401,7 +3485,7 @@ type CatalogReserveEpochs struct {
 
 func (x *CatalogReserveEpochs) Reset() {
 	*x = CatalogReserveEpochs{}
-	mi := &file_api_state_v1_catalog_proto_msgTypes[41]
+	mi := &file_api_state_v1_catalog_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3413,7 +3497,7 @@ func (x *CatalogReserveEpochs) String() string {
 func (*CatalogReserveEpochs) ProtoMessage() {}
 
 func (x *CatalogReserveEpochs) ProtoReflect() protoreflect.Message {
-	mi := &file_api_state_v1_catalog_proto_msgTypes[41]
+	mi := &file_api_state_v1_catalog_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3426,7 +3510,7 @@ func (x *CatalogReserveEpochs) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CatalogReserveEpochs.ProtoReflect.Descriptor instead.
 func (*CatalogReserveEpochs) Descriptor() ([]byte, []int) {
-	return file_api_state_v1_catalog_proto_rawDescGZIP(), []int{41}
+	return file_api_state_v1_catalog_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *CatalogReserveEpochs) GetCluster() uint64 {
@@ -3461,7 +3545,7 @@ type CatalogBegun struct {
 
 func (x *CatalogBegun) Reset() {
 	*x = CatalogBegun{}
-	mi := &file_api_state_v1_catalog_proto_msgTypes[42]
+	mi := &file_api_state_v1_catalog_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3473,7 +3557,7 @@ func (x *CatalogBegun) String() string {
 func (*CatalogBegun) ProtoMessage() {}
 
 func (x *CatalogBegun) ProtoReflect() protoreflect.Message {
-	mi := &file_api_state_v1_catalog_proto_msgTypes[42]
+	mi := &file_api_state_v1_catalog_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3486,7 +3570,7 @@ func (x *CatalogBegun) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CatalogBegun.ProtoReflect.Descriptor instead.
 func (*CatalogBegun) Descriptor() ([]byte, []int) {
-	return file_api_state_v1_catalog_proto_rawDescGZIP(), []int{42}
+	return file_api_state_v1_catalog_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *CatalogBegun) GetCluster() uint64 {
@@ -3513,7 +3597,7 @@ type CatalogEndMove struct {
 
 func (x *CatalogEndMove) Reset() {
 	*x = CatalogEndMove{}
-	mi := &file_api_state_v1_catalog_proto_msgTypes[43]
+	mi := &file_api_state_v1_catalog_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3525,7 +3609,7 @@ func (x *CatalogEndMove) String() string {
 func (*CatalogEndMove) ProtoMessage() {}
 
 func (x *CatalogEndMove) ProtoReflect() protoreflect.Message {
-	mi := &file_api_state_v1_catalog_proto_msgTypes[43]
+	mi := &file_api_state_v1_catalog_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3538,7 +3622,7 @@ func (x *CatalogEndMove) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CatalogEndMove.ProtoReflect.Descriptor instead.
 func (*CatalogEndMove) Descriptor() ([]byte, []int) {
-	return file_api_state_v1_catalog_proto_rawDescGZIP(), []int{43}
+	return file_api_state_v1_catalog_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *CatalogEndMove) GetStore() uint64 {
@@ -3558,7 +3642,7 @@ type CatalogSkip struct {
 
 func (x *CatalogSkip) Reset() {
 	*x = CatalogSkip{}
-	mi := &file_api_state_v1_catalog_proto_msgTypes[44]
+	mi := &file_api_state_v1_catalog_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3570,7 +3654,7 @@ func (x *CatalogSkip) String() string {
 func (*CatalogSkip) ProtoMessage() {}
 
 func (x *CatalogSkip) ProtoReflect() protoreflect.Message {
-	mi := &file_api_state_v1_catalog_proto_msgTypes[44]
+	mi := &file_api_state_v1_catalog_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3583,7 +3667,7 @@ func (x *CatalogSkip) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CatalogSkip.ProtoReflect.Descriptor instead.
 func (*CatalogSkip) Descriptor() ([]byte, []int) {
-	return file_api_state_v1_catalog_proto_rawDescGZIP(), []int{44}
+	return file_api_state_v1_catalog_proto_rawDescGZIP(), []int{45}
 }
 
 // CatalogResized says that the group of a cluster has the services of a revision.
@@ -3597,7 +3681,7 @@ type CatalogResized struct {
 
 func (x *CatalogResized) Reset() {
 	*x = CatalogResized{}
-	mi := &file_api_state_v1_catalog_proto_msgTypes[45]
+	mi := &file_api_state_v1_catalog_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3609,7 +3693,7 @@ func (x *CatalogResized) String() string {
 func (*CatalogResized) ProtoMessage() {}
 
 func (x *CatalogResized) ProtoReflect() protoreflect.Message {
-	mi := &file_api_state_v1_catalog_proto_msgTypes[45]
+	mi := &file_api_state_v1_catalog_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3622,7 +3706,7 @@ func (x *CatalogResized) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CatalogResized.ProtoReflect.Descriptor instead.
 func (*CatalogResized) Descriptor() ([]byte, []int) {
-	return file_api_state_v1_catalog_proto_rawDescGZIP(), []int{45}
+	return file_api_state_v1_catalog_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *CatalogResized) GetCluster() uint64 {
@@ -3650,7 +3734,7 @@ type CatalogChangeCore struct {
 
 func (x *CatalogChangeCore) Reset() {
 	*x = CatalogChangeCore{}
-	mi := &file_api_state_v1_catalog_proto_msgTypes[46]
+	mi := &file_api_state_v1_catalog_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3662,7 +3746,7 @@ func (x *CatalogChangeCore) String() string {
 func (*CatalogChangeCore) ProtoMessage() {}
 
 func (x *CatalogChangeCore) ProtoReflect() protoreflect.Message {
-	mi := &file_api_state_v1_catalog_proto_msgTypes[46]
+	mi := &file_api_state_v1_catalog_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3675,7 +3759,7 @@ func (x *CatalogChangeCore) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CatalogChangeCore.ProtoReflect.Descriptor instead.
 func (*CatalogChangeCore) Descriptor() ([]byte, []int) {
-	return file_api_state_v1_catalog_proto_rawDescGZIP(), []int{46}
+	return file_api_state_v1_catalog_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *CatalogChangeCore) GetRevision() uint64 {
@@ -3702,7 +3786,7 @@ type CatalogCoreChanged struct {
 
 func (x *CatalogCoreChanged) Reset() {
 	*x = CatalogCoreChanged{}
-	mi := &file_api_state_v1_catalog_proto_msgTypes[47]
+	mi := &file_api_state_v1_catalog_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3714,7 +3798,7 @@ func (x *CatalogCoreChanged) String() string {
 func (*CatalogCoreChanged) ProtoMessage() {}
 
 func (x *CatalogCoreChanged) ProtoReflect() protoreflect.Message {
-	mi := &file_api_state_v1_catalog_proto_msgTypes[47]
+	mi := &file_api_state_v1_catalog_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3727,7 +3811,7 @@ func (x *CatalogCoreChanged) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CatalogCoreChanged.ProtoReflect.Descriptor instead.
 func (*CatalogCoreChanged) Descriptor() ([]byte, []int) {
-	return file_api_state_v1_catalog_proto_rawDescGZIP(), []int{47}
+	return file_api_state_v1_catalog_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *CatalogCoreChanged) GetRevision() uint64 {
@@ -3749,7 +3833,7 @@ type CatalogLock struct {
 
 func (x *CatalogLock) Reset() {
 	*x = CatalogLock{}
-	mi := &file_api_state_v1_catalog_proto_msgTypes[48]
+	mi := &file_api_state_v1_catalog_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3761,7 +3845,7 @@ func (x *CatalogLock) String() string {
 func (*CatalogLock) ProtoMessage() {}
 
 func (x *CatalogLock) ProtoReflect() protoreflect.Message {
-	mi := &file_api_state_v1_catalog_proto_msgTypes[48]
+	mi := &file_api_state_v1_catalog_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3774,7 +3858,7 @@ func (x *CatalogLock) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CatalogLock.ProtoReflect.Descriptor instead.
 func (*CatalogLock) Descriptor() ([]byte, []int) {
-	return file_api_state_v1_catalog_proto_rawDescGZIP(), []int{48}
+	return file_api_state_v1_catalog_proto_rawDescGZIP(), []int{49}
 }
 
 func (x *CatalogLock) GetOwner() string {
@@ -3810,7 +3894,7 @@ type CatalogGuarded struct {
 
 func (x *CatalogGuarded) Reset() {
 	*x = CatalogGuarded{}
-	mi := &file_api_state_v1_catalog_proto_msgTypes[49]
+	mi := &file_api_state_v1_catalog_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3822,7 +3906,7 @@ func (x *CatalogGuarded) String() string {
 func (*CatalogGuarded) ProtoMessage() {}
 
 func (x *CatalogGuarded) ProtoReflect() protoreflect.Message {
-	mi := &file_api_state_v1_catalog_proto_msgTypes[49]
+	mi := &file_api_state_v1_catalog_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3835,7 +3919,7 @@ func (x *CatalogGuarded) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CatalogGuarded.ProtoReflect.Descriptor instead.
 func (*CatalogGuarded) Descriptor() ([]byte, []int) {
-	return file_api_state_v1_catalog_proto_rawDescGZIP(), []int{49}
+	return file_api_state_v1_catalog_proto_rawDescGZIP(), []int{50}
 }
 
 func (x *CatalogGuarded) GetCommand() *CatalogCommand {
@@ -3871,7 +3955,7 @@ type CatalogLocked struct {
 
 func (x *CatalogLocked) Reset() {
 	*x = CatalogLocked{}
-	mi := &file_api_state_v1_catalog_proto_msgTypes[50]
+	mi := &file_api_state_v1_catalog_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3883,7 +3967,7 @@ func (x *CatalogLocked) String() string {
 func (*CatalogLocked) ProtoMessage() {}
 
 func (x *CatalogLocked) ProtoReflect() protoreflect.Message {
-	mi := &file_api_state_v1_catalog_proto_msgTypes[50]
+	mi := &file_api_state_v1_catalog_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3896,7 +3980,7 @@ func (x *CatalogLocked) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CatalogLocked.ProtoReflect.Descriptor instead.
 func (*CatalogLocked) Descriptor() ([]byte, []int) {
-	return file_api_state_v1_catalog_proto_rawDescGZIP(), []int{50}
+	return file_api_state_v1_catalog_proto_rawDescGZIP(), []int{51}
 }
 
 func (x *CatalogLocked) GetOwner() string {
@@ -3950,7 +4034,7 @@ type CatalogMeta struct {
 
 func (x *CatalogMeta) Reset() {
 	*x = CatalogMeta{}
-	mi := &file_api_state_v1_catalog_proto_msgTypes[51]
+	mi := &file_api_state_v1_catalog_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3962,7 +4046,7 @@ func (x *CatalogMeta) String() string {
 func (*CatalogMeta) ProtoMessage() {}
 
 func (x *CatalogMeta) ProtoReflect() protoreflect.Message {
-	mi := &file_api_state_v1_catalog_proto_msgTypes[51]
+	mi := &file_api_state_v1_catalog_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3975,7 +4059,7 @@ func (x *CatalogMeta) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CatalogMeta.ProtoReflect.Descriptor instead.
 func (*CatalogMeta) Descriptor() ([]byte, []int) {
-	return file_api_state_v1_catalog_proto_rawDescGZIP(), []int{51}
+	return file_api_state_v1_catalog_proto_rawDescGZIP(), []int{52}
 }
 
 func (x *CatalogMeta) GetRealmId() []byte {
@@ -4141,7 +4225,7 @@ type CatalogRevision struct {
 
 func (x *CatalogRevision) Reset() {
 	*x = CatalogRevision{}
-	mi := &file_api_state_v1_catalog_proto_msgTypes[52]
+	mi := &file_api_state_v1_catalog_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4153,7 +4237,7 @@ func (x *CatalogRevision) String() string {
 func (*CatalogRevision) ProtoMessage() {}
 
 func (x *CatalogRevision) ProtoReflect() protoreflect.Message {
-	mi := &file_api_state_v1_catalog_proto_msgTypes[52]
+	mi := &file_api_state_v1_catalog_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4166,7 +4250,7 @@ func (x *CatalogRevision) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CatalogRevision.ProtoReflect.Descriptor instead.
 func (*CatalogRevision) Descriptor() ([]byte, []int) {
-	return file_api_state_v1_catalog_proto_rawDescGZIP(), []int{52}
+	return file_api_state_v1_catalog_proto_rawDescGZIP(), []int{53}
 }
 
 func (x *CatalogRevision) GetNumber() uint64 {
@@ -4248,7 +4332,7 @@ type CatalogCluster struct {
 
 func (x *CatalogCluster) Reset() {
 	*x = CatalogCluster{}
-	mi := &file_api_state_v1_catalog_proto_msgTypes[53]
+	mi := &file_api_state_v1_catalog_proto_msgTypes[54]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4260,7 +4344,7 @@ func (x *CatalogCluster) String() string {
 func (*CatalogCluster) ProtoMessage() {}
 
 func (x *CatalogCluster) ProtoReflect() protoreflect.Message {
-	mi := &file_api_state_v1_catalog_proto_msgTypes[53]
+	mi := &file_api_state_v1_catalog_proto_msgTypes[54]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4273,7 +4357,7 @@ func (x *CatalogCluster) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CatalogCluster.ProtoReflect.Descriptor instead.
 func (*CatalogCluster) Descriptor() ([]byte, []int) {
-	return file_api_state_v1_catalog_proto_rawDescGZIP(), []int{53}
+	return file_api_state_v1_catalog_proto_rawDescGZIP(), []int{54}
 }
 
 func (x *CatalogCluster) GetId() uint64 {
@@ -4435,7 +4519,7 @@ type CatalogBeginning struct {
 
 func (x *CatalogBeginning) Reset() {
 	*x = CatalogBeginning{}
-	mi := &file_api_state_v1_catalog_proto_msgTypes[54]
+	mi := &file_api_state_v1_catalog_proto_msgTypes[55]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4447,7 +4531,7 @@ func (x *CatalogBeginning) String() string {
 func (*CatalogBeginning) ProtoMessage() {}
 
 func (x *CatalogBeginning) ProtoReflect() protoreflect.Message {
-	mi := &file_api_state_v1_catalog_proto_msgTypes[54]
+	mi := &file_api_state_v1_catalog_proto_msgTypes[55]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4460,7 +4544,7 @@ func (x *CatalogBeginning) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CatalogBeginning.ProtoReflect.Descriptor instead.
 func (*CatalogBeginning) Descriptor() ([]byte, []int) {
-	return file_api_state_v1_catalog_proto_rawDescGZIP(), []int{54}
+	return file_api_state_v1_catalog_proto_rawDescGZIP(), []int{55}
 }
 
 func (x *CatalogBeginning) GetSource() uint64 {
@@ -4544,7 +4628,7 @@ type CatalogKept struct {
 
 func (x *CatalogKept) Reset() {
 	*x = CatalogKept{}
-	mi := &file_api_state_v1_catalog_proto_msgTypes[55]
+	mi := &file_api_state_v1_catalog_proto_msgTypes[56]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4556,7 +4640,7 @@ func (x *CatalogKept) String() string {
 func (*CatalogKept) ProtoMessage() {}
 
 func (x *CatalogKept) ProtoReflect() protoreflect.Message {
-	mi := &file_api_state_v1_catalog_proto_msgTypes[55]
+	mi := &file_api_state_v1_catalog_proto_msgTypes[56]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4569,7 +4653,7 @@ func (x *CatalogKept) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CatalogKept.ProtoReflect.Descriptor instead.
 func (*CatalogKept) Descriptor() ([]byte, []int) {
-	return file_api_state_v1_catalog_proto_rawDescGZIP(), []int{55}
+	return file_api_state_v1_catalog_proto_rawDescGZIP(), []int{56}
 }
 
 func (x *CatalogKept) GetSeat() uint64 {
@@ -4601,7 +4685,7 @@ type CatalogLeaving struct {
 
 func (x *CatalogLeaving) Reset() {
 	*x = CatalogLeaving{}
-	mi := &file_api_state_v1_catalog_proto_msgTypes[56]
+	mi := &file_api_state_v1_catalog_proto_msgTypes[57]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4613,7 +4697,7 @@ func (x *CatalogLeaving) String() string {
 func (*CatalogLeaving) ProtoMessage() {}
 
 func (x *CatalogLeaving) ProtoReflect() protoreflect.Message {
-	mi := &file_api_state_v1_catalog_proto_msgTypes[56]
+	mi := &file_api_state_v1_catalog_proto_msgTypes[57]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4626,7 +4710,7 @@ func (x *CatalogLeaving) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CatalogLeaving.ProtoReflect.Descriptor instead.
 func (*CatalogLeaving) Descriptor() ([]byte, []int) {
-	return file_api_state_v1_catalog_proto_rawDescGZIP(), []int{56}
+	return file_api_state_v1_catalog_proto_rawDescGZIP(), []int{57}
 }
 
 func (x *CatalogLeaving) GetService() string {
@@ -4681,7 +4765,7 @@ type CatalogReplica struct {
 
 func (x *CatalogReplica) Reset() {
 	*x = CatalogReplica{}
-	mi := &file_api_state_v1_catalog_proto_msgTypes[57]
+	mi := &file_api_state_v1_catalog_proto_msgTypes[58]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4693,7 +4777,7 @@ func (x *CatalogReplica) String() string {
 func (*CatalogReplica) ProtoMessage() {}
 
 func (x *CatalogReplica) ProtoReflect() protoreflect.Message {
-	mi := &file_api_state_v1_catalog_proto_msgTypes[57]
+	mi := &file_api_state_v1_catalog_proto_msgTypes[58]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4706,7 +4790,7 @@ func (x *CatalogReplica) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CatalogReplica.ProtoReflect.Descriptor instead.
 func (*CatalogReplica) Descriptor() ([]byte, []int) {
-	return file_api_state_v1_catalog_proto_rawDescGZIP(), []int{57}
+	return file_api_state_v1_catalog_proto_rawDescGZIP(), []int{58}
 }
 
 func (x *CatalogReplica) GetService() string {
@@ -4739,7 +4823,7 @@ type CatalogStore struct {
 
 func (x *CatalogStore) Reset() {
 	*x = CatalogStore{}
-	mi := &file_api_state_v1_catalog_proto_msgTypes[58]
+	mi := &file_api_state_v1_catalog_proto_msgTypes[59]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4751,7 +4835,7 @@ func (x *CatalogStore) String() string {
 func (*CatalogStore) ProtoMessage() {}
 
 func (x *CatalogStore) ProtoReflect() protoreflect.Message {
-	mi := &file_api_state_v1_catalog_proto_msgTypes[58]
+	mi := &file_api_state_v1_catalog_proto_msgTypes[59]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4764,7 +4848,7 @@ func (x *CatalogStore) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CatalogStore.ProtoReflect.Descriptor instead.
 func (*CatalogStore) Descriptor() ([]byte, []int) {
-	return file_api_state_v1_catalog_proto_rawDescGZIP(), []int{58}
+	return file_api_state_v1_catalog_proto_rawDescGZIP(), []int{59}
 }
 
 func (x *CatalogStore) GetId() uint64 {
@@ -4834,7 +4918,7 @@ type CatalogDurable struct {
 
 func (x *CatalogDurable) Reset() {
 	*x = CatalogDurable{}
-	mi := &file_api_state_v1_catalog_proto_msgTypes[59]
+	mi := &file_api_state_v1_catalog_proto_msgTypes[60]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4846,7 +4930,7 @@ func (x *CatalogDurable) String() string {
 func (*CatalogDurable) ProtoMessage() {}
 
 func (x *CatalogDurable) ProtoReflect() protoreflect.Message {
-	mi := &file_api_state_v1_catalog_proto_msgTypes[59]
+	mi := &file_api_state_v1_catalog_proto_msgTypes[60]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4859,7 +4943,7 @@ func (x *CatalogDurable) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CatalogDurable.ProtoReflect.Descriptor instead.
 func (*CatalogDurable) Descriptor() ([]byte, []int) {
-	return file_api_state_v1_catalog_proto_rawDescGZIP(), []int{59}
+	return file_api_state_v1_catalog_proto_rawDescGZIP(), []int{60}
 }
 
 func (x *CatalogDurable) GetId() uint64 {
@@ -4894,7 +4978,7 @@ type CatalogEndpoint struct {
 
 func (x *CatalogEndpoint) Reset() {
 	*x = CatalogEndpoint{}
-	mi := &file_api_state_v1_catalog_proto_msgTypes[60]
+	mi := &file_api_state_v1_catalog_proto_msgTypes[61]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4906,7 +4990,7 @@ func (x *CatalogEndpoint) String() string {
 func (*CatalogEndpoint) ProtoMessage() {}
 
 func (x *CatalogEndpoint) ProtoReflect() protoreflect.Message {
-	mi := &file_api_state_v1_catalog_proto_msgTypes[60]
+	mi := &file_api_state_v1_catalog_proto_msgTypes[61]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4919,7 +5003,7 @@ func (x *CatalogEndpoint) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CatalogEndpoint.ProtoReflect.Descriptor instead.
 func (*CatalogEndpoint) Descriptor() ([]byte, []int) {
-	return file_api_state_v1_catalog_proto_rawDescGZIP(), []int{60}
+	return file_api_state_v1_catalog_proto_rawDescGZIP(), []int{61}
 }
 
 func (x *CatalogEndpoint) GetId() uint64 {
@@ -4954,7 +5038,7 @@ type CatalogClaimed struct {
 
 func (x *CatalogClaimed) Reset() {
 	*x = CatalogClaimed{}
-	mi := &file_api_state_v1_catalog_proto_msgTypes[61]
+	mi := &file_api_state_v1_catalog_proto_msgTypes[62]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4966,7 +5050,7 @@ func (x *CatalogClaimed) String() string {
 func (*CatalogClaimed) ProtoMessage() {}
 
 func (x *CatalogClaimed) ProtoReflect() protoreflect.Message {
-	mi := &file_api_state_v1_catalog_proto_msgTypes[61]
+	mi := &file_api_state_v1_catalog_proto_msgTypes[62]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4979,7 +5063,7 @@ func (x *CatalogClaimed) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CatalogClaimed.ProtoReflect.Descriptor instead.
 func (*CatalogClaimed) Descriptor() ([]byte, []int) {
-	return file_api_state_v1_catalog_proto_rawDescGZIP(), []int{61}
+	return file_api_state_v1_catalog_proto_rawDescGZIP(), []int{62}
 }
 
 func (x *CatalogClaimed) GetReplica() uint64 {
@@ -5017,7 +5101,7 @@ type CatalogView struct {
 
 func (x *CatalogView) Reset() {
 	*x = CatalogView{}
-	mi := &file_api_state_v1_catalog_proto_msgTypes[62]
+	mi := &file_api_state_v1_catalog_proto_msgTypes[63]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5029,7 +5113,7 @@ func (x *CatalogView) String() string {
 func (*CatalogView) ProtoMessage() {}
 
 func (x *CatalogView) ProtoReflect() protoreflect.Message {
-	mi := &file_api_state_v1_catalog_proto_msgTypes[62]
+	mi := &file_api_state_v1_catalog_proto_msgTypes[63]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5042,7 +5126,7 @@ func (x *CatalogView) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CatalogView.ProtoReflect.Descriptor instead.
 func (*CatalogView) Descriptor() ([]byte, []int) {
-	return file_api_state_v1_catalog_proto_rawDescGZIP(), []int{62}
+	return file_api_state_v1_catalog_proto_rawDescGZIP(), []int{63}
 }
 
 func (x *CatalogView) GetPages() []*CatalogPage {
@@ -5076,7 +5160,7 @@ type CatalogPage struct {
 
 func (x *CatalogPage) Reset() {
 	*x = CatalogPage{}
-	mi := &file_api_state_v1_catalog_proto_msgTypes[63]
+	mi := &file_api_state_v1_catalog_proto_msgTypes[64]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5088,7 +5172,7 @@ func (x *CatalogPage) String() string {
 func (*CatalogPage) ProtoMessage() {}
 
 func (x *CatalogPage) ProtoReflect() protoreflect.Message {
-	mi := &file_api_state_v1_catalog_proto_msgTypes[63]
+	mi := &file_api_state_v1_catalog_proto_msgTypes[64]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5101,7 +5185,7 @@ func (x *CatalogPage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CatalogPage.ProtoReflect.Descriptor instead.
 func (*CatalogPage) Descriptor() ([]byte, []int) {
-	return file_api_state_v1_catalog_proto_rawDescGZIP(), []int{63}
+	return file_api_state_v1_catalog_proto_rawDescGZIP(), []int{64}
 }
 
 func (x *CatalogPage) GetKey() []byte {
@@ -5178,7 +5262,7 @@ const file_api_state_v1_catalog_proto_rawDesc = "" +
 	"\n" +
 	"definition\x18\x05 \x01(\v2#.perdure.state.v1.CatalogDefinitionR\n" +
 	"definition\x12\x14\n" +
-	"\x05moves\x18\x06 \x01(\bR\x05moves\"\xab\x03\n" +
+	"\x05moves\x18\x06 \x01(\bR\x05moves\"\xf6\x03\n" +
 	"\x11CatalogDefinition\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12C\n" +
 	"\bclusters\x18\x02 \x03(\v2'.perdure.state.v1.CatalogDefinedClusterR\bclusters\x12F\n" +
@@ -5188,7 +5272,17 @@ const file_api_state_v1_catalog_proto_rawDesc = "" +
 	"read_write\x18\b \x03(\v2\x1f.perdure.state.v1.CatalogWindowR\treadWrite\x12:\n" +
 	"\x05links\x18\t \x03(\v2$.perdure.state.v1.CatalogDefinedLinkR\x05links\x12:\n" +
 	"\x05sites\x18\n" +
-	" \x03(\v2$.perdure.state.v1.CatalogDefinedSiteR\x05sites\"V\n" +
+	" \x03(\v2$.perdure.state.v1.CatalogDefinedSiteR\x05sites\x12I\n" +
+	"\rvirtual_hosts\x18\v \x03(\v2$.perdure.state.v1.CatalogVirtualHostR\fvirtualHosts\"\xab\x01\n" +
+	"\x12CatalogVirtualHost\x12\x12\n" +
+	"\x04name\x18\x01 \x01(\tR\x04name\x12\x18\n" +
+	"\acluster\x18\x02 \x01(\tR\acluster\x12\x1e\n" +
+	"\n" +
+	"durability\x18\x03 \x01(\rR\n" +
+	"durability\x12\x1d\n" +
+	"\n" +
+	"byte_limit\x18\x04 \x01(\x03R\tbyteLimit\x12(\n" +
+	"\x10max_message_size\x18\x05 \x01(\x03R\x0emaxMessageSize\"V\n" +
 	"\x12CatalogDefinedSite\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x18\n" +
 	"\aservers\x18\x02 \x03(\tR\aservers\x12\x12\n" +
@@ -5568,7 +5662,7 @@ func file_api_state_v1_catalog_proto_rawDescGZIP() []byte {
 	return file_api_state_v1_catalog_proto_rawDescData
 }
 
-var file_api_state_v1_catalog_proto_msgTypes = make([]protoimpl.MessageInfo, 64)
+var file_api_state_v1_catalog_proto_msgTypes = make([]protoimpl.MessageInfo, 65)
 var file_api_state_v1_catalog_proto_goTypes = []any{
 	(*CatalogCommand)(nil),           // 0: perdure.state.v1.CatalogCommand
 	(*CatalogRaise)(nil),             // 1: perdure.state.v1.CatalogRaise
@@ -5577,139 +5671,141 @@ var file_api_state_v1_catalog_proto_goTypes = []any{
 	(*CatalogCore)(nil),              // 4: perdure.state.v1.CatalogCore
 	(*CatalogApply)(nil),             // 5: perdure.state.v1.CatalogApply
 	(*CatalogDefinition)(nil),        // 6: perdure.state.v1.CatalogDefinition
-	(*CatalogDefinedSite)(nil),       // 7: perdure.state.v1.CatalogDefinedSite
-	(*CatalogSwitchSite)(nil),        // 8: perdure.state.v1.CatalogSwitchSite
-	(*CatalogRelease)(nil),           // 9: perdure.state.v1.CatalogRelease
-	(*CatalogReleased)(nil),          // 10: perdure.state.v1.CatalogReleased
-	(*CatalogRaiseTokens)(nil),       // 11: perdure.state.v1.CatalogRaiseTokens
-	(*CatalogDefinedLink)(nil),       // 12: perdure.state.v1.CatalogDefinedLink
-	(*CatalogPauseLink)(nil),         // 13: perdure.state.v1.CatalogPauseLink
-	(*CatalogLinks)(nil),             // 14: perdure.state.v1.CatalogLinks
-	(*CatalogPaused)(nil),            // 15: perdure.state.v1.CatalogPaused
-	(*CatalogSecurity)(nil),          // 16: perdure.state.v1.CatalogSecurity
-	(*CatalogRole)(nil),              // 17: perdure.state.v1.CatalogRole
-	(*CatalogGrant)(nil),             // 18: perdure.state.v1.CatalogGrant
-	(*CatalogIssuer)(nil),            // 19: perdure.state.v1.CatalogIssuer
-	(*CatalogUser)(nil),              // 20: perdure.state.v1.CatalogUser
-	(*CatalogRemoveUser)(nil),        // 21: perdure.state.v1.CatalogRemoveUser
-	(*CatalogSetAccess)(nil),         // 22: perdure.state.v1.CatalogSetAccess
-	(*CatalogSwitch)(nil),            // 23: perdure.state.v1.CatalogSwitch
-	(*CatalogReadOnly)(nil),          // 24: perdure.state.v1.CatalogReadOnly
-	(*CatalogAccess)(nil),            // 25: perdure.state.v1.CatalogAccess
-	(*CatalogHand)(nil),              // 26: perdure.state.v1.CatalogHand
-	(*CatalogExtended)(nil),          // 27: perdure.state.v1.CatalogExtended
-	(*CatalogDefinedCluster)(nil),    // 28: perdure.state.v1.CatalogDefinedCluster
-	(*CatalogWindow)(nil),            // 29: perdure.state.v1.CatalogWindow
-	(*CatalogDefinedService)(nil),    // 30: perdure.state.v1.CatalogDefinedService
-	(*CatalogDefinedStore)(nil),      // 31: perdure.state.v1.CatalogDefinedStore
-	(*CatalogDefinedDurable)(nil),    // 32: perdure.state.v1.CatalogDefinedDurable
-	(*CatalogRules)(nil),             // 33: perdure.state.v1.CatalogRules
-	(*CatalogRetention)(nil),         // 34: perdure.state.v1.CatalogRetention
-	(*CatalogDefinedEndpoint)(nil),   // 35: perdure.state.v1.CatalogDefinedEndpoint
-	(*CatalogDefinedSubscriber)(nil), // 36: perdure.state.v1.CatalogDefinedSubscriber
-	(*CatalogRegister)(nil),          // 37: perdure.state.v1.CatalogRegister
-	(*CatalogServer)(nil),            // 38: perdure.state.v1.CatalogServer
-	(*CatalogClaim)(nil),             // 39: perdure.state.v1.CatalogClaim
-	(*CatalogFormAgain)(nil),         // 40: perdure.state.v1.CatalogFormAgain
-	(*CatalogReserveEpochs)(nil),     // 41: perdure.state.v1.CatalogReserveEpochs
-	(*CatalogBegun)(nil),             // 42: perdure.state.v1.CatalogBegun
-	(*CatalogEndMove)(nil),           // 43: perdure.state.v1.CatalogEndMove
-	(*CatalogSkip)(nil),              // 44: perdure.state.v1.CatalogSkip
-	(*CatalogResized)(nil),           // 45: perdure.state.v1.CatalogResized
-	(*CatalogChangeCore)(nil),        // 46: perdure.state.v1.CatalogChangeCore
-	(*CatalogCoreChanged)(nil),       // 47: perdure.state.v1.CatalogCoreChanged
-	(*CatalogLock)(nil),              // 48: perdure.state.v1.CatalogLock
-	(*CatalogGuarded)(nil),           // 49: perdure.state.v1.CatalogGuarded
-	(*CatalogLocked)(nil),            // 50: perdure.state.v1.CatalogLocked
-	(*CatalogMeta)(nil),              // 51: perdure.state.v1.CatalogMeta
-	(*CatalogRevision)(nil),          // 52: perdure.state.v1.CatalogRevision
-	(*CatalogCluster)(nil),           // 53: perdure.state.v1.CatalogCluster
-	(*CatalogBeginning)(nil),         // 54: perdure.state.v1.CatalogBeginning
-	(*CatalogKept)(nil),              // 55: perdure.state.v1.CatalogKept
-	(*CatalogLeaving)(nil),           // 56: perdure.state.v1.CatalogLeaving
-	(*CatalogReplica)(nil),           // 57: perdure.state.v1.CatalogReplica
-	(*CatalogStore)(nil),             // 58: perdure.state.v1.CatalogStore
-	(*CatalogDurable)(nil),           // 59: perdure.state.v1.CatalogDurable
-	(*CatalogEndpoint)(nil),          // 60: perdure.state.v1.CatalogEndpoint
-	(*CatalogClaimed)(nil),           // 61: perdure.state.v1.CatalogClaimed
-	(*CatalogView)(nil),              // 62: perdure.state.v1.CatalogView
-	(*CatalogPage)(nil),              // 63: perdure.state.v1.CatalogPage
+	(*CatalogVirtualHost)(nil),       // 7: perdure.state.v1.CatalogVirtualHost
+	(*CatalogDefinedSite)(nil),       // 8: perdure.state.v1.CatalogDefinedSite
+	(*CatalogSwitchSite)(nil),        // 9: perdure.state.v1.CatalogSwitchSite
+	(*CatalogRelease)(nil),           // 10: perdure.state.v1.CatalogRelease
+	(*CatalogReleased)(nil),          // 11: perdure.state.v1.CatalogReleased
+	(*CatalogRaiseTokens)(nil),       // 12: perdure.state.v1.CatalogRaiseTokens
+	(*CatalogDefinedLink)(nil),       // 13: perdure.state.v1.CatalogDefinedLink
+	(*CatalogPauseLink)(nil),         // 14: perdure.state.v1.CatalogPauseLink
+	(*CatalogLinks)(nil),             // 15: perdure.state.v1.CatalogLinks
+	(*CatalogPaused)(nil),            // 16: perdure.state.v1.CatalogPaused
+	(*CatalogSecurity)(nil),          // 17: perdure.state.v1.CatalogSecurity
+	(*CatalogRole)(nil),              // 18: perdure.state.v1.CatalogRole
+	(*CatalogGrant)(nil),             // 19: perdure.state.v1.CatalogGrant
+	(*CatalogIssuer)(nil),            // 20: perdure.state.v1.CatalogIssuer
+	(*CatalogUser)(nil),              // 21: perdure.state.v1.CatalogUser
+	(*CatalogRemoveUser)(nil),        // 22: perdure.state.v1.CatalogRemoveUser
+	(*CatalogSetAccess)(nil),         // 23: perdure.state.v1.CatalogSetAccess
+	(*CatalogSwitch)(nil),            // 24: perdure.state.v1.CatalogSwitch
+	(*CatalogReadOnly)(nil),          // 25: perdure.state.v1.CatalogReadOnly
+	(*CatalogAccess)(nil),            // 26: perdure.state.v1.CatalogAccess
+	(*CatalogHand)(nil),              // 27: perdure.state.v1.CatalogHand
+	(*CatalogExtended)(nil),          // 28: perdure.state.v1.CatalogExtended
+	(*CatalogDefinedCluster)(nil),    // 29: perdure.state.v1.CatalogDefinedCluster
+	(*CatalogWindow)(nil),            // 30: perdure.state.v1.CatalogWindow
+	(*CatalogDefinedService)(nil),    // 31: perdure.state.v1.CatalogDefinedService
+	(*CatalogDefinedStore)(nil),      // 32: perdure.state.v1.CatalogDefinedStore
+	(*CatalogDefinedDurable)(nil),    // 33: perdure.state.v1.CatalogDefinedDurable
+	(*CatalogRules)(nil),             // 34: perdure.state.v1.CatalogRules
+	(*CatalogRetention)(nil),         // 35: perdure.state.v1.CatalogRetention
+	(*CatalogDefinedEndpoint)(nil),   // 36: perdure.state.v1.CatalogDefinedEndpoint
+	(*CatalogDefinedSubscriber)(nil), // 37: perdure.state.v1.CatalogDefinedSubscriber
+	(*CatalogRegister)(nil),          // 38: perdure.state.v1.CatalogRegister
+	(*CatalogServer)(nil),            // 39: perdure.state.v1.CatalogServer
+	(*CatalogClaim)(nil),             // 40: perdure.state.v1.CatalogClaim
+	(*CatalogFormAgain)(nil),         // 41: perdure.state.v1.CatalogFormAgain
+	(*CatalogReserveEpochs)(nil),     // 42: perdure.state.v1.CatalogReserveEpochs
+	(*CatalogBegun)(nil),             // 43: perdure.state.v1.CatalogBegun
+	(*CatalogEndMove)(nil),           // 44: perdure.state.v1.CatalogEndMove
+	(*CatalogSkip)(nil),              // 45: perdure.state.v1.CatalogSkip
+	(*CatalogResized)(nil),           // 46: perdure.state.v1.CatalogResized
+	(*CatalogChangeCore)(nil),        // 47: perdure.state.v1.CatalogChangeCore
+	(*CatalogCoreChanged)(nil),       // 48: perdure.state.v1.CatalogCoreChanged
+	(*CatalogLock)(nil),              // 49: perdure.state.v1.CatalogLock
+	(*CatalogGuarded)(nil),           // 50: perdure.state.v1.CatalogGuarded
+	(*CatalogLocked)(nil),            // 51: perdure.state.v1.CatalogLocked
+	(*CatalogMeta)(nil),              // 52: perdure.state.v1.CatalogMeta
+	(*CatalogRevision)(nil),          // 53: perdure.state.v1.CatalogRevision
+	(*CatalogCluster)(nil),           // 54: perdure.state.v1.CatalogCluster
+	(*CatalogBeginning)(nil),         // 55: perdure.state.v1.CatalogBeginning
+	(*CatalogKept)(nil),              // 56: perdure.state.v1.CatalogKept
+	(*CatalogLeaving)(nil),           // 57: perdure.state.v1.CatalogLeaving
+	(*CatalogReplica)(nil),           // 58: perdure.state.v1.CatalogReplica
+	(*CatalogStore)(nil),             // 59: perdure.state.v1.CatalogStore
+	(*CatalogDurable)(nil),           // 60: perdure.state.v1.CatalogDurable
+	(*CatalogEndpoint)(nil),          // 61: perdure.state.v1.CatalogEndpoint
+	(*CatalogClaimed)(nil),           // 62: perdure.state.v1.CatalogClaimed
+	(*CatalogView)(nil),              // 63: perdure.state.v1.CatalogView
+	(*CatalogPage)(nil),              // 64: perdure.state.v1.CatalogPage
 }
 var file_api_state_v1_catalog_proto_depIdxs = []int32{
 	3,  // 0: perdure.state.v1.CatalogCommand.found:type_name -> perdure.state.v1.CatalogFound
 	5,  // 1: perdure.state.v1.CatalogCommand.apply:type_name -> perdure.state.v1.CatalogApply
-	37, // 2: perdure.state.v1.CatalogCommand.register:type_name -> perdure.state.v1.CatalogRegister
-	39, // 3: perdure.state.v1.CatalogCommand.claim:type_name -> perdure.state.v1.CatalogClaim
-	40, // 4: perdure.state.v1.CatalogCommand.form_again:type_name -> perdure.state.v1.CatalogFormAgain
+	38, // 2: perdure.state.v1.CatalogCommand.register:type_name -> perdure.state.v1.CatalogRegister
+	40, // 3: perdure.state.v1.CatalogCommand.claim:type_name -> perdure.state.v1.CatalogClaim
+	41, // 4: perdure.state.v1.CatalogCommand.form_again:type_name -> perdure.state.v1.CatalogFormAgain
 	5,  // 5: perdure.state.v1.CatalogCommand.resize:type_name -> perdure.state.v1.CatalogApply
-	45, // 6: perdure.state.v1.CatalogCommand.resized:type_name -> perdure.state.v1.CatalogResized
-	42, // 7: perdure.state.v1.CatalogCommand.begun:type_name -> perdure.state.v1.CatalogBegun
-	44, // 8: perdure.state.v1.CatalogCommand.skip:type_name -> perdure.state.v1.CatalogSkip
-	46, // 9: perdure.state.v1.CatalogCommand.change_core:type_name -> perdure.state.v1.CatalogChangeCore
-	47, // 10: perdure.state.v1.CatalogCommand.core_changed:type_name -> perdure.state.v1.CatalogCoreChanged
+	46, // 6: perdure.state.v1.CatalogCommand.resized:type_name -> perdure.state.v1.CatalogResized
+	43, // 7: perdure.state.v1.CatalogCommand.begun:type_name -> perdure.state.v1.CatalogBegun
+	45, // 8: perdure.state.v1.CatalogCommand.skip:type_name -> perdure.state.v1.CatalogSkip
+	47, // 9: perdure.state.v1.CatalogCommand.change_core:type_name -> perdure.state.v1.CatalogChangeCore
+	48, // 10: perdure.state.v1.CatalogCommand.core_changed:type_name -> perdure.state.v1.CatalogCoreChanged
 	5,  // 11: perdure.state.v1.CatalogCommand.extended:type_name -> perdure.state.v1.CatalogApply
-	20, // 12: perdure.state.v1.CatalogCommand.put_user:type_name -> perdure.state.v1.CatalogUser
-	21, // 13: perdure.state.v1.CatalogCommand.remove_user:type_name -> perdure.state.v1.CatalogRemoveUser
-	48, // 14: perdure.state.v1.CatalogCommand.lock:type_name -> perdure.state.v1.CatalogLock
-	49, // 15: perdure.state.v1.CatalogCommand.guarded:type_name -> perdure.state.v1.CatalogGuarded
-	22, // 16: perdure.state.v1.CatalogCommand.set_access:type_name -> perdure.state.v1.CatalogSetAccess
-	23, // 17: perdure.state.v1.CatalogCommand.switch:type_name -> perdure.state.v1.CatalogSwitch
+	21, // 12: perdure.state.v1.CatalogCommand.put_user:type_name -> perdure.state.v1.CatalogUser
+	22, // 13: perdure.state.v1.CatalogCommand.remove_user:type_name -> perdure.state.v1.CatalogRemoveUser
+	49, // 14: perdure.state.v1.CatalogCommand.lock:type_name -> perdure.state.v1.CatalogLock
+	50, // 15: perdure.state.v1.CatalogCommand.guarded:type_name -> perdure.state.v1.CatalogGuarded
+	23, // 16: perdure.state.v1.CatalogCommand.set_access:type_name -> perdure.state.v1.CatalogSetAccess
+	24, // 17: perdure.state.v1.CatalogCommand.switch:type_name -> perdure.state.v1.CatalogSwitch
 	1,  // 18: perdure.state.v1.CatalogCommand.raise:type_name -> perdure.state.v1.CatalogRaise
 	2,  // 19: perdure.state.v1.CatalogCommand.remove_server:type_name -> perdure.state.v1.CatalogRemoveServer
-	41, // 20: perdure.state.v1.CatalogCommand.reserve_epochs:type_name -> perdure.state.v1.CatalogReserveEpochs
-	13, // 21: perdure.state.v1.CatalogCommand.pause_link:type_name -> perdure.state.v1.CatalogPauseLink
-	43, // 22: perdure.state.v1.CatalogCommand.end_move:type_name -> perdure.state.v1.CatalogEndMove
-	8,  // 23: perdure.state.v1.CatalogCommand.switch_site:type_name -> perdure.state.v1.CatalogSwitchSite
-	9,  // 24: perdure.state.v1.CatalogCommand.release:type_name -> perdure.state.v1.CatalogRelease
-	11, // 25: perdure.state.v1.CatalogCommand.raise_tokens:type_name -> perdure.state.v1.CatalogRaiseTokens
+	42, // 20: perdure.state.v1.CatalogCommand.reserve_epochs:type_name -> perdure.state.v1.CatalogReserveEpochs
+	14, // 21: perdure.state.v1.CatalogCommand.pause_link:type_name -> perdure.state.v1.CatalogPauseLink
+	44, // 22: perdure.state.v1.CatalogCommand.end_move:type_name -> perdure.state.v1.CatalogEndMove
+	9,  // 23: perdure.state.v1.CatalogCommand.switch_site:type_name -> perdure.state.v1.CatalogSwitchSite
+	10, // 24: perdure.state.v1.CatalogCommand.release:type_name -> perdure.state.v1.CatalogRelease
+	12, // 25: perdure.state.v1.CatalogCommand.raise_tokens:type_name -> perdure.state.v1.CatalogRaiseTokens
 	4,  // 26: perdure.state.v1.CatalogFound.core:type_name -> perdure.state.v1.CatalogCore
 	6,  // 27: perdure.state.v1.CatalogApply.definition:type_name -> perdure.state.v1.CatalogDefinition
-	28, // 28: perdure.state.v1.CatalogDefinition.clusters:type_name -> perdure.state.v1.CatalogDefinedCluster
-	35, // 29: perdure.state.v1.CatalogDefinition.endpoints:type_name -> perdure.state.v1.CatalogDefinedEndpoint
-	16, // 30: perdure.state.v1.CatalogDefinition.security:type_name -> perdure.state.v1.CatalogSecurity
-	29, // 31: perdure.state.v1.CatalogDefinition.read_write:type_name -> perdure.state.v1.CatalogWindow
-	12, // 32: perdure.state.v1.CatalogDefinition.links:type_name -> perdure.state.v1.CatalogDefinedLink
-	7,  // 33: perdure.state.v1.CatalogDefinition.sites:type_name -> perdure.state.v1.CatalogDefinedSite
-	10, // 34: perdure.state.v1.CatalogRelease.clusters:type_name -> perdure.state.v1.CatalogReleased
-	33, // 35: perdure.state.v1.CatalogDefinedLink.limits:type_name -> perdure.state.v1.CatalogRules
-	15, // 36: perdure.state.v1.CatalogLinks.paused:type_name -> perdure.state.v1.CatalogPaused
-	17, // 37: perdure.state.v1.CatalogSecurity.roles:type_name -> perdure.state.v1.CatalogRole
-	17, // 38: perdure.state.v1.CatalogSecurity.users:type_name -> perdure.state.v1.CatalogRole
-	19, // 39: perdure.state.v1.CatalogSecurity.issuers:type_name -> perdure.state.v1.CatalogIssuer
-	18, // 40: perdure.state.v1.CatalogRole.allow:type_name -> perdure.state.v1.CatalogGrant
-	24, // 41: perdure.state.v1.CatalogSwitch.read_only:type_name -> perdure.state.v1.CatalogReadOnly
-	26, // 42: perdure.state.v1.CatalogAccess.hands:type_name -> perdure.state.v1.CatalogHand
-	24, // 43: perdure.state.v1.CatalogAccess.read_only:type_name -> perdure.state.v1.CatalogReadOnly
-	22, // 44: perdure.state.v1.CatalogHand.set:type_name -> perdure.state.v1.CatalogSetAccess
-	30, // 45: perdure.state.v1.CatalogDefinedCluster.services:type_name -> perdure.state.v1.CatalogDefinedService
-	31, // 46: perdure.state.v1.CatalogDefinedCluster.stores:type_name -> perdure.state.v1.CatalogDefinedStore
-	29, // 47: perdure.state.v1.CatalogDefinedCluster.read_write:type_name -> perdure.state.v1.CatalogWindow
-	32, // 48: perdure.state.v1.CatalogDefinedStore.durables:type_name -> perdure.state.v1.CatalogDefinedDurable
-	32, // 49: perdure.state.v1.CatalogDefinedStore.templates:type_name -> perdure.state.v1.CatalogDefinedDurable
-	29, // 50: perdure.state.v1.CatalogDefinedStore.read_write:type_name -> perdure.state.v1.CatalogWindow
-	34, // 51: perdure.state.v1.CatalogDefinedStore.retention:type_name -> perdure.state.v1.CatalogRetention
-	33, // 52: perdure.state.v1.CatalogDefinedDurable.rules:type_name -> perdure.state.v1.CatalogRules
-	36, // 53: perdure.state.v1.CatalogDefinedEndpoint.subscribers:type_name -> perdure.state.v1.CatalogDefinedSubscriber
-	38, // 54: perdure.state.v1.CatalogRegister.server:type_name -> perdure.state.v1.CatalogServer
-	0,  // 55: perdure.state.v1.CatalogGuarded.command:type_name -> perdure.state.v1.CatalogCommand
-	4,  // 56: perdure.state.v1.CatalogMeta.core:type_name -> perdure.state.v1.CatalogCore
-	61, // 57: perdure.state.v1.CatalogMeta.claims:type_name -> perdure.state.v1.CatalogClaimed
-	4,  // 58: perdure.state.v1.CatalogMeta.core_leaving:type_name -> perdure.state.v1.CatalogCore
-	50, // 59: perdure.state.v1.CatalogMeta.lock:type_name -> perdure.state.v1.CatalogLocked
-	6,  // 60: perdure.state.v1.CatalogRevision.definition:type_name -> perdure.state.v1.CatalogDefinition
-	57, // 61: perdure.state.v1.CatalogCluster.replicas:type_name -> perdure.state.v1.CatalogReplica
-	58, // 62: perdure.state.v1.CatalogCluster.stores:type_name -> perdure.state.v1.CatalogStore
-	61, // 63: perdure.state.v1.CatalogCluster.claims:type_name -> perdure.state.v1.CatalogClaimed
-	56, // 64: perdure.state.v1.CatalogCluster.leaving:type_name -> perdure.state.v1.CatalogLeaving
-	54, // 65: perdure.state.v1.CatalogCluster.beginning:type_name -> perdure.state.v1.CatalogBeginning
-	55, // 66: perdure.state.v1.CatalogBeginning.kept:type_name -> perdure.state.v1.CatalogKept
-	59, // 67: perdure.state.v1.CatalogStore.durables:type_name -> perdure.state.v1.CatalogDurable
-	63, // 68: perdure.state.v1.CatalogView.pages:type_name -> perdure.state.v1.CatalogPage
-	69, // [69:69] is the sub-list for method output_type
-	69, // [69:69] is the sub-list for method input_type
-	69, // [69:69] is the sub-list for extension type_name
-	69, // [69:69] is the sub-list for extension extendee
-	0,  // [0:69] is the sub-list for field type_name
+	29, // 28: perdure.state.v1.CatalogDefinition.clusters:type_name -> perdure.state.v1.CatalogDefinedCluster
+	36, // 29: perdure.state.v1.CatalogDefinition.endpoints:type_name -> perdure.state.v1.CatalogDefinedEndpoint
+	17, // 30: perdure.state.v1.CatalogDefinition.security:type_name -> perdure.state.v1.CatalogSecurity
+	30, // 31: perdure.state.v1.CatalogDefinition.read_write:type_name -> perdure.state.v1.CatalogWindow
+	13, // 32: perdure.state.v1.CatalogDefinition.links:type_name -> perdure.state.v1.CatalogDefinedLink
+	8,  // 33: perdure.state.v1.CatalogDefinition.sites:type_name -> perdure.state.v1.CatalogDefinedSite
+	7,  // 34: perdure.state.v1.CatalogDefinition.virtual_hosts:type_name -> perdure.state.v1.CatalogVirtualHost
+	11, // 35: perdure.state.v1.CatalogRelease.clusters:type_name -> perdure.state.v1.CatalogReleased
+	34, // 36: perdure.state.v1.CatalogDefinedLink.limits:type_name -> perdure.state.v1.CatalogRules
+	16, // 37: perdure.state.v1.CatalogLinks.paused:type_name -> perdure.state.v1.CatalogPaused
+	18, // 38: perdure.state.v1.CatalogSecurity.roles:type_name -> perdure.state.v1.CatalogRole
+	18, // 39: perdure.state.v1.CatalogSecurity.users:type_name -> perdure.state.v1.CatalogRole
+	20, // 40: perdure.state.v1.CatalogSecurity.issuers:type_name -> perdure.state.v1.CatalogIssuer
+	19, // 41: perdure.state.v1.CatalogRole.allow:type_name -> perdure.state.v1.CatalogGrant
+	25, // 42: perdure.state.v1.CatalogSwitch.read_only:type_name -> perdure.state.v1.CatalogReadOnly
+	27, // 43: perdure.state.v1.CatalogAccess.hands:type_name -> perdure.state.v1.CatalogHand
+	25, // 44: perdure.state.v1.CatalogAccess.read_only:type_name -> perdure.state.v1.CatalogReadOnly
+	23, // 45: perdure.state.v1.CatalogHand.set:type_name -> perdure.state.v1.CatalogSetAccess
+	31, // 46: perdure.state.v1.CatalogDefinedCluster.services:type_name -> perdure.state.v1.CatalogDefinedService
+	32, // 47: perdure.state.v1.CatalogDefinedCluster.stores:type_name -> perdure.state.v1.CatalogDefinedStore
+	30, // 48: perdure.state.v1.CatalogDefinedCluster.read_write:type_name -> perdure.state.v1.CatalogWindow
+	33, // 49: perdure.state.v1.CatalogDefinedStore.durables:type_name -> perdure.state.v1.CatalogDefinedDurable
+	33, // 50: perdure.state.v1.CatalogDefinedStore.templates:type_name -> perdure.state.v1.CatalogDefinedDurable
+	30, // 51: perdure.state.v1.CatalogDefinedStore.read_write:type_name -> perdure.state.v1.CatalogWindow
+	35, // 52: perdure.state.v1.CatalogDefinedStore.retention:type_name -> perdure.state.v1.CatalogRetention
+	34, // 53: perdure.state.v1.CatalogDefinedDurable.rules:type_name -> perdure.state.v1.CatalogRules
+	37, // 54: perdure.state.v1.CatalogDefinedEndpoint.subscribers:type_name -> perdure.state.v1.CatalogDefinedSubscriber
+	39, // 55: perdure.state.v1.CatalogRegister.server:type_name -> perdure.state.v1.CatalogServer
+	0,  // 56: perdure.state.v1.CatalogGuarded.command:type_name -> perdure.state.v1.CatalogCommand
+	4,  // 57: perdure.state.v1.CatalogMeta.core:type_name -> perdure.state.v1.CatalogCore
+	62, // 58: perdure.state.v1.CatalogMeta.claims:type_name -> perdure.state.v1.CatalogClaimed
+	4,  // 59: perdure.state.v1.CatalogMeta.core_leaving:type_name -> perdure.state.v1.CatalogCore
+	51, // 60: perdure.state.v1.CatalogMeta.lock:type_name -> perdure.state.v1.CatalogLocked
+	6,  // 61: perdure.state.v1.CatalogRevision.definition:type_name -> perdure.state.v1.CatalogDefinition
+	58, // 62: perdure.state.v1.CatalogCluster.replicas:type_name -> perdure.state.v1.CatalogReplica
+	59, // 63: perdure.state.v1.CatalogCluster.stores:type_name -> perdure.state.v1.CatalogStore
+	62, // 64: perdure.state.v1.CatalogCluster.claims:type_name -> perdure.state.v1.CatalogClaimed
+	57, // 65: perdure.state.v1.CatalogCluster.leaving:type_name -> perdure.state.v1.CatalogLeaving
+	55, // 66: perdure.state.v1.CatalogCluster.beginning:type_name -> perdure.state.v1.CatalogBeginning
+	56, // 67: perdure.state.v1.CatalogBeginning.kept:type_name -> perdure.state.v1.CatalogKept
+	60, // 68: perdure.state.v1.CatalogStore.durables:type_name -> perdure.state.v1.CatalogDurable
+	64, // 69: perdure.state.v1.CatalogView.pages:type_name -> perdure.state.v1.CatalogPage
+	70, // [70:70] is the sub-list for method output_type
+	70, // [70:70] is the sub-list for method input_type
+	70, // [70:70] is the sub-list for extension type_name
+	70, // [70:70] is the sub-list for extension extendee
+	0,  // [0:70] is the sub-list for field type_name
 }
 
 func init() { file_api_state_v1_catalog_proto_init() }
@@ -5751,7 +5847,7 @@ func file_api_state_v1_catalog_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_api_state_v1_catalog_proto_rawDesc), len(file_api_state_v1_catalog_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   64,
+			NumMessages:   65,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

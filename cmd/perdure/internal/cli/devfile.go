@@ -31,7 +31,8 @@ type DevServer struct {
 	Client string `json:"client"`
 	Peer   string `json:"peer"`
 	Ops    string `json:"ops"`
-	HTTP   string `json:"http"` // of the data API
+	HTTP   string `json:"http"`           // of the data API
+	AMQP   string `json:"amqp,omitempty"` // with --amqp
 	Data   string `json:"data"`
 	Log    string `json:"log"`
 }

@@ -32,6 +32,7 @@ type devOptions struct {
 	allow    bool // the definition may delete messages
 	load     bool
 	secure   bool
+	amqp     bool
 }
 
 // Command returns perdure dev, with the commands for other terminals.
@@ -49,6 +50,8 @@ func Command(p *cli.Program) *cobra.Command {
 			"permits it to delete them.\n\n" +
 			"With --secure the servers use TLS, and clients log in. dev creates the certificates and passwords in\n" +
 			"DIR/tls, and prints how to connect. The next dev with this DIR is secured, too.\n\n" +
+			"With --amqp the servers also serve programs for RabbitMQ, from port 5672 on. With another --port-base,\n" +
+			"each has its fifth port for that. A realm without a virtual host gets the virtual host /.\n\n" +
 			"With --sites 2, each of the sites east and west has that many servers, and west stands by. The\n" +
 			"commands below also take the name of a site: perdure dev kill east rehearses a disaster.\n\n" +
 			"DIR is perdure/dev in the user's cache directory, or ./perdure-dev if there is no such directory.\n" +
@@ -70,7 +73,8 @@ func Command(p *cli.Program) *cobra.Command {
 	realmcmd.AllowDeleteFlag(cmd, &o.allow)
 	f.BoolVar(&o.load, "load", false, "servers load the newest saved states into clusters that hold nothing")
 	f.BoolVar(&o.secure, "secure", false, "servers use TLS, and clients log in")
-	f.IntVar(&o.portBase, "port-base", 7400, "first port; server n has base+10(n-1) and the three above, 0 picks free ones")
+	f.BoolVar(&o.amqp, "amqp", false, "servers serve AMQP 0-9-1")
+	f.IntVar(&o.portBase, "port-base", defaultPortBase, "first port; server n has base+10(n-1) and the three above, 0 picks free ones")
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
 		if o.servers != 1 && o.servers != 3 && o.servers != 5 {
 			return cli.Usagef(cmd, "--servers %d: it must be 1, 3 or 5", o.servers)
@@ -103,6 +107,7 @@ type dev struct {
 
 	allowDelete bool // the definition may delete messages
 	someLost    bool // a cluster has no majority left, so it cannot adopt a definition
+	amqp        bool // the realm needs a virtual host
 	security    *security
 
 	mu sync.Mutex // guards writing dev.json and standard error
@@ -112,6 +117,11 @@ func run(ctx context.Context, p *cli.Program, o devOptions) error {
 	definition, err := realmcmd.ReadValid(p, o.realm)
 	if err != nil {
 		return err
+	}
+	if o.amqp {
+		if definition, err = withVirtualHost(definition); err != nil {
+			return err
+		}
 	}
 	dir, err := p.DevDirectory(o.data)
 	if err != nil {
@@ -127,7 +137,7 @@ func run(ctx context.Context, p *cli.Program, o devOptions) error {
 	if err != nil {
 		return err
 	}
-	d := &dev{p: p, dir: dir, allowDelete: o.allow, standby: o.standby}
+	d := &dev{p: p, dir: dir, allowDelete: o.allow, standby: o.standby, amqp: o.amqp}
 	if d.fleet, err = p.NewFleet(dir, ports); err != nil {
 		return err
 	}
@@ -136,6 +146,14 @@ func run(ctx context.Context, p *cli.Program, o devOptions) error {
 	}
 	if err := d.fleet.ServeHTTP(web); err != nil {
 		return err
+	}
+	if o.amqp {
+		if ports, err = amqpPorts(o); err == nil {
+			err = d.fleet.ServeAMQP(ports)
+		}
+		if err != nil {
+			return err
+		}
 	}
 	if _, err := os.Stat(securityDir(dir)); o.secure || err == nil {
 		if err := checkRights(definition); err != nil {
@@ -272,7 +290,7 @@ func (d *dev) state() cli.DevState {
 		state, pid := n.State()
 		s.Servers = append(s.Servers, cli.DevServer{
 			Name: n.Name, Site: d.siteOf(n), State: state, PID: pid,
-			Client: n.Client, Peer: n.Peer, Ops: n.Ops, HTTP: n.HTTP, Data: n.Data, Log: n.Log,
+			Client: n.Client, Peer: n.Peer, Ops: n.Ops, HTTP: n.HTTP, AMQP: n.AMQP, Data: n.Data, Log: n.Log,
 		})
 	}
 	return s
@@ -359,15 +377,19 @@ func (d *dev) welcome(w io.Writer, r *realm.Realm, list []clusterHealth) {
 		connect = ""
 	}
 	console, data := d.urls()
-	fmt.Fprintf(w, "\n%s%s\nThe web console is at %s\nThe HTTP data API is at %s\nCtrl-C stops all servers; their files stay in %s\n",
-		readiness(list), hints(r, list, connect, d.dir, d.security), console, data, d.dir)
+	fmt.Fprintf(w, "\n%s%s\nThe web console is at %s\nThe HTTP data API is at %s\n%sCtrl-C stops all servers; their files stay in %s\n",
+		readiness(list), hints(r, list, connect, d.dir, d.security), console, data, d.amqpLine(r, d.first()), d.dir)
 }
 
-// urls returns the addresses of the web console and the data API on the first server that runs. Every server has them.
-func (d *dev) urls() (console, data string) {
+// first returns the first server that runs.
+func (d *dev) first() cli.DevServer {
 	servers := d.state().Servers
-	first := servers[max(slices.IndexFunc(servers, func(s cli.DevServer) bool { return s.State == "running" }), 0)]
-	scheme := "http://"
+	return servers[max(slices.IndexFunc(servers, func(s cli.DevServer) bool { return s.State == "running" }), 0)]
+}
+
+// urls returns the addresses of the web console and the data API on that server. Every server has them.
+func (d *dev) urls() (console, data string) {
+	first, scheme := d.first(), "http://"
 	if d.security != nil {
 		scheme = "https://"
 	}

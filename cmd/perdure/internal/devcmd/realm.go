@@ -66,12 +66,20 @@ func (d *dev) establish(ctx context.Context, given *realmcmd.File) (*realm.Realm
 			return nil, err
 		}
 	}
+	if d.amqp {
+		d.raiseForAMQP(ctx, c)
+	}
 	if given == nil {
 		if err := applyDefault(ctx, c, document); err != nil {
 			return nil, fmt.Errorf("apply the default realm: %w", err)
 		}
 		if d.security != nil {
 			if err := addRights(ctx, c); err != nil {
+				return nil, err
+			}
+		}
+		if d.amqp {
+			if err := addVirtualHost(ctx, c); err != nil {
 				return nil, err
 			}
 		}
@@ -114,9 +122,10 @@ func hints(r *realm.Realm, list []clusterHealth, connect, dir string, s *securit
 		connect = " --connect " + connect
 	}
 	var b strings.Builder
+	virtual := r.VirtualStores()
 	at := slices.IndexFunc(r.Endpoints, func(e realm.Endpoint) bool {
 		c, _ := r.Store(e.Store)
-		return c != nil && ready(c.Name)
+		return c != nil && ready(c.Name) && virtual[e.Store] == nil
 	})
 	if len(r.Endpoints) == 0 {
 		b.WriteString("The realm has no endpoint, so clients cannot publish or subscribe yet; apply one with\nperdure realm apply FILE. ")

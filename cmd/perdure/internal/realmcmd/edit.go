@@ -104,7 +104,7 @@ var errEditAgain = errors.New("edit again")
 
 // offer checks a definition, shows it to the user, and applies it.
 func (e *editing) offer(ctx context.Context, text []byte) error {
-	f, err := parseFile(e.path, text)
+	f, err := ParseFile(e.path, text)
 	if err != nil {
 		return asInvalid(e.path, err)
 	}
@@ -182,7 +182,7 @@ func (e *editing) read() ([]byte, error) {
 	}
 	decoded, err := usertext.Decode(text)
 	if err != nil {
-		return text, nil // parseFile says what is wrong with it
+		return text, nil // ParseFile says what is wrong with it
 	}
 	if !bytes.ContainsRune(e.original, '\r') {
 		decoded = bytes.ReplaceAll(decoded, []byte("\r\n"), []byte("\n"))

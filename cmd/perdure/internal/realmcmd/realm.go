@@ -51,14 +51,17 @@ func readFile(p *cli.Program, path string) (*File, error) {
 	if path == "-" {
 		path = "stdin"
 	}
-	return parseFile(path, typed)
+	return ParseFile(path, typed)
 }
 
-// parseFile checks a document, and returns it as a file.
-func parseFile(name string, document []byte) (*File, error) {
+// ParseFile checks a document, and returns it as a file.
+func ParseFile(name string, document []byte) (*File, error) {
 	parsed, data, err := realm.ReadOffline(name, document)
 	return &File{Name: name, data: data, Parsed: parsed}, err
 }
+
+// Document returns the text of the file.
+func (f *File) Document() []byte { return f.data }
 
 // stored returns the file as the servers would store it: with its short forms written out. It replaces
 // the given revision; 0 means the newest.

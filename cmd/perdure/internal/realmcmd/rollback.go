@@ -57,7 +57,7 @@ func rollbackCommand(p *cli.Program) *cobra.Command {
 				return err
 			}
 			same, r.base = bytes.Equal(newest.Document, old.Document), newest.Revision
-			f, err = parseFile(fmt.Sprintf("rollback to revision %v", usertext.Revision(revision)), old.Document)
+			f, err = ParseFile(fmt.Sprintf("rollback to revision %v", usertext.Revision(revision)), old.Document)
 			return err
 		})
 		switch {

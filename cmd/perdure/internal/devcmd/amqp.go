@@ -1,0 +1,107 @@
+package devcmd
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"net/url"
+	"slices"
+	"strconv"
+
+	"github.com/perdure/perdure/client"
+	"github.com/perdure/perdure/cmd/perdure/internal/cli"
+	"github.com/perdure/perdure/cmd/perdure/internal/realmcmd"
+	"github.com/perdure/perdure/internal/fleet"
+	"github.com/perdure/perdure/realm"
+)
+
+const (
+	defaultPortBase = 7400
+	amqpPort        = 5672
+)
+
+// amqpPorts returns the argument of Fleet.ServeAMQP. Only a dev on the default ports takes those of RabbitMQ, so several can run at once.
+func amqpPorts(o devOptions) (ports []int, err error) {
+	if o.portBase == 0 {
+		return nil, nil
+	}
+	for i, own := range slices.Collect(slices.Chunk(fleet.FixedPorts(o.portBase, o.servers*o.sites), 3)) {
+		if o.portBase == defaultPortBase {
+			ports = append(ports, amqpPort+i)
+		} else {
+			ports = append(ports, own[2]+2)
+		}
+	}
+	return ports, checkPorts(ports)
+}
+
+// withVirtualHost returns a definition with the virtual host / in its first cluster. It returns f itself if that has a virtual host.
+func withVirtualHost(f *realmcmd.File) (*realmcmd.File, error) {
+	if f == nil || len(f.Parsed.VirtualHosts) > 0 {
+		return f, nil
+	}
+	if len(f.Parsed.Clusters) == 0 {
+		return nil, fmt.Errorf("%s: --amqp needs a cluster for the virtual host; list one", f.Name)
+	}
+	section, text := `"amqp": {"vhosts": [{"name": "/", "cluster": `+strconv.Quote(f.Parsed.Clusters[0].Name)+`}]}`, bytes.TrimRight(f.Document(), " \t\r\n")
+	var documents []string
+	if inner, braced := bytes.CutSuffix(text, []byte("}")); braced { // it may be JSON
+		documents = append(documents, fmt.Sprintf("%s,\n  %s\n}\n", bytes.TrimRight(inner, " \t\r\n"), section))
+	}
+	documents = append(documents, fmt.Sprintf("%s\namqp:\n  vhosts: [{name: /, cluster: %q}]\n", text, f.Parsed.Clusters[0].Name))
+	var problem error
+	for _, document := range documents {
+		extended, err := realmcmd.ParseFile(f.Name, []byte(document))
+		if problem = err; err == nil && len(extended.Parsed.VirtualHosts) > 0 {
+			return extended, nil
+		}
+	}
+	return nil, errors.Join(fmt.Errorf("%s: cannot add a virtual host; write one into the definition: amqp: {vhosts: [{name: /, cluster: NAME}]}", f.Name), problem)
+}
+
+// raiseForAMQP gives the servers of an earlier release's dev the level that a virtual host needs.
+func (d *dev) raiseForAMQP(ctx context.Context, c *client.Client) {
+	if r, err := cli.Definition(ctx, c, 0, "the present definition"); err != nil || len(r.VirtualHosts) > 0 {
+		return
+	}
+	raised, _ := c.Admin().RaiseLevels(ctx) // the next definition says if a level is too low
+	if slices.ContainsFunc(raised, func(r client.Raised) bool { return r.Before < r.Level }) {
+		d.say("--amqp has upgraded the realm, so earlier releases cannot open %s any more", d.dir)
+	}
+}
+
+// addVirtualHost adds the virtual host / to the present definition, unless that has one.
+func addVirtualHost(ctx context.Context, c *client.Client) error {
+	now, err := c.Admin().GetRealm(ctx, 0)
+	if err != nil {
+		return err
+	}
+	present, err := realmcmd.ParseFile("the present definition", realm.Portable(now.Document))
+	if err != nil {
+		return err
+	}
+	next, err := withVirtualHost(present)
+	if err != nil || next == present {
+		return err
+	}
+	if _, err := c.Admin().ApplyRealm(ctx, next.Document(), "perdure dev --amqp", client.IfRevision(now.Revision)); err != nil {
+		return fmt.Errorf("add a virtual host to the realm definition: %w", err)
+	}
+	return nil
+}
+
+// amqpLine returns the line of the welcome that has the URL of a server, or "".
+func (d *dev) amqpLine(r *realm.Realm, s cli.DevServer) string {
+	if s.AMQP == "" || len(r.VirtualHosts) == 0 {
+		return ""
+	}
+	login, path := "amqp://guest:guest@", ""
+	if d.security != nil {
+		login = "amqps://" + programUser + ":PASSWORD@"
+	}
+	if !slices.ContainsFunc(r.VirtualHosts, func(v realm.VirtualHost) bool { return v.Name == "/" }) {
+		path = url.PathEscape(r.VirtualHosts[0].Name)
+	}
+	return fmt.Sprintf("AMQP clients connect to %s%s/%s\n", login, s.AMQP, path)
+}
