@@ -66,7 +66,8 @@ type DurableInfo struct {
 	Pending uint64 `json:"pending"`
 	Unacked uint64 `json:"unacked"`           // of these: subscribers hold them
 	Delayed uint64 `json:"delayed,omitempty"` // of these: they wait for their time
-	// Leaving counts the pending messages that have expired or were discarded. They wait for their holders, or for the dead-letter store.
+	// Leaving counts the pending messages that have expired or were discarded. They wait for the dead-letter store.
+	// While a subscriber still holds such a message, it counts as Unacked instead.
 	Leaving uint64 `json:"leaving,omitempty"`
 	// Failed and FailedWhy are as in DurableStatus.
 	Failed    uint64 `json:"failed,omitempty"`

@@ -60,19 +60,23 @@ type Subscription struct {
 		raised              uint64 // see RaisePrefetch
 		out, outBytes       uint64 // the part of the credit that was used and not granted again
 
-		closing  bool
-		leaving  bool // Unsubscribe is about to delete the durable
-		draining bool
-		err      error // why no more messages are handed out
-		endErr   error // why messages can no longer be settled
-		cutShort bool  // the subscription was not drained when it ended
-		term     uint64
-		termSeen time.Time
-		durable  uint64
-		opened   *perdurepb.SubscribeOpened // the last one
-		history  uint64                     // counts how often earlier deliveries became void
-		missed   missed
-		changed  declaration // by Client.ChangeDurable
+		closing   bool
+		leaving   bool // Unsubscribe is about to delete the durable
+		draining  bool
+		abandons  bool  // the stream closes as a crash ends it
+		left      bool  // a server has answered the close of a stream
+		flushers  int   // callers in Flush
+		unflushed bool  // settlements were not confirmed when the subscription ended
+		err       error // why no more messages are handed out
+		endErr    error // why messages can no longer be settled
+		cutShort  bool  // the subscription was not drained when it ended
+		term      uint64
+		termSeen  time.Time
+		durable   uint64
+		opened    *perdurepb.SubscribeOpened // the last one
+		history   uint64                     // counts how often earlier deliveries became void
+		missed    missed
+		changed   declaration // by Client.ChangeDurable
 
 		waitsSince int64 // for its turn, by the clock of the cluster; 0 if it does not wait
 	}
@@ -192,7 +196,7 @@ func (s *Subscription) Fetch(ctx context.Context, n int) ([]Delivery, error) {
 	defer s.mu.Unlock()
 	arrived := 1
 	for _, c := range s.mu.queue {
-		if arrived += c.batch.Count() - c.next; arrived >= n {
+		if arrived += c.count - c.next; arrived >= n {
 			break
 		}
 	}
@@ -304,16 +308,26 @@ func (s *Subscription) quiesce(ctx context.Context, quiet func() bool) error {
 			}
 			return nil
 		}
-		if s.mu.settled == nil {
-			s.mu.settled = make(chan struct{})
+		err := s.awaitSettled(ctx)
+		if s.mu.Unlock(); err != nil {
+			return during(err, "drain of %q", s.endpoint)
 		}
-		settled := s.mu.settled
-		s.mu.Unlock()
-		select {
-		case <-settled:
-		case <-ctx.Done():
-			return during(context.Cause(ctx), "drain of %q", s.endpoint)
-		}
+	}
+}
+
+// awaitSettled waits, without the lock, for the next call of wakeQuiescing.
+func (s *Subscription) awaitSettled(ctx context.Context) error {
+	if s.mu.settled == nil {
+		s.mu.settled = make(chan struct{})
+	}
+	settled := s.mu.settled
+	s.mu.Unlock()
+	defer s.mu.Lock()
+	select {
+	case <-settled:
+		return nil
+	case <-ctx.Done():
+		return context.Cause(ctx)
 	}
 }
 
@@ -352,7 +366,7 @@ func (s *Subscription) end(why error) {
 	defer s.mu.Unlock()
 	s.halt(why)
 	if s.mu.endErr == nil {
-		s.mu.endErr, s.mu.cutShort = why, !s.drained()
+		s.mu.endErr, s.mu.cutShort, s.mu.unflushed = why, !s.drained(), !s.mu.ledger.idle()
 		s.mu.ledger.fail(why)
 	}
 	s.mu.timer.Stop()

@@ -15,6 +15,7 @@ type chunk struct {
 	sub      *Subscription
 	link     *subscribeLink
 	batch    message.Batch
+	count    int // of the messages in batch, also after forgo has freed it
 	ids      idRanges
 	stamp    int64
 	counted  []uint32 // positions with a count, ascending
@@ -36,6 +37,8 @@ type chunk struct {
 	next    int              // position to hand out next
 	at      int              // its range in ids
 	id      message.ID
+	shed    []uint64 // a bit for each position; nil before the first Shed
+	forgone int      // positions that were shed, or will never be handed out
 
 	notes         map[int]*note // by position
 	listed        bool          // in the subscription's holding
@@ -85,7 +88,7 @@ func (c *chunk) pop() (Delivery, bool) {
 	if c.events != nil {
 		return c.popEvent()
 	}
-	for c.next < c.batch.Count() {
+	for c.next < c.count {
 		d := Delivery{c: c, id: c.id, pos: c.next}
 		c.next++
 		if c.id < c.ids[c.at].last {
@@ -112,7 +115,7 @@ func newChunk(s *Subscription, l *subscribeLink, frame *perdurepb.SubscribeRespo
 	}
 	d := frame.Delivery
 	c := &chunk{
-		sub: s, link: l, batch: batch, stamp: d.Stamp, timeout: time.Duration(d.AckTimeoutMs) * time.Millisecond,
+		sub: s, link: l, batch: batch, count: batch.Count(), stamp: d.Stamp, timeout: time.Duration(d.AckTimeoutMs) * time.Millisecond,
 		counted: d.Counted, ended: d.Ended, possible: d.Possible, lifetime: lifetimeOf(d),
 	}
 	if c.ids, err = appendRanges(c.oneRange[:0], d.Ids, batch.Count()); err != nil {

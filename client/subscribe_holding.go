@@ -151,7 +151,7 @@ func (s *Subscription) hold(c *chunk) {
 // merge decides between the messages of o and their copies in c. The program keeps what it has, unless
 // ack_timeout has ended that delivery. Of two messages in the queue, the one with the later count stays.
 func (s *Subscription) merge(o, c *chunk) {
-	c.unsettled(0, c.batch.Count(), func(pos int, id message.ID) {
+	c.unsettled(0, c.count, func(pos int, id message.ID) {
 		at, ok := o.position(id)
 		if !ok || o.marked(at) || o.lapsed(at) {
 			return
@@ -173,13 +173,17 @@ func (s *Subscription) merge(o, c *chunk) {
 // drop ends a delivery of the present stream that the program has not got.
 func (s *Subscription) drop(c *chunk, pos int) {
 	c.mark(pos)
-	s.giveBack(c)
+	c.forgo()
+	s.giveBack(c, pos)
 }
 
 // dropPrefetched ends the deliveries that the program has not got, because their stream has ended.
 func (s *Subscription) dropPrefetched() {
 	for c := range s.mu.holding.chunks {
-		c.unsettled(c.next, c.batch.Count(), func(pos int, _ message.ID) { c.mark(pos) })
+		c.unsettled(c.next, c.count, func(pos int, _ message.ID) {
+			c.mark(pos)
+			c.forgo()
+		})
 		if c.left == 0 {
 			s.mu.holding.remove(c)
 		}

@@ -106,6 +106,9 @@ type nack struct {
 	reject  bool   // they are not delivered again
 }
 
+// requeues reports whether the messages have failed, and the program wants them delivered again without a delay.
+func (n nack) requeues() bool { return n.delay == 0 && !n.release && !n.reject }
+
 // appendNack appends n, or extends the last nack if it differs only in its ids.
 func appendNack(list []nack, n nack) []nack {
 	if at := len(list) - 1; at >= 0 && list[at].last+1 == n.first {
@@ -133,6 +136,7 @@ type flight struct {
 	acks     idRanges
 	nacks    []nack
 	messages int
+	requeues bool // it gives messages back that are due again at once
 }
 
 // ledger keeps the application's settlements until the server has confirmed them,
@@ -158,6 +162,10 @@ type ledger struct {
 	syncs       []*syncAck
 	waiting     map[uint64]*syncAck // by token
 	token       uint64              // the last one used
+	requeuing   int                 // flights that requeue
+
+	hurry   bool   // a caller of Flush waits for the next flush
+	hurried uint64 // the last token when such a flush had ended
 }
 
 func (g *ledger) ack(id message.ID) {
@@ -229,6 +237,10 @@ func (g *ledger) credited(messages, bytes uint64) {
 // unanswered reports whether the server owes the answer to a settlement.
 func (g *ledger) unanswered() bool { return len(g.flights) > 0 || len(g.waiting) > 0 }
 
+// withholds reports whether credit must wait for answers. The leader delivers a message again only when its log has the nack.
+// Earlier credit would bring later messages first.
+func (g *ledger) withholds() bool { return g.unconfirmed > maxUnconfirmed || g.requeuing > 0 }
+
 // flush returns the frames to send now, settlements first, and the credit in
 // them. Without grant, credit is kept.
 func (g *ledger) flush(grant bool) (frames []*perdurepb.SubscribeRequest, messages, bytes uint64) {
@@ -242,8 +254,13 @@ func (g *ledger) flush(grant bool) (frames []*perdurepb.SubscribeRequest, messag
 		n := min(len(acks), rangesPerFrame)
 		m := min(len(g.nacks), nacksPerFrame)
 		g.token++
-		frames = append(frames, settleFrame(g.token, acks[:n], g.nacks[:m]))
+		frame := settleFrame(g.token, acks[:n], g.nacks[:m])
+		frame.Settle.Now = g.hurry
+		frames = append(frames, frame)
 		f := flight{token: g.token, acks: acks[:n:n], nacks: g.nacks[:m:m], messages: acks[:n].messages()}
+		if f.requeues = slices.ContainsFunc(f.nacks, nack.requeues); f.requeues {
+			g.requeuing++
+		}
 		g.flights = append(g.flights, f)
 		g.unconfirmed += f.messages
 		acks, g.nacks = acks[n:], g.nacks[m:]
@@ -262,7 +279,10 @@ func (g *ledger) flush(grant bool) (frames []*perdurepb.SubscribeRequest, messag
 	}
 	g.syncs = nil
 	g.unsent = 0
-	if grant && g.unconfirmed <= maxUnconfirmed && (g.messages > 0 || g.bytes > 0) {
+	if g.hurry {
+		g.hurry, g.hurried = false, g.token
+	}
+	if grant && !g.withholds() && (g.messages > 0 || g.bytes > 0) {
 		messages, bytes = g.messages, g.bytes
 		g.messages, g.bytes = 0, 0
 		frames = append(frames, &perdurepb.SubscribeRequest{Credit: &perdurepb.Credit{Messages: messages, Bytes: bytes}})
@@ -306,7 +326,9 @@ func (g *ledger) settled(token uint64, err error) {
 	if i < 0 {
 		return
 	}
-	g.unconfirmed -= g.flights[i].messages
+	if g.unconfirmed -= g.flights[i].messages; g.flights[i].requeues {
+		g.requeuing--
+	}
 	g.flights = slices.Delete(g.flights, i, i+1)
 }
 
@@ -351,7 +373,7 @@ func (g *ledger) restart() idRanges {
 	}
 	g.pending = g.pending.normal()
 	g.recall(func(idRanges) bool { return true })
-	g.flights, g.unconfirmed, g.nacks, g.extended = nil, 0, nil, nil
+	g.flights, g.unconfirmed, g.requeuing, g.nacks, g.extended = nil, 0, 0, nil, nil
 	g.messages, g.bytes, g.passed = 0, 0, 0
 	return g.acknowledged()
 }

@@ -53,8 +53,8 @@ func TestLedgerFlush(t *testing.T) {
 	for _, id := range []message.ID{3, 4, 5, 9, 1, 2} {
 		g.ack(id)
 	}
-	g.nack(nack{idRange: idRange{20, 20}})
-	g.nack(nack{idRange: idRange{21, 21}})
+	g.nack(nack{idRange: idRange{20, 20}, release: true})
+	g.nack(nack{idRange: idRange{21, 21}, release: true})
 	g.nack(nack{idRange: idRange{22, 22}, delay: time.Second})
 	g.credited(9, 90)
 	frames, messages, bytes := g.flush(true)

@@ -112,11 +112,11 @@ func (s *Subscription) renew(l *subscribeLink) {
 	p := &l.prefetch
 	p.every = 0
 	for c := range s.mu.holding.chunks {
-		if c.link != l || c.timeout == 0 || c.next == c.batch.Count() {
+		if c.link != l || c.timeout == 0 || c.next == c.count {
 			continue
 		}
 		idle := s.mu.waiting == 0 && (p.stalled || min(time.Since(p.took), time.Since(c.arrived)) >= c.timeout)
-		c.unsettled(c.next, c.batch.Count(), func(pos int, id message.ID) {
+		c.unsettled(c.next, c.count, func(pos int, id message.ID) {
 			if !idle {
 				s.mu.ledger.extend(id, c.timeout)
 				p.watch(c)
@@ -130,13 +130,13 @@ func (s *Subscription) renew(l *subscribeLink) {
 }
 
 // begun returns the messages that the program has got and not settled. It returns nil if they do not
-// fit into a frame.
+// fit into a frame, or if the program abandons them. The server takes that for a crash.
 func (s *Subscription) begun() *perdurepb.Begun {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	var ids idRanges
 	s.mu.holding.begun(func(_ *chunk, _ int, id message.ID) { ids.add(id) })
-	if ids = ids.normal(); len(ids) > rangesPerFrame {
+	if ids = ids.normal(); len(ids) > rangesPerFrame || s.mu.abandons {
 		return nil
 	}
 	b := new(perdurepb.Begun)

@@ -115,7 +115,7 @@ func (s *Subscription) takeOne(d Delivery, acked bool) (first, copies bool) {
 		s.wakeQuiescing()
 	}
 	if d.c.link == s.mu.link {
-		if s.giveBack(d.c); acked && d.c.link.crossed.has(d.id) {
+		if s.giveBack(d.c, d.pos); acked && d.c.link.crossed.has(d.id) {
 			s.mu.echoes.add(d.id)
 		}
 		return true, false
@@ -141,8 +141,11 @@ func (s *Subscription) dropCopies() {
 }
 
 // giveBack credits one message of a chunk of the present link.
-func (s *Subscription) giveBack(c *chunk) {
+func (s *Subscription) giveBack(c *chunk, pos int) {
 	bytes := c.each
+	if c.wasShed(pos) {
+		bytes = 0
+	}
 	if c.left == 0 {
 		bytes += c.rest
 		s.mu.holding.remove(c)
@@ -157,7 +160,7 @@ func (s *Subscription) dropEchoes(c *chunk) (copies idRanges) {
 	if c.passed {
 		return nil
 	}
-	c.unsettled(c.next, c.batch.Count(), func(pos int, id message.ID) {
+	c.unsettled(c.next, c.count, func(pos int, id message.ID) {
 		if s.mu.echoes.has(id) {
 			s.drop(c, pos)
 			copies.add(id)

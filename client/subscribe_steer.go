@@ -345,7 +345,7 @@ func (s *Subscription) trim() {
 	var waiting []place
 	for _, c := range chunks {
 		if !c.passed && c.link == l {
-			c.unsettled(c.next, c.batch.Count(), func(pos int, id message.ID) { waiting = append(waiting, place{c, pos, id}) })
+			c.unsettled(c.next, c.count, func(pos int, id message.ID) { waiting = append(waiting, place{c, pos, id}) })
 		}
 	}
 	for _, p := range waiting[max(0, len(waiting)-excess):] {

@@ -53,7 +53,10 @@ func (s *Subscription) run(stream *resumable[*subscribeLink]) {
 	defer close(s.done)
 	defer s.followGroup()()
 	err := stream.run()
-	if !stream.current.left {
+	s.mu.Lock()
+	unsure := !stream.current.left || s.mu.abandons // that leader may be lost before its log has the end
+	s.mu.Unlock()
+	if unsure {
 		s.c.noteClosed(s.id)
 	}
 	s.streamEnded(err)
@@ -194,7 +197,7 @@ func (s *Subscription) attach(l *subscribeLink) {
 	s.attachSteering(l)
 	s.widen()
 	s.mu.echoes = echoes{ranges: again, open: len(again) > 0}
-	if s.mu.ledger.idle() {
+	if s.mu.ledger.idle() || s.mu.flushers > 0 {
 		s.wakeQuiescing() // no answer will come that would wake them
 	}
 	l.wake.nudge()
@@ -215,6 +218,7 @@ func (s *Subscription) detach(err error) bool {
 	if s.dropPrefetched(); errors.Is(err, ErrDisconnected) {
 		s.mu.holding.clear() // an operator has taken the messages from the program
 	}
+	s.mu.left = s.mu.closing && s.mu.link != nil && s.mu.link.left
 	s.mu.link, s.mu.queue = nil, nil
 	s.detachSteering()
 	s.c.observer.look()
@@ -222,11 +226,15 @@ func (s *Subscription) detach(err error) bool {
 }
 
 // needsFlushStream reports whether Close must open another stream, to send unconfirmed
-// acknowledgements. On a standard durable, that stream would end the subscription of a
+// acknowledgements. Abandon needs one until a server has answered. On a standard durable, that stream would end the subscription of a
 // newer subscriber. So the client does not send them there, and the messages may be
 // redelivered. The caller holds the lock.
 func (s *Subscription) needsFlushStream() bool {
-	return !s.mu.ledger.idle() && s.mu.opened.Kind != perdurepb.Kind_KIND_STANDARD
+	needed := !s.mu.ledger.idle()
+	if s.mu.abandons {
+		needed = !s.mu.left
+	}
+	return needed && s.mu.opened.Kind != perdurepb.Kind_KIND_STANDARD
 }
 
 // opened returns the server's description of the durable.
@@ -382,7 +390,7 @@ func (s *Subscription) confirmed(l *subscribeLink, f *perdurepb.Settled) error {
 		// work. So a redelivered copy must reach the application.
 		s.mu.echoes.remove(a.ids)
 	}
-	held := s.mu.ledger.unconfirmed > maxUnconfirmed
+	held := s.mu.ledger.withholds()
 	s.mu.ledger.settled(f.Token, err)
 	if l.owed = (time.Time{}); s.mu.ledger.unanswered() {
 		l.owed = time.Now()
@@ -393,7 +401,7 @@ func (s *Subscription) confirmed(l *subscribeLink, f *perdurepb.Settled) error {
 	if held {
 		s.nudgeLocked()
 	}
-	if s.mu.ledger.idle() {
+	if s.mu.ledger.idle() || s.mu.flushers > 0 {
 		s.wakeQuiescing()
 	}
 	return nil
@@ -421,7 +429,7 @@ func (s *Subscription) deliver(l *subscribeLink, frame *perdurepb.SubscribeRespo
 		}
 	}
 	s.prefetched(c)
-	if s.hold(c); c.left < c.batch.Count() {
+	if s.hold(c); c.left < c.count {
 		l.wake.nudge() // the copies have freed credit
 	}
 	if s.mu.err != nil || l.moving.Load() {

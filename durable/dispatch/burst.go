@@ -5,8 +5,16 @@ package dispatch
 // handlers do. So a quick subscriber keeps its turn for a burst: as many messages as it handles in
 // burstTime, and only those that come within that time. No message waits for a burst to fill.
 
-// burstTime is the longest time of a burst, in nanoseconds.
-const burstTime = 1e6
+// At a low rate, packets cost little, and handlers may be slow. So a durable deals its messages one by one, also those of
+// one batch. It does so for at most one message in each dealTime, and saves unused ones up to mostDealt.
+
+const (
+	// burstTime is the longest time of a burst, in nanoseconds.
+	burstTime = 1e6
+
+	dealTime  = 4e6
+	mostDealt = 256
+)
 
 // burst is the turn of the subscriber that was served last.
 type burst struct {
@@ -20,6 +28,23 @@ func (d *Dispatcher) SetBurst(sub uint64, messages uint32) {
 	if slot, ok := d.slots[sub]; ok {
 		d.subs[slot].burst = int64(messages)
 	}
+}
+
+// Deal lets a subscriber get single messages while the rate is low.
+func (d *Dispatcher) Deal(sub uint64) {
+	if slot, ok := d.slots[sub]; ok {
+		d.subs[slot].deals = true
+	}
+}
+
+// deal reports whether the next delivery may be cut to one message, and counts it.
+func (d *Dispatcher) deal() bool {
+	at := max(d.dealt, d.pass.now-mostDealt*dealTime) + dealTime
+	if at > d.pass.now {
+		return false
+	}
+	d.dealt, d.burst.left = at, 0
+	return true
 }
 
 // inTurn returns the subscriber that gets the next message, of size bytes.

@@ -31,6 +31,7 @@ type subscriber struct {
 	term     int64   // of a lease: the time that it got last
 	messages int64   // of credit; below 0 after Shift or Ask
 	bytes    int64   // of credit; below 0 after a message larger than all of it
+	full     int64   // the most bytes of credit it ever had
 	window   int64   // the most messages of credit it ever had: its prefetch
 	burst    int64   // see SetBurst
 	held     uint64
@@ -41,6 +42,7 @@ type subscriber struct {
 	attached bool
 	take     bool // see AttachTake
 	lease    bool // see Lend
+	deals    bool // see Deal
 	paused   bool // see Pause
 	trial    bool // has a suspect on trial
 	benched  bool // see bench
@@ -55,8 +57,8 @@ func (s *subscriber) open() bool {
 	return s.attached && (s.messages > 0 && !s.lined || s.asks) && !s.paused && !s.trial && !s.benched
 }
 
-// fits returns how many messages of size bytes s may be sent. If s holds nothing, one
-// message always fits, even if it is larger than the whole credit.
+// fits returns how many messages of size bytes s may be sent. One message always fits if s holds
+// nothing, or has returned all its bytes of credit. It may be larger than the whole credit.
 func (s *subscriber) fits(size int64) int64 {
 	if !s.open() {
 		return 0
@@ -65,7 +67,7 @@ func (s *subscriber) fits(size int64) int64 {
 	switch {
 	case s.bytes >= size:
 		n = min(n, s.bytes/size)
-	case s.held == 0:
+	case s.held == 0, s.full > 0 && s.bytes == s.full:
 		n = min(n, 1)
 	default:
 		n = 0
@@ -101,7 +103,7 @@ func (d *Dispatcher) grant(slot int32, c Credit) {
 		s.seat.refund(n)
 	}
 	s.bytes = min(maxBytes, s.bytes+int64(min(c.Bytes, maxBytes)))
-	s.window = max(s.window, s.messages)
+	s.window, s.full = max(s.window, s.messages), max(s.full, s.bytes)
 	s.tight = false
 	d.rank(slot)
 }

@@ -88,6 +88,9 @@ type Span struct {
 	// Ended is how many ended deliveries of these messages are not counted in the
 	// record yet. Add it to the record's counts to show them.
 	Ended uint32
+	// New means that these messages were never delivered, whatever the record says. Its marks also cover the lower ids
+	// of other levels. Only a Dispatcher with priorities sets it.
+	New bool
 }
 
 // Delivery hands messages of one batch to one subscriber.
@@ -150,6 +153,7 @@ type Dispatcher struct {
 	serves uint64           // portions handed out: the order of service
 	credit uint64           // messages of credit of all subscribers
 	burst  burst
+	dealt  int64   // the time up to which single messages are used up; see deal
 	called []*Seat // to which their pools have allotted room; see EndTurns
 
 	benched []int32 // slots; see bench
@@ -187,6 +191,7 @@ func New(kind Kind, src Source) *Dispatcher {
 		sweepAt: minSweep,
 		slots:   make(map[uint64]int32),
 		room:    math.MinInt64,
+		dealt:   math.MinInt64,
 	}
 }
 
@@ -311,6 +316,15 @@ func (d *Dispatcher) Unheld(first, last message.ID, dst []Range) []Range {
 		dst = append(dst, Range{first, last})
 	}
 	return dst
+}
+
+// Kept calls f with the ids that are held or parked.
+func (d *Dispatcher) Kept(f func(Range)) {
+	d.claims.each(0, lastID, func(c span) {
+		if c.state == held || c.state == parked {
+			f(Range{c.first, c.last})
+		}
+	})
 }
 
 // Held returns the numbers of ids in each state.

@@ -35,6 +35,7 @@ type lane struct {
 	askedAt message.ID // the watermark that there was then
 	halfway message.ID // half of the messages that it has added lie below this id
 
+	top  message.ID  // with priorities: no leader has handed out an id of this level above it
 	back durable.Set // with priorities: the ids of this level in Dispatcher.free, and some that have left it
 }
 
@@ -43,7 +44,7 @@ type lane struct {
 func (d *Dispatcher) Prioritize(levels []Level) {
 	d.lanes, d.ranked = make([]lane, len(levels)), true
 	for i := range levels {
-		d.lanes[i].src, d.lanes[i].level = levels[i], levels[i]
+		d.lanes[i].src, d.lanes[i].level, d.lanes[i].top = levels[i], levels[i], d.src.Watermark()
 	}
 }
 

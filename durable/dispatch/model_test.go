@@ -23,6 +23,7 @@ type place struct {
 // member is a subscriber as the model sees it.
 type member struct {
 	messages, bytes int64
+	full            int64 // the most bytes that it ever had
 	held            int
 	last            message.ID // highest delivered in this attachment
 	asks            bool
@@ -31,7 +32,7 @@ type member struct {
 }
 
 func (m *member) fits(size int64) bool {
-	return m.asks || m.messages > 0 && (m.bytes >= size || m.held == 0) && m.pool.hasRoom()
+	return m.asks || m.messages > 0 && (m.bytes >= size || m.held == 0 || m.full > 0 && m.bytes == m.full) && m.pool.hasRoom()
 }
 
 // model does the same as a Dispatcher, with one id at a time in maps.
@@ -124,7 +125,7 @@ func (m *model) attach() {
 		m.t.Fatalf("attach: %v with %d attached", err, len(m.subs))
 	}
 	if err == nil {
-		m.subs[m.nextID] = &member{messages: int64(credit.Messages), bytes: int64(credit.Bytes)}
+		m.subs[m.nextID] = &member{messages: int64(credit.Messages), bytes: int64(credit.Bytes), full: int64(credit.Bytes)}
 	}
 }
 
@@ -144,6 +145,7 @@ func (m *model) grant() {
 	if s := m.subs[sub]; s != nil {
 		s.messages += int64(credit.Messages)
 		s.bytes += int64(credit.Bytes)
+		s.full = max(s.full, s.bytes)
 		if s.pool != nil {
 			s.pool.out[sub] = max(0, s.pool.out[sub]-int64(credit.Messages))
 		}

@@ -214,7 +214,9 @@ func (d *Dispatcher) openFor(dst []Delivery, slot int32) []Delivery {
 	p.open, p.slot, p.left, p.from = true, slot, math.MaxInt64, len(p.spans)
 	if len(d.ready) > 1 {
 		// Other subscribers are waiting, so one must not get all of a large batch.
-		p.left = max(1, s.window/2)
+		if p.left = max(1, s.window/2); s.deals && d.deal() {
+			p.left = 1
+		}
 	}
 	d.serves++
 	s.served = d.serves
@@ -237,7 +239,7 @@ func (d *Dispatcher) handOut(to *Delivery, last message.ID) {
 	p := &d.pass
 	s := &d.subs[p.slot]
 	c := span{first: p.head.first, last: last, slot: p.slot, due: s.due(p.due), ended: p.head.ended, state: held}
-	d.takeHead(last)
+	fresh := d.takeHead(last)
 	d.addClaim(c)
 
 	n := int64(c.size())
@@ -253,15 +255,15 @@ func (d *Dispatcher) handOut(to *Delivery, last message.ID) {
 	to.Messages += uint64(n)
 	to.Bytes += uint64(n * p.size)
 	to.Counted = to.Counted || c.ended > 0 || d.src.Counted(c.first, c.last)
-	if k := len(p.spans); k > p.from && p.spans[k-1].Last+1 == c.first && p.spans[k-1].Ended == uint32(c.ended) {
+	if k := len(p.spans); k > p.from && p.spans[k-1].Last+1 == c.first && p.spans[k-1].Ended == uint32(c.ended) && p.spans[k-1].New == fresh {
 		p.spans[k-1].Last = c.last
 		return
 	}
-	p.spans = append(p.spans, Span{First: c.first, Last: c.last, Ended: uint32(c.ended)})
+	p.spans = append(p.spans, Span{First: c.first, Last: c.last, Ended: uint32(c.ended), New: fresh})
 }
 
-// takeHead takes the ids of the head up to last from their place.
-func (d *Dispatcher) takeHead(last message.ID) {
+// takeHead takes the ids of the head up to last from their place. It reports what Span.New says of them.
+func (d *Dispatcher) takeHead(last message.ID) (fresh bool) {
 	head := &d.pass.head
 	switch head.state {
 	case returned:
@@ -269,9 +271,12 @@ func (d *Dispatcher) takeHead(last message.ID) {
 	case reserved:
 		d.takeClaim(head.first, last)
 	default:
-		d.lanes[d.pass.lane].cursor = last + 1
+		l := &d.lanes[d.pass.lane]
+		fresh = d.ranked && head.first > l.top
+		l.cursor, l.top = last+1, max(l.top, last)
 	}
 	head.first = last + 1
+	return fresh
 }
 
 // lastOf is the last of n ids from first on.

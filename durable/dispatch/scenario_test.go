@@ -134,7 +134,11 @@ func (s *script) deliver() {
 		if d.Counted {
 			counted = ", counted"
 		}
-		s.print("to %d: %v (first, last, ended) for %d bytes%s%s", d.Sub, d.Spans, d.Bytes, whole, counted)
+		var spans []string
+		for _, sp := range d.Spans {
+			spans = append(spans, fmt.Sprintf("{%d %d %d}", sp.First, sp.Last, sp.Ended))
+		}
+		s.print("to %d: %v (first, last, ended) for %d bytes%s%s", d.Sub, spans, d.Bytes, whole, counted)
 	}
 	if due := s.d.Deadline(); due > 0 {
 		s.print("deadline %d", due/DelayStep)

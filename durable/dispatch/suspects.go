@@ -9,7 +9,8 @@ import "github.com/perdure/perdure/message"
 // when a client has outlived its delivery, or returns with it. A client with a lease is lost if that
 // ends while the client is silent: see subscriber.gone.
 //
-// Trials are slow. So a durable without a limit on deliveries begins them only at the second loss.
+// Trials are slow. They help only if a failure takes the message out of the way. So a durable with neither a limit on deliveries
+// nor a back-off has none, and one with only a back-off begins them at the second loss.
 //
 // Some programs settle nothing before they have several messages. So the trials end when none has
 // begun for Rules.Patience, until the next loss. That time doubles with each loss of a message, so a
@@ -97,7 +98,7 @@ func (t *trials) acquit(first, last message.ID) { t.suspects.clear(first, last) 
 // take. Otherwise it ends the head before any id that needs one, and returns 0.
 func (d *Dispatcher) accused() (patience int64) {
 	t, head := &d.trials, &d.pass.head
-	if len(t.suspects.chunks) == 0 || t.waived {
+	if len(t.suspects.chunks) == 0 || t.waived || d.most == 0 && !d.rules.Backoff {
 		return 0
 	}
 	switch s, ok := t.suspects.find(head.first); {

@@ -137,7 +137,7 @@ func expire(s *stage) {
 	s.pause(s.lease + s.lease/3)
 	s.await("the expiry", func() bool {
 		d := s.describe(s.durables[0])
-		return d.Leaving >= 2 && d.Leaving == d.Pending
+		return d.Unacked >= 2 && d.Unacked == d.Pending
 	})
 	s.do(held[0], doReturn)
 	s.do(held[1], doFail)

@@ -256,7 +256,7 @@ func (s *Service) delivery(t *durableDispatch, d *dispatch.Delivery) Delivery {
 		return out
 	}
 	for _, sp := range d.Spans {
-		for id := sp.First; id <= sp.Last; id++ {
+		for id := sp.First; id <= sp.Last && !sp.New; id++ {
 			ended, possible := s.counts(t.id, id)
 			possible += t.holding.marked(id)
 			if ended += sp.Ended; ended+possible > 0 {

@@ -20,10 +20,22 @@ func (s *Service) condemned(t *durableDispatch) uint64 {
 	return 0
 }
 
+// Leaving returns how many condemned messages of a durable count neither as held nor as parked.
+func (s *Service) Leaving(d store.Durable) uint64 {
+	all := d.Condemned()
+	n := all.Len()
+	if t := s.durables[d.ID()]; t != nil && n > 0 {
+		t.d.Kept(func(r Range) {
+			n -= all.Of(int(store.Expired)).Count(r.First, r.Last) + all.Of(int(store.Discarded)).Count(r.First, r.Last)
+		})
+	}
+	return n
+}
+
 // noteCondemned tells the server that durables have condemned messages.
 func (s *Service) noteCondemned(durables []uint64) {
 	for _, id := range durables {
-		if t, err := s.dispatchOf(id); err == nil && !t.failing.listed {
+		if t, err := s.dispatchOf(id); err == nil {
 			s.listFailing(t)
 			s.markReady(t) // a new dispatch begins to wait for its holders
 		}

@@ -122,6 +122,15 @@ func (s *Service) listFailing(t *durableDispatch) {
 		s.failing = append(s.failing, t)
 		s.OnFailed()
 	}
+	s.hastenFailing(t)
+}
+
+// hastenFailing ends the pause of a durable whose messages waited only for their holders. It may have others by now.
+func (s *Service) hastenFailing(t *durableDispatch) {
+	if f := &t.failing; f.due != 0 && f.why == "" {
+		f.due = 0
+		s.OnFailed()
+	}
 }
 
 // NextFailures returns at most n failed messages of one durable. If ok is false, there are none

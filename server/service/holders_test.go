@@ -298,11 +298,27 @@ func TestOnlyThePoisonFails(t *testing.T) {
 				}
 			}
 			failed, _ := d.Counts(5)
-			if most == 0 && failed != 4 || most > 0 && (failed != most || crashes != int(most)+1 || r.pending(durable) != 1) {
+			if most == 0 && failed != 0 || most > 0 && (failed != most || crashes != int(most)+1 || r.pending(durable) != 1) {
 				t.Errorf("max_deliveries %d: %d crashes, %d failures, %d messages pending", most, crashes, failed, r.pending(durable))
 			}
 		}
 	}
+}
+
+// Without a limit or a back-off, a failure would not take the cause out of the way.
+func TestSuspectsWithoutTrials(t *testing.T) {
+	r := holdersRig(t)
+	r.publish(4)
+	busy := r.holder(delays, 1, 1)
+	for round := range uint64(3) {
+		s := r.holder(delays, 2+round, 3)
+		s.wantIDs(t, 2, 3, 4)
+		r.s.Detach(s.ID)
+	}
+	r.s.Grant(busy.ID, dispatch.Credit{Messages: 9, Bytes: 1 << 20})
+	r.settle()
+	busy.wantIDs(t, 1, 2, 3, 4)
+	busy.wantCount(t, Count{ID: 4, Possible: 3})
 }
 
 // A program that settles only whole batches must not wait for ever, and one that crashes late must be caught.

@@ -463,6 +463,9 @@ func (s *Service) Attach(sub *Subscription, credit dispatch.Credit) error {
 	if t.d.Belong(sub.ID, &s.clients, sub.Process); t.owners.on && sub.Group != "" {
 		t.d.Enrol(sub.ID, sub.Group)
 	}
+	if sub.Holder != 0 { // earlier clients keep their whole batches
+		t.d.Deal(sub.ID)
+	}
 	sub.left, sub.room = int64(credit.Messages), sub.Room
 	s.subs[sub.ID] = sub
 	s.limit(t, sub)
@@ -544,6 +547,7 @@ func (s *Service) release(t *durableDispatch, sub *Subscription) {
 		t.releases = t.d.Detach(sub.ID, t.releases)
 	}
 	s.unlist(t, sub.Holder)
+	s.hastenFailing(t)
 	if d, ok := s.Machine.Durable(sub.Durable); ok && sub.Attach != 0 && d.Attachment().Number == sub.Attach {
 		t.detached = append(t.detached, sub.Attach)
 	}
@@ -587,7 +591,9 @@ func (s *Service) Settle(id uint64, m Settlement, now cluster.Now) {
 		owner = owner && v == dispatch.OK
 	}
 	for _, n := range m.Nacks {
-		owner = s.giveBack(t, sub, n, now) && owner
+		if owner = s.giveBack(t, sub, n, now) && owner; n.How != Extended {
+			s.hastenFailing(t)
+		}
 	}
 	s.mark(t, t.holding.cancelled) // one for all, because a mark counts for all ids below it
 	t.holding.cancelled = 0

@@ -164,7 +164,7 @@ func printDurable(p *cli.Program, d *client.DurableInfo, rules []field) error {
 	}
 	leaving := ""
 	if d.Leaving > 0 {
-		leaving = cli.Grouped(d.Leaving) + ": expired or discarded; waiting for a holder or for the dead-letter store"
+		leaving = cli.Grouped(d.Leaving) + ": expired or discarded; waiting for the dead-letter store"
 	}
 	fields := []field{
 		{"durable", cli.Cell(d.Name)}, {"store", cli.Cell(d.Store)}, {"cluster", cli.Cell(d.Cluster)}, {"type", d.Type}, {"made", made}, {"state", state},

@@ -99,7 +99,7 @@ function properties(d, store) {
     ['Template', d.template],
     ['Rules of its own', Object.keys(d.own_rules ?? {}).join(', ')],
     ...(d.levels ?? []).map((n, level) => [`Pending at priority ${level}`, n > 0 && format.number(n)]).reverse(),
-    ['Leaving', d.leaving > 0 && `${format.number(d.leaving)} expired or discarded, waiting for a holder or for the dead-letter store`],
+    ['Leaving', d.leaving > 0 && `${format.number(d.leaving)} expired or discarded, waiting for the dead-letter store`],
     ['Oldest pending id', d.pending > 0 && messageLink(format.messageID(d.first_id), store, d.name, d.first_id)],
     ['Expires in', d.expires > 0 && format.duration(d.expires / 1e9)],
     ['Dropped', Object.entries(d.dropped ?? {}).map(([reason, n]) => `${format.number(n)} ${reason}`).join(', ')])));
