@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"net/url"
 	"slices"
-	"strconv"
 
 	"github.com/perdure/perdure/client"
 	"github.com/perdure/perdure/cmd/perdure/internal/cli"
@@ -44,12 +43,13 @@ func withVirtualHost(f *realmcmd.File) (*realmcmd.File, error) {
 	if len(f.Parsed.Clusters) == 0 {
 		return nil, fmt.Errorf("%s: --amqp needs a cluster for the virtual host; list one", f.Name)
 	}
-	section, text := `"amqp": {"vhosts": [{"name": "/", "cluster": `+strconv.Quote(f.Parsed.Clusters[0].Name)+`}]}`, bytes.TrimRight(f.Document(), " \t\r\n")
+	cluster, text := f.Parsed.Clusters[0].Name, bytes.TrimRight(f.Document(), " \t\r\n")
+	section := fmt.Sprintf(`"amqp": {"vhosts": [{"name": "/", "cluster": %q}]}`, cluster)
 	var documents []string
 	if inner, braced := bytes.CutSuffix(text, []byte("}")); braced { // it may be JSON
 		documents = append(documents, fmt.Sprintf("%s,\n  %s\n}\n", bytes.TrimRight(inner, " \t\r\n"), section))
 	}
-	documents = append(documents, fmt.Sprintf("%s\namqp:\n  vhosts: [{name: /, cluster: %q}]\n", text, f.Parsed.Clusters[0].Name))
+	documents = append(documents, fmt.Sprintf("%s\namqp:\n  vhosts: [{name: /, cluster: %q}]\n", text, cluster))
 	var problem error
 	for _, document := range documents {
 		extended, err := realmcmd.ParseFile(f.Name, []byte(document))
@@ -57,7 +57,8 @@ func withVirtualHost(f *realmcmd.File) (*realmcmd.File, error) {
 			return extended, nil
 		}
 	}
-	return nil, errors.Join(fmt.Errorf("%s: cannot add a virtual host; write one into the definition: amqp: {vhosts: [{name: /, cluster: NAME}]}", f.Name), problem)
+	const advice = "write one into the definition: amqp: {vhosts: [{name: /, cluster: NAME}]}"
+	return nil, errors.Join(fmt.Errorf("%s: cannot add a virtual host; %s", f.Name, advice), problem)
 }
 
 // raiseForAMQP gives the servers of an earlier release's dev the level that a virtual host needs.
