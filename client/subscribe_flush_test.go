@@ -233,3 +233,36 @@ func TestSubscribersTakeTurns(t *testing.T) {
 		}
 	})
 }
+
+func TestExpiredMessagesDoNotWait(t *testing.T) {
+	steerTest(t, func(r steerRig) {
+		letters, s := r.open("failed"), r.open("brief", client.NoPrefetch())
+		for range 5 { // at several places within the grain of longer times
+			r.send("brief", &message.Message{TTL: 30 * time.Millisecond})
+			pass(55 * time.Millisecond)
+			r.wantWaiting("brief", 0)
+			r.gets(letters, 1)
+		}
+		r.fill("brief", 3)
+		held := r.now(s, 6)
+		pass(time.Second + 25*time.Millisecond)
+		r.wantWaiting("brief", 0)
+		r.now(s, 0)
+		r.gets(letters, 2)
+
+		// The held message delays no other letter, and becomes one as soon as it is given back.
+		for _, give := range []func(){
+			func() { r.send("brief", &message.Message{TTL: time.Millisecond}) },
+			func() { r.check(held.Nack()) },
+		} {
+			for range 4 {
+				pass(33 * time.Millisecond)
+			}
+			give()
+			ctx, cancel := context.WithTimeout(r.ctx, 35*time.Millisecond)
+			_, err := letters.Receive(ctx)
+			cancel()
+			r.check(err)
+		}
+	})
+}

@@ -88,7 +88,7 @@ func (d *day) add(r Range) {
 func (c *Calendar) Next() (at int64, ok bool) {
 	switch {
 	case c.sheetIsNext():
-		return timeOf(c.sheets.heap[0].notes[0].step), true
+		return c.sheets.heap[0].notes[0].time(), true
 	case len(c.heap) > 0:
 		return timeOf(c.heap[0]), true
 	}

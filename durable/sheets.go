@@ -16,6 +16,11 @@ const (
 	firstSheet = 1 << 63
 	// sheetRuns is how many runs a sheet has at most.
 	sheetRuns = 128
+
+	// FineStep is the grain of [Calendar.AppendFine], in nanoseconds. It divides [CalendarStep].
+	FineStep = 10_000_000
+	// earlyShift is where a page keeps note.early, above the length of the run.
+	earlyShift = 56
 )
 
 // sheets is the part of a [Calendar] that keeps runs in the order in which they came, whatever their
@@ -37,15 +42,15 @@ type sheet struct {
 
 // note is a run with its time, in steps.
 type note struct {
-	step uint64
+	step  uint64
+	early uint64 // its time is so many fine steps before that step
 	Range
 }
 
+func (n note) time() int64 { return timeOf(n.step) - int64(n.early)*FineStep }
+
 func (n note) compare(o note) int {
-	if n.step != o.step {
-		return cmp.Compare(n.step, o.step)
-	}
-	return cmp.Compare(n.First, o.First)
+	return cmp.Or(cmp.Compare(n.step, o.step), cmp.Compare(o.early, n.early), cmp.Compare(n.First, o.First))
 }
 
 // span returns the lowest and the highest id of a sheet.
@@ -59,16 +64,25 @@ func (s *sheet) span() Range {
 
 // Append is [Calendar.Add] for ids above all that it was given before. It puts them on a sheet.
 func (c *Calendar) Append(at int64, first, last message.ID) int64 {
-	x, n := &c.sheets, note{stepOf(at), Range{first, last}}
-	number := uint64(firstSheet)
+	return c.append(note{step: stepOf(at), Range: Range{first, last}})
+}
+
+// AppendFine is [Calendar.Append] with a grain of [FineStep]. Release 0.3.0 cannot read its pages.
+func (c *Calendar) AppendFine(at int64, first, last message.ID) int64 {
+	step := stepOf(at)
+	return c.append(note{step, uint64(max(0, timeOf(step)-max(1, at)) / FineStep), Range{first, last}})
+}
+
+func (c *Calendar) append(n note) int64 {
+	x, number := &c.sheets, uint64(firstSheet)
 	if len(x.list) > 0 {
 		s := x.list[len(x.list)-1]
 		i, twice := slices.BinarySearchFunc(s.notes, n, note.compare)
 		switch {
-		case i > 0 && s.notes[i-1].step == n.step && s.notes[i-1].Last+1 == first:
+		case i > 0 && s.notes[i-1].step == n.step && s.notes[i-1].early == n.early && s.notes[i-1].Last+1 == n.First:
 			c.track.Touch(&s.mark, s.number)
-			s.notes[i-1].Last = last
-			return timeOf(n.step)
+			s.notes[i-1].Last = n.Last
+			return n.time()
 		case len(s.notes) < sheetRuns && !twice:
 			c.track.Touch(&s.mark, s.number)
 			s.notes = slices.Insert(s.notes, i, n)
@@ -76,14 +90,14 @@ func (c *Calendar) Append(at int64, first, last message.ID) int64 {
 			if i == 0 {
 				heap.Fix(&x.heap, s.at)
 			}
-			return timeOf(n.step)
+			return n.time()
 		}
 		number = s.number + 1
 	}
 	s := &sheet{number: number, notes: []note{n}}
 	c.track.Touch(&s.mark, number)
 	x.insert(len(x.list), s)
-	return timeOf(n.step)
+	return n.time()
 }
 
 func (x *sheets) insert(i int, s *sheet) {
@@ -98,7 +112,11 @@ func (x *sheets) find(number uint64) (int, bool) {
 
 // sheetIsNext reports whether a sheet has an earlier time than all days.
 func (c *Calendar) sheetIsNext() bool {
-	return len(c.sheets.heap) > 0 && (len(c.heap) == 0 || c.sheets.heap[0].notes[0].step < c.heap[0])
+	if len(c.sheets.heap) == 0 || len(c.heap) == 0 {
+		return len(c.sheets.heap) > 0
+	}
+	n := c.sheets.heap[0].notes[0]
+	return n.step < c.heap[0] || n.step == c.heap[0] && n.early > 0
 }
 
 // takeFromSheet removes the earliest run of the sheets.
@@ -165,7 +183,7 @@ func (c *Calendar) TimeOf(id message.ID) (at int64, ok bool) {
 	for _, s := range list[max(0, i-1):min(len(list), i+1)] { // the first note of a sheet need not have its lowest id
 		for _, n := range s.notes {
 			if n.First <= id && id <= n.Last {
-				return timeOf(n.step), true
+				return n.time(), true
 			}
 		}
 	}
@@ -181,7 +199,7 @@ func (c *Calendar) appendSheet(dst []byte, page uint64) ([]byte, *Mark) {
 	for _, n := range s.notes {
 		dst = binary.AppendUvarint(dst, n.step-step)
 		dst = binary.AppendUvarint(dst, uint64(n.First))
-		dst = binary.AppendUvarint(dst, uint64(n.Last-n.First))
+		dst = binary.AppendUvarint(dst, uint64(n.Last-n.First)|n.early<<earlyShift)
 		step = n.step
 	}
 	return dst, &s.mark
@@ -198,8 +216,8 @@ func (c *Calendar) loadSheet(page uint64, value []byte) error {
 			}
 			value = value[used:]
 		}
-		n := note{last.step + v[0], Range{message.ID(v[1]), message.ID(v[1] + v[2])}}
-		if n.compare(last) <= 0 || n.step == 0 || n.First == 0 || n.Last+1 <= n.First {
+		n := note{last.step + v[0], v[2] >> earlyShift, Range{message.ID(v[1]), message.ID(v[1] + v[2]&(1<<earlyShift-1))}}
+		if n.compare(last) <= 0 || n.step == 0 || n.early >= CalendarStep/FineStep || n.First == 0 || n.Last+1 <= n.First {
 			return fmt.Errorf("%w: the runs of calendar page %d are not in order", ErrPage, page)
 		}
 		s.notes, last = append(s.notes, n), n
@@ -219,8 +237,8 @@ type sheetHeap []*sheet
 func (h sheetHeap) Len() int { return len(h) }
 
 func (h sheetHeap) Less(i, j int) bool {
-	a, b := h[i].notes[0].step, h[j].notes[0].step
-	return a < b || a == b && h[i].number < h[j].number
+	a, b := &h[i].notes[0], &h[j].notes[0]
+	return cmp.Or(cmp.Compare(a.step, b.step), cmp.Compare(b.early, a.early), cmp.Compare(h[i].number, h[j].number)) < 0
 }
 
 func (h sheetHeap) Swap(i, j int) {

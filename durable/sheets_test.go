@@ -76,3 +76,32 @@ func TestDamagedSheetsAreRefused(t *testing.T) {
 		}
 	}
 }
+
+func TestFineTimes(t *testing.T) {
+	c, loaded := new(Calendar), new(Calendar)
+	c.Add(CalendarStep, 1, 1)
+	c.Append(1, 2, 2)
+	for i, at := range []int64{CalendarStep + 1, 2*FineStep + 1, 3 * FineStep, 1} {
+		id := message.ID(3 + i)
+		if got, want := c.AppendFine(at, id, id), (at+FineStep-1)/FineStep*FineStep; got != want {
+			t.Errorf("time %d becomes %d, want %d", at, got, want)
+		}
+	}
+	c.Pages(func(page uint64) {
+		value, _ := c.AppendPage(nil, page)
+		if err := loaded.LoadPage(page, value); err != nil {
+			t.Fatal(err)
+		}
+	})
+	for _, step := range []struct {
+		now  int64
+		want []Range
+	}{
+		{FineStep - 1, nil}, {FineStep, []Range{{6, 6}}}, {CalendarStep - 1, []Range{{4, 5}}},
+		{CalendarStep, []Range{{1, 1}, {2, 2}}}, {CalendarStep + FineStep, []Range{{3, 3}}},
+	} {
+		if got := loaded.Take(step.now, 9, nil); !slices.Equal(got, step.want) {
+			t.Errorf("at %d: %v, want %v", step.now, got, step.want)
+		}
+	}
+}

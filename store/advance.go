@@ -48,8 +48,21 @@ type alarms struct {
 func (m *Machine) alarm(s *storeState, at int64) { m.alarmIn(at - s.ext.clock.shift) }
 
 // alarmIn notes that something is due at a time R.
-func (m *Machine) alarmIn(at int64) {
-	at += alarmStep - (at%alarmStep+alarmStep)%alarmStep
+func (m *Machine) alarmIn(at int64) { m.setAlarm(at + alarmStep - (at%alarmStep+alarmStep)%alarmStep) }
+
+// alarmSharp is alarm without the grain.
+func (m *Machine) alarmSharp(s *storeState, at int64) { m.setAlarm(at - s.ext.clock.shift) }
+
+// alarmTTL is alarm for the end of the message_ttl of d.
+func (m *Machine) alarmTTL(d *durableState, at int64) {
+	if d.rules.MessageTtl <= BriefTTL && m.level >= LevelFineExpiry {
+		m.alarmSharp(d.store, at)
+	} else {
+		m.alarm(d.store, at)
+	}
+}
+
+func (m *Machine) setAlarm(at int64) {
 	if m.alarms.running == 0 || at < m.alarms.running {
 		m.alarms.running = max(1, at)
 	}
@@ -155,7 +168,7 @@ func (m *Machine) expire(d *durableState, work *budget) error {
 		}
 	}
 	if next != 0 {
-		m.alarm(s, next)
+		m.alarmTTL(d, next)
 	}
 	if over == 0 {
 		return nil

@@ -19,6 +19,13 @@ import (
 // as work.
 const LevelCalendar Level = 1
 
+// LevelFineExpiry gives the calendar a finer grain for times to live of at most [BriefTTL].
+const LevelFineExpiry Level = 2
+
+// BriefTTL is the longest time to live that ends without the grain of alarms, in nanoseconds. For longer ones, the delay
+// matters less than the number of runs and Advances.
+const BriefTTL = 10e9
+
 // maxDayRuns is how many runs a calendar of a store may have before it needs [LevelCalendar].
 const maxDayRuns = 32768
 
@@ -135,7 +142,9 @@ type times struct{ ttl, at, delay int64 }
 // schedule notes times for a run of messages that were stored now.
 func (m *Machine) schedule(s *storeState, t times, first, last message.ID) {
 	x := s.ext
-	if t.ttl > 0 && t.ttl < maxTTL {
+	if t.ttl > 0 && t.ttl <= BriefTTL && m.level >= LevelFineExpiry {
+		m.alarmSharp(s, x.expiry.AppendFine(m.now(s)+t.ttl, first, last))
+	} else if t.ttl > 0 && t.ttl < maxTTL {
 		m.alarm(s, m.note(&x.expiry, m.now(s)+t.ttl, first, last))
 		if m.level < LevelCalendar && x.expiry.Crowded() {
 			x.expiry.Sweep(s.index.mayHave)
@@ -216,7 +225,9 @@ func (m *Machine) applyCalendars(s *storeState, work *budget) error {
 	}
 	m.ripen(s, &x.timed, m.time, work)
 	m.ripen(s, &x.delayed, m.now(s), work)
-	if at, ok := x.expiry.Next(); ok {
+	if at, ok := x.expiry.Next(); ok && m.level >= LevelFineExpiry {
+		m.alarmSharp(s, at) // the calendar has a grain of its own
+	} else if ok {
 		m.alarm(s, at)
 	}
 	if at, ok := x.timed.Next(); ok {

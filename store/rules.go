@@ -146,7 +146,7 @@ func (m *Machine) rule(d *durableState) {
 func (m *Machine) gained(d *durableState, last message.ID) {
 	m.mayPass(d, last)
 	if ttl := d.rules.MessageTtl; ttl > 0 {
-		m.alarm(d.store, m.now(d.store)+ttl)
+		m.alarmTTL(d, m.now(d.store)+ttl)
 	}
 }
 

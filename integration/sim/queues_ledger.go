@@ -87,6 +87,14 @@ func rounded(at int64) int64 {
 	return (at + durable.CalendarStep - 1) / durable.CalendarStep * durable.CalendarStep
 }
 
+// expiry returns when a message ends that has a time to live of its own.
+func expiry(born, ttl int64) int64 {
+	if ttl > store.BriefTTL {
+		return rounded(born + ttl)
+	}
+	return (born + ttl + durable.FineStep - 1) / durable.FineStep * durable.FineStep
+}
+
 // beginEntry lets the time pass. It stands still until the state of an epoch is loaded.
 func (k *kinds) beginEntry(t *told) {
 	c := &k.calendar
@@ -213,7 +221,7 @@ func (k *kinds) advance() {
 	})
 	c.expiring = slices.DeleteFunc(c.expiring, func(id message.ID) bool {
 		m := k.messages[place{jobStore, id}]
-		over := rounded(m.born+int64(m.TTL)) <= c.now
+		over := expiry(m.born, int64(m.TTL)) <= c.now
 		for _, d := range append([]uint64{store.RetainedBy(jobStore)}, jobDurables...) {
 			if over {
 				k.shed(k.durables[d], id, store.Expired)
