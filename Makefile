@@ -1,6 +1,6 @@
 # Few verbs. What each check does stands in .ci/run.
 
-.PHONY: check ci cross lint test long short race watermill chaos chaos-packages disasters members moves decay decay-cost fuzz sim storm soak long-soak poison fencing takeover urgent priorities links sites ways greedy guards unguarded flights polls bench bench-packages newest-grpc proto fmt demo release deploy-check deploy-all
+.PHONY: check ci cross lint test long short race watermill amqp chaos chaos-packages disasters members moves decay decay-cost fuzz sim storm soak long-soak poison fencing takeover urgent priorities links sites ways greedy guards unguarded flights polls bench bench-packages newest-grpc proto fmt demo release deploy-check deploy-all
 
 SEED ?= 1
 SEEDS ?= 1
@@ -37,6 +37,9 @@ race: ## both tiers of the packages that have goroutines; .ci/run uses the race 
 
 watermill: ## Watermill's own tests in all modes; those that restart servers run without the race detector
 	cd integration/watermill && CGO_ENABLED=1 go test -race -count 1 . && go test -count 1 -run 'Test/TestReconnect' . && go test -count 1 -run OverHTTP . -whole
+
+amqp: ## four suites of other projects, Celery and six clients, on RabbitMQ and on the AMQP door; ARGS='java -side door -only Confirm'
+	integration/amqp/run $(ARGS)
 
 chaos: ## all workloads under all faults, on real servers; TIME= for each seed, SEED= SEEDS= MODE=memory|async|sync ARGS=
 	go test ./integration/chaos -run 'TestChaos$$' -count 1 -timeout 0 -v -time $(TIME) -seed $(SEED) -seeds $(SEEDS) -mode '$(MODE)' $(ARGS)

@@ -11,6 +11,8 @@ import (
 
 // A Door is a running perdure dev --amqp with three servers.
 type Door struct {
+	*Process `json:"-"`
+
 	Connect string // for commands and the Go client
 	Servers []Server
 	Data    string // the directory of perdure dev
@@ -38,6 +40,7 @@ func StartDoor(t testing.TB, n *Network) *Door {
 		args = append(args, "--port-base", "0")
 	}
 	dev := n.Start(t, d.command(args...), filepath.Join(dir, "dev.log"))
+	d.Process = dev
 	dev.Await(t, "start perdure dev", func() bool { return strings.Contains(dev.Output(), "Ctrl-C stops") })
 	t.Cleanup(dev.interrupt) // it waits for its servers, so none writes into a directory that is being removed
 	text, err := os.ReadFile(filepath.Join(d.Data, "dev.json"))
