@@ -1,6 +1,6 @@
 # Few verbs. What each check does stands in .ci/run.
 
-.PHONY: check ci cross lint test long short race watermill amqp chaos chaos-packages disasters members moves decay decay-cost fuzz sim storm soak long-soak poison fencing takeover urgent priorities links sites ways greedy guards unguarded flights polls bench bench-packages newest-grpc proto fmt demo release deploy-check deploy-all
+.PHONY: check ci cross lint test long short race watermill amqp amqp-differential chaos chaos-packages disasters members moves decay decay-cost fuzz sim storm soak long-soak poison fencing takeover urgent priorities links sites ways greedy guards unguarded flights polls bench bench-packages newest-grpc proto fmt demo release deploy-check deploy-all
 
 SEED ?= 1
 SEEDS ?= 1
@@ -40,6 +40,9 @@ watermill: ## Watermill's own tests in all modes; those that restart servers run
 
 amqp: ## four suites of other projects, Celery and six clients, on RabbitMQ and on the AMQP door; ARGS='java -side door -only Confirm'
 	integration/amqp/run $(ARGS)
+
+amqp-differential: ## 2,000 seeded sequences of AMQP methods get the same answers from RabbitMQ and from the door; ARGS='-seed 7 -seeds 1'
+	integration/amqp/run exec go test -tags amqp -count 1 -timeout 1h -v ./integration/amqp/differential $(ARGS)
 
 chaos: ## all workloads under all faults, on real servers; TIME= for each seed, SEED= SEEDS= MODE=memory|async|sync ARGS=
 	go test ./integration/chaos -run 'TestChaos$$' -count 1 -timeout 0 -v -time $(TIME) -seed $(SEED) -seeds $(SEEDS) -mode '$(MODE)' $(ARGS)
