@@ -7,6 +7,7 @@ import (
 	"net"
 	"sync"
 
+	"github.com/perdure/perdure/gateway/amqp"
 	"github.com/perdure/perdure/gateway/dataapi"
 	"github.com/perdure/perdure/internal/testnet"
 	"github.com/perdure/perdure/server"
@@ -153,6 +154,7 @@ func (n *network) locate(server, address string) {
 func (n *network) of(name string) server.Network {
 	return server.Network{
 		DataAPI: dataapi.Open,
+		AMQP:    amqp.Open,
 		Listen: func(address string) (net.Listener, error) {
 			n.mu.Lock()
 			defer n.mu.Unlock()

@@ -13,6 +13,7 @@ import (
 
 	"github.com/perdure/perdure/cmd/perdure/internal/cli"
 	"github.com/perdure/perdure/cmd/perdure/internal/clustercmd"
+	"github.com/perdure/perdure/gateway/amqp"
 	"github.com/perdure/perdure/gateway/dataapi"
 	"github.com/perdure/perdure/internal/heap"
 	"github.com/perdure/perdure/server"
@@ -79,7 +80,7 @@ func serve(ctx context.Context, p *cli.Program, cfg server.Config) error {
 
 // webPages returns the plain network, with the data API, the admin API and the console.
 func webPages(log *slog.Logger) server.Network {
-	return server.Network{DataAPI: dataapi.Open, Console: console.Handler(), API: func(g *server.Gateway) http.Handler {
+	return server.Network{DataAPI: dataapi.Open, AMQP: amqp.Open, Console: console.Handler(), API: func(g *server.Gateway) http.Handler {
 		return httpapi.New(g, httpapi.Options{Logger: log, Version: server.BuildVersion()})
 	}}
 }

@@ -13,6 +13,7 @@ import (
 
 	"github.com/spf13/pflag"
 
+	"github.com/perdure/perdure/gateway/amqp"
 	"github.com/perdure/perdure/gateway/dataapi"
 	"github.com/perdure/perdure/internal/heap"
 	"github.com/perdure/perdure/server"
@@ -64,7 +65,7 @@ func serve(args []string) int {
 		fmt.Fprintln(os.Stderr, "failed: faults:", err)
 		return ExitFailure
 	}
-	network.DataAPI = dataapi.Open
+	network.DataAPI, network.AMQP = dataapi.Open, amqp.Open
 	s, err := server.OpenOn(ctx, network, config, logger)
 	if err != nil {
 		fmt.Fprintln(os.Stderr, "failed:", err)

@@ -138,7 +138,7 @@ var layers = []layer{
 	{"bench/internal/chart", nil},
 	{"bench/internal/delay", nil},
 	{"bench", of("client", "message", "bench/internal/chart", "bench/internal/delay", "internal/fleet", "internal/certs")},
-	{"perduretest", of("gateway/dataapi", "server", "client", "api/perdure/v1", "internal/testnet")},
+	{"perduretest", of("gateway/amqp", "gateway/dataapi", "server", "client", "api/perdure/v1", "internal/testnet")},
 
 	// The APIs over HTTP are clients of their own server. The program gives them to package server.
 	{"gateway/httpjson", of("server/fault", "server/meter", "client", "realm", "message", "api/perdure/v1", "internal/usertext")},
@@ -147,6 +147,13 @@ var layers = []layer{
 	{"internal/apitest", of("gateway/httpjson", "gateway/openapi/openapitest", "server", "client", "internal/certs", "internal/testnet")},
 	{"gateway/dataapi", of("gateway/httpjson", "gateway/openapi", "server/inproc", "server/access", "server/fault", "client", "realm", "message", "api/perdure/v1",
 		"internal/histogram", "internal/longlock", "internal/recycle", "internal/usertext", "server/meter", "server/metrics")},
+	{"gateway/amqp/internal/wire", nil},
+	{"gateway/amqp/internal/channel", of("gateway/amqp/internal/wire")},
+	{"gateway/amqp/internal/routing", of("gateway/amqp/internal/wire")},
+	{"gateway/amqp/internal/topology", of("gateway/amqp/internal/wire", "gateway/amqp/internal/routing")},
+	{"gateway/amqp/internal/vhost", of("gateway/amqp/internal/wire", "gateway/amqp/internal/topology", "client", "message")},
+	{"gateway/amqp", of("gateway/amqp/internal/...", "server/inproc", "server/access", "server/meter", "server/metrics", "client", "realm", "message",
+		"internal/longlock", "internal/version")},
 	{"server/httpapi", of("gateway/httpjson", "gateway/openapi", "server", "server/access", "server/fault", "server/history", "server/meter", "server/states",
 		"client", "client/backup", "client/health", "realm", "message", "api/perdure/v1", "internal/usertext", "internal/wholefile")},
 
@@ -168,11 +175,13 @@ var layers = []layer{
 	{"examples/...", of("client", "message", "internal/fleet")},
 	{"cmd/perdure/internal/democmd", of("cmd/perdure/internal/cli", "client", "message", "internal/fleet", "internal/flights")},
 	{"cmd/perdure/internal/benchcmd", of("cmd/perdure/internal/cli", "client", "bench", "realm", "internal/usertext")},
-	{"cmd/perdure", of("cmd/perdure/internal/...", "gateway/dataapi", "server", "server/console", "server/httpapi", "internal/fleet", "internal/heap", "internal/loglevel")},
+	{"cmd/perdure", of("cmd/perdure/internal/...", "gateway/amqp", "gateway/dataapi", "server", "server/console", "server/httpapi",
+		"internal/fleet", "internal/heap", "internal/loglevel")},
 
 	{"integration/sitemodel", of()},
 	{"integration/...", of("api/...", "message", "realm/...", "durable/...", "store/...", "cluster/...", "server/...",
-		"client", "bench", "gateway/dataapi", "internal/fleet", "internal/flights", "internal/heap", "internal/lean", "internal/recovery", "integration/...")},
+		"client", "bench", "gateway/amqp", "gateway/dataapi", "internal/fleet", "internal/flights", "internal/heap", "internal/lean",
+		"internal/recovery", "integration/...")},
 }
 
 // testOnly packages hold harnesses. Only tests, integration and other harnesses import them, so

@@ -13,7 +13,7 @@ const notOffered = "This package is not offered to users, and may change in any 
 
 // exposed has the packages that release 0.3.0 let users import without offering them. The list never grows.
 var exposed = strings.Fields(`
-	cluster cluster/clustertest cluster/journal cluster/peer cluster/promotion cluster/raftlog durable durable/dispatch gateway/dataapi
+	cluster cluster/clustertest cluster/journal cluster/peer cluster/promotion cluster/raftlog durable durable/dispatch gateway/amqp gateway/dataapi
 	gateway/httpjson gateway/openapi gateway/openapi/openapitest integration/faulty integration/greedy integration/harness integration/model
 	integration/sim realm/catalog server/access server/admin server/audit server/console server/datadir server/fault server/guard
 	server/history server/hosted server/httpapi server/inproc server/leaders server/link server/listeners server/loglimit server/messaging

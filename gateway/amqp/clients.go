@@ -1,0 +1,140 @@
+package amqp
+
+import (
+	"context"
+	"net"
+	"sync"
+
+	"github.com/perdure/perdure/client"
+	"github.com/perdure/perdure/internal/longlock"
+	"github.com/perdure/perdure/server/access"
+)
+
+// connect opens a client within the process. It reaches other servers only through this one.
+func (d *door) connect(ctx context.Context, name string, dial func() net.Conn) (*client.Client, error) {
+	return client.Connect(ctx, d.host.Address(), client.WithName(name), client.WithProxy(client.ProxyAlways), client.WithoutLeanTransport(),
+		client.WithDialer(func(context.Context, string) (net.Conn, error) { return dial(), nil }))
+}
+
+// closeNow gives the calls of a client only the second that Close always gives them.
+func closeNow(c *client.Client) {
+	ended, cancel := context.WithCancel(context.Background())
+	cancel()
+	_ = c.Close(ended) // each publish has its own outcome
+}
+
+// sharedClients has a client for each login that publishes to a virtual host. So the messages of many connections share batches.
+type sharedClients struct {
+	sync.Mutex
+	open map[sharedKey]*sharedClient
+}
+
+type sharedKey struct {
+	login access.Login
+	vhost *virtualHost
+}
+
+type sharedClient struct {
+	key   sharedKey
+	who   access.Principal
+	users int // connections; the lock of sharedClients guards it
+
+	mu struct {
+		longlock.Mutex
+		client    *client.Client
+		publisher *client.Publisher
+	}
+}
+
+func (s *sharedClients) get(key sharedKey, who access.Principal) *sharedClient {
+	s.Lock()
+	defer s.Unlock()
+	if s.open == nil {
+		s.open = map[sharedKey]*sharedClient{}
+	}
+	if s.open[key] == nil {
+		s.open[key] = &sharedClient{key: key, who: who}
+	}
+	s.open[key].users++
+	return s.open[key]
+}
+
+// put closes a client after its last user.
+func (s *sharedClients) put(c *sharedClient) {
+	s.Lock()
+	c.users--
+	last := c.users == 0
+	if last {
+		delete(s.open, c.key)
+	}
+	if s.Unlock(); last && c.mu.client != nil {
+		closeNow(c.mu.client)
+	}
+}
+
+// open returns the client, and its publisher for the virtual host if publisher is set.
+func (s *sharedClient) open(d *door, publisher bool) (_ *client.Client, _ *client.Publisher, err error) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	v := s.key.vhost
+	if s.mu.client == nil {
+		s.mu.client, err = d.connect(v.ctx, "amqp-publishers", func() net.Conn { return d.host.Dial(s.who) })
+	}
+	if err == nil && publisher && s.mu.publisher == nil {
+		s.mu.publisher, err = s.mu.client.Publisher(v.ctx, v.Messages)
+	}
+	return s.mu.client, s.mu.publisher, err
+}
+
+// retire closes a publisher that has failed, and may have ended. The next one opens only afterwards, so messages keep their order.
+func (s *sharedClient) retire(p *client.Publisher) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.mu.publisher == p {
+		_ = p.Close(s.key.vhost.ctx) // each publish has its own outcome
+		s.mu.publisher = nil
+	}
+}
+
+// clients has the clients of a connection. Each comes with its first use, so an idle connection has none.
+type clients struct {
+	longlock.Mutex
+	own    *client.Client
+	shared []*sharedClient // several only if a new token has other roles
+}
+
+// ownClient returns the client through which the connection holds messages. The leader counts a crash for each client, so nobody shares it.
+func (c *connection) ownClient() (_ *client.Client, err error) {
+	c.clients.Lock()
+	defer c.clients.Unlock()
+	if c.clients.own == nil {
+		c.clients.own, err = c.door.connect(c.vhost.ctx, c.name, c.dial)
+	}
+	return c.clients.own, err
+}
+
+// sharedClient returns the client through which the connection publishes.
+func (c *connection) sharedClient() *sharedClient {
+	who := c.user()
+	key, all := sharedKey{who.Login(), c.vhost}, &c.clients
+	all.Lock()
+	defer all.Unlock()
+	for _, s := range all.shared {
+		if s.key == key {
+			return s
+		}
+	}
+	s := c.door.clients.get(key, who.Shared(c.socket.LocalAddr().String()))
+	all.shared = append(all.shared, s)
+	return s
+}
+
+// closeClients follows the end of all lanes.
+func (c *connection) closeClients() {
+	if c.clients.own != nil {
+		closeNow(c.clients.own)
+	}
+	for _, s := range c.clients.shared {
+		c.door.clients.put(s)
+	}
+}

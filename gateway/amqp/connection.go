@@ -1,0 +1,215 @@
+package amqp
+
+import (
+	"bufio"
+	"bytes"
+	"context"
+	"errors"
+	"log/slog"
+	"maps"
+	"net"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/perdure/perdure/gateway/amqp/internal/topology"
+	"github.com/perdure/perdure/gateway/amqp/internal/wire"
+	"github.com/perdure/perdure/server/access"
+)
+
+var (
+	errClosedByClient = errors.New("the client has closed the connection")
+	errSilent         = errors.New("the client has missed its heartbeats")
+)
+
+// connection is a connection of a client. Its reader is the goroutine of serve.
+type connection struct {
+	door      *door
+	socket    net.Conn
+	number    int64
+	since     time.Time
+	ctx       context.Context // its cause is why the reader must stop
+	cancel    context.CancelCauseFunc
+	admission admission
+	out       output
+	clients   clients
+	working   sync.WaitGroup // the goroutines of its lanes
+	sources   atomic.Int64   // of all lanes
+
+	// Only the reader uses these.
+	in     *bufio.Reader
+	method wire.Method
+
+	// The login sets these. Other goroutines read them only after opened or owns is set.
+	who                       atomic.Pointer[access.Principal]
+	userID                    string // what the property user_id must be
+	name, product             string
+	hearsCancel, hearsBlocked bool
+	channelMax                uint16
+	frameMax                  int
+	heartbeat                 time.Duration
+	vhost                     *virtualHost
+
+	opened    atomic.Bool
+	owns      atomic.Bool // it may have consumers or exclusive queues
+	publishes atomic.Bool // it has published
+	blocked   atomic.Bool
+	reads     atomic.Uint64 // odd while the reader waits for the socket
+	pulse     pulse
+
+	mu struct {
+		sync.Mutex
+		lanes map[uint16]*lane // only the reader changes it
+	}
+}
+
+// pulse is what tick remembers.
+type pulse struct {
+	reads, written, progress uint64
+	silent, quiet, stalled   int // ticks since each has changed
+}
+
+func newConnection(d *door, socket net.Conn) *connection {
+	c := &connection{door: d, socket: socket, number: d.numbers.Add(1), since: time.Now()}
+	c.ctx, c.cancel = context.WithCancelCause(context.Background())
+	c.admission.socket, c.admission.line = socket, d.host.Meter().Open(socket)
+	c.out.init(c.admission.write, c.fail)
+	c.in, c.mu.lanes = bufio.NewReaderSize(c, readBuffer), map[uint16]*lane{}
+	return c
+}
+
+// Read implements [io.Reader] for the reader's buffer.
+func (c *connection) Read(p []byte) (int, error) {
+	c.reads.Add(1)
+	defer c.reads.Add(1)
+	return c.admission.read(p)
+}
+
+// fail ends the connection, from any goroutine. The client gets the first reason, if that is a [*wire.Error].
+func (c *connection) fail(why error) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.ctx.Err() == nil {
+		c.cancel(why)
+		_ = c.socket.SetReadDeadline(time.Unix(1, 0))            // both fail only for a closed socket
+		_ = c.socket.SetWriteDeadline(time.Now().Add(closeTime)) // so nothing waits for a client that does not read
+	}
+}
+
+func (c *connection) serve() {
+	err := c.login()
+	for err == nil && c.ctx.Err() == nil {
+		err = c.readFrame()
+	}
+	if c.ctx.Err() == nil && errors.Is(err, errClosedByClient) {
+		// The client waits for the answer, and reads meanwhile.
+		c.finish()
+		c.out.end(&wire.Method{ID: wire.ConnectionCloseOK})
+		c.fail(err)
+		c.out.drain()
+		c.closeClients()
+		return
+	}
+	c.fail(err)
+	var finishing sync.WaitGroup
+	finished := make(chan struct{})
+	finishing.Go(func() {
+		c.finish()
+		close(finished)
+		c.closeClients()
+	})
+	if e, ok := errors.AsType[*wire.Error](context.Cause(c.ctx)); ok {
+		select { // a client that connects again at once should find its messages and the names of its queues free
+		case <-finished:
+		case <-time.After(time.Second):
+		}
+		c.refuse(e)
+	}
+	c.out.drain()
+	_ = c.socket.Close() // the server closes it again; the cluster may need longer than the client should wait
+	finishing.Wait()
+}
+
+// refuse tells the client why the connection ends, and waits a while for its answer. Closing at once could discard the reason.
+func (c *connection) refuse(e *wire.Error) {
+	if e.Code != wire.ConnectionForced {
+		c.door.counts.connectionErrors.Add(1)
+		c.door.host.Logger().Debug("AMQP: closing a connection", slog.String("client", c.socket.RemoteAddr().String()), slog.Any("err", e))
+	}
+	_ = c.socket.SetDeadline(time.Now().Add(closeTime)) // it fails only for a closed socket
+	c.out.end(e.Close(wire.ConnectionClose))
+	answer := wire.AppendMethod(nil, 0, &wire.Method{ID: wire.ConnectionCloseOK})
+	for { // the reader may have stopped within a frame, so it looks for the bytes of the answer
+		next, err := c.in.Peek(max(len(answer), c.in.Buffered()))
+		if err != nil || bytes.Contains(next, answer) {
+			return
+		}
+		_, _ = c.in.Discard(len(next) - len(answer) + 1) // Peek has the bytes
+	}
+}
+
+// finish lets the lanes carry out what the reader has handed them, closes them, and deletes the connection's exclusive queues.
+func (c *connection) finish() {
+	for _, l := range c.lanes() {
+		l.post(command{do: l.end})
+	}
+	c.working.Wait()
+	if c.owns.Load() {
+		owner := c.owner()
+		c.vhost.host.Tidy(func(e *topology.Editor) error { return e.Disown(owner) })
+	}
+}
+
+// owner returns the connection as the topology names it.
+func (c *connection) owner() topology.Owner {
+	return topology.Owner{Door: c.vhost.host.Self(), Connection: c.number}
+}
+
+func (c *connection) lanes() []*lane {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return slices.Collect(maps.Values(c.mu.lanes))
+}
+
+// tick does all that depends on time. The door calls it from one goroutine, every tickEvery.
+func (c *connection) tick(n int) {
+	if !c.opened.Load() || c.ctx.Err() != nil {
+		return
+	}
+	p := &c.pulse
+	same := func(last *uint64, now uint64, ticks *int, counts bool) time.Duration {
+		if *ticks++; *last != now || !counts {
+			*last, *ticks = now, 0
+		}
+		return time.Duration(*ticks) * tickEvery
+	}
+	reads := c.reads.Load()
+	if silent := same(&p.reads, reads, &p.silent, reads%2 == 1); c.heartbeat > 0 && silent > 2*c.heartbeat {
+		c.fail(errSilent)
+	}
+	if quiet := same(&p.written, c.out.position(), &p.quiet, true); c.heartbeat > 0 && quiet+tickEvery >= c.heartbeat/2 {
+		c.out.answer(wire.AppendHeartbeat)
+		p.written, p.quiet = c.out.position(), -1
+	}
+	waits, progress := c.admission.waiting()
+	same(&p.progress, progress, &p.stalled, waits && c.publishes.Load())
+	if blocked := p.stalled >= blockedTicks; c.blocked.Swap(blocked) != blocked && c.hearsBlocked {
+		m := &wire.Method{ID: wire.ConnectionUnblocked}
+		if blocked {
+			m.ID, m.Text = wire.ConnectionBlocked, "the store is full, or its cluster is suspended or has no leader"
+		}
+		c.out.send(0, m)
+	}
+	if n%2 == 0 {
+		return
+	}
+	if err := c.permitted(); c.vhost.ctx.Err() != nil {
+		c.fail(wire.Errorf(wire.ConnectionForced, "the realm definition no longer has the vhost '%s'", c.vhost.Name))
+	} else if err != nil {
+		c.fail(err)
+	}
+	for _, l := range c.lanes() {
+		l.tick()
+	}
+}

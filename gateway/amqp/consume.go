@@ -1,0 +1,395 @@
+package amqp
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/perdure/perdure/client"
+	"github.com/perdure/perdure/gateway/amqp/internal/topology"
+	"github.com/perdure/perdure/gateway/amqp/internal/vhost"
+	"github.com/perdure/perdure/gateway/amqp/internal/wire"
+	"github.com/perdure/perdure/realm"
+)
+
+// consumer is a consumer of a lane. Its pump is the goroutine that passes its messages on.
+type consumer struct {
+	tag, queue string
+	id         string // of its entry in the topology; "" if the name of its queue stands for a durable
+	from       *source
+	noAck      bool
+	prefetch   int
+	timeout    time.Duration
+	sole       bool // no other consumer of its queue may get messages at the same time
+	active     bool // only the worker uses it
+
+	stopPump, stopWatch func()
+	pumped              chan struct{} // closed when the pump has ended
+}
+
+// celery reports whether the client is py-amqp. Unless the server calls itself RabbitMQ, Celery expects the basic.qos of the
+// specification: a limit for the channel, which running consumers follow. Otherwise it stalls behind tasks that wait for their time.
+func (c *connection) celery() bool { return c.product == "py-amqp" }
+
+func (l *lane) qos(m *wire.Method) (*wire.Method, error) {
+	if m.PrefetchSize != 0 {
+		return nil, wire.Errorf(wire.NotImplemented, "prefetch_size!=0 (%d)", m.PrefetchSize)
+	}
+	l.mu.Lock()
+	before, limit := l.mu.limit, int(m.Prefetch)
+	if !m.Global && !l.c.celery() {
+		l.mu.prefetch, limit = limit, 0 // as in RabbitMQ, it ends the limit of the channel
+	}
+	l.mu.limit = limit
+	outside := slices.ContainsFunc(slices.Collect(maps.Keys(l.mu.sources)), func(s *source) bool { return s.outside })
+	if l.mu.Unlock(); outside && limit > 0 {
+		return nil, wire.Errorf(wire.PreconditionFailed, "global=true needs queues of one cluster, and the channel consumes from several; use a channel for each")
+	}
+	if l.pool != nil && limit != before {
+		if err := l.pool.SetLimit(l.c.vhost.ctx, poolLimit(limit)); err != nil {
+			return nil, err
+		}
+	}
+	return &wire.Method{ID: wire.BasicQosOK}, nil
+}
+
+func (l *lane) consume(m *wire.Method) (_ *wire.Method, err error) {
+	k := &consumer{tag: cmp.Or(m.Consumer, randomName("amq.ctag-")), noAck: m.NoAck, prefetch: maxHeld, pumped: make(chan struct{})}
+	l.mu.Lock()
+	if l.mu.prefetch > 0 && !m.NoAck {
+		k.prefetch = l.mu.prefetch
+	}
+	reused := l.mu.consumers[k.tag] != nil
+	if l.mu.Unlock(); reused {
+		return nil, wire.Errorf(wire.NotAllowed, "attempt to reuse consumer tag '%s'", k.tag)
+	}
+	if k.queue, err = l.queueName(m.Queue); err != nil {
+		return nil, err
+	}
+	direct := k.queue == replyTo
+	q, err := l.enter(k, m)
+	if err != nil {
+		return nil, err
+	}
+	prefetch := k.prefetch
+	if k.active = q == nil || !q.SingleActive; !k.active {
+		prefetch = 0
+	}
+	if k.from, err = l.subscribe(k.queue, q, prefetch, !direct && (!m.NoAck || !l.c.celery())); err != nil {
+		l.forget(k)
+		return nil, err
+	}
+	ctx, stop := context.WithCancel(l.c.vhost.ctx)
+	k.stopPump, k.stopWatch = stop, func() {}
+	if direct {
+		l.reply = k
+	}
+	l.mu.Lock()
+	l.mu.consumers[k.tag], l.mu.timed = k, l.mu.timed || k.timeout > 0
+	if l.mu.Unlock(); q != nil {
+		k.stopWatch = l.host.Watch(q.ID, func() { l.post(command{do: func() error { return l.review(k, false) }}) })
+	}
+	if !m.NoWait {
+		l.send(&wire.Method{ID: wire.BasicConsumeOK, Consumer: k.tag})
+	}
+	l.c.working.Go(func() { l.pump(ctx, k) })
+	return nil, l.review(k, false)
+}
+
+// enter checks a new consumer, and gives it its entry in the topology. It returns the queue, or nil if its name stands for a durable.
+func (l *lane) enter(k *consumer, m *wire.Method) (q *topology.Queue, err error) {
+	refuse := func(what, why string) error {
+		return wire.Errorf(wire.PreconditionFailed, "invalid arg '%s' for queue '%s' in vhost '%s': %s", what, k.queue, l.c.vhost.Name, why)
+	}
+	if n, ok := m.Args.Get("x-priority").Int(); n != 0 || !ok && m.Args.Get("x-priority").Kind != 0 {
+		return nil, refuse("x-priority", "Perdure has no priorities of consumers")
+	}
+	if m.Args.Get("x-stream-offset").Kind != 0 {
+		return nil, refuse("x-stream-offset", "Perdure has no queues of the type stream")
+	}
+	n, _ := m.Args.Get("x-consumer-timeout").Int()
+	k.timeout = time.Duration(min(max(n, 0), topology.MaxTime.Milliseconds())) * time.Millisecond
+	if strings.HasPrefix(k.queue, topology.NativePrefix) {
+		if m.Exclusive {
+			return nil, refuse("exclusive", "other programs may subscribe to a durable at any time")
+		}
+		return nil, nil
+	}
+	if err := l.c.permit(realm.MaySubscribe, m.ID, k.queue); err != nil {
+		return nil, err
+	}
+	l.c.owns.Store(true)
+	if k.queue == replyTo {
+		if err := l.createReplyQueue(k); err != nil {
+			return nil, err
+		}
+	}
+	k.id = l.host.NewID()
+	if err := l.host.Change(func(e *topology.Editor) (err error) {
+		q, err = e.AddConsumer(k.queue, topology.Consumer{
+			ID: k.id, Owner: l.c.owner(), Name: l.c.name, Channel: int64(l.number), Tag: k.tag, Exclusive: m.Exclusive, NoAck: k.noAck, Prefetch: int64(k.prefetch % maxHeld),
+		})
+		return err
+	}); err != nil {
+		return nil, err
+	}
+	k.sole, k.timeout = m.Exclusive || q.SingleActive, cmp.Or(k.timeout, max(q.ConsumerTimeout, 0))
+	return q, nil
+}
+
+// createReplyQueue gives a consumer of direct reply-to its hidden queue, which goes with it.
+func (l *lane) createReplyQueue(k *consumer) error {
+	if !k.noAck {
+		return wire.Errorf(wire.PreconditionFailed, "reply consumer cannot acknowledge")
+	}
+	if l.reply != nil {
+		return wire.Errorf(wire.PreconditionFailed, "reply consumer already set")
+	}
+	k.queue = randomName(replyTo + ".")
+	_, _, err := l.host.DeclareQueue(topology.Declaration{Name: k.queue, Exclusive: true, AutoDelete: true, Generated: true, By: l.c.owner()})
+	return err
+}
+
+// review makes a consumer follow its entry: it begins when its turn has come, and is cancelled when its queue is deleted.
+func (l *lane) review(k *consumer, deleted bool) error {
+	l.mu.Lock()
+	exists, active := l.mu.consumers[k.tag] == k, true
+	if l.mu.Unlock(); !exists {
+		return nil
+	}
+	if k.id != "" {
+		l.host.View(func(t *topology.Topology) { exists, active = t.Standing(k.id) })
+	}
+	switch {
+	case !exists || deleted:
+		if l.remove(k); l.c.hearsCancel {
+			l.send(&wire.Method{ID: wire.BasicCancel, Consumer: k.tag, NoWait: true})
+		}
+	case active && !k.active:
+		k.active = true
+		_ = k.from.SetPrefetch(l.c.vhost.ctx, k.prefetch) // the pump reports why a subscription has ended
+	}
+	return nil
+}
+
+func (l *lane) cancel(m *wire.Method) (*wire.Method, error) {
+	l.mu.Lock()
+	k := l.mu.consumers[m.Consumer]
+	if l.mu.Unlock(); k != nil {
+		l.remove(k)
+	}
+	return &wire.Method{ID: wire.BasicCancelOK, Consumer: m.Consumer}, nil
+}
+
+// remove ends a consumer. The channel keeps the messages that it holds.
+func (l *lane) remove(k *consumer) {
+	l.stop(k)
+	_ = k.from.SetPrefetch(l.c.vhost.ctx, 0) // a subscription that has ended gets no messages either
+	l.mu.Lock()
+	delete(l.mu.consumers, k.tag)
+	l.touch(k.from)
+	l.leave(k.from)
+	if l.mu.Unlock(); l.reply == k {
+		l.reply = nil
+	}
+	l.flush()
+	l.forget(k)
+}
+
+// stop waits until the pump of a consumer has sent its last message.
+func (l *lane) stop(k *consumer) {
+	k.stopWatch()
+	k.stopPump()
+	<-k.pumped
+}
+
+// stopConsumers stops all consumers, and returns them.
+func (l *lane) stopConsumers() []*consumer {
+	l.mu.Lock()
+	all := slices.Collect(maps.Values(l.mu.consumers))
+	clear(l.mu.consumers)
+	l.mu.Unlock()
+	each(all, l.stop)
+	return all
+}
+
+// forget removes the entries of consumers. Only now may the next single active consumer begin, or a queue with auto-delete go.
+func (l *lane) forget(consumers ...*consumer) {
+	var ids []string
+	for _, k := range consumers {
+		if k.id != "" {
+			ids = append(ids, k.id)
+		}
+	}
+	if len(ids) > 0 {
+		l.host.Tidy(func(e *topology.Editor) error { return e.RemoveConsumers(ids...) })
+	}
+}
+
+// pump passes on the messages of a consumer until ctx or its subscription ends.
+func (l *lane) pump(ctx context.Context, k *consumer) {
+	defer close(k.pumped)
+	for {
+		deliveries, err := k.from.Fetch(ctx, deliveriesAtOnce)
+		if err == nil && k.sole { // a door that was cut off may have lost the entry, and not know that yet
+			err = l.host.Read(func(t *topology.Topology) error {
+				if _, active := t.Standing(k.id); !active {
+					return client.ErrDurableDeleted
+				}
+				return nil
+			})
+		}
+		if err == nil {
+			err = l.deliver(k.from, deliveries, &wire.Method{ID: wire.BasicDeliver, Consumer: k.tag}, k.noAck, k.timeout)
+		} else {
+			giveBack(deliveries)
+		}
+		switch {
+		case err == nil:
+			continue
+		case ctx.Err() != nil, errors.Is(err, errUnwritten):
+		case isAny(err, client.ErrDurableDeleted, client.ErrNoSuchDurable, client.ErrNoSuchEndpoint):
+			l.post(command{do: func() error { return l.review(k, true) }})
+		case isAny(err, client.ErrPermissionDenied, client.ErrUnauthenticated, client.ErrDisconnected):
+			l.c.fail(wire.Errorf(wire.ConnectionForced, "consumer '%s' has ended: %v", k.tag, err))
+		default:
+			l.post(command{do: func() error { return because(err, wire.BasicConsume) }})
+		}
+		return
+	}
+}
+
+// giveBack returns messages that the client has not got. If their subscription has ended, they come again too.
+func giveBack(deliveries []client.Delivery) {
+	for _, d := range deliveries {
+		_ = d.Release()
+	}
+}
+
+var errUnwritten = errors.New("the connection has ended")
+
+// deliver sends messages with a method, and waits until the socket has them. Only then may the subscription fetch further bytes.
+func (l *lane) deliver(from *source, deliveries []client.Delivery, m *wire.Method, noAck bool, timeout time.Duration) error {
+	messages := make([]vhost.Message, len(deliveries))
+	for i, d := range deliveries {
+		stored, err := d.Message()
+		if err != nil || l.c.ctx.Err() != nil {
+			giveBack(deliveries)
+			return cmp.Or(err, errUnwritten)
+		}
+		if messages[i] = vhost.Load(&stored, from.endpoint, from.queue == nil); from.queue != nil && from.queue.Quorum && d.FailedDeliveries() > 0 {
+			messages[i].SetDeliveryCount(d.FailedDeliveries())
+		}
+	}
+	var deadline int64
+	if timeout > 0 {
+		deadline = l.now() + int64(timeout)
+	}
+	l.mu.Lock()
+	end := l.c.out.deliver(func(dst []byte) []byte {
+		for i, d := range deliveries {
+			m.Redelivered, m.Exchange, m.Key = d.DeliveryCount() > 0, messages[i].Exchange, messages[i].Key
+			if noAck {
+				m.Tag = l.mu.core.Deliver()
+			} else {
+				m.Tag = l.mu.core.Hold(held{d, from, messages[i].Instant}, deadline)
+				from.users++
+			}
+			dst = wire.AppendContent(wire.AppendMethod(dst, l.number, m), l.number, messages[i].Encoded, messages[i].Body, l.c.frameMax)
+		}
+		return dst
+	})
+	if l.mu.Unlock(); end == 0 {
+		giveBack(deliveries)
+		return errUnwritten
+	}
+	if !l.c.out.await(end) {
+		if noAck {
+			giveBack(deliveries)
+		}
+		return errUnwritten
+	}
+	l.c.door.counts.delivered.Add(uint64(len(deliveries)))
+	for _, d := range deliveries {
+		if d.Shed(); noAck {
+			_ = d.Ack() // if the subscription has ended, the message comes again
+		}
+	}
+	if noAck {
+		l.mu.Lock()
+		defer l.mu.Unlock()
+		l.touch(from)
+	}
+	return nil
+}
+
+func (l *lane) get(m *wire.Method) (*wire.Method, error) {
+	name, err := l.queueName(m.Queue)
+	if err != nil {
+		return nil, err
+	}
+	s, err := l.getter(name)
+	if err != nil {
+		return nil, err
+	}
+	d, ok, err := s.ReceiveNow(l.c.vhost.ctx)
+	if err != nil || !ok {
+		return &wire.Method{ID: wire.BasicGetEmpty}, err
+	}
+	var left uint64
+	var timeout time.Duration
+	if s.queue != nil {
+		left, err = l.host.Count(s.queue)
+		timeout = s.queue.ConsumerTimeout
+	} else if info := l.describe(s); info != nil {
+		left = vhost.Ready(info)
+	}
+	if err != nil {
+		giveBack([]client.Delivery{d})
+		return nil, err
+	}
+	if err := l.deliver(s, []client.Delivery{d}, &wire.Method{ID: wire.BasicGetOK, Messages: count(left)}, m.NoAck, timeout); !errors.Is(err, errUnwritten) {
+		return nil, err
+	}
+	return nil, nil
+}
+
+// getter returns the subscription through which basic.get asks a queue. It has no prefetch.
+func (l *lane) getter(name string) (s *source, err error) {
+	var q *topology.Queue
+	key := name
+	if !strings.HasPrefix(name, topology.NativePrefix) {
+		if err = l.c.permit(realm.MaySubscribe, wire.BasicGet, name); err == nil {
+			q, err = l.findQueue(name)
+		}
+		if err != nil {
+			return nil, err
+		}
+		key = q.ID
+	}
+	l.mu.Lock()
+	if s = l.mu.getters[key]; s != nil && s.Err() != nil {
+		delete(l.mu.getters, key)
+		l.leave(s)
+		s = nil
+	}
+	if l.mu.Unlock(); s == nil {
+		if s, err = l.subscribe(name, q, 0, false); err != nil {
+			return nil, err
+		}
+	}
+	l.mu.Lock()
+	l.mu.getters[key], s.used, l.mu.timed = s, time.Now(), l.mu.timed || q != nil && q.ConsumerTimeout > 0
+	renew := q != nil && q.Expires > 0 && s.used.Sub(s.renewed) >= vhost.UseEvery(q)
+	if renew {
+		s.renewed = s.used
+	}
+	if l.mu.Unlock(); renew {
+		err = l.use(q)
+	}
+	return s, err
+}

@@ -1,0 +1,235 @@
+package amqp
+
+import (
+	"cmp"
+	"crypto/rand"
+	"encoding/base64"
+	"strings"
+	"unicode/utf8"
+
+	"github.com/perdure/perdure/gateway/amqp/internal/routing"
+	"github.com/perdure/perdure/gateway/amqp/internal/topology"
+	"github.com/perdure/perdure/gateway/amqp/internal/vhost"
+	"github.com/perdure/perdure/gateway/amqp/internal/wire"
+	"github.com/perdure/perdure/realm"
+)
+
+// replyTo is the name of direct reply-to. Each of its consumers has a hidden queue, whose name begins with it and a dot.
+const replyTo = "amq.rabbitmq.reply-to"
+
+// stripped removes line ends from a name, as RabbitMQ does in the methods that change the topology.
+var stripped = strings.NewReplacer("\r", "", "\n", "").Replace
+
+func randomName(prefix string) string {
+	var b [16]byte
+	_, _ = rand.Read(b[:]) // it never fails
+	return prefix + base64.RawURLEncoding.EncodeToString(b[:])
+}
+
+func validName(name string) error {
+	if !utf8.ValidString(name) {
+		return wire.Errorf(wire.FrameError, "Malformed UTF-8 in shortstr")
+	}
+	return nil
+}
+
+func count(n uint64) uint32 { return uint32(min(n, 1<<31-1)) }
+
+// queueName returns the name of a method's queue. An empty one stands for the queue that the channel has declared last.
+func (l *lane) queueName(name string) (string, error) {
+	if name = cmp.Or(name, l.lastQueue); name == "" {
+		return "", wire.Errorf(wire.NotFound, "no previously declared queue")
+	}
+	return name, nil
+}
+
+// change carries out an operation for a user who may change the topology.
+func (l *lane) change(m *wire.Method, object string, do vhost.Operation) error {
+	if err := l.c.permit(realm.MayCreateDurables, m.ID, object); err != nil {
+		return err
+	}
+	changed := false
+	err := l.host.Change(func(e *topology.Editor) error {
+		before := e.Edits()
+		err := do(e)
+		changed = e.Edits() > before
+		return err
+	})
+	if changed {
+		l.c.record(m.ID, object, err)
+	}
+	return err
+}
+
+func (l *lane) declareExchange(m *wire.Method) (*wire.Method, error) {
+	ok, name := &wire.Method{ID: wire.ExchangeDeclareOK}, stripped(m.Exchange)
+	if endpoint, native := vhost.Native(name); native {
+		return ok, l.c.findEndpoint(endpoint)
+	}
+	if m.Passive {
+		return ok, l.host.Read(func(t *topology.Topology) error { return t.FindExchange(name) })
+	}
+	if err := validName(name); err != nil {
+		return nil, err
+	}
+	return ok, l.change(m, name, func(e *topology.Editor) error {
+		return e.DeclareExchange(topology.Exchange{Name: name, Type: m.Type, Durable: m.Durable, AutoDelete: m.AutoDelete, Internal: m.Internal, Args: m.Args})
+	})
+}
+
+// findEndpoint returns why the user cannot publish to an endpoint, or nil. The permission comes first, so that nobody learns other names.
+func (c *connection) findEndpoint(endpoint string) error {
+	if err := c.door.host.Permit(c.user(), realm.MayPublish, endpoint); err != nil {
+		return wire.Errorf(wire.AccessRefused, "%v", err)
+	}
+	if c.door.host.Store(endpoint) == nil {
+		return wire.Errorf(wire.NotFound, "no exchange '%s%s' in vhost '%s': the realm has no such endpoint", topology.NativePrefix, endpoint, c.vhost.Name)
+	}
+	return nil
+}
+
+func (l *lane) deleteExchange(m *wire.Method) (*wire.Method, error) {
+	name := stripped(m.Exchange)
+	return &wire.Method{ID: wire.ExchangeDeleteOK}, l.change(m, name, func(e *topology.Editor) error { return e.DeleteExchange(name, m.IfUnused) })
+}
+
+// bind carries out the four methods that add or remove a binding.
+func (l *lane) bind(m *wire.Method) (_ *wire.Method, err error) {
+	b := routing.Binding{Source: stripped(m.Exchange), Key: m.Key, Args: m.Args, Target: routing.Target{Name: stripped(m.Destination), Exchange: true}}
+	if m.ID == wire.QueueBind || m.ID == wire.QueueUnbind {
+		name, err := l.queueName(stripped(m.Queue))
+		if err != nil {
+			return nil, err
+		}
+		if b.Target = (routing.Target{Name: name}); stripped(m.Queue) == "" && b.Key == "" {
+			b.Key = name
+		}
+	}
+	ok, do := m.ID+1, (*topology.Editor).Bind
+	if m.ID == wire.QueueUnbind || m.ID == wire.ExchangeUnbind {
+		do = (*topology.Editor).Unbind
+	}
+	if m.ID == wire.ExchangeUnbind {
+		ok = wire.ExchangeUnbindOK
+	}
+	return &wire.Method{ID: ok}, l.change(m, b.Source+" -> "+b.Target.Name, func(e *topology.Editor) error { return do(e, b, l.c.owner()) })
+}
+
+func (l *lane) declareQueue(m *wire.Method) (_ *wire.Method, err error) {
+	ok := &wire.Method{ID: wire.QueueDeclareOK, Queue: stripped(m.Queue)}
+	var q *topology.Queue
+	var messages uint64
+	created := false
+	switch name := ok.Queue; {
+	case name == replyTo:
+		ok.Consumers = 1
+	case strings.HasPrefix(name, replyTo+"."):
+		ok.Consumers, err = 1, l.host.Read(func(t *topology.Topology) error {
+			if t.Queue(name) == nil {
+				return t.Missing("queue", name)
+			}
+			return nil
+		})
+	case strings.HasPrefix(name, topology.NativePrefix):
+		err = l.describeNative(ok)
+	case m.Passive:
+		if q, err = l.findQueue(name); err == nil {
+			err = l.use(q)
+		}
+	default:
+		d := topology.Declaration{Name: name, Durable: m.Durable, Exclusive: m.Exclusive, AutoDelete: m.AutoDelete, Args: m.Args}
+		if name == "" {
+			d.Name, d.Generated = randomName("amq.gen-"), true
+		}
+		q, created, err = l.createQueue(d)
+	}
+	if err != nil {
+		return nil, err
+	}
+	if q != nil {
+		if !created && !m.NoWait {
+			messages, err = l.host.Count(q)
+		}
+		ok.Queue, ok.Messages = q.Name, count(messages)
+		l.host.View(func(t *topology.Topology) { ok.Consumers = uint32(t.Consumers(q.ID)) })
+	}
+	l.lastQueue = ok.Queue
+	return ok, err
+}
+
+func (l *lane) createQueue(d topology.Declaration) (q *topology.Queue, created bool, err error) {
+	c := l.c
+	if err = validName(d.Name); err == nil {
+		err = c.permit(realm.MayCreateDurables, wire.QueueDeclare, d.Name)
+	}
+	if err == nil && d.Args.Get("x-dead-letter-exchange").Kind != 0 { // the door publishes the letters under its own identity
+		err = c.permit(realm.MayPublish, wire.QueueDeclare, d.Name)
+	}
+	if err != nil {
+		return nil, false, err
+	}
+	if d.By = c.owner(); d.Exclusive {
+		c.owns.Store(true)
+	}
+	if q, created, err = l.host.DeclareQueue(d); created {
+		c.record(wire.QueueDeclare, d.Name, nil)
+	}
+	return q, created, err
+}
+
+// findQueue returns a queue that exists now, and that the connection may use.
+func (l *lane) findQueue(name string) (q *topology.Queue, err error) {
+	err = l.host.Read(func(t *topology.Topology) (err error) {
+		q, err = t.FindQueue(name, l.c.owner())
+		return err
+	})
+	return q, err
+}
+
+// use makes the time of x-expires begin again.
+func (l *lane) use(q *topology.Queue) error {
+	if q.Expires <= 0 {
+		return nil
+	}
+	return l.host.Change(func(e *topology.Editor) error {
+		_, err := e.FindQueue(q.Name, l.c.owner())
+		e.Use(q.ID)
+		return err
+	})
+}
+
+// ownQueue returns the name of a queue that a method changes, if the user has the permission for that.
+func (l *lane) ownQueue(m *wire.Method, name string, p realm.Permission) (string, error) {
+	name, err := l.queueName(name)
+	if err != nil {
+		return "", err
+	}
+	if strings.HasPrefix(name, topology.NativePrefix) {
+		return "", wire.Errorf(wire.AccessRefused, "%v is not for '%s', which stands for a durable; use the command perdure durable", m.ID, name)
+	}
+	return name, l.c.permit(p, m.ID, name)
+}
+
+func (l *lane) deleteQueue(m *wire.Method) (*wire.Method, error) {
+	name, err := l.ownQueue(m, stripped(m.Queue), realm.MayCreateDurables)
+	if err != nil {
+		return nil, err
+	}
+	messages, err := l.host.DeleteQueue(name, l.c.number, m.IfUnused, m.IfEmpty)
+	l.c.record(m.ID, name, err)
+	return &wire.Method{ID: wire.QueueDeleteOK, Messages: count(messages)}, err
+}
+
+func (l *lane) purge(m *wire.Method) (*wire.Method, error) {
+	name, err := l.ownQueue(m, m.Queue, realm.MaySubscribe)
+	if err != nil {
+		return nil, err
+	}
+	q, err := l.findQueue(name)
+	if err != nil {
+		return nil, err
+	}
+	messages, err := l.host.Purge(q)
+	l.c.record(m.ID, name, err)
+	return &wire.Method{ID: wire.QueuePurgeOK, Messages: count(messages)}, err
+}

@@ -1,0 +1,21 @@
+// Package amqp serves AMQP 0-9-1, as RabbitMQ speaks it. docs/amqp.md describes it for users.
+//
+// This package is not offered to users, and may change in any version.
+//
+// The door is a user of package client, and keeps nothing on its own disk. So every server can serve every connection.
+// This package is the shell; the packages below it decide:
+//
+//	wire      frames, methods and tables
+//	channel   tags, confirmations and transactions of one channel
+//	routing   which queues get a message
+//	topology  exchanges, queues, bindings and consumers, and their rules
+//	vhost     keeps these in a map; sweeps, and moves dead letters
+//
+// # Goroutines
+//
+// An idle connection has one goroutine, which reads its frames. It hands each method to the lane of its channel. The other goroutines run only
+// while they have work: a lane carries out its methods in order, a second goroutine of the lane waits for the outcomes of publishes,
+// and one for each connection writes. Each consumer has a goroutine that passes on its messages.
+//
+// The lock of a lane comes before that of the output, so tags reach the socket in their order.
+package amqp

@@ -1,0 +1,195 @@
+package amqp
+
+import (
+	"context"
+	"log/slog"
+	"maps"
+	"net"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/perdure/perdure/gateway/amqp/internal/vhost"
+	"github.com/perdure/perdure/gateway/amqp/internal/wire"
+	"github.com/perdure/perdure/server/inproc"
+)
+
+// door serves the connections of one listener.
+type door struct {
+	host     *inproc.Host
+	ctx      context.Context // ends when the door gives up its work
+	cancel   context.CancelFunc
+	running  sync.WaitGroup
+	serving  sync.WaitGroup
+	stopping atomic.Bool
+	numbers  atomic.Int64 // of connections
+	clients  sharedClients
+	counts   counts
+
+	mu struct {
+		sync.Mutex
+		connections map[*connection]struct{}
+		hosts       map[string]*virtualHost
+	}
+}
+
+// counts has what the door has done since it began.
+type counts struct {
+	published, unroutable, refused  atomic.Uint64 // messages; the last two are parts of the first
+	delivered                       atomic.Uint64
+	channelErrors, connectionErrors atomic.Uint64
+}
+
+// virtualHost is a virtual host of the definition. The door opens each one, because dead letters must move without connections too.
+type virtualHost struct {
+	inproc.VirtualHost
+	host   *vhost.Host // is set before opened is closed
+	opened chan struct{}
+	ctx    context.Context
+	close  context.CancelFunc
+}
+
+var errStopping = wire.Errorf(wire.ConnectionForced, "the server is stopping; connect to another one")
+
+// Open returns the door of a server.
+func Open(host *inproc.Host) inproc.Door {
+	d := &door{host: host}
+	d.ctx, d.cancel = context.WithCancel(context.Background())
+	d.mu.connections, d.mu.hosts = map[*connection]struct{}{}, map[string]*virtualHost{}
+	d.running.Go(func() {
+		tick, changed := time.Tick(tickEvery), d.matchRealm()
+		for n := 0; ; n++ {
+			select {
+			case <-changed:
+				changed = d.matchRealm()
+			case <-tick:
+				for _, c := range d.connections() {
+					c.tick(n)
+				}
+			case <-d.ctx.Done():
+				return
+			}
+		}
+	})
+	return d
+}
+
+// Serve implements [inproc.Door].
+func (d *door) Serve(socket net.Conn) {
+	c := newConnection(d, socket)
+	defer c.admission.close()
+	d.mu.Lock()
+	if d.stopping.Load() {
+		d.mu.Unlock()
+		return
+	}
+	d.mu.connections[c] = struct{}{}
+	d.serving.Add(1)
+	d.mu.Unlock()
+	defer func() {
+		d.mu.Lock()
+		defer d.mu.Unlock()
+		delete(d.mu.connections, c)
+		d.serving.Done()
+	}()
+	c.serve()
+}
+
+// Stop implements [inproc.Door].
+func (d *door) Stop() {
+	d.mu.Lock()
+	d.stopping.Store(true)
+	d.mu.Unlock()
+	for _, c := range d.connections() {
+		c.fail(errStopping)
+	}
+	late := time.AfterFunc(stopTime, func() {
+		d.cancel()
+		for _, c := range d.connections() {
+			_ = c.socket.Close() // the server closes it again
+		}
+	})
+	d.serving.Wait()
+	late.Stop()
+	d.cancel()
+	d.running.Wait()
+}
+
+func (d *door) connections() []*connection {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	return slices.Collect(maps.Keys(d.mu.connections))
+}
+
+// matchRealm opens and closes virtual hosts as the definition says. It returns a channel that is closed when that may have changed.
+func (d *door) matchRealm() <-chan struct{} {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	list, changed := d.host.VirtualHosts()
+	for name, v := range d.mu.hosts {
+		if !slices.Contains(list, v.VirtualHost) {
+			delete(d.mu.hosts, name)
+			v.close()
+		}
+	}
+	for _, defined := range list {
+		if d.mu.hosts[defined.Name] == nil && !d.stopping.Load() {
+			v := &virtualHost{VirtualHost: defined, opened: make(chan struct{})}
+			v.ctx, v.close = context.WithCancel(d.ctx)
+			d.mu.hosts[v.Name] = v
+			d.running.Go(func() { d.keep(v) })
+		}
+	}
+	return changed
+}
+
+// virtualHost returns a virtual host by its name, or nil.
+func (d *door) virtualHost(name string) *virtualHost {
+	d.matchRealm() // the definition may be newer than the last look at it
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	return d.mu.hosts[name]
+}
+
+// keep holds a virtual host open until it is closed. Its stores may come later than its definition.
+func (d *door) keep(v *virtualHost) {
+	for tries := 1; v.ctx.Err() == nil; tries++ {
+		err := d.hold(v)
+		if tries == 50 && v.ctx.Err() == nil {
+			d.host.Logger().Warn("AMQP: cannot open a virtual host, and goes on trying", slog.String("vhost", v.Name), slog.Any("err", err))
+		}
+		select {
+		case <-time.After(min(time.Duration(tries)*10*time.Millisecond, time.Second)):
+		case <-v.ctx.Done():
+		}
+	}
+}
+
+func (d *door) hold(v *virtualHost) error {
+	keeper := d.host.Keeper(v.VirtualHost)
+	c, err := d.connect(v.ctx, "amqp-keeper", func() net.Conn { return d.host.Dial(keeper) })
+	if err != nil {
+		return err
+	}
+	defer closeNow(c)
+	lost := func() {
+		for _, c := range d.connections() {
+			if c.owns.Load() && c.vhost == v {
+				c.fail(wire.Errorf(wire.ConnectionForced, "this server was cut off from its cluster, or that was restored; "+
+					"the consumers and exclusive queues of the connection are gone"))
+			}
+		}
+	}
+	h, err := vhost.Open(v.ctx, c, vhost.Options{
+		Name: v.Name, Messages: v.Messages, Topology: v.Topology, Letters: v.Letters, Server: d.host.Name(), Logger: d.host.Logger(), Keeps: true, Lost: lost,
+	})
+	if err != nil {
+		return err
+	}
+	v.host = h
+	close(v.opened)
+	<-v.ctx.Done()
+	h.Close()
+	return nil
+}

@@ -1,0 +1,198 @@
+package amqp
+
+import (
+	"io"
+	"strings"
+
+	"github.com/perdure/perdure/gateway/amqp/internal/vhost"
+	"github.com/perdure/perdure/gateway/amqp/internal/wire"
+)
+
+// readHead reads the head of a frame whose payload may have at most limit bytes.
+func (c *connection) readHead(limit int) (wire.Head, error) {
+	b, err := c.in.Peek(wire.HeadSize)
+	if err != nil {
+		return wire.Head{}, err
+	}
+	head := wire.ParseHead(b)
+	_, _ = c.in.Discard(wire.HeadSize) // Peek has the bytes
+	switch {
+	case head.Type != wire.FrameHeartbeat && (head.Type < wire.FrameMethod || head.Type > wire.FrameBody):
+		return head, wire.Errorf(wire.FrameError, "unknown frame type %d", head.Type)
+	case int64(head.Size) > int64(limit):
+		return head, wire.Errorf(wire.FrameError, "frame_too_large: a frame has %d bytes, and may have %d", head.Size, limit)
+	case head.Type == wire.FrameHeartbeat && head.Size > 0:
+		return head, wire.Errorf(wire.FrameError, "a heartbeat has a payload")
+	}
+	return head, nil
+}
+
+// readPayload reads the rest of a frame. Its memory grows only as the bytes arrive.
+func (c *connection) readPayload(head wire.Head) (string, error) {
+	var payload strings.Builder
+	for left := int(head.Size); left > 0; {
+		part, err := c.in.Peek(min(left, readBuffer))
+		if err != nil {
+			return "", err
+		}
+		payload.Write(part)
+		left -= len(part)
+		_, _ = c.in.Discard(len(part)) // Peek has the bytes
+	}
+	return payload.String(), c.readEnd()
+}
+
+func (c *connection) readEnd() error {
+	end, err := c.in.ReadByte()
+	if err == nil && end != wire.FrameEnd {
+		return wire.Errorf(wire.FrameError, "a frame ends with the byte %#x instead of 0xce; its size may be wrong", end)
+	}
+	return err
+}
+
+// readFrame reads one frame, and hands it on.
+func (c *connection) readFrame() error {
+	c.out.room()
+	head, err := c.readHead(c.frameMax) // RabbitMQ does not count the head either
+	if err != nil {
+		return err
+	}
+	l := c.mu.lanes[head.Channel]
+	switch {
+	case head.Type == wire.FrameHeartbeat && head.Channel == 0:
+		return c.readEnd()
+	case head.Type == wire.FrameHeartbeat, head.Type != wire.FrameMethod && head.Channel == 0:
+		return wire.Errorf(wire.UnexpectedFrame, "a frame of type %d cannot come on channel %d", head.Type, head.Channel)
+	case l == nil && head.Type != wire.FrameMethod:
+		return errNotOpen
+	case l != nil:
+		if err := l.assembler.Expect(head); err != nil {
+			return err
+		}
+	}
+	if head.Type == wire.FrameBody {
+		return c.readBody(l, head)
+	}
+	cost := int64(head.Size) + methodCost
+	if err := c.admission.reserve(c.ctx, cost); err != nil {
+		return err
+	}
+	payload, err := c.readPayload(head)
+	if err != nil {
+		return err
+	}
+	if head.Type == wire.FrameHeader {
+		return c.readHeader(l, payload, cost)
+	}
+	if err := wire.ParseMethod(payload, &c.method); err != nil {
+		return err
+	}
+	if head.Channel == 0 && c.method.ID == wire.ConnectionClose {
+		return errClosedByClient
+	}
+	if err := c.takeMethod(l, head.Channel, cost); err != nil {
+		return because(err, c.method.ID)
+	}
+	return nil
+}
+
+var errNotOpen = wire.Errorf(wire.ChannelError, "expected 'channel.open'")
+
+// takeMethod hands on c.method, together with the room that it has. l is nil for a channel that is not open.
+func (c *connection) takeMethod(l *lane, channel uint16, cost int64) error {
+	m := &c.method
+	if l != nil && m.ID == wire.BasicPublish {
+		l.assembler.Publish()
+		l.incoming = &publish{Message: vhost.Message{Exchange: m.Exchange, Key: m.Key}, mandatory: m.Mandatory, cost: cost}
+		if m.Immediate {
+			l.incoming.err = wire.Errorf(wire.NotImplemented, "immediate=true")
+		}
+		return nil
+	}
+	c.admission.finish(cost)
+	if l != nil && m.ID != wire.ChannelOpen && !l.settleAtOnce(m) {
+		if m.ID == wire.ChannelClose || m.ID == wire.ChannelCloseOK {
+			c.setLane(channel, nil)
+		}
+		l.post(command{method: new(*m), cost: cost})
+		return nil
+	}
+	c.admission.release(cost)
+	switch {
+	case channel == 0 && m.ID == wire.ConnectionUpdateSecret:
+		return c.updateSecret(m)
+	case channel == 0:
+		return wire.Errorf(wire.ChannelError, "unexpected method in connection state running")
+	case m.ID == wire.ChannelOpen && l != nil:
+		return wire.Errorf(wire.ChannelError, "second 'channel.open' seen")
+	case m.ID == wire.ChannelOpen && channel > c.channelMax:
+		return wire.Errorf(wire.NotAllowed, "the channel %d is beyond the negotiated channel_max (%d)", channel, c.channelMax)
+	case m.ID == wire.ChannelOpen:
+		c.setLane(channel, newLane(c, channel))
+		c.out.send(channel, &wire.Method{ID: wire.ChannelOpenOK})
+	case l == nil && m.ID != wire.ChannelCloseOK: // that one comes if both sides have closed the channel at once
+		return errNotOpen
+	}
+	return nil
+}
+
+func (c *connection) setLane(channel uint16, l *lane) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.mu.lanes[channel] = l; l == nil {
+		delete(c.mu.lanes, channel)
+	}
+}
+
+// readHeader takes a content header, and gets the memory for the body. The door skips the body of a message that it refuses.
+func (c *connection) readHeader(l *lane, payload string, cost int64) error {
+	p := l.incoming
+	size, properties, err := wire.ParseHeader(payload)
+	if err != nil {
+		return because(err, wire.BasicPublish)
+	}
+	l.assembler.Header(size)
+	p.Encoded, p.cost = properties, p.cost+cost
+	if p.endpoint, p.native = vhost.Native(p.Exchange); !p.native {
+		p.endpoint = c.vhost.Messages
+	}
+	if largest := c.door.host.LargestMessage(p.endpoint); p.err == nil && size > uint64(largest) {
+		p.err = wire.Errorf(wire.PreconditionFailed, "message size %d is larger than configured max size %d", size, largest)
+	}
+	if p.err == nil && size > 0 {
+		if err := c.admission.reserve(c.ctx, int64(size)); err != nil {
+			return err
+		}
+		p.Body, p.cost = make([]byte, 0, size), p.cost+int64(size)
+	}
+	c.handOn(l)
+	return nil
+}
+
+func (c *connection) readBody(l *lane, head wire.Head) (err error) {
+	if p := l.incoming; p.err != nil {
+		_, err = c.in.Discard(int(head.Size))
+	} else {
+		at := len(p.Body)
+		p.Body = p.Body[:at+int(head.Size)]
+		_, err = io.ReadFull(c.in, p.Body[at:])
+	}
+	if err == nil {
+		err = c.readEnd()
+	}
+	if err == nil {
+		l.assembler.Body(head.Size)
+		c.handOn(l)
+	}
+	return err
+}
+
+// handOn gives a publish to its lane if it is complete.
+func (c *connection) handOn(l *lane) {
+	if p := l.incoming; !l.assembler.Open() {
+		l.incoming, p.ticket = nil, c.vhost.host.Ticket()
+		c.publishes.Store(true)
+		c.admission.finish(p.cost)
+		l.post(command{publish: p})
+	}
+}

@@ -1,0 +1,18 @@
+// Package topology has the exchanges, queues, bindings and consumers of a virtual host, and the rules that change them. It does no I/O.
+//
+// A [Topology] is a copy of the entries of a map. An [Editor] turns methods into changes of these entries. The caller stores the changes in one
+// transaction, on the condition that the map has not changed since. So all doors agree on one order.
+//
+// # Entries
+//
+// A key is a letter, a slash and an id. An id is that of the door that has made the entry, a dash and a counter, so no key is used twice.
+// A value is an AMQP table. A reader ignores fields that it does not know, and takes a missing one as zero.
+//
+//	d/DOOR  a door       server
+//	x/ID    an exchange  name, type, durable, auto-delete, internal, args
+//	q/ID    a queue      name, durable, auto-delete, door, connection (both only if it is exclusive), args, uses, gone
+//	b/ID    a binding    source, target, to-exchange, key, args; target is the id of a queue, or the name of an exchange
+//	c/ID    a consumer   queue, door, connection, name (of the connection), channel, tag, exclusive, no-ack, prefetch, turn
+//
+// No entry refers to a missing one. A deleted queue stays as "gone" until its durable is deleted, and its dead letters have moved.
+package topology

@@ -1,0 +1,134 @@
+package topology
+
+import (
+	"strings"
+
+	"github.com/perdure/perdure/gateway/amqp/internal/routing"
+	"github.com/perdure/perdure/gateway/amqp/internal/wire"
+)
+
+// Door is a gateway that may own consumers and exclusive queues. It loses them with its entry, and then takes a new id.
+type Door struct{ ID, Server string }
+
+// Owner is a connection. The zero Owner stands for none.
+type Owner struct {
+	Door       string
+	Connection int64
+}
+
+// Exchange is an exchange. Those that always exist have no ID.
+type Exchange struct {
+	ID, Name, Type                string
+	Durable, AutoDelete, Internal bool
+	Args                          wire.Table
+}
+
+// Queue is a queue. Nobody changes the values that a Topology returns.
+type Queue struct {
+	ID, Name            string
+	Durable, AutoDelete bool
+	Owner               Owner // of an exclusive queue
+	Args                wire.Table
+	Uses                int64 // rises whenever x-expires begins again
+	Gone                bool
+	Settings            // from Args
+}
+
+// Consumer is a consumer of a queue.
+type Consumer struct {
+	ID, Queue        string // ids
+	Owner            Owner
+	Name             string // of the connection
+	Channel          int64
+	Tag              string
+	Exclusive, NoAck bool
+	Prefetch         int64
+	Turn             int64 // of a queue's consumers, the one with the lowest turn is the single active one
+}
+
+// member is a field of an entry. at points to a string, a bool, an int64 or a wire.Table.
+type member struct {
+	name string
+	at   any
+}
+
+func (d *Door) members() []member { return []member{{"server", &d.Server}} }
+
+func (x *Exchange) members() []member {
+	return []member{{"name", &x.Name}, {"type", &x.Type}, {"durable", &x.Durable}, {"auto-delete", &x.AutoDelete}, {"internal", &x.Internal}, {"args", &x.Args}}
+}
+
+func (q *Queue) members() []member {
+	return []member{
+		{"name", &q.Name}, {"durable", &q.Durable}, {"auto-delete", &q.AutoDelete}, {"door", &q.Owner.Door}, {"connection", &q.Owner.Connection},
+		{"args", &q.Args}, {"uses", &q.Uses}, {"gone", &q.Gone},
+	}
+}
+
+func bindingMembers(b *routing.Binding) []member {
+	return []member{{"source", &b.Source}, {"target", &b.Target.Name}, {"to-exchange", &b.Target.Exchange}, {"key", &b.Key}, {"args", &b.Args}}
+}
+
+func (c *Consumer) members() []member {
+	return []member{
+		{"queue", &c.Queue}, {"door", &c.Owner.Door}, {"connection", &c.Owner.Connection}, {"name", &c.Name}, {"channel", &c.Channel}, {"tag", &c.Tag},
+		{"exclusive", &c.Exclusive}, {"no-ack", &c.NoAck}, {"prefetch", &c.Prefetch}, {"turn", &c.Turn},
+	}
+}
+
+// encode returns the value of an entry. It has the first member always, so it is never empty.
+func encode(members []member) string {
+	fields := make([]wire.Field, 0, len(members))
+	for i, m := range members {
+		var v wire.Value
+		var zero bool
+		switch at := m.at.(type) {
+		case *string:
+			v, zero = wire.String(*at), *at == ""
+		case *bool:
+			v, zero = wire.Bool(*at), !*at
+		case *int64:
+			v, zero = wire.Int(*at), *at == 0
+		case *wire.Table:
+			v, zero = wire.Nested(*at), *at == ""
+		}
+		if i == 0 || !zero {
+			fields = append(fields, wire.Field{Name: m.name, Value: v})
+		}
+	}
+	return string(wire.NewTable(fields...))
+}
+
+func decode(value string, members []member) {
+	for _, m := range members {
+		switch v := wire.Table(value).Get(m.name); at := m.at.(type) {
+		case *string:
+			*at, _ = v.Text()
+		case *bool:
+			*at = v.True()
+		case *int64:
+			*at, _ = v.Int()
+		case *wire.Table:
+			*at = v.Table()
+		}
+	}
+}
+
+// DurableName returns the name of the queue's durable: its own name, as far as a durable can have it, a # and its id.
+func (q *Queue) DurableName() string {
+	name := strings.ToValidUTF8(q.Name[:min(len(q.Name), 200)], "?")
+	if strings.HasPrefix(name, "_") {
+		name = "%5F" + name[1:]
+	}
+	return name + "#" + q.ID
+}
+
+// QueueOf returns the id in the name of a queue's durable, and the door that has made it. Both are "" for another durable.
+func QueueOf(durable string) (id, door string) {
+	at := strings.LastIndexByte(durable, '#')
+	door, _, ok := strings.Cut(durable[at+1:], "-")
+	if at < 0 || !ok {
+		return "", ""
+	}
+	return durable[at+1:], door
+}

@@ -1,0 +1,173 @@
+package topology
+
+import (
+	"slices"
+	"strings"
+
+	"github.com/perdure/perdure/gateway/amqp/internal/routing"
+	"github.com/perdure/perdure/gateway/amqp/internal/wire"
+)
+
+const alternateExchange = "alternate-exchange"
+
+var errDefault = wire.Errorf(wire.AccessRefused, "operation not permitted on the default exchange")
+
+// FindExchange returns the error of a passive declaration, if any.
+func (t *Topology) FindExchange(name string) error {
+	if name == "" {
+		return errDefault
+	}
+	if t.exchanges[name] == nil {
+		return t.Missing("exchange", name)
+	}
+	return nil
+}
+
+// Publishable returns why clients cannot publish to an exchange, or nil.
+func (t *Topology) Publishable(name string) error {
+	x := t.exchanges[name]
+	if x == nil {
+		return t.Missing("exchange", name)
+	}
+	if x.Internal {
+		return wire.Errorf(wire.AccessRefused, "cannot publish to internal %s", t.describe("exchange", name))
+	}
+	return nil
+}
+
+// DeclareExchange creates an exchange, or checks that the one with its name is equivalent.
+func (e *Editor) DeclareExchange(x Exchange) error {
+	if !slices.Contains([]string{routing.Direct, routing.Fanout, routing.Topic, routing.Headers}, x.Type) {
+		return wire.Errorf(wire.PreconditionFailed, "unknown exchange type '%s'; Perdure has direct, fanout, topic and headers", x.Type)
+	}
+	if x.Name == "" {
+		return errDefault
+	}
+	what, alternate := e.describe("exchange", x.Name), x.Args.Get(alternateExchange)
+	if old := e.exchanges[x.Name]; old != nil {
+		return inequivalent(what, []difference{
+			{"type", wire.String(x.Type), wire.String(old.Type)}, {"durable", wire.Bool(x.Durable), wire.Bool(old.Durable)},
+			{"auto_delete", wire.Bool(x.AutoDelete), wire.Bool(old.AutoDelete)}, {"internal", wire.Bool(x.Internal), wire.Bool(old.Internal)},
+			{alternateExchange, alternate, old.Args.Get(alternateExchange)},
+		})
+	}
+	if Reserved(x.Name) {
+		return reservedName("exchange", x.Name)
+	}
+	if problem := exchangeName(alternate); alternate.Kind != 0 && problem != "" {
+		return invalidArgument(alternateExchange, what, problem)
+	}
+	if err := e.room(x.Args); err != nil {
+		return err
+	}
+	e.put("x/"+e.newID(), encode(x.members()))
+	return nil
+}
+
+func reservedName(kind, name string) error {
+	prefix := "amq."
+	if strings.HasPrefix(name, NativePrefix) {
+		prefix = NativePrefix
+	}
+	return wire.Errorf(wire.AccessRefused, "%s name '%s' contains reserved prefix '%s*'", kind, name, prefix)
+}
+
+// DeleteExchange deletes an exchange with its bindings. A missing one is no error.
+func (e *Editor) DeleteExchange(name string, ifUnused bool) error {
+	switch {
+	case name == "":
+		return errDefault
+	case Reserved(name):
+		return wire.Errorf(wire.AccessRefused, "deletion of system %s not allowed", e.describe("exchange", name))
+	case e.exchanges[name] == nil:
+		return nil
+	case ifUnused && len(e.from[name]) > 0:
+		return wire.Errorf(wire.PreconditionFailed, "%s in use", e.describe("exchange", name))
+	}
+	if err := e.unbindAll(slices.Concat(e.to.sorted(routing.Target{Name: name, Exchange: true}), e.from.sorted(name))); err != nil {
+		return err
+	}
+	if x := e.exchanges[name]; x != nil { // else it has gone with its last binding
+		e.put("x/"+x.ID, "")
+	}
+	return nil
+}
+
+// unbindAll removes bindings by their ids. An exchange with auto-delete goes with its last binding, and so do the bindings that lead to it.
+func (e *Editor) unbindAll(ids []string) error {
+	for len(ids) > 0 {
+		if e.Full() {
+			return ErrAgain
+		}
+		id := ids[len(ids)-1]
+		b, ok := e.bindings[id]
+		x := e.exchanges[b.Source]
+		if ids = ids[:len(ids)-1]; !ok {
+			continue
+		}
+		if x != nil && x.AutoDelete && len(e.from[b.Source]) == 1 {
+			leading := e.to.sorted(routing.Target{Name: x.Name, Exchange: true})
+			leading = slices.DeleteFunc(leading, func(other string) bool { return other == id || slices.Contains(ids, other) })
+			if len(leading) > 0 { // they go first, so that a further step finds the rest
+				ids = append(append(ids, id), leading...)
+				continue
+			}
+			e.put("b/"+id, "")
+			e.put("x/"+x.ID, "")
+			continue
+		}
+		e.put("b/"+id, "")
+	}
+	return nil
+}
+
+// resolve checks a binding whose target is a name, and returns it in the form of the entries. With an error, missing says that there is nothing to unbind.
+func (e *Editor) resolve(b routing.Binding, by Owner) (_ routing.Binding, missing bool, err error) {
+	b.Args = b.Args.Sorted()
+	switch {
+	case b.Source == "" || b.Target.Exchange && b.Target.Name == "":
+		return b, false, errDefault
+	case strings.HasPrefix(b.Source, NativePrefix) || strings.HasPrefix(b.Target.Name, NativePrefix):
+		return b, false, wire.Errorf(wire.AccessRefused, "a name that begins with '%s' stands for an endpoint or a durable, and takes no bindings", NativePrefix)
+	case e.exchanges[b.Source] == nil:
+		return b, true, e.Missing("exchange", b.Source)
+	case b.Target.Exchange && e.exchanges[b.Target.Name] == nil:
+		return b, true, e.Missing("exchange", b.Target.Name)
+	case b.Target.Exchange:
+		return b, false, nil
+	}
+	_, err = e.FindQueue(b.Target.Name, by)
+	q := e.named[b.Target.Name]
+	if q != nil {
+		b.Target.Name = q.ID
+	}
+	return b, q == nil || e.bound[b] == "", err
+}
+
+// Bind adds a binding unless it exists. Its target is a name, also for a queue. by is the connection that asks.
+func (e *Editor) Bind(b routing.Binding, by Owner) error {
+	b, _, err := e.resolve(b, by)
+	if err != nil || e.bound[b] != "" {
+		return err
+	}
+	if e.exchanges[b.Source].Type == routing.Headers && !routing.ValidMatch(b.Args) {
+		return wire.Errorf(wire.PreconditionFailed, "Invalid x-match field value '%v'; expected all, any, all-with-x, or any-with-x", b.Args.Get("x-match"))
+	}
+	if err := e.room(b.Args); err != nil {
+		return err
+	}
+	e.put("b/"+e.newID(), encode(bindingMembers(&b)))
+	return nil
+}
+
+// Unbind removes a binding. A missing binding, exchange or queue is no error.
+func (e *Editor) Unbind(b routing.Binding, by Owner) error {
+	b, missing, err := e.resolve(b, by)
+	switch {
+	case missing:
+		return nil
+	case err != nil:
+		return err
+	}
+	return e.unbindAll([]string{e.bound[b]})
+}

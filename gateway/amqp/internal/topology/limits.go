@@ -1,0 +1,20 @@
+package topology
+
+// Limits of a virtual host. Every door keeps the whole topology in memory. Beyond a limit, a method fails with the code 406.
+const (
+	MaxQueues = 100_000
+	// MaxBytes bounds all entries together. Each counts with its size and entryCost, so about 450,000 bindings fit.
+	MaxBytes = 256 << 20
+	// MaxArguments bounds the table of one queue, exchange or binding.
+	MaxArguments = 64 << 10
+	// MaxPriority is the highest x-max-priority, because a durable has at most 32 levels.
+	MaxPriority = 31
+)
+
+const (
+	// entryCost is about what the indexes take for an entry.
+	entryCost = 512
+	// stepKeys and stepBytes bound the changes of an Editor, which must fit into one transaction.
+	stepKeys  = 1000
+	stepBytes = 4 << 20
+)

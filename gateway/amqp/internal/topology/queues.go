@@ -1,0 +1,178 @@
+package topology
+
+import (
+	"github.com/perdure/perdure/gateway/amqp/internal/routing"
+	"github.com/perdure/perdure/gateway/amqp/internal/wire"
+)
+
+// FindQueue returns a queue that a connection may use.
+func (t *Topology) FindQueue(name string, by Owner) (*Queue, error) {
+	q := t.named[name]
+	if q == nil {
+		return nil, t.Missing("queue", name)
+	}
+	if q.Owner != (Owner{}) && q.Owner != by {
+		return nil, t.locked(name)
+	}
+	return q, nil
+}
+
+func (t *Topology) locked(name string) error {
+	return wire.Errorf(wire.ResourceLocked, "cannot obtain exclusive access to locked %s. It could be originally declared on another connection "+
+		"or the exclusive property value does not match that of the original declaration.", t.describe("queue", name))
+}
+
+// Declaration asks for a queue.
+type Declaration struct {
+	Name                           string
+	Durable, Exclusive, AutoDelete bool
+	Args                           wire.Table
+	Generated                      bool  // the door has chosen the name, so it may be a reserved one
+	By                             Owner // the connection that asks
+}
+
+// Judge returns the queue of a declaration. If it does not exist yet, Judge returns a new one without an id.
+func (t *Topology) Judge(d *Declaration) (*Queue, error) {
+	what := t.describe("queue", d.Name)
+	if Reserved(d.Name) && !d.Generated {
+		return nil, reservedName("queue", d.Name)
+	}
+	q := &Queue{Name: d.Name, Durable: d.Durable && !d.Exclusive, AutoDelete: d.AutoDelete, Args: d.Args}
+	if d.Exclusive {
+		q.Owner = d.By
+	}
+	if old := t.named[d.Name]; old != nil {
+		if old.Owner != q.Owner {
+			return nil, t.locked(d.Name)
+		}
+		return old, inequivalent(what, differences(q, old))
+	}
+	if err := validate(d, what); err != nil {
+		return nil, err
+	}
+	if len(t.named) >= MaxQueues {
+		return nil, wire.Errorf(wire.PreconditionFailed, "cannot declare %s: it has %d queues, which is the limit; delete some, or use more virtual hosts", what, MaxQueues)
+	}
+	q.Settings = settingsOf(d.Args)
+	return q, t.room(d.Args)
+}
+
+// PutQueue adds a queue that Judge has returned, and whose durable exists. If the queue is gone, only its durable is to be deleted.
+func (e *Editor) PutQueue(q Queue) { e.put("q/"+q.ID, encode(q.members())) }
+
+// Use makes the time of x-expires begin again.
+func (e *Editor) Use(id string) {
+	if e.Alive(id) && e.queues[id].Expires > 0 {
+		q := *e.queues[id]
+		q.Uses++
+		e.PutQueue(q)
+	}
+}
+
+// InUse returns the error for a deletion with if-unused, or nil if the queue has no consumers.
+func (t *Topology) InUse(q *Queue) error {
+	if t.Consumers(q.ID) > 0 {
+		return wire.Errorf(wire.PreconditionFailed, "%s in use", t.describe("queue", q.Name))
+	}
+	return nil
+}
+
+// NotEmpty returns the error for a deletion with if-empty.
+func (t *Topology) NotEmpty(q *Queue) error {
+	return wire.Errorf(wire.PreconditionFailed, "%s not empty", t.describe("queue", q.Name))
+}
+
+// DeleteQueue marks the queue with an id as gone, and removes its bindings and consumers. A missing one is no error.
+func (e *Editor) DeleteQueue(id string) error {
+	if !e.Alive(id) {
+		return nil
+	}
+	if err := e.unbindAll(e.to.sorted(routing.Target{Name: id})); err != nil {
+		return err
+	}
+	for _, c := range e.consuming.sorted(id) {
+		if e.Full() {
+			return ErrAgain
+		}
+		e.put("c/"+c, "")
+	}
+	q := *e.queues[id]
+	q.Gone = true
+	e.PutQueue(q)
+	return nil
+}
+
+// Forget removes the entries of queues that are gone.
+func (e *Editor) Forget(ids []string) error {
+	for _, id := range ids {
+		if q := e.queues[id]; q != nil && q.Gone {
+			if e.Full() {
+				return ErrAgain
+			}
+			e.put("q/"+id, "")
+		}
+	}
+	return nil
+}
+
+// Disown deletes the exclusive queues of a connection.
+func (e *Editor) Disown(owner Owner) error {
+	for _, id := range e.owned.sorted(owner) {
+		if e.Full() {
+			return ErrAgain
+		}
+		if err := e.DeleteQueue(id); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// AddConsumer adds a consumer to a queue, and returns that. The caller gives the consumer its id, so a repeat changes nothing.
+func (e *Editor) AddConsumer(queue string, c Consumer) (*Queue, error) {
+	q, err := e.FindQueue(queue, c.Owner)
+	if err != nil || e.consumers[c.ID] != nil {
+		return q, err
+	}
+	taken := wire.Errorf(wire.AccessRefused, "%s in exclusive use", e.describe("queue", queue))
+	if c.Exclusive && q.SingleActive {
+		return nil, taken
+	}
+	for id := range e.consuming[q.ID] {
+		other := e.consumers[id]
+		if c.Exclusive || other.Exclusive {
+			return nil, taken
+		}
+		if !q.SingleActive {
+			break // an exclusive consumer is the only one
+		}
+		c.Turn = max(c.Turn, other.Turn+1)
+	}
+	if err := e.room(""); err != nil {
+		return nil, err
+	}
+	c.Queue = q.ID
+	e.put("c/"+c.ID, encode(c.members()))
+	return q, nil
+}
+
+// RemoveConsumers removes consumers by their ids. A queue with auto-delete goes with its last one. Missing consumers are no error.
+func (e *Editor) RemoveConsumers(ids ...string) error {
+	for _, id := range ids {
+		c := e.consumers[id]
+		switch {
+		case c == nil:
+		case e.Full():
+			return ErrAgain
+		case e.Consumers(c.Queue) == 1 && e.Alive(c.Queue) && e.queues[c.Queue].AutoDelete:
+			if err := e.DeleteQueue(c.Queue); err != nil {
+				return err
+			}
+		default:
+			if e.put("c/"+id, ""); e.Consumers(c.Queue) == 0 {
+				e.Use(c.Queue)
+			}
+		}
+	}
+	return nil
+}

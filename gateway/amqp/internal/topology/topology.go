@@ -1,0 +1,257 @@
+package topology
+
+import (
+	"cmp"
+	"iter"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/perdure/perdure/gateway/amqp/internal/routing"
+)
+
+// Changes has new values by their keys. The value "" deletes its key.
+type Changes map[string]string
+
+// index has a set of ids for each key. It keeps no empty set.
+type index[K comparable] map[K]map[string]struct{}
+
+func (x index[K]) set(key K, id string, present bool) {
+	if !present {
+		if delete(x[key], id); len(x[key]) == 0 {
+			delete(x, key)
+		}
+		return
+	}
+	if x[key] == nil {
+		x[key] = map[string]struct{}{}
+	}
+	x[key][id] = struct{}{}
+}
+
+// sorted returns a copy, so the caller may change the index meanwhile.
+func (x index[K]) sorted(key K) []string { return slices.Sorted(maps.Keys(x[key])) }
+
+// place puts a value into a map, or takes it out.
+func place[K comparable, V any](m map[K]V, key K, v V, present bool) {
+	if present {
+		m[key] = v
+	} else {
+		delete(m, key)
+	}
+}
+
+// Topology is the state of a virtual host. Only Apply and an Editor change it; all other methods may run beside each other.
+type Topology struct {
+	name    string
+	entries map[string]string
+	bytes   int64
+	router  routing.Router
+
+	doors     map[string]*Door
+	exchanges map[string]*Exchange // by name
+	queues    map[string]*Queue    // by id, also those that are gone
+	named     map[string]*Queue    // the others by name
+	watched   map[string]*Queue    // by id: those that are gone, or may expire
+	bindings  map[string]routing.Binding
+	bound     map[routing.Binding]string // their ids
+	consumers map[string]*Consumer
+
+	from      index[string]         // bindings by their source
+	to        index[routing.Target] // bindings by their target
+	consuming index[string]         // consumers by their queue
+	owned     index[Owner]          // exclusive queues
+}
+
+// New returns the topology of a virtual host without entries.
+func New(name string) *Topology {
+	t := &Topology{
+		name: name, entries: map[string]string{}, doors: map[string]*Door{}, exchanges: map[string]*Exchange{},
+		queues: map[string]*Queue{}, named: map[string]*Queue{}, watched: map[string]*Queue{},
+		bindings: map[string]routing.Binding{}, bound: map[routing.Binding]string{}, consumers: map[string]*Consumer{},
+		from: index[string]{}, to: index[routing.Target]{}, consuming: index[string]{}, owned: index[Owner]{},
+	}
+	for name, kind := range map[string]string{
+		"": routing.Direct, "amq.direct": routing.Direct, "amq.fanout": routing.Fanout, "amq.topic": routing.Topic,
+		"amq.headers": routing.Headers, "amq.match": routing.Headers,
+	} {
+		t.exchanges[name] = &Exchange{Name: name, Type: kind, Durable: true}
+		t.router.Declare(name, kind, "")
+	}
+	return t
+}
+
+// order has the letters of the keys. An entry refers only to those with an earlier letter.
+const order = "dxqbc"
+
+// Apply makes changes that lead from one stored state to another. It returns the ids of the queues whose entry or consumers have changed.
+func (t *Topology) Apply(changes Changes) (queues []string) {
+	keys := slices.DeleteFunc(slices.Collect(maps.Keys(changes)), func(key string) bool { return len(key) < 3 || key[1] != '/' || changes[key] == t.entries[key] })
+	slices.SortFunc(keys, func(a, b string) int {
+		return cmp.Or(strings.IndexByte(order, a[0])-strings.IndexByte(order, b[0]), cmp.Compare(a, b))
+	})
+	for _, key := range slices.Backward(keys) {
+		if id := t.set(key, ""); id != "" {
+			queues = append(queues, id)
+		}
+	}
+	for _, key := range keys {
+		if id := t.set(key, changes[key]); id != "" {
+			queues = append(queues, id)
+		}
+	}
+	slices.Sort(queues)
+	return slices.Compact(queues)
+}
+
+// Complete adds to changes the deletion of all keys that they lack. Apply then replaces the whole state.
+func (t *Topology) Complete(changes Changes) {
+	for key := range t.entries {
+		if _, ok := changes[key]; !ok {
+			changes[key] = ""
+		}
+	}
+}
+
+// set replaces one entry. It returns the id of the queue that this concerns, or "".
+func (t *Topology) set(key, value string) (queue string) {
+	if old := t.entries[key]; old != "" {
+		queue = t.list(key, old, false)
+		t.bytes -= int64(len(old) + entryCost)
+	}
+	if place(t.entries, key, value, value != ""); value != "" {
+		queue = t.list(key, value, true)
+		t.bytes += int64(len(value) + entryCost)
+	}
+	return queue
+}
+
+// list adds an entry to the indexes, or takes it out of them.
+func (t *Topology) list(key, value string, present bool) (queue string) {
+	switch id := key[2:]; key[0] {
+	case 'd':
+		d := &Door{ID: id}
+		decode(value, d.members())
+		place(t.doors, id, d, present)
+	case 'x':
+		x := &Exchange{ID: id}
+		if decode(value, x.members()); !Reserved(x.Name) {
+			t.listExchange(x, present)
+		}
+	case 'q':
+		q := &Queue{ID: id}
+		decode(value, q.members())
+		t.listQueue(q, present)
+		return id
+	case 'b':
+		var b routing.Binding
+		decode(value, bindingMembers(&b))
+		t.listBinding(id, b, present)
+	case 'c':
+		c := &Consumer{ID: id}
+		decode(value, c.members())
+		place(t.consumers, id, c, present)
+		t.consuming.set(c.Queue, id, present)
+		return c.Queue
+	}
+	return ""
+}
+
+func (t *Topology) listExchange(x *Exchange, present bool) {
+	if place(t.exchanges, x.Name, x, present); present {
+		alternate, _ := x.Args.Get(alternateExchange).Text()
+		t.router.Declare(x.Name, x.Type, alternate)
+	} else {
+		t.router.Remove(x.Name)
+	}
+}
+
+func (t *Topology) listQueue(q *Queue, present bool) {
+	q.Settings = settingsOf(q.Args)
+	place(t.queues, q.ID, q, present)
+	place(t.watched, q.ID, q, present && (q.Gone || q.Expires > 0))
+	if q.Gone {
+		return
+	}
+	place(t.named, q.Name, q, present)
+	if q.Owner != (Owner{}) {
+		t.owned.set(q.Owner, q.ID, present)
+	}
+	t.route(routing.Binding{Key: q.Name, Target: routing.Target{Name: q.ID}}, present)
+}
+
+func (t *Topology) listBinding(id string, b routing.Binding, present bool) {
+	place(t.bindings, id, b, present)
+	place(t.bound, b, id, present)
+	t.from.set(b.Source, id, present)
+	t.to.set(b.Target, id, present)
+	t.route(b, present)
+}
+
+func (t *Topology) route(b routing.Binding, present bool) {
+	if present {
+		t.router.Bind(b)
+	} else {
+		t.router.Unbind(b)
+	}
+}
+
+// Router returns the router. Its targets are ids of queues.
+func (t *Topology) Router() *routing.Router { return &t.router }
+
+// Door returns a door by its id, or nil.
+func (t *Topology) Door(id string) *Door { return t.doors[id] }
+
+// Exchange returns an exchange by its name, or nil.
+func (t *Topology) Exchange(name string) *Exchange { return t.exchanges[name] }
+
+// Queue returns a queue by its name, or nil.
+func (t *Topology) Queue(name string) *Queue { return t.named[name] }
+
+// QueueByID returns a queue by its id, also one that is gone, or nil.
+func (t *Topology) QueueByID(id string) *Queue { return t.queues[id] }
+
+// Alive reports whether the queue with an id exists, and is not gone.
+func (t *Topology) Alive(id string) bool { return t.queues[id] != nil && !t.queues[id].Gone }
+
+// Consumers returns how many consumers the queue with an id has.
+func (t *Topology) Consumers(queue string) int { return len(t.consuming[queue]) }
+
+// Standing reports whether the consumer with an id exists, and whether it may get messages.
+func (t *Topology) Standing(consumer string) (exists, active bool) {
+	c := t.consumers[consumer]
+	if c == nil || !t.Alive(c.Queue) {
+		return false, false
+	}
+	if t.queues[c.Queue].SingleActive {
+		for id := range t.consuming[c.Queue] {
+			if t.consumers[id].Turn < c.Turn {
+				return true, false
+			}
+		}
+	}
+	return true, true
+}
+
+// Counts returns how many queues, exchanges, bindings and consumers there are.
+func (t *Topology) Counts() (queues, exchanges, bindings, consumers int) {
+	return len(t.named), len(t.exchanges), len(t.bindings), len(t.consumers)
+}
+
+// AllDoors yields the doors in any order.
+func (t *Topology) AllDoors() iter.Seq[*Door] { return maps.Values(t.doors) }
+
+// AllExchanges yields the exchanges in any order.
+func (t *Topology) AllExchanges() iter.Seq[*Exchange] { return maps.Values(t.exchanges) }
+
+// AllQueues yields the queues that are not gone, in any order.
+func (t *Topology) AllQueues() iter.Seq[*Queue] { return maps.Values(t.named) }
+
+// AllBindings yields the bindings in any order, without those of the default exchange.
+func (t *Topology) AllBindings() iter.Seq[routing.Binding] { return maps.Values(t.bindings) }
+
+// AllConsumers yields the consumers in any order.
+func (t *Topology) AllConsumers() iter.Seq[*Consumer] { return maps.Values(t.consumers) }
+
+// Watched yields the queues that are gone or may expire, in any order.
+func (t *Topology) Watched() iter.Seq[*Queue] { return maps.Values(t.watched) }

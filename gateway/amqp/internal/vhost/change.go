@@ -1,0 +1,136 @@
+package vhost
+
+import (
+	"errors"
+	"maps"
+	"slices"
+	"sync"
+
+	"github.com/perdure/perdure/client"
+	"github.com/perdure/perdure/gateway/amqp/internal/topology"
+	"github.com/perdure/perdure/gateway/amqp/internal/wire"
+)
+
+// Operation changes the topology. A host may call it several times, and only the last call counts. It must not block, and must not call the host.
+type Operation = func(*topology.Editor) error
+
+// changes has the operations that wait. Each has a caller that waits for it, which bounds them. One transaction carries many.
+type changes struct {
+	sync.Mutex
+	waiting []*request
+	busy    bool
+}
+
+type request struct {
+	do   Operation
+	err  error
+	done chan struct{}
+}
+
+// Change carries out an operation on the newest state, and returns its error. Afterwards the copy has the change.
+func (h *Host) Change(do Operation) error {
+	r, q := &request{do: do, done: make(chan struct{})}, &h.changes
+	q.Lock()
+	if err := h.ctx.Err(); err != nil {
+		q.Unlock()
+		return err
+	}
+	if q.waiting = append(q.waiting, r); !q.busy {
+		q.busy = true
+		h.running.Go(h.changeAll)
+	}
+	q.Unlock()
+	<-r.done
+	return r.err
+}
+
+// Tidy is Change for an operation that only removes things. If the stores refuse it now, the host repeats it in the background.
+func (h *Host) Tidy(do Operation) {
+	if h.Change(do) != nil {
+		h.repeat("remove entries", func() error { return h.Change(do) })
+	}
+}
+
+func (h *Host) changeAll() {
+	var requests []*request
+	for q := &h.changes; ; {
+		q.Lock()
+		requests, q.waiting = append(requests, q.waiting...), nil
+		q.busy = len(requests) > 0
+		if q.Unlock(); len(requests) == 0 {
+			return
+		}
+		n, err := h.step(requests)
+		var again []*request
+		for _, r := range requests[:n] {
+			if err != nil {
+				r.err = err
+			}
+			if errors.Is(r.err, topology.ErrAgain) {
+				again = append(again, r)
+			} else {
+				close(r.done)
+			}
+		}
+		requests = append(requests[n:], again...)
+	}
+}
+
+// step carries out the first n requests in one transaction. A transaction that succeeds proves that the copy was current.
+// So only a conflict, or an answer without any change, needs a read of the head.
+func (h *Host) step(requests []*request) (int, error) {
+	for current := false; ; current = true {
+		n, changes, version, known := h.plan(requests)
+		if len(changes) == 0 && current {
+			return n, nil
+		}
+		if len(changes) > 0 && known {
+			err := h.commit(changes, version)
+			if !errors.Is(err, client.ErrConflict) && !errors.Is(err, client.ErrOutcomeUnknown) { // a repeat of an operation does no harm
+				return n, err
+			}
+		}
+		if err := h.Await(h.Ticket()); err != nil {
+			return len(requests), err
+		}
+	}
+}
+
+// plan tries the first n requests on the copy. It returns their changes, and the version that these depend on.
+func (h *Host) plan(requests []*request) (n int, changes topology.Changes, version client.Version, known bool) {
+	v := &h.view
+	v.Lock()
+	defer v.Unlock()
+	e := v.Edit(h.Self(), h.NewID)
+	for ; n < len(requests) && !e.Full(); n++ {
+		requests[n].err = requests[n].do(e)
+	}
+	if e.Edits() > 0 && e.Door(e.Self) == nil {
+		e.Enter(h.Server)
+	}
+	return n, e.Finish(), v.version, v.known
+}
+
+// commit stores changes if the head still has a version, and waits until the copy has them.
+func (h *Host) commit(changes topology.Changes, version client.Version) error {
+	tx, head := h.c.Tx().ExpectVersion(h.m, keyHead, version), h.NewID()
+	var removed []string
+	for _, key := range slices.Sorted(maps.Keys(changes)) {
+		if changes[key] == "" {
+			removed = append(removed, key)
+		} else {
+			tx.Put(h.m, key, []byte(changes[key]))
+		}
+	}
+	if len(removed) > 0 {
+		tx.Put(h.m, keyRemoved, []byte(wire.Strings(removed...).Raw))
+	}
+	if tx.Put(h.m, keyHead, []byte(head)); len(removed) > 0 {
+		tx.Delete(h.m, removed...)
+	}
+	receipts, err := tx.Commit(h.ctx)
+	if err != nil || h.reaches(version.Lineage, receipts[len(receipts)-1].ID, head) {
+		return err
+	}
+	return h.Await(h.Ticket())
+}

@@ -1,0 +1,303 @@
+package vhost
+
+import (
+	"context"
+	"errors"
+	"log/slog"
+	"math/rand/v2"
+	"strconv"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/perdure/perdure/client"
+	"github.com/perdure/perdure/gateway/amqp/internal/topology"
+	"github.com/perdure/perdure/gateway/amqp/internal/wire"
+	"github.com/perdure/perdure/message"
+)
+
+// The durables and keys of a virtual host.
+const (
+	mapName     = "topology"
+	lettersName = "letters"
+	keyHead     = "head"
+	keyRemoved  = "removed"
+)
+
+// pause is the time between two tries of work in the background.
+const pause = 500 * time.Millisecond
+
+// Options name a virtual host and its door.
+type Options struct {
+	Name                        string
+	Messages, Topology, Letters string // the stores, and their endpoints
+	Server                      string
+	Logger                      *slog.Logger
+	// Keeps makes the host join the group of doors. Without it, the host is only for a short visit, as of a command.
+	Keeps bool
+	// Lost, if set, learns that the door has lost its consumers and exclusive queues. It must not block.
+	Lost func()
+}
+
+// Host is a virtual host as one door sees it. Many goroutines may use it at once.
+// Its methods wait for the cluster as long as the client retries, or until Close.
+type Host struct {
+	Options
+	// Moved and Dropped count the dead letters that this door has routed to some queue, and to none.
+	Moved, Dropped atomic.Uint64
+
+	c       *client.Client
+	m       *client.Map
+	ctx     context.Context
+	stop    context.CancelFunc
+	running sync.WaitGroup
+	ids     atomic.Uint64
+	self    atomic.Pointer[string] // the id of the door; it changes under view
+	untidy  chan struct{}          // wakes the sweeper
+	doubted atomic.Bool            // a queue may lack its durable
+
+	view struct {
+		sync.RWMutex
+		*topology.Topology
+		version  client.Version // of the head
+		head     string
+		known    bool          // the first snapshot has come
+		advanced chan struct{} // closed at the next head
+		watchers map[string]map[*func()]struct{}
+	}
+	barrier barrier
+	changes changes
+}
+
+// Open begins to follow a virtual host. It runs until ctx ends, or until Close.
+func Open(ctx context.Context, c *client.Client, o Options) (*Host, error) {
+	m, err := c.Map(ctx, o.Topology, mapName, client.MustExist())
+	if err != nil {
+		return nil, err
+	}
+	h := &Host{Options: o, c: c, m: m, untidy: make(chan struct{}, 1)}
+	h.self.Store(new(randomID()))
+	h.ctx, h.stop = context.WithCancel(ctx)
+	h.view.Topology, h.view.advanced, h.view.watchers = topology.New(o.Name), make(chan struct{}), map[string]map[*func()]struct{}{}
+	h.repeat("follow the topology", h.follow)
+	if o.Keeps {
+		h.repeat("keep the virtual host", h.keep)
+	}
+	return h, nil
+}
+
+// Close stops the host. The sweeper of another door removes what this one owns.
+func (h *Host) Close() {
+	h.changes.Lock() // no goroutine begins afterwards
+	h.stop()
+	h.changes.Unlock()
+	h.running.Wait()
+}
+
+// randomID returns 51 random bits as text.
+func randomID() string { return strconv.FormatUint(1<<51|rand.Uint64()>>13, 36) }
+
+// Self returns the present id of the door.
+func (h *Host) Self() string { return *h.self.Load() }
+
+// NewID returns an id for an entry.
+func (h *Host) NewID() string { return h.idOf(h.Self()) }
+
+func (h *Host) idOf(door string) string { return door + "-" + strconv.FormatUint(h.ids.Add(1), 36) }
+
+// repeat runs work in the background until it succeeds, or the host is closed. It logs an error once.
+func (h *Host) repeat(what string, work func() error) {
+	h.changes.Lock()
+	defer h.changes.Unlock()
+	if h.ctx.Err() != nil {
+		return
+	}
+	h.running.Go(func() {
+		for last := ""; ; {
+			err := work()
+			if err == nil || h.sleep(pause) != nil {
+				return
+			}
+			if err.Error() != last {
+				last = err.Error()
+				h.Logger.Warn("AMQP: work for a virtual host has failed, and is tried again", slog.String("vhost", h.Name), slog.String("work", what), slog.Any("err", err))
+			}
+		}
+	})
+}
+
+func (h *Host) sleep(d time.Duration) error {
+	select {
+	case <-time.After(d):
+	case <-h.ctx.Done():
+	}
+	return h.ctx.Err()
+}
+
+// follow keeps the copy up to date. A watch yields the keys in the order of their changes, so the head ends each transaction.
+func (h *Host) follow() error {
+	changes, whole := topology.Changes{}, true
+	for d, err := range h.m.Watch(h.ctx, client.WithNewSnapshots()) {
+		if err != nil {
+			return err
+		}
+		if d.NewSnapshot() {
+			changes, whole = topology.Changes{}, true
+		}
+		switch key := d.Key(); {
+		case d.EndOfSnapshot():
+			if whole && len(changes) == 0 { // the map is empty
+				h.advance(changes, true, client.Version{Lineage: d.Version().Lineage}, "")
+				whole = false
+			}
+		case key == keyHead && d.Deleted(): // an operator has purged the map
+			return errors.New("the head of the topology was deleted")
+		case key == keyHead:
+			h.advance(changes, whole, d.Version(), string(d.Body()))
+			changes, whole = topology.Changes{}, false
+		case key == keyRemoved:
+			for _, gone := range (wire.Value{Kind: wire.KindArray, Raw: string(d.Body())}).Texts() {
+				changes[gone] = ""
+			}
+		default:
+			changes[key] = string(d.Body()) // a deleted key has none
+		}
+	}
+	return errors.New("the watch has ended")
+}
+
+// advance gives the copy a stored state. whole says that changes has all its keys.
+func (h *Host) advance(changes topology.Changes, whole bool, version client.Version, head string) {
+	v := &h.view
+	v.Lock()
+	_, named := changes["d/"+h.Self()] // its entry may have come and gone unseen
+	entered := named || v.Door(h.Self()) != nil
+	if whole {
+		v.Complete(changes)
+	}
+	var wake []func()
+	for _, id := range v.Apply(changes) {
+		for f := range v.watchers[id] {
+			wake = append(wake, *f)
+		}
+		if q := v.QueueByID(id); q != nil && q.Gone {
+			h.nudge()
+		}
+	}
+	// In another history, as after a restore, entries of this door may have returned or vanished.
+	lost := entered && v.Door(h.Self()) == nil || v.known && whole && v.version.Lineage != version.Lineage
+	if lost {
+		h.self.Store(new(randomID()))
+		h.nudge()
+	}
+	v.version, v.head, v.known = version, head, true
+	close(v.advanced)
+	v.advanced = make(chan struct{})
+	v.Unlock()
+	if lost && h.Lost != nil {
+		h.Lost()
+	}
+	for _, f := range wake {
+		f()
+	}
+}
+
+// View calls read with the copy, which may be outdated. read must not block, and must not call the host.
+func (h *Host) View(read func(*topology.Topology)) {
+	h.view.RLock()
+	defer h.view.RUnlock()
+	read(h.view.Topology)
+}
+
+// Read is View for a copy that has every change which was confirmed before the call.
+func (h *Host) Read(read func(*topology.Topology) error) (err error) {
+	if err = h.Await(h.Ticket()); err == nil {
+		h.View(func(t *topology.Topology) { err = read(t) })
+	}
+	return err
+}
+
+// Watch calls changed whenever the entry or the consumers of the queue with an id have changed. changed must not block.
+func (h *Host) Watch(queue string, changed func()) (stop func()) {
+	v := &h.view
+	v.Lock()
+	defer v.Unlock()
+	if v.watchers[queue] == nil {
+		v.watchers[queue] = map[*func()]struct{}{}
+	}
+	v.watchers[queue][&changed] = struct{}{}
+	return func() {
+		v.Lock()
+		defer v.Unlock()
+		if delete(v.watchers[queue], &changed); len(v.watchers[queue]) == 0 {
+			delete(v.watchers, queue)
+		}
+	}
+}
+
+// barrier lets many callers share the reads of the head. The reads are numbered, and one is under way at a time.
+type barrier struct {
+	sync.Mutex
+	begun, done atomic.Uint64
+	ended       chan struct{} // of the read that is under way, or nil
+}
+
+// Ticket marks the present moment for Await.
+func (h *Host) Ticket() uint64 { return h.barrier.begun.Load() + 1 }
+
+// Await waits until the copy has every change that was confirmed before the moment of a ticket.
+func (h *Host) Await(ticket uint64) (err error) {
+	b := &h.barrier
+	for err == nil && b.done.Load() < ticket {
+		b.Lock()
+		if ended := b.ended; ended != nil || b.done.Load() >= ticket {
+			if b.Unlock(); ended != nil {
+				<-ended
+			}
+			continue
+		}
+		b.ended = make(chan struct{})
+		number := b.begun.Add(1)
+		b.Unlock()
+		err = h.catchUp()
+		b.Lock()
+		if err == nil {
+			b.done.Store(number)
+		}
+		close(b.ended)
+		b.ended = nil
+		b.Unlock()
+	}
+	return err
+}
+
+func (h *Host) catchUp() error {
+	for {
+		head, err := h.m.Get(h.ctx, keyHead)
+		if err != nil || h.reaches(head.Version().Lineage, head.Revision, string(head.Value)) {
+			return err
+		}
+	}
+}
+
+// reaches waits a while until the copy has a head, or a later one of the same history. It reports whether it has.
+func (h *Host) reaches(lineage uint64, revision message.ID, head string) bool {
+	var late <-chan time.Time
+	for v := &h.view; ; {
+		v.RLock()
+		has, advanced := v.known && (v.head == head || revision != 0 && v.version.Lineage == lineage && v.version.Revision > revision), v.advanced
+		if v.RUnlock(); has {
+			return true
+		}
+		if late == nil {
+			late = time.After(pause)
+		}
+		select {
+		case <-advanced:
+		case <-late:
+			return false
+		case <-h.ctx.Done():
+			return false
+		}
+	}
+}

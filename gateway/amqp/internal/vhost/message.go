@@ -1,0 +1,222 @@
+package vhost
+
+import (
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+	"unicode/utf8"
+
+	"github.com/perdure/perdure/gateway/amqp/internal/topology"
+	"github.com/perdure/perdure/gateway/amqp/internal/wire"
+	"github.com/perdure/perdure/message"
+)
+
+// The fields of a stored message.
+const (
+	queueField      = "q." // and the id of a queue that gets it
+	fieldExchange   = "exchange"
+	fieldKey        = "routing_key"
+	fieldProperties = "properties" // encoded
+	fieldPriority   = "priority"
+	fieldCC         = "cc"      // further routing keys. A dead letter may have lost them, and keeps the header CC
+	fieldBCC        = "bcc"     // the same for those that consumers do not see
+	fieldDead       = "dead"    // a door has written the header x-death
+	fieldInstant    = "instant" // it is only for a consumer that waits, so it expires if that gives it back
+)
+
+const (
+	// queuesOfCopy keeps the names of one stored message well within those of a batch.
+	queuesOfCopy = 2000
+	// shortTTL is the shortest message_ttl of a durable.
+	shortTTL = 100 * time.Millisecond
+	// grace is the time to live in place of a shorter one, in a queue that has consumers. RabbitMQ hands such a message to a
+	// waiting consumer whatever its time, and here the way through the log takes some.
+	grace = 500 * time.Millisecond
+	// maxTTL is ten years, as in RabbitMQ.
+	maxTTL = topology.MaxTime
+)
+
+// Message is a message as AMQP has it.
+type Message struct {
+	Exchange, Key string
+	Encoded       string // the properties
+	Body          []byte
+	Instant       bool // see fieldInstant
+
+	wire.Properties               // only after Parse
+	ttl             time.Duration // from the property; negative for none
+	cc, bcc         wire.Value
+	dead            bool
+}
+
+// Parse reads the properties, and checks those that have an effect. It takes the header BCC out of them.
+func (m *Message) Parse() error {
+	if err := wire.ParseProperties(m.Encoded, &m.Properties); err != nil {
+		return err
+	}
+	if m.ttl = -1; m.Has(wire.HasExpiration) {
+		n, err := strconv.ParseInt(m.Expiration, 10, 64)
+		if err != nil || n < 0 || n > maxTTL.Milliseconds() {
+			return wire.Errorf(wire.PreconditionFailed, "invalid expiration '%s': it must be a number of milliseconds, from 0 to %d", m.Expiration, maxTTL.Milliseconds())
+		}
+		m.ttl = time.Duration(n) * time.Millisecond
+	}
+	for name, v := range m.Headers.All() {
+		if (name == "CC" || name == "BCC") && v.Kind != wire.KindArray {
+			return wire.Errorf(wire.PreconditionFailed, "invalid message: the header %s is of the type %v, and must be an array", name, v.Kind)
+		}
+		if name == "CC" {
+			m.cc = v
+		} else if name == "BCC" {
+			m.bcc = v
+			m.SetHeaders(m.Headers.Without("BCC"))
+			m.Encoded = m.Encode()
+		}
+	}
+	return nil
+}
+
+// keys returns all routing keys, each once.
+func (m *Message) keys() []string {
+	keys := slices.Concat([]string{m.Key}, m.cc.Texts(), m.bcc.Texts())
+	slices.Sort(keys)
+	return slices.Compact(keys)
+}
+
+// Queues returns the ids of the queues that get the message. It needs Parse.
+func (m *Message) Queues(t *topology.Topology) []string {
+	return t.Router().Route(nil, m.Exchange, m.keys(), m.Headers)
+}
+
+// Copy is a message as a store takes it.
+type Copy struct {
+	*message.Message
+	Queues []string // ids
+	// Refusable says that its only queue refuses messages beyond a limit. Store it by itself, and do not wait for room.
+	Refusable bool
+}
+
+// lifetime is what the copy for a queue must say about its time.
+type lifetime struct {
+	ttl     time.Duration // 0 for none
+	instant bool
+}
+
+// lifetime returns the lifetime of a message in a queue. A queue without room keeps a message as long as a time to live of 0 does.
+func (m *Message) lifetime(q *topology.Queue, consumers bool) lifetime {
+	ttl := m.ttl
+	if q.TTL >= 0 && q.TTL < shortTTL && (ttl < 0 || q.TTL < ttl) {
+		ttl = q.TTL
+	}
+	if q.Roomless() {
+		ttl = 0
+	}
+	switch {
+	case ttl < 0:
+		return lifetime{}
+	case ttl < shortTTL && consumers:
+		return lifetime{grace, ttl == 0}
+	}
+	return lifetime{ttl: max(ttl, 1)}
+}
+
+// Copies returns what the store needs to give the message to queues. Usually one copy serves all. refused says that a queue takes no message at all.
+func (m *Message) Copies(t *topology.Topology, queues []string) (copies []Copy, refused bool) {
+	open := map[lifetime]int{} // the copies that take further queues
+	for _, id := range queues {
+		q := t.QueueByID(id)
+		life := m.lifetime(q, t.Consumers(id) > 0)
+		if q.Refuses && q.Roomless() {
+			refused = true
+			continue
+		}
+		refusable := q.Refuses && (q.MaxLength > 0 || q.MaxBytes > 0)
+		at, ok := open[life]
+		if refusable || !ok || len(copies[at].Queues) == queuesOfCopy {
+			if at, copies = len(copies), append(copies, Copy{Message: m.stored(life), Refusable: refusable}); !refusable {
+				open[life] = at
+			}
+		}
+		c := &copies[at]
+		c.Queues, c.Fields = append(c.Queues, id), append(c.Fields, message.Field{Name: queueField + id, Value: message.Bool(true)})
+	}
+	return copies, refused
+}
+
+func (m *Message) stored(life lifetime) *message.Message {
+	s := &message.Message{Body: m.Body, TTL: life.ttl, Fields: append(make([]message.Field, 0, 4),
+		message.Field{Name: fieldExchange, Value: textOrBytes(m.Exchange)}, message.Field{Name: fieldKey, Value: textOrBytes(m.Key)},
+		message.Field{Name: fieldProperties, Value: message.Bytes([]byte(m.Encoded))})}
+	if m.Priority > 0 {
+		s.SetInt(fieldPriority, int64(m.Priority))
+	}
+	if m.cc.Kind != 0 {
+		s.SetBytes(fieldCC, []byte(m.cc.Raw))
+	}
+	if m.bcc.Kind != 0 {
+		s.SetBytes(fieldBCC, []byte(m.bcc.Raw))
+	}
+	if m.dead {
+		s.SetBool(fieldDead, true)
+	}
+	if life.instant {
+		s.SetBool(fieldInstant, true)
+	}
+	return s
+}
+
+func textOrBytes(s string) message.Value {
+	if utf8.ValidString(s) {
+		return message.String(s)
+	}
+	return message.Bytes([]byte(s))
+}
+
+func textOf(v message.Value) string {
+	if b, ok := v.AsBytes(); ok {
+		return string(b)
+	}
+	s, _ := v.AsString()
+	return s
+}
+
+// Load returns a stored message as AMQP has it. It shares the bytes of s, and has not been parsed.
+// A program of another door may have published it, even to the store of a virtual host.
+func Load(s *message.Message, endpoint string, native bool) Message {
+	m := Message{Body: s.Body}
+	for _, f := range s.Fields {
+		switch f.Name {
+		case fieldExchange:
+			m.Exchange = textOf(f.Value)
+		case fieldKey:
+			m.Key = textOf(f.Value)
+		case fieldProperties:
+			m.Encoded = textOf(f.Value)
+		case fieldCC:
+			m.cc = wire.Value{Kind: wire.KindArray, Raw: textOf(f.Value)}
+		case fieldBCC:
+			m.bcc = wire.Value{Kind: wire.KindArray, Raw: textOf(f.Value)}
+		case fieldDead:
+			m.dead = true
+		case fieldInstant:
+			m.Instant = true
+		}
+	}
+	if native || wire.ParseProperties(m.Encoded, new(wire.Properties)) != nil {
+		return fromNative(s, endpoint)
+	}
+	return m
+}
+
+// SetDeliveryCount gives a message that Load has returned the header x-delivery-count.
+func (m *Message) SetDeliveryCount(n int) {
+	_ = wire.ParseProperties(m.Encoded, &m.Properties) // Load has checked them
+	m.SetHeaders(m.Headers.With(wire.Field{Name: "x-delivery-count", Value: wire.Int(int64(n))}))
+	m.Encoded = m.Encode()
+}
+
+// Native returns the endpoint that the name of an exchange stands for, if it does.
+func Native(exchange string) (endpoint string, ok bool) {
+	return strings.CutPrefix(exchange, topology.NativePrefix)
+}

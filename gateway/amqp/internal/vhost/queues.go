@@ -1,0 +1,162 @@
+package vhost
+
+import (
+	"errors"
+	"strings"
+
+	"github.com/perdure/perdure/client"
+	"github.com/perdure/perdure/gateway/amqp/internal/topology"
+)
+
+// errNoDurable says that a queue is new, and that its durable must come first.
+var errNoDurable = errors.New("the queue needs a durable")
+
+// DeclareQueue creates a queue, or checks the one with its name. created says which. It sets the door of d.By itself.
+// The durable comes before the entry, so every message that is routed to a queue finds its durable. The door's own entry comes before both:
+// the sweeper deletes a durable without an entry only if the door in its name has none.
+func (h *Host) DeclareQueue(d topology.Declaration) (q *topology.Queue, created bool, err error) {
+	var made *topology.Queue
+	var door string // an id of this door that had its entry
+	defer func() {
+		if made != nil && !created {
+			h.discard(*made)
+		}
+	}()
+	declare := func(e *topology.Editor) (err error) {
+		d.By.Door, door = e.Self, e.Self
+		q, err = e.Judge(&d)
+		switch created = false; {
+		case err != nil:
+		case q.ID != "":
+			created = made != nil && q.ID == made.ID // by an earlier try whose outcome was unknown
+			e.Use(q.ID)
+		case e.Door(e.Self) == nil:
+			e.Enter(h.Server)
+			return errNoDurable
+		case made == nil || !strings.HasPrefix(made.ID, e.Self+"-") || e.QueueByID(made.ID) != nil:
+			return errNoDurable
+		default:
+			q.ID, created = made.ID, true
+			e.PutQueue(*q)
+		}
+		return err
+	}
+	h.View(func(t *topology.Topology) { // for a new queue, this guess saves a round trip
+		if q, err = t.Judge(&d); err == nil && q.ID == "" && t.Door(h.Self()) != nil {
+			door, err = h.Self(), errNoDurable
+		}
+	})
+	if !errors.Is(err, errNoDurable) {
+		err = h.Change(declare)
+	}
+	for errors.Is(err, errNoDurable) {
+		if made != nil {
+			h.discard(*made)
+		}
+		made = new(*q)
+		made.ID = h.idOf(door)
+		if err = h.ensureDurable(made); err == nil {
+			err = h.Change(declare)
+		}
+	}
+	created = created && err == nil
+	return q, created, err
+}
+
+// discard lets the sweeper delete the durable of a queue that has got no entry.
+func (h *Host) discard(q topology.Queue) {
+	q.Gone, q.Args = true, ""
+	h.repeat("discard a durable", func() error {
+		return h.Change(func(e *topology.Editor) error {
+			if e.QueueByID(q.ID) == nil {
+				e.PutQueue(q)
+			}
+			return nil
+		})
+	})
+}
+
+func (h *Host) ensureDurable(q *topology.Queue) error {
+	_, err := h.c.Admin().EnsureDurable(h.ctx, h.Messages, q.DurableName(), client.Shared(), client.Match(matcher(q.ID)), client.WithRules(h.rules(q)))
+	return err
+}
+
+func matcher(queue string) string { return `{"` + queueField + queue + `":true}` }
+
+// rules returns the rules of a queue's durable. The copy of a message carries a short time to live itself: see lifetime.
+func (h *Host) rules(q *topology.Queue) client.Rules {
+	r := client.Rules{SpareHeld: true, MessageLimit: max(q.MaxLength, 0), ByteLimit: max(q.MaxBytes, 0), Priorities: q.Levels}
+	if q.TTL >= shortTTL {
+		r.MessageTTL = q.TTL
+	}
+	if q.DeadLetters {
+		r.DeadLetter, r.DeadLetterExpired, r.DeadLetterDiscarded = h.Letters, true, r.MessageLimit+r.ByteLimit > 0 && !q.Refuses
+	}
+	if q.Refuses && r.MessageLimit+r.ByteLimit > 0 {
+		r.Discard = client.DiscardRefuse
+	}
+	if q.DeliveryLimit >= 0 {
+		r.MaxDeliveries, r.DiscardFailed = int(q.DeliveryLimit)+1, !q.DeadLetters
+	}
+	return r
+}
+
+// Ready returns how many messages of a durable wait for a consumer.
+func Ready(d *client.DurableInfo) uint64 {
+	return d.Pending - min(d.Pending, d.Unacked+d.Leaving+d.Failed)
+}
+
+// Count returns how many messages of a queue wait for a consumer. A queue that has just been deleted has none.
+func (h *Host) Count(q *topology.Queue) (uint64, error) {
+	d, err := h.c.Admin().Durable(h.ctx, h.Messages, q.DurableName())
+	if err != nil {
+		return 0, h.unlessDeleted(err)
+	}
+	return Ready(d), nil
+}
+
+// Purge deletes the messages of a queue that no consumer holds, and returns their number.
+func (h *Host) Purge(q *topology.Queue) (uint64, error) {
+	n, err := h.c.Admin().PurgeDurable(h.ctx, h.Messages, q.DurableName(), 0)
+	return n, h.unlessDeleted(err)
+}
+
+func (h *Host) unlessDeleted(err error) error {
+	if errors.Is(err, client.ErrNoSuchDurable) {
+		h.Doubt()
+		return nil
+	}
+	return err
+}
+
+// Doubt makes the host check that each queue has its durable. An operator may have deleted one.
+func (h *Host) Doubt() {
+	h.doubted.Store(true)
+	h.nudge()
+}
+
+// DeleteQueue deletes a queue by its name, and returns how many messages have waited in it. A missing queue is no error.
+func (h *Host) DeleteQueue(name string, connection int64, ifUnused, ifEmpty bool) (messages uint64, err error) {
+	var q *topology.Queue
+	err = h.Read(func(t *topology.Topology) (err error) {
+		if t.Queue(name) != nil {
+			q, err = t.FindQueue(name, topology.Owner{Door: h.Self(), Connection: connection})
+		}
+		return err
+	})
+	if err != nil || q == nil {
+		return 0, err
+	}
+	if messages, err = h.Count(q); err != nil {
+		return 0, err
+	}
+	return messages, h.Change(func(e *topology.Editor) error {
+		if err := e.InUse(q); ifUnused && err != nil {
+			return err
+		}
+		if ifEmpty && messages > 0 {
+			return e.NotEmpty(q)
+		}
+		return e.DeleteQueue(q.ID)
+	})
+}

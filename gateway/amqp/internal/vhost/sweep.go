@@ -1,0 +1,276 @@
+package vhost
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"log/slog"
+	"maps"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/perdure/perdure/client"
+	"github.com/perdure/perdure/gateway/amqp/internal/topology"
+	"github.com/perdure/perdure/message"
+)
+
+const (
+	// sweepEvery is the time between two rounds of the sweeper, and so about how late a queue expires.
+	sweepEvery = 200 * time.Millisecond
+	// absence is how long a door may lack in the group. It has lost its connection or its lease before, and may just be joining again.
+	absence = 3 * time.Second
+	// checkEvery is the time between two comparisons of the queues with the durables. Doubts cause one at most each second.
+	checkEvery = time.Minute
+	// lastLetters is how long a deleted queue may take to hand over its dead letters.
+	lastLetters = 10 * time.Second
+	// deletions is how many durables the sweeper deletes at once.
+	deletions = 64
+)
+
+// UseEvery returns how often a basic.get must count as a use of a queue with x-expires. The sweeper waits that much longer.
+func UseEvery(q *topology.Queue) time.Duration { return q.Expires / 8 }
+
+func (h *Host) nudge() {
+	select {
+	case h.untidy <- struct{}{}:
+	default:
+	}
+}
+
+// keep makes the door a member of the group, and does the work of the active member in its turn.
+func (h *Host) keep() error {
+	self := h.Self()
+	g, err := h.c.Group(h.ctx, h.Topology, h.Topology, client.Descriptor(self))
+	if err != nil {
+		return err
+	}
+	ctx, stop := context.WithCancelCause(h.ctx)
+	var parts sync.WaitGroup
+	parts.Go(func() { stop(h.moveLetters(ctx, g)) })
+	parts.Go(func() {
+		for _, err := range g.Changes(ctx) {
+			if h.nudge(); err != nil {
+				stop(err)
+			}
+		}
+	})
+	for s := (&sweeper{Host: h}); ctx.Err() == nil; {
+		var next <-chan time.Time
+		if h.Self() != self {
+			stop(errors.New("the door has lost its consumers and exclusive queues, and joins under a new id"))
+		} else if state := g.State(); state.Active() {
+			s.report(s.sweep(state))
+			next = time.After(sweepEvery)
+		} else {
+			s.fence = client.Fence{}
+		}
+		if h.doubted.Load() {
+			next = time.After(sweepEvery)
+			if time.Since(s.checked) > time.Second {
+				s.report(s.check())
+			}
+		}
+		select {
+		case <-next:
+		case <-h.untidy:
+		case <-ctx.Done():
+		}
+	}
+	parts.Wait()
+	_ = g.Leave(context.WithoutCancel(ctx)) // otherwise the lease ends the membership
+	return context.Cause(ctx)
+}
+
+// sweeper is the memory of the active member. Its times begin again with each turn, so they do not run while the cluster has no leader.
+type sweeper struct {
+	*Host
+	fence   client.Fence
+	absent  map[string]time.Time // doors
+	seen    map[string]sighting  // queues that are gone, or wait to expire
+	checked time.Time
+	last    string // error
+}
+
+type sighting struct {
+	uses    int64
+	gone    bool
+	since   time.Time
+	deleted bool       // its durable
+	letters message.ID // then: no later letter is its own
+}
+
+func (s *sweeper) report(err error) {
+	if err != nil && s.ctx.Err() == nil && err.Error() != s.last {
+		s.last = err.Error()
+		s.Logger.Warn("AMQP: work for a virtual host has failed, and is tried again", slog.String("vhost", s.Name), slog.String("work", "sweep"), slog.Any("err", err))
+	}
+}
+
+func (s *sweeper) sweep(state client.GroupState) error {
+	if state.Fence != s.fence {
+		s.fence, s.absent, s.seen, s.checked = state.Fence, nil, nil, time.Time{}
+	}
+	now, absent, seen := time.Now(), map[string]time.Time{}, map[string]sighting{}
+	var expired, gone []*topology.Queue
+	s.View(func(t *topology.Topology) {
+		for d := range t.AllDoors() {
+			if !slices.ContainsFunc(state.Members, func(m client.Member) bool { return m.Descriptor == d.ID }) {
+				absent[d.ID] = cmp.Or(s.absent[d.ID], now)
+			}
+		}
+		for q := range t.Watched() {
+			if t.Consumers(q.ID) > 0 {
+				continue
+			}
+			at, was := s.seen[q.ID]
+			if !was || at.uses != q.Uses || at.gone != q.Gone {
+				at = sighting{uses: q.Uses, gone: q.Gone, since: now}
+			}
+			if seen[q.ID] = at; q.Gone {
+				gone = append(gone, q)
+			} else if now.Sub(at.since) >= q.Expires+UseEvery(q) {
+				expired = append(expired, q)
+			}
+		}
+	})
+	s.absent, s.seen = absent, seen
+	var errs []error
+	for id, since := range absent {
+		if now.Sub(since) >= absence {
+			s.doubted.Store(true) // the door may have left durables without entries
+			errs = append(errs, s.Change(func(e *topology.Editor) error { return e.RemoveDoor(id) }))
+		}
+	}
+	if now.Sub(s.checked) > checkEvery {
+		s.doubted.Store(true)
+	}
+	return errors.Join(append(errs, s.expire(expired), s.bury(gone))...)
+}
+
+// expire deletes those of the queues that still have had no use.
+func (s *sweeper) expire(queues []*topology.Queue) error {
+	if len(queues) == 0 {
+		return nil
+	}
+	return s.Change(func(e *topology.Editor) error {
+		for _, q := range queues {
+			if e.Full() {
+				return nil // the next round finds the others
+			}
+			if e.Alive(q.ID) && e.QueueByID(q.ID).Uses == q.Uses && e.Consumers(q.ID) == 0 {
+				if err := e.DeleteQueue(q.ID); err != nil {
+					return err
+				}
+			}
+		}
+		return nil
+	})
+}
+
+// bury deletes the durables of queues that are gone, and then their entries. A dead letter needs the entry of its queue to find its exchange.
+func (s *sweeper) bury(queues []*topology.Queue) error {
+	var failure error
+	for part := range slices.Chunk(queues, deletions) {
+		sightings, errs := make([]sighting, len(part)), make([]error, len(part))
+		var all sync.WaitGroup
+		for i, q := range part {
+			if sightings[i] = s.seen[q.ID]; !sightings[i].deleted {
+				all.Go(func() { errs[i] = s.deleteDurable(q, &sightings[i]) })
+			}
+		}
+		all.Wait()
+		for i, q := range part {
+			if s.seen[q.ID] = sightings[i]; errs[i] != nil {
+				failure = errs[i]
+			}
+		}
+	}
+	var ids []string
+	var letters *client.DurableInfo
+	for _, q := range queues {
+		at := s.seen[q.ID]
+		if at.deleted && q.DeadLetters && letters == nil {
+			var err error
+			if letters, err = s.c.Admin().Durable(s.ctx, s.Letters, lettersName); err != nil {
+				return err
+			}
+		}
+		if at.deleted && (!q.DeadLetters || letters.Pending == 0 || letters.FirstID > at.letters) {
+			ids = append(ids, q.ID)
+		}
+	}
+	if len(ids) == 0 {
+		return failure
+	}
+	return errors.Join(failure, s.Change(func(e *topology.Editor) error { return e.Forget(ids) }))
+}
+
+func (s *sweeper) deleteDurable(q *topology.Queue, at *sighting) error {
+	admin := s.c.Admin()
+	if q.DeadLetters && time.Since(at.since) < lastLetters {
+		if d, err := admin.Durable(s.ctx, s.Messages, q.DurableName()); err == nil && d.Failed+d.Leaving > 0 {
+			return nil
+		}
+	}
+	if err := admin.DeleteDurable(s.ctx, s.Messages, q.DurableName()); err != nil && !errors.Is(err, client.ErrNoSuchDurable) {
+		return err
+	}
+	if q.DeadLetters {
+		letters, err := admin.Store(s.ctx, s.Letters)
+		if err != nil {
+			return err
+		}
+		at.letters = letters.LastID
+	}
+	at.deleted = true
+	return nil
+}
+
+// check compares the queues with the durables. Neither repair can lose a message, so an outdated list does no harm.
+// It creates a missing durable again. It deletes a durable that never had an entry, and whose door can no longer give it one.
+func (s *sweeper) check() error {
+	s.doubted.Store(false)
+	s.checked = time.Now()
+	missing := map[string]*topology.Queue{}
+	s.View(func(t *topology.Topology) {
+		for q := range t.AllQueues() {
+			missing[q.ID] = q
+		}
+	})
+	var unused []string
+	for d, err := range s.c.Admin().Durables(s.ctx, s.Messages, "") {
+		if err != nil {
+			return err
+		}
+		id, _ := topology.QueueOf(d.Name)
+		if missing[id] == nil && d.Dynamic && d.Matched == 0 && d.Matcher == matcher(id) {
+			unused = append(unused, d.Name)
+		}
+		delete(missing, id)
+	}
+	if len(missing)+len(unused) == 0 {
+		return nil
+	}
+	errs := []error{s.Read(func(t *topology.Topology) error {
+		maps.DeleteFunc(missing, func(id string, _ *topology.Queue) bool { return !t.Alive(id) })
+		unused = slices.DeleteFunc(unused, func(name string) bool {
+			id, door := topology.QueueOf(name)
+			return t.QueueByID(id) != nil || t.Door(door) != nil
+		})
+		return nil
+	})}
+	if errs[0] != nil {
+		return errs[0]
+	}
+	for _, q := range missing {
+		errs = append(errs, s.ensureDurable(q))
+		s.discard(*q) // if the queue is deleted and forgotten meanwhile
+	}
+	for _, name := range unused {
+		if err := s.c.Admin().DeleteDurable(s.ctx, s.Messages, name); !errors.Is(err, client.ErrNoSuchDurable) {
+			errs = append(errs, err)
+		}
+	}
+	return errors.Join(errs...)
+}

@@ -1,0 +1,241 @@
+package amqp
+
+import (
+	"sync"
+	"time"
+
+	"github.com/perdure/perdure/client"
+	"github.com/perdure/perdure/gateway/amqp/internal/channel"
+	"github.com/perdure/perdure/gateway/amqp/internal/vhost"
+	"github.com/perdure/perdure/gateway/amqp/internal/wire"
+)
+
+// lane carries out the methods of one channel, in their order. Its worker is the goroutine of work.
+type lane struct {
+	c      *connection
+	host   *vhost.Host
+	number uint16
+
+	// Only the connection's reader uses these.
+	assembler channel.Assembler
+	incoming  *publish
+
+	// Only the worker uses these.
+	lastQueue string // an empty name stands for it
+	reply     *consumer
+	pool      *client.Pool
+	unstored  sync.WaitGroup // publishes without an outcome
+
+	mu struct {
+		sync.Mutex
+		core     channel.Channel[held, *publish]
+		inbox    []command // the admission bounds it
+		working  bool
+		ended    bool
+		prefetch int // of each new consumer; 0 for no limit
+		limit    int // of all consumers together; 0 for none
+
+		storing    []*publish // in their order
+		confirming bool       // a goroutine waits for their outcomes
+		lost       error      // why a message without a confirmation was not stored
+
+		consumers map[string]*consumer // by tag
+		getters   map[string]*source   // by the id of their queue, or by the name that stands for a durable
+		sources   map[*source]struct{} // all that are open
+		unflushed []*source
+		timed     bool // a delivery had a deadline
+	}
+}
+
+// command is one of a method, a publish, or work that the door itself has for the lane.
+type command struct {
+	method  *wire.Method
+	cost    int64 // of the method, in the admission
+	publish *publish
+	do      func() error
+}
+
+func newLane(c *connection, number uint16) *lane {
+	l := &lane{c: c, host: c.vhost.host, number: number}
+	l.mu.consumers, l.mu.getters, l.mu.sources = map[string]*consumer{}, map[string]*source{}, map[*source]struct{}{}
+	return l
+}
+
+func (l *lane) send(m *wire.Method) { l.c.out.send(l.number, m) }
+
+// post adds a command. It never waits.
+func (l *lane) post(cmd command) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.mu.ended && cmd.do != nil { // so nothing begins after the connection has waited for its lanes
+		return
+	}
+	if l.mu.inbox = append(l.mu.inbox, cmd); !l.mu.working {
+		l.mu.working = true
+		l.c.working.Go(l.work)
+	}
+}
+
+func (l *lane) work() {
+	var done []command
+	for {
+		clear(done)
+		l.mu.Lock()
+		commands := l.mu.inbox
+		l.mu.inbox, l.mu.working = done[:0], len(commands) > 0
+		if cap(done) > 16 {
+			l.mu.inbox = nil
+		}
+		if l.mu.Unlock(); len(commands) == 0 {
+			return
+		}
+		for done = commands; len(commands) > 0; {
+			commands = commands[l.run(commands):]
+		}
+	}
+}
+
+// run carries out the first command, or all publishes at the beginning. It returns their number.
+func (l *lane) run(commands []command) int {
+	cmd, ended := commands[0], l.mu.ended // only the worker changes it
+	switch {
+	case cmd.publish != nil:
+		var run []*publish
+		for len(run) < len(commands) && commands[len(run)].publish != nil {
+			run = append(run, commands[len(run)].publish)
+		}
+		if ended {
+			l.release(run)
+		} else {
+			l.fail(l.publish(run), wire.BasicPublish)
+		}
+		return len(run)
+	case cmd.method != nil:
+		if !ended {
+			l.fail(l.handle(cmd.method), cmd.method.ID)
+		}
+		if cmd.method.ID == wire.ChannelClose {
+			l.send(&wire.Method{ID: wire.ChannelCloseOK})
+		}
+		l.c.admission.release(cmd.cost)
+	case !ended:
+		l.fail(cmd.do(), 0)
+	}
+	return 1
+}
+
+// fail closes the channel or the connection if there is an error. The client learns it when its messages have gone back.
+func (l *lane) fail(err error, cause wire.ID) {
+	if err == nil {
+		return
+	}
+	e := because(err, cause)
+	if !e.Code.Soft() {
+		l.c.fail(e)
+	}
+	_ = l.end() // the first error counts
+	if e.Code.Soft() {
+		l.c.door.counts.channelErrors.Add(1)
+		l.send(e.Close(wire.ChannelClose))
+	}
+}
+
+// handle carries out a method. All but settlements first wait until the channel's earlier publishes and settlements have taken effect.
+func (l *lane) handle(m *wire.Method) error {
+	switch m.ID {
+	case wire.BasicAck, wire.BasicNack, wire.BasicReject:
+		l.mu.Lock()
+		defer l.mu.Unlock()
+		return l.settle(m)
+	case wire.ChannelClose:
+		return l.end()
+	}
+	do, ok := methods[m.ID]
+	if !ok {
+		return wire.Errorf(wire.CommandInvalid, "unimplemented method: a client cannot send %v here", m.ID)
+	}
+	if err := l.sync(); err != nil {
+		return err
+	}
+	answer, err := do(l, m)
+	if err == nil && answer != nil && !m.NoWait {
+		l.send(answer)
+	}
+	return err
+}
+
+// methods has those that return their answer, or nil if they have sent it or have none.
+var methods map[wire.ID]func(*lane, *wire.Method) (*wire.Method, error)
+
+func init() {
+	methods = map[wire.ID]func(*lane, *wire.Method) (*wire.Method, error){
+		wire.ExchangeDeclare: (*lane).declareExchange, wire.ExchangeDelete: (*lane).deleteExchange, wire.ExchangeBind: (*lane).bind, wire.ExchangeUnbind: (*lane).bind,
+		wire.QueueDeclare: (*lane).declareQueue, wire.QueueDelete: (*lane).deleteQueue, wire.QueuePurge: (*lane).purge,
+		wire.QueueBind: (*lane).bind, wire.QueueUnbind: (*lane).bind,
+		wire.BasicQos: (*lane).qos, wire.BasicConsume: (*lane).consume, wire.BasicCancel: (*lane).cancel, wire.BasicGet: (*lane).get,
+		wire.BasicRecover: (*lane).recover, wire.BasicRecoverAsync: (*lane).recover,
+		wire.ConfirmSelect: (*lane).selectMode, wire.TxSelect: (*lane).selectMode, wire.TxCommit: (*lane).commit, wire.TxRollback: (*lane).rollback,
+		wire.ChannelFlow:   (*lane).flow,
+		wire.AccessRequest: func(*lane, *wire.Method) (*wire.Method, error) { return &wire.Method{ID: wire.AccessRequestOK}, nil },
+	}
+}
+
+func (l *lane) flow(m *wire.Method) (*wire.Method, error) {
+	if !m.Active {
+		return nil, wire.Errorf(wire.NotImplemented, "active=false")
+	}
+	return &wire.Method{ID: wire.ChannelFlowOK, Active: true}, nil
+}
+
+// sync waits until the channel's publishes and settlements have taken effect. It returns why a message was lost, if the client cannot know that.
+func (l *lane) sync() error {
+	l.unstored.Wait()
+	l.flush()
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.mu.lost
+}
+
+// end stores what the channel has published and settled, and gives back the messages that it holds. Calling it again is harmless.
+func (l *lane) end() error {
+	if l.mu.ended {
+		return nil
+	}
+	l.unstored.Wait()
+	consumers := l.stopConsumers()
+	lost := l.sync()
+	l.mu.Lock()
+	l.mu.ended = true
+	deliveries, uncommitted := l.mu.core.Close()
+	l.mu.Unlock()
+	l.dropKept(uncommitted)
+	l.closeSources(deliveries)
+	l.forget(consumers...)
+	return lost
+}
+
+// tick looks for deliveries beyond x-consumer-timeout, and for subscriptions of basic.get that are no longer used.
+func (l *lane) tick() {
+	l.mu.Lock()
+	due := (l.mu.timed || len(l.mu.getters) > 0) && len(l.mu.inbox) == 0
+	if l.mu.Unlock(); !due {
+		return
+	}
+	l.post(command{do: func() error {
+		l.mu.Lock()
+		defer l.mu.Unlock()
+		for name, s := range l.mu.getters {
+			if time.Since(s.used) > getterIdle && s.users == 1 {
+				delete(l.mu.getters, name)
+				l.leave(s)
+			}
+		}
+		if tag := l.mu.core.Overdue(l.now()); tag != 0 {
+			return wire.Errorf(wire.PreconditionFailed, "delivery acknowledgement on channel %d timed out: the delivery %d has passed its x-consumer-timeout", l.number, tag)
+		}
+		return nil
+	}})
+}
+
+// now returns the time for deadlines.
+func (l *lane) now() int64 { return int64(time.Since(l.c.since)) }

@@ -1,0 +1,52 @@
+package amqp
+
+import "time"
+
+// What the door offers in connection.tune. A client may choose less, and any heartbeat.
+const (
+	maxChannels      = 2047
+	maxFrame         = 131072
+	heartbeatSeconds = 60
+)
+
+const (
+	// loginTime and loginFrame bound a connection until it has opened its virtual host. A frame must have room for a token.
+	loginTime  = 10 * time.Second
+	loginFrame = 16 << 10
+	// closeTime is how long a closing connection waits for its client to read the last frames, and to answer them.
+	closeTime = 3 * time.Second
+	// stopTime is how long a server that stops waits for the publishes and acknowledgements that it has read.
+	stopTime = 1500 * time.Millisecond
+	// tickEvery is the time between two looks at each connection. It is half of the shortest heartbeat.
+	tickEvery = 500 * time.Millisecond
+	// blockedTicks is how many ticks a publisher's methods may make no progress before it gets connection.blocked.
+	blockedTicks = 4
+	// getterIdle is how long a channel keeps the subscription of a basic.get for the next one.
+	getterIdle = 2 * time.Second
+)
+
+const (
+	// readBuffer is small, because each idle connection has one.
+	readBuffer = 8 << 10
+	// maxAhead bounds the methods and messages of a connection that wait for the cluster. Then the door stops reading.
+	maxAhead = 4 << 20
+	// maxUnfinished bounds the messages of a connection that lack frames or a commit. Then the door closes it with 506.
+	maxUnfinished = 64 << 20
+	// methodCost is what a method counts for both, beside its frames.
+	methodCost = 512
+	// maxAnswers bounds the frames other than deliveries that a client has not read. Then the door stops reading.
+	maxAnswers = 1 << 20
+)
+
+const (
+	// maxHeld is the prefetch of a consumer without a limit: the most that a subscription can hold.
+	maxHeld = 65536
+	// consumerBytes bounds the messages that are on their way from the leader to the socket, for each consumer.
+	consumerBytes = 1 << 20
+	// deliveriesAtOnce bounds the messages of one consumer in one write.
+	deliveriesAtOnce = 256
+	// maxSources bounds the consumers of a channel, together with the queues from which it gets or holds messages. A pool has no more.
+	maxSources = 1024
+	// maxConnectionSources is that bound for a connection. Its client has at most 4,096 streams.
+	maxConnectionSources = 4000
+)

@@ -1,0 +1,202 @@
+package amqp
+
+import (
+	"cmp"
+	"errors"
+	"io"
+	"net"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/perdure/perdure/gateway/amqp/internal/wire"
+	"github.com/perdure/perdure/internal/version"
+	"github.com/perdure/perdure/realm"
+	"github.com/perdure/perdure/server/access"
+	"github.com/perdure/perdure/server/meter"
+)
+
+// capabilities are the extensions of RabbitMQ that the door has.
+var capabilities = []string{
+	"publisher_confirms", "basic.nack", "consumer_cancel_notify", "exchange_exchange_bindings", "connection.blocked", "authentication_failure_close",
+	"per_consumer_qos", "direct_reply_to",
+}
+
+// errProtocol ends a connection that does not speak AMQP 0-9-1.
+var errProtocol = errors.New("the client speaks another protocol")
+
+// login leads a connection from its first byte to connection.open-ok.
+func (c *connection) login() error {
+	_ = c.socket.SetDeadline(time.Now().Add(loginTime)) // it fails only for a closed socket
+	var header [len(wire.Protocol)]byte
+	if _, err := io.ReadFull(c.in, header[:]); err != nil {
+		return err
+	}
+	if h := string(header[:]); h != wire.Protocol && h != "AMQP\x01\x01\x00\x09" {
+		c.out.answer(func(dst []byte) []byte { return append(dst, wire.Protocol...) })
+		return errProtocol
+	}
+	c.out.send(0, &wire.Method{ID: wire.ConnectionStart, Args: c.door.properties(), Mechanism: "PLAIN AMQPLAIN EXTERNAL", Locale: "en_US"})
+	for _, step := range []struct {
+		id wire.ID
+		do func(*wire.Method) error
+	}{{wire.ConnectionStartOK, c.identify}, {wire.ConnectionTuneOK, c.tune}, {wire.ConnectionOpen, c.open}} {
+		if err := c.expect(step.id); err != nil {
+			return err
+		}
+		if err := step.do(&c.method); err != nil {
+			return because(err, step.id)
+		}
+	}
+	_ = c.socket.SetDeadline(time.Time{}) // as above
+	c.opened.Store(true)
+	c.out.send(0, &wire.Method{ID: wire.ConnectionOpenOK})
+	return nil
+}
+
+func (d *door) properties() wire.Table {
+	var has []wire.Field
+	for _, name := range capabilities {
+		has = append(has, wire.Field{Name: name, Value: wire.Bool(true)})
+	}
+	return wire.NewTable(
+		wire.Field{Name: "capabilities", Value: wire.Nested(wire.NewTable(has...))}, wire.Field{Name: "product", Value: wire.String("Perdure")},
+		wire.Field{Name: "version", Value: wire.String(version.Next)}, wire.Field{Name: "platform", Value: wire.String("Go")})
+}
+
+// expect reads the next method of the login into c.method.
+func (c *connection) expect(id wire.ID) error {
+	for {
+		head, err := c.readHead(loginFrame)
+		if err != nil {
+			return err
+		}
+		payload, err := c.readPayload(head)
+		switch {
+		case err != nil:
+			return err
+		case head.Type == wire.FrameHeartbeat:
+			continue
+		case head.Type != wire.FrameMethod || head.Channel != 0:
+			return wire.Errorf(wire.UnexpectedFrame, "expected %v on channel 0", id)
+		}
+		switch err := wire.ParseMethod(payload, &c.method); {
+		case err != nil:
+			return err
+		case c.method.ID == wire.ConnectionClose:
+			return errClosedByClient
+		case c.method.ID != id:
+			return wire.Errorf(wire.CommandInvalid, "expected %v, got %v", id, c.method.ID)
+		}
+		return nil
+	}
+}
+
+func (c *connection) identify(m *wire.Method) error {
+	var user, password string
+	switch m.Mechanism {
+	case "PLAIN":
+		parts := strings.SplitN(m.Secret, "\x00", 3)
+		if len(parts) != 3 {
+			return wire.Errorf(wire.AccessRefused, "the response for PLAIN is malformed")
+		}
+		user, password = parts[1], parts[2]
+	case "AMQPLAIN":
+		user, password = wire.Table(m.Secret).Get("LOGIN").Raw, wire.Table(m.Secret).Get("PASSWORD").Raw
+	case "EXTERNAL":
+	default:
+		return wire.Errorf(wire.AccessRefused, "unknown authentication mechanism '%s'; use PLAIN, AMQPLAIN or EXTERNAL", m.Mechanism)
+	}
+	who, err := c.door.host.LoginWith(c.socket, user, password)
+	if err != nil {
+		return wire.Errorf(wire.AccessRefused, "Login was refused using authentication mechanism %s: %v", m.Mechanism, err)
+	}
+	c.who.Store(&who)
+	c.userID = strings.Clone(cmp.Or(who.Name, user))
+	text := func(name string) string {
+		s, _ := m.Args.Get(name).Text()
+		return strings.Clone(strings.ToValidUTF8(s[:min(len(s), 200)], "?"))
+	}
+	c.product, c.name = text("product"), cmp.Or(text("connection_name"), text("product"), "amqp")
+	can := m.Args.Get("capabilities").Table()
+	c.hearsCancel, c.hearsBlocked = can.Get("consumer_cancel_notify").True(), can.Get("connection.blocked").True()
+	c.out.send(0, &wire.Method{ID: wire.ConnectionTune, ChannelMax: maxChannels, FrameMax: maxFrame, Heartbeat: heartbeatSeconds})
+	return nil
+}
+
+func (c *connection) tune(m *wire.Method) error {
+	c.channelMax, c.frameMax, c.heartbeat = cmp.Or(m.ChannelMax, maxChannels), int(cmp.Or(m.FrameMax, maxFrame)), time.Duration(m.Heartbeat)*time.Second
+	switch {
+	case c.channelMax > maxChannels:
+		return wire.Errorf(wire.NotAllowed, "negotiated channel_max = %d is higher than the maximum allowed value (%d)", c.channelMax, maxChannels)
+	case c.frameMax < wire.MinFrame || c.frameMax > maxFrame:
+		return wire.Errorf(wire.NotAllowed, "negotiated frame_max = %d must be from %d to %d", c.frameMax, wire.MinFrame, maxFrame)
+	}
+	return nil
+}
+
+func (c *connection) open(m *wire.Method) error {
+	if c.vhost = c.door.virtualHost(m.Text); c.vhost == nil || c.permitted() != nil {
+		err := wire.Errorf(wire.NotAllowed, "vhost %s not found, or user '%s' has no permission on it; the section amqp of the realm definition lists the virtual hosts",
+			m.Text, c.userID)
+		c.door.host.Record(c.user(), wire.ConnectionOpen.String(), m.Text, err)
+		return err
+	}
+	select {
+	case <-c.vhost.opened:
+	case <-c.ctx.Done():
+		return errStopping
+	case <-time.After(loginTime / 2):
+		return wire.Errorf(wire.InternalError, "vhost %s is not available, because this server reaches no leader of its cluster; try again, or connect to another server", m.Text)
+	}
+	return c.admission.enter(c.ctx, meter.Party{User: c.user().Name, Store: c.vhost.Messages})
+}
+
+// user returns who has logged in.
+func (c *connection) user() access.Principal { return *c.who.Load() }
+
+// dial connects the connection's own client.
+func (c *connection) dial() net.Conn { return c.door.host.Dial(c.user()) }
+
+// permitted returns why the user may no longer use the virtual host, or nil.
+func (c *connection) permitted() error {
+	who, host := c.user(), c.door.host
+	if err := host.Still(who); err != nil {
+		return wire.Errorf(wire.ConnectionForced, "%v", err)
+	}
+	if !slices.ContainsFunc([]realm.Permission{realm.MayPublish, realm.MaySubscribe, realm.MayCreateDurables}, func(p realm.Permission) bool {
+		return host.Permit(who, p, c.vhost.Messages) == nil
+	}) {
+		return wire.Errorf(wire.ConnectionForced, "user '%s' has lost all permissions on vhost '%s'", c.userID, c.vhost.Name)
+	}
+	return nil
+}
+
+// permit returns why the user lacks a permission on the virtual host, or nil. The door acts under its own identity afterwards, or the core checks again.
+func (c *connection) permit(p realm.Permission, method wire.ID, object string) error {
+	err := c.door.host.Permit(c.user(), p, c.vhost.Messages)
+	if err != nil {
+		c.record(method, object, err)
+		return wire.Errorf(wire.AccessRefused, "access to '%s' in vhost '%s' refused: %v", object, c.vhost.Name, err)
+	}
+	return nil
+}
+
+// record writes to the audit log what the door has done or refused in the user's name.
+func (c *connection) record(method wire.ID, object string, err error) {
+	c.door.host.Record(c.user(), method.String(), c.vhost.Messages+"/"+object, err)
+}
+
+// updateSecret takes a new token or password of the same user.
+func (c *connection) updateSecret(m *wire.Method) error {
+	who, err := c.door.host.LoginWith(c.socket, c.userID, m.Secret)
+	if err == nil && who.Name != c.user().Name {
+		err = errors.New("it belongs to another user")
+	}
+	if err != nil {
+		return wire.Errorf(wire.NotAllowed, "the new secret was refused: %v", err)
+	}
+	c.who.Store(&who)
+	c.out.send(0, &wire.Method{ID: wire.ConnectionUpdateSecretOK})
+	return nil
+}

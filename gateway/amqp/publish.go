@@ -1,0 +1,314 @@
+package amqp
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/perdure/perdure/client"
+	"github.com/perdure/perdure/gateway/amqp/internal/channel"
+	"github.com/perdure/perdure/gateway/amqp/internal/topology"
+	"github.com/perdure/perdure/gateway/amqp/internal/vhost"
+	"github.com/perdure/perdure/gateway/amqp/internal/wire"
+	"github.com/perdure/perdure/realm"
+)
+
+// publish is a message on its way from the socket to the store.
+type publish struct {
+	vhost.Message
+	mandatory bool
+	cost      int64  // in the admission
+	ticket    uint64 // from when the door had read it
+	endpoint  string
+	native    bool // its exchange stands for the endpoint
+
+	copies    []vhost.Copy
+	routed    bool // it has a queue
+	refused   bool // by a queue at its limit
+	shared    *sharedClient
+	publisher *client.Publisher
+	futures   []client.Future // of the copies that the publisher has taken
+	err       error
+}
+
+// alone reports whether the store may refuse a copy for reasons of its own. The publisher would then refuse or delay the whole batch.
+func (p *publish) alone(c vhost.Copy) bool { return p.native || c.Refusable }
+
+// release gives back the memory of publishes that are finished.
+func (l *lane) release(run []*publish) {
+	var cost int64
+	for _, p := range run {
+		cost += p.cost
+	}
+	l.c.admission.release(cost)
+}
+
+// publish routes messages, and begins to store them. It stops at the first one that the door refuses, and returns why.
+func (l *lane) publish(run []*publish) error {
+	n, err := l.route(run)
+	l.release(run[n:])
+	if run = run[:n]; n == 0 {
+		return err
+	}
+	l.c.door.counts.published.Add(uint64(n))
+	l.mu.Lock()
+	if l.mu.core.Transacting() {
+		defer l.mu.Unlock()
+		for _, p := range run {
+			l.mu.core.Keep(p)
+			l.c.admission.finish(-p.cost)
+		}
+		return err
+	}
+	l.mu.Unlock()
+	var alone []*publish
+	for _, p := range run {
+		if l.begin(p); slices.ContainsFunc(p.copies, p.alone) {
+			alone = append(alone, p)
+		}
+	}
+	if len(alone) > 0 {
+		l.flush() // an acknowledgement makes room
+		l.storeAlone(alone)
+	}
+	l.unstored.Add(n)
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.mu.storing = append(l.mu.storing, run...); !l.mu.confirming {
+		l.mu.confirming = true
+		l.c.working.Go(l.confirm)
+	}
+	return err
+}
+
+// route finds the queues of the first n messages. It sees every binding that was confirmed before the door had read them.
+func (l *lane) route(run []*publish) (n int, err error) {
+	if slices.ContainsFunc(run, func(p *publish) bool { return !p.native }) {
+		if err = l.c.permit(realm.MayPublish, wire.BasicPublish, run[0].Exchange); err == nil {
+			err = l.host.Await(run[len(run)-1].ticket)
+		}
+	}
+	for ; err == nil && n < len(run); n++ {
+		if err = l.routeOne(run[n]); err != nil {
+			break
+		}
+	}
+	return n, err
+}
+
+func (l *lane) routeOne(p *publish) (err error) {
+	if p.err != nil {
+		return p.err
+	}
+	invalid := l.check(p)
+	if p.native {
+		if err := cmp.Or(l.c.findEndpoint(p.endpoint), invalid); err != nil {
+			return err
+		}
+		m, err := p.ToNative()
+		p.copies, p.routed = []vhost.Copy{{Message: m}}, true
+		return err
+	}
+	l.host.View(func(t *topology.Topology) {
+		if err = cmp.Or(t.Publishable(p.Exchange), invalid); err == nil {
+			queues := p.Queues(t)
+			p.copies, p.refused = p.Copies(t, queues)
+			p.routed = len(queues) > 0
+		}
+	})
+	return err
+}
+
+// check reads the properties of a message, and gives it the address for a direct reply.
+func (l *lane) check(p *publish) error {
+	if err := p.Parse(); err != nil {
+		return err
+	}
+	if p.Has(wire.HasUserID) && p.UserID != l.c.userID {
+		return wire.Errorf(wire.PreconditionFailed, "user_id property set to '%s' but authenticated user was '%s'", p.UserID, l.c.userID)
+	}
+	if p.ReplyTo == replyTo {
+		if l.reply == nil {
+			return wire.Errorf(wire.PreconditionFailed, "fast reply consumer does not exist")
+		}
+		p.ReplyTo = l.reply.from.queue.Name
+		p.Encoded = p.Encode()
+	}
+	return nil
+}
+
+// begin hands the ordinary copies of a message to the publisher.
+func (l *lane) begin(p *publish) {
+	for _, c := range p.copies {
+		if p.alone(c) {
+			continue
+		}
+		if p.publisher == nil {
+			p.shared = l.c.sharedClient()
+			if _, p.publisher, p.err = p.shared.open(l.c.door, true); p.err != nil {
+				return
+			}
+		}
+		p.futures = append(p.futures, p.publisher.PublishAsync(l.c.vhost.ctx, c.Message))
+	}
+}
+
+// storeAlone stores the copies that the store may refuse, in transactions. After a refusal it halves them until each has its own outcome.
+func (l *lane) storeAlone(run []*publish) {
+	type post struct {
+		*publish
+		vhost.Copy
+	}
+	var store func([]post)
+	c, _, failure := l.c.sharedClient().open(l.c.door, false)
+	store = func(posts []post) {
+		var receipts []client.Receipt
+		err := failure
+		if err == nil {
+			tx := c.Tx()
+			for _, p := range posts {
+				tx.Publish(p.endpoint, p.Copy.Message)
+			}
+			if len(posts) > 1 || posts[0].Refusable {
+				tx.NoWait()
+			}
+			receipts, err = tx.Commit(l.c.vhost.ctx)
+		}
+		if err != nil && len(posts) > 1 && !errors.Is(err, client.ErrOutcomeUnknown) {
+			store(posts[:len(posts)/2])
+			store(posts[len(posts)/2:])
+			return
+		}
+		for i, p := range posts {
+			switch {
+			case err == nil:
+				p.routed = !p.native || !receipts[i].Unwanted
+			case p.Refusable && errors.Is(err, client.ErrStoreFull):
+				p.refused = true
+			default:
+				p.err = err
+			}
+		}
+	}
+	var posts []post
+	for _, p := range run {
+		for _, c := range p.copies {
+			if p.alone(c) {
+				posts = append(posts, post{p, c})
+			}
+		}
+	}
+	store(posts)
+}
+
+// confirm waits for the outcomes of publishes, and tells them in their order.
+func (l *lane) confirm() {
+	for {
+		l.mu.Lock()
+		run := l.mu.storing
+		l.mu.storing, l.mu.confirming = nil, len(run) > 0
+		if l.mu.Unlock(); len(run) == 0 {
+			return
+		}
+		for len(run) > 0 {
+			n := 0
+			for ; n < len(run) && (n == 0 || run[n].hasOutcome()); n++ {
+				l.await(run[n])
+			}
+			l.tell(run[:n])
+			run = run[n:]
+		}
+	}
+}
+
+func (p *publish) hasOutcome() bool {
+	for _, f := range p.futures {
+		select {
+		case <-f.Done():
+		default:
+			return false
+		}
+	}
+	return true
+}
+
+// await waits until a message has its outcome.
+func (l *lane) await(p *publish) {
+	for _, f := range p.futures {
+		r, err := f.Wait(l.c.vhost.ctx)
+		if err != nil && !isAny(err, client.ErrReadOnly, client.ErrMessageTooLarge) {
+			p.shared.retire(p.publisher)
+		}
+		if err == nil && r.Unwanted {
+			err = l.unwanted(p)
+		}
+		p.err = cmp.Or(p.err, err)
+	}
+}
+
+// unwanted explains why no durable has wanted a message. Usually its queues were deleted meanwhile, and then it has no route.
+func (l *lane) unwanted(p *publish) error {
+	return l.host.Read(func(t *topology.Topology) error {
+		for _, c := range p.copies {
+			if at := slices.IndexFunc(c.Queues, t.Alive); at >= 0 && len(p.copies) == 1 {
+				l.host.Doubt()
+				return wire.Errorf(wire.PreconditionFailed, "the durable of queue '%s' was deleted; the server creates it again", t.QueueByID(c.Queues[at]).Name)
+			}
+		}
+		p.routed = len(p.copies) > 1
+		return nil
+	})
+}
+
+// tell sends the returns and confirmations of publishes that have their outcome.
+func (l *lane) tell(run []*publish) {
+	l.c.out.room()
+	var room [2]channel.Confirmation
+	confirmations := room[:0]
+	l.mu.Lock()
+	lost := l.mu.lost
+	for _, p := range run {
+		l.tellRoute(p)
+		if p.err != nil && (!l.mu.core.Confirming() || isAny(p.err, client.ErrMessageTooLarge, client.ErrPermissionDenied)) && l.mu.lost == nil {
+			l.mu.lost = because(fmt.Errorf("a message for exchange '%s' was not confirmed: %w", p.Exchange, p.err), wire.BasicPublish)
+		}
+		confirmations = l.mu.core.Confirm(confirmations, p.err == nil && !p.refused)
+	}
+	for _, c := range confirmations {
+		m := wire.Method{ID: wire.BasicAck, Tag: c.Tag, Multiple: c.Multiple}
+		if !c.Stored {
+			m.ID = wire.BasicNack
+		}
+		l.send(&m)
+	}
+	newlyLost := lost == nil && l.mu.lost != nil
+	if l.mu.Unlock(); newlyLost {
+		l.post(command{do: l.sync})
+	}
+	l.release(run)
+	l.unstored.Add(-len(run))
+}
+
+// tellRoute counts a publish that has its outcome, and returns it to the client if it is mandatory and had no route.
+func (l *lane) tellRoute(p *publish) {
+	if p.err != nil || p.refused {
+		l.c.door.counts.refused.Add(1)
+		return
+	}
+	if p.routed {
+		return
+	}
+	l.c.door.counts.unroutable.Add(1)
+	if p.mandatory && (p.Exchange != "" || !isReplyQueue(p.Key)) { // RabbitMQ returns no reply whose requester has gone
+		l.c.out.answer(func(dst []byte) []byte {
+			dst = wire.AppendMethod(dst, l.number, &wire.Method{ID: wire.BasicReturn, Code: wire.NoRoute, Text: wire.NoRoute.String(), Exchange: p.Exchange, Key: p.Key})
+			return wire.AppendContent(dst, l.number, p.Encoded, p.Body, l.c.frameMax)
+		})
+	}
+}
+
+func isReplyQueue(name string) bool {
+	return strings.HasPrefix(name, replyTo+".") && len(name) == len(randomName(replyTo+"."))
+}
