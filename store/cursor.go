@@ -92,25 +92,27 @@ func (c *Cursor) Valid() bool {
 	return c.m.byID[c.d.id] == c.d && slices.Contains(c.m.events.cursors, c)
 }
 
-// Page returns the next keys, and does not move the cursor. It looks at about most keys, and returns fewer if
-// some are new. next is the key at which the next page begins, or "" if there is none.
-func (c *Cursor) Page(most int) (page []Value, next string) {
-	page = Durable{c.d}.Values(make([]Value, 0, most), c.prefix, c.from, most)
+// Page returns the keys from one on that the cursor has not passed, and does not move the cursor. It looks at about
+// most keys, and returns fewer if some are new. next is the key at which the next page begins, or "" if there is none.
+func (c *Cursor) Page(from string, most int) (page []Value, next string) {
+	from = max(from, c.from)
+	page = Durable{c.d}.Values(make([]Value, 0, most), c.prefix, from, most)
 	if len(page) == most {
 		next = page[most-1].Key + "\x00"
 	}
 	page = slices.DeleteFunc(page, func(v Value) bool { return v.ID > c.moment })
 	unchanged := len(page)
-	for key, v := range treeOf(&c.replaced).Scan {
+	treeOf(&c.replaced).Ascend(from, func(key string, v Value) bool {
 		if next != "" && key >= next {
-			break
+			return false
 		}
 		if len(page) == unchanged+most {
 			next = key
-			break
+			return false
 		}
 		page = append(page, v)
-	}
+		return true
+	})
 	if len(page) > unchanged {
 		page = slices.DeleteFunc(page, func(v Value) bool { return next != "" && v.Key >= next })
 		slices.SortFunc(page, func(a, b Value) int { return cmp.Compare(a.Key, b.Key) })

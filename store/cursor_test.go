@@ -31,6 +31,7 @@ func TestCursorKeepsItsMoment(t *testing.T) {
 		want := p.durable(10).Values(nil, prefix, from, math.MaxInt)
 		c := p.m.OpenCursor(p.durable(10), prefix, from, held)
 		var got []Value
+		at := ""
 		for round := 0; ; round++ {
 			switch most := 1 + p.rnd.IntN(8); {
 			case round == 10 && seed%5 == 0:
@@ -42,7 +43,7 @@ func TestCursorKeepsItsMoment(t *testing.T) {
 				p.put(p.keys()...)
 			}
 			most := 1 + p.rnd.IntN(8)
-			page, next := c.Page(most)
+			page, next := c.Page(at, most)
 			if len(page) > 2*most || !c.Valid() {
 				t.Fatalf("seed %d: a page of %d has %d keys; valid: %t", seed, most, len(page), c.Valid())
 			}
@@ -54,7 +55,9 @@ func TestCursorKeepsItsMoment(t *testing.T) {
 			if got = append(got, page...); next == "" {
 				break
 			}
-			c.Pass(next)
+			if at = next; p.rnd.IntN(3) == 0 { // else the reader looks ahead
+				c.Pass(next)
+			}
 		}
 		if c.Close(); !slices.Equal(got, want) || len(held) > 0 || c.Valid() {
 			t.Fatalf("seed %d: %d entries are still held; the keys are\n%v, want\n%v", seed, len(held), got, want)

@@ -177,6 +177,7 @@ type keyReader struct {
 	first  message.ID          // of the present messages
 	whole  message.Message
 	single message.Builder
+	picked int // how often read has opened a batch of several messages
 }
 
 func (msg *Messaging) keyReader(ctx context.Context, t *route.Target, name string) keyReader {
@@ -245,14 +246,7 @@ func (k *keyReader) open(v *store.Value) error {
 	if k.has(v) {
 		return nil
 	}
-	at := placeOf(k.log, v).ofBatch()
-	if k.entry.Index() != at.entry {
-		sums, _ := k.values.sums.get(at.ofEntry())
-		k.entry = k.log.EntryReader(at.entry, sums)
-	}
-	if k.last != at {
-		k.last, k.streak, k.batch = at, 0, message.Batch{}
-	}
+	at := k.seek(v)
 	k.streak++
 	outline, ok := k.values.outlines.get(at)
 	if !ok || k.streak*aloneCost >= int(v.Batch.Bytes) {
@@ -272,7 +266,37 @@ func (k *keyReader) open(v *store.Value) error {
 	return err
 }
 
-// openBatch makes all messages of the batch of a key present.
+// seek turns to the batch of a key, and returns its place.
+func (k *keyReader) seek(v *store.Value) valueAt {
+	at := placeOf(k.log, v).ofBatch()
+	if k.entry.Index() != at.entry {
+		sums, _ := k.values.sums.get(at.ofEntry())
+		k.entry = k.log.EntryReader(at.entry, sums)
+	}
+	if k.last != at {
+		k.last, k.streak, k.batch = at, 0, message.Batch{}
+	}
+	return at
+}
+
+// prefersWhole reports whether the whole batch of a key is the cheaper way to n of its messages.
+func (k *keyReader) prefersWhole(v *store.Value, n int) bool {
+	if n*aloneCost >= int(v.Batch.Bytes) {
+		return true
+	}
+	_, outlined := k.values.outlines.get(placeOf(k.log, v).ofBatch())
+	return !outlined
+}
+
+// openWhole makes all messages of the batch of a key present.
+func (k *keyReader) openWhole(v *store.Value) error {
+	if k.seek(v); k.batch.Count() == int(v.Batch.Count) {
+		return nil
+	}
+	return k.openBatch(v)
+}
+
+// openBatch reads the whole batch of a key, after seek.
 func (k *keyReader) openBatch(v *store.Value) error {
 	data, err := k.bytes(v, 0, int(v.Batch.Bytes))
 	if err != nil {
@@ -322,12 +346,15 @@ func (k *keyReader) matches(m *message.Matcher, v *store.Value) bool {
 // read reads the message of a key. The error is cluster.ErrCollected if the key has changed since, or
 // if its message has moved.
 func (k *keyReader) read(v *store.Value, out *perdurepb.KeyedValue) error {
-	out.Id, out.Stamp, out.Updates = uint64(v.ID), v.Batch.Stamp, v.Updates
+	describeValue(v, out)
 	at := placeOf(k.log, v)
 	if k.values.get(at, out) {
 		return nil
 	}
 	known := k.has(v)
+	if !known && v.Batch.Count > 1 {
+		k.picked++
+	}
 	_, outlined := k.values.outlines.get(at.ofBatch())
 	if err := k.open(v); err != nil {
 		return err
@@ -344,6 +371,11 @@ func (k *keyReader) read(v *store.Value, out *perdurepb.KeyedValue) error {
 		out.Body = bytes.Clone(out.Body) // else the answer may keep a whole entry for each value
 	}
 	return nil
+}
+
+// describeValue fills in what the state machine knows of a value.
+func describeValue(v *store.Value, out *perdurepb.KeyedValue) {
+	out.Id, out.Stamp, out.Updates = uint64(v.ID), v.Batch.Stamp, v.Updates
 }
 
 // keepAll puts the values of the present batch into the cache. That batch had no outline: it was

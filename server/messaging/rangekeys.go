@@ -20,8 +20,9 @@ const firstKeys = 64
 type keyRange struct {
 	*keyStream
 	cursor *store.Cursor // turns of the group own it
-	left   uint64        // keys that the client still wants, if it has a limit
-	lost   store.Value   // the last value whose entry was gone from the log
+	queue  keyQueue
+	left   uint64      // keys that the client still wants, if it has a limit
+	lost   store.Value // the last value whose entry was gone from the log
 }
 
 // run sends the keys page by page.
@@ -31,6 +32,8 @@ func (r *keyRange) run(ctx context.Context) error {
 			r.cursor.Close()
 		}
 	})
+	r.queue.reader = &r.read
+	defer r.queue.close()
 	var err error
 	if turn := r.target.Do(ctx, func(svc *service.Service) { err = r.begin(svc) }); turn != nil {
 		return turn
@@ -42,12 +45,11 @@ func (r *keyRange) run(ctx context.Context) error {
 		return err
 	}
 	r.left = r.request.GetLimit()
-	for from, most := "", firstKeys; ; most = watchKeys {
-		page, next, err := r.page(ctx, from, most)
-		if err != nil {
+	for most := firstKeys; ; most = watchKeys {
+		if err := r.look(ctx, r.queue.wanted(most, r.left)); err != nil {
 			return err
 		}
-		if from, err = r.send(ctx, page, next); err != nil || from == "" {
+		if all, err := r.send(ctx, most); err != nil || all {
 			return err
 		}
 	}
@@ -69,7 +71,7 @@ func (r *keyRange) begin(svc *service.Service) error {
 	if r.cursor == nil {
 		return r.outdated()
 	}
-	o.LastId = uint64(r.cursor.Moment())
+	o.LastId, r.queue.total = uint64(r.cursor.Moment()), d.Pending().Len()
 	return nil
 }
 
@@ -77,60 +79,60 @@ func (r *keyRange) outdated() error {
 	return fault.Newf(perdurepb.Reason_REASON_COMPACTED, "server %s does not have the keys of durable %s as they were when the range began; read the range again", r.opened.GetServer(), r.opened.GetDurable())
 }
 
-// page looks up the keys from one on, in a turn of the group.
-func (r *keyRange) page(ctx context.Context, from string, most int) (page []store.Value, next string, err error) {
+// look moves the cursor past the keys that were sent, and adds about n keys to the queue. It takes a turn of the group.
+func (r *keyRange) look(ctx context.Context, n int) (err error) {
+	var page []store.Value
+	passed, from, next := r.queue.position(), r.queue.next, ""
 	turn := r.target.Do(ctx, func(svc *service.Service) {
 		if !r.cursor.Valid() || r.target.StoreLineage(svc) != r.opened.GetLineage() {
 			err = r.outdated()
 			return
 		}
 		svc.Use(r.opened.GetDurableId())
-		r.cursor.Pass(from)
-		page, next = r.cursor.Page(most)
+		if r.cursor.Pass(passed); n > 0 {
+			page, next = r.cursor.Page(from, n)
+		}
 	})
 	if turn != nil {
-		return nil, "", turn
+		return turn
 	}
-	return page, next, err
+	if err == nil && n > 0 {
+		r.queue.add(page, next)
+	}
+	return err
 }
 
-// send sends a page, or as much of it as fits into one frame. It returns the key at which to continue, or ""
-// if the client has everything.
-func (r *keyRange) send(ctx context.Context, page []store.Value, next string) (string, error) {
+// send sends one frame with at most so many keys of the queue. It reports whether the client has everything.
+func (r *keyRange) send(ctx context.Context, most int) (all bool, err error) {
 	if err := r.held.Room(ctx); err != nil {
-		return "", err
+		return false, err
 	}
-	values := make([]perdurepb.KeyedValue, len(page))
-	frame, size := &perdurepb.WatchKeysResponse{Values: make([]*perdurepb.KeyedValue, 0, len(page))}, 0
-	for i := range page {
-		f, v := &page[i], &values[i]
-		if size >= watchBytes {
-			next = f.Key
-			break
-		}
-		err := r.read.read(f, v)
+	q := &r.queue
+	values := make([]perdurepb.KeyedValue, min(most, len(q.keys)))
+	frame, size := &perdurepb.WatchKeysResponse{Values: make([]*perdurepb.KeyedValue, 0, len(values))}, 0
+	for i := 0; i < len(values) && size < watchBytes && !all; i++ {
+		f, v := &q.keys[0].Value, &values[i]
+		err := q.take(v)
 		if errors.Is(err, cluster.ErrCollected) {
 			if *f == r.lost {
-				return "", r.outdated()
+				return false, r.outdated()
 			}
-			r.lost, next = *f, f.Key // the message has moved, or the cursor keeps it now
+			r.lost = *f
+			q.forget() // the message has moved, or the cursor keeps it now
 			break
 		}
 		if errors.Is(err, cluster.ErrDamaged) && i > 0 {
-			next = f.Key // the client gets the keys before it
+			q.forget() // the client gets the keys before it
 			break
 		}
 		if err != nil {
-			return "", r.lostValue(f, err)
+			return false, r.lostValue(f, err)
 		}
-		v.Key, frame.Values = f.Key, append(frame.Values, v)
+		frame.Values = append(frame.Values, v)
 		size += len(v.Key) + len(v.Body) + len(v.Message)
-		if r.left == 1 {
-			next = ""
-			break
-		}
-		r.left = max(r.left, 1) - 1
+		all, r.left = r.left == 1, max(r.left, 1)-1
 	}
-	frame.Present = next == ""
-	return next, r.held.Behind(size, func() error { return r.stream.Send(frame) })
+	all = all || q.ended && len(q.keys) == 0
+	frame.Present = all
+	return all, r.held.Behind(size, func() error { return r.stream.Send(frame) })
 }

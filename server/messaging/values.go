@@ -17,6 +17,8 @@ const (
 	valuesMost = 64 << 20
 	// valueMost bounds one of them, so that it does not displace too many others.
 	valueMost = valuesMost / 64
+	// lentMost bounds the part of valuesMost that all ranges together borrow. Further ranges do not look ahead.
+	lentMost = valuesMost / 2
 	// sumsMost is enough for 15 GiB of log entries of 1 MiB, or 8 GiB of entries of 64 KiB.
 	sumsMost = 64 << 20
 	// outlinesMost is enough for about as many batches of these sizes.
@@ -81,6 +83,19 @@ func (c *valueCache) put(at valueAt, v *perdurepb.KeyedValue) {
 	c.values.put(at, keptValue{v.Body, v.Message}, cap(v.Body)+cap(v.Message), valuesMost)
 }
 
+// lend gives a caller up to n bytes of the memory for values, and returns how many. The caller returns them with takeBack.
+func (c *valueCache) lend(n int) int {
+	m := &c.values.mu
+	m.Lock()
+	defer m.Unlock()
+	n = min(n, lentMost-m.lent)
+	m.lent, m.bytes = m.lent+n, m.bytes+n
+	c.values.trim(valuesMost)
+	return n
+}
+
+func (c *valueCache) takeBack(n int) { c.lend(-n) }
+
 // placeCache keeps items by their place in a log: first in, first out. Any goroutine may use it.
 type placeCache[V any] struct {
 	mu struct {
@@ -88,6 +103,7 @@ type placeCache[V any] struct {
 		items map[valueAt]V
 		order []cachedPlace // oldest first
 		bytes int
+		lent  int // the part of bytes that belongs to no item
 	}
 }
 
@@ -123,7 +139,13 @@ func (c *placeCache[V]) put(at valueAt, v V, size, most int) {
 	m.items[at] = v
 	m.order = append(m.order, cachedPlace{at, itemBytes + size})
 	m.bytes += itemBytes + size
-	for m.bytes > most {
+	c.trim(most)
+}
+
+// trim drops the oldest items beyond most bytes. The caller holds mu.
+func (c *placeCache[V]) trim(most int) {
+	m := &c.mu
+	for m.bytes > most && len(m.order) > 0 {
 		delete(m.items, m.order[0].at)
 		m.bytes -= m.order[0].bytes
 		m.order = m.order[1:]
