@@ -59,8 +59,19 @@ func Limited(v *catalog.View, c *catalog.ClusterView) bool {
 // changes.
 func readOnlyStores(v *catalog.View, c *catalog.ClusterView, now time.Time) (list []store.ReadOnlyStore, next time.Time, err error) {
 	whole, cluster := schedulePart(v, nil, nil), schedulePart(v, c, nil)
+	topologies := map[string]bool{} // a consumer needs an entry there, and subscribing must continue
+	if v.Realm != nil {
+		for _, host := range v.Realm.VirtualHosts {
+			_, name, _ := host.Stores()
+			topologies[name] = true
+		}
+	}
 	for i := range c.Stores {
-		verdict, err := schedule.Judge(now, whole, cluster, schedulePart(v, c, &c.Stores[i]))
+		parts := []schedule.Part{whole, cluster, schedulePart(v, c, &c.Stores[i])}
+		if topologies[c.Stores[i].Name] {
+			parts = parts[2:]
+		}
+		verdict, err := schedule.Judge(now, parts...)
 		if err != nil {
 			return nil, next, err
 		}
