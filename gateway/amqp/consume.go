@@ -47,7 +47,8 @@ func (l *lane) qos(m *wire.Method) (*wire.Method, error) {
 	l.mu.limit = limit
 	outside := slices.ContainsFunc(slices.Collect(maps.Keys(l.mu.sources)), func(s *source) bool { return s.outside })
 	if l.mu.Unlock(); outside && limit > 0 {
-		return nil, wire.Errorf(wire.PreconditionFailed, "global=true needs queues of one cluster, and the channel consumes from several; use a channel for each")
+		return nil, wire.Errorf(wire.PreconditionFailed,
+			"global=true needs queues of one cluster, and the channel consumes from several; use a channel for each")
 	}
 	if l.pool != nil && limit != before {
 		if err := l.pool.SetLimit(l.c.vhost.ctx, poolLimit(limit)); err != nil {
@@ -58,7 +59,7 @@ func (l *lane) qos(m *wire.Method) (*wire.Method, error) {
 }
 
 func (l *lane) consume(m *wire.Method) (_ *wire.Method, err error) {
-	k := &consumer{tag: cmp.Or(m.Consumer, randomName("amq.ctag-")), noAck: m.NoAck, prefetch: maxHeld, pumped: make(chan struct{})}
+	k := &consumer{tag: cmp.Or(strings.Clone(m.Consumer), randomName("amq.ctag-")), noAck: m.NoAck, prefetch: maxHeld, pumped: make(chan struct{})}
 	l.mu.Lock()
 	if l.mu.prefetch > 0 && !m.NoAck {
 		k.prefetch = l.mu.prefetch
@@ -131,7 +132,8 @@ func (l *lane) enter(k *consumer, m *wire.Method) (q *topology.Queue, err error)
 	k.id = l.host.NewID()
 	if err := l.host.Change(func(e *topology.Editor) (err error) {
 		q, err = e.AddConsumer(k.queue, topology.Consumer{
-			ID: k.id, Owner: l.c.owner(), Name: l.c.name, Channel: int64(l.number), Tag: k.tag, Exclusive: m.Exclusive, NoAck: k.noAck, Prefetch: int64(k.prefetch % maxHeld),
+			ID: k.id, Owner: l.c.owner(), Name: l.c.name, Channel: int64(l.number), Tag: k.tag,
+			Exclusive: m.Exclusive, NoAck: k.noAck, Prefetch: int64(k.prefetch % maxHeld),
 		})
 		return err
 	}); err != nil {

@@ -40,7 +40,7 @@ func (l *lane) queueName(name string) (string, error) {
 	if name = cmp.Or(name, l.lastQueue); name == "" {
 		return "", wire.Errorf(wire.NotFound, "no previously declared queue")
 	}
-	return name, nil
+	return strings.Clone(name), nil // so a consumer does not keep the whole frame
 }
 
 // change carries out an operation for a user who may change the topology.
@@ -153,7 +153,7 @@ func (l *lane) declareQueue(m *wire.Method) (_ *wire.Method, err error) {
 		ok.Queue, ok.Messages = q.Name, count(messages)
 		l.host.View(func(t *topology.Topology) { ok.Consumers = uint32(t.Consumers(q.ID)) })
 	}
-	l.lastQueue = ok.Queue
+	l.lastQueue = strings.Clone(ok.Queue)
 	return ok, err
 }
 

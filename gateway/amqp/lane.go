@@ -169,7 +169,8 @@ var methods map[wire.ID]func(*lane, *wire.Method) (*wire.Method, error)
 
 func init() {
 	methods = map[wire.ID]func(*lane, *wire.Method) (*wire.Method, error){
-		wire.ExchangeDeclare: (*lane).declareExchange, wire.ExchangeDelete: (*lane).deleteExchange, wire.ExchangeBind: (*lane).bind, wire.ExchangeUnbind: (*lane).bind,
+		wire.ExchangeDeclare: (*lane).declareExchange, wire.ExchangeDelete: (*lane).deleteExchange,
+		wire.ExchangeBind: (*lane).bind, wire.ExchangeUnbind: (*lane).bind,
 		wire.QueueDeclare: (*lane).declareQueue, wire.QueueDelete: (*lane).deleteQueue, wire.QueuePurge: (*lane).purge,
 		wire.QueueBind: (*lane).bind, wire.QueueUnbind: (*lane).bind,
 		wire.BasicQos: (*lane).qos, wire.BasicConsume: (*lane).consume, wire.BasicCancel: (*lane).cancel, wire.BasicGet: (*lane).get,
@@ -231,7 +232,8 @@ func (l *lane) tick() {
 			}
 		}
 		if tag := l.mu.core.Overdue(l.now()); tag != 0 {
-			return wire.Errorf(wire.PreconditionFailed, "delivery acknowledgement on channel %d timed out: the delivery %d has passed its x-consumer-timeout", l.number, tag)
+			return wire.Errorf(wire.PreconditionFailed, "delivery acknowledgement on channel %d timed out: the delivery %d has passed its x-consumer-timeout",
+				l.number, tag)
 		}
 		return nil
 	}})

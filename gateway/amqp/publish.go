@@ -254,7 +254,8 @@ func (l *lane) unwanted(p *publish) error {
 		for _, c := range p.copies {
 			if at := slices.IndexFunc(c.Queues, t.Alive); at >= 0 && len(p.copies) == 1 {
 				l.host.Doubt()
-				return wire.Errorf(wire.PreconditionFailed, "the durable of queue '%s' was deleted; the server creates it again", t.QueueByID(c.Queues[at]).Name)
+				return wire.Errorf(wire.PreconditionFailed, "the durable of queue '%s' was deleted; the server creates it again",
+					t.QueueByID(c.Queues[at]).Name)
 			}
 		}
 		p.routed = len(p.copies) > 1
@@ -303,8 +304,8 @@ func (l *lane) tellRoute(p *publish) {
 	l.c.door.counts.unroutable.Add(1)
 	if p.mandatory && (p.Exchange != "" || !isReplyQueue(p.Key)) { // RabbitMQ returns no reply whose requester has gone
 		l.c.out.answer(func(dst []byte) []byte {
-			dst = wire.AppendMethod(dst, l.number, &wire.Method{ID: wire.BasicReturn, Code: wire.NoRoute, Text: wire.NoRoute.String(), Exchange: p.Exchange, Key: p.Key})
-			return wire.AppendContent(dst, l.number, p.Encoded, p.Body, l.c.frameMax)
+			m := &wire.Method{ID: wire.BasicReturn, Code: wire.NoRoute, Text: wire.NoRoute.String(), Exchange: p.Exchange, Key: p.Key}
+			return wire.AppendContent(wire.AppendMethod(dst, l.number, m), l.number, p.Encoded, p.Body, l.c.frameMax)
 		})
 	}
 }

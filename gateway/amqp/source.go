@@ -38,7 +38,8 @@ func (l *lane) locate(name string, q *topology.Queue) (s *source, durable string
 	}
 	endpoint, durable, _ := strings.Cut(strings.TrimPrefix(name, topology.NativePrefix), "/")
 	if endpoint == "" || durable == "" {
-		return nil, "", wire.Errorf(wire.NotFound, "no queue '%s' in vhost '%s': a name for a durable has the form %sENDPOINT/DURABLE", name, l.c.vhost.Name, topology.NativePrefix)
+		return nil, "", wire.Errorf(wire.NotFound, "no queue '%s' in vhost '%s': a name for a durable has the form %sENDPOINT/DURABLE",
+			name, l.c.vhost.Name, topology.NativePrefix)
 	}
 	return &source{endpoint: endpoint}, durable, nil
 }
@@ -52,8 +53,8 @@ func (l *lane) subscribe(name string, q *topology.Queue, prefetch int, pooled bo
 	l.mu.Lock()
 	open, limit := len(l.mu.sources), l.mu.limit
 	if l.mu.Unlock(); open >= maxSources || l.c.sources.Load() >= maxConnectionSources {
-		return nil, wire.Errorf(wire.PreconditionFailed, "a channel may have %d consumers, and a connection %d; a queue counts too while the channel gets or holds its messages",
-			maxSources, maxConnectionSources)
+		return nil, wire.Errorf(wire.PreconditionFailed, "a channel may have %d consumers, and a connection %d; "+
+			"a queue counts too while the channel gets or holds its messages", maxSources, maxConnectionSources)
 	}
 	c, err := l.c.ownClient()
 	if err == nil && pooled && l.pool == nil {

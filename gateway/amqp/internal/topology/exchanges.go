@@ -128,7 +128,8 @@ func (e *Editor) resolve(b routing.Binding, by Owner) (_ routing.Binding, missin
 	case b.Source == "" || b.Target.Exchange && b.Target.Name == "":
 		return b, false, errDefault
 	case strings.HasPrefix(b.Source, NativePrefix) || strings.HasPrefix(b.Target.Name, NativePrefix):
-		return b, false, wire.Errorf(wire.AccessRefused, "a name that begins with '%s' stands for an endpoint or a durable, and takes no bindings", NativePrefix)
+		return b, false, wire.Errorf(wire.AccessRefused, "a name that begins with '%s' stands for an endpoint or a durable, and takes no bindings",
+			NativePrefix)
 	case e.exchanges[b.Source] == nil:
 		return b, true, e.Missing("exchange", b.Source)
 	case b.Target.Exchange && e.exchanges[b.Target.Name] == nil:

@@ -51,7 +51,8 @@ func (t *Topology) Judge(d *Declaration) (*Queue, error) {
 		return nil, err
 	}
 	if len(t.named) >= MaxQueues {
-		return nil, wire.Errorf(wire.PreconditionFailed, "cannot declare %s: it has %d queues, which is the limit; delete some, or use more virtual hosts", what, MaxQueues)
+		return nil, wire.Errorf(wire.PreconditionFailed, "cannot declare %s: it has %d queues, which is the limit; delete some, or use more virtual hosts",
+			what, MaxQueues)
 	}
 	q.Settings = settingsOf(d.Args)
 	return q, t.room(d.Args)

@@ -86,7 +86,9 @@ const order = "dxqbc"
 
 // Apply makes changes that lead from one stored state to another. It returns the ids of the queues whose entry or consumers have changed.
 func (t *Topology) Apply(changes Changes) (queues []string) {
-	keys := slices.DeleteFunc(slices.Collect(maps.Keys(changes)), func(key string) bool { return len(key) < 3 || key[1] != '/' || changes[key] == t.entries[key] })
+	keys := slices.DeleteFunc(slices.Collect(maps.Keys(changes)), func(key string) bool {
+		return len(key) < 3 || key[1] != '/' || changes[key] == t.entries[key]
+	})
 	slices.SortFunc(keys, func(a, b string) int {
 		return cmp.Or(strings.IndexByte(order, a[0])-strings.IndexByte(order, b[0]), cmp.Compare(a, b))
 	})

@@ -105,7 +105,7 @@ func (h *Host) NewID() string { return h.idOf(h.Self()) }
 
 func (h *Host) idOf(door string) string { return door + "-" + strconv.FormatUint(h.ids.Add(1), 36) }
 
-// repeat runs work in the background until it succeeds, or the host is closed. It logs an error once.
+// repeat runs work in the background until it succeeds, or the host is closed.
 func (h *Host) repeat(what string, work func() error) {
 	h.changes.Lock()
 	defer h.changes.Unlock()
@@ -118,12 +118,18 @@ func (h *Host) repeat(what string, work func() error) {
 			if err == nil || h.sleep(pause) != nil {
 				return
 			}
-			if err.Error() != last {
-				last = err.Error()
-				h.Logger.Warn("AMQP: work for a virtual host has failed, and is tried again", slog.String("vhost", h.Name), slog.String("work", what), slog.Any("err", err))
-			}
+			h.warn(what, err, &last)
 		}
 	})
+}
+
+// warn logs an error of work in the background, unless it is the last one again.
+func (h *Host) warn(work string, err error, last *string) {
+	if err != nil && h.ctx.Err() == nil && err.Error() != *last {
+		*last = err.Error()
+		h.Logger.Warn("AMQP: work for a virtual host has failed, and is tried again",
+			slog.String("vhost", h.Name), slog.String("work", work), slog.Any("err", err))
+	}
 }
 
 func (h *Host) sleep(d time.Duration) error {

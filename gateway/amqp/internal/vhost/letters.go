@@ -91,7 +91,8 @@ func (h *Host) move(ctx context.Context, letters []letter) {
 		h.move(ctx, letters[len(letters)/2:])
 	default:
 		if ctx.Err() == nil && !errors.Is(err, client.ErrStoreFull) && letters[0].FailedDeliveries() == 0 {
-			h.Logger.Warn("AMQP: a dead letter cannot move, and is tried again", slog.String("vhost", h.Name), slog.Any("id", letters[0].ID()), slog.Any("err", err))
+			h.Logger.Warn("AMQP: a dead letter cannot move, and is tried again",
+				slog.String("vhost", h.Name), slog.Any("id", letters[0].ID()), slog.Any("err", err))
 		}
 		for _, l := range letters {
 			_ = l.NackAfter(letterRetry) // if the subscription has ended, the letter comes again too
@@ -140,7 +141,8 @@ func (m *Message) die(q *topology.Queue, reason string, at time.Time) (deaths []
 	death := wire.NewTable(
 		wire.Field{Name: "count", Value: wire.Int(1)}, wire.Field{Name: "reason", Value: wire.String(reason)},
 		wire.Field{Name: "queue", Value: wire.String(q.Name)}, wire.Field{Name: "time", Value: wire.Time(at)},
-		wire.Field{Name: "exchange", Value: wire.String(m.Exchange)}, wire.Field{Name: "routing-keys", Value: wire.Strings(append([]string{m.Key}, m.cc.Texts()...)...)})
+		wire.Field{Name: "exchange", Value: wire.String(m.Exchange)},
+		wire.Field{Name: "routing-keys", Value: wire.Strings(append([]string{m.Key}, m.cc.Texts()...)...)})
 	if m.Has(wire.HasExpiration) {
 		death = wire.NewTable(wire.Field{Name: "original-expiration", Value: wire.String(m.Expiration)}) + death
 	}

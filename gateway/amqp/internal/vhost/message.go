@@ -58,7 +58,8 @@ func (m *Message) Parse() error {
 	if m.ttl = -1; m.Has(wire.HasExpiration) {
 		n, err := strconv.ParseInt(m.Expiration, 10, 64)
 		if err != nil || n < 0 || n > maxTTL.Milliseconds() {
-			return wire.Errorf(wire.PreconditionFailed, "invalid expiration '%s': it must be a number of milliseconds, from 0 to %d", m.Expiration, maxTTL.Milliseconds())
+			return wire.Errorf(wire.PreconditionFailed, "invalid expiration '%s': it must be a number of milliseconds, from 0 to %d",
+				m.Expiration, maxTTL.Milliseconds())
 		}
 		m.ttl = time.Duration(n) * time.Millisecond
 	}

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"log/slog"
 	"maps"
 	"slices"
 	"sync"
@@ -60,7 +59,7 @@ func (h *Host) keep() error {
 		if h.Self() != self {
 			stop(errors.New("the door has lost its consumers and exclusive queues, and joins under a new id"))
 		} else if state := g.State(); state.Active() {
-			s.report(s.sweep(state))
+			h.warn("sweep", s.sweep(state), &s.last)
 			next = time.After(sweepEvery)
 		} else {
 			s.fence = client.Fence{}
@@ -68,7 +67,7 @@ func (h *Host) keep() error {
 		if h.doubted.Load() {
 			next = time.After(sweepEvery)
 			if time.Since(s.checked) > time.Second {
-				s.report(s.check())
+				h.warn("check the durables", s.check(), &s.last)
 			}
 		}
 		select {
@@ -98,13 +97,6 @@ type sighting struct {
 	since   time.Time
 	deleted bool       // its durable
 	letters message.ID // then: no later letter is its own
-}
-
-func (s *sweeper) report(err error) {
-	if err != nil && s.ctx.Err() == nil && err.Error() != s.last {
-		s.last = err.Error()
-		s.Logger.Warn("AMQP: work for a virtual host has failed, and is tried again", slog.String("vhost", s.Name), slog.String("work", "sweep"), slog.Any("err", err))
-	}
 }
 
 func (s *sweeper) sweep(state client.GroupState) error {

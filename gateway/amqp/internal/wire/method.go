@@ -42,7 +42,8 @@ func ParseMethod(payload string, m *Method) error {
 	case !known && !c.bad:
 		return &Error{Code: CommandInvalid, Text: "unknown " + m.ID.String(), Cause: m.ID}
 	case c.bad || c.in != "":
-		return &Error{Code: FrameError, Text: "cannot decode " + m.ID.String() + ": its fields do not fit its frame, or a table is malformed or too deep", Cause: m.ID}
+		text := "cannot decode " + m.ID.String() + ": its fields do not fit its frame, or a table is malformed or too deep"
+		return &Error{Code: FrameError, Text: text, Cause: m.ID}
 	}
 	return nil
 }
