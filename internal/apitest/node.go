@@ -52,28 +52,24 @@ type Node struct {
 	Served sync.Map
 
 	network   *testnet.Network        // nil on sockets
-	host      *testnet.Host           // nil on sockets
+	host, own *testnet.Host           // of the test and of the server; nil on sockets
 	listeners map[string]net.Listener // of all servers, by address
 }
 
-// InMemory prepares the servers s1, s2 and so on, on a network in memory.
-func InMemory(t *testing.T, count int) []*Node {
-	network := testnet.New()
-	nodes := prepare(t, count, new(network.Host("test")))
-	for _, n := range nodes {
-		n.network = network
-	}
-	return nodes
-}
+// InMemory prepares the servers s1, s2 and so on, on a network in memory. Each is a host of its name, and clients are on the host test.
+func InMemory(t *testing.T, count int) []*Node { return prepare(t, count, testnet.New()) }
 
 // OnSockets is InMemory for servers that other programs can reach. They cannot run in a bubble.
 func OnSockets(t *testing.T, count int) []*Node { return prepare(t, count, nil) }
 
-func prepare(t *testing.T, count int, host *testnet.Host) []*Node {
+func prepare(t *testing.T, count int, network *testnet.Network) []*Node {
 	nodes, listeners := make([]*Node, count), map[string]net.Listener{}
 	var core []string
 	for i := range nodes {
-		n := &Node{T: t, Config: server.Config{Name: fmt.Sprint("s", i+1), Data: t.TempDir()}, host: host, listeners: listeners}
+		n := &Node{T: t, Config: server.Config{Name: fmt.Sprint("s", i+1), Data: t.TempDir()}, network: network, listeners: listeners}
+		if network != nil {
+			n.host, n.own = new(network.Host("test")), new(network.Host(n.Config.Name))
+		}
 		n.Config.ListenClient, n.Config.ListenPeer, n.Config.ListenOps = n.Reserve(), n.Reserve(), n.Reserve()
 		nodes[i], core = n, append(core, n.Config.Name+"="+n.Config.ListenPeer)
 	}
@@ -88,7 +84,7 @@ func (n *Node) Listen() net.Listener {
 	if n.host == nil {
 		return Must(new(net.ListenConfig).Listen(n.T.Context(), "tcp", "127.0.0.1:0"))
 	}
-	return Must(n.host.Listen("127.0.0.1:0"))
+	return Must(n.own.Listen("127.0.0.1:0"))
 }
 
 // Reserve returns an address for the configuration. Call it before the first server opens.
@@ -106,6 +102,9 @@ func (n *Node) Dial(ctx context.Context, address string) (net.Conn, error) {
 	return n.host.Dial(ctx, address)
 }
 
+// Network returns the network in memory.
+func (n *Node) Network() *testnet.Network { return n.network }
+
 // Traffic returns how many bytes the network in memory has carried, between all servers and clients.
 func (n *Node) Traffic() int64 { return n.network.Bytes(testnet.All) }
 
@@ -117,6 +116,9 @@ func (n *Node) Logger() *slog.Logger {
 // Open starts the server with the APIs that a network names. The end of the test kills it.
 func (n *Node) Open(apis server.Network) {
 	apis.Listen, apis.Dial = func(address string) (net.Listener, error) { return n.listeners[address], nil }, n.Dial
+	if n.own != nil {
+		apis.Dial = n.own.Dial
+	}
 	n.Server = Must(server.OpenOn(n.T.Context(), apis, n.Config, n.Logger()))
 	n.T.Cleanup(n.Kill)
 }
