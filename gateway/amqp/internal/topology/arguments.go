@@ -189,7 +189,7 @@ func differences(q, old *Queue) []difference {
 	kind := queueType(old.Args)
 	all := []difference{
 		{"durable", wire.Bool(q.Durable), wire.Bool(old.Durable)}, {"auto_delete", wire.Bool(q.AutoDelete), wire.Bool(old.AutoDelete)},
-		{"x-queue-type", wire.String(queueType(q.Args)), wire.String(kind)},
+		{"x-queue-type", wire.String(queueType(q.Args + old.Policy)), wire.String(kind)}, // a policy has the default type of an imported vhost
 	}
 	for _, a := range arguments {
 		if a.only == "" || a.only == kind {

@@ -9,8 +9,8 @@
 // A value is an AMQP table. A reader ignores fields that it does not know, and takes a missing one as zero.
 //
 //	d/DOOR  a door       server
-//	x/ID    an exchange  name, type, durable, auto-delete, internal, args
-//	q/ID    a queue      name, durable, auto-delete, door, connection (both only if it is exclusive), args, uses, gone
+//	x/ID    an exchange  name, type, durable, auto-delete, internal, args, policy
+//	q/ID    a queue      name, durable, auto-delete, door, connection (both only if it is exclusive), args, policy, uses, gone
 //	b/ID    a binding    source, target, to-exchange, key, args; target is the id of a queue, or the name of an exchange
 //	c/ID    a consumer   queue, door, connection, name (of the connection), channel, tag, exclusive, no-ack, prefetch, turn
 //

@@ -21,6 +21,7 @@ type Exchange struct {
 	ID, Name, Type                string
 	Durable, AutoDelete, Internal bool
 	Args                          wire.Table
+	Policy                        wire.Table // as for a queue
 }
 
 // Queue is a queue. Nobody changes the values that a Topology returns.
@@ -29,9 +30,10 @@ type Queue struct {
 	Durable, AutoDelete bool
 	Owner               Owner // of an exclusive queue
 	Args                wire.Table
-	Uses                int64 // rises whenever x-expires begins again
+	Policy              wire.Table // arguments that an import has set. They come before Args, and no declaration must repeat them
+	Uses                int64      // rises whenever x-expires begins again
 	Gone                bool
-	Settings            // from Args
+	Settings            // from Policy and Args
 }
 
 // Consumer is a consumer of a queue.
@@ -55,13 +57,16 @@ type member struct {
 func (d *Door) members() []member { return []member{{"server", &d.Server}} }
 
 func (x *Exchange) members() []member {
-	return []member{{"name", &x.Name}, {"type", &x.Type}, {"durable", &x.Durable}, {"auto-delete", &x.AutoDelete}, {"internal", &x.Internal}, {"args", &x.Args}}
+	return []member{
+		{"name", &x.Name}, {"type", &x.Type}, {"durable", &x.Durable}, {"auto-delete", &x.AutoDelete}, {"internal", &x.Internal},
+		{"args", &x.Args}, {"policy", &x.Policy},
+	}
 }
 
 func (q *Queue) members() []member {
 	return []member{
 		{"name", &q.Name}, {"durable", &q.Durable}, {"auto-delete", &q.AutoDelete}, {"door", &q.Owner.Door}, {"connection", &q.Owner.Connection},
-		{"args", &q.Args}, {"uses", &q.Uses}, {"gone", &q.Gone},
+		{"args", &q.Args}, {"policy", &q.Policy}, {"uses", &q.Uses}, {"gone", &q.Gone},
 	}
 }
 

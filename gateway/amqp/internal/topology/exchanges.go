@@ -60,9 +60,13 @@ func (e *Editor) DeclareExchange(x Exchange) error {
 	if err := e.room(x.Args); err != nil {
 		return err
 	}
-	e.put("x/"+e.newID(), encode(x.members()))
+	x.ID = e.newID()
+	e.PutExchange(x)
 	return nil
 }
+
+// PutExchange stores an exchange under its id.
+func (e *Editor) PutExchange(x Exchange) { e.put("x/"+x.ID, encode(x.members())) }
 
 func reservedName(kind, name string) error {
 	prefix := "amq."

@@ -26,7 +26,7 @@ func (t *Topology) locked(name string) error {
 type Declaration struct {
 	Name                           string
 	Durable, Exclusive, AutoDelete bool
-	Args                           wire.Table
+	Args, Policy                   wire.Table
 	Generated                      bool  // the door has chosen the name, so it may be a reserved one
 	By                             Owner // the connection that asks
 }
@@ -37,7 +37,7 @@ func (t *Topology) Judge(d *Declaration) (*Queue, error) {
 	if Reserved(d.Name) && !d.Generated {
 		return nil, reservedName("queue", d.Name)
 	}
-	q := &Queue{Name: d.Name, Durable: d.Durable && !d.Exclusive, AutoDelete: d.AutoDelete, Args: d.Args}
+	q := &Queue{Name: d.Name, Durable: d.Durable && !d.Exclusive, AutoDelete: d.AutoDelete, Args: d.Args, Policy: d.Policy}
 	if d.Exclusive {
 		q.Owner = d.By
 	}
@@ -54,7 +54,7 @@ func (t *Topology) Judge(d *Declaration) (*Queue, error) {
 		return nil, wire.Errorf(wire.PreconditionFailed, "cannot declare %s: it has %d queues, which is the limit; delete some, or use more virtual hosts",
 			what, MaxQueues)
 	}
-	q.Settings = settingsOf(d.Args)
+	q.Settings = settingsOf(d.Policy + d.Args)
 	return q, t.room(d.Args)
 }
 

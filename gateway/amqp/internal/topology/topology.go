@@ -106,6 +106,13 @@ func (t *Topology) Apply(changes Changes) (queues []string) {
 	return slices.Compact(queues)
 }
 
+// Clone returns a copy that shares nothing which changes.
+func (t *Topology) Clone() *Topology {
+	c := New(t.name)
+	c.Apply(t.entries)
+	return c
+}
+
 // Complete adds to changes the deletion of all keys that they lack. Apply then replaces the whole state.
 func (t *Topology) Complete(changes Changes) {
 	for key := range t.entries {
@@ -161,7 +168,7 @@ func (t *Topology) list(key, value string, present bool) (queue string) {
 
 func (t *Topology) listExchange(x *Exchange, present bool) {
 	if place(t.exchanges, x.Name, x, present); present {
-		alternate, _ := x.Args.Get(alternateExchange).Text()
+		alternate, _ := (x.Policy + x.Args).Get(alternateExchange).Text()
 		t.router.Declare(x.Name, x.Type, alternate)
 	} else {
 		t.router.Remove(x.Name)
@@ -169,7 +176,7 @@ func (t *Topology) listExchange(x *Exchange, present bool) {
 }
 
 func (t *Topology) listQueue(q *Queue, present bool) {
-	q.Settings = settingsOf(q.Args)
+	q.Settings = settingsOf(q.Policy + q.Args)
 	place(t.queues, q.ID, q, present)
 	place(t.watched, q.ID, q, present && (q.Gone || q.Expires > 0))
 	if q.Gone {
