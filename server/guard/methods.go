@@ -135,6 +135,7 @@ var methods = map[string]method{
 
 	perdurepb.Admin_ListStores_FullMethodName:     {ofNames, aboutStore, unaudited},
 	perdurepb.Admin_ListDurables_FullMethodName:   {ofNames, aboutStore, unaudited},
+	perdurepb.Admin_AskGateway_FullMethodName:     {ofNames, onRealm(realm.MayReadRealm), unaudited},
 	perdurepb.Admin_ListClients_FullMethodName:    {ofNames, onRealm(realm.MayReadRealm), unaudited},
 	perdurepb.Admin_DeleteDurable_FullMethodName:  {ofNames, onStore, 0},
 	perdurepb.Admin_Purge_FullMethodName:          {ofNames, onStore, 0},

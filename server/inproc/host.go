@@ -42,6 +42,7 @@ type Host struct {
 	relay   *relay.Relay
 	refused func(perdurepb.Reason)
 	collect atomic.Pointer[func(*metrics.Scrape)]
+	answers sync.Map // of Answerer, by the name of a gateway
 }
 
 // New returns the Host of a server with these parts. refused counts a refused publish.
@@ -267,6 +268,20 @@ func (h *Host) Collect(out *metrics.Scrape) {
 	if collect := h.collect.Load(); collect != nil {
 		(*collect)(out)
 	}
+}
+
+// Answerer answers a question of a user who may read the realm. Its error says what is wrong with the question. Calls may overlap.
+type Answerer func(ctx context.Context, question []byte) (answer []byte, err error)
+
+// OnQuestion lets a gateway answer the calls of AskGateway that name it.
+func (h *Host) OnQuestion(gateway string, answer Answerer) { h.answers.Store(gateway, answer) }
+
+// Ask calls the function that OnQuestion has got for a gateway. Without one, the answer is empty.
+func (h *Host) Ask(ctx context.Context, gateway string, question []byte) ([]byte, error) {
+	if answer, ok := h.answers.Load(gateway); ok {
+		return answer.(Answerer)(ctx, question)
+	}
+	return nil, nil
 }
 
 // Kept returns a place in which the gateway may keep a value as long as the connection of a request is open.

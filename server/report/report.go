@@ -1,6 +1,7 @@
 package report
 
 import (
+	"context"
 	"net/http"
 	"sync"
 	"sync/atomic"
@@ -8,6 +9,7 @@ import (
 
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
 	"github.com/perdure/perdure/server/datadir"
+	"github.com/perdure/perdure/server/fault"
 	"github.com/perdure/perdure/server/guard"
 	"github.com/perdure/perdure/server/hosted"
 	"github.com/perdure/perdure/server/internal/decay"
@@ -50,8 +52,9 @@ type Options struct {
 	Clients *listeners.Bounded
 	// Describe returns what the configuration says, for a diagnosis.
 	Describe func() *perdurepb.DiagnoseResponse
-	// Gateway adds the metrics of the data API to a scrape.
+	// Gateway adds the metrics of the gateways to a scrape, and Ask passes a question to one of them.
 	Gateway func(*table.Scrape)
+	Ask     func(ctx context.Context, gateway string, question []byte) ([]byte, error)
 }
 
 // Reporter has the handlers. Its methods may be called concurrently.
@@ -75,3 +78,12 @@ func New(o Options) *Reporter {
 
 // EndWaits answers the calls that wait for events. The server calls it once, when it stops.
 func (rep *Reporter) EndWaits() { close(rep.eventsOver) }
+
+// AskGateway implements perdurepb.AdminServer.
+func (rep *Reporter) AskGateway(ctx context.Context, m *perdurepb.AskGatewayRequest) (*perdurepb.AskGatewayResponse, error) {
+	answer, err := rep.Ask(ctx, m.GetGateway(), m.GetQuestion())
+	if err != nil {
+		return nil, fault.Newf(perdurepb.Reason_REASON_INVALID_ARGUMENT, "gateway %s: %v", m.GetGateway(), err)
+	}
+	return &perdurepb.AskGatewayResponse{Server: rep.Process.Name, Answer: answer}, nil
+}

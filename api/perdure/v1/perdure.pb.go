@@ -13329,6 +13329,111 @@ func (x *DisconnectClientResponse) GetStreams() uint64 {
 	return 0
 }
 
+// The gateway defines the JSON of its questions and answers. It may change in any version.
+type AskGatewayRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Gateway       string                 `protobuf:"bytes,1,opt,name=gateway,proto3" json:"gateway,omitempty"` // amqp
+	Question      []byte                 `protobuf:"bytes,2,opt,name=question,proto3" json:"question,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *AskGatewayRequest) Reset() {
+	*x = AskGatewayRequest{}
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[164]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *AskGatewayRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*AskGatewayRequest) ProtoMessage() {}
+
+func (x *AskGatewayRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[164]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use AskGatewayRequest.ProtoReflect.Descriptor instead.
+func (*AskGatewayRequest) Descriptor() ([]byte, []int) {
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{164}
+}
+
+func (x *AskGatewayRequest) GetGateway() string {
+	if x != nil {
+		return x.Gateway
+	}
+	return ""
+}
+
+func (x *AskGatewayRequest) GetQuestion() []byte {
+	if x != nil {
+		return x.Question
+	}
+	return nil
+}
+
+type AskGatewayResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Server        string                 `protobuf:"bytes,1,opt,name=server,proto3" json:"server,omitempty"`
+	Answer        []byte                 `protobuf:"bytes,2,opt,name=answer,proto3" json:"answer,omitempty"` // empty if the server does not run the gateway
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *AskGatewayResponse) Reset() {
+	*x = AskGatewayResponse{}
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[165]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *AskGatewayResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*AskGatewayResponse) ProtoMessage() {}
+
+func (x *AskGatewayResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[165]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use AskGatewayResponse.ProtoReflect.Descriptor instead.
+func (*AskGatewayResponse) Descriptor() ([]byte, []int) {
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{165}
+}
+
+func (x *AskGatewayResponse) GetServer() string {
+	if x != nil {
+		return x.Server
+	}
+	return ""
+}
+
+func (x *AskGatewayResponse) GetAnswer() []byte {
+	if x != nil {
+		return x.Answer
+	}
+	return nil
+}
+
 type CoreServersRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	unknownFields protoimpl.UnknownFields
@@ -13337,7 +13442,7 @@ type CoreServersRequest struct {
 
 func (x *CoreServersRequest) Reset() {
 	*x = CoreServersRequest{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[164]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[166]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13349,7 +13454,7 @@ func (x *CoreServersRequest) String() string {
 func (*CoreServersRequest) ProtoMessage() {}
 
 func (x *CoreServersRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[164]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[166]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13362,7 +13467,7 @@ func (x *CoreServersRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CoreServersRequest.ProtoReflect.Descriptor instead.
 func (*CoreServersRequest) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{164}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{166}
 }
 
 type CoreServersResponse struct {
@@ -13376,7 +13481,7 @@ type CoreServersResponse struct {
 
 func (x *CoreServersResponse) Reset() {
 	*x = CoreServersResponse{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[165]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[167]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13388,7 +13493,7 @@ func (x *CoreServersResponse) String() string {
 func (*CoreServersResponse) ProtoMessage() {}
 
 func (x *CoreServersResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[165]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[167]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13401,7 +13506,7 @@ func (x *CoreServersResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CoreServersResponse.ProtoReflect.Descriptor instead.
 func (*CoreServersResponse) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{165}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{167}
 }
 
 func (x *CoreServersResponse) GetRevision() uint64 {
@@ -13437,7 +13542,7 @@ type CoreServer struct {
 
 func (x *CoreServer) Reset() {
 	*x = CoreServer{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[166]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[168]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13449,7 +13554,7 @@ func (x *CoreServer) String() string {
 func (*CoreServer) ProtoMessage() {}
 
 func (x *CoreServer) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[166]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[168]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13462,7 +13567,7 @@ func (x *CoreServer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CoreServer.ProtoReflect.Descriptor instead.
 func (*CoreServer) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{166}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{168}
 }
 
 func (x *CoreServer) GetName() string {
@@ -13504,7 +13609,7 @@ type ChangeCoreServersRequest struct {
 
 func (x *ChangeCoreServersRequest) Reset() {
 	*x = ChangeCoreServersRequest{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[167]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[169]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13516,7 +13621,7 @@ func (x *ChangeCoreServersRequest) String() string {
 func (*ChangeCoreServersRequest) ProtoMessage() {}
 
 func (x *ChangeCoreServersRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[167]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[169]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13529,7 +13634,7 @@ func (x *ChangeCoreServersRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeCoreServersRequest.ProtoReflect.Descriptor instead.
 func (*ChangeCoreServersRequest) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{167}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{169}
 }
 
 func (x *ChangeCoreServersRequest) GetServers() []string {
@@ -13562,7 +13667,7 @@ type ChangeCoreServersResponse struct {
 
 func (x *ChangeCoreServersResponse) Reset() {
 	*x = ChangeCoreServersResponse{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[168]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[170]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13574,7 +13679,7 @@ func (x *ChangeCoreServersResponse) String() string {
 func (*ChangeCoreServersResponse) ProtoMessage() {}
 
 func (x *ChangeCoreServersResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[168]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[170]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13587,7 +13692,7 @@ func (x *ChangeCoreServersResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeCoreServersResponse.ProtoReflect.Descriptor instead.
 func (*ChangeCoreServersResponse) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{168}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{170}
 }
 
 func (x *ChangeCoreServersResponse) GetRevision() uint64 {
@@ -13608,7 +13713,7 @@ type RemoveServerRequest struct {
 
 func (x *RemoveServerRequest) Reset() {
 	*x = RemoveServerRequest{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[169]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[171]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13620,7 +13725,7 @@ func (x *RemoveServerRequest) String() string {
 func (*RemoveServerRequest) ProtoMessage() {}
 
 func (x *RemoveServerRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[169]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[171]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13633,7 +13738,7 @@ func (x *RemoveServerRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveServerRequest.ProtoReflect.Descriptor instead.
 func (*RemoveServerRequest) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{169}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{171}
 }
 
 func (x *RemoveServerRequest) GetServer() string {
@@ -13666,7 +13771,7 @@ type RemoveServerResponse struct {
 
 func (x *RemoveServerResponse) Reset() {
 	*x = RemoveServerResponse{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[170]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[172]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13678,7 +13783,7 @@ func (x *RemoveServerResponse) String() string {
 func (*RemoveServerResponse) ProtoMessage() {}
 
 func (x *RemoveServerResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[170]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[172]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13691,7 +13796,7 @@ func (x *RemoveServerResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveServerResponse.ProtoReflect.Descriptor instead.
 func (*RemoveServerResponse) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{170}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{172}
 }
 
 func (x *RemoveServerResponse) GetRemoved() bool {
@@ -13710,7 +13815,7 @@ type RaiseLevelRequest struct {
 
 func (x *RaiseLevelRequest) Reset() {
 	*x = RaiseLevelRequest{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[171]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[173]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13722,7 +13827,7 @@ func (x *RaiseLevelRequest) String() string {
 func (*RaiseLevelRequest) ProtoMessage() {}
 
 func (x *RaiseLevelRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[171]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[173]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13735,7 +13840,7 @@ func (x *RaiseLevelRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RaiseLevelRequest.ProtoReflect.Descriptor instead.
 func (*RaiseLevelRequest) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{171}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{173}
 }
 
 func (x *RaiseLevelRequest) GetCluster() string {
@@ -13755,7 +13860,7 @@ type RaiseLevelResponse struct {
 
 func (x *RaiseLevelResponse) Reset() {
 	*x = RaiseLevelResponse{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[172]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[174]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13767,7 +13872,7 @@ func (x *RaiseLevelResponse) String() string {
 func (*RaiseLevelResponse) ProtoMessage() {}
 
 func (x *RaiseLevelResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[172]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[174]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13780,7 +13885,7 @@ func (x *RaiseLevelResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RaiseLevelResponse.ProtoReflect.Descriptor instead.
 func (*RaiseLevelResponse) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{172}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{174}
 }
 
 func (x *RaiseLevelResponse) GetBefore() uint32 {
@@ -13809,7 +13914,7 @@ type PutUserRequest struct {
 
 func (x *PutUserRequest) Reset() {
 	*x = PutUserRequest{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[173]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[175]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13821,7 +13926,7 @@ func (x *PutUserRequest) String() string {
 func (*PutUserRequest) ProtoMessage() {}
 
 func (x *PutUserRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[173]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[175]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13834,7 +13939,7 @@ func (x *PutUserRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PutUserRequest.ProtoReflect.Descriptor instead.
 func (*PutUserRequest) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{173}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{175}
 }
 
 func (x *PutUserRequest) GetName() string {
@@ -13874,7 +13979,7 @@ type PutUserResponse struct {
 
 func (x *PutUserResponse) Reset() {
 	*x = PutUserResponse{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[174]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[176]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13886,7 +13991,7 @@ func (x *PutUserResponse) String() string {
 func (*PutUserResponse) ProtoMessage() {}
 
 func (x *PutUserResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[174]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[176]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13899,7 +14004,7 @@ func (x *PutUserResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PutUserResponse.ProtoReflect.Descriptor instead.
 func (*PutUserResponse) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{174}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{176}
 }
 
 func (x *PutUserResponse) GetDefined() bool {
@@ -13918,7 +14023,7 @@ type RemoveUserRequest struct {
 
 func (x *RemoveUserRequest) Reset() {
 	*x = RemoveUserRequest{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[175]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[177]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13930,7 +14035,7 @@ func (x *RemoveUserRequest) String() string {
 func (*RemoveUserRequest) ProtoMessage() {}
 
 func (x *RemoveUserRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[175]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[177]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13943,7 +14048,7 @@ func (x *RemoveUserRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveUserRequest.ProtoReflect.Descriptor instead.
 func (*RemoveUserRequest) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{175}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{177}
 }
 
 func (x *RemoveUserRequest) GetName() string {
@@ -13961,7 +14066,7 @@ type RemoveUserResponse struct {
 
 func (x *RemoveUserResponse) Reset() {
 	*x = RemoveUserResponse{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[176]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[178]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13973,7 +14078,7 @@ func (x *RemoveUserResponse) String() string {
 func (*RemoveUserResponse) ProtoMessage() {}
 
 func (x *RemoveUserResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[176]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[178]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13986,7 +14091,7 @@ func (x *RemoveUserResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveUserResponse.ProtoReflect.Descriptor instead.
 func (*RemoveUserResponse) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{176}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{178}
 }
 
 type ListUsersRequest struct {
@@ -13997,7 +14102,7 @@ type ListUsersRequest struct {
 
 func (x *ListUsersRequest) Reset() {
 	*x = ListUsersRequest{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[177]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[179]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14009,7 +14114,7 @@ func (x *ListUsersRequest) String() string {
 func (*ListUsersRequest) ProtoMessage() {}
 
 func (x *ListUsersRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[177]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[179]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14022,7 +14127,7 @@ func (x *ListUsersRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListUsersRequest.ProtoReflect.Descriptor instead.
 func (*ListUsersRequest) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{177}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{179}
 }
 
 type ListUsersResponse struct {
@@ -14035,7 +14140,7 @@ type ListUsersResponse struct {
 
 func (x *ListUsersResponse) Reset() {
 	*x = ListUsersResponse{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[178]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[180]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14047,7 +14152,7 @@ func (x *ListUsersResponse) String() string {
 func (*ListUsersResponse) ProtoMessage() {}
 
 func (x *ListUsersResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[178]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[180]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14060,7 +14165,7 @@ func (x *ListUsersResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListUsersResponse.ProtoReflect.Descriptor instead.
 func (*ListUsersResponse) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{178}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{180}
 }
 
 func (x *ListUsersResponse) GetUsers() []*User {
@@ -14088,7 +14193,7 @@ type User struct {
 
 func (x *User) Reset() {
 	*x = User{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[179]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[181]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14100,7 +14205,7 @@ func (x *User) String() string {
 func (*User) ProtoMessage() {}
 
 func (x *User) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[179]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[181]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14113,7 +14218,7 @@ func (x *User) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use User.ProtoReflect.Descriptor instead.
 func (*User) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{179}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{181}
 }
 
 func (x *User) GetName() string {
@@ -14145,7 +14250,7 @@ type ExportUsersRequest struct {
 
 func (x *ExportUsersRequest) Reset() {
 	*x = ExportUsersRequest{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[180]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[182]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14157,7 +14262,7 @@ func (x *ExportUsersRequest) String() string {
 func (*ExportUsersRequest) ProtoMessage() {}
 
 func (x *ExportUsersRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[180]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[182]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14170,7 +14275,7 @@ func (x *ExportUsersRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExportUsersRequest.ProtoReflect.Descriptor instead.
 func (*ExportUsersRequest) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{180}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{182}
 }
 
 type ExportUsersResponse struct {
@@ -14182,7 +14287,7 @@ type ExportUsersResponse struct {
 
 func (x *ExportUsersResponse) Reset() {
 	*x = ExportUsersResponse{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[181]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[183]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14194,7 +14299,7 @@ func (x *ExportUsersResponse) String() string {
 func (*ExportUsersResponse) ProtoMessage() {}
 
 func (x *ExportUsersResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[181]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[183]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14207,7 +14312,7 @@ func (x *ExportUsersResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExportUsersResponse.ProtoReflect.Descriptor instead.
 func (*ExportUsersResponse) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{181}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{183}
 }
 
 func (x *ExportUsersResponse) GetUsers() []*UserHash {
@@ -14227,7 +14332,7 @@ type UserHash struct {
 
 func (x *UserHash) Reset() {
 	*x = UserHash{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[182]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[184]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14239,7 +14344,7 @@ func (x *UserHash) String() string {
 func (*UserHash) ProtoMessage() {}
 
 func (x *UserHash) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[182]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[184]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14252,7 +14357,7 @@ func (x *UserHash) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UserHash.ProtoReflect.Descriptor instead.
 func (*UserHash) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{182}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{184}
 }
 
 func (x *UserHash) GetName() string {
@@ -14278,7 +14383,7 @@ type StopServerRequest struct {
 
 func (x *StopServerRequest) Reset() {
 	*x = StopServerRequest{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[183]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[185]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14290,7 +14395,7 @@ func (x *StopServerRequest) String() string {
 func (*StopServerRequest) ProtoMessage() {}
 
 func (x *StopServerRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[183]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[185]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14303,7 +14408,7 @@ func (x *StopServerRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StopServerRequest.ProtoReflect.Descriptor instead.
 func (*StopServerRequest) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{183}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{185}
 }
 
 func (x *StopServerRequest) GetServer() string {
@@ -14321,7 +14426,7 @@ type StopServerResponse struct {
 
 func (x *StopServerResponse) Reset() {
 	*x = StopServerResponse{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[184]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[186]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14333,7 +14438,7 @@ func (x *StopServerResponse) String() string {
 func (*StopServerResponse) ProtoMessage() {}
 
 func (x *StopServerResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[184]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[186]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14346,7 +14451,7 @@ func (x *StopServerResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StopServerResponse.ProtoReflect.Descriptor instead.
 func (*StopServerResponse) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{184}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{186}
 }
 
 type StatusRequest struct {
@@ -14361,7 +14466,7 @@ type StatusRequest struct {
 
 func (x *StatusRequest) Reset() {
 	*x = StatusRequest{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[185]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[187]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14373,7 +14478,7 @@ func (x *StatusRequest) String() string {
 func (*StatusRequest) ProtoMessage() {}
 
 func (x *StatusRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[185]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[187]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14386,7 +14491,7 @@ func (x *StatusRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StatusRequest.ProtoReflect.Descriptor instead.
 func (*StatusRequest) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{185}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{187}
 }
 
 func (x *StatusRequest) GetProcessOnly() bool {
@@ -14444,7 +14549,7 @@ type StatusResponse struct {
 
 func (x *StatusResponse) Reset() {
 	*x = StatusResponse{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[186]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[188]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14456,7 +14561,7 @@ func (x *StatusResponse) String() string {
 func (*StatusResponse) ProtoMessage() {}
 
 func (x *StatusResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[186]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[188]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14469,7 +14574,7 @@ func (x *StatusResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StatusResponse.ProtoReflect.Descriptor instead.
 func (*StatusResponse) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{186}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{188}
 }
 
 func (x *StatusResponse) GetRealm() string {
@@ -14616,7 +14721,7 @@ type ReadOnly struct {
 
 func (x *ReadOnly) Reset() {
 	*x = ReadOnly{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[187]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[189]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14628,7 +14733,7 @@ func (x *ReadOnly) String() string {
 func (*ReadOnly) ProtoMessage() {}
 
 func (x *ReadOnly) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[187]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[189]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14641,7 +14746,7 @@ func (x *ReadOnly) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadOnly.ProtoReflect.Descriptor instead.
 func (*ReadOnly) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{187}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{189}
 }
 
 func (x *ReadOnly) GetUntil() string {
@@ -14678,7 +14783,7 @@ type ProcessStatus struct {
 
 func (x *ProcessStatus) Reset() {
 	*x = ProcessStatus{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[188]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[190]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14690,7 +14795,7 @@ func (x *ProcessStatus) String() string {
 func (*ProcessStatus) ProtoMessage() {}
 
 func (x *ProcessStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[188]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[190]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14703,7 +14808,7 @@ func (x *ProcessStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ProcessStatus.ProtoReflect.Descriptor instead.
 func (*ProcessStatus) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{188}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{190}
 }
 
 func (x *ProcessStatus) GetIncarnation() uint64 {
@@ -14804,7 +14909,7 @@ type ServerStatus struct {
 
 func (x *ServerStatus) Reset() {
 	*x = ServerStatus{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[189]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[191]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14816,7 +14921,7 @@ func (x *ServerStatus) String() string {
 func (*ServerStatus) ProtoMessage() {}
 
 func (x *ServerStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[189]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[191]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14829,7 +14934,7 @@ func (x *ServerStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ServerStatus.ProtoReflect.Descriptor instead.
 func (*ServerStatus) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{189}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{191}
 }
 
 func (x *ServerStatus) GetId() uint64 {
@@ -14950,7 +15055,7 @@ type ClusterStatus struct {
 
 func (x *ClusterStatus) Reset() {
 	*x = ClusterStatus{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[190]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[192]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14962,7 +15067,7 @@ func (x *ClusterStatus) String() string {
 func (*ClusterStatus) ProtoMessage() {}
 
 func (x *ClusterStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[190]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[192]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14975,7 +15080,7 @@ func (x *ClusterStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ClusterStatus.ProtoReflect.Descriptor instead.
 func (*ClusterStatus) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{190}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{192}
 }
 
 func (x *ClusterStatus) GetId() uint64 {
@@ -15127,7 +15232,7 @@ type OldState struct {
 
 func (x *OldState) Reset() {
 	*x = OldState{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[191]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[193]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15139,7 +15244,7 @@ func (x *OldState) String() string {
 func (*OldState) ProtoMessage() {}
 
 func (x *OldState) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[191]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[193]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15152,7 +15257,7 @@ func (x *OldState) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OldState.ProtoReflect.Descriptor instead.
 func (*OldState) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{191}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{193}
 }
 
 func (x *OldState) GetFile() string {
@@ -15237,7 +15342,7 @@ type ServiceStatus struct {
 
 func (x *ServiceStatus) Reset() {
 	*x = ServiceStatus{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[192]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[194]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15249,7 +15354,7 @@ func (x *ServiceStatus) String() string {
 func (*ServiceStatus) ProtoMessage() {}
 
 func (x *ServiceStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[192]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[194]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15262,7 +15367,7 @@ func (x *ServiceStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ServiceStatus.ProtoReflect.Descriptor instead.
 func (*ServiceStatus) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{192}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{194}
 }
 
 func (x *ServiceStatus) GetName() string {
@@ -15409,7 +15514,7 @@ type StoreStatus struct {
 
 func (x *StoreStatus) Reset() {
 	*x = StoreStatus{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[193]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[195]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15421,7 +15526,7 @@ func (x *StoreStatus) String() string {
 func (*StoreStatus) ProtoMessage() {}
 
 func (x *StoreStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[193]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[195]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15434,7 +15539,7 @@ func (x *StoreStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StoreStatus.ProtoReflect.Descriptor instead.
 func (*StoreStatus) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{193}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{195}
 }
 
 func (x *StoreStatus) GetName() string {
@@ -15534,7 +15639,7 @@ type LinkStatus struct {
 
 func (x *LinkStatus) Reset() {
 	*x = LinkStatus{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[194]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[196]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15546,7 +15651,7 @@ func (x *LinkStatus) String() string {
 func (*LinkStatus) ProtoMessage() {}
 
 func (x *LinkStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[194]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[196]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15559,7 +15664,7 @@ func (x *LinkStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LinkStatus.ProtoReflect.Descriptor instead.
 func (*LinkStatus) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{194}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{196}
 }
 
 func (x *LinkStatus) GetLink() string {
@@ -15692,7 +15797,7 @@ type StatsRequest struct {
 
 func (x *StatsRequest) Reset() {
 	*x = StatsRequest{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[195]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[197]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15704,7 +15809,7 @@ func (x *StatsRequest) String() string {
 func (*StatsRequest) ProtoMessage() {}
 
 func (x *StatsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[195]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[197]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15717,7 +15822,7 @@ func (x *StatsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StatsRequest.ProtoReflect.Descriptor instead.
 func (*StatsRequest) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{195}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{197}
 }
 
 func (x *StatsRequest) GetDurables() uint32 {
@@ -15752,7 +15857,7 @@ type StatsResponse struct {
 
 func (x *StatsResponse) Reset() {
 	*x = StatsResponse{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[196]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[198]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15764,7 +15869,7 @@ func (x *StatsResponse) String() string {
 func (*StatsResponse) ProtoMessage() {}
 
 func (x *StatsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[196]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[198]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15777,7 +15882,7 @@ func (x *StatsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StatsResponse.ProtoReflect.Descriptor instead.
 func (*StatsResponse) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{196}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{198}
 }
 
 func (x *StatsResponse) GetServer() string {
@@ -15817,7 +15922,7 @@ type ClusterStats struct {
 
 func (x *ClusterStats) Reset() {
 	*x = ClusterStats{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[197]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[199]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15829,7 +15934,7 @@ func (x *ClusterStats) String() string {
 func (*ClusterStats) ProtoMessage() {}
 
 func (x *ClusterStats) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[197]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[199]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15842,7 +15947,7 @@ func (x *ClusterStats) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ClusterStats.ProtoReflect.Descriptor instead.
 func (*ClusterStats) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{197}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{199}
 }
 
 func (x *ClusterStats) GetName() string {
@@ -15914,7 +16019,7 @@ type ServiceLag struct {
 
 func (x *ServiceLag) Reset() {
 	*x = ServiceLag{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[198]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[200]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15926,7 +16031,7 @@ func (x *ServiceLag) String() string {
 func (*ServiceLag) ProtoMessage() {}
 
 func (x *ServiceLag) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[198]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[200]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15939,7 +16044,7 @@ func (x *ServiceLag) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ServiceLag.ProtoReflect.Descriptor instead.
 func (*ServiceLag) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{198}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{200}
 }
 
 func (x *ServiceLag) GetName() string {
@@ -15988,7 +16093,7 @@ type StoreStats struct {
 
 func (x *StoreStats) Reset() {
 	*x = StoreStats{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[199]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[201]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16000,7 +16105,7 @@ func (x *StoreStats) String() string {
 func (*StoreStats) ProtoMessage() {}
 
 func (x *StoreStats) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[199]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[201]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16013,7 +16118,7 @@ func (x *StoreStats) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StoreStats.ProtoReflect.Descriptor instead.
 func (*StoreStats) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{199}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{201}
 }
 
 func (x *StoreStats) GetName() string {
@@ -16097,7 +16202,7 @@ type DurableStats struct {
 
 func (x *DurableStats) Reset() {
 	*x = DurableStats{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[200]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[202]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16109,7 +16214,7 @@ func (x *DurableStats) String() string {
 func (*DurableStats) ProtoMessage() {}
 
 func (x *DurableStats) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[200]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[202]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16122,7 +16227,7 @@ func (x *DurableStats) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DurableStats.ProtoReflect.Descriptor instead.
 func (*DurableStats) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{200}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{202}
 }
 
 func (x *DurableStats) GetName() string {
@@ -16166,7 +16271,7 @@ type Flow struct {
 
 func (x *Flow) Reset() {
 	*x = Flow{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[201]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[203]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16178,7 +16283,7 @@ func (x *Flow) String() string {
 func (*Flow) ProtoMessage() {}
 
 func (x *Flow) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[201]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[203]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16191,7 +16296,7 @@ func (x *Flow) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Flow.ProtoReflect.Descriptor instead.
 func (*Flow) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{201}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{203}
 }
 
 func (x *Flow) GetPending() uint64 {
@@ -16287,7 +16392,7 @@ type LetterFilter struct {
 
 func (x *LetterFilter) Reset() {
 	*x = LetterFilter{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[202]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[204]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16299,7 +16404,7 @@ func (x *LetterFilter) String() string {
 func (*LetterFilter) ProtoMessage() {}
 
 func (x *LetterFilter) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[202]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[204]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16312,7 +16417,7 @@ func (x *LetterFilter) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LetterFilter.ProtoReflect.Descriptor instead.
 func (*LetterFilter) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{202}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{204}
 }
 
 func (x *LetterFilter) GetStore() string {
@@ -16376,7 +16481,7 @@ type DeadLettersRequest struct {
 
 func (x *DeadLettersRequest) Reset() {
 	*x = DeadLettersRequest{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[203]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[205]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16388,7 +16493,7 @@ func (x *DeadLettersRequest) String() string {
 func (*DeadLettersRequest) ProtoMessage() {}
 
 func (x *DeadLettersRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[203]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[205]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16401,7 +16506,7 @@ func (x *DeadLettersRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeadLettersRequest.ProtoReflect.Descriptor instead.
 func (*DeadLettersRequest) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{203}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{205}
 }
 
 func (x *DeadLettersRequest) GetStore() string {
@@ -16444,7 +16549,7 @@ type DeadLettersResponse struct {
 
 func (x *DeadLettersResponse) Reset() {
 	*x = DeadLettersResponse{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[204]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[206]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16456,7 +16561,7 @@ func (x *DeadLettersResponse) String() string {
 func (*DeadLettersResponse) ProtoMessage() {}
 
 func (x *DeadLettersResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[204]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[206]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16469,7 +16574,7 @@ func (x *DeadLettersResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeadLettersResponse.ProtoReflect.Descriptor instead.
 func (*DeadLettersResponse) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{204}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{206}
 }
 
 func (x *DeadLettersResponse) GetLetters() []*DeadLetter {
@@ -16519,7 +16624,7 @@ type DeadLetter struct {
 
 func (x *DeadLetter) Reset() {
 	*x = DeadLetter{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[205]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[207]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16531,7 +16636,7 @@ func (x *DeadLetter) String() string {
 func (*DeadLetter) ProtoMessage() {}
 
 func (x *DeadLetter) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[205]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[207]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16544,7 +16649,7 @@ func (x *DeadLetter) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeadLetter.ProtoReflect.Descriptor instead.
 func (*DeadLetter) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{205}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{207}
 }
 
 func (x *DeadLetter) GetId() uint64 {
@@ -16635,7 +16740,7 @@ type RedriveDeadLettersRequest struct {
 
 func (x *RedriveDeadLettersRequest) Reset() {
 	*x = RedriveDeadLettersRequest{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[206]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[208]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16647,7 +16752,7 @@ func (x *RedriveDeadLettersRequest) String() string {
 func (*RedriveDeadLettersRequest) ProtoMessage() {}
 
 func (x *RedriveDeadLettersRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[206]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[208]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16660,7 +16765,7 @@ func (x *RedriveDeadLettersRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RedriveDeadLettersRequest.ProtoReflect.Descriptor instead.
 func (*RedriveDeadLettersRequest) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{206}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{208}
 }
 
 func (x *RedriveDeadLettersRequest) GetStore() string {
@@ -16696,7 +16801,7 @@ type RedriveDeadLettersResponse struct {
 
 func (x *RedriveDeadLettersResponse) Reset() {
 	*x = RedriveDeadLettersResponse{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[207]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[209]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16708,7 +16813,7 @@ func (x *RedriveDeadLettersResponse) String() string {
 func (*RedriveDeadLettersResponse) ProtoMessage() {}
 
 func (x *RedriveDeadLettersResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[207]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[209]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16721,7 +16826,7 @@ func (x *RedriveDeadLettersResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RedriveDeadLettersResponse.ProtoReflect.Descriptor instead.
 func (*RedriveDeadLettersResponse) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{207}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{209}
 }
 
 func (x *RedriveDeadLettersResponse) GetLetters() uint64 {
@@ -16765,7 +16870,7 @@ type LostOrigin struct {
 
 func (x *LostOrigin) Reset() {
 	*x = LostOrigin{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[208]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[210]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16777,7 +16882,7 @@ func (x *LostOrigin) String() string {
 func (*LostOrigin) ProtoMessage() {}
 
 func (x *LostOrigin) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[208]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[210]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16790,7 +16895,7 @@ func (x *LostOrigin) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LostOrigin.ProtoReflect.Descriptor instead.
 func (*LostOrigin) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{208}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{210}
 }
 
 func (x *LostOrigin) GetStore() string {
@@ -16831,7 +16936,7 @@ type PurgeDeadLettersRequest struct {
 
 func (x *PurgeDeadLettersRequest) Reset() {
 	*x = PurgeDeadLettersRequest{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[209]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[211]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16843,7 +16948,7 @@ func (x *PurgeDeadLettersRequest) String() string {
 func (*PurgeDeadLettersRequest) ProtoMessage() {}
 
 func (x *PurgeDeadLettersRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[209]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[211]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16856,7 +16961,7 @@ func (x *PurgeDeadLettersRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PurgeDeadLettersRequest.ProtoReflect.Descriptor instead.
 func (*PurgeDeadLettersRequest) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{209}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{211}
 }
 
 func (x *PurgeDeadLettersRequest) GetStore() string {
@@ -16884,7 +16989,7 @@ type PurgeDeadLettersResponse struct {
 
 func (x *PurgeDeadLettersResponse) Reset() {
 	*x = PurgeDeadLettersResponse{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[210]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[212]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16896,7 +17001,7 @@ func (x *PurgeDeadLettersResponse) String() string {
 func (*PurgeDeadLettersResponse) ProtoMessage() {}
 
 func (x *PurgeDeadLettersResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[210]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[212]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16909,7 +17014,7 @@ func (x *PurgeDeadLettersResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PurgeDeadLettersResponse.ProtoReflect.Descriptor instead.
 func (*PurgeDeadLettersResponse) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{210}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{212}
 }
 
 func (x *PurgeDeadLettersResponse) GetLetters() uint64 {
@@ -16958,7 +17063,7 @@ type DurableStatus struct {
 
 func (x *DurableStatus) Reset() {
 	*x = DurableStatus{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[211]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[213]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16970,7 +17075,7 @@ func (x *DurableStatus) String() string {
 func (*DurableStatus) ProtoMessage() {}
 
 func (x *DurableStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[211]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[213]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16983,7 +17088,7 @@ func (x *DurableStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DurableStatus.ProtoReflect.Descriptor instead.
 func (*DurableStatus) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{211}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{213}
 }
 
 func (x *DurableStatus) GetName() string {
@@ -17120,7 +17225,7 @@ type StuckKeys struct {
 
 func (x *StuckKeys) Reset() {
 	*x = StuckKeys{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[212]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[214]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17132,7 +17237,7 @@ func (x *StuckKeys) String() string {
 func (*StuckKeys) ProtoMessage() {}
 
 func (x *StuckKeys) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[212]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[214]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17145,7 +17250,7 @@ func (x *StuckKeys) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StuckKeys.ProtoReflect.Descriptor instead.
 func (*StuckKeys) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{212}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{214}
 }
 
 func (x *StuckKeys) GetCount() uint64 {
@@ -17202,7 +17307,7 @@ type EventsRequest struct {
 
 func (x *EventsRequest) Reset() {
 	*x = EventsRequest{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[213]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[215]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17214,7 +17319,7 @@ func (x *EventsRequest) String() string {
 func (*EventsRequest) ProtoMessage() {}
 
 func (x *EventsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[213]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[215]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17227,7 +17332,7 @@ func (x *EventsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EventsRequest.ProtoReflect.Descriptor instead.
 func (*EventsRequest) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{213}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{215}
 }
 
 func (x *EventsRequest) GetIncarnation() uint64 {
@@ -17272,7 +17377,7 @@ type EventsResponse struct {
 
 func (x *EventsResponse) Reset() {
 	*x = EventsResponse{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[214]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[216]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17284,7 +17389,7 @@ func (x *EventsResponse) String() string {
 func (*EventsResponse) ProtoMessage() {}
 
 func (x *EventsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[214]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[216]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17297,7 +17402,7 @@ func (x *EventsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EventsResponse.ProtoReflect.Descriptor instead.
 func (*EventsResponse) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{214}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{216}
 }
 
 func (x *EventsResponse) GetServer() string {
@@ -17357,7 +17462,7 @@ type Event struct {
 
 func (x *Event) Reset() {
 	*x = Event{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[215]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[217]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17369,7 +17474,7 @@ func (x *Event) String() string {
 func (*Event) ProtoMessage() {}
 
 func (x *Event) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[215]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[217]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17382,7 +17487,7 @@ func (x *Event) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Event.ProtoReflect.Descriptor instead.
 func (*Event) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{215}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{217}
 }
 
 func (x *Event) GetSequence() uint64 {
@@ -17442,7 +17547,7 @@ type LogLevelsRequest struct {
 
 func (x *LogLevelsRequest) Reset() {
 	*x = LogLevelsRequest{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[216]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[218]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17454,7 +17559,7 @@ func (x *LogLevelsRequest) String() string {
 func (*LogLevelsRequest) ProtoMessage() {}
 
 func (x *LogLevelsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[216]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[218]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17467,7 +17572,7 @@ func (x *LogLevelsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LogLevelsRequest.ProtoReflect.Descriptor instead.
 func (*LogLevelsRequest) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{216}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{218}
 }
 
 type SetLogLevelsRequest struct {
@@ -17481,7 +17586,7 @@ type SetLogLevelsRequest struct {
 
 func (x *SetLogLevelsRequest) Reset() {
 	*x = SetLogLevelsRequest{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[217]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[219]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17493,7 +17598,7 @@ func (x *SetLogLevelsRequest) String() string {
 func (*SetLogLevelsRequest) ProtoMessage() {}
 
 func (x *SetLogLevelsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[217]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[219]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17506,7 +17611,7 @@ func (x *SetLogLevelsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetLogLevelsRequest.ProtoReflect.Descriptor instead.
 func (*SetLogLevelsRequest) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{217}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{219}
 }
 
 func (x *SetLogLevelsRequest) GetLevels() string {
@@ -17540,7 +17645,7 @@ type LogLevelsResponse struct {
 
 func (x *LogLevelsResponse) Reset() {
 	*x = LogLevelsResponse{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[218]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[220]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17552,7 +17657,7 @@ func (x *LogLevelsResponse) String() string {
 func (*LogLevelsResponse) ProtoMessage() {}
 
 func (x *LogLevelsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[218]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[220]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17565,7 +17670,7 @@ func (x *LogLevelsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LogLevelsResponse.ProtoReflect.Descriptor instead.
 func (*LogLevelsResponse) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{218}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{220}
 }
 
 func (x *LogLevelsResponse) GetServer() string {
@@ -17594,7 +17699,7 @@ type LogLevel struct {
 
 func (x *LogLevel) Reset() {
 	*x = LogLevel{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[219]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[221]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17606,7 +17711,7 @@ func (x *LogLevel) String() string {
 func (*LogLevel) ProtoMessage() {}
 
 func (x *LogLevel) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[219]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[221]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17619,7 +17724,7 @@ func (x *LogLevel) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LogLevel.ProtoReflect.Descriptor instead.
 func (*LogLevel) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{219}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{221}
 }
 
 func (x *LogLevel) GetComponent() string {
@@ -17658,7 +17763,7 @@ type DiagnoseRequest struct {
 
 func (x *DiagnoseRequest) Reset() {
 	*x = DiagnoseRequest{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[220]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[222]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17670,7 +17775,7 @@ func (x *DiagnoseRequest) String() string {
 func (*DiagnoseRequest) ProtoMessage() {}
 
 func (x *DiagnoseRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[220]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[222]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17683,7 +17788,7 @@ func (x *DiagnoseRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DiagnoseRequest.ProtoReflect.Descriptor instead.
 func (*DiagnoseRequest) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{220}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{222}
 }
 
 type DiagnoseResponse struct {
@@ -17711,7 +17816,7 @@ type DiagnoseResponse struct {
 
 func (x *DiagnoseResponse) Reset() {
 	*x = DiagnoseResponse{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[221]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[223]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17723,7 +17828,7 @@ func (x *DiagnoseResponse) String() string {
 func (*DiagnoseResponse) ProtoMessage() {}
 
 func (x *DiagnoseResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[221]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[223]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17736,7 +17841,7 @@ func (x *DiagnoseResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DiagnoseResponse.ProtoReflect.Descriptor instead.
 func (*DiagnoseResponse) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{221}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{223}
 }
 
 func (x *DiagnoseResponse) GetServer() string {
@@ -17870,7 +17975,7 @@ type DiagnosedListener struct {
 
 func (x *DiagnosedListener) Reset() {
 	*x = DiagnosedListener{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[222]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[224]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17882,7 +17987,7 @@ func (x *DiagnosedListener) String() string {
 func (*DiagnosedListener) ProtoMessage() {}
 
 func (x *DiagnosedListener) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[222]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[224]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17895,7 +18000,7 @@ func (x *DiagnosedListener) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DiagnosedListener.ProtoReflect.Descriptor instead.
 func (*DiagnosedListener) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{222}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{224}
 }
 
 func (x *DiagnosedListener) GetName() string {
@@ -17936,7 +18041,7 @@ type DiagnosedCertificate struct {
 
 func (x *DiagnosedCertificate) Reset() {
 	*x = DiagnosedCertificate{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[223]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[225]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17948,7 +18053,7 @@ func (x *DiagnosedCertificate) String() string {
 func (*DiagnosedCertificate) ProtoMessage() {}
 
 func (x *DiagnosedCertificate) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[223]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[225]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17961,7 +18066,7 @@ func (x *DiagnosedCertificate) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DiagnosedCertificate.ProtoReflect.Descriptor instead.
 func (*DiagnosedCertificate) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{223}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{225}
 }
 
 func (x *DiagnosedCertificate) GetFile() string {
@@ -17992,7 +18097,7 @@ type DiagnosedPeer struct {
 
 func (x *DiagnosedPeer) Reset() {
 	*x = DiagnosedPeer{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[224]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[226]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18004,7 +18109,7 @@ func (x *DiagnosedPeer) String() string {
 func (*DiagnosedPeer) ProtoMessage() {}
 
 func (x *DiagnosedPeer) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[224]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[226]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18017,7 +18122,7 @@ func (x *DiagnosedPeer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DiagnosedPeer.ProtoReflect.Descriptor instead.
 func (*DiagnosedPeer) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{224}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{226}
 }
 
 func (x *DiagnosedPeer) GetName() string {
@@ -18075,7 +18180,7 @@ type Transaction_Post struct {
 
 func (x *Transaction_Post) Reset() {
 	*x = Transaction_Post{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[225]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[227]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18087,7 +18192,7 @@ func (x *Transaction_Post) String() string {
 func (*Transaction_Post) ProtoMessage() {}
 
 func (x *Transaction_Post) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[225]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[227]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18147,7 +18252,7 @@ type Transaction_Acked struct {
 
 func (x *Transaction_Acked) Reset() {
 	*x = Transaction_Acked{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[226]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[228]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18159,7 +18264,7 @@ func (x *Transaction_Acked) String() string {
 func (*Transaction_Acked) ProtoMessage() {}
 
 func (x *Transaction_Acked) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[226]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[228]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18229,7 +18334,7 @@ type Transaction_Keys struct {
 
 func (x *Transaction_Keys) Reset() {
 	*x = Transaction_Keys{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[227]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[229]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18241,7 +18346,7 @@ func (x *Transaction_Keys) String() string {
 func (*Transaction_Keys) ProtoMessage() {}
 
 func (x *Transaction_Keys) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[227]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[229]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18295,7 +18400,7 @@ type Transaction_Condition struct {
 
 func (x *Transaction_Condition) Reset() {
 	*x = Transaction_Condition{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[228]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[230]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18307,7 +18412,7 @@ func (x *Transaction_Condition) String() string {
 func (*Transaction_Condition) ProtoMessage() {}
 
 func (x *Transaction_Condition) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[228]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[230]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19532,7 +19637,13 @@ const file_api_perdure_v1_perdure_proto_rawDesc = "" +
 	"\x06client\x18\x01 \x01(\tR\x06client\x12\x1b\n" +
 	"\trefuse_ms\x18\x02 \x01(\x04R\brefuseMs\"4\n" +
 	"\x18DisconnectClientResponse\x12\x18\n" +
-	"\astreams\x18\x01 \x01(\x04R\astreams\"\x14\n" +
+	"\astreams\x18\x01 \x01(\x04R\astreams\"I\n" +
+	"\x11AskGatewayRequest\x12\x18\n" +
+	"\agateway\x18\x01 \x01(\tR\agateway\x12\x1a\n" +
+	"\bquestion\x18\x02 \x01(\fR\bquestion\"D\n" +
+	"\x12AskGatewayResponse\x12\x16\n" +
+	"\x06server\x18\x01 \x01(\tR\x06server\x12\x16\n" +
+	"\x06answer\x18\x02 \x01(\fR\x06answer\"\x14\n" +
 	"\x12CoreServersRequest\"\x7f\n" +
 	"\x13CoreServersResponse\x12\x1a\n" +
 	"\brevision\x18\x01 \x01(\x04R\brevision\x12\x1a\n" +
@@ -20058,7 +20169,7 @@ const file_api_perdure_v1_perdure_proto_rawDesc = "" +
 	"\x05Reply\x12\x1a.perdure.v1.RepliesRequest\x1a\x1b.perdure.v1.RepliesResponse(\x010\x01\x12A\n" +
 	"\x06Browse\x12\x19.perdure.v1.BrowseRequest\x1a\x1a.perdure.v1.BrowseResponse0\x01\x12B\n" +
 	"\aGetKeys\x12\x1a.perdure.v1.GetKeysRequest\x1a\x1b.perdure.v1.GetKeysResponse\x12J\n" +
-	"\tWatchKeys\x12\x1c.perdure.v1.WatchKeysRequest\x1a\x1d.perdure.v1.WatchKeysResponse0\x012\xa1$\n" +
+	"\tWatchKeys\x12\x1c.perdure.v1.WatchKeysRequest\x1a\x1d.perdure.v1.WatchKeysResponse0\x012\xee$\n" +
 	"\x05Admin\x12E\n" +
 	"\bGetRealm\x12\x1b.perdure.v1.GetRealmRequest\x1a\x1c.perdure.v1.GetRealmResponse\x12H\n" +
 	"\tPlanRealm\x12\x1c.perdure.v1.PlanRealmRequest\x1a\x1d.perdure.v1.PlanRealmResponse\x12K\n" +
@@ -20121,7 +20232,9 @@ const file_api_perdure_v1_perdure_proto_rawDesc = "" +
 	"StopServer\x12\x1d.perdure.v1.StopServerRequest\x1a\x1e.perdure.v1.StopServerResponse\x12?\n" +
 	"\x06Status\x12\x19.perdure.v1.StatusRequest\x1a\x1a.perdure.v1.StatusResponse\x12<\n" +
 	"\x05Stats\x12\x18.perdure.v1.StatsRequest\x1a\x19.perdure.v1.StatsResponse\x12?\n" +
-	"\x06Events\x12\x19.perdure.v1.EventsRequest\x1a\x1a.perdure.v1.EventsResponse\x12H\n" +
+	"\x06Events\x12\x19.perdure.v1.EventsRequest\x1a\x1a.perdure.v1.EventsResponse\x12K\n" +
+	"\n" +
+	"AskGateway\x12\x1d.perdure.v1.AskGatewayRequest\x1a\x1e.perdure.v1.AskGatewayResponse\x12H\n" +
 	"\tLogLevels\x12\x1c.perdure.v1.LogLevelsRequest\x1a\x1d.perdure.v1.LogLevelsResponse\x12N\n" +
 	"\fSetLogLevels\x12\x1f.perdure.v1.SetLogLevelsRequest\x1a\x1d.perdure.v1.LogLevelsResponse\x12E\n" +
 	"\bDiagnose\x12\x1b.perdure.v1.DiagnoseRequest\x1a\x1c.perdure.v1.DiagnoseResponseB5Z3github.com/perdure/perdure/api/perdure/v1;perdurepbb\x06proto3"
@@ -20139,7 +20252,7 @@ func file_api_perdure_v1_perdure_proto_rawDescGZIP() []byte {
 }
 
 var file_api_perdure_v1_perdure_proto_enumTypes = make([]protoimpl.EnumInfo, 5)
-var file_api_perdure_v1_perdure_proto_msgTypes = make([]protoimpl.MessageInfo, 233)
+var file_api_perdure_v1_perdure_proto_msgTypes = make([]protoimpl.MessageInfo, 235)
 var file_api_perdure_v1_perdure_proto_goTypes = []any{
 	(Reason)(0),                        // 0: perdure.v1.Reason
 	(Durability)(0),                    // 1: perdure.v1.Durability
@@ -20310,75 +20423,77 @@ var file_api_perdure_v1_perdure_proto_goTypes = []any{
 	(*ClientStream)(nil),               // 166: perdure.v1.ClientStream
 	(*DisconnectClientRequest)(nil),    // 167: perdure.v1.DisconnectClientRequest
 	(*DisconnectClientResponse)(nil),   // 168: perdure.v1.DisconnectClientResponse
-	(*CoreServersRequest)(nil),         // 169: perdure.v1.CoreServersRequest
-	(*CoreServersResponse)(nil),        // 170: perdure.v1.CoreServersResponse
-	(*CoreServer)(nil),                 // 171: perdure.v1.CoreServer
-	(*ChangeCoreServersRequest)(nil),   // 172: perdure.v1.ChangeCoreServersRequest
-	(*ChangeCoreServersResponse)(nil),  // 173: perdure.v1.ChangeCoreServersResponse
-	(*RemoveServerRequest)(nil),        // 174: perdure.v1.RemoveServerRequest
-	(*RemoveServerResponse)(nil),       // 175: perdure.v1.RemoveServerResponse
-	(*RaiseLevelRequest)(nil),          // 176: perdure.v1.RaiseLevelRequest
-	(*RaiseLevelResponse)(nil),         // 177: perdure.v1.RaiseLevelResponse
-	(*PutUserRequest)(nil),             // 178: perdure.v1.PutUserRequest
-	(*PutUserResponse)(nil),            // 179: perdure.v1.PutUserResponse
-	(*RemoveUserRequest)(nil),          // 180: perdure.v1.RemoveUserRequest
-	(*RemoveUserResponse)(nil),         // 181: perdure.v1.RemoveUserResponse
-	(*ListUsersRequest)(nil),           // 182: perdure.v1.ListUsersRequest
-	(*ListUsersResponse)(nil),          // 183: perdure.v1.ListUsersResponse
-	(*User)(nil),                       // 184: perdure.v1.User
-	(*ExportUsersRequest)(nil),         // 185: perdure.v1.ExportUsersRequest
-	(*ExportUsersResponse)(nil),        // 186: perdure.v1.ExportUsersResponse
-	(*UserHash)(nil),                   // 187: perdure.v1.UserHash
-	(*StopServerRequest)(nil),          // 188: perdure.v1.StopServerRequest
-	(*StopServerResponse)(nil),         // 189: perdure.v1.StopServerResponse
-	(*StatusRequest)(nil),              // 190: perdure.v1.StatusRequest
-	(*StatusResponse)(nil),             // 191: perdure.v1.StatusResponse
-	(*ReadOnly)(nil),                   // 192: perdure.v1.ReadOnly
-	(*ProcessStatus)(nil),              // 193: perdure.v1.ProcessStatus
-	(*ServerStatus)(nil),               // 194: perdure.v1.ServerStatus
-	(*ClusterStatus)(nil),              // 195: perdure.v1.ClusterStatus
-	(*OldState)(nil),                   // 196: perdure.v1.OldState
-	(*ServiceStatus)(nil),              // 197: perdure.v1.ServiceStatus
-	(*StoreStatus)(nil),                // 198: perdure.v1.StoreStatus
-	(*LinkStatus)(nil),                 // 199: perdure.v1.LinkStatus
-	(*StatsRequest)(nil),               // 200: perdure.v1.StatsRequest
-	(*StatsResponse)(nil),              // 201: perdure.v1.StatsResponse
-	(*ClusterStats)(nil),               // 202: perdure.v1.ClusterStats
-	(*ServiceLag)(nil),                 // 203: perdure.v1.ServiceLag
-	(*StoreStats)(nil),                 // 204: perdure.v1.StoreStats
-	(*DurableStats)(nil),               // 205: perdure.v1.DurableStats
-	(*Flow)(nil),                       // 206: perdure.v1.Flow
-	(*LetterFilter)(nil),               // 207: perdure.v1.LetterFilter
-	(*DeadLettersRequest)(nil),         // 208: perdure.v1.DeadLettersRequest
-	(*DeadLettersResponse)(nil),        // 209: perdure.v1.DeadLettersResponse
-	(*DeadLetter)(nil),                 // 210: perdure.v1.DeadLetter
-	(*RedriveDeadLettersRequest)(nil),  // 211: perdure.v1.RedriveDeadLettersRequest
-	(*RedriveDeadLettersResponse)(nil), // 212: perdure.v1.RedriveDeadLettersResponse
-	(*LostOrigin)(nil),                 // 213: perdure.v1.LostOrigin
-	(*PurgeDeadLettersRequest)(nil),    // 214: perdure.v1.PurgeDeadLettersRequest
-	(*PurgeDeadLettersResponse)(nil),   // 215: perdure.v1.PurgeDeadLettersResponse
-	(*DurableStatus)(nil),              // 216: perdure.v1.DurableStatus
-	(*StuckKeys)(nil),                  // 217: perdure.v1.StuckKeys
-	(*EventsRequest)(nil),              // 218: perdure.v1.EventsRequest
-	(*EventsResponse)(nil),             // 219: perdure.v1.EventsResponse
-	(*Event)(nil),                      // 220: perdure.v1.Event
-	(*LogLevelsRequest)(nil),           // 221: perdure.v1.LogLevelsRequest
-	(*SetLogLevelsRequest)(nil),        // 222: perdure.v1.SetLogLevelsRequest
-	(*LogLevelsResponse)(nil),          // 223: perdure.v1.LogLevelsResponse
-	(*LogLevel)(nil),                   // 224: perdure.v1.LogLevel
-	(*DiagnoseRequest)(nil),            // 225: perdure.v1.DiagnoseRequest
-	(*DiagnoseResponse)(nil),           // 226: perdure.v1.DiagnoseResponse
-	(*DiagnosedListener)(nil),          // 227: perdure.v1.DiagnosedListener
-	(*DiagnosedCertificate)(nil),       // 228: perdure.v1.DiagnosedCertificate
-	(*DiagnosedPeer)(nil),              // 229: perdure.v1.DiagnosedPeer
-	(*Transaction_Post)(nil),           // 230: perdure.v1.Transaction.Post
-	(*Transaction_Acked)(nil),          // 231: perdure.v1.Transaction.Acked
-	(*Transaction_Keys)(nil),           // 232: perdure.v1.Transaction.Keys
-	(*Transaction_Condition)(nil),      // 233: perdure.v1.Transaction.Condition
-	nil,                                // 234: perdure.v1.LoadOpen.RenameEntry
-	nil,                                // 235: perdure.v1.DurableInfo.DroppedEntry
-	nil,                                // 236: perdure.v1.LinkStatus.DroppedEntry
-	nil,                                // 237: perdure.v1.DurableStatus.DroppedEntry
+	(*AskGatewayRequest)(nil),          // 169: perdure.v1.AskGatewayRequest
+	(*AskGatewayResponse)(nil),         // 170: perdure.v1.AskGatewayResponse
+	(*CoreServersRequest)(nil),         // 171: perdure.v1.CoreServersRequest
+	(*CoreServersResponse)(nil),        // 172: perdure.v1.CoreServersResponse
+	(*CoreServer)(nil),                 // 173: perdure.v1.CoreServer
+	(*ChangeCoreServersRequest)(nil),   // 174: perdure.v1.ChangeCoreServersRequest
+	(*ChangeCoreServersResponse)(nil),  // 175: perdure.v1.ChangeCoreServersResponse
+	(*RemoveServerRequest)(nil),        // 176: perdure.v1.RemoveServerRequest
+	(*RemoveServerResponse)(nil),       // 177: perdure.v1.RemoveServerResponse
+	(*RaiseLevelRequest)(nil),          // 178: perdure.v1.RaiseLevelRequest
+	(*RaiseLevelResponse)(nil),         // 179: perdure.v1.RaiseLevelResponse
+	(*PutUserRequest)(nil),             // 180: perdure.v1.PutUserRequest
+	(*PutUserResponse)(nil),            // 181: perdure.v1.PutUserResponse
+	(*RemoveUserRequest)(nil),          // 182: perdure.v1.RemoveUserRequest
+	(*RemoveUserResponse)(nil),         // 183: perdure.v1.RemoveUserResponse
+	(*ListUsersRequest)(nil),           // 184: perdure.v1.ListUsersRequest
+	(*ListUsersResponse)(nil),          // 185: perdure.v1.ListUsersResponse
+	(*User)(nil),                       // 186: perdure.v1.User
+	(*ExportUsersRequest)(nil),         // 187: perdure.v1.ExportUsersRequest
+	(*ExportUsersResponse)(nil),        // 188: perdure.v1.ExportUsersResponse
+	(*UserHash)(nil),                   // 189: perdure.v1.UserHash
+	(*StopServerRequest)(nil),          // 190: perdure.v1.StopServerRequest
+	(*StopServerResponse)(nil),         // 191: perdure.v1.StopServerResponse
+	(*StatusRequest)(nil),              // 192: perdure.v1.StatusRequest
+	(*StatusResponse)(nil),             // 193: perdure.v1.StatusResponse
+	(*ReadOnly)(nil),                   // 194: perdure.v1.ReadOnly
+	(*ProcessStatus)(nil),              // 195: perdure.v1.ProcessStatus
+	(*ServerStatus)(nil),               // 196: perdure.v1.ServerStatus
+	(*ClusterStatus)(nil),              // 197: perdure.v1.ClusterStatus
+	(*OldState)(nil),                   // 198: perdure.v1.OldState
+	(*ServiceStatus)(nil),              // 199: perdure.v1.ServiceStatus
+	(*StoreStatus)(nil),                // 200: perdure.v1.StoreStatus
+	(*LinkStatus)(nil),                 // 201: perdure.v1.LinkStatus
+	(*StatsRequest)(nil),               // 202: perdure.v1.StatsRequest
+	(*StatsResponse)(nil),              // 203: perdure.v1.StatsResponse
+	(*ClusterStats)(nil),               // 204: perdure.v1.ClusterStats
+	(*ServiceLag)(nil),                 // 205: perdure.v1.ServiceLag
+	(*StoreStats)(nil),                 // 206: perdure.v1.StoreStats
+	(*DurableStats)(nil),               // 207: perdure.v1.DurableStats
+	(*Flow)(nil),                       // 208: perdure.v1.Flow
+	(*LetterFilter)(nil),               // 209: perdure.v1.LetterFilter
+	(*DeadLettersRequest)(nil),         // 210: perdure.v1.DeadLettersRequest
+	(*DeadLettersResponse)(nil),        // 211: perdure.v1.DeadLettersResponse
+	(*DeadLetter)(nil),                 // 212: perdure.v1.DeadLetter
+	(*RedriveDeadLettersRequest)(nil),  // 213: perdure.v1.RedriveDeadLettersRequest
+	(*RedriveDeadLettersResponse)(nil), // 214: perdure.v1.RedriveDeadLettersResponse
+	(*LostOrigin)(nil),                 // 215: perdure.v1.LostOrigin
+	(*PurgeDeadLettersRequest)(nil),    // 216: perdure.v1.PurgeDeadLettersRequest
+	(*PurgeDeadLettersResponse)(nil),   // 217: perdure.v1.PurgeDeadLettersResponse
+	(*DurableStatus)(nil),              // 218: perdure.v1.DurableStatus
+	(*StuckKeys)(nil),                  // 219: perdure.v1.StuckKeys
+	(*EventsRequest)(nil),              // 220: perdure.v1.EventsRequest
+	(*EventsResponse)(nil),             // 221: perdure.v1.EventsResponse
+	(*Event)(nil),                      // 222: perdure.v1.Event
+	(*LogLevelsRequest)(nil),           // 223: perdure.v1.LogLevelsRequest
+	(*SetLogLevelsRequest)(nil),        // 224: perdure.v1.SetLogLevelsRequest
+	(*LogLevelsResponse)(nil),          // 225: perdure.v1.LogLevelsResponse
+	(*LogLevel)(nil),                   // 226: perdure.v1.LogLevel
+	(*DiagnoseRequest)(nil),            // 227: perdure.v1.DiagnoseRequest
+	(*DiagnoseResponse)(nil),           // 228: perdure.v1.DiagnoseResponse
+	(*DiagnosedListener)(nil),          // 229: perdure.v1.DiagnosedListener
+	(*DiagnosedCertificate)(nil),       // 230: perdure.v1.DiagnosedCertificate
+	(*DiagnosedPeer)(nil),              // 231: perdure.v1.DiagnosedPeer
+	(*Transaction_Post)(nil),           // 232: perdure.v1.Transaction.Post
+	(*Transaction_Acked)(nil),          // 233: perdure.v1.Transaction.Acked
+	(*Transaction_Keys)(nil),           // 234: perdure.v1.Transaction.Keys
+	(*Transaction_Condition)(nil),      // 235: perdure.v1.Transaction.Condition
+	nil,                                // 236: perdure.v1.LoadOpen.RenameEntry
+	nil,                                // 237: perdure.v1.DurableInfo.DroppedEntry
+	nil,                                // 238: perdure.v1.LinkStatus.DroppedEntry
+	nil,                                // 239: perdure.v1.DurableStatus.DroppedEntry
 }
 var file_api_perdure_v1_perdure_proto_depIdxs = []int32{
 	0,   // 0: perdure.v1.Error.reason:type_name -> perdure.v1.Reason
@@ -20394,10 +20509,10 @@ var file_api_perdure_v1_perdure_proto_depIdxs = []int32{
 	16,  // 10: perdure.v1.RepliesResponse.outcomes:type_name -> perdure.v1.ReplyOutcome
 	5,   // 11: perdure.v1.ReplyOutcome.error:type_name -> perdure.v1.Error
 	19,  // 12: perdure.v1.PublishRequest.open:type_name -> perdure.v1.PublishOpen
-	230, // 13: perdure.v1.Transaction.posts:type_name -> perdure.v1.Transaction.Post
-	231, // 14: perdure.v1.Transaction.acked:type_name -> perdure.v1.Transaction.Acked
-	233, // 15: perdure.v1.Transaction.conditions:type_name -> perdure.v1.Transaction.Condition
-	232, // 16: perdure.v1.Transaction.deletes:type_name -> perdure.v1.Transaction.Keys
+	232, // 13: perdure.v1.Transaction.posts:type_name -> perdure.v1.Transaction.Post
+	233, // 14: perdure.v1.Transaction.acked:type_name -> perdure.v1.Transaction.Acked
+	235, // 15: perdure.v1.Transaction.conditions:type_name -> perdure.v1.Transaction.Condition
+	234, // 16: perdure.v1.Transaction.deletes:type_name -> perdure.v1.Transaction.Keys
 	43,  // 17: perdure.v1.Transaction.fences:type_name -> perdure.v1.Fence
 	21,  // 18: perdure.v1.PublishResponse.opened:type_name -> perdure.v1.PublishOpened
 	23,  // 19: perdure.v1.PublishResponse.outcomes:type_name -> perdure.v1.PublishOutcome
@@ -20466,7 +20581,7 @@ var file_api_perdure_v1_perdure_proto_depIdxs = []int32{
 	105, // 82: perdure.v1.SaveClusterResponse.progress:type_name -> perdure.v1.StateProgress
 	106, // 83: perdure.v1.SaveClusterResponse.saved:type_name -> perdure.v1.StateSaved
 	108, // 84: perdure.v1.LoadClusterRequest.open:type_name -> perdure.v1.LoadOpen
-	234, // 85: perdure.v1.LoadOpen.rename:type_name -> perdure.v1.LoadOpen.RenameEntry
+	236, // 85: perdure.v1.LoadOpen.rename:type_name -> perdure.v1.LoadOpen.RenameEntry
 	105, // 86: perdure.v1.LoadClusterResponse.progress:type_name -> perdure.v1.StateProgress
 	110, // 87: perdure.v1.LoadClusterResponse.verified:type_name -> perdure.v1.LoadVerified
 	111, // 88: perdure.v1.LoadClusterResponse.loaded:type_name -> perdure.v1.StateLoaded
@@ -20483,55 +20598,55 @@ var file_api_perdure_v1_perdure_proto_depIdxs = []int32{
 	137, // 99: perdure.v1.RecoverMessagesRequest.messages:type_name -> perdure.v1.Lost
 	137, // 100: perdure.v1.RecoverMessagesRequest.deletions:type_name -> perdure.v1.Lost
 	142, // 101: perdure.v1.ListStoresResponse.stores:type_name -> perdure.v1.StoreInfo
-	192, // 102: perdure.v1.StoreInfo.read_only:type_name -> perdure.v1.ReadOnly
+	194, // 102: perdure.v1.StoreInfo.read_only:type_name -> perdure.v1.ReadOnly
 	145, // 103: perdure.v1.ListDurablesResponse.durables:type_name -> perdure.v1.DurableInfo
 	2,   // 104: perdure.v1.DurableInfo.kind:type_name -> perdure.v1.Kind
-	235, // 105: perdure.v1.DurableInfo.dropped:type_name -> perdure.v1.DurableInfo.DroppedEntry
+	237, // 105: perdure.v1.DurableInfo.dropped:type_name -> perdure.v1.DurableInfo.DroppedEntry
 	148, // 106: perdure.v1.DurableInfo.subscribed:type_name -> perdure.v1.SubscriberInfo
-	217, // 107: perdure.v1.DurableInfo.stuck_keys:type_name -> perdure.v1.StuckKeys
+	219, // 107: perdure.v1.DurableInfo.stuck_keys:type_name -> perdure.v1.StuckKeys
 	145, // 108: perdure.v1.ChangeDurableResponse.durable:type_name -> perdure.v1.DurableInfo
 	50,  // 109: perdure.v1.RewindDurableRequest.from:type_name -> perdure.v1.From
 	6,   // 110: perdure.v1.EnsureEndpointResponse.warnings:type_name -> perdure.v1.Problem
 	165, // 111: perdure.v1.ListClientsResponse.clients:type_name -> perdure.v1.ClientInfo
 	166, // 112: perdure.v1.ClientInfo.streams:type_name -> perdure.v1.ClientStream
-	171, // 113: perdure.v1.CoreServersResponse.servers:type_name -> perdure.v1.CoreServer
-	184, // 114: perdure.v1.ListUsersResponse.users:type_name -> perdure.v1.User
-	187, // 115: perdure.v1.ExportUsersResponse.users:type_name -> perdure.v1.UserHash
-	194, // 116: perdure.v1.StatusResponse.servers:type_name -> perdure.v1.ServerStatus
-	195, // 117: perdure.v1.StatusResponse.clusters:type_name -> perdure.v1.ClusterStatus
-	193, // 118: perdure.v1.StatusResponse.process:type_name -> perdure.v1.ProcessStatus
-	196, // 119: perdure.v1.StatusResponse.set_aside:type_name -> perdure.v1.OldState
-	199, // 120: perdure.v1.StatusResponse.links:type_name -> perdure.v1.LinkStatus
-	192, // 121: perdure.v1.StatusResponse.read_only:type_name -> perdure.v1.ReadOnly
+	173, // 113: perdure.v1.CoreServersResponse.servers:type_name -> perdure.v1.CoreServer
+	186, // 114: perdure.v1.ListUsersResponse.users:type_name -> perdure.v1.User
+	189, // 115: perdure.v1.ExportUsersResponse.users:type_name -> perdure.v1.UserHash
+	196, // 116: perdure.v1.StatusResponse.servers:type_name -> perdure.v1.ServerStatus
+	197, // 117: perdure.v1.StatusResponse.clusters:type_name -> perdure.v1.ClusterStatus
+	195, // 118: perdure.v1.StatusResponse.process:type_name -> perdure.v1.ProcessStatus
+	198, // 119: perdure.v1.StatusResponse.set_aside:type_name -> perdure.v1.OldState
+	201, // 120: perdure.v1.StatusResponse.links:type_name -> perdure.v1.LinkStatus
+	194, // 121: perdure.v1.StatusResponse.read_only:type_name -> perdure.v1.ReadOnly
 	1,   // 122: perdure.v1.ClusterStatus.durability:type_name -> perdure.v1.Durability
-	197, // 123: perdure.v1.ClusterStatus.services:type_name -> perdure.v1.ServiceStatus
-	198, // 124: perdure.v1.ClusterStatus.stores:type_name -> perdure.v1.StoreStatus
-	196, // 125: perdure.v1.ClusterStatus.old_states:type_name -> perdure.v1.OldState
-	192, // 126: perdure.v1.ClusterStatus.read_only:type_name -> perdure.v1.ReadOnly
+	199, // 123: perdure.v1.ClusterStatus.services:type_name -> perdure.v1.ServiceStatus
+	200, // 124: perdure.v1.ClusterStatus.stores:type_name -> perdure.v1.StoreStatus
+	198, // 125: perdure.v1.ClusterStatus.old_states:type_name -> perdure.v1.OldState
+	194, // 126: perdure.v1.ClusterStatus.read_only:type_name -> perdure.v1.ReadOnly
 	126, // 127: perdure.v1.ClusterStatus.sites:type_name -> perdure.v1.ClusterSites
-	216, // 128: perdure.v1.StoreStatus.durables:type_name -> perdure.v1.DurableStatus
-	192, // 129: perdure.v1.StoreStatus.read_only:type_name -> perdure.v1.ReadOnly
-	236, // 130: perdure.v1.LinkStatus.dropped:type_name -> perdure.v1.LinkStatus.DroppedEntry
-	202, // 131: perdure.v1.StatsResponse.clusters:type_name -> perdure.v1.ClusterStats
-	194, // 132: perdure.v1.StatsResponse.servers:type_name -> perdure.v1.ServerStatus
-	203, // 133: perdure.v1.ClusterStats.services:type_name -> perdure.v1.ServiceLag
-	204, // 134: perdure.v1.ClusterStats.stores:type_name -> perdure.v1.StoreStats
-	206, // 135: perdure.v1.StoreStats.flow:type_name -> perdure.v1.Flow
-	205, // 136: perdure.v1.StoreStats.durables:type_name -> perdure.v1.DurableStats
-	206, // 137: perdure.v1.DurableStats.flow:type_name -> perdure.v1.Flow
-	207, // 138: perdure.v1.DeadLettersRequest.which:type_name -> perdure.v1.LetterFilter
-	210, // 139: perdure.v1.DeadLettersResponse.letters:type_name -> perdure.v1.DeadLetter
-	207, // 140: perdure.v1.RedriveDeadLettersRequest.which:type_name -> perdure.v1.LetterFilter
-	213, // 141: perdure.v1.RedriveDeadLettersResponse.lost:type_name -> perdure.v1.LostOrigin
-	207, // 142: perdure.v1.PurgeDeadLettersRequest.which:type_name -> perdure.v1.LetterFilter
-	237, // 143: perdure.v1.DurableStatus.dropped:type_name -> perdure.v1.DurableStatus.DroppedEntry
-	217, // 144: perdure.v1.DurableStatus.stuck_keys:type_name -> perdure.v1.StuckKeys
-	220, // 145: perdure.v1.EventsResponse.events:type_name -> perdure.v1.Event
-	194, // 146: perdure.v1.EventsResponse.servers:type_name -> perdure.v1.ServerStatus
-	224, // 147: perdure.v1.LogLevelsResponse.components:type_name -> perdure.v1.LogLevel
-	227, // 148: perdure.v1.DiagnoseResponse.listeners:type_name -> perdure.v1.DiagnosedListener
-	228, // 149: perdure.v1.DiagnoseResponse.certificates:type_name -> perdure.v1.DiagnosedCertificate
-	229, // 150: perdure.v1.DiagnoseResponse.peers:type_name -> perdure.v1.DiagnosedPeer
+	218, // 128: perdure.v1.StoreStatus.durables:type_name -> perdure.v1.DurableStatus
+	194, // 129: perdure.v1.StoreStatus.read_only:type_name -> perdure.v1.ReadOnly
+	238, // 130: perdure.v1.LinkStatus.dropped:type_name -> perdure.v1.LinkStatus.DroppedEntry
+	204, // 131: perdure.v1.StatsResponse.clusters:type_name -> perdure.v1.ClusterStats
+	196, // 132: perdure.v1.StatsResponse.servers:type_name -> perdure.v1.ServerStatus
+	205, // 133: perdure.v1.ClusterStats.services:type_name -> perdure.v1.ServiceLag
+	206, // 134: perdure.v1.ClusterStats.stores:type_name -> perdure.v1.StoreStats
+	208, // 135: perdure.v1.StoreStats.flow:type_name -> perdure.v1.Flow
+	207, // 136: perdure.v1.StoreStats.durables:type_name -> perdure.v1.DurableStats
+	208, // 137: perdure.v1.DurableStats.flow:type_name -> perdure.v1.Flow
+	209, // 138: perdure.v1.DeadLettersRequest.which:type_name -> perdure.v1.LetterFilter
+	212, // 139: perdure.v1.DeadLettersResponse.letters:type_name -> perdure.v1.DeadLetter
+	209, // 140: perdure.v1.RedriveDeadLettersRequest.which:type_name -> perdure.v1.LetterFilter
+	215, // 141: perdure.v1.RedriveDeadLettersResponse.lost:type_name -> perdure.v1.LostOrigin
+	209, // 142: perdure.v1.PurgeDeadLettersRequest.which:type_name -> perdure.v1.LetterFilter
+	239, // 143: perdure.v1.DurableStatus.dropped:type_name -> perdure.v1.DurableStatus.DroppedEntry
+	219, // 144: perdure.v1.DurableStatus.stuck_keys:type_name -> perdure.v1.StuckKeys
+	222, // 145: perdure.v1.EventsResponse.events:type_name -> perdure.v1.Event
+	196, // 146: perdure.v1.EventsResponse.servers:type_name -> perdure.v1.ServerStatus
+	226, // 147: perdure.v1.LogLevelsResponse.components:type_name -> perdure.v1.LogLevel
+	229, // 148: perdure.v1.DiagnoseResponse.listeners:type_name -> perdure.v1.DiagnosedListener
+	230, // 149: perdure.v1.DiagnoseResponse.certificates:type_name -> perdure.v1.DiagnosedCertificate
+	231, // 150: perdure.v1.DiagnoseResponse.peers:type_name -> perdure.v1.DiagnosedPeer
 	8,   // 151: perdure.v1.Messages.Resolve:input_type -> perdure.v1.ResolveRequest
 	10,  // 152: perdure.v1.Messages.ResolveSubjects:input_type -> perdure.v1.ResolveSubjectsRequest
 	17,  // 153: perdure.v1.Messages.Publish:input_type -> perdure.v1.PublishRequest
@@ -20559,9 +20674,9 @@ var file_api_perdure_v1_perdure_proto_depIdxs = []int32{
 	96,  // 175: perdure.v1.Admin.PauseLink:input_type -> perdure.v1.PauseLinkRequest
 	98,  // 176: perdure.v1.Admin.LeadCluster:input_type -> perdure.v1.LeadClusterRequest
 	100, // 177: perdure.v1.Admin.VerifyCluster:input_type -> perdure.v1.VerifyClusterRequest
-	208, // 178: perdure.v1.Admin.DeadLetters:input_type -> perdure.v1.DeadLettersRequest
-	211, // 179: perdure.v1.Admin.RedriveDeadLetters:input_type -> perdure.v1.RedriveDeadLettersRequest
-	214, // 180: perdure.v1.Admin.PurgeDeadLetters:input_type -> perdure.v1.PurgeDeadLettersRequest
+	210, // 178: perdure.v1.Admin.DeadLetters:input_type -> perdure.v1.DeadLettersRequest
+	213, // 179: perdure.v1.Admin.RedriveDeadLetters:input_type -> perdure.v1.RedriveDeadLettersRequest
+	216, // 180: perdure.v1.Admin.PurgeDeadLetters:input_type -> perdure.v1.PurgeDeadLettersRequest
 	103, // 181: perdure.v1.Admin.SaveCluster:input_type -> perdure.v1.SaveClusterRequest
 	107, // 182: perdure.v1.Admin.LoadCluster:input_type -> perdure.v1.LoadClusterRequest
 	113, // 183: perdure.v1.Admin.ReadState:input_type -> perdure.v1.ReadStateRequest
@@ -20587,93 +20702,95 @@ var file_api_perdure_v1_perdure_proto_depIdxs = []int32{
 	161, // 203: perdure.v1.Admin.EnsureEndpoint:input_type -> perdure.v1.EnsureEndpointRequest
 	163, // 204: perdure.v1.Admin.ListClients:input_type -> perdure.v1.ListClientsRequest
 	167, // 205: perdure.v1.Admin.DisconnectClient:input_type -> perdure.v1.DisconnectClientRequest
-	169, // 206: perdure.v1.Admin.CoreServers:input_type -> perdure.v1.CoreServersRequest
-	172, // 207: perdure.v1.Admin.ChangeCoreServers:input_type -> perdure.v1.ChangeCoreServersRequest
-	174, // 208: perdure.v1.Admin.RemoveServer:input_type -> perdure.v1.RemoveServerRequest
-	176, // 209: perdure.v1.Admin.RaiseLevel:input_type -> perdure.v1.RaiseLevelRequest
-	178, // 210: perdure.v1.Admin.PutUser:input_type -> perdure.v1.PutUserRequest
-	180, // 211: perdure.v1.Admin.RemoveUser:input_type -> perdure.v1.RemoveUserRequest
-	182, // 212: perdure.v1.Admin.ListUsers:input_type -> perdure.v1.ListUsersRequest
-	185, // 213: perdure.v1.Admin.ExportUsers:input_type -> perdure.v1.ExportUsersRequest
-	188, // 214: perdure.v1.Admin.StopServer:input_type -> perdure.v1.StopServerRequest
-	190, // 215: perdure.v1.Admin.Status:input_type -> perdure.v1.StatusRequest
-	200, // 216: perdure.v1.Admin.Stats:input_type -> perdure.v1.StatsRequest
-	218, // 217: perdure.v1.Admin.Events:input_type -> perdure.v1.EventsRequest
-	221, // 218: perdure.v1.Admin.LogLevels:input_type -> perdure.v1.LogLevelsRequest
-	222, // 219: perdure.v1.Admin.SetLogLevels:input_type -> perdure.v1.SetLogLevelsRequest
-	225, // 220: perdure.v1.Admin.Diagnose:input_type -> perdure.v1.DiagnoseRequest
-	9,   // 221: perdure.v1.Messages.Resolve:output_type -> perdure.v1.ResolveResponse
-	11,  // 222: perdure.v1.Messages.ResolveSubjects:output_type -> perdure.v1.ResolveSubjectsResponse
-	20,  // 223: perdure.v1.Messages.Publish:output_type -> perdure.v1.PublishResponse
-	56,  // 224: perdure.v1.Messages.Subscribe:output_type -> perdure.v1.SubscribeResponse
-	56,  // 225: perdure.v1.Messages.SubscribeInTurn:output_type -> perdure.v1.SubscribeResponse
-	65,  // 226: perdure.v1.Messages.Take:output_type -> perdure.v1.TakeResponse
-	40,  // 227: perdure.v1.Messages.Join:output_type -> perdure.v1.JoinResponse
-	14,  // 228: perdure.v1.Messages.Inbox:output_type -> perdure.v1.RepliesResponse
-	14,  // 229: perdure.v1.Messages.Reply:output_type -> perdure.v1.RepliesResponse
-	71,  // 230: perdure.v1.Messages.Browse:output_type -> perdure.v1.BrowseResponse
-	32,  // 231: perdure.v1.Messages.GetKeys:output_type -> perdure.v1.GetKeysResponse
-	34,  // 232: perdure.v1.Messages.WatchKeys:output_type -> perdure.v1.WatchKeysResponse
-	74,  // 233: perdure.v1.Admin.GetRealm:output_type -> perdure.v1.GetRealmResponse
-	76,  // 234: perdure.v1.Admin.PlanRealm:output_type -> perdure.v1.PlanRealmResponse
-	81,  // 235: perdure.v1.Admin.ApplyRealm:output_type -> perdure.v1.ApplyRealmResponse
-	81,  // 236: perdure.v1.Admin.ApplyRealmKeeping:output_type -> perdure.v1.ApplyRealmResponse
-	45,  // 237: perdure.v1.Admin.ListRosters:output_type -> perdure.v1.ListRostersResponse
-	49,  // 238: perdure.v1.Admin.ReleaseGroup:output_type -> perdure.v1.ReleaseGroupResponse
-	83,  // 239: perdure.v1.Admin.RealmHistory:output_type -> perdure.v1.RealmHistoryResponse
-	86,  // 240: perdure.v1.Admin.LockRealm:output_type -> perdure.v1.LockRealmResponse
-	89,  // 241: perdure.v1.Admin.UnlockRealm:output_type -> perdure.v1.UnlockRealmResponse
-	91,  // 242: perdure.v1.Admin.SuspendCluster:output_type -> perdure.v1.SuspendClusterResponse
-	93,  // 243: perdure.v1.Admin.ResumeCluster:output_type -> perdure.v1.ResumeClusterResponse
-	95,  // 244: perdure.v1.Admin.SetReadOnly:output_type -> perdure.v1.SetReadOnlyResponse
-	97,  // 245: perdure.v1.Admin.PauseLink:output_type -> perdure.v1.PauseLinkResponse
-	99,  // 246: perdure.v1.Admin.LeadCluster:output_type -> perdure.v1.LeadClusterResponse
-	101, // 247: perdure.v1.Admin.VerifyCluster:output_type -> perdure.v1.VerifyClusterResponse
-	209, // 248: perdure.v1.Admin.DeadLetters:output_type -> perdure.v1.DeadLettersResponse
-	212, // 249: perdure.v1.Admin.RedriveDeadLetters:output_type -> perdure.v1.RedriveDeadLettersResponse
-	215, // 250: perdure.v1.Admin.PurgeDeadLetters:output_type -> perdure.v1.PurgeDeadLettersResponse
-	104, // 251: perdure.v1.Admin.SaveCluster:output_type -> perdure.v1.SaveClusterResponse
-	109, // 252: perdure.v1.Admin.LoadCluster:output_type -> perdure.v1.LoadClusterResponse
-	114, // 253: perdure.v1.Admin.ReadState:output_type -> perdure.v1.ReadStateResponse
-	116, // 254: perdure.v1.Admin.MarkLoaded:output_type -> perdure.v1.MarkLoadedResponse
-	118, // 255: perdure.v1.Admin.DiscardState:output_type -> perdure.v1.DiscardStateResponse
-	120, // 256: perdure.v1.Admin.ForceQuorum:output_type -> perdure.v1.ForceQuorumResponse
-	123, // 257: perdure.v1.Admin.ListSites:output_type -> perdure.v1.ListSitesResponse
-	128, // 258: perdure.v1.Admin.SwitchSite:output_type -> perdure.v1.SwitchSiteResponse
-	130, // 259: perdure.v1.Admin.PromoteSite:output_type -> perdure.v1.PromoteSiteResponse
-	133, // 260: perdure.v1.Admin.ReleaseSite:output_type -> perdure.v1.ReleaseSiteResponse
-	135, // 261: perdure.v1.Admin.SiteLost:output_type -> perdure.v1.SiteLostResponse
-	139, // 262: perdure.v1.Admin.RecoverMessages:output_type -> perdure.v1.RecoverMessagesResponse
-	141, // 263: perdure.v1.Admin.ListStores:output_type -> perdure.v1.ListStoresResponse
-	144, // 264: perdure.v1.Admin.ListDurables:output_type -> perdure.v1.ListDurablesResponse
-	57,  // 265: perdure.v1.Admin.EnsureDurable:output_type -> perdure.v1.SubscribeOpened
-	147, // 266: perdure.v1.Admin.ChangeDurable:output_type -> perdure.v1.ChangeDurableResponse
-	150, // 267: perdure.v1.Admin.DeleteDurable:output_type -> perdure.v1.DeleteDurableResponse
-	152, // 268: perdure.v1.Admin.Purge:output_type -> perdure.v1.PurgeResponse
-	154, // 269: perdure.v1.Admin.PurgeMessages:output_type -> perdure.v1.PurgeMessagesResponse
-	156, // 270: perdure.v1.Admin.PauseDurable:output_type -> perdure.v1.PauseDurableResponse
-	158, // 271: perdure.v1.Admin.RewindDurable:output_type -> perdure.v1.RewindDurableResponse
-	160, // 272: perdure.v1.Admin.Unsubscribe:output_type -> perdure.v1.UnsubscribeResponse
-	162, // 273: perdure.v1.Admin.EnsureEndpoint:output_type -> perdure.v1.EnsureEndpointResponse
-	164, // 274: perdure.v1.Admin.ListClients:output_type -> perdure.v1.ListClientsResponse
-	168, // 275: perdure.v1.Admin.DisconnectClient:output_type -> perdure.v1.DisconnectClientResponse
-	170, // 276: perdure.v1.Admin.CoreServers:output_type -> perdure.v1.CoreServersResponse
-	173, // 277: perdure.v1.Admin.ChangeCoreServers:output_type -> perdure.v1.ChangeCoreServersResponse
-	175, // 278: perdure.v1.Admin.RemoveServer:output_type -> perdure.v1.RemoveServerResponse
-	177, // 279: perdure.v1.Admin.RaiseLevel:output_type -> perdure.v1.RaiseLevelResponse
-	179, // 280: perdure.v1.Admin.PutUser:output_type -> perdure.v1.PutUserResponse
-	181, // 281: perdure.v1.Admin.RemoveUser:output_type -> perdure.v1.RemoveUserResponse
-	183, // 282: perdure.v1.Admin.ListUsers:output_type -> perdure.v1.ListUsersResponse
-	186, // 283: perdure.v1.Admin.ExportUsers:output_type -> perdure.v1.ExportUsersResponse
-	189, // 284: perdure.v1.Admin.StopServer:output_type -> perdure.v1.StopServerResponse
-	191, // 285: perdure.v1.Admin.Status:output_type -> perdure.v1.StatusResponse
-	201, // 286: perdure.v1.Admin.Stats:output_type -> perdure.v1.StatsResponse
-	219, // 287: perdure.v1.Admin.Events:output_type -> perdure.v1.EventsResponse
-	223, // 288: perdure.v1.Admin.LogLevels:output_type -> perdure.v1.LogLevelsResponse
-	223, // 289: perdure.v1.Admin.SetLogLevels:output_type -> perdure.v1.LogLevelsResponse
-	226, // 290: perdure.v1.Admin.Diagnose:output_type -> perdure.v1.DiagnoseResponse
-	221, // [221:291] is the sub-list for method output_type
-	151, // [151:221] is the sub-list for method input_type
+	171, // 206: perdure.v1.Admin.CoreServers:input_type -> perdure.v1.CoreServersRequest
+	174, // 207: perdure.v1.Admin.ChangeCoreServers:input_type -> perdure.v1.ChangeCoreServersRequest
+	176, // 208: perdure.v1.Admin.RemoveServer:input_type -> perdure.v1.RemoveServerRequest
+	178, // 209: perdure.v1.Admin.RaiseLevel:input_type -> perdure.v1.RaiseLevelRequest
+	180, // 210: perdure.v1.Admin.PutUser:input_type -> perdure.v1.PutUserRequest
+	182, // 211: perdure.v1.Admin.RemoveUser:input_type -> perdure.v1.RemoveUserRequest
+	184, // 212: perdure.v1.Admin.ListUsers:input_type -> perdure.v1.ListUsersRequest
+	187, // 213: perdure.v1.Admin.ExportUsers:input_type -> perdure.v1.ExportUsersRequest
+	190, // 214: perdure.v1.Admin.StopServer:input_type -> perdure.v1.StopServerRequest
+	192, // 215: perdure.v1.Admin.Status:input_type -> perdure.v1.StatusRequest
+	202, // 216: perdure.v1.Admin.Stats:input_type -> perdure.v1.StatsRequest
+	220, // 217: perdure.v1.Admin.Events:input_type -> perdure.v1.EventsRequest
+	169, // 218: perdure.v1.Admin.AskGateway:input_type -> perdure.v1.AskGatewayRequest
+	223, // 219: perdure.v1.Admin.LogLevels:input_type -> perdure.v1.LogLevelsRequest
+	224, // 220: perdure.v1.Admin.SetLogLevels:input_type -> perdure.v1.SetLogLevelsRequest
+	227, // 221: perdure.v1.Admin.Diagnose:input_type -> perdure.v1.DiagnoseRequest
+	9,   // 222: perdure.v1.Messages.Resolve:output_type -> perdure.v1.ResolveResponse
+	11,  // 223: perdure.v1.Messages.ResolveSubjects:output_type -> perdure.v1.ResolveSubjectsResponse
+	20,  // 224: perdure.v1.Messages.Publish:output_type -> perdure.v1.PublishResponse
+	56,  // 225: perdure.v1.Messages.Subscribe:output_type -> perdure.v1.SubscribeResponse
+	56,  // 226: perdure.v1.Messages.SubscribeInTurn:output_type -> perdure.v1.SubscribeResponse
+	65,  // 227: perdure.v1.Messages.Take:output_type -> perdure.v1.TakeResponse
+	40,  // 228: perdure.v1.Messages.Join:output_type -> perdure.v1.JoinResponse
+	14,  // 229: perdure.v1.Messages.Inbox:output_type -> perdure.v1.RepliesResponse
+	14,  // 230: perdure.v1.Messages.Reply:output_type -> perdure.v1.RepliesResponse
+	71,  // 231: perdure.v1.Messages.Browse:output_type -> perdure.v1.BrowseResponse
+	32,  // 232: perdure.v1.Messages.GetKeys:output_type -> perdure.v1.GetKeysResponse
+	34,  // 233: perdure.v1.Messages.WatchKeys:output_type -> perdure.v1.WatchKeysResponse
+	74,  // 234: perdure.v1.Admin.GetRealm:output_type -> perdure.v1.GetRealmResponse
+	76,  // 235: perdure.v1.Admin.PlanRealm:output_type -> perdure.v1.PlanRealmResponse
+	81,  // 236: perdure.v1.Admin.ApplyRealm:output_type -> perdure.v1.ApplyRealmResponse
+	81,  // 237: perdure.v1.Admin.ApplyRealmKeeping:output_type -> perdure.v1.ApplyRealmResponse
+	45,  // 238: perdure.v1.Admin.ListRosters:output_type -> perdure.v1.ListRostersResponse
+	49,  // 239: perdure.v1.Admin.ReleaseGroup:output_type -> perdure.v1.ReleaseGroupResponse
+	83,  // 240: perdure.v1.Admin.RealmHistory:output_type -> perdure.v1.RealmHistoryResponse
+	86,  // 241: perdure.v1.Admin.LockRealm:output_type -> perdure.v1.LockRealmResponse
+	89,  // 242: perdure.v1.Admin.UnlockRealm:output_type -> perdure.v1.UnlockRealmResponse
+	91,  // 243: perdure.v1.Admin.SuspendCluster:output_type -> perdure.v1.SuspendClusterResponse
+	93,  // 244: perdure.v1.Admin.ResumeCluster:output_type -> perdure.v1.ResumeClusterResponse
+	95,  // 245: perdure.v1.Admin.SetReadOnly:output_type -> perdure.v1.SetReadOnlyResponse
+	97,  // 246: perdure.v1.Admin.PauseLink:output_type -> perdure.v1.PauseLinkResponse
+	99,  // 247: perdure.v1.Admin.LeadCluster:output_type -> perdure.v1.LeadClusterResponse
+	101, // 248: perdure.v1.Admin.VerifyCluster:output_type -> perdure.v1.VerifyClusterResponse
+	211, // 249: perdure.v1.Admin.DeadLetters:output_type -> perdure.v1.DeadLettersResponse
+	214, // 250: perdure.v1.Admin.RedriveDeadLetters:output_type -> perdure.v1.RedriveDeadLettersResponse
+	217, // 251: perdure.v1.Admin.PurgeDeadLetters:output_type -> perdure.v1.PurgeDeadLettersResponse
+	104, // 252: perdure.v1.Admin.SaveCluster:output_type -> perdure.v1.SaveClusterResponse
+	109, // 253: perdure.v1.Admin.LoadCluster:output_type -> perdure.v1.LoadClusterResponse
+	114, // 254: perdure.v1.Admin.ReadState:output_type -> perdure.v1.ReadStateResponse
+	116, // 255: perdure.v1.Admin.MarkLoaded:output_type -> perdure.v1.MarkLoadedResponse
+	118, // 256: perdure.v1.Admin.DiscardState:output_type -> perdure.v1.DiscardStateResponse
+	120, // 257: perdure.v1.Admin.ForceQuorum:output_type -> perdure.v1.ForceQuorumResponse
+	123, // 258: perdure.v1.Admin.ListSites:output_type -> perdure.v1.ListSitesResponse
+	128, // 259: perdure.v1.Admin.SwitchSite:output_type -> perdure.v1.SwitchSiteResponse
+	130, // 260: perdure.v1.Admin.PromoteSite:output_type -> perdure.v1.PromoteSiteResponse
+	133, // 261: perdure.v1.Admin.ReleaseSite:output_type -> perdure.v1.ReleaseSiteResponse
+	135, // 262: perdure.v1.Admin.SiteLost:output_type -> perdure.v1.SiteLostResponse
+	139, // 263: perdure.v1.Admin.RecoverMessages:output_type -> perdure.v1.RecoverMessagesResponse
+	141, // 264: perdure.v1.Admin.ListStores:output_type -> perdure.v1.ListStoresResponse
+	144, // 265: perdure.v1.Admin.ListDurables:output_type -> perdure.v1.ListDurablesResponse
+	57,  // 266: perdure.v1.Admin.EnsureDurable:output_type -> perdure.v1.SubscribeOpened
+	147, // 267: perdure.v1.Admin.ChangeDurable:output_type -> perdure.v1.ChangeDurableResponse
+	150, // 268: perdure.v1.Admin.DeleteDurable:output_type -> perdure.v1.DeleteDurableResponse
+	152, // 269: perdure.v1.Admin.Purge:output_type -> perdure.v1.PurgeResponse
+	154, // 270: perdure.v1.Admin.PurgeMessages:output_type -> perdure.v1.PurgeMessagesResponse
+	156, // 271: perdure.v1.Admin.PauseDurable:output_type -> perdure.v1.PauseDurableResponse
+	158, // 272: perdure.v1.Admin.RewindDurable:output_type -> perdure.v1.RewindDurableResponse
+	160, // 273: perdure.v1.Admin.Unsubscribe:output_type -> perdure.v1.UnsubscribeResponse
+	162, // 274: perdure.v1.Admin.EnsureEndpoint:output_type -> perdure.v1.EnsureEndpointResponse
+	164, // 275: perdure.v1.Admin.ListClients:output_type -> perdure.v1.ListClientsResponse
+	168, // 276: perdure.v1.Admin.DisconnectClient:output_type -> perdure.v1.DisconnectClientResponse
+	172, // 277: perdure.v1.Admin.CoreServers:output_type -> perdure.v1.CoreServersResponse
+	175, // 278: perdure.v1.Admin.ChangeCoreServers:output_type -> perdure.v1.ChangeCoreServersResponse
+	177, // 279: perdure.v1.Admin.RemoveServer:output_type -> perdure.v1.RemoveServerResponse
+	179, // 280: perdure.v1.Admin.RaiseLevel:output_type -> perdure.v1.RaiseLevelResponse
+	181, // 281: perdure.v1.Admin.PutUser:output_type -> perdure.v1.PutUserResponse
+	183, // 282: perdure.v1.Admin.RemoveUser:output_type -> perdure.v1.RemoveUserResponse
+	185, // 283: perdure.v1.Admin.ListUsers:output_type -> perdure.v1.ListUsersResponse
+	188, // 284: perdure.v1.Admin.ExportUsers:output_type -> perdure.v1.ExportUsersResponse
+	191, // 285: perdure.v1.Admin.StopServer:output_type -> perdure.v1.StopServerResponse
+	193, // 286: perdure.v1.Admin.Status:output_type -> perdure.v1.StatusResponse
+	203, // 287: perdure.v1.Admin.Stats:output_type -> perdure.v1.StatsResponse
+	221, // 288: perdure.v1.Admin.Events:output_type -> perdure.v1.EventsResponse
+	170, // 289: perdure.v1.Admin.AskGateway:output_type -> perdure.v1.AskGatewayResponse
+	225, // 290: perdure.v1.Admin.LogLevels:output_type -> perdure.v1.LogLevelsResponse
+	225, // 291: perdure.v1.Admin.SetLogLevels:output_type -> perdure.v1.LogLevelsResponse
+	228, // 292: perdure.v1.Admin.Diagnose:output_type -> perdure.v1.DiagnoseResponse
+	222, // [222:293] is the sub-list for method output_type
+	151, // [151:222] is the sub-list for method input_type
 	151, // [151:151] is the sub-list for extension type_name
 	151, // [151:151] is the sub-list for extension extendee
 	0,   // [0:151] is the sub-list for field type_name
@@ -20690,7 +20807,7 @@ func file_api_perdure_v1_perdure_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_api_perdure_v1_perdure_proto_rawDesc), len(file_api_perdure_v1_perdure_proto_rawDesc)),
 			NumEnums:      5,
-			NumMessages:   233,
+			NumMessages:   235,
 			NumExtensions: 0,
 			NumServices:   2,
 		},

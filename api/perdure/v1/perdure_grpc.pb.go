@@ -616,6 +616,7 @@ const (
 	Admin_Status_FullMethodName             = "/perdure.v1.Admin/Status"
 	Admin_Stats_FullMethodName              = "/perdure.v1.Admin/Stats"
 	Admin_Events_FullMethodName             = "/perdure.v1.Admin/Events"
+	Admin_AskGateway_FullMethodName         = "/perdure.v1.Admin/AskGateway"
 	Admin_LogLevels_FullMethodName          = "/perdure.v1.Admin/LogLevels"
 	Admin_SetLogLevels_FullMethodName       = "/perdure.v1.Admin/SetLogLevels"
 	Admin_Diagnose_FullMethodName           = "/perdure.v1.Admin/Diagnose"
@@ -772,6 +773,8 @@ type AdminClient interface {
 	Stats(ctx context.Context, in *StatsRequest, opts ...grpc.CallOption) (*StatsResponse, error)
 	// Events returns the recent events of the answering server. It can wait for the next one.
 	Events(ctx context.Context, in *EventsRequest, opts ...grpc.CallOption) (*EventsResponse, error)
+	// AskGateway passes a question to a gateway of the answering server, such as its AMQP door.
+	AskGateway(ctx context.Context, in *AskGatewayRequest, opts ...grpc.CallOption) (*AskGatewayResponse, error)
 	// LogLevels returns the log levels of the answering server.
 	LogLevels(ctx context.Context, in *LogLevelsRequest, opts ...grpc.CallOption) (*LogLevelsResponse, error)
 	// SetLogLevels changes the log levels of the answering server. It may be repeated.
@@ -1378,6 +1381,16 @@ func (c *adminClient) Events(ctx context.Context, in *EventsRequest, opts ...grp
 	return out, nil
 }
 
+func (c *adminClient) AskGateway(ctx context.Context, in *AskGatewayRequest, opts ...grpc.CallOption) (*AskGatewayResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(AskGatewayResponse)
+	err := c.cc.Invoke(ctx, Admin_AskGateway_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
 func (c *adminClient) LogLevels(ctx context.Context, in *LogLevelsRequest, opts ...grpc.CallOption) (*LogLevelsResponse, error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
 	out := new(LogLevelsResponse)
@@ -1559,6 +1572,8 @@ type AdminServer interface {
 	Stats(context.Context, *StatsRequest) (*StatsResponse, error)
 	// Events returns the recent events of the answering server. It can wait for the next one.
 	Events(context.Context, *EventsRequest) (*EventsResponse, error)
+	// AskGateway passes a question to a gateway of the answering server, such as its AMQP door.
+	AskGateway(context.Context, *AskGatewayRequest) (*AskGatewayResponse, error)
 	// LogLevels returns the log levels of the answering server.
 	LogLevels(context.Context, *LogLevelsRequest) (*LogLevelsResponse, error)
 	// SetLogLevels changes the log levels of the answering server. It may be repeated.
@@ -1740,6 +1755,9 @@ func (UnimplementedAdminServer) Stats(context.Context, *StatsRequest) (*StatsRes
 }
 func (UnimplementedAdminServer) Events(context.Context, *EventsRequest) (*EventsResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method Events not implemented")
+}
+func (UnimplementedAdminServer) AskGateway(context.Context, *AskGatewayRequest) (*AskGatewayResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method AskGateway not implemented")
 }
 func (UnimplementedAdminServer) LogLevels(context.Context, *LogLevelsRequest) (*LogLevelsResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method LogLevels not implemented")
@@ -2722,6 +2740,24 @@ func _Admin_Events_Handler(srv interface{}, ctx context.Context, dec func(interf
 	return interceptor(ctx, in, info, handler)
 }
 
+func _Admin_AskGateway_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(AskGatewayRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(AdminServer).AskGateway(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Admin_AskGateway_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(AdminServer).AskGateway(ctx, req.(*AskGatewayRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 func _Admin_LogLevels_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
 	in := new(LogLevelsRequest)
 	if err := dec(in); err != nil {
@@ -2982,6 +3018,10 @@ var Admin_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "Events",
 			Handler:    _Admin_Events_Handler,
+		},
+		{
+			MethodName: "AskGateway",
+			Handler:    _Admin_AskGateway_Handler,
 		},
 		{
 			MethodName: "LogLevels",

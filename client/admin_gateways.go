@@ -1,0 +1,32 @@
+package client
+
+import (
+	"context"
+
+	perdurepb "github.com/perdure/perdure/api/perdure/v1"
+)
+
+// GatewayAnswer is the answer of one server to [Admin.AskGateway].
+type GatewayAnswer struct {
+	Server string
+	Answer []byte // empty if the server does not run the gateway
+}
+
+// AskGateway passes a question to a gateway of one server, or of all if server is empty. It returns the answers, and why the other
+// servers gave none. It fails if no server answers.
+//
+// The command line and the admin API use it. The form of questions and answers may change in any version.
+func (a *Admin) AskGateway(ctx context.Context, gateway, server string, question []byte) ([]GatewayAnswer, []ServerProblem, error) {
+	what := "ask gateway " + gateway
+	servers, err := a.everyServer(ctx, what, server)
+	if err != nil {
+		return nil, nil, err
+	}
+	call := rpc(perdurepb.AdminClient.AskGateway, &perdurepb.AskGatewayRequest{Gateway: gateway, Question: question})
+	responses, problems, err := askServers(ctx, a.c.router, what, servers, func(namedServer) adminCall[*perdurepb.AskGatewayResponse] { return call })
+	var answers []GatewayAnswer
+	for _, r := range responses {
+		answers = append(answers, GatewayAnswer{r.Server, r.Answer})
+	}
+	return answers, problems, err
+}
