@@ -292,7 +292,7 @@ func (s *Server) close(ctx context.Context) error {
 		}
 		s.report.EndWaits()
 		s.streams.EndAll(fault.Newf(perdurepb.Reason_REASON_STOPPING, "server %s is stopping; reconnect to another", pr.Name))
-		s.stopGRPC(ctx, s.grpc, s.lean, s.relay.Trusting)
+		s.stopGRPC(ctx, s.grpc, s.lean, s.relay.Trusting, s.relay.Lean)
 		s.relay.Close()
 		pr.JoinSpawned()
 		errs = append(errs, s.ops.Close())

@@ -12,7 +12,7 @@ import (
 
 // connect opens a client within the process. It reaches other servers only through this one.
 func (d *door) connect(ctx context.Context, name string, dial func() net.Conn) (*client.Client, error) {
-	return client.Connect(ctx, d.host.Address(), client.WithName(name), client.WithProxy(client.ProxyAlways), client.WithoutLeanTransport(),
+	return client.Connect(ctx, d.host.Address(), client.WithName(name), client.WithProxy(client.ProxyAlways),
 		client.WithDialer(func(context.Context, string) (net.Conn, error) { return dial(), nil }))
 }
 
@@ -78,7 +78,7 @@ func (s *sharedClient) open(d *door, publisher bool) (_ *client.Client, _ *clien
 	defer s.mu.Unlock()
 	v := s.key.vhost
 	if s.mu.client == nil {
-		s.mu.client, err = d.connect(v.ctx, "amqp-publishers", func() net.Conn { return d.host.Dial(s.who) })
+		s.mu.client, err = d.connect(v.ctx, "amqp-publishers", func() net.Conn { return d.host.DialLean(s.who) })
 	}
 	if err == nil && publisher && s.mu.publisher == nil {
 		s.mu.publisher, err = s.mu.client.Publisher(v.ctx, v.Messages)

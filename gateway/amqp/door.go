@@ -168,7 +168,7 @@ func (d *door) keep(v *virtualHost) {
 
 func (d *door) hold(v *virtualHost) error {
 	keeper := d.host.Keeper(v.VirtualHost)
-	c, err := d.connect(v.ctx, "amqp-keeper", func() net.Conn { return d.host.Dial(keeper) })
+	c, err := d.connect(v.ctx, "amqp-keeper", func() net.Conn { return d.host.DialLean(keeper) })
 	if err != nil {
 		return err
 	}

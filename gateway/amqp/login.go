@@ -156,7 +156,7 @@ func (c *connection) open(m *wire.Method) error {
 func (c *connection) user() access.Principal { return *c.who.Load() }
 
 // dial connects the connection's own client.
-func (c *connection) dial() net.Conn { return c.door.host.Dial(c.user()) }
+func (c *connection) dial() net.Conn { return c.door.host.DialLean(c.user()) }
 
 // permitted returns why the user may no longer use the virtual host, or nil.
 func (c *connection) permitted() error {

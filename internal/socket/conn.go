@@ -39,7 +39,8 @@ func Of(c net.Conn) (tcp *net.TCPConn, ahead []byte) {
 // Conn is a connection that one goroutine at a time reads. Any goroutine may write.
 type Conn struct {
 	net.Conn
-	raw syscall.RawConn // nil if the bytes do not come from a socket
+	raw  syscall.RawConn // nil if the bytes do not come from a socket
+	pipe *pipe           // nil if they do not come from a Pipe
 
 	buf  *[readAhead]byte
 	r, w int
@@ -62,6 +63,7 @@ type call struct {
 // New returns a Conn that takes the place of c.
 func New(c net.Conn) *Conn {
 	s := &Conn{Conn: c}
+	s.pipe, _ = c.(*pipe)
 	tcp, ahead := Of(c)
 	if len(ahead) > 0 {
 		s.w = copy(s.target(), ahead)
@@ -80,7 +82,7 @@ func (c *Conn) Read(p []byte) (int, error) {
 		return 0, nil
 	}
 	if c.r == c.w {
-		if len(p) >= OwnBuffer || c.raw == nil && len(p) >= 4<<10 {
+		if len(p) >= OwnBuffer || c.raw == nil && len(p) >= 4<<10 || c.pipe != nil {
 			return c.read(p)
 		}
 		var err error
@@ -153,12 +155,15 @@ func (c *Conn) Write(p []byte) (int, error) {
 	return c.write(p, true)
 }
 
-// Direct reports whether the connection is a socket, which TryWrite needs.
-func (c *Conn) Direct() bool { return c.raw != nil }
+// Direct reports whether the connection is a socket or a [Pipe], which TryWrite needs.
+func (c *Conn) Direct() bool { return c.raw != nil || c.pipe != nil }
 
 // TryWrite writes as much of p as the socket takes without waiting. No other write may be under way.
 // The next Write reports any error.
 func (c *Conn) TryWrite(p []byte) int {
+	if c.pipe != nil {
+		return c.pipe.tryWrite(p)
+	}
 	n, _ := c.write(p, false)
 	return n
 }

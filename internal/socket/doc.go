@@ -6,4 +6,6 @@
 // On Linux, a Conn also hides most of its system calls from Go's scheduler. They never block, but a write
 // that wakes its receiver often takes so long that the scheduler hands the processor to another
 // thread. Its monitor then wakes every 20 microseconds.
+//
+// [Pipe] connects two parts of one process in the same way.
 package socket

@@ -34,12 +34,7 @@ func (gd *Guard) ClientServers(
 	creds credentials.TransportCredentials, share Share, unknown grpc.StreamHandler, services []Service,
 ) (*grpc.Server, *lean.Server) {
 	l := lean.NewServer(lean.ServerOptions{
-		Options: lean.Options{
-			Append: perdurepb.Append, Unmarshal: perdurepb.Codec().Unmarshal, PingAfter: pingAfter, PingTimeout: pingTimeout,
-			StreamWindow: streaming.StreamWindow, ConnectionWindow: streaming.ConnectionWindow,
-			MaxReceive: streaming.MaxReceive, MaxHeaderList: streaming.MaxHeadersRead,
-		},
-		MaxStreams: streaming.MaxStreams, Tap: gd.tap, Interceptor: gd.loggedStream, Unknown: unknown,
+		Options: leanOptions(), MaxStreams: streaming.MaxStreams, Tap: gd.tap, Interceptor: gd.loggedStream, Unknown: unknown,
 	})
 	register(l, services, gd.loggedCall)
 	return newGRPC(services, gd.loggedCall, grpc.StreamInterceptor(gd.loggedStream), grpc.UnknownServiceHandler(unknown),
@@ -47,9 +42,19 @@ func (gd *Guard) ClientServers(
 		grpc.MaxConcurrentStreams(streaming.MaxStreams)), l
 }
 
-// TrustingServer returns the gRPC server for calls whose user is known already: those that other servers relay, and
-// those of the admin API. begin adds to the context of a stream, until the stream has ended.
-func (gd *Guard) TrustingServer(begin func(context.Context) (_ context.Context, end func()), unknown grpc.StreamHandler, services []Service) *grpc.Server {
+func leanOptions() lean.Options {
+	return lean.Options{
+		Append: perdurepb.Append, Unmarshal: perdurepb.Codec().Unmarshal, PingAfter: pingAfter, PingTimeout: pingTimeout,
+		StreamWindow: streaming.StreamWindow, ConnectionWindow: streaming.ConnectionWindow,
+		MaxReceive: streaming.MaxReceive, MaxHeaderList: streaming.MaxHeadersRead,
+	}
+}
+
+// TrustingServers returns the gRPC servers for calls whose user is known already: those that other servers relay, and
+// those of gateways. begin adds to the context of a stream, until the stream has ended. Neither limits the streams of a connection.
+func (gd *Guard) TrustingServers(
+	begin func(context.Context) (_ context.Context, end func()), unknown grpc.StreamHandler, services []Service,
+) (*grpc.Server, *lean.Server) {
 	call := func(ctx context.Context, method string, handle unary) (any, error) {
 		if err := relaysOnce(ctx, method); err != nil {
 			return nil, err
@@ -68,7 +73,9 @@ func (gd *Guard) TrustingServer(begin func(context.Context) (_ context.Context, 
 		defer end()
 		return gd.guardStream(server, &markedStream{stream, ctx}, info, handle)
 	}
-	return newGRPC(services, call, grpc.StreamInterceptor(stream), grpc.UnknownServiceHandler(unknown), grpc.ReadBufferSize(streaming.ReadBuffer))
+	l := lean.NewServer(lean.ServerOptions{Options: leanOptions(), MaxStreams: math.MaxInt32, Interceptor: stream, Unknown: unknown})
+	register(l, services, call)
+	return newGRPC(services, call, grpc.StreamInterceptor(stream), grpc.UnknownServiceHandler(unknown), grpc.ReadBufferSize(streaming.ReadBuffer)), l
 }
 
 // A server pings a silent client after pingAfter, and ends its connection after a further pingTimeout.

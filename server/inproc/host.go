@@ -77,6 +77,9 @@ func (h *Host) Logger() *slog.Logger { return h.process.ClientLog }
 // Dial returns a connection to the gRPC services of the server. All calls on it are those of who.
 func (h *Host) Dial(who access.Principal) net.Conn { return h.relay.Dial(who) }
 
+// DialLean is Dial for a client with the lean transport.
+func (h *Host) DialLean(who access.Principal) net.Conn { return h.relay.DialLean(who) }
+
 // Meter returns the meter that admits the connections and requests of all gateways.
 func (h *Host) Meter() *meter.Meter { return h.meter }
 

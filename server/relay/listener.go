@@ -5,6 +5,8 @@ import (
 	"net"
 	"sync"
 
+	"github.com/perdure/perdure/internal/lean"
+	"github.com/perdure/perdure/internal/socket"
 	"github.com/perdure/perdure/server/access"
 	"github.com/perdure/perdure/server/guard"
 )
@@ -98,5 +100,13 @@ func (n serverName) String() string { return string(n) }
 func (r *Relay) Dial(who access.Principal) net.Conn {
 	near, far := net.Pipe()
 	r.from.take(&relayConn{far, guard.OperatorAddress(who)})
+	return near
+}
+
+// DialLean is Dial for a client with the lean transport. A frame then costs no goroutine but its reader.
+func (r *Relay) DialLean(who access.Principal) net.Conn {
+	near, far := socket.Pipe()
+	s := lean.NewSocket(far)
+	r.Lean.Serve(&relayConn{s, guard.OperatorAddress(who)}, s, nil, nil)
 	return near
 }

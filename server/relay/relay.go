@@ -19,6 +19,7 @@ import (
 	"google.golang.org/grpc/metadata"
 
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
+	"github.com/perdure/perdure/internal/lean"
 	"github.com/perdure/perdure/internal/longlock"
 	"github.com/perdure/perdure/realm/catalog"
 	"github.com/perdure/perdure/server/fault"
@@ -63,6 +64,7 @@ type Relay struct {
 	perdurepb.UnimplementedRelayServer
 	Options
 	Trusting *grpc.Server // serves the calls of other servers, and of the admin API
+	Lean     *lean.Server // serves the connections of DialLean
 
 	ownServices []guard.Service
 	ofServers   []*grpc.ServiceDesc // that no client may call
@@ -95,7 +97,7 @@ func (r *Relay) OfferToServers(service, method string, serve func(grpc.ServerStr
 func (r *Relay) Offer(services ...guard.Service) []guard.Service {
 	r.ownServices = services
 	all := append(slices.Clone(services), guard.Service{Desc: &perdurepb.Relay_ServiceDesc, Server: r})
-	r.Trusting = r.Guard.TrustingServer(withCut, r.Carry, all)
+	r.Trusting, r.Lean = r.Guard.TrustingServers(withCut, r.Carry, all)
 	for _, service := range r.ofServers {
 		r.Trusting.RegisterService(service, nil)
 	}
