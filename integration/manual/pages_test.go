@@ -77,6 +77,7 @@ func TestBlocksHaveKnownLanguages(t *testing.T) {
 }
 
 // TestPythonIsTheExampleOfItsPackage needs no Python, because integration/clients runs that example.
+// integration/amqp runs the Python of docs/amqp.md.
 func TestPythonIsTheExampleOfItsPackage(t *testing.T) {
 	text, err := os.ReadFile(checkout + "/clients/python/README.md")
 	if err != nil {
@@ -85,7 +86,7 @@ func TestPythonIsTheExampleOfItsPackage(t *testing.T) {
 	example := strings.ReplaceAll(readBlocks(string(text))[0].text, "\n\n", "\n")
 	for _, p := range readPages(t) {
 		for _, b := range p.blocks {
-			if b.lang == "python" && b.text != example {
+			if b.lang == "python" && b.text != example && p.name != "docs/amqp.md" {
 				t.Errorf("%s:%d: no test runs this Python; show the example of clients/python/README.md, without empty lines", p.name, b.line)
 			}
 		}
