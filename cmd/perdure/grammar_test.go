@@ -19,8 +19,8 @@ var nouns = map[string]string{
 	"cluster": "CLUSTER", "link": "LINK", "site": "SITE", "server": "SERVER", "dev": "SERVER", "client": "CLIENT", "user": "USER", "context": "CONTEXT",
 }
 
-// subjects are the other commands with verbs. They have nothing to list.
-var subjects = strings.Fields("bench log realm state table tls")
+// subjects are the other commands with verbs. They have nothing to list, or several kinds of things.
+var subjects = strings.Fields("amqp bench log realm state table tls")
 
 // otherVerbs and otherFlags have words that must not be names, each with the word to use.
 var (

@@ -10,6 +10,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/perdure/perdure/cmd/perdure/internal/amqpcmd"
 	"github.com/perdure/perdure/cmd/perdure/internal/benchcmd"
 	"github.com/perdure/perdure/cmd/perdure/internal/cli"
 	"github.com/perdure/perdure/cmd/perdure/internal/clustercmd"
@@ -74,7 +75,7 @@ func root(p *cli.Program) *cobra.Command {
 	})
 	cli.Section(root, "Try it", democmd.Command(p), devcmd.Command(p), benchcmd.Command(p))
 	cli.Section(root, "Messages", messagecmd.PubCommand(p), messagecmd.SubCommand(p), messagecmd.BrowseCommand(p), messagecmd.RequestCommand(p),
-		messagecmd.DeadLetterCommand(p), messagecmd.MapCommand(p), tablecmd.Command(p))
+		messagecmd.DeadLetterCommand(p), messagecmd.MapCommand(p), tablecmd.Command(p), amqpcmd.Command(p))
 	cli.Section(root, "The realm and its parts", realmcmd.Command(p), clustercmd.Command(p), messagecmd.StoreCommand(p), messagecmd.DurableCommand(p),
 		realmcmd.EndpointCommand(p), clustercmd.LinkCommand(p), clustercmd.SiteCommand(p), messagecmd.ClientCommand(p), groupcmd.GroupCommand(p), groupcmd.LockCommand(p))
 	cli.Section(root, "Servers and security", serverCommand(p), tlscmd.Command(p), usercmd.Command(p))

@@ -169,6 +169,7 @@ var layers = []layer{
 	{"cmd/perdure/internal/tablecmd", of("cmd/perdure/internal/cli", "client", "message", "internal/certs", "internal/usertext")},
 	{"cmd/perdure/internal/devcmd", of("cmd/perdure/internal/cli", "cmd/perdure/internal/contexts", "cmd/perdure/internal/clustercmd", "cmd/perdure/internal/realmcmd", "client", "realm", "internal/fleet", "internal/certs", "internal/wholefile")},
 	{"cmd/perdure/internal/groupcmd", of("cmd/perdure/internal/cli", "client")},
+	{"cmd/perdure/internal/amqpcmd", of("cmd/perdure/internal/cli", "client", "realm", "internal/amqpview", "internal/usertext")},
 	{"cmd/perdure/internal/contextcmd", of("cmd/perdure/internal/cli", "cmd/perdure/internal/contexts", "client")},
 	{"cmd/perdure/internal/topcmd", of("cmd/perdure/internal/cli", "client", "internal/usertext")},
 	{"cmd/perdure/internal/opscmd", of("cmd/perdure/internal/cli", "client", "server", "realm", "api/perdure/v1", "internal/certs", "internal/loglevel", "cmd/perdure/internal/reasons", "internal/usertext")},

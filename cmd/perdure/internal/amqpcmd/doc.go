@@ -1,0 +1,2 @@
+// Package amqpcmd has the command perdure amqp.
+package amqpcmd
