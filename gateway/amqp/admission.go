@@ -67,7 +67,8 @@ func (a *admission) reserve(ctx context.Context, n int64) error {
 		a.mu.Lock()
 	}
 	if a.mu.unfinished+n > maxUnfinished {
-		return wire.Errorf(wire.ResourceError, "the connection has more than %d MiB in open transactions and incomplete messages; commit more often", maxUnfinished>>20)
+		return wire.Errorf(wire.ResourceError, "the connection has more than %d MiB in open transactions and incomplete messages; commit more often",
+			maxUnfinished>>20)
 	}
 	for ctx.Err() == nil && !a.fits(ctx, a.mu.bytes+n) {
 	}

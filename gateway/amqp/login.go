@@ -137,8 +137,8 @@ func (c *connection) tune(m *wire.Method) error {
 
 func (c *connection) open(m *wire.Method) error {
 	if c.vhost = c.door.virtualHost(m.Text); c.vhost == nil || c.permitted() != nil {
-		err := wire.Errorf(wire.NotAllowed, "vhost %s not found, or user '%s' has no permission on it; the section amqp of the realm definition lists the virtual hosts",
-			m.Text, c.userID)
+		err := wire.Errorf(wire.NotAllowed,
+			"vhost %s not found, or user '%s' has no permission on it; the section amqp of the realm definition lists the virtual hosts", m.Text, c.userID)
 		c.door.host.Record(c.user(), wire.ConnectionOpen.String(), m.Text, err)
 		return err
 	}
@@ -147,7 +147,8 @@ func (c *connection) open(m *wire.Method) error {
 	case <-c.ctx.Done():
 		return errStopping
 	case <-time.After(loginTime / 2):
-		return wire.Errorf(wire.InternalError, "vhost %s is not available, because this server reaches no leader of its cluster; try again, or connect to another server", m.Text)
+		return wire.Errorf(wire.InternalError,
+			"vhost %s is not available, because this server reaches no leader of its cluster; try again, or connect to another server", m.Text)
 	}
 	return c.admission.enter(c.ctx, meter.Party{User: c.user().Name, Store: c.vhost.Messages})
 }
