@@ -99,8 +99,10 @@ func (e *Editor) DeleteExchange(name string, ifUnused bool) error {
 
 // unbindAll removes bindings by their ids. An exchange with auto-delete goes with its last binding, and so do the bindings that lead to it.
 func (e *Editor) unbindAll(ids []string) error {
+	waiting := map[string]bool{} // for the bindings that lead to their source
+	dangling := ""               // in a cycle, a binding loses its target while it waits; the step cannot end before that binding
 	for len(ids) > 0 {
-		if e.Full() {
+		if _, open := e.bindings[dangling]; e.Full() && !open {
 			return ErrAgain
 		}
 		id := ids[len(ids)-1]
@@ -111,14 +113,15 @@ func (e *Editor) unbindAll(ids []string) error {
 		}
 		if x != nil && x.AutoDelete && len(e.from[b.Source]) == 1 {
 			leading := e.to.sorted(routing.Target{Name: x.Name, Exchange: true})
-			leading = slices.DeleteFunc(leading, func(other string) bool { return other == id || slices.Contains(ids, other) })
-			if len(leading) > 0 { // they go first, so that a further step finds the rest
-				ids = append(append(ids, id), leading...)
+			if !waiting[id] { // they go first, so that a further step finds the rest
+				waiting[id] = true
+				ids = append(append(ids, id), slices.DeleteFunc(leading, func(other string) bool { return waiting[other] })...)
 				continue
 			}
-			e.put("b/"+id, "")
+			if len(leading) > 0 {
+				dangling = leading[0]
+			}
 			e.put("x/"+x.ID, "")
-			continue
 		}
 		e.put("b/"+id, "")
 	}

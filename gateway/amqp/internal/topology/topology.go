@@ -170,6 +170,9 @@ func (t *Topology) listExchange(x *Exchange, present bool) {
 	if place(t.exchanges, x.Name, x, present); present {
 		alternate, _ := (x.Policy + x.Args).Get(alternateExchange).Text()
 		t.router.Declare(x.Name, x.Type, alternate)
+		for id := range t.from[x.Name] { // if only its entry has changed
+			t.router.Bind(t.bindings[id])
+		}
 	} else {
 		t.router.Remove(x.Name)
 	}
