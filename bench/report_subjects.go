@@ -266,7 +266,8 @@ func peerSubjects(rows []PeerRow) []*subject {
 			k, s.sets = len(s.sets), append(s.sets, set{label: size, versus: true, entries: []*entry{{label: s.lead}, {label: peer, series: 1}}})
 		}
 		prefix := ""
-		received := r.Scenario == "latency" || strings.HasPrefix(r.Scenario, "everyday/") // these time the messages until then
+		received := r.Scenario == "latency" || strings.HasPrefix(r.Scenario, "everyday/") ||
+			strings.HasPrefix(r.Scenario, "amqp/") && r.Scenario != "amqp/lone" // these time the messages until then
 		if received && strings.HasSuffix(r.Unit, "_us") {
 			prefix = "receive_"
 		}

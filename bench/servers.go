@@ -34,6 +34,7 @@ type ServerOptions struct {
 	Realm   []byte   // the definition; Realm{Durability, Servers}.Document() unless set
 	TLS     bool     // all connections use it
 	HTTP    bool     // the servers also serve the data API
+	AMQP    bool     // the servers also serve AMQP; Realm must then have a virtual host
 	Environ []string // of the servers, but for PERDURE_ variables; that of this process unless set
 
 	// RoundTrip is added between the servers, as between zones. Clients have no delay.
@@ -88,6 +89,11 @@ func StartServers(ctx context.Context, binary string, servers int, durability st
 			return nil, errors.Join(err, s.Stop())
 		}
 	}
+	if o.AMQP {
+		if err := s.fleet.ServeAMQP(nil); err != nil {
+			return nil, errors.Join(err, s.Stop())
+		}
+	}
 	if o.RoundTrip > 0 {
 		if err := s.separate(o.RoundTrip); err != nil {
 			return nil, errors.Join(err, s.Stop())
@@ -123,6 +129,14 @@ func (s *Servers) dataAddresses() (list []string) {
 		}
 	}
 	return list
+}
+
+// AMQPAddress returns where a server serves AMQP, or "" if it does not.
+func (s *Servers) AMQPAddress(name string) string {
+	if n := s.fleet.Node(name); n != nil {
+		return n.AMQP
+	}
+	return ""
 }
 
 // separate lets the servers reach each other only through proxies that add a round trip.

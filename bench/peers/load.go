@@ -15,6 +15,7 @@ import (
 type load struct {
 	ratio.Load
 	everyday   *everyday.Shape // if it is set, only warm and time apply besides
+	amqp       bool            // Perdure gets it through its AMQP door
 	publishers int             // each with a connection
 	oneByOne   bool            // a publisher waits for each message
 	rate       int             // messages a second of an open loop; 0: as fast as they are confirmed
@@ -82,7 +83,8 @@ var (
 
 // scenarios returns all scenarios, in the order of the table.
 func scenarios() []scenario {
-	return append(everydayLoads(), publish(), publishSync(), stream(), latency(), drain(), drainShared(), drainWildcard(), mapGet(), mapPut())
+	others := []scenario{publish(), publishSync(), stream(), latency(), drain(), drainShared(), drainWildcard(), mapGet(), mapPut()}
+	return slices.Concat(everydayLoads(), others, amqpLoads())
 }
 
 // sizes returns the sizes of the scenario's loads.

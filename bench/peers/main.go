@@ -49,7 +49,7 @@ type options struct {
 func parse(args []string, progress io.Writer) (options, error) {
 	table := program.Table{
 		Name: "peers", About: "Our figures beside those of NATS JetStream, etcd and RabbitMQ.",
-		Only:  "nats/everyday, 16x16/sync, nats/publish/128/async or drain,drain_shared4",
+		Only:  "nats/everyday, amqp, 16x16/sync, nats/publish/128/async or drain,drain_shared4",
 		Quick: "three pairs of 2 s instead of five of 5 s, a warm-up of a fourth, and smaller backlogs",
 		Known: slices.Concat(peerNames, durabilities),
 	}

@@ -41,10 +41,15 @@ func (m *meter) untimed() bool {
 // measure waits for the warm-up and then for the measured time of a running load, and
 // returns the figures. servers has the process ids of the servers.
 func (m *meter) measure(ctx context.Context, l load, servers []int) (ratio.Figures, error) {
+	return m.measureWith(ctx, l, func() (bench.Usage, error) { return bench.ProcessUsage(servers...) })
+}
+
+// measureWith is measure with a function that returns what the servers have used.
+func (m *meter) measureWith(ctx context.Context, l load, usage func() (bench.Usage, error)) (ratio.Figures, error) {
 	if err := wait(ctx, l.warm); err != nil {
 		return nil, err
 	}
-	before, err := bench.ProcessUsage(servers...)
+	before, err := usage()
 	if err != nil {
 		return nil, err
 	}
@@ -61,7 +66,7 @@ func (m *meter) measure(ctx context.Context, l load, servers []int) (ratio.Figur
 	}
 	m.timed.Store(false)
 	n, took := m.messages.Load()-first, time.Since(began)
-	after, err := bench.ProcessUsage(servers...)
+	after, err := usage()
 	if err != nil {
 		return nil, err
 	}

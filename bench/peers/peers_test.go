@@ -62,7 +62,9 @@ func TestComparisons(t *testing.T) {
 		want       int
 	}{
 		{"", natsName, 47},
-		{"", rabbitName, 6},
+		{"", rabbitName, 9},
+		{"amqp", rabbitName, 3},
+		{"amqp", natsName, 0},
 		{"everyday", natsName, 12},
 		{"16x16,everyday/256x64/sync", natsName, 3},
 		{"everyday", etcdName, 0},

@@ -20,6 +20,9 @@ func (perdure) close() {} // runs leave nothing behind
 // paths returns the windows to try: 8 batches of 64 KiB or of 256 KiB. There is only
 // one if the window does not limit the load.
 func (p perdure) paths(l load) []ratio.Path {
+	if l.amqp {
+		return door(p).paths(l)
+	}
 	if l.everyday != nil {
 		return []ratio.Path{{Name: "Consume", Run: func(ctx context.Context) (ratio.Figures, error) {
 			return everyday.Figures(p.binary.Run(ctx, l.Load, l.everydayLoad()))

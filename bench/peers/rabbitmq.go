@@ -11,8 +11,7 @@ import (
 	"strings"
 	"time"
 
-	amqp "github.com/rabbitmq/amqp091-go"
-
+	"github.com/perdure/perdure/bench"
 	"github.com/perdure/perdure/bench/limit/child"
 	"github.com/perdure/perdure/bench/limit/ratio"
 	"github.com/perdure/perdure/internal/fleet"
@@ -24,7 +23,7 @@ const (
 	rabbitPatience = 3 * time.Minute
 )
 
-// rabbitPeer runs everyday loads on the quorum queues of an installed RabbitMQ. They sync
+// rabbitPeer runs loads on the quorum queues of an installed RabbitMQ. They sync
 // before they confirm. Its nodes run until close, and each run has queues of its own.
 type rabbitPeer struct {
 	scripts string // the folder of rabbitProgram
@@ -64,7 +63,7 @@ func (p *rabbitPeer) run(ctx context.Context, l load) (ratio.Figures, error) {
 		}
 		p.current = c
 	}
-	f, err := p.current.everyday(ctx, l)
+	f, err := p.current.driver().run(ctx, l)
 	if err != nil {
 		p.close() // the next run starts new nodes
 		return nil, fmt.Errorf("rabbitmq: %w", err)
@@ -164,9 +163,14 @@ func (c *rabbitCluster) start(i int) error {
 
 func (c *rabbitCluster) log(i int) string { return filepath.Join(c.dir, fmt.Sprintf("r%d.log", i+1)) }
 
-// dial connects to a node as the user that every new node has.
-func (c *rabbitCluster) dial(i int) (*amqp.Connection, error) {
-	return amqp.Dial(fmt.Sprintf("amqp://guest:guest@127.0.0.1:%d/", c.ports[i]))
+func (c *rabbitCluster) address(i int) string { return fmt.Sprint("127.0.0.1:", c.ports[i]) }
+
+func (c *rabbitCluster) driver() amqpDriver {
+	d := amqpDriver{usage: func() (bench.Usage, error) { return bench.ProcessUsage(child.PIDs(c.nodes)...) }}
+	for i := range c.nodes {
+		d.leaders = append(d.leaders, c.address(i))
+	}
+	return d
 }
 
 // ready waits until all nodes accept clients and know each other. In a smaller cluster, a queue
@@ -175,7 +179,7 @@ func (c *rabbitCluster) ready(ctx context.Context) error {
 	ctx, cancel := context.WithTimeoutCause(ctx, rabbitPatience, fmt.Errorf("waited %v", rabbitPatience))
 	defer cancel()
 	for i := 0; i < len(c.nodes); {
-		conn, err := c.dial(i)
+		conn, err := dialAMQP(c.address(i))
 		if err == nil {
 			_ = conn.Close()
 			i++

@@ -18,7 +18,7 @@ func TestWithoutRabbitMQ(t *testing.T) {
 	for _, tc := range []struct {
 		only       string
 		says, fail bool
-	}{{"", true, false}, {"everyday", true, false}, {"nats", false, false}, {"publish", false, false}, {"rabbitmq/16x16", false, true}} {
+	}{{"", true, false}, {"everyday", true, false}, {"nats", false, false}, {"publish", false, false}, {"amqp", true, false}, {"rabbitmq/16x16", false, true}} {
 		var told bytes.Buffer
 		o, err := parse([]string{"--rabbitmq", missing, "--only", tc.only}, &told)
 		if err != nil {

@@ -74,6 +74,14 @@ func (b *Binary) Close() error {
 	return os.RemoveAll(b.dir)
 }
 
+// StartDoor starts three servers with empty directories and with the AMQP door. They have the durability and the round trip of row,
+// and the virtual host / in their only cluster. The caller stops them.
+func (b *Binary) StartDoor(ctx context.Context, row ratio.Load) (*bench.Servers, error) {
+	realm := bench.Realm{Durability: row.Durability, Servers: servers}.Document()
+	realm = fmt.Appendf(realm, "amqp: {vhosts: [{name: /, cluster: %s}]}\n", bench.DefaultEndpoint)
+	return bench.StartServers(ctx, b.path, servers, row.Durability, bench.ServerOptions{Realm: realm, AMQP: true, RoundTrip: row.Distance()})
+}
+
 // Run starts three servers with empty directories, puts the load l on them, and stops
 // them. The servers have the durability and the round trip of row. Run returns an error if
 // no durable kept the messages, because that cannot be compared with systems that store them.
