@@ -98,14 +98,22 @@ func ForGateway(ctx context.Context) context.Context {
 	return metadata.AppendToOutgoingContext(ctx, relayedGateway, "1")
 }
 
+// Deliveries is Feed for a subscription within the process.
+func (gd *Guard) Deliveries(ctx context.Context, store string) *meter.Feed {
+	if o := operatorOf(ctx); o != nil {
+		return gd.Meter.Feed(meter.Delivers, meter.Party{User: o.who.Name, Store: store})
+	}
+	return nil
+}
+
 // Feed returns what counts the memory of a stream that a gateway has opened at a store. For other streams, it returns nil.
 // relayed says that the gateway is of another server.
 func (gd *Guard) Feed(ctx context.Context, store string) (_ *meter.Feed, relayed bool) {
 	if o := operatorOf(ctx); o != nil {
-		return gd.Meter.Feed(meter.Party{User: o.who.Name, Store: store}), false
+		return gd.Meter.Feed(meter.Watches, meter.Party{User: o.who.Name, Store: store}), false
 	}
 	if c, _ := relayedBy(ctx); c.Gateway {
-		return gd.Meter.Feed(meter.Party{User: callerIn(ctx).principal().Name, Store: store}), true
+		return gd.Meter.Feed(meter.Watches, meter.Party{User: callerIn(ctx).principal().Name, Store: store}), true
 	}
 	return nil, false
 }

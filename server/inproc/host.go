@@ -247,6 +247,11 @@ func (h *Host) Record(who access.Principal, action, object string, err error) {
 	h.guard.RecordAction(who, action, object, err)
 }
 
+// RecordFailure is Record for a failure whose reason only the gateway's protocol has.
+func (h *Host) RecordFailure(who access.Principal, action, object, reason string) {
+	h.guard.RecordFailure(who, action, object, reason)
+}
+
 // CountRefusal counts a publish that the gateway has refused itself, unless the protocol lacks its reason.
 func (h *Host) CountRefusal(reason string) {
 	if why, known := perdurepb.Reason_value["REASON_"+reason]; known {

@@ -59,6 +59,12 @@ func (p *subscribeStream) deliver(read *cutter, d *service.Delivery) error {
 	if err := meter.Of(ctx).Room(ctx); err != nil {
 		return err
 	}
+	defer p.feed.Release()
+	for p.feed.Load(ctx, int64(d.Bytes)) != nil {
+		if ctx.Err() != nil || p.over.Load() {
+			return ctx.Err()
+		}
+	}
 	if d.Passed != nil {
 		return p.deliverPassed(d)
 	}

@@ -59,6 +59,7 @@ type subscribeStream struct {
 	at        []int      // scratch
 	withholds bool       // a delivery was damaged; used by the sender
 
+	feed      *meter.Feed                 // nil unless the subscriber is a gateway of this server; used by the sender
 	response  perdurepb.SubscribeResponse // used by the sender, again and again
 	described perdurepb.Delivery
 
@@ -101,6 +102,7 @@ func (msg *Messaging) Subscribe(stream perdurepb.Messages_SubscribeServer) error
 	p := &subscribeStream{
 		messaging: msg, stream: stream, target: t, out: streaming.NewOutbox[delivered](), window: make(streaming.Window, settleWindow),
 		posted: make(chan struct{}, maxPosted), liveness: liveness(t), idle: open.GetIdle(), steers: make(streaming.Window, settleWindow),
+		feed: msg.Guard.Deliveries(ctx, t.Store.Name),
 	}
 	release, err := msg.Streams.AddTo(t.Store.ID, p.out.End)
 	if err != nil {

@@ -1,6 +1,7 @@
 package meter
 
 import (
+	"math"
 	"time"
 
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
@@ -18,6 +19,7 @@ const (
 	Asks                    // it waits for a reply
 	Watches                 // it follows changes for as long as its caller likes
 	Administers             // it is of an operator
+	Delivers                // it is a connection for which messages wait; each connection may have one such place
 	Kinds                   // their number
 )
 
@@ -34,7 +36,10 @@ const (
 	// ReservedBytes does that for these two kinds.
 	MostBytes     = 128 << 20
 	ReservedBytes = 64 << 20
-	// FreeBytes of each request count in neither, so that large requests never delay small ones.
+	// DeliveryBytes bounds the messages that wait for connections. It is a room of its own, so publishes that wait for a full
+	// store never stop the consumers that would empty it.
+	DeliveryBytes = 128 << 20
+	// FreeBytes of each request count in no room, so that large requests never delay small ones.
 	FreeBytes = 16 << 10
 
 	// roomPatience is how long a request waits for memory, or an operator for a place. It leaves the meter time to end
@@ -94,8 +99,13 @@ func (m *Meter) newRooms() rooms {
 			Works: with(&room{}, MostWorking, "requests in progress"), Settles: with(&room{}, MostSettling, "requests that settle or receive"),
 			Polls: waiting, Asks: waiting, Watches: with(&room{lends: true}, MostWatching, "watches"),
 			Administers: with(&room{patience: roomPatience}, MostAdministering, "requests of the admin API"),
+			Delivers:    with(&room{}, math.MaxInt32, "connections"),
 		},
-		bytes: [Kinds]*room{Works: bytes, Settles: reserve, Polls: reserve, Asks: bytes, Watches: bytes, Administers: bytes},
+		bytes: [Kinds]*room{
+			Works: bytes, Settles: reserve, Polls: reserve, Asks: bytes, Watches: bytes, Administers: bytes,
+			// Another server sends without asking for room, so one connection may have to count more than a share.
+			Delivers: with(&room{memory: true, largest: math.MaxInt64, patience: roomPatience}, DeliveryBytes, ""),
+		},
 	}
 }
 

@@ -269,6 +269,13 @@ func (r *Request) Await(n int, send func() error) error {
 	return ErrStalled
 }
 
+// Expect says that the server waits for the caller until Moved. The two are for a gateway whose wait can begin or end during
+// one read or write. It learns of an interruption only from its [Interrupter].
+func (r *Request) Expect(reading bool) { r.begin(reading, 0) }
+
+// Moved ends the wait of Expect. The caller has sent or taken n bytes meanwhile.
+func (r *Request) Moved(n int) { r.finish(n) }
+
 // interrupted reports whether the meter has interrupted the direction of the present wait.
 func (r *Request) interrupted(reading bool) bool {
 	r.mu.Lock()
@@ -340,19 +347,27 @@ func (r *Request) end() {
 	}
 }
 
-// Feed is the memory of a handler that loads data for a gateway's watch. Otherwise one large value would be loaded for
-// all watches at once. A nil Feed counts nothing.
+// Feed is the memory of a handler that loads data for a gateway's watch or consumer. Otherwise one large value would be loaded for
+// all of them at once. A nil Feed counts nothing.
 type Feed struct{ r Request }
 
-// Feed returns a Feed that holds nothing yet, in the shares of the watch.
-func (m *Meter) Feed(p Party) *Feed {
+// Feed returns a Feed that holds nothing yet, in the shares of a party. The kind is Watches or Delivers.
+func (m *Meter) Feed(k Kind, p Party) *Feed {
 	f := new(Feed)
-	f.r.line, f.r.kind, f.r.party, f.r.bytes.request = &Line{meter: m}, Watches, p, &f.r
+	f.r.line, f.r.kind, f.r.party, f.r.bytes.request = &Line{meter: m}, k, p, &f.r
 	return f
 }
 
 // Counts reports whether so many bytes need room. Fewer are part of the watch's window.
 func (f *Feed) Counts(bytes int64) bool { return f != nil && bytes > stride }
+
+// Load is Hold for a delivery. It counts twice, because the gateway copies it. A small one needs no room while clients hold little.
+func (f *Feed) Load(ctx context.Context, bytes int64) error {
+	if f == nil || bytes <= FreeBytes && f.r.line.meter.held.Load() <= DeliveryBytes/8 {
+		return nil
+	}
+	return f.r.Hold(ctx, FreeBytes+min(2*bytes+1, DeliveryBytes/4))
+}
 
 // Hold gets room for at least so many bytes, as [Request.Hold] does.
 func (f *Feed) Hold(ctx context.Context, bytes int64) error {
