@@ -2,7 +2,6 @@ package amqp
 
 import (
 	"context"
-	"net"
 	"sync"
 	"time"
 
@@ -10,42 +9,63 @@ import (
 	"github.com/perdure/perdure/server/meter"
 )
 
-// admission tells the server's meter what a connection holds. It makes the reader wait instead of refusing, as publishers of AMQP expect.
+// admission tells the server's meter what a connection has read. It makes the reader wait instead of refusing, as publishers of AMQP expect.
 // An idle connection has no place, and neither has one that holds only a few small messages.
 type admission struct {
-	socket net.Conn
-	line   *meter.Line
-	party  meter.Party // is set by enter
+	c     *connection
+	line  *meter.Line
+	party meter.Party // the login sets it
 
 	mu struct {
 		sync.Mutex
-		request    *meter.Request // while bytes are more than meter.FreeBytes
-		holding    bool           // the reader uses the request without the lock
-		bytes      int64          // that the door has read or made room for, and not finished with
-		unfinished int64          // of these: they wait for the client, and not for the cluster
-		progress   uint64         // calls of release
-		fewer      chan struct{}  // closed at the next one, if the reader waits
+		account                  // it has a request while bytes are more than meter.FreeBytes
+		holding    bool          // the reader uses the request without the lock
+		reading    bool          // the reader waits for the socket
+		bytes      int64         // that the door has read or made room for, and not finished with
+		unfinished int64         // of these: they wait for the client, and not for the cluster
+		progress   uint64        // calls of release
+		fewer      chan struct{} // closed at the next one, if the reader waits
 	}
 }
+
+// account is a request of the meter, or none.
+type account struct {
+	request *meter.Request
+	waits   bool // for the client; the meter may end the connection meanwhile
+}
+
+// expect says how many bytes the client has moved, and whether memory waits for it now.
+func (s *account) expect(moved int, waits, reading bool) {
+	if s.waits {
+		s.request.Moved(moved)
+	}
+	if s.waits = waits && s.request != nil; s.waits {
+		s.request.Expect(reading)
+	}
+}
+
+func (s *account) close() {
+	if s.request != nil {
+		s.request.Close()
+	}
+	*s = account{}
+}
+
+var errStalled = wire.Errorf(wire.ResourceError, "the server is short of memory, and this connection has kept it waiting longest: "+
+	"it leaves a message or a transaction unfinished, or does not read its deliveries")
 
 // Interrupt implements [meter.Interrupter]. A frame cannot be given up alone.
-func (a *admission) Interrupt(bool) { _ = a.socket.SetDeadline(time.Unix(1, 0)) } // it fails only for a closed socket
-
-// enter makes the connection a user's.
-func (a *admission) enter(ctx context.Context, p meter.Party) error {
-	a.party = p
-	r, err := a.begin(ctx)
-	if err != nil {
-		return wire.Errorf(wire.ResourceError, "%v", err)
+func (a *admission) Interrupt(reading bool) {
+	if a.c.fail(errStalled); !reading {
+		_ = a.c.socket.Close() // the client would not read the reason; the server closes it again
 	}
-	r.Close()
-	return nil
 }
 
-func (a *admission) begin(ctx context.Context) (*meter.Request, error) {
+// begin returns a request with a place.
+func (a *admission) begin(k meter.Kind) (*meter.Request, error) {
 	r := new(meter.Request)
 	a.line.Begin(r, 0, a)
-	if err := r.Enter(ctx, meter.Works, a.party, nil); err != nil {
+	if err := r.Enter(a.c.ctx, k, a.party, nil); err != nil {
 		r.Close()
 		return nil, err
 	}
@@ -82,14 +102,14 @@ func (a *admission) reserve(ctx context.Context, n int64) error {
 // fits asks the meter for so many bytes in all. It releases the lock while it waits.
 func (a *admission) fits(ctx context.Context, bytes int64) bool {
 	r := a.mu.request
-	if bytes <= meter.FreeBytes || r != nil && r.Fits(bytes) {
+	if bytes <= meter.FreeBytes || r != nil && (bytes <= r.Held()+spareBytes || r.Fits(bytes)) {
 		return true
 	}
 	a.mu.holding = true
 	a.mu.Unlock()
 	var err error
 	if r == nil {
-		r, err = a.begin(ctx)
+		r, err = a.begin(meter.Works)
 	}
 	if err == nil {
 		err = r.Hold(ctx, bytes)
@@ -112,9 +132,8 @@ func (a *admission) count() {
 	switch r := a.mu.request; {
 	case r == nil || a.mu.holding:
 	case a.mu.bytes == 0:
-		r.Close()
-		a.mu.request = nil
-	default:
+		a.mu.close()
+	case a.mu.bytes < r.Held():
 		r.Count(a.mu.bytes)
 	}
 }
@@ -136,7 +155,13 @@ func (a *admission) release(n int64) {
 	a.wake()
 }
 
+// watch lets the meter end a client that is slow to send what memory waits for. The caller holds the lock.
+func (a *admission) watch(moved int) {
+	a.mu.expect(moved, a.mu.reading && a.mu.unfinished > meter.FreeBytes, true)
+}
+
 func (a *admission) wake() {
+	a.watch(0)
 	if a.mu.progress++; a.mu.fewer != nil {
 		close(a.mu.fewer)
 		a.mu.fewer = nil
@@ -150,41 +175,24 @@ func (a *admission) waiting() (waits bool, progress uint64) {
 	return a.mu.bytes > a.mu.unfinished || a.mu.holding, a.mu.progress
 }
 
-// read reads from the socket. If memory waits for these bytes, the meter may end a client that is slow to send them.
-func (a *admission) read(p []byte) (n int, err error) {
+// read reads from the socket.
+func (a *admission) read(p []byte) (int, error) {
 	a.mu.Lock()
-	r := a.mu.request
-	if a.mu.unfinished <= meter.FreeBytes {
-		r = nil
-	}
+	a.mu.reading = true
+	a.watch(0)
 	a.mu.Unlock()
-	failure := r.Await(len(p), func() error {
-		n, err = a.socket.Read(p)
-		return err
-	})
+	n, err := a.c.socket.Read(p)
+	a.mu.Lock()
+	a.mu.reading = false
+	a.watch(n)
+	a.mu.Unlock()
 	a.line.Received(n)
-	return n, failure
-}
-
-// write writes to the socket. The meter counts large writes, and may end a client that is slow to read them.
-func (a *admission) write(frames []byte) error {
-	var r *meter.Request
-	if len(frames) > meter.FreeBytes {
-		r = new(meter.Request)
-		a.line.Begin(r, 0, a)
-		defer r.Close()
-		if r.Enter(context.Background(), meter.Settles, a.party, nil) == nil {
-			r.Count(int64(len(frames)))
-		}
-	}
-	_, err := r.Write(a.socket, frames)
-	return err
+	return n, err
 }
 
 // close follows the last use.
 func (a *admission) close() {
-	if a.mu.request != nil {
-		a.mu.request.Close()
-	}
+	a.c.backlog.close()
+	a.mu.close()
 	a.line.Close()
 }

@@ -32,6 +32,7 @@ type connection struct {
 	ctx       context.Context // its cause is why the reader must stop
 	cancel    context.CancelCauseFunc
 	admission admission
+	backlog   backlog
 	out       output
 	clients   clients
 	working   sync.WaitGroup // the goroutines of its lanes
@@ -61,6 +62,7 @@ type connection struct {
 	mu struct {
 		sync.Mutex
 		lanes map[uint16]*lane // only the reader changes it
+		pipe  net.Conn         // of its own client, if it has one
 	}
 }
 
@@ -73,8 +75,8 @@ type pulse struct {
 func newConnection(d *door, socket net.Conn) *connection {
 	c := &connection{door: d, socket: socket, number: d.numbers.Add(1), since: time.Now()}
 	c.ctx, c.cancel = context.WithCancelCause(context.Background())
-	c.admission.socket, c.admission.line = socket, d.host.Meter().Open(socket)
-	c.out.init(c.admission.write, c.fail)
+	c.admission.c, c.backlog.c, c.admission.line = c, c, d.host.Meter().Open(socket)
+	c.out.init(c.backlog.write, c.fail)
 	c.in, c.mu.lanes = bufio.NewReaderSize(c, readBuffer), map[uint16]*lane{}
 	return c
 }
@@ -112,6 +114,7 @@ func (c *connection) serve() {
 		return
 	}
 	c.fail(err)
+	c.backlog.end()
 	var finishing sync.WaitGroup
 	finished := make(chan struct{})
 	finishing.Go(func() {
@@ -152,6 +155,10 @@ func (c *connection) refuse(e *wire.Error) {
 // finish lets the lanes carry out what the reader has handed them, closes them, and deletes the connection's exclusive queues.
 func (c *connection) finish() {
 	for _, l := range c.lanes() {
+		if p := l.incoming; p != nil {
+			l.incoming = nil
+			l.dropKept([]*publish{p})
+		}
 		l.post(command{do: l.end})
 	}
 	c.working.Wait()
@@ -177,6 +184,7 @@ func (c *connection) tick(n int) {
 	if !c.opened.Load() || c.ctx.Err() != nil {
 		return
 	}
+	c.backlog.tick()
 	p := &c.pulse
 	same := func(last *uint64, now uint64, ticks *int, counts bool) time.Duration {
 		if *ticks++; *last != now || !counts {

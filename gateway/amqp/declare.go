@@ -79,8 +79,8 @@ func (l *lane) declareExchange(m *wire.Method) (*wire.Method, error) {
 
 // findEndpoint returns why the user cannot publish to an endpoint, or nil. The permission comes first, so that nobody learns other names.
 func (c *connection) findEndpoint(endpoint string) error {
-	if err := c.door.host.Permit(c.user(), realm.MayPublish, endpoint); err != nil {
-		return wire.Errorf(wire.AccessRefused, "%v", err)
+	if err := c.permitOn(endpoint, realm.MayPublish, wire.ExchangeDeclare, topology.NativePrefix+endpoint); err != nil {
+		return err
 	}
 	if c.door.host.Store(endpoint) == nil {
 		return wire.Errorf(wire.NotFound, "no exchange '%s%s' in vhost '%s': the realm has no such endpoint", topology.NativePrefix, endpoint, c.vhost.Name)

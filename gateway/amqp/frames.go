@@ -6,6 +6,8 @@ import (
 
 	"github.com/perdure/perdure/gateway/amqp/internal/vhost"
 	"github.com/perdure/perdure/gateway/amqp/internal/wire"
+	"github.com/perdure/perdure/realm"
+	"github.com/perdure/perdure/server/meter"
 )
 
 // readHead reads the head of a frame whose payload may have at most limit bytes.
@@ -156,14 +158,22 @@ func (c *connection) readHeader(l *lane, payload string, cost int64) error {
 	if p.endpoint, p.native = vhost.Native(p.Exchange); !p.native {
 		p.endpoint = c.vhost.Messages
 	}
-	if largest := c.door.host.LargestMessage(p.endpoint); p.err == nil && size > uint64(largest) {
+	largest := uint64(c.door.host.LargestMessage(p.endpoint))
+	if p.err == nil && (size > min(largest, meter.FreeBytes) || p.native) { // the permission comes before the memory, and before the limit
+		p.err = c.permitOn(p.endpoint, realm.MayPublish, wire.BasicPublish, p.Exchange)
+	}
+	if p.err == nil && size > largest {
 		p.err = wire.Errorf(wire.PreconditionFailed, "message size %d is larger than configured max size %d", size, largest)
 	}
-	if p.err == nil && size > 0 {
-		if err := c.admission.reserve(c.ctx, int64(size)); err != nil {
+	more := int64(size)
+	if p.native {
+		more += nativeGrowth * int64(len(properties))
+	}
+	if p.err == nil && more > 0 {
+		if err := c.admission.reserve(c.ctx, more); err != nil {
 			return err
 		}
-		p.Body, p.cost = make([]byte, 0, size), p.cost+int64(size)
+		p.Body, p.cost = make([]byte, 0, size), p.cost+more
 	}
 	c.handOn(l)
 	return nil

@@ -13,6 +13,8 @@ const (
 	// loginTime and loginFrame bound a connection until it has opened its virtual host. A frame must have room for a token.
 	loginTime  = 10 * time.Second
 	loginFrame = 16 << 10
+	// loginHeartbeats bounds the frames that may come before each method of the login.
+	loginHeartbeats = 16
 	// closeTime is how long a closing connection waits for its client to read the last frames, and to answer them.
 	closeTime = 3 * time.Second
 	// stopTime is how long a server that stops waits for the publishes and acknowledgements that it has read.
@@ -34,6 +36,14 @@ const (
 	maxUnfinished = 64 << 20
 	// methodCost is what a method counts for both, beside its frames.
 	methodCost = 512
+	// spareBytes is what a connection may read beyond its room. So it can acknowledge while its publishes wait for a full store.
+	spareBytes = 4 << 10
+	// nativeGrowth is about how many times the properties of a message grow when they become native fields.
+	nativeGrowth = 16
+	// writeStep is how much the door writes before it tells the meter that the client reads.
+	writeStep = 256 << 10
+	// maxLate bounds the messages that still come for a connection that has failed. Then the door ends its subscriptions as a crash does.
+	maxLate = 16 << 20
 	// maxAnswers bounds the frames other than deliveries that a client has not read. Then the door stops reading.
 	maxAnswers = 1 << 20
 )
@@ -42,7 +52,7 @@ const (
 	// maxHeld is the prefetch of a consumer without a limit: the most that a subscription can hold.
 	maxHeld = 65536
 	// consumerBytes bounds the messages that are on their way from the leader to the socket, for each consumer.
-	consumerBytes = 1 << 20
+	consumerBytes = 256 << 10
 	// deliveriesAtOnce bounds the messages of one consumer in one write.
 	deliveriesAtOnce = 256
 	// maxSources bounds the consumers of a channel, together with the queues from which it gets or holds messages. A pool has no more.

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"io"
 	"net"
-	"slices"
 	"strings"
 	"time"
 
@@ -66,7 +65,7 @@ func (d *door) properties() wire.Table {
 
 // expect reads the next method of the login into c.method.
 func (c *connection) expect(id wire.ID) error {
-	for {
+	for range loginHeartbeats {
 		head, err := c.readHead(loginFrame)
 		if err != nil {
 			return err
@@ -90,6 +89,7 @@ func (c *connection) expect(id wire.ID) error {
 		}
 		return nil
 	}
+	return wire.Errorf(wire.UnexpectedFrame, "expected %v, got only heartbeats", id)
 }
 
 func (c *connection) identify(m *wire.Method) error {
@@ -107,7 +107,13 @@ func (c *connection) identify(m *wire.Method) error {
 	default:
 		return wire.Errorf(wire.AccessRefused, "unknown authentication mechanism '%s'; use PLAIN, AMQPLAIN or EXTERNAL", m.Mechanism)
 	}
+	var r meter.Request // the meter spares a stranger with a request, and the place makes the connection a user's
+	c.admission.line.Begin(&r, 0, &c.admission)
+	defer r.Close()
 	who, err := c.door.host.LoginWith(c.socket, user, password)
+	if c.admission.party.User = who.Name; err == nil {
+		err = r.Enter(c.ctx, meter.Delivers, c.admission.party, nil)
+	}
 	if err != nil {
 		return wire.Errorf(wire.AccessRefused, "Login was refused using authentication mechanism %s: %v", m.Mechanism, err)
 	}
@@ -136,11 +142,16 @@ func (c *connection) tune(m *wire.Method) error {
 }
 
 func (c *connection) open(m *wire.Method) error {
-	if c.vhost = c.door.virtualHost(m.Text); c.vhost == nil || c.permitted() != nil {
-		err := wire.Errorf(wire.NotAllowed,
+	c.vhost = c.door.virtualHost(m.Text)
+	if c.vhost == nil {
+		c.door.host.RecordFailure(c.user(), m.ID.String(), m.Text, wire.NotFound.String())
+	} else if err := c.mayUse(); err != nil {
+		c.door.host.Record(c.user(), m.ID.String(), c.vhost.Messages, err)
+		c.vhost = nil
+	}
+	if c.vhost == nil {
+		return wire.Errorf(wire.NotAllowed,
 			"vhost %s not found, or user '%s' has no permission on it; the section amqp of the realm definition lists the virtual hosts", m.Text, c.userID)
-		c.door.host.Record(c.user(), wire.ConnectionOpen.String(), m.Text, err)
-		return err
 	}
 	select {
 	case <-c.vhost.opened:
@@ -150,33 +161,61 @@ func (c *connection) open(m *wire.Method) error {
 		return wire.Errorf(wire.InternalError,
 			"vhost %s is not available, because this server reaches no leader of its cluster; try again, or connect to another server", m.Text)
 	}
-	return c.admission.enter(c.ctx, meter.Party{User: c.user().Name, Store: c.vhost.Messages})
+	c.admission.party.Store = c.vhost.Messages
+	return nil
 }
 
 // user returns who has logged in.
 func (c *connection) user() access.Principal { return *c.who.Load() }
 
-// dial connects the connection's own client.
-func (c *connection) dial() net.Conn { return c.door.host.DialLean(c.user()) }
+// dial connects the connection's own client. That has no expiry, because updateSecret may change it: tick checks it.
+func (c *connection) dial() net.Conn {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	who := c.user()
+	c.mu.pipe = c.door.host.DialLean(who.Shared(who.Address))
+	return inflow{c.mu.pipe, &c.backlog}
+}
+
+// mayUse returns why the user has no permission at all on the virtual host, or nil.
+func (c *connection) mayUse() (err error) {
+	for _, p := range [...]realm.Permission{realm.MayCreateDurables, realm.MaySubscribe, realm.MayPublish} {
+		if err = c.door.host.Permit(c.user(), p, c.vhost.Messages); err == nil {
+			break
+		}
+	}
+	return err
+}
 
 // permitted returns why the user may no longer use the virtual host, or nil.
 func (c *connection) permitted() error {
-	who, host := c.user(), c.door.host
-	if err := host.Still(who); err != nil {
-		return wire.Errorf(wire.ConnectionForced, "%v", err)
+	err := c.door.host.Still(c.user())
+	if err == nil {
+		err = c.mayUse()
 	}
-	if !slices.ContainsFunc([]realm.Permission{realm.MayPublish, realm.MaySubscribe, realm.MayCreateDurables}, func(p realm.Permission) bool {
-		return host.Permit(who, p, c.vhost.Messages) == nil
-	}) {
-		return wire.Errorf(wire.ConnectionForced, "user '%s' has lost all permissions on vhost '%s'", c.userID, c.vhost.Name)
+	if err == nil {
+		return nil
 	}
-	return nil
+	return c.dismiss(err)
+}
+
+func (c *connection) dismiss(err error) error {
+	c.door.host.Record(c.user(), wire.ConnectionClose.String(), c.vhost.Messages, err)
+	return wire.Errorf(wire.ConnectionForced, "access to vhost '%s' has ended: %v", c.vhost.Name, err)
 }
 
 // permit returns why the user lacks a permission on the virtual host, or nil. The door acts under its own identity afterwards, or the core checks again.
 func (c *connection) permit(p realm.Permission, method wire.ID, object string) error {
-	err := c.door.host.Permit(c.user(), p, c.vhost.Messages)
-	if err != nil {
+	return c.permitOn(c.vhost.Messages, p, method, object)
+}
+
+// permitOn is permit for any endpoint. It does not wait for tick to notice an expired token.
+func (c *connection) permitOn(endpoint string, p realm.Permission, method wire.ID, object string) error {
+	who, host := c.user(), c.door.host
+	if err := host.Still(who); err != nil {
+		return c.dismiss(err)
+	}
+	if err := host.Permit(who, p, endpoint); err != nil {
 		c.record(method, object, err)
 		return wire.Errorf(wire.AccessRefused, "access to '%s' in vhost '%s' refused: %v", object, c.vhost.Name, err)
 	}
@@ -185,7 +224,11 @@ func (c *connection) permit(p realm.Permission, method wire.ID, object string) e
 
 // record writes to the audit log what the door has done or refused in the user's name.
 func (c *connection) record(method wire.ID, object string, err error) {
-	c.door.host.Record(c.user(), method.String(), c.vhost.Messages+"/"+object, err)
+	if e, ok := errors.AsType[*wire.Error](err); ok {
+		c.door.host.RecordFailure(c.user(), method.String(), c.vhost.Messages+"/"+object, e.Code.String())
+	} else {
+		c.door.host.Record(c.user(), method.String(), c.vhost.Messages+"/"+object, err)
+	}
 }
 
 // updateSecret takes a new token or password of the same user.
@@ -193,11 +236,16 @@ func (c *connection) updateSecret(m *wire.Method) error {
 	who, err := c.door.host.LoginWith(c.socket, c.userID, m.Secret)
 	if err == nil && who.Name != c.user().Name {
 		err = errors.New("it belongs to another user")
+		c.record(m.ID, who.Name, wire.Errorf(wire.NotAllowed, "%v", err))
 	}
 	if err != nil {
 		return wire.Errorf(wire.NotAllowed, "the new secret was refused: %v", err)
 	}
-	c.who.Store(&who)
+	c.mu.Lock()
+	if before := c.who.Swap(&who); before.Login() != who.Login() && c.mu.pipe != nil {
+		_ = c.mu.pipe.Close() // the client dials again, and the core checks its subscriptions against the new roles
+	}
+	c.mu.Unlock()
 	c.out.send(0, &wire.Method{ID: wire.ConnectionUpdateSecretOK})
 	return nil
 }

@@ -1,0 +1,204 @@
+package amqp
+
+import (
+	"encoding/binary"
+	"fmt"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/perdure/perdure/gateway/amqp/internal/wire"
+	"github.com/perdure/perdure/internal/apitest"
+	"github.com/perdure/perdure/server/meter"
+)
+
+// counted returns the bytes in a room of the meter.
+func (n *node) counted(k meter.Kind) int64 {
+	used, _ := n.door.host.Meter().Bytes(k)
+	return used
+}
+
+// holdsNothing waits until the connections have given all room back.
+func (n *node) holdsNothing() {
+	n.T.Helper()
+	eventually(n.T, "the meter counts nothing", func() bool {
+		working, _ := n.door.host.Meter().Places(meter.Works)
+		delivering, _ := n.door.host.Meter().Places(meter.Delivers)
+		return working+delivering+n.counted(meter.Works)+n.counted(meter.Delivers) == 0
+	})
+}
+
+// announce sends a publish without its body.
+func (ch testChannel) announce(size uint64) {
+	frames := ch.frames(method{}, wire.Properties{}, "")
+	binary.BigEndian.PutUint64(frames[len(frames)-11:], size)
+	ch.write(frames)
+}
+
+func TestBadFrameClosesOnlyItsConnection(t *testing.T) {
+	onOne(t, func(t *testing.T, n *node) {
+		frame := func(kind, channel byte, payload string) string {
+			return string(binary.BigEndian.AppendUint32([]byte{kind, 0, channel}, uint32(len(payload)))) + payload + "\xce"
+		}
+		encode := func(channel uint16, m method) string { return string(wire.AppendMethod(nil, channel, &m)) }
+		deep, publish := args(), encode(1, method{ID: wire.BasicPublish, Key: "work"})
+		for range wire.MaxDepth {
+			deep = args("a", deep)
+		}
+		header := frame(wire.FrameHeader, 1, "\x00\x3c\x00\x00\x00\x00\x00\x00\x00\x01\x00\x00\x00\x00") // of 64 KiB
+		bystander := n.channel()
+		bystander.queue("work")
+		for _, bad := range []struct {
+			sent string
+			code wire.Code
+		}{
+			{frame(9, 1, ""), wire.FrameError}, {"\x01\x00\x01\xff\xff\xff\xff", wire.FrameError}, {publish[:len(publish)-1] + "x", wire.FrameError},
+			{frame(wire.FrameMethod, 1, "\x00\x32\x00\x0a\x00\x00\x01q\x00\xff\xff\xff\xff"), wire.FrameError}, // a table of 4 GiB
+			{encode(1, method{ID: wire.QueueDeclare, Args: deep}), wire.FrameError}, {frame(wire.FrameMethod, 1, "\x07\x07\x07\x07"), wire.CommandInvalid},
+			{header, wire.UnexpectedFrame}, {publish + publish, wire.UnexpectedFrame}, {publish + header + publish, wire.UnexpectedFrame},
+			{publish + header + frame(wire.FrameBody, 1, strings.Repeat("a", 64<<10+1)), wire.FrameError},
+			{encode(2, method{ID: wire.BasicQos}), wire.ChannelError}, {encode(maxChannels+1, method{ID: wire.ChannelOpen}), wire.NotAllowed},
+		} {
+			ch := n.channel().confirms()
+			ch.publish("", "work", "held", "confirmed")
+			equal(t, "confirmations", ch.outcomes(1, 2), "++")
+			ch.get("work")
+			ch.write([]byte(bad.sent))
+			ch.testConn.closedWith(bad.code, "")
+			bystander.has("work", "held*", "confirmed")
+		}
+		n.holdsNothing()
+	})
+}
+
+func TestRefusedBodyGetsNoMemory(t *testing.T) {
+	onGuarded(t, func(t *testing.T, g *guarded) {
+		g.channel(g.as("cook")).announce(1 << 62)
+		g.channel(g.as("subscribe")).announce(4 << 20)
+		time.Sleep(time.Second)
+		equal(t, "bytes for refused bodies", g.counted(meter.Works), 0)
+		ch := g.channel(g.as("cook"))
+		ch.announce(4 << 20)
+		eventually(t, "an accepted body counts", func() bool { return g.counted(meter.Works) > 3<<20 })
+		_ = ch.Close() // it is open
+		g.holdsNothing()
+	})
+}
+
+func TestUnfinishedMessagesHaveALimit(t *testing.T) {
+	onOne(t, func(_ *testing.T, n *node) {
+		c := n.connect()
+		for range maxUnfinished / (8 << 20) {
+			c.channel().announce(8 << 20)
+		}
+		c.closedWith(wire.ResourceError, "incomplete messages")
+		n.holdsNothing()
+	})
+}
+
+// A client that keeps memory waiting loses its connection, but only when another one needs the room.
+func TestStalledSenderMakesRoom(t *testing.T) {
+	for name, stall := range map[string]func(testChannel, *sync.WaitGroup){
+		"an open transaction": func(ch testChannel, _ *sync.WaitGroup) {
+			ch.call(method{ID: wire.TxSelect})
+			ch.publish("", "", strings.Repeat("a", 4<<20))
+		},
+		"a body that trickles": func(ch testChannel, running *sync.WaitGroup) {
+			ch.announce(4 << 20)
+			ch.write([]byte{wire.FrameBody, 0, 1, 0, 1, 0, 0})
+			running.Go(func() {
+				for _, err := ch.Write(nil); err == nil; _, err = ch.Write([]byte("a")) {
+					time.Sleep(10 * time.Millisecond)
+				}
+			})
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			onOne(t, func(t *testing.T, n *node) {
+				var running sync.WaitGroup
+				defer running.Wait()
+				slow := n.channel()
+				defer slow.Close()
+				stall(slow, &running)
+				time.Sleep(5 * time.Second)
+				slow.quiet()
+				for range 3 { // these fill the share, and then wait for room
+					c := n.connect()
+					channels := []testChannel{c.channel(), c.channel(), c.channel(), c.channel(), c.channel()}
+					for _, ch := range channels {
+						ch.announce(8 << 20)
+					}
+					defer c.Close()
+				}
+				slow.testConn.closedWith(wire.ResourceError, "short of memory")
+			})
+		})
+	}
+}
+
+func TestConsumersThatDoNotReadAreBounded(t *testing.T) {
+	onOne(t, func(t *testing.T, n *node) {
+		const queues = 100
+		ch, body := n.channel(), strings.Repeat("a", 1<<20)
+		for i := range queues {
+			ch.queue(fmt.Sprint(i))
+			ch.bind(fmt.Sprint(i), "amq.fanout", "")
+		}
+		consumers := func(count int) testChannel {
+			deaf := n.channel()
+			for i := range count {
+				deaf.send(method{ID: wire.BasicConsume, Queue: fmt.Sprint(i), NoWait: true})
+			}
+			return deaf
+		}
+		ch.publish("amq.fanout", "", body)
+		ch.count("0")
+
+		// While there is room, a client may pause for as long as it likes.
+		patient := consumers(4)
+		time.Sleep(time.Minute)
+		if held := n.counted(meter.Delivers); held < 3<<20 {
+			t.Errorf("the meter counts %d bytes of four deliveries", held)
+		}
+		patient.receive(body, body, body, body)
+		patient.close()
+		n.holdsNothing()
+
+		deaf, most := consumers(queues), int64(0)
+		for began := time.Now(); most == 0 || len(n.door.connections()) > 1; time.Sleep(50 * time.Millisecond) {
+			if most = max(most, n.counted(meter.Delivers)); time.Since(began) > apitest.Patience {
+				t.Fatalf("the connection stays, with %d MiB", most>>20)
+			}
+		}
+		if deaf.listen(apitest.Patience); deaf.err == nil || most > meter.DeliveryBytes*3/4 {
+			t.Errorf("the client has held %d MiB, and its socket has the error %v", most>>20, deaf.err)
+		}
+		n.holdsNothing()
+
+		// A client that reads gets all, although that is more than its share.
+		reader := consumers(queues)
+		for range queues {
+			equal(t, "bytes", len(reader.next().body), len(body))
+		}
+		n.holdsNothing()
+	})
+}
+
+func TestAnswersThatAreNotReadStopTheReader(t *testing.T) {
+	onOne(t, func(t *testing.T, n *node) {
+		ch := n.channel()
+		returned := ch.frames(method{Key: "nowhere", Mandatory: true}, wire.Properties{}, strings.Repeat("a", 100<<10))
+		_ = ch.SetWriteDeadline(time.Now().Add(time.Minute)) // the socket is open
+		for sent := 0; ; sent += len(returned) {
+			if _, err := ch.Write(returned); err != nil {
+				break
+			}
+			if sent > 8*maxAhead {
+				t.Fatalf("the door has read %d MiB", sent>>20)
+			}
+		}
+		_ = ch.Close() // likewise
+		n.holdsNothing()
+	})
+}

@@ -1,0 +1,106 @@
+package amqp
+
+import (
+	"net"
+	"sync"
+
+	"github.com/perdure/perdure/server/meter"
+)
+
+// backlog tells the meter what waits for a connection's socket, in subscriptions and in the output. The server loads messages only
+// while their user has room, and ends the connections that have not read for the longest time if that is short.
+//
+// It estimates the amount as what the connection's own client has received, less what the socket has taken.
+type backlog struct {
+	c *connection
+
+	mu struct {
+		sync.Mutex
+		account
+		bytes   int64
+		written uint64
+		left    int  // bytes of the write that is in progress
+		ended   bool // nobody delivers any more
+	}
+}
+
+// inflow is the socket of a connection's own client.
+type inflow struct {
+	net.Conn
+	to *backlog
+}
+
+// Read implements [net.Conn].
+func (f inflow) Read(p []byte) (int, error) {
+	n, err := f.Conn.Read(p)
+	b := f.to
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if b.mu.bytes += int64(n); b.mu.ended && b.mu.bytes > maxLate {
+		return 0, errUnwritten
+	}
+	b.count(0)
+	return n, err
+}
+
+// count tells the meter. Each byte counts twice, because the output has a copy. The caller holds the lock.
+func (b *backlog) count(moved int) {
+	held := 2 * int64(b.mu.left)
+	if !b.mu.ended { // otherwise its subscriptions might wait for room before they can end
+		held = max(held, 2*b.mu.bytes)
+	}
+	if b.mu.request == nil && held > meter.FreeBytes {
+		b.mu.request, _ = b.c.admission.begin(meter.Delivers) // each connection has such a place
+	}
+	b.mu.request.Count(held)
+	b.mu.expect(moved, b.mu.left > 0, false)
+}
+
+// write writes to the socket.
+func (b *backlog) write(frames []byte) (err error) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	b.mu.left = len(frames)
+	b.count(0)
+	for len(frames) > 0 && err == nil {
+		var n int
+		b.mu.Unlock()
+		n, err = b.c.socket.Write(frames[:min(len(frames), writeStep)])
+		b.mu.Lock()
+		if frames, b.mu.written = frames[n:], b.mu.written+uint64(n); len(frames) == 0 || err != nil {
+			most := b.c.sources.Load()*consumerBytes + int64(b.c.out.position()-b.mu.written) // so errors of the estimate do not add up
+			b.mu.bytes, b.mu.left = min(max(b.mu.bytes-int64(b.mu.left), 0), most), 0
+		}
+		if b.mu.waits {
+			if used, most := b.c.door.host.Meter().Bytes(meter.Delivers); used > most {
+				n = 0 // all users wait now, so steady reading is not enough
+			}
+		}
+		b.count(n)
+	}
+	return err
+}
+
+// tick gives back the room of a connection that has nothing to write.
+func (b *backlog) tick() {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if b.mu.left == 0 {
+		b.mu.bytes = 0
+		b.mu.close()
+	}
+}
+
+// end says that the connection has failed.
+func (b *backlog) end() {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	b.mu.bytes, b.mu.ended = 0, true
+	b.count(0)
+}
+
+// close follows the last use.
+func (b *backlog) close() {
+	b.end()
+	b.tick()
+}
