@@ -37,6 +37,7 @@ type store struct {
 	template string // the only one of its endpoint; empty: ftl.pubsub.template
 	second   bool   // it begins in the second cluster
 	apart    bool   // it moves alone, although the other stores of its workload move together
+	virtual  bool   // the virtual host / brings it, so the definition does not list it
 }
 
 // checks judge a workload. Each may be nil.

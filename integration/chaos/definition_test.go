@@ -27,6 +27,7 @@ func (r *run) definition() []byte {
 	for _, w := range r.workloads {
 		stores, links = append(stores, w.stores...), append(links, w.links...)
 	}
+	stores = slices.DeleteFunc(stores, func(s store) bool { return s.virtual })
 	top, services := "", "    services: [{name: m1, server: s1}, {name: m2, server: s2}, {name: m3, server: s3}]\n"
 	if r.sites != "" {
 		top, services, stores = definedSites, fmt.Sprintf(servicesInSites, r.sites), append(stores, consumedStore)
@@ -56,8 +57,13 @@ func (r *run) definition() []byte {
 	if links != nil {
 		fmt.Fprintf(&b, "links: [%s]\n", strings.Join(links, ", "))
 	}
+	if r.hasDoors() {
+		b.WriteString("amqp: {vhosts: [{name: /, cluster: main}]}\n")
+	}
 	return []byte(b.String() + r.security.section())
 }
+
+func (r *run) hasDoors() bool { return slices.Contains(storesOf(r.workloads), virtualStore) }
 
 func (r *run) hasSecond() bool { return r.old == "" && len(r.broken) == 0 }
 
@@ -92,6 +98,7 @@ func editRealm(ctx context.Context, admin *client.Admin, change func(*realm.Real
 	if err := change(def); err != nil {
 		return except(err, errUnchanged)
 	}
+	followStores(def)
 	document, err := realm.Marshal(def)
 	if err != nil {
 		return err

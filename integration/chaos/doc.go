@@ -1,5 +1,5 @@
 // Package chaos tests the whole product: two clusters on five server processes, about seventy clients of the public
-// package client and of the HTTP data API, and the program's commands. All workloads run together, while faults and the
+// package client, of the HTTP data API and of AMQP, and the program's commands. All workloads run together, while faults and the
 // actions of an operator overlap.
 //
 //	make chaos TIME=2m SEED=7

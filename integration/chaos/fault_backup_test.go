@@ -91,7 +91,7 @@ func (r *run) checkBackups() {
 		if _, err := r.perdure(r.ctx, f.Connect(), "restore", b.dir, "--timeout", r.patience.String()); err != nil {
 			r.violate(backupRestores, "%s: %v", where, err)
 		} else {
-			r.audit(r.connect(f), where, b.began, true)
+			r.audit(f, where, b.began, true)
 			r.count("backups restored")
 		}
 		for _, n := range f.Nodes {

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/perdure/perdure/client"
+	"github.com/perdure/perdure/integration/harness"
 	"github.com/perdure/perdure/message"
 )
 
@@ -150,6 +151,7 @@ type audit struct {
 	*run
 	ctx      context.Context
 	c        *client.Client
+	servers  []*harness.Node
 	where    string
 	before   time.Time // the stores must have what was confirmed before
 	restored bool
@@ -162,10 +164,10 @@ type stored struct {
 	key, body string
 }
 
-func (r *run) audit(c *client.Client, where string, before time.Time, restored bool) {
+func (r *run) audit(f *harness.Fleet, where string, before time.Time, restored bool) {
 	ctx, cancel := context.WithTimeout(r.ctx, r.patience)
 	defer cancel()
-	a := &audit{run: r, ctx: ctx, c: c, where: where, before: before, restored: restored}
+	a := &audit{run: r, ctx: ctx, c: r.connect(f), servers: f.Nodes, where: where, before: before, restored: restored}
 	a.archive(r.witness)
 	for _, checks := range r.checks {
 		if checks.audit != nil {

@@ -72,7 +72,7 @@ func play(t *testing.T, o options) []violation {
 	}
 	if r.recovers() && r.allBroken() && r.beforeUpgrade() && r.rounds(r.time) && r.finishUpgrade() && r.proves() && r.drain() {
 		r.cast.close()
-		r.audit(r.connect(r.fleet), "the realm", time.Now(), false)
+		r.audit(r.fleet, "the realm", time.Now(), false)
 		for _, c := range r.checks {
 			if c.final != nil {
 				c.final()
@@ -144,6 +144,7 @@ func (r *run) startServers(f *harness.Fleet, program, logPrefix string) {
 	for _, n := range f.Nodes {
 		n.Program, n.Log = program, filepath.Join(r.dir, logPrefix+n.Name+".log")
 		n.ServesHTTP = r.old == "" || program == r.program // the previous release lacks the flag
+		n.ServesAMQP = r.hasDoors()
 		r.security.equip(n)
 	}
 	f.StartAll()

@@ -71,7 +71,7 @@ func (s *security) token(life time.Duration) string {
 	return text + "." + encode(ed25519.Sign(s.key, []byte(text)))
 }
 
-// equip gives a server a certificate for clients, operators and the data API.
+// equip gives a server a certificate for clients, operators, the data API and the AMQP door.
 func (s *security) equip(n *harness.Node) {
 	if s == nil {
 		return
@@ -79,7 +79,8 @@ func (s *security) equip(n *harness.Node) {
 	clients, _, _ := net.SplitHostPort(n.Client)
 	operators, _, _ := net.SplitHostPort(n.Ops)
 	data, _, _ := net.SplitHostPort(n.HTTP)
-	pair, err := s.authority.Issue(certs.Subject{Name: n.Name, Hosts: []string{clients, operators, data}}, time.Now(), 100*24*time.Hour)
+	door, _, _ := net.SplitHostPort(n.AMQP)
+	pair, err := s.authority.Issue(certs.Subject{Name: n.Name, Hosts: []string{clients, operators, data, door}}, time.Now(), 100*24*time.Hour)
 	if err != nil {
 		s.t.Fatal(err)
 	}

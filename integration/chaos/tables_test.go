@@ -2,7 +2,7 @@ package chaos
 
 var workloads = []workload{
 	plain, pipeline, bank, registers, keyed, jobs, fenced, timed, history, values, requests, rows, steps, steady, sparse, purged,
-	leased, once, overHTTP, subjects, unwanted, priorities, queues, mesh, hub, packages,
+	leased, once, overHTTP, subjects, unwanted, priorities, queues, overAMQP, mesh, hub, packages,
 }
 
 var faults = []fault{
@@ -86,6 +86,8 @@ var (
 	withinCredit     = promise("within-credit")
 	withinLimit      = promise("within-limit")
 	rulesStay        = promise("rules-stay")
+	routeIsCurrent   = promise("route-is-current")
+	allOrNothing     = promise("all-or-nothing")
 	accountedFor     = promise("accounted-for")
 )
 
