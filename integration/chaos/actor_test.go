@@ -202,7 +202,7 @@ func beats(n int) time.Duration {
 
 // every waits for d on average, and reports whether the actor shall continue. It returns at once, or at a beat.
 func (l *life) every(d time.Duration) bool {
-	n := (l.rng.Int64N(int64(2*d)) + l.rng.Int64N(int64(beat))) / int64(beat)
+	n := (l.rng.Int64N(int64(2*l.stretch(d))) + l.rng.Int64N(int64(beat))) / int64(beat)
 	return sleep(l.ctx, beats(int(n))) && (!l.source || !l.cast.draining.Load())
 }
 

@@ -95,7 +95,7 @@ func atDoors(act func(*life, *visit) error) func(*life) error {
 			at = l.rng.IntN(len(l.fleet.Nodes))
 		}
 		at = (at + 3) % len(l.fleet.Nodes)
-		v, err := l.visit(l.ctx, l.fleet.Nodes[at], doorPatience+time.Duration(l.rng.Int64N(int64(doorPatience))), l.wire.dial)
+		v, err := l.visit(l.ctx, l.fleet.Nodes[at], l.stretch(doorPatience+time.Duration(l.rng.Int64N(int64(doorPatience)))), l.wire.dial)
 		if err == nil {
 			err = v.leave(act(l, v))
 		}

@@ -36,6 +36,9 @@ func (r *run) definition() []byte {
 	b.WriteString("realm: chaos\n" + top + "clusters:\n")
 	for _, name := range clusters {
 		fmt.Fprintf(&b, "  - name: %s\n    durability: %s\n    suspend_grace: 1s\n", name, r.mode)
+		if t := realm.DefaultTuning(realm.DefaultProfile); r.slow > 1 {
+			fmt.Fprintf(&b, "    tick: %v\n    heartbeat: %v\n    election_timeout: %v\n", r.stretch(t.Tick), r.stretch(t.Heartbeat), r.stretch(t.ElectionTimeout))
+		}
 		b.WriteString(services + "    stores:\n")
 		for _, s := range stores {
 			if s.second == (name == "second") {

@@ -18,13 +18,13 @@ import (
 
 // watch keeps a recent status, and compares the replicas in it.
 func (r *run) watch() {
-	for sleep(r.ctx, 500*time.Millisecond) {
+	for sleep(r.ctx, r.stretch(500*time.Millisecond)) {
 		_, _ = r.status(r.ctx) // in a storm no server may answer
 	}
 }
 
 func (r *run) status(ctx context.Context) (*client.Status, error) {
-	ctx, cancel := context.WithTimeout(ctx, 10*time.Second)
+	ctx, cancel := context.WithTimeout(ctx, r.stretch(10*time.Second))
 	defer cancel()
 	s, err := r.admin.Status(ctx)
 	if err != nil {

@@ -30,6 +30,7 @@ var (
 	faultsFlag    = flag.String("faults", "", "only these faults, with commas; -NAME leaves one out; routine stands for those of maintenance")
 	workloadsFlag = flag.String("workloads", "", "only these workloads, with commas; -NAME leaves one out")
 	offFlag       = flag.String("off", "", "invariants that are not checked, with commas")
+	slowFlag      = flag.Int("slow", 1, "for a busy machine: the pauses of actors, the times of Raft and the timeouts of commands are that many times as long")
 	patienceFlag  = flag.Duration("patience", 2*time.Minute, "how long the realm may take to heal")
 )
 
@@ -39,6 +40,7 @@ func TestMain(m *testing.M) { harness.Main(m) }
 type options struct {
 	seed                  uint64
 	time, patience        time.Duration
+	slow                  int // see stretch
 	mode                  string
 	sites                 string // the key standby; "": the realm has no sites
 	secure                bool
@@ -51,6 +53,9 @@ type options struct {
 	off                   []invariant
 	broken                []invariant // the workloads break these promises on purpose
 }
+
+// stretch returns a time as -slow makes it.
+func (o *options) stretch(d time.Duration) time.Duration { return d * time.Duration(max(o.slow, 1)) }
 
 func TestChaos(t *testing.T) {
 	o := fromFlags(t)
@@ -105,7 +110,7 @@ func TestBrokenPromisesAreReported(t *testing.T) {
 }
 
 func fromFlags(t *testing.T) options {
-	o := options{time: *timeFlag, patience: *patienceFlag, sites: *sitesFlag, program: *programFlag, old: *oldFlag, hold: *holdFlag}
+	o := options{time: *timeFlag, patience: *patienceFlag, slow: *slowFlag, sites: *sitesFlag, program: *programFlag, old: *oldFlag, hold: *holdFlag}
 	if *backFlag {
 		if o.old, o.back = "", o.old; o.back == "" {
 			t.Fatal("-back needs -old")

@@ -233,7 +233,7 @@ func (r *run) await(check func(context.Context) error) error {
 		if ctx.Err() == nil || last == nil {
 			last = err
 		}
-		if !sleep(ctx, 200*time.Millisecond) {
+		if !sleep(ctx, r.stretch(200*time.Millisecond)) {
 			return last
 		}
 	}

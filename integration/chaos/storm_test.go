@@ -61,7 +61,7 @@ func (u *turn) lasts(most time.Duration) { sleep(u.ctx, time.Duration(u.rng.Int6
 
 // call returns the context of one command of the operator.
 func (u *turn) call() context.Context {
-	ctx, cancel := context.WithTimeout(u.ctx, 15*time.Second)
+	ctx, cancel := context.WithTimeout(u.ctx, u.stretch(15*time.Second))
 	u.undo = append(u.undo, cancel)
 	return ctx
 }

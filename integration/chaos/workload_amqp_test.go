@@ -114,7 +114,7 @@ func workingDoor(l *life, not *visit) *visit {
 	for sleep(not.ctx, beats(1)) {
 		n := pick(l.rng, l.others(not.server))
 		not.renew()
-		v, err := l.visit(l.ctx, n, doorPatience/2, l.wire.dial)
+		v, err := l.visit(l.ctx, n, l.stretch(doorPatience/2), l.wire.dial)
 		if err != nil {
 			continue
 		}
