@@ -37,7 +37,7 @@ func (m *Message) ToNative() (*message.Message, error) {
 	if err != nil {
 		return nil, wire.Errorf(wire.PreconditionFailed, "cannot publish to '%s': the header %v", m.Exchange, err)
 	}
-	if s.Key, s.Body = m.Key, m.Body; m.ttl >= 0 {
+	if s.Key = m.Key; m.ttl >= 0 {
 		s.TTL = max(m.ttl, shortTTL)
 	}
 	if _, given := s.Get(fieldPriority); m.Priority > 0 && !given {
@@ -51,6 +51,10 @@ func (m *Message) ToNative() (*message.Message, error) {
 	if m.Has(wire.HasTimestamp) {
 		s.SetHeader(headerTimestamp, time.Unix(int64(m.Timestamp), 0).UTC().Format(time.RFC3339))
 	}
+	if err := new(message.Builder).Add(s); err != nil { // a basic.nack could not tell the reason, and the client would repeat the message
+		return nil, wire.Errorf(wire.PreconditionFailed, "cannot publish to '%s': %v; headers become fields, and the routing key becomes the key", m.Exchange, err)
+	}
+	s.Body = m.Body
 	return s, nil
 }
 
