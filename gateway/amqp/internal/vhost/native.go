@@ -52,7 +52,7 @@ func (m *Message) ToNative() (*message.Message, error) {
 		s.SetHeader(headerTimestamp, time.Unix(int64(m.Timestamp), 0).UTC().Format(time.RFC3339))
 	}
 	if err := new(message.Builder).Add(s); err != nil { // a basic.nack could not tell the reason, and the client would repeat the message
-		return nil, wire.Errorf(wire.PreconditionFailed, "cannot publish to '%s': %v; headers become fields, and the routing key becomes the key", m.Exchange, err)
+		return nil, wire.Errorf(wire.PreconditionFailed, "cannot publish to '%s': %v; headers become fields, and the routing key the key", m.Exchange, err)
 	}
 	s.Body = m.Body
 	return s, nil
