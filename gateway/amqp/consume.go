@@ -371,6 +371,9 @@ func (l *lane) getter(name string) (s *source, err error) {
 		if err != nil {
 			return nil, err
 		}
+		if q.Quorum && q.SingleActive {
+			return nil, wire.Errorf(wire.ResourceLocked, "basic.get cannot read queue '%s', a quorum queue with a single active consumer; use basic.consume", name)
+		}
 		key = q.ID
 	}
 	l.mu.Lock()

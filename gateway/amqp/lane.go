@@ -43,6 +43,7 @@ type lane struct {
 		getters   map[string]*source   // by the id of their queue, or by the name that stands for a durable
 		sources   map[*source]struct{} // all that are open
 		unflushed []*source
+		settled   bool // the client has settled a delivery since the last sync
 		timed     bool // a delivery had a deadline
 	}
 }
@@ -154,7 +155,7 @@ func (l *lane) handle(m *wire.Method) error {
 	if !ok {
 		return wire.Errorf(wire.CommandInvalid, "unimplemented method: a client cannot send %v here", m.ID)
 	}
-	if err := l.sync(); err != nil {
+	if err := l.catchUp(m.ID != wire.BasicGet); err != nil {
 		return err
 	}
 	answer, err := do(l, m)
@@ -189,9 +190,16 @@ func (l *lane) flow(m *wire.Method) (*wire.Method, error) {
 }
 
 // sync waits until the channel's publishes and settlements have taken effect. It returns why a message was lost, if the client cannot know that.
-func (l *lane) sync() error {
+func (l *lane) sync() error { return l.catchUp(true) }
+
+// catchUp is sync. Without all, it need not wait for the acknowledgements that the door itself makes for no-ack. So basic.get waits for no write.
+func (l *lane) catchUp(all bool) error {
 	l.unstored.Wait()
-	l.flush()
+	l.mu.Lock()
+	all, l.mu.settled = all || l.mu.settled, false
+	if l.mu.Unlock(); all {
+		l.flush()
+	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.mu.lost

@@ -24,6 +24,9 @@ var capabilities = []string{
 // errProtocol ends a connection that does not speak AMQP 0-9-1.
 var errProtocol = errors.New("the client speaks another protocol")
 
+// errStranger ends a refused login with a closed socket, as the specification says. Other clients ask for the reason with a capability.
+var errStranger = errors.New("the login was refused")
+
 // login leads a connection from its first byte to connection.open-ok.
 func (c *connection) login() error {
 	_ = c.socket.SetDeadline(time.Now().Add(loginTime)) // it fails only for a closed socket
@@ -43,7 +46,9 @@ func (c *connection) login() error {
 		if err := c.expect(step.id); err != nil {
 			return err
 		}
-		if err := step.do(&c.method); err != nil {
+		if err := step.do(&c.method); errors.Is(err, errStranger) {
+			return err
+		} else if err != nil {
 			return because(err, step.id)
 		}
 	}
@@ -114,7 +119,10 @@ func (c *connection) identify(m *wire.Method) error {
 	if c.admission.party.User = who.Name; err == nil {
 		err = r.Enter(c.ctx, meter.Delivers, c.admission.party, nil)
 	}
-	if err != nil {
+	can := m.Args.Get("capabilities").Table()
+	if err != nil && !can.Get("authentication_failure_close").True() {
+		return errStranger
+	} else if err != nil {
 		return wire.Errorf(wire.AccessRefused, "Login was refused using authentication mechanism %s: %v", m.Mechanism, err)
 	}
 	c.who.Store(&who)
@@ -124,7 +132,6 @@ func (c *connection) identify(m *wire.Method) error {
 		return strings.Clone(strings.ToValidUTF8(s[:min(len(s), 200)], "?"))
 	}
 	c.product, c.name = text("product"), cmp.Or(text("connection_name"), text("product"), "amqp")
-	can := m.Args.Get("capabilities").Table()
 	c.hearsCancel, c.hearsBlocked = can.Get("consumer_cancel_notify").True(), can.Get("connection.blocked").True()
 	c.out.send(0, &wire.Method{ID: wire.ConnectionTune, ChannelMax: maxChannels, FrameMax: maxFrame, Heartbeat: heartbeatSeconds})
 	return nil

@@ -411,3 +411,13 @@ func TestLimitsOfALogin(t *testing.T) {
 		eventually(t, "strangers hold nothing", func() bool { return n.door.host.Meter().Held() == 0 })
 	})
 }
+
+func TestRefusedLoginOfAClientWithoutCapabilities(t *testing.T) {
+	onGuarded(t, func(t *testing.T, g *guarded) {
+		h := plainLogin("nobody", "a wrong password")
+		h.properties = args("product", "old")
+		if r := g.dial().login(h); r.ID != 0 {
+			t.Fatalf("got %v, want a closed socket", r)
+		}
+	})
+}

@@ -58,6 +58,7 @@ func (l *lane) apply(settlements []settlement) {
 		default:
 			_ = d.Nack()
 		}
+		l.mu.settled = true
 		l.touch(s.Delivery.from)
 		l.leave(s.Delivery.from)
 	}

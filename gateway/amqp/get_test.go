@@ -1,0 +1,26 @@
+package amqp
+
+import (
+	"testing"
+
+	"github.com/perdure/perdure/gateway/amqp/internal/wire"
+)
+
+func TestGetSeesEarlierSettlements(t *testing.T) {
+	onOne(t, func(t *testing.T, n *node) {
+		ch := n.channel()
+		ch.queue("work")
+		ch.publish("", "work", "a", "b", "c")
+		equal(t, "left", ch.call(method{ID: wire.BasicGet, Queue: "work", NoAck: true}).Messages, 2)
+		ch.reject(ch.get("work").Tag, true)
+		ch.has("work", "b*", "c")
+	})
+}
+
+func TestGetLeavesAQuorumQueueToItsSingleActiveConsumer(t *testing.T) {
+	onOne(t, func(t *testing.T, n *node) {
+		ch := n.channel()
+		ch.call(method{ID: wire.QueueDeclare, Queue: "work", Durable: true, Args: args("x-queue-type", "quorum", "x-single-active-consumer", true)})
+		ch.refused(method{ID: wire.BasicGet, Queue: "work"}, wire.ResourceLocked, "single active consumer")
+	})
+}
