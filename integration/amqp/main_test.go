@@ -7,12 +7,19 @@ import (
 	"flag"
 	"os"
 	"os/exec"
+	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 	"time"
 
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/credentials/insecure"
+
+	perdurepb "github.com/perdure/perdure/api/perdure/v1"
 	"github.com/perdure/perdure/integration/amqp/internal/broker"
+	"github.com/perdure/perdure/internal/passwords"
 )
 
 var (
@@ -64,6 +71,42 @@ func open(t *testing.T, name string) side {
 	t.Cleanup(func() { s.reportCrashes(t) })
 	s.lead(t, "main-2")
 	return s
+}
+
+const guestOnly = `
+security:
+  users:
+    - {name: guest, allow: [{may: [write-realm]}, {may: [publish, subscribe, create-durables], endpoints: [amqp]}]}
+`
+
+// secure gives the door the only user that a new RabbitMQ has.
+func (s side) secure(t *testing.T) {
+	if s.door == nil {
+		return
+	}
+	// The suite has the password guest, which is too short for perdure user create. So the test sends the hash itself.
+	user := &perdurepb.PutUserRequest{Name: "guest", Hash: passwords.Hash([]byte("guest"))}
+	s.door.Await(t, "create the user guest", func() bool {
+		return slices.ContainsFunc(strings.Split(s.door.Connect, ","), func(address string) bool {
+			c, err := grpc.NewClient("passthrough:"+address, grpc.WithContextDialer(s.Dial), grpc.WithTransportCredentials(insecure.NewCredentials()))
+			if err == nil {
+				defer c.Close()
+				_, err = perdurepb.NewAdminClient(c).PutUser(t.Context(), user)
+			}
+			return err == nil
+		})
+	})
+	file := filepath.Join(t.TempDir(), "realm.yaml")
+	out, err := s.door.Perdure("realm", "get", "--connect", s.door.Connect)
+	if err == nil {
+		err = os.WriteFile(file, []byte(out+guestOnly), 0o600)
+	}
+	if err == nil {
+		out, err = s.door.Perdure("realm", "apply", file, "--connect", s.door.Connect)
+	}
+	if err != nil {
+		t.Fatalf("secure the realm: %v\n%s", err, out)
+	}
 }
 
 // lead moves the leadership. A service that has just started may need a moment until it can lead.

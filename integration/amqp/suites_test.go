@@ -63,6 +63,9 @@ func TestSuites(t *testing.T) {
 					t.Run(fmt.Sprint(name, "-", i+1), func(t *testing.T) {
 						t.Parallel()
 						s := open(t, name)
+						if u.name == "java" { // it also tries wrong passwords
+							s.secure(t)
+						}
 						var running sync.WaitGroup
 						for _, share := range deal(part, u.atOnce) {
 							running.Go(func() { u.runAll(t, name, s, share, all) })

@@ -88,7 +88,7 @@ func testOnPurpose(t *testing.T, p pair) {
 		switch o := p.run(fixed(steps), true); {
 		case o.kind == "" || len(o.steps) != len(steps):
 			t.Errorf("%s: the last step must be the first that differs:\n%v", c.name, o)
-		case c.explains != nil && !c.explains(o):
+		case c.explains != nil && o.excuse != c.name:
 			t.Errorf("%s: the case does not explain its own example:\n%v", c.name, o)
 		default:
 			t.Logf("%s (%s). %s", c.name, o.kind, c.reason)

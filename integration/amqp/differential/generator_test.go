@@ -51,6 +51,7 @@ func generate(seed uint64) script {
 			for i := range 2 + g.IntN(2) {
 				g.queues = append(g.queues, g.newQueue(i))
 			}
+			g.avoidPurposes()
 			for i := range 2 + g.IntN(2) {
 				g.exchanges = append(g.exchanges, g.newExchange(i))
 			}
@@ -103,7 +104,7 @@ func (g *generator) newQueue(i int) table {
 		g.maybe(20, a, "x-max-priority", 1, 3, 9)
 		g.maybe(5, a, "x-message-ttl", 0)
 	}
-	if g.maybe(g.stress("limits", 15, 70), a, "x-max-length", 0, 1, 1, 2, 2, "l:3") || g.maybe(g.stress("limits", 5, 70), a, "x-max-length-bytes", 5, 12) {
+	if g.maybe(g.stress("limits", 15, 70), a, "x-max-length", 0, 1, 1, 2, 2, "l:3") || g.maybe(g.stress("limits", 5, 70), a, "x-max-length-bytes", 11*bulk-100, 18*bulk-100) {
 		g.maybe(50, a, "x-overflow", "drop-head", "reject-publish", "reject-publish")
 	}
 	// The dead letters of two queues have no order. So only the first queue may make some without a rejection.
@@ -123,6 +124,26 @@ func (g *generator) newQueue(i int) table {
 		q["arguments"] = a
 	}
 	return q
+}
+
+// bulk is how often a sequence with a limit of bytes repeats each body. The door counts the properties too, and these then decide nothing.
+const bulk = 4000
+
+func (g *generator) anyQueueHas(argument string) bool {
+	return slices.ContainsFunc(g.queues, func(q table) bool { return inner(q, "arguments")[argument] != nil })
+}
+
+// avoidPurposes removes the combinations of arguments for which the door differs on purpose.
+func (g *generator) avoidPurposes() {
+	for _, q := range g.queues {
+		a := inner(q, "arguments")
+		if a["x-overflow"] == "reject-publish" && (a["x-queue-type"] == "quorum" || g.anyQueueHas("x-dead-letter-exchange")) {
+			delete(a, "x-overflow")
+		}
+		if a["x-overflow"] != "reject-publish" && (a["x-max-length"] != nil || a["x-max-length-bytes"] != nil) {
+			delete(a, "x-max-priority")
+		}
+	}
 }
 
 func (g *generator) newExchange(i int) table {
@@ -265,10 +286,13 @@ func (g *generator) publish() step {
 	g.maybe(40, f, "priority", 0, 1, 2, 3, 4)
 	g.maybe(3, f, "priority", 9, 255)
 	g.maybe(6, f, "expiration", fmt.Sprint(long))
-	if !g.quorum && inner(g.queues[1], "arguments")["x-dead-letter-exchange"] == nil { // a quorum queue needs a timer for it
-		g.maybe(1, f, "expiration", "0")
+	// A quorum queue needs a timer for it, and RabbitMQ counts an expired message until it is the first.
+	if !g.quorum && inner(g.queues[1], "arguments")["x-dead-letter-exchange"] == nil && !g.s.hasQueue(func(q *queue) bool { return q.messages > 0 }) {
+		g.maybe(5, f, "expiration", "0")
 	}
-	g.maybe(2, f, "repeat", 5000)
+	if g.maybe(2, f, "repeat", 5000); g.anyQueueHas("x-max-length-bytes") {
+		f["repeat"] = bulk
+	}
 	g.maybe(2, f, "body", "")
 	if g.percent(8) {
 		for _, name := range []string{"content-type", "content-encoding", "correlation-id", "reply-to", "message-id", "type", "app-id", "cluster-id"} {
@@ -389,7 +413,11 @@ func (g *generator) reply() step {
 	st := g.publish()
 	switch name := one(g, "%reply1", "%reply1", "%reply2"); {
 	case g.s.names.generated[name] != "" && g.percent(20):
-		return step{g.channel(), "queue.declare", table{"queue": name, "passive": true}}
+		// RabbitMQ asks the consumer's channel, which cannot answer itself.
+		if free := g.channelWith(func(c *channel) bool { return len(c.consumers) == 0 }); free != 0 {
+			return step{free, "queue.declare", table{"queue": name, "passive": true}}
+		}
+		return step{}
 	case g.s.names.generated[name] != "" && g.percent(80):
 		st.fields = with(without(st.fields, "exchange"), "routing-key", name)
 	case n == 0 || g.percent(5):

@@ -18,6 +18,9 @@ type purpose struct {
 const declareQuorum = `1 queue.declare {"queue":"$q","durable":true,"arguments":{"x-queue-type":"quorum"}}
 `
 
+const declareRefusing = `1 queue.declare {"queue":"$q","arguments":{"x-max-length":1,"x-overflow":"reject-publish"}}
+`
+
 var purposes = []purpose{
 	{
 		name:   "the prefetch of py-amqp changes running consumers",
@@ -93,6 +96,126 @@ var purposes = []purpose{
 			return strings.HasSuffix(o.kind, "differs in body, beside a quorum queue") && slices.ContainsFunc(o.rabbit, urgent)
 		},
 	},
+	{
+		name: "a closed channel does not count against the messages that it held together",
+		reason: "One poison message must not take the rest of a prefetch with it. The door counts a delivery only for a message that was held alone. " +
+			"The messages also keep their order, which they may not in RabbitMQ's quorum queues.",
+		example: declareQuorum + `1 basic.publish {"routing-key":"$q","body":"m1"}
+			1 basic.publish {"routing-key":"$q","body":"m2"}
+			1 basic.consume {"queue":"$q"}
+			1 channel.close
+			1 basic.get {"queue":"$q"}`,
+		explains: func(o outcome) bool {
+			return slices.ContainsFunc(o.session.closedOn, func(h held) bool { return h.queue.quorum() })
+		},
+	},
+	{
+		name:   "x-max-length-bytes counts the properties too",
+		reason: "A durable counts what a message takes in the store.",
+		example: `1 queue.declare {"queue":"$q","arguments":{"x-max-length-bytes":5}}
+			1 basic.publish {"routing-key":"$q","body":"m1"}`,
+	},
+	{
+		name:   "a full queue with priorities drops its oldest message",
+		reason: "RabbitMQ drops the head, which is the most urgent one.",
+		example: `1 queue.declare {"queue":"$q","arguments":{"x-max-length":1,"x-max-priority":1}}
+			1 basic.publish {"routing-key":"$q","body":"m1"}
+			1 basic.publish {"routing-key":"$q","body":"m2","priority":1}
+			1 basic.get {"queue":"$q"}`,
+	},
+	{
+		name:   "reject-publish counts the held messages too",
+		reason: "Every replica must refuse the same publishes, and only the leader knows which messages are held.",
+		example: declareRefusing + `1 basic.publish {"routing-key":"$q","body":"m1"}
+			1 basic.get {"queue":"$q"}
+			1 basic.publish {"routing-key":"$q","body":"m2"}`,
+		explains: func(o outcome) bool {
+			return o.last().method == "basic.publish" && slices.ContainsFunc(o.session.channels[:], func(c channel) bool {
+				return slices.ContainsFunc(slices.Concat(c.held, c.uncommitted), func(h held) bool { return h.queue.refuses() })
+			})
+		},
+	},
+	{
+		name:   "reject-publish is exact for a quorum queue too",
+		reason: "All queues are alike. RabbitMQ's quorum queues take a message or more beyond their limit.",
+		example: `1 queue.declare {"queue":"$q","durable":true,"arguments":{"x-queue-type":"quorum","x-max-length":1,"x-overflow":"reject-publish"}}
+			1 basic.publish {"routing-key":"$q","body":"m1"}
+			1 basic.publish {"routing-key":"$q","body":"m2"}`,
+	},
+	{
+		name:   "a transaction that a queue refuses has no effect",
+		reason: "Transactions are atomic. RabbitMQ keeps the messages that fit.",
+		example: declareRefusing + `1 tx.select
+			1 basic.publish {"routing-key":"$q","body":"m1"}
+			1 basic.publish {"routing-key":"$q","body":"m2"}
+			1 tx.commit`,
+		explains: func(o outcome) bool {
+			refused := func(a answer) bool { return a.name == "channel.close" && a.number("code") == 406 }
+			return o.last().method == "tx.commit" && o.session.hasQueue((*queue).refuses) && slices.ContainsFunc(o.door, refused)
+		},
+	},
+	{
+		name:   "a limit chooses the messages that it drops when it stores a newer one",
+		reason: "Every replica must drop the same messages. So a held message that is beyond the limit once leaves the queue when it is given back.",
+		example: `1 queue.declare {"queue":"$q","arguments":{"x-max-length":1}}
+			1 basic.publish {"routing-key":"$q","body":"m1"}
+			1 basic.get {"queue":"$q"}
+			1 basic.publish {"routing-key":"$q","body":"m2"}
+			1 basic.get {"queue":"$q","no-ack":true}
+			1 basic.nack {"held":1,"requeue":true}`,
+		explains: func(o outcome) bool {
+			return (givesBack(o) || o.last().method == "tx.commit") && o.session.hasQueue(func(q *queue) bool { return q.drops() && q.overtaken })
+		},
+	},
+	{
+		name:   "a limit applies before waiting consumers get the messages",
+		reason: "As above. It matters if more messages arrive at once than the limit allows.",
+		example: `1 queue.declare {"queue":"$q","arguments":{"x-max-length":1}}
+			1 basic.consume {"queue":"$q"}
+			2 tx.select
+			2 basic.publish {"routing-key":"$q","body":"m1"}
+			2 basic.publish {"routing-key":"$q","body":"m2"}
+			2 tx.commit`,
+		explains: func(o outcome) bool {
+			several := o.last().method == "tx.commit" || givesBack(o)
+			return several && o.session.hasQueue(func(q *queue) bool { return (q.drops() || q.refuses()) && o.session.consumers(q) > 0 })
+		},
+	},
+	{
+		name:   "an expired message leaves at once",
+		reason: "RabbitMQ keeps and counts it until it is the first of its queue.",
+		example: `1 queue.declare {"queue":"$q"}
+			1 basic.publish {"routing-key":"$q","body":"m1"}
+			1 basic.publish {"routing-key":"$q","body":"m2","expiration":"0"}`,
+	},
+	{
+		name:   "a dead letter has no x-delivery-count",
+		reason: "Each queue counts its own deliveries. RabbitMQ passes the count of a quorum queue on.",
+		example: `1 queue.declare {"queue":"$from","durable":true,"arguments":{"x-queue-type":"quorum","x-dead-letter-exchange":"","x-dead-letter-routing-key":"$q"}}
+			` + declareQuorum + `1 basic.publish {"routing-key":"$from","body":"m1"}
+			1 basic.get {"queue":"$from"}
+			1 basic.reject {"held":1}
+			1 basic.get {"queue":"$q"}`,
+		explains: func(o outcome) bool {
+			letter := func(a answer) bool { return a.fields["headers.x-last-death-queue"] != "" }
+			return strings.Contains(o.kind, "differs in headers.x-delivery-count") && slices.ContainsFunc(o.rabbit, letter)
+		},
+	},
+	{
+		name:    "a quorum queue has if-unused, if-empty and a global prefetch",
+		reason:  "All queues are alike. RabbitMQ closes the connection with 540.",
+		example: declareQuorum + `1 queue.delete {"queue":"$q","if-empty":true}`,
+		explains: func(o outcome) bool {
+			return strings.Contains(o.kind, "RabbitMQ has connection.close 540") && o.session.hasQueue((*queue).quorum) && !unimplemented(o.last())
+		},
+	},
+}
+
+// givesBack reports whether the last step may have returned held messages to their queues.
+func givesBack(o outcome) bool {
+	closes := func(a answer) bool { return strings.HasSuffix(a.name, ".close") }
+	methods := []string{"basic.nack", "basic.reject", "basic.recover", "basic.recover-async", "channel.close", "reconnect"}
+	return slices.Contains(methods, o.last().method) || slices.ContainsFunc(o.rabbit, closes)
 }
 
 // excuse returns the name of the case that explains a difference, or "".

@@ -79,15 +79,15 @@ func (s *session) decided(st step) bool {
 			return false
 		}
 	}
-	// The dead letters of two queues have no order.
+	// The dead letters of two queues have no order. Those of one step keep the order of their queue at the door, and of their tags at RabbitMQ.
 	if st.method == "tx.commit" || st.method == "basic.nack" && bit(st.fields, "multiple") && !bit(st.fields, "requeue") {
-		sources := map[*queue]bool{}
-		for _, h := range slices.Concat(c.held, c.uncommitted) {
-			if h.queue.argument("x-dead-letter-exchange") != nil {
-				sources[h.queue] = true
+		letters := slices.DeleteFunc(slices.Concat(c.uncommitted, c.held), func(h held) bool { return h.queue.argument("x-dead-letter-exchange") == nil })
+		for i := 1; i < len(letters); i++ {
+			a, b := letters[i-1], letters[i]
+			if a.queue != b.queue || b.again || b.tag < a.tag || b.queue.argument("x-max-priority") != nil {
+				return false
 			}
 		}
-		return len(sources) < 2
 	}
 	// The channels of a connection close in any order, so one may still get the messages of the other.
 	_, repeated := c.consumers[text(st.fields, "consumer")]

@@ -55,6 +55,7 @@ type consumer struct {
 type held struct {
 	tag   int
 	queue *queue
+	again bool // it is redelivered
 }
 
 type queue struct {
@@ -63,6 +64,7 @@ type queue struct {
 	owner       int // the connection that has declared it
 	messages    int
 	gone        bool
+	overtaken   bool // it has had further messages while a channel held one
 }
 
 func (q *queue) argument(name string) any {
@@ -73,6 +75,13 @@ func (q *queue) argument(name string) any {
 }
 
 func (q *queue) quorum() bool { return q.argument("x-queue-type") == "quorum" }
+
+func (q *queue) refuses() bool { return q.argument("x-overflow") == "reject-publish" }
+
+// drops reports whether a queue drops its oldest messages at a limit.
+func (q *queue) drops() bool {
+	return !q.refuses() && (q.argument("x-max-length") != nil || q.argument("x-max-length-bytes") != nil)
+}
 
 var sessions atomic.Int64
 
@@ -150,6 +159,10 @@ func (s *session) call(i, channel int, method string, fields table) answer {
 			s.probing[i] = false
 			return a
 		case a.channel == channel && (a.name == method+"-ok" || a.name == "basic.get-empty"):
+			// For a quorum queue, RabbitMQ also counts the cancelled consumers and the calls of basic.get whose messages are held.
+			if a.name == "queue.declare-ok" && s.queues[a.fields["queue"]].quorum() {
+				delete(a.fields, "consumers")
+			}
 			return a
 		}
 		s.record(i, a)
@@ -292,7 +305,7 @@ func (s *session) after(st step, reply answer) {
 		c.consumers[reply.fields["consumer"]] = consumer{s.queues[name], bit(st.fields, "no-ack")}
 	case "basic.get":
 		if reply.name == "basic.get-ok" && !bit(st.fields, "no-ack") {
-			c.held = append(c.held, held{reply.number("tag"), s.queues[name]})
+			c.held = append(c.held, held{reply.number("tag"), s.queues[name], reply.fields["redelivered"] != ""})
 		}
 	case "confirm.select":
 		c.confirms = true
@@ -378,10 +391,18 @@ func (s *session) finish() {
 	for _, a := range s.ordered() {
 		if c := &s.channels[a.channel]; a.name == "basic.deliver" && c.open {
 			if to := c.consumers[a.fields["consumer"]]; !to.noAck {
-				c.held = append(c.held, held{a.number("tag"), to.queue})
+				c.held = append(c.held, held{a.number("tag"), to.queue, a.fields["redelivered"] != ""})
 			}
 			c.mixed = c.mixed || last.channel == a.channel && last.fields["consumer"] != a.fields["consumer"]
 			last = a
+		}
+	}
+	holding := map[*queue]int{}
+	for _, c := range s.channels {
+		for _, h := range slices.Concat(c.held, c.uncommitted) {
+			if holding[h.queue]++; h.queue != nil && h.queue.messages+holding[h.queue] > 1 {
+				h.queue.overtaken = true
+			}
 		}
 	}
 	maps.DeleteFunc(s.queues, func(_ string, q *queue) bool { return q.gone })

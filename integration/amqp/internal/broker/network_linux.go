@@ -68,6 +68,15 @@ func (n *Network) do(f func() error) error {
 	return <-done
 }
 
+// Dial connects to an address within the network.
+func (n *Network) Dial(ctx context.Context, address string) (c net.Conn, err error) {
+	err = n.do(func() (err error) {
+		c, err = new(net.Dialer).DialContext(ctx, "tcp", address)
+		return err
+	})
+	return c, err
+}
+
 // start starts a command in a process group of its own. The kernel kills the command if this process dies.
 func (n *Network) start(cmd *exec.Cmd) error {
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true, Pdeathsig: syscall.SIGKILL}
