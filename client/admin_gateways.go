@@ -2,9 +2,13 @@ package client
 
 import (
 	"context"
+	"time"
 
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
 )
+
+// gatewayTimeout is how long a single server may take. Its answer may be a long list.
+const gatewayTimeout = 10 * time.Second
 
 // GatewayAnswer is the answer of one server to [Admin.AskGateway].
 type GatewayAnswer struct {
@@ -13,7 +17,7 @@ type GatewayAnswer struct {
 }
 
 // AskGateway passes a question to a gateway of one server, or of all if server is empty. It returns the answers, and why the other
-// servers gave none. It fails if no server answers.
+// servers gave none. It fails if no server answers. A single server has 10 s for its answer, and each of all servers 2 s.
 //
 // The command line and the admin API use it. The form of questions and answers may change in any version.
 func (a *Admin) AskGateway(ctx context.Context, gateway, server string, question []byte) ([]GatewayAnswer, []ServerProblem, error) {
@@ -23,6 +27,13 @@ func (a *Admin) AskGateway(ctx context.Context, gateway, server string, question
 		return nil, nil, err
 	}
 	call := rpc(perdurepb.AdminClient.AskGateway, &perdurepb.AskGatewayRequest{Gateway: gateway, Question: question})
+	if server != "" {
+		r, err := askServer(ctx, a.c.router, servers[0], gatewayTimeout, call)
+		if err != nil {
+			return nil, nil, during(err, "%s", what)
+		}
+		return []GatewayAnswer{{r.Server, r.Answer}}, nil, nil
+	}
 	responses, problems, err := askServers(ctx, a.c.router, what, servers, func(namedServer) adminCall[*perdurepb.AskGatewayResponse] { return call })
 	var answers []GatewayAnswer
 	for _, r := range responses {

@@ -15,6 +15,7 @@ import (
 	"github.com/perdure/perdure/client"
 	"github.com/perdure/perdure/client/backup"
 	"github.com/perdure/perdure/client/health"
+	"github.com/perdure/perdure/cmd/perdure/internal/amqpcmd"
 	"github.com/perdure/perdure/cmd/perdure/internal/cli"
 	"github.com/perdure/perdure/cmd/perdure/internal/clustercmd"
 	"github.com/perdure/perdure/cmd/perdure/internal/contextcmd"
@@ -24,6 +25,7 @@ import (
 	"github.com/perdure/perdure/cmd/perdure/internal/realmcmd"
 	"github.com/perdure/perdure/cmd/perdure/internal/tablecmd"
 	"github.com/perdure/perdure/cmd/perdure/internal/topcmd"
+	"github.com/perdure/perdure/internal/amqpview"
 	"github.com/perdure/perdure/store/statefile"
 )
 
@@ -56,6 +58,8 @@ func TestJSONKeysAreDocumented(t *testing.T) {
 		cli.ErrorView{}, cli.Progress{}, cli.LineRange{}, cli.Deletion{}, cli.HeldMessages{}, messagecmd.PubResult{}, messagecmd.MessageView{}, messagecmd.KeyView{}, democmd.Report{}, democmd.Durable{},
 		clustercmd.StatusView{}, clustercmd.ServerStatusView{}, clustercmd.ProcessView{}, clustercmd.ClusterStatusView{}, clustercmd.ServiceStatusView{}, clustercmd.StoreStatusView{}, clustercmd.DurableStatusView{},
 		messagecmd.ChangedView{},
+		amqpview.List{}, amqpview.Queue{}, amqpview.Exchange{}, amqpview.Binding{}, amqpview.Origin{}, amqpview.Connection{}, amqpview.Channel{},
+		amqpview.Consumer{}, amqpcmd.DestroyedView{},
 		messagecmd.DurableView{}, messagecmd.DestroyedView{}, client.StoreInfo{}, client.DurableInfo{}, client.SubscriberInfo{}, client.ClientInfo{}, client.ClientStream{},
 		client.Sites{}, client.Site{}, client.SiteServer{}, client.ClusterSites{}, client.SiteSwitch{}, client.Promotion{}, client.PromotedCluster{}, client.SiteRelease{},
 		clustercmd.LinkView{}, client.LinkStatus{}, clustercmd.ReadOnlyView{}, cli.ReadOnlyResult{}, client.ReadOnly{},

@@ -12,6 +12,7 @@ import (
 
 	"github.com/perdure/perdure/gateway/amqp/internal/vhost"
 	"github.com/perdure/perdure/gateway/amqp/internal/wire"
+	"github.com/perdure/perdure/internal/amqpview"
 	"github.com/perdure/perdure/server/inproc"
 )
 
@@ -24,6 +25,7 @@ type door struct {
 	serving  sync.WaitGroup
 	stopping atomic.Bool
 	numbers  atomic.Int64 // of connections
+	channels atomic.Int64 // open ones, of all connections
 	clients  sharedClients
 	counts   counts
 
@@ -37,6 +39,7 @@ type door struct {
 // counts has what the door has done since it began.
 type counts struct {
 	published, unroutable, refused  atomic.Uint64 // messages; the last two are parts of the first
+	returned                        atomic.Uint64 // a part of unroutable
 	delivered                       atomic.Uint64
 	channelErrors, connectionErrors atomic.Uint64
 }
@@ -57,6 +60,9 @@ func Open(host *inproc.Host) inproc.Door {
 	d := &door{host: host}
 	d.ctx, d.cancel = context.WithCancel(context.Background())
 	d.mu.connections, d.mu.hosts = map[*connection]struct{}{}, map[string]*virtualHost{}
+	host.OnQuestion(amqpview.Gateway, d.answer)
+	host.OnScrape(d.collect)
+	host.OnBacklogs(d.collectQueues)
 	d.running.Go(func() {
 		tick, changed := time.Tick(tickEvery), d.matchRealm()
 		for n := 0; ; n++ {
@@ -120,6 +126,29 @@ func (d *door) connections() []*connection {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	return slices.Collect(maps.Keys(d.mu.connections))
+}
+
+// openConnections returns those that have logged in, and have not begun to close.
+func (d *door) openConnections() []*connection {
+	return slices.DeleteFunc(d.connections(), func(c *connection) bool { return !c.opened.Load() || c.ctx.Err() != nil })
+}
+
+func (d *door) virtualHosts() map[string]*virtualHost {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	return maps.Clone(d.mu.hosts)
+}
+
+// known returns the host once it has a copy of the topology, and nil before.
+func (v *virtualHost) known() *vhost.Host {
+	select {
+	case <-v.opened:
+		if v.host.Known() {
+			return v.host
+		}
+	default:
+	}
+	return nil
 }
 
 // matchRealm opens and closes virtual hosts as the definition says. It returns a channel that is closed when that may have changed.

@@ -303,6 +303,7 @@ func (l *lane) tellRoute(p *publish) {
 	}
 	l.c.door.counts.unroutable.Add(1)
 	if p.mandatory && (p.Exchange != "" || !isReplyQueue(p.Key)) { // RabbitMQ returns no reply whose requester has gone
+		l.c.door.counts.returned.Add(1)
 		l.c.out.answer(func(dst []byte) []byte {
 			m := &wire.Method{ID: wire.BasicReturn, Code: wire.NoRoute, Text: wire.NoRoute.String(), Exchange: p.Exchange, Key: p.Key}
 			return wire.AppendContent(wire.AppendMethod(dst, l.number, m), l.number, p.Encoded, p.Body, l.c.frameMax)

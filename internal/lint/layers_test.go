@@ -134,6 +134,7 @@ var layers = []layer{
 	{"client/health", of("client", "internal/usertext")},
 	{"client/backup", of("client", "realm", "message", "store/statefile", "internal/wholefile", "internal/usertext")},
 	{"internal/outcome", of("client")},
+	{"internal/amqpview", of("client")},
 	{"client/importer", of("internal/alias", "internal/wholefile", "client", "message", "message/portable", "realm", "internal/outcome", "internal/usertext")},
 	{"bench/internal/chart", nil},
 	{"bench/internal/delay", nil},
@@ -153,9 +154,9 @@ var layers = []layer{
 	{"gateway/amqp/internal/topology", of("gateway/amqp/internal/wire", "gateway/amqp/internal/routing")},
 	{"gateway/amqp/internal/vhost", of("gateway/amqp/internal/wire", "gateway/amqp/internal/topology", "client", "message")},
 	{"gateway/amqp", of("gateway/amqp/internal/...", "server/inproc", "server/access", "server/meter", "server/metrics", "client", "realm", "message",
-		"internal/longlock", "internal/version")},
+		"internal/amqpview", "internal/longlock", "internal/version")},
 	{"server/httpapi", of("gateway/httpjson", "gateway/openapi", "server", "server/access", "server/fault", "server/history", "server/meter", "server/states",
-		"client", "client/backup", "client/health", "realm", "message", "api/perdure/v1", "internal/usertext", "internal/wholefile")},
+		"internal/amqpview", "client", "client/backup", "client/health", "realm", "message", "api/perdure/v1", "internal/usertext", "internal/wholefile")},
 
 	// The command line. The kit comes first, then the groups of commands.
 	{"cmd/perdure/internal/contexts", of("client", "realm", "internal/usertext", "internal/wholefile")},
@@ -169,7 +170,7 @@ var layers = []layer{
 	{"cmd/perdure/internal/tablecmd", of("cmd/perdure/internal/cli", "client", "message", "internal/certs", "internal/usertext")},
 	{"cmd/perdure/internal/devcmd", of("cmd/perdure/internal/cli", "cmd/perdure/internal/contexts", "cmd/perdure/internal/clustercmd", "cmd/perdure/internal/realmcmd", "client", "realm", "internal/fleet", "internal/certs", "internal/wholefile")},
 	{"cmd/perdure/internal/groupcmd", of("cmd/perdure/internal/cli", "client")},
-	{"cmd/perdure/internal/amqpcmd", of("cmd/perdure/internal/cli", "client", "realm", "internal/amqpview", "internal/usertext")},
+	{"cmd/perdure/internal/amqpcmd", of("cmd/perdure/internal/cli", "client", "realm", "gateway/amqp", "internal/amqpview")},
 	{"cmd/perdure/internal/contextcmd", of("cmd/perdure/internal/cli", "cmd/perdure/internal/contexts", "client")},
 	{"cmd/perdure/internal/topcmd", of("cmd/perdure/internal/cli", "client", "internal/usertext")},
 	{"cmd/perdure/internal/opscmd", of("cmd/perdure/internal/cli", "client", "server", "realm", "api/perdure/v1", "internal/certs", "internal/loglevel", "cmd/perdure/internal/reasons", "internal/usertext")},

@@ -81,6 +81,7 @@ func useEveryRoute(t *testing.T, behind func(*testing.T) ([]*node, visitor)) {
 		{"states", steps{testMessages, testStates}, nil},
 		{"realm", steps{testDeadLetters, testRealm}, nil},
 		{"links", steps{testLinks}, [][]string{{`"action":"PauseLink"`, "link up paused", `"done"`}}},
+		{"amqp", steps{testAMQP}, nil},
 		{"events", steps{testEvents}, nil},
 		{"the rest", steps{testRest}, nil},
 	} {

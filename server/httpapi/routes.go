@@ -8,6 +8,7 @@ import (
 
 	"github.com/perdure/perdure/client/health"
 	"github.com/perdure/perdure/gateway/httpjson"
+	"github.com/perdure/perdure/internal/amqpview"
 	"github.com/perdure/perdure/realm"
 )
 
@@ -114,6 +115,13 @@ var routes = []route{
 	{pattern: "POST /clients/{client}/disconnect", name: "disconnectClient", serve: typed(disconnectClient), params: "keep_out"},
 	{pattern: "GET /groups", name: "listGroups", serve: typed(listGroups), params: "offset limit", needs: readRealm},
 	{pattern: "GET /locks", name: "listLocks", serve: typed(listLocks), params: "offset limit", needs: readRealm},
+
+	{pattern: "GET /amqp/queues", name: "listAMQPQueues", serve: listAMQP(amqpview.Queues), params: amqpParams + " queue sort", needs: readRealm},
+	{pattern: "GET /amqp/exchanges", name: "listAMQPExchanges", serve: listAMQP(amqpview.Exchanges), params: amqpParams, needs: readRealm},
+	{pattern: "GET /amqp/bindings", name: "listAMQPBindings", serve: listAMQP(amqpview.Bindings), params: amqpParams + " queue", needs: readRealm},
+	{pattern: "GET /amqp/consumers", name: "listAMQPConsumers", serve: listAMQP(amqpview.Consumers), params: amqpParams + " queue", needs: readRealm},
+	{pattern: "GET /amqp/connections", name: "listAMQPConnections", serve: listAMQP(amqpview.Connections), params: amqpParams, needs: readRealm},
+	{pattern: "GET /amqp/channels", name: "listAMQPChannels", serve: listAMQP(amqpview.Channels), params: amqpParams, needs: readRealm},
 
 	{pattern: "GET /realm", name: "getRealm", serve: typed(getRealm)},
 	{pattern: "GET /realm/revisions", name: "listRevisions", serve: typed(listRevisions), params: "limit"},

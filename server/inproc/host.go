@@ -42,6 +42,7 @@ type Host struct {
 	relay   *relay.Relay
 	refused func(perdurepb.Reason)
 	collect atomic.Pointer[func(*metrics.Scrape)]
+	backlog atomic.Pointer[metrics.Backlogs]
 	answers sync.Map // of Answerer, by the name of a gateway
 }
 
@@ -275,6 +276,16 @@ func (h *Host) OnScrape(collect func(*metrics.Scrape)) {
 func (h *Host) Collect(out *metrics.Scrape) {
 	if collect := h.collect.Load(); collect != nil {
 		(*collect)(out)
+	}
+}
+
+// OnBacklogs lets one gateway report durables under names of its own.
+func (h *Host) OnBacklogs(collect metrics.Backlogs) { h.backlog.Store(&collect) }
+
+// CollectBacklogs calls the function that OnBacklogs has got.
+func (h *Host) CollectBacklogs(out *metrics.Scrape, store string, durables []metrics.Backlog) {
+	if collect := h.backlog.Load(); collect != nil {
+		(*collect)(out, store, durables)
 	}
 }
 

@@ -96,7 +96,7 @@ metrics report memory, processor time and open files.
 | pairs of links with series of their own | %[5]d | The link `+"`%[4]s`"+` has their sum, and the greatest times. |
 
 A sum starts again when a store or a service is removed, which shows as one spike of its rate.
-Except for `+"`key`"+`, the other labels take their values from the realm definition or from fixed lists. `+"`perdure top`"+` finds the busiest durables among all.
+Except for `+"`durable`, `queue` and `key`"+`, the other labels take their values from the realm definition or from fixed lists. `+"`perdure top`"+` finds the busiest durables among all.
 `, MaxDurables, MaxStores, MaxTimedClusters, Other, MaxPairs)
 	for _, g := range table {
 		fmt.Fprintf(&b, "\n## %s\n\n", g.title)

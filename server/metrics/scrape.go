@@ -51,6 +51,15 @@ type Scrape struct {
 	out   chan<- prometheus.Metric
 }
 
+// Backlog is a durable that has series of its own, as its leader knows it.
+type Backlog struct {
+	Durable        string
+	Ready, Unacked uint64 // messages that wait for a subscriber, and those that subscribers hold
+}
+
+// Backlogs adds series for the durables of a store that the server leads.
+type Backlogs func(out *Scrape, store string, durables []Backlog)
+
 // Value reports a gauge or a counter.
 func (s *Scrape) Value(m *Metric, value float64, labels ...string) {
 	kind := prometheus.GaugeValue

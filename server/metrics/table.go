@@ -50,6 +50,39 @@ var (
 	HTTPMostPlaces = data.gauge("http_places_limit", "These limits. Beyond them, requests get `OVERLOADED`.", "kind")
 )
 
+var door = section("AMQP", "A server with `--listen-amqp` reports these. It counts its own connections, channels, consumers and messages, so sum "+
+	"them over the servers. Each server knows all queues, exchanges and bindings, so take their maximum. It reports these three only after it has "+
+	"read the virtual host; without a leader they keep their last values. The [store](#stores) of a virtual host counts acknowledgements and redeliveries.")
+
+// Metrics of the AMQP door.
+var (
+	AMQPConnections = door.gauge("amqp_connections", "Connections that have opened the virtual host.", "vhost")
+	AMQPBlocked     = door.gauge("amqp_blocked_connections", "Of these: publishers that wait for a full store, or for a cluster that does not answer.", "vhost")
+	AMQPChannels    = door.gauge("amqp_channels", "Open channels.", "vhost")
+	AMQPConsumers   = door.gauge("amqp_consumers", "Consumers of these channels.", "vhost")
+	AMQPQueues      = door.gauge("amqp_queues", "Queues of the virtual host.", "vhost")
+	AMQPExchanges   = door.gauge("amqp_exchanges", "Its exchanges, with the six that always exist.", "vhost")
+	AMQPBindings    = door.gauge("amqp_bindings", "Its bindings, without those of the default exchange.", "vhost")
+	AMQPOpened      = door.counter("amqp_accepted_connections_total", "Connections that have reached the door, also those that did not log in.")
+	AMQPPublished   = door.counter("amqp_published_messages_total", "Messages from publishers, also in transactions that were rolled back.")
+	AMQPUnroutable  = door.counter("amqp_unroutable_messages_total", "Of these: messages that reached no queue.")
+	AMQPReturned    = door.counter("amqp_returned_messages_total", "Of the unroutable messages: mandatory ones that went back to their publisher.")
+	AMQPRefused     = door.counter("amqp_refused_messages_total", "Messages that a queue or the store refused, or whose outcome is unknown.")
+	AMQPDelivered   = door.counter("amqp_delivered_messages_total", "Messages that the door has sent to consumers or for `basic.get`, with repeats.")
+	AMQPLetters     = door.counter("amqp_dead_letters_total", "Dead letters that were `routed`, or `dropped` for lack of a queue.", "vhost", "outcome")
+	AMQPErrors      = door.counter("amqp_errors_total", "Errors with which the door has closed a `channel` or a `connection`.", "closed")
+)
+
+var queues = section("Queues of AMQP", "The leader reports these if it has `--listen-amqp`, for each queue whose durable has [series of its own](#limits). "+
+	"`perdure amqp queues --sort ready` finds the longest queues among all.")
+
+// Metrics of the queues of AMQP.
+var (
+	AMQPQueueReady     = queues.gauge("amqp_queue_ready_messages", "Messages that wait for a consumer.", "vhost", "queue")
+	AMQPQueueUnacked   = queues.gauge("amqp_queue_unacked_messages", "Messages that channels hold.", "vhost", "queue")
+	AMQPQueueConsumers = queues.gauge("amqp_queue_consumers", "Consumers at all servers.", "vhost", "queue")
+)
+
 var peers = section("Other servers", "A server reports those that share a cluster with it. A core server also reports the other core servers.")
 
 // Metrics of the connections to other servers.

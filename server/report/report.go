@@ -52,9 +52,10 @@ type Options struct {
 	Clients *listeners.Bounded
 	// Describe returns what the configuration says, for a diagnosis.
 	Describe func() *perdurepb.DiagnoseResponse
-	// Gateway adds the metrics of the gateways to a scrape, and Ask passes a question to one of them.
-	Gateway func(*table.Scrape)
-	Ask     func(ctx context.Context, gateway string, question []byte) ([]byte, error)
+	// Gateway and Backlogs add the metrics of the gateways to a scrape, and Ask passes a question to one of them.
+	Backlogs table.Backlogs
+	Gateway  func(*table.Scrape)
+	Ask      func(ctx context.Context, gateway string, question []byte) ([]byte, error)
 }
 
 // Reporter has the handlers. Its methods may be called concurrently.

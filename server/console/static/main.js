@@ -12,6 +12,7 @@ import {Live} from './lib/live.js';
 import {currentRoute, href} from './lib/route.js';
 import {cannotRead, session, unreachable} from './lib/state.js';
 import {restoreTheme} from './lib/theme.js';
+import {amqpPage} from './pages/amqp.js';
 import {chartsPage} from './pages/charts.js';
 import {clientsPage} from './pages/clients.js';
 import {clustersPage} from './pages/clusters.js';
@@ -46,6 +47,7 @@ const PAGES = new Map(Object.entries({
   'dead-letters': deadLettersPage,
   'clients': clientsPage,
   'groups': groupsPage,
+  'amqp': amqpPage,
   'clusters': clustersPage,
   'links': linksPage,
   'realm': realmPage,

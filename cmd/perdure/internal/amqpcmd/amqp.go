@@ -10,8 +10,9 @@ import (
 func Command(p *cli.Program) *cobra.Command {
 	cmd := p.Group(&cobra.Command{
 		Use:     "amqp",
-		Short:   "Manage what programs for RabbitMQ use",
-		Example: "  perdure amqp",
+		Short:   "Manage the queues, exchanges and connections of AMQP",
+		Example: "  perdure amqp queues\n  perdure amqp connections\n  perdure amqp purge orders",
 	})
+	cmd.AddCommand(append(listCommands(p), purgeCommand(p), deleteCommand(p))...)
 	return cmd
 }

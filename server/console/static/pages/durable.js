@@ -32,6 +32,7 @@ export function durablePage({parameters: {store: storeName = '', name = ''}, liv
     view: () => [
       heading(name, {
         trail: [['Stores', href('stores')], [storeName, href('store', {name: storeName})]],
+        about: durable.data && queueOf(durable.data),
         badges: durable.data && [badge('plain', `${durable.data.type} durable`), durable.data.paused && badge('warning', 'Paused')],
         actions: durable.data && store.data && actions(route, store.data, durable.data),
       }),
@@ -50,6 +51,12 @@ export function durablePage({parameters: {store: storeName = '', name = ''}, liv
       ]),
     ],
   };
+}
+
+// The store of the virtual host / is amqp, and that of another one is amqp.NAME.
+function queueOf({store, name, template}) {
+  const [ours, vhost = '/'] = /^amqp(?:\.(.+))?$/s.exec(store) ?? [];
+  return ours && template === 'queue' && ['This durable has the messages of ', h('a', {href: href('amqp', {vhost, search: name})}, 'a queue of AMQP'), '.'];
 }
 
 const RULES = {

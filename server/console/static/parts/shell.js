@@ -15,7 +15,7 @@ import {banner, choices} from './widgets.js';
 const MENU = {
   Watch: [['overview', 'Overview', 'overview'], ['charts', 'Charts', 'charts'], ['events', 'Events', 'events']],
   Data: [['stores', 'Stores', 'stores'], ['durables', 'Durables', 'durables'], ['messages', 'Messages', 'messages'], ['dead-letters', 'Dead letters', 'letters']],
-  Programs: [['clients', 'Clients', 'clients'], ['groups', 'Groups and locks', 'groups']],
+  Programs: [['clients', 'Clients', 'clients'], ['groups', 'Groups and locks', 'groups'], ['amqp', 'AMQP', 'exchange']],
   Manage: [['clusters', 'Clusters', 'clusters'], ['links', 'Links', 'links'], ['realm', 'Realm editor', 'realm'], ['history', 'Realm history', 'history'], ['log-levels', 'Log levels', 'levels']],
 };
 

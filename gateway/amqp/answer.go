@@ -1,0 +1,332 @@
+package amqp
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/perdure/perdure/client"
+	"github.com/perdure/perdure/gateway/amqp/internal/routing"
+	"github.com/perdure/perdure/gateway/amqp/internal/topology"
+	"github.com/perdure/perdure/gateway/amqp/internal/vhost"
+	"github.com/perdure/perdure/gateway/amqp/internal/wire"
+	"github.com/perdure/perdure/internal/amqpview"
+)
+
+// These end before the client gives up a server, so that the door can still say what it could not see.
+const (
+	confirmTime = 1400 * time.Millisecond
+	countTime   = 8 * time.Second
+)
+
+// question is a question of an operator, with its answer.
+type question struct {
+	amqpview.Question
+	answer amqpview.Answer
+}
+
+// answer implements [inproc.Answerer].
+func (d *door) answer(ctx context.Context, text []byte) ([]byte, error) {
+	var q question
+	if err := json.Unmarshal(text, &q.Question); err != nil {
+		return nil, err
+	}
+	if q.Offset < 0 || q.Limit < 0 || q.Limit > amqpview.MaxRows {
+		return nil, fmt.Errorf("a page has at most %d rows, and its offset cannot be negative", amqpview.MaxRows)
+	}
+	if q.Sort != "" && !slices.Contains(amqpview.QueueOrders, strings.TrimPrefix(q.Sort, "-")) {
+		return nil, fmt.Errorf("cannot sort by %.40q; use one of %s", q.Sort, strings.Join(amqpview.QueueOrders, ", "))
+	}
+	d.matchRealm()
+	hosts := d.virtualHosts()
+	names := append([]string{}, slices.Sorted(maps.Keys(hosts))...)
+	if q.VHost == "" && q.Kind.Shared() {
+		if q.VHost = "/"; hosts["/"] == nil && len(names) > 0 {
+			q.VHost = names[0]
+		}
+	}
+	q.Search, q.answer.VHosts, q.answer.VHost = strings.ToLower(q.Search), names, q.VHost
+	switch v := hosts[q.VHost]; {
+	case v == nil && q.VHost != "":
+		return nil, fmt.Errorf("the realm has no virtual host %.255q; the section amqp of its definition lists %.255q", q.VHost, names[:min(len(names), 10)])
+	case q.Kind.Shared():
+		q.answer.Store = v.Messages
+		q.aboutTopology(ctx, v.known())
+	case q.Kind == amqpview.Connections || q.Kind == amqpview.Channels || q.Kind == amqpview.Consumers:
+		q.aboutClients(d)
+	default:
+		return nil, fmt.Errorf("this version cannot list %.40q", q.Kind)
+	}
+	return json.Marshal(&q.answer)
+}
+
+// finds reports whether one of the names of a row has the text of the search.
+func (q *question) finds(names ...string) bool {
+	return q.Search == "" || slices.ContainsFunc(names, func(name string) bool { return strings.Contains(strings.ToLower(name), q.Search) })
+}
+
+func (q *question) wants(queue string) bool { return q.Queue == "" || q.Queue == queue }
+
+// window returns the items that the question asks for.
+func window[T any](q *question, all []T) []T {
+	q.answer.Total, all = len(all), all[min(q.Offset, len(all)):]
+	return all[:min(q.Limit, len(all))]
+}
+
+// fitting returns the rows for the first items, as many as an answer has room for.
+func fitting[T, Row any](items []T, row func(T) Row) (rows []Row) {
+	for size := 0; len(rows) < len(items) && size < amqpview.MaxBytes; {
+		r := row(items[len(rows)])
+		text, _ := json.Marshal(r) // rows have only plain values
+		rows, size = append(rows, r), size+len(text)
+	}
+	return rows
+}
+
+func same[T any](v T) T { return v }
+
+func arguments(t wire.Table) amqpview.Arguments {
+	texts := amqpview.Arguments{}
+	for _, f := range slices.Backward(t.Fields()) { // of equal names, the first one counts
+		texts[f.Name] = f.Value.String()
+	}
+	return texts
+}
+
+// aboutTopology answers from the copy of h, which may be nil. Publishes wait behind a long view, so it searches and sorts afterwards.
+func (q *question) aboutTopology(ctx context.Context, h *vhost.Host) {
+	switch {
+	case h == nil:
+		q.answer.Unknown = true
+	case q.Limit == 0:
+		ctx, cancel := context.WithTimeout(ctx, confirmTime)
+		defer cancel()
+		if err := h.Confirm(ctx); err != nil {
+			q.answer.Outdated = silence(err)
+		}
+	case q.Kind == amqpview.Queues:
+		q.aboutQueues(ctx, h)
+	case q.Kind == amqpview.Bindings:
+		q.aboutBindings(h)
+	default:
+		var all []*topology.Exchange
+		h.View(func(t *topology.Topology) { all = slices.Collect(t.AllExchanges()) })
+		all = slices.DeleteFunc(all, func(x *topology.Exchange) bool { return !q.finds(x.Name) })
+		slices.SortFunc(all, func(a, b *topology.Exchange) int { return cmp.Compare(a.Name, b.Name) })
+		q.answer.Exchanges = fitting(window(q, all), func(x *topology.Exchange) amqpview.Exchange {
+			return amqpview.Exchange{
+				Name: x.Name, Type: x.Type, Durable: x.Durable, AutoDelete: x.AutoDelete, Internal: x.Internal,
+				Arguments: arguments(x.Args), Policy: arguments(x.Policy),
+			}
+		})
+	}
+}
+
+// silence says why a call to the cluster has failed.
+func silence(err error) string {
+	if errors.Is(err, context.DeadlineExceeded) {
+		return "the cluster does not answer in time; it may have no leader, or be suspended"
+	}
+	return err.Error()
+}
+
+func (q *question) aboutBindings(h *vhost.Host) {
+	var all []routing.Binding
+	h.View(func(t *topology.Topology) {
+		_, _, n, _ := t.Counts()
+		all = make([]routing.Binding, 0, n)
+		for b := range t.AllBindings() {
+			if queue := t.QueueByID(b.Target.Name); queue != nil && !b.Target.Exchange {
+				b.Target.Name = queue.Name
+			}
+			all = append(all, b)
+		}
+	})
+	all = slices.DeleteFunc(all, func(b routing.Binding) bool {
+		return q.Queue != "" && b.Target != routing.Target{Name: q.Queue} || !q.finds(b.Source, b.Target.Name, b.Key)
+	})
+	kinds := map[bool]string{false: "queue", true: "exchange"}
+	slices.SortFunc(all, func(a, b routing.Binding) int {
+		if n := cmp.Or(cmp.Compare(a.Source, b.Source), cmp.Compare(a.Target.Name, b.Target.Name), cmp.Compare(a.Key, b.Key)); n != 0 {
+			return n
+		}
+		return cmp.Or(cmp.Compare(a.Args, b.Args), cmp.Compare(kinds[a.Target.Exchange], kinds[b.Target.Exchange]))
+	})
+	q.answer.Bindings = fitting(window(q, all), func(b routing.Binding) amqpview.Binding {
+		return amqpview.Binding{
+			Source: b.Source, Destination: b.Target.Name, DestinationType: kinds[b.Target.Exchange], RoutingKey: b.Key, Arguments: arguments(b.Args),
+		}
+	})
+}
+
+// counted is a queue with its figures.
+type counted struct {
+	*topology.Queue
+	ready, unacked, consumers uint64
+	known, paused             bool
+}
+
+func (q *question) aboutQueues(ctx context.Context, h *vhost.Host) {
+	var all []*counted
+	h.View(func(t *topology.Topology) {
+		for queue := range t.AllQueues() {
+			all = append(all, &counted{Queue: queue, consumers: uint64(t.Consumers(queue.ID))})
+		}
+	})
+	all = slices.DeleteFunc(all, func(c *counted) bool {
+		return !q.wants(c.Name) || !q.finds(c.Name) && strings.ToLower(c.DurableName()) != q.Search
+	})
+	by, reversed := strings.CutPrefix(q.Sort, "-")
+	early := by == "ready" || by == "unacked"
+	if early {
+		q.count(ctx, h, all)
+	}
+	slices.SortFunc(all, func(a, b *counted) (n int) {
+		switch by {
+		case "ready":
+			n = cmp.Compare(a.ready, b.ready)
+		case "unacked":
+			n = cmp.Compare(a.unacked, b.unacked)
+		case "consumers":
+			n = cmp.Compare(a.consumers, b.consumers)
+		default:
+			n = cmp.Compare(a.Name, b.Name)
+		}
+		if reversed {
+			n = -n
+		}
+		return cmp.Or(n, cmp.Compare(a.Name, b.Name))
+	})
+	if all = window(q, all); !early {
+		q.count(ctx, h, all)
+	}
+	q.answer.Queues = fitting(all, func(c *counted) amqpview.Queue {
+		row := amqpview.Queue{
+			Name: c.Name, Consumers: int(c.consumers), Durable: c.Durable, Exclusive: c.Owner != topology.Owner{}, AutoDelete: c.AutoDelete,
+			Paused: c.paused, Arguments: arguments(c.Args), Policy: arguments(c.Policy), StoredAs: c.DurableName(),
+		}
+		if c.known {
+			row.Ready, row.Unacked = &c.ready, &c.unacked
+		}
+		return row
+	})
+}
+
+// count asks the leader for the messages of queues. It warns of those that stay unknown.
+func (q *question) count(ctx context.Context, h *vhost.Host, all []*counted) {
+	if len(all) == 0 {
+		return
+	}
+	if !q.Current {
+		q.answer.Warnings = append(q.answer.Warnings, "the counts of messages are missing")
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, countTime)
+	defer cancel()
+	queues := make([]*topology.Queue, len(all))
+	for i, c := range all {
+		queues[i] = c.Queue
+	}
+	if err := h.Describe(ctx, queues, func(i int, d *client.DurableInfo) {
+		all[i].ready, all[i].unacked, all[i].paused, all[i].known = vhost.Ready(d), d.Unacked, d.Paused, true
+	}); err != nil {
+		q.answer.Warnings = append(q.answer.Warnings, "counts of messages are missing: "+silence(err))
+		return
+	}
+	h.View(func(t *topology.Topology) { // a queue that was deleted meanwhile needs no warning
+		if at := slices.IndexFunc(all, func(c *counted) bool { return !c.known && t.Alive(c.ID) }); at >= 0 {
+			h.Doubt()
+			q.answer.Warnings = append(q.answer.Warnings, fmt.Sprintf("the durable of queue %q was deleted; the server creates it again", all[at].Name))
+		}
+	})
+}
+
+// aboutClients answers for the connections of the door.
+func (q *question) aboutClients(d *door) {
+	var connections []amqpview.Connection
+	var channels []amqpview.Channel
+	var consumers []amqpview.Consumer
+	open := d.openConnections()
+	slices.SortFunc(open, func(a, b *connection) int { return cmp.Compare(a.number, b.number) })
+	for _, c := range open {
+		row := amqpview.Connection{
+			Origin: amqpview.Origin{Server: d.host.Name(), Connection: c.number, Client: c.name, VHost: c.vhost.Name},
+			User:   c.userID, Address: c.socket.RemoteAddr().String(), Product: c.product, Since: c.since.UTC(),
+			Heartbeat: int(c.heartbeat / time.Second), Blocked: c.blocked.Load(),
+		}
+		found := q.finds(row.Client, row.User, row.Address, row.Server)
+		if q.VHost != "" && q.VHost != row.VHost || !found && q.Kind != amqpview.Consumers {
+			continue
+		}
+		lanes := c.lanes()
+		slices.SortFunc(lanes, func(a, b *lane) int { return cmp.Compare(a.number, b.number) })
+		for _, l := range lanes {
+			ch, open := l.sight(row.Origin)
+			if !open {
+				continue
+			}
+			row.Channels, row.Consumers, row.Unacked = row.Channels+1, row.Consumers+ch.Consumers, row.Unacked+ch.Unacked
+			switch q.Kind {
+			case amqpview.Channels:
+				channels = append(channels, ch)
+			case amqpview.Consumers:
+				consumers = append(consumers, slices.DeleteFunc(l.consumerRows(row.Origin), func(k amqpview.Consumer) bool {
+					return !q.wants(k.Queue) || !found && !q.finds(k.Queue, k.Tag)
+				})...)
+			}
+		}
+		connections = append(connections, row)
+	}
+	switch q.Kind {
+	case amqpview.Channels:
+		q.answer.Channels = fitting(window(q, channels), same)
+	case amqpview.Consumers:
+		q.answer.Consumers = fitting(window(q, consumers), same)
+	default:
+		q.answer.Connections = fitting(window(q, connections), same)
+	}
+}
+
+// sight describes the channel. It reports false if the channel has ended.
+func (l *lane) sight(from amqpview.Origin) (amqpview.Channel, bool) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	row := amqpview.Channel{
+		Origin: from, Channel: int(l.number), Prefetch: l.mu.prefetch, GlobalPrefetch: l.mu.limit,
+		Consumers: len(l.mu.consumers), Unacked: l.mu.core.Unsettled(),
+	}
+	if l.mu.core.Confirming() {
+		row.Mode = "confirm"
+	} else if l.mu.core.Transacting() {
+		row.Mode = "tx"
+	}
+	return row, !l.mu.ended
+}
+
+func (l *lane) consumerRows(from amqpview.Origin) (rows []amqpview.Consumer) {
+	var ids []string
+	l.mu.Lock()
+	for _, tag := range slices.Sorted(maps.Keys(l.mu.consumers)) {
+		k := l.mu.consumers[tag]
+		single := k.from.queue != nil && k.from.queue.SingleActive
+		ids, rows = append(ids, k.id), append(rows, amqpview.Consumer{
+			Origin: from, Channel: int(l.number), Queue: k.queue, Tag: tag, Active: !single, Exclusive: k.sole && !single,
+			NoAck: k.noAck, Prefetch: k.prefetch % maxHeld, Unacked: k.from.users - 1,
+		})
+	}
+	l.mu.Unlock()
+	l.host.View(func(t *topology.Topology) {
+		for i, id := range ids {
+			if !rows[i].Active {
+				_, rows[i].Active = t.Standing(id)
+			}
+		}
+	})
+	return rows
+}

@@ -1,0 +1,72 @@
+package amqp
+
+import (
+	"github.com/perdure/perdure/gateway/amqp/internal/topology"
+	"github.com/perdure/perdure/internal/amqpview"
+	"github.com/perdure/perdure/server/metrics"
+)
+
+// collect reports the metrics of the door. It never waits for a cluster.
+func (d *door) collect(out *metrics.Scrape) {
+	type use struct{ connections, blocked, channels, consumers uint64 }
+	hosts, uses := d.virtualHosts(), map[*virtualHost]use{}
+	for _, c := range d.openConnections() {
+		u := uses[c.vhost]
+		if u.connections++; c.blocked.Load() {
+			u.blocked++
+		}
+		for _, l := range c.lanes() {
+			if ch, open := l.sight(amqpview.Origin{}); open {
+				u.channels, u.consumers = u.channels+1, u.consumers+uint64(ch.Consumers)
+			}
+		}
+		uses[c.vhost] = u
+	}
+	for name, v := range hosts {
+		out.Count(metrics.AMQPConnections, uses[v].connections, name)
+		out.Count(metrics.AMQPBlocked, uses[v].blocked, name)
+		out.Count(metrics.AMQPChannels, uses[v].channels, name)
+		out.Count(metrics.AMQPConsumers, uses[v].consumers, name)
+		if h := v.known(); h != nil {
+			var queues, exchanges, bindings int
+			h.View(func(t *topology.Topology) { queues, exchanges, bindings, _ = t.Counts() })
+			out.Count(metrics.AMQPQueues, uint64(queues), name)
+			out.Count(metrics.AMQPExchanges, uint64(exchanges), name)
+			out.Count(metrics.AMQPBindings, uint64(bindings), name)
+			out.Count(metrics.AMQPLetters, h.Moved.Load(), name, "routed")
+			out.Count(metrics.AMQPLetters, h.Dropped.Load(), name, "dropped")
+		}
+	}
+	out.Count(metrics.AMQPOpened, uint64(d.numbers.Load()))
+	out.Count(metrics.AMQPPublished, d.counts.published.Load())
+	out.Count(metrics.AMQPUnroutable, d.counts.unroutable.Load())
+	out.Count(metrics.AMQPReturned, d.counts.returned.Load())
+	out.Count(metrics.AMQPRefused, d.counts.refused.Load())
+	out.Count(metrics.AMQPDelivered, d.counts.delivered.Load())
+	out.Count(metrics.AMQPErrors, d.counts.channelErrors.Load(), "channel")
+	out.Count(metrics.AMQPErrors, d.counts.connectionErrors.Load(), "connection")
+}
+
+// collectQueues reports the queues among the durables of a store that this server leads.
+func (d *door) collectQueues(out *metrics.Scrape, store string, durables []metrics.Backlog) {
+	for name, v := range d.virtualHosts() {
+		if v.Messages != store || v.known() == nil {
+			continue
+		}
+		queues, consumers := make([]*topology.Queue, len(durables)), make([]int, len(durables))
+		v.host.View(func(t *topology.Topology) {
+			for i, b := range durables {
+				if id, _ := topology.QueueOf(b.Durable); t.Alive(id) && t.QueueByID(id).DurableName() == b.Durable {
+					queues[i], consumers[i] = t.QueueByID(id), t.Consumers(id)
+				}
+			}
+		})
+		for i, q := range queues {
+			if q != nil {
+				out.Count(metrics.AMQPQueueReady, durables[i].Ready, name, q.Name)
+				out.Count(metrics.AMQPQueueUnacked, durables[i].Unacked, name, q.Name)
+				out.Count(metrics.AMQPQueueConsumers, uint64(consumers[i]), name, q.Name)
+			}
+		}
+	}
+}

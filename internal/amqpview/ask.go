@@ -1,0 +1,190 @@
+package amqpview
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/perdure/perdure/client"
+)
+
+// Gateway is the name of the door in [client.Admin.AskGateway].
+const Gateway = "amqp"
+
+// Limits of a page. It ends early at either; its total then shows that more rows follow.
+const (
+	MaxRows  = 10_000
+	MaxBytes = 8 << 20 // of the rows of one server, as JSON
+)
+
+// Kind is a kind of rows.
+type Kind string
+
+// The kinds.
+const (
+	Queues      Kind = "queues"
+	Exchanges   Kind = "exchanges"
+	Bindings    Kind = "bindings"
+	Consumers   Kind = "consumers"
+	Connections Kind = "connections"
+	Channels    Kind = "channels"
+)
+
+// Shared reports whether every door knows all rows of the kind.
+func (k Kind) Shared() bool { return k == Queues || k == Exchanges || k == Bindings }
+
+// QueueOrders are the values of Query.Sort. A - before one reverses it.
+var QueueOrders = []string{"name", "ready", "unacked", "consumers"}
+
+// Query selects a page.
+type Query struct {
+	Kind Kind `json:"kind"`
+	// Without a VHost, the shared kinds are those of /, or else of the first virtual host. The other kinds are those of all.
+	VHost  string `json:"vhost,omitempty"`
+	Search string `json:"search,omitempty"` // a part of a name in the row, in upper or lower case
+	Queue  string `json:"queue,omitempty"`  // only this queue, its bindings or its consumers
+	Sort   string `json:"sort,omitempty"`   // of queues
+	Offset int    `json:"offset,omitempty"`
+	Limit  int    `json:"limit,omitempty"`
+}
+
+// Question is what a door gets. Without a limit, it asks whether the door can answer: for a shared kind, whether its copy
+// is current, and otherwise for the total.
+type Question struct {
+	Query
+	// Current says that the door has just found its copy current. Otherwise it does not wait for the counts of messages.
+	Current bool `json:"current,omitempty"`
+}
+
+// Answer is what a door returns.
+type Answer struct {
+	List
+	Unknown  bool   `json:"unknown,omitempty"`  // the door has no copy of the virtual host
+	Outdated string `json:"outdated,omitempty"` // why its copy may be outdated
+	server   string
+}
+
+// Ask returns a page. It fails if it has seen nothing; otherwise the warnings say what it could not see.
+func Ask(ctx context.Context, admin *client.Admin, q Query) (*List, error) {
+	first := q
+	first.Offset, first.Limit = 0, 0
+	doors, problems, err := askDoors(ctx, admin, "", Question{Query: first})
+	if err != nil {
+		return nil, err
+	}
+	l := Empty(q.Kind)
+	for _, p := range problems {
+		switch p.Reason {
+		case "UNSUPPORTED": // an earlier version has no door
+		case "UNAVAILABLE":
+			l.Warnings = append(l.Warnings, fmt.Sprintf("server %s does not answer, so its %s are missing", p.Server, q.Kind))
+		case "INVALID_ARGUMENT":
+			if len(doors) == 0 { // only servers without a door have answered
+				return nil, &client.Error{Reason: p.Reason, Message: p.Message}
+			}
+			fallthrough
+		default:
+			l.Warnings = append(l.Warnings, fmt.Sprintf("the %s of server %s are missing: %s", q.Kind, p.Server, p.Message))
+		}
+	}
+	switch {
+	case len(doors) == 0 && len(l.Warnings) > 0:
+		return nil, unavailable("no server that answers has the AMQP door; %s", strings.Join(l.Warnings, "; "))
+	case len(doors) == 0:
+		return nil, &client.Error{Reason: "UNSUPPORTED", Message: "no server has the AMQP door; start one with --listen-amqp, or use perdure dev --amqp"}
+	case q.Kind.Shared():
+		return askOne(ctx, admin, q, doors)
+	}
+	l.VHosts, l.VHost, l.Store = doors[0].VHosts, doors[0].VHost, doors[0].Store
+	return l, askEach(ctx, admin, q, doors, l)
+}
+
+// askOne takes the page from the first door that answers. Doors with a current copy come first.
+func askOne(ctx context.Context, admin *client.Admin, q Query, doors []Answer) (*List, error) {
+	err := unavailable("no server has read virtual host %q yet, because none reaches a leader of its cluster; perdure status shows the cluster", doors[0].VHost)
+	slices.SortStableFunc(doors, func(a, b Answer) int { return cmp.Compare(a.Outdated, b.Outdated) })
+	for _, d := range doors {
+		if d.Unknown {
+			continue
+		}
+		var page *List
+		q.VHost = d.VHost
+		if page, err = askPage(ctx, admin, d.server, Question{q, d.Outdated == ""}); err != nil {
+			continue
+		}
+		l := Empty(q.Kind)
+		l.VHosts, l.VHost, l.Store, l.Total = page.VHosts, page.VHost, page.Store, page.Total
+		if d.Outdated != "" {
+			l.Warnings = append(l.Warnings, fmt.Sprintf("this is what server %s saw last, and may be outdated: %s", d.server, d.Outdated))
+		}
+		l.add(page)
+		return l, nil
+	}
+	return nil, err
+}
+
+// askEach fills l with a page of the rows of all doors, one door behind the other.
+func askEach(ctx context.Context, admin *client.Admin, q Query, doors []Answer, l *List) error {
+	for _, d := range doors {
+		if l.Total += d.Total; q.Offset >= d.Total || q.Limit == 0 {
+			q.Offset -= min(q.Offset, d.Total)
+			continue
+		}
+		page, err := askPage(ctx, admin, d.server, Question{Query: q})
+		if err != nil {
+			l.Total -= d.Total
+			l.Warnings = append(l.Warnings, fmt.Sprintf("the %s of server %s are missing: %v", q.Kind, d.server, err))
+			continue
+		}
+		l.add(page)
+		if l.Total += page.Total - d.Total; q.Offset+page.Len() < page.Total { // the next door's rows would leave a gap
+			q.Limit = 0
+		} else {
+			q.Limit -= page.Len()
+		}
+		q.Offset = 0
+	}
+	return ctx.Err()
+}
+
+func askPage(ctx context.Context, admin *client.Admin, server string, q Question) (*List, error) {
+	answers, _, err := askDoors(ctx, admin, server, q)
+	if err != nil {
+		return nil, err
+	}
+	if len(answers) == 0 || answers[0].Unknown {
+		return nil, unavailable("server %s has just restarted; try again", server)
+	}
+	return &answers[0].List, nil
+}
+
+// askDoors returns the answers of the servers that have a door, by their names.
+func askDoors(ctx context.Context, admin *client.Admin, server string, q Question) (doors []Answer, _ []client.ServerProblem, _ error) {
+	question, err := json.Marshal(q)
+	if err != nil {
+		return nil, nil, err
+	}
+	answers, problems, err := admin.AskGateway(ctx, Gateway, server, question)
+	if e, ok := errors.AsType[*client.Error](err); ok && e.Reason == "INVALID_ARGUMENT" {
+		err = &client.Error{Reason: e.Reason, Message: e.Message} // the text of the door says all
+	}
+	for _, a := range answers {
+		if d := (Answer{server: a.Server}); len(a.Answer) > 0 {
+			if err := json.Unmarshal(a.Answer, &d); err != nil {
+				problems = append(problems, client.ServerProblem{Server: a.Server, Message: "this version cannot read its answer: " + err.Error()})
+				continue
+			}
+			doors = append(doors, d)
+		}
+	}
+	slices.SortFunc(doors, func(a, b Answer) int { return cmp.Compare(a.server, b.server) })
+	return doors, problems, err
+}
+
+func unavailable(format string, args ...any) error {
+	return &client.Error{Reason: "UNAVAILABLE", Message: fmt.Sprintf(format, args...), Retryable: true}
+}
