@@ -23,7 +23,7 @@ import (
 const attempts = 10
 
 // protocols are those of the bystander's workers.
-var protocols = []string{"Go", "HTTP/1.1", "HTTP/2"}
+var protocols = []string{"Go", "HTTP/1.1", "HTTP/2", "AMQP"}
 
 // bystanders are the well-behaved workers of one user. Each has a store of its own.
 type bystanders struct {
@@ -46,8 +46,11 @@ func (b *bystanders) start(ctx context.Context, protocol, endpoint string) {
 	b.workers = append(b.workers, w)
 	b.running.Go(func() {
 		work := w.overHTTP
-		if protocol == "Go" {
+		switch protocol {
+		case "Go":
 			work = w.inGo
+		case "AMQP":
+			work = w.inAMQP
 		}
 		for ctx.Err() == nil {
 			if err := work(ctx); err != nil {

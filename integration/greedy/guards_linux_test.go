@@ -22,9 +22,10 @@ import (
 )
 
 var (
-	times = flag.Int("times", 1, "multiplies the copies of each request in the test of guards, 4 at most")
-	mixed = flag.Bool("mixed", false, "the test of guards also tries all kinds at once")
-	stay  = flag.Duration("stay", 1500*time.Millisecond, "how long the test of guards lets each user's requests stay before the next user begins")
+	times    = flag.Int("times", 1, "multiplies the copies of each request in the test of guards, 4 at most")
+	mixed    = flag.Bool("mixed", false, "the test of guards also tries all kinds at once")
+	listener = flag.String("listener", "", "the only listener that the test of guards misuses: gRPC, data API, operators or AMQP")
+	stay     = flag.Duration("stay", 1500*time.Millisecond, "how long the test of guards lets each user's requests stay before the next user begins")
 )
 
 // The users.
@@ -45,7 +46,7 @@ func TestGuards(t *testing.T) {
 	file := builtProgram(t)
 	tried := kinds
 	if *mixed {
-		tried = append(slices.Clip(kinds), kind{"all at once", everyone, allKinds})
+		tried = append(slices.Clip(kinds), kind{"all at once", everyone, allKinds, func(r *route) []misuse { return allKinds(nil, r, 1) }})
 	}
 	var routes []*route
 	for _, k := range tried {
@@ -101,16 +102,17 @@ clusters:
 %sendpoints:
   - {name: greedy, store: greedy, subjects: greedy.>, templates: [ftl.shared.template]}
   - {name: full, store: full, subjects: full.>}
-%ssecurity:
+%samqp: {vhosts: [{name: /, cluster: main, byte_limit: 24MiB}, {name: good, cluster: main}]}
+security:
   users:
     - {name: root, allow: [{may: [write-realm]}, {may: [publish], endpoints: ['*']}]}
     - {name: guest}
     - name: greedy
       allow:
-        - {may: [publish, subscribe, browse, create-durables], endpoints: [greedy, cinema, full]}
+        - {may: [publish, subscribe, browse, create-durables], endpoints: [greedy, cinema, full, amqp]}
         - {may: [coordinate], clusters: [main]}
         - {may: [read-realm]}
-    - {name: bystander, allow: [{may: [publish, subscribe], endpoints: [good-*, full]}]}
+    - {name: bystander, allow: [{may: [publish, subscribe], endpoints: [good-*, full, amqp, amqp.good]}, {may: [create-durables], endpoints: [amqp.good]}]}
 %s`
 
 // newScene starts a server. If the server ends or logs an error, judge hears of it.
@@ -122,10 +124,11 @@ func newScene(t *testing.T, judge testing.TB, program string, each int) *scene {
 	s := &scene{cap: newCap(t, program), each: each}
 	f := harness.New(judge, 1)
 	s.node = f.Nodes[0]
-	s.node.Program, s.node.ServesHTTP = s.cap.script, true
+	s.node.Program, s.node.ServesHTTP, s.node.ServesAMQP = s.cap.script, true, true
 	f.StartAll()
 	issuers, sign := apitest.NewIssuer(t)
 	s.at = &target{Addresses: map[string]string{grpcListener: s.node.Client, dataListener: s.node.HTTP, opsListener: s.node.Ops}, Tokens: map[string]string{}}
+	s.at.Addresses[amqpListener] = s.node.AMQP
 	for _, user := range []string{"root", guest, greedy, bystander} {
 		s.at.Tokens[user] = sign(user, time.Hour)
 	}
@@ -136,6 +139,9 @@ func newScene(t *testing.T, judge testing.TB, program string, each int) *scene {
 	}
 	f.Apply(fmt.Sprintf(guardedRealm, stores, endpoints, issuers))
 	s.fill(t, f.Client(clients.WithCredentials(clients.Token(s.at.Tokens["root"]))))
+	if err := s.at.fillQueues(t.Context()); err != nil {
+		t.Fatal(err)
+	}
 	receive := &route{listener: dataListener, method: "POST", path: "/v1/endpoints/greedy/durables/everyone/receive", request: []byte("{}")}
 	for user, want := range map[string]string{stranger: "401", guest: "403", greedy: "200"} {
 		status, text, err := s.at.ask(t.Context(), user, receive, largeAnswer)

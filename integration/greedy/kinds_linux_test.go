@@ -22,22 +22,30 @@ type kind struct {
 	name  string
 	users []string // they begin one after the other, and all stay until the end
 	of    func(at *target, r *route, version int) []misuse
+	amqp  func(r *route) []misuse // takes the place of the other function for a method of AMQP
 }
 
 var everyone = []string{stranger, guest, greedy}
 
 var kinds = []kind{
-	{"slow readers", everyone, slowReaders},
-	{"closed windows", everyone, closedWindows},
-	{"slow senders", everyone, slowSenders},
-	{"bodies that decode large", everyone, growingBodies},
-	{"a full store", []string{greedy, bystander}, fullStore}, // the bystander's user has other programs, too
-	{"many watches", []string{greedy}, manyWatches},
+	{"slow readers", everyone, slowReaders, amqpReaders(sip)},
+	{"closed windows", everyone, closedWindows, amqpReaders(func(ctx context.Context, _ io.Reader) { <-ctx.Done() })},
+	{"slow senders", everyone, slowSenders, amqpSenders},
+	{"bodies that decode large", everyone, growingBodies, amqpTables},
+	{"a full store", []string{greedy, bystander}, fullStore, amqpFullStore}, // the bystander's user has other programs, too
+	{"many watches", []string{greedy}, manyWatches, amqpConsumers},
+}
+
+func (k kind) misuses(at *target, r *route, version int) []misuse {
+	if r.listener == amqpListener {
+		return k.amqp(r)
+	}
+	return k.of(at, r, version)
 }
 
 func allKinds(at *target, r *route, version int) (all []misuse) {
 	for _, k := range kinds {
-		all = append(all, k.of(at, r, version)...)
+		all = append(all, k.misuses(at, r, version)...)
 	}
 	return all
 }

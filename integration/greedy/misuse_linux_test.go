@@ -5,6 +5,7 @@ import (
 	"cmp"
 	"context"
 	"crypto/rand"
+	"errors"
 	"fmt"
 	"io"
 	"maps"
@@ -61,7 +62,7 @@ type crowd struct {
 func (c *crowd) start(k kind, user string, routes []*route) {
 	for _, r := range routes {
 		for _, version := range r.versions {
-			for _, m := range k.of(c.at, r, version) {
+			for _, m := range k.misuses(c.at, r, version) {
 				own := *r
 				own.path = cmp.Or(m.path, r.path)
 				c.unsent.Add(1)
@@ -140,7 +141,11 @@ func (l *line) advance() {
 func (l *line) attempt(left func()) string {
 	ctx, cancel := context.WithCancel(l.ctx)
 	defer cancel()
-	if l.slowHead {
+	if l.route.listener == amqpListener {
+		if refusal, ok := errors.AsType[closed](l.attemptAMQP(ctx, left)); ok {
+			return fmt.Sprint(refusal.code)
+		}
+	} else if l.slowHead {
 		l.sendSlowHead(ctx, left)
 	} else if conn, err := l.connect(); err == nil {
 		if !l.http2 {

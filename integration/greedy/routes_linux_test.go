@@ -31,6 +31,7 @@ const (
 	grpcListener = "gRPC"
 	dataListener = "data API"
 	opsListener  = "operators"
+	amqpListener = "AMQP"
 )
 
 // route is a route or a method, with an ordinary request of the greedy user.
@@ -119,11 +120,15 @@ func findRoutes(t testing.TB, at *target) []*route {
 			r.versions = versions
 		}
 	}
-	all := slices.Concat(data, ops, methods(t))
+	all := slices.Concat(data, ops, methods(t), amqpRoutes(t))
 	for _, path := range []string{"/livez", "/readyz", "/metrics", "/index.html", "/grpc.health.v1.Health/Watch"} {
 		if !slices.ContainsFunc(all, func(r *route) bool { return r.path == path }) {
 			t.Fatalf("the test does not find %s any more", path)
 		}
+	}
+	all = slices.DeleteFunc(all, func(r *route) bool { return *listener != "" && r.listener != *listener })
+	if len(all) == 0 {
+		t.Fatalf("no listener has the name %q", *listener)
 	}
 	for _, r := range all {
 		if err := r.sound(t.Context(), at); err != nil {
@@ -135,6 +140,9 @@ func findRoutes(t testing.TB, at *target) []*route {
 
 // sound measures the answer. It fails if the server does not understand the request, because then no misuse would reach the handler.
 func (r *route) sound(ctx context.Context, at *target) error {
+	if r.listener == amqpListener {
+		return r.soundAMQP(ctx, at)
+	}
 	once, most := *r, largeAnswer
 	if strings.Contains(r.path, "/requests?") { // no program replies
 		once.path = strings.Replace(r.path, "timeout=2m", "timeout=1s", 1)

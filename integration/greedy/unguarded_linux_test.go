@@ -28,8 +28,8 @@ const (
 
 // withoutGuard has the changes of the source that switch off the guard of each kind. The program itself has no such switch.
 var withoutGuard = map[string][]edit{
-	"slow readers":   {constant(meterLimits, "MostBytes", endless), constant("server/meter/meter.go", "Limit", endless)},
-	"closed windows": {constant(meterLimits, "MostBytes", endless), constant("server/meter/meter.go", "Limit", endless)},
+	"slow readers":   {constant(meterLimits, "DeliveryBytes", endless), constant(meterLimits, "MostBytes", endless), constant("server/meter/meter.go", "Limit", endless)},
+	"closed windows": {constant(meterLimits, "DeliveryBytes", endless), constant(meterLimits, "MostBytes", endless), constant("server/meter/meter.go", "Limit", endless)},
 	"slow senders":   {constant(meterLimits, "MostBytes", endless), constant("server/meter/meter.go", "Limit", endless)},
 	"bodies that decode large": {
 		{"gateway/httpjson/body.go", `func \(g Given\) Weigh\(\) \(.*\) {`, " return 0, nil"},
