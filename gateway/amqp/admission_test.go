@@ -1,8 +1,14 @@
 package amqp
 
 import (
+	"context"
 	"encoding/binary"
 	"fmt"
+	"io"
+	"net"
+	"net/http"
+	"regexp"
+	"strconv"
 	"strings"
 	"sync"
 	"testing"
@@ -10,6 +16,7 @@ import (
 
 	"github.com/perdure/perdure/gateway/amqp/internal/wire"
 	"github.com/perdure/perdure/internal/apitest"
+	"github.com/perdure/perdure/internal/testnet"
 	"github.com/perdure/perdure/server/meter"
 )
 
@@ -200,5 +207,91 @@ func TestAnswersThatAreNotReadStopTheReader(t *testing.T) {
 		}
 		_ = ch.Close() // likewise
 		n.holdsNothing()
+	})
+}
+
+// A leader on another server sends without asking this one for room.
+func TestConsumersThatDoNotReadEndBesideAnotherLeader(t *testing.T) {
+	t.Parallel()
+	testnet.Bubble(t, func(t *testing.T) {
+		n := start(t, 3, nil)[2]
+		n.Apply(shop(1, ""))
+		eventually(t, "the door has the virtual host", func() bool { return n.door.virtualHost("/") != nil })
+		ch, deaf := n.channel(), n.channel()
+		for i := range meter.DeliveryBytes / (6 << 20) {
+			ch.queue(fmt.Sprint(i))
+			ch.bind(fmt.Sprint(i), "amq.fanout", "")
+			deaf.consume(fmt.Sprint(i))
+		}
+		ch.publish("amq.fanout", "", strings.Repeat("a", 4<<20))
+		eventually(t, "the connection ends", func() bool { return len(n.door.connections()) == 1 })
+		n.holdsNothing()
+		equal(t, "bytes of the message", len(ch.get("0").body), 4<<20)
+	})
+}
+
+func TestLimitsOfChannelsAndConsumers(t *testing.T) {
+	onOne(t, func(t *testing.T, n *node) {
+		ch := n.channel()
+		ch.queue("work")
+		n.door.connections()[0].sources.Add(maxConnectionSources - 1)
+		ch.consume("work")
+		ch.refused(method{ID: wire.BasicConsume, Queue: "work"}, wire.PreconditionFailed, "a connection 4000")
+		ch.consume("work") // the closed channel has given its place back
+		ch.close()
+
+		ch = n.channel()
+		for range maxSources {
+			ch.send(method{ID: wire.BasicConsume, Queue: "perdure:orders/kitchen", NoWait: true})
+		}
+		ch.refused(method{ID: wire.BasicConsume, Queue: "work"}, wire.PreconditionFailed, "a channel may have 1024 consumers")
+	})
+}
+
+func TestConnectionsCountForTheFileLimit(t *testing.T) {
+	onOne(t, func(t *testing.T, n *node) {
+		web := http.Client{Transport: &http.Transport{
+			DisableKeepAlives: true, DialContext: func(ctx context.Context, _, address string) (net.Conn, error) { return n.Dial(ctx, address) },
+		}}
+		open := func() int {
+			answer := must(web.Get("http://" + n.OpsAddr() + "/metrics"))
+			defer answer.Body.Close()
+			return must(strconv.Atoi(regexp.MustCompile(`\nperdure_client_connections\b\S* (\d+)`).FindStringSubmatch(string(must(io.ReadAll(answer.Body))))[1]))
+		}
+		before, c := open(), n.connect()
+		equal(t, "connections", open(), before+1)
+		c.close()
+		eventually(t, "the place is free", func() bool { return open() == before })
+	})
+}
+
+// Its publishes have all the room that the connection can get.
+func TestBlockedPublisherStillAcknowledges(t *testing.T) {
+	t.Parallel()
+	testnet.Bubble(t, func(t *testing.T) {
+		n := start(t, 1, nil)[0]
+		n.Apply(shop(1, ", byte_limit: 1MiB"))
+		eventually(t, "the door has the virtual host", func() bool { return n.door.virtualHost("/") != nil })
+		ch, body := n.channel().confirms(), strings.Repeat("a", 600<<10)
+		worker := ch.channel()
+		ch.queue("work")
+		ch.publish("", "work", body)
+		equal(t, "the first confirmation", ch.outcomes(1, 1), "+")
+		held := worker.get("work")
+		ch.publish("", "work", body)
+		ch.on(0).expect(wire.ConnectionBlocked)
+
+		line, others := n.door.host.Meter().Open(nil), make([]meter.Request, 2)
+		defer line.Close()
+		for i := range others {
+			line.Begin(&others[i], 0, nil)
+			defer others[i].Close()
+			if err := others[i].Enter(t.Context(), meter.Works, meter.Party{}, nil); err != nil {
+				t.Fatal(err)
+			}
+			others[i].Count(meter.MostBytes)
+		}
+		worker.ack(held.Tag)
+		equal(t, "the second confirmation", ch.outcomes(2, 2), "+")
 	})
 }

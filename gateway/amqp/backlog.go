@@ -18,6 +18,7 @@ type backlog struct {
 		sync.Mutex
 		account
 		bytes   int64
+		recent  int64 // what has arrived since the last tick
 		written uint64
 		left    int  // bytes of the write that is in progress
 		ended   bool // nobody delivers any more
@@ -36,6 +37,7 @@ func (f inflow) Read(p []byte) (int, error) {
 	b := f.to
 	b.mu.Lock()
 	defer b.mu.Unlock()
+	b.mu.recent += int64(n)
 	if b.mu.bytes += int64(n); b.mu.ended && b.mu.bytes > maxLate {
 		return 0, errUnwritten
 	}
@@ -81,14 +83,17 @@ func (b *backlog) write(frames []byte) (err error) {
 	return err
 }
 
-// tick gives back the room of a connection that has nothing to write.
+// tick gives back the room of a connection that has nothing to write. Recent messages may still be on their way to the output.
 func (b *backlog) tick() {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	if b.mu.left == 0 {
-		b.mu.bytes = 0
-		b.mu.close()
+		b.mu.bytes = min(b.mu.bytes, b.mu.recent)
+		if b.count(0); b.mu.bytes == 0 {
+			b.mu.close()
+		}
 	}
+	b.mu.recent = 0
 }
 
 // end says that the connection has failed.
