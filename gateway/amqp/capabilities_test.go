@@ -6,7 +6,6 @@ import (
 	"testing"
 
 	"github.com/perdure/perdure/gateway/amqp/internal/wire"
-	"github.com/perdure/perdure/internal/testnet"
 )
 
 // Each capability that the door announces needs a proof here. A proof has a connection of its own, and names of its own.
@@ -167,17 +166,4 @@ func directReply(t *testing.T, from, to *node) {
 	equal(t, "confirmations", server.outcomes(1, 2), "++")
 	server.quiet()
 	server.refused(method{ID: wire.QueueDeclare, Queue: address, Passive: true}, wire.NotFound, "no queue")
-}
-
-// onOneWith is onOne with further settings of the virtual host, as for shop.
-func onOneWith(t *testing.T, vhost string, test func(*testing.T, *node)) {
-	t.Parallel()
-	testnet.Bubble(t, func(t *testing.T) { test(t, startShop(t, vhost)) })
-}
-
-func startShop(t *testing.T, vhost string) *node {
-	n := start(t, 1, nil)[0]
-	n.Apply(shop(1, vhost))
-	eventually(t, "the door has the virtual host", func() bool { return n.door.virtualHost("/") != nil })
-	return n
 }

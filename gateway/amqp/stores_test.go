@@ -9,9 +9,23 @@ import (
 
 	"github.com/perdure/perdure/client/backup"
 	"github.com/perdure/perdure/gateway/amqp/internal/wire"
+	"github.com/perdure/perdure/internal/testnet"
 	"github.com/perdure/perdure/internal/testtier"
 	"github.com/perdure/perdure/message"
 )
+
+// onOneWith is onOne with further settings of the virtual host, as for shop.
+func onOneWith(t *testing.T, vhost string, test func(*testing.T, *node)) {
+	t.Parallel()
+	testnet.Bubble(t, func(t *testing.T) { test(t, startShop(t, vhost)) })
+}
+
+func startShop(t *testing.T, vhost string) *node {
+	n := start(t, 1, nil)[0]
+	n.Apply(shop(1, vhost))
+	eventually(t, "the door has the virtual host", func() bool { return n.door.virtualHost("/") != nil })
+	return n
+}
 
 func TestTransactionIsAtomic(t *testing.T) {
 	onOne(t, func(t *testing.T, n *node) {
