@@ -4,6 +4,7 @@ import (
 	"context"
 	"net"
 	"sync"
+	"time"
 
 	"github.com/perdure/perdure/client"
 	"github.com/perdure/perdure/internal/longlock"
@@ -101,6 +102,22 @@ type clients struct {
 	longlock.Mutex
 	own    *client.Client
 	shared []*sharedClient // several only if a new token has other roles
+	ctx    context.Context // see publishing
+}
+
+// orphanTime is how long the publishes of a connection that has ended may wait for the store. Its messages and queues wait for them.
+const orphanTime = 10 * time.Second
+
+// publishing returns the context for the connection's publishes.
+func (c *connection) publishing() context.Context {
+	c.clients.Lock()
+	defer c.clients.Unlock()
+	if c.clients.ctx == nil {
+		ctx, cancel := context.WithCancel(c.vhost.ctx)
+		c.clients.ctx = ctx
+		context.AfterFunc(c.ctx, func() { time.AfterFunc(orphanTime, cancel) })
+	}
+	return c.clients.ctx
 }
 
 // ownClient returns the client through which the connection holds messages. The leader counts a crash for each client, so nobody shares it.

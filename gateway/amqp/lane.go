@@ -105,6 +105,7 @@ func (l *lane) run(commands []command) int {
 		for len(run) < len(commands) && commands[len(run)].publish != nil {
 			run = append(run, commands[len(run)].publish)
 		}
+		clear(commands[:len(run)]) // so a long run does not keep the copies of its finished messages
 		if ended {
 			l.release(run)
 		} else {

@@ -36,6 +36,14 @@ type publish struct {
 // alone reports whether the store may refuse a copy for reasons of its own. The publisher would then refuse or delay the whole batch.
 func (p *publish) alone(c vhost.Copy) bool { return p.native || c.Refusable }
 
+// fieldBytes returns about how much memory the names of its queues take. The admission does not count them.
+func (p *publish) fieldBytes() (n int64) {
+	for _, c := range p.copies {
+		n += 128 * int64(len(c.Queues))
+	}
+	return n
+}
+
 // release gives back the memory of publishes that are finished.
 func (l *lane) release(run []*publish) {
 	var cost int64
@@ -46,13 +54,20 @@ func (l *lane) release(run []*publish) {
 }
 
 // publish routes messages, and begins to store them. It stops at the first one that the door refuses, and returns why.
-func (l *lane) publish(run []*publish) error {
-	n, err := l.route(run)
-	l.release(run[n:])
-	if run = run[:n]; n == 0 {
-		return err
+func (l *lane) publish(run []*publish) (err error) {
+	for n := 0; len(run) > 0 && err == nil; run = run[n:] {
+		if n, err = l.route(run); n > 0 {
+			l.store(run[:n])
+			clear(run[:n])
+		}
 	}
-	l.c.door.counts.published.Add(uint64(n))
+	l.release(run)
+	return err
+}
+
+// store begins to store messages that have their route, or adds them to the channel's transaction.
+func (l *lane) store(run []*publish) {
+	l.c.door.counts.published.Add(uint64(len(run)))
 	l.mu.Lock()
 	if l.mu.core.Transacting() {
 		defer l.mu.Unlock()
@@ -60,7 +75,7 @@ func (l *lane) publish(run []*publish) error {
 			l.mu.core.Keep(p)
 			l.c.admission.finish(-p.cost)
 		}
-		return err
+		return
 	}
 	l.mu.Unlock()
 	var alone []*publish
@@ -73,27 +88,28 @@ func (l *lane) publish(run []*publish) error {
 		l.flush() // an acknowledgement makes room
 		l.storeAlone(alone)
 	}
-	l.unstored.Add(n)
+	l.unstored.Add(len(run))
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.mu.storing = append(l.mu.storing, run...); !l.mu.confirming {
 		l.mu.confirming = true
 		l.c.working.Go(l.confirm)
 	}
-	return err
 }
 
 // route finds the queues of the first n messages. It sees every binding that was confirmed before the door had read them.
+// It stops early after messages with very many queues.
 func (l *lane) route(run []*publish) (n int, err error) {
 	if slices.ContainsFunc(run, func(p *publish) bool { return !p.native }) {
 		if err = l.c.permit(realm.MayPublish, wire.BasicPublish, run[0].Exchange); err == nil {
 			err = l.host.Await(run[len(run)-1].ticket)
 		}
 	}
-	for ; err == nil && n < len(run); n++ {
+	for bytes := int64(0); err == nil && n < len(run) && bytes < maxAhead; n++ {
 		if err = l.routeOne(run[n]); err != nil {
 			break
 		}
+		bytes += run[n].fieldBytes()
 	}
 	return n, err
 }
@@ -151,7 +167,7 @@ func (l *lane) begin(p *publish) {
 				return
 			}
 		}
-		p.futures = append(p.futures, p.publisher.PublishAsync(l.c.vhost.ctx, c.Message))
+		p.futures = append(p.futures, p.publisher.PublishAsync(l.c.publishing(), c.Message))
 	}
 }
 
@@ -174,7 +190,7 @@ func (l *lane) storeAlone(run []*publish) {
 			if len(posts) > 1 || posts[0].Refusable {
 				tx.NoWait()
 			}
-			receipts, err = tx.Commit(l.c.vhost.ctx)
+			receipts, err = tx.Commit(l.c.publishing())
 		}
 		if err != nil && len(posts) > 1 && !errors.Is(err, client.ErrOutcomeUnknown) {
 			store(posts[:len(posts)/2])
@@ -236,9 +252,10 @@ func (p *publish) hasOutcome() bool {
 
 // await waits until a message has its outcome.
 func (l *lane) await(p *publish) {
+	ctx := l.c.publishing()
 	for _, f := range p.futures {
-		r, err := f.Wait(l.c.vhost.ctx)
-		if err != nil && !isAny(err, client.ErrReadOnly, client.ErrMessageTooLarge) {
+		r, err := f.Wait(ctx)
+		if err != nil && ctx.Err() == nil && !isAny(err, client.ErrReadOnly, client.ErrMessageTooLarge) {
 			p.shared.retire(p.publisher)
 		}
 		if err == nil && r.Unwanted {

@@ -63,6 +63,7 @@ func (m *Message) Parse() error {
 		}
 		m.ttl = time.Duration(n) * time.Millisecond
 	}
+	hidden := false
 	for name, v := range m.Headers.All() {
 		if (name == "CC" || name == "BCC") && v.Kind != wire.KindArray {
 			return wire.Errorf(wire.PreconditionFailed, "invalid message: the header %s is of the type %v, and must be an array", name, v.Kind)
@@ -70,10 +71,12 @@ func (m *Message) Parse() error {
 		if name == "CC" {
 			m.cc = v
 		} else if name == "BCC" {
-			m.bcc = v
-			m.SetHeaders(m.Headers.Without("BCC"))
-			m.Encoded = m.Encode()
+			m.bcc, hidden = v, true
 		}
+	}
+	if hidden { // once, however often the table has the name
+		m.SetHeaders(m.Headers.Without("BCC"))
+		m.Encoded = m.Encode()
 	}
 	return nil
 }
