@@ -1,6 +1,6 @@
 # Few verbs. What each check does stands in .ci/run.
 
-.PHONY: check ci cross lint test long short race watermill amqp amqp-differential chaos chaos-packages disasters members moves decay decay-cost fuzz sim storm soak long-soak poison fencing takeover urgent priorities links sites ways greedy guards unguarded flights polls bench bench-packages newest-grpc proto fmt demo release deploy-check deploy-all
+.PHONY: check ci cross lint test long short race watermill amqp amqp-differential amqp-scale chaos chaos-packages disasters members moves decay decay-cost fuzz sim storm soak long-soak poison fencing takeover urgent priorities links sites ways greedy guards unguarded flights polls bench bench-packages newest-grpc proto fmt demo release deploy-check deploy-all
 
 SEED ?= 1
 SEEDS ?= 1
@@ -43,6 +43,10 @@ amqp: ## four suites of other projects, Celery and six clients, on RabbitMQ and 
 
 amqp-differential: ## 2,000 seeded sequences of AMQP methods get the same answers from RabbitMQ and from the door; ARGS='-seed 7 -seeds 1'
 	integration/amqp/run exec go test -tags amqp -count 1 -timeout 1h -v ./integration/amqp/differential $(ARGS)
+
+amqp-scale: ## the AMQP door with 100,000 bindings, 10,000 connections, 100,000 temporary queues, and an idle queue beside a busy one
+	cd bench/peers && go test -run '^$$' -bench Door -benchtime 1x -timeout 0 -v .
+	go test -tags long ./gateway/amqp -run 'TemporaryQueues|BesideBusyOne' -count 1 -timeout 0 -v -temporary 100000 -busy 1000
 
 chaos: ## all workloads under all faults, on real servers; TIME= for each seed, SEED= SEEDS= MODE=memory|async|sync ARGS=
 	go test ./integration/chaos -run 'TestChaos$$' -count 1 -timeout 0 -v -time $(TIME) -seed $(SEED) -seeds $(SEEDS) -mode '$(MODE)' $(ARGS)
