@@ -303,7 +303,9 @@ func TestMoreQueuesThanNamesOfABatch(t *testing.T) {
 }
 
 func TestRestoreKeepsTopology(t *testing.T) {
-	onOne(t, func(t *testing.T, old *node) {
+	t.Parallel()
+	testnet.Bubble(t, func(t *testing.T) {
+		old := startShop(t, "")
 		ch, dir := old.channel(), filepath.Join(t.TempDir(), "backup")
 		declare := func(ch testChannel) {
 			ch.exchange("events", "topic", "alternate-exchange", "amq.fanout")
