@@ -65,7 +65,7 @@ func (l *lane) consume(m *wire.Method) (_ *wire.Method, err error) {
 		k.prefetch = l.mu.prefetch
 	}
 	reused := l.mu.consumers[k.tag] != nil
-	if l.mu.Unlock(); reused {
+	if l.mu.Unlock(); reused && (m.Queue != replyTo || l.reply == nil) { // a second consumer of replies has its own error
 		return nil, wire.Errorf(wire.NotAllowed, "attempt to reuse consumer tag '%s'", k.tag)
 	}
 	if k.queue, err = l.queueName(m.Queue); err != nil {

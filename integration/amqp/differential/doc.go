@@ -30,6 +30,6 @@
 // It then asks both brokers until they agree, or until -patience ends. A difference fails the test if it also appears in two
 // slow repetitions. The test logs the other differences as unsteady, and fails if more than one sequence in 100 has one.
 //
-// A sequence ends early in two cases, and the summary counts both. Brokers may choose differently between competing consumers.
-// And the door differs on purpose in the cases of the table in purpose_test.go.
+// A sequence ends early in three cases, and the summary counts them. Brokers may choose differently between competing consumers.
+// A dead letter may overtake a message that the same step gives back. And the door differs on purpose in the cases of the table in purpose_test.go.
 package differential

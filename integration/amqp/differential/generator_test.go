@@ -284,7 +284,9 @@ func (g *generator) publish() step {
 	g.maybe(35, f, "mandatory", true)
 	g.maybe(30, f, "delivery-mode", 1, 2)
 	g.maybe(40, f, "priority", 0, 1, 2, 3, 4)
-	g.maybe(3, f, "priority", 9, 255)
+	if !g.quorum {
+		g.maybe(3, f, "priority", 9, 255)
+	}
 	g.maybe(6, f, "expiration", fmt.Sprint(long))
 	// A quorum queue needs a timer for it, and RabbitMQ counts an expired message until it is the first.
 	if !g.quorum && inner(g.queues[1], "arguments")["x-dead-letter-exchange"] == nil && !g.s.hasQueue(func(q *queue) bool { return q.messages > 0 }) {

@@ -91,10 +91,6 @@ var purposes = []purpose{
 		example: declareQuorum + `1 basic.publish {"routing-key":"$q","body":"m1"}
 			1 basic.publish {"routing-key":"$q","body":"m2","priority":9}
 			1 basic.get {"queue":"$q"}`,
-		explains: func(o outcome) bool {
-			urgent := func(a answer) bool { return a.number("priority") > 4 }
-			return strings.HasSuffix(o.kind, "differs in body, beside a quorum queue") && slices.ContainsFunc(o.rabbit, urgent)
-		},
 	},
 	{
 		name: "a closed channel does not count against the messages that it held together",
@@ -180,6 +176,16 @@ var purposes = []purpose{
 			several := o.last().method == "tx.commit" || givesBack(o)
 			return several && o.session.hasQueue(func(q *queue) bool { return (q.drops() || q.refuses()) && o.session.consumers(q) > 0 })
 		},
+	},
+	{
+		name:   "a transaction may publish to a queue that is deleted before the commit",
+		reason: "The message then has no route. RabbitMQ closes the connection with 506.",
+		example: `1 queue.declare {"queue":"$q"}
+			1 tx.select
+			1 basic.publish {"routing-key":"$q","body":"m1"}
+			2 queue.delete {"queue":"$q"}
+			1 tx.commit`,
+		explains: func(o outcome) bool { return strings.HasPrefix(o.kind, "tx.commit: RabbitMQ has connection.close 506") },
 	},
 	{
 		name:   "an expired message leaves at once",

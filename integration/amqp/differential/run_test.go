@@ -148,7 +148,23 @@ func (o outcome) String() string {
 	return b.String()
 }
 
-const choice = "the brokers have chosen different consumers"
+const (
+	choice = "the brokers have chosen different consumers"
+	race   = "dead letters and returned messages have raced to one queue"
+)
+
+// overtaken reports whether one broker delivers a new dead letter first, and the other a returned message.
+func overtaken(a, b []answer) bool {
+	letter := func(a answer) bool {
+		return a.fields["headers.x-last-death-queue"] != "" && a.fields["redelivered"] == ""
+	}
+	for i := range min(len(a), len(b)) {
+		if x, y := a[i], b[i]; !equal(x, y) {
+			return letter(x) && y.fields["redelivered"] != "" || letter(y) && x.fields["redelivered"] != ""
+		}
+	}
+	return false
+}
 
 // run plays a script at both brokers, step by step. A slow run gives them time after each step.
 func (p pair) run(sc script, slow bool) (o outcome) {
@@ -173,6 +189,8 @@ func (p pair) run(sc script, slow bool) (o outcome) {
 			}
 			if o.excuse = excuse(o); choseDifferently(want, got) {
 				o.excuse = choice
+			} else if o.excuse == "" && givesBack(o) && overtaken(want, got) {
+				o.excuse = race
 			}
 			return o
 		}

@@ -182,6 +182,7 @@ func (s *session) record(i int, a answer) {
 	switch a.name {
 	case "channel.close":
 		s.connections[i].out.method(a.channel, "channel.close-ok", nil)
+		_ = s.connections[i].flush() // RabbitMQ gives the channel's messages back only then. The next read finds a broken socket
 		s.forget(a.channel)
 		// A commit that fails may still deliver to its own channel, before or after the close.
 		s.answers = slices.DeleteFunc(s.answers, func(b answer) bool { return b.name == "basic.deliver" && b.channel == a.channel })
