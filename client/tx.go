@@ -44,6 +44,7 @@ type txTarget struct {
 	endpoint string
 	keeper   *Map   // that must keep the messages; nil for those of Publish
 	subject  string // of PublishTo; Commit then sets the endpoint
+	alone    bool   // see PublishAlone
 }
 
 // txPost is a batch of a transaction.
@@ -63,13 +64,23 @@ func (c *Client) Tx() *Tx { return &Tx{c: c} }
 
 // Publish adds messages for an endpoint. The caller may reuse them. Their delays count from Commit.
 func (t *Tx) Publish(endpoint string, ms ...*message.Message) *Tx {
+	return t.publish(txTarget{endpoint: endpoint}, ms...)
+}
+
+// PublishAlone is Publish for a message that gets a batch of its own. A durable's byte_limit then counts the size of this message,
+// and not the average of a batch.
+func (t *Tx) PublishAlone(endpoint string, m *message.Message) *Tx {
+	return t.publish(txTarget{endpoint: endpoint, alone: true}, m)
+}
+
+func (t *Tx) publish(to txTarget, ms ...*message.Message) *Tx {
 	if t.frozen() {
 		return t
 	}
-	if err := message.ValidName(endpoint); err != nil {
+	if err := message.ValidName(to.endpoint); err != nil {
 		return t.fail(refusal(ErrInvalidName, err, "endpoint: %v", err))
 	}
-	return t.post(endpoint, nil, ms...)
+	return t.postTo(to, ms...)
 }
 
 // post adds messages for an endpoint. If keeper is not nil, they are values of that map.
@@ -109,7 +120,7 @@ func (t *Tx) postTo(to txTarget, ms ...*message.Message) *Tx {
 func (t *Tx) openPost(to txTarget) int {
 	for at, p := range slices.Backward(t.into) {
 		switch {
-		case p.subject != to.subject: // they may lead to one store
+		case p.subject != to.subject, p.alone, to.alone: // two subjects may lead to one store
 			return -1
 		case p.endpoint == to.endpoint && p.keeper.durable() == to.keeper.durable():
 			return at

@@ -20,7 +20,7 @@ type VirtualHost struct {
 	Name           string // as clients give it; unique in the realm
 	Cluster        string
 	Durability     Durability // the storage class of its stores; 0: that of the cluster
-	ByteLimit      int64      // of its messages, and again of its dead letters; 0 is no limit
+	ByteLimit      int64      // of its messages; 0 is no limit
 	MaxMessageSize int64
 }
 
@@ -28,6 +28,9 @@ type VirtualHost struct {
 const (
 	MaxVirtualHosts = 1000
 	MaxQueues       = 200_000 // of one virtual host
+
+	// MessageRoom is what the store of a virtual host allows beyond MaxMessageSize: for properties, queues and the history of a dead letter.
+	MessageRoom = 256 << 10
 
 	maxVirtualName = 255 // bytes; AMQP has no longer one
 	queuePrefetch  = 65_536
@@ -60,12 +63,14 @@ func (v VirtualHost) parts() ([]Store, []Endpoint) {
 	messages, topology, letters := v.Stores()
 	stores := []Store{
 		{
-			Name: messages, Durability: v.Durability, ByteLimit: v.ByteLimit, MaxMessageSize: v.MaxMessageSize, DynamicDurableLimit: MaxQueues,
-			Templates: []Template{{Name: QueueTemplate, Kind: Shared, Prefetch: queuePrefetch, OwnRules: []string{AllRules}, DeadLetterStores: []string{letters}}},
+			Name: messages, Durability: v.Durability, ByteLimit: v.ByteLimit, DynamicDurableLimit: MaxQueues,
+			MaxMessageSize: min(v.MaxMessageSize+MessageRoom, message.HardMaxMessageSize),
+			Templates:      []Template{{Name: QueueTemplate, Kind: Shared, Prefetch: queuePrefetch, OwnRules: []string{AllRules}, DeadLetterStores: []string{letters}}},
 		},
 		{Name: topology, Durability: v.Durability, Durables: []Durable{{Name: TopologyDurable, Kind: Map}}},
 		{
-			Name: letters, Durability: v.Durability, ByteLimit: v.ByteLimit, MaxMessageSize: message.HardMaxMessageSize,
+			// It has no limit. Messages and letters could otherwise wait for each other's room for ever.
+			Name: letters, Durability: v.Durability, MaxMessageSize: message.HardMaxMessageSize,
 			Retention: Retention{Time: time.Second}, // without one, the store would keep the letters that its durable has delivered
 			Durables:  []Durable{{Name: LettersDurable, Kind: Shared}},
 		},

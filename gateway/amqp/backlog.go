@@ -83,6 +83,13 @@ func (b *backlog) write(frames []byte) (err error) {
 	return err
 }
 
+// progress returns how many bytes the socket has taken, and whether further ones wait.
+func (b *backlog) progress() (taken uint64, writes bool) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	return b.mu.written, b.mu.left > 0
+}
+
 // tick gives back the room of a connection that has nothing to write. Recent messages may still be on their way to the output.
 func (b *backlog) tick() {
 	b.mu.Lock()

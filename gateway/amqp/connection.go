@@ -21,6 +21,7 @@ import (
 var (
 	errClosedByClient = errors.New("the client has closed the connection")
 	errSilent         = errors.New("the client has missed its heartbeats")
+	errDeaf           = errors.New("the client has stopped reading")
 )
 
 // connection is a connection of a client. Its reader is the goroutine of serve.
@@ -56,7 +57,9 @@ type connection struct {
 	owns      atomic.Bool // it may have consumers or exclusive queues
 	publishes atomic.Bool // it has published
 	blocked   atomic.Bool
+	finishing atomic.Bool
 	reads     atomic.Uint64 // odd while the reader waits for the socket
+	ending    atomic.Int32  // lanes that wait until the socket has their last deliveries
 	pulse     pulse
 
 	mu struct {
@@ -68,8 +71,8 @@ type connection struct {
 
 // pulse is what tick remembers.
 type pulse struct {
-	reads, written, progress uint64
-	silent, quiet, stalled   int // ticks since each has changed
+	reads, written, progress, taken uint64
+	silent, quiet, stalled, deaf    int // ticks since each has changed
 }
 
 func newConnection(d *door, socket net.Conn) *connection {
@@ -154,6 +157,7 @@ func (c *connection) refuse(e *wire.Error) {
 
 // finish lets the lanes carry out what the reader has handed them, closes them, and deletes the connection's exclusive queues.
 func (c *connection) finish() {
+	c.finishing.Store(true)
 	for _, l := range c.lanes() {
 		if p := l.incoming; p != nil {
 			l.incoming = nil
@@ -195,6 +199,11 @@ func (c *connection) tick(n int) {
 	reads := c.reads.Load()
 	if silent := same(&p.reads, reads, &p.silent, reads%2 == 1); c.heartbeat > 0 && silent > 2*c.heartbeat {
 		c.fail(errSilent)
+	}
+	taken, writes := c.backlog.progress()
+	// The reader sees no heartbeats while it waits for the output. And a channel that has failed must give its messages back.
+	if deaf := same(&p.taken, taken, &p.deaf, writes); c.heartbeat > 0 && deaf > 2*c.heartbeat && c.out.full() || deaf > deafTime && c.ending.Load() > 0 {
+		c.fail(errDeaf)
 	}
 	if quiet := same(&p.written, c.out.position(), &p.quiet, true); c.heartbeat > 0 && quiet+tickEvery >= c.heartbeat/2 {
 		c.out.answer(wire.AppendHeartbeat)

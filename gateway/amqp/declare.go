@@ -82,8 +82,25 @@ func (c *connection) findEndpoint(endpoint string) error {
 	if err := c.permitOn(endpoint, realm.MayPublish, wire.ExchangeDeclare, topology.NativePrefix+endpoint); err != nil {
 		return err
 	}
+	if err := c.outside(endpoint); err != nil {
+		return err
+	}
 	if c.door.host.Store(endpoint) == nil {
 		return wire.Errorf(wire.NotFound, "no exchange '%s%s' in vhost '%s': the realm has no such endpoint", topology.NativePrefix, endpoint, c.vhost.Name)
+	}
+	return nil
+}
+
+// outside refuses the endpoints of virtual hosts. Their names would lead around exclusive queues, user_id and the rules of the topology.
+func (c *connection) outside(endpoint string) error {
+	if !strings.HasPrefix(endpoint, "amqp") {
+		return nil
+	}
+	hosts, _ := c.door.host.VirtualHosts()
+	for _, v := range hosts {
+		if endpoint == v.Messages || endpoint == v.Topology || endpoint == v.Letters {
+			return wire.Errorf(wire.AccessRefused, "the endpoint '%s' belongs to a virtual host; use the names of its queues and exchanges", endpoint)
+		}
 	}
 	return nil
 }

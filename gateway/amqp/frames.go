@@ -159,6 +159,12 @@ func (c *connection) readHeader(l *lane, payload string, cost int64) error {
 		p.endpoint = c.vhost.Messages
 	}
 	largest := uint64(c.door.host.LargestMessage(p.endpoint))
+	if !p.native {
+		largest -= min(largest, realm.MessageRoom)
+	}
+	if s := c.door.host.Store(p.endpoint); s != nil {
+		p.room = s.ByteLimit
+	}
 	if p.err == nil && (size > min(largest, meter.FreeBytes) || p.native) { // the permission comes before the memory, and before the limit
 		p.err = c.permitOn(p.endpoint, realm.MayPublish, wire.BasicPublish, p.Exchange)
 	}

@@ -30,6 +30,7 @@ type lane struct {
 		sync.Mutex
 		core     channel.Channel[held, *publish]
 		inbox    []command // the admission bounds it
+		before   int       // how many unfinished commands precede settlements
 		working  bool
 		ended    bool
 		prefetch int // of each new consumer; 0 for no limit
@@ -56,6 +57,19 @@ type command struct {
 	do      func() error
 }
 
+// precedes reports whether a later settlement must wait for the command. It passes the others, because they may wait for the room that it makes.
+func (cmd command) precedes() bool {
+	if cmd.method == nil {
+		return cmd.publish != nil
+	}
+	switch cmd.method.ID {
+	case wire.BasicAck, wire.BasicNack, wire.BasicReject, wire.BasicRecover, wire.BasicRecoverAsync,
+		wire.TxSelect, wire.TxCommit, wire.TxRollback, wire.ChannelClose, wire.ChannelCloseOK:
+		return true
+	}
+	return false
+}
+
 func newLane(c *connection, number uint16) *lane {
 	l := &lane{c: c, host: c.vhost.host, number: number}
 	l.mu.consumers, l.mu.getters, l.mu.sources = map[string]*consumer{}, map[string]*source{}, map[*source]struct{}{}
@@ -70,6 +84,9 @@ func (l *lane) post(cmd command) {
 	defer l.mu.Unlock()
 	if l.mu.ended && cmd.do != nil { // so nothing begins after the connection has waited for its lanes
 		return
+	}
+	if cmd.precedes() {
+		l.mu.before++
 	}
 	if l.mu.inbox = append(l.mu.inbox, cmd); !l.mu.working {
 		l.mu.working = true
@@ -91,7 +108,13 @@ func (l *lane) work() {
 			return
 		}
 		for done = commands; len(commands) > 0; {
-			commands = commands[l.run(commands):]
+			precedes := commands[0].precedes()
+			n := l.run(commands)
+			if commands = commands[n:]; precedes {
+				l.mu.Lock()
+				l.mu.before -= n
+				l.mu.Unlock()
+			}
 		}
 	}
 }
@@ -212,7 +235,9 @@ func (l *lane) end() error {
 		return nil
 	}
 	l.unstored.Wait()
+	l.c.ending.Add(1)
 	consumers := l.stopConsumers()
+	l.c.ending.Add(-1)
 	lost := l.sync()
 	l.mu.Lock()
 	l.mu.ended = true

@@ -17,6 +17,8 @@ const (
 	loginHeartbeats = 16
 	// closeTime is how long a closing connection waits for its client to read the last frames, and to answer them.
 	closeTime = 3 * time.Second
+	// deafTime is how long a channel that closes waits for a client that reads nothing. Then the connection ends.
+	deafTime = 10 * time.Second
 	// stopTime is how long a server that stops waits for the publishes and acknowledgements that it has read.
 	stopTime = 1500 * time.Millisecond
 	// tickEvery is the time between two looks at each connection. It is half of the shortest heartbeat.

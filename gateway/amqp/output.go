@@ -112,6 +112,13 @@ func (o *output) room() {
 	}
 }
 
+// full reports whether room waits.
+func (o *output) full() bool {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	return o.mu.answers > maxAnswers
+}
+
 func (o *output) flushAll() {
 	o.mu.Lock()
 	defer o.mu.Unlock()

@@ -15,6 +15,9 @@ import (
 	"github.com/perdure/perdure/realm"
 )
 
+// postsAtOnce bounds the copies in one transaction of storeAlone.
+const postsAtOnce = 512
+
 // publish is a message on its way from the socket to the store.
 type publish struct {
 	vhost.Message
@@ -22,7 +25,8 @@ type publish struct {
 	cost      int64  // in the admission
 	ticket    uint64 // from when the door had read it
 	endpoint  string
-	native    bool // its exchange stands for the endpoint
+	room      int64 // the byte_limit of its store, or 0
+	native    bool  // its exchange stands for the endpoint
 
 	copies    []vhost.Copy
 	routed    bool // it has a queue
@@ -33,8 +37,8 @@ type publish struct {
 	err       error
 }
 
-// alone reports whether the store may refuse a copy for reasons of its own. The publisher would then refuse or delay the whole batch.
-func (p *publish) alone(c vhost.Copy) bool { return p.native || c.Refusable }
+// alone reports whether a copy cannot share the publisher's batches: the store may refuse it for reasons of its own, or must know its size.
+func (p *publish) alone(c vhost.Copy) bool { return p.native || c.Refusable || c.Weighed }
 
 // fieldBytes returns about how much memory the names of its queues take. The admission does not count them.
 func (p *publish) fieldBytes() (n int64) {
@@ -106,7 +110,7 @@ func (l *lane) route(run []*publish) (n int, err error) {
 		}
 	}
 	for bytes := int64(0); err == nil && n < len(run) && bytes < maxAhead; n++ {
-		if err = l.routeOne(run[n]); err != nil {
+		if err = cmp.Or(l.routeOne(run[n]), run[n].fits()); err != nil {
 			break
 		}
 		bytes += run[n].fieldBytes()
@@ -135,6 +139,14 @@ func (l *lane) routeOne(p *publish) (err error) {
 		}
 	})
 	return err
+}
+
+// fits refuses a message that even an empty store has no room for. It would wait for ever, and with it the messages behind it.
+func (p *publish) fits() error {
+	if p.room > 0 && slices.ContainsFunc(p.copies, func(c vhost.Copy) bool { return int64(c.Size()) > p.room }) {
+		return wire.Errorf(wire.PreconditionFailed, "message size %d and its properties pass the byte_limit %d of the whole store", len(p.Body), p.room)
+	}
+	return nil
 }
 
 // check reads the properties of a message, and gives it the address for a direct reply.
@@ -171,7 +183,7 @@ func (l *lane) begin(p *publish) {
 	}
 }
 
-// storeAlone stores the copies that the store may refuse, in transactions. After a refusal it halves them until each has its own outcome.
+// storeAlone stores the copies that are alone, in transactions of bounded size. After a refusal it halves them until each has its own outcome.
 func (l *lane) storeAlone(run []*publish) {
 	type post struct {
 		*publish
@@ -185,12 +197,12 @@ func (l *lane) storeAlone(run []*publish) {
 		if err == nil {
 			tx := c.Tx()
 			for _, p := range posts {
-				tx.Publish(p.endpoint, p.Copy.Message)
+				p.AddTo(tx, p.endpoint)
 			}
 			if len(posts) > 1 || posts[0].Refusable {
 				tx.NoWait()
 			}
-			receipts, err = tx.Commit(l.c.publishing())
+			receipts, err = l.host.Commit(l.c.publishing(), tx)
 		}
 		if err != nil && len(posts) > 1 && !errors.Is(err, client.ErrOutcomeUnknown) {
 			store(posts[:len(posts)/2])
@@ -199,6 +211,8 @@ func (l *lane) storeAlone(run []*publish) {
 		}
 		for i, p := range posts {
 			switch {
+			case err == nil && receipts[i].Unwanted && !p.native:
+				p.err = cmp.Or(p.err, l.unwanted(p.publish))
 			case err == nil:
 				p.routed = !p.native || !receipts[i].Unwanted
 			case p.Refusable && errors.Is(err, client.ErrStoreFull):
@@ -209,11 +223,17 @@ func (l *lane) storeAlone(run []*publish) {
 		}
 	}
 	var posts []post
+	size := 0
 	for _, p := range run {
 		for _, c := range p.copies {
-			if p.alone(c) {
-				posts = append(posts, post{p, c})
+			if !p.alone(c) {
+				continue
 			}
+			if size += c.Size(); len(posts) > 0 && (size > maxAhead || len(posts) == postsAtOnce) {
+				store(posts)
+				posts, size = nil, c.Size()
+			}
+			posts = append(posts, post{p, c})
 		}
 	}
 	store(posts)

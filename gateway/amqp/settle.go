@@ -8,6 +8,7 @@ import (
 	"github.com/perdure/perdure/client"
 	"github.com/perdure/perdure/gateway/amqp/internal/channel"
 	"github.com/perdure/perdure/gateway/amqp/internal/topology"
+	"github.com/perdure/perdure/gateway/amqp/internal/vhost"
 	"github.com/perdure/perdure/gateway/amqp/internal/wire"
 	"github.com/perdure/perdure/message"
 )
@@ -21,14 +22,14 @@ type held struct {
 
 type settlement = channel.Settlement[held]
 
-// settleAtOnce carries out a settlement on the reader's goroutine if nothing comes before it. It reports whether it has.
+// settleAtOnce carries out a settlement on the reader's goroutine if nothing must come before it. It reports whether it has.
 func (l *lane) settleAtOnce(m *wire.Method) bool {
 	if m.ID != wire.BasicAck && m.ID != wire.BasicNack && m.ID != wire.BasicReject {
 		return false
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return !l.mu.working && (l.mu.ended || l.settle(m) == nil) // a failure has changed nothing, so the worker can repeat and report it
+	return l.mu.before == 0 && (l.mu.ended || l.settle(m) == nil) // a failure has changed nothing, so the worker can repeat and report it
 }
 
 // settle carries out basic.ack, basic.nack or basic.reject. The caller holds the lock.
@@ -153,10 +154,13 @@ func (l *lane) transact(publishes []*publish, acks []settlement) (err error) {
 	if c == nil || err != nil {
 		return err
 	}
-	tx := c.Tx()
+	tx, size := c.Tx(), 0
 	for _, p := range publishes {
 		for _, c := range p.copies {
-			if tx.Publish(p.endpoint, c.Message); c.Refusable {
+			if size += len(c.Body); size > vhost.MaxTogether { // before the copies take memory
+				return wire.Errorf(wire.PreconditionFailed, "the transaction has no effect: its messages take more than %d MiB", vhost.MaxTogether>>20)
+			}
+			if c.AddTo(tx, p.endpoint); c.Refusable {
 				tx.NoWait()
 			}
 		}
@@ -164,7 +168,7 @@ func (l *lane) transact(publishes []*publish, acks []settlement) (err error) {
 	for _, s := range acks {
 		tx.Ack(s.Delivery.Delivery)
 	}
-	receipts, err := tx.Commit(l.c.vhost.ctx)
+	receipts, err := l.host.Commit(l.c.publishing(), tx)
 	for _, p := range publishes {
 		if err == nil && p.routed {
 			p.routed, receipts = !p.native || !receipts[0].Unwanted, receipts[len(p.copies):]

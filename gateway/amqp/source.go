@@ -41,7 +41,7 @@ func (l *lane) locate(name string, q *topology.Queue) (s *source, durable string
 		return nil, "", wire.Errorf(wire.NotFound, "no queue '%s' in vhost '%s': a name for a durable has the form %sENDPOINT/DURABLE",
 			name, l.c.vhost.Name, topology.NativePrefix)
 	}
-	return &source{endpoint: endpoint}, durable, nil
+	return &source{endpoint: endpoint}, durable, l.c.outside(endpoint)
 }
 
 // subscribe opens a source with one user. pooled makes it count for the limit of the channel.
@@ -172,7 +172,8 @@ func each[T any](items []T, do func(T)) {
 
 // closeSources ends all sources of a lane that has ended, and gives back the messages that it held.
 //
-// The door cannot tell which of them the program had begun, so it reports a crash: only a message that was held alone has failed.
+// If only the channel ends, each delivery has failed, as in RabbitMQ. With the connection, the program may have died of one of them.
+// The door then reports a crash: only a message that was held alone has failed.
 // No delivery fails if the server itself stops.
 func (l *lane) closeSources(deliveries []held) {
 	crashed := map[*source]bool{}
@@ -182,6 +183,8 @@ func (l *lane) closeSources(deliveries []held) {
 			_ = d.Reject(message.ReasonExpired)
 		case l.c.door.stopping.Load():
 			_ = d.Release()
+		case !l.c.finishing.Load() && l.c.ctx.Err() == nil:
+			_ = d.Nack()
 		default:
 			crashed[d.from] = true
 		}

@@ -30,6 +30,8 @@ const (
 	reasonLimit    = "delivery_limit"
 )
 
+var errTooManyCopies = errors.New("its copies take more than 32 MiB; bind fewer queues with reject-publish to its exchange")
+
 // letter is a dead letter with the copies that its exchange makes of it.
 type letter struct {
 	client.Delivery
@@ -60,17 +62,24 @@ func (h *Host) moveLetters(ctx context.Context, g *client.Group) error {
 		}); err != nil {
 			return err
 		}
-		h.move(ctx, letters)
+		h.move(ctx, letters, map[string]bool{})
 	}
 }
 
 // move stores letters. If that fails, it finds the letters that are the cause, and gives them back for later.
-func (h *Host) move(ctx context.Context, letters []letter) {
-	tx, routed := h.c.Tx().NoWait(), 0
+// full has the queues that have refused a letter of this round. Their later letters wait without a try.
+func (h *Host) move(ctx context.Context, letters []letter, full map[string]bool) {
+	tx, routed, size := h.c.Tx().NoWait(), 0, 0
 	var err error
 	for _, l := range letters {
 		for _, c := range l.copies {
-			tx.Publish(h.Messages, c.Message)
+			if size += c.Size(); size > MaxTogether {
+				err = errTooManyCopies
+			} else if full[c.Queues[0]] {
+				err = client.ErrStoreFull
+			} else if err == nil {
+				c.AddTo(tx, h.Messages)
+			}
 		}
 		if tx.Ack(l.Delivery); len(l.copies) > 0 {
 			routed++
@@ -80,19 +89,22 @@ func (h *Host) move(ctx context.Context, letters []letter) {
 		}
 	}
 	if err == nil {
-		_, err = tx.Commit(ctx)
+		_, err = h.Commit(ctx, tx)
 	}
 	switch {
 	case err == nil:
 		h.Moved.Add(uint64(routed))
 		h.Dropped.Add(uint64(len(letters) - routed))
 	case len(letters) > 1 && ctx.Err() == nil && !errors.Is(err, client.ErrOutcomeUnknown):
-		h.move(ctx, letters[:len(letters)/2])
-		h.move(ctx, letters[len(letters)/2:])
+		h.move(ctx, letters[:len(letters)/2], full)
+		h.move(ctx, letters[len(letters)/2:], full)
 	default:
 		if ctx.Err() == nil && !errors.Is(err, client.ErrStoreFull) && letters[0].FailedDeliveries() == 0 {
 			h.Logger.Warn("AMQP: a dead letter cannot move, and is tried again",
 				slog.String("vhost", h.Name), slog.Any("id", letters[0].ID()), slog.Any("err", err))
+		}
+		if c := letters[0].copies; len(c) == 1 && c[0].Refusable {
+			full[c[0].Queues[0]] = true
 		}
 		for _, l := range letters {
 			_ = l.NackAfter(letterRetry) // if the subscription has ended, the letter comes again too

@@ -7,6 +7,7 @@ import (
 	"time"
 	"unicode/utf8"
 
+	"github.com/perdure/perdure/client"
 	"github.com/perdure/perdure/gateway/amqp/internal/topology"
 	"github.com/perdure/perdure/gateway/amqp/internal/wire"
 	"github.com/perdure/perdure/message"
@@ -33,6 +34,10 @@ const (
 	// grace is the time to live in place of a shorter one, in a queue that has consumers. RabbitMQ hands such a message to a
 	// waiting consumer whatever its time, and here the way through the log takes some.
 	grace = 500 * time.Millisecond
+	// maxKeys bounds the headers CC and BCC together. The cost of a route grows with them.
+	maxKeys = 16 << 10
+	// MaxTogether is the most that the copies of one transaction may take.
+	MaxTogether = message.HardMaxMessageSize
 	// maxTTL is ten years, as in RabbitMQ.
 	maxTTL = topology.MaxTime
 )
@@ -74,6 +79,10 @@ func (m *Message) Parse() error {
 			m.bcc, hidden = v, true
 		}
 	}
+	long := func(key string) bool { return len(key) > wire.MaxShort }
+	if len(m.cc.Raw)+len(m.bcc.Raw) > maxKeys || slices.ContainsFunc(m.cc.Texts(), long) || slices.ContainsFunc(m.bcc.Texts(), long) {
+		return wire.Errorf(wire.PreconditionFailed, "invalid message: a key in CC or BCC may have %d bytes, and all together %d", wire.MaxShort, maxKeys)
+	}
 	if hidden { // once, however often the table has the name
 		m.SetHeaders(m.Headers.Without("BCC"))
 		m.Encoded = m.Encode()
@@ -90,7 +99,8 @@ func (m *Message) keys() []string {
 
 // Queues returns the ids of the queues that get the message. It needs Parse.
 func (m *Message) Queues(t *topology.Topology) []string {
-	return t.Router().Route(nil, m.Exchange, m.keys(), m.Headers)
+	gone := func(id string) bool { return !t.Alive(id) } // only if an administrator has edited the map
+	return slices.DeleteFunc(t.Router().Route(nil, m.Exchange, m.keys(), m.Headers), gone)
 }
 
 // Copy is a message as a store takes it.
@@ -99,6 +109,28 @@ type Copy struct {
 	Queues []string // ids
 	// Refusable says that its only queue refuses messages beyond a limit. Store it by itself, and do not wait for room.
 	Refusable bool
+	// Weighed says that its queues have a limit of bytes. A store would charge them the average of a batch, so the copy needs its own.
+	Weighed bool
+}
+
+// Size returns at least what the copy takes in a batch of its own.
+func (c Copy) Size() int {
+	size := 256 + len(c.Body) + len(c.Key)
+	for _, f := range c.Fields {
+		b, _ := f.Value.AsBytes()
+		s, _ := f.Value.AsString()
+		size += 16 + len(f.Name) + len(b) + len(s)
+	}
+	return size
+}
+
+// AddTo adds the copy to a transaction.
+func (c Copy) AddTo(tx *client.Tx, endpoint string) {
+	if c.Weighed {
+		tx.PublishAlone(endpoint, c.Message)
+	} else {
+		tx.Publish(endpoint, c.Message)
+	}
 }
 
 // lifetime is what the copy for a queue must say about its time.
@@ -127,19 +159,23 @@ func (m *Message) lifetime(q *topology.Queue, consumers bool) lifetime {
 
 // Copies returns what the store needs to give the message to queues. Usually one copy serves all. refused says that a queue takes no message at all.
 func (m *Message) Copies(t *topology.Topology, queues []string) (copies []Copy, refused bool) {
-	open := map[lifetime]int{} // the copies that take further queues
+	type kind struct {
+		lifetime
+		weighed bool
+	}
+	open := map[kind]int{} // the copies that take further queues
 	for _, id := range queues {
 		q := t.QueueByID(id)
-		life := m.lifetime(q, t.Consumers(id) > 0)
+		k := kind{m.lifetime(q, t.Consumers(id) > 0), q.MaxBytes > 0}
 		if q.Refuses && q.Roomless() {
 			refused = true
 			continue
 		}
 		refusable := q.Refuses && (q.MaxLength > 0 || q.MaxBytes > 0)
-		at, ok := open[life]
+		at, ok := open[k]
 		if refusable || !ok || len(copies[at].Queues) == queuesOfCopy {
-			if at, copies = len(copies), append(copies, Copy{Message: m.stored(life), Refusable: refusable}); !refusable {
-				open[life] = at
+			if at, copies = len(copies), append(copies, Copy{Message: m.stored(k.lifetime), Refusable: refusable, Weighed: k.weighed}); !refusable {
+				open[k] = at
 			}
 		}
 		c := &copies[at]

@@ -1,7 +1,9 @@
 package vhost
 
 import (
+	"context"
 	"errors"
+	"slices"
 	"strings"
 
 	"github.com/perdure/perdure/client"
@@ -133,6 +135,15 @@ func (h *Host) unlessDeleted(err error) error {
 func (h *Host) Doubt() {
 	h.doubted.Store(true)
 	h.nudge()
+}
+
+// Commit commits a transaction with copies. A copy that no durable wants gives cause for doubt.
+func (h *Host) Commit(ctx context.Context, tx *client.Tx) ([]client.Receipt, error) {
+	receipts, err := tx.Commit(ctx)
+	if slices.ContainsFunc(receipts, func(r client.Receipt) bool { return r.Unwanted && r.Store == h.Messages }) {
+		h.Doubt()
+	}
+	return receipts, err
 }
 
 // DeleteQueue deletes a queue by its name, and returns how many messages have waited in it. A missing queue is no error.
