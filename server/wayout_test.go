@@ -58,6 +58,47 @@ func TestEmptyStandbysNeedNoRelease(t *testing.T) {
 	}
 }
 
+// The durability changes. The gate has moved to the new standbys, of which one is lost, and another has no replica yet.
+// New services get their copies one after the other. But the gate needs the requests of both, so neither may wait for the other.
+func TestStandbyIsLostWhileTheDurabilityChanges(t *testing.T) {
+	t.Parallel()
+	testnet.Bubble(t, testStandbyIsLostWhileTheDurabilityChanges)
+}
+
+func testStandbyIsLostWhileTheDurabilityChanges(t *testing.T) {
+	r := openSites(t, 3, "sync")
+	r.protected("e")
+	r.publish("e", "a", "w1", "w2", "w3")
+	r.stop("w3")
+	e1 := r.nodes["e1"]
+	_, _ = e1.applyBriefly(replace(t, r.document, "    standby:", "    durability: async\n    standby:")) // it may wait in vain for w3
+	e1.until("the gate has the new standbys", func() bool {
+		c := e1.realm.View().Cluster("main")
+		h := r.leader("e").services.LeaderHere(c.ID)
+		if c.Resizing == 0 || h == nil {
+			return false
+		}
+		sets := must(h.Group.Status(e1.ctx())).Gate.Sets
+		return len(sets) == 1 && slices.Contains(sets[0], c.Standbys()[0].ReplicaID)
+	})
+	r.wipe("w2")
+	r.stop("e1", "e2", "e3") // the next leader does not know what the lost standby had
+	r.start("e1", "e2", "e3", "w2")
+	time.Sleep(10 * time.Second)
+	r.start("w3")
+
+	e1 = r.nodes["e1"]
+	e1.until("the change has ended", func() bool { return e1.realm.View().Cluster("main").Resizing == 0 })
+	r.ready("w1", "w2", "w3")
+	r.protected("e")
+	r.publish("e", "b", "w1", "w2", "w3")
+	r.stop("e1", "e2", "e3")
+	if done := r.nodes["w1"].promote("west"); !done.Clusters[0].Lossless {
+		t.Errorf("the promotion: %v", done)
+	}
+	r.want("w", "a", "b")
+}
+
 // After a switch, the former primary returns empty, and founds a second realm. That has the same promotion number.
 func TestClientsLeaveAnEmptyRealm(t *testing.T) {
 	t.Parallel()

@@ -198,7 +198,8 @@ func (rp *Repairer) onReadmit(ctx context.Context, m realmnode.Readmission) (rea
 	if err != nil {
 		return realmnode.Readmitted{}, err
 	}
-	if service.Late && c.Resizing != 0 {
+	// A gate that holds excuses a lost standby only while all other silent ones ask too. So their requests must not wait for each other.
+	if service.Late && c.Resizing != 0 && !h.Held() {
 		if !rp.admitting.Begin(c.ID) {
 			return realmnode.Readmitted{}, fmt.Errorf("cluster %s is admitting another service", c.Name)
 		}

@@ -156,12 +156,20 @@ func (rp *Repairer) copying(ctx context.Context, c *catalog.ClusterView, h *host
 	if err != nil {
 		return err
 	}
-	down := rp.Peers.Down()
+	return copiesFirst(c, &st, rp.Peers.Down(), seat)
+}
+
+// copiesFirst decides for copying. st is the status of the leader, and down has servers by their ids.
+func copiesFirst(c *catalog.ClusterView, st *cluster.Status, down map[uint64]bool, seat uint64) error {
+	again := slices.ContainsFunc(st.Seats, func(own cluster.Seat) bool { return own.ID == seat && own.Learner != 0 })
 	for _, at := range st.Seats {
+		if again && !st.Heard[at.Learner] {
+			continue // both may have lost their learners, and would wait for each other
+		}
 		if st.Heard[at.Replica] {
 			continue // its replica runs, so no server knows a learner of this seat
 		}
-		if svc := c.Service(at.ID); at.ID != seat && svc != nil && svc.Late && !hasCopy(&st, at) && !down[svc.ServerID] {
+		if svc := c.Service(at.ID); at.ID != seat && svc != nil && svc.Late && !hasCopy(st, at) && !down[svc.ServerID] {
 			return fmt.Errorf("service %s of cluster %s on server %s gets its copy first", svc.Name, c.Name, svc.ServerName)
 		}
 	}

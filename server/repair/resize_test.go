@@ -36,3 +36,22 @@ func TestStall(t *testing.T) {
 		}
 	}
 }
+
+func TestNewServicesCopyInTurn(t *testing.T) {
+	c := &catalog.ClusterView{Services: []catalog.ServiceView{{ReplicaID: 2, Late: true}, {ReplicaID: 3, Late: true}, {ReplicaID: 4, Late: true}}}
+	const first, second = catalog.MaxReplica + 1, catalog.MaxReplica + 2
+	seats := []cluster.Seat{{ID: 2, Replica: 2, Learner: first, Until: 100}, {ID: 3, Replica: 3, Learner: second, Until: 100}}
+	for name, step := range map[string]struct {
+		seat        uint64
+		heard, want bool // the leader hears the first learner; the seat must wait
+	}{
+		"a new seat, while another one copies":      {4, true, true},
+		"a new seat, while another one starts":      {4, false, true},
+		"a lost learner, while another one copies":  {3, true, true},
+		"a lost learner, while another one is lost": {3, false, false},
+	} {
+		if err := copiesFirst(c, &cluster.Status{Seats: seats, Heard: map[uint64]bool{first: step.heard}}, nil, step.seat); (err != nil) != step.want {
+			t.Errorf("%s: %v, want to wait = %v", name, err, step.want)
+		}
+	}
+}
