@@ -3,6 +3,7 @@ package harness
 import (
 	"bytes"
 	"context"
+	"errors"
 	"io"
 	"net"
 	"sync"
@@ -90,12 +91,19 @@ func (p *Proxy) disown(c net.Conn) {
 func (p *Proxy) accept() {
 	for {
 		in, err := p.listener.Accept()
-		if err != nil {
+		if errors.Is(err, net.ErrClosed) {
 			return
+		} else if err != nil { // as for a lack of descriptors, which may end
+			Pause(10 * time.Millisecond)
+			continue
 		}
 		p.wg.Go(func() { p.forward(in) })
 	}
 }
+
+// firstBytesWait is how long a new connection waits on a way that is cut. Its dialer has given up by then. Without
+// this bound, the dials of a cut that lasts for minutes would take all descriptors of the test.
+const firstBytesWait = 15 * time.Second
 
 // forward connects in with the target. If the target is down, it closes in, so that the
 // client notices that.
@@ -108,7 +116,10 @@ func (p *Proxy) forward(in net.Conn) {
 	if err != nil {
 		return
 	}
-	way.there(way.read)
+	expiry := time.AfterFunc(firstBytesWait, func() { p.disown(in) })
+	if way.there(way.read); !expiry.Stop() {
+		return
+	}
 	out, err := p.there.Dial(context.Background(), "tcp", p.target)
 	if err != nil {
 		return
