@@ -33,7 +33,7 @@ func TestMain(m *testing.M) {
 
 // quickScripts are the scripts of the quick tier. The others are long tests.
 var quickScripts = []string{
-	"backup", "cluster_lead", "context", "deadletter", "durable_rules", "group", "looking", "manage", "map", "pub_ends", "realm_admin",
+	"amqp_import", "backup", "cluster_lead", "context", "deadletter", "durable_rules", "group", "looking", "manage", "map", "pub_ends", "realm_admin",
 	"realm_can_i", "realm_format", "realm_validate", "state", "tls", "usage", "user", "version",
 }
 

@@ -2,6 +2,8 @@
 
 package manual
 
+import "os"
+
 // The pages for people who come from other systems.
 func init() {
 	for _, system := range []string{"ftl", "nats", "kafka", "rabbitmq"} {
@@ -19,8 +21,18 @@ func init() {
 		"perdure store import orders topic.jsonl": {prints: "1 message"},
 	}
 	directions["docs/from-rabbitmq.md"] = map[string]direction{
-		"perdure durable browse orders kitchen":    {prints: "pizza"},
-		"perdure durable purge orders audit --yes": {prints: "1 message"},
-		"perdure store import orders queue.jsonl":  {prints: "1 message"},
+		"perdure amqp import definitions.json --dry-run": {before: (*reader).exportDefinitions, status: 3, prints: "virtual host legacy"},
+		"perdure amqp import definitions.json": {
+			instead: "perdure amqp import definitions.json --yes", why: "it asks", status: 3, prints: "created 5 exchanges, 10 queues, 8 bindings",
+		},
 	}
+}
+
+// exportDefinitions gives the reader a file that rabbitmqctl has written.
+func (r *reader) exportDefinitions() {
+	text, err := os.ReadFile(checkout + "/cmd/perdure/internal/rabbit/testdata/rabbitmqctl.json")
+	if err != nil {
+		r.t.Fatal(err)
+	}
+	r.write("definitions.json", string(text))
 }

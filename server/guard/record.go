@@ -3,6 +3,7 @@ package guard
 import (
 	"fmt"
 	"path"
+	"slices"
 	"strings"
 	"time"
 
@@ -12,6 +13,7 @@ import (
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
 	"github.com/perdure/perdure/internal/loglevel"
 	"github.com/perdure/perdure/message"
+	"github.com/perdure/perdure/realm"
 	"github.com/perdure/perdure/server/access"
 	"github.com/perdure/perdure/server/audit"
 	"github.com/perdure/perdure/server/fault"
@@ -42,9 +44,19 @@ func (gd *Guard) record(who access.Principal, method string, request, answer any
 		r.Stranger = who.Method == access.Anonymous && (r.Outcome == audit.Refused || !gd.openToAll())
 	}
 	relayed := strings.HasPrefix(method, perdurepb.RelayedPrefix) // the server that carries it out records it
-	if r.Outcome == audit.Refused || !relayed && !is(method, unaudited) {
+	if r.Outcome == audit.Refused || !relayed && (!is(method, unaudited) || who.Method != access.Keeper && gd.writesTopology(request)) {
 		gd.audit.Record(r)
 	}
+}
+
+// writesTopology reports whether a request opens a publisher on the topology of a virtual host, as an import does.
+func (gd *Guard) writesTopology(request any) bool {
+	m, publishes := request.(*perdurepb.PublishRequest)
+	v := gd.Realm.View()
+	return publishes && v != nil && v.Realm != nil && slices.ContainsFunc(v.Realm.VirtualHosts, func(h realm.VirtualHost) bool {
+		_, topology, _ := h.Stores()
+		return topology == m.GetOpen().GetEndpoint()
+	})
 }
 
 // openToAll reports whether the server knows that its realm has no section security.

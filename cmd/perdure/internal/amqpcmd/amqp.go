@@ -13,6 +13,6 @@ func Command(p *cli.Program) *cobra.Command {
 		Short:   "Manage the queues, exchanges and connections of AMQP",
 		Example: "  perdure amqp queues\n  perdure amqp connections\n  perdure amqp purge orders",
 	})
-	cmd.AddCommand(append(listCommands(p), purgeCommand(p), deleteCommand(p))...)
+	cmd.AddCommand(append(listCommands(p), purgeCommand(p), deleteCommand(p), importCommand(p))...)
 	return cmd
 }

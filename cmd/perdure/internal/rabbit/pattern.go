@@ -1,0 +1,92 @@
+package rabbit
+
+import (
+	"regexp"
+	"slices"
+	"strings"
+)
+
+// pattern is the regular expression of a policy. RabbitMQ has those of PCRE, and Go's have no look-arounds.
+// Policies use these to exclude names, in the three forms that compile knows. A name must match want, and none of unwanted.
+type pattern struct {
+	want     *regexp.Regexp
+	unwanted []*regexp.Regexp
+}
+
+func (p pattern) matches(name string) bool {
+	return p.want.MatchString(name) && !slices.ContainsFunc(p.unwanted, func(r *regexp.Regexp) bool { return r.MatchString(name) })
+}
+
+// compile also reads ^(?!X)..., ...(?<!X)$ and ^((?!X).)*$.
+func compile(text string) (p pattern, err error) {
+	var unwanted []string
+	for parts := split(text); !slices.Contains(parts, "|") && len(parts) > 1; parts = split(text) {
+		last := len(parts) - 1
+		if x, ok := inside(parts[1], "(?!"); ok && parts[0] == "^" && !repeats(parts[2:]) {
+			unwanted, text = append(unwanted, "^(?:"+x+")"), strings.Join(slices.Delete(parts, 1, 2), "")
+		} else if x, ok := inside(parts[last-1], "(?<!"); ok && parts[last] == "$" {
+			unwanted, text = append(unwanted, "(?:"+x+")$"), strings.Join(slices.Delete(parts, last-1, last), "")
+		} else if x, ok := nowhere(parts); ok {
+			unwanted, text = append(unwanted, x), ""
+		} else {
+			break
+		}
+	}
+	for _, x := range unwanted {
+		r, err := regexp.Compile(x)
+		if err != nil {
+			return p, err
+		}
+		p.unwanted = append(p.unwanted, r)
+	}
+	p.want, err = regexp.Compile(text)
+	return p, err
+}
+
+// nowhere returns the X of ^((?!X).)*$.
+func nowhere(parts []string) (x string, ok bool) {
+	if len(parts) != 4 || parts[0] != "^" || parts[2] != "*" || parts[3] != "$" {
+		return "", false
+	}
+	group, _ := inside(parts[1], "(")
+	if inner := split(strings.TrimPrefix(group, "?:")); len(inner) == 2 && inner[1] == "." {
+		return inside(inner[0], "(?!")
+	}
+	return "", false
+}
+
+func repeats(parts []string) bool { return len(parts) > 0 && strings.Contains("*+?{", parts[0]) }
+
+// inside returns the content of a group that begins with open.
+func inside(group, open string) (string, bool) {
+	content, begins := strings.CutPrefix(group, open)
+	content, ends := strings.CutSuffix(content, ")")
+	return content, begins && ends
+}
+
+// split cuts an expression into its outermost groups, classes, escapes and bytes.
+func split(text string) (parts []string) {
+	depth, begin, class := 0, 0, -1 // class is where the members of an open class begin
+	for i := 0; i < len(text); i++ {
+		switch c := text[i]; {
+		case c == '\\':
+			i = min(i+1, len(text)-1)
+		case class >= 0:
+			if c == '^' && text[i-1] == '[' && i == class {
+				class++
+			} else if c == ']' && i > class {
+				class = -1
+			}
+		case c == '[':
+			class = i + 1
+		case c == '(':
+			depth++
+		case c == ')':
+			depth--
+		}
+		if depth <= 0 && class < 0 || i == len(text)-1 {
+			parts, begin = append(parts, text[begin:i+1]), i+1
+		}
+	}
+	return parts
+}

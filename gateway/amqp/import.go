@@ -1,0 +1,187 @@
+package amqp
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"maps"
+	"slices"
+	"sync"
+	"sync/atomic"
+
+	"github.com/perdure/perdure/client"
+	"github.com/perdure/perdure/gateway/amqp/internal/routing"
+	"github.com/perdure/perdure/gateway/amqp/internal/topology"
+	"github.com/perdure/perdure/gateway/amqp/internal/vhost"
+	"github.com/perdure/perdure/gateway/amqp/internal/wire"
+	"github.com/perdure/perdure/realm"
+)
+
+// Definition is a queue, an exchange or a binding for an import.
+type Definition struct {
+	Kind                          string // queue, exchange or binding
+	Name, Type                    string // of a binding: the name and the kind of its destination
+	Source, Key                   string // of a binding
+	Durable, AutoDelete, Internal bool
+	// A value is nil, a bool, an int64, a float64, a string, a []any or a map[string]any. Policy has arguments too, which override the others.
+	Arguments, Policy map[string]any
+}
+
+// Verdict says what an import does with a definition. The zero Verdict means that the virtual host has it already.
+type Verdict struct {
+	Creates, Changes bool // only a policy changes
+	Refusal          string
+}
+
+// visit opens a virtual host for a short time, in the name of a client's user.
+func visit(ctx context.Context, c *client.Client, v realm.VirtualHost) (*vhost.Host, error) {
+	o := vhost.Options{Name: v.Name, Logger: slog.New(slog.DiscardHandler)}
+	o.Messages, o.Topology, o.Letters = v.Stores()
+	return vhost.Open(ctx, c, o)
+}
+
+// PlanImport tries definitions on a copy of a virtual host, in their order. It refuses the bindings of what it has refused.
+func PlanImport(ctx context.Context, c *client.Client, v realm.VirtualHost, all []Definition) ([]Verdict, error) {
+	h, err := visit(ctx, c, v)
+	if err != nil {
+		return nil, err
+	}
+	defer h.Close()
+	var e *topology.Editor
+	if err := h.Read(func(t *topology.Topology) error {
+		e = t.Clone().Edit(h.Self(), h.NewID)
+		return nil
+	}); err != nil {
+		return nil, err
+	}
+	verdicts, refused := make([]Verdict, len(all)), map[[2]string]bool{}
+	for i, d := range all {
+		exists, before := d.Kind == "queue" && e.Queue(d.Name) != nil || d.Kind == "exchange" && e.Exchange(d.Name) != nil, e.Edits()
+		if d.Kind == "binding" && (refused[[2]string{"exchange", d.Source}] || refused[[2]string{d.Type, d.Name}]) {
+			verdicts[i].Refusal = "its source or its destination is left out"
+		} else if refusal, ok := errors.AsType[*wire.Error](d.edit(e, h.NewID)); ok {
+			verdicts[i].Refusal, refused[[2]string{d.Kind, d.Name}] = refusal.Text, true
+		} else if e.Edits() > before {
+			verdicts[i] = Verdict{Creates: !exists, Changes: exists}
+		}
+	}
+	return verdicts, nil
+}
+
+// edit gives a topology the definition. For a queue it makes only the entry, so that is only for plans.
+func (d *Definition) edit(e *topology.Editor, newID func() string) error {
+	q, err := d.declaration()
+	switch {
+	case err != nil:
+		return err
+	case d.Kind == "exchange":
+		return e.ImportExchange(topology.Exchange{
+			Name: d.Name, Type: d.Type, Durable: d.Durable, AutoDelete: d.AutoDelete, Internal: d.Internal, Args: q.Args, Policy: q.Policy,
+		})
+	case d.Kind == "binding":
+		to := routing.Target{Name: d.Name, Exchange: d.Type == "exchange"}
+		return e.Bind(routing.Binding{Source: d.Source, Key: d.Key, Args: q.Args, Target: to}, topology.Owner{})
+	}
+	old, err := e.JudgeWithPolicy(&q)
+	if err == nil && (old.ID == "" || old.Policy != q.Policy) {
+		changed := old.WithPolicy(q.Policy)
+		changed.ID = cmp.Or(old.ID, newID())
+		e.PutQueue(*changed)
+	}
+	return err
+}
+
+// declaration encodes the tables of a definition. It checks what the form of a frame ensures for clients.
+func (d *Definition) declaration() (topology.Declaration, error) {
+	fits := max(len(d.Name), len(d.Source), len(d.Key)) <= wire.MaxShort && stripped(d.Name) == d.Name
+	q := topology.Declaration{
+		Name: d.Name, Durable: d.Durable, AutoDelete: d.AutoDelete, Args: encoded(d.Arguments, &fits).Table(), Policy: encoded(d.Policy, &fits).Table(),
+	}
+	if !fits || !q.Args.Valid() {
+		return q, wire.Errorf(wire.PreconditionFailed, "names and keys may have %d bytes, a name no line end, and arguments %d levels", wire.MaxShort, wire.MaxDepth)
+	}
+	return q, nil
+}
+
+func encoded(value any, fits *bool) wire.Value {
+	switch v := value.(type) {
+	case bool:
+		return wire.Bool(v)
+	case int64:
+		return wire.Int(v)
+	case float64:
+		return wire.Float(v)
+	case string:
+		return wire.String(v)
+	case []any:
+		var items []wire.Value
+		for _, item := range v {
+			items = append(items, encoded(item, fits))
+		}
+		return wire.Array(items...)
+	case map[string]any:
+		var fields []wire.Field
+		for _, name := range slices.Sorted(maps.Keys(v)) {
+			if *fits = *fits && len(name) <= wire.MaxShort; *fits {
+				fields = append(fields, wire.Field{Name: name, Value: encoded(v[name], fits)})
+			}
+		}
+		return wire.Nested(wire.NewTable(fields...))
+	}
+	return wire.Value{Kind: wire.KindVoid}
+}
+
+// Import carries out the definitions that PlanImport has accepted. It calls done for each, from several goroutines. A repeat does no harm.
+func Import(ctx context.Context, c *client.Client, v realm.VirtualHost, all []Definition, done func()) error {
+	h, err := visit(ctx, c, v)
+	if err != nil {
+		return err
+	}
+	defer h.Close()
+	// The sweeper would take a door outside the group for dead, and delete the durables that wait for their entries.
+	g, err := c.Group(ctx, h.Topology, h.Topology, client.Descriptor(h.Self()))
+	if err != nil {
+		return err
+	}
+	defer func() { _ = g.Leave(context.WithoutCancel(ctx)) }() // otherwise the lease ends the membership
+	for _, kind := range []string{"queue", "exchange", "binding"} {
+		// Changes that wait share a transaction. Each queue also needs a call of its own.
+		room := make(chan struct{}, map[string]int{"queue": 64, "exchange": 1000, "binding": 1000}[kind])
+		var working sync.WaitGroup
+		var failure atomic.Pointer[error]
+		for i := 0; i < len(all) && failure.Load() == nil; i++ {
+			if d := &all[i]; d.Kind == kind {
+				room <- struct{}{}
+				working.Go(func() {
+					if err := d.store(h); err != nil {
+						failure.CompareAndSwap(nil, new(fmt.Errorf("%s %q: %w", d.Kind, d.Name, err)))
+					} else {
+						done()
+					}
+					<-room
+				})
+			}
+		}
+		if working.Wait(); failure.Load() != nil {
+			return *failure.Load()
+		}
+	}
+	return nil
+}
+
+func (d *Definition) store(h *vhost.Host) error {
+	if d.Kind != "queue" {
+		return h.Change(func(e *topology.Editor) error { return d.edit(e, nil) })
+	}
+	declaration, err := d.declaration()
+	if err != nil {
+		return err
+	}
+	q, _, err := h.DeclareQueue(declaration)
+	if err != nil || q.Policy == declaration.Policy {
+		return err
+	}
+	return h.SetPolicy(q, declaration.Policy)
+}
