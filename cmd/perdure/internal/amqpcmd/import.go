@@ -163,7 +163,11 @@ func nameOf(d amqp.Definition) string {
 	if d.Kind != "binding" {
 		return d.Name
 	}
-	return d.Source + " -> " + d.Type + " " + d.Name + " with key " + strconv.Quote(d.Key)
+	name := d.Source + " -> " + d.Type + " " + d.Name + " with key " + strconv.Quote(d.Key)
+	if len(d.Arguments) > 0 {
+		name += " and " + pairs(d.Arguments)
+	}
+	return name
 }
 
 // omission explains why the door has refused a definition.

@@ -42,13 +42,9 @@ func (h *hostPlan) print(w io.Writer) {
 	fmt.Fprintf(w, "virtual host %s\n", usertext.Shown(h.Name))
 	created, changesQueue := map[string]int{}, false
 	for _, s := range h.Changes {
-		var values []string
-		for _, key := range slices.Sorted(maps.Keys(s.Policy)) {
-			values = append(values, fmt.Sprintf("%s=%v", key, s.Policy[key]))
-		}
 		line := s.Kind + " " + s.Name
-		if len(values) > 0 {
-			line += ", by policy " + strings.Join(values, " ")
+		if len(s.Policy) > 0 {
+			line += ", by policy " + pairs(s.Policy)
 		} else if s.Action == "change" {
 			line += ", without its policy"
 		}
@@ -73,6 +69,14 @@ func (h *hostPlan) print(w io.Writer) {
 	for _, text := range h.Warnings {
 		fmt.Fprintf(w, "  note: %s\n", usertext.Shown(text))
 	}
+}
+
+func pairs(arguments map[string]any) string {
+	var list []string
+	for _, key := range slices.Sorted(maps.Keys(arguments)) {
+		list = append(list, fmt.Sprintf("%s=%v", key, arguments[key]))
+	}
+	return strings.Join(list, " ")
 }
 
 func (plan *importPlan) printResult(w io.Writer) {

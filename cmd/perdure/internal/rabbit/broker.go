@@ -248,6 +248,10 @@ func (h *Host) warn() {
 			h.omit("policy", p.Name+" on "+name, "the exchanges that always exist take no policy", "publish to an exchange of your own")
 		}
 	}
+	for _, name := range h.missingExchanges() {
+		h.Warnings = append(h.Warnings, fmt.Sprintf("the file uses the exchange %q, and does not define it; "+
+			"rabbitmqctl exports no internal exchanges, and the management UI does", name))
+	}
 	if len(h.policies)+len(h.operators) > 0 {
 		h.Warnings = append(h.Warnings, "policies apply only to the queues and exchanges of the file, not to those that programs declare later")
 	}
@@ -261,4 +265,27 @@ func (h *Host) warn() {
 	}
 	slices.Sort(h.Warnings)
 	h.Warnings = slices.Compact(h.Warnings)
+}
+
+// missingExchanges returns the exchanges that the definitions name and lack. The door would drop dead letters and unroutable messages for them.
+func (h *Host) missingExchanges() []string {
+	used := map[string]bool{}
+	use := func(v any) {
+		if name, _ := v.(string); name != "" && !strings.HasPrefix(name, "amq.") {
+			used[name] = true
+		}
+	}
+	for _, d := range h.Definitions {
+		if use(d.Source); d.Kind != "binding" {
+			key := map[string]string{"queue": "x-" + deadExchange, "exchange": alternateExchange}[d.Kind]
+			use(d.Arguments[key])
+			use(d.Policy[key])
+		}
+	}
+	for _, d := range h.Definitions {
+		if d.Kind == "exchange" {
+			delete(used, d.Name)
+		}
+	}
+	return slices.Collect(maps.Keys(used))
 }

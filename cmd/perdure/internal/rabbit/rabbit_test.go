@@ -64,9 +64,12 @@ func TestExportsGiveTheEffectivePoliciesOfRabbitMQ(t *testing.T) {
 		"strict":         "x-max-length-bytes:1000000",
 		"Küche & Co":     "x-max-length-bytes:1000000",
 	}
-	for _, name := range []string{"rabbitmqctl", "management", "management-vhost"} {
+	for name, exchanges := range map[string]int{"rabbitmqctl": 4, "management": 5, "management-vhost": 5} {
 		h := read(t, export(t, name), "").Hosts[0]
-		if got := policies(h); h.Name != "/" || len(h.Definitions) != 5+11+9 || !reflect.DeepEqual(got, want) {
+		if warns := strings.Contains(fmt.Sprint(h.Warnings), "does not define it"); warns != (name == "rabbitmqctl") { // it omits an internal exchange
+			t.Errorf("%s: the warnings are %q", name, h.Warnings)
+		}
+		if got := policies(h); h.Name != "/" || len(h.Definitions) != exchanges+11+9 || !reflect.DeepEqual(got, want) {
 			t.Errorf("%s: virtual host %s has %d definitions, and the policies\n%q, want\n%q", name, h.Name, len(h.Definitions), got, want)
 		}
 	}
