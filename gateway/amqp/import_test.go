@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/perdure/perdure/gateway/amqp/internal/topology"
@@ -102,6 +103,7 @@ func TestImportChangesThePolicyOfABacklog(t *testing.T) {
 		ch.publish("", "jobs", "second")
 		equal(t, "confirmations", ch.outcomes(2, 2), "+")
 		time.Sleep(3 * time.Second)
+		synctest.Wait()
 		ch.has("jobs", "second")
 	})
 }
