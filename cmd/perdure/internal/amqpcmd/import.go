@@ -181,7 +181,7 @@ func omission(vhost string, d amqp.Definition, refusal string) rabbit.Omission {
 	case d.Kind == "queue" && d.Type == "stream":
 		o.Kind, o.Why, o.Do = "stream", "AMQP queues keep no acknowledged messages", "use a store with retention, through HTTP or the Go client"
 	case strings.HasPrefix(why, "inequivalent"):
-		o.Why, o.Do = "it exists, and differs: "+why, "delete it with an AMQP client, or change the file; then import the file again"
+		o.Why, o.Do = "it exists, and differs: "+why, "delete it, or change the file; then import the file again"
 	}
 	return o
 }
