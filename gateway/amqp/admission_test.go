@@ -245,6 +245,13 @@ func TestLimitsOfChannelsAndConsumers(t *testing.T) {
 			ch.send(method{ID: wire.BasicConsume, Queue: "perdure:orders/kitchen", NoWait: true})
 		}
 		ch.refused(method{ID: wire.BasicConsume, Queue: "work"}, wire.PreconditionFailed, "a channel may have 1024 consumers")
+
+		n.door.channels.Add(maxDoorChannels)
+		for range fewChannels - 1 {
+			ch.channel()
+		}
+		ch.on(fewChannels+1).refused(method{ID: wire.ChannelOpen}, wire.NotAllowed, "allows a connection only 16")
+		eventually(t, "the channels count no longer", func() bool { return n.door.channels.Load() == maxDoorChannels })
 	})
 }
 

@@ -107,6 +107,7 @@ func (c *connection) serve() {
 	for err == nil && c.ctx.Err() == nil {
 		err = c.readFrame()
 	}
+	defer c.door.channels.Add(-int64(len(c.mu.lanes)))
 	if c.ctx.Err() == nil && errors.Is(err, errClosedByClient) {
 		// The client waits for the answer, and reads meanwhile.
 		c.finish()

@@ -129,6 +129,9 @@ func (c *connection) takeMethod(l *lane, channel uint16, cost int64) error {
 		return wire.Errorf(wire.ChannelError, "second 'channel.open' seen")
 	case m.ID == wire.ChannelOpen && channel > c.channelMax:
 		return wire.Errorf(wire.NotAllowed, "the channel %d is beyond the negotiated channel_max (%d)", channel, c.channelMax)
+	case m.ID == wire.ChannelOpen && len(c.mu.lanes) >= fewChannels && c.door.channels.Load() >= maxDoorChannels:
+		return wire.Errorf(wire.NotAllowed, "the server has %d channels, and so allows a connection only %d; close some, or connect to another server",
+			maxDoorChannels, fewChannels)
 	case m.ID == wire.ChannelOpen:
 		c.setLane(channel, newLane(c, channel))
 		c.out.send(channel, &wire.Method{ID: wire.ChannelOpenOK})
@@ -143,6 +146,9 @@ func (c *connection) setLane(channel uint16, l *lane) {
 	defer c.mu.Unlock()
 	if c.mu.lanes[channel] = l; l == nil {
 		delete(c.mu.lanes, channel)
+		c.door.channels.Add(-1)
+	} else {
+		c.door.channels.Add(1)
 	}
 }
 

@@ -50,6 +50,12 @@ const (
 	maxAnswers = 1 << 20
 )
 
+// While a server has maxDoorChannels, a connection may open only fewChannels. So a greedy client locks nobody out.
+const (
+	maxDoorChannels = 1 << 17
+	fewChannels     = 16
+)
+
 const (
 	// maxHeld is the prefetch of a consumer without a limit: the most that a subscription can hold.
 	maxHeld = 65536
