@@ -52,12 +52,13 @@ func TestScripts(t *testing.T) {
 			return err
 		},
 		Cmds: map[string]func(*testscript.TestScript, bool, []string){
-			"code":     codeCommand,
-			"dev":      devCommand,
-			"stop-dev": stopDevCommand,
-			"examples": examplesCommand,
-			"keys":     keysCommand,
-			"await":    awaitCommand,
+			"code":      codeCommand,
+			"dev":       devCommand,
+			"stop-dev":  stopDevCommand,
+			"examples":  examplesCommand,
+			"keys":      keysCommand,
+			"await":     awaitCommand,
+			"amqp-shop": amqpShopCommand,
 		},
 	})
 }
