@@ -50,12 +50,16 @@ func (l *lane) qos(m *wire.Method) (*wire.Method, error) {
 		return nil, wire.Errorf(wire.PreconditionFailed,
 			"global=true needs queues of one cluster, and the channel consumes from several; use a channel for each")
 	}
-	if l.pool != nil && limit != before {
-		if err := l.pool.SetLimit(l.c.vhost.ctx, poolLimit(limit)); err != nil {
-			return nil, err
-		}
+	ok := &wire.Method{ID: wire.BasicQosOK}
+	if l.pool == nil || limit == before {
+		return ok, nil
 	}
-	return &wire.Method{ID: wire.BasicQosOK}, nil
+	if poolLimit(limit) > poolLimit(before) {
+		// The answer precedes the further messages. Celery sleeps for a second on those that arrive while it waits for the answer.
+		l.send(ok)
+		ok = nil
+	}
+	return ok, l.pool.SetLimit(l.c.vhost.ctx, poolLimit(limit))
 }
 
 func (l *lane) consume(m *wire.Method) (_ *wire.Method, err error) {
@@ -283,7 +287,8 @@ func (l *lane) deliver(from *source, deliveries []client.Delivery, m *wire.Metho
 			giveBack(deliveries)
 			return cmp.Or(err, errUnwritten)
 		}
-		if messages[i] = vhost.Load(&stored, from.endpoint, from.queue == nil); from.queue != nil && from.queue.Quorum && d.FailedDeliveries() > 0 {
+		native := from.queue == nil
+		if messages[i] = vhost.Load(&stored, from.endpoint, native); (native || from.queue.Quorum) && d.FailedDeliveries() > 0 {
 			messages[i].SetDeliveryCount(d.FailedDeliveries())
 		}
 	}

@@ -1,6 +1,7 @@
 package amqp
 
 import (
+	"context"
 	"errors"
 	"maps"
 	"math"
@@ -109,8 +110,9 @@ func (l *lane) describeNative(ok *wire.Method) error {
 		ok.Messages, ok.Consumers = count(vhost.Ready(d)), count(max(d.Subscribers, 1)-1)
 	}
 	l.mu.Lock()
-	defer l.mu.Unlock()
 	l.leave(s)
+	l.mu.Unlock()
+	l.flush()
 	return nil
 }
 
@@ -128,6 +130,7 @@ func (l *lane) describe(s *source) *client.DurableInfo {
 func (l *lane) leave(s *source) {
 	if s.users--; s.users == 0 {
 		delete(l.mu.sources, s)
+		l.touch(s)
 		l.c.working.Go(func() {
 			_ = s.Drain(l.c.vhost.ctx) // after a failure, its messages come again
 			l.c.sources.Add(-1)
@@ -135,7 +138,7 @@ func (l *lane) leave(s *source) {
 	}
 }
 
-// touch notes that a source has a new settlement. The caller holds the lock.
+// touch notes that a source has a new settlement, or is closing. The caller holds the lock.
 func (l *lane) touch(s *source) {
 	if !s.unflushed {
 		if len(l.mu.unflushed) >= 2*maxSources {
@@ -145,16 +148,21 @@ func (l *lane) touch(s *source) {
 	}
 }
 
-// flush waits until the channel's settlements have taken effect.
+// flush waits until the channel's settlements have taken effect, and the sources without users have closed.
+// Until then, such a source would keep the next subscriber of a standard durable waiting.
 func (l *lane) flush() {
 	l.mu.Lock()
-	sources := l.mu.unflushed
-	for _, s := range sources {
-		s.unflushed = false
+	var waits []func(context.Context) error
+	for _, s := range l.mu.unflushed {
+		if s.unflushed = false; s.users == 0 {
+			waits = append(waits, s.Drain)
+		} else {
+			waits = append(waits, s.Flush)
+		}
 	}
 	l.mu.unflushed = nil
 	l.mu.Unlock()
-	each(sources, func(s *source) { _ = s.Flush(l.c.vhost.ctx) }) // after a failure, its messages come again
+	each(waits, func(wait func(context.Context) error) { _ = wait(l.c.vhost.ctx) }) // after a failure, its messages come again
 }
 
 // each calls do for all items at once, and waits.
