@@ -1,7 +1,7 @@
 // Package clients tests the packages for Python and TypeScript against real servers, as users install them.
 //
-// TestPromises plays each guarantee of docs/durables.md through every door, also those of the Go client and plain HTTP.
-// promises_test.go and queues_test.go have the scenarios, and doors_test.go says what the driver of a door must do.
+// TestPromises plays each guarantee of docs/durables.md through every door, also those of the Go client, plain HTTP and AMQP.
+// promises_test.go, queues_test.go and amqp_test.go have the scenarios, and doors_test.go says what the driver of a door must do.
 //
 // The tests need Python, Node.js, HAProxy and nginx, so they have the build tag clients. The script in this folder
 // installs the tools, builds the packages, and passes its arguments to go test:

@@ -24,12 +24,14 @@ var doors = []door{
 	{"Python threads", func() *exec.Cmd { return languages[0].command("driver", "threads") }},
 	{"Python asyncio", func() *exec.Cmd { return languages[0].command("driver", "asyncio") }},
 	{"TypeScript", func() *exec.Cmd { return languages[1].command("driver") }},
+	{amqpDoor, goDriver("amqp")},
 }
 
 // The environment of a driver.
 const (
 	grpcVariable  = "DRIVER_GRPC"  // addresses, with commas between
 	httpVariable  = "DRIVER_HTTP"  // URLs, likewise
+	amqpVariable  = "DRIVER_AMQP"  // addresses, likewise
 	tokenVariable = "DRIVER_TOKEN" // a file, which the driver reads whenever it needs a token
 	doorVariable  = "DRIVER_DOOR"  // turns the test binary into one of goDoors
 )
@@ -42,6 +44,8 @@ const (
 
 // order starts a consumer, makes a call, or tells a handler what to do.
 type order struct {
+	Queue bool `json:"queue,omitempty"` // the names of durables stand for AMQP's own queues
+
 	Consume  []string `json:"consume,omitempty"`  // durables
 	Workers  int      `json:"workers,omitempty"`  // how many handlers may run at once
 	Prefetch int      `json:"prefetch,omitempty"` // for doors that have none by default
@@ -67,13 +71,14 @@ type rules struct {
 	Backoff       int64  `json:"backoff"` // one time, in ms
 	DeadLetter    string `json:"dead_letter"`
 	Priorities    int    `json:"priorities"`
+	MessageLimit  int    `json:"message_limit,omitempty"` // only for AMQP: the queue refuses further messages
 }
 
 // The calls of a program.
 const (
 	callCreate  = "create"  // a shared durable, with Subjects and perhaps Rules
 	callChange  = "change"  // its Subjects
-	callPublish = "publish" // Body, with the field "to": Durable. It waits for room for at most 2 s
+	callPublish = "publish" // Body, with the field "to": Durable. It waits for room for at most 2 s, if its door can
 	callLimit   = "limit"   // sets the Limit of the order that has named Durable first
 )
 

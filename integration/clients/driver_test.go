@@ -34,6 +34,7 @@ var goDoors = map[string]goDoor{
 	"merge":        {(*driver).merge, (*driver).callWithStream},
 	"take":         {func(d *driver, o order) { d.lease(o, d.take) }, (*driver).call},
 	"http":         {func(d *driver, o order) { d.lease(o, d.receive) }, (*driver).callOverHTTP},
+	"amqp":         {(*driver).consumeOverAMQP, (*driver).callOverAMQP},
 }
 
 type driver struct {

@@ -44,33 +44,39 @@ var promises = []promise{
 	{"order", "A standard durable keeps its order, with one worker", standard, nil, yes(inOrder(1))},
 	{"workers", "The same with several workers", standard, nil, map[string]func(*stage){"yes": inOrder(4), "no": outOfOrder}},
 	{"keys", "`key_order` holds, also through failures", keyed, nil, yes(keysInOrder)},
-	{"failures", "`backoff` and `max_deliveries` hold; the letter has the error", shared + twice + ", backoff: [" + backoff.String() + "]", nil, yes(failTwice)},
-	{"reject", "A rejection makes a dead letter at once", shared + twice, nil, yes(reject)},
+	{"failures", "`backoff` and `max_deliveries` hold; the letter has the error", shared + twice + ", backoff: [" + backoff.String() + "]", nil,
+		map[string]func(*stage){"yes": failTwice(complaint), "without the error": failTwice("")}},
+	{"reject", "A rejection makes a dead letter at once", shared + twice, nil,
+		map[string]func(*stage){"yes": reject(complaint), "without a reason": reject("rejected")}},
 	{"slow", "Without `ack_timeout`, a slow handler keeps its message", shared, nil,
 		map[string]func(*stage){"yes": slowKeeps, "if it extends": slowLoses}},
 	{"hung", "`ack_timeout` frees the key of a hung handler", timed + twice + ", key_order: true", nil, yes(hang)},
 	{"told", "That handler is told", timed + once, nil, map[string]func(*stage){"yes": told, "no": notTold}},
-	{"extend", "A handler can extend its time; no message behind it fails", timed + once, nil, yes(extend)},
+	{"extend", "A handler can extend its time; no message behind it fails", timed + once, nil,
+		map[string]func(*stage){"yes": extend, "no": cannotExtend}},
 	{"crash", "The message of a crashed program comes again", shared, nil,
 		map[string]func(*stage){"at once": crashAtOnce, "after its lease": loseLease(syscall.SIGKILL)}},
 	{"poison", "A message that crashes programs fails no others", shared + once, nil, yes(poison)},
 	{"frozen", "The message of a frozen program comes again", shared, nil,
-		map[string]func(*stage){"after `client_timeout`": freeze, "after its lease": loseLease(syscall.SIGSTOP)}},
-	{"late", "Its late work counts, unless another has the message", shared, nil, yes(finishLate)},
+		map[string]func(*stage){"after `client_timeout`": freeze, "after its lease": loseLease(syscall.SIGSTOP), "after two heartbeats": loseLease(syscall.SIGSTOP)}},
+	{"late", "Its late work counts, unless another has the message", shared, nil, map[string]func(*stage){"yes": finishLate, "no": finishInVain}},
 	{"stop", "A clean stop finishes the handlers, and fails nothing", shared + once, nil, yes(stopCleanly)},
 	{"credentials", "Handlers keep their messages while tokens are renewed", keyed + once, nil, yes(renewTokens)},
 	{"move", "The same while the leader moves", keyed + once, leaderMoves, yes(outlastFault)},
-	{"kill", "The same while the leader dies", keyed + once, leaderDies, yes(outlastFault)},
+	{"kill", "The same while the leader dies", keyed + once, leaderDies, map[string]func(*stage){"yes": outlastFault, "at another server": outlastFault}},
 	{"suspension", "The same during a suspension that outlasts a lease", keyed + once, suspension, yes(outlastFault)},
-	{"outage", "The same while all servers are down for as long", keyed + once, outage, yes(outlastFault)},
+	{"outage", "The same while all servers are down for as long", keyed + once, outage, map[string]func(*stage){"yes": outlastFault, "no": loseConnection}},
 	{"priorities", "A backlog comes by priority, and each level in order", ranked, nil, yes(byPriority)},
 	{"urgent", "An urgent message passes the backlog, also if the leader dies", ranked + single, leaderDies, yes(overtake)},
-	{"pattern", "A program adds a pattern; no message is lost or doubled", dynamic, nil, yes(addPattern)},
-	{"rules", "A program gives its durable rules; bad ones create nothing", dynamic, nil, yes(giveRules)},
+	{"pattern", "A program adds a pattern; no message is lost or doubled", dynamic, nil,
+		map[string]func(*stage){"yes": changeMatcher, "as a binding": addBinding}},
+	{"rules", "A program gives its durable rules; bad ones create nothing", dynamic, nil,
+		map[string]func(*stage){"yes": giveRules, "as arguments": giveArguments}},
 	{"expired", "An expired message becomes a letter, unless its holder finishes it", buried + ", dead_letter_expired: true", nil, yes(expire)},
 	{"discarded", "The same for a message beyond a limit", buried + single + ", message_limit: 2, dead_letter_discarded: true", nil, yes(discard)},
 	{"spared", "With `spare_held`, a purge spares a held message", shared + single + ", spare_held: true", nil, yes(purge)},
-	{"full", "A full durable refuses the publisher", shared + ", message_limit: 2, discard: refuse", nil, yes(fill)},
+	{"full", "A full durable refuses the publisher", shared + ", message_limit: 2, discard: refuse", nil,
+		map[string]func(*stage){"yes": fill, "only a queue": fillBoth}},
 	{"limit", "A limit on held messages can fall and rise", shared + once, nil, map[string]func(*stage){"yes": changeLimit, "if it counts": holdWhatItAsks}},
 	{"pool", "Several consumers share one limit", shared + once, nil, map[string]func(*stage){"yes": shareLimit, "if it counts": holdWhatItAsks}},
 }
@@ -113,26 +119,31 @@ func keysInOrder(s *stage) {
 
 // Dead letters
 
-func failTwice(s *stage) {
-	s.publish("a1")
-	s.consume(s.common, order{Workers: 1, Lease: forever})
-	first, failed := s.next(), time.Now()
-	s.do(first, doFail)
-	s.do(s.next(), doFail)
-	s.notBefore(failed, backoff)
-	letter := s.finish("a1")[0]
-	s.expect("", "begin a1/0, fail a1, begin a1/1, fail a1")
-	s.header(letter, "reason", "max_deliveries")
-	s.header(letter, "deliveries", "2")
-	s.header(letter, "error", complaint)
+// failTwice expects a letter with this error, or with none.
+func failTwice(why string) func(*stage) {
+	return func(s *stage) {
+		s.publish("a1")
+		s.consume(s.common, order{Workers: 1, Lease: forever})
+		first, failed := s.next(), time.Now()
+		s.do(first, doFail)
+		s.do(s.next(), doFail)
+		s.notBefore(failed, backoff)
+		letter := s.finish("a1")[0]
+		s.expect("", "begin a1/0, fail a1, begin a1/1, fail a1")
+		s.header(letter, "reason", "max_deliveries")
+		s.header(letter, "deliveries", "2")
+		s.header(letter, "error", why)
+	}
 }
 
-func reject(s *stage) {
-	s.publish("a1")
-	s.consume(s.common, order{Workers: 1, Lease: forever})
-	s.do(s.next(), doReject)
-	s.header(s.finish("a1")[0], "reason", complaint)
-	s.expect("", "begin a1/0, reject a1")
+func reject(reason string) func(*stage) {
+	return func(s *stage) {
+		s.publish("a1")
+		s.consume(s.common, order{Workers: 1, Lease: forever})
+		s.do(s.next(), doReject)
+		s.header(s.finish("a1")[0], "reason", reason)
+		s.expect("", "begin a1/0, reject a1")
+	}
 }
 
 // Slow and hung handlers

@@ -49,9 +49,13 @@ func (s *stage) subjects(keys ...string) (patterns []string) {
 	return patterns
 }
 
+func changeMatcher(s *stage) {
+	addPattern(s, func(o order) { s.call(o, "MATCHER_MISMATCH") })
+}
+
 // addPattern publishes pairs of messages before, during and after the change. The durable must get the first of each pair, and
-// the second of each pair from one on that was published during the call.
-func addPattern(s *stage) {
+// the second of each pair from one on that was published during the call. mismatch gets the orders that create the durable with other patterns than it has.
+func addPattern(s *stage, mismatch func(order)) {
 	const maxPairs = 50
 	pairs := 0
 	publish := func() {
@@ -63,7 +67,7 @@ func addPattern(s *stage) {
 	publish()
 	s.consume(s.common, order{Workers: 1, Lease: forever})
 	first := s.next()
-	s.call(order{Call: callCreate, Subjects: s.subjects("a", "b")}, "MATCHER_MISMATCH")
+	mismatch(order{Call: callCreate, Subjects: s.subjects("a", "b")})
 	publish()
 
 	before := pairs
@@ -88,7 +92,7 @@ func addPattern(s *stage) {
 		}
 	}
 	s.expect("", handled(want...))
-	s.call(order{Call: callCreate, Subjects: s.subjects("a")}, "MATCHER_MISMATCH")
+	mismatch(order{Call: callCreate, Subjects: s.subjects("a")})
 }
 
 func giveRules(s *stage) {
@@ -168,7 +172,9 @@ func purge(s *stage) {
 	s.expect("", "begin a1/0, fail a1, begin a1/1, return a1")
 }
 
-func fill(s *stage) {
+func fill(s *stage) { fillUntil(s, "STORE_FULL") }
+
+func fillUntil(s *stage, refusal string) {
 	publish := func(body, want string) {
 		s.await("a known outcome", func() bool { // a busy machine can use up the short time of the call
 			answer := s.ask(order{Call: callPublish, Body: body})
@@ -181,7 +187,7 @@ func fill(s *stage) {
 	s.publish("a1", "b1")
 	s.consume(s.common, order{Workers: 1, Lease: forever})
 	first := s.next()
-	publish("c1", "STORE_FULL")
+	publish("c1", refusal)
 	s.pause(s.lease / 2) // no attempt of that call is left
 	s.do(first, doReturn)
 	s.finish()

@@ -147,7 +147,7 @@ realm: tests
 security:
   issuers: [{url: %q, audience: perdure, keys: %q}]
   users:
-    - {name: worker, allow: [{may: [subscribe, publish, create-durables], endpoints: [jobs]}]}
+    - {name: worker, allow: [{may: [subscribe, publish, create-durables], endpoints: [%s]}]}
     - {name: admin, allow: [{may: [write-realm]}, {may: [administer], clusters: ['*']}, {may: [publish, browse], stores: ['*']}]}
 clusters:
   - name: main
@@ -167,11 +167,18 @@ const (
 	withoutTemplate = "        endpoint: true\n"
 	withTemplate    = "        endpoint: {templates: [own]}\n" +
 		"        templates: [{name: own, type: shared, own_rules: all, dead_letter_stores: [failed]}]\n"
+	virtualHost = "amqp: {vhosts: [{name: /, cluster: main}]}\n"
 )
 
 func startRig(t *testing.T, lease time.Duration, cells []cell) *rig {
 	r, login := &rig{t: t, lease: lease, byDurable: map[string]*stage{}}, newIssuer(t)
-	definition := fmt.Sprintf(promisesRealm, issuerURL, login.keys, r.clientTimeout(), lease/2)
+	r.fleet = newFleet(t)
+	endpoints, sections := jobsEndpoint, ""
+	if slices.ContainsFunc(cells, func(c cell) bool { return c.door.name == amqpDoor }) { // earlier releases lack that door
+		r.fleet.ServeAMQP()
+		endpoints, sections = jobsEndpoint+", "+amqpStore, virtualHost
+	}
+	definition := fmt.Sprintf(promisesRealm, issuerURL, login.keys, endpoints, r.clientTimeout(), lease/2)
 	define := func(durable, rules string) {
 		definition += fmt.Sprintf("          - {name: %s, matcher: '{\"to\": %[1]q}', %s}\n", durable, strings.ReplaceAll(rules, "LEASE", lease.String()))
 	}
@@ -191,7 +198,6 @@ func startRig(t *testing.T, lease time.Duration, cells []cell) *rig {
 		r.stages = append(r.stages, s)
 	}
 
-	r.fleet = newFleet(t)
 	for _, n := range r.fleet.Nodes {
 		n.Program = *program
 	}
@@ -200,7 +206,7 @@ func startRig(t *testing.T, lease time.Duration, cells []cell) *rig {
 	r.client, err = connectWith(r.fleet.Connect(), write(t, "token", []byte(login.token("admin", time.Hour))))
 	must(t, err)
 	t.Cleanup(func() { _ = r.client.Close(t.Context()) }) // that has ended, so it does not wait
-	_, err = r.client.Admin().ApplyRealm(r.bounded(), []byte(definition+end), "realm.yaml")
+	_, err = r.client.Admin().ApplyRealm(r.bounded(), []byte(definition+end+sections), "realm.yaml")
 	must(t, err)
 	r.leader()
 
@@ -355,12 +361,13 @@ type puppet struct {
 func (r *rig) startDriver(d door, tokenFile string) (*puppet, error) {
 	r.starting.Lock()
 	defer r.starting.Unlock()
-	var urls []string
+	var urls, addresses []string
 	for _, n := range r.fleet.Nodes {
-		urls = append(urls, n.URL())
+		urls, addresses = append(urls, n.URL()), append(addresses, n.AMQP)
 	}
 	cmd := d.driver()
-	cmd.Env = append(cmd.Environ(), grpcVariable+"="+r.fleet.Connect(), httpVariable+"="+strings.Join(urls, ","), tokenVariable+"="+tokenFile)
+	cmd.Env = append(cmd.Environ(), grpcVariable+"="+r.fleet.Connect(), httpVariable+"="+strings.Join(urls, ","),
+		amqpVariable+"="+strings.Join(addresses, ","), tokenVariable+"="+tokenFile)
 	input, err := cmd.StdinPipe()
 	must(r.t, err)
 	events, output, err := os.Pipe()

@@ -12,6 +12,8 @@ import (
 	"syscall"
 	"time"
 
+	amqp "github.com/rabbitmq/amqp091-go"
+
 	"github.com/perdure/perdure/client"
 	"github.com/perdure/perdure/message"
 )
@@ -25,8 +27,9 @@ type stage struct {
 	cell
 	durables []string // most scenarios use only the first
 	act      *act
-	common   *puppet // the driver that the door's scenarios share in this act
-	ready    func()  // lets the fault of the act strike
+	common   *puppet       // the driver that the door's scenarios share in this act
+	ready    func()        // lets the fault of the act strike
+	channel  *amqp.Channel // set while the scenario uses one of AMQP's own queues instead of a durable
 
 	ctx       context.Context // ends with the failure of a consumer, or by the watchdog
 	cancel    context.CancelCauseFunc
@@ -206,13 +209,14 @@ func (s *stage) consume(by *puppet, o order) {
 	if o.Wait = cmp.Or(o.Wait, 20_000); o.Consume == nil {
 		o.Consume = s.durables[:1]
 	}
+	o.Queue = s.channel != nil
 	s.must(by.tell(o))
 }
 
 // order lets the common driver make a call for the first durable.
 func (s *stage) order(o order) {
 	s.mu.Lock()
-	s.mu.answer, o.Durable = "", s.durables[0]
+	s.mu.answer, o.Durable, o.Queue = "", s.durables[0], s.channel != nil
 	s.mu.Unlock()
 	s.must(s.common.tell(o))
 }
@@ -323,6 +327,10 @@ func (s *stage) serve(f func(call), dead ...string) (letters []message.Message) 
 func (s *stage) publish(bodies ...string) { s.publishTo(s.durables[0], bodies...) }
 
 func (s *stage) publishTo(durable string, bodies ...string) {
+	if s.channel != nil {
+		s.publishToQueue(durable, bodies)
+		return
+	}
 	tx := s.client.Tx()
 	s.published = time.Now()
 	for _, body := range bodies {
@@ -337,13 +345,16 @@ func (s *stage) publishTo(durable string, bodies ...string) {
 }
 
 func (s *stage) describe(durable string) *client.DurableInfo {
+	if s.channel != nil {
+		return cmp.Or(s.describeQueue(durable), new(client.DurableInfo))
+	}
 	info, err := s.client.Admin().Durable(s.ctx, jobsEndpoint, durable)
 	s.must(err)
 	return info
 }
 
 func (s *stage) header(letter message.Message, name, want string) {
-	if got, _ := letter.Header("_perdure-" + name); !strings.HasSuffix(got, want) { // a language adds the class of its error
+	if got, _ := letter.Header("_perdure-" + name); !strings.HasSuffix(got, want) || want == "" && got != "" { // a language adds the class of its error
 		s.fail("the dead letter has the %s %q, want %q", name, got, want)
 	}
 }
