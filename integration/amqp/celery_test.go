@@ -4,6 +4,7 @@ package amqp
 
 import (
 	"context"
+	"encoding/json"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -16,6 +17,8 @@ import (
 
 // waitingTasks is how many tasks with a countdown the worker holds in each half of the test.
 const waitingTasks = 1000
+
+const connectionLost = "Connection to broker lost" // in the worker's log
 
 // A worker is a Celery worker with default settings. Its tasks are in programs/tasks.py.
 type worker struct {
@@ -62,7 +65,7 @@ func startWorker(t *testing.T, s side) *worker {
 
 // call runs a step of programs/caller.py.
 func (w *worker) call(ctx context.Context, args ...string) error {
-	if out, err := w.run(ctx, 5*time.Minute, w.env, append([]string{"python", "caller.py"}, args...)...); err != nil {
+	if out, err := w.run(ctx, 10*time.Minute, w.env, append([]string{"python", "caller.py"}, args...)...); err != nil {
 		log := w.Output()
 		return fmt.Errorf("caller.py %s: %w: %s\nthe worker's log ends with:\n%s", args[0], err, out, log[max(0, len(log)-2000):])
 	}
@@ -88,51 +91,93 @@ func (w *worker) dev(t *testing.T, verb, server string) {
 	}
 }
 
+// disturb moves the leader twice, and kills it on a server that the worker does not use.
+func (w *worker) disturb(t *testing.T, server int) {
+	if w.door == nil {
+		return
+	}
+	w.lead(t, "main-1")
+	w.lead(t, fmt.Sprint("main-", server))
+	t.Logf("two moves, and a kill of the leader s%d, while %d tasks wait", server, waitingTasks-len(w.runs(t, "first-")))
+	w.dev(t, "kill", fmt.Sprint("s", server))
+	w.dev(t, "restart", fmt.Sprint("s", server))
+}
+
+// runsEachTaskOnce has faults while all tasks wait, and a further one while they run. A caller works all the time.
 func (w *worker) runsEachTaskOnce(t *testing.T) {
 	must(t, w.call(t.Context(), "send", "first", fmt.Sprint(waitingTasks)))
-	var err error
-	done := make(chan struct{})
-	go func() {
-		defer close(done)
-		err = w.call(t.Context(), "work", "first", fmt.Sprint(waitingTasks))
-	}()
-	for round, over := 0, false; w.door != nil && !over; round++ {
-		n := 2 + round%2 // the worker's server is s1
-		w.lead(t, "main-1")
-		w.lead(t, fmt.Sprint("main-", n))
-		t.Logf("two moves, and a kill of the leader s%d, while %d tasks wait", n, waitingTasks-len(w.runs(t, "first-")))
-		w.dev(t, "kill", fmt.Sprint("s", n))
-		w.dev(t, "restart", fmt.Sprint("s", n))
-		select {
-		case <-done:
-			over = round > 0
-		case <-time.After(2 * time.Second):
+	stop, ended := filepath.Join(t.TempDir(), "stop"), make(chan error, 1)
+	go func() { ended <- w.call(t.Context(), "work", stop) }()
+	awaitRound := func() {
+		rounds := len(w.runs(t, "round-"))
+		w.Await(t, "run results, retries and a chain", func() bool { return len(ended) > 0 || len(w.runs(t, "round-")) > rounds })
+		if len(ended) > 0 {
+			t.Fatalf("the caller has ended: %v", <-ended)
 		}
 	}
-	<-done
-	must(t, err)
-	must(t, w.call(t.Context(), "drain"))
+	awaitRound()
+	w.disturb(t, 2)
+	awaitRound()
+	w.disturb(t, 3)
+	awaitRound()
+	must(t, w.call(t.Context(), "hurry", "5"))
+	w.disturb(t, 2)
+	awaitRound()
+	must(t, os.WriteFile(stop, nil, 0o600))
+	must(t, <-ended)
+	w.drain(t)
+
 	var repeated []string
 	for task, count := range w.runs(t, "") {
-		if count > 1 {
+		if count > 1 || strings.HasSuffix(task, "*") {
 			repeated = append(repeated, task)
 		}
 	}
 	if len(repeated) > 0 {
-		t.Errorf("%d tasks ran more than once: %s", len(repeated), brief(strings.Join(repeated, " ")))
+		t.Errorf("%d tasks came more than once: %s", len(repeated), brief(strings.Join(repeated, " ")))
+	} else if n := len(w.runs(t, "first-")); n != waitingTasks {
+		t.Errorf("%d of %d waiting tasks have run", n, waitingTasks)
 	}
-	if strings.Contains(w.Output(), "Connection to broker lost") {
+	if strings.Contains(w.Output(), connectionLost) {
 		t.Error("the worker has lost its connection")
 	}
 }
 
+// losesNoTask counts only redeliveries, because the worker may still have the tasks of its lost connection in memory.
 func (w *worker) losesNoTask(t *testing.T) {
 	w.lead(t, "main-1")
 	must(t, w.call(t.Context(), "send", "second", fmt.Sprint(waitingTasks)))
-	t.Logf("a kill of the worker's server, while %d tasks wait", waitingTasks-len(w.runs(t, "second-")))
 	w.dev(t, "kill", "s1")
-	w.Await(t, "run all tasks", func() bool { return len(w.runs(t, "second-")) == waitingTasks })
+	w.Await(t, "get all tasks again", func() bool {
+		_, after, _ := strings.Cut(w.Output(), connectionLost)
+		return strings.Count(after, "Task tasks.note[") >= waitingTasks
+	})
+	w.drain(t)
+	runs := w.runs(t, "second-")
+	for i := range waitingTasks {
+		if task := fmt.Sprintf("second-%d*", i); runs[task] == 0 {
+			t.Fatalf("the task %s has not come again", task)
+		}
+	}
+}
+
+// drain runs all tasks. At the door, the cluster must then have every acknowledgement.
+func (w *worker) drain(t *testing.T) {
 	must(t, w.call(t.Context(), "drain"))
+	if w.door == nil {
+		return
+	}
+	w.Await(t, "acknowledge all tasks", func() bool {
+		var durables []struct{ Pending *int }
+		out, err := w.door.Perdure("durable", "ls", "amqp", "--prefix", "celery#", "--output", "json", "--connect", w.door.Connect)
+		if err != nil {
+			return false
+		}
+		if err := json.Unmarshal([]byte(out), &durables); err != nil || len(durables) != 1 || durables[0].Pending == nil {
+			t.Fatalf("durable ls has printed %s; want the queue celery: %v", out, err)
+		}
+		return *durables[0].Pending == 0
+	})
 }
 
 func must(t *testing.T, err error) {

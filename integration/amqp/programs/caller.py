@@ -1,13 +1,13 @@
 """The steps of celery_test.go that call the worker."""
 
-import os
+import itertools
 import sys
 import time
 from pathlib import Path
 
-from tasks import add, app, note, stumble
+from tasks import add, app, note, record, stumble
 
-PATIENCE = 90  # seconds for one result
+PATIENCE = 240  # seconds for one result; it only ends a stall
 
 
 def expect(what: str, got: object, want: object) -> None:
@@ -16,30 +16,36 @@ def expect(what: str, got: object, want: object) -> None:
 
 
 def send(prefix: str, count: int) -> None:
-    """Sends tasks that wait for 10 to 20 seconds. Then one more task overtakes them, so the worker has them all."""
+    """Sends tasks that wait for an hour. Then one more task overtakes them, so the worker has them all."""
     for i in range(count):
-        note.apply_async([f"{prefix}-{i}"], countdown=10 + 10 * i / count)
+        note.apply_async([f"{prefix}-{i}"], countdown=3600)
     expect("a task behind the waiting ones", add.delay(1, 1).get(PATIENCE), 2)
 
 
-def work(prefix: str, count: int) -> None:
-    """Asks for results, retries and chains until the waiting tasks have run."""
-    for i in range(100):
+def work(stop: Path) -> None:
+    """Asks for results, retries and chains until a file exists."""
+    for i in itertools.count():
         expect("a result", add.delay(i, 1).get(PATIENCE), i + 1)
         expect("retries", stumble.delay().get(PATIENCE), 2)
         expect("a chain", (add.s(i, 1) | add.s(2) | add.s(3))().get(PATIENCE), i + 6)
-        done = {name for name in Path(os.environ["LEDGER"]).read_text().split() if name.startswith(prefix + "-")}
-        if len(done) == count:
+        record(f"round-{i}")
+        if stop.exists():
             return
-        time.sleep(0.2)
-    expect("waiting tasks that have run", len(done), count)
+
+
+def hurry(seconds: float) -> int:
+    replies = app.control.broadcast("hurry", {"seconds": seconds}, reply=True, timeout=PATIENCE, limit=1)
+    expect("replies of the worker", len(replies), 1)
+    return int(replies[0]["worker@localhost"])
 
 
 def drain() -> None:
     """Waits until the queue is empty, and the worker has nothing to do."""
     expect("the last result", add.delay(2, 2).get(PATIENCE), 4)
+    while hurry(0) > 0:
+        time.sleep(0.2)
     inspect = app.control.inspect(timeout=PATIENCE, limit=1)
-    for ask in (inspect.scheduled, inspect.reserved, inspect.active):
+    for ask in (inspect.reserved, inspect.active):
         while (held := ask()) != {"worker@localhost": []}:
             expect("the worker answers", held is not None, True)
             time.sleep(0.2)
@@ -51,9 +57,11 @@ if __name__ == "__main__":
     match sys.argv[1:]:
         case ["send", prefix, count]:
             send(prefix, int(count))
-        case ["work", prefix, count]:
-            work(prefix, int(count))
+        case ["work", stop]:
+            work(Path(stop))
+        case ["hurry", seconds]:
+            hurry(float(seconds))
         case ["drain"]:
             drain()
         case _:
-            sys.exit("usage: caller.py send PREFIX COUNT | work PREFIX COUNT | drain")
+            sys.exit("usage: caller.py send PREFIX COUNT | work FILE | hurry SECONDS | drain")

@@ -1,8 +1,12 @@
 """The tasks of celery_test.go. Celery has its default settings. Each run of a task adds a line to the file $LEDGER."""
 
 import os
+import time
+from typing import Any
 
 from celery import Celery, Task
+from celery.worker.control import control_command
+from celery.worker.request import Request
 
 app = Celery("tasks", broker=os.environ["BROKERS"], backend="rpc://")
 
@@ -12,9 +16,10 @@ def record(name: str) -> None:
         ledger.write(name + "\n")
 
 
-@app.task(ignore_result=True)
-def note(name: str) -> None:
-    record(name)
+@app.task(bind=True, ignore_result=True)
+def note(task: Task, name: str) -> None:
+    """A star marks a redelivery."""
+    record(name + ("*" if task.request.delivery_info["redelivered"] else ""))
 
 
 @app.task(bind=True)
@@ -31,3 +36,14 @@ def stumble(task: Task) -> int:
     if retries < 2:
         raise task.retry(countdown=0.2)
     return retries
+
+
+@control_command()
+def hurry(state: Any, seconds: float) -> int:
+    """Lets the worker's countdowns end within some seconds, and returns their number. So the test decides how long tasks wait."""
+    heap, now = state.consumer.timer.schedule._queue, time.monotonic()
+    waiting = [i for i, event in enumerate(heap) if event.entry.args and isinstance(event.entry.args[0], Request)]
+    for n, i in enumerate(waiting):
+        heap[i] = heap[i]._replace(eta=min(heap[i].eta, now + seconds * n / len(waiting)))
+    heap.sort()
+    return len(waiting)
