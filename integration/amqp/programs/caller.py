@@ -9,6 +9,10 @@ from tasks import add, app, note, record, stumble
 
 PATIENCE = 240  # seconds for one result; it only ends a stall
 
+# After a silent second, the rpc backend of Celery 5.6.3 takes its own timeout for a lost connection, and cancels its
+# consumer. Any broker then deletes the queue of the results, so one may be lost. This caller waits in one piece.
+app.backend.result_consumer.drainer.wait_for = lambda _, wait, timeout: wait(timeout=PATIENCE)
+
 
 def expect(what: str, got: object, want: object) -> None:
     if got != want:

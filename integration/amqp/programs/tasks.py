@@ -40,7 +40,7 @@ def stumble(task: Task) -> int:
 
 @control_command()
 def hurry(state: Any, seconds: float) -> int:
-    """Lets the worker's countdowns end within some seconds, and returns their number. So the test decides how long tasks wait."""
+    """Lets the worker's countdowns end within some seconds, and returns their number."""
     heap, now = state.consumer.timer.schedule._queue, time.monotonic()
     waiting = [i for i, event in enumerate(heap) if event.entry.args and isinstance(event.entry.args[0], Request)]
     for n, i in enumerate(waiting):
