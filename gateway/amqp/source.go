@@ -64,8 +64,9 @@ func (l *lane) subscribe(name string, q *topology.Queue, prefetch int, pooled bo
 	if err != nil {
 		return nil, err
 	}
+	bytes := max(consumerBytes>>(l.c.sources.Load()/64), 8<<10) // later consumers get less, because a leader on another server fills each window at once
 	try := func(kind ...client.SubscribeOption) (err error) {
-		options := append(kind, client.Durable(durable), client.MustExist(), client.PrefetchBytes(consumerBytes), client.NoPrefetch())
+		options := append(kind, client.Durable(durable), client.MustExist(), client.PrefetchBytes(bytes), client.NoPrefetch())
 		if prefetch > 0 {
 			options[len(options)-1] = client.Prefetch(prefetch)
 		}
