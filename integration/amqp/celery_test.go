@@ -168,15 +168,15 @@ func (w *worker) drain(t *testing.T) {
 		return
 	}
 	w.Await(t, "acknowledge all tasks", func() bool {
-		var durables []struct{ Pending *int }
+		var list struct{ Durables []struct{ Pending int } }
 		out, err := w.door.Perdure("durable", "ls", "amqp", "--prefix", "celery#", "--output", "json", "--connect", w.door.Connect)
 		if err != nil {
 			return false
 		}
-		if err := json.Unmarshal([]byte(out), &durables); err != nil || len(durables) != 1 || durables[0].Pending == nil {
+		if err := json.Unmarshal([]byte(out), &list); err != nil || len(list.Durables) != 1 {
 			t.Fatalf("durable ls has printed %s; want the queue celery: %v", out, err)
 		}
-		return *durables[0].Pending == 0
+		return list.Durables[0].Pending == 0
 	})
 }
 
