@@ -55,7 +55,7 @@ func (l *lane) qos(m *wire.Method) (*wire.Method, error) {
 		return ok, nil
 	}
 	if poolLimit(limit) > poolLimit(before) {
-		// The answer precedes the further messages. Celery sleeps for a second on those that arrive while it waits for the answer.
+		// The answer precedes the further messages. Those that arrive while Celery waits for the answer do not wake its loop.
 		l.send(ok)
 		ok = nil
 	}

@@ -143,15 +143,13 @@ func (w *worker) runsEachTaskOnce(t *testing.T) {
 	}
 }
 
-// losesNoTask counts only redeliveries, because the worker may still have the tasks of its lost connection in memory.
+// losesNoTask counts only redeliveries, so a task that the worker has kept in memory hides no loss.
 func (w *worker) losesNoTask(t *testing.T) {
 	w.lead(t, "main-1")
 	must(t, w.call(t.Context(), "send", "second", fmt.Sprint(waitingTasks)))
 	w.dev(t, "kill", "s1")
-	w.Await(t, "get all tasks again", func() bool {
-		_, after, _ := strings.Cut(w.Output(), connectionLost)
-		return strings.Count(after, "Task tasks.note[") >= waitingTasks
-	})
+	w.Await(t, "notice the loss of the server", func() bool { return strings.Contains(w.Output(), connectionLost) })
+	must(t, w.call(t.Context(), "hold", fmt.Sprint(waitingTasks)))
 	w.drain(t)
 	runs := w.runs(t, "second-")
 	for i := range waitingTasks {

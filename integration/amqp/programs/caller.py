@@ -7,6 +7,7 @@ from pathlib import Path
 
 from tasks import add, app, note, record, stumble
 
+WORKER = "worker@localhost"
 PATIENCE = 240  # seconds for one result; it only ends a stall
 
 # After a silent second, the rpc backend of Celery 5.6.3 takes its own timeout for a lost connection, and cancels its
@@ -20,10 +21,19 @@ def expect(what: str, got: object, want: object) -> None:
 
 
 def send(prefix: str, count: int) -> None:
-    """Sends tasks that wait for an hour. Then one more task overtakes them, so the worker has them all."""
+    """Sends tasks that wait for an hour. When the worker has them all, one more task overtakes them."""
     for i in range(count):
         note.apply_async([f"{prefix}-{i}"], countdown=3600)
+    hold(count)
     expect("a task behind the waiting ones", add.delay(1, 1).get(PATIENCE), 2)
+
+
+def hold(count: int) -> None:
+    """Waits until the worker has so many tasks. Each question also wakes it, so it raises its prefetch sooner."""
+    end = time.monotonic() + PATIENCE
+    while (replies := app.control.broadcast("countdowns", reply=True, timeout=5, limit=1)) != [{WORKER: count}]:
+        if time.monotonic() > end:
+            expect("waiting tasks", replies, [{WORKER: count}])
 
 
 def work(stop: Path) -> None:
@@ -40,7 +50,7 @@ def work(stop: Path) -> None:
 def hurry(seconds: float) -> int:
     replies = app.control.broadcast("hurry", {"seconds": seconds}, reply=True, timeout=PATIENCE, limit=1)
     expect("replies of the worker", len(replies), 1)
-    return int(replies[0]["worker@localhost"])
+    return int(replies[0][WORKER])
 
 
 def drain() -> None:
@@ -50,7 +60,7 @@ def drain() -> None:
         time.sleep(0.2)
     inspect = app.control.inspect(timeout=PATIENCE, limit=1)
     for ask in (inspect.reserved, inspect.active):
-        while (held := ask()) != {"worker@localhost": []}:
+        while (held := ask()) != {WORKER: []}:
             expect("the worker answers", held is not None, True)
             time.sleep(0.2)
     with app.connection_for_read() as connection:
@@ -61,6 +71,8 @@ if __name__ == "__main__":
     match sys.argv[1:]:
         case ["send", prefix, count]:
             send(prefix, int(count))
+        case ["hold", count]:
+            hold(int(count))
         case ["work", stop]:
             work(Path(stop))
         case ["hurry", seconds]:
@@ -68,4 +80,4 @@ if __name__ == "__main__":
         case ["drain"]:
             drain()
         case _:
-            sys.exit("usage: caller.py send PREFIX COUNT | work FILE | hurry SECONDS | drain")
+            sys.exit("usage: caller.py send PREFIX COUNT | hold COUNT | work FILE | hurry SECONDS | drain")

@@ -38,11 +38,20 @@ def stumble(task: Task) -> int:
     return retries
 
 
+def is_task(event: Any) -> bool:
+    return bool(event.entry.args) and isinstance(event.entry.args[0], Request)
+
+
+@control_command()
+def countdowns(state: Any) -> int:
+    return sum(map(is_task, state.consumer.timer.schedule.queue))
+
+
 @control_command()
 def hurry(state: Any, seconds: float) -> int:
     """Lets the worker's countdowns end within some seconds, and returns their number."""
     heap, now = state.consumer.timer.schedule._queue, time.monotonic()
-    waiting = [i for i, event in enumerate(heap) if event.entry.args and isinstance(event.entry.args[0], Request)]
+    waiting = [i for i, event in enumerate(heap) if is_task(event)]
     for n, i in enumerate(waiting):
         heap[i] = heap[i]._replace(eta=min(heap[i].eta, now + seconds * n / len(waiting)))
     heap.sort()
