@@ -58,7 +58,9 @@ var promises = []promise{
 		map[string]func(*stage){"at once": crashAtOnce, "after its lease": loseLease(syscall.SIGKILL)}},
 	{"poison", "A message that crashes programs fails no others", shared + once, nil, yes(poison)},
 	{"frozen", "The message of a frozen program comes again", shared, nil,
-		map[string]func(*stage){"after `client_timeout`": freeze, "after its lease": loseLease(syscall.SIGSTOP), "after two heartbeats": loseLease(syscall.SIGSTOP)}},
+		map[string]func(*stage){
+			"after `client_timeout`": freeze, "after its lease": loseLease(syscall.SIGSTOP), "after two heartbeats": loseLease(syscall.SIGSTOP),
+		}},
 	{"late", "Its late work counts, unless another has the message", shared, nil, map[string]func(*stage){"yes": finishLate, "no": finishInVain}},
 	{"stop", "A clean stop finishes the handlers, and fails nothing", shared + once, nil, yes(stopCleanly)},
 	{"credentials", "Handlers keep their messages while tokens are renewed", keyed + once, nil, yes(renewTokens)},
