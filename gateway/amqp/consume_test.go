@@ -161,6 +161,25 @@ func TestDurableTellsFailedDeliveries(t *testing.T) {
 	})
 }
 
+// Many libraries close the channel when a handler fails, and keep the connection with its other consumers.
+func TestMessageThatClosesChannelsReachesItsLimit(t *testing.T) {
+	onOne(t, func(t *testing.T, n *node) {
+		idle := n.channel()
+		idle.queue("dead")
+		idle.queue("jobs", "x-queue-type", "quorum", "x-delivery-limit", 2, "x-dead-letter-exchange", "", "x-dead-letter-routing-key", "dead")
+		idle.consume("dead")
+		idle.publish("", "jobs", "poison")
+		for failed := range int64(3) {
+			ch := idle.testConn.channel()
+			ch.consume("jobs")
+			count, _ := ch.next().props.Headers.Get("x-delivery-count").Int()
+			equal(t, "x-delivery-count", count, failed)
+			ch.call(method{ID: wire.ChannelClose})
+		}
+		idle.receive("poison")
+	})
+}
+
 // The door stores the acknowledgements that it has read, even if the socket ends while the cluster has no leader.
 func TestAcknowledgementsOutliveTheirSocket(t *testing.T) {
 	onSeveral(t, 3, func(t *testing.T, nodes []*node) {
