@@ -9,16 +9,18 @@ import (
 	"runtime"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
 	"github.com/perdure/perdure/client"
+	"github.com/perdure/perdure/gateway/amqp/internal/topology"
 	"github.com/perdure/perdure/gateway/amqp/internal/wire"
 	"github.com/perdure/perdure/internal/testnet"
 	"github.com/perdure/perdure/internal/testtier"
 )
 
-// These tests measure their process, so they run beside no other.
+// The long tests here measure their process, so they run beside no other.
 
 var (
 	temporaryQueues = flag.Int("temporary", 2000, "queues that TestTemporaryQueuesLeaveNothing declares and deletes")
@@ -168,5 +170,22 @@ func TestIdleQueueBesideBusyOne(t *testing.T) {
 		if needed := uint64(rounds * size); store.Bytes > 2*needed || store.PinnedBytes > 2*needed+4<<20 || uint64(disk) > 3*needed+emptyDisk {
 			t.Errorf("the idle queue needs only %d KiB", needed>>10)
 		}
+	})
+}
+
+func TestNewConsumerWakesNoOther(t *testing.T) {
+	onOne(t, func(t *testing.T, n *node) {
+		ch, host := n.channel(), n.door.virtualHost("/").host
+		ch.queue("work")
+		var id string
+		var woken atomic.Int64
+		host.View(func(t *topology.Topology) { id = t.Queue("work").ID })
+		defer host.Watch(id, func() { woken.Add(1) })()
+		tag := ch.consume("work")
+		ch.quiet()
+		equal(t, "calls after a new consumer", woken.Load(), 0)
+		ch.call(method{ID: wire.BasicCancel, Consumer: tag})
+		ch.quiet()
+		equal(t, "calls after its end", woken.Load(), 1)
 	})
 }

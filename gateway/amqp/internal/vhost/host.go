@@ -6,6 +6,7 @@ import (
 	"log/slog"
 	"math/rand/v2"
 	"strconv"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -182,9 +183,15 @@ func (h *Host) advance(changes topology.Changes, whole bool, version client.Vers
 		v.Complete(changes)
 	}
 	var wake []func()
+	left := false // a new consumer changes nothing for the others, of which a queue may have thousands
+	for key, value := range changes {
+		left = left || value == "" && strings.HasPrefix(key, "c/")
+	}
 	for _, id := range v.Apply(changes) {
-		for f := range v.watchers[id] {
-			wake = append(wake, *f)
+		if _, changed := changes["q/"+id]; changed || left {
+			for f := range v.watchers[id] {
+				wake = append(wake, *f)
+			}
 		}
 		if q := v.QueueByID(id); q != nil && q.Gone {
 			h.nudge()
@@ -223,7 +230,7 @@ func (h *Host) Read(read func(*topology.Topology) error) (err error) {
 	return err
 }
 
-// Watch calls changed whenever the entry or the consumers of the queue with an id have changed. changed must not block.
+// Watch calls changed whenever the entry of the queue with an id has changed, or it has lost a consumer. changed must not block.
 func (h *Host) Watch(queue string, changed func()) (stop func()) {
 	v := &h.view
 	v.Lock()
