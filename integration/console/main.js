@@ -6,6 +6,7 @@ import {tmpdir} from 'node:os';
 import {join, resolve} from 'node:path';
 import {parseArgs} from 'node:util';
 import {Servers} from './servers.js';
+import {amqp} from './steps/amqp.js';
 import * as clusters from './steps/clusters.js';
 import * as failures from './steps/failures.js';
 import * as keyboard from './steps/keyboard.js';
@@ -25,7 +26,7 @@ const STEPS = [
   watching.overviewAndCharts, watching.hiddenTab, watching.logLevels,
   clusters.suspendSaveResume, clusters.backUp, clusters.moveLeader, clusters.links,
   failures.leaderIsKilled, failures.ownServerIsKilled,
-  clusters.sites, stores.manyStores,
+  clusters.sites, stores.manyStores, amqp,
   security.loginAndPermissions,
 ];
 

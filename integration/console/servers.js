@@ -13,6 +13,8 @@ import {until} from './wait.js';
 export const HERE = dirname(fileURLToPath(import.meta.url));
 export const NAMES = ['s1', 's2', 's3'];
 
+const LISTENERS = ['client', 'peer', 'ops', 'amqp'];
+
 const run = promisify(execFile);
 
 export class Servers {
@@ -22,7 +24,7 @@ export class Servers {
 
   /** All files go into directory. */
   static async start(program, directory) {
-    const servers = Object.assign(new Servers(), {program, directory, ports: await freePorts(3 * NAMES.length)});
+    const servers = Object.assign(new Servers(), {program, directory, ports: await freePorts(LISTENERS.length * NAMES.length)});
     process.on('exit', () => servers.#running.forEach(child => child.kill('SIGKILL')));
     NAMES.forEach(name => servers.start(name));
     await until('the servers to answer', async () => (await servers.json('status')).servers.filter(server => server.up).length === NAMES.length);
@@ -30,11 +32,15 @@ export class Servers {
   }
 
   #address(name, listener) {
-    return `127.0.0.1:${this.ports[3 * NAMES.indexOf(name) + ['client', 'peer', 'ops'].indexOf(listener)]}`;
+    return `127.0.0.1:${this.ports[LISTENERS.length * NAMES.indexOf(name) + LISTENERS.indexOf(listener)]}`;
   }
 
   origin(name) {
     return `http://${this.#address(name, 'ops')}`;
+  }
+
+  amqp(name) {
+    return this.#address(name, 'amqp');
   }
 
   get #connect() {
@@ -54,7 +60,7 @@ export class Servers {
   }
 
   start(name) {
-    const listeners = ['client', 'peer', 'ops'].flatMap(listener => [`--listen-${listener}`, this.#address(name, listener)]);
+    const listeners = LISTENERS.flatMap(listener => [`--listen-${listener}`, this.#address(name, listener)]);
     const core = NAMES.map(other => `${other}=${this.#address(other, 'peer')}`).join();
     this.#spawn(name, this.program, ['server', '--name', name, '--data', join(this.directory, name), '--core', core, ...listeners]);
   }
@@ -105,7 +111,7 @@ export class Servers {
 // They are also below those of the Go tests, which may run at the same time.
 async function freePorts(count) {
   const ports = [];
-  for (let port = 9000 + process.pid % 90 * 10; ports.length < count; port++) {
+  for (let port = 9000 + process.pid % 75 * 12; ports.length < count; port++) {
     const listener = createServer().listen(port, '127.0.0.1');
     if (await once(listener, 'listening').catch(() => false)) ports.push(port);
     await new Promise(closed => listener.close(closed));
