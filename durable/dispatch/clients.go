@@ -24,7 +24,7 @@ type client struct {
 	takes int    // that wait, and streams for takes
 	held  uint64 // messages
 	heard int64  // when it last took or settled something, in the clock of Next
-	lost  bool   // it was lost with messages, and has not subscribed, taken or settled anything since
+	lost  bool   // it was lost with messages, and has not taken or settled anything since
 	vague bool   // an earlier leader gave it its lease, and knew which other ones it has
 
 	// Until a time, only this Dispatcher gives the client a message, for a strict trial.
@@ -68,13 +68,6 @@ func (all *Clients) join(id uint64, own *client) *client {
 func (d *Dispatcher) Hear(sub uint64, now int64) {
 	if slot, ok := d.slots[sub]; ok {
 		d.subs[slot].client.heard, d.subs[slot].client.lost = now, false
-	}
-}
-
-// Revive notes that the client of a subscriber has outlived its losses, because it has begun that subscription afterwards.
-func (d *Dispatcher) Revive(sub uint64) {
-	if slot, ok := d.slots[sub]; ok {
-		d.subs[slot].client.lost = false
 	}
 }
 

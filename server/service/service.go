@@ -463,9 +463,6 @@ func (s *Service) Attach(sub *Subscription, credit dispatch.Credit) error {
 	if t.d.Belong(sub.ID, &s.clients, sub.Process); t.owners.on && sub.Group != "" {
 		t.d.Enrol(sub.ID, sub.Group)
 	}
-	if sub.Stream == 1 { // a later stream may return while the client's other streams are still ending
-		t.d.Revive(sub.ID)
-	}
 	if sub.Holder != 0 { // earlier clients keep their whole batches
 		t.d.Deal(sub.ID)
 	}
