@@ -241,3 +241,13 @@ func TestFurtherRoutingKeysHaveALimit(t *testing.T) {
 		}
 	})
 }
+
+func TestDefaultExchangeRefusesNativeNames(t *testing.T) {
+	onOne(t, func(t *testing.T, n *node) {
+		ch := n.channel().confirms()
+		ch.publish("", "perdure:orders/kitchen", "a")
+		ch.closedWith(wire.AccessRefused, "perdure:ENDPOINT")
+		letters := args("x-dead-letter-exchange", "", "x-dead-letter-routing-key", "perdure:orders/kitchen")
+		n.channel().refused(method{ID: wire.QueueDeclare, Queue: "work", Args: letters}, wire.PreconditionFailed, "x-dead-letter-routing-key")
+	})
+}

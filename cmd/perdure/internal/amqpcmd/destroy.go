@@ -60,8 +60,8 @@ func deleteCommand(p *cli.Program) *cobra.Command {
 	return destroying(p, &cobra.Command{
 		Use:   "delete QUEUE",
 		Short: "Delete a queue, with its messages and bindings",
-		Long: "Deletes a queue, also an exclusive one, and cancels its consumers. The user needs the permissions publish\n" +
-			"and subscribe on the endpoint of the virtual host's topology.",
+		Long: "Deletes a queue, also an exclusive one, and cancels its consumers. The user needs the permission\n" +
+			"administer on the cluster of the virtual host.",
 		Example: "  perdure amqp delete orders --dry-run\n  perdure amqp delete orders --vhost shop --yes",
 	}, destruction{
 		tell: func(t target) (uint64, string) {

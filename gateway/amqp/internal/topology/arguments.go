@@ -167,6 +167,8 @@ func validate(d *Declaration, what string) error {
 	}
 	if s := settingsOf(d.Args); s.DeadKey != nil && !s.DeadLetters {
 		return invalidArgument("x-dead-letter-routing-key", what, "routing_key_but_no_dlx_defined")
+	} else if s.DeadKey != nil && s.DeadExchange == "" && strings.HasPrefix(*s.DeadKey, NativePrefix) {
+		return invalidArgument("x-dead-letter-routing-key", what, "the default exchange does not lead to a name that stands for a durable")
 	}
 	for _, p := range []struct {
 		name string

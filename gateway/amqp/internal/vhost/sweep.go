@@ -203,6 +203,8 @@ func (s *sweeper) deleteDurable(q *topology.Queue, at *sighting) error {
 	if q.DeadLetters && time.Since(at.since) < lastLetters {
 		if d, err := admin.Durable(s.ctx, s.Messages, q.DurableName()); err == nil && d.Failed+d.Leaving > 0 {
 			return nil
+		} else if err != nil && !errors.Is(err, client.ErrNoSuchDurable) {
+			return err
 		}
 	}
 	if err := admin.DeleteDurable(s.ctx, s.Messages, q.DurableName()); err != nil && !errors.Is(err, client.ErrNoSuchDurable) {
