@@ -343,7 +343,7 @@ func (l *lane) get(m *wire.Method) (*wire.Method, error) {
 	if err != nil {
 		return nil, err
 	}
-	d, ok, err := s.ReceiveNow(l.c.vhost.ctx)
+	d, ok, err := l.receive(s)
 	if err != nil || !ok {
 		return &wire.Method{ID: wire.BasicGetEmpty}, err
 	}
@@ -363,6 +363,24 @@ func (l *lane) get(m *wire.Method) (*wire.Method, error) {
 		return nil, err
 	}
 	return nil, nil
+}
+
+// receive takes a message for basic.get. A new leader hands out none until the holders of its predecessor have returned.
+// Programs take get-empty for the end of their work, so receive asks again while the queue counts ready messages.
+func (l *lane) receive(s *source) (d client.Delivery, ok bool, err error) {
+	for began, wait := time.Now(), time.Millisecond; ; wait = min(2*wait, 100*time.Millisecond) {
+		if d, ok, err = s.ReceiveNow(l.c.vhost.ctx); ok || err != nil || s.queue == nil || time.Since(began) > getPatience {
+			return d, ok, err
+		}
+		if ready, err := l.host.Count(s.queue); ready == 0 || err != nil {
+			return d, false, err
+		}
+		select {
+		case <-time.After(wait):
+		case <-l.c.ctx.Done():
+			return d, false, nil
+		}
+	}
 }
 
 // getter returns the subscription through which basic.get asks a queue. It has no prefetch.

@@ -24,3 +24,17 @@ func TestGetLeavesAQuorumQueueToItsSingleActiveConsumer(t *testing.T) {
 		ch.refused(method{ID: wire.BasicGet, Queue: "work"}, wire.ResourceLocked, "single active consumer")
 	})
 }
+
+func TestGetWaitsUntilANewLeaderHandsOutItsMessages(t *testing.T) {
+	onSeveral(t, 3, func(t *testing.T, nodes []*node) {
+		lead(nodes, 0)
+		holder, ch := nodes[0].channel().confirms(), nodes[1].channel()
+		holder.queue("work")
+		holder.publish("", "work", "a", "b")
+		equal(t, "confirmations", holder.outcomes(1, 2), "++")
+		holder.get("work")
+		ch.count("work")
+		nodes[0].crash()
+		ch.has("work", "a*", "b*")
+	})
+}

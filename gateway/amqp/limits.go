@@ -25,6 +25,8 @@ const (
 	tickEvery = 500 * time.Millisecond
 	// blockedTicks is how many ticks a publisher's methods may make no progress before it gets connection.blocked.
 	blockedTicks = 4
+	// getPatience is how long a basic.get waits for messages that are ready, and that the leader does not hand out yet.
+	getPatience = 15 * time.Second
 	// getterIdle is how long a channel keeps the subscription of a basic.get for the next one.
 	getterIdle = 2 * time.Second
 )

@@ -228,5 +228,5 @@ func (s *security) afterword() string {
 	if s == nil {
 		return ""
 	}
-	return fmt.Sprintf("\nUser %s may publish and subscribe, and nothing else; the password is in %s.\n", programUser, s.passwordFile(programUser))
+	return fmt.Sprintf("\nUser %s may only publish, subscribe and create durables; the password is in %s.\n", programUser, s.passwordFile(programUser))
 }

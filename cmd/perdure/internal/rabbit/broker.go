@@ -256,7 +256,8 @@ func (h *Host) warn() {
 		h.Warnings = append(h.Warnings, "policies apply only to the queues and exchanges of the file, not to those that programs declare later")
 	}
 	if h.defaultType == "quorum" {
-		h.Warnings = append(h.Warnings, "the default queue type quorum holds only for the queues of the file; later ones are classic, and replicated alike")
+		h.Warnings = append(h.Warnings, "the default queue type quorum holds only for the queues of the file; later ones are classic, and replicated alike. "+
+			"A program that declares a new queue with x-delivery-limit must give x-queue-type")
 	}
 	if slices.ContainsFunc(h.Definitions, func(d amqp.Definition) bool {
 		return d.Kind == "queue" && d.Type == "quorum" && d.Arguments["x-delivery-limit"] == nil && d.Policy["x-delivery-limit"] == nil
