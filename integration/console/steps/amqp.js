@@ -38,7 +38,7 @@ async function program(address) {
 export async function amqp(user, servers) {
   await user.open('AMQP');
   await user.see('No virtual hosts');
-  await servers.cli('realm', 'upgrade');
+  await servers.cli('realm', 'upgrade', '--yes');
   await applyElsewhere(servers, text => text + 'amqp:\n  vhosts: [{name: /, cluster: main}, {name: spare, cluster: main}]\n');
   await until('the virtual host', () => servers.cli('amqp', 'queues'));
   const socket = await program(servers.amqp('s2'));
