@@ -18,7 +18,7 @@ func TestSuggestions(t *testing.T) {
 		"export main":           `did you mean "state export" or "store export"?`,
 		"dev kil":               `did you mean "kill"?`,
 		"comp":                  `did you mean "completion"?`,
-		"x":                     `there are: backup, bench`,
+		"x":                     `there are: amqp, backup, bench`,
 		"sub default --conut 2": `unknown flag: --conut; did you mean --count?`,
 		"sub default --zipfile": `unknown flag: --zipfile; see perdure sub --help`,
 		"store export main orders --output a.csv": `"a.csv" is neither json nor csv; to write to a file, end the command with > a.csv; see`,

@@ -35,7 +35,8 @@ func importCommand(p *cli.Program) *cobra.Command {
 		Args: cli.OneArg("FILE"),
 	}
 	conn := cli.ConnectionFlags(cmd)
-	only := cmd.Flags().String("vhost", "", "take only this virtual host of a broker's file; or import the file of one virtual host into this one")
+	only := new(string)
+	chooseVHost(p, cmd, only, "take only this virtual host of a broker's file; or import the file of one virtual host into this one")
 	dryRun := cmd.Flags().Bool("dry-run", false, "only show the plan")
 	yes := cli.YesFlag(cmd)
 	output := cli.OutputFlag(cmd)
