@@ -30,6 +30,8 @@ var differences = map[string]string{
 	"client/TestOnlyAWaitingProgramAsksForAnswers": "it expects the flag later in a frame; the client now gets each answer at once, and no program can see that",
 
 	"client/TestUnknownSession": "it expects an unknown outcome for a message that only an expired session has refused; it is now stored (docs/upgrading.md)",
+
+	"client/ExampleAdmin_ApplyRealm": "it prints the keys that a definition may have, and amqp is a new one; wordings are not promised (docs/promises.md)",
 }
 
 const expectsLevel0 = "it expects a new realm at level 0; a new realm now begins at the newest level, and so has all corrections (docs/upgrading.md)"
