@@ -251,3 +251,42 @@ func TestOperatorDeletesQueue(t *testing.T) {
 		})
 	})
 }
+
+// The connections are at all servers, so the leader serves the streams of one, and the others are relayed.
+func TestOperatorDisconnectsConnection(t *testing.T) {
+	onSeveral(t, 3, func(t *testing.T, nodes []*node) {
+		ctx, admin, other := t.Context(), nodes[0].Connect().Admin(), nodes[0].channel()
+		other.queue("work")
+		for _, n := range nodes {
+			for _, by := range []string{"name", "id"} {
+				for _, keepOut := range []time.Duration{0, time.Hour} {
+					name := fmt.Sprint(n.Config.Name, by, keepOut)
+					login := hello{properties: args("connection_name", name)}
+					ch := n.channel(login)
+					ch.call(method{ID: wire.QueueDeclare, Queue: "own", Exclusive: true})
+					ch.call(method{ID: wire.BasicConsume, Queue: "work", Exclusive: true})
+					other.publish("", "work", "held")
+					ch.receive("held")
+					whom := name
+					if list := must(admin.Clients(ctx)); by == "id" {
+						whom = list[slices.IndexFunc(list, func(c client.ClientInfo) bool { return c.Name == name })].ID
+					}
+					equal(t, "has ended something", must(admin.DisconnectClient(ctx, whom, keepOut)) > 0, true)
+					ch.testConn.closedWith(wire.ConnectionForced, "an operator has disconnected")
+					equal(t, "further deliveries", len(ch.replies[ch.number]), 0)
+
+					time.Sleep(2 * time.Second) // its inner client has a second to close
+					other.refused(method{ID: wire.QueueDeclare, Queue: "own", Passive: true}, wire.NotFound, "")
+					other.has("work", "held*")
+					if by == "name" && keepOut > 0 {
+						n.dial().refusedLogin(login, wire.ConnectionForced, "until")
+						must(admin.DisconnectClient(ctx, name, 0))
+					}
+					idle := n.connect(login)
+					equal(t, "connections without a stream", must(admin.DisconnectClient(ctx, name, 0)), 1)
+					idle.closedWith(wire.ConnectionForced, "an operator has disconnected")
+				}
+			}
+		}
+	})
+}

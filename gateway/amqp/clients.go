@@ -4,6 +4,7 @@ import (
 	"context"
 	"net"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/perdure/perdure/client"
@@ -103,6 +104,23 @@ type clients struct {
 	own    *client.Client
 	shared []*sharedClient // several only if a new token has other roles
 	ctx    context.Context // see publishing
+
+	dismissed atomic.Bool
+}
+
+// dismiss begins to close the own client, which an operator has disconnected. While it is kept out, it could not end its
+// subscriptions in order, and the connection would keep its consumers and exclusive queues. closeClients waits for that close.
+func (all *clients) dismiss() {
+	if all.dismissed.Swap(true) {
+		return
+	}
+	go func() {
+		all.Lock()
+		own := all.own
+		if all.Unlock(); own != nil {
+			closeNow(own)
+		}
+	}()
 }
 
 // orphanTime is how long the publishes of a connection that has ended may wait for the store. Its messages and queues wait for them.

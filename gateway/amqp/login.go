@@ -2,6 +2,7 @@ package amqp
 
 import (
 	"cmp"
+	"context"
 	"errors"
 	"io"
 	"net"
@@ -169,8 +170,16 @@ func (c *connection) open(m *wire.Method) error {
 			"vhost %s is not available, because this server reaches no leader of its cluster; try again, or connect to another server", m.Text)
 	}
 	c.admission.party.Store = c.vhost.Messages
+	detach, err := c.door.host.Attach(c.name, c.disconnect)
+	if err != nil {
+		return wire.Errorf(wire.ConnectionForced, "%v", err)
+	}
+	context.AfterFunc(c.ctx, detach)
 	return nil
 }
+
+// disconnect ends the connection for an operator.
+func (c *connection) disconnect(why string) { c.fail(wire.Errorf(wire.ConnectionForced, "%s", why)) }
 
 // user returns who has logged in.
 func (c *connection) user() access.Principal { return *c.who.Load() }
@@ -180,7 +189,10 @@ func (c *connection) dial() net.Conn {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	who := c.user()
-	c.mu.pipe = c.door.host.DialLean(who.Shared(who.Address))
+	c.mu.pipe = c.door.host.DialFor(who.Shared(who.Address), func(why string) {
+		c.disconnect(why)
+		c.clients.dismiss()
+	})
 	return inflow{c.mu.pipe, &c.backlog}
 }
 

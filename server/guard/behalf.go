@@ -73,7 +73,10 @@ func marked(ctx context.Context) context.Context {
 
 // operator is the remote address of a connection from Gateway.Dial. No connection from outside the
 // process can have an address of this type.
-type operator struct{ who access.Principal }
+type operator struct {
+	who          access.Principal
+	disconnected func(why string) // may be nil
+}
 
 // Network implements [net.Addr].
 func (*operator) Network() string { return "tcp" }
@@ -91,7 +94,10 @@ func operatorOf(ctx context.Context) *operator {
 }
 
 // OperatorAddress returns the remote address of a connection within the process, whose calls are those of who.
-func OperatorAddress(who access.Principal) net.Addr { return &operator{who} }
+// disconnected, unless it is nil, learns that an operator has ended or refused a stream, before the client does. It must not block.
+func OperatorAddress(who access.Principal, disconnected func(why string)) net.Addr {
+	return &operator{who, disconnected}
+}
 
 // ForGateway adds to a context from OnBehalf that the call is of a gateway of this server.
 func ForGateway(ctx context.Context) context.Context {

@@ -8,6 +8,8 @@ import (
 	"sync"
 	"time"
 
+	"google.golang.org/grpc/status"
+
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
 	"github.com/perdure/perdure/server/access"
 	"github.com/perdure/perdure/server/fault"
@@ -94,12 +96,69 @@ func (b *barred) refuses(i Client) *fault.Fault {
 	return nil
 }
 
+// attached are the connections of gateways that an operator can disconnect. The zero value has none.
+type attached struct {
+	mu    sync.Mutex
+	names map[*func(why string)]string
+}
+
+// Attach makes Disconnect call end for the name of a gateway's connection, until the gateway calls detach. end must not block.
+// Attach fails while that name is kept out.
+func (gd *Guard) Attach(name string, end func(why string)) (detach func(), _ error) {
+	a := &gd.attached
+	a.mu.Lock()
+	if a.names == nil {
+		a.names = map[*func(string)]string{}
+	}
+	a.names[&end] = name
+	a.mu.Unlock()
+	detach = func() {
+		a.mu.Lock()
+		defer a.mu.Unlock()
+		delete(a.names, &end)
+	}
+	if f := gd.barred.refuses(Client{Name: name}); f != nil { // Disconnect has the opposite order, so one of the two sees the other
+		detach()
+		return nil, f
+	}
+	return detach, nil
+}
+
+// named returns the functions that end the connections with a name.
+func (a *attached) named(name string) (ends []func(why string)) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	for end, has := range a.names {
+		if has == name {
+			ends = append(ends, *end)
+		}
+	}
+	return ends
+}
+
+// tellGateway tells a gateway that an operator has ended one of its streams, if err says so. The error may come from
+// another server. The gateway's client would only open the stream again.
+func tellGateway(ctx context.Context, err error) {
+	if o := operatorOf(ctx); err != nil && o != nil && o.disconnected != nil {
+		for _, detail := range status.Convert(err).Details() {
+			if e, ok := detail.(*perdurepb.Error); ok && e.GetReason() == perdurepb.Reason_REASON_DISCONNECTED {
+				o.disconnected(e.GetMessage())
+			}
+		}
+	}
+}
+
 // Disconnect ends the streams of a client, and keeps it out for some time. It returns the number of streams.
+// An attached connection counts as one.
 func (gd *Guard) Disconnect(client string, out time.Duration) (streams uint64, _ *fault.Fault) {
 	if f := gd.barred.add(client, out); f != nil {
 		return 0, f
 	}
 	why := fault.Newf(perdurepb.Reason_REASON_DISCONNECTED, "an operator has disconnected client %q", client)
+	for _, end := range gd.attached.named(client) {
+		streams++
+		end(why.Text)
+	}
 	for _, s := range gd.Streams() {
 		if slices.Contains(s.Self.keys(), client) {
 			streams++

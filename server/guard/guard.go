@@ -52,10 +52,11 @@ type Guard struct {
 	Options
 	Access *access.Authenticator
 
-	audit   *audit.Log
-	streams openStreams
-	barred  barred
-	lists   *listRoom
+	audit    *audit.Log
+	streams  openStreams
+	attached attached
+	barred   barred
+	lists    *listRoom
 }
 
 // Open checks the linked gRPC, and opens the audit log. A server does not start without the log.
@@ -137,6 +138,7 @@ func (gd *Guard) guardStream(server any, stream grpc.ServerStream, info *grpc.St
 	c.stream = guarded
 	defer func() { gd.record(c.principal(), info.FullMethod, guarded.first.Load(), nil, err) }()
 	defer func() { c.hangUp(stream.Context(), err) }()
+	defer func() { tellGateway(stream.Context(), err) }()
 	if guarded.in, err = c.enter(stream.Context()); err != nil {
 		return err
 	}

@@ -43,6 +43,18 @@ func (h *Host) VirtualHosts() (list []VirtualHost, changed <-chan struct{}) {
 // the group with the name v.Topology. It may do nothing else.
 func (h *Host) Keeper(v VirtualHost) access.Principal { return access.KeeperOf(v.Name, h.Address()) }
 
+// Attach lets an operator disconnect a connection by its name, until the door calls detach. The server then calls end, which must not block.
+// Attach fails while an operator keeps that name out.
+func (h *Host) Attach(name string, end func(why string)) (detach func(), _ error) {
+	return h.guard.Attach(name, end)
+}
+
+// DialFor is DialLean for a client that serves one connection. The server calls disconnected whenever an operator has ended or refused a
+// stream of that client, at any server. disconnected must not block.
+func (h *Host) DialFor(who access.Principal, disconnected func(why string)) net.Conn {
+	return h.relay.DialLean(who, disconnected)
+}
+
 // LoginWith returns the user of a connection that the server has given to a [Door]. password may be a token, and then
 // user does not count. If both are empty, the certificate of c names the user. Without security, the server does not
 // look at them. It throttles wrong passwords, and writes refusals to the audit log.

@@ -79,7 +79,7 @@ func (h *Host) Logger() *slog.Logger { return h.process.ClientLog }
 func (h *Host) Dial(who access.Principal) net.Conn { return h.relay.Dial(who) }
 
 // DialLean is Dial for a client with the lean transport.
-func (h *Host) DialLean(who access.Principal) net.Conn { return h.relay.DialLean(who) }
+func (h *Host) DialLean(who access.Principal) net.Conn { return h.relay.DialLean(who, nil) }
 
 // Meter returns the meter that admits the connections and requests of all gateways.
 func (h *Host) Meter() *meter.Meter { return h.meter }

@@ -99,14 +99,15 @@ func (n serverName) String() string { return string(n) }
 // Dial returns a connection to the gRPC services of this server, within the process. All calls on it are those of who.
 func (r *Relay) Dial(who access.Principal) net.Conn {
 	near, far := net.Pipe()
-	r.from.take(&relayConn{far, guard.OperatorAddress(who)})
+	r.from.take(&relayConn{far, guard.OperatorAddress(who, nil)})
 	return near
 }
 
 // DialLean is Dial for a client with the lean transport. A frame then costs no goroutine but its reader.
-func (r *Relay) DialLean(who access.Principal) net.Conn {
+// disconnected is as for [guard.OperatorAddress].
+func (r *Relay) DialLean(who access.Principal, disconnected func(why string)) net.Conn {
 	near, far := socket.Pipe()
 	s := lean.NewSocket(far)
-	r.Lean.Serve(&relayConn{s, guard.OperatorAddress(who)}, s, nil, nil)
+	r.Lean.Serve(&relayConn{s, guard.OperatorAddress(who, disconnected)}, s, nil, nil)
 	return near
 }

@@ -108,6 +108,7 @@ func clientDisconnectCommand(p *cli.Program) *cobra.Command {
 		Long: "Ends the streams of a client, which gets the reason DISCONNECTED. CLIENT is a name or an id that perdure\n" +
 			"client ls prints. A name stands for all clients that have it. The client connects again at once, unless\n" +
 			"--for keeps it out for a while. Servers that restart forget that. To keep a user out, change the permissions.\n\n" +
+			"CLIENT may also be the name of an AMQP connection, which then closes with 320.\n\n" +
 			"The durables treat it as a crash: if a subscription holds a single message, that delivery fails.",
 		Example: "  perdure client disconnect worker\n  perdure client disconnect worker --for 10m",
 		Args:    cli.OneArg("CLIENT"),
