@@ -18,12 +18,15 @@ const namesShown = 3
 // security says where TLS is missing.
 func (r *report) production(definition *realm.Realm, s *client.Status) {
 	var unlimited, endless, unsaved []string
-	stores := map[string]*realm.Store{}
+	stores, virtual := map[string]*realm.Store{}, definition.VirtualStores()
 	for _, c := range definition.Clusters {
 		if c.Backup.Every == 0 {
 			unsaved = append(unsaved, c.Name)
 		}
 		for i, store := range c.Stores {
+			if virtual[store.Name] != nil {
+				continue // the definition cannot give it the keys of a store
+			}
 			stores[store.Name] = &c.Stores[i]
 			if store.ByteLimit == 0 && store.MessageLimit == 0 {
 				unlimited = append(unlimited, store.Name)
@@ -35,22 +38,59 @@ func (r *report) production(definition *realm.Realm, s *client.Status) {
 			}
 		}
 	}
-	created, unread := subscribed(s, stores)
+	created, unread := subscribed(s, stores, virtual)
 	r.lacking("store", "no limit, and can fill the disk", "set byte_limit", unlimited)
 	r.lacking("durable", "no max_deliveries, so a message that always fails is delivered for ever",
 		"set max_deliveries and dead_letter, for durables that subscribers create in a template or as their own rules", append(endless, created...))
 	r.lacking("durable", "no subscriber, so messages pile up", "start the subscribers, or delete durables that nobody needs", unread)
+	r.virtualHosts(definition.VirtualHosts, s)
 	r.lacking("cluster", "no scheduled backups", "set backup: {every: 1h}, or run perdure backup regularly", unsaved)
 	r.otherwise("production", "stores have limits, durables have max_deliveries and subscribers, and backups are scheduled")
 }
 
-// subscribed looks at the standard and shared durables that exist. It returns those that subscribers have
+// virtualHosts is the part of the checklist for AMQP. It leaves out the topology and the dead letters, which have no settings.
+func (r *report) virtualHosts(hosts []realm.VirtualHost, s *client.Status) {
+	var unlimited, endless, unread []string
+	hostOf := map[string]string{} // by the store of its queues
+	for _, v := range hosts {
+		messages, _, _ := v.Stores()
+		if hostOf[messages] = v.Name; v.ByteLimit == 0 {
+			unlimited = append(unlimited, v.Name)
+		}
+	}
+	for _, c := range s.Clusters {
+		for _, store := range c.Stores {
+			host, hasQueues := hostOf[store.Name]
+			if !hasQueues {
+				continue
+			}
+			for _, d := range store.Durables {
+				name := d.Name
+				if id := strings.LastIndexByte(name, '#'); id >= 0 {
+					name = name[:id]
+				}
+				if name += " in " + host; d.MaxDeliveries == 0 {
+					endless = append(endless, name)
+				}
+				if d.Subscribers == 0 && c.Leader != "" {
+					unread = append(unread, name)
+				}
+			}
+		}
+	}
+	r.lacking("virtual host", "no limit, and can fill the disk", "set byte_limit in amqp.vhosts", unlimited)
+	r.lacking("queue", "no x-delivery-limit, so a message that is always requeued is delivered for ever",
+		"declare queues with x-queue-type: quorum, x-delivery-limit and x-dead-letter-exchange", endless)
+	r.lacking("queue", "no consumer, so messages pile up", "start the consumers, or remove unused queues with perdure amqp delete", unread)
+}
+
+// subscribed looks at the standard and shared durables that exist outside virtual hosts. It returns those that subscribers have
 // created without max_deliveries, and those without a subscriber.
-func subscribed(s *client.Status, stores map[string]*realm.Store) (endless, unread []string) {
+func subscribed(s *client.Status, stores map[string]*realm.Store, virtual map[string]*realm.VirtualHost) (endless, unread []string) {
 	for _, c := range s.Clusters {
 		for _, store := range c.Stores {
 			for _, d := range store.Durables {
-				if d.Type != realm.Standard.String() && d.Type != realm.Shared.String() {
+				if virtual[store.Name] != nil || d.Type != realm.Standard.String() && d.Type != realm.Shared.String() {
 					continue
 				}
 				// Earlier servers do not report the rule. So a durable counts only if no template can have given it the key.

@@ -39,6 +39,9 @@ func (r *report) judge(e *examination, version string, now time.Time) {
 	r.peers(answered)
 	r.versions(answered, version)
 	r.clocks(answered)
+	if e.realm != nil {
+		r.doors(len(e.realm.VirtualHosts), answered)
+	}
 	for _, d := range answered {
 		for _, why := range d.Report.Unready {
 			r.add("ready", warning, d.Server, "perdure cluster health and perdure events say more", "%s", why)
@@ -49,6 +52,21 @@ func (r *report) judge(e *examination, version string, now time.Time) {
 	}
 	r.otherwise("ready", "%s ready", isAre(len(answered), "server"))
 	r.otherwise("security", "all listeners use TLS")
+}
+
+// doors checks that clients can reach the virtual hosts.
+func (r *report) doors(virtualHosts int, answered []client.Diagnosis) {
+	for _, d := range answered {
+		for _, l := range d.Report.Listeners {
+			if l.Name == "amqp" {
+				return
+			}
+		}
+	}
+	if virtualHosts > 0 {
+		r.add("config", warning, "", "start the servers with --listen-amqp; until then no AMQP client can connect, and no dead letter moves",
+			"the realm has %s, but none of the checked servers listens for AMQP", cli.CountOf(virtualHosts, "virtual host"))
+	}
 }
 
 func isAre(n int, noun string) string {

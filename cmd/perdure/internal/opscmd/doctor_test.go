@@ -82,6 +82,7 @@ type ward struct {
 	cluster *perdurepb.ClusterStatus
 	warns   []string
 	defines string // further keys of the cluster
+	section string // further keys of the realm
 }
 
 func (p *patient) Status(context.Context, *perdurepb.StatusRequest) (*perdurepb.StatusResponse, error) {
@@ -89,7 +90,8 @@ func (p *patient) Status(context.Context, *perdurepb.StatusRequest) (*perdurepb.
 }
 
 func (p *patient) GetRealm(context.Context, *perdurepb.GetRealmRequest) (*perdurepb.GetRealmResponse, error) {
-	return &perdurepb.GetRealmResponse{Document: []byte("realm: r\nclusters: [{name: main, services: [{name: a, server: s1}], " + p.realm.defines + "}]\n")}, nil
+	document := "realm: r\nclusters: [{name: main, services: [{name: a, server: s1}], " + p.realm.defines + "}]\n" + p.realm.section
+	return &perdurepb.GetRealmResponse{Document: []byte(document)}, nil
 }
 
 func (p *patient) Diagnose(ctx context.Context, m *perdurepb.DiagnoseRequest) (*perdurepb.DiagnoseResponse, error) {
@@ -231,6 +233,42 @@ clusters:
 		t.Errorf("want only the notes %q:\n%s", want, r.text(0))
 	}
 	diagnose(t, "production note : 1 store has no limit", "--connect", admit(t, func(w *ward) { w.defines = "stores: [{name: s}]" }))
+}
+
+func TestDoctorMissesTheAMQPListener(t *testing.T) {
+	const section = "amqp: {vhosts: [{name: /, cluster: main, byte_limit: 1GiB}]}"
+	diagnose(t, "config warning : the realm has 1 virtual host, but", "--connect", admit(t, func(w *ward) { w.section = section }))
+	diagnose(t, "", "--connect", admit(t, func(w *ward) {
+		w.section = section
+		w.s[2].report.Listeners = append(w.s[2].report.Listeners, &perdurepb.DiagnosedListener{Name: "amqp", Address: "127.0.0.1:2"})
+	}))
+}
+
+func TestChecklistForVirtualHosts(t *testing.T) {
+	definition, err := realm.Parse("", []byte(`realm: r
+clusters: [{name: main, backup: {every: 1h}, services: [{name: a, server: s1}]}]
+amqp: {vhosts: [{name: /, cluster: main}, {name: shop, cluster: main, byte_limit: 1GiB}]}
+`))
+	if err != nil {
+		t.Fatal(err)
+	}
+	r := &report{}
+	r.production(definition, &client.Status{Clusters: []client.ClusterStatus{{Leader: "s1", Stores: []client.StoreStatus{
+		{Name: "amqp", Durables: []client.DurableStatus{{Name: "a#b#1-2", Type: "shared", Dynamic: true, Subscribers: 1}}},
+		{Name: "amqp.shop", Durables: []client.DurableStatus{{Name: "parked#1-3", Type: "shared", Dynamic: true, MaxDeliveries: 3}}},
+		{Name: "amqp-letters", Durables: []client.DurableStatus{{Name: "letters", Type: "shared"}}},
+	}}}})
+	var got []string
+	for _, f := range r.Findings {
+		got = append(got, f.Text)
+	}
+	if want := []string{
+		"1 virtual host has no limit, and can fill the disk: /",
+		"1 queue has no x-delivery-limit, so a message that is always requeued is delivered for ever: a#b in /",
+		"1 queue has no consumer, so messages pile up: parked in shop",
+	}; !slices.Equal(got, want) || r.finish() != 0 {
+		t.Errorf("want only the notes %q:\n%s", want, r.text(0))
+	}
 }
 
 func TestDoctorReportsAWarningOnce(t *testing.T) {
