@@ -5,6 +5,7 @@ import (
 	"crypto/tls"
 	"encoding/base64"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"net/netip"
 	"os"
@@ -16,6 +17,7 @@ import (
 
 	"github.com/perdure/perdure/client"
 	"github.com/perdure/perdure/gateway/amqp/internal/wire"
+	"github.com/perdure/perdure/internal/amqpview"
 	"github.com/perdure/perdure/internal/apitest"
 	"github.com/perdure/perdure/internal/certs"
 	"github.com/perdure/perdure/internal/testnet"
@@ -265,6 +267,31 @@ func TestEachMethodNeedsItsPermission(t *testing.T) {
 		dying := method{ID: wire.QueueDeclare, Queue: "dying", Args: args("x-dead-letter-exchange", "")}
 		users[create].refused(dying, wire.AccessRefused, "publish")
 		cook.call(dying)
+	})
+}
+
+// The records are those that docs/security.md lists. root administers the cluster, and may not create durables.
+func TestAuditOfOperatorCommands(t *testing.T) {
+	onGuarded(t, func(t *testing.T, g *guarded) {
+		login := g.as("neighbour")
+		login.vhost = "second"
+		ch := g.channel(login)
+		ch.queue("work")
+		ch.publish("", "work", "purged")
+		equal(t, "messages", ch.count("work"), 1)
+		root := g.Connect(g.options...)
+		stored := must(operator{root, t}.try(amqpview.Query{Kind: amqpview.Queues, VHost: "second"})).Queues[0].StoredAs
+		must(root.Admin().PurgeDurable(t.Context(), "amqp.second", stored, 0))
+		g.audited(`"user":"root"`, `"action":"Purge"`, stored)
+		equal(t, "the deletion", DeleteQueue(t.Context(), root, "second", stored), nil)
+		g.audited(`"user":"amqp:second"`, `"action":"DeleteDurable"`, stored)
+		err := Import(t.Context(), root, rootHost, []Definition{importedQueue("new", nil)}, func() {})
+		equal(t, "the import is refused", errors.Is(err, client.ErrPermissionDenied), true)
+		g.audited(`"user":"root"`, `"action":"EnsureDurable"`, "durable new#", `"outcome":"refused"`)
+		closeNow(root)
+		for _, topology := range []string{"amqp-topology.second", "amqp-topology"} {
+			g.audited(`"user":"root"`, `"action":"Publish","object":"endpoint `+topology+`","outcome":"done"`)
+		}
 	})
 }
 
