@@ -1,8 +1,12 @@
 package amqpcmd
 
 import (
+	"errors"
+	"fmt"
+
 	"github.com/spf13/cobra"
 
+	"github.com/perdure/perdure/client"
 	"github.com/perdure/perdure/cmd/perdure/internal/cli"
 )
 
@@ -15,4 +19,12 @@ func Command(p *cli.Program) *cobra.Command {
 	})
 	cmd.AddCommand(append(listCommands(p), purgeCommand(p), deleteCommand(p), importCommand(p))...)
 	return cmd
+}
+
+// needsAdminister explains the error of a command's first read. The server names only read-realm, which would not be enough.
+func needsAdminister(err error) error {
+	if errors.Is(err, client.ErrPermissionDenied) {
+		return fmt.Errorf("this command needs the permission administer on the cluster of the virtual host, which includes read-realm: %w", err)
+	}
+	return err
 }

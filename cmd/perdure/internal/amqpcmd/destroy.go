@@ -117,7 +117,7 @@ func findQueue(ctx context.Context, c *client.Client, vhost, name string) (targe
 	list, err := amqpview.Ask(ctx, c.Admin(), amqpview.Query{Kind: amqpview.Queues, VHost: vhost, Queue: name, Limit: 1})
 	switch {
 	case err != nil:
-		return target{}, err
+		return target{}, needsAdminister(err)
 	case len(list.Warnings) > 0:
 		return target{}, cli.Failuref("UNAVAILABLE", "nothing was changed, because the state of the queue is not known: %s", strings.Join(list.Warnings, "; "))
 	case len(list.Queues) == 0 || list.Queues[0].Ready == nil:

@@ -125,7 +125,7 @@ type importStep struct {
 func planImport(ctx context.Context, c *client.Client, b *rabbit.Broker) (*importPlan, error) {
 	r, err := cli.Definition(ctx, c, 0, "the realm definition")
 	if err != nil {
-		return nil, err
+		return nil, needsAdminister(err)
 	}
 	plan := &importPlan{VHosts: []*hostPlan{}, LeftOut: append([]rabbit.Omission{}, b.LeftOut...)}
 	for _, h := range b.Hosts {
