@@ -82,7 +82,7 @@ func (d *Definition) edit(e *topology.Editor, newID func() string) error {
 		})
 	case d.Kind == "binding":
 		to := routing.Target{Name: d.Name, Exchange: d.Type == "exchange"}
-		return e.Bind(routing.Binding{Source: d.Source, Key: d.Key, Args: q.Args, Target: to}, topology.Owner{})
+		return e.Bind(routing.Binding{Source: d.Source, Key: d.Key, Args: topology.AnyWidth(q.Args), Target: to}, topology.Owner{})
 	}
 	old, err := e.JudgeWithPolicy(&q)
 	if err == nil && (old.ID == "" || old.Policy != q.Policy) {

@@ -10,6 +10,7 @@ import (
 
 	"github.com/perdure/perdure/gateway/amqp/internal/topology"
 	"github.com/perdure/perdure/gateway/amqp/internal/wire"
+	"github.com/perdure/perdure/internal/amqpview"
 	"github.com/perdure/perdure/realm"
 )
 
@@ -81,6 +82,28 @@ func TestImportRoutesByPoliciesAndKeepsDeclarationsEquivalent(t *testing.T) {
 		eventually(t, "the dead letter has moved", func() bool { return ch.count("rest") == 2 })
 		ch.has("short", "new")
 		ch.has("rest", "unrouted", "old")
+	})
+}
+
+func TestImportedBindingStandsForIntegersOfEveryWidth(t *testing.T) {
+	onOne(t, func(t *testing.T, n *node) {
+		ch, o := n.channel(), operator{n.Connect(), t}
+		ch.queue("q")
+		imported, bindings := importedBinding("amq.headers", "q", map[string]any{"x-match": "all", "n": int64(1)}), amqpview.Query{Kind: amqpview.Bindings}
+		for _, one := range []wire.Value{{Kind: 'b', Raw: "\x01"}, {Kind: 'I', Raw: "\x00\x00\x00\x01"}, wire.Int(1)} {
+			unbind := method{ID: wire.QueueUnbind, Queue: "q", Exchange: "amq.headers", Args: args("x-match", "all", "n", one)}
+			n.importsAs("+", imported)
+			ch.bind("q", "amq.headers", "", "x-match", "all", "n", one)
+			o.sees(bindings, "amq.headers queue q ")
+			n.importsAs("=", imported)
+			ch.call(unbind)
+			o.sees(bindings)
+
+			ch.bind("q", "amq.headers", "", "x-match", "all", "n", one) // now the program is first
+			n.imports(func() {}, imported)
+			ch.call(unbind)
+			o.sees(bindings)
+		}
 	})
 }
 

@@ -149,13 +149,32 @@ func (e *Editor) resolve(b routing.Binding, by Owner) (_ routing.Binding, missin
 	if q != nil {
 		b.Target.Name = q.ID
 	}
-	return b, q == nil || e.bound[b] == "", err
+	return b, q == nil || len(e.idsOf(b)) == 0, err
+}
+
+// AnyWidth returns the arguments of a binding as an import stores them. A file does not say how wide a program makes its integers.
+// So they get the tag L, which stands for every width. Other bindings differ by their widths, as in RabbitMQ.
+func AnyWidth(args wire.Table) wire.Table {
+	fields := args.Fields()
+	for i, f := range fields {
+		if n, ok := f.Value.Int(); ok {
+			fields[i].Value = wire.Value{Kind: 'L', Raw: wire.Int(n).Raw}
+		}
+	}
+	return wire.NewTable(fields...)
+}
+
+// idsOf returns the ids of a binding and of its imported form, as far as these exist.
+func (t *Topology) idsOf(b routing.Binding) []string {
+	imported := b
+	imported.Args = AnyWidth(b.Args)
+	return slices.DeleteFunc(slices.Compact([]string{t.bound[b], t.bound[imported]}), func(id string) bool { return id == "" })
 }
 
 // Bind adds a binding unless it exists. Its target is a name, also for a queue. by is the connection that asks.
 func (e *Editor) Bind(b routing.Binding, by Owner) error {
 	b, _, err := e.resolve(b, by)
-	if err != nil || e.bound[b] != "" {
+	if err != nil || len(e.idsOf(b)) > 0 {
 		return err
 	}
 	if e.exchanges[b.Source].Type == routing.Headers && !routing.ValidMatch(b.Args) {
@@ -177,5 +196,5 @@ func (e *Editor) Unbind(b routing.Binding, by Owner) error {
 	case err != nil:
 		return err
 	}
-	return e.unbindAll([]string{e.bound[b]})
+	return e.unbindAll(e.idsOf(b))
 }
