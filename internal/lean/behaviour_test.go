@@ -11,6 +11,7 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"google.golang.org/grpc"
@@ -417,6 +418,7 @@ func changesStates(r *rig) {
 	time.Sleep(time.Minute)
 	want(connectivity.Idle, 0, 0)
 	wantCode(r.t, r.call(1), codes.Unavailable)
+	synctest.Wait() // grpc-go fails the call before it publishes the state
 	want(connectivity.TransientFailure, 1, 1)
 	brief, cancel := context.WithTimeout(r.t.Context(), time.Minute)
 	defer cancel()
