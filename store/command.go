@@ -108,6 +108,11 @@ func AppendDeleteDurable(dst []byte, durable uint64) []byte {
 	return appendProto(dst, kindDeleteDurable, &statepb.DeleteDurable{Durable: durable})
 }
 
+// AppendDeleteIdle appends a DeleteIdleDurable, which needs [LevelQueues].
+func AppendDeleteIdle(dst []byte, durable, matched uint64) []byte {
+	return appendProto(dst, kindDeleteIdle, &statepb.DeleteIdleDurable{Durable: durable, Matched: matched})
+}
+
 // AppendAttach appends an Attach. The client chose process, which identifies the client
 // process, and nonce, which identifies the subscription. The same pair twice is the
 // same attachment.

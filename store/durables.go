@@ -91,6 +91,14 @@ func (m *Machine) deleteDurable(c *statepb.DeleteDurable) (Result, error) {
 	return Result{Durable: id}, m.dropDurable(d)
 }
 
+// deleteIdle applies a DeleteIdleDurable. The count never falls, so a command that has failed once fails for ever.
+func (m *Machine) deleteIdle(c *statepb.DeleteIdleDurable) (Result, error) {
+	if d := m.byID[c.Durable]; d != nil && d.dynamic && d.matched > c.Matched {
+		return Result{Code: Conflict, Durable: d.id, Detail: fmt.Sprintf("durable %q has got messages meanwhile, so it stays", d.name)}, nil
+	}
+	return m.deleteDurable(&statepb.DeleteDurable{Durable: c.Durable})
+}
+
 // dropDurable deletes d and what is pending in it.
 func (m *Machine) dropDurable(d *durableState) error {
 	if _, err := m.remove(d, 0, ^message.ID(0)); err != nil {

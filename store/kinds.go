@@ -63,6 +63,7 @@ const (
 
 	// Further protobuf commands.
 	kindChangeDurable = 48
+	kindDeleteIdle    = 49
 )
 
 // commandKind describes the commands of one kind. The zero value is a kind of a newer version.
@@ -147,6 +148,7 @@ func init() {
 		kindFork:              {feature: extendedState, proto: fallible((*Machine).fork), level: LevelFork, what: "a fork"},
 		kindSettleLink:        {feature: extendedState, proto: fallible((*Machine).settleLink), level: LevelLinks, what: "a link"},
 		kindChangeDurable:     {feature: extendedState, proto: applying((*Machine).changeDurable), level: LevelQueues, what: "a change of a durable"},
+		kindDeleteIdle:        {feature: extendedState, proto: fallible((*Machine).deleteIdle), level: LevelQueues, what: "a deletion of an idle durable"},
 	}
 }
 

@@ -211,3 +211,16 @@ func TestOwnRulesNeedTheirLevel(t *testing.T) {
 		t.Error("the durable has own rules")
 	}
 }
+
+func TestDeleteIdle(t *testing.T) {
+	r := newOwnRig(t, nil, 2, standard(10, "listed"))
+	id := r.want(OK, createOwn("jobs", &statepb.OwnRules{})).Durable
+	r.put("a")
+	r.want(Conflict, AppendDeleteIdle(nil, id, 0))
+	r.want(StaticDurable, AppendDeleteIdle(nil, 10, 0))
+	if d, ok := r.restarted().Durable(id); !ok || d.Pending().Len() != 1 {
+		t.Fatal("a deletion that has failed has changed the durable")
+	}
+	r.want(OK, AppendDeleteIdle(nil, id, 1))
+	r.want(NoSuchDurable, AppendDeleteIdle(nil, id, 1))
+}

@@ -215,19 +215,38 @@ func (adm *Admin) DeleteDurable(ctx context.Context, m *perdurepb.DeleteDurableR
 	if err != nil {
 		return nil, fault.Of(err)
 	}
-	id, dynamic := uint64(0), false
-	err = onDurable(ctx, t, m.GetDurable(), func(_ *service.Service, d store.Durable) { id, dynamic = d.ID(), d.Dynamic() })
-	if err == nil && !dynamic {
-		err = fault.StaticDurable(t.Store.Name, m.GetDurable())
+	return adm.deleteDurable(ctx, t, m.GetDurable(), func(id uint64) []byte { return store.AppendDeleteDurable(nil, id) })
+}
+
+// DeleteIdleDurable implements perdurepb.AdminServer.
+func (adm *Admin) DeleteIdleDurable(ctx context.Context, m *perdurepb.DeleteIdleDurableRequest) (*perdurepb.DeleteDurableResponse, error) {
+	t, err := adm.Finder.StoreTarget(ctx, m.GetCluster(), m.GetStore())
+	if err != nil {
+		return nil, fault.Of(err)
 	}
-	if err == nil {
-		_, err = t.Propose(ctx, store.AppendDeleteDurable(nil, id))
+	if err = t.Confirm(ctx); err == nil { // a deposed leader may lack the durable
+		err = t.ReachLevel(ctx, store.LevelQueues, "the deletion of idle durable "+m.GetDurable())
 	}
 	if err != nil {
 		return nil, t.Fault(err)
 	}
-	adm.Process.Logger.Info("durable deleted", "cluster", t.Cluster.Name, "store", t.Store.Name, "durable", m.GetDurable())
-	adm.noteDurable(ctx, t, m.GetDurable(), "deleted")
+	return adm.deleteDurable(ctx, t, m.GetDurable(), func(id uint64) []byte { return store.AppendDeleteIdle(nil, id, m.GetMatched()) })
+}
+
+func (adm *Admin) deleteDurable(ctx context.Context, t *route.Target, name string, command func(id uint64) []byte) (*perdurepb.DeleteDurableResponse, error) {
+	id, dynamic := uint64(0), false
+	err := onDurable(ctx, t, name, func(_ *service.Service, d store.Durable) { id, dynamic = d.ID(), d.Dynamic() })
+	if err == nil && !dynamic {
+		err = fault.StaticDurable(t.Store.Name, name)
+	}
+	if err == nil {
+		_, err = t.Propose(ctx, command(id))
+	}
+	if err != nil {
+		return nil, t.Fault(err)
+	}
+	adm.Process.Logger.Info("durable deleted", "cluster", t.Cluster.Name, "store", t.Store.Name, "durable", name)
+	adm.noteDurable(ctx, t, name, "deleted")
 	return &perdurepb.DeleteDurableResponse{}, nil
 }
 

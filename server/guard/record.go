@@ -104,6 +104,8 @@ func objectOf(request any) string {
 		return part + map[bool]string{true: " read-only", false: " read-write"}[m.GetReadOnly()]
 	case *perdurepb.DeleteDurableRequest:
 		return fmt.Sprintf("durable %s of store %s", m.GetDurable(), m.GetStore())
+	case *perdurepb.DeleteIdleDurableRequest:
+		return fmt.Sprintf("durable %s of store %s", m.GetDurable(), m.GetStore())
 	case *perdurepb.PurgeRequest:
 		if m.GetDurable() == "" {
 			return fmt.Sprintf("store %s", m.GetStore())

@@ -596,6 +596,7 @@ const (
 	Admin_EnsureDurable_FullMethodName      = "/perdure.v1.Admin/EnsureDurable"
 	Admin_ChangeDurable_FullMethodName      = "/perdure.v1.Admin/ChangeDurable"
 	Admin_DeleteDurable_FullMethodName      = "/perdure.v1.Admin/DeleteDurable"
+	Admin_DeleteIdleDurable_FullMethodName  = "/perdure.v1.Admin/DeleteIdleDurable"
 	Admin_Purge_FullMethodName              = "/perdure.v1.Admin/Purge"
 	Admin_PurgeMessages_FullMethodName      = "/perdure.v1.Admin/PurgeMessages"
 	Admin_PauseDurable_FullMethodName       = "/perdure.v1.Admin/PauseDurable"
@@ -725,6 +726,9 @@ type AdminClient interface {
 	ChangeDurable(ctx context.Context, in *ChangeDurableRequest, opts ...grpc.CallOption) (*ChangeDurableResponse, error)
 	// DeleteDurable deletes a dynamic durable with its messages, and ends its subscriptions.
 	DeleteDurable(ctx context.Context, in *DeleteDurableRequest, opts ...grpc.CallOption) (*DeleteDurableResponse, error)
+	// DeleteIdleDurable is DeleteDurable, but fails with CONFLICT if the durable has got a message since DurableInfo had
+	// this value of matched. It needs level 2.
+	DeleteIdleDurable(ctx context.Context, in *DeleteIdleDurableRequest, opts ...grpc.CallOption) (*DeleteDurableResponse, error)
 	// Purge deletes messages of a durable, or of a whole store. It may be repeated.
 	Purge(ctx context.Context, in *PurgeRequest, opts ...grpc.CallOption) (*PurgeResponse, error)
 	// PurgeMessages deletes single messages of a durable. It may be repeated. It is a call of its own,
@@ -1181,6 +1185,16 @@ func (c *adminClient) DeleteDurable(ctx context.Context, in *DeleteDurableReques
 	return out, nil
 }
 
+func (c *adminClient) DeleteIdleDurable(ctx context.Context, in *DeleteIdleDurableRequest, opts ...grpc.CallOption) (*DeleteDurableResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(DeleteDurableResponse)
+	err := c.cc.Invoke(ctx, Admin_DeleteIdleDurable_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
 func (c *adminClient) Purge(ctx context.Context, in *PurgeRequest, opts ...grpc.CallOption) (*PurgeResponse, error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
 	out := new(PurgeResponse)
@@ -1524,6 +1538,9 @@ type AdminServer interface {
 	ChangeDurable(context.Context, *ChangeDurableRequest) (*ChangeDurableResponse, error)
 	// DeleteDurable deletes a dynamic durable with its messages, and ends its subscriptions.
 	DeleteDurable(context.Context, *DeleteDurableRequest) (*DeleteDurableResponse, error)
+	// DeleteIdleDurable is DeleteDurable, but fails with CONFLICT if the durable has got a message since DurableInfo had
+	// this value of matched. It needs level 2.
+	DeleteIdleDurable(context.Context, *DeleteIdleDurableRequest) (*DeleteDurableResponse, error)
 	// Purge deletes messages of a durable, or of a whole store. It may be repeated.
 	Purge(context.Context, *PurgeRequest) (*PurgeResponse, error)
 	// PurgeMessages deletes single messages of a durable. It may be repeated. It is a call of its own,
@@ -1695,6 +1712,9 @@ func (UnimplementedAdminServer) ChangeDurable(context.Context, *ChangeDurableReq
 }
 func (UnimplementedAdminServer) DeleteDurable(context.Context, *DeleteDurableRequest) (*DeleteDurableResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method DeleteDurable not implemented")
+}
+func (UnimplementedAdminServer) DeleteIdleDurable(context.Context, *DeleteIdleDurableRequest) (*DeleteDurableResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method DeleteIdleDurable not implemented")
 }
 func (UnimplementedAdminServer) Purge(context.Context, *PurgeRequest) (*PurgeResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method Purge not implemented")
@@ -2380,6 +2400,24 @@ func _Admin_DeleteDurable_Handler(srv interface{}, ctx context.Context, dec func
 	return interceptor(ctx, in, info, handler)
 }
 
+func _Admin_DeleteIdleDurable_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(DeleteIdleDurableRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(AdminServer).DeleteIdleDurable(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Admin_DeleteIdleDurable_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(AdminServer).DeleteIdleDurable(ctx, req.(*DeleteIdleDurableRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 func _Admin_Purge_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
 	in := new(PurgeRequest)
 	if err := dec(in); err != nil {
@@ -2938,6 +2976,10 @@ var Admin_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "DeleteDurable",
 			Handler:    _Admin_DeleteDurable_Handler,
+		},
+		{
+			MethodName: "DeleteIdleDurable",
+			Handler:    _Admin_DeleteIdleDurable_Handler,
 		},
 		{
 			MethodName: "Purge",

@@ -1934,6 +1934,59 @@ func (x *ChangeDurable) GetOwn() []byte {
 	return nil
 }
 
+// DeleteIdleDurable is DeleteDurable, unless the durable has ever wanted more messages than matched. It needs level 2.
+type DeleteIdleDurable struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Durable       uint64                 `protobuf:"varint,1,opt,name=durable,proto3" json:"durable,omitempty"`
+	Matched       uint64                 `protobuf:"varint,2,opt,name=matched,proto3" json:"matched,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *DeleteIdleDurable) Reset() {
+	*x = DeleteIdleDurable{}
+	mi := &file_api_state_v1_state_proto_msgTypes[28]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *DeleteIdleDurable) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*DeleteIdleDurable) ProtoMessage() {}
+
+func (x *DeleteIdleDurable) ProtoReflect() protoreflect.Message {
+	mi := &file_api_state_v1_state_proto_msgTypes[28]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use DeleteIdleDurable.ProtoReflect.Descriptor instead.
+func (*DeleteIdleDurable) Descriptor() ([]byte, []int) {
+	return file_api_state_v1_state_proto_rawDescGZIP(), []int{28}
+}
+
+func (x *DeleteIdleDurable) GetDurable() uint64 {
+	if x != nil {
+		return x.Durable
+	}
+	return 0
+}
+
+func (x *DeleteIdleDurable) GetMatched() uint64 {
+	if x != nil {
+		return x.Matched
+	}
+	return 0
+}
+
 // Advance moves the time, and ends what is due: messages and durables that expire, and
 // delays. Replicas decide by the time of the log what that is.
 type Advance struct {
@@ -1945,7 +1998,7 @@ type Advance struct {
 
 func (x *Advance) Reset() {
 	*x = Advance{}
-	mi := &file_api_state_v1_state_proto_msgTypes[28]
+	mi := &file_api_state_v1_state_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1957,7 +2010,7 @@ func (x *Advance) String() string {
 func (*Advance) ProtoMessage() {}
 
 func (x *Advance) ProtoReflect() protoreflect.Message {
-	mi := &file_api_state_v1_state_proto_msgTypes[28]
+	mi := &file_api_state_v1_state_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1970,7 +2023,7 @@ func (x *Advance) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Advance.ProtoReflect.Descriptor instead.
 func (*Advance) Descriptor() ([]byte, []int) {
-	return file_api_state_v1_state_proto_rawDescGZIP(), []int{28}
+	return file_api_state_v1_state_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *Advance) GetUsed() []uint64 {
@@ -1995,7 +2048,7 @@ type Purge struct {
 
 func (x *Purge) Reset() {
 	*x = Purge{}
-	mi := &file_api_state_v1_state_proto_msgTypes[29]
+	mi := &file_api_state_v1_state_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2007,7 +2060,7 @@ func (x *Purge) String() string {
 func (*Purge) ProtoMessage() {}
 
 func (x *Purge) ProtoReflect() protoreflect.Message {
-	mi := &file_api_state_v1_state_proto_msgTypes[29]
+	mi := &file_api_state_v1_state_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2020,7 +2073,7 @@ func (x *Purge) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Purge.ProtoReflect.Descriptor instead.
 func (*Purge) Descriptor() ([]byte, []int) {
-	return file_api_state_v1_state_proto_rawDescGZIP(), []int{29}
+	return file_api_state_v1_state_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *Purge) GetStore() uint64 {
@@ -2069,7 +2122,7 @@ type Pause struct {
 
 func (x *Pause) Reset() {
 	*x = Pause{}
-	mi := &file_api_state_v1_state_proto_msgTypes[30]
+	mi := &file_api_state_v1_state_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2081,7 +2134,7 @@ func (x *Pause) String() string {
 func (*Pause) ProtoMessage() {}
 
 func (x *Pause) ProtoReflect() protoreflect.Message {
-	mi := &file_api_state_v1_state_proto_msgTypes[30]
+	mi := &file_api_state_v1_state_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2094,7 +2147,7 @@ func (x *Pause) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Pause.ProtoReflect.Descriptor instead.
 func (*Pause) Descriptor() ([]byte, []int) {
-	return file_api_state_v1_state_proto_rawDescGZIP(), []int{30}
+	return file_api_state_v1_state_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *Pause) GetDurable() uint64 {
@@ -2130,7 +2183,7 @@ type Transact struct {
 
 func (x *Transact) Reset() {
 	*x = Transact{}
-	mi := &file_api_state_v1_state_proto_msgTypes[31]
+	mi := &file_api_state_v1_state_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2142,7 +2195,7 @@ func (x *Transact) String() string {
 func (*Transact) ProtoMessage() {}
 
 func (x *Transact) ProtoReflect() protoreflect.Message {
-	mi := &file_api_state_v1_state_proto_msgTypes[31]
+	mi := &file_api_state_v1_state_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2155,7 +2208,7 @@ func (x *Transact) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Transact.ProtoReflect.Descriptor instead.
 func (*Transact) Descriptor() ([]byte, []int) {
-	return file_api_state_v1_state_proto_rawDescGZIP(), []int{31}
+	return file_api_state_v1_state_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *Transact) GetPosts() []*Post {
@@ -2232,7 +2285,7 @@ type Resent struct {
 
 func (x *Resent) Reset() {
 	*x = Resent{}
-	mi := &file_api_state_v1_state_proto_msgTypes[32]
+	mi := &file_api_state_v1_state_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2244,7 +2297,7 @@ func (x *Resent) String() string {
 func (*Resent) ProtoMessage() {}
 
 func (x *Resent) ProtoReflect() protoreflect.Message {
-	mi := &file_api_state_v1_state_proto_msgTypes[32]
+	mi := &file_api_state_v1_state_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2257,7 +2310,7 @@ func (x *Resent) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Resent.ProtoReflect.Descriptor instead.
 func (*Resent) Descriptor() ([]byte, []int) {
-	return file_api_state_v1_state_proto_rawDescGZIP(), []int{32}
+	return file_api_state_v1_state_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *Resent) GetStore() uint64 {
@@ -2288,7 +2341,7 @@ type PublishKey struct {
 
 func (x *PublishKey) Reset() {
 	*x = PublishKey{}
-	mi := &file_api_state_v1_state_proto_msgTypes[33]
+	mi := &file_api_state_v1_state_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2300,7 +2353,7 @@ func (x *PublishKey) String() string {
 func (*PublishKey) ProtoMessage() {}
 
 func (x *PublishKey) ProtoReflect() protoreflect.Message {
-	mi := &file_api_state_v1_state_proto_msgTypes[33]
+	mi := &file_api_state_v1_state_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2313,7 +2366,7 @@ func (x *PublishKey) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PublishKey.ProtoReflect.Descriptor instead.
 func (*PublishKey) Descriptor() ([]byte, []int) {
-	return file_api_state_v1_state_proto_rawDescGZIP(), []int{33}
+	return file_api_state_v1_state_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *PublishKey) GetStore() uint64 {
@@ -2364,7 +2417,7 @@ type Post struct {
 
 func (x *Post) Reset() {
 	*x = Post{}
-	mi := &file_api_state_v1_state_proto_msgTypes[34]
+	mi := &file_api_state_v1_state_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2376,7 +2429,7 @@ func (x *Post) String() string {
 func (*Post) ProtoMessage() {}
 
 func (x *Post) ProtoReflect() protoreflect.Message {
-	mi := &file_api_state_v1_state_proto_msgTypes[34]
+	mi := &file_api_state_v1_state_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2389,7 +2442,7 @@ func (x *Post) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Post.ProtoReflect.Descriptor instead.
 func (*Post) Descriptor() ([]byte, []int) {
-	return file_api_state_v1_state_proto_rawDescGZIP(), []int{34}
+	return file_api_state_v1_state_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *Post) GetStore() uint64 {
@@ -2435,7 +2488,7 @@ type Recovery struct {
 
 func (x *Recovery) Reset() {
 	*x = Recovery{}
-	mi := &file_api_state_v1_state_proto_msgTypes[35]
+	mi := &file_api_state_v1_state_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2447,7 +2500,7 @@ func (x *Recovery) String() string {
 func (*Recovery) ProtoMessage() {}
 
 func (x *Recovery) ProtoReflect() protoreflect.Message {
-	mi := &file_api_state_v1_state_proto_msgTypes[35]
+	mi := &file_api_state_v1_state_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2460,7 +2513,7 @@ func (x *Recovery) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Recovery.ProtoReflect.Descriptor instead.
 func (*Recovery) Descriptor() ([]byte, []int) {
-	return file_api_state_v1_state_proto_rawDescGZIP(), []int{35}
+	return file_api_state_v1_state_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *Recovery) GetIds() []uint64 {
@@ -2519,7 +2572,7 @@ type SettleIn struct {
 
 func (x *SettleIn) Reset() {
 	*x = SettleIn{}
-	mi := &file_api_state_v1_state_proto_msgTypes[36]
+	mi := &file_api_state_v1_state_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2531,7 +2584,7 @@ func (x *SettleIn) String() string {
 func (*SettleIn) ProtoMessage() {}
 
 func (x *SettleIn) ProtoReflect() protoreflect.Message {
-	mi := &file_api_state_v1_state_proto_msgTypes[36]
+	mi := &file_api_state_v1_state_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2544,7 +2597,7 @@ func (x *SettleIn) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SettleIn.ProtoReflect.Descriptor instead.
 func (*SettleIn) Descriptor() ([]byte, []int) {
-	return file_api_state_v1_state_proto_rawDescGZIP(), []int{36}
+	return file_api_state_v1_state_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *SettleIn) GetDurable() uint64 {
@@ -2595,7 +2648,7 @@ type NoLocal struct {
 
 func (x *NoLocal) Reset() {
 	*x = NoLocal{}
-	mi := &file_api_state_v1_state_proto_msgTypes[37]
+	mi := &file_api_state_v1_state_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2607,7 +2660,7 @@ func (x *NoLocal) String() string {
 func (*NoLocal) ProtoMessage() {}
 
 func (x *NoLocal) ProtoReflect() protoreflect.Message {
-	mi := &file_api_state_v1_state_proto_msgTypes[37]
+	mi := &file_api_state_v1_state_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2620,7 +2673,7 @@ func (x *NoLocal) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NoLocal.ProtoReflect.Descriptor instead.
 func (*NoLocal) Descriptor() ([]byte, []int) {
-	return file_api_state_v1_state_proto_rawDescGZIP(), []int{37}
+	return file_api_state_v1_state_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *NoLocal) GetDurable() uint64 {
@@ -2658,7 +2711,7 @@ type Condition struct {
 
 func (x *Condition) Reset() {
 	*x = Condition{}
-	mi := &file_api_state_v1_state_proto_msgTypes[38]
+	mi := &file_api_state_v1_state_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2670,7 +2723,7 @@ func (x *Condition) String() string {
 func (*Condition) ProtoMessage() {}
 
 func (x *Condition) ProtoReflect() protoreflect.Message {
-	mi := &file_api_state_v1_state_proto_msgTypes[38]
+	mi := &file_api_state_v1_state_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2683,7 +2736,7 @@ func (x *Condition) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Condition.ProtoReflect.Descriptor instead.
 func (*Condition) Descriptor() ([]byte, []int) {
-	return file_api_state_v1_state_proto_rawDescGZIP(), []int{38}
+	return file_api_state_v1_state_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *Condition) GetStore() uint64 {
@@ -2733,7 +2786,7 @@ type RemoveKeys struct {
 
 func (x *RemoveKeys) Reset() {
 	*x = RemoveKeys{}
-	mi := &file_api_state_v1_state_proto_msgTypes[39]
+	mi := &file_api_state_v1_state_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2745,7 +2798,7 @@ func (x *RemoveKeys) String() string {
 func (*RemoveKeys) ProtoMessage() {}
 
 func (x *RemoveKeys) ProtoReflect() protoreflect.Message {
-	mi := &file_api_state_v1_state_proto_msgTypes[39]
+	mi := &file_api_state_v1_state_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2758,7 +2811,7 @@ func (x *RemoveKeys) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveKeys.ProtoReflect.Descriptor instead.
 func (*RemoveKeys) Descriptor() ([]byte, []int) {
-	return file_api_state_v1_state_proto_rawDescGZIP(), []int{39}
+	return file_api_state_v1_state_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *RemoveKeys) GetDurable() uint64 {
@@ -2794,7 +2847,7 @@ type Rewind struct {
 
 func (x *Rewind) Reset() {
 	*x = Rewind{}
-	mi := &file_api_state_v1_state_proto_msgTypes[40]
+	mi := &file_api_state_v1_state_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2806,7 +2859,7 @@ func (x *Rewind) String() string {
 func (*Rewind) ProtoMessage() {}
 
 func (x *Rewind) ProtoReflect() protoreflect.Message {
-	mi := &file_api_state_v1_state_proto_msgTypes[40]
+	mi := &file_api_state_v1_state_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2819,7 +2872,7 @@ func (x *Rewind) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Rewind.ProtoReflect.Descriptor instead.
 func (*Rewind) Descriptor() ([]byte, []int) {
-	return file_api_state_v1_state_proto_rawDescGZIP(), []int{40}
+	return file_api_state_v1_state_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *Rewind) GetDurable() uint64 {
@@ -2847,7 +2900,7 @@ type Start struct {
 
 func (x *Start) Reset() {
 	*x = Start{}
-	mi := &file_api_state_v1_state_proto_msgTypes[41]
+	mi := &file_api_state_v1_state_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2859,7 +2912,7 @@ func (x *Start) String() string {
 func (*Start) ProtoMessage() {}
 
 func (x *Start) ProtoReflect() protoreflect.Message {
-	mi := &file_api_state_v1_state_proto_msgTypes[41]
+	mi := &file_api_state_v1_state_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2872,7 +2925,7 @@ func (x *Start) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Start.ProtoReflect.Descriptor instead.
 func (*Start) Descriptor() ([]byte, []int) {
-	return file_api_state_v1_state_proto_rawDescGZIP(), []int{41}
+	return file_api_state_v1_state_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *Start) GetId() uint64 {
@@ -2901,7 +2954,7 @@ type CreateDurableFrom struct {
 
 func (x *CreateDurableFrom) Reset() {
 	*x = CreateDurableFrom{}
-	mi := &file_api_state_v1_state_proto_msgTypes[42]
+	mi := &file_api_state_v1_state_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2913,7 +2966,7 @@ func (x *CreateDurableFrom) String() string {
 func (*CreateDurableFrom) ProtoMessage() {}
 
 func (x *CreateDurableFrom) ProtoReflect() protoreflect.Message {
-	mi := &file_api_state_v1_state_proto_msgTypes[42]
+	mi := &file_api_state_v1_state_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2926,7 +2979,7 @@ func (x *CreateDurableFrom) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateDurableFrom.ProtoReflect.Descriptor instead.
 func (*CreateDurableFrom) Descriptor() ([]byte, []int) {
-	return file_api_state_v1_state_proto_rawDescGZIP(), []int{42}
+	return file_api_state_v1_state_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *CreateDurableFrom) GetCreate() *CreateDurable {
@@ -2966,7 +3019,7 @@ type Backfill struct {
 
 func (x *Backfill) Reset() {
 	*x = Backfill{}
-	mi := &file_api_state_v1_state_proto_msgTypes[43]
+	mi := &file_api_state_v1_state_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2978,7 +3031,7 @@ func (x *Backfill) String() string {
 func (*Backfill) ProtoMessage() {}
 
 func (x *Backfill) ProtoReflect() protoreflect.Message {
-	mi := &file_api_state_v1_state_proto_msgTypes[43]
+	mi := &file_api_state_v1_state_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2991,7 +3044,7 @@ func (x *Backfill) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Backfill.ProtoReflect.Descriptor instead.
 func (*Backfill) Descriptor() ([]byte, []int) {
-	return file_api_state_v1_state_proto_rawDescGZIP(), []int{43}
+	return file_api_state_v1_state_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *Backfill) GetDurable() uint64 {
@@ -3058,7 +3111,7 @@ type Join struct {
 
 func (x *Join) Reset() {
 	*x = Join{}
-	mi := &file_api_state_v1_state_proto_msgTypes[44]
+	mi := &file_api_state_v1_state_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3070,7 +3123,7 @@ func (x *Join) String() string {
 func (*Join) ProtoMessage() {}
 
 func (x *Join) ProtoReflect() protoreflect.Message {
-	mi := &file_api_state_v1_state_proto_msgTypes[44]
+	mi := &file_api_state_v1_state_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3083,7 +3136,7 @@ func (x *Join) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Join.ProtoReflect.Descriptor instead.
 func (*Join) Descriptor() ([]byte, []int) {
-	return file_api_state_v1_state_proto_rawDescGZIP(), []int{44}
+	return file_api_state_v1_state_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *Join) GetLock() bool {
@@ -3190,7 +3243,7 @@ type Leave struct {
 
 func (x *Leave) Reset() {
 	*x = Leave{}
-	mi := &file_api_state_v1_state_proto_msgTypes[45]
+	mi := &file_api_state_v1_state_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3202,7 +3255,7 @@ func (x *Leave) String() string {
 func (*Leave) ProtoMessage() {}
 
 func (x *Leave) ProtoReflect() protoreflect.Message {
-	mi := &file_api_state_v1_state_proto_msgTypes[45]
+	mi := &file_api_state_v1_state_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3215,7 +3268,7 @@ func (x *Leave) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Leave.ProtoReflect.Descriptor instead.
 func (*Leave) Descriptor() ([]byte, []int) {
-	return file_api_state_v1_state_proto_rawDescGZIP(), []int{45}
+	return file_api_state_v1_state_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *Leave) GetLock() bool {
@@ -3258,7 +3311,7 @@ type Fence struct {
 
 func (x *Fence) Reset() {
 	*x = Fence{}
-	mi := &file_api_state_v1_state_proto_msgTypes[46]
+	mi := &file_api_state_v1_state_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3270,7 +3323,7 @@ func (x *Fence) String() string {
 func (*Fence) ProtoMessage() {}
 
 func (x *Fence) ProtoReflect() protoreflect.Message {
-	mi := &file_api_state_v1_state_proto_msgTypes[46]
+	mi := &file_api_state_v1_state_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3283,7 +3336,7 @@ func (x *Fence) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Fence.ProtoReflect.Descriptor instead.
 func (*Fence) Descriptor() ([]byte, []int) {
-	return file_api_state_v1_state_proto_rawDescGZIP(), []int{46}
+	return file_api_state_v1_state_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *Fence) GetLock() bool {
@@ -3319,7 +3372,7 @@ type Assign struct {
 
 func (x *Assign) Reset() {
 	*x = Assign{}
-	mi := &file_api_state_v1_state_proto_msgTypes[47]
+	mi := &file_api_state_v1_state_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3331,7 +3384,7 @@ func (x *Assign) String() string {
 func (*Assign) ProtoMessage() {}
 
 func (x *Assign) ProtoReflect() protoreflect.Message {
-	mi := &file_api_state_v1_state_proto_msgTypes[47]
+	mi := &file_api_state_v1_state_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3344,7 +3397,7 @@ func (x *Assign) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Assign.ProtoReflect.Descriptor instead.
 func (*Assign) Descriptor() ([]byte, []int) {
-	return file_api_state_v1_state_proto_rawDescGZIP(), []int{47}
+	return file_api_state_v1_state_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *Assign) GetDurable() uint64 {
@@ -3382,7 +3435,7 @@ type Seal struct {
 
 func (x *Seal) Reset() {
 	*x = Seal{}
-	mi := &file_api_state_v1_state_proto_msgTypes[48]
+	mi := &file_api_state_v1_state_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3394,7 +3447,7 @@ func (x *Seal) String() string {
 func (*Seal) ProtoMessage() {}
 
 func (x *Seal) ProtoReflect() protoreflect.Message {
-	mi := &file_api_state_v1_state_proto_msgTypes[48]
+	mi := &file_api_state_v1_state_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3407,7 +3460,7 @@ func (x *Seal) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Seal.ProtoReflect.Descriptor instead.
 func (*Seal) Descriptor() ([]byte, []int) {
-	return file_api_state_v1_state_proto_rawDescGZIP(), []int{48}
+	return file_api_state_v1_state_proto_rawDescGZIP(), []int{49}
 }
 
 func (x *Seal) GetStore() uint64 {
@@ -3458,7 +3511,7 @@ type Fork struct {
 
 func (x *Fork) Reset() {
 	*x = Fork{}
-	mi := &file_api_state_v1_state_proto_msgTypes[49]
+	mi := &file_api_state_v1_state_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3470,7 +3523,7 @@ func (x *Fork) String() string {
 func (*Fork) ProtoMessage() {}
 
 func (x *Fork) ProtoReflect() protoreflect.Message {
-	mi := &file_api_state_v1_state_proto_msgTypes[49]
+	mi := &file_api_state_v1_state_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3483,7 +3536,7 @@ func (x *Fork) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Fork.ProtoReflect.Descriptor instead.
 func (*Fork) Descriptor() ([]byte, []int) {
-	return file_api_state_v1_state_proto_rawDescGZIP(), []int{49}
+	return file_api_state_v1_state_proto_rawDescGZIP(), []int{50}
 }
 
 func (x *Fork) GetDefinition() []byte {
@@ -3527,7 +3580,7 @@ type ForkInPlace struct {
 
 func (x *ForkInPlace) Reset() {
 	*x = ForkInPlace{}
-	mi := &file_api_state_v1_state_proto_msgTypes[50]
+	mi := &file_api_state_v1_state_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3539,7 +3592,7 @@ func (x *ForkInPlace) String() string {
 func (*ForkInPlace) ProtoMessage() {}
 
 func (x *ForkInPlace) ProtoReflect() protoreflect.Message {
-	mi := &file_api_state_v1_state_proto_msgTypes[50]
+	mi := &file_api_state_v1_state_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3552,7 +3605,7 @@ func (x *ForkInPlace) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ForkInPlace.ProtoReflect.Descriptor instead.
 func (*ForkInPlace) Descriptor() ([]byte, []int) {
-	return file_api_state_v1_state_proto_rawDescGZIP(), []int{50}
+	return file_api_state_v1_state_proto_rawDescGZIP(), []int{51}
 }
 
 func (x *ForkInPlace) GetRealm() []byte {
@@ -3594,7 +3647,7 @@ type EpochFloor struct {
 
 func (x *EpochFloor) Reset() {
 	*x = EpochFloor{}
-	mi := &file_api_state_v1_state_proto_msgTypes[51]
+	mi := &file_api_state_v1_state_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3606,7 +3659,7 @@ func (x *EpochFloor) String() string {
 func (*EpochFloor) ProtoMessage() {}
 
 func (x *EpochFloor) ProtoReflect() protoreflect.Message {
-	mi := &file_api_state_v1_state_proto_msgTypes[51]
+	mi := &file_api_state_v1_state_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3619,7 +3672,7 @@ func (x *EpochFloor) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EpochFloor.ProtoReflect.Descriptor instead.
 func (*EpochFloor) Descriptor() ([]byte, []int) {
-	return file_api_state_v1_state_proto_rawDescGZIP(), []int{51}
+	return file_api_state_v1_state_proto_rawDescGZIP(), []int{52}
 }
 
 func (x *EpochFloor) GetStore() uint64 {
@@ -3650,7 +3703,7 @@ type Link struct {
 
 func (x *Link) Reset() {
 	*x = Link{}
-	mi := &file_api_state_v1_state_proto_msgTypes[52]
+	mi := &file_api_state_v1_state_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3662,7 +3715,7 @@ func (x *Link) String() string {
 func (*Link) ProtoMessage() {}
 
 func (x *Link) ProtoReflect() protoreflect.Message {
-	mi := &file_api_state_v1_state_proto_msgTypes[52]
+	mi := &file_api_state_v1_state_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3675,7 +3728,7 @@ func (x *Link) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Link.ProtoReflect.Descriptor instead.
 func (*Link) Descriptor() ([]byte, []int) {
-	return file_api_state_v1_state_proto_rawDescGZIP(), []int{52}
+	return file_api_state_v1_state_proto_rawDescGZIP(), []int{53}
 }
 
 func (x *Link) GetName() string {
@@ -3727,7 +3780,7 @@ type SettleLink struct {
 
 func (x *SettleLink) Reset() {
 	*x = SettleLink{}
-	mi := &file_api_state_v1_state_proto_msgTypes[53]
+	mi := &file_api_state_v1_state_proto_msgTypes[54]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3739,7 +3792,7 @@ func (x *SettleLink) String() string {
 func (*SettleLink) ProtoMessage() {}
 
 func (x *SettleLink) ProtoReflect() protoreflect.Message {
-	mi := &file_api_state_v1_state_proto_msgTypes[53]
+	mi := &file_api_state_v1_state_proto_msgTypes[54]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3752,7 +3805,7 @@ func (x *SettleLink) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SettleLink.ProtoReflect.Descriptor instead.
 func (*SettleLink) Descriptor() ([]byte, []int) {
-	return file_api_state_v1_state_proto_rawDescGZIP(), []int{53}
+	return file_api_state_v1_state_proto_rawDescGZIP(), []int{54}
 }
 
 func (x *SettleLink) GetDurable() uint64 {
@@ -3952,7 +4005,10 @@ const file_api_state_v1_state_proto_rawDesc = "" +
 	"\x03own\x18\x03 \x01(\fH\x01R\x03own\x88\x01\x01B\n" +
 	"\n" +
 	"\b_matcherB\x06\n" +
-	"\x04_own\"\x1d\n" +
+	"\x04_own\"G\n" +
+	"\x11DeleteIdleDurable\x12\x18\n" +
+	"\adurable\x18\x01 \x01(\x04R\adurable\x12\x18\n" +
+	"\amatched\x18\x02 \x01(\x04R\amatched\"\x1d\n" +
 	"\aAdvance\x12\x12\n" +
 	"\x04used\x18\x01 \x03(\x04R\x04used\"y\n" +
 	"\x05Purge\x12\x14\n" +
@@ -4119,7 +4175,7 @@ func file_api_state_v1_state_proto_rawDescGZIP() []byte {
 	return file_api_state_v1_state_proto_rawDescData
 }
 
-var file_api_state_v1_state_proto_msgTypes = make([]protoimpl.MessageInfo, 54)
+var file_api_state_v1_state_proto_msgTypes = make([]protoimpl.MessageInfo, 55)
 var file_api_state_v1_state_proto_goTypes = []any{
 	(*OpenSession)(nil),       // 0: perdure.state.v1.OpenSession
 	(*CloseSession)(nil),      // 1: perdure.state.v1.CloseSession
@@ -4149,32 +4205,33 @@ var file_api_state_v1_state_proto_goTypes = []any{
 	(*Rules)(nil),             // 25: perdure.state.v1.Rules
 	(*OwnRules)(nil),          // 26: perdure.state.v1.OwnRules
 	(*ChangeDurable)(nil),     // 27: perdure.state.v1.ChangeDurable
-	(*Advance)(nil),           // 28: perdure.state.v1.Advance
-	(*Purge)(nil),             // 29: perdure.state.v1.Purge
-	(*Pause)(nil),             // 30: perdure.state.v1.Pause
-	(*Transact)(nil),          // 31: perdure.state.v1.Transact
-	(*Resent)(nil),            // 32: perdure.state.v1.Resent
-	(*PublishKey)(nil),        // 33: perdure.state.v1.PublishKey
-	(*Post)(nil),              // 34: perdure.state.v1.Post
-	(*Recovery)(nil),          // 35: perdure.state.v1.Recovery
-	(*SettleIn)(nil),          // 36: perdure.state.v1.SettleIn
-	(*NoLocal)(nil),           // 37: perdure.state.v1.NoLocal
-	(*Condition)(nil),         // 38: perdure.state.v1.Condition
-	(*RemoveKeys)(nil),        // 39: perdure.state.v1.RemoveKeys
-	(*Rewind)(nil),            // 40: perdure.state.v1.Rewind
-	(*Start)(nil),             // 41: perdure.state.v1.Start
-	(*CreateDurableFrom)(nil), // 42: perdure.state.v1.CreateDurableFrom
-	(*Backfill)(nil),          // 43: perdure.state.v1.Backfill
-	(*Join)(nil),              // 44: perdure.state.v1.Join
-	(*Leave)(nil),             // 45: perdure.state.v1.Leave
-	(*Fence)(nil),             // 46: perdure.state.v1.Fence
-	(*Assign)(nil),            // 47: perdure.state.v1.Assign
-	(*Seal)(nil),              // 48: perdure.state.v1.Seal
-	(*Fork)(nil),              // 49: perdure.state.v1.Fork
-	(*ForkInPlace)(nil),       // 50: perdure.state.v1.ForkInPlace
-	(*EpochFloor)(nil),        // 51: perdure.state.v1.EpochFloor
-	(*Link)(nil),              // 52: perdure.state.v1.Link
-	(*SettleLink)(nil),        // 53: perdure.state.v1.SettleLink
+	(*DeleteIdleDurable)(nil), // 28: perdure.state.v1.DeleteIdleDurable
+	(*Advance)(nil),           // 29: perdure.state.v1.Advance
+	(*Purge)(nil),             // 30: perdure.state.v1.Purge
+	(*Pause)(nil),             // 31: perdure.state.v1.Pause
+	(*Transact)(nil),          // 32: perdure.state.v1.Transact
+	(*Resent)(nil),            // 33: perdure.state.v1.Resent
+	(*PublishKey)(nil),        // 34: perdure.state.v1.PublishKey
+	(*Post)(nil),              // 35: perdure.state.v1.Post
+	(*Recovery)(nil),          // 36: perdure.state.v1.Recovery
+	(*SettleIn)(nil),          // 37: perdure.state.v1.SettleIn
+	(*NoLocal)(nil),           // 38: perdure.state.v1.NoLocal
+	(*Condition)(nil),         // 39: perdure.state.v1.Condition
+	(*RemoveKeys)(nil),        // 40: perdure.state.v1.RemoveKeys
+	(*Rewind)(nil),            // 41: perdure.state.v1.Rewind
+	(*Start)(nil),             // 42: perdure.state.v1.Start
+	(*CreateDurableFrom)(nil), // 43: perdure.state.v1.CreateDurableFrom
+	(*Backfill)(nil),          // 44: perdure.state.v1.Backfill
+	(*Join)(nil),              // 45: perdure.state.v1.Join
+	(*Leave)(nil),             // 46: perdure.state.v1.Leave
+	(*Fence)(nil),             // 47: perdure.state.v1.Fence
+	(*Assign)(nil),            // 48: perdure.state.v1.Assign
+	(*Seal)(nil),              // 49: perdure.state.v1.Seal
+	(*Fork)(nil),              // 50: perdure.state.v1.Fork
+	(*ForkInPlace)(nil),       // 51: perdure.state.v1.ForkInPlace
+	(*EpochFloor)(nil),        // 52: perdure.state.v1.EpochFloor
+	(*Link)(nil),              // 53: perdure.state.v1.Link
+	(*SettleLink)(nil),        // 54: perdure.state.v1.SettleLink
 }
 var file_api_state_v1_state_proto_depIdxs = []int32{
 	7,  // 0: perdure.state.v1.Deploy.stores:type_name -> perdure.state.v1.Store
@@ -4189,21 +4246,21 @@ var file_api_state_v1_state_proto_depIdxs = []int32{
 	25, // 9: perdure.state.v1.StoreRules.all:type_name -> perdure.state.v1.Rules
 	25, // 10: perdure.state.v1.StoreRules.durables:type_name -> perdure.state.v1.Rules
 	25, // 11: perdure.state.v1.StoreRules.templates:type_name -> perdure.state.v1.Rules
-	52, // 12: perdure.state.v1.StoreRules.links:type_name -> perdure.state.v1.Link
+	53, // 12: perdure.state.v1.StoreRules.links:type_name -> perdure.state.v1.Link
 	25, // 13: perdure.state.v1.OwnRules.rules:type_name -> perdure.state.v1.Rules
-	34, // 14: perdure.state.v1.Transact.posts:type_name -> perdure.state.v1.Post
-	36, // 15: perdure.state.v1.Transact.settles:type_name -> perdure.state.v1.SettleIn
-	38, // 16: perdure.state.v1.Transact.conditions:type_name -> perdure.state.v1.Condition
-	39, // 17: perdure.state.v1.Transact.removes:type_name -> perdure.state.v1.RemoveKeys
-	46, // 18: perdure.state.v1.Transact.fences:type_name -> perdure.state.v1.Fence
-	33, // 19: perdure.state.v1.Transact.key:type_name -> perdure.state.v1.PublishKey
-	32, // 20: perdure.state.v1.Transact.resent:type_name -> perdure.state.v1.Resent
-	35, // 21: perdure.state.v1.Post.recovery:type_name -> perdure.state.v1.Recovery
-	41, // 22: perdure.state.v1.Rewind.start:type_name -> perdure.state.v1.Start
+	35, // 14: perdure.state.v1.Transact.posts:type_name -> perdure.state.v1.Post
+	37, // 15: perdure.state.v1.Transact.settles:type_name -> perdure.state.v1.SettleIn
+	39, // 16: perdure.state.v1.Transact.conditions:type_name -> perdure.state.v1.Condition
+	40, // 17: perdure.state.v1.Transact.removes:type_name -> perdure.state.v1.RemoveKeys
+	47, // 18: perdure.state.v1.Transact.fences:type_name -> perdure.state.v1.Fence
+	34, // 19: perdure.state.v1.Transact.key:type_name -> perdure.state.v1.PublishKey
+	33, // 20: perdure.state.v1.Transact.resent:type_name -> perdure.state.v1.Resent
+	36, // 21: perdure.state.v1.Post.recovery:type_name -> perdure.state.v1.Recovery
+	42, // 22: perdure.state.v1.Rewind.start:type_name -> perdure.state.v1.Start
 	2,  // 23: perdure.state.v1.CreateDurableFrom.create:type_name -> perdure.state.v1.CreateDurable
-	41, // 24: perdure.state.v1.CreateDurableFrom.start:type_name -> perdure.state.v1.Start
-	51, // 25: perdure.state.v1.Fork.floors:type_name -> perdure.state.v1.EpochFloor
-	50, // 26: perdure.state.v1.Fork.in_place:type_name -> perdure.state.v1.ForkInPlace
+	42, // 24: perdure.state.v1.CreateDurableFrom.start:type_name -> perdure.state.v1.Start
+	52, // 25: perdure.state.v1.Fork.floors:type_name -> perdure.state.v1.EpochFloor
+	51, // 26: perdure.state.v1.Fork.in_place:type_name -> perdure.state.v1.ForkInPlace
 	25, // 27: perdure.state.v1.Link.limits:type_name -> perdure.state.v1.Rules
 	28, // [28:28] is the sub-list for method output_type
 	28, // [28:28] is the sub-list for method input_type
@@ -4218,15 +4275,15 @@ func file_api_state_v1_state_proto_init() {
 		return
 	}
 	file_api_state_v1_state_proto_msgTypes[27].OneofWrappers = []any{}
-	file_api_state_v1_state_proto_msgTypes[31].OneofWrappers = []any{}
-	file_api_state_v1_state_proto_msgTypes[36].OneofWrappers = []any{}
+	file_api_state_v1_state_proto_msgTypes[32].OneofWrappers = []any{}
+	file_api_state_v1_state_proto_msgTypes[37].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_api_state_v1_state_proto_rawDesc), len(file_api_state_v1_state_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   54,
+			NumMessages:   55,
 			NumExtensions: 0,
 			NumServices:   0,
 		},
