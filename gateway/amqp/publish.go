@@ -293,9 +293,9 @@ func (l *lane) unwanted(p *publish) error {
 	return l.host.Read(func(t *topology.Topology) error {
 		for _, c := range p.copies {
 			if at := slices.IndexFunc(c.Queues, t.Alive); at >= 0 && len(p.copies) == 1 {
+				q := t.QueueByID(c.Queues[at])
 				l.host.Doubt()
-				return wire.Errorf(wire.PreconditionFailed, "the durable of queue '%s' was deleted; the server creates it again",
-					t.QueueByID(c.Queues[at]).Name)
+				return cmp.Or[error](q.Decided(), wire.Errorf(wire.PreconditionFailed, "the durable of queue '%s' was deleted; the server creates it again", q.Name))
 			}
 		}
 		p.routed = len(p.copies) > 1

@@ -171,7 +171,10 @@ func (l *lane) transact(publishes []*publish, acks []settlement) (err error) {
 	receipts, err := l.host.Commit(l.c.publishing(), tx)
 	for _, p := range publishes {
 		if err == nil && p.routed {
-			p.routed, receipts = !p.native || !receipts[0].Unwanted, receipts[len(p.copies):]
+			if receipts[0].Unwanted && (p.native || len(p.copies) == 1) {
+				p.routed = false
+			}
+			receipts = receipts[len(p.copies):]
 		}
 	}
 	return err

@@ -10,9 +10,10 @@
 //
 //	d/DOOR  a door       server
 //	x/ID    an exchange  name, type, durable, auto-delete, internal, args, policy
-//	q/ID    a queue      name, durable, auto-delete, door, connection (both only if it is exclusive), args, policy, uses, gone
+//	q/ID    a queue      name, durable, auto-delete, door, connection (both only if it is exclusive), args, policy, uses, gone, unless
 //	b/ID    a binding    source, target, to-exchange, key, args; target is the id of a queue, or the name of an exchange
 //	c/ID    a consumer   queue, door, connection, name (of the connection), channel, tag, exclusive, no-ack, prefetch, turn
 //
 // No entry refers to a missing one. A deleted queue stays as "gone" until its durable is deleted, and its dead letters have moved.
+// A deletion with if-empty first sets "unless". The store then decides, and until then the queue is [Undecided].
 package topology

@@ -19,7 +19,7 @@ func Reserved(name string) bool {
 }
 
 // Editor tries changes on a topology. Each operation sees those before it. An operation that fails has changed nothing, except with [ErrAgain].
-// All other errors are of type *wire.Error.
+// All other errors are of type *wire.Error or [Undecided].
 type Editor struct {
 	*Topology
 	// Self is the id of the door that makes the changes.

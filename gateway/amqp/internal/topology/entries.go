@@ -33,7 +33,8 @@ type Queue struct {
 	Policy              wire.Table // arguments that an import has set. They come before Args, and no declaration must repeat them
 	Uses                int64      // rises whenever x-expires begins again
 	Gone                bool
-	Settings            // from Policy and Args
+	Unless              int64 // if above 0: the queue is to be deleted, unless its durable has ever got this many messages
+	Settings                  // from Policy and Args
 }
 
 // Consumer is a consumer of a queue.
@@ -66,7 +67,7 @@ func (x *Exchange) members() []member {
 func (q *Queue) members() []member {
 	return []member{
 		{"name", &q.Name}, {"durable", &q.Durable}, {"auto-delete", &q.AutoDelete}, {"door", &q.Owner.Door}, {"connection", &q.Owner.Connection},
-		{"args", &q.Args}, {"policy", &q.Policy}, {"uses", &q.Uses}, {"gone", &q.Gone},
+		{"args", &q.Args}, {"policy", &q.Policy}, {"uses", &q.Uses}, {"gone", &q.Gone}, {"unless", &q.Unless},
 	}
 }
 

@@ -1,9 +1,25 @@
 package topology
 
 import (
+	"cmp"
+
 	"github.com/perdure/perdure/gateway/amqp/internal/routing"
 	"github.com/perdure/perdure/gateway/amqp/internal/wire"
 )
+
+// Undecided is the error for a queue whose deletion with if-empty is under way. The queue may have lost its durable, so no method may
+// report that it exists. Let the store decide, and try again.
+type Undecided struct{ *Queue }
+
+func (u Undecided) Error() string { return "queue '" + u.Name + "' is being deleted" }
+
+// Decided returns [Undecided] for such a queue, and otherwise nil.
+func (q *Queue) Decided() error {
+	if q.Unless > 0 {
+		return Undecided{q}
+	}
+	return nil
+}
 
 // FindQueue returns a queue that a connection may use.
 func (t *Topology) FindQueue(name string, by Owner) (*Queue, error) {
@@ -12,9 +28,9 @@ func (t *Topology) FindQueue(name string, by Owner) (*Queue, error) {
 		return nil, t.Missing("queue", name)
 	}
 	if q.Owner != (Owner{}) && q.Owner != by {
-		return nil, t.locked(name)
+		return nil, cmp.Or(q.Decided(), t.locked(name))
 	}
-	return q, nil
+	return q, q.Decided()
 }
 
 func (t *Topology) locked(name string) error {
@@ -42,6 +58,9 @@ func (t *Topology) Judge(d *Declaration) (*Queue, error) {
 		q.Owner = d.By
 	}
 	if old := t.named[d.Name]; old != nil {
+		if err := old.Decided(); err != nil {
+			return nil, err
+		}
 		if old.Owner != q.Owner {
 			return nil, t.locked(d.Name)
 		}
@@ -83,6 +102,13 @@ func (t *Topology) NotEmpty(q *Queue) error {
 	return wire.Errorf(wire.PreconditionFailed, "%s not empty", t.describe("queue", q.Name))
 }
 
+// DeleteUnless sets Unless of a queue that exists. With 0, the queue stays.
+func (e *Editor) DeleteUnless(id string, messages int64) {
+	q := *e.queues[id]
+	q.Unless = messages
+	e.PutQueue(q)
+}
+
 // DeleteQueue marks the queue with an id as gone, and removes its bindings and consumers. A missing one is no error.
 func (e *Editor) DeleteQueue(id string) error {
 	if !e.Alive(id) {
@@ -98,7 +124,7 @@ func (e *Editor) DeleteQueue(id string) error {
 		e.put("c/"+c, "")
 	}
 	q := *e.queues[id]
-	q.Gone = true
+	q.Gone, q.Unless = true, 0
 	e.PutQueue(q)
 	return nil
 }

@@ -52,7 +52,7 @@ type Topology struct {
 	exchanges map[string]*Exchange // by name
 	queues    map[string]*Queue    // by id, also those that are gone
 	named     map[string]*Queue    // the others by name
-	watched   map[string]*Queue    // by id: those that are gone, or may expire
+	watched   map[string]*Queue    // by id: those that are gone or undecided, or may expire
 	bindings  map[string]routing.Binding
 	bound     map[routing.Binding]string // their ids
 	consumers map[string]*Consumer
@@ -181,7 +181,7 @@ func (t *Topology) listExchange(x *Exchange, present bool) {
 func (t *Topology) listQueue(q *Queue, present bool) {
 	q.Settings = settingsOf(q.Policy + q.Args)
 	place(t.queues, q.ID, q, present)
-	place(t.watched, q.ID, q, present && (q.Gone || q.Expires > 0))
+	place(t.watched, q.ID, q, present && (q.Gone || q.Unless > 0 || q.Expires > 0))
 	if q.Gone {
 		return
 	}
@@ -265,5 +265,5 @@ func (t *Topology) AllBindings() iter.Seq[routing.Binding] { return maps.Values(
 // AllConsumers yields the consumers in any order.
 func (t *Topology) AllConsumers() iter.Seq[*Consumer] { return maps.Values(t.consumers) }
 
-// Watched yields the queues that are gone or may expire, in any order.
+// Watched yields the queues that are gone or undecided, or may expire, in any order.
 func (t *Topology) Watched() iter.Seq[*Queue] { return maps.Values(t.watched) }

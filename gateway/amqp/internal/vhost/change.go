@@ -5,6 +5,7 @@ import (
 	"maps"
 	"slices"
 	"sync"
+	"sync/atomic"
 
 	"github.com/perdure/perdure/client"
 	"github.com/perdure/perdure/gateway/amqp/internal/topology"
@@ -19,6 +20,8 @@ type changes struct {
 	sync.Mutex
 	waiting []*request
 	busy    bool
+	unknown atomic.Uint64                                // how many transactions had an unknown outcome
+	commit  func(topology.Changes, client.Version) error // Host.commit, except in tests
 }
 
 type request struct {
@@ -29,6 +32,10 @@ type request struct {
 
 // Change carries out an operation on the newest state, and returns its error. Afterwards the copy has the change.
 func (h *Host) Change(do Operation) error {
+	return h.deciding(func() error { return h.change(do) })
+}
+
+func (h *Host) change(do Operation) error {
 	r, q := &request{do: do, done: make(chan struct{})}, &h.changes
 	q.Lock()
 	if err := h.ctx.Err(); err != nil {
@@ -85,8 +92,10 @@ func (h *Host) step(requests []*request) (int, error) {
 			return n, nil
 		}
 		if len(changes) > 0 && known {
-			err := h.commit(changes, version)
-			if !errors.Is(err, client.ErrConflict) && !errors.Is(err, client.ErrOutcomeUnknown) { // a repeat of an operation does no harm
+			err := h.changes.commit(changes, version)
+			if errors.Is(err, client.ErrOutcomeUnknown) { // each operation copes with a repeat
+				h.changes.unknown.Add(1)
+			} else if !errors.Is(err, client.ErrConflict) {
 				return n, err
 			}
 		}

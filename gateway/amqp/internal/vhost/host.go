@@ -78,6 +78,7 @@ func Open(ctx context.Context, c *client.Client, o Options) (*Host, error) {
 	}
 	h := &Host{Options: o, c: c, m: m, untidy: make(chan struct{}, 1)}
 	h.self.Store(new(randomID()))
+	h.changes.commit = h.commit
 	h.ctx, h.stop = context.WithCancel(ctx)
 	h.view.Topology, h.view.advanced, h.view.watchers = topology.New(o.Name), make(chan struct{}), map[string]map[*func()]struct{}{}
 	h.repeat("follow the topology", h.follow)
@@ -222,12 +223,14 @@ func (h *Host) View(read func(*topology.Topology)) {
 	read(h.view.Topology)
 }
 
-// Read is View for a copy that has every change which was confirmed before the call.
-func (h *Host) Read(read func(*topology.Topology) error) (err error) {
-	if err = h.Await(h.Ticket()); err == nil {
-		h.View(func(t *topology.Topology) { err = read(t) })
-	}
-	return err
+// Read is View for a copy that has every change which was confirmed before the call. The host may call read again.
+func (h *Host) Read(read func(*topology.Topology) error) error {
+	return h.deciding(func() (err error) {
+		if err = h.Await(h.Ticket()); err == nil {
+			h.View(func(t *topology.Topology) { err = read(t) })
+		}
+		return err
+	})
 }
 
 // Watch calls changed whenever the entry of the queue with an id has changed, or it has lost a consumer. changed must not block.

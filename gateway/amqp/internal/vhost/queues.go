@@ -18,7 +18,8 @@ var errNoDurable = errors.New("the queue needs a durable")
 // the sweeper deletes a durable without an entry only if the door in its name has none.
 func (h *Host) DeclareQueue(d topology.Declaration) (q *topology.Queue, created bool, err error) {
 	var made *topology.Queue
-	var door string // an id of this door that had its entry
+	var door string    // an id of this door that had its entry
+	var unknown uint64 // the count of unknown outcomes when made was new
 	defer func() {
 		if made != nil && !created {
 			h.discard(*made)
@@ -36,6 +37,8 @@ func (h *Host) DeclareQueue(d topology.Declaration) (q *topology.Queue, created 
 			e.Enter(h.Server)
 			return errNoDurable
 		case made == nil || !strings.HasPrefix(made.ID, e.Self+"-") || e.QueueByID(made.ID) != nil:
+			return errNoDurable
+		case h.changes.unknown.Load() != unknown: // the queue may have come and gone meanwhile, and its durable with it
 			return errNoDurable
 		default:
 			q.ID, created = made.ID, true
@@ -56,7 +59,7 @@ func (h *Host) DeclareQueue(d topology.Declaration) (q *topology.Queue, created 
 			h.discard(*made)
 		}
 		made = new(*q)
-		made.ID = h.idOf(door)
+		made.ID, unknown = h.idOf(door), h.changes.unknown.Load()
 		if err = h.ensureDurable(made); err == nil {
 			err = h.Change(declare)
 		}
@@ -108,13 +111,19 @@ func Ready(d *client.DurableInfo) uint64 {
 	return d.Pending - min(d.Pending, d.Unacked+d.Leaving+d.Failed)
 }
 
-// Count returns how many messages of a queue wait for a consumer. A queue that has just been deleted has none.
+// Count returns how many messages of a queue wait for a consumer.
 func (h *Host) Count(q *topology.Queue) (uint64, error) {
+	d, err := h.durable(q)
+	return Ready(d), err
+}
+
+// durable describes the durable of a queue. If that has just been deleted, or after an error, the description is empty.
+func (h *Host) durable(q *topology.Queue) (*client.DurableInfo, error) {
 	d, err := h.c.Admin().Durable(h.ctx, h.Messages, q.DurableName())
 	if err != nil {
-		return 0, h.unlessDeleted(err)
+		return new(client.DurableInfo), h.unlessDeleted(err)
 	}
-	return Ready(d), nil
+	return d, nil
 }
 
 // Purge deletes the messages of a queue that no consumer holds, and returns their number.
@@ -144,30 +153,4 @@ func (h *Host) Commit(ctx context.Context, tx *client.Tx) ([]client.Receipt, err
 		h.Doubt()
 	}
 	return receipts, err
-}
-
-// DeleteQueue deletes a queue by its name, and returns how many messages have waited in it. A missing queue is no error.
-func (h *Host) DeleteQueue(name string, connection int64, ifUnused, ifEmpty bool) (messages uint64, err error) {
-	var q *topology.Queue
-	err = h.Read(func(t *topology.Topology) (err error) {
-		if t.Queue(name) != nil {
-			q, err = t.FindQueue(name, topology.Owner{Door: h.Self(), Connection: connection})
-		}
-		return err
-	})
-	if err != nil || q == nil {
-		return 0, err
-	}
-	if messages, err = h.Count(q); err != nil {
-		return 0, err
-	}
-	return messages, h.Change(func(e *topology.Editor) error {
-		if err := e.InUse(q); ifUnused && err != nil {
-			return err
-		}
-		if ifEmpty && messages > 0 {
-			return e.NotEmpty(q)
-		}
-		return e.DeleteQueue(q.ID)
-	})
 }

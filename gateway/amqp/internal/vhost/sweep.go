@@ -104,7 +104,7 @@ func (s *sweeper) sweep(state client.GroupState) error {
 		s.fence, s.absent, s.seen, s.checked = state.Fence, nil, nil, time.Time{}
 	}
 	now, absent, seen := time.Now(), map[string]time.Time{}, map[string]sighting{}
-	var expired, gone []*topology.Queue
+	var expired, gone, undecided []*topology.Queue
 	s.View(func(t *topology.Topology) {
 		for d := range t.AllDoors() {
 			if !slices.ContainsFunc(state.Members, func(m client.Member) bool { return m.Descriptor == d.ID }) {
@@ -112,7 +112,10 @@ func (s *sweeper) sweep(state client.GroupState) error {
 			}
 		}
 		for q := range t.Watched() {
-			if t.Consumers(q.ID) > 0 {
+			if q.Unless > 0 {
+				undecided = append(undecided, q)
+			}
+			if q.Unless > 0 || t.Consumers(q.ID) > 0 {
 				continue
 			}
 			at, was := s.seen[q.ID]
@@ -133,6 +136,10 @@ func (s *sweeper) sweep(state client.GroupState) error {
 			s.doubted.Store(true) // the door may have left durables without entries
 			errs = append(errs, s.Change(func(e *topology.Editor) error { return e.RemoveDoor(id) }))
 		}
+	}
+	for _, q := range undecided { // their door may have crashed
+		_, err := s.decide(q)
+		errs = append(errs, err)
 	}
 	if now.Sub(s.checked) > checkEvery {
 		s.doubted.Store(true)
@@ -200,8 +207,8 @@ func (s *sweeper) bury(queues []*topology.Queue) error {
 
 func (s *sweeper) deleteDurable(q *topology.Queue, at *sighting) error {
 	admin := s.c.Admin()
-	if q.DeadLetters && time.Since(at.since) < lastLetters {
-		if d, err := admin.Durable(s.ctx, s.Messages, q.DurableName()); err == nil && d.Failed+d.Leaving > 0 {
+	if q.DeadLetters {
+		if d, err := admin.Durable(s.ctx, s.Messages, q.DurableName()); err == nil && hasLetters(q, d, at.since) {
 			return nil
 		} else if err != nil && !errors.Is(err, client.ErrNoSuchDurable) {
 			return err
@@ -247,7 +254,7 @@ func (s *sweeper) check() error {
 		return nil
 	}
 	errs := []error{s.Read(func(t *topology.Topology) error {
-		maps.DeleteFunc(missing, func(id string, _ *topology.Queue) bool { return !t.Alive(id) })
+		maps.DeleteFunc(missing, func(id string, _ *topology.Queue) bool { return !t.Alive(id) || t.QueueByID(id).Unless > 0 })
 		unused = slices.DeleteFunc(unused, func(name string) bool {
 			id, door := topology.QueueOf(name)
 			return t.QueueByID(id) != nil || t.Door(door) != nil

@@ -1,0 +1,96 @@
+package amqp
+
+import (
+	"strconv"
+	"testing"
+	"time"
+
+	"github.com/perdure/perdure/gateway/amqp/internal/topology"
+	"github.com/perdure/perdure/gateway/amqp/internal/wire"
+	"github.com/perdure/perdure/internal/testnet"
+)
+
+// deletionAndPublishAgree waits for the answers to a deletion with if-empty, and to a mandatory publish with a number.
+// Either the queue has the message, or the publisher gets it back. It reports whether the queue is deleted.
+func deletionAndPublishAgree(deleter, publisher testChannel, queue string, number uint64) bool {
+	t := deleter.t
+	t.Helper()
+	equal(t, "confirmation", publisher.outcomes(number, number), "+")
+	var answer reply
+	if deleter.await(&answer, wire.QueueDeleteOK) {
+		equal(t, "the returned message", publisher.expect(wire.BasicReturn).body, queue)
+		equal(t, "the queue exists", deleter.exists(queue), false)
+		return true
+	}
+	equal(t, "the refusal", answer.Code, wire.PreconditionFailed)
+	deleter.send(method{ID: wire.ChannelCloseOK})
+	deleter.call(method{ID: wire.ChannelOpen})
+	deleter.has(queue, queue)
+	return false
+}
+
+// The links are slow, so the publishes reach the store before, between and after the steps of the deletion.
+func TestIfEmptyDeletesNoConfirmedMessage(t *testing.T) {
+	onSeveral(t, 3, func(t *testing.T, nodes []*node) {
+		lead(nodes, 0)
+		deleter, publisher := nodes[1].channel(), nodes[2].channel().confirms()
+		nodes[0].Network().Set(testnet.Around("s1"), testnet.Link{Latency: 5 * time.Millisecond})
+		outcomes := map[bool]int{}
+		for i := range 16 {
+			queue := strconv.Itoa(i)
+			deleter.queue(queue)
+			deleter.send(method{ID: wire.QueueDelete, Queue: queue, IfEmpty: true})
+			time.Sleep(time.Duration(i) * 7 * time.Millisecond)
+			publisher.publishWith(method{Key: queue, Mandatory: true}, wire.Properties{}, queue)
+			outcomes[deletionAndPublishAgree(deleter, publisher, queue, uint64(i+1))]++
+		}
+		if len(outcomes) != 2 {
+			t.Errorf("only one side has ever won: %v", outcomes)
+		}
+	})
+}
+
+func TestIfEmptyDuringSuspension(t *testing.T) {
+	onOne(t, func(t *testing.T, n *node) {
+		admin, deleter, publisher := n.Connect().Admin(), n.channel(), n.channel().confirms()
+		deleter.queue("work")
+		must(admin.SuspendCluster(t.Context(), "main"))
+		publisher.publishWith(method{Key: "work", Mandatory: true}, wire.Properties{}, "work")
+		time.Sleep(time.Second)
+		deleter.send(method{ID: wire.QueueDelete, Queue: "work", IfEmpty: true})
+		time.Sleep(time.Second)
+		equal(t, "resuming", admin.ResumeCluster(t.Context(), "main"), nil)
+		deletionAndPublishAgree(deleter, publisher, "work", 1)
+	})
+}
+
+// A door may crash after the first step of a deletion. A method that names the queue finishes the work, and otherwise the sweeper does.
+func TestUndecidedQueues(t *testing.T) {
+	onOne(t, func(t *testing.T, n *node) {
+		ch, host := n.channel().confirms(), n.door.virtualHost("/").host
+		for _, queue := range []string{"full", "declared", "swept"} {
+			ch.queue(queue)
+		}
+		ch.publish("", "full", "kept")
+		equal(t, "confirmation", ch.outcomes(1, 1), "+")
+		var before string
+		equal(t, "the first step", host.Change(func(e *topology.Editor) error {
+			before = e.Queue("declared").ID
+			for _, queue := range []string{"full", "declared", "swept"} {
+				e.DeleteUnless(e.Queue(queue).ID, 1)
+			}
+			return nil
+		}), nil)
+		ch.queue("declared")
+		host.View(func(v *topology.Topology) {
+			equal(t, "the declaration has found the old queue", v.Queue("declared").ID == before, false)
+		})
+		ch.publish("", "declared", "new")
+		ch.has("declared", "new")
+		ch.has("full", "kept")
+		eventually(t, "the sweeper deletes the queue", func() (gone bool) {
+			host.View(func(v *topology.Topology) { gone = v.Queue("swept") == nil })
+			return gone
+		})
+	})
+}

@@ -1,0 +1,58 @@
+package vhost
+
+import (
+	"testing"
+
+	"github.com/perdure/perdure/client"
+	"github.com/perdure/perdure/gateway/amqp/internal/topology"
+	"github.com/perdure/perdure/internal/apitest"
+	"github.com/perdure/perdure/internal/testnet"
+	"github.com/perdure/perdure/realm"
+	"github.com/perdure/perdure/server"
+)
+
+const oneHost = `realm: shop
+clusters: [{name: main, durability: async, services: [{name: main-1, server: s1}]}]
+amqp: {vhosts: [{name: /, cluster: main}]}
+`
+
+// A declaration takes effect, but its door does not learn that. Another door deletes the queue before the first one tries again.
+func TestDeclarationWithUnknownOutcome(t *testing.T) {
+	testnet.Bubble(t, func(t *testing.T) {
+		n := apitest.InMemory(t, 1)[0]
+		n.Open(server.Network{})
+		n.AwaitReady()
+		n.Apply(oneHost)
+		open := func() *Host {
+			o := Options{Name: "/", Logger: n.Logger(), Keeps: true}
+			o.Messages, o.Topology, o.Letters = realm.VirtualHost{Name: "/"}.Stores()
+			h := apitest.Must(Open(t.Context(), n.Connect(), o))
+			t.Cleanup(h.Close)
+			return h
+		}
+		other, h, lost := open(), open(), false
+		h.changes.Lock()
+		h.changes.commit = func(changes topology.Changes, version client.Version) error {
+			err := h.commit(changes, version)
+			var q *topology.Queue
+			if h.View(func(t *topology.Topology) { q = t.Queue("work") }); q == nil || lost {
+				return err
+			}
+			lost = true
+			apitest.Must(other.DeleteQueue("work", 0, false, false))
+			apitest.Eventually(t, "the sweeper forgets the queue", func() (gone bool) {
+				other.View(func(t *topology.Topology) { gone = t.QueueByID(q.ID) == nil })
+				return gone
+			})
+			return client.ErrOutcomeUnknown
+		}
+		h.changes.Unlock()
+		q, _, err := h.DeclareQueue(topology.Declaration{Name: "work"})
+		if err != nil || !lost {
+			t.Fatalf("the declaration ends with %v; its outcome was lost: %v", err, lost)
+		}
+		if _, err := h.c.Admin().Durable(t.Context(), h.Messages, q.DurableName()); err != nil {
+			t.Errorf("the queue has no durable: %v", err)
+		}
+	})
+}
