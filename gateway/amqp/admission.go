@@ -72,6 +72,20 @@ func (a *admission) begin(k meter.Kind) (*meter.Request, error) {
 	return r, nil
 }
 
+var errUnfinished = wire.Errorf(wire.ResourceError, "the connection has more than %d MiB in open transactions and incomplete messages; commit more often",
+	maxUnfinished>>20)
+
+// keep says that n bytes wait for the client again, and have grown by more. The reader's next frame waits until the meter has room for them.
+func (a *admission) keep(n, more int64) error {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	a.mu.bytes, a.mu.unfinished = a.mu.bytes+more, a.mu.unfinished+n+more
+	if a.wake(); a.mu.unfinished > maxUnfinished {
+		return errUnfinished
+	}
+	return nil
+}
+
 // reserve waits for room for n more bytes, which count as unfinished. Only the reader calls it.
 func (a *admission) reserve(ctx context.Context, n int64) error {
 	a.mu.Lock()
@@ -87,8 +101,7 @@ func (a *admission) reserve(ctx context.Context, n int64) error {
 		a.mu.Lock()
 	}
 	if a.mu.unfinished+n > maxUnfinished {
-		return wire.Errorf(wire.ResourceError, "the connection has more than %d MiB in open transactions and incomplete messages; commit more often",
-			maxUnfinished>>20)
+		return errUnfinished
 	}
 	for ctx.Err() == nil && !a.fits(ctx, a.mu.bytes+n) {
 	}
@@ -138,7 +151,7 @@ func (a *admission) count() {
 	}
 }
 
-// finish says that n bytes wait for the cluster now. With a negative n, they wait for the client again.
+// finish says that n bytes wait for the cluster now.
 func (a *admission) finish(n int64) {
 	a.mu.Lock()
 	defer a.mu.Unlock()

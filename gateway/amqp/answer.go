@@ -143,6 +143,9 @@ func (q *question) aboutBindings(h *vhost.Host) {
 		all = make([]routing.Binding, 0, n)
 		for b := range t.AllBindings() {
 			if queue := t.QueueByID(b.Target.Name); queue != nil && !b.Target.Exchange {
+				if queue.Gone {
+					continue
+				}
 				b.Target.Name = queue.Name
 			}
 			all = append(all, b)

@@ -16,6 +16,7 @@ import (
 	"github.com/perdure/perdure/client"
 	"github.com/perdure/perdure/gateway/amqp/internal/wire"
 	"github.com/perdure/perdure/internal/amqpview"
+	"github.com/perdure/perdure/internal/testtier"
 )
 
 // operator asks as the command line does.
@@ -254,6 +255,7 @@ func TestOperatorDeletesQueue(t *testing.T) {
 
 // The connections are at all servers, so the leader serves the streams of one, and the others are relayed.
 func TestOperatorDisconnectsConnection(t *testing.T) {
+	testtier.Long(t)
 	onSeveral(t, 3, func(t *testing.T, nodes []*node) {
 		ctx, admin, other := t.Context(), nodes[0].Connect().Admin(), nodes[0].channel()
 		other.queue("work")

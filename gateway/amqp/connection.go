@@ -5,6 +5,7 @@ import (
 	"bytes"
 	"context"
 	"errors"
+	"io"
 	"log/slog"
 	"maps"
 	"net"
@@ -64,8 +65,8 @@ type connection struct {
 
 	mu struct {
 		sync.Mutex
-		lanes map[uint16]*lane // only the reader changes it
-		pipe  net.Conn         // of its own client, if it has one
+		lanes map[uint16]*lane  // only the reader changes it
+		pipes map[net.Conn]bool // of its own client, which opens a further one for very many calls
 	}
 }
 
@@ -80,7 +81,7 @@ func newConnection(d *door, socket net.Conn) *connection {
 	c.ctx, c.cancel = context.WithCancelCause(context.Background())
 	c.admission.c, c.backlog.c, c.admission.line = c, c, d.host.Meter().Open(socket)
 	c.out.init(c.backlog.write, c.fail)
-	c.in, c.mu.lanes = bufio.NewReaderSize(c, readBuffer), map[uint16]*lane{}
+	c.in, c.mu.lanes, c.mu.pipes = bufio.NewReaderSize(c, readBuffer), map[uint16]*lane{}, map[net.Conn]bool{}
 	return c
 }
 
@@ -109,10 +110,16 @@ func (c *connection) serve() {
 	}
 	defer c.door.channels.Add(-int64(len(c.mu.lanes)))
 	if c.ctx.Err() == nil && errors.Is(err, errClosedByClient) {
-		// The client waits for the answer, and reads meanwhile.
+		// The client waits for the answer, and reads meanwhile. If it goes away, its publishes must not wait for ever.
+		var watching sync.WaitGroup
+		watching.Go(func() {
+			_, _ = io.Copy(io.Discard, c.socket) // it ends with the socket, or with fail
+			c.fail(err)
+		})
 		c.finish()
 		c.out.end(&wire.Method{ID: wire.ConnectionCloseOK})
 		c.fail(err)
+		watching.Wait()
 		c.out.drain()
 		c.closeClients()
 		return
@@ -203,7 +210,8 @@ func (c *connection) tick(n int) {
 	}
 	taken, writes := c.backlog.progress()
 	// The reader sees no heartbeats while it waits for the output. And a channel that has failed must give its messages back.
-	if deaf := same(&p.taken, taken, &p.deaf, writes); c.heartbeat > 0 && deaf > 2*c.heartbeat && c.out.full() || deaf > deafTime && c.ending.Load() > 0 {
+	if deaf := same(&p.taken, taken, &p.deaf, writes); c.heartbeat > 0 && deaf > 2*c.heartbeat && c.out.full() ||
+		deaf > deafTime && (c.ending.Load() > 0 || slices.ContainsFunc(c.lanes(), (*lane).overdue)) {
 		c.fail(errDeaf)
 	}
 	if quiet := same(&p.written, c.out.position(), &p.quiet, true); c.heartbeat > 0 && quiet+tickEvery >= c.heartbeat/2 {

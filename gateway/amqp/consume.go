@@ -85,7 +85,9 @@ func (l *lane) consume(m *wire.Method) (_ *wire.Method, err error) {
 		prefetch = 0
 	}
 	if k.from, err = l.subscribe(k.queue, q, prefetch, !direct && (!m.NoAck || !l.c.celery())); err != nil {
-		l.forget(k)
+		if q != nil {
+			l.host.Tidy(func(e *topology.Editor) error { e.Withdraw(k.id); return nil })
+		}
 		return nil, err
 	}
 	ctx, stop := context.WithCancel(l.c.vhost.ctx)

@@ -1,6 +1,7 @@
 package amqp
 
 import (
+	"slices"
 	"strconv"
 	"testing"
 	"time"
@@ -92,5 +93,73 @@ func TestUndecidedQueues(t *testing.T) {
 			host.View(func(v *topology.Topology) { gone = v.Queue("swept") == nil })
 			return gone
 		})
+	})
+}
+
+func TestRefusedConsumerDeletesNoQueue(t *testing.T) {
+	onOne(t, func(t *testing.T, n *node) {
+		ch := n.channel().confirms()
+		ch.call(method{ID: wire.QueueDeclare, Queue: "work", AutoDelete: true})
+		ch.publish("", "work", "a")
+		ch.outcomes(1, 1)
+		n.door.connections()[0].sources.Add(maxConnectionSources) // in place of 4,000 consumers
+		ch.refused(method{ID: wire.BasicConsume, Queue: "work"}, wire.PreconditionFailed, "consumers")
+		equal(t, "the queue exists", ch.exists("work"), true)
+	})
+}
+
+// deadLettersTo returns the arguments of a queue whose dead letters go to another one, and further arguments.
+func deadLettersTo(queue string, more ...any) []any {
+	return append([]any{"x-dead-letter-exchange", "", "x-dead-letter-routing-key", queue}, more...)
+}
+
+// Programs delay messages in a queue that expires a little later than they do.
+func TestDelayQueueOutlivesItsMessages(t *testing.T) {
+	for _, outage := range []string{"suspended", "read-only"} {
+		t.Run(outage, func(t *testing.T) {
+			onOne(t, func(t *testing.T, n *node) {
+				admin, ch := n.Connect().Admin(), n.channel().confirms()
+				ch.queue("work")
+				ch.queue("by queue", deadLettersTo("work", "x-message-ttl", 2000, "x-expires", 2010)...)
+				ch.queue("by message", deadLettersTo("work", "x-expires", 4000)...)
+				ch.publish("", "by queue", "late")
+				ch.publishWith(method{Key: "by message"}, wire.Properties{Present: wire.HasExpiration, Expiration: "2000"}, "late")
+				equal(t, "confirmations", ch.outcomes(1, 2), "++")
+				if outage == "suspended" {
+					must(admin.SuspendCluster(t.Context(), "main"))
+					time.Sleep(20 * time.Second)
+					equal(t, "resuming", admin.ResumeCluster(t.Context(), "main"), nil)
+				} else {
+					must(admin.SetReadOnly(t.Context(), "main", "", true))
+					time.Sleep(20 * time.Second)
+					must(admin.SetReadOnly(t.Context(), "main", "", false))
+				}
+				ch.consume("work")
+				ch.receive("late", "late")
+				n.awaitDurables(1)
+			})
+		})
+	}
+}
+
+func TestWaitingLetterKeepsOnlyItsOwnQueue(t *testing.T) {
+	onOne(t, func(t *testing.T, n *node) {
+		ch := n.channel()
+		ch.queue("dead", "x-max-length", 1, "x-overflow", "reject-publish")
+		ch.queue("work", deadLettersTo("dead")...)
+		ch.queue("other", deadLettersTo("dead")...)
+		ch.publish("", "dead", "filler")
+		ch.publish("", "work", "letter")
+		ch.reject(ch.get("work").Tag, false)
+		ch.call(method{ID: wire.QueueDelete, Queue: "work"})
+		time.Sleep(time.Second)
+		ch.call(method{ID: wire.QueueDelete, Queue: "other"})
+		time.Sleep(70 * time.Second)
+		n.door.virtualHost("/").host.View(func(v *topology.Topology) {
+			equal(t, "entries of deleted queues", len(slices.Collect(v.Watched())), 1)
+		})
+		ch.consume("dead")
+		ch.ack(ch.receive("filler").Tag)
+		ch.receive("letter")
 	})
 }

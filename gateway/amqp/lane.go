@@ -31,6 +31,7 @@ type lane struct {
 		core     channel.Channel[held, *publish]
 		inbox    []command // the admission bounds it
 		before   int       // how many unfinished commands precede settlements
+		changing int       // how many unfinished methods precede basic.nack and basic.reject
 		working  bool
 		ended    bool
 		prefetch int // of each new consumer; 0 for no limit
@@ -70,6 +71,9 @@ func (cmd command) precedes() bool {
 	return false
 }
 
+// changes reports whether a later basic.nack or basic.reject must wait for the command. It may purge a queue, or bind one for dead letters.
+func (cmd command) changes() bool { return cmd.method != nil && cmd.method.ID != wire.BasicQos }
+
 func newLane(c *connection, number uint16) *lane {
 	l := &lane{c: c, host: c.vhost.host, number: number}
 	l.mu.consumers, l.mu.getters, l.mu.sources = map[string]*consumer{}, map[string]*source{}, map[*source]struct{}{}
@@ -87,6 +91,9 @@ func (l *lane) post(cmd command) {
 	}
 	if cmd.precedes() {
 		l.mu.before++
+	}
+	if cmd.changes() {
+		l.mu.changing++
 	}
 	if l.mu.inbox = append(l.mu.inbox, cmd); !l.mu.working {
 		l.mu.working = true
@@ -108,13 +115,17 @@ func (l *lane) work() {
 			return
 		}
 		for done = commands; len(commands) > 0; {
-			precedes := commands[0].precedes()
+			precedes, changes := commands[0].precedes(), commands[0].changes()
 			n := l.run(commands)
-			if commands = commands[n:]; precedes {
-				l.mu.Lock()
+			commands = commands[n:]
+			l.mu.Lock()
+			if precedes {
 				l.mu.before -= n
-				l.mu.Unlock()
 			}
+			if changes {
+				l.mu.changing--
+			}
+			l.mu.Unlock()
 		}
 	}
 }
@@ -234,17 +245,17 @@ func (l *lane) end() error {
 	if l.mu.ended {
 		return nil
 	}
-	l.unstored.Wait()
 	l.c.ending.Add(1)
 	consumers := l.stopConsumers()
 	l.c.ending.Add(-1)
-	lost := l.sync()
+	l.flush()
 	l.mu.Lock()
 	l.mu.ended = true
 	deliveries, uncommitted := l.mu.core.Close()
 	l.mu.Unlock()
 	l.dropKept(uncommitted)
-	l.closeSources(deliveries)
+	l.closeSources(deliveries) // first, because the publishes may wait for the room that these messages take
+	lost := l.sync()
 	l.forget(consumers...)
 	return lost
 }
@@ -271,6 +282,13 @@ func (l *lane) tick() {
 		}
 		return nil
 	}})
+}
+
+// overdue reports whether a delivery has passed its x-consumer-timeout.
+func (l *lane) overdue() bool {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.mu.timed && l.mu.core.Overdue(l.now()) != 0
 }
 
 // now returns the time for deadlines.

@@ -2,7 +2,7 @@ package amqp
 
 import "time"
 
-// What the door offers in connection.tune. A client may choose less, and any heartbeat.
+// The door offers these values in connection.tune. A client may choose less, and any heartbeat.
 const (
 	maxChannels      = 2047
 	maxFrame         = 131072

@@ -189,11 +189,26 @@ func (c *connection) dial() net.Conn {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	who := c.user()
-	c.mu.pipe = c.door.host.DialFor(who.Shared(who.Address), func(why string) {
+	inner := c.door.host.DialFor(who.Shared(who.Address), func(why string) {
 		c.disconnect(why)
 		c.clients.dismiss()
 	})
-	return inflow{c.mu.pipe, &c.backlog}
+	c.mu.pipes[inner] = true
+	return inflow{pipe{inner, c}, &c.backlog}
+}
+
+// pipe is a connection of a connection's own client.
+type pipe struct {
+	net.Conn
+	of *connection
+}
+
+// Close implements [net.Conn].
+func (p pipe) Close() error {
+	p.of.mu.Lock()
+	delete(p.of.mu.pipes, p.Conn)
+	p.of.mu.Unlock()
+	return p.Conn.Close()
 }
 
 // mayUse returns why the user has no permission at all on the virtual host, or nil.
@@ -261,8 +276,10 @@ func (c *connection) updateSecret(m *wire.Method) error {
 		return wire.Errorf(wire.NotAllowed, "the new secret was refused: %v", err)
 	}
 	c.mu.Lock()
-	if before := c.who.Swap(&who); before.Login() != who.Login() && c.mu.pipe != nil {
-		_ = c.mu.pipe.Close() // the client dials again, and the core checks its subscriptions against the new roles
+	if before := c.who.Swap(&who); before.Login() != who.Login() {
+		for p := range c.mu.pipes {
+			_ = p.Close() // the client dials again, and the core checks its subscriptions against the new roles
+		}
 	}
 	c.mu.Unlock()
 	c.out.send(0, &wire.Method{ID: wire.ConnectionUpdateSecretOK})

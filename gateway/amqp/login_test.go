@@ -448,3 +448,15 @@ func TestRefusedLoginOfAClientWithoutCapabilities(t *testing.T) {
 		}
 	})
 }
+
+// The connection's own client opens a second pipe when it has thousands of calls. The first one must not keep the old roles.
+func TestUpdateSecretReachesEveryPipe(t *testing.T) {
+	onGuarded(t, func(t *testing.T, g *guarded) {
+		ch := g.channel(plainLogin("", g.token("cook", time.Hour, "waiters")))
+		ch.consume("perdure:orders/kitchen")
+		second := g.door.connections()[0].dial()
+		defer second.Close()
+		ch.on(0).call(method{ID: wire.ConnectionUpdateSecret, Secret: g.token("cook", time.Hour)})
+		ch.testConn.closedWith(wire.ConnectionForced, "subscribe")
+	})
+}

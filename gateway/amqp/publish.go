@@ -40,10 +40,10 @@ type publish struct {
 // alone reports whether a copy cannot share the publisher's batches: the store may refuse it for reasons of its own, or must know its size.
 func (p *publish) alone(c vhost.Copy) bool { return p.native || c.Refusable || c.Weighed }
 
-// fieldBytes returns about how much memory the names of its queues take. The admission does not count them.
+// fieldBytes returns about how much memory its copies take beside the message. The admission counts that only in a transaction.
 func (p *publish) fieldBytes() (n int64) {
 	for _, c := range p.copies {
-		n += 128 * int64(len(c.Queues))
+		n += 256 + 128*int64(len(c.Queues))
 	}
 	return n
 }
@@ -61,7 +61,7 @@ func (l *lane) release(run []*publish) {
 func (l *lane) publish(run []*publish) (err error) {
 	for n := 0; len(run) > 0 && err == nil; run = run[n:] {
 		if n, err = l.route(run); n > 0 {
-			l.store(run[:n])
+			err = cmp.Or(l.store(run[:n]), err)
 			clear(run[:n])
 		}
 	}
@@ -70,16 +70,18 @@ func (l *lane) publish(run []*publish) (err error) {
 }
 
 // store begins to store messages that have their route, or adds them to the channel's transaction.
-func (l *lane) store(run []*publish) {
+func (l *lane) store(run []*publish) (err error) {
 	l.c.door.counts.published.Add(uint64(len(run)))
 	l.mu.Lock()
 	if l.mu.core.Transacting() {
 		defer l.mu.Unlock()
 		for _, p := range run {
 			l.mu.core.Keep(p)
-			l.c.admission.finish(-p.cost)
+			more := p.fieldBytes()
+			err = l.c.admission.keep(p.cost, more)
+			p.cost += more
 		}
-		return
+		return err
 	}
 	l.mu.Unlock()
 	var alone []*publish
@@ -99,6 +101,7 @@ func (l *lane) store(run []*publish) {
 		l.mu.confirming = true
 		l.c.working.Go(l.confirm)
 	}
+	return nil
 }
 
 // route finds the queues of the first n messages. It sees every binding that was confirmed before the door had read them.

@@ -11,6 +11,7 @@ import (
 	"github.com/perdure/perdure/gateway/amqp/internal/vhost"
 	"github.com/perdure/perdure/gateway/amqp/internal/wire"
 	"github.com/perdure/perdure/message"
+	"github.com/perdure/perdure/realm"
 )
 
 // held is a message that a channel holds. It has shed its content.
@@ -29,7 +30,8 @@ func (l *lane) settleAtOnce(m *wire.Method) bool {
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return l.mu.before == 0 && (l.mu.ended || l.settle(m) == nil) // a failure has changed nothing, so the worker can repeat and report it
+	first := l.mu.before == 0 && (l.mu.changing == 0 || m.ID == wire.BasicAck)
+	return first && (l.mu.ended || l.settle(m) == nil) // a failure has changed nothing, so the worker can repeat and report it
 }
 
 // settle carries out basic.ack, basic.nack or basic.reject. The caller holds the lock.
@@ -110,6 +112,9 @@ func (l *lane) commit(*wire.Method) (*wire.Method, error) {
 		return nil, err
 	}
 	acks := slices.DeleteFunc(slices.Clone(settlements), func(s settlement) bool { return s.Verdict != channel.Ack })
+	if len(publishes) == 0 && len(acks) > 0 && l.c.door.host.Permit(l.c.user(), realm.MayPublish, acks[0].Delivery.from.endpoint) != nil {
+		acks = nil // a transaction of the store needs that permission, so they follow one by one
+	}
 	err = l.transact(publishes, acks)
 	if isAny(err, client.ErrConflict, client.ErrNoSuchDurable, client.ErrDurableDeleted, client.ErrEpochChanged) {
 		// The messages of a deleted queue need no acknowledgement. Without publishes, neither do those that another consumer has finished.
@@ -154,11 +159,14 @@ func (l *lane) transact(publishes []*publish, acks []settlement) (err error) {
 	if c == nil || err != nil {
 		return err
 	}
-	tx, size := c.Tx(), 0
+	tx, size, sizes := c.Tx(), 0, map[string]int64{}
 	for _, p := range publishes {
 		for _, c := range p.copies {
-			if size += len(c.Body); size > vhost.MaxTogether { // before the copies take memory
+			if size += c.Size(); size > vhost.MaxTogether { // before the copies take memory
 				return wire.Errorf(wire.PreconditionFailed, "the transaction has no effect: its messages take more than %d MiB", vhost.MaxTogether>>20)
+			}
+			if sizes[p.endpoint] += int64(c.Size()); p.room > 0 && sizes[p.endpoint] > p.room { // it would wait for ever
+				return wire.Errorf(wire.PreconditionFailed, "the transaction has no effect: its messages pass the byte_limit %d of the whole store", p.room)
 			}
 			if c.AddTo(tx, p.endpoint); c.Refusable {
 				tx.NoWait()
@@ -171,9 +179,7 @@ func (l *lane) transact(publishes []*publish, acks []settlement) (err error) {
 	receipts, err := l.host.Commit(l.c.publishing(), tx)
 	for _, p := range publishes {
 		if err == nil && p.routed {
-			if receipts[0].Unwanted && (p.native || len(p.copies) == 1) {
-				p.routed = false
-			}
+			p.routed = slices.ContainsFunc(receipts[:len(p.copies)], func(r client.Receipt) bool { return !r.Unwanted })
 			receipts = receipts[len(p.copies):]
 		}
 	}

@@ -132,16 +132,19 @@ func (s *stored) checkRules() {
 	}
 	for id, b := range s.bindings {
 		require(s.Exchange(b.Source) != nil && s.bound[b] == id, "a binding has its source, and exists once", b)
-		require(b.Target.Exchange && s.Exchange(b.Target.Name) != nil || !b.Target.Exchange && s.Alive(b.Target.Name), "a binding has its target", b)
+		require(b.Target.Exchange && s.Exchange(b.Target.Name) != nil || !b.Target.Exchange && s.QueueByID(b.Target.Name) != nil, "a binding has its target", b)
 	}
 	for c := range s.AllConsumers() {
-		require(s.Alive(c.Queue) && s.Door(c.Owner.Door) != nil, "a consumer has its queue and its door", c)
+		require(s.QueueByID(c.Queue) != nil && s.Door(c.Owner.Door) != nil, "a consumer has its queue and its door", c)
 		require(!c.Exclusive || s.Consumers(c.Queue) == 1, "an exclusive consumer is alone", c)
 		require(s.queues[c.Queue].Owner == Owner{} || s.queues[c.Queue].Owner == c.Owner, "only its owner uses an exclusive queue", c)
 	}
 	for _, q := range s.queues {
 		require(q.Gone || s.Queue(q.Name) == q, "a name has one queue", q)
 		require(q.Gone || q.Owner == Owner{} || s.Door(q.Owner.Door) != nil, "an exclusive queue has its door", q)
+		if q.Gone {
+			continue // its consumers go in further steps
+		}
 		active, want := 0, s.Consumers(q.ID)
 		for id := range s.consuming[q.ID] {
 			if _, is := s.Standing(id); is {
@@ -356,5 +359,28 @@ func TestDurableNames(t *testing.T) {
 		if id, door := QueueOf(foreign); id+door != "" {
 			t.Errorf("%q is of the queue %q and the door %q", foreign, id, door)
 		}
+	}
+}
+
+// The door of a long deletion may crash after its first step.
+func TestNoQueueSurvivesWithPartOfItsBindings(t *testing.T) {
+	s := newStored(t)
+	step := func(do func(*Editor) error) error {
+		e := s.Edit("door", s.newID)
+		defer func() { s.Apply(e.Finish()) }()
+		return do(e)
+	}
+	err := step(func(e *Editor) (err error) {
+		e.PutQueue(Queue{ID: "door-q", Name: "work"})
+		for i := 0; i < stepKeys+200 && err == nil; i++ {
+			err = e.Bind(routing.Binding{Source: "amq.direct", Key: fmt.Sprint(i), Target: routing.Target{Name: "work"}}, Owner{})
+		}
+		return err
+	})
+	if again := step(func(e *Editor) error { return e.DeleteQueue("door-q") }); err != nil || !errors.Is(again, ErrAgain) || s.Queue("work") != nil {
+		t.Fatalf("after %v and %v, the queue is %v", err, again, s.Queue("work"))
+	}
+	if err := step(func(e *Editor) error { return e.Forget([]string{"door-q"}) }); err != nil || len(s.entries) > 0 {
+		t.Errorf("%d entries stay: %v", len(s.entries), err)
 	}
 }

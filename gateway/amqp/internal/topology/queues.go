@@ -110,9 +110,12 @@ func (e *Editor) DeleteUnless(id string, messages int64) {
 }
 
 // DeleteQueue marks the queue with an id as gone, and removes its bindings and consumers. A missing one is no error.
+// The mark comes first, so no queue survives with a part of its bindings.
 func (e *Editor) DeleteQueue(id string) error {
-	if !e.Alive(id) {
-		return nil
+	if e.Alive(id) {
+		q := *e.queues[id]
+		q.Gone, q.Unless = true, 0
+		e.PutQueue(q)
 	}
 	if err := e.unbindAll(e.to.sorted(routing.Target{Name: id})); err != nil {
 		return err
@@ -123,18 +126,18 @@ func (e *Editor) DeleteQueue(id string) error {
 		}
 		e.put("c/"+c, "")
 	}
-	q := *e.queues[id]
-	q.Gone, q.Unless = true, 0
-	e.PutQueue(q)
 	return nil
 }
 
-// Forget removes the entries of queues that are gone.
+// Forget removes the entries of queues that are gone. It finishes a deletion whose door has crashed.
 func (e *Editor) Forget(ids []string) error {
 	for _, id := range ids {
 		if q := e.queues[id]; q != nil && q.Gone {
 			if e.Full() {
 				return ErrAgain
+			}
+			if err := e.DeleteQueue(id); err != nil {
+				return err
 			}
 			e.put("q/"+id, "")
 		}
@@ -183,6 +186,13 @@ func (e *Editor) AddConsumer(queue string, c Consumer) (*Queue, error) {
 	return q, nil
 }
 
+// Withdraw removes a consumer that has never begun. Its queue stays, also with auto-delete.
+func (e *Editor) Withdraw(id string) {
+	if e.consumers[id] != nil {
+		e.put("c/"+id, "")
+	}
+}
+
 // RemoveConsumers removes consumers by their ids. A queue with auto-delete goes with its last one. Missing consumers are no error.
 func (e *Editor) RemoveConsumers(ids ...string) error {
 	for _, id := range ids {
@@ -191,7 +201,7 @@ func (e *Editor) RemoveConsumers(ids ...string) error {
 		case c == nil:
 		case e.Full():
 			return ErrAgain
-		case e.Consumers(c.Queue) == 1 && e.Alive(c.Queue) && e.queues[c.Queue].AutoDelete:
+		case e.Consumers(c.Queue) == 1 && e.queues[c.Queue] != nil && e.queues[c.Queue].AutoDelete:
 			if err := e.DeleteQueue(c.Queue); err != nil {
 				return err
 			}

@@ -60,7 +60,7 @@ type Topology struct {
 	from      index[string]         // bindings by their source
 	to        index[routing.Target] // bindings by their target
 	consuming index[string]         // consumers by their queue
-	owned     index[Owner]          // exclusive queues
+	owned     index[Owner]          // exclusive queues, also those that are gone
 }
 
 // New returns the topology of a virtual host without entries.
@@ -182,13 +182,13 @@ func (t *Topology) listQueue(q *Queue, present bool) {
 	q.Settings = settingsOf(q.Policy + q.Args)
 	place(t.queues, q.ID, q, present)
 	place(t.watched, q.ID, q, present && (q.Gone || q.Unless > 0 || q.Expires > 0))
+	if q.Owner != (Owner{}) {
+		t.owned.set(q.Owner, q.ID, present)
+	}
 	if q.Gone {
 		return
 	}
 	place(t.named, q.Name, q, present)
-	if q.Owner != (Owner{}) {
-		t.owned.set(q.Owner, q.ID, present)
-	}
 	t.route(routing.Binding{Key: q.Name, Target: routing.Target{Name: q.ID}}, present)
 }
 

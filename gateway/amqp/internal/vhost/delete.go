@@ -8,6 +8,9 @@ import (
 	"github.com/perdure/perdure/gateway/amqp/internal/topology"
 )
 
+// lastLetters is how long a deletion with if-empty waits for the queue to hand over its dead letters. Then the queue counts as not empty.
+const lastLetters = 10 * time.Second
+
 // DeleteQueue deletes a queue by its name, and returns how many messages have waited in it. A missing queue is no error.
 //
 // Only the store can know that no message has come since a count. So with ifEmpty, the entry first records the count, and the store then
@@ -24,7 +27,7 @@ func (h *Host) DeleteQueue(name string, connection int64, ifUnused, ifEmpty bool
 		return 0, err
 	}
 	d, err := h.durable(q)
-	for began := time.Now(); err == nil && ifEmpty && Ready(d) == 0 && hasLetters(q, d, began); {
+	for began := time.Now(); err == nil && ifEmpty && Ready(d) == 0 && hasLetters(q, d) && time.Since(began) < lastLetters; {
 		if err = h.sleep(sweepEvery); err == nil {
 			d, err = h.durable(q)
 		}
@@ -37,14 +40,14 @@ func (h *Host) DeleteQueue(name string, connection int64, ifUnused, ifEmpty bool
 	err = h.Change(func(e *topology.Editor) error {
 		switch marked, notEmpty = nil, e.NotEmpty(q); {
 		case !e.Alive(q.ID):
-			return nil
+			return e.DeleteQueue(q.ID) // its further steps
 		case e.QueueByID(q.ID).Unless > 0:
 			return e.QueueByID(q.ID).Decided()
 		case ifUnused && e.Consumers(q.ID) > 0:
 			return e.InUse(q)
 		case !ifEmpty:
 			return e.DeleteQueue(q.ID)
-		case Ready(d) > 0:
+		case Ready(d) > 0 || hasLetters(q, d):
 			return notEmpty
 		}
 		e.DeleteUnless(q.ID, int64(d.Matched)+1)
@@ -60,9 +63,9 @@ func (h *Host) DeleteQueue(name string, connection int64, ifUnused, ifEmpty bool
 	return 0, notEmpty
 }
 
-// hasLetters reports whether the deletion of a queue's durable, which began at a time, must wait for dead letters.
-func hasLetters(q *topology.Queue, d *client.DurableInfo, began time.Time) bool {
-	return q.DeadLetters && d.Failed+d.Leaving > 0 && time.Since(began) < lastLetters
+// hasLetters reports whether a queue's durable has dead letters that it has not handed over yet. It must stay until then.
+func hasLetters(q *topology.Queue, d *client.DurableInfo) bool {
+	return q.DeadLetters && d.Failed+d.Leaving > 0
 }
 
 // decide ends the deletion of an undecided queue, and reports whether the queue stays. If it does, no late request can delete its durable.
@@ -77,9 +80,9 @@ func (h *Host) decide(q *topology.Queue) (stays bool, err error) {
 		return false, err
 	}
 	return stays, h.change(func(e *topology.Editor) error {
-		switch {
-		case !e.Alive(q.ID) || e.QueueByID(q.ID).Unless != q.Unless:
-		case stays:
+		switch alive := e.Alive(q.ID); {
+		case alive && e.QueueByID(q.ID).Unless != q.Unless:
+		case alive && stays:
 			e.DeleteUnless(q.ID, 0)
 		default:
 			return e.DeleteQueue(q.ID)

@@ -99,7 +99,7 @@ func (h *Host) move(ctx context.Context, letters []letter, full map[string]bool)
 		h.move(ctx, letters[:len(letters)/2], full)
 		h.move(ctx, letters[len(letters)/2:], full)
 	default:
-		if ctx.Err() == nil && !errors.Is(err, client.ErrStoreFull) && letters[0].FailedDeliveries() == 0 {
+		if ctx.Err() == nil && letters[0].FailedDeliveries() == warnAfter(err) {
 			h.Logger.Warn("AMQP: a dead letter cannot move, and is tried again",
 				slog.String("vhost", h.Name), slog.Any("id", letters[0].ID()), slog.Any("err", err))
 		}
@@ -112,6 +112,21 @@ func (h *Host) move(ctx context.Context, letters []letter, full map[string]bool)
 	}
 }
 
+// warnAfter returns after how many failures of a letter the log names it. A queue or a store is often full for a moment.
+func warnAfter(err error) int {
+	if errors.Is(err, client.ErrStoreFull) {
+		return int(time.Minute / letterRetry)
+	}
+	return 0
+}
+
+// queueOf returns the id of the queue in which a letter has died.
+func queueOf(letter *message.Message) string {
+	durable, _ := letter.Header(message.HeaderDurable)
+	id, _ := topology.QueueOf(durable)
+	return id
+}
+
 // address routes a letter. It has no copies if its exchange is missing, or leads to no queue.
 func (h *Host) address(t *topology.Topology, d client.Delivery) letter {
 	l := letter{Delivery: d}
@@ -119,10 +134,8 @@ func (h *Host) address(t *topology.Topology, d client.Delivery) letter {
 	if l.refused = cmp.Or(err, stored.Unpack()) != nil; l.refused {
 		return l
 	}
-	durable, _ := stored.Header(message.HeaderDurable)
 	why, _ := stored.Header(message.HeaderReason)
-	id, _ := topology.QueueOf(durable)
-	q := t.QueueByID(id)
+	q := t.QueueByID(queueOf(&stored))
 	if q == nil || !q.DeadLetters {
 		return l
 	}

@@ -99,7 +99,7 @@ func (m *Message) keys() []string {
 
 // Queues returns the ids of the queues that get the message. It needs Parse.
 func (m *Message) Queues(t *topology.Topology) []string {
-	gone := func(id string) bool { return !t.Alive(id) } // only if an administrator has edited the map
+	gone := func(id string) bool { return !t.Alive(id) } // its bindings go in later steps
 	return slices.DeleteFunc(t.Router().Route(nil, m.Exchange, m.keys(), m.Headers), gone)
 }
 
@@ -163,7 +163,7 @@ func (m *Message) Copies(t *topology.Topology, queues []string) (copies []Copy, 
 		lifetime
 		weighed bool
 	}
-	open := map[kind]int{} // the copies that take further queues
+	open, fields := map[kind]int{}, m.fields() // open has the copies that take further queues
 	for _, id := range queues {
 		q := t.QueueByID(id)
 		k := kind{m.lifetime(q, t.Consumers(id) > 0), q.MaxBytes > 0}
@@ -173,8 +173,8 @@ func (m *Message) Copies(t *topology.Topology, queues []string) (copies []Copy, 
 		}
 		refusable := q.Refuses && (q.MaxLength > 0 || q.MaxBytes > 0)
 		at, ok := open[k]
-		if refusable || !ok || len(copies[at].Queues) == queuesOfCopy {
-			if at, copies = len(copies), append(copies, Copy{Message: m.stored(k.lifetime), Refusable: refusable, Weighed: k.weighed}); !refusable {
+		if refusable || !ok || len(copies[at].Queues) == m.queuesOfCopy(k.weighed) {
+			if at, copies = len(copies), append(copies, Copy{Message: m.stored(fields, k.lifetime), Refusable: refusable, Weighed: k.weighed}); !refusable {
 				open[k] = at
 			}
 		}
@@ -184,8 +184,26 @@ func (m *Message) Copies(t *topology.Topology, queues []string) (copies []Copy, 
 	return copies, refused
 }
 
-func (m *Message) stored(life lifetime) *message.Message {
-	s := &message.Message{Body: m.Body, TTL: life.ttl, Fields: append(make([]message.Field, 0, 4),
+// queuesOfCopy returns how many queues may share a copy. A limit of bytes charges each queue for the names of all.
+func (m *Message) queuesOfCopy(weighed bool) int {
+	if weighed {
+		return min(8+len(m.Body)/256, queuesOfCopy)
+	}
+	return queuesOfCopy
+}
+
+// stored returns a copy without queues. All copies share the bytes of fields.
+func (m *Message) stored(fields []message.Field, life lifetime) *message.Message {
+	s := &message.Message{Body: m.Body, TTL: life.ttl, Fields: append(make([]message.Field, 0, len(fields)+1), fields...)}
+	if life.instant {
+		s.SetBool(fieldInstant, true)
+	}
+	return s
+}
+
+// fields returns the fields that all copies have.
+func (m *Message) fields() []message.Field {
+	s := message.Message{Fields: append(make([]message.Field, 0, 4),
 		message.Field{Name: fieldExchange, Value: textOrBytes(m.Exchange)}, message.Field{Name: fieldKey, Value: textOrBytes(m.Key)},
 		message.Field{Name: fieldProperties, Value: message.Bytes([]byte(m.Encoded))})}
 	if m.Priority > 0 {
@@ -200,10 +218,7 @@ func (m *Message) stored(life lifetime) *message.Message {
 	if m.dead {
 		s.SetBool(fieldDead, true)
 	}
-	if life.instant {
-		s.SetBool(fieldInstant, true)
-	}
-	return s
+	return s.Fields
 }
 
 func textOrBytes(s string) message.Value {

@@ -21,8 +21,8 @@ const (
 	absence = 3 * time.Second
 	// checkEvery is the time between two comparisons of the queues with the durables. Doubts cause one at most each second.
 	checkEvery = time.Minute
-	// lastLetters is how long a deleted queue may take to hand over its dead letters.
-	lastLetters = 10 * time.Second
+	// longestRound is the most that one round counts towards x-expires. A longer one has waited for the cluster, whose durations stood still.
+	longestRound = 500 * time.Millisecond
 	// deletions is how many durables the sweeper deletes at once.
 	deletions = 64
 )
@@ -81,12 +81,15 @@ func (h *Host) keep() error {
 	return context.Cause(ctx)
 }
 
-// sweeper is the memory of the active member. Its times begin again with each turn, so they do not run while the cluster has no leader.
+// sweeper is the memory of the active member. Its times begin again with each turn.
 type sweeper struct {
 	*Host
 	fence   client.Fence
 	absent  map[string]time.Time // doors
 	seen    map[string]sighting  // queues that are gone, or wait to expire
+	swept   time.Time
+	probed  time.Time
+	browsed time.Time // the letters
 	checked time.Time
 	last    string // error
 }
@@ -94,7 +97,8 @@ type sweeper struct {
 type sighting struct {
 	uses    int64
 	gone    bool
-	since   time.Time
+	unused  time.Duration
+	due     message.ID // the last message of the store when the queue was due to expire
 	deleted bool       // its durable
 	letters message.ID // then: no later letter is its own
 }
@@ -104,6 +108,7 @@ func (s *sweeper) sweep(state client.GroupState) error {
 		s.fence, s.absent, s.seen, s.checked = state.Fence, nil, nil, time.Time{}
 	}
 	now, absent, seen := time.Now(), map[string]time.Time{}, map[string]sighting{}
+	round := min(now.Sub(s.swept), longestRound)
 	var expired, gone, undecided []*topology.Queue
 	s.View(func(t *topology.Topology) {
 		for d := range t.AllDoors() {
@@ -115,22 +120,25 @@ func (s *sweeper) sweep(state client.GroupState) error {
 			if q.Unless > 0 {
 				undecided = append(undecided, q)
 			}
-			if q.Unless > 0 || t.Consumers(q.ID) > 0 {
+			if q.Unless > 0 || !q.Gone && t.Consumers(q.ID) > 0 {
 				continue
 			}
 			at, was := s.seen[q.ID]
-			if !was || at.uses != q.Uses || at.gone != q.Gone {
-				at = sighting{uses: q.Uses, gone: q.Gone, since: now}
+			if at.unused += round; !was || at.uses != q.Uses || at.gone != q.Gone {
+				at = sighting{uses: q.Uses, gone: q.Gone}
 			}
 			if seen[q.ID] = at; q.Gone {
 				gone = append(gone, q)
-			} else if now.Sub(at.since) >= q.Expires+UseEvery(q) {
+			} else if at.unused >= q.Expires+UseEvery(q) {
 				expired = append(expired, q)
 			}
 		}
 	})
-	s.absent, s.seen = absent, seen
+	s.absent, s.seen, s.swept = absent, seen, now
 	var errs []error
+	if len(seen) > len(gone) && now.Sub(s.probed) >= longestRound {
+		s.probed, errs = now, append(errs, s.probe())
+	}
 	for id, since := range absent {
 		if now.Sub(since) >= absence {
 			s.doubted.Store(true) // the door may have left durables without entries
@@ -147,8 +155,19 @@ func (s *sweeper) sweep(state client.GroupState) error {
 	return errors.Join(append(errs, s.expire(expired), s.bury(gone))...)
 }
 
+// probe commits a transaction without an effect. It waits while the cluster is suspended or has no leader, as the users of a queue must.
+func (s *sweeper) probe() error {
+	tx := s.c.Tx()
+	s.View(func(*topology.Topology) { tx.ExpectVersion(s.m, keyHead, s.view.version) })
+	if _, err := tx.Commit(s.ctx); !errors.Is(err, client.ErrConflict) {
+		return err
+	}
+	return nil
+}
+
 // expire deletes those of the queues that still have had no use.
 func (s *sweeper) expire(queues []*topology.Queue) error {
+	queues = slices.DeleteFunc(queues, s.delays)
 	if len(queues) == 0 {
 		return nil
 	}
@@ -165,6 +184,28 @@ func (s *sweeper) expire(queues []*topology.Queue) error {
 		}
 		return nil
 	})
+}
+
+// delays reports whether a queue that is due to expire may still have messages that should become dead letters first.
+// Programs delay messages in that way, and the store measures their time with another clock than the sweeper.
+func (s *sweeper) delays(q *topology.Queue) bool {
+	if !q.DeadLetters || q.TTL < 0 || q.TTL >= q.Expires {
+		return false
+	}
+	d, err := s.durable(q)
+	if err != nil || Ready(d) == 0 {
+		return err != nil
+	}
+	at := s.seen[q.ID]
+	if at.due == 0 {
+		store, err := s.c.Admin().Store(s.ctx, s.Messages)
+		if err != nil {
+			return true
+		}
+		at.due = store.LastID
+		s.seen[q.ID] = at
+	}
+	return d.FirstID <= at.due
 }
 
 // bury deletes the durables of queues that are gone, and then their entries. A dead letter needs the entry of its queue to find its exchange.
@@ -185,30 +226,54 @@ func (s *sweeper) bury(queues []*topology.Queue) error {
 			}
 		}
 	}
-	var ids []string
+	ids, err := s.withoutLetters(slices.DeleteFunc(queues, func(q *topology.Queue) bool { return !s.seen[q.ID].deleted }))
+	if len(ids) == 0 {
+		return errors.Join(failure, err)
+	}
+	return errors.Join(failure, err, s.Change(func(e *topology.Editor) error { return e.Forget(ids) }))
+}
+
+// withoutLetters returns the ids of the queues whose letters have all moved. Their durables are deleted.
+// One letter may wait for long, so now and then it reads whose letters are left.
+func (s *sweeper) withoutLetters(queues []*topology.Queue) (ids []string, err error) {
 	var letters *client.DurableInfo
+	doubtful, last := map[string]bool{}, message.ID(0)
 	for _, q := range queues {
-		at := s.seen[q.ID]
-		if at.deleted && q.DeadLetters && letters == nil {
-			var err error
+		if q.DeadLetters && letters == nil {
 			if letters, err = s.c.Admin().Durable(s.ctx, s.Letters, lettersName); err != nil {
-				return err
+				return ids, err
 			}
 		}
-		if at.deleted && (!q.DeadLetters || letters.Pending == 0 || letters.FirstID > at.letters) {
+		if at := s.seen[q.ID]; !q.DeadLetters || letters.Pending == 0 || letters.FirstID > at.letters {
 			ids = append(ids, q.ID)
+		} else {
+			doubtful[q.ID], last = true, max(last, at.letters)
 		}
 	}
-	if len(ids) == 0 {
-		return failure
+	if len(doubtful) == 0 || time.Since(s.browsed) < checkEvery {
+		return ids, nil
 	}
-	return errors.Join(failure, s.Change(func(e *topology.Editor) error { return e.Forget(ids) }))
+	s.browsed = time.Now()
+	for letter, err := range s.c.Browse(s.ctx, s.Letters, client.OfDurable(lettersName)) {
+		if err != nil {
+			return ids, err
+		}
+		if letter.ID() > last || len(doubtful) == 0 {
+			break
+		}
+		m, err := letter.Message()
+		if err != nil {
+			return ids, err
+		}
+		delete(doubtful, queueOf(&m))
+	}
+	return slices.AppendSeq(ids, maps.Keys(doubtful)), nil
 }
 
 func (s *sweeper) deleteDurable(q *topology.Queue, at *sighting) error {
 	admin := s.c.Admin()
 	if q.DeadLetters {
-		if d, err := admin.Durable(s.ctx, s.Messages, q.DurableName()); err == nil && hasLetters(q, d, at.since) {
+		if d, err := admin.Durable(s.ctx, s.Messages, q.DurableName()); err == nil && hasLetters(q, d) {
 			return nil
 		} else if err != nil && !errors.Is(err, client.ErrNoSuchDurable) {
 			return err

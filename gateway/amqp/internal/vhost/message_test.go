@@ -1,0 +1,36 @@
+package vhost
+
+import (
+	"strconv"
+	"testing"
+
+	"github.com/perdure/perdure/gateway/amqp/internal/topology"
+	"github.com/perdure/perdure/gateway/amqp/internal/wire"
+)
+
+// A limit of bytes charges a queue for its whole copy. And many copies must not take the memory of many messages.
+func TestCopiesForQueuesWithLimitOfBytes(t *testing.T) {
+	top := topology.New("/")
+	e := top.Edit("door", nil)
+	var queues []string
+	for i := range 300 {
+		queues = append(queues, "door-"+strconv.Itoa(i))
+		e.PutQueue(topology.Queue{ID: queues[i], Name: queues[i], Args: wire.NewTable(wire.Field{Name: "x-max-length-bytes", Value: wire.Int(4096)})})
+	}
+	m := Message{Encoded: "\x00\x00", Body: []byte("x")}
+	if err := m.Parse(); err != nil {
+		t.Fatal(err)
+	}
+	copies, _ := m.Copies(top, queues)
+	properties, served := map[*byte]bool{}, 0
+	for _, c := range copies {
+		if served += len(c.Queues); c.Size() > 1000 {
+			t.Fatalf("a copy of one byte takes %d", c.Size())
+		}
+		b, _ := c.Fields[2].Value.AsBytes()
+		properties[&b[0]] = true
+	}
+	if served != len(queues) || len(properties) != 1 {
+		t.Errorf("the copies serve %d queues, and have the properties %d times", served, len(properties))
+	}
+}
