@@ -154,9 +154,16 @@ func TestChangeOfLeaderDisturbsNothing(t *testing.T) {
 			<-done
 			tx.expect(wire.TxCommitOK)
 			equal(t, "confirmations", publisher.outcomes(uint64(round*each+1), uint64(round*each+each)), strings.Repeat("+", each))
+			eventually(t, "the dead letters have moved", func() bool {
+				for rejecter.listen(10 * time.Millisecond); len(rejecter.replies[rejecter.number]) > 0; { // a rejection under way may be lost
+					again := rejecter.next()
+					equal(t, "redelivered", again.Redelivered, true)
+					rejecter.reject(again.Tag, false)
+				}
+				return publisher.count("dead") >= (round+1)*each
+			})
 		}
 		all := numbers(0, len(changes)*each)
-		eventually(t, "the dead letters have moved", func() bool { return publisher.count("dead") >= len(all) })
 		time.Sleep(10 * time.Second) // the sweeper must not take the consumers of the living doors
 		publisher.has("stream", all...)
 		publisher.has("tx-a", "0", "20", "40")
