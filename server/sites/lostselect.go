@@ -223,6 +223,11 @@ func (x *selection) lacking(ctx context.Context) ([]store.LostMessage, error) {
 	if len(x.lost) == 0 || !exists && x.lost[0].Deleted {
 		return nil, nil
 	}
+	virtual, topology := virtualStore(x.view, x.name)
+	if topology {
+		x.note("the newest changes of queues, exchanges and bindings in store %s are lost, and cannot be recovered; declare them again", x.name)
+		return nil, nil
+	}
 	if !exists {
 		x.note("the realm has no store %s; apply a definition with it before you recover its messages", x.name)
 		return x.lost, nil
@@ -241,6 +246,10 @@ func (x *selection) lacking(ctx context.Context) ([]store.LostMessage, error) {
 	}
 	x.unsure += a.Unsure
 	for _, what := range a.Missing {
+		if queue := asQueue(what); virtual && queue != what {
+			x.note("the old site had kept messages for an earlier %s of store %s; a queue of that name must exist when you recover them", queue, x.name)
+			continue
+		}
 		x.note("store %s lacks %s, for which the old site had kept messages; add that before you recover them", x.name, what)
 	}
 	return a.Lost, nil

@@ -5,6 +5,7 @@ import (
 	"context"
 	"maps"
 	"slices"
+	"sync"
 
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
 	statepb "github.com/perdure/perdure/api/state/v1"
@@ -29,6 +30,7 @@ type recovery struct {
 	missing map[string]bool
 	atOnce  int                        // messages of a transaction
 	crossed map[string]store.Positions // by outlet, for the messages of a publisher
+	virtual bool                       // the store has the messages of a virtual host
 }
 
 // recoveredPost has messages that go to the same durables, and have one series.
@@ -46,6 +48,11 @@ func (s *Sites) RecoverMessages(ctx context.Context, m *perdurepb.RecoverMessage
 	r := &recovery{target: t, request: m, answer: &perdurepb.RecoverMessagesResponse{}, missing: map[string]bool{}, atOnce: recoverAtOnce}
 	if err := r.check(); err != nil {
 		return nil, err
+	}
+	var topology bool
+	if r.virtual, topology = virtualStore(s.Realm.View(), t.Store.Name); topology && !m.GetOfPublisher() {
+		return nil, fault.Newf(perdurepb.Reason_REASON_INVALID_ARGUMENT,
+			"store %s has the queues and bindings of a virtual host, which cannot be recovered one by one; declare them again", t.Store.Name)
 	}
 	if f := cmp.Or(t.Refuses(), t.Held()); f != nil {
 		return nil, f
@@ -66,6 +73,9 @@ func (s *Sites) RecoverMessages(ctx context.Context, m *perdurepb.RecoverMessage
 		return nil, t.Fault(err)
 	}
 	r.answer.Missing = slices.Sorted(maps.Keys(r.missing))
+	for i := 0; r.virtual && i < len(r.answer.Missing); i++ {
+		r.answer.Missing[i] = asQueue(r.answer.Missing[i])
+	}
 	return r.answer, nil
 }
 
@@ -121,7 +131,7 @@ func (r *recovery) store(ctx context.Context, from int) (next int, err error) {
 	var posts []*recoveredPost
 	var unwanted []int // positions
 	next = min(from+r.atOnce, r.batch.Count())
-	if err := r.onStore(ctx, func(_ *service.Service, st store.Store) { posts, unwanted = r.sort(st, from, next) }); err != nil {
+	if err := r.onStore(ctx, func(svc *service.Service, st store.Store) { posts, unwanted = r.sort(svc, st, from, next) }); err != nil {
 		return from, err
 	}
 	t, batches, size := &statepb.Transact{}, [][]byte(nil), 0
@@ -160,12 +170,20 @@ func (r *recovery) store(ctx context.Context, from int) (next int, err error) {
 
 // sort groups the messages between two positions that the store lacks. unwanted has those for a durable or a link
 // that it does not have. They wait as a whole, because the store recovers each message only once.
-func (r *recovery) sort(st store.Store, from, to int) (posts []*recoveredPost, unwanted []int) {
+func (r *recovery) sort(svc *service.Service, st store.Store, from, to int) (posts []*recoveredPost, unwanted []int) {
+	queues := sync.OnceValue(func() map[string]string { return durablesOfQueues(svc, st) })
 	var p *recoveredPost
 	for i := from; i < to; i++ {
 		given := r.request.GetMessages()[i]
 		l := store.LostMessage{ID: message.ID(given.GetId()), Series: given.GetSeries(), Number: message.ID(given.GetNumber())}
 		l.Alias, l.Durables = message.ID(given.GetAlias()), slices.Clone(given.GetDurables())
+		if r.virtual {
+			for at, name := range l.Durables {
+				if _, exists := svc.DurableByName(st.ID(), name); !exists {
+					l.Durables[at] = cmp.Or(queues()[queueOf(name)], name)
+				}
+			}
+		}
 		for _, name := range given.GetLinks() {
 			l.Durables = append(l.Durables, statefile.OutletPrefix+name)
 		}
