@@ -109,8 +109,13 @@ func spares(c *statepb.Purge, id message.ID) bool { return among(c.Spared, id) >
 // checkSpared checks a purge that a leader has just issued.
 func (k *kinds) checkSpared(n *node, c *statepb.Purge) {
 	a := k.durables[c.Durable]
+	d, _ := n.svc.Durable(c.Durable)
+	failed, _ := n.svc.Failed(c.Durable)
 	for _, id := range a.ids() {
 		if !k.current(n) || !spares(c, id) {
+			continue
+		}
+		if _, condemned := d.Condemned().Find(id); d.Rules().GetDeadLetter() != 0 && (condemned || failed > 0) { // it may wait as a letter
 			continue
 		}
 		if k.w.seen.hit(PurgeSpared); k.free(a, tenure{n.leads, a.rewinds, id}) {

@@ -1,10 +1,13 @@
 package service
 
 import (
+	"cmp"
 	"errors"
+	"math"
 
 	statepb "github.com/perdure/perdure/api/state/v1"
 	"github.com/perdure/perdure/cluster"
+	"github.com/perdure/perdure/durable"
 	"github.com/perdure/perdure/message"
 	"github.com/perdure/perdure/store"
 )
@@ -83,8 +86,28 @@ func (s *Service) unheldCondemned(t *durableDispatch, d store.Durable, n uint64,
 // cluster's client_timeout.
 var ErrHoldersUnknown = errors.New("service: the holders of some messages are not known yet")
 
-// PurgeUnheld issues a Purge of one durable that spares the messages that subscribers hold. The durable hands out nothing
-// until it is applied. done gets its result; ok is false if the service has stopped leading before.
+// waitingLetters returns the messages that a durable has given up, and that wait for its dead-letter store.
+func waitingLetters(t *durableDispatch, d store.Durable) *durable.Pending {
+	letters := new(durable.Pending)
+	if d.Rules().GetDeadLetter() == 0 {
+		return letters
+	}
+	for _, r := range t.d.Parked(0, t.d.Failures(), nil) {
+		letters.AddRange(r.First, uint64(r.Last-r.First)+1)
+	}
+	for _, why := range []store.Why{store.Expired, store.Discarded} {
+		if d.Letters(why) {
+			d.Condemned().Of(int(why)).Runs(0, ^message.ID(0), func(first message.ID, n uint64) bool {
+				letters.AddRange(first, n)
+				return true
+			})
+		}
+	}
+	return letters
+}
+
+// PurgeUnheld issues a Purge of one durable that spares the messages that subscribers hold, and the waiting dead letters. The durable hands out
+// nothing until it is applied. done gets its result; ok is false if the service has stopped leading before.
 func (s *Service) PurgeUnheld(c *statepb.Purge, now cluster.Now, done func(r store.Result, ok bool)) error {
 	if !s.led {
 		return cluster.ErrNotLeader
@@ -104,12 +127,17 @@ func (s *Service) PurgeUnheld(c *statepb.Purge, now cluster.Now, done func(r sto
 	if s.markReady(t); d.Pending().Overlaps(first, min(last, s.uncertain(t, d, now))) {
 		return ErrHoldersUnknown
 	}
+	spared := waitingLetters(t, d)
 	for _, r := range append(t.d.Unheld(first, last, nil), Range{First: last + 1, Last: last + 1}) {
 		if first < r.First {
-			c.Spared = append(c.Spared, uint64(first), uint64(r.First-1))
+			spared.AddRange(first, uint64(r.First-first))
 		}
 		first = r.Last + 1
 	}
+	spared.Runs(message.ID(c.First), message.ID(cmp.Or(c.Last, math.MaxUint64)), func(id message.ID, n uint64) bool {
+		c.Spared = append(c.Spared, uint64(id), uint64(id)+n-1)
+		return true
+	})
 	s.purges[t.id]++
 	var result store.Result
 	s.enqueue(store.AppendPurge(nil, c), issued{
