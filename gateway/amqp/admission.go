@@ -80,6 +80,9 @@ func (a *admission) keep(n, more int64) error {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	a.mu.bytes, a.mu.unfinished = a.mu.bytes+more, a.mu.unfinished+n+more
+	if r := a.mu.request; r != nil && !a.mu.holding && a.mu.bytes > r.Held() {
+		r.Count(a.mu.bytes)
+	}
 	if a.wake(); a.mu.unfinished > maxUnfinished {
 		return errUnfinished
 	}

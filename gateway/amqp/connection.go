@@ -227,6 +227,9 @@ func (c *connection) tick(n int) {
 		}
 		c.out.send(0, m)
 	}
+	if time.Duration(p.stalled)*tickEvery > deafTime && slices.ContainsFunc(c.lanes(), (*lane).overdue) { // its lane cannot tell
+		c.fail(wire.Errorf(wire.ConnectionForced, "a delivery has passed its x-consumer-timeout, while the connection's publishes wait"))
+	}
 	if n%2 == 0 {
 		return
 	}

@@ -163,3 +163,68 @@ func TestWaitingLetterKeepsOnlyItsOwnQueue(t *testing.T) {
 		ch.receive("letter")
 	})
 }
+
+func TestDeletedMessageBecomesNoLetter(t *testing.T) {
+	onOne(t, func(t *testing.T, n *node) {
+		admin, ch := n.Connect().Admin(), n.channel().confirms()
+		ch.queue("work")
+		ch.queue("delay", deadLettersTo("work")...)
+		ch.publishWith(method{Key: "delay"}, wire.Properties{Present: wire.HasExpiration, Expiration: "1000"}, "due")
+		ch.publishWith(method{Key: "delay"}, wire.Properties{Present: wire.HasExpiration, Expiration: "30000"}, "cancelled")
+		ch.outcomes(1, 2)
+		must(admin.SetReadOnly(t.Context(), "main", "", true))
+		time.Sleep(3 * time.Second)
+		equal(t, "deleted messages", ch.call(method{ID: wire.QueueDelete, Queue: "delay"}).Messages, 1)
+		time.Sleep(40 * time.Second)
+		must(admin.SetReadOnly(t.Context(), "main", "", false))
+		time.Sleep(5 * time.Second)
+		ch.has("work", "due")
+	})
+}
+
+func TestPurgeSparesWaitingLetters(t *testing.T) {
+	onOne(t, func(t *testing.T, n *node) {
+		admin, ch := n.Connect().Admin(), n.channel()
+		ch.queue("dead")
+		ch.queue("work", deadLettersTo("dead")...)
+		ch.publish("", "work", "rejected", "ready")
+		ch.publishWith(method{Key: "work"}, wire.Properties{Present: wire.HasExpiration, Expiration: "1000"}, "expired")
+		tag := ch.get("work").Tag
+		must(admin.SetReadOnly(t.Context(), "main", "", true))
+		ch.reject(tag, false)
+		time.Sleep(3 * time.Second)
+		equal(t, "ready messages", ch.count("work"), 1)
+		equal(t, "purged messages", ch.call(method{ID: wire.QueuePurge, Queue: "work"}).Messages, 1)
+		must(admin.SetReadOnly(t.Context(), "main", "", false))
+		ch.consume("dead")
+		ch.receive("rejected", "expired")
+	})
+}
+
+func TestPolicyWaitsForMessagesAndLetters(t *testing.T) {
+	onOne(t, func(t *testing.T, n *node) {
+		ch, host := n.channel(), n.door.virtualHost("/").host
+		set := func(queue string, pairs ...any) error {
+			var q *topology.Queue
+			host.View(func(v *topology.Topology) { q = v.Queue(queue) })
+			return host.SetPolicy(q, args(pairs...))
+		}
+		ch.queue("dead", "x-max-length", 1, "x-overflow", "reject-publish")
+		ch.queue("work")
+		equal(t, "the first policy", set("work", deadLettersTo("dead")...), nil)
+		ch.publish("", "dead", "filler")
+		ch.publish("", "work", "letter")
+		ch.reject(ch.get("work").Tag, false)
+		time.Sleep(3 * time.Second)
+		for range 2 {
+			equal(t, "a queue with letters keeps their exchange", set("work") != nil, true)
+			equal(t, "a queue with messages gets no limit of bytes", set("dead", "x-max-length-bytes", 5000) != nil, true)
+		}
+		ch.consume("dead")
+		ch.ack(ch.receive("filler").Tag)
+		ch.ack(ch.receive("letter").Tag)
+		equal(t, "messages", ch.count("dead"), 0)
+		equal(t, "the policy without letters", set("work"), nil)
+		equal(t, "the limit of bytes", set("dead", "x-max-length-bytes", 5000), nil)
+	})
+}

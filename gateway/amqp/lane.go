@@ -37,9 +37,9 @@ type lane struct {
 		prefetch int // of each new consumer; 0 for no limit
 		limit    int // of all consumers together; 0 for none
 
-		storing    []*publish // in their order
-		confirming bool       // a goroutine waits for their outcomes
-		lost       error      // why a message without a confirmation was not stored
+		storing    []*publish    // in their order
+		confirming chan struct{} // while a goroutine waits for their outcomes; it closes the channel
+		lost       error         // why a message without a confirmation was not stored
 
 		consumers map[string]*consumer // by tag
 		getters   map[string]*source   // by the id of their queue, or by the name that stands for a durable
@@ -190,7 +190,9 @@ func (l *lane) handle(m *wire.Method) error {
 	if !ok {
 		return wire.Errorf(wire.CommandInvalid, "unimplemented method: a client cannot send %v here", m.ID)
 	}
-	if err := l.catchUp(m.ID != wire.BasicGet); err != nil {
+	if (m.ID == wire.BasicCancel || m.ID == wire.BasicQos) && l.stalls() { // a consumer that ends must reach its close
+		l.flush()
+	} else if err := l.catchUp(m.ID != wire.BasicGet); err != nil {
 		return err
 	}
 	answer, err := do(l, m)
@@ -198,6 +200,21 @@ func (l *lane) handle(m *wire.Method) error {
 		l.send(answer)
 	}
 	return err
+}
+
+// stalls waits a while for the outcomes of the channel's publishes, and reports whether some still lack one.
+func (l *lane) stalls() bool {
+	l.mu.Lock()
+	confirming := l.mu.confirming
+	if l.mu.Unlock(); confirming == nil {
+		return false
+	}
+	select {
+	case <-confirming:
+		return false
+	case <-time.After(blockedTicks * tickEvery):
+		return true
+	}
 }
 
 // methods has those that return their answer, or nil if they have sent it or have none.
@@ -255,9 +272,8 @@ func (l *lane) end() error {
 	l.mu.Unlock()
 	l.dropKept(uncommitted)
 	l.closeSources(deliveries) // first, because the publishes may wait for the room that these messages take
-	lost := l.sync()
 	l.forget(consumers...)
-	return lost
+	return l.sync()
 }
 
 // tick looks for deliveries beyond x-consumer-timeout, and for subscriptions of basic.get that are no longer used.

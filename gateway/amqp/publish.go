@@ -97,8 +97,8 @@ func (l *lane) store(run []*publish) (err error) {
 	l.unstored.Add(len(run))
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if l.mu.storing = append(l.mu.storing, run...); !l.mu.confirming {
-		l.mu.confirming = true
+	if l.mu.storing = append(l.mu.storing, run...); l.mu.confirming == nil {
+		l.mu.confirming = make(chan struct{})
 		l.c.working.Go(l.confirm)
 	}
 	return nil
@@ -250,7 +250,10 @@ func (l *lane) confirm() {
 	for {
 		l.mu.Lock()
 		run := l.mu.storing
-		l.mu.storing, l.mu.confirming = nil, len(run) > 0
+		if l.mu.storing = nil; len(run) == 0 {
+			close(l.mu.confirming)
+			l.mu.confirming = nil
+		}
 		if l.mu.Unlock(); len(run) == 0 {
 			return
 		}

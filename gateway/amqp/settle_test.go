@@ -140,3 +140,49 @@ func TestTimeoutWhileWorkerWaitsForSocket(t *testing.T) {
 		})
 	}
 }
+
+func TestNextConsumerBeginsAtFullStore(t *testing.T) {
+	for _, how := range []string{"single active", "cancel first", "timeout behind method"} {
+		t.Run(how, func(t *testing.T) {
+			onOneWith(t, ", byte_limit: 64KiB", func(t *testing.T, n *node) {
+				ch, other := n.channel(), n.channel()
+				switch how {
+				case "single active":
+					ch.queue("work", "x-single-active-consumer", true)
+				case "cancel first":
+					ch.queue("work")
+				default:
+					ch.queue("work", "x-consumer-timeout", 10000)
+				}
+				tag := ch.consume("work")
+				ch.publish("", "work", slices.Repeat([]string{strings.Repeat("x", 10<<10)}, 8)...)
+				ch.on(0).expect(wire.ConnectionBlocked)
+				other.consume("work")
+				switch how {
+				case "single active":
+					ch.send(method{ID: wire.ChannelClose})
+				case "cancel first":
+					ch.send(method{ID: wire.BasicCancel, Consumer: tag, NoWait: true})
+					ch.send(method{ID: wire.ChannelClose})
+				default:
+					ch.send(method{ID: wire.QueueDeclare, Queue: "work", Passive: true})
+				}
+				other.next()
+			})
+		})
+	}
+}
+
+func TestNewConsumerCanCancelBeforeFlood(t *testing.T) {
+	onOne(t, func(t *testing.T, n *node) {
+		ch := n.channel()
+		ch.queue("work")
+		ch.publish("", "work", make([]string, 1100)...)
+		tag := ch.consume("work")
+		ch.listen(firstTime / 2)
+		ch.call(method{ID: wire.BasicCancel, Consumer: tag})
+		if got := len(ch.replies[ch.number]); got == 0 || got > firstDeliveries {
+			t.Errorf("%d deliveries have come before basic.cancel-ok", got)
+		}
+	})
+}

@@ -380,6 +380,11 @@ func TestNoQueueSurvivesWithPartOfItsBindings(t *testing.T) {
 	if again := step(func(e *Editor) error { return e.DeleteQueue("door-q") }); err != nil || !errors.Is(again, ErrAgain) || s.Queue("work") != nil {
 		t.Fatalf("after %v and %v, the queue is %v", err, again, s.Queue("work"))
 	}
+	for b := range s.AllBindings() {
+		if to := s.Router().Route(nil, b.Source, []string{b.Key}, ""); len(to) > 0 {
+			t.Fatalf("a binding of the deleted queue routes to %v", to)
+		}
+	}
 	if err := step(func(e *Editor) error { return e.Forget([]string{"door-q"}) }); err != nil || len(s.entries) > 0 {
 		t.Errorf("%d entries stay: %v", len(s.entries), err)
 	}

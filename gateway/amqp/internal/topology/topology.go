@@ -171,7 +171,7 @@ func (t *Topology) listExchange(x *Exchange, present bool) {
 		alternate, _ := (x.Policy + x.Args).Get(alternateExchange).Text()
 		t.router.Declare(x.Name, x.Type, alternate)
 		for id := range t.from[x.Name] { // if only its entry has changed
-			t.router.Bind(t.bindings[id])
+			t.route(t.bindings[id], true)
 		}
 	} else {
 		t.router.Remove(x.Name)
@@ -185,7 +185,10 @@ func (t *Topology) listQueue(q *Queue, present bool) {
 	if q.Owner != (Owner{}) {
 		t.owned.set(q.Owner, q.ID, present)
 	}
-	if q.Gone {
+	if q.Gone { // its bindings route nothing, so an alternate exchange gets their messages
+		for id := range t.to[routing.Target{Name: q.ID}] {
+			t.route(t.bindings[id], !present)
+		}
 		return
 	}
 	place(t.named, q.Name, q, present)
@@ -201,7 +204,7 @@ func (t *Topology) listBinding(id string, b routing.Binding, present bool) {
 }
 
 func (t *Topology) route(b routing.Binding, present bool) {
-	if present {
+	if q := t.queues[b.Target.Name]; present && (b.Target.Exchange || q == nil || !q.Gone) {
 		t.router.Bind(b)
 	} else {
 		t.router.Unbind(b)

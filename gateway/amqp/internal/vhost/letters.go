@@ -127,6 +127,21 @@ func queueOf(letter *message.Message) string {
 	return id
 }
 
+// dropWithLetters takes those ids out of queues that have a waiting letter, up to the last one.
+func (h *Host) dropWithLetters(queues map[string]bool, last message.ID) error {
+	for letter, err := range h.c.Browse(h.ctx, h.Letters, client.OfDurable(lettersName)) {
+		if err != nil || letter.ID() > last || len(queues) == 0 {
+			return err
+		}
+		m, err := letter.Message()
+		if err != nil {
+			return err
+		}
+		delete(queues, queueOf(&m))
+	}
+	return nil
+}
+
 // address routes a letter. It has no copies if its exchange is missing, or leads to no queue.
 func (h *Host) address(t *topology.Topology, d client.Delivery) letter {
 	l := letter{Delivery: d}

@@ -99,7 +99,7 @@ func (m *Message) keys() []string {
 
 // Queues returns the ids of the queues that get the message. It needs Parse.
 func (m *Message) Queues(t *topology.Topology) []string {
-	gone := func(id string) bool { return !t.Alive(id) } // its bindings go in later steps
+	gone := func(id string) bool { return !t.Alive(id) } // only if an administrator has edited the map
 	return slices.DeleteFunc(t.Router().Route(nil, m.Exchange, m.keys(), m.Headers), gone)
 }
 

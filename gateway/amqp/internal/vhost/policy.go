@@ -1,10 +1,16 @@
 package vhost
 
 import (
+	"cmp"
+	"errors"
+
 	"github.com/perdure/perdure/client"
 	"github.com/perdure/perdure/gateway/amqp/internal/topology"
 	"github.com/perdure/perdure/gateway/amqp/internal/wire"
+	"github.com/perdure/perdure/message"
 )
+
+var errLettersWait = errors.New("its dead letters still need their exchange; import again when they have moved")
 
 // SetPolicy gives an existing queue another policy, which also applies to its backlog.
 //
@@ -22,8 +28,24 @@ func (h *Host) SetPolicy(q *topology.Queue, policy wire.Table) error {
 	if err := set(q.Policy.With(append(policy.Fields(), wire.Field{Name: "changing", Value: wire.Bool(true)})...)); err != nil {
 		return err
 	}
-	if _, err := h.c.ChangeDurable(h.ctx, h.Messages, q.DurableName(), client.WithRules(h.rules(q.WithPolicy(policy)))); err != nil {
+	next := q.WithPolicy(policy)
+	endsLetters := q.DeadLetters && !next.DeadLetters
+	d, err := h.durable(q)
+	switch {
+	case err != nil:
 		return err
+	case q.MaxBytes <= 0 && next.MaxBytes > 0 && d.Pending > 0: // they share batches, and the store would charge each one the average
+		return cmp.Or(set(q.Policy), errors.New("only an empty queue can get its first max-length-bytes; empty it, and import again"))
+	case endsLetters && hasLetters(q, d):
+		return errLettersWait
+	}
+	if _, err := h.c.ChangeDurable(h.ctx, h.Messages, q.DurableName(), client.WithRules(h.rules(next))); err != nil {
+		return err
+	}
+	if without := map[string]bool{q.ID: true}; endsLetters {
+		if err := h.dropWithLetters(without, ^message.ID(0)); err != nil || len(without) == 0 {
+			return cmp.Or(err, errLettersWait)
+		}
 	}
 	return set(policy)
 }

@@ -108,7 +108,11 @@ func (h *Host) rules(q *topology.Queue) client.Rules {
 
 // Ready returns how many messages of a durable wait for a consumer.
 func Ready(d *client.DurableInfo) uint64 {
-	return d.Pending - min(d.Pending, d.Unacked+d.Leaving+d.Failed)
+	leaving := d.Leaving + d.Failed
+	if d.FailedWhy != "" { // Failed then includes Leaving
+		leaving = d.Failed
+	}
+	return d.Pending - min(d.Pending, d.Unacked+leaving)
 }
 
 // Count returns how many messages of a queue wait for a consumer.

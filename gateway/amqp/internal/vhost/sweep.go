@@ -176,7 +176,7 @@ func (s *sweeper) expire(queues []*topology.Queue) error {
 			if e.Full() {
 				return nil // the next round finds the others
 			}
-			if e.Alive(q.ID) && e.QueueByID(q.ID).Uses == q.Uses && e.Consumers(q.ID) == 0 {
+			if !e.Alive(q.ID) || e.QueueByID(q.ID).Uses == q.Uses && e.Consumers(q.ID) == 0 {
 				if err := e.DeleteQueue(q.ID); err != nil {
 					return err
 				}
@@ -254,18 +254,8 @@ func (s *sweeper) withoutLetters(queues []*topology.Queue) (ids []string, err er
 		return ids, nil
 	}
 	s.browsed = time.Now()
-	for letter, err := range s.c.Browse(s.ctx, s.Letters, client.OfDurable(lettersName)) {
-		if err != nil {
-			return ids, err
-		}
-		if letter.ID() > last || len(doubtful) == 0 {
-			break
-		}
-		m, err := letter.Message()
-		if err != nil {
-			return ids, err
-		}
-		delete(doubtful, queueOf(&m))
+	if err := s.dropWithLetters(doubtful, last); err != nil {
+		return ids, err
 	}
 	return slices.AppendSeq(ids, maps.Keys(doubtful)), nil
 }
@@ -274,7 +264,10 @@ func (s *sweeper) deleteDurable(q *topology.Queue, at *sighting) error {
 	admin := s.c.Admin()
 	if q.DeadLetters {
 		if d, err := admin.Durable(s.ctx, s.Messages, q.DurableName()); err == nil && hasLetters(q, d) {
-			return nil
+			if Ready(d) > 0 { // these are deleted, and must not become letters meanwhile
+				_, err = s.Purge(q)
+			}
+			return err
 		} else if err != nil && !errors.Is(err, client.ErrNoSuchDurable) {
 			return err
 		}
