@@ -50,7 +50,7 @@ func (t Table) Fields() (fields []Field) {
 	return fields
 }
 
-// Get returns the first value with a name. Its Kind is 0 if there is none.
+// Get returns the first value with a name. If there is none, the result has the Kind 0.
 func (t Table) Get(name string) Value {
 	for n, v := range t.All() {
 		if n == name {
