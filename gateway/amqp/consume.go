@@ -241,15 +241,8 @@ func (l *lane) forget(consumers ...*consumer) {
 // pump passes on the messages of a consumer until ctx or its subscription ends.
 func (l *lane) pump(ctx context.Context, k *consumer) {
 	defer close(k.pumped)
-	for began, sent := time.Now(), 0; ; {
-		if k.prefetch > firstDeliveries && sent > firstDeliveries-deliveriesAtOnce && time.Since(began) < firstTime {
-			select {
-			case <-time.After(firstTime - time.Since(began)):
-			case <-ctx.Done():
-			}
-		}
+	for {
 		deliveries, err := k.from.Fetch(ctx, deliveriesAtOnce)
-		sent += len(deliveries)
 		if err == nil && k.sole { // a door that was cut off may have lost the entry, and not know that yet
 			err = l.host.Read(func(t *topology.Topology) error {
 				if _, active := t.Standing(k.id); !active {

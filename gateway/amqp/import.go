@@ -146,7 +146,9 @@ func Import(ctx context.Context, c *client.Client, v realm.VirtualHost, all []De
 		return err
 	}
 	defer func() { _ = g.Leave(context.WithoutCancel(ctx)) }() // otherwise the lease ends the membership
-	for _, kind := range []string{"queue", "exchange", "binding"} {
+	// Existing things get their policies last. A backlog may then expire at once, and its dead letters need their routes.
+	for step, kind := range []string{"queue", "exchange", "binding", "exchange", "queue"} {
+		policies := step > 2
 		// Changes that wait share a transaction. Each queue also needs a call of its own.
 		room := make(chan struct{}, map[string]int{"queue": 64, "exchange": 1000, "binding": 1000}[kind])
 		var working sync.WaitGroup
@@ -155,9 +157,9 @@ func Import(ctx context.Context, c *client.Client, v realm.VirtualHost, all []De
 			if d := &all[i]; d.Kind == kind {
 				room <- struct{}{}
 				working.Go(func() {
-					if err := d.store(h); err != nil {
+					if err := d.store(h, policies); err != nil {
 						failure.CompareAndSwap(nil, new(fmt.Errorf("%s %q: %w", d.Kind, d.Name, err)))
-					} else {
+					} else if !policies {
 						done()
 					}
 					<-room
@@ -171,16 +173,22 @@ func Import(ctx context.Context, c *client.Client, v realm.VirtualHost, all []De
 	return nil
 }
 
-func (d *Definition) store(h *vhost.Host) error {
+// store creates what a definition names. Only with policies does it change an existing queue or exchange.
+func (d *Definition) store(h *vhost.Host, policies bool) error {
 	if d.Kind != "queue" {
-		return h.Change(func(e *topology.Editor) error { return d.edit(e, nil) })
+		return h.Change(func(e *topology.Editor) error {
+			if d.Kind == "exchange" && !policies && e.Exchange(d.Name) != nil {
+				return nil
+			}
+			return d.edit(e, nil)
+		})
 	}
 	declaration, err := d.declaration()
 	if err != nil {
 		return err
 	}
 	q, _, err := h.DeclareQueue(declaration)
-	if err != nil || q.Policy == declaration.Policy {
+	if err != nil || !policies || q.Policy == declaration.Policy {
 		return err
 	}
 	return h.SetPolicy(q, declaration.Policy)

@@ -175,3 +175,25 @@ func TestSlowImportKeepsItsPlace(t *testing.T) {
 		equal(t, "ids of the import", len(slices.Compact(doors)), 1)
 	})
 }
+
+// The policy of the first queue makes its backlog expire. The import then fails at the second one.
+func TestImportRoutesLettersBeforePolicies(t *testing.T) {
+	onOne(t, func(t *testing.T, n *node) {
+		ch := n.channel()
+		for _, queue := range []string{"work", "refusing"} {
+			ch.queue(queue)
+			ch.publish("", queue, "old")
+		}
+		time.Sleep(time.Minute)
+		err := Import(t.Context(), n.Connect(), realm.VirtualHost{Name: "/"}, []Definition{
+			importedQueue("work", map[string]any{"x-message-ttl": int64(1000), "x-dead-letter-exchange": "letters"}),
+			importedQueue("refusing", map[string]any{"x-max-length-bytes": int64(5000)}),
+			importedQueue("dead", nil),
+			{Kind: "exchange", Name: "letters", Type: "fanout"},
+			{Kind: "binding", Name: "dead", Type: "queue", Source: "letters"},
+		}, func() {})
+		equal(t, "the import has failed", err != nil, true)
+		ch.consume("dead")
+		ch.receive("old")
+	})
+}

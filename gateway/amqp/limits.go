@@ -65,10 +65,6 @@ const (
 	consumerBytes = 256 << 10
 	// deliveriesAtOnce bounds the messages of one consumer in one write.
 	deliveriesAtOnce = 256
-	// firstDeliveries is the most that a new consumer gets within firstTime. RabbitMQ's Java client stops reading when 1,000 deliveries wait
-	// for their handler. A handler that cancels its consumer after a few messages would then wait for ever for the answer.
-	firstDeliveries = 768
-	firstTime       = 250 * time.Millisecond
 	// maxSources bounds the consumers of a channel, together with the queues from which it gets or holds messages. A pool has no more.
 	maxSources = 1024
 	// maxConnectionSources is that bound for a connection. Its client has at most 4,096 streams.

@@ -115,6 +115,13 @@ func (l *lane) commit(*wire.Method) (*wire.Method, error) {
 	if len(publishes) == 0 && len(acks) > 0 && l.c.door.host.Permit(l.c.user(), realm.MayPublish, acks[0].Delivery.from.endpoint) != nil {
 		acks = nil // a transaction of the store needs that permission, so they follow one by one
 	}
+	l.host.View(func(t *topology.Topology) {
+		for _, p := range publishes { // a deleted queue may still have its durable
+			if !p.native && !slices.ContainsFunc(p.copies, func(c vhost.Copy) bool { return slices.ContainsFunc(c.Queues, t.Alive) }) {
+				p.copies, p.routed = nil, false
+			}
+		}
+	})
 	err = l.transact(publishes, acks)
 	if isAny(err, client.ErrConflict, client.ErrNoSuchDurable, client.ErrDurableDeleted, client.ErrEpochChanged) {
 		// The messages of a deleted queue need no acknowledgement. Without publishes, neither do those that another consumer has finished.

@@ -66,7 +66,6 @@ func TestTransactionReturnsMessageOfDeletedQueue(t *testing.T) {
 		ch.publishWith(method{Key: "work", Mandatory: true}, wire.Properties{}, "a")
 		ch.count("work")
 		other.call(method{ID: wire.QueueDelete, Queue: "work"})
-		n.awaitDurables(0)
 		ch.call(method{ID: wire.TxCommit})
 		equal(t, "returns", len(ch.replies[1]), 1)
 	})
@@ -171,18 +170,4 @@ func TestNextConsumerBeginsAtFullStore(t *testing.T) {
 			})
 		})
 	}
-}
-
-func TestNewConsumerCanCancelBeforeFlood(t *testing.T) {
-	onOne(t, func(t *testing.T, n *node) {
-		ch := n.channel()
-		ch.queue("work")
-		ch.publish("", "work", make([]string, 1100)...)
-		tag := ch.consume("work")
-		ch.listen(firstTime / 2)
-		ch.call(method{ID: wire.BasicCancel, Consumer: tag})
-		if got := len(ch.replies[ch.number]); got == 0 || got > firstDeliveries {
-			t.Errorf("%d deliveries have come before basic.cancel-ok", got)
-		}
-	})
 }

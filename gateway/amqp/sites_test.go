@@ -52,7 +52,14 @@ amqp: {vhosts: [{name: /, cluster: main}]}
 			old.queue(queue)
 			old.publish("", queue, "old")
 		}
-		equal(t, "confirmations", old.outcomes(1, 2), "++")
+		old.bind(old.call(method{ID: wire.QueueDeclare, Exclusive: true}).Queue, "amq.fanout", "")
+		old.bind("again", "amq.fanout", "")
+		old.publish("amq.fanout", "", "fanned")
+		old.queue("full", "x-max-length", 0, "x-overflow", "reject-publish")
+		old.queue("rejecting", deadLettersTo("full")...)
+		old.publish("", "rejecting", "letter")
+		old.reject(old.get("rejecting").Tag, false)
+		equal(t, "confirmations", old.outcomes(1, 4), "++++")
 		admin := west.Connect().Admin()
 		eventually(t, "the promotion", func() bool {
 			time.Sleep(5 * time.Second)
@@ -67,6 +74,8 @@ amqp: {vhosts: [{name: /, cluster: main}]}
 			ch.publish("", queue, "new")
 		}
 		equal(t, "confirmations", ch.outcomes(1, 2), "++")
+		ch.queue("full")
+		ch.queue("rejecting", deadLettersTo("full")...)
 		east.Network().Heal()
 		time.Sleep(20 * time.Second)
 		equal(t, "what the recovery lacks", strings.Join(west.recoverAll(), ", "), "queue later")
@@ -75,7 +84,9 @@ amqp: {vhosts: [{name: /, cluster: main}]}
 		ch.publish("amq.direct", "k", "routed")
 		ch.has("bound", "routed")
 		ch.has("deleted", "new")
-		ch.has("again", "new", "old")
+		ch.has("again", "new", "old", "fanned")
 		ch.has("later", "old")
+		ch.consume("full")
+		ch.receive("letter")
 	})
 }

@@ -245,6 +245,9 @@ func (x *selection) lacking(ctx context.Context) ([]store.LostMessage, error) {
 			x.name, fault.Plain(err)))
 	}
 	x.unsure += a.Unsure
+	if virtual {
+		a.Lost, a.Missing = withoutTemporary(a.Lost, a.Missing)
+	}
 	for _, what := range a.Missing {
 		if queue := asQueue(what); virtual && queue != what {
 			x.note("the old site had kept messages for an earlier %s of store %s; a queue of that name must exist when you recover them", queue, x.name)

@@ -1,6 +1,7 @@
 package sites
 
 import (
+	"slices"
 	"strings"
 
 	"github.com/perdure/perdure/realm/catalog"
@@ -50,4 +51,23 @@ func asQueue(missing string) string {
 		return "queue " + queueOf(name)
 	}
 	return missing
+}
+
+// withoutTemporary leaves out the missing queues whose names a server has chosen, and the messages that only these want. Nobody can declare them again.
+func withoutTemporary(lost []store.LostMessage, missing []string) (kept []store.LostMessage, others []string) {
+	gone := map[string]bool{}
+	for _, what := range missing {
+		if name, ok := strings.CutPrefix(what, "durable "); ok && strings.HasPrefix(name, "amq.") {
+			gone[name] = true
+		} else {
+			others = append(others, what)
+		}
+	}
+	for _, l := range lost {
+		had := len(l.Durables)
+		if l.Durables = slices.DeleteFunc(slices.Clone(l.Durables), func(name string) bool { return gone[name] }); had == 0 || len(l.Durables) > 0 {
+			kept = append(kept, l)
+		}
+	}
+	return kept, others
 }

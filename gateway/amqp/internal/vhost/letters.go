@@ -6,6 +6,7 @@ import (
 	"errors"
 	"log/slog"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/perdure/perdure/client"
@@ -151,6 +152,9 @@ func (h *Host) address(t *topology.Topology, d client.Delivery) letter {
 	}
 	why, _ := stored.Header(message.HeaderReason)
 	q := t.QueueByID(queueOf(&stored))
+	if durable, _ := stored.Header(message.HeaderDurable); q == nil { // a letter that was recovered after a promotion may be older than its queue
+		q = t.Queue(durable[:max(0, strings.LastIndexByte(durable, '#'))])
+	}
 	if q == nil || !q.DeadLetters {
 		return l
 	}
