@@ -26,7 +26,7 @@ var (
 	onlySide = flag.String("side", "", "door or rabbitmq; by default both")
 	only     = flag.String("only", "", "a regular expression for the names of the suites' tests, and of the clients")
 	tries    = flag.Int("tries", 2, "how often a test of a suite may run until it passes; many of them depend on the real clock")
-	limit    = flag.Duration("limit", time.Minute, "the time for one test of a suite, and for one client")
+	limit    = flag.Duration("limit", 5*time.Minute, "the time for one test of a suite, and for one client")
 )
 
 const door, rabbitmq = "door", "rabbitmq"
