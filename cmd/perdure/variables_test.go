@@ -47,7 +47,7 @@ func released(t *testing.T, version string) (commands []releasedCommand) {
 		for _, line := range lines[2:] {
 			var c releasedCommand
 			var flag, value string
-			for _, word := range strings.Fields(strings.Replace(line, "CONNECTION", connection, 1))[1:] {
+			for _, word := range strings.Fields(strings.Replace(line, " CONNECTION", connection, 1))[1:] {
 				if variable, ok := strings.CutPrefix(word, "$"); ok {
 					c.settings = append(c.settings, setting{variable, flag, value})
 					continue

@@ -22,19 +22,7 @@ var source = flag.String("source", "", "the folder with the source of the last r
 
 // differences has the tests of the release that fail with this version, as folder/TestName, each with its reason.
 // A reason says why a program can live with the difference. The table is empty after a release.
-var differences = map[string]string{
-	"client/TestFullStoreKeepsDeadLetters":         expectsLevel0,
-	"client/TestRaiseLevels":                       expectsLevel0,
-	"client/TestTransactionInFullStoreRaisesLevel": expectsLevel0,
-
-	"client/TestOnlyAWaitingProgramAsksForAnswers": "it expects the flag later in a frame; the client now gets each answer at once, and no program can see that",
-
-	"client/TestUnknownSession": "it expects an unknown outcome for a message that only an expired session has refused; it is now stored (docs/upgrading.md)",
-
-	"client/ExampleAdmin_ApplyRealm": "it prints the keys that a definition may have, and amqp is a new one; wordings are not promised (docs/promises.md)",
-}
-
-const expectsLevel0 = "it expects a new realm at level 0; a new realm now begins at the newest level, and so has all corrections (docs/upgrading.md)"
+var differences = map[string]string{}
 
 // retries is how often a test with an unexpected result runs again, alone. The tests of a release use the real clock, so a busy
 // machine can fail one, and nobody can correct it any more. A difference shows in every run.

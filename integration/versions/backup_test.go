@@ -21,7 +21,7 @@ import (
 func TestBackupOfCycleBesideLastRelease(t *testing.T) {
 	both(t)
 	f := prepare(t, *newProgram)
-	f.Nodes[2].Program = *lastProgram
+	f.Nodes[2].Program = *thirdProgram
 	f.StartAll()
 	f.Apply(strings.Replace(twoClusters, "endpoints:", "links: [{name: mesh, from: [orders, copies], to: [orders, copies]}]\nendpoints:", 1))
 	c, ctx, dir := f.Client(), within(t, 2*time.Minute), t.TempDir()

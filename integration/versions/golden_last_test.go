@@ -3,160 +3,48 @@
 package versions
 
 import (
+	"fmt"
 	"os"
 	"os/exec"
 	"path/filepath"
-	"reflect"
-	"slices"
 	"strings"
+	"syscall"
 	"testing"
 	"time"
 
-	"github.com/perdure/perdure/integration/harness"
+	"github.com/perdure/perdure/internal/fleet"
 )
 
-// A goldenWay is one way back to the state of release 0.3.0.
-type goldenWay struct {
-	name, facts string             // facts names a file in the folder expected
-	servers     int                // two are a realm with sites and without users
-	core        string             // the only core server; "": all
-	restore     func(*goldenRealm) // fills empty servers; nil: they open the directories in the archive of this way
-	parts       string             // the arguments of look.py
-}
-
-const (
-	lookAtDirectories = "keys work keys moving realm history levels stores links identical versions table table-log " +
-		"leases work leases moving transaction subjects rest confined drain identical"
-	lookAtPromotion = "caught-up sites identical lost realm levels stores links after-promotion switch west ledger drain switch east ledger identical"
-)
-
-var goldenWays = []goldenWay{
-	{name: "stopped", facts: "data", servers: 3, parts: lookAtDirectories},
-	{name: "killed", facts: "data", servers: 3, parts: lookAtDirectories},
-	{name: "backup", facts: "backup", servers: 3, restore: restoreBackup,
-		parts: "keys work keys moving drained realm levels stores leases work leases moving subjects rest confined drain identical"},
-	{name: "state", facts: "state", servers: 1, restore: loadStates,
-		parts: "keys work keys moving levels stores links leases work leases moving subjects rest confined drain"},
-	// The standby site lacks nearly all entries. It applies them with this version, and then does the work.
-	{name: "switched", facts: "switched", servers: 2, core: "s2",
-		parts: "caught-up sites identical switch east keys sites realm levels stores links leases sites subjects rest drain switch west ledger identical"},
-	{name: "promoted", facts: "promoted", servers: 2, core: "s1", parts: lookAtPromotion},
-	{name: "returned", facts: "promoted", servers: 2, core: "s1", parts: lookAtPromotion},
-	{name: "sites-backup", facts: "sites-backup", servers: 2, core: "s1", restore: restoreBackup,
-		parts: "caught-up drained sites levels stores after-promotion switch west ledger identical"},
-}
-
-// TestLastGolden opens the files of release 0.3.0, and continues their work. Their README describes each way.
+// TestLastGolden opens the files of release 0.4.0, and continues their work. Their README describes each way.
 func TestLastGolden(t *testing.T) {
 	both(t)
-	for _, way := range goldenWays {
-		t.Run(way.name, func(t *testing.T) {
-			t.Parallel()
-			g := openGolden(t, way)
-			g.look(way.parts)
-			want := packedValues(t, g.file("expected/"+way.facts+".jsonl.gz"))
-			for i := range min(len(g.found), len(want)) {
-				if !reflect.DeepEqual(g.found[i], want[i]) {
-					t.Fatalf("fact %d is\n%v\nwant\n%v", i+1, g.found[i], want[i])
-				}
-			}
-			if len(g.found) != len(want) {
-				t.Errorf("%d facts were found, want %d", len(g.found), len(want))
-			}
-		})
-	}
-}
-
-// goldenRealm is a realm of this version that has the data of one way.
-type goldenRealm struct {
-	goldenWay
-	t       *testing.T
-	f       *harness.Fleet
-	work    string // the working directory of look.py
-	environ []string
-	found   []any // the facts so far
-}
-
-func openGolden(t *testing.T, way goldenWay) *goldenRealm {
-	g := &goldenRealm{goldenWay: way, t: t, f: harness.New(t, way.servers), work: t.TempDir()}
-	g.f.Tolerate("may have forgotten") // the part in memory
-	if way.restore == nil {
-		unpack(t, g.file(way.name+".tar.gz"), filepath.Dir(g.f.Nodes[0].Data))
-	}
-	log := filepath.Join(g.work, "table-log")
-	if err := os.Mkdir(log, 0o700); err != nil {
+	folder, err := filepath.Abs("testdata/golden-0.4.0")
+	if err != nil {
 		t.Fatal(err)
 	}
-	unpack(t, g.file("table-log.tar.gz"), log)
-	first, flags := g.f.Nodes[0], []string(nil)
-	if way.core != "" {
-		first = g.f.Node(way.core)
-		flags = []string{"--core", first.Name + "=" + first.Peer}
-	} else {
-		g.environ = slices.Clone(goldenAdmin)
-	}
-	g.environ = append(g.environ, "GOLDEN_HTTP="+first.HTTP)
-	for _, n := range g.f.Nodes {
-		n.Program, n.ServesHTTP, n.Flags = *newProgram, true, flags
-		n.Start()
-	}
-	for _, n := range g.f.Nodes {
-		if way.facts != "promoted" || n == first { // the old site first sets its data aside
-			n.Ready()
-		}
-	}
-	if way.restore != nil {
-		way.restore(g)
-	}
-	return g
-}
-
-func restoreBackup(g *goldenRealm) {
-	g.run("restore", g.file(g.name))
-	for _, n := range g.f.Nodes {
-		n.Ready()
-	}
-}
-
-// loadStates loads files that were saved at different moments. So the links must find their positions.
-func loadStates(g *goldenRealm) {
-	g.look("files users")
-	g.run("realm", "apply", g.file("realm-of-one.yaml"))
-	for _, link := range []string{"up", "side", "down"} {
-		g.run("link", "pause", link)
-	}
-	for _, cluster := range []string{"depot", "office", "main"} {
-		g.run("cluster", "restore", cluster, g.file("state/"+cluster+".state"))
-	}
-}
-
-func (g *goldenRealm) file(name string) string { return g.absolute("testdata/golden-0.3.0/" + name) }
-
-func (g *goldenRealm) absolute(path string) string {
-	path, err := filepath.Abs(path)
+	program, err := filepath.Abs(*newProgram)
 	if err != nil {
-		g.t.Fatal(err)
+		t.Fatal(err)
 	}
-	return path
-}
-
-func (g *goldenRealm) run(args ...string) {
-	g.t.Helper()
-	if r := tryWith(g.t, *newProgram, g.f, g.environ, args...); r.code != 0 {
-		g.t.Fatalf("%s: exit status %d\n%s", strings.Join(args, " "), r.code, r.errors)
+	for way, facts := range map[string]string{
+		"stopped": "data", "killed": "data", "backup": "backup", "series": "series",
+		"state": "state", "behind": "behind", "returned": "returned", "sites-series": "sites-series",
+	} {
+		t.Run(way, func(t *testing.T) {
+			t.Parallel()
+			ports, err := fleet.FreePorts(5) // 15 ports: five for each of three servers
+			if err != nil {
+				t.Fatal(err)
+			}
+			cmd := exec.CommandContext(within(t, 15*time.Minute), "python3", "-B", filepath.Join(folder, "look.py"), program, way)
+			cmd.Cancel = func() error { return cmd.Process.Signal(syscall.SIGTERM) } // the script then kills its servers
+			cmd.Env = append(os.Environ(), "GOLDEN_PORTS="+strings.Trim(fmt.Sprint(ports), "[]"))
+			var found, problems strings.Builder
+			cmd.Dir, cmd.Stdout, cmd.Stderr = t.TempDir(), &found, &problems
+			if err := cmd.Run(); err != nil {
+				t.Fatalf("look.py: %v\n%s", err, &problems)
+			}
+			compareFacts(t, values(t, strings.NewReader(found.String())), filepath.Join(folder, "expected", facts+".jsonl.gz"))
+		})
 	}
-}
-
-// look runs parts of look.py, and adds their facts.
-func (g *goldenRealm) look(parts string) {
-	g.t.Helper()
-	args := append([]string{g.file("look.py"), g.absolute(*newProgram)}, strings.Fields(parts)...)
-	cmd := exec.CommandContext(within(g.t, 15*time.Minute), "python3", args...)
-	var facts, problems strings.Builder
-	cmd.Dir, cmd.Stdout, cmd.Stderr = g.work, &facts, &problems
-	cmd.Env = append(command(g.t, *newProgram, g.f, g.environ).Env, "PATH="+os.Getenv("PATH"))
-	if err := cmd.Run(); err != nil {
-		g.t.Fatalf("look.py %s: %v\n%s", parts, err, &problems)
-	}
-	g.found = append(g.found, values(g.t, strings.NewReader(facts.String()))...)
 }

@@ -108,7 +108,7 @@ func TestOneServerHoldsTheLevel(t *testing.T) {
 	f.Apply(holdRealm)
 	keyed := []string{"pub", "orders", "two", "--publish-key", "k"}
 
-	restartAs(*lastProgram, s1)
+	restartAs(*thirdProgram, s1)
 	run(t, *newProgram, f, "cluster", "lead", "main", "main-1")
 	refuses(t, *newProgram, f, ": s3;", keyed...)
 	restartAs(*newProgram, s1)

@@ -20,15 +20,16 @@ import (
 var (
 	oldProgram      = flag.String("old", "", "file of the program perdure of release 0.1.0")
 	previousProgram = flag.String("previous", "", "file of the program perdure of release 0.2.0")
-	lastProgram     = flag.String("last", "", "file of the program perdure of release 0.3.0")
+	thirdProgram    = flag.String("third", "", "file of the program perdure of release 0.3.0")
+	lastProgram     = flag.String("last", "", "file of the program perdure of release 0.4.0")
 	newProgram      = flag.String("new", "", "file of the program perdure of this version")
 )
 
 // both begins a test that needs the programs.
 func both(t *testing.T) {
 	t.Helper()
-	if *oldProgram == "" || *previousProgram == "" || *lastProgram == "" || *newProgram == "" {
-		t.Fatal("-old, -previous, -last and -new must name the programs of four versions; .ci/run versions builds them")
+	if *oldProgram == "" || *previousProgram == "" || *thirdProgram == "" || *lastProgram == "" || *newProgram == "" {
+		t.Fatal("-old, -previous, -third, -last and -new must name the programs of five versions; .ci/run versions builds them")
 	}
 	t.Parallel()
 }

@@ -17,7 +17,8 @@ func TestRollingUpgrade(t *testing.T) {
 	both(t)
 	t.Run("0.1.0", func(t *testing.T) { rollingUpgrade(t, *oldProgram) })
 	t.Run("0.2.0", func(t *testing.T) { rollingUpgrade(t, *previousProgram) })
-	t.Run("0.3.0", func(t *testing.T) { rollingUpgrade(t, *lastProgram) })
+	t.Run("0.3.0", func(t *testing.T) { rollingUpgrade(t, *thirdProgram) })
+	t.Run("0.4.0", func(t *testing.T) { rollingUpgrade(t, *lastProgram) })
 }
 
 func rollingUpgrade(t *testing.T, old string) {
@@ -57,17 +58,23 @@ func rollingUpgrade(t *testing.T, old string) {
 	f.AwaitIdentical("quick")
 }
 
-// TestUpgradeAndWayBack upgrades all servers of the last release under load, and then returns all to that release.
-// The load raises the clusters to level 1, which that release has.
+// TestUpgradeAndWayBack upgrades all servers of a release under load, and then returns all to that release.
+// The load raises the clusters of 0.3.0 to level 1, which that release has.
 func TestUpgradeAndWayBack(t *testing.T) {
 	both(t)
-	f := prepare(t, *lastProgram)
+	t.Run("0.3.0", func(t *testing.T) { upgradeAndGoBack(t, *thirdProgram) })
+	t.Run("0.4.0", func(t *testing.T) { upgradeAndGoBack(t, *lastProgram) })
+}
+
+func upgradeAndGoBack(t *testing.T, old string) {
+	t.Parallel()
+	f := prepare(t, old)
 	f.StartAll()
 	f.Apply(harness.Definition(harness.Cluster{Name: "safe"}, harness.Cluster{Name: "quick", Durability: "async"}))
 	h := harness.NewHistory(t)
 	load(f, h, "safe")
 	load(f, h, "quick")
-	for _, program := range []string{*newProgram, *lastProgram} {
+	for _, program := range []string{*newProgram, old} {
 		for _, n := range f.Nodes {
 			replaceProgram(h, n, program)
 		}

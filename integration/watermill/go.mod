@@ -4,7 +4,7 @@ go 1.26.0
 
 require (
 	github.com/ThreeDotsLabs/watermill v1.5.1
-	github.com/perdure/perdure v0.0.0-20261229004214-736dd80351d5
+	github.com/perdure/perdure v0.0.0-20261231040047-9756c669f6cc
 )
 
 require (
