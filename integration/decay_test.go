@@ -22,8 +22,8 @@ import (
 	"github.com/perdure/perdure/client"
 	"github.com/perdure/perdure/cluster"
 	"github.com/perdure/perdure/cluster/raftlog"
+	"github.com/perdure/perdure/integration/bitrot"
 	"github.com/perdure/perdure/integration/harness"
-	"github.com/perdure/perdure/internal/bitrot"
 	"github.com/perdure/perdure/internal/testtier"
 	"github.com/perdure/perdure/message"
 )

@@ -17,7 +17,7 @@ import (
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
 	"github.com/perdure/perdure/client"
 	"github.com/perdure/perdure/cluster/raftlog"
-	"github.com/perdure/perdure/internal/bitrot"
+	"github.com/perdure/perdure/integration/bitrot"
 	"github.com/perdure/perdure/internal/testnet"
 	"github.com/perdure/perdure/internal/testtier"
 	"github.com/perdure/perdure/message"

@@ -13,7 +13,7 @@ import (
 	"github.com/perdure/perdure/client/health"
 	"github.com/perdure/perdure/cluster"
 	"github.com/perdure/perdure/cluster/raftlog"
-	"github.com/perdure/perdure/internal/bitrot"
+	"github.com/perdure/perdure/integration/bitrot"
 	"github.com/perdure/perdure/internal/testnet"
 	"github.com/perdure/perdure/message"
 	"github.com/perdure/perdure/realm"

@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"github.com/perdure/perdure/client"
-	"github.com/perdure/perdure/internal/bitrot"
+	"github.com/perdure/perdure/integration/bitrot"
 	"github.com/perdure/perdure/internal/testnet"
 )
 

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/perdure/perdure/client"
-	"github.com/perdure/perdure/internal/outcome"
+	"github.com/perdure/perdure/client/outcome"
 )
 
 // closeTimeout limits how long Run waits for an endpoint that confirms nothing to receive

@@ -14,6 +14,7 @@ import (
 
 	"github.com/perdure/perdure/client"
 	"github.com/perdure/perdure/client/backup"
+	"github.com/perdure/perdure/client/backup/backups"
 	"github.com/perdure/perdure/client/health"
 	"github.com/perdure/perdure/cmd/perdure/internal/amqpcmd"
 	"github.com/perdure/perdure/cmd/perdure/internal/cli"
@@ -25,8 +26,7 @@ import (
 	"github.com/perdure/perdure/cmd/perdure/internal/realmcmd"
 	"github.com/perdure/perdure/cmd/perdure/internal/tablecmd"
 	"github.com/perdure/perdure/cmd/perdure/internal/topcmd"
-	"github.com/perdure/perdure/internal/amqpview"
-	"github.com/perdure/perdure/internal/backups"
+	"github.com/perdure/perdure/gateway/amqp/amqpview"
 	"github.com/perdure/perdure/store/statefile"
 )
 

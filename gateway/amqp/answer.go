@@ -12,11 +12,11 @@ import (
 	"time"
 
 	"github.com/perdure/perdure/client"
+	"github.com/perdure/perdure/gateway/amqp/amqpview"
 	"github.com/perdure/perdure/gateway/amqp/internal/routing"
 	"github.com/perdure/perdure/gateway/amqp/internal/topology"
 	"github.com/perdure/perdure/gateway/amqp/internal/vhost"
 	"github.com/perdure/perdure/gateway/amqp/internal/wire"
-	"github.com/perdure/perdure/internal/amqpview"
 )
 
 // These end before the client gives up a server, so that the door can still say what it could not see.

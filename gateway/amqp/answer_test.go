@@ -14,8 +14,8 @@ import (
 	"time"
 
 	"github.com/perdure/perdure/client"
+	"github.com/perdure/perdure/gateway/amqp/amqpview"
 	"github.com/perdure/perdure/gateway/amqp/internal/wire"
-	"github.com/perdure/perdure/internal/amqpview"
 	"github.com/perdure/perdure/internal/testtier"
 )
 

@@ -10,9 +10,9 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/perdure/perdure/gateway/amqp/amqpview"
 	"github.com/perdure/perdure/gateway/amqp/internal/vhost"
 	"github.com/perdure/perdure/gateway/amqp/internal/wire"
-	"github.com/perdure/perdure/internal/amqpview"
 	"github.com/perdure/perdure/server/inproc"
 )
 

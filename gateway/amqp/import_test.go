@@ -8,9 +8,9 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/perdure/perdure/gateway/amqp/amqpview"
 	"github.com/perdure/perdure/gateway/amqp/internal/topology"
 	"github.com/perdure/perdure/gateway/amqp/internal/wire"
-	"github.com/perdure/perdure/internal/amqpview"
 	"github.com/perdure/perdure/realm"
 )
 

@@ -16,9 +16,9 @@ import (
 	"time"
 
 	"github.com/perdure/perdure/client"
+	"github.com/perdure/perdure/gateway/amqp/amqpview"
 	"github.com/perdure/perdure/gateway/amqp/internal/wire"
-	"github.com/perdure/perdure/internal/amqpview"
-	"github.com/perdure/perdure/internal/apitest"
+	"github.com/perdure/perdure/gateway/apitest"
 	"github.com/perdure/perdure/internal/certs"
 	"github.com/perdure/perdure/internal/testnet"
 	"github.com/perdure/perdure/server"

@@ -1,8 +1,8 @@
 package amqp
 
 import (
+	"github.com/perdure/perdure/gateway/amqp/amqpview"
 	"github.com/perdure/perdure/gateway/amqp/internal/topology"
-	"github.com/perdure/perdure/internal/amqpview"
 	"github.com/perdure/perdure/server/metrics"
 )
 

@@ -6,8 +6,8 @@ import (
 	"sync"
 	"testing"
 
+	"github.com/perdure/perdure/gateway/apitest"
 	"github.com/perdure/perdure/gateway/openapi/openapitest"
-	"github.com/perdure/perdure/internal/apitest"
 	"github.com/perdure/perdure/internal/testnet"
 	"github.com/perdure/perdure/server"
 )

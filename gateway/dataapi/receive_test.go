@@ -11,8 +11,8 @@ import (
 	"time"
 
 	"github.com/perdure/perdure/client"
+	"github.com/perdure/perdure/gateway/apitest"
 	"github.com/perdure/perdure/gateway/httpjson"
-	"github.com/perdure/perdure/internal/apitest"
 	"github.com/perdure/perdure/internal/testnet"
 	"github.com/perdure/perdure/internal/testtier"
 	"github.com/perdure/perdure/message"

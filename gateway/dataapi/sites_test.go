@@ -3,7 +3,7 @@ package dataapi
 import (
 	"testing"
 
-	"github.com/perdure/perdure/internal/apitest"
+	"github.com/perdure/perdure/gateway/apitest"
 	"github.com/perdure/perdure/internal/testnet"
 	"github.com/perdure/perdure/server"
 )

@@ -6,7 +6,7 @@ import (
 	"testing"
 
 	"github.com/perdure/perdure/client"
-	"github.com/perdure/perdure/internal/apitest"
+	"github.com/perdure/perdure/gateway/apitest"
 	"github.com/perdure/perdure/internal/testnet"
 	"github.com/perdure/perdure/internal/testtier"
 )

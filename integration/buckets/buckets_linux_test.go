@@ -17,8 +17,8 @@ import (
 	"time"
 
 	"github.com/perdure/perdure/client"
+	"github.com/perdure/perdure/client/backup/backups"
 	"github.com/perdure/perdure/integration/harness"
-	"github.com/perdure/perdure/internal/backups"
 	"github.com/perdure/perdure/message"
 )
 

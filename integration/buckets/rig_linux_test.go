@@ -26,8 +26,8 @@ import (
 	"github.com/minio/minio-go/v7"
 	"github.com/minio/minio-go/v7/pkg/credentials"
 
+	"github.com/perdure/perdure/client/backup/backups"
 	"github.com/perdure/perdure/integration/harness"
-	"github.com/perdure/perdure/internal/backups"
 	"github.com/perdure/perdure/internal/fleet"
 )
 

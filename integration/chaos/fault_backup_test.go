@@ -11,8 +11,8 @@ import (
 	"time"
 
 	"github.com/perdure/perdure/client"
+	"github.com/perdure/perdure/client/backup/backups"
 	"github.com/perdure/perdure/integration/harness"
-	"github.com/perdure/perdure/internal/backups"
 )
 
 // backUp makes a backup with the command. If that ends with 0, the backup restores, and has all that was

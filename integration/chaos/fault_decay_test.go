@@ -6,8 +6,8 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/perdure/perdure/integration/bitrot"
 	"github.com/perdure/perdure/integration/harness"
-	"github.com/perdure/perdure/internal/bitrot"
 )
 
 // decay changes bytes of old entries on a server, while it runs or while it is down. Then it also strikes the newest entry and

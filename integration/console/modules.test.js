@@ -5,7 +5,7 @@ import {readFileSync} from 'node:fs';
 import test from 'node:test';
 
 // Node takes a .js file without a package.json for a script, so the source is imported as data.
-const load = name => import(`data:text/javascript,${encodeURIComponent(readFileSync(new URL(`../../server/console/static/lib/${name}.js`, import.meta.url), 'utf8'))}`);
+const load = name => import(`data:text/javascript,${encodeURIComponent(readFileSync(new URL(`../../gateway/console/static/lib/${name}.js`, import.meta.url), 'utf8'))}`);
 const [{compare, merge}, format, {HOUR, Samples}] = await Promise.all(['diff', 'format', 'samples'].map(load));
 
 const text = lines => [...lines].map(line => line + '\n').join('');

@@ -15,8 +15,8 @@ import (
 	"time"
 
 	clients "github.com/perdure/perdure/client"
+	"github.com/perdure/perdure/gateway/apitest"
 	"github.com/perdure/perdure/integration/harness"
-	"github.com/perdure/perdure/internal/apitest"
 	"github.com/perdure/perdure/internal/testtier"
 	"github.com/perdure/perdure/message"
 )

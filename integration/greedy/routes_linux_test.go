@@ -103,7 +103,7 @@ func findRoutes(t testing.TB, at *target) []*route {
 			data, ops = append(data, &route{listener: dataListener, method: "GET", path: path[1]}), append(ops, &route{listener: opsListener, method: "GET", path: path[1]})
 		}
 	}
-	if err := fs.WalkDir(os.DirFS("../../server/console/static"), ".", func(name string, entry fs.DirEntry, err error) error {
+	if err := fs.WalkDir(os.DirFS("../../gateway/console/static"), ".", func(name string, entry fs.DirEntry, err error) error {
 		if err == nil && !entry.IsDir() {
 			ops = append(ops, &route{listener: opsListener, method: "GET", path: "/" + name})
 		}

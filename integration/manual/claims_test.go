@@ -36,7 +36,7 @@ var claims = []claim{
 	{lang: "yaml", begins: "users:", test: validDefinitions},
 	{page: "README.md", lang: "python", test: "integration/manual/pages_test.go TestPythonIsTheExampleOfItsPackage"},
 	{page: "docs/amqp.md", lang: "python", begins: "import pika", test: "integration/amqp/manual_test.go TestManual"},
-	{page: "docs/http-api.md", lang: "console", begins: "$ curl ", test: "server/httpapi/docs_test.go TestCurlExamples"},
+	{page: "docs/http-api.md", lang: "console", begins: "$ curl ", test: "gateway/httpapi/docs_test.go TestCurlExamples"},
 	{page: "docs/http.md", lang: "console", begins: "$ curl ", test: "gateway/dataapi/docs_test.go TestCurlExamples"},
 	{page: "docs/monitoring.md", lang: "console", begins: "prometheus ", test: "integration/manual/prometheus_test.go TestPrometheus"},
 	{page: "docs/monitoring.md", lang: "yaml", begins: "scrape_configs:", test: "integration/manual/prometheus_test.go TestPrometheus"},

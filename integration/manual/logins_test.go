@@ -10,7 +10,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/perdure/perdure/internal/apitest"
+	"github.com/perdure/perdure/gateway/apitest"
 )
 
 // The pages whose commands log in.

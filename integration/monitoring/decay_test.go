@@ -5,8 +5,8 @@ package monitoring
 import (
 	"slices"
 
+	"github.com/perdure/perdure/integration/bitrot"
 	"github.com/perdure/perdure/integration/harness"
-	"github.com/perdure/perdure/internal/bitrot"
 )
 
 // troubleData damages a pending message on one server, and then on all.

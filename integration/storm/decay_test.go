@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/perdure/perdure/internal/bitrot"
+	"github.com/perdure/perdure/integration/bitrot"
 )
 
 // decay changes bytes of old entries on a server, while it runs or while it is down. It takes effect if it has changed any,

@@ -15,7 +15,7 @@ import (
 
 	"github.com/perdure/perdure/client"
 	"github.com/perdure/perdure/client/backup"
-	"github.com/perdure/perdure/internal/backups"
+	"github.com/perdure/perdure/client/backup/backups"
 	"github.com/perdure/perdure/server/inproc"
 	"github.com/perdure/perdure/server/metrics"
 	"github.com/perdure/perdure/server/states"

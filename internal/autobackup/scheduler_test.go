@@ -14,8 +14,8 @@ import (
 
 	"github.com/perdure/perdure/client"
 	"github.com/perdure/perdure/client/backup"
-	"github.com/perdure/perdure/internal/apitest"
-	"github.com/perdure/perdure/internal/backups"
+	"github.com/perdure/perdure/client/backup/backups"
+	"github.com/perdure/perdure/gateway/apitest"
 	"github.com/perdure/perdure/internal/testnet"
 	"github.com/perdure/perdure/message"
 	"github.com/perdure/perdure/server"

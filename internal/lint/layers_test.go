@@ -21,7 +21,7 @@ var layers = []layer{
 	{"api/table/v1", nil},
 	{"internal/wholefile", nil},
 	{"internal/tablelog", of("api/table/v1", "internal/wholefile")},
-	{"internal/bitrot", of("cluster", "store")},
+	{"integration/bitrot", of("cluster", "store")},
 	{"internal/fleet", nil},
 	{"internal/flights", nil},
 	{"internal/lint", nil},
@@ -58,7 +58,7 @@ var layers = []layer{
 	{"cluster", of("internal/fifo", "internal/histogram", "internal/usertext")},
 	{"cluster/journal", nil},
 	{"cluster/raftlog", of("cluster", "cluster/journal", "internal/heap", "internal/histogram", "internal/usertext")},
-	{"internal/salvage", of("cluster", "cluster/raftlog", "message", "realm/catalog", "store")},
+	{"server/salvage", of("cluster", "cluster/raftlog", "message", "realm/catalog", "store")},
 	{"cluster/peer", of("cluster", "api/peer/v1", "internal/longlock", "internal/records", "internal/recycle", "internal/socket")},
 	{"cluster/promotion", of("cluster")},
 	{"internal/recovery", nil},
@@ -77,8 +77,7 @@ var layers = []layer{
 	{"server/meter", of("server/fault", "api/perdure/v1", "internal/socket")},
 	{"server/metrics", of("internal/histogram")},
 	{"server/spans", of("message", "internal/spannames")},
-	{"server/console", nil},
-	{"server/states", of("internal/salvage", "server/fault", "server/service", "cluster", "store", "store/statefile", "durable", "message", "realm", "realm/catalog",
+	{"server/states", of("server/salvage", "server/fault", "server/service", "cluster", "store", "store/statefile", "durable", "message", "realm", "realm/catalog",
 		"api/perdure/v1", "api/state/v1", "internal/wholefile", "internal/eventlog", "internal/usertext")},
 
 	// The parts of a server. None imports package server.
@@ -101,7 +100,7 @@ var layers = []layer{
 	{"server/leaders", part("server/datadir", "server/hosted", "server/peers", "server/placement", "server/process", "server/realmnode", "server/route", "server/states")},
 	{"server/transfer", part("server/hosted", "server/peers", "server/process", "server/realmnode", "server/route", "server/states", "server/streaming", "server/submit", "store/statefile")},
 	{"server/repair", part("cluster/promotion", "cluster/raftlog", "internal/recovery", "server/datadir", "server/guard", "server/hosted", "server/peers", "server/process",
-		"internal/salvage", "server/realmnode", "server/route", "server/states", "server/streaming", "server/submit", "server/transfer", "server/translate")},
+		"server/salvage", "server/realmnode", "server/route", "server/states", "server/streaming", "server/submit", "server/transfer", "server/translate")},
 	{"server/internal/decay", part("cluster/peer", "cluster/raftlog", "server/datadir", "server/hosted", "server/peers", "server/process",
 		"server/realmnode", "server/streaming")},
 	{"server/upkeep", part("server/hosted", "server/process", "server/realmnode", "server/route", "server/stored", "server/submit", "server/translate")},
@@ -133,11 +132,11 @@ var layers = []layer{
 	{"client/tracing", of("client", "message", "internal/spannames")},
 	{"client/health", of("client", "internal/usertext")},
 	{"client/backup", of("client", "realm", "message", "store/statefile", "internal/wholefile", "internal/usertext")},
-	{"internal/bucket", of("client/backup")},
-	{"internal/backups", of("client", "client/backup", "internal/bucket", "internal/wholefile", "message")},
-	{"internal/outcome", of("client")},
-	{"internal/amqpview", of("client")},
-	{"client/importer", of("internal/alias", "internal/wholefile", "client", "message", "message/portable", "realm", "internal/outcome", "internal/usertext")},
+	{"client/backup/internal/bucket", of("client/backup")},
+	{"client/backup/backups", of("client", "client/backup", "client/backup/internal/bucket", "internal/wholefile", "message")},
+	{"client/outcome", of("client")},
+	{"gateway/amqp/amqpview", of("client")},
+	{"client/importer", of("internal/alias", "internal/wholefile", "client", "message", "message/portable", "realm", "client/outcome", "internal/usertext")},
 	{"bench/internal/chart", nil},
 	{"bench/internal/delay", nil},
 	{"bench", of("client", "message", "bench/internal/chart", "bench/internal/delay", "internal/fleet", "internal/certs")},
@@ -147,7 +146,7 @@ var layers = []layer{
 	{"gateway/httpjson", of("server/fault", "server/meter", "client", "realm", "message", "api/perdure/v1", "internal/usertext")},
 	{"gateway/openapi", of("gateway/httpjson")},
 	{"gateway/openapi/openapitest", nil},
-	{"internal/apitest", of("gateway/httpjson", "gateway/openapi/openapitest", "server", "client", "internal/certs", "internal/testnet")},
+	{"gateway/apitest", of("gateway/httpjson", "gateway/openapi/openapitest", "server", "client", "internal/certs", "internal/testnet")},
 	{"gateway/dataapi", of("gateway/httpjson", "gateway/openapi", "server/inproc", "server/access", "server/fault", "client", "realm", "message", "api/perdure/v1",
 		"internal/histogram", "internal/longlock", "internal/recycle", "internal/usertext", "server/meter", "server/metrics")},
 	{"gateway/amqp/internal/wire", nil},
@@ -156,10 +155,15 @@ var layers = []layer{
 	{"gateway/amqp/internal/topology", of("gateway/amqp/internal/wire", "gateway/amqp/internal/routing")},
 	{"gateway/amqp/internal/vhost", of("gateway/amqp/internal/wire", "gateway/amqp/internal/topology", "client", "message")},
 	{"gateway/amqp", of("gateway/amqp/internal/...", "server/inproc", "server/access", "server/meter", "server/metrics", "client", "realm", "message",
-		"internal/amqpview", "internal/longlock", "internal/version")},
-	{"internal/autobackup", of("client", "client/backup", "internal/backups", "server/inproc", "server/metrics", "server/states")},
-	{"server/httpapi", of("server/inproc", "gateway/httpjson", "gateway/openapi", "server", "server/access", "server/fault", "server/history", "server/meter", "server/states",
-		"internal/amqpview", "client", "client/backup", "client/health", "realm", "message", "api/perdure/v1", "internal/usertext", "internal/wholefile")},
+		"gateway/amqp/amqpview", "internal/longlock", "internal/version")},
+	{"internal/autobackup", of("client", "client/backup", "client/backup/backups", "server/inproc", "server/metrics", "server/states")},
+	{"gateway/console", nil},
+	{"gateway/httpapi", of("server/inproc", "gateway/httpjson", "gateway/openapi", "server", "server/access", "server/fault", "server/history", "server/meter", "server/states",
+		"gateway/amqp/amqpview", "client", "client/backup", "client/health", "realm", "message", "api/perdure/v1", "internal/usertext", "internal/wholefile")},
+
+	// These only forward old names. No other package in server may import a gateway.
+	{"server/httpapi", of("gateway/httpapi", "server")},
+	{"server/console", of("gateway/console")},
 
 	// The command line. The kit comes first, then the groups of commands.
 	{"cmd/perdure/internal/contexts", of("client", "realm", "internal/usertext", "internal/wholefile")},
@@ -168,21 +172,21 @@ var layers = []layer{
 	{"cmd/perdure/internal/usercmd", of("cmd/perdure/internal/cli", "client")},
 	{"cmd/perdure/internal/realmcmd", of("internal/wholefile", "cmd/perdure/internal/cli", "client", "realm", "internal/usertext")},
 	{"cmd/perdure/internal/clustercmd", of("cmd/perdure/internal/cli", "client", "client/health", "client/backup", "realm", "store/statefile", "message/...", "internal/usertext", "internal/wholefile",
-		"internal/salvage", "internal/backups")},
-	{"cmd/perdure/internal/messagecmd", of("cmd/perdure/internal/cli", "cmd/perdure/internal/clustercmd", "client", "client/importer", "realm", "store/statefile", "message/...", "internal/outcome", "internal/usertext")},
+		"server/salvage", "client/backup/backups")},
+	{"cmd/perdure/internal/messagecmd", of("cmd/perdure/internal/cli", "cmd/perdure/internal/clustercmd", "client", "client/importer", "realm", "store/statefile", "message/...", "client/outcome", "internal/usertext")},
 	{"cmd/perdure/internal/tablecmd", of("cmd/perdure/internal/cli", "client", "message", "internal/certs", "internal/usertext")},
 	{"cmd/perdure/internal/devcmd", of("cmd/perdure/internal/cli", "cmd/perdure/internal/contexts", "cmd/perdure/internal/clustercmd", "cmd/perdure/internal/realmcmd", "client", "realm", "internal/fleet", "internal/certs", "internal/wholefile")},
 	{"cmd/perdure/internal/groupcmd", of("cmd/perdure/internal/cli", "client")},
 	{"cmd/perdure/internal/rabbit", of("gateway/amqp", "internal/usertext")},
-	{"cmd/perdure/internal/amqpcmd", of("cmd/perdure/internal/cli", "client", "realm", "internal/amqpview", "internal/usertext",
+	{"cmd/perdure/internal/amqpcmd", of("cmd/perdure/internal/cli", "client", "realm", "gateway/amqp/amqpview", "internal/usertext",
 		"cmd/perdure/internal/rabbit", "gateway/amqp")},
 	{"cmd/perdure/internal/contextcmd", of("cmd/perdure/internal/cli", "cmd/perdure/internal/contexts", "client")},
 	{"cmd/perdure/internal/topcmd", of("cmd/perdure/internal/cli", "client", "internal/usertext")},
-	{"cmd/perdure/internal/opscmd", of("cmd/perdure/internal/cli", "client", "server", "realm", "api/perdure/v1", "internal/backups", "internal/certs", "internal/loglevel", "cmd/perdure/internal/reasons", "internal/usertext")},
+	{"cmd/perdure/internal/opscmd", of("cmd/perdure/internal/cli", "client", "server", "realm", "api/perdure/v1", "client/backup/backups", "internal/certs", "internal/loglevel", "cmd/perdure/internal/reasons", "internal/usertext")},
 	{"examples/...", of("client", "message", "internal/fleet")},
 	{"cmd/perdure/internal/democmd", of("cmd/perdure/internal/cli", "client", "message", "internal/fleet", "internal/flights")},
 	{"cmd/perdure/internal/benchcmd", of("cmd/perdure/internal/cli", "client", "bench", "realm", "internal/usertext")},
-	{"cmd/perdure", of("cmd/perdure/internal/...", "gateway/amqp", "gateway/dataapi", "server", "server/console", "server/httpapi",
+	{"cmd/perdure", of("cmd/perdure/internal/...", "gateway/amqp", "gateway/dataapi", "server", "gateway/console", "gateway/httpapi",
 		"internal/fleet", "internal/heap", "internal/loglevel", "internal/autobackup")},
 
 	{"integration/sitemodel", of()},
@@ -193,7 +197,7 @@ var layers = []layer{
 
 // testOnly packages hold harnesses. Only tests, integration and other harnesses import them, so
 // that no testing code is linked into the program.
-var testOnly = []string{"cluster/clustertest", "gateway/openapi/openapitest", "internal/apitest", "internal/bitrot", "internal/testnet", "internal/testtier", "perduretest"}
+var testOnly = []string{"cluster/clustertest", "gateway/openapi/openapitest", "gateway/apitest", "integration/bitrot", "internal/testnet", "internal/testtier", "perduretest"}
 
 type layer struct {
 	dir string

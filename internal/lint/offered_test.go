@@ -13,7 +13,7 @@ const notOffered = "This package is not offered to users, and may change in any 
 
 // exposed has the packages that release 0.3.0 let users import without offering them. The list never grows.
 var exposed = strings.Fields(`
-	cluster cluster/clustertest cluster/journal cluster/peer cluster/promotion cluster/raftlog durable durable/dispatch gateway/amqp gateway/dataapi
+	cluster cluster/clustertest cluster/journal cluster/peer cluster/promotion cluster/raftlog durable durable/dispatch gateway/dataapi
 	gateway/httpjson gateway/openapi gateway/openapi/openapitest integration/faulty integration/greedy integration/harness integration/model
 	integration/sim realm/catalog server/access server/admin server/audit server/console server/datadir server/fault server/guard
 	server/history server/hosted server/httpapi server/inproc server/leaders server/link server/listeners server/loglimit server/messaging
@@ -33,8 +33,8 @@ func offered(t *testing.T) (dirs []string) {
 	return dirs
 }
 
-// offerProblem judges a package that has code. comment is its package comment.
-func offerProblem(dir, name, comment string, offered []string) string {
+// offerProblem judges a package that has code. comment is its package comment. shared says that another top folder imports it.
+func offerProblem(dir, name, comment string, shared bool, offered []string) string {
 	says := strings.Contains(strings.Join(strings.Fields(comment), " "), notOffered)
 	switch {
 	case name == "main" || slices.Contains(strings.Split(dir, "/"), "internal"):
@@ -42,17 +42,29 @@ func offerProblem(dir, name, comment string, offered []string) string {
 		if says {
 			return dir + ": docs/promises.md offers it, and its comment says the opposite"
 		}
-	case !slices.Contains(exposed, dir):
-		return dir + ": users could import it; move it below a folder internal, or offer it for good in docs/promises.md"
+	case !shared && !slices.Contains(exposed, dir):
+		return dir + ": no other top folder needs it; move it below a folder internal in its own, or offer it for good in docs/promises.md"
 	case !says:
 		return dir + ": add to its package comment: " + notOffered
 	}
 	return ""
 }
 
+func topFolder(dir string) string {
+	top, _, _ := strings.Cut(dir, "/")
+	return top
+}
+
 func TestPackagesAreOfferedOrSaySo(t *testing.T) {
 	comments, hasCode := map[string]string{}, map[string]bool{}
+	shared := map[string]bool{}
 	for _, s := range mustSources(t) {
+		for _, spec := range s.file.Imports {
+			dir, own := strings.CutPrefix(strings.Trim(spec.Path.Value, `"`), module)
+			if own && topFolder(dir) != topFolder(s.dir()) {
+				shared[dir] = true
+			}
+		}
 		if !s.test() {
 			comments[s.dir()] += s.file.Doc.Text()
 			hasCode[s.dir()] = hasCode[s.dir()] || len(s.file.Decls) > 0
@@ -60,7 +72,7 @@ func TestPackagesAreOfferedOrSaySo(t *testing.T) {
 	}
 	all, listed := mustPackages(t), offered(t)
 	for _, p := range all {
-		if problem := offerProblem(p.dir(), p.Name, comments[p.dir()], listed); problem != "" && hasCode[p.dir()] {
+		if problem := offerProblem(p.dir(), p.Name, comments[p.dir()], shared[p.dir()], listed); problem != "" && hasCode[p.dir()] {
 			t.Error(problem)
 		}
 	}
@@ -79,11 +91,13 @@ func TestOffersSeePlantedPackages(t *testing.T) {
 		{"store", "store", notOffered, false},
 		{"store", "store", "", true},
 		{"store/fresh", "fresh", notOffered, true},
+		{"store/needed", "needed", notOffered, false},
+		{"store/needed", "needed", "", true},
 		{"store/internal/fresh", "fresh", "", false},
 		{"examples/fresh", "main", "", false},
 		{"message", "message", notOffered, true}, // the page has dropped it
 	} {
-		if got := offerProblem(tc.dir, tc.name, tc.comment, []string{"client"}); (got != "") != tc.problem {
+		if got := offerProblem(tc.dir, tc.name, tc.comment, tc.name == "needed", []string{"client"}); (got != "") != tc.problem {
 			t.Errorf("%s with the comment %q: %q", tc.dir, tc.comment, got)
 		}
 	}

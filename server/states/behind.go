@@ -9,9 +9,9 @@ import (
 	"slices"
 
 	"github.com/perdure/perdure/durable"
-	"github.com/perdure/perdure/internal/salvage"
 	"github.com/perdure/perdure/message"
 	"github.com/perdure/perdure/realm/catalog"
+	"github.com/perdure/perdure/server/salvage"
 	"github.com/perdure/perdure/store/statefile"
 )
 

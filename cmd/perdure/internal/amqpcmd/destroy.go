@@ -10,7 +10,7 @@ import (
 	"github.com/perdure/perdure/client"
 	"github.com/perdure/perdure/cmd/perdure/internal/cli"
 	"github.com/perdure/perdure/gateway/amqp"
-	"github.com/perdure/perdure/internal/amqpview"
+	"github.com/perdure/perdure/gateway/amqp/amqpview"
 )
 
 // DestroyedView is the output of purge and delete.

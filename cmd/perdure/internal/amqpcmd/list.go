@@ -14,7 +14,7 @@ import (
 
 	"github.com/perdure/perdure/client"
 	"github.com/perdure/perdure/cmd/perdure/internal/cli"
-	"github.com/perdure/perdure/internal/amqpview"
+	"github.com/perdure/perdure/gateway/amqp/amqpview"
 	"github.com/perdure/perdure/realm"
 )
 

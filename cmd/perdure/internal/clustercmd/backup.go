@@ -11,8 +11,8 @@ import (
 
 	"github.com/perdure/perdure/client"
 	"github.com/perdure/perdure/client/backup"
+	"github.com/perdure/perdure/client/backup/backups"
 	"github.com/perdure/perdure/cmd/perdure/internal/cli"
-	"github.com/perdure/perdure/internal/backups"
 	"github.com/perdure/perdure/internal/usertext"
 )
 

@@ -11,10 +11,10 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/perdure/perdure/cmd/perdure/internal/cli"
-	"github.com/perdure/perdure/internal/salvage"
 	"github.com/perdure/perdure/internal/usertext"
 	"github.com/perdure/perdure/message"
 	"github.com/perdure/perdure/message/portable"
+	"github.com/perdure/perdure/server/salvage"
 )
 
 func stateSalvageCommand(p *cli.Program) *cobra.Command {

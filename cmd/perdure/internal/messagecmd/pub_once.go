@@ -7,8 +7,8 @@ import (
 	"time"
 
 	"github.com/perdure/perdure/client"
+	"github.com/perdure/perdure/client/outcome"
 	"github.com/perdure/perdure/cmd/perdure/internal/cli"
-	"github.com/perdure/perdure/internal/outcome"
 	"github.com/perdure/perdure/message"
 )
 

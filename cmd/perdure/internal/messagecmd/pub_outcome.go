@@ -12,8 +12,8 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/perdure/perdure/client"
+	"github.com/perdure/perdure/client/outcome"
 	"github.com/perdure/perdure/cmd/perdure/internal/cli"
-	"github.com/perdure/perdure/internal/outcome"
 	"github.com/perdure/perdure/message"
 )
 

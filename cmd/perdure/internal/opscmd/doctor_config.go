@@ -13,7 +13,7 @@ import (
 
 	"github.com/spf13/pflag"
 
-	"github.com/perdure/perdure/internal/backups"
+	"github.com/perdure/perdure/client/backup/backups"
 	"github.com/perdure/perdure/server"
 )
 

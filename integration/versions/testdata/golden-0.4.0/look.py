@@ -63,7 +63,8 @@ from talk import (
 )
 
 MESSAGE = "id stamp key ttl deliver_at typed fields headers body body_base64"
-RULES = """key message_ttl durable_ttl backoff max_deliveries dead_letter discard_failed message_limit byte_limit discard dead_letter_expired dead_letter_discarded
+RULES = """key message_ttl durable_ttl backoff max_deliveries dead_letter discard_failed message_limit byte_limit discard dead_letter_expired
+           dead_letter_discarded
            spare_held ack_timeout key_order priorities priority"""
 way, kept = sys.argv[2], json.load(open(here + "/kept.json"))
 old = kept["sites" if way in ("behind", "returned", "sites-series") else "realm"]

@@ -10,7 +10,8 @@ SECURITY = """security:
   users:
     - {name: keeper, allow: [{may: [backup]}]}
     - {name: alice, allow: [{may: [publish], endpoints: [amqp]}]}
-    - {name: admin, allow: [{may: [write-realm]}, {may: [administer, coordinate], clusters: ['*']}, {may: [publish, subscribe, browse, create-durables], endpoints: ['*']}]}
+    - {name: admin, allow: [{may: [write-realm]}, {may: [administer, coordinate], clusters: ['*']},
+        {may: [publish, subscribe, browse, create-durables], endpoints: ['*']}]}
 """
 OFFICE = "büro/2 a"
 SOON = 20  # the seconds of a delay that ends during each check

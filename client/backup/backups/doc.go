@@ -1,6 +1,8 @@
 // Package backups keeps a series of whole backups in one place: a directory, or a prefix in a bucket. Package
 // client/backup writes and reads each of them.
 //
+// This package is not offered to users, and may change in any version.
+//
 // # Format
 //
 // Each backup has a folder of its own:

@@ -10,10 +10,10 @@ import (
 
 	"go.uber.org/goleak"
 
-	"github.com/perdure/perdure/internal/apitest"
+	"github.com/perdure/perdure/gateway/apitest"
+	"github.com/perdure/perdure/gateway/console"
 	"github.com/perdure/perdure/internal/testtier"
 	"github.com/perdure/perdure/server"
-	"github.com/perdure/perdure/server/console"
 	"github.com/perdure/perdure/server/meter"
 )
 

@@ -15,7 +15,7 @@ import (
 	"time"
 
 	"github.com/perdure/perdure/client/backup"
-	"github.com/perdure/perdure/internal/bucket"
+	"github.com/perdure/perdure/client/backup/internal/bucket"
 	"github.com/perdure/perdure/internal/wholefile"
 )
 

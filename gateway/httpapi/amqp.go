@@ -3,8 +3,8 @@ package httpapi
 import (
 	"context"
 
+	"github.com/perdure/perdure/gateway/amqp/amqpview"
 	"github.com/perdure/perdure/gateway/httpjson"
-	"github.com/perdure/perdure/internal/amqpview"
 )
 
 const amqpParams = "vhost search offset limit"

@@ -7,8 +7,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/perdure/perdure/gateway/apitest"
 	"github.com/perdure/perdure/gateway/httpjson"
-	"github.com/perdure/perdure/internal/apitest"
 	"github.com/perdure/perdure/internal/testnet"
 )
 

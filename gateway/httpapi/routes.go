@@ -7,8 +7,8 @@ import (
 	"strings"
 
 	"github.com/perdure/perdure/client/health"
+	"github.com/perdure/perdure/gateway/amqp/amqpview"
 	"github.com/perdure/perdure/gateway/httpjson"
-	"github.com/perdure/perdure/internal/amqpview"
 	"github.com/perdure/perdure/realm"
 )
 
