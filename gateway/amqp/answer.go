@@ -56,6 +56,9 @@ func (d *door) answer(ctx context.Context, text []byte) ([]byte, error) {
 	case v == nil && q.VHost != "":
 		return nil, fmt.Errorf("the realm has no virtual host %.255q; the section amqp of its definition lists %.255q", q.VHost, names[:min(len(names), 10)])
 	case q.Kind.Shared():
+		if err := v.unreadable(); err != nil {
+			return nil, err
+		}
 		q.answer.Store = v.Messages
 		q.aboutTopology(ctx, v.known())
 	case q.Kind == amqpview.Connections || q.Kind == amqpview.Channels || q.Kind == amqpview.Consumers:

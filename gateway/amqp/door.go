@@ -71,6 +71,7 @@ func Open(host *inproc.Host) inproc.Door {
 				changed = d.matchRealm()
 			case <-tick:
 				for _, c := range d.connections() {
+					c.checkVersion()
 					c.tick(n)
 				}
 			case <-d.ctx.Done():
@@ -139,16 +140,36 @@ func (d *door) virtualHosts() map[string]*virtualHost {
 	return maps.Clone(d.mu.hosts)
 }
 
-// known returns the host once it has a copy of the topology, and nil before.
+// known returns the host once it has a copy of the topology, and nil before. It also returns nil while the topology is unreadable.
 func (v *virtualHost) known() *vhost.Host {
 	select {
 	case <-v.opened:
-		if v.host.Known() {
+		if v.host.Known() && v.host.Unreadable() == nil {
 			return v.host
 		}
 	default:
 	}
 	return nil
+}
+
+// unreadable returns why the door does not understand the stored topology, or nil.
+func (v *virtualHost) unreadable() error {
+	select {
+	case <-v.opened:
+		return v.host.Unreadable()
+	default:
+		return nil
+	}
+}
+
+// checkVersion ends a connection whose virtual host the door does not understand. So an idle client moves to another server too.
+func (c *connection) checkVersion() {
+	if !c.opened.Load() {
+		return
+	}
+	if err := c.vhost.unreadable(); err != nil {
+		c.fail(err)
+	}
 }
 
 // matchRealm opens and closes virtual hosts as the definition says. It returns a channel that is closed when that may have changed.

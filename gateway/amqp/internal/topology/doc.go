@@ -16,4 +16,18 @@
 //
 // No entry refers to a missing one. A deleted queue stays as "gone" until its durable is deleted, and its dead letters have moved.
 // A deletion with if-empty first sets "unless". The store then decides, and until then the queue is [Undecided].
+//
+// # Versions
+//
+// The key v/format has a table with the field "version". Without that key the version is 1, which is the form above. Release 0.4.0 neither writes nor
+// reads the key, and leaves it in place. A new field or letter needs no new version if a door that ignores it still acts correctly.
+//
+// Any other change needs one. A door raises the version in the transaction that first uses the new form, or in an earlier one. It puts v/format
+// before the other keys, and changes or deletes the key "head". An older door then stops serving the virtual host: see [CheckVersion].
+//
+// Release 0.4.0 checks nothing, so the first rise needs two more steps:
+//
+//  1. Wait until the realm has a level that came with the new version. The operator has then upgraded the servers, and given up the way back.
+//  2. Delete "head" in that transaction, and keep the head under another key from then on. This stops what no level reaches, such as an old
+//     perdure amqp import. Release 0.4.0 takes entries only together with "head", and compares that key before it routes or changes. So it waits.
 package topology

@@ -87,6 +87,9 @@ func (h *Host) changeAll() {
 // So only a conflict, or an answer without any change, needs a read of the head.
 func (h *Host) step(requests []*request) (int, error) {
 	for current := false; ; current = true {
+		if err := h.Unreadable(); err != nil {
+			return len(requests), err
+		}
 		n, changes, version, known := h.plan(requests)
 		if len(changes) == 0 && current {
 			return n, nil
@@ -116,6 +119,9 @@ func (h *Host) plan(requests []*request) (n int, changes topology.Changes, versi
 	}
 	if e.Edits() > 0 && e.Door(e.Self) == nil {
 		e.Enter(h.Server)
+	}
+	if e.Edits() > 0 {
+		e.StateVersion()
 	}
 	return n, e.Finish(), v.version, v.known
 }

@@ -57,6 +57,8 @@ type Host struct {
 	untidy  chan struct{}          // wakes the sweeper
 	doubted atomic.Bool            // a queue may lack its durable
 
+	unreadable atomic.Pointer[error] // see Unreadable; only follow changes it
+
 	view struct {
 		sync.RWMutex
 		*topology.Topology
@@ -145,14 +147,24 @@ func (h *Host) sleep(d time.Duration) error {
 // follow keeps the copy up to date. A watch yields the keys in the order of their changes, so the head ends each transaction.
 func (h *Host) follow() error {
 	changes, whole := topology.Changes{}, true
+	understood := true
 	for d, err := range h.m.Watch(h.ctx, client.WithNewSnapshots()) {
 		if err != nil {
 			return err
 		}
 		if d.NewSnapshot() {
-			changes, whole = topology.Changes{}, true
+			changes, whole, understood = topology.Changes{}, true, true
 		}
 		switch key := d.Key(); {
+		case key == topology.VersionKey:
+			changes[key] = string(d.Body())
+			if err := topology.CheckVersion(h.Name, changes[key]); err != nil {
+				understood = false
+				h.refuse(err)
+			} else if !understood {
+				return errors.New("the topology has a known version again, and the door must read all of it")
+			}
+		case !understood:
 		case d.EndOfSnapshot():
 			if whole && len(changes) == 0 { // the map is empty
 				h.advance(changes, true, client.Version{Lineage: d.Version().Lineage}, "")
@@ -205,6 +217,7 @@ func (h *Host) advance(changes topology.Changes, whole bool, version client.Vers
 		h.nudge()
 	}
 	v.version, v.head, v.known = version, head, true
+	h.unreadable.Store(nil)
 	close(v.advanced)
 	v.advanced = make(chan struct{})
 	v.Unlock()
@@ -275,7 +288,7 @@ func (h *Host) Await(ticket uint64) (err error) {
 		b.ended = make(chan struct{})
 		number := b.begun.Add(1)
 		b.Unlock()
-		err = h.catchUp()
+		err = h.Confirm(h.ctx)
 		b.Lock()
 		if err == nil {
 			b.done.Store(number)
@@ -285,15 +298,6 @@ func (h *Host) Await(ticket uint64) (err error) {
 		b.Unlock()
 	}
 	return err
-}
-
-func (h *Host) catchUp() error {
-	for {
-		head, err := h.m.Get(h.ctx, keyHead)
-		if err != nil || h.reaches(head.Version().Lineage, head.Revision, string(head.Value)) {
-			return err
-		}
-	}
 }
 
 // reaches waits a while until the copy has a head, or a later one of the same history. It reports whether it has.

@@ -19,6 +19,9 @@ func (h *Host) Known() bool {
 // Confirm is Await for a caller that cannot wait for a leader. It gives up soon after ctx has ended.
 func (h *Host) Confirm(ctx context.Context) error {
 	for {
+		if err := h.Unreadable(); err != nil {
+			return err
+		}
 		head, err := h.m.Get(ctx, keyHead)
 		if err != nil || h.reaches(head.Version().Lineage, head.Revision, string(head.Value)) {
 			return err

@@ -39,6 +39,9 @@ func (h *Host) nudge() {
 
 // keep makes the door a member of the group, and does the work of the active member in its turn.
 func (h *Host) keep() error {
+	if err := h.Unreadable(); err != nil {
+		return err
+	}
 	self := h.Self()
 	g, err := h.c.Group(h.ctx, h.Topology, h.Topology, client.Descriptor(self))
 	if err != nil {
@@ -56,6 +59,10 @@ func (h *Host) keep() error {
 	})
 	for s := (&sweeper{Host: h}); ctx.Err() == nil; {
 		var next <-chan time.Time
+		if err := h.Unreadable(); err != nil {
+			stop(err)
+			break
+		}
 		if h.Self() != self {
 			stop(errors.New("the door has lost its consumers and exclusive queues, and joins under a new id"))
 		} else if state := g.State(); state.Active() {
