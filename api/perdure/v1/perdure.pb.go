@@ -3568,10 +3568,11 @@ func (x *SubscribeOpen) GetRules() string {
 
 // Holder lets a subscriber keep its messages from one stream to the next, also at another leader.
 type Holder struct {
-	state  protoimpl.MessageState `protogen:"open.v1"`
-	Id     uint64                 `protobuf:"fixed64,1,opt,name=id,proto3" json:"id,omitempty"`                // random, not 0, and the same on all streams of the subscription
-	Stream uint64                 `protobuf:"varint,2,opt,name=stream,proto3" json:"stream,omitempty"`         // rises with each stream; a later one ends an earlier one
-	Closed []uint64               `protobuf:"fixed64,3,rep,packed,name=closed,proto3" json:"closed,omitempty"` // at most 64 ids of this client's subscriptions that have ended
+	state     protoimpl.MessageState `protogen:"open.v1"`
+	Id        uint64                 `protobuf:"fixed64,1,opt,name=id,proto3" json:"id,omitempty"`                               // random, not 0, and the same on all streams of the subscription
+	Stream    uint64                 `protobuf:"varint,2,opt,name=stream,proto3" json:"stream,omitempty"`                        // rises with each stream; a later one ends an earlier one
+	Closed    []uint64               `protobuf:"fixed64,3,rep,packed,name=closed,proto3" json:"closed,omitempty"`                // at most 64 ids of this client's subscriptions that have ended
+	KeepOrder bool                   `protobuf:"varint,7,opt,name=keep_order,json=keepOrder,proto3" json:"keep_order,omitempty"` // a new leader lets no message pass those that an absent subscriber may hold
 	// The rest goes with resumes_lineage.
 	LastingLineage uint64       `protobuf:"fixed64,4,opt,name=lasting_lineage,json=lastingLineage,proto3" json:"lasting_lineage,omitempty"` // of the last SubscribeOpened
 	Token          uint64       `protobuf:"varint,5,opt,name=token,proto3" json:"token,omitempty"`                                          // of the group, under which the subscriber got its messages
@@ -3629,6 +3630,13 @@ func (x *Holder) GetClosed() []uint64 {
 		return x.Closed
 	}
 	return nil
+}
+
+func (x *Holder) GetKeepOrder() bool {
+	if x != nil {
+		return x.KeepOrder
+	}
+	return false
 }
 
 func (x *Holder) GetLastingLineage() uint64 {
@@ -5349,6 +5357,7 @@ type Delivery struct {
 	Counted       []uint32  `protobuf:"varint,3,rep,packed,name=counted,proto3" json:"counted,omitempty"`
 	Ended         []uint32  `protobuf:"varint,4,rep,packed,name=ended,proto3" json:"ended,omitempty"`                              // deliveries that ended, for each of counted
 	Possible      []uint32  `protobuf:"varint,5,rep,packed,name=possible,proto3" json:"possible,omitempty"`                        // deliveries that may have happened
+	Lost          []uint32  `protobuf:"varint,9,rep,packed,name=lost,proto3" json:"lost,omitempty"`                                // of possible: those whose subscriber this leader has lost. Missing numbers are 0
 	Bytes         uint64    `protobuf:"varint,6,opt,name=bytes,proto3" json:"bytes,omitempty"`                                     // of credit that this delivery uses
 	AckTimeoutMs  uint64    `protobuf:"varint,7,opt,name=ack_timeout_ms,json=ackTimeoutMs,proto3" json:"ack_timeout_ms,omitempty"` // the delivery fails unless it is settled or extended within this time; 0: never
 	Awaited       bool      `protobuf:"varint,8,opt,name=awaited,proto3" json:"awaited,omitempty"`                                 // later messages wait for their keys: send settlements as soon as the program has no work left
@@ -5420,6 +5429,13 @@ func (x *Delivery) GetEnded() []uint32 {
 func (x *Delivery) GetPossible() []uint32 {
 	if x != nil {
 		return x.Possible
+	}
+	return nil
+}
+
+func (x *Delivery) GetLost() []uint32 {
+	if x != nil {
+		return x.Lost
 	}
 	return nil
 }
@@ -18995,11 +19011,13 @@ const file_api_perdure_v1_perdure_proto_rawDesc = "" +
 	"\x04turn\x18\x18 \x01(\v2\x10.perdure.v1.TurnR\x04turn\x12\x12\n" +
 	"\x04idle\x18< \x01(\bR\x04idle\x12*\n" +
 	"\x06holder\x18\x19 \x01(\v2\x12.perdure.v1.HolderR\x06holder\x12\x14\n" +
-	"\x05rules\x182 \x01(\tR\x05rules\"\xb2\x01\n" +
+	"\x05rules\x182 \x01(\tR\x05rules\"\xd1\x01\n" +
 	"\x06Holder\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x06R\x02id\x12\x16\n" +
 	"\x06stream\x18\x02 \x01(\x04R\x06stream\x12\x16\n" +
-	"\x06closed\x18\x03 \x03(\x06R\x06closed\x12'\n" +
+	"\x06closed\x18\x03 \x03(\x06R\x06closed\x12\x1d\n" +
+	"\n" +
+	"keep_order\x18\a \x01(\bR\tkeepOrder\x12'\n" +
 	"\x0flasting_lineage\x18\x04 \x01(\x06R\x0elastingLineage\x12\x14\n" +
 	"\x05token\x18\x05 \x01(\x04R\x05token\x12)\n" +
 	"\x04held\x18\x06 \x03(\v2\x15.perdure.v1.HeldRangeR\x04held\"M\n" +
@@ -19145,13 +19163,14 @@ const file_api_perdure_v1_perdure_proto_rawDesc = "" +
 	"cluster_id\x18= \x01(\x04R\tclusterId\x12\x12\n" +
 	"\x04kept\x18\x18 \x01(\x04R\x04kept\x12\x1a\n" +
 	"\bwarnings\x182 \x03(\tR\bwarnings\x12\x14\n" +
-	"\x05rules\x183 \x01(\tR\x05rules\"\xc4\x02\n" +
+	"\x05rules\x183 \x01(\tR\x05rules\"\xd8\x02\n" +
 	"\bDelivery\x12\x10\n" +
 	"\x03ids\x18\x01 \x03(\x04R\x03ids\x12\x14\n" +
 	"\x05stamp\x18\x02 \x01(\x03R\x05stamp\x12\x18\n" +
 	"\acounted\x18\x03 \x03(\rR\acounted\x12\x14\n" +
 	"\x05ended\x18\x04 \x03(\rR\x05ended\x12\x1a\n" +
-	"\bpossible\x18\x05 \x03(\rR\bpossible\x12\x14\n" +
+	"\bpossible\x18\x05 \x03(\rR\bpossible\x12\x12\n" +
+	"\x04lost\x18\t \x03(\rR\x04lost\x12\x14\n" +
 	"\x05bytes\x18\x06 \x01(\x04R\x05bytes\x12$\n" +
 	"\x0eack_timeout_ms\x18\a \x01(\x04R\fackTimeoutMs\x12\x18\n" +
 	"\aawaited\x18\b \x01(\bR\aawaited\x12$\n" +

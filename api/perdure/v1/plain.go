@@ -100,7 +100,7 @@ func (m *SubscribeResponse) appendPlain(b []byte) ([]byte, bool) {
 		b = endField(appendUint(beginField(b, 2), 1, s.Token), from)
 	}
 	if d, from := m.Delivery, len(b); d != nil {
-		if len(d.Counted)+len(d.Ended)+len(d.Possible)+len(d.unknownFields) > 0 || d.Nonpersistent || d.Missed != 0 || d.Lifetime != nil {
+		if len(d.Counted)+len(d.Ended)+len(d.Possible)+len(d.Lost)+len(d.unknownFields) > 0 || d.Nonpersistent || d.Missed != 0 || d.Lifetime != nil {
 			return nil, false
 		}
 		b = appendPacked(beginField(b, 5), 1, d.Ids)
