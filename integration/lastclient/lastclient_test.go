@@ -22,7 +22,9 @@ var source = flag.String("source", "", "the folder with the source of the last r
 
 // differences has the tests of the release that fail with this version, as folder/TestName, each with its reason.
 // A reason says why a program can live with the difference. The table is empty after a release.
-var differences = map[string]string{}
+var differences = map[string]string{
+	"client/TestRaiseLevels": "it expects level 2; RaiseLevels promises the newest level that the servers know",
+}
 
 // retries is how often a test with an unexpected result runs again, alone. The tests of a release use the real clock, so a busy
 // machine can fail one, and nobody can correct it any more. A difference shows in every run.

@@ -130,13 +130,13 @@ func TestOneServerHoldsTheLevel(t *testing.T) {
 
 	s3.Start()
 	s3.Ready()
-	if got := run(t, *newProgram, f, "realm", "upgrade", "--yes"); got != "the realm rose from level 0 to 2\ncluster main rose from level 0 to 2\n" {
+	if got := run(t, *newProgram, f, "realm", "upgrade", "--yes"); got != "the realm rose from level 0 to 3\ncluster main rose from level 0 to 3\n" {
 		t.Errorf("the upgrade says\n%s", got)
 	}
-	if got := run(t, *newProgram, f, "events", "--kind", "level-raised"); !strings.Contains(got, "cluster main has level 2") {
+	if got := run(t, *newProgram, f, "events", "--kind", "level-raised"); !strings.Contains(got, "cluster main has level 3") {
 		t.Errorf("the events are\n%s", got)
 	}
-	wantLevel(t, f, 2)
+	wantLevel(t, f, 3)
 	run(t, *newProgram, f, keyed...)
 	if status := run(t, *newProgram, f, "status"); strings.Contains(status, "waits for") {
 		t.Errorf("after the upgrade, status says\n%s", status)
@@ -154,8 +154,8 @@ func TestNewClusterBeginsAtLevelOfRealm(t *testing.T) {
     services: [{name: old-1, server: s1, prefer: true}, {name: old-2, server: s2}, {name: old-3, server: a1}]
     stores: [{name: notes, durables: [{name: audit, type: standard}]}]
 endpoints: [{name: notes, store: notes}, `, 1))
-	wantLevel(t, f, 2)
+	wantLevel(t, f, 3)
 	run(t, *newProgram, f, "pub", "notes", "one")
 	f.AwaitIdentical("old")
-	statusSays(t, f, "level 2 in the realm, main; 0 in old", "level 2 waits for the upgrade of a1")
+	statusSays(t, f, "level 3 in the realm, main; 0 in old", "level 3 waits for the upgrade of a1")
 }

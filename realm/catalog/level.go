@@ -48,7 +48,7 @@ const (
 	LevelBackup Level = 2
 
 	// NewestLevel is the highest level that this version knows.
-	NewestLevel Level = 2
+	NewestLevel Level = 3
 )
 
 // keyLevels has those of realm.LaterKeys that a definition may use only from a level on, each with words for errors.

@@ -79,6 +79,7 @@ var features = []Feature{
 	featureReach,
 	FeatureLevel(1),
 	FeatureLevel(2),
+	FeatureLevel(3),
 }
 
 // AskTimeout bounds the wait for a server's answer about its features.
