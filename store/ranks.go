@@ -309,6 +309,14 @@ func (r Rank) Limit() message.ID {
 	return 0
 }
 
+// Delivered is [Durable.Delivered] for the messages of the rank.
+func (r Rank) Delivered() message.ID {
+	if list := r.d.extensions().ranks.list; r.at < len(list) {
+		return min(list[r.at].watermark, r.d.store.last())
+	}
+	return 0
+}
+
 // rankMarks returns how many marks of its rank count for a message.
 func (d *durableState) rankMarks(id message.ID) uint32 {
 	if d.ranksMarked() {
