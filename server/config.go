@@ -73,6 +73,12 @@ type Config struct {
 	BackupKeep  int           `mapstructure:"backup_keep"`
 }
 
+// defaults has the settings that are not empty unless given.
+var defaults = Config{
+	ListenClient: "127.0.0.1:7400", ListenPeer: "127.0.0.1:7401", ListenOps: "127.0.0.1:7402",
+	BackupEvery: time.Hour, BackupKeep: 24, LogLevel: "info", LogFormat: "text",
+}
+
 // leanShare returns which connections of clients the lean transport serves. The variable is for tests, whose
 // clients and checkers of HTTP/2 do not ask for that transport.
 func (c *Config) leanShare() guard.Share {
@@ -94,11 +100,11 @@ func Flags(f *pflag.FlagSet) {
 	f.String("audit-log", "", "file that records administrative changes and refusals; audit.log in the data directory unless given")
 	f.Bool("load", false, "load the newest saved states into clusters that hold nothing")
 	f.String("backup-to", "", "directory or s3://BUCKET/PREFIX for scheduled backups of the whole realm; off unless given")
-	f.Duration("backup-every", time.Hour, "interval of these backups")
-	f.Int("backup-keep", 24, "how many good ones to keep")
-	f.String("listen-client", "127.0.0.1:7400", "address for clients (gRPC)")
-	f.String("listen-peer", "127.0.0.1:7401", "address for other servers")
-	f.String("listen-ops", "127.0.0.1:7402", "address for operators (HTTP)")
+	f.Duration("backup-every", defaults.BackupEvery, "interval of these backups")
+	f.Int("backup-keep", defaults.BackupKeep, "how many good ones to keep")
+	f.String("listen-client", defaults.ListenClient, "address for clients (gRPC)")
+	f.String("listen-peer", defaults.ListenPeer, "address for other servers")
+	f.String("listen-ops", defaults.ListenOps, "address for operators (HTTP)")
 	f.String("listen-http", "", "address for clients (HTTP data API), such as 127.0.0.1:7403; off unless given")
 	f.String("listen-amqp", "", "address for clients (AMQP 0-9-1), such as localhost:5672; off unless given")
 	f.String("http-origins", "", "web pages that may use the data API: https://HOST,...")
@@ -119,8 +125,8 @@ func Flags(f *pflag.FlagSet) {
 	f.String("issuer-ca", "", "further CAs that may sign the HTTPS certificates of issuers of tokens")
 	f.String("issuer-tokens", "", "bearer tokens for issuers that ask for one, each for one exact address: URL=FILE,...")
 	f.Bool("insecure", false, "accept connections without TLS, also from other machines")
-	f.String("log-level", "info", "debug, info, warn or error; also for single components, as in info,raft=debug")
-	f.String("log-format", "text", "text or json")
+	f.String("log-level", defaults.LogLevel, "debug, info, warn or error; also for single components, as in info,raft=debug")
+	f.String("log-format", defaults.LogFormat, "text or json")
 	f.String("trace-endpoint", "", "URL of an OTLP/HTTP collector for spans; tracing is off unless given")
 	f.Bool("hold-level", false, "keep the way back to release 0.2.0 open: level 0 rises only by perdure realm upgrade")
 	f.Bool("no-lean-transport", false, "serve the Go client with grpc-go, like all other clients")
@@ -153,13 +159,28 @@ func LoadConfig(f *pflag.FlagSet, environ []string) (Config, error) {
 	if err := l.values.Unmarshal(&c); err != nil {
 		return c, errors.Join(append(l.errs, fmt.Errorf("configuration: %w", err))...)
 	}
-	return c, errors.Join(append(l.errs, c.validate(l.source)...)...)
+	errs := slices.Concat(l.errs, c.unmeant(l.source), c.validate(l.source))
+	return c, errors.Join(errs...)
+}
+
+// Complete returns a configuration that a program has written, with defaults and absolute paths. It refuses the same settings as
+// [LoadConfig], such as a listener without TLS that other machines can reach. Its error names each setting by its key in the file.
+func (c Config) Complete() (Config, error) {
+	c.ListenClient = cmp.Or(c.ListenClient, defaults.ListenClient)
+	c.ListenPeer = cmp.Or(c.ListenPeer, defaults.ListenPeer)
+	c.ListenOps = cmp.Or(c.ListenOps, defaults.ListenOps)
+	c.BackupEvery = cmp.Or(c.BackupEvery, defaults.BackupEvery)
+	c.BackupKeep = cmp.Or(c.BackupKeep, defaults.BackupKeep)
+	c.LogLevel = cmp.Or(c.LogLevel, defaults.LogLevel)
+	c.LogFormat = cmp.Or(c.LogFormat, defaults.LogFormat)
+	errs := c.validate(func(key string) string { return key })
+	return c, errors.Join(errs...)
 }
 
 // validate makes paths absolute and returns what is wrong. source says under
 // which name the value of a key was given.
 func (c *Config) validate(source func(key string) string) []error {
-	errs := c.unmeant(source)
+	var errs []error
 	bad := func(key, format string, args ...any) {
 		errs = append(errs, fmt.Errorf("%s: "+format, append([]any{source(key)}, args...)...))
 	}

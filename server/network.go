@@ -58,6 +58,8 @@ func (n Network) listen(address string) (net.Listener, error) {
 
 // Open starts a server. When it returns, the listeners are open; /readyz reports when
 // the server is ready. If Open fails, it undoes what it did.
+//
+// This server speaks only gRPC, and has probes and metrics. Package embedded starts one with all other parts.
 func Open(ctx context.Context, config Config, logger *slog.Logger) (*Server, error) {
 	return OpenOn(ctx, Network{}, config, logger)
 }

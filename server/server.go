@@ -88,13 +88,13 @@ func OpenOn(ctx context.Context, network Network, config Config, logger *slog.Lo
 		return nil, fmt.Errorf("trusted_proxies: %w", err)
 	}
 	if config.ListenHTTP != "" && network.DataAPI == nil {
-		return nil, errors.New("listen_http: this program has no data API; set Network.DataAPI, or leave the address out")
+		return nil, errors.New("listen_http: this server has no data API; start it with embedded.Open, or leave the address out")
 	}
 	if config.ListenAMQP != "" && network.AMQP == nil {
-		return nil, errors.New("listen_amqp: this program has no AMQP door; set Network.AMQP, or leave the address out")
+		return nil, errors.New("listen_amqp: this server has no AMQP; start it with embedded.Open, or leave the address out")
 	}
 	if config.BackupTo != "" && (network.Backups == nil || config.BackupEvery <= 0 || config.BackupKeep <= 0) {
-		return nil, errors.New("backup_to: it needs Network.Backups, BackupEvery and BackupKeep; set them, or leave the place out")
+		return nil, errors.New("backup_to: it needs Network.Backups, BackupEvery and BackupKeep; start the server with embedded.Open, or leave the place out")
 	}
 	if err := datadir.Prepare("data", config.Data); err != nil {
 		return nil, err

@@ -8,7 +8,6 @@ import (
 	"io"
 	"os"
 	"os/exec"
-	"path/filepath"
 	"strings"
 	"sync"
 
@@ -61,9 +60,9 @@ func (s *stage) say(format string, args ...any) {
 
 // open builds perdure, starts the servers, and follows the results.
 func (s *stage) open(dir string) error {
-	binary := filepath.Join(dir, "perdure")
-	if out, err := exec.CommandContext(s.ctx, "go", "build", "-o", binary, "github.com/perdure/perdure/cmd/perdure").CombinedOutput(); err != nil {
-		return fmt.Errorf("build perdure: %w: %s; run the example in a checkout", err, out)
+	binary, err := fleet.Program(s.ctx, dir)
+	if err != nil {
+		return err
 	}
 	ports, err := fleet.FreePorts(3)
 	if err != nil {

@@ -28,7 +28,7 @@ var (
 )
 
 func TestBuckets(t *testing.T) {
-	perdure, weed := program(t), startWeed(t)
+	perdure, weed := harness.Program(t), startWeed(t)
 	for _, test := range []struct {
 		name string
 		run  func(*rig)

@@ -46,18 +46,6 @@ func check(t *testing.T, err error) {
 	}
 }
 
-// program returns the file of the command perdure.
-func program(t *testing.T) string {
-	if built := os.Getenv("PERDURE_TEST_PROGRAM"); built != "" {
-		return built
-	}
-	file := filepath.Join(t.TempDir(), "perdure")
-	if out, err := exec.Command("go", "build", "-o", file, "../../cmd/perdure").CombinedOutput(); err != nil {
-		t.Fatalf("go build: %v\n%s", err, out)
-	}
-	return file
-}
-
 // startWeed starts SeaweedFS with one bucket, and returns a client.
 func startWeed(t *testing.T) *minio.Core {
 	dir := t.TempDir()

@@ -11,6 +11,7 @@ import (
 	"syscall"
 	"testing"
 
+	"github.com/perdure/perdure/integration/harness"
 	"github.com/perdure/perdure/integration/internal/tutorial"
 )
 
@@ -25,10 +26,7 @@ type dev struct {
 // startDev builds the program, and starts a dev that ends with the test.
 func startDev(t *testing.T, flags ...string) dev {
 	dir := t.TempDir()
-	d := dev{program: filepath.Join(dir, "perdure"), environ: append(os.Environ(), "XDG_CONFIG_HOME="+dir, "PERDURE_CONTEXT=")}
-	if out, err := exec.CommandContext(t.Context(), "go", "build", "-o", d.program, "../../cmd/perdure").CombinedOutput(); err != nil {
-		t.Fatalf("%v: %s", err, out)
-	}
+	d := dev{program: harness.Program(t), environ: append(os.Environ(), "XDG_CONFIG_HOME="+dir, "PERDURE_CONTEXT=")}
 	data := filepath.Join(dir, "data")
 	cmd := exec.Command(d.program, append([]string{"dev", "--port-base", "0", "--data", data}, flags...)...)
 	cmd.Env = d.environ

@@ -7,8 +7,6 @@ import (
 	"errors"
 	"flag"
 	"fmt"
-	"os/exec"
-	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
@@ -63,23 +61,13 @@ func TestGuards(t *testing.T) {
 	}
 }
 
-// builtProgram returns the file of -program, or builds one. The servers of the test binary have no admin API and no console.
+// builtProgram returns the file of -program, or builds one.
 func builtProgram(t *testing.T) string {
 	t.Helper()
 	if *program != "" {
 		return *program
 	}
-	return build(t)
-}
-
-func build(t *testing.T, flags ...string) string {
-	t.Helper()
-	file := filepath.Join(t.TempDir(), "perdure")
-	args := append(append([]string{"build", "-o", file}, flags...), "github.com/perdure/perdure/cmd/perdure")
-	if out, err := exec.Command("go", args...).CombinedOutput(); err != nil {
-		t.Fatalf("go build: %v\n%s", err, out)
-	}
-	return file
+	return harness.Program(t)
 }
 
 // scene is a server under the cap, with a secured realm and its messages.

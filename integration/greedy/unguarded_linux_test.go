@@ -11,6 +11,7 @@ import (
 	"strconv"
 	"testing"
 
+	"github.com/perdure/perdure/integration/harness"
 	"github.com/perdure/perdure/internal/testtier"
 )
 
@@ -54,7 +55,7 @@ func TestEachKindNeedsItsGuard(t *testing.T) {
 			if !*unguarded {
 				return
 			}
-			s := newScene(t, lenient{t}, build(t, "-overlay", file), 1)
+			s := newScene(t, lenient{t}, harness.Program(t, "-overlay", file), 1)
 			if routes == nil {
 				routes = findRoutes(t, s.at)
 			}

@@ -2,41 +2,43 @@ package harness
 
 import (
 	"errors"
-	"os"
 	"os/exec"
+	"path/filepath"
 	"testing"
 	"time"
+
+	"github.com/perdure/perdure/internal/fleet"
 )
+
+// Program returns the file of the program perdure, in a directory of its own: see [fleet.Program].
+func Program(t testing.TB, buildFlags ...string) string {
+	t.Helper()
+	file, err := fleet.Program(t.Context(), t.TempDir(), buildFlags...)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return file
+}
 
 // Exec runs a server with the given arguments and additional environment. The server
 // must end within ten seconds. Exec returns its exit code and output.
 func Exec(t testing.TB, environ []string, args ...string) (code int, output string) {
 	t.Helper()
-	out, err := os.CreateTemp(t.TempDir(), "exec")
-	if err != nil {
+	n := &Node{Log: filepath.Join(t.TempDir(), "exec"), environ: environ}
+	n.process.Name, n.process.Log = "a server", n.Log
+	if err := n.start(args); err != nil {
 		t.Fatal(err)
 	}
-	defer out.Close()
-	cmd, _, err := command("", args, out)
-	if err == nil {
-		cmd.Env = append(cmd.Env, environ...)
-		err = cmd.Start()
-	}
-	if err != nil {
-		t.Fatal(err)
-	}
-	late := time.AfterFunc(10*time.Second, func() { _ = cmd.Process.Kill() })
-	err = cmd.Wait()
-	text, readErr := os.ReadFile(out.Name())
-	if readErr != nil {
-		t.Fatal(readErr)
-	}
+	late := time.AfterFunc(10*time.Second, n.Kill)
+	err := n.process.Wait()
 	if !late.Stop() {
-		t.Fatalf("a server with %q still ran after 10 s; it said:\n%s", args, text)
+		t.Fatalf("a server with %q still ran after 10 s; it said:\n%s", args, n.LogText())
 	}
-	var exit *exec.ExitError
-	if err != nil && !errors.As(err, &exit) {
+	if exit, ok := errors.AsType[*exec.ExitError](err); ok {
+		return exit.ExitCode(), n.LogText()
+	}
+	if err != nil {
 		t.Fatal(err)
 	}
-	return cmd.ProcessState.ExitCode(), string(text)
+	return 0, n.LogText()
 }

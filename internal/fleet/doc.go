@@ -1,5 +1,5 @@
 // Package fleet runs servers of perdure on this machine, each in its own process.
-// perdure dev, perdure demo and the benchmarks use it.
+// perdure dev, perdure demo, the benchmarks and the tests use it. [Program] builds the program for tests and examples.
 //
 //	New ─▶ Fleet: StartAll, Ready, Stop, Kill ─▶ Node: Start, Pause, Resume, Kill, Ready
 //

@@ -140,9 +140,9 @@ var layers = []layer{
 	{"bench/internal/chart", nil},
 	{"bench/internal/delay", nil},
 	{"bench", of("client", "message", "bench/internal/chart", "bench/internal/delay", "internal/fleet", "internal/certs")},
-	{"perduretest", of("gateway/amqp", "gateway/dataapi", "server", "client", "api/perdure/v1", "internal/testnet")},
+	{"perduretest", of("embedded", "server", "client", "api/perdure/v1", "internal/testnet")},
 
-	// The APIs over HTTP are clients of their own server. The program gives them to package server.
+	// The APIs over HTTP are clients of their own server. Package embedded gives them to package server.
 	{"gateway/httpjson", of("server/fault", "server/meter", "client", "realm", "message", "api/perdure/v1", "internal/usertext")},
 	{"gateway/openapi", of("gateway/httpjson")},
 	{"gateway/openapi/openapitest", nil},
@@ -156,10 +156,13 @@ var layers = []layer{
 	{"gateway/amqp/internal/vhost", of("gateway/amqp/internal/wire", "gateway/amqp/internal/topology", "client", "message")},
 	{"gateway/amqp", of("gateway/amqp/internal/...", "server/inproc", "server/access", "server/meter", "server/metrics", "client", "realm", "message",
 		"gateway/amqp/amqpview", "internal/longlock", "internal/version")},
-	{"internal/autobackup", of("client", "client/backup", "client/backup/backups", "server/inproc", "server/metrics", "server/states")},
+	{"embedded/internal/autobackup", of("client", "client/backup", "client/backup/backups", "server/inproc", "server/metrics", "server/states")},
 	{"gateway/console", nil},
 	{"gateway/httpapi", of("server/inproc", "gateway/httpjson", "gateway/openapi", "server", "server/access", "server/fault", "server/history", "server/meter", "server/states",
 		"gateway/amqp/amqpview", "client", "client/backup", "client/health", "realm", "message", "api/perdure/v1", "internal/usertext", "internal/wholefile")},
+
+	{"embedded", of("embedded/internal/autobackup", "gateway/amqp", "gateway/console", "gateway/dataapi", "gateway/httpapi", "server",
+		"client/backup/backups", "internal/heap")},
 
 	// These only forward old names. No other package in server may import a gateway.
 	{"server/httpapi", of("gateway/httpapi", "server")},
@@ -186,13 +189,12 @@ var layers = []layer{
 	{"examples/...", of("client", "message", "internal/fleet")},
 	{"cmd/perdure/internal/democmd", of("cmd/perdure/internal/cli", "client", "message", "internal/fleet", "internal/flights")},
 	{"cmd/perdure/internal/benchcmd", of("cmd/perdure/internal/cli", "client", "bench", "realm", "internal/usertext")},
-	{"cmd/perdure", of("cmd/perdure/internal/...", "gateway/amqp", "gateway/dataapi", "server", "gateway/console", "gateway/httpapi",
-		"internal/fleet", "internal/heap", "internal/loglevel", "internal/autobackup")},
+	{"cmd/perdure", of("cmd/perdure/internal/...", "client/backup/backups", "embedded", "server", "internal/fleet", "internal/loglevel")},
 
 	{"integration/sitemodel", of()},
 	{"integration/...", of("api/...", "message", "realm/...", "durable/...", "store/...", "cluster/...", "server/...",
-		"client", "bench", "gateway/amqp", "gateway/dataapi", "internal/fleet", "internal/flights", "internal/heap", "internal/lean",
-		"internal/recovery", "internal/autobackup", "integration/...")},
+		"client", "bench", "embedded", "gateway/amqp", "gateway/dataapi", "internal/fleet", "internal/flights", "internal/heap", "internal/lean",
+		"internal/recovery", "integration/...")},
 }
 
 // testOnly packages hold harnesses. Only tests, integration and other harnesses import them, so

@@ -1,16 +1,14 @@
 package ours
 
 import (
-	"bytes"
 	"context"
 	"errors"
 	"fmt"
 	"os"
-	"os/exec"
-	"path/filepath"
 
 	"github.com/perdure/perdure/bench"
 	"github.com/perdure/perdure/bench/limit/ratio"
+	"github.com/perdure/perdure/internal/fleet"
 )
 
 // servers is the number of servers on every side of a comparison.
@@ -34,36 +32,12 @@ func Open(ctx context.Context, path string) (*Binary, error) {
 	if err != nil {
 		return nil, err
 	}
-	b := &Binary{path: filepath.Join(dir, "perdure"), dir: dir}
-	if err := b.build(ctx); err != nil {
+	b := &Binary{dir: dir}
+	b.path, err = fleet.Program(ctx, dir)
+	if err != nil {
 		return nil, errors.Join(err, b.Close())
 	}
 	return b, nil
-}
-
-// build compiles in the folder of the main module, with the versions of that module.
-func (b *Binary) build(ctx context.Context) error {
-	root, err := output(exec.CommandContext(ctx, "go", "list", "-m", "-f", "{{.Dir}}", "github.com/perdure/perdure"))
-	if err != nil {
-		return fmt.Errorf("find the module of perdure: %w; run this where go run . works", err)
-	}
-	build := exec.CommandContext(ctx, "go", "build", "-o", b.path, "./cmd/perdure")
-	build.Dir = root
-	if _, err := output(build); err != nil {
-		return fmt.Errorf("build perdure: %w", err)
-	}
-	return nil
-}
-
-// output runs a command. Its error includes what the command printed to standard error.
-func output(cmd *exec.Cmd) (string, error) {
-	var complaint bytes.Buffer
-	cmd.Stderr = &complaint
-	out, err := cmd.Output()
-	if err != nil {
-		return "", fmt.Errorf("%w: %s", err, bytes.TrimSpace(complaint.Bytes()))
-	}
-	return string(bytes.TrimSpace(out)), nil
 }
 
 // Close removes what Open made.

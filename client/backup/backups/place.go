@@ -53,6 +53,15 @@ func Open(place string, environ []string) (*Place, error) {
 	return &Place{directory{backup.Dir(place)}}, nil
 }
 
+// CheckPlace returns an error if the settings cannot reach a place. It does not look at the place, and accepts an empty one.
+func CheckPlace(place string, environ []string) error {
+	p, err := Open(place, environ)
+	if err == nil {
+		p.Close()
+	}
+	return err
+}
+
 // Close closes the connections to a bucket.
 func (p *Place) Close() { p.in.Close() }
 

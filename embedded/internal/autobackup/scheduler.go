@@ -47,15 +47,6 @@ type Options struct {
 	Version string   // for the manifests
 }
 
-// Check returns an error if the settings cannot reach a place. It does not look at the place.
-func (o Options) Check(place string) error {
-	p, err := backups.Open(place, o.Environ)
-	if err == nil {
-		p.Close()
-	}
-	return err
-}
-
 // Open starts to follow a plan.
 func (o Options) Open(host *inproc.Host, plan inproc.BackupPlan) inproc.Backups {
 	ctx, cancel := context.WithCancel(context.Background())
