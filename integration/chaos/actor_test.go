@@ -25,6 +25,7 @@ type workload struct {
 	proves  []invariant // the run must judge these during maintenance
 	notOld  bool        // the previous release has a known defect here
 	onlyNew bool        // the last release has one too, so no server may go back to it
+	since   string      // the first release with all that it needs; no server may go back further
 	start   func(*run) checks
 }
 

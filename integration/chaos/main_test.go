@@ -4,7 +4,6 @@ import (
 	"flag"
 	"fmt"
 	"os/exec"
-	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
@@ -122,7 +121,7 @@ func fromFlags(t *testing.T) options {
 		t.Fatal("-hold needs -old, without -back")
 	}
 	if o.schedule = *scheduleFlag; o.schedule > 0 && *oldFlag != "" {
-		t.Fatal("-backup-every does not work with -old: no release has these backups")
+		t.Fatal("-backup-every does not work with -old: releases before 0.4.0 lack these backups")
 	}
 	var routine []string
 	for _, f := range faults {
@@ -138,7 +137,7 @@ func fromFlags(t *testing.T) options {
 	})
 	o.workloads = choose(t, workloads, func(w workload) string { return w.name }, *workloadsFlag)
 	o.workloads = slices.DeleteFunc(o.workloads, func(w workload) bool {
-		return w.notOld && o.old != "" || w.onlyNew && o.back != "" || w.name == packages.name && !*packagesFlag
+		return w.notOld && o.old != "" || o.back != "" && (w.onlyNew || releaseOf(t, o.back) < w.since) || w.name == packages.name && !*packagesFlag
 	})
 	if !slices.ContainsFunc(o.workloads, func(w workload) bool { return w.name == packages.name }) {
 		o.faults = slices.DeleteFunc(o.faults, func(f fault) bool { return f.name == killWorker.name })
@@ -180,6 +179,16 @@ func choose[T any](t *testing.T, all []T, name func(T) string, list string) []T 
 	})
 }
 
+// releaseOf returns the version of a program, such as 0.4.0-dev.
+func releaseOf(t *testing.T, program string) string {
+	out, err := exec.Command(program, "version").Output()
+	words := strings.Fields(string(out))
+	if err != nil || len(words) < 2 {
+		t.Fatalf("%s version prints %q: %v", program, out, err)
+	}
+	return words[1]
+}
+
 // commandProgram returns the program that runs commands such as status --check.
 func commandProgram(t *testing.T) string {
 	for _, given := range []string{*commandFlag, *programFlag} {
@@ -187,11 +196,7 @@ func commandProgram(t *testing.T) string {
 			return given
 		}
 	}
-	file := filepath.Join(t.TempDir(), "perdure")
-	if out, err := exec.Command("go", "build", "-o", file, "github.com/perdure/perdure/cmd/perdure").CombinedOutput(); err != nil {
-		t.Fatalf("build the program: %v\n%s", err, out)
-	}
-	return file
+	return harness.Program(t)
 }
 
 func replayCommand(seed uint64) string {

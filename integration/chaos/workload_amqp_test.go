@@ -21,10 +21,10 @@ import (
 // right in a transaction. Other jobs expire. So each job waits, is in both queues, or is a dead letter, exactly once.
 // Temporary queues leave nothing behind, and if-empty deletes no message. workload_amqp_book_test.go has the checks.
 var overAMQP = workload{
-	name:    "amqp",
-	stores:  []store{{name: virtualStore, virtual: true}, {name: topologyStore, virtual: true}, {name: lettersStore, virtual: true}},
-	notOld:  true,
-	onlyNew: true,
+	name:   "amqp",
+	stores: []store{{name: virtualStore, virtual: true}, {name: topologyStore, virtual: true}, {name: lettersStore, virtual: true}},
+	notOld: true,
+	since:  "0.4.0",
 	start: func(r *run) checks {
 		b := newDoorBook(r)
 		if err := r.await(func(ctx context.Context) error { return r.undisturbed(ctx, r.fleet.Nodes[0], declareAll) }); err != nil {

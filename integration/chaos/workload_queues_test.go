@@ -29,10 +29,10 @@ var queues = workload{
 		{name: "queues-far", apart: true, second: true, keys: "retention: {time: 720h}"},
 		{name: "queues-tight", apart: true, keys: fmt.Sprintf("durables: [{name: work, type: shared, message_limit: %d, discard: refuse}]", tightLimit)},
 	},
-	links:   []string{"{name: queues, from: queues-far, to: queues}"},
-	drains:  []string{"queues/work", "queues/own", "queues-tight/work"},
-	notOld:  true,
-	onlyNew: true,
+	links:  []string{"{name: queues, from: queues-far, to: queues}"},
+	drains: []string{"queues/work", "queues/own", "queues-tight/work"},
+	notOld: true,
+	since:  "0.4.0",
 	start: func(r *run) checks {
 		q, tight, got := newJobBook(r), r.ledger("queues-tight"), guard(map[string]bool{})
 		r.jobs = q

@@ -20,9 +20,9 @@ var unwanted = workload{
 		{name: "picky-dead"},
 		{name: "picky-out", keys: `durables: [{name: out, type: standard, matcher: '{"kind":"moved"}'}]`},
 	},
-	drains:  []string{"picky/work"},
-	notOld:  true,
-	onlyNew: true,
+	drains: []string{"picky/work"},
+	notOld: true,
+	since:  "0.4.0",
 	start: func(r *run) checks {
 		g := r.ledger("picky")
 		r.sources("unwanted-publisher", 1, func(l *life) error {
