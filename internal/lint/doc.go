@@ -4,7 +4,8 @@
 // included, and names each place that breaks a rule together with what to do
 // instead:
 //
-//   - layers: which package may import which of ours (layers_test.go);
+//   - layers: which package may import which of ours (layers_test.go, folders_test.go);
+//   - lines: no new wide one, and no new statement hidden in a condition (ratchet_test.go);
 //   - dependencies: which modules we use at all, and where (deps.txt);
 //   - purity: no clock, chance, goroutine, file or socket in the packages that
 //     run while entries are applied (rules_test.go);
@@ -12,7 +13,7 @@
 //     fmt.Print and no package-wide logger outside commands (rules_test.go);
 //   - shape: package comments that go doc shows, package names, size of
 //     interfaces (shape_test.go);
-//   - offers: users can import only the packages that docs/promises.md offers, and older
+//   - offers: users can import only the packages that docs/promises.md offers, and shared or older
 //     ones that say that they are not offered (offered_test.go);
 //   - ignore comments: each gives its reason (ignore_test.go);
 //   - pages: the symbols, files and links that they name exist (architecture_test.go,
