@@ -1,6 +1,6 @@
 # Few verbs. What each check does stands in .ci/run.
 
-.PHONY: check ci cross lint test long short race watermill amqp amqp-differential amqp-scale chaos chaos-packages disasters buckets members moves decay decay-cost fuzz sim storm soak long-soak poison fencing takeover urgent priorities links sites ways greedy guards unguarded flights polls bench bench-packages newest-grpc proto fmt demo release release-check deploy-check deploy-all
+.PHONY: check ci cross lint test long short race watermill amqp amqp-differential amqp-scale chaos chaos-packages disasters buckets members moves decay decay-cost fuzz sim storm soak long-soak poison fencing takeover urgent priorities links sites ways greedy guards unguarded flights polls bench bench-packages newest-grpc proto fmt demo release release-check vulncheck deploy-check deploy-all
 
 SEED ?= 1
 SEEDS ?= 1
@@ -164,6 +164,10 @@ release: ## archives, Debian packages, images, the wheel, the npm file, SBOMs an
 
 release-check: ## installs each file of a release, and from a Git URL, as the README says; PROGRAM= names a built perdure; ARGS='-skip GoInstall'
 	PROGRAM='$(abspath $(PROGRAM))' tools/deploycheck/run -run 'TestDist|TestRelease' $(ARGS)
+	tools/vulncheck
+
+vulncheck: ## govulncheck, which fails without its database; VULNDB=file:///path names a copy
+	tools/vulncheck
 
 deploy-check: ## runs the files of deploy/; PROGRAM= names a built perdure. A check that cannot run prints NOT RUN
 	$(if $(PROGRAM),,go build -o bin/perdure ./cmd/perdure)

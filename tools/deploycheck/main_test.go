@@ -80,7 +80,7 @@ ip link add name bridge0 type bridge; ip address add 10.77.0.1/16 dev bridge0; i
 // notRun ends a test that this machine does not allow.
 func notRun(t *testing.T, reason any) {
 	t.Helper()
-	if *given == "" {
+	if *given == "" || *dist != "" {
 		t.Fatalf("NOT RUN: %v", reason)
 	}
 	//lint:ignore house the output names the test and the reason
