@@ -475,6 +475,29 @@ modelled("a message that is passed on keeps the changes of the program", async (
   same([body, fields, ttl], ["b", '{"n":2}', "5ms"]);
 });
 
+modelled("a delay beyond the inherited life gets a warning", async ({ server, client, work }) => {
+  await client.publish("jobs", { body: "a", ttl: 5000 });
+  const [d] = await work.receive();
+  const [{ warn }, warnings] = [console, []];
+  console.warn = (text) => warnings.push(text);
+  try {
+    await client.publish("jobs", d, { delay: 1000 });
+    await client.publish("jobs", ["other", d], { delay: 6000 });
+    await client.publish("jobs", Object.assign(d, { ttl: 9000 }), { delay: 6000 });
+  } finally {
+    console.warn = warn;
+  }
+  same([warnings.length, server.messages.length], [1, 5]);
+  match(warnings[0], /expires within its delay of 6000ms/);
+});
+
+modelled("a delivery inside a Proxy can be passed on", async ({ server, client, work }) => {
+  await client.publish("jobs", { body: "a", fields: { n: 1 } });
+  const [d] = await work.receive();
+  await client.publish("jobs", new Proxy(d, {}), { delay: 1 });
+  same([server.messages[1].body_base64, server.messages[1].fields], ["YQ==", '{"n":1}']);
+});
+
 modelled("results can be logged", async ({ client, work }) => {
   same(JSON.stringify(await client.publish("jobs", { body: "a", fields: { n: 2, big: [2n ** 60n] } })), '{"ids":["1"],"interested":true,"duplicate":false}');
   const { id, body, fields } = JSON.parse(JSON.stringify((await work.receive())[0]));

@@ -171,6 +171,16 @@ def _encode_again(m: Received, keyed: bool) -> Json:
     return encode(Message(m.body, key=m.key or None, headers=headers)) | rest
 
 
+def warn_of_delay(messages: Sequence[Publishable], delay: str) -> None:
+    """Warns if a message that is passed on expires before its delay ends. The caller has encoded the messages."""
+    for m in messages:
+        ttl = (m._ttl_left or m._ttl) if isinstance(m, Received) else None
+        if ttl and seconds_of(ttl) <= seconds_of(delay):
+            text = "a message that is passed on inherits a time to live of %s, so it expires within its delay of %s"
+            log.warning(text + "; publish a new Message with its body instead", ttl, delay)
+            return
+
+
 def _expiry(ttl: str, stamp: str | None) -> float | None:
     """Returns when the life of a message ends, or None if the clock cannot tell."""
     if stamp is None:
