@@ -30,6 +30,14 @@ const values = `{"key":"k","headers":{"h":"v"},"body_base64":"/wA=","fields":{
 
 // TestScenarios runs the scenarios of each package, and the example of its README.
 func TestScenarios(t *testing.T) {
+	for _, p := range playScenarios(t) {
+		p.succeeds()
+		t.Log(p.output())
+	}
+}
+
+// playScenarios returns the ended process of each language.
+func playScenarios(t *testing.T) []*process {
 	definition := `
 realm: tests
 clusters:
@@ -73,8 +81,7 @@ clusters:
 		f.AwaitPending("default", "kitchen", 0)
 	}
 	for _, p := range running {
-		p.succeeds()
-		t.Log(p.output())
+		p.signal(0) // only waits
 	}
 
 	stored := browse(t, c, "values")
@@ -86,6 +93,7 @@ clusters:
 			t.Errorf("a package has stored\n%s, want\n%s", m.AppendMembers(nil), want.AppendMembers(nil))
 		}
 	}
+	return running
 }
 
 // runExample runs the examples of a package's README without the part that matches omit. Once they print a text, it ends them with Ctrl-C.

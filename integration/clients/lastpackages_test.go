@@ -1,0 +1,54 @@
+//go:build clients && versions && linux
+
+package clients
+
+import (
+	"regexp"
+	"testing"
+)
+
+// differences has the tests of the last release's packages that fail with this version, as file/name, each with its reason.
+// A reason says why a program can live with the difference. The table is empty after a release.
+var differences = map[string]string{}
+
+// reports says how to read the output of each language's tests.
+var reports = map[string]struct{ failure, summary *regexp.Regexp }{
+	"python":     {regexp.MustCompile(`(?m)^(?:FAIL|ERROR): (\w+) `), regexp.MustCompile(`(?m)^Ran \d\d+ tests`)},
+	"typescript": {regexp.MustCompile(`(?m)^ *✖ (.+) \([\d.]+ms\)$`), regexp.MustCompile(`(?m)^ℹ tests \d\d+`)},
+}
+
+// TestLastPackages runs the tests of the last release with the packages and the servers of this version.
+// "integration/clients/run released FOLDER" installs them in the place of ours.
+func TestLastPackages(t *testing.T) {
+	t.Setenv("NO_COLOR", "1")
+	failed := map[string]bool{}
+	judge := func(l language, program string, p *process) {
+		file, report := program+l.extension, reports[l.name]
+		output := p.signal(0).output()
+		failures := report.failure.FindAllStringSubmatch(output, -1)
+		if !report.summary.MatchString(output) || p.cmd.ProcessState.Success() != (len(failures) == 0) {
+			t.Errorf("%s of the release has not run all its tests: %v", file, p.cmd.ProcessState)
+		}
+		for _, match := range failures {
+			failed[file+"/"+match[1]] = true
+		}
+	}
+	for i, p := range playScenarios(t) {
+		judge(languages[i], "scenarios", p)
+	}
+	withoutServers := map[string]string{"python": "faults", "typescript": "virtual"}
+	for _, l := range languages {
+		program := withoutServers[l.name]
+		judge(l, program, start(t, l.command(program)))
+	}
+	for name := range failed {
+		if differences[name] == "" {
+			t.Errorf("%q of the release fails; keep the old behaviour, or give the reason in differences", name)
+		}
+	}
+	for name := range differences {
+		if !failed[name] {
+			t.Errorf("%q passes, or the release has no such test; remove it from differences", name)
+		}
+	}
+}
