@@ -54,6 +54,7 @@ var outsiderCalls = map[string]struct{ request, ends string }{
 	"RedriveDeadLetters": {request: `store: "failed"`},
 	"DeleteDurable":      {request: `durable: "gone"`, ends: "NO_SUCH_DURABLE"},
 	"DeleteIdleDurable":  {request: `durable: "gone"`, ends: "NO_SUCH_DURABLE"},
+	"UnsubscribeOnce":    {request: `durable: "gone" key: "k"`, ends: "NO_SUCH_DURABLE"},
 	"ChangeDurable":      {ends: "INVALID_ARGUMENT"}, // the leader says that the durable is a listed one
 	"EnsureDurable":      {request: `durable: "new" kind: KIND_SHARED`},
 	"EnsureEndpoint":     {request: `name: "more"`},

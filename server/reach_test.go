@@ -85,6 +85,11 @@ func testConfinedEndpoint(t *testing.T) {
 			_, err := n.admin.Unsubscribe(n.ctx(), &perdurepb.UnsubscribeRequest{Endpoint: "eu", DurableId: must(ensure("us", d+".made")).GetDurableId(), Durable: "eu.made"})
 			return of(err)
 		},
+		"unsubscribe once": func(d string) *perdurepb.Error {
+			must(ensure("us", d+".once"))
+			_, err := n.admin.UnsubscribeOnce(n.ctx(), &perdurepb.UnsubscribeOnceRequest{Endpoint: "eu", Durable: d + ".once", Key: []byte("k")})
+			return of(err)
+		},
 		"browse": func(d string) *perdurepb.Error {
 			_, err := must(n.messages.Browse(n.ctx(), &perdurepb.BrowseRequest{Endpoint: "eu", Durable: d})).Recv()
 			return of(err)

@@ -3,6 +3,7 @@ package dataapi
 import (
 	"context"
 	"encoding/json"
+	"regexp"
 	"time"
 
 	"github.com/perdure/perdure/client"
@@ -112,10 +113,23 @@ func startOf(from string) (client.SubscribeOption, error) {
 }
 
 func deleteDurable(ctx context.Context, c *call) (any, error) {
-	// A repeat could delete a new durable of this name. The header also shows that a proxy has changed the path of a key.
-	if c.r.Header["Idempotency-Key"] != nil {
-		return nil, httpjson.Invalid("this route takes no header Idempotency-Key, and a repeat would act again; " +
-			"leave it out, and look before you repeat the request")
+	key, err := httpjson.IdempotencyKey(c.r)
+	switch {
+	case err != nil:
+		return nil, err
+	case key == "":
+		return done{}, c.own.Admin().Unsubscribe(ctx, c.endpoint, c.name("durable"))
+	case keyOfOldPackage.MatchString(key) && (c.Has("timeout") || !bareUUID.MatchString(key)):
+		return nil, httpjson.Invalid("this Idempotency-Key looks like that of a package of 0.3.0 which deletes a key of a map, " +
+			"so a proxy may have changed the path; upgrade the package, or give a key of another form, such as a UUID with hyphens")
 	}
-	return done{}, c.own.Admin().Unsubscribe(ctx, c.endpoint, c.name("durable"))
+	return done{}, c.own.Admin().UnsubscribeOnce(ctx, key, c.endpoint, c.name("durable"))
 }
+
+// The packages of 0.3.0 delete a durable without an idempotency key, and a key of a map with a random one. A proxy that decodes paths
+// turns the deletion of the map's key ../../../durables/work into that of a durable. Only the idempotency key shows that.
+// A UUID without hyphens has the form of Python's keys, but the packages also send a timeout.
+var (
+	keyOfOldPackage = regexp.MustCompile(`^([0-9a-f]{32}|[A-Za-z0-9+/]{24})$`)
+	bareUUID        = regexp.MustCompile(`^.{12}4...[89ab].{15}$`)
+)

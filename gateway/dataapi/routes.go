@@ -69,7 +69,7 @@ var routes = []route{
 		pattern: "PATCH " + durablePath, name: "changeDurable", serve: changeDurable, needs: toCreate, answer: changed{}, audited: true,
 		params: "matcher subjects rules",
 	},
-	{pattern: "DELETE " + durablePath, name: "deleteDurable", serve: deleteDurable, needs: toCreate, answer: done{}, audited: true},
+	{pattern: "DELETE " + durablePath, name: "deleteDurable", serve: deleteDurable, needs: toCreate, answer: done{}, audited: true, headers: "Idempotency-Key"},
 	{
 		pattern: "POST " + durablePath + "/receive", name: "receive", serve: receive, needs: toSubscribe, answer: received{}, waits: true,
 		params: "max wait lease ack fields", headers: clientHeader,

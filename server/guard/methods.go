@@ -146,6 +146,7 @@ var methods = map[string]method{
 	perdurepb.Admin_RewindDurable_FullMethodName:     {ofNames, onStore, 0},
 	perdurepb.Admin_EnsureDurable_FullMethodName:     {ofTexts, onEndpoint(realm.MayCreateDurables), 0},
 	perdurepb.Admin_ChangeDurable_FullMethodName:     {ofTexts, onEndpoint(realm.MayCreateDurables), 0},
+	perdurepb.Admin_UnsubscribeOnce_FullMethodName:   {ofNames, onEndpoint(realm.MayCreateDurables), 0},
 	perdurepb.Admin_Unsubscribe_FullMethodName:       {ofNames, onEndpoint(realm.MayCreateDurables), 0},
 	perdurepb.Admin_EnsureEndpoint_FullMethodName:    {ofDocument, onRealm(realm.MayWriteRealm), byView},
 

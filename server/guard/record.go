@@ -71,6 +71,8 @@ func resultOf(answer any) string {
 	switch m := answer.(type) {
 	case *perdurepb.ApplyRealmResponse:
 		revision = m.GetRevision()
+	case *perdurepb.UnsubscribeOnceRequest:
+		return fmt.Sprintf("durable %s of endpoint %s", m.GetDurable(), m.GetEndpoint())
 	case *perdurepb.EnsureEndpointResponse:
 		revision = m.GetRevision()
 	}

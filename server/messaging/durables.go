@@ -41,6 +41,11 @@ func (msg *Messaging) Unsubscribe(ctx context.Context, m *perdurepb.UnsubscribeR
 	if err != nil {
 		return nil, fault.Of(err)
 	}
+	return unsubscribe(ctx, t, m)
+}
+
+// unsubscribe deletes a dynamic durable of a target, unless another subscription uses it.
+func unsubscribe(ctx context.Context, t *route.Target, m *perdurepb.UnsubscribeRequest) (*perdurepb.UnsubscribeResponse, error) {
 	elsewhere := fault.Newf(perdurepb.Reason_REASON_INVALID_ARGUMENT, "endpoint %s does not lead to the store of the durable", m.GetEndpoint())
 	if m.GetStore() != "" && m.GetStore() != t.Store.Name {
 		return nil, elsewhere
@@ -49,7 +54,7 @@ func (msg *Messaging) Unsubscribe(ctx context.Context, m *perdurepb.UnsubscribeR
 	holders := m.GetHolders()[:min(len(m.GetHolders()), 1+streaming.MaxClosed)]
 	var gone bool // an earlier attempt has deleted it
 	var refused *fault.Fault
-	err = t.Do(ctx, func(svc *service.Service) {
+	err := t.Do(ctx, func(svc *service.Service) {
 		d, ok := svc.Durable(id)
 		if name := m.GetDurable(); name != "" && (t.Store.MovedFrom != 0 || svc.LoadOf(t.Store.ID) != 0) {
 			// A load gives the durables other ids, and the client may know only an earlier one.

@@ -603,6 +603,7 @@ const (
 	Admin_PauseDurable_FullMethodName       = "/perdure.v1.Admin/PauseDurable"
 	Admin_RewindDurable_FullMethodName      = "/perdure.v1.Admin/RewindDurable"
 	Admin_Unsubscribe_FullMethodName        = "/perdure.v1.Admin/Unsubscribe"
+	Admin_UnsubscribeOnce_FullMethodName    = "/perdure.v1.Admin/UnsubscribeOnce"
 	Admin_EnsureEndpoint_FullMethodName     = "/perdure.v1.Admin/EnsureEndpoint"
 	Admin_ListClients_FullMethodName        = "/perdure.v1.Admin/ListClients"
 	Admin_DisconnectClient_FullMethodName   = "/perdure.v1.Admin/DisconnectClient"
@@ -745,6 +746,9 @@ type AdminClient interface {
 	// Unsubscribe deletes the dynamic durable of a subscription, if no other one uses it. It may be
 	// repeated.
 	Unsubscribe(ctx context.Context, in *UnsubscribeRequest, opts ...grpc.CallOption) (*UnsubscribeResponse, error)
+	// UnsubscribeOnce is Unsubscribe by name, under an idempotency key. For 10 minutes, a repeat concerns only the durable
+	// that the first call has found.
+	UnsubscribeOnce(ctx context.Context, in *UnsubscribeOnceRequest, opts ...grpc.CallOption) (*UnsubscribeResponse, error)
 	// EnsureEndpoint adds an endpoint to the realm definition, and its store if that is missing. It
 	// answers as ApplyRealm does, and may be repeated.
 	EnsureEndpoint(ctx context.Context, in *EnsureEndpointRequest, opts ...grpc.CallOption) (*EnsureEndpointResponse, error)
@@ -1259,6 +1263,16 @@ func (c *adminClient) Unsubscribe(ctx context.Context, in *UnsubscribeRequest, o
 	return out, nil
 }
 
+func (c *adminClient) UnsubscribeOnce(ctx context.Context, in *UnsubscribeOnceRequest, opts ...grpc.CallOption) (*UnsubscribeResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(UnsubscribeResponse)
+	err := c.cc.Invoke(ctx, Admin_UnsubscribeOnce_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
 func (c *adminClient) EnsureEndpoint(ctx context.Context, in *EnsureEndpointRequest, opts ...grpc.CallOption) (*EnsureEndpointResponse, error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
 	out := new(EnsureEndpointResponse)
@@ -1570,6 +1584,9 @@ type AdminServer interface {
 	// Unsubscribe deletes the dynamic durable of a subscription, if no other one uses it. It may be
 	// repeated.
 	Unsubscribe(context.Context, *UnsubscribeRequest) (*UnsubscribeResponse, error)
+	// UnsubscribeOnce is Unsubscribe by name, under an idempotency key. For 10 minutes, a repeat concerns only the durable
+	// that the first call has found.
+	UnsubscribeOnce(context.Context, *UnsubscribeOnceRequest) (*UnsubscribeResponse, error)
 	// EnsureEndpoint adds an endpoint to the realm definition, and its store if that is missing. It
 	// answers as ApplyRealm does, and may be repeated.
 	EnsureEndpoint(context.Context, *EnsureEndpointRequest) (*EnsureEndpointResponse, error)
@@ -1750,6 +1767,9 @@ func (UnimplementedAdminServer) RewindDurable(context.Context, *RewindDurableReq
 }
 func (UnimplementedAdminServer) Unsubscribe(context.Context, *UnsubscribeRequest) (*UnsubscribeResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method Unsubscribe not implemented")
+}
+func (UnimplementedAdminServer) UnsubscribeOnce(context.Context, *UnsubscribeOnceRequest) (*UnsubscribeResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method UnsubscribeOnce not implemented")
 }
 func (UnimplementedAdminServer) EnsureEndpoint(context.Context, *EnsureEndpointRequest) (*EnsureEndpointResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method EnsureEndpoint not implemented")
@@ -2546,6 +2566,24 @@ func _Admin_Unsubscribe_Handler(srv interface{}, ctx context.Context, dec func(i
 	return interceptor(ctx, in, info, handler)
 }
 
+func _Admin_UnsubscribeOnce_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(UnsubscribeOnceRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(AdminServer).UnsubscribeOnce(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Admin_UnsubscribeOnce_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(AdminServer).UnsubscribeOnce(ctx, req.(*UnsubscribeOnceRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 func _Admin_EnsureEndpoint_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
 	in := new(EnsureEndpointRequest)
 	if err := dec(in); err != nil {
@@ -3042,6 +3080,10 @@ var Admin_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "Unsubscribe",
 			Handler:    _Admin_Unsubscribe_Handler,
+		},
+		{
+			MethodName: "UnsubscribeOnce",
+			Handler:    _Admin_UnsubscribeOnce_Handler,
 		},
 		{
 			MethodName: "EnsureEndpoint",
