@@ -50,7 +50,7 @@ func TestRulesOfADurable(t *testing.T) {
 func testRulesOfADurable(t *testing.T) {
 	_, v := ownShop(t)
 	for rules, place := range map[string]string{
-		`{"backoff": ["1s", "soon"]}`: "rules.backoff[1]", `{"priorities": 33}`: "rules.priorities", `{"prio": 3}`: "prio",
+		`{"backoff": ["1s", "soon"]}`: "rules.backoff[1]", `{"priorities": 257}`: "rules.priorities", `{"prio": 3}`: "prio",
 		`{"dead_letter": "bills"}`: "rules.dead_letter", `{"priorities": 2, "key_order": true}`: "key_order", `[]`: "rules",
 	} {
 		v.Ask("PUT "+work, `{"kind": "shared", "rules": `+rules+`}`).Refused(400, "INVALID_ARGUMENT", place)

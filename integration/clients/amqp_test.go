@@ -98,7 +98,7 @@ func giveArguments(s *stage) {
 	create := func(r rules, answer ...string) {
 		s.call(order{Call: callCreate, Subjects: s.subjects("*"), Rules: &r}, answer...)
 	}
-	create(rules{Priorities: 33}, "PRECONDITION_FAILED", "x-max-priority")
+	create(rules{Priorities: 257}, "PRECONDITION_FAILED", "x-max-priority")
 	create(rules{MaxDeliveries: 2, DeadLetter: strings.Repeat("x", 256)}, "PRECONDITION_FAILED", "x-dead-letter-routing-key")
 	if d := s.describeQueue(name); d != nil {
 		s.fail("bad arguments have created the durable %s", d.Name)

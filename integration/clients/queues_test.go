@@ -101,7 +101,7 @@ func giveRules(s *stage) {
 		change(&r)
 		s.call(order{Call: callCreate, Subjects: s.subjects("*"), Rules: &r}, answer...)
 	}
-	create(func(r *rules) { r.Priorities = 33 }, "INVALID_ARGUMENT", "rules.priorities")
+	create(func(r *rules) { r.Priorities = 257 }, "INVALID_ARGUMENT", "rules.priorities")
 	create(func(r *rules) { r.Backoff = -1000 }, "INVALID_ARGUMENT", "rules.backoff[0]")
 	create(func(r *rules) { r.DeadLetter = "jobs" }, "rules.dead_letter")
 	if _, err := s.client.Admin().Durable(s.ctx, jobsEndpoint, s.durables[0]); !errors.Is(err, client.ErrNoSuchDurable) {

@@ -12,7 +12,7 @@ export interface Rules {
   /** A store that the template allows. */
   deadLetter?: string;
   discardFailed?: boolean;
-  /** 2 to 32 levels of a shared durable. */
+  /** 2 to 256 levels of a shared durable. */
   priorities?: number;
   /** The field that has the level of a message: "priority" by default. */
   priority?: string;

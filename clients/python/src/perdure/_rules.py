@@ -16,7 +16,7 @@ class Rules(TypedDict, total=False):
     ack_timeout: float
     dead_letter: str  # a store that the template allows
     discard_failed: bool
-    priorities: int  # 2 to 32 levels of a shared durable
+    priorities: int  # 2 to 256 levels of a shared durable
     priority: str  # the field that has the level of a message; by default "priority"
     key: str
     key_order: bool
