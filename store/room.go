@@ -28,6 +28,18 @@ func (v volume) within(limits volume) bool {
 func (s *storeState) held() volume   { return volume{s.messages, s.bytes} }
 func (s *storeState) limits() volume { return volume{s.spec.messageLimit, s.spec.byteLimit} }
 
+// limitsFor returns the limits that concern a command by which the store grows so much.
+func (s *storeState) limitsFor(growth volume) volume {
+	limits := s.limits()
+	if growth.messages == 0 {
+		limits.messages = 0
+	}
+	if growth.bytes == 0 {
+		limits.bytes = 0
+	}
+	return limits
+}
+
 // without returns what b would count for if so many of its pairs were gone.
 func (b batch) without(pairs uint64) volume {
 	b.live -= min(b.live, pairs)
@@ -37,12 +49,14 @@ func (b batch) without(pairs uint64) volume {
 
 // roomPlan is what a command would do to one store.
 type roomPlan struct {
-	s      *storeState
-	fresh  []batch              // that the command stores
-	keys   map[plannedKey]int   // position in fresh of the key's newest message; -1: deleted. For look-ups only
-	leaves []departure          // may overlap, and may have messages that are not pending
-	losses map[message.ID]*loss // by the first id of the batch; for look-ups only
-	giveUp []Range              // retained batches that make room
+	s       *storeState
+	fresh   []batch              // that the command stores
+	keys    map[plannedKey]int   // position in fresh of the key's newest message; -1: deleted. For look-ups only
+	leaves  []departure          // may overlap, and may have messages that are not pending
+	losses  map[message.ID]*loss // by the first id of the batch; for look-ups only
+	giveUp  []Range              // retained batches that make room
+	growth  volume               // decide sets it
+	reserve bool                 // the command may use the reserve
 }
 
 type plannedKey struct {
@@ -148,17 +162,12 @@ func (m *Machine) decide(p *roomPlan) string {
 	freed, unwanted := p.free()
 	defer s.spare.tidy()
 	growth := more.minus(freed)
+	p.growth = growth
 	why, all := s.passes(growth), m.retained(s)
 	if why == "" || all == nil || !ends(all.rules) || m.rules.letters[s.id] {
 		return why
 	}
-	limits := s.limits()
-	if growth.messages == 0 {
-		limits.messages = 0
-	}
-	if growth.bytes == 0 {
-		limits.bytes = 0
-	}
+	limits := s.limitsFor(growth)
 	if !s.spare.wanted.minus(unwanted).plus(more).within(limits) {
 		return why
 	}
@@ -237,11 +246,16 @@ func (m *Machine) planRoom(t *transaction) (plans []*roomPlan, why string) {
 		if d := m.byID[c.Durable]; d != nil && of[d.store] != nil {
 			for _, r := range rangesOf(c) {
 				of[d.store].leaves = append(of[d.store].leaves, departure{d, r})
+				of[d.store].reserve = t.UseReserve
 			}
 		}
 	}
 	for _, p := range plans {
-		if why := m.decide(p); why != "" {
+		decide := m.decide
+		if p.reserve {
+			decide = m.decideWithReserve
+		}
+		if why := decide(p); why != "" {
 			return nil, why
 		}
 	}

@@ -118,7 +118,7 @@ func (c *connection) serve() {
 			c.backlog.end()
 		})
 		c.finish()
-		c.out.end(&wire.Method{ID: wire.ConnectionCloseOK})
+		c.out.end(c.answerToClose())
 		c.fail(err)
 		watching.Wait()
 		c.out.drain()
@@ -144,6 +144,17 @@ func (c *connection) serve() {
 	c.out.drain()
 	_ = c.socket.Close() // the server closes it again; the cluster may need longer than the client should wait
 	finishing.Wait()
+}
+
+// answerToClose returns the answer to connection.close, after all lanes have ended. It confirms the close only if they have lost no message.
+func (c *connection) answerToClose() *wire.Method {
+	for _, l := range c.lanes() {
+		if err := l.loss(); err != nil {
+			e := &wire.Error{Code: wire.ConnectionForced, Text: because(err, 0).Text}
+			return e.Close(wire.ConnectionClose)
+		}
+	}
+	return &wire.Method{ID: wire.ConnectionCloseOK}
 }
 
 // refuse tells the client why the connection ends, and waits a while for its answer. Closing at once could discard the reason.
@@ -224,7 +235,7 @@ func (c *connection) tick(n int) {
 	if blocked := p.stalled >= blockedTicks; c.blocked.Swap(blocked) != blocked && c.hearsBlocked {
 		m := &wire.Method{ID: wire.ConnectionUnblocked}
 		if blocked {
-			m.ID, m.Text = wire.ConnectionBlocked, "the store is full, or its cluster is suspended or has no leader"
+			m.ID, m.Text = wire.ConnectionBlocked, "the store is full or read-only, or its cluster is suspended or has no leader"
 		}
 		c.out.send(0, m)
 	}

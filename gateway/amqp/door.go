@@ -40,6 +40,7 @@ type door struct {
 type counts struct {
 	published, unroutable, refused  atomic.Uint64 // messages; the last two are parts of the first
 	returned                        atomic.Uint64 // a part of unroutable
+	givenUp                         atomic.Uint64 // see lane.giveUp
 	delivered                       atomic.Uint64
 	channelErrors, connectionErrors atomic.Uint64
 }

@@ -37,8 +37,9 @@ type lane struct {
 		prefetch int // of each new consumer; 0 for no limit
 		limit    int // of all consumers together; 0 for none
 
-		storing    []*publish    // in their order
-		confirming chan struct{} // while a goroutine waits for their outcomes; it closes the channel
+		storing    []*publish    // with confirms, in their order
+		outbox     outbox        // without confirms
+		confirming chan struct{} // while a goroutine waits for the outcomes of either; it closes the channel
 		lost       error         // why a message without a confirmation was not stored
 
 		consumers map[string]*consumer // by tag
@@ -141,7 +142,7 @@ func (l *lane) run(commands []command) int {
 		}
 		clear(commands[:len(run)]) // so a long run does not keep the copies of its finished messages
 		if ended {
-			l.release(run)
+			l.discard(run, errChannelEnded)
 		} else {
 			l.fail(l.publish(run), wire.BasicPublish)
 		}
@@ -150,7 +151,7 @@ func (l *lane) run(commands []command) int {
 		if !ended {
 			l.fail(l.handle(cmd.method), cmd.method.ID)
 		}
-		if cmd.method.ID == wire.ChannelClose {
+		if cmd.method.ID == wire.ChannelClose && (l.loss() == nil || l.c.ctx.Err() == nil) { // else the connection's end is the answer
 			l.send(&wire.Method{ID: wire.ChannelCloseOK})
 		}
 		l.c.admission.release(cmd.cost)
@@ -249,9 +250,15 @@ func (l *lane) catchUp(all bool) error {
 	l.unstored.Wait()
 	l.mu.Lock()
 	all, l.mu.settled = all || l.mu.settled, false
-	if l.mu.Unlock(); all {
+	l.mu.Unlock()
+	if all {
 		l.flush()
 	}
+	return l.loss()
+}
+
+// loss returns why a message was lost, if the client cannot know that from a confirmation.
+func (l *lane) loss() error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.mu.lost
@@ -265,10 +272,15 @@ func (l *lane) end() error {
 	l.c.ending.Add(1)
 	consumers := l.stopConsumers()
 	l.c.ending.Add(-1)
+	l.mu.Lock()
+	l.mu.before++ // so the reader adds no settlement from now on
+	l.mu.Unlock()
+	l.awaitSettlements(consumers)
 	l.flush()
 	l.mu.Lock()
 	l.mu.ended = true
 	deliveries, uncommitted := l.mu.core.Close()
+	deliveries = append(l.mu.outbox.dropped, deliveries...)
 	l.mu.Unlock()
 	l.dropKept(uncommitted)
 	l.closeSources(deliveries) // first, because the publishes may wait for the room that these messages take

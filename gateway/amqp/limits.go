@@ -52,6 +52,16 @@ const (
 	maxAnswers = 1 << 20
 )
 
+const (
+	// outboxPosts bounds the copies in one transaction of an outbox. Each may need a batch, and a transaction has at most 4,096.
+	outboxPosts = 2048
+	// batchBytes is about the size of these batches, as with a publisher. The leader reads a whole batch to deliver one message.
+	batchBytes = 64 << 10
+	// An outbox doubles its pause after each refusal, from firstRetry to lastRetry. That is well below stopTime.
+	firstRetry = 5 * time.Millisecond
+	lastRetry  = 500 * time.Millisecond
+)
+
 // While a server has maxDoorChannels, a connection may open only fewChannels. So a greedy client locks nobody out.
 const (
 	maxDoorChannels = 1 << 17

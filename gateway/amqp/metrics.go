@@ -42,6 +42,7 @@ func (d *door) collect(out *metrics.Scrape) {
 	out.Count(metrics.AMQPUnroutable, d.counts.unroutable.Load())
 	out.Count(metrics.AMQPReturned, d.counts.returned.Load())
 	out.Count(metrics.AMQPRefused, d.counts.refused.Load())
+	out.Count(metrics.AMQPGivenUp, d.counts.givenUp.Load())
 	out.Count(metrics.AMQPDelivered, d.counts.delivered.Load())
 	out.Count(metrics.AMQPErrors, d.counts.channelErrors.Load(), "channel")
 	out.Count(metrics.AMQPErrors, d.counts.connectionErrors.Load(), "connection")

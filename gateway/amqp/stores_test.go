@@ -255,8 +255,6 @@ func TestConsumersComeAndGoWhileReadOnly(t *testing.T) {
 			equal(t, "consumers", ch.queue("work").Consumers, 0)
 			ch.bind("work", "amq.direct", cluster)
 			ch.refused(method{ID: wire.QueueDeclare, Queue: "new"}, wire.PreconditionFailed, "read-only")
-			ch.publish("", "work", "unconfirmed")
-			ch.closedWith(wire.PreconditionFailed, "read-only")
 			confirmed := n.channel().confirms()
 			confirmed.publish("", "work", "refused")
 			equal(t, "confirmation", confirmed.outcomes(1, 1), "-")

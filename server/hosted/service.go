@@ -58,12 +58,13 @@ type Progress struct {
 	Resizing  atomic.Uint64                       // the revision whose services the group was told to have
 
 	// Of a service that leads.
-	Judged    atomic.Pointer[catalog.View] // the view for which it has computed the read-only stores
-	Unadopted atomic.Pointer[[]string]     // the durables of the definition that the cluster lacks, and why
-	Changing  atomic.Pointer[string]       // how far a change of the durability is
-	Stall     Stall                        // of a change of services
-	Saved     atomic.Pointer[SavedStores]  // its last attempt to set stores aside
-	trail     trail                        // for the lag of its standbys
+	Judged     atomic.Pointer[catalog.View] // the view for which it has computed the read-only stores
+	Unadopted  atomic.Pointer[[]string]     // the durables of the definition that the cluster lacks, and why
+	Changing   atomic.Pointer[string]       // how far a change of the durability is
+	Stall      Stall                        // of a change of services
+	Standstill Standstill                   // of workers at a full store
+	Saved      atomic.Pointer[SavedStores]  // its last attempt to set stores aside
+	trail      trail                        // for the lag of its standbys
 }
 
 // NewService returns a service of a cluster that does not run yet. id is the replica that has its seat.

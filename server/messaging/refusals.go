@@ -3,10 +3,12 @@ package messaging
 import (
 	"maps"
 	"sync"
+	"time"
 
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
 	"github.com/perdure/perdure/internal/eventlog"
 	"github.com/perdure/perdure/server/route"
+	"github.com/perdure/perdure/store"
 )
 
 // Refusals counts refused batches by their reason.
@@ -48,5 +50,8 @@ func (o *Refusals) Counts() map[perdurepb.Reason]uint64 {
 func (msg *Messaging) noteRefusal(t *route.Target, refusal *perdurepb.Error) {
 	if refusal.GetReason() == perdurepb.Reason_REASON_STORE_FULL {
 		msg.Process.Events.AddRarely(eventlog.StoreFull, t.Store.Name, t.Cluster.Name, "store %s refuses messages: %s", t.Store.Name, refusal.GetMessage())
+		if store.BeyondReserve(refusal.GetMessage()) {
+			t.Service.Standstill.Note(time.Now(), refusal.GetMessage())
+		}
 	}
 }

@@ -105,7 +105,7 @@ func (p *publishStream) transaction(ctx context.Context, data []byte) (*transact
 	if why := p.messaging.Peers.Lacking(ctx, peers.FeatureDurables, p.target.Cluster.Servers(), peers.AskIfNeeded).Until(); why != "" {
 		return nil, fault.Newf(perdurepb.Reason_REASON_INVALID_ARGUMENT, "cluster %s can carry out transactions when %s", p.target.Cluster.Name, why)
 	}
-	t := &transaction{head: &statepb.Transact{MustBeWanted: p.wanted}, body: data[n:]}
+	t := &transaction{head: &statepb.Transact{MustBeWanted: p.wanted, UseReserve: m.GetUseReserve()}, body: data[n:]}
 	for _, part := range []func(context.Context, *perdurepb.Transaction, *transaction) error{p.posts, p.publishKey, p.acked, p.conditions, p.keys} {
 		if err := part(ctx, &m, t); err != nil {
 			return t, fault.Of(err)

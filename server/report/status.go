@@ -113,6 +113,7 @@ func (rep *Reporter) clusterStatus(ctx context.Context, m *perdurepb.StatusReque
 	for _, h := range rep.Services.Of(c.ID) {
 		if h.Leads() {
 			out.Problems = slices.Concat(out.Problems, h.Stall.Problems(time.Now(), "its services"), h.Saved.Load().Problems())
+			out.Problems = append(out.Problems, h.Standstill.Problems(time.Now())...)
 			out.Warnings = append(out.Warnings, costlyMatchers(ctx, h)...)
 		}
 		if h.Running() {

@@ -1600,8 +1600,9 @@ type Transaction struct {
 	Fences     []*Fence                 `protobuf:"bytes,11,rep,name=fences,proto3" json:"fences,omitempty"`
 	// With a publish key, the store of the stream's endpoint carries the transaction out once. Send it only
 	// if PublishOpened.publish_keys is set: earlier servers would ignore it.
-	PublishKey    []byte `protobuf:"bytes,20,opt,name=publish_key,json=publishKey,proto3" json:"publish_key,omitempty"` // at most 256 bytes
-	Checksum      uint64 `protobuf:"fixed64,21,opt,name=checksum,proto3" json:"checksum,omitempty"`                     // of the content, as the client computes it; a repeat must have the same
+	PublishKey    []byte `protobuf:"bytes,20,opt,name=publish_key,json=publishKey,proto3" json:"publish_key,omitempty"`  // at most 256 bytes
+	Checksum      uint64 `protobuf:"fixed64,21,opt,name=checksum,proto3" json:"checksum,omitempty"`                      // of the content, as the client computes it; a repeat must have the same
+	UseReserve    bool   `protobuf:"varint,40,opt,name=use_reserve,json=useReserve,proto3" json:"use_reserve,omitempty"` // it may pass the limits of a store by one eighth, if it acknowledges a message there; ignored below level 3
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1683,6 +1684,13 @@ func (x *Transaction) GetChecksum() uint64 {
 		return x.Checksum
 	}
 	return 0
+}
+
+func (x *Transaction) GetUseReserve() bool {
+	if x != nil {
+		return x.UseReserve
+	}
+	return false
 }
 
 type PublishOpen struct {
@@ -18850,7 +18858,7 @@ const file_api_perdure_v1_perdure_proto_rawDesc = "" +
 	"delaysFrom\x12\x1f\n" +
 	"\vdelay_marks\x18\b \x01(\fR\n" +
 	"delayMarks\x12\x14\n" +
-	"\x05batch\x18\x0f \x01(\fR\x05batch\"\xfd\x06\n" +
+	"\x05batch\x18\x0f \x01(\fR\x05batch\"\x9e\a\n" +
 	"\vTransaction\x122\n" +
 	"\x05posts\x18\x01 \x03(\v2\x1c.perdure.v1.Transaction.PostR\x05posts\x123\n" +
 	"\x05acked\x18\x02 \x03(\v2\x1d.perdure.v1.Transaction.AckedR\x05acked\x12A\n" +
@@ -18862,7 +18870,9 @@ const file_api_perdure_v1_perdure_proto_rawDesc = "" +
 	"\x06fences\x18\v \x03(\v2\x11.perdure.v1.FenceR\x06fences\x12\x1f\n" +
 	"\vpublish_key\x18\x14 \x01(\fR\n" +
 	"publishKey\x12\x1a\n" +
-	"\bchecksum\x18\x15 \x01(\x06R\bchecksum\x1aq\n" +
+	"\bchecksum\x18\x15 \x01(\x06R\bchecksum\x12\x1f\n" +
+	"\vuse_reserve\x18( \x01(\bR\n" +
+	"useReserve\x1aq\n" +
 	"\x04Post\x12\x1a\n" +
 	"\bendpoint\x18\x01 \x01(\tR\bendpoint\x12\x14\n" +
 	"\x05bytes\x18\x02 \x01(\rR\x05bytes\x12\x18\n" +

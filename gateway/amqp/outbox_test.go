@@ -1,0 +1,166 @@
+package amqp
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/perdure/perdure/gateway/amqp/internal/wire"
+)
+
+// carelessWorker returns a consumer without confirms, whose queue "in" has so many jobs of a size. The queue "out" has further arguments.
+func carelessWorker(n *node, jobs, size int, pairs ...any) testChannel {
+	ch := n.channel().confirms()
+	ch.queue("in")
+	ch.queue("out", pairs...)
+	for i := range jobs {
+		ch.publish("", "in", fmt.Sprintf("%-*d", size, i))
+	}
+	equal(n.T, "confirmations", ch.outcomes(1, uint64(jobs)), strings.Repeat("+", jobs))
+	worker := n.channel()
+	worker.qos(5, false)
+	worker.consume("in")
+	return worker
+}
+
+// passOn publishes a result of a size for each of the next jobs, and then acknowledges the job.
+func passOn(worker testChannel, jobs, size int) {
+	for range jobs {
+		job := worker.next()
+		worker.publish("", "out", fmt.Sprintf("%-*s", size, strings.TrimSpace(job.body)))
+		worker.ack(job.Tag)
+	}
+}
+
+func (n *node) setReadOnly(on bool) {
+	must(n.Connect().Admin().SetReadOnly(n.T.Context(), "main", "", on))
+}
+
+func TestReadOnlyBlocksAWorkerWithoutConfirms(t *testing.T) {
+	onOne(t, func(t *testing.T, n *node) {
+		worker, careful := carelessWorker(n, 20, 0), n.channel().confirms()
+		n.setReadOnly(true)
+		passOn(worker, 5, 0)
+		worker.on(0).expect(wire.ConnectionBlocked)
+		worker.quiet()
+		careful.publish("", "out", "refused")
+		equal(t, "a publish with confirms", careful.outcomes(1, 1), "-")
+		n.setReadOnly(false)
+		passOn(worker, 15, 0)
+		worker.close()
+		careful.has("in")
+		careful.has("out", numbers(0, 20)...)
+	})
+}
+
+func TestCloseWaitsForPublishesWithoutConfirms(t *testing.T) {
+	onOne(t, func(t *testing.T, n *node) {
+		worker, ch := carelessWorker(n, 5, 0), n.channel()
+		n.setReadOnly(true)
+		passOn(worker, 2, 0)
+		worker.receive("2", "3", "4")
+		worker.send(method{ID: wire.ChannelClose})
+		worker.on(0).expect(wire.ConnectionBlocked)
+		worker.listen(time.Minute)
+		worker.quiet()
+		equal(t, "jobs that other workers can get", ch.count("in"), 3)
+		n.setReadOnly(false)
+		worker.expect(wire.ChannelCloseOK)
+		equal(t, "jobs", ch.count("in"), 3)
+		ch.has("out", "0", "1")
+	})
+}
+
+func TestLostResultsKeepTheirJobs(t *testing.T) {
+	t.Parallel()
+	for name, end := range map[string]func(*node, testChannel){
+		"the client goes away": func(_ *node, worker testChannel) { _ = worker.Close() },
+		"the server stops during a close": func(n *node, worker testChannel) {
+			worker.on(0).send(method{ID: wire.ConnectionClose})
+			worker.listen(time.Second)
+			go n.door.Stop()
+			equal(n.T, "the answer", worker.on(0).expect(wire.ConnectionClose, wire.ConnectionCloseOK).ID, wire.ConnectionClose)
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			onSeveral(t, 3, func(t *testing.T, nodes []*node) {
+				n := nodes[0]
+				worker := carelessWorker(n, 5, 0)
+				n.setReadOnly(true)
+				passOn(worker, 5, 0)
+				worker.on(0).expect(wire.ConnectionBlocked)
+				end(n, worker)
+				time.Sleep(2 * orphanTime)
+				n.setReadOnly(false)
+				ch := nodes[1].channel()
+				equal(t, "jobs", ch.count("in"), 5)
+				equal(t, "results", ch.count("out"), 0)
+				equal(t, "publishes that were given up", n.door.counts.givenUp.Load(), 5)
+			})
+		})
+	}
+}
+
+// The jobs fill the store, and each result is larger than its job.
+func TestFullStoreDrainsThroughAWorkerWithoutConfirms(t *testing.T) {
+	t.Parallel()
+	for name, pairs := range map[string][]any{"plain": nil, "reject-publish": {"x-max-length", 100, "x-overflow", "reject-publish"}} {
+		t.Run(name, func(t *testing.T) {
+			onOneWith(t, ", byte_limit: 128KiB, max_message_size: 16KiB", func(t *testing.T, n *node) {
+				worker := carelessWorker(n, 12, 10500, pairs...)
+				passOn(worker, 12, 11500)
+				worker.close()
+				ch := n.channel()
+				ch.has("in")
+				for _, want := range numbers(0, 12) {
+					equal(t, "result", strings.TrimSpace(ch.get("out").body), want)
+				}
+			})
+		})
+	}
+}
+
+func TestStatusNamesWorkersBeyondTheReserve(t *testing.T) {
+	onOneWith(t, ", byte_limit: 128KiB, max_message_size: 16KiB", func(t *testing.T, n *node) {
+		worker, admin := carelessWorker(n, 12, 10500), n.Connect().Admin()
+		named := func() bool {
+			return strings.Contains(fmt.Sprint(must(admin.Status(t.Context())).Clusters[0].Problems), "workers stand still")
+		}
+		passOn(worker, 5, 16000)
+		worker.listen(time.Minute)
+		equal(t, "status names the standstill", named(), true)
+		next := n.channel()
+		next.consume("out")
+		equal(t, "results", drain(next), 5)
+		equal(t, "status still names it", named(), false)
+	})
+}
+
+func TestSmallMessagesDoNotPassOneThatWaitsForRoom(t *testing.T) {
+	onOneWith(t, ", byte_limit: 32KiB, max_message_size: 16KiB", func(t *testing.T, n *node) {
+		ch, large := n.channel(), strings.Repeat("x", 12<<10)
+		ch.queue("work")
+		bodies := []string{large, large, large, "a", large, "b"}
+		for _, body := range bodies {
+			ch.publish("", "work", body)
+			ch.listen(time.Second)
+		}
+		consumer := n.channel()
+		consumer.consume("work")
+		for _, body := range bodies {
+			consumer.ack(consumer.receive(body).Tag)
+		}
+	})
+}
+
+// RabbitMQ drops such a message too, and the program has chosen that limit.
+func TestFullQueueRefusesAPublishWithoutConfirms(t *testing.T) {
+	onOne(t, func(t *testing.T, n *node) {
+		worker := carelessWorker(n, 5, 0, "x-max-length", 2, "x-overflow", "reject-publish")
+		passOn(worker, 5, 0)
+		worker.close()
+		n.channel().has("out", "0", "1")
+		equal(t, "refused messages", n.door.counts.refused.Load(), 3)
+	})
+}
