@@ -249,8 +249,9 @@ func TestDoorIsLost(t *testing.T) {
 				slices.Sort(got)
 				equal(t, "the deliveries of the next consumer", fmt.Sprint(got), "[a b]")
 				heir.call(method{ID: wire.BasicConsume, Queue: "sole", Exclusive: true})
-				equal(t, "the door's queues exist", heir.exists("own") || heir.exists("temporary"), false)
+				equal(t, "the exclusive queue exists", heir.exists("own"), false)
 				nodes[0].awaitDurables(2)
+				equal(t, "the queue with auto-delete exists", heir.exists("temporary"), false)
 				if how != "is cut off" {
 					return
 				}

@@ -31,7 +31,7 @@ type door struct {
 
 	mu struct {
 		sync.Mutex
-		connections map[*connection]struct{}
+		connections map[int64]*connection // by number
 		hosts       map[string]*virtualHost
 	}
 }
@@ -60,7 +60,7 @@ var errStopping = wire.Errorf(wire.ConnectionForced, "the server is stopping; co
 func Open(host *inproc.Host) inproc.Door {
 	d := &door{host: host}
 	d.ctx, d.cancel = context.WithCancel(context.Background())
-	d.mu.connections, d.mu.hosts = map[*connection]struct{}{}, map[string]*virtualHost{}
+	d.mu.connections, d.mu.hosts = map[int64]*connection{}, map[string]*virtualHost{}
 	host.OnQuestion(amqpview.Gateway, d.answer)
 	host.OnScrape(d.collect)
 	host.OnBacklogs(d.collectQueues)
@@ -92,13 +92,13 @@ func (d *door) Serve(socket net.Conn) {
 		d.mu.Unlock()
 		return
 	}
-	d.mu.connections[c] = struct{}{}
+	d.mu.connections[c.number] = c
 	d.serving.Add(1)
 	d.mu.Unlock()
 	defer func() {
 		d.mu.Lock()
 		defer d.mu.Unlock()
-		delete(d.mu.connections, c)
+		delete(d.mu.connections, c.number)
 		d.serving.Done()
 	}()
 	c.serve()
@@ -127,12 +127,20 @@ func (d *door) Stop() {
 func (d *door) connections() []*connection {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	return slices.Collect(maps.Keys(d.mu.connections))
+	return slices.Collect(maps.Values(d.mu.connections))
 }
 
 // openConnections returns those that have logged in, and have not begun to close.
 func (d *door) openConnections() []*connection {
 	return slices.DeleteFunc(d.connections(), func(c *connection) bool { return !c.opened.Load() || c.ctx.Err() != nil })
+}
+
+// isOpen reports whether the connection with a number exists, and has not begun to close.
+func (d *door) isOpen(number int64) bool {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	c := d.mu.connections[number]
+	return c != nil && c.ctx.Err() == nil && !c.finishing.Load()
 }
 
 func (d *door) virtualHosts() map[string]*virtualHost {
@@ -233,7 +241,8 @@ func (d *door) hold(v *virtualHost) error {
 		}
 	}
 	h, err := vhost.Open(v.ctx, c, vhost.Options{
-		Name: v.Name, Messages: v.Messages, Topology: v.Topology, Letters: v.Letters, Server: d.host.Name(), Logger: d.host.Logger(), Keeps: true, Lost: lost,
+		Name: v.Name, Messages: v.Messages, Topology: v.Topology, Letters: v.Letters, Server: d.host.Name(), Logger: d.host.Logger(),
+		Keeps: true, Lost: lost, IsOpen: d.isOpen,
 	})
 	if err != nil {
 		return err

@@ -8,14 +8,15 @@
 // A key is a letter, a slash and an id. An id is that of the door that has made the entry, a dash and a counter, so no key is used twice.
 // A value is an AMQP table. A reader ignores fields that it does not know, and takes a missing one as zero.
 //
-//	d/DOOR  a door       server
-//	x/ID    an exchange  name, type, durable, auto-delete, internal, args, policy
-//	q/ID    a queue      name, durable, auto-delete, door, connection (both only if it is exclusive), args, policy, uses, gone, unless
+//	d/DOOR  a door       server, answers
+//	x/ID    an exchange  name, type, durable, auto-delete, internal, args, policy, abandoned
+//	q/ID    a queue      name, durable, auto-delete, door, connection (both only if it is exclusive), args, policy, uses, gone, unless, asked, abandoned
 //	b/ID    a binding    source, target, to-exchange, key, args; target is the id of a queue, or the name of an exchange
-//	c/ID    a consumer   queue, door, connection, name (of the connection), channel, tag, exclusive, no-ack, prefetch, turn
+//	c/ID    a consumer   queue, door, connection, name (of the connection), channel, tag, exclusive, no-ack, prefetch, turn, asked
 //
 // No entry refers to a missing one. A deleted queue stays as "gone" until its durable is deleted, and its dead letters have moved.
 // A deletion with if-empty first sets "unless". The store then decides, and until then the queue is [Undecided].
+// [Taken] explains "asked". The loss of a door sets "abandoned" instead of deleting a queue or an exchange. Release 0.4.0 ignores both fields.
 //
 // # Versions
 //

@@ -19,7 +19,7 @@ func Reserved(name string) bool {
 }
 
 // Editor tries changes on a topology. Each operation sees those before it. An operation that fails has changed nothing, except with [ErrAgain].
-// All other errors are of type *wire.Error or [Undecided].
+// All other errors are of type *wire.Error, [Taken] or [Undecided].
 type Editor struct {
 	*Topology
 	// Self is the id of the door that makes the changes.
@@ -27,6 +27,7 @@ type Editor struct {
 	newID       func() string
 	undo        Changes
 	size, edits int
+	abandons    bool // during RemoveDoor
 }
 
 // Edit begins changes in the name of a door. newID returns an id that no entry ever had. Nothing else may use the topology until Finish.
@@ -83,26 +84,6 @@ func (t *Topology) Missing(kind, name string) error {
 }
 
 // Enter gives the editor's door its entry.
-func (e *Editor) Enter(server string) { e.put("d/"+e.Self, encode((&Door{Server: server}).members())) }
-
-// RemoveDoor removes a door with its consumers and its exclusive queues.
-func (e *Editor) RemoveDoor(id string) error {
-	for owner := range e.owned {
-		if owner.Door == id {
-			if err := e.Disown(owner); err != nil {
-				return err
-			}
-		}
-	}
-	for _, c := range e.consumers {
-		if c.Owner.Door == id {
-			if err := e.RemoveConsumers(c.ID); err != nil {
-				return err
-			}
-		}
-	}
-	if e.doors[id] != nil {
-		e.put("d/"+id, "")
-	}
-	return nil
+func (e *Editor) Enter(server string) {
+	e.put("d/"+e.Self, encode((&Door{Server: server, Answers: true}).members()))
 }

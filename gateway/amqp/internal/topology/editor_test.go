@@ -327,7 +327,7 @@ func TestFormatOfEntries(t *testing.T) {
 	s.checkRules()
 	q := s.Queue("q")
 	for _, pair := range [][2]any{
-		{*s.Door("d1"), Door{"d1", "s1"}},
+		{*s.Door("d1"), Door{ID: "d1", Server: "s1"}},
 		{*s.Exchange("x"), Exchange{ID: "1", Name: "x", Type: "topic", Durable: true, AutoDelete: true, Internal: true, Args: args("a", 1)}},
 		{[]any{q.ID, q.AutoDelete, q.Owner, q.MaxLength, q.Uses}, []any{"2", true, Owner{"d1", 7}, int64(3), int64(2)}},
 		{[]bool{s.QueueByID("3").Gone, s.QueueByID("3").Durable}, []bool{true, true}},

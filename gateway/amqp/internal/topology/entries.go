@@ -8,7 +8,10 @@ import (
 )
 
 // Door is a gateway that may own consumers and exclusive queues. It loses them with its entry, and then takes a new id.
-type Door struct{ ID, Server string }
+type Door struct {
+	ID, Server string
+	Answers    bool // it answers the questions of [Editor.Ask]; a door of release 0.4.0 does not
+}
 
 // Owner is a connection. The zero Owner stands for none.
 type Owner struct {
@@ -22,6 +25,7 @@ type Exchange struct {
 	Durable, AutoDelete, Internal bool
 	Args                          wire.Table
 	Policy                        wire.Table // as for a queue
+	Abandoned                     bool       // it has auto-delete, and its last binding was lost with a door
 }
 
 // Queue is a queue. Nobody changes the values that a Topology returns.
@@ -34,6 +38,8 @@ type Queue struct {
 	Uses                int64      // rises whenever x-expires begins again
 	Gone                bool
 	Unless              int64 // if above 0: the queue is to be deleted, unless its durable has ever got this many messages
+	Asked               int64 // see Taken
+	Abandoned           bool  // it has auto-delete, and its last consumer was lost with a door
 	Settings                  // from Policy and Args
 }
 
@@ -47,6 +53,7 @@ type Consumer struct {
 	Exclusive, NoAck bool
 	Prefetch         int64
 	Turn             int64 // of a queue's consumers, the one with the lowest turn is the single active one
+	Asked            int64 // see Taken
 }
 
 // member is a field of an entry. at points to a string, a bool, an int64 or a wire.Table.
@@ -55,12 +62,12 @@ type member struct {
 	at   any
 }
 
-func (d *Door) members() []member { return []member{{"server", &d.Server}} }
+func (d *Door) members() []member { return []member{{"server", &d.Server}, {"answers", &d.Answers}} }
 
 func (x *Exchange) members() []member {
 	return []member{
 		{"name", &x.Name}, {"type", &x.Type}, {"durable", &x.Durable}, {"auto-delete", &x.AutoDelete}, {"internal", &x.Internal},
-		{"args", &x.Args}, {"policy", &x.Policy},
+		{"args", &x.Args}, {"policy", &x.Policy}, {"abandoned", &x.Abandoned},
 	}
 }
 
@@ -68,6 +75,7 @@ func (q *Queue) members() []member {
 	return []member{
 		{"name", &q.Name}, {"durable", &q.Durable}, {"auto-delete", &q.AutoDelete}, {"door", &q.Owner.Door}, {"connection", &q.Owner.Connection},
 		{"args", &q.Args}, {"policy", &q.Policy}, {"uses", &q.Uses}, {"gone", &q.Gone}, {"unless", &q.Unless},
+		{"asked", &q.Asked}, {"abandoned", &q.Abandoned},
 	}
 }
 
@@ -78,7 +86,7 @@ func bindingMembers(b *routing.Binding) []member {
 func (c *Consumer) members() []member {
 	return []member{
 		{"queue", &c.Queue}, {"door", &c.Owner.Door}, {"connection", &c.Owner.Connection}, {"name", &c.Name}, {"channel", &c.Channel}, {"tag", &c.Tag},
-		{"exclusive", &c.Exclusive}, {"no-ack", &c.NoAck}, {"prefetch", &c.Prefetch}, {"turn", &c.Turn},
+		{"exclusive", &c.Exclusive}, {"no-ack", &c.NoAck}, {"prefetch", &c.Prefetch}, {"turn", &c.Turn}, {"asked", &c.Asked},
 	}
 }
 

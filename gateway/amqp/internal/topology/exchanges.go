@@ -45,11 +45,15 @@ func (e *Editor) DeclareExchange(x Exchange) error {
 	}
 	what, alternate := e.describe("exchange", x.Name), x.Args.Get(alternateExchange)
 	if old := e.exchanges[x.Name]; old != nil {
-		return inequivalent(what, []difference{
+		err := inequivalent(what, []difference{
 			{"type", wire.String(x.Type), wire.String(old.Type)}, {"durable", wire.Bool(x.Durable), wire.Bool(old.Durable)},
 			{"auto_delete", wire.Bool(x.AutoDelete), wire.Bool(old.AutoDelete)}, {"internal", wire.Bool(x.Internal), wire.Bool(old.Internal)},
 			{alternateExchange, alternate, old.Args.Get(alternateExchange)},
 		})
+		if err == nil {
+			e.setAbandoned(*old, false)
+		}
+		return err
 	}
 	if Reserved(x.Name) {
 		return reservedName("exchange", x.Name)
@@ -111,7 +115,10 @@ func (e *Editor) unbindAll(ids []string) error {
 		if ids = ids[:len(ids)-1]; !ok {
 			continue
 		}
-		if x != nil && x.AutoDelete && len(e.from[b.Source]) == 1 {
+		last := x != nil && x.AutoDelete && len(e.from[b.Source]) == 1
+		if last && e.abandons {
+			e.setAbandoned(*x, true)
+		} else if last {
 			leading := e.to.sorted(routing.Target{Name: x.Name, Exchange: true})
 			if !waiting[id] { // they go first, so that a further step finds the rest
 				waiting[id] = true

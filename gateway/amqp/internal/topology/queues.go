@@ -2,6 +2,8 @@ package topology
 
 import (
 	"cmp"
+	"maps"
+	"slices"
 
 	"github.com/perdure/perdure/gateway/amqp/internal/routing"
 	"github.com/perdure/perdure/gateway/amqp/internal/wire"
@@ -28,14 +30,18 @@ func (t *Topology) FindQueue(name string, by Owner) (*Queue, error) {
 		return nil, t.Missing("queue", name)
 	}
 	if q.Owner != (Owner{}) && q.Owner != by {
-		return nil, cmp.Or(q.Decided(), t.locked(name))
+		return nil, cmp.Or(q.Decided(), t.locked(q, by))
 	}
 	return q, q.Decided()
 }
 
-func (t *Topology) locked(name string) error {
-	return wire.Errorf(wire.ResourceLocked, "cannot obtain exclusive access to locked %s. It could be originally declared on another connection "+
-		"or the exclusive property value does not match that of the original declaration.", t.describe("queue", name))
+func (t *Topology) locked(q *Queue, by Owner) error {
+	refusal := wire.Errorf(wire.ResourceLocked, "cannot obtain exclusive access to locked %s. It could be originally declared on another connection "+
+		"or the exclusive property value does not match that of the original declaration.", t.describe("queue", q.Name))
+	if q.Owner == (Owner{}) {
+		return refusal
+	}
+	return Taken{Refusal: refusal, Key: "q/" + q.ID, Owner: q.Owner, By: by}
 }
 
 // Declaration asks for a queue.
@@ -62,7 +68,7 @@ func (t *Topology) Judge(d *Declaration) (*Queue, error) {
 			return nil, err
 		}
 		if old.Owner != q.Owner {
-			return nil, t.locked(d.Name)
+			return nil, t.locked(old, d.By)
 		}
 		return old, inequivalent(what, differences(q, old))
 	}
@@ -80,11 +86,12 @@ func (t *Topology) Judge(d *Declaration) (*Queue, error) {
 // PutQueue adds a queue that Judge has returned, and whose durable exists. If the queue is gone, only its durable is to be deleted.
 func (e *Editor) PutQueue(q Queue) { e.put("q/"+q.ID, encode(q.members())) }
 
-// Use makes the time of x-expires begin again.
+// Use makes the time of x-expires begin again. The queue is then no longer abandoned.
 func (e *Editor) Use(id string) {
-	if e.Alive(id) && e.queues[id].Expires > 0 {
+	if e.Alive(id) && (e.queues[id].Expires > 0 || e.queues[id].Abandoned) {
 		q := *e.queues[id]
 		q.Uses++
+		q.Abandoned = false
 		e.PutQueue(q)
 	}
 }
@@ -172,7 +179,8 @@ func (e *Editor) AddConsumer(queue string, c Consumer) (*Queue, error) {
 	for id := range e.consuming[q.ID] {
 		other := e.consumers[id]
 		if c.Exclusive || other.Exclusive {
-			return nil, taken
+			other = e.consumers[slices.Min(slices.Collect(maps.Keys(e.consuming[q.ID])))] // so all callers ask about the same one
+			return nil, Taken{Refusal: taken, Key: "c/" + other.ID, Owner: other.Owner, By: c.Owner}
 		}
 		if !q.SingleActive {
 			break // an exclusive consumer is the only one
@@ -194,7 +202,8 @@ func (e *Editor) Withdraw(id string) {
 	}
 }
 
-// RemoveConsumers removes consumers by their ids. A queue with auto-delete goes with its last one. Missing consumers are no error.
+// RemoveConsumers removes consumers by their ids. A queue with auto-delete goes with its last one, unless that was lost with its door.
+// A door that has taken a new id has lost the consumers of its former id. Missing consumers are no error.
 func (e *Editor) RemoveConsumers(ids ...string) error {
 	for _, id := range ids {
 		c := e.consumers[id]
@@ -203,7 +212,9 @@ func (e *Editor) RemoveConsumers(ids ...string) error {
 		case e.Full():
 			return ErrAgain
 		case e.Consumers(c.Queue) == 1 && e.queues[c.Queue] != nil && e.queues[c.Queue].AutoDelete:
-			if err := e.DeleteQueue(c.Queue); err != nil {
+			if e.Alive(c.Queue) && (e.abandons || c.Owner.Door != e.Self) {
+				e.abandon(c)
+			} else if err := e.DeleteQueue(c.Queue); err != nil {
 				return err
 			}
 		default:

@@ -61,6 +61,10 @@ type Topology struct {
 	to        index[routing.Target] // bindings by their target
 	consuming index[string]         // consumers by their queue
 	owned     index[Owner]          // exclusive queues, also those that are gone
+	questions index[Owner]          // the keys of queues and consumers whose door owes an answer
+
+	abandonedQueues    map[string]*Queue    // by id, without those that are gone or undecided
+	abandonedExchanges map[string]*Exchange // by id
 }
 
 // New returns the topology of a virtual host without entries.
@@ -69,7 +73,8 @@ func New(name string) *Topology {
 		name: name, entries: map[string]string{}, doors: map[string]*Door{}, exchanges: map[string]*Exchange{},
 		queues: map[string]*Queue{}, named: map[string]*Queue{}, watched: map[string]*Queue{},
 		bindings: map[string]routing.Binding{}, bound: map[routing.Binding]string{}, consumers: map[string]*Consumer{},
-		from: index[string]{}, to: index[routing.Target]{}, consuming: index[string]{}, owned: index[Owner]{},
+		from: index[string]{}, to: index[routing.Target]{}, consuming: index[string]{}, owned: index[Owner]{}, questions: index[Owner]{},
+		abandonedQueues: map[string]*Queue{}, abandonedExchanges: map[string]*Exchange{},
 	}
 	for name, kind := range map[string]string{
 		"": routing.Direct, "amq.direct": routing.Direct, "amq.fanout": routing.Fanout, "amq.topic": routing.Topic,
@@ -161,12 +166,14 @@ func (t *Topology) list(key, value string, present bool) (queue string) {
 		decode(value, c.members())
 		place(t.consumers, id, c, present)
 		t.consuming.set(c.Queue, id, present)
+		t.questions.set(c.Owner, key, present && unanswered(c.Asked))
 		return c.Queue
 	}
 	return ""
 }
 
 func (t *Topology) listExchange(x *Exchange, present bool) {
+	place(t.abandonedExchanges, x.ID, x, present && x.Abandoned)
 	if place(t.exchanges, x.Name, x, present); present {
 		alternate, _ := (x.Policy + x.Args).Get(alternateExchange).Text()
 		t.router.Declare(x.Name, x.Type, alternate)
@@ -182,7 +189,9 @@ func (t *Topology) listQueue(q *Queue, present bool) {
 	q.Settings = settingsOf(q.Policy + q.Args)
 	place(t.queues, q.ID, q, present)
 	place(t.watched, q.ID, q, present && (q.Gone || q.Unless > 0 || q.Expires > 0))
+	place(t.abandonedQueues, q.ID, q, present && q.Abandoned && !q.Gone && q.Unless == 0)
 	if q.Owner != (Owner{}) {
+		t.questions.set(q.Owner, "q/"+q.ID, present && !q.Gone && unanswered(q.Asked))
 		t.owned.set(q.Owner, q.ID, present)
 	}
 	if q.Gone { // its bindings route nothing, so an alternate exchange gets their messages

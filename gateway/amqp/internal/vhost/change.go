@@ -32,7 +32,7 @@ type request struct {
 
 // Change carries out an operation on the newest state, and returns its error. Afterwards the copy has the change.
 func (h *Host) Change(do Operation) error {
-	return h.deciding(func() error { return h.change(do) })
+	return h.outwaiting(func() error { return h.change(do) })
 }
 
 func (h *Host) change(do Operation) error {

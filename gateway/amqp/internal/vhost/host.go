@@ -38,6 +38,8 @@ type Options struct {
 	Keeps bool
 	// Lost, if set, learns that the door has lost its consumers and exclusive queues. It must not block.
 	Lost func()
+	// IsOpen, if set, reports whether the door's connection with a number exists, and has not begun to close.
+	IsOpen func(connection int64) bool
 }
 
 // Host is a virtual host as one door sees it. Many goroutines may use it at once.
@@ -57,7 +59,9 @@ type Host struct {
 	untidy  chan struct{}          // wakes the sweeper
 	doubted atomic.Bool            // a queue may lack its durable
 
-	unreadable atomic.Pointer[error] // see Unreadable; only follow changes it
+	unreadable atomic.Pointer[error]        // see Unreadable; only follow changes it
+	group      atomic.Pointer[client.Group] // the door's last membership, or nil
+	probed     chan time.Time               // has the time of the last probe of awaitCluster, except while a caller has its turn
 
 	view struct {
 		sync.RWMutex
@@ -78,7 +82,8 @@ func Open(ctx context.Context, c *client.Client, o Options) (*Host, error) {
 	if err != nil {
 		return nil, err
 	}
-	h := &Host{Options: o, c: c, m: m, untidy: make(chan struct{}, 1)}
+	h := &Host{Options: o, c: c, m: m, untidy: make(chan struct{}, 1), probed: make(chan time.Time, 1)}
+	h.probed <- time.Time{}
 	h.self.Store(new(randomID()))
 	h.changes.commit = h.commit
 	h.ctx, h.stop = context.WithCancel(ctx)
@@ -86,6 +91,9 @@ func Open(ctx context.Context, c *client.Client, o Options) (*Host, error) {
 	h.repeat("follow the topology", h.follow)
 	if o.Keeps {
 		h.repeat("keep the virtual host", h.keep)
+	}
+	if o.IsOpen != nil {
+		h.repeat("answer other doors", h.answer)
 	}
 	return h, nil
 }
@@ -238,7 +246,7 @@ func (h *Host) View(read func(*topology.Topology)) {
 
 // Read is View for a copy that has every change which was confirmed before the call. The host may call read again.
 func (h *Host) Read(read func(*topology.Topology) error) error {
-	return h.deciding(func() (err error) {
+	return h.outwaiting(func() (err error) {
 		if err = h.Await(h.Ticket()); err == nil {
 			h.View(func(t *topology.Topology) { err = read(t) })
 		}

@@ -47,6 +47,7 @@ func (h *Host) keep() error {
 	if err != nil {
 		return err
 	}
+	h.group.Store(g)
 	ctx, stop := context.WithCancelCause(h.ctx)
 	var parts sync.WaitGroup
 	parts.Go(func() { stop(h.moveLetters(ctx, g)) })
@@ -91,14 +92,15 @@ func (h *Host) keep() error {
 // sweeper is the memory of the active member. Its times begin again with each turn.
 type sweeper struct {
 	*Host
-	fence   client.Fence
-	absent  map[string]time.Time // doors
-	seen    map[string]sighting  // queues that are gone, or wait to expire
-	swept   time.Time
-	probed  time.Time
-	browsed time.Time // the letters
-	checked time.Time
-	last    string // error
+	fence     client.Fence
+	absent    map[string]time.Time     // doors
+	seen      map[string]sighting      // queues that are gone, or wait to expire
+	abandoned map[string]time.Duration // for how long, by the id of a queue or an exchange
+	swept     time.Time
+	probed    time.Time
+	browsed   time.Time // the letters
+	checked   time.Time
+	last      string // error
 }
 
 type sighting struct {
@@ -112,7 +114,7 @@ type sighting struct {
 
 func (s *sweeper) sweep(state client.GroupState) error {
 	if state.Fence != s.fence {
-		s.fence, s.absent, s.seen, s.checked = state.Fence, nil, nil, time.Time{}
+		s.fence, s.absent, s.seen, s.abandoned, s.checked = state.Fence, nil, nil, nil, time.Time{}
 	}
 	now, absent, seen := time.Now(), map[string]time.Time{}, map[string]sighting{}
 	round := min(now.Sub(s.swept), longestRound)
@@ -159,14 +161,14 @@ func (s *sweeper) sweep(state client.GroupState) error {
 	if now.Sub(s.checked) > checkEvery {
 		s.doubted.Store(true)
 	}
-	return errors.Join(append(errs, s.expire(expired), s.bury(gone))...)
+	return errors.Join(append(errs, s.clearAbandoned(round), s.expire(expired), s.bury(gone))...)
 }
 
 // probe commits a transaction without an effect. It waits while the cluster is suspended or has no leader, as the users of a queue must.
-func (s *sweeper) probe() error {
-	tx := s.c.Tx()
-	s.View(func(*topology.Topology) { tx.ExpectVersion(s.m, keyHead, s.view.version) })
-	if _, err := tx.Commit(s.ctx); !errors.Is(err, client.ErrConflict) {
+func (h *Host) probe() error {
+	tx := h.c.Tx()
+	h.View(func(*topology.Topology) { tx.ExpectVersion(h.m, keyHead, h.view.version) })
+	if _, err := tx.Commit(h.ctx); !errors.Is(err, client.ErrConflict) {
 		return err
 	}
 	return nil

@@ -1,0 +1,92 @@
+package topology
+
+import (
+	"maps"
+	"slices"
+)
+
+// The clients of a lost door have not left on purpose. They are about to return, or a restore has brought their entries back.
+// So the loss of a door itself deletes nothing with auto-delete.
+//
+// A durable queue stays until its next consumers have left, as it does when its node of RabbitMQ dies. Another queue, or an exchange, is marked
+// as abandoned. The sweeper deletes it a little later, unless a client has declared or used it. For example, a client that recovers declares its
+// exchange, waits for the name of its exclusive queue, and binds the two. The old queue was the exchange's last one, and the binding must not fail.
+
+// RemoveDoor removes a door with its consumers and its exclusive queues.
+func (e *Editor) RemoveDoor(id string) error {
+	e.abandons = true
+	defer func() { e.abandons = false }()
+	for owner := range e.owned {
+		if owner.Door == id {
+			if err := e.Disown(owner); err != nil {
+				return err
+			}
+		}
+	}
+	for _, c := range e.consumers {
+		if c.Owner.Door == id {
+			if err := e.RemoveConsumers(c.ID); err != nil {
+				return err
+			}
+		}
+	}
+	if e.doors[id] != nil {
+		e.put("d/"+id, "")
+	}
+	return nil
+}
+
+// abandon removes the last consumer of a queue with auto-delete, after the loss of its door.
+// Release 0.4.0 let a durable queue end with such a consumer. For the consumers of its doors, an empty one still does.
+func (e *Editor) abandon(c *Consumer) {
+	e.put("c/"+c.ID, "")
+	e.Use(c.Queue)
+	q, door := *e.queues[c.Queue], e.doors[c.Owner.Door]
+	if !q.Durable || door != nil && !door.Answers {
+		q.Abandoned = true
+		e.PutQueue(q)
+	}
+}
+
+func (e *Editor) setAbandoned(x Exchange, abandoned bool) {
+	if x.Abandoned != abandoned {
+		x.Abandoned = abandoned
+		e.PutExchange(x)
+	}
+}
+
+// Abandoned returns the abandoned queues and exchanges, in any order.
+func (t *Topology) Abandoned() ([]*Queue, []*Exchange) {
+	return slices.Collect(maps.Values(t.abandonedQueues)), slices.Collect(maps.Values(t.abandonedExchanges))
+}
+
+// ClearQueue deletes an abandoned queue, or removes the mark if it has a consumer. A durable one gets unless as its Unless instead, so it stays with 0.
+func (e *Editor) ClearQueue(id string, unless int64) error {
+	q := e.abandonedQueues[id]
+	switch {
+	case !e.Alive(id):
+		return e.DeleteQueue(id) // its further steps
+	case q == nil:
+	case e.Consumers(id) > 0:
+		e.Use(id)
+	case q.Durable:
+		e.Use(id)
+		e.DeleteUnless(id, unless)
+	default:
+		return e.DeleteQueue(id)
+	}
+	return nil
+}
+
+// ClearExchange deletes an abandoned exchange by its id, or removes the mark if it has a binding.
+func (e *Editor) ClearExchange(id string) error {
+	x := e.abandonedExchanges[id]
+	if x == nil {
+		return nil
+	}
+	if len(e.from[x.Name]) > 0 {
+		e.setAbandoned(*x, false)
+		return nil
+	}
+	return e.DeleteExchange(x.Name, false)
+}

@@ -1,0 +1,74 @@
+package topology
+
+import (
+	"maps"
+	"slices"
+)
+
+// Taken is the refusal of a method because of the exclusive queue or the consumer of a connection. That connection may be dead, and only its door knows.
+//
+// So the entry has the counter "asked". Another door asks by making it odd. The owner's door answers by making it even, but only for an open
+// connection. Many callers share one question, and it ends with its entry.
+type Taken struct {
+	Refusal   error
+	Key       string // of the entry that is in the way
+	Owner, By Owner  // of that entry, and of the method
+}
+
+func (t Taken) Error() string { return t.Refusal.Error() }
+
+func (t Taken) Unwrap() error { return t.Refusal }
+
+func unanswered(asked int64) bool { return asked%2 == 1 }
+
+// Asked returns the counter of a queue or a consumer by its key, and whether that entry exists.
+func (t *Topology) Asked(key string) (asked int64, exists bool) {
+	switch id := key[2:]; {
+	case key[0] == 'q' && t.Alive(id):
+		return t.queues[id].Asked, true
+	case key[0] == 'c' && t.consumers[id] != nil:
+		return t.consumers[id].Asked, true
+	}
+	return 0, false
+}
+
+func (e *Editor) setAsked(key string, asked int64) {
+	if key[0] == 'q' {
+		q := *e.queues[key[2:]]
+		q.Asked = asked
+		e.PutQueue(q)
+		return
+	}
+	c := *e.consumers[key[2:]]
+	c.Asked = asked
+	e.put(key, encode(c.members()))
+}
+
+// Ask asks whether the connection of an entry is open. It returns the counter, which the answer raises. A missing entry is no error.
+func (e *Editor) Ask(key string) int64 {
+	asked, exists := e.Asked(key)
+	if exists && !unanswered(asked) {
+		asked++
+		e.setAsked(key, asked)
+	}
+	return asked
+}
+
+// Questions returns the connections of a door for which an answer is missing.
+func (t *Topology) Questions(door string) []Owner {
+	return slices.DeleteFunc(slices.Collect(maps.Keys(t.questions)), func(o Owner) bool { return o.Door != door })
+}
+
+// Answer says that connections are open.
+func (e *Editor) Answer(open []Owner) error {
+	for _, owner := range open {
+		for _, key := range e.questions.sorted(owner) {
+			if e.Full() {
+				return ErrAgain
+			}
+			asked, _ := e.Asked(key)
+			e.setAsked(key, asked+1)
+		}
+	}
+	return nil
+}
