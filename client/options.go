@@ -90,6 +90,7 @@ type subscribeConfig struct {
 	noPrefetch    bool
 	pooled        bool // the option InPool was given, perhaps with nil
 	pool          *Pool
+	keepOrder     bool
 	mustExist     bool
 	noLocal       bool
 	standby       bool

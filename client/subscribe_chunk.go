@@ -21,6 +21,7 @@ type chunk struct {
 	counted  []uint32 // positions with a count, ascending
 	ended    []uint32
 	possible []uint32
+	lost     []uint32
 	each     uint64        // credit in bytes that each message takes
 	passed   bool          // the messages are not stored: see NonPersistent
 	timeout  time.Duration // the ack_timeout of the durable; 0 for none
@@ -116,7 +117,7 @@ func newChunk(s *Subscription, l *subscribeLink, frame *perdurepb.SubscribeRespo
 	d := frame.Delivery
 	c := &chunk{
 		sub: s, link: l, batch: batch, count: batch.Count(), stamp: d.Stamp, timeout: time.Duration(d.AckTimeoutMs) * time.Millisecond,
-		counted: d.Counted, ended: d.Ended, possible: d.Possible, lifetime: lifetimeOf(d),
+		counted: d.Counted, ended: d.Ended, possible: d.Possible, lost: d.Lost, lifetime: lifetimeOf(d),
 	}
 	if c.ids, err = appendRanges(c.oneRange[:0], d.Ids, batch.Count()); err != nil {
 		return nil, err

@@ -74,6 +74,16 @@ func (d Delivery) FailedDeliveries() int {
 	return failed
 }
 
+// LostDeliveries returns how many earlier deliveries ended with the loss of their subscriber, and have not failed. An example is
+// a crash with several messages. Only the present leader counts them, so the number begins at 0 again after a change of leader.
+func (d Delivery) LostDeliveries() int {
+	if d.c == nil {
+		return 0
+	}
+	lost, _ := countsOf(d.c.counted, d.c.lost, nil, d.pos)
+	return lost
+}
+
 // EndedDeliveries is an alias of FailedDeliveries.
 func (d Delivery) EndedDeliveries() int { return d.FailedDeliveries() }
 
@@ -189,14 +199,20 @@ func (d Delivery) NackAfter(delay time.Duration) error {
 // Release gives the message back, as Nack does, but not as a failed delivery: it counts for no
 // limit on deliveries, and waits for no back-off. Use it if the subscriber cannot begin with the
 // message now. Servers of earlier versions count it as Nack.
-func (d Delivery) Release() error {
+func (d Delivery) Release() error { return d.release(false) }
+
+// Interrupt is Release for a message that the program may have begun, for example when it stops.
+// The next delivery has a higher DeliveryCount.
+func (d Delivery) Interrupt() error { return d.release(true) }
+
+func (d Delivery) release(begun bool) error {
 	if d.c == nil {
 		return errNoDelivery
 	}
 	if d.event() != nil {
 		return nil
 	}
-	return d.c.sub.settle(d, &nack{release: true})
+	return d.c.sub.settle(d, &nack{release: true, begun: begun})
 }
 
 // Extend gives the subscriber more time for the message: it must settle it within this time from

@@ -40,7 +40,7 @@ func (s *Subscription) Flush(ctx context.Context) error {
 }
 
 // Abandon flushes, and then ends the subscription as a crash does. Use it if the program cannot say which of its messages it has begun.
-// All of them are delivered again with a higher DeliveryCount, also those that were only prefetched. They become suspects, and a delivery
+// All of them are delivered again with a higher DeliveryCount, also those that were only prefetched. They count as lost, and a delivery
 // fails only if the client held no other message. The client's other subscriptions continue.
 //
 // Abandon waits until the leader has the messages back, also while there is no leader. If ctx ends first, the subscription ends all the same,

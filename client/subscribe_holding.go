@@ -22,6 +22,13 @@ const (
 	maxClosed = 64
 )
 
+// KeepOrder puts the order of a shared durable before its pace, while this subscription is open. After a change of leader, no message
+// then passes those that an absent subscriber may hold. That can stop the durable for client_timeout. A lone subscriber needs no
+// such option; use it if several take turns. Servers of earlier releases ignore it.
+func KeepOrder() SubscribeOption {
+	return subscribeOption(func(c *subscribeConfig) { c.keepOrder = true })
+}
+
 // holding has the chunks with unsettled messages. The subscription's lock guards it.
 type holding struct {
 	byStamp map[int64]*chunk // the first of a list; a copy has the stamp of its original
@@ -192,7 +199,7 @@ func (s *Subscription) dropPrefetched() {
 
 // holder returns what the subscription says of itself on a new stream.
 func (s *Subscription) holder() *perdurepb.Holder {
-	h := &perdurepb.Holder{Id: s.id, Closed: s.c.closedHolders()}
+	h := &perdurepb.Holder{Id: s.id, Closed: s.c.closedHolders(), KeepOrder: s.cfg.keepOrder}
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.mu.streams++

@@ -104,7 +104,7 @@ func (s *subscriber) gone(now int64) bool {
 
 // barred reports whether a trial keeps a client from getting messages of this Dispatcher.
 func (d *Dispatcher) barred(c *client) bool {
-	return d.pass.now < c.until && c.court != d || len(d.trials.running) > 0 && d.trials.running[c]
+	return d.pass.now < c.until && c.court != d || c == d.trials.next || len(d.trials.running) > 0 && d.trials.running[c]
 }
 
 // bench sets a subscriber aside while its client is barred.

@@ -169,8 +169,9 @@ type Dispatcher struct {
 	order *order  // nil if the order of keys does not matter
 	most  uint32  // failed deliveries of a message; 0 is no limit
 
-	withheld message.ID // see Withhold; 0 if nothing is
-	trials   trials
+	withheld  message.ID // see Withhold; 0 if nothing is
+	holdsBack bool       // see HoldsBack
+	trials    trials
 
 	groups   []group
 	owners   runs    // slot is the group
@@ -258,7 +259,9 @@ func (d *Dispatcher) Detach(sub uint64, dst []Range) []Range {
 		d.fail(c)
 		dst = appendRun(dst, from, c.first, c.last)
 	})
-	d.trials.waived = d.trials.waived && s.take
+	if len(dst) > from {
+		d.renewTrials()
+	}
 	if s.group != nowhere {
 		g := &d.groups[s.group]
 		g.subs = slices.DeleteFunc(g.subs, func(o int32) bool { return o == slot })

@@ -49,8 +49,9 @@
 //   - No id is handed out after the record has condemned it. Its holder keeps it.
 //   - With an order of keys, a message is delivered only when all messages of its key
 //     before it are gone: see order.go.
-//   - Messages that the subscribers of an earlier Dispatcher may still have wait for them: see holders.go.
+//   - Messages that the subscribers of an earlier Dispatcher may still have wait for them, and so do later ones until Bypass: see holders.go.
 //   - The loss of a client fails only a message that it held alone: see suspects.go and clients.go.
+//     Other clients pass the suspects that wait for a trial: see remand.go.
 //   - A message whose time or lease has ended gets another holder only after the record has that end.
 //   - A message that belongs to a group goes only to subscribers of that group: see group.go.
 //   - A standard durable hands out nothing while a lease holds messages: see lease.go.

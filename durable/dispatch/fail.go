@@ -18,6 +18,7 @@ func (d *Dispatcher) LimitDeliveries(n uint32) {
 	if d.most = n; n == 0 {
 		return
 	}
+	d.summonAll()
 	d.free.each(0, lastID, func(c span) { d.fails(c.first, c.last, c.ended) })
 	d.claims.each(0, lastID, func(c span) {
 		if c.state == delayed {

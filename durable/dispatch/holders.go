@@ -17,13 +17,43 @@ type Held struct {
 	Failed uint32
 }
 
-// Withhold keeps a new Dispatcher from handing out the ids up to last, unless a subscriber claims
-// them and gives them back. With an order of keys, the later messages of their keys wait, too. With
-// priorities, so do the later ones of their level, and all of lower levels.
+// Withhold keeps a new Dispatcher from handing out the ids up to last, unless a subscriber claims them and gives them back.
+// Later messages, and those of lower levels, wait behind them until Bypass. With an order of keys, only the later messages
+// of their keys wait.
 func (d *Dispatcher) Withhold(last message.ID) {
-	if d.withheld = min(last, lastID); !d.ranked {
-		d.lanes[0].cursor = d.withheld + 1
+	d.withheld, d.holdsBack = min(last, lastID), true
+	for i := range d.lanes {
+		l := &d.lanes[i]
+		l.withheld = d.withheld
+		if l.level != nil {
+			l.withheld = min(d.withheld, l.level.Delivered())
+		}
 	}
+	if d.order != nil {
+		d.Bypass()
+	}
+}
+
+// Bypass lets other messages pass the withheld ones.
+func (d *Dispatcher) Bypass() {
+	d.holdsBack = false
+	for i := range d.lanes {
+		l := &d.lanes[i]
+		l.cursor = max(l.cursor, l.withheld+1)
+	}
+}
+
+// HoldsBack reports whether other messages may not pass the withheld ones.
+func (d *Dispatcher) HoldsBack() bool { return d.holdsBack }
+
+// Stalled reports whether the next new message is withheld, and no other one may pass it.
+func (d *Dispatcher) Stalled() bool {
+	for i := len(d.lanes) - 1; i >= 0 && d.holdsBack; i-- {
+		if first, _, ok := d.seek(&d.lanes[i]); ok {
+			return first <= d.lanes[i].withheld
+		}
+	}
+	return false
 }
 
 // Withheld returns the id up to which subscribers of an earlier Dispatcher may hold messages, or 0.
@@ -31,10 +61,10 @@ func (d *Dispatcher) Withheld() message.ID { return d.withheld }
 
 // Reopen hands out what Withhold has kept and no subscriber has claimed.
 func (d *Dispatcher) Reopen() {
-	d.withheld = 0
+	d.withheld, d.holdsBack = 0, false
 	for i := range d.lanes {
 		l := &d.lanes[i]
-		l.cursor, l.skip, l.done = 0, 0, false
+		l.withheld, l.cursor, l.skip, l.done = 0, 0, 0, false
 	}
 }
 
@@ -46,6 +76,7 @@ func (d *Dispatcher) Claim(sub uint64, h Held, now int64) (claimed uint64) {
 	if !ok {
 		return 0
 	}
+	d.summonAll()
 	before, last := d.subs[slot].held, min(h.Last, d.src.Watermark(), lastID)
 	for at := h.First; at <= last; {
 		first, n, ok := d.src.NextRun(at)

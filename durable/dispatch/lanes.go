@@ -7,12 +7,14 @@ import (
 
 // New ids are handed out in order within a lane. A durable with priorities has a lane for each level, and every other
 // durable has one. Next serves the highest lane that has something due. If that message must wait for the watermark,
-// or for the holders of an earlier leader, no lower lane passes it.
+// no lower lane passes it. Until Bypass, that also holds if it waits for the holders of an earlier leader.
 
 // Level is the part of a durable's record that belongs to one priority level. Len counts its ids.
 type Level interface {
 	part
 	Len() uint64
+	// Delivered returns the highest id of the level that any leader may have handed out.
+	Delivered() message.ID
 }
 
 // part is what a lane reads of the record. Its methods are those of [Source].
@@ -30,6 +32,8 @@ type lane struct {
 	skip   message.ID // nothing from the cursor up to here may be delivered yet
 	idle   runs       // above the cursor, with nothing due; see nextDue
 	done   bool       // no pending id at or above cursor, as of the last look
+
+	withheld message.ID // subscribers of an earlier Dispatcher may hold the ids up to here
 
 	asked   message.ID // the watermark last wanted
 	askedAt message.ID // the watermark that there was then
@@ -65,10 +69,10 @@ func (d *Dispatcher) findRanked() bool {
 		}
 		if d.findNew(l) {
 			p.head.last = min(p.head.last, before)
-			return p.head.first > d.withheld // Next ends otherwise, so the head stays unused
+			return true
 		}
 		if !l.done {
-			break // it waits for its watermark
+			break // it waits for its watermark, or for holders
 		}
 	}
 	return false

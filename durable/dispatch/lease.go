@@ -105,7 +105,10 @@ func (d *Dispatcher) lapse(c span, now int64) {
 	gone := s.gone(now)
 	excused := gone && (s.client.several() || s.client.vague && d.most > 0)
 	d.takeClaim(c.first, c.last)
-	if d.trials.waived = d.trials.waived && !gone; excused {
+	if gone {
+		d.renewTrials()
+	}
+	if excused {
 		d.trials.accuse(c.first, c.last)
 		d.await(c, c.ended)
 		d.excused = appendRun(d.excused, 0, c.first, c.last)
@@ -128,11 +131,11 @@ func (d *Dispatcher) inLease() bool {
 	return d.kind == Standard && d.leases > 0 || d.ending
 }
 
-// Blocked reports whether messages wait for the watermark that WantWatermark has asked for. With priorities, they
-// also wait while more urgent ones are withheld.
+// Blocked reports whether messages wait for the watermark that WantWatermark has asked for.
+// They also wait behind withheld ones.
 func (d *Dispatcher) Blocked() bool {
 	l := d.current()
-	return d.ranked && d.ending || l != nil && (l.asked > l.src.Limit() || d.ranked && l.skip <= d.withheld)
+	return d.ranked && d.ending || l != nil && l.asked > l.src.Limit() || d.Stalled()
 }
 
 // Standing says what a lease may do with messages.

@@ -38,9 +38,7 @@ func (d *Dispatcher) Next(now int64, dst []Delivery) []Delivery {
 	if d.unbench(); !d.inLease() {
 		dst = d.handOutAll(dst)
 	}
-	if t := &d.trials; !t.blocked && len(t.running) == 0 {
-		t.until = 0
-	}
+	d.timeTrials(now)
 	if len(d.benched) > 0 {
 		d.recheck = now + recheckStep
 	}
@@ -70,7 +68,7 @@ func (d *Dispatcher) handOutAll(dst []Delivery) []Delivery {
 				break // that delivery has used the last credit
 			}
 			var ok bool
-			if dst, ok = d.try(dst, patience, d.ready, d.tight); !ok {
+			if dst, ok = d.tryHead(dst, patience); !ok {
 				break
 			}
 			continue
@@ -144,7 +142,7 @@ func (d *Dispatcher) spareCondemned() bool {
 // findNew sets pass.head to the next run of ids in a lane that were never handed out.
 func (d *Dispatcher) findNew(l *lane) bool {
 	first, last, ok := d.seek(l)
-	if last = min(last, l.src.Limit()); !ok || first > last {
+	if last = min(last, l.src.Limit()); !ok || first > last || first <= l.withheld {
 		return false
 	}
 	d.pass.head = span{first: first, last: last}

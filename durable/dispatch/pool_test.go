@@ -245,6 +245,7 @@ func TestSeatsDoNotPassUnusedRoomForEver(t *testing.T) {
 		t.Fatalf("%+v", got)
 	}
 	d.Suspect(3)
+	d.trials.accuse(3, 3) // its second loss
 	d.Shift(1, 1)
 	d.Shift(2, 1)
 	d.Next(1, nil)

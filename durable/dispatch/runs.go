@@ -17,6 +17,7 @@ const (
 	settling              // acknowledged, the settlement is not applied yet
 	parked                // failed, and not removed yet
 	reserved              // for the group in slot; see group.go
+	remanded              // a suspect that waits for its trial; see remand.go
 	states                // how many there are
 )
 

@@ -145,6 +145,7 @@ func (d *Dispatcher) Gone(first, last message.ID) {
 	}
 	d.takeFree(first, last)
 	d.trials.acquit(first, last)
+	d.trials.losses.clear(first, last)
 	if d.groups != nil {
 		d.forgetOwners(first, last)
 	}

@@ -9,23 +9,32 @@ import "github.com/perdure/perdure/message"
 // when a client has outlived its delivery, or returns with it. A client with a lease is lost if that
 // ends while the client is silent: see subscriber.gone.
 //
-// Trials are slow. They help only if a failure takes the message out of the way. So a durable with neither a limit on deliveries
-// nor a back-off has none, and one with only a back-off begins them at the second loss.
+// Trials are slow, and most losses are deployments. So trials begin at the second loss of a message. They help only if a failure
+// takes the message out of the way, so a durable with neither a limit on deliveries nor a back-off has none. One client
+// does the trials while the others continue: see remand.go.
 //
-// Some programs settle nothing before they have several messages. So the trials end when none has
-// begun for Rules.Patience, until the next loss. That time doubles with each loss of a message, so a
-// program that crashes late is caught in the end.
+// Some programs settle nothing before they have several messages, or only once in a while. So all trials together take at most
+// Rules.Patience, until the next loss. That time doubles with each further loss of a message, so a program that crashes late
+// is caught in the end.
+
+// firstTried is the loss of a message after which it goes on trial.
+const firstTried = 2
 
 // maxDoublings bounds how often the patience doubles.
 const maxDoublings = 10
 
 // trials is what a Dispatcher knows of suspects.
 type trials struct {
-	suspects runs             // ended is how often a message was lost
+	suspects runs             // ended is how often a message was lost since a client has outlived it
+	losses   runs             // the same without that limit; see Losses
 	running  map[*client]bool // that have a suspect on trial; never ranged over
-	blocked  bool             // in the last call of Next, a suspect waited for a subscriber that holds nothing
-	until    int64            // when the trials end, in the time of Next; 0 if nothing waits for them
-	waived   bool             // they have ended
+	next     *client          // in this call of Next: it gets nothing, so that it becomes idle for a trial
+	blocked  bool             // in this call of Next, a suspect waits for a subscriber that holds nothing
+
+	allowed int64 // how long the trials since the last loss may take
+	spent   int64 // how long they have taken, up to the last call of Next
+	until   int64 // when they end, in the time of Next; 0 while no suspect is on trial or waits for one
+	waived  bool  // they have ended
 }
 
 // Guilty reports whether a subscriber that is lost holds the only message of its client, which then counts as the
@@ -70,23 +79,50 @@ func (d *Dispatcher) Suspect(sub uint64) (last message.ID) {
 		d.trials.accuse(c.first, c.last)
 		last = c.last
 	})
+	if last != 0 {
+		d.renewTrials()
+	}
 	return last
+}
+
+// Losses returns how often this Dispatcher has lost the holder of a message without a failed delivery.
+func (d *Dispatcher) Losses(id message.ID) uint32 {
+	if s, ok := d.trials.losses.find(id); ok && s.first <= id {
+		return uint32(s.ended)
+	}
+	return 0
+}
+
+// renewTrials gives the trials their whole time again, because a client was lost.
+func (d *Dispatcher) renewTrials() {
+	t := &d.trials
+	t.spent, t.until, t.waived = 0, 0, false
+	if len(t.running) == 0 {
+		t.allowed = 0
+	}
+	d.summonAll()
 }
 
 // accuse counts one more loss for ids.
 func (t *trials) accuse(first, last message.ID) {
+	countLoss(&t.suspects, first, last)
+	countLoss(&t.losses, first, last)
+}
+
+// countLoss adds 1 to the field ended of ids.
+func countLoss(counts *runs, first, last message.ID) {
 	for first <= last {
-		s, ok := t.suspects.find(first)
+		s, ok := counts.find(first)
 		switch {
 		case ok && s.first <= first:
-			s, _ = t.suspects.take(first, last)
+			s, _ = counts.take(first, last)
 		case ok:
 			s = span{first: first, last: min(last, s.first-1)}
 		default:
 			s = span{first: first, last: last}
 		}
 		s.ended = endedMore(s.ended)
-		t.suspects.add(s)
+		counts.add(s)
 		first = s.last + 1
 	}
 }
@@ -94,8 +130,7 @@ func (t *trials) accuse(first, last message.ID) {
 // acquit forgets the suspects among ids.
 func (t *trials) acquit(first, last message.ID) { t.suspects.clear(first, last) }
 
-// accused ends the head after its first id if that needs a trial, and returns how long the trial may
-// take. Otherwise it ends the head before any id that needs one, and returns 0.
+// accused shortens the head, so that either all its ids need a trial or none does. It returns how long the trials may take, or 0.
 func (d *Dispatcher) accused() (patience int64) {
 	t, head := &d.trials, &d.pass.head
 	if len(t.suspects.chunks) == 0 || t.waived || d.most == 0 && !d.rules.Backoff {
@@ -105,24 +140,23 @@ func (d *Dispatcher) accused() (patience int64) {
 	case !ok:
 	case s.first > head.first:
 		head.last = min(head.last, s.first-1)
-	case d.most == 0 && s.ended < 2:
+	case s.ended < firstTried:
 		head.last = min(head.last, s.last)
 	default:
-		head.last = head.first
-		return d.rules.Patience << min(s.ended-1, maxDoublings)
+		head.last = min(head.last, s.last)
+		return d.rules.Patience << min(s.ended-firstTried, maxDoublings)
 	}
 	return 0
 }
 
-// try hands the head to one of some subscribers for a trial, and reports whether one could take it.
+// try hands the first id of the head to one of some subscribers for a trial, and reports whether one could take it.
 func (d *Dispatcher) try(dst []Delivery, patience int64, among ...[]int32) ([]Delivery, bool) {
 	strict := d.most > 0 && patience > d.rules.Patience // it has doubled
 	slot, ok := d.idlest(strict, among)
 	t, s := &d.trials, &d.subs[slot]
+	t.allowed = max(t.allowed, patience)
 	if !ok {
-		if t.blocked = true; t.until == 0 {
-			t.until = d.pass.now + patience
-		}
+		t.blocked = true
 		return dst, false
 	}
 	dst = d.openFor(dst, slot)
@@ -132,9 +166,8 @@ func (d *Dispatcher) try(dst []Delivery, patience int64, among ...[]int32) ([]De
 		t.running = map[*client]bool{}
 	}
 	t.running[s.client] = true
-	t.until = max(t.until, d.pass.now+patience)
 	if strict {
-		s.client.court, s.client.until = d, t.until
+		s.client.court, s.client.until = d, d.pass.now+t.allowed-t.spent
 	}
 	d.closeDelivery(dst)
 	return dst, true
@@ -150,15 +183,31 @@ func (d *Dispatcher) endTrial(s *subscriber) {
 	}
 }
 
-// adjourn ends the trials if their time has passed.
+// adjourn begins a call of Next. It ends the trials if their time has passed, and otherwise prepares the next one.
 func (d *Dispatcher) adjourn(now int64) {
 	t := &d.trials
-	if t.blocked || len(t.running) > 0 {
-		t.waived = t.waived || t.until != 0 && now >= t.until
+	t.blocked, t.next = false, nil
+	if t.until == 0 {
+		return
 	}
-	for slot := 0; t.waived && len(t.running) > 0; slot++ {
-		d.endTrial(&d.subs[slot])
-		d.rank(int32(slot))
+	t.spent, t.waived = t.allowed-(t.until-now), now >= t.until
+	switch {
+	case t.waived:
+		d.summonAll()
+		for slot := 0; len(t.running) > 0; slot++ {
+			d.endTrial(&d.subs[slot])
+			d.rank(int32(slot))
+		}
+	case len(t.running) == 0:
+		d.summon()
 	}
-	t.blocked = false
+}
+
+// timeTrials ends a call of Next. The time of the trials runs only while a suspect is on trial, or waits for one.
+func (d *Dispatcher) timeTrials(now int64) {
+	t := &d.trials
+	t.until = 0
+	if t.blocked || len(t.running) > 0 || d.total[remanded] > 0 {
+		t.until = now + t.allowed - t.spent
+	}
 }

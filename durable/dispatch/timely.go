@@ -16,7 +16,7 @@ type Rules struct {
 	// Backoff means that the record decides when a message whose delivery failed is delivered
 	// again. It then stays with the Dispatcher until the caller calls Recorded.
 	Backoff bool
-	// Patience is how long other messages wait for the trial of a suspect, in ns; with 0 there are no trials.
+	// Patience is how long the trials after a loss may take together, in ns; with 0 there are no trials.
 	Patience int64
 	// Hasty hands out the messages of a lease before the record has its end. That is a bug, which a simulation plants to show
 	// that it would notice.
@@ -98,13 +98,13 @@ func (d *Dispatcher) Ripe(first, last message.ID) {
 // ripen is Ripe for the ids of one lane.
 func (d *Dispatcher) ripen(l *lane, first, last message.ID) {
 	l.idle.clear(first, last)
-	if d.ranked && first <= d.withheld {
+	if d.holdsBack && first <= l.withheld {
 		l.cursor = min(l.cursor, first) // the lane waits for them
 	}
 	if last >= l.cursor {
 		l.skip, l.done = min(l.skip, first), false
 	}
-	for at := max(first, d.withheld+1); at <= last && at < l.cursor; {
+	for at := max(first, l.withheld+1); at <= last && at < l.cursor; {
 		until := min(last, l.cursor-1)
 		id, n, ok := l.src.NextDue(at, until)
 		if !ok {

@@ -47,9 +47,10 @@ type kinds struct {
 	callers   []*caller // all
 	watchers  []*watcher
 
-	holders []*holder
-	crashed []*holder
-	takers  []*taker
+	holders   []*holder
+	crashed   []*holder
+	takers    []*taker
+	contested map[dispatching]bool // see noteRivals
 
 	// Of the workload Queues.
 	own     *statepb.Rules // those of the dynamic durable that never change; nil if the run has none

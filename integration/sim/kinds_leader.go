@@ -21,6 +21,7 @@ func (k *kinds) equip(n *node) {
 	n.svc.Patience = func() int64 { return clientTimeout }
 	n.svc.MayRaise = func(store.Level) bool { return k.w.keeps }
 	n.svc.Hasty = k.w.opts.Mutant == HastyLapse
+	n.svc.Disorderly = k.w.opts.Mutant == PassWithheld
 }
 
 // chore returns a function that makes the node run step in turns, until step reports no more work.

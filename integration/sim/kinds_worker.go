@@ -80,7 +80,7 @@ func (x *worker) connect() {
 	w.subscriptions++
 	s := &shift{conn: c, epoch: w.epoch}
 	s.sub = &service.Subscription{
-		ID: w.subscriptions, Durable: x.durable, Process: x.process,
+		ID: w.subscriptions, Durable: x.durable, Process: x.process, KeepOrder: w.keepsOrder(),
 		Deliver: func(d service.Delivery) { x.deliver(s, &d) },
 		Ended:   func(perdurepb.Reason) { x.leave(s); c.end(errNotLeader) },
 	}
@@ -150,6 +150,7 @@ func (x *worker) attach(s *shift) {
 		return
 	}
 	w.note(n.id, "attach", x.durable, s.sub.ID, s.rewinds)
+	x.k.noteRivals(s, d)
 	if h := s.holder; h != nil {
 		h.arrived(s)
 		s.released = func() { n.call(func(now cluster.Now) { x.leave(s); h.end(s, now) }) }
@@ -254,6 +255,7 @@ func (k *kinds) checkDelivery(a *account, s *shift, id message.ID) {
 		wrong("although its failed deliveries are", failed)
 	}
 	overtaken, queued := id, false
+	ascends := a.unseen[id] && (s.sub.Durable == auditDurable || !k.w.takes && !k.mayBypass(s.sub.Durable, s.term))
 	for other, failed := range a.pending { // the order does not matter
 		o := k.messages[place{a.store, other}]
 		if a.ranks > 0 || a.condemned[other] != nil && !a.rules.KeyOrder {
@@ -263,7 +265,7 @@ func (k *kinds) checkDelivery(a *account, s *shift, id message.ID) {
 			if same := m.Key != "" && o.Key == m.Key; same {
 				overtaken, queued = min(overtaken, other), queued || other > id
 			}
-		} else if withholds := (k.w.keeps || k.w.takes) && s.sub.Durable != auditDurable; !withholds && other < id && a.unseen[id] && a.unseen[other] && failed == 0 && o.DeliverAt.IsZero() {
+		} else if ascends && other < id && a.unseen[other] && failed == 0 && o.DeliverAt.IsZero() {
 			overtaken = min(overtaken, other)
 		}
 	}

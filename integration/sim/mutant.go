@@ -62,6 +62,7 @@ const (
 	ShortLease      Mutant = "short-lease"      // a lease has only a part of its time
 	LoseExtension   Mutant = "lose-extension"   // the extension of a lease is confirmed, and has no effect
 	HastyLapse      Mutant = "hasty-lapse"      // a message gets its next holder before the log has the end of its lease
+	PassWithheld    Mutant = "pass-withheld"    // a new leader at once hands out the messages behind those that it withholds
 )
 
 // The bugs that can be planted in the workload Queues.
@@ -92,6 +93,7 @@ const (
 
 var kindsMutants = []Mutant{
 	ForgetKey, SkipReplayed, LoseLetter, LaxTransaction, KeyOfSession, WatchBehind, StaleGet, ForgetHeld, DropInterrupted, ShortLease, LoseExtension, HastyLapse,
+	PassWithheld,
 }
 
 // Workload returns the workload that finds the bug.

@@ -11,7 +11,7 @@ import (
 
 // These checks hold in the workload Queues, for streams and for takes:
 //
-//   - No message passes a free one of a higher level, or an earlier free one of its own level.
+//   - No message passes a free one of a higher level, or an earlier free one of its own level. kinds_order.go has the exception.
 //   - No condemned message is handed out.
 //   - The count of a delivery is at least the number of earlier leaders that have handed out the message.
 //   - A purge spares no free message.
@@ -65,7 +65,7 @@ func (k *kinds) checkHandOut(n *node, durable uint64, at tenure, d *service.Deli
 			return
 		}
 		if a.ranks > 0 {
-			k.checkLevel(a, at)
+			k.checkLevel(a, at, k.passable(n, durable, at.term))
 		}
 		var count int
 		if i := slices.IndexFunc(d.Counts, func(c service.Count) bool { return c.ID == id }); i >= 0 {
@@ -85,8 +85,8 @@ func (k *kinds) checkHandOut(n *node, durable uint64, at tenure, d *service.Deli
 	})
 }
 
-// checkLevel checks that a message is the first free one of the highest level.
-func (k *kinds) checkLevel(a *account, at tenure) {
+// checkLevel checks that a message is the first free one of the highest level. It may pass the ids up to passable.
+func (k *kinds) checkLevel(a *account, at tenure, passable message.ID) {
 	id, level := at.id, a.levels[at.id]
 	var passed message.ID
 	for at.id = range a.pending { // the order does not matter
@@ -94,7 +94,7 @@ func (k *kinds) checkLevel(a *account, at tenure) {
 		case other == level && at.id >= id || other < level && at.id > id || !k.free(a, at):
 		case other < level:
 			k.w.seen.hit(LevelOvertook)
-		default:
+		case at.id > passable:
 			passed = max(passed, at.id)
 		}
 	}

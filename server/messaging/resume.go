@@ -32,7 +32,7 @@ func (p *subscribeStream) supersede(ctx context.Context, open *perdurepb.Subscri
 	if err != nil {
 		return err
 	}
-	p.sub.Holder, p.sub.Stream = h.GetId(), h.GetStream()
+	p.sub.Holder, p.sub.Stream, p.sub.KeepOrder = h.GetId(), h.GetStream(), h.GetKeepOrder()
 	if open.GetResumesLineage() != 0 && !created {
 		p.resumes = &resumption{lineage: open.GetResumesLineage(), lasting: h.GetLastingLineage(), token: h.GetToken(), held: held}
 	}

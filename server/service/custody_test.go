@@ -39,8 +39,10 @@ func TestLostWorkerFailsOnlyTheCause(t *testing.T) {
 			r.limit(2, &statepb.Rules{MaxDeliveries: 1, DeadLetter: letters})
 			r.publish(4)
 			x := r.taker(delays)
-			first(x)
-			r.passBy(2200 * time.Millisecond)
+			for range 2 {
+				first(x)
+				r.passBy(2200 * time.Millisecond)
+			}
 			if failed, _ := r.s.Failed(delays); failed != 0 {
 				t.Fatalf("%d messages have failed", failed)
 			}
@@ -79,7 +81,7 @@ func TestSuspectsOfTwoDurables(t *testing.T) {
 	r.limit(2, &statepb.Rules{MaxDeliveries: 1, DeadLetter: letters})
 	r.publish(1)
 	jobs, other := r.taker(delays), r.taker(audit)
-	for client := range uint64(2) {
+	for client := range uint64(3) {
 		jobs.takeAs(1+client, 1, 1)
 		other.takeAs(1+client, 1, 1)
 		r.passBy(2200 * time.Millisecond)
@@ -140,6 +142,7 @@ func TestCrashWithTwoSubscriptions(t *testing.T) {
 	}
 	crash(attach(audit, 1), attach(delays, 1))
 	crash(attach(audit, 3), attach(delays, 3))
+	crash(attach(audit, 4), attach(delays, 4))
 	r.wantFailures(audit, 1, 0)
 	r.wantFailures(delays, 1, 0)
 
@@ -169,7 +172,7 @@ func TestCrashAfterAChangeOfLeader(t *testing.T) {
 	x.takeAs(7, 1, 2)
 	r.changeLeader()
 	r.passBy(6 * time.Second)
-	r.taker(delays).takeAs(8, 9, 1)
+	r.taker(delays).takeAs(8, 9, 1, 2)
 	r.wantFailures(delays, 2, 0)
 }
 
@@ -184,7 +187,7 @@ func TestCrashAfterASettlementAtANewLeader(t *testing.T) {
 	x := r.taker(delays)
 	x.settle(receipts(verbAck, lease, 1, 1))
 	r.passBy(6 * time.Second)
-	x.takeAs(8, 9, 2)
+	x.takeAs(8, 9, 2, 3)
 	r.wantFailures(delays, 3, 0)
 }
 

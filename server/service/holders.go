@@ -16,7 +16,7 @@ import (
 //
 //   - If this service has ended the stream, the subscriber is away: it stays in the dispatcher.
 //   - If the dispatch is new, the subscriber is absent: only the record lists it. The dispatcher
-//     withholds all messages that may have been delivered.
+//     withholds all messages that may have been delivered. rivals.go says when later ones pass them.
 //
 // Both last until the subscriber returns, and at most for the cluster's client_timeout. A standard
 // durable lists no holders, because its attachment is replicated already.
@@ -79,6 +79,17 @@ func (s *Service) withhold(t *durableDispatch) {
 		t.holding.absent[id] = struct{}{}
 	}
 	t.d.Withhold(d.Delivered())
+	if s.Disorderly {
+		t.d.Bypass()
+	}
+}
+
+// Withheld returns the id up to which a durable keeps messages for absent holders, or 0.
+func (s *Service) Withheld(durable uint64) message.ID {
+	if t := s.durables[durable]; t != nil {
+		return t.d.Withheld()
+	}
+	return 0
 }
 
 // arrived ends the wait for an absent holder, and reports whether it was absent.
@@ -106,9 +117,14 @@ func (s *Service) expire(t *durableDispatch, now cluster.Now) {
 	case h.until == 0:
 		h.until = s.clock(now) + s.Patience()
 	case h.until <= s.clock(now):
-		for _, holder := range sorted(h.absent) {
-			s.unlist(t, holder)
-		}
+		s.unlistAbsent(t)
+	}
+}
+
+// unlistAbsent gives up all absent holders.
+func (s *Service) unlistAbsent(t *durableDispatch) {
+	for _, holder := range sorted(t.holding.absent) {
+		s.unlist(t, holder)
 	}
 }
 
@@ -223,15 +239,22 @@ func (s *Service) admit(t *durableDispatch, sub *Subscription) {
 		sub.Kept += t.d.Claim(sub.ID, h, s.now)
 	}
 	sub.Held = nil
-	// A delivery to a group waits for its Assign, which follows the listing in the log.
-	if sub.listed = s.arrived(t, sub.Holder) || sub.listed; s.list(t, sub) && !t.assigns(sub) {
-		t.d.Pause(sub.ID, true)
+	sub.returned = s.arrived(t, sub.Holder)
+	sub.listed = sub.listed || sub.returned
+	t.rivals.count(sub, 1)
+	if sub.left > 0 || sub.Kept > 0 {
+		t.addConsumer(sub)
 	}
+}
+
+// mustList reports whether a subscriber may get or hold messages, and the record does not say so.
+func (t *durableDispatch) mustList(sub *Subscription) bool {
+	return sub.Holder != 0 && !t.standard && sub.consumes && !sub.listed
 }
 
 // list replicates that a subscriber may hold messages, if that is needed. It reports whether it did.
 func (s *Service) list(t *durableDispatch, sub *Subscription) bool {
-	if sub.Holder == 0 || t.standard || sub.listed {
+	if !t.mustList(sub) {
 		return false
 	}
 	if !s.reach(store.LevelHolders, "keeping messages for subscribers when the leader changes") {

@@ -67,6 +67,8 @@ func TestNewLeaderWaitsForHolders(t *testing.T) {
 	r.changeLeader()
 	b := r.holder(delays, 2, 10, has(4, 5))
 	r.publish(1)
+	b.wantIDs(t)
+	r.pass(defaultPatience / bypassPart)
 	b.wantIDs(t, 7) // only what no leader has delivered
 	a := r.holder(delays, 1, 0, has(1, 2))
 	b.wantIDs(t, 7, 3, 6)
@@ -144,7 +146,7 @@ func TestHolderOfAGroupIsListedWithItsFirstMessage(t *testing.T) {
 	s.wantIDs(t)
 	r.seal()
 	r.commit()
-	r.wantHolders(1, 2)
+	r.wantHolders(2)
 	s.wantIDs(t, 1)
 }
 
@@ -189,7 +191,7 @@ func TestSubscriberThatIsAway(t *testing.T) {
 		r.pass(defaultPatience)
 		b := r.holder(durable, 2, 5)
 		b.wantIDs(t, 1, 2, 3)
-		b.wantCount(t, Count{ID: 1, Possible: 1})
+		b.wantCount(t, Count{ID: 1, Possible: 1, Lost: 1})
 	}
 }
 
@@ -298,7 +300,7 @@ func TestOnlyThePoisonFails(t *testing.T) {
 				}
 			}
 			failed, _ := d.Counts(5)
-			if most == 0 && failed != 0 || most > 0 && (failed != most || crashes != int(most)+1 || r.pending(durable) != 1) {
+			if most == 0 && failed != 0 || most > 0 && (failed != most || crashes != int(most)+2 || r.pending(durable) != 1) {
 				t.Errorf("max_deliveries %d: %d crashes, %d failures, %d messages pending", most, crashes, failed, r.pending(durable))
 			}
 		}
@@ -318,7 +320,7 @@ func TestSuspectsWithoutTrials(t *testing.T) {
 	r.s.Grant(busy.ID, dispatch.Credit{Messages: 9, Bytes: 1 << 20})
 	r.settle()
 	busy.wantIDs(t, 1, 2, 3, 4)
-	busy.wantCount(t, Count{ID: 4, Possible: 3})
+	busy.wantCount(t, Count{ID: 4, Possible: 3, Lost: 3})
 }
 
 // A program that settles only whole batches must not wait for ever, and one that crashes late must be caught.
@@ -326,6 +328,7 @@ func TestTrialsEnd(t *testing.T) {
 	r := holdersRig(t)
 	r.limitDeliveries(delays, 2)
 	r.publish(3)
+	r.s.Detach(r.holder(delays, 9, 3).ID)
 	s := r.holder(delays, 1, 3)
 	for round := range 3 {
 		r.s.Detach(s.ID)
@@ -334,7 +337,7 @@ func TestTrialsEnd(t *testing.T) {
 		s.wantIDs(t, 1)
 		r.pass(millisecond)
 		s.wantIDs(t, 1, 2, 3)
-		s.wantCount(t, Count{ID: 3, Possible: uint32(1 + round)})
+		s.wantCount(t, Count{ID: 3, Possible: uint32(2 + round), Lost: uint32(2 + round)})
 	}
 }
 
@@ -342,6 +345,7 @@ func TestSuspectsDoNotWaitForEverForABusySubscriber(t *testing.T) {
 	r := holdersRig(t)
 	r.limitDeliveries(delays, 2)
 	r.publish(3)
+	r.s.Detach(r.holder(delays, 9, 2).ID)
 	a, b := r.holder(delays, 1, 2), r.holder(delays, 2, 9)
 	r.s.Detach(a.ID)
 	r.settle()
@@ -354,7 +358,7 @@ func TestSuspectsDoNotWaitForEverForABusySubscriber(t *testing.T) {
 func TestSilenceFailsOnlyASuspect(t *testing.T) {
 	r := holdersRig(t)
 	r.publish(1)
-	for i, want := range []Count{{ID: 1}, {ID: 1, Possible: 1}, {ID: 1, Ended: 1, Possible: 1}} {
+	for i, want := range []Count{{ID: 1}, {ID: 1, Possible: 1, Lost: 1}, {ID: 1, Ended: 1, Possible: 1, Lost: 1}} {
 		s := r.holder(delays, uint64(1+i), 5)
 		s.wantCount(t, want)
 		r.s.Lose(s.ID)
@@ -399,7 +403,7 @@ func TestSubscribersLeaveASuspendedStateAlone(t *testing.T) {
 	}
 	r.run(store.AppendResume(nil))
 	c.wantIDs(t, 1, 2, 3)
-	c.wantCount(t, Count{ID: 2, Possible: 1})
+	c.wantCount(t, Count{ID: 2, Possible: 1, Lost: 1})
 	c.wantCount(t, Count{ID: 3, Ended: 1})
 	r.wantHolders(3)
 }
@@ -421,7 +425,10 @@ func TestSuspectThatItsSubscriberOutlives(t *testing.T) {
 		r := holdersRig(t)
 		r.limitDeliveries(delays, 100)
 		r.publish(2)
-		r.s.Lose(r.holder(delays, 1, 1).ID)
+		r.s.Lose(r.holder(delays, 9, 2).ID)
+		r.s.Lose(r.holder(delays, 1, 2).ID)
+		r.run(store.AppendSettle(nil, delays, []Range{{First: 2, Last: 2}}))
+		r.publish(1)
 		s := r.holder(delays, 2, 9)
 		s.wantIDs(t, 1)
 		r.s.Settle(s.ID, Settlement{Nacks: []Nack{{Range: Range{First: 1, Last: 1}, How: how}}}, r.now())
@@ -436,7 +443,7 @@ func TestSuspectThatItsHolderClaims(t *testing.T) {
 	r.publish(1)
 	r.s.Lose(r.holder(delays, 1, 1).ID)
 	r.s.Lose(r.holder(delays, 1, 1, has(1, 1)).ID)
-	r.holder(delays, 2, 1).wantCount(t, Count{ID: 1, Possible: 2})
+	r.holder(delays, 2, 1).wantCount(t, Count{ID: 1, Possible: 2, Lost: 2})
 }
 
 func TestActiveStandbyResumes(t *testing.T) {

@@ -43,6 +43,8 @@ type Hooks struct {
 
 	// Hasty plants a bug for a simulation; see [dispatch.Rules].
 	Hasty bool
+	// Disorderly plants another one: under a new leader, later messages always pass the withheld ones.
+	Disorderly bool
 }
 
 // defaultHooks are those of a service that has no server around it.

@@ -282,7 +282,7 @@ func TestTakesFollowTheRules(t *testing.T) {
 	x.settle(receipts(verbAck, lease, 2, 2))
 	x.settle(receipts(verbAck, x.take(9, 5), 5, 5))
 	r.passBy(11 * time.Second)
-	x.take(9, 1) // a suspect, because this leader did not know its client
+	x.take(9, 1) // without a failure, because this leader did not know its client
 	r.passBy(11 * time.Second)
 	x.take(9) // the back-off runs
 	r.passBy(2 * time.Second)

@@ -90,6 +90,7 @@ type durableDispatch struct {
 	bench
 	owners  ownership
 	holding holding
+	rivals  rivals
 	taking  taking
 	leasing leasing
 	steers  []*steering // that have no answer yet
@@ -532,6 +533,7 @@ func (s *Service) unsubscribe(sub *Subscription) *durableDispatch {
 	t := s.durables[sub.Durable]
 	if at, ok := slices.BinarySearch(t.subs, sub.ID); ok {
 		t.subs = slices.Delete(t.subs, at, at+1)
+		t.rivals.count(sub, -1)
 	}
 	if len(t.subs) == 0 && s.expires(t.id) {
 		s.advancing.unused = append(s.advancing.unused, t.id)
@@ -562,6 +564,7 @@ func (s *Service) Grant(id uint64, credit dispatch.Credit) {
 		sub.left += int64(credit.Messages)
 		t := s.durables[sub.Durable]
 		t.d.Grant(id, credit)
+		t.credited(sub)
 		s.markReady(t)
 	}
 }

@@ -59,6 +59,7 @@ func (s *Service) Steer(sub *Subscription, m Steer, now cluster.Now) {
 	}
 	t := s.durables[sub.Durable]
 	s.limit(t, sub)
+	t.credited(sub)
 	s.markReady(t)
 	if !m.Now && !s.awaitsAssign(sub) {
 		m.Done(false)
@@ -97,6 +98,7 @@ func (s *Service) ask(t *durableDispatch, q *steering, now int64) {
 	if q.Now && s.subs[q.sub.ID] == q.sub {
 		q.until = now + s.Patience()
 		t.d.Ask(q.sub.ID, true)
+		t.addConsumer(q.sub)
 	}
 	s.markReady(t)
 }

@@ -50,6 +50,7 @@ type Count struct {
 	ID       message.ID
 	Ended    uint32 // deliveries that ended without an acknowledgement
 	Possible uint32 // deliveries that may have happened before a change of leader
+	Lost     uint32 // of Possible: this leader has lost their subscriber
 }
 
 // MaxCredit is the greatest credit of a subscriber, in messages. It also bounds the
@@ -73,6 +74,8 @@ type Subscription struct {
 	Held    []Held // Attach lets the subscriber keep them
 	Kept    uint64 // how many it kept
 
+	KeepOrder bool // no message passes withheld ones while it is attached; see rivals.go
+
 	// Deliver takes a delivery. The subscriber's credit bounds the unsettled
 	// deliveries.
 	Deliver func(Delivery)
@@ -88,9 +91,11 @@ type Subscription struct {
 	// Room is the credit for messages that are not stored, in bytes.
 	Room uint64
 
-	left   int64 // messages of credit; see Steer for less than 0
-	listed bool  // the record lists its holder
-	limits limits
+	left     int64 // messages of credit; see Steer for less than 0
+	listed   bool  // the record lists its holder
+	consumes bool  // it has had credit, or has asked for a message
+	returned bool  // a new dispatch has waited for it
+	limits   limits
 
 	room, missed, told uint64 // see Pass
 }
