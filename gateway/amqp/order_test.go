@@ -21,7 +21,7 @@ func jobsConsumer(n *node, prefetch uint16) testChannel {
 	return ch
 }
 
-// The pauses are in virtual time, and begin with the first confirmation of the new leader. With -v, the test prints them.
+// No consumer waits for client_timeout. The pause is in virtual time, and begins when the new leader has confirmed a publish.
 func TestFirstDeliveriesUnderANewLeader(t *testing.T) {
 	for name, c := range map[string]struct {
 		single, rival, dies bool
