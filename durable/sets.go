@@ -9,7 +9,7 @@ import (
 
 const (
 	// MaxSets is how many sets a [Sets] can have.
-	MaxSets = 32
+	MaxSets = 256
 	// setShift is where the number of a set begins in the number of a page.
 	setShift = 64 - pageBits
 )
@@ -77,21 +77,24 @@ func (s *Sets) grown(set int) *Pending {
 func (s *Sets) Add(set int, first message.ID, n uint64) { s.size += s.grown(set).AddRange(first, n) }
 
 // Remove removes the ids from first to last. The sets have at most so many of them. Consecutive calls
-// usually concern one set, so Remove begins with that, and ends when it has found them all. The result has a bit for each set that had some.
-func (s *Sets) Remove(first, last message.ID, most uint64) (changed uint32) {
+// usually concern one set, so Remove begins with that, and ends when it has found them all.
+// It calls changed, unless that is nil, with each set that had some.
+func (s *Sets) Remove(first, last message.ID, most uint64, changed func(set int)) {
 	for i, from := 0, s.last; i < len(s.sets) && most > 0 && s.size > 0; i++ {
 		set := (from + i) % len(s.sets)
 		if p := &s.sets[set]; p.size > 0 {
 			if n := p.RemoveRange(first, last); n > 0 {
-				s.size, most, s.last, changed = s.size-n, most-n, set, changed|1<<set
+				s.size, most, s.last = s.size-n, most-n, set
+				if changed != nil {
+					changed(set)
+				}
 			}
 		}
 	}
-	return changed
 }
 
 // Clear removes all ids.
-func (s *Sets) Clear() { s.Remove(0, ^message.ID(0), s.size) }
+func (s *Sets) Clear() { s.Remove(0, ^message.ID(0), s.size, nil) }
 
 // Tracker returns the tracker of the pages. It knows the changes up to this call.
 func (s *Sets) Tracker() *Tracker {

@@ -14,11 +14,10 @@ func (m *Machine) Assume(definition []byte) error {
 	suspended := m.suspended
 	m.suspended = false
 	m.extended = m.extended || extends(definition)
-	if c, _ := decodeProto(definition); m.level < LevelQueues {
-		define, _ := c.(*statepb.Define)
-		if set, err := decodeRules(define.GetRules()); err == nil && NeedsQueues(set) {
-			m.level = LevelQueues // the cluster is raised before it adopts such rules
-		}
+	c, _ := decodeProto(definition)
+	define, _ := c.(*statepb.Define)
+	if set, err := decodeRules(define.GetRules()); err == nil {
+		m.level = max(m.level, LevelOfRules(set)) // the cluster is raised before it adopts such rules
 	}
 	out, err := m.apply(definition, m.applied, 0)
 	if len(m.scratch.limited) > 0 || m.scratch.err != nil {

@@ -41,7 +41,8 @@ func (d *durableState) opened(r Range) {
 // leaveSets removes ids from the sets that d has beside its pending messages. So many of them were pending.
 func (d *durableState) leaveSets(first, last message.ID, n uint64) {
 	x := d.ext
-	if x.condemned.Remove(first, last, n); x.open != nil {
+	x.condemned.Remove(first, last, n, nil)
+	if x.open != nil {
 		x.open.Delete(first, last)
 	}
 	if x.ranks.there {
@@ -57,13 +58,18 @@ func (d *durableState) letters(why Why) bool {
 // shed applies a time to live or a limit to the messages of d from first to last: it deletes or condemns them.
 // It leaves those alone that are condemned already.
 func (m *Machine) shed(d *durableState, first, last message.ID, why Why) error {
+	return m.shedSparing(d, first, last, why, d.watermark)
+}
+
+// shedSparing is shed for a caller who knows that no subscriber holds any of these messages above held.
+func (m *Machine) shedSparing(d *durableState, first, last message.ID, why Why, held message.ID) error {
 	var spared message.ID // the messages up to it are condemned
 	switch {
 	case d.keyed():
 	case d.letters(why):
 		spared = last
 	case d.rules.GetSpareHeld():
-		spared = min(last, d.watermark) // nobody holds the others
+		spared = min(last, held)
 	}
 	if (spared == 0 || spared < first) && d.open().Len() == d.pending.Len() {
 		_, err := m.drop(d, first, last, why)
@@ -105,7 +111,7 @@ func (d *durableState) pardon(r Range, rank int) {
 			return
 		}
 		n = min(n, uint64(r.Last-id)+1)
-		d.ext.condemned.Remove(id, id+message.ID(n-1), n)
+		d.ext.condemned.Remove(id, id+message.ID(n-1), n, nil)
 		d.regain(id, n, rank)
 	}
 }

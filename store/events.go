@@ -18,6 +18,8 @@ type Events struct {
 	Revised []RosterName // rosters that have changed; see [Machine.Renewed]
 	// Condemned have new messages in [Durable.Condemned].
 	Condemned []uint64
+	// Overfull may have an excess: see [Machine.Excess].
+	Overfull []uint64
 	// Replaced says that a load has begun or was committed, so that dispatch must restart. It restarts at
 	// the beginning of a load too, so that no acknowledgement of an earlier delivery follows the commit.
 	Replaced bool
@@ -42,7 +44,7 @@ func (m *Machine) Events() Events {
 	m.events.touched = m.events.touched[:0]
 	m.events.Events = Events{
 		Touched: e.Touched[:0], Removed: e.Removed[:0], Adopted: e.Adopted[:0], Sealed: e.Sealed[:0], Rewound: e.Rewound[:0],
-		Lost: e.Lost[:0], Ripe: e.Ripe[:0], Revised: e.Revised[:0], Condemned: e.Condemned[:0], Changed: e.Changed[:0],
+		Lost: e.Lost[:0], Ripe: e.Ripe[:0], Revised: e.Revised[:0], Condemned: e.Condemned[:0], Changed: e.Changed[:0], Overfull: e.Overfull[:0],
 	}
 	m.rosters.before, m.rosters.reported = m.rosters.reported, m.rosters.token
 	return e

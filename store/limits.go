@@ -115,6 +115,15 @@ func (m *Machine) limit(err error) error {
 
 // discard removes the messages of d that exceed its limits.
 func (m *Machine) discard(d *durableState) error {
+	if m.trims(d) && d.mayBeHeld() {
+		if d.usesQuota() {
+			d.count() // so that the leader does not count again and again
+		}
+		if m.Overfull(Durable{d}) {
+			m.events.Overfull = append(m.events.Overfull, d.id)
+		}
+		return nil
+	}
 	r, from, n := d.rules, d.reprieve().last+1, d.open().Len()
 	if d.reprieve().last != 0 {
 		d.count()
@@ -163,16 +172,23 @@ func (d *durableState) wholeQuota() quota {
 	return q
 }
 
+func (d *durableState) usesQuota() bool { return d.rules.GetByteLimit() > 0 || d.reprieve().last != 0 }
+
+// charged returns what counts for the limits of d. Without a limit on bytes, it may lack the bytes.
+func (d *durableState) charged() volume {
+	if d.usesQuota() {
+		return d.wholeQuota().volume
+	}
+	return volume{messages: d.open().Len()}
+}
+
 // Room is what a durable can gain before its limits discard a message.
 type Room struct{ messages, bytes uint64 }
 
 // Room returns the room that the limits of the durable leave now.
 func (v Durable) Room() Room {
 	d, room := v.d, Room{math.MaxUint64, math.MaxUint64}
-	held := volume{messages: d.open().Len()}
-	if d.rules.GetByteLimit() > 0 || d.reprieve().last != 0 {
-		held = d.wholeQuota().volume
-	}
+	held := d.charged()
 	if limit := d.rules.GetMessageLimit(); limit > 0 {
 		room.messages = limit - min(limit, held.messages)
 	}

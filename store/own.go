@@ -58,6 +58,21 @@ func (o *ownRules) decode(raw []byte) error {
 	return nil
 }
 
+// decodeAt is decode for a command that is applied at a level.
+func (o *ownRules) decodeAt(raw []byte, level Level) error {
+	if needed := LevelOfOwn(raw); level < needed {
+		return fmt.Errorf("the own rules need level %d, and the cluster has level %d", needed, level)
+	}
+	return o.decode(raw)
+}
+
+// LevelOfOwn returns the level that a command with these encoded own rules needs.
+func LevelOfOwn(raw []byte) Level {
+	var own ownRules
+	_ = own.decode(raw) // the machine refuses such rules at every level
+	return max(LevelQueues, levelOf(own.rules.GetRules()))
+}
+
 // EncodeOwn encodes own rules for a command.
 func EncodeOwn(own *statepb.OwnRules) []byte { return appendProto(nil, 0, own)[1:] }
 
@@ -88,7 +103,7 @@ func (m *Machine) changeDurable(c *statepb.ChangeDurable) Result {
 		return r.Refuses("no durable is changed")
 	}
 	var own ownRules
-	if err := own.decode(c.Own); err != nil {
+	if err := own.decodeAt(c.Own, m.level); err != nil {
 		return invalid(err.Error())
 	}
 	if c.Matcher != nil {
@@ -174,7 +189,7 @@ func overlay(own, t *statepb.Rules) *statepb.Rules {
 	if r.KeyOrder {
 		r.Priority, r.Priorities = "", 0
 	} else if r.Priority != "" || r.Priorities > 0 {
-		r.Priority, r.Priorities = cmp.Or(r.Priority, defaultPriority), cmp.Or(r.Priorities, durable.MaxSets)
+		r.Priority, r.Priorities = cmp.Or(r.Priority, defaultPriority), cmp.Or(r.Priorities, usualRanks)
 	}
 	return r
 }

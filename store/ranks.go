@@ -3,7 +3,7 @@ package store
 import (
 	"encoding/binary"
 	"fmt"
-	"math/bits"
+	"slices"
 
 	statepb "github.com/perdure/perdure/api/state/v1"
 	"github.com/perdure/perdure/durable"
@@ -18,6 +18,12 @@ import (
 
 // LevelQueues adds priorities, the rules of condemn.go and refusal.go, and their commands.
 const LevelQueues Level = 2
+
+// LevelManyRanks lets a durable have more than usualRanks.
+const LevelManyRanks Level = 3
+
+// usualRanks is the number of ranks if the rules name only their field.
+const usualRanks = 32
 
 // rankWatermarkLen is the length of a Watermark of one rank.
 const rankWatermarkLen = watermarkLen + 1
@@ -119,13 +125,12 @@ func (d *durableState) rankBatch(b message.Batch, first message.ID, ids []messag
 	highest := min(int(d.rules.Priorities), len(x.ranks.list)) - 1
 	var run Range // of one rank
 	var at int
-	var behind uint32 // a bit for each rank that was not nearly caught up before the batch
-	var seen uint32
+	var seen, behind [durable.MaxSets]bool // behind: the rank was not nearly caught up before the batch
 	flush := func() {
-		if seen&(1<<at) == 0 && x.ranked.Of(at).Len() > caughtUp {
-			behind |= 1 << at
+		if !seen[at] {
+			seen[at], behind[at] = true, x.ranked.Of(at).Len() > caughtUp
 		}
-		if seen |= 1 << at; d.handing && behind&(1<<at) == 0 {
+		if d.handing && !behind[at] {
 			d.raiseRank(at, run.Last)
 		}
 		x.ranked.Add(at, run.First, uint64(run.Last-run.First)+1)
@@ -170,12 +175,11 @@ func (d *durableState) markRanks(r *ranks, id message.ID) {
 // leaveRanks removes ids from the ranks of d, which have at most so many of them.
 func (d *durableState) leaveRanks(first, last message.ID, most uint64) {
 	x := d.ext
-	for changed := x.ranked.Remove(first, last, most); changed != 0; changed &= changed - 1 {
-		i := bits.TrailingZeros32(changed)
+	x.ranked.Remove(first, last, most, func(i int) {
 		if marks, p := &x.ranks.list[i].marks, x.ranked.Of(i); !marks.Empty() && (p.Len() == 0 && marks.Clear() || marks.Prune(p.Floor())) {
 			x.ranks.touch()
 		}
-	}
+	})
 }
 
 // savedExtensions yields the extensions of d as a saved state has them; see saved.
@@ -241,24 +245,25 @@ func (m *Machine) applyRankWatermark(c []byte) Result {
 	return Result{Durable: d.id}
 }
 
-// needsQueues reports whether rules use something of [LevelQueues].
-func needsQueues(r *statepb.Rules) bool {
-	return r.GetPriorities() > 0 || r.GetDiscardRefuse() || r.GetDeadLetterExpired() || r.GetDeadLetterDiscarded() || r.GetSpareHeld() ||
-		len(r.GetDeadLetterStores()) > 0
+// levelOf returns the level that rules need, if that is [LevelQueues] or above. Otherwise it returns 0.
+func levelOf(r *statepb.Rules) Level {
+	switch {
+	case r.GetPriorities() > usualRanks:
+		return LevelManyRanks
+	case r.GetPriorities() > 0, r.GetDiscardRefuse(), r.GetDeadLetterExpired(), r.GetDeadLetterDiscarded(), r.GetSpareHeld(), len(r.GetDeadLetterStores()) > 0:
+		return LevelQueues
+	}
+	return 0
 }
 
-// NeedsQueues reports whether a definition with these rules needs [LevelQueues].
-func NeedsQueues(set *statepb.RuleSet) bool {
+// LevelOfRules returns the level that the rules of a definition need, if that is [LevelQueues] or above. Otherwise it returns 0.
+func LevelOfRules(set *statepb.RuleSet) (level Level) {
 	for _, s := range set.GetStores() {
-		for _, list := range [][]*statepb.Rules{s.Durables, s.Templates} {
-			for _, r := range list {
-				if needsQueues(r) {
-					return true
-				}
-			}
+		for _, r := range slices.Concat(s.Durables, s.Templates) {
+			level = max(level, levelOf(r))
 		}
 	}
-	return false
+	return level
 }
 
 // Ranks returns how many ranks the durable has, or 0 if it has no priorities.

@@ -65,7 +65,7 @@ func (m *Machine) createDurableFrom(c *statepb.CreateDurableFrom) Result {
 	}
 	var own ownRules
 	if m.level >= LevelQueues { // below it, the field was unknown
-		if err := own.decode(c.Own); err != nil {
+		if err := own.decodeAt(c.Own, m.level); err != nil {
 			return invalid(err.Error())
 		}
 	}

@@ -156,8 +156,8 @@ func (m *Machine) define(c *statepb.Define) (Result, error) {
 	if err != nil || c.Deploy == nil {
 		return invalid(fmt.Sprintf("a definition without a Deploy, or with wrong rules: %v", err)), nil
 	}
-	if m.level < LevelQueues && NeedsQueues(set) {
-		return invalid(fmt.Sprintf("the rules of the definition need level %d, and the cluster has level %d", LevelQueues, m.level)), nil
+	if level := LevelOfRules(set); m.level < level {
+		return invalid(fmt.Sprintf("the rules of the definition need level %d, and the cluster has level %d", level, m.level)), nil
 	}
 	r, err := m.deploy(c.Deploy, set)
 	if err != nil || r.Code != OK && r.Code != NameTaken {

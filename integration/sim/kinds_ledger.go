@@ -203,6 +203,8 @@ func (k *kinds) learnCommand(c []byte) {
 			}
 			k.acknowledge(a, id)
 		})
+	case kindTrim:
+		pending(9, k.trim)
 	case kindRelease:
 		pending(10, fail)
 	case kindHold:

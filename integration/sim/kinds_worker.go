@@ -258,7 +258,7 @@ func (k *kinds) checkDelivery(a *account, s *shift, id message.ID) {
 	ascends := a.unseen[id] && (s.sub.Durable == auditDurable || !k.w.takes && !k.mayBypass(s.sub.Durable, s.term))
 	for other, failed := range a.pending { // the order does not matter
 		o := k.messages[place{a.store, other}]
-		if a.ranks > 0 || a.condemned[other] != nil && !a.rules.KeyOrder {
+		if a.ranks > 0 || (a.condemned[other] != nil || k.trimming(a, k.calendar.entry.raft)) && !a.rules.KeyOrder {
 			continue
 		}
 		if a.rules.KeyOrder {

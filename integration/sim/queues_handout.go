@@ -46,7 +46,7 @@ func (k *kinds) current(n *node) bool { return k.w.judge.AppliedBy(n.replicaID) 
 func (k *kinds) free(a *account, at tenure) bool {
 	id, most := at.id, a.rules.MaxDeliveries
 	return a.outs[at] == 0 && a.leases[id] == 0 && a.condemned[id] == nil && a.waits[id] == 0 &&
-		(most == 0 || a.pending[id] < most) && !k.messages[place{a.store, id}].early
+		(most == 0 || a.pending[id] < most) && !k.messages[place{a.store, id}].early && !k.trimming(a, at.term)
 }
 
 // checkHandOut checks a delivery at the moment at which its leader decides it. at has no id.

@@ -12,16 +12,18 @@ import (
 )
 
 // This part of the ledger derives from the log the level of each message, when it is due, and when it expires or is discarded.
-// It takes two things from the machine: the running time, and whether spare_held alone has kept a message or deleted it.
+// It takes three things from the machine: the running time, the watermarks, and whether spare_held alone has kept a message or deleted it.
 
 // sighting is what the ledger sees of the machine that has just applied an entry.
 type sighting struct {
 	running   int64
 	condemned map[uint64][]message.ID // by durable
+	delivered map[uint64]deliverySight
 }
 
 func sight(m *store.Machine) (s sighting) {
 	_, s.running = m.Time()
+	s.delivered = sightDeliveries(m)
 	s.condemned = map[uint64][]message.ID{}
 	for _, id := range m.WithCondemned() {
 		d, _ := m.Durable(id)
@@ -36,8 +38,9 @@ func sight(m *store.Machine) (s sighting) {
 
 // calendar is the time of the store of jobs, and what waits for it.
 type calendar struct {
-	entry     *told // that is being applied
-	now, lag  int64 // lag is now less the running time; a load changes it
+	entry     *told                    // that is being applied
+	before    map[uint64]deliverySight // of the entry before it
+	now, lag  int64                    // lag is now less the running time; a load changes it
 	loading   bool
 	suspended bool
 	expiring  []message.ID // jobs with a time to live of their own, until that has passed
@@ -102,6 +105,9 @@ func (k *kinds) beginEntry(t *told) {
 		for _, a := range k.durables { // the order does not matter
 			clear(a.terms)
 		}
+	}
+	if c.entry != nil {
+		c.before = c.entry.delivered
 	}
 	if c.entry, c.loading = t, t.loads; t.loads {
 		c.lag = c.now - t.running
@@ -267,6 +273,9 @@ func (k *kinds) discard() {
 			continue
 		}
 		ids := a.counted()
+		if len(ids) > limit && k.leaderTrims(d, ids[0]) {
+			continue
+		}
 		if a.rules.DiscardNewest {
 			slices.Reverse(ids)
 		}

@@ -253,7 +253,7 @@ func (p *subscribeStream) create(ctx context.Context, open *perdurepb.SubscribeO
 	}
 	own, err := ownRules(&template, w.text)
 	if err == nil && len(own) > 0 {
-		err = t.ReachLevel(ctx, store.LevelQueues, "a durable with rules of its own")
+		err = t.ReachLevel(ctx, store.LevelOfOwn(own), "a durable with rules of its own")
 	}
 	if err == nil && w.parsed.HasOperators() {
 		err = t.ReachLevel(ctx, store.LevelOperators, "the matcher of durable "+name)

@@ -66,7 +66,7 @@ func (msg *Messaging) change(ctx context.Context, t *route.Target, m *perdurepb.
 			return nil, err
 		}
 	}
-	if err := t.ReachLevel(ctx, store.LevelQueues, "a change of durable "+before.Name); err != nil {
+	if err := t.ReachLevel(ctx, store.LevelOfOwn(c.Own), "a change of durable "+before.Name); err != nil {
 		return nil, err
 	}
 	if _, err := msg.budgets.propose(ctx, t, claim, store.AppendChangeDurable(nil, c)); err != nil {

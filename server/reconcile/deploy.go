@@ -156,11 +156,11 @@ func (r *Reconciler) beginAtRealmLevel(ctx context.Context, h *hosted.Service, v
 func (r *Reconciler) reachLevel(ctx context.Context, h *hosted.Service, c *catalog.ClusterView, definition *statepb.Deploy,
 	rules *statepb.RuleSet, rematched []*statepb.AdoptDurable) error {
 	t := r.Finder.TargetOf(c, h)
+	if level := store.LevelOfRules(rules); level > 0 {
+		return t.ReachLevel(ctx, level, "a rule of the definition")
+	}
 	if len(rematched) > 0 {
 		return t.ReachLevel(ctx, store.LevelQueues, "the new matcher of durable "+rematched[0].Durable.Name)
-	}
-	if store.NeedsQueues(rules) {
-		return t.ReachLevel(ctx, store.LevelQueues, "a rule of the definition")
 	}
 	if i := slices.IndexFunc(c.Stores, func(s catalog.StoreView) bool { return s.RefuseUnwanted }); i >= 0 {
 		return t.ReachLevel(ctx, store.LevelUnwanted, "the key unwanted of store "+c.Stores[i].Name)

@@ -23,16 +23,20 @@ func (s *Service) condemned(t *durableDispatch) uint64 {
 	return 0
 }
 
-// Leaving returns how many condemned messages of a durable count neither as held nor as parked.
+// Leaving returns how many condemned or trimmed messages of a durable count neither as held nor as parked.
 func (s *Service) Leaving(d store.Durable) uint64 {
 	all := d.Condemned()
 	n := all.Len()
-	if t := s.durables[d.ID()]; t != nil && n > 0 {
+	t := s.durables[d.ID()]
+	if t == nil {
+		return n
+	}
+	if n > 0 {
 		t.d.Kept(func(r Range) {
 			n -= all.Of(int(store.Expired)).Count(r.First, r.Last) + all.Of(int(store.Discarded)).Count(r.First, r.Last)
 		})
 	}
-	return n
+	return n + t.failing.trimmed
 }
 
 // noteCondemned tells the server that durables have condemned messages.

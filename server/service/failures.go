@@ -35,6 +35,7 @@ type failing struct {
 	due     int64            // Mono, of the next attempt
 	pause   int64            // the last one
 	why     string           // the messages are still here
+	trimmed uint64           // messages whose Trim is not applied yet
 }
 
 // Reject ends deliveries: the messages are not delivered again.
@@ -80,7 +81,7 @@ func (t *durableDispatch) explain(n Nack, failed uint64) {
 }
 
 // seek starts the dispatch of durables that need one even without a subscriber: those with failed
-// messages, holders or leases.
+// messages, holders, leases or an excess.
 func (s *Service) seek() {
 	if s.sought == s.Machine.Revision() {
 		return
@@ -92,6 +93,7 @@ func (s *Service) seek() {
 		}
 	}
 	s.noteCondemned(s.Machine.WithCondemned())
+	s.noteOverfull(s.Machine.WithOverfull())
 }
 
 // limitDeliveries tells the dispatcher how many deliveries may fail. If that has changed, parked
@@ -148,7 +150,7 @@ func (s *Service) NextFailures(n uint64, now cluster.Now) (f Failures, wait int6
 			s.limitDeliveries(t)
 		}
 		if s.durables[t.id] != t || t.d.Failures()+s.condemned(t) == 0 {
-			t.failing = failing{most: t.failing.most}
+			t.failing = failing{most: t.failing.most, trimmed: t.failing.trimmed}
 			continue
 		}
 		if s.failing = append(s.failing, t); t.failing.due <= now.Mono {

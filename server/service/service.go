@@ -218,6 +218,7 @@ func (s *Service) Apply(e cluster.Entry, out []store.Result) ([]store.Result, er
 		s.removed(id)
 	}
 	s.noteCondemned(events.Condemned)
+	s.noteOverfull(events.Overfull)
 	for _, name := range slices.Compact(events.Revised) {
 		s.revised(name)
 	}

@@ -81,9 +81,9 @@ func sample(t *testing.T, field reflect.StructField) (realm.Rules, *realm.Realm)
 func checkLevel(t *testing.T, rules realm.Rules, definition *realm.Realm) {
 	level, _ := catalog.LevelOf(definition)
 	stored := translate.OwnRules(new(realm.Template), rules.Complete()).Rules
-	needs := store.NeedsQueues(&statepb.RuleSet{Stores: []*statepb.StoreRules{{Templates: []*statepb.Rules{stored}}}})
-	if needs != (level >= catalog.LevelQueues) {
-		t.Errorf("the catalog demands level %d for %s, and store.NeedsQueues reports %v", level, rules.Text(), needs)
+	needs := store.LevelOfRules(&statepb.RuleSet{Stores: []*statepb.StoreRules{{Templates: []*statepb.Rules{stored}}}})
+	if max(uint32(needs), 1) != max(uint32(level), 1) {
+		t.Errorf("the catalog demands level %d for %s, and store.LevelOfRules returns %v", level, rules.Text(), needs)
 	}
 }
 

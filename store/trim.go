@@ -1,0 +1,127 @@
+package store
+
+import (
+	"encoding/binary"
+
+	"github.com/perdure/perdure/durable"
+	"github.com/perdure/perdure/message"
+)
+
+// A limit that discards the oldest messages would choose just those on which subscribers work. The machine does not
+// know them. So in a shared durable with spare_held, it leaves the choice to the leader while any message may be held:
+// it reports the durable as overfull, and the leader names the excess in a Trim.
+//
+// A held message thus counts for no limit, and no limit condemns it. With a limit of 2, a worker may hold the
+// messages 1 to 3 while 4 and 5 wait. Message 6 then discards 4. A message counts again when its holder gives it back.
+
+// LevelTrim adds the command Trim, and keeps held messages out of the limits of a shared durable with spare_held.
+const LevelTrim Level = 3
+
+// AppendTrim appends a Trim, which discards the messages that [Machine.Excess] has returned.
+func AppendTrim(dst []byte, durable uint64, excess []Range) []byte {
+	return appendRanges(binary.LittleEndian.AppendUint64(append(dst, kindTrim), durable), excess)
+}
+
+func (m *Machine) applyTrim(c []byte) (Result, error) {
+	d, _, refused := m.subjectOf(c, len(c) > settleHeader && ranges(c[settleHeader:]).valid())
+	if d == nil {
+		return refused, nil
+	}
+	for list := ranges(c[settleHeader:]); len(list) > 0; list = list[rangeLen:] {
+		r := list.first()
+		r.First = max(r.First, d.reprieve().last+1) // a rewind may have come between
+		if r.First > r.Last {
+			continue
+		}
+		if err := m.shedSparing(d, r.First, r.Last, Discarded, 0); err != nil {
+			return Result{}, err
+		}
+	}
+	return Result{Durable: d.id}, nil
+}
+
+// trims reports whether the limits of d leave out held messages.
+func (m *Machine) trims(d *durableState) bool {
+	r := d.rules
+	return limits(r) && r.SpareHeld && !r.DiscardRefuse && !r.DiscardNewest && m.level >= LevelTrim && d.options.Kind == durable.KindShared
+}
+
+// mayBeHeld reports whether a subscriber may hold a message to which the limits of d apply.
+func (d *durableState) mayBeHeld() bool {
+	oldest, _, ok := d.open().NextRun(d.reprieve().last + 1)
+	return ok && oldest <= d.watermark
+}
+
+// beyond returns by how much a volume passes the limits of d.
+func (d *durableState) beyond(v volume) (over volume) {
+	if limit := d.rules.MessageLimit; limit > 0 && v.messages > limit {
+		over.messages = v.messages - limit
+	}
+	if limit := d.rules.ByteLimit; limit > 0 && v.bytes > limit {
+		over.bytes = v.bytes - limit
+	}
+	return over
+}
+
+// Overfull reports whether a durable may have an excess, because it passes its limits together with the held messages.
+func (m *Machine) Overfull(v Durable) bool {
+	return m.trims(v.d) && v.d.beyond(v.d.charged()) != volume{}
+}
+
+// WithOverfull returns the durables that are overfull.
+func (m *Machine) WithOverfull() (ids []uint64) {
+	for _, d := range m.durables {
+		if m.Overfull(Durable{d}) {
+			ids = append(ids, d.id)
+		}
+	}
+	return ids
+}
+
+// Excess returns the oldest messages that an overfull durable must discard, so that the others fit its limits. The spared
+// messages neither count nor leave. Their ranges ascend, and do not overlap.
+func (m *Machine) Excess(v Durable, spared []Range) (excess []Range) {
+	d := v.d
+	if m.suspended || d.store.sealed != 0 {
+		return nil
+	}
+	from, waiting := d.reprieve().last+1, d.charged()
+	for _, r := range spared {
+		if r.Last >= from {
+			d.open().Runs(max(r.First, from), r.Last, func(first message.ID, n uint64) bool {
+				waiting.messages -= n
+				if d.rules.ByteLimit > 0 {
+					waiting.bytes -= d.store.index.weigh(first, n)
+				}
+				return true
+			})
+		}
+	}
+	for over := d.beyond(waiting); over != (volume{}); {
+		first, n, ok := d.open().NextRun(from)
+		if !ok {
+			break
+		}
+		if len(spared) > 0 && spared[0].First <= first {
+			from, spared = max(first, spared[0].Last+1), spared[1:]
+			continue
+		}
+		if len(spared) > 0 {
+			n = min(n, uint64(spared[0].First-first))
+		}
+		b, ok := d.store.index.get(first)
+		if !ok {
+			break // drop reports such damage
+		}
+		each := max(1, b.share())
+		n = min(n, uint64(b.last()-first)+1, max(over.messages, (over.bytes+each-1)/each))
+		over = volume{over.messages - min(over.messages, n), over.bytes - min(over.bytes, n*each)}
+		from = first + message.ID(n)
+		if last := len(excess) - 1; last >= 0 && excess[last].Last+1 == first {
+			excess[last].Last = from - 1
+		} else {
+			excess = append(excess, Range{first, from - 1})
+		}
+	}
+	return excess
+}
