@@ -32,7 +32,7 @@ type Rules struct {
 	DeadLetterDiscarded bool `json:"dead_letter_discarded,omitempty"` // so do those beyond a limit
 	SpareHeld           bool `json:"spare_held,omitempty"`            // times to live, limits and purges delete no held message
 
-	Priorities int    `json:"priorities,omitempty"` // levels of a shared durable, 2 to 32
+	Priorities int    `json:"priorities,omitempty"` // levels of a shared durable, 2 to 256
 	Priority   string `json:"priority,omitempty"`   // the field with the level of a message; the default is "priority"
 
 	Key      string `json:"key,omitempty"`       // the field that is the key of a message; the default is its Key

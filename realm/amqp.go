@@ -22,6 +22,27 @@ type VirtualHost struct {
 	Durability     Durability // the storage class of its stores; 0: that of the cluster
 	ByteLimit      int64      // of its messages; 0 is no limit
 	MaxMessageSize int64
+	QuorumDefaults QuorumDefaults // 0: QuorumNone if release 0.4.0 was the first to use the virtual host, else QuorumRabbitMQ
+}
+
+// QuorumDefaults says what a new quorum queue gets without arguments.
+type QuorumDefaults uint8
+
+const (
+	QuorumNone     QuorumDefaults = iota + 1 // nothing
+	QuorumRabbitMQ                           // priorities and, with a dead letter exchange, a delivery limit
+)
+
+var quorumWords = []string{"none", "rabbitmq"}
+
+func (q QuorumDefaults) String() string { return word(uint8(q), quorumWords) }
+
+// At returns the value that is in force in a realm of a level. Below level 3, a door of release 0.4.0 may serve the queue.
+func (q QuorumDefaults) At(level uint32) QuorumDefaults {
+	if level < 3 {
+		return QuorumNone
+	}
+	return q
 }
 
 // Limits of virtual hosts.
@@ -32,8 +53,9 @@ const (
 	// MessageRoom is what the store of a virtual host allows beyond MaxMessageSize: for properties, queues and the history of a dead letter.
 	MessageRoom = 256 << 10
 
-	maxVirtualName = 255 // bytes; AMQP has no longer one
-	queuePrefetch  = 65_536
+	maxVirtualName  = 255      // bytes; AMQP has no longer one
+	defaultBodySize = 16 << 20 // as in RabbitMQ
+	queuePrefetch   = 65_536
 	// maxSuffix bounds what the names of stores have of the name of their virtual host.
 	maxSuffix = 200
 )
@@ -130,7 +152,7 @@ func (c checker) addVirtualHosts(r *Realm, complete bool) {
 	}
 	for i := range r.VirtualHosts {
 		v, path, before := &r.VirtualHosts[i], virtualPath(i), c.errors
-		v.MaxMessageSize = cmp.Or(v.MaxMessageSize, DefaultMaxMessageSize)
+		v.MaxMessageSize = cmp.Or(v.MaxMessageSize, defaultBodySize)
 		if c.virtualHost(path, r, v, hosts); c.errors > before || r.Cluster(v.Cluster) == nil || v.Name == "" {
 			continue
 		}
@@ -160,6 +182,9 @@ func (c checker) virtualHost(path string, r *Realm, v *VirtualHost, hosts *names
 	}
 	if v.Durability != 0 {
 		c.choice(join(path, "durability"), uint8(v.Durability), durabilityWords)
+	}
+	if v.QuorumDefaults != 0 {
+		c.choice(join(path, "quorum_defaults"), uint8(v.QuorumDefaults), quorumWords)
 	}
 	c.notNegative(join(path, "byte_limit"), v.ByteLimit)
 	c.messageSize(join(path, "max_message_size"), v.MaxMessageSize)

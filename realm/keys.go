@@ -127,7 +127,8 @@ const durableTTL = "durable_ttl"
 var ruleKeys = keyTable[Rules]{
 	keyOf("key", optionalText.since("rules"), func(r *Rules) *string { return &r.Key }),
 	keyOf("key_order", optionalFlag.since("rules"), func(r *Rules) *bool { return &r.KeyOrder }),
-	keyOf("priorities", optional(numberIn(2, MaxPriorities), plain).since("queues"), func(r *Rules) *int { return &r.Priorities }),
+	keyOf("priorities", optional(numberIn(2, mostPriorities), plain).since("queues").sinceIf("many-priorities", manyPriorities),
+		func(r *Rules) *int { return &r.Priorities }),
 	keyOf("priority", optionalText.since("queues"), func(r *Rules) *string { return &r.Priority }),
 	keyOf("message_ttl", optionalDuration.since("rules"), func(r *Rules) *time.Duration { return &r.MessageTTL }).causing(newTTL),
 	keyOf("message_limit", optionalCount.since("rules"), func(r *Rules) *int64 { return &r.MessageLimit }).causing(newMessageLimit),
@@ -181,6 +182,8 @@ var virtualHostKeys = keyTable[VirtualHost]{
 	keyOf("durability", ownDurabilityForm, func(v *VirtualHost) *Durability { return &v.Durability }),
 	keyOf("byte_limit", storeSize, func(v *VirtualHost) *int64 { return &v.ByteLimit }),
 	keyOf("max_message_size", required(sizeFrom(1), FormatSize), func(v *VirtualHost) *int64 { return &v.MaxMessageSize }),
+	keyOf("quorum_defaults", optional(oneOf[QuorumDefaults](quorumWords), plain).since("quorum_defaults"),
+		func(v *VirtualHost) *QuorumDefaults { return &v.QuorumDefaults }),
 }
 
 var securityKeys = keyTable[Security]{

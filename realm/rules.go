@@ -61,8 +61,14 @@ func (r *Rules) Any() bool {
 		r.DiscardRefuse || r.SpareHeld || r.DeadLetterExpired || r.DeadLetterDiscarded || r.Priorities != 0 || r.Priority != ""
 }
 
-// MaxPriorities is the most levels that a durable can have.
+// MaxPriorities is the most levels that a durable can have in a realm of level 2. It is also their default number.
 const MaxPriorities = 32
+
+// mostPriorities is that limit from level 3 on.
+const mostPriorities = 256
+
+// manyPriorities reports whether a number of levels needs a realm of level 3.
+func manyPriorities(n int) bool { return n > MaxPriorities }
 
 // DefaultPriority is the field that has the level of a message, if the rules name none.
 const DefaultPriority = "priority"

@@ -86,7 +86,7 @@ func TestOwnRules(t *testing.T) {
 		{shared, "{\"key\":\"\xff\"}", `rules: is not UTF-8`},
 		{shared, `{"key":` + strings.Repeat("[", 4000) + strings.Repeat("]", 4000) + `}`, `rules.key: is a list where text is needed`},
 		{shared, strings.Repeat(" ", realm.MaxRulesText) + `{}`, `rules: has 8194 bytes; use at most 8KiB`},
-		{shared, `{"priorities":33}`, `rules.priorities: is 33; write a whole number from 2 to 32`},
+		{shared, `{"priorities":257}`, `rules.priorities: is 257; write a whole number from 2 to 256`},
 		{shared, `{"max_deliveries":3}`, `rules.max_deliveries: leaves open what happens`},
 		{shared, `{"dead_letter_expired":true}`, `rules.dead_letter_expired: needs a store`},
 		{shared, `{"message_limit":5,"discard":"refuse"}`, `rules.discard: is not allowed by template "ftl.shared.template"`},

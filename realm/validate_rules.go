@@ -73,7 +73,7 @@ func (c checker) priorities(path string, r *Rules) {
 	}
 	if r.Priorities != 0 {
 		at = join(path, "priorities")
-		c.within(at, int64(r.Priorities), 2, MaxPriorities)
+		c.within(at, int64(r.Priorities), 2, mostPriorities)
 	}
 	if r.KeyOrder && (r.Priorities != 0 || r.Priority != "") {
 		c.errorf(at, "does not go with key_order, because an urgent message would have to wait for the earlier ones of its key; keep one of them")

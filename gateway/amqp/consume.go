@@ -31,8 +31,8 @@ type consumer struct {
 	pumped              chan struct{} // closed when the pump has ended
 }
 
-// celery reports whether the client is py-amqp. Unless the server calls itself RabbitMQ, Celery expects the basic.qos of the
-// specification: a limit for the channel, which running consumers follow. Otherwise it stalls behind tasks that wait for their time.
+// celery reports whether the client is py-amqp. Unless the server calls itself RabbitMQ, Celery expects that running
+// consumers follow basic.qos. Otherwise it stalls behind tasks that wait for their time.
 func (c *connection) celery() bool { return c.product == "py-amqp" }
 
 func (l *lane) qos(m *wire.Method) (*wire.Method, error) {
@@ -40,8 +40,8 @@ func (l *lane) qos(m *wire.Method) (*wire.Method, error) {
 		return nil, wire.Errorf(wire.NotImplemented, "prefetch_size!=0 (%d)", m.PrefetchSize)
 	}
 	l.mu.Lock()
-	before, limit := l.mu.limit, int(m.Prefetch)
-	if !m.Global && !l.c.celery() {
+	prefetch, before, limit := l.mu.prefetch, l.mu.limit, int(m.Prefetch)
+	if !m.Global {
 		l.mu.prefetch, limit = limit, 0 // as in RabbitMQ, it ends the limit of the channel
 	}
 	l.mu.limit = limit
@@ -51,15 +51,35 @@ func (l *lane) qos(m *wire.Method) (*wire.Method, error) {
 			"global=true needs queues of one cluster, and the channel consumes from several; use a channel for each")
 	}
 	ok := &wire.Method{ID: wire.BasicQosOK}
-	if l.pool == nil || limit == before {
-		return ok, nil
-	}
-	if poolLimit(limit) > poolLimit(before) {
+	follow := !m.Global && l.c.celery()
+	if follow && poolLimit(int(m.Prefetch)) > poolLimit(prefetch) || poolLimit(limit) > poolLimit(before) {
 		// The answer precedes the further messages. Those that arrive while Celery waits for the answer do not wake its loop.
 		l.send(ok)
 		ok = nil
 	}
+	if follow {
+		l.setPrefetch(cmp.Or(int(m.Prefetch), maxHeld))
+	}
+	if l.pool == nil || limit == before {
+		return ok, nil
+	}
 	return ok, l.pool.SetLimit(l.c.vhost.ctx, poolLimit(limit))
+}
+
+// setPrefetch changes the prefetch of each running consumer that acknowledges.
+func (l *lane) setPrefetch(prefetch int) {
+	l.mu.Lock()
+	all := slices.Collect(maps.Values(l.mu.consumers))
+	l.mu.Unlock()
+	each(all, func(k *consumer) {
+		if k.noAck || k.prefetch == prefetch {
+			return
+		}
+		k.prefetch = prefetch
+		if k.active {
+			_ = k.from.SetPrefetch(l.c.vhost.ctx, prefetch) // the pump reports why a subscription has ended
+		}
+	})
 }
 
 func (l *lane) consume(m *wire.Method) (_ *wire.Method, err error) {
@@ -290,8 +310,9 @@ func (l *lane) deliver(from *source, deliveries []client.Delivery, m *wire.Metho
 			return cmp.Or(err, errUnwritten)
 		}
 		native := from.queue == nil
-		if messages[i] = vhost.Load(&stored, from.endpoint, native); (native || from.queue.Quorum) && d.FailedDeliveries() > 0 {
-			messages[i].SetDeliveryCount(d.FailedDeliveries())
+		messages[i] = vhost.Load(&stored, from.endpoint, native)
+		if ended := d.FailedDeliveries() + d.LostDeliveries(); ended > 0 && (native || from.queue.Quorum) {
+			messages[i].SetDeliveryCount(ended)
 		}
 	}
 	var deadline int64
@@ -318,7 +339,9 @@ func (l *lane) deliver(from *source, deliveries []client.Delivery, m *wire.Metho
 	}
 	if !l.c.out.await(end) {
 		if noAck {
-			giveBack(deliveries)
+			for _, d := range deliveries {
+				_ = d.Interrupt() // the client may have it, so its repeat is marked
+			}
 		}
 		return errUnwritten
 	}

@@ -188,7 +188,8 @@ func (l *lane) createQueue(d topology.Declaration) (q *topology.Queue, created b
 	if d.By = c.owner(); d.Exclusive {
 		c.owns.Store(true)
 	}
-	if q, created, err = l.host.DeclareQueue(d); created {
+	q, created, err = l.host.DeclareQueueWith(d, c.door.host.QuorumDefaults(c.vhost.Name))
+	if created {
 		c.record(wire.QueueDeclare, d.Name, nil)
 	}
 	return q, created, err

@@ -135,6 +135,10 @@ func encoded(value any, fits *bool) wire.Value {
 
 // Import carries out the definitions that PlanImport has accepted. It calls done for each, from several goroutines. A repeat does no harm.
 func Import(ctx context.Context, c *client.Client, v realm.VirtualHost, all []Definition, done func()) error {
+	status, err := c.Admin().Status(ctx)
+	if err != nil {
+		return err
+	}
 	h, err := visit(ctx, c, v)
 	if err != nil {
 		return err
@@ -158,7 +162,7 @@ func Import(ctx context.Context, c *client.Client, v realm.VirtualHost, all []De
 			if d := &all[i]; d.Kind == kind && (step < 4 || d.hasLetters() == (step == 5)) {
 				room <- struct{}{}
 				working.Go(func() {
-					if err := d.store(h, policies); err != nil {
+					if err := d.store(h, v.QuorumDefaults.At(status.Level), policies); err != nil {
 						failure.CompareAndSwap(nil, new(fmt.Errorf("%s %q: %w", d.Kind, d.Name, err)))
 					} else if !policies {
 						done()
@@ -179,7 +183,7 @@ func (d *Definition) hasLetters() bool {
 }
 
 // store creates what a definition names. Only with policies does it change an existing queue or exchange.
-func (d *Definition) store(h *vhost.Host, policies bool) error {
+func (d *Definition) store(h *vhost.Host, defaults realm.QuorumDefaults, policies bool) error {
 	if d.Kind != "queue" {
 		return h.Change(func(e *topology.Editor) error {
 			if d.Kind == "exchange" && !policies && e.Exchange(d.Name) != nil {
@@ -192,7 +196,7 @@ func (d *Definition) store(h *vhost.Host, policies bool) error {
 	if err != nil {
 		return err
 	}
-	q, _, err := h.DeclareQueue(declaration)
+	q, _, err := h.DeclareQueueWith(declaration, defaults)
 	if err != nil || !policies || q.Policy == declaration.Policy {
 		return err
 	}

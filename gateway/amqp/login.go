@@ -64,9 +64,10 @@ func (d *door) properties() wire.Table {
 	for _, name := range capabilities {
 		has = append(has, wire.Field{Name: name, Value: wire.Bool(true)})
 	}
+	numbers, _, _ := strings.Cut(version.Next, "-") // some clients cannot connect unless the version is three numbers
 	return wire.NewTable(
 		wire.Field{Name: "capabilities", Value: wire.Nested(wire.NewTable(has...))}, wire.Field{Name: "product", Value: wire.String("Perdure")},
-		wire.Field{Name: "version", Value: wire.String(version.Next)}, wire.Field{Name: "platform", Value: wire.String("Go")})
+		wire.Field{Name: "version", Value: wire.String(numbers)}, wire.Field{Name: "platform", Value: wire.String("Go")})
 }
 
 // expect reads the next method of the login into c.method.
@@ -170,6 +171,9 @@ func (c *connection) open(m *wire.Method) error {
 	case <-time.After(loginTime / 2):
 		return wire.Errorf(wire.InternalError,
 			"vhost %s is not available, because this server reaches no leader of its cluster; try again, or connect to another server", m.Text)
+	}
+	if err := c.vhost.unreadable(); err != nil {
+		return err
 	}
 	c.admission.party.Store = c.vhost.Messages
 	detach, err := c.door.host.Attach(c.name, c.disconnect)

@@ -19,7 +19,7 @@ func TestRefusalsNameTheFeature(t *testing.T) {
 		consume := func(pairs ...any) method { return method{ID: wire.BasicConsume, Queue: "work", Args: args(pairs...)} }
 		for says, m := range map[string]method{
 			"reject-publish-dlx": declare("x-overflow", "reject-publish-dlx"), "stream": declare("x-queue-type", "stream"),
-			"x-max-priority": declare("x-max-priority", 255), "x-priority": consume("x-priority", 5), "x-stream-offset": consume("x-stream-offset", "first"),
+			"x-max-priority": declare("x-max-priority", 256), "x-priority": consume("x-priority", 5), "x-stream-offset": consume("x-stream-offset", "first"),
 			"x-delayed-message": {ID: wire.ExchangeDeclare, Exchange: "new", Type: "x-delayed-message"},
 			"x-consistent-hash": {ID: wire.ExchangeDeclare, Exchange: "new", Type: "x-consistent-hash"},
 		} {

@@ -39,6 +39,7 @@ var overAMQP = workload{
 		r.sources("amqp-pairs", 1, atDoors(b.publishPairs))
 		r.sources("amqp-guest", 1, atDoors(b.useTemporary))
 		r.sources("amqp-deleter", 1, atDoors(deleteIfEmpty))
+		r.sources("amqp-overfiller", 1, atDoors(overfill))
 		return checks{drained: b.drained, audit: b.audit, final: b.final}
 	},
 }

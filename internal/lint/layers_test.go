@@ -153,7 +153,7 @@ var layers = []layer{
 	{"gateway/amqp/internal/channel", of("gateway/amqp/internal/wire")},
 	{"gateway/amqp/internal/routing", of("gateway/amqp/internal/wire")},
 	{"gateway/amqp/internal/topology", of("gateway/amqp/internal/wire", "gateway/amqp/internal/routing")},
-	{"gateway/amqp/internal/vhost", of("gateway/amqp/internal/wire", "gateway/amqp/internal/topology", "client", "message")},
+	{"gateway/amqp/internal/vhost", of("gateway/amqp/internal/wire", "gateway/amqp/internal/topology", "client", "message", "realm")},
 	{"gateway/amqp", of("gateway/amqp/internal/...", "server/inproc", "server/access", "server/meter", "server/metrics", "client", "realm", "message",
 		"gateway/amqp/amqpview", "internal/longlock", "internal/version")},
 	{"embedded/internal/autobackup", of("client", "client/backup", "client/backup/backups", "server/inproc", "server/metrics", "server/states")},

@@ -31,6 +31,7 @@ func definitionPage(r *realm.Realm) *statepb.CatalogDefinition {
 	for _, v := range r.VirtualHosts {
 		out.VirtualHosts = append(out.VirtualHosts, &statepb.CatalogVirtualHost{
 			Name: v.Name, Cluster: v.Cluster, Durability: uint32(v.Durability), ByteLimit: v.ByteLimit, MaxMessageSize: v.MaxMessageSize,
+			QuorumDefaults: uint32(v.QuorumDefaults),
 		})
 	}
 	out.Links = linkPages(r.Links)
@@ -109,7 +110,7 @@ func definition(p *statepb.CatalogDefinition) *realm.Realm {
 	for _, v := range p.GetVirtualHosts() {
 		r.VirtualHosts = append(r.VirtualHosts, realm.VirtualHost{
 			Name: v.GetName(), Cluster: v.GetCluster(), Durability: realm.Durability(narrow(v.GetDurability())),
-			ByteLimit: v.GetByteLimit(), MaxMessageSize: v.GetMaxMessageSize(),
+			ByteLimit: v.GetByteLimit(), MaxMessageSize: v.GetMaxMessageSize(), QuorumDefaults: realm.QuorumDefaults(narrow(v.GetQuorumDefaults())),
 		})
 	}
 	r.Links = definedLinks(p.GetLinks())

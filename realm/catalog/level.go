@@ -46,6 +46,10 @@ const (
 	LevelAMQP Level = 2
 	// LevelBackup accepts the permission backup.
 	LevelBackup Level = 2
+	// LevelManyPriorities accepts more than 32 priorities.
+	LevelManyPriorities Level = 3
+	// LevelQuorumDefaults accepts the key quorum_defaults of a virtual host.
+	LevelQuorumDefaults Level = 3
 
 	// NewestLevel is the highest level that this version knows.
 	NewestLevel Level = 3
@@ -68,6 +72,8 @@ var keyLevels = []struct {
 	{"unwanted", LevelUnwanted, "the key unwanted"},
 	{"queues", LevelQueues, ""},
 	{"refuse", LevelQueues, "discard: refuse"},
+	{"many-priorities", LevelManyPriorities, "a durable with more than 32 priorities"},
+	{"quorum_defaults", LevelQuorumDefaults, ""},
 }
 
 // LevelOf returns the level that a definition needs, and what needs it. Below that level, the machine refuses the

@@ -348,11 +348,15 @@ func (v *View) ServerByID(id uint64) (Server, bool) {
 // the definition, or nil if the document is invalid. Its problems have lines, while those of Apply have only
 // paths. Foresee may take long: see [Apply.Encode].
 func (v *View) Foresee(file string, document []byte) (Result, *realm.Realm) {
-	next, _, err := v.Site().Read(file, document)
+	next, stored, err := v.Site().Read(file, document)
 	if err != nil {
 		return invalid(v.Revision, err), nil
 	}
-	return v.Judge(next)
+	r, next := v.Judge(next)
+	if newest, ok := v.At(0); ok && slices.Equal(newest.Document, stored) {
+		r.Changes = nil // the machine ignores that document, even if an earlier release has read it with other defaults
+	}
+	return r, next
 }
 
 // Site returns what the short forms of a definition need to know about the realm.

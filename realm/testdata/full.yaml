@@ -77,7 +77,7 @@ links:
   - {name: back, from: [orders], to: returns, matcher: '{"state":"returned"}', subjects: [orders.uk], relay: true, message_ttl: 24h, message_limit: 100, byte_limit: 1MiB, discard: newest}
 amqp:
   vhosts:
-    - {name: tills, cluster: main, durability: memory, byte_limit: 1GiB, max_message_size: 1MiB}
+    - {name: tills, cluster: main, durability: memory, byte_limit: 1GiB, max_message_size: 1MiB, quorum_defaults: rabbitmq}
 security:
   roles:
     - name: trading

@@ -7,6 +7,7 @@ import (
 	"net"
 	"strings"
 
+	"github.com/perdure/perdure/realm"
 	"github.com/perdure/perdure/server/access"
 	"github.com/perdure/perdure/server/listeners"
 	"github.com/perdure/perdure/server/streaming"
@@ -37,6 +38,18 @@ func (h *Host) VirtualHosts() (list []VirtualHost, changed <-chan struct{}) {
 		list = append(list, VirtualHost{defined.Name, messages, topology, letters})
 	}
 	return list, changed
+}
+
+// QuorumDefaults returns the key quorum_defaults of a virtual host, as it is in force.
+func (h *Host) QuorumDefaults(name string) realm.QuorumDefaults {
+	if v := h.realm.View(); v != nil && v.Realm != nil {
+		for _, defined := range v.Realm.VirtualHosts {
+			if defined.Name == name {
+				return defined.QuorumDefaults.At(uint32(v.Level))
+			}
+		}
+	}
+	return realm.QuorumNone
 }
 
 // Keeper returns the door's own identity for a virtual host. Every server lets it use and manage the three stores, and join

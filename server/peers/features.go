@@ -57,6 +57,8 @@ var KeyFeatures = map[string]Feature{
 	"queues":             FeatureLevel(uint32(catalog.LevelQueues)),
 	"refuse":             FeatureLevel(uint32(catalog.LevelQueues)),
 	"amqp":               FeatureLevel(uint32(catalog.LevelAMQP)),
+	"many-priorities":    FeatureLevel(uint32(catalog.LevelManyPriorities)),
+	"quorum_defaults":    FeatureLevel(uint32(catalog.LevelQuorumDefaults)),
 }
 
 // features are the features of this version. A server reports them when another asks

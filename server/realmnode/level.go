@@ -24,7 +24,7 @@ const selfRising = 1
 var levelBrings = [...]string{
 	"leases, publish keys, links, sites, and corrections of delivery and of full stores",
 	"delays and times to live that no wall clock affects, stamps that follow a corrected clock, and errors for unwanted messages",
-	"corrections of queues and of full stores",
+	"256 priorities, RabbitMQ's defaults for new virtual hosts, and corrections of length limits and of full stores",
 }
 
 // This fails to compile if a level has no text.

@@ -898,6 +898,7 @@ type CatalogVirtualHost struct {
 	Durability     uint32                 `protobuf:"varint,3,opt,name=durability,proto3" json:"durability,omitempty"` // 0: that of the cluster
 	ByteLimit      int64                  `protobuf:"varint,4,opt,name=byte_limit,json=byteLimit,proto3" json:"byte_limit,omitempty"`
 	MaxMessageSize int64                  `protobuf:"varint,5,opt,name=max_message_size,json=maxMessageSize,proto3" json:"max_message_size,omitempty"`
+	QuorumDefaults uint32                 `protobuf:"varint,6,opt,name=quorum_defaults,json=quorumDefaults,proto3" json:"quorum_defaults,omitempty"` // needs level 3
 	unknownFields  protoimpl.UnknownFields
 	sizeCache      protoimpl.SizeCache
 }
@@ -963,6 +964,13 @@ func (x *CatalogVirtualHost) GetByteLimit() int64 {
 func (x *CatalogVirtualHost) GetMaxMessageSize() int64 {
 	if x != nil {
 		return x.MaxMessageSize
+	}
+	return 0
+}
+
+func (x *CatalogVirtualHost) GetQuorumDefaults() uint32 {
+	if x != nil {
+		return x.QuorumDefaults
 	}
 	return 0
 }
@@ -5273,7 +5281,7 @@ const file_api_state_v1_catalog_proto_rawDesc = "" +
 	"\x05links\x18\t \x03(\v2$.perdure.state.v1.CatalogDefinedLinkR\x05links\x12:\n" +
 	"\x05sites\x18\n" +
 	" \x03(\v2$.perdure.state.v1.CatalogDefinedSiteR\x05sites\x12I\n" +
-	"\rvirtual_hosts\x18\v \x03(\v2$.perdure.state.v1.CatalogVirtualHostR\fvirtualHosts\"\xab\x01\n" +
+	"\rvirtual_hosts\x18\v \x03(\v2$.perdure.state.v1.CatalogVirtualHostR\fvirtualHosts\"\xd4\x01\n" +
 	"\x12CatalogVirtualHost\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x18\n" +
 	"\acluster\x18\x02 \x01(\tR\acluster\x12\x1e\n" +
@@ -5282,7 +5290,8 @@ const file_api_state_v1_catalog_proto_rawDesc = "" +
 	"durability\x12\x1d\n" +
 	"\n" +
 	"byte_limit\x18\x04 \x01(\x03R\tbyteLimit\x12(\n" +
-	"\x10max_message_size\x18\x05 \x01(\x03R\x0emaxMessageSize\"V\n" +
+	"\x10max_message_size\x18\x05 \x01(\x03R\x0emaxMessageSize\x12'\n" +
+	"\x0fquorum_defaults\x18\x06 \x01(\rR\x0equorumDefaults\"V\n" +
 	"\x12CatalogDefinedSite\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x18\n" +
 	"\aservers\x18\x02 \x03(\tR\aservers\x12\x12\n" +

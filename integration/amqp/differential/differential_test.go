@@ -42,6 +42,7 @@ func TestDifferential(t *testing.T) {
 	if !*self {
 		t.Run("OnPurpose", func(t *testing.T) { testOnPurpose(t, pairs[0]) })
 	}
+	t.Run("Examples", func(t *testing.T) { testExamples(t, pairs[0]) })
 	t.Run("Seeds", func(t *testing.T) { testSeeds(t, pairs) })
 }
 

@@ -101,7 +101,7 @@ func (g *generator) newQueue(i int) table {
 		g.maybe(10, q, "exclusive", true)
 		g.maybe(12, q, "auto-delete", true)
 		g.maybe(10, a, "x-queue-type", "classic")
-		g.maybe(20, a, "x-max-priority", 1, 3, 9)
+		g.maybe(20, a, "x-max-priority", 1, 3, 9, 40)
 		g.maybe(5, a, "x-message-ttl", 0)
 	}
 	if g.maybe(g.stress("limits", 15, 70), a, "x-max-length", 0, 1, 1, 2, 2, "l:3") || g.maybe(g.stress("limits", 5, 70), a, "x-max-length-bytes", 11*bulk-100, 18*bulk-100) {
@@ -285,7 +285,7 @@ func (g *generator) publish() step {
 	g.maybe(30, f, "delivery-mode", 1, 2)
 	g.maybe(40, f, "priority", 0, 1, 2, 3, 4)
 	if !g.quorum {
-		g.maybe(3, f, "priority", 9, 255)
+		g.maybe(10, f, "priority", 9, 32, 33, 255)
 	}
 	g.maybe(6, f, "expiration", fmt.Sprint(long))
 	// A quorum queue needs a timer for it, and RabbitMQ counts an expired message until it is the first.

@@ -45,11 +45,6 @@ var purposes = []purpose{
 		example: `1 reconnect {"password":"other"}`,
 	},
 	{
-		name:    "x-max-priority above 31 is refused",
-		reason:  "A durable has at most 32 levels.",
-		example: `1 queue.declare {"queue":"$q","arguments":{"x-max-priority":32}}`,
-	},
-	{
 		name:    "reject-publish-dlx is refused",
 		reason:  "A refused publish stores nothing, so it cannot become a dead letter.",
 		example: `1 queue.declare {"queue":"$q","arguments":{"x-overflow":"reject-publish-dlx"}}`,
@@ -81,17 +76,18 @@ var purposes = []purpose{
 		example: `1 queue.declare {"queue":"perdure:$missing/durable"}`,
 	},
 	{
-		name:   "a quorum queue has no default delivery limit",
+		name:   "a quorum queue without a dead letter exchange has no default delivery limit",
 		reason: "The door drops no message unless the queue asks for that.",
 		example: declareQuorum + `1 basic.publish {"routing-key":"$q","body":"m1"}
 			1 basic.consume {"queue":"$q"}` + strings.Repeat("\n"+`1 basic.nack {"held":1,"requeue":true}`, 21),
 	},
 	{
-		name:   "a quorum queue has no priorities without x-max-priority",
-		reason: "All queues are alike. RabbitMQ's quorum queues prefer the priorities above 4.",
+		name:   "the priorities of a quorum queue are strict",
+		reason: "A durable always serves its highest level. RabbitMQ delivers a normal message after two urgent ones.",
 		example: declareQuorum + `1 basic.publish {"routing-key":"$q","body":"m1"}
 			1 basic.publish {"routing-key":"$q","body":"m2","priority":9}
-			1 basic.get {"queue":"$q"}`,
+			1 basic.publish {"routing-key":"$q","body":"m3","priority":9}
+			1 basic.publish {"routing-key":"$q","body":"m4","priority":9}` + strings.Repeat("\n"+`1 basic.get {"queue":"$q"}`, 3),
 	},
 	{
 		name: "a closed connection does not count against the messages that it held together",
@@ -151,21 +147,8 @@ var purposes = []purpose{
 		},
 	},
 	{
-		name:   "a limit chooses the messages that it drops when it stores a newer one",
-		reason: "Every replica must drop the same messages. So a held message that is beyond the limit once leaves the queue when it is given back.",
-		example: `1 queue.declare {"queue":"$q","arguments":{"x-max-length":1}}
-			1 basic.publish {"routing-key":"$q","body":"m1"}
-			1 basic.get {"queue":"$q"}
-			1 basic.publish {"routing-key":"$q","body":"m2"}
-			1 basic.get {"queue":"$q","no-ack":true}
-			1 basic.nack {"held":1,"requeue":true}`,
-		explains: func(o outcome) bool {
-			return (givesBack(o) || o.last().method == "tx.commit") && o.session.hasQueue(func(q *queue) bool { return q.drops() && q.overtaken })
-		},
-	},
-	{
 		name:   "a limit applies before waiting consumers get the messages",
-		reason: "As above. It matters if more messages arrive at once than the limit allows.",
+		reason: "The store applies a whole batch before the leader delivers. It matters if more messages arrive at once than the limit allows.",
 		example: `1 queue.declare {"queue":"$q","arguments":{"x-max-length":1}}
 			1 basic.consume {"queue":"$q"}
 			2 tx.select

@@ -71,7 +71,6 @@ type queue struct {
 	owner       int // the connection that has declared it
 	messages    int
 	gone        bool
-	overtaken   bool // it has had further messages while a channel held one
 }
 
 func (q *queue) argument(name string) any {
@@ -420,14 +419,6 @@ func (s *session) finish() {
 			}
 			c.mixed = c.mixed || last.channel == a.channel && last.fields["consumer"] != a.fields["consumer"]
 			last = a
-		}
-	}
-	holding := map[*queue]int{}
-	for _, c := range s.channels {
-		for _, h := range slices.Concat(c.held, c.uncommitted) {
-			if holding[h.queue]++; h.queue != nil && h.queue.messages+holding[h.queue] > 1 {
-				h.queue.overtaken = true
-			}
 		}
 	}
 	for n, c := range s.channels {

@@ -262,7 +262,8 @@ func (h *Host) warn() {
 	if slices.ContainsFunc(h.Definitions, func(d amqp.Definition) bool {
 		return d.Kind == "queue" && d.Type == "quorum" && d.Arguments["x-delivery-limit"] == nil && d.Policy["x-delivery-limit"] == nil
 	}) {
-		h.Warnings = append(h.Warnings, "a quorum queue without a delivery limit has none; RabbitMQ 4 has 20, which a policy with delivery-limit can set")
+		h.Warnings = append(h.Warnings, "a quorum queue without a delivery limit gets RabbitMQ's 20 only with a dead letter exchange, "+
+			"in a new virtual host or with quorum_defaults: rabbitmq; a policy with delivery-limit can set one")
 	}
 	slices.Sort(h.Warnings)
 	h.Warnings = slices.Compact(h.Warnings)

@@ -58,6 +58,12 @@ func settingsOf(args wire.Table) (s Settings) {
 	if key, ok := args.Get("x-dead-letter-routing-key").Text(); ok {
 		s.DeadKey = &key
 	}
+	if s.Quorum && args.Get(rabbitDefaults).True() {
+		s.Levels = quorumLevels
+		if s.DeadLetters && args.Get("x-delivery-limit").Kind == 0 { // without dead letters, a default would delete messages
+			s.DeliveryLimit = quorumDeliveryLimit
+		}
+	}
 	return s
 }
 
@@ -85,7 +91,7 @@ var arguments = []argument{
 	{"x-max-length-bytes", "", between(0, math.MaxInt64)},
 	{"x-overflow", "", oneOf("drop-head", "reject-publish")},
 	{"x-single-active-consumer", "", ofKind(wire.KindBool)},
-	{"x-queue-leader-locator", "", oneOf("balanced", "client-local")},
+	{"x-queue-leader-locator", "", oneOf("balanced", "client-local", "random", "least-leaders", "min-masters")},
 	{"x-max-priority", classic, between(0, MaxPriority)},
 	{"x-queue-mode", classic, oneOf("default", "lazy")},
 	{"x-queue-version", classic, between(1, 2)},
@@ -126,7 +132,7 @@ func ofKind(k wire.Kind) func(wire.Value) string {
 func oneOf(words ...string) func(wire.Value) string {
 	return func(v wire.Value) string {
 		if word, _ := v.Text(); !slices.Contains(words, word) {
-			return fmt.Sprintf("it is '%v', and Perdure supports %s", v, strings.Join(words, " and "))
+			return fmt.Sprintf("it is '%v', and Perdure supports %s", v, strings.Join(words[:len(words)-1], ", ")+" and "+words[len(words)-1])
 		}
 		return ""
 	}

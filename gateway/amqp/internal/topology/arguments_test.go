@@ -30,7 +30,7 @@ func TestArgumentsOfNewQueues(t *testing.T) {
 		args("x-expires", 0):                                     "x-expires",
 		args("x-max-length", -1):                                 "x-max-length",
 		args("x-max-length-bytes", wire.Float(1)):                "x-max-length-bytes",
-		args("x-max-priority", MaxPriority+1):                    "at most 31",
+		args("x-max-priority", MaxPriority+1):                    "at most 255",
 		args("x-overflow", "reject-publish-dlx"):                 "reject-publish-dlx",
 		args("x-queue-type", "stream"):                           "x-queue-type",
 		args("x-queue-type", 1):                                  "x-queue-type",

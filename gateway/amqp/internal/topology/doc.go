@@ -17,6 +17,7 @@
 // No entry refers to a missing one. A deleted queue stays as "gone" until its durable is deleted, and its dead letters have moved.
 // A deletion with if-empty first sets "unless". The store then decides, and until then the queue is [Undecided].
 // [Taken] explains "asked". The loss of a door sets "abandoned" instead of deleting a queue or an exchange. Release 0.4.0 ignores both fields.
+// [Topology.Recent] explains the key v/recent.
 //
 // # Versions
 //

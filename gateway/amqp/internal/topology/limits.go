@@ -7,8 +7,8 @@ const (
 	MaxBytes = 256 << 20
 	// MaxArguments bounds the table of one queue, exchange or binding.
 	MaxArguments = 64 << 10
-	// MaxPriority is the highest x-max-priority, because a durable has at most 32 levels.
-	MaxPriority = 31
+	// MaxPriority is the highest x-max-priority, as in RabbitMQ. A realm of level 2 allows only 31.
+	MaxPriority = 255
 )
 
 const (

@@ -123,6 +123,9 @@ func (h *Host) plan(requests []*request) (n int, changes topology.Changes, versi
 	if e.Edits() > 0 {
 		e.StateVersion()
 	}
+	if e.Edits() > 0 && v.head == "" {
+		e.MarkRecent()
+	}
 	return n, e.Finish(), v.version, v.known
 }
 

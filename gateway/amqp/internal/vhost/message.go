@@ -20,6 +20,7 @@ const (
 	fieldKey        = "routing_key"
 	fieldProperties = "properties" // encoded
 	fieldPriority   = "priority"
+	fieldUrgent     = "urgent"  // its level in a quorum queue: 1 for a priority above normalPriority
 	fieldCC         = "cc"      // further routing keys. A dead letter may have lost them, and keeps the header CC
 	fieldBCC        = "bcc"     // the same for those that consumers do not see
 	fieldDead       = "dead"    // a door has written the header x-death
@@ -29,6 +30,8 @@ const (
 const (
 	// queuesOfCopy keeps the names of one stored message well within those of a batch.
 	queuesOfCopy = 2000
+	// normalPriority is the highest priority that a quorum queue does not prefer, as in RabbitMQ.
+	normalPriority = 4
 	// shortTTL is the shortest message_ttl of a durable.
 	shortTTL = 100 * time.Millisecond
 	// grace is the time to live in place of a shorter one, in a queue that has consumers. RabbitMQ hands such a message to a
@@ -164,6 +167,9 @@ func (m *Message) Copies(t *topology.Topology, queues []string) (copies []Copy, 
 		weighed bool
 	}
 	open, fields := map[kind]int{}, m.fields() // open has the copies that take further queues
+	if m.Priority > normalPriority && slices.ContainsFunc(queues, func(id string) bool { return t.QueueByID(id).Quorum }) {
+		fields = append(fields, message.Field{Name: fieldUrgent, Value: message.Int(1)})
+	}
 	for _, id := range queues {
 		q := t.QueueByID(id)
 		k := kind{m.lifetime(q, t.Consumers(id) > 0), q.MaxBytes > 0}

@@ -8,15 +8,21 @@ import (
 
 	"github.com/perdure/perdure/client"
 	"github.com/perdure/perdure/gateway/amqp/internal/topology"
+	"github.com/perdure/perdure/realm"
 )
 
 // errNoDurable says that a queue is new, and that its durable must come first.
 var errNoDurable = errors.New("the queue needs a durable")
 
-// DeclareQueue creates a queue, or checks the one with its name. created says which. It sets the door of d.By itself.
+// DeclareQueue is DeclareQueueWith for a queue without defaults.
+func (h *Host) DeclareQueue(d topology.Declaration) (q *topology.Queue, created bool, err error) {
+	return h.DeclareQueueWith(d, realm.QuorumNone)
+}
+
+// DeclareQueueWith creates a queue, or checks the one with its name. created says which. It sets the door of d.By itself.
 // The durable comes before the entry, so every message that is routed to a queue finds its durable. The door's own entry comes before both:
 // the sweeper deletes a durable without an entry only if the door in its name has none.
-func (h *Host) DeclareQueue(d topology.Declaration) (q *topology.Queue, created bool, err error) {
+func (h *Host) DeclareQueueWith(d topology.Declaration, defaults realm.QuorumDefaults) (q *topology.Queue, created bool, err error) {
 	var made *topology.Queue
 	var door string    // an id of this door that had its entry
 	var unknown uint64 // the count of unknown outcomes when made was new
@@ -25,9 +31,13 @@ func (h *Host) DeclareQueue(d topology.Declaration) (q *topology.Queue, created 
 			h.discard(*made)
 		}
 	}()
+	judge := func(t *topology.Topology) (*topology.Queue, error) { // under the lock of the view
+		recent := t.Recent() || h.view.head == ""
+		return t.Judge(d.WithDefaults(defaults == realm.QuorumRabbitMQ || defaults == 0 && recent))
+	}
 	declare := func(e *topology.Editor) (err error) {
 		d.By.Door, door = e.Self, e.Self
-		q, err = e.Judge(&d)
+		q, err = judge(e.Topology)
 		switch created = false; {
 		case err != nil:
 		case q.ID != "":
@@ -38,6 +48,8 @@ func (h *Host) DeclareQueue(d topology.Declaration) (q *topology.Queue, created 
 			return errNoDurable
 		case made == nil || !strings.HasPrefix(made.ID, e.Self+"-") || e.QueueByID(made.ID) != nil:
 			return errNoDurable
+		case made.Args != q.Args: // an outdated view has given the durable other defaults
+			return errNoDurable
 		case h.changes.unknown.Load() != unknown: // the queue may have come and gone meanwhile, and its durable with it
 			return errNoDurable
 		default:
@@ -47,7 +59,7 @@ func (h *Host) DeclareQueue(d topology.Declaration) (q *topology.Queue, created 
 		return err
 	}
 	h.View(func(t *topology.Topology) { // for a new queue, this guess saves a round trip
-		if q, err = t.Judge(&d); err == nil && q.ID == "" && t.Door(h.Self()) != nil {
+		if q, err = judge(t); err == nil && q.ID == "" && t.Door(h.Self()) != nil {
 			door, err = h.Self(), errNoDurable
 		}
 	})
@@ -91,6 +103,9 @@ func matcher(queue string) string { return `{"` + queueField + queue + `":true}`
 // rules returns the rules of a queue's durable. The copy of a message carries a short time to live itself: see lifetime.
 func (h *Host) rules(q *topology.Queue) client.Rules {
 	r := client.Rules{SpareHeld: true, MessageLimit: max(q.MaxLength, 0), ByteLimit: max(q.MaxBytes, 0), Priorities: q.Levels}
+	if q.Quorum && q.Levels > 0 {
+		r.Priority = fieldUrgent
+	}
 	if q.TTL >= shortTTL {
 		r.MessageTTL = q.TTL
 	}
