@@ -24,6 +24,11 @@ var examples = map[string]string{
 		1 basic.get {"queue":"$q","no-ack":true}
 		1 basic.nack {"held":1,"requeue":true}
 		1 basic.get {"queue":"$q"}`,
+	"a closed connection counts in x-delivery-count": declareQuorum + `1 basic.publish {"routing-key":"$q","body":"m1"}
+		1 basic.publish {"routing-key":"$q","body":"m2"}
+		1 basic.consume {"queue":"$q"}
+		1 reconnect
+		1 basic.get {"queue":"$q"}`,
 	"the highest priorities": `1 queue.declare {"queue":"$q","arguments":{"x-max-priority":255}}
 		1 basic.publish {"routing-key":"$q","body":"m1","priority":254}
 		1 basic.publish {"routing-key":"$q","body":"m2","priority":255}

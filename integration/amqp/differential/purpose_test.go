@@ -91,13 +91,13 @@ var purposes = []purpose{
 	},
 	{
 		name: "a closed connection does not count against the messages that it held together",
-		reason: "One poison message must not take the rest of a prefetch with it. The door counts a delivery only for a message that was held alone. " +
+		reason: "One poison message must not take the rest of a prefetch with it. Only a message that was held alone counts for the limit. " +
 			"The messages also keep their order, which they may not in RabbitMQ's quorum queues.",
-		example: declareQuorum + `1 basic.publish {"routing-key":"$q","body":"m1"}
+		example: `1 queue.declare {"queue":"$q","durable":true,"arguments":{"x-queue-type":"quorum","x-delivery-limit":0}}
+			1 basic.publish {"routing-key":"$q","body":"m1"}
 			1 basic.publish {"routing-key":"$q","body":"m2"}
 			1 basic.consume {"queue":"$q"}
-			1 reconnect
-			1 basic.get {"queue":"$q"}`,
+			1 reconnect`,
 		explains: func(o outcome) bool {
 			return slices.ContainsFunc(o.session.closedOn, func(h held) bool { return h.queue.quorum() })
 		},
