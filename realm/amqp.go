@@ -271,6 +271,14 @@ func (r *Realm) classOf(v *VirtualHost) Durability {
 	return v.Durability
 }
 
+// quorumForm shows VirtualHost.QuorumDefaults. A plan must not call the missing key none.
+var quorumForm = scalar(oneOf[QuorumDefaults](quorumWords), unlessZero(QuorumDefaults.String), func(q QuorumDefaults) string {
+	if q == 0 {
+		return "not set"
+	}
+	return q.String()
+})
+
 // amqpForm shows the section amqp. Its only key is the list of virtual hosts.
 var amqpForm = form[[]VirtualHost]{
 	read: amqpKeys.read,

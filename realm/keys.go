@@ -182,8 +182,7 @@ var virtualHostKeys = keyTable[VirtualHost]{
 	keyOf("durability", ownDurabilityForm, func(v *VirtualHost) *Durability { return &v.Durability }),
 	keyOf("byte_limit", storeSize, func(v *VirtualHost) *int64 { return &v.ByteLimit }),
 	keyOf("max_message_size", required(sizeFrom(1), FormatSize), func(v *VirtualHost) *int64 { return &v.MaxMessageSize }),
-	keyOf("quorum_defaults", optional(oneOf[QuorumDefaults](quorumWords), plain).since("quorum_defaults"),
-		func(v *VirtualHost) *QuorumDefaults { return &v.QuorumDefaults }),
+	keyOf("quorum_defaults", quorumForm.since("quorum_defaults"), func(v *VirtualHost) *QuorumDefaults { return &v.QuorumDefaults }),
 }
 
 var securityKeys = keyTable[Security]{
