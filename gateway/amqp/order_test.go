@@ -89,3 +89,17 @@ func TestOrderlyStopMarksRepeats(t *testing.T) {
 		jobsConsumer(nodes[1], 3).receive("0*", "1*", "2")
 	})
 }
+
+func TestOnlyHeldMessagesCountALostConnection(t *testing.T) {
+	onOne(t, func(t *testing.T, n *node) {
+		fillJobs(n, "x-queue-type", "quorum", "x-delivery-limit", 20)
+		first := jobsConsumer(n, 2)
+		first.receive("0", "1")
+		first.close()
+		next := jobsConsumer(n, 3)
+		for _, want := range []int64{1, 1, 0} {
+			count, _ := next.next().props.Headers.Get("x-delivery-count").Int()
+			equal(t, "x-delivery-count", count, want)
+		}
+	})
+}

@@ -224,7 +224,7 @@ func unseen(s *Seen) []Event {
 var found = map[Mutant]uint64{
 	DropSessions: 3, LoseRelease: 8, KeepSuffix: 37, RejoinOld: 6, UnknownRefused: 4, DeafQuiet: 8, EchoHears: 18,
 	AdoptUnasked: 8, VoteEarly: 6, PromoteEarly: 6, ReuseReplica: 6, LeastSource: 84, HideResize: 43, OldMessages: 16,
-	OldAck: 88, ForgetHeld: 11, DropInterrupted: 16, HollowPending: 2, SkipReplayed: 8, LaxTransaction: 3, LoseExtension: 9, ShortLease: 13, HastyLapse: 37,
+	OldAck: 88, ForgetHeld: 11, DropInterrupted: 10, HollowPending: 2, SkipReplayed: 8, LaxTransaction: 3, LoseExtension: 9, ShortLease: 1, HastyLapse: 77,
 	PassWithheld: 19, LowerFirst: 1, ExpireHeld: 2, NoPosition: 1, OtherLineage: 2, NoOrigin: 3, NoGate: 3, NoFork: 2, PromoteMinority: 105,
 }
 
