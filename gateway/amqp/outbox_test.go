@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/perdure/perdure/gateway/amqp/internal/wire"
@@ -92,6 +93,7 @@ func TestLostResultsKeepTheirJobs(t *testing.T) {
 				worker.on(0).expect(wire.ConnectionBlocked)
 				end(n, worker)
 				time.Sleep(2 * orphanTime)
+				synctest.Wait()
 				n.setReadOnly(false)
 				ch := nodes[1].channel()
 				equal(t, "jobs", ch.count("in"), 5)
