@@ -5,8 +5,8 @@ import "strings"
 // Workers empty a full store, but a worker may acknowledge its job only together with the result. If the result is
 // larger than the job, no worker could finish, although the next stage would soon delete the results.
 //
-// So a store has a reserve of one eighth of each limit. A transaction can use it if it asks for it, and acknowledges a
-// message of that store. No such transaction takes the store beyond limit and reserve, and other publishers wait
+// So a store has a reserve of one eighth of each limit. A transaction must ask for it.
+// No such transaction takes the store beyond limit and reserve, and other publishers wait
 // until the store is within its limits again. With message_limit 80, workers can turn 80 jobs into 90 results.
 
 // LevelReserve gives Transact.UseReserve its effect.

@@ -20,7 +20,7 @@ func TestReserve(t *testing.T) {
 		{"all of it", LevelReserve, true, 30, 3, OK, false},
 		{"beyond it", LevelReserve, true, 30, 4, StoreFull, true},
 		{"not asked for", LevelReserve, false, 30, 2, StoreFull, false},
-		{"a job of another store", LevelReserve, true, 10, 1, StoreFull, false},
+		{"the job is settled later", LevelReserve, true, 10, 2, OK, false},
 		{"below the level", LevelReserve - 1, true, 30, 2, StoreFull, true},
 		{"below the level, without growth", LevelReserve - 1, true, 30, 1, OK, false},
 	} {

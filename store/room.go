@@ -49,14 +49,13 @@ func (b batch) without(pairs uint64) volume {
 
 // roomPlan is what a command would do to one store.
 type roomPlan struct {
-	s       *storeState
-	fresh   []batch              // that the command stores
-	keys    map[plannedKey]int   // position in fresh of the key's newest message; -1: deleted. For look-ups only
-	leaves  []departure          // may overlap, and may have messages that are not pending
-	losses  map[message.ID]*loss // by the first id of the batch; for look-ups only
-	giveUp  []Range              // retained batches that make room
-	growth  volume               // decide sets it
-	reserve bool                 // the command may use the reserve
+	s      *storeState
+	fresh  []batch              // that the command stores
+	keys   map[plannedKey]int   // position in fresh of the key's newest message; -1: deleted. For look-ups only
+	leaves []departure          // may overlap, and may have messages that are not pending
+	losses map[message.ID]*loss // by the first id of the batch; for look-ups only
+	giveUp []Range              // retained batches that make room
+	growth volume               // decide sets it
 }
 
 type plannedKey struct {
@@ -246,13 +245,12 @@ func (m *Machine) planRoom(t *transaction) (plans []*roomPlan, why string) {
 		if d := m.byID[c.Durable]; d != nil && of[d.store] != nil {
 			for _, r := range rangesOf(c) {
 				of[d.store].leaves = append(of[d.store].leaves, departure{d, r})
-				of[d.store].reserve = t.UseReserve
 			}
 		}
 	}
 	for _, p := range plans {
 		decide := m.decide
-		if p.reserve {
+		if t.UseReserve {
 			decide = m.decideWithReserve
 		}
 		if why := decide(p); why != "" {

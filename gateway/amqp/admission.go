@@ -191,6 +191,13 @@ func (a *admission) waiting() (waits bool, progress uint64) {
 	return a.mu.bytes > a.mu.unfinished || a.mu.holding, a.mu.progress
 }
 
+// stopsReader reports whether the reader waits for room.
+func (a *admission) stopsReader() bool {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	return a.mu.fewer != nil || a.mu.holding
+}
+
 // read reads from the socket.
 func (a *admission) read(p []byte) (int, error) {
 	a.mu.Lock()

@@ -272,15 +272,11 @@ func (l *lane) end() error {
 	l.c.ending.Add(1)
 	consumers := l.stopConsumers()
 	l.c.ending.Add(-1)
-	l.mu.Lock()
-	l.mu.before++ // so the reader adds no settlement from now on
-	l.mu.Unlock()
-	l.awaitSettlements(consumers)
+	l.endOutbox(consumers)
 	l.flush()
 	l.mu.Lock()
 	l.mu.ended = true
 	deliveries, uncommitted := l.mu.core.Close()
-	deliveries = append(l.mu.outbox.dropped, deliveries...)
 	l.mu.Unlock()
 	l.dropKept(uncommitted)
 	l.closeSources(deliveries) // first, because the publishes may wait for the room that these messages take

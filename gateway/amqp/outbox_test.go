@@ -13,7 +13,7 @@ import (
 // carelessWorker returns a consumer without confirms, whose queue "in" has so many jobs of a size. The queue "out" has further arguments.
 func carelessWorker(n *node, jobs, size int, pairs ...any) testChannel {
 	ch := n.channel().confirms()
-	ch.queue("in")
+	ch.queue("in", "x-queue-type", "quorum", "x-delivery-limit", 0) // a failed delivery would lose the job
 	ch.queue("out", pairs...)
 	for i := range jobs {
 		ch.publish("", "in", fmt.Sprintf("%-*d", size, i))
@@ -164,5 +164,42 @@ func TestFullQueueRefusesAPublishWithoutConfirms(t *testing.T) {
 		worker.close()
 		n.channel().has("out", "0", "1")
 		equal(t, "refused messages", n.door.counts.refused.Load(), 3)
+	})
+}
+
+// These settlements cannot join the transaction of the result.
+func TestFullStoreDrainsThroughLaterSettlements(t *testing.T) {
+	t.Parallel()
+	for name, settle := range map[string]func(testChannel, uint64){
+		"a rejection": func(worker testChannel, tag uint64) { worker.reject(tag, false) },
+		"after a method": func(worker testChannel, tag uint64) {
+			worker.queue("out")
+			worker.ack(tag)
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			onOneWith(t, ", byte_limit: 128KiB, max_message_size: 16KiB", func(t *testing.T, n *node) {
+				worker := carelessWorker(n, 12, 10500)
+				for range 12 {
+					job := worker.next()
+					worker.publish("", "out", job.body)
+					settle(worker, job.Tag)
+				}
+				equal(t, "results", worker.count("out"), 12)
+			})
+		})
+	}
+}
+
+// The door reads nothing behind a result of this size, and so cannot see the acknowledgement.
+func TestFullStoreTakesALargeResult(t *testing.T) {
+	onOneWith(t, ", byte_limit: 8MiB", func(t *testing.T, n *node) {
+		worker := carelessWorker(n, 0, 0)
+		body := strings.Repeat("x", maxAhead+1<<10)
+		n.channel().publish("", "in", body)
+		job := worker.next()
+		worker.publish("", "out", body)
+		worker.ack(job.Tag)
+		equal(t, "results", worker.count("out"), 1)
 	})
 }

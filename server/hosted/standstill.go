@@ -8,7 +8,7 @@ import (
 // standstillAge is how long a refusal counts. Waiting workers try again more often.
 const standstillAge = 3 * time.Second
 
-// Standstill remembers that a full store has refused a worker's result, although the acknowledgement of its job came with it.
+// Standstill remembers that a full store has refused a worker's result, although that could use the reserve.
 // Those workers cannot empty the store, so an operator may have to act.
 type Standstill struct {
 	mu struct {

@@ -1602,7 +1602,7 @@ type Transaction struct {
 	// if PublishOpened.publish_keys is set: earlier servers would ignore it.
 	PublishKey    []byte `protobuf:"bytes,20,opt,name=publish_key,json=publishKey,proto3" json:"publish_key,omitempty"`  // at most 256 bytes
 	Checksum      uint64 `protobuf:"fixed64,21,opt,name=checksum,proto3" json:"checksum,omitempty"`                      // of the content, as the client computes it; a repeat must have the same
-	UseReserve    bool   `protobuf:"varint,40,opt,name=use_reserve,json=useReserve,proto3" json:"use_reserve,omitempty"` // it may pass the limits of a store by one eighth, if it acknowledges a message there; ignored below level 3
+	UseReserve    bool   `protobuf:"varint,40,opt,name=use_reserve,json=useReserve,proto3" json:"use_reserve,omitempty"` // it may pass the limits of a store by one eighth; ignored below level 3
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
