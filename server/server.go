@@ -274,6 +274,10 @@ func (s *Server) Close(ctx context.Context) error {
 
 func (s *Server) close(ctx context.Context) error {
 	pr := s.process
+	doorFirst := s.door != nil && s.grpc != nil && ctx.Err() == nil
+	if doorFirst { // it needs new calls to store the publishes that it has read, and a stopping server refuses these
+		s.door.Stop()
+	}
 	pr.BeginStop(ctx.Err() != nil)
 	defer pr.Levels.Reset() // stops its timers
 	if s.engines == nil {
@@ -289,7 +293,7 @@ func (s *Server) close(ctx context.Context) error {
 		if s.data != nil {
 			gateways.Go(s.data.Stop)
 		}
-		if s.door != nil {
+		if s.door != nil && !doorFirst {
 			gateways.Go(s.door.Stop)
 		}
 		if b := s.backups.Load(); b != nil {

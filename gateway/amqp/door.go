@@ -110,7 +110,7 @@ func (d *door) Stop() {
 	d.stopping.Store(true)
 	d.mu.Unlock()
 	for _, c := range d.connections() {
-		c.fail(errStopping)
+		c.part()
 	}
 	late := time.AfterFunc(stopTime, func() {
 		d.cancel()
@@ -242,7 +242,7 @@ func (d *door) hold(v *virtualHost) error {
 	}
 	h, err := vhost.Open(v.ctx, c, vhost.Options{
 		Name: v.Name, Messages: v.Messages, Topology: v.Topology, Letters: v.Letters, Server: d.host.Name(), Logger: d.host.Logger(),
-		Keeps: true, Lost: lost, IsOpen: d.isOpen,
+		Keeps: true, Lost: lost, IsOpen: d.isOpen, Stopping: d.stopping.Load,
 	})
 	if err != nil {
 		return err

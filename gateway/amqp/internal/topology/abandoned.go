@@ -6,7 +6,7 @@ import (
 )
 
 // The clients of a lost door have not left on purpose. They are about to return, or a restore has brought their entries back.
-// So the loss of a door itself deletes nothing with auto-delete.
+// So the loss of a door itself deletes nothing with auto-delete. Neither does its orderly stop.
 //
 // A durable queue stays until its next consumers have left, as it does when its node of RabbitMQ dies. Another queue, or an exchange, is marked
 // as abandoned. The sweeper deletes it a little later, unless a client has declared or used it. For example, a client that recovers declares its
@@ -14,8 +14,8 @@ import (
 
 // RemoveDoor removes a door with its consumers and its exclusive queues.
 func (e *Editor) RemoveDoor(id string) error {
-	e.abandons = true
-	defer func() { e.abandons = false }()
+	defer func(before bool) { e.Abandons = before }(e.Abandons)
+	e.Abandons = true
 	for owner := range e.owned {
 		if owner.Door == id {
 			if err := e.Disown(owner); err != nil {

@@ -23,11 +23,12 @@ func Reserved(name string) bool {
 type Editor struct {
 	*Topology
 	// Self is the id of the door that makes the changes.
-	Self        string
+	Self string
+	// Abandons says that clients do not leave on purpose: their door stops, or is lost.
+	Abandons    bool
 	newID       func() string
 	undo        Changes
 	size, edits int
-	abandons    bool // during RemoveDoor
 }
 
 // Edit begins changes in the name of a door. newID returns an id that no entry ever had. Nothing else may use the topology until Finish.

@@ -116,7 +116,7 @@ func (e *Editor) unbindAll(ids []string) error {
 			continue
 		}
 		last := x != nil && x.AutoDelete && len(e.from[b.Source]) == 1
-		if last && e.abandons {
+		if last && e.Abandons {
 			e.setAbandoned(*x, true)
 		} else if last {
 			leading := e.to.sorted(routing.Target{Name: x.Name, Exchange: true})

@@ -212,7 +212,7 @@ func (e *Editor) RemoveConsumers(ids ...string) error {
 		case e.Full():
 			return ErrAgain
 		case e.Consumers(c.Queue) == 1 && e.queues[c.Queue] != nil && e.queues[c.Queue].AutoDelete:
-			if e.Alive(c.Queue) && (e.abandons || c.Owner.Door != e.Self) {
+			if e.Alive(c.Queue) && (e.Abandons || c.Owner.Door != e.Self) {
 				e.abandon(c)
 			} else if err := e.DeleteQueue(c.Queue); err != nil {
 				return err

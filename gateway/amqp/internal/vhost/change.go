@@ -114,6 +114,7 @@ func (h *Host) plan(requests []*request) (n int, changes topology.Changes, versi
 	v.Lock()
 	defer v.Unlock()
 	e := v.Edit(h.Self(), h.NewID)
+	e.Abandons = h.Stopping != nil && h.Stopping()
 	for ; n < len(requests) && !e.Full(); n++ {
 		requests[n].err = requests[n].do(e)
 	}

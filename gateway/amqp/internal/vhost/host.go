@@ -40,6 +40,8 @@ type Options struct {
 	Lost func()
 	// IsOpen, if set, reports whether the door's connection with a number exists, and has not begun to close.
 	IsOpen func(connection int64) bool
+	// Stopping, if set, reports whether the door closes its connections because the server stops. It must not block.
+	Stopping func() bool
 }
 
 // Host is a virtual host as one door sees it. Many goroutines may use it at once.

@@ -1,0 +1,45 @@
+package amqp
+
+import (
+	"testing"
+	"time"
+
+	"github.com/perdure/perdure/gateway/amqp/internal/wire"
+)
+
+// The messages cross the door's connection.close, as those of any busy publisher do.
+func TestStoppingDoorReadsUntilItsCloseIsAnswered(t *testing.T) {
+	onSeveral(t, 3, func(t *testing.T, nodes []*node) {
+		answers, silent := nodes[2].channel(), nodes[2].channel()
+		answers.queue("first")
+		silent.queue("second")
+		stopped := make(chan struct{})
+		go func() {
+			defer close(stopped)
+			equal(t, "stopping", nodes[2].Close(t.Context()), nil)
+		}()
+		equal(t, "the code", answers.on(0).expect(wire.ConnectionClose).Code, wire.ConnectionForced)
+		answers.publish("", "first", "a", "b")
+		answers.on(0).send(method{ID: wire.ConnectionCloseOK})
+		silent.publish("", "second", "c")
+		<-stopped
+		ch := nodes[0].channel()
+		ch.has("first", "a", "b")
+		ch.has("second", "c")
+		equal(t, "errors of connections", nodes[2].door.counts.connectionErrors.Load(), 0)
+	})
+}
+
+func TestStopKeepsDurableQueueWithAutoDelete(t *testing.T) {
+	onSeveral(t, 3, func(t *testing.T, nodes []*node) {
+		ch := nodes[2].channel()
+		ch.call(method{ID: wire.QueueDeclare, Queue: "jobs", Durable: true, AutoDelete: true})
+		ch.consume("jobs")
+		ch.publish("", "jobs", "held")
+		ch.receive("held")
+		equal(t, "stopping", nodes[2].Close(t.Context()), nil)
+		ch = nodes[0].channel()
+		ch.listen(15 * time.Second)
+		equal(t, "the message", ch.get("jobs").body, "held")
+	})
+}
