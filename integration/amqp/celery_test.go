@@ -20,7 +20,7 @@ const waitingTasks = 1000
 
 const connectionLost = "Connection to broker lost" // in the worker's log
 
-// A worker is a Celery worker with default settings. Its tasks are in programs/tasks.py.
+// A worker is a Celery worker in a process of its own. With programs/tasks.py, it has default settings.
 type worker struct {
 	side
 	*broker.Process
@@ -35,7 +35,7 @@ func TestCelery(t *testing.T) {
 	for _, name := range sides(t) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			w := startWorker(t, open(t, name))
+			w := startWorker(t, open(t, name), "tasks")
 			w.runsEachTaskOnce(t)
 			if name == door {
 				w.losesNoTask(t)
@@ -44,7 +44,8 @@ func TestCelery(t *testing.T) {
 	}
 }
 
-func startWorker(t *testing.T, s side) *worker {
+// startWorker starts a worker for a module of the folder programs.
+func startWorker(t *testing.T, s side, app string, env ...string) *worker {
 	dir := t.TempDir()
 	w := &worker{side: s, ledger: filepath.Join(dir, "ledger")}
 	if err := os.WriteFile(w.ledger, nil, 0o600); err != nil {
@@ -56,8 +57,8 @@ func startWorker(t *testing.T, s side) *worker {
 			urls = append(urls, "amqp://guest:guest@"+server.AMQP+"/")
 		}
 	}
-	w.env = []string{"BROKERS=" + strings.Join(urls, ";"), "LEDGER=" + w.ledger}
-	cmd := command(context.Background(), w.env, "celery", "--app", "tasks", "worker", "--hostname", "worker@localhost", "--loglevel", "info")
+	w.env = append(env, "BROKERS="+strings.Join(urls, ";"), "LEDGER="+w.ledger)
+	cmd := command(context.Background(), w.env, "celery", "--app", app, "worker", "--hostname", "worker@localhost", "--loglevel", "info")
 	w.Process = s.Start(t, cmd, filepath.Join(dir, "worker.log"))
 	w.Await(t, "start the worker", func() bool { return strings.Contains(w.Output(), "worker@localhost ready") })
 	return w
@@ -85,8 +86,8 @@ func (w *worker) runs(t *testing.T, prefix string) map[string]int {
 	return count
 }
 
-func (w *worker) dev(t *testing.T, verb, server string) {
-	if out, err := w.door.Perdure("dev", verb, server, "--data", w.door.Data); err != nil {
+func (s side) dev(t *testing.T, verb, server string) {
+	if out, err := s.door.Perdure("dev", verb, server, "--data", s.door.Data); err != nil {
 		t.Fatalf("dev %s %s: %v: %s", verb, server, err, out)
 	}
 }
