@@ -206,6 +206,15 @@ func (t Taken) TimeLeft() (time.Duration, bool) {
 	return t.d.timeLeft()
 }
 
+// Age returns how much of the message's time to live had passed at its delivery. Outages and suspensions do not count, as they
+// would in the time since Stamp. It may be 0 for a message that cannot expire.
+func (t Taken) Age() time.Duration {
+	if t.of == nil || t.d.c.lifetime == nil {
+		return 0
+	}
+	return max(t.d.c.lifetime.age, 0)
+}
+
 // Ordered reports whether the message is of a standard durable. Its order holds only if the program handles one message after the other.
 func (t Taken) Ordered() bool { return t.of != nil && t.of.ordered }
 

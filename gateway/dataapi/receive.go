@@ -33,6 +33,7 @@ type leased struct {
 	FailedDeliveries int       `json:"failed_deliveries"`
 	Request          bool      `json:"request,omitempty"`
 	ExpiresMS        int64     `json:"expires_ms,omitempty"`
+	TTLLeftMS        int64     `json:"ttl_left_ms,omitempty"`
 	httpjson.Message
 }
 
@@ -183,6 +184,9 @@ func (c *call) appendLeased(out []byte, t client.Taken, m *message.Message) ([]b
 	}
 	if left, expires := t.TimeLeft(); expires {
 		out = strconv.AppendInt(append(out, `,"expires_ms":`...), left.Milliseconds()+1, 10)
+	}
+	if m.TTL > 0 {
+		out = strconv.AppendInt(append(out, `,"ttl_left_ms":`...), max((m.TTL-t.Age()).Milliseconds(), 1), 10)
 	}
 	if out = append(out, ','); !c.asText {
 		return append(m.AppendMembers(out), '}'), err

@@ -19,7 +19,7 @@ from concurrent.futures import Future, ThreadPoolExecutor
 from contextlib import closing, contextmanager
 from contextvars import ContextVar
 from dataclasses import dataclass
-from datetime import UTC, datetime, timedelta
+from datetime import datetime
 from email.message import Message as Headers
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from types import SimpleNamespace
@@ -985,13 +985,13 @@ class Values(Base):
         self.assertIsInstance(sent["fields"]["nested"]["n"], float)
 
     def test_life_of_a_message_does_not_begin_again(self) -> None:
-        self.server.add("a", "b", ttl="2h30m0s", stamp=(datetime.now(UTC) - timedelta(hours=1)).isoformat())
+        self.server.add("a", "b", ttl="2h30m0s", ttl_left_ms=5_400_000, expires_ms=9000)  # its stamp is years old
         a, b = self.work.receive(2)
         self.client.publish("e", a)
         self.client.publish("e", a, idempotency_key=self.server.calls[-1].headers["Idempotency-Key"])
         self.client.publish("e", b, idempotency_key="chosen")
         first, repeat, chosen = (call.body["messages"][0]["ttl"] for call in self.server.of("messages"))
-        self.assertIn(int(first.removesuffix("ms")) // 1000, range(3600, 5401))
+        self.assertEqual(first, "5400000ms")
         self.assertEqual((repeat, chosen), (first, "2h30m0s"))
 
     def test_delay_beyond_the_inherited_life_gets_a_warning(self) -> None:

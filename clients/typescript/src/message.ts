@@ -27,6 +27,7 @@ export interface MessageJson {
   body: string | null;
   body_base64?: string;
   ttl?: string;
+  ttl_left_ms?: number;
   stamp?: string;
 }
 
@@ -62,7 +63,7 @@ let passOn: (message: Received, encoded: Encoded, keyed: boolean) => Encoded;
 /** Returns the time to live that passOn has given a message. */
 let inheritedTtl: (message: Received) => string | undefined;
 
-/** A message that a server has sent. If you publish it, it keeps the types of its fields and the end of its life. */
+/** A message that a server has sent. If you publish it, it keeps the types of its fields and the rest of its life. */
 export class Received {
   readonly body: Uint8Array;
   /** Empty if the message has none. */
@@ -72,7 +73,10 @@ export class Received {
 
   readonly #fieldsJson: string;
   readonly #numbers: boolean;
-  readonly #life: { ttl: string; stamp: string | undefined; passed?: string } | undefined;
+  /** Of a copy. */
+  #ttl: string | undefined;
+  /** No clock of the client can tell it, because the time of a store stands still during an outage. */
+  readonly #ttlLeft: string | undefined;
 
   constructor(json: MessageJson, numbers = false) {
     this.body = json.body === null ? fromBase64(json.body_base64 ?? "") : encoder.encode(json.body);
@@ -81,28 +85,26 @@ export class Received {
     this.headers = json.headers;
     this.#fieldsJson = json.fields;
     this.#numbers = numbers;
-    this.#life = json.ttl === undefined ? undefined : { ttl: json.ttl, stamp: json.stamp };
+    this.#ttl = json.ttl;
+    this.#ttlLeft = duration(json.ttl_left_ms) ?? json.ttl;
   }
 
   static {
-    inheritedTtl = (message) => (#life in message ? (message.#life?.passed ?? message.#life?.ttl) : undefined);
+    inheritedTtl = (message) => (#ttl in message ? message.#ttl : undefined);
     passOn = (message, encoded, keyed) => {
-      if (!(#life in message)) return encoded; // a Proxy shows only the public members
+      if (!(#ttl in message)) return encoded; // a Proxy shows only the public members
       // JavaScript cannot tell 10.0 from 10, and has no nanoseconds. So the received JSON goes on, unless the program has changed the fields.
       const unchanged = encoded.fields === encodeField(decodeFields(message.#fieldsJson, message.#numbers));
       // Without its header, a packed dead letter would pass for the message inside it. With it, the server refuses.
       const headers = Object.entries(encoded.headers ?? {}).filter(([name]) => !name.startsWith("_perdure") || name === "_perdure-packed");
-      const life = message.#life;
-      // A repeat under a key must have the same content, so the clock cannot count there.
-      if (life?.stamp !== undefined && !keyed) {
-        const ttl = parseDuration(life.ttl);
-        life.passed = duration(Math.max(Math.min(Date.parse(life.stamp) + ttl - Date.now(), ttl), 1));
-      }
+      // Under a chosen key, the life begins again: after a redelivery, the same key must have the same content.
+      // But the key of an unknown outcome repeats a call that had no chosen key, and so the rest stays.
+      if (!keyed) message.#ttl = message.#ttlLeft;
       return {
         ...encoded,
         fields: unchanged ? message.#fieldsJson : encoded.fields,
         headers: Object.fromEntries(headers),
-        ttl: encoded.ttl ?? life?.passed ?? life?.ttl,
+        ttl: encoded.ttl ?? message.#ttl,
       };
     };
   }

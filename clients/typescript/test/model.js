@@ -132,7 +132,7 @@ class Server {
       if (free.length === 0 && now < end) continue;
       const messages = free.map((m) => {
         const { id, body, failed, ttl, expires_ms, fields = "{}", headers = {} } = Object.assign(m, { until: now + ms, count: m.count + 1 });
-        const [stamp, life] = [new Date(m.stored).toISOString(), { ttl, expires_ms }];
+        const [stamp, life] = [new Date(m.stored).toISOString(), { ttl, expires_ms, ttl_left_ms: m.left }];
         return { id: `${id}`, stamp, receipt: `${id}/${m.count}`, delivery_count: m.count - 1, failed_deliveries: failed, ...life, fields, headers, body };
       });
       return answer(200, { messages, lease_ms: free.length > 0 ? ms : 0, ack: acked, ...(free.length > 0 && this.rules) });

@@ -454,9 +454,9 @@ modelled("requests name the process and the client", async ({ server, connect, c
 
 // Values
 
-modelled("a message that is passed on keeps the end of its life", async ({ server, client, work }) => {
+modelled("a message that is passed on gets the rest of its life at the delivery, whatever the clocks say", async ({ server, client, work }) => {
   server.add("a");
-  server.messages[0].ttl = "1h0m0.5s";
+  Object.assign(server.messages[0], { ttl: "1h0m0.5s", left: 3_000_500, expires_ms: 9000, stored: 0 });
   const [[d], [again]] = [await work.receive({ lease: 1000 }), await work.receive()];
   await sleep(600_000 - now());
   await client.publish("jobs", d);

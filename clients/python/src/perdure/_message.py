@@ -61,9 +61,9 @@ class Received:
         self.fields: dict[str, Any] = _decode_field(json["fields"]) if json["fields"] else {}
         self.headers: dict[str, str] = json["headers"]
         self._fields: Json = json["fields"]  # with what Python cannot hold, such as nanoseconds
-        self._ttl: str | None = json.get("ttl")
-        self._expiry = _expiry(self._ttl, json.get("stamp")) if self._ttl else None
-        self._ttl_left: str | None = None  # when it was first passed on; a repeat must have the same content
+        self._ttl: str | None = json.get("ttl")  # of a copy
+        # No clock of the client can tell the rest, because the time of a store stands still during an outage.
+        self._ttl_left = f"{json['ttl_left_ms']}ms" if "ttl_left_ms" in json else self._ttl
 
     @property
     def subject(self) -> str:
@@ -165,29 +165,21 @@ def _encode_again(m: Received, keyed: bool) -> Json:
     headers = {name: text for name, text in m.headers.items() if name == PACKED or not name.startswith("_perdure")}
     fields = _encode_changes("fields", m.fields, m._fields)
     # Under a chosen key, the life begins again: after a redelivery, the same key must have the same content.
-    if m._expiry and not keyed and not m._ttl_left:
-        m._ttl_left = duration(max(m._expiry - datetime.now(UTC).timestamp(), 0.001))
-    rest = given(fields=fields or None, ttl=m._ttl_left or m._ttl)
+    # But the key of an unknown outcome repeats a call that had no chosen key, and so the rest stays.
+    if not keyed:
+        m._ttl = m._ttl_left
+    rest = given(fields=fields or None, ttl=m._ttl)
     return encode(Message(m.body, key=m.key or None, headers=headers)) | rest
 
 
 def warn_of_delay(messages: Sequence[Publishable], delay: str) -> None:
     """Warns if a message that is passed on expires before its delay ends. The caller has encoded the messages."""
     for m in messages:
-        ttl = (m._ttl_left or m._ttl) if isinstance(m, Received) else None
+        ttl = m._ttl if isinstance(m, Received) else None
         if ttl and seconds_of(ttl) <= seconds_of(delay):
             text = "a message that is passed on inherits a time to live of %s, so it expires within its delay of %s"
             log.warning(text + "; publish a new Message with its body instead", ttl, delay)
             return
-
-
-def _expiry(ttl: str, stamp: str | None) -> float | None:
-    """Returns when the life of a message ends, or None if the clock cannot tell."""
-    if stamp is None:
-        return None
-    end = datetime.fromisoformat(stamp).timestamp() + seconds_of(ttl)
-    # A server has just sent the message. So an end in the past means a wrong clock, or that the cluster stood still.
-    return end if end > datetime.now(UTC).timestamp() else None
 
 
 def _encode_changes(name: str, value: object, received: object) -> object:
