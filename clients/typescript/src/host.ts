@@ -1,6 +1,17 @@
 // What the package needs to know of the program in which it runs.
 
-const host = globalThis as { process?: { versions?: { node?: string }; argv?: string[] }; setImmediate?: (run: () => void) => unknown };
+interface Resolver {
+  lookup(name: string, options: { all: true }): Promise<{ address: string; family: number }[]>;
+}
+
+interface Process {
+  versions?: { node?: string };
+  argv?: string[];
+  env?: Record<string, string | undefined>;
+  getBuiltinModule?(name: "node:dns/promises"): Resolver | undefined;
+}
+
+const host = globalThis as { process?: Process; setImmediate?: (run: () => void) => unknown };
 
 /** False in a browser. */
 export const onNode = host.process?.versions?.node !== undefined;
@@ -8,6 +19,25 @@ export const onNode = host.process?.versions?.node !== undefined;
 /** Returns the name of the program's file, or an empty text. */
 export function programName(): string {
   return /[^/\\]*$/.exec(host.process?.argv?.[1] ?? "")?.[0].slice(0, 100) ?? "";
+}
+
+/** Returns the resolver of Node.js, from 20.16 on. An import would break bundles for browsers. */
+export function resolver(): Resolver | undefined {
+  return host.process?.getBuiltinModule?.("node:dns/promises");
+}
+
+/** Returns the name of the variable that gives a proxy for a URL, if one does. Its value may have a password. */
+export function proxyVariable(url: string): string | undefined {
+  const { protocol, hostname } = new URL(url);
+  const env = host.process?.env ?? {};
+  const exempt = (env.no_proxy ?? env.NO_PROXY ?? "").split(/[\s,]+/).map((entry) => entry.replace(/^\*?\.|:\d+$/g, ""));
+  if (isLoopback(hostname) || exempt.some((entry) => entry === "*" || `.${hostname}`.endsWith(`.${entry}`))) return undefined;
+  const name = protocol.replace(":", "_proxy");
+  return [name, name.toUpperCase()].find((variable) => env[variable]);
+}
+
+export function isLoopback(hostname: string): boolean {
+  return /^(localhost|127\.[\d.]+|\[::1])$/.test(hostname);
 }
 
 /** Calls a function once the event loop has read what has arrived. */

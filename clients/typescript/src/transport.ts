@@ -1,8 +1,9 @@
 // Sends requests to the first server that answers, and decides which of them may be repeated.
 
-import { type Answer, isIntercepted, type Outgoing, sendDirectly, type Stopper } from "./direct.js";
+import { Addresses } from "./addresses.js";
+import { type Answer, type Dispatcher, isIntercepted, type Outgoing, resolvingAgent, sendDirectly, type Stopper } from "./direct.js";
 import { type ErrorJson, foreignStatus, fromJson, markForeign, NotDoneError, OutcomeUnknownError, PerdureError } from "./errors.js";
-import { instance, onNode, programName } from "./host.js";
+import { instance, isLoopback, onNode, programName, proxyVariable } from "./host.js";
 import { duration, isPlain, toBase64 } from "./message.js";
 import { plainForm } from "./paths.js";
 import { Places, type Target, targetOf } from "./places.js";
@@ -196,6 +197,7 @@ interface Attempt {
 
 export class Transport {
   readonly #urls: string[];
+  readonly #addresses: Addresses[]; // for each URL, unless the program has its own fetch
   readonly options: ClientOptions;
   readonly timeout: number;
   readonly #sites: Sites;
@@ -212,13 +214,14 @@ export class Transport {
       throw new TypeError("give addresses such as http://127.0.0.1:7403, without a user; the options user and password log in");
     }
     if (user !== undefined && token !== undefined) throw new TypeError("give a user or a token, not both");
-    if ((user ?? token) && urls.some((u) => u.protocol === "http:" && !/^(localhost|127\.[\d.]+|\[::1])$/.test(u.hostname))) {
+    if ((user ?? token) && urls.some((u) => u.protocol === "http:" && !isLoopback(u.hostname))) {
       throw new TypeError("passwords and tokens leave this machine only over TLS; give https addresses");
     }
     checkTimeout(timeout);
     // A browser may send only the headers that the server lists, and servers of 0.3.0 do not list this one.
     if (onNode || name !== undefined) this.#identity = encodeURIComponent((name ?? programName()).replace(/\p{Surrogate}/gu, "?"));
     this.#urls = urls.map((u) => u.origin + u.pathname.replace(/\/$/, ""));
+    this.#addresses = options.fetch ? [] : urls.map((u) => new Addresses(u));
     this.options = options;
     this.timeout = timeout;
     this.#sites = new Sites(urls.length, (server, signal) =>
@@ -329,6 +332,7 @@ export class Transport {
     let { path } = call;
     for (let failures = 1; ; failures++) {
       const server = this.#sites.choose(this.#current);
+      const turn = this.#addresses[server]?.turn ?? 0;
       const patience = Math.max(timeout / 3, minPatience);
       const allowed = Math.min(patience + (call.wait ?? 0), call.timeout === undefined ? Infinity : left());
       const began = performance.now();
@@ -348,7 +352,10 @@ export class Transport {
         if (call.signal?.aborted) throw verdict(call, interrupted(call.signal));
         // A wrong certificate, or a proxy's own answer, concerns one address.
         const local = error.reason === "TLS" || foreignStatus(error) !== undefined;
-        if (error.retryable || local) this.#current = (server + 1) % servers;
+        if (error.retryable || local) {
+          this.#current = (server + 1) % servers;
+          this.#addresses[server]?.leave(turn);
+        }
         const again = error.retryable || (local && failures < servers);
         if (!again || (doubtful && call.repeat === "unsafe")) throw verdict(call, error);
         // Under a call's own timeout, an attempt without enough time could only turn a refusal into an unknown outcome.
@@ -374,15 +381,16 @@ export class Transport {
       if (call.signal?.aborted) throw interrupted(call.signal);
       limit.ended = this.#sites.watch(server, limit);
       call.sent = performance.now();
-      const direct = this.options.fetch || call.stream ? undefined : sendDirectly(request, limit);
-      const response = await (direct ?? this.#fetch(request, limit.signal));
+      const dispatcher = this.#addresses[server]?.dispatcher();
+      const direct = this.options.fetch || call.stream ? undefined : sendDirectly(request, limit, dispatcher);
+      const response = await (direct ?? this.#fetch(request, limit.signal, dispatcher));
       this.#sites.note(server, response);
       if (response.status !== 200) throw refusal(url, response.status, await response.text());
       call.answered = true;
       return await read(response, limit);
     } catch (error) {
       limit.end();
-      throw error instanceof PerdureError ? error : broken(url, error);
+      throw error instanceof PerdureError ? error : broken(url, error, this.options.fetch ? "" : proxyAdvice(url));
     }
   }
 
@@ -401,8 +409,8 @@ export class Transport {
     return { origin: url.slice(0, pathAt), path, method: call.method, headers, body };
   }
 
-  #fetch({ origin, path, method, headers, body }: Outgoing, signal: AbortSignal): Promise<Response> {
-    return (this.options.fetch ?? fetch)(origin + path, { method, headers: new Headers(headers), body, signal, redirect: "manual" });
+  #fetch({ origin, path, method, headers, body }: Outgoing, signal: AbortSignal, dispatcher?: Dispatcher): Promise<Response> {
+    return (this.options.fetch ?? fetch)(origin + path, { method, headers: new Headers(headers), body, signal, redirect: "manual", ...(dispatcher && { dispatcher }) });
   }
 
   async #authorization(limit: Limit): Promise<string | undefined> {
@@ -465,8 +473,14 @@ function refusal(url: string, status: number, body: string): PerdureError {
   return markForeign(new NotDoneError("UNAVAILABLE", text, status === 408 || status === 429), status);
 }
 
+/** Returns the end of an error's text if the request has not used the proxy of the environment. */
+function proxyAdvice(url: string): string {
+  const variable = resolvingAgent() && proxyVariable(url);
+  return variable ? `; Node.js has ignored the proxy in ${variable}: to use it, call setGlobalDispatcher(new EnvHttpProxyAgent()) of undici` : "";
+}
+
 /** Judges a failure of fetch. Node.js says if it could not connect. Browsers do not, so their outcomes are unknown. */
-function broken(url: string, error: unknown): PerdureError {
+function broken(url: string, error: unknown, ofProxy: string): PerdureError {
   const cause = ((error as Error | undefined)?.cause ?? error ?? {}) as { code?: unknown; syscall?: string; data?: unknown; message?: string };
   const code = String(cause.code);
   const text = `${url}: ${cause.message || code}`;
@@ -479,7 +493,7 @@ function broken(url: string, error: unknown): PerdureError {
     return new NotDoneError("UNAVAILABLE", `${url} speaks only HTTP/2, as the port for gRPC does; ${advice}`, false, error);
   }
   if (/^(ECONNREFUSED|UND_ERR_CONNECT_TIMEOUT)$/.test(code) || cause.syscall === "connect" || cause.syscall === "getaddrinfo") {
-    return new NotDoneError("UNAVAILABLE", `connect to ${text}; check that it runs`, true, error);
+    return new NotDoneError("UNAVAILABLE", `connect to ${text}; check that it runs${ofProxy}`, true, error);
   }
-  return new OutcomeUnknownError(`no answer from ${text}`, true, error);
+  return new OutcomeUnknownError(`no answer from ${text}${ofProxy}`, true, error);
 }

@@ -4,6 +4,7 @@
 
 import { deepEqual as same, ok, rejects, throws } from "node:assert/strict";
 import { AsyncLocalStorage } from "node:async_hooks";
+import dns from "node:dns";
 import { EventEmitter, once } from "node:events";
 import { readFileSync } from "node:fs";
 import { createServer } from "node:http";
@@ -285,6 +286,43 @@ test("a retry leaves the connection to a bad server", async (t) => {
     else response.end('{"ids":["1"]}');
   });
   same((await new Client(await listen(t, balancer)).publish(orders, "a")).ids, [1n]);
+});
+
+/** Lets each name have these addresses. */
+function resolveTo(t, ...addresses) {
+  const all = addresses.map((address) => ({ address, family: 4 }));
+  t.mock.method(dns.promises, "lookup", async () => all);
+  t.mock.method(dns, "lookup", (_, options, done) => process.nextTick(() => (options.all ? done(null, all) : done(null, addresses[0], 4))));
+}
+
+test("calls and watches leave an address of a name that stands still", async (t) => {
+  const hosts = new Set();
+  const hung = createServer(() => undefined).listen(0, "127.0.0.1");
+  await once(hung, "listening");
+  const { port } = hung.address();
+  const healthy = createServer((request, response) => {
+    hosts.add(request.headers.host);
+    response.statusCode = 404;
+    response.end(JSON.stringify({ error: { reason: "NO_SUCH_ENDPOINT", message: "says the test", outcome: "not_done" } }));
+  }).listen(port, "127.0.0.2");
+  await once(healthy, "listening");
+  t.after(() => [hung, healthy].forEach((server) => server.close().closeAllConnections()));
+  resolveTo(t, "127.0.0.1", "127.0.0.2");
+  const seats = new Client(`http://broker.test:${port}`, { timeout: 12_000 }).map("e", "m");
+  await notDone(seats.get("k"), "NO_SUCH_ENDPOINT");
+  await notDone(seats.watch({ onError: () => undefined }).next(), "NO_SUCH_ENDPOINT");
+  same([...hosts], [`broker.test:${port}`]);
+});
+
+test("a failure names the proxy that Node.js has ignored", async (t) => {
+  const [{ env }, { hostname, port }] = [process, new URL(rig.dead)];
+  t.after(() => (process.env = env));
+  resolveTo(t, hostname);
+  const failure = () => new Client(`http://broker.test:${port}`, { timeout: 1 }).publish("e", "a").catch((error) => error.message);
+  process.env = { HTTP_PROXY: rig.dead };
+  ok((await failure()).includes("proxy in HTTP_PROXY"));
+  process.env.NO_PROXY = "other, .test";
+  ok(!(await failure()).includes("proxy"));
 });
 
 scenario("a proxy for outgoing requests", async ({ t, work }) => {
