@@ -10,7 +10,7 @@ import (
 // A door is a way for programs to consume. Its driver is a program that decides nothing by itself: it reads one order from each
 // line of its input, and writes one event to each line of its output. At SIGTERM it stops as the manual advises, and ends with 0.
 //
-// A new door needs a driver, a row in doors, and a column in the table of docs/internals/guarantees.md.
+// A new door needs a driver, a row in doors and in columns, and a column in the table of docs/internals/guarantees.md.
 type door struct {
 	name   string // the head of its column
 	driver func() *exec.Cmd
