@@ -30,7 +30,8 @@ func TestLastPackages(t *testing.T) {
 	failed := map[string]bool{}
 	judge := func(l language, program string, p *process) {
 		file, report := program+l.extension, reports[l.name]
-		output := p.signal(0).output()
+		<-p.ended // a whole suite can outlast patience on a busy machine
+		output := p.output()
 		failures := report.failure.FindAllStringSubmatch(output, -1)
 		if !report.summary.MatchString(output) || p.cmd.ProcessState.Success() != (len(failures) == 0) {
 			t.Errorf("%s of the release has not run all its tests: %v", file, p.cmd.ProcessState)
