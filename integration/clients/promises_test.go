@@ -258,7 +258,7 @@ func finishLate(s *stage) {
 
 // poison crashes a program whenever it begins the message x1. At first it also has good messages, in two durables.
 func poison(s *stage) {
-	const maxCrashes = 6 // two or three suffice, unless the leader changes
+	const maxCrashes = 6 // three or four suffice, unless the leader changes
 	s.publish("a1", "x1", "b1")
 	s.publishTo(s.durables[1], "c1")
 	o := order{Consume: s.durables, Workers: 4, Lease: s.short(), Renew: true}
@@ -283,7 +283,8 @@ func poison(s *stage) {
 			s.do(c, doReturn)
 		}
 	}, "x1")
-	if strings.Contains(s.ledger(""), "/1") {
+	// The count of AMQP includes crashes. There, the proof is that no other message has become a letter.
+	if s.door.name != amqpDoor && strings.Contains(s.ledger(""), "/1") {
 		s.fail("a message came again after a failed delivery")
 	}
 }
