@@ -5,6 +5,7 @@ import (
 	"log"
 	"os"
 	"os/signal"
+	"syscall"
 
 	"github.com/perdure/perdure/client"
 	"github.com/perdure/perdure/embedded"
@@ -21,7 +22,7 @@ clusters:
 amqp:
   vhosts: [{name: /, cluster: main}]
 `
-	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt)
+	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	defer stop()
 	config := server.Config{Name: "s1", Data: "data", Core: "s1=127.0.0.1:7401", ListenHTTP: "127.0.0.1:7403", ListenAMQP: "localhost:5672"}
 	err := embedded.Run(ctx, config, embedded.Options{}, func(ctx context.Context, s *server.Server) {

@@ -159,8 +159,7 @@ func LoadConfig(f *pflag.FlagSet, environ []string) (Config, error) {
 	if err := l.values.Unmarshal(&c); err != nil {
 		return c, errors.Join(append(l.errs, fmt.Errorf("configuration: %w", err))...)
 	}
-	errs := slices.Concat(l.errs, c.unmeant(l.source), c.validate(l.source))
-	return c, errors.Join(errs...)
+	return c, errors.Join(append(l.errs, c.validate(l.source)...)...)
 }
 
 // Complete returns a configuration that a program has written, with defaults and absolute paths. It refuses the same settings as
@@ -180,7 +179,7 @@ func (c Config) Complete() (Config, error) {
 // validate makes paths absolute and returns what is wrong. source says under
 // which name the value of a key was given.
 func (c *Config) validate(source func(key string) string) []error {
-	var errs []error
+	errs := c.unmeant(source)
 	bad := func(key, format string, args ...any) {
 		errs = append(errs, fmt.Errorf("%s: "+format, append([]any{source(key)}, args...)...))
 	}

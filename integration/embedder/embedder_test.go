@@ -111,6 +111,7 @@ func TestBadSettingsAreRefused(t *testing.T) {
 	for want, config := range map[string]server.Config{
 		"listen_ops: :7402 is reachable from other machines": {ListenOps: ":7402"},
 		"backup_to: backups cannot be kept at":               {BackupTo: "ftp://localhost/backups"},
+		"begins with ~":                                      {StateDir: "~/state"},
 		"backup_keep":                                        {BackupKeep: -1},
 	} {
 		config.Name, config.Data, config.Core = "s1", t.TempDir(), "s1=127.0.0.1:7401"

@@ -162,7 +162,7 @@ var layers = []layer{
 		"gateway/amqp/amqpview", "client", "client/backup", "client/health", "realm", "message", "api/perdure/v1", "internal/usertext", "internal/wholefile")},
 
 	{"embedded", of("embedded/internal/autobackup", "gateway/amqp", "gateway/console", "gateway/dataapi", "gateway/httpapi", "server",
-		"client/backup/backups", "internal/heap")},
+		"client/backup/backups", "internal/heap", "internal/loglevel")},
 
 	// These only forward old names. No other package in server may import a gateway.
 	{"server/httpapi", of("gateway/httpapi", "server")},
