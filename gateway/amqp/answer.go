@@ -305,7 +305,7 @@ func (l *lane) sight(from amqpview.Origin) (amqpview.Channel, bool) {
 	defer l.mu.Unlock()
 	row := amqpview.Channel{
 		Origin: from, Channel: int(l.number), Prefetch: l.mu.prefetch, GlobalPrefetch: l.mu.limit,
-		Consumers: len(l.mu.consumers), Unacked: l.mu.core.Unsettled(),
+		Consumers: len(l.mu.consumers), Unacked: l.mu.core.Unsettled() + l.mu.outbox.settlements(),
 	}
 	if l.mu.core.Confirming() {
 		row.Mode = "confirm"

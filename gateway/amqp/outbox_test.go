@@ -77,6 +77,11 @@ func TestLostResultsKeepTheirJobs(t *testing.T) {
 	t.Parallel()
 	for name, end := range map[string]func(*node, testChannel){
 		"the client goes away": func(_ *node, worker testChannel) { _ = worker.Close() },
+		"the server stops": func(n *node, worker testChannel) {
+			go n.door.Stop()
+			worker.on(0).expect(wire.ConnectionClose)
+			equal(n.T, "errors of the channel", len(worker.replies[worker.number]), 0)
+		},
 		"the server stops during a close": func(n *node, worker testChannel) {
 			worker.on(0).send(method{ID: wire.ConnectionClose})
 			worker.listen(time.Second)
@@ -201,5 +206,22 @@ func TestFullStoreTakesALargeResult(t *testing.T) {
 		worker.publish("", "out", body)
 		worker.ack(job.Tag)
 		equal(t, "results", worker.count("out"), 1)
+	})
+}
+
+func TestJobWithAnInvalidResultBecomesALetter(t *testing.T) {
+	onOne(t, func(t *testing.T, n *node) {
+		n.Apply(strings.Replace(shop(1, ""), "{name: notes}", "{name: notes, max_message_size: 1KiB}", 1))
+		ch, worker := n.channel(), n.channel()
+		ch.queue("dead")
+		ch.queue("jobs", deadLettersTo("dead", "x-queue-type", "quorum", "x-delivery-limit", 0)...)
+		ch.publish("", "jobs", "poison")
+		worker.consume("jobs")
+		long := wire.Properties{Present: wire.HasType, Type: strings.Repeat("t", 200)}
+		result := worker.frames(method{Exchange: "perdure:notes", Key: "k"}, long, strings.Repeat("x", 1000))
+		worker.write(wire.AppendMethod(result, worker.number, &method{ID: wire.BasicAck, Tag: worker.next().Tag}))
+		worker.expect(wire.ChannelClose)
+		ch.consume("dead")
+		ch.receive("poison")
 	})
 }

@@ -81,7 +81,9 @@ func celeryWithConfirms(t *testing.T, s side) {
 
 // through sends chains, runs an operation, and waits for the end of each chain. The operation can allow a number of chains to begin early.
 func (w chainWorker) through(t *testing.T, name string, operation func(allow func(int))) {
-	allow := func(n int) { must(t, os.WriteFile(filepath.Join(filepath.Dir(w.ledger), name), make([]byte, n), 0o600)) }
+	allow := func(n int) {
+		must(t, os.WriteFile(filepath.Join(filepath.Dir(w.ledger), name), make([]byte, n), 0o600))
+	}
 	ended := func() int { return len(w.runs(t, "second-"+name+"-")) }
 	defer func() { t.Logf("%s: %d of %d chains have ended", name, ended(), chainsEach) }()
 	allow(0)
