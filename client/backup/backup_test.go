@@ -10,9 +10,9 @@ import (
 	"testing"
 
 	"github.com/perdure/perdure/client"
+	"github.com/perdure/perdure/gateway/apitest"
 	"github.com/perdure/perdure/internal/testnet"
 	"github.com/perdure/perdure/message"
-	"github.com/perdure/perdure/perduretest"
 )
 
 const twoClusters = `
@@ -31,10 +31,10 @@ endpoints:
   - {name: two, store: two, default_durable: keep}
 `
 
-// startServer starts a server in the bubble of a test.
-func startServer(t *testing.T, definition string) *perduretest.Cluster {
+// startServer starts a server in the bubble of a test. The servers of package perduretest make backups, so it imports this package.
+func startServer(t *testing.T, definition string) *apitest.Node {
 	t.Helper()
-	return perduretest.Start(t, perduretest.Realm(definition), perduretest.MemoryNetwork())
+	return apitest.Start(t, 1, definition)[0]
 }
 
 func publish(t *testing.T, c *client.Client, endpoint string) {
@@ -71,7 +71,7 @@ func TestCreateAndRestore(t *testing.T) {
 }
 
 func testCreateAndRestore(t *testing.T) {
-	old := startServer(t, twoClusters).Connect(t)
+	old := startServer(t, twoClusters).Connect()
 	publish(t, old, "one")
 	publish(t, old, "two")
 	dir := filepath.Join(t.TempDir(), "copy")
@@ -98,7 +98,7 @@ func testCreateAndRestore(t *testing.T) {
 	if _, err := b.Restore(t.Context(), old); !errors.As(err, &refused) || refused.Reason != NotEmpty || refused.Cluster != "alpha" {
 		t.Errorf("over live data: %v", err)
 	}
-	fresh := startServer(t, twoClusters).Connect(t)
+	fresh := startServer(t, twoClusters).Connect()
 	ctx, interrupt := context.WithCancel(t.Context())
 	defer interrupt()
 	var unfinished *UnfinishedError
@@ -140,7 +140,7 @@ security:
 `
 	login := client.WithCredentials(client.Password("admin", password))
 	servers := startServer(t, twoClusters)
-	old := servers.Connect(t, login)
+	old := servers.Connect(login)
 	if _, err := old.Admin().AddUser(t.Context(), "admin", password); err != nil {
 		t.Fatal(err)
 	}
@@ -167,7 +167,7 @@ security:
 		t.Fatal(err)
 	}
 	target := startServer(t, "")
-	fresh := target.Connect(t, login)
+	fresh := target.Connect(login)
 	if _, err := b.Restore(t.Context(), fresh); err != nil {
 		t.Fatal(err)
 	}
@@ -178,7 +178,7 @@ security:
 	if err != nil || len(users.Users) != 1 || !users.Users[0].Password || !users.Secured {
 		t.Errorf("%+v, %v", users, err)
 	}
-	stranger := target.Connect(t, client.WithCredentials(client.Password("admin", "wrong horse")))
+	stranger := target.Connect(client.WithCredentials(client.Password("admin", "wrong horse")))
 	if _, err := stranger.Admin().Status(t.Context()); !errors.Is(err, client.ErrUnauthenticated) {
 		t.Errorf("with a wrong password: %v", err)
 	}

@@ -28,7 +28,7 @@ endpoints:
   - {name: one, store: one, default_durable: keep}
   - {name: two, store: two, default_durable: keep}
 `
-	old := startServer(t, definition).Connect(t)
+	old := startServer(t, definition).Connect()
 	publish(t, old, "one")
 	publish(t, old, "two")
 	dir := filepath.Join(t.TempDir(), "copy")
@@ -47,7 +47,7 @@ endpoints:
 	if err != nil {
 		t.Fatal(err)
 	}
-	fresh := startServer(t, "").Connect(t)
+	fresh := startServer(t, "").Connect()
 	for range 2 {
 		if _, err := b.Restore(t.Context(), fresh); err != nil {
 			t.Fatal(err)

@@ -42,7 +42,7 @@ func inCycle(t *testing.T, test func(s *sites, connect func() *client.Client)) {
 	t.Parallel()
 	testnet.Bubble(t, func(t *testing.T) {
 		servers := startServer(t, withLinks("{name: mesh, from: [shop, east, west], to: [shop, east, west]}", "shop", "east", "west"))
-		test(&sites{T: t, client: servers.Connect(t)}, func() *client.Client { return servers.Connect(t) })
+		test(&sites{T: t, client: servers.Connect()}, func() *client.Client { return servers.Connect() })
 	})
 }
 

@@ -173,7 +173,7 @@ func testLinks(t *testing.T) {
 	definition := withLinks(links, "hq", "east", "west", "shop")
 	servers := startServer(t, definition)
 	const password = "correct horse"
-	s := &sites{T: t, client: servers.Connect(t, client.WithCredentials(client.Password("saver", password)))}
+	s := &sites{T: t, client: servers.Connect(client.WithCredentials(client.Password("saver", password)))}
 	ctx, admin := t.Context(), s.client.Admin()
 	s.cross()
 
@@ -186,7 +186,7 @@ func testLinks(t *testing.T) {
 	s.wantPaused(dir)
 	b, err := Read(dir)
 	s.check(err)
-	fresh := &sites{T: t, client: startServer(t, "").Connect(t)}
+	fresh := &sites{T: t, client: startServer(t, "").Connect()}
 	for range 2 { // links have used clusters before the second time
 		_, err = b.Restore(ctx, fresh.client)
 		s.check(err)

@@ -19,7 +19,7 @@ func TestCreateAgain(t *testing.T) {
 }
 
 func testCreateAgain(t *testing.T) {
-	c := startServer(t, twoClusters).Connect(t)
+	c := startServer(t, twoClusters).Connect()
 	dir := t.TempDir()
 	for name, text := range map[string]string{
 		"incomplete-backup.txt": "This directory holds an incomplete backup of Perdure. The next backup replaces these files:\nrealm.yaml\nalpha.state\nbeta.st",

@@ -21,7 +21,7 @@ func testPermissionBackup(t *testing.T) {
 	const password = "correct horse"
 	ctx, definition := t.Context(), withLinks("{name: mesh, from: [a, b], to: [a, b]}", "a", "b")
 	servers := startServer(t, definition)
-	root := servers.Connect(t, client.WithCredentials(client.Password("root", password)))
+	root := servers.Connect(client.WithCredentials(client.Password("root", password)))
 	for _, name := range []string{"root", "job"} {
 		if _, err := root.Admin().AddUser(ctx, name, password); err != nil {
 			t.Fatal(err)
@@ -31,7 +31,7 @@ func testPermissionBackup(t *testing.T) {
 	if _, err := root.Admin().ApplyRealm(ctx, []byte(definition+rights), "realm.yaml"); err != nil {
 		t.Fatal(err)
 	}
-	job := servers.Connect(t, client.WithCredentials(client.Password("job", password)))
+	job := servers.Connect(client.WithCredentials(client.Password("job", password)))
 	paused := false
 	m, err := Create(ctx, job, t.TempDir(), WithProgress(func(Progress) {
 		pairs, err := job.Admin().Links(ctx)
@@ -57,7 +57,7 @@ func TestRestoreByTheWrongUser(t *testing.T) {
 		const password = "correct horse"
 		ctx, dir, check := t.Context(), t.TempDir(), (&sites{T: t}).check
 		as := func(user string) client.Option { return client.WithCredentials(client.Password(user, password)) }
-		root := startServer(t, "").Connect(t, as("root"))
+		root := startServer(t, "").Connect(as("root"))
 		_, err := root.Admin().AddUser(ctx, "root", password)
 		check(err)
 		_, err = root.Admin().ApplyRealm(ctx, []byte(withLinks("", "a")+"security: {users: [{name: root, allow: [{may: [write-realm, backup]}]}]}\n"), "realm.yaml")

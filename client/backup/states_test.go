@@ -17,8 +17,8 @@ import (
 	"testing"
 
 	"github.com/perdure/perdure/client"
+	"github.com/perdure/perdure/gateway/apitest"
 	"github.com/perdure/perdure/internal/testnet"
-	"github.com/perdure/perdure/perduretest"
 	"github.com/perdure/perdure/realm"
 	"github.com/perdure/perdure/store/statefile"
 )
@@ -42,7 +42,7 @@ func withStores(stores ...string) string {
 // second, and so on.
 func filled(t *testing.T, definition string) *client.Client {
 	t.Helper()
-	c := startServer(t, definition).Connect(t)
+	c := startServer(t, definition).Connect()
 	r, err := realm.Parse("", []byte(definition))
 	if err != nil {
 		t.Fatal(err)
@@ -73,7 +73,7 @@ func wantRestored(t *testing.T, dir string, want map[string]uint64, opts ...Opti
 	if err != nil {
 		t.Fatal(err)
 	}
-	c := startServer(t, "").Connect(t)
+	c := startServer(t, "").Connect()
 	for range 2 {
 		if _, err := b.Restore(t.Context(), c, opts...); err != nil {
 			t.Fatal(err)
@@ -306,7 +306,7 @@ func testOtherServers(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	c := startServer(t, "").Connect(t)
+	c := startServer(t, "").Connect()
 	var waits sync.WaitGroup
 	for _, to := range []map[string]string{nil, {"s4": "t9"}} {
 		own := *b
@@ -333,11 +333,11 @@ func TestRealmWithoutMajority(t *testing.T) {
 }
 
 func testRealmWithoutMajority(t *testing.T) {
-	servers := perduretest.StartCluster(t, 3, perduretest.Realm(withStores("a")), perduretest.MemoryNetwork())
-	c := servers.Connect(t)
+	servers := apitest.Start(t, 3, withStores("a"))
+	c := servers[0].Connect()
 	publish(t, c, "a")
-	servers.Kill("s2")
-	servers.Kill("s3")
+	servers[1].Kill()
+	servers[2].Kill()
 	dir := filepath.Join(t.TempDir(), "copy")
 	if m, err := Create(t.Context(), c, dir); !errors.Is(err, Incomplete) || m.Doubt == "" || m.Format != formatDoubt {
 		t.Fatalf("%+v, %v", m, err)

@@ -59,6 +59,24 @@ type Node struct {
 // InMemory prepares the servers s1, s2 and so on, on a network in memory. Each is a host of its name, and clients are on the host test.
 func InMemory(t *testing.T, count int) []*Node { return prepare(t, count, testnet.New()) }
 
+// Start is InMemory for servers without gateways. It opens them, applies a definition unless that is empty, and waits until they are ready.
+func Start(t *testing.T, count int, definition string) []*Node {
+	nodes := InMemory(t, count)
+	for _, n := range nodes {
+		n.Open(server.Network{})
+	}
+	for _, n := range nodes {
+		n.AwaitReady()
+	}
+	if definition != "" {
+		nodes[0].Apply(definition)
+	}
+	for _, n := range nodes {
+		n.AwaitReady()
+	}
+	return nodes
+}
+
 // OnSockets is InMemory for servers that other programs can reach. They cannot run in a bubble.
 func OnSockets(t *testing.T, count int) []*Node { return prepare(t, count, nil) }
 

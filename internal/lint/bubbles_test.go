@@ -11,7 +11,7 @@ import (
 
 // openers are the functions that open a server in the process of their caller. bubbles run their argument in virtual time.
 var (
-	openers = []string{"server.Open", "server.OpenOn", "embedded.Open", "embedded.Run", "perduretest.Start", "perduretest.StartCluster", "apitest.InMemory", "apitest.OnSockets"}
+	openers = []string{"server.Open", "server.OpenOn", "embedded.Open", "embedded.Run", "perduretest.Start", "perduretest.StartCluster", "apitest.InMemory", "apitest.Start", "apitest.OnSockets"}
 	bubbles = []string{"testnet.Bubble", "synctest.Test"}
 )
 

@@ -14,9 +14,9 @@ import (
 
 	"github.com/perdure/perdure/client"
 	"github.com/perdure/perdure/client/backup"
+	"github.com/perdure/perdure/gateway/apitest"
 	"github.com/perdure/perdure/internal/testnet"
 	"github.com/perdure/perdure/message"
-	"github.com/perdure/perdure/perduretest"
 )
 
 func must[T any](v T, err error) T {
@@ -78,7 +78,7 @@ clusters:
 func start(t *testing.T) (*Place, *client.Client) {
 	p := must(Open(filepath.Join(t.TempDir(), "place"), nil))
 	must(0, p.Prepare(t.Context()))
-	return p, perduretest.Start(t, perduretest.Realm(mesh), perduretest.MemoryNetwork()).Connect(t)
+	return p, apitest.Start(t, 1, mesh)[0].Connect()
 }
 
 func want(t *testing.T, p *Place, states string) {
