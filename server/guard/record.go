@@ -71,8 +71,6 @@ func resultOf(answer any) string {
 	switch m := answer.(type) {
 	case *perdurepb.ApplyRealmResponse:
 		revision = m.GetRevision()
-	case *perdurepb.UnsubscribeOnceRequest:
-		return fmt.Sprintf("durable %s of endpoint %s", m.GetDurable(), m.GetEndpoint())
 	case *perdurepb.EnsureEndpointResponse:
 		revision = m.GetRevision()
 	}
@@ -106,6 +104,8 @@ func objectOf(request any) string {
 		return part + map[bool]string{true: " read-only", false: " read-write"}[m.GetReadOnly()]
 	case *perdurepb.DeleteDurableRequest:
 		return fmt.Sprintf("durable %s of store %s", m.GetDurable(), m.GetStore())
+	case *perdurepb.UnsubscribeOnceRequest:
+		return fmt.Sprintf("durable %s of endpoint %s", m.GetDurable(), m.GetEndpoint())
 	case *perdurepb.DeleteIdleDurableRequest:
 		return fmt.Sprintf("durable %s of store %s", m.GetDurable(), m.GetStore())
 	case *perdurepb.PurgeRequest:
