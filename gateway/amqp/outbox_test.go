@@ -2,6 +2,7 @@ package amqp
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -223,5 +224,43 @@ func TestJobWithAnInvalidResultBecomesALetter(t *testing.T) {
 		worker.expect(wire.ChannelClose)
 		ch.consume("dead")
 		ch.receive("poison")
+	})
+}
+
+// A job has two results at a full store, and one of them is refused.
+func TestRefusedResultBesideOneWithoutRoom(t *testing.T) {
+	t.Parallel()
+	const limits = ", byte_limit: 128KiB, max_message_size: 16KiB"
+	t.Run("for good", func(t *testing.T) {
+		onOneWith(t, limits, func(t *testing.T, n *node) {
+			n.Apply(strings.Replace(shop(1, limits), "{name: notes}", "{name: notes, max_message_size: 1KiB}", 1))
+			worker, body := n.channel(), strings.Repeat("x", 10500)
+			worker.queue("in")
+			worker.queue("out")
+			worker.publish("", "in", slices.Repeat([]string{body}, 12)...)
+			job := worker.get("in")
+			n.setReadOnly(true) // so all three wait in the outbox
+			worker.publish("", "out", "first")
+			worker.publishWith(method{Exchange: "perdure:notes", Key: "k"}, wire.Properties{Present: wire.HasType, Type: body[:200]}, body[:1000])
+			worker.publish("", "out", body)
+			worker.ack(job.Tag)
+			worker.listen(time.Second)
+			n.setReadOnly(false)
+			worker.expect(wire.ChannelClose)
+			equal(t, "jobs", n.channel().count("in"), 12)
+		})
+	})
+	t.Run("by its queue", func(t *testing.T) {
+		onOneWith(t, limits, func(t *testing.T, n *node) {
+			worker := carelessWorker(n, 12, 10500)
+			worker.queue("narrow", "x-max-length", 1, "x-overflow", "reject-publish")
+			worker.publish("", "narrow", "fills it")
+			job := worker.next()
+			worker.publish("", "out", job.body)
+			worker.publish("", "narrow", "refused")
+			worker.ack(job.Tag)
+			worker.listen(5 * time.Second)
+			equal(t, "results", n.channel().count("out"), 1)
+		})
 	})
 }

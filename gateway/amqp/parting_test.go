@@ -12,6 +12,9 @@ func TestStoppingDoorReadsUntilItsCloseIsAnswered(t *testing.T) {
 	onSeveral(t, 3, func(t *testing.T, nodes []*node) {
 		answers, silent := nodes[2].channel(), nodes[2].channel()
 		answers.queue("first")
+		answers.publish("", "first", "early")
+		answers.queue("idle")
+		answers.channel().consume("idle")
 		silent.queue("second")
 		stopped := make(chan struct{})
 		go func() {
@@ -24,7 +27,7 @@ func TestStoppingDoorReadsUntilItsCloseIsAnswered(t *testing.T) {
 		silent.publish("", "second", "c")
 		<-stopped
 		ch := nodes[0].channel()
-		ch.has("first", "a", "b")
+		ch.has("first", "early", "a", "b")
 		ch.has("second", "c")
 		equal(t, "errors of connections", nodes[2].door.counts.connectionErrors.Load(), 0)
 	})

@@ -32,5 +32,6 @@ func (s *Standstill) Problems(now time.Time) []string {
 	if now.Sub(s.mu.last) > standstillAge {
 		return nil
 	}
-	return []string{"workers stand still, because their results have no room: " + s.mu.why + "; let consumers take the results or another backlog of that store, or raise the limit"}
+	return []string{"workers stand still, because their results have no room: " + s.mu.why +
+		"; let consumers take the results or another backlog of that store, or raise the limit"}
 }
