@@ -11,6 +11,7 @@ import (
 	"runtime"
 	"strings"
 	"sync"
+	"syscall"
 	"testing"
 	"time"
 
@@ -263,6 +264,11 @@ const lowestPort, highestPort = 20_000, 32_000
 // loopback, the addresses differ from the usual 127.0.0.1.
 func FreeAddresses(t testing.TB, n int) []string {
 	t.Helper()
+	if runtime.GOOS == "linux" { // elsewhere net.Listen takes this lock itself
+		// A child that another test forks meanwhile would keep these listeners open until its exec.
+		syscall.ForkLock.RLock()
+		defer syscall.ForkLock.RUnlock()
+	}
 	var addrs []string
 	for tries := 0; len(addrs) < n; tries++ {
 		host := "127.0.0.1"
