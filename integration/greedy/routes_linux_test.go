@@ -76,10 +76,11 @@ var (
 		"open": {"endpoint": "greedy", "durable": "everyone", "credit_messages": 1000000, "credit_bytes": 1000000000},
 		"document": "cmVhbG06IHRlc3Rz", "member": 1, "observer": true, "secret": "AAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAA="}`
 	inCall = map[protoreflect.Name]string{
-		"GetKeys":       `{"endpoint": "cinema", "durable": "seats", "keys": ["large"]}`,
-		"WatchKeys":     `{"endpoint": "cinema", "durable": "seats"}`,
-		"Unsubscribe":   `{"endpoint": "greedy", "durable": "spare"}`,
-		"ChangeDurable": `{"endpoint": "greedy", "durable": "` + changing + `", "rules": "{}"}`,
+		"GetKeys":         `{"endpoint": "cinema", "durable": "seats", "keys": ["large"]}`,
+		"WatchKeys":       `{"endpoint": "cinema", "durable": "seats"}`,
+		"Unsubscribe":     `{"endpoint": "greedy", "durable": "spare"}`,
+		"UnsubscribeOnce": `{"endpoint": "greedy", "durable": "spare", "key": "a2V5"}`,
+		"ChangeDurable":   `{"endpoint": "greedy", "durable": "` + changing + `", "rules": "{}"}`,
 	}
 	// inSecondFrame has the request that makes a stream send messages, if the first one does not.
 	inSecondFrame = map[protoreflect.Name]string{"Take": `{"takes": [{"lease": "9223372036854775809", "max_messages": 1000, "lease_ms": 1000}]}`}
