@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"io"
 	"net/http"
-	"slices"
 	"time"
 )
 
@@ -14,17 +13,15 @@ var adminAnswers = promise("admin-answers")
 
 // console reads the admin API of random servers, as an operator's browser does during an incident.
 var console = workload{
-	name: "console",
+	name:   "console",
+	notOld: true,
+	since:  "0.4.0",
 	start: func(r *run) checks {
 		paths := []string{"status", "health", "stats", "history", "stores", "durables", "endpoints", "dead-letters", "links", "clients", "realm", "events"}
 		r.sources("console-reader", 1, func(l *life) error {
 			web := newHTTPAPI(l)
 			for l.every(500 * time.Millisecond) {
 				n, path := pick(l.rng, l.fleet.Nodes), pick(l.rng, paths)
-				if slices.Contains(l.oldServers(), n) {
-					l.step() // release 0.2.0 lacks some of these paths
-					continue
-				}
 				status, body, err := web.readAdmin(n.Ops, path)
 				switch {
 				case err != nil: // the server is down, or stands still
