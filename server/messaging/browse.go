@@ -48,7 +48,6 @@ type browsing struct {
 	missing   int       // how often the batch at reading.From was missing
 	chosen    []int     // scratch
 	held      *meter.Call
-	delays    []store.RunningDelays // for each batch of the last look
 }
 
 // Browse implements perdurepb.MessagesServer.
@@ -121,7 +120,7 @@ func (b *browsing) run(ctx context.Context) error {
 			}
 			var more bool
 			err := b.held.Behind(int(found[i].Bytes), func() (err error) {
-				more, err = b.deliver(&found[i], b.delays[i])
+				more, err = b.deliver(&found[i])
 				return err
 			})
 			if errors.Is(err, cluster.ErrCollected) {
@@ -191,10 +190,6 @@ func (b *browsing) look(ctx context.Context) (found []store.Found, next message.
 				err = fault.Newf(perdurepb.Reason_REASON_NOT_LEADER, "server %s no longer leads cluster %s, and only the leader knows which messages are free", b.messaging.Process.Name, t.Cluster.Name)
 			}
 		}
-		b.delays = b.delays[:0]
-		for i := range found {
-			b.delays = append(b.delays, svc.RunningDelays(t.Store.ID, &found[i]))
-		}
 	})
 	return found, next, errors.Join(turn, err)
 }
@@ -216,7 +211,7 @@ func (b *browsing) miss(ctx context.Context, f *store.Found) (from message.ID, e
 
 // deliver reads a batch from the log, and sends the messages of it that the browser wants. more
 // is false if the limit is reached.
-func (b *browsing) deliver(f *store.Found, delays store.RunningDelays) (more bool, err error) {
+func (b *browsing) deliver(f *store.Found) (more bool, err error) {
 	data, err := b.target.Service.Group.Log().Command(f.Index)
 	if err != nil {
 		return false, err
@@ -225,7 +220,7 @@ func (b *browsing) deliver(f *store.Found, delays store.RunningDelays) (more boo
 	if to > uint64(len(data)) {
 		return false, fault.Damaged(f, fmt.Errorf("the entry has %d bytes, the batch ends at %d", len(data), to))
 	}
-	r := &perdurepb.BrowseResponse{Delivery: &perdurepb.Delivery{Stamp: f.Stamp}, Batch: delays.Correct(data[from:to:to])}
+	r := &perdurepb.BrowseResponse{Delivery: &perdurepb.Delivery{Stamp: f.Stamp}, Batch: data[from:to:to]}
 	positions, err := b.choose(f, r.Batch)
 	if err != nil {
 		return false, fault.Damaged(f, err)
