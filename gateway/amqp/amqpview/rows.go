@@ -18,6 +18,12 @@ type Queue struct {
 	Arguments  Arguments `json:"arguments,omitempty"`
 	Policy     Arguments `json:"policy,omitempty"` // what an import has set
 	StoredAs   string    `json:"stored_as"`        // the name of its durable
+
+	LettersWaiting  uint64 `json:"letters_waiting,omitempty"`         // its dead letters that wait, once for each target
+	LettersUnrouted uint64 `json:"letters_unrouted,omitempty"`        // of these: they have no route
+	LettersIncoming uint64 `json:"letters_incoming,omitempty"`        // dead letters that wait for room in this queue
+	LettersDoomed   uint64 `json:"letters_deleted_with_it,omitempty"` // of these: deleting this queue deletes them
+	LettersDropped  uint64 `json:"letters_dropped,omitempty"`         // its dead letters that were ever dropped for lack of a route
 }
 
 // Exchange is an exchange of a virtual host. The default exchange has the name "".
