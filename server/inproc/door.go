@@ -52,6 +52,14 @@ func (h *Host) QuorumDefaults(name string) realm.QuorumDefaults {
 	return realm.QuorumNone
 }
 
+// Level returns the level of the realm, as far as this server knows it.
+func (h *Host) Level() uint32 {
+	if v := h.realm.View(); v != nil {
+		return uint32(v.Level)
+	}
+	return 0
+}
+
 // Keeper returns the door's own identity for a virtual host. Every server lets it use and manage the three stores, and join
 // the group with the name v.Topology. It may do nothing else.
 func (h *Host) Keeper(v VirtualHost) access.Principal { return access.KeeperOf(v.Name, h.Address()) }

@@ -30,6 +30,7 @@ type Settings struct {
 	Levels               int  // of priorities; 0 for none
 	DeliveryLimit        int64
 	DeadLetters          bool
+	AtLeastOnce          bool // its dead letters stay while they have no route
 	DeadExchange         string
 	DeadKey              *string // nil keeps the routing keys
 }
@@ -55,6 +56,7 @@ func settingsOf(args wire.Table) (s Settings) {
 		s.Levels = int(highest) + 1
 	}
 	s.DeadExchange, s.DeadLetters = args.Get("x-dead-letter-exchange").Text()
+	s.AtLeastOnce = args.Get("x-dead-letter-strategy") == wire.String("at-least-once")
 	if key, ok := args.Get("x-dead-letter-routing-key").Text(); ok {
 		s.DeadKey = &key
 	}

@@ -40,6 +40,7 @@ type Queue struct {
 	Unless              int64 // if above 0: the queue is to be deleted, unless its durable has ever got this many messages
 	Asked               int64 // see Taken
 	Abandoned           bool  // it has auto-delete, and its last consumer was lost with a door
+	DroppedLetters      int64 // how many of its dead letters had no route, and were deleted
 	Settings                  // from Policy and Args
 }
 
@@ -75,7 +76,7 @@ func (q *Queue) members() []member {
 	return []member{
 		{"name", &q.Name}, {"durable", &q.Durable}, {"auto-delete", &q.AutoDelete}, {"door", &q.Owner.Door}, {"connection", &q.Owner.Connection},
 		{"args", &q.Args}, {"policy", &q.Policy}, {"uses", &q.Uses}, {"gone", &q.Gone}, {"unless", &q.Unless},
-		{"asked", &q.Asked}, {"abandoned", &q.Abandoned},
+		{"asked", &q.Asked}, {"abandoned", &q.Abandoned}, {"dropped", &q.DroppedLetters},
 	}
 }
 

@@ -96,6 +96,15 @@ func (e *Editor) Use(id string) {
 	}
 }
 
+// CountDropped adds to the dropped letters of a queue. A missing queue is no error.
+func (e *Editor) CountDropped(id string, letters int64) {
+	if e.Alive(id) {
+		q := *e.queues[id]
+		q.DroppedLetters += letters
+		e.PutQueue(q)
+	}
+}
+
 // InUse returns the error for a deletion with if-unused, or nil if the queue has no consumers.
 func (t *Topology) InUse(q *Queue) error {
 	if t.Consumers(q.ID) > 0 {

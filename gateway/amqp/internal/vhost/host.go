@@ -42,6 +42,8 @@ type Options struct {
 	IsOpen func(connection int64) bool
 	// Stopping, if set, reports whether the door closes its connections because the server stops. It must not block.
 	Stopping func() bool
+	// Level, if set, returns the level of the realm. It must not block.
+	Level func() uint32
 }
 
 // Host is a virtual host as one door sees it. Many goroutines may use it at once.
