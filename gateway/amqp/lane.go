@@ -15,6 +15,7 @@ type lane struct {
 	c      *connection
 	host   *vhost.Host
 	number uint16
+	done   chan struct{} // closed when end has finished
 
 	// Only the connection's reader uses these.
 	assembler channel.Assembler
@@ -24,6 +25,7 @@ type lane struct {
 	lastQueue string // an empty name stands for it
 	reply     *consumer
 	pool      *client.Pool
+	parted    bool           // it has ended, but still stores publishes; see parting.go
 	unstored  sync.WaitGroup // publishes without an outcome
 
 	mu struct {
@@ -76,7 +78,7 @@ func (cmd command) precedes() bool {
 func (cmd command) changes() bool { return cmd.method != nil && cmd.method.ID != wire.BasicQos }
 
 func newLane(c *connection, number uint16) *lane {
-	l := &lane{c: c, host: c.vhost.host, number: number}
+	l := &lane{c: c, host: c.vhost.host, number: number, done: make(chan struct{})}
 	l.mu.consumers, l.mu.getters, l.mu.sources = map[string]*consumer{}, map[string]*source{}, map[*source]struct{}{}
 	return l
 }
@@ -141,7 +143,7 @@ func (l *lane) run(commands []command) int {
 			run = append(run, commands[len(run)].publish)
 		}
 		clear(commands[:len(run)]) // so a long run does not keep the copies of its finished messages
-		if ended {
+		if ended && (!l.parted || l.loss() != nil) {
 			l.discard(run, errChannelEnded)
 		} else {
 			l.fail(l.publish(run), wire.BasicPublish)
@@ -151,7 +153,7 @@ func (l *lane) run(commands []command) int {
 		if !ended {
 			l.fail(l.handle(cmd.method), cmd.method.ID)
 		}
-		if cmd.method.ID == wire.ChannelClose && (l.loss() == nil || l.c.ctx.Err() == nil) { // else the connection's end is the answer
+		if cmd.method.ID == wire.ChannelClose && !l.parted && (l.loss() == nil || l.c.ctx.Err() == nil) { // else the connection's end is the answer
 			l.send(&wire.Method{ID: wire.ChannelCloseOK})
 		}
 		l.c.admission.release(cmd.cost)
@@ -171,6 +173,7 @@ func (l *lane) fail(err error, cause wire.ID) {
 		l.c.fail(e)
 	}
 	_ = l.end() // the first error counts
+	l.parted = false
 	if e.Code.Soft() {
 		l.c.door.counts.channelErrors.Add(1)
 		l.send(e.Close(wire.ChannelClose))
@@ -196,7 +199,7 @@ func (l *lane) handle(m *wire.Method) error {
 	} else if err := l.catchUp(m.ID != wire.BasicGet); err != nil {
 		return err
 	}
-	answer, err := do(l, m)
+	answer, err := l.outwaitWindow(m, do)
 	if err == nil && answer != nil && !m.NoWait {
 		l.send(answer)
 	}
@@ -269,6 +272,7 @@ func (l *lane) end() error {
 	if l.mu.ended {
 		return nil
 	}
+	defer close(l.done)
 	l.c.ending.Add(1)
 	consumers := l.stopConsumers()
 	l.c.ending.Add(-1)

@@ -46,3 +46,27 @@ func TestStopKeepsDurableQueueWithAutoDelete(t *testing.T) {
 		equal(t, "the message", ch.get("jobs").body, "held")
 	})
 }
+
+func TestStoppingDoorStoresTheLastPublishesOfAWorker(t *testing.T) {
+	onSeveral(t, 3, func(t *testing.T, nodes []*node) {
+		worker := carelessWorker(nodes[2], 1, 0)
+		careful := worker.channel().confirms()
+		job := worker.next()
+		stopped := make(chan struct{})
+		go func() {
+			defer close(stopped)
+			equal(t, "stopping", nodes[2].Close(t.Context()), nil)
+		}()
+		worker.on(0).expect(wire.ConnectionClose)
+		ch := nodes[0].channel()
+		equal(t, "jobs that have gone back before the close", ch.count("in"), 1)
+		worker.publish("", "out", "result")
+		worker.ack(job.Tag)
+		careful.publish("", "out", "its client sends it again")
+		worker.publish("", "out", "report")
+		worker.on(0).send(method{ID: wire.ConnectionCloseOK})
+		<-stopped
+		ch.has("out", "result", "report")
+		equal(t, "the job is a repeat", ch.get("in").Redelivered, true)
+	})
+}
