@@ -38,6 +38,7 @@ type lane struct {
 	asked   message.ID // the watermark last wanted
 	askedAt message.ID // the watermark that there was then
 	halfway message.ID // half of the messages that it has added lie below this id
+	pace    pace
 
 	top  message.ID  // with priorities: no leader has handed out an id of this level above it
 	back durable.Set // with priorities: the ids of this level in Dispatcher.free, and some that have left it

@@ -15,7 +15,7 @@ import "github.com/perdure/perdure/message"
 //
 // Some programs settle nothing before they have several messages, or only once in a while. So all trials together take at most
 // Rules.Patience, until the next loss. That time doubles with each further loss of a message, so a program that crashes late
-// is caught in the end.
+// is caught in the end. No trial catches a program that lives beyond the longest one, so the count then begins again.
 
 // firstTried is the loss of a message after which it goes on trial.
 const firstTried = 2
@@ -31,10 +31,11 @@ type trials struct {
 	next     *client          // in this call of Next: it gets nothing, so that it becomes idle for a trial
 	blocked  bool             // in this call of Next, a suspect waits for a subscriber that holds nothing
 
-	allowed int64 // how long the trials since the last loss may take
-	spent   int64 // how long they have taken, up to the last call of Next
-	until   int64 // when they end, in the time of Next; 0 while no suspect is on trial or waits for one
-	waived  bool  // they have ended
+	allowed  int64 // how long the trials since the last loss may take
+	spent    int64 // how long they have taken, up to the last call of Next
+	until    int64 // when they end, in the time of Next; 0 while no suspect is on trial or waits for one
+	waived   bool  // they have ended
+	waivedAt int64
 }
 
 // Guilty reports whether a subscriber that is lost holds the only message of its client, which then counts as the
@@ -74,8 +75,12 @@ func (d *Dispatcher) Suspect(sub uint64) (last message.ID) {
 	if !ok {
 		return 0
 	}
+	outlived := d.trials.waived && d.pass.now-d.trials.waivedAt > d.rules.Patience<<maxDoublings
 	d.eachHeld(slot, func(c span) {
 		d.setFree(c)
+		if outlived {
+			d.trials.acquit(c.first, c.last)
+		}
 		d.trials.accuse(c.first, c.last)
 		last = c.last
 	})
@@ -193,6 +198,7 @@ func (d *Dispatcher) adjourn(now int64) {
 	t.spent, t.waived = t.allowed-(t.until-now), now >= t.until
 	switch {
 	case t.waived:
+		t.waivedAt = now
 		d.summonAll()
 		for slot := 0; len(t.running) > 0; slot++ {
 			d.endTrial(&d.subs[slot])

@@ -18,6 +18,8 @@ type Rules struct {
 	Backoff bool
 	// Patience is how long the trials after a loss may take together, in ns; with 0 there are no trials.
 	Patience int64
+	// Paced keeps the watermark close ahead of slow subscribers.
+	Paced bool
 	// Hasty hands out the messages of a lease before the record has its end. That is a bug, which a simulation plants to show
 	// that it would notice.
 	Hasty bool

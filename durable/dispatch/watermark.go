@@ -10,25 +10,50 @@ const (
 	maxRaise = 65536
 )
 
+// A new leader withholds all messages up to the watermark while a holder is absent. With minRaise, that would stop slow workers
+// whose whole backlog is shorter. So with Rules.Paced, the least raise covers only the ids that a lane passes in paceTime.
+// For example, workers that finish 100 messages a second get room for 100, and those with 5,000 get minRaise.
+const (
+	slowRaise = 64
+	paceTime  = 1e9
+)
+
+// pace is what a lane remembers of its last raise.
+type pace struct {
+	first message.ID // that it has added
+	at    int64      // in the time of Next
+	least uint64     // of that raise; 0 before the first one
+}
+
+// next returns the pace for a raise that begins at an id.
+func (p pace) next(first message.ID, now int64) pace {
+	next := pace{first, now, slowRaise}
+	if p.least > 0 && first > p.first {
+		ids := min(uint64(first-p.first), 1<<32) * paceTime / uint64(max(now-p.at, 1))
+		next.least = min(max(ids, slowRaise), minRaise)
+	}
+	return next
+}
+
 // raiseRuns bounds the runs that are examined to find the new watermark.
 const raiseRuns = 256
 
 // WantWatermark returns the watermark that the caller should replicate next. Beyond the
 // next message, it leaves room for twice the messages that subscribers hold and have
-// credit for, and for at least 1,024. The Dispatcher asks before the present watermark
+// credit for, and for the least raise. The Dispatcher asks before the present watermark
 // is reached, so that dispatch need not stop.
 //
 // It asks once for each value of Limit, so it also asks if an earlier leader set the
 // present watermark. So the caller must propose the watermark for as long as it leads.
 func (d *Dispatcher) WantWatermark() (message.ID, bool) {
-	l, n := &d.lanes[0], d.ahead()
+	l := &d.lanes[0]
 	if len(d.slots) == 0 || l.done {
 		return 0, false
 	}
-	if w, next := l.src.Limit(), max(l.cursor, l.skip); w >= next && uint64(w-next) >= n/2 {
+	if w, next := l.src.Limit(), max(l.cursor, l.skip); w >= next && uint64(w-next) >= d.ahead(l.pace)/2 {
 		return 0, false
 	}
-	return l.want(n, raiseRuns)
+	return d.want(l, raiseRuns)
 }
 
 // Raise is the watermark of a priority level.
@@ -40,7 +65,7 @@ type Raise struct {
 // WantWatermarks is WantWatermark for a Dispatcher with priorities, and appends to dst. It also asks for the next
 // levels while the higher ones have few messages, so that one take can get several levels.
 func (d *Dispatcher) WantWatermarks(dst []Raise) []Raise {
-	n := d.ahead()
+	n := d.ahead(pace{least: minRaise})
 	for i, left := len(d.lanes)-1, n; i >= 0 && left > 0 && len(d.slots) > 0; i-- {
 		l := &d.lanes[i]
 		next, _, ok := d.seek(l)
@@ -49,7 +74,7 @@ func (d *Dispatcher) WantWatermarks(dst []Raise) []Raise {
 		}
 		// The ids of a level lie far apart, so their distance does not tell how many are left.
 		if left -= min(left, l.level.Len()); next >= l.halfway || l.src.Limit() == 0 {
-			if to, ok := l.want(n, maxRaise); ok {
+			if to, ok := d.want(l, maxRaise); ok {
 				dst = append(dst, Raise{i, to})
 			}
 		}
@@ -58,11 +83,17 @@ func (d *Dispatcher) WantWatermarks(dst []Raise) []Raise {
 }
 
 // ahead returns for how many messages a watermark leaves room.
-func (d *Dispatcher) ahead() uint64 { return min(max(minRaise, 2*(d.credit+d.total[held])), maxRaise) }
+func (d *Dispatcher) ahead(p pace) uint64 {
+	least := uint64(minRaise)
+	if d.rules.Paced {
+		least = max(p.least, slowRaise)
+	}
+	return min(max(least, 2*(d.credit+d.total[held])), maxRaise)
+}
 
-// want returns a watermark with room for n more messages, or for those of so many runs. It returns false if it has asked
+// want returns a watermark for a lane with room for more messages, in at most so many runs. It returns false if it has asked
 // for one already, or if nothing is due above the present one.
-func (l *lane) want(n uint64, runs int) (message.ID, bool) {
+func (d *Dispatcher) want(l *lane, runs int) (message.ID, bool) {
 	w := l.src.Limit()
 	if w >= lastID || (l.asked > w && l.askedAt == w) {
 		return 0, false
@@ -71,6 +102,8 @@ func (l *lane) want(n uint64, runs int) (message.ID, bool) {
 	if !ok {
 		return 0, false
 	}
+	l.pace = l.pace.next(first, d.pass.now)
+	n := d.ahead(l.pace)
 	// For a durable that wants few of the ids, count messages instead of ids.
 	want := lastOf(first, n)
 	for left, looked := n, 0; ; looked++ {

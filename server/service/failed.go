@@ -29,6 +29,7 @@ func (s *Service) follow(t *durableDispatch) {
 	rules := dispatch.Rules{Backoff: len(r.GetBackoff()) > 0, Patience: t.rules.Patience, Hasty: s.Hasty}
 	if src.durable.Kind() == durable.KindShared {
 		rules.Timeout = r.GetAckTimeout()
+		rules.Paced = true
 	}
 	if rules.Patience == 0 || t.revision != s.Machine.Revision() {
 		rules.Patience, t.revision = s.Patience(), s.Machine.Revision()

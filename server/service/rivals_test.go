@@ -105,7 +105,7 @@ func TestLeaderWithholdsByLevel(t *testing.T) {
 	r.changeLeader()
 	s := r.holder(delays, 2, 1, has(1, 1))
 	r.pass(defaultPatience / bypassPart)
-	s.wantIDs(t, 1025)
+	s.wantIDs(t, 65)
 }
 
 func TestKeepOrderStopsRivals(t *testing.T) {
@@ -182,5 +182,45 @@ func TestTrialsTogetherAreBounded(t *testing.T) {
 	}
 	if len(s.ids()) != 200 {
 		t.Errorf("after 5 s, the worker has got %v", s.ids())
+	}
+}
+
+func TestLeaderWithholdsAboutASecondOfWork(t *testing.T) {
+	withBacklog(t, func(t *testing.T, r *rig) {
+		r.holder(delays, 2, 1).wantIDs(t, 1)
+		s := r.holder(delays, 1, 1)
+		next := message.ID(2)
+		work := func(n int, each int64) (room message.ID) {
+			for range n {
+				r.pass(each)
+				r.s.Settle(s.ID, acks(next, next), r.now())
+				r.s.Grant(s.ID, dispatch.Credit{Messages: 1})
+				next++
+			}
+			d, _ := r.s.Machine.Durable(delays)
+			return d.Delivered() - next
+		}
+		if room := work(300, millisecond/10); room < 512 {
+			t.Errorf("a fast worker has room for %d messages, and so needs many raises", room)
+		}
+		if room := work(2000, 50*millisecond); room > 100 {
+			t.Errorf("a new leader would withhold %d messages from a worker that does 20 a second", room)
+		}
+	})
+}
+
+// The worker holds tasks for next week, and is deployed once a day.
+func TestRareDeploymentsDoNotLengthenTrials(t *testing.T) {
+	r := holdersRig(t)
+	r.publish(3)
+	r.accuse(3)
+	for day := range message.ID(6) {
+		s := r.holder(delays, uint64(1+day), 9)
+		r.pass(defaultPatience)
+		s.wantIDs(t, 1, 2, 3)
+		r.pass(24 * 3600e9)
+		r.publish(1)
+		r.s.Settle(s.ID, acks(4+day, 4+day), r.now())
+		r.s.Detach(s.ID)
 	}
 }
