@@ -78,6 +78,10 @@ var columns = []column{
 	// Frameworks have defaults of their own.
 	{name: "AMQP with a prefetch", run: amqpWorker{prefetch: 10}.run, jobs: manyJobs, queue: map[string]any{}},
 	{
+		name: "AMQP as the single active consumer", run: amqpWorker{prefetch: 10, standbys: 2}.run, jobs: 300,
+		queue: map[string]any{"x-single-active-consumer": true},
+	},
+	{
 		name: "AMQP in batches", run: amqpWorker{prefetch: 100, batches: true}.run, jobs: 300,
 		queue: map[string]any{"x-queue-type": "quorum", "x-delivery-limit": 20},
 	},

@@ -197,6 +197,7 @@ type amqpWorker struct {
 	confirms bool
 	prefetch int  // 0 is no limit
 	batches  bool // it acknowledges when no job has come for a second
+	standbys int  // further consumers, which must get no job
 }
 
 func (a amqpWorker) run(s *shift) error {
@@ -210,6 +211,9 @@ func (a amqpWorker) run(s *shift) error {
 			return err
 		}
 		jobs, err := ch.Consume(s.source, "", false, false, false, false, nil)
+		for i := 0; i < a.standbys && err == nil; i++ {
+			_, err = ch.Consume(s.source, "", false, false, false, false, nil)
+		}
 		var flush <-chan time.Time
 		var last amqp.Delivery
 		for err == nil && s.wanted.Err() == nil {
