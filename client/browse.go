@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"iter"
+	"slices"
 	"time"
 
 	"google.golang.org/grpc"
@@ -115,6 +116,19 @@ func (m Stored) Stamp() time.Time {
 		return time.Time{}
 	}
 	return time.Unix(0, m.f.delivery.Stamp)
+}
+
+// Postponed returns by how much the message's running delay ends after its DeliverAt. That is usually 0, but delays stand still
+// during an outage or a suspension. It is negative if the clocks were set back. Servers up to 0.4.0 always give 0.
+func (m Stored) Postponed() time.Duration {
+	if m.f == nil {
+		return 0
+	}
+	at, found := slices.BinarySearch(m.f.moved, uint64(m.id))
+	if found || at%2 == 1 {
+		return m.f.movedBy
+	}
+	return 0
 }
 
 // Store returns the name of the message's store.
@@ -231,7 +245,9 @@ type browseFrame struct {
 	delivery *perdurepb.Delivery
 	batch    message.Batch
 	ids      idRanges
-	bytes    int // of batch
+	bytes    int      // of batch
+	moved    []uint64 // first and last ids
+	movedBy  time.Duration
 }
 
 // browse yields the messages of a request, which it completes and changes. At the end, and after yield has
@@ -315,7 +331,10 @@ func newBrowseFrame(opened *perdurepb.BrowseOpened, r *perdurepb.BrowseResponse)
 		return nil, err
 	}
 	ids, err := appendRanges(nil, r.GetDelivery().GetIds(), batch.Count())
-	return &browseFrame{opened: opened, delivery: r.GetDelivery(), batch: batch, ids: ids, bytes: len(r.GetBatch())}, err
+	return &browseFrame{
+		opened: opened, delivery: r.GetDelivery(), batch: batch, ids: ids, bytes: len(r.GetBatch()),
+		moved: r.GetMoved(), movedBy: time.Duration(r.GetMovedBy()),
+	}, err
 }
 
 // all yields the messages of a frame, and reports whether yield wants more.

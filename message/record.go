@@ -78,7 +78,7 @@ var ErrForeign = fmt.Errorf("%w of a member", ErrName)
 //
 // An object with fields, headers and a body may have more members. store, durables,
 // id, version, stamp, count and lost describe where the message was, and are ignored. typed is
-// written by AppendTypes, and is read.
+// written by AppendTypes, and is read. due_at is the real end of a delay, and replaces deliver_at.
 //
 // Errors are those of FromJSON, or wrap ErrForeign. The message does not share the
 // bytes of line.
@@ -105,6 +105,9 @@ func FromRecord(line []byte) (*Message, error) {
 	if d.retyped != len(d.values) {
 		return nil, p.fail(d.typedAt, ErrValue, "typed has fields that are not in fields")
 	}
+	if !d.due.IsZero() {
+		d.m.DeliverAt = d.due
+	}
 	return finish(&p, d.m)
 }
 
@@ -116,6 +119,7 @@ type recordReader struct {
 	typedAt int    // where the member typed began
 	place   string // the first member that says where the message was
 	placeAt int
+	due     time.Time // from browse; it replaces deliver_at
 }
 
 // exported reports whether the object has all members that every export writes.
@@ -180,6 +184,11 @@ func (d *recordReader) take(p *scanner, at int, name string) (err error) {
 		d.m.TTL, err = parsedText(p, ParseTTL)
 	case "deliver_at":
 		d.m.DeliverAt, err = parsedText(p, ParseInstant)
+	case "due_at":
+		if d.place == "" {
+			d.place, d.placeAt = name, at
+		}
+		d.due, err = parsedText(p, ParseInstant)
 	default:
 		return p.fail(at, ErrForeign, "no such member; a message has key, ttl, deliver_at, fields, headers, body and body_base64")
 	}

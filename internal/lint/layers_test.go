@@ -175,7 +175,7 @@ var layers = []layer{
 	{"cmd/perdure/internal/usercmd", of("cmd/perdure/internal/cli", "client")},
 	{"cmd/perdure/internal/realmcmd", of("internal/wholefile", "cmd/perdure/internal/cli", "client", "realm", "internal/usertext")},
 	{"cmd/perdure/internal/clustercmd", of("cmd/perdure/internal/cli", "client", "client/health", "client/backup", "realm", "store/statefile", "message/...", "internal/usertext", "internal/wholefile",
-		"server/salvage", "client/backup/backups")},
+		"server/salvage", "store", "client/backup/backups")},
 	{"cmd/perdure/internal/messagecmd", of("cmd/perdure/internal/cli", "cmd/perdure/internal/clustercmd", "client", "client/importer", "realm", "store/statefile", "message/...", "client/outcome", "internal/usertext")},
 	{"cmd/perdure/internal/tablecmd", of("cmd/perdure/internal/cli", "client", "message", "internal/certs", "internal/usertext")},
 	{"cmd/perdure/internal/devcmd", of("cmd/perdure/internal/cli", "cmd/perdure/internal/contexts", "cmd/perdure/internal/clustercmd", "cmd/perdure/internal/realmcmd", "client", "realm", "internal/fleet", "internal/certs", "internal/wholefile")},

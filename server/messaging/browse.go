@@ -48,6 +48,7 @@ type browsing struct {
 	missing   int       // how often the batch at reading.From was missing
 	chosen    []int     // scratch
 	held      *meter.Call
+	delays    []store.RunningDelays // for each batch of the last look
 }
 
 // Browse implements perdurepb.MessagesServer.
@@ -120,7 +121,7 @@ func (b *browsing) run(ctx context.Context) error {
 			}
 			var more bool
 			err := b.held.Behind(int(found[i].Bytes), func() (err error) {
-				more, err = b.deliver(&found[i])
+				more, err = b.deliver(&found[i], b.delays[i])
 				return err
 			})
 			if errors.Is(err, cluster.ErrCollected) {
@@ -190,6 +191,10 @@ func (b *browsing) look(ctx context.Context) (found []store.Found, next message.
 				err = fault.Newf(perdurepb.Reason_REASON_NOT_LEADER, "server %s no longer leads cluster %s, and only the leader knows which messages are free", b.messaging.Process.Name, t.Cluster.Name)
 			}
 		}
+		b.delays = b.delays[:0]
+		for i := range found {
+			b.delays = append(b.delays, svc.RunningDelays(t.Store.ID, &found[i]))
+		}
 	})
 	return found, next, errors.Join(turn, err)
 }
@@ -211,7 +216,7 @@ func (b *browsing) miss(ctx context.Context, f *store.Found) (from message.ID, e
 
 // deliver reads a batch from the log, and sends the messages of it that the browser wants. more
 // is false if the limit is reached.
-func (b *browsing) deliver(f *store.Found) (more bool, err error) {
+func (b *browsing) deliver(f *store.Found, delays store.RunningDelays) (more bool, err error) {
 	data, err := b.target.Service.Group.Log().Command(f.Index)
 	if err != nil {
 		return false, err
@@ -221,6 +226,11 @@ func (b *browsing) deliver(f *store.Found) (more bool, err error) {
 		return false, fault.Damaged(f, fmt.Errorf("the entry has %d bytes, the batch ends at %d", len(data), to))
 	}
 	r := &perdurepb.BrowseResponse{Delivery: &perdurepb.Delivery{Stamp: f.Stamp}, Batch: data[from:to:to]}
+	moved, by := delays.Moved(r.Batch)
+	r.MovedBy = by
+	for _, run := range moved {
+		r.Moved = append(r.Moved, uint64(run.First), uint64(run.Last))
+	}
 	positions, err := b.choose(f, r.Batch)
 	if err != nil {
 		return false, fault.Damaged(f, err)

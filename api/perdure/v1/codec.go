@@ -219,9 +219,12 @@ func (m *BrowseResponse) appendHead(b []byte) ([]byte, error) {
 	}
 	b = appendUint(b, 2, m.NextId)
 	if m.Delivery != nil {
-		return appendMessage(b, 3, m.Delivery)
+		b, err = appendMessage(b, 3, m.Delivery)
 	}
-	return b, nil
+	if err != nil || len(m.Moved) == 0 && m.MovedBy == 0 {
+		return b, err
+	}
+	return proto.MarshalOptions{}.MarshalAppend(b, &BrowseResponse{Moved: m.Moved, MovedBy: m.MovedBy})
 }
 
 func appendMessage(b []byte, number protowire.Number, m proto.Message) ([]byte, error) {

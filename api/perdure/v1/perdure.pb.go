@@ -6433,9 +6433,11 @@ func (x *BrowseRequest) GetProcess() uint64 {
 type BrowseResponse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Opened        *BrowseOpened          `protobuf:"bytes,1,opt,name=opened,proto3" json:"opened,omitempty"`
-	NextId        uint64                 `protobuf:"varint,2,opt,name=next_id,json=nextId,proto3" json:"next_id,omitempty"` // a heartbeat: the browser has everything below this id
-	Delivery      *Delivery              `protobuf:"bytes,3,opt,name=delivery,proto3" json:"delivery,omitempty"`            // without bytes; it has counts if a durable was named
-	Batch         []byte                 `protobuf:"bytes,15,opt,name=batch,proto3" json:"batch,omitempty"`                 // of delivery
+	NextId        uint64                 `protobuf:"varint,2,opt,name=next_id,json=nextId,proto3" json:"next_id,omitempty"`      // a heartbeat: the browser has everything below this id
+	Delivery      *Delivery              `protobuf:"bytes,3,opt,name=delivery,proto3" json:"delivery,omitempty"`                 // without bytes; it has counts if a durable was named
+	Moved         []uint64               `protobuf:"varint,4,rep,packed,name=moved,proto3" json:"moved,omitempty"`               // first and last ids, ascending, of the messages whose delays an outage or a clock has moved
+	MovedBy       int64                  `protobuf:"zigzag64,5,opt,name=moved_by,json=movedBy,proto3" json:"moved_by,omitempty"` // nanoseconds by which these delays end after their delivery times
+	Batch         []byte                 `protobuf:"bytes,15,opt,name=batch,proto3" json:"batch,omitempty"`                      // of delivery
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -6489,6 +6491,20 @@ func (x *BrowseResponse) GetDelivery() *Delivery {
 		return x.Delivery
 	}
 	return nil
+}
+
+func (x *BrowseResponse) GetMoved() []uint64 {
+	if x != nil {
+		return x.Moved
+	}
+	return nil
+}
+
+func (x *BrowseResponse) GetMovedBy() int64 {
+	if x != nil {
+		return x.MovedBy
+	}
+	return 0
 }
 
 func (x *BrowseResponse) GetBatch() []byte {
@@ -19348,11 +19364,13 @@ const file_api_perdure_v1_perdure_proto_rawDesc = "" +
 	"\alineage\x18\n" +
 	" \x01(\x06R\alineage\x12\x12\n" +
 	"\x04free\x18\v \x01(\bR\x04free\x12\x18\n" +
-	"\aprocess\x18\x14 \x01(\x04R\aprocess\"\xa3\x01\n" +
+	"\aprocess\x18\x14 \x01(\x04R\aprocess\"\xd4\x01\n" +
 	"\x0eBrowseResponse\x120\n" +
 	"\x06opened\x18\x01 \x01(\v2\x18.perdure.v1.BrowseOpenedR\x06opened\x12\x17\n" +
 	"\anext_id\x18\x02 \x01(\x04R\x06nextId\x120\n" +
 	"\bdelivery\x18\x03 \x01(\v2\x14.perdure.v1.DeliveryR\bdelivery\x12\x14\n" +
+	"\x05moved\x18\x04 \x03(\x04R\x05moved\x12\x19\n" +
+	"\bmoved_by\x18\x05 \x01(\x12R\amovedBy\x12\x14\n" +
 	"\x05batch\x18\x0f \x01(\fR\x05batch\"\xed\x01\n" +
 	"\fBrowseOpened\x12\x16\n" +
 	"\x06server\x18\x01 \x01(\tR\x06server\x12\x14\n" +

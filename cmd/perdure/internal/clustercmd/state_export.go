@@ -12,6 +12,7 @@ import (
 	"github.com/perdure/perdure/cmd/perdure/internal/cli"
 	"github.com/perdure/perdure/message"
 	"github.com/perdure/perdure/message/portable"
+	"github.com/perdure/perdure/store"
 	"github.com/perdure/perdure/store/statefile"
 )
 
@@ -86,18 +87,28 @@ func (f *StateFile) Export(p *cli.Program, sel statefile.Selection, format Expor
 	if _, _, err := f.Verify(); err != nil {
 		return err
 	}
-	f.Show(meter, "exporting")
+	f.Show(meter, "reading delays")
 	in, err := f.Start()
 	if err != nil {
 		return err
 	}
-	return export(p, in, sel, format)
+	delays, err := store.ReadSavedDelays(in)
+	if err != nil {
+		return fmt.Errorf("%s: %w", f.Name(), err)
+	}
+	f.Show(meter, "exporting")
+	in, err = f.Start()
+	if err != nil {
+		return err
+	}
+	return export(p, in, delays, sel, format)
 }
 
 // export prints the selected messages of a verified state file.
-func export(p *cli.Program, in io.Reader, sel statefile.Selection, f ExportFormat) error {
+func export(p *cli.Program, in io.Reader, delays *store.SavedDelays, sel statefile.Selection, f ExportFormat) error {
 	return f.print(p, func(w *portable.Writer) error {
 		return statefile.Export(in, sel, func(m *statefile.Message) error {
+			delays.Correct(m)
 			return w.Write(&portable.Record{
 				Store: m.Store, Durables: m.Durables, ID: m.ID, Stamp: time.Unix(0, m.Stamp), Count: uint64(m.Ended), Message: &m.Message,
 			})

@@ -213,6 +213,9 @@ func printStoredJSON(w io.Writer, s client.Stored) error {
 	}
 	v := newMessageView(s.ID(), s.Stamp(), s.DeliveryCount(), &m)
 	v.Version = s.Version()
+	if by := s.Postponed(); by != 0 {
+		v.DueAt = new(m.DeliverAt.Add(by).UTC())
+	}
 	return cli.WriteJSONLine(w, v)
 }
 

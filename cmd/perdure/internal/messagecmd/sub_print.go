@@ -70,6 +70,7 @@ type MessageView struct {
 	Key       string          `json:"key,omitempty"`
 	TTL       string          `json:"ttl,omitempty"`
 	DeliverAt *time.Time      `json:"deliver_at,omitempty"`
+	DueAt     *time.Time      `json:"due_at,omitempty"` // of browse: the real end of a delay that has moved
 	Typed     json.RawMessage `json:"typed,omitempty"`
 	Fields    json.RawMessage `json:"fields"`
 	Headers   json.RawMessage `json:"headers"`
