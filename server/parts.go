@@ -16,6 +16,7 @@ import (
 	"github.com/perdure/perdure/server/hosted"
 	"github.com/perdure/perdure/server/inproc"
 	"github.com/perdure/perdure/server/internal/decay"
+	"github.com/perdure/perdure/server/internal/virtual"
 	"github.com/perdure/perdure/server/leaders"
 	"github.com/perdure/perdure/server/link"
 	"github.com/perdure/perdure/server/listeners"
@@ -139,6 +140,8 @@ func (s *Server) build(ctx context.Context, network Network, core []CoreServer, 
 	loads := transfer.NewStartLoads(pr, s.peers, saved, c.Load)
 	s.services = hosted.New(hosted.Options{Engines: s.engines, Peers: s.peers, Realm: s.realm})
 	s.finder = route.New(route.Options{Process: pr, Engines: s.engines, Peers: s.peers, Realm: s.realm, Services: s.services, StartLoads: loads})
+	vhosts := virtual.New(s.finder, s.guard)
+	s.guard.Decide = vhosts.Decide
 	s.leaders = leaders.New(leaders.Options{
 		Process: pr, Engines: s.engines, Peers: s.peers, Realm: s.realm, Services: s.services, Finder: s.finder, StartLoads: loads, Data: c.Data, Elected: elected,
 	})
@@ -162,7 +165,7 @@ func (s *Server) build(ctx context.Context, network Network, core []CoreServer, 
 	h := &handlers{Switcher: s.readOnly, Repairer: s.repair, Mender: s.mender, Node: s.realm, Links: s.links}
 	h.Messaging = messaging.New(messaging.Options{
 		Process: pr, Streams: s.streams, Peers: s.peers, Guard: s.guard, Realm: s.realm, Services: s.services, Finder: s.finder,
-		Tracing: s.tracing, Relay: s.relay,
+		Tracing: s.tracing, Relay: s.relay, Virtual: vhosts,
 	})
 	s.reconciler = reconcile.New(reconcile.Options{
 		Process: pr, Engines: s.engines, Seats: s.seats, Identity: s.id, Peers: s.peers, Realm: s.realm, Services: s.services,
@@ -179,6 +182,7 @@ func (s *Server) build(ctx context.Context, network Network, core []CoreServer, 
 		Services: s.services, Finder: s.finder, States: saved, StartLoads: loads, Transfer: s.transfer, Repair: s.repair, Mender: s.mender,
 		Messaging: h.Messaging, Links: s.links, Data: c.Data, Clients: s.clients, Describe: func() *perdurepb.DiagnoseResponse { return c.describe(s.tls) },
 		Gateway: s.host.Collect, Backlogs: s.host.CollectBacklogs, Ask: s.host.Ask, BackupFailure: func() string { return s.backupStatus().Failure },
+		QueueProblems: vhosts.Problems,
 	})
 	h.Editor = realmedit.New(realmedit.Options{
 		Process: pr, Peers: s.peers, Guard: s.guard, Realm: s.realm, Services: s.services, Transfer: s.transfer, ClientCertificates: c.TLSCA != "",
@@ -186,7 +190,7 @@ func (s *Server) build(ctx context.Context, network Network, core []CoreServer, 
 	})
 	h.Admin = admin.New(admin.Options{
 		Process: pr, Peers: s.peers, Guard: s.guard, Realm: s.realm, Services: s.services, Finder: s.finder, States: saved,
-		Leaders: s.leaders, Transfer: s.transfer, Repair: s.repair, Relay: s.relay,
+		Leaders: s.leaders, Transfer: s.transfer, Repair: s.repair, Relay: s.relay, Virtual: vhosts,
 	})
 	h.Sites = sites.New(sites.Options{
 		Process: pr, Engines: s.engines, Seats: s.seats, Identity: s.id, Peers: s.peers, Realm: s.realm, Services: s.services,

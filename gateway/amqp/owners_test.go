@@ -117,7 +117,7 @@ func TestClientReturnsWhileItsConnectionCloses(t *testing.T) {
 // The test plays a door that stays in the group, and answers no question.
 func TestOwnerThatNeverAnswers(t *testing.T) {
 	onOne(t, func(t *testing.T, n *node) {
-		ch, c := n.channel(), n.Connect()
+		ch, c := n.channel(), n.keeper()
 		ch.queue("first")
 		must(c.Group(t.Context(), "amqp-topology", "amqp-topology", client.Descriptor("mute")))
 		for _, answers := range []bool{false, true} { // a door of release 0.4.0 does not promise it
@@ -131,7 +131,7 @@ func TestOwnerThatNeverAnswers(t *testing.T) {
 
 // putEntries changes the topology as another door does.
 func (n *node) putEntries(entries map[string]wire.Table) {
-	c := n.Connect()
+	c := n.keeper()
 	m, tx := must(c.Map(n.T.Context(), "amqp-topology", "topology", client.MustExist())), c.Tx()
 	for key, value := range entries {
 		tx.Put(m, key, []byte(value))

@@ -156,7 +156,7 @@ func TestHeartbeatsEndAClientWithUnreadAnswers(t *testing.T) {
 
 func TestRefusingQueueWithoutItsDurableConfirmsNothing(t *testing.T) {
 	onOne(t, func(t *testing.T, n *node) {
-		admin, ch := n.Connect().Admin(), n.channel().confirms()
+		admin, ch := n.keeper().Admin(), n.channel().confirms()
 		ch.queue("short", "x-max-length", 5, "x-overflow", "reject-publish")
 		time.Sleep(3 * time.Second)
 		for d, err := range admin.Durables(t.Context(), "amqp", "") {
@@ -210,7 +210,7 @@ func TestBindingWithoutItsQueueRoutesNothing(t *testing.T) {
 		ch.bind("work", "amq.fanout", "")
 		var id string
 		n.door.virtualHost("/").host.View(func(top *topology.Topology) { id = top.Queue("work").ID })
-		c := n.Connect()
+		c := n.keeper()
 		must(c.Tx().Delete(must(c.Map(t.Context(), "amqp-topology", "topology")), "q/"+id).Commit(t.Context()))
 		ch.queue("other")
 		ch.publish("amq.fanout", "", "a")

@@ -102,7 +102,7 @@ func TestVersionIsThreeNumbers(t *testing.T) {
 
 func TestVirtualHostOfEarlierReleaseNeedsTheKey(t *testing.T) {
 	onOne(t, func(t *testing.T, n *node) {
-		c := n.Connect()
+		c := n.keeper()
 		m := must(c.Map(t.Context(), "amqp-topology", "topology"))
 		must(c.Tx().Put(m, "head", []byte("old-1")).Commit(t.Context())) // all that release 0.4.0 leaves after its last queue
 		ch := n.channel()

@@ -343,7 +343,7 @@ func TestRestoreKeepsTopology(t *testing.T) {
 
 func TestDeletedDurableComesBack(t *testing.T) {
 	onOne(t, func(t *testing.T, n *node) {
-		admin, ch := n.Connect().Admin(), n.channel().confirms()
+		admin, ch := n.keeper().Admin(), n.channel().confirms()
 		ch.queue("work")
 		for d, err := range admin.Durables(t.Context(), "amqp", "") {
 			equal(t, "deleting", admin.DeleteDurable(t.Context(), "amqp", must(d, err).Name), nil)

@@ -26,7 +26,7 @@ func TestUnknownVersionOfTopology(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			onOne(t, func(t *testing.T, n *node) {
-				ctx, c, ch, idle := t.Context(), n.Connect(), n.channel().confirms(), n.channel()
+				ctx, c, ch, idle := t.Context(), n.keeper(), n.channel().confirms(), n.channel()
 				ch.queue("dead")
 				ch.queue("unused", "x-expires", 2000)
 				ch.queue("delay", "x-message-ttl", 2000, "x-dead-letter-exchange", "", "x-dead-letter-routing-key", "dead")

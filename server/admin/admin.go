@@ -3,6 +3,7 @@ package admin
 import (
 	"github.com/perdure/perdure/server/guard"
 	"github.com/perdure/perdure/server/hosted"
+	"github.com/perdure/perdure/server/internal/virtual"
 	"github.com/perdure/perdure/server/leaders"
 	"github.com/perdure/perdure/server/peers"
 	"github.com/perdure/perdure/server/process"
@@ -27,6 +28,7 @@ type Options struct {
 	Transfer *transfer.Transfer
 	Repair   *repair.Repairer
 	Relay    *relay.Relay
+	Virtual  *virtual.Hosts
 }
 
 // Admin has the handlers. Its methods may be called concurrently.

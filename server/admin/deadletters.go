@@ -11,6 +11,7 @@ import (
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
 	statepb "github.com/perdure/perdure/api/state/v1"
 	"github.com/perdure/perdure/cluster"
+	"github.com/perdure/perdure/internal/queuename"
 	"github.com/perdure/perdure/message"
 	"github.com/perdure/perdure/realm/catalog"
 	"github.com/perdure/perdure/server/fault"
@@ -45,6 +46,9 @@ type letter struct {
 	store, durable  string // that it comes from
 	unwanted        bool   // by the store to which an operator sends it
 }
+
+// isFrom reports whether the letter comes from a durable, or from the queue with that name.
+func (x *letter) isFrom(name string) bool { return x.durable == name || queuename.Of(name)(x.durable) }
 
 // letterBox is a dead-letter store in which an operator looks for letters.
 type letterBox struct {
@@ -188,7 +192,7 @@ func (b *letterBox) letter(r *stored.Reader, f *store.Found, id message.ID) (x l
 	}
 	x.store, _ = x.Header(message.HeaderStore)
 	x.durable, _ = x.Header(message.HeaderDurable)
-	if w := b.which; w.GetStore() != "" && w.GetStore() != x.store || w.GetDurable() != "" && w.GetDurable() != x.durable {
+	if w := b.which; w.GetStore() != "" && w.GetStore() != x.store || w.GetDurable() != "" && !x.isFrom(w.GetDurable()) {
 		return x, false, nil
 	}
 	if b.matcher.All() {

@@ -36,8 +36,7 @@ func (adm *Admin) PurgeMessages(ctx context.Context, m *perdurepb.PurgeMessagesR
 	r := &perdurepb.PurgeMessagesResponse{}
 	err = adm.purgeMessages(ctx, t, m, ids, r)
 	if r.Messages > 0 && !m.GetDryRun() {
-		adm.Process.Logger.Info("messages purged", "cluster", t.Cluster.Name, "store", t.Store.Name, "durable", m.GetDurable(), "last", ids[len(ids)-1], "messages", r.Messages)
-		adm.notePurge(ctx, t, m.GetDurable(), r.Messages)
+		adm.notePurge(ctx, t, m.GetDurable(), ids[len(ids)-1], r.Messages)
 	}
 	if err != nil {
 		return nil, t.Fault(err)

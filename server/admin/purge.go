@@ -36,8 +36,7 @@ func (adm *Admin) Purge(ctx context.Context, m *perdurepb.PurgeRequest) (*perdur
 		n, err = purgeInPieces(ctx, t, purge)
 	}
 	if err == nil || n > 0 {
-		adm.Process.Logger.Info("messages purged", "cluster", t.Cluster.Name, "store", t.Store.Name, "durable", m.GetDurable(), "last", m.GetLastId(), "messages", n)
-		adm.notePurge(ctx, t, m.GetDurable(), n)
+		adm.notePurge(ctx, t, m.GetDurable(), m.GetLastId(), n)
 	}
 	if err != nil {
 		return nil, t.Fault(err)

@@ -108,7 +108,9 @@ func (adm *Admin) LoadCluster(stream grpc.BidiStreamingServer[perdurepb.LoadClus
 		return fault.Of(err)
 	}
 	defer adm.Services.Occupied.Begin(t.Cluster.ID, "loaded")()
-	err = adm.States.Load(stream.Context(), adm.Transfer.StateTarget(t.Cluster, t.Service), open, receive, stream.Send)
+	target := adm.Transfer.StateTarget(t.Cluster, t.Service)
+	target.Loadable = adm.Virtual.Loadable
+	err = adm.States.Load(stream.Context(), target, open, receive, stream.Send)
 	return t.CallEnd(stream.Context(), err, "loading")
 }
 

@@ -2,6 +2,7 @@ package admin
 
 import (
 	"context"
+	"log/slog"
 	"slices"
 	"strings"
 
@@ -9,6 +10,7 @@ import (
 	"github.com/perdure/perdure/internal/eventlog"
 	"github.com/perdure/perdure/internal/usertext"
 	"github.com/perdure/perdure/message"
+	"github.com/perdure/perdure/server/access"
 	"github.com/perdure/perdure/server/fault"
 	"github.com/perdure/perdure/server/guard"
 	"github.com/perdure/perdure/server/route"
@@ -245,7 +247,8 @@ func (adm *Admin) deleteDurable(ctx context.Context, t *route.Target, name strin
 	if err != nil {
 		return nil, t.Fault(err)
 	}
-	adm.Process.Logger.Info("durable deleted", "cluster", t.Cluster.Name, "store", t.Store.Name, "durable", name)
+	adm.Process.Logger.Log(ctx, levelOf(ctx), "durable deleted",
+		"cluster", t.Cluster.Name, "store", t.Store.Name, "durable", name, "user", guard.CallerOf(ctx).Name)
 	adm.noteDurable(ctx, t, name, "deleted")
 	return &perdurepb.DeleteDurableResponse{}, nil
 }
@@ -328,13 +331,31 @@ func retainedFrom(ctx context.Context, t *route.Target, from message.ID) message
 	return first
 }
 
+// routine reports whether a door makes a call. The door knows the real user, and makes the event itself.
+func routine(ctx context.Context) bool { return guard.CallerOf(ctx).Method == access.Keeper }
+
+func levelOf(ctx context.Context) slog.Level {
+	if routine(ctx) {
+		return slog.LevelDebug
+	}
+	return slog.LevelInfo
+}
+
 // noteDurable makes an event of what an operator did with a durable.
 func (adm *Admin) noteDurable(ctx context.Context, t *route.Target, durable, done string) {
+	if routine(ctx) {
+		return
+	}
 	adm.Process.Events.Add(eventlog.DurableChanged, t.Cluster.Name, "durable %s of store %s is %s%s", durable, t.Store.Name, done, guard.By(ctx))
 }
 
-// notePurge makes an event of a purge. durable is empty for a whole store.
-func (adm *Admin) notePurge(ctx context.Context, t *route.Target, durable string, messages uint64) {
+// notePurge logs a purge up to an id, and makes an event of it. durable is empty for a whole store.
+func (adm *Admin) notePurge(ctx context.Context, t *route.Target, durable string, last, messages uint64) {
+	adm.Process.Logger.Log(ctx, levelOf(ctx), "messages purged",
+		"cluster", t.Cluster.Name, "store", t.Store.Name, "durable", durable, "last", last, "messages", messages, "user", guard.CallerOf(ctx).Name)
+	if routine(ctx) {
+		return
+	}
 	from := "store " + t.Store.Name
 	if durable != "" {
 		from = "durable " + durable + " of " + from

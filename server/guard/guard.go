@@ -51,6 +51,8 @@ type Options struct {
 type Guard struct {
 	Options
 	Access *access.Authenticator
+	// Decide, if set before the first call, sees each first request that its client has the permission for. It may change the request, or refuse it.
+	Decide func(ctx context.Context, who access.Principal, request any) error
 
 	audit    *audit.Log
 	streams  openStreams
@@ -124,9 +126,11 @@ func (gd *Guard) guardCall(ctx context.Context, method string, handle unary) (an
 			return err
 		}
 		if v = gd.viewFor(ctx, method); is(method, byView) {
-			return c.again(ctx) // that view may have other permissions
+			if err := c.again(ctx); err != nil { // that view may have other permissions
+				return err
+			}
 		}
-		return nil
+		return c.decide(ctx, m)
 	})
 	return in.held.Answer(result), gd.unlessOutdated(ctx, v, err)
 }
@@ -218,6 +222,14 @@ func (c *caller) check(request any) error {
 	return c.require(v, c.rule(v, request))
 }
 
+// decide calls Guard.Decide at the server that carries out the request.
+func (c *caller) decide(ctx context.Context, request any) error {
+	if c.guard.Decide == nil || strings.HasPrefix(c.method, perdurepb.RelayedPrefix) {
+		return nil
+	}
+	return c.guard.Decide(ctx, c.principal(), request)
+}
+
 // opening shortens the client's name in the first request of a call. It returns what the server
 // keeps of that request.
 func opening(request any) any {
@@ -294,7 +306,7 @@ func (g *guardedStream) RecvMsg(m any) error {
 	if f := g.caller.guard.barred.refuses(selfOf(m)); f != nil {
 		return f
 	}
-	return nil
+	return g.caller.decide(g.ctx, m)
 }
 
 // SendMsg implements [grpc.ServerStream].

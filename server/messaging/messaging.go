@@ -5,6 +5,7 @@ import (
 
 	"github.com/perdure/perdure/server/guard"
 	"github.com/perdure/perdure/server/hosted"
+	"github.com/perdure/perdure/server/internal/virtual"
 	"github.com/perdure/perdure/server/peers"
 	"github.com/perdure/perdure/server/process"
 	"github.com/perdure/perdure/server/realmnode"
@@ -25,6 +26,7 @@ type Options struct {
 	Finder   *route.Finder
 	Tracing  *traces.Tracing // nil while tracing is off
 	Relay    *relay.Relay
+	Virtual  *virtual.Hosts
 }
 
 // Messaging has the handlers, and what their streams share.

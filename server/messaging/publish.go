@@ -36,6 +36,7 @@ type publishStream struct {
 	session    uint64
 	bySubject  bool          // the endpoint must have the subject of each message
 	wanted     bool          // each message must be wanted
+	closed     *fault.Fault  // why the endpoint takes no batch of this client; nil if it does
 	last       atomic.Uint64 // highest sequence that the session is known to have stored
 	done       atomic.Uint64 // the same without a session, dropped batches included
 	out        *streaming.Outbox[published]
@@ -64,6 +65,7 @@ type published struct {
 	refused  *fault.Fault // why this server proposed it without its messages
 	result   store.Result
 	stores   []string // of the batches of a transaction
+	stored   func()   // see transaction
 	missed   uint64   // of a batch that is not stored
 	time     int64    // not 0: this is the answer to a request for the time, and has nothing else
 }
@@ -93,7 +95,7 @@ func (msg *Messaging) Publish(stream perdurepb.Messages_PublishServer) error {
 	defer cancel(nil)
 	p := &publishStream{
 		messaging: msg, stream: stream, target: t, out: streaming.NewOutbox[published](), window: make(streaming.Window, publishWindow), liveness: liveness(t),
-		bySubject: open.GetBySubject(), wanted: open.GetMustBeWanted(),
+		bySubject: open.GetBySubject(), wanted: open.GetMustBeWanted(), closed: msg.Virtual.RefusesBatches(ctx, open.GetEndpoint()),
 	}
 	release, err := msg.Streams.AddTo(t.Store.ID, p.out.End)
 	if err != nil {
@@ -367,8 +369,8 @@ func (p *publishStream) refuse(ctx context.Context, sequence uint64, attempt uin
 	return p.submit(ctx, sequence, attempt, why, nil, cluster.Proposal{Command: head})
 }
 
-// submit proposes a batch or transaction, whose outcome the client gets later.
-func (p *publishStream) submit(ctx context.Context, sequence uint64, attempt uint32, refused *fault.Fault, stores []string, proposal cluster.Proposal) error {
+// submit proposes a batch or transaction, whose outcome the client gets later. t is nil for a batch.
+func (p *publishStream) submit(ctx context.Context, sequence uint64, attempt uint32, refused *fault.Fault, t *transaction, proposal cluster.Proposal) error {
 	if err := p.liveness.Acquire(ctx, p.window); err != nil {
 		return err
 	}
@@ -381,6 +383,7 @@ func (p *publishStream) submit(ctx context.Context, sequence uint64, attempt uin
 		}
 	} else {
 		p.unresolved.Add(1)
+		stores, stored := t.aftermath()
 		done = func(r store.Result, err error) {
 			p.timed(began, r, err)
 			p.unresolved.Add(-1)
@@ -391,7 +394,7 @@ func (p *publishStream) submit(ctx context.Context, sequence uint64, attempt uin
 			if r.Code == store.OK {
 				p.last.Store(r.Last)
 			}
-			p.out.Put(published{sequence: sequence, attempt: attempt, refused: refused, result: r, stores: stores})
+			p.out.Put(published{sequence: sequence, attempt: attempt, refused: refused, result: r, stores: stores, stored: stored})
 		}
 	}
 	if p.trace != nil {
@@ -444,6 +447,9 @@ func (p *publishStream) check(sequence uint64, batch []byte) *fault.Fault {
 	if p.stored(sequence) {
 		return nil
 	}
+	if p.closed != nil {
+		return p.closed
+	}
 	b, err := message.ParseBatch(batch)
 	if err != nil {
 		return batchFault(sequence, err, perdurepb.Reason_REASON_BATCH_TOO_LARGE)
@@ -493,6 +499,8 @@ func (p *publishStream) send(all []published) error {
 			p.messaging.Refusals.Add(o.Error.GetReason())
 			p.messaging.noteRefusal(p.target, o.Error)
 			p.nameLimits(o.Error, all[i].result.Durable)
+		} else if all[i].stored != nil {
+			all[i].stored()
 		}
 		r.Outcomes = append(r.Outcomes, o)
 	}

@@ -66,11 +66,10 @@ func (p *publishStream) transact(ctx context.Context, m *perdurepb.PublishFrame)
 		return p.refuse(ctx, sequence, attempt, refused)
 	}
 	head := store.AppendTransact(p.clock.appendDelays(nil, m), p.session, attempt, sequence, t.head)
-	stores := make([]string, len(t.into))
-	for i, into := range t.into {
-		stores[i] = into.Store.Name
+	if decided {
+		t.stored = nil
 	}
-	return p.submit(ctx, sequence, attempt, refused, stores, cluster.Proposal{Command: head, Body: t.body, Memory: memory, Release: release})
+	return p.submit(ctx, sequence, attempt, refused, t, cluster.Proposal{Command: head, Body: t.body, Memory: memory, Release: release})
 }
 
 // transaction is a transaction of a client in the terms of the state machine.
@@ -79,6 +78,19 @@ type transaction struct {
 	body      []byte // the batches
 	into      []*route.Target
 	bySubject []bool // for each batch: its endpoint must have the subject of each message
+	stored    func() // if not nil, it runs after the commit, and may block
+}
+
+// aftermath returns what the outcome of a transaction needs, so that its batches need not stay in memory. t may be nil.
+func (t *transaction) aftermath() (stores []string, stored func()) {
+	if t == nil {
+		return nil, nil
+	}
+	stores = make([]string, len(t.into))
+	for i, into := range t.into {
+		stores[i] = into.Store.Name
+	}
+	return stores, t.stored
 }
 
 // transaction translates a transaction, and checks that the client may do all of it. The result
@@ -106,12 +118,18 @@ func (p *publishStream) transaction(ctx context.Context, data []byte) (*transact
 		return nil, fault.Newf(perdurepb.Reason_REASON_INVALID_ARGUMENT, "cluster %s can carry out transactions when %s", p.target.Cluster.Name, why)
 	}
 	t := &transaction{head: &statepb.Transact{MustBeWanted: p.wanted, UseReserve: m.GetUseReserve()}, body: data[n:]}
-	for _, part := range []func(context.Context, *perdurepb.Transaction, *transaction) error{p.posts, p.publishKey, p.acked, p.conditions, p.keys} {
+	for _, part := range []func(context.Context, *perdurepb.Transaction, *transaction) error{p.posts, p.publishKey, p.acked, p.conditions, p.keys, p.virtual} {
 		if err := part(ctx, &m, t); err != nil {
 			return t, fault.Of(err)
 		}
 	}
 	return t, nil
+}
+
+// virtual refuses what would damage a virtual host.
+func (p *publishStream) virtual(ctx context.Context, m *perdurepb.Transaction, t *transaction) (err error) {
+	t.stored, err = p.messaging.Virtual.Transaction(ctx, m, t.body)
+	return err
 }
 
 // denied records why the client may not use an endpoint in a transaction, and returns that error. The
@@ -177,6 +195,9 @@ func (p *publishStream) acked(ctx context.Context, m *perdurepb.Transaction, t *
 	for i, a := range m.GetAcked() {
 		var err error
 		if from[i], err = p.endpointTarget(ctx, a.GetEndpoint(), a.GetDurable(), realm.MaySubscribe); err != nil {
+			return err
+		}
+		if err := p.messaging.Virtual.Acked(ctx, a); err != nil {
 			return err
 		}
 		if ranges += len(a.GetRanges()) / 2; ranges > streaming.MaxSettled || len(a.GetRanges())%2 != 0 || len(a.GetRanges()) == 0 {

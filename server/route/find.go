@@ -10,6 +10,7 @@ import (
 
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
 	"github.com/perdure/perdure/cluster"
+	"github.com/perdure/perdure/internal/queuename"
 	"github.com/perdure/perdure/internal/usertext"
 	"github.com/perdure/perdure/message"
 	"github.com/perdure/perdure/realm"
@@ -102,7 +103,7 @@ func suggestEndpoint(v *catalog.View, who access.Principal, endpoint string) str
 			names = append(names, e.Name)
 		}
 	}
-	if near := fault.Suggest(endpoint, names); near != "" {
+	if near := fault.Suggest(endpoint, queuename.Outer(names)); near != "" {
 		return near
 	}
 	if e, err := endpointOf(v.Realm, who, []string{endpoint}); err == nil {
@@ -334,5 +335,5 @@ func noStore(v *catalog.View, cluster, name string) *fault.Fault {
 		of = "cluster " + cluster
 	}
 	return fault.Newf(perdurepb.Reason_REASON_NO_SUCH_STORE, "%s has no store %q in revision %v%s",
-		of, name, usertext.Revision(v.Revision), fault.Suggest(name, names))
+		of, name, usertext.Revision(v.Revision), fault.Suggest(name, queuename.Outer(names)))
 }

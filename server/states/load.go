@@ -303,6 +303,11 @@ func (l *loading) assign(m *store.Machine) error {
 // must not replace content that is added later, because the operator has not seen it. A
 // caller that resumes the load gets the same result.
 func (l *loading) fit(m *store.Machine) error {
+	if l.t.Loadable != nil {
+		if err := l.t.Loadable(m, l.names, l.manifest); err != nil {
+			return err
+		}
+	}
 	durables := map[uint32][]*statefile.Durable{} // by store
 	for i := range l.durables {
 		d := &l.durables[i]

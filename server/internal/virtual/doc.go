@@ -1,0 +1,13 @@
+// Package virtual decides what a call means in a virtual host of AMQP, and finds the damage that calls of release 0.4.0 have left there.
+//
+// A virtual host is made of ordinary stores and durables, so every call can name them. But they only work together. For example, a queue is an entry in
+// the topology and a durable. If a call deletes only the durable, publishers still get confirmations for messages that the queue never has.
+//
+// The invariant: no call of a client separates a queue from its messages, or stores or drops a dead letter behind the back of the doors.
+// A call acts on the queue, or its refusal names the command that does. The keeper is the identity of the doors of all releases, and may do everything.
+//
+// The three stores share one log. So the server reads the topology from its own state machine, and needs no door for a decision.
+//
+// The package prevents accidents, and is not a permission. perdure amqp import and delete change the topology from outside, as a door does.
+// An administrator's own program can do the same.
+package virtual

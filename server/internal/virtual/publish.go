@@ -1,0 +1,121 @@
+package virtual
+
+import (
+	"context"
+	"slices"
+	"strings"
+
+	perdurepb "github.com/perdure/perdure/api/perdure/v1"
+	"github.com/perdure/perdure/internal/eventlog"
+	"github.com/perdure/perdure/internal/queuename"
+	"github.com/perdure/perdure/message"
+	"github.com/perdure/perdure/server/fault"
+	"github.com/perdure/perdure/server/guard"
+)
+
+// RefusesBatches returns why the client of a stream may publish no batch to an endpoint, or nil. It may open the stream, which transactions need too.
+func (hs *Hosts) RefusesBatches(ctx context.Context, endpoint string) *fault.Fault {
+	if h := hs.hostOf(endpoint); h != nil && endpoint != h.messages && !byKeeper(ctx) {
+		return h.closed(endpoint)
+	}
+	return nil
+}
+
+// Acked is Decide for an acknowledgement in a transaction.
+func (hs *Hosts) Acked(ctx context.Context, a *perdurepb.Transaction_Acked) error {
+	switch h := hs.hostOf(a.GetEndpoint()); {
+	case h == nil || byKeeper(ctx):
+		return nil
+	case a.GetEndpoint() != h.messages:
+		return h.closed(a.GetEndpoint())
+	default:
+		return queueCall{h, hs.finder}.use(ctx, &a.Durable)
+	}
+}
+
+// Transaction is Decide for the batches and the deleted keys of a transaction. body has the batches, whose lengths are checked.
+// If stored is not nil, the caller calls it after the commit. It may block.
+//
+// A client changes the topology as a door does, or not at all: on the condition that the head has not changed, and with a new head.
+func (hs *Hosts) Transaction(ctx context.Context, m *perdurepb.Transaction, body []byte) (stored func(), _ error) {
+	var changes []*topologyChange
+	changeOf := func(endpoint string) *topologyChange {
+		h := hs.hostOf(endpoint)
+		if h == nil || endpoint == h.messages || byKeeper(ctx) {
+			return nil
+		}
+		if at := slices.IndexFunc(changes, func(c *topologyChange) bool { return c.store == endpoint }); at >= 0 {
+			return changes[at]
+		}
+		changes = append(changes, &topologyChange{host: h, store: endpoint})
+		return changes[len(changes)-1]
+	}
+	for _, post := range m.GetPosts() {
+		if c := changeOf(post.GetEndpoint()); c != nil {
+			c.read(body[:post.GetBytes()])
+		}
+		body = body[post.GetBytes():]
+	}
+	for _, keys := range m.GetDeletes() {
+		if c := changeOf(keys.GetEndpoint()); c != nil && slices.Contains(keys.GetKeys(), keyHead) {
+			c.setsHead = false
+		}
+	}
+	if len(changes) == 0 {
+		return nil, nil
+	}
+	for _, c := range changes {
+		onHead := func(k *perdurepb.Transaction_Condition) bool {
+			return k.GetEndpoint() == c.store && k.GetKey() == keyHead
+		}
+		if c.store != c.topology || !c.setsHead || !slices.ContainsFunc(m.GetConditions(), onHead) {
+			return nil, c.closed(c.store)
+		}
+	}
+	return hs.recorder(ctx, changes), nil
+}
+
+// topologyChange is what a transaction does to an inner store.
+type topologyChange struct {
+	*host
+	store    string
+	setsHead bool        // with its last message, which does not expire
+	deleted  []described // the queues that it marks as gone
+}
+
+func (c *topologyChange) read(data []byte) {
+	c.setsHead = false
+	batch, err := message.ParseBatch(data)
+	if err != nil || batch.Validate(message.HardMaxMessageSize) != nil {
+		return
+	}
+	var m message.Message
+	for i := 0; i < batch.Count() && batch.Decode(i, &m) == nil; i++ {
+		c.setsHead = m.Key == keyHead && m.TTL == 0
+		if id, ok := strings.CutPrefix(m.Key, keyQueue); ok {
+			if e := parseEntry(string(m.Body)); e.gone {
+				c.deleted = append(c.deleted, described{entry: e, durable: queuename.Durable(e.name, id)})
+			}
+		}
+	}
+}
+
+// recorder returns a function that writes the deleted queues to the audit log and the events. No door learns who has deleted them.
+func (hs *Hosts) recorder(ctx context.Context, changes []*topologyChange) func() {
+	for _, c := range changes {
+		c.deleted = slices.DeleteFunc(c.deleted, func(q described) bool { // an import discards a spare durable in the same way
+			before, _ := queueCall{c.host, hs.finder}.lookUp(ctx, q.durable) // in doubt, it is recorded
+			return before != nil && !before.listed()
+		})
+	}
+	return func() {
+		for _, c := range changes {
+			cluster := hs.finder.Realm.View().Endpoints[c.messages].Cluster
+			for _, q := range c.deleted {
+				hs.guard.RecordAction(guard.CallerOf(ctx), "queue.delete", c.messages+"/"+q.name, nil)
+				hs.finder.Process.Events.Add(eventlog.DurableChanged, cluster, "queue %s of virtual host %s is deleted%s",
+					strings.ToValidUTF8(q.name, "?"), c.name, guard.By(ctx))
+			}
+		}
+	}
+}
