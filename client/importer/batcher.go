@@ -34,6 +34,7 @@ type batcher struct {
 	store   string // of the target; "" if it is not known
 	in      *portable.Reader
 	subject *portable.SubjectTemplate // nil: none
+	queues  *addressing               // nil: the target has none
 	builder message.Builder
 	sum     hash.Hash
 	number  uint64
@@ -98,6 +99,9 @@ func (b *batcher) read() error {
 	if err == nil {
 		b.first, b.last = b.in.Line()
 		b.lost, err = b.lostOf(m)
+	}
+	if err == nil && b.lost == nil && b.queues != nil {
+		err = b.address(m)
 	}
 	var wrong *portable.Error
 	switch {

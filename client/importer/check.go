@@ -23,6 +23,7 @@ func (i *Import) Check(ctx context.Context, to *Target) (*Summary, error) {
 	maxMessage := message.HardMaxMessageSize
 	if to != nil {
 		maxMessage, i.input.store = to.MaxMessageSize, to.Store
+		i.input.queues = addressingOf(ctx, nil, to)
 		if err := i.session.belongs(to, i.options); err != nil {
 			return nil, err
 		}

@@ -26,6 +26,8 @@
 // Batches that a promotion has lost return in the same way. If the store refuses that,
 // or a load has replaced it, Run returns [client.ErrSessionUnknown] and names their lines and ids.
 //
+// In a virtual host of AMQP, a message goes only to the queues that its line lists as durables.
+//
 // The first line that is not a message ends the import. None of the messages that would
 // share a batch with it is published.
 //

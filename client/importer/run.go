@@ -48,7 +48,7 @@ func (i *Import) Run(ctx context.Context, c *client.Client, to *Target) (report 
 		return nil, err
 	}
 	r := &run{Import: i, client: c, publisher: p, stored: i.session.stored, linked: to.Linked}
-	i.input.store = to.Store
+	i.input.store, i.input.queues = to.Store, addressingOf(ctx, c, to)
 	i.input.builder.SetMaxMessageSize(to.MaxMessageSize)
 	i.input.builder.SetBatchLimit(head.MostMessages, head.MostBytes)
 	err = r.publish(ctx)

@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/perdure/perdure/client"
+	"github.com/perdure/perdure/internal/queuename"
 	"github.com/perdure/perdure/internal/usertext"
 	"github.com/perdure/perdure/realm"
 )
@@ -18,6 +19,8 @@ type Target struct {
 	Linked         bool   // a link leads from the store
 
 	MessageLimit, ByteLimit uint64 // of the store; 0: none
+
+	queues bool // the store has the messages of a virtual host
 }
 
 // Find looks up a store and its endpoint in the current realm definition. cluster may be empty. Its errors
@@ -67,6 +70,10 @@ func find(r *realm.Realm, cluster, store string) (*Target, error) {
 	if t.MaxMessageSize < 0 {
 		return nil, refusal("NO_SUCH_STORE", nil, "cluster %q has no store %q%s", cluster, store, among(store, names))
 	}
+	if v := r.VirtualStores()[store]; v != nil {
+		messages, _, _ := v.Stores()
+		t.queues = store == messages
+	}
 	for _, l := range r.Links {
 		for p := range l.Pairs() {
 			t.Linked = t.Linked || p.From == store
@@ -84,6 +91,7 @@ func find(r *realm.Realm, cluster, store string) (*Target, error) {
 // among returns advice for a name that does not exist: the name that was probably meant,
 // or all names if there are few.
 func among(name string, names []string) string {
+	names = queuename.Outer(names)
 	if near := usertext.Nearest(name, names); near != "" {
 		return fmt.Sprintf("; did you mean %q?", near)
 	}

@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/perdure/perdure/durable"
+	"github.com/perdure/perdure/internal/queuename"
 	"github.com/perdure/perdure/message"
 )
 
@@ -13,7 +14,7 @@ import (
 // durable wants.
 type Selection struct {
 	Store   string           // only messages of this store; "" for every store
-	Durable string           // only messages pending in durables of this name
+	Durable string           // only messages pending in durables of this name, or else in the queue of this name
 	Matcher *message.Matcher // only messages that match; nil for all
 }
 
@@ -34,10 +35,10 @@ func Export(in io.Reader, sel Selection, yield func(*Message) error) error {
 	if err != nil {
 		return err
 	}
-	x := exporter{sel: sel, yield: yield}
 	if err := sel.find(r.Manifest()); err != nil {
 		return err
 	}
+	x := exporter{sel: sel, yield: yield}
 	return r.Each(x.put)
 }
 
@@ -65,10 +66,12 @@ func ExportBatches(in io.Reader, yield func(store string, b *Batch, wanted []int
 	})
 }
 
-// find returns an error if the store or durable in the selection does not exist.
+// find returns an error if the store or durable in the selection does not exist. It replaces the name of a queue with that of its durable.
 func (sel *Selection) find(m *Manifest) error {
 	store := sel.Store == ""
 	named := sel.Durable == ""
+	var queues []string
+	ofQueue := queuename.Of(sel.Durable)
 	for i := range m.Stores {
 		if sel.Store != "" && m.Stores[i].Name != sel.Store {
 			continue
@@ -76,11 +79,18 @@ func (sel *Selection) find(m *Manifest) error {
 		store = true
 		for _, d := range m.Stores[i].Durables {
 			named = named || d.Name == sel.Durable
+			if ofQueue(d.Name) {
+				queues = append(queues, d.Name)
+			}
 		}
 	}
 	switch {
 	case !store:
 		return fmt.Errorf("statefile: the file has no store %q", sel.Store)
+	case !named && len(queues) == 1:
+		sel.Durable = queues[0]
+	case !named && len(queues) > 1:
+		return fmt.Errorf("statefile: the file has several queues %q; name one of their durables: %q", sel.Durable, queues)
 	case !named:
 		return fmt.Errorf("statefile: the file has no durable %q there", sel.Durable)
 	}
