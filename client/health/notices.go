@@ -3,9 +3,12 @@ package health
 import (
 	"cmp"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/perdure/perdure/client"
+	"github.com/perdure/perdure/internal/queuename"
+	"github.com/perdure/perdure/internal/tray"
 )
 
 const (
@@ -25,9 +28,20 @@ type Notice struct {
 	Age time.Duration `json:"age"`
 }
 
+// rank puts the notices of virtual hosts last. Their delay queues never have a subscriber, and must not push other notices out.
+func (n Notice) rank() int {
+	if _, id := queuename.Split(n.Durable); id != "" || strings.HasPrefix(n.Store, "amqp-letters") {
+		return 1
+	}
+	return 0
+}
+
 // Unread reports whether a durable has messages to deliver, and no subscriber. Delayed or leased messages and the values
 // of keys do not count, nor does a durable that an operator has paused. Only the leader knows the subscribers.
 func Unread(d *client.DurableStatus) bool {
+	if _, isTray := tray.Parse(d.Name); isTray { // the status has a problem if its letters wait for long
+		return false
+	}
 	return (d.Type == "standard" || d.Type == "shared") && !d.Paused && d.Subscribers == 0 && d.Pending > d.Delayed+d.Unacked
 }
 
@@ -47,7 +61,9 @@ func notices(s *client.Status) (list []Notice, more int) {
 			}
 		}
 	}
-	slices.SortStableFunc(list, func(a, b Notice) int { return cmp.Or(cmp.Compare(a.Kind, b.Kind), cmp.Compare(b.Messages, a.Messages)) })
+	slices.SortStableFunc(list, func(a, b Notice) int {
+		return cmp.Or(cmp.Compare(a.rank(), b.rank()), cmp.Compare(a.Kind, b.Kind), cmp.Compare(b.Messages, a.Messages))
+	})
 	more = max(len(list)-mostNotices, 0)
 	return list[:len(list)-more], more
 }

@@ -3,6 +3,7 @@ package cli
 import (
 	"errors"
 	"fmt"
+	"regexp"
 	"slices"
 	"strings"
 
@@ -84,4 +85,15 @@ func RefusedDeletion(file string, err error) error {
 // unknown reports whether a later try may find that nothing would be deleted.
 func (e *WouldDelete) unknown() bool {
 	return !slices.ContainsFunc(e.Deletes, func(d Deletion) bool { return d.Unknown == "" })
+}
+
+// topologyPath matches the path of the store that has the topology of a virtual host.
+var topologyPath = regexp.MustCompile(`\.stores\[amqp-topology(\..*)?\]$`)
+
+// Effect describes the deletion. The messages of a topology are its entries, so their number would mislead.
+func (d Deletion) Effect() string {
+	if d.Messages > 0 && topologyPath.MatchString(d.Path) {
+		return "deletes all queues, exchanges and bindings of its virtual host"
+	}
+	return d.String()
 }

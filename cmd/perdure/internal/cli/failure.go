@@ -165,7 +165,7 @@ func (p *Program) Fail(cmd *cobra.Command, err error) int {
 		fmt.Fprintln(p.Stderr, strings.Join(Wrap("  "+text, width), "\n"))
 	}
 	for _, d := range c.Deletes {
-		fmt.Fprintf(p.Stderr, "  %s: %s\n", d.Path, d.HeldMessages)
+		fmt.Fprintf(p.Stderr, "  %s: %s\n", d.Path, d.Effect())
 	}
 	return code
 }

@@ -13,6 +13,7 @@ import (
 
 	"github.com/perdure/perdure/client"
 	"github.com/perdure/perdure/cmd/perdure/internal/cli"
+	"github.com/perdure/perdure/internal/queuename"
 	"github.com/perdure/perdure/internal/usertext"
 	"github.com/perdure/perdure/message"
 	"github.com/perdure/perdure/realm"
@@ -72,6 +73,9 @@ func durableListCommand(p *cli.Program) *cobra.Command {
 				return err
 			}
 			missing = err
+			if output != cli.FormatJSON {
+				all = forPeople(all)
+			}
 			for _, s := range all {
 				stores = append(stores, s.Name)
 			}
@@ -348,12 +352,18 @@ func durableDeleteCommand(p *cli.Program) *cobra.Command {
 		find: func(ctx context.Context, a *client.Admin, names []string) (*DestroyedView, error) {
 			v, d, err := findDurable(ctx, a, names)
 			if err == nil && !d.Dynamic {
+				if r, err := definition(ctx, a); err == nil && r.VirtualStores()[d.Store] != nil {
+					return nil, cli.Failuref("INVALID_ARGUMENT", "%s is a part of a virtual host; perdure amqp delete deletes a queue", v.name())
+				}
 				err = cli.Failuref("INVALID_ARGUMENT", "%s belongs to the realm definition; remove it there, with perdure realm edit. perdure durable purge deletes only its messages", v.name())
 			}
 			return v, err
 		},
 		tell: func(v *DestroyedView) string {
 			text := fmt.Sprintf("This deletes %s with %s, for good.", v.name(), v.held())
+			if _, id := queuename.Split(v.Durable); id != "" {
+				return text + " The server refuses that while its queue exists: perdure amqp delete deletes a queue."
+			}
 			if v.Subscribers > 0 {
 				text += fmt.Sprintf(" It has %s, whose subscriptions end.", cli.CountOf(v.Subscribers, "subscriber"))
 			}

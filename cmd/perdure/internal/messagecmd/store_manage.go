@@ -12,6 +12,7 @@ import (
 
 	"github.com/perdure/perdure/client"
 	"github.com/perdure/perdure/cmd/perdure/internal/cli"
+	"github.com/perdure/perdure/internal/queuename"
 	"github.com/perdure/perdure/realm"
 )
 
@@ -20,7 +21,7 @@ func storeListCommand(p *cli.Program) *cobra.Command {
 		Use:   "ls",
 		Short: "List stores",
 		Long: "Lists the stores of all clusters, with the number of their durables. PENDING is the sum over the durables,\n" +
-			"so a message that two of them want counts twice.",
+			"so a message that two of them want counts twice. Only -o json lists the inner stores of virtual hosts.",
 		Example: "  perdure store ls\n  perdure store ls -o json",
 		Args:    cli.NoArgs,
 	}
@@ -30,13 +31,19 @@ func storeListCommand(p *cli.Program) *cobra.Command {
 			return err
 		}
 		return printPart(p, output, map[string]any{"stores": append([]client.StoreInfo{}, list...)}, err, func(w io.Writer) {
-			rows := make([][]any, len(list))
-			for i, s := range list {
+			shown := forPeople(list)
+			rows := make([][]any, len(shown))
+			for i, s := range shown {
 				rows[i] = []any{cli.Cell(s.Name), cli.Cell(s.Cluster), cli.Grouped(s.Messages), cli.BytesText(s.Bytes), cli.Grouped(s.Durables), cli.Grouped(s.Pending), cli.Grouped(s.Subscribers)}
 			}
 			cli.PrintTable(w, []string{"store", "cluster", "messages", "size", "durables", "pending", "subscribers"}, rows)
 		})
 	})
+}
+
+// forPeople leaves out the stores that only the servers of a virtual host use.
+func forPeople(stores []client.StoreInfo) []client.StoreInfo {
+	return queuename.WithoutInner(stores, func(s client.StoreInfo) string { return s.Name })
 }
 
 // printPart prints the result of a command that only some servers may have answered. missing says which

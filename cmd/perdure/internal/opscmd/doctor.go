@@ -20,7 +20,7 @@ const (
 )
 
 // checks lists the checks in the order of the output.
-var checks = []string{"config", "reach", "peers", "ready", "status", "versions", "quorum", "durability", "sites", "security", "certificates", "clock", "fsync", "disk", "files", "production"}
+var checks = []string{"config", "reach", "peers", "ready", "status", "queues", "versions", "quorum", "durability", "sites", "security", "certificates", "clock", "fsync", "disk", "files", "production"}
 
 // finding is the result of one check for one thing.
 type finding struct {
@@ -88,10 +88,19 @@ func (r *report) text(width int) string {
 		head := fmt.Sprintf("%-7s  %-12s  ", f.Result, f.Check)
 		out.WriteString(wrapped(head, f.Text, width))
 		if f.Advice != "" && (i+1 == len(lines) || lines[i+1].Advice != f.Advice) {
-			out.WriteString(wrapped(strings.Repeat(" ", len(head))+"-> ", f.Advice, width))
+			out.WriteString(f.adviceText(strings.Repeat(" ", len(head)), width))
 		}
 	}
 	return out.String()
+}
+
+// adviceText returns the lines of the advice. That for a queue ends with a long command, which stays on one line so that a user can copy it.
+func (f finding) adviceText(indent string, width int) string {
+	at := strings.LastIndex(f.Advice, " perdure ")
+	if f.Check != "queues" || width == 0 || at < 0 {
+		return wrapped(indent+"-> ", f.Advice, width)
+	}
+	return wrapped(indent+"-> ", f.Advice[:at], width) + wrapped(indent+"  ", f.Advice[at:], 0)
 }
 
 func doctorCommand(p *cli.Program) *cobra.Command {
@@ -101,8 +110,8 @@ func doctorCommand(p *cli.Program) *cobra.Command {
 		Short: "Check servers, disks, clocks and certificates, and give advice",
 		Long: "Checks that all servers answer and reach each other, their versions, quorums, durability, sites,\n" +
 			"security, certificates, clocks, fsync times, disk room and limits of open files. Each server\n" +
-			"writes a small file for that. The command also shows the warnings of perdure status. The exit\n" +
-			"status is 4 if something needs attention.\n\n" +
+			"writes a small file for that. The command also shows the warnings of perdure status, with damaged\n" +
+			"queues and waiting dead letters. The exit status is 4 if something needs attention.\n\n" +
 			"A checklist for production adds notes, which do not change the exit status: stores without\n" +
 			"limits, durables without max_deliveries or subscribers, clusters without backups, and no TLS.\n\n" +
 			"With --config, it checks a server before its start instead: the file, the PERDURE_ variables\n" +

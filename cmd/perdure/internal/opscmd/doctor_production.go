@@ -7,6 +7,7 @@ import (
 
 	"github.com/perdure/perdure/client"
 	"github.com/perdure/perdure/cmd/perdure/internal/cli"
+	"github.com/perdure/perdure/internal/tray"
 	"github.com/perdure/perdure/internal/usertext"
 	"github.com/perdure/perdure/realm"
 )
@@ -65,6 +66,9 @@ func (r *report) virtualHosts(hosts []realm.VirtualHost, s *client.Status) {
 				continue
 			}
 			for _, d := range store.Durables {
+				if _, isTray := tray.Parse(d.Name); isTray {
+					continue
+				}
 				name := d.Name
 				if id := strings.LastIndexByte(name, '#'); id >= 0 {
 					name = name[:id]

@@ -18,6 +18,10 @@ const maxSkew = time.Second
 func (r *report) judge(e *examination, version string, now time.Time) {
 	var answered []client.Diagnosis
 	for _, text := range e.status.Problems { // such as a site that has missed a promotion
+		if what, remedy, ok := strings.Cut(usertext.Shown(text), "; "); ok && strings.HasPrefix(text, "virtual host ") {
+			r.add("queues", warning, "", remedy, "%s", what)
+			continue
+		}
 		r.add("status", warning, "", "perdure status and perdure events say more", "%s", usertext.Shown(text))
 	}
 	for _, d := range e.servers {

@@ -31,7 +31,7 @@ func printChanges(p *cli.Program, file, what string, o *Impact, output cli.Forma
 			if c.Copies != nil {
 				effect = c.Copies.String()
 			} else if c.Holds != nil {
-				effect = c.Holds.String()
+				effect = cli.Deletion{Path: c.Path, HeldMessages: *c.Holds}.Effect()
 			}
 			rows = append(rows, []any{c.Action, c.Path, c.Detail, effect})
 		}
