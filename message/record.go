@@ -119,7 +119,7 @@ type recordReader struct {
 	typedAt int    // where the member typed began
 	place   string // the first member that says where the message was
 	placeAt int
-	due     time.Time // from browse; it replaces deliver_at
+	due     time.Time // it replaces deliver_at
 }
 
 // exported reports whether the object has all members that every export writes.

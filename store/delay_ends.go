@@ -111,14 +111,16 @@ func ReadSavedDelays(in io.Reader) (*SavedDelays, error) {
 	})
 }
 
-// Correct gives a message the delivery time that was true when its state was saved.
-func (d *SavedDelays) Correct(m *statefile.Message) {
+// Postponed returns by how much the delay of a message ends after its delivery time, as of the save.
+func (d *SavedDelays) Postponed(m *statefile.Message) time.Duration {
 	x := d.stores[m.Store]
 	if x == nil || m.DeliverAt.IsZero() {
-		return
+		return 0
 	}
-	if at, ok := x.delayed.TimeOf(m.ID); ok {
-		end := d.time + at - x.clock.shift // a file has the store's time there
-		m.DeliverAt = m.DeliverAt.Add(time.Duration(delayError(m.DeliverAt.UnixNano(), end)))
+	at, ok := x.delayed.TimeOf(m.ID)
+	if !ok {
+		return 0
 	}
+	end := d.time + at - x.clock.shift // a file has the store's time there
+	return time.Duration(delayError(m.DeliverAt.UnixNano(), end))
 }

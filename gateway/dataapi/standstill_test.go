@@ -60,8 +60,7 @@ func testReadersGetTheRealEndOfADelay(t *testing.T) {
 	must(c.Admin().SaveCluster(t.Context(), "main", client.SaveRequest{Online: true, Out: func() (io.Writer, error) { return &state, nil }}))
 	delays := must(store.ReadSavedDelays(bytes.NewReader(state.Bytes())))
 	if err := statefile.Export(&state, statefile.Selection{}, func(m *statefile.Message) error {
-		delays.Correct(m)
-		ends["export"] = append(ends["export"], m.DeliverAt)
+		ends["export"] = append(ends["export"], m.DeliverAt.Add(delays.Postponed(m)))
 		return nil
 	}); err != nil {
 		t.Fatal(err)

@@ -50,6 +50,9 @@ type Record struct {
 	Count    uint64 // deliveries that ended without an acknowledgement
 	Message  *message.Message
 	Lost     *Lost // nil unless a promotion has lost it
+
+	// Postponed is by how much an outage has moved the end of its delay. JSON has the real end as due_at, and CSV as _deliver_at.
+	Postponed time.Duration
 }
 
 // Error is an error in the text, with its place.

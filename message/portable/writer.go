@@ -64,6 +64,10 @@ func (w *Writer) object(r *Record) {
 	b = strconv.AppendUint(append(b, `,"id":`...), uint64(r.ID), 10)
 	b = append(r.Stamp.UTC().AppendFormat(append(b, `,"stamp":"`...), time.RFC3339Nano), '"')
 	b = strconv.AppendUint(append(b, `,"count":`...), r.Count, 10)
+	if r.Postponed != 0 {
+		due := r.Message.DeliverAt.Add(r.Postponed).UTC()
+		b = append(due.AppendFormat(append(b, `,"due_at":"`...), time.RFC3339Nano), '"')
+	}
 	if r.Lost != nil {
 		b = r.Lost.appendTo(append(b, `,"lost":`...))
 	}
@@ -110,7 +114,7 @@ func (w *Writer) row(r *Record) {
 	w.put(w.cell)
 	w.cell = w.cell[:0]
 	if !m.DeliverAt.IsZero() {
-		w.cell = m.DeliverAt.UTC().AppendFormat(w.cell, time.RFC3339Nano)
+		w.cell = m.DeliverAt.Add(r.Postponed).UTC().AppendFormat(w.cell, time.RFC3339Nano)
 	}
 	w.put(w.cell)
 	w.cell = w.cell[:0]

@@ -108,9 +108,9 @@ func (f *StateFile) Export(p *cli.Program, sel statefile.Selection, format Expor
 func export(p *cli.Program, in io.Reader, delays *store.SavedDelays, sel statefile.Selection, f ExportFormat) error {
 	return f.print(p, func(w *portable.Writer) error {
 		return statefile.Export(in, sel, func(m *statefile.Message) error {
-			delays.Correct(m)
 			return w.Write(&portable.Record{
 				Store: m.Store, Durables: m.Durables, ID: m.ID, Stamp: time.Unix(0, m.Stamp), Count: uint64(m.Ended), Message: &m.Message,
+				Postponed: delays.Postponed(m),
 			})
 		})
 	})
