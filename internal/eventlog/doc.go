@@ -2,5 +2,5 @@
 // which a server keeps its recent events.
 //
 // Events are in memory only, and do not depend on log levels. A flood of one kind is cut
-// short, so that it does not push the other events out of the ring at once.
+// short, and pushes no event of a rarer kind out of the ring.
 package eventlog

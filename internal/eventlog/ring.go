@@ -3,13 +3,15 @@ package eventlog
 import (
 	"fmt"
 	"maps"
+	"slices"
 	"strings"
 	"sync"
 	"time"
 )
 
 const (
-	// Capacity is how many events a ring keeps. A new event overwrites the oldest.
+	// Capacity is how many events a ring keeps. A new event then replaces the oldest one of the most numerous kind.
+	// So frequent events, such as deleted durables, push no rare one out, such as an election.
 	Capacity = 2048
 	// MaxText bounds the text of an event, in bytes. The rest is cut off.
 	MaxText = 512
@@ -26,7 +28,7 @@ const (
 
 // Event is something that happened on a server.
 type Event struct {
-	Sequence uint64 // from 1, without holes
+	Sequence uint64 // from 1
 	Time     time.Time
 	Kind     Kind
 	Cluster  string // empty if the event concerns no single cluster
@@ -38,7 +40,9 @@ type Event struct {
 type Ring struct {
 	mu struct {
 		sync.Mutex
-		events   []Event // the event with sequence n is at (n-1) % Capacity
+		events   []Event        // ascending by sequence
+		counts   map[string]int // of events, by kind
+		dropped  time.Time      // of the newest event that has made room
 		last     uint64
 		periods  map[string]*period    // by kind
 		subjects map[subject]time.Time // when AddRarely added them
@@ -112,22 +116,37 @@ func (r *Ring) put(k Kind, cluster, text string) {
 	r.mu.last++
 	// Protocol buffers refuse a string that is not UTF-8, and with it the whole answer.
 	e := Event{r.mu.last, time.Now(), k, strings.ToValidUTF8(cluster, "?"), strings.ToValidUTF8(text, "?")}
-	if len(r.mu.events) < Capacity {
-		r.mu.events = append(r.mu.events, e)
-	} else {
-		r.mu.events[(e.Sequence-1)%Capacity] = e
+	if r.mu.counts == nil {
+		r.mu.counts = map[string]int{}
 	}
+	if len(r.mu.events) == Capacity {
+		r.makeRoom()
+	}
+	r.mu.events = append(r.mu.events, e)
+	r.mu.counts[k.Name]++
 	if r.mu.added != nil {
 		close(r.mu.added)
 		r.mu.added = nil
 	}
 }
 
+// makeRoom drops the oldest event of the most numerous kind.
+func (r *Ring) makeRoom() {
+	most := slices.Max(slices.Collect(maps.Values(r.mu.counts)))
+	at := slices.IndexFunc(r.mu.events, func(e Event) bool { return r.mu.counts[e.Kind.Name] == most })
+	e := r.mu.events[at]
+	if e.Time.After(r.mu.dropped) {
+		r.mu.dropped = e.Time
+	}
+	r.mu.counts[e.Kind.Name]--
+	r.mu.events = slices.Delete(r.mu.events, at, at+1)
+}
+
 // Page is the result of Read.
 type Page struct {
 	Events []Event         // oldest first
 	Last   uint64          // the sequence of the newest event
-	Missed uint64          // requested events that were overwritten
+	Missed uint64          // overwritten events that the caller may have wanted
 	Added  <-chan struct{} // closed by the next event
 }
 
@@ -139,15 +158,19 @@ func (r *Ring) Read(after uint64, since time.Time) Page {
 		r.mu.added = make(chan struct{})
 	}
 	p := Page{Last: r.mu.last, Added: r.mu.added}
-	gone := r.mu.last - uint64(len(r.mu.events))
-	// If the oldest event is earlier than since, the caller does not want the overwritten ones.
-	if after < gone && !r.mu.events[gone%Capacity].Time.Before(since) {
-		p.Missed = gone - after
-	}
-	for n := max(after, gone); n < r.mu.last; n++ {
-		if e := r.mu.events[n%Capacity]; !e.Time.Before(since) {
+	for _, e := range r.mu.events {
+		switch {
+		case e.Sequence <= after:
+		case e.Time.Before(since):
+			after = e.Sequence
+		default:
 			p.Events = append(p.Events, e)
+			p.Missed += e.Sequence - after - 1
+			after = e.Sequence
 		}
+	}
+	if r.mu.dropped.Before(since) {
+		p.Missed = 0
 	}
 	return p
 }

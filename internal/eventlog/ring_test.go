@@ -99,3 +99,20 @@ func TestManualListsTheKinds(t *testing.T) {
 		t.Errorf("docs/operations.md must have this table:\n%s", table)
 	}
 }
+
+func TestFrequentKindPushesNoRareOneOut(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var r Ring
+		r.Add(LeaderElected, "c", "s1 leads")
+		for range 2 * Capacity {
+			time.Sleep(time.Second)
+			r.Add(DurableChanged, "c", "deleted")
+		}
+		if p := r.Read(0, time.Time{}); len(p.Events) != Capacity || p.Events[0].Kind != LeaderElected || p.Missed != Capacity+1 {
+			t.Errorf("%d events from %+v on, %d missed", len(p.Events), p.Events[0], p.Missed)
+		}
+		if p := r.Read(2*Capacity, time.Time{}); len(p.Events) != 1 || p.Missed != 0 {
+			t.Errorf("a reader that keeps up gets %d events, and has missed %d", len(p.Events), p.Missed)
+		}
+	})
+}
