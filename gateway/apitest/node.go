@@ -3,6 +3,7 @@ package apitest
 import (
 	"context"
 	"fmt"
+	"io"
 	"log/slog"
 	"net"
 	"os"
@@ -50,6 +51,8 @@ type Node struct {
 	Config server.Config
 	// Served has the names of the routes that a visitor has used with success.
 	Served sync.Map
+	// Log, if it is set before Open, gets the log of the server.
+	Log io.Writer
 
 	network   *testnet.Network        // nil on sockets
 	host, own *testnet.Host           // of the test and of the server; nil on sockets
@@ -126,8 +129,11 @@ func (n *Node) Network() *testnet.Network { return n.network }
 // Traffic returns how many bytes the network in memory has carried, between all servers and clients.
 func (n *Node) Traffic() int64 { return n.network.Bytes(testnet.All) }
 
-// Logger returns a logger that shows errors in the output of the test.
+// Logger returns a logger that shows errors in the output of the test, unless Log is set.
 func (n *Node) Logger() *slog.Logger {
+	if n.Log != nil {
+		return slog.New(slog.NewTextHandler(n.Log, nil))
+	}
 	return slog.New(slog.NewTextHandler(n.T.Output(), &slog.HandlerOptions{Level: slog.LevelError}))
 }
 
@@ -168,9 +174,11 @@ func (n *Node) Apply(definition string, options ...client.Option) {
 	Must(n.Connect(options...).Admin().ApplyRealm(n.T.Context(), []byte(definition), "realm.yaml"))
 }
 
-// Audited reports whether a line of the audit log has all the texts.
+// Audited reports whether a line of the audit log, or of its file for routine, has all the texts.
 func (n *Node) Audited(texts ...string) bool {
-	for line := range strings.Lines(string(Must(os.ReadFile(filepath.Join(n.Config.Data, "audit.log"))))) {
+	path := filepath.Join(n.Config.Data, "audit.log")
+	routine, _ := os.ReadFile(path + ".routine") // it begins with its first record
+	for line := range strings.Lines(string(Must(os.ReadFile(path))) + string(routine)) {
 		if !slices.ContainsFunc(texts, func(text string) bool { return !strings.Contains(line, text) }) {
 			return true
 		}

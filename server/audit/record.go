@@ -38,7 +38,8 @@ type Record struct {
 	Missing int `json:"missing,omitempty"`
 
 	// Stranger says that the client is no user of the realm. Few such records are written.
-	Stranger bool `json:"-"`
+	Stranger bool  `json:"-"`
+	Class    Class `json:"-"`
 }
 
 // maxText bounds each text of a record, in bytes. The longest valid name fits.
