@@ -6,7 +6,6 @@ import (
 	"context"
 	"errors"
 	"io"
-	"log/slog"
 	"maps"
 	"net"
 	"slices"
@@ -161,7 +160,7 @@ func (c *connection) answerToClose() *wire.Method {
 func (c *connection) refuse(e *wire.Error) {
 	if e.Code != wire.ConnectionForced {
 		c.door.counts.connectionErrors.Add(1)
-		c.door.host.Logger().Debug("AMQP: closing a connection", slog.String("client", c.socket.RemoteAddr().String()), slog.Any("err", e))
+		c.logRefusal(e.Cause, e.Error())
 	}
 	_ = c.socket.SetDeadline(time.Now().Add(closeTime)) // it fails only for a closed socket
 	c.out.end(e.Close(wire.ConnectionClose))
@@ -188,7 +187,7 @@ func (c *connection) finish() {
 	c.working.Wait()
 	if c.owns.Load() {
 		owner := c.owner()
-		c.vhost.host.Tidy(func(e *topology.Editor) error { return e.Disown(owner) })
+		c.tidy(func(t *topology.Topology) []string { return t.Owned(owner) }, func(e *topology.Editor) error { return e.Disown(owner) })
 	}
 }
 

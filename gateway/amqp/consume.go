@@ -247,14 +247,17 @@ func (l *lane) stopConsumers() []*consumer {
 
 // forget removes the entries of consumers. Only now may the next single active consumer begin, or a queue with auto-delete go.
 func (l *lane) forget(consumers ...*consumer) {
-	var ids []string
+	var ids, queues []string
 	for _, k := range consumers {
 		if k.id != "" {
 			ids = append(ids, k.id)
 		}
+		if k.from != nil && k.from.queue != nil && k.from.queue.AutoDelete {
+			queues = append(queues, k.from.queue.ID)
+		}
 	}
 	if len(ids) > 0 {
-		l.host.Tidy(func(e *topology.Editor) error { return e.RemoveConsumers(ids...) })
+		l.c.tidy(func(*topology.Topology) []string { return queues }, func(e *topology.Editor) error { return e.RemoveConsumers(ids...) })
 	}
 }
 

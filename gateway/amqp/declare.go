@@ -43,20 +43,25 @@ func (l *lane) queueName(name string) (string, error) {
 	return strings.Clone(name), nil // so a consumer does not keep the whole frame
 }
 
-// change carries out an operation for a user who may change the topology.
-func (l *lane) change(m *wire.Method, object string, do vhost.Operation) error {
+// change carries out an operation for a user who may change the topology. It concerns one exchange, or the two ends of a binding.
+func (l *lane) change(m *wire.Method, ends []routing.Target, do vhost.Operation) error {
+	object := ends[0].Name
+	if len(ends) > 1 {
+		object += " -> " + ends[1].Name
+	}
 	if err := l.c.permit(realm.MayCreateDurables, m.ID, object); err != nil {
 		return err
 	}
-	changed := false
+	changed, temporary := false, false
 	err := l.host.Change(func(e *topology.Editor) error {
 		before := e.Edits()
+		temporary = m.AutoDelete || anyTemporary(e.Topology, ends)
 		err := do(e)
 		changed = e.Edits() > before
 		return err
 	})
 	if changed {
-		l.c.record(m.ID, object, err)
+		l.c.recordChange(m.ID, object, temporary, err)
 	}
 	return err
 }
@@ -72,7 +77,7 @@ func (l *lane) declareExchange(m *wire.Method) (*wire.Method, error) {
 	if err := validName(name); err != nil {
 		return nil, err
 	}
-	return ok, l.change(m, name, func(e *topology.Editor) error {
+	return ok, l.change(m, []routing.Target{{Name: name, Exchange: true}}, func(e *topology.Editor) error {
 		return e.DeclareExchange(topology.Exchange{Name: name, Type: m.Type, Durable: m.Durable, AutoDelete: m.AutoDelete, Internal: m.Internal, Args: m.Args})
 	})
 }
@@ -107,7 +112,9 @@ func (c *connection) outside(endpoint string) error {
 
 func (l *lane) deleteExchange(m *wire.Method) (*wire.Method, error) {
 	name := stripped(m.Exchange)
-	return &wire.Method{ID: wire.ExchangeDeleteOK}, l.change(m, name, func(e *topology.Editor) error { return e.DeleteExchange(name, m.IfUnused) })
+	return &wire.Method{ID: wire.ExchangeDeleteOK}, l.change(m, []routing.Target{{Name: name, Exchange: true}}, func(e *topology.Editor) error {
+		return e.DeleteExchange(name, m.IfUnused)
+	})
 }
 
 // bind carries out the four methods that add or remove a binding.
@@ -129,7 +136,8 @@ func (l *lane) bind(m *wire.Method) (_ *wire.Method, err error) {
 	if m.ID == wire.ExchangeUnbind {
 		ok = wire.ExchangeUnbindOK
 	}
-	return &wire.Method{ID: ok}, l.change(m, b.Source+" -> "+b.Target.Name, func(e *topology.Editor) error { return do(e, b, l.c.owner()) })
+	ends := []routing.Target{{Name: b.Source, Exchange: true}, b.Target}
+	return &wire.Method{ID: ok}, l.change(m, ends, func(e *topology.Editor) error { return do(e, b, l.c.owner()) })
 }
 
 func (l *lane) declareQueue(m *wire.Method) (_ *wire.Method, err error) {
@@ -190,7 +198,7 @@ func (l *lane) createQueue(d topology.Declaration) (q *topology.Queue, created b
 	}
 	q, created, err = l.host.DeclareQueueWith(d, c.door.host.QuorumDefaults(c.vhost.Name))
 	if created {
-		c.record(wire.QueueDeclare, d.Name, nil)
+		c.recordChange(wire.QueueDeclare, d.Name, q.Temporary(), nil)
 	}
 	return q, created, err
 }
@@ -233,8 +241,16 @@ func (l *lane) deleteQueue(m *wire.Method) (*wire.Method, error) {
 	if err != nil {
 		return nil, err
 	}
+	var q *topology.Queue
+	err = l.host.Read(func(t *topology.Topology) error {
+		q = t.Queue(name)
+		return nil
+	})
+	if err != nil || q == nil { // a missing queue is no error, and leaves no record
+		return &wire.Method{ID: wire.QueueDeleteOK}, err
+	}
 	messages, err := l.host.DeleteQueue(name, l.c.number, m.IfUnused, m.IfEmpty)
-	l.c.record(m.ID, name, err)
+	l.c.recordDeletion(m.ID, q, messages, err)
 	return &wire.Method{ID: wire.QueueDeleteOK, Messages: count(messages)}, err
 }
 
@@ -248,6 +264,6 @@ func (l *lane) purge(m *wire.Method) (*wire.Method, error) {
 		return nil, err
 	}
 	messages, err := l.host.Purge(q)
-	l.c.record(m.ID, name, err)
+	l.c.recordDeletion(m.ID, q, messages, err)
 	return &wire.Method{ID: wire.QueuePurgeOK, Messages: count(messages)}, err
 }

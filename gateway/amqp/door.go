@@ -29,6 +29,9 @@ type door struct {
 	clients  sharedClients
 	counts   counts
 
+	unroutables unroutables
+	refusals    refusalLimit
+
 	mu struct {
 		sync.Mutex
 		connections map[int64]*connection // by number

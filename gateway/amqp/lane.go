@@ -176,6 +176,7 @@ func (l *lane) fail(err error, cause wire.ID) {
 	l.parted = false
 	if e.Code.Soft() {
 		l.c.door.counts.channelErrors.Add(1)
+		l.c.logRefusal(e.Cause, e.Error())
 		l.send(e.Close(wire.ChannelClose))
 	}
 }

@@ -13,6 +13,7 @@ import (
 	"github.com/perdure/perdure/internal/version"
 	"github.com/perdure/perdure/realm"
 	"github.com/perdure/perdure/server/access"
+	"github.com/perdure/perdure/server/audit"
 	"github.com/perdure/perdure/server/meter"
 )
 
@@ -118,11 +119,13 @@ func (c *connection) identify(m *wire.Method) error {
 	c.admission.line.Begin(&r, 0, &c.admission)
 	defer r.Close()
 	who, err := c.door.host.LoginWith(c.socket, user, password)
-	if c.admission.party.User = who.Name; err == nil {
+	c.admission.party.User = who.Name
+	if err == nil {
 		err = r.Enter(c.ctx, meter.Delivers, c.admission.party, nil)
 	}
 	can := m.Args.Get("capabilities").Table()
 	if err != nil && !can.Get("authentication_failure_close").True() {
+		c.logRefusal(m.ID, err.Error())
 		return errStranger
 	} else if err != nil {
 		return wire.Errorf(wire.AccessRefused, "Login was refused using authentication mechanism %s: %v", m.Mechanism, err)
@@ -153,7 +156,9 @@ func (c *connection) tune(m *wire.Method) error {
 func (c *connection) open(m *wire.Method) error {
 	c.vhost = c.door.virtualHost(m.Text)
 	if c.vhost == nil {
-		c.door.host.RecordFailure(c.user(), m.ID.String(), m.Text, wire.NotFound.String())
+		c.door.host.RecordChange(c.user(), audit.Record{
+			Action: m.ID.String(), Object: m.Text, Outcome: audit.Failed, Reason: wire.NotFound.String(), Class: audit.OfProgram,
+		})
 	} else if err := c.mayUse(); err != nil {
 		c.door.host.Record(c.user(), m.ID.String(), c.vhost.Messages, err)
 		c.vhost = nil
@@ -241,7 +246,9 @@ func (c *connection) permitted() error {
 
 func (c *connection) dismiss(err error) error {
 	c.door.host.Record(c.user(), wire.ConnectionClose.String(), c.vhost.Messages, err)
-	return wire.Errorf(wire.ConnectionForced, "access to vhost '%s' has ended: %v", c.vhost.Name, err)
+	ended := wire.Errorf(wire.ConnectionForced, "access to vhost '%s' has ended: %v", c.vhost.Name, err)
+	c.logRefusal(0, ended.Error())
+	return ended
 }
 
 // permit returns why the user lacks a permission on the virtual host, or nil. The door acts under its own identity afterwards, or the core checks again.
@@ -262,7 +269,7 @@ func (c *connection) permitOn(endpoint string, p realm.Permission, method wire.I
 	return nil
 }
 
-// record writes to the audit log what the door has done or refused in the user's name.
+// record writes to the audit log what the door has refused.
 func (c *connection) record(method wire.ID, object string, err error) {
 	if e, ok := errors.AsType[*wire.Error](err); ok {
 		c.door.host.RecordFailure(c.user(), method.String(), c.vhost.Messages+"/"+object, e.Code.String())

@@ -12,7 +12,8 @@ func (d *door) collect(out *metrics.Scrape) {
 	hosts, uses := d.virtualHosts(), map[*virtualHost]use{}
 	for _, c := range d.openConnections() {
 		u := uses[c.vhost]
-		if u.connections++; c.blocked.Load() {
+		u.connections++
+		if c.blocked.Load() {
 			u.blocked++
 		}
 		for _, l := range c.lanes() {
@@ -35,7 +36,12 @@ func (d *door) collect(out *metrics.Scrape) {
 			out.Count(metrics.AMQPBindings, uint64(bindings), name)
 			out.Count(metrics.AMQPLetters, h.Moved.Load(), name, "routed")
 			out.Count(metrics.AMQPLetters, h.Dropped.Load(), name, "dropped")
+			out.Count(metrics.AMQPStore, 1, name, v.Messages)
+			out.Count(metrics.AMQPStore, 1, name, v.Letters)
 		}
+	}
+	for of, n := range d.unroutables.snapshot() {
+		out.Count(metrics.AMQPExchangeUnroutable, n, of.vhost, of.exchange)
 	}
 	out.Count(metrics.AMQPOpened, uint64(d.numbers.Load()))
 	out.Count(metrics.AMQPPublished, d.counts.published.Load())
@@ -46,28 +52,4 @@ func (d *door) collect(out *metrics.Scrape) {
 	out.Count(metrics.AMQPDelivered, d.counts.delivered.Load())
 	out.Count(metrics.AMQPErrors, d.counts.channelErrors.Load(), "channel")
 	out.Count(metrics.AMQPErrors, d.counts.connectionErrors.Load(), "connection")
-}
-
-// collectQueues reports the queues among the durables of a store that this server leads.
-func (d *door) collectQueues(out *metrics.Scrape, store string, durables []metrics.Backlog) {
-	for name, v := range d.virtualHosts() {
-		if v.Messages != store || v.known() == nil {
-			continue
-		}
-		queues, consumers := make([]*topology.Queue, len(durables)), make([]int, len(durables))
-		v.host.View(func(t *topology.Topology) {
-			for i, b := range durables {
-				if id, _ := topology.QueueOf(b.Durable); t.Alive(id) && t.QueueByID(id).DurableName() == b.Durable {
-					queues[i], consumers[i] = t.QueueByID(id), t.Consumers(id)
-				}
-			}
-		})
-		for i, q := range queues {
-			if q != nil {
-				out.Count(metrics.AMQPQueueReady, durables[i].Ready, name, q.Name)
-				out.Count(metrics.AMQPQueueUnacked, durables[i].Unacked, name, q.Name)
-				out.Count(metrics.AMQPQueueConsumers, uint64(consumers[i]), name, q.Name)
-			}
-		}
-	}
 }

@@ -283,9 +283,9 @@ func (h *Host) Collect(out *metrics.Scrape) {
 func (h *Host) OnBacklogs(collect metrics.Backlogs) { h.backlog.Store(&collect) }
 
 // CollectBacklogs calls the function that OnBacklogs has got.
-func (h *Host) CollectBacklogs(out *metrics.Scrape, store string, durables []metrics.Backlog) {
+func (h *Host) CollectBacklogs(out *metrics.Scrape, read metrics.ReadBacklogs) {
 	if collect := h.backlog.Load(); collect != nil {
-		(*collect)(out, store, durables)
+		(*collect)(out, read)
 	}
 }
 

@@ -4,6 +4,7 @@ import (
 	"log/slog"
 	"net/http"
 	"strings"
+	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/prometheus/client_golang/prometheus/collectors"
@@ -51,14 +52,22 @@ type Scrape struct {
 	out   chan<- prometheus.Metric
 }
 
-// Backlog is a durable that has series of its own, as its leader knows it.
+// Backlog is a durable as its leader knows it.
 type Backlog struct {
 	Durable        string
-	Ready, Unacked uint64 // messages that wait for a subscriber, and those that subscribers hold
+	Pending        uint64
+	Ready, Unacked uint64 // of Pending: messages that wait for a subscriber, and those that subscribers hold
+	OldestAge      time.Duration
+	Expiring       bool // the oldest message has a time to live of its own
+
+	Acknowledged, Failed, Expired, Discarded uint64 // under all leaders
 }
 
-// Backlogs adds series for the durables of a store that the server leads.
-type Backlogs func(out *Scrape, store string, durables []Backlog)
+// ReadBacklogs returns all durables of a store, the oldest first. It reports whether the server leads that store.
+type ReadBacklogs func(store string) (durables []Backlog, leads bool)
+
+// Backlogs adds series for durables, under the names of a gateway.
+type Backlogs func(out *Scrape, read ReadBacklogs)
 
 // Value reports a gauge or a counter.
 func (s *Scrape) Value(m *Metric, value float64, labels ...string) {

@@ -10,6 +10,10 @@ const (
 	MaxTimedClusters = 64
 	// MaxPairs is how many pairs of links have series of their own. The others are summed up as Other.
 	MaxPairs = 500
+	// MaxQueues is how many queues of AMQP have series of their own. It also bounds the series of waiting letters.
+	MaxQueues = 10_000
+	// MaxExchanges is how many exchanges have a count of unroutable messages. The others are summed up as Other.
+	MaxExchanges = 1000
 )
 
 // Values of labels that no name can have, because names do not begin with an underscore.
@@ -55,7 +59,7 @@ var (
 
 var door = section("AMQP", "A server with `--listen-amqp` reports these. It counts its own connections, channels, consumers and messages, so sum "+
 	"them over the servers. Each server knows all queues, exchanges and bindings, so take their maximum. It reports these three only after it has "+
-	"read the virtual host; without a leader they keep their last values. The [store](#stores) of a virtual host counts acknowledgements and redeliveries.")
+	"read the virtual host; without a leader they keep their last values. The [store](#stores) of a virtual host counts redeliveries.")
 
 // Metrics of the AMQP door.
 var (
@@ -75,16 +79,36 @@ var (
 	AMQPDelivered   = door.counter("amqp_delivered_messages_total", "Messages sent to consumers or for `basic.get`, with repeats.")
 	AMQPLetters     = door.counter("amqp_dead_letters_total", "Dead letters that were `routed`, or `dropped` for lack of a queue.", "vhost", "outcome")
 	AMQPErrors      = door.counter("amqp_errors_total", "Errors with which the server has closed a `channel` or a `connection`.", "closed")
+
+	AMQPExchangeUnroutable = door.counter("amqp_exchange_unroutable_messages_total", "Unroutable messages by the exchange to which they were published; "+
+		"`amq.default` is the default exchange. Replies to a gone queue whose name the server chose do not count. A series begins with its first message.",
+		"vhost", "exchange")
+	AMQPStore = door.gauge("amqp_store_info", "Always 1, for the stores with the messages and the dead letters of a virtual host.", "vhost", "store")
 )
 
-var queues = section("Queues of AMQP", "The leader reports these if it has `--listen-amqp`, for each queue whose durable has [series of its own](#limits). "+
-	"`perdure amqp queues --sort ready` finds the longest queues among all.")
+var queues = section("Queues of AMQP", "The leader of the virtual host's cluster reports these if it has `--listen-amqp`, within the [limits](#limits). "+
+	"A new leader continues the counters, so use `max` over the servers, not `sum`.")
 
 // Metrics of the queues of AMQP.
 var (
 	AMQPQueueReady     = queues.gauge("amqp_queue_ready_messages", "Messages that wait for a consumer.", "vhost", "queue")
 	AMQPQueueUnacked   = queues.gauge("amqp_queue_unacked_messages", "Messages that channels hold.", "vhost", "queue")
 	AMQPQueueConsumers = queues.gauge("amqp_queue_consumers", "Consumers at all servers.", "vhost", "queue")
+	AMQPQueueOldest    = queues.gauge("amqp_queue_oldest_seconds", "How long the oldest message has been in the queue, delivered or not.", "vhost", "queue")
+	AMQPQueuePurpose   = queues.gauge("amqp_queue_purpose_info", "1 for a queue that [needs no consumer](monitoring.md#alerts-by-queue): `delay` or `parking`.",
+		"vhost", "queue", "purpose")
+
+	AMQPQueueAcknowledged = queues.counter("amqp_queue_acknowledged_messages_total", "Messages that consumers acknowledged.", "vhost", "queue")
+	AMQPQueueLetters      = queues.counter("amqp_queue_dead_letters_total",
+		"Messages that were rejected, expired or passed a limit, in a queue with a dead letter exchange.", "vhost", "queue")
+	AMQPQueueDropped   = queues.counter("amqp_queue_dropped_letters_total", "Of these: letters that were deleted for lack of a route.", "vhost", "queue")
+	AMQPQueueDiscarded = queues.counter("amqp_queue_discarded_messages_total",
+		"Messages that were deleted instead, because the queue has no dead letter exchange. Temporary queues have no series.", "vhost", "queue")
+
+	AMQPWaitingLetters = queues.gauge("amqp_waiting_letters", "Dead letters of `queue` that wait for the queue `target`, or without one for a route. "+
+		"The series without a queue has the letters that the server has not routed yet.", "vhost", "queue", "target")
+	AMQPOldestLetter = queues.gauge("amqp_oldest_letter_seconds", "How long the oldest of them has waited.", "vhost", "queue", "target")
+	AMQPUnlisted     = queues.gauge("amqp_unlisted_queues", "Queues that have no series of their own.", "vhost")
 )
 
 var peers = section("Other servers", "A server reports those that share a cluster with it. A core server also reports the other core servers.")

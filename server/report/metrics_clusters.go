@@ -28,7 +28,7 @@ func (rep *Reporter) collectClusters(ctx context.Context, out *table.Scrape, v *
 	// Each cluster offers a few durables even if there are more clusters than places.
 	share := max(table.MaxDurables/max(len(running), 1), 4)
 	surveys := surveyAll(ctx, running, service.Choice{Most: share, Total: share})
-	c := clusterScrape{out: out, backlogs: rep.Backlogs, durables: table.MaxDurables, stores: table.MaxStores, timed: table.MaxTimedClusters}
+	c := clusterScrape{out: out, durables: table.MaxDurables, stores: table.MaxStores, timed: table.MaxTimedClusters}
 	for i := range v.Clusters {
 		view := &v.Clusters[i]
 		h := byCluster[view.ID]
@@ -55,6 +55,7 @@ func (rep *Reporter) collectClusters(ctx context.Context, out *table.Scrape, v *
 		c.otherStores = nil
 	}
 	c.rest()
+	rep.collectBacklogs(ctx, out, v, surveys)
 }
 
 // reportStandby reports the standby site of a cluster that this server leads. sites may be nil.
@@ -87,7 +88,6 @@ func standing(h *hosted.Service) int {
 // clusterScrape reports clusters within the limits of a scrape, and sums up the rest.
 type clusterScrape struct {
 	out                     *table.Scrape
-	backlogs                table.Backlogs
 	durables, stores, timed int // places that are left
 
 	otherTimes  *clusterTimes      // nil while all have a place
@@ -172,14 +172,6 @@ func (c *clusterScrape) store(view *catalog.ClusterView, st *service.StoreFlow, 
 	st.Durables = st.Durables[:min(len(st.Durables), c.durables)]
 	c.durables -= len(st.Durables)
 	reportStore(c.out, view.Name, st, leads)
-	if leads && len(st.Durables) > 0 {
-		list := make([]table.Backlog, len(st.Durables))
-		for i := range list {
-			d := &st.Durables[i]
-			list[i] = table.Backlog{Durable: d.Name, Ready: d.Pending - min(d.Pending, d.Unacked+d.Ending), Unacked: d.Unacked}
-		}
-		c.backlogs(c.out, st.Name, list)
-	}
 	if defined := view.Store(st.ID); defined != nil && leads {
 		if defined.MessageLimit > 0 {
 			c.out.Value(table.MessageLimit, float64(defined.MessageLimit), view.Name, st.Name)

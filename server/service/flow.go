@@ -44,7 +44,6 @@ type DurableFlow struct {
 	Kind    durable.Kind
 	Ordered bool // by key
 	Stuck   Stuck
-	Ending  uint64 // of Pending: they have failed or are leaving, so no subscriber gets them
 	Flow
 }
 
@@ -99,8 +98,6 @@ func (s *Service) Flows(c Choice, now cluster.Now) []StoreFlow {
 			f.Tally = d.Tally()
 			_, f.Ordered = orderOf(d.Durable)
 			f.Stuck = s.Stuck(d.ID())
-			f.Ending, _ = s.Failed(d.ID())
-			f.Ending += s.Leaving(d.Durable)
 			v.Durables = append(v.Durables, f)
 		}
 		flows[i] = v.StoreFlow
