@@ -71,6 +71,7 @@ var outsiderCalls = map[string]struct{ request, ends string }{
 	"LeadCluster":        {request: `service: "main-1"`},
 	"LockRealm":          {request: `owner: "ann" lease_ms: 60000`},
 	"UnlockRealm":        {request: `owner: "ann"`},
+	"MoveMessages":       {ends: "INVALID_ARGUMENT"},                                  // the store has no queues
 	"PurgeMessages":      {request: `ids: 1 dry_run: true`, ends: "INVALID_ARGUMENT"}, // the leader has no such message
 	"ReleaseGroup":       {request: `group: "idle"`},
 	"ResolveSubjects":    {request: `subjects: "flights.las"`},

@@ -136,7 +136,7 @@ var methods = map[string]method{
 
 	perdurepb.Admin_ListStores_FullMethodName:        {ofNames, aboutStore, unaudited},
 	perdurepb.Admin_ListDurables_FullMethodName:      {ofNames, aboutStore, unaudited},
-	perdurepb.Admin_AskGateway_FullMethodName:        {ofNames, onRealm(realm.MayReadRealm), unaudited},
+	perdurepb.Admin_AskGateway_FullMethodName:        {ofTexts, onRealm(realm.MayReadRealm), unaudited},
 	perdurepb.Admin_ListClients_FullMethodName:       {ofNames, onRealm(realm.MayReadRealm), unaudited},
 	perdurepb.Admin_DeleteDurable_FullMethodName:     {ofNames, onStore, 0},
 	perdurepb.Admin_DeleteIdleDurable_FullMethodName: {ofNames, onStore, 0},
@@ -153,6 +153,7 @@ var methods = map[string]method{
 	perdurepb.Admin_DisconnectClient_FullMethodName:   {ofNames, onAllClusters, 0},
 	perdurepb.Admin_DeadLetters_FullMethodName:        {ofIDs, onStore, unaudited},
 	perdurepb.Admin_RecoverMessages_FullMethodName:    {ofOneBatch, onStore, 0},
+	perdurepb.Admin_MoveMessages_FullMethodName:       {ofOneBatch, onStore, 0},
 	perdurepb.Admin_RedriveDeadLetters_FullMethodName: {ofIDs, onStore, 0},
 	perdurepb.Admin_PurgeDeadLetters_FullMethodName:   {ofIDs, onStore, 0},
 

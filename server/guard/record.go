@@ -71,6 +71,10 @@ func resultOf(answer any) string {
 	switch m := answer.(type) {
 	case *perdurepb.ApplyRealmResponse:
 		revision = m.GetRevision()
+	case *perdurepb.MoveMessagesResponse:
+		if m != nil {
+			return fmt.Sprintf(", %d moved", m.GetMoved())
+		}
 	case *perdurepb.EnsureEndpointResponse:
 		revision = m.GetRevision()
 	}
@@ -119,6 +123,8 @@ func objectOf(request any) string {
 			of = "durable " + m.GetDurable() + " of " + of
 		}
 		return fmt.Sprintf("messages %s of %s", idsOf(m.GetIds()), of) + map[bool]string{true: " (dry run)"}[m.GetDryRun()]
+	case *perdurepb.MoveMessagesRequest:
+		return fmt.Sprintf("durable %s of store %s to durable %s: messages %s", m.GetDurable(), m.GetStore(), m.GetTo(), idsOf(m.GetIds()))
 	case *perdurepb.PauseDurableRequest:
 		return fmt.Sprintf("durable %s of store %s", m.GetDurable(), m.GetStore()) + map[bool]string{true: " paused", false: " resumed"}[m.GetPaused()]
 	case *perdurepb.PauseLinkRequest:

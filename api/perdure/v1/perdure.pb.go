@@ -12613,6 +12613,191 @@ func (x *PurgeMessagesResponse) GetLineage() uint64 {
 	return 0
 }
 
+type MoveMessagesRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Store         string                 `protobuf:"bytes,1,opt,name=store,proto3" json:"store,omitempty"`        // with the messages of a virtual host
+	Durable       string                 `protobuf:"bytes,2,opt,name=durable,proto3" json:"durable,omitempty"`    // of the queue that has the messages
+	To            string                 `protobuf:"bytes,3,opt,name=to,proto3" json:"to,omitempty"`              // the durable of the queue that gets them
+	Ids           []uint64               `protobuf:"varint,4,rep,packed,name=ids,proto3" json:"ids,omitempty"`    // 1 to 2,048, ascending
+	Lineage       uint64                 `protobuf:"fixed64,5,opt,name=lineage,proto3" json:"lineage,omitempty"`  // of the store, in which the ids were seen
+	Batch         []byte                 `protobuf:"bytes,6,opt,name=batch,proto3" json:"batch,omitempty"`        // a copy for each id; not compressed
+	Entry         string                 `protobuf:"bytes,7,opt,name=entry,proto3" json:"entry,omitempty"`        // the key of the target in the topology
+	Revision      uint64                 `protobuf:"varint,8,opt,name=revision,proto3" json:"revision,omitempty"` // that this key must have. A deleted queue keeps its durable for a moment
+	Key           []byte                 `protobuf:"bytes,9,opt,name=key,proto3" json:"key,omitempty"`            // 16 random bytes; a repeat has the same
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *MoveMessagesRequest) Reset() {
+	*x = MoveMessagesRequest{}
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[153]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *MoveMessagesRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*MoveMessagesRequest) ProtoMessage() {}
+
+func (x *MoveMessagesRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[153]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use MoveMessagesRequest.ProtoReflect.Descriptor instead.
+func (*MoveMessagesRequest) Descriptor() ([]byte, []int) {
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{153}
+}
+
+func (x *MoveMessagesRequest) GetStore() string {
+	if x != nil {
+		return x.Store
+	}
+	return ""
+}
+
+func (x *MoveMessagesRequest) GetDurable() string {
+	if x != nil {
+		return x.Durable
+	}
+	return ""
+}
+
+func (x *MoveMessagesRequest) GetTo() string {
+	if x != nil {
+		return x.To
+	}
+	return ""
+}
+
+func (x *MoveMessagesRequest) GetIds() []uint64 {
+	if x != nil {
+		return x.Ids
+	}
+	return nil
+}
+
+func (x *MoveMessagesRequest) GetLineage() uint64 {
+	if x != nil {
+		return x.Lineage
+	}
+	return 0
+}
+
+func (x *MoveMessagesRequest) GetBatch() []byte {
+	if x != nil {
+		return x.Batch
+	}
+	return nil
+}
+
+func (x *MoveMessagesRequest) GetEntry() string {
+	if x != nil {
+		return x.Entry
+	}
+	return ""
+}
+
+func (x *MoveMessagesRequest) GetRevision() uint64 {
+	if x != nil {
+		return x.Revision
+	}
+	return 0
+}
+
+func (x *MoveMessagesRequest) GetKey() []byte {
+	if x != nil {
+		return x.Key
+	}
+	return nil
+}
+
+// The messages that no number counts have left the queue in another way.
+type MoveMessagesResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Moved         uint64                 `protobuf:"varint,1,opt,name=moved,proto3" json:"moved,omitempty"`
+	Held          uint64                 `protobuf:"varint,2,opt,name=held,proto3" json:"held,omitempty"`                   // they stay, because consumers hold them
+	NoRoom        uint64                 `protobuf:"varint,3,opt,name=no_room,json=noRoom,proto3" json:"no_room,omitempty"` // they stay, because they would pass a limit of the target
+	Repeated      bool                   `protobuf:"varint,4,opt,name=repeated,proto3" json:"repeated,omitempty"`           // moved is that of an earlier call with the key; a new key gives the other numbers
+	Full          string                 `protobuf:"bytes,5,opt,name=full,proto3" json:"full,omitempty"`                    // nothing has moved, because the store has no room for this reason; fewer messages may fit
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *MoveMessagesResponse) Reset() {
+	*x = MoveMessagesResponse{}
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[154]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *MoveMessagesResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*MoveMessagesResponse) ProtoMessage() {}
+
+func (x *MoveMessagesResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[154]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use MoveMessagesResponse.ProtoReflect.Descriptor instead.
+func (*MoveMessagesResponse) Descriptor() ([]byte, []int) {
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{154}
+}
+
+func (x *MoveMessagesResponse) GetMoved() uint64 {
+	if x != nil {
+		return x.Moved
+	}
+	return 0
+}
+
+func (x *MoveMessagesResponse) GetHeld() uint64 {
+	if x != nil {
+		return x.Held
+	}
+	return 0
+}
+
+func (x *MoveMessagesResponse) GetNoRoom() uint64 {
+	if x != nil {
+		return x.NoRoom
+	}
+	return 0
+}
+
+func (x *MoveMessagesResponse) GetRepeated() bool {
+	if x != nil {
+		return x.Repeated
+	}
+	return false
+}
+
+func (x *MoveMessagesResponse) GetFull() string {
+	if x != nil {
+		return x.Full
+	}
+	return ""
+}
+
 type PauseDurableRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Cluster       string                 `protobuf:"bytes,1,opt,name=cluster,proto3" json:"cluster,omitempty"`
@@ -12625,7 +12810,7 @@ type PauseDurableRequest struct {
 
 func (x *PauseDurableRequest) Reset() {
 	*x = PauseDurableRequest{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[153]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[155]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12637,7 +12822,7 @@ func (x *PauseDurableRequest) String() string {
 func (*PauseDurableRequest) ProtoMessage() {}
 
 func (x *PauseDurableRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[153]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[155]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12650,7 +12835,7 @@ func (x *PauseDurableRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PauseDurableRequest.ProtoReflect.Descriptor instead.
 func (*PauseDurableRequest) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{153}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{155}
 }
 
 func (x *PauseDurableRequest) GetCluster() string {
@@ -12689,7 +12874,7 @@ type PauseDurableResponse struct {
 
 func (x *PauseDurableResponse) Reset() {
 	*x = PauseDurableResponse{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[154]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[156]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12701,7 +12886,7 @@ func (x *PauseDurableResponse) String() string {
 func (*PauseDurableResponse) ProtoMessage() {}
 
 func (x *PauseDurableResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[154]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[156]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12714,7 +12899,7 @@ func (x *PauseDurableResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PauseDurableResponse.ProtoReflect.Descriptor instead.
 func (*PauseDurableResponse) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{154}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{156}
 }
 
 type RewindDurableRequest struct {
@@ -12729,7 +12914,7 @@ type RewindDurableRequest struct {
 
 func (x *RewindDurableRequest) Reset() {
 	*x = RewindDurableRequest{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[155]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[157]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12741,7 +12926,7 @@ func (x *RewindDurableRequest) String() string {
 func (*RewindDurableRequest) ProtoMessage() {}
 
 func (x *RewindDurableRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[155]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[157]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12754,7 +12939,7 @@ func (x *RewindDurableRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RewindDurableRequest.ProtoReflect.Descriptor instead.
 func (*RewindDurableRequest) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{155}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{157}
 }
 
 func (x *RewindDurableRequest) GetCluster() string {
@@ -12794,7 +12979,7 @@ type RewindDurableResponse struct {
 
 func (x *RewindDurableResponse) Reset() {
 	*x = RewindDurableResponse{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[156]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[158]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12806,7 +12991,7 @@ func (x *RewindDurableResponse) String() string {
 func (*RewindDurableResponse) ProtoMessage() {}
 
 func (x *RewindDurableResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[156]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[158]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12819,7 +13004,7 @@ func (x *RewindDurableResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RewindDurableResponse.ProtoReflect.Descriptor instead.
 func (*RewindDurableResponse) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{156}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{158}
 }
 
 func (x *RewindDurableResponse) GetFromId() uint64 {
@@ -12844,7 +13029,7 @@ type UnsubscribeRequest struct {
 
 func (x *UnsubscribeRequest) Reset() {
 	*x = UnsubscribeRequest{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[157]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[159]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12856,7 +13041,7 @@ func (x *UnsubscribeRequest) String() string {
 func (*UnsubscribeRequest) ProtoMessage() {}
 
 func (x *UnsubscribeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[157]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[159]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12869,7 +13054,7 @@ func (x *UnsubscribeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UnsubscribeRequest.ProtoReflect.Descriptor instead.
 func (*UnsubscribeRequest) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{157}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{159}
 }
 
 func (x *UnsubscribeRequest) GetEndpoint() string {
@@ -12934,7 +13119,7 @@ type UnsubscribeOnceRequest struct {
 
 func (x *UnsubscribeOnceRequest) Reset() {
 	*x = UnsubscribeOnceRequest{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[158]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[160]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12946,7 +13131,7 @@ func (x *UnsubscribeOnceRequest) String() string {
 func (*UnsubscribeOnceRequest) ProtoMessage() {}
 
 func (x *UnsubscribeOnceRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[158]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[160]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12959,7 +13144,7 @@ func (x *UnsubscribeOnceRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UnsubscribeOnceRequest.ProtoReflect.Descriptor instead.
 func (*UnsubscribeOnceRequest) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{158}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{160}
 }
 
 func (x *UnsubscribeOnceRequest) GetEndpoint() string {
@@ -13005,7 +13190,7 @@ type UnsubscribeResponse struct {
 
 func (x *UnsubscribeResponse) Reset() {
 	*x = UnsubscribeResponse{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[159]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[161]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13017,7 +13202,7 @@ func (x *UnsubscribeResponse) String() string {
 func (*UnsubscribeResponse) ProtoMessage() {}
 
 func (x *UnsubscribeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[159]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[161]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13030,7 +13215,7 @@ func (x *UnsubscribeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UnsubscribeResponse.ProtoReflect.Descriptor instead.
 func (*UnsubscribeResponse) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{159}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{161}
 }
 
 type EnsureEndpointRequest struct {
@@ -13051,7 +13236,7 @@ type EnsureEndpointRequest struct {
 
 func (x *EnsureEndpointRequest) Reset() {
 	*x = EnsureEndpointRequest{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[160]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[162]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13063,7 +13248,7 @@ func (x *EnsureEndpointRequest) String() string {
 func (*EnsureEndpointRequest) ProtoMessage() {}
 
 func (x *EnsureEndpointRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[160]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[162]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13076,7 +13261,7 @@ func (x *EnsureEndpointRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EnsureEndpointRequest.ProtoReflect.Descriptor instead.
 func (*EnsureEndpointRequest) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{160}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{162}
 }
 
 func (x *EnsureEndpointRequest) GetName() string {
@@ -13161,7 +13346,7 @@ type EnsureEndpointResponse struct {
 
 func (x *EnsureEndpointResponse) Reset() {
 	*x = EnsureEndpointResponse{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[161]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[163]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13173,7 +13358,7 @@ func (x *EnsureEndpointResponse) String() string {
 func (*EnsureEndpointResponse) ProtoMessage() {}
 
 func (x *EnsureEndpointResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[161]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[163]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13186,7 +13371,7 @@ func (x *EnsureEndpointResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EnsureEndpointResponse.ProtoReflect.Descriptor instead.
 func (*EnsureEndpointResponse) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{161}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{163}
 }
 
 func (x *EnsureEndpointResponse) GetRevision() uint64 {
@@ -13225,7 +13410,7 @@ type ListClientsRequest struct {
 
 func (x *ListClientsRequest) Reset() {
 	*x = ListClientsRequest{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[162]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[164]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13237,7 +13422,7 @@ func (x *ListClientsRequest) String() string {
 func (*ListClientsRequest) ProtoMessage() {}
 
 func (x *ListClientsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[162]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[164]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13250,7 +13435,7 @@ func (x *ListClientsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListClientsRequest.ProtoReflect.Descriptor instead.
 func (*ListClientsRequest) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{162}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{164}
 }
 
 type ListClientsResponse struct {
@@ -13264,7 +13449,7 @@ type ListClientsResponse struct {
 
 func (x *ListClientsResponse) Reset() {
 	*x = ListClientsResponse{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[163]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[165]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13276,7 +13461,7 @@ func (x *ListClientsResponse) String() string {
 func (*ListClientsResponse) ProtoMessage() {}
 
 func (x *ListClientsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[163]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[165]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13289,7 +13474,7 @@ func (x *ListClientsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListClientsResponse.ProtoReflect.Descriptor instead.
 func (*ListClientsResponse) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{163}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{165}
 }
 
 func (x *ListClientsResponse) GetServer() string {
@@ -13328,7 +13513,7 @@ type ClientInfo struct {
 
 func (x *ClientInfo) Reset() {
 	*x = ClientInfo{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[164]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[166]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13340,7 +13525,7 @@ func (x *ClientInfo) String() string {
 func (*ClientInfo) ProtoMessage() {}
 
 func (x *ClientInfo) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[164]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[166]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13353,7 +13538,7 @@ func (x *ClientInfo) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ClientInfo.ProtoReflect.Descriptor instead.
 func (*ClientInfo) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{164}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{166}
 }
 
 func (x *ClientInfo) GetProcess() uint64 {
@@ -13422,7 +13607,7 @@ type ClientStream struct {
 
 func (x *ClientStream) Reset() {
 	*x = ClientStream{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[165]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[167]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13434,7 +13619,7 @@ func (x *ClientStream) String() string {
 func (*ClientStream) ProtoMessage() {}
 
 func (x *ClientStream) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[165]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[167]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13447,7 +13632,7 @@ func (x *ClientStream) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ClientStream.ProtoReflect.Descriptor instead.
 func (*ClientStream) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{165}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{167}
 }
 
 func (x *ClientStream) GetWhat() string {
@@ -13523,7 +13708,7 @@ type DisconnectClientRequest struct {
 
 func (x *DisconnectClientRequest) Reset() {
 	*x = DisconnectClientRequest{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[166]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[168]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13535,7 +13720,7 @@ func (x *DisconnectClientRequest) String() string {
 func (*DisconnectClientRequest) ProtoMessage() {}
 
 func (x *DisconnectClientRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[166]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[168]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13548,7 +13733,7 @@ func (x *DisconnectClientRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DisconnectClientRequest.ProtoReflect.Descriptor instead.
 func (*DisconnectClientRequest) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{166}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{168}
 }
 
 func (x *DisconnectClientRequest) GetClient() string {
@@ -13574,7 +13759,7 @@ type DisconnectClientResponse struct {
 
 func (x *DisconnectClientResponse) Reset() {
 	*x = DisconnectClientResponse{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[167]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[169]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13586,7 +13771,7 @@ func (x *DisconnectClientResponse) String() string {
 func (*DisconnectClientResponse) ProtoMessage() {}
 
 func (x *DisconnectClientResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[167]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[169]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13599,7 +13784,7 @@ func (x *DisconnectClientResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DisconnectClientResponse.ProtoReflect.Descriptor instead.
 func (*DisconnectClientResponse) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{167}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{169}
 }
 
 func (x *DisconnectClientResponse) GetStreams() uint64 {
@@ -13620,7 +13805,7 @@ type AskGatewayRequest struct {
 
 func (x *AskGatewayRequest) Reset() {
 	*x = AskGatewayRequest{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[168]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[170]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13632,7 +13817,7 @@ func (x *AskGatewayRequest) String() string {
 func (*AskGatewayRequest) ProtoMessage() {}
 
 func (x *AskGatewayRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[168]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[170]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13645,7 +13830,7 @@ func (x *AskGatewayRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AskGatewayRequest.ProtoReflect.Descriptor instead.
 func (*AskGatewayRequest) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{168}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{170}
 }
 
 func (x *AskGatewayRequest) GetGateway() string {
@@ -13672,7 +13857,7 @@ type AskGatewayResponse struct {
 
 func (x *AskGatewayResponse) Reset() {
 	*x = AskGatewayResponse{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[169]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[171]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13684,7 +13869,7 @@ func (x *AskGatewayResponse) String() string {
 func (*AskGatewayResponse) ProtoMessage() {}
 
 func (x *AskGatewayResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[169]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[171]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13697,7 +13882,7 @@ func (x *AskGatewayResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AskGatewayResponse.ProtoReflect.Descriptor instead.
 func (*AskGatewayResponse) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{169}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{171}
 }
 
 func (x *AskGatewayResponse) GetServer() string {
@@ -13722,7 +13907,7 @@ type CoreServersRequest struct {
 
 func (x *CoreServersRequest) Reset() {
 	*x = CoreServersRequest{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[170]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[172]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13734,7 +13919,7 @@ func (x *CoreServersRequest) String() string {
 func (*CoreServersRequest) ProtoMessage() {}
 
 func (x *CoreServersRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[170]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[172]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13747,7 +13932,7 @@ func (x *CoreServersRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CoreServersRequest.ProtoReflect.Descriptor instead.
 func (*CoreServersRequest) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{170}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{172}
 }
 
 type CoreServersResponse struct {
@@ -13761,7 +13946,7 @@ type CoreServersResponse struct {
 
 func (x *CoreServersResponse) Reset() {
 	*x = CoreServersResponse{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[171]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[173]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13773,7 +13958,7 @@ func (x *CoreServersResponse) String() string {
 func (*CoreServersResponse) ProtoMessage() {}
 
 func (x *CoreServersResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[171]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[173]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13786,7 +13971,7 @@ func (x *CoreServersResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CoreServersResponse.ProtoReflect.Descriptor instead.
 func (*CoreServersResponse) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{171}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{173}
 }
 
 func (x *CoreServersResponse) GetRevision() uint64 {
@@ -13822,7 +14007,7 @@ type CoreServer struct {
 
 func (x *CoreServer) Reset() {
 	*x = CoreServer{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[172]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[174]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13834,7 +14019,7 @@ func (x *CoreServer) String() string {
 func (*CoreServer) ProtoMessage() {}
 
 func (x *CoreServer) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[172]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[174]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13847,7 +14032,7 @@ func (x *CoreServer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CoreServer.ProtoReflect.Descriptor instead.
 func (*CoreServer) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{172}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{174}
 }
 
 func (x *CoreServer) GetName() string {
@@ -13889,7 +14074,7 @@ type ChangeCoreServersRequest struct {
 
 func (x *ChangeCoreServersRequest) Reset() {
 	*x = ChangeCoreServersRequest{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[173]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[175]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13901,7 +14086,7 @@ func (x *ChangeCoreServersRequest) String() string {
 func (*ChangeCoreServersRequest) ProtoMessage() {}
 
 func (x *ChangeCoreServersRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[173]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[175]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13914,7 +14099,7 @@ func (x *ChangeCoreServersRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeCoreServersRequest.ProtoReflect.Descriptor instead.
 func (*ChangeCoreServersRequest) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{173}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{175}
 }
 
 func (x *ChangeCoreServersRequest) GetServers() []string {
@@ -13947,7 +14132,7 @@ type ChangeCoreServersResponse struct {
 
 func (x *ChangeCoreServersResponse) Reset() {
 	*x = ChangeCoreServersResponse{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[174]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[176]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13959,7 +14144,7 @@ func (x *ChangeCoreServersResponse) String() string {
 func (*ChangeCoreServersResponse) ProtoMessage() {}
 
 func (x *ChangeCoreServersResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[174]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[176]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13972,7 +14157,7 @@ func (x *ChangeCoreServersResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeCoreServersResponse.ProtoReflect.Descriptor instead.
 func (*ChangeCoreServersResponse) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{174}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{176}
 }
 
 func (x *ChangeCoreServersResponse) GetRevision() uint64 {
@@ -13993,7 +14178,7 @@ type RemoveServerRequest struct {
 
 func (x *RemoveServerRequest) Reset() {
 	*x = RemoveServerRequest{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[175]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[177]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14005,7 +14190,7 @@ func (x *RemoveServerRequest) String() string {
 func (*RemoveServerRequest) ProtoMessage() {}
 
 func (x *RemoveServerRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[175]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[177]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14018,7 +14203,7 @@ func (x *RemoveServerRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveServerRequest.ProtoReflect.Descriptor instead.
 func (*RemoveServerRequest) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{175}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{177}
 }
 
 func (x *RemoveServerRequest) GetServer() string {
@@ -14051,7 +14236,7 @@ type RemoveServerResponse struct {
 
 func (x *RemoveServerResponse) Reset() {
 	*x = RemoveServerResponse{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[176]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[178]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14063,7 +14248,7 @@ func (x *RemoveServerResponse) String() string {
 func (*RemoveServerResponse) ProtoMessage() {}
 
 func (x *RemoveServerResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[176]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[178]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14076,7 +14261,7 @@ func (x *RemoveServerResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveServerResponse.ProtoReflect.Descriptor instead.
 func (*RemoveServerResponse) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{176}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{178}
 }
 
 func (x *RemoveServerResponse) GetRemoved() bool {
@@ -14095,7 +14280,7 @@ type RaiseLevelRequest struct {
 
 func (x *RaiseLevelRequest) Reset() {
 	*x = RaiseLevelRequest{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[177]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[179]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14107,7 +14292,7 @@ func (x *RaiseLevelRequest) String() string {
 func (*RaiseLevelRequest) ProtoMessage() {}
 
 func (x *RaiseLevelRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[177]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[179]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14120,7 +14305,7 @@ func (x *RaiseLevelRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RaiseLevelRequest.ProtoReflect.Descriptor instead.
 func (*RaiseLevelRequest) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{177}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{179}
 }
 
 func (x *RaiseLevelRequest) GetCluster() string {
@@ -14140,7 +14325,7 @@ type RaiseLevelResponse struct {
 
 func (x *RaiseLevelResponse) Reset() {
 	*x = RaiseLevelResponse{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[178]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[180]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14152,7 +14337,7 @@ func (x *RaiseLevelResponse) String() string {
 func (*RaiseLevelResponse) ProtoMessage() {}
 
 func (x *RaiseLevelResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[178]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[180]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14165,7 +14350,7 @@ func (x *RaiseLevelResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RaiseLevelResponse.ProtoReflect.Descriptor instead.
 func (*RaiseLevelResponse) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{178}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{180}
 }
 
 func (x *RaiseLevelResponse) GetBefore() uint32 {
@@ -14194,7 +14379,7 @@ type PutUserRequest struct {
 
 func (x *PutUserRequest) Reset() {
 	*x = PutUserRequest{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[179]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[181]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14206,7 +14391,7 @@ func (x *PutUserRequest) String() string {
 func (*PutUserRequest) ProtoMessage() {}
 
 func (x *PutUserRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[179]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[181]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14219,7 +14404,7 @@ func (x *PutUserRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PutUserRequest.ProtoReflect.Descriptor instead.
 func (*PutUserRequest) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{179}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{181}
 }
 
 func (x *PutUserRequest) GetName() string {
@@ -14259,7 +14444,7 @@ type PutUserResponse struct {
 
 func (x *PutUserResponse) Reset() {
 	*x = PutUserResponse{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[180]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[182]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14271,7 +14456,7 @@ func (x *PutUserResponse) String() string {
 func (*PutUserResponse) ProtoMessage() {}
 
 func (x *PutUserResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[180]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[182]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14284,7 +14469,7 @@ func (x *PutUserResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PutUserResponse.ProtoReflect.Descriptor instead.
 func (*PutUserResponse) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{180}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{182}
 }
 
 func (x *PutUserResponse) GetDefined() bool {
@@ -14303,7 +14488,7 @@ type RemoveUserRequest struct {
 
 func (x *RemoveUserRequest) Reset() {
 	*x = RemoveUserRequest{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[181]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[183]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14315,7 +14500,7 @@ func (x *RemoveUserRequest) String() string {
 func (*RemoveUserRequest) ProtoMessage() {}
 
 func (x *RemoveUserRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[181]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[183]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14328,7 +14513,7 @@ func (x *RemoveUserRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveUserRequest.ProtoReflect.Descriptor instead.
 func (*RemoveUserRequest) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{181}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{183}
 }
 
 func (x *RemoveUserRequest) GetName() string {
@@ -14346,7 +14531,7 @@ type RemoveUserResponse struct {
 
 func (x *RemoveUserResponse) Reset() {
 	*x = RemoveUserResponse{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[182]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[184]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14358,7 +14543,7 @@ func (x *RemoveUserResponse) String() string {
 func (*RemoveUserResponse) ProtoMessage() {}
 
 func (x *RemoveUserResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[182]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[184]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14371,7 +14556,7 @@ func (x *RemoveUserResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveUserResponse.ProtoReflect.Descriptor instead.
 func (*RemoveUserResponse) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{182}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{184}
 }
 
 type ListUsersRequest struct {
@@ -14382,7 +14567,7 @@ type ListUsersRequest struct {
 
 func (x *ListUsersRequest) Reset() {
 	*x = ListUsersRequest{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[183]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[185]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14394,7 +14579,7 @@ func (x *ListUsersRequest) String() string {
 func (*ListUsersRequest) ProtoMessage() {}
 
 func (x *ListUsersRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[183]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[185]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14407,7 +14592,7 @@ func (x *ListUsersRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListUsersRequest.ProtoReflect.Descriptor instead.
 func (*ListUsersRequest) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{183}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{185}
 }
 
 type ListUsersResponse struct {
@@ -14420,7 +14605,7 @@ type ListUsersResponse struct {
 
 func (x *ListUsersResponse) Reset() {
 	*x = ListUsersResponse{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[184]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[186]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14432,7 +14617,7 @@ func (x *ListUsersResponse) String() string {
 func (*ListUsersResponse) ProtoMessage() {}
 
 func (x *ListUsersResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[184]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[186]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14445,7 +14630,7 @@ func (x *ListUsersResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListUsersResponse.ProtoReflect.Descriptor instead.
 func (*ListUsersResponse) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{184}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{186}
 }
 
 func (x *ListUsersResponse) GetUsers() []*User {
@@ -14473,7 +14658,7 @@ type User struct {
 
 func (x *User) Reset() {
 	*x = User{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[185]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[187]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14485,7 +14670,7 @@ func (x *User) String() string {
 func (*User) ProtoMessage() {}
 
 func (x *User) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[185]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[187]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14498,7 +14683,7 @@ func (x *User) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use User.ProtoReflect.Descriptor instead.
 func (*User) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{185}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{187}
 }
 
 func (x *User) GetName() string {
@@ -14530,7 +14715,7 @@ type ExportUsersRequest struct {
 
 func (x *ExportUsersRequest) Reset() {
 	*x = ExportUsersRequest{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[186]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[188]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14542,7 +14727,7 @@ func (x *ExportUsersRequest) String() string {
 func (*ExportUsersRequest) ProtoMessage() {}
 
 func (x *ExportUsersRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[186]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[188]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14555,7 +14740,7 @@ func (x *ExportUsersRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExportUsersRequest.ProtoReflect.Descriptor instead.
 func (*ExportUsersRequest) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{186}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{188}
 }
 
 type ExportUsersResponse struct {
@@ -14567,7 +14752,7 @@ type ExportUsersResponse struct {
 
 func (x *ExportUsersResponse) Reset() {
 	*x = ExportUsersResponse{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[187]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[189]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14579,7 +14764,7 @@ func (x *ExportUsersResponse) String() string {
 func (*ExportUsersResponse) ProtoMessage() {}
 
 func (x *ExportUsersResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[187]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[189]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14592,7 +14777,7 @@ func (x *ExportUsersResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExportUsersResponse.ProtoReflect.Descriptor instead.
 func (*ExportUsersResponse) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{187}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{189}
 }
 
 func (x *ExportUsersResponse) GetUsers() []*UserHash {
@@ -14612,7 +14797,7 @@ type UserHash struct {
 
 func (x *UserHash) Reset() {
 	*x = UserHash{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[188]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[190]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14624,7 +14809,7 @@ func (x *UserHash) String() string {
 func (*UserHash) ProtoMessage() {}
 
 func (x *UserHash) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[188]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[190]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14637,7 +14822,7 @@ func (x *UserHash) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UserHash.ProtoReflect.Descriptor instead.
 func (*UserHash) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{188}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{190}
 }
 
 func (x *UserHash) GetName() string {
@@ -14663,7 +14848,7 @@ type StopServerRequest struct {
 
 func (x *StopServerRequest) Reset() {
 	*x = StopServerRequest{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[189]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[191]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14675,7 +14860,7 @@ func (x *StopServerRequest) String() string {
 func (*StopServerRequest) ProtoMessage() {}
 
 func (x *StopServerRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[189]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[191]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14688,7 +14873,7 @@ func (x *StopServerRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StopServerRequest.ProtoReflect.Descriptor instead.
 func (*StopServerRequest) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{189}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{191}
 }
 
 func (x *StopServerRequest) GetServer() string {
@@ -14706,7 +14891,7 @@ type StopServerResponse struct {
 
 func (x *StopServerResponse) Reset() {
 	*x = StopServerResponse{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[190]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[192]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14718,7 +14903,7 @@ func (x *StopServerResponse) String() string {
 func (*StopServerResponse) ProtoMessage() {}
 
 func (x *StopServerResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[190]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[192]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14731,7 +14916,7 @@ func (x *StopServerResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StopServerResponse.ProtoReflect.Descriptor instead.
 func (*StopServerResponse) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{190}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{192}
 }
 
 type StatusRequest struct {
@@ -14746,7 +14931,7 @@ type StatusRequest struct {
 
 func (x *StatusRequest) Reset() {
 	*x = StatusRequest{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[191]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[193]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14758,7 +14943,7 @@ func (x *StatusRequest) String() string {
 func (*StatusRequest) ProtoMessage() {}
 
 func (x *StatusRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[191]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[193]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14771,7 +14956,7 @@ func (x *StatusRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StatusRequest.ProtoReflect.Descriptor instead.
 func (*StatusRequest) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{191}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{193}
 }
 
 func (x *StatusRequest) GetProcessOnly() bool {
@@ -14829,7 +15014,7 @@ type StatusResponse struct {
 
 func (x *StatusResponse) Reset() {
 	*x = StatusResponse{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[192]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[194]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14841,7 +15026,7 @@ func (x *StatusResponse) String() string {
 func (*StatusResponse) ProtoMessage() {}
 
 func (x *StatusResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[192]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[194]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14854,7 +15039,7 @@ func (x *StatusResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StatusResponse.ProtoReflect.Descriptor instead.
 func (*StatusResponse) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{192}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{194}
 }
 
 func (x *StatusResponse) GetRealm() string {
@@ -15001,7 +15186,7 @@ type ReadOnly struct {
 
 func (x *ReadOnly) Reset() {
 	*x = ReadOnly{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[193]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[195]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15013,7 +15198,7 @@ func (x *ReadOnly) String() string {
 func (*ReadOnly) ProtoMessage() {}
 
 func (x *ReadOnly) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[193]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[195]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15026,7 +15211,7 @@ func (x *ReadOnly) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadOnly.ProtoReflect.Descriptor instead.
 func (*ReadOnly) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{193}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{195}
 }
 
 func (x *ReadOnly) GetUntil() string {
@@ -15063,7 +15248,7 @@ type ProcessStatus struct {
 
 func (x *ProcessStatus) Reset() {
 	*x = ProcessStatus{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[194]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[196]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15075,7 +15260,7 @@ func (x *ProcessStatus) String() string {
 func (*ProcessStatus) ProtoMessage() {}
 
 func (x *ProcessStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[194]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[196]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15088,7 +15273,7 @@ func (x *ProcessStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ProcessStatus.ProtoReflect.Descriptor instead.
 func (*ProcessStatus) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{194}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{196}
 }
 
 func (x *ProcessStatus) GetIncarnation() uint64 {
@@ -15189,7 +15374,7 @@ type ServerStatus struct {
 
 func (x *ServerStatus) Reset() {
 	*x = ServerStatus{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[195]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[197]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15201,7 +15386,7 @@ func (x *ServerStatus) String() string {
 func (*ServerStatus) ProtoMessage() {}
 
 func (x *ServerStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[195]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[197]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15214,7 +15399,7 @@ func (x *ServerStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ServerStatus.ProtoReflect.Descriptor instead.
 func (*ServerStatus) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{195}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{197}
 }
 
 func (x *ServerStatus) GetId() uint64 {
@@ -15336,7 +15521,7 @@ type ClusterStatus struct {
 
 func (x *ClusterStatus) Reset() {
 	*x = ClusterStatus{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[196]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[198]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15348,7 +15533,7 @@ func (x *ClusterStatus) String() string {
 func (*ClusterStatus) ProtoMessage() {}
 
 func (x *ClusterStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[196]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[198]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15361,7 +15546,7 @@ func (x *ClusterStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ClusterStatus.ProtoReflect.Descriptor instead.
 func (*ClusterStatus) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{196}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{198}
 }
 
 func (x *ClusterStatus) GetId() uint64 {
@@ -15520,7 +15705,7 @@ type OldState struct {
 
 func (x *OldState) Reset() {
 	*x = OldState{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[197]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[199]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15532,7 +15717,7 @@ func (x *OldState) String() string {
 func (*OldState) ProtoMessage() {}
 
 func (x *OldState) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[197]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[199]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15545,7 +15730,7 @@ func (x *OldState) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OldState.ProtoReflect.Descriptor instead.
 func (*OldState) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{197}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{199}
 }
 
 func (x *OldState) GetFile() string {
@@ -15630,7 +15815,7 @@ type ServiceStatus struct {
 
 func (x *ServiceStatus) Reset() {
 	*x = ServiceStatus{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[198]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[200]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15642,7 +15827,7 @@ func (x *ServiceStatus) String() string {
 func (*ServiceStatus) ProtoMessage() {}
 
 func (x *ServiceStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[198]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[200]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15655,7 +15840,7 @@ func (x *ServiceStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ServiceStatus.ProtoReflect.Descriptor instead.
 func (*ServiceStatus) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{198}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{200}
 }
 
 func (x *ServiceStatus) GetName() string {
@@ -15802,7 +15987,7 @@ type StoreStatus struct {
 
 func (x *StoreStatus) Reset() {
 	*x = StoreStatus{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[199]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[201]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15814,7 +15999,7 @@ func (x *StoreStatus) String() string {
 func (*StoreStatus) ProtoMessage() {}
 
 func (x *StoreStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[199]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[201]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15827,7 +16012,7 @@ func (x *StoreStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StoreStatus.ProtoReflect.Descriptor instead.
 func (*StoreStatus) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{199}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{201}
 }
 
 func (x *StoreStatus) GetName() string {
@@ -15927,7 +16112,7 @@ type LinkStatus struct {
 
 func (x *LinkStatus) Reset() {
 	*x = LinkStatus{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[200]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[202]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15939,7 +16124,7 @@ func (x *LinkStatus) String() string {
 func (*LinkStatus) ProtoMessage() {}
 
 func (x *LinkStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[200]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[202]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15952,7 +16137,7 @@ func (x *LinkStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LinkStatus.ProtoReflect.Descriptor instead.
 func (*LinkStatus) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{200}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{202}
 }
 
 func (x *LinkStatus) GetLink() string {
@@ -16085,7 +16270,7 @@ type StatsRequest struct {
 
 func (x *StatsRequest) Reset() {
 	*x = StatsRequest{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[201]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[203]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16097,7 +16282,7 @@ func (x *StatsRequest) String() string {
 func (*StatsRequest) ProtoMessage() {}
 
 func (x *StatsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[201]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[203]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16110,7 +16295,7 @@ func (x *StatsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StatsRequest.ProtoReflect.Descriptor instead.
 func (*StatsRequest) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{201}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{203}
 }
 
 func (x *StatsRequest) GetDurables() uint32 {
@@ -16145,7 +16330,7 @@ type StatsResponse struct {
 
 func (x *StatsResponse) Reset() {
 	*x = StatsResponse{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[202]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[204]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16157,7 +16342,7 @@ func (x *StatsResponse) String() string {
 func (*StatsResponse) ProtoMessage() {}
 
 func (x *StatsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[202]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[204]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16170,7 +16355,7 @@ func (x *StatsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StatsResponse.ProtoReflect.Descriptor instead.
 func (*StatsResponse) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{202}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{204}
 }
 
 func (x *StatsResponse) GetServer() string {
@@ -16210,7 +16395,7 @@ type ClusterStats struct {
 
 func (x *ClusterStats) Reset() {
 	*x = ClusterStats{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[203]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[205]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16222,7 +16407,7 @@ func (x *ClusterStats) String() string {
 func (*ClusterStats) ProtoMessage() {}
 
 func (x *ClusterStats) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[203]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[205]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16235,7 +16420,7 @@ func (x *ClusterStats) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ClusterStats.ProtoReflect.Descriptor instead.
 func (*ClusterStats) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{203}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{205}
 }
 
 func (x *ClusterStats) GetName() string {
@@ -16307,7 +16492,7 @@ type ServiceLag struct {
 
 func (x *ServiceLag) Reset() {
 	*x = ServiceLag{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[204]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[206]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16319,7 +16504,7 @@ func (x *ServiceLag) String() string {
 func (*ServiceLag) ProtoMessage() {}
 
 func (x *ServiceLag) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[204]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[206]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16332,7 +16517,7 @@ func (x *ServiceLag) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ServiceLag.ProtoReflect.Descriptor instead.
 func (*ServiceLag) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{204}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{206}
 }
 
 func (x *ServiceLag) GetName() string {
@@ -16381,7 +16566,7 @@ type StoreStats struct {
 
 func (x *StoreStats) Reset() {
 	*x = StoreStats{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[205]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[207]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16393,7 +16578,7 @@ func (x *StoreStats) String() string {
 func (*StoreStats) ProtoMessage() {}
 
 func (x *StoreStats) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[205]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[207]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16406,7 +16591,7 @@ func (x *StoreStats) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StoreStats.ProtoReflect.Descriptor instead.
 func (*StoreStats) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{205}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{207}
 }
 
 func (x *StoreStats) GetName() string {
@@ -16490,7 +16675,7 @@ type DurableStats struct {
 
 func (x *DurableStats) Reset() {
 	*x = DurableStats{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[206]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[208]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16502,7 +16687,7 @@ func (x *DurableStats) String() string {
 func (*DurableStats) ProtoMessage() {}
 
 func (x *DurableStats) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[206]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[208]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16515,7 +16700,7 @@ func (x *DurableStats) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DurableStats.ProtoReflect.Descriptor instead.
 func (*DurableStats) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{206}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{208}
 }
 
 func (x *DurableStats) GetName() string {
@@ -16559,7 +16744,7 @@ type Flow struct {
 
 func (x *Flow) Reset() {
 	*x = Flow{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[207]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[209]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16571,7 +16756,7 @@ func (x *Flow) String() string {
 func (*Flow) ProtoMessage() {}
 
 func (x *Flow) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[207]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[209]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16584,7 +16769,7 @@ func (x *Flow) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Flow.ProtoReflect.Descriptor instead.
 func (*Flow) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{207}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{209}
 }
 
 func (x *Flow) GetPending() uint64 {
@@ -16680,7 +16865,7 @@ type LetterFilter struct {
 
 func (x *LetterFilter) Reset() {
 	*x = LetterFilter{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[208]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[210]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16692,7 +16877,7 @@ func (x *LetterFilter) String() string {
 func (*LetterFilter) ProtoMessage() {}
 
 func (x *LetterFilter) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[208]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[210]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16705,7 +16890,7 @@ func (x *LetterFilter) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LetterFilter.ProtoReflect.Descriptor instead.
 func (*LetterFilter) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{208}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{210}
 }
 
 func (x *LetterFilter) GetStore() string {
@@ -16769,7 +16954,7 @@ type DeadLettersRequest struct {
 
 func (x *DeadLettersRequest) Reset() {
 	*x = DeadLettersRequest{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[209]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[211]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16781,7 +16966,7 @@ func (x *DeadLettersRequest) String() string {
 func (*DeadLettersRequest) ProtoMessage() {}
 
 func (x *DeadLettersRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[209]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[211]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16794,7 +16979,7 @@ func (x *DeadLettersRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeadLettersRequest.ProtoReflect.Descriptor instead.
 func (*DeadLettersRequest) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{209}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{211}
 }
 
 func (x *DeadLettersRequest) GetStore() string {
@@ -16837,7 +17022,7 @@ type DeadLettersResponse struct {
 
 func (x *DeadLettersResponse) Reset() {
 	*x = DeadLettersResponse{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[210]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[212]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16849,7 +17034,7 @@ func (x *DeadLettersResponse) String() string {
 func (*DeadLettersResponse) ProtoMessage() {}
 
 func (x *DeadLettersResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[210]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[212]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16862,7 +17047,7 @@ func (x *DeadLettersResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeadLettersResponse.ProtoReflect.Descriptor instead.
 func (*DeadLettersResponse) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{210}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{212}
 }
 
 func (x *DeadLettersResponse) GetLetters() []*DeadLetter {
@@ -16912,7 +17097,7 @@ type DeadLetter struct {
 
 func (x *DeadLetter) Reset() {
 	*x = DeadLetter{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[211]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[213]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16924,7 +17109,7 @@ func (x *DeadLetter) String() string {
 func (*DeadLetter) ProtoMessage() {}
 
 func (x *DeadLetter) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[211]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[213]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16937,7 +17122,7 @@ func (x *DeadLetter) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeadLetter.ProtoReflect.Descriptor instead.
 func (*DeadLetter) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{211}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{213}
 }
 
 func (x *DeadLetter) GetId() uint64 {
@@ -17028,7 +17213,7 @@ type RedriveDeadLettersRequest struct {
 
 func (x *RedriveDeadLettersRequest) Reset() {
 	*x = RedriveDeadLettersRequest{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[212]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[214]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17040,7 +17225,7 @@ func (x *RedriveDeadLettersRequest) String() string {
 func (*RedriveDeadLettersRequest) ProtoMessage() {}
 
 func (x *RedriveDeadLettersRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[212]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[214]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17053,7 +17238,7 @@ func (x *RedriveDeadLettersRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RedriveDeadLettersRequest.ProtoReflect.Descriptor instead.
 func (*RedriveDeadLettersRequest) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{212}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{214}
 }
 
 func (x *RedriveDeadLettersRequest) GetStore() string {
@@ -17089,7 +17274,7 @@ type RedriveDeadLettersResponse struct {
 
 func (x *RedriveDeadLettersResponse) Reset() {
 	*x = RedriveDeadLettersResponse{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[213]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[215]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17101,7 +17286,7 @@ func (x *RedriveDeadLettersResponse) String() string {
 func (*RedriveDeadLettersResponse) ProtoMessage() {}
 
 func (x *RedriveDeadLettersResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[213]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[215]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17114,7 +17299,7 @@ func (x *RedriveDeadLettersResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RedriveDeadLettersResponse.ProtoReflect.Descriptor instead.
 func (*RedriveDeadLettersResponse) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{213}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{215}
 }
 
 func (x *RedriveDeadLettersResponse) GetLetters() uint64 {
@@ -17158,7 +17343,7 @@ type LostOrigin struct {
 
 func (x *LostOrigin) Reset() {
 	*x = LostOrigin{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[214]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[216]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17170,7 +17355,7 @@ func (x *LostOrigin) String() string {
 func (*LostOrigin) ProtoMessage() {}
 
 func (x *LostOrigin) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[214]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[216]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17183,7 +17368,7 @@ func (x *LostOrigin) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LostOrigin.ProtoReflect.Descriptor instead.
 func (*LostOrigin) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{214}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{216}
 }
 
 func (x *LostOrigin) GetStore() string {
@@ -17224,7 +17409,7 @@ type PurgeDeadLettersRequest struct {
 
 func (x *PurgeDeadLettersRequest) Reset() {
 	*x = PurgeDeadLettersRequest{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[215]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[217]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17236,7 +17421,7 @@ func (x *PurgeDeadLettersRequest) String() string {
 func (*PurgeDeadLettersRequest) ProtoMessage() {}
 
 func (x *PurgeDeadLettersRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[215]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[217]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17249,7 +17434,7 @@ func (x *PurgeDeadLettersRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PurgeDeadLettersRequest.ProtoReflect.Descriptor instead.
 func (*PurgeDeadLettersRequest) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{215}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{217}
 }
 
 func (x *PurgeDeadLettersRequest) GetStore() string {
@@ -17277,7 +17462,7 @@ type PurgeDeadLettersResponse struct {
 
 func (x *PurgeDeadLettersResponse) Reset() {
 	*x = PurgeDeadLettersResponse{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[216]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[218]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17289,7 +17474,7 @@ func (x *PurgeDeadLettersResponse) String() string {
 func (*PurgeDeadLettersResponse) ProtoMessage() {}
 
 func (x *PurgeDeadLettersResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[216]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[218]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17302,7 +17487,7 @@ func (x *PurgeDeadLettersResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PurgeDeadLettersResponse.ProtoReflect.Descriptor instead.
 func (*PurgeDeadLettersResponse) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{216}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{218}
 }
 
 func (x *PurgeDeadLettersResponse) GetLetters() uint64 {
@@ -17351,7 +17536,7 @@ type DurableStatus struct {
 
 func (x *DurableStatus) Reset() {
 	*x = DurableStatus{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[217]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[219]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17363,7 +17548,7 @@ func (x *DurableStatus) String() string {
 func (*DurableStatus) ProtoMessage() {}
 
 func (x *DurableStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[217]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[219]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17376,7 +17561,7 @@ func (x *DurableStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DurableStatus.ProtoReflect.Descriptor instead.
 func (*DurableStatus) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{217}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{219}
 }
 
 func (x *DurableStatus) GetName() string {
@@ -17513,7 +17698,7 @@ type StuckKeys struct {
 
 func (x *StuckKeys) Reset() {
 	*x = StuckKeys{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[218]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[220]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17525,7 +17710,7 @@ func (x *StuckKeys) String() string {
 func (*StuckKeys) ProtoMessage() {}
 
 func (x *StuckKeys) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[218]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[220]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17538,7 +17723,7 @@ func (x *StuckKeys) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StuckKeys.ProtoReflect.Descriptor instead.
 func (*StuckKeys) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{218}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{220}
 }
 
 func (x *StuckKeys) GetCount() uint64 {
@@ -17595,7 +17780,7 @@ type EventsRequest struct {
 
 func (x *EventsRequest) Reset() {
 	*x = EventsRequest{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[219]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[221]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17607,7 +17792,7 @@ func (x *EventsRequest) String() string {
 func (*EventsRequest) ProtoMessage() {}
 
 func (x *EventsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[219]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[221]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17620,7 +17805,7 @@ func (x *EventsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EventsRequest.ProtoReflect.Descriptor instead.
 func (*EventsRequest) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{219}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{221}
 }
 
 func (x *EventsRequest) GetIncarnation() uint64 {
@@ -17665,7 +17850,7 @@ type EventsResponse struct {
 
 func (x *EventsResponse) Reset() {
 	*x = EventsResponse{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[220]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[222]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17677,7 +17862,7 @@ func (x *EventsResponse) String() string {
 func (*EventsResponse) ProtoMessage() {}
 
 func (x *EventsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[220]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[222]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17690,7 +17875,7 @@ func (x *EventsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EventsResponse.ProtoReflect.Descriptor instead.
 func (*EventsResponse) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{220}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{222}
 }
 
 func (x *EventsResponse) GetServer() string {
@@ -17750,7 +17935,7 @@ type Event struct {
 
 func (x *Event) Reset() {
 	*x = Event{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[221]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[223]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17762,7 +17947,7 @@ func (x *Event) String() string {
 func (*Event) ProtoMessage() {}
 
 func (x *Event) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[221]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[223]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17775,7 +17960,7 @@ func (x *Event) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Event.ProtoReflect.Descriptor instead.
 func (*Event) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{221}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{223}
 }
 
 func (x *Event) GetSequence() uint64 {
@@ -17835,7 +18020,7 @@ type LogLevelsRequest struct {
 
 func (x *LogLevelsRequest) Reset() {
 	*x = LogLevelsRequest{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[222]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[224]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17847,7 +18032,7 @@ func (x *LogLevelsRequest) String() string {
 func (*LogLevelsRequest) ProtoMessage() {}
 
 func (x *LogLevelsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[222]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[224]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17860,7 +18045,7 @@ func (x *LogLevelsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LogLevelsRequest.ProtoReflect.Descriptor instead.
 func (*LogLevelsRequest) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{222}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{224}
 }
 
 type SetLogLevelsRequest struct {
@@ -17874,7 +18059,7 @@ type SetLogLevelsRequest struct {
 
 func (x *SetLogLevelsRequest) Reset() {
 	*x = SetLogLevelsRequest{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[223]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[225]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17886,7 +18071,7 @@ func (x *SetLogLevelsRequest) String() string {
 func (*SetLogLevelsRequest) ProtoMessage() {}
 
 func (x *SetLogLevelsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[223]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[225]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17899,7 +18084,7 @@ func (x *SetLogLevelsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetLogLevelsRequest.ProtoReflect.Descriptor instead.
 func (*SetLogLevelsRequest) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{223}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{225}
 }
 
 func (x *SetLogLevelsRequest) GetLevels() string {
@@ -17933,7 +18118,7 @@ type LogLevelsResponse struct {
 
 func (x *LogLevelsResponse) Reset() {
 	*x = LogLevelsResponse{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[224]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[226]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17945,7 +18130,7 @@ func (x *LogLevelsResponse) String() string {
 func (*LogLevelsResponse) ProtoMessage() {}
 
 func (x *LogLevelsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[224]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[226]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17958,7 +18143,7 @@ func (x *LogLevelsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LogLevelsResponse.ProtoReflect.Descriptor instead.
 func (*LogLevelsResponse) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{224}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{226}
 }
 
 func (x *LogLevelsResponse) GetServer() string {
@@ -17987,7 +18172,7 @@ type LogLevel struct {
 
 func (x *LogLevel) Reset() {
 	*x = LogLevel{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[225]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[227]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17999,7 +18184,7 @@ func (x *LogLevel) String() string {
 func (*LogLevel) ProtoMessage() {}
 
 func (x *LogLevel) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[225]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[227]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18012,7 +18197,7 @@ func (x *LogLevel) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LogLevel.ProtoReflect.Descriptor instead.
 func (*LogLevel) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{225}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{227}
 }
 
 func (x *LogLevel) GetComponent() string {
@@ -18051,7 +18236,7 @@ type DiagnoseRequest struct {
 
 func (x *DiagnoseRequest) Reset() {
 	*x = DiagnoseRequest{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[226]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[228]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18063,7 +18248,7 @@ func (x *DiagnoseRequest) String() string {
 func (*DiagnoseRequest) ProtoMessage() {}
 
 func (x *DiagnoseRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[226]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[228]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18076,7 +18261,7 @@ func (x *DiagnoseRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DiagnoseRequest.ProtoReflect.Descriptor instead.
 func (*DiagnoseRequest) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{226}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{228}
 }
 
 type DiagnoseResponse struct {
@@ -18105,7 +18290,7 @@ type DiagnoseResponse struct {
 
 func (x *DiagnoseResponse) Reset() {
 	*x = DiagnoseResponse{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[227]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[229]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18117,7 +18302,7 @@ func (x *DiagnoseResponse) String() string {
 func (*DiagnoseResponse) ProtoMessage() {}
 
 func (x *DiagnoseResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[227]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[229]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18130,7 +18315,7 @@ func (x *DiagnoseResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DiagnoseResponse.ProtoReflect.Descriptor instead.
 func (*DiagnoseResponse) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{227}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{229}
 }
 
 func (x *DiagnoseResponse) GetServer() string {
@@ -18271,7 +18456,7 @@ type DiagnosedListener struct {
 
 func (x *DiagnosedListener) Reset() {
 	*x = DiagnosedListener{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[228]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[230]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18283,7 +18468,7 @@ func (x *DiagnosedListener) String() string {
 func (*DiagnosedListener) ProtoMessage() {}
 
 func (x *DiagnosedListener) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[228]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[230]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18296,7 +18481,7 @@ func (x *DiagnosedListener) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DiagnosedListener.ProtoReflect.Descriptor instead.
 func (*DiagnosedListener) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{228}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{230}
 }
 
 func (x *DiagnosedListener) GetName() string {
@@ -18337,7 +18522,7 @@ type DiagnosedCertificate struct {
 
 func (x *DiagnosedCertificate) Reset() {
 	*x = DiagnosedCertificate{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[229]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[231]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18349,7 +18534,7 @@ func (x *DiagnosedCertificate) String() string {
 func (*DiagnosedCertificate) ProtoMessage() {}
 
 func (x *DiagnosedCertificate) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[229]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[231]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18362,7 +18547,7 @@ func (x *DiagnosedCertificate) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DiagnosedCertificate.ProtoReflect.Descriptor instead.
 func (*DiagnosedCertificate) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{229}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{231}
 }
 
 func (x *DiagnosedCertificate) GetFile() string {
@@ -18393,7 +18578,7 @@ type DiagnosedPeer struct {
 
 func (x *DiagnosedPeer) Reset() {
 	*x = DiagnosedPeer{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[230]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[232]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18405,7 +18590,7 @@ func (x *DiagnosedPeer) String() string {
 func (*DiagnosedPeer) ProtoMessage() {}
 
 func (x *DiagnosedPeer) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[230]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[232]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18418,7 +18603,7 @@ func (x *DiagnosedPeer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DiagnosedPeer.ProtoReflect.Descriptor instead.
 func (*DiagnosedPeer) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{230}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{232}
 }
 
 func (x *DiagnosedPeer) GetName() string {
@@ -18476,7 +18661,7 @@ type Transaction_Post struct {
 
 func (x *Transaction_Post) Reset() {
 	*x = Transaction_Post{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[231]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[233]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18488,7 +18673,7 @@ func (x *Transaction_Post) String() string {
 func (*Transaction_Post) ProtoMessage() {}
 
 func (x *Transaction_Post) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[231]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[233]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18548,7 +18733,7 @@ type Transaction_Acked struct {
 
 func (x *Transaction_Acked) Reset() {
 	*x = Transaction_Acked{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[232]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[234]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18560,7 +18745,7 @@ func (x *Transaction_Acked) String() string {
 func (*Transaction_Acked) ProtoMessage() {}
 
 func (x *Transaction_Acked) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[232]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[234]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18630,7 +18815,7 @@ type Transaction_Keys struct {
 
 func (x *Transaction_Keys) Reset() {
 	*x = Transaction_Keys{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[233]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[235]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18642,7 +18827,7 @@ func (x *Transaction_Keys) String() string {
 func (*Transaction_Keys) ProtoMessage() {}
 
 func (x *Transaction_Keys) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[233]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[235]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18696,7 +18881,7 @@ type Transaction_Condition struct {
 
 func (x *Transaction_Condition) Reset() {
 	*x = Transaction_Condition{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[234]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[236]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18708,7 +18893,7 @@ func (x *Transaction_Condition) String() string {
 func (*Transaction_Condition) ProtoMessage() {}
 
 func (x *Transaction_Condition) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[234]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[236]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19878,7 +20063,23 @@ const file_api_perdure_v1_perdure_proto_rawDesc = "" +
 	"wholeStore\"M\n" +
 	"\x15PurgeMessagesResponse\x12\x1a\n" +
 	"\bmessages\x18\x01 \x01(\x04R\bmessages\x12\x18\n" +
-	"\alineage\x18\x02 \x01(\x06R\alineage\"w\n" +
+	"\alineage\x18\x02 \x01(\x06R\alineage\"\xdb\x01\n" +
+	"\x13MoveMessagesRequest\x12\x14\n" +
+	"\x05store\x18\x01 \x01(\tR\x05store\x12\x18\n" +
+	"\adurable\x18\x02 \x01(\tR\adurable\x12\x0e\n" +
+	"\x02to\x18\x03 \x01(\tR\x02to\x12\x10\n" +
+	"\x03ids\x18\x04 \x03(\x04R\x03ids\x12\x18\n" +
+	"\alineage\x18\x05 \x01(\x06R\alineage\x12\x14\n" +
+	"\x05batch\x18\x06 \x01(\fR\x05batch\x12\x14\n" +
+	"\x05entry\x18\a \x01(\tR\x05entry\x12\x1a\n" +
+	"\brevision\x18\b \x01(\x04R\brevision\x12\x10\n" +
+	"\x03key\x18\t \x01(\fR\x03key\"\x89\x01\n" +
+	"\x14MoveMessagesResponse\x12\x14\n" +
+	"\x05moved\x18\x01 \x01(\x04R\x05moved\x12\x12\n" +
+	"\x04held\x18\x02 \x01(\x04R\x04held\x12\x17\n" +
+	"\ano_room\x18\x03 \x01(\x04R\x06noRoom\x12\x1a\n" +
+	"\brepeated\x18\x04 \x01(\bR\brepeated\x12\x12\n" +
+	"\x04full\x18\x05 \x01(\tR\x04full\"w\n" +
 	"\x13PauseDurableRequest\x12\x18\n" +
 	"\acluster\x18\x01 \x01(\tR\acluster\x12\x14\n" +
 	"\x05store\x18\x02 \x01(\tR\x05store\x12\x18\n" +
@@ -20490,7 +20691,7 @@ const file_api_perdure_v1_perdure_proto_rawDesc = "" +
 	"\x05Reply\x12\x1a.perdure.v1.RepliesRequest\x1a\x1b.perdure.v1.RepliesResponse(\x010\x01\x12A\n" +
 	"\x06Browse\x12\x19.perdure.v1.BrowseRequest\x1a\x1a.perdure.v1.BrowseResponse0\x01\x12B\n" +
 	"\aGetKeys\x12\x1a.perdure.v1.GetKeysRequest\x1a\x1b.perdure.v1.GetKeysResponse\x12J\n" +
-	"\tWatchKeys\x12\x1c.perdure.v1.WatchKeysRequest\x1a\x1d.perdure.v1.WatchKeysResponse0\x012\xee&\n" +
+	"\tWatchKeys\x12\x1c.perdure.v1.WatchKeysRequest\x1a\x1d.perdure.v1.WatchKeysResponse0\x012\xc1'\n" +
 	"\x05Admin\x12E\n" +
 	"\bGetRealm\x12\x1b.perdure.v1.GetRealmRequest\x1a\x1c.perdure.v1.GetRealmResponse\x12H\n" +
 	"\tPlanRealm\x12\x1c.perdure.v1.PlanRealmRequest\x1a\x1d.perdure.v1.PlanRealmResponse\x12K\n" +
@@ -20535,6 +20736,7 @@ const file_api_perdure_v1_perdure_proto_rawDesc = "" +
 	"\x11DeleteIdleDurable\x12$.perdure.v1.DeleteIdleDurableRequest\x1a!.perdure.v1.DeleteDurableResponse\x12<\n" +
 	"\x05Purge\x12\x18.perdure.v1.PurgeRequest\x1a\x19.perdure.v1.PurgeResponse\x12T\n" +
 	"\rPurgeMessages\x12 .perdure.v1.PurgeMessagesRequest\x1a!.perdure.v1.PurgeMessagesResponse\x12Q\n" +
+	"\fMoveMessages\x12\x1f.perdure.v1.MoveMessagesRequest\x1a .perdure.v1.MoveMessagesResponse\x12Q\n" +
 	"\fPauseDurable\x12\x1f.perdure.v1.PauseDurableRequest\x1a .perdure.v1.PauseDurableResponse\x12T\n" +
 	"\rRewindDurable\x12 .perdure.v1.RewindDurableRequest\x1a!.perdure.v1.RewindDurableResponse\x12N\n" +
 	"\vUnsubscribe\x12\x1e.perdure.v1.UnsubscribeRequest\x1a\x1f.perdure.v1.UnsubscribeResponse\x12V\n" +
@@ -20576,7 +20778,7 @@ func file_api_perdure_v1_perdure_proto_rawDescGZIP() []byte {
 }
 
 var file_api_perdure_v1_perdure_proto_enumTypes = make([]protoimpl.EnumInfo, 5)
-var file_api_perdure_v1_perdure_proto_msgTypes = make([]protoimpl.MessageInfo, 239)
+var file_api_perdure_v1_perdure_proto_msgTypes = make([]protoimpl.MessageInfo, 241)
 var file_api_perdure_v1_perdure_proto_goTypes = []any{
 	(Reason)(0),                        // 0: perdure.v1.Reason
 	(Durability)(0),                    // 1: perdure.v1.Durability
@@ -20736,92 +20938,94 @@ var file_api_perdure_v1_perdure_proto_goTypes = []any{
 	(*PurgeResponse)(nil),              // 155: perdure.v1.PurgeResponse
 	(*PurgeMessagesRequest)(nil),       // 156: perdure.v1.PurgeMessagesRequest
 	(*PurgeMessagesResponse)(nil),      // 157: perdure.v1.PurgeMessagesResponse
-	(*PauseDurableRequest)(nil),        // 158: perdure.v1.PauseDurableRequest
-	(*PauseDurableResponse)(nil),       // 159: perdure.v1.PauseDurableResponse
-	(*RewindDurableRequest)(nil),       // 160: perdure.v1.RewindDurableRequest
-	(*RewindDurableResponse)(nil),      // 161: perdure.v1.RewindDurableResponse
-	(*UnsubscribeRequest)(nil),         // 162: perdure.v1.UnsubscribeRequest
-	(*UnsubscribeOnceRequest)(nil),     // 163: perdure.v1.UnsubscribeOnceRequest
-	(*UnsubscribeResponse)(nil),        // 164: perdure.v1.UnsubscribeResponse
-	(*EnsureEndpointRequest)(nil),      // 165: perdure.v1.EnsureEndpointRequest
-	(*EnsureEndpointResponse)(nil),     // 166: perdure.v1.EnsureEndpointResponse
-	(*ListClientsRequest)(nil),         // 167: perdure.v1.ListClientsRequest
-	(*ListClientsResponse)(nil),        // 168: perdure.v1.ListClientsResponse
-	(*ClientInfo)(nil),                 // 169: perdure.v1.ClientInfo
-	(*ClientStream)(nil),               // 170: perdure.v1.ClientStream
-	(*DisconnectClientRequest)(nil),    // 171: perdure.v1.DisconnectClientRequest
-	(*DisconnectClientResponse)(nil),   // 172: perdure.v1.DisconnectClientResponse
-	(*AskGatewayRequest)(nil),          // 173: perdure.v1.AskGatewayRequest
-	(*AskGatewayResponse)(nil),         // 174: perdure.v1.AskGatewayResponse
-	(*CoreServersRequest)(nil),         // 175: perdure.v1.CoreServersRequest
-	(*CoreServersResponse)(nil),        // 176: perdure.v1.CoreServersResponse
-	(*CoreServer)(nil),                 // 177: perdure.v1.CoreServer
-	(*ChangeCoreServersRequest)(nil),   // 178: perdure.v1.ChangeCoreServersRequest
-	(*ChangeCoreServersResponse)(nil),  // 179: perdure.v1.ChangeCoreServersResponse
-	(*RemoveServerRequest)(nil),        // 180: perdure.v1.RemoveServerRequest
-	(*RemoveServerResponse)(nil),       // 181: perdure.v1.RemoveServerResponse
-	(*RaiseLevelRequest)(nil),          // 182: perdure.v1.RaiseLevelRequest
-	(*RaiseLevelResponse)(nil),         // 183: perdure.v1.RaiseLevelResponse
-	(*PutUserRequest)(nil),             // 184: perdure.v1.PutUserRequest
-	(*PutUserResponse)(nil),            // 185: perdure.v1.PutUserResponse
-	(*RemoveUserRequest)(nil),          // 186: perdure.v1.RemoveUserRequest
-	(*RemoveUserResponse)(nil),         // 187: perdure.v1.RemoveUserResponse
-	(*ListUsersRequest)(nil),           // 188: perdure.v1.ListUsersRequest
-	(*ListUsersResponse)(nil),          // 189: perdure.v1.ListUsersResponse
-	(*User)(nil),                       // 190: perdure.v1.User
-	(*ExportUsersRequest)(nil),         // 191: perdure.v1.ExportUsersRequest
-	(*ExportUsersResponse)(nil),        // 192: perdure.v1.ExportUsersResponse
-	(*UserHash)(nil),                   // 193: perdure.v1.UserHash
-	(*StopServerRequest)(nil),          // 194: perdure.v1.StopServerRequest
-	(*StopServerResponse)(nil),         // 195: perdure.v1.StopServerResponse
-	(*StatusRequest)(nil),              // 196: perdure.v1.StatusRequest
-	(*StatusResponse)(nil),             // 197: perdure.v1.StatusResponse
-	(*ReadOnly)(nil),                   // 198: perdure.v1.ReadOnly
-	(*ProcessStatus)(nil),              // 199: perdure.v1.ProcessStatus
-	(*ServerStatus)(nil),               // 200: perdure.v1.ServerStatus
-	(*ClusterStatus)(nil),              // 201: perdure.v1.ClusterStatus
-	(*OldState)(nil),                   // 202: perdure.v1.OldState
-	(*ServiceStatus)(nil),              // 203: perdure.v1.ServiceStatus
-	(*StoreStatus)(nil),                // 204: perdure.v1.StoreStatus
-	(*LinkStatus)(nil),                 // 205: perdure.v1.LinkStatus
-	(*StatsRequest)(nil),               // 206: perdure.v1.StatsRequest
-	(*StatsResponse)(nil),              // 207: perdure.v1.StatsResponse
-	(*ClusterStats)(nil),               // 208: perdure.v1.ClusterStats
-	(*ServiceLag)(nil),                 // 209: perdure.v1.ServiceLag
-	(*StoreStats)(nil),                 // 210: perdure.v1.StoreStats
-	(*DurableStats)(nil),               // 211: perdure.v1.DurableStats
-	(*Flow)(nil),                       // 212: perdure.v1.Flow
-	(*LetterFilter)(nil),               // 213: perdure.v1.LetterFilter
-	(*DeadLettersRequest)(nil),         // 214: perdure.v1.DeadLettersRequest
-	(*DeadLettersResponse)(nil),        // 215: perdure.v1.DeadLettersResponse
-	(*DeadLetter)(nil),                 // 216: perdure.v1.DeadLetter
-	(*RedriveDeadLettersRequest)(nil),  // 217: perdure.v1.RedriveDeadLettersRequest
-	(*RedriveDeadLettersResponse)(nil), // 218: perdure.v1.RedriveDeadLettersResponse
-	(*LostOrigin)(nil),                 // 219: perdure.v1.LostOrigin
-	(*PurgeDeadLettersRequest)(nil),    // 220: perdure.v1.PurgeDeadLettersRequest
-	(*PurgeDeadLettersResponse)(nil),   // 221: perdure.v1.PurgeDeadLettersResponse
-	(*DurableStatus)(nil),              // 222: perdure.v1.DurableStatus
-	(*StuckKeys)(nil),                  // 223: perdure.v1.StuckKeys
-	(*EventsRequest)(nil),              // 224: perdure.v1.EventsRequest
-	(*EventsResponse)(nil),             // 225: perdure.v1.EventsResponse
-	(*Event)(nil),                      // 226: perdure.v1.Event
-	(*LogLevelsRequest)(nil),           // 227: perdure.v1.LogLevelsRequest
-	(*SetLogLevelsRequest)(nil),        // 228: perdure.v1.SetLogLevelsRequest
-	(*LogLevelsResponse)(nil),          // 229: perdure.v1.LogLevelsResponse
-	(*LogLevel)(nil),                   // 230: perdure.v1.LogLevel
-	(*DiagnoseRequest)(nil),            // 231: perdure.v1.DiagnoseRequest
-	(*DiagnoseResponse)(nil),           // 232: perdure.v1.DiagnoseResponse
-	(*DiagnosedListener)(nil),          // 233: perdure.v1.DiagnosedListener
-	(*DiagnosedCertificate)(nil),       // 234: perdure.v1.DiagnosedCertificate
-	(*DiagnosedPeer)(nil),              // 235: perdure.v1.DiagnosedPeer
-	(*Transaction_Post)(nil),           // 236: perdure.v1.Transaction.Post
-	(*Transaction_Acked)(nil),          // 237: perdure.v1.Transaction.Acked
-	(*Transaction_Keys)(nil),           // 238: perdure.v1.Transaction.Keys
-	(*Transaction_Condition)(nil),      // 239: perdure.v1.Transaction.Condition
-	nil,                                // 240: perdure.v1.LoadOpen.RenameEntry
-	nil,                                // 241: perdure.v1.DurableInfo.DroppedEntry
-	nil,                                // 242: perdure.v1.LinkStatus.DroppedEntry
-	nil,                                // 243: perdure.v1.DurableStatus.DroppedEntry
+	(*MoveMessagesRequest)(nil),        // 158: perdure.v1.MoveMessagesRequest
+	(*MoveMessagesResponse)(nil),       // 159: perdure.v1.MoveMessagesResponse
+	(*PauseDurableRequest)(nil),        // 160: perdure.v1.PauseDurableRequest
+	(*PauseDurableResponse)(nil),       // 161: perdure.v1.PauseDurableResponse
+	(*RewindDurableRequest)(nil),       // 162: perdure.v1.RewindDurableRequest
+	(*RewindDurableResponse)(nil),      // 163: perdure.v1.RewindDurableResponse
+	(*UnsubscribeRequest)(nil),         // 164: perdure.v1.UnsubscribeRequest
+	(*UnsubscribeOnceRequest)(nil),     // 165: perdure.v1.UnsubscribeOnceRequest
+	(*UnsubscribeResponse)(nil),        // 166: perdure.v1.UnsubscribeResponse
+	(*EnsureEndpointRequest)(nil),      // 167: perdure.v1.EnsureEndpointRequest
+	(*EnsureEndpointResponse)(nil),     // 168: perdure.v1.EnsureEndpointResponse
+	(*ListClientsRequest)(nil),         // 169: perdure.v1.ListClientsRequest
+	(*ListClientsResponse)(nil),        // 170: perdure.v1.ListClientsResponse
+	(*ClientInfo)(nil),                 // 171: perdure.v1.ClientInfo
+	(*ClientStream)(nil),               // 172: perdure.v1.ClientStream
+	(*DisconnectClientRequest)(nil),    // 173: perdure.v1.DisconnectClientRequest
+	(*DisconnectClientResponse)(nil),   // 174: perdure.v1.DisconnectClientResponse
+	(*AskGatewayRequest)(nil),          // 175: perdure.v1.AskGatewayRequest
+	(*AskGatewayResponse)(nil),         // 176: perdure.v1.AskGatewayResponse
+	(*CoreServersRequest)(nil),         // 177: perdure.v1.CoreServersRequest
+	(*CoreServersResponse)(nil),        // 178: perdure.v1.CoreServersResponse
+	(*CoreServer)(nil),                 // 179: perdure.v1.CoreServer
+	(*ChangeCoreServersRequest)(nil),   // 180: perdure.v1.ChangeCoreServersRequest
+	(*ChangeCoreServersResponse)(nil),  // 181: perdure.v1.ChangeCoreServersResponse
+	(*RemoveServerRequest)(nil),        // 182: perdure.v1.RemoveServerRequest
+	(*RemoveServerResponse)(nil),       // 183: perdure.v1.RemoveServerResponse
+	(*RaiseLevelRequest)(nil),          // 184: perdure.v1.RaiseLevelRequest
+	(*RaiseLevelResponse)(nil),         // 185: perdure.v1.RaiseLevelResponse
+	(*PutUserRequest)(nil),             // 186: perdure.v1.PutUserRequest
+	(*PutUserResponse)(nil),            // 187: perdure.v1.PutUserResponse
+	(*RemoveUserRequest)(nil),          // 188: perdure.v1.RemoveUserRequest
+	(*RemoveUserResponse)(nil),         // 189: perdure.v1.RemoveUserResponse
+	(*ListUsersRequest)(nil),           // 190: perdure.v1.ListUsersRequest
+	(*ListUsersResponse)(nil),          // 191: perdure.v1.ListUsersResponse
+	(*User)(nil),                       // 192: perdure.v1.User
+	(*ExportUsersRequest)(nil),         // 193: perdure.v1.ExportUsersRequest
+	(*ExportUsersResponse)(nil),        // 194: perdure.v1.ExportUsersResponse
+	(*UserHash)(nil),                   // 195: perdure.v1.UserHash
+	(*StopServerRequest)(nil),          // 196: perdure.v1.StopServerRequest
+	(*StopServerResponse)(nil),         // 197: perdure.v1.StopServerResponse
+	(*StatusRequest)(nil),              // 198: perdure.v1.StatusRequest
+	(*StatusResponse)(nil),             // 199: perdure.v1.StatusResponse
+	(*ReadOnly)(nil),                   // 200: perdure.v1.ReadOnly
+	(*ProcessStatus)(nil),              // 201: perdure.v1.ProcessStatus
+	(*ServerStatus)(nil),               // 202: perdure.v1.ServerStatus
+	(*ClusterStatus)(nil),              // 203: perdure.v1.ClusterStatus
+	(*OldState)(nil),                   // 204: perdure.v1.OldState
+	(*ServiceStatus)(nil),              // 205: perdure.v1.ServiceStatus
+	(*StoreStatus)(nil),                // 206: perdure.v1.StoreStatus
+	(*LinkStatus)(nil),                 // 207: perdure.v1.LinkStatus
+	(*StatsRequest)(nil),               // 208: perdure.v1.StatsRequest
+	(*StatsResponse)(nil),              // 209: perdure.v1.StatsResponse
+	(*ClusterStats)(nil),               // 210: perdure.v1.ClusterStats
+	(*ServiceLag)(nil),                 // 211: perdure.v1.ServiceLag
+	(*StoreStats)(nil),                 // 212: perdure.v1.StoreStats
+	(*DurableStats)(nil),               // 213: perdure.v1.DurableStats
+	(*Flow)(nil),                       // 214: perdure.v1.Flow
+	(*LetterFilter)(nil),               // 215: perdure.v1.LetterFilter
+	(*DeadLettersRequest)(nil),         // 216: perdure.v1.DeadLettersRequest
+	(*DeadLettersResponse)(nil),        // 217: perdure.v1.DeadLettersResponse
+	(*DeadLetter)(nil),                 // 218: perdure.v1.DeadLetter
+	(*RedriveDeadLettersRequest)(nil),  // 219: perdure.v1.RedriveDeadLettersRequest
+	(*RedriveDeadLettersResponse)(nil), // 220: perdure.v1.RedriveDeadLettersResponse
+	(*LostOrigin)(nil),                 // 221: perdure.v1.LostOrigin
+	(*PurgeDeadLettersRequest)(nil),    // 222: perdure.v1.PurgeDeadLettersRequest
+	(*PurgeDeadLettersResponse)(nil),   // 223: perdure.v1.PurgeDeadLettersResponse
+	(*DurableStatus)(nil),              // 224: perdure.v1.DurableStatus
+	(*StuckKeys)(nil),                  // 225: perdure.v1.StuckKeys
+	(*EventsRequest)(nil),              // 226: perdure.v1.EventsRequest
+	(*EventsResponse)(nil),             // 227: perdure.v1.EventsResponse
+	(*Event)(nil),                      // 228: perdure.v1.Event
+	(*LogLevelsRequest)(nil),           // 229: perdure.v1.LogLevelsRequest
+	(*SetLogLevelsRequest)(nil),        // 230: perdure.v1.SetLogLevelsRequest
+	(*LogLevelsResponse)(nil),          // 231: perdure.v1.LogLevelsResponse
+	(*LogLevel)(nil),                   // 232: perdure.v1.LogLevel
+	(*DiagnoseRequest)(nil),            // 233: perdure.v1.DiagnoseRequest
+	(*DiagnoseResponse)(nil),           // 234: perdure.v1.DiagnoseResponse
+	(*DiagnosedListener)(nil),          // 235: perdure.v1.DiagnosedListener
+	(*DiagnosedCertificate)(nil),       // 236: perdure.v1.DiagnosedCertificate
+	(*DiagnosedPeer)(nil),              // 237: perdure.v1.DiagnosedPeer
+	(*Transaction_Post)(nil),           // 238: perdure.v1.Transaction.Post
+	(*Transaction_Acked)(nil),          // 239: perdure.v1.Transaction.Acked
+	(*Transaction_Keys)(nil),           // 240: perdure.v1.Transaction.Keys
+	(*Transaction_Condition)(nil),      // 241: perdure.v1.Transaction.Condition
+	nil,                                // 242: perdure.v1.LoadOpen.RenameEntry
+	nil,                                // 243: perdure.v1.DurableInfo.DroppedEntry
+	nil,                                // 244: perdure.v1.LinkStatus.DroppedEntry
+	nil,                                // 245: perdure.v1.DurableStatus.DroppedEntry
 }
 var file_api_perdure_v1_perdure_proto_depIdxs = []int32{
 	0,   // 0: perdure.v1.Error.reason:type_name -> perdure.v1.Reason
@@ -20837,10 +21041,10 @@ var file_api_perdure_v1_perdure_proto_depIdxs = []int32{
 	16,  // 10: perdure.v1.RepliesResponse.outcomes:type_name -> perdure.v1.ReplyOutcome
 	5,   // 11: perdure.v1.ReplyOutcome.error:type_name -> perdure.v1.Error
 	19,  // 12: perdure.v1.PublishRequest.open:type_name -> perdure.v1.PublishOpen
-	236, // 13: perdure.v1.Transaction.posts:type_name -> perdure.v1.Transaction.Post
-	237, // 14: perdure.v1.Transaction.acked:type_name -> perdure.v1.Transaction.Acked
-	239, // 15: perdure.v1.Transaction.conditions:type_name -> perdure.v1.Transaction.Condition
-	238, // 16: perdure.v1.Transaction.deletes:type_name -> perdure.v1.Transaction.Keys
+	238, // 13: perdure.v1.Transaction.posts:type_name -> perdure.v1.Transaction.Post
+	239, // 14: perdure.v1.Transaction.acked:type_name -> perdure.v1.Transaction.Acked
+	241, // 15: perdure.v1.Transaction.conditions:type_name -> perdure.v1.Transaction.Condition
+	240, // 16: perdure.v1.Transaction.deletes:type_name -> perdure.v1.Transaction.Keys
 	43,  // 17: perdure.v1.Transaction.fences:type_name -> perdure.v1.Fence
 	21,  // 18: perdure.v1.PublishResponse.opened:type_name -> perdure.v1.PublishOpened
 	23,  // 19: perdure.v1.PublishResponse.outcomes:type_name -> perdure.v1.PublishOutcome
@@ -20909,7 +21113,7 @@ var file_api_perdure_v1_perdure_proto_depIdxs = []int32{
 	107, // 82: perdure.v1.SaveClusterResponse.progress:type_name -> perdure.v1.StateProgress
 	108, // 83: perdure.v1.SaveClusterResponse.saved:type_name -> perdure.v1.StateSaved
 	110, // 84: perdure.v1.LoadClusterRequest.open:type_name -> perdure.v1.LoadOpen
-	240, // 85: perdure.v1.LoadOpen.rename:type_name -> perdure.v1.LoadOpen.RenameEntry
+	242, // 85: perdure.v1.LoadOpen.rename:type_name -> perdure.v1.LoadOpen.RenameEntry
 	107, // 86: perdure.v1.LoadClusterResponse.progress:type_name -> perdure.v1.StateProgress
 	112, // 87: perdure.v1.LoadClusterResponse.verified:type_name -> perdure.v1.LoadVerified
 	113, // 88: perdure.v1.LoadClusterResponse.loaded:type_name -> perdure.v1.StateLoaded
@@ -20926,55 +21130,55 @@ var file_api_perdure_v1_perdure_proto_depIdxs = []int32{
 	139, // 99: perdure.v1.RecoverMessagesRequest.messages:type_name -> perdure.v1.Lost
 	139, // 100: perdure.v1.RecoverMessagesRequest.deletions:type_name -> perdure.v1.Lost
 	144, // 101: perdure.v1.ListStoresResponse.stores:type_name -> perdure.v1.StoreInfo
-	198, // 102: perdure.v1.StoreInfo.read_only:type_name -> perdure.v1.ReadOnly
+	200, // 102: perdure.v1.StoreInfo.read_only:type_name -> perdure.v1.ReadOnly
 	147, // 103: perdure.v1.ListDurablesResponse.durables:type_name -> perdure.v1.DurableInfo
 	2,   // 104: perdure.v1.DurableInfo.kind:type_name -> perdure.v1.Kind
-	241, // 105: perdure.v1.DurableInfo.dropped:type_name -> perdure.v1.DurableInfo.DroppedEntry
+	243, // 105: perdure.v1.DurableInfo.dropped:type_name -> perdure.v1.DurableInfo.DroppedEntry
 	150, // 106: perdure.v1.DurableInfo.subscribed:type_name -> perdure.v1.SubscriberInfo
-	223, // 107: perdure.v1.DurableInfo.stuck_keys:type_name -> perdure.v1.StuckKeys
+	225, // 107: perdure.v1.DurableInfo.stuck_keys:type_name -> perdure.v1.StuckKeys
 	147, // 108: perdure.v1.ChangeDurableResponse.durable:type_name -> perdure.v1.DurableInfo
 	50,  // 109: perdure.v1.RewindDurableRequest.from:type_name -> perdure.v1.From
 	6,   // 110: perdure.v1.EnsureEndpointResponse.warnings:type_name -> perdure.v1.Problem
-	169, // 111: perdure.v1.ListClientsResponse.clients:type_name -> perdure.v1.ClientInfo
-	170, // 112: perdure.v1.ClientInfo.streams:type_name -> perdure.v1.ClientStream
-	177, // 113: perdure.v1.CoreServersResponse.servers:type_name -> perdure.v1.CoreServer
-	190, // 114: perdure.v1.ListUsersResponse.users:type_name -> perdure.v1.User
-	193, // 115: perdure.v1.ExportUsersResponse.users:type_name -> perdure.v1.UserHash
-	200, // 116: perdure.v1.StatusResponse.servers:type_name -> perdure.v1.ServerStatus
-	201, // 117: perdure.v1.StatusResponse.clusters:type_name -> perdure.v1.ClusterStatus
-	199, // 118: perdure.v1.StatusResponse.process:type_name -> perdure.v1.ProcessStatus
-	202, // 119: perdure.v1.StatusResponse.set_aside:type_name -> perdure.v1.OldState
-	205, // 120: perdure.v1.StatusResponse.links:type_name -> perdure.v1.LinkStatus
-	198, // 121: perdure.v1.StatusResponse.read_only:type_name -> perdure.v1.ReadOnly
+	171, // 111: perdure.v1.ListClientsResponse.clients:type_name -> perdure.v1.ClientInfo
+	172, // 112: perdure.v1.ClientInfo.streams:type_name -> perdure.v1.ClientStream
+	179, // 113: perdure.v1.CoreServersResponse.servers:type_name -> perdure.v1.CoreServer
+	192, // 114: perdure.v1.ListUsersResponse.users:type_name -> perdure.v1.User
+	195, // 115: perdure.v1.ExportUsersResponse.users:type_name -> perdure.v1.UserHash
+	202, // 116: perdure.v1.StatusResponse.servers:type_name -> perdure.v1.ServerStatus
+	203, // 117: perdure.v1.StatusResponse.clusters:type_name -> perdure.v1.ClusterStatus
+	201, // 118: perdure.v1.StatusResponse.process:type_name -> perdure.v1.ProcessStatus
+	204, // 119: perdure.v1.StatusResponse.set_aside:type_name -> perdure.v1.OldState
+	207, // 120: perdure.v1.StatusResponse.links:type_name -> perdure.v1.LinkStatus
+	200, // 121: perdure.v1.StatusResponse.read_only:type_name -> perdure.v1.ReadOnly
 	1,   // 122: perdure.v1.ClusterStatus.durability:type_name -> perdure.v1.Durability
-	203, // 123: perdure.v1.ClusterStatus.services:type_name -> perdure.v1.ServiceStatus
-	204, // 124: perdure.v1.ClusterStatus.stores:type_name -> perdure.v1.StoreStatus
-	202, // 125: perdure.v1.ClusterStatus.old_states:type_name -> perdure.v1.OldState
-	198, // 126: perdure.v1.ClusterStatus.read_only:type_name -> perdure.v1.ReadOnly
+	205, // 123: perdure.v1.ClusterStatus.services:type_name -> perdure.v1.ServiceStatus
+	206, // 124: perdure.v1.ClusterStatus.stores:type_name -> perdure.v1.StoreStatus
+	204, // 125: perdure.v1.ClusterStatus.old_states:type_name -> perdure.v1.OldState
+	200, // 126: perdure.v1.ClusterStatus.read_only:type_name -> perdure.v1.ReadOnly
 	128, // 127: perdure.v1.ClusterStatus.sites:type_name -> perdure.v1.ClusterSites
-	222, // 128: perdure.v1.StoreStatus.durables:type_name -> perdure.v1.DurableStatus
-	198, // 129: perdure.v1.StoreStatus.read_only:type_name -> perdure.v1.ReadOnly
-	242, // 130: perdure.v1.LinkStatus.dropped:type_name -> perdure.v1.LinkStatus.DroppedEntry
-	208, // 131: perdure.v1.StatsResponse.clusters:type_name -> perdure.v1.ClusterStats
-	200, // 132: perdure.v1.StatsResponse.servers:type_name -> perdure.v1.ServerStatus
-	209, // 133: perdure.v1.ClusterStats.services:type_name -> perdure.v1.ServiceLag
-	210, // 134: perdure.v1.ClusterStats.stores:type_name -> perdure.v1.StoreStats
-	212, // 135: perdure.v1.StoreStats.flow:type_name -> perdure.v1.Flow
-	211, // 136: perdure.v1.StoreStats.durables:type_name -> perdure.v1.DurableStats
-	212, // 137: perdure.v1.DurableStats.flow:type_name -> perdure.v1.Flow
-	213, // 138: perdure.v1.DeadLettersRequest.which:type_name -> perdure.v1.LetterFilter
-	216, // 139: perdure.v1.DeadLettersResponse.letters:type_name -> perdure.v1.DeadLetter
-	213, // 140: perdure.v1.RedriveDeadLettersRequest.which:type_name -> perdure.v1.LetterFilter
-	219, // 141: perdure.v1.RedriveDeadLettersResponse.lost:type_name -> perdure.v1.LostOrigin
-	213, // 142: perdure.v1.PurgeDeadLettersRequest.which:type_name -> perdure.v1.LetterFilter
-	243, // 143: perdure.v1.DurableStatus.dropped:type_name -> perdure.v1.DurableStatus.DroppedEntry
-	223, // 144: perdure.v1.DurableStatus.stuck_keys:type_name -> perdure.v1.StuckKeys
-	226, // 145: perdure.v1.EventsResponse.events:type_name -> perdure.v1.Event
-	200, // 146: perdure.v1.EventsResponse.servers:type_name -> perdure.v1.ServerStatus
-	230, // 147: perdure.v1.LogLevelsResponse.components:type_name -> perdure.v1.LogLevel
-	233, // 148: perdure.v1.DiagnoseResponse.listeners:type_name -> perdure.v1.DiagnosedListener
-	234, // 149: perdure.v1.DiagnoseResponse.certificates:type_name -> perdure.v1.DiagnosedCertificate
-	235, // 150: perdure.v1.DiagnoseResponse.peers:type_name -> perdure.v1.DiagnosedPeer
+	224, // 128: perdure.v1.StoreStatus.durables:type_name -> perdure.v1.DurableStatus
+	200, // 129: perdure.v1.StoreStatus.read_only:type_name -> perdure.v1.ReadOnly
+	244, // 130: perdure.v1.LinkStatus.dropped:type_name -> perdure.v1.LinkStatus.DroppedEntry
+	210, // 131: perdure.v1.StatsResponse.clusters:type_name -> perdure.v1.ClusterStats
+	202, // 132: perdure.v1.StatsResponse.servers:type_name -> perdure.v1.ServerStatus
+	211, // 133: perdure.v1.ClusterStats.services:type_name -> perdure.v1.ServiceLag
+	212, // 134: perdure.v1.ClusterStats.stores:type_name -> perdure.v1.StoreStats
+	214, // 135: perdure.v1.StoreStats.flow:type_name -> perdure.v1.Flow
+	213, // 136: perdure.v1.StoreStats.durables:type_name -> perdure.v1.DurableStats
+	214, // 137: perdure.v1.DurableStats.flow:type_name -> perdure.v1.Flow
+	215, // 138: perdure.v1.DeadLettersRequest.which:type_name -> perdure.v1.LetterFilter
+	218, // 139: perdure.v1.DeadLettersResponse.letters:type_name -> perdure.v1.DeadLetter
+	215, // 140: perdure.v1.RedriveDeadLettersRequest.which:type_name -> perdure.v1.LetterFilter
+	221, // 141: perdure.v1.RedriveDeadLettersResponse.lost:type_name -> perdure.v1.LostOrigin
+	215, // 142: perdure.v1.PurgeDeadLettersRequest.which:type_name -> perdure.v1.LetterFilter
+	245, // 143: perdure.v1.DurableStatus.dropped:type_name -> perdure.v1.DurableStatus.DroppedEntry
+	225, // 144: perdure.v1.DurableStatus.stuck_keys:type_name -> perdure.v1.StuckKeys
+	228, // 145: perdure.v1.EventsResponse.events:type_name -> perdure.v1.Event
+	202, // 146: perdure.v1.EventsResponse.servers:type_name -> perdure.v1.ServerStatus
+	232, // 147: perdure.v1.LogLevelsResponse.components:type_name -> perdure.v1.LogLevel
+	235, // 148: perdure.v1.DiagnoseResponse.listeners:type_name -> perdure.v1.DiagnosedListener
+	236, // 149: perdure.v1.DiagnoseResponse.certificates:type_name -> perdure.v1.DiagnosedCertificate
+	237, // 150: perdure.v1.DiagnoseResponse.peers:type_name -> perdure.v1.DiagnosedPeer
 	8,   // 151: perdure.v1.Messages.Resolve:input_type -> perdure.v1.ResolveRequest
 	10,  // 152: perdure.v1.Messages.ResolveSubjects:input_type -> perdure.v1.ResolveSubjectsRequest
 	17,  // 153: perdure.v1.Messages.Publish:input_type -> perdure.v1.PublishRequest
@@ -21003,9 +21207,9 @@ var file_api_perdure_v1_perdure_proto_depIdxs = []int32{
 	98,  // 176: perdure.v1.Admin.HoldLinks:input_type -> perdure.v1.HoldLinksRequest
 	100, // 177: perdure.v1.Admin.LeadCluster:input_type -> perdure.v1.LeadClusterRequest
 	102, // 178: perdure.v1.Admin.VerifyCluster:input_type -> perdure.v1.VerifyClusterRequest
-	214, // 179: perdure.v1.Admin.DeadLetters:input_type -> perdure.v1.DeadLettersRequest
-	217, // 180: perdure.v1.Admin.RedriveDeadLetters:input_type -> perdure.v1.RedriveDeadLettersRequest
-	220, // 181: perdure.v1.Admin.PurgeDeadLetters:input_type -> perdure.v1.PurgeDeadLettersRequest
+	216, // 179: perdure.v1.Admin.DeadLetters:input_type -> perdure.v1.DeadLettersRequest
+	219, // 180: perdure.v1.Admin.RedriveDeadLetters:input_type -> perdure.v1.RedriveDeadLettersRequest
+	222, // 181: perdure.v1.Admin.PurgeDeadLetters:input_type -> perdure.v1.PurgeDeadLettersRequest
 	105, // 182: perdure.v1.Admin.SaveCluster:input_type -> perdure.v1.SaveClusterRequest
 	109, // 183: perdure.v1.Admin.LoadCluster:input_type -> perdure.v1.LoadClusterRequest
 	115, // 184: perdure.v1.Admin.ReadState:input_type -> perdure.v1.ReadStateRequest
@@ -21026,105 +21230,107 @@ var file_api_perdure_v1_perdure_proto_depIdxs = []int32{
 	153, // 199: perdure.v1.Admin.DeleteIdleDurable:input_type -> perdure.v1.DeleteIdleDurableRequest
 	154, // 200: perdure.v1.Admin.Purge:input_type -> perdure.v1.PurgeRequest
 	156, // 201: perdure.v1.Admin.PurgeMessages:input_type -> perdure.v1.PurgeMessagesRequest
-	158, // 202: perdure.v1.Admin.PauseDurable:input_type -> perdure.v1.PauseDurableRequest
-	160, // 203: perdure.v1.Admin.RewindDurable:input_type -> perdure.v1.RewindDurableRequest
-	162, // 204: perdure.v1.Admin.Unsubscribe:input_type -> perdure.v1.UnsubscribeRequest
-	163, // 205: perdure.v1.Admin.UnsubscribeOnce:input_type -> perdure.v1.UnsubscribeOnceRequest
-	165, // 206: perdure.v1.Admin.EnsureEndpoint:input_type -> perdure.v1.EnsureEndpointRequest
-	167, // 207: perdure.v1.Admin.ListClients:input_type -> perdure.v1.ListClientsRequest
-	171, // 208: perdure.v1.Admin.DisconnectClient:input_type -> perdure.v1.DisconnectClientRequest
-	175, // 209: perdure.v1.Admin.CoreServers:input_type -> perdure.v1.CoreServersRequest
-	178, // 210: perdure.v1.Admin.ChangeCoreServers:input_type -> perdure.v1.ChangeCoreServersRequest
-	180, // 211: perdure.v1.Admin.RemoveServer:input_type -> perdure.v1.RemoveServerRequest
-	182, // 212: perdure.v1.Admin.RaiseLevel:input_type -> perdure.v1.RaiseLevelRequest
-	184, // 213: perdure.v1.Admin.PutUser:input_type -> perdure.v1.PutUserRequest
-	186, // 214: perdure.v1.Admin.RemoveUser:input_type -> perdure.v1.RemoveUserRequest
-	188, // 215: perdure.v1.Admin.ListUsers:input_type -> perdure.v1.ListUsersRequest
-	191, // 216: perdure.v1.Admin.ExportUsers:input_type -> perdure.v1.ExportUsersRequest
-	194, // 217: perdure.v1.Admin.StopServer:input_type -> perdure.v1.StopServerRequest
-	196, // 218: perdure.v1.Admin.Status:input_type -> perdure.v1.StatusRequest
-	206, // 219: perdure.v1.Admin.Stats:input_type -> perdure.v1.StatsRequest
-	224, // 220: perdure.v1.Admin.Events:input_type -> perdure.v1.EventsRequest
-	173, // 221: perdure.v1.Admin.AskGateway:input_type -> perdure.v1.AskGatewayRequest
-	227, // 222: perdure.v1.Admin.LogLevels:input_type -> perdure.v1.LogLevelsRequest
-	228, // 223: perdure.v1.Admin.SetLogLevels:input_type -> perdure.v1.SetLogLevelsRequest
-	231, // 224: perdure.v1.Admin.Diagnose:input_type -> perdure.v1.DiagnoseRequest
-	9,   // 225: perdure.v1.Messages.Resolve:output_type -> perdure.v1.ResolveResponse
-	11,  // 226: perdure.v1.Messages.ResolveSubjects:output_type -> perdure.v1.ResolveSubjectsResponse
-	20,  // 227: perdure.v1.Messages.Publish:output_type -> perdure.v1.PublishResponse
-	56,  // 228: perdure.v1.Messages.Subscribe:output_type -> perdure.v1.SubscribeResponse
-	56,  // 229: perdure.v1.Messages.SubscribeInTurn:output_type -> perdure.v1.SubscribeResponse
-	65,  // 230: perdure.v1.Messages.Take:output_type -> perdure.v1.TakeResponse
-	40,  // 231: perdure.v1.Messages.Join:output_type -> perdure.v1.JoinResponse
-	14,  // 232: perdure.v1.Messages.Inbox:output_type -> perdure.v1.RepliesResponse
-	14,  // 233: perdure.v1.Messages.Reply:output_type -> perdure.v1.RepliesResponse
-	71,  // 234: perdure.v1.Messages.Browse:output_type -> perdure.v1.BrowseResponse
-	32,  // 235: perdure.v1.Messages.GetKeys:output_type -> perdure.v1.GetKeysResponse
-	34,  // 236: perdure.v1.Messages.WatchKeys:output_type -> perdure.v1.WatchKeysResponse
-	74,  // 237: perdure.v1.Admin.GetRealm:output_type -> perdure.v1.GetRealmResponse
-	76,  // 238: perdure.v1.Admin.PlanRealm:output_type -> perdure.v1.PlanRealmResponse
-	81,  // 239: perdure.v1.Admin.ApplyRealm:output_type -> perdure.v1.ApplyRealmResponse
-	81,  // 240: perdure.v1.Admin.ApplyRealmKeeping:output_type -> perdure.v1.ApplyRealmResponse
-	45,  // 241: perdure.v1.Admin.ListRosters:output_type -> perdure.v1.ListRostersResponse
-	49,  // 242: perdure.v1.Admin.ReleaseGroup:output_type -> perdure.v1.ReleaseGroupResponse
-	83,  // 243: perdure.v1.Admin.RealmHistory:output_type -> perdure.v1.RealmHistoryResponse
-	86,  // 244: perdure.v1.Admin.LockRealm:output_type -> perdure.v1.LockRealmResponse
-	89,  // 245: perdure.v1.Admin.UnlockRealm:output_type -> perdure.v1.UnlockRealmResponse
-	91,  // 246: perdure.v1.Admin.SuspendCluster:output_type -> perdure.v1.SuspendClusterResponse
-	93,  // 247: perdure.v1.Admin.ResumeCluster:output_type -> perdure.v1.ResumeClusterResponse
-	95,  // 248: perdure.v1.Admin.SetReadOnly:output_type -> perdure.v1.SetReadOnlyResponse
-	97,  // 249: perdure.v1.Admin.PauseLink:output_type -> perdure.v1.PauseLinkResponse
-	99,  // 250: perdure.v1.Admin.HoldLinks:output_type -> perdure.v1.HoldLinksResponse
-	101, // 251: perdure.v1.Admin.LeadCluster:output_type -> perdure.v1.LeadClusterResponse
-	103, // 252: perdure.v1.Admin.VerifyCluster:output_type -> perdure.v1.VerifyClusterResponse
-	215, // 253: perdure.v1.Admin.DeadLetters:output_type -> perdure.v1.DeadLettersResponse
-	218, // 254: perdure.v1.Admin.RedriveDeadLetters:output_type -> perdure.v1.RedriveDeadLettersResponse
-	221, // 255: perdure.v1.Admin.PurgeDeadLetters:output_type -> perdure.v1.PurgeDeadLettersResponse
-	106, // 256: perdure.v1.Admin.SaveCluster:output_type -> perdure.v1.SaveClusterResponse
-	111, // 257: perdure.v1.Admin.LoadCluster:output_type -> perdure.v1.LoadClusterResponse
-	116, // 258: perdure.v1.Admin.ReadState:output_type -> perdure.v1.ReadStateResponse
-	118, // 259: perdure.v1.Admin.MarkLoaded:output_type -> perdure.v1.MarkLoadedResponse
-	120, // 260: perdure.v1.Admin.DiscardState:output_type -> perdure.v1.DiscardStateResponse
-	122, // 261: perdure.v1.Admin.ForceQuorum:output_type -> perdure.v1.ForceQuorumResponse
-	125, // 262: perdure.v1.Admin.ListSites:output_type -> perdure.v1.ListSitesResponse
-	130, // 263: perdure.v1.Admin.SwitchSite:output_type -> perdure.v1.SwitchSiteResponse
-	132, // 264: perdure.v1.Admin.PromoteSite:output_type -> perdure.v1.PromoteSiteResponse
-	135, // 265: perdure.v1.Admin.ReleaseSite:output_type -> perdure.v1.ReleaseSiteResponse
-	137, // 266: perdure.v1.Admin.SiteLost:output_type -> perdure.v1.SiteLostResponse
-	141, // 267: perdure.v1.Admin.RecoverMessages:output_type -> perdure.v1.RecoverMessagesResponse
-	143, // 268: perdure.v1.Admin.ListStores:output_type -> perdure.v1.ListStoresResponse
-	146, // 269: perdure.v1.Admin.ListDurables:output_type -> perdure.v1.ListDurablesResponse
-	57,  // 270: perdure.v1.Admin.EnsureDurable:output_type -> perdure.v1.SubscribeOpened
-	149, // 271: perdure.v1.Admin.ChangeDurable:output_type -> perdure.v1.ChangeDurableResponse
-	152, // 272: perdure.v1.Admin.DeleteDurable:output_type -> perdure.v1.DeleteDurableResponse
-	152, // 273: perdure.v1.Admin.DeleteIdleDurable:output_type -> perdure.v1.DeleteDurableResponse
-	155, // 274: perdure.v1.Admin.Purge:output_type -> perdure.v1.PurgeResponse
-	157, // 275: perdure.v1.Admin.PurgeMessages:output_type -> perdure.v1.PurgeMessagesResponse
-	159, // 276: perdure.v1.Admin.PauseDurable:output_type -> perdure.v1.PauseDurableResponse
-	161, // 277: perdure.v1.Admin.RewindDurable:output_type -> perdure.v1.RewindDurableResponse
-	164, // 278: perdure.v1.Admin.Unsubscribe:output_type -> perdure.v1.UnsubscribeResponse
-	164, // 279: perdure.v1.Admin.UnsubscribeOnce:output_type -> perdure.v1.UnsubscribeResponse
-	166, // 280: perdure.v1.Admin.EnsureEndpoint:output_type -> perdure.v1.EnsureEndpointResponse
-	168, // 281: perdure.v1.Admin.ListClients:output_type -> perdure.v1.ListClientsResponse
-	172, // 282: perdure.v1.Admin.DisconnectClient:output_type -> perdure.v1.DisconnectClientResponse
-	176, // 283: perdure.v1.Admin.CoreServers:output_type -> perdure.v1.CoreServersResponse
-	179, // 284: perdure.v1.Admin.ChangeCoreServers:output_type -> perdure.v1.ChangeCoreServersResponse
-	181, // 285: perdure.v1.Admin.RemoveServer:output_type -> perdure.v1.RemoveServerResponse
-	183, // 286: perdure.v1.Admin.RaiseLevel:output_type -> perdure.v1.RaiseLevelResponse
-	185, // 287: perdure.v1.Admin.PutUser:output_type -> perdure.v1.PutUserResponse
-	187, // 288: perdure.v1.Admin.RemoveUser:output_type -> perdure.v1.RemoveUserResponse
-	189, // 289: perdure.v1.Admin.ListUsers:output_type -> perdure.v1.ListUsersResponse
-	192, // 290: perdure.v1.Admin.ExportUsers:output_type -> perdure.v1.ExportUsersResponse
-	195, // 291: perdure.v1.Admin.StopServer:output_type -> perdure.v1.StopServerResponse
-	197, // 292: perdure.v1.Admin.Status:output_type -> perdure.v1.StatusResponse
-	207, // 293: perdure.v1.Admin.Stats:output_type -> perdure.v1.StatsResponse
-	225, // 294: perdure.v1.Admin.Events:output_type -> perdure.v1.EventsResponse
-	174, // 295: perdure.v1.Admin.AskGateway:output_type -> perdure.v1.AskGatewayResponse
-	229, // 296: perdure.v1.Admin.LogLevels:output_type -> perdure.v1.LogLevelsResponse
-	229, // 297: perdure.v1.Admin.SetLogLevels:output_type -> perdure.v1.LogLevelsResponse
-	232, // 298: perdure.v1.Admin.Diagnose:output_type -> perdure.v1.DiagnoseResponse
-	225, // [225:299] is the sub-list for method output_type
-	151, // [151:225] is the sub-list for method input_type
+	158, // 202: perdure.v1.Admin.MoveMessages:input_type -> perdure.v1.MoveMessagesRequest
+	160, // 203: perdure.v1.Admin.PauseDurable:input_type -> perdure.v1.PauseDurableRequest
+	162, // 204: perdure.v1.Admin.RewindDurable:input_type -> perdure.v1.RewindDurableRequest
+	164, // 205: perdure.v1.Admin.Unsubscribe:input_type -> perdure.v1.UnsubscribeRequest
+	165, // 206: perdure.v1.Admin.UnsubscribeOnce:input_type -> perdure.v1.UnsubscribeOnceRequest
+	167, // 207: perdure.v1.Admin.EnsureEndpoint:input_type -> perdure.v1.EnsureEndpointRequest
+	169, // 208: perdure.v1.Admin.ListClients:input_type -> perdure.v1.ListClientsRequest
+	173, // 209: perdure.v1.Admin.DisconnectClient:input_type -> perdure.v1.DisconnectClientRequest
+	177, // 210: perdure.v1.Admin.CoreServers:input_type -> perdure.v1.CoreServersRequest
+	180, // 211: perdure.v1.Admin.ChangeCoreServers:input_type -> perdure.v1.ChangeCoreServersRequest
+	182, // 212: perdure.v1.Admin.RemoveServer:input_type -> perdure.v1.RemoveServerRequest
+	184, // 213: perdure.v1.Admin.RaiseLevel:input_type -> perdure.v1.RaiseLevelRequest
+	186, // 214: perdure.v1.Admin.PutUser:input_type -> perdure.v1.PutUserRequest
+	188, // 215: perdure.v1.Admin.RemoveUser:input_type -> perdure.v1.RemoveUserRequest
+	190, // 216: perdure.v1.Admin.ListUsers:input_type -> perdure.v1.ListUsersRequest
+	193, // 217: perdure.v1.Admin.ExportUsers:input_type -> perdure.v1.ExportUsersRequest
+	196, // 218: perdure.v1.Admin.StopServer:input_type -> perdure.v1.StopServerRequest
+	198, // 219: perdure.v1.Admin.Status:input_type -> perdure.v1.StatusRequest
+	208, // 220: perdure.v1.Admin.Stats:input_type -> perdure.v1.StatsRequest
+	226, // 221: perdure.v1.Admin.Events:input_type -> perdure.v1.EventsRequest
+	175, // 222: perdure.v1.Admin.AskGateway:input_type -> perdure.v1.AskGatewayRequest
+	229, // 223: perdure.v1.Admin.LogLevels:input_type -> perdure.v1.LogLevelsRequest
+	230, // 224: perdure.v1.Admin.SetLogLevels:input_type -> perdure.v1.SetLogLevelsRequest
+	233, // 225: perdure.v1.Admin.Diagnose:input_type -> perdure.v1.DiagnoseRequest
+	9,   // 226: perdure.v1.Messages.Resolve:output_type -> perdure.v1.ResolveResponse
+	11,  // 227: perdure.v1.Messages.ResolveSubjects:output_type -> perdure.v1.ResolveSubjectsResponse
+	20,  // 228: perdure.v1.Messages.Publish:output_type -> perdure.v1.PublishResponse
+	56,  // 229: perdure.v1.Messages.Subscribe:output_type -> perdure.v1.SubscribeResponse
+	56,  // 230: perdure.v1.Messages.SubscribeInTurn:output_type -> perdure.v1.SubscribeResponse
+	65,  // 231: perdure.v1.Messages.Take:output_type -> perdure.v1.TakeResponse
+	40,  // 232: perdure.v1.Messages.Join:output_type -> perdure.v1.JoinResponse
+	14,  // 233: perdure.v1.Messages.Inbox:output_type -> perdure.v1.RepliesResponse
+	14,  // 234: perdure.v1.Messages.Reply:output_type -> perdure.v1.RepliesResponse
+	71,  // 235: perdure.v1.Messages.Browse:output_type -> perdure.v1.BrowseResponse
+	32,  // 236: perdure.v1.Messages.GetKeys:output_type -> perdure.v1.GetKeysResponse
+	34,  // 237: perdure.v1.Messages.WatchKeys:output_type -> perdure.v1.WatchKeysResponse
+	74,  // 238: perdure.v1.Admin.GetRealm:output_type -> perdure.v1.GetRealmResponse
+	76,  // 239: perdure.v1.Admin.PlanRealm:output_type -> perdure.v1.PlanRealmResponse
+	81,  // 240: perdure.v1.Admin.ApplyRealm:output_type -> perdure.v1.ApplyRealmResponse
+	81,  // 241: perdure.v1.Admin.ApplyRealmKeeping:output_type -> perdure.v1.ApplyRealmResponse
+	45,  // 242: perdure.v1.Admin.ListRosters:output_type -> perdure.v1.ListRostersResponse
+	49,  // 243: perdure.v1.Admin.ReleaseGroup:output_type -> perdure.v1.ReleaseGroupResponse
+	83,  // 244: perdure.v1.Admin.RealmHistory:output_type -> perdure.v1.RealmHistoryResponse
+	86,  // 245: perdure.v1.Admin.LockRealm:output_type -> perdure.v1.LockRealmResponse
+	89,  // 246: perdure.v1.Admin.UnlockRealm:output_type -> perdure.v1.UnlockRealmResponse
+	91,  // 247: perdure.v1.Admin.SuspendCluster:output_type -> perdure.v1.SuspendClusterResponse
+	93,  // 248: perdure.v1.Admin.ResumeCluster:output_type -> perdure.v1.ResumeClusterResponse
+	95,  // 249: perdure.v1.Admin.SetReadOnly:output_type -> perdure.v1.SetReadOnlyResponse
+	97,  // 250: perdure.v1.Admin.PauseLink:output_type -> perdure.v1.PauseLinkResponse
+	99,  // 251: perdure.v1.Admin.HoldLinks:output_type -> perdure.v1.HoldLinksResponse
+	101, // 252: perdure.v1.Admin.LeadCluster:output_type -> perdure.v1.LeadClusterResponse
+	103, // 253: perdure.v1.Admin.VerifyCluster:output_type -> perdure.v1.VerifyClusterResponse
+	217, // 254: perdure.v1.Admin.DeadLetters:output_type -> perdure.v1.DeadLettersResponse
+	220, // 255: perdure.v1.Admin.RedriveDeadLetters:output_type -> perdure.v1.RedriveDeadLettersResponse
+	223, // 256: perdure.v1.Admin.PurgeDeadLetters:output_type -> perdure.v1.PurgeDeadLettersResponse
+	106, // 257: perdure.v1.Admin.SaveCluster:output_type -> perdure.v1.SaveClusterResponse
+	111, // 258: perdure.v1.Admin.LoadCluster:output_type -> perdure.v1.LoadClusterResponse
+	116, // 259: perdure.v1.Admin.ReadState:output_type -> perdure.v1.ReadStateResponse
+	118, // 260: perdure.v1.Admin.MarkLoaded:output_type -> perdure.v1.MarkLoadedResponse
+	120, // 261: perdure.v1.Admin.DiscardState:output_type -> perdure.v1.DiscardStateResponse
+	122, // 262: perdure.v1.Admin.ForceQuorum:output_type -> perdure.v1.ForceQuorumResponse
+	125, // 263: perdure.v1.Admin.ListSites:output_type -> perdure.v1.ListSitesResponse
+	130, // 264: perdure.v1.Admin.SwitchSite:output_type -> perdure.v1.SwitchSiteResponse
+	132, // 265: perdure.v1.Admin.PromoteSite:output_type -> perdure.v1.PromoteSiteResponse
+	135, // 266: perdure.v1.Admin.ReleaseSite:output_type -> perdure.v1.ReleaseSiteResponse
+	137, // 267: perdure.v1.Admin.SiteLost:output_type -> perdure.v1.SiteLostResponse
+	141, // 268: perdure.v1.Admin.RecoverMessages:output_type -> perdure.v1.RecoverMessagesResponse
+	143, // 269: perdure.v1.Admin.ListStores:output_type -> perdure.v1.ListStoresResponse
+	146, // 270: perdure.v1.Admin.ListDurables:output_type -> perdure.v1.ListDurablesResponse
+	57,  // 271: perdure.v1.Admin.EnsureDurable:output_type -> perdure.v1.SubscribeOpened
+	149, // 272: perdure.v1.Admin.ChangeDurable:output_type -> perdure.v1.ChangeDurableResponse
+	152, // 273: perdure.v1.Admin.DeleteDurable:output_type -> perdure.v1.DeleteDurableResponse
+	152, // 274: perdure.v1.Admin.DeleteIdleDurable:output_type -> perdure.v1.DeleteDurableResponse
+	155, // 275: perdure.v1.Admin.Purge:output_type -> perdure.v1.PurgeResponse
+	157, // 276: perdure.v1.Admin.PurgeMessages:output_type -> perdure.v1.PurgeMessagesResponse
+	159, // 277: perdure.v1.Admin.MoveMessages:output_type -> perdure.v1.MoveMessagesResponse
+	161, // 278: perdure.v1.Admin.PauseDurable:output_type -> perdure.v1.PauseDurableResponse
+	163, // 279: perdure.v1.Admin.RewindDurable:output_type -> perdure.v1.RewindDurableResponse
+	166, // 280: perdure.v1.Admin.Unsubscribe:output_type -> perdure.v1.UnsubscribeResponse
+	166, // 281: perdure.v1.Admin.UnsubscribeOnce:output_type -> perdure.v1.UnsubscribeResponse
+	168, // 282: perdure.v1.Admin.EnsureEndpoint:output_type -> perdure.v1.EnsureEndpointResponse
+	170, // 283: perdure.v1.Admin.ListClients:output_type -> perdure.v1.ListClientsResponse
+	174, // 284: perdure.v1.Admin.DisconnectClient:output_type -> perdure.v1.DisconnectClientResponse
+	178, // 285: perdure.v1.Admin.CoreServers:output_type -> perdure.v1.CoreServersResponse
+	181, // 286: perdure.v1.Admin.ChangeCoreServers:output_type -> perdure.v1.ChangeCoreServersResponse
+	183, // 287: perdure.v1.Admin.RemoveServer:output_type -> perdure.v1.RemoveServerResponse
+	185, // 288: perdure.v1.Admin.RaiseLevel:output_type -> perdure.v1.RaiseLevelResponse
+	187, // 289: perdure.v1.Admin.PutUser:output_type -> perdure.v1.PutUserResponse
+	189, // 290: perdure.v1.Admin.RemoveUser:output_type -> perdure.v1.RemoveUserResponse
+	191, // 291: perdure.v1.Admin.ListUsers:output_type -> perdure.v1.ListUsersResponse
+	194, // 292: perdure.v1.Admin.ExportUsers:output_type -> perdure.v1.ExportUsersResponse
+	197, // 293: perdure.v1.Admin.StopServer:output_type -> perdure.v1.StopServerResponse
+	199, // 294: perdure.v1.Admin.Status:output_type -> perdure.v1.StatusResponse
+	209, // 295: perdure.v1.Admin.Stats:output_type -> perdure.v1.StatsResponse
+	227, // 296: perdure.v1.Admin.Events:output_type -> perdure.v1.EventsResponse
+	176, // 297: perdure.v1.Admin.AskGateway:output_type -> perdure.v1.AskGatewayResponse
+	231, // 298: perdure.v1.Admin.LogLevels:output_type -> perdure.v1.LogLevelsResponse
+	231, // 299: perdure.v1.Admin.SetLogLevels:output_type -> perdure.v1.LogLevelsResponse
+	234, // 300: perdure.v1.Admin.Diagnose:output_type -> perdure.v1.DiagnoseResponse
+	226, // [226:301] is the sub-list for method output_type
+	151, // [151:226] is the sub-list for method input_type
 	151, // [151:151] is the sub-list for extension type_name
 	151, // [151:151] is the sub-list for extension extendee
 	0,   // [0:151] is the sub-list for field type_name
@@ -21141,7 +21347,7 @@ func file_api_perdure_v1_perdure_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_api_perdure_v1_perdure_proto_rawDesc), len(file_api_perdure_v1_perdure_proto_rawDesc)),
 			NumEnums:      5,
-			NumMessages:   239,
+			NumMessages:   241,
 			NumExtensions: 0,
 			NumServices:   2,
 		},

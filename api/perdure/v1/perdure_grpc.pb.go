@@ -600,6 +600,7 @@ const (
 	Admin_DeleteIdleDurable_FullMethodName  = "/perdure.v1.Admin/DeleteIdleDurable"
 	Admin_Purge_FullMethodName              = "/perdure.v1.Admin/Purge"
 	Admin_PurgeMessages_FullMethodName      = "/perdure.v1.Admin/PurgeMessages"
+	Admin_MoveMessages_FullMethodName       = "/perdure.v1.Admin/MoveMessages"
 	Admin_PauseDurable_FullMethodName       = "/perdure.v1.Admin/PauseDurable"
 	Admin_RewindDurable_FullMethodName      = "/perdure.v1.Admin/RewindDurable"
 	Admin_Unsubscribe_FullMethodName        = "/perdure.v1.Admin/Unsubscribe"
@@ -739,6 +740,9 @@ type AdminClient interface {
 	// PurgeMessages deletes single messages of a durable. It may be repeated. It is a call of its own,
 	// because earlier servers would ignore the ids in a PurgeRequest, and delete all messages.
 	PurgeMessages(ctx context.Context, in *PurgeMessagesRequest, opts ...grpc.CallOption) (*PurgeMessagesResponse, error)
+	// MoveMessages takes messages out of one queue of a virtual host, and gives their copies to another one, in one step.
+	// It may be repeated. After CONFLICT nothing has moved: the entry has changed, or a message has just left.
+	MoveMessages(ctx context.Context, in *MoveMessagesRequest, opts ...grpc.CallOption) (*MoveMessagesResponse, error)
 	// PauseDurable ends or begins the deliveries of a durable. It may be repeated.
 	PauseDurable(ctx context.Context, in *PauseDurableRequest, opts ...grpc.CallOption) (*PauseDurableResponse, error)
 	// RewindDurable makes a durable deliver messages again that its store retains.
@@ -1233,6 +1237,16 @@ func (c *adminClient) PurgeMessages(ctx context.Context, in *PurgeMessagesReques
 	return out, nil
 }
 
+func (c *adminClient) MoveMessages(ctx context.Context, in *MoveMessagesRequest, opts ...grpc.CallOption) (*MoveMessagesResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(MoveMessagesResponse)
+	err := c.cc.Invoke(ctx, Admin_MoveMessages_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
 func (c *adminClient) PauseDurable(ctx context.Context, in *PauseDurableRequest, opts ...grpc.CallOption) (*PauseDurableResponse, error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
 	out := new(PauseDurableResponse)
@@ -1577,6 +1591,9 @@ type AdminServer interface {
 	// PurgeMessages deletes single messages of a durable. It may be repeated. It is a call of its own,
 	// because earlier servers would ignore the ids in a PurgeRequest, and delete all messages.
 	PurgeMessages(context.Context, *PurgeMessagesRequest) (*PurgeMessagesResponse, error)
+	// MoveMessages takes messages out of one queue of a virtual host, and gives their copies to another one, in one step.
+	// It may be repeated. After CONFLICT nothing has moved: the entry has changed, or a message has just left.
+	MoveMessages(context.Context, *MoveMessagesRequest) (*MoveMessagesResponse, error)
 	// PauseDurable ends or begins the deliveries of a durable. It may be repeated.
 	PauseDurable(context.Context, *PauseDurableRequest) (*PauseDurableResponse, error)
 	// RewindDurable makes a durable deliver messages again that its store retains.
@@ -1758,6 +1775,9 @@ func (UnimplementedAdminServer) Purge(context.Context, *PurgeRequest) (*PurgeRes
 }
 func (UnimplementedAdminServer) PurgeMessages(context.Context, *PurgeMessagesRequest) (*PurgeMessagesResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method PurgeMessages not implemented")
+}
+func (UnimplementedAdminServer) MoveMessages(context.Context, *MoveMessagesRequest) (*MoveMessagesResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method MoveMessages not implemented")
 }
 func (UnimplementedAdminServer) PauseDurable(context.Context, *PauseDurableRequest) (*PauseDurableResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method PauseDurable not implemented")
@@ -2512,6 +2532,24 @@ func _Admin_PurgeMessages_Handler(srv interface{}, ctx context.Context, dec func
 	return interceptor(ctx, in, info, handler)
 }
 
+func _Admin_MoveMessages_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(MoveMessagesRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(AdminServer).MoveMessages(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Admin_MoveMessages_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(AdminServer).MoveMessages(ctx, req.(*MoveMessagesRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 func _Admin_PauseDurable_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
 	in := new(PauseDurableRequest)
 	if err := dec(in); err != nil {
@@ -3068,6 +3106,10 @@ var Admin_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "PurgeMessages",
 			Handler:    _Admin_PurgeMessages_Handler,
+		},
+		{
+			MethodName: "MoveMessages",
+			Handler:    _Admin_MoveMessages_Handler,
 		},
 		{
 			MethodName: "PauseDurable",
