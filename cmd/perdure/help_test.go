@@ -26,6 +26,7 @@ import (
 	"github.com/perdure/perdure/cmd/perdure/internal/realmcmd"
 	"github.com/perdure/perdure/cmd/perdure/internal/tablecmd"
 	"github.com/perdure/perdure/cmd/perdure/internal/topcmd"
+	"github.com/perdure/perdure/gateway/amqp/amqptool"
 	"github.com/perdure/perdure/gateway/amqp/amqpview"
 	"github.com/perdure/perdure/store/statefile"
 )
@@ -61,6 +62,7 @@ func TestJSONKeysAreDocumented(t *testing.T) {
 		messagecmd.ChangedView{}, clustercmd.BackupList{}, backups.Entry{},
 		amqpview.List{}, amqpview.Queue{}, amqpview.Exchange{}, amqpview.Binding{}, amqpview.Origin{}, amqpview.Connection{}, amqpview.Channel{},
 		amqpview.Consumer{}, amqpcmd.DestroyedView{},
+		amqpcmd.QueuedView{}, amqpview.Envelope{}, amqpview.Death{}, amqptool.Published{}, amqptool.Moved{}, amqptool.Leftover{},
 		messagecmd.DurableView{}, messagecmd.DestroyedView{}, client.StoreInfo{}, client.DurableInfo{}, client.SubscriberInfo{}, client.ClientInfo{}, client.ClientStream{},
 		client.Sites{}, client.Site{}, client.SiteServer{}, client.ClusterSites{}, client.SiteSwitch{}, client.Promotion{}, client.PromotedCluster{}, client.SiteRelease{},
 		clustercmd.LinkView{}, client.LinkStatus{}, clustercmd.ReadOnlyView{}, cli.ReadOnlyResult{}, client.ReadOnly{},

@@ -12,6 +12,11 @@ var names = map[string]string{
 	"cluster restore --from-server":  "SERVER",
 	"cluster restore --store":        "SAVED-STORE",
 
+	"amqp move":               "QUEUE QUEUE",
+	"amqp publish --exchange": "TEXT",
+	"amqp publish --headers":  "TEXT",
+	"amqp publish --property": "TEXT",
+
 	"bench compare": "FILE FILE",
 
 	"context create": "TEXT",

@@ -62,6 +62,9 @@ func TestOutsiderAnswersEverything(t *testing.T) {
 	useEveryRoute(t, behindOutsider)
 }
 
+// doorRoutes need a server with the door. TestAMQPTools compares them with the OpenAPI document.
+var doorRoutes = []string{"browseAMQPQueue", "publishAMQP", "moveAMQPMessages", "exportAMQPDefinitions", "deleteAMQPQueue"}
+
 // useEveryRoute asks the first of some servers. Each part has its own servers, and repeats the steps that it builds on.
 func useEveryRoute(t *testing.T, behind func(*testing.T) ([]*node, visitor)) {
 	type steps []func(*testing.T, visitor, *client.Client)
@@ -104,7 +107,7 @@ func useEveryRoute(t *testing.T, behind func(*testing.T) ([]*node, visitor)) {
 	}
 	for _, name := range unused {
 		// A login needs users. The tests of security compare it with the document.
-		if name != "logIn" && !slices.Contains(siteRoutes, name) {
+		if name != "logIn" && !slices.Contains(siteRoutes, name) && !slices.Contains(doorRoutes, name) {
 			t.Errorf("no answer of %s was compared with the OpenAPI document; use the route in this test", name)
 		}
 	}

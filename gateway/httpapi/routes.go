@@ -124,6 +124,11 @@ var routes = []route{
 	{pattern: "GET /amqp/consumers", name: "listAMQPConsumers", serve: listAMQP(amqpview.Consumers), params: amqpParams + " queue", needs: readRealm},
 	{pattern: "GET /amqp/connections", name: "listAMQPConnections", serve: listAMQP(amqpview.Connections), params: amqpParams, needs: readRealm},
 	{pattern: "GET /amqp/channels", name: "listAMQPChannels", serve: listAMQP(amqpview.Channels), params: amqpParams, needs: readRealm},
+	{pattern: "DELETE /amqp/queues", name: "deleteAMQPQueue", serve: typed(deleteQueue), params: "vhost stored_as!", needs: readRealm},
+	{pattern: "GET /amqp/messages", name: "browseAMQPQueue", serve: typed(browseQueue), params: browseQueueParams, needs: readRealm},
+	{pattern: "POST /amqp/publish", name: "publishAMQP", serve: typed(publishAMQP), params: publishAMQPParams, needs: readRealm},
+	{pattern: "POST /amqp/move", name: "moveAMQPMessages", serve: typed(moveMessages), params: moveParams, long: true, needs: readRealm},
+	{pattern: "GET /amqp/definitions", name: "exportAMQPDefinitions", serve: typed(exportDefinitions), params: "vhost", needs: readRealm},
 
 	{pattern: "GET /realm", name: "getRealm", serve: typed(getRealm)},
 	{pattern: "GET /realm/revisions", name: "listRevisions", serve: typed(listRevisions), params: "limit"},

@@ -43,6 +43,9 @@ var permitted = map[string][]string{
 	"`administer` on `'*'`, or `backup`":       {"administer", "backup"},
 	"`publish`":                                {"publish"},
 	"`browse`":                                 {"browse"},
+	"`browse`, and `read-realm`":               {},
+	"`publish`, and `read-realm`":              {},
+	"`administer`, and `browse`":               {},
 	"`create-durables`":                        {"create-durables"},
 }
 
@@ -76,7 +79,7 @@ func testEveryRouteNeedsItsPermission(t *testing.T) {
 		if route.open != (needs == "nothing") {
 			t.Errorf("%s needs %s", route.pattern, needs)
 		}
-		if route.open {
+		if route.open || slices.Contains(doorRoutes, route.name) { // see TestAMQPToolsNeedTheirPermissions
 			continue
 		}
 		var body any

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/perdure/perdure/client"
+	"github.com/perdure/perdure/gateway/amqp/amqpview"
 	"github.com/perdure/perdure/message"
 )
 
@@ -63,6 +64,15 @@ const BrowseParams = "durable free matcher text newest_first from_id until_id fr
 
 // Browse answers a request for a page of messages.
 func (p Params) Browse(ctx context.Context, c *client.Client, endpoint string) (*Browsed, error) {
+	return p.browse(ctx, c, endpoint, p.Text("durable"), contains)
+}
+
+// BrowseQueue is Browse for the durable of a queue. Its search finds the messages that a move with the same text takes.
+func (p Params) BrowseQueue(ctx context.Context, c *client.Client, endpoint, durable string) (*Browsed, error) {
+	return p.browse(ctx, c, endpoint, durable, amqpview.Contains)
+}
+
+func (p Params) browse(ctx context.Context, c *client.Client, endpoint, durable string, contains func(*message.Message, []byte) bool) (*Browsed, error) {
 	page, text := NewPage[storedMessage](p.Limit()), bytes.ToLower([]byte(p.Text("text")))
 	searched, next, lineage := 0, message.ID(0), uint64(0)
 	answer := func(next message.ID) *Browsed {
@@ -75,7 +85,7 @@ func (p Params) Browse(ctx context.Context, c *client.Client, endpoint string) (
 	if p.Has("until_id") && !p.Flag("newest_first") {
 		return nil, Invalid("the parameter until_id needs newest_first=true")
 	}
-	for stored, err := range c.Browse(ctx, endpoint, p.browseOptions()...) {
+	for stored, err := range c.Browse(ctx, endpoint, p.browseOptions(durable)...) {
 		switch {
 		case err != nil && next != 0 && (errors.Is(ctx.Err(), context.DeadlineExceeded) || errors.Is(err, client.ErrCorrupt)):
 			return answer(next), nil // the caller continues the search
@@ -99,13 +109,13 @@ func (p Params) Browse(ctx context.Context, c *client.Client, endpoint string) (
 	return answer(0), nil
 }
 
-func (p Params) browseOptions() []client.BrowseOption {
+func (p Params) browseOptions(durable string) []client.BrowseOption {
 	most := p.Limit()
 	if p.Text("text") != "" {
 		most = MaxSearched
 	}
 	// One more message shows where the next page begins.
-	options := []client.BrowseOption{client.Limit(most + 1), client.OfDurable(p.Text("durable")), client.Stale(Value[time.Duration](p, "stale"))}
+	options := []client.BrowseOption{client.Limit(most + 1), client.OfDurable(durable), client.Stale(Value[time.Duration](p, "stale"))}
 	if p.Flag("free") {
 		options = append(options, client.Free())
 	}
@@ -125,7 +135,7 @@ func (p Params) browseOptions() []client.BrowseOption {
 func contains(m *message.Message, text []byte) bool {
 	return len(text) == 0 || slices.ContainsFunc([][]byte{m.Body, []byte(m.Key), m.AppendJSON(nil), message.AppendHeaders(nil, m.Headers)}, func(part []byte) bool {
 		return bytes.Contains(bytes.ToLower(part), text)
-	})
+	}) || amqpview.EnvelopeContains(m, text)
 }
 
 // Starts returns what the parameters from_id and from_time say.

@@ -13,6 +13,7 @@ import (
 	"time"
 	"unicode/utf8"
 
+	"github.com/perdure/perdure/gateway/amqp/amqpview"
 	"github.com/perdure/perdure/message"
 	"github.com/perdure/perdure/realm"
 )
@@ -137,6 +138,8 @@ type Content struct {
 	Message
 	BodyBytes int  `json:"body_bytes"`
 	Truncated bool `json:"truncated,omitempty"`
+
+	AMQP *amqpview.Envelope `json:"amqp,omitempty"` // decodes the fields of a message of a queue
 }
 
 // Whole converts a message as the parameter fields says.
@@ -144,7 +147,12 @@ func (p Params) Whole(m *message.Message) Message { return p.cut(m, math.MaxInt,
 
 // Show converts a message as the parameters max_body and fields say.
 func (p Params) Show(m *message.Message) Content {
-	return p.cut(m, ValueOr(p, "max_body", DefaultShown), MaxShown)
+	c := p.cut(m, ValueOr(p, "max_body", DefaultShown), MaxShown)
+	c.AMQP = amqpview.Decode(m)
+	if c.AMQP != nil && p.Text("fields") == "text" {
+		c.AMQP.Headers = message.AppendText(nil, string(c.AMQP.Headers))
+	}
+	return c
 }
 
 // cut converts a message. It shortens a body of more than body bytes, and omits fields and headers of more than rest.

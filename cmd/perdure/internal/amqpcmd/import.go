@@ -3,8 +3,6 @@ package amqpcmd
 import (
 	"context"
 	"fmt"
-	"io"
-	"os"
 	"slices"
 	"strconv"
 	"strings"
@@ -75,16 +73,7 @@ func importCommand(p *cli.Program) *cobra.Command {
 }
 
 func readExport(p *cli.Program, path, vhost string) (*rabbit.Broker, error) {
-	in := p.Stdin
-	if path != "-" {
-		f, err := os.Open(path)
-		if err != nil {
-			return nil, err
-		}
-		defer func() { _ = f.Close() }() // it was only read
-		in = f
-	}
-	data, err := io.ReadAll(io.LimitReader(in, largestExport+1))
+	data, err := readInput(p, path, largestExport)
 	if err != nil {
 		return nil, err
 	}

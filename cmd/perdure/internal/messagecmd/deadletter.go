@@ -15,6 +15,7 @@ import (
 
 	"github.com/perdure/perdure/client"
 	"github.com/perdure/perdure/cmd/perdure/internal/cli"
+	"github.com/perdure/perdure/gateway/amqp/amqpview"
 	"github.com/perdure/perdure/internal/usertext"
 	"github.com/perdure/perdure/message"
 	"github.com/perdure/perdure/realm"
@@ -315,7 +316,9 @@ func showLetter(w io.Writer, l *client.DeadLetter, json bool) error {
 	for _, h := range m.Headers {
 		fmt.Fprintf(&b, "header      %s\n", usertext.Shown(h.Name+"="+h.Value))
 	}
-	if len(m.Fields) > 0 {
+	if e := amqpview.Decode(&m); e != nil {
+		fmt.Fprintf(&b, "amqp        %s\n", usertext.Shown(e.String()))
+	} else if len(m.Fields) > 0 {
 		fmt.Fprintf(&b, "fields      %s\n", usertext.Shown(string(m.AppendJSON(nil))))
 	}
 	fmt.Fprintf(&b, "body        %s\n\n", usertext.Shown(string(m.Body)))

@@ -10,6 +10,7 @@ import (
 
 	"github.com/perdure/perdure/client"
 	"github.com/perdure/perdure/cmd/perdure/internal/cli"
+	"github.com/perdure/perdure/gateway/amqp/amqpview"
 	"github.com/perdure/perdure/internal/usertext"
 	"github.com/perdure/perdure/message"
 )
@@ -42,7 +43,9 @@ func printMessage[M readable](w io.Writer, d M) error {
 		}
 		b.WriteByte(']')
 	}
-	if len(m.Fields) > 0 {
+	if e := amqpview.Decode(&m); e != nil {
+		b.WriteString("  " + usertext.Shown(e.String()))
+	} else if len(m.Fields) > 0 {
 		b.WriteString("  " + usertext.Shown(string(m.AppendJSON(nil))))
 	}
 	if len(m.Body) > 0 {
@@ -77,6 +80,8 @@ type MessageView struct {
 	Body      *string         `json:"body"`
 	Bytes     []byte          `json:"body_base64,omitempty"`
 	Version   client.Version  `json:"version,omitzero"` // of a key
+
+	AMQP *amqpview.Envelope `json:"amqp,omitempty"` // decodes the fields of a message of a queue
 }
 
 func printMessageJSON[M readable](w io.Writer, d M) error {
@@ -90,7 +95,7 @@ func printMessageJSON[M readable](w io.Writer, d M) error {
 func newMessageView(id message.ID, stamp time.Time, count int, m *message.Message) MessageView {
 	v := MessageView{
 		ID: uint64(id), Stamp: stamp.UTC(), Count: count, Key: m.Key,
-		Typed: m.AppendTypes(nil), Fields: m.AppendJSON(nil), Headers: message.AppendHeaders(nil, m.Headers),
+		Typed: m.AppendTypes(nil), Fields: m.AppendJSON(nil), Headers: message.AppendHeaders(nil, m.Headers), AMQP: amqpview.Decode(m),
 	}
 	if m.TTL != 0 {
 		v.TTL = m.TTL.String()

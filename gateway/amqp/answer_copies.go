@@ -1,0 +1,17 @@
+package amqp
+
+import (
+	"context"
+
+	"github.com/perdure/perdure/gateway/amqp/amqptool"
+)
+
+// answerCopies routes the message of an operator. It stores nothing.
+func answerCopies(ctx context.Context, v *virtualHost, question []byte) ([]byte, error) {
+	if err := v.unreadable(); err != nil {
+		return nil, err
+	}
+	ctx, cancel := context.WithTimeout(ctx, confirmTime)
+	defer cancel()
+	return amqptool.AnswerCopies(ctx, v.known(), question)
+}
