@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/perdure/perdure/client"
+	"github.com/perdure/perdure/gateway/amqp/amqptool"
 	"github.com/perdure/perdure/gateway/amqp/amqpview"
 	"github.com/perdure/perdure/gateway/amqp/internal/routing"
 	"github.com/perdure/perdure/gateway/amqp/internal/topology"
@@ -55,6 +56,8 @@ func (d *door) answer(ctx context.Context, text []byte) ([]byte, error) {
 	switch v := hosts[q.VHost]; {
 	case v == nil && q.VHost != "":
 		return nil, fmt.Errorf("the realm has no virtual host %.255q; the section amqp of its definition lists %.255q", q.VHost, names[:min(len(names), 10)])
+	case q.Kind == amqptool.CopiesKind && v != nil:
+		return answerCopies(ctx, v, text)
 	case q.Kind.Shared():
 		if err := v.unreadable(); err != nil {
 			return nil, err
