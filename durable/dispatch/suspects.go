@@ -35,7 +35,7 @@ type trials struct {
 	spent    int64 // how long they have taken, up to the last call of Next
 	until    int64 // when they end, in the time of Next; 0 while no suspect is on trial or waits for one
 	waived   bool  // they have ended
-	waivedAt int64
+	forgetAt int64 // when the holders have outlived the longest trial; 0 unless the trials have ended
 }
 
 // Guilty reports whether a subscriber that is lost holds the only message of its client, which then counts as the
@@ -75,12 +75,8 @@ func (d *Dispatcher) Suspect(sub uint64) (last message.ID) {
 	if !ok {
 		return 0
 	}
-	outlived := d.trials.waived && d.pass.now-d.trials.waivedAt > d.rules.Patience<<maxDoublings
 	d.eachHeld(slot, func(c span) {
 		d.setFree(c)
-		if outlived {
-			d.trials.acquit(c.first, c.last)
-		}
 		d.trials.accuse(c.first, c.last)
 		last = c.last
 	})
@@ -192,13 +188,20 @@ func (d *Dispatcher) endTrial(s *subscriber) {
 func (d *Dispatcher) adjourn(now int64) {
 	t := &d.trials
 	t.blocked, t.next = false, nil
+	outlived := t.forgetAt != 0 && now >= t.forgetAt // in a quiet durable, this call follows the next loss
+	if outlived {
+		t.acquit(0, lastID)
+	}
+	if outlived || !t.waived {
+		t.forgetAt = 0
+	}
 	if t.until == 0 {
 		return
 	}
 	t.spent, t.waived = t.allowed-(t.until-now), now >= t.until
 	switch {
 	case t.waived:
-		t.waivedAt = now
+		t.forgetAt = now + d.rules.Patience<<maxDoublings
 		d.summonAll()
 		for slot := 0; len(t.running) > 0; slot++ {
 			d.endTrial(&d.subs[slot])

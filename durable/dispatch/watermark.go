@@ -11,28 +11,27 @@ const (
 )
 
 // A new leader withholds all messages up to the watermark while a holder is absent. With minRaise, that would stop slow workers
-// whose whole backlog is shorter. So with Rules.Paced, the least raise covers only the ids that a lane passes in paceTime.
+// whose whole backlog is shorter. So with Rules.Paced, the least raise covers only what a lane passes in paceTime.
 // For example, workers that finish 100 messages a second get room for 100, and those with 5,000 get minRaise.
 const (
 	slowRaise = 64
 	paceTime  = 1e9
 )
 
-// pace is what a lane remembers of its last raise.
+// pace is what a lane remembers of its last raise. Ids and messages differ if other durables have most messages of the store.
 type pace struct {
-	first message.ID // that it has added
-	at    int64      // in the time of Next
-	least uint64     // of that raise; 0 before the first one
+	first    message.ID // that it has added; 0 before the first raise
+	at       int64      // in the time of Next
+	messages uint64     // that it has added, and that were pending then
+	ids      uint64     // for which it has left room at least
 }
 
-// next returns the pace for a raise that begins at an id.
-func (p pace) next(first message.ID, now int64) pace {
-	next := pace{first, now, slowRaise}
-	if p.least > 0 && first > p.first {
-		ids := min(uint64(first-p.first), 1<<32) * paceTime / uint64(max(now-p.at, 1))
-		next.least = min(max(ids, slowRaise), minRaise)
+// scale returns the least raise for a lane that has passed n ids or messages since the last one.
+func (p pace) scale(n uint64, now int64) uint64 {
+	if p.first == 0 {
+		return 0
 	}
-	return next
+	return min(n, 1<<32) * paceTime / uint64(max(now-p.at, 1))
 }
 
 // raiseRuns bounds the runs that are examined to find the new watermark.
@@ -50,7 +49,7 @@ func (d *Dispatcher) WantWatermark() (message.ID, bool) {
 	if len(d.slots) == 0 || l.done {
 		return 0, false
 	}
-	if w, next := l.src.Limit(), max(l.cursor, l.skip); w >= next && uint64(w-next) >= d.ahead(l.pace)/2 {
+	if w, next := l.src.Limit(), max(l.cursor, l.skip); w >= next && uint64(w-next) >= d.ahead(l.pace.ids)/2 {
 		return 0, false
 	}
 	return d.want(l, raiseRuns)
@@ -65,7 +64,7 @@ type Raise struct {
 // WantWatermarks is WantWatermark for a Dispatcher with priorities, and appends to dst. It also asks for the next
 // levels while the higher ones have few messages, so that one take can get several levels.
 func (d *Dispatcher) WantWatermarks(dst []Raise) []Raise {
-	n := d.ahead(pace{least: minRaise})
+	n := d.ahead(minRaise)
 	for i, left := len(d.lanes)-1, n; i >= 0 && left > 0 && len(d.slots) > 0; i-- {
 		l := &d.lanes[i]
 		next, _, ok := d.seek(l)
@@ -83,10 +82,10 @@ func (d *Dispatcher) WantWatermarks(dst []Raise) []Raise {
 }
 
 // ahead returns for how many messages a watermark leaves room.
-func (d *Dispatcher) ahead(p pace) uint64 {
+func (d *Dispatcher) ahead(paced uint64) uint64 {
 	least := uint64(minRaise)
 	if d.rules.Paced {
-		least = max(p.least, slowRaise)
+		least = min(max(paced, slowRaise), minRaise)
 	}
 	return min(max(least, 2*(d.credit+d.total[held])), maxRaise)
 }
@@ -102,10 +101,11 @@ func (d *Dispatcher) want(l *lane, runs int) (message.ID, bool) {
 	if !ok {
 		return 0, false
 	}
-	l.pace = l.pace.next(first, d.pass.now)
-	n := d.ahead(l.pace)
+	last, now := l.pace, d.pass.now
+	l.pace = pace{first: first, at: now, ids: last.scale(uint64(first-min(first, last.first)), now)}
+	n := d.ahead(last.scale(last.messages, now))
 	// For a durable that wants few of the ids, count messages instead of ids.
-	want := lastOf(first, n)
+	want := lastOf(first, d.ahead(l.pace.ids))
 	for left, looked := n, 0; ; looked++ {
 		end := lastOf(first, min(count, left))
 		want = max(want, end)
@@ -113,6 +113,7 @@ func (d *Dispatcher) want(l *lane, runs int) (message.ID, bool) {
 			l.halfway = min(end, lastOf(first, left-n/2))
 		}
 		left -= min(count, left)
+		l.pace.messages = n - left
 		if left == 0 || looked == runs {
 			break
 		}

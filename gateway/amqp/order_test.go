@@ -103,3 +103,42 @@ func TestOnlyHeldMessagesCountALostConnection(t *testing.T) {
 		}
 	})
 }
+
+// The worker does 10 jobs a second. Another queue has got 0 or 100 messages for each job. The time is virtual.
+func TestSlowWorkerKeepsItsPaceBesideAnAbsentOne(t *testing.T) {
+	for name, others := range map[string]int{"alone": 0, "neighbour": 100} {
+		t.Run(name, func(t *testing.T) {
+			onSeveral(t, 3, func(t *testing.T, nodes []*node) {
+				lead(nodes, 0)
+				p := nodes[1].channel()
+				p.queue("jobs", "x-queue-type", "quorum")
+				p.queue("other")
+				for i := range 500 {
+					p.publish("", "jobs", numbers(i, 1)...)
+					if others > 0 {
+						p.publish("", "other", numbers(0, others)...)
+					}
+				}
+				p.count("jobs")
+				jobsConsumer(nodes[0], 1).next()
+				w := jobsConsumer(nodes[1], 1)
+				for range 250 {
+					p.listen(100 * time.Millisecond)
+					w.ack(w.next().Tag)
+				}
+				last := w.next()
+				p.confirms()
+				nodes[0].crash()
+				w.ack(last.Tag)
+				p.publish("", "other", "probe")
+				p.outcomes(1, 1)
+				began := time.Now()
+				r := w.next()
+				t.Logf("%s, then %s after %v", last.body, r.marked(), time.Since(began))
+				if time.Since(began) > time.Second {
+					t.Error("25 s of work were withheld")
+				}
+			})
+		})
+	}
+}

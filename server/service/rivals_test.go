@@ -214,13 +214,11 @@ func TestRareDeploymentsDoNotLengthenTrials(t *testing.T) {
 	r := holdersRig(t)
 	r.publish(3)
 	r.accuse(3)
-	for day := range message.ID(6) {
+	for day := range 6 {
 		s := r.holder(delays, uint64(1+day), 9)
 		r.pass(defaultPatience)
 		s.wantIDs(t, 1, 2, 3)
 		r.pass(24 * 3600e9)
-		r.publish(1)
-		r.s.Settle(s.ID, acks(4+day, 4+day), r.now())
 		r.s.Detach(s.ID)
 	}
 }
