@@ -75,7 +75,9 @@ func (l *lane) setPrefetch(prefetch int) {
 		if k.noAck || k.prefetch == prefetch {
 			return
 		}
+		l.mu.Lock() // the list of consumers reads it
 		k.prefetch = prefetch
+		l.mu.Unlock()
 		if k.active {
 			_ = k.from.SetPrefetch(l.c.vhost.ctx, prefetch) // the pump reports why a subscription has ended
 		}

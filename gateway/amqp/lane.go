@@ -153,6 +153,9 @@ func (l *lane) run(commands []command) int {
 		if !ended {
 			l.fail(l.handle(cmd.method), cmd.method.ID)
 		}
+		if cmd.method.ID == wire.TxSelect { // a parted lane commits nothing
+			l.parted = false
+		}
 		if cmd.method.ID == wire.ChannelClose && !l.parted && (l.loss() == nil || l.c.ctx.Err() == nil) { // else the connection's end is the answer
 			l.send(&wire.Method{ID: wire.ChannelCloseOK})
 		}

@@ -64,6 +64,8 @@ func TestStoppingDoorStoresTheLastPublishesOfAWorker(t *testing.T) {
 		worker.ack(job.Tag)
 		careful.publish("", "out", "its client sends it again")
 		worker.publish("", "out", "report")
+		worker.send(method{ID: wire.TxSelect})
+		worker.publish("", "out", "never committed")
 		worker.on(0).send(method{ID: wire.ConnectionCloseOK})
 		<-stopped
 		ch.has("out", "result", "report")

@@ -2,6 +2,7 @@ package amqp
 
 import (
 	"errors"
+	"slices"
 	"time"
 
 	"github.com/perdure/perdure/client"
@@ -11,7 +12,7 @@ import (
 // A read-only store creates no queue. But many programs create a temporary queue with each connection, and do not expect a refusal.
 // For example, a Celery worker declares its control queue, gets 406, and never works again.
 //
-// So a method that creates a temporary queue waits for the end of the window, or of its connection.
+// So a method that creates a temporary queue waits for the end of the window, or of its channel.
 
 // createsTemporaryQueue reports whether a method asks for a queue that ends with its connection, with its consumers, or when it is idle.
 func createsTemporaryQueue(m *wire.Method) bool {
@@ -28,12 +29,21 @@ func (l *lane) outwaitWindow(m *wire.Method, do func(*lane, *wire.Method) (*wire
 		if !errors.Is(err, client.ErrReadOnly) || !createsTemporaryQueue(m) {
 			return answer, err
 		}
+		l.c.publishes.Store(true) // so the client gets connection.blocked
 		select {
 		case <-time.After(lastRetry):
 		case <-l.c.ctx.Done():
 		}
-		if l.c.ctx.Err() != nil || l.c.finishing.Load() {
-			return nil, l.part() // the end of the connection is the answer
+		if l.c.door.stopping.Load() { // a refusal would close only the channel, and the program would not try again
+			return nil, errStopping
+		}
+		if l.mustEnd() {
+			return nil, err
 		}
 	}
+}
+
+// mustEnd reports whether the end of the channel waits behind the present method.
+func (l *lane) mustEnd() bool {
+	return l.c.ctx.Err() != nil || l.c.finishing.Load() || !slices.Contains(l.c.lanes(), l) || l.overdue()
 }

@@ -2,7 +2,6 @@ package amqp
 
 import (
 	"testing"
-	"time"
 
 	"github.com/perdure/perdure/gateway/amqp/internal/wire"
 )
@@ -17,7 +16,7 @@ func TestTemporaryQueueWaitsForTheEndOfAWindow(t *testing.T) {
 			ch := n.channel()
 			n.setReadOnly(true)
 			ch.send(m)
-			ch.listen(5 * time.Second)
+			ch.on(0).expect(wire.ConnectionBlocked)
 			ch.quiet()
 			n.setReadOnly(false)
 			ch.expect(m.ID + 1)
@@ -35,5 +34,35 @@ func TestStopEndsTheWaitForAWindow(t *testing.T) {
 		equal(t, "stopping", n.Close(t.Context()), nil)
 		equal(t, "the code", ch.on(0).expect(wire.ConnectionClose).Code, wire.ConnectionForced)
 		equal(t, "errors of channels", n.door.counts.channelErrors.Load(), 0)
+	})
+}
+
+func TestWaitingDeclarationIsVisibleAndWritesNothing(t *testing.T) {
+	onOne(t, func(t *testing.T, n *node) {
+		ch, admin, topology := n.channel(), n.Connect().Admin(), n.door.virtualHost("/").Topology
+		ch.queue("q")
+		n.setReadOnly(true)
+		before := must(admin.Store(t.Context(), topology)).LastID
+		ch.send(method{ID: wire.QueueDeclare, Exclusive: true})
+		ch.on(0).expect(wire.ConnectionBlocked)
+		equal(t, "the last record of the topology", must(admin.Store(t.Context(), topology)).LastID, before)
+	})
+}
+
+func TestCloseGetsTheRefusalOfAWaitingDeclaration(t *testing.T) {
+	onOne(t, func(t *testing.T, n *node) {
+		channel, connection := n.channel(), n.channel()
+		n.setReadOnly(true)
+		for _, ch := range []testChannel{channel, connection} {
+			ch.send(method{ID: wire.QueueDeclare, Queue: "result", NoWait: true, AutoDelete: true})
+			ch.publish("", "result", "a")
+		}
+		channel.send(method{ID: wire.ChannelClose})
+		connection.on(0).send(method{ID: wire.ConnectionClose})
+		equal(t, "the channel's code", channel.expect(wire.ChannelClose).Code, wire.PreconditionFailed)
+		equal(t, "the connection's code", connection.expect(wire.ChannelClose).Code, wire.PreconditionFailed)
+		channel.expect(wire.ChannelCloseOK)
+		connection.on(0).expect(wire.ConnectionCloseOK)
+		equal(t, "given up", n.door.counts.givenUp.Load(), 2)
 	})
 }

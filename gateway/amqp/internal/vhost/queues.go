@@ -72,7 +72,11 @@ func (h *Host) DeclareQueueWith(d topology.Declaration, defaults realm.QuorumDef
 		}
 		made = new(*q)
 		made.ID, unknown = h.idOf(door), h.changes.unknown.Load()
-		if err = h.ensureDurable(made); err == nil {
+		err = h.ensureDurable(made)
+		if errors.Is(err, client.ErrReadOnly) {
+			made = nil // it has no durable to discard
+		}
+		if err == nil {
 			err = h.Change(declare)
 		}
 	}
