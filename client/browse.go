@@ -248,6 +248,8 @@ type browseFrame struct {
 	bytes    int      // of batch
 	moved    []uint64 // first and last ids
 	movedBy  time.Duration
+
+	endpoint, durable string // of the request
 }
 
 // browse yields the messages of a request, which it completes and changes. At the end, and after yield has
@@ -312,6 +314,7 @@ func (b *browser) serve(l *browseLink) error {
 		if err != nil {
 			return &Error{Reason: "CORRUPT", Retryable: true, cause: err, Message: fmt.Sprintf("server %s sent damaged messages: %v", l.address, err)}
 		}
+		f.endpoint, f.durable = b.request.Endpoint, b.request.Durable
 		if !f.all(b.yield) {
 			return nil
 		}

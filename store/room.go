@@ -162,7 +162,7 @@ func (m *Machine) decide(p *roomPlan) string {
 	defer s.spare.tidy()
 	growth := more.minus(freed)
 	p.growth = growth
-	why, all := s.passes(growth), m.retained(s)
+	why, all := m.passes(s, growth), m.retained(s)
 	if why == "" || all == nil || !ends(all.rules) || m.rules.letters[s.id] {
 		return why
 	}
@@ -207,7 +207,7 @@ func (m *Machine) roomForBatch(s *storeState, count, bytes int, pairs uint64) st
 		}
 		return ""
 	}
-	if s.full(stored, size) == "" {
+	if m.passes(s, volume{stored, size}) == "" {
 		return ""
 	}
 	p := &roomPlan{s: s}

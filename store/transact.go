@@ -310,8 +310,8 @@ func (m *Machine) mayPost(t *transaction) Result {
 		var detail string
 		if m.level < LevelRoom {
 			detail = m.full(s, messages[s], bytes[s])
-		} else {
-			detail = s.full(messages[s], bytes[s])
+		} else if !m.passesLimits(t) {
+			detail = m.passes(s, volume{messages[s], bytes[s]})
 			tight = tight || detail != ""
 		}
 		if t.matched, t.pairs = len(t.Posts) == 1 && detail == "", pairs; !t.matched {

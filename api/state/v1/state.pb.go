@@ -2178,6 +2178,7 @@ type Transact struct {
 	Resent        *Resent                `protobuf:"bytes,21,opt,name=resent,proto3" json:"resent,omitempty"`                                    // has an effect from level 2 on
 	MustBeWanted  bool                   `protobuf:"varint,30,opt,name=must_be_wanted,json=mustBeWanted,proto3" json:"must_be_wanted,omitempty"` // the same; see store/unwanted.go
 	UseReserve    bool                   `protobuf:"varint,31,opt,name=use_reserve,json=useReserve,proto3" json:"use_reserve,omitempty"`         // has an effect from level 3 on; see store/reserve.go
+	PassLimits    bool                   `protobuf:"varint,32,opt,name=pass_limits,json=passLimits,proto3" json:"pass_limits,omitempty"`         // the same; see store/virtual.go
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2278,6 +2279,13 @@ func (x *Transact) GetMustBeWanted() bool {
 func (x *Transact) GetUseReserve() bool {
 	if x != nil {
 		return x.UseReserve
+	}
+	return false
+}
+
+func (x *Transact) GetPassLimits() bool {
+	if x != nil {
+		return x.PassLimits
 	}
 	return false
 }
@@ -4027,7 +4035,7 @@ const file_api_state_v1_state_proto_rawDesc = "" +
 	"\x06spared\x18\x05 \x03(\x04R\x06spared\"9\n" +
 	"\x05Pause\x12\x18\n" +
 	"\adurable\x18\x01 \x01(\x04R\adurable\x12\x16\n" +
-	"\x06paused\x18\x02 \x01(\bR\x06paused\"\xdf\x03\n" +
+	"\x06paused\x18\x02 \x01(\bR\x06paused\"\x80\x04\n" +
 	"\bTransact\x12,\n" +
 	"\x05posts\x18\x01 \x03(\v2\x16.perdure.state.v1.PostR\x05posts\x124\n" +
 	"\asettles\x18\x02 \x03(\v2\x1a.perdure.state.v1.SettleInR\asettles\x12;\n" +
@@ -4042,7 +4050,9 @@ const file_api_state_v1_state_proto_rawDesc = "" +
 	"\x06resent\x18\x15 \x01(\v2\x18.perdure.state.v1.ResentR\x06resent\x12$\n" +
 	"\x0emust_be_wanted\x18\x1e \x01(\bR\fmustBeWanted\x12\x1f\n" +
 	"\vuse_reserve\x18\x1f \x01(\bR\n" +
-	"useReserveB\a\n" +
+	"useReserve\x12\x1f\n" +
+	"\vpass_limits\x18  \x01(\bR\n" +
+	"passLimitsB\a\n" +
 	"\x05_load\"8\n" +
 	"\x06Resent\x12\x14\n" +
 	"\x05store\x18\x01 \x01(\x04R\x05store\x12\x18\n" +
