@@ -91,7 +91,7 @@ func (v VirtualHost) parts() ([]Store, []Endpoint) {
 		},
 		{Name: topology, Durability: v.Durability, Durables: []Durable{{Name: TopologyDurable, Kind: Map}}},
 		{
-			// It has no limit. Messages and letters could otherwise wait for each other's room for ever.
+			// It has no limit of its own, so a message can always leave its queue. The state machine counts its letters for the limit of the messages.
 			Name: letters, Durability: v.Durability, MaxMessageSize: message.HardMaxMessageSize,
 			Retention: Retention{Time: time.Second}, // without one, the store would keep the letters that its durable has delivered
 			Durables:  []Durable{{Name: LettersDurable, Kind: Shared}},

@@ -245,7 +245,7 @@ func (d *door) hold(v *virtualHost) error {
 	}
 	h, err := vhost.Open(v.ctx, c, vhost.Options{
 		Name: v.Name, Messages: v.Messages, Topology: v.Topology, Letters: v.Letters, Server: d.host.Name(), Logger: d.host.Logger(),
-		Keeps: true, Lost: lost, IsOpen: d.isOpen, Stopping: d.stopping.Load,
+		Level: d.host.Level, Keeps: true, Lost: lost, IsOpen: d.isOpen, Stopping: d.stopping.Load,
 	})
 	if err != nil {
 		return err

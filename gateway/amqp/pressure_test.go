@@ -97,8 +97,8 @@ func TestTransactionRefusesItsCopiesBeforeItMakesThem(t *testing.T) {
 	testnet.Bubble(t, func(t *testing.T) {
 		n := startShop(t, "")
 		ch := n.channel()
-		for _, q := range numbers(0, 150) {
-			ch.queue(q, "x-max-length", 1, "x-overflow", "reject-publish")
+		for i, q := range numbers(0, 100) {
+			ch.queue(q, "x-message-ttl", i) // each such short time needs a copy of its own
 			ch.bind(q, "amq.fanout", "")
 		}
 		ch.call(method{ID: wire.TxSelect})

@@ -148,6 +148,7 @@ func TestRecoveredLetterWaitsForItsRoute(t *testing.T) {
 			step()
 			time.Sleep(5 * time.Second)
 		}
+		time.Sleep(time.Minute) // until the door looks for new trays
 		ch.has("full", "letter")
 	})
 }
@@ -164,7 +165,7 @@ func TestRecoveredLetterOfServerNamedQueueStays(t *testing.T) {
 		west.recoverAll()
 		time.Sleep(time.Minute)
 		waiting := 0
-		for _, err := range west.Connect().Browse(ch.t.Context(), "amqp-letters", client.OfDurable("letters")) {
+		for _, err := range west.Connect().Browse(ch.t.Context(), "amqp") {
 			if waiting++; err != nil {
 				ch.t.Fatal(err)
 			}

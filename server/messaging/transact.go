@@ -117,7 +117,7 @@ func (p *publishStream) transaction(ctx context.Context, data []byte) (*transact
 	if why := p.messaging.Peers.Lacking(ctx, peers.FeatureDurables, p.target.Cluster.Servers(), peers.AskIfNeeded).Until(); why != "" {
 		return nil, fault.Newf(perdurepb.Reason_REASON_INVALID_ARGUMENT, "cluster %s can carry out transactions when %s", p.target.Cluster.Name, why)
 	}
-	t := &transaction{head: &statepb.Transact{MustBeWanted: p.wanted, UseReserve: m.GetUseReserve()}, body: data[n:]}
+	t := &transaction{head: &statepb.Transact{MustBeWanted: p.wanted, UseReserve: m.GetUseReserve(), PassLimits: movesLetters(ctx, &m)}, body: data[n:]}
 	for _, part := range []func(context.Context, *perdurepb.Transaction, *transaction) error{p.posts, p.publishKey, p.acked, p.conditions, p.keys, p.virtual} {
 		if err := part(ctx, &m, t); err != nil {
 			return t, fault.Of(err)
@@ -220,6 +220,7 @@ func (p *publishStream) acked(ctx context.Context, m *perdurepb.Transaction, t *
 			if !same && a.GetDurable() != "" { // its store may have moved, and then it has another id
 				d, ok = svc.DurableByName(from[i].Store.ID, a.GetDurable())
 				same = ok && (d.Leasing() && svc.LeaseLineage(from[i].Place(), d) == a.GetLastingLineage() || svc.LastingLineage(from[i].Place(), d) == a.GetLastingLineage())
+				same = same || ok && from[i].StoreLineage(svc) == a.GetLastingLineage() // the client has browsed the messages
 			}
 			switch {
 			case !ok || d.Store() != from[i].Store.ID:

@@ -246,6 +246,7 @@ func (x *selection) lacking(ctx context.Context) ([]store.LostMessage, error) {
 	}
 	x.unsure += a.Unsure
 	if virtual {
+		a.Missing = slices.DeleteFunc(a.Missing, isTray)
 		all := len(a.Missing)
 		if a.Lost, a.Missing = withoutTemporary(a.Lost, a.Missing); len(a.Missing) < all {
 			x.note("store %s had messages for queues whose names a server chose; "+

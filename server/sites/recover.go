@@ -131,10 +131,14 @@ func (r *recovery) store(ctx context.Context, from int) (next int, err error) {
 	var posts []*recoveredPost
 	var unwanted []int // positions
 	next = min(from+r.atOnce, r.batch.Count())
+	trays, err := r.ensureTrays(ctx, from, next)
+	if err != nil {
+		return from, err
+	}
 	if err := r.onStore(ctx, func(svc *service.Service, st store.Store) { posts, unwanted = r.sort(svc, st, from, next) }); err != nil {
 		return from, err
 	}
-	t, batches, size := &statepb.Transact{}, [][]byte(nil), 0
+	t, batches, size := &statepb.Transact{Settles: trays}, [][]byte(nil), 0
 	for _, p := range posts {
 		if size > message.MaxBatchSize { // each batch repeats the names of the fields
 			next = p.positions[0]

@@ -109,6 +109,9 @@ func (up *Upkeep) noteLetters(h *hosted.Service, f *service.Failures, err error)
 	if err == nil && f.To == 0 && why != store.Failed {
 		return // as without spare_held
 	}
+	if err == nil && f.To != 0 && up.hasQueues(f.StoreName) {
+		return // programs for AMQP delay and retry with dead letters
+	}
 	name, fate := "", "moved to the dead-letter store"
 	if c := up.Realm.View().ClusterByID(h.Cluster); c != nil {
 		name = c.Name
@@ -119,4 +122,16 @@ func (up *Upkeep) noteLetters(h *hosted.Service, f *service.Failures, err error)
 		fate = "are deleted, because it has no dead-letter store"
 	}
 	up.Process.Events.AddRarely(eventlog.DeadLetters, fmt.Sprint(h.Cluster, f.Durable, why, err == nil), name, "%v messages of durable %s of store %s %s", why, f.Name, f.StoreName, fate)
+}
+
+// hasQueues reports whether a store has the messages of a virtual host.
+func (up *Upkeep) hasQueues(store string) bool {
+	if v := up.Realm.View(); v != nil && v.Realm != nil {
+		for _, host := range v.Realm.VirtualHosts {
+			if messages, _, _ := host.Stores(); messages == store {
+				return true
+			}
+		}
+	}
+	return false
 }

@@ -148,6 +148,15 @@ func QueueOf(durable string) (id, door string) {
 	return durable[at+1:], door
 }
 
+// NameIn returns the name of a queue, as far as its durable has it.
+func NameIn(durable string) string {
+	name := durable[:max(0, strings.LastIndexByte(durable, '#'))]
+	if rest, ok := strings.CutPrefix(name, "%5F"); ok {
+		return "_" + rest
+	}
+	return name
+}
+
 // QueueFor returns the queue of a durable, also if that is gone. A recovery after a promotion may bring the name of a durable
 // that this site never had. It stands for the queue that has its queue's name now.
 func (t *Topology) QueueFor(durable string) *Queue {

@@ -26,6 +26,12 @@ func (h *Host) DeleteQueue(name string, connection int64, ifUnused, ifEmpty bool
 	if err != nil || q == nil {
 		return 0, err
 	}
+	var waiting Waiting
+	if ifEmpty && q.Refuses { // first, because letters move from there into the queue
+		if waiting, err = h.WaitingLetters(h.ctx); err != nil {
+			return 0, err
+		}
+	}
 	d, err := h.durable(q)
 	for began := time.Now(); err == nil && ifEmpty && Ready(d) == 0 && hasLetters(q, d) && time.Since(began) < lastLetters; {
 		if err = h.sleep(sweepEvery); err == nil {
@@ -47,7 +53,7 @@ func (h *Host) DeleteQueue(name string, connection int64, ifUnused, ifEmpty bool
 			return e.InUse(q)
 		case !ifEmpty:
 			return e.DeleteQueue(q.ID)
-		case Ready(d) > 0 || hasLetters(q, d):
+		case Ready(d) > 0 || hasLetters(q, d) || waiting[q.ID].For > 0:
 			return notEmpty
 		}
 		e.DeleteUnless(q.ID, int64(d.Matched)+1)

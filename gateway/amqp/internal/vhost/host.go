@@ -63,15 +63,17 @@ type Host struct {
 	untidy  chan struct{}          // wakes the sweeper
 	doubted atomic.Bool            // a queue may lack its durable
 
-	unreadable atomic.Pointer[error]        // see Unreadable; only follow changes it
-	group      atomic.Pointer[client.Group] // the door's last membership, or nil
-	probed     chan time.Time               // has the time of the last probe of awaitCluster, except while a caller has its turn
+	inTrays    atomic.Pointer[map[string]bool] // the ids of the queues that trays name; nil unless the mover knows them
+	unreadable atomic.Pointer[error]           // see Unreadable; only follow changes it
+	group      atomic.Pointer[client.Group]    // the door's last membership, or nil
+	probed     chan time.Time                  // has the time of the last probe of awaitCluster, except while a caller has its turn
 
 	view struct {
 		sync.RWMutex
 		*topology.Topology
 		version  client.Version // of the head
 		head     string
+		reroutes uint64        // rises with each change of a queue, an exchange or a binding
 		known    bool          // the first snapshot has come
 		advanced chan struct{} // closed at the next head
 		watchers map[string]map[*func()]struct{}
@@ -211,6 +213,9 @@ func (h *Host) advance(changes topology.Changes, whole bool, version client.Vers
 	left := false // a new consumer changes nothing for the others, of which a queue may have thousands
 	for key, value := range changes {
 		left = left || value == "" && strings.HasPrefix(key, "c/")
+		if strings.HasPrefix(key, "q/") || strings.HasPrefix(key, "x/") || strings.HasPrefix(key, "b/") {
+			v.reroutes++
+		}
 	}
 	for _, id := range v.Apply(changes) {
 		if _, changed := changes["q/"+id]; changed || left {

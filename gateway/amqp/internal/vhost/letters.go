@@ -2,25 +2,14 @@ package vhost
 
 import (
 	"cmp"
-	"context"
-	"errors"
-	"fmt"
-	"log/slog"
 	"slices"
 	"time"
 
 	"github.com/perdure/perdure/client"
 	"github.com/perdure/perdure/gateway/amqp/internal/topology"
 	"github.com/perdure/perdure/gateway/amqp/internal/wire"
+	"github.com/perdure/perdure/internal/tray"
 	"github.com/perdure/perdure/message"
-)
-
-const (
-	// lettersAtOnce and letterBytes bound the letters of one transaction.
-	lettersAtOnce = 256
-	letterBytes   = 4 << 20
-	// letterRetry is how long a letter waits that a full queue or store has refused.
-	letterRetry = time.Second
 )
 
 // The reasons in x-death.
@@ -31,92 +20,102 @@ const (
 	reasonLimit    = "delivery_limit"
 )
 
-var errTooManyCopies = errors.New("its copies take more than 32 MiB; bind fewer queues with reject-publish to its exchange")
+// The further fields of a letter in a tray.
+const (
+	fieldShared = "shared" // its route had several queues. A new route could give it to one of them again
+	fieldLost   = "lost"   // a promotion has lost its queue, so it does not know its exchange
+)
 
-// letter is a dead letter with the copies that its exchange makes of it.
+// letter is a dead letter on its way. It has its x-death already.
 type letter struct {
-	client.Delivery
-	copies []Copy
-	waits  error // why it cannot move now
+	Message
+	origin       tray.Tray // its tray. A new letter has only the source and Kept
+	shared, lost bool      // see the fields
+	nowhere      bool      // its queue has no dead letter exchange any more
+
+	delivery client.Delivery // of a new letter
+	stored   client.Stored   // of one from a tray,
+	in       *openTray       // which is nil for a new letter
+	pass     int             // of that tray when the letter was read
+	last     bool            // that tray had no later one
+	done     bool            // it has left its durable, or was given back
 }
 
-// moveLetters routes dead letters while this door is the active one. One transaction stores their copies and acknowledges them,
-// so each moves exactly once.
-func (h *Host) moveLetters(ctx context.Context, g *client.Group) error {
-	s, err := h.c.Subscribe(ctx, h.Letters, client.Durable(lettersName), client.MustExist(), client.InGroup(g),
-		client.Prefetch(2*lettersAtOnce), client.PrefetchBytes(letterBytes))
+// newLetter reads a message that the leader has taken out of its queue.
+func (h *Host) newLetter(t *topology.Topology, d client.Delivery) (*letter, error) {
+	l := &letter{delivery: d}
+	stored, err := d.Message()
+	if err := cmp.Or(err, stored.Unpack()); err != nil {
+		return l, err
+	}
+	why, _ := stored.Header(message.HeaderReason)
+	durable, _ := stored.Header(message.HeaderDurable)
+	id, _ := topology.QueueOf(durable)
+	stored.DropReserved()
+	l.Message = Load(&stored, h.Messages, false)
+	q := t.QueueByID(id)
+	if q == nil {
+		l.lost = id != ""
+		q = cmp.Or(t.QueueFor(durable), &topology.Queue{Name: topology.NameIn(durable), Settings: topology.Settings{MaxLength: -1, MaxBytes: -1}})
+	}
+	l.origin = tray.Tray{FromID: id, From: q.Name, Kept: l.lost || q.AtLeastOnce && q.DeadLetters}
+	l.nowhere = !l.lost && !q.DeadLetters
+	l.die(q, reasonOf(why, q), d.Stamp())
+	return l, nil
+}
+
+// letterOf reads a letter of a tray.
+func (h *Host) letterOf(x *openTray, s client.Stored) (*letter, error) {
+	stored, err := s.Message()
 	if err != nil {
-		return err
+		return nil, err
 	}
-	defer func() { _ = s.Close(ctx) }() // it never fails
-	for {
-		deliveries, err := s.Fetch(ctx, lettersAtOnce)
-		if err != nil {
-			return err
-		}
-		letters := make([]letter, len(deliveries))
-		if err := h.Read(func(t *topology.Topology) error {
-			for i, d := range deliveries {
-				letters[i] = h.address(t, d)
-			}
-			return nil
-		}); err != nil {
-			return err
-		}
-		h.move(ctx, letters, map[string]bool{})
+	l := &letter{Message: Load(&stored, h.Messages, false), origin: x.Tray, stored: s, in: x, pass: x.pass}
+	for _, f := range stored.Fields {
+		l.shared = l.shared || f.Name == fieldShared
+		l.lost = l.lost || f.Name == fieldLost
 	}
+	l.ttl = -1
+	_ = wire.ParseProperties(l.Encoded, &l.Properties) // Load has checked them
+	return l, nil
 }
 
-// move stores letters. If that fails, it finds the letters that are the cause, and gives them back for later.
-// full has the queues that have refused a letter of this round. Their later letters wait without a try.
-func (h *Host) move(ctx context.Context, letters []letter, full map[string]bool) {
-	tx, routed, size := h.c.Tx().NoWait(), 0, 0
-	var err error
-	for _, l := range letters {
-		for _, c := range l.copies {
-			if size += c.Size(); size > MaxTogether {
-				err = errTooManyCopies
-			} else if full[c.Queues[0]] {
-				err = client.ErrStoreFull
-			} else if err == nil {
-				c.AddTo(tx, h.Messages)
-			}
-		}
-		if tx.Ack(l.Delivery); len(l.copies) > 0 {
-			routed++
-		}
-		err = cmp.Or(l.waits, err)
+// route returns the ids of the queues that should get the letter now. It follows a new dead letter exchange of the letter's queue.
+func (l *letter) route(t *topology.Topology) []string {
+	if l.shared || l.nowhere {
+		return nil
 	}
-	if err == nil {
-		_, err = h.Commit(ctx, tx)
-	}
-	switch {
-	case err == nil:
-		h.Moved.Add(uint64(routed))
-		h.Dropped.Add(uint64(len(letters) - routed))
-	case len(letters) > 1 && ctx.Err() == nil && !errors.Is(err, client.ErrOutcomeUnknown):
-		h.move(ctx, letters[:len(letters)/2], full)
-		h.move(ctx, letters[len(letters)/2:], full)
-	default:
-		if ctx.Err() == nil && letters[0].FailedDeliveries() == warnAfter(err) {
-			h.Logger.Warn("AMQP: a dead letter cannot move, and is tried again",
-				slog.String("vhost", h.Name), slog.Any("id", letters[0].ID()), slog.Any("err", err))
-		}
-		if c := letters[0].copies; len(c) == 1 && c[0].Refusable {
-			full[c[0].Queues[0]] = true
-		}
-		for _, l := range letters {
-			_ = l.NackAfter(letterRetry) // if the subscription has ended, the letter comes again too
+	from := t.QueueByID(l.origin.FromID)
+	if l.in != nil || from == nil { // an operator may have declared the queue again, to correct its exchange
+		if next := successor(t, l.origin.FromID, l.origin.From); next != nil && next.DeadLetters {
+			from = next
 		}
 	}
+	if from != nil && from.DeadLetters {
+		l.aim(from)
+	} else if l.lost {
+		return nil
+	}
+	deaths := slices.Collect(l.Headers.Get("x-death").Items())
+	return slices.DeleteFunc(l.Queues(t), func(id string) bool { return cycles(deaths, t.QueueByID(id).Name) })
 }
 
-// warnAfter returns after how many failures of a letter the log names it. A queue or a store is often full for a moment.
-func warnAfter(err error) int {
-	if errors.Is(err, client.ErrStoreFull) {
-		return int(time.Minute / letterRetry)
+// copiesFor returns what the store needs to put the letter into trays. Its route has so many queues.
+func (l *letter) copiesFor(trays []*openTray, queues int) (copies []Copy) {
+	for some := range slices.Chunk(trays, queuesOfCopy) {
+		s := l.Message.stored(l.fields(), lifetime{})
+		if queues > 1 {
+			s.SetBool(fieldShared, true)
+		}
+		if l.lost && queues == 0 {
+			s.SetBool(fieldLost, true)
+		}
+		for _, x := range some {
+			s.Fields = append(s.Fields, message.Field{Name: x.Field(), Value: message.Bool(true)})
+		}
+		copies = append(copies, Copy{Message: s})
 	}
-	return 0
+	return copies
 }
 
 // queueOf returns the id of the queue in which a letter has died.
@@ -126,7 +125,7 @@ func queueOf(letter *message.Message) string {
 	return id
 }
 
-// dropWithLetters takes those ids out of queues that have a waiting letter, up to the last one.
+// dropWithLetters takes those ids out of queues that have a letter in the store of letters, up to the last one.
 func (h *Host) dropWithLetters(queues map[string]bool, last message.ID) error {
 	for letter, err := range h.c.Browse(h.ctx, h.Letters, client.OfDurable(lettersName)) {
 		if err != nil || letter.ID() > last || len(queues) == 0 {
@@ -141,38 +140,6 @@ func (h *Host) dropWithLetters(queues map[string]bool, last message.ID) error {
 	return nil
 }
 
-// address routes a letter. It has no copies if its exchange is missing, or leads to no queue. A recovered letter whose own queue was lost waits then.
-func (h *Host) address(t *topology.Topology, d client.Delivery) letter {
-	l := letter{Delivery: d}
-	stored, err := d.Message()
-	if l.waits = cmp.Or(err, stored.Unpack()); l.waits != nil {
-		return l
-	}
-	why, _ := stored.Header(message.HeaderReason)
-	durable, _ := stored.Header(message.HeaderDurable)
-	q := t.QueueFor(durable)
-	if id, _ := topology.QueueOf(durable); id != "" && t.QueueByID(id) == nil {
-		l.waits = fmt.Errorf("a promotion has lost the queue of its durable %s; declare that queue with its dead letter exchange, and bind a queue there, "+
-			"or read the letter with perdure browse %[2]s, and delete it with perdure durable purge %[2]s %s --ids %v", durable, h.Letters, lettersName, d.ID())
-	}
-	if q == nil || !q.DeadLetters {
-		return l
-	}
-	stored.DropReserved()
-	m := Load(&stored, h.Messages, false)
-	deaths := m.die(q, reasonOf(why, q), d.Stamp())
-	queues := m.Queues(t)
-	if len(queues) > 0 {
-		l.waits = nil
-	}
-	queues = slices.DeleteFunc(queues, func(id string) bool { return cycles(deaths, t.QueueByID(id).Name) })
-	var refused bool
-	if l.copies, refused = m.Copies(t, queues); refused {
-		l.waits = client.ErrStoreFull
-	}
-	return l
-}
-
 func reasonOf(why string, q *topology.Queue) string {
 	switch {
 	case why == message.ReasonDiscarded, why == message.ReasonExpired && q.Roomless() && q.TTL != 0:
@@ -185,9 +152,9 @@ func reasonOf(why string, q *topology.Queue) string {
 	return reasonRejected
 }
 
-// die turns a message that Load has returned into the dead letter of a queue. It returns the entries of x-death, the newest first.
+// die turns a message that Load has returned into the dead letter of a queue.
 // As in RabbitMQ 4, only those count that a door has written since the last publish by a client.
-func (m *Message) die(q *topology.Queue, reason string, at time.Time) (deaths []wire.Value) {
+func (m *Message) die(q *topology.Queue, reason string, at time.Time) {
 	_ = wire.ParseProperties(m.Encoded, &m.Properties) // Load has checked them
 	death := wire.NewTable(
 		wire.Field{Name: "count", Value: wire.Int(1)}, wire.Field{Name: "reason", Value: wire.String(reason)},
@@ -217,11 +184,15 @@ func (m *Message) die(q *topology.Queue, reason string, at time.Time) (deaths []
 	}
 	m.SetHeaders(m.Headers.With(fields...))
 	m.Present &^= wire.HasExpiration
-	m.Exchange, m.Encoded, m.ttl, m.dead = q.DeadExchange, m.Encode(), -1, true
+	m.Encoded, m.ttl, m.dead = m.Encode(), -1, true
+}
+
+// aim gives a dead letter the exchange and the routing key that its queue names.
+func (m *Message) aim(q *topology.Queue) {
+	m.Exchange = q.DeadExchange
 	if q.DeadKey != nil {
 		m.Key, m.cc, m.bcc = *q.DeadKey, wire.Value{}, wire.Value{}
 	}
-	return deaths
 }
 
 // cycles reports whether a letter has died in a queue, and no client has rejected it since. It would then circle for ever.

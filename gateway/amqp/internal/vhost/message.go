@@ -1,6 +1,7 @@
 package vhost
 
 import (
+	"errors"
 	"slices"
 	"strconv"
 	"strings"
@@ -110,7 +111,7 @@ func (m *Message) Queues(t *topology.Topology) []string {
 type Copy struct {
 	*message.Message
 	Queues []string // ids
-	// Refusable says that its only queue refuses messages beyond a limit. Store it by itself, and do not wait for room.
+	// Refusable says that its queues refuse messages beyond a limit. Do not wait for room. After a refusal, store it [Copy.Without] that queue.
 	Refusable bool
 	// Weighed says that its queues have a limit of bytes. A store would charge them the average of a batch, so the copy needs its own.
 	Weighed bool
@@ -125,6 +126,27 @@ func (c Copy) Size() int {
 		size += 16 + len(f.Name) + len(b) + len(s)
 	}
 	return size
+}
+
+// RefusingQueue returns the id of the queue whose limit has caused an error, or "". Only the first answer to a transaction names the queue.
+func RefusingQueue(err error) string {
+	if !errors.Is(err, client.ErrStoreFull) {
+		return ""
+	}
+	_, rest, _ := strings.Cut(err.Error(), `durable "`)
+	quoted, _ := strconv.QuotedPrefix(`"` + rest)
+	durable, _ := strconv.Unquote(quoted) // "" after either error
+	id, _ := topology.QueueOf(durable)
+	return id
+}
+
+// Without returns the copy for all its other queues. It shares the bytes of c.
+func (c Copy) Without(queue string) Copy {
+	field := queueField + queue
+	c.Message = new(*c.Message)
+	c.Fields = slices.DeleteFunc(slices.Clone(c.Fields), func(f message.Field) bool { return f.Name == field })
+	c.Queues = slices.DeleteFunc(slices.Clone(c.Queues), func(id string) bool { return id == queue })
+	return c
 }
 
 // AddTo adds the copy to a transaction.
@@ -164,7 +186,7 @@ func (m *Message) lifetime(q *topology.Queue, consumers bool) lifetime {
 func (m *Message) Copies(t *topology.Topology, queues []string) (copies []Copy, refused bool) {
 	type kind struct {
 		lifetime
-		weighed bool
+		weighed, refusable bool
 	}
 	open, fields := map[kind]int{}, m.fields() // open has the copies that take further queues
 	if m.Priority > normalPriority && slices.ContainsFunc(queues, func(id string) bool { return t.QueueByID(id).Quorum }) {
@@ -172,17 +194,16 @@ func (m *Message) Copies(t *topology.Topology, queues []string) (copies []Copy, 
 	}
 	for _, id := range queues {
 		q := t.QueueByID(id)
-		k := kind{m.lifetime(q, t.Consumers(id) > 0), q.MaxBytes > 0}
+		k := kind{m.lifetime(q, t.Consumers(id) > 0), q.MaxBytes > 0, q.Refuses && (q.MaxLength > 0 || q.MaxBytes > 0)}
 		if q.Refuses && q.Roomless() {
 			refused = true
 			continue
 		}
-		refusable := q.Refuses && (q.MaxLength > 0 || q.MaxBytes > 0)
 		at, ok := open[k]
-		if refusable || !ok || len(copies[at].Queues) == m.queuesOfCopy(k.weighed) {
-			if at, copies = len(copies), append(copies, Copy{Message: m.stored(fields, k.lifetime), Refusable: refusable, Weighed: k.weighed}); !refusable {
-				open[k] = at
-			}
+		if !ok || len(copies[at].Queues) == m.queuesOfCopy(k.weighed) {
+			at = len(copies)
+			open[k] = at
+			copies = append(copies, Copy{Message: m.stored(fields, k.lifetime), Refusable: k.refusable, Weighed: k.weighed})
 		}
 		c := &copies[at]
 		c.Queues, c.Fields = append(c.Queues, id), append(c.Fields, message.Field{Name: queueField + id, Value: message.Bool(true)})

@@ -50,6 +50,9 @@ func (h *Host) SetPolicy(q *topology.Queue, policy wire.Table) error {
 		if err := h.dropWithLetters(without, ^message.ID(0)); err != nil || len(without) == 0 {
 			return cmp.Or(err, errLettersWait)
 		}
+		if waiting, err := h.WaitingLetters(h.ctx); err != nil || waiting[q.ID].From > 0 {
+			return cmp.Or(err, errLettersWait)
+		}
 	}
 	return set(policy)
 }

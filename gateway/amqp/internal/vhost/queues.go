@@ -3,6 +3,7 @@ package vhost
 import (
 	"context"
 	"errors"
+	"fmt"
 	"slices"
 	"strings"
 
@@ -10,6 +11,9 @@ import (
 	"github.com/perdure/perdure/gateway/amqp/internal/topology"
 	"github.com/perdure/perdure/realm"
 )
+
+// A queue may have more than usualLevels priorities from the realm's level manyLevelsFrom on.
+const usualLevels, manyLevelsFrom = 32, 3
 
 // errNoDurable says that a queue is new, and that its durable must come first.
 var errNoDurable = errors.New("the queue needs a durable")
@@ -99,6 +103,9 @@ func (h *Host) discard(q topology.Queue) {
 
 func (h *Host) ensureDurable(q *topology.Queue) error {
 	_, err := h.c.Admin().EnsureDurable(h.ctx, h.Messages, q.DurableName(), client.Shared(), client.Match(matcher(q.ID)), client.WithRules(h.rules(q)))
+	if err != nil && q.Levels > usualLevels && h.Level != nil && h.Level() < manyLevelsFrom {
+		return fmt.Errorf("x-max-priority of queue '%s' is above %d: %w", q.Name, usualLevels-1, err)
+	}
 	return err
 }
 

@@ -1,6 +1,8 @@
 package vhost
 
 import (
+	"context"
+	"net"
 	"testing"
 
 	"github.com/perdure/perdure/client"
@@ -9,6 +11,7 @@ import (
 	"github.com/perdure/perdure/internal/testnet"
 	"github.com/perdure/perdure/realm"
 	"github.com/perdure/perdure/server"
+	"github.com/perdure/perdure/server/inproc"
 )
 
 const oneHost = `realm: shop
@@ -16,17 +19,38 @@ clusters: [{name: main, durability: async, services: [{name: main-1, server: s1}
 amqp: {vhosts: [{name: /, cluster: main}]}
 `
 
+// idleDoor serves no client, so the hosts of a test are the only ones.
+type idleDoor struct{ *inproc.Host }
+
+func (idleDoor) Serve(net.Conn) {}
+func (idleDoor) Stop()          {}
+
+// keeper returns a client that may move dead letters.
+func (d idleDoor) keeper(n *apitest.Node) *client.Client {
+	dial := func(context.Context, string) (net.Conn, error) {
+		return d.DialLean(d.Keeper(inproc.VirtualHost{Name: "/"})), nil
+	}
+	c := apitest.Must(client.Connect(n.T.Context(), d.Address(), client.WithProxy(client.ProxyAlways), client.WithDialer(dial)))
+	n.T.Cleanup(func() { _ = c.Close(n.T.Context()) }) // that context has ended
+	return c
+}
+
 // A declaration takes effect, but its door does not learn that. Another door deletes the queue before the first one tries again.
 func TestDeclarationWithUnknownOutcome(t *testing.T) {
 	testnet.Bubble(t, func(t *testing.T) {
 		n := apitest.InMemory(t, 1)[0]
-		n.Open(server.Network{})
+		n.Config.ListenAMQP = n.Reserve()
+		var door idleDoor
+		n.Open(server.Network{AMQP: func(host *inproc.Host) inproc.Door {
+			door.Host = host
+			return door
+		}})
 		n.AwaitReady()
 		n.Apply(oneHost)
 		open := func() *Host {
 			o := Options{Name: "/", Logger: n.Logger(), Keeps: true}
 			o.Messages, o.Topology, o.Letters = realm.VirtualHost{Name: "/"}.Stores()
-			h := apitest.Must(Open(t.Context(), n.Connect(), o))
+			h := apitest.Must(Open(t.Context(), door.keeper(n), o))
 			t.Cleanup(h.Close)
 			return h
 		}

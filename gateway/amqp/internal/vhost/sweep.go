@@ -235,11 +235,18 @@ func (s *sweeper) bury(queues []*topology.Queue) error {
 			}
 		}
 	}
-	ids, err := s.withoutLetters(slices.DeleteFunc(queues, func(q *topology.Queue) bool { return !s.seen[q.ID].deleted }))
+	ids, err := s.withoutLetters(slices.DeleteFunc(queues, func(q *topology.Queue) bool { return !s.seen[q.ID].deleted || s.mayHaveTray(q.ID) }))
+	ids = slices.DeleteFunc(ids, s.mayHaveTray) // their last letters may just have moved into one
 	if len(ids) == 0 {
 		return errors.Join(failure, err)
 	}
 	return errors.Join(failure, err, s.Change(func(e *topology.Editor) error { return e.Forget(ids) }))
+}
+
+// mayHaveTray reports whether a tray may have letters from or for the queue with an id.
+func (h *Host) mayHaveTray(id string) bool {
+	named := h.inTrays.Load()
+	return named == nil || (*named)[id]
 }
 
 // withoutLetters returns the ids of the queues whose letters have all moved. Their durables are deleted.
