@@ -54,6 +54,7 @@ groups:
         annotations:
           summary: "Cluster {{ $labels.cluster }} has been suspended for 30 minutes."
           description: "When the maintenance is over, run perdure cluster resume."
+  # Three of these rules skip the stores of virtual hosts: there, the group perdure-queues tells faults from delays, retries and parked messages.
   - name: perdure-messages
     rules:
       - alert: PerdurePublishingRefused
@@ -71,7 +72,7 @@ groups:
           summary: "Store {{ $labels.store }} is at {{ $value | humanizePercentage }} of its limit."
           description: "perdure top shows which durable keeps the messages. Consume them, or raise the limit."
       - alert: PerdureMessagesWait
-        expr: max by (job, cluster, store) (perdure_store_oldest_due_seconds) > 900
+        expr: max by (job, cluster, store) (perdure_store_oldest_due_seconds unless on (job, server, store) max_over_time(perdure_amqp_store_info[10m])) > 900
         for: 5m
         labels: {severity: warning}
         annotations:
@@ -85,13 +86,15 @@ groups:
           summary: "{{ $value | humanizePercentage }} of the deliveries of store {{ $labels.store }} are repeated."
           description: "Subscribers fail or time out. Read their logs, and consider max_deliveries with a dead-letter store."
       - alert: PerdureDeadLetters
-        expr: sum by (job, cluster, store) (increase(perdure_store_dead_letters_total[10m])) > 0
+        expr: sum by (job, cluster, store) (increase(perdure_store_dead_letters_total[10m])
+          unless on (job, server, store) max_over_time(perdure_amqp_store_info[10m])) > 0
         labels: {severity: warning}
         annotations:
           summary: "Messages of store {{ $labels.store }} have failed."
           description: "perdure deadletter ls shows why. Redrive them after the repair."
       - alert: PerdureMessagesDropped
-        expr: sum by (job, cluster, store) (increase(perdure_store_expired_messages_total[10m]) + increase(perdure_store_discarded_messages_total[10m])) > 0
+        expr: sum by (job, cluster, store) (increase(perdure_store_expired_messages_total[10m]) + increase(perdure_store_discarded_messages_total[10m])
+          unless on (job, server, store) max_over_time(perdure_amqp_store_info[10m])) > 0
         labels: {severity: info}
         annotations:
           summary: "Messages of store {{ $labels.store }} expired or were discarded before they were acknowledged."
@@ -102,6 +105,68 @@ groups:
         annotations:
           summary: "Store {{ $labels.store }} dropped messages that no durable wanted."
           description: "Compare the matchers of perdure durable ls with the published subjects and fields. If that is intended, silence the alert for this store."
+  - name: perdure-queues
+    rules:
+      - alert: PerdureQueueStuck
+        # The first exception leaves a queue to the next rule. The second is a delay or parking queue that is left alone, or is being emptied.
+        expr: |
+          max by (job, vhost, queue) (perdure_amqp_queue_oldest_seconds > 900)
+            unless on (job, vhost, queue) (perdure_amqp_queue_consumers == 0 and perdure_amqp_queue_ready_messages > 0)
+            unless on (job, vhost, queue) (perdure_amqp_queue_purpose_info
+              and on (job, vhost, queue) (perdure_amqp_queue_consumers == 0 or rate(perdure_amqp_queue_acknowledged_messages_total[5m]) > 0))
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "A message has been in queue {{ $labels.queue }} of virtual host {{ $labels.vhost }} for {{ $value | humanizeDuration }}."
+          description: "Its consumers hang or are too slow, or the queue is paused. perdure amqp consumers shows what each of them holds."
+      - alert: PerdureQueueWithoutConsumer
+        # The second exception is a program that polls with basic.get, and keeps up.
+        expr: |
+          max by (job, vhost, queue) (perdure_amqp_queue_ready_messages > 0 and perdure_amqp_queue_consumers == 0)
+            unless on (job, vhost, queue) perdure_amqp_queue_purpose_info
+            unless on (job, vhost, queue) (rate(perdure_amqp_queue_acknowledged_messages_total[5m]) > 0 and perdure_amqp_queue_oldest_seconds <= 900)
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "Queue {{ $labels.queue }} of virtual host {{ $labels.vhost }} has no consumer. Ready messages: {{ $value | humanize }}."
+          description: "Start its consumers; the server's log says if it refuses them. If nobody needs the queue, run perdure amqp delete."
+      - alert: PerdureLettersWait
+        expr: max by (job, vhost, queue, target) (perdure_amqp_oldest_letter_seconds > 300)
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: "Dead letters{{ with $labels.queue }} of queue {{ . }}{{ end }} in virtual host {{ $labels.vhost }} have waited
+            {{ $value | humanizeDuration }}{{ with $labels.target }} for queue {{ . }}{{ end }}."
+          description: "Make room in their target, or bind a queue to the dead letter exchange. perdure amqp queues counts the letters."
+      - alert: PerdureLettersDropped
+        # The second part is for a queue that is new or gone, or has no series.
+        expr: |
+          max by (job, vhost, queue) (increase(perdure_amqp_queue_dropped_letters_total[10m]) > 0)
+            or on (job, vhost) sum by (job, vhost) (increase(perdure_amqp_dead_letters_total{outcome="dropped"}[10m]) > 0)
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: "Dead letters{{ with $labels.queue }} of queue {{ . }}{{ end }} in virtual host {{ $labels.vhost }} had no route, and are deleted."
+          description: "Declare the dead letter exchange, and bind a queue to it. perdure amqp bindings shows the routes."
+      - alert: PerdureMessagesUnroutable
+        # A series begins with its first message, which increase does not see. Celery sends events and broadcasts whether anybody listens or not.
+        expr: |
+          sum by (job, vhost, exchange) (
+            increase(perdure_amqp_exchange_unroutable_messages_total[10m]) > 0
+              or perdure_amqp_exchange_unroutable_messages_total unless last_over_time(perdure_amqp_exchange_unroutable_messages_total[10m] offset 10m)
+          ) unless on (exchange) last_over_time(perdure_amqp_exchange_unroutable_messages_total{exchange=~"celeryev|.*[.]pidbox"}[10m])
+        labels: {severity: warning}
+        annotations:
+          summary: "Messages for exchange {{ $labels.exchange }} of virtual host {{ $labels.vhost }} reached no queue."
+          description: "The server's log names a publisher and its routing key. Compare that key with perdure amqp bindings."
+      - alert: PerdureQueueDiscardsMessages
+        expr: |
+          max by (job, vhost, queue) (increase(perdure_amqp_queue_discarded_messages_total[10m]) > 0)
+            unless on (job, vhost, queue) max_over_time(perdure_amqp_queue_purpose_info[10m])
+        labels: {severity: info}
+        annotations:
+          summary: "Queue {{ $labels.queue }} of virtual host {{ $labels.vhost }} deleted messages that were rejected, expired or passed a limit."
+          description: "If that is not intended, give the queue a dead letter exchange."
   - name: perdure-links
     rules:
       - alert: PerdureLinkStalled

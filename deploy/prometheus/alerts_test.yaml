@@ -142,3 +142,125 @@ tests:
           - {labels: '{alertname="PerdureMetricsMissing",job="perdure-never-seen"}', value: 1}
           - {labels: '{alertname="PerdureMetricsMissing",job="perdure-down"}', value: 1}
           - {labels: '{alertname="PerdureMetricsMissing",job="targets-gone"}', value: 1}
+  - name: queues just beyond each threshold
+    interval: 30s
+    input_series:
+      - {series: 'perdure_server_info{job="p",server="s1"}', values: 1x60}
+      - {series: 'perdure_amqp_queue_ready_messages{job="p",server="s1",vhost="/",queue="hung"}', values: 0x60}
+      - {series: 'perdure_amqp_queue_consumers{job="p",server="s1",vhost="/",queue="hung"}', values: 1x60}
+      - {series: 'perdure_amqp_queue_oldest_seconds{job="p",server="s1",vhost="/",queue="hung"}', values: 901x60}
+      - {series: 'perdure_amqp_queue_ready_messages{job="p",server="s1",vhost="/",queue="slow"}', values: 5x60}
+      - {series: 'perdure_amqp_queue_consumers{job="p",server="s1",vhost="/",queue="slow"}', values: 1x60}
+      - {series: 'perdure_amqp_queue_oldest_seconds{job="p",server="s1",vhost="/",queue="slow"}', values: 901x60}
+      - {series: 'perdure_amqp_queue_acknowledged_messages_total{job="p",server="s1",vhost="/",queue="slow"}', values: 0+1x60}
+      - {series: 'perdure_amqp_queue_ready_messages{job="p",server="s1",vhost="/",queue="hung.dlq"}', values: 5x60}
+      - {series: 'perdure_amqp_queue_consumers{job="p",server="s1",vhost="/",queue="hung.dlq"}', values: 1x60}
+      - {series: 'perdure_amqp_queue_oldest_seconds{job="p",server="s1",vhost="/",queue="hung.dlq"}', values: 901x60}
+      - {series: 'perdure_amqp_queue_purpose_info{job="p",server="s1",vhost="/",queue="hung.dlq",purpose="parking"}', values: 1x60}
+      - {series: 'perdure_amqp_queue_ready_messages{job="p",server="s1",vhost="/",queue="left"}', values: 1x60}
+      - {series: 'perdure_amqp_queue_consumers{job="p",server="s1",vhost="/",queue="left"}', values: 1x39 0x20}
+      - {series: 'perdure_amqp_queue_oldest_seconds{job="p",server="s1",vhost="/",queue="left"}', values: 30x60}
+      - {series: 'perdure_amqp_queue_ready_messages{job="p",server="s1",vhost="/",queue="polled"}', values: 5x60}
+      - {series: 'perdure_amqp_queue_consumers{job="p",server="s1",vhost="/",queue="polled"}', values: 0x60}
+      - {series: 'perdure_amqp_queue_oldest_seconds{job="p",server="s1",vhost="/",queue="polled"}', values: 901x60}
+      - {series: 'perdure_amqp_queue_acknowledged_messages_total{job="p",server="s1",vhost="/",queue="polled"}', values: 0+1x60}
+      - {series: 'perdure_amqp_oldest_letter_seconds{job="p",server="s1",vhost="/",queue="work",target="full"}', values: 301x60}
+      - {series: 'perdure_amqp_queue_dropped_letters_total{job="p",server="s1",vhost="/",queue="work"}', values: 0x50 1x9}
+      - {series: 'perdure_amqp_dead_letters_total{job="p",server="s1",vhost="/",outcome="dropped"}', values: 0x50 1x9}
+      - {series: 'perdure_amqp_dead_letters_total{job="p",server="s1",vhost="b",outcome="dropped"}', values: 0x50 1x9}
+      - {series: 'perdure_amqp_exchange_unroutable_messages_total{job="p",server="s1",vhost="/",exchange="first"}', values: _x50 37x10}
+      - {series: 'perdure_amqp_exchange_unroutable_messages_total{job="p",server="s1",vhost="/",exchange="again"}', values: 1x50 2x9}
+      - {series: 'perdure_amqp_queue_discarded_messages_total{job="p",server="s1",vhost="/",queue="short"}', values: 0x50 1x9}
+    promql_expr_test:
+      - expr: count by (alertname, vhost, queue, exchange, store) (ALERTS{alertstate="firing"})
+        eval_time: 30m
+        exp_samples:
+          - {labels: '{alertname="PerdureQueueStuck",vhost="/",queue="hung"}', value: 1}
+          - {labels: '{alertname="PerdureQueueStuck",vhost="/",queue="slow"}', value: 1}
+          - {labels: '{alertname="PerdureQueueStuck",vhost="/",queue="hung.dlq"}', value: 1}
+          - {labels: '{alertname="PerdureQueueWithoutConsumer",vhost="/",queue="left"}', value: 1}
+          - {labels: '{alertname="PerdureQueueWithoutConsumer",vhost="/",queue="polled"}', value: 1}
+          - {labels: '{alertname="PerdureLettersWait",vhost="/",queue="work"}', value: 1}
+          - {labels: '{alertname="PerdureLettersDropped",vhost="/",queue="work"}', value: 1}
+          - {labels: '{alertname="PerdureLettersDropped",vhost="b"}', value: 1}
+          - {labels: '{alertname="PerdureMessagesUnroutable",vhost="/",exchange="first"}', value: 1}
+          - {labels: '{alertname="PerdureMessagesUnroutable",vhost="/",exchange="again"}', value: 1}
+          - {labels: '{alertname="PerdureQueueDiscardsMessages",vhost="/",queue="short"}', value: 1}
+  - name: queues just within each threshold
+    interval: 30s
+    input_series:
+      - {series: 'perdure_server_info{job="p",server="s1"}', values: 1x60}
+      - {series: 'perdure_amqp_queue_ready_messages{job="p",server="s1",vhost="/",queue="hung"}', values: 0x60}
+      - {series: 'perdure_amqp_queue_consumers{job="p",server="s1",vhost="/",queue="hung"}', values: 1x60}
+      - {series: 'perdure_amqp_queue_oldest_seconds{job="p",server="s1",vhost="/",queue="hung"}', values: 900x60}
+      - {series: 'perdure_amqp_queue_ready_messages{job="p",server="s1",vhost="/",queue="left"}', values: 1x60}
+      - {series: 'perdure_amqp_queue_consumers{job="p",server="s1",vhost="/",queue="left"}', values: 1x40 0x19}
+      - {series: 'perdure_amqp_queue_oldest_seconds{job="p",server="s1",vhost="/",queue="left"}', values: 30x60}
+      - {series: 'perdure_amqp_queue_ready_messages{job="p",server="s1",vhost="/",queue="empty"}', values: 0x60}
+      - {series: 'perdure_amqp_queue_consumers{job="p",server="s1",vhost="/",queue="empty"}', values: 0x60}
+      - {series: 'perdure_amqp_queue_oldest_seconds{job="p",server="s1",vhost="/",queue="empty"}', values: 0x60}
+      - {series: 'perdure_amqp_queue_ready_messages{job="p",server="s1",vhost="/",queue="polled"}', values: 5x60}
+      - {series: 'perdure_amqp_queue_consumers{job="p",server="s1",vhost="/",queue="polled"}', values: 0x60}
+      - {series: 'perdure_amqp_queue_oldest_seconds{job="p",server="s1",vhost="/",queue="polled"}', values: 900x60}
+      - {series: 'perdure_amqp_queue_acknowledged_messages_total{job="p",server="s1",vhost="/",queue="polled"}', values: 0+1x60}
+      - {series: 'perdure_amqp_oldest_letter_seconds{job="p",server="s1",vhost="/",queue="work",target="full"}', values: 300x60}
+      # A new leader continues the count.
+      - {series: 'perdure_amqp_queue_dropped_letters_total{job="p",server="s1",vhost="/",queue="work"}', values: 3x50 stale}
+      - {series: 'perdure_amqp_queue_dropped_letters_total{job="p",server="s2",vhost="/",queue="work"}', values: _x51 3x9}
+      # A scrape has failed 10 minutes ago.
+      - {series: 'perdure_amqp_exchange_unroutable_messages_total{job="p",server="s1",vhost="/",exchange="old"}', values: 37x39 stale 37x19}
+      - {series: 'perdure_amqp_exchange_unroutable_messages_total{job="p",server="s1",vhost="/",exchange="celeryev"}', values: 0+9x60}
+      - {series: 'perdure_amqp_exchange_unroutable_messages_total{job="p",server="s1",vhost="/",exchange="reply.celery.pidbox"}', values: 0+9x60}
+      - {series: 'perdure_amqp_queue_discarded_messages_total{job="p",server="s1",vhost="/",queue="short"}', values: 3x60}
+    promql_expr_test:
+      - expr: count by (alertname, vhost, queue, exchange, store) (ALERTS{alertstate="firing"})
+        eval_time: 30m
+        exp_samples: []
+  - name: healthy delay queues, retry loops and parking queues
+    interval: 30s
+    input_series:
+      - {series: 'perdure_server_info{job="p",server="s1"}', values: 1x60}
+      - {series: 'perdure_store_oldest_due_seconds{job="p",server="s1",cluster="c",store="amqp"}', values: 86400x60}
+      - {series: 'perdure_store_dead_letters_total{job="p",server="s1",cluster="c",store="amqp"}', values: 0+9x60}
+      - {series: 'perdure_store_expired_messages_total{job="p",server="s1",cluster="c",store="amqp"}', values: 0+9x60}
+      - {series: 'perdure_store_discarded_messages_total{job="p",server="s1",cluster="c",store="amqp"}', values: 0x60}
+      - {series: 'perdure_amqp_store_info{job="p",server="s1",vhost="/",store="amqp"}', values: 1x60}
+      - {series: 'perdure_amqp_queue_ready_messages{job="p",server="s1",vhost="/",queue="work"}', values: 3x60}
+      - {series: 'perdure_amqp_queue_consumers{job="p",server="s1",vhost="/",queue="work"}', values: 2x60}
+      - {series: 'perdure_amqp_queue_oldest_seconds{job="p",server="s1",vhost="/",queue="work"}', values: 1x60}
+      - {series: 'perdure_amqp_queue_acknowledged_messages_total{job="p",server="s1",vhost="/",queue="work"}', values: 0+9x60}
+      - {series: 'perdure_amqp_queue_ready_messages{job="p",server="s1",vhost="/",queue="wait"}', values: 500x60}
+      - {series: 'perdure_amqp_queue_consumers{job="p",server="s1",vhost="/",queue="wait"}', values: 0x60}
+      - {series: 'perdure_amqp_queue_oldest_seconds{job="p",server="s1",vhost="/",queue="wait"}', values: 3600x60}
+      - {series: 'perdure_amqp_queue_purpose_info{job="p",server="s1",vhost="/",queue="wait",purpose="delay"}', values: 1x60}
+      - {series: 'perdure_amqp_queue_ready_messages{job="p",server="s1",vhost="/",queue="parked"}', values: 12x60}
+      - {series: 'perdure_amqp_queue_consumers{job="p",server="s1",vhost="/",queue="parked"}', values: 0x60}
+      - {series: 'perdure_amqp_queue_oldest_seconds{job="p",server="s1",vhost="/",queue="parked"}', values: 86400x60}
+      - {series: 'perdure_amqp_queue_purpose_info{job="p",server="s1",vhost="/",queue="parked",purpose="parking"}', values: 1x60}
+      - {series: 'perdure_amqp_queue_discarded_messages_total{job="p",server="s1",vhost="/",queue="parked"}', values: 0+1x60}
+      - {series: 'perdure_amqp_queue_ready_messages{job="p",server="s1",vhost="/",queue="emptied"}', values: 12x60}
+      - {series: 'perdure_amqp_queue_consumers{job="p",server="s1",vhost="/",queue="emptied"}', values: 1x60}
+      - {series: 'perdure_amqp_queue_oldest_seconds{job="p",server="s1",vhost="/",queue="emptied"}', values: 86400x60}
+      - {series: 'perdure_amqp_queue_acknowledged_messages_total{job="p",server="s1",vhost="/",queue="emptied"}', values: 0+9x60}
+      - {series: 'perdure_amqp_queue_purpose_info{job="p",server="s1",vhost="/",queue="emptied",purpose="parking"}', values: 1x60}
+      - {series: 'perdure_amqp_dead_letters_total{job="p",server="s1",vhost="/",outcome="routed"}', values: 0+9x60}
+    promql_expr_test:
+      - expr: count_over_time(ALERTS{alertstate="firing"}[30m])
+        eval_time: 30m
+        exp_samples: []
+  - name: a leader without AMQP reports no queues, so its store raises the alerts
+    interval: 30s
+    input_series:
+      - {series: 'perdure_server_info{job="p",server="s1"}', values: 1x60}
+      - {series: 'perdure_store_oldest_due_seconds{job="p",server="s1",cluster="c",store="amqp"}', values: 86400x60}
+      - {series: 'perdure_store_dead_letters_total{job="p",server="s1",cluster="c",store="amqp"}', values: 0+9x60}
+      - {series: 'perdure_store_expired_messages_total{job="p",server="s1",cluster="c",store="amqp"}', values: 0+9x60}
+      - {series: 'perdure_store_discarded_messages_total{job="p",server="s1",cluster="c",store="amqp"}', values: 0x60}
+      - {series: 'perdure_amqp_store_info{job="p",server="s2",vhost="/",store="amqp"}', values: 1x60}
+    promql_expr_test:
+      - expr: count by (alertname, vhost, queue, exchange, store) (ALERTS{alertstate="firing"})
+        eval_time: 30m
+        exp_samples:
+          - {labels: '{alertname="PerdureMessagesWait",store="amqp"}', value: 1}
+          - {labels: '{alertname="PerdureDeadLetters",store="amqp"}', value: 1}
+          - {labels: '{alertname="PerdureMessagesDropped",store="amqp"}', value: 1}

@@ -2,6 +2,7 @@ package amqp
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -84,13 +85,29 @@ func TestMetricsByQueueAndExchange(t *testing.T) {
 		hasSeries(t, series, map[string]float64{
 			seriesOfQueue("acknowledged_messages_total", "short"): 1, seriesOfQueue("discarded_messages_total", "short"): 1,
 			seriesOfQueue("dead_letters_total", "source"): 3, seriesOfQueue("oldest_seconds", "source"): 0,
-			seriesOfQueue("dropped_letters_total", "source"):                       0,
-			`store_info{store="amqp",vhost="/"}`:                                   1,
+			seriesOfQueue("dropped_letters_total", "source"): 0, seriesOfQueue("dropped_letters_total", "astray"): 3,
+			`waiting_letters{queue="source",target="full",vhost="/"}`: 2, `store_info{store="amqp",vhost="/"}`: 1,
 			`exchange_unroutable_messages_total{exchange="amq.default",vhost="/"}`: 3, `exchange_unroutable_messages_total{exchange="amq.topic",vhost="/"}`: 1,
 		})
-		for _, name := range []string{seriesOfQueue("oldest_seconds", "short")} {
+		for _, name := range []string{seriesOfQueue("oldest_seconds", "short"), `oldest_letter_seconds{queue="source",target="full",vhost="/"}`} {
 			equal(t, name+" has grown", series[name] > 10, true)
 		}
+	})
+}
+
+func TestNewLeaderContinuesTheSeriesOfAQueue(t *testing.T) {
+	onSeveral(t, 3, func(t *testing.T, nodes []*node) {
+		ch := nodes[0].channel()
+		ch.queue("orders")
+		ch.publish("", "orders", "1", "2", "3")
+		ch.ack(ch.get("orders").Tag)
+		ch.close()
+		ready := seriesOfQueue("ready_messages", "orders")
+		leader := slices.IndexFunc(nodes, func(n *node) bool { return scraped(t, n)[ready] > 0 })
+		nodes[leader].Kill()
+		time.Sleep(20 * time.Second)
+		series := scraped(t, slices.Delete(nodes, leader, leader+1)...)
+		hasSeries(t, series, map[string]float64{ready: 2, seriesOfQueue("acknowledged_messages_total", "orders"): 1})
 	})
 }
 

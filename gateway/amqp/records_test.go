@@ -124,7 +124,7 @@ func TestTemporaryQueuesAreRoutine(t *testing.T) {
 		}
 		g.audited("keeper", "DeleteDurable", "brief-expiring")
 		equal(t, "the missing queue has a record", g.Audited("brief-missing"), false)
-		for _, text := range []string{g.mainAuditFile()} {
+		for _, text := range []string{g.mainAuditFile(), g.eventTexts(), log()} {
 			if strings.Contains(text, "brief-") {
 				t.Errorf("temporary queues appear in:\n%s", text)
 			}

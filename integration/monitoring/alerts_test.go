@@ -25,7 +25,8 @@ import (
 func TestAlertsFire(t *testing.T) {
 	fleet, _ := harness.NewDisturbed(t, 3)
 	fleet.Tolerate("") // the test causes errors on purpose
-	s := openShop(t, fleet, linkedDefinition)
+	fleet.ServeAMQP()
+	s := openShop(t, fleet, linkedDefinition+"amqp: {vhosts: [{name: /, cluster: main}]}\n")
 	lone := harness.New(t, 1)
 	lone.Tolerate("backup failed", "state directory")
 	pair := harness.New(t, 1)
@@ -34,10 +35,11 @@ func TestAlertsFire(t *testing.T) {
 	limit, err := s.sum(s.ctx, `client_connections_limit server="s1"`)
 	s.must(err)
 	p := startPrometheus(t, hastened(t, map[string]string{
-		"_entries > 10000": "_entries > 20", "seconds) > 900": "seconds) > 2", "_limit > 0.9": fmt.Sprintf("_limit > %g", 15/limit),
+		"_entries > 10000": "_entries > 20", "])) > 900": "])) > 2", "_limit > 0.9": fmt.Sprintf("_limit > %g", 15/limit),
 		"cluster_backup_interval_seconds + 600": "cluster_backup_interval_seconds + 1",
 		"perdure_backup_interval_seconds + 600": "perdure_backup_interval_seconds + 1",
 		"failing_seconds) > 120":                "failing_seconds) > 0", "seconds) > 1800": "seconds) > 1", "lag_seconds) > 60": "lag_seconds) > 1",
+		"oldest_seconds > 900": "oldest_seconds > 2", "letter_seconds > 300": "letter_seconds > 2",
 	}), map[string][]*harness.Node{"shop": s.Nodes, "lone": lone.Nodes, "pair": pair.Nodes})
 
 	s.publish("orders", 1)
@@ -45,6 +47,7 @@ func TestAlertsFire(t *testing.T) {
 	s.must(s.receive(sub).AckSync(s.ctx))
 	p.until(`count(perdure_server_ready == 1) == 3 and absent(ALERTS)`, nil)
 
+	s.troubleQueues(p)
 	s.troubleMessages(p, sub)
 	s.troubleData(p)
 	s.troubleLink(p)
@@ -249,6 +252,7 @@ clusters:
 
 // settings are metrics that only change with the configuration or the machine.
 var settings = []string{
+	"perdure_amqp_store_info", "perdure_amqp_queue_purpose_info",
 	"perdure_server_info", "perdure_client_connections_limit", "perdure_log_disk_size_bytes",
 	"perdure_store_limit_bytes", "perdure_store_limit_messages", "perdure_cluster_backup_interval_seconds", "perdure_backup_interval_seconds",
 }
@@ -270,7 +274,8 @@ func checkPanels(t *testing.T, p *prometheus) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	variables := strings.NewReplacer("$job", "shop", "$cluster", ".*", "$store", ".*", "$__rate_interval", "10s", "$__range", "1h")
+	variables := strings.NewReplacer("$job", "shop", "$cluster", ".*", "$store", ".*", "$vhost", ".*", "${queue:raw}", ".*",
+		"$__rate_interval", "10s", "$__range", "1h")
 	for _, file := range files {
 		var dashboard struct {
 			Panels []struct {

@@ -39,6 +39,7 @@ func hastened(t *testing.T, thresholds map[string]string) string {
 	}
 	text := regexp.MustCompile(`(?m)^ +for: .*\n`).ReplaceAllString(string(file), "")
 	text = regexp.MustCompile(`\[(1|5|10)m\]`).ReplaceAllString(text, "[10s]")
+	text = strings.ReplaceAll(text, "offset 10m", "offset 10s")
 	for old, now := range thresholds {
 		if strings.Count(text, old) != 1 {
 			t.Fatalf("the alerts must have %q once", old)
