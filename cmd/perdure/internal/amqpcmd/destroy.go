@@ -1,6 +1,7 @@
 package amqpcmd
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"strings"
@@ -11,6 +12,7 @@ import (
 	"github.com/perdure/perdure/cmd/perdure/internal/cli"
 	"github.com/perdure/perdure/gateway/amqp"
 	"github.com/perdure/perdure/gateway/amqp/amqpview"
+	"github.com/perdure/perdure/realm"
 )
 
 // DestroyedView is the output of purge and delete.
@@ -19,16 +21,30 @@ type DestroyedView struct {
 	Queue    string `json:"queue"`
 	Messages uint64 `json:"messages"` // of delete: those that the queue had just before
 	DryRun   bool   `json:"dry_run,omitempty"`
+	Letters  uint64 `json:"letters_deleted_with_it,omitempty"` // at most
 }
 
 // target is the queue of a command.
 type target struct {
 	amqpview.Queue
 	vhost, store string
+	unsorted     uint64 // dead letters that may wait for it, in the line of the whole virtual host
 }
 
 func (t target) String() string {
 	return fmt.Sprintf("queue %s of virtual host %s", cli.Cell(t.Name), cli.Cell(t.vhost))
+}
+
+// doomedLetters formats the dead letters that end with the queue. It returns "" if there are none.
+func (t target) doomedLetters(format string) string {
+	text := cli.CountOf(t.LettersDoomed+t.unsorted, "dead letter") + " waiting for room in it"
+	switch {
+	case t.unsorted > 0:
+		return fmt.Sprintf(format, "up to "+text)
+	case t.LettersDoomed > 0:
+		return fmt.Sprintf(format, text)
+	}
+	return ""
 }
 
 // destruction is what a command deletes.
@@ -36,6 +52,8 @@ type destruction struct {
 	tell func(target) (messages uint64, text string)
 	do   func(ctx context.Context, c *client.Client, t target, messages uint64) (deleted uint64, err error)
 	done string // format of the result, for the queue and the messages
+
+	deletesLetters bool // those that wait for room in the queue
 }
 
 func purgeCommand(p *cli.Program) *cobra.Command {
@@ -52,7 +70,7 @@ func purgeCommand(p *cli.Program) *cobra.Command {
 		do: func(ctx context.Context, c *client.Client, t target, _ uint64) (uint64, error) {
 			return c.Admin().PurgeDurable(ctx, t.store, t.StoredAs, 0)
 		},
-		done: "purged %v: %s\n",
+		done: "purged %v: %s",
 	})
 }
 
@@ -66,12 +84,13 @@ func deleteCommand(p *cli.Program) *cobra.Command {
 	}, destruction{
 		tell: func(t target) (uint64, string) {
 			n := *t.Ready + *t.Unacked
-			return n, fmt.Sprintf("This deletes %v, with its bindings and %s. It has %s.", t, cli.CountOf(n, "message"), cli.CountOf(t.Consumers, "consumer"))
+			text := fmt.Sprintf("This deletes %v, with its bindings and %s. It has %s.", t, cli.CountOf(n, "message"), cli.CountOf(t.Consumers, "consumer"))
+			return n, text + t.doomedLetters(" It also deletes %s.")
 		},
 		do: func(ctx context.Context, c *client.Client, t target, messages uint64) (uint64, error) {
 			return messages, amqp.DeleteQueue(ctx, c, t.vhost, t.StoredAs)
 		},
-		done: "deleted %v with %s\n",
+		done: "deleted %v with %s", deletesLetters: true,
 	})
 }
 
@@ -92,7 +111,11 @@ func destroying(p *cli.Program, cmd *cobra.Command, d destruction) *cobra.Comman
 			return err
 		}
 		messages, text := d.tell(t)
-		view := DestroyedView{t.vhost, t.Name, messages, *dryRun}
+		view := DestroyedView{VHost: t.vhost, Queue: t.Name, Messages: messages, DryRun: *dryRun}
+		letters := ""
+		if d.deletesLetters {
+			view.Letters, letters = t.LettersDoomed+t.unsorted, t.doomedLetters(", and %s")
+		}
 		if *dryRun {
 			return p.Printf(*output, view, "%s\n", text)
 		}
@@ -108,7 +131,7 @@ func destroying(p *cli.Program, cmd *cobra.Command, d destruction) *cobra.Comman
 		if view.Messages, err = d.do(ctx, c, t, messages); err != nil {
 			return fmt.Errorf("%v: %w", t, err)
 		}
-		return p.Printf(*output, view, d.done, t, cli.CountOf(view.Messages, "message"))
+		return p.Printf(*output, view, d.done+"%s\n", t, cli.CountOf(view.Messages, "message"), letters)
 	})
 }
 
@@ -123,5 +146,14 @@ func findQueue(ctx context.Context, c *client.Client, vhost, name string) (targe
 	case len(list.Queues) == 0 || list.Queues[0].Ready == nil:
 		return target{}, cli.Failuref("NOT_FOUND", "virtual host %s has no queue %q; perdure amqp queues lists them", cli.Cell(list.VHost), name)
 	}
-	return target{list.Queues[0], list.VHost, list.Store}, nil
+	t := target{Queue: list.Queues[0], vhost: list.VHost, store: list.Store}
+	if cmp.Or(t.Policy["x-overflow"], t.Arguments["x-overflow"]) == "reject-publish" {
+		_, _, letters := realm.VirtualHost{Name: t.vhost}.Stores()
+		line, err := c.Admin().Durable(ctx, letters, realm.LettersDurable)
+		if err != nil {
+			return t, err
+		}
+		t.unsorted = line.Pending
+	}
+	return t, nil
 }

@@ -36,11 +36,14 @@ var listings = []listing{
 		amqpview.Queues, "List queues, with their messages and consumers",
 		"READY messages wait for a consumer, and channels hold the UNACKED ones. A count that the cluster cannot\n" +
 			"give shows as ?. The messages of a queue are in the durable NAME#ID, which -o json gives as stored_as.\n" +
-			"--search also finds a queue by that whole name.",
+			"--search also finds a queue by that whole name.\n\n" +
+			"Under FEATURES, letters-waiting counts its dead letters that wait for room or a route, and letters-incoming\n" +
+			"those of other queues that wait for room in it.",
 		"--sort ready --count 10", "name", "queue,ready,unacked,consumers,features,arguments",
 		func(l *amqpview.List) [][]any {
 			return rowsOf(l.Queues, func(q amqpview.Queue) []any {
 				features := words(map[string]bool{"durable": q.Durable, "exclusive": q.Exclusive, "auto-delete": q.AutoDelete, "paused": q.Paused})
+				features = withLetters(features, q)
 				return []any{cli.Cell(q.Name), countText(q.Ready), countText(q.Unacked), cli.Grouped(q.Consumers), features, settings(q.Arguments, q.Policy)}
 			})
 		},
@@ -103,6 +106,17 @@ var listings = []listing{
 			})
 		},
 	},
+}
+
+// withLetters adds the waiting dead letters of a queue to its features. Few queues have any, so they get no column.
+func withLetters(features string, q amqpview.Queue) string {
+	if q.LettersWaiting > 0 {
+		features += fmt.Sprint(",letters-waiting=", q.LettersWaiting)
+	}
+	if q.LettersIncoming > 0 {
+		features += fmt.Sprint(",letters-incoming=", q.LettersIncoming)
+	}
+	return strings.TrimPrefix(features, "-,")
 }
 
 func listCommands(p *cli.Program) (commands []*cobra.Command) {

@@ -185,7 +185,8 @@ func lettersCommand(p *cli.Program) *cobra.Command {
 		}
 		return conn.Work(cmd.Context(), "deadletter", func(ctx context.Context, c *client.Client) error {
 			list := letterList{w: p.Stdout, json: *output == cli.FormatJSON}
-			n := 0
+			n, host := 0, virtualHostOf(ctx, c, args[0])
+			o.which.Content = host != nil
 			for l, err := range c.Admin().DeadLetters(ctx, args[0], o.which) {
 				if err == nil {
 					err = list.add(&l)
@@ -197,7 +198,9 @@ func lettersCommand(p *cli.Program) *cobra.Command {
 					break
 				}
 			}
-			if n == 0 {
+			if host != nil && !list.json {
+				pointToQueues(p, host)
+			} else if n == 0 {
 				noLetters(p, args[0], o.which, *output)
 			}
 			return list.end()
@@ -215,8 +218,12 @@ type letterList struct {
 }
 
 func (l *letterList) add(x *client.DeadLetter) error {
+	listed := listedLetter{DeadLetter: *x}
+	if x.Message != nil {
+		listed.AMQP = amqpview.Decode(x.Message)
+	}
 	if l.json {
-		if err := cli.WriteJSONLine(&l.text, x); err != nil || l.text.Len() < subTogetherBytes {
+		if err := cli.WriteJSONLine(&l.text, listed); err != nil || l.text.Len() < subTogetherBytes {
 			return err
 		}
 		return l.end()
@@ -224,6 +231,9 @@ func (l *letterList) add(x *client.DeadLetter) error {
 	why := x.Reason
 	if x.Error != "" {
 		why += ": " + x.Error
+	}
+	if listed.AMQP != nil {
+		why += ": " + aboutEnvelope(listed.AMQP)
 	}
 	l.rows = append(l.rows, []any{x.ID, x.Time.UTC().Format(time.RFC3339), x.Store, x.Durable, x.OriginID, x.Deliveries, brief(why)})
 	if len(l.rows) == letterRows {

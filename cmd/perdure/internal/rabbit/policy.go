@@ -27,18 +27,19 @@ const (
 	alternateExchange = "alternate-exchange"
 	deadExchange      = "dead-letter-exchange"
 	deadKey           = "dead-letter-routing-key"
+	deadStrategy      = "dead-letter-strategy"
 )
 
 // The keys of policies. A queue has each as an argument with x- before it.
 var (
 	// limits: the lowest number of the argument, the policy and the operator policy counts.
 	limits = []string{"message-ttl", "expires", "max-length", "max-length-bytes", "delivery-limit", "consumer-timeout"}
-	texts  = []string{deadExchange, deadKey, "overflow", alternateExchange}
+	texts  = []string{deadExchange, deadKey, deadStrategy, "overflow", alternateExchange}
 	// idle keys only say how RabbitMQ stores or replicates a queue. Those of streams are here too, because the import names each stream.
 	idle = []string{
 		"ha-mode", "ha-params", "ha-sync-mode", "ha-sync-batch-size", "ha-promote-on-shutdown", "ha-promote-on-failure", "queue-mode", "queue-version",
 		"queue-leader-locator", "queue-master-locator", "target-group-size", "initial-cluster-size", "max-in-memory-length", "max-in-memory-bytes",
-		"dead-letter-strategy", "max-age", "stream-max-segment-size-bytes", "stream-filter-size-bytes",
+		"max-age", "stream-max-segment-size-bytes", "stream-filter-size-bytes",
 	}
 	// foreign has the keys that make RabbitMQ pass over a whole policy for a type of queue.
 	foreign = map[string][]string{
@@ -145,6 +146,9 @@ func (h *Host) applyToQueue(d *amqp.Definition) {
 	}
 	if d.Arguments["x-"+deadKey] == nil && (own[deadExchange] != nil || d.Arguments["x-"+deadExchange] != nil) {
 		set(deadKey, own[deadKey])
+	}
+	if d.Arguments["x-"+deadStrategy] == nil {
+		set(deadStrategy, own[deadStrategy])
 	}
 	if d.Type == "quorum" && h.defaultType == "quorum" { // so a program may go on declaring it without a type
 		d.Policy["x-queue-type"] = "quorum"
