@@ -29,7 +29,7 @@ type Definitions struct {
 	Queues    []exportedQueue    `json:"queues"`
 	Exchanges []exportedExchange `json:"exchanges"`
 	Bindings  []exportedBinding  `json:"bindings"`
-	// LeftOut names what JSON cannot express, and Warnings what RabbitMQ will do differently. RabbitMQ ignores both keys.
+	// LeftOut names what the file cannot have, and Warnings what RabbitMQ will do differently. RabbitMQ ignores both keys.
 	LeftOut  []string `json:"perdure_left_out,omitempty"`
 	Warnings []string `json:"perdure_warnings,omitempty"`
 }
@@ -209,7 +209,7 @@ func (e *exporter) express(kind, name string, args wire.Table) (json.RawMessage,
 	if utf8.ValidString(name) && fitsJSON(wire.Nested(args)) {
 		return amqpview.AppendJSON(nil, wire.Nested(args.Sorted())), true
 	}
-	e.LeftOut = append(e.LeftOut, fmt.Sprintf("%s %q of virtual host %q has a name or an argument that JSON cannot express; let its program declare it",
+	e.LeftOut = append(e.LeftOut, fmt.Sprintf("%s %q of virtual host %q has a name or an argument that the file cannot have; let its program declare it",
 		kind, name, e.host.Name))
 	return nil, false
 }
@@ -228,6 +228,8 @@ func fitsJSON(v wire.Value) bool {
 	switch v.Plain().Kind {
 	case wire.KindString:
 		return utf8.ValidString(v.Raw)
+	case wire.KindVoid: // rabbitmqctl stops its whole import at a null
+		return false
 	case wire.KindDouble:
 		return json.Valid([]byte(v.String()))
 	}

@@ -99,6 +99,9 @@ func Move(ctx context.Context, c *client.Client, v realm.VirtualHost, what Movin
 	if err := h.Read(m.findQueues); err != nil {
 		return result, err
 	}
+	if err := m.warnOfWaiting(ctx); err != nil {
+		return result, err
+	}
 	err = m.run(ctx)
 	if errors.Is(err, client.ErrNoSuchDurable) && !errors.Is(err, client.ErrOutcomeUnknown) && m.taken == 0 {
 		err = noQueue(v.Name, m.From)
@@ -132,6 +135,16 @@ func (m *mover) findQueues(t *topology.Topology) error {
 		return invalidf("the messages are in queue %q already; name another one", m.To)
 	}
 	return nil
+}
+
+// warnOfWaiting names the dead letters that will fill the queue again.
+func (m *mover) warnOfWaiting(ctx context.Context) error {
+	waiting, err := m.host.WaitingLetters(ctx)
+	id, _ := topology.QueueOf(m.durable)
+	if n := waiting[id].For; n > 0 {
+		m.result.Warnings = append(m.result.Warnings, fmt.Sprintf("further dead letters (%d) wait for room in queue %q; repeat the move for them", n, m.From))
+	}
+	return err
 }
 
 // run reads the queue up to the last message that it had at the start. So a message that dies again does not circle.
