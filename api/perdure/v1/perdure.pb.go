@@ -18726,7 +18726,7 @@ type Transaction_Acked struct {
 	Ranges    []uint64               `protobuf:"varint,4,rep,packed,name=ranges,proto3" json:"ranges,omitempty"` // first and last id of each, ascending
 	// These two find the durable after its store has moved.
 	Durable        string `protobuf:"bytes,5,opt,name=durable,proto3" json:"durable,omitempty"`
-	LastingLineage uint64 `protobuf:"fixed64,6,opt,name=lasting_lineage,json=lastingLineage,proto3" json:"lasting_lineage,omitempty"` // from SubscribeOpened; for taken messages, the lineage of TakeOpened
+	LastingLineage uint64 `protobuf:"fixed64,6,opt,name=lasting_lineage,json=lastingLineage,proto3" json:"lasting_lineage,omitempty"` // from SubscribeOpened; for taken or browsed messages, the lineage of TakeOpened or BrowseOpened
 	unknownFields  protoimpl.UnknownFields
 	sizeCache      protoimpl.SizeCache
 }
