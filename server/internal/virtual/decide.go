@@ -107,7 +107,7 @@ func (h *host) onLetters(request any) error {
 func (h *host) onInner(store, durable string, request any) error {
 	switch m := request.(type) {
 	case *perdurepb.DeleteDurableRequest, *perdurepb.DeleteIdleDurableRequest, *perdurepb.UnsubscribeRequest, *perdurepb.UnsubscribeOnceRequest,
-		*perdurepb.ChangeDurableRequest, *perdurepb.RedriveDeadLettersRequest, *perdurepb.PurgeDeadLettersRequest:
+		*perdurepb.MoveMessagesRequest, *perdurepb.ChangeDurableRequest, *perdurepb.RedriveDeadLettersRequest, *perdurepb.PurgeDeadLettersRequest:
 		return h.closed(store)
 	case *perdurepb.SubscribeOpen:
 		if m.GetDurable() != durable && !m.GetMustExist() {
@@ -135,6 +135,8 @@ func (c queueCall) decide(ctx context.Context, request any) error {
 		return c.resolve(ctx, &m.Durable)
 	case *perdurepb.PauseDurableRequest:
 		return c.use(ctx, &m.Durable)
+	case *perdurepb.MoveMessagesRequest:
+		return cmp.Or(c.unlessTray(m.GetTo()), c.resolve(ctx, &m.Durable))
 	case *perdurepb.TakeRequest:
 		return c.use(ctx, &m.Durable)
 	case *perdurepb.SubscribeRequest:
