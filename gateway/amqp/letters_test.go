@@ -236,7 +236,14 @@ func TestLettersBelowLevelNeedNoTray(t *testing.T) {
 		ch.publish("", "kept", "b")
 		n.hasLetters("work", "")
 		equal(t, "letters where release 0.4.0 finds them", must(admin.Durable(t.Context(), "amqp-letters", "letters")).Pending, 3)
+		time.Sleep(time.Minute)
+		for s, err := range n.Connect().Browse(t.Context(), "amqp-letters", client.OfDurable("letters")) {
+			if tries := must(s, err).FailedDeliveries(); string(s.Body()) == "b" && tries > 15 {
+				t.Errorf("the letter without a route has had %d tries", tries)
+			}
+		}
 		level.Store(3)
+		time.Sleep(time.Minute)
 		n.hasLetters("kept", "from 1, unrouted 1")
 		n.worksOff("full", "a", "a", "a")
 	})

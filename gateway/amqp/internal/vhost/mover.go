@@ -20,7 +20,7 @@ import (
 // For example, letters 1 and 2 go to the queues parked and audit, and parked is full. audit gets both at once. The tray for parked has 1 and 2,
 // and letter 3 joins them, even if parked has got room meanwhile. The mover then gives parked 1, 2 and 3, as far as they fit.
 //
-// A door of release 0.4.0 knows no trays. So below traysFrom, the mover gives back a letter that needs one, and it comes again after a second.
+// A door of release 0.4.0 knows no trays. So below traysFrom, the mover gives back a letter that needs one, and it comes again later.
 
 const (
 	// traysFrom is the level of the realm from which letters wait in trays.
@@ -28,7 +28,7 @@ const (
 	// lettersAtOnce and letterBytes bound the new letters of one transaction.
 	lettersAtOnce = 256
 	letterBytes   = 4 << 20
-	// letterRetry is how long a letter waits that the mover has given back. It is also the longest sleep of the mover.
+	// letterRetry is the shortest wait of a letter that the mover has given back. It is also the longest sleep of the mover.
 	letterRetry = time.Second
 	// countEvery is the least time between two changes of the topology that count dropped letters.
 	countEvery = 5 * time.Second
@@ -167,13 +167,13 @@ func (m *mover) moveNew() error {
 	return nil
 }
 
-// giveBack lets a new letter come again later. With trays, that happens only to a letter that not even a tray takes, so its pauses grow.
+// giveBack lets a new letter come again later. Its pauses grow, unless it only lacks room. With trays, it is a letter that not even a tray takes.
 func (m *mover) giveBack(l *letter, why error) {
 	const patience = int(time.Minute / letterRetry)
 	failures, warnAt, wait := l.delivery.FailedDeliveries(), 0, letterRetry
 	if errors.Is(why, client.ErrStoreFull) { // a queue or a store is often full for a moment
 		warnAt = patience
-	} else if m.usesTrays() {
+	} else {
 		wait *= time.Duration(min(1+failures, patience))
 	}
 	if failures == warnAt {

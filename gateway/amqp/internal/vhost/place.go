@@ -11,7 +11,8 @@ import (
 
 var (
 	errTooManyCopies = errors.New("its copies take more than 32 MiB")
-	errNoRoute       = errors.New("it has no route, and must not be dropped; its queue needs a dead letter exchange with a bound queue")
+	errNoRoute       = errors.New("it has no route, and must not be dropped; bind a queue to its dead letter exchange, " +
+		"and run perdure realm upgrade, so that such letters wait without tries")
 )
 
 // placement says where a letter goes. Without copies and trays, the letter is dropped.

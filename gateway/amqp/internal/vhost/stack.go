@@ -19,8 +19,8 @@ const (
 	traysAtOnce, stacksAtOnce = 16, 8
 	// The pause between two looks at a full queue doubles from firstLook to lastLook.
 	firstLook, lastLook = 2 * time.Millisecond, 1024 * time.Millisecond
-	// restFactor is how much longer a stack rests than it was searched in vain.
-	restFactor = 50
+	// restFactor is how much longer a stack rests than it was searched in vain, up to longestRest.
+	restFactor, longestRest = 50, 3 * time.Minute
 	// longestRead is the most that one read counts for that. A longer one has waited for the cluster.
 	longestRead = 20 * time.Millisecond
 )
@@ -212,7 +212,7 @@ func (m *mover) searchOn(k *stack) error {
 		}
 	}
 	if !k.unread() {
-		k.searching, k.rests = false, time.Now().Add(restFactor*k.wasted)
+		k.searching, k.rests = false, time.Now().Add(min(restFactor*k.wasted, longestRest))
 	}
 	return nil
 }
