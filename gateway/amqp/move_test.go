@@ -161,6 +161,20 @@ func TestMoveStopsAtAFullVirtualHost(t *testing.T) {
 	})
 }
 
+func TestMoveEmptiesTheQueueThatHasFilledItsVirtualHost(t *testing.T) {
+	onOne(t, func(t *testing.T, n *node) {
+		n.Apply(shop(1, ", byte_limit: 16KiB"))
+		ch := n.channel().confirms()
+		ch.fanned("full", refusesAbove(10)...)
+		ch.queue("other")
+		ch.queue("work", expiresTo("amq.fanout")...)
+		ch.publish("", "work", numbers(0, 150)...)
+		n.hasLetters("work", "from 140")
+		r := n.moves(amqptool.Moving{From: "full", To: "other"}, 10)
+		equal(t, "warnings", fmt.Sprint(r.Warnings), `[further dead letters (140) wait for room in queue "full"; repeat the move for them]`)
+	})
+}
+
 func TestMoveStopsAtADeletedTarget(t *testing.T) {
 	onOne(t, func(t *testing.T, n *node) {
 		ch := n.channel()
