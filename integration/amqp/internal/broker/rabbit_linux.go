@@ -20,6 +20,13 @@ log.file = false
 // names the folder that has the programs rabbitmq-server, erl and epmd. The node reads no configuration of the machine.
 func StartRabbit(t testing.TB, n *Network) (address string) {
 	t.Helper()
+	address, _ = StartRabbitWithControl(t, n)
+	return address
+}
+
+// StartRabbitWithControl is StartRabbit. It also returns a function that runs rabbitmqctl for that node, and returns its output.
+func StartRabbitWithControl(t testing.TB, n *Network) (address string, control func(args ...string) string) {
+	t.Helper()
 	bin := os.Getenv("PERDURE_TEST_RABBITMQ")
 	if bin == "" {
 		t.Fatal("PERDURE_TEST_RABBITMQ is not set; run the test with integration/amqp/run")
@@ -38,8 +45,8 @@ func StartRabbit(t testing.TB, n *Network) (address string) {
 			t.Fatal(err)
 		}
 	}
-	start := func(program string, port int) string {
-		cmd := exec.Command(filepath.Join(bin, program))
+	command := func(program string, args ...string) *exec.Cmd {
+		cmd := exec.Command(filepath.Join(bin, program), args...)
 		cmd.Dir = dir
 		cmd.Env = []string{
 			"PATH=" + bin + ":" + os.Getenv("PATH"), "HOME=" + dir, "LANG=C.UTF-8",
@@ -54,10 +61,20 @@ func StartRabbit(t testing.TB, n *Network) (address string) {
 			// With input allowed, the script replaces itself with the node.
 			"RABBITMQ_ALLOW_INPUT=true", "RABBITMQ_SERVER_ADDITIONAL_ERL_ARGS=-noinput",
 		}
+		return cmd
+	}
+	control = func(args ...string) string {
+		out, err := n.Run(command("rabbitmqctl", args...))
+		if err != nil {
+			t.Fatalf("rabbitmqctl %q: %v\n%s", args, err, out)
+		}
+		return out
+	}
+	start := func(program string, port int) string {
 		address := fmt.Sprint("127.0.0.1:", port)
-		n.Start(t, cmd, in(program+".log")).Await(t, "start "+program, n.listens(address))
+		n.Start(t, command(program), in(program+".log")).Await(t, "start "+program, n.listens(address))
 		return address
 	}
 	start("epmd", ports[2]) // the node would start a daemon that outlives the test
-	return start("rabbitmq-server", ports[0])
+	return start("rabbitmq-server", ports[0]), control
 }
