@@ -1,7 +1,9 @@
 package importer
 
 import (
+	"cmp"
 	"context"
+	"crypto/sha256"
 	"errors"
 	"fmt"
 	"slices"
@@ -23,7 +25,8 @@ import (
 type addressing struct {
 	// find returns the present durable of a name. It is nil in a check, which asks no server.
 	find   func(name string) (*client.DurableInfo, error)
-	fields map[string]string // of the present queues, by the durables of the input
+	fields map[string]string    // of the present queues, by the durables of the input
+	trays  map[string]tray.Tray // by their fields
 }
 
 // addressingOf returns nil unless the target has queues. c may be nil.
@@ -31,7 +34,7 @@ func addressingOf(ctx context.Context, c *client.Client, to *Target) *addressing
 	if !to.queues {
 		return nil
 	}
-	a := &addressing{fields: map[string]string{}}
+	a := &addressing{fields: map[string]string{}, trays: map[string]tray.Tray{}}
 	if c != nil {
 		a.find = func(name string) (*client.DurableInfo, error) { return c.Admin().Durable(ctx, to.Store, name) }
 	}
@@ -72,31 +75,80 @@ func isAddress(f message.Field) bool {
 	return queuename.IsDoor(door) && (kind+"." == queuename.FieldPrefix || f.Name == tray.Tray{ID: id}.Field())
 }
 
-// fieldFor returns the field for the messages of a durable, or "" if that has a matcher of its own. A waiting letter goes to the queue for which it waited.
+// fieldFor returns the field for the messages of a durable, or "" if that has a matcher of its own.
 // Without a queue of that name, fieldFor returns the former field, and the store reports the message as unwanted.
-func (a *addressing) fieldFor(durable string) (string, error) {
+func (a *addressing) fieldFor(durable string) (field string, err error) {
 	if field, ok := a.fields[durable]; ok {
 		return field, nil
 	}
-	queue, id := queuename.Split(durable)
 	if t, ok := tray.Parse(durable); ok {
-		if t.ToID == "" {
-			return t.Field(), nil
-		}
-		queue, id = t.To, t.ToID
+		field, err = a.trayField(t)
+	} else if queue, id := queuename.Split(durable); id != "" {
+		var present string
+		present, err = a.idOf(queue)
+		field = queuename.FieldPrefix + cmp.Or(present, id)
 	}
-	if id == "" {
+	a.fields[durable] = field // an error ends the import
+	return field, err
+}
+
+// idOf returns the id of the queue that has a name now, or "".
+func (a *addressing) idOf(queue string) (string, error) {
+	if a.find == nil || queue == "" || len(queue) >= queuename.MaxStem {
 		return "", nil
 	}
-	if a.find != nil && queue != "" && len(queue) < queuename.MaxStem {
-		d, err := a.find(queue)
-		if err != nil && !errors.Is(err, client.ErrNoSuchDurable) {
-			return "", err
-		}
-		if err == nil && d.Name != queue {
-			_, id = queuename.Split(d.Name)
+	d, err := a.find(queue)
+	if errors.Is(err, client.ErrNoSuchDurable) {
+		return "", nil
+	}
+	if err != nil {
+		return "", err
+	}
+	_, id := queuename.Split(d.Name)
+	return id, nil
+}
+
+// trayField lets dead letters wait again, between the queues that have the tray's names now. Their target has no room for them: the same input fills it.
+func (a *addressing) trayField(former tray.Tray) (string, error) {
+	from, noSource := a.idOf(former.From)
+	to, noTarget := a.idOf(former.To)
+	if err := cmp.Or(noSource, noTarget); err != nil {
+		return "", err
+	}
+	if to == "" && former.ToID != "" && !former.Kept && !strings.HasSuffix(former.To, "...") { // a door would drop them unseen
+		return queuename.FieldPrefix + former.ToID, nil
+	}
+	t := former
+	t.FromID, t.ToID = cmp.Or(from, t.FromID), cmp.Or(to, t.ToID)
+	if t != former { // the former tray may still exist, and must not get them too
+		door, _, _ := strings.Cut(t.ID, "-")
+		t.ID = fmt.Sprintf("%s-%.6x", door, sha256.Sum256([]byte(t.Name())))
+	}
+	a.trays[t.Field()] = t
+	return t.Field(), nil
+}
+
+// traysOf returns the trays that get some of the messages. a may be nil.
+func (a *addressing) traysOf(messages []*message.Message) (trays []tray.Tray) {
+	if a == nil || len(a.trays) == 0 {
+		return nil
+	}
+	for _, m := range messages {
+		for _, f := range m.Fields {
+			if t, ok := a.trays[f.Name]; ok && !slices.Contains(trays, t) {
+				trays = append(trays, t)
+			}
 		}
 	}
-	a.fields[durable] = queuename.FieldPrefix + id
-	return a.fields[durable], nil
+	return trays
+}
+
+// ensureTrays runs before each batch, because a door deletes empty trays. If the door is faster than the batch, the store reports the letters as unwanted.
+func (r *run) ensureTrays(ctx context.Context, b *batch) error {
+	for _, t := range b.trays {
+		if _, err := r.client.Admin().EnsureDurable(ctx, r.input.store, t.Name(), client.Shared(), client.Match(t.Matcher())); err != nil {
+			return fmt.Errorf("%s, lines %d to %d: %w", r.input.name, b.first, b.last, err)
+		}
+	}
+	return nil
 }

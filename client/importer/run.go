@@ -186,6 +186,9 @@ func (r *run) publish(ctx context.Context) error {
 
 // send records a batch in the session file, and then publishes it.
 func (r *run) send(ctx context.Context, b *batch, sent chan<- sentBatch) error {
+	if err := r.ensureTrays(ctx, b); err != nil {
+		return err
+	}
 	err := r.session.append(sessionLine{Sent: b.number, Lines: b.last, Messages: len(b.messages), Sum: b.sum, Lineage: r.publisher.History().Lineage})
 	if err != nil {
 		return err

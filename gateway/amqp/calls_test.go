@@ -94,14 +94,62 @@ func TestCommandThatDeletesAQueueIsRecorded(t *testing.T) {
 	})
 }
 
+func (n *node) exportedText(durable string, format portable.Format) string {
+	var text strings.Builder
+	w := portable.NewWriter(&text, format)
+	err := statefile.Export(bytes.NewReader(n.savedStores("amqp")), statefile.Selection{Durable: durable}, func(m *statefile.Message) error {
+		return w.Write(&portable.Record{Store: m.Store, Durables: m.Durables, ID: m.ID, Stamp: time.Now(), Message: &m.Message})
+	})
+	equal(n.T, "exporting", errors.Join(err, w.Close()), nil)
+	return text.String()
+}
+
+func (n *node) importText(text string, format portable.Format) error {
+	ctx, c := n.T.Context(), n.Connect()
+	in := must(importer.New("file", strings.NewReader(text), importer.Options{Format: format, Timeout: time.Minute}))
+	_, err := in.Run(ctx, c, must(importer.Find(ctx, c, "", "amqp")))
+	return errors.Join(err, in.Close())
+}
+
+func TestImportedLettersWaitAgain(t *testing.T) {
+	onOne(t, func(t *testing.T, n *node) {
+		for _, deleted := range [][]string{nil, {"work", "full", "kept"}} {
+			ch, bodies := n.channel(), numbers(0, 5)
+			declare := func() {
+				ch.fanned("full", refusesAbove(2)...)
+				ch.queue("work", expiresTo("amq.fanout")...)
+				ch.keeping("kept", "amq.topic")
+			}
+			declare()
+			ch.publish("", "work", bodies...)
+			ch.publish("", "kept", bodies...)
+			time.Sleep(3 * time.Second)
+			text := n.exportedText("", portable.JSONLines)
+			must(n.Connect().Admin().PurgeStore(t.Context(), "amqp", 0))
+			for _, queue := range deleted {
+				ch.call(method{ID: wire.QueueDelete, Queue: queue})
+			}
+			time.Sleep(20 * time.Second) // the door deletes the trays
+			declare()
+			equal(t, "importing", n.importText(text, portable.JSONLines), nil)
+			ch.queue("late")
+			ch.bind("late", "amq.topic", "#")
+			time.Sleep(70 * time.Second)
+			ch.has("late", bodies...)
+			ch.call(method{ID: wire.QueueDelete, Queue: "late"})
+			ch.consume("full")
+			for _, body := range bodies {
+				ch.ack(ch.receive(body).Tag)
+			}
+			ch.quiet()
+			ch.close()
+		}
+	})
+}
+
 func TestImportOfMessagesReachesOnlyTheirQueues(t *testing.T) {
 	onOne(t, func(t *testing.T, n *node) {
-		ctx, c, ch := t.Context(), n.Connect(), n.channel()
-		run := func(text string, format portable.Format) error {
-			in := must(importer.New("file", strings.NewReader(text), importer.Options{Format: format}))
-			_, err := in.Run(ctx, c, must(importer.Find(ctx, c, "", "amqp")))
-			return errors.Join(err, in.Close())
-		}
+		ch := n.channel()
 		for format, durable := range map[portable.Format]string{portable.JSONLines: "mail", portable.CSV: ""} {
 			for _, queue := range []string{"billing", "mail"} {
 				ch.queue(queue)
@@ -112,19 +160,14 @@ func TestImportOfMessagesReachesOnlyTheirQueues(t *testing.T) {
 			n.awaitDurables(2)
 			time.Sleep(time.Second)
 			synctest.Wait()
-			var text strings.Builder
-			w := portable.NewWriter(&text, format)
-			err := statefile.Export(bytes.NewReader(n.savedStores("amqp")), statefile.Selection{Durable: durable}, func(m *statefile.Message) error {
-				return w.Write(&portable.Record{Store: m.Store, Durables: m.Durables, ID: m.ID, Stamp: time.Now(), Message: &m.Message})
-			})
-			equal(t, "exporting", errors.Join(err, w.Close()), nil)
+			text := n.exportedText(durable, format)
 			ch.call(method{ID: wire.QueueDelete, Queue: "mail"})
 			ch.queue("mail")
-			equal(t, "importing", run(text.String(), format), nil)
+			equal(t, "importing", n.importText(text, format), nil)
 			ch.has("mail", "order")
 			ch.has("billing")
 		}
-		err := run(`{"fields": {"q.0123456789-1": true, "q.0123456789-2": true}}`, portable.JSONLines)
+		err := n.importText(`{"fields": {"q.0123456789-1": true, "q.0123456789-2": true}}`, portable.JSONLines)
 		equal(t, fmt.Sprint("a line without durables: ", err), strings.Contains(fmt.Sprint(err), "routed to 2 queues"), true)
 	})
 }

@@ -142,7 +142,7 @@ func (c queueCall) decide(ctx context.Context, request any) error {
 	case *perdurepb.SubscribeRequest:
 		return c.open(ctx, m.GetOpen())
 	case *perdurepb.SubscribeOpen:
-		return c.open(ctx, m)
+		return c.ensure(ctx, m)
 	case *perdurepb.ChangeDurableRequest:
 		return c.change(ctx, m)
 	case *perdurepb.DeleteDurableRequest:
@@ -220,6 +220,19 @@ func (h *host) unlessTray(durable string) error {
 	if t, ok := tray.Parse(durable); ok {
 		return refusal("durable %s has the waiting dead letters of queue %q in virtual host %s, and the servers move them; read them with %s, or delete them with %s",
 			durable, t.From, h.name, command("durable browse", h.messages, durable), command("durable purge", h.messages, durable))
+	}
+	return nil
+}
+
+// ensure is open without a subscriber. An import of waiting letters may create their tray as a door does.
+func (c queueCall) ensure(ctx context.Context, m *perdurepb.SubscribeOpen) error {
+	t, isTray := tray.Parse(m.GetDurable())
+	if !isTray || m.GetMatcher() != t.Matcher() || m.GetRules() != "" {
+		return c.open(ctx, m)
+	}
+	if uint32(c.finder.Realm.View().Level) < uint32(store.LevelLetters) {
+		return refusal("virtual host %s takes waiting dead letters from level %d on; run perdure realm upgrade, or export each queue with --durable",
+			c.name, store.LevelLetters)
 	}
 	return nil
 }
