@@ -84,6 +84,11 @@ type DurableInfo struct {
 
 	StuckKeys StuckKeys `json:"stuck_keys,omitzero"`
 
+	// FirstStamp is when the message FirstID was stored, in Unix nanoseconds. FirstExpires says that it has a time to live of its own.
+	// Servers up to 0.4.0 set neither.
+	FirstStamp   int64 `json:"-"`
+	FirstExpires bool  `json:"-"`
+
 	// Only Durable sets the following. Bytes is the size of the pending messages; with many batches, it is
 	// an estimate.
 	Bytes uint64 `json:"bytes,omitempty"`
@@ -223,7 +228,7 @@ func durableInfoOf(d *perdurepb.DurableInfo) DurableInfo {
 		Delayed: d.Delayed, Subscribers: d.Subscribers, Matched: d.Matched, Acked: d.Acked, Dropped: droppedOf(d.Dropped), Bytes: d.Bytes,
 		TTL: time.Duration(d.DurableTtlMs) * time.Millisecond, Expires: time.Duration(d.ExpiresMs) * time.Millisecond,
 		StuckKeys: stuckKeysOf(d.StuckKeys), Levels: d.Levels, Leaving: d.Leaving, Rules: rulesOf(d.Rules), RulesText: d.Rules, OwnRules: d.OwnRules,
-		Failed: d.Failed, FailedWhy: d.FailedWhy,
+		Failed: d.Failed, FailedWhy: d.FailedWhy, FirstStamp: d.FirstStamp, FirstExpires: d.FirstExpires,
 	}
 	for _, s := range d.Subscribed {
 		out.Subscribed = append(out.Subscribed, SubscriberInfo{

@@ -38,9 +38,14 @@ func (t *Target) discardsFailed(d store.Durable) bool {
 func (t *Target) Describe(svc *service.Service, d store.Durable) *perdurepb.DurableInfo {
 	rules := t.Rules(svc, d)
 	failed, why := svc.Failed(d.ID())
+	var stamp int64
+	if st, ok := svc.Store(t.Store.ID); ok && d.Pending().Len() > 0 {
+		stamp = st.Stamp(d.Pending().Floor())
+	}
 	return &perdurepb.DurableInfo{
 		Store: t.Store.Name, Name: d.Name(), Kind: perdurepb.Kind(d.Kind()), Matcher: d.Matcher(), Prefetch: uint64(t.Prefetch(d)),
 		Dynamic: d.Dynamic(), Template: d.Template(), Paused: d.Paused(), Rules: translate.RulesText(&rules), OwnRules: translate.OwnText(d.Own()),
 		Pending: d.Pending().Len(), Levels: d.Priorities(), Leaving: svc.Leaving(d), Failed: failed, FailedWhy: why,
+		FirstStamp: stamp, FirstExpires: d.Expiring(),
 	}
 }

@@ -11717,6 +11717,8 @@ type DurableInfo struct {
 	OwnRules      string   `protobuf:"bytes,73,opt,name=own_rules,json=ownRules,proto3" json:"own_rules,omitempty"` // those that a program has given; "" if there are none
 	Failed        uint64   `protobuf:"varint,74,opt,name=failed,proto3" json:"failed,omitempty"`                    // as in DurableStatus, as is the next
 	FailedWhy     string   `protobuf:"bytes,75,opt,name=failed_why,json=failedWhy,proto3" json:"failed_why,omitempty"`
+	FirstStamp    int64    `protobuf:"varint,76,opt,name=first_stamp,json=firstStamp,proto3" json:"first_stamp,omitempty"`       // when the first pending message was stored, in Unix nanoseconds; 0 if there is none
+	FirstExpires  bool     `protobuf:"varint,77,opt,name=first_expires,json=firstExpires,proto3" json:"first_expires,omitempty"` // that message has a time to live of its own
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -11945,6 +11947,20 @@ func (x *DurableInfo) GetFailedWhy() string {
 		return x.FailedWhy
 	}
 	return ""
+}
+
+func (x *DurableInfo) GetFirstStamp() int64 {
+	if x != nil {
+		return x.FirstStamp
+	}
+	return 0
+}
+
+func (x *DurableInfo) GetFirstExpires() bool {
+	if x != nil {
+		return x.FirstExpires
+	}
+	return false
 }
 
 type ChangeDurableRequest struct {
@@ -19974,7 +19990,7 @@ const file_api_perdure_v1_perdure_proto_rawDesc = "" +
 	"\x14ListDurablesResponse\x123\n" +
 	"\bdurables\x18\x01 \x03(\v2\x17.perdure.v1.DurableInfoR\bdurables\x12\x12\n" +
 	"\x04next\x18\x02 \x01(\tR\x04next\x12\x14\n" +
-	"\x05total\x18\x03 \x01(\x04R\x05total\"\x9b\a\n" +
+	"\x05total\x18\x03 \x01(\x04R\x05total\"\xe1\a\n" +
 	"\vDurableInfo\x12\x18\n" +
 	"\acluster\x18\x01 \x01(\tR\acluster\x12\x14\n" +
 	"\x05store\x18\x02 \x01(\tR\x05store\x12\x12\n" +
@@ -20009,7 +20025,10 @@ const file_api_perdure_v1_perdure_proto_rawDesc = "" +
 	"\town_rules\x18I \x01(\tR\bownRules\x12\x16\n" +
 	"\x06failed\x18J \x01(\x04R\x06failed\x12\x1d\n" +
 	"\n" +
-	"failed_why\x18K \x01(\tR\tfailedWhy\x1a:\n" +
+	"failed_why\x18K \x01(\tR\tfailedWhy\x12\x1f\n" +
+	"\vfirst_stamp\x18L \x01(\x03R\n" +
+	"firstStamp\x12#\n" +
+	"\rfirst_expires\x18M \x01(\bR\ffirstExpires\x1a:\n" +
 	"\fDroppedEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\x04R\x05value:\x028\x01\"|\n" +
