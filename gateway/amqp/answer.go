@@ -53,6 +53,7 @@ func (d *door) answer(ctx context.Context, text []byte) ([]byte, error) {
 		}
 	}
 	q.Search, q.answer.VHosts, q.answer.VHost = strings.ToLower(q.Search), names, q.VHost
+	q.answer.Details = true
 	switch v := hosts[q.VHost]; {
 	case v == nil && q.VHost != "":
 		return nil, fmt.Errorf("the realm has no virtual host %.255q; the section amqp of its definition lists %.255q", q.VHost, names[:min(len(names), 10)])
@@ -64,6 +65,10 @@ func (d *door) answer(ctx context.Context, text []byte) ([]byte, error) {
 		}
 		q.answer.Store = v.Messages
 		q.aboutTopology(ctx, v.known())
+	case q.Kind == amqpview.Notices:
+		if err := q.aboutNotices(ctx, hosts); err != nil {
+			return nil, err
+		}
 	case q.Kind == amqpview.Connections || q.Kind == amqpview.Channels || q.Kind == amqpview.Consumers:
 		q.aboutClients(d)
 	default:
@@ -78,6 +83,10 @@ func (q *question) finds(names ...string) bool {
 }
 
 func (q *question) wants(queue string) bool { return q.Queue == "" || q.Queue == queue }
+
+func (q *question) wantsExchange(name string) bool {
+	return q.Exchange == "" || q.Exchange == cmp.Or(name, amqpview.DefaultExchange)
+}
 
 // window returns the items that the question asks for.
 func window[T any](q *question, all []T) []T {
@@ -123,7 +132,7 @@ func (q *question) aboutTopology(ctx context.Context, h *vhost.Host) {
 	default:
 		var all []*topology.Exchange
 		h.View(func(t *topology.Topology) { all = slices.Collect(t.AllExchanges()) })
-		all = slices.DeleteFunc(all, func(x *topology.Exchange) bool { return !q.finds(x.Name) })
+		all = slices.DeleteFunc(all, func(x *topology.Exchange) bool { return !q.wantsExchange(x.Name) || !q.finds(x.Name) })
 		slices.SortFunc(all, func(a, b *topology.Exchange) int { return cmp.Compare(a.Name, b.Name) })
 		q.answer.Exchanges = fitting(window(q, all), func(x *topology.Exchange) amqpview.Exchange {
 			return amqpview.Exchange{
@@ -158,7 +167,8 @@ func (q *question) aboutBindings(h *vhost.Host) {
 		}
 	})
 	all = slices.DeleteFunc(all, func(b routing.Binding) bool {
-		return q.Queue != "" && b.Target != routing.Target{Name: q.Queue} || !q.finds(b.Source, b.Target.Name, b.Key)
+		touches := q.wantsExchange(b.Source) || b.Target.Exchange && q.wantsExchange(b.Target.Name)
+		return !touches || q.Queue != "" && b.Target != routing.Target{Name: q.Queue} || !q.finds(b.Source, b.Target.Name, b.Key)
 	})
 	kinds := map[bool]string{false: "queue", true: "exchange"}
 	slices.SortFunc(all, func(a, b routing.Binding) int {
@@ -178,7 +188,10 @@ func (q *question) aboutBindings(h *vhost.Host) {
 type counted struct {
 	*topology.Queue
 	ready, unacked, consumers uint64
-	known, paused             bool
+	info                      *client.DurableInfo // nil if the figures are not known
+	letters                   vhost.LetterCounts
+	oldest                    time.Duration
+	detail                    *amqpview.QueueDetail
 }
 
 func (q *question) aboutQueues(ctx context.Context, h *vhost.Host) {
@@ -192,7 +205,8 @@ func (q *question) aboutQueues(ctx context.Context, h *vhost.Host) {
 		return !q.wants(c.Name) || !q.finds(c.Name) && strings.ToLower(c.DurableName()) != q.Search
 	})
 	by, reversed := strings.CutPrefix(q.Sort, "-")
-	early := by == "ready" || by == "unacked"
+	early := by == "ready" || by == "unacked" || by == "oldest"
+	q.Detail = q.Detail || by == "oldest"
 	if early {
 		q.count(ctx, h, all)
 	}
@@ -202,6 +216,8 @@ func (q *question) aboutQueues(ctx context.Context, h *vhost.Host) {
 			n = cmp.Compare(a.ready, b.ready)
 		case "unacked":
 			n = cmp.Compare(a.unacked, b.unacked)
+		case "oldest":
+			n = cmp.Compare(a.oldest, b.oldest)
 		case "consumers":
 			n = cmp.Compare(a.consumers, b.consumers)
 		default:
@@ -212,16 +228,19 @@ func (q *question) aboutQueues(ctx context.Context, h *vhost.Host) {
 		}
 		return cmp.Or(n, cmp.Compare(a.Name, b.Name))
 	})
-	if all = window(q, all); !early {
+	all = window(q, all)
+	if !early {
 		q.count(ctx, h, all)
 	}
 	q.answer.Queues = fitting(all, func(c *counted) amqpview.Queue {
 		row := amqpview.Queue{
 			Name: c.Name, Consumers: int(c.consumers), Durable: c.Durable, Exclusive: c.Owner != topology.Owner{}, AutoDelete: c.AutoDelete,
-			Paused: c.paused, Arguments: arguments(c.Args), Policy: arguments(c.Policy), StoredAs: c.DurableName(),
+			Arguments: arguments(c.Args), Policy: arguments(c.Policy), StoredAs: c.DurableName(), Detail: c.detail,
+			LettersWaiting: c.letters.From, LettersUnrouted: c.letters.Unrouted, LettersIncoming: c.letters.For, LettersDoomed: c.letters.Doomed,
+			LettersDropped: uint64(c.DroppedLetters),
 		}
-		if c.known {
-			row.Ready, row.Unacked = &c.ready, &c.unacked
+		if c.info != nil {
+			row.Ready, row.Unacked, row.Paused = &c.ready, &c.unacked, c.info.Paused
 		}
 		return row
 	})
@@ -243,13 +262,25 @@ func (q *question) count(ctx context.Context, h *vhost.Host, all []*counted) {
 		queues[i] = c.Queue
 	}
 	if err := h.Describe(ctx, queues, func(i int, d *client.DurableInfo) {
-		all[i].ready, all[i].unacked, all[i].paused, all[i].known = vhost.Ready(d), d.Unacked, d.Paused, true
+		all[i].ready, all[i].unacked, all[i].info = vhost.Ready(d), d.Unacked, d
 	}); err != nil {
 		q.answer.Warnings = append(q.answer.Warnings, "counts of messages are missing: "+silence(err))
 		return
 	}
+	waiting, err := h.WaitingLetters(ctx)
+	if err != nil {
+		q.answer.Warnings = append(q.answer.Warnings, "the counts of waiting dead letters are missing: "+silence(err))
+	}
+	for _, c := range all {
+		c.letters = waiting[c.ID]
+	}
+	if q.Detail {
+		if err := addDetails(ctx, h, all, q.Queue != ""); err != nil {
+			q.answer.Warnings = append(q.answer.Warnings, "the details of queues are missing: "+silence(err))
+		}
+	}
 	h.View(func(t *topology.Topology) { // a queue that was deleted meanwhile needs no warning
-		if at := slices.IndexFunc(all, func(c *counted) bool { return !c.known && t.Alive(c.ID) }); at >= 0 {
+		if at := slices.IndexFunc(all, func(c *counted) bool { return c.info == nil && t.Alive(c.ID) }); at >= 0 {
 			h.Doubt()
 			q.answer.Warnings = append(q.answer.Warnings, fmt.Sprintf("the durable of queue %q was deleted; the server creates it again", all[at].Name))
 		}
@@ -285,7 +316,7 @@ func (q *question) aboutClients(d *door) {
 			case amqpview.Channels:
 				channels = append(channels, ch)
 			case amqpview.Consumers:
-				consumers = append(consumers, slices.DeleteFunc(l.consumerRows(row.Origin), func(k amqpview.Consumer) bool {
+				consumers = append(consumers, slices.DeleteFunc(l.consumerRows(row.Origin, q), func(k amqpview.Consumer) bool {
 					return !q.wants(k.Queue) || !found && !q.finds(k.Queue, k.Tag)
 				})...)
 			}
@@ -318,15 +349,19 @@ func (l *lane) sight(from amqpview.Origin) (amqpview.Channel, bool) {
 	return row, !l.mu.ended
 }
 
-func (l *lane) consumerRows(from amqpview.Origin) (rows []amqpview.Consumer) {
+func (l *lane) consumerRows(from amqpview.Origin, q *question) (rows []amqpview.Consumer) {
 	var ids []string
+	var holds map[*source][]string
 	l.mu.Lock()
+	if q.Detail && q.Limit > 0 {
+		holds = l.heldIDs(q.Queue)
+	}
 	for _, tag := range slices.Sorted(maps.Keys(l.mu.consumers)) {
 		k := l.mu.consumers[tag]
 		single := k.from.queue != nil && k.from.queue.SingleActive
 		ids, rows = append(ids, k.id), append(rows, amqpview.Consumer{
 			Origin: from, Channel: int(l.number), Queue: k.queue, Tag: tag, Active: !single, Exclusive: k.sole && !single,
-			NoAck: k.noAck, Prefetch: k.prefetch % maxHeld, Unacked: k.from.users - 1,
+			NoAck: k.noAck, Prefetch: k.prefetch % maxHeld, Unacked: k.from.users - 1, Held: holds[k.from],
 		})
 	}
 	l.mu.Unlock()

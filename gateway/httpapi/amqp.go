@@ -18,6 +18,7 @@ func listAMQP(kind amqpview.Kind) handler {
 		return amqpview.Ask(ctx, c.admin, amqpview.Query{
 			Kind: kind, VHost: c.Text("vhost"), Search: c.Text("search"), Queue: c.Text("queue"), Sort: c.Text("sort"),
 			Offset: httpjson.Value[int](c.Params, "offset"), Limit: c.Limit(),
+			Exchange: c.Text("exchange"), Detail: c.Flag("detail"), Notices: c.Text("kinds"),
 		})
 	})
 }

@@ -58,6 +58,8 @@ func listEndpoints(ctx context.Context, c *call) (*endpointList, error) {
 			list = append(list, e)
 		}
 	}
+	hide := c.hidden()
+	list = slices.DeleteFunc(list, func(e *realm.Endpoint) bool { return hide.store(e.Store) })
 	slices.SortFunc(list, order)
 	stores, warnings := ledStores(s)
 	rows := []endpointRow{}
@@ -65,6 +67,7 @@ func listEndpoints(ctx context.Context, c *call) (*endpointList, error) {
 		if err := ctx.Err(); err != nil { // each confined endpoint compares its patterns with all durables of its store
 			return nil, err
 		}
+		stores[e.Store] = slices.DeleteFunc(stores[e.Store], func(d client.DurableStatus) bool { return hide.durable(e.Store, d.Name) })
 		rows = append(rows, endpointRowOf(e, stores[e.Store]))
 	}
 	return &endpointList{rows, listing{len(list), warnings}}, nil

@@ -87,9 +87,9 @@ func listStores(ctx context.Context, c *call) (*storeList, error) {
 	if err != nil && len(stores) == 0 {
 		return nil, err
 	}
-	list, found := []storeRow{}, c.finder()
+	list, found, hide := []storeRow{}, c.finder(), c.hidden()
 	for i := range stores {
-		if s := &stores[i]; found(s.Name, s.Cluster) && (!c.Has("endpoint") || slices.Contains(s.Endpoints, c.Text("endpoint"))) {
+		if s := &stores[i]; !hide.store(s.Name) && found(s.Name, s.Cluster) && (!c.Has("endpoint") || slices.Contains(s.Endpoints, c.Text("endpoint"))) {
 			list = append(list, storeRow{s, rates[rated{store: s.Name}]})
 		}
 	}
@@ -186,12 +186,12 @@ func listDurables(ctx context.Context, c *call) (*durableList, error) {
 		return nil, err
 	}
 	var list []*client.DurableInfo
-	found := c.finder()
+	found, hide := c.finder(), c.hidden()
 	for d, err := range c.admin.Durables(ctx, c.name("store"), c.Text("prefix")) {
 		switch {
 		case err != nil:
 			return nil, err
-		case !found(d.Name):
+		case !found(d.Name) || hide.durable(d.Store, d.Name):
 		case len(list) == maxSorted:
 			return nil, httpjson.Invalid("more than %d durables match; narrow the list with the parameter prefix or search", maxSorted)
 		default:
@@ -254,10 +254,10 @@ func listAllDurables(ctx context.Context, c *call) (*realmDurableList, error) {
 	}
 	var list []durableRow
 	stores, warnings := ledStores(s)
-	found := c.finder()
+	found, hide := c.finder(), c.hidden()
 	for store, durables := range stores {
 		for i := range durables {
-			if d := &durables[i]; found(d.Name, store) {
+			if d := &durables[i]; found(d.Name, store) && !hide.durable(store, d.Name) {
 				row := durableRow{Store: store, DurableStatus: d, Unread: health.Unread(d)}
 				if r := rates[rated{store, d.Name}]; r != nil {
 					row.Rates = &durableRates{r.Delivered, r.Acknowledged, r.Redelivered}

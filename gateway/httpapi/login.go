@@ -57,6 +57,7 @@ type sessionView struct {
 	Method        string `json:"method"`
 	Session       bool   `json:"session"`
 	server.Standing
+	VirtualHosts []virtualHostView `json:"vhosts,omitempty"`
 }
 
 // sessionView describes a sender. who is nil if the sender was not admitted.
@@ -67,6 +68,9 @@ func (c *call) sessionView(who *access.Principal, inSession bool) *sessionView {
 	}
 	if httpjson.ValueOr(c.Params, "endpoints", true) {
 		v.Standing = g.Standing(c.r, who)
+		if v.May.ReadRealm {
+			v.VirtualHosts = virtualHostViews(g.Definition())
+		}
 	} else {
 		v.Standing = g.BriefStanding(c.r, who)
 	}

@@ -32,13 +32,17 @@ const (
 	Consumers   Kind = "consumers"
 	Connections Kind = "connections"
 	Channels    Kind = "channels"
+	Notices     Kind = "notices" // one door answers for all virtual hosts
 )
 
 // Shared reports whether every door knows all rows of the kind.
 func (k Kind) Shared() bool { return k == Queues || k == Exchanges || k == Bindings }
 
 // QueueOrders are the values of Query.Sort. A - before one reverses it.
-var QueueOrders = []string{"name", "ready", "unacked", "consumers"}
+var QueueOrders = []string{"name", "ready", "unacked", "consumers", "oldest"}
+
+// DefaultExchange stands for the exchange "" in Query.Exchange, as in the API of RabbitMQ.
+const DefaultExchange = "amq.default"
 
 // Query selects a page.
 type Query struct {
@@ -50,6 +54,10 @@ type Query struct {
 	Sort   string `json:"sort,omitempty"`   // of queues
 	Offset int    `json:"offset,omitempty"`
 	Limit  int    `json:"limit,omitempty"`
+
+	Exchange string `json:"exchange,omitempty"` // only this exchange, or the bindings from and to it
+	Detail   bool   `json:"detail,omitempty"`   // of queues and consumers; it costs further calls
+	Notices  string `json:"notices,omitempty"`  // only these kinds of them, with commas between
 }
 
 // Question is what a door gets. Without a limit, it asks whether the door can answer: for a shared kind, whether its copy
@@ -65,6 +73,7 @@ type Answer struct {
 	List
 	Unknown  bool   `json:"unknown,omitempty"`  // the door has no copy of the virtual host
 	Outdated string `json:"outdated,omitempty"` // why its copy may be outdated
+	Details  bool   `json:"details,omitempty"`  // it knows Query.Exchange and Query.Detail; a door of release 0.4.0 ignores them
 	server   string
 }
 
@@ -96,19 +105,27 @@ func Ask(ctx context.Context, admin *client.Admin, q Query) (*List, error) {
 		return nil, unavailable("no server that answers has the AMQP door; %s", strings.Join(l.Warnings, "; "))
 	case len(doors) == 0:
 		return nil, &client.Error{Reason: "UNSUPPORTED", Message: "no server has the AMQP door; start one with --listen-amqp, or use perdure dev --amqp"}
-	case q.Kind.Shared():
+	case q.Kind.Shared() || q.Kind == Notices:
 		return askOne(ctx, admin, q, doors)
 	}
 	l.VHosts, l.VHost, l.Store = doors[0].VHosts, doors[0].VHost, doors[0].Store
 	return l, askEach(ctx, admin, q, doors, l)
 }
 
-// askOne takes the page from the first door that answers. Doors with a current copy come first.
+// askOne takes the page from the first door that answers. Doors with a current copy come first, and among them those that know details.
 func askOne(ctx context.Context, admin *client.Admin, q Query, doors []Answer) (*List, error) {
-	err := unavailable("no server has read virtual host %q yet, because none reaches a leader of its cluster; perdure status shows the cluster", doors[0].VHost)
-	slices.SortStableFunc(doors, func(a, b Answer) int { return cmp.Compare(a.Outdated, b.Outdated) })
+	err := unavailable("no server has read virtual host %q yet, because none reaches a leader of its cluster; perdure status shows the cluster",
+		cmp.Or(doors[0].VHost, cmp.Or(doors[0].VHosts...)))
+	rank := map[bool]int{true: 0, false: 1}
+	slices.SortStableFunc(doors, func(a, b Answer) int {
+		return cmp.Or(cmp.Compare(a.Outdated, b.Outdated), rank[a.Details]-rank[b.Details])
+	})
 	for _, d := range doors {
 		if d.Unknown {
+			continue
+		}
+		if q.Exchange != "" && !d.Details {
+			err = &client.Error{Reason: "UNSUPPORTED", Message: fmt.Sprintf("server %s is too old to select an exchange; upgrade it", d.server)}
 			continue
 		}
 		var page *List

@@ -24,6 +24,8 @@ type Queue struct {
 	LettersIncoming uint64 `json:"letters_incoming,omitempty"`        // dead letters that wait for room in this queue
 	LettersDoomed   uint64 `json:"letters_deleted_with_it,omitempty"` // of these: deleting this queue deletes them
 	LettersDropped  uint64 `json:"letters_dropped,omitempty"`         // its dead letters that were ever dropped for lack of a route
+
+	Detail *QueueDetail `json:"detail,omitempty"`
 }
 
 // Exchange is an exchange of a virtual host. The default exchange has the name "".
@@ -90,6 +92,8 @@ type Consumer struct {
 	NoAck     bool   `json:"no_ack"`
 	Prefetch  int    `json:"prefetch"` // 0 is no limit
 	Unacked   int    `json:"unacked"`
+	// With Query.Detail, Held has the ids of the first messages that it holds.
+	Held []string `json:"held,omitempty"`
 }
 
 // List is a page of one kind of rows. The lists of the other kinds are nil.
@@ -104,6 +108,7 @@ type List struct {
 	Consumers   []Consumer   `json:"consumers,omitzero"`
 	Connections []Connection `json:"connections,omitzero"`
 	Channels    []Channel    `json:"channels,omitzero"`
+	Notices     []Notice     `json:"notices,omitzero"`
 
 	Total    int      `json:"total"`    // of all pages
 	Warnings []string `json:"warnings"` // about parts that are missing or may be outdated
@@ -111,7 +116,7 @@ type List struct {
 
 // Len returns the number of rows.
 func (l *List) Len() int {
-	return len(l.Queues) + len(l.Exchanges) + len(l.Bindings) + len(l.Consumers) + len(l.Connections) + len(l.Channels)
+	return len(l.Queues) + len(l.Exchanges) + len(l.Bindings) + len(l.Consumers) + len(l.Connections) + len(l.Channels) + len(l.Notices)
 }
 
 // Empty returns a list of a kind without rows.
@@ -130,6 +135,8 @@ func Empty(kind Kind) *List {
 		l.Connections = []Connection{}
 	case Channels:
 		l.Channels = []Channel{}
+	case Notices:
+		l.Notices = []Notice{}
 	}
 	return l
 }
@@ -138,4 +145,5 @@ func (l *List) add(other *List) {
 	l.Queues, l.Exchanges, l.Bindings = append(l.Queues, other.Queues...), append(l.Exchanges, other.Exchanges...), append(l.Bindings, other.Bindings...)
 	l.Consumers, l.Connections = append(l.Consumers, other.Consumers...), append(l.Connections, other.Connections...)
 	l.Channels, l.Warnings = append(l.Channels, other.Channels...), append(l.Warnings, other.Warnings...)
+	l.Notices = append(l.Notices, other.Notices...)
 }

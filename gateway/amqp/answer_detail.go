@@ -1,0 +1,171 @@
+package amqp
+
+import (
+	"cmp"
+	"context"
+	"maps"
+	"slices"
+	"strconv"
+	"time"
+
+	"github.com/perdure/perdure/client"
+	"github.com/perdure/perdure/gateway/amqp/amqpview"
+	"github.com/perdure/perdure/gateway/amqp/internal/topology"
+	"github.com/perdure/perdure/gateway/amqp/internal/vhost"
+	"github.com/perdure/perdure/internal/tray"
+	"github.com/perdure/perdure/server/metrics"
+)
+
+// stuckAfter is the age of a message from which a queue with consumers is stuck, as in the alert PerdureQueueStuck.
+const stuckAfter = 15 * time.Minute
+
+// oldestAge returns the age of the first message of a durable. It is 0 if there is none, or if the leader is too old to tell.
+func oldestAge(d *client.DurableInfo) time.Duration {
+	if d.FirstStamp == 0 {
+		return 0
+	}
+	return max(time.Since(time.Unix(0, d.FirstStamp)), 1)
+}
+
+// backlogOf returns the figures by which the metrics judge a queue.
+func backlogOf(d *client.DurableInfo) metrics.Backlog {
+	return metrics.Backlog{
+		Durable: d.Name, Pending: d.Pending, Ready: vhost.Ready(d), Unacked: d.Unacked, OldestAge: oldestAge(d), Expiring: d.FirstExpires,
+		Acknowledged: d.Acked, Failed: d.Dropped.Failed, Expired: d.Dropped.Expired, Discarded: d.Dropped.Discarded,
+	}
+}
+
+// statesOf returns the queues that have one of the durables.
+func statesOf(h *vhost.Host, durables []*client.DurableInfo) []queueState {
+	backlogs := make([]metrics.Backlog, len(durables))
+	for i, d := range durables {
+		backlogs[i] = backlogOf(d)
+	}
+	return queuesAmong(h, backlogs)
+}
+
+// notice returns the kind of notice that the messages of a queue deserve, or "".
+func (q *queueState) notice(p purpose) string {
+	switch b := &q.backlog; {
+	case b.OldestAge > stuckAfter && (q.consumers > 0 || b.Ready == 0 && p == ""):
+		return amqpview.Stuck
+	case q.consumers > 0 || b.Ready == 0 || p == purposeDelay:
+		return ""
+	case p == purposeParking:
+		return amqpview.Parked
+	}
+	return amqpview.NoConsumer
+}
+
+// addDetails gives details to the queues whose durables are known.
+func addDetails(ctx context.Context, h *vhost.Host, all []*counted, ways bool) error {
+	prefix := tray.Prefix
+	if slices.ContainsFunc(all, func(c *counted) bool { return c.consumers == 0 && c.ready+c.unacked > 0 }) {
+		prefix = "" // only such a queue needs its purpose, which depends on all others
+	}
+	durables, err := h.Durables(ctx, h.Messages, prefix)
+	if err != nil {
+		return err
+	}
+	var purposes map[string]purpose
+	if prefix == "" {
+		purposes = purposesOf(h, statesOf(h, durables))
+	}
+	for _, c := range all {
+		if c.info == nil {
+			continue
+		}
+		s, p := queueState{Queue: c.Queue, consumers: int(c.consumers), backlog: backlogOf(c.info)}, purposes[c.ID]
+		c.oldest = s.backlog.OldestAge
+		c.detail = &amqpview.QueueDetail{
+			OldestAge: c.oldest, Arrived: c.info.Matched, Acknowledged: c.info.Acked, Delays: p == purposeDelay, Notice: s.notice(p),
+		}
+		if ways {
+			c.detail.DeadLetters = letterWays(h, c.Queue)
+			waiting := slices.DeleteFunc(waitingIn(h, durables), func(w amqpview.WaitingLetters) bool { return w.From != c.Name && w.To != c.Name })
+			c.detail.DeadLetters.Waiting = waiting[:min(len(waiting), amqpview.MaxNames)]
+		}
+	}
+	return nil
+}
+
+func exitOf(q *topology.Queue) letterExit {
+	if q.DeadKey == nil {
+		return letterExit{exchange: q.DeadExchange, anyKey: true}
+	}
+	return letterExit{exchange: q.DeadExchange, key: *q.DeadKey}
+}
+
+// letterWays follows the dead letters of a queue, and finds the queues whose letters can reach it.
+func letterWays(h *vhost.Host, q *topology.Queue) *amqpview.LetterWays {
+	ways := new(amqpview.LetterWays)
+	var all []*topology.Queue
+	h.View(func(t *topology.Topology) {
+		all, ways.ExchangeMissing = slices.Collect(t.AllQueues()), q.DeadLetters && t.Exchange(q.DeadExchange) == nil
+	})
+	graph, leadsHere := exchangeGraph{host: h}, map[letterExit]bool{}
+	var targets map[string]bool
+	if q.DeadLetters {
+		ways.Exchange, ways.RoutingKey, targets = &q.DeadExchange, q.DeadKey, graph.queuesBehind(map[letterExit]bool{exitOf(q): true})
+	}
+	var from, to []string
+	for _, other := range all {
+		if targets[other.ID] {
+			to = append(to, other.Name)
+		}
+		if !other.DeadLetters {
+			continue
+		}
+		exit := exitOf(other)
+		if _, known := leadsHere[exit]; !known {
+			leadsHere[exit] = graph.queuesBehind(map[letterExit]bool{exit: true})[q.ID]
+		}
+		if leadsHere[exit] {
+			from = append(from, other.Name)
+		}
+	}
+	ways.From, ways.To = firstNames(from), firstNames(to)
+	return ways
+}
+
+func firstNames(all []string) amqpview.Names {
+	slices.Sort(all)
+	return amqpview.Names{Names: append([]string{}, all[:min(len(all), amqpview.MaxNames)]...), Total: len(all)}
+}
+
+// waitingIn describes the trays with letters among some durables, the oldest first.
+func waitingIn(h *vhost.Host, durables []*client.DurableInfo) (rows []amqpview.WaitingLetters) {
+	for _, d := range durables {
+		x, ok := tray.Parse(d.Name)
+		if !ok || d.Pending == 0 {
+			continue
+		}
+		h.View(func(t *topology.Topology) { // a tray has only the beginning of a long name
+			if q := t.QueueByID(x.FromID); q != nil {
+				x.From = q.Name
+			}
+			if q := t.QueueByID(x.ToID); q != nil {
+				x.To = q.Name
+			}
+		})
+		rows = append(rows, amqpview.WaitingLetters{From: x.From, To: x.To, Messages: d.Pending, Age: oldestAge(d), StoredAs: d.Name})
+	}
+	slices.SortFunc(rows, func(a, b amqpview.WaitingLetters) int {
+		return cmp.Or(cmp.Compare(b.Age, a.Age), cmp.Compare(a.StoredAs, b.StoredAs))
+	})
+	return rows
+}
+
+// heldIDs returns the ids of the first messages that each consumer of a queue holds, or of any queue for "". The caller holds the lock.
+func (l *lane) heldIDs(queue string) map[*source][]string {
+	ids := map[*source][]string{}
+	if !slices.ContainsFunc(slices.Collect(maps.Values(l.mu.consumers)), func(k *consumer) bool { return queue == "" || k.queue == queue }) {
+		return ids
+	}
+	for d := range l.mu.core.Held() {
+		if len(ids[d.from]) < amqpview.MaxHeld {
+			ids[d.from] = append(ids[d.from], strconv.FormatUint(uint64(d.ID()), 10))
+		}
+	}
+	return ids
+}
