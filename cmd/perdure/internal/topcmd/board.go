@@ -215,8 +215,9 @@ func (b *board) rows(now time.Time) []storeRow {
 			}
 			return f
 		}
-		for i := range c.Stores {
-			s := &c.Stores[i]
+		stores := outerStores(c.Stores)
+		for i := range stores {
+			s := &stores[i]
 			r := storeRow{row: row{name: s.Name, flow: known(&s.Flow), store: s}, cluster: c.Name, kinds: map[string]string{}}
 			for j := range s.Durables {
 				d := &s.Durables[j]
@@ -252,6 +253,7 @@ func (b *board) storeLines(width int, now time.Time) []string {
 		case width == 0:
 			cells = append(cells, r.name)
 		case r.store == nil:
+			r.name, kind = forPeople(s.name, r.name, kind)
 			cells[0] = "  " + r.name
 		}
 		for _, c := range columns[1:] {

@@ -41,7 +41,7 @@ func Command(p *cli.Program) *cobra.Command {
 			"wait for their time (DELAYED), those that are delivered and not acknowledged, and for how long the\n" +
 			"oldest one has been due. For each cluster it shows the leader, and how far the other services are\n" +
 			"behind. ? means that no leader has reported the number. - means that there is no rate yet, as after\n" +
-			"a change of the leader.\n\n" +
+			"a change of the leader. Tables leave out the inner stores of virtual hosts, unless STORE names one.\n\n" +
 			"On a terminal, the keys left and right choose the column to sort by, r reverses the order, d hides\n" +
 			"the durables, up and down scroll, and q ends the command. With --count, or if the output is not a\n" +
 			"terminal, the command prints one table after each interval. With -o json it prints JSON Lines.",

@@ -1,0 +1,29 @@
+package topcmd
+
+import (
+	"cmp"
+	"strings"
+
+	"github.com/perdure/perdure/client"
+	"github.com/perdure/perdure/internal/queuename"
+	"github.com/perdure/perdure/internal/tray"
+)
+
+// outerStores returns the stores without the inner ones of virtual hosts. An inner store stays if the user has asked for it alone.
+func outerStores(all []client.StoreStats) []client.StoreStats {
+	return queuename.WithoutInner(all, func(s client.StoreStats) string { return s.Name })
+}
+
+// forPeople returns the name and the type under which a terminal shows a durable.
+func forPeople(store, durable, kind string) (string, string) {
+	if store != "amqp" && !strings.HasPrefix(store, "amqp.") {
+		return durable, kind
+	}
+	if queue, id := queuename.Split(durable); id != "" {
+		return queue, "queue"
+	}
+	if t, ok := tray.Parse(durable); ok {
+		return t.From + " -> " + cmp.Or(t.To, "(no route)"), "dead letters"
+	}
+	return durable, kind
+}
