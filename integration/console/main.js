@@ -11,6 +11,7 @@ import * as clusters from './steps/clusters.js';
 import * as failures from './steps/failures.js';
 import * as keyboard from './steps/keyboard.js';
 import * as programs from './steps/programs.js';
+import * as queues from './steps/queues.js';
 import * as realm from './steps/realm.js';
 import * as security from './steps/security.js';
 import {setUp} from './steps/set-up.js';
@@ -27,6 +28,7 @@ const STEPS = [
   clusters.suspendSaveResume, clusters.backUp, clusters.scheduledBackups, clusters.moveLeader, clusters.links,
   failures.leaderIsKilled, failures.ownServerIsKilled,
   clusters.sites, clusters.afterPromotion, stores.endpoints, stores.manyStores, amqp,
+  queues.findAndRetry, queues.waitingLetters, queues.routesAndExport,
   security.loginAndPermissions,
 ];
 

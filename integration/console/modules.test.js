@@ -6,7 +6,7 @@ import test from 'node:test';
 
 // Node takes a .js file without a package.json for a script, so the source is imported as data.
 const load = name => import(`data:text/javascript,${encodeURIComponent(readFileSync(new URL(`../../gateway/console/static/lib/${name}.js`, import.meta.url), 'utf8'))}`);
-const [{compare, merge}, format, {HOUR, Samples}] = await Promise.all(['diff', 'format', 'samples'].map(load));
+const [{compare, merge}, format, {HOUR, Samples}, {QueueRates, trend}] = await Promise.all(['diff', 'format', 'samples', 'queue-flow'].map(load));
 
 const text = lines => [...lines].map(line => line + '\n').join('');
 
@@ -99,4 +99,21 @@ test('a path has nothing that a proxy could decode', async t => {
   await api.get(api.path`/stores/${'~'}`, {search: 'a/b'});
   assert.deepEqual(fetch.mock.calls.map(call => call.arguments[0]),
     ['api/v1/~/stores/_s/durables/_x~2F..~2F_~7E?search=a%2Fb', 'api/v1/stores/_~?search=a%2Fb']);
+});
+
+test('a queue has a rate only between two near answers about the same durable', () => {
+  const rates = new QueueRates();
+  const after = (time, durable, arrived) => rates.after({time, data: {queues: [{stored_as: durable, detail: {arrived, acknowledged: 0}}]}}).get(durable).arrived;
+  assert.equal(after(0, 'q#1', 10), null);
+  assert.equal(after(2000, 'q#1', 30), 10);
+  assert.equal(after(2000, 'q#1', 30), 10);
+  assert.equal(after(4000, 'q#2', 90), null);
+  assert.equal(after(6000, 'q#2', 5), null);
+  assert.equal(after(HOUR, 'q#2', 900), null);
+});
+
+test('a trend weighs recent samples by their time', () => {
+  const sample = (seconds, pending, arrived) => ({time: seconds * 1000, values: {pending, arrived, acknowledged: 1}});
+  assert.deepEqual(trend([]), {});
+  assert.deepEqual(trend([sample(0, 999, 99), sample(100, 0, 0), sample(109, 9, 2), sample(110, 20, 12)]), {seconds: 10, arrived: 3, acknowledged: 1, growth: 2});
 });

@@ -21,6 +21,8 @@ import {durablePage} from './pages/durable.js';
 import {durablesPage} from './pages/durables.js';
 import {endpointsPage} from './pages/endpoints.js';
 import {eventsPage} from './pages/events.js';
+import {exchangePage} from './pages/exchange.js';
+import {findPage} from './pages/find.js';
 import {groupsPage} from './pages/groups.js';
 import {historyPage} from './pages/history.js';
 import {linksPage} from './pages/links.js';
@@ -28,6 +30,7 @@ import {logLevelsPage} from './pages/log-levels.js';
 import {login} from './pages/login.js';
 import {messagesPage} from './pages/messages.js';
 import {overviewPage} from './pages/overview.js';
+import {queuePage} from './pages/queue.js';
 import {realmPage} from './pages/realm.js';
 import {storePage} from './pages/store.js';
 import {storesPage} from './pages/stores.js';
@@ -51,6 +54,9 @@ const PAGES = new Map(Object.entries({
   'clients': clientsPage,
   'groups': groupsPage,
   'amqp': amqpPage,
+  'queue': queuePage,
+  'exchange': exchangePage,
+  'find': findPage,
   'clusters': clustersPage,
   'links': linksPage,
   'realm': realmPage,

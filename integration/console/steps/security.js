@@ -4,7 +4,10 @@ import assert from 'node:assert/strict';
 import {generateKeyPairSync, sign} from 'node:crypto';
 import {writeFileSync} from 'node:fs';
 import {join} from 'node:path';
+import {program} from '../program.js';
 import {HOSTILE} from '../user.js';
+import {until} from '../wait.js';
+import {addVirtualHosts} from './amqp.js';
 import {applyElsewhere, edit, openEditor} from './realm.js';
 
 const ISSUER = 'https://login.example.com'; // the servers read its keys from a file, and never call it
@@ -41,6 +44,11 @@ async function logIn(user, name, password = passwordOf(name)) {
 
 export async function loginAndPermissions(user, servers) {
   await servers.kill('traffic');
+  await addVirtualHosts(servers);
+  const owner = await program(servers.amqp('s1'), 'owner');
+  owner.queue('guarded');
+  await until('the queue', async () => (await servers.cli('amqp', 'queues')).includes('guarded'));
+  owner.close();
   await user.open('Users');
   await user.see('Everyone who can connect may do everything');
   for (const name of ['admin', 'viewer', 'shop']) {
@@ -73,6 +81,12 @@ export async function loginAndPermissions(user, servers) {
   await user.closeDialog();
   await user.open('Dead letters');
   await user.see('You may not see these dead letters');
+  await user.page.goto(`${user.origin}/#/queue?name=guarded`);
+  await user.see('You may not browse here', user.region('Messages'));
+  for (const [button, permission] of [['Delete', '"administer" on the cluster main'], ['Publish a message', '"publish" on the endpoint amqp']]) {
+    await user.refused(button, permission);
+    await user.closeDialog();
+  }
   await user.open('Users');
   await user.see('administer on the clusters telemetry', user.row('viewer'));
   await user.see('publish on the endpoints orders', user.row('shop'));

@@ -26,6 +26,13 @@ export function post(route, parameters = {}, {progress, signal} = {}) {
   return request('POST', route, {headers, signal, body: JSON.stringify(withoutEmpty(parameters))}, progress);
 }
 
+/** Lets the browser save an answer as a file, byte for byte. */
+export async function save(route, parameters, file) {
+  const url = URL.createObjectURL(await request('GET', `${route}?${new URLSearchParams(withoutEmpty(parameters))}`, {raw: true}));
+  Object.assign(document.createElement('a'), {href: url, download: file}).click();
+  setTimeout(() => URL.revokeObjectURL(url), 60_000);
+}
+
 export const remove = (route, {signal} = {}) => request('DELETE', route, {signal});
 
 const withoutEmpty = parameters => Object.fromEntries(Object.entries(parameters).filter(([, value]) => value != null && value !== ''));
@@ -36,11 +43,12 @@ function undecodable(route) {
   return names.includes('%') ? '/~' + names.replaceAll('~', '%7E').replaceAll('%', '~') + route.slice(names.length) : route;
 }
 
-async function request(method, route, options, progress) {
+async function request(method, route, {raw, ...options}, progress) {
   const outcome = method === 'GET' ? 'not_done' : 'unknown';
   let response, answer;
   try {
     response = await fetch('api/v1' + undecodable(route), {method, cache: 'no-store', ...options});
+    if (raw && response.ok) return await response.blob();
     answer = response.headers.get('Content-Type')?.includes('ndjson') ? await lastLine(response, progress) : await response.json();
   } catch {
     // A proxy in front of a dead server answers with a page of its own.

@@ -15,7 +15,10 @@ export class Live {
   #timer;
   #attempt = 0;
 
-  /** Calls load now, and again every so many milliseconds. Without every, it repeats only after temporary errors. */
+  /**
+   * Calls load now, and again every so many milliseconds. Without every, it repeats only after temporary errors.
+   * load gets the last answer, and a function that reports whether its own answer is still wanted.
+   */
   constructor(load, every) {
     this.#load = load;
     this.#every = every;
@@ -30,8 +33,9 @@ export class Live {
     const attempt = ++this.#attempt;
     const began = Date.now();
     this.loading = true;
-    const [data, error] = await this.#load(this.data).then(answer => [answer], failure => [this.data, failure]);
-    if (attempt !== this.#attempt || !running.has(this)) return;
+    const wanted = () => attempt === this.#attempt && running.has(this);
+    const [data, error] = await this.#load(this.data, wanted).then(answer => [answer], failure => [this.data, failure]);
+    if (!wanted()) return;
     Object.assign(this, {data, error, loading: false, time: error ? this.time : Date.now()});
     if (error && /^(NO_SUCH_|NOT_FOUND|PERMISSION_DENIED)/.test(error.reason)) this.data = undefined;
     const every = this.#every ?? (error?.retryable || error?.reason === 'UNREACHABLE' ? 2000 : null);

@@ -15,7 +15,7 @@ export function chartsPage({parameters, live}) {
   let samples = watch(live, {store});
   let [search, many] = ['', false];
   const stores = live(async () => {
-    const answer = await api.peek('/stores', {search, sort: 'name', limit: MOST_LISTED});
+    const answer = await api.peek('/stores', {search, sort: 'name', inner: false, limit: MOST_LISTED});
     many ||= answer.total > MOST_LISTED;
     return answer.stores.map(({name}) => name);
   });

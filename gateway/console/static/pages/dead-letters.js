@@ -1,14 +1,16 @@
-// The dead letters of a store. An operator sends them back, or deletes them.
+// The dead letters of queues, and those of a store. An operator sends them back, or deletes them.
 
 import * as api from '../lib/api.js';
 import {h} from '../lib/dom.js';
 import * as format from '../lib/format.js';
 import {href, remember} from '../lib/route.js';
 import {cannotAdminister} from '../lib/state.js';
+import {allHosts, hostOf} from '../lib/vhosts.js';
 import {Cursor} from '../parts/cursor.js';
 import {action, ask} from '../parts/dialog.js';
 import {BRIEF, WHOLE, details, excerpt} from '../parts/message.js';
 import {loaded} from '../parts/problem.js';
+import {lettersOfQueues} from '../parts/queue-letters.js';
 import {table} from '../parts/table.js';
 import {banner, card, empty, field, heading, nameField} from '../parts/widgets.js';
 
@@ -17,14 +19,15 @@ const LIMIT = 25;
 const route = store => api.path`/stores/${store}/dead-letters`;
 
 export function deadLettersPage({parameters, live}) {
-  let query = {store: '', origin_store: '', durable: '', matcher: '', ...parameters};
+  let query = {store: '', origin_store: '', durable: '', matcher: '', ...!hostOf(parameters.store) && parameters};
+  const queues = lettersOfQueues(live);
   const filter = () => ({origin_store: query.origin_store, durable: query.durable, matcher: query.matcher.trim()});
   const filtered = () => Object.values(filter()).some(Boolean);
   const cursor = new Cursor(() => letters.refresh());
   const stores = live(async () => {
-    const {stores: names} = await api.peek('/dead-letters');
-    if (!query.store && names?.length > 0) search({store: names[0]});
-    return names ?? [];
+    const names = (await api.peek('/dead-letters')).stores.filter(name => !hostOf(name));
+    if (!query.store && names.length > 0) search({store: names[0]});
+    return names;
   }, 10_000);
   const clusters = new Map(); // by store
   const cannotSee = store => clusters.has(store) ? cannotAdminister(clusters.get(store)) : null;
@@ -76,9 +79,10 @@ export function deadLettersPage({parameters, live}) {
   return {
     title: 'Dead letters',
     view: () => [
-      heading('Dead letters', {about: 'Messages that a subscriber rejected, or that failed too often. Redrive them once you have fixed the cause.', actions: query.store && actions()}),
+      heading('Dead letters', {about: 'Messages that a subscriber rejected, or that failed too often. Redrive them once you have fixed the cause.', actions: query.store && allHosts().length === 0 && actions()}),
+      allHosts().length > 0 && [queues(), query.store && h('div.heading', h('h2', 'In stores'), h('div.row', actions()))],
       loaded(stores, names => !query.store
-        ? card({}, empty('No dead-letter stores', ['Give a durable the key ', h('code', 'dead_letter'), ' in the ', h('a', {href: href('realm')}, 'realm editor'), '.']))
+        ? allHosts().length === 0 && card({}, empty('No dead-letter stores', ['Give a durable the key ', h('code', 'dead_letter'), ' in the ', h('a', {href: href('realm')}, 'realm editor'), '.']))
         : [form(names), cannotSee(query.store) ? banner('info', 'You may not see these dead letters', h('p', cannotSee(query.store))) : loaded(letters, list)]),
     ],
   };

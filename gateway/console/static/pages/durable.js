@@ -5,6 +5,8 @@ import {h} from '../lib/dom.js';
 import * as format from '../lib/format.js';
 import {go, href} from '../lib/route.js';
 import {cannotAdminister} from '../lib/state.js';
+import {hostOf, isInner} from '../lib/vhosts.js';
+import {partOfHost} from '../parts/amqp.js';
 import {action, ask, done} from '../parts/dialog.js';
 import {loaded} from '../parts/problem.js';
 import {charts, watch} from '../parts/realm-charts.js';
@@ -25,6 +27,11 @@ export function durablePage({parameters: {store: storeName = '', name = ''}, liv
     samples.addDurable(keyed(data) ? {...data, pending: 0} : data); // values of keys are not a backlog
     return data;
   }, 1000);
+  const here = location.hash;
+  const queue = hostOf(storeName) && !isInner(storeName) && live(async () => {
+    const there = await queuePageOf(storeName, name);
+    if (there && location.hash === here) location.replace(there);
+  });
 
   return {
     title: name,
@@ -32,11 +39,11 @@ export function durablePage({parameters: {store: storeName = '', name = ''}, liv
     view: () => [
       heading(name, {
         trail: [['Stores', href('stores')], [storeName, href('store', {name: storeName})]],
-        about: durable.data && queueOf(durable.data),
         badges: durable.data && [badge('plain', `${durable.data.type} durable`), durable.data.paused && badge('warning', 'Paused')],
-        actions: durable.data && store.data && actions(route, store.data, durable.data),
+        actions: durable.data && store.data && !queue?.loading && actions(route, store.data, durable.data),
       }),
       loaded(durable, d => [
+        partOfHost(storeName),
         d.stuck_keys && stuck(d, store.data),
         tiles(
           ['Pending', format.number(d.pending), [format.bytes(d.bytes ?? 0), d.delayed && `${format.number(d.delayed)} delayed`,
@@ -52,10 +59,12 @@ export function durablePage({parameters: {store: storeName = '', name = ''}, liv
   };
 }
 
-// The store of the virtual host / is amqp, and that of another one is amqp.NAME.
-function queueOf({store, name, template}) {
-  const [ours, vhost = '/'] = /^amqp(?:\.(.+))?$/s.exec(store) ?? [];
-  return ours && template === 'queue' && ['This durable has the messages of ', h('a', {href: href('amqp', {vhost, search: name})}, 'a queue of AMQP'), '.'];
+// The durable of a queue has no page of its own. One that has lost its queue keeps this page.
+async function queuePageOf(store, durable) {
+  const vhost = hostOf(store).name;
+  const {queues} = await api.peek('/amqp/queues', {vhost, search: durable});
+  const queue = queues.find(q => q.stored_as === durable) ?? queues.find(q => q.name === durable);
+  return queue && href('queue', {vhost, name: queue.name});
 }
 
 const RULES = {
@@ -142,6 +151,9 @@ function actions(route, store, durable) {
     await api.post(route + '/resume');
     done(`Resumed ${durable.name}.`);
   };
+  if (isInner(store.name) || hostOf(store.name) && /^letters:[^#]*$/.test(durable.name)) { // the server refuses all else
+    return [browseButton(store, durable.name), durable.paused && action('Resume', resume, {denied}), !keyed(durable) && purgeButton(store, durable.name)];
+  }
   return [
     browseButton(store, durable.name),
     durable.paused ? action('Resume', resume, {denied, looks: 'primary'}) : action('Pause', () => pause(route, durable), {denied}),

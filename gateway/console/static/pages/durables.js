@@ -3,12 +3,13 @@
 import {h} from '../lib/dom.js';
 import * as format from '../lib/format.js';
 import {href} from '../lib/route.js';
+import {hostOf, plainName} from '../lib/vhosts.js';
 import {loaded, warnings} from '../parts/problem.js';
 import {Listing} from '../parts/table.js';
 import {badge, card, empty, heading} from '../parts/widgets.js';
 
 export function durablesPage(page) {
-  const durables = new Listing(page, '/durables', {order: '-oldest', more: {rates: true}});
+  const durables = new Listing(page, '/durables', {order: '-oldest', more: {rates: true, inner: false}});
   return {
     title: 'Durables',
     view: () => [
@@ -23,10 +24,11 @@ export function durablesPage(page) {
 
 const COLUMNS = [
   {title: 'Durable', sort: 'name', cell: d => [
-    h('div.row', h('a', {href: href('durable', {store: d.store, name: d.name})}, d.name),
-      d.paused && badge('warning', 'Paused'), d.unread && badge('warning', 'No subscriber'), d.stuck_keys && badge('warning', 'Stuck keys'),
+    h('div.row', h('a', {href: href('durable', {store: d.store, name: d.name})}, plainName(d.store, d.name)),
+      d.paused && badge('warning', 'Paused'), d.unread && !hostOf(d.store) && badge('warning', 'No subscriber'),
+      d.stuck_keys && badge('warning', 'Stuck keys'),
       d.failed_why && badge('bad', 'Dead letters blocked')),
-    h('small', d.type, d.dynamic && ', dynamic'),
+    h('small', plainName(d.store, d.name) === d.name ? [d.type, d.dynamic && ', dynamic'] : 'queue'),
   ]},
   {title: 'Store', kind: 'text', sort: 'store', cell: d => h('a', {href: href('store', {name: d.store})}, d.store)},
   {title: 'Oldest due', kind: 'number', sort: '-oldest', cell: d => d.oldest_due_age ? format.duration(d.oldest_due_age / 1e9) : 'none'},

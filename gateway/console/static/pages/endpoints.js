@@ -3,12 +3,13 @@
 import {h} from '../lib/dom.js';
 import * as format from '../lib/format.js';
 import {href} from '../lib/route.js';
+import {plainName} from '../lib/vhosts.js';
 import {loaded, warnings} from '../parts/problem.js';
 import {Listing} from '../parts/table.js';
 import {badge, card, empty, heading} from '../parts/widgets.js';
 
 export function endpointsPage(page) {
-  const endpoints = new Listing(page, '/endpoints', {limit: 25});
+  const endpoints = new Listing(page, '/endpoints', {limit: 25, more: {inner: false}});
   return {
     title: 'Endpoints',
     view: () => [
@@ -40,7 +41,7 @@ const columns = incomplete => [
 function durables({store, durables: shown, durable_count: count, default_durable: usual}) {
   return h('ul',
     shown.map(({name, type, matcher}) => h('li', {key: name},
-      h('a', {href: href('durable', {store, name})}, name), h('span.muted', ` ${type}`, name === usual && ', default'),
-      matcher && h('small', h('span.excerpt', matcher)))),
+      h('a', {href: href('durable', {store, name})}, plainName(store, name)), h('span.muted', ` ${type}`, name === usual && ', default'),
+      matcher && plainName(store, name) === name && h('small', h('span.excerpt', matcher)))),
     count > shown.length && h('li', h('a', {href: href('store', {name: store})}, `and ${format.number(count - shown.length)} more`)));
 }

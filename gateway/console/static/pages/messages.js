@@ -5,6 +5,8 @@ import {h} from '../lib/dom.js';
 import * as format from '../lib/format.js';
 import {remember} from '../lib/route.js';
 import {cannotAdminister, cannotAdministerAll, cannotBrowse, cannotPublish, mayRead, session} from '../lib/state.js';
+import {hostOf, isInner} from '../lib/vhosts.js';
+import {publishToExchange} from '../parts/amqp-publish.js';
 import {Cursor} from '../parts/cursor.js';
 import {action, ask} from '../parts/dialog.js';
 import {BRIEF, WHOLE, details, excerpt} from '../parts/message.js';
@@ -19,7 +21,7 @@ const sorted = new WeakMap(); // the endpoints for each answer of the session; t
 
 function endpoints() {
   const {data} = session;
-  if (!sorted.has(data)) sorted.set(data, [...new Set([...data.may?.browse ?? [], ...data.may?.publish ?? []])].sort());
+  if (!sorted.has(data)) sorted.set(data, [...new Set([...data.may?.browse ?? [], ...data.may?.publish ?? []])].filter(name => !isInner(name)).sort());
   return sorted.get(data);
 }
 
@@ -67,7 +69,9 @@ export function messagesPage({parameters, live}) {
       cursor.footer(summary, next));
   }
 
-  const publishHere = async () => publish(query.endpoint, await storeOf(query.endpoint).catch(() => undefined));
+  const publishHere = async () => hostOf(query.endpoint)
+    ? publishToExchange(hostOf(query.endpoint))
+    : publish(query.endpoint, await storeOf(query.endpoint).catch(() => undefined));
   return {
     title: 'Messages',
     view: () => [

@@ -1,10 +1,13 @@
-// The first page: health, the main figures, sites, links that do not forward, servers, and clusters with their members and leaders.
+// The first page: health, the main figures, the longest queues, sites, links that do not forward, servers, and clusters with their members and leaders.
 
 import * as api from '../lib/api.js';
 import {h} from '../lib/dom.js';
 import * as format from '../lib/format.js';
+import {QueueRates} from '../lib/queue-flow.js';
 import {href} from '../lib/route.js';
 import {session, status, unreachable} from '../lib/state.js';
+import {allHosts, hostNamed, hostOf} from '../lib/vhosts.js';
+import {noticeText, queueColumns} from '../parts/amqp.js';
 import {loaded} from '../parts/problem.js';
 import {charts, watch} from '../parts/realm-charts.js';
 import {clusterBadges, leaderOf, linkBadge, serviceState, serviceTone, standbyBadge, standbyLag} from '../parts/states.js';
@@ -12,10 +15,14 @@ import {Pages, table} from '../parts/table.js';
 import {badge, banner, card, empty, heading, meter, tiles} from '../parts/widgets.js';
 
 const MOST_PROBLEMS = 5; // that the banner lists
+const MOST_QUEUES = 5;
 const LASTING = 3; // answers in a row
 
 export function overviewPage({live}) {
   const health = live(askHealth, 2000);
+  const amqp = (route, parameters) => live(async () => allHosts().length > 0 ? api.peek(route, parameters) : undefined, 3000);
+  const ofQueues = amqp('/amqp/notices', {kinds: 'stuck,no-consumer,letters-wait,dead-letters', limit: MOST_PROBLEMS});
+  const [queues, rates] = [amqp('/amqp/queues', {sort: '-ready', detail: true, limit: MOST_QUEUES}), new QueueRates()];
   const samples = watch(live);
   const [serverPages, clusterPages, sitePages, linkPages] = [10, 10, 10, 5].map(size => new Pages(size));
   return {
@@ -23,8 +30,9 @@ export function overviewPage({live}) {
     view: () => [
       heading('Overview'),
       loaded(status, realm => [
-        h('div', {role: 'status'}, verdict(realm, health)),
+        h('div', {role: 'status'}, verdict(realm, health, ofQueues)),
         figures(samples.newest?.values ?? {}, realm.links ?? []),
+        !queues.error && longestQueues(queues, rates),
         sites(realm, sitePages),
         haltedLinks(realm, linkPages),
         h('div.columns.three', charts(samples, ['flow', 'backlog', 'lag'])),
@@ -43,19 +51,22 @@ async function askHealth(before) {
   return {times, notices, more, attention: attention.length === behind && times < LASTING ? [] : attention};
 }
 
-function verdict(realm, health) {
+function verdict(realm, health, ofQueues) {
   if (unreachable()) return banner('info', 'The health is not known', h('p', 'The console has no connection to its server.'));
   if (!realm.revision) {
     return banner('info', 'The realm has no definition yet', h('p', 'Define clusters and stores in the ', h('a', {href: href('realm')}, 'realm editor'), '.'));
   }
   if (health.error) return banner('warning', 'The health is not known', h('p', format.sentence(health.error.message)));
-  if (!health.data) return banner('info', 'Checking the health…', h('p', 'The console asks all servers.'));
+  if (!health.data || !ofQueues.time && !ofQueues.error) return banner('info', 'Checking the health…', h('p', 'The console asks all servers.'));
   const problems = health.data.attention.map(text => text.replace(/^(server|cluster) /, word => word[0].toUpperCase() + word.slice(1)));
   const stopped = realm.clusters.filter(cluster => !leaderOf(cluster)).map(cluster => cluster.name);
-  const waiting = noticeItems(health.data);
+  const judged = !ofQueues.error && ofQueues.data?.warnings.length === 0 ? ofQueues.data : null;
+  const ofDurables = noticeItems(judged ? withoutQueues(health.data) : health.data);
+  const waiting = [...ofDurables, ...judged ? queueItems(judged) : []];
+  const urgent = ofDurables.length > 0 || judged?.notices.some(notice => notice.kind !== 'dead-letters'); // parking is what such a queue is for
   if (problems.length === 0 && stopped.length === 0) {
     const up = realm.servers.filter(server => server.up).length;
-    return banner(waiting.length > 0 ? 'warning' : 'good', waiting.length > 0 ? 'Messages need attention' : 'The realm is healthy',
+    return banner(urgent ? 'warning' : 'good', urgent ? 'Messages need attention' : 'The realm is healthy',
       waiting.length > 0 && h('ul', waiting),
       h('p', {class: waiting.length > 0 && 'muted'}, `Servers up: ${up} of ${realm.servers.length}. Each cluster has a leader, and all its services run.`),
       realm.read_only && h('p', format.sentence(realm.read_only.why)));
@@ -73,6 +84,24 @@ function linked(text) {
   return h('p', name
     ? ['The durable ', h('a', {href: href('durable', {store, name})}, name), ' of ', h('b', store), `: ${rest}`]
     : [`The ${text} See `, h('a', {href: href('durables')}, 'all durables'), '.']);
+}
+
+// The doors judge queues better: they know which ones only delay messages. The notices of virtual hosts are the last ones.
+function withoutQueues({notices, more}) {
+  return {notices: notices.filter(notice => !hostOf(notice.store)), more: hostOf(notices.at(-1)?.store) ? 0 : more};
+}
+
+function queueItems({notices, total}) {
+  const rest = total > notices.length ? [[`And ${format.number(total - notices.length)} more. See `, h('a', {href: href('amqp', {order: '-oldest'})}, 'all queues'), '.']] : [];
+  return [...notices.map(noticeText), ...rest].map(text => h('li', h('p', text)));
+}
+
+function longestQueues(list, rates) {
+  const {vhost, queues = []} = list.data ?? {};
+  if (queues.length === 0 || !hostNamed(vhost)) return null;
+  const links = [['Find a message', 'find'], ['All queues', 'amqp']].map(([text, page]) => h('a.button.small', {href: href(page, {vhost})}, text));
+  return card({title: 'Longest queues', badges: allHosts().length > 1 && badge('plain', `in ${vhost}`), actions: links},
+    table({label: 'Longest queues', rows: queues, key: q => q.name, columns: queueColumns(vhost, rates.after(list)).map(column => ({...column, sort: null}))}));
 }
 
 function noticeItems({notices, more}) {

@@ -4,6 +4,8 @@ import * as api from '../lib/api.js';
 import {h} from '../lib/dom.js';
 import * as format from '../lib/format.js';
 import {href} from '../lib/route.js';
+import {hostOf, isInner, plainName} from '../lib/vhosts.js';
+import {partOfHost} from '../parts/amqp.js';
 import {loaded} from '../parts/problem.js';
 import {charts, watch} from '../parts/realm-charts.js';
 import {browseButton, publishButton, purgeButton} from '../parts/store-actions.js';
@@ -13,7 +15,7 @@ import {badge, banner, card, empty, heading, tiles} from '../parts/widgets.js';
 export function storePage({parameters, live}) {
   const {name = ''} = parameters;
   const store = live(() => api.peek(api.path`/stores/${name}`), 2000);
-  const durables = new Listing({parameters, live}, api.path`/stores/${name}/durables`, {limit: 25});
+  const durables = new Listing({parameters, live}, api.path`/stores/${name}/durables`, {limit: 25, more: {inner: isInner(name)}});
   const samples = watch(live, {store: name});
 
   function durablesCard(data) {
@@ -31,9 +33,10 @@ export function storePage({parameters, live}) {
       heading(name, {
         trail: [['Stores', href('stores')]],
         about: store.data && `Store in the cluster ${store.data.cluster}. Endpoints: ${format.names(store.data.endpoints ?? []) || 'none'}.`,
-        actions: store.data && [browseButton(store.data), publishButton(store.data), purgeButton(store.data)],
+        actions: store.data && [browseButton(store.data), !hostOf(name) && [publishButton(store.data), purgeButton(store.data)]],
       }),
       loaded(store, data => [
+        partOfHost(name),
         data.read_only && banner('warning', 'This store is read-only', h('p', format.sentence(data.read_only.why))),
         data.unwanted > 0 && h('p.muted', `The store has dropped ${format.count(data.unwanted, 'message')} that no durable wanted.`),
         figures(data, samples.newest?.values?.oldest),
@@ -56,8 +59,8 @@ function figures(store, oldest) {
 
 const COLUMNS = [
   {title: 'Durable', sort: 'name', cell: d => [
-    h('a', {href: href('durable', {store: d.store, name: d.name})}, d.name), ' ', d.paused && badge('warning', 'Paused'),
-    d.matcher && h('small', h('span.excerpt', d.matcher)),
+    h('a', {href: href('durable', {store: d.store, name: d.name})}, plainName(d.store, d.name)), ' ', d.paused && badge('warning', 'Paused'),
+    d.matcher && plainName(d.store, d.name) === d.name && h('small', h('span.excerpt', d.matcher)),
   ]},
   {title: 'Type', cell: d => [d.type, d.dynamic && h('span.muted', ', dynamic')]},
   {title: 'Pending', kind: 'number', sort: '-pending', cell: d => [format.number(d.pending), d.delayed > 0 && h('small', `${format.number(d.delayed)} delayed`)]},

@@ -3,12 +3,13 @@
 import {h} from '../lib/dom.js';
 import * as format from '../lib/format.js';
 import {href} from '../lib/route.js';
+import {hostOf} from '../lib/vhosts.js';
 import {loaded, warnings} from '../parts/problem.js';
 import {Listing} from '../parts/table.js';
 import {badge, card, empty, heading, meter} from '../parts/widgets.js';
 
 export function storesPage(page) {
-  const stores = new Listing(page, '/stores', {more: {rates: true}});
+  const stores = new Listing(page, '/stores', {more: {rates: true, inner: false}});
   return {
     title: 'Stores',
     view: () => [
@@ -23,7 +24,7 @@ export function storesPage(page) {
 
 const COLUMNS = [
   {title: 'Store', sort: 'name', cell: s => [h('a', {href: href('store', {name: s.name})}, s.name), ' ', s.read_only && badge('warning', 'Read-only'),
-    h('small', `in ${s.cluster}`, s.subscribers > 0 && ` · ${format.count(s.subscribers, 'subscriber')}`)]},
+    h('small', `in ${s.cluster}`, hostOf(s.name) && ` · virtual host ${hostOf(s.name).name}`, s.subscribers > 0 && ` · ${format.count(s.subscribers, 'subscriber')}`)]},
   {title: 'Published/s', kind: 'number', sort: '-published', cell: s => format.approximate(s.rates?.published)},
   {title: 'Delivered/s', kind: 'number', sort: '-delivered', cell: s => format.approximate(s.rates?.delivered)},
   {title: 'Pending', kind: 'number', sort: '-pending', cell: s => [format.number(s.pending), s.delayed > 0 && h('small', `${format.number(s.delayed)} delayed`)]},

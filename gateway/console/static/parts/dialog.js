@@ -13,12 +13,20 @@ let made = 0;
 /**
  * Opens a dialog that shows body(). With confirm, it has a button of that name, which calls run(values, call, progress).
  * values has the fields of the body by name. call and progress are options of api.post. run returns the text of a notice,
- * or the next dialog. If it fails, the dialog stays and shows the error.
+ * or the next dialog. If it fails, the dialog stays and shows the error. buttons are further ones for the footer.
  */
-export function ask({title, body, confirm, run, danger = false, wide = false}) {
+export function ask({title, body, confirm, run, danger = false, wide = false, buttons}) {
   const opener = open?.opener ?? document.activeElement;
-  open = {key: ++made, title, body, confirm, run, danger, wide, opener};
+  open = {key: ++made, title, body, confirm, run, danger, wide, buttons, opener};
   redraw();
+}
+
+/** Shows a text until the promise next gives a dialog. The user can cancel meanwhile. */
+export async function askAfter(title, text, next) {
+  ask({title, body: () => h('p', {role: 'status'}, text)});
+  const mine = open;
+  const result = await next.catch(error => ({title, body: () => problem({...error, message: error.message, outcome: 'not_done'}, 'Nothing was changed')}));
+  if (open === mine) ask(result);
 }
 
 /** Closes the dialog. An action in progress continues, because the server would abandon a backup or a redrive halfway. */
@@ -32,17 +40,19 @@ export function closeDialog() {
 
 export function dialog() {
   if (!open) return null;
-  const {key, title, body, confirm, danger, wide, waiting, progress, error} = open;
+  const {key, title, body, confirm, danger, wide, buttons, waiting, progress, error} = open;
   return h('dialog', {key, class: wide && 'wide', 'aria-labelledby': 'dialog-title', created: element => element.showModal(), onclose: () => open?.key === key && closeDialog()},
     h('form', {onsubmit: submit},
       h('div.stack',
         h('h2', {id: 'dialog-title'}, title),
         body(),
+        waiting && progress?.total_messages > 0 && h('progress', {'aria-label': 'Progress', max: progress.total_messages, value: progress.messages ?? 0}),
         error && h('div', {created: element => element.scrollIntoView({block: 'center'})}, problem(error, 'Nothing was changed'))),
       h('footer.row',
         h('span.muted', {role: 'status'}, waiting && describe(progress)),
         // Without a field, this button gets the focus. So Enter alone confirms nothing.
         h('button.button', {type: 'button', onclick: closeDialog}, waiting ? 'Continue in the background' : confirm ? 'Cancel' : 'Close'),
+        buttons,
         confirm && h('button.button.primary', {class: danger && 'danger', 'aria-disabled': waiting && 'true'}, confirm))));
 }
 

@@ -24,7 +24,7 @@ export function publish(endpoint, store) {
     confirm: 'Publish',
     async run({body, fields, headers, key, ttl}, call) {
       // The fields travel as text, because JSON.parse would round large integers.
-      const message = {body, fields: checkedFields(fields), headers: parseHeaders(headers), key: key || undefined, ttl: ttl.trim() || undefined};
+      const message = {body, fields: checkedObject('fields', fields, '{"origin": "LAS"}'), headers: parseHeaders(headers), key: key || undefined, ttl: ttl.trim() || undefined};
       const {ids, confirmed, interested} = await api.post(api.path`/endpoints/${endpoint}/messages`, {messages: [message]}, call);
       if (!confirmed) return `Sent the message to ${endpoint}. Its store does not confirm messages.`;
       return `Published message ${format.messageID(ids[0])} to ${endpoint}.` + (interested ? '' : ' No durable wants it.');
@@ -34,19 +34,20 @@ export function publish(endpoint, store) {
 
 const invalid = message => new api.ApiError({reason: 'INVALID_ARGUMENT', message});
 
-function checkedFields(text) {
+/** Returns the text of a JSON object, or nothing for an empty text. */
+export function checkedObject(what, text, example) {
   if (!text.trim()) return undefined;
   let fields;
   try {
     fields = JSON.parse(text);
   } catch (error) {
-    throw invalid(`The fields are not valid JSON: ${error.message}`);
+    throw invalid(`The ${what} are not valid JSON: ${error.message}`);
   }
-  if (fields === null || typeof fields !== 'object' || Array.isArray(fields)) throw invalid('The fields must be a JSON object, such as {"origin": "LAS"}');
+  if (fields === null || typeof fields !== 'object' || Array.isArray(fields)) throw invalid(`The ${what} must be a JSON object, such as ${example}`);
   return text.trim();
 }
 
-function parseHeaders(text) {
+export function parseHeaders(text) {
   return Object.fromEntries(text.split(/\r?\n/).filter(line => line.trim()).map(line => {
     const at = line.indexOf('=');
     if (at < 1) throw invalid(`The header "${line}" must have the form NAME=VALUE`);

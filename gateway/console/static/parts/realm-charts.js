@@ -18,6 +18,7 @@ const CHARTS = {
   turnover: {title: 'Rates', unit: 'messages/s', lines: [['Arrived', 'arrived', 0], ['Acknowledged', 'acknowledged', 2]]},
   volume: {title: 'Volume', unit: 'bytes/s', lines: [['Published', 'published_bytes']], sizes: true},
   backlog: {title: 'Backlog', unit: 'messages', lines: [['Pending', 'pending', 4], ['Unacknowledged', 'unacked', 5], ['Delayed', 'delayed', 6]]},
+  depth: {title: 'Depth', unit: 'messages', lines: [['All', 'pending', 4], ['Unacknowledged', 'unacked', 5]]},
   age: {title: 'Oldest due message', unit: 'seconds', lines: [['Age', 'oldest', 4]]},
   failures: {title: 'Failures', unit: 'messages/s', lines: [['Redelivered', 'redelivered', 1], ['Dead letters', 'dead_letters', 3], ['Expired', 'expired', 6]]},
   unwanted: {title: 'Unwanted', unit: 'messages/s', lines: [['Dropped', 'unwanted', 3], ['Of these, from links', 'unwanted_from_links', 6]]},

@@ -12,7 +12,7 @@ import {afterTyping, searchField} from './widgets.js';
  *   number, actions   aligned to the right
  *   text              may be long
  *   nowrap            stays on one line
- *   third, most       takes that much of the width
+ *   third, half, most takes that much of the width
  *   light             is not bold, in the first column
  *   double, bare      in a block: takes two places; has no label
  */
