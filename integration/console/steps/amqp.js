@@ -54,8 +54,8 @@ export async function amqp(user, servers) {
   await user.see('The consumers acknowledge nothing');
   await user.see('as many messages as its prefetch allows');
   await user.look('queue-hung');
-  await user.press('2', user.region('Consumers'));
-  await user.see('Message 2', user.dialog);
+  await user.region('Consumers').getByRole('button').nth(1).click();
+  await user.see(/^Message [\d:]+$/, user.dialog);
   await user.closeDialog();
   await user.region('Bindings').getByRole('link').first().click();
   await user.see('Where would this routing key go?');

@@ -58,7 +58,7 @@ export const findPage = inHost(({parameters, live}, host) => {
     const ended = queues && !search.loading && !search.error;
     const waiting = queues?.reduce((sum, q) => sum + (q.letters_incoming ?? 0), 0) > 0;
     const summary = !ended ? `Searching ${at ?? 'the queues'}…` : rows.length >= MOST ? `These are the first ${MOST}. The page of a queue finds all of its messages.`
-      : `Found ${format.count(rows.length, 'message')} in ${format.count(queues.length, 'queue')} with messages, as of ${format.clock(search.time)}.`;
+      : `Found ${format.count(rows.length, 'message')}. Searched ${format.count(queues.length, 'queue')} with messages, at ${format.clock(search.time)}.`;
     return [
       warnings(missing),
       search.error && problem(search.error, 'The search has not reached its end'),

@@ -43,7 +43,7 @@ export const queuePage = inHost(({parameters, live}, host) => {
       tiles(
         ['Ready', count(q.ready), durable && `${format.bytes(durable.bytes ?? 0)} in the queue`],
         ['Unacknowledged', count(q.unacked), format.count(q.consumers, 'consumer')],
-        ['Oldest message', oldest(q), 'ready or unacknowledged'],
+        ['Oldest message', oldest(q), 'ready or held'],
         ['Arrived', rate(rates.arrived), 'messages/s'],
         ['Acknowledged', rate(rates.acknowledged), 'messages/s']),
       waitingCard(host, q, waitingPages),
@@ -126,7 +126,7 @@ function settingsCard(host, q, durable) {
     facts(
       ['Features', features(q) || 'none'],
       ['Cluster', host.cluster],
-      ['Stored as', q.stored_as],
+      ['Stored as', q.stored_as, 'long'],
       ['Most deliveries', durable?.rules?.max_deliveries],
       ...(durable?.levels ?? []).map((n, level) => [`Messages at priority ${level}`, n > 0 && format.number(n)]).reverse()),
     settings(q).length > 0 && pairs('Arguments', settings(q))));

@@ -12,7 +12,13 @@ export const limit = n => n ? format.number(n) : 'no limit';
 export const number = (title, cell, sort) => ({title, kind: 'number', sort, cell});
 export const place = row => [row.server, row.connection, row.channel].filter(part => part !== undefined).join('/');
 export const client = row => [row.client, h('small', `${place(row)} in ${row.vhost}`)];
-export const age = nanoseconds => format.duration(Math.floor(nanoseconds / 1e9));
+
+/** Leaves out the seconds after ten minutes, and the minutes after ten hours, so that an age fits into a tile. */
+export function age(nanoseconds) {
+  const seconds = nanoseconds / 1e9;
+  const step = [3600, 60].find(unit => seconds >= 10 * unit) ?? 1;
+  return format.duration(Math.floor(seconds / step) * step);
+}
 
 const flags = (...all) => all.filter(Boolean).join(', ');
 
