@@ -66,7 +66,7 @@ func TestNoticesFollowDeadLetters(t *testing.T) {
 		for _, queue := range []string{"work", "work", "work", "leaky"} {
 			ch.reject(ch.get(queue).Tag, false)
 		}
-		time.Sleep(15 * time.Second)
+		ch.listen(15 * time.Second)
 		equal(t, "all", o.noticed(""),
 			"no-consumer work 1, letters-wait work 2, dead-letters shelf 1, letters-dropped leaky 1, letters-sent work 3, letters-sent leaky 1")
 		equal(t, "some", o.noticed("stuck,dead-letters"), "dead-letters shelf 1")
@@ -87,10 +87,11 @@ func TestNoticesFollowDeadLetters(t *testing.T) {
 func TestNoticesWithoutALeaderAreNotSilent(t *testing.T) {
 	onSeveral(t, 3, func(t *testing.T, nodes []*node) {
 		o := operator{nodes[0].Connect(), t}
-		nodes[0].channel().queue("work")
+		ch := nodes[0].channel()
+		ch.queue("work")
 		nodes[1].Kill()
 		nodes[2].Kill()
-		time.Sleep(10 * time.Second)
+		ch.listen(10 * time.Second)
 		if got := o.noticed(""); !strings.Contains(got, "are missing") {
 			t.Errorf("the warnings are %q", got)
 		}

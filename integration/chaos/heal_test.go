@@ -152,7 +152,10 @@ func (r *run) healthy(ctx context.Context) error {
 	if i := slices.IndexFunc(s.Links, func(l client.LinkStatus) bool { return l.State != "running" }); i >= 0 {
 		return fmt.Errorf("a link is %+v", s.Links[i])
 	}
-	_, err = r.perdure(ctx, r.fleet.Connect(), "status", "--check")
+	out, err := r.perdure(ctx, r.fleet.Connect(), "status", "--check")
+	if onlyParkedLetters.MatchString(out) {
+		return nil
+	}
 	return err
 }
 

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -44,6 +45,10 @@ const (
 	parkFull, parkTight, parkOpen = "park-full", "park-tight", "park-open"
 	parkDone                      = "park-done" // the worker moves the letters of parkTight here
 )
+
+// onlyParkedLetters matches the output of status --check if it names only the letters that this workload leaves waiting.
+var onlyParkedLetters = regexp.MustCompile(
+	`\(ATTENTION\)\n(  virtual host /: queue "park-\w+" has \S+ dead letters? (waiting for queue "park-full"|without a route);.*\n)+$`)
 
 type parkBook struct{ letters *ledger }
 

@@ -3,6 +3,7 @@ package virtual
 import (
 	"context"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
@@ -102,14 +103,25 @@ func (e *examination) look(now cluster.Now) {
 			e.report(func() string { return e.unmovedText(d) })
 		}
 	}
+	var lines []tray.Tray // each door that was active may have left a tray for the same two queues
+	trays := map[tray.Tray][]store.Durable{}
 	svc.Durables(e.target.Store.ID, func(d store.Durable) bool {
 		if t, ok := tray.Parse(d.Name()); !ok {
 			e.lookAtQueue(svc, topology, d)
-		} else if late(d) {
-			e.report(func() string { return e.trayText(t, d) })
+		} else if d.Pending().Len() > 0 {
+			t.ID = ""
+			if trays[t] == nil {
+				lines = append(lines, t)
+			}
+			trays[t] = append(trays[t], d)
 		}
 		return true
 	})
+	for _, t := range lines {
+		if slices.ContainsFunc(trays[t], late) {
+			e.report(func() string { return e.trayText(t, trays[t]) })
+		}
+	}
 }
 
 func (e *examination) lookAtQueue(svc *service.Service, topology, d store.Durable) {
@@ -176,13 +188,21 @@ func (h *host) unmovedText(d store.Durable) string {
 		"or read the letters with %s", usertext.Count(d.Pending().Len(), "dead letter"), lettersLate, command("durable browse", h.letters, d.Name()))
 }
 
-func (h *host) trayText(t tray.Tray, d store.Durable) string {
-	letters, purge := usertext.Count(d.Pending().Len(), "dead letter"), command("durable purge", h.messages, d.Name())
+func (h *host) trayText(t tray.Tray, trays []store.Durable) string {
+	var waiting uint64
+	for _, d := range trays {
+		waiting += d.Pending().Len()
+	}
+	letters, purged := usertext.Count(waiting, "dead letter"), "the letters"
+	if len(trays) > 1 {
+		purged = fmt.Sprintf("%d of them", trays[0].Pending().Len())
+	}
+	purge := purged + " with " + command("durable purge", h.messages, trays[0].Name())
 	if t.ToID == "" {
-		return fmt.Sprintf("queue %q has %s without a route; bind a queue to its dead letter exchange, or delete the letters with %s", t.From, letters, purge)
+		return fmt.Sprintf("queue %q has %s without a route; bind a queue to its dead letter exchange, or delete %s", t.From, letters, purge)
 	}
 	return fmt.Sprintf("queue %q has %s waiting for queue %q; make room there with a consumer or %s, declare that queue if it is missing, "+
-		"or delete the letters with %s", t.From, letters, t.To, h.command("move", t.To), purge)
+		"or delete %s", t.From, letters, t.To, h.command("move", t.To), purge)
 }
 
 func (h *host) orphanText(queue string, d store.Durable) string {
