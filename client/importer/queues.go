@@ -24,9 +24,10 @@ import (
 // addressing gives the messages of an input their queues. The goroutine that reads the input owns it.
 type addressing struct {
 	// find returns the present durable of a name. It is nil in a check, which asks no server.
-	find   func(name string) (*client.DurableInfo, error)
-	fields map[string]string    // of the present queues, by the durables of the input
-	trays  map[string]tray.Tray // by their fields
+	find    func(name string) (*client.DurableInfo, error)
+	fields  map[string]string    // of the present queues, by the durables of the input
+	trays   map[string]tray.Tray // by their fields
+	missing []string             // a warning for each queue that does not exist
 }
 
 // addressingOf returns nil unless the target has queues. c may be nil.
@@ -86,10 +87,21 @@ func (a *addressing) fieldFor(durable string) (field string, err error) {
 	} else if queue, id := queuename.Split(durable); id != "" {
 		var present string
 		present, err = a.idOf(queue)
+		if present == "" && err == nil {
+			a.warnOf(queue)
+		}
 		field = queuename.FieldPrefix + cmp.Or(present, id)
 	}
 	a.fields[durable] = field // an error ends the import
 	return field, err
+}
+
+// warnOf notes that idOf has not found a queue.
+func (a *addressing) warnOf(queue string) {
+	if a.find != nil && len(queue) < queuename.MaxStem {
+		a.missing = append(a.missing, fmt.Sprintf("queue %q does not exist, so it gets none of its messages; keep the file, "+
+			"declare the queue, and import only its messages", queue))
+	}
 }
 
 // idOf returns the id of the queue that has a name now, or "".
@@ -116,6 +128,7 @@ func (a *addressing) trayField(former tray.Tray) (string, error) {
 		return "", err
 	}
 	if to == "" && former.ToID != "" && !former.Kept && !strings.HasSuffix(former.To, "...") { // a door would drop them unseen
+		a.warnOf(former.To)
 		return queuename.FieldPrefix + former.ToID, nil
 	}
 	t := former

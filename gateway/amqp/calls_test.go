@@ -132,13 +132,14 @@ func TestImportedLettersWaitAgain(t *testing.T) {
 			time.Sleep(20 * time.Second) // the door deletes the trays
 			declare()
 			equal(t, "importing", n.importText(text, portable.JSONLines), nil)
+			ch.publish("", "work", "new")
 			ch.queue("late")
 			ch.bind("late", "amq.topic", "#")
 			time.Sleep(70 * time.Second)
 			ch.has("late", bodies...)
 			ch.call(method{ID: wire.QueueDelete, Queue: "late"})
 			ch.consume("full")
-			for _, body := range bodies {
+			for _, body := range append(bodies, "new") {
 				ch.ack(ch.receive(body).Tag)
 			}
 			ch.quiet()

@@ -142,7 +142,7 @@ func TestMovePushesNothingOut(t *testing.T) {
 }
 
 // Another queue shares the bodies, so each copy needs new room.
-func TestMoveStopsAtAFullVirtualHost(t *testing.T) {
+func TestMoveContinuesInAFullVirtualHost(t *testing.T) {
 	onOne(t, func(t *testing.T, n *node) {
 		n.Apply(shop(1, ", byte_limit: 1MiB"))
 		ch := n.channel()
@@ -153,11 +153,8 @@ func TestMoveStopsAtAFullVirtualHost(t *testing.T) {
 		ch.queue("to")
 		ch.publish("amq.fanout", "", countedBodies(8, 100_000)...)
 		ch.awaitCount("from", 8)
-		r := must(amqptool.Move(t.Context(), n.Connect(), slashHost, amqptool.Moving{From: "from", To: "to"}))
-		if len(r.Left) != 1 || r.Messages == 0 || int(r.Messages) != ch.count("to") || int(r.Left[0].Messages) != ch.count("from") {
-			t.Errorf("got %+v", r)
-		}
-		equal(t, "messages", ch.count("to")+ch.count("from"), 8)
+		n.moves(amqptool.Moving{From: "from", To: "to"}, 8)
+		equal(t, "messages", ch.count("to"), 8)
 	})
 }
 

@@ -26,7 +26,7 @@ func testLongRoutesAreReviewed(t *testing.T) {
 	const leaver = "    - {name: leaver, allow: [{may: [write-realm]}, {may: [administer], clusters: ['*']}]}\n"
 	v := n.visit(a.Trusted(a.Issue("leaver")))
 	working := n.places
-	names := strings.NewReplacer("{cluster}", "main", "{store}", "orders")
+	names := strings.NewReplacer("{cluster}", "main", "{store}", "orders", "/amqp/move", "/amqp/move?queue=parked")
 	for _, route := range routes {
 		if !route.long {
 			continue

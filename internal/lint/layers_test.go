@@ -196,7 +196,7 @@ var layers = []layer{
 	{"cmd/perdure/internal/groupcmd", of("cmd/perdure/internal/cli", "client")},
 	{"cmd/perdure/internal/rabbit", of("gateway/amqp", "internal/usertext")},
 	{"cmd/perdure/internal/amqpcmd", of("cmd/perdure/internal/cli", "client", "realm", "gateway/amqp/amqpview", "internal/usertext",
-		"cmd/perdure/internal/rabbit", "gateway/amqp", "gateway/amqp/amqptool", "message")},
+		"cmd/perdure/internal/rabbit", "gateway/amqp", "gateway/amqp/amqptool", "message", "internal/queuename", "internal/tray")},
 	{"cmd/perdure/internal/contextcmd", of("cmd/perdure/internal/cli", "cmd/perdure/internal/contexts", "client")},
 	{"cmd/perdure/internal/topcmd", of("cmd/perdure/internal/cli", "client", "internal/usertext", "internal/queuename", "internal/tray")},
 	{"cmd/perdure/internal/opscmd", of("cmd/perdure/internal/cli", "client", "server", "realm", "api/perdure/v1", "client/backup/backups", "internal/certs", "internal/loglevel", "cmd/perdure/internal/reasons", "internal/usertext",

@@ -153,8 +153,8 @@ func (q *queueMove) begin(svc *service.Service, now cluster.Now) (err error) {
 		Key:        &statepb.PublishKey{Store: t.Store.ID, Digest: m.GetKey()},
 		Load:       new(svc.LastLoad()),
 		UseReserve: true, // a full virtual host may need the move to get its room back
-		// Letters that wait for the source may have taken the store beyond its reserve. The limit of that queue bounds the growth.
-		PassLimits: from.Rules().GetDiscardRefuse(),
+		// Dead letters may have taken the store beyond its reserve. A move replaces messages one for one, which bounds the growth.
+		PassLimits: true,
 	}
 	q.Move, err = svc.BeginMove(from, to, m.GetIds(), now)
 	return err

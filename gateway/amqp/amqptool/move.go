@@ -144,6 +144,9 @@ func (m *mover) warnOfWaiting(ctx context.Context) error {
 	if n := waiting[id].For; n > 0 {
 		m.result.Warnings = append(m.result.Warnings, fmt.Sprintf("further dead letters (%d) wait for room in queue %q; repeat the move for them", n, m.From))
 	}
+	if n := waiting[id].From; n > 0 {
+		m.result.Warnings = append(m.result.Warnings, fmt.Sprintf("dead letters of queue %q (%d) wait for room or a route, and do not move", m.From, n))
+	}
 	return err
 }
 

@@ -21,6 +21,8 @@ import (
 	"github.com/perdure/perdure/cmd/perdure/internal/cli"
 	"github.com/perdure/perdure/gateway/amqp/amqptool"
 	"github.com/perdure/perdure/gateway/amqp/amqpview"
+	"github.com/perdure/perdure/internal/queuename"
+	"github.com/perdure/perdure/internal/tray"
 	"github.com/perdure/perdure/internal/usertext"
 	"github.com/perdure/perdure/message"
 )
@@ -54,12 +56,23 @@ func browseCommand(p *cli.Program) *cobra.Command {
 	count := f.Uint64("count", 0, "end after this many messages; 0 is never")
 	from := f.String("from-id", "", "leave out the messages before this id")
 	free := f.Bool("free", false, "leave out the messages that consumers hold")
+	waiting := f.Bool("waiting", false, "read the dead letters that wait for room in the queue, or that have died in it and cannot move")
 	return conn.RunWork(func(ctx context.Context, c *client.Client, args []string) error {
 		endpoint, durable, err := amqptool.FindQueue(ctx, c, vhost, args[0])
 		if err != nil {
 			return err
 		}
-		options := []client.BrowseOption{client.OfDurable(durable)}
+		trays, letters, err := traysOf(ctx, c, endpoint, durable)
+		if err != nil {
+			return err
+		}
+		durables := []string{durable}
+		if *waiting {
+			durables = trays
+		} else if letters > 0 && *output != cli.FormatJSON {
+			defer fmt.Fprintf(p.Stderr, "perdure: the queue also has %s; add --waiting to read them\n", cli.CountOf(letters, "waiting dead letter"))
+		}
+		var options []client.BrowseOption
 		if *free {
 			options = append(options, client.Free())
 		}
@@ -72,18 +85,20 @@ func browseCommand(p *cli.Program) *cobra.Command {
 		}
 		out, text := bufio.NewWriter(p.Stdout), bytes.ToLower([]byte(*search))
 		var read, found uint64
-		for stored, err := range c.Browse(ctx, endpoint, options...) {
-			var m message.Message
-			if err == nil {
-				m, err = stored.Message()
-			}
-			read++
-			if err == nil && amqpview.Contains(&m, text) {
-				found++
-				err = printQueued(out, *output, stored, &m)
-			}
-			if err != nil || found > 0 && found == *count {
-				return errors.Join(out.Flush(), err)
+		for _, durable := range durables {
+			for stored, err := range c.Browse(ctx, endpoint, append(options, client.OfDurable(durable))...) {
+				var m message.Message
+				if err == nil {
+					m, err = stored.Message()
+				}
+				read++
+				if err == nil && amqpview.Contains(&m, text) {
+					found++
+					err = printQueued(out, *output, stored, &m)
+				}
+				if err != nil || found > 0 && found == *count {
+					return errors.Join(out.Flush(), err)
+				}
 			}
 		}
 		if found == 0 && *output != cli.FormatJSON {
@@ -91,6 +106,21 @@ func browseCommand(p *cli.Program) *cobra.Command {
 		}
 		return out.Flush()
 	})
+}
+
+// traysOf returns the durables with the dead letters that wait for a queue or have died in it, and the number of these letters.
+func traysOf(ctx context.Context, c *client.Client, store, durable string) (trays []string, letters uint64, _ error) {
+	_, id := queuename.Split(durable)
+	for d, err := range c.Admin().Durables(ctx, store, tray.Prefix) {
+		if err != nil {
+			return nil, 0, err
+		}
+		if t, ok := tray.Parse(d.Name); ok && d.Pending > 0 && (t.FromID == id || t.ToID == id) {
+			trays = append(trays, d.Name)
+			letters += d.Pending
+		}
+	}
+	return trays, letters, nil
 }
 
 // parseID reads an id as text or JSON shows it.

@@ -49,6 +49,7 @@ type mover struct {
 	stacks   map[stackKey]*stack
 	arranged uint64 // names the state of the topology that stacks follows; 0 after a change of trays
 	surveyAt time.Time
+	surveyed time.Time
 
 	dropped map[string]int64 // by queue; not in the topology yet
 	counted time.Time
@@ -103,7 +104,8 @@ func (m *mover) usesTrays() bool { return m.Level != nil && m.Level() >= traysFr
 // round moves the new letters, and then some of the waiting ones. After an error, the next round continues in the same order.
 func (m *mover) round() error {
 	clear(m.full)
-	if !time.Now().Before(m.surveyAt) {
+	outdated := len(m.fetched) > 0 && time.Since(m.surveyed) >= surveyEvery // an import may have added trays, which new letters must not pass
+	if outdated || !time.Now().Before(m.surveyAt) {
 		if err := m.survey(); err != nil {
 			return err
 		}

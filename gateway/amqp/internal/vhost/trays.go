@@ -111,6 +111,7 @@ func (m *mover) survey() error {
 		m.observe(x, d)
 		trays[d.Name] = x
 	}
+	m.surveyed = time.Now()
 	m.trays, m.surveyAt = trays, time.Now().Add(checkEvery)
 	if len(list) > 0 {
 		m.surveyAt = time.Now().Add(surveyEvery)
