@@ -176,7 +176,7 @@ var purposes = []purpose{
 	},
 	{
 		name:   "a waiting consumer gets the messages of a transaction by priority",
-		reason: "They arrive at once. RabbitMQ delivers each before it sees the next one.",
+		reason: "They arrive at once, as do the dead letters of one basic.nack. RabbitMQ delivers each before it sees the next one.",
 		example: `1 queue.declare {"queue":"$q","arguments":{"x-max-priority":1}}
 			1 basic.consume {"queue":"$q"}
 			2 tx.select
@@ -185,9 +185,25 @@ var purposes = []purpose{
 			2 tx.commit`,
 		explains: func(o outcome) bool {
 			i := agreeing(o.rabbit, o.door)
-			return strings.HasPrefix(o.kind, "tx.commit: basic.deliver differs in body") && same(states(o.rabbit), states(o.door)) &&
+			letters := strings.HasPrefix(o.kind, "basic.nack: basic.deliver differs in body") && isLetter(o.door[i]) && isLetter(o.rabbit[i])
+			return (letters || strings.HasPrefix(o.kind, "tx.commit: basic.deliver differs in body")) && same(states(o.rabbit), states(o.door)) &&
 				o.door[i].number("priority") > o.rabbit[i].number("priority") &&
 				o.session.hasQueue(func(q *queue) bool { return q.argument("x-max-priority") != nil && o.session.consumers(q) > 0 })
+		},
+	},
+	{
+		name:   "an auto-delete queue applies its limit to the messages of its last channel",
+		reason: "They go back before the queue goes, so the oldest become dead letters. RabbitMQ deletes all with the queue.",
+		example: `1 queue.declare {"queue":"$q0","auto-delete":true,"arguments":{"x-max-length":1,"x-dead-letter-exchange":"","x-dead-letter-routing-key":"$q1"}}
+			1 queue.declare {"queue":"$q1"}
+			4 basic.consume {"queue":"$q0"}
+			1 basic.publish {"routing-key":"$q0","body":"m1"}
+			1 basic.publish {"routing-key":"$q0","body":"m2"}
+			4 channel.close`,
+		explains: func(o outcome) bool {
+			i := agreeing(o.rabbit, o.door)
+			return givesBack(o) && strings.Contains(o.kind, ": queue differs in messages") && o.door[i].number("messages") > o.rabbit[i].number("messages") &&
+				slices.ContainsFunc(o.door, func(a answer) bool { return a.name == "no queue" && overflowsAndGoes(o, a.fields["queue"]) })
 		},
 	},
 	{
@@ -256,6 +272,14 @@ func refused(answers []answer) bool {
 
 func states(answers []answer) []answer {
 	return slices.DeleteFunc(slices.Clone(answers), func(a answer) bool { return !isState(a) })
+}
+
+// overflowsAndGoes reports whether a step has declared a queue with auto-delete, a length limit and a dead letter exchange.
+func overflowsAndGoes(o outcome, queue string) bool {
+	parts := []string{`"queue":"` + queue + `"`, `"auto-delete":true`, `"x-max-length"`, `"x-dead-letter-exchange"`}
+	return slices.ContainsFunc(o.steps, func(st step) bool {
+		return !slices.ContainsFunc(parts, func(part string) bool { return !strings.Contains(st.String(), part) })
+	})
 }
 
 // overfull reports whether the states show a queue beyond its x-max-length.

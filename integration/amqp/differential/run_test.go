@@ -153,14 +153,16 @@ const (
 	race   = "dead letters and returned messages have raced to one queue"
 )
 
+// isLetter reports whether an answer is the first delivery of a dead letter.
+func isLetter(a answer) bool {
+	return a.fields["headers.x-last-death-queue"] != "" && a.fields["redelivered"] == ""
+}
+
 // overtaken reports whether one broker delivers a new dead letter first, and the other a returned message.
 func overtaken(a, b []answer) bool {
-	letter := func(a answer) bool {
-		return a.fields["headers.x-last-death-queue"] != "" && a.fields["redelivered"] == ""
-	}
 	for i := range min(len(a), len(b)) {
 		if x, y := a[i], b[i]; !equal(x, y) {
-			return letter(x) && y.fields["redelivered"] != "" || letter(y) && x.fields["redelivered"] != ""
+			return isLetter(x) && y.fields["redelivered"] != "" || isLetter(y) && x.fields["redelivered"] != ""
 		}
 	}
 	return false
