@@ -15,7 +15,7 @@ func TestSuggestions(t *testing.T) {
 		"publish default hi":    `did you mean "pub"?`,
 		"subscribe default":     `did you mean "sub"?`,
 		"apply realm.yaml":      `did you mean "realm apply"?`,
-		"export main":           `did you mean "state export" or "store export"?`,
+		"export main":           `did you mean "amqp export" or "state export" or "store export"?`,
 		"dev kil":               `did you mean "kill"?`,
 		"comp":                  `did you mean "completion"?`,
 		"x":                     `there are: amqp, backup, bench`,

@@ -25,13 +25,14 @@ func testLongRoutesAreReviewed(t *testing.T) {
 	root := n.visit(a.Trusted(a.Issue("root")))
 	const leaver = "    - {name: leaver, allow: [{may: [write-realm]}, {may: [administer], clusters: ['*']}]}\n"
 	v := n.visit(a.Trusted(a.Issue("leaver")))
+	const vhost = "amqp: {vhosts: [{name: /, cluster: main}]}\n"
 	working := n.places
 	names := strings.NewReplacer("{cluster}", "main", "{store}", "orders", "/amqp/move", "/amqp/move?queue=parked")
 	for _, route := range routes {
 		if !route.long {
 			continue
 		}
-		root.Do("POST /realm/apply", object{"document": shop(1) + grants() + leaver})
+		root.Do("POST /realm/apply", object{"document": shop(1) + vhost + grants() + leaver})
 		eventually(t, "the last request has ended", func() bool { return working() == 0 })
 		body, rest := io.Pipe()
 		method, path, _ := strings.Cut(names.Replace(route.pattern), " ")
@@ -47,7 +48,7 @@ func testLongRoutesAreReviewed(t *testing.T) {
 		}()
 		must(rest.Write([]byte("{")))
 		eventually(t, "the request has begun", func() bool { return working() == 1 })
-		root.Do("POST /realm/apply", object{"document": shop(1) + grants()})
+		root.Do("POST /realm/apply", object{"document": shop(1) + vhost + grants()})
 		_, _ = rest.Write([]byte("}")) // the server may have refused the request by now
 		_ = rest.Close()               // it cannot fail
 		lines := strings.Split(strings.TrimSpace(<-answered), "\n")
