@@ -368,7 +368,7 @@ func (m *matrix) methods(ctx context.Context, idle *sync.WaitGroup, s sender) {
 			}
 			// The bodies of these never arrive, so an answer shows that the server has not waited for them.
 			tooLarge := "INVALID_ARGUMENT"
-			if r.Name() == "RecoverMessages" { // its only request is a batch
+			if r.Name() == "RecoverMessages" || r.Name() == "MoveMessages" { // its only request is a batch
 				tooLarge = "BATCH_TOO_LARGE"
 			}
 			check("oversized", cmp.Or(door, fmt.Sprintf("%s: .* the limit is %d;", tooLarge, r.first)), unended(ctx, announced(r.first+1)))

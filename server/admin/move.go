@@ -55,8 +55,9 @@ func (adm *Admin) MoveMessages(ctx context.Context, m *perdurepb.MoveMessagesReq
 	if err != nil {
 		return nil, fault.Of(err)
 	}
-	q := &queueMove{request: m, target: t, topology: adm.topologyBeside(t)}
-	if f := cmp.Or(q.check(), t.Held(), t.Refuses()); f != nil {
+	topology, apart := adm.topologyBeside(t)
+	q := &queueMove{request: m, target: t, topology: topology}
+	if f := cmp.Or(apart, q.check(), t.Held(), t.Refuses()); f != nil {
 		return nil, f
 	}
 	ctx, cancel := context.WithTimeout(ctx, submit.Timeout)
@@ -71,8 +72,8 @@ func (adm *Admin) MoveMessages(ctx context.Context, m *perdurepb.MoveMessagesReq
 	return r, nil
 }
 
-// topologyBeside returns the store with the topology of the virtual host whose messages t has, or 0.
-func (adm *Admin) topologyBeside(t *route.Target) uint64 {
+// topologyBeside returns the store with the topology of the virtual host whose messages t has.
+func (adm *Admin) topologyBeside(t *route.Target) (uint64, *fault.Fault) {
 	v := adm.Realm.View()
 	for _, h := range v.Realm.VirtualHosts {
 		messages, topology, _ := h.Stores()
@@ -80,10 +81,11 @@ func (adm *Admin) topologyBeside(t *route.Target) uint64 {
 			continue
 		}
 		if c, s := v.StoreNamed(topology); c != nil && c.ID == t.Cluster.ID {
-			return s.ID
+			return s.ID, nil
 		}
+		return 0, fault.Newf(perdurepb.Reason_REASON_NO_LEADER, "the stores of virtual host %s are moving; try again", h.Name)
 	}
-	return 0
+	return 0, fault.Newf(perdurepb.Reason_REASON_INVALID_ARGUMENT, "store %s has no queues; perdure amqp move works on those of a virtual host", t.Store.Name)
 }
 
 // check returns what is wrong with the request.
@@ -91,8 +93,6 @@ func (q *queueMove) check() *fault.Fault {
 	const invalid = perdurepb.Reason_REASON_INVALID_ARGUMENT
 	m, ids := q.request, q.request.GetIds()
 	switch {
-	case q.topology == 0:
-		return fault.Newf(invalid, "store %s has no queues; perdure amqp move works on those of a virtual host", m.GetStore())
 	case len(ids) == 0 || len(ids) > maxMoved || !slices.IsSorted(ids) || len(slices.Compact(slices.Clone(ids))) < len(ids):
 		return fault.Newf(invalid, "the request must name 1 to %d messages in ascending order, as perdure amqp move does", maxMoved)
 	case m.GetDurable() == m.GetTo() || len(m.GetKey()) != store.DigestLen || len(m.GetEntry()) > message.MaxNameLen:
