@@ -16,8 +16,8 @@ import (
 func TestPrometheus(t *testing.T) {
 	pages := readPages(t)
 	p := pages[slices.IndexFunc(pages, func(p page) bool { return p.name == "docs/monitoring.md" })]
-	if len(p.blocks) != 2 {
-		t.Fatalf("%s has %d blocks; this test knows a command and a configuration", p.name, len(p.blocks))
+	if len(p.blocks) != 3 {
+		t.Fatalf("%s has %d blocks; this test knows a command, a configuration and a line of the log", p.name, len(p.blocks))
 	}
 	command, bin := strings.TrimSpace(p.blocks[0].text), install(t)
 	const file = "deploy/prometheus/prometheus.yml"
