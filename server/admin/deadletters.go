@@ -361,7 +361,10 @@ func (adm *Admin) RedriveDeadLetters(ctx context.Context, m *perdurepb.RedriveDe
 		if err != nil {
 			return nil, fault.Of(err)
 		}
+		home, _ := adm.Realm.View().StoreNamed(b.target.Store.Name) // both stores may have moved since the look for the letters
 		switch {
+		case home != nil && home.ID != b.target.Cluster.ID:
+			return nil, fault.Newf(perdurepb.Reason_REASON_NO_LEADER, "store %s has moved to cluster %s; try again", b.target.Store.Name, home.Name)
 		case to.Cluster.ID != b.target.Cluster.ID:
 			return nil, fault.Newf(perdurepb.Reason_REASON_INVALID_ARGUMENT, "endpoint %s leads to cluster %s, and the letters are in cluster %s; name an endpoint of that one, because a letter moves in one step", m.GetEndpoint(), to.Cluster.Name, b.target.Cluster.Name)
 		case to.Store.ID == b.target.Store.ID:
