@@ -22,10 +22,10 @@ import (
 // doorBook records what the actors of the workload amqp have done, and judges the queues.
 type doorBook struct {
 	*run
-	messages *ledger                   // for the exchange routes; a body begins with its routing key
-	jobs     *ledger                   // a body begins with its kind
-	acked    *guarded[map[string]bool] // bodies of the queue plain
-	unused   *guarded[map[string]bool] // temporary queues that may never have had a consumer; true if they then stay
+	messages *ledger                        // for the exchange routes; a body begins with its routing key
+	jobs     *ledger                        // a body begins with its kind
+	acked    *guarded[map[string]bool]      // bodies of the queue plain
+	unused   *guarded[map[string]time.Time] // until when a queue with auto-delete may have had no consumer; zero while that lasts
 
 	mu       sync.Mutex
 	keys     []string              // in the order of their first binding
@@ -46,7 +46,8 @@ func (s span) contains(o span) bool {
 
 func newDoorBook(r *run) *doorBook {
 	return &doorBook{
-		run: r, messages: r.ledger("amqp (routes)"), jobs: r.ledger("amqp (jobs)"), acked: guard(map[string]bool{}), unused: guard(map[string]bool{}),
+		run: r, messages: r.ledger("amqp (routes)"), jobs: r.ledger("amqp (jobs)"), acked: guard(map[string]bool{}),
+		unused:   guard(map[string]time.Time{}),
 		bindings: map[string][]standing{}, sent: map[string]span{}, judged: map[string]int{},
 	}
 }
@@ -123,7 +124,7 @@ func (b *doorBook) confirmed(p post) {
 func (b *doorBook) audit(a *audit) {
 	var durables map[string]string
 	if err := a.await(func(ctx context.Context) (err error) {
-		durables, err = b.rests(ctx, a.c, "short")
+		durables, err = b.rests(ctx, a.c, a.before, "short")
 		return err
 	}); err != nil {
 		a.violate(drains, "%v", err)

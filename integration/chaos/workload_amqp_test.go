@@ -212,7 +212,12 @@ func (b *doorBook) consume(l *life, v *visit) error {
 func (b *doorBook) useTemporary(l *life, v *visit) error {
 	name, kind := temporaryName+"-"+l.name+"-", l.rng.IntN(3)
 	args := []amqp.Table{nil, nil, {"x-expires": 2000}}[kind]
-	b.unused.with(func(unused map[string]bool) { unused[name] = kind == 1 })
+	unusedUntil := func(end time.Time) {
+		if kind == 1 {
+			b.unused.with(func(unused map[string]time.Time) { unused[name] = end })
+		}
+	}
+	unusedUntil(time.Time{})
 	if _, err := v.QueueDeclare(name, false, kind == 1, kind == 0, false, args); err != nil {
 		return err
 	}
@@ -220,7 +225,7 @@ func (b *doorBook) useTemporary(l *life, v *visit) error {
 	if err != nil {
 		return err
 	}
-	b.unused.with(func(unused map[string]bool) { delete(unused, name) })
+	unusedUntil(time.Now())
 	if err := v.QueueBind(name, name, "amq.direct", false, nil); err != nil {
 		return err
 	}
@@ -274,18 +279,18 @@ func deleteIfEmpty(l *life, v *visit) error {
 
 // drained returns nil if the consumers have finished.
 func (b *doorBook) drained(ctx context.Context, c *client.Client) error {
-	return failure(b.rests(ctx, c, "plain", "work", "short"))
+	return failure(b.rests(ctx, c, time.Now(), "plain", "work", "short"))
 }
 
 // rests returns the names of the queues' durables if some queues are empty, no dead letter is on its way, and all temporary queues have gone.
-func (b *doorBook) rests(ctx context.Context, c *client.Client, empty ...string) (durables map[string]string, err error) {
+func (b *doorBook) rests(ctx context.Context, c *client.Client, asOf time.Time, empty ...string) (durables map[string]string, err error) {
 	durables = map[string]string{}
 	for d, err := range c.Admin().Durables(ctx, virtualStore, "") {
 		if err != nil {
 			return nil, err
 		}
 		queue, _, _ := strings.Cut(d.Name, "#")
-		if b.mustGo(d.Name) || durables[queue] != "" || d.Failed+d.Leaving > 0 || d.Pending > 0 && slices.Contains(empty, queue) {
+		if b.mustGo(d.Name, asOf) || durables[queue] != "" || d.Failed+d.Leaving > 0 || d.Pending > 0 && slices.Contains(empty, queue) {
 			return nil, fmt.Errorf("the virtual host has the durable %+v", d)
 		}
 		durables[queue] = d.Name
@@ -304,7 +309,7 @@ func (b *doorBook) rests(ctx context.Context, c *client.Client, empty ...string)
 		if d.EndOfSnapshot() {
 			break
 		}
-		if b.mustGo(string(d.Body())) {
+		if b.mustGo(string(d.Body()), asOf) {
 			return nil, fmt.Errorf("the topology still has %s: %q", d.Key(), d.Body())
 		}
 	}
@@ -312,10 +317,12 @@ func (b *doorBook) rests(ctx context.Context, c *client.Client, empty ...string)
 }
 
 // mustGo reports whether a text names a temporary queue. A queue with auto-delete may stay if it has never had a consumer.
-func (b *doorBook) mustGo(text string) (must bool) {
-	b.unused.with(func(unused map[string]bool) {
+// A backup may have the queue without the consumer that came after asOf.
+func (b *doorBook) mustGo(text string, asOf time.Time) (must bool) {
+	b.unused.with(func(unused map[string]time.Time) {
 		must = strings.Contains(text, temporaryName)
-		for name, stays := range unused {
+		for name, end := range unused {
+			stays := end.IsZero() || end.After(asOf)
 			must = must && (!stays || !strings.Contains(text, name))
 		}
 	})
