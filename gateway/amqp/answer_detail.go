@@ -19,7 +19,7 @@ import (
 // stuckAfter is the age of a message from which a queue with consumers is stuck, as in the alert PerdureQueueStuck.
 const stuckAfter = 15 * time.Minute
 
-// oldestAge returns the age of the first message of a durable. It is 0 if there is none, or if the leader is too old to tell.
+// oldestAge returns the age of the first message of a durable. It is 0 if there is none, or if the leader runs release 0.4.0.
 func oldestAge(d *client.DurableInfo) time.Duration {
 	if d.FirstStamp == 0 {
 		return 0

@@ -15,7 +15,7 @@ import (
 // Old messages without a consumer are a fault in a work queue, and normal in a delay queue or a parking queue. AMQP does not declare which
 // is which, so the door infers it from the topology and from stored counters. Only reports use the result; no delivery depends on it.
 //
-// For example, work sends its dead letters to wait, and wait has a time to live and sends them back. Nobody has ever consumed from wait,
+// For example, the queue "work" sends its dead letters to the queue "wait". They expire there, and return. Nobody has ever consumed from "wait",
 // so it is a delay queue. The letters of a delay queue are meant for consumers, so work is not a parking queue.
 
 // purpose says why a queue needs no consumer. A work queue has none.

@@ -35,7 +35,7 @@ func (m *mover) plan(t *topology.Topology, l *letter) placement {
 	waits := tray.Tray{FromID: l.origin.FromID, From: l.origin.From, Kept: l.origin.Kept}
 	switch {
 	case l.in != nil && len(p.queues) == 0:
-		p.stays = l.origin.Kept || t.QueueByID(l.origin.ToID) == nil // nobody has deleted a queue that a promotion has lost
+		p.stays = l.origin.Kept || t.QueueByID(l.origin.ToID) == nil // a promotion may have lost the target, so its letters must stay
 	case l.in == nil && l.origin.Kept && (len(p.queues) == 0 || m.stacks[stackKey{from: waits.FromID}].hasWork()):
 		p.queues, p.trays = nil, []tray.Tray{waits}
 	default:
