@@ -47,14 +47,15 @@ func TestDeclarationWithUnknownOutcome(t *testing.T) {
 		}})
 		n.AwaitReady()
 		n.Apply(oneHost)
-		open := func() *Host {
-			o := Options{Name: "/", Logger: n.Logger(), Keeps: true}
+		open := func(keeps bool) *Host {
+			o := Options{Name: "/", Logger: n.Logger(), Keeps: keeps}
 			o.Messages, o.Topology, o.Letters = realm.VirtualHost{Name: "/"}.Stores()
 			h := apitest.Must(Open(t.Context(), door.keeper(n), o))
 			t.Cleanup(h.Close)
 			return h
 		}
-		other, h, lost := open(), open(), false
+		// The test holds up the changes of h, so only the other door may be the sweeper.
+		other, h, lost := open(true), open(false), false
 		h.changes.Lock()
 		h.changes.commit = func(changes topology.Changes, version client.Version) error {
 			err := h.commit(changes, version)
