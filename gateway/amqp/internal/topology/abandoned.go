@@ -36,6 +36,13 @@ func (e *Editor) RemoveDoor(id string) error {
 	return nil
 }
 
+// outlives reports whether a queue with auto-delete stays after its last consumer. A door that has taken a new id has lost the consumers of its former id.
+// Release 0.4.0 ignores the mark, so there an abandoned queue would fill for ever. While that release may return, only durable queues stay.
+func (e *Editor) outlives(c *Consumer) bool {
+	lost := e.Abandons || c.Owner.Door != e.Self
+	return lost && e.Alive(c.Queue) && (e.queues[c.Queue].Durable || !e.MayGoBack)
+}
+
 // abandon removes the last consumer of a queue with auto-delete, after the loss of its door.
 // Release 0.4.0 let a durable queue end with such a consumer. For the consumers of its doors, an empty one still does.
 func (e *Editor) abandon(c *Consumer) {

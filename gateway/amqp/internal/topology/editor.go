@@ -25,7 +25,9 @@ type Editor struct {
 	// Self is the id of the door that makes the changes.
 	Self string
 	// Abandons says that clients do not leave on purpose: their door stops, or is lost.
-	Abandons    bool
+	Abandons bool
+	// MayGoBack says that the servers can still return to release 0.4.0.
+	MayGoBack   bool
 	newID       func() string
 	undo        Changes
 	size, edits int

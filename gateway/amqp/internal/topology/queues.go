@@ -212,7 +212,7 @@ func (e *Editor) Withdraw(id string) {
 }
 
 // RemoveConsumers removes consumers by their ids. A queue with auto-delete goes with its last one, unless that was lost with its door.
-// A door that has taken a new id has lost the consumers of its former id. Missing consumers are no error.
+// Missing consumers are no error.
 func (e *Editor) RemoveConsumers(ids ...string) error {
 	for _, id := range ids {
 		c := e.consumers[id]
@@ -221,7 +221,7 @@ func (e *Editor) RemoveConsumers(ids ...string) error {
 		case e.Full():
 			return ErrAgain
 		case e.Consumers(c.Queue) == 1 && e.queues[c.Queue] != nil && e.queues[c.Queue].AutoDelete:
-			if e.Alive(c.Queue) && (e.Abandons || c.Owner.Door != e.Self) {
+			if e.outlives(c) {
 				e.abandon(c)
 			} else if err := e.DeleteQueue(c.Queue); err != nil {
 				return err

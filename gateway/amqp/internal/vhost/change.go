@@ -115,6 +115,7 @@ func (h *Host) plan(requests []*request) (n int, changes topology.Changes, versi
 	defer v.Unlock()
 	e := v.Edit(h.Self(), h.NewID)
 	e.Abandons = h.Stopping != nil && h.Stopping()
+	e.MayGoBack = h.mayGoBack()
 	for ; n < len(requests) && !e.Full(); n++ {
 		requests[n].err = requests[n].do(e)
 	}

@@ -20,11 +20,9 @@ import (
 // For example, letters 1 and 2 go to the queues parked and audit, and parked is full. audit gets both at once. The tray for parked has 1 and 2,
 // and letter 3 joins them, even if parked has got room meanwhile. The mover then gives parked 1, 2 and 3, as far as they fit.
 //
-// A door of release 0.4.0 knows no trays. So below traysFrom, the mover gives back a letter that needs one, and it comes again later.
+// A door of release 0.4.0 knows no trays. So while that release may return, the mover gives back a letter that needs one, and it comes again later.
 
 const (
-	// traysFrom is the level of the realm from which letters wait in trays.
-	traysFrom = 3
 	// lettersAtOnce and letterBytes bound the new letters of one transaction.
 	lettersAtOnce = 256
 	letterBytes   = 4 << 20
@@ -99,7 +97,7 @@ func (m *mover) begin(fence client.Fence) {
 	m.trays, m.own, m.stacks = map[string]*openTray{}, map[tray.Tray]*openTray{}, map[stackKey]*stack{}
 }
 
-func (m *mover) usesTrays() bool { return m.Level != nil && m.Level() >= traysFrom }
+func (m *mover) usesTrays() bool { return !m.mayGoBack() }
 
 // round moves the new letters, and then some of the waiting ones. After an error, the next round continues in the same order.
 func (m *mover) round() error {

@@ -23,3 +23,6 @@ func (h *Host) refuse(why error) {
 	}
 	h.nudge()
 }
+
+// mayGoBack reports whether the realm's level may still admit servers of release 0.4.0.
+func (h *Host) mayGoBack() bool { return h.Level == nil || h.Level() < 3 }
