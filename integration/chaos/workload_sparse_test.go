@@ -70,7 +70,7 @@ var sparse = workload{
 			return err
 		})
 		return checks{
-			drained: func(ctx context.Context, c *client.Client) error { return compacted(ctx, c, g) },
+			drained: func(ctx context.Context, c *client.Client) error { return compacted(ctx, c, r) },
 			audit: func(a *audit) {
 				has := map[string]bool{}
 				for _, m := range a.browse("sparse") {
@@ -113,18 +113,17 @@ func visitSparse(l *life, g *ledger) error {
 }
 
 // compacted returns an error while the store pins more than its cluster may.
-func compacted(ctx context.Context, c *client.Client, g *ledger) error {
+func compacted(ctx context.Context, c *client.Client, r *run) error {
 	s, err := c.Admin().Store(ctx, "sparse")
 	if err != nil {
 		return err
 	}
 	most := uint64(pinnedSlack)
-	for _, other := range g.run.partOf("sparse").Stores {
+	for _, other := range r.partOf("sparse").Stores {
 		most += other.Bytes + 64*other.Messages
 	}
 	if s.PinnedBytes > most {
 		return fmt.Errorf("store sparse pins %d bytes, and its cluster may pin %d", s.PinnedBytes, most)
 	}
-	g.run.t.Logf("store sparse pins %d of about %d bytes of fillers", s.PinnedBytes, len(g.confirmed(time.Now()))*sparseBeside*sparseFiller)
 	return nil
 }
