@@ -140,9 +140,6 @@ func (b *batcher) each(ctx context.Context, do func(*batch) error) error {
 		for {
 			next := b.next()
 			next.warnings = b.in.Warnings()
-			if b.queues != nil {
-				next.warnings = append(next.warnings, b.queues.missing...)
-			}
 			select {
 			case batches <- next:
 			case <-reading.Done():

@@ -24,10 +24,9 @@ import (
 // addressing gives the messages of an input their queues. The goroutine that reads the input owns it.
 type addressing struct {
 	// find returns the present durable of a name. It is nil in a check, which asks no server.
-	find    func(name string) (*client.DurableInfo, error)
-	fields  map[string]string    // of the present queues, by the durables of the input
-	trays   map[string]tray.Tray // by their fields
-	missing []string             // a warning for each queue that does not exist
+	find   func(name string) (*client.DurableInfo, error)
+	fields map[string]string    // of the present queues, by the durables of the input
+	trays  map[string]tray.Tray // by their fields
 }
 
 // addressingOf returns nil unless the target has queues. c may be nil.
@@ -77,7 +76,6 @@ func isAddress(f message.Field) bool {
 }
 
 // fieldFor returns the field for the messages of a durable, or "" if that has a matcher of its own.
-// Without a queue of that name, fieldFor returns the former field, and the store reports the message as unwanted.
 func (a *addressing) fieldFor(durable string) (field string, err error) {
 	if field, ok := a.fields[durable]; ok {
 		return field, nil
@@ -88,7 +86,7 @@ func (a *addressing) fieldFor(durable string) (field string, err error) {
 		var present string
 		present, err = a.idOf(queue)
 		if present == "" && err == nil {
-			a.warnOf(queue)
+			err = a.need(queue, durable)
 		}
 		field = queuename.FieldPrefix + cmp.Or(present, id)
 	}
@@ -96,12 +94,25 @@ func (a *addressing) fieldFor(durable string) (field string, err error) {
 	return field, err
 }
 
-// warnOf notes that idOf has not found a queue.
-func (a *addressing) warnOf(queue string) {
-	if a.find != nil && len(queue) < queuename.MaxStem {
-		a.missing = append(a.missing, fmt.Sprintf("queue %q does not exist, so it gets none of its messages; keep the file, "+
-			"declare the queue, and import only its messages", queue))
+// need returns an error unless the former durable of a queue still exists. A durable has only the start of a long name, so idOf cannot find such a queue.
+func (a *addressing) need(queue, durable string) error {
+	if a.find == nil {
+		return nil
 	}
+	_, err := a.find(durable)
+	if !errors.Is(err, client.ErrNoSuchDurable) {
+		return err
+	}
+	if len(queue) < queuename.MaxStem {
+		return noQueue(queue)
+	}
+	return refusal("NO_SUCH_DURABLE", nil, "durable %q does not exist, and has only the start of its queue's name; "+
+		"in the file, replace it with the queue's stored_as from perdure amqp queues -o json", durable)
+}
+
+// noQueue ends the import before the batch of the line. So a later run gives each queue its messages once.
+func noQueue(queue string) error {
+	return refusal("NO_SUCH_DURABLE", nil, "queue %q does not exist; declare it, for example with perdure amqp import, and repeat this import", queue)
 }
 
 // idOf returns the id of the queue that has a name now, or "".
@@ -127,9 +138,8 @@ func (a *addressing) trayField(former tray.Tray) (string, error) {
 	if err := cmp.Or(noSource, noTarget); err != nil {
 		return "", err
 	}
-	if to == "" && former.ToID != "" && !former.Kept && !strings.HasSuffix(former.To, "...") { // a door would drop them unseen
-		a.warnOf(former.To)
-		return queuename.FieldPrefix + former.ToID, nil
+	if a.find != nil && to == "" && former.ToID != "" && !former.Kept && !strings.HasSuffix(former.To, "...") { // a door would drop them unseen
+		return "", noQueue(former.To)
 	}
 	t := former
 	t.FromID, t.ToID = cmp.Or(from, t.FromID), cmp.Or(to, t.ToID)

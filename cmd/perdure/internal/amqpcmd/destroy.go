@@ -47,6 +47,14 @@ func (t target) doomedLetters(format string) string {
 	return ""
 }
 
+// aboutLetters formats a number of dead letters. It returns "" for none.
+func aboutLetters(format string, letters uint64) string {
+	if letters == 0 {
+		return ""
+	}
+	return fmt.Sprintf(format, cli.CountOf(letters, "dead letter"))
+}
+
 // destruction is what a command deletes.
 type destruction struct {
 	tell func(target) (messages uint64, text string)
@@ -64,8 +72,9 @@ func purgeCommand(p *cli.Program) *cobra.Command {
 		Example: "  perdure amqp purge orders --dry-run\n  perdure amqp purge orders --vhost shop --yes",
 	}, destruction{
 		tell: func(t target) (uint64, string) {
-			return *t.Ready, fmt.Sprintf("This deletes the ready messages of %v, now %s. It spares the unacknowledged ones, now %s.",
+			text := fmt.Sprintf("This deletes the ready messages of %v, now %s. It spares the unacknowledged ones, now %s.",
 				t, cli.Grouped(*t.Ready), cli.Grouped(*t.Unacked))
+			return *t.Ready, text + aboutLetters(" The %s waiting for room will then enter it.", t.LettersIncoming)
 		},
 		do: func(ctx context.Context, c *client.Client, t target, _ uint64) (uint64, error) {
 			return c.Admin().PurgeDurable(ctx, t.store, t.StoredAs, 0)
@@ -111,6 +120,7 @@ func destroying(p *cli.Program, cmd *cobra.Command, d destruction) *cobra.Comman
 			return err
 		}
 		messages, text := d.tell(t)
+		text += aboutLetters(" It spares %s on the way from this queue.", t.LettersWaiting)
 		view := DestroyedView{VHost: t.vhost, Queue: t.Name, Messages: messages, DryRun: *dryRun}
 		letters := ""
 		if d.deletesLetters {
