@@ -106,6 +106,17 @@ func TestMoveChooses(t *testing.T) {
 	})
 }
 
+func TestMoveCountsOnlyReadyMessages(t *testing.T) {
+	onOne(t, func(t *testing.T, n *node) {
+		ch := n.channel()
+		ch.stock("from", "held", "1", "2")
+		ch.queue("to")
+		ch.get("from")
+		n.moves(amqptool.Moving{From: "from", To: "to", Count: 1}, 1)
+		ch.has("to", "1")
+	})
+}
+
 func TestMovePushesNothingOut(t *testing.T) {
 	onOne(t, func(t *testing.T, n *node) {
 		ch, bodies := n.channel(), countedBodies(5, 1000)

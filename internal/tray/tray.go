@@ -38,6 +38,12 @@ func escape(name string) string {
 	return escaped
 }
 
+// Names reports whether the letters have died in a queue with this name, or wait for one. The queue may have been declared again since.
+func (t Tray) Names(queue string) bool {
+	name := escape(queue)
+	return name == escape(t.From) || name == escape(t.To)
+}
+
 // Field returns the name of the field that gives a message to the tray.
 func (t Tray) Field() string { return "t." + t.ID }
 

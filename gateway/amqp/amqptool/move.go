@@ -155,6 +155,8 @@ func (m *mover) run(ctx context.Context) error {
 	options, last := []client.BrowseOption{client.OfDurable(m.durable)}, cmp.Or(m.Until, ^message.ID(0))
 	if len(m.IDs) > 0 {
 		options, last = append(options, client.FromID(max(m.IDs[0], 1))), min(last, m.IDs[len(m.IDs)-1])
+	} else if m.Count > 0 { // consumers hold the oldest messages, which would use up the count
+		options = append(options, client.Free())
 	}
 	search, missing := bytes.ToLower([]byte(m.Search)), len(m.IDs)
 	for stored, err := range m.c.Browse(ctx, m.host.Messages, options...) {

@@ -3,6 +3,7 @@ package amqpcmd
 import (
 	"bufio"
 	"bytes"
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -45,7 +46,8 @@ func browseCommand(p *cli.Program) *cobra.Command {
 		Use:   "browse QUEUE",
 		Short: "Print or search the messages of a queue, without taking them",
 		Long: "Prints the ready and the unacknowledged messages of a queue, the oldest first, with their properties and\n" +
-			"headers. A dead letter also shows where and why it died. Nothing changes, and no delivery is counted.\n\n" +
+			"headers. A dead letter also shows where and why it died. Nothing changes, and no delivery is counted.\n" +
+			"With --waiting, it groups the letters by their source and target. The group with the oldest letter comes first.\n\n" +
 			"With -o json it prints JSON Lines. It needs read-realm, and browse on the endpoint of the virtual host.",
 		Example: "  perdure amqp browse parked --count 5\n  perdure amqp browse celery --search 4f6c1e0a -o json",
 		Args:    cli.OneArg("QUEUE"), ValidArgsFunction: queueNames(p, &vhost),
@@ -62,7 +64,7 @@ func browseCommand(p *cli.Program) *cobra.Command {
 		if err != nil {
 			return err
 		}
-		trays, letters, err := traysOf(ctx, c, endpoint, durable)
+		trays, letters, err := traysOf(ctx, c, endpoint, args[0], durable)
 		if err != nil {
 			return err
 		}
@@ -109,17 +111,20 @@ func browseCommand(p *cli.Program) *cobra.Command {
 }
 
 // traysOf returns the durables with the dead letters that wait for a queue or have died in it, and the number of these letters.
-func traysOf(ctx context.Context, c *client.Client, store, durable string) (trays []string, letters uint64, _ error) {
+func traysOf(ctx context.Context, c *client.Client, store, queue, durable string) (trays []string, letters uint64, _ error) {
 	_, id := queuename.Split(durable)
+	oldest := map[string]message.ID{}
 	for d, err := range c.Admin().Durables(ctx, store, tray.Prefix) {
 		if err != nil {
 			return nil, 0, err
 		}
-		if t, ok := tray.Parse(d.Name); ok && d.Pending > 0 && (t.FromID == id || t.ToID == id) {
+		if t, ok := tray.Parse(d.Name); ok && d.Pending > 0 && (t.FromID == id || t.ToID == id || t.Names(queue)) {
 			trays = append(trays, d.Name)
+			oldest[d.Name] = d.FirstID
 			letters += d.Pending
 		}
 	}
+	slices.SortStableFunc(trays, func(a, b string) int { return cmp.Compare(oldest[a], oldest[b]) })
 	return trays, letters, nil
 }
 

@@ -38,7 +38,7 @@ var listings = []listing{
 			"give shows as ?. The messages of a queue are in the durable NAME#ID, which -o json gives as stored_as.\n" +
 			"--search also finds a queue by that whole name.\n\n" +
 			"Under FEATURES, letters-waiting counts its dead letters that wait for room or a route, and letters-incoming\n" +
-			"those of other queues that wait for room in it.",
+			"those of other queues that wait for room in it. letters-dropped counts those that were deleted without a route.",
 		"--sort ready --count 10", "name", "queue,ready,unacked,consumers,features,arguments",
 		func(l *amqpview.List) [][]any {
 			return rowsOf(l.Queues, func(q amqpview.Queue) []any {
@@ -108,13 +108,16 @@ var listings = []listing{
 	},
 }
 
-// withLetters adds the waiting dead letters of a queue to its features. Few queues have any, so they get no column.
+// withLetters adds the waiting and the dropped dead letters of a queue to its features. Few queues have any, so they get no column.
 func withLetters(features string, q amqpview.Queue) string {
 	if q.LettersWaiting > 0 {
 		features += fmt.Sprint(",letters-waiting=", q.LettersWaiting)
 	}
 	if q.LettersIncoming > 0 {
 		features += fmt.Sprint(",letters-incoming=", q.LettersIncoming)
+	}
+	if q.LettersDropped > 0 {
+		features += fmt.Sprint(",letters-dropped=", q.LettersDropped)
 	}
 	return strings.TrimPrefix(features, "-,")
 }

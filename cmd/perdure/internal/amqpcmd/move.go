@@ -35,7 +35,7 @@ func moveCommand(p *cli.Program) *cobra.Command {
 	f.StringVar(&what.Search, "search", "", searchUsage)
 	f.StringVar(&what.DiedIn, "died-in", "", "only dead letters that died last in this queue")
 	_ = cmd.RegisterFlagCompletionFunc("died-in", queueNames(p, &vhost)) // it exists
-	f.Uint64Var(&what.Count, "count", 0, "only this many messages, the oldest first")
+	f.Uint64Var(&what.Count, "count", 0, "only this many ready messages, the oldest first")
 	ids := f.StringArray("ids", nil, "only these messages: ids with commas between")
 	dryRun := f.Bool("dry-run", false, "only say what would move")
 	return conn.RunWork(func(ctx context.Context, c *client.Client, args []string) error {
@@ -67,8 +67,8 @@ func moveCommand(p *cli.Program) *cobra.Command {
 			what.DryRun, what.Until, what.Lineage = false, result.Until, result.Lineage
 			result, err = moveWithProgress(ctx, p, c, v, what, cli.Step{What: "moving", Noun: "message", Total: result.Messages})
 			if err != nil {
-				return fmt.Errorf("the move has stopped after at least %s. Each message is in one queue, and a new move takes the rest: %w",
-					cli.CountOf(result.Messages, "message"), err)
+				return fmt.Errorf("the move has stopped after %s or more messages. Each message is in one queue, and a new move takes the rest: %w",
+					cli.Grouped(result.Messages), err)
 			}
 		}
 		result.DryRun = *dryRun
