@@ -2,6 +2,7 @@ package store
 
 import (
 	"fmt"
+	"math/bits"
 	"slices"
 	"testing"
 
@@ -67,7 +68,7 @@ func (e *entries) check(lives map[uint64]uint32) error {
 	live := 0
 	for i, c := range e.chunks {
 		some := 0
-		for k, u := range c.use {
+		for k, u := range c.uses() {
 			n := u.live
 			if index := c.number*chunkEntries + uint64(k); n != lives[index] {
 				return fmt.Errorf("entry %d: live is %d, has %d batches", index, n, lives[index])
@@ -76,8 +77,8 @@ func (e *entries) check(lives map[uint64]uint32) error {
 				some++
 			}
 		}
-		if some == 0 || some != c.some || i > 0 && e.chunks[i-1].number >= c.number {
-			return fmt.Errorf("chunk %d counts %d live entries, has %d, or is out of order", c.number, c.some, some)
+		if some == 0 || some != bits.OnesCount64(c.live) || i > 0 && e.chunks[i-1].number >= c.number {
+			return fmt.Errorf("chunk %d counts %d live entries, has %d, or is out of order", c.number, bits.OnesCount64(c.live), some)
 		}
 		live += some
 	}

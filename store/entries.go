@@ -2,6 +2,7 @@ package store
 
 import (
 	"cmp"
+	"math/bits"
 	"slices"
 )
 
@@ -11,21 +12,15 @@ type entries struct {
 	chunks []*entryChunk // ascending, none empty, but perhaps the last while an entry is applied
 	newest uint64        // the latest entry with a batch
 	dead   []uint64      // dead entries that Dead has not yielded yet
-	free   []*entryChunk
+	free   []*entryChunk // open and empty
 
 	needed, pinned uint64                 // sums over the live entries
 	loading        map[uint64]*entryChunk // between load and loaded; for look-ups only
 }
 
-// chunkEntries is how many entries one chunk counts for. Neighbouring entries are
-// usually needed for equally long, and 64 of them take 14 bytes each.
-const chunkEntries = 64
-
-type entryChunk struct {
-	number uint64 // of its first entry, divided by chunkEntries
-	use    [chunkEntries]entryUse
-	some   int // how many entries are live
-}
+// openChunks is how many of the newest chunks stay open. They take 53 KB. If subscribers keep up, their
+// entries die before a chunk is packed.
+const openChunks = 64
 
 // entryUse says how much of an entry is needed.
 type entryUse struct {
@@ -42,65 +37,81 @@ func (u entryUse) pinned() uint64 {
 	return uint64(u.size - u.needed)
 }
 
-// set changes the use of an entry of c, and the sums with it.
-func (e *entries) set(c *entryChunk, index uint64, to entryUse) {
-	u := &c.use[index%chunkEntries]
-	e.needed += uint64(to.needed) - uint64(u.needed)
-	e.pinned += to.pinned() - u.pinned()
-	c.some += int(min(to.live, 1)) - int(min(u.live, 1))
-	*u = to
-}
-
 // count counts a batch of an entry of c.
 func (e *entries) count(c *entryChunk, b *batch) {
-	u := c.use[b.entry%chunkEntries]
-	e.set(c, b.entry, entryUse{live: u.live + 1, needed: u.needed + b.needed(), size: max(u.size, b.offset+b.size())})
+	var u entryUse
+	if c.has(b.entry) {
+		u = c.get(b.entry)
+		e.pinned -= u.pinned()
+	}
+	needed := b.needed()
+	u = entryUse{live: u.live + 1, needed: u.needed + needed, size: max(u.size, b.offset+b.size())}
+	e.needed += uint64(needed)
+	e.pinned += u.pinned()
 	e.newest = max(e.newest, b.entry)
+	c.put(b.entry, u)
 }
 
 // add counts another needed batch in the newest entry.
 func (e *entries) add(b *batch) {
 	number := b.entry / chunkEntries
 	if n := len(e.chunks); n == 0 || e.chunks[n-1].number != number {
-		e.chunks = append(e.chunks, e.chunk(number))
+		e.appendChunk(number)
 	}
 	e.count(e.chunks[len(e.chunks)-1], b)
 }
 
-// chunk returns an empty chunk.
-func (e *entries) chunk(number uint64) *entryChunk {
-	if n := len(e.free); n > 0 {
-		c := e.free[n-1]
-		e.free = e.free[:n-1]
-		*c = entryChunk{number: number}
-		return c
+// appendChunk appends an empty, open chunk. It packs the chunk that is then no longer among the newest.
+func (e *entries) appendChunk(number uint64) *entryChunk {
+	var c *entryChunk
+	switch old, free := len(e.chunks)-openChunks, len(e.free); {
+	case old >= 0 && e.chunks[old].open != nil:
+		c = &entryChunk{open: e.chunks[old].open}
+		e.chunks[old].pack(c.open)
+	case free > 0:
+		c = e.free[free-1]
+		e.free = e.free[:free-1]
+	default:
+		c = &entryChunk{open: new(entryUses)}
 	}
-	return &entryChunk{number: number}
+	c.number = number
+	e.chunks = append(e.chunks, c)
+	return c
 }
 
 // load counts a batch of a loaded state. Batches come in any order. Call loaded after the last.
 func (e *entries) load(b *batch) {
 	number := b.entry / chunkEntries
+	if n := len(e.chunks); n > 0 && e.chunks[n-1].number == number {
+		e.count(e.chunks[n-1], b)
+		return
+	}
 	c := e.loading[number]
 	if c == nil {
 		if e.loading == nil {
 			e.loading = map[uint64]*entryChunk{}
 		}
-		c = e.chunk(number)
-		e.loading[number], e.chunks = c, append(e.chunks, c)
+		c = e.appendChunk(number)
+		e.loading[number] = c
 	}
 	e.count(c, b)
 }
 
+// loaded puts the chunks in order. It packs the open ones, which need not be the newest, and those that have grown.
 func (e *entries) loaded() {
 	slices.SortFunc(e.chunks, func(a, b *entryChunk) int { return cmp.Compare(a.number, b.number) })
 	e.loading = nil
+	for _, c := range e.chunks {
+		if c.open != nil || cap(c.records) > len(c.records) {
+			c.repack()
+		}
+	}
 }
 
 // use returns the use of the entry at index.
 func (e *entries) use(index uint64) entryUse {
-	if i, ok := e.find(index); ok {
-		return e.chunks[i].use[index%chunkEntries]
+	if i, ok := e.find(index); ok && e.chunks[i].has(index) {
+		return e.chunks[i].get(index)
 	}
 	return entryUse{}
 }
@@ -115,8 +126,11 @@ func (e *entries) find(index uint64) (int, bool) {
 		}
 		return n, false
 	}
-	if len(e.chunks) > 0 && e.chunks[0].number == number {
-		return 0, true // batches that are settled in order are at the beginning
+	if len(e.chunks) > 0 {
+		// Batches that are settled in order are at the beginning, and a backlog often lacks no chunk.
+		if i := number - e.chunks[0].number; i < uint64(len(e.chunks)) && e.chunks[i].number == number {
+			return int(i), true
+		}
 	}
 	return slices.BinarySearchFunc(e.chunks, number, func(c *entryChunk, number uint64) int { return cmp.Compare(c.number, number) })
 }
@@ -131,17 +145,33 @@ func (e *entries) drop(b *batch, now uint64) bool {
 // result is false if the entry is not live.
 func (e *entries) change(b *batch, needed uint32, now uint64) bool {
 	i, ok := e.find(b.entry)
-	if !ok || e.chunks[i].use[b.entry%chunkEntries].live == 0 {
+	if !ok || !e.chunks[i].has(b.entry) {
 		return false
 	}
-	u := e.chunks[i].use[b.entry%chunkEntries]
-	if u.needed += b.needed() - needed; b.live == 0 {
+	c := e.chunks[i]
+	u := c.get(b.entry)
+	e.needed -= uint64(u.needed)
+	e.pinned -= u.pinned()
+	if b.live == 0 {
 		u.live--
 	}
-	e.set(e.chunks[i], b.entry, u)
-	if u.live == 0 && b.entry != now {
-		e.dead = append(e.dead, b.entry)
-		e.trim(i)
+	if u.live > 0 {
+		u.needed += b.needed() - needed
+		e.needed += uint64(u.needed)
+		e.pinned += u.pinned()
+		c.put(b.entry, u)
+		return true
+	}
+	c.remove(b.entry)
+	if b.entry == now {
+		return true
+	}
+	e.dead = append(e.dead, b.entry)
+	switch {
+	case c.live == 0:
+		e.cut(i)
+	case i > 0 && c.wasteful(): // the first chunk is usually about to die
+		c.repack()
 	}
 	return true
 }
@@ -152,30 +182,32 @@ func (e *entries) close(index uint64, size uint32) {
 		return
 	}
 	i, ok := e.find(index)
-	if u := e.use(index); u.live > 0 {
-		u.size = max(u.size, size)
-		e.set(e.chunks[i], index, u)
+	if ok && e.chunks[i].has(index) {
+		c := e.chunks[i]
+		if u := c.get(index); u.size < size {
+			e.pinned -= u.pinned()
+			u.size = size
+			e.pinned += u.pinned()
+			c.put(index, u)
+		}
 		return
 	}
 	e.dead = append(e.dead, index)
-	if ok {
-		e.trim(i)
+	if ok && e.chunks[i].live == 0 {
+		e.cut(i)
 	}
 }
 
-// trim removes the chunk at i if it is empty.
-func (e *entries) trim(i int) {
+// cut removes the chunk at i, which is empty.
+func (e *entries) cut(i int) {
 	c := e.chunks[i]
-	if c.some > 0 {
-		return
-	}
 	if i == 0 && len(e.chunks) > 64 {
 		e.chunks[0] = nil
 		e.chunks = e.chunks[1:] // a backlog that is settled in order: nothing is moved
 	} else {
 		e.chunks = slices.Delete(e.chunks, i, i+1)
 	}
-	if len(e.free) < maxFree {
+	if c.open != nil && len(e.free) < maxFree {
 		e.free = append(e.free, c)
 	}
 }
@@ -196,8 +228,8 @@ func (m *Machine) Dead(yield func(index uint64)) {
 func (m *Machine) Live(lo, hi uint64, yield func(index uint64)) {
 	i, _ := m.entries.find(lo)
 	for _, c := range m.entries.chunks[i:] {
-		for k := range c.use {
-			if index := c.number*chunkEntries + uint64(k); c.use[k].live > 0 && index >= lo {
+		for rest := c.live; rest != 0; rest &= rest - 1 {
+			if index := c.number*chunkEntries + uint64(bits.TrailingZeros64(rest)); index >= lo {
 				if index >= hi {
 					return
 				}

@@ -126,8 +126,8 @@ func TestIndexSmall(t *testing.T) {
 			open++
 		}
 	}
-	perBatch := float64(closed+len(x.pages)*int(unsafe.Sizeof(indexPage{}))+len(e.chunks)*int(unsafe.Sizeof(entryChunk{}))) / batches
-	if perBatch > 36 || open > hotPages {
+	perBatch := float64(closed+len(x.pages)*int(unsafe.Sizeof(indexPage{}))+e.footprint()) / batches
+	if perBatch > 28 || open > hotPages {
 		t.Fatalf("a batch takes %.1f bytes, %d pages are open", perBatch, open)
 	}
 	for i := range message.ID(5_000) { // in an order that opens another page each time
