@@ -88,7 +88,7 @@ func (d *day) add(r Range) {
 func (c *Calendar) Next() (at int64, ok bool) {
 	switch {
 	case c.sheetIsNext():
-		return c.sheets.heap[0].notes[0].time(), true
+		return c.sheets.heap[0].head.time(), true
 	case len(c.heap) > 0:
 		return timeOf(c.heap[0]), true
 	}
@@ -182,8 +182,8 @@ func (c *Calendar) Each(yield func(Range)) {
 		}
 	}
 	for _, s := range c.sheets.list {
-		for _, n := range s.notes {
-			yield(n.Range)
+		for i := range s.len() {
+			yield(s.note(i).Range)
 		}
 	}
 }

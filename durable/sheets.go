@@ -16,6 +16,9 @@ const (
 	firstSheet = 1 << 63
 	// sheetRuns is how many runs a sheet has at most.
 	sheetRuns = 128
+	// openSheets is how many of the newest sheets stay open. With only one, a message that comes and leaves behind
+	// a full sheet would unpack and pack that sheet.
+	openSheets = 2
 
 	// FineStep is the grain of [Calendar.AppendFine], in nanoseconds. It divides [CalendarStep].
 	FineStep = 10_000_000
@@ -32,14 +35,6 @@ type sheets struct {
 	runs int
 }
 
-// sheet is a page with runs of neighbouring ids.
-type sheet struct {
-	number uint64
-	notes  []note // ascending, at least one
-	at     int    // position in the heap
-	mark   Mark
-}
-
 // note is a run with its time, in steps.
 type note struct {
 	step  uint64
@@ -51,15 +46,6 @@ func (n note) time() int64 { return timeOf(n.step) - int64(n.early)*FineStep }
 
 func (n note) compare(o note) int {
 	return cmp.Or(cmp.Compare(n.step, o.step), cmp.Compare(o.early, n.early), cmp.Compare(n.First, o.First))
-}
-
-// span returns the lowest and the highest id of a sheet.
-func (s *sheet) span() Range {
-	r := s.notes[0].Range
-	for _, n := range s.notes[1:] {
-		r.First, r.Last = min(r.First, n.First), max(r.Last, n.Last)
-	}
-	return r
 }
 
 // Append is [Calendar.Add] for ids above all that it was given before. It puts them on a sheet.
@@ -77,15 +63,20 @@ func (c *Calendar) append(n note) int64 {
 	x, number := &c.sheets, uint64(firstSheet)
 	if len(x.list) > 0 {
 		s := x.list[len(x.list)-1]
+		if s.notes == nil {
+			s.unpack()
+		}
 		i, twice := slices.BinarySearchFunc(s.notes, n, note.compare)
 		switch {
 		case i > 0 && s.notes[i-1].step == n.step && s.notes[i-1].early == n.early && s.notes[i-1].Last+1 == n.First:
 			c.track.Touch(&s.mark, s.number)
 			s.notes[i-1].Last = n.Last
+			s.grown(n)
 			return n.time()
 		case len(s.notes) < sheetRuns && !twice:
 			c.track.Touch(&s.mark, s.number)
 			s.notes = slices.Insert(s.notes, i, n)
+			s.grown(n)
 			x.runs++
 			if i == 0 {
 				heap.Fix(&x.heap, s.at)
@@ -94,7 +85,12 @@ func (c *Calendar) append(n note) int64 {
 		}
 		number = s.number + 1
 	}
-	s := &sheet{number: number, notes: []note{n}}
+	var room []note
+	if old := len(x.list) - openSheets; old >= 0 && x.list[old].notes != nil {
+		room = x.list[old].notes
+		x.list[old].pack(room)
+	}
+	s := &sheet{number: number, head: n, ids: n.Range, notes: append(room[:0], n)}
 	c.track.Touch(&s.mark, number)
 	x.insert(len(x.list), s)
 	return n.time()
@@ -102,7 +98,7 @@ func (c *Calendar) append(n note) int64 {
 
 func (x *sheets) insert(i int, s *sheet) {
 	x.list = slices.Insert(x.list, i, s)
-	x.runs += len(s.notes)
+	x.runs += s.len()
 	heap.Push(&x.heap, s)
 }
 
@@ -115,7 +111,7 @@ func (c *Calendar) sheetIsNext() bool {
 	if len(c.sheets.heap) == 0 || len(c.heap) == 0 {
 		return len(c.sheets.heap) > 0
 	}
-	n := c.sheets.heap[0].notes[0]
+	n := c.sheets.heap[0].head
 	return n.step < c.heap[0] || n.step == c.heap[0] && n.early > 0
 }
 
@@ -123,15 +119,15 @@ func (c *Calendar) sheetIsNext() bool {
 func (c *Calendar) takeFromSheet() Range {
 	x := &c.sheets
 	s := x.heap[0]
-	r := s.notes[0].Range
-	if len(s.notes) == 1 {
+	r := s.head.Range
+	if s.len() == 1 {
 		i, _ := x.find(s.number)
 		c.dropSheet(s)
 		x.cut(i, i+1)
 		return r
 	}
 	c.track.Touch(&s.mark, s.number)
-	s.notes = s.notes[1:]
+	s.removeHead()
 	x.runs--
 	heap.Fix(&x.heap, 0)
 	return r
@@ -140,7 +136,7 @@ func (c *Calendar) takeFromSheet() Range {
 // dropSheet removes s from everything but the list.
 func (c *Calendar) dropSheet(s *sheet) {
 	c.track.Drop(&s.mark, s.number)
-	c.sheets.runs -= len(s.notes)
+	c.sheets.runs -= s.len()
 	heap.Remove(&c.sheets.heap, s.at)
 }
 
@@ -158,7 +154,7 @@ func (x *sheets) cut(from, to int) {
 // returns false.
 func (c *Calendar) Discard(r Range, needed func(Range) bool) {
 	x := &c.sheets
-	i := max(0, sort.Search(len(x.list), func(i int) bool { return x.list[i].notes[0].First >= r.First })-1)
+	i := max(0, sort.Search(len(x.list), func(i int) bool { return x.list[i].head.First >= r.First })-1)
 	keep := i
 	for ; i < len(x.list); i++ {
 		s := x.list[i]
@@ -179,12 +175,10 @@ func (c *Calendar) Discard(r Range, needed func(Range) bool) {
 // TimeOf returns the time of an id that [Calendar.Append] has noted.
 func (c *Calendar) TimeOf(id message.ID) (at int64, ok bool) {
 	list := c.sheets.list
-	i := sort.Search(len(list), func(i int) bool { return list[i].notes[0].First > id })
+	i := sort.Search(len(list), func(i int) bool { return list[i].head.First > id })
 	for _, s := range list[max(0, i-1):min(len(list), i+1)] { // the first note of a sheet need not have its lowest id
-		for _, n := range s.notes {
-			if n.First <= id && id <= n.Last {
-				return n.time(), true
-			}
+		if i := s.indexOf(id); i >= 0 {
+			return s.note(i).time(), true
 		}
 	}
 	return 0, false
@@ -196,7 +190,8 @@ func (c *Calendar) appendSheet(dst []byte, page uint64) ([]byte, *Mark) {
 		return dst, nil
 	}
 	s, step := c.sheets.list[i], uint64(0)
-	for _, n := range s.notes {
+	var room [sheetRuns]note
+	for _, n := range s.read(&room) {
 		dst = binary.AppendUvarint(dst, n.step-step)
 		dst = binary.AppendUvarint(dst, uint64(n.First))
 		dst = binary.AppendUvarint(dst, uint64(n.Last-n.First)|n.early<<earlyShift)
@@ -206,7 +201,7 @@ func (c *Calendar) appendSheet(dst []byte, page uint64) ([]byte, *Mark) {
 }
 
 func (c *Calendar) loadSheet(page uint64, value []byte) error {
-	s := &sheet{number: page}
+	notes := make([]note, 0, sheetRuns)
 	for last := (note{}); len(value) > 0; {
 		var v [3]uint64
 		for k := range v {
@@ -220,12 +215,14 @@ func (c *Calendar) loadSheet(page uint64, value []byte) error {
 		if n.compare(last) <= 0 || n.step == 0 || n.early >= CalendarStep/FineStep || n.First == 0 || n.Last+1 <= n.First {
 			return fmt.Errorf("%w: the runs of calendar page %d are not in order", ErrPage, page)
 		}
-		s.notes, last = append(s.notes, n), n
+		notes, last = append(notes, n), n
 	}
 	i, twice := c.sheets.find(page)
-	if twice || len(s.notes) == 0 || len(s.notes) > sheetRuns || page >= firstSheet+firstSheet/2 { // later sheets need numbers, too
+	if twice || len(notes) == 0 || len(notes) > sheetRuns || page >= firstSheet+firstSheet/2 { // later sheets need numbers, too
 		return fmt.Errorf("%w: calendar page %d is there twice, or its size or number cannot be", ErrPage, page)
 	}
+	s := &sheet{number: page, head: notes[0]}
+	s.pack(notes)
 	c.sheets.insert(i, s)
 	c.track.Loaded(&s.mark, page)
 	return nil
@@ -237,7 +234,7 @@ type sheetHeap []*sheet
 func (h sheetHeap) Len() int { return len(h) }
 
 func (h sheetHeap) Less(i, j int) bool {
-	a, b := &h[i].notes[0], &h[j].notes[0]
+	a, b := &h[i].head, &h[j].head
 	return cmp.Or(cmp.Compare(a.step, b.step), cmp.Compare(b.early, a.early), cmp.Compare(h[i].number, h[j].number)) < 0
 }
 
