@@ -135,7 +135,7 @@ func (s *sink) Entry(uint64, []byte) error { s.entries++; return nil }
 func (s *sink) Abort() error               { return nil }
 
 // view is a Capture of two pages and an entry.
-type view struct{}
+type view struct{ Capture }
 
 func (view) Applied() uint64 { return 9 }
 func (view) Close() error    { return nil }

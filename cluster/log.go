@@ -149,6 +149,9 @@ type Capture interface {
 	Applied() uint64
 	// Pages yields the state, as Log.Pages does.
 	Pages(yield func(key, value []byte) error) error
+	// PagesWith yields the pages whose keys begin with prefix, in the order of keys. It
+	// reads no other page. yield may call Entries.
+	PagesWith(prefix []byte, yield func(key, value []byte) error) error
 	// Entries yields the entries in live, in order, that are at or below
 	// Applied. A missing entry is an error: the view is pinned.
 	Entries(live []Range, yield func(index uint64, data []byte) error) error

@@ -15,6 +15,8 @@ import (
 
 // pile is a capture of a log in which some entries are alive. It is also a receiver.
 type pile struct {
+	Capture // nil: a snapshot calls no other method
+
 	index   uint64
 	entries map[uint64]string
 	pages   map[string]string

@@ -408,7 +408,16 @@ type memCapture struct{ image *image }
 func (c *memCapture) Applied() uint64 { return c.image.applied }
 
 func (c *memCapture) Pages(yield func(key, value []byte) error) error {
-	return c.image.yieldPages(yield)
+	return c.PagesWith(nil, yield)
+}
+
+func (c *memCapture) PagesWith(prefix []byte, yield func(key, value []byte) error) error {
+	return c.image.yieldPages(func(key, value []byte) error {
+		if !bytes.HasPrefix(key, prefix) {
+			return nil
+		}
+		return yield(key, value)
+	})
 }
 
 func (c *memCapture) Entries(live []cluster.Range, yield func(index uint64, data []byte) error) error {

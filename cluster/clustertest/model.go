@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
 
 	"go.etcd.io/raft/v3"
 	pb "go.etcd.io/raft/v3/raftpb"
@@ -213,6 +214,9 @@ func (m *Model) CompareCapture(c cluster.Capture) error {
 	if err := errors.Join(c.Pages(pages.page), pages.end()); err != nil {
 		return fmt.Errorf("capture: %w", err)
 	}
+	if err := m.comparePrefixes(c); err != nil {
+		return err
+	}
 	live := m.live()
 	at := uint64(0)
 	err := c.Entries(live, func(index uint64, data []byte) error {
@@ -227,6 +231,22 @@ func (m *Model) CompareCapture(c cluster.Capture) error {
 	}
 	if err != nil {
 		return fmt.Errorf("capture: %w", err)
+	}
+	return nil
+}
+
+// comparePrefixes reads the pages with each prefix of the middle key, and with a longer one.
+func (m *Model) comparePrefixes(c cluster.Capture) error {
+	longest := "~"
+	if keys := slices.Sorted(maps.Keys(m.Pages)); len(keys) > 0 {
+		longest = keys[len(keys)/2] + "~"
+	}
+	for n := range len(longest) {
+		prefix, some := longest[:n+1], comparison{pages: maps.Clone(m.Pages)}
+		maps.DeleteFunc(some.pages, func(key, _ string) bool { return !strings.HasPrefix(key, prefix) })
+		if err := errors.Join(c.PagesWith([]byte(prefix), some.page), some.end()); err != nil {
+			return fmt.Errorf("capture, prefix %q: %w", prefix, err)
+		}
 	}
 	return nil
 }

@@ -137,10 +137,14 @@ func (c *lateCapture) Applied() uint64 {
 }
 
 func (c *lateCapture) Pages(yield func(key, value []byte) error) error {
+	return c.PagesWith(nil, yield)
+}
+
+func (c *lateCapture) PagesWith(prefix []byte, yield func(key, value []byte) error) error {
 	if <-c.pinned; c.err != nil {
 		return c.err
 	}
-	return c.capture.Pages(yield)
+	return c.capture.PagesWith(prefix, yield)
 }
 
 func (c *lateCapture) Entries(live []cluster.Range, yield func(index uint64, data []byte) error) error {

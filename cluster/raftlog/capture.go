@@ -1,6 +1,7 @@
 package raftlog
 
 import (
+	"bytes"
 	"errors"
 
 	"github.com/cockroachdb/pebble/v2"
@@ -71,9 +72,13 @@ func (c *pebbleCapture) begin() error {
 func (c *pebbleCapture) Applied() uint64 { return c.edge.applied }
 
 func (c *pebbleCapture) Pages(yield func(key, value []byte) error) error {
-	from := appendKey(nil, c.generation, kindPage)
-	for from != nil {
-		pages, next, err := c.pages(from)
+	return c.PagesWith(nil, yield)
+}
+
+func (c *pebbleCapture) PagesWith(prefix []byte, yield func(key, value []byte) error) error {
+	prefix = append(appendKey(nil, c.generation, kindPage), prefix...)
+	for from := prefix; from != nil; {
+		pages, next, err := c.pages(prefix, from)
 		if err != nil {
 			return inGroup(err, c.group)
 		}
@@ -87,9 +92,9 @@ func (c *pebbleCapture) Pages(yield func(key, value []byte) error) error {
 	return nil
 }
 
-// pages reads a piece from a key on. It returns the key at which to continue, nil at
-// the end.
-func (c *pebbleCapture) pages(from []byte) (pages []cluster.Page, next []byte, err error) {
+// pages reads a piece of the pages with a prefix, from a key on. It returns the key at which
+// to continue, nil at the end.
+func (c *pebbleCapture) pages(prefix, from []byte) (pages []cluster.Page, next []byte, err error) {
 	c.shelf.life.RLock()
 	defer c.shelf.life.RUnlock()
 	if c.shelf.life.closed {
@@ -100,7 +105,7 @@ func (c *pebbleCapture) pages(from []byte) (pages []cluster.Page, next []byte, e
 		return nil, nil, c.shelf.corrupt(err, 0)
 	}
 	size := 0
-	for ok := it.First(); ok; ok = it.Next() {
+	for ok := it.First(); ok && bytes.HasPrefix(it.Key(), prefix); ok = it.Next() {
 		if size >= pieceBytes {
 			next = append([]byte(nil), it.Key()...)
 			break

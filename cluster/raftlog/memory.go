@@ -3,6 +3,7 @@ package raftlog
 import (
 	"maps"
 	"slices"
+	"strings"
 	"sync"
 
 	pb "go.etcd.io/raft/v3/raftpb"
@@ -174,6 +175,7 @@ type memoryCapture struct {
 	copy  *memoryCopy
 	edge  edge
 	pages map[string][]byte
+	keys  func() []string   // of pages, ascending; the first reader sorts them
 	kept  map[uint64][]byte // entries that died since
 }
 
@@ -190,6 +192,7 @@ func (s *memoryShelf) capture(group uint64) (cluster.Capture, error) {
 	}
 	g.shared = true
 	c := &memoryCapture{shelf: s, copy: g, edge: g.edge, pages: g.pages, kept: map[uint64][]byte{}}
+	c.keys = sync.OnceValue(func() []string { return slices.Sorted(maps.Keys(c.pages)) })
 	g.pins[c] = struct{}{}
 	return c, nil
 }
@@ -197,7 +200,16 @@ func (s *memoryShelf) capture(group uint64) (cluster.Capture, error) {
 func (c *memoryCapture) Applied() uint64 { return c.edge.applied }
 
 func (c *memoryCapture) Pages(yield func(key, value []byte) error) error {
-	for _, key := range slices.Sorted(maps.Keys(c.pages)) {
+	return c.PagesWith(nil, yield)
+}
+
+func (c *memoryCapture) PagesWith(prefix []byte, yield func(key, value []byte) error) error {
+	keys, wanted := c.keys(), string(prefix)
+	from, _ := slices.BinarySearch(keys, wanted)
+	for _, key := range keys[from:] {
+		if !strings.HasPrefix(key, wanted) {
+			break
+		}
 		if err := yield([]byte(key), c.pages[key]); err != nil {
 			return err
 		}
