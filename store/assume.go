@@ -8,9 +8,11 @@ import (
 
 // Assume applies a Deploy or a Define outside the log, also if the cluster is suspended. Afterwards
 // the machine has the stores and durables that the cluster will have when it adopts that definition.
-// Call it at most once, and only after [Machine.LoadedToSave]: the machine is not a replica any more.
+// Call it only on a machine of [LoadOutline], which then takes the memory of the whole state.
 func (m *Machine) Assume(definition []byte) error {
-	m.countEntries()
+	if err := m.loadRest(); err != nil {
+		return err
+	}
 	suspended := m.suspended
 	m.suspended = false
 	m.extended = m.extended || extends(definition)
@@ -28,12 +30,4 @@ func (m *Machine) Assume(definition []byte) error {
 		err = fmt.Errorf("store: the state does not take the definition: %v: %s", out.Code, out.Detail)
 	}
 	return err
-}
-
-// countEntries adds the counts that LoadedToSave omits, and that deleting needs.
-func (m *Machine) countEntries() {
-	for _, s := range m.stores {
-		s.index.each(m.entries.load)
-	}
-	m.entries.loaded()
 }

@@ -296,6 +296,9 @@ func (d disk) load(t testing.TB, applied uint64) *Machine {
 	if err := m.Loaded(applied); err != nil {
 		t.Fatal(err)
 	}
+	if _, timed := t.(*testing.B); !timed && applied%4 == 0 { // often enough to meet each kind of page
+		d.compareOutline(t, m)
+	}
 	return m
 }
 

@@ -121,7 +121,8 @@
 //
 // [Machine.Save] writes the state in the format of package statefile, without log
 // positions and without ids that the realm assigned. [Machine.Summary] returns what
-// its manifest would contain, the state hash included.
+// its manifest would contain, the state hash included. [LoadOutline] returns a machine
+// that can do both from the pages of a checkpoint, without the memory of the whole state.
 //
 // A file is loaded by commands, so that every replica gets it: [AppendLoadBegin], an
 // [AppendLoadPart] for each block, and [AppendLoadCommit]. Until the commit, the

@@ -354,8 +354,8 @@ var errTable = errors.New("the keys of a page do not belong there")
 
 // LoadPage implements [extension].
 func (t *keyTable) LoadPage(page uint64, value []byte) error {
-	d := decoder{b: value}
 	if page == 0 {
+		d := decoder{b: value}
 		if t.floor != 0 {
 			return errTable
 		}
@@ -364,25 +364,20 @@ func (t *keyTable) LoadPage(page uint64, value []byte) error {
 		d.failed = d.failed || t.floor == 0
 		return d.end()
 	}
-	hash, depth := pageHash(page)
-	if depth > tableDepth || tablePage(hash, depth) != page {
-		return errTable
-	}
 	n := &tableNode{page: bytes.Clone(value)}
-	for last, lastHash := "", uint64(0); len(d.b) > 0; n.count++ {
-		key, e := d.text(), entry{message.ID(d.uint64()), d.uint64(), d.int(1) == 1}
-		r := keyRef{e.id, xxhash.Sum64String(key)}
-		if d.failed || key == "" || e.id == 0 || tablePage(r.hash, depth) != page || cmp.Or(cmp.Compare(lastHash, r.hash), cmp.Compare(last, key)) >= 0 {
-			return errTable
-		}
-		last, lastHash = key, r.hash
-		if e.deleted {
+	err := decodeLeaf(page, value, func(key string, r keyRef, deleted bool) {
+		n.count++
+		if deleted {
 			treeOf(&t.deleted).Set(r.id, r.hash)
 		} else {
 			t.byID.add(r)
 			t.byKey.add(key)
 		}
+	})
+	if err != nil {
+		return err
 	}
+	hash, depth := pageHash(page)
 	at := &t.root
 	for k := range depth {
 		if *at == nil {
@@ -397,12 +392,31 @@ func (t *keyTable) LoadPage(page uint64, value []byte) error {
 		(*at).count += n.count
 		at = &(*at).kids[step(hash, k)]
 	}
-	if *at != nil || n.count == 0 {
+	if *at != nil {
 		return errTable
 	}
 	*at = n
 	t.track.Loaded(&n.mark, page)
-	return d.end()
+	return nil
+}
+
+// decodeLeaf checks the page of a leaf, and yields its keys.
+func decodeLeaf(page uint64, value []byte, yield func(key string, r keyRef, deleted bool)) error {
+	hash, depth := pageHash(page)
+	if depth > tableDepth || tablePage(hash, depth) != page || len(value) == 0 {
+		return errTable
+	}
+	d := decoder{b: value}
+	for last, lastHash := "", uint64(0); len(d.b) > 0; {
+		key, e := d.text(), entry{message.ID(d.uint64()), d.uint64(), d.int(1) == 1}
+		r := keyRef{e.id, xxhash.Sum64String(key)}
+		if d.failed || key == "" || e.id == 0 || tablePage(r.hash, depth) != page || cmp.Or(cmp.Compare(lastHash, r.hash), cmp.Compare(last, key)) >= 0 {
+			return errTable
+		}
+		last, lastHash = key, r.hash
+		yield(key, r, e.deleted)
+	}
+	return nil
 }
 
 // agreesOnKeys reports whether the table of d is sound, and has the messages that are pending.

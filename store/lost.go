@@ -1,6 +1,7 @@
 package store
 
 import (
+	"errors"
 	"slices"
 
 	"github.com/perdure/perdure/durable"
@@ -16,11 +17,15 @@ type Contents struct {
 	Ranges []Range
 }
 
+// errFoundAll ends a walk over batches early.
+var errFoundAll = errors.New("store: all batches are found")
+
 // InEntries returns the wanted messages in some entries, for each store that has any. It reads no entry, so it can
 // tell which messages are lost with a damaged one. It looks at the batches in order, until it has found all.
+// If an outline cannot read a page, the result is nil, and Save and Shed return that error.
 func (m *Machine) InEntries(entries ...uint64) (list []Contents) {
 	entries = slices.Compact(slices.Sorted(slices.Values(entries)))
-	left, counted := uint32(0), len(m.entries.chunks) > 0 // batches; LoadedToSave omits the counts
+	left, counted := uint32(0), len(m.entries.chunks) > 0 // batches; an outline lacks the counts
 	for _, index := range entries {
 		left += m.entries.use(index).live
 	}
@@ -28,9 +33,9 @@ func (m *Machine) InEntries(entries ...uint64) (list []Contents) {
 		c := Contents{Store: s.id, Name: s.spec.name}
 		var wants []*durable.Pending
 		adjacent := false // the batch before this one is in the entries too
-		for b := range s.index.from(0) {
+		err := m.eachBatch(s, func(b *batch) error {
 			if counted && left == 0 {
-				break
+				return errFoundAll
 			}
 			_, in := slices.BinarySearch(entries, b.entry)
 			if in {
@@ -41,6 +46,11 @@ func (m *Machine) InEntries(entries ...uint64) (list []Contents) {
 				left--
 			}
 			adjacent = in
+			return nil
+		})
+		if err != nil && !errors.Is(err, errFoundAll) {
+			m.outline.err = err
+			return nil
 		}
 		if c.Messages > 0 {
 			list = append(list, c)
@@ -53,11 +63,15 @@ func (m *Machine) InEntries(entries ...uint64) (list []Contents) {
 func (m *Machine) EntriesOf(names ...string) (entries []uint64, err error) {
 	stores, _, err := m.chosen(names)
 	for _, s := range stores {
-		s.index.each(func(b *batch) {
+		err := m.eachBatch(s, func(b *batch) error {
 			if n := len(entries); n == 0 || entries[n-1] != b.entry {
 				entries = append(entries, b.entry)
 			}
+			return nil
 		})
+		if err != nil {
+			return nil, err
+		}
 	}
 	slices.Sort(entries)
 	return slices.Compact(entries), err
@@ -76,10 +90,12 @@ func (c *Contents) add(runs []Range, join bool) {
 	}
 }
 
-// Shed deletes messages from all durables, outside the log, also from a sealed store. As with [Machine.Assume], call it at
-// most once, and only after [Machine.LoadedToSave].
+// Shed deletes messages from all durables, outside the log, also from a sealed store. As with [Machine.Assume], call it
+// only on a machine of [LoadOutline], which then takes the memory of the whole state.
 func (m *Machine) Shed(list []Contents) error {
-	m.countEntries()
+	if err := m.loadRest(); err != nil {
+		return err
+	}
 	for _, c := range list {
 		for _, d := range m.durablesIn(c.Store) {
 			for _, r := range c.Ranges {

@@ -274,6 +274,11 @@ func (m *Machine) LoadPage(key, value []byte) error {
 		}
 		return m.loads.staged.state.LoadPage(append([]byte{kind &^ pageStaged}, key[1:]...), value)
 	}
+	return pageError(kind, owner, page, err)
+}
+
+// pageError names the page that has caused err. It returns nil if err is nil.
+func pageError(kind byte, owner, page uint64, err error) error {
 	if err != nil {
 		return fmt.Errorf("%w: page %d of kind %d, owner %d: %w", ErrState, page, kind, owner, err)
 	}

@@ -72,25 +72,15 @@ func (m *Machine) Loaded(applied uint64) error {
 		}
 	}
 	defer m.entries.loaded()
-	return m.loadedState(applied, &m.entries)
-}
-
-// LoadedToSave is Loaded for a machine that is only read. It does not compute which
-// entries are needed, which would take memory for each of them.
-func (m *Machine) LoadedToSave(applied uint64) error { return m.loadedState(applied, nil) }
-
-// loadedState is Loaded without the count of needed entries. If lives is not nil, it
-// counts the needed entries there.
-func (m *Machine) loadedState(applied uint64, lives *entries) error {
 	m.applied = applied
-	if err := m.loaded(applied, lives, true); err != nil {
+	if err := m.loaded(applied, &m.entries, true); err != nil {
 		return err
 	}
 	if g := m.loads.staged; g != nil {
 		if g.load == 0 {
 			return fmt.Errorf("%w: there are pages of a load that is not there", ErrState)
 		}
-		if err := g.state.loaded(applied, lives, false); err != nil {
+		if err := g.state.loaded(applied, &m.entries, false); err != nil {
 			return fmt.Errorf("load %016x: %w", g.load, err)
 		}
 		if err := g.loaded(); err != nil {
@@ -113,7 +103,7 @@ func (m *Machine) loaded(applied uint64, lives *entries, whole bool) error {
 			m.seals++
 		}
 		var err error
-		if live[i], err = s.index.loaded(s, applied, lives); err != nil {
+		if live[i], err = m.loadedIndex(s, applied, lives); err != nil {
 			return err
 		}
 	}
@@ -137,7 +127,7 @@ func (m *Machine) agrees(live []uint64) error {
 		if d.matched < d.acked || d.matched-d.acked != d.pending.Len() {
 			return fmt.Errorf("durable %q wanted %d messages, %d were settled, %v", d.name, d.matched, d.acked, &d.pending)
 		}
-		if !d.agreesOnKeys() {
+		if m.outline == nil && !d.agreesOnKeys() { // an outline has checkKeys
 			return fmt.Errorf("durable %q: its keys and its messages differ, %v", d.name, &d.pending)
 		}
 		if err := d.checkSets(); err != nil {
@@ -176,27 +166,33 @@ func (m *Machine) loadedDurables() error {
 	return nil
 }
 
-// loaded puts the pages in order and adds up what they say. It returns how many
+// loadedIndex puts the pages of the index of s in order, and adds up what they say. It returns how many
 // pairs of a durable and a message are pending.
-func (x *index) loaded(s *storeState, applied uint64, lives *entries) (live uint64, err error) {
-	slices.SortFunc(x.pages, func(a, b *indexPage) int { return cmp.Compare(a.number, b.number) })
-	for i, p := range x.pages {
-		if i > 0 && (x.pages[i-1].number == p.number || x.pages[i-1].last >= p.head()) ||
-			p.number > x.next/pageBatches || p.last > s.last() {
-			return 0, fmt.Errorf("%w: store %q: index page %d does not fit the others", ErrState, s.spec.name, p.number)
-		}
-	}
+func (m *Machine) loadedIndex(s *storeState, applied uint64, lives *entries) (live uint64, err error) {
+	slices.SortFunc(s.index.pages, func(a, b *indexPage) int { return cmp.Compare(a.number, b.number) })
 	var newest uint64
-	x.each(func(b *batch) {
-		messages, bytes := b.usage()
-		s.messages += messages
-		s.bytes += bytes
-		live += b.live
-		newest = max(newest, b.entry)
-		if lives != nil {
-			lives.load(b)
+	var before *indexPage
+	err = m.eachIndexPage(s, func(p *indexPage, list []batch) error {
+		if before != nil && (before.number == p.number || before.last >= p.head()) || p.number > s.index.next/pageBatches || p.last > s.last() {
+			return fmt.Errorf("%w: store %q: index page %d does not fit the others", ErrState, s.spec.name, p.number)
 		}
+		before = p
+		for i := range list {
+			b := &list[i]
+			messages, bytes := b.usage()
+			s.messages += messages
+			s.bytes += bytes
+			live += b.live
+			newest = max(newest, b.entry)
+			if lives != nil {
+				lives.load(b)
+			}
+		}
+		return nil
 	})
+	if err != nil {
+		return 0, err
+	}
 	if newest > applied {
 		return 0, fmt.Errorf("%w: the index of store %q knows entry %d, only %d are applied", ErrState, s.spec.name, newest, applied)
 	}

@@ -136,25 +136,30 @@ func (m *Machine) walk(names []string, yield func(r statefile.Record, at *batch)
 	}
 	for i := 0; i < len(stores) && err == nil; i++ {
 		var r statefile.Batch
-		stores[i].index.each(func(b *batch) {
-			if err == nil {
-				r = statefile.Batch{Store: uint32(i), First: b.first, Count: b.count, Stamp: b.stamp, Len: b.bytes}
-				err = yield(&r, b)
-			}
+		err = m.eachBatch(stores[i], func(b *batch) error {
+			r = statefile.Batch{Store: uint32(i), First: b.first, Count: b.count, Stamp: b.stamp, Len: b.bytes}
+			return yield(&r, b)
 		})
 	}
 	for i := 0; i < len(stores) && err == nil; i++ {
-		err = m.walkExtensions(&statefile.Page{Owner: uint32(i)}, stores[i].ext.each, yield)
+		err = m.walkExtensions(&statefile.Page{Owner: uint32(i)}, stores[i].id, stores[i].ext.each, yield)
 	}
 	for i := 0; i < len(durables) && err == nil; i++ {
-		err = m.walkExtensions(&statefile.Page{Durable: true, Owner: uint32(i)}, durables[i].savedExtensions(m.suspended), yield)
+		err = m.walkExtensions(&statefile.Page{Durable: true, Owner: uint32(i)}, durables[i].id, durables[i].savedExtensions(m.suspended), yield)
 	}
 	return err
 }
 
-// walkExtensions yields the pages of an owner's extensions. r names the owner.
-func (m *Machine) walkExtensions(r *statefile.Page, each func(func(byte, extension)), yield func(r statefile.Record, at *batch) error) (err error) {
+// walkExtensions yields the pages of an owner's extensions. r has its position in the saved state.
+func (m *Machine) walkExtensions(r *statefile.Page, owner uint64, each func(func(byte, extension)), yield func(statefile.Record, *batch) error) (err error) {
 	each(func(kind byte, p extension) {
+		if err == nil && m.outline.lacks(kind, owner) {
+			err = m.outline.read(kind, owner, func(page uint64, value []byte) error {
+				r.Kind, r.Number, r.Value = kind, page, append(r.Value[:0], value...)
+				return yield(r, nil)
+			})
+			return
+		}
 		for _, page := range pagesOf(p) {
 			if err != nil {
 				return

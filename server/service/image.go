@@ -12,11 +12,11 @@ import (
 
 // Image is the state of a service at one entry of the log. It does not change while the
 // service continues. It is read on a goroutine of its own, outside the group's turns:
-// OpenImage builds a second machine from the pages that a capture of the log has pinned.
-// Save reads the bytes of the messages from the capture, one entry at a time.
+// OpenImage builds an outline ([store.LoadOutline]) from the pages that a capture of the log has pinned.
+// Save reads the other pages and the bytes of the messages from the capture, one at a time.
 //
-// An image needs as much memory as the machine that it copies, about a dozen bytes for
-// each batch. While it is open, the log cannot free any space.
+// An image needs memory for sessions and for durables with their pending sets, but not for
+// batches, times or keys. While it is open, the log cannot free any space.
 type Image struct {
 	machine *store.Machine
 	capture cluster.Capture
@@ -35,7 +35,7 @@ func OpenImage(c cluster.Capture, breathe func() error) (*Image, error) {
 	if breathe == nil {
 		breathe = func() error { return nil }
 	}
-	i := &Image{machine: store.New(), capture: c, breathe: breathe}
+	i := &Image{capture: c, breathe: breathe}
 	if err := i.load(); err != nil {
 		return nil, errors.Join(err, c.Close())
 	}
@@ -48,26 +48,28 @@ func OpenImage(c cluster.Capture, breathe func() error) (*Image, error) {
 	return i, nil
 }
 
-// Machine returns the state. The caller must not change it.
+// Machine returns the state, as an outline.
 func (i *Image) Machine() *store.Machine { return i.machine }
 
-func (i *Image) load() error {
-	err := i.capture.Pages(func(key, value []byte) error {
-		if cluster.CorePage(key) {
-			return nil
-		}
-		if err := i.machine.LoadPage(key, value); err != nil {
-			return err
-		}
-		return i.breathe()
-	})
-	if err == nil {
-		err = i.machine.LoadedToSave(i.capture.Applied())
-	}
+func (i *Image) load() (err error) {
+	i.machine, err = store.LoadOutline(i.capture.Applied(), i.pages)
 	if err != nil {
 		return fmt.Errorf("service: the state at entry %d: %w", i.capture.Applied(), err)
 	}
 	return nil
+}
+
+// pages is a [store.SavedPages].
+func (i *Image) pages(prefix []byte, yield func(key, value []byte) error) error {
+	return i.capture.PagesWith(prefix, func(key, value []byte) error {
+		if cluster.CorePage(key) {
+			return nil
+		}
+		if err := yield(key, value); err != nil {
+			return err
+		}
+		return i.breathe()
+	})
 }
 
 // Save writes the state as [store.Machine.Save] does.
