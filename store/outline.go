@@ -91,22 +91,24 @@ func (o *outline) read(kind byte, owner uint64, yield func(page uint64, value []
 	})
 }
 
-// checkKeys checks that the pages of d's table decode, and have as many keys as d has messages, each with a pending one.
+// checkKeys checks that the pages of d's table decode, and that each message of d has exactly one key. It does not check the shape of the tree.
 func (o *outline) checkKeys(d *durableState) error {
-	var present uint64
+	var present durable.Set
+	var top keyTable
 	sound := d.keyed() || !o.lacks(pageTable, d.id)
 	err := o.read(pageTable, d.id, func(page uint64, value []byte) error {
 		if page == 0 {
-			return pageError(pageTable, d.id, page, new(keyTable).LoadPage(page, value))
+			return pageError(pageTable, d.id, page, top.LoadPage(page, value))
 		}
 		return pageError(pageTable, d.id, page, decodeLeaf(page, value, func(_ string, r keyRef, deleted bool) {
 			sound = sound && r.id <= d.store.last() && (deleted || d.pending.Contains(r.id))
 			if !deleted {
-				present++
+				sound = sound && !present.Contains(r.id)
+				present.Add(r.id, r.id)
 			}
 		}))
 	})
-	if err == nil && (!sound || d.keyed() && present != d.pending.Len()) {
+	if err == nil && (!sound || top.floor > d.store.last() || d.keyed() && present.Len() != d.pending.Len()) {
 		return fmt.Errorf("%w: durable %q: its keys and its messages differ, %v", ErrState, d.name, &d.pending)
 	}
 	return err

@@ -2,6 +2,7 @@ package store
 
 import (
 	"bytes"
+	"cmp"
 	"encoding/binary"
 	"errors"
 	"fmt"
@@ -130,6 +131,36 @@ func TestOutlineRefusesDamagedBulk(t *testing.T) {
 		delete(d, key)
 		if _, err := LoadOutline(applied, d.pages); (kind == pageIndex || kind == pageTable) && !errors.Is(err, ErrState) {
 			t.Errorf("a missing page of kind %d: %v", kind, err)
+		}
+	}
+}
+
+func TestOutlineRefusesKeysThatALoadWouldRefuse(t *testing.T) {
+	whole, applied := bulky(t, 300)
+	keys := slices.Sorted(maps.Keys(whole))
+	leaf := keys[slices.IndexFunc(keys, func(key string) bool {
+		kind, _, page, _ := durable.ParseKey([]byte(key))
+		return kind == pageTable && page > 0
+	})]
+	_, owner, _, _ := durable.ParseKey([]byte(leaf))
+	var oneID []byte // all keys of the leaf have the id of its first present one
+	var first uint64
+	for d := (decoder{b: whole[leaf]}); len(d.b) > 0; {
+		key, id, sum, deleted := d.text(), d.uint64(), d.uint64(), d.int(1)
+		if deleted == 0 {
+			first = cmp.Or(first, id)
+			id = first
+		}
+		oneID = append(append(oneID, byte(len(key))), key...)
+		oneID = binary.AppendUvarint(oneID, id)
+		oneID = append(binary.AppendUvarint(oneID, sum), byte(deleted))
+	}
+	floor := string(durable.AppendKey(nil, pageTable, owner, 0))
+	for key, value := range map[string][]byte{leaf: oneID, floor: binary.AppendUvarint(nil, 1<<63)} {
+		d := maps.Clone(whole)
+		d[key] = value
+		if _, err := LoadOutline(applied, d.pages); err == nil || !strings.Contains(err.Error(), "its keys and its messages differ") {
+			t.Errorf("page %x: %v", key, err)
 		}
 	}
 }
