@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/bytedance/gopkg/lang/dirtmake"
+	"github.com/cockroachdb/errors/oserror"
 	"github.com/cockroachdb/pebble/v2/vfs"
 )
 
@@ -76,7 +77,9 @@ func (j *Journal) reuse(s *segment, spare string) error {
 			return markNoRoom(err)
 		}
 	}
-	if err := j.opts.FS.Rename(j.path(spare), j.path(s.name)); err != nil {
+	if err := j.opts.FS.Rename(j.path(spare), j.path(s.name)); oserror.IsNotExist(err) {
+		return j.begin(s) // the spare was deleted
+	} else if err != nil {
 		return markNoRoom(fmt.Errorf("journal: reuse %s as %s: %w", spare, s.name, err))
 	}
 	err := j.openNew(s)
@@ -344,7 +347,10 @@ func (j *Journal) drop(gone *segment) error {
 		return fmt.Errorf("journal: close %s: %w", s.name, err)
 	}
 	j.dropHead(number)
-	return j.recycle(s.name)
+	if err := j.recycle(s.name); !oserror.IsNotExist(err) {
+		return err
+	}
+	return nil // the file was deleted, and nothing in it is needed
 }
 
 // recycle keeps a file as a spare, or removes it.

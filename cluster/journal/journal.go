@@ -127,7 +127,7 @@ type Journal struct {
 type segment struct {
 	number uint64
 	nonce  uint32 // of the opening that made it
-	head   head   // as Open has found it; zero if it is damaged, or if the segment is newer
+	head   head   // zero if Open has found it damaged
 	name   string
 	file   vfs.File
 	size   int64  // up to its last record
@@ -336,6 +336,7 @@ func (j *Journal) roll() error {
 	w.chain ^= j.opts.Nonce
 	s.nonce = j.opts.Nonce
 	h := head{number: s.number, first: w.next, chain: w.chain, nonce: j.opts.Nonce, stable: j.stable.Load()}
+	s.head = h
 	j.keepHead(h)
 	w.cur, w.buf = s, h.append(w.buf)
 	w.size += segmentHeader
