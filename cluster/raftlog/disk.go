@@ -60,11 +60,14 @@ type disk struct {
 		dirty map[*deferredFile]struct{}
 	}
 	broken atomic.Pointer[string] // the last table in which Pebble has found damage
+
+	witness witness // this disk, as Pebble gets it
 }
 
 func newDisk(o *Options) *disk {
 	d := &disk{FS: o.FS, opts: o, defers: o.Mode == Async}
 	d.mu.dirty = map[*deferredFile]struct{}{}
+	d.witness.disk, d.witness.known.files = d, map[string]*witnessed{}
 	d.spares.open = func() (vfs.File, error) { return o.FS.OpenDir(o.Dir) }
 	return d
 }

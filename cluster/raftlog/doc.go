@@ -82,6 +82,7 @@
 //   - With [Options].Members, a read repairs a damaged entry, durably, or returns a
 //     [DamagedError]. It never returns or stores a copy that [Wanted.Accepts] refuses.
 //     Other damage is a [CorruptError].
+//   - [Engine.VerifyFiles] reports a file that the next opening would miss or refuse, unless it can write that file again.
 //   - [Log.MayHaveForgotten] reports a copy that may lack something that it promised.
 //
 // # What it does not do

@@ -77,7 +77,8 @@ type journalShelf struct {
 		flying map[*journalWrite]uint64
 	}
 
-	// Used by tidy only.
+	// tidying guards the fields below. tidy and the steps of VerifyFiles hold it. It comes before life.
+	tidying sync.Mutex
 	found   []uint64         // segments that the opening found, until all is counted
 	old     uint64           // segments up to this are older than the opening
 	lost    map[uint64]int64 // bytes in old segments that are missing, although Pebble has positions there

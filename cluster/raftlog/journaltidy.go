@@ -45,8 +45,12 @@ func (s *journalShelf) mostMoved() int64 { return int64(s.thrift.share * float64
 func (s *journalShelf) flush() error { return s.journal.Sync() }
 
 // tidy releases the segments in which nothing is needed, and moves entries out of
-// segments in which little is needed. One goroutine at a time calls it.
+// segments in which little is needed. It does not wait for a step of VerifyFiles, because the next sync would wait too.
 func (s *journalShelf) tidy() error {
+	if !s.tidying.TryLock() {
+		return nil
+	}
+	defer s.tidying.Unlock()
 	s.life.RLock()
 	defer s.life.RUnlock()
 	full := []uint64(nil)
@@ -259,7 +263,7 @@ type moving struct {
 // relocate appends the needed entries of a segment again, or with hot only those that
 // an opening needs. Readers look up the position again when a segment is gone.
 func (s *journalShelf) relocate(segment uint64, hot bool) error {
-	moves, err := s.movable(segment, hot)
+	moves, err := s.movable(segment, hot, s.mostMoved())
 	var corrupt *journal.CorruptError
 	switch {
 	case errors.Is(err, journal.ErrReleased):
@@ -293,10 +297,9 @@ func (s *journalShelf) isStuck(segment uint64) bool {
 }
 
 // movable returns the needed entries of a segment, or only its hot ones; none if they
-// are too many. An entry with a damaged record stays, so that a read of it reports
+// have more bytes than left. An entry with a damaged record stays, so that a read of it reports
 // the damage. An entry with a damaged position stays too, and so do all behind it.
-func (s *journalShelf) movable(segment uint64, hot bool) (moves []moving, err error) {
-	left := s.mostMoved()
+func (s *journalShelf) movable(segment uint64, hot bool, left int64) (moves []moving, err error) {
 	err = s.journal.Scan(segment, func(r journal.Record, at journal.Position) error {
 		if r.Kind != journalEntry && r.Kind != journalMoved || left < 0 {
 			return nil

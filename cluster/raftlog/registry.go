@@ -113,16 +113,24 @@ func loadRegistry(fs vfs.FS, dir string) (*registry, error) {
 }
 
 func (r *registry) save(fs vfs.FS, dir string) error {
+	content, err := r.encode()
+	if err != nil {
+		return err
+	}
+	return replaceFile(fs, dir, registryFile, content)
+}
+
+func (r *registry) encode() ([]byte, error) {
 	written := *r
 	if r.Format > firstFormat {
 		written.Mode += laterMode
 	}
 	body, err := json.MarshalIndent(written, "", " ")
 	if err != nil {
-		return fmt.Errorf("raftlog: encode registry: %w", err)
+		return nil, fmt.Errorf("raftlog: encode registry: %w", err)
 	}
 	head := fmt.Sprintf(registryMagic+"%08x\n", crc32.Checksum(body, castagnoli))
-	return replaceFile(fs, dir, registryFile, append([]byte(head), body...))
+	return append([]byte(head), body...), nil
 }
 
 // raise records that the directory is about to get content of a format.

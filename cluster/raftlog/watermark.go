@@ -57,8 +57,11 @@ func watermarkName(slot int) string { return fmt.Sprintf("watermark.%d", slot) }
 type watermark struct {
 	fs      vfs.FS
 	dir     string
-	slots   [2]vfs.File
 	changed chan struct{} // has a value when a copy has promised something since the last slot
+
+	writing  sync.Mutex // guards the next two fields; it comes before mu
+	slots    [2]vfs.File
+	contents [2][]byte // as last written
 
 	mu struct {
 		sync.Mutex
@@ -223,7 +226,11 @@ func (w *watermark) take() []byte {
 
 // write puts a slot that take returned on disk.
 func (w *watermark) write(slot []byte) error {
-	f := w.slots[w.sequence%uint64(len(w.slots))]
+	w.writing.Lock()
+	defer w.writing.Unlock()
+	turn := w.sequence % uint64(len(w.slots))
+	w.contents[turn] = slot
+	f := w.slots[turn]
 	if _, err := f.WriteAt(slot, 0); err != nil {
 		return fmt.Errorf("raftlog: write watermark: %w", err)
 	}
