@@ -24,7 +24,7 @@ type VerifiedReplica struct {
 	Entries    uint64 `json:"entries"`
 	Bytes      uint64 `json:"bytes"`
 	TotalBytes uint64 `json:"total_bytes"`
-	// Repaired counts the damaged entries that this call has repaired, and Damaged the needed ones that are still damaged.
+	// Repaired counts the entries and files that this call has repaired, and Damaged the needed entries that are still damaged.
 	Repaired uint64 `json:"repaired"`
 	Damaged  uint64 `json:"damaged"`
 	// Problems describe the damage that remains.
@@ -34,7 +34,8 @@ type VerifiedReplica struct {
 }
 
 // VerifyCluster lets every replica of a cluster read all its data from its disk, and repair damaged entries from the
-// other replicas. The cluster keeps working meanwhile. progress, if not nil, is called several times a second.
+// other replicas. Their servers also check the files that a start needs, and repair them if they can.
+// The cluster keeps working meanwhile. progress, if not nil, is called several times a second.
 //
 // Damage that remains is not an error, and neither is a server that does not answer: look at [Verification.Whole].
 func (a *Admin) VerifyCluster(ctx context.Context, cluster string, progress func(*Verification)) (*Verification, error) {

@@ -85,9 +85,15 @@ func (s *Seats) Take(cluster, seat, replica uint64) error {
 	if next[key] == replica {
 		return nil
 	}
-	if next[key] = replica; replica == 0 {
+	next[key] = replica
+	if replica == 0 {
 		delete(next, key)
 	}
+	return s.save(next)
+}
+
+// save writes the seats, and makes them the present ones. mu is held.
+func (s *Seats) save(next map[[2]uint64]uint64) error {
 	list := make([]takenSeat, 0, len(next))
 	for key, id := range next {
 		list = append(list, takenSeat{key[0], key[1], id})

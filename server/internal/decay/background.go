@@ -3,6 +3,7 @@ package decay
 import (
 	"context"
 	"errors"
+	"maps"
 	"slices"
 	"time"
 
@@ -31,26 +32,53 @@ const (
 	firstLook = 5 * time.Second
 )
 
-// RunVerify verifies the copies of this server, slowly and one at a time, until ctx ends.
+// RunVerify verifies the copies and the files of this server, slowly and one at a time, until ctx ends.
 func (m *Mender) RunVerify(ctx context.Context) {
 	defer m.notes.save()
 	var h *hosted.Service
-	var looked time.Time
+	var looked, filesChecked time.Time
+	started := time.Now()
 	for pause := firstLook; process.Pause(ctx, pause); {
 		if h == nil || !h.Running() {
 			h = m.due()
 		}
-		if pause = lookEvery; h != nil {
-			if pause = stepEvery; m.step(ctx, h) {
+		pause = lookEvery
+		if h != nil {
+			pause = stepEvery
+			if m.step(ctx, h) {
 				h = nil
 			}
 		}
-		if time.Since(looked) >= lookEvery {
-			looked = time.Now()
-			m.syncCheckpoints()
-			m.notes.keep(m.exists)
-			m.notes.save()
+		if time.Since(looked) < lookEvery {
+			continue
 		}
+		looked = time.Now()
+		m.syncCheckpoints()
+		m.notes.keep(m.exists)
+		m.notes.save()
+		if m.filesDue(started, filesChecked) {
+			_, err := m.verifyFiles(ctx, slices.Sorted(maps.Keys(datadir.Modes)), m.slowly(ctx))
+			m.Process.Logger.Info("the files that a start needs are verified", "took", time.Since(looked).Round(time.Second), "err", err)
+			if err == nil {
+				filesChecked = time.Now()
+			}
+		}
+	}
+}
+
+// slowly returns a function that holds a reader to stepBytes in stepEvery. It syncs the checkpoints meanwhile, as RunVerify would.
+func (m *Mender) slowly(ctx context.Context) func(bytes int) error {
+	unpaced, synced := 0, time.Now()
+	return func(bytes int) error {
+		unpaced += bytes
+		for unpaced >= stepBytes && process.Pause(ctx, stepEvery) {
+			unpaced -= stepBytes
+		}
+		if time.Since(synced) >= lookEvery {
+			synced = time.Now()
+			m.syncCheckpoints()
+		}
+		return ctx.Err()
 	}
 }
 

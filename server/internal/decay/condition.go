@@ -55,8 +55,9 @@ func failed(ctx context.Context, h *hosted.Service) []raftlog.Damage {
 
 // Damaged counts the needed entries that a running service could not repair. A damaged state counts as one.
 func (m *Mender) Damaged(ctx context.Context, h *hosted.Service) uint64 {
-	n := uint64(len(failed(ctx, h)))
-	if m.notes.get(h.Copy).Broken {
+	unrepaired := failed(ctx, h)
+	n := uint64(len(unrepaired))
+	if m.notes.get(h.Copy).Broken || m.obstacle(h, unrepaired) != "" {
 		n++
 	}
 	return n
@@ -67,7 +68,8 @@ func (m *Mender) Condition(ctx context.Context, h *hosted.Service) (problems, wa
 	where := fmt.Sprintf("service %s on server %s", h.Name, m.Process.Name)
 	var lost []uint64
 	var waiting []raftlog.Damage
-	for _, d := range failed(ctx, h) {
+	unrepaired := failed(ctx, h)
+	for _, d := range unrepaired {
 		if d.Waits == "" {
 			lost = append(lost, d.Index)
 		} else {
@@ -84,11 +86,17 @@ func (m *Mender) Condition(ctx context.Context, h *hosted.Service) (problems, wa
 	if len(waiting) > 0 {
 		problems = append(problems, fmt.Sprintf("%s has %s whose repair waits: %s", where, entries(uint64(len(waiting))), waiting[0].Waits))
 	}
-	if m.notes.get(h.Copy).Broken || m.Engines.Broken(h.Durability) != "" {
+	if what := m.obstacle(h, unrepaired); what != "" {
+		problems = append(problems, where+" "+brokenText+"; a start needs "+what)
+	} else if m.notes.get(h.Copy).Broken || m.Engines.Broken(h.Durability) != "" {
 		problems = append(problems, where+" "+brokenText)
 	}
 	if t, _ := m.toldOf(h.Log); t.repaired > 0 && time.Since(t.at) < warnFor {
 		warnings = append(warnings, fmt.Sprintf("%s has repaired %s; check its disk", where, entries(t.repaired)))
+	}
+	if files := m.restoredLately(); files != "" {
+		warnings = append(warnings, fmt.Sprintf("server %s has repaired a missing or damaged file: %s; check its disk, and what else writes there",
+			m.Process.Name, files))
 	}
 	return problems, warnings
 }

@@ -10,6 +10,7 @@ import (
 
 	"github.com/perdure/perdure/cluster/raftlog"
 	"github.com/perdure/perdure/internal/eventlog"
+	"github.com/perdure/perdure/realm"
 	"github.com/perdure/perdure/server/datadir"
 	"github.com/perdure/perdure/server/hosted"
 	"github.com/perdure/perdure/server/peers"
@@ -47,7 +48,8 @@ type Mender struct {
 
 	mu struct {
 		sync.Mutex
-		told map[*raftlog.Log]told // only Run changes it
+		told  map[*raftlog.Log]told // only Run changes it
+		files fileState
 	}
 }
 
@@ -61,6 +63,7 @@ type told struct {
 // New returns a mender, and makes it the source of the engines' repairs.
 func New(o Options) *Mender {
 	m := &Mender{Options: o, wake: process.NewSignal(), notes: readNotes(o.Data, o.Process.Logger)}
+	m.mu.files.reports = map[realm.Durability]raftlog.FileReport{}
 	lendCall.Serve(o.Peers, m.lend)
 	verifyCall.Serve(o.Peers, m.verifySome)
 	o.Engines.RepairFrom(m)

@@ -6,6 +6,7 @@ import (
 	"io/fs"
 	"log/slog"
 	"maps"
+	"math"
 	"os"
 	"path/filepath"
 	"sync"
@@ -16,6 +17,9 @@ import (
 
 // notesFile has a note for each copy in the data directory, as JSON.
 const notesFile = "verified.json"
+
+// ofServer is the number of no copy. Broken in its note says that a file is damaged, so the next process checks the files at once.
+const ofServer = math.MaxUint64
 
 // note is what a restart must not forget about the verification of a copy.
 type note struct {
@@ -76,7 +80,12 @@ func (n *notes) change(copyID uint64, f func(*note)) {
 func (n *notes) keep(wanted func(copyID uint64) bool) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	maps.DeleteFunc(n.mu.byCopy, func(id uint64, _ note) bool { return !wanted(id) })
+	maps.DeleteFunc(n.mu.byCopy, func(id uint64, c note) bool {
+		if id == ofServer {
+			return !c.Broken
+		}
+		return !wanted(id)
+	})
 }
 
 // save writes the file if a note has changed.

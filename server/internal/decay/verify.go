@@ -27,7 +27,7 @@ const (
 	// A server answers verifyCall after shareTime or shareBytes, so that the progress moves.
 	shareTime  = 250 * time.Millisecond
 	shareBytes = 64 << 20
-	// shareTimeout bounds that call. The last one also reads all pages.
+	// shareTimeout bounds that call. The last one also reads all pages, and the files that a start needs.
 	shareTimeout = 2 * time.Minute
 	// progressEvery is how often a client hears of the progress.
 	progressEvery = 200 * time.Millisecond
@@ -78,7 +78,13 @@ func (m *Mender) verifySome(ctx context.Context, q share) (verified, error) {
 		raftlog.SyncCheckpoints(h.Log) // the verdict leaves out the entries that no message needs, so no start may need them
 		err = h.Log.VerifyPages(func(int) error { return ctx.Err() })
 	}
-	if m.judge(h, err); err != nil && !errors.Is(err, raftlog.ErrCorrupt) {
+	m.judge(h, err)
+	if err == nil || errors.Is(err, raftlog.ErrCorrupt) {
+		var restored uint64
+		restored, err = m.verifyFiles(ctx, startNeeds(h), func(int) error { return ctx.Err() })
+		a.Repaired += restored
+	}
+	if err != nil {
 		a.Unverified = fault.Plain(err)
 	}
 	a.Next, a.Damaged = a.Until, m.Damaged(ctx, h)

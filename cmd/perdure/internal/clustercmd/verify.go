@@ -17,6 +17,7 @@ func clusterVerifyCommand(p *cli.Program) *cobra.Command {
 		Use:   "verify [CLUSTER...]",
 		Short: "Read all stored messages on all replicas, and repair damage",
 		Long: "Each replica reads its data from the disk at full speed, and gets damaged entries from the others.\n" +
+			"Its server also checks the files that its next start needs, and writes a missing or damaged one again if it can.\n" +
 			"Clients continue meanwhile. Servers do the same by themselves, slowly, about once a week.\n" +
 			"Without a CLUSTER, all are verified. The exit status is 4 if damage remains, or a replica was not read.",
 		Example: "  perdure cluster verify\n" +
@@ -60,10 +61,10 @@ func printVerification(l *layout, replicas []client.VerifiedReplica) {
 		switch {
 		case r.Unverified != "":
 			found = "not verified: " + r.Unverified
-		case r.InMemory:
-			found = "in memory, nothing to read"
 		case len(r.Problems) > 0:
 			found = "damaged; " + found
+		case r.InMemory && r.Repaired == 0:
+			found = "in memory, nothing to read"
 		default:
 			found = "whole; " + found
 		}
