@@ -1,6 +1,7 @@
 package journal
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"slices"
@@ -84,7 +85,7 @@ func (j *Journal) Restore(number uint64) (restored bool, err error) {
 	if err != nil {
 		return false, err
 	}
-	file, err := j.opts.FS.OpenReadWrite(j.path(s.name), vfs.WriteCategoryUnspecified)
+	file, err := j.openExisting(j.path(s.name))
 	if err != nil {
 		return false, err
 	}
@@ -102,6 +103,23 @@ func (j *Journal) Restore(number uint64) (restored bool, err error) {
 		return false, err
 	}
 	return true, file.SyncData()
+}
+
+// openExisting opens the file of a segment for writing. If that file was deleted a moment ago, vfs creates an empty one.
+// openExisting removes that, so the next Restore copies the segment.
+func (j *Journal) openExisting(path string) (vfs.File, error) {
+	before, err := j.opts.FS.Stat(path)
+	if err != nil {
+		return nil, err
+	}
+	file, err := j.opts.FS.OpenReadWrite(path, vfs.WriteCategoryUnspecified)
+	if err != nil {
+		return nil, err
+	}
+	if now, err := file.Stat(); err == nil && now.Size() == 0 && before.Size() > 0 {
+		return nil, errors.Join(fmt.Errorf("journal: %s was deleted during its check", path), file.Close(), j.opts.FS.Remove(path))
+	}
+	return file, nil
 }
 
 // LostName reports whether an open file was deleted, or another file has taken its path.
@@ -130,15 +148,19 @@ func (j *Journal) copyBack(number uint64) error {
 		return fmt.Errorf("%w for a copy of %d bytes", ErrNoRoom, s.size)
 	}
 	temp := j.path("new-" + s.name) // an opening ignores it
-	file, err := j.opts.FS.Create(temp, vfs.WriteCategoryUnspecified)
+	// The file system of an engine ends the process when a write fails. That would close the last way to the segment.
+	file, err := cmp.Or(j.opts.FS.Unwrap(), j.opts.FS).Create(temp, vfs.WriteCategoryUnspecified)
 	if err != nil {
 		return err
 	}
-	err = s.copyTo(file)
+	err = errors.Join(s.copyTo(file), file.Close())
 	if err == nil {
-		err = j.opts.FS.Rename(temp, j.path(s.name))
+		file, err = j.openExisting(temp)
 	}
 	if err != nil {
+		return errors.Join(err, j.opts.FS.Remove(temp))
+	}
+	if err := j.opts.FS.Rename(temp, j.path(s.name)); err != nil {
 		return errors.Join(err, file.Close(), j.opts.FS.Remove(temp))
 	}
 	j.files.Lock()

@@ -51,7 +51,7 @@ func (e *Engine) VerifyFiles(ctx context.Context, pace func(bytes int) error) (F
 	if err != nil || e.journal == nil {
 		return c.report, err
 	}
-	err = c.segments()
+	err = c.segments(e.journal.journal.Segments())
 	if err == nil {
 		err = c.pebbleFiles(ctx)
 	}
@@ -64,17 +64,21 @@ func (e *Engine) VerifyFiles(ctx context.Context, pace func(bytes int) error) (F
 	return c.report, err
 }
 
-// LacksSegments reports whether a file of the journal is deleted. It only lists a directory.
-func (e *Engine) LacksSegments() (lacks bool) {
+// RestoreSegments is the urgent part of VerifyFiles: it writes deleted segments again, at full speed. Usually it only lists a directory.
+func (e *Engine) RestoreSegments() (FileReport, error) {
 	if e.journal == nil {
-		return false
+		return FileReport{}, nil
 	}
-	err := e.journal.betweenTidyings(func() error {
-		missing, err := e.journal.journal.Unlisted()
-		lacks = len(missing) > 0
-		return err
-	})
-	return err == nil && lacks
+	missing, err := e.journal.journal.Unlisted()
+	if len(missing) == 0 {
+		return FileReport{}, err
+	}
+	c := &fileCheck{Engine: e, pace: func(int) error { return nil }}
+	err = c.directory()
+	if err == nil && !c.report.Displaced {
+		err = c.segments(missing)
+	}
+	return c.report, err
 }
 
 // Inconclusive reports whether the error of a check says nothing about its file.
@@ -105,10 +109,10 @@ func (c *fileCheck) enter(path string, restored bool, err error) error {
 // data returns the directory of Pebble.
 func (d *disk) data() string { return d.PathJoin(d.opts.Dir, dataDir) }
 
-// heldLock is a lock that knows its file.
+// heldLock is a lock that knows its file and its directory.
 type heldLock struct {
 	io.Closer
-	file vfs.FileInfo // nil if the system has not told
+	file, dir vfs.FileInfo // nil if the system has not told
 }
 
 // Lock implements vfs.FS.
@@ -118,7 +122,8 @@ func (d *disk) Lock(path string) (io.Closer, error) {
 		return nil, err
 	}
 	file, _ := d.Stat(path)
-	return heldLock{lock, file}, nil
+	dir, _ := d.Stat(d.PathDir(path))
+	return heldLock{lock, file, dir}, nil
 }
 
 // directory checks that the engine's path still leads to its directory. Otherwise a repair could overwrite the files of another process.
@@ -129,7 +134,11 @@ func (c *fileCheck) directory() error {
 	}
 	_, err := fs.Stat(path)
 	held, _ := c.lock.(heldLock)
-	if named, _ := fs.Stat(fs.PathJoin(c.opts.Dir, lockFile)); named != nil && held.file != nil && journal.OtherFile(named, held.file) {
+	replaced := func(path string, was vfs.FileInfo) bool {
+		now, _ := fs.Stat(path)
+		return now != nil && was != nil && journal.OtherFile(now, was)
+	}
+	if replaced(c.opts.Dir, held.dir) || replaced(fs.PathJoin(c.opts.Dir, lockFile), held.file) {
 		err = errors.New("another directory has taken its place")
 	}
 	c.report.Displaced = err != nil

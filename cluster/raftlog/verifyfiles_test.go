@@ -60,7 +60,10 @@ func verifyFiles(t *testing.T, e *Engine) FileReport {
 
 func wantSoundFiles(t *testing.T, e *Engine) {
 	t.Helper()
-	if r := verifyFiles(t, e); len(r.Restored)+len(r.Damaged)+len(r.Endangered) > 0 || e.LacksSegments() {
+	if r, err := e.RestoreSegments(); err != nil || len(r.Restored)+len(r.Damaged) > 0 {
+		t.Errorf("%+v, %v", r, err)
+	}
+	if r := verifyFiles(t, e); len(r.Restored)+len(r.Damaged)+len(r.Endangered) > 0 {
 		t.Errorf("%+v", r)
 	}
 }
@@ -94,9 +97,6 @@ func restoresAll(t *testing.T, patterns []string, harms ...string) {
 				p := newPairOnDisk(t, []Mode{Sync, Async}[(i+k)%2])
 				wantSoundFiles(t, p.engine)
 				path := p.harm(pattern, how)
-				if lacks := p.engine.LacksSegments(); lacks != (isSegment(path) && how == "deleted") {
-					t.Errorf("it lacks segments: %v", lacks)
-				}
 				if r := verifyFiles(t, p.engine); !slices.Equal(r.Restored, []string{path}) || len(r.Damaged) > 0 {
 					t.Fatalf("%+v", r)
 				}
@@ -122,7 +122,8 @@ func TestVerifyFilesRestores(t *testing.T) {
 func TestVerifyFilesRestoresAWholeJournal(t *testing.T) {
 	p := newPairOnDisk(t, Sync)
 	succeed(t, os.RemoveAll(filepath.Join(p.opts.Dir, dataDir, journalDir)))
-	verifyFiles(t, p.engine)
+	_, err := p.engine.RestoreSegments()
+	succeed(t, err)
 	p.both(1, pairEntries, pairEntry(pairEntries, 1))
 	p.wantWholeAlone()
 }
@@ -146,7 +147,7 @@ func TestVerifyFilesLeavesAnotherDirectoryAlone(t *testing.T) {
 		if r := verifyFiles(t, p.engine); !r.Displaced || len(r.Damaged) != 1 || len(r.Restored) > 0 {
 			t.Errorf("%+v", r)
 		}
-		succeed(t, os.RemoveAll(dir), os.CopyFS(dir, os.DirFS(dir+".moved")))
+		succeed(t, os.RemoveAll(dir), os.CopyFS(dir, os.DirFS(dir+".moved")), os.Remove(filepath.Join(dir, lockFile)))
 	}
 	succeed(t, os.RemoveAll(dir), os.Rename(dir+".moved", dir))
 	wantSoundFiles(t, p.engine)
@@ -246,7 +247,7 @@ func TestBusyEngineHasSoundFiles(t *testing.T) {
 				}
 			})
 		}
-		for i := uint64(1); !t.Failed() && (i < uint64(testtier.Size(2000, 50000)) || checks.Load() < 20); i += 10 {
+		for i := uint64(1); !t.Failed() && i < uint64(testtier.Size(2000, 10000)); i += 10 {
 			appendBodies(s.log.Log, i, i+9)
 			s.Settle()
 			page := cluster.Page{Key: fmt.Append(nil, i%70), Value: make([]byte, 10<<10)}

@@ -35,13 +35,13 @@ func (s *journalShelf) betweenTidyings(f func() error) error {
 const headerCost = 16 << 10
 
 // segments checks the names and headers of segments.
-func (c *fileCheck) segments() error {
+func (c *fileCheck) segments(numbers []uint64) error {
 	s := c.journal
 	dir := c.disk.PathJoin(c.disk.data(), journalDir)
 	if err := s.whileOpen(func() error { return makeDir(c.opts.FS, dir) }); err != nil {
 		return c.enter(dir, false, err)
 	}
-	for _, n := range s.journal.Segments() {
+	for _, n := range numbers {
 		restored := false
 		err := s.betweenTidyings(func() (err error) {
 			restored, err = s.journal.Restore(n)

@@ -53,6 +53,7 @@ func (m *Mender) RunVerify(ctx context.Context) {
 			continue
 		}
 		looked = time.Now()
+		m.restoreSegments()
 		m.syncCheckpoints()
 		m.notes.keep(m.exists)
 		m.notes.save()
@@ -66,7 +67,7 @@ func (m *Mender) RunVerify(ctx context.Context) {
 	}
 }
 
-// slowly returns a function that holds a reader to stepBytes in stepEvery. It syncs the checkpoints meanwhile, as RunVerify would.
+// slowly returns a function that holds a reader to stepBytes in stepEvery. It does the urgent work of RunVerify meanwhile.
 func (m *Mender) slowly(ctx context.Context) func(bytes int) error {
 	unpaced, synced := 0, time.Now()
 	return func(bytes int) error {
@@ -76,6 +77,7 @@ func (m *Mender) slowly(ctx context.Context) func(bytes int) error {
 		}
 		if time.Since(synced) >= lookEvery {
 			synced = time.Now()
+			m.restoreSegments()
 			m.syncCheckpoints()
 		}
 		return ctx.Err()
@@ -134,14 +136,8 @@ func (m *Mender) step(ctx context.Context, h *hosted.Service) (ended bool) {
 		m.notes.change(h.Copy, func(to *note) { to.Due, to.Next, to.Until = n.Due, v.Next, n.Until })
 		return false
 	}
-	if unpaced := 0; err == nil {
-		err = h.Log.VerifyPages(func(bytes int) error {
-			if unpaced += bytes; unpaced >= stepBytes {
-				unpaced = 0
-				process.Pause(ctx, stepEvery)
-			}
-			return ctx.Err()
-		})
+	if err == nil {
+		err = h.Log.VerifyPages(m.slowly(ctx))
 	}
 	if ctx.Err() != nil || errors.Is(err, raftlog.ErrClosed) {
 		return true // the pass continues later

@@ -26,7 +26,7 @@ const filesAgain = 10 * time.Minute
 
 // fileState is what the checks of files have found.
 type fileState struct {
-	reports  map[realm.Durability]raftlog.FileReport // the last complete one of each engine
+	reports  map[realm.Durability]raftlog.FileReport // the verdict on each engine
 	restored string                                  // names the files of the last repair
 	at       time.Time                               // of that repair
 }
@@ -56,6 +56,17 @@ func (m *Mender) verifyFiles(ctx context.Context, modes []realm.Durability, pace
 		m.keepReport(d, before, r)
 	}
 	return restored, nil
+}
+
+// restoreSegments writes deleted segments again. They cannot wait for a check of all files: their records end with this process.
+func (m *Mender) restoreSegments() {
+	for d, engine := range m.Engines.Opened() {
+		r, _ := engine.RestoreSegments() // the next look tries again
+		m.tellRestored(r.Restored)
+		if before := m.reportOf(d); hasDamage(r) && !hasDamage(before) {
+			m.keepReport(d, before, r)
+		}
+	}
 }
 
 // verifySmallFiles adds the files outside the engines to a report. A start can do without the others there.
@@ -157,11 +168,9 @@ func (m *Mender) restoredLately() string {
 // filesDue reports whether the check of the files in the background must begin. last is when the previous one ended, or zero.
 func (m *Mender) filesDue(started, last time.Time) bool {
 	damaged := m.notes.get(ofServer).Broken
-	for d, engine := range m.Engines.Opened() {
+	for d := range datadir.Modes {
 		if hasDamage(m.reportOf(d)) {
 			damaged = true
-		} else if engine.LacksSegments() { // the records end with this process
-			return true
 		}
 	}
 	switch {
