@@ -70,7 +70,7 @@ const pebbleFormat pebble.FormatMajorVersion = 24
 // options returns Pebble's settings.
 func (s *pebbleShelf) options() *pebble.Options {
 	o := &pebble.Options{
-		FS:                 s.disk,
+		FS:                 &s.disk.witness,
 		FormatMajorVersion: pebbleFormat,
 		Logger:             &pebbleLogger{opts: s.disk.opts},
 		MemTableSize:       s.disk.opts.MemTableBytes,
@@ -98,6 +98,7 @@ func (s *pebbleShelf) options() *pebble.Options {
 	for i := range o.Levels {
 		o.Levels[i].BlockSize = 32 << 10
 	}
+	o.MaxManifestFileSize = manifestBytes
 	// Clients compress batches if that is worthwhile.
 	o.ApplyCompressionSettings(func() pebble.DBCompressionSettings { return pebble.DBCompressionNone })
 	logger := s.disk.opts.Logger
