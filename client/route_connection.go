@@ -14,14 +14,8 @@ import (
 	"google.golang.org/grpc/metadata"
 )
 
-const (
-	// callsOfConnection is how many calls and streams one connection carries. A server
-	// takes 4,096, and further ones would wait until others end. The difference leaves
-	// room for streams whose end the server has not noticed yet.
-	callsOfConnection = 4000
-	// spareIdle is how long a further connection stays open without use.
-	spareIdle = time.Minute
-)
+// spareIdle is how long a further connection stays open without use.
+const spareIdle = time.Minute
 
 // connection carries the calls and streams to one server. It is a single gRPC
 // connection unless that is full: then it opens another.
@@ -33,6 +27,7 @@ type connection struct {
 	detour  detour
 	// outdated says that the server lacks a promotion that the client knows; see sites.
 	outdated atomic.Bool
+	capacity atomic.Int32 // of the line that has learned its own last, or 0
 
 	ctx      context.Context // ends with Close
 	stop     context.CancelFunc
@@ -57,13 +52,14 @@ type connection struct {
 type line struct {
 	transport
 	calls    int
+	capacity atomic.Int32  // the most calls; 0 before it has connected
 	renewing bool          // a goroutine renews the token of its streams
 	expires  time.Time     // of the certificate that it has shown
 	unused   chan struct{} // nil while it takes new calls; closed when the last one has ended
 }
 
 // opener is router.newTransport.
-type opener func(address string, creds credentials.TransportCredentials, idle time.Duration) (transport, error)
+type opener func(address string, creds credentials.TransportCredentials, idle time.Duration, streams func(int)) (transport, error)
 
 // newConnection returns a connection that connects when it is used.
 func newConnection(address string, cfg *clientConfig, open opener) (*connection, error) {
@@ -87,7 +83,7 @@ func (c *connection) newLine(idle time.Duration) (*line, error) {
 		shown = func(expires time.Time) { c.noteCertificate(l, expires) }
 	}
 	var err error
-	l.transport, err = c.open(c.address, c.cfg.credentials(shown), idle)
+	l.transport, err = c.open(c.address, c.cfg.credentials(shown), idle, func(streams int) { c.noteStreams(l, streams) })
 	return l, err
 }
 
@@ -136,6 +132,7 @@ func (c *connection) Invoke(ctx context.Context, method string, args, reply any,
 	if err != nil {
 		return err
 	}
+	c.awaitCapacity(ctx)
 	l, err := c.take()
 	if err != nil {
 		return err
@@ -149,6 +146,7 @@ func (c *connection) NewStream(ctx context.Context, desc *grpc.StreamDesc, metho
 	if err != nil {
 		return nil, err
 	}
+	c.awaitCapacity(ctx)
 	l, err := c.take()
 	if err != nil {
 		return nil, err
@@ -182,7 +180,7 @@ func (c *connection) take() (*line, error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	for _, l := range c.mu.lines {
-		if l.calls < callsOfConnection || c.mu.closed { // gRPC says that it is closed
+		if c.hasRoom(l) || c.mu.closed { // gRPC says that it is closed
 			l.calls++
 			return l, nil
 		}

@@ -59,7 +59,8 @@ type transport interface {
 }
 
 // newTransport returns a transport to a server. Unless idle is 0, it disconnects after that time without calls.
-func (r *router) newTransport(address string, creds credentials.TransportCredentials, idle time.Duration) (transport, error) {
+// It passes the peer's limit of streams to streams.
+func (r *router) newTransport(address string, creds credentials.TransportCredentials, idle time.Duration, streams func(int)) (transport, error) {
 	connect := grpc.ConnectParams{
 		Backoff:           backoff.Config{BaseDelay: firstPause, Multiplier: pauseGrowth, Jitter: 0.3, MaxDelay: longestPause},
 		MinConnectTimeout: openTimeout,
@@ -72,11 +73,11 @@ func (r *router) newTransport(address string, creds credentials.TransportCredent
 				Append: perdurepb.Append, Unmarshal: perdurepb.Codec().Unmarshal, PingAfter: pingAfter, PingTimeout: pingTimeout,
 				StreamWindow: int(r.cfg.streamWindow), ConnectionWindow: connWindow, MaxReceive: maxFrame, MaxHeaderList: maxHeaders,
 			},
-			Dial: r.dial, Credentials: creds, Connect: connect, MaxSend: maxFrame, IdleTimeout: idle,
+			Dial: r.dial, Credentials: creds, Connect: connect, MaxSend: maxFrame, IdleTimeout: idle, Streams: streams,
 		}), nil
 	}
 	return grpc.NewClient("passthrough:///"+address,
-		grpc.WithContextDialer(r.dial), grpc.WithTransportCredentials(creds), grpc.WithConnectParams(connect), grpc.WithIdleTimeout(idle),
+		grpc.WithContextDialer(r.dial), grpc.WithTransportCredentials(&streamsWatch{creds, streams}), grpc.WithConnectParams(connect), grpc.WithIdleTimeout(idle),
 		grpc.WithNoProxy(),
 		grpc.WithDisableRetry(), // a stream is resumed above it, batches are not kept twice
 		grpc.WithStaticStreamWindowSize(r.cfg.streamWindow), grpc.WithStaticConnWindowSize(connWindow),

@@ -30,6 +30,9 @@ type ClientOptions struct {
 	MaxSend int
 	// IdleTimeout is how long the client stays connected after its last call; 0: for ever.
 	IdleTimeout time.Duration
+	// Streams, if set, learns how many streams the server takes: before a connection is ready, and after each change.
+	// It must not block, and must not call the client.
+	Streams func(most int)
 }
 
 // Client makes calls to one address. It implements [grpc.ClientConnInterface], and has the states of a [grpc.ClientConn].

@@ -35,10 +35,11 @@ type clientConn struct {
 	settled chan struct{} // closed when the attempt to connect has succeeded or failed
 	adopted bool          // it has succeeded
 	retired bool          // it takes no more streams
+	told    int           // what ClientOptions.Streams has learned last, or -1
 }
 
 func newClientConn(life context.Context, owner *Client, nc net.Conn, socket *Socket, info credentials.AuthInfo) *clientConn {
-	c := &clientConn{owner: owner, life: life, scheme: "http", settled: make(chan struct{})}
+	c := &clientConn{owner: owner, life: life, scheme: "http", told: -1, settled: make(chan struct{})}
 	if _, secured := info.(credentials.TLSInfo); secured {
 		c.scheme = "https"
 	}
@@ -145,6 +146,10 @@ func (c *clientConn) retire() {
 }
 
 func (c *clientConn) changed() {
+	if report := c.owner.options.Streams; report != nil && c.greeted && !c.retired && c.told != c.peerStreams {
+		c.told = c.peerStreams
+		report(c.told)
+	}
 	if !c.adopted && !c.retired {
 		if c.adopted = c.err == nil; c.adopted {
 			c.owner.adopt(c)
