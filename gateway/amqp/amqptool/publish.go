@@ -163,7 +163,8 @@ func (q *copiesQuestion) answer(h *vhost.Host) (a copiesAnswer, err error) {
 		if err != nil {
 			return
 		}
-		ids := m.Queues(t)
+		var ids []string
+		ids, err = m.Queues(t)
 		for _, id := range ids {
 			a.Queues = append(a.Queues, t.QueueByID(id).Name)
 		}

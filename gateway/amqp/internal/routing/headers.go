@@ -28,6 +28,7 @@ func newFilter(args wire.Table) filter {
 			f.fields = append(f.fields, wire.Field{Name: name, Value: v.Plain()})
 		}
 	}
+	f.fields = slices.Clone(f.fields) // without the spare capacity
 	return f
 }
 

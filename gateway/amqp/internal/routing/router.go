@@ -28,20 +28,55 @@ type Binding struct {
 	Target Target
 }
 
+// Bytes returns about how much memory a router takes for the binding, in any type of exchange.
+func (b Binding) Bytes() int64 {
+	n := bindingBytes + int64(len(b.Key))
+	for range b.Args.All() {
+		n += argumentBytes
+	}
+	return n
+}
+
+// The parts of [Binding.Bytes].
+const (
+	bindingBytes  = 224
+	argumentBytes = 48
+)
+
 // targets counts the bindings of each target. Bindings that differ only in what their exchange ignores share a place.
-type targets map[Target]int
+// Most keys have one target, and need no map.
+type targets struct {
+	one    Target
+	count  int // of one, which is then not among the others
+	others map[Target]int
+}
 
 func (t *targets) add(to Target, n int) {
-	if *t == nil {
-		*t = targets{}
+	switch {
+	case t.count > 0 && t.one == to, t.empty():
+		t.one, t.count = to, max(t.count+n, 0)
+	case t.others[to]+n <= 0:
+		delete(t.others, to)
+	case t.others == nil:
+		t.others = map[Target]int{to: n}
+	default:
+		t.others[to] += n
 	}
-	if (*t)[to] += n; (*t)[to] <= 0 {
-		delete(*t, to)
+	if t.count == 0 {
+		t.one = Target{}
+	}
+	if len(t.others) == 0 {
+		t.others = nil
 	}
 }
 
+func (t targets) empty() bool { return t.count == 0 && len(t.others) == 0 }
+
 func (t targets) appendTo(dst []Target) []Target {
-	for to := range t {
+	if t.count > 0 {
+		dst = append(dst, t.one)
+	}
+	for to := range t.others {
 		dst = append(dst, to)
 	}
 	return dst
@@ -79,7 +114,7 @@ func (r *Router) count(b Binding, n int) {
 	switch x := r.exchanges[b.Source]; {
 	case x == nil:
 	case x.kind == Topic:
-		x.patterns.count(words(b.Key, nil), b.Target, n)
+		x.patterns.count(pathOf(b.Key), b.Target, n)
 	case x.kind == Headers && n > 0:
 		x.filters[b] = newFilter(b.Args)
 	case x.kind == Headers:
@@ -89,7 +124,8 @@ func (r *Router) count(b Binding, n int) {
 			b.Key = ""
 		}
 		t := x.byKey[b.Key]
-		if t.add(b.Target, n); len(t) == 0 {
+		t.add(b.Target, n)
+		if t.empty() {
 			delete(x.byKey, b.Key)
 		} else {
 			x.byKey[b.Key] = t
@@ -97,21 +133,30 @@ func (r *Router) count(b Binding, n int) {
 	}
 }
 
-// Route appends to an empty dst the ids of the queues that get a message, ascending and each once. keys are its routing keys, each once.
-func (r *Router) Route(dst []string, name string, keys []string, headers wire.Table) []string {
+// Route returns the ids of the queues that get a message, ascending and each once. keys are its routing keys, each once.
+// It returns none if it exceeds the budget. nil stands for a new budget.
+func (r *Router) Route(budget *Budget, name string, keys []string, headers wire.Table) (dst []string) {
+	if budget == nil {
+		budget = new(Budget)
+	}
 	seen := map[string]bool{}
 	var values map[string]wire.Value
 	for next := append(make([]Target, 0, 8), Target{name, true}); len(next) > 0; {
 		to := next[len(next)-1]
-		if next = next[:len(next)-1]; !to.Exchange {
+		next = next[:len(next)-1]
+		if !to.Exchange {
 			dst = append(dst, to.Name)
 			continue
 		}
 		if x := r.exchanges[to.Name]; x != nil && !seen[to.Name] {
-			if seen[to.Name] = true; x.kind == Headers && values == nil {
+			seen[to.Name] = true
+			if x.kind == Headers && values == nil {
 				values = plainValues(headers)
 			}
-			next = x.match(next, keys, values)
+			next = x.match(next, keys, values, budget)
+			if budget.Exceeded() {
+				return nil
+			}
 		}
 	}
 	slices.Sort(dst)
@@ -119,20 +164,21 @@ func (r *Router) Route(dst []string, name string, keys []string, headers wire.Ta
 }
 
 // match appends the targets of the bindings that match, or else the alternate exchange.
-func (x *exchange) match(dst []Target, keys []string, headers map[string]wire.Value) []Target {
+func (x *exchange) match(dst []Target, keys []string, headers map[string]wire.Value, budget *Budget) []Target {
 	before := len(dst)
 	switch x.kind {
 	case Fanout:
 		dst = x.byKey[""].appendTo(dst)
 	case Direct:
+		budget.spend(lookupSteps * len(keys))
 		for _, key := range keys {
 			dst = x.byKey[key].appendTo(dst)
 		}
 	case Topic:
-		dst = x.patterns.match(dst, keys)
+		dst = x.patterns.match(dst, keys, budget)
 	case Headers:
 		for b, f := range x.filters {
-			if f.accepts(headers) {
+			if budget.spend(1+len(f.fields)) && f.accepts(headers) {
 				dst = append(dst, b.Target)
 			}
 		}

@@ -142,7 +142,7 @@ func TestAgainstNaiveMatcher(t *testing.T) {
 			r.Unbind(b)
 		}
 		for name, x := range r.exchanges {
-			if len(x.byKey)+len(x.filters)+len(x.patterns.next)+len(x.patterns.targets) > 0 {
+			if len(x.byKey)+len(x.filters)+len(x.patterns.next) > 0 || !x.patterns.targets.empty() {
 				t.Errorf("seed %d: %s keeps %+v without bindings", seed, name, x)
 			}
 		}

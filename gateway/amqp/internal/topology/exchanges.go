@@ -190,6 +190,10 @@ func (e *Editor) Bind(b routing.Binding, by Owner) error {
 	if err := e.room(b.Args); err != nil {
 		return err
 	}
+	if e.routerBytes+b.Bytes() > MaxRouterBytes {
+		return wire.Errorf(wire.PreconditionFailed, "the bindings of vhost '%s' have reached their limit of %d MiB for routing; "+
+			"delete some, give them fewer arguments, or use more virtual hosts", e.name, MaxRouterBytes>>20)
+	}
 	e.put("b/"+e.newID(), encode(bindingMembers(&b)))
 	return nil
 }

@@ -5,6 +5,9 @@ const (
 	MaxQueues = 100_000
 	// MaxBytes bounds all entries together. Each counts with its size and entryCost, so about 450,000 bindings fit.
 	MaxBytes = 256 << 20
+	// MaxRouterBytes bounds what the router builds for all bindings. It refuses only new bindings: release 0.4.0 may have stored more,
+	// and the consumers of such a topology must still begin.
+	MaxRouterBytes = 128 << 20
 	// MaxArguments bounds the table of one queue, exchange or binding.
 	MaxArguments = 64 << 10
 	// MaxPriority is the highest x-max-priority, as in RabbitMQ. A realm of level 2 allows only 31.

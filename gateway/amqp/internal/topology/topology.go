@@ -46,7 +46,9 @@ type Topology struct {
 	name    string
 	entries map[string]string
 	bytes   int64
-	router  routing.Router
+
+	router      routing.Router
+	routerBytes int64 // of all bindings
 
 	doors     map[string]*Door
 	exchanges map[string]*Exchange // by name
@@ -209,6 +211,11 @@ func (t *Topology) listBinding(id string, b routing.Binding, present bool) {
 	place(t.bound, b, id, present)
 	t.from.set(b.Source, id, present)
 	t.to.set(b.Target, id, present)
+	if present {
+		t.routerBytes += b.Bytes()
+	} else {
+		t.routerBytes -= b.Bytes()
+	}
 	t.route(b, present)
 }
 

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/perdure/perdure/client"
+	"github.com/perdure/perdure/gateway/amqp/internal/routing"
 	"github.com/perdure/perdure/gateway/amqp/internal/topology"
 	"github.com/perdure/perdure/gateway/amqp/internal/wire"
 	"github.com/perdure/perdure/internal/tray"
@@ -81,7 +82,7 @@ func (h *Host) letterOf(x *openTray, s client.Stored) (*letter, error) {
 }
 
 // route returns the ids of the queues that should get the letter now. It follows a new dead letter exchange of the letter's queue.
-func (l *letter) route(t *topology.Topology) []string {
+func (l *letter) route(budget *routing.Budget, t *topology.Topology) []string {
 	if l.shared || l.nowhere {
 		return nil
 	}
@@ -97,7 +98,7 @@ func (l *letter) route(t *topology.Topology) []string {
 		return nil
 	}
 	deaths := slices.Collect(l.Headers.Get("x-death").Items())
-	return slices.DeleteFunc(l.Queues(t), func(id string) bool { return cycles(deaths, t.QueueByID(id).Name) })
+	return slices.DeleteFunc(l.queuesWithin(budget, t), func(id string) bool { return cycles(deaths, t.QueueByID(id).Name) })
 }
 
 // copiesFor returns what the store needs to put the letter into trays. Its route has so many queues.

@@ -9,6 +9,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/perdure/perdure/client"
+	"github.com/perdure/perdure/gateway/amqp/internal/routing"
 	"github.com/perdure/perdure/gateway/amqp/internal/topology"
 	"github.com/perdure/perdure/gateway/amqp/internal/wire"
 	"github.com/perdure/perdure/message"
@@ -101,10 +102,23 @@ func (m *Message) keys() []string {
 	return slices.Compact(keys)
 }
 
+var errCostlyRoute = wire.Errorf(wire.PreconditionFailed, "the route of the message takes more than %d steps; "+
+	"use fewer keys in CC and BCC, shorter keys, or fewer bindings with #", routing.MaxSteps)
+
 // Queues returns the ids of the queues that get the message. It needs Parse.
-func (m *Message) Queues(t *topology.Topology) []string {
+func (m *Message) Queues(t *topology.Topology) ([]string, error) {
+	var budget routing.Budget
+	queues := m.queuesWithin(&budget, t)
+	if budget.Exceeded() {
+		return nil, errCostlyRoute
+	}
+	return queues, nil
+}
+
+// queuesWithin is Queues for messages that share a budget. It returns none if that is exceeded.
+func (m *Message) queuesWithin(budget *routing.Budget, t *topology.Topology) []string {
 	gone := func(id string) bool { return !t.Alive(id) } // only if an administrator has edited the map
-	return slices.DeleteFunc(t.Router().Route(nil, m.Exchange, m.keys(), m.Headers), gone)
+	return slices.DeleteFunc(t.Router().Route(budget, m.Exchange, m.keys(), m.Headers), gone)
 }
 
 // Copy is a message as a store takes it.

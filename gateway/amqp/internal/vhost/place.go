@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/perdure/perdure/client"
+	"github.com/perdure/perdure/gateway/amqp/internal/routing"
 	"github.com/perdure/perdure/gateway/amqp/internal/topology"
 	"github.com/perdure/perdure/internal/tray"
 )
@@ -25,18 +26,19 @@ type placement struct {
 }
 
 // plan decides where a letter goes that is new, or has had no route.
-func (m *mover) plan(t *topology.Topology, l *letter) placement {
+// A letter cannot be refused. So if its route exceeds the budget, it waits for other bindings, whatever its queue promises.
+func (m *mover) plan(budget *routing.Budget, t *topology.Topology, l *letter) placement {
 	p := placement{letter: l}
 	if l.in != nil && l.in.pass != l.pass { // a new route may concern earlier letters too
 		p.stays = true
 		return p
 	}
-	p.queues = l.route(t)
-	waits := tray.Tray{FromID: l.origin.FromID, From: l.origin.From, Kept: l.origin.Kept}
+	p.queues = l.route(budget, t)
+	waits := tray.Tray{FromID: l.origin.FromID, From: l.origin.From, Kept: l.origin.Kept || budget.Exceeded()}
 	switch {
 	case l.in != nil && len(p.queues) == 0:
-		p.stays = l.origin.Kept || t.QueueByID(l.origin.ToID) == nil // a promotion may have lost the target, so its letters must stay
-	case l.in == nil && l.origin.Kept && (len(p.queues) == 0 || m.stacks[stackKey{from: waits.FromID}].hasWork()):
+		p.stays = waits.Kept || t.QueueByID(l.origin.ToID) == nil // a promotion may have lost the target, so its letters must stay
+	case l.in == nil && waits.Kept && (len(p.queues) == 0 || m.stacks[stackKey{from: waits.FromID}].hasWork()):
 		p.queues, p.trays = nil, []tray.Tray{waits}
 	default:
 		var open []string
@@ -56,7 +58,10 @@ func (m *mover) plan(t *topology.Topology, l *letter) placement {
 // place carries out the plans for letters, in their order. It returns an error that is not the fault of one new letter.
 func (m *mover) place(letters []*letter) error {
 	for diverted := false; ; {
-		plans := m.plans(letters)
+		plans, ok := m.plans(letters)
+		if !ok {
+			return m.placeHalves(letters)
+		}
 		if len(plans) == 0 {
 			return nil
 		}
@@ -73,10 +78,7 @@ func (m *mover) place(letters []*letter) error {
 		case refusing != "" && !m.full[refusing] && (m.usesTrays() || len(letters) == 1):
 			m.full[refusing] = true
 		case len(letters) > 1:
-			if err := m.place(letters[:len(letters)/2]); err != nil {
-				return err
-			}
-			return m.place(letters[len(letters)/2:])
+			return m.placeHalves(letters)
 		case !diverted && m.usesTrays() && !errors.Is(err, client.ErrConflict):
 			diverted = true
 			for _, id := range plans[0].queues {
@@ -96,26 +98,39 @@ func (m *mover) place(letters []*letter) error {
 	}
 }
 
-// plans returns the placements of those letters that can leave their durable.
-func (m *mover) plans(letters []*letter) (plans []placement) {
+func (m *mover) placeHalves(letters []*letter) error {
+	if err := m.place(letters[:len(letters)/2]); err != nil {
+		return err
+	}
+	return m.place(letters[len(letters)/2:])
+}
+
+// plans returns the placements of those letters that can leave their durable. It reports false if several letters exceed one budget together.
+func (m *mover) plans(letters []*letter) (plans []placement, ok bool) {
+	var budget routing.Budget
 	m.View(func(t *topology.Topology) {
 		m.arrange(t)
 		for _, l := range letters {
-			if !l.done {
-				plans = append(plans, m.plan(t, l))
+			if !l.done && !budget.Exceeded() {
+				plans = append(plans, m.plan(&budget, t, l))
 			}
 		}
 	})
+	if budget.Exceeded() && len(letters) > 1 {
+		return nil, false
+	}
 	return slices.DeleteFunc(plans, func(p placement) bool {
 		switch {
 		case len(p.trays) == 0 || p.in != nil || m.usesTrays():
+		case budget.Exceeded():
+			m.giveBack(p.letter, errCostlyRoute)
 		case len(p.queues) == 0:
 			m.giveBack(p.letter, errNoRoute)
 		default:
 			m.giveBack(p.letter, client.ErrStoreFull)
 		}
 		return p.done || p.stays
-	})
+	}), true
 }
 
 // concernsAll reports whether any other letter would have met an error too.

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/perdure/perdure/client"
+	"github.com/perdure/perdure/gateway/amqp/internal/routing"
 	"github.com/perdure/perdure/gateway/amqp/internal/topology"
 	"github.com/perdure/perdure/internal/tray"
 	"github.com/perdure/perdure/message"
@@ -160,11 +161,12 @@ func (m *mover) arrange(t *topology.Topology) {
 		m.arranged = reroutes
 		m.restack(t)
 	}
+	var budget routing.Budget // beyond it, a search begins only after its rest
 	for _, k := range m.stacks {
 		if k.target != nil || k.searched == reroutes {
 			continue
 		}
-		if !k.searching && !time.Now().Before(k.rests) || changed && k.oldest != nil && len(k.oldest.route(t)) > 0 {
+		if !k.searching && !time.Now().Before(k.rests) || changed && k.oldest != nil && len(k.oldest.route(&budget, t)) > 0 {
 			k.beginSearch(reroutes)
 		}
 	}
