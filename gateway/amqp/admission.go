@@ -19,7 +19,7 @@ type admission struct {
 	mu struct {
 		sync.Mutex
 		account                  // it has a request while bytes are more than meter.FreeBytes
-		holding    bool          // the reader uses the request without the lock
+		holding    chan struct{} // while the reader or a lane uses the request without the lock; it closes the channel
 		reading    bool          // the reader waits for the socket
 		bytes      int64         // that the door has read or made room for, and not finished with
 		unfinished int64         // of these: they wait for the client, and not for the cluster
@@ -80,7 +80,7 @@ func (a *admission) keep(n, more int64) error {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	a.mu.bytes, a.mu.unfinished = a.mu.bytes+more, a.mu.unfinished+n+more
-	if r := a.mu.request; r != nil && !a.mu.holding && a.mu.bytes > r.Held() {
+	if r := a.mu.request; r != nil && a.mu.holding == nil && a.mu.bytes > r.Held() {
 		r.Count(a.mu.bytes)
 	}
 	if a.wake(); a.mu.unfinished > maxUnfinished {
@@ -115,13 +115,35 @@ func (a *admission) reserve(ctx context.Context, n int64) error {
 	return nil
 }
 
+// grow waits for room for n more bytes of a message that the door has read. It reports false if ctx has ended first.
+func (a *admission) grow(ctx context.Context, n int64) bool {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	for !a.fits(ctx, a.mu.bytes+n) {
+		if ctx.Err() != nil {
+			return false
+		}
+	}
+	a.mu.bytes += n
+	return true
+}
+
 // fits asks the meter for so many bytes in all. It releases the lock while it waits.
 func (a *admission) fits(ctx context.Context, bytes int64) bool {
 	r := a.mu.request
-	if bytes <= meter.FreeBytes || r != nil && (bytes <= r.Held()+spareBytes || r.Fits(bytes)) {
+	if bytes <= meter.FreeBytes || r != nil && (bytes <= r.Held()+spareBytes || a.mu.holding == nil && r.Fits(bytes)) {
 		return true
 	}
-	a.mu.holding = true
+	if other := a.mu.holding; other != nil {
+		a.mu.Unlock()
+		select {
+		case <-other:
+		case <-ctx.Done():
+		}
+		a.mu.Lock()
+		return false
+	}
+	a.mu.holding = make(chan struct{})
 	a.mu.Unlock()
 	var err error
 	if r == nil {
@@ -137,7 +159,9 @@ func (a *admission) fits(ctx context.Context, bytes int64) bool {
 		}
 	}
 	a.mu.Lock()
-	if a.mu.holding, a.mu.request = false, r; err != nil {
+	close(a.mu.holding)
+	a.mu.holding, a.mu.request = nil, r
+	if err != nil {
 		a.count()
 	}
 	return err == nil
@@ -146,7 +170,7 @@ func (a *admission) fits(ctx context.Context, bytes int64) bool {
 // count tells the meter that the connection holds less. The caller holds the lock.
 func (a *admission) count() {
 	switch r := a.mu.request; {
-	case r == nil || a.mu.holding:
+	case r == nil || a.mu.holding != nil:
 	case a.mu.bytes == 0:
 		a.mu.close()
 	case a.mu.bytes < r.Held():
@@ -188,14 +212,14 @@ func (a *admission) wake() {
 func (a *admission) waiting() (waits bool, progress uint64) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	return a.mu.bytes > a.mu.unfinished || a.mu.holding, a.mu.progress
+	return a.mu.bytes > a.mu.unfinished || a.mu.holding != nil, a.mu.progress
 }
 
 // stopsReader reports whether the reader waits for room.
 func (a *admission) stopsReader() bool {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	return a.mu.fewer != nil || a.mu.holding
+	return a.mu.fewer != nil || a.mu.holding != nil
 }
 
 // read reads from the socket.

@@ -38,6 +38,7 @@ type connection struct {
 	clients   clients
 	working   sync.WaitGroup // the goroutines of its lanes
 	sources   atomic.Int64   // of all lanes
+	copyBytes atomic.Int64   // that its publishes hold of the door's copyRoom
 
 	// Only the reader uses these.
 	in     *bufio.Reader
@@ -223,6 +224,9 @@ func (c *connection) tick(n int) {
 	// The reader sees no heartbeats while it waits for the output. And a channel that has failed must give its messages back.
 	if deaf := same(&p.taken, taken, &p.deaf, writes); c.heartbeat > 0 && deaf > 2*c.heartbeat && c.out.full() ||
 		deaf > deafTime && (c.ending.Load() > 0 || slices.ContainsFunc(c.lanes(), (*lane).overdue)) {
+		c.fail(errDeaf)
+	}
+	if time.Duration(p.deaf)*tickEvery > deafTime && c.out.full() && c.keepsCopiesFromOthers() { // a publish ends only when its answer has room
 		c.fail(errDeaf)
 	}
 	if quiet := same(&p.written, c.out.position(), &p.quiet, true); c.heartbeat > 0 && quiet+tickEvery >= c.heartbeat/2 {

@@ -14,6 +14,7 @@ import (
 	"github.com/perdure/perdure/gateway/amqp/internal/vhost"
 	"github.com/perdure/perdure/gateway/amqp/internal/wire"
 	"github.com/perdure/perdure/server/inproc"
+	"github.com/perdure/perdure/server/meter"
 )
 
 // door serves the connections of one listener.
@@ -27,6 +28,7 @@ type door struct {
 	numbers  atomic.Int64 // of connections
 	channels atomic.Int64 // open ones, of all connections
 	clients  sharedClients
+	copies   copyRoom
 	counts   counts
 
 	unroutables unroutables
@@ -64,6 +66,8 @@ func Open(host *inproc.Host) inproc.Door {
 	d := &door{host: host}
 	d.ctx, d.cancel = context.WithCancel(context.Background())
 	d.mu.connections, d.mu.hosts = map[int64]*connection{}, map[string]*virtualHost{}
+	_, forBodies := host.Meter().Bytes(meter.Works)
+	d.copies.most, d.copies.report = forBodies/2, host.Meter().CountAside
 	host.OnQuestion(amqpview.Gateway, d.answer)
 	host.OnScrape(d.collect)
 	host.OnBacklogs(d.collectQueues)

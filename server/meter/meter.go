@@ -32,6 +32,7 @@ type Meter struct {
 	limit  int64
 	logger *slog.Logger
 	held   atomic.Int64 // with the spare amounts of the connections
+	aside  atomic.Int64 // see CountAside
 	calls  shared       // allowance of all connections of users that have used up their own
 
 	strangers strangers
@@ -75,8 +76,11 @@ func (m *Meter) Held() int64 {
 		held -= int64(c.spare)
 		c.mu.Unlock()
 	}
-	return max(held, 0) + m.strangers.held.Load()
+	return max(held, 0) + m.strangers.held.Load() + m.aside.Load()
 }
+
+// CountAside adds bytes to Held, or subtracts them. A gateway bounds these itself, so they slow down no other client.
+func (m *Meter) CountAside(more int64) { m.aside.Add(more) }
 
 func (m *Meter) hold(n int) {
 	now := m.held.Add(int64(n))
