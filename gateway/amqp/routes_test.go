@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/perdure/perdure/gateway/amqp/internal/wire"
 )
@@ -32,7 +31,7 @@ func TestCostlyRoute(t *testing.T) {
 		ch.publish("", "work", "before")
 		ch.publishWith(method{Key: "work"}, costly, "costly")
 		ch.publish("", "work", "after")
-		time.Sleep(3 * time.Second)
+		eventually(t, "two letters have moved", func() bool { return ch.count("all") >= 2 })
 		ch.has("all", "before", "after")
 		for i := range 10 {
 			ch.call(method{ID: wire.QueueUnbind, Queue: "all", Exchange: "amq.topic", Key: pattern(i)})
