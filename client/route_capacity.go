@@ -20,6 +20,9 @@ import (
 // callsOfConnection is the most calls and streams that one line carries. A server takes 4,096.
 const callsOfConnection = 4000
 
+// maxLines bounds the sockets for one address. Further calls wait at the line that has the fewest.
+const maxLines = 128
+
 // capacityFor returns how many calls a line gets whose peer takes so many streams. The difference leaves room for
 // the renewal of a token, and for streams whose end the peer has not noticed yet.
 func capacityFor(streams int) int32 {

@@ -15,7 +15,7 @@ import (
 
 func TestLinesFollowThePeersLimitOfStreams(t *testing.T) {
 	t.Parallel()
-	for limit, lines := range map[uint32]int{10: 17, 100: 2, 4096: 1, 0: 1} { // with 0, the peer names no limit
+	for limit, lines := range map[uint32]int{2: maxLines, 10: 17, 100: 2, 4096: 1, 0: 1} { // with 0, the peer names no limit
 		for _, noLean := range []bool{false, true} {
 			synctest.Test(t, func(t *testing.T) { testLines(t, limit, noLean, lines) })
 		}
@@ -58,7 +58,7 @@ func testLines(t *testing.T, limit uint32, noLean bool, lines int) {
 		t.Fatalf("limit %d, grpc-go %v: %d lines, want %d; %.100v", limit, noLean, len(c.mu.lines), lines, err)
 	}
 	began := time.Now()
-	_ = c.greet(ctx, c.mu.lines[0]) // this peer gives no proper answer
+	_ = c.greet(ctx, c.mu.lines[(lines-1)/2]) // this peer gives no proper answer
 	if time.Since(began) >= openTimeout {
 		t.Errorf("limit %d, grpc-go %v: a full line has no room to renew its token", limit, noLean)
 	}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"crypto/rand"
 	"errors"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -184,6 +185,11 @@ func (c *connection) take() (*line, error) {
 			l.calls++
 			return l, nil
 		}
+	}
+	if len(c.mu.lines) >= maxLines {
+		l := slices.MinFunc(c.mu.lines, func(a, b *line) int { return a.calls - b.calls })
+		l.calls++
+		return l, nil
 	}
 	l, err := c.newLine(spareIdle)
 	if err != nil {
