@@ -144,6 +144,7 @@ func (a *admission) fits(ctx context.Context, bytes int64) bool {
 		return false
 	}
 	a.mu.holding = make(chan struct{})
+	a.watch(0) // the client now waits for the server
 	a.mu.Unlock()
 	var err error
 	if r == nil {
@@ -161,6 +162,7 @@ func (a *admission) fits(ctx context.Context, bytes int64) bool {
 	a.mu.Lock()
 	close(a.mu.holding)
 	a.mu.holding, a.mu.request = nil, r
+	a.watch(0)
 	if err != nil {
 		a.count()
 	}
@@ -197,7 +199,7 @@ func (a *admission) release(n int64) {
 
 // watch lets the meter end a client that is slow to send what memory waits for. The caller holds the lock.
 func (a *admission) watch(moved int) {
-	a.mu.expect(moved, a.mu.reading && a.mu.unfinished > meter.FreeBytes, true)
+	a.mu.expect(moved, a.mu.reading && a.mu.holding == nil && a.mu.unfinished > meter.FreeBytes, true)
 }
 
 func (a *admission) wake() {

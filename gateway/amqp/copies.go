@@ -4,6 +4,7 @@ import (
 	"context"
 	"slices"
 	"sync"
+	"time"
 
 	"github.com/perdure/perdure/gateway/amqp/internal/wire"
 )
@@ -31,7 +32,7 @@ type copyRoom struct {
 type copyParty struct {
 	vhost    *virtualHost
 	user     string
-	consumes bool // acknowledgements may wait behind its publishes
+	holds    bool // deliveries, whose acknowledgements may wait behind its publishes
 	confirms bool // without them, a worker can publish to a full store; see outbox
 }
 
@@ -81,20 +82,17 @@ func (r *copyRoom) takeLocked(p copyParty, n int64) bool {
 	return true
 }
 
-// await reserves n bytes. It reports false if ctx has ended first.
-func (r *copyRoom) await(ctx context.Context, by *connection, p copyParty, n int64) bool {
+// await reserves n bytes. It reports false if ctx has ended first, or if the lane has got its first delivery and so belongs to another share.
+func (r *copyRoom) await(ctx context.Context, l *lane, p copyParty, n int64) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if r.takeLocked(p, n) {
 		return true
 	}
-	s, w := r.mu.shares[p], &copyWait{by, n, make(chan struct{})}
+	s, w := r.mu.shares[p], &copyWait{l.c, n, make(chan struct{})}
 	s.waiting = append(s.waiting, w)
 	r.mu.Unlock()
-	select {
-	case <-w.granted:
-	case <-ctx.Done():
-	}
+	l.awaitGrant(ctx, w, p)
 	r.mu.Lock()
 	select {
 	case <-w.granted:
@@ -106,6 +104,28 @@ func (r *copyRoom) await(ctx context.Context, by *connection, p copyParty, n int
 	return false
 }
 
+// awaitGrant is the part of await that runs without the lock of the room.
+func (l *lane) awaitGrant(ctx context.Context, w *copyWait, p copyParty) {
+	var look <-chan time.Time
+	l.mu.Lock()
+	if !p.holds && len(l.mu.consumers) > 0 {
+		look = time.Tick(tickEvery)
+	}
+	l.mu.Unlock()
+	for {
+		select {
+		case <-w.granted:
+			return
+		case <-ctx.Done():
+			return
+		case <-look:
+			if l.party().holds {
+				return
+			}
+		}
+	}
+}
+
 // change lets a reservation grow or shrink, whether that fits or not.
 func (r *copyRoom) change(p copyParty, more int64) {
 	r.mu.Lock()
@@ -115,6 +135,9 @@ func (r *copyRoom) change(p copyParty, more int64) {
 	r.grant(s)
 	if s.used == 0 {
 		delete(r.mu.shares, p)
+		for _, other := range r.mu.shares {
+			r.grant(other)
+		}
 	}
 }
 
@@ -144,7 +167,7 @@ func (l *lane) party() *copyParty {
 	if l.mu.core.Transacting() {
 		return nil
 	}
-	return &copyParty{l.c.vhost, l.c.admission.party.User, len(l.mu.sources) > 0, l.mu.core.Confirming()}
+	return &copyParty{l.c.vhost, l.c.admission.party.User, l.mu.core.Unsettled() > 0, l.mu.core.Confirming()}
 }
 
 // reserveCopies reports whether a publish may build copies of so many bytes. It does not wait.
@@ -173,8 +196,11 @@ func (l *lane) awaitCopies(p *publish, bytes int64) error {
 		p.cost += bytes - r.bytes
 	} else {
 		l.recountCopies(p, 0)
-		if !l.c.door.copies.await(l.c.publishing(), l.c, *r.party, bytes) {
-			return errNoCopies
+		for !l.c.door.copies.await(l.c.publishing(), l, *r.party, bytes) {
+			if l.c.publishing().Err() != nil {
+				return errNoCopies
+			}
+			r.party = l.party()
 		}
 		l.c.copyBytes.Add(bytes)
 	}

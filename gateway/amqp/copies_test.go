@@ -66,6 +66,7 @@ func TestCopiesWaitForMemory(t *testing.T) {
 				var publishers []testChannel
 				for i := range 5 {
 					ch := n.channel()
+					ch.call(method{ID: wire.BasicConsume, Queue: replyTo, NoAck: true}) // that does not make it a worker
 					if confirms {
 						ch.confirms()
 					}
@@ -98,13 +99,36 @@ func TestCopiesWaitForMemory(t *testing.T) {
 	}
 }
 
+func TestWaitingChannelBecomesAWorker(t *testing.T) {
+	onFanout(t, func(_ *testing.T, n *node, ch testChannel) {
+		ch.queue("jobs")
+		ch.publish("", "jobs", "job")
+		job := ch.get("jobs")
+		n.fillUp()
+		n.channel().publish("amq.fanout", "", make([]string, 10)...)
+		worker := n.channel()
+		worker.consume("jobs")
+		worker.publish("amq.fanout", "", "result")
+		worker.on(0).expect(wire.ConnectionBlocked)
+		ch.reject(job.Tag, true)
+		worker.ack(worker.next().Tag)
+		worker.has("q0", "result")
+		ch.call(method{ID: wire.QueueDelete, Queue: "filling"})
+	})
+}
+
 // The door has read all these messages before it has routed the first one, so no later frame asks the meter.
 func TestCopiesOfATransactionCount(t *testing.T) {
 	onFanout(t, func(t *testing.T, n *node, ch testChannel) {
 		ch.call(method{ID: wire.TxSelect})
 		ch.publish("amq.fanout", "", make([]string, 12)...)
 		eventually(t, "the meter counts the copies", func() bool { return n.counted(meter.Works) >= 10*copyCost(fanQueues) })
-		ch.publish("amq.fanout", "", make([]string, 100)...)
+		giveBack := n.takeAllMemory()
+		ch.publish("amq.fanout", "", "")
+		ch.on(0).expect(wire.ConnectionBlocked)
+		time.Sleep(5 * time.Second) // the client waits for the server, and so does not stall
+		giveBack()
+		ch.publish("amq.fanout", "", make([]string, 99)...)
 		ch.call(method{ID: wire.TxCommit})
 		equal(t, "messages", ch.count("q0"), 112)
 		n.holdsNothing()
@@ -134,13 +158,16 @@ func TestClientThatDoesNotReadLosesItsCopies(t *testing.T) {
 func TestFirstPublishIsToldThatItWaits(t *testing.T) {
 	onOne(t, func(_ *testing.T, n *node) {
 		ch := n.channel()
-		_, most := n.door.host.Meter().Bytes(meter.Works)
-		for range 2 { // these take the whole room
-			r := must(n.door.connections()[0].admission.begin(meter.Works))
-			defer r.Close()
-			r.Count(most)
-		}
+		defer n.takeAllMemory()()
 		ch.announce(1 << 20)
 		ch.on(0).expect(wire.ConnectionBlocked)
 	})
+}
+
+// takeAllMemory fills the meter's room for bodies. The door must have a connection.
+func (n *node) takeAllMemory() (giveBack func()) {
+	a := &n.door.connections()[0].admission
+	halves := []*meter.Request{must(a.begin(meter.Works)), must(a.begin(meter.Works))}
+	each(halves, func(r *meter.Request) { r.Count(meter.MostBytes) })
+	return func() { each(halves, (*meter.Request).Close) }
 }
