@@ -21,7 +21,7 @@ func (r *Replica) maybeCheckpoint(now Now) error {
 		}
 		return nil
 	}
-	if !r.edges.due(now.Mono) {
+	if !r.edges.due(now.Mono, max(1, r.opts.LogDivisor)) {
 		return nil
 	}
 	return r.Checkpoint(now)

@@ -50,9 +50,9 @@ func (e *edges) behind(bytes uint64) uint64 {
 
 // due reports whether it is time for a checkpoint. Pages cost the disk as much as
 // messages do, so a checkpoint with many pages is followed by a longer pause.
-func (e *edges) due(mono int64) bool {
+func (e *edges) due(mono int64, divisor int) bool {
 	pause := int64(checkpointEvery) * int64(1+e.checkpointSize/checkpointPace)
-	return e.since >= checkpointBytes || mono-e.checkpointMono >= pause
+	return e.since*divisor >= checkpointBytes || mono-e.checkpointMono >= pause
 }
 
 func (e *edges) written(c Checkpoint, mono int64) {

@@ -78,6 +78,9 @@ type Options struct {
 	// Space reports how much room the replica's disk has; nil means enough. Any
 	// goroutine may call it, and often.
 	Space func() Space
+	// LogDivisor divides the log that the replica keeps for others, and the log between two checkpoints. It is
+	// for a log in a small memory. 0 means 1.
+	LogDivisor int
 	// Alone makes the replica the only voter, whatever its log says. So it applies all
 	// entries of its log. This serves to save the state of a group that can never have a
 	// leader again. Such a replica must not serve clients.

@@ -20,6 +20,7 @@ import (
 	"github.com/perdure/perdure/message"
 	"github.com/perdure/perdure/realm/catalog"
 	"github.com/perdure/perdure/server/guard"
+	"github.com/perdure/perdure/server/internal/memory"
 	"github.com/perdure/perdure/server/internal/proxies"
 	"github.com/perdure/perdure/server/listeners"
 	"github.com/perdure/perdure/server/ops"
@@ -67,6 +68,10 @@ type Config struct {
 	HoldLevel       bool   `mapstructure:"hold_level"`
 	TrustedProxies  string `mapstructure:"trusted_proxies"`
 	NoLeanTransport bool   `mapstructure:"no_lean_transport"`
+
+	// MemoryLimit is a size, "auto" or "off". The server refuses messages before its process reaches that limit. If it is
+	// empty, the server only warns; the command perdure server then uses "auto".
+	MemoryLimit string `mapstructure:"memory_limit"`
 
 	BackupTo    string        `mapstructure:"backup_to"`
 	BackupEvery time.Duration `mapstructure:"backup_every"`
@@ -128,6 +133,7 @@ func Flags(f *pflag.FlagSet) {
 	f.String("log-level", defaults.LogLevel, "debug, info, warn or error; also for single components, as in info,raft=debug")
 	f.String("log-format", defaults.LogFormat, "text or json")
 	f.String("trace-endpoint", "", "URL of an OTLP/HTTP collector for spans; tracing is off unless given")
+	f.String("memory-limit", "", "memory that the server may have, such as 2GiB, or off; auto unless given")
 	f.Bool("hold-level", false, "keep the way back to release 0.2.0 open: level 0 rises only by perdure realm upgrade")
 	f.Bool("no-lean-transport", false, "serve the Go client with grpc-go, like all other clients")
 	f.Bool("allow-network-filesystem", false, "allow a data directory on a network file system")
@@ -233,6 +239,9 @@ func (c *Config) validate(source func(key string) string) []error {
 	}
 	if _, err := proxies.Parse(c.TrustedProxies); err != nil {
 		bad("trusted_proxies", "%w", err)
+	}
+	if _, err := memory.ParseLimit(c.MemoryLimit); err != nil {
+		bad("memory_limit", "%w", err)
 	}
 	if err := validLogLevel(c.LogLevel); err != nil {
 		bad("log_level", "%w", err)

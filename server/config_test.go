@@ -79,6 +79,7 @@ var settings = []struct {
 	{"backup_to", func(c *Config) any { return c.BackupTo }, "", "/file", "s3://env/perdure", "/flag"},
 	{"backup_every", func(c *Config) any { return c.BackupEvery.String() }, "1h0m0s", "1s", "2s", "3s"},
 	{"backup_keep", func(c *Config) any { return strconv.Itoa(c.BackupKeep) }, "24", "1", "2", "3"},
+	{"memory_limit", func(c *Config) any { return c.MemoryLimit }, "", "1GiB", "off", "auto"},
 	{"hold_level", func(c *Config) any { return c.HoldLevel }, "false", "true", "false", "true"},
 	{"allow_network_filesystem", func(c *Config) any { return c.NetworkFS }, "false", "true", "false", "true"},
 }

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/perdure/perdure/server/inproc"
+	"github.com/perdure/perdure/server/internal/memory"
 )
 
 // Network is how a server is reached and reaches other servers. A nil function stands
@@ -37,6 +38,7 @@ type Network struct {
 	tuned struct {
 		streams int           // that may be open at once
 		step    time.Duration // of the history
+		heap    memory.Heap
 
 		now func() time.Time // by which credentials expire
 	}

@@ -90,7 +90,7 @@ type handlers struct {
 func (s *Server) openFiles() (err error) {
 	c, pr := &s.config, s.process
 	// The engine comes first, because it locks the directory.
-	if s.engines, err = datadir.OpenEngines(c.Data, c.NetworkFS, loglevel.Of(pr.Levels.Logger(), loglevel.Storage)); err != nil {
+	if s.engines, err = datadir.OpenEngines(c.Data, c.NetworkFS, pr.Memory.Limit.Divisor(), loglevel.Of(pr.Levels.Logger(), loglevel.Storage)); err != nil {
 		return err
 	}
 	if s.id, err = datadir.OpenIdentity(c.Data, c.Name); err != nil {
@@ -110,7 +110,7 @@ func (s *Server) build(ctx context.Context, network Network, core []CoreServer, 
 	wake, wakeReadOnly, elected := process.NewSignal(), process.NewSignal(), process.NewSignal()
 	s.wakeReconciler = wake
 	s.tracing = traces.Open(ctx, pr, c.TraceEndpoint)
-	s.meter = meter.New(meter.Limit, pr.LimitLog(pr.ClientLog))
+	s.meter = meter.NewDivided(pr.Memory.Limit.Divisor(), pr.LimitLog(pr.ClientLog))
 	s.streams = streaming.NewStreams(cmp.Or(network.tuned.streams, streaming.MaxStreamsInAll))
 	s.peers = peers.New(pr, c.Data)
 	s.peers.HoldLevel = c.HoldLevel
@@ -135,7 +135,7 @@ func (s *Server) build(ctx context.Context, network Network, core []CoreServer, 
 
 	saved := states.New(states.Options{
 		Server: c.Name, Dir: c.stateDir(), LogDir: c.Data, Logger: loglevel.Of(pr.Logger, loglevel.States), Events: pr.Events,
-		Realm: s.realm.Watch, Register: s.streams.Add, Go: pr.Spawn,
+		Realm: s.realm.Watch, Register: s.streams.Add, Go: pr.Spawn, Memory: &pr.Memory,
 	})
 	loads := transfer.NewStartLoads(pr, s.peers, saved, c.Load)
 	s.services = hosted.New(hosted.Options{Engines: s.engines, Peers: s.peers, Realm: s.realm})

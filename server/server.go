@@ -25,6 +25,7 @@ import (
 	"github.com/perdure/perdure/server/fault"
 	"github.com/perdure/perdure/server/guard"
 	"github.com/perdure/perdure/server/inproc"
+	"github.com/perdure/perdure/server/internal/memory"
 	"github.com/perdure/perdure/server/internal/proxies"
 	"github.com/perdure/perdure/server/listeners"
 	"github.com/perdure/perdure/server/meter"
@@ -87,6 +88,10 @@ func OpenOn(ctx context.Context, network Network, config Config, logger *slog.Lo
 	if err != nil {
 		return nil, fmt.Errorf("trusted_proxies: %w", err)
 	}
+	limit, err := memory.ParseLimit(config.MemoryLimit)
+	if err != nil {
+		return nil, fmt.Errorf("memory_limit: %w", err)
+	}
 	if config.ListenHTTP != "" && network.DataAPI == nil {
 		return nil, errors.New("listen_http: this server has no data API; start it with embedded.Open, or leave the address out")
 	}
@@ -108,6 +113,7 @@ func OpenOn(ctx context.Context, network Network, config Config, logger *slog.Lo
 	if s.process, err = process.New(ctx, config.Name, logger, config.LogLevel); err != nil {
 		return nil, err
 	}
+	s.process.Memory.Limit, s.process.Memory.Heap = limit, cmp.Or[memory.Heap](network.tuned.heap, memory.ProcessHeap{})
 	s.process.Events.Add(eventlog.ServerStarted, "", "%s has started (version %s)", config.Name, BuildVersion())
 	var open []net.Listener
 	defer func() {

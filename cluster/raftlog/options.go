@@ -54,6 +54,8 @@ type Options struct {
 	// MemTableBytes is the size of one Pebble memtable. After a crash, an opening has
 	// to read that much of Pebble's log again. Default 16 MiB.
 	MemTableBytes uint64
+	// Divisor divides the defaults of these two sizes, and the checkpoints that may wait. It is for a small memory. Default 1.
+	Divisor int
 	// AllowNetworkFS accepts a directory on a network file system. Syncs and locks
 	// there may not do what they promise.
 	AllowNetworkFS bool
@@ -96,11 +98,12 @@ func (o *Options) setDefaults() {
 	if o.Logger == nil {
 		o.Logger = slog.New(slog.DiscardHandler)
 	}
+	o.Divisor = max(1, o.Divisor)
 	if o.CacheBytes == 0 {
-		o.CacheBytes = 128 << 20
+		o.CacheBytes = (128 << 20) / int64(o.Divisor)
 	}
 	if o.MemTableBytes == 0 {
-		o.MemTableBytes = 16 << 20
+		o.MemTableBytes = (16 << 20) / uint64(min(o.Divisor, 4)) // smaller ones cause too many flushes
 	}
 	if o.Fatal == nil {
 		o.Fatal = exit

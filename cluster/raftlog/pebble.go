@@ -87,7 +87,7 @@ func (s *pebbleShelf) options() *pebble.Options {
 		MaxOpenFiles:              1000,
 		// Pebble takes the room for its memtables from this size, and it usually has two. Without
 		// room for blocks, each look-up of a position would read several of them from a file.
-		CacheSize: 2*int64(s.disk.opts.MemTableBytes) + 8<<20,
+		CacheSize: 2*int64(s.disk.opts.MemTableBytes) + (8<<20)/int64(max(1, s.disk.opts.Divisor)),
 	}
 	// Pebble's own scheduler wakes ten times a second to see whether more compactions
 	// may run at a time. Here the limit is always one, so this scheduler looks only

@@ -5,6 +5,7 @@ import (
 	"runtime/debug"
 	"slices"
 	"strings"
+	"sync/atomic"
 )
 
 const (
@@ -18,6 +19,9 @@ const (
 
 // ballast is never touched, so it takes no memory. The collector counts it as kept.
 var ballast []byte
+
+// ballasted is its length, for other goroutines.
+var ballasted atomic.Uint64
 
 // ownLimit is the limit that Prepare has given to the runtime, or 0.
 var ownLimit int64
@@ -39,6 +43,7 @@ func Prepare(environ []string) {
 	}
 	if ballast == nil && !slices.ContainsFunc(environ, decided) {
 		ballast = make([]byte, ballastBytes)
+		ballasted.Store(ballastBytes)
 		Process.begin(baseBytes)
 		// Otherwise garbage doubles the heap, whatever the process may have. The last quarter is for the program and the kernel.
 		if ownLimit = int64(processLimit() / 4 * 3); ownLimit > 0 {

@@ -50,6 +50,8 @@ const (
 	LevelManyPriorities Level = 3
 	// LevelQuorumDefaults accepts the key quorum_defaults of a virtual host.
 	LevelQuorumDefaults Level = 3
+	// LevelMemoryGuard changes no command. From it on, servers that are short of memory refuse messages.
+	LevelMemoryGuard Level = 3
 
 	// NewestLevel is the highest level that this version knows.
 	NewestLevel Level = 3

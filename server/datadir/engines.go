@@ -26,6 +26,7 @@ const RealmMode = realm.Sync
 type Engines struct {
 	dir       string
 	networkFS bool
+	divisor   int
 	logger    *slog.Logger
 	members   members
 	opened    time.Time
@@ -41,10 +42,10 @@ type Engines struct {
 }
 
 // OpenEngines opens the engine of the realm group in dir, which locks the directory. networkFS allows a network
-// file system.
-func OpenEngines(dir string, networkFS bool, logger *slog.Logger) (*Engines, error) {
+// file system. divisor is [raftlog.Options.Divisor].
+func OpenEngines(dir string, networkFS bool, divisor int, logger *slog.Logger) (*Engines, error) {
 	e := &Engines{
-		dir: dir, networkFS: networkFS, logger: logger, opened: time.Now(),
+		dir: dir, networkFS: networkFS, divisor: divisor, logger: logger, opened: time.Now(),
 		byMode: map[realm.Durability]*raftlog.Engine{}, closed: map[realm.Durability]bool{}, there: map[realm.Durability]map[uint64]bool{},
 	}
 	if _, err := e.engine(RealmMode); e.closed[RealmMode] {
@@ -77,7 +78,7 @@ func (e *Engines) engine(d realm.Durability) (*raftlog.Engine, error) {
 	}
 	eng, err := raftlog.Open(raftlog.Options{
 		Dir: filepath.Join(e.dir, d.String()), Mode: Modes[d], Logger: e.logger.With("engine", d.String()), AllowNetworkFS: e.networkFS,
-		Members: &e.members,
+		Members: &e.members, Divisor: e.divisor,
 	})
 	if e.closed[d] = errors.Is(err, raftlog.ErrCorrupt); err != nil {
 		return nil, err

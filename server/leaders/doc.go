@@ -4,5 +4,5 @@
 //
 // This package is not offered to users, and may change in any version.
 //
-// The package also watches the disks of this server, and reports a full one to the others and as an event.
+// The package also watches the disks and the memory of this server, and reports a shortage to the others and as an event.
 package leaders

@@ -39,13 +39,14 @@ type Mover struct {
 	Steady   atomic.Int64         // placement.Steady; tests shorten it
 	Yielding process.Busy[uint64] // by the id of the cluster: see yield.go
 
-	chosen chosen
-	parts  atomic.Pointer[[]placement.Part]
+	chosen        chosen
+	memoryChanged process.Signal
+	parts         atomic.Pointer[[]placement.Part]
 }
 
 // New returns a Mover that answers other servers.
 func New(o Options) *Mover {
-	mv := &Mover{Options: o}
+	mv := &Mover{Options: o, memoryChanged: process.NewSignal()}
 	mv.Steady.Store(int64(placement.Steady))
 	partsCall.Serve(o.Peers, mv.onParts)
 	moveCall.Serve(o.Peers, func(ctx context.Context, m placement.Move) (peers.None, error) {
@@ -58,8 +59,10 @@ func New(o Options) *Mover {
 	return mv
 }
 
-// Start begins to watch the disks and the leaders.
-func (mv *Mover) Start() { mv.Process.Run(mv.watchSpace, mv.placeLeaders, mv.yieldLeads) }
+// Start begins to watch the disks, the memory and the leaders.
+func (mv *Mover) Start() {
+	mv.Process.Run(mv.watchSpace, mv.watchMemory, mv.placeLeaders, mv.yieldLeads)
+}
 
 const (
 	// catchUpTime is how long a leader waits for the service that is to lead.

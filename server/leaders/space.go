@@ -9,6 +9,7 @@ import (
 	"github.com/perdure/perdure/internal/eventlog"
 	"github.com/perdure/perdure/realm"
 	"github.com/perdure/perdure/server/datadir"
+	"github.com/perdure/perdure/server/internal/memory"
 	"github.com/perdure/perdure/server/peers"
 	"github.com/perdure/perdure/server/realmnode"
 )
@@ -33,25 +34,31 @@ const (
 	leaveEvery = 5 * time.Second
 )
 
-// watchSpace tells the other servers when this one has no room, until ctx ends.
+// watchSpace tells the other servers when this one has no room on disk or in memory, until ctx ends.
 func (mv *Mover) watchSpace(ctx context.Context) {
 	tick := time.NewTicker(spaceEvery)
 	defer tick.Stop()
 	var said []realm.Durability
+	var demanded *memory.Shortage
 	var when, left time.Time
 	for {
 		select {
 		case <-ctx.Done():
 			return
 		case <-tick.C:
+		case <-mv.memoryChanged:
 		}
 		now := time.Now()
 		mv.Peers.Shortages.Expire(now)
 		short := mv.Engines.Full()
 		mv.noteRoom(len(said) > 0, len(short) > 0)
-		if !slices.Equal(short, said) || len(short) > 0 && now.Sub(when) >= shortageEvery {
-			mv.Peers.TellShortage(ctx, peers.Shortage{Server: mv.Process.ServerID(), Short: short})
-			said, when = short, now
+		demand := mv.Process.Memory.Shortage()
+		if !demand.Reached(memory.Short) {
+			demand = nil // no leader acts on a warning
+		}
+		if !slices.Equal(short, said) || demand != demanded || (len(short) > 0 || demand != nil) && now.Sub(when) >= shortageEvery {
+			mv.Peers.TellShortage(ctx, peers.Shortage{Server: mv.Process.ServerID(), Short: short, Memory: demand})
+			said, demanded, when = short, demand, now
 		}
 		if len(short) > 0 && now.Sub(left) >= leaveEvery {
 			mv.leaveLead(ctx)

@@ -63,7 +63,7 @@ func (q *keyQueue) wanted(frame int, left uint64) int {
 	length := 0
 	if q.reader.picked >= aheadAfter && q.sent > 0 {
 		each := q.sentBytes / q.sent
-		if q.total*uint64(each) > valuesMost {
+		if q.total*uint64(each) > uint64(q.reader.values.values.divided(valuesMost)) {
 			q.borrowed += q.reader.values.lend(min(aheadGrowth*q.sentBytes, aheadMost) - q.borrowed)
 		}
 		length = min(q.borrowed/each, len(q.keys)+min((q.borrowed-q.used)/each, aheadGrowth*frame))

@@ -13,6 +13,7 @@ import (
 	"github.com/perdure/perdure/message"
 	"github.com/perdure/perdure/realm"
 	"github.com/perdure/perdure/realm/catalog"
+	"github.com/perdure/perdure/server/access"
 	"github.com/perdure/perdure/server/fault"
 	"github.com/perdure/perdure/server/guard"
 	"github.com/perdure/perdure/server/peers"
@@ -250,6 +251,9 @@ func (p *subscribeStream) create(ctx context.Context, open *perdurepb.SubscribeO
 	if pairs := t.Store.Incoming; kind == durable.KindMap && len(pairs) > 0 {
 		return r, fault.Newf(perdurepb.Reason_REASON_KIND_MISMATCH, "durable %s cannot be a map: link %s leads to store %s, and does not forward deletions of keys; "+
 			"use a last-value durable, or another store", name, pairs[0].Link, t.Store.Name)
+	}
+	if f := t.MemorySpent("new durables"); f != nil && guard.CallerOf(ctx).Method != access.Keeper { // a door needs trays for dead letters
+		return r, f
 	}
 	own, err := ownRules(&template, w.text)
 	if err == nil && len(own) > 0 {

@@ -384,7 +384,7 @@ func describeValue(v *store.Value, out *perdurepb.KeyedValue) {
 func (k *keyReader) keepAll(v *store.Value) {
 	h := k.batch.Header()
 	each := itemBytes + (h.HeadRawLen+h.BodyRawLen)/h.Count
-	for _, r := range k.alive(&v.Batch, uint64(valuesMost/each)) {
+	for _, r := range k.alive(&v.Batch, uint64(k.values.values.divided(valuesMost)/each)) {
 		for id := r.First; id <= r.Last; id++ {
 			other, out := *v, perdurepb.KeyedValue{}
 			if other.ID = id; id != v.ID && k.take(&other, &out) == nil {

@@ -44,4 +44,8 @@ type Messaging struct {
 }
 
 // New returns the handlers.
-func New(o Options) *Messaging { return &Messaging{Options: o, inflating: make(turns, 1)} }
+func New(o Options) *Messaging {
+	msg := &Messaging{Options: o, inflating: make(turns, 1)}
+	msg.divideCaches(o.Process.Memory.Limit.Divisor())
+	return msg
+}

@@ -397,6 +397,9 @@ func (p *publishStream) submit(ctx context.Context, sequence uint64, attempt uin
 			p.out.Put(published{sequence: sequence, attempt: attempt, refused: refused, result: r, stores: stores, stored: stored})
 		}
 	}
+	if t != nil && t.standIn {
+		done = unlessCarriedOut(sequence, done)
+	}
 	if p.trace != nil {
 		done = p.trace.ending(done, refused)
 	}

@@ -88,5 +88,5 @@ func sparesRepeats(f *fault.Fault) bool {
 // onlyRepeat returns t without all but its key. Only the log knows whether t is a repeat.
 func (t *transaction) onlyRepeat() *transaction {
 	t.head.Key.OnlyRepeat = true
-	return &transaction{head: &statepb.Transact{Key: t.head.Key}, into: t.into}
+	return &transaction{head: &statepb.Transact{Key: t.head.Key}, into: t.into, standIn: t.standIn}
 }

@@ -79,6 +79,7 @@ type transaction struct {
 	into      []*route.Target
 	bySubject []bool // for each batch: its endpoint must have the subject of each message
 	stored    func() // if not nil, it runs after the commit, and may block
+	standIn   bool   // its key is from declineAlone
 }
 
 // aftermath returns what the outcome of a transaction needs, so that its batches need not stay in memory. t may be nil.
@@ -291,6 +292,10 @@ func (p *publishStream) checkPosts(ctx context.Context, t *transaction) (refused
 	if refused != nil || err != nil {
 		return refused, err
 	}
+	if f := t.checkMemory(batches); f != nil {
+		p.declineAlone(ctx, t)
+		return f, nil
+	}
 	return p.checkMatching(ctx, batches, t.into...)
 }
 
@@ -308,7 +313,7 @@ func accepts(t *route.Target, i int, batch []byte, bySubject bool) *fault.Fault 
 			return f
 		}
 	}
-	return t.Refuses()
+	return t.RefusesWorkers()
 }
 
 // postsOf returns the first ids of the batches of a transaction.

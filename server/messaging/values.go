@@ -44,7 +44,7 @@ type valueCache struct {
 // admits reports whether to keep a value that was read alone. Reading it again costs little more
 // than keeping it. So a full cache takes only a sample, which soon includes the keys that are read often.
 func (c *valueCache) admits() bool {
-	return c.values.size() < valuesMost-valueMost || c.alone.Add(1)%admitEvery == 0
+	return c.values.size() < c.values.divided(valuesMost-valueMost) || c.alone.Add(1)%admitEvery == 0
 }
 
 // admitEvery says that a full cache keeps one of so many values that were read alone.
@@ -88,7 +88,7 @@ func (c *valueCache) lend(n int) int {
 	m := &c.values.mu
 	m.Lock()
 	defer m.Unlock()
-	n = min(n, lentMost-m.lent)
+	n = min(n, c.values.divided(lentMost)-m.lent)
 	m.lent, m.bytes = m.lent+n, m.bytes+n
 	c.values.trim(valuesMost)
 	return n
@@ -98,6 +98,8 @@ func (c *valueCache) takeBack(n int) { c.lend(-n) }
 
 // placeCache keeps items by their place in a log: first in, first out. Any goroutine may use it.
 type placeCache[V any] struct {
+	divisor int // of its limit, in a small memory; 0 means 1
+
 	mu struct {
 		sync.Mutex
 		items map[valueAt]V
@@ -118,6 +120,8 @@ func (c *placeCache[V]) get(at valueAt) (V, bool) {
 	v, ok := c.mu.items[at]
 	return v, ok
 }
+
+func (c *placeCache[V]) divided(most int) int { return most / max(1, c.divisor) }
 
 func (c *placeCache[V]) size() int {
 	c.mu.Lock()
@@ -145,11 +149,18 @@ func (c *placeCache[V]) put(at valueAt, v V, size, most int) {
 // trim drops the oldest items beyond most bytes. The caller holds mu.
 func (c *placeCache[V]) trim(most int) {
 	m := &c.mu
-	for m.bytes > most && len(m.order) > 0 {
+	for m.bytes > c.divided(most) && len(m.order) > 0 {
 		delete(m.items, m.order[0].at)
 		m.bytes -= m.order[0].bytes
 		m.order = m.order[1:]
 	}
+}
+
+// divideCaches divides the limits of all caches, before their first use.
+func (msg *Messaging) divideCaches(d int) {
+	v, c := &msg.values, &msg.cuts
+	v.values.divisor, v.outlines.divisor, v.sums.divisor, v.directories.divisor = d, d, d, d
+	c.batches.divisor, c.outlines.divisor, c.sums.divisor = d, d, d
 }
 
 // CachedBytes returns the memory that keeps parts of logs for readers of keys and for partial deliveries.

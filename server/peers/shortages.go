@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/perdure/perdure/realm"
+	"github.com/perdure/perdure/server/internal/memory"
 )
 
 const (
@@ -19,10 +20,11 @@ const (
 )
 
 // Shortage is a server's report to the others: the durability modes for which its disk
-// has no room.
+// has no room, and its shortage of memory. Release 0.4.0 ignores the latter.
 type Shortage struct {
 	Server uint64             `json:"server"`
 	Short  []realm.Durability `json:"short"`
+	Memory *memory.Shortage   `json:"memory,omitempty"`
 }
 
 // Shortages are the reports of the other servers.
@@ -34,8 +36,9 @@ type Shortages struct {
 }
 
 type told struct {
-	short []realm.Durability
-	until time.Time
+	short  []realm.Durability
+	memory *memory.Shortage
+	until  time.Time
 }
 
 // Note records a server's report.
@@ -45,10 +48,10 @@ func (s *Shortages) Note(m Shortage, now time.Time) {
 	if s.told == nil {
 		s.told = map[uint64]told{}
 	}
-	if len(m.Short) == 0 {
+	if len(m.Short) == 0 && m.Memory == nil {
 		delete(s.told, m.Server)
 	} else {
-		s.told[m.Server] = told{m.Short, now.Add(ToldFor)}
+		s.told[m.Server] = told{m.Short, m.Memory, now.Add(ToldFor)}
 	}
 	s.Any.Store(len(s.told) > 0)
 }
@@ -66,6 +69,13 @@ func (s *Shortages) Of(server uint64, d realm.Durability) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return slices.Contains(s.told[server].short, d)
+}
+
+// Memory returns the shortage of memory that a server has reported, or nil.
+func (s *Shortages) Memory(server uint64) *memory.Shortage {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.told[server].memory
 }
 
 const shortageCall = Call[Shortage, None](CallShortage)

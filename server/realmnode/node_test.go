@@ -40,7 +40,7 @@ func openNode(t *testing.T, name string, core []CoreServer, l net.Listener) *Nod
 	t.Helper()
 	data := t.TempDir()
 	pr := must(process.New(t.Context(), name, slog.New(slog.DiscardHandler), ""))
-	engines, ps := must(datadir.OpenEngines(data, false, pr.Logger)), peers.New(pr, data)
+	engines, ps := must(datadir.OpenEngines(data, false, 1, pr.Logger)), peers.New(pr, data)
 	n := New(Options{
 		Process: pr, Engines: engines, Seats: must(datadir.OpenSeats(data)), Identity: must(datadir.OpenIdentity(data, name)), TLS: &listeners.TLS{},
 		Peers: ps, Data: data, Listed: core, Self: catalog.Server{Name: name, Client: "127.0.0.1:1", Peer: l.Addr().String()},

@@ -298,7 +298,7 @@ func (r *Reconciler) open(h *hosted.Service, c *catalog.ClusterView) error {
 		Options: cluster.Options{
 			Group: c.ID, Epoch: c.Epoch, ID: h.Replica, Rank: rank(c, h.Seat), Seed: r.Process.Incarnation, Tick: c.Tuning.Tick,
 			HeartbeatTicks: hosted.Ticks(c.Tuning.Heartbeat, c.Tuning.Tick), ElectionTicks: hosted.Ticks(c.Tuning.ElectionTimeout, c.Tuning.Tick), Beat: cluster.Beat,
-			Era: c.Era, Anew: !c.InPlace, Gather: cluster.Gather, Wary: cluster.Wary, Space: log.Space,
+			Era: c.Era, Anew: !c.InPlace, Gather: cluster.Gather, Wary: cluster.Wary, Space: r.spaceOf(h, log), LogDivisor: r.logDivisor(h),
 		},
 		Name: c.Name, Members: hosted.Members(c),
 		OnPast:   r.Realm.Fence(log),

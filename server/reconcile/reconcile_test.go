@@ -91,7 +91,7 @@ func TestWhatIsHereStartsBeforeClaims(t *testing.T) {
 	pr := must(process.New(t.Context(), "s1", slog.New(slog.DiscardHandler), ""))
 	r := unled(pr, peers.New(pr, data), data)
 	r.Attend = func(*service.Hooks, *raftlog.Log) {}
-	r.claimTimeout, r.Engines = time.Hour, must(datadir.OpenEngines(data, false, pr.Logger))
+	r.claimTimeout, r.Engines = time.Hour, must(datadir.OpenEngines(data, false, 1, pr.Logger))
 	r.Finder = route.New(route.Options{Process: pr, Peers: r.Peers, Realm: r.Realm})
 	r.Upkeep = upkeep.New(upkeep.Options{Process: pr, Realm: r.Realm})
 	if err := r.Peers.Open(nil, func() {}, func(o peer.Options) peer.Options {

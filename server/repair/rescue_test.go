@@ -60,7 +60,7 @@ func TestNumberOfAnEarlierEpoch(t *testing.T) {
 func openRepairer(t *testing.T) *Repairer {
 	t.Helper()
 	data := t.TempDir()
-	engines := must(datadir.OpenEngines(data, false, slog.New(slog.DiscardHandler)))
+	engines := must(datadir.OpenEngines(data, false, 1, slog.New(slog.DiscardHandler)))
 	t.Cleanup(func() {
 		if err := engines.Close(); err != nil {
 			t.Error(err)

@@ -57,6 +57,11 @@ func (rep *Reporter) collectServer(out *table.Scrape) {
 	out.Value(table.MostClients, float64(most))
 	out.Value(table.Streams, float64(rep.Streams.Count()))
 	out.Value(table.ClientMemory, float64(rep.Meter.Held()))
+	if r := rep.Process.Memory.Report(); r != nil {
+		out.Count(table.MemoryUsed, r.Used)
+		out.Count(table.MemoryLimit, rep.Process.Memory.Limit.Bytes)
+		out.Flag(table.MemoryFull, r.Refuses())
+	}
 	out.Value(table.ValueCache, float64(rep.Messaging.CachedBytes()))
 	for why, n := range rep.Messaging.Refusals.Counts() {
 		out.Count(table.Refusals, n, strings.TrimPrefix(why.String(), "REASON_"))

@@ -80,6 +80,9 @@ func (rep *Reporter) Status(ctx context.Context, m *perdurepb.StatusRequest) (*p
 	rep.addLevels(ctx, v, r)
 	rep.addSetAside(r, v, old)
 	r.Problems = slices.Concat(r.Problems, rep.Realm.SiteProblems(), rep.Repair.CoreProblems(), rep.QueueProblems(ctx))
+	if why := rep.Process.Memory.Report().Problem(); why != "" {
+		r.Problems = append(r.Problems, why)
+	}
 	if why := rep.BackupFailure(); why != "" {
 		r.Problems = append(r.Problems, fmt.Sprintf("the backup schedule of server %s has failed: %s", rep.Process.Name, strings.ToValidUTF8(why, "?")))
 	}

@@ -14,6 +14,14 @@ import (
 
 // Refuses returns why the cluster accepts no messages at the moment, or nil if it does.
 func (t *Target) Refuses() *fault.Fault {
+	if f := t.RefusesWorkers(); f != nil {
+		return f
+	}
+	return t.ShortOfMemory()
+}
+
+// RefusesWorkers is Refuses for messages that take the place of others, and so need no further memory.
+func (t *Target) RefusesWorkers() *fault.Fault {
 	// The state machine would refuse the batch too, but only after every replica has
 	// written it.
 	if f := t.Suspended(); f != nil {
@@ -70,7 +78,7 @@ func (t *Target) ArrivingOther(ctx context.Context, store uint64) *fault.Fault {
 	return other.Arriving(ctx)
 }
 
-// Full returns the error for a publisher whose messages have no room, or nil if there
+// Full returns the error for a publisher whose messages have no room on disk, or nil if there
 // is room.
 func (t *Target) Full() *fault.Fault {
 	if t.Service.Log.Space() == cluster.SpaceEnough && !t.finder.Peers.Shortages.Any.Load() {

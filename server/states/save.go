@@ -15,6 +15,7 @@ import (
 	"github.com/perdure/perdure/realm"
 	"github.com/perdure/perdure/realm/catalog"
 	"github.com/perdure/perdure/server/fault"
+	"github.com/perdure/perdure/server/internal/memory"
 	"github.com/perdure/perdure/server/service"
 	"github.com/perdure/perdure/store"
 	"github.com/perdure/perdure/store/statefile"
@@ -116,6 +117,16 @@ func (v *saving) run(ctx context.Context) (*perdurepb.StateSaved, error) {
 			return nil, context.Cause(ctx)
 		}
 	}
+	account, err := v.account(ctx)
+	if err != nil {
+		return nil, err
+	}
+	defer account.Close()
+	return v.saveImage(ctx, account)
+}
+
+// saveImage opens an image, and writes it. The image is garbage afterwards.
+func (v *saving) saveImage(ctx context.Context, account *memory.Image) (*perdurepb.StateSaved, error) {
 	capture, err := v.t.Group.Capture(ctx)
 	if err != nil {
 		return nil, err
@@ -124,7 +135,7 @@ func (v *saving) run(ctx context.Context) (*perdurepb.StateSaved, error) {
 	if v.m.GetOnline() {
 		breathe = paced(ctx) // leave processor time for clients
 	}
-	image, err := service.OpenImage(capture, breathe)
+	image, err := service.OpenImage(capture, v.within(account, breathe))
 	if err != nil {
 		return nil, err
 	}
@@ -136,6 +147,7 @@ func (v *saving) run(ctx context.Context) (*perdurepb.StateSaved, error) {
 	if err := v.assume(image); err != nil {
 		return nil, err
 	}
+	account.Loaded()
 	if err := v.check(image); err != nil {
 		return nil, err
 	}

@@ -10,6 +10,7 @@ import (
 	"github.com/perdure/perdure/internal/eventlog"
 	"github.com/perdure/perdure/realm/catalog"
 	"github.com/perdure/perdure/server/fault"
+	"github.com/perdure/perdure/server/internal/memory"
 	"github.com/perdure/perdure/server/service"
 	"github.com/perdure/perdure/store"
 	"github.com/perdure/perdure/store/statefile"
@@ -27,9 +28,10 @@ const (
 
 // Options are what a server gives to its [States].
 type Options struct {
-	Server string // its name
-	Dir    string // the state directory, which is created when it is first used
-	LogDir string // a directory on the disk of the server's log
+	Memory *memory.Guard // may be nil
+	Server string        // its name
+	Dir    string        // the state directory, which is created when it is first used
+	LogDir string        // a directory on the disk of the server's log
 	Logger *slog.Logger
 	Events *eventlog.Ring // gets saves, loads and failed backups; nil keeps none
 

@@ -1,6 +1,7 @@
 package transfer
 
 import (
+	"cmp"
 	"context"
 	"slices"
 	"sync"
@@ -85,7 +86,12 @@ func (tr *Transfer) StateTarget(c *catalog.ClusterView, h *hosted.Service) *stat
 			}
 			return nil
 		},
-		Full:     func() *fault.Fault { return t.Full() },
+		Full: func() *fault.Fault {
+			if c.StateHash != "" || tr.StartLoads.Refuses(c) != nil { // nobody can drain the cluster before this load ends
+				return t.Full()
+			}
+			return cmp.Or(t.Full(), t.MemorySpent("saved states"))
+		},
 		Arriving: func(ctx context.Context, stores []string) string { return tr.firstArriving(ctx, c, h, stores) },
 	}
 }

@@ -22,6 +22,10 @@ func (r *report) judge(e *examination, version string, now time.Time) {
 			r.add("queues", warning, "", remedy, "%s", what)
 			continue
 		}
+		if what, remedy, ok := strings.Cut(usertext.Shown(text), "; "); ok && strings.Contains(what, " is short of memory: ") {
+			r.add("status", warning, "", remedy, "%s", what)
+			continue
+		}
 		r.add("status", warning, "", "perdure status and perdure events say more", "%s", usertext.Shown(text))
 	}
 	for _, d := range e.servers {

@@ -1,0 +1,163 @@
+package memory
+
+import (
+	"context"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/perdure/perdure/internal/eventlog"
+	"github.com/perdure/perdure/internal/heap"
+)
+
+const point = 10 << 20 // of the limit
+
+// rig is a guard with a heap that shows its data only after a collection, as the real one does. Its figures are points.
+type rig struct {
+	Guard
+	t        *testing.T
+	events   *eventlog.Ring
+	upgraded atomic.Bool
+
+	data, live, all, collections, surveys atomic.Uint64
+}
+
+func (r *rig) Measure() heap.Use {
+	return heap.Use{Live: r.live.Load() * point, WithGarbage: r.all.Load() * point}
+}
+
+func (r *rig) Collect() {
+	r.live.Store(r.data.Load())
+	r.all.Store(r.data.Load())
+	r.collections.Add(1)
+}
+
+func play(t *testing.T, enforced bool, f func(*rig)) {
+	synctest.Test(t, func(t *testing.T) {
+		r := &rig{t: t, events: new(eventlog.Ring)}
+		r.Limit, r.Heap = Limit{Bytes: 100 * point, Enforced: enforced}, r
+		r.upgraded.Store(true)
+		survey := func(context.Context) []Store {
+			r.surveys.Add(1)
+			return []Store{{ID: 1, Name: "small", Bytes: 4 * point}, {ID: 2, Name: "large", Bytes: 5 * point}}
+		}
+		var running sync.WaitGroup
+		t.Cleanup(running.Wait)
+		running.Go(func() {
+			r.Run(t.Context(), Server{Name: "s1", Events: r.events, Upgraded: r.upgraded.Load, Survey: survey, Changed: func() { /* no peers */ }})
+		})
+		f(r)
+	})
+}
+
+// hold changes the data, and checks the stage a little later.
+func (r *rig) hold(points uint64, want Stage) {
+	r.t.Helper()
+	synctest.Wait()
+	r.data.Store(points)
+	r.all.Store(max(r.all.Load(), points))
+	time.Sleep(3 * time.Second)
+	synctest.Wait()
+	if got := r.Report().Stage; got != want {
+		r.t.Fatalf("with %d %%, the stage is %d, want %d", points, got, want)
+	}
+}
+
+func TestStagesEndLowerThanTheyBegin(t *testing.T) {
+	play(t, true, func(r *rig) {
+		for _, step := range []struct {
+			points uint64
+			want   Stage
+		}{{50, Short}, {60, Full}, {70, Spent}, {69, Spent}, {59, Full}, {45, Short}, {44, Low}, {49, Low}, {35, Low}, {34, Enough}} {
+			r.hold(step.points, step.want)
+			if s := r.Shortage(); s.Stops(1) != (step.want >= Full) || s.Stops(2) != (step.want >= Short) {
+				t.Errorf("with %d %%, the shortage is %v", step.points, s)
+			}
+		}
+		var kinds []string
+		for _, e := range r.events.Read(0, time.Time{}).Events {
+			kinds = append(kinds, e.Kind.Name)
+		}
+		if got := strings.Join(kinds, " "); got != "memory-full memory-full memory-full memory-low memory-ok" {
+			t.Errorf("the events are %s", got)
+		}
+	})
+}
+
+func TestGarbageRefusesNothing(t *testing.T) {
+	play(t, true, func(r *rig) {
+		r.all.Store(49)
+		r.hold(20, Enough)
+		if r.collections.Load() > 0 {
+			t.Error("a server with enough memory collects")
+		}
+		r.all.Store(74)
+		r.hold(20, Enough)
+		if r.surveys.Load() > 0 {
+			t.Error("garbage has raised the stage")
+		}
+	})
+}
+
+func TestGuardOnlyWarns(t *testing.T) {
+	for advice, enforced := range map[string]bool{"memory_limit": false, "realm upgrade": true} {
+		play(t, enforced, func(r *rig) {
+			synctest.Wait()
+			r.upgraded.Store(!enforced)
+			r.live.Store(80)
+			r.hold(80, Spent)
+			if r.Shortage() != nil || r.OpenImage(1) != nil || r.Report().Refuses() || !strings.Contains(r.Report().Problem(), advice) {
+				t.Errorf("the shortage is %v: %s", r.Shortage(), r.Report().Problem())
+			}
+		})
+	}
+}
+
+func TestImageStopsNoPublisher(t *testing.T) {
+	play(t, true, func(r *rig) {
+		fits := func(i *Image) bool {
+			i.calls = measureEvery - 1
+			return i.Fits()
+		}
+		r.hold(30, Enough)
+		r.Collect()
+		i := r.OpenImage(30 * point)
+		r.hold(60, Enough)
+		if !fits(i) {
+			t.Error("60 % do not fit")
+		}
+		r.hold(71, Enough)
+		r.Collect()
+		if fits(i) {
+			t.Error("71 % fit")
+		}
+		r.data.Store(30)
+		i.Close()
+		r.hold(30, Enough)
+
+		i = r.OpenImage(30 * point)
+		r.hold(32, Enough)
+		i.Loaded()
+		r.hold(53, Short) // the backlog has grown, and not the image
+		i.Close()
+	})
+}
+
+func TestParseLimit(t *testing.T) {
+	for setting, divisor := range map[string]int{"off": 1, "128MiB": 16, "300MiB": 7, "1GiB": 2, "1900MiB": 1, "1TiB": 1} {
+		if l, err := ParseLimit(setting); err != nil || l.Divisor() != divisor || l.Enforced == (setting == "off") {
+			t.Errorf("%s gives %v with the divisor %d: %v", setting, l, l.Divisor(), err)
+		}
+	}
+	for _, setting := range []string{"0", "512", "-1GiB", "50%", "on"} {
+		if _, err := ParseLimit(setting); err == nil {
+			t.Errorf("%s is accepted", setting)
+		}
+	}
+	if l, err := ParseLimit(""); err != nil || l.Enforced {
+		t.Errorf("no setting gives %v: %v", l, err)
+	}
+}
