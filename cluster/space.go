@@ -49,11 +49,10 @@ func (o *Options) takes(m *pb.Message) bool {
 // retention is how much log this replica keeps now for others.
 func (r *Replica) retention() Retention {
 	keep := r.edges.keep
-	if d := uint64(r.opts.LogDivisor); d > 1 {
-		keep.Leader, keep.Follower = keep.Leader/d, keep.Follower/d
-	}
+	d := uint64(max(1, r.opts.LogDivisor))
+	keep.Leader, keep.Follower = keep.Leader/d, keep.Follower/d
 	if r.opts.space() != SpaceEnough {
-		keep.Leader, keep.Follower = min(keep.Leader, retainShort), min(keep.Follower, retainShort)
+		keep.Leader, keep.Follower = min(keep.Leader, retainShort), min(keep.Follower, retainShort/d)
 	}
 	return keep
 }

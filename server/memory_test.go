@@ -57,13 +57,14 @@ func testShortOfMemory(t *testing.T) {
 	const full = perdurepb.Reason_REASON_STORE_FULL
 	nodes, heaps := openWithHeaps(t)
 	n, follower, reader := nodes[0], heaps[1], heaps[3]
+	short := "s2"
 	refusing := func(want string) {
 		t.Helper()
 		var stores []string
 		for _, store := range []string{"large", "small"} {
 			if e := n.mustPublisher(store).publish(1, 1, bodies("x")).Error; e != nil {
 				stores = append(stores, store)
-				if e.Reason != full || !strings.Contains(e.Message, "store "+store+" takes no messages now: server s2 is short of memory") {
+				if e.Reason != full || !strings.Contains(e.Message, "store "+store+" takes no messages now: server "+short+" is short of memory") {
 					t.Errorf("the refusal is %v", e)
 				}
 			}
@@ -89,6 +90,9 @@ func testShortOfMemory(t *testing.T) {
 	follower.set(61)
 	time.Sleep(10 * time.Second) // longer than one report counts
 	refusing("large small")
+	if must(n.finder.Resolve("small")).ShortOfMemoryForLink() != nil || must(n.finder.Resolve("large")).ShortOfMemoryForLink() == nil {
+		t.Error("links must wait only at the large store")
+	}
 	_, topology, _ := n.realm.View().Realm.VirtualHosts[0].Stores()
 	if f := must(n.finder.Resolve(topology)).ShortOfMemory(); f != nil {
 		t.Errorf("no door can delete a queue: %v", f)
@@ -113,15 +117,13 @@ func testShortOfMemory(t *testing.T) {
 	wantReason(t, err, full)
 
 	follower.set(10)
-	reader.set(71)
-	before := nodes[3].service("main-4").LastIndex
 	refusing("")
-	time.Sleep(time.Second)
-	if now := nodes[3].service("main-4").LastIndex; now != before {
-		t.Errorf("the read replica has taken the entries from %d to %d", before, now)
-	}
-	reader.set(10)
-	n.until("the read replica catches up", func() bool { return nodes[3].service("main-4").Applied == n.service("main-1").Applied })
+	short = "s4"
+	reader.set(51)
+	refusing("large")
+	nodes[3].stop()
+	time.Sleep(10 * time.Second)
+	refusing("")
 }
 
 // openWithHeaps opens the servers of memoryRealm.

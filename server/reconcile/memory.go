@@ -10,25 +10,15 @@ import (
 
 // spaceOf returns [cluster.Options.Space] for a service: the room on its disk, or less while memory is short.
 func (r *Reconciler) spaceOf(h *hosted.Service, log *raftlog.Log) func() cluster.Space {
+	if h.Durability != realm.Memory {
+		return log.Space
+	}
 	return func() cluster.Space {
-		switch short := r.Process.Memory.Shortage(); {
-		case short.Reached(memory.Spent) && r.mayFallBehind(h):
-			return cluster.SpaceNone
-		case short.Reached(memory.Low) && h.Durability == realm.Memory:
+		if r.Process.Memory.Shortage().Reached(memory.Low) {
 			return max(log.Space(), cluster.SpaceShort) // it frees the log that it keeps for others
 		}
 		return log.Space()
 	}
-}
-
-// mayFallBehind reports whether no commit waits for a service. Its leader refuses nothing for it, so it must protect its server itself.
-func (r *Reconciler) mayFallBehind(h *hosted.Service) bool {
-	c := r.Realm.View().ClusterByID(h.Cluster)
-	if c == nil {
-		return false
-	}
-	svc := c.Service(h.Seat)
-	return svc != nil && svc.Reader && (!svc.Standby || c.Standby != realm.StandbySync)
 }
 
 // logDivisor returns [cluster.Options.LogDivisor] for a service.

@@ -4,18 +4,28 @@ import (
 	"cmp"
 
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
-	"github.com/perdure/perdure/realm"
 	"github.com/perdure/perdure/server/fault"
 	"github.com/perdure/perdure/server/internal/memory"
 )
 
 // A follower with a full disk falls behind, but one without memory dies, and its other clusters with it. So one
-// short server is enough for a refusal, if commits count on it: as a voter, or as a standby with standby: sync.
+// short server is enough for a refusal. That includes read replicas and standbys: if they dropped entries instead,
+// they would miss the purge, and stay short for good.
 
 // ShortOfMemory returns the error for a publisher to the target's store, or nil if its messages have room in memory.
 func (t *Target) ShortOfMemory() *fault.Fault {
 	server := t.shortServer(func(s *memory.Shortage) bool { return s.Stops(t.Store.ID) })
 	if server == "" || t.keepsTopology() {
+		return nil
+	}
+	return noMemory("store "+t.Store.Name+" takes no messages", server)
+}
+
+// ShortOfMemoryForLink is ShortOfMemory for a link. The backlog of its source may be the cause, so a small destination
+// continues until the last stage.
+func (t *Target) ShortOfMemoryForLink() *fault.Fault {
+	server := t.shortServer(func(s *memory.Shortage) bool { return s.Blames(t.Store.ID) || s.Reached(memory.Spent) })
+	if server == "" {
 		return nil
 	}
 	return noMemory("store "+t.Store.Name+" takes no messages", server)
@@ -46,13 +56,8 @@ func (t *Target) shortServer(stops func(*memory.Shortage) bool) string {
 		return ""
 	}
 	c := cmp.Or(fd.Realm.View().ClusterByID(t.Cluster.ID), t.Cluster) // a stream may be older than some members
-	for i := range c.Services {
-		if svc := &c.Services[i]; stops(fd.Peers.Shortages.Memory(svc.ServerID)) {
-			return svc.ServerName
-		}
-	}
-	for i := range c.Readers {
-		if svc := &c.Readers[i]; svc.Standby && c.Standby == realm.StandbySync && stops(fd.Peers.Shortages.Memory(svc.ServerID)) {
+	for _, svc := range c.Present() {
+		if stops(fd.Peers.Shortages.Memory(svc.ServerID)) {
 			return svc.ServerName
 		}
 	}

@@ -279,7 +279,9 @@ func (tr *Transfer) takeStore(ctx context.Context, h *hosted.Service, from, c *c
 	if r, err := submit.One[store.Result](ctx, h.Group, store.AppendSuspend(nil, int64(c.Tuning.SuspendGrace))); err != nil || r.Code != store.OK {
 		return cmp.Or(err, error(fault.OfResult(r)))
 	}
-	if err := tr.States.LoadStore(ctx, tr.StateTarget(c, h), file, hosted.MoveID(st.ID), map[string]uint64{st.Name: saved.Lineage}); err != nil {
+	into := tr.StateTarget(c, h)
+	into.Full = tr.Finder.TargetOf(c, h).Full // memory does not count: the source is sealed, and only the end of the move frees it
+	if err := tr.States.LoadStore(ctx, into, file, hosted.MoveID(st.ID), map[string]uint64{st.Name: saved.Lineage}); err != nil {
 		return err
 	}
 	tr.Process.Logger.Info("store copied", "store", st.Name, "from", from.Name, "cluster", c.Name)

@@ -42,7 +42,7 @@ func ParseLimit(setting string) (Limit, error) {
 
 // Divisor returns the number by which a server divides the sizes of its caches and buffers: 1 to 16.
 func (l Limit) Divisor() int {
-	if l.Bytes == 0 {
+	if !l.Enforced {
 		return 1
 	}
 	return int(max(1, (ampleLimit+l.Bytes/2)/l.Bytes))

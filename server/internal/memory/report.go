@@ -83,7 +83,7 @@ func (r *Report) effect() string {
 	case !r.enforced:
 		return "nothing stops publishers before perdure realm upgrade"
 	case r.Stage == Spent:
-		return "its clusters refuse messages, loads and new durables, and its read replicas and standbys may fall behind"
+		return "its clusters refuse messages, loads and new durables"
 	case r.Stage == Full:
 		return "its clusters refuse messages"
 	case r.Refuses():

@@ -12,7 +12,7 @@ const (
 	Low          // the server warns
 	Short        // large stores refuse messages
 	Full         // all stores refuse messages
-	Spent        // clusters refuse loads, new durables and the surplus of workers; replicas that no commit needs take no entries
+	Spent        // clusters refuse loads, links, new durables and the surplus of workers
 )
 
 // begins has the percentage of the limit at which each stage begins. The rest is for garbage, the program and the peak of a start.
@@ -46,5 +46,10 @@ func (s *Shortage) Reached(stage Stage) bool { return s != nil && s.Stage >= sta
 
 // Stops reports whether a store must refuse messages.
 func (s *Shortage) Stops(store uint64) bool {
-	return s.Reached(Full) || s.Reached(Short) && slices.Contains(s.Large, store)
+	return s.Reached(Full) || s.Blames(store)
+}
+
+// Blames reports whether a store must refuse messages because it is large.
+func (s *Shortage) Blames(store uint64) bool {
+	return s.Reached(Short) && slices.Contains(s.Large, store)
 }
