@@ -225,6 +225,19 @@ groups:
         annotations:
           summary: "The disk of server {{ $labels.server }} has no room for new messages."
           description: "Acknowledge or purge messages, or enlarge the disk. The server recovers by itself."
+      - alert: PerdureMemoryFull
+        expr: max by (job, server) (perdure_memory_full) == 1
+        labels: {severity: critical}
+        annotations:
+          summary: "Stores refuse messages, because server {{ $labels.server }} is short of memory."
+          description: "perdure status names the largest stores. Acknowledge or purge messages, or give the server more memory."
+      - alert: PerdureMemoryLow
+        expr: max by (job, server) (perdure_memory_used_bytes / perdure_memory_limit_bytes) >= 0.4
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: "The data of server {{ $labels.server }} takes {{ $value | humanizePercentage }} of its memory."
+          description: "Large stores refuse messages from 50%. perdure status names them. Acknowledge or purge messages, or give the server more memory."
       - alert: PerdureDataDamaged
         expr: max by (job, server, cluster) (perdure_cluster_damaged_entries) > 0
         for: 1m

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/perdure/perdure/client"
+	"github.com/perdure/perdure/integration/faulty"
 	"github.com/perdure/perdure/integration/harness"
 	"github.com/perdure/perdure/internal/testnet"
 	"github.com/perdure/perdure/message"
@@ -29,6 +30,7 @@ type state struct {
 	begin func(*scene)
 	end   func(*scene) // may be nil
 	ttl   bool         // the jobs have a time to live
+	heap  bool         // it fills the heap, which the rows in virtual time share
 }
 
 var states = []state{
@@ -41,6 +43,7 @@ var states = []state{
 		s.define("")
 	}},
 	{name: "full disk", begin: (*scene).fillDisks, end: func(s *scene) { s.fill(false) }},
+	{name: "short of memory", heap: true, begin: (*scene).exhaustMemory, end: func(s *scene) { s.fillMemory(false) }},
 	{name: "suspended", begin: (*scene).suspend, end: (*scene).resume},
 	{name: "no leader", begin: func(s *scene) { s.kill(1, 2) }, end: func(s *scene) { s.start(1, 2) }},
 	{name: "leader moves", begin: func(s *scene) { s.lead("s3") }, end: func(s *scene) { s.lead("s1") }},
@@ -97,8 +100,12 @@ func TestStatesInVirtualTime(t *testing.T) {
 	disks := installDisks(t)
 	for _, row := range states {
 		t.Run(row.name, func(t *testing.T) {
-			t.Parallel()
-			testnet.Bubble(t, func(t *testing.T) { row.play(t, newVirtualWorld(t, disks)) })
+			limit := faulty.MemoryLimit
+			if !row.heap {
+				limit = ""
+				t.Parallel()
+			}
+			testnet.Bubble(t, func(t *testing.T) { row.play(t, newVirtualWorld(t, disks, limit)) })
 		})
 	}
 }
@@ -227,6 +234,17 @@ func (s *scene) fillDisks() {
 			return nil
 		}
 		return errors.Join(err, fmt.Errorf("the warnings are %q", c.Warnings))
+	})
+}
+
+func (s *scene) exhaustMemory() {
+	s.fillMemory(true)
+	s.await("a shortage of memory", func(ctx context.Context) error {
+		status, err := s.client.Admin().Status(ctx)
+		if err != nil {
+			return err
+		}
+		return harness.HasProblem(status, "its clusters refuse messages")
 	})
 }
 

@@ -20,6 +20,7 @@ import (
 
 	"github.com/perdure/perdure/client"
 	"github.com/perdure/perdure/embedded"
+	"github.com/perdure/perdure/integration/faulty"
 	"github.com/perdure/perdure/integration/harness"
 	"github.com/perdure/perdure/internal/testnet"
 	"github.com/perdure/perdure/server"
@@ -31,7 +32,8 @@ type world interface {
 	start(servers ...int) // and wait until they are ready
 	stop(server int)
 	kill(servers ...int)
-	fill(full bool) // all disks
+	fill(full bool)       // all disks
+	fillMemory(full bool) // of a follower, or of all servers
 	hire(*pipeline) employee
 	times() worldTimes
 }
@@ -48,6 +50,7 @@ type worldTimes struct {
 
 // virtualWorld has servers and workers in a bubble.
 type virtualWorld struct {
+	memory  faulty.Memory
 	t       *testing.T
 	network *testnet.Network
 	disks   *fillable
@@ -56,13 +59,14 @@ type virtualWorld struct {
 	shifts  int
 }
 
-func newVirtualWorld(t *testing.T, disks *fillable) *virtualWorld {
+func newVirtualWorld(t *testing.T, disks *fillable, memoryLimit string) *virtualWorld {
 	w := &virtualWorld{t: t, network: testnet.New(), disks: disks}
 	var core []string
 	for i := range w.configs {
 		free, name := w.network.FreeAddress, fmt.Sprint("s", i+1)
 		w.configs[i] = server.Config{
 			Name: name, Data: t.TempDir(), ListenClient: free(), ListenPeer: free(), ListenOps: free(), ListenHTTP: free(), ListenAMQP: free(),
+			MemoryLimit: memoryLimit,
 		}
 		core = append(core, name+"="+w.configs[i].ListenPeer)
 	}
@@ -139,6 +143,8 @@ func (w *virtualWorld) fill(full bool) {
 		w.disks.full.Store(w.configs[i].Data, full)
 	}
 }
+
+func (w *virtualWorld) fillMemory(full bool) { w.memory.Fill(full) }
 
 func (w *virtualWorld) hire(p *pipeline) employee {
 	s := w.newShift(p)
@@ -237,6 +243,8 @@ func (w *realWorld) fill(full bool) {
 		n.FillDisk(full)
 	}
 }
+
+func (w *realWorld) fillMemory(full bool) { w.fleet.Nodes[2].FillMemory(full) }
 
 // hire starts a program. For each job, it prints the body and the delivery count, and then waits for a line.
 func (w *realWorld) hire(p *pipeline) employee {

@@ -18,7 +18,7 @@ const memoryCap = 1 << 30
 
 var noGroup = flag.Bool("rlimit", false, "cap the server with RLIMIT_DATA, also where a control group is possible")
 
-// capped runs a program under memoryCap.
+// capped runs a program under a cap on its memory.
 type capped struct {
 	script string // takes the place of the program
 	how    string
@@ -27,12 +27,19 @@ type capped struct {
 // newCap prepares the cap. Call it before harness.New, so that the server ends before its control group does.
 func newCap(t testing.TB, program string) *capped {
 	t.Helper()
-	c := &capped{script: filepath.Join(t.TempDir(), "capped"), how: "a memory cgroup"}
-	group, err := newGroup(t)
+	return newCapOf(t, program, memoryCap)
+}
+
+const byGroup = "a memory cgroup"
+
+func newCapOf(t testing.TB, program string, bytes int) *capped {
+	t.Helper()
+	c := &capped{script: filepath.Join(t.TempDir(), "capped"), how: byGroup}
+	group, err := newGroup(t, bytes)
 	enter := fmt.Sprintf("echo $$ >'%s/cgroup.procs'", group)
 	if err != nil {
 		// A server reads only the limit of its group. With GOMEMLIMIT, it also reserves no address space for huge pages.
-		c.how, enter = fmt.Sprintf("RLIMIT_DATA (%v)", err), fmt.Sprintf("ulimit -d %d; export GOMEMLIMIT=%d", memoryCap>>10, memoryCap/4*3)
+		c.how, enter = fmt.Sprintf("RLIMIT_DATA (%v)", err), fmt.Sprintf("ulimit -d %d; export GOMEMLIMIT=%d", bytes>>10, bytes/4*3)
 	}
 	text := fmt.Sprintf("#!/bin/sh\nset -e\n%s\necho $$ >\"$0.pid\"\nexec '%s' \"$@\"\n", enter, program)
 	if err := os.WriteFile(c.script, []byte(text), 0o700); err != nil {
@@ -42,7 +49,7 @@ func newCap(t testing.TB, program string) *capped {
 }
 
 // newGroup creates a control group below that of the test, whose limits therefore still hold. It changes no other group.
-func newGroup(t testing.TB) (string, error) {
+func newGroup(t testing.TB, bytes int) (string, error) {
 	if *noGroup {
 		return "", errors.New("-rlimit")
 	}
@@ -53,7 +60,7 @@ func newGroup(t testing.TB) (string, error) {
 	parent, limit, swap, swapped := "", "memory.max", "memory.swap.max", 0
 	for line := range strings.Lines(string(own)) {
 		if _, path, ok := strings.Cut(strings.TrimSpace(line), ":memory:"); ok {
-			parent, limit, swap, swapped = "/sys/fs/cgroup/memory"+path, "memory.limit_in_bytes", "memory.memsw.limit_in_bytes", memoryCap
+			parent, limit, swap, swapped = "/sys/fs/cgroup/memory"+path, "memory.limit_in_bytes", "memory.memsw.limit_in_bytes", bytes
 			break
 		} else if path, ok := strings.CutPrefix(strings.TrimSpace(line), "0::"); ok {
 			parent = "/sys/fs/cgroup" + path
@@ -81,7 +88,7 @@ func newGroup(t testing.TB) (string, error) {
 			t.Errorf("remove %s: %v", group, err)
 		}
 	})
-	if err := os.WriteFile(filepath.Join(group, limit), []byte(strconv.Itoa(memoryCap)), 0); err != nil {
+	if err := os.WriteFile(filepath.Join(group, limit), []byte(strconv.Itoa(bytes)), 0); err != nil {
 		return "", err
 	}
 	_ = os.WriteFile(filepath.Join(group, swap), []byte(strconv.Itoa(swapped)), 0) // not every kernel counts swap

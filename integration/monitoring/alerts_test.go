@@ -139,6 +139,12 @@ func (s *shop) troubleResources(p *prometheus) {
 	n.FillDisk(false)
 	p.ends("PerdureDiskFull")
 
+	n.FillMemory(true)
+	p.fires("PerdureMemoryLow", on, nil)
+	p.fires("PerdureMemoryFull", on, nil)
+	n.FillMemory(false)
+	p.ends("PerdureMemoryFull")
+
 	// The leader holds proposals while its own disk is slow.
 	leader := s.Leader("main")
 	leader.SlowDisk(true)
@@ -253,7 +259,7 @@ clusters:
 // settings are metrics that only change with the configuration or the machine.
 var settings = []string{
 	"perdure_amqp_store_info", "perdure_amqp_queue_purpose_info",
-	"perdure_server_info", "perdure_client_connections_limit", "perdure_log_disk_size_bytes",
+	"perdure_server_info", "perdure_client_connections_limit", "perdure_log_disk_size_bytes", "perdure_memory_limit_bytes",
 	"perdure_store_limit_bytes", "perdure_store_limit_messages", "perdure_cluster_backup_interval_seconds", "perdure_backup_interval_seconds",
 }
 
