@@ -74,14 +74,14 @@ func testShortOfMemory(t *testing.T) {
 		}
 	}
 	p, big := n.mustPublisher("large"), bodies(strings.Repeat("x", 512<<10))
-	for i := range uint64(14) {
+	for i := range uint64(16) {
 		p.stored(i+1, 1, big)
 	}
 
 	follower.set(61)
-	p.stored(14, 1, big) // a repeat
+	p.stored(16, 1, big) // a repeat
 	follower.set(41)
-	if problems := fmt.Sprint(must(nodes[1].admin.Status(n.ctx(), &perdurepb.StatusRequest{})).Problems); !strings.Contains(problems, "14 messages in durable audit") {
+	if problems := fmt.Sprint(must(nodes[1].admin.Status(n.ctx(), &perdurepb.StatusRequest{})).Problems); !strings.Contains(problems, "16 messages in durable audit") {
 		t.Errorf("the problems are %s", problems)
 	}
 	refusing("")
