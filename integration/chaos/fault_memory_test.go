@@ -15,7 +15,7 @@ var shortOfMemory = fault{name: "short-of-memory", kind: alone, inside: true, do
 	n.FillMemory(true)
 	u.undo = append(u.undo, func() { n.FillMemory(false) })
 	if err := u.await(func(ctx context.Context) error {
-		status, err := u.fleet.StatusAt(ctx, n)
+		status, err := u.status(ctx)
 		if err != nil {
 			return err
 		}
