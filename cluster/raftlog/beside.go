@@ -106,7 +106,7 @@ func (l *Log) checkpointBeside(c *change, bytes uint64) {
 	} else {
 		close(appended)
 	}
-	e.beside.add(bytes, func() {
+	e.beside.add(bytes*uint64(e.opts.Divisor), func() {
 		<-appended
 		e.beside.writing.Store(true)
 		defer e.beside.writing.Store(false)

@@ -238,7 +238,7 @@ func (c *connection) tick(n int) {
 	if blocked := p.stalled >= blockedTicks; c.blocked.Swap(blocked) != blocked && c.hearsBlocked {
 		m := &wire.Method{ID: wire.ConnectionUnblocked}
 		if blocked {
-			m.ID, m.Text = wire.ConnectionBlocked, "the store is full or read-only, or its cluster is suspended or has no leader"
+			m.ID, m.Text = wire.ConnectionBlocked, "the store is full or read-only, or its cluster is short of memory, is suspended or has no leader"
 		}
 		c.out.send(0, m)
 	}

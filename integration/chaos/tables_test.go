@@ -16,6 +16,7 @@ var faults = []fault{
 	moveStores, rematch, pauseLink, weightZero, memoryReplica,
 	// Alone.
 	minorityDown, lostMajority, failedSync, fullDisks, classBehindLink, backupAtDeposed, durabilityAndWipe, onlyAtWeightZero, olderDisk,
+	shortOfMemory,
 	// Last.
 	lostTail,
 	// With -sites.

@@ -72,6 +72,7 @@ var layers = []layer{
 	{"server/stored", of("server/service", "cluster", "cluster/raftlog", "store", "durable/dispatch", "message", "api/state/v1")},
 	{"server/fault", of("cluster", "cluster/raftlog", "store", "store/statefile", "message", "server/service", "api/perdure/v1", "internal/usertext")},
 	{"server/placement", nil},
+	{"server/internal/memory", of("internal/eventlog", "internal/heap", "internal/usertext", "realm")},
 	{"server/secure", of("internal/certs", "internal/records", "internal/socket")},
 	{"server/audit", nil},
 	{"server/internal/proxies", of("internal/socket")},
@@ -79,7 +80,8 @@ var layers = []layer{
 	{"server/meter", of("server/fault", "api/perdure/v1", "internal/socket")},
 	{"server/metrics", of("internal/histogram")},
 	{"server/spans", of("message", "internal/spannames")},
-	{"server/states", of("server/salvage", "server/fault", "server/service", "cluster", "store", "store/statefile", "durable", "message", "realm", "realm/catalog",
+	{"server/states", of("server/internal/memory",
+		"server/salvage", "server/fault", "server/service", "cluster", "store", "store/statefile", "durable", "message", "realm", "realm/catalog",
 		"api/perdure/v1", "api/state/v1", "internal/wholefile", "internal/eventlog", "internal/usertext")},
 
 	// The parts of a server. None imports package server.
@@ -174,7 +176,7 @@ var layers = []layer{
 		"gateway/amqp/amqpview", "client", "client/backup", "client/health", "realm", "message", "api/perdure/v1", "internal/usertext", "internal/wholefile",
 		"gateway/amqp", "gateway/amqp/amqptool", "internal/tray")},
 
-	{"embedded", of("embedded/internal/autobackup", "gateway/amqp", "gateway/console", "gateway/dataapi", "gateway/httpapi", "server",
+	{"embedded", of("embedded/internal/autobackup", "realm", "gateway/amqp", "gateway/console", "gateway/dataapi", "gateway/httpapi", "server",
 		"client/backup/backups", "internal/heap", "internal/loglevel")},
 
 	// These only forward old names. No other package in server may import a gateway.
@@ -227,7 +229,7 @@ func of(dirs ...string) []string { return dirs }
 // part is of for a part of a server. All parts may use the cores, and the packages of errors, events and logs.
 func part(dirs ...string) []string {
 	return append(dirs, "api/perdure/v1", "api/state/v1", "cluster", "message", "realm", "realm/catalog", "store", "server/fault",
-		"server/service", "internal/eventlog", "internal/loglevel", "internal/longlock", "internal/usertext")
+		"server/internal/memory", "server/service", "internal/eventlog", "internal/loglevel", "internal/longlock", "internal/usertext")
 }
 
 // place finds the line of a package.
