@@ -29,6 +29,7 @@ type door struct {
 	channels atomic.Int64 // open ones, of all connections
 	clients  sharedClients
 	copies   copyRoom
+	sources  sourceCount
 	counts   counts
 
 	unroutables unroutables
@@ -68,6 +69,7 @@ func Open(host *inproc.Host) inproc.Door {
 	d.mu.connections, d.mu.hosts = map[int64]*connection{}, map[string]*virtualHost{}
 	_, forBodies := host.Meter().Bytes(meter.Works)
 	d.copies.most, d.copies.report = forBodies/2, host.Meter().CountAside
+	d.sources.short = host.ShortOfMemory
 	host.OnQuestion(amqpview.Gateway, d.answer)
 	host.OnScrape(d.collect)
 	host.OnBacklogs(d.collectQueues)

@@ -248,6 +248,16 @@ func (t *Topology) Alive(id string) bool { return t.queues[id] != nil && !t.queu
 // Consumers returns how many consumers the queue with an id has.
 func (t *Topology) Consumers(queue string) int { return len(t.consuming[queue]) }
 
+// FirstConsumer returns one consumer of the queue with an id, or nil. All doors choose the same: the single active one, or the oldest of one door.
+func (t *Topology) FirstConsumer(queue string) (first *Consumer) {
+	for id := range t.consuming[queue] {
+		if c := t.consumers[id]; first == nil || cmp.Or(cmp.Compare(c.Turn, first.Turn), len(c.ID)-len(first.ID), cmp.Compare(c.ID, first.ID)) < 0 {
+			first = c
+		}
+	}
+	return first
+}
+
 // Standing reports whether the consumer with an id exists, and whether it may get messages.
 func (t *Topology) Standing(consumer string) (exists, active bool) {
 	c := t.consumers[consumer]
