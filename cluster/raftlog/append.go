@@ -39,7 +39,7 @@ func (l *Log) Append(w cluster.Write, done func(here bool)) (waits bool) {
 	c.done, c.sync = done, !c.empty()
 	switch {
 	case c.empty() && l.pending.Load() == 0:
-		done(true)
+		e.lag.confirm(done)
 	case e.queue != nil:
 		if c.empty() {
 			l.pending.Add(1) // nothing to write, but done must run in order
@@ -50,7 +50,7 @@ func (l *Log) Append(w cluster.Write, done func(here bool)) (waits bool) {
 		e.shelf.commit([]*change{c}, true)
 		e.promise(c)
 		l.pending.Add(-1) // only now may the engine close
-		done(true)
+		e.lag.confirm(done)
 	}
 	return waits
 }

@@ -50,6 +50,7 @@ type disk struct {
 	// journal, if not nil, is on disk before anything that Pebble writes after it; see ahead.
 	journal atomic.Pointer[journal.Journal]
 
+	calls    calls
 	syncs    atomic.Uint64
 	syncTime histogram.Histogram
 	slowest  atomic.Int64
@@ -109,7 +110,7 @@ func (d *disk) OpenDir(name string) (vfs.File, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &diskFile{File: f, disk: d, name: name}, nil
+	return &diskFile{File: watchedFile{f, &d.calls}, disk: d, name: name}, nil
 }
 
 func (d *disk) wrap(name string) func(vfs.File, error) (vfs.File, error) {
@@ -117,7 +118,7 @@ func (d *disk) wrap(name string) func(vfs.File, error) (vfs.File, error) {
 		if err != nil {
 			return nil, err
 		}
-		df := &diskFile{File: f, disk: d, name: name}
+		df := &diskFile{File: watchedFile{f, &d.calls}, disk: d, name: name}
 		if d.defers && isLogFile(name) {
 			return &deferredFile{diskFile: df}, nil
 		}

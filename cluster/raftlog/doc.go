@@ -66,8 +66,8 @@
 //     a prefix of the appends, with a prefix of the checkpoints among them. A lost
 //     checkpoint is made again from the log.
 //   - Mode sync: done runs when the write is on disk. Mode async: when the
-//     operating system has it; it reaches the disk within SyncInterval. Mode
-//     memory: when it is in memory.
+//     operating system has it; it reaches the disk within SyncInterval. While a sync is
+//     far behind, done waits for it (lag.go). Mode memory: when it is in memory.
 //   - Term never falls and the vote never changes within a term; a write that
 //     would do so panics, because a caller that asks for it has already erred.
 //   - An overwrite removes the whole former suffix in the same batch.

@@ -41,6 +41,7 @@ type Engine struct {
 	unsynced  atomic.Bool   // a log has taken a checkpoint since the last SyncCheckpoints
 	watermark *watermark    // nil in mode memory
 	queue     *queue        // nil unless mode sync
+	lag       lag           // holds nothing unless mode async
 	beside    beside
 	cache     cache
 	appends   atomic.Uint64

@@ -81,9 +81,9 @@ func (d *disk) wait(name string, err error, tries int) bool {
 
 // open opens a file with f.
 func (d *disk) open(name string, f func() (vfs.File, error)) (vfs.File, error) {
-	file, err := f()
+	file, err := d.openWatched(f)
 	for tries := 0; err != nil && d.again(name, err, tries); tries++ {
-		file, err = f()
+		file, err = d.openWatched(f)
 	}
 	return file, err
 }

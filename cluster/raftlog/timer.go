@@ -3,23 +3,22 @@ package raftlog
 import (
 	"context"
 	"runtime/pprof"
+	"sync"
 	"time"
 )
 
 // restEvery is how often an engine looks after its files while nothing is written.
 const restEvery = time.Second
 
-// startTimer runs note in intervals until the function it returns is called.
+// startTimer runs note in intervals, and the watch, until the function it returns is called.
 func (e *Engine) startTimer() (stop func()) {
 	ctx, cancel := context.WithCancel(context.Background())
-	done := make(chan struct{})
-	go pprof.Do(ctx, pprof.Labels("perdure", "log-timer"), func(ctx context.Context) {
-		defer close(done)
-		e.tick(ctx)
-	})
+	var running sync.WaitGroup
+	running.Go(func() { pprof.Do(ctx, pprof.Labels("perdure", "log-timer"), e.tick) })
+	running.Go(func() { pprof.Do(ctx, pprof.Labels("perdure", "log-watch"), e.watch) })
 	return func() {
 		cancel()
-		<-done
+		running.Wait()
 	}
 }
 
@@ -41,9 +40,11 @@ func (e *Engine) tick(ctx context.Context) {
 		case <-e.watermark.changed:
 			set(time.Duration(e.interval.Load()))
 		case <-ticker.C:
+			e.lag.beginRound()
 			if err := e.note(); err != nil {
 				fatal(&e.opts, err)
 			}
+			e.lag.endRound()
 			next := time.Duration(e.interval.Load())
 			now := e.disk.written.Load()
 			if now == written {

@@ -46,7 +46,9 @@ func cut(first, pieces [][]byte, n int) (_, rest [][]byte) {
 }
 
 func (f *diskFile) writeVec(pieces [][]byte, off int64) (int, error) {
+	call := f.disk.calls.begin()
 	n, err := writeVec(f.File, pieces, off)
+	call.end()
 	f.disk.written.Add(uint64(n))
 	if err != nil {
 		f.fail("write", err)

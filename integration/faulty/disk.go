@@ -33,7 +33,9 @@ type Disk struct {
 		free  int64         // while full
 		fail  bool          // the next sync
 		delay time.Duration // of each sync
+		hang  Hang
 	}
+	released sync.Cond // hang has changed
 }
 
 // NewDisk puts a layer over system for the files in the directory data. The copies of a
@@ -41,6 +43,7 @@ type Disk struct {
 func NewDisk(system vfs.FS, data string) (*Disk, error) {
 	d := &Disk{FS: system, copies: copiesOf(data)}
 	d.mu.files = map[uint64]*content{}
+	d.released.L = &d.mu
 	if err := os.MkdirAll(d.copies, 0o700); err != nil {
 		return nil, err
 	}
@@ -256,6 +259,7 @@ func (f *file) WriteAt(p []byte, off int64) (int, error) {
 
 // write writes as much as the disk has room for.
 func (f *file) write(p []byte, off int64, write func([]byte) (int, error)) (int, error) {
+	f.disk.await(HangWrites)
 	fits, err := f.grow(off, int64(len(p)))
 	if err != nil && fits == 0 {
 		return 0, err
@@ -302,6 +306,7 @@ func (f *file) SyncData() error { return f.sync(f.File.SyncData) }
 func (f *file) SyncTo(int64) (bool, error) { return false, nil }
 
 func (f *file) sync(system func() error) error {
+	f.disk.await(HangSyncs)
 	f.disk.linger()
 	if f.disk.failing() {
 		return errors.Join(syscall.EIO, f.content.lose())

@@ -31,6 +31,8 @@ type Engines struct {
 	members   members
 	opened    time.Time
 
+	everOpened sync.Map // the engines by mode, for watch.go
+
 	mu       sync.Mutex
 	byMode   map[realm.Durability]*raftlog.Engine
 	closed   map[realm.Durability]bool // the engine does not open, because its data is damaged
@@ -84,6 +86,7 @@ func (e *Engines) engine(d realm.Durability) (*raftlog.Engine, error) {
 		return nil, err
 	}
 	e.byMode[d] = eng
+	e.everOpened.Store(d, eng)
 	return eng, nil
 }
 
