@@ -1,6 +1,6 @@
 # Few verbs. What each check does stands in .ci/run.
 
-.PHONY: check ci cross lint test long short race watermill amqp amqp-differential amqp-scale chaos chaos-packages disasters buckets members moves decay decay-cost fuzz sim storm soak long-soak poison fencing takeover urgent priorities links sites ways greedy guards unguarded flights polls bench bench-packages newest-grpc proto fmt demo release release-check vulncheck deploy-check deploy-all
+.PHONY: check ci cross lint test long short race watermill amqp amqp-differential amqp-scale chaos chaos-packages disasters starved buckets members moves decay decay-cost fuzz sim storm soak long-soak poison fencing takeover urgent priorities links sites ways greedy guards unguarded flights polls bench bench-packages newest-grpc proto fmt demo release release-check vulncheck deploy-check deploy-all
 
 SEED ?= 1
 SEEDS ?= 1
@@ -56,6 +56,9 @@ chaos-packages: ## the same with workers in Python and TypeScript that crash, ha
 
 disasters: ## a site is lost in a bad moment, twice, and the tools must tell the truth; SEED= SEEDS= ARGS=
 	go test ./integration/chaos -run TestDisasters -count 1 -timeout 0 -v -seed $(SEED) -drills $(SEEDS) $(ARGS)
+
+starved: ## ten minutes of full load beside a busy loop on each core: no server may close or refuse anything
+	go test ./integration -run TestStarvedServersStayHealthy -count 1 -timeout 0 -v -starved 10m
 
 buckets: ## backups to SeaweedFS, whose weed must be in PATH: kills, an outage, the loss of all servers; the memory for 5 GB, or MB=
 	go test -tags s3 ./integration/buckets -count 1 -v -timeout 0 -backup-mb $(or $(MB),5000)

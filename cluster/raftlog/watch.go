@@ -4,6 +4,8 @@ import (
 	"context"
 	"sync/atomic"
 	"time"
+
+	"github.com/perdure/perdure/internal/histogram"
 )
 
 // A disk that hangs returns no error, and its caller cannot report anything. So the engine counts the calls that are
@@ -53,6 +55,9 @@ func (c *calls) waited() time.Duration { return time.Duration(c.looks.Load()) * 
 // Hung returns for how long a write, a sync or another call of the disk has not returned. It takes no lock.
 // Waiting for room on a full disk does not count. In mode memory, it returns 0.
 func (e *Engine) Hung() time.Duration { return e.disk.calls.waited() }
+
+// SyncTimes returns the durations of all syncs so far. It takes no lock.
+func (e *Engine) SyncTimes() histogram.Counts { return e.disk.syncTime.Counts() }
 
 // watch looks at the disk until ctx ends.
 func (e *Engine) watch(ctx context.Context) {

@@ -15,7 +15,7 @@ var faults = []fault{
 	resize, readReplica, replace, changeCore, changeDurability, changeClass, suspend, lead, backUp, fullStores, raiseLevel, removeServer,
 	moveStores, rematch, pauseLink, weightZero, memoryReplica,
 	// Alone.
-	minorityDown, lostMajority, failedSync, fullDisks, classBehindLink, backupAtDeposed, durabilityAndWipe, onlyAtWeightZero, olderDisk,
+	minorityDown, lostMajority, slowDisk, failedSync, fullDisks, classBehindLink, backupAtDeposed, durabilityAndWipe, onlyAtWeightZero, olderDisk,
 	shortOfMemory,
 	// Last.
 	lostTail,

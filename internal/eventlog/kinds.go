@@ -63,6 +63,7 @@ var (
 	LoadFailed     = kind("state-not-loaded", Error, "a server with `--load` could not load a saved state")
 	BackupFailed   = kind("backup-failed", Error, "a scheduled backup has failed")
 	DiskFull       = kind("disk-full", Error, "the data disk of a server is nearly full")
+	DiskSlow       = kind("disk-slow", Warning, "a server hands its leaderships over, because its disk is much slower than the others")
 	DiskRoom       = kind("disk-ok", Info, "the disk has room again")
 	MemoryLow      = kind("memory-low", Warning, "a server is short of memory, and refuses nothing yet")
 	MemoryFull     = kind("memory-full", Error, "stores refuse messages, because a server is short of memory")

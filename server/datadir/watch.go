@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"github.com/perdure/perdure/cluster/raftlog"
+	"github.com/perdure/perdure/internal/histogram"
 	"github.com/perdure/perdure/realm"
 )
 
@@ -22,4 +23,12 @@ func (e *Engines) Hung(d realm.Durability) time.Duration {
 		return eng.Hung()
 	}
 	return 0
+}
+
+// SyncTimes is [raftlog.Engine.SyncTimes] for the engine of a mode.
+func (e *Engines) SyncTimes(d realm.Durability) histogram.Counts {
+	if eng := e.watched(d); eng != nil {
+		return eng.SyncTimes()
+	}
+	return histogram.Counts{}
 }

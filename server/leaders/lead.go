@@ -40,6 +40,7 @@ type Mover struct {
 	Yielding process.Busy[uint64] // by the id of the cluster: see yield.go
 
 	chosen        chosen
+	disks         disks
 	memoryChanged process.Signal
 	parts         atomic.Pointer[[]placement.Part]
 }
@@ -48,6 +49,7 @@ type Mover struct {
 func New(o Options) *Mover {
 	mv := &Mover{Options: o, memoryChanged: process.NewSignal()}
 	mv.Steady.Store(int64(placement.Steady))
+	diskCall.Serve(o.Peers, mv.onDisk)
 	partsCall.Serve(o.Peers, mv.onParts)
 	moveCall.Serve(o.Peers, func(ctx context.Context, m placement.Move) (peers.None, error) {
 		return peers.None{}, mv.onMove(ctx, m)
@@ -61,7 +63,7 @@ func New(o Options) *Mover {
 
 // Start begins to watch the disks, the memory and the leaders.
 func (mv *Mover) Start() {
-	mv.Process.Run(mv.watchSpace, mv.watchMemory, mv.placeLeaders, mv.yieldLeads)
+	mv.Process.Run(mv.watchSpace, mv.watchDisks, mv.watchMemory, mv.placeLeaders, mv.yieldLeads)
 }
 
 const (
@@ -156,6 +158,9 @@ func (mv *Mover) choose(ctx context.Context, server uint64, c choice) {
 // so only when that service keeps up, so publishers wait no longer than they do when a
 // server stops. The error is a fault that says why leadership stays.
 func (mv *Mover) moveLead(ctx context.Context, c *catalog.ClusterView, h *hosted.Service, to *catalog.ServiceView) error {
+	if disk, err := mv.askDisk(ctx, to.ServerID, c.Durability); err == nil && disk.Shunned {
+		return stillLeads(c, h, "the disk of server %s is slow, or was so within %v", to.ServerName, placement.ShunnedFor)
+	}
 	if err := mv.awaitHeir(ctx, c, h, to); err != nil {
 		return err
 	}

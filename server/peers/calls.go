@@ -61,6 +61,7 @@ const (
 	CallLend        = 95
 	CallVerify      = 96
 	CallMatching    = 100
+	CallDisk        = 110
 )
 
 // Call is a kind of call to another server, with the question Q and the answer A. The types decide the

@@ -6,6 +6,7 @@
 //
 //	leader of a cluster  ── Sight ──▶ Return.See ──▶ hand over now?
 //	leader of the realm  ── Report of every server ──▶ Spread ──▶ Move
+//	leader on a slow disk ── DiskReport of the voters ──▶ Disk.Quicker ──▶ heirs
 //
 // The server asks and acts: see server/leaders/spread.go.
 package placement

@@ -54,6 +54,8 @@ type Options struct {
 	Describe func() *perdurepb.DiagnoseResponse
 	// BackupFailure returns why the server's scheduled backups of the realm fail, or "".
 	BackupFailure func() string
+	// DiskProblems describes the disks that are too slow to lead.
+	DiskProblems func() []string
 	// QueueProblems describes the damage and the waiting letters of the virtual hosts that this server leads.
 	QueueProblems func(context.Context) []string
 	// Gateway and Backlogs add the metrics of the gateways to a scrape, and Ask passes a question to one of them.

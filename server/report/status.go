@@ -79,7 +79,7 @@ func (rep *Reporter) Status(ctx context.Context, m *perdurepb.StatusRequest) (*p
 	}
 	rep.addLevels(ctx, v, r)
 	rep.addSetAside(r, v, old)
-	r.Problems = slices.Concat(r.Problems, rep.Realm.SiteProblems(), rep.Repair.CoreProblems(), rep.QueueProblems(ctx))
+	r.Problems = slices.Concat(r.Problems, rep.Realm.SiteProblems(), rep.Repair.CoreProblems(), rep.QueueProblems(ctx), rep.DiskProblems())
 	if why := rep.Process.Memory.Report().Problem(); why != "" {
 		r.Problems = append(r.Problems, why)
 	}
