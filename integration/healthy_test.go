@@ -76,7 +76,7 @@ func TestStarvedServersStayHealthy(t *testing.T) {
 	}
 	for _, e := range page.Events {
 		t.Logf("%+v", e)
-		if e.Severity == "error" || e.Kind == "disk-slow" {
+		if e.Severity == "error" || e.Kind == "disk-slow" || e.Kind == "server-cut-off" {
 			t.Errorf("a server reports %s", e.Kind)
 		}
 	}

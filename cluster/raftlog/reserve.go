@@ -177,6 +177,7 @@ func (l *Log) Space() cluster.Space { return l.engine.Space() }
 
 // keepRoom refills the reserve and the spare descriptors.
 func (e *Engine) keepRoom() error {
+	defer e.disk.calls.begin().end() // the reserve calls the disk directly
 	if e.reserve == nil || e.journal == nil {
 		return nil
 	}

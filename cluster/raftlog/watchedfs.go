@@ -8,6 +8,12 @@ type watchedFile struct {
 	calls *calls
 }
 
+// ReadAt implements vfs.File.
+func (f watchedFile) ReadAt(p []byte, off int64) (int, error) {
+	defer f.calls.begin().end()
+	return f.File.ReadAt(p, off)
+}
+
 // Write implements vfs.File.
 func (f watchedFile) Write(p []byte) (int, error) {
 	defer f.calls.begin().end()

@@ -1,6 +1,7 @@
 package leaders
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"maps"
@@ -18,7 +19,7 @@ import (
 
 // This file moves leadership away from a slow disk. [placement.Disk] decides.
 
-// slowSync is the time of a sync from which a leader compares its disk with the others. Mode async waits only for very late syncs.
+// slowSync is the time of a sync from which a voter compares its disk with the others. Mode async waits only for very late syncs.
 var slowSync = map[realm.Durability]time.Duration{realm.Sync: 25 * time.Millisecond, realm.Async: time.Second}
 
 // diskCall asks a server about its disk for a mode. Release 0.4.0 refuses it, and so counts as neither quick nor shunned.
@@ -71,17 +72,18 @@ func (mv *Mover) watchDisks(ctx context.Context) {
 }
 
 // leaveSlowDisk hands over those clusters of a mode whose majority has much quicker disks.
+// A follower compares its disk too, so that it gets no leadership.
 func (mv *Mover) leaveSlowDisk(ctx context.Context, mode realm.Durability) {
 	v := mv.Realm.View()
 	if v == nil {
 		return
 	}
-	led := slices.DeleteFunc(slices.Clone(mv.Services.All()), func(h *hosted.Service) bool {
+	voters := slices.DeleteFunc(slices.Clone(mv.Services.All()), func(h *hosted.Service) bool {
 		c := v.ClusterByID(h.Cluster)
-		return c == nil || c.Durability != mode || !h.Leads() || h.Suspended.Load()
+		return c == nil || c.Durability != mode || !h.Running() || !c.Votes(h.Seat)
 	})
 	asked := map[uint64]bool{}
-	for _, h := range led {
+	for _, h := range voters {
 		for _, svc := range v.ClusterByID(h.Cluster).Services {
 			asked[svc.ServerID] = true
 		}
@@ -89,17 +91,24 @@ func (mv *Mover) leaveSlowDisk(ctx context.Context, mode realm.Durability) {
 	reports := peers.Gather(maps.Keys(asked), func(server uint64) (placement.DiskReport, error) { return mv.askDisk(ctx, server, mode) })
 	var wg sync.WaitGroup
 	slots := make(chan struct{}, movesAtOnce)
-	for _, h := range led {
+	for _, h := range voters {
 		c := v.ClusterByID(h.Cluster)
-		to := quickHeir(c, mv.disks.of(mode), reports)
-		if to == nil {
+		quick := quickHeirs(c, mv.disks.of(mode), reports)
+		if len(quick) == 0 {
 			continue
 		}
 		mv.shun(mode)
+		if !h.Leads() || h.Suspended.Load() {
+			continue
+		}
 		slots <- struct{}{}
 		wg.Go(func() {
 			defer func() { <-slots }()
-			if err := mv.moveLead(ctx, c, h, to); err != nil {
+			for _, to := range quick {
+				err := mv.moveLead(ctx, c, h, to)
+				if err == nil || !h.Leads() {
+					return
+				}
 				mv.Process.Logger.Warn("leadership not handed over", "cluster", c.Name, "err", err)
 			}
 		})
@@ -107,8 +116,8 @@ func (mv *Mover) leaveSlowDisk(ctx context.Context, mode realm.Durability) {
 	wg.Wait()
 }
 
-// quickHeir returns the service that should lead instead of the one on a disk, or nil.
-func quickHeir(c *catalog.ClusterView, disk *placement.Disk, reports map[uint64]placement.DiskReport) (best *catalog.ServiceView) {
+// quickHeirs returns the services that should lead instead of the one on a disk, the best first.
+func quickHeirs(c *catalog.ClusterView, disk *placement.Disk, reports map[uint64]placement.DiskReport) (heirs []*catalog.ServiceView) {
 	voters := make([]uint64, len(c.Services))
 	for i, svc := range c.Services {
 		voters[i] = svc.ServerID
@@ -116,11 +125,12 @@ func quickHeir(c *catalog.ClusterView, disk *placement.Disk, reports map[uint64]
 	quick := disk.Quicker(voters, reports)
 	for i := range c.Services {
 		svc := &c.Services[i]
-		if !svc.NoLead && slices.Contains(quick, svc.ServerID) && (best == nil || svc.Preference() > best.Preference()) {
-			best = svc
+		if !svc.NoLead && slices.Contains(quick, svc.ServerID) {
+			heirs = append(heirs, svc)
 		}
 	}
-	return best
+	slices.SortStableFunc(heirs, func(a, b *catalog.ServiceView) int { return cmp.Compare(b.Preference(), a.Preference()) })
+	return heirs
 }
 
 func (mv *Mover) shun(mode realm.Durability) {
@@ -143,6 +153,6 @@ func (mv *Mover) DiskProblems() (problems []string) {
 }
 
 func (mv *Mover) slowText(mode realm.Durability, took time.Duration) string {
-	return fmt.Sprintf("the disk of server %s is much slower than the others: most of its last syncs took over %v, so it hands its %s clusters over; check or replace that disk",
+	return fmt.Sprintf("the disk of server %s is much slower than the others: most of its last syncs took over %v, so it avoids leading %s clusters; check or replace that disk",
 		mv.Process.Name, took, mode)
 }

@@ -9,7 +9,7 @@ import (
 // A leader confirms nothing before its own disk has it, while a slow follower delays nobody. So a leader hands over if a
 // majority has much quicker disks.
 //
-// Invariant: a disk that has lost a leadership gets none back unasked until it has been quick for [ShunnedFor]. Meanwhile
+// Invariant: such a slow disk gets no leadership unasked until it has been quick for [ShunnedFor]. Meanwhile
 // it counts for no quick majority. So leadership does not circle, even if leading itself makes a disk slow.
 //
 // Example: the syncs of s1 take 120 ms, and those of s2 and s3 take 1 ms. After two windows, s1 hands over. It stays a
@@ -31,7 +31,7 @@ type Disk struct {
 	before  histogram.Counts // at its beginning
 	medians [2]time.Duration // of the last two windows, the newest first
 
-	slow         time.Duration // the median with which it lost a leadership; 0 when it is quick again
+	slow         time.Duration // the median with which it was shunned; 0 when it is quick again
 	shunnedUntil time.Duration
 }
 
@@ -52,7 +52,7 @@ func (d *Disk) See(now time.Duration, all histogram.Counts) {
 	}
 	d.began, d.before = now, all
 	d.medians = [2]time.Duration{median(window), d.medians[0]}
-	if d.slow > 0 && 2*d.medians[0] <= d.slow {
+	if d.slow > 0 && 2*max(d.medians[0], d.medians[1]) <= d.slow {
 		d.slow, d.shunnedUntil = 0, now+ShunnedFor
 	}
 }
@@ -76,7 +76,7 @@ func (d *Disk) Sync() time.Duration { return min(d.medians[0], d.medians[1]) }
 // Slow returns what Sync was at the last Shun, or 0 if the disk has become quicker since.
 func (d *Disk) Slow() time.Duration { return d.slow }
 
-// Shun records that the disk must give up a leadership.
+// Shun records that the disk is too slow to lead.
 func (d *Disk) Shun() { d.slow = d.Sync() }
 
 // Report describes the disk to a leader.

@@ -52,9 +52,9 @@ func TestLeadershipDoesNotReturnToASlowDisk(t *testing.T) {
 	d := new(timedDisk).windows(120, 120)
 	d.Shun()
 	d.now += time.Hour
-	d.windows(120)
+	d.windows(120, 2, 120)
 	if !d.Report(d.now).Shunned || d.Slow() == 0 {
-		t.Error("time alone heals the disk")
+		t.Error("time, or one good window, heals the disk")
 	}
 	d.windows(2, 2)
 	next := new(timedDisk).windows(120, 120)
