@@ -486,11 +486,7 @@ func (g *Group) watch(silence func(server uint64, asks bool) int64) {
 		if replica == g.cfg.ID || !leads && leader != replica || silence(server, leads) < patience {
 			continue
 		}
-		g.post(func(in *inbox) {
-			if !slices.Contains(in.silent, server) {
-				in.silent = append(in.silent, server)
-			}
-		})
+		g.Silent(server)
 	}
 }
 

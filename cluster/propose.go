@@ -11,7 +11,12 @@ import (
 // If p is alone, Propose runs the group's turn before it returns. That turn may write
 // inline, and runs the callbacks of every proposal that it completes. So the caller
 // must not hold a lock that these callbacks need, and ctx does not bound this part.
-func (g *Group) Propose(ctx context.Context, p Proposal) error {
+func (g *Group) Propose(ctx context.Context, p Proposal) error { return g.propose(ctx, p, true) }
+
+// ProposeAside is Propose that never runs a turn. So its caller does not hang with the disk.
+func (g *Group) ProposeAside(ctx context.Context, p Proposal) error { return g.propose(ctx, p, false) }
+
+func (g *Group) propose(ctx context.Context, p Proposal, inline bool) error {
 	n := p.size()
 	g.mu.Lock()
 	if g.stopped() {
@@ -20,7 +25,7 @@ func (g *Group) Propose(ctx context.Context, p Proposal) error {
 	}
 	if g.mu.admission.free(n) {
 		g.accept(p)
-		lone := g.mu.count == 1 && n <= inlineBytes
+		lone := inline && g.mu.count == 1 && n <= inlineBytes
 		g.mu.Unlock()
 		if lone {
 			g.runInline(false)
