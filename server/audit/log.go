@@ -31,13 +31,15 @@ type Options struct {
 type Log struct {
 	options Options
 
-	mu        sync.Mutex
+	queue  queue
+	writer sync.WaitGroup
+
+	// The writer owns these.
 	main      series
 	routine   series
 	programs  share
 	refusals  refusals // of users
 	strangers refusals
-	closed    bool
 }
 
 // Open opens the log, and creates the file if there is none. Only the owner can read a new file.
@@ -54,17 +56,8 @@ func Open(o Options) (*Log, error) {
 	return l, nil
 }
 
-// Record writes a record, unless it is one of too many refusals, or of too many of strangers. A nil Log writes nothing.
-func (l *Log) Record(r Record) {
-	if l == nil {
-		return
-	}
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	if l.closed {
-		return
-	}
-	now := l.options.Now()
+// write writes a record, unless it is one of too many.
+func (l *Log) write(r Record, now time.Time) {
 	l.writeLeftOut(now, false)
 	if r.Stranger && !l.strangers.admit(r.Address, now) || !r.Stranger && r.Outcome == Refused && !l.refusals.admit(r.Address, now) {
 		return
@@ -81,12 +74,14 @@ func (l *Log) writeLeftOut(now time.Time, all bool) {
 
 // Close writes how many refusals were left out, and closes the files.
 func (l *Log) Close() error {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	if l.closed {
+	l.queue.Lock()
+	closed := l.queue.closed
+	l.queue.closed = true
+	l.queue.Unlock()
+	if closed {
 		return nil
 	}
+	l.writer.Wait()
 	l.writeLeftOut(l.options.Now(), true)
-	l.closed = true
 	return errors.Join(l.main.close(), l.routine.close())
 }

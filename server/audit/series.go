@@ -9,7 +9,7 @@ import (
 	"time"
 )
 
-// series is a file of records, with its older files. The lock of its Log guards it.
+// series is a file of records, with its older files. The writer of its Log owns it.
 type series struct {
 	options Options
 	file    *os.File // nil before the first record, and after a failure
