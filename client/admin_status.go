@@ -15,6 +15,9 @@ import (
 // statusTimeout is how long Status waits for a single server.
 const statusTimeout = 2 * time.Second
 
+// lostTimeout is that time for a core server to which another one has lost its connection. It may only be cut off.
+const lostTimeout = 400 * time.Millisecond
+
 // Status describes the realm, either as one server sees it or merged from the
 // answers of all.
 type Status struct {
@@ -279,8 +282,8 @@ func droppedOf(by map[string]uint64) Dropped {
 // Status asks every server of the realm and merges the answers. It describes each
 // service as its own server does, and stores as the leader does. A server that does
 // not answer within two seconds counts as down, and the state of its services as
-// unknown. Status does not wait for core servers to which another core server has
-// lost its connection: they count as down at once.
+// unknown. A core server to which another core server has lost its connection
+// gets only 400 ms, and no relay.
 func (a *Admin) Status(ctx context.Context) (*Status, error) {
 	all, err := a.StatusEach(ctx)
 	if err != nil {
@@ -301,8 +304,7 @@ func (a *Admin) BriefStatus(ctx context.Context, omitIdle bool) (*Status, error)
 }
 
 // StatusEach asks every server of the realm and returns the answers by server name.
-// It does not ask core servers to which another core server has lost its
-// connection.
+// It waits for them as [Admin.Status] does.
 func (a *Admin) StatusEach(ctx context.Context) (map[string]*Status, error) {
 	return a.statusEach(ctx, &perdurepb.StatusRequest{})
 }
@@ -336,12 +338,16 @@ func (a *Admin) statusEach(ctx context.Context, request *perdurepb.StatusRequest
 	}
 	for _, server := range first.Servers {
 		lost := !server.Up && server.Core && core[first.Server]
-		if server.Client == "" || server.Name == first.Server || lost {
+		if server.Client == "" || server.Name == first.Server {
 			continue
 		}
 		asking.Go(func() {
-			s, err := a.statusAt(ctx, server.Client, request)
-			if err != nil {
+			askFor := a.statusAt
+			if lost {
+				askFor = a.statusOfLost
+			}
+			s, err := askFor(ctx, server.Client, request)
+			if err != nil || lost && s.RealmID != first.RealmId { // another realm may have that address now
 				return // it counts as down
 			}
 			mu.Lock()
@@ -351,6 +357,20 @@ func (a *Admin) statusEach(ctx context.Context, request *perdurepb.StatusRequest
 	}
 	asking.Wait()
 	return answers, nil
+}
+
+// statusOfLost is statusAt for a server that is probably down. A refused connection costs no time.
+func (a *Admin) statusOfLost(ctx context.Context, address string, request *perdurepb.StatusRequest) (*Status, error) {
+	ctx, cancel := context.WithTimeout(ctx, lostTimeout)
+	defer cancel()
+	to, err := a.c.router.conn(address)
+	if err != nil {
+		return nil, err
+	}
+	if !a.c.router.mayDial(to.address) || !to.soon(ctx) {
+		return nil, ErrUnavailable
+	}
+	return a.statusAt(ctx, address, request)
 }
 
 // StatusAt asks the server at an address, once.
