@@ -16,6 +16,7 @@ import (
 	"github.com/perdure/perdure/server/hosted"
 	"github.com/perdure/perdure/server/inproc"
 	"github.com/perdure/perdure/server/internal/decay"
+	"github.com/perdure/perdure/server/internal/fitness/watchdog"
 	"github.com/perdure/perdure/server/internal/virtual"
 	"github.com/perdure/perdure/server/leaders"
 	"github.com/perdure/perdure/server/link"
@@ -56,6 +57,7 @@ type parts struct {
 	services   *hosted.Table
 	finder     *route.Finder
 	leaders    *leaders.Mover
+	watchdog   *watchdog.Watchdog
 	transfer   *transfer.Transfer
 	repair     *repair.Repairer
 	mender     *decay.Mender
@@ -145,6 +147,13 @@ func (s *Server) build(ctx context.Context, network Network, core []CoreServer, 
 	s.leaders = leaders.New(leaders.Options{
 		Process: pr, Engines: s.engines, Peers: s.peers, Realm: s.realm, Services: s.services, Finder: s.finder, StartLoads: loads, Data: c.Data, Elected: elected,
 	})
+	s.watchdog = watchdog.New(watchdog.Options{
+		Process: pr, Engines: s.engines, Streams: s.streams, Peers: s.peers, Realm: s.realm, Services: s.services, Data: c.Data,
+		Resign: s.leaders.Resign, Changed: func() {
+			s.links.Wake.Send()
+			s.report.Health.Refresh()
+		},
+	})
 	s.transfer = transfer.New(transfer.Options{
 		Process: pr, Streams: s.streams, Peers: s.peers, Realm: s.realm, Services: s.services, Finder: s.finder,
 		States: saved, StartLoads: loads, WakeReconciler: wake,
@@ -171,7 +180,7 @@ func (s *Server) build(ctx context.Context, network Network, core []CoreServer, 
 		Process: pr, Engines: s.engines, Seats: s.seats, Identity: s.id, Peers: s.peers, Realm: s.realm, Services: s.services,
 		Finder: s.finder, StartLoads: loads, Tracing: s.tracing, Transfer: s.transfer, Repair: s.repair,
 		Upkeep: upkeep.New(upkeep.Options{Process: pr, Realm: s.realm, Finder: s.finder}), WakeReconciler: wake, WakeReadOnly: wakeReadOnly,
-		AfterPass: func() { s.report.NoteReach(); s.report.Health.Refresh(); s.mender.Noticed() },
+		AfterPass: func() { s.watchdog.Wake.Send(); s.report.Health.Refresh(); s.mender.Noticed() },
 		Attend:    h.Attend, WakeLinks: s.links.Wake, Elected: elected,
 	})
 	s.host = inproc.New(pr, s.meter, s.tls, s.guard, s.realm, s.relay, h.Refusals.Add)

@@ -153,11 +153,11 @@ func testCutOffServerIsNotReady(t *testing.T) {
 				t.Fatalf("%s is cut off, and %s are not ready", n.config.Name, got)
 			}
 		}
-		if code, body := n.get("/readyz"); got == "" || code == http.StatusOK || n.report.Stranded() == nil {
-			t.Errorf("%s is cut off; not ready: %q; the operators' probe: %d %s; stranded: %v", n.config.Name, got, code, body, n.report.Stranded())
+		if code, body := n.get("/readyz"); got == "" || code == http.StatusOK || n.host.Unfit("") == nil {
+			t.Errorf("%s is cut off; not ready: %q; the operators' probe: %d %s; unfit: %v", n.config.Name, got, code, body, n.host.Unfit(""))
 		}
 		heal()
-		if err := n.report.Stranded(); err != nil {
+		if err := n.host.Unfit(""); err != nil {
 			t.Error(err)
 		}
 	}

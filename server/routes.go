@@ -56,18 +56,18 @@ var probes = map[string]func(*Server) (problems []string){
 }
 
 // serveData serves the data API on l. Its /readyz tells a load balancer only whether this server accepts requests
-// and reaches a cluster, because the server relays them to leaders that its own services do not concern.
+// and can serve a cluster, because the server relays them to leaders that its own services do not concern.
 func (s *Server) serveData(network Network, l net.Listener) {
 	s.httpAddr, s.http = l.Addr().String(), ops.New(s.process, s.meter, 0, s.config.opsHosts())
 	s.http.Proxies = *s.proxies
 	s.data = network.DataAPI(s.host, inproc.Web{
-		Address: s.httpAddr, Origins: ops.GivenOrigins(s.config.HTTPOrigins), CheckHost: s.http.CheckHost, Stranded: s.report.Stranded,
+		Address: s.httpAddr, Origins: ops.GivenOrigins(s.config.HTTPOrigins), CheckHost: s.http.CheckHost,
 	})
 	s.http.ServePrograms(s.clients.Beside(s.tls.Programs(l)), http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		var problems []string
 		switch r.URL.Path {
 		case "/readyz":
-			if err := cmp.Or(s.host.Stopping(), s.host.Forming(), s.report.CutOff()); err != nil {
+			if err := cmp.Or(s.host.Stopping(), s.host.Forming(), s.report.ServesNothing()); err != nil {
 				problems = append(problems, fault.Of(err).Text)
 			}
 		case "/livez":

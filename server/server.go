@@ -194,7 +194,11 @@ func (s *Server) start(ctx context.Context, network Network, core []CoreServer, 
 	if err := s.build(ctx, network, core, self); err != nil {
 		return err
 	}
-	if err := s.peers.Open(network.Now, s.wakeReconciler.Send, func(o peer.Options) peer.Options {
+	connected := func() {
+		s.watchdog.Wake.Send()
+		s.wakeReconciler.Send()
+	}
+	if err := s.peers.Open(network.Now, connected, func(o peer.Options) peer.Options {
 		o.Listener, o.Dial, o.OnStream = s.tls.Peers(servers), s.tls.Dialer(network.Dial), s.relay.AcceptPeer
 		return s.realm.Admitting(o)
 	}); err != nil {
@@ -220,7 +224,7 @@ func (s *Server) start(ctx context.Context, network Network, core []CoreServer, 
 	s.guard.Start()
 	s.leaders.Start()
 	s.tls.Watch(pr, s.config.PeerTLSCA)
-	pr.Run(s.reconciler.Run, s.readOnly.Run, s.links.Run, s.transfer.RunBackups, s.mender.Run, s.mender.RunVerify)
+	pr.Run(s.reconciler.Run, s.readOnly.Run, s.links.Run, s.transfer.RunBackups, s.mender.Run, s.mender.RunVerify, s.watchdog.Run)
 	if network.API != nil && !s.config.NoAdminAPI { // nothing else reads the history
 		pr.Run(s.history.Run)
 	}

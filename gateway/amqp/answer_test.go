@@ -206,7 +206,7 @@ func TestListsSayWhatTheyCannotSee(t *testing.T) {
 			t.Errorf("without a leader: %q", rows)
 		}
 		series := scraped(t, nodes[1])
-		hasSeries(t, series, map[string]float64{`queues{vhost="/"}`: 2, `connections{vhost="/"}`: 1})
+		hasSeries(t, series, map[string]float64{`queues{vhost="/"}`: 2, `connections{vhost="/"}`: 0}) // the server has sent its client away
 		if ready, ok := series[`queue_ready_messages{queue="orders",vhost="/"}`]; ok {
 			t.Errorf("without a leader, the server reports %v ready messages", ready)
 		}

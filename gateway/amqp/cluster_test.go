@@ -223,7 +223,7 @@ func TestOwnershipAcrossDoors(t *testing.T) {
 	})
 }
 
-// A door that is cut off still has its clients. It must send them nothing, while another door takes over what it has owned.
+// A door that is cut off keeps its clients for some seconds. It must send them nothing, while another door takes over what it has owned.
 func TestDoorIsLost(t *testing.T) {
 	t.Parallel()
 	for _, how := range []string{"dies", "dies as the leader", "is cut off"} {

@@ -32,6 +32,8 @@ type connection struct {
 	since     time.Time
 	ctx       context.Context // its cause is why the reader must stop
 	cancel    context.CancelCauseFunc
+	wanted    context.Context // ends when its unfinished methods must have no effect; see withdraw
+	unwant    context.CancelCauseFunc
 	admission admission
 	backlog   backlog
 	out       output
@@ -59,6 +61,7 @@ type connection struct {
 	publishes atomic.Bool // it has published
 	blocked   atomic.Bool
 	finishing atomic.Bool
+	parting   atomic.Bool   // see part
 	reads     atomic.Uint64 // odd while the reader waits for the socket
 	ending    atomic.Int32  // lanes that wait until the socket has their last deliveries
 	pulse     pulse
@@ -79,6 +82,7 @@ type pulse struct {
 func newConnection(d *door, socket net.Conn) *connection {
 	c := &connection{door: d, socket: socket, number: d.numbers.Add(1), since: time.Now()}
 	c.ctx, c.cancel = context.WithCancelCause(context.Background())
+	c.wanted, c.unwant = context.WithCancelCause(context.Background())
 	c.admission.c, c.backlog.c, c.admission.line = c, c, d.host.Meter().Open(socket)
 	c.out.init(c.backlog.write, c.fail)
 	c.in, c.mu.lanes, c.mu.pipes = bufio.NewReaderSize(c, readBuffer), map[uint16]*lane{}, map[net.Conn]bool{}
@@ -229,7 +233,7 @@ func (c *connection) tick(n int) {
 	if time.Duration(p.deaf)*tickEvery > deafTime && c.out.full() && c.keepsCopiesFromOthers() { // a publish ends only when its answer has room
 		c.fail(errDeaf)
 	}
-	if quiet := same(&p.written, c.out.position(), &p.quiet, true); c.heartbeat > 0 && quiet+tickEvery >= c.heartbeat/2 {
+	if quiet := same(&p.written, c.out.position(), &p.quiet, true); c.owesHeartbeat(quiet) {
 		c.out.answer(wire.AppendHeartbeat)
 		p.written, p.quiet = c.out.position(), -1
 	}
@@ -256,4 +260,10 @@ func (c *connection) tick(n int) {
 	for _, l := range c.lanes() {
 		l.tick()
 	}
+}
+
+// owesHeartbeat reports whether the door must send a heartbeat after it has sent nothing for some time. While the reader waits
+// for room, only a write shows that a client has died. So a client that may hold messages then gets some without having asked.
+func (c *connection) owesHeartbeat(quiet time.Duration) bool {
+	return c.heartbeat > 0 && quiet+tickEvery >= c.heartbeat/2 || quiet >= probeEvery && c.sources.Load() > 0 && c.admission.stopsReader()
 }

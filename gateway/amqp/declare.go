@@ -2,6 +2,7 @@ package amqp
 
 import (
 	"cmp"
+	"context"
 	"crypto/rand"
 	"encoding/base64"
 	"strings"
@@ -54,6 +55,10 @@ func (l *lane) change(m *wire.Method, ends []routing.Target, do vhost.Operation)
 	}
 	changed, temporary := false, false
 	err := l.host.Change(func(e *topology.Editor) error {
+		if err := context.Cause(l.c.wanted); err != nil {
+			changed = false
+			return err
+		}
 		before := e.Edits()
 		temporary = m.AutoDelete || anyTemporary(e.Topology, ends)
 		err := do(e)
@@ -249,7 +254,7 @@ func (l *lane) deleteQueue(m *wire.Method) (*wire.Method, error) {
 	if err != nil || q == nil { // a missing queue is no error, and leaves no record
 		return &wire.Method{ID: wire.QueueDeleteOK}, err
 	}
-	messages, err := l.host.DeleteQueue(name, l.c.number, m.IfUnused, m.IfEmpty)
+	messages, err := l.host.DeleteQueue(l.c.wanted, name, l.c.number, m.IfUnused, m.IfEmpty)
 	l.c.recordDeletion(m.ID, q, messages, err)
 	return &wire.Method{ID: wire.QueueDeleteOK, Messages: count(messages)}, err
 }
@@ -263,7 +268,7 @@ func (l *lane) purge(m *wire.Method) (*wire.Method, error) {
 	if err != nil {
 		return nil, err
 	}
-	messages, err := l.host.Purge(q)
+	messages, err := l.host.Purge(l.c.wanted, q)
 	l.c.recordDeletion(m.ID, q, messages, err)
 	return &wire.Method{ID: wire.QueuePurgeOK, Messages: count(messages)}, err
 }

@@ -82,6 +82,7 @@ func Open(host *inproc.Host) inproc.Door {
 			case <-tick:
 				for _, c := range d.connections() {
 					c.checkVersion()
+					c.checkFitness()
 					c.tick(n)
 				}
 			case <-d.ctx.Done():
@@ -119,7 +120,7 @@ func (d *door) Stop() {
 	d.stopping.Store(true)
 	d.mu.Unlock()
 	for _, c := range d.connections() {
-		c.part()
+		c.part(errStopping)
 	}
 	late := time.AfterFunc(stopTime, func() {
 		d.cancel()

@@ -1,6 +1,7 @@
 package amqp
 
 import (
+	"context"
 	"sync"
 	"time"
 
@@ -201,6 +202,9 @@ func (l *lane) handle(m *wire.Method) error {
 	if (m.ID == wire.BasicCancel || m.ID == wire.BasicQos) && l.stalls() { // a consumer that ends must reach its close
 		l.flush()
 	} else if err := l.catchUp(m.ID != wire.BasicGet); err != nil {
+		return err
+	}
+	if err := context.Cause(l.c.wanted); err != nil {
 		return err
 	}
 	answer, err := l.outwaitWindow(m, do)

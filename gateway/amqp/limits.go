@@ -23,6 +23,8 @@ const (
 	stopTime = 1500 * time.Millisecond
 	// tickEvery is the time between two looks at each connection. It is half of the shortest heartbeat.
 	tickEvery = 500 * time.Millisecond
+	// probeEvery is the time between two writes that look for a dead client. The second one fails.
+	probeEvery = 5 * time.Second
 	// blockedTicks is how many ticks a publisher's methods may make no progress before it gets connection.blocked.
 	blockedTicks = 4
 	// getPatience is how long a basic.get waits for messages that are ready, and that the leader does not hand out yet.

@@ -169,6 +169,9 @@ func (c *connection) open(m *wire.Method) error {
 		return wire.Errorf(wire.NotAllowed,
 			"vhost %s not found, or user '%s' has no permission on it; the section amqp of the realm definition lists the virtual hosts", m.Text, c.userID)
 	}
+	if err := c.door.unfit(c.vhost); err != nil {
+		return err
+	}
 	select {
 	case <-c.vhost.opened:
 	case <-c.ctx.Done():

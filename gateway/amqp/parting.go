@@ -3,6 +3,7 @@ package amqp
 import (
 	"context"
 	"errors"
+	"slices"
 	"time"
 
 	"github.com/perdure/perdure/gateway/amqp/internal/wire"
@@ -22,17 +23,20 @@ const (
 
 var errParted = errors.New("the client has answered the close of a stopping server")
 
-// part begins to end the connection, because the server stops.
-func (c *connection) part() {
+// part begins to end the connection, because the server stops or cannot serve its virtual host.
+func (c *connection) part(why error) {
+	if c.parting.Swap(true) {
+		return
+	}
 	if !c.opened.Load() || c.ctx.Err() != nil || c.finishing.Swap(true) {
-		c.fail(errStopping)
+		c.fail(why)
 		return
 	}
 	lanes := c.lanes()
 	for _, l := range lanes {
 		l.post(command{do: l.part})
 	}
-	time.AfterFunc(partingTime, func() { c.fail(errStopping) })
+	time.AfterFunc(partingTime, func() { c.fail(why) })
 	c.door.running.Go(func() {
 		late, cancel := context.WithTimeout(context.Background(), partingClose)
 		defer cancel()
@@ -42,7 +46,10 @@ func (c *connection) part() {
 			case <-late.Done():
 			}
 		}
-		c.out.end(because(errStopping, 0).Close(wire.ConnectionClose))
+		c.out.end(because(why, 0).Close(wire.ConnectionClose))
+		if late.Err() != nil && !c.door.stopping.Load() {
+			c.withdraw(why)
+		}
 	})
 }
 
@@ -53,4 +60,57 @@ func (l *lane) part() error {
 	defer l.mu.Unlock()
 	l.parted = !l.mu.core.Confirming() && !l.mu.core.Transacting()
 	return nil
+}
+
+// withdraw gives up what a connection still asks of a cluster that is out of reach. Its client continues at another server.
+// When the cluster returns, a late purge would delete newer messages, and a subscription would hold messages back.
+func (c *connection) withdraw(why error) {
+	c.unwant(why)
+	c.clients.dismiss()
+}
+
+// sentAway reports whether the server ends the connection for a reason of its own. Its deliveries have then not failed.
+func (c *connection) sentAway() bool { return c.door.stopping.Load() || c.parting.Load() }
+
+// unfit returns why the server cannot serve a virtual host, or nil. The stores of a virtual host share one cluster.
+func (d *door) unfit(v *virtualHost) error {
+	if err := d.host.Unfit(v.Messages); err != nil {
+		return wire.Errorf(wire.ConnectionForced, "%v", err)
+	}
+	return nil
+}
+
+// checkFitness sends the client to another server if this one cannot serve it.
+func (c *connection) checkFitness() {
+	if !c.opened.Load() {
+		return
+	}
+	switch err := c.door.unfit(c.vhost); {
+	case err == nil:
+	case c.ctx.Err() != nil: // its client may have left by itself
+		c.withdraw(err)
+	default:
+		c.part(err)
+	}
+}
+
+// giveUpLater calls giveUp when the publishes of a connection that has ended have waited for orphanTime. The time begins
+// again while the server is unfit: a client without confirms cannot repeat its publishes, and no new client adds any.
+func (c *connection) giveUpLater(giveUp func()) {
+	unfit := func() bool { return c.vhost.ctx.Err() == nil && c.door.unfit(c.vhost) != nil }
+	wasUnfit := unfit()
+	time.AfterFunc(orphanTime, func() {
+		if (wasUnfit || unfit()) && slices.ContainsFunc(c.lanes(), (*lane).neverRepeats) {
+			c.giveUpLater(giveUp)
+		} else {
+			giveUp()
+		}
+	})
+}
+
+// neverRepeats reports whether the client cannot know which publishes of the channel it must repeat.
+func (l *lane) neverRepeats() bool {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return !l.mu.core.Confirming() && !l.mu.core.Transacting()
 }

@@ -71,7 +71,10 @@ func (c *connection) tidy(among func(*topology.Topology) []string, do vhost.Oper
 				alive = append(alive, e.QueueByID(id))
 			}
 		}
+		others := e.Abandons // the editor also serves other connections
+		e.Abandons = others || c.sentAway()
 		err := do(e)
+		e.Abandons = others
 		for _, q := range alive {
 			if !e.Alive(q.ID) {
 				deleted.Store(q.ID, q.Name)

@@ -1,6 +1,7 @@
 package amqp
 
 import (
+	"cmp"
 	"errors"
 	"slices"
 	"time"
@@ -34,8 +35,8 @@ func (l *lane) outwaitWindow(m *wire.Method, do func(*lane, *wire.Method) (*wire
 		case <-time.After(lastRetry):
 		case <-l.c.ctx.Done():
 		}
-		if l.c.door.stopping.Load() { // a refusal would close only the channel, and the program would not try again
-			return nil, errStopping
+		if l.c.sentAway() { // a refusal would close only the channel, and the program would not try again
+			return nil, cmp.Or[error](l.c.door.unfit(l.c.vhost), errStopping)
 		}
 		if l.mustEnd() {
 			return nil, err

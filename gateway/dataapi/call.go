@@ -34,6 +34,7 @@ type call struct {
 	r        *http.Request
 	who      *access.Principal // shared with other requests of the connection; nil before the login
 	endpoint string            // of the path
+	goal     string            // the endpoint of the path, of its subject, or of the first publish of a transaction
 	client   *sharedClient     // acts in the name of who; nil for an audited route
 	own      *client.Client    // of an audited route
 
@@ -172,14 +173,21 @@ func (c *call) run(ctx context.Context) (_ any, err error) {
 	if err := c.enterAgain(); err != nil {
 		return nil, err
 	}
+	if err := c.unfit(); err != nil {
+		return nil, err
+	}
 	if !c.route.waits {
 		ctx, cancel := c.bounded(ctx, 0)
 		defer cancel()
+		if !c.allowsStale() {
+			defer c.api.host.OnUnfit(c.goal, func(error) { cancel() }).Stop()
+		}
 		if c.r.Method == http.MethodGet || c.r.Method == http.MethodHead {
 			return c.fetch(ctx)
 		}
 		return c.route.serve(ctx, c)
 	}
+	defer c.api.host.OnUnfit(c.goal, c.end).Stop()
 	// The guard ends the streams of a user who loses a permission or a password, but it does not know this caller's expiry.
 	defer c.api.host.OnExpiry(*c.who, c.end)()
 	if c.api.running.Err() != nil { // Stop has ended only the requests that had a place
@@ -188,8 +196,22 @@ func (c *call) run(ctx context.Context) (_ any, err error) {
 	return c.route.serve(ctx, c)
 }
 
+// allowsStale reports whether the request is a read that needs no leader.
+func (c *call) allowsStale() bool { return httpjson.Value[time.Duration](c.Params, "stale") > 0 }
+
+// unfit returns why the caller must ask another server, or nil.
+func (c *call) unfit() error {
+	if err := c.api.host.Unfit(c.goal); err != nil && !c.allowsStale() {
+		return err
+	}
+	return nil
+}
+
 // runAudited gives the request a client of its own, so that the audit log has the address of the caller.
 func (c *call) runAudited() (any, error) {
+	if err := c.unfit(); err != nil {
+		return nil, err
+	}
 	if err := c.hold(workBytes); err != nil {
 		return nil, err
 	}
@@ -200,6 +222,7 @@ func (c *call) runAudited() (any, error) {
 	defer closeNow(own)
 	ctx, cancel := c.bounded(c.r.Context(), 0)
 	defer cancel()
+	defer c.api.host.OnUnfit(c.goal, func(error) { cancel() }).Stop()
 	c.own = own
 	answer, err := c.route.serve(ctx, c)
 	return answer, httpjson.Doubtful(err) // package client repeats these changes like reads
@@ -211,10 +234,10 @@ func (c *call) describe(err error) *httpjson.Failure {
 		return own
 	}
 	f := httpjson.Describe(err)
-	switch stopping := c.api.host.Stopping(); {
+	switch leave := cmp.Or(c.api.host.Stopping(), c.unfit()); {
 	case f.Outcome != httpjson.NotDone:
-	case stopping != nil && (f.Retryable || errors.Is(err, client.ErrClosed)):
-		return httpjson.Describe(stopping)
+	case leave != nil && (f.Retryable || errors.Is(err, client.ErrClosed)):
+		return httpjson.Describe(leave)
 	case errors.Is(err, client.ErrNoSuchDurable) && c.r.Method != http.MethodDelete:
 		f.Message = cmp.Or(c.howToCreate(), f.Message)
 	case errors.Is(err, client.ErrWindowFull):

@@ -24,9 +24,6 @@ func (a *api) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	if err == nil {
 		err = a.checkPromotion(h, r)
 	}
-	if err == nil && slices.Contains(changing, r.Method) {
-		err = a.web.Stranded() // a read may allow staleness, and then needs no leader
-	}
 	routable := r
 	if err == nil {
 		routable, err = httpjson.Routable(r, "/v1/")

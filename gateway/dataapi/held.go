@@ -39,6 +39,7 @@ func (c *call) enter(k meter.Kind) error {
 
 // findStore sets the store of an endpoint.
 func (c *call) findStore(endpoint string) {
+	c.goal = endpoint
 	if c.store = unknownStore; endpoint != "" {
 		if s := c.api.host.Store(endpoint); s != nil {
 			c.store = s.Name

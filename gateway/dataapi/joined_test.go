@@ -85,14 +85,13 @@ func TestJoinedPublishesWithoutALeader(t *testing.T) {
 
 func testJoinedPublishesWithoutALeader(t *testing.T) {
 	nodes := start(t, 3, nil)
-	// With a cluster of its own, s1 is not cut off, so its requests wait for a leader.
-	nodes[0].Apply(strings.Replace(shop(3), "endpoints:", "  - {name: side, services: [{name: side-1, server: s1}], stores: [{name: notes}]}\nendpoints:", 1))
+	nodes[0].Apply(shop(3))
 	v, many := nodes[0].visit(nil), slices.Repeat([]object{bodies("soup")}, 200)
 	const join = "POST " + orders + "/publishes?timeout=1s"
 	v.Do(join, several(bodies("tea")))
 	nodes[1].Kill()
 	nodes[2].Kill()
-	time.Sleep(15 * time.Second)
+	time.Sleep(2 * time.Second) // s1 is not unfit yet, so its requests wait for a leader
 	began := time.Now()
 	v.Raw(join, several(many...)).Has("error.outcome", `"not_done"`, "error.retryable", "true")
 	if waited := time.Since(began); waited > 1250*time.Millisecond { // of virtual time; the packages wait so long

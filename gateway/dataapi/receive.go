@@ -100,8 +100,8 @@ func (c *call) acknowledge(acks []client.Settlement) ([]error, error) {
 // the caller may always repeat them.
 func (c *call) receiveFailed(err error, acknowledged bool) error {
 	f, outcome := c.describe(err), httpjson.Partial
-	if stopping := c.api.host.Stopping(); stopping != nil && f.Outcome == httpjson.Unknown {
-		f, outcome = httpjson.Describe(stopping), httpjson.Unknown
+	if leave := cmp.Or(c.api.host.Stopping(), c.unfit()); leave != nil && f.Outcome == httpjson.Unknown {
+		f, outcome = httpjson.Describe(leave), httpjson.Unknown
 	} else if !acknowledged {
 		return f
 	}

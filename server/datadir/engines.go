@@ -395,8 +395,10 @@ func (e *Engines) Opened() map[realm.Durability]*raftlog.Engine {
 // Syncs counts the syncs of all engines.
 func (e *Engines) Syncs() uint64 {
 	var n uint64
-	for _, eng := range e.Opened() {
-		n += eng.Syncs()
+	for d := range Modes {
+		if eng := e.watched(d); eng != nil { // a status must not wait for a disk
+			n += eng.Syncs()
+		}
 	}
 	return n
 }

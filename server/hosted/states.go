@@ -38,6 +38,9 @@ const clustersCall = peers.Call[[]uint64, []ClusterState](peers.CallClusters)
 func (tb *Table) clusterStates(_ context.Context, ids []uint64) ([]ClusterState, error) {
 	states := make([]ClusterState, len(ids))
 	for i, id := range ids {
+		if tb.Realm.Process.Fitness.Hangs(id) {
+			continue // as if its server did not answer
+		}
 		states[i].Members, states[i].Switch = tb.members(id), tb.savedSwitch(id)
 		for _, h := range tb.Of(id) {
 			if !h.Running() {

@@ -58,7 +58,6 @@ type Web struct {
 	Address   string
 	Origins   []string                  // of the web pages that may send requests
 	CheckHost func(*http.Request) error // refuses a request that names a host which is not known as this server
-	Stranded  func() error              // fails while the server has reached no cluster for some seconds
 }
 
 // Gateway serves the requests of an HTTP listener.

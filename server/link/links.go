@@ -84,7 +84,7 @@ func (l *Links) follow(ctx context.Context, v *catalog.View) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	for h, s := range l.mu.sources {
-		if !h.Leads() || v.ClusterByID(h.Cluster) == nil || len(v.Links) == 0 {
+		if !l.leads(h) || v.ClusterByID(h.Cluster) == nil || len(v.Links) == 0 {
 			for _, p := range s.pairs {
 				p.stop()
 			}
@@ -97,7 +97,7 @@ func (l *Links) follow(ctx context.Context, v *catalog.View) bool {
 	running := false
 	for _, h := range l.Services.All() {
 		c := v.ClusterByID(h.Cluster)
-		if c == nil || !h.Leads() {
+		if c == nil || !l.leads(h) {
 			continue
 		}
 		s := l.mu.sources[h]
@@ -108,6 +108,11 @@ func (l *Links) follow(ctx context.Context, v *catalog.View) bool {
 		running = running || len(s.pairs) > 0
 	}
 	return running
+}
+
+// leads reports whether a service leads. One whose disk hangs may not have heard of its successor.
+func (l *Links) leads(h *hosted.Service) bool {
+	return h.Leads() && !l.Process.Fitness.Hangs(h.Cluster)
 }
 
 // revise returns the pairs of a cluster in a view. Those of old continue if the view still has them. old may be nil.

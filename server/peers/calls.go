@@ -60,6 +60,8 @@ const (
 	CallRecall      = 90
 	CallLend        = 95
 	CallVerify      = 96
+	CallLeaders     = 97
+	CallHung        = 98
 	CallMatching    = 100
 	CallDisk        = 110
 )

@@ -14,6 +14,7 @@ import (
 	"github.com/perdure/perdure/internal/eventlog"
 	"github.com/perdure/perdure/internal/loglevel"
 	"github.com/perdure/perdure/server/fault"
+	"github.com/perdure/perdure/server/internal/fitness"
 	"github.com/perdure/perdure/server/internal/memory"
 	"github.com/perdure/perdure/server/loglimit"
 )
@@ -30,6 +31,7 @@ type Process struct {
 	Events                     *eventlog.Ring
 	Panics                     atomic.Uint64 // while serving clients
 	Memory                     memory.Guard
+	Fitness                    fitness.Board
 
 	ids          atomic.Uint64
 	stops, hasty atomic.Bool

@@ -21,17 +21,8 @@ type diskProbe struct {
 // Diagnose implements perdurepb.AdminServer.
 func (rep *Reporter) Diagnose(ctx context.Context, _ *perdurepb.DiagnoseRequest) (*perdurepb.DiagnoseResponse, error) {
 	received := time.Now()
-	select {
-	case rep.probe.turn <- struct{}{}:
-		defer func() { <-rep.probe.turn }()
-	case <-ctx.Done():
-		return nil, ctx.Err()
-	}
-	if time.Since(rep.probe.at) >= datadir.ProbeEvery {
-		rep.probe.result, rep.probe.at = datadir.ProbeDisk(rep.Data), time.Now()
-	}
 	r := rep.Describe()
-	proto.Merge(r, rep.probe.result)
+	proto.Merge(r, rep.probeDisk(ctx))
 	for _, why := range rep.Unready() {
 		r.Unready = append(r.Unready, strings.ToValidUTF8(why, "?"))
 	}
@@ -47,4 +38,36 @@ func (rep *Reporter) Diagnose(ctx context.Context, _ *perdurepb.DiagnoseRequest)
 	}
 	r.Received, r.Answered = received.UnixNano(), time.Now().UnixNano()
 	return r, nil
+}
+
+// probePatience bounds the wait for the probe of a disk. An idle server learns only from that probe that its disk hangs.
+const probePatience = 4 * time.Second
+
+// probeDisk returns the fields of a diagnosis that describe the disk.
+func (rep *Reporter) probeDisk(ctx context.Context) *perdurepb.DiagnoseResponse {
+	hangs := &perdurepb.DiagnoseResponse{DiskProblem: "the disk has not answered for " + probePatience.String() + " or more"}
+	if rep.diskHangs() {
+		return hangs
+	}
+	ctx, cancel := context.WithTimeout(ctx, probePatience)
+	defer cancel()
+	select {
+	case rep.probe.turn <- struct{}{}:
+	case <-ctx.Done():
+		return hangs
+	}
+	probed := make(chan *perdurepb.DiagnoseResponse, 1)
+	rep.Process.Spawn(func() {
+		defer func() { <-rep.probe.turn }()
+		if time.Since(rep.probe.at) >= datadir.ProbeEvery {
+			rep.probe.result, rep.probe.at = datadir.ProbeDisk(rep.Data), time.Now()
+		}
+		probed <- rep.probe.result
+	})
+	select {
+	case r := <-probed:
+		return r
+	case <-ctx.Done():
+		return hangs
+	}
 }

@@ -30,6 +30,10 @@ func (rep *Reporter) collect(out *table.Scrape) {
 	rep.collectServer(out)
 	rep.Gateway(out)
 	rep.collectPeers(out)
+	if rep.diskHangs() {
+		rep.collectClusters(ctx, out, rep.Realm.View())
+		return
+	}
 	rep.collectEngines(out)
 	if v := rep.Realm.View(); v != nil {
 		rep.collectClusters(ctx, out, v)
@@ -46,6 +50,9 @@ func (rep *Reporter) collectServer(out *table.Scrape) {
 	out.Count(table.Info, 1, version.Build(), name, rep.Realm.Self.Region)
 	out.Count(table.Revision, revision)
 	out.Flag(table.Ready, len(rep.Unready()) == 0)
+	unfit := rep.Process.Fitness.Verdicts()
+	out.Flag(table.Unfit, unfit.Disk != "", "disk")
+	out.Flag(table.Unfit, unfit.Network != "", "network")
 	for use, keeper := range map[string]*certs.Keeper{"clients": rep.TLS.Own, "peers": rep.TLS.Peer} {
 		if keeper != nil {
 			_, end := keeper.Ends()

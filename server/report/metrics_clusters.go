@@ -25,9 +25,10 @@ func (rep *Reporter) collectClusters(ctx context.Context, out *table.Scrape, v *
 		}
 	}
 	running := slices.DeleteFunc(slices.Collect(maps.Values(byCluster)), func(h *hosted.Service) bool { return !h.Running() })
+	asked := slices.DeleteFunc(slices.Clone(running), func(h *hosted.Service) bool { return rep.Process.Fitness.Hangs(h.Cluster) })
 	// Each cluster offers a few durables even if there are more clusters than places.
 	share := max(table.MaxDurables/max(len(running), 1), 4)
-	surveys := surveyAll(ctx, running, service.Choice{Most: share, Total: share})
+	surveys := surveyAll(ctx, asked, service.Choice{Most: share, Total: share})
 	c := clusterScrape{out: out, durables: table.MaxDurables, stores: table.MaxStores, timed: table.MaxTimedClusters}
 	for i := range v.Clusters {
 		view := &v.Clusters[i]
@@ -36,6 +37,9 @@ func (rep *Reporter) collectClusters(ctx context.Context, out *table.Scrape, v *
 			continue
 		}
 		c.service(view, h, surveys[h])
+		if rep.Process.Fitness.Hangs(view.ID) {
+			continue
+		}
 		if h.Running() {
 			out.Count(table.Damaged, rep.Mender.Damaged(ctx, h), view.Name)
 		}

@@ -34,7 +34,10 @@ func (rep *Reporter) processStatus() *perdurepb.ProcessStatus {
 		}
 	}
 	resident, limit := heap.Memory(os.DirFS("/"))
-	disk, free := datadir.DiskRoom(rep.Data)
+	var disk, free uint64
+	if !rep.diskHangs() {
+		disk, free = datadir.DiskRoom(rep.Data)
+	}
 	return &perdurepb.ProcessStatus{
 		Incarnation: rep.Process.Incarnation, UptimeMs: uint64(time.Since(rep.Process.Began).Milliseconds()), Fsyncs: rep.Engines.Syncs(),
 		AllocatedObjects: values[0] + values[4], AllocatedBytes: values[1], GcCycles: values[2], Goroutines: values[3],

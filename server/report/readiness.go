@@ -28,6 +28,9 @@ func (rep *Reporter) problems() (problems, pauses []string) {
 	if rep.Process.Stopping() {
 		return []string{"the server is stopping"}, nil
 	}
+	if why := rep.Process.Fitness.Verdicts().Disk; why != "" {
+		return []string{why}, nil
+	}
 	if expired, _ := rep.TLS.Expiring(time.Now()); len(expired) > 0 {
 		return expired, nil
 	}
@@ -35,10 +38,8 @@ func (rep *Reporter) problems() (problems, pauses []string) {
 		return []string{"realm: " + why}, nil
 	}
 	// A server outside the core, and a read replica, would not miss a leader.
-	if !rep.Realm.IsCore() && !rep.reachesRealm(rep.reached()) {
-		if err := rep.CutOff(); err != nil {
-			problems = append(problems, fault.Of(err).Text)
-		}
+	if why := rep.Process.Fitness.Verdicts().Network; why != "" {
+		problems = append(problems, why)
 	}
 	v := rep.Realm.View()
 	for i := range v.Clusters {

@@ -4,8 +4,6 @@ import (
 	"context"
 	"net/http"
 	"sync"
-	"sync/atomic"
-	"time"
 
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
 	"github.com/perdure/perdure/server/datadir"
@@ -71,7 +69,6 @@ type Reporter struct {
 
 	eventsOver chan struct{} // closed when calls must not wait for events any more
 	probe      diskProbe
-	cutSince   atomic.Pointer[time.Time] // see NoteReach
 	scrapes    func() http.Handler
 }
 

@@ -86,7 +86,7 @@ func (rep *Reporter) Stats(ctx context.Context, m *perdurepb.StatsRequest) (*per
 	var leaders []*hosted.Service
 	led := map[uint64]*hosted.Service{}
 	for _, h := range rep.Services.All() {
-		if h.Leads() {
+		if h.Leads() && !rep.Process.Fitness.Hangs(h.Cluster) {
 			leaders, led[h.Cluster] = append(leaders, h), h
 		}
 	}

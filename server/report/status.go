@@ -65,10 +65,22 @@ func (rep *Reporter) Status(ctx context.Context, m *perdurepb.StatusRequest) (*p
 		}
 		r.Servers = append(r.Servers, st)
 	}
-	if len(v.Links) > 0 && (m.GetLinksOnly() || !m.GetProcessOnly()) {
+	hangs := rep.diskHangs()
+	if !hangs && len(v.Links) > 0 && (m.GetLinksOnly() || !m.GetProcessOnly()) {
 		addLinks(r, m, v, rep.Links.Pairs(ctx), rep.Links.Arrivals(ctx), time.Now())
 	}
 	if m.GetProcessOnly() || m.GetLinksOnly() {
+		return r, nil
+	}
+	r.Problems = append(r.Problems, rep.unfitness()...)
+	if hangs {
+		for i := range v.Clusters {
+			r.Clusters = append(r.Clusters, rep.clusterStatus(ctx, m, v, &v.Clusters[i]))
+		}
+		if why := rep.Process.Memory.Report().Problem(); why != "" {
+			r.Problems = append(r.Problems, why)
+		}
+		r.Level, r.Warnings = uint32(v.Level), r.Problems
 		return r, nil
 	}
 	old := rep.States.Old()
@@ -90,8 +102,27 @@ func (rep *Reporter) Status(ctx context.Context, m *perdurepb.StatusRequest) (*p
 	return r, nil
 }
 
+// definedCluster returns what the view says of a cluster.
+func definedCluster(v *catalog.View, c *catalog.ClusterView) *perdurepb.ClusterStatus {
+	return &perdurepb.ClusterStatus{
+		Id: c.ID, Name: c.Name, PartOf: c.PartOf, Durability: translate.Durability(c.Durability), Resizing: c.Resizing != 0,
+		ReadOnly: readOnlyPart(v, catalog.Part{Cluster: c.ID}),
+	}
+}
+
+// definedService returns what the view says of a service.
+func definedService(svc catalog.ServiceView) *perdurepb.ServiceStatus {
+	return &perdurepb.ServiceStatus{
+		Name: svc.Name, Server: svc.ServerName, State: "unknown", Reader: svc.Reader, Standby: svc.Standby, NoLead: svc.NoLead,
+		InMemory: svc.Reader && svc.Durability == realm.Memory,
+	}
+}
+
 func (rep *Reporter) clusterStatus(ctx context.Context, m *perdurepb.StatusRequest, v *catalog.View, c *catalog.ClusterView) *perdurepb.ClusterStatus {
-	out := &perdurepb.ClusterStatus{Id: c.ID, Name: c.Name, PartOf: c.PartOf, Durability: translate.Durability(c.Durability), Resizing: c.Resizing != 0, ReadOnly: readOnlyPart(v, catalog.Part{Cluster: c.ID})}
+	if rep.Process.Fitness.Hangs(c.ID) {
+		return rep.hungStatus(v, c)
+	}
+	out := definedCluster(v, c)
 	if l := rep.Finder.Leader(c); l != nil {
 		out.Leader = l.Server
 	}
@@ -156,8 +187,7 @@ func stuckLetters(stores []*perdurepb.StoreStatus) (warnings []string) {
 // serviceStatus describes a service. For a service on this server it includes the
 // stores, and the status of the replica if that runs.
 func (rep *Reporter) serviceStatus(ctx context.Context, m *perdurepb.StatusRequest, v *catalog.View, c *catalog.ClusterView, svc catalog.ServiceView, out *perdurepb.ClusterStatus) (*perdurepb.ServiceStatus, *cluster.Status) {
-	st := &perdurepb.ServiceStatus{Name: svc.Name, Server: svc.ServerName, State: "unknown", Reader: svc.Reader, Standby: svc.Standby, NoLead: svc.NoLead}
-	st.InMemory = svc.Reader && svc.Durability == realm.Memory
+	st := definedService(svc)
 	h := rep.Services.Find(c.ID, svc.ReplicaID)
 	if h != nil && !h.Running() && c.HasSites() {
 		st.HasCopy, _ = rep.Engines.Exists(h.Durability, h.Copy) // a copy that cannot be found is of no use

@@ -51,11 +51,14 @@ func (s *Streams) AddTo(store uint64, end func(error)) (release func(), err erro
 }
 
 // EndStore ends all streams that use a store.
-func (s *Streams) EndStore(store uint64, err error) {
+func (s *Streams) EndStore(store uint64, err error) { s.EndStores(map[uint64]error{store: err}) }
+
+// EndStores is EndStore for several stores, each with its error.
+func (s *Streams) EndStores(why map[uint64]error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for id, used := range s.uses {
-		if used == store {
+		if err := why[used]; err != nil {
 			s.ends[id](err)
 		}
 	}

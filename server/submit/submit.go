@@ -42,7 +42,7 @@ func All[R any](ctx context.Context, g *cluster.Group, commands [][]byte) []Outc
 	for i, c := range commands {
 		done := make(chan Outcome[R], 1)
 		ended[i] = done
-		err := g.Propose(ctx, cluster.Proposal{Command: c, Done: cluster.Then(func(r R, err error) { done <- Outcome[R]{r, err} })})
+		err := g.ProposeAside(ctx, cluster.Proposal{Command: c, Done: cluster.Then(func(r R, err error) { done <- Outcome[R]{r, err} })})
 		if err != nil && ctx.Err() != nil {
 			err = fault.Newf(perdurepb.Reason_REASON_OVERLOADED, "the queue of the cluster stayed full: %v; try later", err)
 		}

@@ -57,6 +57,10 @@ func (r *report) machine(m *perdurepb.DiagnoseResponse, now time.Time) {
 }
 
 func (r *report) fsync(m *perdurepb.DiagnoseResponse) {
+	if strings.HasPrefix(m.DiskProblem, "the disk has not answered") {
+		r.add("fsync", broken, m.Server, "check that disk, and its other load", "%s: %s", m.Data, m.DiskProblem)
+		return
+	}
 	if m.DiskProblem != "" || len(m.Fsyncs) == 0 {
 		r.add("fsync", broken, m.Server, "check that the directory or its parent exists, its owner, and the disk", "cannot write to %s: %s", m.Data, m.DiskProblem)
 		return

@@ -22,7 +22,7 @@ func (r *report) judge(e *examination, version string, now time.Time) {
 			r.add("queues", warning, "", remedy, "%s", what)
 			continue
 		}
-		if what, remedy, ok := strings.Cut(usertext.Shown(text), "; "); ok && strings.Contains(what, " is short of memory: ") {
+		if what, remedy, ok := strings.Cut(usertext.Shown(text), "; "); ok && hasOwnRemedy(what) {
 			r.add("status", warning, "", remedy, "%s", what)
 			continue
 		}
@@ -52,6 +52,9 @@ func (r *report) judge(e *examination, version string, now time.Time) {
 	}
 	for _, d := range answered {
 		for _, why := range d.Report.Unready {
+			if slices.Contains(e.status.Problems, why) {
+				continue
+			}
 			r.add("ready", warning, d.Server, "perdure cluster health and perdure events say more", "%s", why)
 		}
 		if e.realm != nil && e.realm.Security == nil && exposed(d.Report.Listeners[0].GetAddress()) {
@@ -60,6 +63,11 @@ func (r *report) judge(e *examination, version string, now time.Time) {
 	}
 	r.otherwise("ready", "%s ready", isAre(len(answered), "server"))
 	r.otherwise("security", "all listeners use TLS")
+}
+
+// hasOwnRemedy reports whether a problem concerns the memory, the disk or the network of a server. Its text ends with the remedy.
+func hasOwnRemedy(what string) bool {
+	return strings.Contains(what, " is short of memory: ") || strings.Contains(what, " hangs: ") || strings.Contains(what, " it is cut off from ")
 }
 
 // doors checks that clients can reach the virtual hosts.
@@ -277,14 +285,18 @@ func (r *report) cluster(c *client.ClusterStatus) {
 // quorum checks a group of n members, of which some run.
 func (r *report) quorum(what, member string, n, running int) {
 	majority := n/2 + 1
+	restore := "start the servers that are down"
+	if slices.ContainsFunc(r.Findings, func(f finding) bool { return strings.Contains(f.Text, " hangs: ") }) {
+		restore = "repair the disk that hangs"
+	}
 	switch {
 	case running < majority:
-		r.add("quorum", broken, "", "start the servers that are down; perdure status says what to do about a fenced service",
+		r.add("quorum", broken, "", restore+"; perdure status says what to do about a fenced service",
 			"%s has no majority: it has %d of %s, and needs %d", what, running, cli.CountOf(n, member), majority)
 	case running < n && running == majority:
-		r.add("quorum", warning, "", "start the servers that are down before you stop another", "%s has %d of %s, and stops at the next failure", what, running, cli.CountOf(n, member))
+		r.add("quorum", warning, "", restore+" before you stop another", "%s has %d of %s, and stops at the next failure", what, running, cli.CountOf(n, member))
 	case running < n:
-		r.add("quorum", warning, "", "start the servers that are down", "%s has %d of %s", what, running, cli.CountOf(n, member))
+		r.add("quorum", warning, "", restore, "%s has %d of %s", what, running, cli.CountOf(n, member))
 	case n == 1:
 		r.add("quorum", note, "", "use three in production", "%s has 1 %s, and survives no failure", what, member)
 	case n%2 == 0:

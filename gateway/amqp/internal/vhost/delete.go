@@ -1,6 +1,7 @@
 package vhost
 
 import (
+	"context"
 	"errors"
 	"time"
 
@@ -15,7 +16,8 @@ const lastLetters = 10 * time.Second
 //
 // Only the store can know that no message has come since a count. So with ifEmpty, the entry first records the count, and the store then
 // deletes the durable on that condition. Any door can finish this work, and all reach the same result.
-func (h *Host) DeleteQueue(name string, connection int64, ifUnused, ifEmpty bool) (messages uint64, err error) {
+// It begins no deletion after wanted has ended.
+func (h *Host) DeleteQueue(wanted context.Context, name string, connection int64, ifUnused, ifEmpty bool) (messages uint64, err error) {
 	var q *topology.Queue
 	err = h.Read(func(t *topology.Topology) (err error) {
 		if q = nil; t.Queue(name) != nil {
@@ -47,6 +49,8 @@ func (h *Host) DeleteQueue(name string, connection int64, ifUnused, ifEmpty bool
 		switch marked, notEmpty = nil, e.NotEmpty(q); {
 		case !e.Alive(q.ID):
 			return e.DeleteQueue(q.ID) // its further steps
+		case wanted.Err() != nil:
+			return context.Cause(wanted)
 		case e.QueueByID(q.ID).Unless > 0:
 			return e.QueueByID(q.ID).Decided()
 		case ifUnused && e.Consumers(q.ID) > 0:

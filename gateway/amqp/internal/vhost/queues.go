@@ -157,8 +157,15 @@ func (h *Host) durable(q *topology.Queue) (*client.DurableInfo, error) {
 }
 
 // Purge deletes the messages of a queue that no consumer holds, and returns their number.
-func (h *Host) Purge(q *topology.Queue) (uint64, error) {
-	n, err := h.c.Admin().PurgeDurable(h.ctx, h.Messages, q.DurableName(), 0)
+// It gives up when wanted ends.
+func (h *Host) Purge(wanted context.Context, q *topology.Queue) (uint64, error) {
+	if wanted.Err() != nil {
+		return 0, context.Cause(wanted)
+	}
+	ctx, cancel := context.WithCancel(wanted)
+	defer cancel()
+	defer context.AfterFunc(h.ctx, cancel)()
+	n, err := h.c.Admin().PurgeDurable(ctx, h.Messages, q.DurableName(), 0)
 	return n, h.unlessDeleted(err)
 }
 

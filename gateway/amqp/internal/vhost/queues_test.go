@@ -64,7 +64,7 @@ func TestDeclarationWithUnknownOutcome(t *testing.T) {
 				return err
 			}
 			lost = true
-			apitest.Must(other.DeleteQueue("work", 0, false, false))
+			apitest.Must(other.DeleteQueue(t.Context(), "work", 0, false, false))
 			apitest.Eventually(t, "the sweeper forgets the queue", func() (gone bool) {
 				other.View(func(t *topology.Topology) { gone = t.QueueByID(q.ID) == nil })
 				return gone

@@ -281,7 +281,7 @@ func (s *sweeper) deleteDurable(q *topology.Queue, at *sighting) error {
 	if q.DeadLetters {
 		if d, err := admin.Durable(s.ctx, s.Messages, q.DurableName()); err == nil && hasLetters(q, d) {
 			if Ready(d) > 0 { // these are deleted, and must not become letters meanwhile
-				_, err = s.Purge(q)
+				_, err = s.Purge(s.ctx, q)
 			}
 			return err
 		} else if err != nil && !errors.Is(err, client.ErrNoSuchDurable) {
