@@ -20,7 +20,7 @@ import (
 func (fd *Finder) Leader(c *catalog.ClusterView) *perdurepb.Leader {
 	v := fd.Realm.View()
 	for _, h := range fd.Services.Of(c.ID) {
-		if !h.Running() {
+		if !h.Running() || fd.Process.Fitness.Hangs(c.ID) {
 			continue
 		}
 		if id, _ := h.Group.Leader(); id != 0 {
@@ -51,6 +51,10 @@ func (t *Target) NotLeader() *fault.Fault {
 			f.Leader = other
 			return f
 		}
+		if v := t.finder.Process.Fitness.Of(t.Cluster.ID); v != nil {
+			return fault.Newf(perdurepb.Reason_REASON_NO_LEADER, "cluster %s has no leader that server %s knows of; try again, or another server: %s",
+				t.Cluster.Name, t.finder.Process.Name, v.Why)
+		}
 		return fault.Newf(perdurepb.Reason_REASON_NO_LEADER, "cluster %s has no leader that server %s knows of; try again, or another server", t.Cluster.Name, t.finder.Process.Name)
 	}
 	f := fault.Newf(perdurepb.Reason_REASON_NOT_LEADER, "server %s does not lead cluster %s; %s does", t.finder.Process.Name, t.Cluster.Name, leader.Server)
@@ -64,6 +68,11 @@ func (fd *Finder) elsewhere(c *catalog.ClusterView) *perdurepb.Leader {
 	if len(fd.Services.Of(c.ID)) > 0 {
 		return nil
 	}
+	return fd.anotherServer(c)
+}
+
+// anotherServer is elsewhere, also for a server that has a service.
+func (fd *Finder) anotherServer(c *catalog.ClusterView) *perdurepb.Leader {
 	up := map[uint64]bool{}
 	for _, p := range fd.Peers.Transport.Peers() {
 		up[p.Server] = p.Up

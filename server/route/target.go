@@ -25,6 +25,7 @@ type Target struct {
 	Store    *catalog.StoreView
 	Service  *hosted.Service
 	finder   *Finder
+	call     bool // see whileFit
 }
 
 // TargetOf returns the target for a service of a cluster. It has neither endpoint nor store.
@@ -35,6 +36,8 @@ func (fd *Finder) TargetOf(c *catalog.ClusterView, h *hosted.Service) *Target {
 // Do runs f on the loop of the service's group. It returns an error instead if the target's store is
 // in another part now, or is not here yet.
 func (t *Target) Do(ctx context.Context, f func(*service.Service)) error {
+	ctx, stop := t.whileFit(ctx)
+	defer stop()
 	var absent *fault.Fault
 	err := t.Service.Group.Do(ctx, func(cluster.Now) {
 		if absent = t.absent(t.Service.Machine); absent == nil {

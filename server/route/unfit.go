@@ -1,0 +1,46 @@
+package route
+
+import (
+	"context"
+	"slices"
+
+	"github.com/perdure/perdure/realm/catalog"
+	"github.com/perdure/perdure/server/fault"
+)
+
+// hung returns the refusal of a server whose disk hangs under its replica of a cluster, or nil. A server that is cut
+// off needs no such check: it does not lead, and NotLeader names the cause.
+func (fd *Finder) hung(c *catalog.ClusterView) *fault.Fault {
+	if v := fd.Process.Fitness.Of(c.ID); v != nil && v.Disk {
+		return v.Refusal()
+	}
+	return nil
+}
+
+// betterElsewhere is hung for readers and operators. They need no write, so the last server of a cluster still tries.
+func (fd *Finder) betterElsewhere(c *catalog.ClusterView) *fault.Fault {
+	f := fd.hung(c)
+	if f == nil {
+		return nil
+	}
+	down := fd.Peers.Down()
+	if !slices.ContainsFunc(c.Services, func(s catalog.ServiceView) bool { return s.ServerName != fd.Process.Name && !down[s.ServerID] }) {
+		return nil
+	}
+	f.Leader = fd.anotherServer(c) // the client may know only this one
+	return f
+}
+
+// whileFit returns a context for a call that waits for the leader's group. It ends if the server becomes unfit meanwhile.
+// Streams need none, because the watchdog ends the open ones, and clients bound the opening.
+func (t *Target) whileFit(ctx context.Context) (_ context.Context, stop func()) {
+	if !t.call || t.finder.Process.Fitness.Of(t.Cluster.ID) != nil {
+		return ctx, func() {}
+	}
+	ctx, cancel := context.WithCancelCause(ctx)
+	watch := t.finder.Process.Fitness.Watch(t.Cluster.ID, cancel)
+	return ctx, func() {
+		watch.Stop()
+		cancel(nil)
+	}
+}
