@@ -225,6 +225,12 @@ groups:
         annotations:
           summary: "The disk of server {{ $labels.server }} has no room for new messages."
           description: "Acknowledge or purge messages, or enlarge the disk. The server recovers by itself."
+      - alert: PerdureServerUnfit
+        expr: max by (job, server, cause) (perdure_server_unfit) == 1
+        labels: {severity: critical}
+        annotations:
+          summary: "Server {{ $labels.server }} runs, but sends its clients away. The cause is its {{ $labels.cause }}."
+          description: "perdure status names the disk that hangs, or the servers that it does not reach. The server returns by itself after the repair."
       - alert: PerdureMemoryFull
         expr: max by (job, server) (perdure_memory_full) == 1
         labels: {severity: critical}

@@ -30,6 +30,7 @@ tests:
       - {series: 'perdure_standby_lag_seconds{job="p",server="s1",cluster="c"}', values: 61x60}
       - {series: 'perdure_log_disk_full{job="p",server="s1",durability="sync"}', values: 1x60}
       - {series: 'perdure_memory_full{job="p",server="s1"}', values: 1x60}
+      - {series: 'perdure_server_unfit{job="p",server="s1",cause="disk"}', values: 1x60}
       - {series: 'perdure_memory_used_bytes{job="p",server="s1"}', values: 40x60}
       - {series: 'perdure_memory_limit_bytes{job="p",server="s1"}', values: 100x60}
       - {series: 'perdure_cluster_damaged_entries{job="p",server="s1",cluster="c"}', values: 1x60}
@@ -73,6 +74,7 @@ tests:
           - {labels: '{alertname="PerdureStandbySiteBehind"}', value: 1}
           - {labels: '{alertname="PerdureDiskFull"}', value: 1}
           - {labels: '{alertname="PerdureMemoryFull"}', value: 1}
+          - {labels: '{alertname="PerdureServerUnfit"}', value: 1}
           - {labels: '{alertname="PerdureMemoryLow"}', value: 1}
           - {labels: '{alertname="PerdureDataDamaged"}', value: 1}
           - {labels: '{alertname="PerdureDataRepaired"}', value: 1}
@@ -112,6 +114,7 @@ tests:
       - {series: 'perdure_standby_lag_seconds{job="p",server="s1",cluster="c"}', values: 60x60}
       - {series: 'perdure_log_disk_full{job="p",server="s1",durability="sync"}', values: 0x60}
       - {series: 'perdure_memory_full{job="p",server="s1"}', values: 0x60}
+      - {series: 'perdure_server_unfit{job="p",server="s1",cause="disk"}', values: 0x60}
       - {series: 'perdure_memory_used_bytes{job="p",server="s1"}', values: 39x60}
       - {series: 'perdure_memory_limit_bytes{job="p",server="s1"}', values: 100x60}
       - {series: 'perdure_cluster_damaged_entries{job="p",server="s1",cluster="c"}', values: 0x59 1}

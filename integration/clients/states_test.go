@@ -31,6 +31,9 @@ type state struct {
 	end   func(*scene) // may be nil
 	ttl   bool         // the jobs have a time to live
 	heap  bool         // it fills the heap, which the rows in virtual time share
+	sick  string       // what the status says of the first server, which stays half alive; see states_sick_test.go
+	hangs bool         // goroutines wait for mutexes meanwhile, which would stop virtual time
+	async bool         // the durability of the cluster
 }
 
 var states = []state{
@@ -44,6 +47,10 @@ var states = []state{
 	}},
 	{name: "full disk", begin: (*scene).fillDisks, end: func(s *scene) { s.fill(false) }},
 	{name: "short of memory", heap: true, begin: (*scene).exhaustMemory, end: func(s *scene) { s.fillMemory(false) }},
+	{name: "hung writes", sick: "disk of server s1 hangs", hangs: true, async: true, begin: func(s *scene) { s.hangLeader(faulty.HangWrites) }},
+	{name: "hung syncs", sick: "disk of server s1 hangs", hangs: true, begin: func(s *scene) { s.hangLeader(faulty.HangSyncs) }},
+	{name: "cut off", sick: "cut off from s2, s3", begin: (*scene).cutLeader},
+	{name: "cut off from the leader only", sick: "cut off from the leader s2", begin: func(s *scene) { s.cut(1) }},
 	{name: "suspended", begin: (*scene).suspend, end: (*scene).resume},
 	{name: "no leader", begin: func(s *scene) { s.kill(1, 2) }, end: func(s *scene) { s.start(1, 2) }},
 	{name: "leader moves", begin: func(s *scene) { s.lead("s3") }, end: func(s *scene) { s.lead("s1") }},
@@ -90,7 +97,7 @@ var columns = []column{
 	},
 }
 
-// TestStatesInVirtualTime plays the columns whose workers are functions. It needs no installed package.
+// TestStatesInVirtualTime plays the columns whose workers are functions. It needs no installed package. Rows whose disk hangs take real time.
 func TestStatesInVirtualTime(t *testing.T) {
 	for _, d := range doors {
 		if !slices.ContainsFunc(columns, func(c column) bool { return c.name == d.name }) {
@@ -105,7 +112,12 @@ func TestStatesInVirtualTime(t *testing.T) {
 				limit = ""
 				t.Parallel()
 			}
-			testnet.Bubble(t, func(t *testing.T) { row.play(t, newVirtualWorld(t, disks, limit)) })
+			play := func(t *testing.T) { row.play(t, newVirtualWorld(t, disks, limit, row.hangs)) }
+			if row.hangs {
+				play(t)
+			} else {
+				testnet.Bubble(t, play)
+			}
 		})
 	}
 }
@@ -123,19 +135,28 @@ func TestStatesWithProcesses(t *testing.T) {
 // scene is one row under way. Workers prefer the first server, and the second one leads at first.
 type scene struct {
 	world
-	t         *testing.T
-	client    *client.Client
-	ttl       time.Duration // of the jobs
-	pipelines []*pipeline
+	t          *testing.T
+	client     *client.Client
+	ttl        time.Duration // of the jobs
+	pipelines  []*pipeline
+	durability string
+	idle       bool // the realm has a second cluster, without traffic
 }
 
 func (row state) play(t *testing.T, w world) {
-	s := &scene{world: w, t: t, client: w.connect()}
+	s := &scene{world: w, t: t, client: w.connect(), durability: "sync", idle: row.hangs}
+	if row.async {
+		s.durability = "async"
+	}
 	if row.ttl {
 		s.ttl = w.times().ttl
 	}
+	_, functions := w.(*virtualWorld)
 	for _, c := range columns {
-		if (c.run != nil) == w.times().virtual {
+		if row.hangs {
+			c.jobs = min(c.jobs, 300) // they take real time
+		}
+		if (c.run != nil) == functions {
 			s.pipelines = append(s.pipelines, newPipeline(c))
 		}
 	}
@@ -155,6 +176,18 @@ func (row state) play(t *testing.T, w world) {
 	row.begin(s)
 	for _, p := range s.pipelines {
 		p.letGo()
+	}
+	if row.sick != "" {
+		defer s.cure()
+		began := time.Now()
+		harness.Pause(sickTime)
+		s.judge()
+		s.checkStalls(began)
+		s.checkOperator(row.sick)
+		if row.hangs {
+			s.checkIdleCluster()
+		}
+		return
 	}
 	harness.Pause(w.times().state)
 	if row.end != nil {
@@ -179,6 +212,7 @@ func (s *scene) fillStores() {
 func (s *scene) define(limit string) {
 	text := "realm: tests\namqp: {vhosts: [{name: /, cluster: main" + limit + "}]}\n" + `clusters:
   - name: main
+    durability: ` + s.durability + `
     services: [{name: s1, server: s1}, {name: s2, server: s2}, {name: s3, server: s3}]
     stores:
       - {name: results, endpoint: true, durables: [{name: all, type: shared}]` + limit + `}
@@ -189,6 +223,9 @@ func (s *scene) define(limit string) {
 `
 	for _, p := range s.pipelines {
 		text += fmt.Sprintf("          - {name: %s, type: shared, matcher: '{\"to\": %[1]q}'}\n", p.source)
+	}
+	if s.idle {
+		text += "  - {name: idle, durability: " + s.durability + ", stores: [{name: notes, endpoint: true}]}\n"
 	}
 	s.await("the definition", func(ctx context.Context) error {
 		_, err := s.client.Admin().ApplyRealm(ctx, []byte(text), "realm.yaml")

@@ -12,6 +12,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"syscall"
 	"testing"
 	"time"
@@ -34,8 +35,16 @@ type world interface {
 	kill(servers ...int)
 	fill(full bool)       // all disks
 	fillMemory(full bool) // of a follower, or of all servers
+	sickness
 	hire(*pipeline) employee
 	times() worldTimes
+}
+
+// sickness leaves the first server half alive.
+type sickness interface {
+	hang(faulty.Hang)
+	cut(from ...int)
+	cure()
 }
 
 // employee begins to end a worker, and returns a function that waits for the end.
@@ -57,10 +66,12 @@ type virtualWorld struct {
 	configs [3]server.Config
 	servers [3]*server.Server
 	shifts  int
+	hung    atomic.Int32 // a faulty.Hang, of the first server
+	mayHang bool         // then the world is in no bubble
 }
 
-func newVirtualWorld(t *testing.T, disks *fillable, memoryLimit string) *virtualWorld {
-	w := &virtualWorld{t: t, network: testnet.New(), disks: disks}
+func newVirtualWorld(t *testing.T, disks *fillable, memoryLimit string, mayHang bool) *virtualWorld {
+	w := &virtualWorld{t: t, network: testnet.New(), disks: disks, mayHang: mayHang}
 	var core []string
 	for i := range w.configs {
 		free, name := w.network.FreeAddress, fmt.Sprint("s", i+1)
@@ -73,6 +84,9 @@ func newVirtualWorld(t *testing.T, disks *fillable, memoryLimit string) *virtual
 	for i := range w.configs {
 		w.configs[i].Core = strings.Join(core, ",")
 	}
+	if mayHang {
+		disks.hung.Store(w.configs[0].Data, &w.hung)
+	}
 	t.Cleanup(func() { w.kill(0, 1, 2) })
 	w.start(0, 1, 2)
 	return w
@@ -80,6 +94,9 @@ func newVirtualWorld(t *testing.T, disks *fillable, memoryLimit string) *virtual
 
 // The state outlasts client_timeout. The time for the backlog has room for one lease of 30 s, but not for a second for each job.
 func (w *virtualWorld) times() worldTimes {
+	if w.mayHang {
+		return worldTimes{backlog: patience}
+	}
 	return worldTimes{virtual: true, state: 8 * time.Second, ttl: 3 * time.Minute, outage: 4 * time.Minute, backlog: 40 * time.Second}
 }
 
@@ -95,7 +112,7 @@ func (w *virtualWorld) connect() *client.Client {
 	return c
 }
 
-//lint:ignore house this world exists only in a bubble
+//lint:ignore house this world is in a bubble, unless its disk hangs
 func (w *virtualWorld) start(servers ...int) {
 	log := slog.New(slog.NewTextHandler(w.t.Output(), &slog.HandlerOptions{Level: slog.LevelError}))
 	for _, i := range servers {
@@ -174,6 +191,7 @@ func (w *virtualWorld) hire(p *pipeline) employee {
 type fillable struct {
 	vfs.FS
 	full sync.Map
+	hung sync.Map // virtualWorld.hung, by data directory
 }
 
 func installDisks(t *testing.T) *fillable {
@@ -196,6 +214,7 @@ func (f *fillable) GetDiskUsage(path string) (vfs.DiskUsage, error) {
 type realWorld struct {
 	t     *testing.T
 	fleet *harness.Fleet
+	links *harness.Links
 }
 
 // newRealWorld starts the servers. With past, their clocks are behind until they restart. So an outage of seconds takes hours for them.
@@ -204,7 +223,7 @@ func newRealWorld(t *testing.T, past bool) *realWorld {
 		t.Fatal("the flag -installed is missing; start this test with integration/clients/run")
 	}
 	w := &realWorld{t: t}
-	w.fleet, _ = harness.NewDisturbed(t, 3)
+	w.fleet, w.links = harness.NewDisturbed(t, 3)
 	w.fleet.ServeHTTP()
 	w.fleet.StartAll()
 	if past {

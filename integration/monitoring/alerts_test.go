@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"github.com/perdure/perdure/client"
+	"github.com/perdure/perdure/integration/faulty"
 	"github.com/perdure/perdure/integration/harness"
 	"github.com/perdure/perdure/internal/certs"
 	"github.com/perdure/perdure/message"
@@ -138,6 +139,11 @@ func (s *shop) troubleResources(p *prometheus) {
 	p.fires("PerdureDiskFull", on, nil)
 	n.FillDisk(false)
 	p.ends("PerdureDiskFull")
+
+	n.HangDisk(faulty.HangWrites)
+	p.fires("PerdureServerUnfit", on+`,cause="disk"`, func() { s.publish("orders", 1) })
+	n.HangDisk(faulty.HangNothing)
+	p.ends("PerdureServerUnfit")
 
 	n.FillMemory(true)
 	p.fires("PerdureMemoryLow", on, nil)
