@@ -16,7 +16,7 @@ var faults = []fault{
 	moveStores, rematch, pauseLink, weightZero, memoryReplica,
 	// Alone.
 	minorityDown, lostMajority, slowDisk, failedSync, fullDisks, classBehindLink, backupAtDeposed, durabilityAndWipe, onlyAtWeightZero, olderDisk,
-	shortOfMemory,
+	shortOfMemory, hungWrites, hungSyncs, cutFromAll, cutFromLeader,
 	// Last.
 	lostTail,
 	// With -sites.

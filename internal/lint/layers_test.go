@@ -73,6 +73,8 @@ var layers = []layer{
 	{"server/fault", of("cluster", "cluster/raftlog", "store", "store/statefile", "message", "server/service", "api/perdure/v1", "internal/usertext")},
 	{"server/placement", nil},
 	{"server/internal/memory", of("internal/eventlog", "internal/heap", "internal/usertext", "realm")},
+	{"server/internal/fitness/judge", nil},
+	{"server/internal/fitness", of("server/fault", "api/perdure/v1")},
 	{"server/secure", of("internal/certs", "internal/records", "internal/socket")},
 	{"server/audit", nil},
 	{"server/internal/proxies", of("internal/socket")},
@@ -101,6 +103,8 @@ var layers = []layer{
 		"server/translate", "internal/queuename")},
 	{"server/internal/virtual", part("internal/queuename", "internal/tray", "server/access", "server/guard", "server/route", "server/stored",
 		"store/statefile")},
+	{"server/internal/fitness/watchdog", part("server/internal/fitness/judge", "server/datadir", "server/hosted", "server/peers", "server/process",
+		"server/realmnode", "server/streaming")},
 	{"server/history", part("server/hosted", "server/peers", "server/process", "server/realmnode")},
 	{"server/traces", part("internal/version", "server/hosted", "server/process", "server/spans")},
 	{"server/leaders", part("server/datadir", "server/hosted", "server/peers", "server/placement", "server/process", "server/realmnode", "server/route", "server/states")},
@@ -133,7 +137,7 @@ var layers = []layer{
 		"server/placement", "server/process", "server/readonly", "server/realmedit", "server/realmnode", "server/reconcile",
 		"server/relay", "server/repair", "server/report", "server/route", "server/sites", "server/spans", "server/states", "server/streaming",
 		"server/traces", "server/transfer", "server/upkeep", "server/internal/decay", "server/internal/proxies", "internal/lean",
-		"server/internal/virtual")},
+		"server/internal/virtual", "server/internal/fitness/watchdog")},
 
 	{"client", of("api/perdure/v1", "api/table/v1", "message", "internal/longlock", "internal/passwords", "internal/records", "internal/socket", "internal/tablelog", "internal/eventlog",
 		"internal/lean", "internal/standby", "internal/usertext")},
@@ -229,7 +233,7 @@ func of(dirs ...string) []string { return dirs }
 // part is of for a part of a server. All parts may use the cores, and the packages of errors, events and logs.
 func part(dirs ...string) []string {
 	return append(dirs, "api/perdure/v1", "api/state/v1", "cluster", "message", "realm", "realm/catalog", "store", "server/fault",
-		"server/internal/memory", "server/service", "internal/eventlog", "internal/loglevel", "internal/longlock", "internal/usertext")
+		"server/internal/fitness", "server/internal/memory", "server/service", "internal/eventlog", "internal/loglevel", "internal/longlock", "internal/usertext")
 }
 
 // place finds the line of a package.
