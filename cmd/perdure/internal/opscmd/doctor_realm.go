@@ -67,7 +67,8 @@ func (r *report) judge(e *examination, version string, now time.Time) {
 
 // hasOwnRemedy reports whether a problem concerns the memory, the disk or the network of a server. Its text ends with the remedy.
 func hasOwnRemedy(what string) bool {
-	return strings.Contains(what, " is short of memory: ") || strings.Contains(what, " hangs: ") || strings.Contains(what, " it is cut off from ")
+	return strings.Contains(what, " is short of memory: ") || strings.Contains(what, " hangs: ") || strings.Contains(what, " it is cut off from ") ||
+		strings.Contains(what, " is much slower than the others: ")
 }
 
 // doors checks that clients can reach the virtual hosts.
