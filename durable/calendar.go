@@ -110,6 +110,41 @@ func (c *Calendar) Take(now int64, most int, dst []Range) []Range {
 	return dst
 }
 
+// TakePart is Take for one run. Of a run with more than most ids, it removes only the first most.
+func (c *Calendar) TakePart(now int64, most uint64) (Range, bool) {
+	if at, ok := c.Next(); !ok || at > now {
+		return Range{}, false
+	}
+	if c.sheetIsNext() {
+		return c.takePartOfSheet(most), true
+	}
+	d := c.days[c.heap[0]]
+	r := d.runs[0]
+	if uint64(r.Last-r.First) < most {
+		return c.takeFromDay(), true
+	}
+	c.track.Touch(&d.mark, c.heap[0])
+	d.runs[0].First += message.ID(most)
+	return Range{r.First, d.runs[0].First - 1}, true
+}
+
+// DropPage removes the first sheet, or else the earliest day, and reports whether there was one.
+func (c *Calendar) DropPage() bool {
+	switch {
+	case len(c.sheets.list) > 0:
+		c.dropSheet(c.sheets.list[0])
+		c.sheets.cut(0, 1)
+	case len(c.heap) > 0:
+		d := c.days[c.heap[0]]
+		c.runs -= len(d.runs) - 1
+		d.runs = d.runs[:1]
+		c.takeFromDay()
+	default:
+		return false
+	}
+	return true
+}
+
 // takeFromDay removes the first run of the earliest day.
 func (c *Calendar) takeFromDay() Range {
 	number := c.heap[0]

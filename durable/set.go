@@ -1,6 +1,10 @@
 package durable
 
-import "github.com/perdure/perdure/message"
+import (
+	"slices"
+
+	"github.com/perdure/perdure/message"
+)
 
 // Set is a set of ids that is never saved. It stays small however scattered they are. Change it only
 // with Add and Delete. The zero value is empty.
@@ -12,8 +16,19 @@ func (s *Set) Add(first, last message.ID) {
 	s.track = Tracker{}
 }
 
-// AddAll adds the ids of another set.
+// AddAll adds the ids of another set. An empty set copies whole pages, however many runs they have.
 func (s *Set) AddAll(p *Pending) {
+	if s.size == 0 {
+		s.spans, s.size = slices.Clone(p.spans), p.size
+		for i := range s.spans {
+			x := &s.spans[i]
+			x.list, x.mark = slices.Clone(x.list), Mark{}
+			if x.bits != nil {
+				x.bits = new(*x.bits)
+			}
+		}
+		return
+	}
 	p.Runs(0, ^message.ID(0), func(first message.ID, n uint64) bool {
 		s.AddRange(first, n)
 		return true

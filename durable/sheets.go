@@ -133,6 +133,22 @@ func (c *Calendar) takeFromSheet() Range {
 	return r
 }
 
+// takePartOfSheet is takeFromSheet for at most so many ids. The runs are disjoint, so their order stays.
+func (c *Calendar) takePartOfSheet(most uint64) Range {
+	s := c.sheets.heap[0]
+	r := s.head.Range
+	if uint64(r.Last-r.First) < most {
+		return c.takeFromSheet()
+	}
+	if s.notes == nil {
+		s.unpack()
+	}
+	c.track.Touch(&s.mark, s.number)
+	s.notes[0].First += message.ID(most)
+	s.head, s.ids = s.notes[0], Range{}
+	return Range{r.First, s.head.First - 1}
+}
+
 // dropSheet removes s from everything but the list.
 func (c *Calendar) dropSheet(s *sheet) {
 	c.track.Drop(&s.mark, s.number)
