@@ -49,10 +49,12 @@ func (m *Machine) adoptDurable(c *statepb.AdoptDurable) Result {
 	}
 	// Earlier deliveries may be repeated, because the subscribers subscribe again.
 	old.mark()
+	kept := old.needsQuota() && !old.weighing()
 	m.dropPages(old)
 	m.unlink(old)
 	d.inherit(old)
 	m.link(d)
+	m.requote(d, old.quota, kept)
 	d.rerank()
 	d.touch()
 	m.events.Adopted = append(m.events.Adopted, old.id)

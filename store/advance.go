@@ -21,7 +21,8 @@ const (
 // on, each key that may be deleted is a step too, and so are four durables that get a run.
 type budget struct {
 	runs, others int
-	whole        bool // others count
+	whole        bool    // others count
+	expiry       *effort // from LevelPieces on, it bounds the removal of expired messages too; nil below
 }
 
 // steps returns how many steps are left.
@@ -33,6 +34,9 @@ func (b *budget) steps() int {
 }
 
 func (b *budget) left() bool { return b.steps() > 0 }
+
+// mayExpire reports whether more messages may expire.
+func (b *budget) mayExpire() bool { return b.left() && (b.expiry == nil || b.expiry.left()) }
 
 // spend counts a run or a batch, and the other steps that it causes.
 func (b *budget) spend(others int) { b.runs, b.others = b.runs+1, b.others+others }
@@ -71,6 +75,9 @@ func (m *Machine) setAlarm(at int64) {
 // Due returns after how many nanoseconds something will be due, counted from the time stamp
 // of the last entry. ok is false if nothing will be. The leader then proposes an Advance.
 func (m *Machine) Due() (wait int64, ok bool) {
+	if !m.suspended && slices.ContainsFunc(m.chores.list, m.ready) {
+		return 0, true
+	}
 	a := m.alarms
 	if m.suspended || a.running == 0 && a.time == 0 {
 		return 0, false
@@ -100,6 +107,9 @@ func (m *Machine) advanceTo(c *statepb.Advance) (Result, error) {
 	m.alarms.running, m.alarms.time = 0, 0
 	m.endLeases()
 	work := budget{whole: m.level >= LevelCalendar}
+	if m.level >= LevelPieces {
+		work.expiry = new(m.piece())
+	}
 	for _, s := range m.stores {
 		if s.ext == nil || s.sealed != 0 {
 			continue
@@ -124,7 +134,10 @@ func (m *Machine) advanceTo(c *statepb.Advance) (Result, error) {
 		}
 	}
 	m.alarms.strained = m.alarms.strained || work.others > 4*expireWork
-	return Result{}, nil
+	if work.expiry != nil {
+		m.spent(*work.expiry)
+	}
+	return Result{}, m.doChores()
 }
 
 // expire deletes the expired messages of d. It deletes d itself if that was unused for too long.
@@ -153,15 +166,18 @@ func (m *Machine) expire(d *durableState, work *budget) error {
 		if !ok {
 			return nil // release reports such damage
 		}
-		if next = d.born(b) + ttl; next > m.now(s) || !work.left() {
+		if next = d.born(b) + ttl; next > m.now(s) || !work.mayExpire() {
 			break
+		}
+		over = b.last()
+		if work.expiry != nil {
+			over = work.expiry.reach(&s.index, d.open(), Range{id, over}, d.keySteps())
 		}
 		keys := 0
 		if d.keyed() {
-			keys = int(d.open().Count(id, b.last()))
+			keys = int(d.open().Count(id, over))
 		}
 		work.spend(keys)
-		over = b.last()
 		if id, _, ok = d.open().NextRun(over + 1); !ok {
 			next = 0
 			break

@@ -2,6 +2,7 @@ package store
 
 import (
 	"fmt"
+	"math"
 
 	statepb "github.com/perdure/perdure/api/state/v1"
 )
@@ -15,6 +16,7 @@ func (m *Machine) Assume(definition []byte) error {
 	}
 	suspended := m.suspended
 	m.suspended = false
+	m.effort = effort{steps: math.MaxInt / 2} // no Advance follows
 	m.extended = m.extended || extends(definition)
 	c, _ := decodeProto(definition)
 	define, _ := c.(*statepb.Define)

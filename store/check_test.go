@@ -31,6 +31,9 @@ func (m *Machine) check() error {
 			return fmt.Errorf("staged: %w", err)
 		}
 	}
+	for _, s := range m.deletedStores() {
+		s.index.each(func(b *batch) { entryLives[b.entry]++ })
+	}
 	if err := m.entries.check(entryLives); err != nil {
 		return err
 	}
@@ -40,9 +43,19 @@ func (m *Machine) check() error {
 	return m.checkSessions()
 }
 
+// deletedStores returns the indexes that chores have.
+func (m *Machine) deletedStores() (list []*storeState) {
+	for _, c := range m.chores.list {
+		if c.deleted != nil {
+			list = append(list, &storeState{index: c.deleted.index})
+		}
+	}
+	return list
+}
+
 // checkPinned compares the bytes that the entries count with the batches.
 func (m *Machine) checkPinned() error {
-	stores, needs := m.stores, map[uint64]uint32{}
+	stores, needs := append(m.deletedStores(), m.stores...), map[uint64]uint32{}
 	if g := m.loads.staged; g != nil {
 		stores = slices.Concat(stores, g.state.stores)
 	}
@@ -115,6 +128,17 @@ func (x *index) check() error {
 
 func (m *Machine) checkStore(s *storeState, entryLives map[uint64]uint32) error {
 	pairs := make(map[message.ID]uint64)
+	count := func(first message.ID, n uint64) bool {
+		for k := range n {
+			pairs[first+message.ID(k)]++
+		}
+		return true
+	}
+	for _, c := range m.chores.list {
+		if c.ids != nil && c.store == s.id {
+			c.ids.Runs(0, ^message.ID(0), count)
+		}
+	}
 	var dynamic uint32
 	for _, d := range m.durables {
 		if d.store != s {
@@ -132,12 +156,7 @@ func (m *Machine) checkStore(s *storeState, entryLives map[uint64]uint32) error 
 		if d.dynamic {
 			dynamic++
 		}
-		d.pending.Runs(0, ^message.ID(0), func(first message.ID, n uint64) bool {
-			for k := range n {
-				pairs[first+message.ID(k)]++
-			}
-			return true
-		})
+		d.pending.Runs(0, ^message.ID(0), count)
 	}
 	if dynamic != s.dynamic {
 		return fmt.Errorf("%d dynamic durables, counted %d", dynamic, s.dynamic)
@@ -190,7 +209,7 @@ func (m *Machine) checkMore(d *durableState) error {
 	if open.Len()+d.extensions().condemned.Len() != d.pending.Len() {
 		return fmt.Errorf("%v, of which %v are open", &d.pending, open)
 	}
-	enforced := !m.suspended && !d.rules.GetDiscardRefuse()
+	enforced := !m.suspended && d.chore == nil && !d.rules.GetDiscardRefuse()
 	counted := open.Len()
 	open.Runs(0, d.reprieve().last, func(_ message.ID, n uint64) bool {
 		counted -= n

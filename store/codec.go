@@ -303,7 +303,7 @@ func (p *indexPage) head() message.ID {
 // loadPage returns the page, closed, that b encodes.
 func loadPage(number uint64, b []byte) (*indexPage, error) {
 	d := decoder{b: b}
-	p := &indexPage{number: number, closed: bytes.Clone(b)}
+	p := &indexPage{number: number, closed: bytes.Clone(b), shared: true}
 	var next, entry, stamp uint64
 	for len(d.b) > 0 {
 		gap, more := d.uint64(), d.uint64()
@@ -324,6 +324,7 @@ func loadPage(number uint64, b []byte) (*indexPage, error) {
 		}
 		next, entry, stamp = first+count, entry+more-less, stamp+later
 		p.count++
+		p.shared = p.shared && live >= 2*count
 		p.last = message.ID(next - 1)
 	}
 	if p.count == 0 {

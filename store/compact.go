@@ -68,7 +68,11 @@ func (m *Machine) Sparse(w *Sweep) (list []Sparse, more bool) {
 			if b.entry != entry {
 				entry, read = b.entry, read+uint64(e.size)
 			}
-			runs := b.wanted(wants)
+			runs := m.wanted(s, b, wants)
+			if len(runs) == 0 {
+				work += uint64(len(wants))
+				continue
+			}
 			list = append(list, Sparse{s.id, Found{Batch: b.place(), Runs: runs}})
 			work, needed = work+uint64(len(wants)+len(runs)), needed+uint64(b.needed())
 		}
@@ -76,9 +80,9 @@ func (m *Machine) Sparse(w *Sweep) (list []Sparse, more bool) {
 	return list, false
 }
 
-// wanted returns the messages of b that are pending. wants has the pending sets of its store.
-func (b *batch) wanted(wants []*durable.Pending) []Range {
-	if b.count == 1 || b.live == uint64(b.count)*uint64(len(wants)) {
+// wanted returns the messages of b that are pending. wants has the pending sets of its store. There are none if b only waits for a chore.
+func (m *Machine) wanted(s *storeState, b *batch, wants []*durable.Pending) []Range {
+	if (b.count == 1 || b.live == uint64(b.count)*uint64(len(wants))) && !m.chores.in(s, choreRelease) {
 		return []Range{{b.first, b.last()}}
 	}
 	return wantedRuns(wants, b.first, b.last())

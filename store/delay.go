@@ -217,7 +217,7 @@ func (p *indexPage) begin() message.ID {
 // sets the next alarms.
 func (m *Machine) applyCalendars(s *storeState, work *budget) error {
 	x := s.ext
-	err := m.share(s, m.takeDue(s, &x.expiry, m.now(s), work), func(d *durableState, r Range) error {
+	err := m.share(s, m.takeExpired(s, work), func(d *durableState, r Range) error {
 		return m.shed(d, r.First, r.Last, Expired)
 	})
 	if err != nil {
@@ -259,6 +259,36 @@ func (m *Machine) takeDue(s *storeState, c *durable.Calendar, now int64, work *b
 			break
 		}
 		work.spend(len(s.unmatched)/4 + len(s.keyed)*int(min(runs[n].Last-runs[n].First+1, expireWork)))
+	}
+	return runs
+}
+
+// takeExpired is takeDue for the times to live. From [LevelPieces] on, it counts what each run costs, and takes a long run in parts.
+func (m *Machine) takeExpired(s *storeState, work *budget) (runs []Range) {
+	c, e := &s.ext.expiry, work.expiry
+	if e == nil {
+		return m.takeDue(s, c, m.now(s), work)
+	}
+	for work.mayExpire() {
+		r, ok := c.TakePart(m.now(s), m.stride())
+		if !ok {
+			break
+		}
+		work.spend(0)
+		for from := r.First; from <= r.Last; {
+			from = e.visit(&s.index, Range{from, r.Last}, max(1, len(s.unmatched))) + 1
+		}
+		if len(s.slots) > len(s.vacant) { // with matchers, each message may be a run of its own
+			e.steps -= searchWork * int(r.Last-r.First)
+		}
+		for _, d := range s.keyed {
+			e.steps -= 1 + keyWork*int(d.pending.Count(r.First, r.Last))
+		}
+		if n := len(runs); n > 0 && runs[n-1].Last+1 == r.First {
+			runs[n-1].Last = r.Last
+		} else {
+			runs = append(runs, r)
+		}
 	}
 	return runs
 }

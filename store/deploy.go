@@ -165,6 +165,7 @@ func (p *plannedStore) planDurables(m *Machine, s *statepb.Store, seen map[uint6
 // deployStore creates or updates a store. It returns the names of durables that it
 // cannot create because dynamic ones have them.
 func (m *Machine) deployStore(p *plannedStore) (taken []string, err error) {
+	m.vacate(p.id)
 	s := m.ensureStore(p.id)
 	m.storeTrack.Touch(&s.mark, s.id)
 	s.spec = p.spec
@@ -231,9 +232,11 @@ func (m *Machine) missing(s *storeState, want []plannedDurable) []*durableState 
 // dropStore deletes s and everything in it.
 func (m *Machine) dropStore(s *storeState) {
 	for _, d := range m.durablesOf(s) {
+		m.leaveTable(d)
 		m.dropPages(d)
 		m.unlink(d)
 	}
+	m.leaveBulk(s)
 	m.dropContent(s)
 	if s.sealed != 0 {
 		m.seals--

@@ -59,6 +59,8 @@
 //	9  0        0        the read-only stores, if there ever was one
 //	10 0        0        the rules of the definition
 //	11 0        roster   a group or a lock; page 0 has the last token
+//	13 0        0        the chores: work that deletions and changed limits have left (chores.go)
+//	14 chore    page     the messages of a deleted durable that the index still counts
 //	16 store    page     from here to 31: the extensions of a store, such as its clock
 //	32 durable  page     from here to 63: the extensions of a durable, such as its keys
 //

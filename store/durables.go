@@ -101,12 +101,13 @@ func (m *Machine) deleteIdle(c *statepb.DeleteIdleDurable) (Result, error) {
 
 // dropDurable deletes d and what is pending in it.
 func (m *Machine) dropDurable(d *durableState) error {
-	if _, err := m.remove(d, 0, ^message.ID(0)); err != nil {
+	if err := m.releaseAll(d); err != nil {
 		return err
 	}
 	if d.keyed() && d.store.newest() != 0 {
 		m.droppedKeys = d.name
 	}
+	m.leaveTable(d)
 	m.dropPages(d)
 	m.unlink(d)
 	if d.outlet() {

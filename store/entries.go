@@ -9,10 +9,11 @@ import (
 // entries counts, for each log entry, the batches that some durable needs, and their bytes. It is
 // rebuilt from the indexes of the stores, so it is not saved.
 type entries struct {
-	chunks []*entryChunk // ascending, none empty, but perhaps the last while an entry is applied
-	newest uint64        // the latest entry with a batch
-	dead   []uint64      // dead entries that Dead has not yielded yet
-	free   []*entryChunk // open and empty
+	chunks  []*entryChunk // ascending, none empty, except while an entry is applied
+	newest  uint64        // the latest entry with a batch
+	dead    []uint64      // dead entries that Dead has not yielded yet
+	emptied []int         // positions of chunks that wait for cutEmptied
+	free    []*entryChunk // open and empty
 
 	needed, pinned uint64                 // sums over the live entries
 	loading        map[uint64]*entryChunk // between load and loaded; for look-ups only
@@ -178,6 +179,7 @@ func (e *entries) change(b *batch, needed uint32, now uint64) bool {
 
 // close ends the entry at index, which has size bytes. If none of its batches is needed, the entry is dead.
 func (e *entries) close(index uint64, size uint32) {
+	defer e.cutEmptied()
 	if e.newest != index {
 		return
 	}
@@ -198,8 +200,12 @@ func (e *entries) close(index uint64, size uint32) {
 	}
 }
 
-// cut removes the chunk at i, which is empty.
+// cut removes the chunk at i, which is empty. If many chunks would move, it leaves that to cutEmptied.
 func (e *entries) cut(i int) {
+	if len(e.emptied) > 0 || i > 0 && len(e.chunks)-i > openChunks {
+		e.emptied = append(e.emptied, i)
+		return
+	}
 	c := e.chunks[i]
 	if i == 0 && len(e.chunks) > 64 {
 		e.chunks[0] = nil
@@ -210,6 +216,25 @@ func (e *entries) cut(i int) {
 	if c.open != nil && len(e.free) < maxFree {
 		e.free = append(e.free, c)
 	}
+}
+
+// cutEmptied removes the chunks that an entry has emptied, and moves each other chunk once at most.
+func (e *entries) cutEmptied() {
+	if len(e.emptied) == 0 {
+		return
+	}
+	slices.Sort(e.emptied)
+	e.emptied = append(slices.Compact(e.emptied), len(e.chunks))
+	keep := e.emptied[0]
+	for k, end := range e.emptied[1:] {
+		from := e.emptied[k]
+		if e.chunks[from].live == 0 { // the newest chunk may have got a batch since
+			from++
+		}
+		keep += copy(e.chunks[keep:], e.chunks[from:end])
+	}
+	clear(e.chunks[keep:])
+	e.chunks, e.emptied = e.chunks[:keep], e.emptied[:0]
 }
 
 // Dead yields, in ascending order, the indexes of entries that have become unneeded

@@ -94,7 +94,8 @@ const (
 type indexPage struct {
 	number  uint64
 	last    message.ID // of the last batch
-	count   int        // number of batches of a closed page
+	count   int32      // number of batches of a closed page
+	shared  bool       // of a closed page: each batch has at least two pairs for each message
 	batches []batch    // ascending, without dead ones; nil if the page is closed
 	closed  []byte     // the result of appendTo; for a closed page
 	at      int        // position in hot; for an open page
@@ -136,7 +137,8 @@ func (x *index) open(p *indexPage) {
 	}
 	if old := x.hot[x.hand]; old != nil {
 		x.buf = old.appendTo(x.buf[:0])
-		old.closed, old.count = bytes.Clone(x.buf), len(old.batches)
+		old.closed, old.count = bytes.Clone(x.buf), int32(len(old.batches))
+		old.shared = !slices.ContainsFunc(old.batches, func(b batch) bool { return b.live < 2*uint64(b.count) })
 		x.giveRoom(old)
 	}
 	p.at, x.hot[x.hand] = x.hand, p
@@ -163,7 +165,7 @@ func (x *index) giveRoom(p *indexPage) {
 // len returns how many batches p has.
 func (p *indexPage) len() int {
 	if p.batches == nil {
-		return p.count
+		return int(p.count)
 	}
 	return len(p.batches)
 }
@@ -192,6 +194,7 @@ func (x *index) find(id message.ID) (page, at int, found bool) {
 func (x *index) release(first message.ID, n uint64, changed func(b *batch, needed uint32)) (messages, bytes uint64, ok bool) {
 	end := first + message.ID(n) // exclusive
 	page, at, ok := x.find(first)
+	emptied, behind := 0, 0 // so many pages before that position are empty
 	for ok && first < end {
 		p := x.pages[page]
 		x.open(p)
@@ -201,6 +204,7 @@ func (x *index) release(first message.ID, n uint64, changed func(b *batch, neede
 			b := &p.batches[at]
 			k := uint64(min(b.last()+1, end) - first)
 			if b.first > first || b.live < k {
+				x.cut(behind-emptied, behind)
 				return messages, bytes, false
 			}
 			m0, b0 := b.usage()
@@ -218,26 +222,39 @@ func (x *index) release(first message.ID, n uint64, changed func(b *batch, neede
 		}
 		p.batches = slices.Delete(p.batches, keep, at)
 		if len(p.batches) == 0 {
-			x.drop(page)
+			if emptied > 0 && behind < page {
+				x.cut(behind-emptied, behind)
+				page, emptied = page-emptied, 0
+			}
+			x.drop(p)
+			emptied, behind = emptied+1, page+1
 		} else {
 			p.last = p.batches[len(p.batches)-1].last()
-			page++
 		}
+		page++
 		at, ok = 0, page < len(x.pages)
+	}
+	if emptied > 0 {
+		x.cut(behind-emptied, behind)
 	}
 	return messages, bytes, first == end
 }
 
-// drop removes the page at a position. The page must be open.
-func (x *index) drop(page int) {
-	p := x.pages[page]
-	x.track.Drop(&p.mark, p.number)
-	if page == 0 && len(x.pages) > 64 {
-		x.pages[0] = nil
-		x.pages = x.pages[1:] // a backlog that is settled in order: nothing is moved
-	} else {
-		x.pages = slices.Delete(x.pages, page, page+1)
+// cut removes the pages between two positions from the list. In a long list, it moves the shorter side. So a backlog
+// that is settled in order moves nothing.
+func (x *index) cut(from, to int) {
+	if len(x.pages) <= 64 || from >= len(x.pages)-to {
+		x.pages = slices.Delete(x.pages, from, to)
+		return
 	}
+	copy(x.pages[to-from:], x.pages[:from])
+	clear(x.pages[:to-from])
+	x.pages = x.pages[to-from:]
+}
+
+// drop removes an open page from everything but the list.
+func (x *index) drop(p *indexPage) {
+	x.track.Drop(&p.mark, p.number)
 	x.hot[p.at] = nil
 	x.giveRoom(p)
 	if len(x.free) < maxFree {

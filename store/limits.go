@@ -13,6 +13,7 @@ import (
 type quota struct {
 	volume            // of the open messages after the reprieve and up to id, as accounted in the store
 	id     message.ID // 0 if nothing is counted yet
+	gained uint64     // messages, by the command that is being applied
 	listed bool       // in scratch.limited
 }
 
@@ -81,13 +82,15 @@ func (d *durableState) counted(first message.ID, n uint64) volume {
 // weigh returns the accounted bytes of the n messages from first on. All must exist.
 func (x *index) weigh(first message.ID, n uint64) (bytes uint64) {
 	for n > 0 {
-		b, ok := x.get(first)
+		page, at, ok := x.find(first)
 		if !ok {
 			return bytes // the caller notices such damage
 		}
-		k := min(n, uint64(b.last()-first)+1)
-		bytes += k * b.share()
-		first, n = first+message.ID(k), n-k
+		for list := x.pages[page].batches; n > 0 && at < len(list) && list[at].first <= first; at++ {
+			k := min(n, uint64(list[at].last()-first)+1)
+			bytes += k * list[at].share()
+			first, n = first+message.ID(k), n-k
+		}
 	}
 	return bytes
 }
@@ -104,8 +107,13 @@ func (m *Machine) limit(err error) error {
 	// The order must not depend on how the list came about, because deletions of keys get ids.
 	slices.SortFunc(m.scratch.limited, compareDurables)
 	for _, d := range m.scratch.limited {
-		d.quota.listed = false
-		if err == nil && m.byID[d.id] == d && limits(d.rules) && !d.rules.DiscardRefuse {
+		gained := d.quota.gained
+		d.quota.listed, d.quota.gained = false, 0
+		switch {
+		case err != nil || m.byID[d.id] != d || !limits(d.rules):
+		case m.level >= LevelPieces:
+			err = m.limitNow(d, gained)
+		case !d.rules.DiscardRefuse:
 			err = m.discard(d)
 		}
 	}
@@ -113,18 +121,23 @@ func (m *Machine) limit(err error) error {
 	return err
 }
 
-// discard removes the messages of d that exceed its limits.
-func (m *Machine) discard(d *durableState) error {
-	if m.trims(d) && d.mayBeHeld() {
-		if d.usesQuota() {
-			d.count() // so that the leader does not count again and again
-		}
-		if m.Overfull(Durable{d}) {
-			m.events.Overfull = append(m.events.Overfull, d.id)
-		}
-		return nil
+// leftToLeader reports whether the leader must choose what d discards. It tells the leader if there is something.
+func (m *Machine) leftToLeader(d *durableState) bool {
+	if !m.trims(d) || !d.mayBeHeld() {
+		return false
 	}
-	r, from, n := d.rules, d.reprieve().last+1, d.open().Len()
+	if d.usesQuota() {
+		d.count() // so that the leader does not count again and again
+	}
+	if m.Overfull(Durable{d}) {
+		m.events.Overfull = append(m.events.Overfull, d.id)
+	}
+	return true
+}
+
+// discard removes all messages of d that exceed its limits. Only entries below [LevelPieces] use it.
+func (m *Machine) discard(d *durableState) error {
+	r, n := d.rules, d.open().Len()
 	if d.reprieve().last != 0 {
 		d.count()
 		n = d.quota.messages
@@ -140,17 +153,11 @@ func (m *Machine) discard(d *durableState) error {
 	}
 	d.count()
 	for d.quota.bytes > r.ByteLimit && d.quota.messages > 0 {
-		id, _, _ := d.open().NextRun(from)
-		if r.DiscardNewest {
-			id = d.open().Last()
-		}
-		b, ok := d.store.index.get(id)
-		if !ok {
+		n := d.excessOfBatch()
+		if n == 0 {
 			return nil // drop reports such damage
 		}
-		each := max(1, b.share())
-		n := min((d.quota.bytes-r.ByteLimit+each-1)/each, d.open().Count(b.first, b.last()))
-		first, last := d.excess(max(1, n))
+		first, last := d.excess(n)
 		if err := m.shed(d, first, last, Discarded); err != nil {
 			return err
 		}
@@ -158,13 +165,31 @@ func (m *Machine) discard(d *durableState) error {
 	return nil
 }
 
+// excessOfBatch returns how many messages d gives up of its next batch, because its quota passes its limit on bytes.
+// It returns 0 if the index lacks that batch.
+func (d *durableState) excessOfBatch() uint64 {
+	id, _, _ := d.open().NextRun(d.reprieve().last + 1)
+	if d.rules.DiscardNewest {
+		id = d.open().Last()
+	}
+	b, ok := d.store.index.get(id)
+	if !ok {
+		return 0
+	}
+	each := max(1, b.share())
+	return max(1, min((d.quota.bytes-d.rules.ByteLimit+each-1)/each, d.open().Count(b.first, b.last())))
+}
+
 // count adds the messages to the quota of d that it lacks.
 func (d *durableState) count() { d.quota = d.wholeQuota() }
 
-// wholeQuota returns the quota of d with the messages that it lacks.
+// wholeQuota returns the quota of d with the messages that it lacks, as far as a chore has come.
 func (d *durableState) wholeQuota() quota {
-	q := d.quota
-	d.open().Runs(max(q.id, d.reprieve().last)+1, ^message.ID(0), func(first message.ID, n uint64) bool {
+	q, last := d.quota, ^message.ID(0)
+	if d.weighing() {
+		last = d.chore.next - 1
+	}
+	d.open().Runs(max(q.id, d.reprieve().last)+1, last, func(first message.ID, n uint64) bool {
 		q.volume = q.plus(volume{n, d.store.index.weigh(first, n)})
 		q.id = first + message.ID(n-1)
 		return true
@@ -188,6 +213,9 @@ type Room struct{ messages, bytes uint64 }
 // Room returns the room that the limits of the durable leave now.
 func (v Durable) Room() Room {
 	d, room := v.d, Room{math.MaxUint64, math.MaxUint64}
+	if d.weighing() {
+		return Room{} // it is not known yet
+	}
 	held := d.charged()
 	if limit := d.rules.GetMessageLimit(); limit > 0 {
 		room.messages = limit - min(limit, held.messages)

@@ -42,7 +42,7 @@ func (m *Machine) InEntries(entries ...uint64) (list []Contents) {
 				if wants == nil {
 					wants = m.wanting(Reading{Store: s.id})
 				}
-				c.add(b.wanted(wants), adjacent)
+				c.add(m.wanted(s, b, wants), adjacent)
 				left--
 			}
 			adjacent = in

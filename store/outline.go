@@ -1,9 +1,11 @@
 package store
 
 import (
+	"cmp"
 	"fmt"
 
 	"github.com/perdure/perdure/durable"
+	"github.com/perdure/perdure/message"
 )
 
 // A server saves a state while its machine continues. A copy of the machine would double the memory, just when a large backlog
@@ -134,10 +136,23 @@ func (m *Machine) eachIndexPage(s *storeState, yield func(*indexPage, []batch) e
 	return nil
 }
 
-// eachBatch is eachIndexPage for single batches. The caller must not change them.
+// eachBatch is eachIndexPage for single batches, without those that only wait for a chore. The caller must not change them.
 func (m *Machine) eachBatch(s *storeState, yield func(*batch) error) error {
+	var wants []*durable.Pending
+	var wanted message.ID // the first pending id from the present batch on
+	releasing := m.chores.in(s, choreRelease)
+	if releasing {
+		wants = m.wanting(Reading{Store: s.id})
+	}
 	return m.eachIndexPage(s, func(_ *indexPage, list []batch) error {
 		for i := range list {
+			if releasing && wanted < list[i].first {
+				id, _ := nextWanted(wants, list[i].first)
+				wanted = cmp.Or(id, ^message.ID(0))
+			}
+			if wanted > list[i].last() {
+				continue
+			}
 			if err := yield(&list[i]); err != nil {
 				return err
 			}

@@ -23,6 +23,9 @@ const (
 	pageRules   = 10 // the same, as all others from here on
 	pageRoster  = 11
 
+	pageChores    = 13 // of LevelPieces
+	pageReleasing = 14 // the same
+
 	// Kinds of extensions of stores; see storeExtensions.
 	pagesOfStores   = 16
 	pageClock       = 16
@@ -108,8 +111,18 @@ func (x *index) AppendPage(dst []byte, number uint64) ([]byte, *durable.Mark) {
 	return x.pages[i].appendTo(dst), &x.pages[i].mark
 }
 
+// Tracker implements [paged].
+func (x *index) Tracker() *durable.Tracker { return &x.track }
+
+// Pages implements [paged].
+func (x *index) Pages(yield func(page uint64)) {
+	for _, p := range x.pages {
+		yield(p.number)
+	}
+}
+
 // sources calls visit for everything that holds pages. Within each kind, the calls are
-// in the order of keys.
+// in the order of keys, except for those of chores.
 func (m *Machine) sources(visit func(kind byte, owner uint64, t *durable.Tracker, s durable.Source)) {
 	visit(pageMeta, 0, &m.metaTrack, metaPages{m})
 	visit(pageStore, 0, &m.storeTrack, storePages{m})
@@ -126,6 +139,10 @@ func (m *Machine) sources(visit func(kind byte, owner uint64, t *durable.Tracker
 	visit(pageAccess, 0, &m.access.track, &m.access)
 	visit(pageRules, 0, &m.rules.track, &m.rules)
 	visit(pageRoster, 0, &m.rosters.track, &m.rosters)
+	visit(pageChores, 0, &m.chores.track, &m.chores)
+	for _, c := range m.chores.list {
+		c.each(func(kind byte, p paged) { visit(kind, c.owner, p.Tracker(), p) })
+	}
 	m.eachExtension(func(kind byte, owner uint64, p extension) { visit(kind, owner, p.Tracker(), p) })
 	if g := m.loads.staged; g != nil {
 		g.state.sources(func(kind byte, owner uint64, t *durable.Tracker, s durable.Source) {
@@ -145,6 +162,7 @@ func (m *Machine) Changed(yield func(key, value []byte)) {
 		}
 	}
 	m.gone = m.gone[:0]
+	m.unsaved = 0
 	m.sources(func(kind byte, owner uint64, t *durable.Tracker, s durable.Source) {
 		if t.Unsaved() {
 			m.buf = t.Changed(kind, owner, s, m.buf, yield)
@@ -189,7 +207,7 @@ func (m *Machine) has(key []byte) bool {
 			m.buf, mark = p.AppendPage(m.buf[:0], page)
 		}
 	}
-	return mark != nil
+	return mark != nil || m.chores.hasPage(kind, owner, page)
 }
 
 // forgetPage returns a function that records the deletion of an owner's page.
@@ -214,10 +232,9 @@ func (m *Machine) dropPages(d *durableState) {
 func (m *Machine) dropContent(s *storeState) {
 	s.index.each(func(b *batch) { m.entries.drop(b, m.applied) })
 	m.endSessions(s.id)
+	m.endChoresIn(s)
 	forget := m.forgetPage(pageIndex, s.id)
-	for _, p := range s.index.pages {
-		forget(p.number)
-	}
+	s.index.Pages(forget)
 	s.index.track.Keys(forget)
 	s.index, s.crammed, s.spare = index{}, false, spare{}
 	m.forgetExtensions(s.id, s.ext.each)
@@ -256,6 +273,10 @@ func (m *Machine) LoadPage(key, value []byte) error {
 		err = m.ensureStore(owner).index.load(page, value)
 	case pageSession:
 		err = m.loadSession(page, value)
+	case pageChores:
+		err = m.chores.load(page, value)
+	case pageReleasing:
+		err = m.chores.loadIDs(owner, page, value)
 	case pageRoster:
 		err = m.rosters.load(page, value)
 	case pageRules:

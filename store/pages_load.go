@@ -76,6 +76,7 @@ func (m *Machine) Loaded(applied uint64) error {
 	if err := m.loaded(applied, &m.entries, true); err != nil {
 		return err
 	}
+	m.loadedLimits()
 	if g := m.loads.staged; g != nil {
 		if g.load == 0 {
 			return fmt.Errorf("%w: there are pages of a load that is not there", ErrState)
@@ -94,6 +95,9 @@ func (m *Machine) Loaded(applied uint64) error {
 // nil, it counts the needed entries there. whole is false if m is a saved state of
 // which only a part has arrived.
 func (m *Machine) loaded(applied uint64, lives *entries, whole bool) error {
+	if err := m.loadedChores(lives); err != nil {
+		return err
+	}
 	live := make([]uint64, len(m.stores))
 	for i, s := range m.stores {
 		if s.spec.name == "" {
@@ -123,6 +127,12 @@ func (m *Machine) loaded(applied uint64, lives *entries, whole bool) error {
 // indexes of the stores.
 func (m *Machine) agrees(live []uint64) error {
 	pairs := make([]uint64, len(m.stores))
+	for _, c := range m.chores.list {
+		if c.kind == choreRelease {
+			i, _ := findStore(m.stores, c.store)
+			pairs[i] += c.ids.Len()
+		}
+	}
 	for _, d := range m.durables {
 		if d.matched < d.acked || d.matched-d.acked != d.pending.Len() {
 			return fmt.Errorf("durable %q wanted %d messages, %d were settled, %v", d.name, d.matched, d.acked, &d.pending)

@@ -345,9 +345,10 @@ func (m *Machine) gain(d *durableState, last message.ID, add func() uint64) {
 	if d.handing && d.pending.Len() <= caughtUp && !d.ranked() {
 		d.watermark = max(d.watermark, last)
 	}
-	d.matched += add()
+	n := add()
+	d.matched += n
 	m.events.touch(d)
 	if d.rules != nil {
-		m.gained(d, last)
+		m.gained(d, last, n)
 	}
 }

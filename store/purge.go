@@ -14,13 +14,8 @@ import (
 // the durable, or by how many the messages of the store became fewer, as its limits count them.
 func AppendPurge(dst []byte, c *statepb.Purge) []byte { return appendProto(dst, kindPurge, c) }
 
-// A piece of a purge takes about purgeWork steps. A batch is one step. A run of pending messages
-// and a key are more.
-const (
-	purgeWork = 1 << 17
-	runWork   = 8
-	keyWork   = 16
-)
+// distinctWork bounds the steps of [Machine.Distinct].
+const distinctWork = 2 * pieceWork
 
 // PurgePiece returns the id up to which a Purge takes only a short turn. If that holds for the whole
 // of c, ok is false. So the proposer purges a large backlog in pieces, and ends with c itself.
@@ -33,32 +28,12 @@ func (m *Machine) PurgePiece(c *statepb.Purge) (last uint64, ok bool) {
 	}
 	end := message.ID(cmp.Or(c.Last, math.MaxUint64))
 	for _, d := range list {
-		if id := d.reach(max(purgeWork/len(list), 2*pageBatches), message.ID(c.First), end); id < end {
+		e := effort{steps: max(m.piece().steps/len(list), int(m.few()))}
+		if id := e.reach(&d.store.index, &d.pending, Range{message.ID(c.First), end}, d.keySteps()); id < end {
 			end, ok = id, true
 		}
 	}
 	return uint64(end), ok
-}
-
-// reach returns the id up to which so many steps remove the pending messages of d from an id on, but at most end.
-func (d *durableState) reach(work int, from, end message.ID) message.ID {
-	if keys := uint64(work / keyWork); d.keyed() && d.pending.Len() > keys {
-		end = min(end, d.pending.At(keys-1))
-	}
-	x := &d.store.index
-	for last := max(from, 1) - 1; last < end; {
-		first, n, ok := d.pending.NextRun(last + 1)
-		page := x.pageOf(first)
-		switch {
-		case !ok || page == len(x.pages):
-			return end
-		case work <= 0:
-			return last
-		}
-		last = min(first+message.ID(n-1), x.pages[page].last)
-		work -= runWork + int(min(last-first, message.ID(x.pages[page].len())))
-	}
-	return end
 }
 
 // Distinct returns how many messages a store has up to an id. The store's own count is an upper bound: in a batch
@@ -70,7 +45,7 @@ func (m *Machine) Distinct(store uint64, last message.ID) uint64 {
 		return 0
 	}
 	var all durable.Pending
-	work := purgeWork
+	work := distinctWork
 	for _, d := range s.durables {
 		d.pending.Runs(0, last, func(first message.ID, n uint64) bool {
 			all.AddRange(first, n)
@@ -91,6 +66,8 @@ func (m *Machine) purge(c *statepb.Purge) (Result, error) {
 		last = ^message.ID(0)
 	}
 	s, d := m.store(c.Store), m.byID[c.Durable]
+	e := m.piece() // only for the next checkpoint; the proposer has chosen the piece
+	defer func() { m.spent(e) }()
 	switch {
 	case c.Store != 0 && s == nil:
 		return noStore(c.Store), nil
@@ -100,10 +77,12 @@ func (m *Machine) purge(c *statepb.Purge) (Result, error) {
 		return isSuspended("nothing is deleted"), nil
 	case c.Store == 0:
 		m.skip(d, last)
+		e.reach(&d.store.index, &d.pending, Range{message.ID(c.First), last}, d.keySteps())
 		return m.purgeAround(d, c, last)
 	}
 	before := s.messages
 	for _, d := range m.durablesOf(s) {
+		e.reach(&s.index, &d.pending, Range{0, last}, d.keySteps())
 		if _, err := m.drop(d, 0, last, Purged); err != nil {
 			return Result{}, err
 		}

@@ -49,6 +49,9 @@ func refusal(list []demand, settles []*statepb.SettleIn) Result {
 		}
 		d.count()
 		has, growth := d.quota.volume, more.minus(d.freed(settles))
+		if d.weighing() && d.reprieve().last == 0 {
+			has.messages = d.open().Len()
+		}
 		advice := "it refuses publishes until its subscribers have made room"
 		if !growth.within(volume{d.rules.MessageLimit, d.rules.ByteLimit}) {
 			advice = "they never fit at once; publish less at a time, or raise the limit"

@@ -49,13 +49,14 @@ func (b batch) without(pairs uint64) volume {
 
 // roomPlan is what a command would do to one store.
 type roomPlan struct {
-	s      *storeState
-	fresh  []batch              // that the command stores
-	keys   map[plannedKey]int   // position in fresh of the key's newest message; -1: deleted. For look-ups only
-	leaves []departure          // may overlap, and may have messages that are not pending
-	losses map[message.ID]*loss // by the first id of the batch; for look-ups only
-	giveUp []Range              // retained batches that make room
-	growth volume               // decide sets it
+	s       *storeState
+	fresh   []batch              // that the command stores
+	keys    map[plannedKey]int   // position in fresh of the key's newest message; -1: deleted. For look-ups only
+	leaves  []departure          // may overlap, and may have messages that are not pending
+	losses  map[message.ID]*loss // by the first id of the batch; for look-ups only
+	giveUp  []Range              // retained batches that make room
+	shrinks bool                 // the store stays beyond its limits, and a chore must give up more
+	growth  volume               // decide sets it
 }
 
 type plannedKey struct {
@@ -162,33 +163,60 @@ func (m *Machine) decide(p *roomPlan) string {
 	defer s.spare.tidy()
 	growth := more.minus(freed)
 	p.growth = growth
-	why, all := m.passes(s, growth), m.retained(s)
-	if why == "" || all == nil || !ends(all.rules) || m.rules.letters[s.id] {
+	why := m.passes(s, growth)
+	switch {
+	case why != "" && m.freesRoom(s):
+		return why + stillFreeing
+	case why == "" || !m.mayGiveUp(s):
 		return why
 	}
-	limits := s.limitsFor(growth)
-	if !s.spare.wanted.minus(unwanted).plus(more).within(limits) {
+	limits, large := s.limitsFor(growth), m.large(s)
+	beyond := large && !s.held().within(limits) && more.within(limits)
+	if !beyond && !s.spare.wanted.minus(unwanted).plus(more).within(limits) {
 		return why
 	}
+	shrunk := func(after volume) bool { return beyond && after.plus(growth).within(s.held()) }
 	// The store gives up a little more than it must, so that the next batches need not search again.
-	after, slack := s.held().minus(freed).plus(more), volume{limits.messages / 64, limits.bytes / 64}
-	s.spare.search(&s.index, func(b batch) (helps, enough bool) {
-		x := cmp.Or(p.losses[b.first], &loss{})
-		gain := b.without(x.pairs).minus(b.without(x.pairs + all.pending.Count(b.first, b.last()) - x.retained))
-		if gain.messages > 0 {
-			p.giveUp, after = append(p.giveUp, Range{b.first, b.last()}), after.minus(gain)
-		}
-		return gain.messages > 0 || x.retained > 0, after.plus(slack).within(limits)
+	slack, e := volume{limits.messages / 64, limits.bytes / 64}, m.piece()
+	after := m.choose(p, s.held().minus(freed).plus(more), &e, func(after volume) bool {
+		return after.plus(slack).within(limits) || shrunk(after) || large && !e.left() && after.within(limits)
 	})
-	if !after.within(limits) {
+	if !after.within(limits) && !shrunk(after) {
 		s.spare.wanted = after.minus(more)
 		return why
 	}
+	p.shrinks = !after.within(limits)
 	return ""
+}
+
+// choose adds retained batches to p.giveUp, the oldest first, until that is enough. after is what the store would hold
+// with them, and the result is what it would hold without them.
+func (m *Machine) choose(p *roomPlan, after volume, e *effort, enough func(after volume) bool) volume {
+	s, all, large := p.s, m.retained(p.s), m.large(p.s)
+	s.spare.search(&s.index, p.skipper(all), func(b batch) (bool, bool) {
+		x := cmp.Or(p.losses[b.first], &loss{})
+		gain := b.without(x.pairs).minus(b.without(x.pairs + all.pending.Count(b.first, b.last()) - x.retained))
+		if gain.messages == 0 {
+			// Replicas differ in which of these batches they visit. So none of them may end the search.
+			return x.retained > 0, false
+		}
+		if n := len(p.giveUp); large && n > 0 && p.giveUp[n-1].Last+1 == b.first {
+			p.giveUp[n-1].Last = b.last()
+		} else {
+			p.giveUp = append(p.giveUp, Range{b.first, b.last()})
+		}
+		e.visit(&s.index, Range{b.first, b.last()}, searchWork)
+		after = after.minus(gain)
+		return true, enough(after)
+	})
+	return after
 }
 
 // giveUp removes the retained messages that a plan has chosen.
 func (m *Machine) giveUp(p *roomPlan) error {
+	if p.shrinks && !m.chores.in(p.s, choreShrink) {
+		m.chores.add(&chore{kind: choreShrink, owner: p.s.id, store: p.s.id})
+	}
 	for _, r := range p.giveUp {
 		if _, err := m.drop(m.retained(p.s), r.First, r.Last, Discarded); err != nil {
 			return err

@@ -45,8 +45,8 @@ func (x *spare) tidy() {
 }
 
 // search visits the batches that may make room, the oldest first, until visit has enough. Later
-// searches skip a batch that does not help, until one of its messages leaves a durable.
-func (x *spare) search(in *index, visit func(batch) (helps, enough bool)) {
+// searches skip a batch that does not help, until one of its messages leaves a durable. After such a batch, skip says where to continue.
+func (x *spare) search(in *index, skip func(message.ID) message.ID, visit func(batch) (helps, enough bool)) {
 	todo := slices.DeleteFunc(x.again, func(r Range) bool { return r.First >= x.from })
 	slices.SortFunc(todo, func(a, b Range) int { return cmp.Compare(a.First, b.First) })
 	todo, x.again = append(todo, Range{x.from, ^message.ID(0)}), nil
@@ -72,6 +72,10 @@ func (x *spare) search(in *index, visit func(batch) (helps, enough bool)) {
 					}
 				}
 				return
+			}
+			if !helps {
+				next = skip(next)
+				x.from = max(x.from, next)
 			}
 		}
 	}

@@ -194,7 +194,7 @@ func TestSearchForRoomSkipsWantedBatches(t *testing.T) {
 	r.want(OK, AppendSettle(nil, 10, []Range{{7, 7}}))
 	s := r.m.store(1)
 	var visited []message.ID
-	s.spare.search(&s.index, func(b batch) (bool, bool) {
+	s.spare.search(&s.index, func(id message.ID) message.ID { return id }, func(b batch) (bool, bool) {
 		visited = append(visited, b.first)
 		return true, false
 	})

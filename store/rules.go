@@ -122,14 +122,16 @@ func (m *Machine) rerule(d *durableState) {
 		d.ext.record.touch()
 		d.ext.record.used = 0
 	}
+	old, kept := d.quota, d.needsQuota()
 	m.rule(d)
+	m.requote(d, old, kept)
 }
 
 // rule gives d its rules. If they are new to d, call rerank when it has its messages.
 func (m *Machine) rule(d *durableState) {
 	d.rules, d.link = m.inForce(d), m.rules.links[d.id]
 	if d.rules == nil {
-		d.quota.id = 0
+		d.quota.forget()
 		return
 	}
 	m.timed(d.store)
@@ -141,10 +143,13 @@ func (m *Machine) rule(d *durableState) {
 	m.alarms.running = 1 // an Advance finds what is due
 }
 
-// gained notes that d has more pending messages, whose batch is not in the index yet.
+// gained notes that d has n more pending messages, whose batch is not in the index yet.
 // last is the highest of them.
-func (m *Machine) gained(d *durableState, last message.ID) {
+func (m *Machine) gained(d *durableState, last message.ID, n uint64) {
 	m.mayPass(d, last)
+	if d.quota.listed {
+		d.quota.gained += n
+	}
 	if ttl := d.rules.MessageTtl; ttl > 0 {
 		m.alarmTTL(d, m.now(d.store)+ttl)
 	}

@@ -67,7 +67,7 @@ func (m *Machine) Save(out io.Writer, about statefile.Manifest, bodies Bodies, s
 			if s := sorted[b.Store]; s != of {
 				of, wants = s, m.wanting(Reading{Store: s.id})
 			}
-			if err := m.fill(b, at, wants, data); err != nil {
+			if err := m.fill(b, at, m.wanted(of, at, wants), data); err != nil {
 				return fmt.Errorf("store: saving batch %v of entry %d: %w", at.first, at.entry, err)
 			}
 		}
@@ -82,8 +82,8 @@ func (m *Machine) Save(out io.Writer, about statefile.Manifest, bodies Bodies, s
 
 // fill gives the record of b its bytes, without the content of messages that no durable wants. Below
 // LevelCompact the batch must keep its length. Zeros then fill it, which the file compresses.
-func (m *Machine) fill(r *statefile.Batch, b *batch, wants []*durable.Pending, entry []byte) (err error) {
-	f := Found{Batch: b.place(), Runs: b.wanted(wants)}
+func (m *Machine) fill(r *statefile.Batch, b *batch, wanted []Range, entry []byte) (err error) {
+	f := Found{Batch: b.place(), Runs: wanted}
 	if r.Bytes, err = f.in(entry); err != nil || slices.Equal(f.Runs, []Range{{b.first, b.last()}}) {
 		return err
 	}

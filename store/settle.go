@@ -82,33 +82,15 @@ func (m *Machine) discharge(d *durableState, first, last message.ID) (uint64, er
 func (m *Machine) remove(d *durableState, first, last message.ID) (uint64, error) {
 	s := d.store
 	var err error
-	var dead Range // from the first to the last batch of a run that died
-	changed := func(b *batch, needed uint32) {
-		if b.live == 0 {
-			dead = Range{cmp.Or(dead.First, b.first), b.last()}
-		}
-		if !m.entries.change(b, needed, m.applied) {
-			err = fmt.Errorf("%w: entry %d has a batch of store %d but is not live", ErrState, b.entry, s.id)
-		}
-	}
 	s.crammed = false
 	d.pending.Runs(first, last, func(id message.ID, n uint64) bool {
 		d.relieveOpen(id, n)
 		s.spare.leave(d, id, n)
-		messages, bytes, ok := s.index.release(id, n, changed)
-		s.messages -= messages
-		s.bytes -= bytes
-		if ok && dead.First != 0 {
-			s.sweep(dead)
-			dead = Range{}
-		}
-		if !ok && err == nil {
-			err = fmt.Errorf("%w: %d messages from %v on are pending in durable %d but not in the index of store %d", ErrState, n, id, d.id, s.id)
-		}
+		err = m.releaseRun(s, id, n)
 		return err == nil
 	})
 	if err != nil {
-		return 0, err
+		return 0, fmt.Errorf("durable %d: %w", d.id, err)
 	}
 	n := d.pending.RemoveRange(first, last)
 	if n > 0 {
@@ -125,6 +107,28 @@ func (m *Machine) remove(d *durableState, first, last message.ID) (uint64, error
 		d.unsort(first, last)
 	}
 	return n, nil
+}
+
+// releaseRun removes one pair from each of the n messages of s from first on.
+func (m *Machine) releaseRun(s *storeState, first message.ID, n uint64) (err error) {
+	var dead Range // from the first to the last batch that died
+	messages, bytes, ok := s.index.release(first, n, func(b *batch, needed uint32) {
+		if b.live == 0 {
+			dead = Range{cmp.Or(dead.First, b.first), b.last()}
+		}
+		if !m.entries.change(b, needed, m.applied) {
+			err = fmt.Errorf("%w: entry %d has a batch of store %d but is not live", ErrState, b.entry, s.id)
+		}
+	})
+	s.messages -= messages
+	s.bytes -= bytes
+	if ok && dead.First != 0 {
+		s.sweep(dead)
+	}
+	if !ok && err == nil {
+		err = fmt.Errorf("%w: %d messages from %v on are pending but not in the index of store %d", ErrState, n, first, s.id)
+	}
+	return err
 }
 
 // applyRelease applies a Release. It skips messages that are not pending.

@@ -84,6 +84,7 @@ type durableState struct {
 	ext    *durableExtensions // nil if the durable needs none
 	due    *dueSet            // nil while no message waits for its time
 	quota  quota              // for its limits
+	chore  *chore             // that applies its limits; nil if there is none
 	tally  *durableTally      // nil until something is counted
 
 	number  uint64    // of the last attachment; only grows
@@ -178,6 +179,7 @@ func removeDurable(list []*durableState, d *durableState) []*durableState {
 // link registers d with the machine and its store. Loading calls it too.
 func (m *Machine) link(d *durableState) {
 	s := d.store
+	m.endChore(m.chores.find(choreTable, d.id)) // see vacate
 	m.byID[d.id] = d
 	m.durables, s.durables = insertDurable(m.durables, d), insertDurable(s.durables, d)
 	s.names[d.name] = d
@@ -223,6 +225,7 @@ func (s *storeState) assignSlot(d *durableState) {
 // messages.
 func (m *Machine) unlink(d *durableState) {
 	s := d.store
+	m.endChore(d.chore)
 	delete(m.byID, d.id)
 	m.durables, s.durables = removeDurable(m.durables, d), removeDurable(s.durables, d)
 	if s.names[d.name] == d {

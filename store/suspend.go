@@ -42,6 +42,7 @@ func (m *Machine) resume(*statepb.Resume) Result {
 	}
 	m.suspended = false
 	m.wake()
+	m.resumeLimits()
 	m.useLate()
 	return Result{}
 }

@@ -65,7 +65,7 @@ func (d *durableState) beyond(v volume) (over volume) {
 
 // Overfull reports whether a durable may have an excess, because it passes its limits together with the held messages.
 func (m *Machine) Overfull(v Durable) bool {
-	return m.trims(v.d) && v.d.beyond(v.d.charged()) != volume{}
+	return m.trims(v.d) && !v.d.weighing() && v.d.beyond(v.d.charged()) != volume{}
 }
 
 // WithOverfull returns the durables that are overfull.
@@ -78,8 +78,11 @@ func (m *Machine) WithOverfull() (ids []uint64) {
 	return ids
 }
 
+// TrimPiece is how many messages may wait for their Trim before the leader stops asking for more.
+const TrimPiece = 1 << 14
+
 // Excess returns the oldest messages that an overfull durable must discard, so that the others fit its limits. The spared
-// messages neither count nor leave. Their ranges ascend, and do not overlap.
+// messages neither count nor leave. Their ranges ascend, and do not overlap. Of a large excess, it returns the first piece.
 func (m *Machine) Excess(v Durable, spared []Range) (excess []Range) {
 	d := v.d
 	if m.suspended || d.store.sealed != 0 {
@@ -97,7 +100,8 @@ func (m *Machine) Excess(v Durable, spared []Range) (excess []Range) {
 			})
 		}
 	}
-	for over := d.beyond(waiting); over != (volume{}); {
+	e := m.piece()
+	for over := d.beyond(waiting); over != (volume{}) && e.left(); {
 		first, n, ok := d.open().NextRun(from)
 		if !ok {
 			break
@@ -117,6 +121,7 @@ func (m *Machine) Excess(v Durable, spared []Range) (excess []Range) {
 		n = min(n, uint64(b.last()-first)+1, max(over.messages, (over.bytes+each-1)/each))
 		over = volume{over.messages - min(over.messages, n), over.bytes - min(over.bytes, n*each)}
 		from = first + message.ID(n)
+		e.visit(&d.store.index, Range{first, from - 1}, searchWork)
 		if last := len(excess) - 1; last >= 0 && excess[last].Last+1 == first {
 			excess[last].Last = from - 1
 		} else {

@@ -202,8 +202,8 @@ func TestPurgeInPieces(t *testing.T) {
 		purge         *statepb.Purge
 		most, all     uint64
 	}{
-		"single messages": {standard(10, "a"), purgeWork + 1000, 1, &statepb.Purge{Store: 1}, purgeWork, purgeWork + 1000},
-		"keys":            {keyedDurable(10, "a", durable.KindMap), 20, 500, &statepb.Purge{Durable: 10, Last: 9000}, purgeWork / keyWork, 9000},
+		"single messages": {standard(10, "a"), pieceWork + 1000, 1, &statepb.Purge{Store: 1}, pieceWork, pieceWork + 1000},
+		"keys":            {keyedDurable(10, "a", durable.KindMap), 4, 500, &statepb.Purge{Durable: 10, Last: 1500}, pieceWork / keyWork, 1500},
 	} {
 		r := newRig(t)
 		r.define(&statepb.Store{}, &statepb.StoreRules{}, c.durable)
