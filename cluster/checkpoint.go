@@ -21,6 +21,9 @@ func (r *Replica) maybeCheckpoint(now Now) error {
 		}
 		return nil
 	}
+	if m, ok := r.machine.(Hurried); ok && m.WantsCheckpoint() {
+		return r.Checkpoint(now)
+	}
 	if !r.edges.due(now.Mono, max(1, r.opts.LogDivisor)) {
 		return nil
 	}

@@ -63,6 +63,12 @@ type Extended interface {
 	StateLevel() uint32
 }
 
+// Hurried is implemented by machines in which small entries can change much of the state.
+type Hurried interface {
+	// WantsCheckpoint reports whether a later checkpoint would take too long a turn. Changed ends that.
+	WantsCheckpoint() bool
+}
+
 // Previewing is implemented by machines that must see proposals before they enter the log.
 type Previewing interface {
 	// Preview gets each proposal of the leader's next entry, just before [Leading.Commands] is called
