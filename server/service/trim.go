@@ -22,7 +22,7 @@ func (s *Service) noteOverfull(durables []uint64) {
 // trim discards the waiting messages of a durable that pass its limits.
 func (s *Service) trim(t *durableDispatch, now cluster.Now) {
 	d, ok := s.Machine.Durable(t.id)
-	if !ok || !s.Machine.Overfull(d) {
+	if !ok || t.failing.trimmed >= store.TrimPiece || !s.Machine.Overfull(d) {
 		return
 	}
 	uncertain := s.uncertain(t, d, now)
