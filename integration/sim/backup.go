@@ -57,7 +57,7 @@ type expectation struct {
 	applied uint64
 	hash    string // of the node's own state
 	stores  map[string]uint64
-	log     map[string]string // by durable; nil if other nodes have applied more entries
+	log     map[string]string // by durable; nil if other nodes have applied more entries, or if the model is a ledger
 }
 
 func (n *node) expectation() expectation {
@@ -69,7 +69,7 @@ func (n *node) expectation() expectation {
 	for _, s := range n.svc.Stats() {
 		x.stores[s.Name] = s.ID
 	}
-	if n.w.judge.AppliedBy(n.replicaID) != n.w.judge.Last() || n.w.loads {
+	if n.w.judge.AppliedBy(n.replicaID) != n.w.judge.Last() || n.w.loads || n.w.ledger != nil {
 		return x
 	}
 	x.log = map[string]string{}

@@ -151,6 +151,7 @@ const (
 	SiteSwitched
 	PromotedLossless
 	PromotionRepeated
+	ChoreLeft
 	events
 )
 
@@ -195,6 +196,7 @@ var eventNames = [events]string{
 	"link refused by its destination", "late command of a link refused", "link cut for two hours before an answer", "batch moved while a link read it",
 	"linked store moved", "source of a link restored", "link sent retained messages again",
 	"site switched", "lossless promotion", "unfinished promotion repeated",
+	"entry left a chore",
 }
 
 func (e Event) String() string { return eventNames[e] }

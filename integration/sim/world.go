@@ -116,6 +116,8 @@ func newWorld(o Options) *world {
 		return w // they have clusters of their own
 	case Kinds, Queues:
 		w.work, w.queues = &kinds{w: w}, o.Workload == Queues
+	case Pieces:
+		w.work, w.setup.amnesia = &pieces{kinds: &kinds{w: w}}, 0 // its model does not follow epochs
 	case Groups:
 		w.work = &teams{kinds: &kinds{w: w}}
 	default:
