@@ -78,7 +78,7 @@ decay-cost: ## what the verification in the background costs publishers and idle
 fuzz: ## guided fuzzing, two seconds for each target; the ordinary tests run only their seeds
 	.ci/run fuzz
 
-sim: ## make sim SEED=42 replays a seed; SEEDS= STEPS= FAULTS=default|all WORKLOAD=streams|kinds|queues|groups|links|sites
+sim: ## make sim SEED=42 replays a seed; SEEDS= STEPS= FAULTS=default|all WORKLOAD=streams|kinds|queues|groups|pieces|links|sites
 	go test ./integration/sim -run TestSim -seed $(SEED) -seeds $(SEEDS) -steps $(STEPS) -workload $(WORKLOAD) -faults $(FAULTS) -timeout 0
 
 storm: ## storms over whole servers in virtual time; make storm SEED=42 SEEDS=20 ARGS='-faults wipe,resize'
