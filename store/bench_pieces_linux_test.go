@@ -8,10 +8,9 @@ import (
 	"runtime/debug"
 	"slices"
 	"strings"
+	"syscall"
 	"testing"
 	"time"
-
-	"golang.org/x/sys/unix"
 )
 
 var backlogSize = flag.Int("backlog", 20_000_000, "the messages of BenchmarkLongestTurn")
@@ -79,9 +78,9 @@ func (c backlogCase) timeTurns(b *testing.B, r *rig, name string) {
 }
 
 func threadTime(b *testing.B) time.Duration {
-	var t unix.Timespec
-	if err := unix.ClockGettime(unix.CLOCK_THREAD_CPUTIME_ID, &t); err != nil {
+	var u syscall.Rusage
+	if err := syscall.Getrusage(syscall.RUSAGE_THREAD, &u); err != nil {
 		b.Fatal(err)
 	}
-	return time.Duration(t.Nano())
+	return time.Duration(u.Utime.Nano() + u.Stime.Nano())
 }

@@ -200,6 +200,28 @@ func TestPublishersCannotOutrunAChore(t *testing.T) {
 	}
 }
 
+// The leader gets a large excess in pieces, which spare the held message.
+func TestExcessInPieces(t *testing.T) {
+	c := backlogCases()[0]
+	r := c.filled(t, LevelPieces, 256, 1000)
+	r.want(OK, AppendWatermark(nil, 10, 1))
+	c.layout.rules = &statepb.Rules{MessageLimit: 10, SpareHeld: true}
+	r.unchecked(c.layout.define(r.m))
+	for {
+		excess := r.m.Excess(r.durable(10), []Range{{1, 1}})
+		if len(excess) == 0 {
+			break
+		}
+		r.unchecked(AppendTrim(nil, 10, excess))
+		if n := len(r.dead()); n > 256 {
+			t.Fatalf("a Trim frees %d entries", n)
+		}
+	}
+	if got := r.durable(10).Pending().String(); got != "11 pending: 1 991-1000" {
+		t.Error(got)
+	}
+}
+
 // The machine asks for a checkpoint before many dead entries pile up.
 func TestPiecesAskForCheckpoints(t *testing.T) {
 	for _, name := range []string{"durable", "store", "purge", "count", "age"} {

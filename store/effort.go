@@ -124,7 +124,9 @@ func (m *Machine) spent(e effort) {
 }
 
 // WantsCheckpoint implements cluster.Hurried. The commands for pieces are tiny, and each changes many pages and frees many entries.
-func (m *Machine) WantsCheckpoint() bool { return m.unsaved >= unsavedPieces }
+func (m *Machine) WantsCheckpoint() bool {
+	return m.unsaved >= unsavedPieces || len(m.entries.dead) >= unsavedPieces*pieceWork
+}
 
 // cover is reach for all of r, however few steps are left.
 func (e *effort) cover(x *index, ids *durable.Pending, r Range, perID int) {
