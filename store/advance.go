@@ -23,6 +23,7 @@ type budget struct {
 	runs, others int
 	whole        bool    // others count
 	expiry       *effort // from LevelPieces on, it bounds the removal of expired messages too; nil below
+	shares       int     // that offer has given
 }
 
 // steps returns how many steps are left.
@@ -35,6 +36,17 @@ func (b *budget) steps() int {
 
 func (b *budget) left() bool { return b.steps() > 0 }
 
+// lateShares is how many small shares an Advance gives out after its piece. Together they are half a piece.
+const lateShares = 16
+
+// offer comes before each store and durable. If the piece is used up, it adds a share. So a mass expiry does not hold up the others.
+func (b *budget) offer(piece effort) {
+	if b.expiry != nil && !b.expiry.left() && b.shares < lateShares {
+		b.shares++
+		b.expiry.steps = piece.steps / (2 * lateShares)
+	}
+}
+
 // mayExpire reports whether more messages may expire.
 func (b *budget) mayExpire() bool { return b.left() && (b.expiry == nil || b.expiry.left()) }
 
@@ -45,6 +57,7 @@ func (b *budget) spend(others int) { b.runs, b.others = b.runs+1, b.others+other
 // due. They are not part of the state: after a start an Advance finds the next ones.
 type alarms struct {
 	running, time int64
+	behind        bool // the last Advance has used up its steps
 	strained      bool // there was work that only LevelCalendar bounds; Forecast tells the leader
 }
 
@@ -92,6 +105,9 @@ func (m *Machine) Due() (wait int64, ok bool) {
 	return max(0, wait), true
 }
 
+// Behind reports whether work waits only because an Advance does one piece. The leader then proposes the next one sooner.
+func (m *Machine) Behind() bool { return m.alarms.behind || len(m.chores.list) > 0 }
+
 // advanceTo applies an Advance.
 func (m *Machine) advanceTo(c *statepb.Advance) (Result, error) {
 	if m.suspended {
@@ -114,6 +130,7 @@ func (m *Machine) advanceTo(c *statepb.Advance) (Result, error) {
 		if s.ext == nil || s.sealed != 0 {
 			continue
 		}
+		work.offer(m.piece())
 		if err := m.applyCalendars(s, &work); err != nil {
 			return Result{}, err
 		}
@@ -129,6 +146,7 @@ func (m *Machine) advanceTo(c *statepb.Advance) (Result, error) {
 		if m.keepTime(d); d.rules == nil {
 			continue
 		}
+		work.offer(m.piece())
 		if err := m.expire(d, &work); err != nil {
 			return Result{}, err
 		}
@@ -136,6 +154,7 @@ func (m *Machine) advanceTo(c *statepb.Advance) (Result, error) {
 	m.alarms.strained = m.alarms.strained || work.others > 4*expireWork
 	if work.expiry != nil {
 		m.spent(*work.expiry)
+		m.alarms.behind = work.shares > 0 || !work.mayExpire()
 	}
 	return Result{}, m.doChores()
 }

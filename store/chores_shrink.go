@@ -24,6 +24,27 @@ func (m *Machine) mayGiveUp(s *storeState) bool {
 	return all != nil && ends(all.rules) && !m.rules.letters[s.id]
 }
 
+// mayOverdraw reports whether a store that frees room may pass its limits, and give up retained messages afterwards. A store whose
+// retention only its limits bound is always full, and must not refuse its publishers. One that a durable fills must.
+func (m *Machine) mayOverdraw(s *storeState, growth volume) bool {
+	limits := s.limitsFor(growth)
+	if !m.mayGiveUp(s) || !s.held().plus(growth).within(limits.withReserve()) {
+		return false
+	}
+	n := s.longestBacklog()
+	return volume{n, n * share(s.bytes, max(1, s.messages))}.plus(growth).within(limits)
+}
+
+// longestBacklog returns a number of messages that s would hold at least without its retention.
+func (s *storeState) longestBacklog() (n uint64) {
+	for _, d := range s.durables {
+		if !d.retains() {
+			n = max(n, d.pending.Len())
+		}
+	}
+	return n
+}
+
 // large reports whether s makes room in pieces.
 func (m *Machine) large(s *storeState) bool {
 	steps := m.piece().steps

@@ -186,6 +186,46 @@ func TestChoreCostsNoRetainedMessage(t *testing.T) {
 	r.want(OK, publish)
 }
 
+// A store that its retention fills takes messages during a chore, and then drops exactly the oldest.
+func TestRetentionContinuesDuringAChore(t *testing.T) {
+	c := backlogCases()[3]
+	c.layout.limit = 1000
+	r := c.filled(t, LevelPieces, 128, 1000)
+	c.layout.durable = 0
+	r.want(OK, c.layout.define(r.m))
+	r.want(OK, r.batchOf(1, 100))
+	r.want(StoreFull, r.batchOf(1, 100))
+	if n := r.want(OK, AppendPurge(nil, &statepb.Purge{Store: 1, Last: 50})).Last; n != 50 {
+		t.Errorf("%d messages were purged", n)
+	}
+	r.pass(time.Second)
+	if got := r.durable(RetainedBy(1)).Pending().String(); got != "1000 pending: 101-1100" {
+		t.Error(got)
+	}
+}
+
+// A limit below the backlog of a durable costs no retained message, because that would not make room.
+func TestHopelessLimitDropsNothing(t *testing.T) {
+	c := backlogCases()[3]
+	r := c.filled(t, LevelPieces, 128, 1000)
+	r.want(OK, AppendSettle(nil, 10, []Range{{1, 500}}))
+	c.layout.limit = 100
+	r.want(OK, c.layout.define(r.m))
+	r.want(StoreFull, r.batchOf(1, 1))
+}
+
+// A mass expiry in one durable leaves steps for the next one, and hurries the leader.
+func TestMassExpiryLeavesAShare(t *testing.T) {
+	c := backlogCases()[3]
+	c.layout.rules = &statepb.Rules{MessageTtl: int64(month)}
+	r := c.filled(t, LevelPieces, 256, 1000)
+	r.now += int64(2 * month)
+	r.want(OK, AppendAdvance(nil, nil))
+	if n := r.durable(RetainedBy(1)).Dropped(Expired); n == 0 || !r.m.Behind() {
+		t.Errorf("%d messages have expired; behind: %v", n, r.m.Behind())
+	}
+}
+
 // Publishers alone bring a chore to its end. A later definition does not weigh the backlog again.
 func TestPublishersCannotOutrunAChore(t *testing.T) {
 	c := backlogCases()[0]

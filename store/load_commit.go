@@ -184,6 +184,7 @@ func (m *Machine) adopt(a *adoption, g *staging) {
 			continue
 		}
 		m.rule(d) // durables that the file lacks may need a clock too
+		m.requote(d, quota{}, false)
 		d.rerank()
 	}
 	if g.state.time > m.time { // the next stamp may be lower than those of the file

@@ -80,12 +80,17 @@ func (m *Machine) purge(c *statepb.Purge) (Result, error) {
 		e.reach(&d.store.index, &d.pending, Range{message.ID(c.First), last}, d.keySteps())
 		return m.purgeAround(d, c, last)
 	}
-	before := s.messages
+	before, pairs := s.messages, uint64(0)
 	for _, d := range m.durablesOf(s) {
 		e.reach(&s.index, &d.pending, Range{0, last}, d.keySteps())
-		if _, err := m.drop(d, 0, last, Purged); err != nil {
+		n, err := m.drop(d, 0, last, Purged)
+		if err != nil {
 			return Result{}, err
 		}
+		pairs += n
+	}
+	if m.chores.in(s, choreRelease) { // the store still counts the messages that a deleted durable had too
+		return Result{Last: min(pairs, before)}, nil
 	}
 	return Result{Last: before - s.messages}, nil
 }

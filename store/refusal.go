@@ -86,5 +86,8 @@ func (d *durableState) freed(settles []*statepb.SettleIn) (v volume) {
 		v = v.plus(d.counted(first, n))
 		return true
 	})
+	if d.weighing() && d.reprieve().last == 0 {
+		v.messages = settled.Len()
+	}
 	return v
 }

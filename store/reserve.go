@@ -28,13 +28,15 @@ func (m *Machine) decideWithReserve(p *roomPlan) string {
 		return why + reserveMissing
 	}
 	limits := p.s.limitsFor(p.growth)
-	reserve := volume{(limits.messages + 7) / 8, (limits.bytes + 7) / 8}
-	if !p.s.held().plus(p.growth).within(limits.plus(reserve)) {
+	if !p.s.held().plus(p.growth).within(limits.withReserve()) {
 		return why + reserveUsedUp
 	}
 	p.giveUp = nil // the retained messages were not enough, so they stay
 	return ""
 }
+
+// withReserve returns limits together with their reserve.
+func (v volume) withReserve() volume { return v.plus(volume{(v.messages + 7) / 8, (v.bytes + 7) / 8}) }
 
 // BeyondReserve reports whether the text of a refusal says that a worker cannot finish its job.
 func BeyondReserve(detail string) bool {

@@ -166,12 +166,19 @@ func (m *Machine) decide(p *roomPlan) string {
 	why := m.passes(s, growth)
 	switch {
 	case why != "" && m.freesRoom(s):
+		p.shrinks = m.mayOverdraw(s, growth)
+		if p.shrinks {
+			return ""
+		}
 		return why + stillFreeing
 	case why == "" || !m.mayGiveUp(s):
 		return why
 	}
 	limits, large := s.limitsFor(growth), m.large(s)
-	beyond := large && !s.held().within(limits) && more.within(limits)
+	beyond := large && !s.held().within(limits)
+	if beyond && !(volume{messages: s.longestBacklog()}).minus(unwanted).plus(more).within(limits) {
+		return why
+	}
 	if !beyond && !s.spare.wanted.minus(unwanted).plus(more).within(limits) {
 		return why
 	}

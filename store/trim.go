@@ -33,6 +33,7 @@ func (m *Machine) applyTrim(c []byte) (Result, error) {
 		if r.First > r.Last {
 			continue
 		}
+		m.effort.reach(&d.store.index, d.open(), r, 0) // for the next checkpoint
 		if err := m.shedSparing(d, r.First, r.Last, Discarded, 0); err != nil {
 			return Result{}, err
 		}

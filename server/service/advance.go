@@ -10,6 +10,9 @@ import (
 const (
 	// advanceGap is the least time between two Advances, in nanoseconds.
 	advanceGap = 20e6
+	// advanceGapBehind replaces it while the machine is behind, so that expiry keeps up with publishers. Only one Advance
+	// is under way at a time, so other commands still come between them.
+	advanceGapBehind = 2e6
 	// advanceAtLeast is how often there is one while something waits for its time. A server that starts does
 	// not know how much time has passed with a leader since the last entry, so that time is lost.
 	advanceAtLeast = 30e9
@@ -42,7 +45,11 @@ func (s *Service) look(now cluster.Now) {
 		if s.Machine.Level() >= store.LevelSteady {
 			wait = min(wait, max(wait/advanceShare, advanceOften))
 		}
-		a.due = max(1, a.last+advanceGap, a.seen+min(wait, advanceAtLeast))
+		gap := int64(advanceGap)
+		if s.Machine.Behind() {
+			gap = advanceGapBehind
+		}
+		a.due = max(1, a.last+gap, a.seen+min(wait, advanceAtLeast))
 	}
 }
 
