@@ -116,10 +116,13 @@ func (d *durableState) keySteps() int {
 // unsavedPieces is after how many pieces the machine asks for a checkpoint.
 const unsavedPieces = 4
 
+// unsavedPages is how many pages of a large index count as one more piece. A scattered expiry leaves each to be written, with a sheet.
+const unsavedPages = 200
+
 // spent notes what is left of a piece. Everyday work takes a small part of one, and waits for the usual checkpoint.
 func (m *Machine) spent(e effort) {
 	if e.steps < m.piece().steps/2 {
-		m.unsaved++
+		m.unsaved += 1 + len(e.opened)/unsavedPages
 	}
 }
 
