@@ -38,24 +38,29 @@ func (m *Machine) forgotten(s *storeState, key *statepb.PublishKey) (_ Result, m
 	if e := &s.extensions().evicted; key.MadeMs == 0 || key.MadeMs > e.made || m.now(s) >= e.until {
 		return Result{}, false
 	}
-	const text = "store %q has taken %d automatic keys since the time in this one, so it cannot tell whether this is a repeat"
-	return Result{Code: KeyForgotten, Detail: fmt.Sprintf(text, s.spec.name, MaxPublishKeys)}, true
+	const text = "store %q has evicted automatic keys that were as new as this one, so it cannot tell whether this is a repeat"
+	return Result{Code: KeyForgotten, Detail: fmt.Sprintf(text, s.spec.name)}, true
 }
 
 // evictKeys makes room for n automatic keys.
 func (m *Machine) evictKeys(s *storeState, n int) {
-	k, e, now := &s.ext.automatic, &s.ext.evicted, m.now(s)
-	for len(k.pages) > 0 && k.count+n > MaxPublishKeys {
-		p := k.pages[0]
-		if now < p.until {
-			if e.touch(); now >= e.until {
-				e.made = 0
-			}
-			e.until = max(e.until, p.until)
-			p.each(func(r keyRecord, _ uint64) { e.made = max(e.made, r.made) })
-		}
-		k.expire(p.until)
+	for k := &s.ext.automatic; len(k.pages) > 0 && k.count+n > MaxPublishKeys; {
+		m.evictPage(s)
 	}
+}
+
+// evictPage evicts the oldest page of automatic keys, and returns how many it had.
+func (m *Machine) evictPage(s *storeState) int {
+	k, e, now := &s.ext.automatic, &s.ext.evicted, m.now(s)
+	p := k.pages[0]
+	if now < p.until {
+		e.touch()
+		if now >= e.until {
+			e.made = 0
+		}
+		e.until, e.made = max(e.until, p.until), max(e.made, p.made)
+	}
+	return k.expire(p.until)
 }
 
 // AppendPage implements [extension].

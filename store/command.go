@@ -287,6 +287,8 @@ func Command(c []byte) string {
 		return fmt.Sprintf("settle durable=%d ranges=%d", le.Uint64(c[1:]), (len(c)-settleHeader)/rangeLen)
 	case c[0] == kindTrim && len(c) >= settleHeader:
 		return fmt.Sprintf("trim durable=%d ranges=%d", le.Uint64(c[1:]), (len(c)-settleHeader)/rangeLen)
+	case c[0] == kindEvictKeys && len(c) == evictKeysLen:
+		return fmt.Sprintf("evict keys store=%d keep=%d", le.Uint64(c[1:]), le.Uint64(c[9:]))
 	case c[0] == kindRelease && len(c) >= releaseHeader:
 		return fmt.Sprintf("release durable=%d counted=%d ranges=%d", le.Uint64(c[1:]), c[9], (len(c)-releaseHeader)/rangeLen)
 	case c[0] == kindHold && len(c) >= holdHeader:

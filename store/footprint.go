@@ -5,7 +5,7 @@ const (
 	batchFootprint      = 16
 	runFootprint        = 10 // in a calendar
 	publishKeyFootprint = 100
-	tableKeyFootprint   = 110
+	tableKeyFootprint   = 114
 	durableFootprint    = 1 << 10
 )
 

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"encoding/binary"
 	"fmt"
+	"maps"
 	"slices"
 
 	"github.com/cespare/xxhash/v2"
@@ -44,6 +45,7 @@ type publishKeys struct {
 	pages  []*publishKeyPage // ascending, none empty
 	places map[digest]uint64 // page<<offsetBits | offset of the newest record of each key; for look-ups only
 	count  int               // as MaxPublishKeys counts
+	peak   int               // the most entries that places has had
 	track  durable.Tracker
 }
 
@@ -52,6 +54,7 @@ type publishKeyPage struct {
 	number uint64
 	until  int64 // the store's time
 	count  int
+	made   uint64 // the latest time in one of its keys
 	data   []byte // the saved form: until, and then the records. It only grows
 	mark   durable.Mark
 }
@@ -149,6 +152,7 @@ func (k *publishKeys) index(p *publishKeyPage, r keyRecord, place uint64) {
 	k.places[r.digest] = max(k.places[r.digest], place)
 	n := weight(len(r.posts) / 8)
 	p.count, k.count = p.count+n, k.count+n
+	p.made, k.peak = max(p.made, r.made), max(k.peak, len(k.places))
 }
 
 // expire deletes the oldest page if its time has come, and returns how many keys it had.
@@ -165,9 +169,20 @@ func (k *publishKeys) expire(now int64) int {
 	k.track.Drop(&p.mark, p.number)
 	k.pages[0], k.pages, k.count = nil, k.pages[1:], k.count-p.count
 	if len(k.pages) == 0 {
-		k.pages, k.places = nil, nil // a map never shrinks
+		k.pages, k.places, k.peak = nil, nil, 0
 	}
+	k.shrink()
 	return p.count
+}
+
+// shrink copies the places when three quarters of them are gone, because a map never shrinks.
+func (k *publishKeys) shrink() {
+	if len(k.places) >= k.peak/4 {
+		return
+	}
+	smaller := make(map[digest]uint64, len(k.places))
+	maps.Copy(smaller, k.places)
+	k.places, k.peak = smaller, len(smaller)
 }
 
 // SharePage implements [durable.Sharer].
