@@ -16,7 +16,7 @@ func (r *Replica) maybeCheckpoint(now Now) error {
 	}
 	if r.installs || r.applied == r.edges.checkpoint {
 		r.edges.checkpointMono = now.Mono
-		if !r.installs && r.strands(now) {
+		if !r.installs && (r.strands(now) || r.shedsLog()) {
 			return r.Checkpoint(now)
 		}
 		return nil
@@ -52,6 +52,7 @@ func (r *Replica) Checkpoint(now Now) error {
 		return fmt.Errorf("cluster: group %d: checkpoint at %d: %w", r.opts.Group, r.applied, err)
 	}
 	r.edges.written(c, now.Mono)
+	r.edges.short = r.shortOfMemory()
 	return nil
 }
 

@@ -23,6 +23,7 @@ type edges struct {
 	total          uint64
 	marks          []mark // ascending, about keep.Grain apart
 	keep           Retention
+	short          bool // memory was short at the last checkpoint
 }
 
 type mark struct{ index, total uint64 }

@@ -79,7 +79,7 @@ type Options struct {
 	// goroutine may call it, and often.
 	Space func() Space
 	// LogDivisor divides the log that the replica keeps for others, and the log between two checkpoints. It is
-	// for a log in a small memory. 0 means 1.
+	// at least 1 for a log in memory, and 0 for one on disk.
 	LogDivisor int
 	// Alone makes the replica the only voter, whatever its log says. So it applies all
 	// entries of its log. This serves to save the state of a group that can never have a

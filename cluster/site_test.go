@@ -40,6 +40,7 @@ type outpost struct {
 	down    bool
 	tight   bool
 	space   cluster.Space
+	divisor int
 }
 
 type flight struct {
@@ -96,7 +97,7 @@ func (s *twoSites) start(i int) {
 	var err error
 	n.Replica, err = cluster.NewReplica(cluster.Options{
 		Group: 7, ID: n.id, Rank: i, Tick: 50 * time.Millisecond, HeartbeatTicks: 2, ElectionTicks: 10, Beat: cluster.Beat, Gather: cluster.Gather,
-		Space: func() cluster.Space { return n.space },
+		Space: func() cluster.Space { return n.space }, LogDivisor: n.divisor,
 	}, n.log, n.machine, n.machine, s.now)
 	if err != nil {
 		s.t.Fatal(err)

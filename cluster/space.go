@@ -57,6 +57,13 @@ func (r *Replica) retention() Retention {
 	return keep
 }
 
+func (r *Replica) shortOfMemory() bool { return r.opts.LogDivisor > 0 && r.opts.space() != SpaceEnough }
+
+// shedsLog reports whether an idle replica needs one checkpoint, which frees the log that it kept while memory was enough.
+func (r *Replica) shedsLog() bool {
+	return !r.edges.short && r.edges.first <= r.applied && r.shortOfMemory()
+}
+
 // standstill is the position of a voter that is behind, and since when it has been
 // there.
 type standstill struct {

@@ -24,7 +24,7 @@ func (r *Reconciler) spaceOf(h *hosted.Service, log *raftlog.Log) func() cluster
 // logDivisor returns [cluster.Options.LogDivisor] for a service.
 func (r *Reconciler) logDivisor(h *hosted.Service) int {
 	if h.Durability != realm.Memory {
-		return 1
+		return 0
 	}
 	return r.Process.Memory.Limit.Divisor()
 }
