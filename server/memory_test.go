@@ -74,14 +74,14 @@ func testShortOfMemory(t *testing.T) {
 		}
 	}
 	p, big := n.mustPublisher("large"), bodies(strings.Repeat("x", 512<<10))
-	for i := range uint64(16) {
+	for i := range uint64(20) {
 		p.stored(i+1, 1, big)
 	}
 
 	follower.set(61)
-	p.stored(16, 1, big) // a repeat
+	p.stored(20, 1, big) // a repeat
 	follower.set(41)
-	if problems := fmt.Sprint(must(nodes[1].admin.Status(n.ctx(), &perdurepb.StatusRequest{})).Problems); !strings.Contains(problems, "16 messages in durable audit") {
+	if problems := fmt.Sprint(must(nodes[1].admin.Status(n.ctx(), &perdurepb.StatusRequest{})).Problems); !strings.Contains(problems, "20 messages in durable audit") {
 		t.Errorf("the problems are %s", problems)
 	}
 	refusing("")
@@ -90,7 +90,7 @@ func testShortOfMemory(t *testing.T) {
 	follower.set(61)
 	time.Sleep(10 * time.Second) // longer than one report counts
 	refusing("large small")
-	if must(n.finder.Resolve("small")).ShortOfMemoryForLink() != nil || must(n.finder.Resolve("large")).ShortOfMemoryForLink() == nil {
+	if must(n.finder.Resolve("small")).ShortOfMemoryForLink("large") != nil || must(n.finder.Resolve("large")).ShortOfMemoryForLink("small") == nil {
 		t.Error("links must wait only at the large store")
 	}
 	_, topology, _ := n.realm.View().Realm.VirtualHosts[0].Stores()
@@ -101,17 +101,28 @@ func testShortOfMemory(t *testing.T) {
 	s := n.mustSubscriber(&perdurepb.SubscribeOpen{Endpoint: "large", Process: 1})
 	s.receive(1)
 	worker, sequence := n.mustPublisher("large"), uint64(0) // a refusal must not hold up its session
+	into := "small"
 	works := func(job uint64, reserve bool, results ...string) bool {
 		acked := &perdurepb.Transaction_Acked{Endpoint: "large", DurableId: s.opened.DurableId, Lineage: s.opened.Lineage, Ranges: []uint64{job, job}}
-		head := &perdurepb.Transaction{Posts: []*perdurepb.Transaction_Post{postTo("small")}, Acked: []*perdurepb.Transaction_Acked{acked}, UseReserve: reserve}
+		head := &perdurepb.Transaction{Posts: []*perdurepb.Transaction_Post{postTo(into)}, Acked: []*perdurepb.Transaction_Acked{acked}, UseReserve: reserve}
 		sequence++
 		return worker.transact(sequence, 1, transactionOf(t, head, bodies(results...))).Error == nil
 	}
 	got := []bool{works(1, false, "a", "b"), works(1, true, "a", "b")}
 	follower.set(71)
 	got = append(got, works(2, true, "a", "b"), works(2, false, "a"))
-	if want := []bool{false, true, false, true}; !slices.Equal(got, want) {
+	follower.set(76)
+	got = append(got, works(3, false, "a"))
+	into = "large"
+	got = append(got, works(4, false, "a"))
+	if want := []bool{false, true, false, true, true, false}; !slices.Equal(got, want) {
 		t.Errorf("the workers' transactions pass: %v, want %v", got, want)
+	}
+	if small := must(n.finder.Resolve("small")); small.ShortOfMemoryForLink("large") != nil || small.ShortOfMemoryForLink(topology) == nil {
+		t.Error("only a link from the large store may continue")
+	}
+	if why := nodes[2].finder.MemoryRefusal("large"); !strings.HasPrefix(why, "store large takes no messages") {
+		t.Errorf("a follower tells its gateways %q", why)
 	}
 	_, err := n.subscriber(&perdurepb.SubscribeOpen{Endpoint: "large", Durable: "new", Kind: perdurepb.Kind_KIND_SHARED, Process: 1})
 	wantReason(t, err, full)
@@ -124,6 +135,66 @@ func testShortOfMemory(t *testing.T) {
 	nodes[3].stop()
 	time.Sleep(10 * time.Second)
 	refusing("")
+}
+
+func TestShortFollowerEvictsKeys(t *testing.T) {
+	t.Parallel()
+	testnet.Bubble(t, testShortFollowerEvictsKeys)
+}
+
+func testShortFollowerEvictsKeys(t *testing.T) {
+	nodes, heaps := openWithHeaps(t)
+	p, sequence, made := nodes[0].mustPublisher("small"), uint64(0), time.Now().UnixMilli()
+	publish := func(key int) *perdurepb.Error {
+		const batches = 1000 // each counts as a key
+		head := &perdurepb.Transaction{PublishKey: fmt.Appendf(nil, "perdure-auto:%d:%d", made, key), Checksum: 7}
+		for range batches {
+			head.Posts = append(head.Posts, postTo("small"))
+		}
+		sequence++
+		return p.transact(sequence, 1, transactionOf(t, head, slices.Repeat([][]byte{bodies("x")}, batches)...)).Error
+	}
+	for key := range 30 {
+		if e := publish(key); e != nil {
+			t.Fatal(e)
+		}
+	}
+	for _, step := range []struct {
+		percent   uint64
+		forgotten bool
+	}{{30, false}, {41, true}} {
+		heaps[1].set(step.percent)
+		time.Sleep(6 * time.Second)
+		p, sequence = nodes[0].mustPublisher("small"), 0
+		if newest, oldest := publish(29), publish(0); newest != nil || (oldest.GetReason() == perdurepb.Reason_REASON_KEY_FORGOTTEN) != step.forgotten {
+			t.Errorf("at %d %%, the newest key gets %v, and the oldest %v", step.percent, newest, oldest)
+		}
+	}
+}
+
+func TestMoveNeedsMemory(t *testing.T) {
+	t.Parallel()
+	testnet.Bubble(t, testMoveNeedsMemory)
+}
+
+func testMoveNeedsMemory(t *testing.T) {
+	const large = ", {name: large, endpoint: true, durables: [{name: audit, type: standard}]}"
+	const definition = "{realm: test, clusters: [{name: main, stores: [{name: a}%s]}, {name: fast, durability: memory, stores: [{name: b}%s]}]}"
+	config, network, h := single(t), Network{}, new(setHeap)
+	config.MemoryLimit, network.tuned.heap = "128MiB", h
+	n := openOn(t, network, config)
+	n.apply(fmt.Sprintf(definition, large, ""))
+	p := n.mustPublisher("large")
+	for i := range uint64(8) {
+		p.stored(i+1, 1, bodies(strings.Repeat("x", 512<<10)))
+	}
+	move := &perdurepb.ApplyRealmRequest{Document: fmt.Appendf(nil, definition, "", large), File: "test.yaml", ExpectedRevision: 1}
+	for percent, want := range map[uint64]string{68: "of memory, and has room for", 60: "run perdure cluster suspend"} {
+		h.set(percent)
+		if _, err := n.admin.ApplyRealm(n.ctx(), move); !strings.Contains(fmt.Sprint(err), want) {
+			t.Errorf("at %d %%, the move gets %v", percent, err)
+		}
+	}
 }
 
 // openWithHeaps opens the servers of memoryRealm.

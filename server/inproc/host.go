@@ -34,6 +34,9 @@ import (
 
 // Host is a server as a gateway sees it. Its errors are of type *fault.Fault. Its methods may be called concurrently.
 type Host struct {
+	// MemoryRefusal returns why the store of an endpoint refuses messages for lack of memory, or "". It does not block.
+	MemoryRefusal func(endpoint string) string
+
 	process *process.Process
 	meter   *meter.Meter
 	tls     *listeners.TLS

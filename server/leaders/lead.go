@@ -42,6 +42,7 @@ type Mover struct {
 	chosen        chosen
 	disks         disks
 	memoryChanged process.Signal
+	evicting      process.Busy[uint64] // by the id of the cluster
 	parts         atomic.Pointer[[]placement.Part]
 }
 

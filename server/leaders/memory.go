@@ -60,6 +60,7 @@ func survey(ctx context.Context, h *hosted.Service, last []memory.Store) []memor
 // estimate runs in a turn of the service's group.
 func estimate(h *hosted.Service, st store.Store) memory.Store {
 	s := memory.Store{ID: st.ID(), Name: st.Name(), Bytes: st.Footprint(), Keys: uint64(st.PublishKeys() + st.AutomaticKeys())}
+	s.Automatic = uint64(st.AutomaticKeys())
 	if h.Durability == realm.Memory {
 		_, content := st.Size()
 		s.Bytes += content

@@ -40,7 +40,7 @@ func (mv *Mover) watchSpace(ctx context.Context) {
 	defer tick.Stop()
 	var said []realm.Durability
 	var demanded *memory.Shortage
-	var when, left time.Time
+	var when, left, evicted time.Time
 	for {
 		select {
 		case <-ctx.Done():
@@ -53,12 +53,16 @@ func (mv *Mover) watchSpace(ctx context.Context) {
 		short := mv.Engines.Full()
 		mv.noteRoom(len(said) > 0, len(short) > 0)
 		demand := mv.Process.Memory.Shortage()
-		if !demand.Reached(memory.Short) {
+		if !demand.Reached(memory.Short) && !demand.LimitsKeys() {
 			demand = nil // no leader acts on a warning
 		}
 		if !slices.Equal(short, said) || demand != demanded || (len(short) > 0 || demand != nil) && now.Sub(when) >= shortageEvery {
 			mv.Peers.TellShortage(ctx, peers.Shortage{Server: mv.Process.ServerID(), Short: short, Memory: demand})
 			said, demanded, when = short, demand, now
+		}
+		if (demand != nil || mv.Peers.Shortages.Any.Load()) && now.Sub(evicted) >= evictEvery {
+			mv.evictKeys(ctx)
+			evicted = now
 		}
 		if len(short) > 0 && now.Sub(left) >= leaveEvery {
 			mv.leaveLead(ctx)

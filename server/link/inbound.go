@@ -108,7 +108,7 @@ func (in *inbound) refuses() *fault.Fault {
 		return fault.Newf(perdurepb.Reason_REASON_NO_SUCH_STORE, "server %s has revision %v of the realm, which has no link from store %s to store %s; see perdure status",
 			in.links.Process.Name, usertext.Revision(v.Revision), in.from, in.target.Store.Name)
 	}
-	return cmp.Or(in.target.RefusesWorkers(), in.target.ShortOfMemoryForLink(), in.target.Held())
+	return cmp.Or(in.target.RefusesWorkers(), in.target.ShortOfMemoryForLink(in.from), in.target.Held())
 }
 
 // watch ends the stream if its commands wait for the standby site. It runs while commands have no answer. The first of these

@@ -16,13 +16,23 @@ import (
 func (t *transaction) checkMemory(batches [][]byte) *fault.Fault {
 	for _, into := range t.into {
 		refused := into.ShortOfMemory()
-		if refused == nil {
+		if refused == nil || t.head.PassLimits {
 			continue
 		}
-		if t.head.PassLimits || t.drains(batches) || t.head.UseReserve && into.MemorySpent("messages") == nil {
-			return nil
+		if t.drains(batches) || t.head.UseReserve && into.MemorySpent("messages") == nil {
+			return t.exhausts()
 		}
 		return refused
+	}
+	return nil
+}
+
+// exhausts returns the refusal of a worker's transaction, or nil.
+func (t *transaction) exhausts() *fault.Fault {
+	for _, into := range t.into {
+		if refused := into.MemoryExhausted(); refused != nil {
+			return refused
+		}
 	}
 	return nil
 }

@@ -2,12 +2,14 @@ package meter
 
 import "log/slog"
 
-// NewDivided returns a meter for a small memory. It divides the memory of requests, as far as the largest request still fits.
-// Deliveries keep their room, because consumers free memory. They count for [Limit], so that stays too.
+// NewDivided returns a meter for a server that divides its caches by a divisor. Clients notice the meter, so it
+// shrinks only half as much, and only as far as the largest request still fits. The rooms count for the limit, and shrink with it.
 func NewDivided(divisor int, logger *slog.Logger) *Meter {
-	d := min(int64(divisor), Limit/largest)
+	d := min(max(1, int64(divisor)/2), Limit/largest)
 	m := New(Limit, logger)
-	for _, o := range []*room{m.rooms.bytes[Works], m.rooms.bytes[Settles]} {
+	m.limit /= d
+	for _, kind := range []Kind{Works, Settles, Delivers} {
+		o := m.rooms.bytes[kind]
 		o.mu.most /= d
 		o.largest /= d
 	}

@@ -37,7 +37,7 @@ var (
 	MostClients  = servers.gauge("client_connections_limit", "Connections of clients that the server accepts. The limit of open files decides it.")
 	Streams      = servers.gauge("client_streams", "Open streams of publishers, subscribers and other clients.")
 	ClientMemory = servers.gauge("client_buffer_bytes", "Memory that holds data from and for clients. Above 128 MiB, the server slows clients down.")
-	MemoryUsed   = servers.gauge("memory_used_bytes", "Memory that the server's data takes, without garbage and backups.")
+	MemoryUsed   = servers.gauge("memory_used_bytes", "Memory that the server's data takes, without garbage.")
 	MemoryLimit  = servers.gauge("memory_limit_bytes", "Memory that the server may have: see `--memory-limit`.")
 	MemoryFull   = servers.gauge("memory_full", "1 if stores refuse messages, because this server is short of memory.")
 	ValueCache   = servers.gauge("value_cache_bytes", "Memory that caches the values of keys, their places, and batches for partial deliveries.")

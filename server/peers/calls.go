@@ -62,6 +62,7 @@ const (
 	CallVerify      = 96
 	CallLeaders     = 97
 	CallHung        = 98
+	CallRoom        = 99
 	CallMatching    = 100
 	CallDisk        = 110
 )

@@ -31,6 +31,7 @@ type Editor struct {
 // New returns an Editor that answers other servers.
 func New(o Options) *Editor {
 	ed := &Editor{Options: o}
+	roomCall.Serve(ed.Peers, ed.roomHere)
 	heldCall.Serve(ed.Peers, ed.heldHere)
 	madeCall.Serve(ed.Peers, ed.localDynamicDurables)
 	matchingCall.Serve(ed.Peers, ed.matchingHere)

@@ -41,6 +41,9 @@ func (ed *Editor) refusesMoves(ctx context.Context, v *catalog.View, next *realm
 		if f := ed.Realm.RefusesLevel(ctx, uint32(store.LevelSeal), servers, "the move of store "+moves[0].Store); f != nil {
 			return f
 		}
+		why = ed.lacksMemory(ctx, v, next, parts)
+	}
+	if why == "" {
 		why = ed.unready(ctx, v, parts, moves)
 	}
 	if why == "" {

@@ -14,24 +14,69 @@ import (
 
 // ShortOfMemory returns the error for a publisher to the target's store, or nil if its messages have room in memory.
 func (t *Target) ShortOfMemory() *fault.Fault {
-	server := t.shortServer(func(s *memory.Shortage) bool { return s.Stops(t.Store.ID) })
+	return t.refusalIf(func(s *memory.Shortage) bool { return s.Stops(t.Store.ID) })
+}
+
+// MemoryRefusal returns the text of [Target.ShortOfMemory] for an endpoint, or "". Any server can tell.
+func (fd *Finder) MemoryRefusal(endpoint string) string {
+	v := fd.Realm.View()
+	e, ok := v.Endpoints[endpoint]
+	if !ok {
+		return ""
+	}
+	t := &Target{finder: fd}
+	t.Cluster, t.Store = v.Store(e.StoreID)
+	if t.Store == nil {
+		return ""
+	}
+	if f := t.ShortOfMemory(); f != nil {
+		return f.Text
+	}
+	return ""
+}
+
+// ShortOfMemoryForLink is ShortOfMemory for a link from a store. The backlog of that source may be the cause. So a small
+// destination continues until memory is spent, and also then if the source is large.
+func (t *Target) ShortOfMemoryForLink(from string) *fault.Fault {
+	return t.refusalIf(func(s *memory.Shortage) bool {
+		if s.Blames(t.Store.ID) {
+			return true
+		}
+		if !s.Reached(memory.Spent) {
+			return false
+		}
+		_, source := t.finder.Realm.View().StoreNamed(from)
+		return source == nil || !s.Blames(source.ID)
+	})
+}
+
+// MemoryExhausted is ShortOfMemory for a worker that acknowledges as many messages as it publishes. Even that can fill
+// the memory: its results may be larger, or a second durable may keep them. So a large store refuses them in the last stage.
+func (t *Target) MemoryExhausted() *fault.Fault {
+	return t.refusalIf(func(s *memory.Shortage) bool { return s.Reached(memory.Exhausted) && s.Blames(t.Store.ID) })
+}
+
+// refusalIf returns the refusal of the target's store if the shortage of one of its servers stops it. Otherwise it returns nil.
+func (t *Target) refusalIf(stops func(*memory.Shortage) bool) *fault.Fault {
+	server := t.shortServer(stops)
 	if server == "" || t.keepsTopology() {
 		return nil
 	}
 	return noMemory("store "+t.Store.Name+" takes no messages", server)
 }
 
-// ShortOfMemoryForLink is ShortOfMemory for a link. The backlog of its source may be the cause, so a small destination
-// continues until the last stage.
-func (t *Target) ShortOfMemoryForLink() *fault.Fault {
-	server := t.shortServer(func(s *memory.Shortage) bool { return s.Blames(t.Store.ID) || s.Reached(memory.Spent) })
-	if server == "" {
-		return nil
-	}
-	return noMemory("store "+t.Store.Name+" takes no messages", server)
+// KeysOfStore returns how many automatic keys each store of the target's cluster may keep, or 0 if no server limits them.
+func (t *Target) KeysOfStore() (least uint64) {
+	t.shortServer(func(s *memory.Shortage) bool {
+		if s.LimitsKeys() && (least == 0 || s.Keys < least) {
+			least = s.Keys
+		}
+		return false // so it asks all servers
+	})
+	return least
 }
 
-// MemorySpent returns the error for a request that may be part of a recovery, and so passes until the last stage. It returns
+// MemorySpent returns the error for a request that may be part of a recovery, and so passes until memory is spent. It returns
 // nil before that stage. what names such requests.
 func (t *Target) MemorySpent(what string) *fault.Fault {
 	server := t.shortServer(func(s *memory.Shortage) bool { return s.Reached(memory.Spent) })

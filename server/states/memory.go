@@ -5,14 +5,13 @@ import (
 
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
 	"github.com/perdure/perdure/server/fault"
-	"github.com/perdure/perdure/server/internal/memory"
 	"github.com/perdure/perdure/server/service"
 )
 
-// account tells the guard of memory that an image begins. The caller closes the result.
-func (v *saving) account(ctx context.Context) (*memory.Image, error) {
+// withRoom calls load, which copies the whole state, if the server has the memory for that.
+func (v *saving) withRoom(ctx context.Context, load func() error) error {
 	if v.s.options.Memory == nil {
-		return nil, nil
+		return load()
 	}
 	var estimate uint64
 	err := v.t.Do(ctx, func(svc *service.Service) {
@@ -21,21 +20,13 @@ func (v *saving) account(ctx context.Context) (*memory.Image, error) {
 		}
 	})
 	if err != nil {
-		return nil, err
+		return err
 	}
-	return v.s.options.Memory.OpenImage(estimate), nil
-}
-
-// within returns a breathe that also ends a backup which does not fit. It ends no save that a cluster needs to continue.
-func (v *saving) within(account *memory.Image, breathe func() error) func() error {
-	if v.own && !v.scheduled {
-		return breathe
+	release, fits := v.s.options.Memory.Reserve(estimate)
+	if !fits {
+		return fault.Newf(perdurepb.Reason_REASON_FILE_FAILED, "cluster %s was not saved: it has not adopted the newest definition, and server %s "+
+			"lacks the memory for a second copy of its state; resume the cluster, or give the server more memory", v.t.Cluster.Name, v.s.options.Server)
 	}
-	return func() error {
-		if !account.Fits() {
-			return fault.Newf(perdurepb.Reason_REASON_FILE_FAILED, "cluster %s was not saved: server %s lacks the memory for that; "+
-				"acknowledge or purge messages, or give the server more memory", v.t.Cluster.Name, v.s.options.Server)
-		}
-		return breathe()
-	}
+	defer release()
+	return load()
 }

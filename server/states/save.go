@@ -15,7 +15,6 @@ import (
 	"github.com/perdure/perdure/realm"
 	"github.com/perdure/perdure/realm/catalog"
 	"github.com/perdure/perdure/server/fault"
-	"github.com/perdure/perdure/server/internal/memory"
 	"github.com/perdure/perdure/server/service"
 	"github.com/perdure/perdure/store"
 	"github.com/perdure/perdure/store/statefile"
@@ -117,16 +116,6 @@ func (v *saving) run(ctx context.Context) (*perdurepb.StateSaved, error) {
 			return nil, context.Cause(ctx)
 		}
 	}
-	account, err := v.account(ctx)
-	if err != nil {
-		return nil, err
-	}
-	defer account.Close()
-	return v.saveImage(ctx, account)
-}
-
-// saveImage opens an image, and writes it. The image is garbage afterwards.
-func (v *saving) saveImage(ctx context.Context, account *memory.Image) (*perdurepb.StateSaved, error) {
 	capture, err := v.t.Group.Capture(ctx)
 	if err != nil {
 		return nil, err
@@ -135,7 +124,7 @@ func (v *saving) saveImage(ctx context.Context, account *memory.Image) (*perdure
 	if v.m.GetOnline() {
 		breathe = paced(ctx) // leave processor time for clients
 	}
-	image, err := service.OpenImage(capture, v.within(account, breathe))
+	image, err := service.OpenImage(capture, breathe)
 	if err != nil {
 		return nil, err
 	}
@@ -144,10 +133,9 @@ func (v *saving) saveImage(ctx context.Context, account *memory.Image) (*perdure
 		v.messages.Store(written)
 		v.total.Store(total)
 	}
-	if err := v.assume(image); err != nil {
+	if err := v.assume(ctx, image); err != nil {
 		return nil, err
 	}
-	account.Loaded()
 	if err := v.check(image); err != nil {
 		return nil, err
 	}
@@ -261,7 +249,7 @@ func (v *saving) notSuspended() *fault.Fault {
 
 // assume gives the image the stores and durables of the revision that the client asks for. A
 // suspended cluster adopts no definition that deletes or moves something, so it may have others.
-func (v *saving) assume(image *service.Image) error {
+func (v *saving) assume(ctx context.Context, image *service.Image) error {
 	m, want := image.Machine(), v.m.GetRevision()
 	switch load, _ := m.Load(); {
 	case want == 0 || m.Revision() == want || load != 0: // check refuses a load
@@ -271,7 +259,7 @@ func (v *saving) assume(image *service.Image) error {
 			"read the definition again",
 			v.t.Cluster.Name, usertext.Revision(m.Revision()), usertext.Revision(want))
 	}
-	return m.Assume(v.t.Definition)
+	return v.withRoom(ctx, func() error { return m.Assume(v.t.Definition) })
 }
 
 // check checks in the image itself whether the state may be saved.

@@ -17,7 +17,7 @@ const (
 	fastestGrowth               = 2 << 20
 	shortestPause, longestPause = 25 * time.Millisecond, time.Second
 
-	// surveyEvery spaces the estimates of stores. A server with enough memory makes none.
+	// surveyEvery spaces the estimates of stores. A server below keysFrom makes none.
 	surveyEvery = time.Second
 
 	// collectEvery spaces the collections that show whether memory was freed. An idle process would collect only every two minutes.
@@ -51,10 +51,10 @@ type Guard struct {
 	enforces atomic.Bool
 	shortage atomic.Pointer[Shortage]
 	report   atomic.Pointer[Report]
-	images   images
+	copies   atomic.Uint64 // bytes that Reserve has given out
 }
 
-// Shortage returns what this server demands now. It returns nil while memory is enough, and if the guard only warns.
+// Shortage returns what this server demands now. It returns nil if it demands nothing, and if the guard only warns.
 func (g *Guard) Shortage() *Shortage { return g.shortage.Load() }
 
 // Report returns the result of the last look, or nil.
@@ -79,6 +79,7 @@ type watch struct {
 
 	stage               Stage
 	stores              []Store // the largest first
+	keys                uint64  // for Shortage.Keys
 	surveyed, collected time.Time
 	collecting          time.Duration // how long the last collection took
 }
@@ -99,26 +100,42 @@ func (g *Guard) Run(ctx context.Context, s Server) {
 		}
 		use := w.look(ctx)
 		if w.collects(use) {
-			began := time.Now()
-			g.Heap.Collect()
-			w.collected, w.collecting = time.Now(), time.Since(began)
+			w.collect()
 			use = w.look(ctx)
 		}
 		timer.Reset(w.pause(use.Live))
 	}
 }
 
+func (w *watch) collect() {
+	began := time.Now()
+	w.Heap.Collect()
+	w.collected, w.collecting = time.Now(), time.Since(began)
+}
+
+// measure returns the use. A collection counts all that was allocated while it ran, so a second one must confirm
+// the first refusal. A higher stage cannot wait for that.
+func (w *watch) measure() heap.Use {
+	use := w.Heap.Measure()
+	if w.enforces.Load() && w.stage < Short && w.Limit.stage(w.stage, use.Live) == Short {
+		w.collect()
+		return w.Heap.Measure()
+	}
+	return use
+}
+
 // look measures the memory, and acts on the result.
 func (w *watch) look(ctx context.Context) heap.Use {
-	use, was := w.images.without(w.Heap, w.Limit), w.stage
 	w.enforces.Store(w.Limit.Enforced && w.server.Upgraded())
+	use, was := w.measure(), w.stage
 	w.stage = w.Limit.stage(was, use.Live)
-	if w.stage == Enough {
-		w.stores = nil
+	if w.stage == Enough && (use.Live < w.Limit.percent(keysFrom) || !w.enforces.Load()) {
+		w.stores, w.keys = nil, 0
 	} else if w.stage > was || time.Since(w.surveyed) >= surveyEvery {
 		w.demand() // the survey waits for busy groups
 		w.stores, w.surveyed = w.server.Survey(ctx), time.Now()
 		slices.SortFunc(w.stores, func(a, b Store) int { return cmp.Or(cmp.Compare(b.Bytes, a.Bytes), cmp.Compare(a.ID, b.ID)) })
+		w.keys = w.Limit.keysOfStore(w.stage, w.stores)
 	}
 	r := &Report{Stage: w.stage, Used: use.Live, server: w.server.Name, limit: w.Limit, enforced: w.enforces.Load(), stores: w.stores}
 	before := w.report.Swap(r)
@@ -130,15 +147,15 @@ func (w *watch) look(ctx context.Context) heap.Use {
 // demand replaces the shortage if it has changed.
 func (w *watch) demand() {
 	var next *Shortage
-	if w.stage > Enough && w.enforces.Load() {
-		next = &Shortage{Stage: w.stage}
+	if w.enforces.Load() && (w.stage > Enough || w.keys > 0) {
+		next = &Shortage{Stage: w.stage, Keys: w.keys}
 		for _, s := range w.Limit.large(w.stores) {
 			next.Large = append(next.Large, s.ID)
 		}
 		slices.Sort(next.Large)
 	}
 	last := w.Shortage()
-	if last == next || last != nil && next != nil && last.Stage == next.Stage && slices.Equal(last.Large, next.Large) {
+	if last == next || last != nil && next != nil && last.Stage == next.Stage && last.Keys == next.Keys && slices.Equal(last.Large, next.Large) {
 		return
 	}
 	w.shortage.Store(next)
@@ -159,7 +176,7 @@ func (w *watch) collects(use heap.Use) bool {
 
 // pause returns the time until the next look.
 func (w *watch) pause(used uint64) time.Duration {
-	if !w.Limit.Enforced || w.stage == Spent {
+	if !w.Limit.Enforced || w.stage == Exhausted {
 		return longestPause
 	}
 	next := w.Limit.percent(begins[w.stage+1])

@@ -108,42 +108,42 @@ func TestGuardOnlyWarns(t *testing.T) {
 			synctest.Wait()
 			r.upgraded.Store(!enforced)
 			r.live.Store(80)
-			r.hold(80, Spent)
-			if r.Shortage() != nil || r.OpenImage(1) != nil || r.Report().Refuses() || !strings.Contains(r.Report().Problem(), advice) {
+			r.hold(80, Exhausted)
+			if r.Shortage() != nil || r.Room() < 100*point || r.Report().Refuses() || !strings.Contains(r.Report().Problem(), advice) {
 				t.Errorf("the shortage is %v: %s", r.Shortage(), r.Report().Problem())
 			}
 		})
 	}
 }
 
-func TestImageStopsNoPublisher(t *testing.T) {
+func TestInflatedSampleRefusesNothing(t *testing.T) {
 	play(t, true, func(r *rig) {
-		fits := func(i *Image) bool {
-			i.calls = measureEvery - 1
-			return i.Fits()
-		}
-		r.hold(30, Enough)
-		r.Collect()
-		i := r.OpenImage(30 * point)
-		r.hold(60, Enough)
-		if !fits(i) {
-			t.Error("60 % do not fit")
-		}
-		r.hold(71, Enough)
-		r.Collect()
-		if fits(i) {
-			t.Error("71 % fit")
-		}
-		r.data.Store(30)
-		i.Close()
-		r.hold(30, Enough)
-
-		i = r.OpenImage(30 * point)
-		r.hold(32, Enough)
-		i.Loaded()
-		r.hold(53, Short) // the backlog has grown, and not the image
-		i.Close()
+		r.hold(46, Enough)
+		r.live.Store(52)
+		r.hold(46, Low)
 	})
+}
+
+func TestCopiesShareTheRoom(t *testing.T) {
+	play(t, true, func(r *rig) {
+		r.hold(50, Short)
+		release, first := r.Reserve(15 * point)
+		_, second := r.Reserve(15 * point)
+		release()
+		r.hold(80, Exhausted)
+		_, small := r.Reserve(point)
+		if !first || second || !small {
+			t.Errorf("the copies fit: %v, %v, %v", first, second, small)
+		}
+	})
+}
+
+func TestStoresShareTheBudgetOfKeys(t *testing.T) {
+	l, stores := Limit{Bytes: 300e6}, []Store{{Automatic: 200_000}, {}, {Automatic: 10_000}, {Automatic: 900_000}}
+	got := [...]uint64{l.keysOfStore(Enough, stores[:3]), l.keysOfStore(Enough, stores), l.keysOfStore(Low, stores)}
+	if want := [...]uint64{0, 145_000, 25_000}; got != want {
+		t.Errorf("each store keeps %v, want %v", got, want)
+	}
 }
 
 func TestParseLimit(t *testing.T) {

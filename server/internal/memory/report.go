@@ -13,12 +13,13 @@ const mostNamed = 3
 
 // Store is the estimate of one store.
 type Store struct {
-	ID      uint64
-	Name    string
-	Bytes   uint64
-	Durable string // with the most messages
-	Pending uint64 // in that durable
-	Keys    uint64 // publish keys
+	ID        uint64
+	Name      string
+	Bytes     uint64
+	Durable   string // with the most messages
+	Pending   uint64 // in that durable
+	Keys      uint64 // publish keys
+	Automatic uint64 // those of them that the store may evict
 }
 
 func (s Store) describe() string {
@@ -82,7 +83,7 @@ func (r *Report) effect() string {
 		return "nothing stops publishers without the setting memory_limit"
 	case !r.enforced:
 		return "nothing stops publishers before perdure realm upgrade"
-	case r.Stage == Spent:
+	case r.Stage >= Spent:
 		return "its clusters refuse messages, loads and new durables"
 	case r.Stage == Full:
 		return "its clusters refuse messages"

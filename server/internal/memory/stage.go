@@ -8,26 +8,27 @@ type Stage int
 
 // The stages.
 const (
-	Enough Stage = iota
-	Low          // the server warns
-	Short        // large stores refuse messages
-	Full         // all stores refuse messages
-	Spent        // clusters refuse loads, links, new durables and the surplus of workers
+	Enough    Stage = iota
+	Low             // the server warns
+	Short           // large stores refuse messages
+	Full            // all stores refuse messages
+	Spent           // clusters refuse loads, links, new durables and the surplus of workers
+	Exhausted       // large stores refuse all messages of workers
 )
 
 // begins has the percentage of the limit at which each stage begins. The rest is for garbage, the program and the peak of a start.
-var begins = [...]uint64{Low: 40, Short: 50, Full: 60, Spent: 70}
+var begins = [...]uint64{Low: 40, Short: 50, Full: 60, Spent: 70, Exhausted: 75}
 
-// ends has the percentage below which each stage ends. The last two end early: a fast publisher can overshoot into them, and they
+// ends has the percentage below which each stage ends. The last three end early: a fast publisher can overshoot into them, and they
 // stop stores that are not to blame.
-var ends = [...]uint64{Low: 35, Short: 45, Full: 59, Spent: 69}
+var ends = [...]uint64{Low: 35, Short: 45, Full: 59, Spent: 69, Exhausted: 74}
 
 // largeFrom is the percentage of the limit from which a store is large.
 const largeFrom = 5
 
 // stage returns the stage of a server that was in another one, and now uses so many bytes.
 func (l Limit) stage(was Stage, used uint64) Stage {
-	for s := Spent; s > Enough; s-- {
+	for s := Exhausted; s > Enough; s-- {
 		if used >= l.percent(begins[s]) || s <= was && used >= l.percent(ends[s]) {
 			return s
 		}
@@ -39,6 +40,7 @@ func (l Limit) stage(was Stage, used uint64) Stage {
 type Shortage struct {
 	Stage Stage    `json:"stage"`
 	Large []uint64 `json:"large,omitempty"` // ids of stores, ascending
+	Keys  uint64   `json:"keys,omitempty"`  // the automatic keys that each store may keep; 0: all
 }
 
 // Reached reports whether the server is in a stage, or in a higher one.

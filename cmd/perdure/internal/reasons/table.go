@@ -209,7 +209,7 @@ var all = []Reason{
 		Means: "the server has no such file in its state directory",
 		Do:    "Check the name, and that you ask the server that has the file"},
 	{Name: "FILE_FAILED", From: Server,
-		Means: "a server could not read or write a state file, for example on a full disk, or its memory or the disk of its log became full during a save",
+		Means: "a server could not read or write a state file, for example on a full disk or without memory, or the disk of its log became full during a save",
 		Do:    "Free space or correct the rights of the state directory, and repeat the command"},
 	{Name: "INTERNAL", From: Server,
 		Means: "a fault in the server; its log has the details",
