@@ -65,6 +65,7 @@ type connection struct {
 	reads     atomic.Uint64 // odd while the reader waits for the socket
 	ending    atomic.Int32  // lanes that wait until the socket has their last deliveries
 	pulse     pulse
+	endpoint  atomic.Pointer[string] // see noteEndpoint
 
 	mu struct {
 		sync.Mutex
@@ -242,7 +243,7 @@ func (c *connection) tick(n int) {
 	if blocked := p.stalled >= blockedTicks; c.blocked.Swap(blocked) != blocked && c.hearsBlocked {
 		m := &wire.Method{ID: wire.ConnectionUnblocked}
 		if blocked {
-			m.ID, m.Text = wire.ConnectionBlocked, "the store is full or read-only, or its cluster is short of memory, is suspended or has no leader"
+			m.ID, m.Text = wire.ConnectionBlocked, c.whyBlocked()
 		}
 		c.out.send(0, m)
 	}

@@ -43,6 +43,9 @@ func place[K comparable, V any](m map[K]V, key K, v V, present bool) {
 
 // Topology is the state of a virtual host. Only Apply and an Editor change it; all other methods may run beside each other.
 type Topology struct {
+	// ShortOfMemory, if set, reports whether the server is short of memory, and returns its limit.
+	ShortOfMemory func() (short bool, limit uint64)
+
 	name    string
 	entries map[string]string
 	bytes   int64

@@ -44,6 +44,8 @@ type Options struct {
 	Stopping func() bool
 	// Level, if set, returns the level of the realm. It must not block.
 	Level func() uint32
+	// ShortOfMemory is [topology.Topology.ShortOfMemory].
+	ShortOfMemory func() (short bool, limit uint64)
 }
 
 // Host is a virtual host as one door sees it. Many goroutines may use it at once.
@@ -94,6 +96,7 @@ func Open(ctx context.Context, c *client.Client, o Options) (*Host, error) {
 	h.changes.commit = h.commit
 	h.ctx, h.stop = context.WithCancel(ctx)
 	h.view.Topology, h.view.advanced, h.view.watchers = topology.New(o.Name), make(chan struct{}), map[string]map[*func()]struct{}{}
+	h.view.ShortOfMemory = o.ShortOfMemory
 	h.repeat("follow the topology", h.follow)
 	if o.Keeps {
 		h.repeat("keep the virtual host", h.keep)

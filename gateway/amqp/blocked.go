@@ -1,0 +1,25 @@
+package amqp
+
+import (
+	"cmp"
+	"strings"
+
+	"github.com/perdure/perdure/gateway/amqp/internal/wire"
+)
+
+// noteEndpoint remembers the last endpoint to which the connection has published through its exchange.
+func (c *connection) noteEndpoint(name string) {
+	if last := c.endpoint.Load(); last == nil || *last != name {
+		c.endpoint.Store(new(strings.Clone(name)))
+	}
+}
+
+// whyBlocked returns the reason for connection.blocked. The door's client retries by itself, so the door sees no refusal, and asks its server.
+func (c *connection) whyBlocked() string {
+	why := c.door.host.MemoryRefusal(c.vhost.Messages)
+	if last := c.endpoint.Load(); last != nil {
+		why = cmp.Or(c.door.host.MemoryRefusal(*last), why)
+	}
+	why = cmp.Or(why, "the store is full or read-only, or its cluster is suspended or has no leader")
+	return strings.ToValidUTF8(why[:min(len(why), wire.MaxShort)], "")
+}
