@@ -1,6 +1,6 @@
 # Few verbs. What each check does stands in .ci/run.
 
-.PHONY: check ci cross lint test long short race watermill amqp amqp-differential amqp-scale chaos chaos-packages disasters starved buckets members moves decay decay-cost fuzz sim storm soak long-soak poison fencing takeover urgent priorities links sites ways greedy guards unguarded flights polls bench bench-packages newest-grpc proto fmt demo release release-check vulncheck deploy-check deploy-all
+.PHONY: check ci cross lint test long short race watermill amqp amqp-differential amqp-scale chaos chaos-packages disasters starved buckets members moves decay decay-cost fuzz sim storm soak long-soak poison fencing takeover urgent priorities links sites ways greedy guards unguarded backlogs flights polls bench bench-packages newest-grpc proto fmt demo release release-check vulncheck deploy-check deploy-all
 
 SEED ?= 1
 SEEDS ?= 1
@@ -131,6 +131,9 @@ greedy: ## what one greedy client with 10,000 connections costs the others; then
 
 guards: ## every route under every misuse at a server with 1 GiB: three times the requests of CI, and all kinds at once; ARGS=
 	go test -tags long ./integration/greedy -run TestGuards -v -count 1 -timeout 1h -times 3 -stay 5s -mixed $(ARGS)
+
+backlogs: ## servers under a memory cap: each kind of backlog, and 5,000,000 automatic keys; needs the right to make control groups, and TMPDIR on a disk
+	go test -tags disks ./integration/greedy -run UnderMemoryCap -v -count 1 -timeout 2h -backlogs
 
 unguarded: ## each kind of misuse fails against a server that is built without its guard
 	go test -tags long ./integration/greedy -run NeedsItsGuard -v -count 1 -timeout 1h -unguarded
