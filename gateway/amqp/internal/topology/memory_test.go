@@ -9,13 +9,17 @@ import (
 func TestLargeTopologyStopsWhileMemoryIsShort(t *testing.T) {
 	s, short, limit := newStored(t), true, uint64(1<<30)
 	s.ShortOfMemory = func() (bool, uint64) { return short, limit }
-	queue := func(name string) func(*Editor) error {
-		return func(e *Editor) error { return e.declare(Declaration{Name: name}) }
+	e := s.Edit("door", s.newID)
+	declares := func(name string) {
+		t.Helper()
+		if err := e.declare(Declaration{Name: name}); err != nil {
+			t.Fatal(err)
+		}
 	}
-	s.must(queue("old"))
+	declares("old")
 	limit = 100
-	s.must(queue("old"))
-	checkError(t, s.change("door", queue("new")), wire.PreconditionFailed, "short of memory")
+	declares("old")
+	checkError(t, e.declare(Declaration{Name: "new"}), wire.PreconditionFailed, "short of memory")
 	short = false
-	s.must(queue("new"))
+	declares("new")
 }
