@@ -34,6 +34,7 @@ amqp: {vhosts: [{name: /, cluster: main}]}
 clusters:
   - name: main
     durability: %s
+    election_timeout: 3s # on a busy machine, bulk transactions make long turns
     services: [{name: s1, server: s1}, {name: s2, server: s2}, {name: s3, server: s3, weight: 0}]
     stores:
       - {name: backlog, endpoint: true, durables: [{name: forgotten, type: %s}]}
