@@ -23,6 +23,7 @@ func TestIdleFollowerFreesItsLogInMemory(t *testing.T) {
 	s.run(5 * time.Second)
 	before := n.kept()
 	n.space = cluster.SpaceShort
+	s.turn(i) // a short server gives each group a turn, when it estimates the stores
 	s.run(time.Second)
 	if after := n.kept(); after > before/2 {
 		t.Errorf("the follower keeps %d of %d bytes", after, before)

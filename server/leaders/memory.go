@@ -39,6 +39,7 @@ func (mv *Mover) watchMemory(ctx context.Context) {
 }
 
 // survey estimates the stores of a service. It returns their last estimates if the group is busy.
+// Its turn also lets a quiet replica free its log.
 func survey(ctx context.Context, h *hosted.Service, last []memory.Store) []memory.Store {
 	if !h.Running() {
 		return nil
