@@ -61,7 +61,7 @@ func (e *Editor) DeclareExchange(x Exchange) error {
 	if problem := exchangeName(alternate); alternate.Kind != 0 && problem != "" {
 		return invalidArgument(alternateExchange, what, problem)
 	}
-	if err := e.roomToGrow(x.Args); err != nil {
+	if err := e.roomToGrow(x.Args, nil); err != nil {
 		return err
 	}
 	x.ID = e.newID()
@@ -187,7 +187,7 @@ func (e *Editor) Bind(b routing.Binding, by Owner) error {
 	if e.exchanges[b.Source].Type == routing.Headers && !routing.ValidMatch(b.Args) {
 		return wire.Errorf(wire.PreconditionFailed, "Invalid x-match field value '%v'; expected all, any, all-with-x, or any-with-x", b.Args.Get("x-match"))
 	}
-	if err := e.roomToGrow(b.Args); err != nil {
+	if err := e.roomToGrow(b.Args, e.queues[b.Target.Name]); err != nil {
 		return err
 	}
 	if e.routerBytes+b.Bytes() > MaxRouterBytes {

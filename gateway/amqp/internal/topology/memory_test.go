@@ -20,6 +20,13 @@ func TestLargeTopologyStopsWhileMemoryIsShort(t *testing.T) {
 	limit = 100
 	declares("old")
 	checkError(t, e.declare(Declaration{Name: "new"}), wire.PreconditionFailed, "short of memory")
+	if _, err := e.AddConsumer("old", Consumer{ID: "c"}); err != nil {
+		t.Errorf("nobody can drain the queue: %v", err)
+	}
+	limit = 10 * uint64(s.bytes)
+	if err := e.declare(Declaration{Name: "replies", AutoDelete: true}); err != nil {
+		t.Errorf("a worker gets no queue of its own: %v", err)
+	}
 	short = false
 	declares("new")
 }

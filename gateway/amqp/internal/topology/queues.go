@@ -80,7 +80,7 @@ func (t *Topology) Judge(d *Declaration) (*Queue, error) {
 			what, MaxQueues)
 	}
 	q.Settings = settingsOf(d.Policy + d.Args)
-	return q, t.roomToGrow(d.Args)
+	return q, t.roomToGrow(d.Args, q)
 }
 
 // PutQueue adds a queue that Judge has returned, and whose durable exists. If the queue is gone, only its durable is to be deleted.
@@ -196,7 +196,7 @@ func (e *Editor) AddConsumer(queue string, c Consumer) (*Queue, error) {
 		}
 		c.Turn = max(c.Turn, other.Turn+1)
 	}
-	if err := e.roomToGrow(""); err != nil {
+	if err := e.room(""); err != nil {
 		return nil, err
 	}
 	c.Queue = q.ID
