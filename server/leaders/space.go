@@ -60,7 +60,7 @@ func (mv *Mover) watchSpace(ctx context.Context) {
 			mv.Peers.TellShortage(ctx, peers.Shortage{Server: mv.Process.ServerID(), Short: short, Memory: demand})
 			said, demanded, when = short, demand, now
 		}
-		if (demand != nil || mv.Peers.Shortages.Any.Load()) && now.Sub(evicted) >= evictEvery {
+		if (demand.LimitsKeys() || mv.Peers.Shortages.Keys.Load()) && now.Sub(evicted) >= evictEvery {
 			mv.evictKeys(ctx)
 			evicted = now
 		}

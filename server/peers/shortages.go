@@ -29,7 +29,8 @@ type Shortage struct {
 
 // Shortages are the reports of the other servers.
 type Shortages struct {
-	Any atomic.Bool // there is a report
+	Any  atomic.Bool // a report may stop messages
+	Keys atomic.Bool // a report limits automatic keys, as healthy servers do too
 
 	mu   sync.Mutex
 	told map[uint64]told // by server
@@ -53,7 +54,7 @@ func (s *Shortages) Note(m Shortage, now time.Time) {
 	} else {
 		s.told[m.Server] = told{m.Short, m.Memory, now.Add(ToldFor)}
 	}
-	s.Any.Store(len(s.told) > 0)
+	s.summarize()
 }
 
 // Expire removes outdated reports.
@@ -61,7 +62,18 @@ func (s *Shortages) Expire(now time.Time) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	maps.DeleteFunc(s.told, func(_ uint64, t told) bool { return now.After(t.until) })
-	s.Any.Store(len(s.told) > 0)
+	s.summarize()
+}
+
+// summarize sets Any and Keys. The caller holds the lock.
+func (s *Shortages) summarize() {
+	var stops, keys bool
+	for _, t := range s.told {
+		stops = stops || len(t.short) > 0 || t.memory.Reached(memory.Short)
+		keys = keys || t.memory.LimitsKeys()
+	}
+	s.Any.Store(stops)
+	s.Keys.Store(keys)
 }
 
 // Of reports whether a server has reported that it has no room.

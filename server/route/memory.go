@@ -67,12 +67,15 @@ func (t *Target) refusalIf(stops func(*memory.Shortage) bool) *fault.Fault {
 
 // KeysOfStore returns how many automatic keys each store of the target's cluster may keep, or 0 if no server limits them.
 func (t *Target) KeysOfStore() (least uint64) {
-	t.shortServer(func(s *memory.Shortage) bool {
+	obey := func(s *memory.Shortage) {
 		if s.LimitsKeys() && (least == 0 || s.Keys < least) {
 			least = s.Keys
 		}
-		return false // so it asks all servers
-	})
+	}
+	obey(t.finder.Process.Memory.Shortage())
+	for _, svc := range t.Cluster.Present() {
+		obey(t.finder.Peers.Shortages.Memory(svc.ServerID))
+	}
 	return least
 }
 
