@@ -62,12 +62,17 @@ func TestBacklogUnderMemoryCap(t *testing.T) {
 			r.step("back up", r.backUp)
 			r.step("empty a member", r.emptyMember)
 			r.step("kill all", r.killAll)
-			r.step("restore", r.restore)
+			if b.restores {
+				r.step("restore", r.restore)
+			}
 			r.step("fill again", r.fillUntilRefusal)
 			r.step("drain", r.drainUntilRoom)
 			r.step("fill again", r.fillUntilRefusal)
 			r.step("purge", func() { b.purge(r) })
 			r.step("publish again", r.awaitRoom)
+			if !b.restores {
+				r.step("refuse the restore", r.refuseRestore)
+			}
 		})
 	}
 }
@@ -319,12 +324,23 @@ func (r *backlogRun) killAll() {
 	}
 }
 
-func (r *backlogRun) restore() {
+func (r *backlogRun) emptyAll() {
 	for _, n := range r.Nodes {
 		n.Kill()
 		n.Wipe()
 	}
 	r.StartAll()
+}
+
+func (r *backlogRun) refuseRestore() {
+	r.emptyAll()
+	if out := r.command(1, "restore", r.backup); !strings.Contains(out, "give the servers more memory") {
+		r.t.Errorf("the restore says: %s", out)
+	}
+}
+
+func (r *backlogRun) restore() {
+	r.emptyAll()
 	r.command(0, "restore", r.backup)
 	r.client = r.Client()
 	r.wantSaved()

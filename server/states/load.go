@@ -463,6 +463,9 @@ func (l *loading) replicate(ctx context.Context) error {
 	if l.in.mark() != l.file {
 		return l.altered(ctx, errChanged)
 	}
+	if err := l.checkPeak(ctx); err != nil {
+		return err
+	}
 	command := store.AppendLoadCommit(nil, l.load, parts)
 	if l.manifest.Level < cluster.LevelSteady && l.manifest.Time > l.t.Group.Wall()+int64(cluster.MostTimeError) {
 		command = store.AppendLoadCommitAhead(nil, l.load, parts)

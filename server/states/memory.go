@@ -4,8 +4,10 @@ import (
 	"context"
 
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
+	"github.com/perdure/perdure/internal/usertext"
 	"github.com/perdure/perdure/server/fault"
 	"github.com/perdure/perdure/server/service"
+	"github.com/perdure/perdure/store"
 )
 
 // withRoom calls load, which copies the whole state, if the server has the memory for that.
@@ -29,4 +31,25 @@ func (v *saving) withRoom(ctx context.Context, load func() error) error {
 	}
 	defer release()
 	return load()
+}
+
+// checkPeak aborts a load whose commit would not fit into this server's memory. That commit would kill all members, and again at each start.
+func (l *loading) checkPeak(ctx context.Context) error {
+	guard := l.s.options.Memory
+	if guard == nil || l.t.MustLoad == nil || l.t.MustLoad() {
+		return nil
+	}
+	var peak uint64
+	if err := l.t.Do(ctx, func(svc *service.Service) { peak = svc.StagedPeak() }); err != nil {
+		return err
+	}
+	room := guard.Room()
+	if peak <= room {
+		return nil
+	}
+	if err := l.t.carryOut(ctx, store.AppendLoadAbort(nil, l.load)); err != nil {
+		return err
+	}
+	return fault.Newf(perdurepb.Reason_REASON_FILE_FAILED, "cluster %s was not loaded: the end of the load needs about %s of memory, and server %s has room for %s; "+
+		"give the servers more memory, and repeat the command", l.t.Cluster.Name, usertext.Bytes(peak), l.s.options.Server, usertext.Bytes(room))
 }

@@ -109,6 +109,8 @@ type Target struct {
 	// Full returns an error if the cluster has no room for more messages, and nil
 	// otherwise.
 	Full func() *fault.Fault
+	// MustLoad reports whether the cluster cannot continue without the load. Lack of memory then does not end it.
+	MustLoad func() bool
 	// Arriving returns the name of a store whose data is still being copied from another part
 	// of the cluster, or "". It looks at these stores; without names, at all.
 	Arriving func(ctx context.Context, stores []string) string

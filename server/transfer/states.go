@@ -67,8 +67,9 @@ func NewStartLoads(pr *process.Process, ps *peers.Peers, saved *states.States, a
 // StateTarget returns a running service of a cluster as package states needs it.
 func (tr *Transfer) StateTarget(c *catalog.ClusterView, h *hosted.Service) *states.Target {
 	t := tr.Finder.TargetOf(c, h)
+	must := func() bool { return c.StateHash != "" || tr.StartLoads.Refuses(c) != nil } // nobody can drain the cluster before this load ends
 	return &states.Target{
-		Cluster: c, Service: h.Name, Replica: h.Seat, Group: h.Group,
+		Cluster: c, Service: h.Name, Replica: h.Seat, Group: h.Group, MustLoad: must,
 		Do: t.Do, AwaitQuiet: t.AwaitQuiet, Suspended: h.Suspended.Load,
 		Propose: func(ctx context.Context, command []byte) (store.Result, error) {
 			return submit.One[store.Result](ctx, h.Group, command)
@@ -87,7 +88,7 @@ func (tr *Transfer) StateTarget(c *catalog.ClusterView, h *hosted.Service) *stat
 			return nil
 		},
 		Full: func() *fault.Fault {
-			if c.StateHash != "" || tr.StartLoads.Refuses(c) != nil { // nobody can drain the cluster before this load ends
+			if must() {
 				return t.Full()
 			}
 			return cmp.Or(t.Full(), t.MemorySpent("saved states"))

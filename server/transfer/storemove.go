@@ -281,6 +281,7 @@ func (tr *Transfer) takeStore(ctx context.Context, h *hosted.Service, from, c *c
 	}
 	into := tr.StateTarget(c, h)
 	into.Full = tr.Finder.TargetOf(c, h).Full // memory does not count: the source is sealed, and only the end of the move frees it
+	into.MustLoad = func() bool { return true }
 	if err := tr.States.LoadStore(ctx, into, file, hosted.MoveID(st.ID), map[string]uint64{st.Name: saved.Lineage}); err != nil {
 		return err
 	}
