@@ -50,6 +50,7 @@ func (l *loading) checkPeak(ctx context.Context) error {
 	if err := l.t.carryOut(ctx, store.AppendLoadAbort(nil, l.load)); err != nil {
 		return err
 	}
-	return fault.Newf(perdurepb.Reason_REASON_FILE_FAILED, "cluster %s was not loaded: the end of the load needs about %s of memory, and server %s has room for %s; "+
-		"give the servers more memory, and repeat the command", l.t.Cluster.Name, usertext.Bytes(peak), l.s.options.Server, usertext.Bytes(room))
+	return fault.Newf(perdurepb.Reason_REASON_FILE_FAILED,
+		"cluster %s was not loaded: the end of the load needs about %s of memory, and server %s has room for %s; "+
+			"give the servers more memory, and repeat the command", l.t.Cluster.Name, usertext.Bytes(peak), l.s.options.Server, usertext.Bytes(room))
 }
