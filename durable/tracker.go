@@ -46,6 +46,7 @@ type Source interface {
 // Sharer is a [Source] that keeps its pages in their saved form.
 type Sharer interface {
 	// SharePage is AppendPage without a copy. The source never changes these bytes again.
+	// The mark is also nil for a page that has another form now.
 	SharePage(page uint64) ([]byte, *Mark)
 }
 
@@ -139,7 +140,8 @@ func (t *Tracker) Changed(kind byte, owner uint64, src Source, buf []byte, yield
 		if shares {
 			buf = AppendKey(buf[:0], kind, owner, page)
 			content, m = sharer.SharePage(page)
-		} else {
+		}
+		if m == nil {
 			buf, m = t.encode(kind, owner, page, src, buf)
 			content = bytes.Clone(buf[KeyLen:])
 		}

@@ -5,8 +5,8 @@ type partBytes struct{ batch, run, publishKey, tableKey, durable uint64 }
 
 var (
 	liveBytes = partBytes{batch: 16, run: 10, publishKey: 100, tableKey: 114, durable: 1 << 10}
-	// A checkpoint holds each page twice: encoded, and in the write of the log engine. Keys need no encoding.
-	checkpointedBytes = partBytes{batch: 2 * 11, run: 2 * 8, publishKey: 45, tableKey: 45, durable: 256}
+	// A checkpoint shares the pages of indexes and keys, and encodes the others.
+	checkpointedBytes = partBytes{batch: 2, run: 8, publishKey: 4, tableKey: 4, durable: 256}
 )
 
 // Footprint estimates the memory of the store's state, without the content of its messages. It is good enough to tell

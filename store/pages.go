@@ -102,13 +102,31 @@ func (l *sessions) AppendPage(dst []byte, id uint64) ([]byte, *durable.Mark) {
 	return x.appendTo(dst), &x.mark
 }
 
-// AppendPage implements [durable.Source].
-func (x *index) AppendPage(dst []byte, number uint64) ([]byte, *durable.Mark) {
+// numbered returns the page with a number, or nil.
+func (x *index) numbered(number uint64) *indexPage {
 	i, ok := slices.BinarySearchFunc(x.pages, number, func(p *indexPage, number uint64) int { return cmp.Compare(p.number, number) })
 	if !ok {
+		return nil
+	}
+	return x.pages[i]
+}
+
+// AppendPage implements [durable.Source].
+func (x *index) AppendPage(dst []byte, number uint64) ([]byte, *durable.Mark) {
+	p := x.numbered(number)
+	if p == nil {
 		return dst, nil
 	}
-	return x.pages[i].appendTo(dst), &x.pages[i].mark
+	return p.appendTo(dst), &p.mark
+}
+
+// SharePage implements [durable.Sharer] for closed pages.
+func (x *index) SharePage(number uint64) ([]byte, *durable.Mark) {
+	p := x.numbered(number)
+	if p == nil || p.batches != nil {
+		return nil, nil
+	}
+	return p.closed, &p.mark
 }
 
 // Tracker implements [paged].

@@ -61,9 +61,7 @@ func SyncCheckpoints(logs ...*Log) {
 // takeCheckpoint brings p into the view. It returns the change that writes it, and about how many
 // bytes that has to read and write.
 func (l *Log) takeCheckpoint(p cluster.Checkpoint) (c *change, work uint64, err error) {
-	for _, page := range p.Pages {
-		work += uint64(pageOverhead + len(page.Key) + len(page.Value))
-	}
+	work = uint64(pageBytes(p.Pages))
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if err := l.checkCheckpoint(p); err != nil {

@@ -23,13 +23,18 @@ func (s *pebbleShelf) newBatch() *pebble.Batch {
 	return s.db.NewBatch(pebble.WithMaxRetainedSizeBytes(maxKeptBatch))
 }
 
-// newBatchFor returns a batch with room for pages. A batch that grows to some MiB
-// allocates new memory several times, which costs more than writing the pages.
-func (s *pebbleShelf) newBatchFor(pages []cluster.Page) *pebble.Batch {
-	size := 0
+// pageBytes returns the size of pages in a batch.
+func pageBytes(pages []cluster.Page) (size int) {
 	for _, p := range pages {
 		size += pageOverhead + len(p.Key) + len(p.Value)
 	}
+	return size
+}
+
+// newBatchFor returns a batch with room for pages. A batch that grows to some MiB
+// allocates new memory several times, which costs more than writing the pages.
+func (s *pebbleShelf) newBatchFor(pages []cluster.Page) *pebble.Batch {
+	size := pageBytes(pages)
 	if size <= maxKeptBatch {
 		return s.newBatch()
 	}

@@ -203,7 +203,8 @@ func crashEverywhere(t *testing.T, journal bool) {
 		mode    Mode
 		percent int  // of what was not synced that survives; 100 is the end of the process
 		beside  bool // appends overtake the checkpoints, as they do with large ones
-	}{{Sync, 0, false}, {Sync, 100, false}, {Sync, 50, false}, {Async, 100, false}, {Async, 0, false}, {Async, 50, false}, {Sync, 0, true}, {Async, 100, true}} {
+	}{{Sync, 0, false}, {Sync, 100, false}, {Sync, 50, false}, {Async, 100, false}, {Async, 0, false}, {Async, 50, false}, {Sync, 0, true}, {Async, 100, true},
+		{Sync, 50, true}, {Async, 50, true}} {
 		name := fmt.Sprintf("%v/%d", test.mode, test.percent)
 		if test.beside {
 			if name += "/beside"; !journal {
@@ -217,6 +218,10 @@ func crashEverywhere(t *testing.T, journal bool) {
 			}
 			o := crashOptions(t, test.mode, nil)
 			o.inPebble, o.allBeside = !journal, test.beside
+			o.allIngested = test.beside && test.percent == 50
+			if o.allIngested {
+				steps = 40 // each checkpoint has many points
+			}
 			points, p := crashRun(t, o, 1, steps, test.percent)
 			if len(points) < 60 {
 				t.Fatalf("only %d crash points", len(points))
@@ -383,6 +388,7 @@ func crashAgain(t *testing.T, mode Mode, seed uint64) {
 		o := crashOptions(t, mode, steady{fs})
 		o.SyncInterval = time.Millisecond // beside the steps
 		o.eager, o.allBeside = rng.IntN(2) == 0, round%3 == 1
+		o.allIngested = round%4 == 1
 		e, err := Open(o)
 		if err != nil {
 			t.Fatalf("seed %d round %d: %v", seed, round, err)

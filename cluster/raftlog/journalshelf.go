@@ -409,7 +409,11 @@ func (s *journalShelf) moveHot(c *change, at []journal.Position) (_ []journal.Po
 
 // keep writes the part of a change that belongs to Pebble. The caller holds keeping.
 func (s *journalShelf) keep(c, rest *change, at []journal.Position) (err error) {
-	b := s.newBatchFor(c.pages)
+	huge := s.ingests(c)
+	if huge {
+		rest.pages = nil
+	}
+	b := s.newBatchFor(rest.pages)
 	defer func() { err = errors.Join(err, b.Close()) }()
 	if c.cold {
 		for i, e := range c.entries {
@@ -429,7 +433,12 @@ func (s *journalShelf) keep(c, rest *change, at []journal.Position) (err error) 
 	if err := encode(b, rest); err != nil {
 		return err
 	}
-	if err := s.db.Apply(b, pebble.NoSync); err != nil {
+	if huge {
+		err = s.applyHuge(b, c)
+	} else {
+		err = s.db.Apply(b, pebble.NoSync)
+	}
+	if err != nil {
 		return err
 	}
 	if cooled != nil {

@@ -84,6 +84,8 @@ type Options struct {
 	eager bool
 	// allBeside writes small checkpoints beside their groups, too; for tests.
 	allBeside bool
+	// allIngested writes small checkpoints as tables, too; for tests.
+	allIngested bool
 	// tune changes Pebble's options; for tests.
 	tune func(*pebble.Options)
 }

@@ -44,7 +44,7 @@ func openPebble(d *disk, dir string, created bool) (*pebbleShelf, error) {
 	s := &pebbleShelf{disk: d}
 	s.life.captures = map[*pebbleCapture]struct{}{}
 	if !created {
-		if err := syncLogFiles(d, dir); err != nil {
+		if err := errors.Join(s.removeIngestFile(), syncLogFiles(d, dir)); err != nil {
 			return nil, err
 		}
 	}

@@ -22,20 +22,18 @@ type backlog struct {
 	fill  func(*backlogRun) error // adds about 1 MiB to the memory
 	drain func(r *backlogRun, messages int)
 	purge func(*backlogRun)
-
-	restores bool // the peak at the end of a restore fits under the same cap
 }
 
 var equalCaps = []int{300, 300, 300}
 
 // backlogs has the cheapest case first.
 var backlogs = []backlog{
-	{"half", "memory", "shared", "backlog", []int{512, 512, 256}, fillBodies, drainByTransactions, purgeStore, true},
-	{"memory", "memory", "shared", "backlog", equalCaps, fillBodies, drainByTransactions, purgeStore, true},
-	{"queue", "memory", "shared", "amqp", equalCaps, fillQueue, drainQueue, purgeQueue, true},
-	{"map", "sync", "map", "backlog", equalCaps, fillKeys, deleteKeys, purgeStore, true},
-	{"delays", "sync", "shared", "backlog", equalCaps, fillDelays, drainByTransactions, purgeStore, false},
-	{"plain", "sync", "shared", "backlog", equalCaps, fillPlain, drainByTransactions, purgeStore, false},
+	{"half", "memory", "shared", "backlog", []int{512, 512, 256}, fillBodies, drainByTransactions, purgeStore},
+	{"memory", "memory", "shared", "backlog", equalCaps, fillBodies, drainByTransactions, purgeStore},
+	{"queue", "memory", "shared", "amqp", equalCaps, fillQueue, drainQueue, purgeQueue},
+	{"map", "sync", "map", "backlog", equalCaps, fillKeys, deleteKeys, purgeStore},
+	{"delays", "sync", "shared", "backlog", equalCaps, fillDelays, drainByTransactions, purgeStore},
+	{"plain", "sync", "shared", "backlog", equalCaps, fillPlain, drainByTransactions, purgeStore},
 }
 
 var backlogBody = make([]byte, 16<<10)

@@ -62,16 +62,14 @@ func TestBacklogUnderMemoryCap(t *testing.T) {
 			r.step("back up", r.backUp)
 			r.step("empty a member", r.emptyMember)
 			r.step("kill all", r.killAll)
-			if b.restores {
-				r.step("restore", r.restore)
-			}
+			r.step("restore", r.restore)
 			r.step("fill again", r.fillUntilRefusal)
 			r.step("drain", r.drainUntilRoom)
 			r.step("fill again", r.fillUntilRefusal)
 			r.step("purge", func() { b.purge(r) })
 			r.step("publish again", r.awaitRoom)
-			if !b.restores {
-				r.step("refuse the restore", r.refuseRestore)
+			if b.name == "delays" {
+				r.step("restore with less", r.refuseRestore)
 			}
 		})
 	}
@@ -332,9 +330,13 @@ func (r *backlogRun) emptyAll() {
 	r.StartAll()
 }
 
+// refuseRestore gives the servers a limit that holds the state, but not the end of its load.
 func (r *backlogRun) refuseRestore() {
+	for _, n := range r.Nodes {
+		n.SetVariable("PERDURE_MEMORY_LIMIT=240MiB")
+	}
 	r.emptyAll()
-	if out := r.command(1, "restore", r.backup); !strings.Contains(out, "give the servers more memory") {
+	if out := r.command(1, "restore", r.backup); !strings.Contains(out, "memory") {
 		r.t.Errorf("the restore says: %s", out)
 	}
 }
