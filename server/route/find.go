@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"sync/atomic"
 	"time"
 
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
@@ -37,10 +38,13 @@ type Options struct {
 }
 
 // Finder finds targets. Its methods may be called concurrently.
-type Finder struct{ Options }
+type Finder struct {
+	Options
+	polling atomic.Int64 // callers in NextLeader
+}
 
 // New returns a Finder.
-func New(o Options) *Finder { return &Finder{o} }
+func New(o Options) *Finder { return &Finder{Options: o} }
 
 // Resolve finds an endpoint and what it maps to. If the realm has permissions, its error suggests
 // no other endpoint.

@@ -163,6 +163,9 @@ func (t *Target) CallEnd(ctx context.Context, err error, what string) error {
 	return t.Fault(f)
 }
 
+// pollsAtOnce bounds the polls of all callers of NextLeader in one interval. An election may end thousands of streams, and needs the processor itself.
+const pollsAtOnce = 128
+
 // NextLeader returns the leader of a cluster if another replica leads it, or soon will. While
 // the durability changes, that replica may be on this server, too.
 // The replica on this server learns of the new leader within a round trip of the
@@ -175,6 +178,8 @@ func (fd *Finder) NextLeader(c *catalog.ClusterView) *perdurepb.Leader {
 	if fd.Process.Stopping() {
 		patience = handOverTimeout
 	}
+	fd.polling.Add(1)
+	defer fd.polling.Add(-1)
 	for end := time.Now().Add(patience); ; {
 		switch l := fd.Leader(c); {
 		case l == nil:
@@ -189,6 +194,6 @@ func (fd *Finder) NextLeader(c *catalog.ClusterView) *perdurepb.Leader {
 		if fd.Process.Hasty() || !time.Now().Before(end) {
 			return nil
 		}
-		time.Sleep(submit.PollEvery)
+		time.Sleep(min(submit.PollEvery*time.Duration(1+fd.polling.Load()/pollsAtOnce), hintTimeout))
 	}
 }
