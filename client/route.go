@@ -9,7 +9,10 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
+
+	"github.com/perdure/perdure/internal/rest"
 )
 
 // router finds the server for a call or stream, and owns the connections. It knows nothing of messages.
@@ -17,6 +20,9 @@ type router struct {
 	cfg     *clientConfig
 	servers []string // as given to Connect
 	sites   sites
+	pulses  rest.Pulses // of subscriptions
+	ramp    rest.Ramp
+	trail   atomic.Pointer[trail]
 
 	mu struct {
 		sync.Mutex

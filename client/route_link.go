@@ -10,6 +10,7 @@ import (
 	"time"
 
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
+	"github.com/perdure/perdure/internal/rest"
 )
 
 // link is one stream to a server, with the timer that ends it when the server is
@@ -25,6 +26,7 @@ type link struct {
 	watchdog *time.Timer
 	frames   atomic.Uint64 // that the server has sent since the stream is open
 	doubt    doubt
+	share    atomic.Pointer[rest.Share] // nil if the stream never rests
 }
 
 func (t target) newLink(parent context.Context, address string) *link {
@@ -67,11 +69,23 @@ func (l *link) watch(heartbeatMillis, silenceMillis uint64) {
 	l.frames.Add(1)
 	l.doubt.timer.Reset(l.doubt.idle)
 	l.silence = time.Duration(cmp.Or(silenceMillis, 5000)) * time.Millisecond
-	l.watchdog = time.AfterFunc(l.silence, func() {
-		l.path.Load().silent()
-		l.cancel(silence(l.address, l.silence))
-	})
+	l.watchdog = time.AfterFunc(l.silence, l.timeOut)
 }
+
+// timeOut ends the link because its server is silent.
+func (l *link) timeOut() {
+	l.path.Load().silent()
+	l.cancel(silence(l.address, l.silence))
+}
+
+// giveUp ends the link because its server is the wrong one. The streams that rest with it do not look for themselves, so they end too.
+func (l *link) giveUp(why error) {
+	l.share.Load().LoseAll(why)
+	l.cancel(why)
+}
+
+// signs returns a value that changes with each sign of life of the server.
+func (l *link) signs() [2]uint64 { return [2]uint64{l.frames.Load(), l.share.Load().Beats()} }
 
 // heard is called for each frame of the server.
 func (l *link) heard() {

@@ -123,22 +123,22 @@ func (l *link) trust() {
 // lookElsewhere asks other servers who leads, until the link's server sends something or
 // the link ends. If another server leads, lookElsewhere ends the link.
 func (l *link) lookElsewhere() {
-	heard := l.frames.Load()
+	heard := l.signs()
 	wait := pauses{last: askAgain}
 	for {
 		to := l.router.otherLeader(l.ctx, l.address, l.endpoint)
-		if l.frames.Load() != heard {
+		if l.signs() != heard {
 			return
 		}
 		if to != nil {
-			l.cancel(&Error{
+			l.giveUp(&Error{
 				Reason: "UNAVAILABLE", Retryable: true, cause: errSilent, Leader: &Leader{Server: to.Server, Address: to.Address},
 				Message: fmt.Sprintf("server %s does not answer, and server %s leads now", l.address, to.Server),
 			})
 			return
 		}
-		if l.stuck() && l.frames.Load() == heard {
-			l.cancel(&Error{
+		if l.stuck() && l.signs() == heard {
+			l.giveUp(&Error{
 				Reason: "UNAVAILABLE", Retryable: true, Leader: &Leader{Address: l.address},
 				Message: fmt.Sprintf("server %s does not answer, and relays to server %s no more", l.path.Load().relay(), l.address),
 			})

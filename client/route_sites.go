@@ -273,7 +273,7 @@ func outdated(address string) error {
 // leaveOutdated ends a link whose server, or whose relay, the client has left.
 func (l *link) leaveOutdated() {
 	if p := l.path.Load(); p != nil && (p.target.outdated.Load() || p.outdated.Load()) {
-		l.cancel(outdated(l.address))
+		l.giveUp(outdated(l.address))
 	}
 }
 

@@ -4,6 +4,8 @@ import (
 	"context"
 	"errors"
 	"time"
+
+	"github.com/perdure/perdure/internal/rest"
 )
 
 // resumable is a stream that outlasts its servers. Publishers, subscriptions, memberships, reply streams,
@@ -24,9 +26,15 @@ type resumable[L any] struct {
 	resuming func(error)
 	// failed is as in seeking.
 	failed func(error)
+	// ramp is set for a subscription, which has no failed. It returns the ramp for the next search, or nil.
+	ramp func() *rest.Ramp
 
 	current L
-	address string // of current
+	address string    // of current
+	began   time.Time // when current was opened
+
+	brief        restarts
+	faulty, busy faults
 }
 
 // resumePolicy says how long a stream looks for another server after a failure.
@@ -61,19 +69,17 @@ func mayResume(err error) bool {
 func (s *resumable[L]) connect(ctx context.Context) error {
 	ctx, cancel := until(ctx, s.life)
 	defer cancel()
-	return s.find(ctx, seeking{target: s.target})
+	return s.find(ctx, seeking{target: s.target, failed: s.failed})
 }
 
 // run serves one link after the other. It returns why the stream has ended for good.
+// It also passes on rest.ErrResting from serve. The next call then continues with the same link.
 func (s *resumable[L]) run() error {
-	var brief restarts
-	var failed, busy faults
 	for {
-		began := time.Now()
 		err := s.serve(s.current)
 		switch {
-		case err == nil:
-			return nil
+		case err == nil, errors.Is(err, rest.ErrResting):
+			return err
 		case s.life.Err() != nil:
 			return endOf(s.life, err)
 		case errors.As(err, new(reopening)):
@@ -82,18 +88,18 @@ func (s *resumable[L]) run() error {
 		}
 		// Each opening restarts the retry duration, so only these end a stream that always fails at the same message. Servers
 		// up to 0.3.0 report a damaged message as MAY_HAVE_FORGOTTEN; a fenced replica would not have opened the stream.
-		soon := time.Since(began) < faultPatience
-		if err := failed.last(err, soon && (isFault(err) || errors.Is(err, ErrMayHaveForgotten))); err != nil {
+		soon := time.Since(s.began) < faultPatience
+		if err := s.faulty.last(err, soon && (isFault(err) || errors.Is(err, ErrMayHaveForgotten))); err != nil {
 			return err
 		}
-		if retry := s.after(err).retry; busy.lasts(soon && errors.Is(err, ErrOverloaded) && retry != RetryForever, retry) {
+		if retry := s.after(err).retry; s.busy.lasts(soon && errors.Is(err, ErrOverloaded) && retry != RetryForever, retry) {
 			return timedOut(retry, err)
 		}
 		if s.resuming != nil {
 			s.resuming(err)
 		}
-		brief.pause(s.life, time.Since(began))
-		if err := s.find(s.life, s.after(err)); err != nil {
+		s.brief.pause(s.life, time.Since(s.began))
+		if err := s.resume(s.after(err)); err != nil {
 			return err
 		}
 	}
@@ -109,7 +115,7 @@ func (s *resumable[L]) read() error {
 
 // after says where to look for the next link when the current one has ended with err.
 func (s *resumable[L]) after(err error) seeking {
-	next := seeking{target: s.target, resumes: true}
+	next := seeking{target: s.target, resumes: true, failed: s.failed}
 	if s.policy == resumeForever {
 		next.retry = RetryForever
 	}
@@ -122,14 +128,31 @@ func (s *resumable[L]) after(err error) seeking {
 	return next
 }
 
+// resume is find for a stream that has lost its link.
+func (s *resumable[L]) resume(where seeking) error {
+	var ramp *rest.Ramp
+	if s.ramp != nil {
+		ramp = s.ramp()
+	}
+	if ramp == nil {
+		return s.find(s.life, where)
+	}
+	return ramp.Pass(s.life, s.endpoint, func(failed func(error)) error {
+		where.failed = failed
+		return s.find(s.life, where)
+	})
+}
+
 // find sets the current link.
 func (s *resumable[L]) find(ctx context.Context, where seeking) error {
-	where.failed = s.failed
+	if s.ramp != nil {
+		where.followTrail()
+	}
 	return where.seek(ctx, func(ctx context.Context, address string) error {
 		for again := 0; ; again++ {
 			l, err := s.open(ctx, s.newLink(s.life, address))
 			if err == nil {
-				s.current, s.address = l, address
+				s.current, s.address, s.began = l, address, time.Now()
 			}
 			if again == maxReopenings || !errors.As(err, new(reopening)) {
 				return err

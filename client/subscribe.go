@@ -1,6 +1,7 @@
 package client
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"iter"
@@ -9,6 +10,7 @@ import (
 	"time"
 
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
+	"github.com/perdure/perdure/internal/rest"
 	"github.com/perdure/perdure/message"
 )
 
@@ -25,7 +27,7 @@ const (
 // Consume take messages from the same queue and may be mixed.
 //
 // One goroutine, run, owns the connection: it opens streams and reads frames. A
-// second goroutine sends settlements and credit. The client never holds more
+// second goroutine sends settlements and credit. Both end while the subscription rests. The client never holds more
 // unsettled messages than the prefetch.
 type Subscription struct {
 	c        *Client
@@ -37,6 +39,7 @@ type Subscription struct {
 	done     chan struct{} // closed when run has ended
 	halted   chan struct{} // closed when no more messages are handed out
 	arrived  wakeUp        // the receiver that takes it passes it on
+	ramp     *rest.Ramp
 
 	mu struct {
 		sync.Mutex
@@ -44,6 +47,7 @@ type Subscription struct {
 		queue   []*chunk       // of the present link, not handed out; bounded by credit
 		waiting int            // callers in Receive, also in that of a Merged
 		merged  map[wakeUp]int // how many of them each Merged has
+		sleeper *rest.Alarm    // of one of them that has no goroutine
 		handed  int            // deliveries handed out and not settled
 		settled chan struct{}
 		ledger  ledger
@@ -60,6 +64,7 @@ type Subscription struct {
 		raised              uint64 // see RaisePrefetch
 		out, outBytes       uint64 // the part of the credit that was used and not granted again
 
+		busy      bool // a message has arrived since the sender last found the subscription idle
 		closing   bool
 		leaving   bool // Unsubscribe is about to delete the durable
 		draining  bool
@@ -89,7 +94,7 @@ type Subscription struct {
 func (c *Client) Subscribe(ctx context.Context, endpoint string, opts ...SubscribeOption) (*Subscription, error) {
 	s := &Subscription{
 		c: c, id: rand.Uint64() | 1, endpoint: endpoint, cfg: subscribeConfig{retry: c.cfg.retry},
-		done: make(chan struct{}), halted: make(chan struct{}), arrived: newWakeUp(),
+		done: make(chan struct{}), halted: make(chan struct{}), arrived: newWakeUp(), ramp: cmp.Or(rest.RampOf(ctx), &c.router.ramp),
 	}
 	for _, o := range opts {
 		o.applySubscribe(&s.cfg)
@@ -120,7 +125,7 @@ func (c *Client) Subscribe(ctx context.Context, endpoint string, opts ...Subscri
 		s.stop(err)
 		return nil, err
 	}
-	stream := &resumable[*subscribeLink]{target: s.target(), life: s.ctx, open: s.openLink, serve: s.serve}
+	stream := &resumable[*subscribeLink]{target: s.target(), life: s.ctx, open: s.openLink, serve: s.serve, ramp: s.rampToResume}
 	err := s.beginSteering()
 	if err == nil && !s.cfg.kind.keyed() {
 		err = stream.connect(ctx)
@@ -145,7 +150,7 @@ func (c *Client) Subscribe(ctx context.Context, endpoint string, opts ...Subscri
 		c.release(s)
 		return nil, during(err, "subscribe %q", endpoint)
 	}
-	go s.run(stream)
+	go s.run(stream, s.followGroup())
 	if s.cfg.steered() && !s.opened().Steers {
 		_ = s.Close(ctx) // it never fails
 		return nil, during(s.Err(), "subscribe %q", endpoint)
@@ -356,6 +361,7 @@ func (s *Subscription) halt(why error) {
 		s.mu.err = why
 		close(s.halted)
 		s.wakeMerged()
+		s.wakeSleeper()
 	}
 	s.mu.queue = nil
 }
@@ -419,6 +425,9 @@ func (s *Subscription) beginWait() {
 // wait waits, without the lock, until something may have arrived.
 func (s *Subscription) wait(ctx context.Context) error {
 	s.beginWait()
+	if s.dismiss(ctx) {
+		return rest.ErrResting
+	}
 	s.mu.Unlock()
 	var err error
 	select {
@@ -437,5 +446,6 @@ func (s *Subscription) passOn() {
 	if s.mu.waiting > 0 && len(s.mu.queue) > 0 {
 		s.arrived.nudge()
 		s.wakeMerged()
+		s.wakeSleeper()
 	}
 }

@@ -74,7 +74,7 @@ func (s *Subscription) receivePassed(l *subscribeLink, frame *perdurepb.Subscrib
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.mu.missed.stream = d.Missed
+	s.mu.missed.stream, s.mu.busy = d.Missed, true
 	if c == nil || s.mu.err != nil {
 		return nil
 	}

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
+	"github.com/perdure/perdure/internal/rest"
 )
 
 const (
@@ -53,7 +54,7 @@ type Pool struct {
 // poolStream is an open stream of a subscription in a pool.
 type poolStream struct {
 	number uint64
-	wake   wakeUp
+	wake   *rest.Alarm
 	behind bool // it may still get deliveries under an earlier limit
 }
 
@@ -97,7 +98,7 @@ func (p *Pool) SetLimit(ctx context.Context, messages int) error {
 	}
 	for i := range p.mu.streams {
 		p.mu.streams[i].behind = true
-		p.mu.streams[i].wake.nudge()
+		p.mu.streams[i].wake.Wake()
 	}
 	applied := p.mu.applied
 	p.review()
@@ -197,7 +198,7 @@ func (p *Pool) open(l *subscribeLink) uint64 {
 }
 
 // update removes the stream with the number ended, unless that is 0, and adds to the deliveries of ended streams. The newest
-// stream tells the leader. If that fails, the others do so with their next frame or heartbeat.
+// stream tells the leader. If that one ends too, the next newest does.
 func (p *Pool) update(ended uint64, carried int) {
 	if ended == 0 && carried == 0 {
 		return
@@ -207,7 +208,7 @@ func (p *Pool) update(ended uint64, carried int) {
 	p.mu.streams = slices.DeleteFunc(p.mu.streams, func(s poolStream) bool { return s.number == ended })
 	p.mu.carried += carried
 	if p.changed(); len(p.mu.streams) > 0 {
-		p.mu.streams[len(p.mu.streams)-1].wake.nudge()
+		p.mu.streams[len(p.mu.streams)-1].wake.Wake()
 	}
 	p.review()
 }

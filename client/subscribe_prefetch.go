@@ -46,7 +46,7 @@ func (s *Subscription) widen() {
 		s.mu.window += more
 		s.mu.out += more
 		s.mu.ledger.credited(more, 0)
-		l.wake.nudge()
+		l.wake.Wake()
 	}
 }
 
@@ -101,7 +101,7 @@ func (s *Subscription) begin(d Delivery) {
 func (s *Subscription) resumeCredit() {
 	if l := s.mu.link; l != nil && l.prefetch.stalled {
 		l.prefetch.stalled = false
-		l.wake.nudge()
+		l.wake.Wake()
 	}
 }
 

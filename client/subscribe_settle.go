@@ -194,7 +194,7 @@ func (s *Subscription) nudge() {
 
 func (s *Subscription) nudgeLocked() {
 	if s.mu.link != nil {
-		s.mu.link.wake.nudge()
+		s.mu.link.wake.Wake()
 	}
 }
 

@@ -247,7 +247,7 @@ func (s *Subscription) settleCarried() {
 		l.carried--
 		s.mu.out -= min(1, s.mu.out)
 		x.shift++
-		l.wake.nudge()
+		l.wake.Wake()
 	default:
 		l.carried--
 		s.mu.ledger.credited(1, 0)
@@ -352,5 +352,5 @@ func (s *Subscription) trim() {
 		s.drop(p.c, p.pos)
 		s.mu.ledger.nack(nack{idRange: idRange{p.id, p.id}, release: true})
 	}
-	l.wake.nudge()
+	l.wake.Wake()
 }

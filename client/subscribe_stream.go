@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"slices"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -13,6 +14,7 @@ import (
 
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
 	"github.com/perdure/perdure/internal/lean"
+	"github.com/perdure/perdure/internal/rest"
 	"github.com/perdure/perdure/internal/usertext"
 )
 
@@ -25,8 +27,10 @@ type subscribeLink struct {
 	*link
 	stream  grpc.BidiStreamingClient[perdurepb.SubscribeRequest, perdurepb.SubscribeResponse]
 	opened  *perdurepb.SubscribeOpened
-	history uint64 // of the subscription, when the stream began
-	wake    wakeUp
+	history uint64      // of the subscription, when the stream began
+	wake    *rest.Alarm // of the sender
+	sender  sync.WaitGroup
+	idler   lean.Idler
 	owed    time.Time // since when the server owes the answer to a settlement; zero if it does not
 
 	idle    bool        // the stream began without credit in messages
@@ -48,11 +52,18 @@ func (s *Subscription) target() target {
 	return target{router: s.c.router, endpoint: s.endpoint, retry: s.cfg.retry}
 }
 
-// run serves the stream until the subscription ends.
-func (s *Subscription) run(stream *resumable[*subscribeLink]) {
-	defer close(s.done)
-	defer s.followGroup()()
+// run serves the stream until the subscription ends, and then calls unfollow. It returns early while the
+// server rests, and the next frame starts it again.
+func (s *Subscription) run(stream *resumable[*subscribeLink], unfollow func() bool) {
 	err := stream.run()
+	for errors.Is(err, rest.ErrResting) {
+		if stream.current.idler.Sleep(func() { go s.run(stream, unfollow) }) {
+			return
+		}
+		err = stream.run()
+	}
+	defer close(s.done)
+	defer unfollow()
 	s.mu.Lock()
 	answered := stream.current.left && !s.mu.abandons
 	s.mu.Unlock()
@@ -75,9 +86,14 @@ func (s *Subscription) streamEnded(err error) {
 	s.end(err)
 }
 
-// serve sends settlements and reads frames, and returns why the link has ended.
+// serve sends settlements and reads frames, and returns why the link has ended, or rest.ErrResting.
 func (s *Subscription) serve(l *subscribeLink) error {
-	err := l.converse(func() { s.sendLoop(l) }, func() error { return s.receive(l) })
+	s.startSender(l)
+	err := s.receive(l)
+	if errors.Is(err, rest.ErrResting) {
+		return err
+	}
+	l.finish()
 	if s.deposed(err) {
 		err = reopening{notItsTurn(err)}
 	}
@@ -105,7 +121,7 @@ func (s *Subscription) open() *perdurepb.SubscribeOpen {
 // openLink opens a stream at one server.
 func (s *Subscription) openLink(ctx context.Context, to *link) (*subscribeLink, error) {
 	open, address := s.open(), to.address
-	l := &subscribeLink{link: to, idle: open.Idle, wake: newWakeUp(), prefetch: newPrefetch()}
+	l := &subscribeLink{link: to, idle: open.Idle, wake: rest.NewAlarm(), prefetch: newPrefetch()}
 	err := l.handshake(ctx, func(messages perdurepb.MessagesClient) (err error) {
 		subscribe := messages.Subscribe
 		if open.Turn != nil {
@@ -146,6 +162,7 @@ func (s *Subscription) openLink(ctx context.Context, to *link) (*subscribeLink, 
 		return nil, tooOldFor(open.Matcher, err, s.c.router.namer(ctx, address))
 	}
 	l.watch(l.opened.HeartbeatMs, l.opened.TimeoutMs)
+	l.joinPulse()
 	s.attach(l)
 	return l, nil
 }
@@ -198,7 +215,7 @@ func (s *Subscription) attach(l *subscribeLink) {
 	if s.mu.ledger.idle() || s.mu.flushers > 0 {
 		s.wakeQuiescing() // no answer will come that would wake them
 	}
-	l.wake.nudge()
+	l.wake.Wake()
 	s.c.observer.look()
 }
 
@@ -242,28 +259,58 @@ func (s *Subscription) opened() *perdurepb.SubscribeOpened {
 	return s.mu.opened
 }
 
+// startSender starts the sender of a link, unless it has one.
+func (s *Subscription) startSender(l *subscribeLink) {
+	if l.wake.Start != nil {
+		return
+	}
+	send := func() {
+		if sleeps := s.sendLoop(l); !sleeps {
+			l.sender.Done()
+		}
+	}
+	l.sender.Add(1)
+	l.wake.Start = func() { go send() }
+	l.wake.Start()
+}
+
+// finish ends the link, and waits for its sender.
+func (l *subscribeLink) finish() {
+	l.share.Load().Leave()
+	l.end()
+	if slept := l.wake.Interrupt(); !slept {
+		l.sender.Wait()
+	}
+}
+
 // sendLoop sends settlements and credit when woken, sends heartbeats, and at the
-// end asks the server to close.
-func (s *Subscription) sendLoop(l *subscribeLink) {
+// end asks the server to close. It reports whether it has only returned to sleep.
+func (s *Subscription) sendLoop(l *subscribeLink) (sleeps bool) {
 	tick := time.NewTicker(beat(l.opened.HeartbeatMs))
 	defer tick.Stop()
-	cork := lean.CorkOf(l.stream.Context())
+	cork, share := lean.CorkOf(l.stream.Context()), l.share.Load()
 	sent := false // since the last tick
 	for {
 		silent := false
 		select {
-		case <-l.wake:
+		case <-l.wake.C:
 		case <-tick.C:
 			silent = true
 		case <-l.prefetch.timer.C:
 			s.renew(l)
 		case <-l.ctx.Done():
-			return
+			return false
 		}
 		frames, closing := s.flush(l, silent)
-		if closing {
+		switch due := silent && !sent; {
+		case closing:
+			share.SetQuiet(false)
 			frames = append(frames, &perdurepb.SubscribeRequest{Close: true, Begun: s.begun()})
-		} else if len(frames) == 0 && silent && !sent {
+		case len(frames) > 0:
+			share.SetQuiet(false)
+		case (due || share.Quiet()) && s.rest(l):
+			frames = append(frames, &perdurepb.SubscribeRequest{Heartbeat: true, Pulse: share.ID()})
+		case due:
 			frames = append(frames, &perdurepb.SubscribeRequest{Heartbeat: true})
 		}
 		sent = len(frames) > 0 && !silent
@@ -272,12 +319,16 @@ func (s *Subscription) sendLoop(l *subscribeLink) {
 		}
 		for _, f := range frames {
 			if l.stream.Send(f) != nil {
-				return // receive finds out why
+				return false // receive finds out why
 			}
 		}
-		if cork.Flush(); closing {
+		cork.Flush()
+		if closing {
 			_ = l.stream.CloseSend() // receive finds out why it failed
-			return
+			return false
+		}
+		if share.Quiet() && l.ctx.Err() == nil && l.wake.Sleep() {
+			return true
 		}
 	}
 }
@@ -317,9 +368,9 @@ func (s *Subscription) flush(l *subscribeLink, tick bool) (frames []*perdurepb.S
 	return frames, s.mu.closing || l.moving.Load()
 }
 
-// receive reads frames until the stream ends, and returns why it did.
+// receive reads frames until the stream ends, and returns why it did. It returns rest.ErrResting after a shared heartbeat.
 func (s *Subscription) receive(l *subscribeLink) error {
-	received := new(perdurepb.DeliveryFrame)
+	received, share := new(perdurepb.DeliveryFrame), l.share.Load()
 	for frame := &received.SubscribeResponse; ; {
 		err := l.stream.RecvMsg(received)
 		if l.left = errors.Is(err, io.EOF); l.left && l.moving.Load() {
@@ -329,6 +380,11 @@ func (s *Subscription) receive(l *subscribeLink) error {
 		}
 		if err != nil {
 			return l.reason(err)
+		}
+		share.Heard(frame.Rests)
+		if share.Covered() {
+			l.pause()
+			return rest.ErrResting
 		}
 		l.heard()
 		switch {
@@ -354,6 +410,9 @@ func (s *Subscription) receive(l *subscribeLink) error {
 			if err := s.deliver(l, frame); err != nil {
 				return err
 			}
+		}
+		if share.Quiet() && !frame.Heartbeat {
+			l.wake.Wake()
 		}
 	}
 }
@@ -419,16 +478,16 @@ func (s *Subscription) deliver(l *subscribeLink, frame *perdurepb.SubscribeRespo
 	s.mu.out += uint64(c.left)
 	s.mu.steer.count(c.left)
 	s.mu.outBytes += frame.Delivery.Bytes
-	s.mu.awaited = frame.Delivery.Awaited
+	s.mu.awaited, s.mu.busy = frame.Delivery.Awaited, true
 	if !s.mu.echoes.empty() {
 		if copies := s.dropEchoes(c); len(copies) > 0 {
 			s.mu.ledger.again(copies)
-			l.wake.nudge()
+			l.wake.Wake()
 		}
 	}
 	s.prefetched(c)
 	if s.hold(c); c.left < c.count {
-		l.wake.nudge() // the copies have freed credit
+		l.wake.Wake() // the copies have freed credit
 	}
 	if s.mu.err != nil || l.moving.Load() {
 		return nil // the server takes the messages back when the stream is closed

@@ -7,12 +7,14 @@ import (
 	"maps"
 	"slices"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/perdure/perdure/client"
 	"github.com/perdure/perdure/gateway/amqp/internal/topology"
 	"github.com/perdure/perdure/gateway/amqp/internal/vhost"
 	"github.com/perdure/perdure/gateway/amqp/internal/wire"
+	"github.com/perdure/perdure/internal/rest"
 	"github.com/perdure/perdure/realm"
 )
 
@@ -28,7 +30,8 @@ type consumer struct {
 	active     bool // only the worker uses it
 
 	stopPump, stopWatch func()
-	pumped              chan struct{} // closed when the pump has ended
+	alarm               *rest.Alarm    // of the pump, which sleeps while the subscription rests
+	pumping             sync.WaitGroup // until the pump has ended for good
 }
 
 // celery reports whether the client is py-amqp. Unless the server calls itself RabbitMQ, Celery expects that running
@@ -85,7 +88,7 @@ func (l *lane) setPrefetch(prefetch int) {
 }
 
 func (l *lane) consume(m *wire.Method) (_ *wire.Method, err error) {
-	k := &consumer{tag: cmp.Or(strings.Clone(m.Consumer), randomName("amq.ctag-")), noAck: m.NoAck, prefetch: maxHeld, pumped: make(chan struct{})}
+	k := &consumer{tag: cmp.Or(strings.Clone(m.Consumer), randomName("amq.ctag-")), noAck: m.NoAck, prefetch: maxHeld, alarm: rest.NewAlarm()}
 	l.mu.Lock()
 	if l.mu.prefetch > 0 && !m.NoAck {
 		k.prefetch = l.mu.prefetch
@@ -112,8 +115,9 @@ func (l *lane) consume(m *wire.Method) (_ *wire.Method, err error) {
 		}
 		return nil, err
 	}
-	ctx, stop := context.WithCancel(l.c.vhost.ctx)
+	ctx, stop := context.WithCancel(rest.WithAlarm(l.c.vhost.ctx, k.alarm))
 	k.stopPump, k.stopWatch = stop, func() {}
+	k.alarm.Start = func() { go l.runPump(ctx, k) }
 	if direct {
 		l.reply = k
 	}
@@ -125,7 +129,8 @@ func (l *lane) consume(m *wire.Method) (_ *wire.Method, err error) {
 	if !m.NoWait {
 		l.send(&wire.Method{ID: wire.BasicConsumeOK, Consumer: k.tag})
 	}
-	l.c.working.Go(func() { l.pump(ctx, k) })
+	k.pumping.Add(1)
+	k.alarm.Start()
 	return nil, l.review(k, false)
 }
 
@@ -234,7 +239,10 @@ func (l *lane) remove(k *consumer) {
 func (l *lane) stop(k *consumer) {
 	k.stopWatch()
 	k.stopPump()
-	<-k.pumped
+	if slept := k.alarm.Interrupt(); slept {
+		k.pumping.Done()
+	}
+	k.pumping.Wait()
 }
 
 // stopConsumers stops all consumers, and returns them.
@@ -263,9 +271,25 @@ func (l *lane) forget(consumers ...*consumer) {
 	}
 }
 
-// pump passes on the messages of a consumer until ctx or its subscription ends.
-func (l *lane) pump(ctx context.Context, k *consumer) {
-	defer close(k.pumped)
+// runPump is the goroutine of a pump. The lane joins it in stop.
+func (l *lane) runPump(ctx context.Context, k *consumer) {
+	for {
+		select {
+		case <-k.alarm.C:
+		default:
+		}
+		if rests := l.pump(ctx, k); !rests {
+			k.pumping.Done()
+			return
+		}
+		if k.alarm.Sleep() {
+			return
+		}
+	}
+}
+
+// pump passes on the messages of a consumer until ctx or its subscription ends, or until the subscription rests.
+func (l *lane) pump(ctx context.Context, k *consumer) (rests bool) {
 	for {
 		deliveries, err := k.from.Fetch(ctx, deliveriesAtOnce)
 		if err == nil && k.sole { // a door that was cut off may have lost the entry, and not know that yet
@@ -285,6 +309,8 @@ func (l *lane) pump(ctx context.Context, k *consumer) {
 		case err == nil:
 			continue
 		case ctx.Err() != nil, errors.Is(err, errUnwritten):
+		case errors.Is(err, rest.ErrResting):
+			return true
 		case isAny(err, client.ErrDurableDeleted, client.ErrNoSuchDurable, client.ErrNoSuchEndpoint):
 			l.post(command{do: func() error { return l.review(k, true) }})
 		case isAny(err, client.ErrPermissionDenied, client.ErrUnauthenticated, client.ErrDisconnected):
@@ -292,7 +318,7 @@ func (l *lane) pump(ctx context.Context, k *consumer) {
 		default:
 			l.post(command{do: func() error { return because(err, wire.BasicConsume) }})
 		}
-		return
+		return false
 	}
 }
 

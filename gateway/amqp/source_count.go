@@ -5,6 +5,7 @@ import (
 
 	"github.com/perdure/perdure/gateway/amqp/internal/topology"
 	"github.com/perdure/perdure/gateway/amqp/internal/wire"
+	"github.com/perdure/perdure/internal/rest"
 )
 
 // A server that is short of memory refuses messages, but that does not help if consumers take the memory. Yet only consumers drain a backlog.
@@ -16,10 +17,12 @@ import (
 type sourceCount struct {
 	open  atomic.Int64 // with those that are opening
 	short func() (short bool, limit uint64)
+	ramp  rest.Ramp // on which they return after a failure
 }
 
 const (
-	// sourceBytes is what an idle source takes at both ends of its stream, with the stacks of its goroutines.
+	// sourceBytes is what a source takes that holds messages, or whose stream this server relays. One that rests at the leader takes
+	// half of that, but may stop resting at any time. BenchmarkIdleConsumers measures it.
 	sourceBytes = 56 << 10
 	// sourcesShare divides the server's memory limit into the part that sources may always have.
 	sourcesShare = 4

@@ -52,7 +52,7 @@ type conn struct {
 	output
 
 	// The settings of the peer set these fields.
-	greeted                                 bool
+	greeted, direct                         bool
 	peerWindow, peerStreams, peerHeaderList int
 
 	received  int // bytes of data for which the peer has got no window update

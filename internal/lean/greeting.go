@@ -9,7 +9,7 @@ import (
 	"golang.org/x/net/http2"
 )
 
-// Mark is the setting by which a [Client] asks for a [Server]. HTTP/2 obliges others to ignore it.
+// Mark is the setting by which a [Client] asks for a [Server], and by which that shows itself. HTTP/2 obliges others to ignore it, so no proxy passes it on.
 var Mark = http2.Setting{ID: 0xf0d1, Val: 1}
 
 // mostGreeting bounds the first settings of a client with the mark: 16 of 6 bytes.

@@ -89,7 +89,7 @@ func appendMetadata(fields []hpack.HeaderField, md metadata.MD) []hpack.HeaderFi
 
 // metadataOf returns the headers that a program sees.
 func metadataOf(fields []hpack.HeaderField) (metadata.MD, error) {
-	md := make(metadata.MD, len(fields))
+	md := metadata.MD{} // most fields are reserved, and a stream keeps the map
 	for _, f := range fields {
 		switch {
 		case reserved(f.Name) && f.Name != ":authority" && f.Name != "user-agent" && f.Name != "content-type":

@@ -244,6 +244,8 @@ func (c *conn) settings(f *http2.SettingsFrame) error {
 			c.peerWindow = value
 		case http2.SettingMaxConcurrentStreams:
 			c.peerStreams = value
+		case Mark.ID:
+			c.direct = true
 		case http2.SettingMaxHeaderListSize:
 			c.peerHeaderList = value
 		case http2.SettingHeaderTableSize:

@@ -109,6 +109,7 @@ func (s *Server) Serve(nc net.Conn, socket *Socket, info credentials.AuthInfo, w
 	c.greet(
 		http2.Setting{ID: http2.SettingMaxConcurrentStreams, Val: uint32(s.options.MaxStreams)},
 		http2.Setting{ID: http2.SettingMaxHeaderListSize, Val: uint32(c.MaxHeaderList)},
+		Mark,
 	)
 	if watcher != nil {
 		c.ping(watcher.Ping())

@@ -45,6 +45,7 @@ type stream struct {
 	peerDone bool      // the peer has closed its side
 	ended    error     // what the receiver gets after the inbox
 	arrived  sync.Cond // what the receiver waits for may be there
+	sleeper  func()    // see Idler.Sleep
 
 	answered        bool        // the server has sent its headers
 	header, trailer metadata.MD // of the server
@@ -164,7 +165,7 @@ func (s *stream) receive(data *[]byte, length int) {
 	if n == 0 || s.ended != nil {
 		buffers.Put(data)
 	} else if s.in.add(data); s.in.size >= s.wanted {
-		s.arrived.Broadcast()
+		s.announce()
 	}
 	if n < length {
 		s.widen()
@@ -175,7 +176,7 @@ func (s *stream) receive(data *[]byte, length int) {
 func (s *stream) halfClose() {
 	if s.peerDone = true; s.ended == nil {
 		s.ended = io.EOF
-		s.arrived.Broadcast()
+		s.announce()
 	}
 }
 
@@ -247,7 +248,7 @@ func (s *stream) stop(err error) {
 	}
 	s.closing = true
 	s.room.Broadcast()
-	s.arrived.Broadcast()
+	s.announce()
 }
 
 // end removes the stream from its connection, with all that it has not framed.

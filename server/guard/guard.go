@@ -143,7 +143,7 @@ func (gd *Guard) guardStream(server any, stream grpc.ServerStream, info *grpc.St
 	defer func() { gd.record(c.principal(), info.FullMethod, guarded.first.Load(), nil, err) }()
 	defer func() { c.hangUp(stream.Context(), err) }()
 	defer func() { tellGateway(stream.Context(), err) }()
-	if guarded.in, err = c.enter(stream.Context()); err != nil {
+	if err := guarded.enter(); err != nil {
 		return err
 	}
 	ctx, cancel := context.WithCancelCause(context.WithValue(stream.Context(), callerKey{}, c))
@@ -289,6 +289,19 @@ type guardedStream struct {
 	caller *caller
 	in     *requests
 	first  atomic.Value // request, as opening returns it; its receiver may run longer than the handler
+}
+
+// enter admits the client. A server may have very many subscribers, and each handler would keep the stack that this
+// needs. So another goroutine does it for them.
+func (g *guardedStream) enter() error {
+	enter := func() (err error) {
+		g.in, err = g.caller.enter(g.ServerStream.Context())
+		return err
+	}
+	if g.caller.method != perdurepb.Messages_Subscribe_FullMethodName {
+		return enter()
+	}
+	return g.caller.guard.Process.Aside(enter)
 }
 
 // Context implements [grpc.ServerStream]. It ends when the client loses its rights.

@@ -3,6 +3,7 @@ package messaging
 import (
 	"sync/atomic"
 
+	"github.com/perdure/perdure/internal/rest"
 	"github.com/perdure/perdure/server/guard"
 	"github.com/perdure/perdure/server/hosted"
 	"github.com/perdure/perdure/server/internal/virtual"
@@ -35,7 +36,8 @@ type Messaging struct {
 	Refusals Refusals
 	Dropped  atomic.Uint64 // noconfirm publishes that were not stored
 
-	values    valueCache // of keys
+	values    valueCache  // of keys
+	pulses    rest.Pulses // of subscribers
 	cuts      cutCache
 	lineups   lineups
 	inboxes   inboxes

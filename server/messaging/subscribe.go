@@ -48,6 +48,8 @@ type subscribeStream struct {
 	target    *route.Target
 	sub       *service.Subscription
 	name      string // of the durable
+	release   func() // removes the stream from those of the server
+	attached  bool   // or waits for its turn
 	out       *streaming.Outbox[delivered]
 	window    streaming.Window // of settlements
 	posted    chan struct{}
@@ -58,6 +60,7 @@ type subscribeStream struct {
 	from      message.ID // the first message that a new durable may get; 0: only new ones
 	at        []int      // scratch
 	withholds bool       // a delivery was damaged; used by the sender
+	rests     bool       // the last frame was a shared heartbeat; used by the sender
 
 	feed      *meter.Feed                 // nil unless the subscriber is a gateway of this server; used by the sender
 	response  perdurepb.SubscribeResponse // used by the sender, again and again
@@ -84,8 +87,26 @@ type subscribeStream struct {
 }
 
 // Subscribe implements perdurepb.MessagesServer.
+//
+// Its goroutine is the only one that a resting stream keeps, and would keep a grown stack too. So another one opens the stream.
 func (msg *Messaging) Subscribe(stream perdurepb.Messages_SubscribeServer) error {
-	first, err := stream.Recv()
+	ctx, cancel := context.WithCancelCause(stream.Context())
+	defer cancel(nil)
+	p := &subscribeStream{messaging: msg, stream: stream}
+	defer p.close()
+	if err := msg.Process.Aside(func() error { return p.begin(ctx) }); err != nil {
+		return err
+	}
+	err := streaming.Converse(ctx, msg.Process.Spawn, p.out, p.liveness, p.send, p.heartbeat)
+	cancel(err)
+	p.end(stream.Context(), err) // at once, because route.StreamEnd may take time
+	return p.target.StreamEnd(stream.Context(), err)
+}
+
+// begin answers the first frame, and starts the receiver.
+func (p *subscribeStream) begin(ctx context.Context) error {
+	msg := p.messaging
+	first, err := p.stream.Recv()
 	if err != nil {
 		return fault.OfReceive(err)
 	}
@@ -97,18 +118,12 @@ func (msg *Messaging) Subscribe(stream perdurepb.Messages_SubscribeServer) error
 	if err != nil {
 		return fault.Of(err)
 	}
-	ctx, cancel := context.WithCancelCause(stream.Context())
-	defer cancel(nil)
-	p := &subscribeStream{
-		messaging: msg, stream: stream, target: t, out: streaming.NewOutbox[delivered](), window: make(streaming.Window, settleWindow),
-		posted: make(chan struct{}, maxPosted), liveness: liveness(t), idle: open.GetIdle(), steers: make(streaming.Window, settleWindow),
-		feed: msg.Guard.Deliveries(ctx, t.Store.Name),
-	}
-	release, err := msg.Streams.AddTo(t.Store.ID, p.out.End)
-	if err != nil {
+	p.target, p.out, p.liveness = t, streaming.NewOutbox[delivered](), liveness(t)
+	p.window, p.steers, p.posted = make(streaming.Window, settleWindow), make(streaming.Window, settleWindow), make(chan struct{}, maxPosted)
+	p.idle, p.feed = open.GetIdle(), msg.Guard.Deliveries(ctx, t.Store.Name)
+	if p.release, err = msg.Streams.AddTo(t.Store.ID, p.out.End); err != nil {
 		return err
 	}
-	defer release()
 	if f := t.Suspended(); f != nil {
 		return f
 	}
@@ -116,26 +131,29 @@ func (msg *Messaging) Subscribe(stream perdurepb.Messages_SubscribeServer) error
 	if err != nil {
 		return t.StreamFault(err)
 	}
-	defer p.detach()
-	opened.Steers, opened.ClusterId = true, t.Cluster.ID
+	p.attached = true
+	opened.Steers, opened.SharesHeartbeats, opened.ClusterId = true, true, t.Cluster.ID
 	guard.DescribeStream(ctx, hosted.Subscriber{Durable: p.name, Service: t.Service, ID: p.sub.ID})
-	if err := stream.Send(&perdurepb.SubscribeResponse{Opened: opened}); err != nil {
-		p.end(stream.Context(), err)
+	if err := p.stream.Send(&perdurepb.SubscribeResponse{Opened: opened}); err != nil {
+		p.end(p.stream.Context(), err)
 		return err
 	}
 	if p.await != nil {
 		msg.Process.Spawn(p.await)
 	}
-	msg.Process.SpawnThen(p.out.End, func() error { return p.receive(ctx) })
-	err = streaming.Converse(ctx, msg.Process.Spawn, p.out, p.liveness, p.send, func() error {
-		if !meter.Of(stream.Context()).Left() {
-			return nil // the client has something to read
-		}
-		return stream.Send(&perdurepb.SubscribeResponse{Heartbeat: true})
-	})
-	cancel(err)
-	p.end(stream.Context(), err) // at once, because route.StreamEnd may take time
-	return t.StreamEnd(stream.Context(), err)
+	streaming.AllowRest(&msg.pulses, p.out, p.liveness, p.sharedHeartbeat)
+	p.listen(ctx)
+	return nil
+}
+
+// close undoes as much as begin has done.
+func (p *subscribeStream) close() {
+	if p.attached {
+		p.detach()
+	}
+	if p.release != nil {
+		p.release()
+	}
 }
 
 // ended ends the stream because the subscription is over. It runs in a turn of the
@@ -156,17 +174,21 @@ func (p *subscribeStream) detach() {
 }
 
 // receive passes the client's frames to the group's loop, and returns why the stream
-// ends.
+// ends. It returns nil if the receiver sleeps.
 func (p *subscribeStream) receive(ctx context.Context) error {
 	for {
 		m, err := p.stream.Recv()
 		if err != nil && !errors.Is(err, io.EOF) {
 			return fault.OfReceive(err)
 		}
-		p.liveness.Beat()
+		pulse := pulseOf(m)
+		p.liveness.Heard(ctx, pulse)
 		p.heard.Store(true)
 		if err != nil || m.GetClose() {
 			return p.finish(ctx, m.GetBegun())
+		}
+		if pulse != 0 && p.sleep(ctx) {
+			return nil
 		}
 		if err := p.take(ctx, m); err != nil {
 			return err

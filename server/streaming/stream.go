@@ -7,10 +7,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	perdurepb "github.com/perdure/perdure/api/perdure/v1"
-	"github.com/perdure/perdure/internal/lean"
-	"github.com/perdure/perdure/server/fault"
-	"github.com/perdure/perdure/server/process"
+	"github.com/perdure/perdure/internal/rest"
 )
 
 // Outbox is the queue of one stream's outgoing items. The stream's window bounds the
@@ -20,18 +17,18 @@ type Outbox[T any] struct {
 	mu    sync.Mutex
 	items []T
 	err   error // why the stream ends, once
-	wake  process.Signal
+	wake  *rest.Alarm
 }
 
 // NewOutbox returns an empty outbox.
-func NewOutbox[T any]() *Outbox[T] { return &Outbox[T]{wake: process.NewSignal()} }
+func NewOutbox[T any]() *Outbox[T] { return &Outbox[T]{wake: rest.NewAlarm()} }
 
 // Put adds an item.
 func (o *Outbox[T]) Put(item T) {
 	o.mu.Lock()
 	o.items = append(o.items, item)
 	o.mu.Unlock()
-	o.wake.Send()
+	o.wake.Wake()
 }
 
 // End makes the stream end with err, after the waiting items were sent. Only the first
@@ -42,13 +39,13 @@ func (o *Outbox[T]) End(err error) {
 		o.err = err
 	}
 	o.mu.Unlock()
-	o.wake.Send()
+	o.wake.Wake()
 }
 
 // Wait returns when Take may have something new, or when ctx ends.
 func (o *Outbox[T]) Wait(ctx context.Context) error {
 	select {
-	case <-o.wake:
+	case <-o.wake.C:
 		return nil
 	case <-ctx.Done():
 		return context.Cause(ctx)
@@ -62,6 +59,15 @@ func (o *Outbox[T]) Take(dst []T) ([]T, error) {
 	defer o.mu.Unlock()
 	dst, o.items = o.items, dst[:0]
 	return dst, o.err
+}
+
+// shrink frees the memory of an empty outbox.
+func (o *Outbox[T]) shrink() {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	if len(o.items) == 0 {
+		o.items = nil
+	}
 }
 
 // Window bounds the answers that a stream owes its client: those that are not known
@@ -95,6 +101,8 @@ type Liveness struct {
 	held               atomic.Bool  // the receiving goroutine waits for this server
 	full               atomic.Bool  // the receiving goroutine waits for answers to be sent
 	sending            atomic.Int64 // start of the current send, in nanoseconds after began; 0 if none
+	timer              *time.Timer  // makes Converse look at the silence
+	resting            *resting     // nil if the stream never rests
 }
 
 // NewLiveness begins to measure the silence of a client.
@@ -164,79 +172,4 @@ func (p *Liveness) send(f func() error) error {
 		p.sending.Store(0)
 	}
 	return err
-}
-
-// Converse sends the items of the outbox until the stream ends: with the error that was
-// given to end, with that of ctx, or because the client was silent for too long. send
-// gets all waiting items; idle sends a heartbeat. The sending half runs on its own
-// goroutine, which spawn starts, because it blocks while the client does not read. That
-// goroutine ends at the latest when the stream does.
-func Converse[T any](ctx context.Context, spawn func(func()), o *Outbox[T], p *Liveness, send func([]T) error, idle func() error) error {
-	ctx, cancel := context.WithCancel(ctx)
-	defer cancel()
-	sent := make(chan error, 1)
-	spawn(func() {
-		err := fault.ErrPanicked
-		defer func() { sent <- err }()
-		err = transmit(ctx, o, p, send, idle)
-	})
-	timer := time.NewTimer(p.Timeout)
-	defer timer.Stop()
-	for {
-		select {
-		case err := <-sent:
-			return err
-		case <-ctx.Done():
-			return context.Cause(ctx)
-		case <-timer.C:
-			silent := p.silence()
-			if silent >= p.Timeout {
-				return fault.Newf(perdurepb.Reason_REASON_CLIENT_TIMEOUT, "nothing came from the client for %v; reconnect", p.Timeout)
-			}
-			timer.Reset(p.Timeout - silent)
-		}
-	}
-}
-
-// transmit is the sending half of Converse. It waits for a single channel: a select with a timer
-// would put that timer into the runtime's heap, and take it out again, for each message.
-func transmit[T any](ctx context.Context, o *Outbox[T], p *Liveness, send func([]T) error, idle func() error) error {
-	defer context.AfterFunc(ctx, o.wake.Send)()
-	var due atomic.Bool
-	beat := time.AfterFunc(p.Heartbeat, func() {
-		due.Store(true)
-		o.wake.Send()
-	})
-	defer beat.Stop()
-	var items []T
-	cork, quiet := lean.CorkOf(ctx), true
-	for {
-		<-o.wake
-		if ctx.Err() != nil {
-			return context.Cause(ctx)
-		}
-		var end error
-		if items, end = o.Take(items); len(items) > 0 {
-			if quiet = false; len(items) > 1 {
-				cork.Hold()
-			}
-			err := p.send(func() error { return send(items) })
-			if cork.Flush(); err != nil {
-				return err
-			}
-		}
-		if end != nil {
-			return end
-		}
-		if !due.Swap(false) {
-			continue
-		}
-		beat.Reset(p.Heartbeat)
-		if quiet {
-			if err := p.send(idle); err != nil {
-				return err
-			}
-		}
-		quiet = true
-	}
 }

@@ -205,9 +205,11 @@ func (m *SubscribeResponse) appendHead(b []byte) ([]byte, error) {
 		}
 	}
 	if m.Steered != nil {
-		return appendMessage(b, 6, m.Steered)
+		if b, err = appendMessage(b, 6, m.Steered); err != nil {
+			return nil, err
+		}
 	}
-	return b, nil
+	return appendBool(b, 7, m.Rests), nil
 }
 
 func (m *BrowseResponse) appendHead(b []byte) ([]byte, error) {
@@ -298,6 +300,8 @@ func (m *SubscribeResponse) decode(b []byte) bool {
 		case 6<<3 | 2:
 			m.Steered = new(Steered)
 			part = m.Steered
+		case 7 << 3:
+			m.Rests = protowire.DecodeBool(f.varint)
 		case batchTag:
 			m.Batch = f.bytes
 		default:

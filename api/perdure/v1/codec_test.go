@@ -32,6 +32,7 @@ func frames() []proto.Message {
 		&perdurepb.SubscribeResponse{},
 		&perdurepb.SubscribeResponse{Opened: &perdurepb.SubscribeOpened{Subscription: 9, Durable: "audit", Kind: perdurepb.Kind_KIND_SHARED, Created: true}},
 		&perdurepb.SubscribeResponse{Heartbeat: true},
+		&perdurepb.SubscribeResponse{Heartbeat: true, Rests: true},
 		&perdurepb.SubscribeResponse{Settled: &perdurepb.Settled{Token: 5, Error: &perdurepb.Error{Reason: perdurepb.Reason_REASON_NOT_OWNER}}},
 		&perdurepb.SubscribeResponse{Error: &perdurepb.Error{Message: "x", Leader: &perdurepb.Leader{Server: "s1"}}, Batch: []byte{1}},
 		&perdurepb.SubscribeResponse{

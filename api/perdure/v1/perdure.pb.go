@@ -2362,14 +2362,17 @@ func (x *PublishOutcome) GetUnwanted() []byte {
 
 // SubscribeRequest: exactly one of open, settle, credit, heartbeat, close.
 type SubscribeRequest struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Open          *SubscribeOpen         `protobuf:"bytes,1,opt,name=open,proto3" json:"open,omitempty"`
-	Settle        *Settle                `protobuf:"bytes,2,opt,name=settle,proto3" json:"settle,omitempty"`
-	Credit        *Credit                `protobuf:"bytes,3,opt,name=credit,proto3" json:"credit,omitempty"`
-	Heartbeat     bool                   `protobuf:"varint,4,opt,name=heartbeat,proto3" json:"heartbeat,omitempty"`
-	Close         bool                   `protobuf:"varint,5,opt,name=close,proto3" json:"close,omitempty"` // take back all unacknowledged messages now
-	Begun         *Begun                 `protobuf:"bytes,6,opt,name=begun,proto3" json:"begun,omitempty"`  // with close. Without it, the program may have begun every message
-	Steer         *Steer                 `protobuf:"bytes,7,opt,name=steer,proto3" json:"steer,omitempty"`  // only if SubscribeOpened.steers is set. It takes effect after settle, and before credit
+	state     protoimpl.MessageState `protogen:"open.v1"`
+	Open      *SubscribeOpen         `protobuf:"bytes,1,opt,name=open,proto3" json:"open,omitempty"`
+	Settle    *Settle                `protobuf:"bytes,2,opt,name=settle,proto3" json:"settle,omitempty"`
+	Credit    *Credit                `protobuf:"bytes,3,opt,name=credit,proto3" json:"credit,omitempty"`
+	Heartbeat bool                   `protobuf:"varint,4,opt,name=heartbeat,proto3" json:"heartbeat,omitempty"`
+	Close     bool                   `protobuf:"varint,5,opt,name=close,proto3" json:"close,omitempty"` // take back all unacknowledged messages now
+	Begun     *Begun                 `protobuf:"bytes,6,opt,name=begun,proto3" json:"begun,omitempty"`  // with close. Without it, the program may have begun every message
+	Steer     *Steer                 `protobuf:"bytes,7,opt,name=steer,proto3" json:"steer,omitempty"`  // only if SubscribeOpened.steers is set. It takes effect after settle, and before credit
+	// With heartbeat alone, and only if SubscribeOpened.shares_heartbeats is set: a random number, always the same on one stream.
+	// Until its next frame, this stream lives on the heartbeats with that number on any stream of the connection.
+	Pulse         uint64 `protobuf:"fixed64,8,opt,name=pulse,proto3" json:"pulse,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2451,6 +2454,13 @@ func (x *SubscribeRequest) GetSteer() *Steer {
 		return x.Steer
 	}
 	return nil
+}
+
+func (x *SubscribeRequest) GetPulse() uint64 {
+	if x != nil {
+		return x.Pulse
+	}
+	return 0
 }
 
 // Steer changes the limits of a subscriber, or asks for one message. The server answers each one with Steered.
@@ -5035,6 +5045,7 @@ type SubscribeResponse struct {
 	Error         *Error                 `protobuf:"bytes,4,opt,name=error,proto3" json:"error,omitempty"`
 	Delivery      *Delivery              `protobuf:"bytes,5,opt,name=delivery,proto3" json:"delivery,omitempty"`
 	Steered       *Steered               `protobuf:"bytes,6,opt,name=steered,proto3" json:"steered,omitempty"`
+	Rests         bool                   `protobuf:"varint,7,opt,name=rests,proto3" json:"rests,omitempty"` // with heartbeat: as SubscribeRequest.pulse, for the server's heartbeats. Only after the client has sent that
 	Batch         []byte                 `protobuf:"bytes,15,opt,name=batch,proto3" json:"batch,omitempty"` // of delivery
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -5112,6 +5123,13 @@ func (x *SubscribeResponse) GetSteered() *Steered {
 	return nil
 }
 
+func (x *SubscribeResponse) GetRests() bool {
+	if x != nil {
+		return x.Rests
+	}
+	return false
+}
+
 func (x *SubscribeResponse) GetBatch() []byte {
 	if x != nil {
 		return x.Batch
@@ -5136,19 +5154,20 @@ type SubscribeOpened struct {
 	NoLocal        bool                   `protobuf:"varint,40,opt,name=no_local,json=noLocal,proto3" json:"no_local,omitempty"` // as asked for
 	Lineage        uint64                 `protobuf:"fixed64,13,opt,name=lineage,proto3" json:"lineage,omitempty"`               // of the durable, never 0. While it is the same, an id names the same message.
 	// Do not acknowledge deliveries of another lineage.
-	LastingLineage uint64   `protobuf:"fixed64,14,opt,name=lasting_lineage,json=lastingLineage,proto3" json:"lasting_lineage,omitempty"` // as lineage, but it also stays when the store moves to another storage class
-	WaitsSince     int64    `protobuf:"varint,21,opt,name=waits_since,json=waitsSince,proto3" json:"waits_since,omitempty"`              // not 0: the subscriber waits for its turn
-	Token          uint64   `protobuf:"varint,22,opt,name=token,proto3" json:"token,omitempty"`                                          // of the group, if the subscriber is in one and does not wait
-	Rejects        bool     `protobuf:"varint,30,opt,name=rejects,proto3" json:"rejects,omitempty"`                                      // Settle.rejects is known to all servers of the cluster
-	FromId         uint64   `protobuf:"varint,20,opt,name=from_id,json=fromId,proto3" json:"from_id,omitempty"`                          // with created and SubscribeOpen.from: the first message that the durable may get
-	Resumed        bool     `protobuf:"varint,23,opt,name=resumed,proto3" json:"resumed,omitempty"`                                      // the server took Holder.held. The credit is 0: send the open settlements, and then grant it
-	Steers         bool     `protobuf:"varint,60,opt,name=steers,proto3" json:"steers,omitempty"`                                        // the server knows Steer and SubscribeOpen.idle
-	ClusterId      uint64   `protobuf:"varint,61,opt,name=cluster_id,json=clusterId,proto3" json:"cluster_id,omitempty"`                 // with steers. Only streams with the same one have the same leader
-	Kept           uint64   `protobuf:"varint,24,opt,name=kept,proto3" json:"kept,omitempty"`                                            // with resumed: how many of these messages the subscriber holds now
-	Warnings       []string `protobuf:"bytes,50,rep,name=warnings,proto3" json:"warnings,omitempty"`                                     // about SubscribeOpen.matcher, such as a pattern that no published subject matches
-	Rules          string   `protobuf:"bytes,51,opt,name=rules,proto3" json:"rules,omitempty"`                                           // as in DurableInfo
-	unknownFields  protoimpl.UnknownFields
-	sizeCache      protoimpl.SizeCache
+	LastingLineage   uint64   `protobuf:"fixed64,14,opt,name=lasting_lineage,json=lastingLineage,proto3" json:"lasting_lineage,omitempty"`      // as lineage, but it also stays when the store moves to another storage class
+	WaitsSince       int64    `protobuf:"varint,21,opt,name=waits_since,json=waitsSince,proto3" json:"waits_since,omitempty"`                   // not 0: the subscriber waits for its turn
+	Token            uint64   `protobuf:"varint,22,opt,name=token,proto3" json:"token,omitempty"`                                               // of the group, if the subscriber is in one and does not wait
+	Rejects          bool     `protobuf:"varint,30,opt,name=rejects,proto3" json:"rejects,omitempty"`                                           // Settle.rejects is known to all servers of the cluster
+	FromId           uint64   `protobuf:"varint,20,opt,name=from_id,json=fromId,proto3" json:"from_id,omitempty"`                               // with created and SubscribeOpen.from: the first message that the durable may get
+	Resumed          bool     `protobuf:"varint,23,opt,name=resumed,proto3" json:"resumed,omitempty"`                                           // the server took Holder.held. The credit is 0: send the open settlements, and then grant it
+	Steers           bool     `protobuf:"varint,60,opt,name=steers,proto3" json:"steers,omitempty"`                                             // the server knows Steer and SubscribeOpen.idle
+	SharesHeartbeats bool     `protobuf:"varint,62,opt,name=shares_heartbeats,json=sharesHeartbeats,proto3" json:"shares_heartbeats,omitempty"` // the server knows SubscribeRequest.pulse
+	ClusterId        uint64   `protobuf:"varint,61,opt,name=cluster_id,json=clusterId,proto3" json:"cluster_id,omitempty"`                      // with steers. Only streams with the same one have the same leader
+	Kept             uint64   `protobuf:"varint,24,opt,name=kept,proto3" json:"kept,omitempty"`                                                 // with resumed: how many of these messages the subscriber holds now
+	Warnings         []string `protobuf:"bytes,50,rep,name=warnings,proto3" json:"warnings,omitempty"`                                          // about SubscribeOpen.matcher, such as a pattern that no published subject matches
+	Rules            string   `protobuf:"bytes,51,opt,name=rules,proto3" json:"rules,omitempty"`                                                // as in DurableInfo
+	unknownFields    protoimpl.UnknownFields
+	sizeCache        protoimpl.SizeCache
 }
 
 func (x *SubscribeOpened) Reset() {
@@ -5324,6 +5343,13 @@ func (x *SubscribeOpened) GetResumed() bool {
 func (x *SubscribeOpened) GetSteers() bool {
 	if x != nil {
 		return x.Steers
+	}
+	return false
+}
+
+func (x *SubscribeOpened) GetSharesHeartbeats() bool {
+	if x != nil {
+		return x.SharesHeartbeats
 	}
 	return false
 }
@@ -19191,7 +19217,7 @@ const file_api_perdure_v1_perdure_proto_rawDesc = "" +
 	"\x06missed\x18\t \x01(\x04R\x06missed\x12\x16\n" +
 	"\x06stores\x18\n" +
 	" \x03(\tR\x06stores\x12\x1a\n" +
-	"\bunwanted\x18\v \x01(\fR\bunwanted\"\x9f\x02\n" +
+	"\bunwanted\x18\v \x01(\fR\bunwanted\"\xb5\x02\n" +
 	"\x10SubscribeRequest\x12-\n" +
 	"\x04open\x18\x01 \x01(\v2\x19.perdure.v1.SubscribeOpenR\x04open\x12*\n" +
 	"\x06settle\x18\x02 \x01(\v2\x12.perdure.v1.SettleR\x06settle\x12*\n" +
@@ -19199,7 +19225,8 @@ const file_api_perdure_v1_perdure_proto_rawDesc = "" +
 	"\theartbeat\x18\x04 \x01(\bR\theartbeat\x12\x14\n" +
 	"\x05close\x18\x05 \x01(\bR\x05close\x12'\n" +
 	"\x05begun\x18\x06 \x01(\v2\x11.perdure.v1.BegunR\x05begun\x12'\n" +
-	"\x05steer\x18\a \x01(\v2\x11.perdure.v1.SteerR\x05steer\"p\n" +
+	"\x05steer\x18\a \x01(\v2\x11.perdure.v1.SteerR\x05steer\x12\x14\n" +
+	"\x05pulse\x18\b \x01(\x06R\x05pulse\"p\n" +
 	"\x05Steer\x12\x14\n" +
 	"\x05token\x18\x01 \x01(\x04R\x05token\x12\x14\n" +
 	"\x05shift\x18\x02 \x01(\x03R\x05shift\x12\x10\n" +
@@ -19427,7 +19454,7 @@ const file_api_perdure_v1_perdure_proto_rawDesc = "" +
 	"\bmessages\x18\x01 \x01(\x04R\bmessages\x12\x14\n" +
 	"\x05bytes\x18\x02 \x01(\x04R\x05bytes\x12\x14\n" +
 	"\x05burst\x18\x03 \x01(\rR\x05burst\x12/\n" +
-	"\x13nonpersistent_bytes\x18( \x01(\x04R\x12nonpersistentBytes\"\xb5\x02\n" +
+	"\x13nonpersistent_bytes\x18( \x01(\x04R\x12nonpersistentBytes\"\xcb\x02\n" +
 	"\x11SubscribeResponse\x123\n" +
 	"\x06opened\x18\x01 \x01(\v2\x1b.perdure.v1.SubscribeOpenedR\x06opened\x12-\n" +
 	"\asettled\x18\x02 \x01(\v2\x13.perdure.v1.SettledR\asettled\x12\x1c\n" +
@@ -19435,7 +19462,8 @@ const file_api_perdure_v1_perdure_proto_rawDesc = "" +
 	"\x05error\x18\x04 \x01(\v2\x11.perdure.v1.ErrorR\x05error\x120\n" +
 	"\bdelivery\x18\x05 \x01(\v2\x14.perdure.v1.DeliveryR\bdelivery\x12-\n" +
 	"\asteered\x18\x06 \x01(\v2\x13.perdure.v1.SteeredR\asteered\x12\x14\n" +
-	"\x05batch\x18\x0f \x01(\fR\x05batch\"\xdf\x05\n" +
+	"\x05rests\x18\a \x01(\bR\x05rests\x12\x14\n" +
+	"\x05batch\x18\x0f \x01(\fR\x05batch\"\x8c\x06\n" +
 	"\x0fSubscribeOpened\x12\"\n" +
 	"\fsubscription\x18\x01 \x01(\x04R\fsubscription\x12\x1d\n" +
 	"\n" +
@@ -19461,7 +19489,8 @@ const file_api_perdure_v1_perdure_proto_rawDesc = "" +
 	"\arejects\x18\x1e \x01(\bR\arejects\x12\x17\n" +
 	"\afrom_id\x18\x14 \x01(\x04R\x06fromId\x12\x18\n" +
 	"\aresumed\x18\x17 \x01(\bR\aresumed\x12\x16\n" +
-	"\x06steers\x18< \x01(\bR\x06steers\x12\x1d\n" +
+	"\x06steers\x18< \x01(\bR\x06steers\x12+\n" +
+	"\x11shares_heartbeats\x18> \x01(\bR\x10sharesHeartbeats\x12\x1d\n" +
 	"\n" +
 	"cluster_id\x18= \x01(\x04R\tclusterId\x12\x12\n" +
 	"\x04kept\x18\x18 \x01(\x04R\x04kept\x12\x1a\n" +

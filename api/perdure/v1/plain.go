@@ -90,7 +90,7 @@ func (o *PublishOutcome) decodePlain(b []byte) bool {
 
 // appendPlain leaves the batch out.
 func (m *SubscribeResponse) appendPlain(b []byte) ([]byte, bool) {
-	if m.Opened != nil || m.Heartbeat || m.Error != nil || m.Steered != nil {
+	if m.Opened != nil || m.Heartbeat || m.Rests || m.Error != nil || m.Steered != nil {
 		return nil, false
 	}
 	if s, from := m.Settled, len(b); s != nil {
@@ -171,7 +171,7 @@ func (d *Delivery) decodePlain(b []byte, room []uint64) bool {
 }
 
 func (m *SubscribeRequest) appendPlain(b []byte) ([]byte, bool) {
-	if m.Open != nil || m.Heartbeat || m.Close || m.Begun != nil || m.Steer != nil || len(m.unknownFields) > 0 {
+	if m.Open != nil || m.Heartbeat || m.Pulse != 0 || m.Close || m.Begun != nil || m.Steer != nil || len(m.unknownFields) > 0 {
 		return nil, false
 	}
 	if s, from := m.Settle, len(b); s != nil {

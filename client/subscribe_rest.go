@@ -1,0 +1,125 @@
+package client
+
+import (
+	"context"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/perdure/perdure/internal/lean"
+	"github.com/perdure/perdure/internal/rest"
+)
+
+// A subscription rests while it has no message, and the server owes it nothing. It then has no goroutine and no running timer, and
+// shares its heartbeats: see [rest.Pulse]. Any frame but a heartbeat, in either direction, ends the rest.
+//
+// For example, a program has 1,000 subscriptions, and one gets a message. That one sends its own heartbeats until the server has
+// confirmed the acknowledgement. The other 999 notice nothing.
+
+// pulsePath names the streams that share their fate: they have the same connections, and the same leader.
+type pulsePath struct {
+	connection        any
+	address, endpoint string
+}
+
+// joinPulse lets a new stream rest, if its server and its path allow that. A stream that waits for a direct path must keep looking for it.
+func (l *subscribeLink) joinPulse() {
+	l.idler = lean.IdlerOf(l.stream.Context())
+	connection := l.idler.Direct()
+	if !l.opened.SharesHeartbeats || connection == nil || l.path.Load().relayed() && l.router.mayDial(l.address) {
+		return
+	}
+	times := rest.Times{Interval: beat(l.opened.HeartbeatMs), Overdue: l.doubt.idle, Timeout: l.silence}
+	l.share.Store(l.router.pulses.Join(pulsePath{connection, l.address, l.endpoint}, times, l))
+	if l.share.Load().Worthwhile() {
+		l.router.trail.Store(&trail{l.endpoint, l.address, time.Now()})
+	}
+}
+
+// trail says where one of many subscriptions has just found its leader. The next ones try that server first, which saves half of their calls.
+type trail struct {
+	endpoint, address string
+	found             time.Time
+}
+
+// trailLasts is how long they do that.
+const trailLasts = time.Second
+
+// followTrail gives a search without a hint the server of a fresh trail.
+func (s *seeking) followTrail() {
+	t := s.router.trail.Load()
+	if t != nil && s.hint == "" && t.endpoint == s.endpoint && t.address != s.avoid && time.Since(t.found) < trailLasts {
+		s.hint = t.address
+	}
+}
+
+// Carry implements [rest.Stream].
+func (l *subscribeLink) Carry() { l.wake.Wake() }
+
+// Overdue implements [rest.Stream].
+func (l *subscribeLink) Overdue() { l.doubt.timer.Reset(0) }
+
+// Lost implements [rest.Stream].
+func (l *subscribeLink) Lost(why error) {
+	if why == nil {
+		l.timeOut()
+	} else {
+		rest.Spread(l.silence, func() { l.cancel(why) })
+	}
+}
+
+// rest makes the sender quiet if its ticks have nothing to do, and otherwise ends that. It reports whether the sender is quiet.
+func (s *Subscription) rest(l *subscribeLink) bool {
+	share := l.share.Load()
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	waits := slices.ContainsFunc(s.mu.queue, func(c *chunk) bool { return c.next < c.count })
+	idle := s.mu.err == nil && l.lost == nil && l.owed.IsZero() && s.drained() && !waits
+	s.mu.busy = s.mu.busy && !idle
+	quiet := idle && share.Worthwhile()
+	if quiet && !share.Quiet() && s.mu.waiting > 0 {
+		s.arrived.nudge() // the receiver of a gateway may sleep now
+	}
+	share.SetQuiet(quiet)
+	return quiet
+}
+
+// dismiss reports whether a receiver that has found no message may sleep: see [rest.WithAlarm]. It still counts as
+// waiting. The caller holds the lock, and has called beginWait.
+func (s *Subscription) dismiss(ctx context.Context) bool {
+	if s.mu.link == nil || !s.mu.link.share.Load().Quiet() {
+		return false
+	}
+	alarm := rest.AlarmOf(ctx)
+	if alarm == nil {
+		return false
+	}
+	if s.mu.sleeper != nil {
+		s.mu.waiting--
+	}
+	s.mu.sleeper = alarm
+	return true
+}
+
+// wakeSleeper wakes such a receiver. The caller holds the lock.
+func (s *Subscription) wakeSleeper() {
+	if alarm := s.mu.sleeper; alarm != nil {
+		s.mu.sleeper = nil
+		s.mu.waiting--
+		alarm.Wake()
+	}
+}
+
+// rampToResume returns the ramp on which the subscription waits before it looks for its next stream. It returns nil if the subscription
+// has work, or if waiting could cost it its turn, its durable, or its retry duration.
+func (s *Subscription) rampToResume() *rest.Ramp {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	works := s.mu.busy || !s.drained() || s.mu.steer.askers > 0 || s.mu.err != nil
+	hasTurn := kindOf(s.mu.opened.Kind) != KindShared || s.cfg.standby || s.cfg.grouped
+	expires := strings.Contains(s.mu.opened.Rules, `"durable_ttl"`)
+	if works || hasTurn || expires || s.cfg.retry != RetryForever {
+		return nil
+	}
+	return s.ramp
+}
