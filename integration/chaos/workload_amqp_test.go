@@ -40,6 +40,7 @@ var overAMQP = workload{
 		r.sources("amqp-guest", 1, atDoors(b.useTemporary))
 		r.sources("amqp-deleter", 1, atDoors(deleteIfEmpty))
 		r.sources("amqp-overfiller", 1, atDoors(overfill))
+		r.sources("amqp-crowd", 1, atDoors(wakeCrowd))
 		return checks{drained: b.drained, audit: b.audit, final: b.final}
 	},
 }
