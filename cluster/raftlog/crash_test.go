@@ -51,6 +51,9 @@ func (f steady) ReuseForWrite(oldname, newname string, category vfs.DiskWriteCat
 	return f.OpenReadWrite(newname, category)
 }
 
+// Link has the same fault. Pebble copies the file instead.
+func (steady) Link(_, _ string) error { return errors.ErrUnsupported }
+
 func (r *recorder) String() string { return "crash recorder" }
 
 func (r *recorder) MaybeError(op errorfs.Op) error {
@@ -219,9 +222,6 @@ func crashEverywhere(t *testing.T, journal bool) {
 			o := crashOptions(t, test.mode, nil)
 			o.inPebble, o.allBeside = !journal, test.beside
 			o.allIngested = test.beside && test.percent == 50
-			if o.allIngested {
-				steps = 40 // each checkpoint has many points
-			}
 			points, p := crashRun(t, o, 1, steps, test.percent)
 			if len(points) < 60 {
 				t.Fatalf("only %d crash points", len(points))
