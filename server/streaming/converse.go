@@ -76,11 +76,17 @@ func (t *transmitter[T]) start(spawn func(func())) {
 	case t.over.Load():
 	case o.err == nil || len(o.items) > 0:
 		spawn(t.run)
-	case t.liveness.resting.shared().Covered() && fault.Of(o.err).Reason == perdurepb.Reason_REASON_NOT_LEADER:
+	case t.liveness.resting.shared().Covered() && endsAllStreams(o.err):
 		rest.Spread(t.liveness.Timeout, func() { t.ended <- o.err }) // it never changes again
 	default:
 		t.ended <- o.err
 	}
+}
+
+// endsAllStreams reports whether all streams of a cluster get this error at once: its leader has changed, or this server is unfit.
+func endsAllStreams(err error) bool {
+	reason := fault.Of(err).Reason
+	return reason == perdurepb.Reason_REASON_NOT_LEADER || reason == perdurepb.Reason_REASON_NO_LEADER
 }
 
 func (t *transmitter[T]) stop() {
