@@ -1,5 +1,7 @@
 package store
 
+import "github.com/perdure/perdure/durable"
+
 // partBytes says about how many bytes each part of a state takes.
 type partBytes struct{ batch, run, publishKey, tableKey, durable uint64 }
 
@@ -16,13 +18,28 @@ func (v Store) Footprint() uint64 { return v.weigh(liveBytes) }
 // LoadPeak estimates the further memory that the store takes at the end of its load. One checkpoint then has all its pages.
 func (v Store) LoadPeak() uint64 { return v.weigh(checkpointedBytes) }
 
-// StagedPeak is [Store.LoadPeak] for the load that is under way.
+// StagedPeak is [Store.LoadPeak] for the load that is under way. The bytes of a calendar depend much on its times, so it
+// encodes these pages, as the checkpoint will.
 func (m *Machine) StagedPeak() (bytes uint64) {
-	if g := m.loads.staged; g != nil {
-		for _, s := range g.state.stores {
-			bytes += Store{s}.LoadPeak()
-		}
+	const listed = 200 // for each page, the checkpoint lists the new key, and the staged one
+	g := m.loads.staged
+	if g == nil {
+		return 0
 	}
+	g.state.sources(func(_ byte, _ uint64, _ *durable.Tracker, s durable.Source) {
+		p, ok := s.(paged)
+		if !ok {
+			return
+		}
+		_, shares := s.(durable.Sharer)
+		p.Pages(func(page uint64) {
+			bytes += listed
+			if !shares {
+				m.buf, _ = s.AppendPage(m.buf[:0], page)
+				bytes += uint64(len(m.buf))
+			}
+		})
+	})
 	return bytes
 }
 

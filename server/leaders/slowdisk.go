@@ -153,6 +153,7 @@ func (mv *Mover) DiskProblems() (problems []string) {
 }
 
 func (mv *Mover) slowText(mode realm.Durability, took time.Duration) string {
-	return fmt.Sprintf("the disk of server %s is much slower than the others: most of its last syncs took over %v, so it avoids leading %s clusters; check or replace that disk",
+	return fmt.Sprintf("the disk of server %s is much slower than the others: most of its last syncs took over %v, "+
+		"so it avoids leading %s clusters; check or replace that disk",
 		mv.Process.Name, took, mode)
 }

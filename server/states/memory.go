@@ -43,7 +43,7 @@ func (l *loading) checkPeak(ctx context.Context) error {
 	if err := l.t.Do(ctx, func(svc *service.Service) { peak = svc.StagedPeak() }); err != nil {
 		return err
 	}
-	room := guard.Room()
+	room := guard.RoomForPeak()
 	if peak <= room {
 		return nil
 	}

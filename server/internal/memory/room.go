@@ -9,11 +9,19 @@ import "math"
 const leastRoom = 2
 
 // Room returns how many bytes copies may take now.
-func (g *Guard) Room() uint64 {
+func (g *Guard) Room() uint64 { return g.roomBelow(begins[Spent]) }
+
+// RoomForPeak is Room for memory whose size is known, and which is free again after one write to the disk.
+func (g *Guard) RoomForPeak() uint64 {
+	const ceiling = 80 // percent
+	return g.roomBelow(ceiling)
+}
+
+func (g *Guard) roomBelow(percent uint64) uint64 {
 	if !g.enforces.Load() {
 		return math.MaxUint64
 	}
-	ceiling := g.Limit.percent(begins[Spent])
+	ceiling := g.Limit.percent(percent)
 	return max(ceiling-min(ceiling, g.Heap.Measure().Live), g.Limit.percent(leastRoom))
 }
 
