@@ -58,7 +58,7 @@ func fillBodies(r *backlogRun) error {
 
 // fillPlain gives each message its own batch, as slow publishers do. The messages of one batch would share their memory.
 func fillPlain(r *backlogRun) error {
-	return r.commit(32, 2000, func(tx *perdure.Tx, _ int) { tx.PublishAlone("backlog", &message.Message{}) })
+	return r.commit(64, 250, func(tx *perdure.Tx, _ int) { tx.PublishAlone("backlog", &message.Message{}) })
 }
 
 func fillDelays(r *backlogRun) error {

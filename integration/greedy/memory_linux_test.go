@@ -170,16 +170,22 @@ func (f *cappedFleet) check(err error) {
 	}
 }
 
-// command runs the program, and returns its output.
-func (f *cappedFleet) command(wantCode int, args ...string) string {
-	f.t.Helper()
+// run runs the program.
+func (f *cappedFleet) run(args ...string) (code int, output string) {
 	cmd := exec.CommandContext(f.ctx, f.program, append(args, "--connect", f.Connect(), "--timeout", "2m")...)
 	cmd.Env = []string{"XDG_CONFIG_HOME=" + f.t.TempDir()}
 	out, err := cmd.CombinedOutput()
-	if cmd.ProcessState.ExitCode() != wantCode {
-		f.t.Fatalf("perdure %s: %v, want the code %d: %s", args[0], err, wantCode, out)
+	return cmd.ProcessState.ExitCode(), fmt.Sprintf("%s(%v)", out, err)
+}
+
+// command is run for a known exit code.
+func (f *cappedFleet) command(wantCode int, args ...string) string {
+	f.t.Helper()
+	code, out := f.run(args...)
+	if code != wantCode {
+		f.t.Fatalf("perdure %s: want the code %d: %s", args[0], wantCode, out)
 	}
-	return string(out)
+	return out
 }
 
 // fetch returns the body of the answer to an HTTP request.
@@ -217,17 +223,18 @@ type backlogRun struct {
 	saved  uint64 // pending messages at the backup
 }
 
-// fillUntilWarning fails at a refusal. It stops above the threshold, so that the warning lasts when the buffers are free.
+// fillUntilWarning fails at a refusal. A server may pass the threshold only with its buffers, so the step fills until the warning lasts.
 func (r *backlogRun) fillUntilWarning() {
-	for !r.anyAbove(0.42) {
+	for !r.anyAbove(0.42) || !r.warns("status", "--check") || !r.warns("doctor") {
 		r.check(r.fill(r))
 	}
-	for _, args := range [][]string{{"status", "--check"}, {"doctor"}} {
-		out := strings.Join(strings.Fields(r.command(4, args...)), " ")
-		if !strings.Contains(out, "is short of memory") || !strings.Contains(out, "store "+r.store+" takes about") {
-			r.t.Errorf("perdure %s does not name the store: %s", args[0], out)
-		}
-	}
+}
+
+// warns reports whether a command names the memory and the store, and asks for attention.
+func (r *backlogRun) warns(args ...string) bool {
+	code, out := r.run(args...)
+	out = strings.Join(strings.Fields(out), " ")
+	return code == 4 && strings.Contains(out, "is short of memory") && strings.Contains(out, "store "+r.store+" takes about")
 }
 
 func (r *backlogRun) anyAbove(share float64) bool {
