@@ -101,6 +101,7 @@ func shutdownWarnings(status *client.Status, chosen []client.ServerStatus, save 
 			switch {
 			case slices.ContainsFunc(chosen, func(s client.ServerStatus) bool { return s.Name == svc.Server }):
 				stop++
+			case svc.State == "candidate" && c.Leader != "": // it is cut off
 			case svc.Running():
 				stay++
 			}

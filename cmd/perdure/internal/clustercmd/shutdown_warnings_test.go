@@ -41,3 +41,12 @@ func TestShutdownWarnings(t *testing.T) {
 		}
 	}
 }
+
+func TestShutdownDoesNotCountAServiceThatIsCutOff(t *testing.T) {
+	status := &client.Status{Clusters: []client.ClusterStatus{{Name: "main", Leader: "s1", Services: []client.ServiceStatus{
+		{Server: "s1", State: "leader"}, {Server: "s2", State: "follower"}, {Server: "s3", State: "candidate"},
+	}}}}
+	if got := shutdownWarnings(status, []client.ServerStatus{{Name: "s2"}}, false); len(got) != 1 {
+		t.Errorf("the warnings are %q", got)
+	}
+}

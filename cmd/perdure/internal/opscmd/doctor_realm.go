@@ -262,7 +262,8 @@ func (r *report) quorums(s *client.Status) {
 func (r *report) cluster(c *client.ClusterStatus) {
 	voters, running, on := c.Voters(), 0, map[string]string{}
 	for _, svc := range voters {
-		if svc.Running() {
+		cutOff := svc.State == "candidate" && c.Leader != ""
+		if svc.Running() && !cutOff {
 			running++
 		}
 		if other, ok := on[svc.Server]; ok {
