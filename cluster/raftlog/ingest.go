@@ -37,7 +37,9 @@ func (s *pebbleShelf) ingests(c *change) bool {
 	if c.edge == nil || c.record != nil || s.disk.reserve.says() != cluster.SpaceEnough {
 		return false
 	}
-	return o.allIngested || uint64(pageBytes(c.pages)) >= ingestMemTables*o.MemTableBytes
+	size := int64(pageBytes(c.pages))
+	huge := o.allIngested || size >= ingestMemTables*int64(o.MemTableBytes)
+	return huge && s.disk.reserve.free(2*size+o.SegmentBytes) // without hard links, Pebble copies the table
 }
 
 // applyHuge writes the pages of c and a batch with its other parts, in one step. No range deletion in the batch may cover a key that it sets.
@@ -48,10 +50,20 @@ func (s *pebbleShelf) applyHuge(b *pebble.Batch, c *change) error {
 	}
 	// The disk may have become full. A batch waits for room.
 	s.disk.opts.Logger.Warn("log engine: a large checkpoint passes through memory", slog.Any("err", errors.Join(err, s.removeIngestFile())))
-	if err := encodePages(b, c); err != nil {
+	whole := s.db.NewBatchWithSize(b.Len() + pageBytes(c.pages))
+	if err := errors.Join(whole.Apply(b, nil), encodePages(whole, c)); err != nil {
 		return err
 	}
-	return s.db.Apply(b, pebble.NoSync)
+	return errors.Join(s.db.Apply(whole, pebble.NoSync), whole.Close())
+}
+
+// Link implements vfs.FS. Some file systems without hard links deny the permission. Pebble would then not try a copy.
+func (d *disk) Link(from, to string) error {
+	err := d.FS.Link(from, to)
+	if oserror.IsPermission(err) {
+		return errors.ErrUnsupported
+	}
+	return err
 }
 
 func (s *pebbleShelf) ingestPath() string { return s.disk.PathJoin(s.disk.opts.Dir, ingestFile) }

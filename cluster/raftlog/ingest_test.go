@@ -10,8 +10,16 @@ import (
 )
 
 func TestHugeCheckpointIsIngested(t *testing.T) {
-	for _, mode := range []Mode{Sync, Async} {
+	for _, tt := range []struct {
+		mode   Mode
+		tables uint64
+	}{{Sync, 1}, {Async, 1}, {Sync, 0}} {
+		mode := tt.mode
 		r := newJournalRig(t, mode)
+		fs, path := r.engine.opts.FS, r.engine.journal.ingestPath()
+		if tt.tables == 0 { // the engine cannot write its table, and takes a batch
+			succeed(t, fs.MkdirAll(fs.PathJoin(path, "in the way"), 0o700))
+		}
 		var entries []*pb.Entry
 		for i := range uint64(100) {
 			entries = append(entries, data(i+1, 1, "entry"))
@@ -28,9 +36,10 @@ func TestHugeCheckpointIsIngested(t *testing.T) {
 		}
 		succeed(t, r.quiet.Checkpoint(huge))
 		SyncCheckpoints(r.quiet)
-		if n := r.engine.journal.db.Metrics().Ingest.Count; n != 1 {
+		if n := r.engine.journal.db.Metrics().Ingest.Count; n != tt.tables {
 			t.Errorf("%v: Pebble has ingested %d tables", mode, n)
 		}
+		succeed(t, fs.RemoveAll(path))
 		wantSoundFiles(t, r.engine)
 		r.reopen()
 		c, err := r.quiet.Capture()
