@@ -80,7 +80,7 @@ func (mv *Mover) leaveSlowDisk(ctx context.Context, mode realm.Durability) {
 	}
 	voters := slices.DeleteFunc(slices.Clone(mv.Services.All()), func(h *hosted.Service) bool {
 		c := v.ClusterByID(h.Cluster)
-		return c == nil || c.Durability != mode || !h.Running() || !c.Votes(h.Seat)
+		return c == nil || c.Durability != mode || !h.Running() || !c.Votes(h.Seat) || h.Yields(c)
 	})
 	asked := map[uint64]bool{}
 	for _, h := range voters {

@@ -83,10 +83,10 @@ func (t *transmitter[T]) start(spawn func(func())) {
 	}
 }
 
-// endsAllStreams reports whether all streams of a cluster get this error at once: its leader has changed, or this server is unfit.
+// endsAllStreams reports whether all streams of a cluster get this error at once: its leader has changed, or this server's disk hangs.
 func endsAllStreams(err error) bool {
 	reason := fault.Of(err).Reason
-	return reason == perdurepb.Reason_REASON_NOT_LEADER || reason == perdurepb.Reason_REASON_NO_LEADER
+	return reason == perdurepb.Reason_REASON_NOT_LEADER || reason == perdurepb.Reason_REASON_OUTCOME_UNKNOWN
 }
 
 func (t *transmitter[T]) stop() {

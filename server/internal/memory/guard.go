@@ -114,10 +114,11 @@ func (w *watch) collect() {
 }
 
 // measure returns the use. A collection counts all that was allocated while it ran, so a second one must confirm
-// the first refusal. A higher stage cannot wait for that.
+// the first refusal, and its extension to all stores. A greater leap cannot wait for that.
 func (w *watch) measure() heap.Use {
 	use := w.Heap.Measure()
-	if w.enforces.Load() && w.stage < Short && w.Limit.stage(w.stage, use.Live) == Short {
+	next := w.Limit.stage(w.stage, use.Live)
+	if w.enforces.Load() && (w.stage < Short && next == Short || w.stage == Short && next == Full) {
 		w.collect()
 		return w.Heap.Measure()
 	}

@@ -35,7 +35,7 @@ func ParseLimit(setting string) (Limit, error) {
 	}
 	n, err := realm.ParseSize(setting)
 	if err != nil || n < leastLimit {
-		return Limit{}, fmt.Errorf("%q is not a limit; give auto, off, or a size of at least %s", setting, realm.FormatSize(leastLimit))
+		return Limit{}, fmt.Errorf("%q is not a limit; give auto, off, or a size of at least %s, without a fraction", setting, realm.FormatSize(leastLimit))
 	}
 	return Limit{Bytes: uint64(n), Enforced: true}, nil
 }
