@@ -47,8 +47,9 @@ const (
 )
 
 // onlyParkedLetters matches the output of status --check if it names only the letters that this workload leaves waiting.
+// On a busy machine, the worker of parkTight falls behind. The checks of progress and of the drain cover that queue.
 var onlyParkedLetters = regexp.MustCompile(
-	`\(ATTENTION\)\n(  virtual host /: queue "park-\w+" has \S+ dead letters? (waiting for queue "park-full"|without a route);.*\n)+$`)
+	`\(ATTENTION\)\n(  virtual host /: queue "park-\w+" has \S+ dead letters? (waiting for queue "park-(full|tight)"|without a route);.*\n)+$`)
 
 type parkBook struct{ letters *ledger }
 
