@@ -361,9 +361,9 @@ func (r *backlogRun) wantSaved() {
 	}
 }
 
-// drainUntilRoom drains a third of the backlog.
+// drainUntilRoom drains a third of the backlog, and less of a very long one.
 func (r *backlogRun) drainUntilRoom() {
-	r.drain(r, int(r.pending()/3))
+	r.drain(r, int(min(r.pending()/3, 1_500_000)))
 	r.awaitRoom()
 }
 
