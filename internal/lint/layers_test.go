@@ -122,7 +122,7 @@ var layers = []layer{
 	{"server/messaging", part("internal/lean", "internal/rest",
 		"internal/alias", "cluster/raftlog", "durable", "durable/dispatch", "server/guard", "server/hosted", "server/meter", "server/peers", "server/process", "server/realmnode", "server/relay", "server/route", "server/spans", "server/streaming", "server/submit", "server/traces", "server/translate",
 		"server/access", "server/internal/virtual")},
-	{"server/report", part("internal/certs", "internal/heap", "internal/histogram", "internal/version", "server/datadir", "server/guard", "server/hosted", "server/link", "server/listeners", "server/messaging", "server/meter", "server/metrics", "server/peers", "server/process", "server/realmnode", "server/repair", "server/route", "server/states", "server/streaming", "server/transfer", "server/translate",
+	{"server/report", part("cluster/raftlog", "internal/certs", "internal/heap", "internal/histogram", "internal/version", "server/datadir", "server/guard", "server/hosted", "server/link", "server/listeners", "server/messaging", "server/meter", "server/metrics", "server/peers", "server/process", "server/realmnode", "server/repair", "server/route", "server/states", "server/streaming", "server/transfer", "server/translate",
 		"internal/standby", "server/internal/decay")},
 	{"server/realmedit", part("durable", "internal/passwords", "server/guard", "server/hosted", "server/peers", "server/process", "server/realmnode", "server/report", "server/transfer", "server/translate")},
 	{"server/admin", part("server/guard", "server/hosted", "server/leaders", "server/peers", "server/process", "server/realmnode", "server/relay",

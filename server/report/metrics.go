@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/perdure/perdure/cluster"
+	"github.com/perdure/perdure/cluster/raftlog"
 	"github.com/perdure/perdure/internal/certs"
 	"github.com/perdure/perdure/internal/version"
 	"github.com/perdure/perdure/realm"
@@ -34,8 +35,8 @@ func (rep *Reporter) collect(out *table.Scrape) {
 		rep.collectClusters(ctx, out, rep.Realm.View())
 		return
 	}
-	rep.collectEngines(out)
-	if v := rep.Realm.View(); v != nil {
+	rep.collectEngines(ctx, out)
+	if v := rep.Realm.View(); v != nil && ctx.Err() == nil {
 		rep.collectClusters(ctx, out, v)
 		rep.collectLinks(ctx, out)
 		rep.collectArrivals(ctx, out)
@@ -120,9 +121,34 @@ func (rep *Reporter) collectPeers(out *table.Scrape) {
 	}
 }
 
-func (rep *Reporter) collectEngines(out *table.Scrape) {
-	for mode, engine := range rep.Engines.Opened() {
-		m, name := engine.Metrics(), mode.String()
+// engineMetrics is what a scrape reads of an engine.
+type engineMetrics struct {
+	raftlog.Metrics
+	space cluster.Space
+}
+
+// measureEngines returns nil if ctx ends first. A hung write holds a lock of its engine some seconds before the server knows of it.
+// The scrapes of these seconds must not keep their places, or no later one could report the disk.
+func (rep *Reporter) measureEngines(ctx context.Context) map[realm.Durability]engineMetrics {
+	measured := make(chan map[realm.Durability]engineMetrics, 1)
+	go func() {
+		all := map[realm.Durability]engineMetrics{}
+		for mode, engine := range rep.Engines.Opened() {
+			all[mode] = engineMetrics{engine.Metrics(), engine.Space()}
+		}
+		measured <- all
+	}()
+	select {
+	case all := <-measured:
+		return all
+	case <-ctx.Done():
+		return nil
+	}
+}
+
+func (rep *Reporter) collectEngines(ctx context.Context, out *table.Scrape) {
+	for mode, m := range rep.measureEngines(ctx) {
+		name := mode.String()
 		out.Value(table.CacheBytes, float64(m.CacheBytes), name)
 		out.Count(table.CacheHits, m.CacheHits, name)
 		out.Count(table.CacheMisses, m.CacheMisses, name)
@@ -132,7 +158,7 @@ func (rep *Reporter) collectEngines(out *table.Scrape) {
 		out.Times(table.FsyncTime, m.SyncTimes, name)
 		out.Count(table.Written, m.Written, name)
 		out.Count(table.LogBytes, m.DiskBytes, name)
-		out.Flag(table.DiskFull, engine.Space() != cluster.SpaceEnough, name)
+		out.Flag(table.DiskFull, m.space != cluster.SpaceEnough, name)
 		out.Count(table.Damage, m.Damage, name)
 		out.Count(table.Repaired, m.Repaired, name)
 		out.Count(table.Verified, m.Verified, name)
