@@ -7,11 +7,16 @@ import (
 	"time"
 
 	amqp "github.com/rabbitmq/amqp091-go"
+
+	"github.com/perdure/perdure/internal/testtier"
 )
 
+// crowdQueues is small in usual runs, because a busy machine needs seconds for each queue. With the tag soak, the
+// consumers are more than may look for a leader at once.
+var crowdQueues = testtier.Size(2, 24)
+
 const (
-	crowdQueues = 24
-	// crowdOfQueue consumers wait at each queue. Together they are more than may look for a leader at once.
+	// crowdOfQueue consumers wait at each queue.
 	crowdOfQueue = 3
 	// crowdRest lets both ends of their streams rest.
 	crowdRest = 3 * time.Second

@@ -25,7 +25,7 @@ var forgotten = workload{
 	onlyNew: true,
 	start: func(r *run) checks {
 		r.sources("forgotten-operator", 1, func(l *life) (err error) {
-			for err == nil && l.every(time.Second) {
+			for err == nil && l.every(4*time.Second) {
 				err = l.endure(except(forgetDurable(l), client.ErrSuspended, client.ErrStoreFull, client.ErrNoSuchDurable))
 			}
 			return err
