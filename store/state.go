@@ -84,7 +84,7 @@ type durableState struct {
 	ext    *durableExtensions // nil if the durable needs none
 	due    *dueSet            // nil while no message waits for its time
 	quota  quota              // for its limits
-	chore  *chore             // that applies its limits; nil if there is none
+	chore  *chore             // applies the limits in pieces; nil if no such work is left
 	tally  *durableTally      // nil until something is counted
 
 	number  uint64    // of the last attachment; only grows
