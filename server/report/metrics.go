@@ -132,6 +132,8 @@ type engineMetrics struct {
 func (rep *Reporter) measureEngines(ctx context.Context) map[realm.Durability]engineMetrics {
 	measured := make(chan map[realm.Durability]engineMetrics, 1)
 	go func() {
+		var err error
+		defer rep.Process.Recovered("metrics", &err)
 		all := map[realm.Durability]engineMetrics{}
 		for mode, engine := range rep.Engines.Opened() {
 			all[mode] = engineMetrics{engine.Metrics(), engine.Space()}
