@@ -10767,6 +10767,9 @@ type SiteLostRequest struct {
 	Promotion     uint64                 `protobuf:"varint,3,opt,name=promotion,proto3" json:"promotion,omitempty"` // whose losses; 0: the newest one that has left the cluster's data behind
 	Retained      bool                   `protobuf:"varint,4,opt,name=retained,proto3" json:"retained,omitempty"`   // also the acknowledged messages that retention has kept
 	Mark          bool                   `protobuf:"varint,5,opt,name=mark,proto3" json:"mark,omitempty"`           // send no messages, and mark the files that have none to recover as lossless
+	Expired       bool                   `protobuf:"varint,6,opt,name=expired,proto3" json:"expired,omitempty"`     // also the messages that have expired; their times to live begin again
+	Targets       []*LostTarget          `protobuf:"bytes,7,rep,name=targets,proto3" json:"targets,omitempty"`
+	Topology      bool                   `protobuf:"varint,8,opt,name=topology,proto3" json:"topology,omitempty"` // send no messages, but the old site's entries of virtual hosts
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -10836,6 +10839,226 @@ func (x *SiteLostRequest) GetMark() bool {
 	return false
 }
 
+func (x *SiteLostRequest) GetExpired() bool {
+	if x != nil {
+		return x.Expired
+	}
+	return false
+}
+
+func (x *SiteLostRequest) GetTargets() []*LostTarget {
+	if x != nil {
+		return x.Targets
+	}
+	return nil
+}
+
+func (x *SiteLostRequest) GetTopology() bool {
+	if x != nil {
+		return x.Topology
+	}
+	return false
+}
+
+// LostTarget gives up a durable, a queue or a link of the old site, or names its successor.
+type LostTarget struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Store         string                 `protobuf:"bytes,1,opt,name=store,proto3" json:"store,omitempty"` // empty: all
+	Name          string                 `protobuf:"bytes,2,opt,name=name,proto3" json:"name,omitempty"`
+	Successor     string                 `protobuf:"bytes,3,opt,name=successor,proto3" json:"successor,omitempty"`  // a durable; empty: the target gets no messages
+	Temporary     bool                   `protobuf:"varint,4,opt,name=temporary,proto3" json:"temporary,omitempty"` // it was a queue that ends with its clients
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *LostTarget) Reset() {
+	*x = LostTarget{}
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[132]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *LostTarget) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*LostTarget) ProtoMessage() {}
+
+func (x *LostTarget) ProtoReflect() protoreflect.Message {
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[132]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use LostTarget.ProtoReflect.Descriptor instead.
+func (*LostTarget) Descriptor() ([]byte, []int) {
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{132}
+}
+
+func (x *LostTarget) GetStore() string {
+	if x != nil {
+		return x.Store
+	}
+	return ""
+}
+
+func (x *LostTarget) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+func (x *LostTarget) GetSuccessor() string {
+	if x != nil {
+		return x.Successor
+	}
+	return ""
+}
+
+func (x *LostTarget) GetTemporary() bool {
+	if x != nil {
+		return x.Temporary
+	}
+	return false
+}
+
+// LeftOut counts the lost messages that a target would not get now.
+type LeftOut struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Store         string                 `protobuf:"bytes,1,opt,name=store,proto3" json:"store,omitempty"`
+	Target        string                 `protobuf:"bytes,2,opt,name=target,proto3" json:"target,omitempty"` // such as "durable audit"
+	Why           string                 `protobuf:"bytes,3,opt,name=why,proto3" json:"why,omitempty"`       // full, missing, expired, temporary or given-up
+	Messages      uint64                 `protobuf:"varint,4,opt,name=messages,proto3" json:"messages,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *LeftOut) Reset() {
+	*x = LeftOut{}
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[133]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *LeftOut) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*LeftOut) ProtoMessage() {}
+
+func (x *LeftOut) ProtoReflect() protoreflect.Message {
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[133]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use LeftOut.ProtoReflect.Descriptor instead.
+func (*LeftOut) Descriptor() ([]byte, []int) {
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{133}
+}
+
+func (x *LeftOut) GetStore() string {
+	if x != nil {
+		return x.Store
+	}
+	return ""
+}
+
+func (x *LeftOut) GetTarget() string {
+	if x != nil {
+		return x.Target
+	}
+	return ""
+}
+
+func (x *LeftOut) GetWhy() string {
+	if x != nil {
+		return x.Why
+	}
+	return ""
+}
+
+func (x *LeftOut) GetMessages() uint64 {
+	if x != nil {
+		return x.Messages
+	}
+	return 0
+}
+
+// LostEntry is a key in the topology of a virtual host, as the old site had it.
+type LostEntry struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Key           string                 `protobuf:"bytes,1,opt,name=key,proto3" json:"key,omitempty"`
+	Value         []byte                 `protobuf:"bytes,2,opt,name=value,proto3" json:"value,omitempty"`
+	CutOff        bool                   `protobuf:"varint,3,opt,name=cut_off,json=cutOff,proto3" json:"cut_off,omitempty"` // the promoted site never had this value
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *LostEntry) Reset() {
+	*x = LostEntry{}
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[134]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *LostEntry) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*LostEntry) ProtoMessage() {}
+
+func (x *LostEntry) ProtoReflect() protoreflect.Message {
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[134]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use LostEntry.ProtoReflect.Descriptor instead.
+func (*LostEntry) Descriptor() ([]byte, []int) {
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{134}
+}
+
+func (x *LostEntry) GetKey() string {
+	if x != nil {
+		return x.Key
+	}
+	return ""
+}
+
+func (x *LostEntry) GetValue() []byte {
+	if x != nil {
+		return x.Value
+	}
+	return nil
+}
+
+func (x *LostEntry) GetCutOff() bool {
+	if x != nil {
+		return x.CutOff
+	}
+	return false
+}
+
 // SiteLostResponse: one of source, delivery, deletions, warnings, notes. An empty frame is a heartbeat. batch is as in SubscribeResponse.
 type SiteLostResponse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -10845,15 +11068,17 @@ type SiteLostResponse struct {
 	Warnings      []string               `protobuf:"bytes,4,rep,name=warnings,proto3" json:"warnings,omitempty"` // why messages may be missing
 	Messages      []*Lost                `protobuf:"bytes,5,rep,name=messages,proto3" json:"messages,omitempty"` // one for each message of delivery
 	Deletions     []*Lost                `protobuf:"bytes,6,rep,name=deletions,proto3" json:"deletions,omitempty"`
-	Notes         []string               `protobuf:"bytes,7,rep,name=notes,proto3" json:"notes,omitempty"`  // what else the operator should know
-	Batch         []byte                 `protobuf:"bytes,15,opt,name=batch,proto3" json:"batch,omitempty"` // of delivery
+	Notes         []string               `protobuf:"bytes,7,rep,name=notes,proto3" json:"notes,omitempty"` // what else the operator should know
+	LeftOut       []*LeftOut             `protobuf:"bytes,8,rep,name=left_out,json=leftOut,proto3" json:"left_out,omitempty"`
+	Entries       []*LostEntry           `protobuf:"bytes,9,rep,name=entries,proto3" json:"entries,omitempty"` // of store
+	Batch         []byte                 `protobuf:"bytes,15,opt,name=batch,proto3" json:"batch,omitempty"`    // of delivery
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *SiteLostResponse) Reset() {
 	*x = SiteLostResponse{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[132]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[135]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10865,7 +11090,7 @@ func (x *SiteLostResponse) String() string {
 func (*SiteLostResponse) ProtoMessage() {}
 
 func (x *SiteLostResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[132]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[135]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10878,7 +11103,7 @@ func (x *SiteLostResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SiteLostResponse.ProtoReflect.Descriptor instead.
 func (*SiteLostResponse) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{132}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{135}
 }
 
 func (x *SiteLostResponse) GetSource() *LostSource {
@@ -10930,6 +11155,20 @@ func (x *SiteLostResponse) GetNotes() []string {
 	return nil
 }
 
+func (x *SiteLostResponse) GetLeftOut() []*LeftOut {
+	if x != nil {
+		return x.LeftOut
+	}
+	return nil
+}
+
+func (x *SiteLostResponse) GetEntries() []*LostEntry {
+	if x != nil {
+		return x.Entries
+	}
+	return nil
+}
+
 func (x *SiteLostResponse) GetBatch() []byte {
 	if x != nil {
 		return x.Batch
@@ -10951,7 +11190,7 @@ type LostSource struct {
 
 func (x *LostSource) Reset() {
 	*x = LostSource{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[133]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[136]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10963,7 +11202,7 @@ func (x *LostSource) String() string {
 func (*LostSource) ProtoMessage() {}
 
 func (x *LostSource) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[133]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[136]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10976,7 +11215,7 @@ func (x *LostSource) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LostSource.ProtoReflect.Descriptor instead.
 func (*LostSource) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{133}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{136}
 }
 
 func (x *LostSource) GetServer() string {
@@ -11023,14 +11262,17 @@ type Lost struct {
 	Series        uint64                 `protobuf:"fixed64,4,opt,name=series,proto3" json:"series,omitempty"`   // with number, the name by which links know the message; 0: none
 	Number        uint64                 `protobuf:"varint,5,opt,name=number,proto3" json:"number,omitempty"`
 	DeletedKey    string                 `protobuf:"bytes,6,opt,name=deleted_key,json=deletedKey,proto3" json:"deleted_key,omitempty"`
-	Alias         uint64                 `protobuf:"fixed64,7,opt,name=alias,proto3" json:"alias,omitempty"` // the name by which its publisher knows the message; 0: none. It is also the id if that is not known
+	Alias         uint64                 `protobuf:"fixed64,7,opt,name=alias,proto3" json:"alias,omitempty"`                                                                                    // the name by which its publisher knows the message; 0: none. It is also the id if that is not known
+	Born          int64                  `protobuf:"zigzag64,8,opt,name=born,proto3" json:"born,omitempty"`                                                                                     // the time of the present store from which its times to live count; 0: they begin again
+	Rest          bool                   `protobuf:"varint,9,opt,name=rest,proto3" json:"rest,omitempty"`                                                                                       // a recovery has given it to its other durables and to retention
+	Successors    map[string]string      `protobuf:"bytes,10,rep,name=successors,proto3" json:"successors,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"` // of some durables
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Lost) Reset() {
 	*x = Lost{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[134]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[137]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11042,7 +11284,7 @@ func (x *Lost) String() string {
 func (*Lost) ProtoMessage() {}
 
 func (x *Lost) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[134]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[137]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11055,7 +11297,7 @@ func (x *Lost) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Lost.ProtoReflect.Descriptor instead.
 func (*Lost) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{134}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{137}
 }
 
 func (x *Lost) GetId() uint64 {
@@ -11107,12 +11349,35 @@ func (x *Lost) GetAlias() uint64 {
 	return 0
 }
 
+func (x *Lost) GetBorn() int64 {
+	if x != nil {
+		return x.Born
+	}
+	return 0
+}
+
+func (x *Lost) GetRest() bool {
+	if x != nil {
+		return x.Rest
+	}
+	return false
+}
+
+func (x *Lost) GetSuccessors() map[string]string {
+	if x != nil {
+		return x.Successors
+	}
+	return nil
+}
+
 type RecoverMessagesRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Store         string                 `protobuf:"bytes,1,opt,name=store,proto3" json:"store,omitempty"`
 	Messages      []*Lost                `protobuf:"bytes,2,rep,name=messages,proto3" json:"messages,omitempty"` // one for each message of batch; the ids ascend
 	Deletions     []*Lost                `protobuf:"bytes,3,rep,name=deletions,proto3" json:"deletions,omitempty"`
 	OfPublisher   bool                   `protobuf:"varint,4,opt,name=of_publisher,json=ofPublisher,proto3" json:"of_publisher,omitempty"` // the caller knows only the ids: all durables get the messages, and the links that they have not crossed
+	CountFull     bool                   `protobuf:"varint,5,opt,name=count_full,json=countFull,proto3" json:"count_full,omitempty"`       // answer with no_room instead of STORE_FULL
+	Full          []string               `protobuf:"bytes,6,rep,name=full,proto3" json:"full,omitempty"`                                   // of earlier answers; these get nothing, so that their messages stay in order
 	Batch         []byte                 `protobuf:"bytes,15,opt,name=batch,proto3" json:"batch,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -11120,7 +11385,7 @@ type RecoverMessagesRequest struct {
 
 func (x *RecoverMessagesRequest) Reset() {
 	*x = RecoverMessagesRequest{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[135]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[138]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11132,7 +11397,7 @@ func (x *RecoverMessagesRequest) String() string {
 func (*RecoverMessagesRequest) ProtoMessage() {}
 
 func (x *RecoverMessagesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[135]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[138]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11145,7 +11410,7 @@ func (x *RecoverMessagesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RecoverMessagesRequest.ProtoReflect.Descriptor instead.
 func (*RecoverMessagesRequest) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{135}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{138}
 }
 
 func (x *RecoverMessagesRequest) GetStore() string {
@@ -11176,6 +11441,20 @@ func (x *RecoverMessagesRequest) GetOfPublisher() bool {
 	return false
 }
 
+func (x *RecoverMessagesRequest) GetCountFull() bool {
+	if x != nil {
+		return x.CountFull
+	}
+	return false
+}
+
+func (x *RecoverMessagesRequest) GetFull() []string {
+	if x != nil {
+		return x.Full
+	}
+	return nil
+}
+
 func (x *RecoverMessagesRequest) GetBatch() []byte {
 	if x != nil {
 		return x.Batch
@@ -11187,17 +11466,21 @@ type RecoverMessagesResponse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Stored        uint64                 `protobuf:"varint,1,opt,name=stored,proto3" json:"stored,omitempty"`                  // messages
 	Deleted       uint64                 `protobuf:"varint,2,opt,name=deleted,proto3" json:"deleted,omitempty"`                // keys
-	Unwanted      uint64                 `protobuf:"varint,3,opt,name=unwanted,proto3" json:"unwanted,omitempty"`              // messages that are not stored, because the store lacks all their durables and links
+	Unwanted      uint64                 `protobuf:"varint,3,opt,name=unwanted,proto3" json:"unwanted,omitempty"`              // messages that wait for a durable or a link which the store lacks
 	Missing       []string               `protobuf:"bytes,4,rep,name=missing,proto3" json:"missing,omitempty"`                 // what it lacks, such as "durable audit"
 	FirstId       uint64                 `protobuf:"varint,5,opt,name=first_id,json=firstId,proto3" json:"first_id,omitempty"` // of the stored messages
 	LastId        uint64                 `protobuf:"varint,6,opt,name=last_id,json=lastId,proto3" json:"last_id,omitempty"`
+	NoRoom        uint64                 `protobuf:"varint,7,opt,name=no_room,json=noRoom,proto3" json:"no_room,omitempty"` // messages that a full target still lacks
+	Full          []string               `protobuf:"bytes,8,rep,name=full,proto3" json:"full,omitempty"`                    // those targets, such as "durable audit", if they would discard
+	Refusing      []string               `protobuf:"bytes,9,rep,name=refusing,proto3" json:"refusing,omitempty"`            // the other ones
+	Expired       uint64                 `protobuf:"varint,10,opt,name=expired,proto3" json:"expired,omitempty"`            // messages that a target has not got, because they have expired there
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *RecoverMessagesResponse) Reset() {
 	*x = RecoverMessagesResponse{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[136]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[139]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11209,7 +11492,7 @@ func (x *RecoverMessagesResponse) String() string {
 func (*RecoverMessagesResponse) ProtoMessage() {}
 
 func (x *RecoverMessagesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[136]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[139]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11222,7 +11505,7 @@ func (x *RecoverMessagesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RecoverMessagesResponse.ProtoReflect.Descriptor instead.
 func (*RecoverMessagesResponse) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{136}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{139}
 }
 
 func (x *RecoverMessagesResponse) GetStored() uint64 {
@@ -11267,6 +11550,34 @@ func (x *RecoverMessagesResponse) GetLastId() uint64 {
 	return 0
 }
 
+func (x *RecoverMessagesResponse) GetNoRoom() uint64 {
+	if x != nil {
+		return x.NoRoom
+	}
+	return 0
+}
+
+func (x *RecoverMessagesResponse) GetFull() []string {
+	if x != nil {
+		return x.Full
+	}
+	return nil
+}
+
+func (x *RecoverMessagesResponse) GetRefusing() []string {
+	if x != nil {
+		return x.Refusing
+	}
+	return nil
+}
+
+func (x *RecoverMessagesResponse) GetExpired() uint64 {
+	if x != nil {
+		return x.Expired
+	}
+	return 0
+}
+
 type ListStoresRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Cluster       string                 `protobuf:"bytes,1,opt,name=cluster,proto3" json:"cluster,omitempty"`
@@ -11277,7 +11588,7 @@ type ListStoresRequest struct {
 
 func (x *ListStoresRequest) Reset() {
 	*x = ListStoresRequest{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[137]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[140]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11289,7 +11600,7 @@ func (x *ListStoresRequest) String() string {
 func (*ListStoresRequest) ProtoMessage() {}
 
 func (x *ListStoresRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[137]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[140]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11302,7 +11613,7 @@ func (x *ListStoresRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListStoresRequest.ProtoReflect.Descriptor instead.
 func (*ListStoresRequest) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{137}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{140}
 }
 
 func (x *ListStoresRequest) GetCluster() string {
@@ -11329,7 +11640,7 @@ type ListStoresResponse struct {
 
 func (x *ListStoresResponse) Reset() {
 	*x = ListStoresResponse{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[138]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[141]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11341,7 +11652,7 @@ func (x *ListStoresResponse) String() string {
 func (*ListStoresResponse) ProtoMessage() {}
 
 func (x *ListStoresResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[138]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[141]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11354,7 +11665,7 @@ func (x *ListStoresResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListStoresResponse.ProtoReflect.Descriptor instead.
 func (*ListStoresResponse) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{138}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{141}
 }
 
 func (x *ListStoresResponse) GetClusters() []string {
@@ -11399,7 +11710,7 @@ type StoreInfo struct {
 
 func (x *StoreInfo) Reset() {
 	*x = StoreInfo{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[139]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[142]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11411,7 +11722,7 @@ func (x *StoreInfo) String() string {
 func (*StoreInfo) ProtoMessage() {}
 
 func (x *StoreInfo) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[139]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[142]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11424,7 +11735,7 @@ func (x *StoreInfo) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StoreInfo.ProtoReflect.Descriptor instead.
 func (*StoreInfo) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{139}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{142}
 }
 
 func (x *StoreInfo) GetCluster() string {
@@ -11581,7 +11892,7 @@ type ListDurablesRequest struct {
 
 func (x *ListDurablesRequest) Reset() {
 	*x = ListDurablesRequest{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[140]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[143]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11593,7 +11904,7 @@ func (x *ListDurablesRequest) String() string {
 func (*ListDurablesRequest) ProtoMessage() {}
 
 func (x *ListDurablesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[140]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[143]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11606,7 +11917,7 @@ func (x *ListDurablesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListDurablesRequest.ProtoReflect.Descriptor instead.
 func (*ListDurablesRequest) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{140}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{143}
 }
 
 func (x *ListDurablesRequest) GetCluster() string {
@@ -11662,7 +11973,7 @@ type ListDurablesResponse struct {
 
 func (x *ListDurablesResponse) Reset() {
 	*x = ListDurablesResponse{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[141]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[144]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11674,7 +11985,7 @@ func (x *ListDurablesResponse) String() string {
 func (*ListDurablesResponse) ProtoMessage() {}
 
 func (x *ListDurablesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[141]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[144]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11687,7 +11998,7 @@ func (x *ListDurablesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListDurablesResponse.ProtoReflect.Descriptor instead.
 func (*ListDurablesResponse) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{141}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{144}
 }
 
 func (x *ListDurablesResponse) GetDurables() []*DurableInfo {
@@ -11751,7 +12062,7 @@ type DurableInfo struct {
 
 func (x *DurableInfo) Reset() {
 	*x = DurableInfo{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[142]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[145]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11763,7 +12074,7 @@ func (x *DurableInfo) String() string {
 func (*DurableInfo) ProtoMessage() {}
 
 func (x *DurableInfo) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[142]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[145]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11776,7 +12087,7 @@ func (x *DurableInfo) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DurableInfo.ProtoReflect.Descriptor instead.
 func (*DurableInfo) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{142}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{145}
 }
 
 func (x *DurableInfo) GetCluster() string {
@@ -12001,7 +12312,7 @@ type ChangeDurableRequest struct {
 
 func (x *ChangeDurableRequest) Reset() {
 	*x = ChangeDurableRequest{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[143]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[146]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12013,7 +12324,7 @@ func (x *ChangeDurableRequest) String() string {
 func (*ChangeDurableRequest) ProtoMessage() {}
 
 func (x *ChangeDurableRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[143]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[146]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12026,7 +12337,7 @@ func (x *ChangeDurableRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeDurableRequest.ProtoReflect.Descriptor instead.
 func (*ChangeDurableRequest) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{143}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{146}
 }
 
 func (x *ChangeDurableRequest) GetEndpoint() string {
@@ -12067,7 +12378,7 @@ type ChangeDurableResponse struct {
 
 func (x *ChangeDurableResponse) Reset() {
 	*x = ChangeDurableResponse{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[144]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[147]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12079,7 +12390,7 @@ func (x *ChangeDurableResponse) String() string {
 func (*ChangeDurableResponse) ProtoMessage() {}
 
 func (x *ChangeDurableResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[144]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[147]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12092,7 +12403,7 @@ func (x *ChangeDurableResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeDurableResponse.ProtoReflect.Descriptor instead.
 func (*ChangeDurableResponse) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{144}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{147}
 }
 
 func (x *ChangeDurableResponse) GetDurable() *DurableInfo {
@@ -12131,7 +12442,7 @@ type SubscriberInfo struct {
 
 func (x *SubscriberInfo) Reset() {
 	*x = SubscriberInfo{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[145]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[148]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12143,7 +12454,7 @@ func (x *SubscriberInfo) String() string {
 func (*SubscriberInfo) ProtoMessage() {}
 
 func (x *SubscriberInfo) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[145]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[148]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12156,7 +12467,7 @@ func (x *SubscriberInfo) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SubscriberInfo.ProtoReflect.Descriptor instead.
 func (*SubscriberInfo) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{145}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{148}
 }
 
 func (x *SubscriberInfo) GetProcess() uint64 {
@@ -12254,7 +12565,7 @@ type DeleteDurableRequest struct {
 
 func (x *DeleteDurableRequest) Reset() {
 	*x = DeleteDurableRequest{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[146]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[149]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12266,7 +12577,7 @@ func (x *DeleteDurableRequest) String() string {
 func (*DeleteDurableRequest) ProtoMessage() {}
 
 func (x *DeleteDurableRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[146]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[149]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12279,7 +12590,7 @@ func (x *DeleteDurableRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteDurableRequest.ProtoReflect.Descriptor instead.
 func (*DeleteDurableRequest) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{146}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{149}
 }
 
 func (x *DeleteDurableRequest) GetCluster() string {
@@ -12311,7 +12622,7 @@ type DeleteDurableResponse struct {
 
 func (x *DeleteDurableResponse) Reset() {
 	*x = DeleteDurableResponse{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[147]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[150]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12323,7 +12634,7 @@ func (x *DeleteDurableResponse) String() string {
 func (*DeleteDurableResponse) ProtoMessage() {}
 
 func (x *DeleteDurableResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[147]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[150]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12336,7 +12647,7 @@ func (x *DeleteDurableResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteDurableResponse.ProtoReflect.Descriptor instead.
 func (*DeleteDurableResponse) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{147}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{150}
 }
 
 type DeleteIdleDurableRequest struct {
@@ -12351,7 +12662,7 @@ type DeleteIdleDurableRequest struct {
 
 func (x *DeleteIdleDurableRequest) Reset() {
 	*x = DeleteIdleDurableRequest{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[148]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[151]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12363,7 +12674,7 @@ func (x *DeleteIdleDurableRequest) String() string {
 func (*DeleteIdleDurableRequest) ProtoMessage() {}
 
 func (x *DeleteIdleDurableRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[148]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[151]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12376,7 +12687,7 @@ func (x *DeleteIdleDurableRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteIdleDurableRequest.ProtoReflect.Descriptor instead.
 func (*DeleteIdleDurableRequest) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{148}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{151}
 }
 
 func (x *DeleteIdleDurableRequest) GetCluster() string {
@@ -12419,7 +12730,7 @@ type PurgeRequest struct {
 
 func (x *PurgeRequest) Reset() {
 	*x = PurgeRequest{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[149]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[152]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12431,7 +12742,7 @@ func (x *PurgeRequest) String() string {
 func (*PurgeRequest) ProtoMessage() {}
 
 func (x *PurgeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[149]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[152]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12444,7 +12755,7 @@ func (x *PurgeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PurgeRequest.ProtoReflect.Descriptor instead.
 func (*PurgeRequest) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{149}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{152}
 }
 
 func (x *PurgeRequest) GetCluster() string {
@@ -12484,7 +12795,7 @@ type PurgeResponse struct {
 
 func (x *PurgeResponse) Reset() {
 	*x = PurgeResponse{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[150]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[153]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12496,7 +12807,7 @@ func (x *PurgeResponse) String() string {
 func (*PurgeResponse) ProtoMessage() {}
 
 func (x *PurgeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[150]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[153]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12509,7 +12820,7 @@ func (x *PurgeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PurgeResponse.ProtoReflect.Descriptor instead.
 func (*PurgeResponse) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{150}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{153}
 }
 
 func (x *PurgeResponse) GetMessages() uint64 {
@@ -12533,7 +12844,7 @@ type PurgeMessagesRequest struct {
 
 func (x *PurgeMessagesRequest) Reset() {
 	*x = PurgeMessagesRequest{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[151]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[154]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12545,7 +12856,7 @@ func (x *PurgeMessagesRequest) String() string {
 func (*PurgeMessagesRequest) ProtoMessage() {}
 
 func (x *PurgeMessagesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[151]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[154]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12558,7 +12869,7 @@ func (x *PurgeMessagesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PurgeMessagesRequest.ProtoReflect.Descriptor instead.
 func (*PurgeMessagesRequest) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{151}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{154}
 }
 
 func (x *PurgeMessagesRequest) GetStore() string {
@@ -12613,7 +12924,7 @@ type PurgeMessagesResponse struct {
 
 func (x *PurgeMessagesResponse) Reset() {
 	*x = PurgeMessagesResponse{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[152]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[155]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12625,7 +12936,7 @@ func (x *PurgeMessagesResponse) String() string {
 func (*PurgeMessagesResponse) ProtoMessage() {}
 
 func (x *PurgeMessagesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[152]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[155]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12638,7 +12949,7 @@ func (x *PurgeMessagesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PurgeMessagesResponse.ProtoReflect.Descriptor instead.
 func (*PurgeMessagesResponse) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{152}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{155}
 }
 
 func (x *PurgeMessagesResponse) GetMessages() uint64 {
@@ -12672,7 +12983,7 @@ type MoveMessagesRequest struct {
 
 func (x *MoveMessagesRequest) Reset() {
 	*x = MoveMessagesRequest{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[153]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[156]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12684,7 +12995,7 @@ func (x *MoveMessagesRequest) String() string {
 func (*MoveMessagesRequest) ProtoMessage() {}
 
 func (x *MoveMessagesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[153]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[156]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12697,7 +13008,7 @@ func (x *MoveMessagesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MoveMessagesRequest.ProtoReflect.Descriptor instead.
 func (*MoveMessagesRequest) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{153}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{156}
 }
 
 func (x *MoveMessagesRequest) GetStore() string {
@@ -12777,7 +13088,7 @@ type MoveMessagesResponse struct {
 
 func (x *MoveMessagesResponse) Reset() {
 	*x = MoveMessagesResponse{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[154]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[157]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12789,7 +13100,7 @@ func (x *MoveMessagesResponse) String() string {
 func (*MoveMessagesResponse) ProtoMessage() {}
 
 func (x *MoveMessagesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[154]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[157]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12802,7 +13113,7 @@ func (x *MoveMessagesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MoveMessagesResponse.ProtoReflect.Descriptor instead.
 func (*MoveMessagesResponse) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{154}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{157}
 }
 
 func (x *MoveMessagesResponse) GetMoved() uint64 {
@@ -12852,7 +13163,7 @@ type PauseDurableRequest struct {
 
 func (x *PauseDurableRequest) Reset() {
 	*x = PauseDurableRequest{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[155]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[158]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12864,7 +13175,7 @@ func (x *PauseDurableRequest) String() string {
 func (*PauseDurableRequest) ProtoMessage() {}
 
 func (x *PauseDurableRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[155]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[158]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12877,7 +13188,7 @@ func (x *PauseDurableRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PauseDurableRequest.ProtoReflect.Descriptor instead.
 func (*PauseDurableRequest) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{155}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{158}
 }
 
 func (x *PauseDurableRequest) GetCluster() string {
@@ -12916,7 +13227,7 @@ type PauseDurableResponse struct {
 
 func (x *PauseDurableResponse) Reset() {
 	*x = PauseDurableResponse{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[156]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[159]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12928,7 +13239,7 @@ func (x *PauseDurableResponse) String() string {
 func (*PauseDurableResponse) ProtoMessage() {}
 
 func (x *PauseDurableResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[156]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[159]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12941,7 +13252,7 @@ func (x *PauseDurableResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PauseDurableResponse.ProtoReflect.Descriptor instead.
 func (*PauseDurableResponse) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{156}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{159}
 }
 
 type RewindDurableRequest struct {
@@ -12956,7 +13267,7 @@ type RewindDurableRequest struct {
 
 func (x *RewindDurableRequest) Reset() {
 	*x = RewindDurableRequest{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[157]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[160]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12968,7 +13279,7 @@ func (x *RewindDurableRequest) String() string {
 func (*RewindDurableRequest) ProtoMessage() {}
 
 func (x *RewindDurableRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[157]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[160]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12981,7 +13292,7 @@ func (x *RewindDurableRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RewindDurableRequest.ProtoReflect.Descriptor instead.
 func (*RewindDurableRequest) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{157}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{160}
 }
 
 func (x *RewindDurableRequest) GetCluster() string {
@@ -13021,7 +13332,7 @@ type RewindDurableResponse struct {
 
 func (x *RewindDurableResponse) Reset() {
 	*x = RewindDurableResponse{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[158]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[161]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13033,7 +13344,7 @@ func (x *RewindDurableResponse) String() string {
 func (*RewindDurableResponse) ProtoMessage() {}
 
 func (x *RewindDurableResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[158]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[161]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13046,7 +13357,7 @@ func (x *RewindDurableResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RewindDurableResponse.ProtoReflect.Descriptor instead.
 func (*RewindDurableResponse) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{158}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{161}
 }
 
 func (x *RewindDurableResponse) GetFromId() uint64 {
@@ -13071,7 +13382,7 @@ type UnsubscribeRequest struct {
 
 func (x *UnsubscribeRequest) Reset() {
 	*x = UnsubscribeRequest{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[159]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[162]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13083,7 +13394,7 @@ func (x *UnsubscribeRequest) String() string {
 func (*UnsubscribeRequest) ProtoMessage() {}
 
 func (x *UnsubscribeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[159]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[162]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13096,7 +13407,7 @@ func (x *UnsubscribeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UnsubscribeRequest.ProtoReflect.Descriptor instead.
 func (*UnsubscribeRequest) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{159}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{162}
 }
 
 func (x *UnsubscribeRequest) GetEndpoint() string {
@@ -13161,7 +13472,7 @@ type UnsubscribeOnceRequest struct {
 
 func (x *UnsubscribeOnceRequest) Reset() {
 	*x = UnsubscribeOnceRequest{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[160]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[163]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13173,7 +13484,7 @@ func (x *UnsubscribeOnceRequest) String() string {
 func (*UnsubscribeOnceRequest) ProtoMessage() {}
 
 func (x *UnsubscribeOnceRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[160]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[163]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13186,7 +13497,7 @@ func (x *UnsubscribeOnceRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UnsubscribeOnceRequest.ProtoReflect.Descriptor instead.
 func (*UnsubscribeOnceRequest) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{160}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{163}
 }
 
 func (x *UnsubscribeOnceRequest) GetEndpoint() string {
@@ -13232,7 +13543,7 @@ type UnsubscribeResponse struct {
 
 func (x *UnsubscribeResponse) Reset() {
 	*x = UnsubscribeResponse{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[161]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[164]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13244,7 +13555,7 @@ func (x *UnsubscribeResponse) String() string {
 func (*UnsubscribeResponse) ProtoMessage() {}
 
 func (x *UnsubscribeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[161]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[164]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13257,7 +13568,7 @@ func (x *UnsubscribeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UnsubscribeResponse.ProtoReflect.Descriptor instead.
 func (*UnsubscribeResponse) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{161}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{164}
 }
 
 type EnsureEndpointRequest struct {
@@ -13278,7 +13589,7 @@ type EnsureEndpointRequest struct {
 
 func (x *EnsureEndpointRequest) Reset() {
 	*x = EnsureEndpointRequest{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[162]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[165]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13290,7 +13601,7 @@ func (x *EnsureEndpointRequest) String() string {
 func (*EnsureEndpointRequest) ProtoMessage() {}
 
 func (x *EnsureEndpointRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[162]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[165]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13303,7 +13614,7 @@ func (x *EnsureEndpointRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EnsureEndpointRequest.ProtoReflect.Descriptor instead.
 func (*EnsureEndpointRequest) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{162}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{165}
 }
 
 func (x *EnsureEndpointRequest) GetName() string {
@@ -13388,7 +13699,7 @@ type EnsureEndpointResponse struct {
 
 func (x *EnsureEndpointResponse) Reset() {
 	*x = EnsureEndpointResponse{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[163]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[166]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13400,7 +13711,7 @@ func (x *EnsureEndpointResponse) String() string {
 func (*EnsureEndpointResponse) ProtoMessage() {}
 
 func (x *EnsureEndpointResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[163]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[166]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13413,7 +13724,7 @@ func (x *EnsureEndpointResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EnsureEndpointResponse.ProtoReflect.Descriptor instead.
 func (*EnsureEndpointResponse) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{163}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{166}
 }
 
 func (x *EnsureEndpointResponse) GetRevision() uint64 {
@@ -13452,7 +13763,7 @@ type ListClientsRequest struct {
 
 func (x *ListClientsRequest) Reset() {
 	*x = ListClientsRequest{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[164]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[167]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13464,7 +13775,7 @@ func (x *ListClientsRequest) String() string {
 func (*ListClientsRequest) ProtoMessage() {}
 
 func (x *ListClientsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[164]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[167]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13477,7 +13788,7 @@ func (x *ListClientsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListClientsRequest.ProtoReflect.Descriptor instead.
 func (*ListClientsRequest) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{164}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{167}
 }
 
 type ListClientsResponse struct {
@@ -13491,7 +13802,7 @@ type ListClientsResponse struct {
 
 func (x *ListClientsResponse) Reset() {
 	*x = ListClientsResponse{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[165]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[168]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13503,7 +13814,7 @@ func (x *ListClientsResponse) String() string {
 func (*ListClientsResponse) ProtoMessage() {}
 
 func (x *ListClientsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[165]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[168]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13516,7 +13827,7 @@ func (x *ListClientsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListClientsResponse.ProtoReflect.Descriptor instead.
 func (*ListClientsResponse) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{165}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{168}
 }
 
 func (x *ListClientsResponse) GetServer() string {
@@ -13555,7 +13866,7 @@ type ClientInfo struct {
 
 func (x *ClientInfo) Reset() {
 	*x = ClientInfo{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[166]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[169]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13567,7 +13878,7 @@ func (x *ClientInfo) String() string {
 func (*ClientInfo) ProtoMessage() {}
 
 func (x *ClientInfo) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[166]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[169]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13580,7 +13891,7 @@ func (x *ClientInfo) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ClientInfo.ProtoReflect.Descriptor instead.
 func (*ClientInfo) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{166}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{169}
 }
 
 func (x *ClientInfo) GetProcess() uint64 {
@@ -13649,7 +13960,7 @@ type ClientStream struct {
 
 func (x *ClientStream) Reset() {
 	*x = ClientStream{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[167]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[170]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13661,7 +13972,7 @@ func (x *ClientStream) String() string {
 func (*ClientStream) ProtoMessage() {}
 
 func (x *ClientStream) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[167]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[170]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13674,7 +13985,7 @@ func (x *ClientStream) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ClientStream.ProtoReflect.Descriptor instead.
 func (*ClientStream) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{167}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{170}
 }
 
 func (x *ClientStream) GetWhat() string {
@@ -13750,7 +14061,7 @@ type DisconnectClientRequest struct {
 
 func (x *DisconnectClientRequest) Reset() {
 	*x = DisconnectClientRequest{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[168]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[171]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13762,7 +14073,7 @@ func (x *DisconnectClientRequest) String() string {
 func (*DisconnectClientRequest) ProtoMessage() {}
 
 func (x *DisconnectClientRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[168]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[171]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13775,7 +14086,7 @@ func (x *DisconnectClientRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DisconnectClientRequest.ProtoReflect.Descriptor instead.
 func (*DisconnectClientRequest) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{168}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{171}
 }
 
 func (x *DisconnectClientRequest) GetClient() string {
@@ -13801,7 +14112,7 @@ type DisconnectClientResponse struct {
 
 func (x *DisconnectClientResponse) Reset() {
 	*x = DisconnectClientResponse{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[169]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[172]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13813,7 +14124,7 @@ func (x *DisconnectClientResponse) String() string {
 func (*DisconnectClientResponse) ProtoMessage() {}
 
 func (x *DisconnectClientResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[169]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[172]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13826,7 +14137,7 @@ func (x *DisconnectClientResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DisconnectClientResponse.ProtoReflect.Descriptor instead.
 func (*DisconnectClientResponse) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{169}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{172}
 }
 
 func (x *DisconnectClientResponse) GetStreams() uint64 {
@@ -13847,7 +14158,7 @@ type AskGatewayRequest struct {
 
 func (x *AskGatewayRequest) Reset() {
 	*x = AskGatewayRequest{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[170]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[173]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13859,7 +14170,7 @@ func (x *AskGatewayRequest) String() string {
 func (*AskGatewayRequest) ProtoMessage() {}
 
 func (x *AskGatewayRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[170]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[173]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13872,7 +14183,7 @@ func (x *AskGatewayRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AskGatewayRequest.ProtoReflect.Descriptor instead.
 func (*AskGatewayRequest) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{170}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{173}
 }
 
 func (x *AskGatewayRequest) GetGateway() string {
@@ -13899,7 +14210,7 @@ type AskGatewayResponse struct {
 
 func (x *AskGatewayResponse) Reset() {
 	*x = AskGatewayResponse{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[171]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[174]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13911,7 +14222,7 @@ func (x *AskGatewayResponse) String() string {
 func (*AskGatewayResponse) ProtoMessage() {}
 
 func (x *AskGatewayResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[171]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[174]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13924,7 +14235,7 @@ func (x *AskGatewayResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AskGatewayResponse.ProtoReflect.Descriptor instead.
 func (*AskGatewayResponse) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{171}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{174}
 }
 
 func (x *AskGatewayResponse) GetServer() string {
@@ -13949,7 +14260,7 @@ type CoreServersRequest struct {
 
 func (x *CoreServersRequest) Reset() {
 	*x = CoreServersRequest{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[172]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[175]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13961,7 +14272,7 @@ func (x *CoreServersRequest) String() string {
 func (*CoreServersRequest) ProtoMessage() {}
 
 func (x *CoreServersRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[172]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[175]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13974,7 +14285,7 @@ func (x *CoreServersRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CoreServersRequest.ProtoReflect.Descriptor instead.
 func (*CoreServersRequest) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{172}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{175}
 }
 
 type CoreServersResponse struct {
@@ -13988,7 +14299,7 @@ type CoreServersResponse struct {
 
 func (x *CoreServersResponse) Reset() {
 	*x = CoreServersResponse{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[173]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[176]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14000,7 +14311,7 @@ func (x *CoreServersResponse) String() string {
 func (*CoreServersResponse) ProtoMessage() {}
 
 func (x *CoreServersResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[173]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[176]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14013,7 +14324,7 @@ func (x *CoreServersResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CoreServersResponse.ProtoReflect.Descriptor instead.
 func (*CoreServersResponse) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{173}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{176}
 }
 
 func (x *CoreServersResponse) GetRevision() uint64 {
@@ -14049,7 +14360,7 @@ type CoreServer struct {
 
 func (x *CoreServer) Reset() {
 	*x = CoreServer{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[174]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[177]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14061,7 +14372,7 @@ func (x *CoreServer) String() string {
 func (*CoreServer) ProtoMessage() {}
 
 func (x *CoreServer) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[174]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[177]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14074,7 +14385,7 @@ func (x *CoreServer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CoreServer.ProtoReflect.Descriptor instead.
 func (*CoreServer) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{174}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{177}
 }
 
 func (x *CoreServer) GetName() string {
@@ -14116,7 +14427,7 @@ type ChangeCoreServersRequest struct {
 
 func (x *ChangeCoreServersRequest) Reset() {
 	*x = ChangeCoreServersRequest{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[175]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[178]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14128,7 +14439,7 @@ func (x *ChangeCoreServersRequest) String() string {
 func (*ChangeCoreServersRequest) ProtoMessage() {}
 
 func (x *ChangeCoreServersRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[175]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[178]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14141,7 +14452,7 @@ func (x *ChangeCoreServersRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeCoreServersRequest.ProtoReflect.Descriptor instead.
 func (*ChangeCoreServersRequest) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{175}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{178}
 }
 
 func (x *ChangeCoreServersRequest) GetServers() []string {
@@ -14174,7 +14485,7 @@ type ChangeCoreServersResponse struct {
 
 func (x *ChangeCoreServersResponse) Reset() {
 	*x = ChangeCoreServersResponse{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[176]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[179]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14186,7 +14497,7 @@ func (x *ChangeCoreServersResponse) String() string {
 func (*ChangeCoreServersResponse) ProtoMessage() {}
 
 func (x *ChangeCoreServersResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[176]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[179]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14199,7 +14510,7 @@ func (x *ChangeCoreServersResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeCoreServersResponse.ProtoReflect.Descriptor instead.
 func (*ChangeCoreServersResponse) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{176}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{179}
 }
 
 func (x *ChangeCoreServersResponse) GetRevision() uint64 {
@@ -14220,7 +14531,7 @@ type RemoveServerRequest struct {
 
 func (x *RemoveServerRequest) Reset() {
 	*x = RemoveServerRequest{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[177]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[180]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14232,7 +14543,7 @@ func (x *RemoveServerRequest) String() string {
 func (*RemoveServerRequest) ProtoMessage() {}
 
 func (x *RemoveServerRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[177]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[180]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14245,7 +14556,7 @@ func (x *RemoveServerRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveServerRequest.ProtoReflect.Descriptor instead.
 func (*RemoveServerRequest) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{177}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{180}
 }
 
 func (x *RemoveServerRequest) GetServer() string {
@@ -14278,7 +14589,7 @@ type RemoveServerResponse struct {
 
 func (x *RemoveServerResponse) Reset() {
 	*x = RemoveServerResponse{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[178]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[181]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14290,7 +14601,7 @@ func (x *RemoveServerResponse) String() string {
 func (*RemoveServerResponse) ProtoMessage() {}
 
 func (x *RemoveServerResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[178]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[181]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14303,7 +14614,7 @@ func (x *RemoveServerResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveServerResponse.ProtoReflect.Descriptor instead.
 func (*RemoveServerResponse) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{178}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{181}
 }
 
 func (x *RemoveServerResponse) GetRemoved() bool {
@@ -14322,7 +14633,7 @@ type RaiseLevelRequest struct {
 
 func (x *RaiseLevelRequest) Reset() {
 	*x = RaiseLevelRequest{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[179]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[182]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14334,7 +14645,7 @@ func (x *RaiseLevelRequest) String() string {
 func (*RaiseLevelRequest) ProtoMessage() {}
 
 func (x *RaiseLevelRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[179]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[182]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14347,7 +14658,7 @@ func (x *RaiseLevelRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RaiseLevelRequest.ProtoReflect.Descriptor instead.
 func (*RaiseLevelRequest) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{179}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{182}
 }
 
 func (x *RaiseLevelRequest) GetCluster() string {
@@ -14367,7 +14678,7 @@ type RaiseLevelResponse struct {
 
 func (x *RaiseLevelResponse) Reset() {
 	*x = RaiseLevelResponse{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[180]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[183]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14379,7 +14690,7 @@ func (x *RaiseLevelResponse) String() string {
 func (*RaiseLevelResponse) ProtoMessage() {}
 
 func (x *RaiseLevelResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[180]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[183]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14392,7 +14703,7 @@ func (x *RaiseLevelResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RaiseLevelResponse.ProtoReflect.Descriptor instead.
 func (*RaiseLevelResponse) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{180}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{183}
 }
 
 func (x *RaiseLevelResponse) GetBefore() uint32 {
@@ -14421,7 +14732,7 @@ type PutUserRequest struct {
 
 func (x *PutUserRequest) Reset() {
 	*x = PutUserRequest{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[181]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[184]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14433,7 +14744,7 @@ func (x *PutUserRequest) String() string {
 func (*PutUserRequest) ProtoMessage() {}
 
 func (x *PutUserRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[181]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[184]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14446,7 +14757,7 @@ func (x *PutUserRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PutUserRequest.ProtoReflect.Descriptor instead.
 func (*PutUserRequest) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{181}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{184}
 }
 
 func (x *PutUserRequest) GetName() string {
@@ -14486,7 +14797,7 @@ type PutUserResponse struct {
 
 func (x *PutUserResponse) Reset() {
 	*x = PutUserResponse{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[182]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[185]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14498,7 +14809,7 @@ func (x *PutUserResponse) String() string {
 func (*PutUserResponse) ProtoMessage() {}
 
 func (x *PutUserResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[182]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[185]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14511,7 +14822,7 @@ func (x *PutUserResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PutUserResponse.ProtoReflect.Descriptor instead.
 func (*PutUserResponse) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{182}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{185}
 }
 
 func (x *PutUserResponse) GetDefined() bool {
@@ -14530,7 +14841,7 @@ type RemoveUserRequest struct {
 
 func (x *RemoveUserRequest) Reset() {
 	*x = RemoveUserRequest{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[183]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[186]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14542,7 +14853,7 @@ func (x *RemoveUserRequest) String() string {
 func (*RemoveUserRequest) ProtoMessage() {}
 
 func (x *RemoveUserRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[183]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[186]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14555,7 +14866,7 @@ func (x *RemoveUserRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveUserRequest.ProtoReflect.Descriptor instead.
 func (*RemoveUserRequest) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{183}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{186}
 }
 
 func (x *RemoveUserRequest) GetName() string {
@@ -14573,7 +14884,7 @@ type RemoveUserResponse struct {
 
 func (x *RemoveUserResponse) Reset() {
 	*x = RemoveUserResponse{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[184]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[187]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14585,7 +14896,7 @@ func (x *RemoveUserResponse) String() string {
 func (*RemoveUserResponse) ProtoMessage() {}
 
 func (x *RemoveUserResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[184]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[187]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14598,7 +14909,7 @@ func (x *RemoveUserResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveUserResponse.ProtoReflect.Descriptor instead.
 func (*RemoveUserResponse) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{184}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{187}
 }
 
 type ListUsersRequest struct {
@@ -14609,7 +14920,7 @@ type ListUsersRequest struct {
 
 func (x *ListUsersRequest) Reset() {
 	*x = ListUsersRequest{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[185]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[188]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14621,7 +14932,7 @@ func (x *ListUsersRequest) String() string {
 func (*ListUsersRequest) ProtoMessage() {}
 
 func (x *ListUsersRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[185]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[188]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14634,7 +14945,7 @@ func (x *ListUsersRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListUsersRequest.ProtoReflect.Descriptor instead.
 func (*ListUsersRequest) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{185}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{188}
 }
 
 type ListUsersResponse struct {
@@ -14647,7 +14958,7 @@ type ListUsersResponse struct {
 
 func (x *ListUsersResponse) Reset() {
 	*x = ListUsersResponse{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[186]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[189]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14659,7 +14970,7 @@ func (x *ListUsersResponse) String() string {
 func (*ListUsersResponse) ProtoMessage() {}
 
 func (x *ListUsersResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[186]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[189]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14672,7 +14983,7 @@ func (x *ListUsersResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListUsersResponse.ProtoReflect.Descriptor instead.
 func (*ListUsersResponse) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{186}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{189}
 }
 
 func (x *ListUsersResponse) GetUsers() []*User {
@@ -14700,7 +15011,7 @@ type User struct {
 
 func (x *User) Reset() {
 	*x = User{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[187]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[190]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14712,7 +15023,7 @@ func (x *User) String() string {
 func (*User) ProtoMessage() {}
 
 func (x *User) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[187]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[190]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14725,7 +15036,7 @@ func (x *User) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use User.ProtoReflect.Descriptor instead.
 func (*User) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{187}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{190}
 }
 
 func (x *User) GetName() string {
@@ -14757,7 +15068,7 @@ type ExportUsersRequest struct {
 
 func (x *ExportUsersRequest) Reset() {
 	*x = ExportUsersRequest{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[188]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[191]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14769,7 +15080,7 @@ func (x *ExportUsersRequest) String() string {
 func (*ExportUsersRequest) ProtoMessage() {}
 
 func (x *ExportUsersRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[188]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[191]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14782,7 +15093,7 @@ func (x *ExportUsersRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExportUsersRequest.ProtoReflect.Descriptor instead.
 func (*ExportUsersRequest) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{188}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{191}
 }
 
 type ExportUsersResponse struct {
@@ -14794,7 +15105,7 @@ type ExportUsersResponse struct {
 
 func (x *ExportUsersResponse) Reset() {
 	*x = ExportUsersResponse{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[189]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[192]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14806,7 +15117,7 @@ func (x *ExportUsersResponse) String() string {
 func (*ExportUsersResponse) ProtoMessage() {}
 
 func (x *ExportUsersResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[189]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[192]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14819,7 +15130,7 @@ func (x *ExportUsersResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExportUsersResponse.ProtoReflect.Descriptor instead.
 func (*ExportUsersResponse) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{189}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{192}
 }
 
 func (x *ExportUsersResponse) GetUsers() []*UserHash {
@@ -14839,7 +15150,7 @@ type UserHash struct {
 
 func (x *UserHash) Reset() {
 	*x = UserHash{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[190]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[193]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14851,7 +15162,7 @@ func (x *UserHash) String() string {
 func (*UserHash) ProtoMessage() {}
 
 func (x *UserHash) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[190]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[193]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14864,7 +15175,7 @@ func (x *UserHash) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UserHash.ProtoReflect.Descriptor instead.
 func (*UserHash) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{190}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{193}
 }
 
 func (x *UserHash) GetName() string {
@@ -14890,7 +15201,7 @@ type StopServerRequest struct {
 
 func (x *StopServerRequest) Reset() {
 	*x = StopServerRequest{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[191]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[194]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14902,7 +15213,7 @@ func (x *StopServerRequest) String() string {
 func (*StopServerRequest) ProtoMessage() {}
 
 func (x *StopServerRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[191]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[194]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14915,7 +15226,7 @@ func (x *StopServerRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StopServerRequest.ProtoReflect.Descriptor instead.
 func (*StopServerRequest) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{191}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{194}
 }
 
 func (x *StopServerRequest) GetServer() string {
@@ -14933,7 +15244,7 @@ type StopServerResponse struct {
 
 func (x *StopServerResponse) Reset() {
 	*x = StopServerResponse{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[192]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[195]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14945,7 +15256,7 @@ func (x *StopServerResponse) String() string {
 func (*StopServerResponse) ProtoMessage() {}
 
 func (x *StopServerResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[192]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[195]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14958,7 +15269,7 @@ func (x *StopServerResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StopServerResponse.ProtoReflect.Descriptor instead.
 func (*StopServerResponse) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{192}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{195}
 }
 
 type StatusRequest struct {
@@ -14973,7 +15284,7 @@ type StatusRequest struct {
 
 func (x *StatusRequest) Reset() {
 	*x = StatusRequest{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[193]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[196]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14985,7 +15296,7 @@ func (x *StatusRequest) String() string {
 func (*StatusRequest) ProtoMessage() {}
 
 func (x *StatusRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[193]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[196]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14998,7 +15309,7 @@ func (x *StatusRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StatusRequest.ProtoReflect.Descriptor instead.
 func (*StatusRequest) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{193}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{196}
 }
 
 func (x *StatusRequest) GetProcessOnly() bool {
@@ -15056,7 +15367,7 @@ type StatusResponse struct {
 
 func (x *StatusResponse) Reset() {
 	*x = StatusResponse{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[194]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[197]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15068,7 +15379,7 @@ func (x *StatusResponse) String() string {
 func (*StatusResponse) ProtoMessage() {}
 
 func (x *StatusResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[194]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[197]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15081,7 +15392,7 @@ func (x *StatusResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StatusResponse.ProtoReflect.Descriptor instead.
 func (*StatusResponse) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{194}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{197}
 }
 
 func (x *StatusResponse) GetRealm() string {
@@ -15228,7 +15539,7 @@ type ReadOnly struct {
 
 func (x *ReadOnly) Reset() {
 	*x = ReadOnly{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[195]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[198]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15240,7 +15551,7 @@ func (x *ReadOnly) String() string {
 func (*ReadOnly) ProtoMessage() {}
 
 func (x *ReadOnly) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[195]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[198]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15253,7 +15564,7 @@ func (x *ReadOnly) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadOnly.ProtoReflect.Descriptor instead.
 func (*ReadOnly) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{195}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{198}
 }
 
 func (x *ReadOnly) GetUntil() string {
@@ -15290,7 +15601,7 @@ type ProcessStatus struct {
 
 func (x *ProcessStatus) Reset() {
 	*x = ProcessStatus{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[196]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[199]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15302,7 +15613,7 @@ func (x *ProcessStatus) String() string {
 func (*ProcessStatus) ProtoMessage() {}
 
 func (x *ProcessStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[196]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[199]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15315,7 +15626,7 @@ func (x *ProcessStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ProcessStatus.ProtoReflect.Descriptor instead.
 func (*ProcessStatus) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{196}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{199}
 }
 
 func (x *ProcessStatus) GetIncarnation() uint64 {
@@ -15416,7 +15727,7 @@ type ServerStatus struct {
 
 func (x *ServerStatus) Reset() {
 	*x = ServerStatus{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[197]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[200]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15428,7 +15739,7 @@ func (x *ServerStatus) String() string {
 func (*ServerStatus) ProtoMessage() {}
 
 func (x *ServerStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[197]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[200]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15441,7 +15752,7 @@ func (x *ServerStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ServerStatus.ProtoReflect.Descriptor instead.
 func (*ServerStatus) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{197}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{200}
 }
 
 func (x *ServerStatus) GetId() uint64 {
@@ -15563,7 +15874,7 @@ type ClusterStatus struct {
 
 func (x *ClusterStatus) Reset() {
 	*x = ClusterStatus{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[198]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[201]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15575,7 +15886,7 @@ func (x *ClusterStatus) String() string {
 func (*ClusterStatus) ProtoMessage() {}
 
 func (x *ClusterStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[198]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[201]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15588,7 +15899,7 @@ func (x *ClusterStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ClusterStatus.ProtoReflect.Descriptor instead.
 func (*ClusterStatus) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{198}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{201}
 }
 
 func (x *ClusterStatus) GetId() uint64 {
@@ -15747,7 +16058,7 @@ type OldState struct {
 
 func (x *OldState) Reset() {
 	*x = OldState{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[199]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[202]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15759,7 +16070,7 @@ func (x *OldState) String() string {
 func (*OldState) ProtoMessage() {}
 
 func (x *OldState) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[199]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[202]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15772,7 +16083,7 @@ func (x *OldState) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OldState.ProtoReflect.Descriptor instead.
 func (*OldState) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{199}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{202}
 }
 
 func (x *OldState) GetFile() string {
@@ -15857,7 +16168,7 @@ type ServiceStatus struct {
 
 func (x *ServiceStatus) Reset() {
 	*x = ServiceStatus{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[200]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[203]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15869,7 +16180,7 @@ func (x *ServiceStatus) String() string {
 func (*ServiceStatus) ProtoMessage() {}
 
 func (x *ServiceStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[200]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[203]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15882,7 +16193,7 @@ func (x *ServiceStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ServiceStatus.ProtoReflect.Descriptor instead.
 func (*ServiceStatus) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{200}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{203}
 }
 
 func (x *ServiceStatus) GetName() string {
@@ -16029,7 +16340,7 @@ type StoreStatus struct {
 
 func (x *StoreStatus) Reset() {
 	*x = StoreStatus{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[201]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[204]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16041,7 +16352,7 @@ func (x *StoreStatus) String() string {
 func (*StoreStatus) ProtoMessage() {}
 
 func (x *StoreStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[201]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[204]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16054,7 +16365,7 @@ func (x *StoreStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StoreStatus.ProtoReflect.Descriptor instead.
 func (*StoreStatus) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{201}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{204}
 }
 
 func (x *StoreStatus) GetName() string {
@@ -16154,7 +16465,7 @@ type LinkStatus struct {
 
 func (x *LinkStatus) Reset() {
 	*x = LinkStatus{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[202]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[205]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16166,7 +16477,7 @@ func (x *LinkStatus) String() string {
 func (*LinkStatus) ProtoMessage() {}
 
 func (x *LinkStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[202]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[205]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16179,7 +16490,7 @@ func (x *LinkStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LinkStatus.ProtoReflect.Descriptor instead.
 func (*LinkStatus) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{202}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{205}
 }
 
 func (x *LinkStatus) GetLink() string {
@@ -16312,7 +16623,7 @@ type StatsRequest struct {
 
 func (x *StatsRequest) Reset() {
 	*x = StatsRequest{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[203]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[206]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16324,7 +16635,7 @@ func (x *StatsRequest) String() string {
 func (*StatsRequest) ProtoMessage() {}
 
 func (x *StatsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[203]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[206]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16337,7 +16648,7 @@ func (x *StatsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StatsRequest.ProtoReflect.Descriptor instead.
 func (*StatsRequest) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{203}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{206}
 }
 
 func (x *StatsRequest) GetDurables() uint32 {
@@ -16372,7 +16683,7 @@ type StatsResponse struct {
 
 func (x *StatsResponse) Reset() {
 	*x = StatsResponse{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[204]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[207]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16384,7 +16695,7 @@ func (x *StatsResponse) String() string {
 func (*StatsResponse) ProtoMessage() {}
 
 func (x *StatsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[204]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[207]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16397,7 +16708,7 @@ func (x *StatsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StatsResponse.ProtoReflect.Descriptor instead.
 func (*StatsResponse) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{204}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{207}
 }
 
 func (x *StatsResponse) GetServer() string {
@@ -16437,7 +16748,7 @@ type ClusterStats struct {
 
 func (x *ClusterStats) Reset() {
 	*x = ClusterStats{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[205]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[208]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16449,7 +16760,7 @@ func (x *ClusterStats) String() string {
 func (*ClusterStats) ProtoMessage() {}
 
 func (x *ClusterStats) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[205]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[208]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16462,7 +16773,7 @@ func (x *ClusterStats) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ClusterStats.ProtoReflect.Descriptor instead.
 func (*ClusterStats) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{205}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{208}
 }
 
 func (x *ClusterStats) GetName() string {
@@ -16534,7 +16845,7 @@ type ServiceLag struct {
 
 func (x *ServiceLag) Reset() {
 	*x = ServiceLag{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[206]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[209]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16546,7 +16857,7 @@ func (x *ServiceLag) String() string {
 func (*ServiceLag) ProtoMessage() {}
 
 func (x *ServiceLag) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[206]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[209]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16559,7 +16870,7 @@ func (x *ServiceLag) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ServiceLag.ProtoReflect.Descriptor instead.
 func (*ServiceLag) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{206}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{209}
 }
 
 func (x *ServiceLag) GetName() string {
@@ -16608,7 +16919,7 @@ type StoreStats struct {
 
 func (x *StoreStats) Reset() {
 	*x = StoreStats{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[207]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[210]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16620,7 +16931,7 @@ func (x *StoreStats) String() string {
 func (*StoreStats) ProtoMessage() {}
 
 func (x *StoreStats) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[207]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[210]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16633,7 +16944,7 @@ func (x *StoreStats) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StoreStats.ProtoReflect.Descriptor instead.
 func (*StoreStats) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{207}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{210}
 }
 
 func (x *StoreStats) GetName() string {
@@ -16717,7 +17028,7 @@ type DurableStats struct {
 
 func (x *DurableStats) Reset() {
 	*x = DurableStats{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[208]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[211]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16729,7 +17040,7 @@ func (x *DurableStats) String() string {
 func (*DurableStats) ProtoMessage() {}
 
 func (x *DurableStats) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[208]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[211]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16742,7 +17053,7 @@ func (x *DurableStats) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DurableStats.ProtoReflect.Descriptor instead.
 func (*DurableStats) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{208}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{211}
 }
 
 func (x *DurableStats) GetName() string {
@@ -16786,7 +17097,7 @@ type Flow struct {
 
 func (x *Flow) Reset() {
 	*x = Flow{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[209]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[212]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16798,7 +17109,7 @@ func (x *Flow) String() string {
 func (*Flow) ProtoMessage() {}
 
 func (x *Flow) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[209]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[212]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16811,7 +17122,7 @@ func (x *Flow) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Flow.ProtoReflect.Descriptor instead.
 func (*Flow) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{209}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{212}
 }
 
 func (x *Flow) GetPending() uint64 {
@@ -16907,7 +17218,7 @@ type LetterFilter struct {
 
 func (x *LetterFilter) Reset() {
 	*x = LetterFilter{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[210]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[213]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16919,7 +17230,7 @@ func (x *LetterFilter) String() string {
 func (*LetterFilter) ProtoMessage() {}
 
 func (x *LetterFilter) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[210]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[213]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16932,7 +17243,7 @@ func (x *LetterFilter) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LetterFilter.ProtoReflect.Descriptor instead.
 func (*LetterFilter) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{210}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{213}
 }
 
 func (x *LetterFilter) GetStore() string {
@@ -16996,7 +17307,7 @@ type DeadLettersRequest struct {
 
 func (x *DeadLettersRequest) Reset() {
 	*x = DeadLettersRequest{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[211]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[214]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17008,7 +17319,7 @@ func (x *DeadLettersRequest) String() string {
 func (*DeadLettersRequest) ProtoMessage() {}
 
 func (x *DeadLettersRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[211]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[214]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17021,7 +17332,7 @@ func (x *DeadLettersRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeadLettersRequest.ProtoReflect.Descriptor instead.
 func (*DeadLettersRequest) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{211}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{214}
 }
 
 func (x *DeadLettersRequest) GetStore() string {
@@ -17064,7 +17375,7 @@ type DeadLettersResponse struct {
 
 func (x *DeadLettersResponse) Reset() {
 	*x = DeadLettersResponse{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[212]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[215]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17076,7 +17387,7 @@ func (x *DeadLettersResponse) String() string {
 func (*DeadLettersResponse) ProtoMessage() {}
 
 func (x *DeadLettersResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[212]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[215]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17089,7 +17400,7 @@ func (x *DeadLettersResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeadLettersResponse.ProtoReflect.Descriptor instead.
 func (*DeadLettersResponse) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{212}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{215}
 }
 
 func (x *DeadLettersResponse) GetLetters() []*DeadLetter {
@@ -17139,7 +17450,7 @@ type DeadLetter struct {
 
 func (x *DeadLetter) Reset() {
 	*x = DeadLetter{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[213]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[216]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17151,7 +17462,7 @@ func (x *DeadLetter) String() string {
 func (*DeadLetter) ProtoMessage() {}
 
 func (x *DeadLetter) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[213]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[216]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17164,7 +17475,7 @@ func (x *DeadLetter) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeadLetter.ProtoReflect.Descriptor instead.
 func (*DeadLetter) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{213}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{216}
 }
 
 func (x *DeadLetter) GetId() uint64 {
@@ -17255,7 +17566,7 @@ type RedriveDeadLettersRequest struct {
 
 func (x *RedriveDeadLettersRequest) Reset() {
 	*x = RedriveDeadLettersRequest{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[214]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[217]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17267,7 +17578,7 @@ func (x *RedriveDeadLettersRequest) String() string {
 func (*RedriveDeadLettersRequest) ProtoMessage() {}
 
 func (x *RedriveDeadLettersRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[214]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[217]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17280,7 +17591,7 @@ func (x *RedriveDeadLettersRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RedriveDeadLettersRequest.ProtoReflect.Descriptor instead.
 func (*RedriveDeadLettersRequest) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{214}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{217}
 }
 
 func (x *RedriveDeadLettersRequest) GetStore() string {
@@ -17316,7 +17627,7 @@ type RedriveDeadLettersResponse struct {
 
 func (x *RedriveDeadLettersResponse) Reset() {
 	*x = RedriveDeadLettersResponse{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[215]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[218]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17328,7 +17639,7 @@ func (x *RedriveDeadLettersResponse) String() string {
 func (*RedriveDeadLettersResponse) ProtoMessage() {}
 
 func (x *RedriveDeadLettersResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[215]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[218]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17341,7 +17652,7 @@ func (x *RedriveDeadLettersResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RedriveDeadLettersResponse.ProtoReflect.Descriptor instead.
 func (*RedriveDeadLettersResponse) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{215}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{218}
 }
 
 func (x *RedriveDeadLettersResponse) GetLetters() uint64 {
@@ -17385,7 +17696,7 @@ type LostOrigin struct {
 
 func (x *LostOrigin) Reset() {
 	*x = LostOrigin{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[216]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[219]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17397,7 +17708,7 @@ func (x *LostOrigin) String() string {
 func (*LostOrigin) ProtoMessage() {}
 
 func (x *LostOrigin) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[216]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[219]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17410,7 +17721,7 @@ func (x *LostOrigin) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LostOrigin.ProtoReflect.Descriptor instead.
 func (*LostOrigin) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{216}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{219}
 }
 
 func (x *LostOrigin) GetStore() string {
@@ -17451,7 +17762,7 @@ type PurgeDeadLettersRequest struct {
 
 func (x *PurgeDeadLettersRequest) Reset() {
 	*x = PurgeDeadLettersRequest{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[217]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[220]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17463,7 +17774,7 @@ func (x *PurgeDeadLettersRequest) String() string {
 func (*PurgeDeadLettersRequest) ProtoMessage() {}
 
 func (x *PurgeDeadLettersRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[217]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[220]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17476,7 +17787,7 @@ func (x *PurgeDeadLettersRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PurgeDeadLettersRequest.ProtoReflect.Descriptor instead.
 func (*PurgeDeadLettersRequest) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{217}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{220}
 }
 
 func (x *PurgeDeadLettersRequest) GetStore() string {
@@ -17504,7 +17815,7 @@ type PurgeDeadLettersResponse struct {
 
 func (x *PurgeDeadLettersResponse) Reset() {
 	*x = PurgeDeadLettersResponse{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[218]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[221]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17516,7 +17827,7 @@ func (x *PurgeDeadLettersResponse) String() string {
 func (*PurgeDeadLettersResponse) ProtoMessage() {}
 
 func (x *PurgeDeadLettersResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[218]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[221]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17529,7 +17840,7 @@ func (x *PurgeDeadLettersResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PurgeDeadLettersResponse.ProtoReflect.Descriptor instead.
 func (*PurgeDeadLettersResponse) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{218}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{221}
 }
 
 func (x *PurgeDeadLettersResponse) GetLetters() uint64 {
@@ -17578,7 +17889,7 @@ type DurableStatus struct {
 
 func (x *DurableStatus) Reset() {
 	*x = DurableStatus{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[219]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[222]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17590,7 +17901,7 @@ func (x *DurableStatus) String() string {
 func (*DurableStatus) ProtoMessage() {}
 
 func (x *DurableStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[219]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[222]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17603,7 +17914,7 @@ func (x *DurableStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DurableStatus.ProtoReflect.Descriptor instead.
 func (*DurableStatus) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{219}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{222}
 }
 
 func (x *DurableStatus) GetName() string {
@@ -17740,7 +18051,7 @@ type StuckKeys struct {
 
 func (x *StuckKeys) Reset() {
 	*x = StuckKeys{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[220]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[223]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17752,7 +18063,7 @@ func (x *StuckKeys) String() string {
 func (*StuckKeys) ProtoMessage() {}
 
 func (x *StuckKeys) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[220]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[223]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17765,7 +18076,7 @@ func (x *StuckKeys) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StuckKeys.ProtoReflect.Descriptor instead.
 func (*StuckKeys) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{220}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{223}
 }
 
 func (x *StuckKeys) GetCount() uint64 {
@@ -17822,7 +18133,7 @@ type EventsRequest struct {
 
 func (x *EventsRequest) Reset() {
 	*x = EventsRequest{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[221]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[224]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17834,7 +18145,7 @@ func (x *EventsRequest) String() string {
 func (*EventsRequest) ProtoMessage() {}
 
 func (x *EventsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[221]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[224]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17847,7 +18158,7 @@ func (x *EventsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EventsRequest.ProtoReflect.Descriptor instead.
 func (*EventsRequest) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{221}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{224}
 }
 
 func (x *EventsRequest) GetIncarnation() uint64 {
@@ -17892,7 +18203,7 @@ type EventsResponse struct {
 
 func (x *EventsResponse) Reset() {
 	*x = EventsResponse{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[222]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[225]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17904,7 +18215,7 @@ func (x *EventsResponse) String() string {
 func (*EventsResponse) ProtoMessage() {}
 
 func (x *EventsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[222]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[225]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17917,7 +18228,7 @@ func (x *EventsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EventsResponse.ProtoReflect.Descriptor instead.
 func (*EventsResponse) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{222}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{225}
 }
 
 func (x *EventsResponse) GetServer() string {
@@ -17977,7 +18288,7 @@ type Event struct {
 
 func (x *Event) Reset() {
 	*x = Event{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[223]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[226]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17989,7 +18300,7 @@ func (x *Event) String() string {
 func (*Event) ProtoMessage() {}
 
 func (x *Event) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[223]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[226]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18002,7 +18313,7 @@ func (x *Event) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Event.ProtoReflect.Descriptor instead.
 func (*Event) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{223}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{226}
 }
 
 func (x *Event) GetSequence() uint64 {
@@ -18062,7 +18373,7 @@ type LogLevelsRequest struct {
 
 func (x *LogLevelsRequest) Reset() {
 	*x = LogLevelsRequest{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[224]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[227]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18074,7 +18385,7 @@ func (x *LogLevelsRequest) String() string {
 func (*LogLevelsRequest) ProtoMessage() {}
 
 func (x *LogLevelsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[224]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[227]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18087,7 +18398,7 @@ func (x *LogLevelsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LogLevelsRequest.ProtoReflect.Descriptor instead.
 func (*LogLevelsRequest) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{224}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{227}
 }
 
 type SetLogLevelsRequest struct {
@@ -18101,7 +18412,7 @@ type SetLogLevelsRequest struct {
 
 func (x *SetLogLevelsRequest) Reset() {
 	*x = SetLogLevelsRequest{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[225]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[228]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18113,7 +18424,7 @@ func (x *SetLogLevelsRequest) String() string {
 func (*SetLogLevelsRequest) ProtoMessage() {}
 
 func (x *SetLogLevelsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[225]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[228]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18126,7 +18437,7 @@ func (x *SetLogLevelsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetLogLevelsRequest.ProtoReflect.Descriptor instead.
 func (*SetLogLevelsRequest) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{225}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{228}
 }
 
 func (x *SetLogLevelsRequest) GetLevels() string {
@@ -18160,7 +18471,7 @@ type LogLevelsResponse struct {
 
 func (x *LogLevelsResponse) Reset() {
 	*x = LogLevelsResponse{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[226]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[229]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18172,7 +18483,7 @@ func (x *LogLevelsResponse) String() string {
 func (*LogLevelsResponse) ProtoMessage() {}
 
 func (x *LogLevelsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[226]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[229]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18185,7 +18496,7 @@ func (x *LogLevelsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LogLevelsResponse.ProtoReflect.Descriptor instead.
 func (*LogLevelsResponse) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{226}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{229}
 }
 
 func (x *LogLevelsResponse) GetServer() string {
@@ -18214,7 +18525,7 @@ type LogLevel struct {
 
 func (x *LogLevel) Reset() {
 	*x = LogLevel{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[227]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[230]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18226,7 +18537,7 @@ func (x *LogLevel) String() string {
 func (*LogLevel) ProtoMessage() {}
 
 func (x *LogLevel) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[227]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[230]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18239,7 +18550,7 @@ func (x *LogLevel) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LogLevel.ProtoReflect.Descriptor instead.
 func (*LogLevel) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{227}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{230}
 }
 
 func (x *LogLevel) GetComponent() string {
@@ -18278,7 +18589,7 @@ type DiagnoseRequest struct {
 
 func (x *DiagnoseRequest) Reset() {
 	*x = DiagnoseRequest{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[228]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[231]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18290,7 +18601,7 @@ func (x *DiagnoseRequest) String() string {
 func (*DiagnoseRequest) ProtoMessage() {}
 
 func (x *DiagnoseRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[228]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[231]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18303,7 +18614,7 @@ func (x *DiagnoseRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DiagnoseRequest.ProtoReflect.Descriptor instead.
 func (*DiagnoseRequest) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{228}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{231}
 }
 
 type DiagnoseResponse struct {
@@ -18332,7 +18643,7 @@ type DiagnoseResponse struct {
 
 func (x *DiagnoseResponse) Reset() {
 	*x = DiagnoseResponse{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[229]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[232]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18344,7 +18655,7 @@ func (x *DiagnoseResponse) String() string {
 func (*DiagnoseResponse) ProtoMessage() {}
 
 func (x *DiagnoseResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[229]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[232]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18357,7 +18668,7 @@ func (x *DiagnoseResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DiagnoseResponse.ProtoReflect.Descriptor instead.
 func (*DiagnoseResponse) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{229}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{232}
 }
 
 func (x *DiagnoseResponse) GetServer() string {
@@ -18498,7 +18809,7 @@ type DiagnosedListener struct {
 
 func (x *DiagnosedListener) Reset() {
 	*x = DiagnosedListener{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[230]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[233]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18510,7 +18821,7 @@ func (x *DiagnosedListener) String() string {
 func (*DiagnosedListener) ProtoMessage() {}
 
 func (x *DiagnosedListener) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[230]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[233]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18523,7 +18834,7 @@ func (x *DiagnosedListener) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DiagnosedListener.ProtoReflect.Descriptor instead.
 func (*DiagnosedListener) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{230}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{233}
 }
 
 func (x *DiagnosedListener) GetName() string {
@@ -18564,7 +18875,7 @@ type DiagnosedCertificate struct {
 
 func (x *DiagnosedCertificate) Reset() {
 	*x = DiagnosedCertificate{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[231]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[234]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18576,7 +18887,7 @@ func (x *DiagnosedCertificate) String() string {
 func (*DiagnosedCertificate) ProtoMessage() {}
 
 func (x *DiagnosedCertificate) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[231]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[234]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18589,7 +18900,7 @@ func (x *DiagnosedCertificate) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DiagnosedCertificate.ProtoReflect.Descriptor instead.
 func (*DiagnosedCertificate) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{231}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{234}
 }
 
 func (x *DiagnosedCertificate) GetFile() string {
@@ -18620,7 +18931,7 @@ type DiagnosedPeer struct {
 
 func (x *DiagnosedPeer) Reset() {
 	*x = DiagnosedPeer{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[232]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[235]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18632,7 +18943,7 @@ func (x *DiagnosedPeer) String() string {
 func (*DiagnosedPeer) ProtoMessage() {}
 
 func (x *DiagnosedPeer) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[232]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[235]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18645,7 +18956,7 @@ func (x *DiagnosedPeer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DiagnosedPeer.ProtoReflect.Descriptor instead.
 func (*DiagnosedPeer) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{232}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{235}
 }
 
 func (x *DiagnosedPeer) GetName() string {
@@ -18703,7 +19014,7 @@ type Transaction_Post struct {
 
 func (x *Transaction_Post) Reset() {
 	*x = Transaction_Post{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[233]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[236]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18715,7 +19026,7 @@ func (x *Transaction_Post) String() string {
 func (*Transaction_Post) ProtoMessage() {}
 
 func (x *Transaction_Post) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[233]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[236]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18775,7 +19086,7 @@ type Transaction_Acked struct {
 
 func (x *Transaction_Acked) Reset() {
 	*x = Transaction_Acked{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[234]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[237]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18787,7 +19098,7 @@ func (x *Transaction_Acked) String() string {
 func (*Transaction_Acked) ProtoMessage() {}
 
 func (x *Transaction_Acked) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[234]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[237]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18857,7 +19168,7 @@ type Transaction_Keys struct {
 
 func (x *Transaction_Keys) Reset() {
 	*x = Transaction_Keys{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[235]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[238]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18869,7 +19180,7 @@ func (x *Transaction_Keys) String() string {
 func (*Transaction_Keys) ProtoMessage() {}
 
 func (x *Transaction_Keys) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[235]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[238]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18923,7 +19234,7 @@ type Transaction_Condition struct {
 
 func (x *Transaction_Condition) Reset() {
 	*x = Transaction_Condition{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[236]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[239]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18935,7 +19246,7 @@ func (x *Transaction_Condition) String() string {
 func (*Transaction_Condition) ProtoMessage() {}
 
 func (x *Transaction_Condition) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[236]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[239]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19935,13 +20246,31 @@ const file_api_perdure_v1_perdure_proto_rawDesc = "" +
 	"\bwarnings\x18\x02 \x03(\tR\bwarnings\x12\x1e\n" +
 	"\n" +
 	"unfinished\x18\x03 \x03(\tR\n" +
-	"unfinished\"\x8f\x01\n" +
+	"unfinished\"\xf7\x01\n" +
 	"\x0fSiteLostRequest\x12\x18\n" +
 	"\acluster\x18\x01 \x01(\tR\acluster\x12\x14\n" +
 	"\x05store\x18\x02 \x01(\tR\x05store\x12\x1c\n" +
 	"\tpromotion\x18\x03 \x01(\x04R\tpromotion\x12\x1a\n" +
 	"\bretained\x18\x04 \x01(\bR\bretained\x12\x12\n" +
-	"\x04mark\x18\x05 \x01(\bR\x04mark\"\xb0\x02\n" +
+	"\x04mark\x18\x05 \x01(\bR\x04mark\x12\x18\n" +
+	"\aexpired\x18\x06 \x01(\bR\aexpired\x120\n" +
+	"\atargets\x18\a \x03(\v2\x16.perdure.v1.LostTargetR\atargets\x12\x1a\n" +
+	"\btopology\x18\b \x01(\bR\btopology\"r\n" +
+	"\n" +
+	"LostTarget\x12\x14\n" +
+	"\x05store\x18\x01 \x01(\tR\x05store\x12\x12\n" +
+	"\x04name\x18\x02 \x01(\tR\x04name\x12\x1c\n" +
+	"\tsuccessor\x18\x03 \x01(\tR\tsuccessor\x12\x1c\n" +
+	"\ttemporary\x18\x04 \x01(\bR\ttemporary\"e\n" +
+	"\aLeftOut\x12\x14\n" +
+	"\x05store\x18\x01 \x01(\tR\x05store\x12\x16\n" +
+	"\x06target\x18\x02 \x01(\tR\x06target\x12\x10\n" +
+	"\x03why\x18\x03 \x01(\tR\x03why\x12\x1a\n" +
+	"\bmessages\x18\x04 \x01(\x04R\bmessages\"L\n" +
+	"\tLostEntry\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
+	"\x05value\x18\x02 \x01(\fR\x05value\x12\x17\n" +
+	"\acut_off\x18\x03 \x01(\bR\x06cutOff\"\x91\x03\n" +
 	"\x10SiteLostResponse\x12.\n" +
 	"\x06source\x18\x01 \x01(\v2\x16.perdure.v1.LostSourceR\x06source\x12\x14\n" +
 	"\x05store\x18\x02 \x01(\tR\x05store\x120\n" +
@@ -19949,7 +20278,9 @@ const file_api_perdure_v1_perdure_proto_rawDesc = "" +
 	"\bwarnings\x18\x04 \x03(\tR\bwarnings\x12,\n" +
 	"\bmessages\x18\x05 \x03(\v2\x10.perdure.v1.LostR\bmessages\x12.\n" +
 	"\tdeletions\x18\x06 \x03(\v2\x10.perdure.v1.LostR\tdeletions\x12\x14\n" +
-	"\x05notes\x18\a \x03(\tR\x05notes\x12\x14\n" +
+	"\x05notes\x18\a \x03(\tR\x05notes\x12.\n" +
+	"\bleft_out\x18\b \x03(\v2\x13.perdure.v1.LeftOutR\aleftOut\x12/\n" +
+	"\aentries\x18\t \x03(\v2\x15.perdure.v1.LostEntryR\aentries\x12\x14\n" +
 	"\x05batch\x18\x0f \x01(\fR\x05batch\"\x92\x01\n" +
 	"\n" +
 	"LostSource\x12\x16\n" +
@@ -19957,7 +20288,7 @@ const file_api_perdure_v1_perdure_proto_rawDesc = "" +
 	"\x04file\x18\x02 \x01(\tR\x04file\x12\x18\n" +
 	"\acluster\x18\x03 \x01(\tR\acluster\x12\x1c\n" +
 	"\tpromotion\x18\x04 \x01(\x04R\tpromotion\x12 \n" +
-	"\vrecoverable\x18\x05 \x01(\bR\vrecoverable\"\xaf\x01\n" +
+	"\vrecoverable\x18\x05 \x01(\bR\vrecoverable\"\xd8\x02\n" +
 	"\x04Lost\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12\x1a\n" +
 	"\bdurables\x18\x02 \x03(\tR\bdurables\x12\x14\n" +
@@ -19966,20 +20297,37 @@ const file_api_perdure_v1_perdure_proto_rawDesc = "" +
 	"\x06number\x18\x05 \x01(\x04R\x06number\x12\x1f\n" +
 	"\vdeleted_key\x18\x06 \x01(\tR\n" +
 	"deletedKey\x12\x14\n" +
-	"\x05alias\x18\a \x01(\x06R\x05alias\"\xc5\x01\n" +
+	"\x05alias\x18\a \x01(\x06R\x05alias\x12\x12\n" +
+	"\x04born\x18\b \x01(\x12R\x04born\x12\x12\n" +
+	"\x04rest\x18\t \x01(\bR\x04rest\x12@\n" +
+	"\n" +
+	"successors\x18\n" +
+	" \x03(\v2 .perdure.v1.Lost.SuccessorsEntryR\n" +
+	"successors\x1a=\n" +
+	"\x0fSuccessorsEntry\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xf8\x01\n" +
 	"\x16RecoverMessagesRequest\x12\x14\n" +
 	"\x05store\x18\x01 \x01(\tR\x05store\x12,\n" +
 	"\bmessages\x18\x02 \x03(\v2\x10.perdure.v1.LostR\bmessages\x12.\n" +
 	"\tdeletions\x18\x03 \x03(\v2\x10.perdure.v1.LostR\tdeletions\x12!\n" +
-	"\fof_publisher\x18\x04 \x01(\bR\vofPublisher\x12\x14\n" +
-	"\x05batch\x18\x0f \x01(\fR\x05batch\"\xb5\x01\n" +
+	"\fof_publisher\x18\x04 \x01(\bR\vofPublisher\x12\x1d\n" +
+	"\n" +
+	"count_full\x18\x05 \x01(\bR\tcountFull\x12\x12\n" +
+	"\x04full\x18\x06 \x03(\tR\x04full\x12\x14\n" +
+	"\x05batch\x18\x0f \x01(\fR\x05batch\"\x98\x02\n" +
 	"\x17RecoverMessagesResponse\x12\x16\n" +
 	"\x06stored\x18\x01 \x01(\x04R\x06stored\x12\x18\n" +
 	"\adeleted\x18\x02 \x01(\x04R\adeleted\x12\x1a\n" +
 	"\bunwanted\x18\x03 \x01(\x04R\bunwanted\x12\x18\n" +
 	"\amissing\x18\x04 \x03(\tR\amissing\x12\x19\n" +
 	"\bfirst_id\x18\x05 \x01(\x04R\afirstId\x12\x17\n" +
-	"\alast_id\x18\x06 \x01(\x04R\x06lastId\"C\n" +
+	"\alast_id\x18\x06 \x01(\x04R\x06lastId\x12\x17\n" +
+	"\ano_room\x18\a \x01(\x04R\x06noRoom\x12\x12\n" +
+	"\x04full\x18\b \x03(\tR\x04full\x12\x1a\n" +
+	"\brefusing\x18\t \x03(\tR\brefusing\x12\x18\n" +
+	"\aexpired\x18\n" +
+	" \x01(\x04R\aexpired\"C\n" +
 	"\x11ListStoresRequest\x12\x18\n" +
 	"\acluster\x18\x01 \x01(\tR\acluster\x12\x14\n" +
 	"\x05store\x18\x02 \x01(\tR\x05store\"_\n" +
@@ -20826,7 +21174,7 @@ func file_api_perdure_v1_perdure_proto_rawDescGZIP() []byte {
 }
 
 var file_api_perdure_v1_perdure_proto_enumTypes = make([]protoimpl.EnumInfo, 5)
-var file_api_perdure_v1_perdure_proto_msgTypes = make([]protoimpl.MessageInfo, 241)
+var file_api_perdure_v1_perdure_proto_msgTypes = make([]protoimpl.MessageInfo, 245)
 var file_api_perdure_v1_perdure_proto_goTypes = []any{
 	(Reason)(0),                        // 0: perdure.v1.Reason
 	(Durability)(0),                    // 1: perdure.v1.Durability
@@ -20965,115 +21313,119 @@ var file_api_perdure_v1_perdure_proto_goTypes = []any{
 	(*ReleaseSiteRequest)(nil),         // 134: perdure.v1.ReleaseSiteRequest
 	(*ReleaseSiteResponse)(nil),        // 135: perdure.v1.ReleaseSiteResponse
 	(*SiteLostRequest)(nil),            // 136: perdure.v1.SiteLostRequest
-	(*SiteLostResponse)(nil),           // 137: perdure.v1.SiteLostResponse
-	(*LostSource)(nil),                 // 138: perdure.v1.LostSource
-	(*Lost)(nil),                       // 139: perdure.v1.Lost
-	(*RecoverMessagesRequest)(nil),     // 140: perdure.v1.RecoverMessagesRequest
-	(*RecoverMessagesResponse)(nil),    // 141: perdure.v1.RecoverMessagesResponse
-	(*ListStoresRequest)(nil),          // 142: perdure.v1.ListStoresRequest
-	(*ListStoresResponse)(nil),         // 143: perdure.v1.ListStoresResponse
-	(*StoreInfo)(nil),                  // 144: perdure.v1.StoreInfo
-	(*ListDurablesRequest)(nil),        // 145: perdure.v1.ListDurablesRequest
-	(*ListDurablesResponse)(nil),       // 146: perdure.v1.ListDurablesResponse
-	(*DurableInfo)(nil),                // 147: perdure.v1.DurableInfo
-	(*ChangeDurableRequest)(nil),       // 148: perdure.v1.ChangeDurableRequest
-	(*ChangeDurableResponse)(nil),      // 149: perdure.v1.ChangeDurableResponse
-	(*SubscriberInfo)(nil),             // 150: perdure.v1.SubscriberInfo
-	(*DeleteDurableRequest)(nil),       // 151: perdure.v1.DeleteDurableRequest
-	(*DeleteDurableResponse)(nil),      // 152: perdure.v1.DeleteDurableResponse
-	(*DeleteIdleDurableRequest)(nil),   // 153: perdure.v1.DeleteIdleDurableRequest
-	(*PurgeRequest)(nil),               // 154: perdure.v1.PurgeRequest
-	(*PurgeResponse)(nil),              // 155: perdure.v1.PurgeResponse
-	(*PurgeMessagesRequest)(nil),       // 156: perdure.v1.PurgeMessagesRequest
-	(*PurgeMessagesResponse)(nil),      // 157: perdure.v1.PurgeMessagesResponse
-	(*MoveMessagesRequest)(nil),        // 158: perdure.v1.MoveMessagesRequest
-	(*MoveMessagesResponse)(nil),       // 159: perdure.v1.MoveMessagesResponse
-	(*PauseDurableRequest)(nil),        // 160: perdure.v1.PauseDurableRequest
-	(*PauseDurableResponse)(nil),       // 161: perdure.v1.PauseDurableResponse
-	(*RewindDurableRequest)(nil),       // 162: perdure.v1.RewindDurableRequest
-	(*RewindDurableResponse)(nil),      // 163: perdure.v1.RewindDurableResponse
-	(*UnsubscribeRequest)(nil),         // 164: perdure.v1.UnsubscribeRequest
-	(*UnsubscribeOnceRequest)(nil),     // 165: perdure.v1.UnsubscribeOnceRequest
-	(*UnsubscribeResponse)(nil),        // 166: perdure.v1.UnsubscribeResponse
-	(*EnsureEndpointRequest)(nil),      // 167: perdure.v1.EnsureEndpointRequest
-	(*EnsureEndpointResponse)(nil),     // 168: perdure.v1.EnsureEndpointResponse
-	(*ListClientsRequest)(nil),         // 169: perdure.v1.ListClientsRequest
-	(*ListClientsResponse)(nil),        // 170: perdure.v1.ListClientsResponse
-	(*ClientInfo)(nil),                 // 171: perdure.v1.ClientInfo
-	(*ClientStream)(nil),               // 172: perdure.v1.ClientStream
-	(*DisconnectClientRequest)(nil),    // 173: perdure.v1.DisconnectClientRequest
-	(*DisconnectClientResponse)(nil),   // 174: perdure.v1.DisconnectClientResponse
-	(*AskGatewayRequest)(nil),          // 175: perdure.v1.AskGatewayRequest
-	(*AskGatewayResponse)(nil),         // 176: perdure.v1.AskGatewayResponse
-	(*CoreServersRequest)(nil),         // 177: perdure.v1.CoreServersRequest
-	(*CoreServersResponse)(nil),        // 178: perdure.v1.CoreServersResponse
-	(*CoreServer)(nil),                 // 179: perdure.v1.CoreServer
-	(*ChangeCoreServersRequest)(nil),   // 180: perdure.v1.ChangeCoreServersRequest
-	(*ChangeCoreServersResponse)(nil),  // 181: perdure.v1.ChangeCoreServersResponse
-	(*RemoveServerRequest)(nil),        // 182: perdure.v1.RemoveServerRequest
-	(*RemoveServerResponse)(nil),       // 183: perdure.v1.RemoveServerResponse
-	(*RaiseLevelRequest)(nil),          // 184: perdure.v1.RaiseLevelRequest
-	(*RaiseLevelResponse)(nil),         // 185: perdure.v1.RaiseLevelResponse
-	(*PutUserRequest)(nil),             // 186: perdure.v1.PutUserRequest
-	(*PutUserResponse)(nil),            // 187: perdure.v1.PutUserResponse
-	(*RemoveUserRequest)(nil),          // 188: perdure.v1.RemoveUserRequest
-	(*RemoveUserResponse)(nil),         // 189: perdure.v1.RemoveUserResponse
-	(*ListUsersRequest)(nil),           // 190: perdure.v1.ListUsersRequest
-	(*ListUsersResponse)(nil),          // 191: perdure.v1.ListUsersResponse
-	(*User)(nil),                       // 192: perdure.v1.User
-	(*ExportUsersRequest)(nil),         // 193: perdure.v1.ExportUsersRequest
-	(*ExportUsersResponse)(nil),        // 194: perdure.v1.ExportUsersResponse
-	(*UserHash)(nil),                   // 195: perdure.v1.UserHash
-	(*StopServerRequest)(nil),          // 196: perdure.v1.StopServerRequest
-	(*StopServerResponse)(nil),         // 197: perdure.v1.StopServerResponse
-	(*StatusRequest)(nil),              // 198: perdure.v1.StatusRequest
-	(*StatusResponse)(nil),             // 199: perdure.v1.StatusResponse
-	(*ReadOnly)(nil),                   // 200: perdure.v1.ReadOnly
-	(*ProcessStatus)(nil),              // 201: perdure.v1.ProcessStatus
-	(*ServerStatus)(nil),               // 202: perdure.v1.ServerStatus
-	(*ClusterStatus)(nil),              // 203: perdure.v1.ClusterStatus
-	(*OldState)(nil),                   // 204: perdure.v1.OldState
-	(*ServiceStatus)(nil),              // 205: perdure.v1.ServiceStatus
-	(*StoreStatus)(nil),                // 206: perdure.v1.StoreStatus
-	(*LinkStatus)(nil),                 // 207: perdure.v1.LinkStatus
-	(*StatsRequest)(nil),               // 208: perdure.v1.StatsRequest
-	(*StatsResponse)(nil),              // 209: perdure.v1.StatsResponse
-	(*ClusterStats)(nil),               // 210: perdure.v1.ClusterStats
-	(*ServiceLag)(nil),                 // 211: perdure.v1.ServiceLag
-	(*StoreStats)(nil),                 // 212: perdure.v1.StoreStats
-	(*DurableStats)(nil),               // 213: perdure.v1.DurableStats
-	(*Flow)(nil),                       // 214: perdure.v1.Flow
-	(*LetterFilter)(nil),               // 215: perdure.v1.LetterFilter
-	(*DeadLettersRequest)(nil),         // 216: perdure.v1.DeadLettersRequest
-	(*DeadLettersResponse)(nil),        // 217: perdure.v1.DeadLettersResponse
-	(*DeadLetter)(nil),                 // 218: perdure.v1.DeadLetter
-	(*RedriveDeadLettersRequest)(nil),  // 219: perdure.v1.RedriveDeadLettersRequest
-	(*RedriveDeadLettersResponse)(nil), // 220: perdure.v1.RedriveDeadLettersResponse
-	(*LostOrigin)(nil),                 // 221: perdure.v1.LostOrigin
-	(*PurgeDeadLettersRequest)(nil),    // 222: perdure.v1.PurgeDeadLettersRequest
-	(*PurgeDeadLettersResponse)(nil),   // 223: perdure.v1.PurgeDeadLettersResponse
-	(*DurableStatus)(nil),              // 224: perdure.v1.DurableStatus
-	(*StuckKeys)(nil),                  // 225: perdure.v1.StuckKeys
-	(*EventsRequest)(nil),              // 226: perdure.v1.EventsRequest
-	(*EventsResponse)(nil),             // 227: perdure.v1.EventsResponse
-	(*Event)(nil),                      // 228: perdure.v1.Event
-	(*LogLevelsRequest)(nil),           // 229: perdure.v1.LogLevelsRequest
-	(*SetLogLevelsRequest)(nil),        // 230: perdure.v1.SetLogLevelsRequest
-	(*LogLevelsResponse)(nil),          // 231: perdure.v1.LogLevelsResponse
-	(*LogLevel)(nil),                   // 232: perdure.v1.LogLevel
-	(*DiagnoseRequest)(nil),            // 233: perdure.v1.DiagnoseRequest
-	(*DiagnoseResponse)(nil),           // 234: perdure.v1.DiagnoseResponse
-	(*DiagnosedListener)(nil),          // 235: perdure.v1.DiagnosedListener
-	(*DiagnosedCertificate)(nil),       // 236: perdure.v1.DiagnosedCertificate
-	(*DiagnosedPeer)(nil),              // 237: perdure.v1.DiagnosedPeer
-	(*Transaction_Post)(nil),           // 238: perdure.v1.Transaction.Post
-	(*Transaction_Acked)(nil),          // 239: perdure.v1.Transaction.Acked
-	(*Transaction_Keys)(nil),           // 240: perdure.v1.Transaction.Keys
-	(*Transaction_Condition)(nil),      // 241: perdure.v1.Transaction.Condition
-	nil,                                // 242: perdure.v1.LoadOpen.RenameEntry
-	nil,                                // 243: perdure.v1.DurableInfo.DroppedEntry
-	nil,                                // 244: perdure.v1.LinkStatus.DroppedEntry
-	nil,                                // 245: perdure.v1.DurableStatus.DroppedEntry
+	(*LostTarget)(nil),                 // 137: perdure.v1.LostTarget
+	(*LeftOut)(nil),                    // 138: perdure.v1.LeftOut
+	(*LostEntry)(nil),                  // 139: perdure.v1.LostEntry
+	(*SiteLostResponse)(nil),           // 140: perdure.v1.SiteLostResponse
+	(*LostSource)(nil),                 // 141: perdure.v1.LostSource
+	(*Lost)(nil),                       // 142: perdure.v1.Lost
+	(*RecoverMessagesRequest)(nil),     // 143: perdure.v1.RecoverMessagesRequest
+	(*RecoverMessagesResponse)(nil),    // 144: perdure.v1.RecoverMessagesResponse
+	(*ListStoresRequest)(nil),          // 145: perdure.v1.ListStoresRequest
+	(*ListStoresResponse)(nil),         // 146: perdure.v1.ListStoresResponse
+	(*StoreInfo)(nil),                  // 147: perdure.v1.StoreInfo
+	(*ListDurablesRequest)(nil),        // 148: perdure.v1.ListDurablesRequest
+	(*ListDurablesResponse)(nil),       // 149: perdure.v1.ListDurablesResponse
+	(*DurableInfo)(nil),                // 150: perdure.v1.DurableInfo
+	(*ChangeDurableRequest)(nil),       // 151: perdure.v1.ChangeDurableRequest
+	(*ChangeDurableResponse)(nil),      // 152: perdure.v1.ChangeDurableResponse
+	(*SubscriberInfo)(nil),             // 153: perdure.v1.SubscriberInfo
+	(*DeleteDurableRequest)(nil),       // 154: perdure.v1.DeleteDurableRequest
+	(*DeleteDurableResponse)(nil),      // 155: perdure.v1.DeleteDurableResponse
+	(*DeleteIdleDurableRequest)(nil),   // 156: perdure.v1.DeleteIdleDurableRequest
+	(*PurgeRequest)(nil),               // 157: perdure.v1.PurgeRequest
+	(*PurgeResponse)(nil),              // 158: perdure.v1.PurgeResponse
+	(*PurgeMessagesRequest)(nil),       // 159: perdure.v1.PurgeMessagesRequest
+	(*PurgeMessagesResponse)(nil),      // 160: perdure.v1.PurgeMessagesResponse
+	(*MoveMessagesRequest)(nil),        // 161: perdure.v1.MoveMessagesRequest
+	(*MoveMessagesResponse)(nil),       // 162: perdure.v1.MoveMessagesResponse
+	(*PauseDurableRequest)(nil),        // 163: perdure.v1.PauseDurableRequest
+	(*PauseDurableResponse)(nil),       // 164: perdure.v1.PauseDurableResponse
+	(*RewindDurableRequest)(nil),       // 165: perdure.v1.RewindDurableRequest
+	(*RewindDurableResponse)(nil),      // 166: perdure.v1.RewindDurableResponse
+	(*UnsubscribeRequest)(nil),         // 167: perdure.v1.UnsubscribeRequest
+	(*UnsubscribeOnceRequest)(nil),     // 168: perdure.v1.UnsubscribeOnceRequest
+	(*UnsubscribeResponse)(nil),        // 169: perdure.v1.UnsubscribeResponse
+	(*EnsureEndpointRequest)(nil),      // 170: perdure.v1.EnsureEndpointRequest
+	(*EnsureEndpointResponse)(nil),     // 171: perdure.v1.EnsureEndpointResponse
+	(*ListClientsRequest)(nil),         // 172: perdure.v1.ListClientsRequest
+	(*ListClientsResponse)(nil),        // 173: perdure.v1.ListClientsResponse
+	(*ClientInfo)(nil),                 // 174: perdure.v1.ClientInfo
+	(*ClientStream)(nil),               // 175: perdure.v1.ClientStream
+	(*DisconnectClientRequest)(nil),    // 176: perdure.v1.DisconnectClientRequest
+	(*DisconnectClientResponse)(nil),   // 177: perdure.v1.DisconnectClientResponse
+	(*AskGatewayRequest)(nil),          // 178: perdure.v1.AskGatewayRequest
+	(*AskGatewayResponse)(nil),         // 179: perdure.v1.AskGatewayResponse
+	(*CoreServersRequest)(nil),         // 180: perdure.v1.CoreServersRequest
+	(*CoreServersResponse)(nil),        // 181: perdure.v1.CoreServersResponse
+	(*CoreServer)(nil),                 // 182: perdure.v1.CoreServer
+	(*ChangeCoreServersRequest)(nil),   // 183: perdure.v1.ChangeCoreServersRequest
+	(*ChangeCoreServersResponse)(nil),  // 184: perdure.v1.ChangeCoreServersResponse
+	(*RemoveServerRequest)(nil),        // 185: perdure.v1.RemoveServerRequest
+	(*RemoveServerResponse)(nil),       // 186: perdure.v1.RemoveServerResponse
+	(*RaiseLevelRequest)(nil),          // 187: perdure.v1.RaiseLevelRequest
+	(*RaiseLevelResponse)(nil),         // 188: perdure.v1.RaiseLevelResponse
+	(*PutUserRequest)(nil),             // 189: perdure.v1.PutUserRequest
+	(*PutUserResponse)(nil),            // 190: perdure.v1.PutUserResponse
+	(*RemoveUserRequest)(nil),          // 191: perdure.v1.RemoveUserRequest
+	(*RemoveUserResponse)(nil),         // 192: perdure.v1.RemoveUserResponse
+	(*ListUsersRequest)(nil),           // 193: perdure.v1.ListUsersRequest
+	(*ListUsersResponse)(nil),          // 194: perdure.v1.ListUsersResponse
+	(*User)(nil),                       // 195: perdure.v1.User
+	(*ExportUsersRequest)(nil),         // 196: perdure.v1.ExportUsersRequest
+	(*ExportUsersResponse)(nil),        // 197: perdure.v1.ExportUsersResponse
+	(*UserHash)(nil),                   // 198: perdure.v1.UserHash
+	(*StopServerRequest)(nil),          // 199: perdure.v1.StopServerRequest
+	(*StopServerResponse)(nil),         // 200: perdure.v1.StopServerResponse
+	(*StatusRequest)(nil),              // 201: perdure.v1.StatusRequest
+	(*StatusResponse)(nil),             // 202: perdure.v1.StatusResponse
+	(*ReadOnly)(nil),                   // 203: perdure.v1.ReadOnly
+	(*ProcessStatus)(nil),              // 204: perdure.v1.ProcessStatus
+	(*ServerStatus)(nil),               // 205: perdure.v1.ServerStatus
+	(*ClusterStatus)(nil),              // 206: perdure.v1.ClusterStatus
+	(*OldState)(nil),                   // 207: perdure.v1.OldState
+	(*ServiceStatus)(nil),              // 208: perdure.v1.ServiceStatus
+	(*StoreStatus)(nil),                // 209: perdure.v1.StoreStatus
+	(*LinkStatus)(nil),                 // 210: perdure.v1.LinkStatus
+	(*StatsRequest)(nil),               // 211: perdure.v1.StatsRequest
+	(*StatsResponse)(nil),              // 212: perdure.v1.StatsResponse
+	(*ClusterStats)(nil),               // 213: perdure.v1.ClusterStats
+	(*ServiceLag)(nil),                 // 214: perdure.v1.ServiceLag
+	(*StoreStats)(nil),                 // 215: perdure.v1.StoreStats
+	(*DurableStats)(nil),               // 216: perdure.v1.DurableStats
+	(*Flow)(nil),                       // 217: perdure.v1.Flow
+	(*LetterFilter)(nil),               // 218: perdure.v1.LetterFilter
+	(*DeadLettersRequest)(nil),         // 219: perdure.v1.DeadLettersRequest
+	(*DeadLettersResponse)(nil),        // 220: perdure.v1.DeadLettersResponse
+	(*DeadLetter)(nil),                 // 221: perdure.v1.DeadLetter
+	(*RedriveDeadLettersRequest)(nil),  // 222: perdure.v1.RedriveDeadLettersRequest
+	(*RedriveDeadLettersResponse)(nil), // 223: perdure.v1.RedriveDeadLettersResponse
+	(*LostOrigin)(nil),                 // 224: perdure.v1.LostOrigin
+	(*PurgeDeadLettersRequest)(nil),    // 225: perdure.v1.PurgeDeadLettersRequest
+	(*PurgeDeadLettersResponse)(nil),   // 226: perdure.v1.PurgeDeadLettersResponse
+	(*DurableStatus)(nil),              // 227: perdure.v1.DurableStatus
+	(*StuckKeys)(nil),                  // 228: perdure.v1.StuckKeys
+	(*EventsRequest)(nil),              // 229: perdure.v1.EventsRequest
+	(*EventsResponse)(nil),             // 230: perdure.v1.EventsResponse
+	(*Event)(nil),                      // 231: perdure.v1.Event
+	(*LogLevelsRequest)(nil),           // 232: perdure.v1.LogLevelsRequest
+	(*SetLogLevelsRequest)(nil),        // 233: perdure.v1.SetLogLevelsRequest
+	(*LogLevelsResponse)(nil),          // 234: perdure.v1.LogLevelsResponse
+	(*LogLevel)(nil),                   // 235: perdure.v1.LogLevel
+	(*DiagnoseRequest)(nil),            // 236: perdure.v1.DiagnoseRequest
+	(*DiagnoseResponse)(nil),           // 237: perdure.v1.DiagnoseResponse
+	(*DiagnosedListener)(nil),          // 238: perdure.v1.DiagnosedListener
+	(*DiagnosedCertificate)(nil),       // 239: perdure.v1.DiagnosedCertificate
+	(*DiagnosedPeer)(nil),              // 240: perdure.v1.DiagnosedPeer
+	(*Transaction_Post)(nil),           // 241: perdure.v1.Transaction.Post
+	(*Transaction_Acked)(nil),          // 242: perdure.v1.Transaction.Acked
+	(*Transaction_Keys)(nil),           // 243: perdure.v1.Transaction.Keys
+	(*Transaction_Condition)(nil),      // 244: perdure.v1.Transaction.Condition
+	nil,                                // 245: perdure.v1.LoadOpen.RenameEntry
+	nil,                                // 246: perdure.v1.Lost.SuccessorsEntry
+	nil,                                // 247: perdure.v1.DurableInfo.DroppedEntry
+	nil,                                // 248: perdure.v1.LinkStatus.DroppedEntry
+	nil,                                // 249: perdure.v1.DurableStatus.DroppedEntry
 }
 var file_api_perdure_v1_perdure_proto_depIdxs = []int32{
 	0,   // 0: perdure.v1.Error.reason:type_name -> perdure.v1.Reason
@@ -21089,10 +21441,10 @@ var file_api_perdure_v1_perdure_proto_depIdxs = []int32{
 	16,  // 10: perdure.v1.RepliesResponse.outcomes:type_name -> perdure.v1.ReplyOutcome
 	5,   // 11: perdure.v1.ReplyOutcome.error:type_name -> perdure.v1.Error
 	19,  // 12: perdure.v1.PublishRequest.open:type_name -> perdure.v1.PublishOpen
-	238, // 13: perdure.v1.Transaction.posts:type_name -> perdure.v1.Transaction.Post
-	239, // 14: perdure.v1.Transaction.acked:type_name -> perdure.v1.Transaction.Acked
-	241, // 15: perdure.v1.Transaction.conditions:type_name -> perdure.v1.Transaction.Condition
-	240, // 16: perdure.v1.Transaction.deletes:type_name -> perdure.v1.Transaction.Keys
+	241, // 13: perdure.v1.Transaction.posts:type_name -> perdure.v1.Transaction.Post
+	242, // 14: perdure.v1.Transaction.acked:type_name -> perdure.v1.Transaction.Acked
+	244, // 15: perdure.v1.Transaction.conditions:type_name -> perdure.v1.Transaction.Condition
+	243, // 16: perdure.v1.Transaction.deletes:type_name -> perdure.v1.Transaction.Keys
 	43,  // 17: perdure.v1.Transaction.fences:type_name -> perdure.v1.Fence
 	21,  // 18: perdure.v1.PublishResponse.opened:type_name -> perdure.v1.PublishOpened
 	23,  // 19: perdure.v1.PublishResponse.outcomes:type_name -> perdure.v1.PublishOutcome
@@ -21161,7 +21513,7 @@ var file_api_perdure_v1_perdure_proto_depIdxs = []int32{
 	107, // 82: perdure.v1.SaveClusterResponse.progress:type_name -> perdure.v1.StateProgress
 	108, // 83: perdure.v1.SaveClusterResponse.saved:type_name -> perdure.v1.StateSaved
 	110, // 84: perdure.v1.LoadClusterRequest.open:type_name -> perdure.v1.LoadOpen
-	242, // 85: perdure.v1.LoadOpen.rename:type_name -> perdure.v1.LoadOpen.RenameEntry
+	245, // 85: perdure.v1.LoadOpen.rename:type_name -> perdure.v1.LoadOpen.RenameEntry
 	107, // 86: perdure.v1.LoadClusterResponse.progress:type_name -> perdure.v1.StateProgress
 	112, // 87: perdure.v1.LoadClusterResponse.verified:type_name -> perdure.v1.LoadVerified
 	113, // 88: perdure.v1.LoadClusterResponse.loaded:type_name -> perdure.v1.StateLoaded
@@ -21171,217 +21523,221 @@ var file_api_perdure_v1_perdure_proto_depIdxs = []int32{
 	128, // 92: perdure.v1.ListSitesResponse.clusters:type_name -> perdure.v1.ClusterSites
 	127, // 93: perdure.v1.SiteStatus.servers:type_name -> perdure.v1.SiteServer
 	133, // 94: perdure.v1.PromoteSiteResponse.clusters:type_name -> perdure.v1.PromotedCluster
-	138, // 95: perdure.v1.SiteLostResponse.source:type_name -> perdure.v1.LostSource
-	58,  // 96: perdure.v1.SiteLostResponse.delivery:type_name -> perdure.v1.Delivery
-	139, // 97: perdure.v1.SiteLostResponse.messages:type_name -> perdure.v1.Lost
-	139, // 98: perdure.v1.SiteLostResponse.deletions:type_name -> perdure.v1.Lost
-	139, // 99: perdure.v1.RecoverMessagesRequest.messages:type_name -> perdure.v1.Lost
-	139, // 100: perdure.v1.RecoverMessagesRequest.deletions:type_name -> perdure.v1.Lost
-	144, // 101: perdure.v1.ListStoresResponse.stores:type_name -> perdure.v1.StoreInfo
-	200, // 102: perdure.v1.StoreInfo.read_only:type_name -> perdure.v1.ReadOnly
-	147, // 103: perdure.v1.ListDurablesResponse.durables:type_name -> perdure.v1.DurableInfo
-	2,   // 104: perdure.v1.DurableInfo.kind:type_name -> perdure.v1.Kind
-	243, // 105: perdure.v1.DurableInfo.dropped:type_name -> perdure.v1.DurableInfo.DroppedEntry
-	150, // 106: perdure.v1.DurableInfo.subscribed:type_name -> perdure.v1.SubscriberInfo
-	225, // 107: perdure.v1.DurableInfo.stuck_keys:type_name -> perdure.v1.StuckKeys
-	147, // 108: perdure.v1.ChangeDurableResponse.durable:type_name -> perdure.v1.DurableInfo
-	50,  // 109: perdure.v1.RewindDurableRequest.from:type_name -> perdure.v1.From
-	6,   // 110: perdure.v1.EnsureEndpointResponse.warnings:type_name -> perdure.v1.Problem
-	171, // 111: perdure.v1.ListClientsResponse.clients:type_name -> perdure.v1.ClientInfo
-	172, // 112: perdure.v1.ClientInfo.streams:type_name -> perdure.v1.ClientStream
-	179, // 113: perdure.v1.CoreServersResponse.servers:type_name -> perdure.v1.CoreServer
-	192, // 114: perdure.v1.ListUsersResponse.users:type_name -> perdure.v1.User
-	195, // 115: perdure.v1.ExportUsersResponse.users:type_name -> perdure.v1.UserHash
-	202, // 116: perdure.v1.StatusResponse.servers:type_name -> perdure.v1.ServerStatus
-	203, // 117: perdure.v1.StatusResponse.clusters:type_name -> perdure.v1.ClusterStatus
-	201, // 118: perdure.v1.StatusResponse.process:type_name -> perdure.v1.ProcessStatus
-	204, // 119: perdure.v1.StatusResponse.set_aside:type_name -> perdure.v1.OldState
-	207, // 120: perdure.v1.StatusResponse.links:type_name -> perdure.v1.LinkStatus
-	200, // 121: perdure.v1.StatusResponse.read_only:type_name -> perdure.v1.ReadOnly
-	1,   // 122: perdure.v1.ClusterStatus.durability:type_name -> perdure.v1.Durability
-	205, // 123: perdure.v1.ClusterStatus.services:type_name -> perdure.v1.ServiceStatus
-	206, // 124: perdure.v1.ClusterStatus.stores:type_name -> perdure.v1.StoreStatus
-	204, // 125: perdure.v1.ClusterStatus.old_states:type_name -> perdure.v1.OldState
-	200, // 126: perdure.v1.ClusterStatus.read_only:type_name -> perdure.v1.ReadOnly
-	128, // 127: perdure.v1.ClusterStatus.sites:type_name -> perdure.v1.ClusterSites
-	224, // 128: perdure.v1.StoreStatus.durables:type_name -> perdure.v1.DurableStatus
-	200, // 129: perdure.v1.StoreStatus.read_only:type_name -> perdure.v1.ReadOnly
-	244, // 130: perdure.v1.LinkStatus.dropped:type_name -> perdure.v1.LinkStatus.DroppedEntry
-	210, // 131: perdure.v1.StatsResponse.clusters:type_name -> perdure.v1.ClusterStats
-	202, // 132: perdure.v1.StatsResponse.servers:type_name -> perdure.v1.ServerStatus
-	211, // 133: perdure.v1.ClusterStats.services:type_name -> perdure.v1.ServiceLag
-	212, // 134: perdure.v1.ClusterStats.stores:type_name -> perdure.v1.StoreStats
-	214, // 135: perdure.v1.StoreStats.flow:type_name -> perdure.v1.Flow
-	213, // 136: perdure.v1.StoreStats.durables:type_name -> perdure.v1.DurableStats
-	214, // 137: perdure.v1.DurableStats.flow:type_name -> perdure.v1.Flow
-	215, // 138: perdure.v1.DeadLettersRequest.which:type_name -> perdure.v1.LetterFilter
-	218, // 139: perdure.v1.DeadLettersResponse.letters:type_name -> perdure.v1.DeadLetter
-	215, // 140: perdure.v1.RedriveDeadLettersRequest.which:type_name -> perdure.v1.LetterFilter
-	221, // 141: perdure.v1.RedriveDeadLettersResponse.lost:type_name -> perdure.v1.LostOrigin
-	215, // 142: perdure.v1.PurgeDeadLettersRequest.which:type_name -> perdure.v1.LetterFilter
-	245, // 143: perdure.v1.DurableStatus.dropped:type_name -> perdure.v1.DurableStatus.DroppedEntry
-	225, // 144: perdure.v1.DurableStatus.stuck_keys:type_name -> perdure.v1.StuckKeys
-	228, // 145: perdure.v1.EventsResponse.events:type_name -> perdure.v1.Event
-	202, // 146: perdure.v1.EventsResponse.servers:type_name -> perdure.v1.ServerStatus
-	232, // 147: perdure.v1.LogLevelsResponse.components:type_name -> perdure.v1.LogLevel
-	235, // 148: perdure.v1.DiagnoseResponse.listeners:type_name -> perdure.v1.DiagnosedListener
-	236, // 149: perdure.v1.DiagnoseResponse.certificates:type_name -> perdure.v1.DiagnosedCertificate
-	237, // 150: perdure.v1.DiagnoseResponse.peers:type_name -> perdure.v1.DiagnosedPeer
-	8,   // 151: perdure.v1.Messages.Resolve:input_type -> perdure.v1.ResolveRequest
-	10,  // 152: perdure.v1.Messages.ResolveSubjects:input_type -> perdure.v1.ResolveSubjectsRequest
-	17,  // 153: perdure.v1.Messages.Publish:input_type -> perdure.v1.PublishRequest
-	24,  // 154: perdure.v1.Messages.Subscribe:input_type -> perdure.v1.SubscribeRequest
-	24,  // 155: perdure.v1.Messages.SubscribeInTurn:input_type -> perdure.v1.SubscribeRequest
-	61,  // 156: perdure.v1.Messages.Take:input_type -> perdure.v1.TakeRequest
-	39,  // 157: perdure.v1.Messages.Join:input_type -> perdure.v1.JoinRequest
-	13,  // 158: perdure.v1.Messages.Inbox:input_type -> perdure.v1.RepliesRequest
-	13,  // 159: perdure.v1.Messages.Reply:input_type -> perdure.v1.RepliesRequest
-	70,  // 160: perdure.v1.Messages.Browse:input_type -> perdure.v1.BrowseRequest
-	31,  // 161: perdure.v1.Messages.GetKeys:input_type -> perdure.v1.GetKeysRequest
-	33,  // 162: perdure.v1.Messages.WatchKeys:input_type -> perdure.v1.WatchKeysRequest
-	73,  // 163: perdure.v1.Admin.GetRealm:input_type -> perdure.v1.GetRealmRequest
-	75,  // 164: perdure.v1.Admin.PlanRealm:input_type -> perdure.v1.PlanRealmRequest
-	80,  // 165: perdure.v1.Admin.ApplyRealm:input_type -> perdure.v1.ApplyRealmRequest
-	80,  // 166: perdure.v1.Admin.ApplyRealmKeeping:input_type -> perdure.v1.ApplyRealmRequest
-	44,  // 167: perdure.v1.Admin.ListRosters:input_type -> perdure.v1.ListRostersRequest
-	48,  // 168: perdure.v1.Admin.ReleaseGroup:input_type -> perdure.v1.ReleaseGroupRequest
-	82,  // 169: perdure.v1.Admin.RealmHistory:input_type -> perdure.v1.RealmHistoryRequest
-	85,  // 170: perdure.v1.Admin.LockRealm:input_type -> perdure.v1.LockRealmRequest
-	88,  // 171: perdure.v1.Admin.UnlockRealm:input_type -> perdure.v1.UnlockRealmRequest
-	90,  // 172: perdure.v1.Admin.SuspendCluster:input_type -> perdure.v1.SuspendClusterRequest
-	92,  // 173: perdure.v1.Admin.ResumeCluster:input_type -> perdure.v1.ResumeClusterRequest
-	94,  // 174: perdure.v1.Admin.SetReadOnly:input_type -> perdure.v1.SetReadOnlyRequest
-	96,  // 175: perdure.v1.Admin.PauseLink:input_type -> perdure.v1.PauseLinkRequest
-	98,  // 176: perdure.v1.Admin.HoldLinks:input_type -> perdure.v1.HoldLinksRequest
-	100, // 177: perdure.v1.Admin.LeadCluster:input_type -> perdure.v1.LeadClusterRequest
-	102, // 178: perdure.v1.Admin.VerifyCluster:input_type -> perdure.v1.VerifyClusterRequest
-	216, // 179: perdure.v1.Admin.DeadLetters:input_type -> perdure.v1.DeadLettersRequest
-	219, // 180: perdure.v1.Admin.RedriveDeadLetters:input_type -> perdure.v1.RedriveDeadLettersRequest
-	222, // 181: perdure.v1.Admin.PurgeDeadLetters:input_type -> perdure.v1.PurgeDeadLettersRequest
-	105, // 182: perdure.v1.Admin.SaveCluster:input_type -> perdure.v1.SaveClusterRequest
-	109, // 183: perdure.v1.Admin.LoadCluster:input_type -> perdure.v1.LoadClusterRequest
-	115, // 184: perdure.v1.Admin.ReadState:input_type -> perdure.v1.ReadStateRequest
-	117, // 185: perdure.v1.Admin.MarkLoaded:input_type -> perdure.v1.MarkLoadedRequest
-	119, // 186: perdure.v1.Admin.DiscardState:input_type -> perdure.v1.DiscardStateRequest
-	121, // 187: perdure.v1.Admin.ForceQuorum:input_type -> perdure.v1.ForceQuorumRequest
-	124, // 188: perdure.v1.Admin.ListSites:input_type -> perdure.v1.ListSitesRequest
-	129, // 189: perdure.v1.Admin.SwitchSite:input_type -> perdure.v1.SwitchSiteRequest
-	131, // 190: perdure.v1.Admin.PromoteSite:input_type -> perdure.v1.PromoteSiteRequest
-	134, // 191: perdure.v1.Admin.ReleaseSite:input_type -> perdure.v1.ReleaseSiteRequest
-	136, // 192: perdure.v1.Admin.SiteLost:input_type -> perdure.v1.SiteLostRequest
-	140, // 193: perdure.v1.Admin.RecoverMessages:input_type -> perdure.v1.RecoverMessagesRequest
-	142, // 194: perdure.v1.Admin.ListStores:input_type -> perdure.v1.ListStoresRequest
-	145, // 195: perdure.v1.Admin.ListDurables:input_type -> perdure.v1.ListDurablesRequest
-	35,  // 196: perdure.v1.Admin.EnsureDurable:input_type -> perdure.v1.SubscribeOpen
-	148, // 197: perdure.v1.Admin.ChangeDurable:input_type -> perdure.v1.ChangeDurableRequest
-	151, // 198: perdure.v1.Admin.DeleteDurable:input_type -> perdure.v1.DeleteDurableRequest
-	153, // 199: perdure.v1.Admin.DeleteIdleDurable:input_type -> perdure.v1.DeleteIdleDurableRequest
-	154, // 200: perdure.v1.Admin.Purge:input_type -> perdure.v1.PurgeRequest
-	156, // 201: perdure.v1.Admin.PurgeMessages:input_type -> perdure.v1.PurgeMessagesRequest
-	158, // 202: perdure.v1.Admin.MoveMessages:input_type -> perdure.v1.MoveMessagesRequest
-	160, // 203: perdure.v1.Admin.PauseDurable:input_type -> perdure.v1.PauseDurableRequest
-	162, // 204: perdure.v1.Admin.RewindDurable:input_type -> perdure.v1.RewindDurableRequest
-	164, // 205: perdure.v1.Admin.Unsubscribe:input_type -> perdure.v1.UnsubscribeRequest
-	165, // 206: perdure.v1.Admin.UnsubscribeOnce:input_type -> perdure.v1.UnsubscribeOnceRequest
-	167, // 207: perdure.v1.Admin.EnsureEndpoint:input_type -> perdure.v1.EnsureEndpointRequest
-	169, // 208: perdure.v1.Admin.ListClients:input_type -> perdure.v1.ListClientsRequest
-	173, // 209: perdure.v1.Admin.DisconnectClient:input_type -> perdure.v1.DisconnectClientRequest
-	177, // 210: perdure.v1.Admin.CoreServers:input_type -> perdure.v1.CoreServersRequest
-	180, // 211: perdure.v1.Admin.ChangeCoreServers:input_type -> perdure.v1.ChangeCoreServersRequest
-	182, // 212: perdure.v1.Admin.RemoveServer:input_type -> perdure.v1.RemoveServerRequest
-	184, // 213: perdure.v1.Admin.RaiseLevel:input_type -> perdure.v1.RaiseLevelRequest
-	186, // 214: perdure.v1.Admin.PutUser:input_type -> perdure.v1.PutUserRequest
-	188, // 215: perdure.v1.Admin.RemoveUser:input_type -> perdure.v1.RemoveUserRequest
-	190, // 216: perdure.v1.Admin.ListUsers:input_type -> perdure.v1.ListUsersRequest
-	193, // 217: perdure.v1.Admin.ExportUsers:input_type -> perdure.v1.ExportUsersRequest
-	196, // 218: perdure.v1.Admin.StopServer:input_type -> perdure.v1.StopServerRequest
-	198, // 219: perdure.v1.Admin.Status:input_type -> perdure.v1.StatusRequest
-	208, // 220: perdure.v1.Admin.Stats:input_type -> perdure.v1.StatsRequest
-	226, // 221: perdure.v1.Admin.Events:input_type -> perdure.v1.EventsRequest
-	175, // 222: perdure.v1.Admin.AskGateway:input_type -> perdure.v1.AskGatewayRequest
-	229, // 223: perdure.v1.Admin.LogLevels:input_type -> perdure.v1.LogLevelsRequest
-	230, // 224: perdure.v1.Admin.SetLogLevels:input_type -> perdure.v1.SetLogLevelsRequest
-	233, // 225: perdure.v1.Admin.Diagnose:input_type -> perdure.v1.DiagnoseRequest
-	9,   // 226: perdure.v1.Messages.Resolve:output_type -> perdure.v1.ResolveResponse
-	11,  // 227: perdure.v1.Messages.ResolveSubjects:output_type -> perdure.v1.ResolveSubjectsResponse
-	20,  // 228: perdure.v1.Messages.Publish:output_type -> perdure.v1.PublishResponse
-	56,  // 229: perdure.v1.Messages.Subscribe:output_type -> perdure.v1.SubscribeResponse
-	56,  // 230: perdure.v1.Messages.SubscribeInTurn:output_type -> perdure.v1.SubscribeResponse
-	65,  // 231: perdure.v1.Messages.Take:output_type -> perdure.v1.TakeResponse
-	40,  // 232: perdure.v1.Messages.Join:output_type -> perdure.v1.JoinResponse
-	14,  // 233: perdure.v1.Messages.Inbox:output_type -> perdure.v1.RepliesResponse
-	14,  // 234: perdure.v1.Messages.Reply:output_type -> perdure.v1.RepliesResponse
-	71,  // 235: perdure.v1.Messages.Browse:output_type -> perdure.v1.BrowseResponse
-	32,  // 236: perdure.v1.Messages.GetKeys:output_type -> perdure.v1.GetKeysResponse
-	34,  // 237: perdure.v1.Messages.WatchKeys:output_type -> perdure.v1.WatchKeysResponse
-	74,  // 238: perdure.v1.Admin.GetRealm:output_type -> perdure.v1.GetRealmResponse
-	76,  // 239: perdure.v1.Admin.PlanRealm:output_type -> perdure.v1.PlanRealmResponse
-	81,  // 240: perdure.v1.Admin.ApplyRealm:output_type -> perdure.v1.ApplyRealmResponse
-	81,  // 241: perdure.v1.Admin.ApplyRealmKeeping:output_type -> perdure.v1.ApplyRealmResponse
-	45,  // 242: perdure.v1.Admin.ListRosters:output_type -> perdure.v1.ListRostersResponse
-	49,  // 243: perdure.v1.Admin.ReleaseGroup:output_type -> perdure.v1.ReleaseGroupResponse
-	83,  // 244: perdure.v1.Admin.RealmHistory:output_type -> perdure.v1.RealmHistoryResponse
-	86,  // 245: perdure.v1.Admin.LockRealm:output_type -> perdure.v1.LockRealmResponse
-	89,  // 246: perdure.v1.Admin.UnlockRealm:output_type -> perdure.v1.UnlockRealmResponse
-	91,  // 247: perdure.v1.Admin.SuspendCluster:output_type -> perdure.v1.SuspendClusterResponse
-	93,  // 248: perdure.v1.Admin.ResumeCluster:output_type -> perdure.v1.ResumeClusterResponse
-	95,  // 249: perdure.v1.Admin.SetReadOnly:output_type -> perdure.v1.SetReadOnlyResponse
-	97,  // 250: perdure.v1.Admin.PauseLink:output_type -> perdure.v1.PauseLinkResponse
-	99,  // 251: perdure.v1.Admin.HoldLinks:output_type -> perdure.v1.HoldLinksResponse
-	101, // 252: perdure.v1.Admin.LeadCluster:output_type -> perdure.v1.LeadClusterResponse
-	103, // 253: perdure.v1.Admin.VerifyCluster:output_type -> perdure.v1.VerifyClusterResponse
-	217, // 254: perdure.v1.Admin.DeadLetters:output_type -> perdure.v1.DeadLettersResponse
-	220, // 255: perdure.v1.Admin.RedriveDeadLetters:output_type -> perdure.v1.RedriveDeadLettersResponse
-	223, // 256: perdure.v1.Admin.PurgeDeadLetters:output_type -> perdure.v1.PurgeDeadLettersResponse
-	106, // 257: perdure.v1.Admin.SaveCluster:output_type -> perdure.v1.SaveClusterResponse
-	111, // 258: perdure.v1.Admin.LoadCluster:output_type -> perdure.v1.LoadClusterResponse
-	116, // 259: perdure.v1.Admin.ReadState:output_type -> perdure.v1.ReadStateResponse
-	118, // 260: perdure.v1.Admin.MarkLoaded:output_type -> perdure.v1.MarkLoadedResponse
-	120, // 261: perdure.v1.Admin.DiscardState:output_type -> perdure.v1.DiscardStateResponse
-	122, // 262: perdure.v1.Admin.ForceQuorum:output_type -> perdure.v1.ForceQuorumResponse
-	125, // 263: perdure.v1.Admin.ListSites:output_type -> perdure.v1.ListSitesResponse
-	130, // 264: perdure.v1.Admin.SwitchSite:output_type -> perdure.v1.SwitchSiteResponse
-	132, // 265: perdure.v1.Admin.PromoteSite:output_type -> perdure.v1.PromoteSiteResponse
-	135, // 266: perdure.v1.Admin.ReleaseSite:output_type -> perdure.v1.ReleaseSiteResponse
-	137, // 267: perdure.v1.Admin.SiteLost:output_type -> perdure.v1.SiteLostResponse
-	141, // 268: perdure.v1.Admin.RecoverMessages:output_type -> perdure.v1.RecoverMessagesResponse
-	143, // 269: perdure.v1.Admin.ListStores:output_type -> perdure.v1.ListStoresResponse
-	146, // 270: perdure.v1.Admin.ListDurables:output_type -> perdure.v1.ListDurablesResponse
-	57,  // 271: perdure.v1.Admin.EnsureDurable:output_type -> perdure.v1.SubscribeOpened
-	149, // 272: perdure.v1.Admin.ChangeDurable:output_type -> perdure.v1.ChangeDurableResponse
-	152, // 273: perdure.v1.Admin.DeleteDurable:output_type -> perdure.v1.DeleteDurableResponse
-	152, // 274: perdure.v1.Admin.DeleteIdleDurable:output_type -> perdure.v1.DeleteDurableResponse
-	155, // 275: perdure.v1.Admin.Purge:output_type -> perdure.v1.PurgeResponse
-	157, // 276: perdure.v1.Admin.PurgeMessages:output_type -> perdure.v1.PurgeMessagesResponse
-	159, // 277: perdure.v1.Admin.MoveMessages:output_type -> perdure.v1.MoveMessagesResponse
-	161, // 278: perdure.v1.Admin.PauseDurable:output_type -> perdure.v1.PauseDurableResponse
-	163, // 279: perdure.v1.Admin.RewindDurable:output_type -> perdure.v1.RewindDurableResponse
-	166, // 280: perdure.v1.Admin.Unsubscribe:output_type -> perdure.v1.UnsubscribeResponse
-	166, // 281: perdure.v1.Admin.UnsubscribeOnce:output_type -> perdure.v1.UnsubscribeResponse
-	168, // 282: perdure.v1.Admin.EnsureEndpoint:output_type -> perdure.v1.EnsureEndpointResponse
-	170, // 283: perdure.v1.Admin.ListClients:output_type -> perdure.v1.ListClientsResponse
-	174, // 284: perdure.v1.Admin.DisconnectClient:output_type -> perdure.v1.DisconnectClientResponse
-	178, // 285: perdure.v1.Admin.CoreServers:output_type -> perdure.v1.CoreServersResponse
-	181, // 286: perdure.v1.Admin.ChangeCoreServers:output_type -> perdure.v1.ChangeCoreServersResponse
-	183, // 287: perdure.v1.Admin.RemoveServer:output_type -> perdure.v1.RemoveServerResponse
-	185, // 288: perdure.v1.Admin.RaiseLevel:output_type -> perdure.v1.RaiseLevelResponse
-	187, // 289: perdure.v1.Admin.PutUser:output_type -> perdure.v1.PutUserResponse
-	189, // 290: perdure.v1.Admin.RemoveUser:output_type -> perdure.v1.RemoveUserResponse
-	191, // 291: perdure.v1.Admin.ListUsers:output_type -> perdure.v1.ListUsersResponse
-	194, // 292: perdure.v1.Admin.ExportUsers:output_type -> perdure.v1.ExportUsersResponse
-	197, // 293: perdure.v1.Admin.StopServer:output_type -> perdure.v1.StopServerResponse
-	199, // 294: perdure.v1.Admin.Status:output_type -> perdure.v1.StatusResponse
-	209, // 295: perdure.v1.Admin.Stats:output_type -> perdure.v1.StatsResponse
-	227, // 296: perdure.v1.Admin.Events:output_type -> perdure.v1.EventsResponse
-	176, // 297: perdure.v1.Admin.AskGateway:output_type -> perdure.v1.AskGatewayResponse
-	231, // 298: perdure.v1.Admin.LogLevels:output_type -> perdure.v1.LogLevelsResponse
-	231, // 299: perdure.v1.Admin.SetLogLevels:output_type -> perdure.v1.LogLevelsResponse
-	234, // 300: perdure.v1.Admin.Diagnose:output_type -> perdure.v1.DiagnoseResponse
-	226, // [226:301] is the sub-list for method output_type
-	151, // [151:226] is the sub-list for method input_type
-	151, // [151:151] is the sub-list for extension type_name
-	151, // [151:151] is the sub-list for extension extendee
-	0,   // [0:151] is the sub-list for field type_name
+	137, // 95: perdure.v1.SiteLostRequest.targets:type_name -> perdure.v1.LostTarget
+	141, // 96: perdure.v1.SiteLostResponse.source:type_name -> perdure.v1.LostSource
+	58,  // 97: perdure.v1.SiteLostResponse.delivery:type_name -> perdure.v1.Delivery
+	142, // 98: perdure.v1.SiteLostResponse.messages:type_name -> perdure.v1.Lost
+	142, // 99: perdure.v1.SiteLostResponse.deletions:type_name -> perdure.v1.Lost
+	138, // 100: perdure.v1.SiteLostResponse.left_out:type_name -> perdure.v1.LeftOut
+	139, // 101: perdure.v1.SiteLostResponse.entries:type_name -> perdure.v1.LostEntry
+	246, // 102: perdure.v1.Lost.successors:type_name -> perdure.v1.Lost.SuccessorsEntry
+	142, // 103: perdure.v1.RecoverMessagesRequest.messages:type_name -> perdure.v1.Lost
+	142, // 104: perdure.v1.RecoverMessagesRequest.deletions:type_name -> perdure.v1.Lost
+	147, // 105: perdure.v1.ListStoresResponse.stores:type_name -> perdure.v1.StoreInfo
+	203, // 106: perdure.v1.StoreInfo.read_only:type_name -> perdure.v1.ReadOnly
+	150, // 107: perdure.v1.ListDurablesResponse.durables:type_name -> perdure.v1.DurableInfo
+	2,   // 108: perdure.v1.DurableInfo.kind:type_name -> perdure.v1.Kind
+	247, // 109: perdure.v1.DurableInfo.dropped:type_name -> perdure.v1.DurableInfo.DroppedEntry
+	153, // 110: perdure.v1.DurableInfo.subscribed:type_name -> perdure.v1.SubscriberInfo
+	228, // 111: perdure.v1.DurableInfo.stuck_keys:type_name -> perdure.v1.StuckKeys
+	150, // 112: perdure.v1.ChangeDurableResponse.durable:type_name -> perdure.v1.DurableInfo
+	50,  // 113: perdure.v1.RewindDurableRequest.from:type_name -> perdure.v1.From
+	6,   // 114: perdure.v1.EnsureEndpointResponse.warnings:type_name -> perdure.v1.Problem
+	174, // 115: perdure.v1.ListClientsResponse.clients:type_name -> perdure.v1.ClientInfo
+	175, // 116: perdure.v1.ClientInfo.streams:type_name -> perdure.v1.ClientStream
+	182, // 117: perdure.v1.CoreServersResponse.servers:type_name -> perdure.v1.CoreServer
+	195, // 118: perdure.v1.ListUsersResponse.users:type_name -> perdure.v1.User
+	198, // 119: perdure.v1.ExportUsersResponse.users:type_name -> perdure.v1.UserHash
+	205, // 120: perdure.v1.StatusResponse.servers:type_name -> perdure.v1.ServerStatus
+	206, // 121: perdure.v1.StatusResponse.clusters:type_name -> perdure.v1.ClusterStatus
+	204, // 122: perdure.v1.StatusResponse.process:type_name -> perdure.v1.ProcessStatus
+	207, // 123: perdure.v1.StatusResponse.set_aside:type_name -> perdure.v1.OldState
+	210, // 124: perdure.v1.StatusResponse.links:type_name -> perdure.v1.LinkStatus
+	203, // 125: perdure.v1.StatusResponse.read_only:type_name -> perdure.v1.ReadOnly
+	1,   // 126: perdure.v1.ClusterStatus.durability:type_name -> perdure.v1.Durability
+	208, // 127: perdure.v1.ClusterStatus.services:type_name -> perdure.v1.ServiceStatus
+	209, // 128: perdure.v1.ClusterStatus.stores:type_name -> perdure.v1.StoreStatus
+	207, // 129: perdure.v1.ClusterStatus.old_states:type_name -> perdure.v1.OldState
+	203, // 130: perdure.v1.ClusterStatus.read_only:type_name -> perdure.v1.ReadOnly
+	128, // 131: perdure.v1.ClusterStatus.sites:type_name -> perdure.v1.ClusterSites
+	227, // 132: perdure.v1.StoreStatus.durables:type_name -> perdure.v1.DurableStatus
+	203, // 133: perdure.v1.StoreStatus.read_only:type_name -> perdure.v1.ReadOnly
+	248, // 134: perdure.v1.LinkStatus.dropped:type_name -> perdure.v1.LinkStatus.DroppedEntry
+	213, // 135: perdure.v1.StatsResponse.clusters:type_name -> perdure.v1.ClusterStats
+	205, // 136: perdure.v1.StatsResponse.servers:type_name -> perdure.v1.ServerStatus
+	214, // 137: perdure.v1.ClusterStats.services:type_name -> perdure.v1.ServiceLag
+	215, // 138: perdure.v1.ClusterStats.stores:type_name -> perdure.v1.StoreStats
+	217, // 139: perdure.v1.StoreStats.flow:type_name -> perdure.v1.Flow
+	216, // 140: perdure.v1.StoreStats.durables:type_name -> perdure.v1.DurableStats
+	217, // 141: perdure.v1.DurableStats.flow:type_name -> perdure.v1.Flow
+	218, // 142: perdure.v1.DeadLettersRequest.which:type_name -> perdure.v1.LetterFilter
+	221, // 143: perdure.v1.DeadLettersResponse.letters:type_name -> perdure.v1.DeadLetter
+	218, // 144: perdure.v1.RedriveDeadLettersRequest.which:type_name -> perdure.v1.LetterFilter
+	224, // 145: perdure.v1.RedriveDeadLettersResponse.lost:type_name -> perdure.v1.LostOrigin
+	218, // 146: perdure.v1.PurgeDeadLettersRequest.which:type_name -> perdure.v1.LetterFilter
+	249, // 147: perdure.v1.DurableStatus.dropped:type_name -> perdure.v1.DurableStatus.DroppedEntry
+	228, // 148: perdure.v1.DurableStatus.stuck_keys:type_name -> perdure.v1.StuckKeys
+	231, // 149: perdure.v1.EventsResponse.events:type_name -> perdure.v1.Event
+	205, // 150: perdure.v1.EventsResponse.servers:type_name -> perdure.v1.ServerStatus
+	235, // 151: perdure.v1.LogLevelsResponse.components:type_name -> perdure.v1.LogLevel
+	238, // 152: perdure.v1.DiagnoseResponse.listeners:type_name -> perdure.v1.DiagnosedListener
+	239, // 153: perdure.v1.DiagnoseResponse.certificates:type_name -> perdure.v1.DiagnosedCertificate
+	240, // 154: perdure.v1.DiagnoseResponse.peers:type_name -> perdure.v1.DiagnosedPeer
+	8,   // 155: perdure.v1.Messages.Resolve:input_type -> perdure.v1.ResolveRequest
+	10,  // 156: perdure.v1.Messages.ResolveSubjects:input_type -> perdure.v1.ResolveSubjectsRequest
+	17,  // 157: perdure.v1.Messages.Publish:input_type -> perdure.v1.PublishRequest
+	24,  // 158: perdure.v1.Messages.Subscribe:input_type -> perdure.v1.SubscribeRequest
+	24,  // 159: perdure.v1.Messages.SubscribeInTurn:input_type -> perdure.v1.SubscribeRequest
+	61,  // 160: perdure.v1.Messages.Take:input_type -> perdure.v1.TakeRequest
+	39,  // 161: perdure.v1.Messages.Join:input_type -> perdure.v1.JoinRequest
+	13,  // 162: perdure.v1.Messages.Inbox:input_type -> perdure.v1.RepliesRequest
+	13,  // 163: perdure.v1.Messages.Reply:input_type -> perdure.v1.RepliesRequest
+	70,  // 164: perdure.v1.Messages.Browse:input_type -> perdure.v1.BrowseRequest
+	31,  // 165: perdure.v1.Messages.GetKeys:input_type -> perdure.v1.GetKeysRequest
+	33,  // 166: perdure.v1.Messages.WatchKeys:input_type -> perdure.v1.WatchKeysRequest
+	73,  // 167: perdure.v1.Admin.GetRealm:input_type -> perdure.v1.GetRealmRequest
+	75,  // 168: perdure.v1.Admin.PlanRealm:input_type -> perdure.v1.PlanRealmRequest
+	80,  // 169: perdure.v1.Admin.ApplyRealm:input_type -> perdure.v1.ApplyRealmRequest
+	80,  // 170: perdure.v1.Admin.ApplyRealmKeeping:input_type -> perdure.v1.ApplyRealmRequest
+	44,  // 171: perdure.v1.Admin.ListRosters:input_type -> perdure.v1.ListRostersRequest
+	48,  // 172: perdure.v1.Admin.ReleaseGroup:input_type -> perdure.v1.ReleaseGroupRequest
+	82,  // 173: perdure.v1.Admin.RealmHistory:input_type -> perdure.v1.RealmHistoryRequest
+	85,  // 174: perdure.v1.Admin.LockRealm:input_type -> perdure.v1.LockRealmRequest
+	88,  // 175: perdure.v1.Admin.UnlockRealm:input_type -> perdure.v1.UnlockRealmRequest
+	90,  // 176: perdure.v1.Admin.SuspendCluster:input_type -> perdure.v1.SuspendClusterRequest
+	92,  // 177: perdure.v1.Admin.ResumeCluster:input_type -> perdure.v1.ResumeClusterRequest
+	94,  // 178: perdure.v1.Admin.SetReadOnly:input_type -> perdure.v1.SetReadOnlyRequest
+	96,  // 179: perdure.v1.Admin.PauseLink:input_type -> perdure.v1.PauseLinkRequest
+	98,  // 180: perdure.v1.Admin.HoldLinks:input_type -> perdure.v1.HoldLinksRequest
+	100, // 181: perdure.v1.Admin.LeadCluster:input_type -> perdure.v1.LeadClusterRequest
+	102, // 182: perdure.v1.Admin.VerifyCluster:input_type -> perdure.v1.VerifyClusterRequest
+	219, // 183: perdure.v1.Admin.DeadLetters:input_type -> perdure.v1.DeadLettersRequest
+	222, // 184: perdure.v1.Admin.RedriveDeadLetters:input_type -> perdure.v1.RedriveDeadLettersRequest
+	225, // 185: perdure.v1.Admin.PurgeDeadLetters:input_type -> perdure.v1.PurgeDeadLettersRequest
+	105, // 186: perdure.v1.Admin.SaveCluster:input_type -> perdure.v1.SaveClusterRequest
+	109, // 187: perdure.v1.Admin.LoadCluster:input_type -> perdure.v1.LoadClusterRequest
+	115, // 188: perdure.v1.Admin.ReadState:input_type -> perdure.v1.ReadStateRequest
+	117, // 189: perdure.v1.Admin.MarkLoaded:input_type -> perdure.v1.MarkLoadedRequest
+	119, // 190: perdure.v1.Admin.DiscardState:input_type -> perdure.v1.DiscardStateRequest
+	121, // 191: perdure.v1.Admin.ForceQuorum:input_type -> perdure.v1.ForceQuorumRequest
+	124, // 192: perdure.v1.Admin.ListSites:input_type -> perdure.v1.ListSitesRequest
+	129, // 193: perdure.v1.Admin.SwitchSite:input_type -> perdure.v1.SwitchSiteRequest
+	131, // 194: perdure.v1.Admin.PromoteSite:input_type -> perdure.v1.PromoteSiteRequest
+	134, // 195: perdure.v1.Admin.ReleaseSite:input_type -> perdure.v1.ReleaseSiteRequest
+	136, // 196: perdure.v1.Admin.SiteLost:input_type -> perdure.v1.SiteLostRequest
+	143, // 197: perdure.v1.Admin.RecoverMessages:input_type -> perdure.v1.RecoverMessagesRequest
+	145, // 198: perdure.v1.Admin.ListStores:input_type -> perdure.v1.ListStoresRequest
+	148, // 199: perdure.v1.Admin.ListDurables:input_type -> perdure.v1.ListDurablesRequest
+	35,  // 200: perdure.v1.Admin.EnsureDurable:input_type -> perdure.v1.SubscribeOpen
+	151, // 201: perdure.v1.Admin.ChangeDurable:input_type -> perdure.v1.ChangeDurableRequest
+	154, // 202: perdure.v1.Admin.DeleteDurable:input_type -> perdure.v1.DeleteDurableRequest
+	156, // 203: perdure.v1.Admin.DeleteIdleDurable:input_type -> perdure.v1.DeleteIdleDurableRequest
+	157, // 204: perdure.v1.Admin.Purge:input_type -> perdure.v1.PurgeRequest
+	159, // 205: perdure.v1.Admin.PurgeMessages:input_type -> perdure.v1.PurgeMessagesRequest
+	161, // 206: perdure.v1.Admin.MoveMessages:input_type -> perdure.v1.MoveMessagesRequest
+	163, // 207: perdure.v1.Admin.PauseDurable:input_type -> perdure.v1.PauseDurableRequest
+	165, // 208: perdure.v1.Admin.RewindDurable:input_type -> perdure.v1.RewindDurableRequest
+	167, // 209: perdure.v1.Admin.Unsubscribe:input_type -> perdure.v1.UnsubscribeRequest
+	168, // 210: perdure.v1.Admin.UnsubscribeOnce:input_type -> perdure.v1.UnsubscribeOnceRequest
+	170, // 211: perdure.v1.Admin.EnsureEndpoint:input_type -> perdure.v1.EnsureEndpointRequest
+	172, // 212: perdure.v1.Admin.ListClients:input_type -> perdure.v1.ListClientsRequest
+	176, // 213: perdure.v1.Admin.DisconnectClient:input_type -> perdure.v1.DisconnectClientRequest
+	180, // 214: perdure.v1.Admin.CoreServers:input_type -> perdure.v1.CoreServersRequest
+	183, // 215: perdure.v1.Admin.ChangeCoreServers:input_type -> perdure.v1.ChangeCoreServersRequest
+	185, // 216: perdure.v1.Admin.RemoveServer:input_type -> perdure.v1.RemoveServerRequest
+	187, // 217: perdure.v1.Admin.RaiseLevel:input_type -> perdure.v1.RaiseLevelRequest
+	189, // 218: perdure.v1.Admin.PutUser:input_type -> perdure.v1.PutUserRequest
+	191, // 219: perdure.v1.Admin.RemoveUser:input_type -> perdure.v1.RemoveUserRequest
+	193, // 220: perdure.v1.Admin.ListUsers:input_type -> perdure.v1.ListUsersRequest
+	196, // 221: perdure.v1.Admin.ExportUsers:input_type -> perdure.v1.ExportUsersRequest
+	199, // 222: perdure.v1.Admin.StopServer:input_type -> perdure.v1.StopServerRequest
+	201, // 223: perdure.v1.Admin.Status:input_type -> perdure.v1.StatusRequest
+	211, // 224: perdure.v1.Admin.Stats:input_type -> perdure.v1.StatsRequest
+	229, // 225: perdure.v1.Admin.Events:input_type -> perdure.v1.EventsRequest
+	178, // 226: perdure.v1.Admin.AskGateway:input_type -> perdure.v1.AskGatewayRequest
+	232, // 227: perdure.v1.Admin.LogLevels:input_type -> perdure.v1.LogLevelsRequest
+	233, // 228: perdure.v1.Admin.SetLogLevels:input_type -> perdure.v1.SetLogLevelsRequest
+	236, // 229: perdure.v1.Admin.Diagnose:input_type -> perdure.v1.DiagnoseRequest
+	9,   // 230: perdure.v1.Messages.Resolve:output_type -> perdure.v1.ResolveResponse
+	11,  // 231: perdure.v1.Messages.ResolveSubjects:output_type -> perdure.v1.ResolveSubjectsResponse
+	20,  // 232: perdure.v1.Messages.Publish:output_type -> perdure.v1.PublishResponse
+	56,  // 233: perdure.v1.Messages.Subscribe:output_type -> perdure.v1.SubscribeResponse
+	56,  // 234: perdure.v1.Messages.SubscribeInTurn:output_type -> perdure.v1.SubscribeResponse
+	65,  // 235: perdure.v1.Messages.Take:output_type -> perdure.v1.TakeResponse
+	40,  // 236: perdure.v1.Messages.Join:output_type -> perdure.v1.JoinResponse
+	14,  // 237: perdure.v1.Messages.Inbox:output_type -> perdure.v1.RepliesResponse
+	14,  // 238: perdure.v1.Messages.Reply:output_type -> perdure.v1.RepliesResponse
+	71,  // 239: perdure.v1.Messages.Browse:output_type -> perdure.v1.BrowseResponse
+	32,  // 240: perdure.v1.Messages.GetKeys:output_type -> perdure.v1.GetKeysResponse
+	34,  // 241: perdure.v1.Messages.WatchKeys:output_type -> perdure.v1.WatchKeysResponse
+	74,  // 242: perdure.v1.Admin.GetRealm:output_type -> perdure.v1.GetRealmResponse
+	76,  // 243: perdure.v1.Admin.PlanRealm:output_type -> perdure.v1.PlanRealmResponse
+	81,  // 244: perdure.v1.Admin.ApplyRealm:output_type -> perdure.v1.ApplyRealmResponse
+	81,  // 245: perdure.v1.Admin.ApplyRealmKeeping:output_type -> perdure.v1.ApplyRealmResponse
+	45,  // 246: perdure.v1.Admin.ListRosters:output_type -> perdure.v1.ListRostersResponse
+	49,  // 247: perdure.v1.Admin.ReleaseGroup:output_type -> perdure.v1.ReleaseGroupResponse
+	83,  // 248: perdure.v1.Admin.RealmHistory:output_type -> perdure.v1.RealmHistoryResponse
+	86,  // 249: perdure.v1.Admin.LockRealm:output_type -> perdure.v1.LockRealmResponse
+	89,  // 250: perdure.v1.Admin.UnlockRealm:output_type -> perdure.v1.UnlockRealmResponse
+	91,  // 251: perdure.v1.Admin.SuspendCluster:output_type -> perdure.v1.SuspendClusterResponse
+	93,  // 252: perdure.v1.Admin.ResumeCluster:output_type -> perdure.v1.ResumeClusterResponse
+	95,  // 253: perdure.v1.Admin.SetReadOnly:output_type -> perdure.v1.SetReadOnlyResponse
+	97,  // 254: perdure.v1.Admin.PauseLink:output_type -> perdure.v1.PauseLinkResponse
+	99,  // 255: perdure.v1.Admin.HoldLinks:output_type -> perdure.v1.HoldLinksResponse
+	101, // 256: perdure.v1.Admin.LeadCluster:output_type -> perdure.v1.LeadClusterResponse
+	103, // 257: perdure.v1.Admin.VerifyCluster:output_type -> perdure.v1.VerifyClusterResponse
+	220, // 258: perdure.v1.Admin.DeadLetters:output_type -> perdure.v1.DeadLettersResponse
+	223, // 259: perdure.v1.Admin.RedriveDeadLetters:output_type -> perdure.v1.RedriveDeadLettersResponse
+	226, // 260: perdure.v1.Admin.PurgeDeadLetters:output_type -> perdure.v1.PurgeDeadLettersResponse
+	106, // 261: perdure.v1.Admin.SaveCluster:output_type -> perdure.v1.SaveClusterResponse
+	111, // 262: perdure.v1.Admin.LoadCluster:output_type -> perdure.v1.LoadClusterResponse
+	116, // 263: perdure.v1.Admin.ReadState:output_type -> perdure.v1.ReadStateResponse
+	118, // 264: perdure.v1.Admin.MarkLoaded:output_type -> perdure.v1.MarkLoadedResponse
+	120, // 265: perdure.v1.Admin.DiscardState:output_type -> perdure.v1.DiscardStateResponse
+	122, // 266: perdure.v1.Admin.ForceQuorum:output_type -> perdure.v1.ForceQuorumResponse
+	125, // 267: perdure.v1.Admin.ListSites:output_type -> perdure.v1.ListSitesResponse
+	130, // 268: perdure.v1.Admin.SwitchSite:output_type -> perdure.v1.SwitchSiteResponse
+	132, // 269: perdure.v1.Admin.PromoteSite:output_type -> perdure.v1.PromoteSiteResponse
+	135, // 270: perdure.v1.Admin.ReleaseSite:output_type -> perdure.v1.ReleaseSiteResponse
+	140, // 271: perdure.v1.Admin.SiteLost:output_type -> perdure.v1.SiteLostResponse
+	144, // 272: perdure.v1.Admin.RecoverMessages:output_type -> perdure.v1.RecoverMessagesResponse
+	146, // 273: perdure.v1.Admin.ListStores:output_type -> perdure.v1.ListStoresResponse
+	149, // 274: perdure.v1.Admin.ListDurables:output_type -> perdure.v1.ListDurablesResponse
+	57,  // 275: perdure.v1.Admin.EnsureDurable:output_type -> perdure.v1.SubscribeOpened
+	152, // 276: perdure.v1.Admin.ChangeDurable:output_type -> perdure.v1.ChangeDurableResponse
+	155, // 277: perdure.v1.Admin.DeleteDurable:output_type -> perdure.v1.DeleteDurableResponse
+	155, // 278: perdure.v1.Admin.DeleteIdleDurable:output_type -> perdure.v1.DeleteDurableResponse
+	158, // 279: perdure.v1.Admin.Purge:output_type -> perdure.v1.PurgeResponse
+	160, // 280: perdure.v1.Admin.PurgeMessages:output_type -> perdure.v1.PurgeMessagesResponse
+	162, // 281: perdure.v1.Admin.MoveMessages:output_type -> perdure.v1.MoveMessagesResponse
+	164, // 282: perdure.v1.Admin.PauseDurable:output_type -> perdure.v1.PauseDurableResponse
+	166, // 283: perdure.v1.Admin.RewindDurable:output_type -> perdure.v1.RewindDurableResponse
+	169, // 284: perdure.v1.Admin.Unsubscribe:output_type -> perdure.v1.UnsubscribeResponse
+	169, // 285: perdure.v1.Admin.UnsubscribeOnce:output_type -> perdure.v1.UnsubscribeResponse
+	171, // 286: perdure.v1.Admin.EnsureEndpoint:output_type -> perdure.v1.EnsureEndpointResponse
+	173, // 287: perdure.v1.Admin.ListClients:output_type -> perdure.v1.ListClientsResponse
+	177, // 288: perdure.v1.Admin.DisconnectClient:output_type -> perdure.v1.DisconnectClientResponse
+	181, // 289: perdure.v1.Admin.CoreServers:output_type -> perdure.v1.CoreServersResponse
+	184, // 290: perdure.v1.Admin.ChangeCoreServers:output_type -> perdure.v1.ChangeCoreServersResponse
+	186, // 291: perdure.v1.Admin.RemoveServer:output_type -> perdure.v1.RemoveServerResponse
+	188, // 292: perdure.v1.Admin.RaiseLevel:output_type -> perdure.v1.RaiseLevelResponse
+	190, // 293: perdure.v1.Admin.PutUser:output_type -> perdure.v1.PutUserResponse
+	192, // 294: perdure.v1.Admin.RemoveUser:output_type -> perdure.v1.RemoveUserResponse
+	194, // 295: perdure.v1.Admin.ListUsers:output_type -> perdure.v1.ListUsersResponse
+	197, // 296: perdure.v1.Admin.ExportUsers:output_type -> perdure.v1.ExportUsersResponse
+	200, // 297: perdure.v1.Admin.StopServer:output_type -> perdure.v1.StopServerResponse
+	202, // 298: perdure.v1.Admin.Status:output_type -> perdure.v1.StatusResponse
+	212, // 299: perdure.v1.Admin.Stats:output_type -> perdure.v1.StatsResponse
+	230, // 300: perdure.v1.Admin.Events:output_type -> perdure.v1.EventsResponse
+	179, // 301: perdure.v1.Admin.AskGateway:output_type -> perdure.v1.AskGatewayResponse
+	234, // 302: perdure.v1.Admin.LogLevels:output_type -> perdure.v1.LogLevelsResponse
+	234, // 303: perdure.v1.Admin.SetLogLevels:output_type -> perdure.v1.LogLevelsResponse
+	237, // 304: perdure.v1.Admin.Diagnose:output_type -> perdure.v1.DiagnoseResponse
+	230, // [230:305] is the sub-list for method output_type
+	155, // [155:230] is the sub-list for method input_type
+	155, // [155:155] is the sub-list for extension type_name
+	155, // [155:155] is the sub-list for extension extendee
+	0,   // [0:155] is the sub-list for field type_name
 }
 
 func init() { file_api_perdure_v1_perdure_proto_init() }
@@ -21395,7 +21751,7 @@ func file_api_perdure_v1_perdure_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_api_perdure_v1_perdure_proto_rawDesc), len(file_api_perdure_v1_perdure_proto_rawDesc)),
 			NumEnums:      5,
-			NumMessages:   241,
+			NumMessages:   245,
 			NumExtensions: 0,
 			NumServices:   2,
 		},

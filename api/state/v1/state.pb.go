@@ -2179,6 +2179,7 @@ type Transact struct {
 	MustBeWanted  bool                   `protobuf:"varint,30,opt,name=must_be_wanted,json=mustBeWanted,proto3" json:"must_be_wanted,omitempty"` // the same; see store/unwanted.go
 	UseReserve    bool                   `protobuf:"varint,31,opt,name=use_reserve,json=useReserve,proto3" json:"use_reserve,omitempty"`         // has an effect from level 3 on; see store/reserve.go
 	PassLimits    bool                   `protobuf:"varint,32,opt,name=pass_limits,json=passLimits,proto3" json:"pass_limits,omitempty"`         // the same; see store/virtual.go
+	OnlyAdds      bool                   `protobuf:"varint,40,opt,name=only_adds,json=onlyAdds,proto3" json:"only_adds,omitempty"`               // the same; see store/onlyadds.go
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2286,6 +2287,13 @@ func (x *Transact) GetUseReserve() bool {
 func (x *Transact) GetPassLimits() bool {
 	if x != nil {
 		return x.PassLimits
+	}
+	return false
+}
+
+func (x *Transact) GetOnlyAdds() bool {
+	if x != nil {
+		return x.OnlyAdds
 	}
 	return false
 }
@@ -2498,6 +2506,8 @@ type Recovery struct {
 	Numbers       []uint64               `protobuf:"varint,4,rep,packed,name=numbers,proto3" json:"numbers,omitempty"`  // of their origin, ascending
 	Aliases       []uint64               `protobuf:"fixed64,5,rep,packed,name=aliases,proto3" json:"aliases,omitempty"` // of those that have one; see internal/alias
 	Had           bool                   `protobuf:"varint,6,opt,name=had,proto3" json:"had,omitempty"`                 // durables had the messages, so only the matchers of keyed ones count
+	Owed          []uint64               `protobuf:"fixed64,7,rep,packed,name=owed,proto3" json:"owed,omitempty"`       // the debts that begin; has an effect from level 3 on; see store/recover_debts.go
+	Paid          []uint64               `protobuf:"fixed64,8,rep,packed,name=paid,proto3" json:"paid,omitempty"`       // the debts that end; the same
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2572,6 +2582,20 @@ func (x *Recovery) GetHad() bool {
 		return x.Had
 	}
 	return false
+}
+
+func (x *Recovery) GetOwed() []uint64 {
+	if x != nil {
+		return x.Owed
+	}
+	return nil
+}
+
+func (x *Recovery) GetPaid() []uint64 {
+	if x != nil {
+		return x.Paid
+	}
+	return nil
 }
 
 // SettleIn removes messages from a durable.
@@ -4035,7 +4059,7 @@ const file_api_state_v1_state_proto_rawDesc = "" +
 	"\x06spared\x18\x05 \x03(\x04R\x06spared\"9\n" +
 	"\x05Pause\x12\x18\n" +
 	"\adurable\x18\x01 \x01(\x04R\adurable\x12\x16\n" +
-	"\x06paused\x18\x02 \x01(\bR\x06paused\"\x80\x04\n" +
+	"\x06paused\x18\x02 \x01(\bR\x06paused\"\x9d\x04\n" +
 	"\bTransact\x12,\n" +
 	"\x05posts\x18\x01 \x03(\v2\x16.perdure.state.v1.PostR\x05posts\x124\n" +
 	"\asettles\x18\x02 \x03(\v2\x1a.perdure.state.v1.SettleInR\asettles\x12;\n" +
@@ -4052,7 +4076,8 @@ const file_api_state_v1_state_proto_rawDesc = "" +
 	"\vuse_reserve\x18\x1f \x01(\bR\n" +
 	"useReserve\x12\x1f\n" +
 	"\vpass_limits\x18  \x01(\bR\n" +
-	"passLimitsB\a\n" +
+	"passLimits\x12\x1b\n" +
+	"\tonly_adds\x18( \x01(\bR\bonlyAddsB\a\n" +
 	"\x05_load\"8\n" +
 	"\x06Resent\x12\x14\n" +
 	"\x05store\x18\x01 \x01(\x04R\x05store\x12\x18\n" +
@@ -4069,14 +4094,16 @@ const file_api_state_v1_state_proto_rawDesc = "" +
 	"\x05store\x18\x01 \x01(\x04R\x05store\x12\x14\n" +
 	"\x05bytes\x18\x02 \x01(\rR\x05bytes\x12\x18\n" +
 	"\adurable\x18\x03 \x01(\x04R\adurable\x126\n" +
-	"\brecovery\x18\x04 \x01(\v2\x1a.perdure.state.v1.RecoveryR\brecovery\"\x96\x01\n" +
+	"\brecovery\x18\x04 \x01(\v2\x1a.perdure.state.v1.RecoveryR\brecovery\"\xbe\x01\n" +
 	"\bRecovery\x12\x10\n" +
 	"\x03ids\x18\x01 \x03(\x04R\x03ids\x12\x1a\n" +
 	"\bdurables\x18\x02 \x03(\tR\bdurables\x12\x16\n" +
 	"\x06series\x18\x03 \x01(\x06R\x06series\x12\x18\n" +
 	"\anumbers\x18\x04 \x03(\x04R\anumbers\x12\x18\n" +
 	"\aaliases\x18\x05 \x03(\x06R\aaliases\x12\x10\n" +
-	"\x03had\x18\x06 \x01(\bR\x03had\"\x91\x01\n" +
+	"\x03had\x18\x06 \x01(\bR\x03had\x12\x12\n" +
+	"\x04owed\x18\a \x03(\x06R\x04owed\x12\x12\n" +
+	"\x04paid\x18\b \x03(\x06R\x04paid\"\x91\x01\n" +
 	"\bSettleIn\x12\x18\n" +
 	"\adurable\x18\x01 \x01(\x04R\adurable\x12\x16\n" +
 	"\x06ranges\x18\x02 \x03(\x04R\x06ranges\x12\x10\n" +
