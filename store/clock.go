@@ -24,6 +24,7 @@ type clock struct {
 	singlePage
 	shift int64 // add it to R
 	lost  []lost
+	fork  forkTime
 }
 
 // lost is the difference between T and the store's time when the messages from an id on were
@@ -186,6 +187,9 @@ func (c *clock) appendTo(dst []byte, time int64) []byte {
 	for _, l := range c.lost {
 		dst = putInts(dst, uint64(l.from), zigzag(l.time))
 	}
+	if c.fork.known {
+		dst = putInts(dst, uint64(c.fork.epoch), zigzag(c.fork.time))
+	}
 	return dst
 }
 
@@ -198,6 +202,9 @@ func (c *clock) LoadPage(page uint64, value []byte) error {
 	c.shift = unzigzag(d.uint64())
 	for n := d.int(math.MaxUint32); n > 0 && !d.failed; n-- {
 		c.lost = append(c.lost, lost{message.ID(d.uint64()), unzigzag(d.uint64())})
+	}
+	if len(d.b) > 0 {
+		c.fork = forkTime{true, uint16(d.int(math.MaxUint16)), unzigzag(d.uint64())}
 	}
 	d.failed = d.failed || len(c.lost) == 0
 	return d.end()

@@ -93,6 +93,7 @@ func (m *Machine) forkInPlace(c *statepb.Fork) Result {
 	for _, s := range m.stores {
 		m.storeTrack.Touch(&s.mark, s.id)
 		s.sealed = 0 // the realm may have lost the move. If it has not, the next copy seals the store again
+		m.noteFork(s)
 		m.forkStore(s, cmp.Or(floors[s.id], p.Floor), m.Lineage(was, s.id))
 	}
 	m.seals = 0

@@ -32,12 +32,14 @@ type LostMessage struct {
 	Number   message.ID        `json:"number,omitempty"`
 	Keys     map[string]string `json:"keys,omitempty"` // its key in each keyed one of Durables
 	Deleted  bool              `json:"deleted,omitempty"`
+	Rest     bool              `json:"rest,omitempty"` // Durables are known to be debts: see recover_debts.go
 }
 
 // Lacks returns those of l.Durables that lack the message or the deletion. It keeps the names that the store does not have.
-// ok is false if the store has the message again, or if only keys that have changed since would get it.
+// ok is false if the store has the message again and owes it to none, or if only keys that have changed since would get it.
 func (v Store) Lacks(l LostMessage) (durables []string, ok bool) {
-	if v.has(l) {
+	l, ok = v.s.extensions().due(l, v.has(l))
+	if !ok {
 		return nil, false
 	}
 	for _, name := range l.Durables {
@@ -122,7 +124,8 @@ func (m *Machine) noteKey(s *storeState, t *transaction) {
 
 // Unsure reports whether Lacks leaves a value out only because its table has forgotten deletions.
 func (v Store) Unsure(l LostMessage) bool {
-	return !l.Deleted && !v.has(l) && slices.ContainsFunc(l.Durables, func(name string) bool {
+	l, due := v.s.extensions().due(l, v.has(l))
+	return !l.Deleted && due && slices.ContainsFunc(l.Durables, func(name string) bool {
 		d := v.s.names[name]
 		return d != nil && d.keyed() && Durable{d}.table().get(l.Keys[name]).id == 0 && d.changedSince(l.Keys[name], l.ID)
 	})
@@ -227,6 +230,9 @@ func (m *Machine) posting(t *transaction, p *statepb.Post) posting {
 	if m.level >= LevelRecover {
 		how.recovery = p.Recovery
 	}
+	if how.recovery != nil && m.level < LevelDebts {
+		how.recovery.Owed, how.recovery.Paid = nil, nil
+	}
 	return how
 }
 
@@ -242,6 +248,9 @@ func (m *Machine) lostDeletion(c *statepb.RemoveKeys) message.ID {
 func (s *storeState) mayRecover(c *statepb.Recovery, n int) Result {
 	if !ascending(c.Ids, n) || c.Series != 0 && !ascending(c.Numbers, n) {
 		return invalid(fmt.Sprintf("a recovery of %d messages needs their ids and origins, ascending", n))
+	}
+	if pays(c) {
+		return s.mayPay(c.Paid)
 	}
 	if slices.ContainsFunc(c.Aliases, func(a uint64) bool { return s.extensions().hasAlias(message.ID(a)) }) {
 		return Result{Code: Conflict, Detail: fmt.Sprintf("store %q has one of the messages again", s.spec.name)}
@@ -277,6 +286,11 @@ func ascending(ids []uint64, n int) bool {
 // in order. So they get a new origin if later messages of theirs have been here.
 func (m *Machine) noteRecovery(s *storeState, c *statepb.Recovery) (o Origin) {
 	m.timed(s)
+	if pays(c) {
+		m.noteAliases(s, c.Paid...)
+		return o
+	}
+	m.noteAliases(s, c.Owed...)
 	m.noteAliases(s, c.Aliases...)
 	last := s.last()
 	for _, r := range runsOf(c.Ids) {

@@ -16,6 +16,7 @@ import (
 type Remains struct {
 	cut      func(message.ID) bool
 	level    Level
+	time     int64 // T of the state
 	durables []*remainingDurable
 	pages    storeExtensions
 	sent     *Publications
@@ -96,7 +97,7 @@ func ReadRemains(in io.Reader, cut map[string]func(message.ID) bool) (map[string
 	return all, file.Each(func(r statefile.Record) (err error) {
 		switch r := r.(type) {
 		case *statefile.Store:
-			s := &Remains{cut: cut[r.Name], level: Level(file.Manifest().Level), sent: newPublications(cut[r.Name])}
+			s := &Remains{cut: cut[r.Name], level: Level(file.Manifest().Level), time: file.Manifest().Time, sent: newPublications(cut[r.Name])}
 			if stores = append(stores, s); s.cut != nil {
 				all[r.Name] = s
 			}
@@ -121,7 +122,7 @@ func ReadRemains(in io.Reader, cut map[string]func(message.ID) bool) (map[string
 			if hasPublishKeys(r.Kind) {
 				stores[r.Owner].sent.loadPublishKeys(r)
 			}
-			if slices.Contains([]byte{pageBranches, pageInlets, pageOrigins, pageRecovered, pageFormer}, r.Kind) {
+			if slices.Contains([]byte{pageClock, pageBranches, pageInlets, pageOrigins, pageRecovered, pageFormer}, r.Kind) {
 				return extensionOf(stores[r.Owner].pages.each, r.Kind).LoadPage(r.Number, r.Value)
 			}
 		}

@@ -272,6 +272,7 @@ func (m *Machine) possible(t *transaction) Result {
 func (m *Machine) mayPost(t *transaction) Result {
 	messages, bytes := map[*storeState]uint64{}, map[*storeState]uint64{} // for look-ups only
 	tight, demands := false, []demand(nil)
+	added := m.additionsOf(t)
 	for i, p := range t.Posts {
 		s, only := m.store(p.Store), m.byID[p.Durable]
 		switch {
@@ -301,6 +302,9 @@ func (m *Machine) mayPost(t *transaction) Result {
 		}
 		pairs := m.wants(s, b, s.last()+1, how)
 		if r := m.refuseUnwanted(s, b, &how); r.Code != OK {
+			return r
+		}
+		if r := m.mayAdd(added, s, &how, b.Count(), len(t.batches[i])); r.Code != OK {
 			return r
 		}
 		demands = m.demands(demands, s, &how, b.Count(), len(t.batches[i]))

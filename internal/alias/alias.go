@@ -26,6 +26,13 @@ func OfNumber(family uint32, number message.ID) message.ID {
 // OfOutlet returns the alias with which a store records that it has created an outlet in an epoch.
 func OfOutlet(epoch uint16, name string) message.ID { return of("outlet %d %s", epoch, name) }
 
+// OfDebt returns the aliases with which a store records that it owes a lost message to a durable, and that it has paid that debt.
+// The aliases of an epoch ascend with the ids.
+func OfDebt(durable string, id message.ID) (owed, paid message.ID) {
+	n := message.ID(id.Counter())
+	return of("owed %d %s", id.Epoch(), durable) + n, of("paid %d %s", id.Epoch(), durable) + n
+}
+
 // Batch returns the alias of a message's batch.
 func Batch(alias message.ID) message.ID { return alias &^ message.MaxBatchMessages }
 
