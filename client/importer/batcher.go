@@ -38,6 +38,7 @@ type batcher struct {
 	subject *portable.SubjectTemplate // nil: none
 	queues  *addressing               // nil: the target has none
 	builder message.Builder
+	ofLost  message.Builder // for lost messages, which may be dead letters; the server cuts their batches to fit
 	sum     hash.Hash
 	number  uint64
 
@@ -51,6 +52,7 @@ type batcher struct {
 
 func newBatcher(name string, input io.Reader, o Options) *batcher {
 	b := &batcher{name: name, in: portable.NewReader(input, o.Format), sum: sha256.New()}
+	b.ofLost.AllowReserved()
 	b.in.SetSeparator(o.Separator)
 	return b
 }
@@ -59,7 +61,9 @@ func newBatcher(name string, input io.Reader, o Options) *batcher {
 func (b *batcher) next() *batch {
 	out := &batch{}
 	b.builder.Reset()
-	for b.builder.Size() < client.DefaultBatchTarget {
+	b.ofLost.Reset()
+	builder := &b.builder
+	for builder.Size() < client.DefaultBatchTarget {
 		if b.held == nil {
 			if err := b.read(); err != nil {
 				if err == io.EOF && len(out.messages) > 0 {
@@ -71,7 +75,10 @@ func (b *batcher) next() *batch {
 		if len(out.messages) > 0 && (b.lost == nil) != (out.lost == nil) {
 			break
 		}
-		if err := b.builder.Add(b.held); errors.Is(err, message.ErrFull) && len(out.messages) > 0 {
+		if b.lost != nil {
+			builder = &b.ofLost
+		}
+		if err := builder.Add(b.held); errors.Is(err, message.ErrFull) && len(out.messages) > 0 {
 			break
 		} else if err != nil {
 			return &batch{err: refusal(invalidArgument, err, "%s:%d: %v", b.name, b.first, err)}

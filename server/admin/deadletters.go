@@ -419,7 +419,7 @@ func (d *redriving) page(ctx context.Context) (moved int, done bool, err error) 
 		}
 		d.letters = append(d.letters, x)
 	}
-	t := &statepb.Transact{MustBeWanted: d.to != nil}
+	t := &statepb.Transact{MustBeWanted: d.to != nil, OnlyAdds: d.to == nil}
 	var batches [][]byte
 	for _, p := range d.posts {
 		if f := d.box.target.ArrivingOther(ctx, p.store); f != nil {

@@ -155,6 +155,7 @@ func (q *queueMove) begin(svc *service.Service, now cluster.Now) (err error) {
 		UseReserve: true, // a full virtual host may need the move to get its room back
 		// Dead letters may have taken the store beyond its reserve. A move replaces messages one for one, which bounds the growth.
 		PassLimits: true,
+		OnlyAdds:   true, // a publish may take the room meanwhile
 	}
 	q.Move, err = svc.BeginMove(from, to, m.GetIds(), now)
 	return err

@@ -132,7 +132,7 @@ var methods = map[string]method{
 	perdurepb.Admin_SwitchSite_FullMethodName:  {ofNames, onGroup, byView},
 	perdurepb.Admin_ReleaseSite_FullMethodName: {ofNames, onGroup, byView},
 	perdurepb.Admin_PromoteSite_FullMethodName: {ofNames, onRealm(realm.MayWriteRealm), 0},
-	perdurepb.Admin_SiteLost_FullMethodName:    {ofNames, onCluster, 0},
+	perdurepb.Admin_SiteLost_FullMethodName:    {ofDocument, onCluster, 0},
 
 	perdurepb.Admin_ListStores_FullMethodName:        {ofNames, aboutStore, unaudited},
 	perdurepb.Admin_ListDurables_FullMethodName:      {ofNames, aboutStore, unaudited},
