@@ -21,9 +21,30 @@ const recoverBytes = 256 << 10
 // LostQuery selects the messages of LostMessages and SiteLost.
 type LostQuery struct {
 	Cluster   string
+	Store     string       // empty: all
+	Promotion uint64       // 0: the newest one that has left data of the cluster behind
+	Retained  bool         // also the acknowledged messages that retention has kept
+	Expired   bool         // also the messages that have expired; their times to live begin again
+	Targets   *LostTargets // nil: each message is for all durables and links that still wanted it
+}
+
+// LostTargets changes who gets lost messages.
+type LostTargets []LostTarget
+
+// LostTarget gives up a durable, a queue or the destination of a link, or names the successor of a queue's durable.
+type LostTarget struct {
 	Store     string // empty: all
-	Promotion uint64 // 0: the newest one that has left data of the cluster behind
-	Retained  bool   // also the acknowledged messages that retention has kept
+	Name      string
+	Successor string // empty: the target gets no messages
+	Temporary bool   // the report calls it a temporary queue
+}
+
+// LeftOut counts the lost messages that a target would not get now.
+type LeftOut struct {
+	Store    string `json:"store"`
+	Target   string `json:"target"` // such as "durable audit"
+	Why      string `json:"why"`    // full, missing, expired, temporary or given-up
+	Messages uint64 `json:"messages"`
 }
 
 // LostMessage is a message, or the deletion of a key, that only the old site had when the other one was promoted.
@@ -41,6 +62,12 @@ type LostMessage struct {
 	Series, Number uint64
 	// Alias is the name by which its publisher knows the message, or 0.
 	Alias uint64
+	// Born is the time of the store from which the message's times to live count. With 0, they begin again.
+	Born int64
+	// Rest says that a recovery has given the message to its other durables.
+	Rest bool
+	// Successors has the present names of some Durables.
+	Successors map[string]string
 
 	// OfPublisher says that the program has published the message itself, and knows only the id that the store had confirmed. All durables
 	// get it then, and the links that it had not crossed.
@@ -52,8 +79,9 @@ type LostMessage struct {
 
 // LostReport has what LostMessages has found beside the messages.
 type LostReport struct {
-	Warnings []string // why messages may be missing
-	Notes    []string // what else an operator should know
+	Warnings []string  // why messages may be missing
+	Notes    []string  // what else an operator should know
+	LeftOut  []LeftOut // the messages include those for full and missing targets
 }
 
 // LostMessages calls each for the messages and deletions that a promotion has lost, and that their stores still lack. The old
@@ -65,6 +93,7 @@ func (a *Admin) LostMessages(ctx context.Context, q LostQuery, each func(*LostMe
 			return &LostMessage{
 				Store: r.Store, Promotion: from.GetPromotion(), Recoverable: from.GetRecoverable(),
 				ID: message.ID(p.GetId()), Durables: p.GetDurables(), Links: p.GetLinks(), Series: p.GetSeries(), Number: p.GetNumber(), Alias: p.GetAlias(),
+				Born: p.GetBorn(), Rest: p.GetRest(), Successors: p.GetSuccessors(),
 			}
 		}
 		for _, p := range r.Deletions {
@@ -101,7 +130,37 @@ func (a *Admin) MarkRecovered(ctx context.Context, q LostQuery) error {
 }
 
 func (q LostQuery) request() *perdurepb.SiteLostRequest {
-	return &perdurepb.SiteLostRequest{Cluster: q.Cluster, Store: q.Store, Promotion: q.Promotion, Retained: q.Retained}
+	r := &perdurepb.SiteLostRequest{Cluster: q.Cluster, Store: q.Store, Promotion: q.Promotion, Retained: q.Retained, Expired: q.Expired}
+	if q.Targets != nil {
+		for _, t := range *q.Targets {
+			r.Targets = append(r.Targets, &perdurepb.LostTarget{Store: t.Store, Name: t.Name, Successor: t.Successor, Temporary: t.Temporary})
+		}
+	}
+	return r
+}
+
+// LostTopology has the queues, exchanges and bindings of a virtual host in one state of the old site. Package amqptool reads them.
+type LostTopology struct {
+	Store   string
+	Entries map[string]string
+	CutOff  map[string]bool // the keys whose values the promoted site never had
+}
+
+// LostTopologies returns those of the cluster and the promotion of a query, the older ones first. A server of release 0.4.0 returns none.
+func (a *Admin) LostTopologies(ctx context.Context, q LostQuery) (all []LostTopology, _ error) {
+	request := &perdurepb.SiteLostRequest{Cluster: q.Cluster, Promotion: q.Promotion, Topology: true}
+	var last *perdurepb.LostSource
+	_, err := a.lost(ctx, request, func(from *perdurepb.LostSource, r *perdurepb.SiteLostResponse) error {
+		for _, e := range r.Entries {
+			if from != last || len(all) == 0 {
+				all, last = append(all, LostTopology{r.Store, map[string]string{}, map[string]bool{}}), from
+			}
+			t := all[len(all)-1]
+			t.Entries[e.Key], t.CutOff[e.Key] = string(e.Value), e.CutOff
+		}
+		return nil
+	})
+	return all, err
 }
 
 // SiteLost is LostMessages without the deletions, the durables and the notes.
@@ -113,7 +172,7 @@ func (a *Admin) SiteLost(ctx context.Context, q LostQuery, each func(Stored) err
 	return report.Warnings, nil
 }
 
-// lost calls each for the frames with messages or deletions.
+// lost calls each for the frames with messages, deletions or entries.
 func (a *Admin) lost(ctx context.Context, request *perdurepb.SiteLostRequest,
 	each func(*perdurepb.LostSource, *perdurepb.SiteLostResponse) error) (*LostReport, error) {
 	return ask(ctx, a.c.router, "lost messages", reads, func(ctx context.Context, admin perdurepb.AdminClient) (*LostReport, error) {
@@ -126,7 +185,11 @@ func (a *Admin) lost(ctx context.Context, request *perdurepb.SiteLostRequest,
 			var r *perdurepb.SiteLostResponse
 			r, err = stream.Recv()
 			report.Warnings, report.Notes = append(report.Warnings, r.GetWarnings()...), append(report.Notes, r.GetNotes()...)
-			if source = cmp.Or(r.GetSource(), source); r.GetDelivery() != nil || len(r.GetDeletions()) > 0 {
+			for _, l := range r.GetLeftOut() {
+				report.LeftOut = append(report.LeftOut, LeftOut{l.Store, l.Target, l.Why, l.Messages})
+			}
+			source = cmp.Or(r.GetSource(), source)
+			if r.GetDelivery() != nil || len(r.GetDeletions())+len(r.GetEntries()) > 0 {
 				begun, err = true, each(source, r)
 				if err != nil {
 					return nil, &ownSide{err}
@@ -162,12 +225,17 @@ func eachLost(r *perdurepb.SiteLostResponse, each func(Stored) error) error {
 type Recovered struct {
 	Stored  int `json:"stored"`  // messages
 	Deleted int `json:"deleted"` // keys
-	// Unwanted messages are not stored, because the store has none of their durables and links. A later call can store them.
+	// Unwanted messages wait for a durable or a link that the store lacks. A later call can give them to it.
 	Unwanted int `json:"unwanted"`
 	// Missing names the durables and links that the store lacks, such as "durable audit".
 	Missing []string   `json:"missing,omitempty"`
 	FirstID message.ID `json:"first_id"` // of the stored messages
 	LastID  message.ID `json:"last_id"`
+	// NoRoom counts the messages that wait for room in the targets that Full names. Only a [Recovery] sets both.
+	NoRoom int      `json:"no_room,omitempty"`
+	Full   []string `json:"full,omitempty"`
+	// Expired counts the messages that a durable has not got, because they have expired there.
+	Expired int `json:"-"`
 }
 
 // Add adds the result of a later call.
@@ -175,12 +243,23 @@ func (r *Recovered) Add(later *Recovered) {
 	r.Stored, r.Deleted, r.Unwanted = r.Stored+later.Stored, r.Deleted+later.Deleted, r.Unwanted+later.Unwanted
 	r.FirstID, r.LastID = cmp.Or(r.FirstID, later.FirstID), cmp.Or(later.LastID, r.LastID)
 	r.Missing = slices.Compact(slices.Sorted(slices.Values(append(r.Missing, later.Missing...))))
+	r.NoRoom, r.Expired = r.NoRoom+later.NoRoom, r.Expired+later.Expired
+	r.Full = slices.Compact(slices.Sorted(slices.Values(append(r.Full, later.Full...))))
+}
+
+func recoveredOf(r *perdurepb.RecoverMessagesResponse) *Recovered {
+	return &Recovered{
+		Stored: int(r.Stored), Deleted: int(r.Deleted), Unwanted: int(r.Unwanted), Missing: r.Missing, FirstID: message.ID(r.FirstId), LastID: message.ID(r.LastId),
+		NoRoom: int(r.NoRoom), Full: slices.Concat(r.Full, r.Refusing), Expired: int(r.Expired),
+	}
 }
 
 // RecoverMessages stores lost messages in the store that has lost them, under new ids. Only their durables and links get them, and
 // retention. The store skips the messages that it has again, and the keys that have changed since. So you can repeat the call
 // at any time. It needs level 2. After an error, the result says what was done before. Without messages, it only checks that the store
 // would take some from this client.
+//
+// It discards no pending message. It waits for room as long as it retries, and then the error is ErrStoreFull. A [Recovery] continues instead.
 func (a *Admin) RecoverMessages(ctx context.Context, store string, lost []*LostMessage) (*Recovered, error) {
 	all := &Recovered{}
 	for first := true; first || len(lost) > 0; first = false {
@@ -192,9 +271,7 @@ func (a *Admin) RecoverMessages(ctx context.Context, store string, lost []*LostM
 		if err != nil {
 			return all, err
 		}
-		all.Add(&Recovered{
-			Stored: int(r.Stored), Deleted: int(r.Deleted), Unwanted: int(r.Unwanted), Missing: r.Missing, FirstID: message.ID(r.FirstId), LastID: message.ID(r.LastId),
-		})
+		all.Add(recoveredOf(r))
 		lost = lost[len(request.Messages)+len(request.Deletions):]
 	}
 	return all, nil
@@ -214,6 +291,7 @@ func recoverRequest(store string, lost []*LostMessage) (*perdurepb.RecoverMessag
 			return nil, refusal(ErrInvalidArgument, nil, "lost message %v has no content, or is not of store %q", l.ID, store)
 		}
 		p := &perdurepb.Lost{Id: uint64(l.ID), Durables: l.Durables, Links: l.Links, Series: l.Series, Number: l.Number, Alias: l.Alias}
+		p.Born, p.Rest, p.Successors = l.Born, l.Rest, l.Successors
 		if l.Deleted {
 			p.DeletedKey, r.Deletions = l.Message.Key, append(r.Deletions, p)
 		} else if err := batch.Add(l.Message); errors.Is(err, message.ErrFull) && i > 0 {

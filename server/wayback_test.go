@@ -209,7 +209,7 @@ func testWayBackKnowsDurablesRetentionAndMaps(t *testing.T) {
 	w.has("work", "half open", client.OfDurable("b"))
 
 	stray := []*client.LostMessage{{Store: "work", ID: 99, Durables: []string{"a", "c"}, Message: &message.Message{}}}
-	if done := w.recovers(stray); done.Stored != 0 || done.Unwanted != 1 || !slices.Equal(done.Missing, []string{"durable c"}) {
+	if done := w.recovers(stray); done.Stored != 1 || done.Unwanted != 1 || !slices.Equal(done.Missing, []string{"durable c"}) {
 		t.Errorf("a message for a missing durable: %+v", done)
 	}
 	_, err := w.admin.RecoverMessages(w.ctx(), &perdurepb.RecoverMessagesRequest{Store: "work", Messages: []*perdurepb.Lost{{Id: 1}}, Batch: []byte("none")})

@@ -19,6 +19,10 @@ type Lost struct {
 	Number    uint64   `json:"number,string,omitempty"`
 	Alias     uint64   `json:"alias,string,omitempty"`
 	Deleted   bool     `json:"deleted,omitempty"` // the record is not a message, but the deletion of its key
+
+	Born       int64             `json:"born,string,omitempty"` // the time of the store from which its times to live count
+	Rest       bool              `json:"rest,omitempty"`        // its other durables have it again
+	Successors map[string]string `json:"successors,omitempty"`  // the present names of some durables
 }
 
 func (l *Lost) appendTo(dst []byte) []byte {

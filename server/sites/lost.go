@@ -15,6 +15,7 @@ import (
 	"github.com/perdure/perdure/realm/catalog"
 	"github.com/perdure/perdure/server/fault"
 	"github.com/perdure/perdure/server/peers"
+	"github.com/perdure/perdure/server/service"
 	"github.com/perdure/perdure/server/states"
 	"github.com/perdure/perdure/store"
 	"github.com/perdure/perdure/store/statefile"
@@ -101,6 +102,11 @@ func hasStore(v *catalog.View, cluster, store string) bool {
 
 // onLeader calls f in a turn of the group, if this server leads the cluster of a store. A leader has applied the beginning of its era.
 func (s *Sites) onLeader(ctx context.Context, v *catalog.View, name string, f func(store.Store)) (leads bool, err error) {
+	return s.inTurn(ctx, v, name, func(_ *service.Service, st store.Store) { f(st) })
+}
+
+// inTurn is onLeader with the service.
+func (s *Sites) inTurn(ctx context.Context, v *catalog.View, name string, f func(*service.Service, store.Store)) (leads bool, err error) {
 	if v == nil {
 		return false, nil
 	}
@@ -115,7 +121,7 @@ func (s *Sites) onLeader(ctx context.Context, v *catalog.View, name string, f fu
 	err = h.Group.Do(ctx, func(cluster.Now) {
 		var it store.Store
 		if it, leads = h.Machine.Store(st.ID); leads {
-			f(it)
+			f(h.Machine, it)
 		}
 	})
 	return err == nil && leads, err
@@ -148,6 +154,7 @@ func (s *Sites) SiteLost(m *perdurepb.SiteLostRequest, stream perdurepb.Admin_Si
 	err := s.States.Export(stream.Context(), func() error { return stream.Send(&perdurepb.SiteLostResponse{}) }, func(ctx context.Context, turn func(func() error) error) error {
 		x := &lostExport{Sites: s, view: v, request: m, leaders: map[string]uint64{}, left: map[storeAt]bool{}}
 		x.sent = map[*keptState]map[string]*store.Publications{}
+		x.taken, x.leftOut = map[string]takenRoom{}, map[exclusion]uint64{}
 		x.send = func(r *perdurepb.SiteLostResponse) error { return x.fail(turn(func() error { return stream.Send(r) })) }
 		return x.run(ctx)
 	})
@@ -171,6 +178,9 @@ type lostExport struct {
 	left      map[storeAt]bool // for a request to mark files: what is not recovered
 	unsure    int              // values that are left out, because their map has forgotten deletions
 	failed    error            // if the file is not the reason
+
+	taken   map[string]takenRoom // by store
+	leftOut map[exclusion]uint64 // messages
 
 	firsts map[string][]storeIn                          // the states of all stores, also of other clusters: a message may have been published there
 	sent   map[*keptState]map[string]*store.Publications // of those that were read
@@ -203,6 +213,9 @@ func (x *lostExport) run(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	if x.request.GetTopology() {
+		return x.sendTopologies(ctx, kept, present)
+	}
 	x.partial = len(warnings) > 0
 	if warnings = append(warnings, x.judgeUnforked(kept, present)...); len(warnings) > 0 {
 		if err := x.send(&perdurepb.SiteLostResponse{Warnings: warnings}); err != nil {
@@ -233,6 +246,9 @@ func (x *lostExport) run(ctx context.Context) error {
 	if len(plan) > 0 && !x.recoverable() {
 		x.note("perdure cluster recover needs level 2, which perdure realm upgrade brings; " +
 			"until then, each import of these messages sends them to all durables and links")
+	}
+	if err := x.sendLeftOut(); err != nil {
+		return err
 	}
 	last := &perdurepb.SiteLostResponse{Notes: x.notes}
 	if x.unsure > 0 {
@@ -442,6 +458,7 @@ func (x *lostExport) sendLost(ctx context.Context, source *lostSource, remains m
 	turnTo := func(name string) error {
 		err := of.flush(ctx)
 		of = &selection{lostExport: x, name: name, source: source, blind: blind, remains: remains[name]}
+		of.choices, of.facts = x.choicesFor(name), map[message.ID]lostFacts{}
 		for _, stores := range later {
 			if r := stores[name]; r != nil {
 				of.later = append(of.later, r)

@@ -3,7 +3,6 @@ package sites
 import (
 	"context"
 	"fmt"
-	"maps"
 	"slices"
 	"strings"
 
@@ -25,55 +24,6 @@ const (
 	// heldBytes bounds the batches that wait for the answer.
 	heldBytes = 4 << 20
 )
-
-// lacksQuestion asks the leader of a store which messages it lacks.
-type lacksQuestion struct {
-	Store string              `json:"store"`
-	Lost  []store.LostMessage `json:"lost"`
-}
-
-// lacksAnswer has the messages that the store lacks, in their order, and those of their durables that it does not have.
-type lacksAnswer struct {
-	Lost    []store.LostMessage `json:"lost"`
-	Missing []string            `json:"missing"`
-	Unsure  int                 `json:"unsure"` // see store.Store.Unsure
-}
-
-func (s *Sites) onSiteLacks(ctx context.Context, q lacksQuestion) (a lacksAnswer, err error) {
-	missing := map[string]bool{}
-	leads, err := s.onLeader(ctx, s.Realm.View(), q.Store, func(st store.Store) {
-		for _, l := range q.Lost {
-			if st.Unsure(l) {
-				a.Unsure++
-			}
-			var lacks bool
-			if l.Durables, lacks = st.Lacks(l); lacks {
-				a.Lost = append(a.Lost, l)
-				noteMissing(missing, st, l.Durables)
-			}
-		}
-	})
-	if err == nil && !leads {
-		err = fmt.Errorf("server %s does not lead it any more", s.Process.Name)
-	}
-	a.Missing = slices.Sorted(maps.Keys(missing))
-	return a, err
-}
-
-// noteMissing adds the durables and outlets that a store does not have to a set, in words. It reports whether the store has all.
-func noteMissing(set map[string]bool, st store.Store, durables []string) bool {
-	missing := st.Missing(durables)
-	for _, name := range missing {
-		if to, ok := strings.CutPrefix(name, statefile.OutletPrefix); ok {
-			set["a link to "+to] = true
-		} else if name == statefile.RetainedName {
-			set["retention"] = true
-		} else {
-			set["durable "+name] = true
-		}
-	}
-	return len(missing) == 0
-}
 
 // onSiteCrossed returns the positions of a source at the destinations whose clusters this server leads.
 func (s *Sites) onSiteCrossed(ctx context.Context, from string) (map[string]store.Positions, error) {
@@ -112,9 +62,12 @@ type selection struct {
 	remains *store.Remains
 	later   []*store.Remains           // of the same store in later states, which may have recovered messages and lost them again
 	crossed map[string]store.Positions // by outlet; nil until a message needs it
+	choices choices
+	born    map[message.ID]int64 // of the leader's last answer
 
 	// These wait for the next question to the leader.
 	lost        []store.LostMessage
+	facts       map[message.ID]lostFacts
 	batches     []statefile.Batch // of those that are messages
 	asked, held int               // bytes
 }
@@ -130,9 +83,15 @@ func (x *selection) addBatch(ctx context.Context, b *statefile.Batch, positions 
 		l, acknowledged := x.remains.Message(batch, i, id)
 		l.Durables = slices.DeleteFunc(l.Durables, func(name string) bool { return statefile.IsOutlet(name) && x.hasCrossed(ctx, name, id) })
 		unwanted := len(l.Durables) == 0 && (!x.remains.Retains(id) || acknowledged && !x.request.GetRetained())
-		if unwanted || slices.ContainsFunc(x.later, func(r *store.Remains) bool { return r.Recovered(l) }) {
+		due := !unwanted
+		for n := 0; due && n < len(x.later); n++ {
+			l, due = x.later[n].Due(l)
+		}
+		if !due {
 			continue
 		}
+		ttl, _, _ := batch.Control(i)
+		x.facts[id] = lostFacts{Stamp: b.Stamp, Age: x.remains.Age(b.First, b.Stamp), TTL: ttl, Bytes: uint64(b.Len / b.Count)}
 		if n := len(x.batches); n == 0 || x.batches[n-1].First != b.First {
 			kept := *b
 			kept.Bytes = slices.Clone(b.Bytes)
@@ -163,10 +122,11 @@ func (x *selection) add(ctx context.Context, l store.LostMessage) error {
 			return slices.ContainsFunc(x.later, func(r *store.Remains) bool { return r.Changed(name, l.Keys[name]) })
 		})
 		if x.blind || len(l.Durables) == 0 {
+			delete(x.facts, l.ID)
 			return nil
 		}
 	}
-	x.lost, x.asked = append(x.lost, l), x.asked+100
+	x.lost, x.asked = append(x.lost, l), x.asked+200
 	for _, name := range l.Durables {
 		x.asked += 2*len(name) + len(l.Keys[name]) + 10
 	}
@@ -184,6 +144,7 @@ func (x *selection) flush(ctx context.Context) error {
 		lost, err = x.withoutRepeats(ctx, lost, batches)
 	}
 	x.lost, x.batches, x.asked, x.held = nil, nil, 0, 0
+	clear(x.facts)
 	if err != nil || len(lost) == 0 {
 		return err
 	}
@@ -192,7 +153,7 @@ func (x *selection) flush(ctx context.Context) error {
 		return nil
 	}
 	if lost[0].Deleted {
-		return x.send(&perdurepb.SiteLostResponse{Store: x.name, Deletions: lostProtos(lost)})
+		return x.send(&perdurepb.SiteLostResponse{Store: x.name, Deletions: x.protos(lost)})
 	}
 	if x.remains.HidesOrigins() {
 		x.note("the old site ran below level 2, and did not record which messages of store %s came by a link; the link may have sent them again", x.name)
@@ -206,7 +167,7 @@ func (x *selection) flush(ctx context.Context) error {
 			continue
 		}
 		r := &perdurepb.SiteLostResponse{Store: x.name, Delivery: &perdurepb.Delivery{Stamp: b.Stamp, Ids: idRanges(b.First, positions)}}
-		r.Messages, lost = lostProtos(lost[:len(positions)]), lost[len(positions):]
+		r.Messages, lost = x.protos(lost[:len(positions)]), lost[len(positions):]
 		if r.Batch, err = message.AppendSelection(nil, b.Bytes, positions); err != nil {
 			return fmt.Errorf("batch %v of store %s: %w", b.First, x.name, err)
 		}
@@ -225,7 +186,8 @@ func (x *selection) lacking(ctx context.Context) ([]store.LostMessage, error) {
 	}
 	virtual, topology := virtualStore(x.view, x.name)
 	if topology {
-		x.note("the newest changes of queues, exchanges and bindings in store %s are lost, and cannot be recovered; declare them again", x.name)
+		x.note("the newest changes of queues, exchanges and bindings in store %s are not recovered; "+
+			"perdure site lost --definitions prints those that you must declare again", x.name)
 		return nil, nil
 	}
 	if !exists {
@@ -234,7 +196,7 @@ func (x *selection) lacking(ctx context.Context) ([]store.LostMessage, error) {
 	}
 	ctx, cancel := context.WithTimeout(ctx, 10*peers.AskTimeout)
 	defer cancel()
-	a, err := siteLacksCall.Ask(ctx, x.Peers, leader, lacksQuestion{x.name, x.lost})
+	a, err := siteLacksCall.Ask(ctx, x.Peers, leader, lacksQuestion{x.name, x.lost, x.facts, x.choices, x.taken[x.name]})
 	switch {
 	case peers.IsRefusal(err) && !x.recoverable() && x.lost[0].Deleted:
 		return nil, nil
@@ -245,12 +207,16 @@ func (x *selection) lacking(ctx context.Context) ([]store.LostMessage, error) {
 			x.name, fault.Plain(err)))
 	}
 	x.unsure += a.Unsure
+	x.born = a.Born
+	x.count(x.name, &a)
+	if a.Judged {
+		return a.Lost, nil
+	}
 	if virtual {
 		a.Missing = slices.DeleteFunc(a.Missing, isTray)
 		all := len(a.Missing)
 		if a.Lost, a.Missing = withoutTemporary(a.Lost, a.Missing); len(a.Missing) < all {
-			x.note("store %s had messages for queues whose names a server chose; "+
-				"those queues get none, and perdure state export shows them in the old site's files", x.name)
+			x.noteTemporary(x.name)
 		}
 	}
 	for _, what := range a.Missing {
@@ -258,15 +224,21 @@ func (x *selection) lacking(ctx context.Context) ([]store.LostMessage, error) {
 			x.note("the old site had kept messages for an earlier %s of store %s; a queue of that name must exist when you recover them", queue, x.name)
 			continue
 		}
-		x.note("store %s lacks %s, for which the old site had kept messages; add that before you recover them", x.name, what)
+		x.noteMissing(x.name, what)
 	}
 	return a.Lost, nil
 }
 
-func lostProtos(list []store.LostMessage) (out []*perdurepb.Lost) {
+func (x *selection) protos(list []store.LostMessage) (out []*perdurepb.Lost) {
 	for _, l := range list {
-		p := &perdurepb.Lost{Id: uint64(l.ID), Series: l.Series, Number: uint64(l.Number), Alias: uint64(l.Alias)}
+		p := &perdurepb.Lost{Id: uint64(l.ID), Series: l.Series, Number: uint64(l.Number), Alias: uint64(l.Alias), Born: x.born[l.ID], Rest: l.Rest}
 		for _, name := range l.Durables {
+			if successor := x.choices.Successors[name]; successor != "" {
+				if p.Successors == nil {
+					p.Successors = map[string]string{}
+				}
+				p.Successors[name] = successor
+			}
 			if to, ok := strings.CutPrefix(name, statefile.OutletPrefix); ok {
 				p.Links = append(p.Links, to)
 			} else {

@@ -195,6 +195,9 @@ func (p *plan) decideCluster(c *catalog.ClusterView, overrules bool) (promotion.
 		}
 	}
 	standby.JudgePlan(out)
+	if !decided.Lossless && !decided.Continues {
+		p.warnOfResends(c)
+	}
 	p.report.Clusters = append(p.report.Clusters, out)
 	return decided, nil
 }

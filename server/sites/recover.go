@@ -3,9 +3,9 @@ package sites
 import (
 	"cmp"
 	"context"
-	"maps"
+	"errors"
 	"slices"
-	"sync"
+	"strings"
 
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
 	statepb "github.com/perdure/perdure/api/state/v1"
@@ -15,11 +15,14 @@ import (
 	"github.com/perdure/perdure/server/service"
 	"github.com/perdure/perdure/server/submit"
 	"github.com/perdure/perdure/store"
-	"github.com/perdure/perdure/store/statefile"
 )
 
-// recoverAtOnce bounds the messages or deletions of one transaction, so that its turns are short.
-const recoverAtOnce = 1024
+const (
+	// recoverAtOnce bounds the messages or deletions of one transaction, so that its turns are short.
+	recoverAtOnce = 1024
+	// mostOvertaken is how often in a row publishers may come between a look and its transaction, below store.LevelOnlyAdds.
+	mostOvertaken = 64
+)
 
 // recovery is a call of RecoverMessages.
 type recovery struct {
@@ -27,16 +30,13 @@ type recovery struct {
 	batch   message.Batch
 	request *perdurepb.RecoverMessagesRequest
 	answer  *perdurepb.RecoverMessagesResponse
-	missing map[string]bool
-	atOnce  int                        // messages of a transaction
 	crossed map[string]store.Positions // by outlet, for the messages of a publisher
 	virtual bool                       // the store has the messages of a virtual host
-}
 
-// recoveredPost has messages that go to the same durables, and have one series.
-type recoveredPost struct {
-	*statepb.Recovery
-	positions []int
+	atOnce    int             // messages of the next transaction
+	overtaken int             // transactions in a row
+	full      map[string]bool // targets in words
+	stored    map[int]bool    // positions
 }
 
 // RecoverMessages implements perdurepb.AdminServer.
@@ -45,7 +45,11 @@ func (s *Sites) RecoverMessages(ctx context.Context, m *perdurepb.RecoverMessage
 	if err != nil {
 		return nil, fault.Of(err)
 	}
-	r := &recovery{target: t, request: m, answer: &perdurepb.RecoverMessagesResponse{}, missing: map[string]bool{}, atOnce: recoverAtOnce}
+	r := &recovery{target: t, request: m, answer: &perdurepb.RecoverMessagesResponse{}, atOnce: recoverAtOnce}
+	r.full, r.stored = map[string]bool{}, map[int]bool{}
+	for _, target := range m.GetFull() {
+		r.full[target] = true
+	}
 	if err := r.check(); err != nil {
 		return nil, err
 	}
@@ -58,6 +62,9 @@ func (s *Sites) RecoverMessages(ctx context.Context, m *perdurepb.RecoverMessage
 		return nil, f
 	}
 	err = t.ReachLevel(ctx, store.LevelRecover, "the recovery of lost messages")
+	if err == nil && slices.ContainsFunc(m.GetMessages(), func(l *perdurepb.Lost) bool { return l.GetBorn() != 0 }) {
+		_, err = t.Propose(ctx, tick())
+	}
 	if err == nil && m.GetOfPublisher() && len(t.Store.Outgoing) > 0 {
 		r.crossed = s.crossedFrom(ctx, s.Realm.View(), t.Store.Name)
 	}
@@ -72,9 +79,10 @@ func (s *Sites) RecoverMessages(ctx context.Context, m *perdurepb.RecoverMessage
 	if err != nil {
 		return nil, t.Fault(err)
 	}
-	r.answer.Missing = slices.Sorted(maps.Keys(r.missing))
-	for i := 0; r.virtual && i < len(r.answer.Missing); i++ {
-		r.answer.Missing[i] = asQueue(r.answer.Missing[i])
+	r.answer.Stored = uint64(len(r.stored))
+	if a := r.answer; a.NoRoom > 0 && !m.GetCountFull() {
+		return nil, fault.Newf(perdurepb.Reason_REASON_STORE_FULL, "store %s has recovered what fits; %d lost messages wait for room in %.1000s",
+			t.Store.Name, a.NoRoom, strings.Join(slices.Concat(a.Full, a.Refusing), ", "))
 	}
 	return r.answer, nil
 }
@@ -126,104 +134,44 @@ func (r *recovery) onStore(ctx context.Context, f func(*service.Service, store.S
 	return err
 }
 
-// store stores messages from a position on in one transaction, and returns the position at which to continue.
+// store tries one transaction with the messages from a position on, and returns the position at which to continue.
 func (r *recovery) store(ctx context.Context, from int) (next int, err error) {
-	var posts []*recoveredPost
-	var unwanted []int // positions
-	next = min(from+r.atOnce, r.batch.Count())
-	trays, err := r.ensureTrays(ctx, from, next)
+	s := &recoveryStep{recovery: r, from: from, to: min(from+r.atOnce, r.batch.Count())}
+	trays, err := r.ensureTrays(ctx, s.from, s.to)
 	if err != nil {
 		return from, err
 	}
-	if err := r.onStore(ctx, func(svc *service.Service, st store.Store) { posts, unwanted = r.sort(svc, st, from, next) }); err != nil {
+	if err := r.onStore(ctx, s.sort); err != nil {
 		return from, err
 	}
-	t, batches, size := &statepb.Transact{Settles: trays}, [][]byte(nil), 0
-	for _, p := range posts {
-		if size > message.MaxBatchSize { // each batch repeats the names of the fields
-			next = p.positions[0]
-			break
-		}
-		b, err := message.AppendSelection(nil, r.request.GetBatch(), p.positions)
-		if err != nil {
-			return from, err
-		}
-		t.Posts = append(t.Posts, &statepb.Post{Store: r.target.Store.ID, Bytes: uint32(len(b)), Recovery: p.Recovery})
-		batches, size = append(batches, b), size+len(b)
+	t := &statepb.Transact{Settles: trays}
+	batches, err := s.fill(t)
+	if errors.Is(err, message.ErrFull) && s.halve() {
+		return from, nil
+	}
+	if err != nil {
+		return from, err
+	}
+	if full := s.guard(t); full != "" {
+		s.noRoomIn(full)
+		return from, nil
 	}
 	if len(batches) > 0 {
 		result, err := submit.One[store.Result](ctx, r.target.Service.Group, store.AppendTransact(nil, 0, 0, 1, t, batches...))
-		switch {
-		case err != nil || result.Code == store.Conflict: // a link or another call has brought one of them meanwhile
+		if err != nil {
 			return from, err
-		case result.Code == store.StoreFull && next-from > 1: // so many may never fit
-			r.atOnce = (next - from) / 2
-			return from, nil
-		case result.Code != store.OK:
-			return from, fault.OfResult(result)
 		}
-		for i, first := range result.Posts.IDs() {
-			a, n := r.answer, uint64(len(posts[i].positions))
-			a.Stored, a.FirstId, a.LastId = a.Stored+n, cmp.Or(a.FirstId, uint64(first)), uint64(first)+n-1
+		if result.Code != store.OK {
+			return from, s.refused(ctx, result)
 		}
+		s.countStored(result.Posts.IDs())
 	}
-	n, _ := slices.BinarySearch(unwanted, next)
-	r.answer.Unwanted += uint64(n)
-	return next, nil
-}
-
-// sort groups the messages between two positions that the store lacks. unwanted has those for a durable or a link
-// that it does not have. They wait as a whole, because the store recovers each message only once.
-func (r *recovery) sort(svc *service.Service, st store.Store, from, to int) (posts []*recoveredPost, unwanted []int) {
-	queues := sync.OnceValue(func() map[string]string { return durablesOfQueues(svc, st) })
-	var p *recoveredPost
-	for i := from; i < to; i++ {
-		given := r.request.GetMessages()[i]
-		l := store.LostMessage{ID: message.ID(given.GetId()), Series: given.GetSeries(), Number: message.ID(given.GetNumber())}
-		l.Alias, l.Durables = message.ID(given.GetAlias()), slices.Clone(given.GetDurables())
-		if r.virtual {
-			for at, name := range l.Durables {
-				if _, exists := svc.DurableByName(st.ID(), name); !exists {
-					l.Durables[at] = cmp.Or(queues()[queueOf(name)], name)
-				}
-			}
-		}
-		for _, name := range given.GetLinks() {
-			l.Durables = append(l.Durables, statefile.OutletPrefix+name)
-		}
-		if r.request.GetOfPublisher() {
-			if l.ID != l.Alias && !st.Lost(l.ID) { // the id may name another message, now or later
-				unwanted, r.missing["a fork that has cut off their ids"] = append(unwanted, i), true
-				continue
-			}
-			if l.Durables = st.Receivers(l.ID, r.crossed); len(st.Missing(l.Durables)) > 0 {
-				continue // nothing would keep it
-			}
-			if l.ID != l.Alias {
-				l.Series, l.Number = st.VagueSeries(l.ID, r.crossed), l.ID
-			}
-		}
-		l.Keys = st.KeysOf(r.batch, i, l.Durables)
-		durables, lacks := st.Lacks(l)
-		if !lacks {
-			continue
-		}
-		if !noteMissing(r.missing, st, durables) {
-			unwanted = append(unwanted, i)
-			continue
-		}
-		if p == nil || p.Series != l.Series || !slices.Equal(p.Durables, durables) || l.Series != 0 && uint64(l.Number) <= p.Numbers[len(p.Numbers)-1] {
-			p = &recoveredPost{Recovery: &statepb.Recovery{Durables: durables, Series: l.Series, Had: !r.request.GetOfPublisher()}}
-			posts = append(posts, p)
-		}
-		if p.positions, p.Ids = append(p.positions, i), append(p.Ids, uint64(l.ID)); l.Series != 0 {
-			p.Numbers = append(p.Numbers, uint64(l.Number))
-		}
-		if l.Alias != 0 {
-			p.Aliases = append(p.Aliases, uint64(l.Alias))
-		}
+	if s.again {
+		return from, nil
 	}
-	return posts, unwanted
+	s.countLeft()
+	r.overtaken, r.atOnce = 0, min(2*r.atOnce, recoverAtOnce)
+	return s.to, nil
 }
 
 // delete deletes the keys that have not changed since their lost deletions.

@@ -1,0 +1,86 @@
+package sites
+
+import (
+	"cmp"
+	"maps"
+	"slices"
+
+	perdurepb "github.com/perdure/perdure/api/perdure/v1"
+)
+
+// leftOutAtOnce bounds the counts in one frame.
+const leftOutAtOnce = 512
+
+// exclusion names the messages that a plan counts together.
+type exclusion struct{ store, why, target string }
+
+// choicesFor returns what the request says about a store.
+func (x *lostExport) choicesFor(name string) choices {
+	c := choices{Expired: x.request.GetExpired(), Without: map[string]string{}, Successors: map[string]string{}}
+	for _, t := range x.request.GetTargets() {
+		switch {
+		case t.GetStore() != "" && t.GetStore() != name:
+		case t.GetSuccessor() != "":
+			c.Successors[t.GetName()] = t.GetSuccessor()
+		case t.GetTemporary():
+			c.Without[t.GetName()] = whyTemporary
+		default:
+			c.Without[t.GetName()] = whyGivenUp
+		}
+	}
+	return c
+}
+
+// count adds the forecast of a store's leader to the plan. Clients of release 0.4.0 show only the notes.
+func (x *lostExport) count(name string, a *lacksAnswer) {
+	x.taken[name] = a.Taken
+	for why, targets := range a.LeftOut {
+		for target, n := range targets {
+			x.leftOut[exclusion{name, why, target}] += n
+		}
+	}
+	if !a.Judged && len(a.Lost) > 0 {
+		x.note("the leader of store %s runs release 0.4.0, whose recovery discards newer messages at a limit, and revives expired ones; upgrade it first", name)
+	}
+	for _, target := range a.Letters {
+		x.note("lost messages for %s of store %s have expired, and become dead letters; these can push newer ones out of a full target; "+
+			"--without leaves them out", target, name)
+	}
+	if a.Crowds {
+		x.note("the retention of store %s is at a limit; it gives up its oldest messages for the recovered ones, although they may be newer", name)
+	}
+	if len(a.LeftOut[whyExpired]) > 0 {
+		x.note("lost messages of store %s have expired, and stay out; with --expired, their times to live begin again", name)
+	}
+	if len(a.LeftOut[whyTemporary]) > 0 {
+		x.noteTemporary(name)
+	}
+	for _, target := range slices.Sorted(maps.Keys(a.LeftOut[whyMissing])) {
+		x.noteMissing(name, target)
+	}
+}
+
+func (x *lostExport) noteTemporary(name string) {
+	x.note("store %s had messages for temporary queues, or for queues whose names a server chose; "+
+		"those queues get none, and perdure state export shows them in the old site's files", name)
+}
+
+func (x *lostExport) noteMissing(name, target string) {
+	x.note("store %s lacks %s, for which the old site had kept messages; add that before you recover them", name, target)
+}
+
+func (x *lostExport) sendLeftOut() error {
+	var list []*perdurepb.LeftOut
+	for e, n := range x.leftOut {
+		list = append(list, &perdurepb.LeftOut{Store: e.store, Target: e.target, Why: e.why, Messages: n})
+	}
+	slices.SortFunc(list, func(a, b *perdurepb.LeftOut) int {
+		return cmp.Or(cmp.Compare(a.Store, b.Store), cmp.Compare(a.Why, b.Why), cmp.Compare(a.Target, b.Target))
+	})
+	for some := range slices.Chunk(list, leftOutAtOnce) {
+		if err := x.send(&perdurepb.SiteLostResponse{LeftOut: some}); err != nil {
+			return err
+		}
+	}
+	return nil
+}

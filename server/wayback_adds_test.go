@@ -1,0 +1,266 @@
+package server
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/perdure/perdure/client"
+	"github.com/perdure/perdure/internal/testnet"
+	"github.com/perdure/perdure/message"
+)
+
+// plans waits for the old site, compares what the plan leaves out, and returns the lost messages.
+func (w *wayBack) plans(q client.LostQuery, want string) (lost []*client.LostMessage) {
+	w.node.t.Helper()
+	var report *client.LostReport
+	w.until("the old site has set everything aside", func() bool {
+		lost = nil
+		report, _ = w.c.Admin().LostMessages(w.ctx(), q, func(l *client.LostMessage) error {
+			lost = append(lost, l)
+			return nil
+		})
+		return report != nil && len(report.Warnings) == 0
+	})
+	var got []string
+	for _, l := range report.LeftOut {
+		got = append(got, fmt.Sprint(l.Why, " ", l.Target, " ", l.Messages))
+	}
+	if strings.Join(got, ", ") != want {
+		w.node.t.Errorf("the plan leaves out %q, want %q", got, want)
+	}
+	return lost
+}
+
+// adds gives the store work what fits.
+func (w *wayBack) adds(lost []*client.LostMessage) client.Recovered {
+	r := &client.Recovery{Store: "work"}
+	w.check(w.c.Admin().Recover(w.ctx(), r, lost))
+	return r.Recovered
+}
+
+func onWayBack(t *testing.T, work string, test func(*testing.T, *wayBack)) {
+	t.Parallel()
+	testnet.Bubble(t, func(t *testing.T) {
+		test(t, openWayBack(t, "{name: failed, endpoint: true}, {name: work, endpoint: true, "+work+"}", "", ""))
+	})
+}
+
+const limitedWork = `durables: [{name: all, type: standard}, {name: few, type: standard, message_limit: 3}]`
+
+func TestWayBackServesEachDurableByItself(t *testing.T) {
+	onWayBack(t, `retention: {time: 1h}, durables: [{name: all, type: standard}, {name: few, type: standard, message_limit: 3},
+        {name: strict, type: standard, message_limit: 3, discard: refuse}]`, func(t *testing.T, w *wayBack) {
+		w.part()
+		must(w.c.Admin().EnsureDurable(w.ctx(), "work", "late"))
+		w.pub("work", "1", "2", "3")
+		w.lose("west")
+		w.pub("work", "a", "b")
+		w.cut(nil)
+		lost := w.plans(ofMain, "full durable few 2, full durable strict 2, missing durable late 3")
+		if done := w.adds(lost); done.Stored != 3 || done.NoRoom != 2 || done.Unwanted != 3 {
+			t.Errorf("recovered %+v", done)
+		}
+		w.has("work", "a b 1", client.OfDurable("few"))
+		w.ack("work", "few", 2)
+		must(w.c.Admin().EnsureDurable(w.ctx(), "work", "late"))
+		w.adds(w.plans(ofMain, "full durable strict 2"))
+		w.lists(client.LostQuery{Cluster: "main", Targets: &client.LostTargets{{Name: "strict"}}}, "")
+
+		var subscriber sync.WaitGroup
+		subscriber.Go(func() {
+			time.Sleep(time.Second)
+			w.ack("work", "strict", 2)
+		})
+		w.check(w.c.Admin().Recover(w.ctx(), &client.Recovery{Store: "work", Patience: 5 * time.Second}, lost))
+		subscriber.Wait()
+		for _, name := range []string{"few", "strict", "late"} {
+			w.has("work", "1 2 3", client.OfDurable(name))
+		}
+		w.has("work", "a b 1 2 3", client.OfDurable("all"))
+		w.lists(ofMain, "")
+	})
+}
+
+// The second disaster loses a recovery that has served only one of two durables.
+func TestWayBackKeepsDebtsThroughNextDisaster(t *testing.T) {
+	onWayBack(t, limitedWork, func(_ *testing.T, w *wayBack) {
+		w.part()
+		w.pub("work", "1")
+		first := client.LostQuery{Cluster: "main", Promotion: w.lose("west")}
+		w.pub("work", "a", "b", "c")
+		w.cut(nil)
+		lost := w.plans(first, "full durable few 1")
+		time.Sleep(10 * time.Second)
+		w.part()
+		w.adds(lost)
+		w.lose("east")
+		w.cut(nil)
+		w.ack("work", "few", 3)
+		w.recoversOf(first)
+		w.recoversAll()
+		w.has("work", "1", client.OfDurable("few"))
+		w.has("work", "a b c 1", client.OfDurable("all"))
+		w.lists(first, "")
+	})
+}
+
+func TestWayBackKeepsToBytesAndStores(t *testing.T) {
+	for name, tc := range map[string]struct{ work, full, want string }{
+		"bytes": {"durables: [{name: d, type: standard, byte_limit: 7KiB}]", "durable d", "k0 n0 k1"},
+		"store": {"message_limit: 3, durables: [{name: d, type: standard}]", "the store", "k0 n0 k1"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			onWayBack(t, tc.work, func(t *testing.T, w *wayBack) {
+				put := func(text string) {
+					must(w.c.Publish(w.ctx(), "work", &message.Message{Body: []byte(text + strings.Repeat(" ", 1780))}))
+				}
+				put("k0")
+				w.part()
+				put("k1")
+				put("l0")
+				w.lose("west")
+				put("n0")
+				w.cut(nil)
+				if done := w.adds(w.plans(ofMain, "full "+tc.full+" 1")); done.NoRoom != 1 || !slices.Equal(done.Full, []string{tc.full}) {
+					t.Errorf("recovered %+v", done)
+				}
+				w.has("work", tc.want)
+			})
+		})
+	}
+}
+
+func TestWayBackRevivesNothing(t *testing.T) {
+	t.Parallel()
+	testnet.Bubble(t, func(t *testing.T) {
+		w := openWayBack(t, `{name: failed, endpoint: true},
+      {name: work, endpoint: true, durables: [{name: all, type: standard}, {name: brief, type: standard, message_ttl: 20s},
+        {name: retry, type: shared, message_ttl: 20s, dead_letter: failed, dead_letter_expired: true}]}`, "", "")
+		w.part()
+		for _, ttl := range []time.Duration{15 * time.Second, 55 * time.Second, 90 * time.Second} {
+			must(w.c.Publish(w.ctx(), "work", &message.Message{Body: []byte(ttl.String()), TTL: ttl}))
+		}
+		w.nodes["e1"].stop()
+		time.Sleep(2 * time.Minute) // an outage expires nothing
+		w.lose("west")
+		promoted := time.Now()
+		time.Sleep(25 * time.Second)
+		w.cut(nil)
+		w.start("e1")
+		lost := w.plans(ofMain, "expired durable all 1, expired durable brief 3")
+		time.Sleep(time.Until(promoted.Add(time.Minute))) // the messages also age in a file
+		w.adds(lost)
+		w.has("work", "1m30s", client.OfDurable("all"))
+		w.has("work", "", client.OfDurable("brief"))
+		w.has("failed", "15s 55s 1m30s")
+		time.Sleep(25 * time.Second)
+		w.has("work", "")
+		w.lists(ofMain, "")
+		w.adds(w.plans(client.LostQuery{Cluster: "main", Expired: true}, ""))
+		w.has("work", "15s 55s", client.OfDurable("all"))
+		w.has("work", "15s 55s 1m30s", client.OfDurable("brief"))
+		must(w.c.Admin().RedriveDeadLetters(w.ctx(), "failed", client.Letters{}, ""))
+		w.has("work", "15s 55s 1m30s", client.OfDurable("retry"))
+	})
+}
+
+func TestWayBackRetainsWhatHasExpiredInDurables(t *testing.T) {
+	onWayBack(t, "retention: {time: 1h}, durables: [{name: brief, type: standard, message_ttl: 1m}]", func(_ *testing.T, w *wayBack) {
+		w.part()
+		w.pub("work", "1")
+		w.lose("west")
+		w.cut(nil)
+		time.Sleep(time.Minute)
+		w.adds(w.plans(ofMain, "expired durable brief 1"))
+		w.has("work", "1")
+		w.has("work", "", client.OfDurable("brief"))
+		w.lists(ofMain, "")
+	})
+}
+
+// sitesAtLevel2 is a pair of sites as release 0.4.0 has left it.
+func sitesAtLevel2(t *testing.T) *twoSites {
+	r := &twoSites{t: t, configs: map[string]Config{}, nodes: map[string]*node{}}
+	addrs := freeAddresses(t, 2)
+	for _, hold := range []bool{true, false} {
+		for i, name := range []string{"e1", "w1"} {
+			config := r.configs[name]
+			if hold {
+				config = single(t)
+				config.Name, config.Core, config.ListenPeer, config.Data = name, "e1="+addrs[0], addrs[i], t.TempDir()
+			} else {
+				r.nodes[name].stop()
+			}
+			config.HoldLevel = hold
+			r.configs[name] = config
+			r.start(name)
+			r.ready(name)
+		}
+	}
+	e1 := r.nodes["e1"]
+	e1.until("the realm has level 2", func() bool { return e1.realm.RaiseRealm(e1.ctx(), 2, "the test") == nil })
+	r.document = `
+realm: shop
+sites: [{name: east, servers: [e1]}, {name: west, servers: [w1]}]
+clusters:
+  - {name: main, sites: [east, west], standby: async, stores: [{name: flights}]}
+endpoints:
+  - {name: flights, store: flights}
+`
+	e1.apply(r.document)
+	return r
+}
+
+// A publish takes the last room while the recovery looks for some. Its entry is in the log, and waits for the standby site.
+func TestWayBackLosesRaceForRoom(t *testing.T) {
+	for _, level := range []uint32{2, 3} {
+		t.Run(fmt.Sprint("level ", level), func(t *testing.T) {
+			t.Parallel()
+			testnet.Bubble(t, func(t *testing.T) {
+				var r *twoSites
+				if level == 2 {
+					r = sitesAtLevel2(t)
+				} else {
+					r = openSites(t, 1, "async")
+				}
+				r.document = replace(t, r.document, "standby: async", "standby: sync")
+				w := wayBackOf(r, "{name: work, endpoint: true, "+limitedWork+"}", "", "")
+				time.Sleep(10 * time.Second)
+				p := must(w.c.Publisher(w.ctx(), "work"))
+				w.pub("work", "a", "b")
+				w.cut(wan)
+				p.PublishAsync(w.ctx(), &message.Message{Body: []byte("c")})
+				time.Sleep(100 * time.Millisecond)
+				time.AfterFunc(200*time.Millisecond, func() { w.cut(nil) })
+				lost := []*client.LostMessage{{Store: "work", ID: 99, Durables: []string{"all", "few"}, Message: &message.Message{Body: []byte("old")}}}
+				if done := w.adds(lost); done.NoRoom != 1 {
+					t.Errorf("recovered %+v", done)
+				}
+				w.has("work", "a b c", client.OfDurable("few"))
+				w.has("work", map[uint32]string{2: "a b c", 3: "a b c old"}[level], client.OfDurable("all"))
+				w.ack("work", "few", 1)
+				w.adds(lost)
+				w.has("work", "b c old", client.OfDurable("few"))
+				w.has("work", "a b c old", client.OfDurable("all"))
+			})
+		})
+	}
+}
+
+func TestWayBackPlanWarnsOfResends(t *testing.T) {
+	t.Parallel()
+	testnet.Bubble(t, func(t *testing.T) {
+		w := openWayBack(t, "{name: work, endpoint: true, "+limitedWork+"}",
+			"  - {name: shop, services: [{name: shop-1, server: w1}], stores: [{name: rio, retention: {time: 1h}}]}\n", "links: [{name: up, from: rio, to: work}]\n")
+		w.part()
+		time.Sleep(10 * time.Second)
+		w.use("w1")
+		if plan := must(w.c.Admin().PlanPromotion(w.ctx(), "west")); !strings.Contains(fmt.Sprint(plan.Warnings), "can push out newer ones") {
+			t.Errorf("the plan warns of %q", plan.Warnings)
+		}
+	})
+}
