@@ -23,7 +23,7 @@ func (i *Import) Check(ctx context.Context, to *Target) (*Summary, error) {
 	maxMessage := message.HardMaxMessageSize
 	if to != nil {
 		maxMessage, i.input.store = to.MaxMessageSize, to.Store
-		i.input.queues = addressingOf(ctx, nil, to)
+		i.input.queues, i.crowding.limits = addressingOf(ctx, nil, to), to.limits
 		if err := i.session.belongs(to, i.options); err != nil {
 			return nil, err
 		}
@@ -39,7 +39,7 @@ func (i *Import) Check(ctx context.Context, to *Target) (*Summary, error) {
 		if b.number <= i.session.confirmed {
 			return i.session.same(b, i.input.name)
 		}
-		return nil
+		return i.warnOfLimits(b)
 	})
 	if err != nil {
 		return nil, err

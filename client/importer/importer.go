@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"slices"
 	"time"
 
 	"github.com/perdure/perdure/client"
@@ -38,6 +39,9 @@ type Options struct {
 	// OnOutcome, if it is set, is called with the outcome of each batch, in order. The
 	// calls come from another goroutine, and end before Run returns.
 	OnOutcome func(Outcome)
+	// OnWarning, if it is set, is called before the first batch that can make a durable discard messages, once
+	// for each durable. Otherwise [Import.Warnings] has these texts.
+	OnWarning func(text string)
 }
 
 // complete sets defaults, and reports all options that are wrong.
@@ -75,6 +79,9 @@ type Import struct {
 	file    *os.File // what Open opened; nil after New
 	input   *batcher
 	session *session
+
+	crowding crowding
+	warnings []string // about the target
 }
 
 // Open opens a file and reads the session file of an earlier run, if there is one.
@@ -106,7 +113,7 @@ func New(name string, input io.Reader, o Options) (*Import, error) {
 	if err != nil {
 		return nil, err
 	}
-	i := &Import{options: o, input: newBatcher(name, input, o), session: s}
+	i := &Import{options: o, input: newBatcher(name, input, o), session: s, crowding: crowding{added: map[*discarding]addition{}}}
 	if o.Subject != "" {
 		if i.input.subject, err = portable.ParseSubjectTemplate(o.Subject); err != nil {
 			return nil, refusal(invalidArgument, err, "subject: %v", err)
@@ -117,7 +124,7 @@ func New(name string, input io.Reader, o Options) (*Import, error) {
 
 // Warnings returns doubts about the input that Run or Check has read, such as a first line of CSV that seems
 // to be a row. Each begins with its line.
-func (i *Import) Warnings() []string { return i.input.warnings }
+func (i *Import) Warnings() []string { return slices.Concat(i.input.warnings, i.warnings) }
 
 // Close closes the files that the import opened. It does not remove the session file.
 func (i *Import) Close() error {

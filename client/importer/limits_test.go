@@ -42,3 +42,45 @@ endpoints: [{name: flights, store: flights, default_durable: all}]`
 		})
 	}
 }
+
+func withDurables(t *testing.T, durables string) *rig {
+	cluster := perduretest.Start(t, perduretest.MemoryNetwork(), perduretest.Realm(`realm: test
+clusters: [{name: main, services: [{name: main-1, server: s1}], stores: [{name: flights, durables: [`+durables+`]}]}]
+endpoints: [{name: flights, store: flights, default_durable: all}]`))
+	return &rig{client: cluster.Connect(t), dir: t.TempDir()}
+}
+
+func TestImportPassesADurableThatRefuses(t *testing.T) {
+	t.Parallel()
+	testnet.Bubble(t, func(t *testing.T) {
+		r, done := withDurables(t, "{name: all, type: standard, message_limit: 10, discard: refuse}"), make(chan struct{})
+		go func() {
+			defer close(done)
+			if _, err := r.run(t, "flights", numbered(50, false), Options{Timeout: time.Minute}); err != nil {
+				t.Error(err)
+				_ = r.client.Close(t.Context()) // it ends the subscriber
+			}
+		}()
+		r.want(t, 50)
+		<-done
+	})
+}
+
+func TestImportWarnsBeforeADurableDiscards(t *testing.T) {
+	t.Parallel()
+	testnet.Bubble(t, func(t *testing.T) {
+		r := withDurables(t, "{name: all, type: standard, message_limit: 6}, {name: other, type: standard, message_limit: 1, matcher: {n: 77}}")
+		var warnings []string
+		o := Options{OnWarning: func(text string) {
+			warnings = append(warnings, text)
+			if d, err := r.client.Admin().Durable(t.Context(), "flights", "all"); err != nil || d.Matched != 6 {
+				t.Errorf("at the warning: %+v, %v", d, err)
+			}
+		}}
+		for _, want := range []int{0, 0, 1} {
+			if _, err := r.run(t, "flights", numbered(3, false), o); err != nil || len(warnings) != want {
+				t.Errorf("%v, and the warnings %q", err, warnings)
+			}
+		}
+	})
+}

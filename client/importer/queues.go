@@ -25,6 +25,7 @@ import (
 type addressing struct {
 	// find returns the present durable of a name. It is nil in a check, which asks no server.
 	find   func(name string) (*client.DurableInfo, error)
+	known  map[string]string    // in a check: the ids of some queues, by name
 	fields map[string]string    // of the present queues, by the durables of the input
 	trays  map[string]tray.Tray // by their fields
 }
@@ -37,6 +38,8 @@ func addressingOf(ctx context.Context, c *client.Client, to *Target) *addressing
 	a := &addressing{fields: map[string]string{}, trays: map[string]tray.Tray{}}
 	if c != nil {
 		a.find = func(name string) (*client.DurableInfo, error) { return c.Admin().Durable(ctx, to.Store, name) }
+	} else if to.limits != nil {
+		a.known = to.limits.ids
 	}
 	return a
 }
@@ -118,7 +121,7 @@ func noQueue(queue string) error {
 // idOf returns the id of the queue that has a name now, or "".
 func (a *addressing) idOf(queue string) (string, error) {
 	if a.find == nil || queue == "" || len(queue) >= queuename.MaxStem {
-		return "", nil
+		return a.known[queue], nil
 	}
 	d, err := a.find(queue)
 	if errors.Is(err, client.ErrNoSuchDurable) {

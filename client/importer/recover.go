@@ -27,6 +27,7 @@ func (b *batcher) lostOf(m *message.Message) (*client.LostMessage, error) {
 	return &client.LostMessage{
 		Store: r.Store, Promotion: r.Lost.Promotion, ID: r.ID, Durables: r.Durables, Links: r.Lost.Links,
 		Series: r.Lost.Series, Number: r.Lost.Number, Alias: r.Lost.Alias, Deleted: r.Lost.Deleted, Message: m,
+		Born: r.Lost.Born, Rest: r.Lost.Rest, Successors: r.Lost.Successors,
 	}, nil
 }
 
@@ -90,18 +91,35 @@ func (r *run) recover(ctx context.Context, b *batch, sent chan<- sentBatch) erro
 	if err := r.publisher.Flush(ctx); err != nil { // earlier lines come first
 		return err
 	}
-	done, err := r.client.Admin().RecoverMessages(ctx, r.input.store, b.lost)
+	done, err := r.giveBack(ctx, b.lost)
 	if err != nil {
 		return err
 	}
-	r.recovered.Add(done)
 	if done.Stored > 0 && r.session.lost[b.number].Alias != 0 {
 		r.inFlight = [2]int{cmp.Or(r.inFlight[0], b.first), b.last}
 	}
-	r.known += len(b.lost) - done.Stored - done.Deleted - done.Unwanted
+	r.known += max(0, len(b.lost)-done.Stored-done.Deleted-done.Unwanted-done.NoRoom-done.Expired)
 	receipt := client.Receipt{Store: r.input.store, ID: done.FirstID, Confirmed: true, Interested: true}
 	sent <- sentBatch{Pending: settled(receipt), first: b.first, last: b.last, messages: done.Stored + done.Deleted}
 	return nil
+}
+
+// giveBack returns the result of one batch, and adds it to that of the run.
+func (r *run) giveBack(ctx context.Context, lost []*client.LostMessage) (*client.Recovered, error) {
+	all := r.recovered.Recovered
+	r.recovered.Recovered = client.Recovered{Full: all.Full}
+	err := r.client.Admin().Recover(ctx, &r.recovered, lost)
+	done := r.recovered.Recovered
+	all.Add(&done)
+	r.recovered.Recovered = all
+	return &done, err
+}
+
+func (r *run) warnOfExpired() {
+	if n := r.recovered.Expired; n > 0 {
+		r.warnings = append(r.warnings, fmt.Sprintf("durables have not got %s whose time to live had ended; perdure site lost --expired exports them with a new one",
+			usertext.Count(uint64(n), "lost message")))
+	}
 }
 
 // warnOfLinks names the lines that a destination may have twice. Links know a lost line by its old id, which only a receipt tells.
@@ -115,6 +133,10 @@ func (r *run) warnOfLinks() {
 
 // unwanted returns an error if the store has not taken all of its lost messages.
 func (r *run) unwanted() error {
+	if n := r.recovered.NoRoom; n > 0 && r.recovered.Unwanted == 0 {
+		return refusal("STORE_FULL", nil, "store %s has no room for %s in %s; make room, and repeat the import",
+			r.input.store, usertext.Count(uint64(n), "lost message"), strings.Join(r.recovered.Full, ", "))
+	}
 	if r.recovered.Unwanted == 0 {
 		return nil
 	}

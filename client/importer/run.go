@@ -1,6 +1,7 @@
 package importer
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -13,6 +14,9 @@ import (
 // closeTimeout limits how long Run waits for an endpoint that confirms nothing to receive
 // the last messages.
 const closeTimeout = 2 * time.Second
+
+// usualPatience is how long lost lines wait for room if the options have no timeout.
+const usualPatience = 30 * time.Second
 
 // Report says how far an import came.
 type Report struct {
@@ -44,10 +48,15 @@ func (i *Import) Run(ctx context.Context, c *client.Client, to *Target) (report 
 		}
 		_ = p.Close(closing) // the outcomes were reported already
 	}()
+	to = new(*to)
+	_ = to.ReadLimits(ctx, c) // an import needs no permission to list durables
+	sized := i.session.headOf(to, i.options)
+	head.MostMessages, head.MostBytes, i.crowding.limits = sized.MostMessages, sized.MostBytes, to.limits
 	if err = i.session.open(head); err != nil {
 		return nil, err
 	}
 	r := &run{Import: i, client: c, publisher: p, stored: i.session.stored, linked: to.Linked}
+	r.recovered = client.Recovery{Store: to.Store, Patience: cmp.Or(i.options.Timeout, usualPatience)}
 	i.input.store, i.input.queues = to.Store, addressingOf(ctx, c, to)
 	i.input.builder.SetMaxMessageSize(to.MaxMessageSize)
 	i.input.builder.SetBatchLimit(head.MostMessages, head.MostBytes)
@@ -118,12 +127,12 @@ type run struct {
 	*Import
 	client    *client.Client
 	publisher *client.Publisher
-	stored    uint64           // number of the last batch that an earlier run has stored
-	last      uint64           // number of the last batch that was read
-	recovered client.Recovered // of the lost messages in the input
-	linked    bool             // as in Target
-	inFlight  [2]int           // the first and the last lost line that this run has stored without its old id
-	known     int              // lost messages that the store had again
+	stored    uint64          // number of the last batch that an earlier run has stored
+	last      uint64          // number of the last batch that was read
+	recovered client.Recovery // of the lost messages in the input
+	linked    bool            // as in Target
+	inFlight  [2]int          // the first and the last lost line that this run has stored without its old id
+	known     int             // lost messages that the store had again
 
 	// awaitOutcomes sets these; others read them when it has returned.
 	report Report
@@ -160,6 +169,9 @@ func (r *run) publish(ctx context.Context) error {
 			}
 		}
 		if receipt, lost := r.session.lost[b.number]; lost {
+			if err := r.warnOfLimits(b); err != nil {
+				return err
+			}
 			return r.recover(publishing, b.asLost(r.input.store, receipt), sent)
 		}
 		if b.number <= r.stored {
@@ -171,6 +183,7 @@ func (r *run) publish(ctx context.Context) error {
 	close(sent)
 	<-done
 	r.warnOfLinks()
+	r.warnOfExpired()
 	r.report.Skipped, r.report.SkippedLine = skipped+r.known, skippedLine
 	switch {
 	case r.failed == nil && stopped == nil && r.last < r.stored:
@@ -186,6 +199,9 @@ func (r *run) publish(ctx context.Context) error {
 
 // send records a batch in the session file, and then publishes it.
 func (r *run) send(ctx context.Context, b *batch, sent chan<- sentBatch) error {
+	if err := r.warnOfLimits(b); err != nil {
+		return err
+	}
 	if err := r.ensureTrays(ctx, b); err != nil {
 		return err
 	}

@@ -36,7 +36,7 @@ type sessionHead struct {
 	Endpoint string `json:"endpoint"`
 	Format   string `json:"format"`
 	Subject  string `json:"subject,omitempty"` // it moves the ends of batches, so earlier versions rightly refuse it
-	// These bound a batch, so the same holds for them. The first run takes them from the limits of the store.
+	// These bound a batch, so the same holds for them. The first run takes them from the limits of the store and its durables.
 	MostMessages int `json:"most_messages,omitempty"`
 	MostBytes    int `json:"most_bytes,omitempty"`
 
@@ -49,13 +49,16 @@ type sessionHead struct {
 // headOf returns the head for an import to a target, without its publisher session. An import that has begun keeps its batches.
 func (s *session) headOf(to *Target, o Options) sessionHead {
 	h := sessionHead{Import: sessionVersion, Cluster: to.Cluster, Store: to.Store, Endpoint: to.Endpoint, Format: string(o.Format), Subject: o.Subject}
-	if h.MostMessages, h.MostBytes = s.head.MostMessages, s.head.MostBytes; !s.begun() {
-		h.MostMessages, h.MostBytes = quarter(to.MessageLimit, client.DefaultBatchTarget/4), quarter(to.ByteLimit, message.MaxBatchSize)
+	h.MostMessages, h.MostBytes = s.head.MostMessages, s.head.MostBytes
+	if !s.begun() {
+		refusing := cmp.Or(to.limits, &durableLimits{})
+		h.MostMessages = quarter(lowest(to.MessageLimit, refusing.messages), client.DefaultBatchTarget/4)
+		h.MostBytes = quarter(lowest(to.ByteLimit, refusing.bytes), message.MaxBatchSize)
 	}
 	return h
 }
 
-// quarter returns how much of a store's limit one batch may use, or 0 if no batch is so large.
+// quarter returns how much of a limit one batch may use, or 0 if no batch is so large.
 func quarter(limit, largest uint64) int {
 	if limit >= 4*largest {
 		return 0

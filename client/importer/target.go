@@ -20,7 +20,8 @@ type Target struct {
 
 	MessageLimit, ByteLimit uint64 // of the store; 0: none
 
-	queues bool // the store has the messages of a virtual host
+	queues bool           // the store has the messages of a virtual host
+	limits *durableLimits // nil until ReadLimits
 }
 
 // Find looks up a store and its endpoint in the current realm definition. cluster may be empty. Its errors

@@ -81,6 +81,9 @@ func (r *importing) lookForTarget(ctx context.Context) (*importer.Target, error)
 	if missing := new(importer.Error); errors.As(err, &missing) {
 		return nil, err
 	}
+	if target != nil {
+		_ = target.ReadLimits(ctx, c) // the check also works without a leader
+	}
 	return target, nil
 }
 

@@ -41,6 +41,9 @@ func (r *importing) run(ctx context.Context) error {
 		t.unwanted += o.Unwanted
 		meter.Update(func(s *cli.Step) { s.Done = uint64(o.Last) })
 	}
+	if r.output != cli.FormatJSON { // see warn
+		r.options.OnWarning = func(text string) { fmt.Fprintln(r.p.Stderr, "perdure: warning: "+usertext.Shown(text)) }
+	}
 	in, err := r.open()
 	if err != nil {
 		return err
