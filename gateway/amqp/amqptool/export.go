@@ -5,6 +5,7 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
+	"iter"
 	"maps"
 	"regexp"
 	"slices"
@@ -81,30 +82,29 @@ func Export(ctx context.Context, c *client.Client, r *realm.Realm, only string) 
 	if _, err := FindHost(r, only); err != nil {
 		return nil, err
 	}
-	d := &Definitions{Policies: []exportedPolicy{}, Queues: []exportedQueue{}, Exchanges: []exportedExchange{}, Bindings: []exportedBinding{}}
+	d := newDefinitions()
 	for _, v := range r.VirtualHosts {
 		if only != "" && v.Name != only {
 			continue
 		}
-		h, err := visit(ctx, c, v)
+		t, err := readTopology(ctx, c, v)
 		if err != nil {
 			return nil, err
 		}
-		err = h.Confirm(ctx)
-		h.Close()
-		if err != nil {
-			return nil, fmt.Errorf("virtual host %q: %w", v.Name, err)
-		}
 		e := exporter{Definitions: d, host: exportedHost{Name: v.Name}, names: map[routing.Target]string{}}
-		h.View(func(t *topology.Topology) {
-			e.addQueues(t)
-			e.addExchanges(t)
-			e.addBindings(t)
-		})
+		e.addQueues(t)
+		e.addExchanges(t)
+		e.addBindings(t.AllBindings())
 		d.VHosts = append(d.VHosts, e.host)
 	}
 	slices.Sort(d.LeftOut)
 	return d, nil
+}
+
+func newDefinitions() *Definitions {
+	return &Definitions{
+		VHosts: []exportedHost{}, Policies: []exportedPolicy{}, Queues: []exportedQueue{}, Exchanges: []exportedExchange{}, Bindings: []exportedBinding{},
+	}
 }
 
 // exporter adds one virtual host to a file.
@@ -184,9 +184,9 @@ func (e *exporter) addPolicies(applyTo string, policies map[wire.Table][]string)
 	}
 }
 
-func (e *exporter) addBindings(t *topology.Topology) {
+func (e *exporter) addBindings(all iter.Seq[routing.Binding]) {
 	first := len(e.Bindings)
-	for b := range t.AllBindings() {
+	for b := range all {
 		destination, kind := e.names[b.Target], "queue"
 		if destination == "" || e.names[routing.Target{Name: b.Source, Exchange: true}] == "" {
 			continue

@@ -1,6 +1,7 @@
 package clustercmd
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -12,18 +13,10 @@ import (
 
 	"github.com/perdure/perdure/client"
 	"github.com/perdure/perdure/cmd/perdure/internal/cli"
+	"github.com/perdure/perdure/gateway/amqp/amqptool"
 	"github.com/perdure/perdure/internal/usertext"
 	"github.com/perdure/perdure/message/portable"
 )
-
-// lostFlags declares the flags that select lost messages.
-func lostFlags(cmd *cobra.Command) *client.LostQuery {
-	q := &client.LostQuery{}
-	cmd.Flags().StringVar(&q.Store, "store", "", "only the messages of this store")
-	cmd.Flags().Uint64Var(&q.Promotion, "promotion", 0, "the losses of the promotion with this number; the newest one unless given")
-	cmd.Flags().BoolVar(&q.Retained, "retained", false, "also the acknowledged messages that retention has kept; no durable gets them")
-	return q
-}
 
 func siteLostCommand(p *cli.Program) *cobra.Command {
 	cmd := &cobra.Command{
@@ -31,27 +24,40 @@ func siteLostCommand(p *cli.Program) *cobra.Command {
 		Short: "Export the messages that only the old site had before a promotion",
 		Long: "When the old site returns, its servers set their data aside. This command prints, as store export\n" +
 			"does, what cluster recover would store from that data. It changes nothing. It leaves out the\n" +
-			"messages that subscribers in the old site have acknowledged, and those that the stores have again.\n\n" +
+			"messages that subscribers in the old site have acknowledged, those that have expired, and those that\n" +
+			"the stores have again.\n\n" +
 			"To recover only some messages, export a store with --store, edit the file, and give it to store\n" +
 			"import. The exit status is 3 if the export may be incomplete.",
 		Example: "  perdure site lost main\n" +
-			"  perdure site lost main --store orders > lost.jsonl",
+			"  perdure site lost main --store orders > lost.jsonl\n" +
+			"  perdure site lost main --definitions > lost.json",
 		Args: cli.OneArg("CLUSTER"),
 	}
 	conn := cli.ConnectionFlags(cmd)
 	format := ExportFlag(cmd)
 	q := lostFlags(cmd)
+	definitions := cmd.Flags().Bool("definitions", false, "print the lost queues, exchanges and bindings instead, as input for amqp import")
 	return conn.RunWork(func(ctx context.Context, c *client.Client, args []string) error {
 		q.Cluster = args[0]
+		if *definitions {
+			return q.printDefinitions(ctx, p, c)
+		}
+		if err := q.complete(ctx, c); err != nil {
+			return err
+		}
 		var report *client.LostReport
 		var found SiteRecovery
 		err := format.print(p, func(w *portable.Writer) (err error) {
-			report, err = c.Admin().LostMessages(ctx, *q, func(l *client.LostMessage) error {
+			report, err = c.Admin().LostMessages(ctx, q.LostQuery, func(l *client.LostMessage) error {
+				if err := q.check(l); err != nil {
+					return err
+				}
 				found.count(l)
 				r := &portable.Record{Store: l.Store, Durables: l.Durables, ID: l.ID, Stamp: l.Stamp, Message: l.Message}
 				if l.Recoverable {
 					r.Lost = &portable.Lost{
 						Promotion: l.Promotion, ID: uint64(l.ID), Links: l.Links, Series: l.Series, Number: l.Number, Alias: l.Alias, Deleted: l.Deleted,
+						Born: l.Born, Rest: l.Rest, Successors: l.Successors,
 					}
 				} else if l.Deleted { // an import would publish it
 					warn(p, fmt.Sprintf("the old site has deleted key %q of %s in store %s", l.Message.Key, strings.Join(l.Durables, ", "), l.Store))
@@ -65,7 +71,8 @@ func siteLostCommand(p *cli.Program) *cobra.Command {
 			return err
 		}
 		fmt.Fprintf(p.Stderr, "perdure: %s\n", found.summary())
-		if warn(p, report.Notes...); len(found.Stores) > 1 {
+		warn(p, q.notes(report)...)
+		if len(found.Stores) > 1 {
 			warn(p, fmt.Sprintf("they are of %d stores; for store import, export each with --store", len(found.Stores)))
 		}
 		return cli.Incomplete("the export may lack messages", report.Warnings)
@@ -78,6 +85,9 @@ type SiteRecovery struct {
 	DryRun    bool             `json:"dry_run"`
 	Stores    []*StoreRecovery `json:"stores"`
 	Warnings  []string         `json:"warnings,omitempty"`
+	// LeftOut is part of the plan. Definitions has the lost queues, exchanges and bindings, as input for amqp import.
+	LeftOut     []client.LeftOut      `json:"left_out,omitempty"`
+	Definitions *amqptool.Definitions `json:"definitions,omitempty"`
 }
 
 // StoreRecovery says what a store lacks, and what it has got back.
@@ -142,6 +152,7 @@ func changesText(messages, deletions int) string {
 func (r *SiteRecovery) printPlan(w io.Writer, width int) {
 	l := &layout{w: w, width: width}
 	defer l.end()
+	defer r.printLeftOut(l)
 	if len(r.Stores) == 0 {
 		l.say("nothing to recover")
 		return
@@ -161,6 +172,19 @@ func (r *SiteRecovery) printPlan(w io.Writer, width int) {
 	l.say("a message that someone has published anew, as with a second perdure pub, is stored twice")
 }
 
+func (r *SiteRecovery) printLeftOut(l *layout) {
+	if len(r.LeftOut) == 0 {
+		return
+	}
+	remedies := map[string]string{"full": "make room, and repeat", "missing": "add it, and repeat", "expired": "give --expired"}
+	var rows [][]any
+	for _, o := range r.LeftOut {
+		rows = append(rows, []any{cli.Cell(o.Store), usertext.Shown(o.Target), cli.Grouped(o.Messages), o.Why, cmp.Or(remedies[o.Why], "-")})
+	}
+	l.say("these stay out:")
+	l.table([]cli.Column{{Title: "store"}, {Title: "for", Elastic: true}, {Title: "messages"}, {Title: "why"}, {Title: "to get them"}}, rows)
+}
+
 func clusterRecoverCommand(p *cli.Program) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "recover CLUSTER",
@@ -168,6 +192,8 @@ func clusterRecoverCommand(p *cli.Program) *cobra.Command {
 		Long: "Shows what only the old site had, asks, and stores it under new ids. A message goes to the durables\n" +
 			"that had not acknowledged it, and over the links that it had not crossed. Keys that have changed\n" +
 			"since the promotion stay as they are. site lost prints the messages.\n\n" +
+			"A recovery only adds: it discards no pending message, and leaves out what has expired. The messages for\n" +
+			"a full or missing durable or queue wait for a later run, unless you give it up with --without.\n\n" +
 			"The stores remember what they have recovered, so you can repeat the command at any time. They cannot\n" +
 			"tell a message that someone has published anew. The exit status is 3 if messages may be left.",
 		Example: "  perdure cluster recover main --dry-run\n  perdure cluster recover main\n  perdure cluster recover main --store orders --yes",
@@ -183,14 +209,18 @@ func clusterRecoverCommand(p *cli.Program) *cobra.Command {
 			return err
 		}
 		q.Cluster = args[0]
-		r := &SiteRecovery{DryRun: *dryRun, Stores: []*StoreRecovery{}}
-		report, err := c.Admin().LostMessages(ctx, *q, func(l *client.LostMessage) error {
+		if err := q.complete(ctx, c); err != nil {
+			return err
+		}
+		r := &SiteRecovery{DryRun: *dryRun, Stores: []*StoreRecovery{}, Definitions: q.definitions}
+		report, err := c.Admin().LostMessages(ctx, q.LostQuery, func(l *client.LostMessage) error {
 			r.count(l)
-			return nil
+			return q.check(l)
 		})
 		if err != nil {
 			return err
 		}
+		r.LeftOut, report.Notes = report.LeftOut, q.notes(report)
 		stores, left := !*dryRun && len(r.Stores) > 0, report.Warnings
 		if *output != cli.FormatJSON {
 			r.printPlan(p.Stdout, p.Width())
@@ -205,12 +235,12 @@ func clusterRecoverCommand(p *cli.Program) *cobra.Command {
 		}
 		if stores {
 			q.Promotion = max(q.Promotion, r.Promotion)
-			if left, err = r.run(ctx, c.Admin(), *q); err != nil {
+			if left, err = r.run(ctx, c.Admin(), q.LostQuery, conn.Timeout); err != nil {
 				return fmt.Errorf("%w; repeat the command, which stores nothing twice", err)
 			}
 		}
 		if !*dryRun && len(left) == 0 {
-			if err := c.Admin().MarkRecovered(ctx, *q); err != nil {
+			if err := c.Admin().MarkRecovered(ctx, q.LostQuery); err != nil {
 				left = []string{"the check at the end has failed: " + cli.Describe(err).Message}
 			}
 		}
@@ -224,48 +254,4 @@ func clusterRecoverCommand(p *cli.Program) *cobra.Command {
 		}
 		return cli.Incomplete("messages may be left", left)
 	})
-}
-
-// The command gathers so many messages, or so many bytes of bodies, for one call.
-const recoverMessages, recoverBytes = 4096, 1 << 20
-
-// run stores the lost messages, and returns why some may be left.
-func (r *SiteRecovery) run(ctx context.Context, admin *client.Admin, q client.LostQuery) (left []string, err error) {
-	var waiting []*client.LostMessage
-	size := 0
-	flush := func() error {
-		if len(waiting) == 0 {
-			return nil
-		}
-		s := r.store(waiting[0].Store)
-		done, err := admin.RecoverMessages(ctx, s.Store, waiting)
-		if errors.Is(err, client.ErrNoSuchStore) {
-			done, err = &client.Recovered{Unwanted: len(waiting), Missing: []string{"its definition"}}, nil
-		}
-		s.Add(done)
-		waiting, size = nil, 0
-		return err
-	}
-	report, err := admin.LostMessages(ctx, q, func(l *client.LostMessage) error {
-		if len(waiting) > 0 && (waiting[0].Store != l.Store || len(waiting) == recoverMessages || size >= recoverBytes) {
-			if err := flush(); err != nil {
-				return err
-			}
-		}
-		waiting, size = append(waiting, l), size+len(l.Message.Body)
-		return nil
-	})
-	if err != nil {
-		return nil, err
-	}
-	if err := flush(); err != nil {
-		return nil, err
-	}
-	for _, s := range r.Stores {
-		if s.Unwanted > 0 {
-			report.Warnings = append(report.Warnings, fmt.Sprintf("store %s has not taken %s, because it lacks %s; add that, and repeat the command",
-				s.Store, cli.CountOf(s.Unwanted, "message"), strings.Join(s.Missing, ", ")))
-		}
-	}
-	return report.Warnings, nil
 }

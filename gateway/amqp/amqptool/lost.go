@@ -1,0 +1,137 @@
+package amqptool
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/perdure/perdure/client"
+	"github.com/perdure/perdure/gateway/amqp/internal/routing"
+	"github.com/perdure/perdure/gateway/amqp/internal/topology"
+	"github.com/perdure/perdure/realm"
+)
+
+// A recovery leaves the topology of the promoted site as it is. But only the old site's topology tells whether a missing queue
+// was temporary, what the whole name of a long one is, and what the operator must declare again.
+//
+// A thing is lost if the promoted site never had its entry, and has nothing in its place. So a queue that the
+// old site declared in its last second is lost. One that both sites had, and that a program has deleted since, is not.
+
+// Losses compares the topologies of the old site with the present ones. It returns the lost queues, exchanges and bindings,
+// and the targets for a query of lost messages. It needs administer.
+func Losses(ctx context.Context, c *client.Client, r *realm.Realm, old []client.LostTopology) (*Definitions, client.LostTargets, error) {
+	d, targets := newDefinitions(), client.LostTargets(nil)
+	for _, v := range r.VirtualHosts {
+		messages, store, _ := v.Stores()
+		states := slices.DeleteFunc(slices.Clone(old), func(t client.LostTopology) bool { return t.Store != store })
+		if len(states) == 0 {
+			continue
+		}
+		now, err := readTopology(ctx, c, v)
+		if err != nil {
+			return nil, nil, err
+		}
+		e := exporter{Definitions: d, host: exportedHost{Name: v.Name}, names: map[routing.Target]string{}}
+		for _, state := range states {
+			if err := topology.CheckVersion(v.Name, state.Entries[topology.VersionKey]); err != nil {
+				return nil, nil, err
+			}
+			was := topology.New(v.Name)
+			was.Apply(state.Entries)
+			targets = append(targets, targetsOf(messages, was, now)...)
+		}
+		e.addLost(states[len(states)-1], now)
+		d.VHosts = append(d.VHosts, e.host)
+	}
+	slices.Sort(d.LeftOut)
+	return d, targets, nil
+}
+
+// readTopology returns the present topology of a virtual host.
+func readTopology(ctx context.Context, c *client.Client, v realm.VirtualHost) (now *topology.Topology, _ error) {
+	h, err := visit(ctx, c, v)
+	if err != nil {
+		return nil, err
+	}
+	err = h.Confirm(ctx)
+	h.Close()
+	if err != nil {
+		return nil, fmt.Errorf("virtual host %q: %w", v.Name, err)
+	}
+	h.View(func(t *topology.Topology) { now = t }) // a closed host changes it no more
+	return now, nil
+}
+
+func temporary(q *topology.Queue) bool { return q.AutoDelete || q.Owner != topology.Owner{} }
+
+// targetsOf names the temporary queues that have ended, and the queues that a server cannot find by the names of their durables.
+func targetsOf(store string, was, now *topology.Topology) (targets client.LostTargets) {
+	const stem = 200 // bytes of a queue's name in that of its durable
+	for q := range was.AllQueues() {
+		switch successor := now.Queue(q.Name); {
+		case successor == nil && temporary(q):
+			targets = append(targets, client.LostTarget{Store: store, Name: q.DurableName(), Temporary: true})
+		case successor != nil && successor.ID != q.ID && (len(q.DurableName())-len(q.ID) > stem || topology.NameIn(q.DurableName()) != q.Name):
+			targets = append(targets, client.LostTarget{Store: store, Name: q.DurableName(), Successor: successor.DurableName()})
+		}
+	}
+	return targets
+}
+
+// addLost exports a topology that has only the lost entries. Their bindings may also lead from and to things that exist.
+func (e *exporter) addLost(state client.LostTopology, now *topology.Topology) {
+	was, entries := topology.New(e.host.Name), topology.Changes{}
+	was.Apply(state.Entries)
+	for q := range was.AllQueues() {
+		switch key := "q/" + q.ID; {
+		case temporary(q):
+		case now.Queue(q.Name) != nil:
+			e.names[routing.Target{Name: q.ID}] = q.Name
+		case state.CutOff[key]:
+			entries[key] = state.Entries[key]
+		}
+	}
+	for x := range was.AllExchanges() {
+		if key := "x/" + x.ID; now.Exchange(x.Name) != nil {
+			e.names[routing.Target{Name: x.Name, Exchange: true}] = x.Name
+		} else if state.CutOff[key] {
+			entries[key] = state.Entries[key]
+		}
+	}
+	lost := topology.New(e.host.Name)
+	lost.Apply(entries)
+	e.addQueues(lost)
+	e.addExchanges(lost)
+
+	has, settled := map[routing.Binding]bool{}, topology.Changes{}
+	for b := range now.AllBindings() {
+		has[b] = true
+	}
+	for key := range state.Entries {
+		if strings.HasPrefix(key, "b/") && !state.CutOff[key] {
+			settled[key] = ""
+		}
+	}
+	was.Apply(settled)
+	e.addBindings(slices.Values(slices.DeleteFunc(slices.Collect(was.AllBindings()), func(b routing.Binding) bool {
+		if q := now.Queue(e.names[b.Target]); !b.Target.Exchange && q != nil {
+			b.Target.Name = q.ID
+		}
+		return has[b]
+	})))
+}
+
+// Names describes each queue, exchange and binding in a few words.
+func (d *Definitions) Names() (names []string) {
+	for _, q := range d.Queues {
+		names = append(names, fmt.Sprintf("queue %q in %s", q.Name, q.VHost))
+	}
+	for _, x := range d.Exchanges {
+		names = append(names, fmt.Sprintf("exchange %q in %s", x.Name, x.VHost))
+	}
+	for _, b := range d.Bindings {
+		names = append(names, fmt.Sprintf("binding from %q to %q with key %q in %s", b.Source, b.Destination, b.RoutingKey, b.VHost))
+	}
+	return names
+}
