@@ -3,6 +3,7 @@ package chaos
 import (
 	"bytes"
 	"context"
+	"errors"
 	"flag"
 	"fmt"
 	"os"
@@ -11,6 +12,9 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
+
+	amqp "github.com/rabbitmq/amqp091-go"
 
 	"github.com/perdure/perdure/client"
 	"github.com/perdure/perdure/integration/harness"
@@ -42,6 +46,7 @@ func TestDisasters(t *testing.T) {
 			for _, n := range m.fleet.Nodes {
 				n.Program = *programFlag
 			}
+			m.fleet.ServeAMQP()
 			disaster.Run(t, m, l, seed, states)
 		})
 	}
@@ -100,6 +105,51 @@ func (m *machines) WayBack(ctx context.Context, _ *client.Admin, cluster string,
 		}
 	}
 	return nil
+}
+
+func (m *machines) onChannel(server string, do func(*amqp.Channel) error) error {
+	conn, err := amqp.Dial(m.fleet.Node(server).AMQPURL())
+	if err != nil {
+		return err
+	}
+	end := func() { _ = conn.CloseDeadline(time.Now().Add(5 * time.Second)) } // do has all outcomes
+	defer end()
+	defer time.AfterFunc(time.Minute, end).Stop()
+	ch, err := conn.Channel()
+	if err != nil {
+		return err
+	}
+	return do(ch)
+}
+
+func (m *machines) Declare(server, queue string, limit int, fanned bool) error {
+	return m.onChannel(server, func(ch *amqp.Channel) error {
+		args := amqp.Table{}
+		if limit > 0 {
+			args["x-max-length"] = limit
+		}
+		if _, err := ch.QueueDeclare(queue, true, false, false, false, args); err != nil || !fanned {
+			return err
+		}
+		return ch.QueueBind(queue, "", "amq.fanout", false, nil)
+	})
+}
+
+func (m *machines) Publish(ctx context.Context, server, queue, body string, ttl time.Duration) error {
+	return m.onChannel(server, func(ch *amqp.Channel) error {
+		if err := ch.Confirm(false); err != nil {
+			return err
+		}
+		p := amqp.Publishing{Body: []byte(body), DeliveryMode: amqp.Persistent, Expiration: fmt.Sprint(ttl.Milliseconds())}
+		sent, err := ch.PublishWithDeferredConfirmWithContext(ctx, map[string]string{"": "amq.fanout"}[queue], queue, false, false, p)
+		if err != nil {
+			return err
+		}
+		if ok, err := sent.WaitContext(ctx); !ok {
+			return errors.Join(errors.New("the message is not confirmed"), err)
+		}
+		return nil
+	})
 }
 
 // perdure runs a command, and returns its standard output.

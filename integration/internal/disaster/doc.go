@@ -4,5 +4,5 @@
 // active site, promotes the other one, and takes the way back of docs/sites.md. In the end, each confirmed message must be
 // in its store once, also behind a link and in a store that has moved. Then it does all that again.
 //
-// Package storm runs the drills in virtual time, and package chaos on processes.
+// Package storm runs the drills in virtual time, and package chaos on processes. Those also have AMQP queues with limits and times to live.
 package disaster

@@ -27,6 +27,7 @@ type drill struct {
 	confirmed       map[string][]string // the names of the messages, by the store to which they were published
 
 	// Of the present disaster.
+	queues  queues
 	seen    []client.ClusterSites // what the active site said last; nothing was confirmed afterwards
 	unheard bool                  // the standby site was down from before a release until the disaster, so its plan cannot ask for --release
 }
@@ -35,6 +36,7 @@ type drill struct {
 func Run(t testing.TB, m Machines, l Layout, seed uint64, states []State) {
 	d := &drill{Layout: l, t: t, machines: m, rng: rand.New(rand.NewPCG(seed, 0xd15a)), active: l.site(0), standby: l.site(1), home: "main"}
 	d.down, d.confirmed = map[string]bool{}, map[string][]string{}
+	d.queues.Brokers, _ = m.(Brokers)
 	for _, name := range l.Servers() {
 		m.Start(name)
 	}
@@ -54,7 +56,9 @@ func Run(t testing.TB, m Machines, l Layout, seed uint64, states []State) {
 		d.compare(plan, state.lossless)
 		d.active, d.standby = d.standby, d.active
 		d.publish(orders, 3, 0)
-		if d.wayBack(plan); state.partly {
+		d.fillQueues()
+		d.wayBack(plan)
+		if state.partly {
 			d.await("the realm follows its clusters", d.running(), func(ctx context.Context, c *client.Client) error {
 				return failure(c.Admin().SwitchSite(ctx, d.active.name, ""))
 			})
@@ -64,8 +68,12 @@ func Run(t testing.TB, m Machines, l Layout, seed uint64, states []State) {
 
 func (d *drill) apply() {
 	d.t.Helper()
+	text := d.definition(d.home)
+	if d.queues.Brokers != nil {
+		text = append(text, "amqp: {vhosts: [{name: /, cluster: main}]}\n"...)
+	}
 	d.await("the definition is applied", d.running(), func(ctx context.Context, c *client.Client) error {
-		return failure(c.Admin().ApplyRealm(ctx, d.definition(d.home), "drill.yaml"))
+		return failure(c.Admin().ApplyRealm(ctx, text, "drill.yaml"))
 	})
 }
 
@@ -92,6 +100,7 @@ func (d *drill) publishToAll() {
 	for _, store := range []string{orders, other, mover, out, rio} {
 		d.publish(store, 1+d.rng.IntN(4), 0)
 	}
+	d.publishToQueues()
 	d.drained()
 }
 
@@ -229,6 +238,7 @@ func (d *drill) wayBack(plan *client.Promotion) {
 	d.start(d.Servers()...)
 	d.level()
 	d.drained()
+	d.recoverQueues(slices.ContainsFunc(plan.Clusters, func(c client.PromotedCluster) bool { return c.Cluster == "main" && !c.Continues }))
 	for range 2 {
 		for _, part := range plan.Clusters {
 			if part.Continues {
