@@ -75,7 +75,7 @@ type Config struct {
 
 	BackupTo    string        `mapstructure:"backup_to"`
 	BackupEvery time.Duration `mapstructure:"backup_every"`
-	BackupKeep  int           `mapstructure:"backup_keep"`
+	BackupKeep  int           `mapstructure:"backup_keep"` // -1 keeps all, like backup_keep: 0; here, 0 is the default
 }
 
 // defaults has the settings that are not empty unless given.
@@ -106,7 +106,7 @@ func Flags(f *pflag.FlagSet) {
 	f.Bool("load", false, "load the newest saved states into clusters that hold nothing")
 	f.String("backup-to", "", "directory or s3://BUCKET/PREFIX for scheduled backups of the whole realm; off unless given")
 	f.Duration("backup-every", defaults.BackupEvery, "interval of these backups")
-	f.Int("backup-keep", defaults.BackupKeep, "how many good ones to keep")
+	f.Int("backup-keep", defaults.BackupKeep, "how many good ones to keep; 0 keeps all, and leaves their expiry to the bucket")
 	f.String("listen-client", defaults.ListenClient, "address for clients (gRPC)")
 	f.String("listen-peer", defaults.ListenPeer, "address for other servers")
 	f.String("listen-ops", defaults.ListenOps, "address for operators (HTTP)")
@@ -260,8 +260,9 @@ func (c *Config) validateBackups(source func(key string) string) (errs []error) 
 	if c.BackupEvery < time.Second {
 		errs = append(errs, fmt.Errorf("%s: %v is too short; give at least 1s", source("backup_every"), c.BackupEvery))
 	}
-	if c.BackupKeep < 1 {
-		errs = append(errs, fmt.Errorf("%s: %d is too few; keep at least 1", source("backup_keep"), c.BackupKeep))
+	c.BackupKeep = cmp.Or(c.BackupKeep, -1) // Complete would take a 0 for the default
+	if c.BackupKeep < -1 {
+		errs = append(errs, fmt.Errorf("%s: %d is too few; keep at least 1, or all with 0", source("backup_keep"), c.BackupKeep))
 	}
 	var err error
 	if strings.Contains(c.BackupTo, "://") || strings.HasPrefix(strings.ToLower(c.BackupTo), "s3:") { // the program checks the address

@@ -449,11 +449,15 @@ func TestValuesThatCannotBeMeant(t *testing.T) {
 }
 
 func TestBackupSettings(t *testing.T) {
+	all, _ := load(t, "backup_keep: 0\n", nil, enough...)
+	if c, err := all.Complete(); err != nil || c.BackupKeep != -1 {
+		t.Errorf("with 0, it keeps %d: %v", c.BackupKeep, err)
+	}
 	if c, err := load(t, "backup_keep: 7\n", []string{"PERDURE_BACKUP_FILE=main.state"}, enough...); err != nil || c.BackupKeep != 7 {
 		t.Errorf("keeps %d: %v", c.BackupKeep, err)
 	}
 	for file, says := range map[string]string{
-		"backup_keep: 0": "at least 1", "backup_keep: 1.5": "whole number", "backup_every: 60": "such as 30m", "backup_every: 1d": "such as 30m",
+		"backup_keep: -2": "at least 1", "backup_keep: 1.5": "whole number", "backup_every: 60": "such as 30m", "backup_every: 1d": "such as 30m",
 		"backup_every: 1ms": "at least 1s", "backup_to: s3://${BUCKET}": "variable", "backup_to: ~/backups": "backup_to",
 	} {
 		if _, err := load(t, file+"\n", nil, enough...); err == nil || !strings.Contains(err.Error(), says) {

@@ -43,7 +43,7 @@ func (c *Config) describe(t *listeners.TLS) *perdurepb.DiagnoseResponse {
 		r.Listeners = append(r.Listeners, &perdurepb.DiagnosedListener{Name: "amqp", Address: c.ListenAMQP, Plain: c.Insecure || c.TLSCert == ""})
 	}
 	r.OpenFiles, _ = listeners.OpenFiles()
-	r.OneAuthority, r.BacksUp = t.OneAuthority(), c.BackupTo != ""
+	r.OneAuthority, r.BacksUp = t.OneAuthority(), c.backsUpElsewhere()
 	for _, k := range []*certs.Keeper{t.Own, t.Peer} {
 		if k != nil {
 			file, end := k.Ends()

@@ -146,7 +146,7 @@ function scheduleCard({place, every_seconds: every, keep, running, last_good: go
     h('div.padded.stack',
       failure && banner('bad', `The last attempt of ${session.data.server} has failed`, h('p', format.sentence(failure))),
       facts(['Last good backup', good ? format.dateTime(good.made) : 'none yet'], ['Size', good && format.bytes(good.bytes)],
-        ['Messages', good && format.number(good.messages)], ['Interval', format.duration(every)], ['Backups to keep', keep],
+        ['Messages', good && format.number(good.messages)], ['Interval', format.duration(every)], ['Backups to keep', keep || 'all'],
         good ? ['Folder', h('code', good.dir), 'long'] : ['Place', h('code', place), 'long'])));
 }
 
