@@ -199,7 +199,7 @@ var layers = []layer{
 	{"cmd/perdure/internal/clustercmd", of("cmd/perdure/internal/cli", "client", "client/health", "client/backup", "realm", "store/statefile", "message/...", "internal/usertext", "internal/wholefile",
 		"server/salvage", "store", "client/backup/backups", "internal/queuename", "gateway/amqp/amqptool")},
 	{"cmd/perdure/internal/messagecmd", of("cmd/perdure/internal/cli", "cmd/perdure/internal/clustercmd", "client", "client/importer", "realm", "store/statefile", "message/...", "client/outcome", "internal/usertext",
-		"gateway/amqp/amqpview", "internal/queuename")},
+		"gateway/amqp/amqpview", "internal/queuename", "internal/alias")},
 	{"cmd/perdure/internal/tablecmd", of("cmd/perdure/internal/cli", "client", "message", "internal/certs", "internal/usertext")},
 	{"cmd/perdure/internal/devcmd", of("cmd/perdure/internal/cli", "cmd/perdure/internal/contexts", "cmd/perdure/internal/clustercmd", "cmd/perdure/internal/realmcmd", "client", "realm", "internal/fleet", "internal/certs", "internal/wholefile")},
 	{"cmd/perdure/internal/groupcmd", of("cmd/perdure/internal/cli", "client")},
