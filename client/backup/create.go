@@ -84,6 +84,7 @@ type writer struct {
 	options *options
 	realm   *realm.Realm
 	listed  []string // the files in the marker, which the backup may replace
+	written []string // the files that it has committed
 	// revision is the newest revision of the definition that the backup has heard of.
 	revision uint64
 	// confirmed says that the core servers have confirmed it during a save. Otherwise doubt may say why not.
@@ -129,9 +130,12 @@ func (w *writer) write(ctx context.Context) (m *Manifest, err error) {
 	}
 	b := &Backup{Manifest: m, dir: w.dir}
 	if err := b.Verify(ctx); err != nil {
+		if errors.As(err, new(*fs.PathError)) && !errors.Is(err, fs.ErrNotExist) {
+			return nil, fmt.Errorf("the files could not be read back, so they are not a backup: %w", err)
+		}
 		return nil, fmt.Errorf("the files could not be restored, so they are not a backup: %w", err)
 	}
-	if m.LinkGaps = b.linkGaps(); len(m.LinkGaps) > 0 && w.pauses.failed != nil {
+	if m.LinkGaps = b.LinkGaps(); len(m.LinkGaps) > 0 && w.pauses.failed != nil {
 		m.LinkGaps = append(m.LinkGaps, "the backup could not pause links: "+w.pauses.reason())
 	}
 	text, err := m.encode()
@@ -141,7 +145,7 @@ func (w *writer) write(ctx context.Context) (m *Manifest, err error) {
 	if err == nil {
 		err = list.Commit()
 	}
-	if err == nil {
+	if err == nil && len(w.listed) > 0 {
 		_ = w.dir.Remove(ctx, markerName) // the backup is complete, and readers ignore other files
 	}
 	return m, err
@@ -198,9 +202,12 @@ func (w *writer) removeOthers(ctx context.Context, earlier, last *Manifest) erro
 	return nil
 }
 
-// remove removes a file of an earlier attempt, if it exists.
+// remove removes a file of an earlier attempt, if it exists. A folder may forbid that: Commit replaces the file, or readers ignore it.
 func (w *writer) remove(ctx context.Context, name string) error {
-	if err := w.dir.Remove(ctx, name); err != nil {
+	if !slices.Contains(w.listed, name) && !slices.Contains(w.written, name) {
+		return nil
+	}
+	if err := w.dir.Remove(ctx, name); err != nil && !errors.Is(err, fs.ErrPermission) {
 		return fmt.Errorf("backup: %w", err)
 	}
 	return nil
@@ -338,6 +345,7 @@ func (w *writer) file(ctx context.Context, name string, write func(*summed) erro
 	if err := f.Commit(); err != nil {
 		return File{}, fmt.Errorf("backup: %s: %w", name, err)
 	}
+	w.written = append(w.written, name)
 	return File{Name: name, Bytes: f.size, SHA256: hex.EncodeToString(f.sum.Sum(nil))}, nil
 }
 

@@ -129,9 +129,12 @@ func reached(branches []position, last message.ID, arrived []position) message.I
 	return 0
 }
 
-// linkGaps compares the files of the two ends of each pair, after Verify. It returns a text for each link that
+// LinkGaps compares the files of the two ends of each link, after Verify. It returns a text for each link that
 // would lose messages after a restoration.
-func (b *Backup) linkGaps() (gaps []string) {
+func (b *Backup) LinkGaps() (gaps []string) {
+	if b.realm == nil {
+		return nil
+	}
 	files, last := map[string]*state{}, map[string]message.ID{} // by store
 	for _, loads := range b.plan.loads {
 		for _, l := range loads {

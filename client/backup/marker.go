@@ -63,9 +63,15 @@ func readMarker(ctx context.Context, dir Folder) ([]string, error) {
 	return names[:len(names)-1], nil
 }
 
+// usedOnce is a folder that no later backup writes to. It needs no marker, which it might not be allowed to delete.
+type usedOnce interface{ UsedOnce() }
+
 // claim lists files in the marker before the backup writes them. If one of them exists and is not
 // listed yet, it is not a file of a backup: then the error is [Occupied].
 func (w *writer) claim(ctx context.Context, names ...string) error {
+	if _, once := w.dir.(usedOnce); once {
+		return nil
+	}
 	files, err := w.dir.Files(ctx)
 	if err != nil {
 		return fmt.Errorf("backup: %w", err)

@@ -23,7 +23,7 @@ const (
 	linkPoll     = 20 * time.Millisecond
 )
 
-// pauses pauses links for a backup, and resumes them. A pause only makes a gap unlikely: linkGaps has the proof.
+// pauses pauses links for a backup, and resumes them. A pause only makes a gap unlikely: Backup.LinkGaps has the proof.
 // So the backup continues if it cannot pause a link.
 //
 // It uses holds. Servers of release 0.3 have none, so there it pauses links as an operator does.
@@ -43,6 +43,9 @@ type pauses struct {
 
 // adopt takes over the pauses of a backup that was killed.
 func (p *pauses) adopt(ctx context.Context) error {
+	if _, once := p.dir.(usedOnce); once {
+		return nil
+	}
 	text, err := readText(ctx, p.dir, PausedLinksFile)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil

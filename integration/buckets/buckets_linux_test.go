@@ -37,6 +37,13 @@ func TestBuckets(t *testing.T) {
 	}
 }
 
+// rclone keeps a whole upload in its memory, so it gets no large backup.
+func TestRclone(t *testing.T) {
+	perdure, rclone := harness.Program(t), startRclone(t)
+	t.Run("broken", func(t *testing.T) { brokenUploads(newRig(t, perdure, rclone)) })
+	t.Run("disaster", func(t *testing.T) { disaster(newRig(t, perdure, rclone)) })
+}
+
 func errorsNameTheCause(r *rig) {
 	servers := r.servers(1).Connect()
 	good := slices.Clip(r.environ)
@@ -51,7 +58,7 @@ func errorsNameTheCause(r *rig) {
 	r.environ = good
 	r.run(1, "holds no finished backup", "restore", "--check", r.place)
 	defer r.drop(func(*http.Request) bool { return true })()
-	r.run(1, "does not answer", "backup", "ls", r.place)
+	r.run(1, "does not answer", "backup", "ls", r.place, "--timeout", "1s")
 }
 
 // filled starts a server with messages that cannot be compressed.
@@ -113,7 +120,7 @@ func brokenUploads(r *rig) {
 
 	first := r.list(backups.Good)[0].Dir
 	mend := r.drop(secondPart)
-	r.run(1, "does not answer", backUp...)
+	r.run(1, "does not answer", append(backUp, "--timeout", "5s")...)
 	mend()
 	kill() // on a busy machine, the failed command may have left something too
 	if good := r.list(backups.Good); len(good) != 1 || len(r.list(backups.Unfinished)) == 0 {
@@ -126,6 +133,19 @@ func brokenUploads(r *rig) {
 	fresh := r.servers(1)
 	r.run(0, "restored", "restore", r.place, "--connect", fresh.Connect())
 	fresh.AwaitPending("main", harness.Standard, 2000)
+	oneThing(r, fresh)
+}
+
+// oneThing gives the address of a state to the commands that read one.
+func oneThing(r *rig, f *harness.Fleet) {
+	state, connect := r.list(backups.Good)[0].Dir+"/main.state", "--connect="+f.Connect()
+	r.run(0, "cluster main", "state", "show", state)
+	r.run(0, "equal", "state", "diff", state, state)
+	r.run(1, "the folder has main.state", "state", "verify", state+"x")
+	r.run(0, "", "durable", "purge", "main", harness.Standard, "--yes", connect)
+	r.run(0, "restored 2,000 messages", "durable", "restore", "main", harness.Standard, r.place, connect)
+	r.run(0, "", "cluster", "suspend", "main", connect)
+	r.run(0, "2,000 messages", "cluster", "load", "main", state, "--replace", connect)
 }
 
 // disaster lets servers make backups through kills and an outage, and then loses all of them.

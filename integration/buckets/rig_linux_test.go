@@ -60,23 +60,35 @@ func startWeed(t *testing.T) *minio.Core {
 	for i, part := range []string{"s3", "filer", "volume", "master"} {
 		cmd.Args = append(cmd.Args, fmt.Sprintf("-%s.port=%d", part, ports[2*i]), fmt.Sprintf("-%s.port.grpc=%d", part, ports[2*i+1]))
 	}
+	return startStore(t, cmd, dir, ports[0])
+}
+
+// startRclone is startWeed for rclone serve s3.
+func startRclone(t *testing.T) *minio.Core {
+	ports, err := fleet.FreePorts(1)
+	check(t, err)
+	cmd := exec.Command("rclone", "serve", "s3", t.TempDir(), "--addr", fmt.Sprint("127.0.0.1:", ports[0]), "--auth-key", accessKey+","+secretKey)
+	return startStore(t, cmd, t.TempDir(), ports[0])
+}
+
+func startStore(t *testing.T, cmd *exec.Cmd, dir string, port int) *minio.Core {
 	var said bytes.Buffer
 	cmd.Dir, cmd.Env, cmd.Stdout, cmd.Stderr = dir, []string{"HOME=" + dir, "TMPDIR=" + dir}, &said, &said
 	cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
 	if err := cmd.Start(); err != nil {
-		t.Fatalf("%v; install the package seaweedfs from conda-forge, and put weed into PATH", err)
+		t.Fatalf("%v; install the packages seaweedfs and rclone from conda-forge, and put their programs into PATH", err)
 	}
 	t.Cleanup(func() {
 		_ = cmd.Process.Kill()
 		if _ = cmd.Wait(); t.Failed() {
-			t.Logf("the end of SeaweedFS's log:\n%s", said.Bytes()[max(0, said.Len()-2000):])
+			t.Logf("the end of the store's log:\n%s", said.Bytes()[max(0, said.Len()-2000):])
 		}
 	})
-	core, err := minio.NewCore(net.JoinHostPort("127.0.0.1", fmt.Sprint(ports[0])), &minio.Options{
+	core, err := minio.NewCore(net.JoinHostPort("127.0.0.1", fmt.Sprint(port)), &minio.Options{
 		Creds: credentials.NewStaticV4(accessKey, secretKey, ""), Region: "us-east-1",
 	})
 	check(t, err)
-	harness.Await(t, patience, "SeaweedFS", func(ctx context.Context) error {
+	harness.Await(t, patience, cmd.Args[0], func(ctx context.Context) error {
 		_ = core.MakeBucket(ctx, bucketName, minio.MakeBucketOptions{}) // it may exist; the next request tells
 		_, err := core.Client.PutObject(ctx, bucketName, "probe", strings.NewReader("x"), 1, minio.PutObjectOptions{})
 		return err
@@ -179,6 +191,9 @@ func (r *rig) awaitGood(limit time.Duration) {
 func (r *rig) uploads() int {
 	r.Helper()
 	found, err := r.direct.ListMultipartUploads(r.Context(), bucketName, r.prefix, "", "", "", 1000)
+	if minio.ToErrorResponse(err).Code == minio.NoSuchUpload { // from rclone
+		return 0
+	}
 	check(r.T, err)
 	return len(found.Uploads)
 }

@@ -7,11 +7,13 @@ import (
 	"crypto/sha256"
 	"errors"
 	"fmt"
+	"io/fs"
 	"slices"
 	"time"
 
 	"github.com/perdure/perdure/client"
 	"github.com/perdure/perdure/client/backup"
+	"github.com/perdure/perdure/client/backup/internal/bucket"
 )
 
 // cleanPatience bounds the removal of a backup that has failed. The next good backup removes what remains.
@@ -22,6 +24,8 @@ type Added struct {
 	Dir      string
 	Manifest *backup.Manifest
 	Deleted  []string // the names of the older backups that Add has deleted
+	// These are warnings. Remains says why the place has more backups than it should, and Untidy why it may have parts of broken ones.
+	Remains, Untidy error
 }
 
 // Prepare makes the directory of the place if its parent exists, and returns an error if the place cannot take a series.
@@ -54,7 +58,7 @@ var errDisplaced = errors.New("a later backup has finished first, and has delete
 // Add adds a backup to a prepared place, and then deletes all but the newest keep good ones. With keep 0, it deletes only
 // unfinished ones.
 //
-// If the backup was finished, Add returns it also with an error: the backup has gaps, or an old one remains.
+// If the backup has gaps, Add returns it together with an error.
 func (p *Place) Add(ctx context.Context, c *client.Client, keep int, opts ...backup.Option) (*Added, error) {
 	status, err := c.Admin().BriefStatus(ctx, true)
 	if err != nil {
@@ -87,25 +91,64 @@ func (p *Place) Add(ctx context.Context, c *client.Client, keep int, opts ...bac
 	}
 	name := fmt.Sprintf("%06d-%s-%s-%x", last+1, time.Now().UTC().Format(nameTime), origin, random)
 	folder := p.in.Folder(name)
-	if err := makeFolder(folder); err != nil {
+	if err := cmp.Or(makeFolder(folder), expect(ctx, c, folder)); err != nil {
 		return nil, err
 	}
 	m, err := backup.CreateIn(ctx, c, folder, opts...)
 	if m == nil {
 		p.abandon(ctx, name)
+		if ends(ctx, err) {
+			return nil, err
+		}
 		if recent, _ := p.Recent(ctx); slices.ContainsFunc(recent, func(e *Entry) bool { return e.State == Good && compareNames(e.Name, name) > 0 }) {
 			return nil, fmt.Errorf("%w: %w", errDisplaced, err)
 		}
 		return nil, err
 	}
 	added := &Added{Dir: folder.String(), Manifest: m}
-	var remains error
-	if added.Deleted, remains = p.prune(ctx, name, status.RealmID, keep); errors.Is(remains, errDisplaced) {
+	remains := p.prune(ctx, added, name, status.RealmID, keep)
+	switch {
+	case errors.Is(remains, errDisplaced):
 		return nil, remains
-	} else if remains != nil {
-		remains = fmt.Errorf("the backup is finished, but older ones were not deleted: %w", remains)
+	case remains != nil && keep > 0:
+		added.Remains = fmt.Errorf("the backup is finished, but older ones were not deleted: %w", remains)
+	case remains != nil:
+		added.untidy(remains, keep)
 	}
-	return added, errors.Join(err, remains)
+	return added, err
+}
+
+// untidy notes a failure to remove what broken backups have left. With keep 0, the place may forbid that on purpose.
+func (a *Added) untidy(err error, keep int) {
+	if err != nil && (keep > 0 || !errors.Is(err, fs.ErrPermission)) {
+		a.Untidy = fmt.Errorf("the backup is finished, but broken ones may still take room: %w", err)
+	}
+}
+
+// expect prepares a folder in a bucket for the largest cluster.
+func expect(ctx context.Context, c *client.Client, folder backup.Folder) error {
+	b, ok := folder.(*bucket.Prefix)
+	if !ok {
+		return nil
+	}
+	status, err := c.Admin().Status(ctx)
+	if err != nil {
+		return err
+	}
+	name, largest := "", uint64(0)
+	for _, cluster := range status.Clusters {
+		var size uint64
+		for _, s := range cluster.Stores {
+			size += s.Bytes
+		}
+		if size > largest {
+			name, largest = cluster.Name, size
+		}
+	}
+	if err := b.Expect(largest); err != nil {
+		return fmt.Errorf("cluster %s: %w", name, err)
+	}
+	return nil
 }
 
 // ErrOtherRealm means that a place takes no backup of a realm, because it has those of another one.
@@ -125,7 +168,8 @@ func (p *Place) Admits(ctx context.Context, c *client.Client) error {
 	if restored(status.Clusters, list) {
 		return nil
 	}
-	return fmt.Errorf("%s: %w; run perdure restore %[1]s, and leave no cluster suspended, or give a new place", p, ErrOtherRealm)
+	return fmt.Errorf("%s: %w; run perdure restore %[1]s, and leave no cluster suspended, or give a new place; "+
+		"servers notice a finished restore within 15 seconds", p, ErrOtherRealm)
 }
 
 // restored reports whether clusters come from one of some backups. Servers also load states by themselves, as when a store moves.
@@ -153,32 +197,36 @@ func (p *Place) abandon(ctx context.Context, name string) {
 	}
 }
 
-// prune deletes the backups that the finished backup own makes unnecessary.
-func (p *Place) prune(ctx context.Context, own, realmID string, keep int) (deleted []string, _ error) {
+// prune deletes the backups that the finished backup own makes unnecessary, and notes them in added.
+func (p *Place) prune(ctx context.Context, added *Added, own, realmID string, keep int) error {
 	names, err := p.names(ctx)
 	if err != nil {
-		return nil, err
+		return err
 	}
 	older := func(name string) bool { return inSeries(name) && compareNames(name, own) < 0 }
 	list, err := p.entries(ctx, slices.DeleteFunc(names, func(name string) bool { return name != own && !older(name) }), nil)
 	if err != nil {
-		return nil, err
+		return err
 	} else if len(list) > 0 && list[0].Name == own && list[0].unread != nil {
-		return nil, list[0].unread
+		return list[0].unread
 	} else if len(list) == 0 || list[0].Name != own || list[0].State != Good && list[0].State != Gaps {
-		return nil, errDisplaced
+		return errDisplaced
 	}
 	var failed error // one folder must not keep all others
 	for _, e := range slices.Backward(surplus(list, realmID, keep)) {
-		if err := e.delete(ctx); err != nil {
+		switch err := e.delete(ctx); {
+		case ends(ctx, err):
+			return err
+		case err != nil:
 			failed = cmp.Or(failed, err)
-		} else {
-			deleted = append(deleted, e.Name)
+		default:
+			added.Deleted = append(added.Deleted, e.Name)
 		}
 	}
-	return deleted, cmp.Or(failed, p.in.Tidy(ctx, func(name string) bool {
-		return slices.Contains(deleted, name) || list[0].State == Good && older(name) && !mayRun(name, realmID)
-	}))
+	added.untidy(p.in.Tidy(ctx, func(name string) bool {
+		return slices.Contains(added.Deleted, name) || list[0].State == Good && older(name) && !mayRun(name, realmID)
+	}), keep)
+	return failed
 }
 
 // mayRun reports whether another realm may still write a backup. Two realms do not know of each other, so they take no turns.

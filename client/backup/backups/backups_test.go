@@ -120,8 +120,8 @@ func testSeries(t *testing.T) {
 
 	must(0, os.Truncate(filepath.Join(added[2].Dir, "b.state"), 1))
 	want(t, p, "0 good, 2 good, 3 damaged")
-	if _, dir, passed, err := p.Choose(ctx); dir != added[1].Dir || len(passed) != 1 || err != nil {
-		t.Errorf("chosen: %s after %+v: %v", dir, passed, err)
+	if chosen := must(p.Choose(ctx)); chosen.Dir != added[1].Dir || len(chosen.Passed) != 1 { // both have the same states
+		t.Errorf("chosen: %+v", chosen)
 	}
 	must(p.Add(ctx, c, 2))
 	want(t, p, "0 good, 2 good, 3 damaged, 4 good")
@@ -163,7 +163,7 @@ func TestSecondRealm(t *testing.T) {
 				last = must(p.Add(ctx, restored, 1))
 			}
 		})))
-		if e := p.OtherRealm(ctx, last.Dir); e == nil || !strings.HasPrefix(e.Name, "000003") {
+		if e := must(p.OtherRealm(ctx, last.Dir)); e == nil || !strings.HasPrefix(e.Name, "000003") {
 			t.Errorf("the backup of the other realm is %+v", e)
 		}
 		want(t, p, "3 good, 4 good")
@@ -247,8 +247,8 @@ func TestBadFoldersDoNotEndTheSeries(t *testing.T) {
 		if last := must(ours.Recent(ctx))[1]; !strings.HasPrefix(last.Name, "000002") {
 			t.Errorf("the last good one is %s", last.Name)
 		}
-		if _, dir, _, err := ours.Choose(ctx); !errors.Is(err, os.ErrPermission) {
-			t.Errorf("chosen: %s: %v", dir, err)
+		if chosen, err := ours.Choose(ctx); !errors.Is(err, os.ErrPermission) {
+			t.Errorf("chosen: %+v: %v", chosen, err)
 		}
 		want(t, ours, "1 good, 2 good, 3 unreadable")
 		a, _ := ours.Add(ctx, c, 1)
@@ -269,7 +269,7 @@ func TestNamedBackups(t *testing.T) {
 		if list := must(p.List(t.Context())); list[1].Name != "thu" {
 			t.Errorf("the newest is %s", list[1].Name)
 		}
-		if _, _, _, err := p.Choose(t.Context()); !strings.Contains(fmt.Sprint(err), "perdure backup ls") {
+		if _, err := p.Choose(t.Context()); !strings.Contains(fmt.Sprint(err), "perdure backup ls") {
 			t.Error(err)
 		}
 	})
@@ -307,8 +307,8 @@ func testTwoWriters(t *testing.T) {
 				t.Errorf("at step %d, the slow writer calls its damaged backup finished", stall)
 			}
 		}
-		b, dir, _, err := p.Choose(ctx)
-		if err != nil || second == nil || b.Verify(ctx) != nil || dir != second.Dir && (first == nil || dir != first.Dir) {
+		b := must(p.Choose(ctx))
+		if dir := b.Dir; second == nil || b.Verify(ctx) != nil || dir != second.Dir && (first == nil || dir != first.Dir) {
 			t.Fatalf("at step %d, %+v and %+v leave %s: %v", stall, first, second, dir, err)
 		}
 	}

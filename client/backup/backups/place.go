@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"io/fs"
 	"os"
 	"path/filepath"
@@ -62,6 +63,28 @@ func CheckPlace(place string, environ []string) error {
 	return err
 }
 
+// Patience is how long a backup or a restore usually waits for a bucket that makes no progress.
+const Patience = 5 * time.Minute
+
+// SetPatience sets how long the place waits for its bucket, in place of 20 seconds. waiting, unless it is nil, hears why
+// it waits. No other call may run meanwhile.
+func (p *Place) SetPatience(patience time.Duration, waiting func(cause error)) {
+	if b := p.bucket(); b != nil {
+		b.SetPatience(patience, waiting)
+	}
+}
+
+// bucket returns nil for a directory.
+func (p *Place) bucket() *bucket.Prefix {
+	b, _ := p.in.(*bucket.Prefix)
+	return b
+}
+
+// ends reports whether an error concerns all folders.
+func ends(ctx context.Context, err error) bool {
+	return err != nil && (ctx.Err() != nil || errors.Is(err, bucket.ErrAway))
+}
+
 // Close closes the connections to a bucket.
 func (p *Place) Close() { p.in.Close() }
 
@@ -91,10 +114,31 @@ type Entry struct {
 	Bytes    uint64    `json:"bytes"`
 	Messages uint64    `json:"messages"`
 
-	folder  backup.Folder
-	files   map[string]int64
-	applied map[string]uint64 // the last entry in the copy of each cluster; nil without a manifest
-	unread  error             // why the folder cannot be read
+	folder   backup.Folder
+	manifest *backup.Manifest // nil unless it is valid
+	files    map[string]int64
+	applied  map[string]uint64 // the last entry in the copy of each cluster; nil without a manifest
+	unread   error             // why the folder cannot be read
+}
+
+// has reports whether the folder has a file with its size.
+func (e *Entry) has(f backup.File) bool {
+	size, found := e.files[f.Name]
+	return found && uint64(size) == f.Bytes
+}
+
+var errWithheld = errors.New("the list of the folder has the file, but the place does not give it; try again")
+
+// listed is a folder whose list has just shown the files that are opened.
+type listed struct{ backup.Folder }
+
+// Open implements [backup.Folder].
+func (l listed) Open(ctx context.Context, name string) (io.ReadCloser, error) {
+	f, err := l.Folder.Open(ctx, name)
+	if errors.Is(err, fs.ErrNotExist) {
+		err = &fs.PathError{Op: "open", Path: l.String() + "/" + name, Err: errWithheld}
+	}
+	return f, err
 }
 
 // Read reads the manifest of the backup.
@@ -165,7 +209,13 @@ func describe(ctx context.Context, name string, folder backup.Folder) (*Entry, e
 	if _, finished := files[manifestName]; !finished {
 		return e, nil
 	}
-	b, err := e.Read(ctx)
+	b, err := backup.ReadIn(ctx, listed{folder})
+	if errors.Is(err, errWithheld) {
+		now, failed := folder.Files(ctx)
+		if _, still := now[manifestName]; !still && (failed == nil || errors.Is(failed, fs.ErrNotExist)) {
+			return e, nil // another writer deletes the backup
+		}
+	}
 	if errors.Is(err, backup.NoBackup) {
 		e.State, e.Why = Damaged, err.Error()
 		return e, nil
@@ -173,7 +223,7 @@ func describe(ctx context.Context, name string, folder backup.Folder) (*Entry, e
 		return nil, err
 	}
 	m := b.Manifest
-	e.State, e.Made, e.Realm = Good, m.Made, m.Realm
+	e.State, e.Made, e.Realm, e.manifest = Good, m.Made, m.Realm, m
 	if gaps := m.Gaps(); len(gaps) > 0 {
 		e.State, e.Why = Gaps, strings.Join(gaps, "; ")
 	}
@@ -183,7 +233,7 @@ func describe(ctx context.Context, name string, folder backup.Folder) (*Entry, e
 		e.applied[c.Name] = max(c.Applied, 1)
 	}
 	for _, f := range filesOf(m) {
-		if size, ok := files[f.Name]; !ok || uint64(size) != f.Bytes {
+		if !e.has(f) {
 			e.State, e.Why = Damaged, f.Name+" is missing, or has another size"
 		}
 	}
@@ -221,7 +271,7 @@ func (p *Place) unreadable(name string, err error) *Entry {
 func (p *Place) entries(ctx context.Context, names []string, last func(*Entry) bool) (list []*Entry, _ error) {
 	for _, name := range names {
 		e, err := describe(ctx, name, p.in.Folder(name))
-		if err != nil && ctx.Err() != nil {
+		if ends(ctx, err) {
 			return nil, err
 		} else if err != nil {
 			e = p.unreadable(name, err)
@@ -259,7 +309,7 @@ func (p *Place) List(ctx context.Context) ([]*Entry, error) {
 	var list []*Entry
 	for _, name := range names {
 		switch e, err := describe(ctx, name, p.in.Folder(name)); {
-		case err != nil && ctx.Err() != nil:
+		case ends(ctx, err):
 			return nil, err
 		case err != nil && (inSeries(name) || !errors.Is(err, fs.ErrPermission)): // a disk has lost+found
 			list = append(list, p.unreadable(name, err))
@@ -284,52 +334,26 @@ func (p *Place) Recent(ctx context.Context) ([]*Entry, error) {
 	return p.entries(ctx, names, func(e *Entry) bool { return e.State == Good })
 }
 
-// Choose returns the backup to restore, and its path or address. That is the place itself, if it is a single backup. Otherwise it is
-// the newest good one of the series or, without any, the newest one with gaps. passed has the newer ones that are finished.
-func (p *Place) Choose(ctx context.Context) (b *backup.Backup, dir string, passed []*Entry, err error) {
-	var list []*Entry
-	single, err := p.itself(ctx)
-	if err == nil && single == nil {
-		list, err = p.Recent(ctx)
-	}
-	if err != nil {
-		return nil, "", nil, err
-	}
-	if i := slices.IndexFunc(list, func(e *Entry) bool { return e.unread != nil }); i >= 0 { // it may be the newest good one
-		return nil, "", nil, list[i].unread
-	}
-	list = slices.DeleteFunc(list, func(e *Entry) bool { return e.State == Unfinished })
-	for _, state := range []State{Good, Gaps, Damaged} { // Verify explains the damage
-		if i := slices.IndexFunc(list, func(e *Entry) bool { return e.State == state }); i >= 0 {
-			b, err = list[i].Read(ctx)
-			return b, list[i].Dir, list[:i], err
-		}
-	}
-	if b, err = backup.ReadIn(ctx, p.in); err != nil {
-		if all, _ := p.List(ctx); len(all) > 0 && all[0].State != Unfinished && single == nil { // it only improves the advice
-			err = &backup.Error{Reason: backup.NoBackup, Message: fmt.Sprintf("%s holds backups with names of their own; give one that perdure backup ls shows", p)}
-		}
-	}
-	return b, p.String(), nil, err
-}
-
 // OtherRealm returns the newest finished backup of the series that is not of the same realm as the backup dir, or nil.
 // The user may want that one: dir may be of a rehearsal.
-func (p *Place) OtherRealm(ctx context.Context, dir string) *Entry {
+func (p *Place) OtherRealm(ctx context.Context, dir string) (*Entry, error) {
 	_, _, own := parseName(filepath.Base(dir))
 	if own == "" || dir == p.String() {
-		return nil
+		return nil, nil
 	}
-	names, _ := p.names(ctx) // the result only serves a warning
+	names, err := p.names(ctx)
+	if err != nil {
+		return nil, err
+	}
 	finished := func(e *Entry) bool { return e.State != Unfinished }
-	list, _ := p.entries(ctx, slices.DeleteFunc(names, func(name string) bool {
+	list, err := p.entries(ctx, slices.DeleteFunc(names, func(name string) bool {
 		_, _, tag := parseName(name)
 		return tag == own
 	}), finished)
 	if i := slices.IndexFunc(list, finished); i >= 0 {
-		return list[i]
+		return list[i], nil
 	}
-	return nil
+	return nil, err
 }
 
 // directory is the storage of a directory.

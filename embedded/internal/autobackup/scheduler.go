@@ -37,6 +37,9 @@ const (
 	leaderPatience = 15 * time.Second
 	// leastTurn is how long a server may keep the turn if the interval is shorter. One whose disk hangs must not keep it for ever.
 	leastTurn = 10 * time.Minute
+	// lookPatience is how long a look waits for a bucket. Its failure loses nothing, and the status must report it soon.
+	lookPatience  = 30 * time.Second
+	leastPatience = 10 * time.Second
 	// stopPatience bounds Stop. A disk that hangs must not keep the server from handing its clusters over.
 	stopPatience = 7 * time.Second
 )
@@ -104,6 +107,11 @@ func (s *scheduler) Status() inproc.BackupStatus {
 
 // turn returns how long a server may keep the turn.
 func (s *scheduler) turn() time.Duration { return max(s.plan.Every, leastTurn) }
+
+// patience returns how long the server waits for a bucket. A longer wait than the interval would only delay a newer backup.
+func (s *scheduler) patience(most time.Duration) time.Duration {
+	return min(most, max(s.plan.Every, leastPatience))
+}
 
 func (s *scheduler) note(change func(*inproc.BackupStatus)) {
 	s.mu.Lock()
@@ -186,6 +194,7 @@ func (s *scheduler) attempt(ctx context.Context) error {
 		return err
 	}
 	defer place.Close()
+	place.SetPatience(s.patience(lookPatience), nil)
 	if !s.host.Defined() { // after a disaster, the operator must hear of the backups before applying a definition
 		if err := place.Admits(ctx, c); errors.Is(err, backups.ErrOtherRealm) {
 			return err
@@ -274,9 +283,16 @@ func (s *scheduler) add(ctx context.Context, c *client.Client, place *backups.Pl
 			}
 		}))
 	}
+	place.SetPatience(s.patience(backups.Patience), func(cause error) { s.host.Logger().Info("the backup waits for its bucket", "err", cause) })
 	added, err := place.Add(writing, c, s.plan.Keep, opts...)
 	if added == nil {
 		return cmp.Or(context.Cause(writing), err)
+	}
+	if added.Untidy != nil {
+		s.host.Logger().Warn("the place of the backups was not tidied", "err", added.Untidy)
+	}
+	if added.Remains != nil { // otherwise the place would grow while the status passes
+		err = errors.Join(err, fmt.Errorf("%w; if the place expires backups by itself, set backup_keep: 0", added.Remains))
 	}
 	if m := added.Manifest; len(m.Gaps()) == 0 {
 		bytes, messages := backups.Totals(m)

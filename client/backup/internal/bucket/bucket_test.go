@@ -55,6 +55,7 @@ func TestOpenRefuses(t *testing.T) {
 		{"s3://pail/../b", "", "only dots"},
 		{"s3://pail", "AWS_ENDPOINT_URL=localhost:9000", "must be https://HOST"},
 		{"s3://pail", "AWS_ENDPOINT_URL=http://id:hidden@localhost", "must be https://HOST"},
+		{"s3://pail", "AWS_SERVER_SIDE_ENCRYPTION=yes", "must be AES256 or aws:kms"},
 		{"s3://pail", "AWS_ACCESS_KEY_ID=", "set both"},
 		{"s3://pail", "AWS_CA_BUNDLE=" + file(t, []byte("x")), "has no certificate"},
 	} {
@@ -155,7 +156,8 @@ func TestDownloadContinues(t *testing.T) {
 		t.Errorf("%d of %d bytes: %v", len(got), len(content), err)
 	}
 	step.Store(0)
-	if _, err := io.ReadAll(must(p.Open(t.Context(), "x"))); !strings.Contains(fmt.Sprint(err), "broke") {
+	p.SetPatience(time.Second, nil)
+	if _, err := io.ReadAll(must(p.Open(t.Context(), "x"))); !errors.Is(err, ErrAway) || errors.Is(err, io.ErrUnexpectedEOF) {
 		t.Errorf("without progress: %v", err)
 	}
 }
@@ -180,7 +182,7 @@ func TestUploadInParts(t *testing.T) {
 			fmt.Fprint(w, "<CompleteMultipartUploadResult><Bucket>pail</Bucket></CompleteMultipartUploadResult>")
 		}
 	}, keys...)
-	p.partSize = 3
+	p.LeastPart = 3
 	for text, want := range map[string]string{
 		"": "", "abc": "abc", "abcdef": "begin 1abc 2def complete", "abcdefg": "begin 1abc 2def 3g complete",
 		"abcd|x": "begin 1abc abort x", "abcd|wxyz": "begin 1abc abort begin 1wxy 2z complete",

@@ -13,22 +13,17 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"time"
 
 	"github.com/minio/minio-go/v7"
 	"github.com/minio/minio-go/v7/pkg/credentials"
+	"github.com/minio/minio-go/v7/pkg/encrypt"
 	"github.com/minio/minio-go/v7/pkg/s3utils"
 )
 
 // Scheme begins the address of a bucket.
 const Scheme = "s3://"
-
-const (
-	// attempts is how often the library sends a request. It waits up to a second between them.
-	attempts = 5
-	// silence is how long a connection may carry nothing while a request needs it.
-	silence = time.Minute
-)
 
 // Open returns the prefix that an address s3://BUCKET/PREFIX names. It sends no request. environ has NAME=VALUE for:
 //
@@ -36,6 +31,8 @@ const (
 //	AWS_ENDPOINT_URL_STS, AWS_ENDPOINT_URL   the service that takes a web identity's token, unless it is that of AWS
 //	AWS_REGION, AWS_DEFAULT_REGION           without them, the library asks the store
 //	AWS_CA_BUNDLE                            further CAs for the store's certificate
+//	AWS_PROFILE, AWS_CONFIG_FILE             otherwise, the profile that names these three
+//	AWS_SERVER_SIDE_ENCRYPTION               AES256 or aws:kms, with the key AWS_SSE_KMS_KEY_ID
 //
 // The credentials are the first of these:
 //
@@ -60,17 +57,26 @@ func Open(address string, environ []string) (*Prefix, error) {
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", address, err)
 	}
-	return &Prefix{s, prefix}, nil
+	return &Prefix{store: s, prefix: prefix}, nil
 }
 
 // store is a bucket, with the client that reaches it.
 type store struct {
-	core      *minio.Core
-	transport *http.Transport
-	bucket    string
-	endpoint  string
-	source    string // of the credentials, for errors
-	partSize  int    // of the first parts of an upload
+	core       *minio.Core
+	transport  *http.Transport
+	bucket     string
+	endpoint   string
+	source     string             // of the credentials, for errors
+	encryption encrypt.ServerSide // nil: as the bucket does by itself
+
+	// Tests may replace these two before the first request.
+	Dial      func(ctx context.Context, network, address string) (net.Conn, error)
+	LeastPart int
+
+	patience time.Duration
+	waiting  func(cause error)
+	answered atomic.Bool               // a request has succeeded
+	moved    atomic.Pointer[time.Time] // when a connection last carried something
 }
 
 type variables []string
@@ -91,12 +97,21 @@ func (v variables) get(names ...string) string {
 }
 
 func (v variables) store(bucket string) (*store, error) {
-	at, err := url.Parse(cmp.Or(v.get("AWS_ENDPOINT_URL_S3", "AWS_ENDPOINT_URL"), "https://s3.amazonaws.com"))
-	if err != nil || at.Scheme != "http" && at.Scheme != "https" || at.Host == "" || at.User != nil || strings.Trim(at.Path, "/") != "" {
-		return nil, errors.New("AWS_ENDPOINT_URL must be https://HOST or http://HOST, with a port if needed, and nothing else") // it may have a password
+	v, err := v.withProfile()
+	if err != nil {
+		return nil, err
 	}
-	s := &store{bucket: bucket, endpoint: at.Scheme + "://" + at.Host, partSize: partSize}
-	if s.transport, err = v.transport(); err != nil {
+	given := v.get("AWS_ENDPOINT_URL_S3", "AWS_ENDPOINT_URL")
+	at, err := url.Parse(cmp.Or(given, "https://s3.amazonaws.com"))
+	if err != nil || at.Scheme != "http" && at.Scheme != "https" || at.Host == "" || at.User != nil || strings.Trim(at.Path, "/") != "" {
+		// The value may have a password.
+		return nil, errors.New("AWS_ENDPOINT_URL, or the profile's endpoint_url, must be https://HOST or http://HOST, with a port if needed, and nothing else")
+	}
+	s := &store{bucket: bucket, endpoint: at.Scheme + "://" + at.Host, LeastPart: leastPart, patience: defaultPatience}
+	if s.encryption, err = v.encryption(); err != nil {
+		return nil, err
+	}
+	if s.transport, err = v.transport(s); err != nil {
 		return nil, err
 	}
 	keys, err := v.credentials(s)
@@ -104,9 +119,25 @@ func (v variables) store(bucket string) (*store, error) {
 		return nil, err
 	}
 	s.core, err = minio.NewCore(at.Host, &minio.Options{
-		Creds: keys, Secure: at.Scheme == "https", Region: v.get("AWS_REGION", "AWS_DEFAULT_REGION"), Transport: s.transport, MaxRetries: attempts,
+		Creds: keys, Secure: at.Scheme == "https", Region: v.get("AWS_REGION", "AWS_DEFAULT_REGION"), Transport: s.transport, MaxRetries: 1,
 	})
+	if err == nil && given != "" { // the library would replace an address of AWS, and miss a private endpoint
+		s.core.SetS3EnableDualstack(strings.Contains(at.Host, ".dualstack."))
+	}
 	return s, err
+}
+
+// encryption returns what uploads ask of the store, or nil.
+func (v variables) encryption() (encrypt.ServerSide, error) {
+	switch kind, key := v.get("AWS_SERVER_SIDE_ENCRYPTION"), v.get("AWS_SSE_KMS_KEY_ID"); {
+	case kind == "" && key == "":
+		return nil, nil
+	case kind == "AES256" && key == "":
+		return encrypt.NewSSE(), nil
+	case kind == "aws:kms" || kind == "":
+		return encrypt.NewSSEKMS(key, nil)
+	}
+	return nil, errors.New("AWS_SERVER_SIDE_ENCRYPTION must be AES256 or aws:kms, and only aws:kms takes AWS_SSE_KMS_KEY_ID")
 }
 
 // credentials finds the credentials, and notes their source in s.
@@ -164,6 +195,8 @@ func (v variables) role() *credentials.IAM {
 	return nil
 }
 
+var errNoRole = errors.New("the role that the AWS_ variables name gives no credentials")
+
 // explained is a role whose errors cannot pass for those of the store. A missing file with a token is no missing object.
 type explained struct{ *credentials.IAM }
 
@@ -171,23 +204,24 @@ type explained struct{ *credentials.IAM }
 func (r explained) RetrieveWithCredContext(cc *credentials.CredContext) (credentials.Value, error) {
 	keys, err := r.IAM.RetrieveWithCredContext(cc)
 	if err != nil {
-		err = errors.New("the role that the AWS_ variables name gives no credentials: " + err.Error())
+		err = fmt.Errorf("%w: %s", errNoRole, err.Error())
 	}
 	return keys, err
 }
 
-func (v variables) transport() (*http.Transport, error) {
+func (v variables) transport(s *store) (*http.Transport, error) {
 	t, err := minio.DefaultTransport(true)
 	if err != nil {
 		return nil, err
 	}
-	dial := t.DialContext
+	t.ResponseHeaderTimeout = 0 // effort.watch limits it
+	s.Dial = t.DialContext
 	t.DialContext = func(ctx context.Context, network, address string) (net.Conn, error) {
-		c, err := dial(ctx, network, address)
+		c, err := s.Dial(ctx, network, address)
 		if err != nil {
 			return nil, err
 		}
-		return watched{c}, nil
+		return watched{c, s}, nil
 	}
 	if file := v.get("AWS_CA_BUNDLE"); file != "" {
 		text, err := os.ReadFile(file)
@@ -204,17 +238,21 @@ func (v variables) transport() (*http.Transport, error) {
 	return t, nil
 }
 
-// watched is a connection that fails after silence. The library's own limits do not cover the body of a request or an answer.
-type watched struct{ net.Conn }
-
-// Read implements [net.Conn].
-func (c watched) Read(b []byte) (int, error) {
-	_ = c.SetDeadline(time.Now().Add(silence)) // it fails only if Read does
-	return c.Conn.Read(b)
+// watched is a connection that notes when it carries something. The library's own limits do not cover the body of a request or an answer.
+type watched struct {
+	net.Conn
+	of *store
 }
 
-// Write implements [net.Conn]. It also extends the wait for the answer, which has begun already.
-func (c watched) Write(b []byte) (int, error) {
-	_ = c.SetDeadline(time.Now().Add(silence)) // it fails only if Write does
-	return c.Conn.Write(b)
+// Read implements [net.Conn].
+func (c watched) Read(b []byte) (int, error) { return c.note(c.Conn.Read(b)) }
+
+// Write implements [net.Conn].
+func (c watched) Write(b []byte) (int, error) { return c.note(c.Conn.Write(b)) }
+
+func (c watched) note(n int, err error) (int, error) {
+	if n > 0 {
+		c.of.moved.Store(new(time.Now()))
+	}
+	return n, err
 }

@@ -7,7 +7,7 @@ import (
 	"crypto/sha256"
 	"encoding/base64"
 	"encoding/hex"
-	"errors"
+	"fmt"
 	"slices"
 	"time"
 
@@ -17,17 +17,30 @@ import (
 )
 
 const (
-	// An upload has at most 10,000 parts. The first smallParts hold 78 GiB. The others are largeFactor times as large, so
-	// the largest file has about 700 GiB.
-	partSize    = 16 << 20
-	smallParts  = 5000
-	largeFactor = 8
+	// All parts of an upload have one size, because some stores demand that. Some allow only fewParts, and none more than mostParts.
+	fewParts, mostParts = 1000, 10_000
+	// A part is in memory. It grows to amplePart to stay within fewParts, and to largestPart to stay within mostParts.
+	leastPart, amplePart, largestPart = 16 << 20, 64 << 20, 80 << 20
 	// smallFile is the size up to which a file does not get the memory of a whole part.
 	smallFile = 1 << 20
 
 	// abortPatience bounds the abort of an upload. Prefix.Tidy finds those that remain.
 	abortPatience = 3 * time.Second
 )
+
+// Expect chooses the size of the parts for files with up to so many bytes of messages. It refuses a size that cannot fit.
+func (p *Prefix) Expect(size uint64) error {
+	if size > mostParts*largestPart {
+		return fmt.Errorf("it has %d GiB, and a file in a bucket holds at most %d GiB; back up to a directory, or move stores to another cluster",
+			size>>30, mostParts*largestPart>>30)
+	}
+	size += size / 4 // the file has more than messages, and the stores may grow
+	inMiB := func(parts uint64) uint64 { return (size/parts + 1<<20 - 1) >> 20 << 20 }
+	if size > fewParts*uint64(p.LeastPart) {
+		p.partSize = int(max(min(inMiB(fewParts), amplePart), min(inMiB(mostParts), largestPart)))
+	}
+	return nil
+}
 
 // Create implements [backup.Folder]. It sends nothing until a part is full, or the file is committed.
 func (p *Prefix) Create(ctx context.Context, name string) (backup.Draft, error) {
@@ -42,19 +55,17 @@ type upload struct {
 
 	id     string // of the upload in parts, if one has begun
 	parts  []minio.CompletePart
+	sent   int64 // in these parts
 	unsent []byte
 }
 
 // Write implements [io.Writer]. It blocks while it sends a part.
 func (u *upload) Write(b []byte) (written int, _ error) {
 	for written < len(b) {
-		size := u.in.partSize
-		if len(u.parts) >= smallParts {
-			size *= largeFactor
-		}
+		size := max(u.in.partSize, u.in.LeastPart)
 		if len(u.unsent) == size {
 			if err := u.sendPart(); err != nil {
-				return written, u.in.failure("write", u.name, err)
+				return written, err
 			}
 			continue
 		}
@@ -74,36 +85,72 @@ func (u *upload) sums() (md5Base64, sha256Hex string) {
 	return base64.StdEncoding.EncodeToString(weak[:]), hex.EncodeToString(strong[:])
 }
 
-func (u *upload) sendPart() (err error) {
+func (u *upload) do(request func(context.Context) error) error {
+	return u.in.do(u.ctx, writeFile, u.name, request)
+}
+
+func (u *upload) sendPart() error {
 	core, bucket, key := u.in.core, u.in.bucket, u.in.prefix+u.name
-	if u.id == "" {
-		if u.id, err = core.NewMultipartUpload(u.ctx, bucket, key, minio.PutObjectOptions{}); err != nil {
-			return err
-		}
+	if len(u.parts) == mostParts {
+		return u.in.failure(writeFile, u.name, fmt.Errorf("the file has outgrown its %d parts; repeat the backup, or back up to a directory", mostParts))
 	}
 	options := minio.PutObjectPartOptions{DisableContentSha256: true} // the signature covers the sum of the whole part
 	options.Md5Base64, options.Sha256Hex = u.sums()
-	part, err := core.PutObjectPart(u.ctx, bucket, key, u.id, len(u.parts)+1, bytes.NewReader(u.unsent), int64(len(u.unsent)), options)
-	if err != nil {
-		return err
-	}
-	u.parts, u.unsent = append(u.parts, minio.CompletePart{PartNumber: part.PartNumber, ETag: part.ETag}), u.unsent[:0]
-	return nil
+	failed := false
+	return u.do(func(ctx context.Context) (err error) {
+		if u.id == "" {
+			if u.id, err = core.NewMultipartUpload(ctx, bucket, key, minio.PutObjectOptions{ServerSideEncryption: u.in.encryption}); err != nil {
+				return err
+			}
+		}
+		part, err := core.PutObjectPart(ctx, bucket, key, u.id, len(u.parts)+1, bytes.NewReader(u.unsent), int64(len(u.unsent)), options)
+		if err != nil {
+			failed = true
+			return err
+		}
+		u.sent += int64(len(u.unsent))
+		u.parts, u.unsent = append(u.parts, minio.CompletePart{PartNumber: part.PartNumber, ETag: part.ETag}), u.unsent[:0]
+		if failed {
+			u.unsent = nil // the transport may still read the body of that request
+		}
+		return nil
+	})
 }
 
 // Commit implements [backup.Draft].
-func (u *upload) Commit() (err error) {
-	core, bucket, key := u.in.core, u.in.bucket, u.in.prefix+u.name
-	if u.id == "" {
-		weak, strong := u.sums()
-		whole := minio.PutObjectOptions{DisableContentSha256: true}
-		_, err = core.PutObject(u.ctx, bucket, key, bytes.NewReader(u.unsent), int64(len(u.unsent)), weak, strong, whole)
-	} else if err = u.sendPart(); err == nil {
-		if _, err = core.CompleteMultipartUpload(u.ctx, bucket, key, u.id, u.parts, minio.PutObjectOptions{}); err == nil {
+func (u *upload) Commit() error {
+	defer u.drop()
+	if u.id != "" {
+		if err := u.sendPart(); err != nil {
+			return err
+		}
+		return u.complete()
+	}
+	weak, strong := u.sums()
+	return u.do(func(ctx context.Context) error {
+		whole := minio.PutObjectOptions{DisableContentSha256: true, ServerSideEncryption: u.in.encryption}
+		_, err := u.in.core.PutObject(ctx, u.in.bucket, u.in.prefix+u.name, bytes.NewReader(u.unsent), int64(len(u.unsent)), weak, strong, whole)
+		return err
+	})
+}
+
+// complete joins the parts. If an answer is lost, the store may have done that, and then does not know the upload any more.
+// The size of the object tells. Its content needs no proof here, because the writer of a backup reads each file back.
+func (u *upload) complete() error {
+	repeated := false
+	return u.do(func(ctx context.Context) error {
+		_, err := u.in.core.CompleteMultipartUpload(ctx, u.in.bucket, u.in.prefix+u.name, u.id, u.parts, minio.PutObjectOptions{})
+		if repeated && minio.ToErrorResponse(err).StatusCode/100 == 4 {
+			if files, _, unknown := u.in.listOnce(ctx); unknown != nil || files[u.name] == u.sent {
+				err = unknown
+			}
+		}
+		repeated = true
+		if err == nil {
 			u.id = ""
 		}
-	}
-	return errors.Join(u.in.failure("write", u.name, err), u.Discard())
+		return err
+	})
 }
 
 // Restart implements [backup.Draft].
@@ -111,12 +158,17 @@ func (u *upload) Restart() error { return u.Discard() }
 
 // Discard implements [backup.Draft].
 func (u *upload) Discard() error {
+	u.drop()
+	return nil
+}
+
+func (u *upload) drop() {
 	id := u.id
-	u.id, u.parts, u.unsent = "", nil, nil
+	u.id, u.parts, u.sent, u.unsent = "", nil, 0, nil
 	if id == "" {
-		return nil
+		return
 	}
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(u.ctx), abortPatience)
 	defer cancel()
-	return u.in.abort(ctx, u.name, id)
+	_ = u.in.abort(ctx, u.name, id) // see abortPatience
 }

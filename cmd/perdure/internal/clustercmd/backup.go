@@ -51,9 +51,9 @@ func BackupCommand(p *cli.Program) *cobra.Command {
 		if *keep < 0 || *keep == 0 && cmd.Flags().Changed("keep-last") {
 			return cli.Usagef(cmd, "--keep-last %d: it must be at least 1", *keep)
 		}
-		place, err := backups.Open(args[0], p.Environ)
+		place, err := PlacesOf(p, cmd, conn).open(args[0])
 		if err != nil {
-			return cli.Usagef(cmd, "%w", err)
+			return err
 		}
 		defer place.Close()
 		series := *keep > 0 || backups.InBucket(args[0])
@@ -84,6 +84,11 @@ func BackupCommand(p *cli.Program) *cobra.Command {
 			return err
 		})
 		if made != nil && made.Manifest != nil { // the backup may have gaps; then failed names them
+			for _, warning := range []error{made.Remains, made.Untidy} {
+				if warning != nil {
+					fmt.Fprintln(p.Stderr, "perdure: warning: "+usertext.Shown(warning.Error()))
+				}
+			}
 			if err := printBackup(p, "backed up", BackupResult{Dir: made.Dir, Manifest: made.Manifest, Deleted: made.Deleted}, *output); err != nil {
 				return err
 			}
@@ -95,7 +100,8 @@ func BackupCommand(p *cli.Program) *cobra.Command {
 }
 
 // bucketHelp names the usual settings of a bucket.
-const bucketHelp = "A bucket needs AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, and outside AWS also AWS_ENDPOINT_URL."
+const bucketHelp = "A bucket needs AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, and outside AWS also AWS_ENDPOINT_URL.\n" +
+	"The command waits five minutes for a bucket that makes no progress, or as long as --timeout says."
 
 // BackupList is the output of `backup ls -o json`.
 type BackupList struct {
@@ -114,11 +120,12 @@ func backupListCommand(p *cli.Program) *cobra.Command {
 			"  perdure backup ls s3://acme-backups/perdure -o json",
 		Args: cli.OneArg("DIR"),
 	}
+	places := placesFlag(p, cmd)
 	output := cli.OutputFlag(cmd)
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
-		place, err := backups.Open(args[0], p.Environ)
+		place, err := places.open(args[0])
 		if err != nil {
-			return cli.Usagef(cmd, "%w", err)
+			return err
 		}
 		defer place.Close()
 		found, err := place.List(cmd.Context())

@@ -10,6 +10,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/perdure/perdure/client"
+	"github.com/perdure/perdure/client/backup/backups"
 	"github.com/perdure/perdure/cmd/perdure/internal/cli"
 )
 
@@ -29,7 +30,7 @@ func clusterLoadCommand(p *cli.Program) *cobra.Command {
 		Short: "Load a saved state into a cluster",
 		Long: "FILE is on this machine, or with --from-server in the state directory of that server, which\n" +
 			"renames it to .loaded afterwards. The command checks the whole file before it changes anything,\n" +
-			"and all of the state becomes visible at once.\n\n" +
+			"and all of the state becomes visible at once.\n" + fileHelp + "\n\n" +
 			"The cluster must be unused, or suspended. --replace deletes the former content of a suspended\n" +
 			"cluster. The cluster is suspended afterwards. The load continues when the leader changes. If the\n" +
 			"command fails, repeat it: it continues. --abort ends the load.",
@@ -63,7 +64,7 @@ func clusterRestoreCommand(p *cli.Program) *cobra.Command {
 		Use:   "restore CLUSTER {FILE | --from-server S FILE}",
 		Short: "Load a saved state into an unused cluster, and resume it",
 		Long: "Does the same as perdure cluster load and then perdure cluster resume. The command refuses a\n" +
-			"cluster that has been used, suspended or not: see perdure cluster load --replace.",
+			"cluster that has been used, suspended or not: see perdure cluster load --replace.\n" + fileHelp,
 		Example: "  perdure cluster restore main main.state\n" +
 			"  perdure cluster restore main main.state --map default=orders",
 	}
@@ -196,6 +197,14 @@ func runLoad(p *cli.Program, cmd *cobra.Command, o *loadOptions, do func(ctx con
 		}
 		if len(args) > 1 {
 			o.source.file = args[1]
+		}
+		if o.source.server == "" && backups.InBucket(o.source.file) {
+			f, err := PlacesOf(p, cmd, conn).state(o.source.file, true)
+			if err != nil {
+				return err
+			}
+			defer f.Close() // it was only read
+			o.source.inBucket = f
 		}
 		view := LoadedView{Cluster: args[0], Stores: []LoadedStore{}}
 		err := conn.Work(cmd.Context(), "cluster "+cmd.Name(), func(ctx context.Context, c *client.Client) error { return do(ctx, c, args[0], &view) })

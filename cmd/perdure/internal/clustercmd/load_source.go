@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"os"
 	"slices"
 
 	"github.com/perdure/perdure/client"
@@ -15,9 +16,10 @@ import (
 
 // stateSource is the file to load.
 type stateSource struct {
-	server string // the server whose state directory has the file; empty: this machine
-	file   string
-	stores []string // load only these stores; none: all
+	server   string // the server whose state directory has the file; empty: this machine
+	file     string
+	inBucket *StateFile // the open file, if it is in a bucket
+	stores   []string   // load only these stores; none: all
 }
 
 // opener returns a function that opens the file. The function can be called several times.
@@ -28,6 +30,8 @@ func (s *stateSource) opener(ctx context.Context, c *client.Client) (func() (io.
 		if err := probe(open); err != nil {
 			return nil, err
 		}
+	} else if s.inBucket != nil {
+		open = func() (io.ReadCloser, error) { return s.inBucket.open(ctx) }
 	} else {
 		open = func() (io.ReadCloser, error) { return openRegular(ctx, s.file) }
 	}
@@ -70,9 +74,9 @@ type regular struct {
 }
 
 func openRegular(ctx context.Context, name string) (io.ReadCloser, error) {
-	f, err := openState(ctx, name)
+	f, err := os.Open(name)
 	if err != nil {
-		return nil, err
+		return nil, fmt.Errorf("state file: %w", err)
 	}
 	info, err := f.Stat()
 	if err == nil && !info.Mode().IsRegular() {
@@ -81,7 +85,7 @@ func openRegular(ctx context.Context, name string) (io.ReadCloser, error) {
 	if err != nil {
 		return nil, errors.Join(err, f.Close())
 	}
-	return regular{bufio.NewReaderSize(watched{ctx, f.File}, 1<<20), f}, nil
+	return regular{bufio.NewReaderSize(watched{ctx, f}, 1<<20), f}, nil
 }
 
 // picked is a file with only the chosen stores. It is produced while it is read.

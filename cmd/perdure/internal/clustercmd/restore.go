@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"path/filepath"
 	"slices"
 	"strconv"
 	"strings"
@@ -15,7 +14,6 @@ import (
 	"github.com/perdure/perdure/client/backup"
 	"github.com/perdure/perdure/client/backup/backups"
 	"github.com/perdure/perdure/cmd/perdure/internal/cli"
-	"github.com/perdure/perdure/internal/usertext"
 )
 
 // RestoreCommand returns perdure restore.
@@ -27,7 +25,8 @@ func RestoreCommand(p *cli.Program) *cobra.Command {
 			"clusters. It resumes them when all are loaded. The command changes nothing if servers are missing,\n" +
 			"if they have another definition, or if a cluster has been used. After a failure, repeat it: it\n" +
 			"continues. Clusters that were suspended again since then stay suspended.\n\n" +
-			"DIR may be s3://BUCKET/PREFIX. If it holds a series, the command takes the newest good backup.\n" +
+			"DIR may be s3://BUCKET/PREFIX. If it holds a series, the command takes the newest good backup. If a\n" +
+			"newer one with gaps has more, it changes nothing, and shows the choices: one backup, or --newest.\n" +
 			bucketHelp + "\n\n" +
 			"The definition names servers. If yours have other names, give --map-server.\n\n" +
 			"--check proves without servers that DIR can be restored, and names the servers that it needs. It\n" +
@@ -42,6 +41,7 @@ func RestoreCommand(p *cli.Program) *cobra.Command {
 		Args: cli.OneArg("DIR"),
 	}
 	check := cmd.Flags().Bool("check", false, "only prove that DIR can be restored; needs no server")
+	newest := cmd.Flags().Bool("newest", false, "of a series, take the newest copy of each cluster, also from several backups")
 	pairs := cmd.Flags().StringArray("map-server", nil, "OLD=NEW,...: server NEW gets the services of server OLD; repeatable")
 	conn := cli.ConnectionFlags(cmd)
 	output := cli.OutputFlag(cmd)
@@ -56,15 +56,20 @@ func RestoreCommand(p *cli.Program) *cobra.Command {
 		if err != nil {
 			return err
 		}
-		place, err := backups.Open(args[0], p.Environ)
+		place, err := PlacesOf(p, cmd, conn).open(args[0])
 		if err != nil {
-			return cli.Usagef(cmd, "%w", err)
+			return err
 		}
 		defer place.Close()
-		b, dir, err := readBackup(cmd.Context(), p, place, !*check) // find damage before waiting for servers
+		b, err := chooseBackup(cmd.Context(), p, place, *newest, *output)
 		if err != nil {
 			return backupFailure(err)
 		}
+		defer b.Close()
+		if err := verifyChoice(cmd.Context(), p, place, b, !*check); err != nil { // find damage before waiting for servers
+			return backupFailure(err)
+		}
+		dir := b.Dir
 		needed, err := b.Servers(backup.WithServerMap(servers))
 		if err != nil {
 			return backupFailure(err)
@@ -80,10 +85,7 @@ func RestoreCommand(p *cli.Program) *cobra.Command {
 			kept, err = b.Restore(ctx, c, backup.WithServerMap(servers), backup.WithProgress(backupMeter(p, "checked")))
 			return err
 		}); err != nil {
-			if dir != place.String() { // the series may have a newer one by then
-				fmt.Fprintf(p.Stderr, "perdure: to repeat the command with the same backup, give %s\n", dir)
-			}
-			return RestoreFailure(err, dir, b.Manifest)
+			return choiceFailure(p, place, b, err)
 		}
 		return printBackup(p, "restored", BackupResult{Dir: dir, Manifest: b.Manifest, Left: kept}, *output)
 	}
@@ -101,41 +103,6 @@ func refuseCheckVariable(p *cli.Program, cmd *cobra.Command) error {
 		"give --check to only check the backup, or --check=false to restore it", cli.Cell(value))
 }
 
-// readBackup chooses and verifies a backup, and prints its warnings. With gaps, these include its gaps.
-func readBackup(ctx context.Context, p *cli.Program, place *backups.Place, gaps bool) (b *backup.Backup, dir string, err error) {
-	b, dir, passed, err := place.Choose(ctx)
-	if err != nil {
-		return nil, "", err
-	}
-	for _, e := range passed {
-		fmt.Fprintf(p.Stderr, "perdure: warning: the newer backup %s is not used: %s\n", e.Dir, usertext.Shown(e.Why))
-	}
-	if e := place.OtherRealm(ctx, dir); e != nil {
-		fmt.Fprintf(p.Stderr, "perdure: warning: two realms have used the place, as after an earlier restore or a rehearsal; "+
-			"to restore the other one, give %s\n", e.Dir)
-	}
-	if gaps {
-		for _, gap := range b.Manifest.Gaps() {
-			fmt.Fprintf(p.Stderr, "perdure: warning: the backup is not complete: %s\n", gap)
-		}
-		for _, c := range b.Manifest.Missing {
-			fmt.Fprintf(p.Stderr, "perdure: warning: cluster %s begins empty\n", cli.Cell(c.Name))
-		}
-	}
-	meter := p.Meter(cli.Step{What: "checking " + dir})
-	err = b.Verify(ctx)
-	meter.End()
-	if err != nil && dir != place.String() {
-		return nil, "", fmt.Errorf("%s: %w; perdure backup ls shows the other backups", dir, err)
-	} else if err != nil {
-		return nil, "", err
-	}
-	for _, note := range b.Notes() {
-		fmt.Fprintf(p.Stderr, "perdure: warning: %s\n", note)
-	}
-	return b, dir, nil
-}
-
 // printChecked prints the result of --check.
 func printChecked(p *cli.Program, dir string, m *backup.Manifest, servers []string, output cli.Format) error {
 	if output == cli.FormatJSON {
@@ -148,7 +115,18 @@ func printChecked(p *cli.Program, dir string, m *backup.Manifest, servers []stri
 	return printBackup(p, what, BackupResult{Dir: dir, Manifest: m}, output)
 }
 
-// RestoreFailure adds to the error of a failed restoration the commands that help.
+// choiceFailure is RestoreFailure for a backup that the command may have chosen.
+func choiceFailure(p *cli.Program, place *backups.Place, b *backups.Choice, err error) error {
+	if b.Mixed != nil {
+		return RestoreFailure(err, "", b.Manifest)
+	}
+	if b.Dir != place.String() { // the series may have a newer one by then
+		fmt.Fprintf(p.Stderr, "perdure: to repeat the command with the same backup, give %s\n", b.Dir)
+	}
+	return RestoreFailure(err, b.Dir, b.Manifest)
+}
+
+// RestoreFailure adds to the error of a failed restoration the commands that help. dir is empty if the files are of several backups.
 func RestoreFailure(err error, dir string, m *backup.Manifest) error {
 	var unfinished *backup.UnfinishedError
 	var refused *backup.Error
@@ -159,11 +137,11 @@ func RestoreFailure(err error, dir string, m *backup.Manifest) error {
 		err = fmt.Errorf("cluster %s: repeat the command to continue: %w", unfinished.Cluster, unfinished.Err)
 	case m.Users != nil && (errors.Is(err, client.ErrUnauthenticated) || errors.Is(err, client.ErrPermissionDenied)):
 		err = fmt.Errorf("the users of the backup are restored, and have their rights again; repeat the command with --user and one of them: %w", err)
-	case errors.As(err, &refused) && refused.Reason == backup.NotEmpty && !backups.InBucket(dir): // cluster load needs a file
+	case errors.As(err, &refused) && refused.Reason == backup.NotEmpty && dir != "":
 		for _, c := range m.Clusters {
 			if c.Name == refused.Cluster {
 				err = fmt.Errorf("%w, or delete its messages and replace them with perdure cluster suspend %[2]s and perdure cluster load %[2]s %[3]s --replace",
-					err, cli.ShellQuote(c.Name), cli.ShellQuote(filepath.Join(dir, c.File.Name)))
+					err, cli.ShellQuote(c.Name), cli.ShellQuote(strings.TrimSuffix(dir, "/")+"/"+c.File.Name))
 			}
 		}
 	}

@@ -19,7 +19,7 @@ func StateCommand(p *cli.Program) *cobra.Command {
 		Short: "Look into files of saved states, without a server",
 		Long: "A state file holds the stores of a cluster with their messages, and the state of durables and\n" +
 			"publisher sessions. show reads only the beginning of a file. verify, diff and export check the whole\n" +
-			"file before they print anything.",
+			"file before they print anything.\n" + fileHelp,
 		Example: "  perdure state show main.state\n" +
 			"  perdure state verify main.state\n" +
 			"  perdure state diff main.state main.state.backup",
@@ -38,8 +38,9 @@ func stateInspectCommand(p *cli.Program) *cobra.Command {
 		Args:    cli.OneArg("FILE"),
 	}
 	output := cli.OutputFlag(cmd)
+	places := placesFlag(p, cmd)
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
-		f, err := openState(cmd.Context(), args[0])
+		f, err := places.state(args[0], false)
 		if err != nil {
 			return err
 		}
@@ -88,8 +89,9 @@ func stateVerifyCommand(p *cli.Program) *cobra.Command {
 		Args:    cli.OneArg("FILE"),
 	}
 	output := cli.OutputFlag(cmd)
+	places := placesFlag(p, cmd)
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
-		f, err := openState(cmd.Context(), args[0])
+		f, err := places.state(args[0], false)
 		if err != nil {
 			return err
 		}
@@ -142,11 +144,12 @@ func stateExportCommand(p *cli.Program) *cobra.Command {
 	cmd.Flags().StringVar(&sel.Store, "store", "", "only messages of this store")
 	parse := SelectionFlags(cmd, &sel)
 	output := ExportFlag(cmd)
+	places := placesFlag(p, cmd)
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		if err := parse(); err != nil {
 			return err
 		}
-		f, err := openState(cmd.Context(), args[0])
+		f, err := places.state(args[0], true)
 		if err != nil {
 			return err
 		}

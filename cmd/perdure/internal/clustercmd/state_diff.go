@@ -37,6 +37,7 @@ func stateDiffCommand(p *cli.Program) *cobra.Command {
 	limit := cmd.Flags().Int("count", 50, "show at most this many differences")
 	cli.Alias(cmd, "count", "limit")
 	output := cli.OutputFlag(cmd)
+	places := placesFlag(p, cmd)
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		if *limit < 1 {
 			return cli.Usagef(cmd, "--count %d: it must be 1 or more", *limit)
@@ -47,7 +48,7 @@ func stateDiffCommand(p *cli.Program) *cobra.Command {
 		defer meter.End()
 		var both uint64 // bytes
 		for i, name := range args {
-			f, err := openState(cmd.Context(), name)
+			f, err := places.state(name, true)
 			if err != nil {
 				return err
 			}

@@ -83,37 +83,42 @@ func SelectionFlags(cmd *cobra.Command, sel *statefile.Selection) (parse func() 
 func (f *StateFile) Export(p *cli.Program, sel statefile.Selection, format ExportFormat) error {
 	meter := p.Meter(cli.Step{})
 	defer meter.End()
-	f.Show(meter, "checking")
-	if _, _, err := f.Verify(); err != nil {
+	_, each, err := f.Records(meter, sel)
+	if err != nil {
 		return err
+	}
+	return format.print(p, func(w *portable.Writer) error { return each(w.Write) })
+}
+
+// Records verifies the file. each then yields the selected messages, and reuses them.
+func (f *StateFile) Records(meter *cli.Meter, sel statefile.Selection) (_ *statefile.Manifest, each func(func(*portable.Record) error) error, _ error) {
+	f.Show(meter, "checking")
+	manifest, _, err := f.Verify()
+	if err != nil {
+		return nil, nil, err
 	}
 	f.Show(meter, "reading delays")
 	in, err := f.Start()
 	if err != nil {
-		return err
+		return nil, nil, err
 	}
 	delays, err := store.ReadSavedDelays(in)
 	if err != nil {
-		return fmt.Errorf("%s: %w", f.Name(), err)
+		return nil, nil, fmt.Errorf("%s: %w", f.Name(), err)
 	}
-	f.Show(meter, "exporting")
-	in, err = f.Start()
-	if err != nil {
-		return err
-	}
-	return export(p, in, delays, sel, format)
-}
-
-// export prints the selected messages of a verified state file.
-func export(p *cli.Program, in io.Reader, delays *store.SavedDelays, sel statefile.Selection, f ExportFormat) error {
-	return f.print(p, func(w *portable.Writer) error {
+	return manifest, func(yield func(*portable.Record) error) error {
+		f.Show(meter, "exporting")
+		in, err := f.Start()
+		if err != nil {
+			return err
+		}
 		return statefile.Export(in, sel, func(m *statefile.Message) error {
-			return w.Write(&portable.Record{
+			return yield(&portable.Record{
 				Store: m.Store, Durables: m.Durables, ID: m.ID, Stamp: time.Unix(0, m.Stamp), Count: uint64(m.Ended), Message: &m.Message,
 				Postponed: delays.Postponed(m),
 			})
 		})
-	})
+	}, nil
 }
 
 // print prints the records that fill writes.

@@ -26,38 +26,66 @@ func (w watched) Read(b []byte) (int, error) {
 
 // StateFile is an open state file, which can be read several times.
 type StateFile struct {
-	ctx context.Context
-	*os.File
-	meter *cli.Meter // nil if the caller shows no progress
+	ctx     context.Context
+	name    string
+	size    uint64
+	open    func(context.Context) (io.ReadCloser, error) // at the first byte
+	release func() error
+	reading io.Closer  // what Start has opened last, or nil
+	meter   *cli.Meter // nil if the caller shows no progress
 }
 
 // ReadState returns the state file in an open file. Reading it fails after ctx has ended.
-func ReadState(ctx context.Context, f *os.File) *StateFile { return &StateFile{ctx: ctx, File: f} }
+func ReadState(ctx context.Context, f *os.File) *StateFile {
+	s := &StateFile{ctx: ctx, name: f.Name(), release: f.Close, open: func(context.Context) (io.ReadCloser, error) {
+		if _, err := f.Seek(0, io.SeekStart); err != nil {
+			return nil, fmt.Errorf("it is read twice, and must be a file: %w", err)
+		}
+		return io.NopCloser(f), nil
+	}}
+	if info, err := f.Stat(); err == nil {
+		s.size = uint64(info.Size())
+	}
+	return s
+}
+
+// Name returns the path or the address.
+func (f *StateFile) Name() string { return f.name }
+
+// Until replaces the context of further reads, and returns f.
+func (f *StateFile) Until(ctx context.Context) *StateFile {
+	f.ctx = ctx
+	return f
+}
+
+// Close closes the file.
+func (f *StateFile) Close() error {
+	f.endReading()
+	return f.release()
+}
+
+func (f *StateFile) endReading() {
+	if f.reading != nil {
+		_ = f.reading.Close() // it was only read
+		f.reading = nil
+	}
+}
 
 // Show makes a meter show how much of the file is read from now on, as the work what.
 func (f *StateFile) Show(m *cli.Meter, what string) {
-	step := cli.Step{What: what}
-	if info, err := f.Stat(); err == nil {
-		step.Total = uint64(info.Size())
-	}
 	f.meter = m
-	m.Update(func(s *cli.Step) { *s = step })
+	m.Update(func(s *cli.Step) { *s = cli.Step{What: what, Total: f.size} })
 }
 
-func openState(ctx context.Context, name string) (*StateFile, error) {
-	f, err := os.Open(name)
+// Start returns a reader that begins at the first byte. The previous one ends.
+func (f *StateFile) Start() (io.Reader, error) {
+	f.endReading()
+	in, err := f.open(f.ctx)
 	if err != nil {
 		return nil, fmt.Errorf("state file: %w", err)
 	}
-	return ReadState(ctx, f), nil
-}
-
-// Start returns a reader that begins at the first byte.
-func (f *StateFile) Start() (io.Reader, error) {
-	if _, err := f.Seek(0, io.SeekStart); err != nil {
-		return nil, fmt.Errorf("state file: it is read twice, and must be a file: %w", err)
-	}
-	return f.meter.Reader(bufio.NewReaderSize(watched{f.ctx, f.File}, 1<<20)), nil
+	f.reading = in
+	return f.meter.Reader(bufio.NewReaderSize(watched{f.ctx, in}, 1<<20)), nil
 }
 
 // Verify reads and checks the whole file.

@@ -31,7 +31,8 @@ func DurableCommand(p *cli.Program) *cobra.Command {
 			"  perdure durable purge default d",
 	})
 	cmd.AddCommand(durableListCommand(p), durableShowCommand(p), durableCreateCommand(p), durableChangeCommand(p), durableDeleteCommand(p),
-		durablePurgeCommand(p), durableBrowseCommand(p), durableRewindCommand(p), durablePauseCommand(p, true), durablePauseCommand(p, false))
+		durablePurgeCommand(p), durableBrowseCommand(p), durableRewindCommand(p), durablePauseCommand(p, true), durablePauseCommand(p, false),
+		durableRestoreCommand(p))
 	return cmd
 }
 

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"strings"
 
 	"github.com/spf13/cobra"
 
@@ -96,5 +97,9 @@ func exportStore(ctx context.Context, p *cli.Program, c *client.Client, cluster 
 	if err != nil {
 		return err
 	}
-	return clustercmd.ReadState(ctx, temp).Export(p, sel, f)
+	err = clustercmd.ReadState(ctx, temp).Export(p, sel, f)
+	if lack, ok := strings.CutPrefix(fmt.Sprint(err), "statefile: the file has "); ok { // the user has named no file
+		return &reworded{fmt.Sprintf("store %s has %s; perdure durable ls lists its durables", cli.Cell(sel.Store), strings.TrimSuffix(lack, " there")), err}
+	}
+	return err
 }

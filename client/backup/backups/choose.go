@@ -1,0 +1,152 @@
+package backups
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/perdure/perdure/client/backup"
+)
+
+// A restore uses its servers up, so a wrong choice is hard to correct. Choose therefore never passes over newer data.
+//
+// For example, a small cluster is down for a day, and each backup of that day has a gap. The last good backup lacks a day
+// of all other clusters, and the newest one lacks the small cluster. Only the operator can say which matters, or take the newest
+// copy of each cluster.
+
+// Choice is what a restore reads.
+type Choice struct {
+	*backup.Backup
+	Dir    string   // the path or address of the backup; if Mixed, of the one that gives the definition
+	Passed []*Entry // the newer backups that are finished
+	// Mixed has the origin of each cluster, if several backups give them.
+	Mixed []Copy
+
+	files *spool
+}
+
+// Copy is the state of a cluster in a backup.
+type Copy struct {
+	backup.Cluster
+	In *Entry
+}
+
+// Whole reports whether the file of the copy has its size.
+func (c Copy) Whole() bool { return c.In.has(c.File) }
+
+// behind reports whether a copy has nothing that the copy in an older backup lacks. A service without a leader may lag.
+func (c Copy) behind(older Copy) bool {
+	_, _, realm := parseName(c.In.Name)
+	_, _, olderRealm := parseName(older.In.Name)
+	return c.Service != "" && realm == olderRealm && c.In.Promotion() == older.In.Promotion() && c.Applied <= older.Applied
+}
+
+// Copies returns the clusters that the manifest of the backup lists.
+func (e *Entry) Copies() (copies []Copy) {
+	if e.manifest == nil {
+		return nil
+	}
+	for _, c := range e.manifest.Clusters {
+		copies = append(copies, Copy{c, e})
+	}
+	return copies
+}
+
+// Missing returns the clusters that the backup omits.
+func (e *Entry) Missing() []backup.Missing {
+	if e.manifest == nil {
+		return nil
+	}
+	return e.manifest.Missing
+}
+
+// adds reports whether a backup may have anything that an older one lacks.
+func (e *Entry) adds(older *Entry) bool {
+	if e.manifest == nil || e.manifest.File.SHA256 != older.manifest.File.SHA256 {
+		return true
+	}
+	had := older.Copies()
+	return slices.ContainsFunc(e.Copies(), func(c Copy) bool {
+		return !slices.ContainsFunc(had, func(o Copy) bool { return o.Name == c.Name && (o.StateHash == c.StateHash || c.behind(o)) })
+	})
+}
+
+// UndecidedError means that the best backup of a series lacks data that a newer one has.
+type UndecidedError struct {
+	// Backups has the newest backup, those with the newest copy of a cluster, and at the end the best one.
+	Backups []*Entry
+}
+
+// Error implements error.
+func (e *UndecidedError) Error() string {
+	return "the newest backup is not complete, and the older ones may lack its messages"
+}
+
+// finished returns the finished backups of the series, from the newest one to the newest good one.
+func (p *Place) finished(ctx context.Context) ([]*Entry, error) {
+	if single, err := p.itself(ctx); single != nil || err != nil {
+		return nil, err
+	}
+	names, err := p.names(ctx)
+	if err != nil {
+		return nil, err
+	}
+	list, err := p.entries(ctx, names, func(e *Entry) bool { return e.State == Good || e.unread != nil })
+	if n := len(list); n > 0 && list[n-1].unread != nil { // it may be the newest good one
+		return nil, list[n-1].unread
+	}
+	return slices.DeleteFunc(list, func(e *Entry) bool { return e.State == Unfinished }), err
+}
+
+// Choose returns the backup to restore. That is the place itself, if it is a single backup. Otherwise it is the newest good one
+// of the series or, without any, the newest one with gaps. If a newer one has more, the error is an [*UndecidedError].
+func (p *Place) Choose(ctx context.Context) (*Choice, error) {
+	list, err := p.finished(ctx)
+	if err != nil {
+		return nil, err
+	}
+	return p.chooseAmong(ctx, list)
+}
+
+func (p *Place) chooseAmong(ctx context.Context, list []*Entry) (*Choice, error) {
+	for _, state := range []State{Good, Gaps, Damaged} { // Verify explains the damage
+		i := slices.IndexFunc(list, func(e *Entry) bool { return e.State == state })
+		if i < 0 {
+			continue
+		}
+		if !slices.ContainsFunc(list[:i], func(e *Entry) bool { return e.adds(list[i]) }) {
+			return p.read(ctx, list[i].folder, &Choice{Passed: list[:i]})
+		}
+		shown := map[*Entry]bool{list[0]: true, list[i]: true}
+		for _, c := range newestCopies(list) {
+			shown[c.In] = true
+		}
+		return nil, &UndecidedError{slices.DeleteFunc(list[:i+1], func(e *Entry) bool { return !shown[e] })}
+	}
+	choice, err := p.read(ctx, p.in, &Choice{})
+	if !errors.Is(err, backup.NoBackup) {
+		return choice, err
+	}
+	switch all, _ := p.List(ctx); { // it only improves the advice
+	case len(all) > 0 && all[0].Name == ".":
+	case len(all) > 0 && all[0].State != Unfinished:
+		err = &backup.Error{Reason: backup.NoBackup, Message: fmt.Sprintf("%s holds backups with names of their own; give one that perdure backup ls shows", p)}
+	case p.bucket() != nil:
+		err = &backup.Error{Reason: backup.NoBackup, Message: fmt.Sprintf("%s holds no finished backup; check its name; "+
+			"if the backups were deleted from a bucket with versions, remove their delete markers", p)}
+	}
+	return nil, err
+}
+
+// read completes a choice with the backup in a folder.
+func (p *Place) read(ctx context.Context, folder backup.Folder, c *Choice) (_ *Choice, err error) {
+	c.Dir, c.files = folder.String(), &spool{Folder: folder}
+	if p.bucket() != nil {
+		folder = c.files
+	}
+	if c.Backup, err = backup.ReadIn(ctx, folder); err != nil {
+		return nil, err
+	}
+	return c, nil
+}

@@ -1,0 +1,55 @@
+package clustercmd
+
+import (
+	"fmt"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/perdure/perdure/client/backup/backups"
+	"github.com/perdure/perdure/cmd/perdure/internal/cli"
+	"github.com/perdure/perdure/internal/usertext"
+)
+
+// Places opens the directories, buckets and state files that a command names.
+type Places struct {
+	p        *cli.Program
+	cmd      *cobra.Command
+	patience func() time.Duration
+}
+
+// PlacesOf is for a command that connects to servers. Its --timeout also limits the wait for a bucket.
+func PlacesOf(p *cli.Program, cmd *cobra.Command, conn *cli.Connection) Places {
+	return Places{p, cmd, func() time.Duration { return conn.Patience(backups.Patience) }}
+}
+
+// placesFlag declares --timeout for a command that needs no server.
+func placesFlag(p *cli.Program, cmd *cobra.Command) Places {
+	timeout := cmd.Flags().Duration("timeout", backups.Patience, "how long to wait for a bucket that makes no progress")
+	return Places{p, cmd, func() time.Duration { return *timeout }}
+}
+
+// open returns a place that says what it waits for. The caller closes it.
+func (s Places) open(name string) (*backups.Place, error) {
+	patience := s.patience()
+	if patience <= 0 && backups.InBucket(name) {
+		return nil, cli.Usagef(s.cmd, "--timeout %v: it must be positive", patience)
+	}
+	place, err := backups.Open(name, s.p.Environ)
+	if err != nil {
+		return nil, cli.Usagef(s.cmd, "%w", err)
+	}
+	place.SetPatience(patience, func(cause error) {
+		if output := s.cmd.Flags().Lookup("output"); output == nil || output.Value.String() != "json" || s.cmd.Name() == "export" {
+			fmt.Fprintf(s.p.Stderr, "perdure: waiting for the bucket, for %v at most (--timeout): %s\n", patience, usertext.Shown(cause.Error()))
+		}
+	})
+	return place, nil
+}
+
+// warnOfDownloads explains an error with which a download is not kept.
+func warnOfDownloads(p *cli.Program, err error) {
+	if err != nil {
+		fmt.Fprintf(p.Stderr, "perdure: warning: each state is downloaded several times, unless TMPDIR names a directory with room: %v\n", err)
+	}
+}
