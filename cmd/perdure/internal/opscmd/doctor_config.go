@@ -52,13 +52,16 @@ func (r *report) examineConfig(ctx context.Context, file string, environ []strin
 	}
 	if config.BackupTo != "" {
 		r.backupPlace(ctx, &config, environ)
+		if !m.GetBacksUp() {
+			r.add("production", note, config.Name, backupAdvice, "backup_to is on the server's own disk, so the backups do not outlive it")
+		}
 	}
 	r.machine(m, time.Now())
 	r.otherwise("config", "%s is valid, and its addresses are free", file)
 	r.otherwise("security", "all listeners use TLS")
 }
 
-// backupPlace checks that the place of the scheduled backups can be read. It writes nothing.
+// backupPlace checks that the place of the scheduled backups can be read, and that a directory can be written.
 func (r *report) backupPlace(ctx context.Context, config *server.Config, environ []string) {
 	place, err := backups.Open(config.BackupTo, environ)
 	if err != nil {
@@ -67,10 +70,28 @@ func (r *report) backupPlace(ctx context.Context, config *server.Config, environ
 		return
 	}
 	defer place.Close()
-	if _, err = place.Recent(ctx); errors.Is(err, fs.ErrNotExist) && !backups.InBucket(config.BackupTo) {
-		_, err = os.Stat(filepath.Dir(config.BackupTo)) // the server makes the directory itself
+	place.SetPatience(5*time.Second, nil)
+	_, err = place.Recent(ctx)
+	switch {
+	case backups.InBucket(config.BackupTo):
+	case errors.Is(err, fs.ErrNotExist):
+		err = takesFiles(filepath.Dir(config.BackupTo)) // the server makes the directory itself
+	case err == nil:
+		err = takesFiles(config.BackupTo)
 	}
 	if err != nil {
 		r.add("config", warning, config.Name, "correct backup_to or the place; until then, each scheduled backup fails", "backup_to: %v", err)
 	}
+}
+
+// takesFiles returns an error unless this user can create a file in a directory.
+func takesFiles(dir string) error {
+	if _, err := os.Stat(dir); err != nil {
+		return err
+	}
+	f, err := os.CreateTemp(dir, ".doctor-*")
+	if err != nil {
+		return err
+	}
+	return errors.Join(f.Close(), os.Remove(f.Name()))
 }

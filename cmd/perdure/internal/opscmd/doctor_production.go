@@ -15,13 +15,20 @@ import (
 // namesShown limits the names in a finding, because a realm may have thousands of stores.
 const namesShown = 3
 
+const backupAdvice = "give the servers backup_to with a bucket or another machine's file system, or run perdure backup regularly on another machine"
+
+// backsUp reports whether a server backs up the whole realm. The key backup of a cluster does not count: its files stay on the servers.
+func (e *examination) backsUp() bool {
+	return slices.ContainsFunc(e.servers, func(d client.Diagnosis) bool { return d.Report.GetBacksUp() })
+}
+
 // production is the checklist for production. Each item may be a choice, so it is only a note. The check
-// security says where TLS is missing. backsUp says that a server backs up the whole realm.
+// security says where TLS is missing. backsUp says that a server backs up the whole realm, away from its own disk.
 func (r *report) production(definition *realm.Realm, s *client.Status, backsUp bool) {
 	var unlimited, endless, unsaved []string
 	stores, virtual := map[string]*realm.Store{}, definition.VirtualStores()
 	for _, c := range definition.Clusters {
-		if c.Backup.Every == 0 && !backsUp {
+		if !backsUp {
 			unsaved = append(unsaved, c.Name)
 		}
 		for i, store := range c.Stores {
@@ -45,7 +52,7 @@ func (r *report) production(definition *realm.Realm, s *client.Status, backsUp b
 		"set max_deliveries and dead_letter, for durables that subscribers create in a template or as their own rules", append(endless, created...))
 	r.lacking("durable", "no subscriber, so messages pile up", "start the subscribers, or delete durables that nobody needs", unread)
 	r.virtualHosts(definition.VirtualHosts, s)
-	r.lacking("cluster", "no scheduled backups", "give the servers backup_to, or run perdure backup regularly", unsaved)
+	r.lacking("cluster", "no scheduled backups that outlive the servers", backupAdvice, unsaved)
 	r.otherwise("production", "stores have limits, durables have max_deliveries and subscribers, and backups are scheduled")
 }
 

@@ -38,7 +38,7 @@ func (r *report) judge(e *examination, version string, now time.Time) {
 	r.quorums(e.status)
 	r.warnings(e.status)
 	if e.realm != nil {
-		r.production(e.realm, e.status, slices.ContainsFunc(answered, func(d client.Diagnosis) bool { return d.Report.GetBacksUp() }))
+		r.production(e.realm, e.status, e.backsUp())
 		r.sites(e)
 	}
 	if len(answered) == 0 {

@@ -32,8 +32,8 @@ func (r *report) sites(e *examination) {
 		}
 	}
 	for _, c := range e.realm.Clusters {
-		if len(c.Sites) > 0 && c.Backup.Every == 0 {
-			r.add("sites", note, "", "set backup: {every: 1h}, or run perdure backup regularly", "the standby site of cluster %s is not a backup: deletions reach it too", c.Name)
+		if len(c.Sites) > 0 && !e.backsUp() {
+			r.add("sites", note, "", backupAdvice, "the standby site of cluster %s is not a backup: deletions reach it too", c.Name)
 		}
 	}
 	given := func(s client.ServerStatus) bool { return slices.Contains(e.given, s.Client) }

@@ -119,7 +119,7 @@ const nowhere = "127.0.0.1:0"
 // admit starts three healthy servers that change has made ill, and returns the address of the first.
 func admit(t *testing.T, change func(*ward)) string {
 	w := &ward{cluster: &perdurepb.ClusterStatus{Name: "main", Durability: perdurepb.Durability_DURABILITY_SYNC}}
-	w.defines = "backup: {every: 1h}, stores: [{name: s, byte_limit: 1GiB}]"
+	w.defines = "stores: [{name: s, byte_limit: 1GiB}]"
 	var listeners []net.Listener
 	for i := range w.s {
 		name := fmt.Sprint("s", i+1)
@@ -128,6 +128,7 @@ func admit(t *testing.T, change func(*ward)) string {
 		w.cluster.Services = append(w.cluster.Services, &perdurepb.ServiceStatus{Name: "of-" + name, Server: name, State: "follower"})
 		w.s[i] = &patient{realm: w, report: &perdurepb.DiagnoseResponse{
 			Server: name, Version: cli.ReadVersion().Version, Data: "/data", Fsyncs: []uint64{1e6, 9e9, 2e6}, DiskBytes: 1 << 40, DiskFreeBytes: 11 << 30, OpenFiles: 4096,
+			BacksUp:      true,
 			Listeners:    []*perdurepb.DiagnosedListener{{Name: "client", Address: "127.0.0.1:1", Advertised: "127.0.0.1:1"}},
 			Certificates: []*perdurepb.DiagnosedCertificate{{File: "a.crt", Expires: time.Now().AddDate(0, 0, 32).Unix()}},
 			Peers:        []*perdurepb.DiagnosedPeer{{Name: fmt.Sprint("s", (i+1)%3+1), Address: "there", Outgoing: true}},
@@ -228,7 +229,7 @@ clusters:
 		"5 stores have no limit, and can fill the disk: a, b, c and 2 more",
 		"2 durables have no max_deliveries, so a message that always fails is delivered for ever: s/any, s/made",
 		"1 durable has no subscriber, so messages pile up: s/five",
-		"1 cluster has no scheduled backups: main",
+		"2 clusters have no scheduled backups that outlive the servers: main, saved",
 	}; !slices.Equal(got, want) || r.finish() != 0 {
 		t.Errorf("want only the notes %q:\n%s", want, r.text(0))
 	}
@@ -303,6 +304,8 @@ func TestDoctorChecksAConfiguration(t *testing.T) {
 		"quorum note : the realm has 1 core":    strings.Replace(good, ",s2=127.0.0.1:2,s3=127.0.0.1:3", "", 1),
 		"config error s1: backup_to: s3://pail": good + "backup_to: s3://pail\r\n",
 		"config warning s1: backup_to: stat":    good + "backup_to: " + dir + "/no/backups\r\n",
+		"config warning s1: backup_to: ":        good + "backup_to: /proc/self\r\n",
+		"production note s1: backup_to is on":   good + "backup_to: " + dir + "/backups\r\n",
 		"config ok : " + file:                   good + "backup_to: " + dir + "/backups\r\n",
 		"fsync error s1: cannot write to":       strings.Replace(good, "data\r", "no/data\r", 1),
 		"certificates error s1: tls: ":          good + "tls_cert: " + file + "\r\ntls_key: " + file + "\r\n",

@@ -15,12 +15,12 @@ import (
 // firstDefinition is what realm init writes. It stays valid if the user removes the signs # before its keys.
 const firstDefinition = `# A realm definition. "perdure realm apply" replaces the whole definition of the servers by it.
 # For production, use the keys that are comments here; "perdure doctor" says what is missing.
+# Backups are a setting of the servers: give each --backup-to s3://BUCKET/PREFIX.
 
 realm: shop
 clusters:
   # Without the key "services", a new cluster gets one on each core server.
   - name: main
-    # backup: {every: 1h}
     stores:
       # A store keeps each message until all its durables have acknowledged it.
       - name: orders
