@@ -23,6 +23,7 @@ type claim struct {
 // claims has all blocks but the commands and the Go code that TestPages runs. The first row that selects a block holds.
 var claims = []claim{
 	{page: "docs/backup.md", lang: "text", begins: "backup_to:", use: (*reader).scheduleBackups},
+	{page: "docs/backup.md", lang: "json", use: (*reader).parseForBucket},
 	{page: "docs/backup.md", lang: "yaml", begins: "clusters:", use: (*reader).validateClusters},
 	{page: "docs/cli.md", lang: "yaml", begins: "current:", use: (*reader).editContexts},
 	{page: "docs/http.md", lang: "text", begins: "/v1/", use: (*reader).getKeys},

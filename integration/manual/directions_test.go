@@ -42,6 +42,10 @@ var directions = map[string]map[string]direction{
 		"perdure restore /backups/2026-11-22": {before: (*reader).replaceServers},
 		"perdure restore /backups/2026-11-22 --map-server s1=n1 --map-server s2=n2 --map-server s3=n3": {before: (*reader).renameServers},
 
+		"perdure durable restore flights audit /backups/2026-11-22": {
+			before: func(r *reader) { r.run("perdure durable purge flights audit --yes") }, prints: "restored",
+		},
+
 		"perdure cluster restore main --from-server s1 " + scheduled: {before: (*reader).findScheduledBackup},
 		"perdure cluster restore main main.state":                    {before: (*reader).replaceRealm},
 	},
