@@ -16,6 +16,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/minio/minio-go/v7"
+
 	"github.com/perdure/perdure/client"
 	"github.com/perdure/perdure/client/backup/backups"
 	"github.com/perdure/perdure/integration/harness"
@@ -32,7 +34,7 @@ func TestBuckets(t *testing.T) {
 	for _, test := range []struct {
 		name string
 		run  func(*rig)
-	}{{"errors", errorsNameTheCause}, {"role", credentialsOfARole}, {"broken", brokenUploads}, {"disaster", disaster}, {"memory", memory}} {
+	}{{"errors", errorsNameTheCause}, {"role", credentialsOfARole}, {"broken", brokenUploads}, {"disaster", disaster}, {"locked", locked}, {"memory", memory}} {
 		t.Run(test.name, func(t *testing.T) { test.run(newRig(t, perdure, weed)) })
 	}
 }
@@ -146,6 +148,18 @@ func oneThing(r *rig, f *harness.Fleet) {
 	r.run(0, "restored 2,000 messages", "durable", "restore", "main", harness.Standard, r.place, connect)
 	r.run(0, "", "cluster", "suspend", "main", connect)
 	r.run(0, "2,000 messages", "cluster", "load", "main", state, "--replace", connect)
+}
+
+// locked uses a bucket with versions, which nobody may delete for a day.
+func locked(r *rig) {
+	check(r.T, r.direct.MakeBucket(r.Context(), "locked", minio.MakeBucketOptions{ObjectLocking: true}))
+	check(r.T, r.direct.SetObjectLockConfig(r.Context(), "locked", new(minio.Compliance), new(uint(1)), new(minio.Days)))
+	r.place = "s3://locked/perdure"
+	servers := r.filled(20).Connect()
+	for range 2 {
+		r.run(0, "backed up", "backup", r.place, "--keep-last", "1", "--connect", servers)
+	}
+	r.run(0, r.place+"/000002-", "restore", r.place, "--connect", r.servers(1).Connect())
 }
 
 // disaster lets servers make backups through kills and an outage, and then loses all of them.

@@ -191,6 +191,9 @@ func (r *rig) awaitGood(limit time.Duration) {
 func (r *rig) uploads() int {
 	r.Helper()
 	found, err := r.direct.ListMultipartUploads(r.Context(), bucketName, r.prefix, "", "", "", 1000)
+	if len(found.CommonPrefixes) > 0 { // rclone splits names at an empty delimiter
+		found, err = r.direct.ListMultipartUploads(r.Context(), bucketName, r.prefix, "", "", "|", 1000)
+	}
 	if minio.ToErrorResponse(err).Code == minio.NoSuchUpload { // from rclone
 		return 0
 	}

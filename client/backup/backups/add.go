@@ -19,6 +19,9 @@ import (
 // cleanPatience bounds the removal of a backup that has failed. The next good backup removes what remains.
 const cleanPatience = 3 * time.Second
 
+// tidiedBack is over how many good backups a writer that keeps all looks for unfinished ones. With one an hour, it outlasts mayRun.
+const tidiedBack = 30
+
 // Added is a backup that [Place.Add] has finished.
 type Added struct {
 	Dir      string
@@ -204,7 +207,14 @@ func (p *Place) prune(ctx context.Context, added *Added, own, realmID string, ke
 		return err
 	}
 	older := func(name string) bool { return inSeries(name) && compareNames(name, own) < 0 }
-	list, err := p.entries(ctx, slices.DeleteFunc(names, func(name string) bool { return name != own && !older(name) }), nil)
+	// A series that keeps all may be very long. The writers of the recent backups have tidied the earlier ones.
+	good := 0
+	list, err := p.entries(ctx, slices.DeleteFunc(names, func(name string) bool { return name != own && !older(name) }), func(e *Entry) bool {
+		if e.State == Good {
+			good++
+		}
+		return keep == 0 && good == tidiedBack
+	})
 	if err != nil {
 		return err
 	} else if len(list) > 0 && list[0].Name == own && list[0].unread != nil {

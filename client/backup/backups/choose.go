@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"reflect"
 	"slices"
 
 	"github.com/perdure/perdure/client/backup"
@@ -35,13 +36,6 @@ type Copy struct {
 // Whole reports whether the file of the copy has its size.
 func (c Copy) Whole() bool { return c.In.has(c.File) }
 
-// behind reports whether a copy has nothing that the copy in an older backup lacks. A service without a leader may lag.
-func (c Copy) behind(older Copy) bool {
-	_, _, realm := parseName(c.In.Name)
-	_, _, olderRealm := parseName(older.In.Name)
-	return c.Service != "" && realm == olderRealm && c.In.Promotion() == older.In.Promotion() && c.Applied <= older.Applied
-}
-
 // Copies returns the clusters that the manifest of the backup lists.
 func (e *Entry) Copies() (copies []Copy) {
 	if e.manifest == nil {
@@ -61,20 +55,20 @@ func (e *Entry) Missing() []backup.Missing {
 	return e.manifest.Missing
 }
 
-// adds reports whether a backup may have anything that an older one lacks.
+// adds reports whether a backup may have anything that an older one lacks. Log entries cannot tell that: a cluster may begin a new log.
 func (e *Entry) adds(older *Entry) bool {
-	if e.manifest == nil || e.manifest.File.SHA256 != older.manifest.File.SHA256 {
+	if e.manifest == nil || e.manifest.File.SHA256 != older.manifest.File.SHA256 || !reflect.DeepEqual(e.manifest.Users, older.manifest.Users) {
 		return true
 	}
 	had := older.Copies()
 	return slices.ContainsFunc(e.Copies(), func(c Copy) bool {
-		return !slices.ContainsFunc(had, func(o Copy) bool { return o.Name == c.Name && (o.StateHash == c.StateHash || c.behind(o)) })
+		return !slices.ContainsFunc(had, func(o Copy) bool { return o.Name == c.Name && o.StateHash == c.StateHash })
 	})
 }
 
-// UndecidedError means that the best backup of a series lacks data that a newer one has.
+// UndecidedError means that the best backup of a series lacks data that another one has.
 type UndecidedError struct {
-	// Backups has the newest backup, those with the newest copy of a cluster, and at the end the best one.
+	// Backups has the newest backup, those with the newest copy of a cluster, and the best one.
 	Backups []*Entry
 }
 
@@ -115,14 +109,16 @@ func (p *Place) chooseAmong(ctx context.Context, list []*Entry) (*Choice, error)
 		if i < 0 {
 			continue
 		}
-		if !slices.ContainsFunc(list[:i], func(e *Entry) bool { return e.adds(list[i]) }) {
+		newest := newestCopies(list)
+		elsewhere := slices.ContainsFunc(list[i].Missing(), func(c backup.Missing) bool { return newest[c.Name].In != nil })
+		if !elsewhere && !slices.ContainsFunc(list[:i], func(e *Entry) bool { return e.adds(list[i]) }) {
 			return p.read(ctx, list[i].folder, &Choice{Passed: list[:i]})
 		}
 		shown := map[*Entry]bool{list[0]: true, list[i]: true}
-		for _, c := range newestCopies(list) {
+		for _, c := range newest {
 			shown[c.In] = true
 		}
-		return nil, &UndecidedError{slices.DeleteFunc(list[:i+1], func(e *Entry) bool { return !shown[e] })}
+		return nil, &UndecidedError{slices.DeleteFunc(list, func(e *Entry) bool { return !shown[e] })}
 	}
 	choice, err := p.read(ctx, p.in, &Choice{})
 	if !errors.Is(err, backup.NoBackup) {

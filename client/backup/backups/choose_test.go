@@ -45,15 +45,16 @@ func TestNewerMessagesAreNotPassedOver(t *testing.T) {
 	})
 }
 
-func TestServiceWithoutALeaderMayLag(t *testing.T) {
-	entry := func(c backup.Cluster) *Entry {
-		return &Entry{manifest: &backup.Manifest{Clusters: []backup.Cluster{c}}, files: map[string]int64{"": 0}}
+func TestChoiceAmongGaps(t *testing.T) {
+	entry := func(state State, c backup.Cluster, missing ...backup.Missing) *Entry {
+		return &Entry{State: state, manifest: &backup.Manifest{Clusters: []backup.Cluster{c}, Missing: missing}, files: map[string]int64{"": 0}}
 	}
-	older := entry(backup.Cluster{Applied: 5, StateHash: "old"})
-	for c, adds := range map[backup.Cluster]bool{{Service: "x", Applied: 4}: false, {Service: "x", Applied: 6}: true, {Applied: 4}: true} {
-		newer := entry(c)
-		if taken := newestCopies([]*Entry{newer, older})[""].In == newer; taken != adds || newer.adds(older) != adds {
-			t.Errorf("%+v is taken: %v", c, taken)
+	for name, list := range map[string][]*Entry{
+		"a new log":      {entry(Gaps, backup.Cluster{Service: "x", Applied: 4}), entry(Good, backup.Cluster{Applied: 900, StateHash: "old"})},
+		"no good backup": {entry(Gaps, backup.Cluster{Name: "a"}, backup.Missing{Name: "b"}), entry(Gaps, backup.Cluster{Name: "b"})},
+	} {
+		if _, err := new(Place).chooseAmong(t.Context(), list); !errors.As(err, new(*UndecidedError)) {
+			t.Errorf("%s: %v", name, err)
 		}
 	}
 }

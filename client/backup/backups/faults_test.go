@@ -19,7 +19,7 @@ import (
 	"github.com/perdure/perdure/message"
 )
 
-const shop = "{realm: r, clusters: [{name: a, services: [{name: a-1, server: s1}], stores: [{name: a, endpoint: true, durables: [{name: d, type: standard}]}]}]}"
+const shop = "{realm: r, clusters: [{name: a, services: [{name: a-1, server: s1}], stores: [{name: a, endpoint: true, durables: [{name: d, type: shared}]}]}]}"
 
 // drill is a realm with a bucket.
 type drill struct {

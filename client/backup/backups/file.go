@@ -49,6 +49,9 @@ func (c *Choice) File(of backup.Cluster) *File {
 // String returns the path or the address.
 func (f *File) String() string { return f.in.String() + "/" + f.name }
 
+// Dir returns the path or the address of its folder.
+func (f *File) Dir() string { return f.in.String() }
+
 // Open reads the file from its first byte.
 func (f *File) Open(ctx context.Context) (io.ReadCloser, error) { return f.in.Open(ctx, f.name) }
 

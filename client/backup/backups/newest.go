@@ -16,7 +16,7 @@ func newestCopies(list []*Entry) map[string]Copy {
 	newest := map[string]Copy{}
 	for _, e := range list {
 		for _, c := range e.Copies() {
-			if newer, found := newest[c.Name]; c.Whole() && (!found || newer.behind(c)) {
+			if _, found := newest[c.Name]; !found && c.Whole() {
 				newest[c.Name] = c
 			}
 		}

@@ -94,6 +94,9 @@ func (p *Prefix) Tidy(ctx context.Context, chosen func(folder string) bool) erro
 		var page minio.ListMultipartUploadsResult
 		if err := p.do(ctx, listUploads, "", func(ctx context.Context) (err error) {
 			page, err = p.core.ListMultipartUploads(ctx, p.bucket, p.prefix, key, id, "", 1000)
+			if len(page.CommonPrefixes) > 0 { // rclone splits names at an empty delimiter, so it gets one that no backup has
+				page, err = p.core.ListMultipartUploads(ctx, p.bucket, p.prefix, key, id, "|", 1000)
+			}
 			return unlessNoUpload(err) // rclone answers so while it has none
 		}); err != nil {
 			return err

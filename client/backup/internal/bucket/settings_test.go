@@ -39,7 +39,7 @@ func TestWhereRequestsGo(t *testing.T) {
 }
 
 func TestSizeOfParts(t *testing.T) {
-	for gib, mib := range map[uint64]int{0: 16, 5: 16, 20: 26, 50: 64, 100: 64, 600: 77, 781: 80, 782: 0} {
+	for gib, mib := range map[uint64]int{0: 16, 5: 16, 20: 26, 50: 64, 100: 64, 600: 77, 750: 80, 751: 0} {
 		p := &Prefix{store: &store{LeastPart: leastPart}}
 		if err := p.Expect(gib << 30); (err != nil) != (mib == 0) || err == nil && max(p.partSize, leastPart) != mib<<20 {
 			t.Errorf("%d GiB get parts of %d MiB: %v", gib, p.partSize>>20, err)

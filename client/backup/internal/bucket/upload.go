@@ -21,6 +21,8 @@ const (
 	fewParts, mostParts = 1000, 10_000
 	// A part is in memory. It grows to amplePart to stay within fewParts, and to largestPart to stay within mostParts.
 	leastPart, amplePart, largestPart = 16 << 20, 64 << 20, 80 << 20
+	// mostBytes is the most that a file has of messages. It leaves 4 % of the largest upload for all else.
+	mostBytes = 750 << 30
 	// smallFile is the size up to which a file does not get the memory of a whole part.
 	smallFile = 1 << 20
 
@@ -30,9 +32,9 @@ const (
 
 // Expect chooses the size of the parts for files with up to so many bytes of messages. It refuses a size that cannot fit.
 func (p *Prefix) Expect(size uint64) error {
-	if size > mostParts*largestPart {
+	if size > mostBytes {
 		return fmt.Errorf("it has %d GiB, and a file in a bucket holds at most %d GiB; back up to a directory, or move stores to another cluster",
-			size>>30, mostParts*largestPart>>30)
+			size>>30, mostBytes>>30)
 	}
 	size += size / 4 // the file has more than messages, and the stores may grow
 	inMiB := func(parts uint64) uint64 { return (size/parts + 1<<20 - 1) >> 20 << 20 }

@@ -26,6 +26,8 @@ func (w watched) Read(b []byte) (int, error) {
 
 // StateFile is an open state file, which can be read several times.
 type StateFile struct {
+	OfSeries bool // the program has chosen it among the backups of a series
+
 	ctx     context.Context
 	name    string
 	size    uint64
@@ -51,12 +53,6 @@ func ReadState(ctx context.Context, f *os.File) *StateFile {
 
 // Name returns the path or the address.
 func (f *StateFile) Name() string { return f.name }
-
-// Until replaces the context of further reads, and returns f.
-func (f *StateFile) Until(ctx context.Context) *StateFile {
-	f.ctx = ctx
-	return f
-}
 
 // Close closes the file.
 func (f *StateFile) Close() error {

@@ -69,7 +69,9 @@ func (s Places) StateWith(name, store string) (*StateFile, error) {
 		return nil, backupFailure(err)
 	}
 	warnOfDownloads(s.p, file.KeepDownload())
-	return stateIn(s.cmd.Context(), place, file), nil
+	f := stateIn(s.cmd.Context(), place, file)
+	f.OfSeries = file.Dir() != place.String()
+	return f, nil
 }
 
 // fileWith reads the beginning of each state. While a store moves, two may have it: then the more advanced one counts.

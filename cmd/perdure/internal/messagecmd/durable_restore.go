@@ -5,14 +5,12 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"iter"
 	"time"
 
 	"github.com/spf13/cobra"
 
 	"github.com/perdure/perdure/client"
-	"github.com/perdure/perdure/client/importer"
 	"github.com/perdure/perdure/cmd/perdure/internal/cli"
 	"github.com/perdure/perdure/cmd/perdure/internal/clustercmd"
 	"github.com/perdure/perdure/internal/alias"
@@ -23,8 +21,8 @@ import (
 	"github.com/perdure/perdure/store/statefile"
 )
 
-// A plain import publishes, so all durables and links would get the messages of a purged durable again. This command imports
-// its export as lost messages: the store gives each only to the named durable, and takes it only once.
+// A plain import publishes, so all durables and links would get the messages of a purged durable again. This command gives
+// its export back as lost messages: the store gives each only to the named durable, and takes it only once.
 //
 // The store knows a lost message by an id. The saved id would not do, because billing and mail may both lose order 7, and mail may
 // lose it twice. So the id is an alias of the saved id, the durable, and the number of messages that were purged from it so far.
@@ -37,6 +35,7 @@ type DurableRestored struct {
 	Made     time.Time `json:"made"`
 	Messages int       `json:"messages"` // of the durable in the file
 	Pending  int       `json:"pending"`  // of these: the durable still has them
+	Expired  int       `json:"expired"`
 	Stored   int       `json:"stored"`
 	Skipped  int       `json:"skipped"` // an earlier run has stored them
 }
@@ -50,7 +49,8 @@ func durableRestoreCommand(p *cli.Program) *cobra.Command {
 			"messages. Those that were acknowledged after the backup return too. For a queue, STORE is the\n" +
 			"store of its virtual host, such as amqp. Create a deleted durable or queue again first.\n\n" +
 			"DIR is a backup, a state file, or a series, and may begin with s3://. Of a series, the command takes\n" +
-			"the newest copy. If that was made after the purge, give an older backup from perdure backup ls.\n\n" +
+			"the newest copy. It refuses one that may be from after the purge: then give a backup from\n" +
+			"perdure backup ls. Expired messages stay out, and the command stops at a limit of the durable.\n\n" +
 			"After a failure, repeat the command: until the next purge, it stores no message twice.",
 		Example: "  perdure durable restore orders billing /backups/2026-11-22 --dry-run\n" +
 			"  perdure durable restore amqp mail s3://acme-backups/perdure",
@@ -60,7 +60,7 @@ func durableRestoreCommand(p *cli.Program) *cobra.Command {
 	conn := cli.ConnectionFlags(cmd)
 	output := cli.OutputFlag(cmd)
 	return conn.RunWork(func(ctx context.Context, c *client.Client, args []string) (err error) {
-		r := &refill{p: p, client: c, result: DurableRestored{Store: args[0], Durable: args[1]}}
+		r := &refill{p: p, client: c, dryRun: *dryRun, result: DurableRestored{Store: args[0], Durable: args[1]}}
 		if err := r.find(ctx); err != nil {
 			return err
 		}
@@ -68,26 +68,30 @@ func durableRestoreCommand(p *cli.Program) *cobra.Command {
 			return err
 		}
 		defer r.file.Close() // it was only read
-		if *dryRun {
-			err = r.export(ctx, io.Discard)
-		} else {
-			err = r.run(ctx, conn.Timeout)
-		}
-		if err != nil {
+		if err := r.run(ctx); err != nil && r.result.Stored > 0 {
+			return fmt.Errorf("stopped after %s; a repeat continues, but begins again after a purge: %w", cli.CountOf(r.result.Stored, "message"), err)
+		} else if err != nil {
 			return err
 		}
-		return r.print(*dryRun, *output)
+		return r.print(*output)
 	})
 }
 
+// refillMessages bounds a batch of messages with small bodies.
+const refillMessages = 1024
+
 // refill is a run of perdure durable restore.
 type refill struct {
-	p       *cli.Program
-	client  *client.Client
-	durable *client.DurableInfo
-	target  *importer.Target
-	file    *clustercmd.StateFile
-	result  DurableRestored
+	p        *cli.Program
+	client   *client.Client
+	durable  *client.DurableInfo
+	endpoint string
+	dryRun   bool
+	file     *clustercmd.StateFile
+	result   DurableRestored
+
+	batch []*client.LostMessage
+	bytes int // of its bodies
 }
 
 // find looks the durable up, before a long download.
@@ -102,73 +106,108 @@ func (r *refill) find(ctx context.Context) (err error) {
 		return cli.Failuref("INVALID_ARGUMENT", "durable %s has the type %s, so old values would replace newer ones; "+
 			"choose the values with perdure state export, and publish them with perdure store import", cli.Cell(r.result.Durable), r.durable.Type)
 	}
-	r.target, err = importer.Find(ctx, r.client, "", r.result.Store)
+	r.endpoint, _, err = endpointOf(ctx, r.client, []string{r.result.Store, r.durable.Name})
 	return err
 }
 
-// run imports what export writes.
-func (r *refill) run(ctx context.Context, timeout time.Duration) error {
-	ctx, cancel := context.WithCancel(ctx)
-	defer cancel()
-	lines, out := io.Pipe()
-	in, err := importer.New("the backup", lines, importer.Options{Format: portable.JSONLines, Timeout: timeout, OnOutcome: func(o importer.Outcome) {
-		if o.Err == nil {
-			r.result.Stored += o.Messages
-		}
-	}})
-	if err != nil {
-		return err
-	}
-	defer func() { _ = in.Close() }() // it has no file
-	exported := make(chan struct{})
-	go func() {
-		defer close(exported)
-		_ = out.CloseWithError(r.export(ctx, out)) // always nil
-	}()
-	report, err := in.Run(ctx, r.client, r.target)
-	cancel()
-	_ = lines.Close() // always nil
-	<-exported
-	for _, w := range in.Warnings() {
-		fmt.Fprintln(r.p.Stderr, "perdure: warning: "+usertext.Shown(w))
-	}
-	if err != nil && r.result.Stored > 0 {
-		return fmt.Errorf("stopped after %s; repeat the command to continue: %w", cli.CountOf(r.result.Stored, "message"), err)
-	} else if err != nil {
-		return err
-	}
-	r.result.Skipped = report.Skipped
-	return nil
-}
-
-// export writes the saved messages that the durable lacks, as lost ones.
-func (r *refill) export(ctx context.Context, out io.Writer) error {
+// run gives the store the saved messages that the durable lacks.
+func (r *refill) run(ctx context.Context) error {
 	meter := r.p.Meter(cli.Step{})
 	defer meter.End()
-	m, each, err := r.file.Until(ctx).Records(meter, statefile.Selection{Store: r.result.Store, Durable: r.result.Durable})
+	m, each, err := r.file.Records(meter, statefile.Selection{Store: r.result.Store, Durable: r.result.Durable})
 	if err != nil {
 		return err
 	}
 	r.result.File, r.result.Made = r.file.Name(), time.Unix(0, m.Time).UTC().Truncate(time.Second)
-	next, stop := iter.Pull2(r.client.Browse(ctx, r.target.Endpoint, client.OfDurable(r.durable.Name)))
+	if r.file.OfSeries && !r.precedesLoss(m) {
+		return cli.Failuref(cli.ReasonFailed, "nothing was changed: the newest copy, %s, may be from after the purge; %s", r.file.Name(), olderBackup)
+	}
+	next, stop := iter.Pull2(r.client.Browse(ctx, r.endpoint, client.OfDurable(r.durable.Name)))
 	defer stop()
 	present := &backlog{next: next}
-	// After a load, the same ids may name other messages. The cluster and the history tell them apart.
-	loss := fmt.Appendf(nil, "restore %q %d %s %v", r.durable.Name, r.durable.Dropped.Purged, m.ClusterID, m.Histories[r.result.Store])
-	w := portable.NewWriter(out, portable.JSONLines)
-	if err := each(func(record *portable.Record) error {
+	// After a load, the same ids may name other messages. The cluster and its first reused id tell them apart.
+	loss := fmt.Appendf(nil, "restore %q %d %s %d", r.durable.Name, r.durable.Dropped.Purged, m.ClusterID, m.Histories[r.result.Store].Reused)
+	if err := each(func(saved *portable.Record) error {
 		r.result.Messages++
-		if has, err := present.has(record); has || err != nil {
+		if has, err := present.has(saved); has || err != nil {
 			r.result.Pending++
 			return err
 		}
-		record.Durables = []string{r.durable.Name}
-		record.Lost = &portable.Lost{ID: uint64(alias.OfKey(record.ID.Epoch(), loss, 0)) + record.ID.Counter()}
-		return w.Write(record)
+		return r.add(ctx, saved, alias.OfKey(saved.ID.Epoch(), loss, 0)+message.ID(saved.ID.Counter()))
 	}); err != nil {
 		return err
 	}
-	return w.Close()
+	return r.flush(ctx)
+}
+
+const olderBackup = "give a backup from before the loss: see perdure backup ls"
+
+// precedesLoss reports whether the durable was certainly purged or deleted after a state was saved. A later state has none
+// of the lost messages, and would only repeat those that were acknowledged since.
+func (r *refill) precedesLoss(m *statefile.Manifest) bool {
+	for _, s := range m.Stores {
+		for _, d := range s.Durables {
+			if s.Name == r.result.Store && d.Name == r.durable.Name {
+				return r.durable.Matched < d.Matched || r.durable.Dropped.Purged > d.Matched-d.Acked-d.Pending
+			}
+		}
+	}
+	return true // a queue that is declared again has another durable
+}
+
+// add puts a message into the batch, unless it has expired.
+func (r *refill) add(ctx context.Context, saved *portable.Record, id message.ID) error {
+	m, age := saved.Message.Clone(), max(0, time.Since(saved.Stamp))
+	if ttl := r.durable.Rules.MessageTTL; ttl > 0 && ttl <= age || m.TTL > 0 && m.TTL <= age {
+		r.result.Expired++
+		return nil
+	}
+	if m.TTL > 0 {
+		m.TTL -= age
+	}
+	m.DeliverAt = m.DeliverAt.Add(saved.Postponed)
+	if r.dryRun {
+		return nil
+	}
+	if len(r.batch) == refillMessages || r.bytes >= client.DefaultBatchTarget || !r.fits(m) {
+		if err := r.flush(ctx); err != nil {
+			return err
+		}
+	}
+	if !r.fits(m) {
+		return cli.Failuref("STORE_FULL", "%s is at its limit; raise that, or let the consumers work, and repeat the command", cli.Cell(r.result.Durable))
+	}
+	r.batch = append(r.batch, &client.LostMessage{Store: r.result.Store, ID: id, Durables: []string{r.durable.Name}, Message: m})
+	r.bytes += len(m.Body)
+	return nil
+}
+
+// fits reports whether the durable had room for the batch and a further message. Servers of release 0.4.0 would discard newer ones.
+func (r *refill) fits(m *message.Message) bool {
+	d := r.durable
+	return (d.Rules.MessageLimit == 0 || int64(d.Pending)+int64(len(r.batch)) < d.Rules.MessageLimit) &&
+		(d.Rules.ByteLimit == 0 || int64(d.Bytes)+int64(r.bytes+len(m.Body)) <= d.Rules.ByteLimit)
+}
+
+// flush stores the batch, and looks at a durable with limits again.
+func (r *refill) flush(ctx context.Context) error {
+	if len(r.batch) == 0 {
+		return nil
+	}
+	done, err := r.client.Admin().RecoverMessages(ctx, r.result.Store, r.batch)
+	r.result.Stored += done.Stored
+	if err != nil {
+		return err
+	}
+	if done.Unwanted > 0 {
+		return cli.Failuref("NO_SUCH_DURABLE", "%s was deleted meanwhile", cli.Cell(r.result.Durable))
+	}
+	r.result.Skipped += len(r.batch) - done.Stored
+	r.batch, r.bytes = nil, 0
+	if rules := r.durable.Rules; rules.MessageLimit > 0 || rules.ByteLimit > 0 {
+		r.durable, err = r.client.Admin().Durable(ctx, r.result.Store, r.durable.Name)
+	}
+	return err
 }
 
 // backlog walks along the messages that a durable has now.
@@ -190,15 +229,23 @@ func (b *backlog) has(saved *portable.Record) (bool, error) {
 	return b.at == saved.ID && bytes.Equal(b.stored.Body(), saved.Message.Body), nil
 }
 
-func (r *refill) print(dryRun bool, output cli.Format) error {
+func (r *refill) print(output cli.Format) error {
 	v := r.result
-	saved := fmt.Sprintf("%s, as of %s, has %s of %s", usertext.Shown(v.File), v.Made.Format(time.RFC3339), cli.CountOf(v.Messages, "message"), cli.Cell(v.Durable))
+	saved := fmt.Sprintf("%s, as of %s, has %s of %s",
+		usertext.Shown(v.File), v.Made.Format(time.RFC3339), cli.CountOf(v.Messages, "message"), cli.Cell(v.Durable))
 	if v.Messages == v.Pending {
-		return cli.Failuref(cli.ReasonFailed, "nothing was changed: %s, and none that is missing now; give a backup from before the loss: see perdure backup ls", saved)
+		return cli.Failuref(cli.ReasonFailed, "nothing was changed: %s, and none that is missing now; %s", saved, olderBackup)
+	}
+	if uint64(v.Skipped) > r.durable.Matched {
+		return cli.Failuref(cli.ReasonFailed, "%s went to a deleted durable of the same name, and the store takes them only once; "+
+			"purge one message of this durable, and repeat the command", cli.CountOf(v.Skipped, "restored message"))
 	}
 	done := "restored " + cli.CountOf(v.Stored, "message")
-	if dryRun {
-		done = "would restore up to " + cli.CountOf(v.Messages-v.Pending, "message")
+	if r.dryRun {
+		done = "would restore up to " + cli.CountOf(v.Messages-v.Pending-v.Expired, "message")
+	}
+	if v.Expired > 0 {
+		done += "; expired: " + cli.Grouped(v.Expired)
 	}
 	if v.Pending > 0 {
 		done += "; still pending: " + cli.Grouped(v.Pending)
