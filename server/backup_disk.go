@@ -3,6 +3,7 @@ package server
 import (
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 )
 
@@ -15,21 +16,20 @@ func (c *Config) backsUpElsewhere() bool {
 	return onOtherDisk(string(mounts), c.Data, c.BackupTo)
 }
 
-// onOtherDisk reports whether a directory is outside the data directory, and neither on its file system nor on that of the root.
-func onOtherDisk(mounts, data, dir string) bool {
-	device := deviceOf(mounts, dir)
-	return !liesIn(dir, data) && (device == "" || device != deviceOf(mounts, data) && device != deviceOf(mounts, "/"))
-}
+// remoteSystems are the types of file systems whose files lie on other machines.
+var remoteSystems = []string{"nfs", "nfs4", "cifs", "smb3", "ceph", "lustre", "gpfs", "beegfs", "afs", "autofs", "fuse"}
 
-// deviceOf returns the device of a path by the lines of mountinfo, or "".
-func deviceOf(mounts, path string) (device string) {
-	longest := 0
+// onOtherDisk reports whether a directory is outside the data directory and, as far as the lines of mountinfo tell, on another machine.
+func onOtherDisk(mounts, data, dir string) bool {
+	remote, longest := true, 0
 	for line := range strings.Lines(mounts) {
-		if f := strings.Fields(line); len(f) > 4 && len(f[4]) >= longest && liesIn(path, strings.ReplaceAll(f[4], `\040`, " ")) {
-			device, longest = f[2], len(f[4])
+		if f := strings.Fields(line); len(f) > 4 && len(f[4]) >= longest && liesIn(dir, strings.ReplaceAll(f[4], `\040`, " ")) {
+			_, system, _ := strings.Cut(line, " - ")
+			system, _, _ = strings.Cut(strings.ReplaceAll(system, ".", " "), " ")
+			remote, longest = f[4] != "/" && slices.Contains(remoteSystems, system), len(f[4])
 		}
 	}
-	return device
+	return remote && !liesIn(dir, data)
 }
 
 func liesIn(path, dir string) bool {
