@@ -3,6 +3,7 @@ package messagecmd
 import (
 	"bytes"
 	"context"
+	"encoding/binary"
 	"errors"
 	"fmt"
 	"iter"
@@ -119,8 +120,8 @@ func (r *refill) run(ctx context.Context) error {
 		return err
 	}
 	r.result.File, r.result.Made = r.file.Name(), time.Unix(0, m.Time).UTC().Truncate(time.Second)
-	if r.file.OfSeries && !r.precedesLoss(m) {
-		return cli.Failuref(cli.ReasonFailed, "nothing was changed: the newest copy, %s, may be from after the purge; %s", r.file.Name(), olderBackup)
+	if err := r.refuseLateCopy(); err != nil {
+		return err
 	}
 	next, stop := iter.Pull2(r.client.Browse(ctx, r.endpoint, client.OfDurable(r.durable.Name)))
 	defer stop()
@@ -142,17 +143,46 @@ func (r *refill) run(ctx context.Context) error {
 
 const olderBackup = "give a backup from before the loss: see perdure backup ls"
 
-// precedesLoss reports whether the durable was certainly purged or deleted after a state was saved. A later state has none
-// of the lost messages, and would only repeat those that were acknowledged since.
-func (r *refill) precedesLoss(m *statefile.Manifest) bool {
-	for _, s := range m.Stores {
-		for _, d := range s.Durables {
-			if s.Name == r.result.Store && d.Name == r.durable.Name {
-				return r.durable.Matched < d.Matched || r.durable.Dropped.Purged > d.Matched-d.Acked-d.Pending
+// Package store saves the counters of a durable in a page of the kind pageRecord. Its number at purgedAt counts the purged messages.
+const pageRecord, purgedAt = 32, 7
+
+// refuseLateCopy returns an error for the newest copy of a series, unless the durable was purged or deleted since. A later copy has
+// none of the lost messages, and would only repeat those that were acknowledged since.
+func (r *refill) refuseLateCopy() error {
+	if !r.file.OfSeries {
+		return nil
+	}
+	in, err := r.file.Start()
+	if err != nil {
+		return err
+	}
+	file, err := statefile.NewReader(in)
+	if err != nil {
+		return err
+	}
+	var matched, purged uint64
+	durables, own := 0, -1 // a queue that is declared again has another durable
+	if err := file.Each(func(record statefile.Record) error {
+		switch x := record.(type) {
+		case *statefile.Durable:
+			if x.Name == r.durable.Name && file.Manifest().Stores[x.Store].Name == r.result.Store {
+				own, matched = durables, x.Matched
+			}
+			durables++
+		case *statefile.Page:
+			if x.Durable && x.Kind == pageRecord && int(x.Owner) == own {
+				numbers := bytes.NewReader(x.Value)
+				for range purgedAt + 1 {
+					purged, err = binary.ReadUvarint(numbers)
+				}
+				return err
 			}
 		}
+		return nil
+	}); err != nil || own < 0 || r.durable.Matched < matched || r.durable.Dropped.Purged > purged {
+		return err
 	}
-	return true // a queue that is declared again has another durable
+	return cli.Failuref(cli.ReasonFailed, "nothing was changed: the newest copy, %s, may be from after the purge; %s", r.file.Name(), olderBackup)
 }
 
 // add puts a message into the batch, unless it has expired.
