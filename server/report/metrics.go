@@ -131,7 +131,7 @@ type engineMetrics struct {
 // The scrapes of these seconds must not keep their places, or no later one could report the disk.
 func (rep *Reporter) measureEngines(ctx context.Context) map[realm.Durability]engineMetrics {
 	measured := make(chan map[realm.Durability]engineMetrics, 1)
-	go func() {
+	rep.Process.Go(func() {
 		var err error
 		defer rep.Process.Recovered("metrics", &err)
 		all := map[realm.Durability]engineMetrics{}
@@ -139,7 +139,7 @@ func (rep *Reporter) measureEngines(ctx context.Context) map[realm.Durability]en
 			all[mode] = engineMetrics{engine.Metrics(), engine.Space()}
 		}
 		measured <- all
-	}()
+	})
 	select {
 	case all := <-measured:
 		return all
