@@ -24,7 +24,9 @@ type lag struct {
 	mu     sync.Mutex
 	syncs  bool          // a round is under way
 	lasted time.Duration // that round, counted in looks
-	held   []func(here bool)
+	// held has one element for each unconfirmed write, as the queue of mode sync has. The same limits bound both:
+	// Raft's bytes in flight to a follower, and the hand-over of a leader whose writes do not complete.
+	held []func(here bool)
 }
 
 // confirm runs the done function of a write, now or at the end of the round.
