@@ -155,7 +155,7 @@ func (s *Server) build(ctx context.Context, network Network, core []CoreServer, 
 		},
 	})
 	s.transfer = transfer.New(transfer.Options{
-		Process: pr, Streams: s.streams, Peers: s.peers, Realm: s.realm, Services: s.services, Finder: s.finder,
+		Process: pr, Engines: s.engines, Streams: s.streams, Peers: s.peers, Realm: s.realm, Services: s.services, Finder: s.finder,
 		States: saved, StartLoads: loads, WakeReconciler: wake,
 	})
 	s.repair = repair.New(repair.Options{

@@ -18,6 +18,16 @@ func (v Store) Footprint() uint64 { return v.weigh(liveBytes) }
 // LoadPeak estimates the further memory that the store takes at the end of its load. One checkpoint then has all its pages.
 func (v Store) LoadPeak() uint64 { return v.weigh(checkpointedBytes) }
 
+// StagedFootprint is [Store.Footprint] for all that the load under way has brought so far.
+func (m *Machine) StagedFootprint() (bytes uint64) {
+	if g := m.loads.staged; g != nil {
+		for _, s := range g.state.stores {
+			bytes += Store{s}.Footprint()
+		}
+	}
+	return bytes
+}
+
 // StagedPeak is [Store.LoadPeak] for the load that is under way. The bytes of a calendar depend much on its times, so it
 // encodes these pages, as the checkpoint will.
 func (m *Machine) StagedPeak() (bytes uint64) {

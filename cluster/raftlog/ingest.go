@@ -34,12 +34,21 @@ const (
 // ingests reports whether a change is a huge checkpoint. On a nearly full disk, the flush before the table might wait for ever.
 func (s *pebbleShelf) ingests(c *change) bool {
 	o := s.disk.opts
-	if c.edge == nil || c.record != nil || s.disk.reserve.says() != cluster.SpaceEnough {
+	if c.edge == nil || c.record != nil {
 		return false
 	}
 	size := int64(pageBytes(c.pages))
 	huge := o.allIngested || size >= ingestMemTables*int64(o.MemTableBytes)
-	return huge && s.disk.reserve.free(2*size+o.SegmentBytes) // without hard links, Pebble copies the table
+	return huge && s.disk.fitsTable(size)
+}
+
+func (d *disk) fitsTable(bytes int64) bool {
+	return d.reserve.says() == cluster.SpaceEnough && d.reserve.free(2*bytes+d.opts.SegmentBytes) // without hard links, Pebble copies the table
+}
+
+// Buffers reports whether a huge checkpoint of this size would pass through memory, because the disk is nearly full.
+func (e *Engine) Buffers(bytes uint64) bool {
+	return e.reserve != nil && !e.disk.fitsTable(int64(bytes))
 }
 
 // applyHuge writes the pages of c and a batch with its other parts, in one step. No range deletion in the batch may cover a key that it sets.

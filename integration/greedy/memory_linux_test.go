@@ -337,13 +337,11 @@ func (r *backlogRun) emptyAll() {
 	r.StartAll()
 }
 
-// refuseRestore gives the servers a limit that holds the state, but not the end of its load.
+// refuseRestore gives a follower a limit that holds the state, but not the end of its load.
 func (r *backlogRun) refuseRestore() {
-	for _, n := range r.Nodes {
-		n.SetVariable("PERDURE_MEMORY_LIMIT=240MiB")
-	}
+	r.Nodes[2].SetVariable("PERDURE_MEMORY_LIMIT=240MiB")
 	r.emptyAll()
-	if out := r.command(1, "restore", r.backup); !strings.Contains(out, "memory") {
+	if out := r.command(1, "restore", r.backup); !strings.Contains(out, "memory") || !strings.Contains(out, "s3") {
 		r.t.Errorf("the restore says: %s", out)
 	}
 }

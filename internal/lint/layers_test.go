@@ -109,7 +109,7 @@ var layers = []layer{
 	{"server/history", part("server/hosted", "server/peers", "server/process", "server/realmnode")},
 	{"server/traces", part("internal/version", "server/hosted", "server/process", "server/spans")},
 	{"server/leaders", part("server/datadir", "server/hosted", "server/peers", "server/placement", "server/process", "server/realmnode", "server/route", "server/states")},
-	{"server/transfer", part("server/hosted", "server/peers", "server/process", "server/realmnode", "server/route", "server/states", "server/streaming", "server/submit", "store/statefile")},
+	{"server/transfer", part("server/datadir", "server/hosted", "server/peers", "server/process", "server/realmnode", "server/route", "server/states", "server/streaming", "server/submit", "store/statefile")},
 	{"server/repair", part("cluster/promotion", "cluster/raftlog", "internal/recovery", "server/datadir", "server/guard", "server/hosted", "server/peers", "server/process",
 		"server/salvage", "server/realmnode", "server/route", "server/states", "server/streaming", "server/submit", "server/transfer", "server/translate")},
 	{"server/internal/decay", part("cluster/peer", "cluster/raftlog", "server/datadir", "server/hosted", "server/peers", "server/process",

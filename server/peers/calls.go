@@ -65,6 +65,7 @@ const (
 	CallRoom        = 99
 	CallMatching    = 100
 	CallDisk        = 110
+	CallPeak        = 111
 )
 
 // Call is a kind of call to another server, with the question Q and the answer A. The types decide the

@@ -4,7 +4,6 @@ import (
 	"context"
 
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
-	"github.com/perdure/perdure/internal/usertext"
 	"github.com/perdure/perdure/server/fault"
 	"github.com/perdure/perdure/server/service"
 	"github.com/perdure/perdure/store"
@@ -33,24 +32,17 @@ func (v *saving) withRoom(ctx context.Context, load func() error) error {
 	return load()
 }
 
-// checkPeak aborts a load whose commit would not fit into this server's memory. That commit would kill all members, and again at each start.
+// checkPeak aborts a load whose commit would not fit into the memory of a member.
 func (l *loading) checkPeak(ctx context.Context) error {
-	guard := l.s.options.Memory
-	if guard == nil || l.t.MustLoad == nil || l.t.MustLoad() {
+	if l.t.MustLoad == nil || l.t.MustLoad() {
 		return nil
 	}
-	var peak uint64
-	if err := l.t.Do(ctx, func(svc *service.Service) { peak = svc.StagedPeak() }); err != nil {
+	why, err := l.t.LacksMemory(ctx)
+	if err != nil || why == "" {
 		return err
-	}
-	room := guard.RoomForPeak()
-	if peak <= room {
-		return nil
 	}
 	if err := l.t.carryOut(ctx, store.AppendLoadAbort(nil, l.load)); err != nil {
 		return err
 	}
-	return fault.Newf(perdurepb.Reason_REASON_FILE_FAILED,
-		"cluster %s was not loaded: the end of the load needs about %s of memory, and server %s has room for %s; "+
-			"give the servers more memory, and repeat the command", l.t.Cluster.Name, usertext.Bytes(peak), l.s.options.Server, usertext.Bytes(room))
+	return fault.Newf(perdurepb.Reason_REASON_FILE_FAILED, "cluster %s was not loaded: %s, and repeat the command", l.t.Cluster.Name, why)
 }

@@ -111,6 +111,8 @@ type Target struct {
 	Full func() *fault.Fault
 	// MustLoad reports whether the cluster cannot continue without the load. Lack of memory then does not end it.
 	MustLoad func() bool
+	// LacksMemory returns why a member has no room for the commit of the load under way, or "". It comes with MustLoad.
+	LacksMemory func(ctx context.Context) (string, error)
 	// Arriving returns the name of a store whose data is still being copied from another part
 	// of the cluster, or "". It looks at these stores; without names, at all.
 	Arriving func(ctx context.Context, stores []string) string

@@ -8,6 +8,7 @@ import (
 
 	statepb "github.com/perdure/perdure/api/state/v1"
 	"github.com/perdure/perdure/realm/catalog"
+	"github.com/perdure/perdure/server/datadir"
 	"github.com/perdure/perdure/server/fault"
 	"github.com/perdure/perdure/server/hosted"
 	"github.com/perdure/perdure/server/peers"
@@ -24,6 +25,7 @@ import (
 // Options are what a Transfer needs.
 type Options struct {
 	Process        *process.Process
+	Engines        *datadir.Engines
 	Streams        *streaming.Streams
 	Peers          *peers.Peers
 	Realm          *realmnode.Node
@@ -74,7 +76,8 @@ func (tr *Transfer) StateTarget(c *catalog.ClusterView, h *hosted.Service) *stat
 		Propose: func(ctx context.Context, command []byte) (store.Result, error) {
 			return submit.One[store.Result](ctx, h.Group, command)
 		},
-		Extended: func(ctx context.Context) error { return tr.Finder.RequireDurables(ctx, c) },
+		LacksMemory: func(ctx context.Context) (string, error) { return tr.lacksMemory(ctx, t) },
+		Extended:    func(ctx context.Context) error { return tr.Finder.RequireDurables(ctx, c) },
 		Reserve: func(ctx context.Context, file *statefile.Manifest, stores []*statepb.LoadTarget) error {
 			return tr.reserveEpochs(ctx, t, file, stores)
 		},
@@ -135,6 +138,7 @@ func (tr *Transfer) serveCalls() {
 	loadedCall.Serve(tr.Peers, func(_ context.Context, body []byte) (peers.None, error) {
 		return peers.None{}, tr.StartLoads.OnLoaded(body)
 	})
+	peakCall.Serve(tr.Peers, tr.judgePeak)
 	pieceCall.Serve(tr.Peers, func(_ context.Context, m statePiece) ([]byte, error) { return tr.States.Piece(m.File, m.Offset) })
 	storeMoveCall.Serve(tr.Peers, func(ctx context.Context, m MoveQuestion) (moveAnswer, error) { return tr.answerMove(ctx, m), nil })
 }
