@@ -5,11 +5,13 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"time"
 
 	"github.com/perdure/perdure/cluster"
 	"github.com/perdure/perdure/internal/usertext"
 	"github.com/perdure/perdure/realm"
 	"github.com/perdure/perdure/server/peers"
+	"github.com/perdure/perdure/server/process"
 	"github.com/perdure/perdure/server/route"
 	"github.com/perdure/perdure/server/service"
 )
@@ -24,12 +26,20 @@ import (
 // peakCall answers why the server has no room for a peak, or "".
 const peakCall = peers.Call[loadPeak, string](peers.CallPeak)
 
+// The buffers and the garbage of the last parts may fill the memory for some seconds. So a member that refuses gets further questions.
+const (
+	peakRepeats = 5
+	peakPause   = time.Second
+	collectTime = time.Minute
+)
+
 // loadPeak is the leader's estimate of a load whose parts have all arrived.
 type loadPeak struct {
 	Cluster    uint64           `json:"cluster,string"`
 	Durability realm.Durability `json:"durability"`
 	State      uint64           `json:"state,string"`  // bytes of the staged state
 	Commit     uint64           `json:"commit,string"` // further bytes for its checkpoint
+	Collect    bool             `json:"collect"`       // the member collects its garbage first
 }
 
 // peakRoom is what one member has for a peak.
@@ -66,6 +76,9 @@ func (tr *Transfer) judgePeak(ctx context.Context, p loadPeak) (string, error) {
 	if engine := tr.Engines.Opened()[p.Durability]; engine != nil {
 		room.buffers = engine.Buffers(p.State)
 	}
+	if p.Collect {
+		tr.Process.Memory.Heap.Collect()
+	}
 	room.free = tr.Process.Memory.RoomForPeak()
 	return room.refusal(p), nil
 }
@@ -76,16 +89,35 @@ func (tr *Transfer) lacksMemory(ctx context.Context, t *route.Target) (string, e
 	if err := t.Do(ctx, func(svc *service.Service) { p.State, p.Commit = svc.StagedFootprint(), svc.StagedPeak() }); err != nil {
 		return "", err
 	}
-	if why, err := tr.judgePeak(ctx, p); err != nil || why != "" {
-		return why, err // the leader's own answer has no time limit
+	ask := func(server uint64, patience time.Duration) (string, error) {
+		if server == tr.Process.ServerID() {
+			return tr.judgePeak(ctx, p)
+		}
+		ctx, cancel := context.WithTimeout(ctx, patience)
+		defer cancel()
+		return peakCall.Ask(ctx, tr.Peers, server, p)
 	}
-	ctx, cancel := context.WithTimeout(ctx, peers.AskTimeout)
-	defer cancel()
-	answers := peers.Gather(maps.Keys(t.Cluster.ReplicaServers()), func(id uint64) (string, error) { return peakCall.Ask(ctx, tr.Peers, id, p) })
+	answers := peers.Gather(maps.Keys(t.Cluster.ReplicaServers()), func(id uint64) (string, error) { return ask(id, peers.AskTimeout) })
+	p.Collect = true
 	for _, id := range slices.Sorted(maps.Keys(answers)) {
-		if answers[id] != "" {
-			return answers[id], nil
+		if why := lasting(ctx, answers[id], func() (string, error) { return ask(id, collectTime) }); why != "" {
+			return why, context.Cause(ctx)
 		}
 	}
-	return "", nil
+	return "", context.Cause(ctx)
+}
+
+// lasting returns a member's refusal, or "" if the member withdraws it.
+func lasting(ctx context.Context, why string, askAgain func() (string, error)) string {
+	for range peakRepeats {
+		if why == "" || !process.Pause(ctx, peakPause) { // poll: nothing announces free memory
+			break
+		}
+		again, err := askAgain()
+		if err != nil {
+			break
+		}
+		why = again
+	}
+	return why
 }

@@ -1,8 +1,10 @@
 package transfer
 
 import (
+	"errors"
 	"strings"
 	"testing"
+	"testing/synctest"
 )
 
 func TestRoomForPeak(t *testing.T) {
@@ -22,4 +24,21 @@ func TestRoomForPeak(t *testing.T) {
 			t.Errorf("%s: the refusal is %q, want the advice %q", name, got, c.advice)
 		}
 	}
+}
+
+func TestOnlyALastingRefusalCounts(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		for answers, want := range map[string]string{"full,full,": "", "full,full,full,full,still": "still", "silent,": "first"} {
+			got := lasting(t.Context(), "first", func() (why string, err error) {
+				why, answers, _ = strings.Cut(answers, ",")
+				if why == "silent" {
+					return "", errors.New("no answer")
+				}
+				return why, nil
+			})
+			if got != want {
+				t.Errorf("the refusal is %q, want %q", got, want)
+			}
+		}
+	})
 }
