@@ -35,14 +35,14 @@ func (r *Replica) maybeCheckpoint(now Now) error {
 func (r *Replica) Checkpoint(now Now) error {
 	c := Checkpoint{Applied: r.applied, ConfState: r.confState, First: r.keepForStandbys(now, r.firstIndex(now)), Pages: []Page{r.corePage()}}
 	if len(r.members.seats) > 0 {
-		c.Pages = append(c.Pages, Page{memberPage, r.members.encode()})
+		c.Pages = append(c.Pages, Page{Key: memberPage, Value: r.members.encode()})
 	}
-	r.machine.Changed(func(key, value []byte) { c.Pages = append(c.Pages, Page{bytes.Clone(key), value}) })
+	c.Pages = appendChanged(c.Pages, r.machine)
 	if m, ok := r.machine.(Extended); ok {
 		c.Later, c.Level = m.Extended(), m.StateLevel()
 	}
 	if r.gate.logged {
-		c.Pages = append(c.Pages, Page{gatePage, r.members.gate.encode()})
+		c.Pages = append(c.Pages, Page{Key: gatePage, Value: r.members.gate.encode()})
 	}
 	if r.gate.logged || slices.ContainsFunc(r.members.seats, Seat.demoted) {
 		c.Later, c.Level = true, max(c.Level, gateLevel)
@@ -54,6 +54,17 @@ func (r *Replica) Checkpoint(now Now) error {
 	r.edges.written(c, now.Mono)
 	r.edges.short = r.shortOfMemory()
 	return nil
+}
+
+// appendChanged appends the pages of m that have changed since the last checkpoint.
+func appendChanged(pages []Page, m interface{ Changed(func(key, value []byte)) }) []Page {
+	yield := func(key, value []byte) { pages = append(pages, Page{Key: bytes.Clone(key), Value: value}) }
+	if lazy, ok := m.(Lazy); ok {
+		lazy.ChangedLazily(yield, func(key []byte, value LazyValue) { pages = append(pages, Page{Key: bytes.Clone(key), Lazy: value}) })
+	} else {
+		m.Changed(yield)
+	}
+	return pages
 }
 
 // CheckpointNow makes the applied state the log's last checkpoint. It returns
@@ -102,7 +113,7 @@ func CorePage(key []byte) bool { return len(key) > 0 && key[0] == corePage[0] }
 
 func (r *Replica) corePage() Page {
 	v := binary.LittleEndian.AppendUint64(make([]byte, 0, 16), r.appliedT)
-	return Page{corePage, binary.LittleEndian.AppendUint64(v, uint64(r.edges.stamp))}
+	return Page{Key: corePage, Value: binary.LittleEndian.AppendUint64(v, uint64(r.edges.stamp))}
 }
 
 func (r *Replica) loadCore(v []byte) error {

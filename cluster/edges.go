@@ -60,7 +60,7 @@ func (e *edges) written(c Checkpoint, mono int64) {
 	e.first, e.checkpoint, e.checkpointMono, e.since = c.First, c.Applied, mono, 0
 	e.checkpointSize = 0
 	for _, p := range c.Pages {
-		e.checkpointSize += len(p.Key) + len(p.Value)
+		e.checkpointSize += p.Size()
 	}
 	// Marks further back than these are never looked up.
 	keep := e.behind(max(e.keep.Leader, e.keep.Standby))

@@ -136,7 +136,33 @@ type Checkpoint struct {
 }
 
 // Page is one piece of a state machine's state.
-type Page struct{ Key, Value []byte }
+type Page struct {
+	Key, Value []byte
+	// Lazy, if not nil, stands for Value. Only the pages of a Checkpoint have it.
+	Lazy LazyValue
+}
+
+// LazyValue is the content of a page that is not encoded yet. Any goroutine may call its methods, and their results never change.
+type LazyValue = interface {
+	Len() int
+	Bytes() []byte
+}
+
+// Content returns the value of p. That of a deleted page is nil.
+func (p Page) Content() []byte {
+	if p.Lazy != nil {
+		return p.Lazy.Bytes()
+	}
+	return p.Value
+}
+
+// Size returns the bytes of the key and the content.
+func (p Page) Size() int {
+	if p.Lazy != nil {
+		return len(p.Key) + p.Lazy.Len()
+	}
+	return len(p.Key) + len(p.Value)
+}
 
 // Range is the indexes from Lo on and below Hi.
 type Range struct{ Lo, Hi uint64 }

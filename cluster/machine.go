@@ -63,6 +63,12 @@ type Extended interface {
 	StateLevel() uint32
 }
 
+// Lazy is implemented by machines that can leave the encoding of pages to the log.
+type Lazy interface {
+	// ChangedLazily is Changed, but may give a page to later instead of yield.
+	ChangedLazily(yield func(key, value []byte), later func(key []byte, value LazyValue))
+}
+
 // Hurried is implemented by machines in which small entries can change much of the state.
 type Hurried interface {
 	// WantsCheckpoint reports whether a later checkpoint would take too long a turn. Changed ends that.

@@ -205,7 +205,12 @@ func (c *Calendar) appendSheet(dst []byte, page uint64) ([]byte, *Mark) {
 	if !ok {
 		return dst, nil
 	}
-	s, step := c.sheets.list[i], uint64(0)
+	s := c.sheets.list[i]
+	return s.appendTo(dst), &s.mark
+}
+
+func (s *sheet) appendTo(dst []byte) []byte {
+	step := uint64(0)
 	var room [sheetRuns]note
 	for _, n := range s.read(&room) {
 		dst = binary.AppendUvarint(dst, n.step-step)
@@ -213,7 +218,7 @@ func (c *Calendar) appendSheet(dst []byte, page uint64) ([]byte, *Mark) {
 		dst = binary.AppendUvarint(dst, uint64(n.Last-n.First)|n.early<<earlyShift)
 		step = n.step
 	}
-	return dst, &s.mark
+	return dst
 }
 
 func (c *Calendar) loadSheet(page uint64, value []byte) error {

@@ -129,6 +129,13 @@ func (t *Tracker) Unhashed() int { return len(t.unhashed) }
 // valid during the call of yield. The caller may keep the content, but must not change
 // it. Changed returns buf, which may have grown, for the next use.
 func (t *Tracker) Changed(kind byte, owner uint64, src Source, buf []byte, yield func(key, value []byte)) []byte {
+	return t.ChangedLazily(kind, owner, src, buf, yield, nil)
+}
+
+// ChangedLazily is Changed, but gives the packed sheets of a large change to later, unless that is nil.
+func (t *Tracker) ChangedLazily(kind byte, owner uint64, src Source, buf []byte, yield func(key, value []byte), later func(key []byte, value LazyValue)) []byte {
+	calendar, lazy := src.(Packer)
+	lazy = lazy && later != nil && len(t.unsaved) >= lazyFrom
 	sharer, shares := src.(Sharer)
 	slices.Sort(t.gone)
 	t.unsaved = append(t.unsaved, t.gone...)
@@ -143,6 +150,11 @@ func (t *Tracker) Changed(kind byte, owner uint64, src Source, buf []byte, yield
 		}
 		if m == nil {
 			buf, m = t.encode(kind, owner, page, src, buf)
+			if lazy && calendar.Packed(page) && m.unsaved {
+				m.unsaved, m.saved = false, true
+				later(buf[:KeyLen], calendar.lazySheet(page, len(buf)-KeyLen))
+				continue
+			}
 			content = bytes.Clone(buf[KeyLen:])
 		}
 		if m == nil {

@@ -28,10 +28,10 @@ func (m *Machine) StagedFootprint() (bytes uint64) {
 	return bytes
 }
 
-// StagedPeak is [Store.LoadPeak] for the load that is under way. The bytes of a calendar depend much on its times, so it
-// encodes these pages, as the checkpoint will.
-func (m *Machine) StagedPeak() (bytes uint64) {
-	const listed = 200 // for each page, the checkpoint lists the new key, and the staged one
+// StagedPeak is [Store.LoadPeak] for the load that is under way. It encodes the pages that the checkpoint will copy.
+// lazy says that the log writes packed sheets one by one, and does not keep them in memory.
+func (m *Machine) StagedPeak(lazy bool) (bytes uint64) {
+	const listed = 280 // for each page, the checkpoint lists the new key, and the staged one
 	g := m.loads.staged
 	if g == nil {
 		return 0
@@ -42,9 +42,11 @@ func (m *Machine) StagedPeak() (bytes uint64) {
 			return
 		}
 		_, shares := s.(durable.Sharer)
+		calendar, _ := s.(durable.Packer)
 		p.Pages(func(page uint64) {
 			bytes += listed
-			if !shares {
+			packed := lazy && calendar != nil && calendar.Packed(page)
+			if !shares && !packed {
 				m.buf, _ = s.AppendPage(m.buf[:0], page)
 				bytes += uint64(len(m.buf))
 			}

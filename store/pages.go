@@ -171,7 +171,10 @@ func (m *Machine) sources(visit func(kind byte, owner uint64, t *durable.Tracker
 
 // Changed yields key and value of the pages that changed since the last call. The value
 // of a deleted page is nil. A key is valid only during yield. Nobody may change a value.
-func (m *Machine) Changed(yield func(key, value []byte)) {
+func (m *Machine) Changed(yield func(key, value []byte)) { m.ChangedLazily(yield, nil) }
+
+// ChangedLazily implements cluster.Lazy.
+func (m *Machine) ChangedLazily(yield func(key, value []byte), later func(key []byte, value durable.LazyValue)) {
 	slices.SortFunc(m.gone, func(a, b [durable.KeyLen]byte) int { return bytes.Compare(a[:], b[:]) })
 	m.gone = slices.Compact(m.gone)
 	for i := range m.gone {
@@ -183,7 +186,7 @@ func (m *Machine) Changed(yield func(key, value []byte)) {
 	m.unsaved = 0
 	m.sources(func(kind byte, owner uint64, t *durable.Tracker, s durable.Source) {
 		if t.Unsaved() {
-			m.buf = t.Changed(kind, owner, s, m.buf, yield)
+			m.buf = t.ChangedLazily(kind, owner, s, m.buf, yield, later)
 		}
 	})
 }

@@ -1,6 +1,7 @@
 package clustertest
 
 import (
+	"bytes"
 	"fmt"
 	"maps"
 	"math/rand/v2"
@@ -177,6 +178,11 @@ func (d *Driver) checkpoint(l cluster.Log) (string, error) {
 		}
 	}
 	m.Checkpoint(c)
+	for i, p := range c.Pages {
+		if len(p.Value)%2 == 1 {
+			c.Pages[i] = cluster.Page{Key: p.Key, Lazy: bytes.NewBuffer(p.Value)}
+		}
+	}
 	err := l.Checkpoint(c)
 	return fmt.Sprintf("checkpoint applied %d first %d dead %v pages %d", c.Applied, c.First, c.Dead, len(c.Pages)), err
 }

@@ -144,7 +144,7 @@ func (i *image) checkpoint(c *cluster.Checkpoint) {
 	i.termBefore = i.term(c.First - 1)
 	i.applied, i.first = c.Applied, c.First
 	for _, p := range c.Pages {
-		i.setPage(string(p.Key), p.Value)
+		i.setPage(string(p.Key), p.Content())
 	}
 	if len(c.Dead) > 0 {
 		i.own()

@@ -70,10 +70,10 @@ func (m *Model) Checkpoint(c cluster.Checkpoint) {
 		m.Voters = c.ConfState.GetVoters()
 	}
 	for _, p := range c.Pages {
-		if p.Value == nil {
+		if value := p.Content(); value == nil {
 			delete(m.Pages, string(p.Key))
 		} else {
-			m.Pages[string(p.Key)] = string(p.Value)
+			m.Pages[string(p.Key)] = string(value)
 		}
 	}
 	for _, r := range c.Dead {

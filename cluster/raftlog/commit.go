@@ -26,7 +26,7 @@ func (s *pebbleShelf) newBatch() *pebble.Batch {
 // pageBytes returns the size of pages in a batch.
 func pageBytes(pages []cluster.Page) (size int) {
 	for _, p := range pages {
-		size += pageOverhead + len(p.Key) + len(p.Value)
+		size += pageOverhead + p.Size()
 	}
 	return size
 }
@@ -150,15 +150,16 @@ func encodeRecords(b *pebble.Batch, c *change) error {
 func encodePages(b *pebble.Batch, c *change) error {
 	prefix := appendKey(nil, c.generation, kindPage)
 	for _, p := range c.pages {
-		if p.Value == nil {
+		value := p.Content()
+		if value == nil {
 			if err := b.Delete(append(prefix[:5:5], p.Key...), nil); err != nil {
 				return err
 			}
 			continue
 		}
-		op := b.SetDeferred(len(prefix)+len(p.Key), recordHeader+len(p.Value))
+		op := b.SetDeferred(len(prefix)+len(p.Key), recordHeader+len(value))
 		copy(op.Key[copy(op.Key, prefix):], p.Key)
-		copy(op.Value[recordHeader:], p.Value)
+		copy(op.Value[recordHeader:], value)
 		seal(op.Key, op.Value, 0)
 		if err := op.Finish(); err != nil {
 			return err

@@ -151,7 +151,7 @@ func inKeyOrder(writes []cluster.Page, put func(key, value []byte) error) error 
 		if i+1 < len(writes) && bytes.Equal(p.Key, writes[i+1].Key) {
 			continue
 		}
-		if err := put(p.Key, p.Value); err != nil {
+		if err := put(p.Key, p.Content()); err != nil {
 			return err
 		}
 	}

@@ -124,10 +124,10 @@ func (g *memoryCopy) put(pages []cluster.Page) {
 		g.shared = false
 	}
 	for _, p := range pages {
-		if p.Value == nil {
+		if value := p.Content(); value == nil {
 			delete(g.pages, string(p.Key))
 		} else {
-			g.pages[string(p.Key)] = p.Value
+			g.pages[string(p.Key)] = value
 		}
 	}
 }

@@ -337,9 +337,9 @@ func (r *backlogRun) emptyAll() {
 	r.StartAll()
 }
 
-// refuseRestore gives a follower a limit that holds the state, but not the end of its load.
+// refuseRestore gives a follower a limit that is too small for the load.
 func (r *backlogRun) refuseRestore() {
-	r.Nodes[2].SetVariable("PERDURE_MEMORY_LIMIT=240MiB")
+	r.Nodes[2].SetVariable("PERDURE_MEMORY_LIMIT=190MiB")
 	r.emptyAll()
 	if out := r.command(1, "restore", r.backup); !strings.Contains(out, "memory") || !strings.Contains(out, "s3") {
 		r.t.Errorf("the restore says: %s", out)

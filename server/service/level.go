@@ -82,4 +82,7 @@ func (s *Service) LevelWanted() (what string, level store.Level) {
 	return s.raising.wants, s.raising.wanted
 }
 
-var _ cluster.Previewing = (*Service)(nil)
+var (
+	_ cluster.Previewing = (*Service)(nil)
+	_ cluster.Lazy       = (*Service)(nil)
+)

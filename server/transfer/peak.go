@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"maps"
+	"math"
 	"slices"
 	"time"
 
@@ -30,7 +31,13 @@ const peakCall = peers.Call[loadPeak, string](peers.CallPeak)
 const (
 	peakRepeats = 5
 	peakPause   = time.Second
-	collectTime = time.Minute
+)
+
+const (
+	// leastPeak is the size below which a load fits into any server.
+	leastPeak = 1 << 20
+	// peakPatience is how long a member may take for its answer. One that is short of memory is slow.
+	peakPatience = 20 * time.Second
 )
 
 // loadPeak is the leader's estimate of a load whose parts have all arrived.
@@ -39,7 +46,6 @@ type loadPeak struct {
 	Durability realm.Durability `json:"durability"`
 	State      uint64           `json:"state,string"`  // bytes of the staged state
 	Commit     uint64           `json:"commit,string"` // further bytes for its checkpoint
-	Collect    bool             `json:"collect"`       // the member collects its garbage first
 }
 
 // peakRoom is what one member has for a peak.
@@ -76,8 +82,8 @@ func (tr *Transfer) judgePeak(ctx context.Context, p loadPeak) (string, error) {
 	if engine := tr.Engines.Opened()[p.Durability]; engine != nil {
 		room.buffers = engine.Buffers(p.State)
 	}
-	if p.Collect {
-		tr.Process.Memory.Heap.Collect()
+	if tr.Process.Memory.RoomForPeak() < math.MaxUint64 {
+		tr.Process.Memory.Heap.Collect() // the last measurement may lack the newest parts, or count garbage
 	}
 	room.free = tr.Process.Memory.RoomForPeak()
 	return room.refusal(p), nil
@@ -86,21 +92,20 @@ func (tr *Transfer) judgePeak(ctx context.Context, p loadPeak) (string, error) {
 // lacksMemory returns the refusal of a member, or "". The target leads its cluster.
 func (tr *Transfer) lacksMemory(ctx context.Context, t *route.Target) (string, error) {
 	p := loadPeak{Cluster: t.Cluster.ID, Durability: t.Cluster.Durability}
-	if err := t.Do(ctx, func(svc *service.Service) { p.State, p.Commit = svc.StagedFootprint(), svc.StagedPeak() }); err != nil {
+	err := t.Do(ctx, func(svc *service.Service) {
+		p.State, p.Commit = svc.StagedFootprint(), svc.StagedPeak(p.Durability != realm.Memory)
+	})
+	if err != nil || p.State+p.Commit < leastPeak {
 		return "", err
 	}
-	ask := func(server uint64, patience time.Duration) (string, error) {
-		if server == tr.Process.ServerID() {
-			return tr.judgePeak(ctx, p)
-		}
-		ctx, cancel := context.WithTimeout(ctx, patience)
+	ask := func(server uint64) (string, error) {
+		ctx, cancel := context.WithTimeout(ctx, peakPatience)
 		defer cancel()
 		return peakCall.Ask(ctx, tr.Peers, server, p)
 	}
-	answers := peers.Gather(maps.Keys(t.Cluster.ReplicaServers()), func(id uint64) (string, error) { return ask(id, peers.AskTimeout) })
-	p.Collect = true
+	answers := peers.Gather(maps.Keys(t.Cluster.ReplicaServers()), ask)
 	for _, id := range slices.Sorted(maps.Keys(answers)) {
-		if why := lasting(ctx, answers[id], func() (string, error) { return ask(id, collectTime) }); why != "" {
+		if why := lasting(ctx, answers[id], func() (string, error) { return ask(id) }); why != "" {
 			return why, context.Cause(ctx)
 		}
 	}
@@ -114,10 +119,9 @@ func lasting(ctx context.Context, why string, askAgain func() (string, error)) s
 			break
 		}
 		again, err := askAgain()
-		if err != nil {
-			break
+		if err == nil {
+			why = again
 		}
-		why = again
 	}
 	return why
 }

@@ -28,7 +28,7 @@ func TestRoomForPeak(t *testing.T) {
 
 func TestOnlyALastingRefusalCounts(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		for answers, want := range map[string]string{"full,full,": "", "full,full,full,full,still": "still", "silent,": "first"} {
+		for answers, want := range map[string]string{"full,full,": "", "full,full,full,full,still": "still", strings.Repeat("silent,", peakRepeats): "first"} {
 			got := lasting(t.Context(), "first", func() (why string, err error) {
 				why, answers, _ = strings.Cut(answers, ",")
 				if why == "silent" {
