@@ -94,7 +94,7 @@ func (p *Place) Add(ctx context.Context, c *client.Client, keep int, opts ...bac
 	}
 	name := fmt.Sprintf("%06d-%s-%s-%x", last+1, time.Now().UTC().Format(nameTime), origin, random)
 	folder := p.in.Folder(name)
-	if err := cmp.Or(makeFolder(folder), expect(ctx, c, folder)); err != nil {
+	if err := cmp.Or(makeFolder(folder), p.expect(ctx, c, folder)); err != nil {
 		return nil, err
 	}
 	m, err := backup.CreateIn(ctx, c, folder, opts...)
@@ -129,7 +129,7 @@ func (a *Added) untidy(err error, keep int) {
 }
 
 // expect prepares a folder in a bucket for the largest cluster.
-func expect(ctx context.Context, c *client.Client, folder backup.Folder) error {
+func (p *Place) expect(ctx context.Context, c *client.Client, folder backup.Folder) error {
 	b, ok := folder.(*bucket.Prefix)
 	if !ok {
 		return nil
@@ -148,7 +148,7 @@ func expect(ctx context.Context, c *client.Client, folder backup.Folder) error {
 			name, largest = cluster.Name, size
 		}
 	}
-	if err := b.Expect(largest); err != nil {
+	if err := b.Expect(largest, p.memory); err != nil {
 		return fmt.Errorf("cluster %s: %w", name, err)
 	}
 	return nil

@@ -243,7 +243,7 @@ func TestBadFoldersDoNotEndTheSeries(t *testing.T) {
 		ctx := t.Context()
 		must(0, os.MkdirAll(filepath.Join(must(p.Add(ctx, c, 9)).Dir, "of a file server", "index"), 0o700))
 		must(p.Add(ctx, c, 9))
-		ours := &Place{denying{p.in, filepath.Base(must(p.Add(ctx, c, 9)).Dir)}}
+		ours := &Place{in: denying{p.in, filepath.Base(must(p.Add(ctx, c, 9)).Dir)}}
 		if last := must(ours.Recent(ctx))[1]; !strings.HasPrefix(last.Name, "000002") {
 			t.Errorf("the last good one is %s", last.Name)
 		}
@@ -287,7 +287,7 @@ func testTwoWriters(t *testing.T) {
 	for stall := 1; ; stall++ {
 		steps := 0
 		var second *Added
-		slow := &Place{stalling{p.in, func() {
+		slow := &Place{in: stalling{p.in, func() {
 			if steps++; steps == stall {
 				second, _ = p.Add(ctx, c, 1)
 			}

@@ -31,7 +31,10 @@ type storage interface {
 }
 
 // Place holds backups. Its methods may be called concurrently.
-type Place struct{ in storage }
+type Place struct {
+	in     storage
+	memory uint64
+}
 
 // address matches the beginning of a URL, and of a mistyped address of a bucket.
 var address = regexp.MustCompile(`^([A-Za-z][A-Za-z0-9+]+://|[Ss]3:)`)
@@ -46,12 +49,12 @@ func Open(place string, environ []string) (*Place, error) {
 		if err != nil {
 			return nil, err
 		}
-		return &Place{p}, nil
+		return &Place{in: p}, nil
 	}
 	if scheme := address.FindString(place); scheme != "" {
 		return nil, fmt.Errorf("backups cannot be kept at %s; give a directory, or s3://BUCKET/PREFIX with the host in AWS_ENDPOINT_URL", scheme)
 	}
-	return &Place{directory{backup.Dir(place)}}, nil
+	return &Place{in: directory{backup.Dir(place)}}, nil
 }
 
 // CheckPlace returns an error if the settings cannot reach a place. It does not look at the place, and accepts an empty one.
@@ -73,6 +76,9 @@ func (p *Place) SetPatience(patience time.Duration, waiting func(cause error)) {
 		b.SetPatience(patience, waiting)
 	}
 }
+
+// SetMemoryLimit fits the parts of uploads to a process with so many bytes; 0 is no limit. No other call may run meanwhile.
+func (p *Place) SetMemoryLimit(bytes uint64) { p.memory = bytes }
 
 // bucket returns nil for a directory.
 func (p *Place) bucket() *bucket.Prefix {

@@ -284,6 +284,8 @@ func (s *scheduler) add(ctx context.Context, c *client.Client, place *backups.Pl
 		}))
 	}
 	place.SetPatience(s.patience(backups.Patience), func(cause error) { s.host.Logger().Info("the backup waits for its bucket", "err", cause) })
+	_, limit := s.host.ShortOfMemory()
+	place.SetMemoryLimit(limit)
 	added, err := place.Add(writing, c, s.plan.Keep, opts...)
 	if added == nil {
 		return cmp.Or(context.Cause(writing), err)

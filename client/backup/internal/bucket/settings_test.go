@@ -39,10 +39,17 @@ func TestWhereRequestsGo(t *testing.T) {
 }
 
 func TestSizeOfParts(t *testing.T) {
-	for gib, mib := range map[uint64]int{0: 16, 5: 16, 20: 26, 50: 64, 100: 64, 600: 77, 750: 80, 751: 0} {
-		p := &Prefix{store: &store{LeastPart: leastPart}}
-		if err := p.Expect(gib << 30); (err != nil) != (mib == 0) || err == nil && max(p.partSize, leastPart) != mib<<20 {
-			t.Errorf("%d GiB get parts of %d MiB: %v", gib, p.partSize>>20, err)
+	for memory, sizes := range map[uint64]map[uint64]int{
+		0:    {0: 16, 5: 16, 20: 26, 50: 64, 100: 64, 600: 77, 750: 80, 751: 0},
+		128:  {50: 16, 150: 16, 151: 0},
+		512:  {20: 26, 50: 32, 301: 0},
+		4096: {750: 80, 751: 0},
+	} {
+		for gib, mib := range sizes {
+			p := &Prefix{store: &store{LeastPart: leastPart}}
+			if err := p.Expect(gib<<30, memory<<20); (err != nil) != (mib == 0) || err == nil && max(p.partSize, leastPart) != mib<<20 {
+				t.Errorf("in %d MiB, %d GiB get parts of %d MiB: %v", memory, gib, p.partSize>>20, err)
+			}
 		}
 	}
 }

@@ -21,8 +21,10 @@ const (
 	fewParts, mostParts = 1000, 10_000
 	// A part is in memory. It grows to amplePart to stay within fewParts, and to largestPart to stay within mostParts.
 	leastPart, amplePart, largestPart = 16 << 20, 64 << 20, 80 << 20
-	// mostBytes is the most that a file has of messages. It leaves 4 % of the largest upload for all else.
-	mostBytes = 750 << 30
+	// memoryShare divides a limit of the memory into the size to which a part may grow. A repeated part is briefly there twice.
+	memoryShare = 16
+	// messageParts is how many parts the messages of a file may fill. It leaves 4 % of the largest upload for all else.
+	messageParts = 9600
 	// smallFile is the size up to which a file does not get the memory of a whole part.
 	smallFile = 1 << 20
 
@@ -31,15 +33,19 @@ const (
 )
 
 // Expect chooses the size of the parts for files with up to so many bytes of messages. It refuses a size that cannot fit.
-func (p *Prefix) Expect(size uint64) error {
-	if size > mostBytes {
-		return fmt.Errorf("it has %d GiB, and a file in a bucket holds at most %d GiB; back up to a directory, or move stores to another cluster",
-			size>>30, mostBytes>>30)
+// memory is the limit of the process, or 0.
+func (p *Prefix) Expect(size, memory uint64) error {
+	largest, advice := uint64(largestPart), "back up to a directory, or move stores to another cluster"
+	if share := memory / memoryShare >> 20 << 20; memory > 0 && share < largest {
+		largest, advice = max(share, leastPart), "give the server more memory, "+advice
+	}
+	if most := largest * messageParts; size > most {
+		return fmt.Errorf("it has %d GiB, and a file with parts of %d MiB holds at most %d GiB; %s", size>>30, largest>>20, most>>30, advice)
 	}
 	size += size / 4 // the file has more than messages, and the stores may grow
 	inMiB := func(parts uint64) uint64 { return (size/parts + 1<<20 - 1) >> 20 << 20 }
 	if size > fewParts*uint64(p.LeastPart) {
-		p.partSize = int(max(min(inMiB(fewParts), amplePart), min(inMiB(mostParts), largestPart)))
+		p.partSize = int(min(max(min(inMiB(fewParts), amplePart), inMiB(mostParts)), largest))
 	}
 	return nil
 }
