@@ -68,6 +68,23 @@ func (s *scene) checkOperator(cause string) {
 	})
 }
 
+// saveMeanwhile begins a save before the server knows that its disk hangs. wait expects it to end while the disk still does.
+func (s *scene) saveMeanwhile() (wait func()) {
+	ended := make(chan error, 1)
+	began, took := time.Now(), time.Duration(0)
+	go func() {
+		ctx, cancel := context.WithTimeout(s.t.Context(), patience)
+		defer cancel()
+		_, err := s.client.Admin().SaveCluster(ctx, "main", client.SaveRequest{Online: true, Out: func() (io.Writer, error) { return io.Discard, nil }})
+		took = time.Since(began)
+		ended <- err
+	}()
+	return func() {
+		must(s.t, <-ended)
+		s.t.Logf("the save took %v", took.Round(100*time.Millisecond))
+	}
+}
+
 // checkIdleCluster expects a new leader also for a cluster that has had no write to wait for.
 func (s *scene) checkIdleCluster() {
 	s.await("the idle cluster", func(ctx context.Context) error {

@@ -179,6 +179,9 @@ func (row state) play(t *testing.T, w world) {
 	}
 	if row.sick != "" {
 		defer s.cure()
+		if row.hangs {
+			defer s.saveMeanwhile()()
+		}
 		began := time.Now()
 		harness.Pause(sickTime)
 		s.judge()

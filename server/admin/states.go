@@ -49,6 +49,7 @@ func (adm *Admin) SaveCluster(m *perdurepb.SaveClusterRequest, stream grpc.Serve
 			target.Definition = store.AppendDeploy(nil, definition)
 		}
 	}
+	target.Hung = t.Hung
 	if outdated != nil {
 		target.Doubt = fault.Of(outdated).Text
 	}

@@ -31,6 +31,9 @@ func (fd *Finder) betterElsewhere(c *catalog.ClusterView) *fault.Fault {
 	return f
 }
 
+// Hung returns the refusal that a new call of an operator would get because of the disk, or nil. A long call asks repeatedly.
+func (t *Target) Hung() *fault.Fault { return t.finder.betterElsewhere(t.Cluster) }
+
 // whileFit returns a context for a call that waits for the leader's group. It ends if the server becomes unfit meanwhile.
 // Streams need none, because the watchdog ends the open ones, and clients bound the opening.
 func (t *Target) whileFit(ctx context.Context) (_ context.Context, stop func()) {

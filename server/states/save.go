@@ -30,7 +30,15 @@ func (s *States) Save(ctx context.Context, t *Target, m *perdurepb.SaveClusterRe
 		}
 		return freeBytes(s.options.LogDir)
 	}), &readPace{}
-	err := s.call(ctx, func() error { return send(&perdurepb.SaveClusterResponse{Progress: v.progress()}) }, room.check,
+	watch := func() error {
+		if t.Hung != nil {
+			if f := t.Hung(); f != nil { // the reports of progress would keep the client here
+				return f
+			}
+		}
+		return room.check()
+	}
+	err := s.call(ctx, func() error { return send(&perdurepb.SaveClusterResponse{Progress: v.progress()}) }, watch,
 		func(ctx context.Context, turn func(func() error) error) (err error) {
 			v.send = func(chunk []byte) error {
 				began := time.Now()

@@ -109,6 +109,8 @@ type Target struct {
 	// Full returns an error if the cluster has no room for more messages, and nil
 	// otherwise.
 	Full func() *fault.Fault
+	// Hung, if not nil, returns a refusal once the disk hangs and another server can take the call. It ends a save.
+	Hung func() *fault.Fault
 	// MustLoad reports whether the cluster cannot continue without the load. Lack of memory then does not end it.
 	MustLoad func() bool
 	// LacksMemory returns why a member has no room for the commit of the load under way, or "". It comes with MustLoad.
