@@ -78,7 +78,11 @@ func RestoreCommand(p *cli.Program) *cobra.Command {
 			if err := printChecked(p, dir, b.Manifest, needed, *output); err != nil {
 				return err
 			}
-			return cli.Incomplete("the backup is not complete", b.Manifest.Gaps())
+			gaps := b.Manifest.Gaps()
+			if b.Mixed != nil { // a store may have come to a cluster after its older copy
+				gaps = append(gaps, b.Notes()...)
+			}
+			return cli.Incomplete("the backup is not complete", gaps)
 		}
 		var kept []string
 		if err := conn.Work(cmd.Context(), "restore", func(ctx context.Context, c *client.Client) (err error) {

@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"iter"
+	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -25,8 +26,11 @@ import (
 // A plain import publishes, so all durables and links would get the messages of a purged durable again. This command gives
 // its export back as lost messages: the store gives each only to the named durable, and takes it only once.
 //
-// The store knows a lost message by an id. The saved id would not do, because billing and mail may both lose order 7, and mail may
-// lose it twice. So the id is an alias of the saved id, the durable, and the number of messages that were purged from it so far.
+// The store knows a lost message by an id. The saved id would not do, because billing and mail may both lose order 7. So the id is an
+// alias of the saved id, the durable and the round. It depends on nothing that changes between two runs.
+//
+// For example, a run stores 40 of 100 messages. Consumers take 30, and an operator purges one. The next run stores the other 60.
+// The store does not record which of the 40 were purged, so only the operator can ask for them again, with the next round.
 
 // DurableRestored is the output of `durable restore -o json`.
 type DurableRestored struct {
@@ -39,6 +43,7 @@ type DurableRestored struct {
 	Expired  int       `json:"expired"`
 	Stored   int       `json:"stored"`
 	Skipped  int       `json:"skipped"` // an earlier run has stored them
+	NoRoom   int       `json:"no_room"`
 }
 
 func durableRestoreCommand(p *cli.Program) *cobra.Command {
@@ -51,17 +56,20 @@ func durableRestoreCommand(p *cli.Program) *cobra.Command {
 			"store of its virtual host, such as amqp. Create a deleted durable or queue again first.\n\n" +
 			"DIR is a backup, a state file, or a series, and may begin with s3://. Of a series, the command takes\n" +
 			"the newest copy. It refuses one that may be from after the purge: then give a backup from\n" +
-			"perdure backup ls. Expired messages stay out, and the command stops at a limit of the durable.\n\n" +
-			"After a failure, repeat the command: until the next purge, it stores no message twice.",
+			"perdure backup ls. Expired messages stay out. The command discards nothing: at a limit, it ends with 3.\n\n" +
+			"Repeat it with the same backup to continue. It stores no message twice, also after a further purge.\n" +
+			"If you have lost the restored messages too, give --round 2, and the next time --round 3.",
 		Example: "  perdure durable restore orders billing /backups/2026-11-22 --dry-run\n" +
 			"  perdure durable restore amqp mail s3://acme-backups/perdure",
 		Args: namesOf("STORE", "DURABLE", "DIR"),
 	}
 	dryRun := cmd.Flags().Bool("dry-run", false, "only count the messages")
+	round := cmd.Flags().Uint("round", 1, "each round brings a message once; a new one brings all again")
 	conn := cli.ConnectionFlags(cmd)
 	output := cli.OutputFlag(cmd)
 	return conn.RunWork(func(ctx context.Context, c *client.Client, args []string) (err error) {
-		r := &refill{p: p, client: c, dryRun: *dryRun, result: DurableRestored{Store: args[0], Durable: args[1]}}
+		r := &refill{p: p, client: c, dryRun: *dryRun, round: *round, result: DurableRestored{Store: args[0], Durable: args[1]}}
+		r.recovery.Store = args[0]
 		if err := r.find(ctx); err != nil {
 			return err
 		}
@@ -70,7 +78,7 @@ func durableRestoreCommand(p *cli.Program) *cobra.Command {
 		}
 		defer r.file.Close() // it was only read
 		if err := r.run(ctx); err != nil && r.result.Stored > 0 {
-			return fmt.Errorf("stopped after %s; a repeat continues, but begins again after a purge: %w", cli.CountOf(r.result.Stored, "message"), err)
+			return fmt.Errorf("stopped after %s; continue with %s: %w", cli.CountOf(r.result.Stored, "message"), r.command(r.round), err)
 		} else if err != nil {
 			return err
 		}
@@ -88,6 +96,9 @@ type refill struct {
 	durable  *client.DurableInfo
 	endpoint string
 	dryRun   bool
+	round    uint
+	purged   uint64 // messages of the durable since the copy, as far as known
+	recovery client.Recovery
 	file     *clustercmd.StateFile
 	result   DurableRestored
 
@@ -107,8 +118,36 @@ func (r *refill) find(ctx context.Context) (err error) {
 		return cli.Failuref("INVALID_ARGUMENT", "durable %s has the type %s, so old values would replace newer ones; "+
 			"choose the values with perdure state export, and publish them with perdure store import", cli.Cell(r.result.Durable), r.durable.Type)
 	}
+	if err := r.refuseOldServers(ctx); err != nil {
+		return err
+	}
 	r.endpoint, _, err = endpointOf(ctx, r.client, []string{r.result.Store, r.durable.Name})
 	return err
+}
+
+// onlyAdds is store.LevelOnlyAdds. A server that knows this level discards nothing in a recovery, also at a lower one.
+const onlyAdds = 3
+
+// refuseOldServers returns an error if a server may make room by discarding newer messages, as those of release 0.4.0 do.
+func (r *refill) refuseOldServers(ctx context.Context) error {
+	if rules := r.durable.Rules; rules.MessageLimit == 0 && rules.ByteLimit == 0 || rules.Discard == client.DiscardRefuse {
+		return nil
+	}
+	status, err := r.client.Admin().Status(ctx)
+	if err != nil || status.NewestLevel >= onlyAdds {
+		return err
+	}
+	return cli.Failuref("UNSUPPORTED", "nothing was changed: servers up to release 0.4.0 would discard messages at the limit of %s; "+
+		"upgrade all servers, or remove the limit", cli.Cell(r.result.Durable))
+}
+
+// command returns the command for the same copy. A series may have a newer one by then.
+func (r *refill) command(round uint) string {
+	text := fmt.Sprintf("perdure durable restore %s %s %s", cli.ShellQuote(r.result.Store), cli.ShellQuote(r.result.Durable), cli.ShellQuote(r.result.File))
+	if round != 1 {
+		text += fmt.Sprint(" --round ", round)
+	}
+	return text
 }
 
 // run gives the store the saved messages that the durable lacks.
@@ -120,14 +159,15 @@ func (r *refill) run(ctx context.Context) error {
 		return err
 	}
 	r.result.File, r.result.Made = r.file.Name(), time.Unix(0, m.Time).UTC().Truncate(time.Second)
-	if err := r.refuseLateCopy(); err != nil {
+	r.file.Show(meter, "reading counters")
+	if err := r.comparePurges(); err != nil {
 		return err
 	}
 	next, stop := iter.Pull2(r.client.Browse(ctx, r.endpoint, client.OfDurable(r.durable.Name)))
 	defer stop()
 	present := &backlog{next: next}
 	// After a load, the same ids may name other messages. The cluster and its first reused id tell them apart.
-	loss := fmt.Appendf(nil, "restore %q %d %s %d", r.durable.Name, r.durable.Dropped.Purged, m.ClusterID, m.Histories[r.result.Store].Reused)
+	loss := fmt.Appendf(nil, "restore %q %d %s %d", r.durable.Name, r.round, m.ClusterID, m.Histories[r.result.Store].Reused)
 	if err := each(func(saved *portable.Record) error {
 		r.result.Messages++
 		if has, err := present.has(saved); has || err != nil {
@@ -146,12 +186,9 @@ const olderBackup = "give a backup from before the loss: see perdure backup ls"
 // Package store saves the counters of a durable in a page of the kind pageRecord. Its number at purgedAt counts the purged messages.
 const pageRecord, purgedAt = 32, 7
 
-// refuseLateCopy returns an error for the newest copy of a series, unless the durable was purged or deleted since. A later copy has
+// comparePurges sets r.purged. It refuses the newest copy of a series, unless the durable was purged or deleted since. A later copy has
 // none of the lost messages, and would only repeat those that were acknowledged since.
-func (r *refill) refuseLateCopy() error {
-	if !r.file.OfSeries {
-		return nil
-	}
+func (r *refill) comparePurges() error {
 	in, err := r.file.Start()
 	if err != nil {
 		return err
@@ -179,8 +216,12 @@ func (r *refill) refuseLateCopy() error {
 			}
 		}
 		return nil
-	}); err != nil || own < 0 || r.durable.Matched < matched || r.durable.Dropped.Purged > purged {
+	}); err != nil || own < 0 || r.durable.Matched < matched {
 		return err
+	}
+	r.purged = max(r.durable.Dropped.Purged, purged) - purged
+	if r.purged > 0 || !r.file.OfSeries {
+		return nil
 	}
 	return cli.Failuref(cli.ReasonFailed, "nothing was changed: the newest copy, %s, may be from after the purge; %s", r.file.Name(), olderBackup)
 }
@@ -199,45 +240,35 @@ func (r *refill) add(ctx context.Context, saved *portable.Record, id message.ID)
 	if r.dryRun {
 		return nil
 	}
-	if len(r.batch) == refillMessages || r.bytes >= client.DefaultBatchTarget || !r.fits(m) {
+	if len(r.batch) == refillMessages || r.bytes >= client.DefaultBatchTarget {
 		if err := r.flush(ctx); err != nil {
 			return err
 		}
-	}
-	if !r.fits(m) {
-		return cli.Failuref("STORE_FULL", "%s is at its limit; raise that, or let the consumers work, and repeat the command", cli.Cell(r.result.Durable))
 	}
 	r.batch = append(r.batch, &client.LostMessage{Store: r.result.Store, ID: id, Durables: []string{r.durable.Name}, Message: m})
 	r.bytes += len(m.Body)
 	return nil
 }
 
-// fits reports whether the durable had room for the batch and a further message. Servers of release 0.4.0 would discard newer ones.
-func (r *refill) fits(m *message.Message) bool {
-	d := r.durable
-	return (d.Rules.MessageLimit == 0 || int64(d.Pending)+int64(len(r.batch)) < d.Rules.MessageLimit) &&
-		(d.Rules.ByteLimit == 0 || int64(d.Bytes)+int64(r.bytes+len(m.Body)) <= d.Rules.ByteLimit)
-}
-
-// flush stores the batch, and looks at a durable with limits again.
+// flush stores as much of the batch as has room. After a message without room, it only counts, so a later run keeps the order.
 func (r *refill) flush(ctx context.Context) error {
-	if len(r.batch) == 0 {
+	batch, v, done := r.batch, &r.result, &r.recovery
+	r.batch, r.bytes = nil, 0
+	if v.NoRoom > 0 {
+		v.NoRoom += len(batch)
 		return nil
 	}
-	done, err := r.client.Admin().RecoverMessages(ctx, r.result.Store, r.batch)
-	r.result.Stored += done.Stored
+	done.Recovered = client.Recovered{}
+	err := r.client.Admin().Recover(ctx, done, batch)
+	v.Stored, v.Expired, v.NoRoom = v.Stored+done.Stored, v.Expired+done.Expired, done.NoRoom
 	if err != nil {
 		return err
 	}
 	if done.Unwanted > 0 {
-		return cli.Failuref("NO_SUCH_DURABLE", "%s was deleted meanwhile", cli.Cell(r.result.Durable))
+		return cli.Failuref("NO_SUCH_DURABLE", "%s was deleted meanwhile", cli.Cell(v.Durable))
 	}
-	r.result.Skipped += len(r.batch) - done.Stored
-	r.batch, r.bytes = nil, 0
-	if rules := r.durable.Rules; rules.MessageLimit > 0 || rules.ByteLimit > 0 {
-		r.durable, err = r.client.Admin().Durable(ctx, r.result.Store, r.durable.Name)
-	}
-	return err
+	v.Skipped += len(batch) - done.Stored - done.Expired - done.NoRoom
+	return nil
 }
 
 // backlog walks along the messages that a durable has now.
@@ -266,22 +297,53 @@ func (r *refill) print(output cli.Format) error {
 	if v.Messages == v.Pending {
 		return cli.Failuref(cli.ReasonFailed, "nothing was changed: %s, and none that is missing now; %s", saved, olderBackup)
 	}
-	if uint64(v.Skipped) > r.durable.Matched {
-		return cli.Failuref(cli.ReasonFailed, "%s went to a deleted durable of the same name, and the store takes them only once; "+
-			"purge one message of this durable, and repeat the command", cli.CountOf(v.Skipped, "restored message"))
+	lacking := v.Messages - v.Pending - v.Expired
+	if lacking == 0 {
+		return cli.Failuref(cli.ReasonFailed, "nothing was changed: %s, and all that are missing now have expired; perdure state export prints them", saved)
+	}
+	earlier := fmt.Sprintf("an earlier run has restored %s; if these are lost too, bring the whole copy once more with %s",
+		cli.CountOf(v.Skipped, "message"), r.command(r.round+1))
+	if v.Skipped == lacking {
+		return cli.Failuref(cli.ReasonFailed, "nothing was changed: %s", earlier)
 	}
 	done := "restored " + cli.CountOf(v.Stored, "message")
 	if r.dryRun {
-		done = "would restore up to " + cli.CountOf(v.Messages-v.Pending-v.Expired, "message")
+		done = "would restore up to " + cli.CountOf(lacking, "message")
 	}
-	if v.Expired > 0 {
-		done += "; expired: " + cli.Grouped(v.Expired)
+	done += counted("expired", v.Expired) + counted("still pending", v.Pending) + counted("restored earlier", v.Skipped) + counted("no room", v.NoRoom)
+	if err := r.p.Printf(output, v, "%s\n%s\n", saved, done); err != nil {
+		return err
 	}
-	if v.Pending > 0 {
-		done += "; still pending: " + cli.Grouped(v.Pending)
+	if output != cli.FormatJSON {
+		r.warn(lacking, earlier)
 	}
-	if v.Skipped > 0 {
-		done += "; restored earlier: " + cli.Grouped(v.Skipped)
+	if v.NoRoom == 0 {
+		return nil
 	}
-	return r.p.Printf(output, v, "%s\n%s\n", saved, done)
+	return cli.Incomplete("the restore is not complete", []string{
+		fmt.Sprintf("%s has no room for %s", usertext.Shown(strings.Join(r.recovery.Full, ", ")), cli.CountOf(v.NoRoom, "message")),
+		"raise the limit, or let the consumers work, and continue with " + r.command(r.round),
+	})
+}
+
+// warn says why the durable may not have all that it has lost.
+func (r *refill) warn(lacking int, earlier string) {
+	switch saved := uint64(r.result.Messages - r.result.Pending); {
+	case r.purged <= saved:
+	case r.result.Skipped > 0:
+		fmt.Fprintf(r.p.Stderr, "perdure: warning: %s\n", earlier)
+	case r.round == 1:
+		fmt.Fprintf(r.p.Stderr, "perdure: warning: the copy lacks at least %s, which came after it\n", cli.CountOf(r.purged-saved, "purged message"))
+	}
+	limit := r.durable.Rules.MessageLimit
+	if room := max(0, limit-int64(r.durable.Pending)); r.dryRun && limit > 0 && room < int64(lacking) {
+		fmt.Fprintf(r.p.Stderr, "perdure: warning: %s has room for %s now\n", cli.Cell(r.result.Durable), cli.CountOf(int(room), "message"))
+	}
+}
+
+func counted(what string, n int) string {
+	if n == 0 {
+		return ""
+	}
+	return "; " + what + ": " + cli.Grouped(n)
 }
