@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"math"
 	"net"
 	"net/url"
 	"os"
@@ -75,7 +76,7 @@ type Config struct {
 
 	BackupTo    string        `mapstructure:"backup_to"`
 	BackupEvery time.Duration `mapstructure:"backup_every"`
-	BackupKeep  int           `mapstructure:"backup_keep"` // -1 keeps all, like backup_keep: 0; here, 0 is the default
+	BackupKeep  int           `mapstructure:"backup_keep"` // math.MaxInt keeps all, like backup_keep: 0; here, 0 is the default
 }
 
 // defaults has the settings that are not empty unless given.
@@ -260,8 +261,8 @@ func (c *Config) validateBackups(source func(key string) string) (errs []error) 
 	if c.BackupEvery < time.Second {
 		errs = append(errs, fmt.Errorf("%s: %v is too short; give at least 1s", source("backup_every"), c.BackupEvery))
 	}
-	c.BackupKeep = cmp.Or(c.BackupKeep, -1) // Complete would take a 0 for the default
-	if c.BackupKeep < -1 {
+	c.BackupKeep = cmp.Or(c.BackupKeep, math.MaxInt) // Complete would take a 0 for the default
+	if c.BackupKeep < 0 {
 		errs = append(errs, fmt.Errorf("%s: %d is too few; keep at least 1, or all with 0", source("backup_keep"), c.BackupKeep))
 	}
 	var err error

@@ -1,6 +1,7 @@
 package server
 
 import (
+	"math"
 	"os"
 	"path/filepath"
 	"reflect"
@@ -450,7 +451,7 @@ func TestValuesThatCannotBeMeant(t *testing.T) {
 
 func TestBackupSettings(t *testing.T) {
 	all, _ := load(t, "backup_keep: 0\n", nil, enough...)
-	if c, err := all.Complete(); err != nil || c.BackupKeep != -1 {
+	if c, err := all.Complete(); err != nil || c.BackupKeep != math.MaxInt {
 		t.Errorf("with 0, it keeps %d: %v", c.BackupKeep, err)
 	}
 	if c, err := load(t, "backup_keep: 7\n", []string{"PERDURE_BACKUP_FILE=main.state"}, enough...); err != nil || c.BackupKeep != 7 {

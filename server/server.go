@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"math"
 	"net"
 	"net/netip"
 	"sync"
@@ -98,7 +99,7 @@ func OpenOn(ctx context.Context, network Network, config Config, logger *slog.Lo
 	if config.ListenAMQP != "" && network.AMQP == nil {
 		return nil, errors.New("listen_amqp: this server has no AMQP; start it with embedded.Open, or leave the address out")
 	}
-	if config.BackupTo != "" && (network.Backups == nil || config.BackupEvery <= 0 || config.BackupKeep == 0) {
+	if config.BackupTo != "" && (network.Backups == nil || config.BackupEvery <= 0 || config.BackupKeep <= 0) {
 		return nil, errors.New("backup_to: it needs Network.Backups, BackupEvery and BackupKeep; start the server with embedded.Open, or leave the place out")
 	}
 	if err := datadir.Prepare("data", config.Data); err != nil {
@@ -237,7 +238,11 @@ func (s *Server) start(ctx context.Context, network Network, core []CoreServer, 
 		}
 	})
 	if c := &s.config; c.BackupTo != "" {
-		s.backups.Store(new(network.Backups(s.host, inproc.BackupPlan{Place: c.BackupTo, Every: c.BackupEvery, Keep: max(c.BackupKeep, 0)})))
+		keep := c.BackupKeep
+		if keep == math.MaxInt {
+			keep = 0 // all
+		}
+		s.backups.Store(new(network.Backups(s.host, inproc.BackupPlan{Place: c.BackupTo, Every: c.BackupEvery, Keep: keep})))
 	}
 	s.ops.Serve(s.tls.Operators(operators), s.webRoutes(network))
 	return nil
