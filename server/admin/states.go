@@ -49,7 +49,9 @@ func (adm *Admin) SaveCluster(m *perdurepb.SaveClusterRequest, stream grpc.Serve
 			target.Definition = store.AppendDeploy(nil, definition)
 		}
 	}
-	target.Hung = t.Hung
+	if m.GetService() == "" { // no other server can save a named service
+		target.Hung = t.Hung
+	}
 	if outdated != nil {
 		target.Doubt = fault.Of(outdated).Text
 	}
