@@ -51,7 +51,7 @@ func chooseBackup(ctx context.Context, p *cli.Program, place *backups.Place, new
 	fmt.Fprintln(p.Stderr, usertext.Shown(undecided.Backups[0].Name+": "+undecided.Backups[0].Why))
 	fmt.Fprintf(p.Stderr, "\nTo take the newest copy of each cluster:\n  %s\nThen %s.\n--check names such links.\n\n", commands[0], mixedLinks)
 	fmt.Fprintf(p.Stderr, "To take one backup, whose missing clusters begin empty:\n  %s\n\n", strings.Join(commands[1:], "\n  "))
-	return nil, cli.Failuref(cli.ReasonFailed, "nothing was changed: %w; run one of these commands", err)
+	return nil, cli.Failuref(cli.ReasonFailed, "nothing was changed: %w; run one of these commands, with your other flags", err)
 }
 
 func ageOfBackup(e *backups.Entry) string {

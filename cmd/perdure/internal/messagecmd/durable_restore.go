@@ -44,6 +44,7 @@ type DurableRestored struct {
 	Stored   int       `json:"stored"`
 	Skipped  int       `json:"skipped"` // an earlier run has stored them
 	NoRoom   int       `json:"no_room"`
+	Warnings []string  `json:"warnings,omitempty"`
 }
 
 func durableRestoreCommand(p *cli.Program) *cobra.Command {
@@ -69,7 +70,7 @@ func durableRestoreCommand(p *cli.Program) *cobra.Command {
 	output := cli.OutputFlag(cmd)
 	return conn.RunWork(func(ctx context.Context, c *client.Client, args []string) (err error) {
 		r := &refill{p: p, client: c, dryRun: *dryRun, round: *round, result: DurableRestored{Store: args[0], Durable: args[1]}}
-		r.recovery.Store = args[0]
+		r.recovery.Store, r.insists, r.output = args[0], cmd.Flags().Changed("round"), *output
 		if err := r.find(ctx); err != nil {
 			return err
 		}
@@ -82,7 +83,7 @@ func durableRestoreCommand(p *cli.Program) *cobra.Command {
 		} else if err != nil {
 			return err
 		}
-		return r.print(*output)
+		return r.print()
 	})
 }
 
@@ -99,6 +100,8 @@ type refill struct {
 	round    uint
 	purged   uint64 // messages of the durable since the copy, as far as known
 	recovery client.Recovery
+	insists  bool // the operator has given the round
+	output   cli.Format
 	file     *clustercmd.StateFile
 	result   DurableRestored
 
@@ -111,7 +114,7 @@ func (r *refill) find(ctx context.Context) (err error) {
 	r.durable, err = r.client.Admin().Durable(ctx, r.result.Store, r.result.Durable)
 	switch {
 	case errors.Is(err, client.ErrNoSuchDurable):
-		return fmt.Errorf("the durable or queue must exist, so create a deleted one again: %w", err)
+		return fmt.Errorf("the durable or queue must exist; check its name, or create a deleted one again: %w", err)
 	case err != nil:
 		return err
 	case r.durable.Type != realm.Standard.String() && r.durable.Type != realm.Shared.String():
@@ -125,12 +128,18 @@ func (r *refill) find(ctx context.Context) (err error) {
 	return err
 }
 
+// discards reports whether the durable deletes messages at a limit.
+func (r *refill) discards() bool {
+	rules := r.durable.Rules
+	return (rules.MessageLimit > 0 || rules.ByteLimit > 0) && rules.Discard != client.DiscardRefuse
+}
+
 // onlyAdds is store.LevelOnlyAdds. A server that knows this level discards nothing in a recovery, also at a lower one.
 const onlyAdds = 3
 
 // refuseOldServers returns an error if a server may make room by discarding newer messages, as those of release 0.4.0 do.
 func (r *refill) refuseOldServers(ctx context.Context) error {
-	if rules := r.durable.Rules; rules.MessageLimit == 0 && rules.ByteLimit == 0 || rules.Discard == client.DiscardRefuse {
+	if !r.discards() {
 		return nil
 	}
 	status, err := r.client.Admin().Status(ctx)
@@ -143,11 +152,8 @@ func (r *refill) refuseOldServers(ctx context.Context) error {
 
 // command returns the command for the same copy. A series may have a newer one by then.
 func (r *refill) command(round uint) string {
-	text := fmt.Sprintf("perdure durable restore %s %s %s", cli.ShellQuote(r.result.Store), cli.ShellQuote(r.result.Durable), cli.ShellQuote(r.result.File))
-	if round != 1 {
-		text += fmt.Sprint(" --round ", round)
-	}
-	return text
+	return fmt.Sprintf("perdure durable restore %s %s %s --round %d, and your flags for the connection",
+		cli.ShellQuote(r.result.Store), cli.ShellQuote(r.result.Durable), cli.ShellQuote(r.result.File), round)
 }
 
 // run gives the store the saved messages that the durable lacks.
@@ -162,6 +168,9 @@ func (r *refill) run(ctx context.Context) error {
 	r.file.Show(meter, "reading counters")
 	if err := r.comparePurges(); err != nil {
 		return err
+	}
+	if r.discards() {
+		r.warnf("if the restored messages fill %s, later publishes make it discard newer ones; raise its limit", cli.Cell(r.result.Durable))
 	}
 	next, stop := iter.Pull2(r.client.Browse(ctx, r.endpoint, client.OfDurable(r.durable.Name)))
 	defer stop()
@@ -181,12 +190,12 @@ func (r *refill) run(ctx context.Context) error {
 	return r.flush(ctx)
 }
 
-const olderBackup = "give a backup from before the loss: see perdure backup ls"
+const olderBackup = "give a backup from before the loss, as SERIES/NAME with a name from perdure backup ls"
 
 // Package store saves the counters of a durable in a page of the kind pageRecord. Its number at purgedAt counts the purged messages.
 const pageRecord, purgedAt = 32, 7
 
-// comparePurges sets r.purged. It refuses the newest copy of a series, unless the durable was purged or deleted since. A later copy has
+// comparePurges sets r.purged. It refuses a copy, unless the durable was purged or deleted since. A later copy has
 // none of the lost messages, and would only repeat those that were acknowledged since.
 func (r *refill) comparePurges() error {
 	in, err := r.file.Start()
@@ -220,8 +229,12 @@ func (r *refill) comparePurges() error {
 		return err
 	}
 	r.purged = max(r.durable.Dropped.Purged, purged) - purged
-	if r.purged > 0 || !r.file.OfSeries {
+	if r.purged > 0 || r.insists && !r.file.OfSeries {
 		return nil
+	}
+	if !r.file.OfSeries {
+		return cli.Failuref(cli.ReasonFailed, "nothing was changed: %s was not purged since this copy; check the name, and %s; "+
+			"if it was deleted, or you want acknowledged messages again, add --round 1", cli.Cell(r.result.Durable), olderBackup)
 	}
 	return cli.Failuref(cli.ReasonFailed, "nothing was changed: the newest copy, %s, may be from after the purge; %s", r.file.Name(), olderBackup)
 }
@@ -290,7 +303,7 @@ func (b *backlog) has(saved *portable.Record) (bool, error) {
 	return b.at == saved.ID && bytes.Equal(b.stored.Body(), saved.Message.Body), nil
 }
 
-func (r *refill) print(output cli.Format) error {
+func (r *refill) print() error {
 	v := r.result
 	saved := fmt.Sprintf("%s, as of %s, has %s of %s",
 		usertext.Shown(v.File), v.Made.Format(time.RFC3339), cli.CountOf(v.Messages, "message"), cli.Cell(v.Durable))
@@ -301,43 +314,52 @@ func (r *refill) print(output cli.Format) error {
 	if lacking == 0 {
 		return cli.Failuref(cli.ReasonFailed, "nothing was changed: %s, and all that are missing now have expired; perdure state export prints them", saved)
 	}
-	earlier := fmt.Sprintf("an earlier run has restored %s; if these are lost too, bring the whole copy once more with %s",
-		cli.CountOf(v.Skipped, "message"), r.command(r.round+1))
-	if v.Skipped == lacking {
-		return cli.Failuref(cli.ReasonFailed, "nothing was changed: %s", earlier)
+	earlier := fmt.Sprintf("the store has restored %s already; a new round brings the whole copy again, and doubles all that were not lost; "+
+		"only after a second loss, run %s", cli.CountOf(v.Skipped, "message"), r.command(r.round+1))
+	if v.Skipped == lacking { // this run may have stored them itself, and lost the answer
+		return cli.Failuref(cli.ReasonFailed, "nothing is left to bring: %s", earlier)
 	}
+	if v.Skipped > 0 {
+		r.warnf("%s", earlier)
+	}
+	r.warnOfCounts(lacking)
 	done := "restored " + cli.CountOf(v.Stored, "message")
 	if r.dryRun {
 		done = "would restore up to " + cli.CountOf(lacking, "message")
 	}
 	done += counted("expired", v.Expired) + counted("still pending", v.Pending) + counted("restored earlier", v.Skipped) + counted("no room", v.NoRoom)
-	if err := r.p.Printf(output, v, "%s\n%s\n", saved, done); err != nil {
+	if err := r.p.Printf(r.output, r.result, "%s\n%s\n", saved, done); err != nil {
 		return err
-	}
-	if output != cli.FormatJSON {
-		r.warn(lacking, earlier)
 	}
 	if v.NoRoom == 0 {
 		return nil
 	}
 	return cli.Incomplete("the restore is not complete", []string{
 		fmt.Sprintf("%s has no room for %s", usertext.Shown(strings.Join(r.recovery.Full, ", ")), cli.CountOf(v.NoRoom, "message")),
-		"raise the limit, or let the consumers work, and continue with " + r.command(r.round),
+		"raise the limit, let the consumers work or, below level 3, run perdure realm upgrade",
+		"continue with " + r.command(r.round),
 	})
 }
 
-// warn says why the durable may not have all that it has lost.
-func (r *refill) warn(lacking int, earlier string) {
+// warnOfCounts says why the durable may get less or more than it has lost.
+func (r *refill) warnOfCounts(lacking int) {
 	switch saved := uint64(r.result.Messages - r.result.Pending); {
-	case r.purged <= saved:
-	case r.result.Skipped > 0:
-		fmt.Fprintf(r.p.Stderr, "perdure: warning: %s\n", earlier)
-	case r.round == 1:
-		fmt.Fprintf(r.p.Stderr, "perdure: warning: the copy lacks at least %s, which came after it\n", cli.CountOf(r.purged-saved, "purged message"))
+	case r.purged > saved && r.round == 1 && r.result.Skipped == 0:
+		r.warnf("the copy lacks at least %s, which came after it; it may lack more, and repeat acknowledged ones", cli.CountOf(r.purged-saved, "purged message"))
+	case r.purged > 0 && r.purged < uint64(lacking):
+		r.warnf("purges took only %s since the copy; consumers may have had the others", cli.CountOf(r.purged, "message"))
 	}
 	limit := r.durable.Rules.MessageLimit
 	if room := max(0, limit-int64(r.durable.Pending)); r.dryRun && limit > 0 && room < int64(lacking) {
-		fmt.Fprintf(r.p.Stderr, "perdure: warning: %s has room for %s now\n", cli.Cell(r.result.Durable), cli.CountOf(int(room), "message"))
+		r.warnf("%s has room for %s now", cli.Cell(r.result.Durable), cli.CountOf(int(room), "message"))
+	}
+}
+
+func (r *refill) warnf(format string, args ...any) {
+	text := fmt.Sprintf(format, args...)
+	r.result.Warnings = append(r.result.Warnings, text)
+	if r.output != cli.FormatJSON {
+		fmt.Fprintf(r.p.Stderr, "perdure: warning: %s\n", text)
 	}
 }
 
