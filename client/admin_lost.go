@@ -31,12 +31,14 @@ type LostQuery struct {
 // LostTargets changes who gets lost messages.
 type LostTargets []LostTarget
 
-// LostTarget gives up a durable, a queue or the destination of a link, or names the successor of a queue's durable.
+// LostTarget gives up a durable, a queue or the destination of a link, or says what has become of a queue's durable.
 type LostTarget struct {
 	Store     string // empty: all
 	Name      string
-	Successor string // empty: the target gets no messages
+	Successor string // without it and Letters, the target gets no messages
 	Temporary bool   // the report calls it a temporary queue
+	// Letters, unless nil, takes the place of Successor. It has the durables of the discarding queues that the queue's dead letters can reach.
+	Letters []string
 }
 
 // LeftOut counts the lost messages that a target would not get now.
@@ -64,8 +66,14 @@ type LostMessage struct {
 	Alias uint64
 	// Born is the time of the store from which the message's times to live count. With 0, they begin again.
 	Born int64
-	// Rest says that a recovery has given the message to its other durables.
+	// Rest says that the message has further targets, which another call may serve.
 	Rest bool
+	// Former is the first id of a message that was recovered and lost again, or 0.
+	Former message.ID
+	// Unretained says that retention is not to get the message. That needs level 3.
+	Unretained bool
+	// Letters has LostTarget.Letters for some Durables. The dead letters of other queues need room in all queues.
+	Letters map[string][]string
 	// Successors has the present names of some Durables.
 	Successors map[string]string
 
@@ -94,6 +102,7 @@ func (a *Admin) LostMessages(ctx context.Context, q LostQuery, each func(*LostMe
 				Store: r.Store, Promotion: from.GetPromotion(), Recoverable: from.GetRecoverable(),
 				ID: message.ID(p.GetId()), Durables: p.GetDurables(), Links: p.GetLinks(), Series: p.GetSeries(), Number: p.GetNumber(), Alias: p.GetAlias(),
 				Born: p.GetBorn(), Rest: p.GetRest(), Successors: p.GetSuccessors(),
+				Former: message.ID(p.GetFormer()), Unretained: p.GetUnretained(), Letters: lettersOfLost(p),
 			}
 		}
 		for _, p := range r.Deletions {
@@ -120,6 +129,17 @@ func (a *Admin) LostMessages(ctx context.Context, q LostQuery, each func(*LostMe
 	})
 }
 
+func lettersOfLost(p *perdurepb.Lost) map[string][]string {
+	if len(p.GetLetters()) == 0 {
+		return nil
+	}
+	letters := map[string][]string{}
+	for name, queues := range p.GetLetters() {
+		letters[name] = append([]string{}, queues.GetDurables()...)
+	}
+	return letters
+}
+
 // MarkRecovered ends a recovery. It marks the files in which LostMessages finds nothing, so that the status does not warn of a loss any more.
 // It ignores q.Store.
 func (a *Admin) MarkRecovered(ctx context.Context, q LostQuery) error {
@@ -133,7 +153,11 @@ func (q LostQuery) request() *perdurepb.SiteLostRequest {
 	r := &perdurepb.SiteLostRequest{Cluster: q.Cluster, Store: q.Store, Promotion: q.Promotion, Retained: q.Retained, Expired: q.Expired}
 	if q.Targets != nil {
 		for _, t := range *q.Targets {
-			r.Targets = append(r.Targets, &perdurepb.LostTarget{Store: t.Store, Name: t.Name, Successor: t.Successor, Temporary: t.Temporary})
+			p := &perdurepb.LostTarget{Store: t.Store, Name: t.Name, Successor: t.Successor, Temporary: t.Temporary}
+			if t.Letters != nil {
+				p.Letters = &perdurepb.LetterQueues{Durables: t.Letters}
+			}
+			r.Targets = append(r.Targets, p)
 		}
 	}
 	return r
@@ -259,7 +283,7 @@ func recoveredOf(r *perdurepb.RecoverMessagesResponse) *Recovered {
 // at any time. It needs level 2. After an error, the result says what was done before. Without messages, it only checks that the store
 // would take some from this client.
 //
-// It discards no pending message. It waits for room as long as it retries, and then the error is ErrStoreFull. A [Recovery] continues instead.
+// It discards no message. It waits for room as long as it retries, and then the error is ErrStoreFull. A [Recovery] continues instead.
 func (a *Admin) RecoverMessages(ctx context.Context, store string, lost []*LostMessage) (*Recovered, error) {
 	all := &Recovered{}
 	for first := true; first || len(lost) > 0; first = false {
@@ -292,6 +316,10 @@ func recoverRequest(store string, lost []*LostMessage) (*perdurepb.RecoverMessag
 		}
 		p := &perdurepb.Lost{Id: uint64(l.ID), Durables: l.Durables, Links: l.Links, Series: l.Series, Number: l.Number, Alias: l.Alias}
 		p.Born, p.Rest, p.Successors = l.Born, l.Rest, l.Successors
+		p.Former, p.Unretained, p.Letters = uint64(l.Former), l.Unretained, map[string]*perdurepb.LetterQueues{}
+		for name, queues := range l.Letters {
+			p.Letters[name] = &perdurepb.LetterQueues{Durables: queues}
+		}
 		if l.Deleted {
 			p.DeletedKey, r.Deletions = l.Message.Key, append(r.Deletions, p)
 		} else if err := batch.Add(l.Message); errors.Is(err, message.ErrFull) && i > 0 {

@@ -9,8 +9,8 @@ import (
 	"github.com/perdure/perdure/message"
 )
 
-// roomPause is the time between two tries of a recovery that waits for room.
-const roomPause = 100 * time.Millisecond
+// The pause between two tries of a recovery that waits for room doubles from firstRoomPause to lastRoomPause.
+const firstRoomPause, lastRoomPause = 100 * time.Millisecond, time.Second
 
 // Recovery gives one store its lost messages, in several calls of [Admin.Recover]. A target that has stayed full gets none of the
 // later messages, so the next Recovery brings them in their order. One goroutine owns it.
@@ -41,6 +41,7 @@ func (a *Admin) Recover(ctx context.Context, r *Recovery, lost []*LostMessage) e
 
 func (a *Admin) recoverPatiently(ctx context.Context, r *Recovery, request *perdurepb.RecoverMessagesRequest) error {
 	unstored := uint64(len(request.Messages)) // a message that its durables get in several tries counts once
+	pause := firstRoomPause
 	for first := true; ; first = false {
 		request.CountFull, request.Full = true, r.Full
 		got, err := ask(ctx, a.c.router, "recover messages", repeats, rpc(perdurepb.AdminClient.RecoverMessages, request))
@@ -48,7 +49,7 @@ func (a *Admin) recoverPatiently(ctx context.Context, r *Recovery, request *perd
 			return err
 		}
 		if got.Stored > 0 && !first {
-			r.waited = 0
+			r.waited, pause = 0, max(pause/4, firstRoomPause)
 		}
 		got.Stored = min(got.Stored, unstored)
 		unstored -= got.Stored
@@ -58,8 +59,9 @@ func (a *Admin) recoverPatiently(ctx context.Context, r *Recovery, request *perd
 		}
 		r.Add(&Recovered{Stored: int(got.Stored), Deleted: int(got.Deleted), FirstID: message.ID(got.FirstId), LastID: message.ID(got.LastId), Full: got.Full})
 		select {
-		case <-time.After(roomPause):
-			r.waited += roomPause
+		case <-time.After(pause):
+			r.waited += pause
+			pause = min(2*pause, lastRoomPause)
 		case <-ctx.Done():
 			return context.Cause(ctx)
 		}

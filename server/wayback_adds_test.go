@@ -217,38 +217,24 @@ endpoints:
 
 // A publish takes the last room while the recovery looks for some. Its entry is in the log, and waits for the standby site.
 func TestWayBackLosesRaceForRoom(t *testing.T) {
-	for _, level := range []uint32{2, 3} {
-		t.Run(fmt.Sprint("level ", level), func(t *testing.T) {
-			t.Parallel()
-			testnet.Bubble(t, func(t *testing.T) {
-				var r *twoSites
-				if level == 2 {
-					r = sitesAtLevel2(t)
-				} else {
-					r = openSites(t, 1, "async")
-				}
-				r.document = replace(t, r.document, "standby: async", "standby: sync")
-				w := wayBackOf(r, "{name: work, endpoint: true, "+limitedWork+"}", "", "")
-				time.Sleep(10 * time.Second)
-				p := must(w.c.Publisher(w.ctx(), "work"))
-				w.pub("work", "a", "b")
-				w.cut(wan)
-				p.PublishAsync(w.ctx(), &message.Message{Body: []byte("c")})
-				time.Sleep(100 * time.Millisecond)
-				time.AfterFunc(200*time.Millisecond, func() { w.cut(nil) })
-				lost := []*client.LostMessage{{Store: "work", ID: 99, Durables: []string{"all", "few"}, Message: &message.Message{Body: []byte("old")}}}
-				if done := w.adds(lost); done.NoRoom != 1 {
-					t.Errorf("recovered %+v", done)
-				}
-				w.has("work", "a b c", client.OfDurable("few"))
-				w.has("work", map[uint32]string{2: "a b c", 3: "a b c old"}[level], client.OfDurable("all"))
-				w.ack("work", "few", 1)
-				w.adds(lost)
-				w.has("work", "b c old", client.OfDurable("few"))
-				w.has("work", "a b c old", client.OfDurable("all"))
-			})
-		})
-	}
+	atLevels(t, "sync", "{name: work, endpoint: true, "+limitedWork+"}", func(t *testing.T, w *wayBack, level int) {
+		p := must(w.c.Publisher(w.ctx(), "work"))
+		w.pub("work", "a", "b")
+		w.cut(wan)
+		p.PublishAsync(w.ctx(), &message.Message{Body: []byte("c")})
+		time.Sleep(100 * time.Millisecond)
+		time.AfterFunc(200*time.Millisecond, func() { w.cut(nil) })
+		lost := []*client.LostMessage{{Store: "work", ID: 99, Durables: []string{"all", "few"}, Message: &message.Message{Body: []byte("old")}}}
+		if done := w.adds(lost); done.NoRoom != 1 {
+			t.Errorf("recovered %+v", done)
+		}
+		w.has("work", "a b c", client.OfDurable("few"))
+		w.has("work", map[int]string{2: "a b c", 3: "a b c old"}[level], client.OfDurable("all"))
+		w.ack("work", "few", 1)
+		w.adds(lost)
+		w.has("work", "b c old", client.OfDurable("few"))
+		w.has("work", "a b c old", client.OfDurable("all"))
+	})
 }
 
 func TestWayBackPlanWarnsOfResends(t *testing.T) {

@@ -4,7 +4,9 @@ import (
 	"testing"
 
 	statepb "github.com/perdure/perdure/api/state/v1"
+	"github.com/perdure/perdure/durable"
 	"github.com/perdure/perdure/internal/alias"
+	"github.com/perdure/perdure/message"
 )
 
 func TestOnlyAddsNeedsItsLevel(t *testing.T) {
@@ -31,7 +33,7 @@ func TestOnlyAddsNeedsItsLevel(t *testing.T) {
 func TestDebtIsPaidOnce(t *testing.T) {
 	l := newLinked(t, &statepb.Rules{MessageLimit: 9}, &statepb.Link{To: "hq"})
 	lost := LostMessage{ID: 7, Durables: []string{l.outlet("hq").Name()}}
-	owed, paid := alias.OfDebt(lost.Durables[0], lost.ID)
+	retained, paid := []uint64{uint64(alias.OfServed(AllName, 7))}, []uint64{uint64(alias.OfServed(lost.Durables[0], 7))}
 	lacks := func(want bool) {
 		t.Helper()
 		l.restart()
@@ -41,14 +43,16 @@ func TestDebtIsPaidOnce(t *testing.T) {
 	}
 	l.want(OK, AppendRaise(nil, LevelRecover))
 	l.want(OK, recovering(t, &statepb.Recovery{Ids: []uint64{6}}, "a"))
-	l.want(Conflict, recovering(t, &statepb.Recovery{Ids: []uint64{6}, Paid: []uint64{uint64(paid)}}, "a"))
+	l.want(Conflict, recovering(t, &statepb.Recovery{Ids: []uint64{6}, Served: paid, Pays: true}, "a"))
 	l.want(OK, AppendRaise(nil, LevelDebts))
-	l.want(OK, recovering(t, &statepb.Recovery{Ids: []uint64{7}, Owed: []uint64{uint64(owed)}}, "a"))
+	l.want(OK, recovering(t, &statepb.Recovery{Ids: []uint64{7}, Served: retained}, "a"))
 	lacks(true)
-	payment := recovering(t, &statepb.Recovery{Ids: []uint64{7}, Durables: lost.Durables, Paid: []uint64{uint64(paid)}}, "a")
+	payment := recovering(t, &statepb.Recovery{Ids: []uint64{7}, Durables: lost.Durables, Served: paid, Pays: true, Unretained: true}, "a")
 	l.want(OK, payment)
 	lacks(false)
 	l.want(Conflict, payment)
+	l.want(Conflict, recovering(t, &statepb.Recovery{Ids: []uint64{20}, Former: []uint64{6}}, "a"))
+	l.want(Invalid, recovering(t, &statepb.Recovery{Ids: []uint64{20}, Former: []uint64{8, 9}}, "a"))
 	if retention, _ := l.m.Durable(RetainedBy(1)); retention.Pending().Len() != 2 || l.outlet("hq").Pending().Len() != 1 {
 		t.Errorf("retention has %v, and the outlet %v", retention.Pending(), l.outlet("hq").Pending())
 	}
@@ -67,4 +71,51 @@ func TestForkTimeNeedsItsLevel(t *testing.T) {
 			t.Errorf("at level %d, the age is %d, want %d", level, age, want)
 		}
 	}
+}
+
+// addingKey returns a transaction that only adds, and recovers a message for the durable of a layout.
+func addingKey(t *testing.T, id uint64, key string) []byte {
+	var b message.Builder
+	if err := b.Add(&message.Message{Key: key}); err != nil {
+		t.Fatal(err)
+	}
+	batch := b.AppendTo(nil, message.Options{})
+	post := &statepb.Post{Store: 1, Bytes: uint32(len(batch)), Recovery: &statepb.Recovery{Ids: []uint64{id}, Durables: []string{"d"}, Had: true}}
+	return AppendTransact(nil, 0, 0, 1, &statepb.Transact{OnlyAdds: true, Posts: []*statepb.Post{post}}, batch)
+}
+
+func TestOnlyAddsDuringChores(t *testing.T) {
+	for name, tc := range map[string]struct {
+		change func(*layout)
+		after  Code
+	}{
+		"weighing":   {func(l *layout) { l.rules = &statepb.Rules{ByteLimit: 1 << 40} }, OK},
+		"discarding": {func(l *layout) { l.rules = &statepb.Rules{MessageLimit: 10} }, StoreFull},
+		"retention":  {func(l *layout) { l.all = &statepb.Rules{MessageLimit: 10} }, StoreFull},
+		"releasing":  {func(l *layout) { l.durable, l.all, l.limit = 11, nil, 10 }, OK},
+		"overdrawn":  {func(l *layout) { l.durable, l.limit = 11, 2000 }, StoreFull},
+	} {
+		t.Run(name, func(t *testing.T) {
+			l := layout{store: 1, durable: 10, kind: durable.KindShared, all: &statepb.Rules{MessageTtl: int64(month)}}
+			r := backlogCase{layout: l, fill: ownKey}.filled(t, LevelOnlyAdds, 256, 2000)
+			tc.change(&l)
+			r.want(OK, l.define(r.m))
+			if got := r.twice(addingKey(t, 9999, "")); got.Code != StoreFull || r.m.Chores() == 0 {
+				t.Errorf("beside %d chores: %+v", r.m.Chores(), got)
+			}
+			for r.m.Chores() > 0 {
+				r.one(AppendAdvance(nil, nil))
+			}
+			r.want(tc.after, addingKey(t, 9999, ""))
+		})
+	}
+}
+
+func TestOnlyAddsReplacesAValueOfAFullMap(t *testing.T) {
+	r := newRig(t)
+	r.want(OK, AppendRaise(nil, LevelOnlyAdds))
+	r.want(OK, layout{store: 1, durable: 10, kind: durable.KindMap, rules: &statepb.Rules{MessageLimit: 1}}.define(r.m))
+	r.want(OK, addingKey(t, 7, "a"))
+	r.want(StoreFull, addingKey(t, 8, "b"))
+	r.want(OK, addingKey(t, 9, "a"))
 }

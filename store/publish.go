@@ -229,7 +229,7 @@ func (h *posting) skipsNone() bool { return h.from == 0 && h.via == "" && h.reco
 // skips reports whether d does not want the batch because of its origin.
 func (h *posting) skips(d *durableState) bool {
 	if h.recovery != nil {
-		return (!d.retains() || pays(h.recovery)) && !slices.Contains(h.recovery.Durables, d.name)
+		return (!d.retains() || h.recovery.Unretained) && !slices.Contains(h.recovery.Durables, d.name)
 	}
 	if h.via != "" {
 		return d.link != nil && !d.relays(h.via)

@@ -32,16 +32,25 @@ type LostMessage struct {
 	Number   message.ID        `json:"number,omitempty"`
 	Keys     map[string]string `json:"keys,omitempty"` // its key in each keyed one of Durables
 	Deleted  bool              `json:"deleted,omitempty"`
-	Rest     bool              `json:"rest,omitempty"` // Durables are known to be debts: see recover_debts.go
+
+	Rest       bool `json:"rest,omitempty"`       // it has further targets: see recover_debts.go
+	Unretained bool `json:"unretained,omitempty"` // retention is not to get it
 }
 
-// Lacks returns those of l.Durables that lack the message or the deletion. It keeps the names that the store does not have.
-// ok is false if the store has the message again and owes it to none, or if only keys that have changed since would get it.
+// Lacks returns the durables of [Store.Due].
 func (v Store) Lacks(l LostMessage) (durables []string, ok bool) {
+	l, ok = v.Due(l)
+	return l.Durables, ok
+}
+
+// Due returns a message or a deletion with those targets that lack it. It keeps the names that the store does not have.
+// ok is false if the store has the message again and owes it to none, or if only keys that have changed since would get it.
+func (v Store) Due(l LostMessage) (_ LostMessage, ok bool) {
 	l, ok = v.s.extensions().due(l, v.has(l))
 	if !ok {
-		return nil, false
+		return LostMessage{}, false
 	}
+	var durables []string
 	for _, name := range l.Durables {
 		d, key := v.s.names[name], l.Keys[name]
 		switch {
@@ -54,20 +63,22 @@ func (v Store) Lacks(l LostMessage) (durables []string, ok bool) {
 		}
 		durables = append(durables, name)
 	}
-	return durables, len(durables) > 0 || len(l.Durables) == 0
+	ok = len(durables) > 0 || len(l.Durables) == 0
+	l.Durables = durables
+	return l, ok
 }
 
 // has reports whether the store has a lost message again, or has had it under its former id. A cluster that began from a
 // file of the old site has that id in its own history.
 func (v Store) has(l LostMessage) bool {
 	x := v.s.extensions()
-	return x.hasRecovered(l) || v.s.hasAgain(l.ID, l.Series, l.Number) ||
-		l.Former != 0 && (x.recovered.ids.Contains(l.Former) || v.ForkedSince(l.Former) && !v.Lost(l.Former))
+	return x.hasRecovered(l) || v.s.hasAgain(l.ID, l.Series, l.Number) || l.Former != 0 && v.ForkedSince(l.Former) && !v.Lost(l.Former)
 }
 
 // hasRecovered reports whether the store has recovered a message, or has got it from its publisher again.
 func (x *storeExtensions) hasRecovered(l LostMessage) bool {
-	return x.recovered.ids.Contains(l.ID) || x.hasAlias(l.Alias) || x.hasAlias(l.KeyAlias) || x.hasNumber(l.Series, l.Number)
+	return x.recovered.ids.Contains(l.ID) || x.recovered.ids.Contains(l.Original()) ||
+		x.hasAlias(l.Alias) || x.hasAlias(l.KeyAlias) || x.hasNumber(l.Series, l.Number)
 }
 
 func (x *storeExtensions) hasAlias(a message.ID) bool {
@@ -230,8 +241,8 @@ func (m *Machine) posting(t *transaction, p *statepb.Post) posting {
 	if m.level >= LevelRecover {
 		how.recovery = p.Recovery
 	}
-	if how.recovery != nil && m.level < LevelDebts {
-		how.recovery.Owed, how.recovery.Paid = nil, nil
+	if c := how.recovery; c != nil && m.level < LevelDebts {
+		c.Served, c.Pays, c.Former, c.Unretained = nil, false, nil, false
 	}
 	return how
 }
@@ -245,12 +256,12 @@ func (m *Machine) lostDeletion(c *statepb.RemoveKeys) message.ID {
 }
 
 // mayRecover returns why s does not recover the n messages of a batch, or a result that is OK.
-func (s *storeState) mayRecover(c *statepb.Recovery, n int) Result {
+func (m *Machine) mayRecover(s *storeState, c *statepb.Recovery, n int) Result {
 	if !ascending(c.Ids, n) || c.Series != 0 && !ascending(c.Numbers, n) {
 		return invalid(fmt.Sprintf("a recovery of %d messages needs their ids and origins, ascending", n))
 	}
-	if pays(c) {
-		return s.mayPay(c.Paid)
+	if r := m.mayServe(s, c); r.Code != OK || c.Pays {
+		return r
 	}
 	if slices.ContainsFunc(c.Aliases, func(a uint64) bool { return s.extensions().hasAlias(message.ID(a)) }) {
 		return Result{Code: Conflict, Detail: fmt.Sprintf("store %q has one of the messages again", s.spec.name)}
@@ -286,18 +297,19 @@ func ascending(ids []uint64, n int) bool {
 // in order. So they get a new origin if later messages of theirs have been here.
 func (m *Machine) noteRecovery(s *storeState, c *statepb.Recovery) (o Origin) {
 	m.timed(s)
-	if pays(c) {
-		m.noteAliases(s, c.Paid...)
-		return o
-	}
-	m.noteAliases(s, c.Owed...)
-	m.noteAliases(s, c.Aliases...)
+	m.noteServed(s, c)
 	last := s.last()
-	for _, r := range runsOf(c.Ids) {
-		s.ext.recovered.add(r.First, r.Last)
+	for _, r := range runsOf(originalsOf(c)) {
 		first := last + 1
 		last = first + (r.Last - r.First)
 		m.addStretch(s, &s.ext.former, stretch{first, uint64(last), r.First})
+	}
+	if c.Pays {
+		return o
+	}
+	m.noteAliases(s, c.Aliases...)
+	for _, r := range runsOf(c.Ids) {
+		s.ext.recovered.add(r.First, r.Last)
 	}
 	if c.Series == 0 {
 		return o
@@ -318,7 +330,7 @@ func (m *Machine) noteRecovery(s *storeState, c *statepb.Recovery) (o Origin) {
 	return o
 }
 
-// runsOf returns the runs of ascending ids.
+// runsOf returns the runs of ids, in their order.
 func runsOf(ids []uint64) (runs []Range) {
 	for _, id := range ids {
 		if n := len(runs); n > 0 && uint64(runs[n-1].Last)+1 == id {

@@ -296,7 +296,7 @@ func (m *Machine) mayPost(t *transaction) Result {
 		}
 		how := m.posting(t, p)
 		if how.recovery != nil {
-			if r := s.mayRecover(how.recovery, b.Count()); r.Code != OK {
+			if r := m.mayRecover(s, how.recovery, b.Count()); r.Code != OK {
 				return r
 			}
 		}
@@ -333,6 +333,9 @@ func (m *Machine) mayPost(t *transaction) Result {
 		var why string
 		if t.plans, why = m.planRoom(t); why != "" {
 			return Result{Code: StoreFull, Detail: why}
+		}
+		if added != nil {
+			return t.keepsRetained()
 		}
 	}
 	return Result{}

@@ -28,6 +28,7 @@ func (b *batcher) lostOf(m *message.Message) (*client.LostMessage, error) {
 		Store: r.Store, Promotion: r.Lost.Promotion, ID: r.ID, Durables: r.Durables, Links: r.Lost.Links,
 		Series: r.Lost.Series, Number: r.Lost.Number, Alias: r.Lost.Alias, Deleted: r.Lost.Deleted, Message: m,
 		Born: r.Lost.Born, Rest: r.Lost.Rest, Successors: r.Lost.Successors,
+		Former: message.ID(r.Lost.Former), Unretained: r.Lost.Unretained, Letters: r.Lost.Letters,
 	}, nil
 }
 

@@ -26,11 +26,12 @@ func OfNumber(family uint32, number message.ID) message.ID {
 // OfOutlet returns the alias with which a store records that it has created an outlet in an epoch.
 func OfOutlet(epoch uint16, name string) message.ID { return of("outlet %d %s", epoch, name) }
 
-// OfDebt returns the aliases with which a store records that it owes a lost message to a durable, and that it has paid that debt.
-// The aliases of an epoch ascend with the ids.
-func OfDebt(durable string, id message.ID) (owed, paid message.ID) {
-	n := message.ID(id.Counter())
-	return of("owed %d %s", id.Epoch(), durable) + n, of("paid %d %s", id.Epoch(), durable) + n
+// OfDebts returns the alias with which a store records that it gives a lost message to each target by itself. The aliases of an epoch ascend with the ids.
+func OfDebts(id message.ID) message.ID { return of("debts %d", id.Epoch()) + message.ID(id.Counter()) }
+
+// OfServed returns the alias with which a store records that a durable has got such a message. These ascend likewise.
+func OfServed(durable string, id message.ID) message.ID {
+	return of("served %d %s", id.Epoch(), durable) + message.ID(id.Counter())
 }
 
 // Batch returns the alias of a message's batch.

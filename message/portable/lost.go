@@ -20,9 +20,12 @@ type Lost struct {
 	Alias     uint64   `json:"alias,string,omitempty"`
 	Deleted   bool     `json:"deleted,omitempty"` // the record is not a message, but the deletion of its key
 
-	Born       int64             `json:"born,string,omitempty"` // the time of the store from which its times to live count
-	Rest       bool              `json:"rest,omitempty"`        // its other durables have it again
-	Successors map[string]string `json:"successors,omitempty"`  // the present names of some durables
+	Born       int64               `json:"born,string,omitempty"`   // the time of the store from which its times to live count
+	Rest       bool                `json:"rest,omitempty"`          // it has further targets
+	Successors map[string]string   `json:"successors,omitempty"`    // the present names of some durables
+	Former     uint64              `json:"former,string,omitempty"` // its first id, if it was recovered and lost again
+	Unretained bool                `json:"unretained,omitempty"`    // retention is not to get it
+	Letters    map[string][]string `json:"letters,omitempty"`       // of some durables: the discarding queues that their dead letters can reach
 }
 
 func (l *Lost) appendTo(dst []byte) []byte {

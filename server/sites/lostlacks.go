@@ -39,6 +39,7 @@ type choices struct {
 	Expired    bool
 	Without    map[string]string // why, by the name of a durable, a queue or a destination
 	Successors map[string]string
+	Letters    map[string][]string // see triage.letterRoomsOf
 }
 
 // takenRoom is the room that the earlier messages of a plan would take.
@@ -57,8 +58,8 @@ type lacksAnswer struct {
 	Born    map[message.ID]int64         `json:"born"`
 	LeftOut map[string]map[string]uint64 `json:"left_out"` // messages, by why and target
 	Taken   takenRoom                    `json:"taken"`
-	Crowds  bool                         `json:"crowds"`  // retention would give up messages
-	Letters []string                     `json:"letters"` // the targets in which expired messages would become dead letters
+	Refusal string                       `json:"refusal"` // why the store takes no messages, for lack of disk space or memory
+	Deletes bool                         `json:"deletes"` // expired values would delete their keys
 }
 
 func (a *lacksAnswer) leaveOut(why, target string) {
@@ -73,17 +74,19 @@ func (s *Sites) onSiteLacks(ctx context.Context, q lacksQuestion) (lacksAnswer, 
 	a := lacksAnswer{Judged: true, Born: map[message.ID]int64{}, LeftOut: map[string]map[string]uint64{}}
 	s.logTime(ctx, v, q.Store)
 	virtual, _ := virtualStore(v, q.Store)
+	a.Refusal = s.shortage(v, q.Store)
 	leads, err := s.inTurn(ctx, v, q.Store, func(svc *service.Service, st store.Store) {
 		f := forecast{triage: newTriage(svc, st, virtual), choices: q.Choices, answer: &a}
-		_, f.defined = v.StoreNamed(q.Store)
 		maps.Copy(f.used, q.Taken.Used)
 		maps.Copy(f.full, q.Taken.Full)
+		if a.Refusal != "" {
+			f.full[wholeStore] = true
+		}
 		for _, l := range q.Lost {
 			if st.Unsure(l) {
 				a.Unsure++
 			}
-			var lacks bool
-			l.Durables, lacks = st.Lacks(l)
+			l, lacks := st.Due(l)
 			if lacks && f.keeps(&l, q.Facts[l.ID]) {
 				a.Lost = append(a.Lost, l)
 				for _, name := range st.Missing(l.Durables) {
@@ -116,25 +119,41 @@ func (s *Sites) logTime(ctx context.Context, v *catalog.View, name string) {
 	}
 }
 
+// shortage returns why a store that this server leads takes no messages for lack of disk space or memory, or "".
+func (s *Sites) shortage(v *catalog.View, name string) string {
+	if v == nil {
+		return ""
+	}
+	c, st := v.StoreNamed(name)
+	if c == nil {
+		return ""
+	}
+	h := s.Services.LeaderHere(c.ID)
+	if h == nil {
+		return ""
+	}
+	t := s.Finder.TargetOf(c, h)
+	t.Store = st
+	if f := cmp.Or(t.Full(), t.ShortOfMemory()); f != nil {
+		return f.Text
+	}
+	return ""
+}
+
 // forecast counts what a recovery would leave out.
 type forecast struct {
 	*triage
 	choices
-	defined *catalog.StoreView
-	answer  *lacksAnswer
+	answer *lacksAnswer
 }
 
 // keeps takes the targets that were given up out of a message. It reports whether another one gets it, now or later.
 func (f *forecast) keeps(l *store.LostMessage, facts lostFacts) bool {
-	c := candidate{LostMessage: *l, ttl: facts.TTL, bytes: facts.Bytes, successors: f.Successors}
-	c.Rest = f.st.OnlyOwes(*l)
-	if len(l.Durables) > 0 {
-		l.Durables = slices.DeleteFunc(l.Durables, func(name string) bool { return f.givesUp(c, name) })
-		c.Durables = l.Durables
-		if len(l.Durables) == 0 {
-			return false
-		}
+	c := candidate{LostMessage: *l, ttl: facts.TTL, bytes: facts.Bytes, successors: f.Successors, letters: f.Letters}
+	if !f.narrow(&c) {
+		return false
 	}
+	*l = c.LostMessage
 	if l.Deleted {
 		return true
 	}
@@ -145,47 +164,57 @@ func (f *forecast) keeps(l *store.LostMessage, facts lostFacts) bool {
 		c.born = 0
 	}
 	sum := f.used[wholeStore].plus(amount{1, c.bytes})
-	retention, retains := f.svc.Durable(store.RetainedBy(f.st.ID()))
-	passes := f.passesStore(sum)
-	if passes && !retains {
+	if room, _ := f.svc.RoomOf(f.st); !room.Fits(sum.Messages, sum.Bytes) {
 		f.full[wholeStore] = true
 	}
 	v := f.judge(c)
 	if v.stores {
 		f.used[wholeStore] = sum
-		f.answer.Crowds = f.answer.Crowds || retains && (passes || !retention.Room().Fits(sum.Messages, sum.Bytes))
 	}
 	var counted []string
 	for _, p := range v.targets {
-		if p.letter && p.why != whyExpired {
-			f.answer.Letters = withNames(f.answer.Letters, inWords(p.present, f.virtual))
-		}
-		if p.why != "" && p.why != whyApart && !slices.Contains(counted, f.obstacle(p)) {
+		if p.why != "" && p.why != whyApart && p.why != whyServed && !slices.Contains(counted, f.obstacle(p)) {
 			counted = append(counted, f.obstacle(p))
 			f.answer.leaveOut(p.why, f.obstacle(p))
 		}
 	}
 	f.answer.Born[l.ID] = c.born
-	return v.stores || v.has(whyFull) || v.has(whyMissing)
+	deletes := slices.ContainsFunc(v.targets, func(p pairing) bool { return p.deletes })
+	f.answer.Deletes = f.answer.Deletes || deletes
+	return v.stores || v.waits() || deletes
 }
 
 // expiresSomewhere reports whether a target would not get a message because of its age.
 func (f *forecast) expiresSomewhere(c candidate) bool {
 	expires := func(name string) bool {
 		d, exists := f.find(c, name)
-		return exists && f.expired(c, d) && !d.Letters(store.Expired)
+		return exists && f.expired(c, d) && !lettersExpired(d)
 	}
 	return slices.ContainsFunc(c.Durables, expires) || len(c.Durables) == 0 && expires(statefile.RetainedName)
 }
 
-func (f *forecast) passesStore(more amount) bool {
-	messages, bytes := f.st.Size()
-	passes := func(n uint64, limit int64) bool { return limit > 0 && n > uint64(limit) }
-	return passes(messages+more.Messages, f.defined.MessageLimit) || passes(bytes+more.Bytes, f.defined.ByteLimit)
+// narrow takes the targets that were given up out of a message, and counts them. It reports whether one is left.
+func (f *forecast) narrow(c *candidate) bool {
+	_, retains := f.find(*c, statefile.RetainedName)
+	retains = !c.Deleted && !c.Unretained && (retains || len(c.Durables) == 0)
+	c.Durables = slices.DeleteFunc(c.Durables, func(name string) bool {
+		why := f.givesUp(*c, name)
+		if why != "" {
+			f.answer.leaveOut(why, inWords(name, f.virtual))
+		}
+		c.Rest = c.Rest || why == whyGivenUp // the operator may still want it later
+		return why != ""
+	})
+	_, taken := f.svc.DurableByName(f.st.ID(), retentionInWords)
+	if retains && f.Without[retentionInWords] != "" && !taken && (f.keepsDebts() || len(c.Durables) == 0) {
+		f.answer.leaveOut(whyGivenUp, retentionInWords)
+		c.Rest, c.Unretained, retains = true, true, false
+	}
+	return retains || len(c.Durables) > 0
 }
 
-// givesUp reports whether a target is to get nothing, and counts that. No program can declare a queue again whose name a server has chosen.
-func (f *forecast) givesUp(c candidate, name string) bool {
+// givesUp returns why a target is to get nothing, or "". No program can declare a queue again whose name a server has chosen.
+func (f *forecast) givesUp(c candidate, name string) string {
 	why := f.Without[strings.TrimPrefix(name, statefile.OutletPrefix)]
 	if queue, _ := queuename.Split(name); f.virtual && why == "" && queue != "" {
 		why = f.Without[queue]
@@ -195,8 +224,5 @@ func (f *forecast) givesUp(c candidate, name string) bool {
 			why = whyTemporary
 		}
 	}
-	if why != "" {
-		f.answer.leaveOut(why, inWords(name, f.virtual))
-	}
-	return why != ""
+	return why
 }

@@ -16,10 +16,12 @@ type exclusion struct{ store, why, target string }
 
 // choicesFor returns what the request says about a store.
 func (x *lostExport) choicesFor(name string) choices {
-	c := choices{Expired: x.request.GetExpired(), Without: map[string]string{}, Successors: map[string]string{}}
+	c := choices{Expired: x.request.GetExpired(), Without: map[string]string{}, Successors: map[string]string{}, Letters: map[string][]string{}}
 	for _, t := range x.request.GetTargets() {
 		switch {
 		case t.GetStore() != "" && t.GetStore() != name:
+		case t.GetLetters() != nil:
+			c.Letters[t.GetName()] = t.GetLetters().GetDurables()
 		case t.GetSuccessor() != "":
 			c.Successors[t.GetName()] = t.GetSuccessor()
 		case t.GetTemporary():
@@ -42,12 +44,11 @@ func (x *lostExport) count(name string, a *lacksAnswer) {
 	if !a.Judged && len(a.Lost) > 0 {
 		x.note("the leader of store %s runs release 0.4.0, whose recovery discards newer messages at a limit, and revives expired ones; upgrade it first", name)
 	}
-	for _, target := range a.Letters {
-		x.note("lost messages for %s of store %s have expired, and become dead letters; these can push newer ones out of a full target; "+
-			"--without leaves them out", target, name)
+	if a.Refusal != "" && len(a.Lost) > 0 {
+		x.note("%s", a.Refusal)
 	}
-	if a.Crowds {
-		x.note("the retention of store %s is at a limit; it gives up its oldest messages for the recovered ones, although they may be newer", name)
+	if a.Deletes {
+		x.note("lost values of store %s have expired, so the recovery deletes the older values of their keys; --expired cannot bring them afterwards", name)
 	}
 	if len(a.LeftOut[whyExpired]) > 0 {
 		x.note("lost messages of store %s have expired, and stay out; with --expired, their times to live begin again", name)

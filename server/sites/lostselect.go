@@ -117,7 +117,7 @@ func (x *selection) hasCrossed(ctx context.Context, outlet string, id message.ID
 }
 
 func (x *selection) add(ctx context.Context, l store.LostMessage) error {
-	if len(l.Keys) > 0 { // a recovery would give this change a newer id than one that a later promotion has lost
+	if len(l.Keys) > 0 && len(l.Durables) > 0 { // a recovery would give this change a newer id than one that a later promotion has lost
 		l.Durables = slices.DeleteFunc(l.Durables, func(name string) bool {
 			return slices.ContainsFunc(x.later, func(r *store.Remains) bool { return r.Changed(name, l.Keys[name]) })
 		})
@@ -129,6 +129,9 @@ func (x *selection) add(ctx context.Context, l store.LostMessage) error {
 	x.lost, x.asked = append(x.lost, l), x.asked+200
 	for _, name := range l.Durables {
 		x.asked += 2*len(name) + len(l.Keys[name]) + 10
+		for _, queue := range x.choices.Letters[name] {
+			x.asked += len(queue) + 4
+		}
 	}
 	if x.asked >= askBytes {
 		return x.flush(ctx)
@@ -232,7 +235,11 @@ func (x *selection) lacking(ctx context.Context) ([]store.LostMessage, error) {
 func (x *selection) protos(list []store.LostMessage) (out []*perdurepb.Lost) {
 	for _, l := range list {
 		p := &perdurepb.Lost{Id: uint64(l.ID), Series: l.Series, Number: uint64(l.Number), Alias: uint64(l.Alias), Born: x.born[l.ID], Rest: l.Rest}
+		p.Former, p.Unretained, p.Letters = uint64(l.Former), l.Unretained, map[string]*perdurepb.LetterQueues{}
 		for _, name := range l.Durables {
+			if queues, ok := x.choices.Letters[name]; ok {
+				p.Letters[name] = &perdurepb.LetterQueues{Durables: queues}
+			}
 			if successor := x.choices.Successors[name]; successor != "" {
 				if p.Successors == nil {
 					p.Successors = map[string]string{}

@@ -97,7 +97,8 @@ func (r *recovery) check() (err error) {
 		if l.GetId() <= last {
 			return invalid("the ids of lost messages must ascend, and %v follows %v", message.ID(l.GetId()), message.ID(last))
 		}
-		if last = l.GetId(); !store.Recoverable(last) || l.GetSeries() != 0 && !store.Recoverable(l.GetNumber()) {
+		last = l.GetId()
+		if !store.Recoverable(last) || !store.Recoverable(cmp.Or(l.GetFormer(), last)) || l.GetSeries() != 0 && !store.Recoverable(l.GetNumber()) {
 			return invalid("lost message %v has an id or an origin that no store gives", message.ID(last))
 		}
 	}
@@ -144,9 +145,13 @@ func (r *recovery) store(ctx context.Context, from int) (next int, err error) {
 	if err := r.onStore(ctx, s.sort); err != nil {
 		return from, err
 	}
-	t := &statepb.Transact{Settles: trays}
+	t := &statepb.Transact{Settles: trays, Removes: s.removes}
 	batches, err := s.fill(t)
 	if errors.Is(err, message.ErrFull) && s.halve() {
+		return from, nil
+	}
+	if errors.Is(err, message.ErrFull) && len(s.posts) > 1 { // the copies of one message do not fit into one transaction
+		s.full[lettersInWords(s.posts[1].verdicts[0].targets[0].present, r.virtual)] = true
 		return from, nil
 	}
 	if err != nil {
@@ -156,7 +161,7 @@ func (r *recovery) store(ctx context.Context, from int) (next int, err error) {
 		s.noRoomIn(full)
 		return from, nil
 	}
-	if len(batches) > 0 {
+	if len(batches)+len(t.Removes) > 0 {
 		result, err := submit.One[store.Result](ctx, r.target.Service.Group, store.AppendTransact(nil, 0, 0, 1, t, batches...))
 		if err != nil {
 			return from, err
@@ -165,6 +170,10 @@ func (r *recovery) store(ctx context.Context, from int) (next int, err error) {
 			return from, s.refused(ctx, result)
 		}
 		s.countStored(result.Posts.IDs())
+		r.answer.Deleted += uint64(result.Removed)
+		if err := s.awaitLetters(ctx, result.Posts.IDs()); err != nil {
+			return from, err
+		}
 	}
 	if s.again {
 		return from, nil

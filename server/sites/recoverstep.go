@@ -9,7 +9,6 @@ import (
 
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
 	statepb "github.com/perdure/perdure/api/state/v1"
-	"github.com/perdure/perdure/internal/alias"
 	"github.com/perdure/perdure/message"
 	"github.com/perdure/perdure/server/fault"
 	"github.com/perdure/perdure/server/service"
@@ -23,42 +22,43 @@ type recoveryStep struct {
 	from, to int // positions
 
 	// sort sets these.
-	level  store.Level
-	lastID message.ID
-	posts  []*recoveredPost
-	left   perdurepb.RecoverMessagesResponse // only what stays out
-	filled map[string]bool                   // the targets that are full afterwards
-	again  bool                              // some targets need copies of their own, which the next step makes
+	level   store.Level
+	lastID  message.ID
+	posts   []*recoveredPost
+	removes []*statepb.RemoveKeys             // of the keys whose lost values have expired
+	room    store.Room                        // of the store
+	givesUp bool                              // beyond that room, the store gives up retained messages
+	left    perdurepb.RecoverMessagesResponse // only what stays out
+	filled  map[string]bool                   // the targets that are full afterwards
+	again   bool                              // some targets need copies of their own, which the next step makes
 
-	guarded []string // the durables for which guard has set a condition
+	guarded []string // the targets, in words, for which guard has set a condition
 }
 
-// recoveredPost has messages that go to the same durables, and have one series.
-type recoveredPost struct {
-	*statepb.Recovery
-	positions []int
-	verdicts  []verdict
-}
-
-// sort judges the messages that the store lacks, and groups them.
+// sort judges the messages that the store lacks, and groups them. It ends the step before a second copy of a message.
 func (s *recoveryStep) sort(svc *service.Service, st store.Store) {
 	t := newTriage(svc, st, s.virtual)
 	maps.Copy(t.full, s.full)
 	s.level, s.lastID, s.filled = svc.Level(), st.LastID(), t.full
+	s.room, s.givesUp = svc.RoomOf(st)
+	seen := map[message.ID]bool{}
 	for i := s.from; i < s.to; i++ {
 		c, lacks := s.describe(st, i)
 		switch {
 		case !lacks:
+		case seen[c.Original()]:
+			s.to = i
 		case !s.request.GetOfPublisher():
+			seen[c.Original()] = true
 			v := t.judge(c)
-			s.noteLeft(t, v)
-			s.post(i, c, v)
+			s.noteLeft(t, c, v)
+			s.post(st, i, c, v)
 		case !c.Rest: // the message is an ordinary publish for the durables that match it
 			v := verdict{stores: true, ttl: c.ttl}
-			for _, name := range c.Durables {
+			for _, name := range append(c.Durables, statefile.RetainedName) {
 				v.targets = append(v.targets, pairing{former: name, present: name})
 			}
-			s.post(i, c, v)
+			s.post(st, i, c, v)
 		}
 	}
 }
@@ -68,7 +68,7 @@ func (s *recoveryStep) describe(st store.Store, i int) (c candidate, lacks bool)
 	given := s.request.GetMessages()[i]
 	l := store.LostMessage{ID: message.ID(given.GetId()), Series: given.GetSeries(), Number: message.ID(given.GetNumber())}
 	l.Alias, l.Durables = message.ID(given.GetAlias()), slices.Clone(given.GetDurables())
-	l.Rest = given.GetRest() && s.level >= store.LevelDebts
+	l.Former, l.Rest, l.Unretained = message.ID(given.GetFormer()), given.GetRest(), given.GetUnretained()
 	for _, name := range given.GetLinks() {
 		l.Durables = append(l.Durables, statefile.OutletPrefix+name)
 	}
@@ -87,16 +87,19 @@ func (s *recoveryStep) describe(st store.Store, i int) (c candidate, lacks bool)
 		}
 	}
 	l.Keys = st.KeysOf(s.batch, i, l.Durables)
-	l.Durables, lacks = st.Lacks(l)
-	if st.OnlyOwes(l) {
-		l.Rest, l.Series, l.Alias = true, 0, 0
-	}
+	l, lacks = st.Due(l)
 	body, _ := s.batch.Body(i) // check has validated it. The message takes at least so much room
 	ttl, _, _ := s.batch.Control(i)
-	return candidate{LostMessage: l, born: given.GetBorn(), ttl: ttl, bytes: uint64(len(body)), successors: given.GetSuccessors()}, lacks
+	c = candidate{LostMessage: l, born: given.GetBorn(), ttl: ttl, bytes: uint64(len(body)), successors: given.GetSuccessors()}
+	c.letters = map[string][]string{}
+	for name, queues := range given.GetLetters() {
+		c.letters[name] = queues.GetDurables()
+	}
+	return c, lacks
 }
 
-func (s *recoveryStep) noteLeft(t *triage, v verdict) {
+// noteLeft handles the targets that do not get a message with the others.
+func (s *recoveryStep) noteLeft(t *triage, c candidate, v verdict) {
 	left := &s.left
 	for _, p := range v.targets {
 		switch {
@@ -106,8 +109,10 @@ func (s *recoveryStep) noteLeft(t *triage, v verdict) {
 			left.Refusing = withNames(left.Refusing, t.obstacle(p))
 		case p.why == whyFull:
 			left.Full = withNames(left.Full, t.obstacle(p))
-		case p.why == whyApart:
+		case p.why == whyApart && t.keepsDebts():
 			s.again = true
+		case p.deletes:
+			s.removes = append(s.removes, &statepb.RemoveKeys{Durable: p.id, Keys: []string{c.Keys[p.former]}, Lost: uint64(c.ID)})
 		}
 	}
 	if v.has(whyMissing) {
@@ -131,46 +136,6 @@ func withNames(set []string, names ...string) []string {
 	return set
 }
 
-// post adds a message to the last post, or to a new one.
-func (s *recoveryStep) post(position int, c candidate, v verdict) {
-	if !v.stores {
-		return
-	}
-	var durables []string
-	var debts, payments []uint64
-	alone := false // a queue would charge each message the average of its batch
-	for _, to := range v.targets {
-		if to.why == "" && to.present != statefile.RetainedName {
-			durables, alone = append(durables, to.present), alone || s.virtual && to.weighed
-		}
-		switch {
-		case to.why == "" && c.Rest:
-			_, paid := alias.OfDebt(to.former, c.ID)
-			payments = append(payments, uint64(paid))
-		case to.why != "" && !c.Rest && s.level >= store.LevelDebts:
-			owed, _ := alias.OfDebt(to.former, c.ID)
-			debts = append(debts, uint64(owed))
-		}
-	}
-	if alone || len(s.posts) == 0 || !s.posts[len(s.posts)-1].takes(c, durables) {
-		s.posts = append(s.posts, &recoveredPost{Recovery: &statepb.Recovery{Durables: durables, Series: c.Series, Had: !s.request.GetOfPublisher()}})
-	}
-	p := s.posts[len(s.posts)-1]
-	p.positions, p.verdicts, p.Ids = append(p.positions, position), append(p.verdicts, v), append(p.Ids, uint64(c.ID))
-	p.Owed, p.Paid = append(p.Owed, debts...), append(p.Paid, payments...)
-	if c.Series != 0 {
-		p.Numbers = append(p.Numbers, uint64(c.Number))
-	}
-	if c.Alias != 0 {
-		p.Aliases = append(p.Aliases, uint64(c.Alias))
-	}
-}
-
-func (p *recoveredPost) takes(c candidate, durables []string) bool {
-	return p.Series == c.Series && slices.Equal(p.Durables, durables) && c.Rest == (len(p.Paid) > 0) &&
-		(c.Series == 0 || uint64(c.Number) > p.Numbers[len(p.Numbers)-1])
-}
-
 // fill gives a transaction its posts, and returns their batches. The error is message.ErrFull if they are too large together.
 func (s *recoveryStep) fill(t *statepb.Transact) (batches [][]byte, _ error) {
 	size := 0
@@ -182,7 +147,7 @@ func (s *recoveryStep) fill(t *statepb.Transact) (batches [][]byte, _ error) {
 		if err != nil {
 			return nil, err
 		}
-		t.Posts = append(t.Posts, &statepb.Post{Store: s.target.Store.ID, Bytes: uint32(len(b)), Recovery: p.Recovery})
+		t.Posts = append(t.Posts, &statepb.Post{Store: s.target.Store.ID, Durable: p.only, Bytes: uint32(len(b)), Recovery: p.Recovery})
 		batches, size = append(batches, b), size+len(b)
 	}
 	return batches, nil
@@ -216,18 +181,23 @@ func (s *recoveryStep) guard(t *statepb.Transact) (full string) {
 		return ""
 	}
 	sums := map[string]amount{}
+	fits := func(target string, room store.Room, more amount) bool {
+		sums[target] = sums[target].plus(more)
+		return room.Fits(sums[target].Messages, sums[target].Bytes)
+	}
 	for i, p := range s.posts {
 		each := (int(t.Posts[i].Bytes) + len(p.positions) - 1) / len(p.positions)
 		for _, v := range p.verdicts {
+			if s.givesUp && !s.request.GetOfPublisher() && !fits(wholeStore, s.room, amount{1, uint64(each)}) {
+				return wholeStore
+			}
 			for _, to := range v.targets {
 				if to.why != "" || !to.bounded {
 					continue
 				}
-				sum := sums[to.present].plus(amount{1, uint64(each)})
-				if !to.room.Fits(sum.Messages, sum.Bytes) {
-					return inWords(to.present, s.virtual)
+				if target := inWords(to.present, s.virtual); !fits(target, to.room, amount{to.adds, uint64(each)}) {
+					return target
 				}
-				sums[to.present] = sum
 			}
 		}
 	}
@@ -261,8 +231,8 @@ func (s *recoveryStep) refused(ctx context.Context, r store.Result) error {
 		return nil
 	case r.Code == store.Conflict:
 		s.overtaken = 0
-		for _, name := range s.guarded { // their room is never certain, and the other targets must not wait for them
-			s.full[inWords(name, s.virtual)] = true
+		for _, target := range s.guarded { // their room is never certain, and the other targets must not wait for them
+			s.full[target] = true
 		}
 		return nil
 	case r.Code != store.StoreFull:

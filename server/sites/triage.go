@@ -27,11 +27,15 @@ const (
 	whyExpired   = "expired"
 	whyTemporary = "temporary"
 	whyGivenUp   = "given-up"
-	whyApart     = "apart" // it needs a copy of its own, which expires at once
+	whyApart     = "apart"  // it needs a copy of its own, which expires at once
+	whyServed    = "served" // it has got the message under its present name
 )
 
 // wholeStore stands for all targets, if the store itself is full.
 const wholeStore = "the store"
+
+// retentionInWords also gives retention up, unless a durable has that name.
+const retentionInWords = "retention"
 
 // amount is a number of messages, and their bytes.
 type amount struct{ Messages, Bytes uint64 }
@@ -40,11 +44,12 @@ func (a amount) plus(o amount) amount { return amount{a.Messages + o.Messages, a
 
 // triage judges the lost messages of one store. It is valid within one turn of the group.
 type triage struct {
-	svc     *service.Service
-	st      store.Store
-	time    store.StoreTime
-	virtual bool
-	queues  func() map[string]string
+	svc         *service.Service
+	st          store.Store
+	time        store.StoreTime
+	virtual     bool
+	queues      func() map[string]string
+	letterRooms map[uint64][]letterRoom // by the durable that makes the letters
 
 	used map[string]amount // the room that earlier messages take, by target in words
 	full map[string]bool   // likewise
@@ -53,7 +58,8 @@ type triage struct {
 func newTriage(svc *service.Service, st store.Store, virtual bool) *triage {
 	return &triage{
 		svc: svc, st: st, time: svc.TimeOf(st), virtual: virtual, used: map[string]amount{}, full: map[string]bool{},
-		queues: sync.OnceValue(func() map[string]string { return durablesOfQueues(svc, st) }),
+		letterRooms: map[uint64][]letterRoom{},
+		queues:      sync.OnceValue(func() map[string]string { return durablesOfQueues(svc, st) }),
 	}
 }
 
@@ -66,55 +72,64 @@ type candidate struct {
 	born, ttl  int64 // each may be 0
 	bytes      uint64
 	successors map[string]string
+	letters    map[string][]string // see letterRoomsOf
 }
 
 // pairing is the judgement of one target.
 type pairing struct {
 	former, present string // its names
+	id              uint64
 	why             string // "": it gets the message
 	refuses         bool   // it never discards, so a recovery may wait for its subscribers
 	weighed         bool   // it limits its bytes
 	letter          bool   // the message has expired, and becomes a dead letter there
 	bounded         bool   // it discards at a limit
 	room            store.Room
+	adds            uint64       // messages: 0 if it replaces the value of a key
+	deletes         bool         // the message has expired, and its key has a value from before it
+	letterRooms     []letterRoom // that its letter needs
+	crowds          bool         // one of these is full
 }
 
 // verdict is the judgement of a message.
 type verdict struct {
-	targets []pairing
-	stores  bool
-	ttl     int64 // of the stored message
+	targets      []pairing
+	stores       bool
+	ttl          int64 // of the stored message
+	unretainable bool  // the store has no retention, or the message has expired there
 }
 
 func (v verdict) has(why string) bool {
 	return slices.ContainsFunc(v.targets, func(p pairing) bool { return p.why == why })
 }
 
+// waits reports whether a later run may serve a target.
+func (v verdict) waits() bool { return v.has(whyFull) || v.has(whyMissing) }
+
 // judge decides which targets get a message now, and takes their room.
 func (t *triage) judge(c candidate) (v verdict) {
-	names, debts := c.Durables, t.svc.Level() >= store.LevelDebts
-	if len(names) == 0 {
-		names = []string{statefile.RetainedName}
+	for _, name := range c.Durables {
+		v.targets = append(v.targets, t.pair(c, name))
 	}
-	lives := false
-	for _, name := range names {
-		p := t.pair(c, name)
-		v.targets, lives = append(v.targets, p), lives || p.why == "" && !p.letter
+	lives := slices.ContainsFunc(v.targets, func(p pairing) bool { return p.why == "" && !p.letter })
+	if t.judgeRetention(c, &v) {
+		lives = true
 	}
-	if !lives && !c.Rest && len(c.Durables) > 0 && !v.has(whyFull) && !v.has(whyMissing) && (debts || !v.has("")) {
-		if p := t.pair(c, statefile.RetainedName); p.why == "" { // retention may outlast the times to live of all durables
-			v.targets, lives = append(v.targets, p), true
-		}
-	}
-	v.stores = v.has("") && (debts || !v.has(whyFull) && !v.has(whyMissing))
+	v.stores = v.has("") && (t.keepsDebts() || !v.waits())
 	for i := range v.targets {
-		switch p := &v.targets[i]; {
-		case p.why != "" || !v.stores:
-		case p.letter && lives && debts:
-			p.why = whyApart
-		case p.bounded || p.refuses:
+		p := &v.targets[i]
+		if p.why != "" || !v.stores {
+			continue
+		}
+		if p.bounded || p.refuses {
 			target := inWords(p.present, t.virtual)
-			t.used[target] = t.used[target].plus(amount{1, c.bytes})
+			t.used[target] = t.used[target].plus(amount{p.adds, c.bytes})
+		}
+		for _, r := range p.letterRooms {
+			t.used[r.target] = t.used[r.target].plus(c.asLetter())
+		}
+		if p.letter && lives {
+			p.why = whyApart
 		}
 	}
 	if !lives {
@@ -123,6 +138,25 @@ func (t *triage) judge(c candidate) (v verdict) {
 		v.ttl = max(1, c.ttl-t.age(c))
 	}
 	return v
+}
+
+func (t *triage) keepsDebts() bool { return t.svc.Level() >= store.LevelDebts }
+
+// judgeRetention adds retention to the targets of a message, and reports whether the message lives there.
+// Below store.LevelDebts, retention gets each message that a durable gets, so it always needs room.
+func (t *triage) judgeRetention(c candidate, v *verdict) (lives bool) {
+	const name = statefile.RetainedName
+	d, exists := t.find(c, name)
+	v.unretainable = !exists || t.expired(c, d)
+	switch wanted := !v.unretainable && !c.Unretained; {
+	case len(c.Durables) == 0, wanted && (v.has("") || !v.waits()):
+		p := t.pair(c, name)
+		v.targets = append(v.targets, p)
+		return p.why == ""
+	case exists && !t.keepsDebts() && v.has(""):
+		v.targets = append(v.targets, t.fit(c, pairing{former: name, present: name, adds: 1}, d))
+	}
+	return false
 }
 
 func (t *triage) age(c candidate) int64 {
@@ -155,7 +189,7 @@ func (t *triage) expired(c candidate, d store.Durable) bool {
 }
 
 func (t *triage) pair(c candidate, name string) pairing {
-	p := pairing{former: name, present: name}
+	p := pairing{former: name, present: name, adds: 1}
 	d, exists := t.find(c, name)
 	if !exists {
 		if _, ok := tray.Parse(name); !ok || !t.virtual { // the recovery creates trays
@@ -163,17 +197,34 @@ func (t *triage) pair(c candidate, name string) pairing {
 		}
 		return p
 	}
-	rules := d.Rules()
-	p.present, p.letter = d.Name(), t.expired(c, d)
+	p.present, p.id = d.Name(), d.ID()
+	if d.Kind().Keyed() {
+		if old, ok := d.Value([]byte(c.Keys[name])); ok && !old.Deleted {
+			p.adds = 0
+		}
+	}
 	switch {
-	case p.letter && !d.Letters(store.Expired):
-		p.why = whyExpired
+	case c.Rest && p.present != name && t.st.Served(p.present, c.LostMessage):
+		p.why = whyServed
+	case !t.expired(c, d):
+		return t.fit(c, p, d)
+	case lettersExpired(d):
+		return t.fitLetter(c, t.fit(c, p, d), d)
+	default:
+		p.why, p.deletes = whyExpired, p.adds == 0 && t.st.Lost(c.ID)
+	}
+	return p
+}
+
+// fit judges the room of a target.
+func (t *triage) fit(c candidate, p pairing, d store.Durable) pairing {
+	switch rules := d.Rules(); {
 	case t.full[wholeStore]:
 		p.why, p.refuses = whyFull, true
-	case name != statefile.RetainedName && (rules.GetMessageLimit() > 0 || rules.GetByteLimit() > 0):
+	case rules.GetMessageLimit() > 0 || rules.GetByteLimit() > 0:
 		p.refuses, p.bounded, p.weighed, p.room = rules.DiscardRefuse, !rules.DiscardRefuse, rules.ByteLimit > 0, d.Room()
 		target := inWords(p.present, t.virtual)
-		sum := t.used[target].plus(amount{1, c.bytes})
+		sum := t.used[target].plus(amount{p.adds, c.bytes})
 		if t.full[target] || !p.room.Fits(sum.Messages, sum.Bytes) {
 			p.why, t.full[target] = whyFull, true
 		}
@@ -183,8 +234,11 @@ func (t *triage) pair(c candidate, name string) pairing {
 
 // obstacle returns in words what keeps a message from a target.
 func (t *triage) obstacle(p pairing) string {
-	if p.why == whyFull && t.full[wholeStore] {
+	switch {
+	case p.why == whyFull && t.full[wholeStore]:
 		return wholeStore
+	case p.crowds:
+		return lettersInWords(p.present, t.virtual)
 	}
 	return inWords(p.present, t.virtual)
 }
@@ -196,7 +250,7 @@ func inWords(name string, virtual bool) string {
 	}
 	switch queue, _ := queuename.Split(name); {
 	case name == statefile.RetainedName:
-		return "retention"
+		return retentionInWords
 	case !virtual || queue == "":
 		return "durable " + name
 	case len(queue) >= queuename.MaxStem: // the durable has only the start of the name

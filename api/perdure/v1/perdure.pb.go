@@ -10860,13 +10860,14 @@ func (x *SiteLostRequest) GetTopology() bool {
 	return false
 }
 
-// LostTarget gives up a durable, a queue or a link of the old site, or names its successor.
+// LostTarget gives up a durable, a queue or a link of the old site, or says what has become of it.
 type LostTarget struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Store         string                 `protobuf:"bytes,1,opt,name=store,proto3" json:"store,omitempty"` // empty: all
 	Name          string                 `protobuf:"bytes,2,opt,name=name,proto3" json:"name,omitempty"`
-	Successor     string                 `protobuf:"bytes,3,opt,name=successor,proto3" json:"successor,omitempty"`  // a durable; empty: the target gets no messages
+	Successor     string                 `protobuf:"bytes,3,opt,name=successor,proto3" json:"successor,omitempty"`  // a durable; without it and letters, the target gets no messages
 	Temporary     bool                   `protobuf:"varint,4,opt,name=temporary,proto3" json:"temporary,omitempty"` // it was a queue that ends with its clients
+	Letters       *LetterQueues          `protobuf:"bytes,5,opt,name=letters,proto3" json:"letters,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -10929,6 +10930,58 @@ func (x *LostTarget) GetTemporary() bool {
 	return false
 }
 
+func (x *LostTarget) GetLetters() *LetterQueues {
+	if x != nil {
+		return x.Letters
+	}
+	return nil
+}
+
+// LetterQueues has the queues that discard at a limit, and that the dead letters of one queue can reach.
+type LetterQueues struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Durables      []string               `protobuf:"bytes,1,rep,name=durables,proto3" json:"durables,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *LetterQueues) Reset() {
+	*x = LetterQueues{}
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[133]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *LetterQueues) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*LetterQueues) ProtoMessage() {}
+
+func (x *LetterQueues) ProtoReflect() protoreflect.Message {
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[133]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use LetterQueues.ProtoReflect.Descriptor instead.
+func (*LetterQueues) Descriptor() ([]byte, []int) {
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{133}
+}
+
+func (x *LetterQueues) GetDurables() []string {
+	if x != nil {
+		return x.Durables
+	}
+	return nil
+}
+
 // LeftOut counts the lost messages that a target would not get now.
 type LeftOut struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -10942,7 +10995,7 @@ type LeftOut struct {
 
 func (x *LeftOut) Reset() {
 	*x = LeftOut{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[133]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[134]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10954,7 +11007,7 @@ func (x *LeftOut) String() string {
 func (*LeftOut) ProtoMessage() {}
 
 func (x *LeftOut) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[133]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[134]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10967,7 +11020,7 @@ func (x *LeftOut) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LeftOut.ProtoReflect.Descriptor instead.
 func (*LeftOut) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{133}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{134}
 }
 
 func (x *LeftOut) GetStore() string {
@@ -11010,7 +11063,7 @@ type LostEntry struct {
 
 func (x *LostEntry) Reset() {
 	*x = LostEntry{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[134]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[135]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11022,7 +11075,7 @@ func (x *LostEntry) String() string {
 func (*LostEntry) ProtoMessage() {}
 
 func (x *LostEntry) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[134]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[135]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11035,7 +11088,7 @@ func (x *LostEntry) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LostEntry.ProtoReflect.Descriptor instead.
 func (*LostEntry) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{134}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{135}
 }
 
 func (x *LostEntry) GetKey() string {
@@ -11078,7 +11131,7 @@ type SiteLostResponse struct {
 
 func (x *SiteLostResponse) Reset() {
 	*x = SiteLostResponse{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[135]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[136]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11090,7 +11143,7 @@ func (x *SiteLostResponse) String() string {
 func (*SiteLostResponse) ProtoMessage() {}
 
 func (x *SiteLostResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[135]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[136]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11103,7 +11156,7 @@ func (x *SiteLostResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SiteLostResponse.ProtoReflect.Descriptor instead.
 func (*SiteLostResponse) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{135}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{136}
 }
 
 func (x *SiteLostResponse) GetSource() *LostSource {
@@ -11190,7 +11243,7 @@ type LostSource struct {
 
 func (x *LostSource) Reset() {
 	*x = LostSource{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[136]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[137]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11202,7 +11255,7 @@ func (x *LostSource) String() string {
 func (*LostSource) ProtoMessage() {}
 
 func (x *LostSource) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[136]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[137]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11215,7 +11268,7 @@ func (x *LostSource) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LostSource.ProtoReflect.Descriptor instead.
 func (*LostSource) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{136}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{137}
 }
 
 func (x *LostSource) GetServer() string {
@@ -11255,24 +11308,27 @@ func (x *LostSource) GetRecoverable() bool {
 
 // Lost describes a message, or the deletion of a key, that only the old site had.
 type Lost struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Id            uint64                 `protobuf:"varint,1,opt,name=id,proto3" json:"id,omitempty"`            // in the old site
-	Durables      []string               `protobuf:"bytes,2,rep,name=durables,proto3" json:"durables,omitempty"` // that had not acknowledged the message, or in which the key was deleted
-	Links         []string               `protobuf:"bytes,3,rep,name=links,proto3" json:"links,omitempty"`       // the destinations to which the message had not crossed
-	Series        uint64                 `protobuf:"fixed64,4,opt,name=series,proto3" json:"series,omitempty"`   // with number, the name by which links know the message; 0: none
-	Number        uint64                 `protobuf:"varint,5,opt,name=number,proto3" json:"number,omitempty"`
-	DeletedKey    string                 `protobuf:"bytes,6,opt,name=deleted_key,json=deletedKey,proto3" json:"deleted_key,omitempty"`
-	Alias         uint64                 `protobuf:"fixed64,7,opt,name=alias,proto3" json:"alias,omitempty"`                                                                                    // the name by which its publisher knows the message; 0: none. It is also the id if that is not known
-	Born          int64                  `protobuf:"zigzag64,8,opt,name=born,proto3" json:"born,omitempty"`                                                                                     // the time of the present store from which its times to live count; 0: they begin again
-	Rest          bool                   `protobuf:"varint,9,opt,name=rest,proto3" json:"rest,omitempty"`                                                                                       // a recovery has given it to its other durables and to retention
-	Successors    map[string]string      `protobuf:"bytes,10,rep,name=successors,proto3" json:"successors,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"` // of some durables
+	state         protoimpl.MessageState   `protogen:"open.v1"`
+	Id            uint64                   `protobuf:"varint,1,opt,name=id,proto3" json:"id,omitempty"`            // in the old site
+	Durables      []string                 `protobuf:"bytes,2,rep,name=durables,proto3" json:"durables,omitempty"` // that had not acknowledged the message, or in which the key was deleted
+	Links         []string                 `protobuf:"bytes,3,rep,name=links,proto3" json:"links,omitempty"`       // the destinations to which the message had not crossed
+	Series        uint64                   `protobuf:"fixed64,4,opt,name=series,proto3" json:"series,omitempty"`   // with number, the name by which links know the message; 0: none
+	Number        uint64                   `protobuf:"varint,5,opt,name=number,proto3" json:"number,omitempty"`
+	DeletedKey    string                   `protobuf:"bytes,6,opt,name=deleted_key,json=deletedKey,proto3" json:"deleted_key,omitempty"`
+	Alias         uint64                   `protobuf:"fixed64,7,opt,name=alias,proto3" json:"alias,omitempty"`                                                                                    // the name by which its publisher knows the message; 0: none. It is also the id if that is not known
+	Born          int64                    `protobuf:"zigzag64,8,opt,name=born,proto3" json:"born,omitempty"`                                                                                     // the time of the present store from which its times to live count; 0: they begin again
+	Rest          bool                     `protobuf:"varint,9,opt,name=rest,proto3" json:"rest,omitempty"`                                                                                       // it has further targets, which another call may serve
+	Successors    map[string]string        `protobuf:"bytes,10,rep,name=successors,proto3" json:"successors,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"` // of some durables
+	Former        uint64                   `protobuf:"varint,11,opt,name=former,proto3" json:"former,omitempty"`                                                                                  // if it is a recovered copy: the id under which a fork first cut the message off
+	Unretained    bool                     `protobuf:"varint,12,opt,name=unretained,proto3" json:"unretained,omitempty"`                                                                          // retention does not get it; has an effect from level 3 on
+	Letters       map[string]*LetterQueues `protobuf:"bytes,13,rep,name=letters,proto3" json:"letters,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`       // of some durables; the dead letters of other queues may reach all queues
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Lost) Reset() {
 	*x = Lost{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[137]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[138]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11284,7 +11340,7 @@ func (x *Lost) String() string {
 func (*Lost) ProtoMessage() {}
 
 func (x *Lost) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[137]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[138]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11297,7 +11353,7 @@ func (x *Lost) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Lost.ProtoReflect.Descriptor instead.
 func (*Lost) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{137}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{138}
 }
 
 func (x *Lost) GetId() uint64 {
@@ -11370,6 +11426,27 @@ func (x *Lost) GetSuccessors() map[string]string {
 	return nil
 }
 
+func (x *Lost) GetFormer() uint64 {
+	if x != nil {
+		return x.Former
+	}
+	return 0
+}
+
+func (x *Lost) GetUnretained() bool {
+	if x != nil {
+		return x.Unretained
+	}
+	return false
+}
+
+func (x *Lost) GetLetters() map[string]*LetterQueues {
+	if x != nil {
+		return x.Letters
+	}
+	return nil
+}
+
 type RecoverMessagesRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Store         string                 `protobuf:"bytes,1,opt,name=store,proto3" json:"store,omitempty"`
@@ -11385,7 +11462,7 @@ type RecoverMessagesRequest struct {
 
 func (x *RecoverMessagesRequest) Reset() {
 	*x = RecoverMessagesRequest{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[138]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[139]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11397,7 +11474,7 @@ func (x *RecoverMessagesRequest) String() string {
 func (*RecoverMessagesRequest) ProtoMessage() {}
 
 func (x *RecoverMessagesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[138]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[139]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11410,7 +11487,7 @@ func (x *RecoverMessagesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RecoverMessagesRequest.ProtoReflect.Descriptor instead.
 func (*RecoverMessagesRequest) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{138}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{139}
 }
 
 func (x *RecoverMessagesRequest) GetStore() string {
@@ -11480,7 +11557,7 @@ type RecoverMessagesResponse struct {
 
 func (x *RecoverMessagesResponse) Reset() {
 	*x = RecoverMessagesResponse{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[139]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[140]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11492,7 +11569,7 @@ func (x *RecoverMessagesResponse) String() string {
 func (*RecoverMessagesResponse) ProtoMessage() {}
 
 func (x *RecoverMessagesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[139]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[140]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11505,7 +11582,7 @@ func (x *RecoverMessagesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RecoverMessagesResponse.ProtoReflect.Descriptor instead.
 func (*RecoverMessagesResponse) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{139}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{140}
 }
 
 func (x *RecoverMessagesResponse) GetStored() uint64 {
@@ -11588,7 +11665,7 @@ type ListStoresRequest struct {
 
 func (x *ListStoresRequest) Reset() {
 	*x = ListStoresRequest{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[140]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[141]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11600,7 +11677,7 @@ func (x *ListStoresRequest) String() string {
 func (*ListStoresRequest) ProtoMessage() {}
 
 func (x *ListStoresRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[140]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[141]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11613,7 +11690,7 @@ func (x *ListStoresRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListStoresRequest.ProtoReflect.Descriptor instead.
 func (*ListStoresRequest) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{140}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{141}
 }
 
 func (x *ListStoresRequest) GetCluster() string {
@@ -11640,7 +11717,7 @@ type ListStoresResponse struct {
 
 func (x *ListStoresResponse) Reset() {
 	*x = ListStoresResponse{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[141]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[142]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11652,7 +11729,7 @@ func (x *ListStoresResponse) String() string {
 func (*ListStoresResponse) ProtoMessage() {}
 
 func (x *ListStoresResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[141]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[142]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11665,7 +11742,7 @@ func (x *ListStoresResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListStoresResponse.ProtoReflect.Descriptor instead.
 func (*ListStoresResponse) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{141}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{142}
 }
 
 func (x *ListStoresResponse) GetClusters() []string {
@@ -11710,7 +11787,7 @@ type StoreInfo struct {
 
 func (x *StoreInfo) Reset() {
 	*x = StoreInfo{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[142]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[143]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11722,7 +11799,7 @@ func (x *StoreInfo) String() string {
 func (*StoreInfo) ProtoMessage() {}
 
 func (x *StoreInfo) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[142]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[143]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11735,7 +11812,7 @@ func (x *StoreInfo) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StoreInfo.ProtoReflect.Descriptor instead.
 func (*StoreInfo) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{142}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{143}
 }
 
 func (x *StoreInfo) GetCluster() string {
@@ -11892,7 +11969,7 @@ type ListDurablesRequest struct {
 
 func (x *ListDurablesRequest) Reset() {
 	*x = ListDurablesRequest{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[143]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[144]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11904,7 +11981,7 @@ func (x *ListDurablesRequest) String() string {
 func (*ListDurablesRequest) ProtoMessage() {}
 
 func (x *ListDurablesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[143]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[144]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11917,7 +11994,7 @@ func (x *ListDurablesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListDurablesRequest.ProtoReflect.Descriptor instead.
 func (*ListDurablesRequest) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{143}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{144}
 }
 
 func (x *ListDurablesRequest) GetCluster() string {
@@ -11973,7 +12050,7 @@ type ListDurablesResponse struct {
 
 func (x *ListDurablesResponse) Reset() {
 	*x = ListDurablesResponse{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[144]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[145]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11985,7 +12062,7 @@ func (x *ListDurablesResponse) String() string {
 func (*ListDurablesResponse) ProtoMessage() {}
 
 func (x *ListDurablesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[144]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[145]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11998,7 +12075,7 @@ func (x *ListDurablesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListDurablesResponse.ProtoReflect.Descriptor instead.
 func (*ListDurablesResponse) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{144}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{145}
 }
 
 func (x *ListDurablesResponse) GetDurables() []*DurableInfo {
@@ -12062,7 +12139,7 @@ type DurableInfo struct {
 
 func (x *DurableInfo) Reset() {
 	*x = DurableInfo{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[145]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[146]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12074,7 +12151,7 @@ func (x *DurableInfo) String() string {
 func (*DurableInfo) ProtoMessage() {}
 
 func (x *DurableInfo) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[145]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[146]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12087,7 +12164,7 @@ func (x *DurableInfo) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DurableInfo.ProtoReflect.Descriptor instead.
 func (*DurableInfo) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{145}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{146}
 }
 
 func (x *DurableInfo) GetCluster() string {
@@ -12312,7 +12389,7 @@ type ChangeDurableRequest struct {
 
 func (x *ChangeDurableRequest) Reset() {
 	*x = ChangeDurableRequest{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[146]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[147]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12324,7 +12401,7 @@ func (x *ChangeDurableRequest) String() string {
 func (*ChangeDurableRequest) ProtoMessage() {}
 
 func (x *ChangeDurableRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[146]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[147]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12337,7 +12414,7 @@ func (x *ChangeDurableRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeDurableRequest.ProtoReflect.Descriptor instead.
 func (*ChangeDurableRequest) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{146}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{147}
 }
 
 func (x *ChangeDurableRequest) GetEndpoint() string {
@@ -12378,7 +12455,7 @@ type ChangeDurableResponse struct {
 
 func (x *ChangeDurableResponse) Reset() {
 	*x = ChangeDurableResponse{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[147]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[148]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12390,7 +12467,7 @@ func (x *ChangeDurableResponse) String() string {
 func (*ChangeDurableResponse) ProtoMessage() {}
 
 func (x *ChangeDurableResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[147]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[148]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12403,7 +12480,7 @@ func (x *ChangeDurableResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeDurableResponse.ProtoReflect.Descriptor instead.
 func (*ChangeDurableResponse) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{147}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{148}
 }
 
 func (x *ChangeDurableResponse) GetDurable() *DurableInfo {
@@ -12442,7 +12519,7 @@ type SubscriberInfo struct {
 
 func (x *SubscriberInfo) Reset() {
 	*x = SubscriberInfo{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[148]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[149]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12454,7 +12531,7 @@ func (x *SubscriberInfo) String() string {
 func (*SubscriberInfo) ProtoMessage() {}
 
 func (x *SubscriberInfo) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[148]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[149]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12467,7 +12544,7 @@ func (x *SubscriberInfo) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SubscriberInfo.ProtoReflect.Descriptor instead.
 func (*SubscriberInfo) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{148}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{149}
 }
 
 func (x *SubscriberInfo) GetProcess() uint64 {
@@ -12565,7 +12642,7 @@ type DeleteDurableRequest struct {
 
 func (x *DeleteDurableRequest) Reset() {
 	*x = DeleteDurableRequest{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[149]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[150]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12577,7 +12654,7 @@ func (x *DeleteDurableRequest) String() string {
 func (*DeleteDurableRequest) ProtoMessage() {}
 
 func (x *DeleteDurableRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[149]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[150]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12590,7 +12667,7 @@ func (x *DeleteDurableRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteDurableRequest.ProtoReflect.Descriptor instead.
 func (*DeleteDurableRequest) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{149}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{150}
 }
 
 func (x *DeleteDurableRequest) GetCluster() string {
@@ -12622,7 +12699,7 @@ type DeleteDurableResponse struct {
 
 func (x *DeleteDurableResponse) Reset() {
 	*x = DeleteDurableResponse{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[150]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[151]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12634,7 +12711,7 @@ func (x *DeleteDurableResponse) String() string {
 func (*DeleteDurableResponse) ProtoMessage() {}
 
 func (x *DeleteDurableResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[150]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[151]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12647,7 +12724,7 @@ func (x *DeleteDurableResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteDurableResponse.ProtoReflect.Descriptor instead.
 func (*DeleteDurableResponse) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{150}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{151}
 }
 
 type DeleteIdleDurableRequest struct {
@@ -12662,7 +12739,7 @@ type DeleteIdleDurableRequest struct {
 
 func (x *DeleteIdleDurableRequest) Reset() {
 	*x = DeleteIdleDurableRequest{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[151]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[152]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12674,7 +12751,7 @@ func (x *DeleteIdleDurableRequest) String() string {
 func (*DeleteIdleDurableRequest) ProtoMessage() {}
 
 func (x *DeleteIdleDurableRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[151]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[152]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12687,7 +12764,7 @@ func (x *DeleteIdleDurableRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteIdleDurableRequest.ProtoReflect.Descriptor instead.
 func (*DeleteIdleDurableRequest) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{151}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{152}
 }
 
 func (x *DeleteIdleDurableRequest) GetCluster() string {
@@ -12730,7 +12807,7 @@ type PurgeRequest struct {
 
 func (x *PurgeRequest) Reset() {
 	*x = PurgeRequest{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[152]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[153]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12742,7 +12819,7 @@ func (x *PurgeRequest) String() string {
 func (*PurgeRequest) ProtoMessage() {}
 
 func (x *PurgeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[152]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[153]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12755,7 +12832,7 @@ func (x *PurgeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PurgeRequest.ProtoReflect.Descriptor instead.
 func (*PurgeRequest) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{152}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{153}
 }
 
 func (x *PurgeRequest) GetCluster() string {
@@ -12795,7 +12872,7 @@ type PurgeResponse struct {
 
 func (x *PurgeResponse) Reset() {
 	*x = PurgeResponse{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[153]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[154]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12807,7 +12884,7 @@ func (x *PurgeResponse) String() string {
 func (*PurgeResponse) ProtoMessage() {}
 
 func (x *PurgeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[153]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[154]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12820,7 +12897,7 @@ func (x *PurgeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PurgeResponse.ProtoReflect.Descriptor instead.
 func (*PurgeResponse) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{153}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{154}
 }
 
 func (x *PurgeResponse) GetMessages() uint64 {
@@ -12844,7 +12921,7 @@ type PurgeMessagesRequest struct {
 
 func (x *PurgeMessagesRequest) Reset() {
 	*x = PurgeMessagesRequest{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[154]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[155]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12856,7 +12933,7 @@ func (x *PurgeMessagesRequest) String() string {
 func (*PurgeMessagesRequest) ProtoMessage() {}
 
 func (x *PurgeMessagesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[154]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[155]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12869,7 +12946,7 @@ func (x *PurgeMessagesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PurgeMessagesRequest.ProtoReflect.Descriptor instead.
 func (*PurgeMessagesRequest) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{154}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{155}
 }
 
 func (x *PurgeMessagesRequest) GetStore() string {
@@ -12924,7 +13001,7 @@ type PurgeMessagesResponse struct {
 
 func (x *PurgeMessagesResponse) Reset() {
 	*x = PurgeMessagesResponse{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[155]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[156]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12936,7 +13013,7 @@ func (x *PurgeMessagesResponse) String() string {
 func (*PurgeMessagesResponse) ProtoMessage() {}
 
 func (x *PurgeMessagesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[155]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[156]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12949,7 +13026,7 @@ func (x *PurgeMessagesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PurgeMessagesResponse.ProtoReflect.Descriptor instead.
 func (*PurgeMessagesResponse) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{155}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{156}
 }
 
 func (x *PurgeMessagesResponse) GetMessages() uint64 {
@@ -12983,7 +13060,7 @@ type MoveMessagesRequest struct {
 
 func (x *MoveMessagesRequest) Reset() {
 	*x = MoveMessagesRequest{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[156]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[157]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12995,7 +13072,7 @@ func (x *MoveMessagesRequest) String() string {
 func (*MoveMessagesRequest) ProtoMessage() {}
 
 func (x *MoveMessagesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[156]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[157]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13008,7 +13085,7 @@ func (x *MoveMessagesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MoveMessagesRequest.ProtoReflect.Descriptor instead.
 func (*MoveMessagesRequest) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{156}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{157}
 }
 
 func (x *MoveMessagesRequest) GetStore() string {
@@ -13088,7 +13165,7 @@ type MoveMessagesResponse struct {
 
 func (x *MoveMessagesResponse) Reset() {
 	*x = MoveMessagesResponse{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[157]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[158]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13100,7 +13177,7 @@ func (x *MoveMessagesResponse) String() string {
 func (*MoveMessagesResponse) ProtoMessage() {}
 
 func (x *MoveMessagesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[157]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[158]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13113,7 +13190,7 @@ func (x *MoveMessagesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MoveMessagesResponse.ProtoReflect.Descriptor instead.
 func (*MoveMessagesResponse) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{157}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{158}
 }
 
 func (x *MoveMessagesResponse) GetMoved() uint64 {
@@ -13163,7 +13240,7 @@ type PauseDurableRequest struct {
 
 func (x *PauseDurableRequest) Reset() {
 	*x = PauseDurableRequest{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[158]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[159]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13175,7 +13252,7 @@ func (x *PauseDurableRequest) String() string {
 func (*PauseDurableRequest) ProtoMessage() {}
 
 func (x *PauseDurableRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[158]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[159]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13188,7 +13265,7 @@ func (x *PauseDurableRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PauseDurableRequest.ProtoReflect.Descriptor instead.
 func (*PauseDurableRequest) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{158}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{159}
 }
 
 func (x *PauseDurableRequest) GetCluster() string {
@@ -13227,7 +13304,7 @@ type PauseDurableResponse struct {
 
 func (x *PauseDurableResponse) Reset() {
 	*x = PauseDurableResponse{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[159]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[160]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13239,7 +13316,7 @@ func (x *PauseDurableResponse) String() string {
 func (*PauseDurableResponse) ProtoMessage() {}
 
 func (x *PauseDurableResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[159]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[160]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13252,7 +13329,7 @@ func (x *PauseDurableResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PauseDurableResponse.ProtoReflect.Descriptor instead.
 func (*PauseDurableResponse) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{159}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{160}
 }
 
 type RewindDurableRequest struct {
@@ -13267,7 +13344,7 @@ type RewindDurableRequest struct {
 
 func (x *RewindDurableRequest) Reset() {
 	*x = RewindDurableRequest{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[160]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[161]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13279,7 +13356,7 @@ func (x *RewindDurableRequest) String() string {
 func (*RewindDurableRequest) ProtoMessage() {}
 
 func (x *RewindDurableRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[160]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[161]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13292,7 +13369,7 @@ func (x *RewindDurableRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RewindDurableRequest.ProtoReflect.Descriptor instead.
 func (*RewindDurableRequest) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{160}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{161}
 }
 
 func (x *RewindDurableRequest) GetCluster() string {
@@ -13332,7 +13409,7 @@ type RewindDurableResponse struct {
 
 func (x *RewindDurableResponse) Reset() {
 	*x = RewindDurableResponse{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[161]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[162]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13344,7 +13421,7 @@ func (x *RewindDurableResponse) String() string {
 func (*RewindDurableResponse) ProtoMessage() {}
 
 func (x *RewindDurableResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[161]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[162]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13357,7 +13434,7 @@ func (x *RewindDurableResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RewindDurableResponse.ProtoReflect.Descriptor instead.
 func (*RewindDurableResponse) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{161}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{162}
 }
 
 func (x *RewindDurableResponse) GetFromId() uint64 {
@@ -13382,7 +13459,7 @@ type UnsubscribeRequest struct {
 
 func (x *UnsubscribeRequest) Reset() {
 	*x = UnsubscribeRequest{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[162]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[163]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13394,7 +13471,7 @@ func (x *UnsubscribeRequest) String() string {
 func (*UnsubscribeRequest) ProtoMessage() {}
 
 func (x *UnsubscribeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[162]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[163]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13407,7 +13484,7 @@ func (x *UnsubscribeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UnsubscribeRequest.ProtoReflect.Descriptor instead.
 func (*UnsubscribeRequest) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{162}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{163}
 }
 
 func (x *UnsubscribeRequest) GetEndpoint() string {
@@ -13472,7 +13549,7 @@ type UnsubscribeOnceRequest struct {
 
 func (x *UnsubscribeOnceRequest) Reset() {
 	*x = UnsubscribeOnceRequest{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[163]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[164]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13484,7 +13561,7 @@ func (x *UnsubscribeOnceRequest) String() string {
 func (*UnsubscribeOnceRequest) ProtoMessage() {}
 
 func (x *UnsubscribeOnceRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[163]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[164]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13497,7 +13574,7 @@ func (x *UnsubscribeOnceRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UnsubscribeOnceRequest.ProtoReflect.Descriptor instead.
 func (*UnsubscribeOnceRequest) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{163}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{164}
 }
 
 func (x *UnsubscribeOnceRequest) GetEndpoint() string {
@@ -13543,7 +13620,7 @@ type UnsubscribeResponse struct {
 
 func (x *UnsubscribeResponse) Reset() {
 	*x = UnsubscribeResponse{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[164]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[165]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13555,7 +13632,7 @@ func (x *UnsubscribeResponse) String() string {
 func (*UnsubscribeResponse) ProtoMessage() {}
 
 func (x *UnsubscribeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[164]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[165]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13568,7 +13645,7 @@ func (x *UnsubscribeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UnsubscribeResponse.ProtoReflect.Descriptor instead.
 func (*UnsubscribeResponse) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{164}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{165}
 }
 
 type EnsureEndpointRequest struct {
@@ -13589,7 +13666,7 @@ type EnsureEndpointRequest struct {
 
 func (x *EnsureEndpointRequest) Reset() {
 	*x = EnsureEndpointRequest{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[165]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[166]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13601,7 +13678,7 @@ func (x *EnsureEndpointRequest) String() string {
 func (*EnsureEndpointRequest) ProtoMessage() {}
 
 func (x *EnsureEndpointRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[165]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[166]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13614,7 +13691,7 @@ func (x *EnsureEndpointRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EnsureEndpointRequest.ProtoReflect.Descriptor instead.
 func (*EnsureEndpointRequest) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{165}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{166}
 }
 
 func (x *EnsureEndpointRequest) GetName() string {
@@ -13699,7 +13776,7 @@ type EnsureEndpointResponse struct {
 
 func (x *EnsureEndpointResponse) Reset() {
 	*x = EnsureEndpointResponse{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[166]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[167]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13711,7 +13788,7 @@ func (x *EnsureEndpointResponse) String() string {
 func (*EnsureEndpointResponse) ProtoMessage() {}
 
 func (x *EnsureEndpointResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[166]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[167]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13724,7 +13801,7 @@ func (x *EnsureEndpointResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EnsureEndpointResponse.ProtoReflect.Descriptor instead.
 func (*EnsureEndpointResponse) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{166}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{167}
 }
 
 func (x *EnsureEndpointResponse) GetRevision() uint64 {
@@ -13763,7 +13840,7 @@ type ListClientsRequest struct {
 
 func (x *ListClientsRequest) Reset() {
 	*x = ListClientsRequest{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[167]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[168]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13775,7 +13852,7 @@ func (x *ListClientsRequest) String() string {
 func (*ListClientsRequest) ProtoMessage() {}
 
 func (x *ListClientsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[167]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[168]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13788,7 +13865,7 @@ func (x *ListClientsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListClientsRequest.ProtoReflect.Descriptor instead.
 func (*ListClientsRequest) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{167}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{168}
 }
 
 type ListClientsResponse struct {
@@ -13802,7 +13879,7 @@ type ListClientsResponse struct {
 
 func (x *ListClientsResponse) Reset() {
 	*x = ListClientsResponse{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[168]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[169]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13814,7 +13891,7 @@ func (x *ListClientsResponse) String() string {
 func (*ListClientsResponse) ProtoMessage() {}
 
 func (x *ListClientsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[168]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[169]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13827,7 +13904,7 @@ func (x *ListClientsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListClientsResponse.ProtoReflect.Descriptor instead.
 func (*ListClientsResponse) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{168}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{169}
 }
 
 func (x *ListClientsResponse) GetServer() string {
@@ -13866,7 +13943,7 @@ type ClientInfo struct {
 
 func (x *ClientInfo) Reset() {
 	*x = ClientInfo{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[169]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[170]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13878,7 +13955,7 @@ func (x *ClientInfo) String() string {
 func (*ClientInfo) ProtoMessage() {}
 
 func (x *ClientInfo) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[169]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[170]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13891,7 +13968,7 @@ func (x *ClientInfo) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ClientInfo.ProtoReflect.Descriptor instead.
 func (*ClientInfo) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{169}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{170}
 }
 
 func (x *ClientInfo) GetProcess() uint64 {
@@ -13960,7 +14037,7 @@ type ClientStream struct {
 
 func (x *ClientStream) Reset() {
 	*x = ClientStream{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[170]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[171]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13972,7 +14049,7 @@ func (x *ClientStream) String() string {
 func (*ClientStream) ProtoMessage() {}
 
 func (x *ClientStream) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[170]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[171]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13985,7 +14062,7 @@ func (x *ClientStream) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ClientStream.ProtoReflect.Descriptor instead.
 func (*ClientStream) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{170}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{171}
 }
 
 func (x *ClientStream) GetWhat() string {
@@ -14061,7 +14138,7 @@ type DisconnectClientRequest struct {
 
 func (x *DisconnectClientRequest) Reset() {
 	*x = DisconnectClientRequest{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[171]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[172]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14073,7 +14150,7 @@ func (x *DisconnectClientRequest) String() string {
 func (*DisconnectClientRequest) ProtoMessage() {}
 
 func (x *DisconnectClientRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[171]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[172]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14086,7 +14163,7 @@ func (x *DisconnectClientRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DisconnectClientRequest.ProtoReflect.Descriptor instead.
 func (*DisconnectClientRequest) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{171}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{172}
 }
 
 func (x *DisconnectClientRequest) GetClient() string {
@@ -14112,7 +14189,7 @@ type DisconnectClientResponse struct {
 
 func (x *DisconnectClientResponse) Reset() {
 	*x = DisconnectClientResponse{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[172]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[173]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14124,7 +14201,7 @@ func (x *DisconnectClientResponse) String() string {
 func (*DisconnectClientResponse) ProtoMessage() {}
 
 func (x *DisconnectClientResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[172]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[173]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14137,7 +14214,7 @@ func (x *DisconnectClientResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DisconnectClientResponse.ProtoReflect.Descriptor instead.
 func (*DisconnectClientResponse) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{172}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{173}
 }
 
 func (x *DisconnectClientResponse) GetStreams() uint64 {
@@ -14158,7 +14235,7 @@ type AskGatewayRequest struct {
 
 func (x *AskGatewayRequest) Reset() {
 	*x = AskGatewayRequest{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[173]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[174]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14170,7 +14247,7 @@ func (x *AskGatewayRequest) String() string {
 func (*AskGatewayRequest) ProtoMessage() {}
 
 func (x *AskGatewayRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[173]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[174]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14183,7 +14260,7 @@ func (x *AskGatewayRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AskGatewayRequest.ProtoReflect.Descriptor instead.
 func (*AskGatewayRequest) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{173}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{174}
 }
 
 func (x *AskGatewayRequest) GetGateway() string {
@@ -14210,7 +14287,7 @@ type AskGatewayResponse struct {
 
 func (x *AskGatewayResponse) Reset() {
 	*x = AskGatewayResponse{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[174]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[175]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14222,7 +14299,7 @@ func (x *AskGatewayResponse) String() string {
 func (*AskGatewayResponse) ProtoMessage() {}
 
 func (x *AskGatewayResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[174]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[175]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14235,7 +14312,7 @@ func (x *AskGatewayResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AskGatewayResponse.ProtoReflect.Descriptor instead.
 func (*AskGatewayResponse) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{174}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{175}
 }
 
 func (x *AskGatewayResponse) GetServer() string {
@@ -14260,7 +14337,7 @@ type CoreServersRequest struct {
 
 func (x *CoreServersRequest) Reset() {
 	*x = CoreServersRequest{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[175]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[176]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14272,7 +14349,7 @@ func (x *CoreServersRequest) String() string {
 func (*CoreServersRequest) ProtoMessage() {}
 
 func (x *CoreServersRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[175]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[176]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14285,7 +14362,7 @@ func (x *CoreServersRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CoreServersRequest.ProtoReflect.Descriptor instead.
 func (*CoreServersRequest) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{175}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{176}
 }
 
 type CoreServersResponse struct {
@@ -14299,7 +14376,7 @@ type CoreServersResponse struct {
 
 func (x *CoreServersResponse) Reset() {
 	*x = CoreServersResponse{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[176]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[177]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14311,7 +14388,7 @@ func (x *CoreServersResponse) String() string {
 func (*CoreServersResponse) ProtoMessage() {}
 
 func (x *CoreServersResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[176]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[177]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14324,7 +14401,7 @@ func (x *CoreServersResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CoreServersResponse.ProtoReflect.Descriptor instead.
 func (*CoreServersResponse) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{176}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{177}
 }
 
 func (x *CoreServersResponse) GetRevision() uint64 {
@@ -14360,7 +14437,7 @@ type CoreServer struct {
 
 func (x *CoreServer) Reset() {
 	*x = CoreServer{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[177]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[178]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14372,7 +14449,7 @@ func (x *CoreServer) String() string {
 func (*CoreServer) ProtoMessage() {}
 
 func (x *CoreServer) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[177]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[178]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14385,7 +14462,7 @@ func (x *CoreServer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CoreServer.ProtoReflect.Descriptor instead.
 func (*CoreServer) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{177}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{178}
 }
 
 func (x *CoreServer) GetName() string {
@@ -14427,7 +14504,7 @@ type ChangeCoreServersRequest struct {
 
 func (x *ChangeCoreServersRequest) Reset() {
 	*x = ChangeCoreServersRequest{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[178]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[179]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14439,7 +14516,7 @@ func (x *ChangeCoreServersRequest) String() string {
 func (*ChangeCoreServersRequest) ProtoMessage() {}
 
 func (x *ChangeCoreServersRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[178]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[179]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14452,7 +14529,7 @@ func (x *ChangeCoreServersRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeCoreServersRequest.ProtoReflect.Descriptor instead.
 func (*ChangeCoreServersRequest) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{178}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{179}
 }
 
 func (x *ChangeCoreServersRequest) GetServers() []string {
@@ -14485,7 +14562,7 @@ type ChangeCoreServersResponse struct {
 
 func (x *ChangeCoreServersResponse) Reset() {
 	*x = ChangeCoreServersResponse{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[179]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[180]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14497,7 +14574,7 @@ func (x *ChangeCoreServersResponse) String() string {
 func (*ChangeCoreServersResponse) ProtoMessage() {}
 
 func (x *ChangeCoreServersResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[179]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[180]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14510,7 +14587,7 @@ func (x *ChangeCoreServersResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeCoreServersResponse.ProtoReflect.Descriptor instead.
 func (*ChangeCoreServersResponse) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{179}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{180}
 }
 
 func (x *ChangeCoreServersResponse) GetRevision() uint64 {
@@ -14531,7 +14608,7 @@ type RemoveServerRequest struct {
 
 func (x *RemoveServerRequest) Reset() {
 	*x = RemoveServerRequest{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[180]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[181]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14543,7 +14620,7 @@ func (x *RemoveServerRequest) String() string {
 func (*RemoveServerRequest) ProtoMessage() {}
 
 func (x *RemoveServerRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[180]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[181]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14556,7 +14633,7 @@ func (x *RemoveServerRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveServerRequest.ProtoReflect.Descriptor instead.
 func (*RemoveServerRequest) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{180}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{181}
 }
 
 func (x *RemoveServerRequest) GetServer() string {
@@ -14589,7 +14666,7 @@ type RemoveServerResponse struct {
 
 func (x *RemoveServerResponse) Reset() {
 	*x = RemoveServerResponse{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[181]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[182]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14601,7 +14678,7 @@ func (x *RemoveServerResponse) String() string {
 func (*RemoveServerResponse) ProtoMessage() {}
 
 func (x *RemoveServerResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[181]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[182]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14614,7 +14691,7 @@ func (x *RemoveServerResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveServerResponse.ProtoReflect.Descriptor instead.
 func (*RemoveServerResponse) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{181}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{182}
 }
 
 func (x *RemoveServerResponse) GetRemoved() bool {
@@ -14633,7 +14710,7 @@ type RaiseLevelRequest struct {
 
 func (x *RaiseLevelRequest) Reset() {
 	*x = RaiseLevelRequest{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[182]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[183]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14645,7 +14722,7 @@ func (x *RaiseLevelRequest) String() string {
 func (*RaiseLevelRequest) ProtoMessage() {}
 
 func (x *RaiseLevelRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[182]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[183]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14658,7 +14735,7 @@ func (x *RaiseLevelRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RaiseLevelRequest.ProtoReflect.Descriptor instead.
 func (*RaiseLevelRequest) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{182}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{183}
 }
 
 func (x *RaiseLevelRequest) GetCluster() string {
@@ -14678,7 +14755,7 @@ type RaiseLevelResponse struct {
 
 func (x *RaiseLevelResponse) Reset() {
 	*x = RaiseLevelResponse{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[183]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[184]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14690,7 +14767,7 @@ func (x *RaiseLevelResponse) String() string {
 func (*RaiseLevelResponse) ProtoMessage() {}
 
 func (x *RaiseLevelResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[183]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[184]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14703,7 +14780,7 @@ func (x *RaiseLevelResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RaiseLevelResponse.ProtoReflect.Descriptor instead.
 func (*RaiseLevelResponse) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{183}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{184}
 }
 
 func (x *RaiseLevelResponse) GetBefore() uint32 {
@@ -14732,7 +14809,7 @@ type PutUserRequest struct {
 
 func (x *PutUserRequest) Reset() {
 	*x = PutUserRequest{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[184]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[185]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14744,7 +14821,7 @@ func (x *PutUserRequest) String() string {
 func (*PutUserRequest) ProtoMessage() {}
 
 func (x *PutUserRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[184]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[185]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14757,7 +14834,7 @@ func (x *PutUserRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PutUserRequest.ProtoReflect.Descriptor instead.
 func (*PutUserRequest) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{184}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{185}
 }
 
 func (x *PutUserRequest) GetName() string {
@@ -14797,7 +14874,7 @@ type PutUserResponse struct {
 
 func (x *PutUserResponse) Reset() {
 	*x = PutUserResponse{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[185]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[186]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14809,7 +14886,7 @@ func (x *PutUserResponse) String() string {
 func (*PutUserResponse) ProtoMessage() {}
 
 func (x *PutUserResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[185]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[186]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14822,7 +14899,7 @@ func (x *PutUserResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PutUserResponse.ProtoReflect.Descriptor instead.
 func (*PutUserResponse) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{185}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{186}
 }
 
 func (x *PutUserResponse) GetDefined() bool {
@@ -14841,7 +14918,7 @@ type RemoveUserRequest struct {
 
 func (x *RemoveUserRequest) Reset() {
 	*x = RemoveUserRequest{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[186]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[187]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14853,7 +14930,7 @@ func (x *RemoveUserRequest) String() string {
 func (*RemoveUserRequest) ProtoMessage() {}
 
 func (x *RemoveUserRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[186]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[187]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14866,7 +14943,7 @@ func (x *RemoveUserRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveUserRequest.ProtoReflect.Descriptor instead.
 func (*RemoveUserRequest) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{186}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{187}
 }
 
 func (x *RemoveUserRequest) GetName() string {
@@ -14884,7 +14961,7 @@ type RemoveUserResponse struct {
 
 func (x *RemoveUserResponse) Reset() {
 	*x = RemoveUserResponse{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[187]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[188]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14896,7 +14973,7 @@ func (x *RemoveUserResponse) String() string {
 func (*RemoveUserResponse) ProtoMessage() {}
 
 func (x *RemoveUserResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[187]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[188]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14909,7 +14986,7 @@ func (x *RemoveUserResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveUserResponse.ProtoReflect.Descriptor instead.
 func (*RemoveUserResponse) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{187}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{188}
 }
 
 type ListUsersRequest struct {
@@ -14920,7 +14997,7 @@ type ListUsersRequest struct {
 
 func (x *ListUsersRequest) Reset() {
 	*x = ListUsersRequest{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[188]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[189]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14932,7 +15009,7 @@ func (x *ListUsersRequest) String() string {
 func (*ListUsersRequest) ProtoMessage() {}
 
 func (x *ListUsersRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[188]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[189]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14945,7 +15022,7 @@ func (x *ListUsersRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListUsersRequest.ProtoReflect.Descriptor instead.
 func (*ListUsersRequest) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{188}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{189}
 }
 
 type ListUsersResponse struct {
@@ -14958,7 +15035,7 @@ type ListUsersResponse struct {
 
 func (x *ListUsersResponse) Reset() {
 	*x = ListUsersResponse{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[189]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[190]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14970,7 +15047,7 @@ func (x *ListUsersResponse) String() string {
 func (*ListUsersResponse) ProtoMessage() {}
 
 func (x *ListUsersResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[189]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[190]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14983,7 +15060,7 @@ func (x *ListUsersResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListUsersResponse.ProtoReflect.Descriptor instead.
 func (*ListUsersResponse) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{189}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{190}
 }
 
 func (x *ListUsersResponse) GetUsers() []*User {
@@ -15011,7 +15088,7 @@ type User struct {
 
 func (x *User) Reset() {
 	*x = User{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[190]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[191]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15023,7 +15100,7 @@ func (x *User) String() string {
 func (*User) ProtoMessage() {}
 
 func (x *User) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[190]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[191]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15036,7 +15113,7 @@ func (x *User) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use User.ProtoReflect.Descriptor instead.
 func (*User) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{190}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{191}
 }
 
 func (x *User) GetName() string {
@@ -15068,7 +15145,7 @@ type ExportUsersRequest struct {
 
 func (x *ExportUsersRequest) Reset() {
 	*x = ExportUsersRequest{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[191]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[192]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15080,7 +15157,7 @@ func (x *ExportUsersRequest) String() string {
 func (*ExportUsersRequest) ProtoMessage() {}
 
 func (x *ExportUsersRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[191]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[192]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15093,7 +15170,7 @@ func (x *ExportUsersRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExportUsersRequest.ProtoReflect.Descriptor instead.
 func (*ExportUsersRequest) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{191}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{192}
 }
 
 type ExportUsersResponse struct {
@@ -15105,7 +15182,7 @@ type ExportUsersResponse struct {
 
 func (x *ExportUsersResponse) Reset() {
 	*x = ExportUsersResponse{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[192]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[193]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15117,7 +15194,7 @@ func (x *ExportUsersResponse) String() string {
 func (*ExportUsersResponse) ProtoMessage() {}
 
 func (x *ExportUsersResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[192]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[193]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15130,7 +15207,7 @@ func (x *ExportUsersResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExportUsersResponse.ProtoReflect.Descriptor instead.
 func (*ExportUsersResponse) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{192}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{193}
 }
 
 func (x *ExportUsersResponse) GetUsers() []*UserHash {
@@ -15150,7 +15227,7 @@ type UserHash struct {
 
 func (x *UserHash) Reset() {
 	*x = UserHash{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[193]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[194]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15162,7 +15239,7 @@ func (x *UserHash) String() string {
 func (*UserHash) ProtoMessage() {}
 
 func (x *UserHash) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[193]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[194]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15175,7 +15252,7 @@ func (x *UserHash) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UserHash.ProtoReflect.Descriptor instead.
 func (*UserHash) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{193}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{194}
 }
 
 func (x *UserHash) GetName() string {
@@ -15201,7 +15278,7 @@ type StopServerRequest struct {
 
 func (x *StopServerRequest) Reset() {
 	*x = StopServerRequest{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[194]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[195]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15213,7 +15290,7 @@ func (x *StopServerRequest) String() string {
 func (*StopServerRequest) ProtoMessage() {}
 
 func (x *StopServerRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[194]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[195]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15226,7 +15303,7 @@ func (x *StopServerRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StopServerRequest.ProtoReflect.Descriptor instead.
 func (*StopServerRequest) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{194}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{195}
 }
 
 func (x *StopServerRequest) GetServer() string {
@@ -15244,7 +15321,7 @@ type StopServerResponse struct {
 
 func (x *StopServerResponse) Reset() {
 	*x = StopServerResponse{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[195]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[196]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15256,7 +15333,7 @@ func (x *StopServerResponse) String() string {
 func (*StopServerResponse) ProtoMessage() {}
 
 func (x *StopServerResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[195]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[196]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15269,7 +15346,7 @@ func (x *StopServerResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StopServerResponse.ProtoReflect.Descriptor instead.
 func (*StopServerResponse) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{195}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{196}
 }
 
 type StatusRequest struct {
@@ -15284,7 +15361,7 @@ type StatusRequest struct {
 
 func (x *StatusRequest) Reset() {
 	*x = StatusRequest{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[196]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[197]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15296,7 +15373,7 @@ func (x *StatusRequest) String() string {
 func (*StatusRequest) ProtoMessage() {}
 
 func (x *StatusRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[196]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[197]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15309,7 +15386,7 @@ func (x *StatusRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StatusRequest.ProtoReflect.Descriptor instead.
 func (*StatusRequest) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{196}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{197}
 }
 
 func (x *StatusRequest) GetProcessOnly() bool {
@@ -15367,7 +15444,7 @@ type StatusResponse struct {
 
 func (x *StatusResponse) Reset() {
 	*x = StatusResponse{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[197]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[198]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15379,7 +15456,7 @@ func (x *StatusResponse) String() string {
 func (*StatusResponse) ProtoMessage() {}
 
 func (x *StatusResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[197]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[198]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15392,7 +15469,7 @@ func (x *StatusResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StatusResponse.ProtoReflect.Descriptor instead.
 func (*StatusResponse) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{197}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{198}
 }
 
 func (x *StatusResponse) GetRealm() string {
@@ -15539,7 +15616,7 @@ type ReadOnly struct {
 
 func (x *ReadOnly) Reset() {
 	*x = ReadOnly{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[198]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[199]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15551,7 +15628,7 @@ func (x *ReadOnly) String() string {
 func (*ReadOnly) ProtoMessage() {}
 
 func (x *ReadOnly) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[198]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[199]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15564,7 +15641,7 @@ func (x *ReadOnly) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadOnly.ProtoReflect.Descriptor instead.
 func (*ReadOnly) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{198}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{199}
 }
 
 func (x *ReadOnly) GetUntil() string {
@@ -15601,7 +15678,7 @@ type ProcessStatus struct {
 
 func (x *ProcessStatus) Reset() {
 	*x = ProcessStatus{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[199]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[200]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15613,7 +15690,7 @@ func (x *ProcessStatus) String() string {
 func (*ProcessStatus) ProtoMessage() {}
 
 func (x *ProcessStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[199]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[200]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15626,7 +15703,7 @@ func (x *ProcessStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ProcessStatus.ProtoReflect.Descriptor instead.
 func (*ProcessStatus) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{199}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{200}
 }
 
 func (x *ProcessStatus) GetIncarnation() uint64 {
@@ -15727,7 +15804,7 @@ type ServerStatus struct {
 
 func (x *ServerStatus) Reset() {
 	*x = ServerStatus{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[200]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[201]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15739,7 +15816,7 @@ func (x *ServerStatus) String() string {
 func (*ServerStatus) ProtoMessage() {}
 
 func (x *ServerStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[200]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[201]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15752,7 +15829,7 @@ func (x *ServerStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ServerStatus.ProtoReflect.Descriptor instead.
 func (*ServerStatus) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{200}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{201}
 }
 
 func (x *ServerStatus) GetId() uint64 {
@@ -15874,7 +15951,7 @@ type ClusterStatus struct {
 
 func (x *ClusterStatus) Reset() {
 	*x = ClusterStatus{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[201]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[202]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15886,7 +15963,7 @@ func (x *ClusterStatus) String() string {
 func (*ClusterStatus) ProtoMessage() {}
 
 func (x *ClusterStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[201]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[202]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15899,7 +15976,7 @@ func (x *ClusterStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ClusterStatus.ProtoReflect.Descriptor instead.
 func (*ClusterStatus) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{201}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{202}
 }
 
 func (x *ClusterStatus) GetId() uint64 {
@@ -16058,7 +16135,7 @@ type OldState struct {
 
 func (x *OldState) Reset() {
 	*x = OldState{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[202]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[203]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16070,7 +16147,7 @@ func (x *OldState) String() string {
 func (*OldState) ProtoMessage() {}
 
 func (x *OldState) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[202]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[203]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16083,7 +16160,7 @@ func (x *OldState) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OldState.ProtoReflect.Descriptor instead.
 func (*OldState) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{202}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{203}
 }
 
 func (x *OldState) GetFile() string {
@@ -16168,7 +16245,7 @@ type ServiceStatus struct {
 
 func (x *ServiceStatus) Reset() {
 	*x = ServiceStatus{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[203]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[204]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16180,7 +16257,7 @@ func (x *ServiceStatus) String() string {
 func (*ServiceStatus) ProtoMessage() {}
 
 func (x *ServiceStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[203]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[204]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16193,7 +16270,7 @@ func (x *ServiceStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ServiceStatus.ProtoReflect.Descriptor instead.
 func (*ServiceStatus) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{203}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{204}
 }
 
 func (x *ServiceStatus) GetName() string {
@@ -16340,7 +16417,7 @@ type StoreStatus struct {
 
 func (x *StoreStatus) Reset() {
 	*x = StoreStatus{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[204]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[205]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16352,7 +16429,7 @@ func (x *StoreStatus) String() string {
 func (*StoreStatus) ProtoMessage() {}
 
 func (x *StoreStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[204]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[205]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16365,7 +16442,7 @@ func (x *StoreStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StoreStatus.ProtoReflect.Descriptor instead.
 func (*StoreStatus) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{204}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{205}
 }
 
 func (x *StoreStatus) GetName() string {
@@ -16465,7 +16542,7 @@ type LinkStatus struct {
 
 func (x *LinkStatus) Reset() {
 	*x = LinkStatus{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[205]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[206]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16477,7 +16554,7 @@ func (x *LinkStatus) String() string {
 func (*LinkStatus) ProtoMessage() {}
 
 func (x *LinkStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[205]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[206]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16490,7 +16567,7 @@ func (x *LinkStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LinkStatus.ProtoReflect.Descriptor instead.
 func (*LinkStatus) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{205}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{206}
 }
 
 func (x *LinkStatus) GetLink() string {
@@ -16623,7 +16700,7 @@ type StatsRequest struct {
 
 func (x *StatsRequest) Reset() {
 	*x = StatsRequest{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[206]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[207]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16635,7 +16712,7 @@ func (x *StatsRequest) String() string {
 func (*StatsRequest) ProtoMessage() {}
 
 func (x *StatsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[206]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[207]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16648,7 +16725,7 @@ func (x *StatsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StatsRequest.ProtoReflect.Descriptor instead.
 func (*StatsRequest) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{206}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{207}
 }
 
 func (x *StatsRequest) GetDurables() uint32 {
@@ -16683,7 +16760,7 @@ type StatsResponse struct {
 
 func (x *StatsResponse) Reset() {
 	*x = StatsResponse{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[207]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[208]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16695,7 +16772,7 @@ func (x *StatsResponse) String() string {
 func (*StatsResponse) ProtoMessage() {}
 
 func (x *StatsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[207]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[208]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16708,7 +16785,7 @@ func (x *StatsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StatsResponse.ProtoReflect.Descriptor instead.
 func (*StatsResponse) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{207}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{208}
 }
 
 func (x *StatsResponse) GetServer() string {
@@ -16748,7 +16825,7 @@ type ClusterStats struct {
 
 func (x *ClusterStats) Reset() {
 	*x = ClusterStats{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[208]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[209]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16760,7 +16837,7 @@ func (x *ClusterStats) String() string {
 func (*ClusterStats) ProtoMessage() {}
 
 func (x *ClusterStats) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[208]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[209]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16773,7 +16850,7 @@ func (x *ClusterStats) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ClusterStats.ProtoReflect.Descriptor instead.
 func (*ClusterStats) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{208}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{209}
 }
 
 func (x *ClusterStats) GetName() string {
@@ -16845,7 +16922,7 @@ type ServiceLag struct {
 
 func (x *ServiceLag) Reset() {
 	*x = ServiceLag{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[209]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[210]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16857,7 +16934,7 @@ func (x *ServiceLag) String() string {
 func (*ServiceLag) ProtoMessage() {}
 
 func (x *ServiceLag) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[209]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[210]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16870,7 +16947,7 @@ func (x *ServiceLag) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ServiceLag.ProtoReflect.Descriptor instead.
 func (*ServiceLag) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{209}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{210}
 }
 
 func (x *ServiceLag) GetName() string {
@@ -16919,7 +16996,7 @@ type StoreStats struct {
 
 func (x *StoreStats) Reset() {
 	*x = StoreStats{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[210]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[211]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16931,7 +17008,7 @@ func (x *StoreStats) String() string {
 func (*StoreStats) ProtoMessage() {}
 
 func (x *StoreStats) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[210]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[211]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16944,7 +17021,7 @@ func (x *StoreStats) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StoreStats.ProtoReflect.Descriptor instead.
 func (*StoreStats) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{210}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{211}
 }
 
 func (x *StoreStats) GetName() string {
@@ -17028,7 +17105,7 @@ type DurableStats struct {
 
 func (x *DurableStats) Reset() {
 	*x = DurableStats{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[211]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[212]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17040,7 +17117,7 @@ func (x *DurableStats) String() string {
 func (*DurableStats) ProtoMessage() {}
 
 func (x *DurableStats) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[211]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[212]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17053,7 +17130,7 @@ func (x *DurableStats) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DurableStats.ProtoReflect.Descriptor instead.
 func (*DurableStats) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{211}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{212}
 }
 
 func (x *DurableStats) GetName() string {
@@ -17097,7 +17174,7 @@ type Flow struct {
 
 func (x *Flow) Reset() {
 	*x = Flow{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[212]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[213]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17109,7 +17186,7 @@ func (x *Flow) String() string {
 func (*Flow) ProtoMessage() {}
 
 func (x *Flow) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[212]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[213]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17122,7 +17199,7 @@ func (x *Flow) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Flow.ProtoReflect.Descriptor instead.
 func (*Flow) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{212}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{213}
 }
 
 func (x *Flow) GetPending() uint64 {
@@ -17218,7 +17295,7 @@ type LetterFilter struct {
 
 func (x *LetterFilter) Reset() {
 	*x = LetterFilter{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[213]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[214]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17230,7 +17307,7 @@ func (x *LetterFilter) String() string {
 func (*LetterFilter) ProtoMessage() {}
 
 func (x *LetterFilter) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[213]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[214]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17243,7 +17320,7 @@ func (x *LetterFilter) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LetterFilter.ProtoReflect.Descriptor instead.
 func (*LetterFilter) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{213}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{214}
 }
 
 func (x *LetterFilter) GetStore() string {
@@ -17307,7 +17384,7 @@ type DeadLettersRequest struct {
 
 func (x *DeadLettersRequest) Reset() {
 	*x = DeadLettersRequest{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[214]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[215]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17319,7 +17396,7 @@ func (x *DeadLettersRequest) String() string {
 func (*DeadLettersRequest) ProtoMessage() {}
 
 func (x *DeadLettersRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[214]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[215]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17332,7 +17409,7 @@ func (x *DeadLettersRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeadLettersRequest.ProtoReflect.Descriptor instead.
 func (*DeadLettersRequest) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{214}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{215}
 }
 
 func (x *DeadLettersRequest) GetStore() string {
@@ -17375,7 +17452,7 @@ type DeadLettersResponse struct {
 
 func (x *DeadLettersResponse) Reset() {
 	*x = DeadLettersResponse{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[215]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[216]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17387,7 +17464,7 @@ func (x *DeadLettersResponse) String() string {
 func (*DeadLettersResponse) ProtoMessage() {}
 
 func (x *DeadLettersResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[215]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[216]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17400,7 +17477,7 @@ func (x *DeadLettersResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeadLettersResponse.ProtoReflect.Descriptor instead.
 func (*DeadLettersResponse) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{215}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{216}
 }
 
 func (x *DeadLettersResponse) GetLetters() []*DeadLetter {
@@ -17450,7 +17527,7 @@ type DeadLetter struct {
 
 func (x *DeadLetter) Reset() {
 	*x = DeadLetter{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[216]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[217]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17462,7 +17539,7 @@ func (x *DeadLetter) String() string {
 func (*DeadLetter) ProtoMessage() {}
 
 func (x *DeadLetter) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[216]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[217]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17475,7 +17552,7 @@ func (x *DeadLetter) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeadLetter.ProtoReflect.Descriptor instead.
 func (*DeadLetter) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{216}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{217}
 }
 
 func (x *DeadLetter) GetId() uint64 {
@@ -17566,7 +17643,7 @@ type RedriveDeadLettersRequest struct {
 
 func (x *RedriveDeadLettersRequest) Reset() {
 	*x = RedriveDeadLettersRequest{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[217]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[218]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17578,7 +17655,7 @@ func (x *RedriveDeadLettersRequest) String() string {
 func (*RedriveDeadLettersRequest) ProtoMessage() {}
 
 func (x *RedriveDeadLettersRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[217]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[218]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17591,7 +17668,7 @@ func (x *RedriveDeadLettersRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RedriveDeadLettersRequest.ProtoReflect.Descriptor instead.
 func (*RedriveDeadLettersRequest) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{217}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{218}
 }
 
 func (x *RedriveDeadLettersRequest) GetStore() string {
@@ -17627,7 +17704,7 @@ type RedriveDeadLettersResponse struct {
 
 func (x *RedriveDeadLettersResponse) Reset() {
 	*x = RedriveDeadLettersResponse{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[218]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[219]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17639,7 +17716,7 @@ func (x *RedriveDeadLettersResponse) String() string {
 func (*RedriveDeadLettersResponse) ProtoMessage() {}
 
 func (x *RedriveDeadLettersResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[218]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[219]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17652,7 +17729,7 @@ func (x *RedriveDeadLettersResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RedriveDeadLettersResponse.ProtoReflect.Descriptor instead.
 func (*RedriveDeadLettersResponse) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{218}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{219}
 }
 
 func (x *RedriveDeadLettersResponse) GetLetters() uint64 {
@@ -17696,7 +17773,7 @@ type LostOrigin struct {
 
 func (x *LostOrigin) Reset() {
 	*x = LostOrigin{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[219]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[220]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17708,7 +17785,7 @@ func (x *LostOrigin) String() string {
 func (*LostOrigin) ProtoMessage() {}
 
 func (x *LostOrigin) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[219]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[220]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17721,7 +17798,7 @@ func (x *LostOrigin) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LostOrigin.ProtoReflect.Descriptor instead.
 func (*LostOrigin) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{219}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{220}
 }
 
 func (x *LostOrigin) GetStore() string {
@@ -17762,7 +17839,7 @@ type PurgeDeadLettersRequest struct {
 
 func (x *PurgeDeadLettersRequest) Reset() {
 	*x = PurgeDeadLettersRequest{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[220]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[221]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17774,7 +17851,7 @@ func (x *PurgeDeadLettersRequest) String() string {
 func (*PurgeDeadLettersRequest) ProtoMessage() {}
 
 func (x *PurgeDeadLettersRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[220]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[221]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17787,7 +17864,7 @@ func (x *PurgeDeadLettersRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PurgeDeadLettersRequest.ProtoReflect.Descriptor instead.
 func (*PurgeDeadLettersRequest) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{220}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{221}
 }
 
 func (x *PurgeDeadLettersRequest) GetStore() string {
@@ -17815,7 +17892,7 @@ type PurgeDeadLettersResponse struct {
 
 func (x *PurgeDeadLettersResponse) Reset() {
 	*x = PurgeDeadLettersResponse{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[221]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[222]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17827,7 +17904,7 @@ func (x *PurgeDeadLettersResponse) String() string {
 func (*PurgeDeadLettersResponse) ProtoMessage() {}
 
 func (x *PurgeDeadLettersResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[221]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[222]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17840,7 +17917,7 @@ func (x *PurgeDeadLettersResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PurgeDeadLettersResponse.ProtoReflect.Descriptor instead.
 func (*PurgeDeadLettersResponse) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{221}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{222}
 }
 
 func (x *PurgeDeadLettersResponse) GetLetters() uint64 {
@@ -17889,7 +17966,7 @@ type DurableStatus struct {
 
 func (x *DurableStatus) Reset() {
 	*x = DurableStatus{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[222]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[223]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17901,7 +17978,7 @@ func (x *DurableStatus) String() string {
 func (*DurableStatus) ProtoMessage() {}
 
 func (x *DurableStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[222]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[223]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17914,7 +17991,7 @@ func (x *DurableStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DurableStatus.ProtoReflect.Descriptor instead.
 func (*DurableStatus) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{222}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{223}
 }
 
 func (x *DurableStatus) GetName() string {
@@ -18051,7 +18128,7 @@ type StuckKeys struct {
 
 func (x *StuckKeys) Reset() {
 	*x = StuckKeys{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[223]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[224]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18063,7 +18140,7 @@ func (x *StuckKeys) String() string {
 func (*StuckKeys) ProtoMessage() {}
 
 func (x *StuckKeys) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[223]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[224]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18076,7 +18153,7 @@ func (x *StuckKeys) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StuckKeys.ProtoReflect.Descriptor instead.
 func (*StuckKeys) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{223}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{224}
 }
 
 func (x *StuckKeys) GetCount() uint64 {
@@ -18133,7 +18210,7 @@ type EventsRequest struct {
 
 func (x *EventsRequest) Reset() {
 	*x = EventsRequest{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[224]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[225]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18145,7 +18222,7 @@ func (x *EventsRequest) String() string {
 func (*EventsRequest) ProtoMessage() {}
 
 func (x *EventsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[224]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[225]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18158,7 +18235,7 @@ func (x *EventsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EventsRequest.ProtoReflect.Descriptor instead.
 func (*EventsRequest) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{224}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{225}
 }
 
 func (x *EventsRequest) GetIncarnation() uint64 {
@@ -18203,7 +18280,7 @@ type EventsResponse struct {
 
 func (x *EventsResponse) Reset() {
 	*x = EventsResponse{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[225]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[226]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18215,7 +18292,7 @@ func (x *EventsResponse) String() string {
 func (*EventsResponse) ProtoMessage() {}
 
 func (x *EventsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[225]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[226]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18228,7 +18305,7 @@ func (x *EventsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EventsResponse.ProtoReflect.Descriptor instead.
 func (*EventsResponse) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{225}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{226}
 }
 
 func (x *EventsResponse) GetServer() string {
@@ -18288,7 +18365,7 @@ type Event struct {
 
 func (x *Event) Reset() {
 	*x = Event{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[226]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[227]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18300,7 +18377,7 @@ func (x *Event) String() string {
 func (*Event) ProtoMessage() {}
 
 func (x *Event) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[226]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[227]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18313,7 +18390,7 @@ func (x *Event) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Event.ProtoReflect.Descriptor instead.
 func (*Event) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{226}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{227}
 }
 
 func (x *Event) GetSequence() uint64 {
@@ -18373,7 +18450,7 @@ type LogLevelsRequest struct {
 
 func (x *LogLevelsRequest) Reset() {
 	*x = LogLevelsRequest{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[227]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[228]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18385,7 +18462,7 @@ func (x *LogLevelsRequest) String() string {
 func (*LogLevelsRequest) ProtoMessage() {}
 
 func (x *LogLevelsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[227]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[228]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18398,7 +18475,7 @@ func (x *LogLevelsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LogLevelsRequest.ProtoReflect.Descriptor instead.
 func (*LogLevelsRequest) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{227}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{228}
 }
 
 type SetLogLevelsRequest struct {
@@ -18412,7 +18489,7 @@ type SetLogLevelsRequest struct {
 
 func (x *SetLogLevelsRequest) Reset() {
 	*x = SetLogLevelsRequest{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[228]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[229]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18424,7 +18501,7 @@ func (x *SetLogLevelsRequest) String() string {
 func (*SetLogLevelsRequest) ProtoMessage() {}
 
 func (x *SetLogLevelsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[228]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[229]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18437,7 +18514,7 @@ func (x *SetLogLevelsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetLogLevelsRequest.ProtoReflect.Descriptor instead.
 func (*SetLogLevelsRequest) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{228}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{229}
 }
 
 func (x *SetLogLevelsRequest) GetLevels() string {
@@ -18471,7 +18548,7 @@ type LogLevelsResponse struct {
 
 func (x *LogLevelsResponse) Reset() {
 	*x = LogLevelsResponse{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[229]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[230]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18483,7 +18560,7 @@ func (x *LogLevelsResponse) String() string {
 func (*LogLevelsResponse) ProtoMessage() {}
 
 func (x *LogLevelsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[229]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[230]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18496,7 +18573,7 @@ func (x *LogLevelsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LogLevelsResponse.ProtoReflect.Descriptor instead.
 func (*LogLevelsResponse) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{229}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{230}
 }
 
 func (x *LogLevelsResponse) GetServer() string {
@@ -18525,7 +18602,7 @@ type LogLevel struct {
 
 func (x *LogLevel) Reset() {
 	*x = LogLevel{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[230]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[231]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18537,7 +18614,7 @@ func (x *LogLevel) String() string {
 func (*LogLevel) ProtoMessage() {}
 
 func (x *LogLevel) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[230]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[231]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18550,7 +18627,7 @@ func (x *LogLevel) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LogLevel.ProtoReflect.Descriptor instead.
 func (*LogLevel) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{230}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{231}
 }
 
 func (x *LogLevel) GetComponent() string {
@@ -18589,7 +18666,7 @@ type DiagnoseRequest struct {
 
 func (x *DiagnoseRequest) Reset() {
 	*x = DiagnoseRequest{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[231]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[232]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18601,7 +18678,7 @@ func (x *DiagnoseRequest) String() string {
 func (*DiagnoseRequest) ProtoMessage() {}
 
 func (x *DiagnoseRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[231]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[232]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18614,7 +18691,7 @@ func (x *DiagnoseRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DiagnoseRequest.ProtoReflect.Descriptor instead.
 func (*DiagnoseRequest) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{231}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{232}
 }
 
 type DiagnoseResponse struct {
@@ -18643,7 +18720,7 @@ type DiagnoseResponse struct {
 
 func (x *DiagnoseResponse) Reset() {
 	*x = DiagnoseResponse{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[232]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[233]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18655,7 +18732,7 @@ func (x *DiagnoseResponse) String() string {
 func (*DiagnoseResponse) ProtoMessage() {}
 
 func (x *DiagnoseResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[232]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[233]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18668,7 +18745,7 @@ func (x *DiagnoseResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DiagnoseResponse.ProtoReflect.Descriptor instead.
 func (*DiagnoseResponse) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{232}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{233}
 }
 
 func (x *DiagnoseResponse) GetServer() string {
@@ -18809,7 +18886,7 @@ type DiagnosedListener struct {
 
 func (x *DiagnosedListener) Reset() {
 	*x = DiagnosedListener{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[233]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[234]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18821,7 +18898,7 @@ func (x *DiagnosedListener) String() string {
 func (*DiagnosedListener) ProtoMessage() {}
 
 func (x *DiagnosedListener) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[233]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[234]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18834,7 +18911,7 @@ func (x *DiagnosedListener) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DiagnosedListener.ProtoReflect.Descriptor instead.
 func (*DiagnosedListener) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{233}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{234}
 }
 
 func (x *DiagnosedListener) GetName() string {
@@ -18875,7 +18952,7 @@ type DiagnosedCertificate struct {
 
 func (x *DiagnosedCertificate) Reset() {
 	*x = DiagnosedCertificate{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[234]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[235]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18887,7 +18964,7 @@ func (x *DiagnosedCertificate) String() string {
 func (*DiagnosedCertificate) ProtoMessage() {}
 
 func (x *DiagnosedCertificate) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[234]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[235]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18900,7 +18977,7 @@ func (x *DiagnosedCertificate) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DiagnosedCertificate.ProtoReflect.Descriptor instead.
 func (*DiagnosedCertificate) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{234}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{235}
 }
 
 func (x *DiagnosedCertificate) GetFile() string {
@@ -18931,7 +19008,7 @@ type DiagnosedPeer struct {
 
 func (x *DiagnosedPeer) Reset() {
 	*x = DiagnosedPeer{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[235]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[236]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18943,7 +19020,7 @@ func (x *DiagnosedPeer) String() string {
 func (*DiagnosedPeer) ProtoMessage() {}
 
 func (x *DiagnosedPeer) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[235]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[236]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18956,7 +19033,7 @@ func (x *DiagnosedPeer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DiagnosedPeer.ProtoReflect.Descriptor instead.
 func (*DiagnosedPeer) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{235}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{236}
 }
 
 func (x *DiagnosedPeer) GetName() string {
@@ -19014,7 +19091,7 @@ type Transaction_Post struct {
 
 func (x *Transaction_Post) Reset() {
 	*x = Transaction_Post{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[236]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[237]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19026,7 +19103,7 @@ func (x *Transaction_Post) String() string {
 func (*Transaction_Post) ProtoMessage() {}
 
 func (x *Transaction_Post) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[236]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[237]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19086,7 +19163,7 @@ type Transaction_Acked struct {
 
 func (x *Transaction_Acked) Reset() {
 	*x = Transaction_Acked{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[237]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[238]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19098,7 +19175,7 @@ func (x *Transaction_Acked) String() string {
 func (*Transaction_Acked) ProtoMessage() {}
 
 func (x *Transaction_Acked) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[237]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[238]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19168,7 +19245,7 @@ type Transaction_Keys struct {
 
 func (x *Transaction_Keys) Reset() {
 	*x = Transaction_Keys{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[238]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[239]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19180,7 +19257,7 @@ func (x *Transaction_Keys) String() string {
 func (*Transaction_Keys) ProtoMessage() {}
 
 func (x *Transaction_Keys) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[238]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[239]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19234,7 +19311,7 @@ type Transaction_Condition struct {
 
 func (x *Transaction_Condition) Reset() {
 	*x = Transaction_Condition{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[239]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[240]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19246,7 +19323,7 @@ func (x *Transaction_Condition) String() string {
 func (*Transaction_Condition) ProtoMessage() {}
 
 func (x *Transaction_Condition) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[239]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[240]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -20255,13 +20332,16 @@ const file_api_perdure_v1_perdure_proto_rawDesc = "" +
 	"\x04mark\x18\x05 \x01(\bR\x04mark\x12\x18\n" +
 	"\aexpired\x18\x06 \x01(\bR\aexpired\x120\n" +
 	"\atargets\x18\a \x03(\v2\x16.perdure.v1.LostTargetR\atargets\x12\x1a\n" +
-	"\btopology\x18\b \x01(\bR\btopology\"r\n" +
+	"\btopology\x18\b \x01(\bR\btopology\"\xa6\x01\n" +
 	"\n" +
 	"LostTarget\x12\x14\n" +
 	"\x05store\x18\x01 \x01(\tR\x05store\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x1c\n" +
 	"\tsuccessor\x18\x03 \x01(\tR\tsuccessor\x12\x1c\n" +
-	"\ttemporary\x18\x04 \x01(\bR\ttemporary\"e\n" +
+	"\ttemporary\x18\x04 \x01(\bR\ttemporary\x122\n" +
+	"\aletters\x18\x05 \x01(\v2\x18.perdure.v1.LetterQueuesR\aletters\"*\n" +
+	"\fLetterQueues\x12\x1a\n" +
+	"\bdurables\x18\x01 \x03(\tR\bdurables\"e\n" +
 	"\aLeftOut\x12\x14\n" +
 	"\x05store\x18\x01 \x01(\tR\x05store\x12\x16\n" +
 	"\x06target\x18\x02 \x01(\tR\x06target\x12\x10\n" +
@@ -20288,7 +20368,7 @@ const file_api_perdure_v1_perdure_proto_rawDesc = "" +
 	"\x04file\x18\x02 \x01(\tR\x04file\x12\x18\n" +
 	"\acluster\x18\x03 \x01(\tR\acluster\x12\x1c\n" +
 	"\tpromotion\x18\x04 \x01(\x04R\tpromotion\x12 \n" +
-	"\vrecoverable\x18\x05 \x01(\bR\vrecoverable\"\xd8\x02\n" +
+	"\vrecoverable\x18\x05 \x01(\bR\vrecoverable\"\x9f\x04\n" +
 	"\x04Lost\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12\x1a\n" +
 	"\bdurables\x18\x02 \x03(\tR\bdurables\x12\x14\n" +
@@ -20303,10 +20383,18 @@ const file_api_perdure_v1_perdure_proto_rawDesc = "" +
 	"\n" +
 	"successors\x18\n" +
 	" \x03(\v2 .perdure.v1.Lost.SuccessorsEntryR\n" +
-	"successors\x1a=\n" +
+	"successors\x12\x16\n" +
+	"\x06former\x18\v \x01(\x04R\x06former\x12\x1e\n" +
+	"\n" +
+	"unretained\x18\f \x01(\bR\n" +
+	"unretained\x127\n" +
+	"\aletters\x18\r \x03(\v2\x1d.perdure.v1.Lost.LettersEntryR\aletters\x1a=\n" +
 	"\x0fSuccessorsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xf8\x01\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\x1aT\n" +
+	"\fLettersEntry\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\tR\x03key\x12.\n" +
+	"\x05value\x18\x02 \x01(\v2\x18.perdure.v1.LetterQueuesR\x05value:\x028\x01\"\xf8\x01\n" +
 	"\x16RecoverMessagesRequest\x12\x14\n" +
 	"\x05store\x18\x01 \x01(\tR\x05store\x12,\n" +
 	"\bmessages\x18\x02 \x03(\v2\x10.perdure.v1.LostR\bmessages\x12.\n" +
@@ -21174,7 +21262,7 @@ func file_api_perdure_v1_perdure_proto_rawDescGZIP() []byte {
 }
 
 var file_api_perdure_v1_perdure_proto_enumTypes = make([]protoimpl.EnumInfo, 5)
-var file_api_perdure_v1_perdure_proto_msgTypes = make([]protoimpl.MessageInfo, 245)
+var file_api_perdure_v1_perdure_proto_msgTypes = make([]protoimpl.MessageInfo, 247)
 var file_api_perdure_v1_perdure_proto_goTypes = []any{
 	(Reason)(0),                        // 0: perdure.v1.Reason
 	(Durability)(0),                    // 1: perdure.v1.Durability
@@ -21314,118 +21402,120 @@ var file_api_perdure_v1_perdure_proto_goTypes = []any{
 	(*ReleaseSiteResponse)(nil),        // 135: perdure.v1.ReleaseSiteResponse
 	(*SiteLostRequest)(nil),            // 136: perdure.v1.SiteLostRequest
 	(*LostTarget)(nil),                 // 137: perdure.v1.LostTarget
-	(*LeftOut)(nil),                    // 138: perdure.v1.LeftOut
-	(*LostEntry)(nil),                  // 139: perdure.v1.LostEntry
-	(*SiteLostResponse)(nil),           // 140: perdure.v1.SiteLostResponse
-	(*LostSource)(nil),                 // 141: perdure.v1.LostSource
-	(*Lost)(nil),                       // 142: perdure.v1.Lost
-	(*RecoverMessagesRequest)(nil),     // 143: perdure.v1.RecoverMessagesRequest
-	(*RecoverMessagesResponse)(nil),    // 144: perdure.v1.RecoverMessagesResponse
-	(*ListStoresRequest)(nil),          // 145: perdure.v1.ListStoresRequest
-	(*ListStoresResponse)(nil),         // 146: perdure.v1.ListStoresResponse
-	(*StoreInfo)(nil),                  // 147: perdure.v1.StoreInfo
-	(*ListDurablesRequest)(nil),        // 148: perdure.v1.ListDurablesRequest
-	(*ListDurablesResponse)(nil),       // 149: perdure.v1.ListDurablesResponse
-	(*DurableInfo)(nil),                // 150: perdure.v1.DurableInfo
-	(*ChangeDurableRequest)(nil),       // 151: perdure.v1.ChangeDurableRequest
-	(*ChangeDurableResponse)(nil),      // 152: perdure.v1.ChangeDurableResponse
-	(*SubscriberInfo)(nil),             // 153: perdure.v1.SubscriberInfo
-	(*DeleteDurableRequest)(nil),       // 154: perdure.v1.DeleteDurableRequest
-	(*DeleteDurableResponse)(nil),      // 155: perdure.v1.DeleteDurableResponse
-	(*DeleteIdleDurableRequest)(nil),   // 156: perdure.v1.DeleteIdleDurableRequest
-	(*PurgeRequest)(nil),               // 157: perdure.v1.PurgeRequest
-	(*PurgeResponse)(nil),              // 158: perdure.v1.PurgeResponse
-	(*PurgeMessagesRequest)(nil),       // 159: perdure.v1.PurgeMessagesRequest
-	(*PurgeMessagesResponse)(nil),      // 160: perdure.v1.PurgeMessagesResponse
-	(*MoveMessagesRequest)(nil),        // 161: perdure.v1.MoveMessagesRequest
-	(*MoveMessagesResponse)(nil),       // 162: perdure.v1.MoveMessagesResponse
-	(*PauseDurableRequest)(nil),        // 163: perdure.v1.PauseDurableRequest
-	(*PauseDurableResponse)(nil),       // 164: perdure.v1.PauseDurableResponse
-	(*RewindDurableRequest)(nil),       // 165: perdure.v1.RewindDurableRequest
-	(*RewindDurableResponse)(nil),      // 166: perdure.v1.RewindDurableResponse
-	(*UnsubscribeRequest)(nil),         // 167: perdure.v1.UnsubscribeRequest
-	(*UnsubscribeOnceRequest)(nil),     // 168: perdure.v1.UnsubscribeOnceRequest
-	(*UnsubscribeResponse)(nil),        // 169: perdure.v1.UnsubscribeResponse
-	(*EnsureEndpointRequest)(nil),      // 170: perdure.v1.EnsureEndpointRequest
-	(*EnsureEndpointResponse)(nil),     // 171: perdure.v1.EnsureEndpointResponse
-	(*ListClientsRequest)(nil),         // 172: perdure.v1.ListClientsRequest
-	(*ListClientsResponse)(nil),        // 173: perdure.v1.ListClientsResponse
-	(*ClientInfo)(nil),                 // 174: perdure.v1.ClientInfo
-	(*ClientStream)(nil),               // 175: perdure.v1.ClientStream
-	(*DisconnectClientRequest)(nil),    // 176: perdure.v1.DisconnectClientRequest
-	(*DisconnectClientResponse)(nil),   // 177: perdure.v1.DisconnectClientResponse
-	(*AskGatewayRequest)(nil),          // 178: perdure.v1.AskGatewayRequest
-	(*AskGatewayResponse)(nil),         // 179: perdure.v1.AskGatewayResponse
-	(*CoreServersRequest)(nil),         // 180: perdure.v1.CoreServersRequest
-	(*CoreServersResponse)(nil),        // 181: perdure.v1.CoreServersResponse
-	(*CoreServer)(nil),                 // 182: perdure.v1.CoreServer
-	(*ChangeCoreServersRequest)(nil),   // 183: perdure.v1.ChangeCoreServersRequest
-	(*ChangeCoreServersResponse)(nil),  // 184: perdure.v1.ChangeCoreServersResponse
-	(*RemoveServerRequest)(nil),        // 185: perdure.v1.RemoveServerRequest
-	(*RemoveServerResponse)(nil),       // 186: perdure.v1.RemoveServerResponse
-	(*RaiseLevelRequest)(nil),          // 187: perdure.v1.RaiseLevelRequest
-	(*RaiseLevelResponse)(nil),         // 188: perdure.v1.RaiseLevelResponse
-	(*PutUserRequest)(nil),             // 189: perdure.v1.PutUserRequest
-	(*PutUserResponse)(nil),            // 190: perdure.v1.PutUserResponse
-	(*RemoveUserRequest)(nil),          // 191: perdure.v1.RemoveUserRequest
-	(*RemoveUserResponse)(nil),         // 192: perdure.v1.RemoveUserResponse
-	(*ListUsersRequest)(nil),           // 193: perdure.v1.ListUsersRequest
-	(*ListUsersResponse)(nil),          // 194: perdure.v1.ListUsersResponse
-	(*User)(nil),                       // 195: perdure.v1.User
-	(*ExportUsersRequest)(nil),         // 196: perdure.v1.ExportUsersRequest
-	(*ExportUsersResponse)(nil),        // 197: perdure.v1.ExportUsersResponse
-	(*UserHash)(nil),                   // 198: perdure.v1.UserHash
-	(*StopServerRequest)(nil),          // 199: perdure.v1.StopServerRequest
-	(*StopServerResponse)(nil),         // 200: perdure.v1.StopServerResponse
-	(*StatusRequest)(nil),              // 201: perdure.v1.StatusRequest
-	(*StatusResponse)(nil),             // 202: perdure.v1.StatusResponse
-	(*ReadOnly)(nil),                   // 203: perdure.v1.ReadOnly
-	(*ProcessStatus)(nil),              // 204: perdure.v1.ProcessStatus
-	(*ServerStatus)(nil),               // 205: perdure.v1.ServerStatus
-	(*ClusterStatus)(nil),              // 206: perdure.v1.ClusterStatus
-	(*OldState)(nil),                   // 207: perdure.v1.OldState
-	(*ServiceStatus)(nil),              // 208: perdure.v1.ServiceStatus
-	(*StoreStatus)(nil),                // 209: perdure.v1.StoreStatus
-	(*LinkStatus)(nil),                 // 210: perdure.v1.LinkStatus
-	(*StatsRequest)(nil),               // 211: perdure.v1.StatsRequest
-	(*StatsResponse)(nil),              // 212: perdure.v1.StatsResponse
-	(*ClusterStats)(nil),               // 213: perdure.v1.ClusterStats
-	(*ServiceLag)(nil),                 // 214: perdure.v1.ServiceLag
-	(*StoreStats)(nil),                 // 215: perdure.v1.StoreStats
-	(*DurableStats)(nil),               // 216: perdure.v1.DurableStats
-	(*Flow)(nil),                       // 217: perdure.v1.Flow
-	(*LetterFilter)(nil),               // 218: perdure.v1.LetterFilter
-	(*DeadLettersRequest)(nil),         // 219: perdure.v1.DeadLettersRequest
-	(*DeadLettersResponse)(nil),        // 220: perdure.v1.DeadLettersResponse
-	(*DeadLetter)(nil),                 // 221: perdure.v1.DeadLetter
-	(*RedriveDeadLettersRequest)(nil),  // 222: perdure.v1.RedriveDeadLettersRequest
-	(*RedriveDeadLettersResponse)(nil), // 223: perdure.v1.RedriveDeadLettersResponse
-	(*LostOrigin)(nil),                 // 224: perdure.v1.LostOrigin
-	(*PurgeDeadLettersRequest)(nil),    // 225: perdure.v1.PurgeDeadLettersRequest
-	(*PurgeDeadLettersResponse)(nil),   // 226: perdure.v1.PurgeDeadLettersResponse
-	(*DurableStatus)(nil),              // 227: perdure.v1.DurableStatus
-	(*StuckKeys)(nil),                  // 228: perdure.v1.StuckKeys
-	(*EventsRequest)(nil),              // 229: perdure.v1.EventsRequest
-	(*EventsResponse)(nil),             // 230: perdure.v1.EventsResponse
-	(*Event)(nil),                      // 231: perdure.v1.Event
-	(*LogLevelsRequest)(nil),           // 232: perdure.v1.LogLevelsRequest
-	(*SetLogLevelsRequest)(nil),        // 233: perdure.v1.SetLogLevelsRequest
-	(*LogLevelsResponse)(nil),          // 234: perdure.v1.LogLevelsResponse
-	(*LogLevel)(nil),                   // 235: perdure.v1.LogLevel
-	(*DiagnoseRequest)(nil),            // 236: perdure.v1.DiagnoseRequest
-	(*DiagnoseResponse)(nil),           // 237: perdure.v1.DiagnoseResponse
-	(*DiagnosedListener)(nil),          // 238: perdure.v1.DiagnosedListener
-	(*DiagnosedCertificate)(nil),       // 239: perdure.v1.DiagnosedCertificate
-	(*DiagnosedPeer)(nil),              // 240: perdure.v1.DiagnosedPeer
-	(*Transaction_Post)(nil),           // 241: perdure.v1.Transaction.Post
-	(*Transaction_Acked)(nil),          // 242: perdure.v1.Transaction.Acked
-	(*Transaction_Keys)(nil),           // 243: perdure.v1.Transaction.Keys
-	(*Transaction_Condition)(nil),      // 244: perdure.v1.Transaction.Condition
-	nil,                                // 245: perdure.v1.LoadOpen.RenameEntry
-	nil,                                // 246: perdure.v1.Lost.SuccessorsEntry
-	nil,                                // 247: perdure.v1.DurableInfo.DroppedEntry
-	nil,                                // 248: perdure.v1.LinkStatus.DroppedEntry
-	nil,                                // 249: perdure.v1.DurableStatus.DroppedEntry
+	(*LetterQueues)(nil),               // 138: perdure.v1.LetterQueues
+	(*LeftOut)(nil),                    // 139: perdure.v1.LeftOut
+	(*LostEntry)(nil),                  // 140: perdure.v1.LostEntry
+	(*SiteLostResponse)(nil),           // 141: perdure.v1.SiteLostResponse
+	(*LostSource)(nil),                 // 142: perdure.v1.LostSource
+	(*Lost)(nil),                       // 143: perdure.v1.Lost
+	(*RecoverMessagesRequest)(nil),     // 144: perdure.v1.RecoverMessagesRequest
+	(*RecoverMessagesResponse)(nil),    // 145: perdure.v1.RecoverMessagesResponse
+	(*ListStoresRequest)(nil),          // 146: perdure.v1.ListStoresRequest
+	(*ListStoresResponse)(nil),         // 147: perdure.v1.ListStoresResponse
+	(*StoreInfo)(nil),                  // 148: perdure.v1.StoreInfo
+	(*ListDurablesRequest)(nil),        // 149: perdure.v1.ListDurablesRequest
+	(*ListDurablesResponse)(nil),       // 150: perdure.v1.ListDurablesResponse
+	(*DurableInfo)(nil),                // 151: perdure.v1.DurableInfo
+	(*ChangeDurableRequest)(nil),       // 152: perdure.v1.ChangeDurableRequest
+	(*ChangeDurableResponse)(nil),      // 153: perdure.v1.ChangeDurableResponse
+	(*SubscriberInfo)(nil),             // 154: perdure.v1.SubscriberInfo
+	(*DeleteDurableRequest)(nil),       // 155: perdure.v1.DeleteDurableRequest
+	(*DeleteDurableResponse)(nil),      // 156: perdure.v1.DeleteDurableResponse
+	(*DeleteIdleDurableRequest)(nil),   // 157: perdure.v1.DeleteIdleDurableRequest
+	(*PurgeRequest)(nil),               // 158: perdure.v1.PurgeRequest
+	(*PurgeResponse)(nil),              // 159: perdure.v1.PurgeResponse
+	(*PurgeMessagesRequest)(nil),       // 160: perdure.v1.PurgeMessagesRequest
+	(*PurgeMessagesResponse)(nil),      // 161: perdure.v1.PurgeMessagesResponse
+	(*MoveMessagesRequest)(nil),        // 162: perdure.v1.MoveMessagesRequest
+	(*MoveMessagesResponse)(nil),       // 163: perdure.v1.MoveMessagesResponse
+	(*PauseDurableRequest)(nil),        // 164: perdure.v1.PauseDurableRequest
+	(*PauseDurableResponse)(nil),       // 165: perdure.v1.PauseDurableResponse
+	(*RewindDurableRequest)(nil),       // 166: perdure.v1.RewindDurableRequest
+	(*RewindDurableResponse)(nil),      // 167: perdure.v1.RewindDurableResponse
+	(*UnsubscribeRequest)(nil),         // 168: perdure.v1.UnsubscribeRequest
+	(*UnsubscribeOnceRequest)(nil),     // 169: perdure.v1.UnsubscribeOnceRequest
+	(*UnsubscribeResponse)(nil),        // 170: perdure.v1.UnsubscribeResponse
+	(*EnsureEndpointRequest)(nil),      // 171: perdure.v1.EnsureEndpointRequest
+	(*EnsureEndpointResponse)(nil),     // 172: perdure.v1.EnsureEndpointResponse
+	(*ListClientsRequest)(nil),         // 173: perdure.v1.ListClientsRequest
+	(*ListClientsResponse)(nil),        // 174: perdure.v1.ListClientsResponse
+	(*ClientInfo)(nil),                 // 175: perdure.v1.ClientInfo
+	(*ClientStream)(nil),               // 176: perdure.v1.ClientStream
+	(*DisconnectClientRequest)(nil),    // 177: perdure.v1.DisconnectClientRequest
+	(*DisconnectClientResponse)(nil),   // 178: perdure.v1.DisconnectClientResponse
+	(*AskGatewayRequest)(nil),          // 179: perdure.v1.AskGatewayRequest
+	(*AskGatewayResponse)(nil),         // 180: perdure.v1.AskGatewayResponse
+	(*CoreServersRequest)(nil),         // 181: perdure.v1.CoreServersRequest
+	(*CoreServersResponse)(nil),        // 182: perdure.v1.CoreServersResponse
+	(*CoreServer)(nil),                 // 183: perdure.v1.CoreServer
+	(*ChangeCoreServersRequest)(nil),   // 184: perdure.v1.ChangeCoreServersRequest
+	(*ChangeCoreServersResponse)(nil),  // 185: perdure.v1.ChangeCoreServersResponse
+	(*RemoveServerRequest)(nil),        // 186: perdure.v1.RemoveServerRequest
+	(*RemoveServerResponse)(nil),       // 187: perdure.v1.RemoveServerResponse
+	(*RaiseLevelRequest)(nil),          // 188: perdure.v1.RaiseLevelRequest
+	(*RaiseLevelResponse)(nil),         // 189: perdure.v1.RaiseLevelResponse
+	(*PutUserRequest)(nil),             // 190: perdure.v1.PutUserRequest
+	(*PutUserResponse)(nil),            // 191: perdure.v1.PutUserResponse
+	(*RemoveUserRequest)(nil),          // 192: perdure.v1.RemoveUserRequest
+	(*RemoveUserResponse)(nil),         // 193: perdure.v1.RemoveUserResponse
+	(*ListUsersRequest)(nil),           // 194: perdure.v1.ListUsersRequest
+	(*ListUsersResponse)(nil),          // 195: perdure.v1.ListUsersResponse
+	(*User)(nil),                       // 196: perdure.v1.User
+	(*ExportUsersRequest)(nil),         // 197: perdure.v1.ExportUsersRequest
+	(*ExportUsersResponse)(nil),        // 198: perdure.v1.ExportUsersResponse
+	(*UserHash)(nil),                   // 199: perdure.v1.UserHash
+	(*StopServerRequest)(nil),          // 200: perdure.v1.StopServerRequest
+	(*StopServerResponse)(nil),         // 201: perdure.v1.StopServerResponse
+	(*StatusRequest)(nil),              // 202: perdure.v1.StatusRequest
+	(*StatusResponse)(nil),             // 203: perdure.v1.StatusResponse
+	(*ReadOnly)(nil),                   // 204: perdure.v1.ReadOnly
+	(*ProcessStatus)(nil),              // 205: perdure.v1.ProcessStatus
+	(*ServerStatus)(nil),               // 206: perdure.v1.ServerStatus
+	(*ClusterStatus)(nil),              // 207: perdure.v1.ClusterStatus
+	(*OldState)(nil),                   // 208: perdure.v1.OldState
+	(*ServiceStatus)(nil),              // 209: perdure.v1.ServiceStatus
+	(*StoreStatus)(nil),                // 210: perdure.v1.StoreStatus
+	(*LinkStatus)(nil),                 // 211: perdure.v1.LinkStatus
+	(*StatsRequest)(nil),               // 212: perdure.v1.StatsRequest
+	(*StatsResponse)(nil),              // 213: perdure.v1.StatsResponse
+	(*ClusterStats)(nil),               // 214: perdure.v1.ClusterStats
+	(*ServiceLag)(nil),                 // 215: perdure.v1.ServiceLag
+	(*StoreStats)(nil),                 // 216: perdure.v1.StoreStats
+	(*DurableStats)(nil),               // 217: perdure.v1.DurableStats
+	(*Flow)(nil),                       // 218: perdure.v1.Flow
+	(*LetterFilter)(nil),               // 219: perdure.v1.LetterFilter
+	(*DeadLettersRequest)(nil),         // 220: perdure.v1.DeadLettersRequest
+	(*DeadLettersResponse)(nil),        // 221: perdure.v1.DeadLettersResponse
+	(*DeadLetter)(nil),                 // 222: perdure.v1.DeadLetter
+	(*RedriveDeadLettersRequest)(nil),  // 223: perdure.v1.RedriveDeadLettersRequest
+	(*RedriveDeadLettersResponse)(nil), // 224: perdure.v1.RedriveDeadLettersResponse
+	(*LostOrigin)(nil),                 // 225: perdure.v1.LostOrigin
+	(*PurgeDeadLettersRequest)(nil),    // 226: perdure.v1.PurgeDeadLettersRequest
+	(*PurgeDeadLettersResponse)(nil),   // 227: perdure.v1.PurgeDeadLettersResponse
+	(*DurableStatus)(nil),              // 228: perdure.v1.DurableStatus
+	(*StuckKeys)(nil),                  // 229: perdure.v1.StuckKeys
+	(*EventsRequest)(nil),              // 230: perdure.v1.EventsRequest
+	(*EventsResponse)(nil),             // 231: perdure.v1.EventsResponse
+	(*Event)(nil),                      // 232: perdure.v1.Event
+	(*LogLevelsRequest)(nil),           // 233: perdure.v1.LogLevelsRequest
+	(*SetLogLevelsRequest)(nil),        // 234: perdure.v1.SetLogLevelsRequest
+	(*LogLevelsResponse)(nil),          // 235: perdure.v1.LogLevelsResponse
+	(*LogLevel)(nil),                   // 236: perdure.v1.LogLevel
+	(*DiagnoseRequest)(nil),            // 237: perdure.v1.DiagnoseRequest
+	(*DiagnoseResponse)(nil),           // 238: perdure.v1.DiagnoseResponse
+	(*DiagnosedListener)(nil),          // 239: perdure.v1.DiagnosedListener
+	(*DiagnosedCertificate)(nil),       // 240: perdure.v1.DiagnosedCertificate
+	(*DiagnosedPeer)(nil),              // 241: perdure.v1.DiagnosedPeer
+	(*Transaction_Post)(nil),           // 242: perdure.v1.Transaction.Post
+	(*Transaction_Acked)(nil),          // 243: perdure.v1.Transaction.Acked
+	(*Transaction_Keys)(nil),           // 244: perdure.v1.Transaction.Keys
+	(*Transaction_Condition)(nil),      // 245: perdure.v1.Transaction.Condition
+	nil,                                // 246: perdure.v1.LoadOpen.RenameEntry
+	nil,                                // 247: perdure.v1.Lost.SuccessorsEntry
+	nil,                                // 248: perdure.v1.Lost.LettersEntry
+	nil,                                // 249: perdure.v1.DurableInfo.DroppedEntry
+	nil,                                // 250: perdure.v1.LinkStatus.DroppedEntry
+	nil,                                // 251: perdure.v1.DurableStatus.DroppedEntry
 }
 var file_api_perdure_v1_perdure_proto_depIdxs = []int32{
 	0,   // 0: perdure.v1.Error.reason:type_name -> perdure.v1.Reason
@@ -21441,10 +21531,10 @@ var file_api_perdure_v1_perdure_proto_depIdxs = []int32{
 	16,  // 10: perdure.v1.RepliesResponse.outcomes:type_name -> perdure.v1.ReplyOutcome
 	5,   // 11: perdure.v1.ReplyOutcome.error:type_name -> perdure.v1.Error
 	19,  // 12: perdure.v1.PublishRequest.open:type_name -> perdure.v1.PublishOpen
-	241, // 13: perdure.v1.Transaction.posts:type_name -> perdure.v1.Transaction.Post
-	242, // 14: perdure.v1.Transaction.acked:type_name -> perdure.v1.Transaction.Acked
-	244, // 15: perdure.v1.Transaction.conditions:type_name -> perdure.v1.Transaction.Condition
-	243, // 16: perdure.v1.Transaction.deletes:type_name -> perdure.v1.Transaction.Keys
+	242, // 13: perdure.v1.Transaction.posts:type_name -> perdure.v1.Transaction.Post
+	243, // 14: perdure.v1.Transaction.acked:type_name -> perdure.v1.Transaction.Acked
+	245, // 15: perdure.v1.Transaction.conditions:type_name -> perdure.v1.Transaction.Condition
+	244, // 16: perdure.v1.Transaction.deletes:type_name -> perdure.v1.Transaction.Keys
 	43,  // 17: perdure.v1.Transaction.fences:type_name -> perdure.v1.Fence
 	21,  // 18: perdure.v1.PublishResponse.opened:type_name -> perdure.v1.PublishOpened
 	23,  // 19: perdure.v1.PublishResponse.outcomes:type_name -> perdure.v1.PublishOutcome
@@ -21513,7 +21603,7 @@ var file_api_perdure_v1_perdure_proto_depIdxs = []int32{
 	107, // 82: perdure.v1.SaveClusterResponse.progress:type_name -> perdure.v1.StateProgress
 	108, // 83: perdure.v1.SaveClusterResponse.saved:type_name -> perdure.v1.StateSaved
 	110, // 84: perdure.v1.LoadClusterRequest.open:type_name -> perdure.v1.LoadOpen
-	245, // 85: perdure.v1.LoadOpen.rename:type_name -> perdure.v1.LoadOpen.RenameEntry
+	246, // 85: perdure.v1.LoadOpen.rename:type_name -> perdure.v1.LoadOpen.RenameEntry
 	107, // 86: perdure.v1.LoadClusterResponse.progress:type_name -> perdure.v1.StateProgress
 	112, // 87: perdure.v1.LoadClusterResponse.verified:type_name -> perdure.v1.LoadVerified
 	113, // 88: perdure.v1.LoadClusterResponse.loaded:type_name -> perdure.v1.StateLoaded
@@ -21524,220 +21614,223 @@ var file_api_perdure_v1_perdure_proto_depIdxs = []int32{
 	127, // 93: perdure.v1.SiteStatus.servers:type_name -> perdure.v1.SiteServer
 	133, // 94: perdure.v1.PromoteSiteResponse.clusters:type_name -> perdure.v1.PromotedCluster
 	137, // 95: perdure.v1.SiteLostRequest.targets:type_name -> perdure.v1.LostTarget
-	141, // 96: perdure.v1.SiteLostResponse.source:type_name -> perdure.v1.LostSource
-	58,  // 97: perdure.v1.SiteLostResponse.delivery:type_name -> perdure.v1.Delivery
-	142, // 98: perdure.v1.SiteLostResponse.messages:type_name -> perdure.v1.Lost
-	142, // 99: perdure.v1.SiteLostResponse.deletions:type_name -> perdure.v1.Lost
-	138, // 100: perdure.v1.SiteLostResponse.left_out:type_name -> perdure.v1.LeftOut
-	139, // 101: perdure.v1.SiteLostResponse.entries:type_name -> perdure.v1.LostEntry
-	246, // 102: perdure.v1.Lost.successors:type_name -> perdure.v1.Lost.SuccessorsEntry
-	142, // 103: perdure.v1.RecoverMessagesRequest.messages:type_name -> perdure.v1.Lost
-	142, // 104: perdure.v1.RecoverMessagesRequest.deletions:type_name -> perdure.v1.Lost
-	147, // 105: perdure.v1.ListStoresResponse.stores:type_name -> perdure.v1.StoreInfo
-	203, // 106: perdure.v1.StoreInfo.read_only:type_name -> perdure.v1.ReadOnly
-	150, // 107: perdure.v1.ListDurablesResponse.durables:type_name -> perdure.v1.DurableInfo
-	2,   // 108: perdure.v1.DurableInfo.kind:type_name -> perdure.v1.Kind
-	247, // 109: perdure.v1.DurableInfo.dropped:type_name -> perdure.v1.DurableInfo.DroppedEntry
-	153, // 110: perdure.v1.DurableInfo.subscribed:type_name -> perdure.v1.SubscriberInfo
-	228, // 111: perdure.v1.DurableInfo.stuck_keys:type_name -> perdure.v1.StuckKeys
-	150, // 112: perdure.v1.ChangeDurableResponse.durable:type_name -> perdure.v1.DurableInfo
-	50,  // 113: perdure.v1.RewindDurableRequest.from:type_name -> perdure.v1.From
-	6,   // 114: perdure.v1.EnsureEndpointResponse.warnings:type_name -> perdure.v1.Problem
-	174, // 115: perdure.v1.ListClientsResponse.clients:type_name -> perdure.v1.ClientInfo
-	175, // 116: perdure.v1.ClientInfo.streams:type_name -> perdure.v1.ClientStream
-	182, // 117: perdure.v1.CoreServersResponse.servers:type_name -> perdure.v1.CoreServer
-	195, // 118: perdure.v1.ListUsersResponse.users:type_name -> perdure.v1.User
-	198, // 119: perdure.v1.ExportUsersResponse.users:type_name -> perdure.v1.UserHash
-	205, // 120: perdure.v1.StatusResponse.servers:type_name -> perdure.v1.ServerStatus
-	206, // 121: perdure.v1.StatusResponse.clusters:type_name -> perdure.v1.ClusterStatus
-	204, // 122: perdure.v1.StatusResponse.process:type_name -> perdure.v1.ProcessStatus
-	207, // 123: perdure.v1.StatusResponse.set_aside:type_name -> perdure.v1.OldState
-	210, // 124: perdure.v1.StatusResponse.links:type_name -> perdure.v1.LinkStatus
-	203, // 125: perdure.v1.StatusResponse.read_only:type_name -> perdure.v1.ReadOnly
-	1,   // 126: perdure.v1.ClusterStatus.durability:type_name -> perdure.v1.Durability
-	208, // 127: perdure.v1.ClusterStatus.services:type_name -> perdure.v1.ServiceStatus
-	209, // 128: perdure.v1.ClusterStatus.stores:type_name -> perdure.v1.StoreStatus
-	207, // 129: perdure.v1.ClusterStatus.old_states:type_name -> perdure.v1.OldState
-	203, // 130: perdure.v1.ClusterStatus.read_only:type_name -> perdure.v1.ReadOnly
-	128, // 131: perdure.v1.ClusterStatus.sites:type_name -> perdure.v1.ClusterSites
-	227, // 132: perdure.v1.StoreStatus.durables:type_name -> perdure.v1.DurableStatus
-	203, // 133: perdure.v1.StoreStatus.read_only:type_name -> perdure.v1.ReadOnly
-	248, // 134: perdure.v1.LinkStatus.dropped:type_name -> perdure.v1.LinkStatus.DroppedEntry
-	213, // 135: perdure.v1.StatsResponse.clusters:type_name -> perdure.v1.ClusterStats
-	205, // 136: perdure.v1.StatsResponse.servers:type_name -> perdure.v1.ServerStatus
-	214, // 137: perdure.v1.ClusterStats.services:type_name -> perdure.v1.ServiceLag
-	215, // 138: perdure.v1.ClusterStats.stores:type_name -> perdure.v1.StoreStats
-	217, // 139: perdure.v1.StoreStats.flow:type_name -> perdure.v1.Flow
-	216, // 140: perdure.v1.StoreStats.durables:type_name -> perdure.v1.DurableStats
-	217, // 141: perdure.v1.DurableStats.flow:type_name -> perdure.v1.Flow
-	218, // 142: perdure.v1.DeadLettersRequest.which:type_name -> perdure.v1.LetterFilter
-	221, // 143: perdure.v1.DeadLettersResponse.letters:type_name -> perdure.v1.DeadLetter
-	218, // 144: perdure.v1.RedriveDeadLettersRequest.which:type_name -> perdure.v1.LetterFilter
-	224, // 145: perdure.v1.RedriveDeadLettersResponse.lost:type_name -> perdure.v1.LostOrigin
-	218, // 146: perdure.v1.PurgeDeadLettersRequest.which:type_name -> perdure.v1.LetterFilter
-	249, // 147: perdure.v1.DurableStatus.dropped:type_name -> perdure.v1.DurableStatus.DroppedEntry
-	228, // 148: perdure.v1.DurableStatus.stuck_keys:type_name -> perdure.v1.StuckKeys
-	231, // 149: perdure.v1.EventsResponse.events:type_name -> perdure.v1.Event
-	205, // 150: perdure.v1.EventsResponse.servers:type_name -> perdure.v1.ServerStatus
-	235, // 151: perdure.v1.LogLevelsResponse.components:type_name -> perdure.v1.LogLevel
-	238, // 152: perdure.v1.DiagnoseResponse.listeners:type_name -> perdure.v1.DiagnosedListener
-	239, // 153: perdure.v1.DiagnoseResponse.certificates:type_name -> perdure.v1.DiagnosedCertificate
-	240, // 154: perdure.v1.DiagnoseResponse.peers:type_name -> perdure.v1.DiagnosedPeer
-	8,   // 155: perdure.v1.Messages.Resolve:input_type -> perdure.v1.ResolveRequest
-	10,  // 156: perdure.v1.Messages.ResolveSubjects:input_type -> perdure.v1.ResolveSubjectsRequest
-	17,  // 157: perdure.v1.Messages.Publish:input_type -> perdure.v1.PublishRequest
-	24,  // 158: perdure.v1.Messages.Subscribe:input_type -> perdure.v1.SubscribeRequest
-	24,  // 159: perdure.v1.Messages.SubscribeInTurn:input_type -> perdure.v1.SubscribeRequest
-	61,  // 160: perdure.v1.Messages.Take:input_type -> perdure.v1.TakeRequest
-	39,  // 161: perdure.v1.Messages.Join:input_type -> perdure.v1.JoinRequest
-	13,  // 162: perdure.v1.Messages.Inbox:input_type -> perdure.v1.RepliesRequest
-	13,  // 163: perdure.v1.Messages.Reply:input_type -> perdure.v1.RepliesRequest
-	70,  // 164: perdure.v1.Messages.Browse:input_type -> perdure.v1.BrowseRequest
-	31,  // 165: perdure.v1.Messages.GetKeys:input_type -> perdure.v1.GetKeysRequest
-	33,  // 166: perdure.v1.Messages.WatchKeys:input_type -> perdure.v1.WatchKeysRequest
-	73,  // 167: perdure.v1.Admin.GetRealm:input_type -> perdure.v1.GetRealmRequest
-	75,  // 168: perdure.v1.Admin.PlanRealm:input_type -> perdure.v1.PlanRealmRequest
-	80,  // 169: perdure.v1.Admin.ApplyRealm:input_type -> perdure.v1.ApplyRealmRequest
-	80,  // 170: perdure.v1.Admin.ApplyRealmKeeping:input_type -> perdure.v1.ApplyRealmRequest
-	44,  // 171: perdure.v1.Admin.ListRosters:input_type -> perdure.v1.ListRostersRequest
-	48,  // 172: perdure.v1.Admin.ReleaseGroup:input_type -> perdure.v1.ReleaseGroupRequest
-	82,  // 173: perdure.v1.Admin.RealmHistory:input_type -> perdure.v1.RealmHistoryRequest
-	85,  // 174: perdure.v1.Admin.LockRealm:input_type -> perdure.v1.LockRealmRequest
-	88,  // 175: perdure.v1.Admin.UnlockRealm:input_type -> perdure.v1.UnlockRealmRequest
-	90,  // 176: perdure.v1.Admin.SuspendCluster:input_type -> perdure.v1.SuspendClusterRequest
-	92,  // 177: perdure.v1.Admin.ResumeCluster:input_type -> perdure.v1.ResumeClusterRequest
-	94,  // 178: perdure.v1.Admin.SetReadOnly:input_type -> perdure.v1.SetReadOnlyRequest
-	96,  // 179: perdure.v1.Admin.PauseLink:input_type -> perdure.v1.PauseLinkRequest
-	98,  // 180: perdure.v1.Admin.HoldLinks:input_type -> perdure.v1.HoldLinksRequest
-	100, // 181: perdure.v1.Admin.LeadCluster:input_type -> perdure.v1.LeadClusterRequest
-	102, // 182: perdure.v1.Admin.VerifyCluster:input_type -> perdure.v1.VerifyClusterRequest
-	219, // 183: perdure.v1.Admin.DeadLetters:input_type -> perdure.v1.DeadLettersRequest
-	222, // 184: perdure.v1.Admin.RedriveDeadLetters:input_type -> perdure.v1.RedriveDeadLettersRequest
-	225, // 185: perdure.v1.Admin.PurgeDeadLetters:input_type -> perdure.v1.PurgeDeadLettersRequest
-	105, // 186: perdure.v1.Admin.SaveCluster:input_type -> perdure.v1.SaveClusterRequest
-	109, // 187: perdure.v1.Admin.LoadCluster:input_type -> perdure.v1.LoadClusterRequest
-	115, // 188: perdure.v1.Admin.ReadState:input_type -> perdure.v1.ReadStateRequest
-	117, // 189: perdure.v1.Admin.MarkLoaded:input_type -> perdure.v1.MarkLoadedRequest
-	119, // 190: perdure.v1.Admin.DiscardState:input_type -> perdure.v1.DiscardStateRequest
-	121, // 191: perdure.v1.Admin.ForceQuorum:input_type -> perdure.v1.ForceQuorumRequest
-	124, // 192: perdure.v1.Admin.ListSites:input_type -> perdure.v1.ListSitesRequest
-	129, // 193: perdure.v1.Admin.SwitchSite:input_type -> perdure.v1.SwitchSiteRequest
-	131, // 194: perdure.v1.Admin.PromoteSite:input_type -> perdure.v1.PromoteSiteRequest
-	134, // 195: perdure.v1.Admin.ReleaseSite:input_type -> perdure.v1.ReleaseSiteRequest
-	136, // 196: perdure.v1.Admin.SiteLost:input_type -> perdure.v1.SiteLostRequest
-	143, // 197: perdure.v1.Admin.RecoverMessages:input_type -> perdure.v1.RecoverMessagesRequest
-	145, // 198: perdure.v1.Admin.ListStores:input_type -> perdure.v1.ListStoresRequest
-	148, // 199: perdure.v1.Admin.ListDurables:input_type -> perdure.v1.ListDurablesRequest
-	35,  // 200: perdure.v1.Admin.EnsureDurable:input_type -> perdure.v1.SubscribeOpen
-	151, // 201: perdure.v1.Admin.ChangeDurable:input_type -> perdure.v1.ChangeDurableRequest
-	154, // 202: perdure.v1.Admin.DeleteDurable:input_type -> perdure.v1.DeleteDurableRequest
-	156, // 203: perdure.v1.Admin.DeleteIdleDurable:input_type -> perdure.v1.DeleteIdleDurableRequest
-	157, // 204: perdure.v1.Admin.Purge:input_type -> perdure.v1.PurgeRequest
-	159, // 205: perdure.v1.Admin.PurgeMessages:input_type -> perdure.v1.PurgeMessagesRequest
-	161, // 206: perdure.v1.Admin.MoveMessages:input_type -> perdure.v1.MoveMessagesRequest
-	163, // 207: perdure.v1.Admin.PauseDurable:input_type -> perdure.v1.PauseDurableRequest
-	165, // 208: perdure.v1.Admin.RewindDurable:input_type -> perdure.v1.RewindDurableRequest
-	167, // 209: perdure.v1.Admin.Unsubscribe:input_type -> perdure.v1.UnsubscribeRequest
-	168, // 210: perdure.v1.Admin.UnsubscribeOnce:input_type -> perdure.v1.UnsubscribeOnceRequest
-	170, // 211: perdure.v1.Admin.EnsureEndpoint:input_type -> perdure.v1.EnsureEndpointRequest
-	172, // 212: perdure.v1.Admin.ListClients:input_type -> perdure.v1.ListClientsRequest
-	176, // 213: perdure.v1.Admin.DisconnectClient:input_type -> perdure.v1.DisconnectClientRequest
-	180, // 214: perdure.v1.Admin.CoreServers:input_type -> perdure.v1.CoreServersRequest
-	183, // 215: perdure.v1.Admin.ChangeCoreServers:input_type -> perdure.v1.ChangeCoreServersRequest
-	185, // 216: perdure.v1.Admin.RemoveServer:input_type -> perdure.v1.RemoveServerRequest
-	187, // 217: perdure.v1.Admin.RaiseLevel:input_type -> perdure.v1.RaiseLevelRequest
-	189, // 218: perdure.v1.Admin.PutUser:input_type -> perdure.v1.PutUserRequest
-	191, // 219: perdure.v1.Admin.RemoveUser:input_type -> perdure.v1.RemoveUserRequest
-	193, // 220: perdure.v1.Admin.ListUsers:input_type -> perdure.v1.ListUsersRequest
-	196, // 221: perdure.v1.Admin.ExportUsers:input_type -> perdure.v1.ExportUsersRequest
-	199, // 222: perdure.v1.Admin.StopServer:input_type -> perdure.v1.StopServerRequest
-	201, // 223: perdure.v1.Admin.Status:input_type -> perdure.v1.StatusRequest
-	211, // 224: perdure.v1.Admin.Stats:input_type -> perdure.v1.StatsRequest
-	229, // 225: perdure.v1.Admin.Events:input_type -> perdure.v1.EventsRequest
-	178, // 226: perdure.v1.Admin.AskGateway:input_type -> perdure.v1.AskGatewayRequest
-	232, // 227: perdure.v1.Admin.LogLevels:input_type -> perdure.v1.LogLevelsRequest
-	233, // 228: perdure.v1.Admin.SetLogLevels:input_type -> perdure.v1.SetLogLevelsRequest
-	236, // 229: perdure.v1.Admin.Diagnose:input_type -> perdure.v1.DiagnoseRequest
-	9,   // 230: perdure.v1.Messages.Resolve:output_type -> perdure.v1.ResolveResponse
-	11,  // 231: perdure.v1.Messages.ResolveSubjects:output_type -> perdure.v1.ResolveSubjectsResponse
-	20,  // 232: perdure.v1.Messages.Publish:output_type -> perdure.v1.PublishResponse
-	56,  // 233: perdure.v1.Messages.Subscribe:output_type -> perdure.v1.SubscribeResponse
-	56,  // 234: perdure.v1.Messages.SubscribeInTurn:output_type -> perdure.v1.SubscribeResponse
-	65,  // 235: perdure.v1.Messages.Take:output_type -> perdure.v1.TakeResponse
-	40,  // 236: perdure.v1.Messages.Join:output_type -> perdure.v1.JoinResponse
-	14,  // 237: perdure.v1.Messages.Inbox:output_type -> perdure.v1.RepliesResponse
-	14,  // 238: perdure.v1.Messages.Reply:output_type -> perdure.v1.RepliesResponse
-	71,  // 239: perdure.v1.Messages.Browse:output_type -> perdure.v1.BrowseResponse
-	32,  // 240: perdure.v1.Messages.GetKeys:output_type -> perdure.v1.GetKeysResponse
-	34,  // 241: perdure.v1.Messages.WatchKeys:output_type -> perdure.v1.WatchKeysResponse
-	74,  // 242: perdure.v1.Admin.GetRealm:output_type -> perdure.v1.GetRealmResponse
-	76,  // 243: perdure.v1.Admin.PlanRealm:output_type -> perdure.v1.PlanRealmResponse
-	81,  // 244: perdure.v1.Admin.ApplyRealm:output_type -> perdure.v1.ApplyRealmResponse
-	81,  // 245: perdure.v1.Admin.ApplyRealmKeeping:output_type -> perdure.v1.ApplyRealmResponse
-	45,  // 246: perdure.v1.Admin.ListRosters:output_type -> perdure.v1.ListRostersResponse
-	49,  // 247: perdure.v1.Admin.ReleaseGroup:output_type -> perdure.v1.ReleaseGroupResponse
-	83,  // 248: perdure.v1.Admin.RealmHistory:output_type -> perdure.v1.RealmHistoryResponse
-	86,  // 249: perdure.v1.Admin.LockRealm:output_type -> perdure.v1.LockRealmResponse
-	89,  // 250: perdure.v1.Admin.UnlockRealm:output_type -> perdure.v1.UnlockRealmResponse
-	91,  // 251: perdure.v1.Admin.SuspendCluster:output_type -> perdure.v1.SuspendClusterResponse
-	93,  // 252: perdure.v1.Admin.ResumeCluster:output_type -> perdure.v1.ResumeClusterResponse
-	95,  // 253: perdure.v1.Admin.SetReadOnly:output_type -> perdure.v1.SetReadOnlyResponse
-	97,  // 254: perdure.v1.Admin.PauseLink:output_type -> perdure.v1.PauseLinkResponse
-	99,  // 255: perdure.v1.Admin.HoldLinks:output_type -> perdure.v1.HoldLinksResponse
-	101, // 256: perdure.v1.Admin.LeadCluster:output_type -> perdure.v1.LeadClusterResponse
-	103, // 257: perdure.v1.Admin.VerifyCluster:output_type -> perdure.v1.VerifyClusterResponse
-	220, // 258: perdure.v1.Admin.DeadLetters:output_type -> perdure.v1.DeadLettersResponse
-	223, // 259: perdure.v1.Admin.RedriveDeadLetters:output_type -> perdure.v1.RedriveDeadLettersResponse
-	226, // 260: perdure.v1.Admin.PurgeDeadLetters:output_type -> perdure.v1.PurgeDeadLettersResponse
-	106, // 261: perdure.v1.Admin.SaveCluster:output_type -> perdure.v1.SaveClusterResponse
-	111, // 262: perdure.v1.Admin.LoadCluster:output_type -> perdure.v1.LoadClusterResponse
-	116, // 263: perdure.v1.Admin.ReadState:output_type -> perdure.v1.ReadStateResponse
-	118, // 264: perdure.v1.Admin.MarkLoaded:output_type -> perdure.v1.MarkLoadedResponse
-	120, // 265: perdure.v1.Admin.DiscardState:output_type -> perdure.v1.DiscardStateResponse
-	122, // 266: perdure.v1.Admin.ForceQuorum:output_type -> perdure.v1.ForceQuorumResponse
-	125, // 267: perdure.v1.Admin.ListSites:output_type -> perdure.v1.ListSitesResponse
-	130, // 268: perdure.v1.Admin.SwitchSite:output_type -> perdure.v1.SwitchSiteResponse
-	132, // 269: perdure.v1.Admin.PromoteSite:output_type -> perdure.v1.PromoteSiteResponse
-	135, // 270: perdure.v1.Admin.ReleaseSite:output_type -> perdure.v1.ReleaseSiteResponse
-	140, // 271: perdure.v1.Admin.SiteLost:output_type -> perdure.v1.SiteLostResponse
-	144, // 272: perdure.v1.Admin.RecoverMessages:output_type -> perdure.v1.RecoverMessagesResponse
-	146, // 273: perdure.v1.Admin.ListStores:output_type -> perdure.v1.ListStoresResponse
-	149, // 274: perdure.v1.Admin.ListDurables:output_type -> perdure.v1.ListDurablesResponse
-	57,  // 275: perdure.v1.Admin.EnsureDurable:output_type -> perdure.v1.SubscribeOpened
-	152, // 276: perdure.v1.Admin.ChangeDurable:output_type -> perdure.v1.ChangeDurableResponse
-	155, // 277: perdure.v1.Admin.DeleteDurable:output_type -> perdure.v1.DeleteDurableResponse
-	155, // 278: perdure.v1.Admin.DeleteIdleDurable:output_type -> perdure.v1.DeleteDurableResponse
-	158, // 279: perdure.v1.Admin.Purge:output_type -> perdure.v1.PurgeResponse
-	160, // 280: perdure.v1.Admin.PurgeMessages:output_type -> perdure.v1.PurgeMessagesResponse
-	162, // 281: perdure.v1.Admin.MoveMessages:output_type -> perdure.v1.MoveMessagesResponse
-	164, // 282: perdure.v1.Admin.PauseDurable:output_type -> perdure.v1.PauseDurableResponse
-	166, // 283: perdure.v1.Admin.RewindDurable:output_type -> perdure.v1.RewindDurableResponse
-	169, // 284: perdure.v1.Admin.Unsubscribe:output_type -> perdure.v1.UnsubscribeResponse
-	169, // 285: perdure.v1.Admin.UnsubscribeOnce:output_type -> perdure.v1.UnsubscribeResponse
-	171, // 286: perdure.v1.Admin.EnsureEndpoint:output_type -> perdure.v1.EnsureEndpointResponse
-	173, // 287: perdure.v1.Admin.ListClients:output_type -> perdure.v1.ListClientsResponse
-	177, // 288: perdure.v1.Admin.DisconnectClient:output_type -> perdure.v1.DisconnectClientResponse
-	181, // 289: perdure.v1.Admin.CoreServers:output_type -> perdure.v1.CoreServersResponse
-	184, // 290: perdure.v1.Admin.ChangeCoreServers:output_type -> perdure.v1.ChangeCoreServersResponse
-	186, // 291: perdure.v1.Admin.RemoveServer:output_type -> perdure.v1.RemoveServerResponse
-	188, // 292: perdure.v1.Admin.RaiseLevel:output_type -> perdure.v1.RaiseLevelResponse
-	190, // 293: perdure.v1.Admin.PutUser:output_type -> perdure.v1.PutUserResponse
-	192, // 294: perdure.v1.Admin.RemoveUser:output_type -> perdure.v1.RemoveUserResponse
-	194, // 295: perdure.v1.Admin.ListUsers:output_type -> perdure.v1.ListUsersResponse
-	197, // 296: perdure.v1.Admin.ExportUsers:output_type -> perdure.v1.ExportUsersResponse
-	200, // 297: perdure.v1.Admin.StopServer:output_type -> perdure.v1.StopServerResponse
-	202, // 298: perdure.v1.Admin.Status:output_type -> perdure.v1.StatusResponse
-	212, // 299: perdure.v1.Admin.Stats:output_type -> perdure.v1.StatsResponse
-	230, // 300: perdure.v1.Admin.Events:output_type -> perdure.v1.EventsResponse
-	179, // 301: perdure.v1.Admin.AskGateway:output_type -> perdure.v1.AskGatewayResponse
-	234, // 302: perdure.v1.Admin.LogLevels:output_type -> perdure.v1.LogLevelsResponse
-	234, // 303: perdure.v1.Admin.SetLogLevels:output_type -> perdure.v1.LogLevelsResponse
-	237, // 304: perdure.v1.Admin.Diagnose:output_type -> perdure.v1.DiagnoseResponse
-	230, // [230:305] is the sub-list for method output_type
-	155, // [155:230] is the sub-list for method input_type
-	155, // [155:155] is the sub-list for extension type_name
-	155, // [155:155] is the sub-list for extension extendee
-	0,   // [0:155] is the sub-list for field type_name
+	138, // 96: perdure.v1.LostTarget.letters:type_name -> perdure.v1.LetterQueues
+	142, // 97: perdure.v1.SiteLostResponse.source:type_name -> perdure.v1.LostSource
+	58,  // 98: perdure.v1.SiteLostResponse.delivery:type_name -> perdure.v1.Delivery
+	143, // 99: perdure.v1.SiteLostResponse.messages:type_name -> perdure.v1.Lost
+	143, // 100: perdure.v1.SiteLostResponse.deletions:type_name -> perdure.v1.Lost
+	139, // 101: perdure.v1.SiteLostResponse.left_out:type_name -> perdure.v1.LeftOut
+	140, // 102: perdure.v1.SiteLostResponse.entries:type_name -> perdure.v1.LostEntry
+	247, // 103: perdure.v1.Lost.successors:type_name -> perdure.v1.Lost.SuccessorsEntry
+	248, // 104: perdure.v1.Lost.letters:type_name -> perdure.v1.Lost.LettersEntry
+	143, // 105: perdure.v1.RecoverMessagesRequest.messages:type_name -> perdure.v1.Lost
+	143, // 106: perdure.v1.RecoverMessagesRequest.deletions:type_name -> perdure.v1.Lost
+	148, // 107: perdure.v1.ListStoresResponse.stores:type_name -> perdure.v1.StoreInfo
+	204, // 108: perdure.v1.StoreInfo.read_only:type_name -> perdure.v1.ReadOnly
+	151, // 109: perdure.v1.ListDurablesResponse.durables:type_name -> perdure.v1.DurableInfo
+	2,   // 110: perdure.v1.DurableInfo.kind:type_name -> perdure.v1.Kind
+	249, // 111: perdure.v1.DurableInfo.dropped:type_name -> perdure.v1.DurableInfo.DroppedEntry
+	154, // 112: perdure.v1.DurableInfo.subscribed:type_name -> perdure.v1.SubscriberInfo
+	229, // 113: perdure.v1.DurableInfo.stuck_keys:type_name -> perdure.v1.StuckKeys
+	151, // 114: perdure.v1.ChangeDurableResponse.durable:type_name -> perdure.v1.DurableInfo
+	50,  // 115: perdure.v1.RewindDurableRequest.from:type_name -> perdure.v1.From
+	6,   // 116: perdure.v1.EnsureEndpointResponse.warnings:type_name -> perdure.v1.Problem
+	175, // 117: perdure.v1.ListClientsResponse.clients:type_name -> perdure.v1.ClientInfo
+	176, // 118: perdure.v1.ClientInfo.streams:type_name -> perdure.v1.ClientStream
+	183, // 119: perdure.v1.CoreServersResponse.servers:type_name -> perdure.v1.CoreServer
+	196, // 120: perdure.v1.ListUsersResponse.users:type_name -> perdure.v1.User
+	199, // 121: perdure.v1.ExportUsersResponse.users:type_name -> perdure.v1.UserHash
+	206, // 122: perdure.v1.StatusResponse.servers:type_name -> perdure.v1.ServerStatus
+	207, // 123: perdure.v1.StatusResponse.clusters:type_name -> perdure.v1.ClusterStatus
+	205, // 124: perdure.v1.StatusResponse.process:type_name -> perdure.v1.ProcessStatus
+	208, // 125: perdure.v1.StatusResponse.set_aside:type_name -> perdure.v1.OldState
+	211, // 126: perdure.v1.StatusResponse.links:type_name -> perdure.v1.LinkStatus
+	204, // 127: perdure.v1.StatusResponse.read_only:type_name -> perdure.v1.ReadOnly
+	1,   // 128: perdure.v1.ClusterStatus.durability:type_name -> perdure.v1.Durability
+	209, // 129: perdure.v1.ClusterStatus.services:type_name -> perdure.v1.ServiceStatus
+	210, // 130: perdure.v1.ClusterStatus.stores:type_name -> perdure.v1.StoreStatus
+	208, // 131: perdure.v1.ClusterStatus.old_states:type_name -> perdure.v1.OldState
+	204, // 132: perdure.v1.ClusterStatus.read_only:type_name -> perdure.v1.ReadOnly
+	128, // 133: perdure.v1.ClusterStatus.sites:type_name -> perdure.v1.ClusterSites
+	228, // 134: perdure.v1.StoreStatus.durables:type_name -> perdure.v1.DurableStatus
+	204, // 135: perdure.v1.StoreStatus.read_only:type_name -> perdure.v1.ReadOnly
+	250, // 136: perdure.v1.LinkStatus.dropped:type_name -> perdure.v1.LinkStatus.DroppedEntry
+	214, // 137: perdure.v1.StatsResponse.clusters:type_name -> perdure.v1.ClusterStats
+	206, // 138: perdure.v1.StatsResponse.servers:type_name -> perdure.v1.ServerStatus
+	215, // 139: perdure.v1.ClusterStats.services:type_name -> perdure.v1.ServiceLag
+	216, // 140: perdure.v1.ClusterStats.stores:type_name -> perdure.v1.StoreStats
+	218, // 141: perdure.v1.StoreStats.flow:type_name -> perdure.v1.Flow
+	217, // 142: perdure.v1.StoreStats.durables:type_name -> perdure.v1.DurableStats
+	218, // 143: perdure.v1.DurableStats.flow:type_name -> perdure.v1.Flow
+	219, // 144: perdure.v1.DeadLettersRequest.which:type_name -> perdure.v1.LetterFilter
+	222, // 145: perdure.v1.DeadLettersResponse.letters:type_name -> perdure.v1.DeadLetter
+	219, // 146: perdure.v1.RedriveDeadLettersRequest.which:type_name -> perdure.v1.LetterFilter
+	225, // 147: perdure.v1.RedriveDeadLettersResponse.lost:type_name -> perdure.v1.LostOrigin
+	219, // 148: perdure.v1.PurgeDeadLettersRequest.which:type_name -> perdure.v1.LetterFilter
+	251, // 149: perdure.v1.DurableStatus.dropped:type_name -> perdure.v1.DurableStatus.DroppedEntry
+	229, // 150: perdure.v1.DurableStatus.stuck_keys:type_name -> perdure.v1.StuckKeys
+	232, // 151: perdure.v1.EventsResponse.events:type_name -> perdure.v1.Event
+	206, // 152: perdure.v1.EventsResponse.servers:type_name -> perdure.v1.ServerStatus
+	236, // 153: perdure.v1.LogLevelsResponse.components:type_name -> perdure.v1.LogLevel
+	239, // 154: perdure.v1.DiagnoseResponse.listeners:type_name -> perdure.v1.DiagnosedListener
+	240, // 155: perdure.v1.DiagnoseResponse.certificates:type_name -> perdure.v1.DiagnosedCertificate
+	241, // 156: perdure.v1.DiagnoseResponse.peers:type_name -> perdure.v1.DiagnosedPeer
+	138, // 157: perdure.v1.Lost.LettersEntry.value:type_name -> perdure.v1.LetterQueues
+	8,   // 158: perdure.v1.Messages.Resolve:input_type -> perdure.v1.ResolveRequest
+	10,  // 159: perdure.v1.Messages.ResolveSubjects:input_type -> perdure.v1.ResolveSubjectsRequest
+	17,  // 160: perdure.v1.Messages.Publish:input_type -> perdure.v1.PublishRequest
+	24,  // 161: perdure.v1.Messages.Subscribe:input_type -> perdure.v1.SubscribeRequest
+	24,  // 162: perdure.v1.Messages.SubscribeInTurn:input_type -> perdure.v1.SubscribeRequest
+	61,  // 163: perdure.v1.Messages.Take:input_type -> perdure.v1.TakeRequest
+	39,  // 164: perdure.v1.Messages.Join:input_type -> perdure.v1.JoinRequest
+	13,  // 165: perdure.v1.Messages.Inbox:input_type -> perdure.v1.RepliesRequest
+	13,  // 166: perdure.v1.Messages.Reply:input_type -> perdure.v1.RepliesRequest
+	70,  // 167: perdure.v1.Messages.Browse:input_type -> perdure.v1.BrowseRequest
+	31,  // 168: perdure.v1.Messages.GetKeys:input_type -> perdure.v1.GetKeysRequest
+	33,  // 169: perdure.v1.Messages.WatchKeys:input_type -> perdure.v1.WatchKeysRequest
+	73,  // 170: perdure.v1.Admin.GetRealm:input_type -> perdure.v1.GetRealmRequest
+	75,  // 171: perdure.v1.Admin.PlanRealm:input_type -> perdure.v1.PlanRealmRequest
+	80,  // 172: perdure.v1.Admin.ApplyRealm:input_type -> perdure.v1.ApplyRealmRequest
+	80,  // 173: perdure.v1.Admin.ApplyRealmKeeping:input_type -> perdure.v1.ApplyRealmRequest
+	44,  // 174: perdure.v1.Admin.ListRosters:input_type -> perdure.v1.ListRostersRequest
+	48,  // 175: perdure.v1.Admin.ReleaseGroup:input_type -> perdure.v1.ReleaseGroupRequest
+	82,  // 176: perdure.v1.Admin.RealmHistory:input_type -> perdure.v1.RealmHistoryRequest
+	85,  // 177: perdure.v1.Admin.LockRealm:input_type -> perdure.v1.LockRealmRequest
+	88,  // 178: perdure.v1.Admin.UnlockRealm:input_type -> perdure.v1.UnlockRealmRequest
+	90,  // 179: perdure.v1.Admin.SuspendCluster:input_type -> perdure.v1.SuspendClusterRequest
+	92,  // 180: perdure.v1.Admin.ResumeCluster:input_type -> perdure.v1.ResumeClusterRequest
+	94,  // 181: perdure.v1.Admin.SetReadOnly:input_type -> perdure.v1.SetReadOnlyRequest
+	96,  // 182: perdure.v1.Admin.PauseLink:input_type -> perdure.v1.PauseLinkRequest
+	98,  // 183: perdure.v1.Admin.HoldLinks:input_type -> perdure.v1.HoldLinksRequest
+	100, // 184: perdure.v1.Admin.LeadCluster:input_type -> perdure.v1.LeadClusterRequest
+	102, // 185: perdure.v1.Admin.VerifyCluster:input_type -> perdure.v1.VerifyClusterRequest
+	220, // 186: perdure.v1.Admin.DeadLetters:input_type -> perdure.v1.DeadLettersRequest
+	223, // 187: perdure.v1.Admin.RedriveDeadLetters:input_type -> perdure.v1.RedriveDeadLettersRequest
+	226, // 188: perdure.v1.Admin.PurgeDeadLetters:input_type -> perdure.v1.PurgeDeadLettersRequest
+	105, // 189: perdure.v1.Admin.SaveCluster:input_type -> perdure.v1.SaveClusterRequest
+	109, // 190: perdure.v1.Admin.LoadCluster:input_type -> perdure.v1.LoadClusterRequest
+	115, // 191: perdure.v1.Admin.ReadState:input_type -> perdure.v1.ReadStateRequest
+	117, // 192: perdure.v1.Admin.MarkLoaded:input_type -> perdure.v1.MarkLoadedRequest
+	119, // 193: perdure.v1.Admin.DiscardState:input_type -> perdure.v1.DiscardStateRequest
+	121, // 194: perdure.v1.Admin.ForceQuorum:input_type -> perdure.v1.ForceQuorumRequest
+	124, // 195: perdure.v1.Admin.ListSites:input_type -> perdure.v1.ListSitesRequest
+	129, // 196: perdure.v1.Admin.SwitchSite:input_type -> perdure.v1.SwitchSiteRequest
+	131, // 197: perdure.v1.Admin.PromoteSite:input_type -> perdure.v1.PromoteSiteRequest
+	134, // 198: perdure.v1.Admin.ReleaseSite:input_type -> perdure.v1.ReleaseSiteRequest
+	136, // 199: perdure.v1.Admin.SiteLost:input_type -> perdure.v1.SiteLostRequest
+	144, // 200: perdure.v1.Admin.RecoverMessages:input_type -> perdure.v1.RecoverMessagesRequest
+	146, // 201: perdure.v1.Admin.ListStores:input_type -> perdure.v1.ListStoresRequest
+	149, // 202: perdure.v1.Admin.ListDurables:input_type -> perdure.v1.ListDurablesRequest
+	35,  // 203: perdure.v1.Admin.EnsureDurable:input_type -> perdure.v1.SubscribeOpen
+	152, // 204: perdure.v1.Admin.ChangeDurable:input_type -> perdure.v1.ChangeDurableRequest
+	155, // 205: perdure.v1.Admin.DeleteDurable:input_type -> perdure.v1.DeleteDurableRequest
+	157, // 206: perdure.v1.Admin.DeleteIdleDurable:input_type -> perdure.v1.DeleteIdleDurableRequest
+	158, // 207: perdure.v1.Admin.Purge:input_type -> perdure.v1.PurgeRequest
+	160, // 208: perdure.v1.Admin.PurgeMessages:input_type -> perdure.v1.PurgeMessagesRequest
+	162, // 209: perdure.v1.Admin.MoveMessages:input_type -> perdure.v1.MoveMessagesRequest
+	164, // 210: perdure.v1.Admin.PauseDurable:input_type -> perdure.v1.PauseDurableRequest
+	166, // 211: perdure.v1.Admin.RewindDurable:input_type -> perdure.v1.RewindDurableRequest
+	168, // 212: perdure.v1.Admin.Unsubscribe:input_type -> perdure.v1.UnsubscribeRequest
+	169, // 213: perdure.v1.Admin.UnsubscribeOnce:input_type -> perdure.v1.UnsubscribeOnceRequest
+	171, // 214: perdure.v1.Admin.EnsureEndpoint:input_type -> perdure.v1.EnsureEndpointRequest
+	173, // 215: perdure.v1.Admin.ListClients:input_type -> perdure.v1.ListClientsRequest
+	177, // 216: perdure.v1.Admin.DisconnectClient:input_type -> perdure.v1.DisconnectClientRequest
+	181, // 217: perdure.v1.Admin.CoreServers:input_type -> perdure.v1.CoreServersRequest
+	184, // 218: perdure.v1.Admin.ChangeCoreServers:input_type -> perdure.v1.ChangeCoreServersRequest
+	186, // 219: perdure.v1.Admin.RemoveServer:input_type -> perdure.v1.RemoveServerRequest
+	188, // 220: perdure.v1.Admin.RaiseLevel:input_type -> perdure.v1.RaiseLevelRequest
+	190, // 221: perdure.v1.Admin.PutUser:input_type -> perdure.v1.PutUserRequest
+	192, // 222: perdure.v1.Admin.RemoveUser:input_type -> perdure.v1.RemoveUserRequest
+	194, // 223: perdure.v1.Admin.ListUsers:input_type -> perdure.v1.ListUsersRequest
+	197, // 224: perdure.v1.Admin.ExportUsers:input_type -> perdure.v1.ExportUsersRequest
+	200, // 225: perdure.v1.Admin.StopServer:input_type -> perdure.v1.StopServerRequest
+	202, // 226: perdure.v1.Admin.Status:input_type -> perdure.v1.StatusRequest
+	212, // 227: perdure.v1.Admin.Stats:input_type -> perdure.v1.StatsRequest
+	230, // 228: perdure.v1.Admin.Events:input_type -> perdure.v1.EventsRequest
+	179, // 229: perdure.v1.Admin.AskGateway:input_type -> perdure.v1.AskGatewayRequest
+	233, // 230: perdure.v1.Admin.LogLevels:input_type -> perdure.v1.LogLevelsRequest
+	234, // 231: perdure.v1.Admin.SetLogLevels:input_type -> perdure.v1.SetLogLevelsRequest
+	237, // 232: perdure.v1.Admin.Diagnose:input_type -> perdure.v1.DiagnoseRequest
+	9,   // 233: perdure.v1.Messages.Resolve:output_type -> perdure.v1.ResolveResponse
+	11,  // 234: perdure.v1.Messages.ResolveSubjects:output_type -> perdure.v1.ResolveSubjectsResponse
+	20,  // 235: perdure.v1.Messages.Publish:output_type -> perdure.v1.PublishResponse
+	56,  // 236: perdure.v1.Messages.Subscribe:output_type -> perdure.v1.SubscribeResponse
+	56,  // 237: perdure.v1.Messages.SubscribeInTurn:output_type -> perdure.v1.SubscribeResponse
+	65,  // 238: perdure.v1.Messages.Take:output_type -> perdure.v1.TakeResponse
+	40,  // 239: perdure.v1.Messages.Join:output_type -> perdure.v1.JoinResponse
+	14,  // 240: perdure.v1.Messages.Inbox:output_type -> perdure.v1.RepliesResponse
+	14,  // 241: perdure.v1.Messages.Reply:output_type -> perdure.v1.RepliesResponse
+	71,  // 242: perdure.v1.Messages.Browse:output_type -> perdure.v1.BrowseResponse
+	32,  // 243: perdure.v1.Messages.GetKeys:output_type -> perdure.v1.GetKeysResponse
+	34,  // 244: perdure.v1.Messages.WatchKeys:output_type -> perdure.v1.WatchKeysResponse
+	74,  // 245: perdure.v1.Admin.GetRealm:output_type -> perdure.v1.GetRealmResponse
+	76,  // 246: perdure.v1.Admin.PlanRealm:output_type -> perdure.v1.PlanRealmResponse
+	81,  // 247: perdure.v1.Admin.ApplyRealm:output_type -> perdure.v1.ApplyRealmResponse
+	81,  // 248: perdure.v1.Admin.ApplyRealmKeeping:output_type -> perdure.v1.ApplyRealmResponse
+	45,  // 249: perdure.v1.Admin.ListRosters:output_type -> perdure.v1.ListRostersResponse
+	49,  // 250: perdure.v1.Admin.ReleaseGroup:output_type -> perdure.v1.ReleaseGroupResponse
+	83,  // 251: perdure.v1.Admin.RealmHistory:output_type -> perdure.v1.RealmHistoryResponse
+	86,  // 252: perdure.v1.Admin.LockRealm:output_type -> perdure.v1.LockRealmResponse
+	89,  // 253: perdure.v1.Admin.UnlockRealm:output_type -> perdure.v1.UnlockRealmResponse
+	91,  // 254: perdure.v1.Admin.SuspendCluster:output_type -> perdure.v1.SuspendClusterResponse
+	93,  // 255: perdure.v1.Admin.ResumeCluster:output_type -> perdure.v1.ResumeClusterResponse
+	95,  // 256: perdure.v1.Admin.SetReadOnly:output_type -> perdure.v1.SetReadOnlyResponse
+	97,  // 257: perdure.v1.Admin.PauseLink:output_type -> perdure.v1.PauseLinkResponse
+	99,  // 258: perdure.v1.Admin.HoldLinks:output_type -> perdure.v1.HoldLinksResponse
+	101, // 259: perdure.v1.Admin.LeadCluster:output_type -> perdure.v1.LeadClusterResponse
+	103, // 260: perdure.v1.Admin.VerifyCluster:output_type -> perdure.v1.VerifyClusterResponse
+	221, // 261: perdure.v1.Admin.DeadLetters:output_type -> perdure.v1.DeadLettersResponse
+	224, // 262: perdure.v1.Admin.RedriveDeadLetters:output_type -> perdure.v1.RedriveDeadLettersResponse
+	227, // 263: perdure.v1.Admin.PurgeDeadLetters:output_type -> perdure.v1.PurgeDeadLettersResponse
+	106, // 264: perdure.v1.Admin.SaveCluster:output_type -> perdure.v1.SaveClusterResponse
+	111, // 265: perdure.v1.Admin.LoadCluster:output_type -> perdure.v1.LoadClusterResponse
+	116, // 266: perdure.v1.Admin.ReadState:output_type -> perdure.v1.ReadStateResponse
+	118, // 267: perdure.v1.Admin.MarkLoaded:output_type -> perdure.v1.MarkLoadedResponse
+	120, // 268: perdure.v1.Admin.DiscardState:output_type -> perdure.v1.DiscardStateResponse
+	122, // 269: perdure.v1.Admin.ForceQuorum:output_type -> perdure.v1.ForceQuorumResponse
+	125, // 270: perdure.v1.Admin.ListSites:output_type -> perdure.v1.ListSitesResponse
+	130, // 271: perdure.v1.Admin.SwitchSite:output_type -> perdure.v1.SwitchSiteResponse
+	132, // 272: perdure.v1.Admin.PromoteSite:output_type -> perdure.v1.PromoteSiteResponse
+	135, // 273: perdure.v1.Admin.ReleaseSite:output_type -> perdure.v1.ReleaseSiteResponse
+	141, // 274: perdure.v1.Admin.SiteLost:output_type -> perdure.v1.SiteLostResponse
+	145, // 275: perdure.v1.Admin.RecoverMessages:output_type -> perdure.v1.RecoverMessagesResponse
+	147, // 276: perdure.v1.Admin.ListStores:output_type -> perdure.v1.ListStoresResponse
+	150, // 277: perdure.v1.Admin.ListDurables:output_type -> perdure.v1.ListDurablesResponse
+	57,  // 278: perdure.v1.Admin.EnsureDurable:output_type -> perdure.v1.SubscribeOpened
+	153, // 279: perdure.v1.Admin.ChangeDurable:output_type -> perdure.v1.ChangeDurableResponse
+	156, // 280: perdure.v1.Admin.DeleteDurable:output_type -> perdure.v1.DeleteDurableResponse
+	156, // 281: perdure.v1.Admin.DeleteIdleDurable:output_type -> perdure.v1.DeleteDurableResponse
+	159, // 282: perdure.v1.Admin.Purge:output_type -> perdure.v1.PurgeResponse
+	161, // 283: perdure.v1.Admin.PurgeMessages:output_type -> perdure.v1.PurgeMessagesResponse
+	163, // 284: perdure.v1.Admin.MoveMessages:output_type -> perdure.v1.MoveMessagesResponse
+	165, // 285: perdure.v1.Admin.PauseDurable:output_type -> perdure.v1.PauseDurableResponse
+	167, // 286: perdure.v1.Admin.RewindDurable:output_type -> perdure.v1.RewindDurableResponse
+	170, // 287: perdure.v1.Admin.Unsubscribe:output_type -> perdure.v1.UnsubscribeResponse
+	170, // 288: perdure.v1.Admin.UnsubscribeOnce:output_type -> perdure.v1.UnsubscribeResponse
+	172, // 289: perdure.v1.Admin.EnsureEndpoint:output_type -> perdure.v1.EnsureEndpointResponse
+	174, // 290: perdure.v1.Admin.ListClients:output_type -> perdure.v1.ListClientsResponse
+	178, // 291: perdure.v1.Admin.DisconnectClient:output_type -> perdure.v1.DisconnectClientResponse
+	182, // 292: perdure.v1.Admin.CoreServers:output_type -> perdure.v1.CoreServersResponse
+	185, // 293: perdure.v1.Admin.ChangeCoreServers:output_type -> perdure.v1.ChangeCoreServersResponse
+	187, // 294: perdure.v1.Admin.RemoveServer:output_type -> perdure.v1.RemoveServerResponse
+	189, // 295: perdure.v1.Admin.RaiseLevel:output_type -> perdure.v1.RaiseLevelResponse
+	191, // 296: perdure.v1.Admin.PutUser:output_type -> perdure.v1.PutUserResponse
+	193, // 297: perdure.v1.Admin.RemoveUser:output_type -> perdure.v1.RemoveUserResponse
+	195, // 298: perdure.v1.Admin.ListUsers:output_type -> perdure.v1.ListUsersResponse
+	198, // 299: perdure.v1.Admin.ExportUsers:output_type -> perdure.v1.ExportUsersResponse
+	201, // 300: perdure.v1.Admin.StopServer:output_type -> perdure.v1.StopServerResponse
+	203, // 301: perdure.v1.Admin.Status:output_type -> perdure.v1.StatusResponse
+	213, // 302: perdure.v1.Admin.Stats:output_type -> perdure.v1.StatsResponse
+	231, // 303: perdure.v1.Admin.Events:output_type -> perdure.v1.EventsResponse
+	180, // 304: perdure.v1.Admin.AskGateway:output_type -> perdure.v1.AskGatewayResponse
+	235, // 305: perdure.v1.Admin.LogLevels:output_type -> perdure.v1.LogLevelsResponse
+	235, // 306: perdure.v1.Admin.SetLogLevels:output_type -> perdure.v1.LogLevelsResponse
+	238, // 307: perdure.v1.Admin.Diagnose:output_type -> perdure.v1.DiagnoseResponse
+	233, // [233:308] is the sub-list for method output_type
+	158, // [158:233] is the sub-list for method input_type
+	158, // [158:158] is the sub-list for extension type_name
+	158, // [158:158] is the sub-list for extension extendee
+	0,   // [0:158] is the sub-list for field type_name
 }
 
 func init() { file_api_perdure_v1_perdure_proto_init() }
@@ -21751,7 +21844,7 @@ func file_api_perdure_v1_perdure_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_api_perdure_v1_perdure_proto_rawDesc), len(file_api_perdure_v1_perdure_proto_rawDesc)),
 			NumEnums:      5,
-			NumMessages:   245,
+			NumMessages:   247,
 			NumExtensions: 0,
 			NumServices:   2,
 		},

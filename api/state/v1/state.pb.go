@@ -2499,15 +2499,18 @@ func (x *Post) GetRecovery() *Recovery {
 
 // Recovery says that a fork has cut the messages of a batch off; see store/recover.go.
 type Recovery struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Ids           []uint64               `protobuf:"varint,1,rep,packed,name=ids,proto3" json:"ids,omitempty"`          // that the messages had, ascending
-	Durables      []string               `protobuf:"bytes,2,rep,name=durables,proto3" json:"durables,omitempty"`        // only these durables and outlets get them, and retention
-	Series        uint64                 `protobuf:"fixed64,3,opt,name=series,proto3" json:"series,omitempty"`          // of their origin; 0: none
-	Numbers       []uint64               `protobuf:"varint,4,rep,packed,name=numbers,proto3" json:"numbers,omitempty"`  // of their origin, ascending
-	Aliases       []uint64               `protobuf:"fixed64,5,rep,packed,name=aliases,proto3" json:"aliases,omitempty"` // of those that have one; see internal/alias
-	Had           bool                   `protobuf:"varint,6,opt,name=had,proto3" json:"had,omitempty"`                 // durables had the messages, so only the matchers of keyed ones count
-	Owed          []uint64               `protobuf:"fixed64,7,rep,packed,name=owed,proto3" json:"owed,omitempty"`       // the debts that begin; has an effect from level 3 on; see store/recover_debts.go
-	Paid          []uint64               `protobuf:"fixed64,8,rep,packed,name=paid,proto3" json:"paid,omitempty"`       // the debts that end; the same
+	state    protoimpl.MessageState `protogen:"open.v1"`
+	Ids      []uint64               `protobuf:"varint,1,rep,packed,name=ids,proto3" json:"ids,omitempty"`          // that the messages had, ascending
+	Durables []string               `protobuf:"bytes,2,rep,name=durables,proto3" json:"durables,omitempty"`        // only these durables and outlets get them, and retention
+	Series   uint64                 `protobuf:"fixed64,3,opt,name=series,proto3" json:"series,omitempty"`          // of their origin; 0: none
+	Numbers  []uint64               `protobuf:"varint,4,rep,packed,name=numbers,proto3" json:"numbers,omitempty"`  // of their origin, ascending
+	Aliases  []uint64               `protobuf:"fixed64,5,rep,packed,name=aliases,proto3" json:"aliases,omitempty"` // of those that have one; see internal/alias
+	Had      bool                   `protobuf:"varint,6,opt,name=had,proto3" json:"had,omitempty"`                 // durables had the messages, so only the matchers of keyed ones count
+	// The fields from here on have an effect from level 3 on; see store/recover_debts.go.
+	Served        []uint64 `protobuf:"fixed64,7,rep,packed,name=served,proto3" json:"served,omitempty"`  // the aliases of the pairs of a message and a target; none: no target is left out
+	Pays          bool     `protobuf:"varint,8,opt,name=pays,proto3" json:"pays,omitempty"`              // the store has the messages again, for other targets
+	Former        []uint64 `protobuf:"varint,9,rep,packed,name=former,proto3" json:"former,omitempty"`   // for each of ids, the one under which a fork first cut it off; none: the same
+	Unretained    bool     `protobuf:"varint,10,opt,name=unretained,proto3" json:"unretained,omitempty"` // retention does not get them
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2584,18 +2587,32 @@ func (x *Recovery) GetHad() bool {
 	return false
 }
 
-func (x *Recovery) GetOwed() []uint64 {
+func (x *Recovery) GetServed() []uint64 {
 	if x != nil {
-		return x.Owed
+		return x.Served
 	}
 	return nil
 }
 
-func (x *Recovery) GetPaid() []uint64 {
+func (x *Recovery) GetPays() bool {
 	if x != nil {
-		return x.Paid
+		return x.Pays
+	}
+	return false
+}
+
+func (x *Recovery) GetFormer() []uint64 {
+	if x != nil {
+		return x.Former
 	}
 	return nil
+}
+
+func (x *Recovery) GetUnretained() bool {
+	if x != nil {
+		return x.Unretained
+	}
+	return false
 }
 
 // SettleIn removes messages from a durable.
@@ -4094,16 +4111,21 @@ const file_api_state_v1_state_proto_rawDesc = "" +
 	"\x05store\x18\x01 \x01(\x04R\x05store\x12\x14\n" +
 	"\x05bytes\x18\x02 \x01(\rR\x05bytes\x12\x18\n" +
 	"\adurable\x18\x03 \x01(\x04R\adurable\x126\n" +
-	"\brecovery\x18\x04 \x01(\v2\x1a.perdure.state.v1.RecoveryR\brecovery\"\xbe\x01\n" +
+	"\brecovery\x18\x04 \x01(\v2\x1a.perdure.state.v1.RecoveryR\brecovery\"\xfa\x01\n" +
 	"\bRecovery\x12\x10\n" +
 	"\x03ids\x18\x01 \x03(\x04R\x03ids\x12\x1a\n" +
 	"\bdurables\x18\x02 \x03(\tR\bdurables\x12\x16\n" +
 	"\x06series\x18\x03 \x01(\x06R\x06series\x12\x18\n" +
 	"\anumbers\x18\x04 \x03(\x04R\anumbers\x12\x18\n" +
 	"\aaliases\x18\x05 \x03(\x06R\aaliases\x12\x10\n" +
-	"\x03had\x18\x06 \x01(\bR\x03had\x12\x12\n" +
-	"\x04owed\x18\a \x03(\x06R\x04owed\x12\x12\n" +
-	"\x04paid\x18\b \x03(\x06R\x04paid\"\x91\x01\n" +
+	"\x03had\x18\x06 \x01(\bR\x03had\x12\x16\n" +
+	"\x06served\x18\a \x03(\x06R\x06served\x12\x12\n" +
+	"\x04pays\x18\b \x01(\bR\x04pays\x12\x16\n" +
+	"\x06former\x18\t \x03(\x04R\x06former\x12\x1e\n" +
+	"\n" +
+	"unretained\x18\n" +
+	" \x01(\bR\n" +
+	"unretained\"\x91\x01\n" +
 	"\bSettleIn\x12\x18\n" +
 	"\adurable\x18\x01 \x01(\x04R\adurable\x12\x16\n" +
 	"\x06ranges\x18\x02 \x03(\x04R\x06ranges\x12\x10\n" +

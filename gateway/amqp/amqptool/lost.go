@@ -40,6 +40,7 @@ func Losses(ctx context.Context, c *client.Client, r *realm.Realm, old []client.
 			was := topology.New(v.Name)
 			was.Apply(state.Entries)
 			targets = append(targets, targetsOf(messages, was, now)...)
+			targets = append(targets, letterTargets(messages, was, now)...)
 		}
 		e.addLost(states[len(states)-1], now)
 		d.VHosts = append(d.VHosts, e.host)

@@ -57,7 +57,7 @@ func siteLostCommand(p *cli.Program) *cobra.Command {
 				if l.Recoverable {
 					r.Lost = &portable.Lost{
 						Promotion: l.Promotion, ID: uint64(l.ID), Links: l.Links, Series: l.Series, Number: l.Number, Alias: l.Alias, Deleted: l.Deleted,
-						Born: l.Born, Rest: l.Rest, Successors: l.Successors,
+						Born: l.Born, Rest: l.Rest, Successors: l.Successors, Former: uint64(l.Former), Unretained: l.Unretained, Letters: l.Letters,
 					}
 				} else if l.Deleted { // an import would publish it
 					warn(p, fmt.Sprintf("the old site has deleted key %q of %s in store %s", l.Message.Key, strings.Join(l.Durables, ", "), l.Store))
@@ -192,7 +192,7 @@ func clusterRecoverCommand(p *cli.Program) *cobra.Command {
 		Long: "Shows what only the old site had, asks, and stores it under new ids. A message goes to the durables\n" +
 			"that had not acknowledged it, and over the links that it had not crossed. Keys that have changed\n" +
 			"since the promotion stay as they are. site lost prints the messages.\n\n" +
-			"A recovery only adds: it discards no pending message, and leaves out what has expired. The messages for\n" +
+			"A recovery only adds: it discards no message, and leaves out what has expired. The messages for\n" +
 			"a full or missing durable or queue wait for a later run, unless you give it up with --without.\n\n" +
 			"The stores remember what they have recovered, so you can repeat the command at any time. They cannot\n" +
 			"tell a message that someone has published anew. The exit status is 3 if messages may be left.",

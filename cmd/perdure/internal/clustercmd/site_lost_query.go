@@ -37,7 +37,7 @@ func lostFlags(cmd *cobra.Command) *lostQuery {
 	cmd.Flags().Uint64Var(&q.Promotion, "promotion", 0, "the losses of the promotion with this number; the newest one unless given")
 	cmd.Flags().BoolVar(&q.Retained, "retained", false, "also the acknowledged messages that retention has kept; no durable gets them")
 	cmd.Flags().BoolVar(&q.Expired, "expired", false, "also the messages that have expired; their times to live begin again")
-	cmd.Flags().StringArrayVar(&q.without, "without", nil, "give up the messages for this durable, queue or destination of a link; repeatable")
+	cmd.Flags().StringArrayVar(&q.without, "without", nil, "give up the messages for this durable, queue or destination of a link, or for retention; repeatable")
 	return q
 }
 

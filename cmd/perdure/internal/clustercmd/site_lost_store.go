@@ -17,8 +17,14 @@ const recoverMessages, recoverBytes = 4096, 1 << 20
 // longestWait bounds one call that waits for room. Meanwhile the command reads no lost messages, and after a minute the server ends their stream.
 const longestWait = 40 * time.Second
 
+// recoverer is the part of client.Admin that a recovery uses.
+type recoverer interface {
+	LostMessages(context.Context, client.LostQuery, func(*client.LostMessage) error) (*client.LostReport, error)
+	Recover(context.Context, *client.Recovery, []*client.LostMessage) error
+}
+
 // run stores the lost messages, and returns why some may be left. It waits for room only when all other targets have their messages.
-func (r *SiteRecovery) run(ctx context.Context, admin *client.Admin, q client.LostQuery, patience time.Duration) (left []string, err error) {
+func (r *SiteRecovery) run(ctx context.Context, admin recoverer, q client.LostQuery, patience time.Duration) (left []string, err error) {
 	if left, err = r.pass(ctx, admin, q, 0); err != nil {
 		return nil, err
 	}
@@ -49,7 +55,7 @@ func (r *SiteRecovery) run(ctx context.Context, admin *client.Admin, q client.Lo
 }
 
 // pass reads the lost messages once, and gives them to their stores. A store that refuses holds up no other.
-func (r *SiteRecovery) pass(ctx context.Context, admin *client.Admin, q client.LostQuery, patience time.Duration) (left []string, err error) {
+func (r *SiteRecovery) pass(ctx context.Context, admin recoverer, q client.LostQuery, patience time.Duration) (left []string, err error) {
 	var waiting []*client.LostMessage
 	size, of, refused := 0, map[string]*client.Recovery{}, map[string]bool{}
 	for _, s := range r.Stores {
@@ -67,16 +73,13 @@ func (r *SiteRecovery) pass(ctx context.Context, admin *client.Admin, q client.L
 		if of[s.Store] == nil {
 			of[s.Store] = &client.Recovery{Store: s.Store, Patience: patience, Recovered: s.Recovered}
 		}
-		call := ctx
-		if patience > 0 {
-			var cancel context.CancelFunc
-			call, cancel = context.WithTimeout(ctx, longestWait)
-			defer cancel()
-		}
+		call, cancel := context.WithTimeout(ctx, longestWait) // the client also waits for disk space and memory
+		defer cancel()
 		err := admin.Recover(call, of[s.Store], lost)
 		switch {
 		case err != nil && call.Err() != nil && ctx.Err() == nil:
-			left, refused[s.Store] = append(left, "store "+s.Store+" has no room for the other messages yet; make room, and repeat the command"), true
+			refused[s.Store] = true
+			left = append(left, "store "+s.Store+" has not taken the other messages in time; make room, see perdure status, and repeat the command")
 		case errors.Is(err, client.ErrNoSuchStore):
 			of[s.Store].Add(&client.Recovered{Unwanted: len(lost), Missing: []string{"its definition"}})
 		case errors.Is(err, client.ErrStoreFull), errors.Is(err, client.ErrReadOnly):

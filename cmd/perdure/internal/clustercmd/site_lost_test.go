@@ -1,0 +1,72 @@
+package clustercmd
+
+import (
+	"context"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/perdure/perdure/client"
+	"github.com/perdure/perdure/message"
+)
+
+// Release 0.4.0 ignores the targets of a query, and gives no message an age.
+func TestLostQueryNoticesOldServers(t *testing.T) {
+	q := &lostQuery{without: []string{"latest"}}
+	if err := q.check(&client.LostMessage{Recoverable: true, Born: 1, Durables: []string{"orders"}}); err != nil || q.unjudged {
+		t.Errorf("a message of a new server: %v, unjudged: %v", err, q.unjudged)
+	}
+	for _, l := range []*client.LostMessage{{Durables: []string{"latest"}}, {Links: []string{"latest"}}} {
+		l.Recoverable = true
+		if q.check(l) == nil {
+			t.Errorf("%+v would be stored", l)
+		}
+	}
+	if notes := strings.Join(q.notes(&client.LostReport{}), "\n"); !strings.Contains(notes, "upgrade them") {
+		t.Errorf("the notes are %q", notes)
+	}
+}
+
+// unevenStores have lost one message each. Their names say how they take it.
+type unevenStores struct{ t *testing.T }
+
+func (s unevenStores) LostMessages(_ context.Context, q client.LostQuery, each func(*client.LostMessage) error) (*client.LostReport, error) {
+	for _, name := range []string{"slow", "no-disk", "silent", "well"} {
+		if q.Store != "" && q.Store != name {
+			continue
+		}
+		began := time.Now()
+		if err := each(&client.LostMessage{Store: name, Message: &message.Message{}}); err != nil {
+			return nil, err
+		}
+		if time.Since(began) >= time.Minute {
+			s.t.Error("a server would have ended the stream")
+		}
+	}
+	return &client.LostReport{}, nil
+}
+
+func (unevenStores) Recover(ctx context.Context, r *client.Recovery, _ []*client.LostMessage) error {
+	switch {
+	case r.Store == "well":
+		r.Stored++
+	case r.Store == "no-disk":
+		return client.ErrStoreFull
+	case r.Store == "slow" && r.Patience == 0:
+		r.NoRoom++
+	default:
+		<-ctx.Done()
+	}
+	return ctx.Err()
+}
+
+func TestRecoveryWaitsForNoStoreForEver(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var r SiteRecovery
+		left, err := r.run(t.Context(), unevenStores{t}, client.LostQuery{}, time.Hour)
+		if err != nil || len(left) != 3 || r.store("well").Stored != 1 {
+			t.Errorf("%v; left: %q; %+v", err, left, r.store("well"))
+		}
+	})
+}

@@ -1,0 +1,82 @@
+package amqptool
+
+import (
+	"slices"
+
+	"github.com/perdure/perdure/client"
+	"github.com/perdure/perdure/gateway/amqp/internal/routing"
+	"github.com/perdure/perdure/gateway/amqp/internal/topology"
+)
+
+// letterTargets says for each queue of the old site which discarding queues its dead letters can reach now. A recovery needs room there for expired messages.
+func letterTargets(store string, was, now *topology.Topology) (targets client.LostTargets) {
+	w := letterWays{Topology: now, bindings: map[string][]routing.Binding{}, found: map[letterWay][]string{}}
+	for b := range now.AllBindings() {
+		w.bindings[b.Source] = append(w.bindings[b.Source], b)
+	}
+	for old := range was.AllQueues() {
+		q := now.Queue(old.Name)
+		if q == nil || !q.DeadLetters || q.DeadExchange == "" && q.DeadKey == nil { // the last can reach any queue
+			continue
+		}
+		way := letterWay{exchange: q.DeadExchange}
+		if q.DeadKey != nil {
+			way.key, way.keyed = *q.DeadKey, true
+		}
+		if w.found[way] == nil {
+			w.found[way] = w.discarding(way)
+		}
+		targets = append(targets, client.LostTarget{Store: store, Name: old.DurableName(), Letters: w.found[way]})
+	}
+	return targets
+}
+
+// letterWay is where a queue sends its dead letters.
+type letterWay struct {
+	exchange, key string
+	keyed         bool // otherwise each letter keeps its keys
+}
+
+type letterWays struct {
+	*topology.Topology
+	bindings map[string][]routing.Binding // by source
+	found    map[letterWay][]string
+}
+
+// discarding returns the durables of the queues on a way that drop their heads. It never returns nil.
+func (w *letterWays) discarding(way letterWay) []string {
+	durables := []string{}
+	for _, id := range w.queues(way) {
+		if q := w.QueueByID(id); q != nil && !q.Refuses && (q.MaxLength > 0 || q.MaxBytes > 0) {
+			durables = append(durables, q.DurableName())
+		}
+	}
+	slices.Sort(durables)
+	return slices.Compact(durables)
+}
+
+// queues returns the ids of the queues on a way. If the route depends on the message, it follows all bindings.
+func (w *letterWays) queues(way letterWay) (ids []string) {
+	fixed, seen := way.keyed, map[string]bool{}
+	for open := []string{way.exchange}; len(open) > 0; open = open[1:] {
+		x := w.Exchange(open[0])
+		if x == nil || seen[x.Name] {
+			continue
+		}
+		seen[x.Name], fixed = true, fixed && x.Type != "headers"
+		if alternate, _ := (x.Policy + x.Args).Get("alternate-exchange").Text(); alternate != "" {
+			open = append(open, alternate)
+		}
+		for _, b := range w.bindings[x.Name] {
+			if b.Target.Exchange {
+				open = append(open, b.Target.Name)
+			} else {
+				ids = append(ids, b.Target.Name)
+			}
+		}
+	}
+	if fixed {
+		return w.Router().Route(nil, way.exchange, []string{way.key}, "")
+	}
+	return ids
+}

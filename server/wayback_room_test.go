@@ -1,0 +1,203 @@
+package server
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/perdure/perdure/client"
+	"github.com/perdure/perdure/internal/testnet"
+	"github.com/perdure/perdure/message"
+)
+
+// atLevels runs a test at the levels 2 and 3.
+func atLevels(t *testing.T, standby, stores string, test func(t *testing.T, w *wayBack, level int)) {
+	t.Parallel()
+	for _, level := range []int{2, 3} {
+		t.Run(fmt.Sprint("level ", level), func(t *testing.T) {
+			t.Parallel()
+			testnet.Bubble(t, func(t *testing.T) {
+				var r *twoSites
+				if level == 2 {
+					r = sitesAtLevel2(t)
+				} else {
+					r = openSites(t, 1, "async")
+				}
+				r.document = replace(t, r.document, "standby: async", "standby: "+standby)
+				w := wayBackOf(r, stores, "", "")
+				time.Sleep(10 * time.Second)
+				test(t, w, level)
+			})
+		})
+	}
+}
+
+func (w *wayBack) redefine(from, to string) {
+	w.document = replace(w.node.t, w.document, from, to)
+	must(w.c.Admin().ApplyRealm(w.ctx(), []byte(w.document), "realm.yaml"))
+	time.Sleep(3 * time.Second)
+}
+
+func TestWayBackKeepsWhatRetentionHas(t *testing.T) {
+	const work = "{name: work, endpoint: true, retention: {messages: 3}, durables: [{name: d, type: standard}]}"
+	atLevels(t, "async", work, func(_ *testing.T, w *wayBack, level int) {
+		w.part()
+		w.pub("work", "1", "2")
+		w.lose("west")
+		w.pub("work", "a", "b")
+		w.ack("work", "d", 2)
+		w.cut(nil)
+		w.adds(w.plans(ofMain, "full retention 1"))
+		if level == 3 {
+			w.ack("work", "d", 2)
+			w.lists(mainWithout("retention"), "")
+		}
+		w.has("work", "a b 1")
+		w.redefine("messages: 3", "messages: 4")
+		w.adds(w.plans(ofMain, ""))
+		w.has("work", "a b 1 2")
+		w.has("work", map[int]string{2: "1 2"}[level], client.OfDurable("d"))
+		w.lists(ofMain, "")
+	})
+}
+
+func TestWayBackKeepsWhatAFullStoreRetains(t *testing.T) {
+	atLevels(t, "async", "{name: work, endpoint: true, message_limit: 3, retention: {time: 1h}}", func(_ *testing.T, w *wayBack, _ int) {
+		w.part()
+		w.pub("work", "1", "2")
+		w.lose("west")
+		w.pub("work", "a", "b")
+		w.cut(nil)
+		w.adds(w.plans(ofMain, "full the store 1"))
+		w.has("work", "a b 1")
+		w.redefine("message_limit: 3", "message_limit: 4")
+		w.adds(w.plans(ofMain, ""))
+		w.has("work", "a b 1 2")
+	})
+}
+
+// The messages live for all, and have expired for retry.
+func TestWayBackKeepsNewerDeadLetters(t *testing.T) {
+	atLevels(t, "async", `{name: failed, endpoint: true, durables: [{name: parked, type: standard, message_limit: 2}]},
+      {name: work, endpoint: true, durables: [{name: all, type: standard},
+        {name: retry, type: shared, message_ttl: 40s, dead_letter: failed, dead_letter_expired: true}]}`, func(_ *testing.T, w *wayBack, level int) {
+		w.part()
+		w.pub("work", "1", "2", "3")
+		w.lose("west")
+		w.pub("work", "a")
+		w.cut(nil)
+		time.Sleep(45 * time.Second)
+		for _, l := range w.plans(ofMain, "full the dead-letter target of durable retry 2") {
+			w.adds([]*client.LostMessage{l}) // each call must count the letters of the last
+		}
+		w.has("failed", "a 1", client.OfDurable("parked"))
+		w.has("work", "", client.OfDurable("retry"))
+		w.has("work", map[int]string{2: "a 1", 3: "a 1 2 3"}[level], client.OfDurable("all"))
+		w.ack("failed", "parked", 2)
+		w.adds(w.plans(ofMain, ""))
+		w.has("failed", "2 3", client.OfDurable("parked"))
+		w.has("work", "a 1 2 3")
+		w.lists(ofMain, "")
+	})
+}
+
+func TestWayBackDeletesWhatAnExpiredValueHadReplaced(t *testing.T) {
+	atLevels(t, "async", "{name: work, endpoint: true, durables: [{name: m, type: map}]}", func(t *testing.T, w *wayBack, _ int) {
+		w.pub("work", "stale", "renewed", "other")
+		w.part()
+		for _, key := range []string{"stale", "renewed"} {
+			must(w.c.Publish(w.ctx(), "work", &message.Message{Key: key, TTL: 30 * time.Second}))
+		}
+		w.lose("west")
+		w.cut(nil)
+		time.Sleep(35 * time.Second)
+		lost := w.plans(ofMain, "expired durable m 2")
+		w.pub("work", "renewed")
+		if done := w.adds(lost); done.Deleted != 1 || done.Stored != 0 {
+			t.Errorf("recovered %+v", done)
+		}
+		w.has("work", "other renewed")
+		w.lists(ofMain, "")
+	})
+}
+
+// A publish is always on its way to the standby site. Level 2 is then never sure of the room in wide.
+func TestWayBackBesideSteadyPublishers(t *testing.T) {
+	atLevels(t, "sync", `{name: work, endpoint: true, durables: [{name: wide, type: standard, message_limit: 1000000},
+        {name: free, type: standard, matcher: {n: 1}}]}`, func(t *testing.T, w *wayBack, level int) {
+		networkOf(t).Set(func(a, b string) bool { return a != "client" && b != "client" && wan(a, b) }, testnet.Link{Latency: 10 * time.Millisecond})
+		ctx, stop := context.WithCancel(w.ctx())
+		var publishers sync.WaitGroup
+		for range 4 {
+			p := must(w.c.Publisher(ctx, "work"))
+			publishers.Go(func() {
+				for ctx.Err() == nil {
+					_, _ = p.Publish(ctx, &message.Message{}) // only the load matters
+				}
+			})
+			time.Sleep(5 * time.Millisecond)
+		}
+		old := &message.Message{Body: []byte("old")}
+		done := w.adds([]*client.LostMessage{
+			{Store: "work", ID: 98, Durables: []string{"wide"}, Message: old}, {Store: "work", ID: 99, Durables: []string{"free"}, Message: old},
+		})
+		stop()
+		publishers.Wait()
+		t.Logf("recovered %+v", done)
+		if done.Stored+done.NoRoom != 2 || level == 3 && done.NoRoom > 0 {
+			t.Error("a message is neither stored nor counted")
+		}
+		w.has("work", "old", client.OfDurable("free"))
+	})
+}
+
+func TestWayBackWaitsForMemory(t *testing.T) {
+	onWayBack(t, limitedWork, func(t *testing.T, w *wayBack) {
+		config, network, h := w.configs["w1"], Network{}, new(setHeap)
+		config.MemoryLimit, network.tuned.heap = "128MiB", h
+		w.nodes["w1"].stop()
+		w.nodes["w1"] = openOn(t, network, config)
+		time.Sleep(5 * time.Second)
+		w.part()
+		w.pub("work", "1")
+		w.lose("west")
+		w.cut(nil)
+		w.plans(ofMain, "")
+		h.set(99)
+		lost := w.plans(ofMain, "full the store 1")
+		if _, notes := w.lists(ofMain, "work:1[all few]"); !strings.Contains(notes, "short of memory") {
+			t.Errorf("the notes are %q", notes)
+		}
+		if err := w.c.Admin().Recover(t.Context(), &client.Recovery{Store: "work"}, lost); !errors.Is(err, client.ErrStoreFull) {
+			t.Errorf("without memory: %v", err)
+		}
+		h.set(10)
+		w.adds(lost)
+		w.has("work", "1")
+	})
+}
+
+// A publish takes the last room while the redrive looks for some. Its entry is in the log, and waits for the standby site.
+func TestRedriveLosesRaceForRoom(t *testing.T) {
+	t.Parallel()
+	testnet.Bubble(t, func(t *testing.T) {
+		w := wayBackOf(openSites(t, 1, "sync"), `{name: failed, endpoint: true}, {name: work, endpoint: true,
+        durables: [{name: d, type: shared, message_limit: 1, dead_letter: failed, dead_letter_expired: true}]}`, "", "")
+		p := must(w.c.Publisher(w.ctx(), "work"))
+		must(p.Publish(w.ctx(), &message.Message{Body: []byte("old"), TTL: time.Second}))
+		w.has("failed", "old")
+		w.cut(wan)
+		p.PublishAsync(w.ctx(), &message.Message{Body: []byte("new")})
+		time.Sleep(100 * time.Millisecond)
+		time.AfterFunc(200*time.Millisecond, func() { w.cut(nil) })
+		if _, err := w.c.Admin().RedriveDeadLetters(t.Context(), "failed", client.Letters{}, ""); !errors.Is(err, client.ErrStoreFull) {
+			t.Errorf("the redrive: %v", err)
+		}
+		w.has("work", "new")
+		w.has("failed", "old")
+	})
+}
