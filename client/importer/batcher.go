@@ -37,6 +37,7 @@ type batcher struct {
 	in      *portable.Reader
 	subject *portable.SubjectTemplate // nil: none
 	queues  *addressing               // nil: the target has none
+	bounds  bounds
 	builder message.Builder
 	ofLost  message.Builder // for lost messages, which may be dead letters; the server cuts their batches to fit
 	sum     hash.Hash
@@ -44,6 +45,7 @@ type batcher struct {
 
 	held        *message.Message    // was read, and did not fit into the last batch
 	lost        *client.LostMessage // of held, or nil
+	bound       bound               // of held
 	raw         []byte              // of held
 	first, last int                 // lines of held
 
@@ -62,7 +64,7 @@ func (b *batcher) next() *batch {
 	out := &batch{}
 	b.builder.Reset()
 	b.ofLost.Reset()
-	builder := &b.builder
+	builder, limit := &b.builder, bound{}
 	for builder.Size() < client.DefaultBatchTarget {
 		if b.held == nil {
 			if err := b.read(); err != nil {
@@ -75,6 +77,8 @@ func (b *batcher) next() *batch {
 		if len(out.messages) > 0 && (b.lost == nil) != (out.lost == nil) {
 			break
 		}
+		limit = limit.and(b.bound)
+		b.builder.SetBatchLimit(limit.Messages, limit.Bytes)
 		if b.lost != nil {
 			builder = &b.ofLost
 		}
@@ -110,8 +114,12 @@ func (b *batcher) read() error {
 		b.first, b.last = b.in.Line()
 		b.lost, err = b.lostOf(m)
 	}
+	var durables []string
 	if err == nil && b.lost == nil && b.queues != nil {
-		err = b.address(m)
+		durables, err = b.in.Durables()
+		if err == nil {
+			err = b.address(m, durables)
+		}
 	}
 	var wrong *portable.Error
 	switch {
@@ -129,6 +137,7 @@ func (b *batcher) read() error {
 	if err := b.subject.Apply(m); err != nil {
 		return refusal(invalidArgument, err, "%s:%d: %v", b.name, b.first, err)
 	}
+	b.bound = b.bounds.of(m, durables)
 	return nil
 }
 

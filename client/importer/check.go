@@ -29,7 +29,9 @@ func (i *Import) Check(ctx context.Context, to *Target) (*Summary, error) {
 		}
 	}
 	i.input.builder.SetMaxMessageSize(maxMessage)
-	i.input.builder.SetBatchLimit(i.session.head.MostMessages, i.session.head.MostBytes)
+	if err := i.input.bounds.follow(i.session.head); err != nil {
+		return nil, err
+	}
 	s := &Summary{}
 	err := i.input.each(ctx, func(b *batch) error {
 		if s.Messages == 0 {

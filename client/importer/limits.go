@@ -12,18 +12,18 @@ import (
 	"github.com/perdure/perdure/message"
 )
 
-// An import publishes, so the limits of durables hold for it. One that refuses would never take a batch above its limit. One that
-// discards makes room for old lines with newer messages.
+// An import publishes, so the limits of durables hold for it. One that discards makes room for old lines with newer messages.
 //
-// So batches stay below each limit that refuses, and the import warns before the first batch that can pass one that discards.
+// So the import warns before the first batch that can pass such a limit. bounds.go handles the durables that refuse.
 // If a queue with a limit of 10 has 8 messages, the warning comes before the third line for that queue.
 
 // durableLimits is what the durables of a store had and allowed at one moment.
 type durableLimits struct {
-	messages, bytes uint64 // the lowest limits that refuse; 0: none
-	matching        []*discarding
-	queues          map[string]*discarding // by their fields
-	ids             map[string]string      // of those queues, by name
+	all      bound     // of the refusing durables that get all messages
+	some     *refusing // of the other ones; nil: there are none
+	matching []*discarding
+	queues   map[string]*discarding // by their fields
+	ids      map[string]string      // of those queues, by name
 }
 
 // discarding is a durable that discards at its limits.
@@ -41,7 +41,7 @@ func (t *Target) ReadLimits(ctx context.Context, c *client.Client) error {
 			return err
 		}
 		if d.Rules.Discard == client.DiscardRefuse {
-			l.messages, l.bytes = lowest(l.messages, uint64(d.Rules.MessageLimit)), lowest(l.bytes, uint64(d.Rules.ByteLimit))
+			l.addRefusing(&d, t.queues)
 			continue
 		}
 		if d.Rules.MessageLimit == 0 && d.Rules.ByteLimit == 0 {
@@ -65,9 +65,6 @@ func (t *Target) ReadLimits(ctx context.Context, c *client.Client) error {
 	t.limits = l
 	return nil
 }
-
-// lowest returns the lower one of two limits, in which 0 is none.
-func lowest(a, b uint64) uint64 { return min(cmp.Or(a, b), cmp.Or(b, a)) }
 
 // crowding counts what an input adds to the durables that discard. It ignores what subscribers take meanwhile.
 type crowding struct {

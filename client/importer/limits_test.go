@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/perdure/perdure/internal/testnet"
+	"github.com/perdure/perdure/message"
 	"github.com/perdure/perdure/perduretest"
 )
 
@@ -43,10 +44,14 @@ endpoints: [{name: flights, store: flights, default_durable: all}]`
 	}
 }
 
+func realmWith(durables string) string {
+	return `realm: test
+clusters: [{name: main, services: [{name: main-1, server: s1}], stores: [{name: flights, durables: [` + durables + `]}]}]
+endpoints: [{name: flights, store: flights, default_durable: all}]`
+}
+
 func withDurables(t *testing.T, durables string) *rig {
-	cluster := perduretest.Start(t, perduretest.MemoryNetwork(), perduretest.Realm(`realm: test
-clusters: [{name: main, services: [{name: main-1, server: s1}], stores: [{name: flights, durables: [`+durables+`]}]}]
-endpoints: [{name: flights, store: flights, default_durable: all}]`))
+	cluster := perduretest.Start(t, perduretest.MemoryNetwork(), perduretest.Realm(realmWith(durables)))
 	return &rig{client: cluster.Connect(t), dir: t.TempDir()}
 }
 
@@ -80,6 +85,51 @@ func TestImportWarnsBeforeADurableDiscards(t *testing.T) {
 		for _, want := range []int{0, 0, 1} {
 			if _, err := r.run(t, "flights", numbered(3, false), o); err != nil || len(warnings) != want {
 				t.Errorf("%v, and the warnings %q", err, warnings)
+			}
+		}
+	})
+}
+
+// The second run cuts the same batches, although the limit has gone.
+func TestImportCutsOnlyTheBatchesOfADurableThatRefuses(t *testing.T) {
+	t.Parallel()
+	testnet.Bubble(t, func(t *testing.T) {
+		const all = "{name: all, type: standard}, {name: tiny, type: standard, matcher: {n: 20}"
+		r, text := withDurables(t, all+", message_limit: 1, discard: refuse}"), numbered(50, false)
+		var sizes []int
+		o := Options{OnOutcome: func(o Outcome) { sizes = append(sizes, o.Messages) }}
+		if _, err := r.run(t, "flights", text+"{\"wrong\":1}\n", o); err == nil {
+			t.Error("the wrong line is imported")
+		}
+		if _, err := r.client.Admin().ApplyRealm(t.Context(), []byte(realmWith(all+"}")), "realm.yaml"); err != nil {
+			t.Fatal(err)
+		}
+		if _, err := r.run(t, "flights", text, o); err != nil || fmt.Sprint(sizes) != "[20 1 29]" {
+			t.Errorf("%v, and the batches %v", err, sizes)
+		}
+		r.want(t, 50)
+	})
+}
+
+func TestLostDeadLettersComeInOneBatch(t *testing.T) {
+	t.Parallel()
+	testnet.Bubble(t, func(t *testing.T) {
+		r := withDurables(t, "{name: all, type: standard}, {name: tiny, type: standard, message_limit: 1, discard: refuse}")
+		var text string
+		for id := range 9 {
+			text += fmt.Sprintf(`{"store":"flights","durables":["all"],"headers":{%q:"expired"},"lost":{"id":"%d"}}`+"\n", message.HeaderReason, id+1)
+		}
+		var sizes []int
+		_, err := r.run(t, "flights", text, Options{OnOutcome: func(o Outcome) { sizes = append(sizes, o.Messages) }})
+		if err != nil || fmt.Sprint(sizes) != "[9]" {
+			t.Errorf("%v, and the batches %v", err, sizes)
+		}
+		for stored, err := range r.client.Browse(t.Context(), "flights") {
+			if err != nil {
+				t.Fatal(err)
+			}
+			if m, err := stored.Message(); err != nil || len(m.Headers) != 1 {
+				t.Errorf("%+v, %v", m, err)
 			}
 		}
 	})

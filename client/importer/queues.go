@@ -44,12 +44,8 @@ func addressingOf(ctx context.Context, c *client.Client, to *Target) *addressing
 	return a
 }
 
-// address replaces the queues of the message that was read last.
-func (b *batcher) address(m *message.Message) error {
-	durables, err := b.in.Durables()
-	if err != nil {
-		return err
-	}
+// address replaces the queues of the message that was read last. durables are those that its line names, or nil.
+func (b *batcher) address(m *message.Message, durables []string) error {
 	fields := slices.DeleteFunc(slices.Clone(m.Fields), isAddress)
 	if had := len(m.Fields) - len(fields); durables == nil && had > 1 {
 		return refusal(invalidArgument, nil, "line %d was routed to %d queues, and does not say which of them still want it; "+

@@ -51,7 +51,10 @@ func (i *Import) Run(ctx context.Context, c *client.Client, to *Target) (report 
 	to = new(*to)
 	_ = to.ReadLimits(ctx, c) // an import needs no permission to list durables
 	sized := i.session.headOf(to, i.options)
-	head.MostMessages, head.MostBytes, i.crowding.limits = sized.MostMessages, sized.MostBytes, to.limits
+	head.MostMessages, head.MostBytes, head.Refusing, i.crowding.limits = sized.MostMessages, sized.MostBytes, sized.Refusing, to.limits
+	if err := i.input.bounds.follow(head); err != nil {
+		return nil, err
+	}
 	if err = i.session.open(head); err != nil {
 		return nil, err
 	}
@@ -59,7 +62,6 @@ func (i *Import) Run(ctx context.Context, c *client.Client, to *Target) (report 
 	r.recovered = client.Recovery{Store: to.Store, Patience: cmp.Or(i.options.Timeout, usualPatience)}
 	i.input.store, i.input.queues = to.Store, addressingOf(ctx, c, to)
 	i.input.builder.SetMaxMessageSize(to.MaxMessageSize)
-	i.input.builder.SetBatchLimit(head.MostMessages, head.MostBytes)
 	err = r.publish(ctx)
 	if err == nil || !begun && r.report.Published+r.report.Unknown == 0 {
 		err = errors.Join(err, i.session.remove())

@@ -37,8 +37,9 @@ type sessionHead struct {
 	Format   string `json:"format"`
 	Subject  string `json:"subject,omitempty"` // it moves the ends of batches, so earlier versions rightly refuse it
 	// These bound a batch, so the same holds for them. The first run takes them from the limits of the store and its durables.
-	MostMessages int `json:"most_messages,omitempty"`
-	MostBytes    int `json:"most_bytes,omitempty"`
+	MostMessages int       `json:"most_messages,omitempty"`
+	MostBytes    int       `json:"most_bytes,omitempty"`
+	Refusing     *refusing `json:"refusing,omitempty"`
 
 	Session uint64 `json:"session"`
 	Epoch   uint64 `json:"epoch"`
@@ -49,11 +50,11 @@ type sessionHead struct {
 // headOf returns the head for an import to a target, without its publisher session. An import that has begun keeps its batches.
 func (s *session) headOf(to *Target, o Options) sessionHead {
 	h := sessionHead{Import: sessionVersion, Cluster: to.Cluster, Store: to.Store, Endpoint: to.Endpoint, Format: string(o.Format), Subject: o.Subject}
-	h.MostMessages, h.MostBytes = s.head.MostMessages, s.head.MostBytes
+	h.MostMessages, h.MostBytes, h.Refusing = s.head.MostMessages, s.head.MostBytes, s.head.Refusing
 	if !s.begun() {
-		refusing := cmp.Or(to.limits, &durableLimits{})
-		h.MostMessages = quarter(lowest(to.MessageLimit, refusing.messages), client.DefaultBatchTarget/4)
-		h.MostBytes = quarter(lowest(to.ByteLimit, refusing.bytes), message.MaxBatchSize)
+		limits := cmp.Or(to.limits, &durableLimits{})
+		all := boundFor(to.MessageLimit, to.ByteLimit).and(limits.all)
+		h.MostMessages, h.MostBytes, h.Refusing = all.Messages, all.Bytes, limits.some
 	}
 	return h
 }
