@@ -258,7 +258,7 @@ func (r *refill) add(ctx context.Context, saved *portable.Record, id message.ID)
 			return err
 		}
 	}
-	r.batch = append(r.batch, &client.LostMessage{Store: r.result.Store, ID: id, Durables: []string{r.durable.Name}, Message: m})
+	r.batch = append(r.batch, &client.LostMessage{Store: r.result.Store, ID: id, Durables: []string{r.durable.Name}, Unretained: true, Message: m})
 	r.bytes += len(m.Body)
 	return nil
 }
