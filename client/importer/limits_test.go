@@ -117,7 +117,7 @@ func TestLostDeadLettersComeInOneBatch(t *testing.T) {
 		r := withDurables(t, "{name: all, type: standard}, {name: tiny, type: standard, message_limit: 1, discard: refuse}")
 		var text string
 		for id := range 9 {
-			text += fmt.Sprintf(`{"store":"flights","durables":["all"],"headers":{%q:"expired"},"lost":{"id":"%d"}}`+"\n", message.HeaderReason, id+1)
+			text += fmt.Sprintf(`{"store":"flights","durables":["all"],"fields":{},"body":"x","headers":{%q:"expired"},"lost":{"id":"%d"}}`+"\n", message.HeaderReason, id+1)
 		}
 		var sizes []int
 		_, err := r.run(t, "flights", text, Options{OnOutcome: func(o Outcome) { sizes = append(sizes, o.Messages) }})

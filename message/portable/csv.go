@@ -238,6 +238,9 @@ func (r *Reader) row(record []byte) (*message.Message, error) {
 			continue
 		}
 		err := take(m, c.text)
+		if r.isLostLetter(err) && r.columns[i].name == columnHeaders {
+			m.Headers, err = letterHeaders(c.text)
+		}
 		if err == nil && r.columns[i].kind == "float64" {
 			err = r.columns[i].signs.add(c.text, r.line)
 		}

@@ -99,6 +99,9 @@ func (r *Reader) object(line []byte) (*message.Message, error) {
 		from = message.FromJSON
 	}
 	m, err := from(line)
+	if r.isLostLetter(err) {
+		m, err = letterFromRecord(line)
+	}
 	if err != nil {
 		return nil, r.explain(line, r.wrong(0, err))
 	}
