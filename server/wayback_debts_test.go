@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/perdure/perdure/client"
+	"github.com/perdure/perdure/internal/testnet"
 )
 
 // West recovers a message, and is lost with all or a part of that. East then recovers the message and west's copies.
@@ -17,7 +18,9 @@ func TestWayBackServesEachTargetOnceAfterTwoDisasters(t *testing.T) {
 		"a copy leaves a debt to the original": {"part", "original", "lose", "fill", "return", "copies", "empty", "original"},
 	} {
 		t.Run(name, func(t *testing.T) {
-			onWayBack(t, "retention: {time: 1h}, "+limitedWork, func(t *testing.T, w *wayBack) {
+			t.Parallel()
+			testnet.Bubble(t, func(t *testing.T) {
+				w := openWayBack(t, "{name: work, endpoint: true, retention: {time: 1h}, "+limitedWork+"}", "", "")
 				w.part()
 				w.pub("work", "1")
 				first := client.LostQuery{Cluster: "main", Promotion: w.lose("west")}
@@ -38,10 +41,9 @@ func TestWayBackServesEachTargetOnceAfterTwoDisasters(t *testing.T) {
 				}
 				w.addsBodies(first)
 				w.addsBodies(ofMain)
-				for target, of := range map[string][]client.BrowseOption{"all": {client.OfDurable("all")}, "few": {client.OfDurable("few")}} {
-					w.hasOneBody(target, of...)
-				}
-				must(w.c.Admin().PurgeDurable(w.ctx(), "work", "few", 0))
+				w.hasOneBody("all", client.OfDurable("all"))
+				w.hasOneBody("few", client.OfDurable("few"))
+				must(w.c.Admin().PurgeDurable(w.ctx(), "work", "few", 0)) // it may have a copy of its own
 				w.hasOneBody("retention")
 				w.lists(first, "")
 			})

@@ -156,7 +156,9 @@ func TestWayBackBesideSteadyPublishers(t *testing.T) {
 }
 
 func TestWayBackWaitsForMemory(t *testing.T) {
-	onWayBack(t, limitedWork, func(t *testing.T, w *wayBack) {
+	t.Parallel()
+	testnet.Bubble(t, func(t *testing.T) {
+		w := openWayBack(t, "{name: work, endpoint: true, "+limitedWork+"}", "", "")
 		config, network, h := w.configs["w1"], Network{}, new(setHeap)
 		config.MemoryLimit, network.tuned.heap = "128MiB", h
 		w.nodes["w1"].stop()

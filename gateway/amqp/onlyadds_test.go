@@ -87,7 +87,7 @@ func TestImportCutsOnlyTheBatchesOfARefusingQueue(t *testing.T) {
 		ch.queue("tiny", refusesAbove(2)...)
 		ch.queue("wide")
 		lines := func(queue string, count int) string {
-			return strings.Repeat(fmt.Sprintf("{\"durables\":[%q]}\n", must(c.Admin().Durable(t.Context(), "amqp", queue)).Name), count)
+			return strings.Repeat(fmt.Sprintf(`{"durables":[%q],"fields":{},"headers":{},"body":"x"}`+"\n", must(c.Admin().Durable(t.Context(), "amqp", queue)).Name), count)
 		}
 		var sizes []int
 		i := must(importer.New("lines", strings.NewReader(lines("wide", 50)+lines("tiny", 2)+lines("wide", 50)), importer.Options{
