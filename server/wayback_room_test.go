@@ -183,23 +183,43 @@ func TestWayBackWaitsForMemory(t *testing.T) {
 	})
 }
 
-// A publish takes the last room while the redrive looks for some. Its entry is in the log, and waits for the standby site.
+// Commits are slow, and a publish comes at each moment of a redrive. The limit must never drop the published message.
 func TestRedriveLosesRaceForRoom(t *testing.T) {
 	t.Parallel()
 	testnet.Bubble(t, func(t *testing.T) {
 		w := wayBackOf(openSites(t, 1, "sync"), `{name: failed, endpoint: true}, {name: work, endpoint: true,
         durables: [{name: d, type: shared, message_limit: 1, dead_letter: failed, dead_letter_expired: true}]}`, "", "")
 		p := must(w.c.Publisher(w.ctx(), "work"))
-		must(p.Publish(w.ctx(), &message.Message{Body: []byte("old"), TTL: time.Second}))
-		w.has("failed", "old")
-		w.cut(wan)
-		p.PublishAsync(w.ctx(), &message.Message{Body: []byte("new")})
-		time.Sleep(100 * time.Millisecond)
-		time.AfterFunc(200*time.Millisecond, func() { w.cut(nil) })
-		if _, err := w.c.Admin().RedriveDeadLetters(t.Context(), "failed", client.Letters{}, ""); !errors.Is(err, client.ErrStoreFull) {
-			t.Errorf("the redrive: %v", err)
+		time.Sleep(10 * time.Second)
+		const latency = 20 * time.Millisecond
+		networkOf(t).Set(func(a, b string) bool { return a != "client" && b != "client" && wan(a, b) }, testnet.Link{Latency: latency})
+		for i := range 6 {
+			must(p.Publish(w.ctx(), &message.Message{Body: []byte("old"), TTL: 100 * time.Millisecond}))
+			time.Sleep(time.Second)
+			ctx, cancel := context.WithTimeout(w.ctx(), time.Second)
+			time.AfterFunc(time.Duration(i)*latency, func() { p.PublishAsync(t.Context(), &message.Message{Body: []byte("new")}) })
+			time.Sleep(latency / 2)
+			_, _ = w.c.Admin().RedriveDeadLetters(ctx, "failed", client.Letters{}, "") // it fails if the publish comes first
+			cancel()
+			w.has("work", "new")
 		}
-		w.has("work", "new")
-		w.has("failed", "old")
+	})
+}
+
+func TestWayBackWarnsOfLimitsBehindLinks(t *testing.T) {
+	t.Parallel()
+	testnet.Bubble(t, func(t *testing.T) {
+		w := openWayBack(t, "{name: rio, endpoint: true}",
+			"  - {name: shop, services: [{name: shop-1, server: w1}], stores: [{name: hq, "+limitedWork+"}]}\n", "links: [{name: up, from: rio, to: hq}]\n")
+		w.part()
+		w.pub("rio", "1")
+		w.nodes["e1"].stop()
+		w.lose("west")
+		w.cut(nil)
+		w.start("e1")
+		if _, notes := w.lists(ofMain, "rio:1[hq]"); !strings.Contains(notes, "cross to store hq, and can push out newer") {
+			t.Errorf("the notes are %q", notes)
+		}
+		w.lists(mainWithout("hq"), "")
 	})
 }

@@ -58,8 +58,10 @@ type lacksAnswer struct {
 	Born    map[message.ID]int64         `json:"born"`
 	LeftOut map[string]map[string]uint64 `json:"left_out"` // messages, by why and target
 	Taken   takenRoom                    `json:"taken"`
-	Refusal string                       `json:"refusal"` // why the store takes no messages, for lack of disk space or memory
-	Deletes bool                         `json:"deletes"` // expired values would delete their keys
+	Refusal string                       `json:"refusal"`  // why the store takes no messages, for lack of disk space or memory
+	Deletes bool                         `json:"deletes"`  // expired values would delete their keys
+	GivesUp bool                         `json:"gives_up"` // see store.Machine.RoomOf
+	Crowded []string                     `json:"crowded"`  // see triage.crowded
 }
 
 func (a *lacksAnswer) leaveOut(why, target string) {
@@ -94,7 +96,8 @@ func (s *Sites) onSiteLacks(ctx context.Context, q lacksQuestion) (lacksAnswer, 
 				}
 			}
 		}
-		a.Taken = takenRoom{f.used, f.full}
+		a.Taken, a.Crowded = takenRoom{f.used, f.full}, f.crowded
+		_, a.GivesUp = svc.RoomOf(st)
 	})
 	if err == nil && !leads {
 		err = fmt.Errorf("server %s does not lead it any more", s.Process.Name)

@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
+	"github.com/perdure/perdure/store"
 )
 
 // leftOutAtOnce bounds the counts in one frame.
@@ -47,17 +48,38 @@ func (x *lostExport) count(name string, a *lacksAnswer) {
 	if a.Refusal != "" && len(a.Lost) > 0 {
 		x.note("%s", a.Refusal)
 	}
+	x.noteRemedies(name, a)
 	if a.Deletes {
 		x.note("lost values of store %s have expired, so the recovery deletes the older values of their keys; --expired cannot bring them afterwards", name)
 	}
 	if len(a.LeftOut[whyExpired]) > 0 {
-		x.note("lost messages of store %s have expired, and stay out; with --expired, their times to live begin again", name)
+		x.note("lost messages of store %s have expired, and stay out; "+
+			"with --expired, or with the command line of release 0.4.0, their times to live begin again", name)
 	}
 	if len(a.LeftOut[whyTemporary]) > 0 {
 		x.noteTemporary(name)
 	}
 	for _, target := range slices.Sorted(maps.Keys(a.LeftOut[whyMissing])) {
 		x.noteMissing(name, target)
+	}
+}
+
+// noteRemedies speaks where the usual advice of a plan is not enough.
+func (x *lostExport) noteRemedies(name string, a *lacksAnswer) {
+	for _, target := range a.Crowded {
+		x.note("the dead letters of store %s need room in %s", name, target)
+	}
+	if a.GivesUp && a.Refusal == "" && a.LeftOut[whyFull][wholeStore] > 0 {
+		x.note("store %s is full, and retains what its subscribers acknowledge; raise its limit for the recovery", name)
+	}
+	if uint32(x.view.Level) >= uint32(store.LevelDebts) {
+		return
+	}
+	if a.LeftOut[whyFull][retentionInWords] > 0 {
+		x.note("the durables of store %s wait for its retention, also with --without retention; raise its limit, or run perdure realm upgrade", name)
+	}
+	if len(a.LeftOut[whyExpired])+len(a.LeftOut[whyGivenUp]) > 0 {
+		x.note("below level 3, choose --expired and --without now; a later run brings no message that retention or another target has got")
 	}
 }
 

@@ -15,7 +15,12 @@ type recoveredPost struct {
 	only              uint64 // the durable that gets a copy of its own, below store.LevelDebts
 	positions         []int
 	verdicts          []verdict
-	dying             map[uint64]int // by durable: the last message of the post that becomes a letter there, and needs room for that
+	dying             map[uint64]dyingMessage // by durable: the last message of the post that becomes a letter there, and needs room for that
+}
+
+type dyingMessage struct {
+	pairing
+	at int // in the post
 }
 
 // post adds a message to the last post, or to a new one.
@@ -106,11 +111,11 @@ func (p *recoveredPost) join(r *statepb.Recovery) bool {
 
 func (p *recoveredPost) add(position int, v verdict) {
 	if p.dying == nil {
-		p.dying = map[uint64]int{}
+		p.dying = map[uint64]dyingMessage{}
 	}
 	for _, to := range v.targets {
 		if to.why == "" && len(to.letterRooms) > 0 {
-			p.dying[to.id] = len(p.positions)
+			p.dying[to.id] = dyingMessage{to, len(p.positions)}
 		}
 	}
 	p.positions, p.verdicts = append(p.positions, position), append(p.verdicts, v)

@@ -51,8 +51,9 @@ type triage struct {
 	queues      func() map[string]string
 	letterRooms map[uint64][]letterRoom // by the durable that makes the letters
 
-	used map[string]amount // the room that earlier messages take, by target in words
-	full map[string]bool   // likewise
+	crowded []string          // the durables that had no room for letters, in words
+	used    map[string]amount // the room that earlier messages take, by target in words
+	full    map[string]bool   // likewise
 }
 
 func newTriage(svc *service.Service, st store.Store, virtual bool) *triage {
@@ -220,7 +221,8 @@ func (t *triage) pair(c candidate, name string) pairing {
 func (t *triage) fit(c candidate, p pairing, d store.Durable) pairing {
 	switch rules := d.Rules(); {
 	case t.full[wholeStore]:
-		p.why, p.refuses = whyFull, true
+		_, givesUp := t.svc.RoomOf(t.st) // then subscribers make no room
+		p.why, p.refuses = whyFull, !givesUp
 	case rules.GetMessageLimit() > 0 || rules.GetByteLimit() > 0:
 		p.refuses, p.bounded, p.weighed, p.room = rules.DiscardRefuse, !rules.DiscardRefuse, rules.ByteLimit > 0, d.Room()
 		target := inWords(p.present, t.virtual)

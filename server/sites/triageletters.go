@@ -1,6 +1,7 @@
 package sites
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -22,15 +23,17 @@ import (
 const (
 	// letterHeaders is more than a message grows when it becomes a dead letter, with names of a usual length.
 	letterHeaders = 1024
-	// A step looks so often, with such pauses, whether its expired messages have left their durables.
+	// A step looks so often, with such pauses, whether its letters have arrived.
 	letterLooks, letterPause = 500, 10 * time.Millisecond
 )
 
 // letterRoom is the room of a durable that dead letters may reach.
 type letterRoom struct {
 	store.Room
-	target string // a key of triage.used
-	coming amount // letters that may be on their way there
+	target     string // a key of triage.used
+	name       string // in words
+	way, after uint64 // in a virtual host: the store of letters, and its last id
+	coming     amount // letters that may be on their way there
 }
 
 func lettersExpired(d store.Durable) bool { return d.Letters(store.Expired) && !d.Kind().Keyed() }
@@ -53,7 +56,11 @@ func (t *triage) fitLetter(c candidate, p pairing, d store.Durable) pairing {
 	target := lettersInWords(p.present, t.virtual)
 	p.crowds = t.full[target] || slices.ContainsFunc(p.letterRooms, func(r letterRoom) bool {
 		sum := t.used[r.target].plus(r.coming).plus(c.asLetter())
-		return !r.Fits(sum.Messages, sum.Bytes)
+		full := !r.Fits(sum.Messages, sum.Bytes)
+		if full {
+			t.crowded = withNames(t.crowded, r.name)
+		}
+		return full
 	})
 	if p.crowds {
 		p.why, p.refuses, t.full[target] = whyFull, false, true
@@ -72,7 +79,7 @@ func (t *triage) letterRoomsOf(c candidate, former string, d store.Durable) (roo
 	coming := amount{n, n * c.asLetter().Bytes}
 	if !t.virtual {
 		for _, to := range letters.Discarding() {
-			rooms = append(rooms, letterRoom{to.Room(), fmt.Sprint("letters for ", to.ID()), coming})
+			rooms = append(rooms, letterRoom{Room: to.Room(), target: fmt.Sprint("letters for ", to.ID()), name: inWords(to.Name(), false), coming: coming})
 		}
 		return rooms
 	}
@@ -84,39 +91,62 @@ func (t *triage) letterRoomsOf(c candidate, former string, d store.Durable) (roo
 	for _, to := range t.st.Discarding() {
 		reached := func(name string) bool { return queueOf(name) == queueOf(to.Name()) } // it may have been declared again
 		if to.ID() != d.ID() && (!known || slices.ContainsFunc(named, reached)) {
-			rooms = append(rooms, letterRoom{to.Room(), inWords(to.Name(), true), coming})
+			name := inWords(to.Name(), true)
+			rooms = append(rooms, letterRoom{Room: to.Room(), target: name, name: name, way: letters.ID(), after: uint64(letters.LastID()), coming: coming})
 		}
 	}
 	return rooms
 }
 
-// awaitLetters waits until the expired messages of a step have left their durables, so that the next look counts their letters.
-// If they stay, these durables get no further ones. firsts has the first id of each post.
+// awaitLetters waits until the letters of a step have arrived, so that the next look counts them. If they are late,
+// their sources get no further expired messages, and their queues no messages. firsts has the first id of each post.
 func (s *recoveryStep) awaitLetters(ctx context.Context, firsts []message.ID) error {
-	if !slices.ContainsFunc(s.posts, func(p *recoveredPost) bool { return len(p.dying) > 0 }) {
+	var targets []string
+	var room letterRoom
+	for _, p := range s.posts {
+		for _, d := range p.dying {
+			targets, room = withNames(targets, lettersInWords(d.present, s.virtual)), d.letterRooms[0]
+			for i := 0; s.virtual && i < len(d.letterRooms); i++ {
+				targets = withNames(targets, d.letterRooms[i].target)
+			}
+		}
+	}
+	if len(targets) == 0 {
 		return nil
 	}
-	var staying []string
+	var last message.ID // in the store of letters, when all messages had left their durables
 	for range letterLooks {
-		staying = nil
+		arrived := false
 		err := s.onStore(ctx, func(svc *service.Service, _ store.Store) {
-			for i, p := range s.posts {
-				for durable, at := range p.dying {
-					if d, ok := svc.Durable(durable); ok && d.Pending().Contains(firsts[i]+message.ID(at)) {
-						staying = append(staying, lettersInWords(d.Name(), s.virtual))
-					}
-				}
+			arrived = s.haveDied(svc, firsts)
+			if letters, ok := svc.Store(room.way); ok && arrived {
+				last = cmp.Or(last, letters.LastID())
+				way, ok := svc.DurableByName(room.way, realm.LettersDurable)
+				arrived = !ok || uint64(last) <= room.after || !way.Pending().Overlaps(message.ID(room.after)+1, last)
 			}
 		})
-		if err != nil || len(staying) == 0 {
+		if err != nil || arrived {
 			return err
 		}
 		if !process.Pause(ctx, letterPause) {
 			return context.Cause(ctx)
 		}
 	}
-	for _, target := range staying {
+	for _, target := range targets {
 		s.full[target], s.filled[target] = true, true
 	}
+	s.answer.Full = withNames(s.answer.Full, targets...)
 	return nil
+}
+
+// haveDied reports whether the expired messages of a step have left their durables.
+func (s *recoveryStep) haveDied(svc *service.Service, firsts []message.ID) bool {
+	for i, p := range s.posts {
+		for durable, m := range p.dying {
+			if d, ok := svc.Durable(durable); ok && d.Pending().Contains(firsts[i]+message.ID(m.at)) {
+				return false
+			}
+		}
+	}
+	return true
 }

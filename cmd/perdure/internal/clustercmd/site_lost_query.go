@@ -89,7 +89,7 @@ func (q *lostQuery) notes(report *client.LostReport) []string {
 		notes = append(notes, "lost and temporary AMQP queues are not known: "+cli.Describe(q.unread).Message)
 	}
 	if len(q.without) > 0 && !slices.ContainsFunc(report.LeftOut, func(l client.LeftOut) bool { return l.Why == "given-up" }) {
-		notes = append(notes, "--without leaves nothing out; no lost message waits for "+strings.Join(q.without, ", "))
+		notes = append(notes, "--without leaves nothing out for "+strings.Join(q.without, ", "))
 	}
 	if q.definitions == nil {
 		return notes

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
@@ -31,9 +32,14 @@ func (r *SiteRecovery) run(ctx context.Context, admin recoverer, q client.LostQu
 	for _, s := range r.Stores {
 		if s.NoRoom > 0 {
 			q.Store = s.Store
+			first := s.Recovered
 			more, err := r.pass(ctx, admin, q, patience)
 			if err != nil {
 				return nil, err
+			}
+			if slices.Contains(more, tooSlow(s.Store)) { // that pass has not counted to the end
+				s.Unwanted, s.Missing, s.Full = first.Unwanted, first.Missing, first.Full
+				s.NoRoom = max(1, first.NoRoom-(s.Stored-first.Stored))
 			}
 			left = withNames(withNames(nil, left), more)
 			s.Stored = min(s.Stored, s.Messages) // both passes may have served durables of one message
@@ -52,6 +58,10 @@ func (r *SiteRecovery) run(ctx context.Context, admin recoverer, q client.LostQu
 		}
 	}
 	return left, nil
+}
+
+func tooSlow(store string) string {
+	return "store " + store + " has not taken the other messages in time; see perdure status, make room if it is full, and repeat the command"
 }
 
 // pass reads the lost messages once, and gives them to their stores. A store that refuses holds up no other.
@@ -79,7 +89,7 @@ func (r *SiteRecovery) pass(ctx context.Context, admin recoverer, q client.LostQ
 		switch {
 		case err != nil && call.Err() != nil && ctx.Err() == nil:
 			refused[s.Store] = true
-			left = append(left, "store "+s.Store+" has not taken the other messages in time; make room, see perdure status, and repeat the command")
+			left = append(left, tooSlow(s.Store))
 		case errors.Is(err, client.ErrNoSuchStore):
 			of[s.Store].Add(&client.Recovered{Unwanted: len(lost), Missing: []string{"its definition"}})
 		case errors.Is(err, client.ErrStoreFull), errors.Is(err, client.ErrReadOnly):

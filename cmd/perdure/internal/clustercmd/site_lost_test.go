@@ -65,7 +65,7 @@ func TestRecoveryWaitsForNoStoreForEver(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var r SiteRecovery
 		left, err := r.run(t.Context(), unevenStores{t}, client.LostQuery{}, time.Hour)
-		if err != nil || len(left) != 3 || r.store("well").Stored != 1 {
+		if err != nil || len(left) != 4 || r.store("slow").NoRoom != 1 || r.store("well").Stored != 1 {
 			t.Errorf("%v; left: %q; %+v", err, left, r.store("well"))
 		}
 	})
