@@ -361,7 +361,7 @@ func redriveCommand(p *cli.Program) *cobra.Command {
 			"Each letter moves in one step, so the command may be repeated after an error. Letters whose durable\n" +
 			"does not exist any more, or is in another cluster, stay. With --to, those stay that no durable wants.\n" +
 			"Then the exit status is 3. If a durable is at its message_limit or byte_limit, the command waits for\n" +
-			"room, up to --timeout.\n\n" + unknownIDsHelp,
+			"room, up to --timeout. With --to, limits discard as for a publish.\n\n" + unknownIDsHelp,
 		Example: "  perdure deadletter redrive failed\n" +
 			"  perdure deadletter redrive failed 12 13\n" +
 			"  perdure deadletter redrive failed --reason expired\n" +
