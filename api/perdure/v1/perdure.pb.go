@@ -18713,7 +18713,7 @@ type DiagnoseResponse struct {
 	BuildRevision string                  `protobuf:"bytes,15,opt,name=build_revision,json=buildRevision,proto3" json:"build_revision,omitempty"` // as in StatusResponse
 	OneAuthority  bool                    `protobuf:"varint,16,opt,name=one_authority,json=oneAuthority,proto3" json:"one_authority,omitempty"`   // an authority of --peer-tls-ca also vouches for the certificates of clients
 	Issuers       []string                `protobuf:"bytes,17,rep,name=issuers,proto3" json:"issuers,omitempty"`                                  // for each issuer whose keys the server could not read at its last attempt: which, and why
-	BacksUp       bool                    `protobuf:"varint,18,opt,name=backs_up,json=backsUp,proto3" json:"backs_up,omitempty"`                  // it has a schedule for backups of the realm
+	BacksUp       bool                    `protobuf:"varint,18,opt,name=backs_up,json=backsUp,proto3" json:"backs_up,omitempty"`                  // it has a schedule for backups that outlive it; up to release 0.4.0, any schedule
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
