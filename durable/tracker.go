@@ -133,7 +133,9 @@ func (t *Tracker) Changed(kind byte, owner uint64, src Source, buf []byte, yield
 }
 
 // ChangedLazily is Changed, but gives the packed sheets of a large change to later, unless that is nil.
-func (t *Tracker) ChangedLazily(kind byte, owner uint64, src Source, buf []byte, yield func(key, value []byte), later func(key []byte, value LazyValue)) []byte {
+func (t *Tracker) ChangedLazily(
+	kind byte, owner uint64, src Source, buf []byte, yield func(key, value []byte), later func(key []byte, value LazyValue),
+) []byte {
 	calendar, lazy := src.(Packer)
 	lazy = lazy && later != nil && len(t.unsaved) >= lazyFrom
 	sharer, shares := src.(Sharer)
