@@ -35,6 +35,9 @@ var names = map[string]string{
 
 	"durable create": "STORE TEXT",
 
+	"cluster recover --without": "DURABLE",
+	"site lost --without":       "DURABLE",
+
 	"endpoint create":                   "TEXT",
 	"endpoint create --default-durable": "DURABLE",
 
