@@ -99,10 +99,12 @@ func (m *Machine) linger(gap int64) {
 func (m *Machine) now(s *storeState) int64 { return m.running + s.ext.clock.shift }
 
 // born returns the store's time at which b was stored.
-func (s *storeState) born(b *batch) int64 {
-	list := s.ext.clock.lost
-	after := sort.Search(len(list), func(i int) bool { return list[i].from > b.first })
-	return b.stamp - list[max(0, after-1)].time
+func (s *storeState) born(b *batch) int64 { return b.stamp - lostAt(s.ext.clock.lost, b.first) }
+
+// lostAt returns the difference for an id. The list must not be empty.
+func lostAt(list []lost, id message.ID) int64 {
+	after := sort.Search(len(list), func(i int) bool { return list[i].from > id })
+	return list[max(0, after-1)].time
 }
 
 // date notes when the messages from first on are stored, which are the newest.

@@ -73,6 +73,14 @@ func TestForkTimeNeedsItsLevel(t *testing.T) {
 	}
 }
 
+func TestPauseDoesNotAgeALostMessage(t *testing.T) {
+	// The message came at 90. The store ran until 100, stood still until 1100, and has run for 20 since.
+	at := StoreTime{Now: 120, time: 1120, lost: []lost{{from: 0, time: 0}, {from: 9, time: 1000}}}
+	if age := at.Now - at.Born(5, 90, 5); age != 30 {
+		t.Errorf("the age is %d, want 30", age)
+	}
+}
+
 // addingKey returns a transaction that only adds, and recovers a message for the durable of a layout.
 func addingKey(t *testing.T, id uint64, key string) []byte {
 	var b message.Builder

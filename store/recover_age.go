@@ -1,12 +1,17 @@
 package store
 
-import "github.com/perdure/perdure/message"
+import (
+	"slices"
+
+	"github.com/perdure/perdure/message"
+)
 
 // A lost message grows older as if the promoted site had kept it. Its age is the one in the old site, plus the time for which
 // the present store has run since the fork. The outage between the two does not count. For example, a message was 5 s old when its
 // site died, and the other site was promoted an hour later. A minute after that, the message is 65 s old.
 //
-// Both sites may have run at once, so the time since the stamp bounds the sum. That bound is the age if the store has no time of the fork.
+// Both sites may have run at once, so the time since the stamp bounds the sum.
+// If the store has no time of the fork, the age is that bound without the pauses that the store's clock remembers.
 
 // LevelForkTime lets the clock of a store record its last fork in place.
 const LevelForkTime Level = 3
@@ -41,12 +46,13 @@ type StoreTime struct {
 	Now  int64 // in which the store measures durations
 	time int64 // T
 	fork forkTime
+	lost []lost
 }
 
 // TimeOf returns the moment of the last entry in a store.
 func (m *Machine) TimeOf(v Store) StoreTime {
 	c := &v.s.extensions().clock
-	return StoreTime{Now: m.running + c.shift, time: m.time, fork: c.fork}
+	return StoreTime{Now: m.running + c.shift, time: m.time, fork: c.fork, lost: slices.Clone(c.lost)}
 }
 
 // Born returns the store's time from which the times to live of a lost message count. age is from [Remains.Age].
@@ -54,6 +60,8 @@ func (t StoreTime) Born(id message.ID, stamp, age int64) int64 {
 	since := t.time - stamp - age
 	if t.fork.known && t.fork.epoch == id.Epoch() {
 		since = min(since, t.Now-t.fork.time)
+	} else if len(t.lost) > 0 {
+		since = min(since, t.Now-(stamp-lostAt(t.lost, id))-age)
 	}
 	return t.Now - age - max(0, since)
 }
