@@ -12,7 +12,7 @@ import (
 
 // Brokers are Machines whose servers speak AMQP. Their drills also check that a recovery only adds.
 type Brokers interface {
-	// Declare declares a durable queue, and binds it to amq.fanout if fanned is set. A limit of 0 is none.
+	// Declare declares a durable queue, and binds it to amq.fanout if fanned is set. With limit 0, the queue has no limit.
 	Declare(server, queue string, limit int, fanned bool) error
 	// Publish waits for the confirmation. An empty queue stands for amq.fanout.
 	Publish(ctx context.Context, server, queue, body string, ttl time.Duration) error
