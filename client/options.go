@@ -67,6 +67,7 @@ type publisherConfig struct {
 	nonpersistent bool
 	confirm       bool // for transactions, which also endpoints confirm that confirm no messages
 	impatient     bool // a batch fails at once if the store is full
+	failFast      bool // see Tx.FailFast
 	bySubject     bool
 	mustBeWanted  bool
 	lineage       uint64 // of session; see WithLineage

@@ -245,7 +245,7 @@ func (p *Publisher) outcome(l *publishLink, o *perdurepb.PublishOutcome) error {
 	case perdurepb.Reason_REASON_STORE_FULL, perdurepb.Reason_REASON_OVERLOADED, perdurepb.Reason_REASON_SUSPENDED:
 		w.reject()
 		p.keepWithin(o.Error.MessageLimit, o.Error.ByteLimit)
-		if waits := !p.cfg.impatient || !errors.Is(err, ErrStoreFull); waits && p.retryLater(l, err) {
+		if waits := !p.cfg.impatient || !errors.Is(err, ErrStoreFull); waits && !p.cfg.failFast && p.retryLater(l, err) {
 			return nil
 		}
 	case perdurepb.Reason_REASON_ABORTED:

@@ -60,6 +60,7 @@ type sharedKey struct {
 	transactions bool
 	bySubject    bool
 	mustBeWanted bool
+	failFast     bool
 }
 
 func (c *Client) shared(key sharedKey) *sharedPublisher {

@@ -74,6 +74,7 @@ type transacting struct {
 	keyed    bool       // it has a publish key
 	wanted   bool       // each message must be wanted
 	noWait   bool       // it does not wait for room
+	failFast bool       // see Tx.FailFast
 	data     []byte
 	delays   []delays // in data
 	sent     *batch   // in the window of the publisher; nil if it must be sent
@@ -126,7 +127,7 @@ func (t *transacting) wait(ctx context.Context) (transacted, error) {
 func (t *transacting) send(ctx context.Context, from origin) error {
 	p, err := t.through, error(nil)
 	if p == nil || p.lacksSession() {
-		if p, err = t.c.txPublisher(ctx, t.endpoint, t.wanted); err != nil {
+		if p, err = t.c.txPublisher(ctx, t.endpoint, t.wanted, t.failFast); err != nil {
 			return err
 		}
 	}
@@ -177,9 +178,9 @@ func (p *Publisher) transactionEnded(o *perdurepb.PublishOutcome) bool {
 }
 
 // txPublisher returns the publisher whose session has the transactions that begin at an endpoint.
-func (c *Client) txPublisher(ctx context.Context, endpoint string, wanted bool) (*Publisher, error) {
-	return c.shared(sharedKey{endpoint: endpoint, transactions: true, mustBeWanted: wanted}).get(ctx, func() (*Publisher, error) {
-		p, err := c.confirmedPublisher(ctx, endpoint, c.cfg.retry, publisherOption(func(cfg *publisherConfig) { cfg.mustBeWanted = wanted }))
+func (c *Client) txPublisher(ctx context.Context, endpoint string, wanted, failFast bool) (*Publisher, error) {
+	return c.shared(sharedKey{endpoint: endpoint, transactions: true, mustBeWanted: wanted, failFast: failFast}).get(ctx, func() (*Publisher, error) {
+		p, err := c.confirmedPublisher(ctx, endpoint, c.cfg.retry, publisherOption(func(cfg *publisherConfig) { cfg.mustBeWanted, cfg.failFast = wanted, failFast }))
 		if err == nil && !p.transactional() {
 			return nil, errors.Join(errNoTransactions, p.Close(ctx))
 		}
