@@ -44,6 +44,7 @@ type publishStream struct {
 	passing    passing
 	unresolved atomic.Int64 // proposed batches whose outcome is unknown
 	liveness   *streaming.Liveness
+	lastBet    atomic.Pointer[translatedBet]
 
 	frame      perdurepb.PublishFrame // used by the receiver, again and again
 	view       *catalog.View          // source of limit; used by the receiver
@@ -393,6 +394,8 @@ func (p *publishStream) submit(ctx context.Context, sequence uint64, attempt uin
 			}
 			if r.Code == store.OK {
 				p.last.Store(r.Last)
+			} else {
+				p.lastBet.Store(nil)
 			}
 			p.out.Put(published{sequence: sequence, attempt: attempt, refused: refused, result: r, stores: stores, stored: stored})
 		}

@@ -146,6 +146,11 @@ func (p *publishStream) endpointTarget(ctx context.Context, endpoint, durable st
 	if err := guard.MayOn(ctx, may, endpoint, durable); err != nil {
 		return nil, p.denied(ctx, endpoint, err)
 	}
+	return p.neighbour(ctx, endpoint)
+}
+
+// neighbour is endpointTarget without the check of a permission.
+func (p *publishStream) neighbour(ctx context.Context, endpoint string) (*route.Target, error) {
 	t, err := p.messaging.Finder.ResolveFor(guard.CallerOf(ctx), endpoint)
 	if err != nil {
 		return nil, err
