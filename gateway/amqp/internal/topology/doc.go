@@ -25,7 +25,7 @@
 // reads the key, and leaves it in place. A new field or letter needs no new version if a door that ignores it still acts correctly.
 //
 // Any other change needs one. A door raises the version in the transaction that first uses the new form, or in an earlier one. It puts v/format
-// before the other keys, and changes or deletes the key "head". An older door then stops serving the virtual host: see [CheckVersion].
+// before the other keys, and changes or deletes the keys "head" and "routes". An older door then stops serving the virtual host: see [CheckVersion].
 //
 // Release 0.4.0 checks nothing, so the first rise needs two more steps:
 //

@@ -75,6 +75,7 @@ type Host struct {
 		*topology.Topology
 		version  client.Version // of the head
 		head     string
+		routes   message.ID    // the revision of keyRoutes, or 0
 		reroutes uint64        // rises with each change of a queue, an exchange or a binding
 		known    bool          // the first snapshot has come
 		advanced chan struct{} // closed at the next head
@@ -165,12 +166,13 @@ func (h *Host) sleep(d time.Duration) error {
 func (h *Host) follow() error {
 	changes, whole := topology.Changes{}, true
 	understood := true
+	var routes message.ID
 	for d, err := range h.m.Watch(h.ctx, client.WithNewSnapshots()) {
 		if err != nil {
 			return err
 		}
 		if d.NewSnapshot() {
-			changes, whole, understood = topology.Changes{}, true, true
+			changes, whole, understood, routes = topology.Changes{}, true, true, 0
 		}
 		switch key := d.Key(); {
 		case key == topology.VersionKey:
@@ -184,14 +186,19 @@ func (h *Host) follow() error {
 		case !understood:
 		case d.EndOfSnapshot():
 			if whole && len(changes) == 0 { // the map is empty
-				h.advance(changes, true, client.Version{Lineage: d.Version().Lineage}, "")
+				h.advance(changes, true, client.Version{Lineage: d.Version().Lineage}, "", 0)
 				whole = false
 			}
 		case key == keyHead && d.Deleted(): // an operator has purged the map
 			return errors.New("the head of the topology was deleted")
 		case key == keyHead:
-			h.advance(changes, whole, d.Version(), string(d.Body()))
+			h.advance(changes, whole, d.Version(), string(d.Body()), routes)
 			changes, whole = topology.Changes{}, false
+		case key == keyRoutes && d.Deleted():
+			routes = 0
+			h.forgetRoutes()
+		case key == keyRoutes:
+			routes = d.Version().Revision
 		case key == keyRemoved:
 			for _, gone := range (wire.Value{Kind: wire.KindArray, Raw: string(d.Body())}).Texts() {
 				changes[gone] = ""
@@ -204,7 +211,7 @@ func (h *Host) follow() error {
 }
 
 // advance gives the copy a stored state. whole says that changes has all its keys.
-func (h *Host) advance(changes topology.Changes, whole bool, version client.Version, head string) {
+func (h *Host) advance(changes topology.Changes, whole bool, version client.Version, head string, routes message.ID) {
 	v := &h.view
 	v.Lock()
 	_, named := changes["d/"+h.Self()] // its entry may have come and gone unseen
@@ -236,7 +243,7 @@ func (h *Host) advance(changes topology.Changes, whole bool, version client.Vers
 		h.self.Store(new(randomID()))
 		h.nudge()
 	}
-	v.version, v.head, v.known = version, head, true
+	v.version, v.head, v.routes, v.known = version, head, routes, true
 	h.unreadable.Store(nil)
 	close(v.advanced)
 	v.advanced = make(chan struct{})
