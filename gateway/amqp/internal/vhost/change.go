@@ -134,6 +134,7 @@ func (h *Host) plan(requests []*request) (n int, changes topology.Changes, versi
 // commit stores changes if the head still has a version, and waits until the copy has them.
 func (h *Host) commit(changes topology.Changes, version client.Version) error {
 	tx, head := h.c.Tx().ExpectVersion(h.m, keyHead, version), h.NewID()
+	h.markRoutes(tx, changes, head)
 	var removed []string
 	for _, key := range slices.Sorted(maps.Keys(changes)) {
 		if changes[key] == "" {
