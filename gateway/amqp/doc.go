@@ -15,7 +15,7 @@
 //
 // An idle connection has one goroutine, which reads its frames. It hands each method to the lane of its channel. The other goroutines run only
 // while they have work: a lane carries out its methods in order, a second goroutine of the lane waits for the outcomes of publishes or empties its outbox,
-// and one for each connection writes. Each consumer has a goroutine that passes on its messages.
+// and one for each connection writes. Each consumer has a goroutine that passes on its messages. One for each login commits its bets: see bet.go.
 //
 // The lock of a lane comes before that of the output, so tags reach the socket in their order.
 package amqp

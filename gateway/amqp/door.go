@@ -48,6 +48,7 @@ type counts struct {
 	returned                        atomic.Uint64 // a part of unroutable
 	givenUp                         atomic.Uint64 // see lane.giveUp
 	delivered                       atomic.Uint64
+	bets                            betCounts
 	channelErrors, connectionErrors atomic.Uint64
 }
 

@@ -26,6 +26,7 @@ type lane struct {
 	lastQueue string // an empty name stands for it
 	reply     *consumer
 	pool      *client.Pool
+	postponed postponed
 	parted    bool           // it has ended, but still stores publishes; see parting.go
 	unstored  sync.WaitGroup // publishes without an outcome
 
@@ -136,6 +137,7 @@ func (l *lane) work() {
 
 // run carries out the first command, or all publishes at the beginning. It returns their number.
 func (l *lane) run(commands []command) int {
+	l.resumeBefore(commands[0])
 	cmd, ended := commands[0], l.mu.ended // only the worker changes it
 	switch {
 	case cmd.publish != nil:
@@ -240,7 +242,7 @@ func init() {
 		wire.QueueBind: (*lane).bind, wire.QueueUnbind: (*lane).bind,
 		wire.BasicQos: (*lane).qos, wire.BasicConsume: (*lane).consume, wire.BasicCancel: (*lane).cancel, wire.BasicGet: (*lane).get,
 		wire.BasicRecover: (*lane).recover, wire.BasicRecoverAsync: (*lane).recover,
-		wire.ConfirmSelect: (*lane).selectMode, wire.TxSelect: (*lane).selectMode, wire.TxCommit: (*lane).commit, wire.TxRollback: (*lane).rollback,
+		wire.ConfirmSelect: (*lane).selectMode, wire.TxSelect: (*lane).selectMode, wire.TxCommit: (*lane).commitPostponed, wire.TxRollback: (*lane).rollback,
 		wire.ChannelFlow:   (*lane).flow,
 		wire.AccessRequest: func(*lane, *wire.Method) (*wire.Method, error) { return &wire.Method{ID: wire.AccessRequestOK}, nil },
 	}
@@ -291,6 +293,7 @@ func (l *lane) end() error {
 	deliveries, uncommitted := l.mu.core.Close()
 	l.mu.Unlock()
 	l.dropKept(uncommitted)
+	l.release(l.takePostponed().run)
 	l.closeSources(deliveries) // first, because the publishes may wait for the room that these messages take
 	l.forget(consumers...)
 	return l.sync()

@@ -49,6 +49,8 @@ func (d *door) collect(out *metrics.Scrape) {
 	out.Count(metrics.AMQPReturned, d.counts.returned.Load())
 	out.Count(metrics.AMQPRefused, d.counts.refused.Load())
 	out.Count(metrics.AMQPGivenUp, d.counts.givenUp.Load())
+	out.Count(metrics.AMQPBets, d.counts.bets.won.Load(), "won")
+	out.Count(metrics.AMQPBets, d.counts.bets.lost.Load(), "lost")
 	out.Count(metrics.AMQPDelivered, d.counts.delivered.Load())
 	out.Count(metrics.AMQPErrors, d.counts.channelErrors.Load(), "channel")
 	out.Count(metrics.AMQPErrors, d.counts.connectionErrors.Load(), "connection")

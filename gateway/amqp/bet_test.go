@@ -1,0 +1,402 @@
+package amqp
+
+import (
+	"errors"
+	"fmt"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/perdure/perdure/client"
+	"github.com/perdure/perdure/gateway/amqp/internal/wire"
+	"github.com/perdure/perdure/internal/testnet"
+	"github.com/perdure/perdure/message"
+)
+
+// betsWere checks how many messages have won and lost their bets since the last call.
+func (n *node) betsWere(won, lost uint64) {
+	n.T.Helper()
+	counts := &n.door.counts.bets
+	equal(n.T, "the won and lost bets", [2]uint64{counts.won.Swap(0), counts.lost.Swap(0)}, [2]uint64{won, lost})
+}
+
+// bettor is a channel that waits for its publishes in one of three ways.
+type bettor struct {
+	testChannel
+	mode string
+	sent uint64
+}
+
+func inEachMode(t *testing.T, test func(t *testing.T, mode string)) {
+	t.Parallel()
+	for _, mode := range []string{"confirms", "transactions", "neither"} {
+		t.Run(mode, func(t *testing.T) { test(t, mode) })
+	}
+}
+
+func (n *node) bettor(mode string, h ...hello) *bettor {
+	b := &bettor{testChannel: n.channel(h...), mode: mode}
+	switch mode {
+	case "confirms":
+		b.confirms()
+	case "transactions":
+		b.call(method{ID: wire.TxSelect})
+	}
+	return b
+}
+
+// begin publishes a mandatory message, and commits it.
+func (b *bettor) begin(exchange, key, body string, p wire.Properties) {
+	b.publishWith(method{Exchange: exchange, Key: key, Mandatory: true}, p, body)
+	if b.mode == "transactions" {
+		b.send(method{ID: wire.TxCommit})
+	}
+}
+
+// finish waits until the oldest unfinished message is stored.
+func (b *bettor) finish() {
+	b.t.Helper()
+	b.sent++
+	switch b.mode {
+	case "confirms":
+		equal(b.t, "the confirmation", b.outcomes(b.sent, b.sent), "+")
+	case "transactions":
+		b.expect(wire.TxCommitOK)
+	default:
+		b.call(method{ID: wire.ChannelFlow, Active: true})
+	}
+}
+
+func (b *bettor) store(exchange, key, body string) {
+	b.t.Helper()
+	b.begin(exchange, key, body, wire.Properties{})
+	b.finish()
+}
+
+// onLagging runs a test in each mode, with a channel at the leader, and a bettor at the third server. That learns of each change 50 ms late.
+// The exchange x routes the key k to the queue old, and nothing to the queue new.
+func onLagging(t *testing.T, test func(t *testing.T, nodes []*node, admin testChannel, b *bettor)) {
+	inEachMode(t, func(t *testing.T, mode string) {
+		onSeveral(t, 3, func(t *testing.T, nodes []*node) {
+			lead(nodes, 0)
+			admin, b := nodes[0].channel(), nodes[2].bettor(mode)
+			admin.exchange("x", "direct")
+			admin.queue("old", "x-expires", 600000)
+			admin.queue("new")
+			admin.bind("old", "x", "k")
+			time.Sleep(2 * time.Second)
+			b.store("x", "k", "first")
+			nodes[2].betsWere(1, 0)
+			admin.has("old", "first")
+			nodes[0].Network().Set(testnet.OneWay("s1", "s3"), testnet.Link{Latency: 50 * time.Millisecond})
+			test(t, nodes, admin, b)
+		})
+	})
+}
+
+func TestLostBetKeepsOrderAndProperties(t *testing.T) {
+	onLagging(t, func(t *testing.T, nodes []*node, admin testChannel, b *bettor) {
+		admin.call(method{ID: wire.QueueUnbind, Queue: "old", Exchange: "x", Key: "k"})
+		admin.bind("new", "x", "k")
+		b.begin("x", "other", "1", wire.Properties{Present: wire.HasHeaders, Headers: args("BCC", []string{"k"})})
+		time.Sleep(10 * time.Millisecond)
+		b.begin("", "new", "2", wire.Properties{})
+		b.count("new")
+		nodes[2].betsWere(0, 1)
+		first := admin.get("new")
+		equal(t, "the first message", first.body, "1")
+		equal(t, "its headers", first.props.Headers, "")
+		admin.has("new", "2")
+		admin.has("old")
+		equal(t, "the published messages", nodes[2].door.counts.published.Load(), 3)
+	})
+}
+
+func TestOnlyCurrentRoutesReturnOrRefuse(t *testing.T) {
+	onLagging(t, func(_ *testing.T, nodes []*node, admin testChannel, b *bettor) {
+		admin.bind("new", "x", "fresh")
+		b.store("x", "fresh", "new binding")
+		admin.exchange("y", "fanout")
+		admin.bind("new", "y", "")
+		b.store("y", "", "new exchange")
+		b.quiet()
+		admin.has("new", "new binding", "new exchange")
+		nodes[2].betsWere(0, 0)
+
+		admin.call(method{ID: wire.QueueUnbind, Queue: "old", Exchange: "x", Key: "k"})
+		b.store("x", "k", "returned")
+		b.expect(wire.BasicReturn)
+		time.Sleep(mostBetPause)
+		admin.call(method{ID: wire.ExchangeDelete, Exchange: "y"})
+		b.begin("y", "", "refused", wire.Properties{})
+		equal(b.t, "the cause", b.closedWith(wire.NotFound, "no exchange 'y'").Cause, wire.BasicPublish)
+		nodes[2].betsWere(0, 2)
+		admin.has("old")
+		admin.has("new")
+	})
+}
+
+func TestConsumersLoseNoBet(t *testing.T) {
+	onLagging(t, func(_ *testing.T, nodes []*node, admin testChannel, b *bettor) {
+		other := nodes[1].channel()
+		tag := other.consume("old")
+		b.store("x", "k", "1")
+		other.ack(other.receive("1").Tag)
+		other.call(method{ID: wire.BasicCancel, Consumer: tag})
+		admin.queue("old", "x-expires", 600000)
+		b.store("x", "k", "2")
+		nodes[2].betsWere(2, 0)
+
+		admin.consume("new") // the lifetime of this message depends on that consumer
+		b.begin("", "new", "instant", wire.Properties{Present: wire.HasExpiration, Expiration: "0"})
+		b.finish()
+		admin.receive("instant")
+		nodes[2].betsWere(0, 0)
+	})
+}
+
+// The client changes the topology as a door of release 0.4.0 does.
+func TestWriterThatMovesOnlyTheHeadEndsBets(t *testing.T) {
+	onLagging(t, func(t *testing.T, nodes []*node, admin testChannel, b *bettor) {
+		admin.bind("new", "amq.fanout", "")
+		time.Sleep(time.Second)
+		c := nodes[0].keeper()
+		m := must(c.Map(t.Context(), "amqp-topology", "topology", client.MustExist()))
+		tx := c.Tx().ExpectVersion(m, "head", must(m.Get(t.Context(), "head")).Version())
+		tx.Put(m, "b/old-1", []byte(args("source", "x", "target", "amq.fanout", "to-exchange", true, "key", "k")))
+		must(tx.Put(m, "head", []byte("old-2")).Commit(t.Context()))
+		b.store("x", "k", "lost")
+		nodes[2].betsWere(0, 1)
+		time.Sleep(mostBetPause)
+		b.store("x", "k", "on the head")
+		admin.consume("old")
+		time.Sleep(time.Second)
+		admin.consume("old")
+		b.store("x", "k", "on the routes")
+		nodes[2].betsWere(2, 0)
+		admin.has("new", "lost", "on the head", "on the routes")
+	})
+}
+
+func TestBetWithoutAnswerIsStoredOnce(t *testing.T) {
+	onLagging(t, func(_ *testing.T, nodes []*node, admin testChannel, b *bettor) {
+		nodes[0].Network().Set(testnet.OneWay("s1", "s3"), testnet.Link{Silent: true})
+		b.begin("x", "k", "once", wire.Properties{})
+		eventually(b.t, "the message is stored", func() bool { return admin.count("old") == 1 })
+		admin.bind("new", "x", "k") // the condition of the repeat no longer holds
+		nodes[0].crash()
+		b.finish()
+		nodes[2].betsWere(1, 0)
+		equal(b.t, "the messages", fmt.Sprint(b.count("old"), b.count("new")), "1 0")
+	})
+}
+
+func TestBetsOutliveMoveOfTheirStore(t *testing.T) {
+	onLagging(t, func(t *testing.T, nodes []*node, _ testChannel, b *bettor) {
+		moved := make(chan struct{})
+		go func() {
+			defer close(moved)
+			time.Sleep(200 * time.Millisecond)
+			nodes[0].Apply(shop(3, ", durability: sync"))
+		}()
+		for _, body := range numbers(0, 40) {
+			b.store("", "new", body)
+		}
+		<-moved
+		equal(t, "the messages", b.count("new"), 40)
+		time.Sleep(2 * mostBetPause)
+		won := nodes[2].door.counts.bets.won.Load()
+		b.store("", "new", "last")
+		equal(t, "the won bets", nodes[2].door.counts.bets.won.Load(), won+1)
+	})
+}
+
+func TestSharedBetGivesEachMessageItsReceipt(t *testing.T) {
+	onSeveral(t, 3, func(t *testing.T, nodes []*node) {
+		lead(nodes, 0)
+		var channels []testChannel
+		for _, name := range numbers(0, 5) {
+			ch := nodes[2].channel().confirms()
+			ch.queue(name)
+			channels = append(channels, ch)
+		}
+		time.Sleep(3 * time.Second)
+		admin := nodes[0].keeper().Admin()
+		for d, err := range admin.Durables(t.Context(), "amqp", "") {
+			if strings.HasPrefix(must(d, err).Name, "3#") {
+				equal(t, "deleting", admin.DeleteDurable(t.Context(), "amqp", d.Name), nil)
+			}
+		}
+		nodes[0].Network().Set(testnet.OneWay("s1", "s3"), testnet.Link{Latency: 50 * time.Millisecond})
+		for i, ch := range channels {
+			ch.publish("", fmt.Sprint(i), "m")
+			time.Sleep(time.Millisecond)
+		}
+		signs := ""
+		for _, ch := range channels {
+			signs += ch.outcomes(1, 1)
+		}
+		equal(t, "the confirmations", signs, "+++-+")
+		nodes[2].betsWere(5, 0)
+	})
+}
+
+func TestBetDoesNotWaitForRoom(t *testing.T) {
+	onOneWith(t, ", byte_limit: 64KiB, max_message_size: 16KiB", func(_ *testing.T, n *node) {
+		b, body := n.bettor("confirms"), strings.Repeat("x", 10<<10)
+		b.queue("work")
+		b.queue("short", "x-max-length", 1, "x-overflow", "reject-publish")
+		b.queue("light", "x-max-length-bytes", 5000)
+		b.store("", "short", "")
+		b.store("", "light", "")
+		n.betsWere(0, 0)
+		for range 6 {
+			b.store("", "work", body)
+		}
+		tag := b.get("work").Tag
+		b.begin("", "work", body, wire.Properties{})
+		b.ack(tag)
+		b.finish()
+		n.betsWere(6, 1)
+	})
+}
+
+func TestBetDoesNotWaitForSuspendedCluster(t *testing.T) {
+	inEachMode(t, func(t *testing.T, mode string) {
+		onOne(t, func(t *testing.T, n *node) {
+			admin, first, second := n.Connect().Admin(), n.bettor(mode), n.bettor(mode)
+			first.queue("work")
+			must(admin.SuspendCluster(t.Context(), "main"))
+			for _, b := range []*bettor{first, second} { // the second bet must not wait behind the first message
+				b.begin("", "work", "m", wire.Properties{})
+				time.Sleep(2 * mostBetPause)
+				n.betsWere(0, 1)
+			}
+			equal(t, "resuming", admin.ResumeCluster(t.Context(), "main"), nil)
+			first.finish()
+			second.finish()
+			first.has("work", "m", "m")
+		})
+	})
+}
+
+// The first bet is under way, and the second waits in the pool.
+func TestOrphanedBetsEnd(t *testing.T) {
+	onSeveral(t, 3, func(t *testing.T, nodes []*node) {
+		lead(nodes, 0)
+		first, second := nodes[2].bettor("confirms"), nodes[2].bettor("confirms")
+		first.queue("work")
+		first.store("", "work", "before")
+		nodes[2].isolate(testnet.Link{Silent: true})
+		for _, b := range []*bettor{first, second} {
+			b.begin("", "work", "orphan", wire.Properties{})
+			time.Sleep(10 * time.Millisecond)
+			equal(t, "closing", b.Close(), nil)
+		}
+		time.Sleep(orphanTime + 5*time.Second)
+		equal(t, "the connections", len(nodes[2].door.connections()), 0)
+		nodes[2].Network().Heal()
+		time.Sleep(5 * time.Second)
+		if count := nodes[0].channel().count("work"); count > 2 {
+			t.Errorf("the queue has %d messages, although the last one was never sent", count)
+		}
+	})
+}
+
+func TestPostponedPublishKeepsItsMoment(t *testing.T) {
+	onOne(t, func(t *testing.T, n *node) {
+		b, other := n.bettor("transactions"), n.channel()
+		b.queue("work")
+		unbind := method{ID: wire.QueueUnbind, Queue: "work", Exchange: "amq.fanout"}
+		for ch, pause := range map[testChannel]time.Duration{b.testChannel: 0, other: 10 * commitPatience} {
+			b.bind("work", "amq.fanout", "")
+			b.publish("amq.fanout", "", "bound")
+			time.Sleep(pause)
+			ch.call(unbind)
+			b.call(method{ID: wire.TxCommit})
+			other.has("work", "bound")
+		}
+		b.publish("", "work", "rolled back")
+		b.call(method{ID: wire.TxRollback})
+		b.publish("", "work", "small", strings.Repeat("x", batchBytes), "last")
+		b.call(method{ID: wire.TxCommit})
+		other.has("work", "small", strings.Repeat("x", batchBytes), "last")
+		b.publish("", "work", "closed")
+		b.ack(99)
+		b.closedWith(wire.PreconditionFailed, "unknown delivery tag")
+		other.has("work")
+		n.betsWere(0, 0)
+		time.Sleep(time.Second)
+		for _, c := range n.door.connections() {
+			waits, _ := c.admission.waiting()
+			equal(t, "a connection holds memory", waits, false)
+		}
+	})
+}
+
+func TestWorkerBetsWithItsAcknowledgement(t *testing.T) {
+	onLagging(t, func(t *testing.T, nodes []*node, admin testChannel, b *bettor) {
+		admin.queue("jobs")
+		admin.publish("", "jobs", "won", "lost")
+		admin.count("jobs")
+		for range 2 {
+			job := b.get("jobs")
+			if job.body == "lost" {
+				admin.bind("new", "x", "k")
+			}
+			b.publish("x", "k", job.body)
+			b.ack(job.Tag)
+			if b.mode == "transactions" {
+				time.Sleep(commitPatience / 2)
+				b.send(method{ID: wire.TxCommit})
+			}
+			b.finish()
+		}
+		b.close()
+		nodes[2].betsWere(1, 1)
+		equal(t, "the jobs", admin.count("jobs"), 0)
+		admin.has("old", "won", "lost")
+		admin.has("new", "lost")
+	})
+}
+
+func TestPublisherMayNameOnlyTheRoutes(t *testing.T) {
+	onGuarded(t, func(t *testing.T, g *guarded) {
+		g.channel(g.as("cook")).queue("work")
+		g.bettor("confirms", g.as("publish")).store("", "work", "m")
+		g.betsWere(1, 0)
+		equal(t, "the audit log has a refusal", g.Audited("PERMISSION_DENIED"), false)
+		reader := g.channel(g.as("subscribe"))
+		reader.publish("", "work", "m")
+		reader.closedWith(wire.AccessRefused, "publish")
+		g.betsWere(0, 0)
+		for _, c := range []struct {
+			user, endpoint, key string
+			want                error
+		}{
+			{"publish", "amqp", "routes", client.ErrConflict},
+			{"publish", "amqp", "v/format", client.ErrPermissionDenied},
+			{"subscribe", "amqp", "routes", client.ErrPermissionDenied},
+			{"neighbour", "amqp.second", "routes", client.ErrPermissionDenied},
+		} {
+			tx := g.Connect(client.WithCredentials(client.Token(g.token(c.user, time.Hour)))).Tx().Publish(c.endpoint, &message.Message{})
+			_, err := tx.ExpectVersionIn("amqp-topology", "topology", c.key, client.Version{Lineage: 1, Revision: 1}).Commit(t.Context())
+			if !errors.Is(err, c.want) {
+				t.Errorf("%+v: got %v", c, err)
+			}
+		}
+	})
+}
+
+func TestNoBetsBelowLevel(t *testing.T) {
+	onOne(t, func(t *testing.T, n *node) {
+		b := n.bettor("confirms")
+		time.Sleep(time.Second)
+		n.door.virtualHost("/").host.Level = func() uint32 { return 2 }
+		b.queue("work")
+		b.store("", "work", "m")
+		n.betsWere(0, 0)
+		m := must(n.Connect().Map(t.Context(), "amqp-topology", "topology", client.MustExist()))
+		equal(t, "the revision of the key routes", must(m.Get(t.Context(), "routes")).Revision, 0)
+	})
+}
