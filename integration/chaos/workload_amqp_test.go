@@ -35,6 +35,7 @@ var overAMQP = workload{
 			r.sinks(fmt.Sprint("amqp-consumer", i+1), 1, atDoors(b.consume))
 			r.sinks(fmt.Sprint("amqp-worker", i+1), 1, atDoors(b.work))
 		}
+		r.sources("amqp-rebinder", 1, atDoors(b.rebind))
 		r.sources("amqp-publisher", 1, atDoors(b.publish))
 		r.sources("amqp-pairs", 1, atDoors(b.publishPairs))
 		r.sources("amqp-guest", 1, atDoors(b.useTemporary))
@@ -93,12 +94,7 @@ func (b *doorBook) flip(l *life, v *visit) (err error) {
 	defer func() { err = other.leave(err) }()
 	for n, last := 0, 2+l.rng.IntN(visitSteps); n < last; n++ {
 		bound := n%2 == 0
-		err := b.change(l.name, bound, func() error {
-			if bound {
-				return other.QueueBind("flips", l.name, routes, false, nil)
-			}
-			return other.QueueUnbind("flips", l.name, routes, nil)
-		})
+		err := b.setBinding(other, l.name, bound)
 		if other.renew(); err == nil {
 			err = v.confirm(b.confirmedAt(v), b.routed(l, l.name))
 		}
