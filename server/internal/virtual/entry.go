@@ -10,6 +10,8 @@ const (
 	keyHead  = "head"
 	keyQueue = "q/" // and its id
 	keyDoor  = "d/"
+
+	keyWaiting = "waiting/" // of package vhost
 )
 
 // entry is what a server must know of the entry of a queue.

@@ -37,6 +37,7 @@ func (hs *Hosts) Acked(ctx context.Context, a *perdurepb.Transaction_Acked) erro
 // If stored is not nil, the caller calls it after the commit. It may block.
 //
 // A client changes the topology as a door does, or not at all: on the condition that the head has not changed, and with a new head.
+// It may also join and leave the waitlist of the doors, whose keys expire and are not entries.
 func (hs *Hosts) Transaction(ctx context.Context, m *perdurepb.Transaction, body []byte) (stored func(), _ error) {
 	var changes []*topologyChange
 	changeOf := func(endpoint string) *topologyChange {
@@ -57,8 +58,8 @@ func (hs *Hosts) Transaction(ctx context.Context, m *perdurepb.Transaction, body
 		body = body[post.GetBytes():]
 	}
 	for _, keys := range m.GetDeletes() {
-		if c := changeOf(keys.GetEndpoint()); c != nil && slices.Contains(keys.GetKeys(), keyHead) {
-			c.setsHead = false
+		if c := changeOf(keys.GetEndpoint()); c != nil {
+			c.remove(keys.GetKeys())
 		}
 	}
 	if len(changes) == 0 {
@@ -68,7 +69,8 @@ func (hs *Hosts) Transaction(ctx context.Context, m *perdurepb.Transaction, body
 		onHead := func(k *perdurepb.Transaction_Condition) bool {
 			return k.GetEndpoint() == c.store && k.GetKey() == keyHead
 		}
-		if c.store != c.topology || !c.setsHead || !slices.ContainsFunc(m.GetConditions(), onHead) {
+		movesHead := c.setsHead && slices.ContainsFunc(m.GetConditions(), onHead)
+		if c.store != c.topology || c.edits && !movesHead {
 			return nil, c.closed(c.store)
 		}
 	}
@@ -79,17 +81,28 @@ func (hs *Hosts) Transaction(ctx context.Context, m *perdurepb.Transaction, body
 type topologyChange struct {
 	*host
 	store    string
+	edits    bool        // it does more than join or leave the waitlist
 	setsHead bool        // with its last message, which does not expire
 	deleted  []described // the queues that it marks as gone
+}
+
+func (c *topologyChange) remove(keys []string) {
+	for _, key := range keys {
+		c.setsHead = c.setsHead && key != keyHead
+		c.edits = c.edits || !strings.HasPrefix(key, keyWaiting)
+	}
 }
 
 func (c *topologyChange) read(data []byte) {
 	c.setsHead = false
 	batch, err := message.ParseBatch(data)
 	if err != nil || batch.Validate(message.HardMaxMessageSize) != nil {
+		c.edits = true
 		return
 	}
 	var m message.Message
+	joins := batch.Count() == 1 && batch.Decode(0, &m) == nil && strings.HasPrefix(m.Key, keyWaiting) && m.TTL > 0
+	c.edits = c.edits || !joins
 	for i := 0; i < batch.Count() && batch.Decode(i, &m) == nil; i++ {
 		c.setsHead = m.Key == keyHead && m.TTL == 0
 		if id, ok := strings.CutPrefix(m.Key, keyQueue); ok {
