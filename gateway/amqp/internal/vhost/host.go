@@ -83,6 +83,8 @@ type Host struct {
 	}
 	barrier barrier
 	changes changes
+
+	waitlist *waitlist
 }
 
 // Open begins to follow a virtual host. It runs until ctx ends, or until Close.
@@ -95,6 +97,7 @@ func Open(ctx context.Context, c *client.Client, o Options) (*Host, error) {
 	h.probed <- time.Time{}
 	h.self.Store(new(randomID()))
 	h.changes.commit = h.commit
+	h.waitlist = newWaitlist()
 	h.ctx, h.stop = context.WithCancel(ctx)
 	h.view.Topology, h.view.advanced, h.view.watchers = topology.New(o.Name), make(chan struct{}), map[string]map[*func()]struct{}{}
 	h.view.ShortOfMemory = o.ShortOfMemory
@@ -167,12 +170,14 @@ func (h *Host) follow() error {
 	changes, whole := topology.Changes{}, true
 	understood := true
 	var routes message.ID
+	h.waitlist.reset()
 	for d, err := range h.m.Watch(h.ctx, client.WithNewSnapshots()) {
 		if err != nil {
 			return err
 		}
 		if d.NewSnapshot() {
 			changes, whole, understood, routes = topology.Changes{}, true, true, 0
+			h.waitlist.reset()
 		}
 		switch key := d.Key(); {
 		case key == topology.VersionKey:
@@ -184,6 +189,8 @@ func (h *Host) follow() error {
 				return errors.New("the topology has a known version again, and the door must read all of it")
 			}
 		case !understood:
+		case strings.HasPrefix(key, keyWaiting):
+			h.waitlist.note(key, d.ID(), d.Deleted())
 		case d.EndOfSnapshot():
 			if whole && len(changes) == 0 { // the map is empty
 				h.advance(changes, true, client.Version{Lineage: d.Version().Lineage}, "", 0)
