@@ -64,10 +64,14 @@ func (h *Host) changeAll() {
 		q.Lock()
 		requests, q.waiting = append(requests, q.waiting...), nil
 		q.busy = len(requests) > 0
-		if q.Unlock(); len(requests) == 0 {
+		q.Unlock()
+		if len(requests) == 0 {
 			return
 		}
 		n, err := h.step(requests)
+		if n > 0 { // before the answers, because a command then closes its host
+			h.leaveWaitlist()
+		}
 		var again []*request
 		for _, r := range requests[:n] {
 			if err != nil {
@@ -84,7 +88,7 @@ func (h *Host) changeAll() {
 }
 
 // step carries out the first n requests in one transaction. A transaction that succeeds proves that the copy was current.
-// So only a conflict, or an answer without any change, needs a read of the head.
+// An answer without any change needs a read of the head. n is 0 after a wait for other doors, so that newer requests can share the next try.
 func (h *Host) step(requests []*request) (int, error) {
 	for current := false; ; current = true {
 		if err := h.Unreadable(); err != nil {
@@ -95,10 +99,19 @@ func (h *Host) step(requests []*request) (int, error) {
 			return n, nil
 		}
 		if len(changes) > 0 && known {
-			err := h.changes.commit(changes, version)
-			if errors.Is(err, client.ErrOutcomeUnknown) { // each operation copes with a repeat
+			if h.waitlist.mustJoin() {
+				h.joinWaitlist()
+				return 0, nil
+			}
+			switch err := h.changes.commit(changes, version); {
+			case errors.Is(err, client.ErrOutcomeUnknown): // each operation copes with a repeat
 				h.changes.unknown.Add(1)
-			} else if !errors.Is(err, client.ErrConflict) {
+			case errors.Is(err, client.ErrConflict):
+				h.waitlist.lose()
+				if h.waitlist.mustJoin() || h.movedFrom(version) { // the copy catches up without a read
+					return 0, nil
+				}
+			default:
 				return n, err
 			}
 		}
@@ -106,6 +119,13 @@ func (h *Host) step(requests []*request) (int, error) {
 			return len(requests), err
 		}
 	}
+}
+
+// movedFrom reports whether the head of the copy has another version by now.
+func (h *Host) movedFrom(version client.Version) bool {
+	h.view.RLock()
+	defer h.view.RUnlock()
+	return h.view.version != version
 }
 
 // plan tries the first n requests on the copy. It returns their changes, and the version that these depend on.
@@ -146,10 +166,13 @@ func (h *Host) commit(changes topology.Changes, version client.Version) error {
 	if len(removed) > 0 {
 		tx.Put(h.m, keyRemoved, []byte(wire.Strings(removed...).Raw))
 	}
-	if tx.Put(h.m, keyHead, []byte(head)); len(removed) > 0 {
-		tx.Delete(h.m, removed...)
+	if h.waitlist.joined {
+		removed = append(removed, h.waitlist.key)
 	}
-	receipts, err := tx.Commit(h.ctx)
+	receipts, err := tx.Put(h.m, keyHead, []byte(head)).Delete(h.m, removed...).Commit(h.ctx)
+	if err == nil {
+		h.waitlist.joined = false
+	}
 	if err != nil || h.reaches(version.Lineage, receipts[len(receipts)-1].ID, head) {
 		return err
 	}

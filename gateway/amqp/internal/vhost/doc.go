@@ -7,6 +7,8 @@
 // The cluster deletes keys after it has stored the values of a transaction. So each transaction also lists its deleted keys under the key "removed",
 // and the copy takes a whole transaction when it sees the head.
 //
+// Doors that compete for the head commit in the order of a waitlist, whose keys begin with "waiting/".
+//
 // The doors of a virtual host form a group. Its active member sweeps, and moves dead letters. The group only detects failures:
 // each step of the sweeper is a change of the topology, so a wrong suspicion closes connections, and breaks no rule.
 package vhost

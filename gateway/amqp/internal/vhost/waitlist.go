@@ -4,6 +4,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/perdure/perdure/client"
 	"github.com/perdure/perdure/message"
 )
 
@@ -107,4 +108,51 @@ func (w *waitlist) first(own message.ID) (key string) {
 		}
 	}
 	return key
+}
+
+// joinWaitlist puts the door at the end of the list, and waits until it may try a change.
+func (h *Host) joinWaitlist() {
+	w := h.waitlist
+	w.joined, w.losses, w.contested = true, 0, false
+	// After an error the door tries at once. The change then reports what is wrong with the store.
+	if revision, err := h.m.Put(h.ctx, w.key, []byte(h.Server), client.WithTTL(waitingTTL)); err == nil {
+		h.awaitFront(revision)
+	}
+}
+
+// awaitFront waits until each door before a revision has left the list, or has been the first for passAfter.
+func (h *Host) awaitFront(own message.ID) {
+	w := h.waitlist
+	late := time.NewTimer(passAfter)
+	defer late.Stop()
+	for awaited := ""; ; {
+		first := w.first(own)
+		if first == w.key {
+			return
+		}
+		if first != awaited {
+			awaited, w.contested = first, true
+			late.Reset(passAfter)
+		}
+		select {
+		case <-w.changed:
+		case <-late.C:
+			if first == "" { // the watch lags
+				return
+			}
+			w.note(first, 0, true)
+			awaited = ""
+			late.Reset(passAfter)
+		case <-h.ctx.Done():
+			return
+		}
+	}
+}
+
+// leaveWaitlist deletes the door's key, unless a change has done that.
+func (h *Host) leaveWaitlist() {
+	if w := h.waitlist; w.joined {
+		w.joined = false
+		_ = h.m.Delete(h.ctx, w.key) // otherwise the other doors pass it, and it expires
+	}
 }
