@@ -7,3 +7,9 @@ func (t *Topology) Owned(owner Owner) []string { return t.owned.sorted(owner) }
 func (q *Queue) Temporary() bool {
 	return q.Owner != (Owner{}) || q.AutoDelete || q.Expires > 0 || Reserved(q.Name)
 }
+
+// Disposable reports whether nothing depends on the last settlements of a queue's consumer, as with a queue for one reply.
+// No consumer succeeds it, and no message becomes a dead letter.
+func (q *Queue) Disposable() bool {
+	return q.Owner != (Owner{}) && q.AutoDelete && !q.SingleActive && !q.DeadLetters
+}

@@ -30,6 +30,13 @@ const (
 // UseEvery returns how often a basic.get must count as a use of a queue with x-expires. The sweeper waits that much longer.
 func UseEvery(q *topology.Queue) time.Duration { return q.Expires / 8 }
 
+// buriedAtOnce reports whether a queue is gone, and must not wait for the sweeper's next round. Some programs use an exclusive queue for each request.
+// One round buries many of these with one change, which competes less with the changes of clients. The messages of a queue with a
+// dead letter exchange must not become letters meanwhile.
+func buriedAtOnce(q *topology.Queue) bool {
+	return q.Gone && (q.Owner == topology.Owner{} || q.DeadLetters)
+}
+
 func (h *Host) nudge() {
 	select {
 	case h.untidy <- struct{}{}:
