@@ -223,16 +223,23 @@ func (l *lane) cancel(m *wire.Method) (*wire.Method, error) {
 // remove ends a consumer. The channel keeps the messages that it holds.
 func (l *lane) remove(k *consumer) {
 	l.stop(k)
+	if q := k.from.queue; q != nil && q.Disposable() { // the entry need not outlast the subscription
+		var forgetting sync.WaitGroup
+		forgetting.Go(func() { l.forget(k) })
+		defer forgetting.Wait()
+	} else {
+		defer l.forget(k)
+	}
 	_ = k.from.SetPrefetch(l.c.vhost.ctx, 0) // a subscription that has ended gets no messages either
 	l.mu.Lock()
 	delete(l.mu.consumers, k.tag)
 	l.touch(k.from)
 	l.leave(k.from)
-	if l.mu.Unlock(); l.reply == k {
+	l.mu.Unlock()
+	if l.reply == k {
 		l.reply = nil
 	}
 	l.flush()
-	l.forget(k)
 }
 
 // stop waits until the pump of a consumer has sent its last message.

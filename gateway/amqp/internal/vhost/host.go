@@ -240,7 +240,7 @@ func (h *Host) advance(changes topology.Changes, whole bool, version client.Vers
 				wake = append(wake, *f)
 			}
 		}
-		if q := v.QueueByID(id); q != nil && q.Gone {
+		if q := v.QueueByID(id); q != nil && buriedAtOnce(q) {
 			h.nudge()
 		}
 	}
