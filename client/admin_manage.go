@@ -9,6 +9,7 @@ import (
 	"time"
 
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
+	"github.com/perdure/perdure/internal/glance"
 	"github.com/perdure/perdure/message"
 )
 
@@ -205,9 +206,13 @@ func (a *Admin) Durable(ctx context.Context, store, name string) (*DurableInfo, 
 	if name == "" {
 		return nil, refusal(ErrInvalidName, nil, "the name of the durable is empty")
 	}
-	r, err := a.listDurables(ctx, &perdurepb.ListDurablesRequest{Store: store, Name: name})
+	r, err := a.listDurables(ctx, &perdurepb.ListDurablesRequest{Store: store, Name: name, Glance: glance.Wanted(ctx) != nil})
 	if err != nil {
 		return nil, err
+	}
+	if r.Glance != nil {
+		passGlance(ctx, r.Glance)
+		return new(DurableInfo), nil
 	}
 	d := durableInfoOf(r.Durables[0])
 	return &d, nil

@@ -35,6 +35,8 @@ type steering struct {
 	question uint64 // the token that has asked, until its answer
 	none     uint64 // the last token that has found no message
 
+	glanced *perdurepb.Steered // the last answer of this stream with a glance, or nil
+
 	pool   *Pool  // nil if there is none, and after the end
 	stream uint64 // the number of the present stream in the pool; 0 without one
 	told   uint64 // the last version of the pool that this stream has carried
@@ -96,6 +98,9 @@ func (s *Subscription) ReceiveNow(ctx context.Context) (d Delivery, ok bool, err
 	x.askers++
 	next := x.sent + 1
 	defer func() {
+		if x.glanced.GetToken() >= next { // an earlier one may lack what was confirmed before this call
+			passGlance(ctx, x.glanced.Glance)
+		}
 		x.askers--
 		if x.asks = x.asks && x.askers > 0; x.answered >= next {
 			s.trim()
@@ -231,6 +236,7 @@ func (s *Subscription) detachSteering() {
 		x.pool.update(x.stream, s.mu.handed-x.carried)
 	}
 	x.stream, x.carried, x.shift, x.question = 0, s.mu.handed, 0, 0
+	x.glanced = nil
 	x.wake()
 }
 
@@ -308,6 +314,9 @@ func (s *Subscription) takeSteered(m *perdurepb.Steered) {
 	x := &s.mu.steer
 	if x.answered = max(x.answered, m.Token); m.Token == x.question {
 		x.question = 0
+	}
+	if m.Glance != nil {
+		x.glanced = m
 	}
 	if m.None {
 		x.none = max(x.none, m.Token)

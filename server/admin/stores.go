@@ -102,7 +102,12 @@ func (adm *Admin) ListDurables(ctx context.Context, m *perdurepb.ListDurablesReq
 	if m.GetName() != "" {
 		r := &perdurepb.ListDurablesResponse{Total: 1}
 		err := onDurable(ctx, t, m.GetName(), func(svc *service.Service, d store.Durable) {
-			r.Durables = append(r.Durables, durableDetails(t, svc, d))
+			if m.GetGlance() {
+				r.Glance = adm.Virtual.Glance(t, svc, d.ID())
+			}
+			if r.Glance == nil {
+				r.Durables = append(r.Durables, durableDetails(t, svc, d))
+			}
 		})
 		if err != nil {
 			return nil, t.Fault(err)

@@ -35,8 +35,12 @@ func (p *subscribeStream) steer(ctx context.Context, m *perdurepb.Steer) (*servi
 		return bad("the pool names %d streams; it needs at most %d, in ascending order", len(streams), dispatch.MaxPoolStreams)
 	}
 	answer := &perdurepb.Steered{Token: m.GetToken(), PoolVersion: pool.GetVersion()}
-	s := &service.Steer{Shift: m.GetShift(), Now: m.GetNow(), Done: func(none bool) {
+	asks := m.GetNow()
+	s := &service.Steer{Shift: m.GetShift(), Now: asks, Done: func(none bool) {
 		answer.None = none
+		if asks {
+			answer.Glance = p.messaging.Virtual.Glance(p.target, p.target.Service.Machine, p.sub.Durable)
+		}
 		p.out.Put(delivered{steered: answer})
 	}}
 	if pool != nil {

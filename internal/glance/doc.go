@@ -1,0 +1,3 @@
+// Package glance lets the AMQP door read what the leader adds to two answers about a queue. The Go client passes that on
+// through the context of the call, so its API needs no names that only the door can use.
+package glance
