@@ -149,7 +149,6 @@ func (l *lane) declareQueue(m *wire.Method) (_ *wire.Method, err error) {
 	ok := &wire.Method{ID: wire.QueueDeclareOK, Queue: stripped(m.Queue)}
 	var q *topology.Queue
 	var messages uint64
-	created := false
 	switch name := ok.Queue; {
 	case name == replyTo:
 		ok.Consumers = 1
@@ -163,31 +162,43 @@ func (l *lane) declareQueue(m *wire.Method) (_ *wire.Method, err error) {
 	case strings.HasPrefix(name, topology.NativePrefix):
 		err = l.describeNative(ok)
 	case m.Passive:
-		if q, err = l.findQueue(name); err == nil {
-			err = l.use(q)
-		}
+		q, messages, err = l.inspectQueue(name, !m.NoWait)
 	default:
 		d := topology.Declaration{Name: name, Durable: m.Durable, Exclusive: m.Exclusive, AutoDelete: m.AutoDelete, Args: m.Args}
 		if name == "" {
 			d.Name, d.Generated = randomName("amq.gen-"), true
 		}
-		q, created, err = l.createQueue(d)
+		q, messages, err = l.createQueue(d, !m.NoWait)
 	}
 	if err != nil {
 		return nil, err
 	}
 	if q != nil {
-		if !created && !m.NoWait {
-			messages, err = l.host.Count(q)
-		}
 		ok.Queue, ok.Messages = q.Name, count(messages)
 		l.host.View(func(t *topology.Topology) { ok.Consumers = uint32(t.Consumers(q.ID)) })
 	}
 	l.lastQueue = strings.Clone(ok.Queue)
-	return ok, err
+	return ok, nil
 }
 
-func (l *lane) createQueue(d topology.Declaration) (q *topology.Queue, created bool, err error) {
+// inspectQueue carries out a passive declaration. counts says that the caller needs the number of ready messages.
+func (l *lane) inspectQueue(name string, counts bool) (q *topology.Queue, ready uint64, err error) {
+	q, ready, err = l.host.Recount(func(t *topology.Topology) (*topology.Queue, error) { return t.FindQueue(name, l.c.owner()) })
+	if q != nil || err != nil {
+		return q, ready, err
+	}
+	q, err = l.findQueue(name)
+	if err == nil {
+		err = l.use(q)
+	}
+	if err == nil && counts {
+		ready, err = l.host.Count(q)
+	}
+	return q, ready, err
+}
+
+// createQueue is inspectQueue for a declaration that is not passive.
+func (l *lane) createQueue(d topology.Declaration, counts bool) (q *topology.Queue, ready uint64, err error) {
 	c := l.c
 	if err = validName(d.Name); err == nil {
 		err = c.permit(realm.MayCreateDurables, wire.QueueDeclare, d.Name)
@@ -196,16 +207,23 @@ func (l *lane) createQueue(d topology.Declaration) (q *topology.Queue, created b
 		err = c.permit(realm.MayPublish, wire.QueueDeclare, d.Name)
 	}
 	if err != nil {
-		return nil, false, err
+		return nil, 0, err
 	}
 	if d.By = c.owner(); d.Exclusive {
 		c.owns.Store(true)
 	}
-	q, created, err = l.host.DeclareQueueWith(d, c.door.host.QuorumDefaults(c.vhost.Name))
+	defaults := c.door.host.QuorumDefaults(c.vhost.Name)
+	q, ready, err = l.host.Redeclare(d, defaults)
+	if q != nil || err != nil {
+		return q, ready, err
+	}
+	q, created, err := l.host.DeclareQueueWith(d, defaults)
 	if created {
 		c.recordChange(wire.QueueDeclare, d.Name, q.Temporary(), nil)
+	} else if err == nil && counts {
+		ready, err = l.host.Count(q)
 	}
-	return q, created, err
+	return q, ready, err
 }
 
 // findQueue returns a queue that exists now, and that the connection may use.

@@ -86,9 +86,12 @@ func (t *Topology) Judge(d *Declaration) (*Queue, error) {
 // PutQueue adds a queue that Judge has returned, and whose durable exists. If the queue is gone, only its durable is to be deleted.
 func (e *Editor) PutQueue(q Queue) { e.put("q/"+q.ID, encode(q.members())) }
 
+// RecordsUse reports whether [Editor.Use] changes the entry of the queue.
+func (q *Queue) RecordsUse() bool { return q.Expires > 0 || q.Abandoned }
+
 // Use makes the time of x-expires begin again. The queue is then no longer abandoned.
 func (e *Editor) Use(id string) {
-	if e.Alive(id) && (e.queues[id].Expires > 0 || e.queues[id].Abandoned) {
+	if e.Alive(id) && e.queues[id].RecordsUse() {
 		q := *e.queues[id]
 		q.Uses++
 		q.Abandoned = false

@@ -35,10 +35,7 @@ func (h *Host) DeclareQueueWith(d topology.Declaration, defaults realm.QuorumDef
 			h.discard(*made)
 		}
 	}()
-	judge := func(t *topology.Topology) (*topology.Queue, error) { // under the lock of the view
-		recent := t.Recent() || h.view.head == ""
-		return t.Judge(d.WithDefaults(defaults == realm.QuorumRabbitMQ || defaults == 0 && recent))
-	}
+	judge := func(t *topology.Topology) (*topology.Queue, error) { return h.judge(t, d, defaults) }
 	declare := func(e *topology.Editor) (err error) {
 		d.By.Door, door = e.Self, e.Self
 		q, err = judge(e.Topology)
@@ -143,8 +140,8 @@ func Ready(d *client.DurableInfo) uint64 {
 
 // Count returns how many messages of a queue wait for a consumer.
 func (h *Host) Count(q *topology.Queue) (uint64, error) {
-	d, err := h.durable(q)
-	return Ready(d), err
+	g, err := h.glanceAt(q)
+	return g.Ready, err
 }
 
 // durable describes the durable of a queue. If that has just been deleted, or after an error, the description is empty.

@@ -1,0 +1,76 @@
+package vhost
+
+import (
+	"github.com/perdure/perdure/gateway/amqp/internal/topology"
+	"github.com/perdure/perdure/internal/glance"
+	"github.com/perdure/perdure/message"
+	"github.com/perdure/perdure/realm"
+)
+
+// A method that names a queue needs a current copy to find it, and then a call about its durable. These are two calls in a row.
+//
+// So the door finds the queue in its copy as it is, and makes only the second call. The leader adds a glance to its answer: the count
+// of the queue, and the revision of the head. The invariant: the door uses that answer only if its copy has reached this head,
+// and still leads to the same queue. Otherwise it begins again with a read of the head. So an outdated copy only costs time.
+//
+// For example, another server has just deleted the queue "work", and declared it again. This door counts the old durable, and learns
+// of a newer head. With that head, "work" has another id. The door drops the count, and asks for the new one.
+
+// noHead is the value of no head, not even a missing one.
+const noHead = "none"
+
+// Reach waits until the copy has the head of a glance. Without a glance, or in another history, it reads the head.
+func (h *Host) Reach(g glance.Glance) error {
+	if g.Given() && h.Unreadable() == nil && h.reaches(g.Lineage, message.ID(g.Head)-1, noHead) {
+		return nil
+	}
+	return h.Await(h.Ticket())
+}
+
+// glanceAt asks a majority for the count of a queue. The result has that count even if the leader gives no glance.
+func (h *Host) glanceAt(q *topology.Queue) (g glance.Glance, err error) {
+	d, err := h.c.Admin().Durable(glance.Into(h.ctx, &g), h.Messages, q.DurableName())
+	if err == nil && !g.Given() {
+		g.Ready = Ready(d)
+	}
+	return g, h.unlessDeleted(err)
+}
+
+// Recount answers a declaration that succeeds and changes nothing, with one call. It returns the queue that find has
+// chosen in a current copy, and its count. For any other declaration it returns no queue. find is called as for View.
+func (h *Host) Recount(find func(*topology.Topology) (*topology.Queue, error)) (_ *topology.Queue, ready uint64, _ error) {
+	unchanged := func() (found *topology.Queue) {
+		h.View(func(t *topology.Topology) {
+			if q, err := find(t); err == nil && q.ID != "" && !q.RecordsUse() {
+				found = q
+			}
+		})
+		return found
+	}
+	guess := unchanged()
+	if guess == nil {
+		return nil, 0, nil
+	}
+	g, err := h.glanceAt(guess)
+	if err == nil {
+		err = h.Reach(g)
+	}
+	if q := unchanged(); err == nil && q != nil && q.ID == guess.ID {
+		return q, g.Ready, nil
+	}
+	return nil, 0, err
+}
+
+// Redeclare is Recount for a declaration that is not passive. It sets the door of d.By itself.
+func (h *Host) Redeclare(d topology.Declaration, defaults realm.QuorumDefaults) (_ *topology.Queue, ready uint64, _ error) {
+	return h.Recount(func(t *topology.Topology) (*topology.Queue, error) {
+		d.By.Door = h.Self()
+		return h.judge(t, d, defaults)
+	})
+}
+
+// judge is [topology.Topology.Judge] with the defaults of the virtual host. The caller holds the lock of the view.
+func (h *Host) judge(t *topology.Topology, d topology.Declaration, defaults realm.QuorumDefaults) (*topology.Queue, error) {
+	recent := t.Recent() || h.view.head == ""
+	return t.Judge(d.WithDefaults(defaults == realm.QuorumRabbitMQ || defaults == 0 && recent))
+}
