@@ -50,7 +50,8 @@ type lane struct {
 		getters   map[string]*source   // by the id of their queue, or by the name that stands for a durable
 		sources   map[*source]struct{} // all that are open
 		unflushed []*source
-		settled   bool // the client has settled a delivery since the last sync
+		settled   bool // basic.get must wait for a settlement; see noteSettled
+		acked     bool // only get-empty must wait for one
 		timed     bool // a delivery had a deadline
 	}
 }
@@ -258,7 +259,7 @@ func (l *lane) flow(m *wire.Method) (*wire.Method, error) {
 // sync waits until the channel's publishes and settlements have taken effect. It returns why a message was lost, if the client cannot know that.
 func (l *lane) sync() error { return l.catchUp(true) }
 
-// catchUp is sync. Without all, it need not wait for the acknowledgements that the door itself makes for no-ack. So basic.get waits for no write.
+// catchUp is sync. Without all, it need not wait for most acknowledgements: see noteSettled. So basic.get waits for no write.
 func (l *lane) catchUp(all bool) error {
 	l.unstored.Wait()
 	l.mu.Lock()
