@@ -89,6 +89,7 @@ func Open(host *inproc.Host) inproc.Door {
 			case <-d.ctx.Done():
 				return
 			}
+			d.closeIdleClients()
 		}
 	})
 	return d
@@ -120,6 +121,7 @@ func (d *door) Stop() {
 	d.mu.Lock()
 	d.stopping.Store(true)
 	d.mu.Unlock()
+	d.closeIdleClients()
 	for _, c := range d.connections() {
 		c.part(errStopping)
 	}
