@@ -47,7 +47,7 @@ var layers = []layer{
 	{"internal/spannames", nil},
 	{"cmd/perdure/internal/reasons", of("internal/usertext")},
 
-	{"message", of("internal/lazy")},
+	{"message", of("internal/lazy", "internal/recycle")},
 	{"internal/alias", of("message")},
 	{"message/portable", of("message", "internal/usertext")},
 	{"realm", of("message", "internal/usertext")},
@@ -143,7 +143,7 @@ var layers = []layer{
 		"server/internal/virtual", "server/internal/fitness/watchdog")},
 
 	{"client", of("api/perdure/v1", "api/table/v1", "message", "internal/longlock", "internal/passwords", "internal/records", "internal/socket", "internal/tablelog", "internal/eventlog",
-		"internal/glance", "internal/lean", "internal/rest", "internal/standby", "internal/usertext")},
+		"internal/glance", "internal/lean", "internal/recycle", "internal/rest", "internal/standby", "internal/usertext")},
 	{"client/tracing", of("client", "message", "internal/spannames")},
 	{"client/health", of("client", "internal/usertext", "internal/queuename", "internal/tray")},
 	{"client/backup", of("client", "realm", "message", "store/statefile", "internal/wholefile", "internal/usertext")},
@@ -176,7 +176,7 @@ var layers = []layer{
 		"gateway/amqp/internal/vhost", "gateway/amqp/internal/wire", "message", "realm")},
 	{"gateway/amqp", of("gateway/amqp/internal/...", "internal/rest", "server/inproc", "server/access", "server/meter", "server/metrics", "client", "realm", "message",
 		"gateway/amqp/amqpview", "internal/longlock", "internal/version", "gateway/amqp/amqptool", "internal/eventlog", "internal/tray",
-		"internal/usertext", "server/audit", "internal/glance")},
+		"internal/glance", "internal/recycle", "internal/socket", "internal/usertext", "server/audit")},
 	{"embedded/internal/autobackup", of("client", "client/backup", "client/backup/backups", "server/inproc", "server/metrics", "server/states")},
 	{"gateway/console", nil},
 	{"gateway/httpapi", of("server/inproc", "gateway/httpjson", "gateway/openapi", "server", "server/access", "server/fault", "server/history", "server/meter", "server/states",
