@@ -3,4 +3,4 @@
 package recycle
 
 // overwrites reports whether released memory is overwritten.
-const overwrites = false
+var overwrites = false

@@ -41,7 +41,7 @@ type Buffer struct {
 // Get returns n bytes with undefined content, and the buffer to which they belong.
 // The buffer is nil if the size is not worth recycling.
 func Get(n int) ([]byte, *Buffer) {
-	if n <= smallest || n > largest {
+	if !Pooled(n) {
 		return dirtmake.Bytes(n, n), nil
 	}
 	class, size := round(n)
@@ -60,4 +60,32 @@ func (b *Buffer) Release() {
 		}
 	}
 	pools[b.class].Put(b)
+}
+
+// Overwrite makes every build overwrite released buffers. Tests call it before they start anything.
+func Overwrite() { overwrites = true }
+
+// Pooled reports whether buffers of n bytes are worth recycling.
+func Pooled(n int) bool { return n > smallest && n <= largest }
+
+// Size returns how much memory a buffer for n bytes takes.
+func Size(n int) int {
+	if Pooled(n) {
+		_, n = round(n)
+	}
+	return n
+}
+
+// Take is Get for a borrower that keeps only a slice. The result is empty, and its capacity is Size(n).
+func Take(n int) []byte {
+	memory, _ := Get(Size(n))
+	return memory[:0]
+}
+
+// Give releases a slice up to its capacity, all of which must belong to the caller. It ignores a capacity that no pool has.
+func Give(memory []byte) {
+	if n := cap(memory); Pooled(n) && Size(n) == n {
+		class, _ := round(n)
+		(&Buffer{memory[:n], class}).Release()
+	}
 }
