@@ -104,6 +104,36 @@ func TestEntryIsMadeAroundItsBody(t *testing.T) {
 	}
 }
 
+// piggyback is a machine that adds a command to each entry.
+type piggyback struct{ *blank }
+
+func (piggyback) Commands(dst [][]byte, proposed bool, _ Now) [][]byte {
+	if proposed {
+		return append(dst, []byte("ack"))
+	}
+	return dst
+}
+
+// The commands of the machine go before the body too, if they fit.
+func TestEntryWithOwnCommandsIsMadeAroundItsBody(t *testing.T) {
+	const needed = EntryFront + 1 + commandHeader + len("ack")
+	for _, front := range []int{needed - 1, needed} {
+		p := newPuppet(t, 1)
+		p.lead()
+		p.leading = piggyback{new(blank)}
+		var released int
+		p.Propose(lent(front, 60<<10, 1, &released))
+		p.advance(0)
+		if copied := cap(p.held.buf) >= 60<<10; copied != (front < needed) || released != 1 {
+			t.Errorf("front of %d bytes: copied %v, released %d times", front, copied, released)
+		}
+		p.store()
+		if all := logged(t, p); len(all) != 2 || string(all[0]) != "ack" || !bytes.Equal(all[1], bytes.Repeat([]byte{1}, 60<<10+1)) {
+			t.Errorf("front of %d bytes: the log has %.8q", front, all)
+		}
+	}
+}
+
 // A replica that has nothing to do does not keep the entry it applied last.
 func TestAppliedEntriesAreLetGo(t *testing.T) {
 	p := newPuppet(t, 1)

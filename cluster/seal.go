@@ -128,12 +128,12 @@ func (r *Replica) sealNext(now Now) bool {
 	r.inEntries += n
 	r.unsealed -= size - entryHeaderSize
 	stamp := r.stampEntry(now)
-	if n == 1 && len(r.commands) == 0 && len(proposals[0].Memory) >= size {
-		r.sealInPlace(&proposals[0], size, stamp, now)
-		return true
-	}
 	for _, c := range r.commands {
 		size += commandHeader + len(c)
+	}
+	if n == 1 && len(proposals[0].Memory) >= size {
+		r.sealInPlace(&proposals[0], size, stamp, now)
+		return true
 	}
 	h := &r.held
 	if cap(h.buf)-len(h.buf) < size { // entries in the old buffer stay there
@@ -158,14 +158,17 @@ func (r *Replica) sealNext(now Now) bool {
 const EntryFront = entryHeaderSize + commandHeader
 
 // sealInPlace makes an entry of size bytes in the memory that ends with the body of
-// p. Only Raft sees that memory. Once Raft has copied it, it is released.
+// p. The commands of the machine come first. Only Raft sees that memory. Once Raft has copied it, it is released.
 func (r *Replica) sealInPlace(p *Proposal, size int, stamp int64, now Now) {
 	data := p.Memory[len(p.Memory)-size:]
 	head := beginEntry(data[:0], r.term, stamp)
+	for _, c := range r.commands {
+		head = appendCommand(head, c, nil)
+	}
 	head = binary.LittleEndian.AppendUint32(head, uint32(p.size()))
 	copy(data[len(head):], p.Command)
 	sealEntry(data)
-	r.held.hold(data, sealed{proposals: 1, bytes: size, mono: now.Mono, release: p.Release})
+	r.held.hold(data, sealed{proposals: 1, internal: len(r.commands), bytes: size, mono: now.Mono, release: p.Release})
 	p.Release = nil
 	p.giveBack()
 }

@@ -10,6 +10,9 @@ import (
 // of a PublishFrame.
 const BatchFront = 128
 
+// mostFront is that number for a large batch. The leader puts acknowledgements there, and so need not copy the batch behind them.
+const mostFront = 1 << 10
+
 // PublishFrame receives PublishRequests: Codec decodes into it as into the message.
 // After Take the frame can receive the next request, and the batch of the last one
 // stays valid.
@@ -37,9 +40,9 @@ func (f *PublishFrame) Take() (memory []byte, release func()) {
 
 func (f *PublishFrame) receive(data mem.BufferSlice) error {
 	f.memory, f.buffer = nil, nil
-	n := BatchFront + data.Len()
-	memory, buffer := recycle.Get(n)
-	b := memory[BatchFront:]
+	front := max(BatchFront, min(data.Len()/64, mostFront))
+	memory, buffer := recycle.Get(front + data.Len())
+	b := memory[front:]
 	data.CopyTo(b)
 	if !f.decode(b) {
 		return unmarshal(b, &f.PublishRequest)
