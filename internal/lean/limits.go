@@ -39,6 +39,8 @@ const (
 	outFull = outMost + outMost/2
 	// queueMost is how much may wait in a stream before SendMsg blocks.
 	queueMost = 64 << 10
+	// leastAdopted is the size from which an encoded message waits in the buffers in which it came. It is more than one frame.
+	leastAdopted = 3 * maxFrame
 	// ownWrites is how often a caller writes in a row. Then a goroutine continues, so that no caller works for others for long.
 	ownWrites = 2
 	// corkMost is how long a corked message waits if its sender blocks before Flush.

@@ -11,10 +11,11 @@ import (
 	"github.com/perdure/perdure/internal/fifo"
 )
 
-// message is an encoded message with its prefix: head, and then tail. The zero value has no bytes.
+// message is an encoded message with its prefix: head, and then tail or parts. The zero value has no bytes.
 type message struct {
 	head, tail []byte
-	scratch    *[]byte // pooled; head may lie in it
+	scratch    *[]byte         // pooled; head may lie in it
+	parts      mem.BufferSlice // only if it needs several frames, and so goes through an outbox
 }
 
 // encode returns a message that the caller must send.
@@ -32,14 +33,35 @@ func (o *Options) encode(m any, most int) (e message, err error) {
 	return e, nil
 }
 
-func (e *message) size() int { return len(e.head) + len(e.tail) }
+// adopt is encode for buffers that have an encoded message. It copies a small one, which could pin much more memory than it has bytes.
+func adopt(parts mem.BufferSlice) (e message) {
+	n := parts.Len()
+	e.scratch = buffers.Get(prefixLen)
+	e.head = binary.BigEndian.AppendUint32(append((*e.scratch)[:0], 0), uint32(n))
+	if n >= leastAdopted {
+		e.parts = parts
+		return e
+	}
+	e.head = slices.Grow(e.head, n)[:prefixLen+n]
+	parts.CopyTo(e.head[prefixLen:])
+	parts.Free()
+	return e
+}
+
+func (e *message) size() int { return len(e.head) + len(e.tail) + e.parts.Len() }
 
 func (e *message) appendTo(b []byte) []byte { return append(append(b, e.head...), e.tail...) }
 
 // outbox has the bytes that a stream could not frame yet.
 type outbox struct {
-	pieces fifo.Queue[[]byte]
+	pieces fifo.Queue[piece]
 	size   int
+}
+
+// piece is a part of a message. If its stream ends early, the garbage collector frees it.
+type piece struct {
+	rest   []byte
+	memory mem.Buffer // to free after the last byte, or nil
 }
 
 // add adds a message. It does not use the scratch afterwards.
@@ -50,7 +72,12 @@ func (o *outbox) add(e *message) {
 	}
 	for _, b := range [...][]byte{head, e.tail} {
 		if len(b) > 0 {
-			o.pieces.Push(b)
+			o.pieces.Push(piece{rest: b})
+		}
+	}
+	for _, part := range e.parts {
+		if part.Len() > 0 {
+			o.pieces.Push(piece{part.ReadOnlyData(), part})
 		}
 	}
 	o.size += e.size()
@@ -60,10 +87,14 @@ func (o *outbox) add(e *message) {
 func (o *outbox) moveTo(dst *buffer, n int) {
 	for o.size -= n; n > 0; {
 		first := &o.pieces.All()[0]
-		k := min(n, len(*first))
-		dst.add((*first)[:k])
-		if n, *first = n-k, (*first)[k:]; len(*first) == 0 {
-			o.pieces.Pop()
+		k := min(n, len(first.rest))
+		dst.add(first.rest[:k])
+		n, first.rest = n-k, first.rest[k:]
+		if len(first.rest) > 0 {
+			continue
+		}
+		if memory := o.pieces.Pop().memory; memory != nil {
+			memory.Free()
 		}
 	}
 	if o.size == 0 && cap(o.pieces.All()) > longQueue {

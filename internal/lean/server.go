@@ -9,6 +9,7 @@ import (
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/credentials"
+	"google.golang.org/grpc/mem"
 	"google.golang.org/grpc/peer"
 	"google.golang.org/grpc/status"
 	"google.golang.org/grpc/tap"
@@ -19,6 +20,8 @@ type ServerOptions struct {
 	Options
 	// MaxStreams bounds the open streams of a connection, and its handlers that have not returned.
 	MaxStreams int
+	// Encoded may be nil. It returns the buffers of a message that is encoded already, or false. The transport takes them over.
+	Encoded func(m any) (mem.BufferSlice, bool)
 
 	// These may be nil. They mean what they mean in grpc-go. Tap runs on the reader of the connection, and must not block.
 	Tap         tap.ServerInHandle

@@ -14,6 +14,7 @@ import (
 // serverCall is a stream as its handler has it. It implements [google.golang.org/grpc.ServerStream].
 type serverCall struct {
 	*stream
+	owner            *Server
 	method, encoding string
 }
 
@@ -21,8 +22,17 @@ func (c *serverCall) Context() context.Context { return c.ctx }
 
 func (c *serverCall) SendMsg(m any) error { return c.sendMsg(m, anything) }
 
+func (c *serverCall) encode(m any) (message, error) {
+	if encoded := c.owner.options.Encoded; encoded != nil {
+		if parts, ok := encoded(m); ok {
+			return adopt(parts), nil
+		}
+	}
+	return c.conn.encode(m, math.MaxInt32-prefixLen)
+}
+
 func (c *serverCall) sendMsg(m any, next follows) error {
-	e, err := c.conn.encode(m, math.MaxInt32-prefixLen)
+	e, err := c.encode(m)
 	if err != nil {
 		return c.failWith(err)
 	}

@@ -73,7 +73,7 @@ func (c *serverConn) receiveHeaders(f *http2.MetaHeadersFrame) error {
 		return c.err
 	}
 	c.last, c.served = id, id
-	call := &serverCall{stream: c.open(c.ctx, id), method: f.PseudoValue("path"), encoding: valueOf(f.Fields, "grpc-encoding")}
+	call := &serverCall{stream: c.open(c.ctx, id), owner: c.owner, method: f.PseudoValue("path"), encoding: valueOf(f.Fields, "grpc-encoding")}
 	call.cancel = func() {}
 	if f.StreamEnded() {
 		call.halfClose()

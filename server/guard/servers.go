@@ -11,6 +11,7 @@ import (
 	"google.golang.org/grpc/credentials"
 	"google.golang.org/grpc/experimental"
 	"google.golang.org/grpc/keepalive"
+	"google.golang.org/grpc/mem"
 
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
 	"github.com/perdure/perdure/internal/lean"
@@ -34,7 +35,7 @@ func (gd *Guard) ClientServers(
 	creds credentials.TransportCredentials, share Share, unknown grpc.StreamHandler, services []Service,
 ) (*grpc.Server, *lean.Server) {
 	l := lean.NewServer(lean.ServerOptions{
-		Options: leanOptions(), MaxStreams: streaming.MaxStreams, Tap: gd.tap, Interceptor: gd.loggedStream, Unknown: unknown,
+		Options: leanOptions(), Encoded: relayedFrame, MaxStreams: streaming.MaxStreams, Tap: gd.tap, Interceptor: gd.loggedStream, Unknown: unknown,
 	})
 	register(l, services, gd.loggedCall)
 	return newGRPC(services, gd.loggedCall, grpc.StreamInterceptor(gd.loggedStream), grpc.UnknownServiceHandler(unknown),
@@ -48,6 +49,19 @@ func leanOptions() lean.Options {
 		StreamWindow: streaming.StreamWindow, ConnectionWindow: streaming.ConnectionWindow,
 		MaxReceive: streaming.MaxReceive, MaxHeaderList: streaming.MaxHeadersRead,
 	}
+}
+
+// relayedFrame returns the buffers of a frame that this server only passes on. The codec tells the meter their size.
+func relayedFrame(m any) (mem.BufferSlice, bool) {
+	frame := m
+	if counted, ok := m.(*perdurepb.Counted); ok {
+		frame = counted.Message
+	}
+	if _, ok := frame.(*perdurepb.RawFrame); !ok {
+		return nil, false
+	}
+	parts, err := perdurepb.Codec().Marshal(m)
+	return parts, err == nil
 }
 
 // TrustingServers returns the gRPC servers for calls whose user is known already: those that other servers relay, and
@@ -73,7 +87,7 @@ func (gd *Guard) TrustingServers(
 		defer end()
 		return gd.guardStream(server, &markedStream{stream, ctx}, info, handle)
 	}
-	l := lean.NewServer(lean.ServerOptions{Options: leanOptions(), MaxStreams: math.MaxInt32, Interceptor: stream, Unknown: unknown})
+	l := lean.NewServer(lean.ServerOptions{Options: leanOptions(), Encoded: relayedFrame, MaxStreams: math.MaxInt32, Interceptor: stream, Unknown: unknown})
 	register(l, services, call)
 	return newGRPC(services, call, grpc.StreamInterceptor(stream), grpc.UnknownServiceHandler(unknown), grpc.ReadBufferSize(streaming.ReadBuffer)), l
 }
