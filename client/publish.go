@@ -7,10 +7,11 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/perdure/perdure/internal/recycle"
 	"github.com/perdure/perdure/message"
 )
 
-// keptBuffer is the largest buffer of a batch that is used again: a batch of
+// keptBuffer is the largest buffer that a publisher keeps for itself: a batch of
 // 256 KiB fits with a fifth to spare, for its head and its last message.
 const keptBuffer = 320 << 10
 
@@ -406,8 +407,12 @@ func (p *Publisher) dropOpen() {
 // to one stream only. The server has read all of it then, so the stream no longer
 // reads the buffer.
 func (p *Publisher) recycle(b *batch) {
-	if n := cap(b.memory); b.handed == 1 && n > 0 && n <= keptBuffer && len(p.mu.buffers) <= p.cfg.windowBatches {
+	switch n := cap(b.memory); {
+	case b.handed != 1 || n == 0:
+	case n <= keptBuffer && len(p.mu.buffers) <= p.cfg.windowBatches:
 		p.mu.buffers = append(p.mu.buffers, b.memory)
+	default:
+		recycle.Give(b.memory)
 	}
 	b.data, b.memory = nil, nil
 }

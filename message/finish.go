@@ -1,6 +1,10 @@
 package message
 
-import "hash/crc32"
+import (
+	"hash/crc32"
+
+	"github.com/perdure/perdure/internal/recycle"
+)
 
 // The builder leaves room before the bodies, so that it can write the head there once
 // the head is known. It estimates the room from the previous batches.
@@ -8,6 +12,9 @@ const (
 	minFront = 256
 	maxFront = 64 << 10
 )
+
+// largeBody is the size from which a body gets recycled memory. The client gives that back when the batch is stored.
+const largeBody = 32 << 10
 
 // Finish returns the batch that AppendTo would append, and empties the builder.
 // Without compression it copies nothing: it completes the batch in the memory to
@@ -61,6 +68,13 @@ func (b *Builder) lay(memory []byte) {
 // a batch a little larger than usual.
 func (b *Builder) growBodies(n int) {
 	bodies := b.bodies
-	b.lay(make([]byte, max(b.front, minFront)+max(len(bodies)+n, 2*cap(bodies), b.usual+b.usual/16)))
+	room := max(len(bodies)+n, 2*cap(bodies), b.usual+b.usual/16)
+	if n < largeBody {
+		b.lay(make([]byte, max(b.front, minFront)+room))
+	} else {
+		head := b.Size() - len(bodies) + 8 // with this message; Finish would copy the bodies behind a head that does not fit
+		b.front = min(max(b.front, head), maxFront)
+		b.lay(recycle.Take(max(b.front, minFront) + room))
+	}
 	b.bodies = append(b.bodies, bodies...)
 }
