@@ -25,3 +25,14 @@ func TestBuffersOfLargeBatchesAreUsedAgain(t *testing.T) {
 		}
 	}
 }
+
+// A stream that has ended may still read a transaction that another one has carried out.
+func TestOnlyATransactionThatWasSentOnceIsRecycled(t *testing.T) {
+	for _, c := range []struct{ sends, handed int }{{1, 1}, {2, 1}, {1, 2}} {
+		tx := Tx{under: &transacting{data: make([]byte, 64<<10), sends: c.sends, sent: &batch{handed: c.handed}}}
+		tx.recycle()
+		if recycled := tx.under.data == nil; recycled != (c.sends*c.handed == 1) {
+			t.Errorf("%+v: recycled is %v", c, recycled)
+		}
+	}
+}

@@ -9,6 +9,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
+	"github.com/perdure/perdure/internal/recycle"
 	"github.com/perdure/perdure/message"
 )
 
@@ -58,7 +59,7 @@ func encodeTransaction(head *perdurepb.Transaction, batches [][]byte) ([]byte, e
 	if size += 4 + len(encoded); size > maxTransaction {
 		return nil, refusal(ErrBatchTooLarge, nil, "the transaction has %d bytes, at most %d are allowed; nothing was sent", size, maxTransaction)
 	}
-	data := binary.LittleEndian.AppendUint32(make([]byte, 0, size), uint32(len(encoded)))
+	data := binary.LittleEndian.AppendUint32(recycle.Take(size), uint32(len(encoded)))
 	data = append(data, encoded...)
 	for _, b := range batches {
 		data = append(data, b...)
@@ -78,6 +79,7 @@ type transacting struct {
 	data     []byte
 	delays   []delays // in data
 	sent     *batch   // in the window of the publisher; nil if it must be sent
+	sends    int      // how many batches have had data
 	tries    retries
 }
 
@@ -143,7 +145,21 @@ func (t *transacting) send(ctx context.Context, from origin) error {
 		return err
 	}
 	t.sent = b
+	t.sends++
 	return nil
+}
+
+// recycle gives back the memory of a transaction that is carried out. Streams have seen only its encoding,
+// and one that did not bring the outcome may still read that.
+func (t *Tx) recycle() {
+	for _, p := range t.into {
+		recycle.Give(p.memory)
+		p.data, p.memory = nil, nil
+	}
+	if u := t.under; u.sends == 1 && u.sent.handed == 1 {
+		recycle.Give(u.data)
+		u.data = nil
+	}
 }
 
 // lacksSession reports whether the publisher is in use, and its endpoint confirms nothing. Such an endpoint
