@@ -10,6 +10,7 @@ import (
 	"time"
 
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
+	"github.com/perdure/perdure/internal/recycle"
 	"github.com/perdure/perdure/internal/rest"
 	"github.com/perdure/perdure/message"
 )
@@ -40,6 +41,7 @@ type Subscription struct {
 	halted   chan struct{} // closed when no more messages are handed out
 	arrived  wakeUp        // the receiver that takes it passes it on
 	ramp     *rest.Ramp
+	recycles bool // see recycle.AfterShed
 
 	mu struct {
 		sync.Mutex
@@ -95,6 +97,7 @@ func (c *Client) Subscribe(ctx context.Context, endpoint string, opts ...Subscri
 	s := &Subscription{
 		c: c, id: rand.Uint64() | 1, endpoint: endpoint, cfg: subscribeConfig{retry: c.cfg.retry},
 		done: make(chan struct{}), halted: make(chan struct{}), arrived: newWakeUp(), ramp: cmp.Or(rest.RampOf(ctx), &c.router.ramp),
+		recycles: recycle.IsAfterShed(ctx),
 	}
 	for _, o := range opts {
 		o.applySubscribe(&s.cfg)

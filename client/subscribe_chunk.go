@@ -15,7 +15,8 @@ type chunk struct {
 	sub      *Subscription
 	link     *subscribeLink
 	batch    message.Batch
-	count    int // of the messages in batch, also after forgo has freed it
+	memory   []byte // that has the batch, if the subscription recycles it
+	count    int    // of the messages in batch, also after forgo has freed it
 	ids      idRanges
 	stamp    int64
 	counted  []uint32 // positions with a count, ascending

@@ -1,6 +1,9 @@
 package client
 
-import "github.com/perdure/perdure/message"
+import (
+	"github.com/perdure/perdure/internal/recycle"
+	"github.com/perdure/perdure/message"
+)
 
 // Shed says that the program no longer needs the content of the message. The message then counts no longer for PrefetchBytes. The
 // subscription still holds it, and it counts for the prefetch. Settle it as usual, also in a transaction.
@@ -38,6 +41,7 @@ func (c *chunk) wasShed(pos int) bool { return c.shed != nil && c.shed[pos/64]&(
 // forgo counts a message whose content nobody reads any more. It frees the batch with the last one.
 func (c *chunk) forgo() {
 	if c.forgone++; c.forgone == c.count {
-		c.batch = message.Batch{}
+		recycle.Give(c.memory)
+		c.batch, c.memory = message.Batch{}, nil
 	}
 }

@@ -14,6 +14,7 @@ import (
 
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
 	"github.com/perdure/perdure/internal/lean"
+	"github.com/perdure/perdure/internal/recycle"
 	"github.com/perdure/perdure/internal/rest"
 	"github.com/perdure/perdure/internal/usertext"
 )
@@ -371,8 +372,12 @@ func (s *Subscription) flush(l *subscribeLink, tick bool) (frames []*perdurepb.S
 // receive reads frames until the stream ends, and returns why it did. It returns rest.ErrResting after a shared heartbeat.
 func (s *Subscription) receive(l *subscribeLink) error {
 	received, share := new(perdurepb.DeliveryFrame), l.share.Load()
+	into, pooled := any(received), &recycle.Receiver{Frame: received}
+	if s.recycles {
+		into = pooled
+	}
 	for frame := &received.SubscribeResponse; ; {
-		err := l.stream.RecvMsg(received)
+		err := l.stream.RecvMsg(into)
 		if l.left = errors.Is(err, io.EOF); l.left && l.moving.Load() {
 			l.move()
 		} else if l.left {
@@ -407,7 +412,7 @@ func (s *Subscription) receive(l *subscribeLink) error {
 				return err
 			}
 		case frame.Delivery != nil:
-			if err := s.deliver(l, frame); err != nil {
+			if err := s.deliver(l, frame, pooled.Memory); err != nil {
 				return err
 			}
 		}
@@ -464,8 +469,8 @@ func (s *Subscription) confirmed(l *subscribeLink, f *perdurepb.Settled) error {
 	return nil
 }
 
-// deliver puts a frame of messages into the queue.
-func (s *Subscription) deliver(l *subscribeLink, frame *perdurepb.SubscribeResponse) error {
+// deliver puts a frame of messages into the queue. memory is as in a chunk.
+func (s *Subscription) deliver(l *subscribeLink, frame *perdurepb.SubscribeResponse, memory []byte) error {
 	c, err := newChunk(s, l, frame)
 	if err != nil {
 		return &Error{
@@ -475,6 +480,7 @@ func (s *Subscription) deliver(l *subscribeLink, frame *perdurepb.SubscribeRespo
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	c.memory = memory
 	s.mu.out += uint64(c.left)
 	s.mu.steer.count(c.left)
 	s.mu.outBytes += frame.Delivery.Bytes

@@ -8,6 +8,8 @@ import (
 	"google.golang.org/grpc/mem"
 	"google.golang.org/protobuf/encoding/protowire"
 	"google.golang.org/protobuf/proto"
+
+	"github.com/perdure/perdure/internal/recycle"
 )
 
 // Codec returns the gRPC codec that clients and servers of this contract force on
@@ -116,11 +118,15 @@ func (codec) Unmarshal(data mem.BufferSlice, v any) error {
 	case batchFrame:
 		// A frame of usual size comes in several pieces, so one copy is needed
 		// to make a batch contiguous. It is this one.
-		b := join(data)
-		if m.decode(b) {
-			return nil
+		return decodeFrame(join(data), m)
+	case *recycle.Receiver:
+		frame, ok := m.Frame.(batchFrame)
+		if !ok {
+			return fmt.Errorf("perdurepb: decode %T: not a frame with a batch", m.Frame)
 		}
-		return unmarshal(b, m)
+		m.Memory = recycle.Take(data.Len())[:data.Len()]
+		data.CopyTo(m.Memory)
+		return decodeFrame(m.Memory, frame)
 	}
 	whole := data.MaterializeToBuffer(pool)
 	defer whole.Free()
@@ -138,6 +144,14 @@ func (codec) Unmarshal(data mem.BufferSlice, v any) error {
 	m, ok := v.(proto.Message)
 	if !ok {
 		return fmt.Errorf("perdurepb: decode %T: not a protobuf message", v)
+	}
+	return unmarshal(b, m)
+}
+
+// decodeFrame reads b, which the frame may keep.
+func decodeFrame(b []byte, m batchFrame) error {
+	if m.decode(b) {
+		return nil
 	}
 	return unmarshal(b, m)
 }
