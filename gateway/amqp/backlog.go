@@ -46,7 +46,7 @@ func (f inflow) Read(p []byte) (int, error) {
 	return n, err
 }
 
-// count tells the meter. Each byte counts twice, because the output has a copy. The caller holds the lock.
+// count tells the meter. Each byte counts twice, because the output may have a copy. The caller holds the lock.
 func (b *backlog) count(moved int) {
 	held := 2 * int64(b.mu.left)
 	if !b.mu.ended { // otherwise its subscriptions might wait for room before they can end
@@ -60,17 +60,21 @@ func (b *backlog) count(moved int) {
 }
 
 // write writes to the socket.
-func (b *backlog) write(frames []byte) (err error) {
+func (b *backlog) write(frames []byte, splices []splice) (err error) {
+	pieces := appendPieces(make(net.Buffers, 0, 4), frames, splices)
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	b.mu.left = len(frames)
+	for _, piece := range pieces {
+		b.mu.left += len(piece)
+	}
 	b.count(0)
-	for len(frames) > 0 && err == nil {
+	for len(pieces) > 0 && err == nil {
 		var n int
 		b.mu.Unlock()
-		n, err = b.c.socket.Write(frames[:min(len(frames), writeStep)])
+		pieces, n, err = b.c.writeSome(pieces)
 		b.mu.Lock()
-		if frames, b.mu.written = frames[n:], b.mu.written+uint64(n); len(frames) == 0 || err != nil {
+		b.mu.written += uint64(n)
+		if len(pieces) == 0 || err != nil {
 			most := b.c.sources.Load()*consumerBytes + int64(b.c.out.position()-b.mu.written) // so errors of the estimate do not add up
 			b.mu.bytes, b.mu.left = min(max(b.mu.bytes-int64(b.mu.left), 0), most), 0
 		}

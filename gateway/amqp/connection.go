@@ -15,6 +15,7 @@ import (
 
 	"github.com/perdure/perdure/gateway/amqp/internal/topology"
 	"github.com/perdure/perdure/gateway/amqp/internal/wire"
+	"github.com/perdure/perdure/internal/socket"
 	"github.com/perdure/perdure/server/access"
 )
 
@@ -28,6 +29,7 @@ var (
 type connection struct {
 	door      *door
 	socket    net.Conn
+	tcp       *net.TCPConn // below socket, if its bytes pass unchanged
 	number    int64
 	since     time.Time
 	ctx       context.Context // its cause is why the reader must stop
@@ -86,8 +88,18 @@ func newConnection(d *door, socket net.Conn) *connection {
 	c.wanted, c.unwant = context.WithCancelCause(context.Background())
 	c.admission.c, c.backlog.c, c.admission.line = c, c, d.host.Meter().Open(socket)
 	c.out.init(c.backlog.write, c.fail)
-	c.in, c.mu.lanes, c.mu.pipes = bufio.NewReaderSize(c, readBuffer), map[uint16]*lane{}, map[net.Conn]bool{}
+	c.in, c.mu.lanes, c.mu.pipes = bufio.NewReaderSize(c.unwrap(), readBuffer), map[uint16]*lane{}, map[net.Conn]bool{}
 	return c
+}
+
+// unwrap sets c.tcp, and returns the input. The listener may have read its beginning, together with the header of a proxy.
+func (c *connection) unwrap() io.Reader {
+	var ahead []byte
+	c.tcp, ahead = socket.Of(c.socket)
+	if len(ahead) == 0 {
+		return c
+	}
+	return io.MultiReader(bytes.NewReader(ahead), c)
 }
 
 // Read implements [io.Reader] for the reader's buffer.

@@ -4,6 +4,7 @@ import (
 	"sync"
 
 	"github.com/perdure/perdure/gateway/amqp/internal/wire"
+	"github.com/perdure/perdure/internal/recycle"
 )
 
 // keptBuffer is the largest buffer that an output keeps between two writes.
@@ -12,21 +13,22 @@ const keptBuffer = 16 << 10
 // output has the frames that wait for the socket. Adding to it never waits, so a client that does not read cannot block a lane.
 // The prefetch in bytes bounds the deliveries in it, and room bounds the rest.
 type output struct {
-	write  func([]byte) error // one call at a time
+	write  func([]byte, []splice) error // one call at a time
 	failed func(error)
 
 	mu struct {
 		sync.Mutex
 		changed        sync.Cond
 		frames, spare  []byte
-		added, written uint64 // bytes since the beginning
-		answers        int    // bytes of frames that are not of deliveries
+		splices        []splice // of frames
+		added, written uint64   // bytes since the beginning
+		answers        int      // bytes of frames that are not of deliveries
 		writing, ended bool
 		err            error
 	}
 }
 
-func (o *output) init(write func([]byte) error, failed func(error)) {
+func (o *output) init(write func([]byte, []splice) error, failed func(error)) {
 	o.write, o.failed, o.mu.changed.L = write, failed, &o.mu
 }
 
@@ -130,21 +132,23 @@ func (o *output) flushAll() {
 
 // flush writes the frames that wait. The caller has set writing, and holds the lock, which flush releases meanwhile.
 func (o *output) flush() {
-	frames, answers := o.mu.frames, o.mu.answers
-	o.mu.frames, o.mu.spare = o.mu.spare[:0], nil
+	frames, splices, answers, end := o.mu.frames, o.mu.splices, o.mu.answers, o.mu.added
+	o.mu.frames, o.mu.spare, o.mu.splices = o.mu.spare[:0], nil, nil
 	o.mu.Unlock()
-	err := o.write(frames)
+	err := o.write(frames, splices)
 	if err != nil {
 		o.failed(err)
 	}
 	o.mu.Lock()
 	if o.mu.answers -= answers; err != nil {
-		o.mu.err, o.mu.frames = err, nil
+		o.mu.err, o.mu.frames, o.mu.splices = err, nil, nil
 	} else {
-		o.mu.written += uint64(len(frames))
+		o.mu.written = end
 	}
 	if cap(frames) <= keptBuffer {
 		o.mu.spare = frames
+	} else {
+		recycle.Give(frames)
 	}
 	o.mu.changed.Broadcast()
 }

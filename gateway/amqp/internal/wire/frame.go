@@ -62,12 +62,19 @@ func AppendMethod(dst []byte, channel uint16, m *Method) []byte {
 
 // AppendContent appends the header and the body of a message. No frame of the body is larger than frameMax. A header cannot be split.
 func AppendContent(dst []byte, channel uint16, properties string, body []byte, frameMax int) []byte {
+	return AppendContentWith(dst, channel, properties, body, frameMax, func(dst, part []byte) []byte { return append(dst, part...) })
+}
+
+// AppendContentWith is AppendContent, but leaves each part of the body to add. That appends it, or notes that it belongs at the end of dst.
+func AppendContentWith(dst []byte, channel uint16, properties string, body []byte, frameMax int, add func(dst, part []byte) []byte) []byte {
 	start := len(dst)
 	dst = binary.BigEndian.AppendUint64(append(beginFrame(dst, FrameHeader, channel), 0, classBasic, 0, 0), uint64(len(body)))
 	dst = endFrame(append(dst, properties...), start)
 	for len(body) > 0 {
 		n := min(len(body), frameMax-Overhead)
-		dst, body = endFrame(append(beginFrame(dst, FrameBody, channel), body[:n]...), len(dst)), body[n:]
+		dst = beginFrame(dst, FrameBody, channel)
+		binary.BigEndian.PutUint32(dst[len(dst)-4:], uint32(n))
+		dst, body = append(add(dst, body[:n]), FrameEnd), body[n:]
 	}
 	return dst
 }
