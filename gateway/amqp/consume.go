@@ -359,6 +359,7 @@ func (l *lane) deliver(from *source, deliveries []client.Delivery, m *wire.Metho
 	}
 	l.mu.Lock()
 	end := l.c.out.deliver(func(dst []byte) []byte {
+		dst = growFor(dst, m.Consumer, messages, l.c.frameMax)
 		for i, d := range deliveries {
 			m.Redelivered, m.Exchange, m.Key = d.DeliveryCount() > 0, messages[i].Exchange, messages[i].Key
 			if noAck {
@@ -367,7 +368,7 @@ func (l *lane) deliver(from *source, deliveries []client.Delivery, m *wire.Metho
 				m.Tag = l.mu.core.Hold(held{d, from, messages[i].Instant}, deadline)
 				from.users++
 			}
-			dst = wire.AppendContent(wire.AppendMethod(dst, l.number, m), l.number, messages[i].Encoded, messages[i].Body, l.c.frameMax)
+			dst = l.c.out.appendContent(wire.AppendMethod(dst, l.number, m), l.number, messages[i].Encoded, messages[i].Body, l.c.frameMax)
 		}
 		return dst
 	})

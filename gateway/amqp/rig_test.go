@@ -15,6 +15,7 @@ import (
 
 	"github.com/perdure/perdure/gateway/amqp/internal/wire"
 	"github.com/perdure/perdure/gateway/apitest"
+	"github.com/perdure/perdure/internal/recycle"
 	"github.com/perdure/perdure/internal/testnet"
 	"github.com/perdure/perdure/internal/testtier"
 	"github.com/perdure/perdure/server"
@@ -23,6 +24,7 @@ import (
 
 func TestMain(m *testing.M) {
 	testtier.Overlap()
+	recycle.Overwrite()
 	goleak.VerifyTestMain(m)
 }
 
