@@ -1,0 +1,63 @@
+package amqp
+
+import (
+	"math/rand/v2"
+	"testing"
+
+	"github.com/perdure/perdure/gateway/amqp/internal/wire"
+	"github.com/perdure/perdure/server/meter"
+)
+
+// noise returns a body that differs from all others in each part.
+func noise(size int) string {
+	b := make([]byte, size)
+	_, _ = rand.NewChaCha8([32]byte{byte(size), byte(size >> 8), byte(size >> 16)}).Read(b) // it never fails
+	return string(b)
+}
+
+// Released memory is overwritten in these tests. So a body that is released too early arrives changed.
+func TestLargeBodiesArriveUnchanged(t *testing.T) {
+	onSeveral(t, 3, func(t *testing.T, nodes []*node) {
+		const full = maxFrame - wire.Overhead
+		var bodies []string
+		for _, size := range []int{21 << 10, 22 << 10, leastSplice - 1, leastSplice, 0, full, 7, full + 1, full + leastSplice, 400 << 10} {
+			bodies = append(bodies, noise(size))
+		}
+		for i, mode := range []wire.ID{wire.ConfirmSelect, wire.TxSelect, wire.BasicQos} {
+			ch := nodes[i].channel()
+			ch.queue("plain")
+			ch.queue("weighed", "x-max-length-bytes", 1<<30) // it gets a second copy
+			ch.bind("plain", "amq.fanout", "")
+			ch.bind("weighed", "amq.fanout", "")
+			ch.call(method{ID: mode})
+			ch.publish("amq.fanout", "", bodies...)
+			ch.publishWith(method{Key: "nowhere", Mandatory: true}, wire.Properties{}, bodies[5])
+			if mode == wire.TxSelect {
+				ch.call(method{ID: wire.TxCommit})
+			}
+			equal(t, "the returned body is the same", ch.expect(wire.BasicReturn).body == bodies[5], true)
+
+			c := nodes[i].connect(hello{frameMax: []uint32{maxFrame, wire.MinFrame, 40_000}[i]})
+			first, second := c.channel(), c.channel() // they share an output
+			first.consume("plain")
+			second.consume("weighed")
+			first.receive(bodies...)
+			second.receive(bodies...)
+			first.ackAll()
+			second.ackAll()
+			c.close()
+		}
+	})
+}
+
+// A recycled buffer is larger than its body, and all of it counts.
+func TestTheWholeBufferOfABodyCounts(t *testing.T) {
+	onOne(t, func(t *testing.T, n *node) {
+		ch := n.channel()
+		ch.write(ch.frames(method{}, wire.Properties{}, noise(1<<20+1))[:100])
+		eventually(t, "the meter counts the buffer", func() bool {
+			used, _ := n.door.host.Meter().Bytes(meter.Works)
+			return used >= 9<<17-meter.FreeBytes
+		})
+	})
+}
