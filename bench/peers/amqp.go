@@ -2,11 +2,9 @@ package main
 
 import (
 	"context"
-	"crypto/rand"
 	"errors"
 	"fmt"
-	"sync"
-	"time"
+	"sync/atomic"
 
 	amqp "github.com/rabbitmq/amqp091-go"
 
@@ -20,7 +18,9 @@ var errChannelEnded = errors.New("the server has closed the channel")
 // amqpDriver puts loads on servers of AMQP 0-9-1. RabbitMQ and Perdure's door get the same methods from it.
 type amqpDriver struct {
 	leaders []string // the addresses of the servers that lead the queues, in turns
+	servers []string // those of all servers
 	usage   func() (bench.Usage, error)
+	dialled *atomic.Int64 // counts the connections if they go to all servers in turns; nil if they go to the leader
 }
 
 // dialAMQP connects as the user that every new server accepts.
@@ -28,8 +28,11 @@ func dialAMQP(address string) (*amqp.Connection, error) {
 	return amqp.Dial("amqp://guest:guest@" + address + "/")
 }
 
-// run puts an everyday load or a lone publisher on new quorum queues of three members.
+// run puts a load on new quorum queues of three members.
 func (d amqpDriver) run(ctx context.Context, l load) (f ratio.Figures, err error) {
+	if l.pattern != nil {
+		return d.runPattern(ctx, l)
+	}
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	var admins []*amqp.Channel // by leader
@@ -40,70 +43,54 @@ func (d amqpDriver) run(ctx context.Context, l load) (f ratio.Figures, err error
 		}
 		admins = append(admins, ch)
 	}
-	queues, put := 1, d.publishAlone
-	if l.everyday != nil {
-		queues, put = l.everyday.Queues, d.everyday
-	}
-	// In RabbitMQ, the node of the declaring client leads a queue.
-	quorum := amqp.Table{"x-queue-type": "quorum", "x-quorum-initial-group-size": 3, "x-queue-leader-locator": "client-local"}
+	queues := l.everyday.Queues
 	for i := range queues {
-		if _, err := admins[i%len(admins)].QueueDeclare(amqpQueue(i), true, false, false, false, quorum); err != nil {
-			return nil, fmt.Errorf("declare a queue: %w", err)
+		if err := declareQuorum(admins[i%len(admins)], amqpQueue(i)); err != nil {
+			return nil, err
 		}
 	}
-	if f, err = put(ctx, l); err != nil {
+	if f, err = d.everyday(ctx, l); err != nil {
 		return nil, err
 	}
 	for i := range queues {
-		kept, err := admins[i%len(admins)].QueueDelete(amqpQueue(i), false, false, false)
-		if err != nil {
+		if _, err := admins[i%len(admins)].QueueDelete(amqpQueue(i), false, false, false); err != nil {
 			return nil, fmt.Errorf("delete a queue: %w", err)
-		}
-		if l.everyday == nil && kept == 0 {
-			return nil, errors.New("the queue is empty: nothing was stored")
 		}
 	}
 	return f, nil
 }
 
 func (d amqpDriver) everyday(ctx context.Context, l load) (ratio.Figures, error) {
+	if l.amqp {
+		d.dialled = new(atomic.Int64)
+	}
 	b := l.everydayLoad()
 	b.Broker, b.Usage = d, d.usage
 	return everyday.Figures(bench.Run(ctx, b))
 }
 
-// publishAlone has one publisher that waits for each confirmation. The queue keeps the messages.
-func (d amqpDriver) publishAlone(ctx context.Context, l load) (ratio.Figures, error) {
-	var running sync.WaitGroup
-	defer running.Wait()
-	ctx, fail := context.WithCancelCause(ctx)
-	defer fail(nil)
-	publish, err := d.Publisher(ctx, 0)
-	if err != nil {
-		return nil, err
-	}
-	var m meter
-	running.Go(func() {
-		body := make([]byte, l.Size)
-		_, _ = rand.Read(body) // it never fails
-		for ctx.Err() == nil {
-			began := time.Now()
-			if err := publish(body); err != nil {
-				fail(fmt.Errorf("publish: %w", err))
-				return
-			}
-			m.time(time.Since(began))
-			m.messages.Add(1)
-		}
-	})
-	return m.measureWith(ctx, l, d.usage)
-}
-
 func amqpQueue(i int) string { return fmt.Sprint("q", i) }
 
-// channel returns a channel to the server that leads a queue. Its connection ends with ctx.
+// declareQuorum declares a quorum queue. In RabbitMQ, the node of the first declaring client leads it.
+func declareQuorum(ch *amqp.Channel, name string) error {
+	quorum := amqp.Table{"x-queue-type": "quorum", "x-quorum-initial-group-size": 3, "x-queue-leader-locator": "client-local"}
+	if _, err := ch.QueueDeclare(name, true, false, false, false, quorum); err != nil {
+		return fmt.Errorf("declare a queue: %w", err)
+	}
+	return nil
+}
+
+// nextAddress returns the server for a further client of a queue.
+func (d amqpDriver) nextAddress(queue int) string {
+	if d.dialled == nil {
+		return d.leaders[queue%len(d.leaders)]
+	}
+	return d.servers[int(d.dialled.Add(1))%len(d.servers)]
+}
+
+// channel returns a channel for a further client of a queue. Its connection ends with ctx.
 func (d amqpDriver) channel(ctx context.Context, queue int) (*amqp.Channel, error) {
-	conn, err := dialAMQP(d.leaders[queue%len(d.leaders)])
+	conn, err := dialAMQP(d.nextAddress(queue))
 	if err != nil {
 		return nil, fmt.Errorf("connect: %w", err)
 	}
@@ -125,14 +112,18 @@ func (d amqpDriver) Publisher(ctx context.Context, queue int) (func([]byte) erro
 		if err := ch.Publish("", name, false, false, amqp.Publishing{DeliveryMode: amqp.Persistent, Body: body}); err != nil {
 			return err
 		}
-		switch confirmation, open := <-confirmations; {
-		case !open:
-			return errChannelEnded
-		case !confirmation.Ack:
-			return errors.New("a message is refused")
-		}
-		return nil
+		return awaitConfirmation(confirmations)
 	}, nil
+}
+
+func awaitConfirmation(confirmations <-chan amqp.Confirmation) error {
+	switch confirmation, open := <-confirmations; {
+	case !open:
+		return errChannelEnded
+	case !confirmation.Ack:
+		return errors.New("a message is refused")
+	}
+	return nil
 }
 
 // Worker implements bench.Broker.

@@ -11,7 +11,7 @@ import (
 	"github.com/perdure/perdure/bench/limit/ratio"
 )
 
-// door runs loads on the AMQP door of perdure, with new servers for each run. Clients connect to the leader, as they do with RabbitMQ.
+// door runs loads on the AMQP door of perdure, with new servers for each run.
 type door struct{ binary *ours.Binary }
 
 func (d door) paths(l load) []ratio.Path {
@@ -24,11 +24,23 @@ func (d door) run(ctx context.Context, l load) (_ ratio.Figures, err error) {
 		return nil, err
 	}
 	defer func() { err = errors.Join(err, s.Stop()) }()
+	driver, err := driverOf(ctx, s)
+	if err != nil {
+		return nil, err
+	}
+	return driver.run(ctx, l)
+}
+
+func driverOf(ctx context.Context, s *bench.Servers) (amqpDriver, error) {
 	leader, err := leaderOf(ctx, s)
 	if err != nil {
-		return nil, fmt.Errorf("find the leader: %w", err)
+		return amqpDriver{}, fmt.Errorf("find the leader: %w", err)
 	}
-	return amqpDriver{leaders: []string{s.AMQPAddress(leader)}, usage: s.Usage}.run(ctx, l)
+	d := amqpDriver{leaders: []string{s.AMQPAddress(leader)}, usage: s.Usage}
+	for _, name := range s.Names() {
+		d.servers = append(d.servers, s.AMQPAddress(name))
+	}
+	return d, nil
 }
 
 // leaderOf returns the name of the server that leads the only cluster.

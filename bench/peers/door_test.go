@@ -37,7 +37,7 @@ func startDoor(b *testing.B) amqpDriver {
 			b.Error(err)
 		}
 	})
-	return amqpDriver{leaders: []string{s.AMQPAddress(must(leaderOf(b.Context(), s)))}, usage: s.Usage}
+	return must(driverOf(b.Context(), s))
 }
 
 // spread calls do for the numbers below n, on some channels at once. The channels confirm, and each has a connection.

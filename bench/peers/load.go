@@ -15,7 +15,8 @@ import (
 type load struct {
 	ratio.Load
 	everyday   *everyday.Shape // if it is set, only warm and time apply besides
-	amqp       bool            // Perdure gets it through its AMQP door
+	amqp       bool            // Perdure gets it through its AMQP door, and the clients of both sides are spread over the servers
+	pattern    pattern         // what these clients do, unless everyday is set
 	publishers int             // each with a connection
 	oneByOne   bool            // a publisher waits for each message
 	rate       int             // messages a second of an open loop; 0: as fast as they are confirmed

@@ -59,7 +59,7 @@ func (m *meter) measureWith(ctx context.Context, l load, usage func() (bench.Usa
 		return nil, err
 	}
 	// On a busy machine, a short measurement may end before the first message has passed.
-	for (m.messages.Load() == first || (l.oneByOne || l.rate > 0) && m.untimed()) && time.Since(began) < time.Minute {
+	for (m.messages.Load() == first || (l.oneByOne || l.rate > 0 || l.pattern != nil) && m.untimed()) && time.Since(began) < time.Minute {
 		if err := wait(ctx, l.time); err != nil {
 			return nil, err
 		}

@@ -62,8 +62,9 @@ func TestComparisons(t *testing.T) {
 		want       int
 	}{
 		{"", natsName, 47},
-		{"", rabbitName, 9},
-		{"amqp", rabbitName, 3},
+		{"", rabbitName, 18},
+		{"amqp", rabbitName, 12},
+		{"amqp/1MiB,rpc-temp", rabbitName, 2},
 		{"amqp", natsName, 0},
 		{"everyday", natsName, 12},
 		{"16x16,everyday/256x64/sync", natsName, 3},

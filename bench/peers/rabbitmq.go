@@ -170,6 +170,7 @@ func (c *rabbitCluster) driver() amqpDriver {
 	for i := range c.nodes {
 		d.leaders = append(d.leaders, c.address(i))
 	}
+	d.servers = d.leaders
 	return d
 }
 

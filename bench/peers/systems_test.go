@@ -82,8 +82,24 @@ func TestOurs(t *testing.T) {
 	}
 	defer binary.Close()
 	us := perdure{binary}
+	var patterns []comparison
 	for _, scenario := range tested() {
-		c := small(scenario, memory)
-		check(t, us, c, us.paths(c.load)[0])
+		if c := small(scenario, memory); c.load.pattern != nil {
+			patterns = append(patterns, c)
+		} else {
+			t.Run(scenario.name, func(t *testing.T) { check(t, us, c, us.paths(c.load)[0]) })
+		}
 	}
+	t.Run("amqp/patterns", func(t *testing.T) { // they share their servers, to save time
+		s := must(binary.StartDoor(t.Context(), patterns[0].load.Load))
+		defer func() {
+			if err := s.Stop(); err != nil {
+				t.Error(err)
+			}
+		}()
+		d := must(driverOf(t.Context(), s))
+		for _, c := range patterns {
+			check(t, us, c, ratio.Path{Run: func(ctx context.Context) (ratio.Figures, error) { return d.run(ctx, c.load) }})
+		}
+	})
 }
