@@ -23,6 +23,7 @@ type admission struct {
 		reading    bool          // the reader waits for the socket
 		bytes      int64         // that the door has read or made room for, and not finished with
 		unfinished int64         // of these: they wait for the client, and not for the cluster
+		padding    int64         // of bytes: by how much recycled buffers are larger than their bodies
 		progress   uint64        // calls of release
 		fewer      chan struct{} // closed at the next one, if the reader waits
 	}
@@ -83,7 +84,8 @@ func (a *admission) keep(n, more int64) error {
 	if r := a.mu.request; r != nil && a.mu.holding == nil && a.mu.bytes > r.Held() {
 		r.Count(a.mu.bytes)
 	}
-	if a.wake(); a.mu.unfinished > maxUnfinished {
+	a.wake()
+	if a.mu.unfinished-a.mu.padding > maxUnfinished {
 		return errUnfinished
 	}
 	return nil
@@ -103,7 +105,7 @@ func (a *admission) reserve(ctx context.Context, n int64) error {
 		}
 		a.mu.Lock()
 	}
-	if a.mu.unfinished+n > maxUnfinished {
+	if a.mu.unfinished+n-a.mu.padding > maxUnfinished {
 		return errUnfinished
 	}
 	for ctx.Err() == nil && !a.fits(ctx, a.mu.bytes+n) {
@@ -113,6 +115,16 @@ func (a *admission) reserve(ctx context.Context, n int64) error {
 	}
 	a.mu.bytes, a.mu.unfinished = a.mu.bytes+n, a.mu.unfinished+n
 	return nil
+}
+
+// pad changes the padding. That counts for the meter, but not for maxUnfinished, because a client cannot know it.
+func (a *admission) pad(n int64) {
+	if n == 0 {
+		return
+	}
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	a.mu.padding += n
 }
 
 // grow waits for room for n more bytes of a message that the door has read. It reports false if ctx has ended first.

@@ -3,6 +3,7 @@ package amqp
 import (
 	"math/rand/v2"
 	"testing"
+	"time"
 
 	"github.com/perdure/perdure/gateway/amqp/internal/wire"
 	"github.com/perdure/perdure/server/meter"
@@ -59,5 +60,39 @@ func TestTheWholeBufferOfABodyCounts(t *testing.T) {
 			used, _ := n.door.host.Meter().Bytes(meter.Works)
 			return used >= 9<<17-meter.FreeBytes
 		})
+	})
+}
+
+// The limit on unfinished messages is about what the client sends.
+func TestPaddingIsNotUnfinished(t *testing.T) {
+	onOne(t, func(t *testing.T, n *node) {
+		n.channel()
+		a := &n.door.connections()[0].admission
+		a.pad(1 << 20)
+		equal(t, "with padding", a.keep(maxUnfinished+1<<20, 0), nil)
+		a.pad(-1 << 20)
+		equal[error](t, "without", a.keep(0, 0), errUnfinished)
+		a.finish(maxUnfinished + 1<<20)
+	})
+}
+
+// A lone publish on a quiet topology keeps its recycled body until it is stored or returned.
+func TestLoneRecycledBodies(t *testing.T) {
+	onOne(t, func(t *testing.T, n *node) {
+		body := noise(40 << 10)
+		for _, mode := range []wire.ID{wire.ConfirmSelect, wire.TxSelect} {
+			ch := n.channel()
+			ch.queue("q")
+			ch.call(method{ID: mode})
+			for _, key := range []string{"q", "nowhere"} {
+				ch.listen(time.Second)
+				ch.publishWith(method{Key: key, Mandatory: true}, wire.Properties{}, body)
+				if mode == wire.TxSelect {
+					ch.call(method{ID: wire.TxCommit})
+				}
+			}
+			equal(t, "the returned body is the same", ch.expect(wire.BasicReturn).body == body, true)
+			ch.has("q", body)
+		}
 	})
 }
