@@ -29,6 +29,12 @@ func (r *round) publisherAndConsumer(prefetch, ahead int) (*amqp.Channel, error)
 	return ch, r.consume(prefetch, ahead)
 }
 
+// lone has a publisher that waits for each confirmation, and records that time.
+func lone(r *round) error {
+	r.untimed = true
+	return confirmed(1, usualPrefetch, usualAhead)(r)
+}
+
 // confirmed has a publisher that leaves at most so many messages unconfirmed.
 func confirmed(window, prefetch, ahead int) pattern {
 	return func(r *round) error {
@@ -42,10 +48,15 @@ func confirmed(window, prefetch, ahead int) pattern {
 		body, sent, confirmations := r.newBody(), 0, ch.NotifyPublish(make(chan amqp.Confirmation, window))
 		r.repeat(func() error {
 			sent++
+			began := time.Now()
 			if err := r.publish(ch, body); err != nil || sent < window {
 				return err
 			}
-			return awaitConfirmation(confirmations)
+			err := awaitConfirmation(confirmations)
+			if r.untimed {
+				r.meter.time(time.Since(began))
+			}
+			return err
 		})
 		return nil
 	}

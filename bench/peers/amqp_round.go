@@ -28,6 +28,7 @@ type round struct {
 	fail    context.CancelCauseFunc
 	began   time.Time
 	ahead   chan struct{} // has an element for each message that is published and not received
+	untimed bool          // the publisher records the times, and count does not
 	running sync.WaitGroup
 }
 
@@ -126,7 +127,9 @@ func (r *round) count(body []byte, took time.Duration) error {
 	if len(body) != r.load.Size {
 		return fmt.Errorf("a body has %d bytes instead of %d", len(body), r.load.Size)
 	}
-	r.meter.time(took)
+	if !r.untimed {
+		r.meter.time(took)
+	}
 	r.meter.messages.Add(1)
 	return nil
 }

@@ -16,7 +16,7 @@ func amqpLoads() []scenario {
 			set: func(l *load, _ bool) { l.pattern = p },
 		})
 	}
-	add("lone", everyday.Size, confirmed(1, usualPrefetch, usualAhead))
+	add("lone", everyday.Size, lone)
 	add("tx", everyday.Size, transactions)
 	add("get", everyday.Size, gets)
 	add("connection", everyday.Size, connections)
