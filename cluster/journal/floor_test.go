@@ -135,6 +135,13 @@ func TestAhead(t *testing.T) {
 	if end := int64(r.at[len(r.at)-1].Offset) + recordHeader + 300<<10; size() > end+align {
 		t.Errorf("the file has %d bytes behind a large record that ends at %d", size(), end)
 	}
+	for i := range smallRun + 1 {
+		r.append(record(rng, 100))
+		zeroed := size()-int64(r.at[len(r.at)-1].Offset) >= r.opts.Ahead
+		if zeroed != (i == smallRun) {
+			t.Errorf("small record %d behind a large one: zeros ahead: %v", i, zeroed)
+		}
+	}
 	r.close()
 	if got, _ := r.open(); !slices.EqualFunc(got, r.all, same) {
 		t.Errorf("%d records come back, want %d", len(got), len(r.all))

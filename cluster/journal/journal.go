@@ -110,6 +110,7 @@ type Journal struct {
 		loose []loosePart // data that is written from its own memory, between parts of buf
 		size  int64       // of both
 		parts [][]byte
+		plain int   // how many further small appends go without zeros
 		err   error // why nothing can be written any more
 	}
 	files struct {
@@ -262,11 +263,23 @@ func (j *Journal) flush() error {
 // gets the bytes twice for that, so a larger append goes without.
 const smallAppend = 20 << 10
 
+// smallRun is how many small appends go without zeros after a large one. They are mostly acknowledgements between
+// large messages. These would fill the zeroed blocks, and so the disk would get all bytes twice.
+const smallRun = 16
+
 // ahead writes zeros where a small append is about to begin new blocks. They need no
 // sync of their own, because the bytes behind the last record have no meaning.
 func (j *Journal) ahead(s *segment) error {
+	if j.write.size > smallAppend {
+		j.write.plain = smallRun
+		return nil
+	}
+	if j.write.plain > 0 {
+		j.write.plain--
+		return nil
+	}
 	end := s.size + j.write.size
-	if j.opts.Ahead == 0 || j.write.size > smallAppend || end <= s.blocks {
+	if j.opts.Ahead == 0 || end <= s.blocks {
 		return nil
 	}
 	to := min(end+j.opts.Ahead, max(end, s.room)) // beyond it the disk may be full
