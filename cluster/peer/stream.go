@@ -45,6 +45,9 @@ type stream struct {
 // Read returns what came with the handshake first.
 func (s *stream) Read(b []byte) (int, error) { return s.in.r.Read(b) }
 
+// Write implements [net.Conn].
+func (s *stream) Write(b []byte) (int, error) { return s.socket.Write(b) }
+
 // Close implements [net.Conn].
 func (s *stream) Close() error {
 	err := s.Conn.Close()
