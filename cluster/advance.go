@@ -87,6 +87,10 @@ func (r *Replica) ready(now Now, eff *Effects) error {
 			if !r.delays(m) {
 				eff.Messages = r.followers.pass(m, r.maySpare(), now, eff.Messages)
 			}
+		case leads && isQuestion(m):
+			r.addClock(now, m)
+			r.addCommitTerm(m)
+			eff.Messages = r.followers.ask(m, r.maySpare(), now, eff.Messages)
 		default:
 			r.addQuietNote(now, m)
 			r.addClock(now, m)

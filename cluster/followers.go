@@ -21,6 +21,10 @@ import (
 // keepFor once.
 const keepFor = 5 * time.Millisecond
 
+// keepMost bounds how long a spare goes without entries. Each commit shows that no one waits for the spare, so keepFor begins again.
+// Its rest ends keepFor earlier, so that the kept entries leave with a new one, and the followers race.
+const keepMost = 20 * time.Millisecond
+
 // smallBytes is the size below which entries may wait for a spare. Too few larger ones would share an append to make up
 // for the time that it takes to send them together.
 const smallBytes = gatherBytes / 4
@@ -50,9 +54,12 @@ type follower struct {
 	due  int64 // Mono; of kept
 	size int   // of the entries in kept
 	rest int64 // Mono until which a spare gets no entries
+	sent int64 // Mono of its last entries
 
 	match uint64 // the last index that it has confirmed
 	place uint64 // of that answer, among all answers
+
+	question question
 }
 
 func (fs *followers) of(id uint64) *follower {
@@ -63,6 +70,25 @@ func (fs *followers) of(id uint64) *follower {
 	}
 	fs.all = append(fs.all, follower{id: id})
 	return &fs.all[len(fs.all)-1]
+}
+
+// hear takes a message of a follower.
+func (fs *followers) hear(m *pb.Message) {
+	switch m.GetType() {
+	case pb.MsgAppResp:
+		fs.answered(m)
+	case pb.MsgHeartbeatResp:
+		fs.of(m.GetFrom()).question.owed = 0
+	case pb.MsgReadIndex: // its reader will wait for the kept entries
+		if fs.withheld(m.GetFrom()) > 0 && !slices.Contains(fs.far, m.GetFrom()) {
+			fs.hurry(m.GetFrom())
+		}
+	}
+}
+
+// isAhead reports whether a follower has confirmed more entries than another, or the same ones earlier.
+func (f *follower) isAhead(of *follower) bool {
+	return f.match > of.match || f.match == of.match && f.place < of.place
 }
 
 // answered records the answer of a follower to an append.
@@ -80,7 +106,7 @@ func (fs *followers) spare(f *follower, voters []uint64) bool {
 	}
 	ahead := 0
 	for _, other := range fs.all {
-		if (other.match > f.match || other.match == f.match && other.place < f.place) && slices.Contains(voters, other.id) {
+		if other.isAhead(f) && slices.Contains(voters, other.id) {
 			ahead++
 		}
 	}
@@ -96,6 +122,9 @@ func (fs *followers) pass(m *pb.Message, voters []uint64, now Now, out []*pb.Mes
 	case len(k.Entries) == 0:
 		f.kept = m // it has the commit index too
 	case m.GetIndex() == k.Entries[len(k.Entries)-1].GetIndex() && f.size+weight(m) <= gatherBytes:
+		if m.GetCommit() > k.GetCommit() {
+			f.prolong(now)
+		}
 		k.Entries, k.Commit = append(k.Entries, m.Entries...), m.Commit
 	default:
 		out = fs.send(f, now, out)
@@ -111,10 +140,18 @@ func (fs *followers) pass(m *pb.Message, voters []uint64, now Now, out []*pb.Mes
 	return out
 }
 
+// prolong lets the kept entries wait for keepFor again, unless they are due.
+func (f *follower) prolong(now Now) {
+	until := now.Mono + int64(keepFor)
+	if f.due > now.Mono && until <= f.sent+int64(keepMost) {
+		f.due, f.rest = max(f.due, until), max(f.rest, min(until, f.sent+int64(keepMost-keepFor)))
+	}
+}
+
 // send appends the kept append of a follower to out.
 func (fs *followers) send(f *follower, now Now, out []*pb.Message) []*pb.Message {
 	if len(f.kept.Entries) > 0 {
-		f.rest = now.Mono + fs.keeps(f.id)
+		f.sent, f.rest = now.Mono, now.Mono+fs.keeps(f.id)
 	}
 	out = append(out, f.kept)
 	f.kept, f.due, f.size = nil, 0, 0
@@ -126,6 +163,9 @@ func (fs *followers) flush(now Now, out []*pb.Message) []*pb.Message {
 	for i := range fs.all {
 		if f := &fs.all[i]; f.kept != nil && now.Mono >= f.due {
 			out = fs.send(f, now, out)
+		}
+		if q := &fs.all[i].question; q.kept != nil && now.Mono >= q.due {
+			out = q.send(now, out)
 		}
 	}
 	return out
@@ -146,7 +186,7 @@ func (fs *followers) release(out []*pb.Message) []*pb.Message {
 // due returns when flush has something to send, or 0.
 func (fs *followers) due() (mono int64) {
 	for i := range fs.all {
-		mono = earliest(mono, fs.all[i].due)
+		mono = earliest(mono, earliest(fs.all[i].due, fs.all[i].question.due))
 	}
 	return mono
 }

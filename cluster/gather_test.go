@@ -154,3 +154,29 @@ func TestASpareCanSucceedTheLeader(t *testing.T) {
 		t.Fatalf("the successor got %d of the 4 entries that it lacks", p.appended(3))
 	}
 }
+
+func TestASpareRestsLongerWhileOthersCommit(t *testing.T) {
+	p := gatheringLeader(t, 1, 2, 3)
+	p.commit()
+	for range 5 {
+		began := p.now.Mono
+		for p.commit()[3] == 0 && p.now.Mono-began <= int64(keepMost) {
+			p.advance(time.Millisecond)
+		}
+		if rested := time.Duration(p.now.Mono - began); rested < keepMost-keepFor || rested > keepMost {
+			t.Fatalf("the spare got entries after %v", rested)
+		}
+	}
+}
+
+func TestASpareWithAReaderGetsItsEntries(t *testing.T) {
+	p := gatheringLeader(t, 1, 2, 3)
+	for range 3 {
+		p.commit()
+	}
+	p.Step(p.now, &pb.Message{Type: pb.MsgReadIndex.Enum(), From: new(uint64(3)), To: new(uint64(1)), Entries: []*pb.Entry{{Data: []byte("r")}}})
+	p.advance(0)
+	if p.appended(3) != 2 {
+		t.Fatalf("the spare got %d of the 2 entries that it lacks", p.appended(3))
+	}
+}

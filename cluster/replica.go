@@ -353,9 +353,9 @@ func (r *Replica) step(now Now, m *pb.Message) {
 		if m.GetFrom() == r.leader {
 			r.hearLeader(now, m)
 		}
-		if m.GetType() == pb.MsgAppResp && r.role == raft.StateLeader {
-			r.followers.answered(m)
-		}
+	}
+	if r.role == raft.StateLeader && (m.GetTerm() == r.term || m.GetType() == pb.MsgReadIndex) { // a read has no term
+		r.followers.hear(m)
 	}
 	if !r.beforeEra() && r.members.retired(m.GetFrom()) {
 		return
