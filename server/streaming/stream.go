@@ -142,9 +142,16 @@ func (p *Liveness) Acquire(ctx context.Context, w Window) error {
 func (p *Liveness) Settled(ctx context.Context, w Window) error {
 	p.full.Store(true)
 	for range cap(w) {
-		if err := w.Acquire(ctx); err != nil {
-			return err
+		select {
+		case w <- struct{}{}: // much cheaper than Acquire, and a window may have thousands of places
+		default:
+			if err := w.Acquire(ctx); err != nil {
+				return err
+			}
 		}
+	}
+	if ctx.Err() != nil {
+		return context.Cause(ctx)
 	}
 	return io.EOF
 }
