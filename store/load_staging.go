@@ -365,6 +365,9 @@ func (m *Machine) stage(r statefile.Record, index uint64, end uint32) error {
 			return fmt.Errorf("durable %q: %w", r.Name, err)
 		}
 	case *statefile.Session:
+		if m.level < LevelRepeats && slices.ContainsFunc(r.Outcomes, func(o statefile.Outcome) bool { return o.Refused != 0 || o.Posts != "" }) {
+			return fmt.Errorf("session %d has decisions of transactions, which need level %d", r.ID, LevelRepeats)
+		}
 		if err := m.unopened(r.ID, m.store(g.targets[r.Store].store)); err != nil {
 			return err
 		}
@@ -521,7 +524,7 @@ func (g *staging) putSession(r *statefile.Session) error {
 	x.outcomes = make([]outcome, len(r.Outcomes))
 	for i, o := range r.Outcomes {
 		at := (r.Last - uint64(len(r.Outcomes)-i)) % maxOutcomes
-		x.outcomes[at] = outcome{first: o.First, count: o.Count, interested: o.Interested, sum: o.Sum}
+		x.outcomes[at] = outcome{first: o.First, count: o.Count, interested: o.Interested, sum: o.Sum, refused: Code(o.Refused), posts: Posts(o.Posts)}
 	}
 	m.sessions.byID[x.id] = x
 	m.sessions.push(x)

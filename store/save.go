@@ -131,7 +131,7 @@ func (m *Machine) walk(names []string, yield func(r statefile.Record, at *batch)
 	}
 	for x := m.sessions.first; x != nil && err == nil; x = x.next {
 		if i, ok := at[x.store]; ok {
-			err = yield(x.saved(i, m.running), nil)
+			err = yield(x.saved(i, m.running, m.level), nil)
 		}
 	}
 	for i := 0; i < len(stores) && err == nil; i++ {
@@ -272,11 +272,15 @@ func (d *durableState) walkCounts(at uint32, yield func(statefile.Record, *batch
 	return err
 }
 
-func (x *session) saved(store uint32, now int64) *statefile.Session {
+func (x *session) saved(store uint32, now int64, level Level) *statefile.Session {
 	r := &statefile.Session{ID: x.id, Store: store, Last: x.last, Attempt: x.attempt, Closed: x.closed, Idle: now - x.active}
 	for n := len(x.outcomes); n > 0; n-- {
 		o := &x.outcomes[(x.last-uint64(n))%maxOutcomes]
-		r.Outcomes = append(r.Outcomes, statefile.Outcome{First: o.first, Count: o.count, Interested: o.interested, Sum: o.sum})
+		saved := statefile.Outcome{First: o.first, Count: o.count, Interested: o.interested, Sum: o.sum}
+		if level >= LevelRepeats && o.posts != noPosts { // without batches, no session could recognize the repeat
+			saved.Refused, saved.Posts = uint8(o.refused), string(o.posts)
+		}
+		r.Outcomes = append(r.Outcomes, saved)
 	}
 	return r
 }

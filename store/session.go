@@ -59,7 +59,7 @@ type outcome struct {
 	interested bool
 
 	// Of a transaction: why it was refused, or what it posted. posts is never empty if it
-	// was carried out. A saved state contains neither.
+	// was carried out. A saved state has them from LevelRepeats on.
 	refused Code
 	posts   Posts
 }

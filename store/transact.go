@@ -4,7 +4,6 @@ import (
 	"encoding/binary"
 	"fmt"
 
-	"github.com/cespare/xxhash/v2"
 	"google.golang.org/protobuf/proto"
 
 	statepb "github.com/perdure/perdure/api/state/v1"
@@ -41,7 +40,7 @@ type transaction struct {
 	*statepb.Transact
 	batches [][]byte
 	at      []uint32 // of the batches in the command
-	sum     uint64
+	command []byte
 	session uint64
 
 	// A transaction with one batch finds its matches only once: matched says that scratch has
@@ -70,11 +69,7 @@ func decodeTransact(c []byte) (t transaction, ok bool) {
 	if !ok {
 		return t, false
 	}
-	if t.Transact = head; t.Key != nil {
-		t.sum = keySum(t.Key)
-	} else {
-		t.sum = xxhash.Sum64(c[transactHeader:])
-	}
+	t.Transact, t.command = head, c
 	at := uint32(len(c) - len(rest))
 	for _, p := range t.Posts {
 		if uint64(at)+uint64(p.Bytes) > uint64(len(c)) {
@@ -123,18 +118,7 @@ func (m *Machine) transact(c []byte, index uint64, offset uint32) (Result, error
 // transactIn decides whether t is new, repeated or out of order in session x.
 func (m *Machine) transactIn(x *session, t *transaction, p publication, index uint64, offset uint32) (Result, error) {
 	if p.sequence <= x.last {
-		o := x.outcome(p.sequence)
-		switch {
-		case o == nil:
-			return Result{Code: ReceiptForgotten, Duplicate: true, Detail: fmt.Sprintf("transaction %d was decided; the decision is forgotten after %d more", p.sequence, maxOutcomes)}, nil
-		case o.refused == OK && o.posts == "":
-			return Result{Code: ReceiptForgotten, Duplicate: true, Detail: fmt.Sprintf("transaction %d was decided before the state was saved; the decision was not", p.sequence)}, nil
-		case o.refused != OK:
-			return Result{Code: o.refused, Duplicate: true, Detail: fmt.Sprintf("transaction %d was refused: %v", p.sequence, o.refused)}, nil
-		case o.sum != t.sum:
-			return Result{Code: SequenceReused, Detail: fmt.Sprintf("sequence %d was used for another transaction", p.sequence)}, nil
-		}
-		return Result{First: o.first, Count: o.count, Interested: o.interested, Posts: o.posts, Duplicate: true}, nil
+		return m.repeatedTransaction(x, t, p.sequence), nil
 	}
 	switch {
 	case p.attempt < x.attempt || p.attempt == x.attempt && x.closed:
@@ -148,7 +132,7 @@ func (m *Machine) transactIn(x *session, t *transaction, p publication, index ui
 		x.closed = true // nothing was decided, and a copy that comes later must not be carried out
 		return r, err
 	}
-	x.record(p.sequence, outcome{first: r.First, sum: t.sum, count: r.Count, interested: r.Interested, refused: r.Code, posts: r.Posts})
+	x.record(p.sequence, outcome{first: r.First, sum: t.sum(m.level), count: r.Count, interested: r.Interested, refused: r.Code, posts: r.Posts})
 	return r, err
 }
 

@@ -78,7 +78,8 @@
 //	counts    durable, messages; of each: gap since the one before, deliveries
 //	session   id, store, last sequence, attempt (1), closed (0), idle nanoseconds;
 //	          of the last min(sequence, 64) outcomes: first id, count,
-//	          interested, sum
+//	          interested (1) plus decided (2), sum; if decided, which needs
+//	          level 3: the code of a refusal, the first ids as bytes
 //	batch     store, first id, count, stamp, length, and the batch
 //	page      of a durable (1) or store (0), its position, kind, number, content
 //

@@ -97,7 +97,7 @@ func goldenState(t *testing.T) []Record {
 		&Pending{Durable: 2, Runs: []Run{{69_999, 1}}},
 		&Counts{Durable: 0, Ended: []Ended{{second, 2}, {second + 6, 300}}},
 		&Session{ID: 3, Store: 1, Last: 2, Attempt: 2, Closed: true, Idle: 5e9,
-			Outcomes: []Outcome{{1, 69_998, true, 1 << 63}, {69_999, 2, false, 7}}},
+			Outcomes: []Outcome{{First: 1, Count: 69_998, Interested: true, Sum: 1 << 63}, {First: 69_999, Count: 2, Sum: 7}}},
 		&Session{ID: 9, Store: 0, Attempt: 1},
 		batch(0, second, "x", "y", "z"),
 		batch(0, second+6, "late"),

@@ -100,6 +100,10 @@ type Outcome struct {
 	Count      uint32
 	Interested bool
 	Sum        uint64
+
+	// From level 3 on, a transaction may have one of these.
+	Refused uint8  // the store's code for its refusal
+	Posts   string // the first id of each of its batches, in 8 bytes, little endian
 }
 
 // Batch is a batch that some durable still needs. Batches ascend by store and id.
@@ -223,7 +227,11 @@ func (p *Counts) parse(c *cursor) {
 func (s *Session) appendTo(dst []byte) []byte {
 	dst = putInts(dst, s.ID, uint64(s.Store), s.Last, uint64(s.Attempt), flags(s.Closed), uint64(s.Idle))
 	for _, o := range s.Outcomes {
-		dst = putInts(dst, uint64(o.First), uint64(o.Count), flags(o.Interested), o.Sum)
+		decided := o.Refused != 0 || o.Posts != ""
+		dst = putInts(dst, uint64(o.First), uint64(o.Count), flags(o.Interested, decided), o.Sum)
+		if decided {
+			dst = putText(putInts(dst, uint64(o.Refused)), o.Posts)
+		}
 	}
 	return dst
 }
@@ -234,10 +242,21 @@ func (s *Session) parse(c *cursor) {
 		Idle: int64(c.int(math.MaxInt64)), Outcomes: s.Outcomes[:0],
 	}
 	for n := min(s.Last, maxOutcomes); n > 0 && !c.failed; n-- {
-		s.Outcomes = append(s.Outcomes, Outcome{
-			First: message.ID(c.uint64()), Count: c.uint32(), Interested: c.int(1) == 1, Sum: c.uint64(),
-		})
+		s.Outcomes = append(s.Outcomes, parseOutcome(c))
 	}
+}
+
+func parseOutcome(c *cursor) Outcome {
+	o := Outcome{First: message.ID(c.uint64()), Count: c.uint32()}
+	bits := c.int(3)
+	o.Interested, o.Sum = bits&1 != 0, c.uint64()
+	if bits&2 != 0 {
+		o.Refused, o.Posts = uint8(c.int(math.MaxUint8)), c.text(uint64(len(c.b)))
+		if o.Refused == 0 && o.Posts == "" { // not what appendTo writes
+			c.fail()
+		}
+	}
+	return o
 }
 
 func (b *Batch) appendTo(dst []byte) []byte {

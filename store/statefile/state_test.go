@@ -74,7 +74,7 @@ func newState(t testing.TB, rnd *rand.Rand) []Record {
 	for id := range uint64(rnd.IntN(4)) {
 		x := &Session{ID: 1 + id, Store: 0, Last: rnd.Uint64N(100), Attempt: 1, Closed: rnd.IntN(2) == 0, Idle: int64(4-id)*5e11 + rnd.Int64N(4e11)}
 		for range min(x.Last, maxOutcomes) {
-			x.Outcomes = append(x.Outcomes, Outcome{message.ID(rnd.Uint64N(1e6)), rnd.Uint32N(9), rnd.IntN(2) == 0, rnd.Uint64()})
+			x.Outcomes = append(x.Outcomes, Outcome{First: message.ID(rnd.Uint64N(1e6)), Count: rnd.Uint32N(9), Interested: rnd.IntN(2) == 0, Sum: rnd.Uint64()})
 		}
 		sessions = append(sessions, x)
 	}
