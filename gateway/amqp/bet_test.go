@@ -1,10 +1,15 @@
 package amqp
 
 import (
+	"bytes"
 	"errors"
 	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/perdure/perdure/client"
@@ -191,13 +196,58 @@ func TestBetWithoutAnswerIsStoredOnce(t *testing.T) {
 	})
 }
 
+// moveVirtualHost moves its stores to another storage class.
+func (n *node) moveVirtualHost() {
+	admin := n.Connect().Admin()
+	must(admin.SuspendCluster(n.T.Context(), "main"))
+	n.Apply(shop(3, ", durability: sync"))
+	eventually(n.T, "the cluster is resumed", func() bool { return admin.ResumeCluster(n.T.Context(), "main") == nil })
+}
+
+func TestBetWithoutAnswerOutlivesMoveOfItsStore(t *testing.T) {
+	t.Parallel()
+	for lost, name := range []string{"won", "lost"} {
+		t.Run(name, func(t *testing.T) {
+			onLagging(t, func(t *testing.T, nodes []*node, admin testChannel, b *bettor) {
+				nodes[0].Network().Set(testnet.OneWay("s1", "s3"), testnet.Link{Silent: true})
+				if lost == 1 {
+					admin.bind("new", "x", "k")
+				}
+				b.begin("x", "k", "once", wire.Properties{})
+				time.Sleep(50 * time.Millisecond)
+				nodes[0].moveVirtualHost()
+				nodes[0].crash()
+				b.finish()
+				nodes[2].betsWere(uint64(1-lost), uint64(lost))
+				equal(t, "the messages", fmt.Sprint(b.count("old"), b.count("new")), fmt.Sprint(1, lost))
+			})
+		})
+	}
+}
+
+// Such a body is in recycled memory, which these tests overwrite when the door gives it back.
+func TestBetKeepsItsRecycledBody(t *testing.T) {
+	onLagging(t, func(t *testing.T, nodes []*node, admin testChannel, b *bettor) {
+		body := noise(40 << 10)
+		b.store("x", "k", body)
+		admin.bind("new", "x", "k")
+		b.store("x", "k", body)
+		nodes[2].betsWere(1, 1)
+		admin.has("old", body, body)
+		admin.has("new", body)
+		time.Sleep(mostBetPause)
+		b.store("x", "nowhere", body)
+		equal(t, "the returned body is whole", b.expect(wire.BasicReturn).body == body, true)
+	})
+}
+
 func TestBetsOutliveMoveOfTheirStore(t *testing.T) {
 	onLagging(t, func(t *testing.T, nodes []*node, _ testChannel, b *bettor) {
 		moved := make(chan struct{})
 		go func() {
 			defer close(moved)
 			time.Sleep(200 * time.Millisecond)
-			nodes[0].Apply(shop(3, ", durability: sync"))
+			nodes[0].moveVirtualHost()
 		}()
 		for _, body := range numbers(0, 40) {
 			b.store("", "new", body)
@@ -392,11 +442,29 @@ func TestNoBetsBelowLevel(t *testing.T) {
 	onOne(t, func(t *testing.T, n *node) {
 		b := n.bettor("confirms")
 		time.Sleep(time.Second)
+		synctest.Wait()
 		n.door.virtualHost("/").host.Level = func() uint32 { return 2 }
 		b.queue("work")
 		b.store("", "work", "m")
 		n.betsWere(0, 0)
-		m := must(n.Connect().Map(t.Context(), "amqp-topology", "topology", client.MustExist()))
+		c := n.Connect()
+		m := topologyMap(t, c)
 		equal(t, "the revision of the key routes", must(m.Get(t.Context(), "routes")).Revision, 0)
+
+		// A leader of release 0.4.0 must be able to repeat the entry for a change by one of its doors.
+		tx := c.Tx().ExpectVersion(m, "head", must(m.Get(t.Context(), "head")).Version())
+		must(tx.Put(m, "head", []byte("an old door's head")).Commit(t.Context()))
+		eventually(t, "the log has the change", func() bool { return n.hasOnDisk("an old door's head") })
+		equal(t, "the leader has added the deletion of the key", n.hasOnDisk("\x06routes"), false)
 	})
+}
+
+// hasOnDisk reports whether a file of the server contains a text.
+func (n *node) hasOnDisk(text string) (found bool) {
+	equal(n.T, "walking", filepath.WalkDir(n.Config.Data, func(path string, _ fs.DirEntry, _ error) error {
+		content, _ := os.ReadFile(path) // it may be a directory, or gone
+		found = found || bytes.Contains(content, []byte(text))
+		return nil
+	}), nil)
+	return found
 }

@@ -6,7 +6,9 @@ import (
 
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
 	statepb "github.com/perdure/perdure/api/state/v1"
+	"github.com/perdure/perdure/server/fault"
 	"github.com/perdure/perdure/server/service"
+	"github.com/perdure/perdure/store"
 )
 
 // An AMQP door publishes single messages with a condition on its topology. The translation of such a condition takes a turn of the group,
@@ -23,6 +25,7 @@ type translatedBet struct {
 
 // bet is keys for a transaction that virtual.Hosts.IsBet accepts.
 func (p *publishStream) bet(ctx context.Context, c *perdurepb.Transaction_Condition, t *transaction) error {
+	t.bet = true
 	of, err := p.neighbour(ctx, c.GetEndpoint())
 	if err != nil {
 		return err
@@ -34,6 +37,11 @@ func (p *publishStream) bet(ctx context.Context, c *perdurepb.Transaction_Condit
 	}
 	var wrong error
 	err = p.target.Do(ctx, func(svc *service.Service) {
+		if svc.Level() < store.LevelRepeats { // the door knows only the level of the realm, which rises first
+			wrong = fault.Newf(perdurepb.Reason_REASON_CONFLICT, "cluster %s takes a condition on the routes from level %d on; run perdure realm upgrade",
+				p.target.Cluster.Name, store.LevelRepeats)
+			return
+		}
 		d, err := keyedDurable(of, svc, c.GetDurable())
 		if err == nil {
 			err = p.conditionOnKey(d, c, t)

@@ -37,7 +37,9 @@ func (p *publishStream) keys(ctx context.Context, m *perdurepb.Transaction, t *t
 	if p.messaging.Virtual.IsBet(p.target.Endpoint.Name, m) {
 		return p.bet(ctx, m.GetConditions()[0], t)
 	}
-	p.messaging.Virtual.EndBets(m)
+	if err := p.messaging.Virtual.EndBets(ctx, p.target, m); err != nil {
+		return err
+	}
 	var all []namedKeys
 	at := t.body
 	for i, post := range m.GetPosts() {

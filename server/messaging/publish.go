@@ -67,6 +67,7 @@ type published struct {
 	result   store.Result
 	stores   []string // of the batches of a transaction
 	stored   func()   // see transaction
+	bet      bool     // see transaction
 	missed   uint64   // of a batch that is not stored
 	time     int64    // not 0: this is the answer to a request for the time, and has nothing else
 }
@@ -385,6 +386,7 @@ func (p *publishStream) submit(ctx context.Context, sequence uint64, attempt uin
 	} else {
 		p.unresolved.Add(1)
 		stores, stored := t.aftermath()
+		bet := t != nil && t.bet
 		done = func(r store.Result, err error) {
 			p.timed(began, r, err)
 			p.unresolved.Add(-1)
@@ -397,7 +399,7 @@ func (p *publishStream) submit(ctx context.Context, sequence uint64, attempt uin
 			} else {
 				p.lastBet.Store(nil)
 			}
-			p.out.Put(published{sequence: sequence, attempt: attempt, refused: refused, result: r, stores: stores, stored: stored})
+			p.out.Put(published{sequence: sequence, attempt: attempt, refused: refused, result: r, stores: stores, stored: stored, bet: bet})
 		}
 	}
 	if t != nil && t.standIn {
@@ -502,7 +504,9 @@ func (p *publishStream) send(all []published) error {
 		o := &p.outcomes[:len(all)][i]
 		all[i].outcome(o)
 		if o.Error != nil {
-			p.messaging.Refusals.Add(o.Error.GetReason())
+			if !all[i].bet { // the door sends its messages again
+				p.messaging.Refusals.Add(o.Error.GetReason())
+			}
 			p.messaging.noteRefusal(p.target, o.Error)
 			p.nameLimits(o.Error, all[i].result.Durable)
 		} else if all[i].stored != nil {

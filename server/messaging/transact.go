@@ -61,7 +61,7 @@ func (p *publishStream) transact(ctx context.Context, m *perdurepb.PublishFrame)
 	case decided:
 		// It is not possible any more, but it was carried out or refused before. The state machine
 		// says which, or that it cannot tell.
-		t, refused, memory, release = &transaction{head: new(statepb.Transact)}, nil, nil, nil
+		t, refused, memory, release = t.onlyBatches(), nil, nil, nil
 	default:
 		return p.refuse(ctx, sequence, attempt, refused)
 	}
@@ -80,6 +80,17 @@ type transaction struct {
 	bySubject []bool // for each batch: its endpoint must have the subject of each message
 	stored    func() // if not nil, it runs after the commit, and may block
 	standIn   bool   // its key is from declineAlone
+	posted    bool   // head has all posts
+	bet       bool   // see virtual.Hosts.IsBet
+}
+
+// onlyBatches returns what lets a session recognize a repeat that the leader can no longer translate. t may be nil.
+// The caller must know that its sequence is decided, because the result has no conditions.
+func (t *transaction) onlyBatches() *transaction {
+	if t == nil || !t.posted {
+		return &transaction{head: new(statepb.Transact)}
+	}
+	return &transaction{head: &statepb.Transact{Posts: t.head.Posts}, body: t.body, into: t.into}
 }
 
 // aftermath returns what the outcome of a transaction needs, so that its batches need not stay in memory. t may be nil.
@@ -94,8 +105,8 @@ func (t *transaction) aftermath() (stores []string, stored func()) {
 	return stores, t.stored
 }
 
-// transaction translates a transaction, and checks that the client may do all of it. The result
-// is the same each time, so that the session recognises a transaction that is sent again. With a refusal,
+// transaction translates a transaction, and checks that the client may do all of it. Below store.LevelRepeats,
+// the session recognises a repeat only if the result is the same each time. With a refusal,
 // it is nil or incomplete.
 func (p *publishStream) transaction(ctx context.Context, data []byte) (*transaction, *fault.Fault) {
 	if len(data) < 4 || uint64(binary.LittleEndian.Uint32(data)) > uint64(len(data)-4) {
@@ -186,6 +197,7 @@ func (p *publishStream) posts(ctx context.Context, m *perdurepb.Transaction, t *
 	if left > 0 {
 		return fault.Newf(perdurepb.Reason_REASON_INVALID_ARGUMENT, "%d bytes follow the last batch of the transaction", left)
 	}
+	t.posted = true
 	return nil
 }
 

@@ -80,10 +80,11 @@ var (
 	AMQPReturned    = door.counter("amqp_returned_messages_total", "Of the unroutable messages: mandatory ones that went back to their publisher.")
 	AMQPRefused     = door.counter("amqp_refused_messages_total", "Messages that a queue or the store refused, or whose outcome is unknown.")
 	AMQPGivenUp     = door.counter("amqp_given_up_messages_total", "Messages without confirms that the server gave up. Their publishers may not know it.")
-	AMQPBets        = door.counter("amqp_bet_messages_total", "Messages sent on the condition that no route has changed: `won`, or `lost` and routed again.", "outcome")
-	AMQPDelivered   = door.counter("amqp_delivered_messages_total", "Messages sent to consumers or for `basic.get`, with repeats.")
-	AMQPLetters     = door.counter("amqp_dead_letters_total", "Dead letters that were `routed`, or `dropped` for lack of a queue.", "vhost", "outcome")
-	AMQPErrors      = door.counter("amqp_errors_total", "Errors with which the server has closed a `channel` or a `connection`.", "closed")
+	AMQPBets        = door.counter("amqp_bet_messages_total",
+		"Messages sent on the condition that no route has changed: `won`, or `lost` and routed again.", "outcome")
+	AMQPDelivered = door.counter("amqp_delivered_messages_total", "Messages sent to consumers or for `basic.get`, with repeats.")
+	AMQPLetters   = door.counter("amqp_dead_letters_total", "Dead letters that were `routed`, or `dropped` for lack of a queue.", "vhost", "outcome")
+	AMQPErrors    = door.counter("amqp_errors_total", "Errors with which the server has closed a `channel` or a `connection`.", "closed")
 
 	AMQPExchangeUnroutable = door.counter("amqp_exchange_unroutable_messages_total", "Unroutable messages by the exchange to which they were published; "+
 		"`amq.default` is the default exchange. Replies to a gone queue whose name the server chose do not count. A series begins with its first message.",

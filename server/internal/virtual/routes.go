@@ -1,10 +1,14 @@
 package virtual
 
 import (
+	"context"
 	"slices"
 
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
 	"github.com/perdure/perdure/realm"
+	"github.com/perdure/perdure/server/route"
+	"github.com/perdure/perdure/server/service"
+	"github.com/perdure/perdure/store"
 )
 
 // Package vhost of the door explains these keys of the topology.
@@ -29,20 +33,50 @@ func (hs *Hosts) IsBet(endpoint string, m *perdurepb.Transaction) bool {
 
 // EndBets adds the deletion of keyRoutes to a transaction that changes a topology, if its writer does not know that key.
 // Doors would otherwise continue to win their bets with the old routes. Each change has a condition on the head.
-func (hs *Hosts) EndBets(m *perdurepb.Transaction) {
-	var ended []*host
+//
+// It adds nothing while the key does not exist, as below level 3. A leader of release 0.4.0 may get the same transaction then, and
+// the session recognizes that repeat only if both leaders translate it alike.
+func (hs *Hosts) EndBets(ctx context.Context, t *route.Target, m *perdurepb.Transaction) error {
+	var seen []*host
 	for _, post := range m.GetPosts() {
 		h := hs.hostOf(post.GetEndpoint())
-		if h != nil && post.GetEndpoint() == h.topology && !slices.Contains(ended, h) && h.expects(m, keyHead) && !h.expects(m, keyKnowsRoutes) {
-			ended = append(ended, h)
-			m.Deletes = append(m.Deletes, &perdurepb.Transaction_Keys{Endpoint: h.topology, Durable: realm.TopologyDurable, Keys: []string{keyRoutes}})
+		if h == nil || post.GetEndpoint() != h.topology || slices.Contains(seen, h) {
+			continue
+		}
+		seen = append(seen, h)
+		head := h.conditionOn(m, keyHead)
+		if head == nil || h.conditionOn(m, keyKnowsRoutes) != nil {
+			continue
+		}
+		err := t.Do(ctx, func(svc *service.Service) {
+			if h.mayHaveRoutes(svc.Machine, head) {
+				m.Deletes = append(m.Deletes, &perdurepb.Transaction_Keys{Endpoint: h.topology, Durable: realm.TopologyDurable, Keys: []string{keyRoutes}})
+			}
+		})
+		if err != nil {
+			return err
 		}
 	}
+	return nil
 }
 
-// expects reports whether a transaction has a condition on a key of the topology.
-func (h *host) expects(m *perdurepb.Transaction, key string) bool {
-	return slices.ContainsFunc(m.GetConditions(), func(c *perdurepb.Transaction_Condition) bool {
-		return c.GetEndpoint() == h.topology && c.GetKey() == key
-	})
+// mayHaveRoutes reports whether keyRoutes may exist when a condition on the head holds. A door that creates the key
+// also moves the head. So a replica can tell, unless it has not reached that head.
+func (h *host) mayHaveRoutes(m *store.Machine, head *perdurepb.Transaction_Condition) bool {
+	expected := head.GetLastId()
+	if head.GetLineage() != 0 {
+		expected = head.GetRevision()
+	}
+	topology, here := h.topologyIn(m)
+	return !here || valueOf(topology, keyRoutes).ID != 0 || uint64(valueOf(topology, keyHead).ID) < expected
+}
+
+// conditionOn returns the condition of a transaction on a key of the topology, or nil.
+func (h *host) conditionOn(m *perdurepb.Transaction, key string) *perdurepb.Transaction_Condition {
+	for _, c := range m.GetConditions() {
+		if c.GetEndpoint() == h.topology && c.GetKey() == key {
+			return c
+		}
+	}
+	return nil
 }

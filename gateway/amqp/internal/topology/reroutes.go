@@ -22,6 +22,9 @@ func routingPart(value string) string {
 	}
 	var q Queue
 	decode(value, q.members())
+	if q.Gone { // it gets no messages, so its burial changes no route
+		return ""
+	}
 	q.Uses, q.Asked, q.Abandoned, q.DroppedLetters = 0, 0, false, 0
 	return encode(q.members())
 }
