@@ -2,6 +2,7 @@ package amqp
 
 import (
 	"context"
+	"errors"
 	"strconv"
 	"sync"
 	"sync/atomic"
@@ -11,6 +12,7 @@ import (
 	"github.com/perdure/perdure/client"
 	"github.com/perdure/perdure/gateway/amqp/internal/topology"
 	"github.com/perdure/perdure/gateway/amqp/internal/wire"
+	"github.com/perdure/perdure/message"
 )
 
 // rebinder is a client that changes the topology with each step.
@@ -121,6 +123,8 @@ func TestWaitlistOpensNoOtherKey(t *testing.T) {
 			"a key that never expires": c.Tx().Put(m, "waiting/a", nil),
 			"an entry that expires":    c.Tx().Put(m, "q/a", nil, ttl),
 			"an entry behind the key":  join().Put(m, "q/a", nil, ttl),
+			"the deletion of an entry": c.Tx().Delete(m, "waiting/b", "q/a"),
+			"the key as a dead letter": c.Tx().Publish("amqp-letters", &message.Message{Key: "waiting/a", TTL: time.Second}),
 			"the deletion of the head": join().Delete(m, "waiting/b", "head"),
 		} {
 			if _, err := tx.Commit(t.Context()); err == nil {
@@ -133,14 +137,49 @@ func TestWaitlistOpensNoOtherKey(t *testing.T) {
 }
 
 func TestDeadDoorDelaysOneChange(t *testing.T) {
-	onOne(t, func(t *testing.T, n *node) {
-		r := rebinders(n)[0]
-		must(topologyMap(t, n.keeper()).Put(t.Context(), "waiting/dead", nil))
+	onSeveral(t, 3, func(t *testing.T, nodes []*node) {
+		all := rebinders(nodes...)
+		must(topologyMap(t, nodes[0].keeper()).Put(t.Context(), "waiting/dead", nil))
 		time.Sleep(100 * time.Millisecond)
-		for _, want := range []time.Duration{2 * time.Second, 0, 0} {
+		for i, want := range []time.Duration{2 * time.Second, 0, 0, 0} {
 			began := time.Now()
-			r.step()
+			all[i%len(all)].step()
 			equal(t, "the time of a change", time.Since(began).Round(time.Second), want)
+		}
+	})
+}
+
+func TestInterruptedCommandLeavesTheWaitlist(t *testing.T) {
+	onOne(t, func(t *testing.T, n *node) {
+		r, m := rebinders(n)[0], topologyMap(t, n.keeper())
+		must(m.Put(t.Context(), "waiting/test", nil))
+		ctx, stop := context.WithTimeout(t.Context(), time.Second)
+		defer stop()
+		equal(t, "the command fails", DeleteQueue(ctx, n.Connect(), "/", n.durableNamed(r.queue)) != nil, true)
+		equal(t, "the error of leaving", m.Delete(t.Context(), "waiting/test"), nil)
+		began := time.Now()
+		r.step()
+		equal(t, "the time of a change", time.Since(began).Round(time.Second), 0)
+	})
+}
+
+func TestStoppingDoorPassesADeadOne(t *testing.T) {
+	onSeveral(t, 3, func(t *testing.T, nodes []*node) {
+		lead(nodes, 0)
+		nodes[2].channel().call(method{ID: wire.QueueDeclare, Queue: "own", Exclusive: true})
+		must(topologyMap(t, nodes[0].keeper()).Put(t.Context(), "waiting/dead", nil))
+		time.Sleep(100 * time.Millisecond)
+		nodes[2].door.Stop()
+		nodes[0].door.virtualHost("/").host.View(func(now *topology.Topology) { equal(t, "the exclusive queue", now.Queue("own"), nil) })
+	})
+}
+
+func TestUsersOfAVirtualHostCannotJoinTheWaitlist(t *testing.T) {
+	onGuarded(t, func(t *testing.T, g *guarded) {
+		for _, user := range []string{"cook", "publish", "subscribe"} {
+			tx := g.Connect(client.WithCredentials(client.Token(g.token(user, time.Hour)))).Tx().Publish("amqp", &message.Message{})
+			_, err := tx.Publish("amqp-topology", &message.Message{Key: "waiting/a", TTL: time.Second}).Commit(t.Context())
+			equal(t, user+" is denied", errors.Is(err, client.ErrPermissionDenied), true)
 		}
 	})
 }

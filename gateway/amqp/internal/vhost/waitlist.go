@@ -1,6 +1,7 @@
 package vhost
 
 import (
+	"context"
 	"sync"
 	"time"
 
@@ -25,6 +26,8 @@ const (
 	waitingTTL = 10 * time.Second
 	// passAfter is how long the first door may hold up the others. It allows for triesAtFront with round trips of 300 ms.
 	passAfter = 2 * time.Second
+	// stopPatience replaces passAfter while the server stops. It also bounds the time in which a closed host leaves the list.
+	stopPatience = 250 * time.Millisecond
 	// triesAtFront is how often the first door may lose before it joins at the end again. It loses against changes that were under way
 	// when it joined, and against doors that have passed it or ignore the list.
 	triesAtFront = 3
@@ -36,9 +39,9 @@ type waitlist struct {
 	changed chan struct{} // wakes awaitFront
 
 	// Only Host.changeAll uses these.
-	joined    bool // the map may have the key
-	losses    int  // since the door has joined
-	contested bool // it has lost or waited since then, so its next change would probably lose
+	joined    bool      // the map may have the key
+	losses    int       // since the door has joined
+	contested time.Time // when it has last lost or waited since then; a change soon afterwards would probably lose
 
 	mu struct {
 		sync.Mutex
@@ -81,7 +84,7 @@ func (w *waitlist) reset() {
 // lose records a conflict.
 func (w *waitlist) lose() {
 	w.losses++
-	w.contested = true
+	w.contested = time.Now()
 }
 
 // mustJoin reports whether the door must go to the end of the list before it tries a change.
@@ -91,68 +94,86 @@ func (w *waitlist) mustJoin() bool {
 	}
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	return w.contested || len(w.mu.others) > 0
+	return time.Since(w.contested) < passAfter || len(w.mu.others) > 0
 }
 
-// first returns the key of the first door, given the revision of this one. It returns "" if the copy cannot tell yet.
-func (w *waitlist) first(own message.ID) (key string) {
+// first returns the key and the revision of the first door, given the revision of this one. It returns "" if the copy cannot tell yet.
+func (w *waitlist) first(own message.ID) (key string, least message.ID) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if w.mu.own == own {
 		key = w.key
 	}
-	least := own
+	least = own
 	for other, revision := range w.mu.others {
 		if revision < least {
 			key, least = other, revision
 		}
 	}
-	return key
+	return key, least
 }
 
 // joinWaitlist puts the door at the end of the list, and waits until it may try a change.
 func (h *Host) joinWaitlist() {
 	w := h.waitlist
-	w.joined, w.losses, w.contested = true, 0, false
-	// After an error the door tries at once. The change then reports what is wrong with the store.
-	if revision, err := h.m.Put(h.ctx, w.key, []byte(h.Server), client.WithTTL(waitingTTL)); err == nil {
-		h.awaitFront(revision)
+	w.joined, w.losses, w.contested = true, 0, time.Time{}
+	// After an error the door tries at once. The change then reports what is wrong with the store, or makes room in it.
+	receipts, err := h.c.Tx().NoWait().Put(h.m, w.key, []byte(h.Server), client.WithTTL(waitingTTL)).Commit(h.ctx)
+	if err == nil {
+		h.awaitFront(receipts[0].ID)
 	}
 }
 
-// awaitFront waits until each door before a revision has left the list, or has been the first for passAfter.
+// awaitFront waits until each door before a revision has left the list. It removes a door that has been the first for too long.
 func (h *Host) awaitFront(own message.ID) {
 	w := h.waitlist
-	late := time.NewTimer(passAfter)
-	defer late.Stop()
-	for awaited := ""; ; {
-		first := w.first(own)
+	var awaited message.ID
+	var since time.Time
+	for h.ctx.Err() == nil {
+		first, revision := w.first(own)
 		if first == w.key {
 			return
 		}
-		if first != awaited {
-			awaited, w.contested = first, true
-			late.Reset(passAfter)
+		if first != "" {
+			w.contested = time.Now()
 		}
-		select {
-		case <-w.changed:
-		case <-late.C:
-			if first == "" { // the watch lags
-				return
+		if revision != awaited {
+			awaited, since = revision, time.Now()
+		}
+		switch {
+		case time.Since(since) < h.passesAfter():
+			select {
+			case <-w.changed:
+			case <-time.After(stopPatience):
+			case <-h.ctx.Done():
 			}
-			w.note(first, 0, true)
-			awaited = ""
-			late.Reset(passAfter)
-		case <-h.ctx.Done():
+		case first == "": // the watch lags
 			return
+		default:
+			w.note(first, 0, true)
+			_ = h.m.DeleteIf(h.ctx, first, revision) // otherwise each other door waits for it, until it expires
 		}
 	}
 }
 
-// leaveWaitlist deletes the door's key, unless a change has done that.
+// passesAfter returns how long this door waits for the first one.
+func (h *Host) passesAfter() time.Duration {
+	if h.Stopping != nil && h.Stopping() {
+		return stopPatience
+	}
+	return passAfter
+}
+
+// leaveWaitlist deletes the door's key, unless a change has done that. If it fails, the next door removes the key.
 func (h *Host) leaveWaitlist() {
-	if w := h.waitlist; w.joined {
-		w.joined = false
-		_ = h.m.Delete(h.ctx, w.key) // otherwise the other doors pass it, and it expires
+	w := h.waitlist
+	if !w.joined {
+		return
+	}
+	w.joined = false
+	if h.m.Delete(h.ctx, w.key) != nil && h.ctx.Err() != nil {
+		ctx, cancel := context.WithTimeout(context.WithoutCancel(h.ctx), stopPatience)
+		defer cancel()
+		_ = h.m.Delete(ctx, w.key) // see above
 	}
 }
