@@ -22,11 +22,11 @@ var roundTrips = []struct {
 	leader, follower int
 	prepare          func(n *node, ch testChannel, queue string) (step func())
 }{
-	{"lone", 2, 4, confirmedPublishStep},
-	{"tx", 2, 4, transactionStep},
-	{"rpc-direct", 4, 8, directReplyStep},
-	{"declare", 3, 6, declareAndPublishStep},
-	{"connection", 3, 6, connectionStep},
+	{"lone", 1, 2, confirmedPublishStep},
+	{"tx", 1, 2, transactionStep},
+	{"rpc-direct", 2, 4, directReplyStep},
+	{"declare", 2, 4, declareAndPublishStep},
+	{"connection", 2, 4, connectionStep},
 	{"get", 0, 1, getAndAckStep},
 	{"get-empty", 1, 2, func(_ *node, ch testChannel, queue string) func() { return func() { ch.has(queue) } }},
 	{"declare-only", 1, 2, func(_ *node, ch testChannel, queue string) func() { return func() { ch.queue(queue) } }},
