@@ -2,6 +2,7 @@ package amqp
 
 import (
 	"errors"
+	"fmt"
 	"strings"
 	"time"
 
@@ -25,6 +26,9 @@ import (
 // errOtherQueue says that a name no longer stands for the queue of its getter.
 var errOtherQueue = errors.New("the queue has changed")
 
+// errAcksUnknown takes the place of a get-empty that would hide it.
+var errAcksUnknown = errors.New("the last acknowledgements may not be stored, so their messages may come again")
+
 // got is what a getter has received.
 type got struct {
 	from       *source
@@ -46,8 +50,7 @@ func (l *lane) get(m *wire.Method) (*wire.Method, error) {
 		return nil, err
 	}
 	if len(g.deliveries) == 0 {
-		l.flushAcks() // the program may take this answer for the end of its work
-		return &wire.Method{ID: wire.BasicGetEmpty}, nil
+		return &wire.Method{ID: wire.BasicGetEmpty}, l.flushAcks() // the program may take this answer for the end of its work
 	}
 	var timeout time.Duration
 	if q := g.from.queue; q != nil {
@@ -84,7 +87,7 @@ func (l *lane) getFromQueue(name string) (got, error) {
 	}
 	if q := l.guessQueue(name); q != nil && l.hasGetter(q) {
 		g, err := l.receive(q, true)
-		if err == nil || l.c.ctx.Err() != nil || l.c.wanted.Err() != nil {
+		if err == nil || errors.Is(err, errAcksUnknown) || l.c.ctx.Err() != nil || l.c.wanted.Err() != nil {
 			return g, err
 		}
 	}
@@ -145,7 +148,10 @@ func (l *lane) askGetter(s *source, guessed bool) (got, error) {
 		err = l.checkGuess(s.queue, seen)
 	}
 	if err == nil && !seen.Given() {
-		l.flushAcks() // release 0.4.0 counts a message as ready while its acknowledgement waits for the log
+		// Release 0.4.0 counts a message as ready while its acknowledgement waits for the log.
+		if err := l.flushAcks(); err != nil {
+			return g, err
+		}
 		g.left, err = l.host.Count(s.queue)
 	}
 	return g, err
@@ -173,14 +179,18 @@ func (l *lane) noteSettled(s settlement) {
 }
 
 // flushAcks waits for the acknowledgements that basic.get has passed.
-func (l *lane) flushAcks() {
+func (l *lane) flushAcks() error {
 	l.mu.Lock()
 	acked := l.mu.acked
 	l.mu.acked = false
 	l.mu.Unlock()
-	if acked {
-		l.flush()
+	if !acked {
+		return nil
 	}
+	if err := l.flushOrFail(); err != nil {
+		return fmt.Errorf("%w: %w", errAcksUnknown, err)
+	}
+	return nil
 }
 
 // hasGetter reports whether the lane has an open getter for a queue.

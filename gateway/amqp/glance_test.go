@@ -179,3 +179,23 @@ func TestOnlyQueuesHaveAGlance(t *testing.T) {
 		}
 	})
 }
+
+// The acknowledgement passes a basic.get that is under way. Its subscription ends while the answer waits for it.
+func TestGetEmptyHidesNoLostAcknowledgement(t *testing.T) {
+	onSeveral(t, 3, func(t *testing.T, nodes []*node) {
+		lead(nodes, 0)
+		ch := nodes[0].channel()
+		ch.queue("work")
+		ch.publish("", "work", "a")
+		tag := ch.get("work").Tag
+		nodes[0].isolate(testnet.Link{Latency: roundTrip / 2})
+		ch.send(method{ID: wire.BasicGet, Queue: "work"})
+		time.Sleep(roundTrip * 3 / 4)
+		nodes[0].Network().Set(func(from, to string) bool { return from == "s1" && to != "test" && to != from }, testnet.Link{Silent: true})
+		ch.ack(tag)
+		time.Sleep(roundTrip)
+		nodes[0].door.connections()[0].clients.dismiss()
+		ch.testConn.closedWith(wire.ConnectionForced, "may not be stored")
+		equal(t, "the answers", len(ch.replies[ch.number]), 0)
+	})
+}
