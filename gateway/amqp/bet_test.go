@@ -197,32 +197,60 @@ func TestBetWithoutAnswerIsStoredOnce(t *testing.T) {
 }
 
 // moveVirtualHost moves its stores to another storage class.
-func (n *node) moveVirtualHost() {
+func (n *node) moveVirtualHost(servers int) {
 	admin := n.Connect().Admin()
 	must(admin.SuspendCluster(n.T.Context(), "main"))
-	n.Apply(shop(3, ", durability: sync"))
+	n.Apply(shop(servers, ", durability: sync"))
 	eventually(n.T, "the cluster is resumed", func() bool { return admin.ResumeCluster(n.T.Context(), "main") == nil })
+}
+
+// betFromAfar lets the only login of a door bet through the host "far", whose links can fail alone.
+func (n *node) betFromAfar() {
+	far := must(client.Connect(n.T.Context(), n.ClientAddr(), client.WithDialer(n.Network().Host("far").Dial)))
+	s := n.sharedClients()[0]
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	near := s.mu.client
+	n.T.Cleanup(func() { closeNow(near) })
+	s.mu.client = far
 }
 
 func TestBetWithoutAnswerOutlivesMoveOfItsStore(t *testing.T) {
 	t.Parallel()
 	for lost, name := range []string{"won", "lost"} {
 		t.Run(name, func(t *testing.T) {
-			onLagging(t, func(t *testing.T, nodes []*node, admin testChannel, b *bettor) {
-				nodes[0].Network().Set(testnet.OneWay("s1", "s3"), testnet.Link{Silent: true})
-				if lost == 1 {
-					admin.bind("new", "x", "k")
-				}
-				b.begin("x", "k", "once", wire.Properties{})
-				time.Sleep(50 * time.Millisecond)
-				nodes[0].moveVirtualHost()
-				nodes[0].crash()
-				b.finish()
-				nodes[2].betsWere(uint64(1-lost), uint64(lost))
-				equal(t, "the messages", fmt.Sprint(b.count("old"), b.count("new")), fmt.Sprint(1, lost))
+			inEachMode(t, func(t *testing.T, mode string) {
+				onOne(t, func(t *testing.T, n *node) { moveDuringBet(t, n, n.bettor(mode), uint64(lost)) })
 			})
 		})
 	}
+}
+
+func moveDuringBet(t *testing.T, n *node, b *bettor, lost uint64) {
+	admin := n.channel()
+	admin.queue("old")
+	admin.queue("new")
+	admin.bind("old", "amq.fanout", "")
+	b.store("", "old", "near")
+	n.betFromAfar()
+	b.store("", "old", "far")
+	n.betsWere(2, 0)
+	n.Network().Set(testnet.OneWay("far", "s1"), testnet.Link{Latency: 100 * time.Millisecond})
+	n.Network().Set(testnet.OneWay("s1", "far"), testnet.Link{Silent: true})
+	b.begin("amq.fanout", "", "once", wire.Properties{})
+	time.Sleep(10 * time.Millisecond)
+	if lost == 1 {
+		admin.bind("new", "amq.fanout", "")
+	}
+	time.Sleep(200 * time.Millisecond)
+	equal(t, "the messages before the move", uint64(admin.count("old")), 3-lost)
+	n.Network().Set(testnet.OneWay("far", "s1"), testnet.Link{Cut: true})
+	n.moveVirtualHost(1)
+	n.betsWere(0, 0)
+	n.Network().Heal()
+	b.finish()
+	n.betsWere(1-lost, lost)
+	equal(t, "the messages", fmt.Sprint(b.count("old"), b.count("new")), fmt.Sprint(3, lost))
 }
 
 // Such a body is in recycled memory, which these tests overwrite when the door gives it back.
@@ -247,7 +275,7 @@ func TestBetsOutliveMoveOfTheirStore(t *testing.T) {
 		go func() {
 			defer close(moved)
 			time.Sleep(200 * time.Millisecond)
-			nodes[0].moveVirtualHost()
+			nodes[0].moveVirtualHost(3)
 		}()
 		for _, body := range numbers(0, 40) {
 			b.store("", "new", body)

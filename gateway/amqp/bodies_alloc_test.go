@@ -17,7 +17,9 @@ import (
 )
 
 // All servers together allocate at most 3 MiB for a message of 1 MiB. The test counts for the whole process, so it runs alone.
-// It needs real sockets, because the network in memory allocates. With the race detector, pools drop buffers on purpose.
+// With the race detector, pools drop buffers on purpose.
+//
+//lint:ignore house it needs real sockets, because the network in memory allocates
 func TestAllocationForALargeMessage(t *testing.T) {
 	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(2)) // a pool keeps a buffer for each processor
 	for _, servers := range []int{1, 3} {

@@ -114,7 +114,7 @@ func TestTemporaryQueuesLeaveNothing(t *testing.T) {
 			}
 			time.Sleep(20 * time.Second)
 			keys, store := must(entries.Len(t.Context())), must(c.Admin().Store(t.Context(), v.Messages))
-			if keys != 5 || store.Durables != 0 || store.Messages != 0 { // head, removed, the version, v/recent and the door
+			if keys != 6 || store.Durables != 0 || store.Messages != 0 { // head, routes, removed, the version, v/recent and the door
 				t.Fatalf("round %d leaves %d keys, %d durables and %d messages", round, keys, store.Durables, store.Messages)
 			}
 			bytes, goroutines, disk := keptBytes(), runtime.NumGoroutine(), diskBytes(n)

@@ -7,6 +7,7 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/perdure/perdure/client"
@@ -170,6 +171,7 @@ func TestStoppingDoorPassesADeadOne(t *testing.T) {
 		must(topologyMap(t, nodes[0].keeper()).Put(t.Context(), "waiting/dead", nil))
 		time.Sleep(100 * time.Millisecond)
 		nodes[2].door.Stop()
+		synctest.Wait()
 		nodes[0].door.virtualHost("/").host.View(func(now *topology.Topology) { equal(t, "the exclusive queue", now.Queue("own"), nil) })
 	})
 }

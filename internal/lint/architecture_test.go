@@ -78,7 +78,8 @@ func TestArchitectureNamesExist(t *testing.T) {
 func unknownSymbols(p page, names map[string]bool) (unknown []string) {
 	for _, m := range symbol.FindAllStringSubmatch(p.text, -1) {
 		isFile := slices.Contains([]string{"go", "json", "log", "md", "proto", "txt", "view", "yaml"}, m[2])
-		if name := m[1] + "." + m[2]; !isFile && !names[name] {
+		isOfAMQP := m[1] == "basic" || m[1] == "queue" // classes of its methods
+		if name := m[1] + "." + m[2]; !isFile && !isOfAMQP && !names[name] {
 			unknown = append(unknown, name)
 		}
 	}

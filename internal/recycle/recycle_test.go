@@ -47,14 +47,15 @@ func TestBuffersDoNotOverlap(t *testing.T) {
 
 // A slice of any capacity may be given, and none comes back for a size that it cannot hold.
 func TestTakeAndGive(t *testing.T) {
+	const smallest, largest, steps = 20 << 10, 1280 << 10, 8
 	for _, n := range []int{0, 1, smallest, smallest + 1, 1<<16 - 1, 1 << 16, 1<<20 + 1, largest, largest + 1} {
-		Give(make([]byte, n))
+		recycle.Give(make([]byte, n))
 		for range 2 {
-			b := Take(n)
-			if len(b) != 0 || cap(b) != Size(n) || cap(b) < n || cap(b) > n+n/steps {
+			b := recycle.Take(n)
+			if len(b) != 0 || cap(b) != recycle.Size(n) || cap(b) < n || cap(b) > n+n/steps {
 				t.Errorf("Take(%d) has the length %d and the capacity %d", n, len(b), cap(b))
 			}
-			Give(b)
+			recycle.Give(b)
 		}
 	}
 }
