@@ -14,7 +14,7 @@ import (
 //     messages of a lone publisher. Confirmations come from the leader, a new leader applies the
 //     committed entries that it finds, and every heartbeat repeats the commit index.
 //   - Small entries for a spare: a follower that a majority does not need, because others answer
-//     sooner. A spare that has got no entries for keepFor gets the next ones at once. So the followers
+//     sooner. A spare whose rest has ended gets the next ones at once. So the followers
 //     race again and again, and an idle group keeps nothing.
 //
 // Raft cannot tell a kept append from a slow network. If a needed follower fails, commits wait for
@@ -73,14 +73,14 @@ func (fs *followers) of(id uint64) *follower {
 }
 
 // hear takes a message of a follower.
-func (fs *followers) hear(m *pb.Message) {
+func (fs *followers) hear(m *pb.Message, now Now) {
 	switch m.GetType() {
 	case pb.MsgAppResp:
 		fs.answered(m)
 	case pb.MsgHeartbeatResp:
-		fs.of(m.GetFrom()).question.owed = 0
-	case pb.MsgReadIndex: // its reader will wait for the kept entries
-		if fs.withheld(m.GetFrom()) > 0 && !slices.Contains(fs.far, m.GetFrom()) {
+		fs.of(m.GetFrom()).question.answered(now)
+	case pb.MsgReadIndex: // its reader will wait for the kept entries, or for the notice of their commit
+		if !slices.Contains(fs.far, m.GetFrom()) {
 			fs.hurry(m.GetFrom())
 		}
 	}
@@ -171,7 +171,7 @@ func (fs *followers) flush(now Now, out []*pb.Message) []*pb.Message {
 	return out
 }
 
-// release appends all kept messages to out, and forgets the followers.
+// release appends all kept appends to out, and forgets the followers.
 func (fs *followers) release(out []*pb.Message) []*pb.Message {
 	for _, f := range fs.all {
 		if f.kept != nil {

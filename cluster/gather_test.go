@@ -169,14 +169,17 @@ func TestASpareRestsLongerWhileOthersCommit(t *testing.T) {
 	}
 }
 
-func TestASpareWithAReaderGetsItsEntries(t *testing.T) {
-	p := gatheringLeader(t, 1, 2, 3)
-	for range 3 {
-		p.commit()
-	}
-	p.Step(p.now, &pb.Message{Type: pb.MsgReadIndex.Enum(), From: new(uint64(3)), To: new(uint64(1)), Entries: []*pb.Entry{{Data: []byte("r")}}})
-	p.advance(0)
-	if p.appended(3) != 2 {
-		t.Fatalf("the spare got %d of the 2 entries that it lacks", p.appended(3))
+func TestASpareWithAReaderLearnsOfAllCommits(t *testing.T) {
+	for withheld := range 3 {
+		p := gatheringLeader(t, 1, 2, 3)
+		for range 1 + withheld {
+			p.commit()
+		}
+		p.Step(p.now, &pb.Message{Type: pb.MsgReadIndex.Enum(), From: new(uint64(3)), To: new(uint64(1)), Entries: []*pb.Entry{{Data: []byte("r")}}})
+		p.advance(0)
+		told := slices.ContainsFunc(p.out, func(m *pb.Message) bool { return m.GetTo() == 3 && m.GetCommit() == p.applied })
+		if !told || p.appended(3) != withheld {
+			t.Fatalf("the spare lacks %d entries, and got %v", withheld, p.out)
+		}
 	}
 }

@@ -10,9 +10,9 @@ import (
 // A majority's answers are enough, and each further one costs two packets and two wake-ups.
 //
 // So the leader keeps the question for a spare, and a later question replaces it. Raft sees only a slow or lossy network, and still
-// counts the answers itself. A follower that owes an answer makes no other one a spare.
+// counts the answers itself. The spares are the followers whose last answers took longest. One that owes an answer makes no other one a spare.
 //
-// For example, B is ahead of C, and answers all questions. Then B fails. One read waits for keepFor, and C gets the later questions at once.
+// For example, B is quicker than C, and answers all questions. Then B fails. One read waits for keepFor, and C gets the later questions at once.
 
 // question is a follower's part in confirmed reads.
 type question struct {
@@ -20,6 +20,7 @@ type question struct {
 	due  int64 // Mono; of kept
 	last int64 // Mono beyond which due does not move: the question may stand for a regular heartbeat
 	owed int64 // Mono of the first question that has left and has no answer, or 0
+	took int64 // how long its last answer took
 }
 
 // isQuestion reports whether Raft sends a message for a confirmed read. The message has no quiet note yet.
@@ -36,7 +37,8 @@ func (fs *followers) ask(m *pb.Message, voters []uint64, now Now, out []*pb.Mess
 	ahead := 0
 	for i := range fs.all {
 		other := &fs.all[i]
-		if other.isAhead(f) && slices.Contains(voters, other.id) && !other.question.late(now) {
+		quicker := other.question.took < q.took || other.question.took == q.took && other.isAhead(f)
+		if quicker && slices.Contains(voters, other.id) && !other.question.late(now) {
 			ahead++
 		}
 	}
@@ -46,12 +48,19 @@ func (fs *followers) ask(m *pb.Message, voters []uint64, now Now, out []*pb.Mess
 	return q.send(now, out)
 }
 
+// answered records an answer.
+func (q *question) answered(now Now) {
+	if q.owed != 0 {
+		q.took, q.owed = now.Mono-q.owed, 0
+	}
+}
+
 // late reports whether the follower has not answered the question of an earlier turn.
 func (q *question) late(now Now) bool { return q.owed != 0 && q.owed < now.Mono }
 
 // send appends the kept question to out.
 func (q *question) send(now Now, out []*pb.Message) []*pb.Message {
 	out = append(out, q.kept)
-	*q = question{owed: earliest(q.owed, now.Mono)}
+	*q = question{owed: earliest(q.owed, now.Mono), took: q.took}
 	return out
 }

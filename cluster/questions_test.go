@@ -79,3 +79,15 @@ func TestASpareHearsItsLeaderDuringReads(t *testing.T) {
 	}
 	t.Fatalf("the spare got no heartbeat for %v", keepMost)
 }
+
+func TestReadsLeaveAFollowerThatTurnsSlow(t *testing.T) {
+	p := gatheringLeader(t, 1, 2, 3)
+	p.commit()
+	p.beginRead(1)
+	p.advance(keepFor / 2)
+	slow := p.answerQuestions()
+	p.beginRead(2)
+	if next := p.answerQuestions(); len(next) != 1 || slices.Equal(next, slow) {
+		t.Fatalf("after a slow answer of %v, the leader has asked %v", slow, next)
+	}
+}

@@ -355,7 +355,7 @@ func (r *Replica) step(now Now, m *pb.Message) {
 		}
 	}
 	if r.role == raft.StateLeader && (m.GetTerm() == r.term || m.GetType() == pb.MsgReadIndex) { // a read has no term
-		r.followers.hear(m)
+		r.followers.hear(m, now)
 	}
 	if !r.beforeEra() && r.members.retired(m.GetFrom()) {
 		return
