@@ -1,6 +1,6 @@
 # Few verbs. What each check does stands in .ci/run.
 
-.PHONY: check ci cross lint test long short race watermill amqp amqp-differential amqp-scale chaos chaos-packages disasters starved buckets members moves decay decay-cost fuzz sim storm soak long-soak poison fencing takeover urgent priorities links sites ways greedy guards unguarded backlogs flights polls bench bench-packages newest-grpc proto fmt demo release release-check vulncheck deploy-check deploy-all
+.PHONY: check ci cross lint test long short race watermill amqp amqp-differential amqp-scale chaos chaos-packages disasters starved buckets members moves decay decay-cost fuzz sim storm soak long-soak poison fencing takeover urgent priorities links sites scaling ways greedy guards unguarded backlogs flights polls bench bench-packages newest-grpc proto fmt demo release release-check vulncheck deploy-check deploy-all
 
 SEED ?= 1
 SEEDS ?= 1
@@ -121,6 +121,9 @@ links: ## a mesh of three sites, 40 ms apart: times, bytes, the drain of a backl
 
 sites: ## a standby site, 40 ms away: times, bytes, switches, promotions and outages; needs root. PART= names one part; ARGS=
 	go test ./integration -run '^$$' -bench 'Sites/$(PART)' -benchtime 1x -timeout 0 -v $(ARGS)
+
+scaling: ## 1 to 4 clusters on 3 to 12 servers with capped bandwidth, three runs each; needs root. PART=4on12 names one layout; ARGS='-scaling-mbit 4'
+	go test ./integration -run '^$$' -bench 'Scaling/$(PART)' -benchtime 1x -count 3 -timeout 1h -v $(ARGS)
 
 ways: ## a deeper search for states of two sites from which status names no way out; DEEPER= adds events
 	go test -tags long ./integration/sitemodel -run TestStatusNamesAWayOut -timeout 0 -v -deeper $(or $(DEEPER),1)
