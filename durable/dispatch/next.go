@@ -161,7 +161,10 @@ func (d *Dispatcher) seek(l *lane) (first, last message.ID, ok bool) {
 		last := lastOf(first, n)
 		if c, ok := d.claims.find(first); ok && c.first <= last {
 			if c.first <= first {
-				l.cursor = c.last + 1
+				l.skip = c.last + 1
+				if c.last <= l.src.Limit() { // ids that ripen below the cursor leave at once, and would pass a replay
+					l.cursor = l.skip
+				}
 				continue
 			}
 			last = c.first - 1

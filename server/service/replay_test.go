@@ -2,6 +2,7 @@ package service
 
 import (
 	"testing"
+	"time"
 
 	statepb "github.com/perdure/perdure/api/state/v1"
 	"github.com/perdure/perdure/durable"
@@ -47,4 +48,25 @@ func TestSettlementBehindRewind(t *testing.T) {
 	r.settle()
 	r.learn()
 	s.wantIDs(t, 2, 3, 4)
+}
+
+// Message 3 waits for a back-off, and 4 has failed for good. So the leader looks past both. Then 3 becomes due during a replay.
+func TestDueMessageDoesNotPassReplay(t *testing.T) {
+	r := newRig(t)
+	rules := &statepb.StoreRules{Store: flights, All: &statepb.Rules{}, Durables: []*statepb.Rules{{Durable: delays, MaxDeliveries: 2}}}
+	r.run(store.AppendDefine(nil, &statepb.Deploy{Revision: 2, Stores: []*statepb.Store{
+		{Id: flights, Name: "flights", Durables: []*statepb.Durable{{Id: delays, Name: "delays", Kind: uint32(durable.KindShared)}}},
+	}}, &statepb.RuleSet{Stores: []*statepb.StoreRules{rules}}))
+	old := r.subscribe(delays, 1, 100)
+	r.publish(4)
+	r.nack(old, 4)
+	r.nack(old, 4)
+	r.s.Settle(old.ID, Settlement{Acks: []Range{{First: 1, Last: 2}}, Nacks: []Nack{{Range: Range{First: 3, Last: 3}, Delay: 10e9}}, Now: true}, r.now())
+	r.settle()
+	r.run(store.AppendRewind(nil, delays, &statepb.Start{Id: 1}))
+	s := r.subscribe(delays, 1, 100)
+	r.passBy(11 * time.Second)
+	s.wantIDs(t)
+	r.run(store.AppendBackfill(nil, &statepb.Backfill{Durable: delays, Next: 1, End: 4, All: true}))
+	s.wantIDs(t, 1, 2, 3)
 }
