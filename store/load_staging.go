@@ -57,10 +57,10 @@ func (t target) brings() bool { return t.history.lineage != 0 || t.history.jumps
 func newStaging() *staging { return &staging{state: New()} }
 
 // loaded rebuilds the fields that are not saved. The tally covers the records that have
-// arrived, in the order in which the state would be saved.
+// arrived, in the order in which the state would be saved. The staged state has no level, and must yield all that it has got.
 func (g *staging) loaded() error {
 	g.tally = statefile.NewTally(g.state.session)
-	if err := g.state.walk(nil, func(r statefile.Record, _ *batch) error { return g.tally.Put(r) }); err != nil {
+	if err := g.state.walk(nil, NewestLevel, func(r statefile.Record, _ *batch) error { return g.tally.Put(r) }); err != nil {
 		return err
 	}
 	for _, s := range g.state.stores {

@@ -21,7 +21,7 @@ type Bodies func(entry uint64) ([]byte, error)
 // Summary reads the whole state, but not the bodies of messages.
 func (m *Machine) Summary(stores ...string) (statefile.Summary, error) {
 	t := statefile.NewTally(m.session)
-	err := m.walk(stores, m.breathing(0, func(r statefile.Record, _ *batch) error { return t.Put(settled(r)) }))
+	err := m.walk(stores, m.level, m.breathing(0, func(r statefile.Record, _ *batch) error { return t.Put(settled(r)) }))
 	return t.Summary(), err
 }
 
@@ -56,7 +56,7 @@ func (m *Machine) Save(out io.Writer, about statefile.Manifest, bodies Bodies, s
 	var wants []*durable.Pending
 	sorted, _, _ := m.chosen(stores) // Summary has reported an error
 	_, messages, _, _ := about.Totals()
-	err = m.walk(stores, m.breathing(messages, func(r statefile.Record, at *batch) error {
+	err = m.walk(stores, m.level, m.breathing(messages, func(r statefile.Record, at *batch) error {
 		if b, ok := r.(*statefile.Batch); ok {
 			if at.entry != entry {
 				if data, err = bodies(at.entry); err != nil {
@@ -107,9 +107,9 @@ func settled(r statefile.Record) statefile.Record {
 	return r
 }
 
-// walk yields the records of these stores in the order of a saved state. For a batch,
+// walk yields the records of these stores in the order and form of a saved state of a level. For a batch,
 // at is its place in the log. The records are reused after yield returns.
-func (m *Machine) walk(names []string, yield func(r statefile.Record, at *batch) error) error {
+func (m *Machine) walk(names []string, level Level, yield func(r statefile.Record, at *batch) error) error {
 	stores, durables, err := m.chosen(names)
 	at := make(map[uint64]uint32, len(stores)) // position, by id
 	for i, s := range stores {
@@ -131,7 +131,7 @@ func (m *Machine) walk(names []string, yield func(r statefile.Record, at *batch)
 	}
 	for x := m.sessions.first; x != nil && err == nil; x = x.next {
 		if i, ok := at[x.store]; ok {
-			err = yield(x.saved(i, m.running, m.level), nil)
+			err = yield(x.saved(i, m.running, level), nil)
 		}
 	}
 	for i := 0; i < len(stores) && err == nil; i++ {

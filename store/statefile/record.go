@@ -252,7 +252,7 @@ func parseOutcome(c *cursor) Outcome {
 	o.Interested, o.Sum = bits&1 != 0, c.uint64()
 	if bits&2 != 0 {
 		o.Refused, o.Posts = uint8(c.int(math.MaxUint8)), c.text(uint64(len(c.b)))
-		if o.Refused == 0 && o.Posts == "" { // not what appendTo writes
+		if o.Refused == 0 && o.Posts == "" || len(o.Posts)%8 != 0 { // not what a store writes
 			c.fail()
 		}
 	}
