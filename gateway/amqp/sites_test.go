@@ -100,6 +100,11 @@ amqp: {vhosts: [{name: /, cluster: main}]}
 
 // promoted runs lostTail in a site that is cut off, and after in the other one, when that is promoted and the first has returned.
 func promoted(t *testing.T, lostTail func(testChannel), after func(*node, testChannel)) {
+	promotedFrom(t, func(_ *node, old testChannel) { lostTail(old) }, after)
+}
+
+// promotedFrom is promoted with the server of the old site.
+func promotedFrom(t *testing.T, lostTail, after func(*node, testChannel)) {
 	t.Parallel()
 	testnet.Bubble(t, func(t *testing.T) {
 		nodes := start(t, 2, func(c *server.Config) { c.Core, _, _ = strings.Cut(c.Core, ",") })
@@ -115,7 +120,7 @@ amqp: {vhosts: [{name: /, cluster: main}]}
 		old := east.channel().confirms()
 		time.Sleep(3 * time.Second)
 		east.isolate(testnet.Link{Cut: true})
-		lostTail(old)
+		lostTail(east, old)
 		admin := west.Connect().Admin()
 		eventually(t, "the promotion", func() bool {
 			time.Sleep(5 * time.Second)
