@@ -206,20 +206,49 @@ func TestRedriveLosesRaceForRoom(t *testing.T) {
 	})
 }
 
-func TestWayBackWarnsOfLimitsBehindLinks(t *testing.T) {
-	t.Parallel()
-	testnet.Bubble(t, func(t *testing.T) {
-		w := openWayBack(t, "{name: rio, endpoint: true}",
-			"  - {name: shop, services: [{name: shop-1, server: w1}], stores: [{name: hq, "+limitedWork+"}]}\n", "links: [{name: up, from: rio, to: hq}]\n")
-		w.part()
-		w.pub("rio", "1")
-		w.nodes["e1"].stop()
-		w.lose("west")
-		w.cut(nil)
-		w.start("e1")
-		if _, notes := w.lists(ofMain, "rio:1[hq]"); !strings.Contains(notes, "cross to store hq, and can push out newer") {
-			t.Errorf("the notes are %q", notes)
+// A program of release 0.4.0 cannot count what stays out, so it must get an error.
+func TestWayBackExplainsFullRetention(t *testing.T) {
+	atLevels(t, "async", "{name: work, retention: {messages: 1}, "+withDurable, func(t *testing.T, w *wayBack, level int) {
+		w.losesUncrossed(func() { w.pub("work", "1") })
+		w.pub("work", "a")
+		lost := w.plans(ofMain, "full retention 1")
+		if level == 2 {
+			w.advises(mainWithout("retention"), "also with --without retention; raise its limit, or run perdure realm upgrade")
 		}
-		w.lists(mainWithout("hq"), "")
+		if _, err := w.c.Admin().RecoverMessages(t.Context(), "work", lost); !errors.Is(err, client.ErrStoreFull) {
+			t.Errorf("at a full retention: %v", err)
+		}
+		w.redefine("messages: 1", "messages: 2")
+		w.recovers(lost)
+		w.has("work", "a 1", client.OfDurable("d"))
+	})
+}
+
+func TestWayBackDoesNotWaitForAStoreThatRetains(t *testing.T) {
+	atLevels(t, "async", "{name: work, message_limit: 1, retention: {time: 1h}, "+withDurable, func(t *testing.T, w *wayBack, _ int) {
+		w.losesUncrossed(func() { w.pub("work", "1") })
+		w.pub("work", "a")
+		w.ack("work", "d", 1)
+		lost := w.plans(ofMain, "full the store 1")
+		w.advises(ofMain, "raise its limit for the recovery")
+		r := &client.Recovery{Store: "work", Patience: time.Hour} // outlasts the context
+		if err := w.c.Admin().Recover(w.ctx(), r, lost); err != nil || r.NoRoom != 1 {
+			t.Errorf("recovered %+v: %v", r, err)
+		}
+	})
+}
+
+func TestWayBackSaysWhenChoicesAreFinal(t *testing.T) {
+	const work = "{name: work, endpoint: true, retention: {time: 1h}, durables: [{name: d, type: standard, message_ttl: 30s}]}"
+	atLevels(t, "async", work, func(_ *testing.T, w *wayBack, level int) {
+		w.losesUncrossed(func() { w.pub("work", "1") })
+		time.Sleep(35 * time.Second)
+		lost := w.plans(ofMain, "expired durable d 1")
+		if level == 2 {
+			w.advises(ofMain, "choose --expired and --without now")
+			w.advises(mainWithout("d"), "choose --expired and --without now")
+		}
+		w.adds(lost)
+		w.lists(client.LostQuery{Cluster: "main", Expired: true}, map[int]string{3: "work:1[d]"}[level])
 	})
 }

@@ -154,7 +154,7 @@ func (s *Sites) SiteLost(m *perdurepb.SiteLostRequest, stream perdurepb.Admin_Si
 	err := s.States.Export(stream.Context(), func() error { return stream.Send(&perdurepb.SiteLostResponse{}) }, func(ctx context.Context, turn func(func() error) error) error {
 		x := &lostExport{Sites: s, view: v, request: m, leaders: map[string]uint64{}, left: map[storeAt]bool{}}
 		x.sent = map[*keptState]map[string]*store.Publications{}
-		x.taken, x.leftOut = map[string]takenRoom{}, map[exclusion]uint64{}
+		x.used, x.full, x.leftOut = map[string]amount{}, map[string]map[string]bool{}, map[exclusion]uint64{}
 		x.send = func(r *perdurepb.SiteLostResponse) error { return x.fail(turn(func() error { return stream.Send(r) })) }
 		return x.run(ctx)
 	})
@@ -179,8 +179,9 @@ type lostExport struct {
 	unsure    int              // values that are left out, because their map has forgotten deletions
 	failed    error            // if the file is not the reason
 
-	taken   map[string]takenRoom // by store
-	leftOut map[exclusion]uint64 // messages
+	used    map[string]amount          // see triage.used. Several stores may need the same room
+	full    map[string]map[string]bool // by store
+	leftOut map[exclusion]uint64       // messages
 
 	firsts map[string][]storeIn                          // the states of all stores, also of other clusters: a message may have been published there
 	sent   map[*keptState]map[string]*store.Publications // of those that were read

@@ -26,12 +26,14 @@ type lacksQuestion struct {
 	Facts   map[message.ID]lostFacts `json:"facts,omitempty"` // of the messages
 	Choices choices                  `json:"choices"`
 	Taken   takenRoom                `json:"taken"` // of the last answer
+	Links   linkRooms                `json:"links"`
 }
 
-// lostFacts is what the old site knows of a message's age and size.
+// lostFacts is what the old site knows of a message's age, size and further way.
 type lostFacts struct {
 	Stamp, Age, TTL int64
 	Bytes           uint64
+	Onward          onwardFacts `json:",omitzero"`
 }
 
 // choices is what a request says about one store.
@@ -39,7 +41,7 @@ type choices struct {
 	Expired    bool
 	Without    map[string]string // why, by the name of a durable, a queue or a destination
 	Successors map[string]string
-	Letters    map[string][]string // see triage.letterRoomsOf
+	Letters    map[string][]string // by the id of a queue; see lettersOf
 }
 
 // takenRoom is the room that the earlier messages of a plan would take.
@@ -62,6 +64,7 @@ type lacksAnswer struct {
 	Deletes bool                         `json:"deletes"`  // expired values would delete their keys
 	GivesUp bool                         `json:"gives_up"` // see store.Machine.RoomOf
 	Crowded []string                     `json:"crowded"`  // see triage.crowded
+	Advice  []string                     `json:"advice"`
 }
 
 func (a *lacksAnswer) leaveOut(why, target string) {
@@ -75,10 +78,9 @@ func (s *Sites) onSiteLacks(ctx context.Context, q lacksQuestion) (lacksAnswer, 
 	v, missing := s.Realm.View(), map[string]bool{}
 	a := lacksAnswer{Judged: true, Born: map[message.ID]int64{}, LeftOut: map[string]map[string]uint64{}}
 	s.logTime(ctx, v, q.Store)
-	virtual, _ := virtualStore(v, q.Store)
 	a.Refusal = s.shortage(v, q.Store)
 	leads, err := s.inTurn(ctx, v, q.Store, func(svc *service.Service, st store.Store) {
-		f := forecast{triage: newTriage(svc, st, virtual), choices: q.Choices, answer: &a}
+		f := forecast{triage: newTriage(svc, st, v, &q.Links), choices: q.Choices, answer: &a}
 		maps.Copy(f.used, q.Taken.Used)
 		maps.Copy(f.full, q.Taken.Full)
 		if a.Refusal != "" {
@@ -96,7 +98,7 @@ func (s *Sites) onSiteLacks(ctx context.Context, q lacksQuestion) (lacksAnswer, 
 				}
 			}
 		}
-		a.Taken, a.Crowded = takenRoom{f.used, f.full}, f.crowded
+		a.Taken, a.Crowded, a.Advice = takenRoom{f.used, f.full}, f.crowded, f.advice
 		_, a.GivesUp = svc.RoomOf(st)
 	})
 	if err == nil && !leads {
@@ -152,7 +154,8 @@ type forecast struct {
 
 // keeps takes the targets that were given up out of a message. It reports whether another one gets it, now or later.
 func (f *forecast) keeps(l *store.LostMessage, facts lostFacts) bool {
-	c := candidate{LostMessage: *l, ttl: facts.TTL, bytes: facts.Bytes, successors: f.Successors, letters: f.Letters}
+	c := candidate{LostMessage: *l, ttl: facts.TTL, bytes: facts.Bytes, successors: f.Successors, onward: facts.Onward}
+	c.letters = f.lettersOf(l.Durables, c.onward.DiedIn)
 	if !f.narrow(&c) {
 		return false
 	}
@@ -166,13 +169,14 @@ func (f *forecast) keeps(l *store.LostMessage, facts lostFacts) bool {
 	if f.Expired && f.expiresSomewhere(c) {
 		c.born = 0
 	}
-	sum := f.used[wholeStore].plus(amount{1, c.bytes})
+	whole := ofStore(wholeStore, f.st.Name())
+	sum := f.used[whole].plus(amount{1, c.bytes})
 	if room, _ := f.svc.RoomOf(f.st); !room.Fits(sum.Messages, sum.Bytes) {
 		f.full[wholeStore] = true
 	}
 	v := f.judge(c)
 	if v.stores {
-		f.used[wholeStore] = sum
+		f.used[whole] = sum
 	}
 	var counted []string
 	for _, p := range v.targets {

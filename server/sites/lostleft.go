@@ -18,11 +18,14 @@ type exclusion struct{ store, why, target string }
 // choicesFor returns what the request says about a store.
 func (x *lostExport) choicesFor(name string) choices {
 	c := choices{Expired: x.request.GetExpired(), Without: map[string]string{}, Successors: map[string]string{}, Letters: map[string][]string{}}
+	messages, _ := hostOf(x.view, name)
 	for _, t := range x.request.GetTargets() {
 		switch {
-		case t.GetStore() != "" && t.GetStore() != name:
 		case t.GetLetters() != nil:
-			c.Letters[t.GetName()] = t.GetLetters().GetDurables()
+			if t.GetStore() == "" || t.GetStore() == messages {
+				c.Letters[queueID(t.GetName())] = t.GetLetters().GetDurables()
+			}
+		case t.GetStore() != "" && t.GetStore() != name:
 		case t.GetSuccessor() != "":
 			c.Successors[t.GetName()] = t.GetSuccessor()
 		case t.GetTemporary():
@@ -36,7 +39,8 @@ func (x *lostExport) choicesFor(name string) choices {
 
 // count adds the forecast of a store's leader to the plan. Clients of release 0.4.0 show only the notes.
 func (x *lostExport) count(name string, a *lacksAnswer) {
-	x.taken[name] = a.Taken
+	x.full[name] = a.Taken.Full
+	maps.Copy(x.used, a.Taken.Used)
 	for why, targets := range a.LeftOut {
 		for target, n := range targets {
 			x.leftOut[exclusion{name, why, target}] += n
@@ -68,6 +72,9 @@ func (x *lostExport) count(name string, a *lacksAnswer) {
 func (x *lostExport) noteRemedies(name string, a *lacksAnswer) {
 	for _, target := range a.Crowded {
 		x.note("the dead letters of store %s need room in %s", name, target)
+	}
+	for _, text := range a.Advice {
+		x.note("%s", text)
 	}
 	if a.GivesUp && a.Refusal == "" && a.LeftOut[whyFull][wholeStore] > 0 {
 		x.note("store %s is full, and retains what its subscribers acknowledge; raise its limit for the recovery", name)

@@ -62,6 +62,7 @@ type selection struct {
 	remains *store.Remains
 	later   []*store.Remains           // of the same store in later states, which may have recovered messages and lost them again
 	crossed map[string]store.Positions // by outlet; nil until a message needs it
+	links   *linkRooms                 // likewise
 	choices choices
 	born    map[message.ID]int64 // of the leader's last answer
 
@@ -91,7 +92,13 @@ func (x *selection) addBatch(ctx context.Context, b *statefile.Batch, positions 
 			continue
 		}
 		ttl, _, _ := batch.Control(i)
-		x.facts[id] = lostFacts{Stamp: b.Stamp, Age: x.remains.Age(b.First, b.Stamp), TTL: ttl, Bytes: uint64(b.Len / b.Count)}
+		if x.links == nil {
+			x.links = x.lookAlongLinks(ctx, x.view, x.name, true)
+		}
+		x.facts[id] = lostFacts{
+			Stamp: b.Stamp, Age: x.remains.Age(b.First, b.Stamp), TTL: ttl, Bytes: uint64(b.Len / b.Count),
+			Onward: onwardFactsOf(x.links, batch, i, l.Durables),
+		}
 		if n := len(x.batches); n == 0 || x.batches[n-1].First != b.First {
 			kept := *b
 			kept.Bytes = slices.Clone(b.Bytes)
@@ -126,10 +133,12 @@ func (x *selection) add(ctx context.Context, l store.LostMessage) error {
 			return nil
 		}
 	}
-	x.lost, x.asked = append(x.lost, l), x.asked+200
+	onward := x.facts[l.ID].Onward
+	letters := x.choices.lettersOf(l.Durables, onward.DiedIn)
+	x.lost, x.asked = append(x.lost, l), x.asked+200+len(onward.DiedIn)
 	for _, name := range l.Durables {
-		x.asked += 2*len(name) + len(l.Keys[name]) + 10
-		for _, queue := range x.choices.Letters[name] {
+		x.asked += 2*len(name) + len(l.Keys[name]) + 6*len(onward.Rooms[name]) + 10
+		for _, queue := range letters[name] {
 			x.asked += len(queue) + 4
 		}
 	}
@@ -147,7 +156,7 @@ func (x *selection) flush(ctx context.Context) error {
 		lost, err = x.withoutRepeats(ctx, lost, batches)
 	}
 	x.lost, x.batches, x.asked, x.held = nil, nil, 0, 0
-	clear(x.facts)
+	defer clear(x.facts)
 	if err != nil || len(lost) == 0 {
 		return err
 	}
@@ -158,7 +167,6 @@ func (x *selection) flush(ctx context.Context) error {
 	if lost[0].Deleted {
 		return x.send(&perdurepb.SiteLostResponse{Store: x.name, Deletions: x.protos(lost)})
 	}
-	x.noteOnward(lost)
 	if x.remains.HidesOrigins() {
 		x.note("the old site ran below level 2, and did not record which messages of store %s came by a link; the link may have sent them again", x.name)
 	}
@@ -200,7 +208,11 @@ func (x *selection) lacking(ctx context.Context) ([]store.LostMessage, error) {
 	}
 	ctx, cancel := context.WithTimeout(ctx, 10*peers.AskTimeout)
 	defer cancel()
-	a, err := siteLacksCall.Ask(ctx, x.Peers, leader, lacksQuestion{x.name, x.lost, x.facts, x.choices, x.taken[x.name]})
+	q := lacksQuestion{Store: x.name, Lost: x.lost, Facts: x.facts, Choices: x.choices, Taken: takenRoom{x.used, x.full[x.name]}}
+	if x.links != nil {
+		q.Links = *x.links
+	}
+	a, err := siteLacksCall.Ask(ctx, x.Peers, leader, q)
 	switch {
 	case peers.IsRefusal(err) && !x.recoverable() && x.lost[0].Deleted:
 		return nil, nil
@@ -237,10 +249,10 @@ func (x *selection) protos(list []store.LostMessage) (out []*perdurepb.Lost) {
 	for _, l := range list {
 		p := &perdurepb.Lost{Id: uint64(l.ID), Series: l.Series, Number: uint64(l.Number), Alias: uint64(l.Alias), Born: x.born[l.ID], Rest: l.Rest}
 		p.Former, p.Unretained, p.Letters = uint64(l.Former), l.Unretained, map[string]*perdurepb.LetterQueues{}
+		for name, queues := range x.choices.lettersOf(l.Durables, x.facts[l.ID].Onward.DiedIn) {
+			p.Letters[name] = &perdurepb.LetterQueues{Durables: queues}
+		}
 		for _, name := range l.Durables {
-			if queues, ok := x.choices.Letters[name]; ok {
-				p.Letters[name] = &perdurepb.LetterQueues{Durables: queues}
-			}
 			if successor := x.choices.Successors[name]; successor != "" {
 				if p.Successors == nil {
 					p.Successors = map[string]string{}

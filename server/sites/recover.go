@@ -6,11 +6,14 @@ import (
 	"errors"
 	"slices"
 	"strings"
+	"time"
 
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
 	statepb "github.com/perdure/perdure/api/state/v1"
 	"github.com/perdure/perdure/message"
+	"github.com/perdure/perdure/realm/catalog"
 	"github.com/perdure/perdure/server/fault"
+	"github.com/perdure/perdure/server/process"
 	"github.com/perdure/perdure/server/route"
 	"github.com/perdure/perdure/server/service"
 	"github.com/perdure/perdure/server/submit"
@@ -22,10 +25,14 @@ const (
 	recoverAtOnce = 1024
 	// mostOvertaken is how often in a row publishers may come between a look and its transaction, below store.LevelOnlyAdds.
 	mostOvertaken = 64
+	// A call waits so long in all, with such pauses, for messages on their way. They may count twice, or go elsewhere.
+	arrivalPatience, arrivalPause = 3 * time.Second, 100 * time.Millisecond
 )
 
 // recovery is a call of RecoverMessages.
 type recovery struct {
+	sites   *Sites
+	view    *catalog.View
 	target  *route.Target
 	batch   message.Batch
 	request *perdurepb.RecoverMessagesRequest
@@ -35,6 +42,7 @@ type recovery struct {
 
 	atOnce    int             // messages of the next transaction
 	overtaken int             // transactions in a row
+	waited    time.Duration   // see arrivalPatience
 	full      map[string]bool // targets in words
 	stored    map[int]bool    // positions
 }
@@ -45,7 +53,7 @@ func (s *Sites) RecoverMessages(ctx context.Context, m *perdurepb.RecoverMessage
 	if err != nil {
 		return nil, fault.Of(err)
 	}
-	r := &recovery{target: t, request: m, answer: &perdurepb.RecoverMessagesResponse{}, atOnce: recoverAtOnce}
+	r := &recovery{sites: s, view: s.Realm.View(), target: t, request: m, answer: &perdurepb.RecoverMessagesResponse{}, atOnce: recoverAtOnce}
 	r.full, r.stored = map[string]bool{}, map[int]bool{}
 	for _, target := range m.GetFull() {
 		r.full[target] = true
@@ -54,7 +62,7 @@ func (s *Sites) RecoverMessages(ctx context.Context, m *perdurepb.RecoverMessage
 		return nil, err
 	}
 	var topology bool
-	if r.virtual, topology = virtualStore(s.Realm.View(), t.Store.Name); topology && !m.GetOfPublisher() {
+	if r.virtual, topology = virtualStore(r.view, t.Store.Name); topology && !m.GetOfPublisher() {
 		return nil, fault.Newf(perdurepb.Reason_REASON_INVALID_ARGUMENT,
 			"store %s has the queues and bindings of a virtual host, which cannot be recovered one by one; declare them again", t.Store.Name)
 	}
@@ -66,7 +74,7 @@ func (s *Sites) RecoverMessages(ctx context.Context, m *perdurepb.RecoverMessage
 		_, err = t.Propose(ctx, tick())
 	}
 	if err == nil && m.GetOfPublisher() && len(t.Store.Outgoing) > 0 {
-		r.crossed = s.crossedFrom(ctx, s.Realm.View(), t.Store.Name)
+		r.crossed = s.crossedFrom(ctx, r.view, t.Store.Name)
 	}
 	for next := 0; err == nil && next < len(m.GetMessages()); {
 		next, err = r.store(ctx, next)
@@ -138,12 +146,21 @@ func (r *recovery) onStore(ctx context.Context, f func(*service.Service, store.S
 // store tries one transaction with the messages from a position on, and returns the position at which to continue.
 func (r *recovery) store(ctx context.Context, from int) (next int, err error) {
 	s := &recoveryStep{recovery: r, from: from, to: min(from+r.atOnce, r.batch.Count())}
+	began := time.Now()
+	s.lookOnward(ctx)
 	trays, err := r.ensureTrays(ctx, s.from, s.to)
 	if err != nil {
 		return from, err
 	}
 	if err := r.onStore(ctx, s.sort); err != nil {
 		return from, err
+	}
+	if s.unsettled && r.waited < arrivalPatience {
+		if !process.Pause(ctx, arrivalPause) {
+			return from, context.Cause(ctx)
+		}
+		r.waited += time.Since(began)
+		return from, nil
 	}
 	t := &statepb.Transact{Settles: trays, Removes: s.removes}
 	batches, err := s.fill(t)

@@ -13,6 +13,7 @@ import (
 type recoveredPost struct {
 	*statepb.Recovery        // nil if only is set
 	only              uint64 // the durable that gets a copy of its own, below store.LevelDebts
+	alone             bool   // see pairing.alone
 	positions         []int
 	verdicts          []verdict
 	dying             map[uint64]dyingMessage // by durable: the last message of the post that becomes a letter there, and needs room for that
@@ -29,10 +30,9 @@ func (s *recoveryStep) post(st store.Store, position int, c candidate, v verdict
 		return
 	}
 	r := s.recoveryOf(st, c, v)
-	// A queue would charge each message the average of its batch.
-	alone := s.virtual && slices.ContainsFunc(v.targets, func(to pairing) bool { return to.why == "" && to.weighed })
-	if alone || len(s.posts) == 0 || !s.posts[len(s.posts)-1].join(r) {
-		s.posts = append(s.posts, &recoveredPost{Recovery: r})
+	alone := slices.ContainsFunc(v.targets, func(to pairing) bool { return to.why == "" && to.alone })
+	if alone || len(s.posts) == 0 || s.posts[len(s.posts)-1].alone || !s.posts[len(s.posts)-1].join(r) {
+		s.posts = append(s.posts, &recoveredPost{Recovery: r, alone: alone})
 	}
 	s.posts[len(s.posts)-1].add(position, v)
 	for _, to := range v.targets {

@@ -20,24 +20,50 @@ import (
 type recoveryStep struct {
 	*recovery
 	from, to int // positions
+	links    *linkRooms
+	onward   []onwardFacts // of the messages between them
 
 	// sort sets these.
-	level   store.Level
-	lastID  message.ID
-	posts   []*recoveredPost
-	removes []*statepb.RemoveKeys             // of the keys whose lost values have expired
-	room    store.Room                        // of the store
-	givesUp bool                              // beyond that room, the store gives up retained messages
-	left    perdurepb.RecoverMessagesResponse // only what stays out
-	filled  map[string]bool                   // the targets that are full afterwards
-	again   bool                              // some targets need copies of their own, which the next step makes
+	level     store.Level
+	lastID    message.ID
+	posts     []*recoveredPost
+	removes   []*statepb.RemoveKeys             // of the keys whose lost values have expired
+	room      store.Room                        // of the store
+	givesUp   bool                              // beyond that room, the store gives up retained messages
+	left      perdurepb.RecoverMessagesResponse // only what stays out
+	filled    map[string]bool                   // the targets that are full afterwards
+	again     bool                              // some targets need copies of their own, which the next step makes
+	unsettled bool                              // see triage.unsettled
 
 	guarded []string // the targets, in words, for which guard has set a condition
 }
 
+// lookOnward finds out what the messages meet behind their targets. It asks other servers, so it comes before the turn.
+func (s *recoveryStep) lookOnward(ctx context.Context) {
+	messages := s.request.GetMessages()[s.from:s.to]
+	s.links, s.onward = &linkRooms{}, make([]onwardFacts, len(messages))
+	if s.request.GetOfPublisher() {
+		return
+	}
+	crosses := func(l *perdurepb.Lost) bool { return slices.ContainsFunc(targetsOf(l), statefile.IsOutlet) }
+	s.links = s.sites.lookAlongLinks(ctx, s.view, s.target.Store.Name, slices.ContainsFunc(messages, crosses))
+	for i, l := range messages {
+		s.onward[i] = onwardFactsOf(s.links, s.batch, s.from+i, targetsOf(l))
+	}
+}
+
+// targetsOf returns the names of a message's durables and outlets.
+func targetsOf(l *perdurepb.Lost) []string {
+	names := slices.Clone(l.GetDurables())
+	for _, to := range l.GetLinks() {
+		names = append(names, statefile.OutletPrefix+to)
+	}
+	return names
+}
+
 // sort judges the messages that the store lacks, and groups them. It ends the step before a second copy of a message.
 func (s *recoveryStep) sort(svc *service.Service, st store.Store) {
-	t := newTriage(svc, st, s.virtual)
+	t := newTriage(svc, st, s.view, s.links)
 	maps.Copy(t.full, s.full)
 	s.level, s.lastID, s.filled = svc.Level(), st.LastID(), t.full
 	s.room, s.givesUp = svc.RoomOf(st)
@@ -61,17 +87,15 @@ func (s *recoveryStep) sort(svc *service.Service, st store.Store) {
 			s.post(st, i, c, v)
 		}
 	}
+	s.unsettled = t.unsettled
 }
 
 // describe returns a message with the durables that lack it.
 func (s *recoveryStep) describe(st store.Store, i int) (c candidate, lacks bool) {
 	given := s.request.GetMessages()[i]
 	l := store.LostMessage{ID: message.ID(given.GetId()), Series: given.GetSeries(), Number: message.ID(given.GetNumber())}
-	l.Alias, l.Durables = message.ID(given.GetAlias()), slices.Clone(given.GetDurables())
+	l.Alias, l.Durables = message.ID(given.GetAlias()), targetsOf(given)
 	l.Former, l.Rest, l.Unretained = message.ID(given.GetFormer()), given.GetRest(), given.GetUnretained()
-	for _, name := range given.GetLinks() {
-		l.Durables = append(l.Durables, statefile.OutletPrefix+name)
-	}
 	if s.request.GetOfPublisher() {
 		if l.ID != l.Alias && !st.Lost(l.ID) { // the id may name another message, now or later
 			s.left.Unwanted++
@@ -91,7 +115,7 @@ func (s *recoveryStep) describe(st store.Store, i int) (c candidate, lacks bool)
 	body, _ := s.batch.Body(i) // check has validated it. The message takes at least so much room
 	ttl, _, _ := s.batch.Control(i)
 	c = candidate{LostMessage: l, born: given.GetBorn(), ttl: ttl, bytes: uint64(len(body)), successors: given.GetSuccessors()}
-	c.letters = map[string][]string{}
+	c.letters, c.onward = map[string][]string{}, s.onward[i-s.from]
 	for name, queues := range given.GetLetters() {
 		c.letters[name] = queues.GetDurables()
 	}

@@ -40,6 +40,7 @@ func New(o Options) *Sites {
 	siteLacksCall.Serve(s.Peers, s.onSiteLacks)
 	siteCrossedCall.Serve(s.Peers, s.onSiteCrossed)
 	siteRepeatedCall.Serve(s.Peers, s.onSiteRepeated)
+	siteRoomsCall.Serve(s.Peers, s.onSiteRooms)
 	siteMarkCall.Serve(s.Peers, s.onSiteMark)
 	return s
 }

@@ -9,6 +9,8 @@ import (
 	statepb "github.com/perdure/perdure/api/state/v1"
 	"github.com/perdure/perdure/internal/queuename"
 	"github.com/perdure/perdure/internal/tray"
+	"github.com/perdure/perdure/realm"
+	"github.com/perdure/perdure/realm/catalog"
 	"github.com/perdure/perdure/server/service"
 	"github.com/perdure/perdure/store"
 	"github.com/perdure/perdure/store/statefile"
@@ -48,17 +50,25 @@ type triage struct {
 	st          store.Store
 	time        store.StoreTime
 	virtual     bool
+	ofLetters   bool // the store has the dead letters of a virtual host
+	links       *linkRooms
+	host        func() *hostLetters
 	queues      func() map[string]string
 	letterRooms map[uint64][]letterRoom // by the durable that makes the letters
 
-	crowded []string          // the durables that had no room for letters, in words
-	used    map[string]amount // the room that earlier messages take, by target in words
-	full    map[string]bool   // likewise
+	crowded   []string          // the durables that had no room for letters, in words
+	used      map[string]amount // the room that earlier messages take, by the result of ofStore
+	full      map[string]bool   // by target in words
+	advice    []string          // for the plan
+	unsettled bool              // a target is full only because of messages that may be on their way
 }
 
-func newTriage(svc *service.Service, st store.Store, virtual bool) *triage {
+func newTriage(svc *service.Service, st store.Store, v *catalog.View, links *linkRooms) *triage {
+	messages, letters := hostOf(v, st.Name())
 	return &triage{
-		svc: svc, st: st, time: svc.TimeOf(st), virtual: virtual, used: map[string]amount{}, full: map[string]bool{},
+		svc: svc, st: st, time: svc.TimeOf(st), used: map[string]amount{}, full: map[string]bool{},
+		virtual: st.Name() == messages, ofLetters: st.Name() == letters, links: links,
+		host:        sync.OnceValue(func() *hostLetters { return lookAtLetters(svc, messages, letters) }),
 		letterRooms: map[uint64][]letterRoom{},
 		queues:      sync.OnceValue(func() map[string]string { return durablesOfQueues(svc, st) }),
 	}
@@ -73,7 +83,16 @@ type candidate struct {
 	born, ttl  int64 // each may be 0
 	bytes      uint64
 	successors map[string]string
-	letters    map[string][]string // see letterRoomsOf
+	letters    map[string][]string // see choices.lettersOf
+	onward     onwardFacts
+}
+
+// chargeOf returns the room that a message takes in a target. The log checks that again, but it does not know what is on its way there.
+func (c candidate) chargeOf(p pairing) amount {
+	if p.alone && p.bounded {
+		return amount{p.adds, max(c.bytes, c.onward.Bytes)}
+	}
+	return amount{p.adds, c.bytes}
 }
 
 // pairing is the judgement of one target.
@@ -82,14 +101,16 @@ type pairing struct {
 	id              uint64
 	why             string // "": it gets the message
 	refuses         bool   // it never discards, so a recovery may wait for its subscribers
-	weighed         bool   // it limits its bytes
+	alone           bool   // a limit of bytes would charge the message the average of its batch
 	letter          bool   // the message has expired, and becomes a dead letter there
 	bounded         bool   // it discards at a limit
 	room            store.Room
 	adds            uint64       // messages: 0 if it replaces the value of a key
 	deletes         bool         // the message has expired, and its key has a value from before it
 	letterRooms     []letterRoom // that its letter needs
-	crowds          bool         // one of these is full
+	onward          []onwardRoom // that it needs when the target passes it on
+	onwardBytes     uint64
+	behind          string // in words, if one of all these rooms is full
 }
 
 // verdict is the judgement of a message.
@@ -123,11 +144,14 @@ func (t *triage) judge(c candidate) (v verdict) {
 			continue
 		}
 		if p.bounded || p.refuses {
-			target := inWords(p.present, t.virtual)
-			t.used[target] = t.used[target].plus(amount{p.adds, c.bytes})
+			target := ofStore(inWords(p.present, t.virtual), t.st.Name())
+			t.used[target] = t.used[target].plus(c.chargeOf(*p))
 		}
 		for _, r := range p.letterRooms {
 			t.used[r.target] = t.used[r.target].plus(c.asLetter())
+		}
+		for _, r := range p.onward {
+			t.used[r.Name] = t.used[r.Name].plus(amount{1, p.onwardBytes})
 		}
 		if p.letter && lives {
 			p.why = whyApart
@@ -192,10 +216,14 @@ func (t *triage) expired(c candidate, d store.Durable) bool {
 func (t *triage) pair(c candidate, name string) pairing {
 	p := pairing{former: name, present: name, adds: 1}
 	d, exists := t.find(c, name)
-	if !exists {
-		if _, ok := tray.Parse(name); !ok || !t.virtual { // the recovery creates trays
-			p.why = whyMissing
+	if x, ok := tray.Parse(name); ok && t.virtual { // the recovery creates trays
+		if exists {
+			p = t.fit(c, p, d)
 		}
+		return t.fitUnderWay(c, p, x)
+	}
+	if !exists {
+		p.why = whyMissing
 		return p
 	}
 	p.present, p.id = d.Name(), d.ID()
@@ -207,6 +235,10 @@ func (t *triage) pair(c candidate, name string) pairing {
 	switch {
 	case c.Rest && p.present != name && t.st.Served(p.present, c.LostMessage):
 		p.why = whyServed
+	case t.ofLetters && name == realm.LettersDurable && !t.expired(c, d):
+		return t.fitUnderWay(c, t.fit(c, p, d), tray.Tray{})
+	case statefile.IsOutlet(name) && !t.expired(c, d):
+		return t.fitLink(c, t.fit(c, p, d))
 	case !t.expired(c, d):
 		return t.fit(c, p, d)
 	case lettersExpired(d):
@@ -224,10 +256,14 @@ func (t *triage) fit(c candidate, p pairing, d store.Durable) pairing {
 		_, givesUp := t.svc.RoomOf(t.st) // then subscribers make no room
 		p.why, p.refuses = whyFull, !givesUp
 	case rules.GetMessageLimit() > 0 || rules.GetByteLimit() > 0:
-		p.refuses, p.bounded, p.weighed, p.room = rules.DiscardRefuse, !rules.DiscardRefuse, rules.ByteLimit > 0, d.Room()
+		p.refuses, p.bounded, p.room = rules.DiscardRefuse, !rules.DiscardRefuse, d.Room()
 		target := inWords(p.present, t.virtual)
-		sum := t.used[target].plus(amount{p.adds, c.bytes})
-		if t.full[target] || !p.room.Fits(sum.Messages, sum.Bytes) {
+		room := onwardRoom{Name: ofStore(target, t.st.Name()), Left: leftIn(p.room)}
+		if p.bounded && p.adds > 0 {
+			room.Coming = t.comingTo(d)
+		}
+		p.alone = rules.ByteLimit > 0 && (t.virtual || room.Coming.Messages > 0)
+		if t.full[target] || !t.fits(room, c.chargeOf(p)) {
 			p.why, t.full[target] = whyFull, true
 		}
 	}
@@ -239,8 +275,8 @@ func (t *triage) obstacle(p pairing) string {
 	switch {
 	case p.why == whyFull && t.full[wholeStore]:
 		return wholeStore
-	case p.crowds:
-		return lettersInWords(p.present, t.virtual)
+	case p.behind != "":
+		return p.behind
 	}
 	return inWords(p.present, t.virtual)
 }

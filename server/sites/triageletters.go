@@ -3,7 +3,6 @@ package sites
 import (
 	"cmp"
 	"context"
-	"fmt"
 	"slices"
 	"time"
 
@@ -54,7 +53,7 @@ func (t *triage) fitLetter(c candidate, p pairing, d store.Durable) pairing {
 	}
 	p.letter, p.letterRooms = true, t.letterRooms[d.ID()]
 	target := lettersInWords(p.present, t.virtual)
-	p.crowds = t.full[target] || slices.ContainsFunc(p.letterRooms, func(r letterRoom) bool {
+	crowds := t.full[target] || slices.ContainsFunc(p.letterRooms, func(r letterRoom) bool {
 		sum := t.used[r.target].plus(r.coming).plus(c.asLetter())
 		full := !r.Fits(sum.Messages, sum.Bytes)
 		if full {
@@ -62,8 +61,8 @@ func (t *triage) fitLetter(c candidate, p pairing, d store.Durable) pairing {
 		}
 		return full
 	})
-	if p.crowds {
-		p.why, p.refuses, t.full[target] = whyFull, false, true
+	if crowds {
+		p.why, p.refuses, p.behind, t.full[target] = whyFull, false, target, true
 	}
 	return p
 }
@@ -79,7 +78,8 @@ func (t *triage) letterRoomsOf(c candidate, former string, d store.Durable) (roo
 	coming := amount{n, n * c.asLetter().Bytes}
 	if !t.virtual {
 		for _, to := range letters.Discarding() {
-			rooms = append(rooms, letterRoom{Room: to.Room(), target: fmt.Sprint("letters for ", to.ID()), name: inWords(to.Name(), false), coming: coming})
+			name := inWords(to.Name(), false)
+			rooms = append(rooms, letterRoom{Room: to.Room(), target: ofStore(name, letters.Name()), name: name, coming: coming})
 		}
 		return rooms
 	}
@@ -89,10 +89,12 @@ func (t *triage) letterRoomsOf(c candidate, former string, d store.Durable) (roo
 	}
 	named, known := c.letters[former]
 	for _, to := range t.st.Discarding() {
-		reached := func(name string) bool { return queueOf(name) == queueOf(to.Name()) } // it may have been declared again
-		if to.ID() != d.ID() && (!known || slices.ContainsFunc(named, reached)) {
+		if to.ID() != d.ID() && (!known || namesQueue(named, to)) {
 			name := inWords(to.Name(), true)
-			rooms = append(rooms, letterRoom{Room: to.Room(), target: name, name: name, way: letters.ID(), after: uint64(letters.LastID()), coming: coming})
+			rooms = append(rooms, letterRoom{
+				Room: to.Room(), target: ofStore(name, t.st.Name()), name: name,
+				way: letters.ID(), after: uint64(letters.LastID()), coming: coming.plus(t.host().inTraysFor(to)),
+			})
 		}
 	}
 	return rooms
@@ -107,7 +109,7 @@ func (s *recoveryStep) awaitLetters(ctx context.Context, firsts []message.ID) er
 		for _, d := range p.dying {
 			targets, room = withNames(targets, lettersInWords(d.present, s.virtual)), d.letterRooms[0]
 			for i := 0; s.virtual && i < len(d.letterRooms); i++ {
-				targets = withNames(targets, d.letterRooms[i].target)
+				targets = withNames(targets, d.letterRooms[i].name)
 			}
 		}
 	}

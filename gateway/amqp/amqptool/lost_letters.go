@@ -8,25 +8,22 @@ import (
 	"github.com/perdure/perdure/gateway/amqp/internal/topology"
 )
 
-// letterTargets says for each queue of the old site which discarding queues its dead letters can reach now. A recovery needs room there for expired messages.
+// letterTargets says for each queue of the old site which discarding queues its dead letters can reach now.
+// A recovery needs room there for expired messages, and for letters that were on their way.
 func letterTargets(store string, was, now *topology.Topology) (targets client.LostTargets) {
 	w := letterWays{Topology: now, bindings: map[string][]routing.Binding{}, found: map[letterWay][]string{}}
 	for b := range now.AllBindings() {
 		w.bindings[b.Source] = append(w.bindings[b.Source], b)
 	}
 	for old := range was.AllQueues() {
-		q := now.Queue(old.Name)
-		if q == nil || !q.DeadLetters || q.DeadExchange == "" && q.DeadKey == nil { // the last can reach any queue
-			continue
+		q, same := now.Queue(old.Name), now.QueueByID(old.ID)
+		durables := w.from(q)
+		if same != nil && same != q && same.DeadLetters && (w.from(same) == nil || !slices.Equal(w.from(same), durables)) {
+			continue // a deleted queue still routes its own letters
 		}
-		way := letterWay{exchange: q.DeadExchange}
-		if q.DeadKey != nil {
-			way.key, way.keyed = *q.DeadKey, true
+		if durables != nil {
+			targets = append(targets, client.LostTarget{Store: store, Name: old.DurableName(), Letters: durables})
 		}
-		if w.found[way] == nil {
-			w.found[way] = w.discarding(way)
-		}
-		targets = append(targets, client.LostTarget{Store: store, Name: old.DurableName(), Letters: w.found[way]})
 	}
 	return targets
 }
@@ -41,6 +38,21 @@ type letterWays struct {
 	*topology.Topology
 	bindings map[string][]routing.Binding // by source
 	found    map[letterWay][]string
+}
+
+// from is discarding for the way of a queue. It returns nil if the letters can reach any queue.
+func (w *letterWays) from(q *topology.Queue) []string {
+	if q == nil || !q.DeadLetters || q.DeadExchange == "" && q.DeadKey == nil {
+		return nil
+	}
+	way := letterWay{exchange: q.DeadExchange}
+	if q.DeadKey != nil {
+		way.key, way.keyed = *q.DeadKey, true
+	}
+	if w.found[way] == nil {
+		w.found[way] = w.discarding(way)
+	}
+	return w.found[way]
 }
 
 // discarding returns the durables of the queues on a way that drop their heads. It never returns nil.

@@ -194,7 +194,7 @@ func clusterRecoverCommand(p *cli.Program) *cobra.Command {
 			"since the promotion stay as they are. site lost prints the messages.\n\n" +
 			"A recovery only adds: it discards no message, and leaves out what has expired. The messages for\n" +
 			"a full or missing durable or queue wait for a later run, unless you give it up with --without.\n" +
-			"The plan warns if a link or a dead letter exchange can later take messages to a limit that discards.\n\n" +
+			"So do those that a link or a dead letter exchange would take to one that is full, or does not answer.\n\n" +
 			"The stores remember what they have recovered, so you can repeat the command at any time. They cannot\n" +
 			"tell a message that someone has published anew. The exit status is 3 if messages may be left.",
 		Example: "  perdure cluster recover main --dry-run\n  perdure cluster recover main\n  perdure cluster recover main --store orders --yes",
@@ -228,11 +228,6 @@ func clusterRecoverCommand(p *cli.Program) *cobra.Command {
 			warn(p, report.Notes...)
 		} else if stores && !*yes {
 			r.printPlan(p.Stderr, p.Width())
-		}
-		for _, note := range report.Notes {
-			if stores && *output == cli.FormatJSON && strings.Contains(note, "can push out newer") { // the result would say it too late
-				warn(p, note)
-			}
 		}
 		if stores && !*yes {
 			if warn(p, left...); p.Ask("Store them? [y/N]") != "y" {

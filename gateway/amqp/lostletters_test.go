@@ -1,0 +1,109 @@
+package amqp
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/perdure/perdure/client"
+	"github.com/perdure/perdure/gateway/amqp/amqptool"
+	"github.com/perdure/perdure/realm"
+)
+
+// recoversEach recovers each lost message in a run of its own, and compares what the plan leaves out. It returns how many were stored.
+func (n *node) recoversEach(left string) (stored int) {
+	n.T.Helper()
+	ctx, c, q := n.T.Context(), n.Connect(), client.LostQuery{Cluster: "main"}
+	_, targets, err := amqptool.Losses(ctx, c, &realm.Realm{VirtualHosts: []realm.VirtualHost{slashHost}}, must(c.Admin().LostTopologies(ctx, q)))
+	q.Targets = new(must(targets, err))
+	var lost []*client.LostMessage
+	report := must(c.Admin().LostMessages(ctx, q, func(l *client.LostMessage) error {
+		lost = append(lost, l)
+		return nil
+	}))
+	if got := strings.Trim(fmt.Sprint(report.LeftOut), "[{}]"); got != left {
+		n.T.Errorf("the plan leaves out %q, want %q", got, left)
+	}
+	for _, l := range lost {
+		r := &client.Recovery{Store: l.Store}
+		err := c.Admin().Recover(ctx, r, []*client.LostMessage{l})
+		stored += must(r.Stored, err)
+	}
+	time.Sleep(65 * time.Second) // until the door looks for new trays
+	return stored
+}
+
+// In the old site, the letters of work wait for parked, and that of other for free. Afterwards parked drops its head.
+func TestRecoveredLettersKeepNewerMessages(t *testing.T) {
+	t.Parallel()
+	for name, c := range map[string]struct {
+		level  uint32 // of the doors
+		routed bool
+		left   string
+	}{
+		"store of letters":     {2, true, "amqp-letters the dead-letter target of queue work full 2"},
+		"tray for a queue":     {3, true, "amqp queue parked full 2"},
+		"tray without a route": {3, false, "amqp the dead-letter target of queue work full 2"},
+	} {
+		declare := func(n *node, ch testChannel) {
+			ch.keeping("work", "amq.fanout")
+			ch.queue("other", expiresTo("amq.direct")...)
+			ch.bind("free", "amq.direct", "other")
+			synctest.Wait()
+			n.door.virtualHost("/").host.Level = func() uint32 { return c.level }
+		}
+		t.Run(name, func(t *testing.T) {
+			promotedFrom(t, func(east *node, old testChannel) {
+				old.queue("free", refusesAbove(0)...)
+				if c.routed {
+					old.fanned("parked", refusesAbove(0)...)
+				}
+				declare(east, old)
+				old.publish("", "work", "old", "old", "old")
+				time.Sleep(time.Second)
+				old.publish("", "other", "fits")
+				time.Sleep(time.Second)
+			}, func(west *node, ch testChannel) {
+				ch.queue("free")
+				ch.queue("latest", "x-max-length", 1)
+				ch.fanned("parked", "x-max-length", 3)
+				declare(west, ch)
+				ch.publish("", "latest", "new")
+				ch.publish("", "parked", "a", "b")
+				time.Sleep(time.Second)
+				west.recoversEach(c.left)
+				ch.has("free", "fits")
+				ch.has("parked", "a", "b", "old")
+				time.Sleep(time.Second)
+				west.recoversEach("")
+				ch.has("parked", "old", "old")
+				equal(ch.t, "stored in a third run", west.recoversEach(""), 0)
+			})
+		})
+	}
+}
+
+// No door moves the letters of the expired messages. The lost message of work must not take their room.
+func TestRecoveryKeepsRoomForLateLetters(t *testing.T) {
+	var east *node
+	declare := func(ch testChannel) {
+		ch.queue("work", "x-max-length", 3)
+		ch.queue("retry", append(deadLettersTo("work"), "x-message-ttl", 60_000)...)
+	}
+	promotedFrom(t, func(n *node, old testChannel) {
+		east = n
+		declare(old)
+		old.publish("", "retry", "1", "2")
+		old.publish("", "work", "own")
+		equal(old.t, "confirmations", old.outcomes(1, 3), "+++")
+	}, func(west *node, ch testChannel) {
+		declare(ch)
+		ch.publish("", "work", "new")
+		time.Sleep(time.Minute)
+		east.door.Stop()
+		west.door.Stop()
+		equal(ch.t, "stored", west.recoversEach("amqp queue work full 1"), 2)
+	})
+}

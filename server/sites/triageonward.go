@@ -1,0 +1,122 @@
+package sites
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/perdure/perdure/internal/usertext"
+	"github.com/perdure/perdure/message"
+	"github.com/perdure/perdure/realm"
+	"github.com/perdure/perdure/store"
+	"github.com/perdure/perdure/store/statefile"
+)
+
+// Some targets only pass their messages on: outlets (triagelinks.go), and the durables with AMQP's dead letters (triagetrays.go).
+// Such a target gets a lost message only if that fits wherever it goes next. What is on its way to a durable takes room there,
+// also for the durable's own lost messages. So the order of stores, calls and runs does not matter.
+
+// ttlBytes is more than a message grows when a recovery rewrites its time to live.
+const ttlBytes = 16
+
+// mostAdvice bounds the reasons that one answer gives for such targets.
+const mostAdvice = 16
+
+// onwardRoom is the room of a durable that a message reaches after its recovery.
+type onwardRoom struct {
+	Name         string // in words, and a key of triage.used
+	Left, Coming amount
+	Doubt        string // why the room is not known, and what to do
+}
+
+// onwardFacts is what the content of a message says about its further way.
+type onwardFacts struct {
+	Rooms  map[string][]int `json:",omitempty"` // see linkRooms.needs
+	DiedIn string           `json:",omitempty"` // a durable
+	Bytes  uint64           `json:",omitempty"` // at most, in a batch of its own
+}
+
+func onwardFactsOf(links *linkRooms, b message.Batch, i int, durables []string) onwardFacts {
+	f := onwardFacts{Rooms: links.needs(b, i, durables)}
+	if slices.Contains(durables, realm.LettersDurable) {
+		values := b.HeaderValues(message.HeaderDurable)
+		name, _ := values.Value(i)
+		f.DiedIn = string(name)
+	}
+	alone, err := b.AppendSelection(nil, []int{i})
+	if err != nil {
+		alone = b.Bytes()
+	}
+	f.Bytes = uint64(len(alone))
+	if ttl, _, _ := b.Control(i); ttl != 0 {
+		f.Bytes += ttlBytes
+	}
+	return f
+}
+
+func leftIn(r store.Room) (left amount) {
+	left.Messages, left.Bytes = r.Left()
+	return left
+}
+
+func (a amount) holds(o amount) bool { return o.Messages <= a.Messages && o.Bytes <= a.Bytes }
+
+// ofStore names a target among those of all stores.
+func ofStore(target, store string) string {
+	if target == wholeStore {
+		return "store " + store
+	}
+	return target + " of store " + store
+}
+
+// fits reports whether a room has more left, beside the earlier messages and those on their way.
+func (t *triage) fits(r onwardRoom, more amount) bool {
+	sum := t.used[r.Name].plus(more)
+	if r.Doubt != "" || !r.Left.holds(sum) {
+		return false
+	}
+	if r.Left.holds(sum.plus(r.Coming)) {
+		return true
+	}
+	t.unsettled = true
+	t.advise("%s keeps room for %s that links or dead-letter exchanges may bring; let those arrive, or raise its limit",
+		r.Name, usertext.Count(r.Coming.Messages, "message"))
+	return false
+}
+
+// fitOnward judges the rooms that a message of some bytes needs behind its target. The plan counts it under the words in behind.
+func (t *triage) fitOnward(p pairing, behind string, rooms []onwardRoom, bytes uint64) pairing {
+	if p.why != "" {
+		return p
+	}
+	p.onward, p.onwardBytes = rooms, bytes
+	for i := 0; i < len(rooms) && !t.full[behind]; i++ {
+		if r := rooms[i]; !t.fits(r, amount{1, bytes}) {
+			t.full[behind] = true
+			t.advise("lost messages of store %s wait, because %s; then repeat the command, or give them up with --store %[1]s --without %[3]s",
+				t.st.Name(), cmp.Or(r.Doubt, r.Name+" would discard; make room or raise its limit"), strings.TrimPrefix(p.former, statefile.OutletPrefix))
+		}
+	}
+	if t.full[behind] {
+		p.why, p.refuses, p.behind = whyFull, false, behind
+	}
+	return p
+}
+
+// comingTo returns what may be on its way to a discarding durable of the store.
+func (t *triage) comingTo(d store.Durable) (coming amount) {
+	if takesFromLinks(d) {
+		coming = t.links.Coming
+	}
+	if t.virtual {
+		coming = coming.plus(t.host().comingTo(d))
+	}
+	return coming
+}
+
+func (t *triage) advise(format string, args ...any) {
+	if len(t.advice) < mostAdvice {
+		t.advice = withNames(t.advice, fmt.Sprintf(format, args...))
+	}
+}

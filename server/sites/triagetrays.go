@@ -1,0 +1,155 @@
+package sites
+
+import (
+	"slices"
+
+	"github.com/perdure/perdure/internal/queuename"
+	"github.com/perdure/perdure/internal/tray"
+	"github.com/perdure/perdure/realm"
+	"github.com/perdure/perdure/realm/catalog"
+	"github.com/perdure/perdure/server/service"
+	"github.com/perdure/perdure/store"
+)
+
+// A promotion can lose dead letters that were on their way, in the store of letters or in trays. The door routes the recovered ones
+// as it does any other, so they could push newer messages out of a queue that drops its head.
+//
+// So such a letter needs room in the queue that its tray waits for, or else in each discarding queue that it may reach.
+// For example, a tray has lost 3 letters for parked, which has room for 1. The tray gets 1, and that room stays taken until the door has moved it.
+
+// hostLetters is a look at the dead letters of a virtual host.
+type hostLetters struct {
+	messages   string // the store
+	discarding []store.Durable
+	byID       map[string]store.Durable // the queues
+	byName     map[string]string        // see durablesOfQueues
+
+	waiting map[string]amount       // in trays, by the id of the queue that they wait for
+	inTrays amount                  // recovered, and without such a queue. The door may find a route to any
+	next    amount                  // in the store of letters: those that are recovered, or due
+	rooms   map[string][]onwardRoom // by tray, or by the durable in which a letter has died
+}
+
+// hostOf returns the stores of the virtual host whose messages or letters a store has, or "".
+func hostOf(v *catalog.View, name string) (messages, letters string) {
+	for i := 0; v != nil && v.Realm != nil && i < len(v.Realm.VirtualHosts); i++ {
+		if m, _, l := v.Realm.VirtualHosts[i].Stores(); name == m || name == l {
+			return m, l
+		}
+	}
+	return "", ""
+}
+
+// lookAtLetters reads both stores of a virtual host, which are in one group.
+func lookAtLetters(svc *service.Service, messages, letters string) *hostLetters {
+	h := &hostLetters{messages: messages, byID: map[string]store.Durable{}, waiting: map[string]amount{}, rooms: map[string][]onwardRoom{}}
+	st, ok := svc.StoreByName(messages)
+	if !ok {
+		return h
+	}
+	h.discarding, h.byName = st.Discarding(), durablesOfQueues(svc, st)
+	trays := map[tray.Tray]store.Durable{}
+	svc.Durables(st.ID(), func(d store.Durable) bool {
+		if x, ok := tray.Parse(d.Name()); ok {
+			trays[x] = d
+		} else if id := queueID(d.Name()); id != "" {
+			h.byID[id] = d
+		}
+		return true
+	})
+	some := func(d store.Durable, n uint64) amount {
+		if n == 0 {
+			return amount{}
+		}
+		return amount{n, svc.Size(d) + n*letterHeaders}
+	}
+	for x, d := range trays {
+		if id := h.targetOf(x); id != "" {
+			h.waiting[id] = h.waiting[id].plus(some(d, d.Pending().Len()))
+		} else {
+			h.inTrays = h.inTrays.plus(some(d, d.MostRecovered()))
+		}
+	}
+	if way, ok := svc.StoreByName(letters); ok {
+		if d, ok := svc.DurableByName(way.ID(), realm.LettersDurable); ok {
+			all := d.Pending().Len()
+			h.next = some(d, min(all, all-d.Backlog().Delayed+d.MostRecovered()))
+		}
+	}
+	return h
+}
+
+func queueID(durable string) string {
+	_, id := queuename.Split(durable)
+	return id
+}
+
+// targetOf returns the id of the present queue that a tray waits for, or "".
+func (h *hostLetters) targetOf(x tray.Tray) string {
+	if _, exists := h.byID[x.ToID]; exists || x.ToID == "" {
+		return x.ToID
+	}
+	return queueID(h.byName[queueOf(queuename.Durable(x.To, ""))])
+}
+
+func (h *hostLetters) comingTo(d store.Durable) amount { return h.inTraysFor(d).plus(h.next) }
+
+func (h *hostLetters) inTraysFor(d store.Durable) amount {
+	return h.waiting[queueID(d.Name())].plus(h.inTrays)
+}
+
+// fitUnderWay judges the room for a lost letter. x is its tray, or has nothing for a letter in the store of letters.
+func (t *triage) fitUnderWay(c candidate, p pairing, x tray.Tray) pairing {
+	h, key, from := t.host(), c.onward.DiedIn, c.onward.DiedIn
+	if x.ID != "" {
+		key, from = p.former, queuename.Durable(x.From, x.FromID)
+	}
+	behind, id := lettersInWords(from, true), h.targetOf(x)
+	if id != "" {
+		behind = inWords(h.byID[id].Name(), true)
+	}
+	rooms, found := h.rooms[key]
+	if !found {
+		named, known := c.letters[p.former]
+		for _, to := range h.discarding {
+			queue, toID := queuename.Split(to.Name())
+			reached := toID == id
+			if id == "" {
+				reached = !known || namesQueue(named, to) || tray.Tray{To: x.To}.Names(queue) // a tray has only the start of a long name
+			}
+			if reached {
+				name := ofStore(inWords(to.Name(), true), h.messages)
+				rooms = append(rooms, onwardRoom{Name: name, Left: leftIn(to.Room()), Coming: h.comingTo(to)})
+			}
+		}
+		h.rooms[key] = rooms
+	}
+	if len(rooms) == 0 { // it can wait in a tray
+		return p
+	}
+	return t.fitOnward(p, behind, rooms, c.onward.Bytes+letterHeaders)
+}
+
+// namesQueue reports whether one of some durables is of the same queue as d. That may have been declared again.
+func namesQueue(durables []string, d store.Durable) bool {
+	return slices.ContainsFunc(durables, func(name string) bool { return queueOf(name) == queueOf(d.Name()) })
+}
+
+// lettersOf returns for some durables of a message which discarding queues its letter can reach, as far as the client has said that.
+func (c choices) lettersOf(durables []string, diedIn string) (letters map[string][]string) {
+	for _, name := range durables {
+		id := queueID(name)
+		if x, ok := tray.Parse(name); ok {
+			id = x.FromID
+		} else if name == realm.LettersDurable {
+			id = queueID(diedIn)
+		}
+		if queues, ok := c.Letters[id]; ok && id != "" {
+			if letters == nil {
+				letters = map[string][]string{}
+			}
+			letters[name] = queues
+		}
+	}
+	return letters
+}

@@ -1,0 +1,158 @@
+package server
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/perdure/perdure/client"
+	"github.com/perdure/perdure/message"
+)
+
+const (
+	behindEnd = "full the stores behind a link to end "
+	behindHub = "full the stores behind a link to hub "
+	toEnd     = "links: [{name: up, from: [work, more], to: end}]\n"
+)
+
+// behindLinks gives the cluster main the stores work and more. Another cluster on one server has the stores hub and end.
+func behindLinks(t *testing.T, server, end, links string, test func(*testing.T, *wayBack, int)) {
+	atLevels(t, "async", "{name: more, endpoint: true}, {name: work, "+withDurable, func(t *testing.T, w *wayBack, level int) {
+		w.document += links
+		w.redefine("endpoints:\n", "  - {name: shop, services: [{name: shop-1, server: "+server+"}], "+
+			"stores: [{name: hub, endpoint: true}, {name: end, endpoint: true, "+end+"}]}\nendpoints:\n")
+		test(t, w, level)
+	})
+}
+
+// losesUncrossed promotes west. What publish has stored does not reach that site.
+//
+//lint:ignore house its callers run in the bubble of atLevels
+func (w *wayBack) losesUncrossed(publish func()) {
+	w.part()
+	publish()
+	w.nodes["e1"].stop()
+	w.lose("west")
+	w.cut(nil)
+	w.start("e1")
+}
+
+// addsEach recovers each message in a run of its own, so only the stores know what the earlier ones take.
+func (w *wayBack) addsEach(lost []*client.LostMessage) {
+	for _, l := range lost {
+		w.check(w.c.Admin().Recover(w.ctx(), &client.Recovery{Store: l.Store}, []*client.LostMessage{l}))
+	}
+}
+
+// advises demands a text in the notes of a plan.
+func (w *wayBack) advises(q client.LostQuery, want string) {
+	w.node.t.Helper()
+	report := must(w.c.Admin().LostMessages(w.ctx(), q, func(*client.LostMessage) error { return nil }))
+	if !strings.Contains(strings.Join(report.Notes, "\n"), want) {
+		w.node.t.Errorf("the notes %q lack %q", report.Notes, want)
+	}
+}
+
+func TestWayBackKeepsNewerMessagesBehindLinks(t *testing.T) {
+	t.Parallel()
+	for name, links := range map[string]string{"end": toEnd, "hub": viaHub} {
+		t.Run(name, func(t *testing.T) {
+			behindLinks(t, "w1", limitedWork, links, func(_ *testing.T, w *wayBack, level int) {
+				w.losesUncrossed(func() { w.pub("work", "1", "2", "3", "4") })
+				w.pub("end", "a")
+				lost := w.plans(ofMain, "full the stores behind a link to "+name+" 2")
+				w.advises(ofMain, "durable few of store end would discard")
+				w.addsEach(lost)
+				w.has("end", "a 1 2", client.OfDurable("few"))
+				w.has("work", map[int]string{2: "1 2", 3: "1 2 3 4"}[level])
+				w.ack("end", "few", 3)
+				w.adds(w.plans(ofMain, ""))
+				w.adds(lost)
+				w.has("end", "a 1 2 3 4")
+				w.has("work", "1 2 3 4")
+				w.lists(ofMain, "")
+			})
+		})
+	}
+}
+
+func TestWayBackSharesRoomAmongSources(t *testing.T) {
+	behindLinks(t, "w1", limitedWork, toEnd, func(_ *testing.T, w *wayBack, _ int) {
+		w.losesUncrossed(func() {
+			w.pub("more", "1")
+			w.pub("work", "2", "3")
+		})
+		w.pub("end", "a")
+		w.addsEach(w.plans(ofMain, behindEnd+"1"))
+		w.hasOnce("end", "1 2 a")
+	})
+}
+
+// The refusing durable gate keeps recovered messages in the hub. They take room in few, also from its own lost message.
+func TestWayBackCountsBacklogsOfLinks(t *testing.T) {
+	const end = "durables: [{name: few, type: standard, message_limit: 3}, {name: gate, type: standard, message_limit: 1, discard: refuse}]"
+	behindLinks(t, "w1", end, viaHub, func(_ *testing.T, w *wayBack, _ int) {
+		w.losesUncrossed(func() { w.pub("work", "1", "2", "3") })
+		w.pub("end", "a")
+		w.addsEach(w.plans(ofMain, behindHub+"1"))
+		w.advises(ofMain, "keeps room for 2 messages")
+		w.addsEach([]*client.LostMessage{{Store: "end", ID: 99, Durables: []string{"few"}, Message: &message.Message{Body: []byte("own")}}})
+		w.ack("end", "gate", 3)
+		w.has("end", "a 1 2", client.OfDurable("few"))
+	})
+}
+
+func TestWayBackKnowsMatchersAndBytesBehindLinks(t *testing.T) {
+	const end = "durables: [{name: other, type: standard, message_limit: 1, matcher: {n: 1}}, {name: small, type: standard, byte_limit: 4KiB}]"
+	behindLinks(t, "w1", end, toEnd, func(_ *testing.T, w *wayBack, _ int) {
+		w.losesUncrossed(func() {
+			for _, text := range []string{"1", "2", "3"} {
+				m := &message.Message{Body: []byte(text)}
+				m.SetString("padding", strings.Repeat("x", 1500))
+				must(w.c.Publish(w.ctx(), "work", m))
+			}
+		})
+		w.pub("end", "a")
+		w.adds(w.plans(ofMain, behindEnd+"1"))
+		w.has("end", "a 1 2")
+	})
+}
+
+func TestWayBackKeepsWhatIsRetainedBehindLinks(t *testing.T) {
+	behindLinks(t, "w1", "message_limit: 2, retention: {time: 1h}", toEnd, func(_ *testing.T, w *wayBack, _ int) {
+		w.losesUncrossed(func() { w.pub("work", "1", "2") })
+		w.pub("end", "a")
+		w.adds(w.plans(ofMain, behindEnd+"1"))
+		w.has("end", "a 1")
+	})
+}
+
+// The store hub has no limit, so its link gets the message in any case.
+func TestWayBackWaitsForAPausedLink(t *testing.T) {
+	behindLinks(t, "w1", limitedWork, "links: [{name: up, from: work, to: [hub, end]}]\n", func(t *testing.T, w *wayBack, _ int) {
+		w.losesUncrossed(func() { w.pub("work", "1") })
+		must(w.c.Admin().PauseLink(w.ctx(), "up"))
+		w.has("end", "")
+		w.adds(w.plans(ofMain, behindEnd+"1"))
+		w.advises(ofMain, "resume the link")
+		must(w.c.Admin().ResumeLink(w.ctx(), "up"))
+		w.has("end", "")
+		w.adds(w.plans(ofMain, ""))
+		w.has("end", "1")
+	})
+}
+
+func TestWayBackWaitsForAnUnreachableDestination(t *testing.T) {
+	behindLinks(t, "w1", limitedWork, "links: [{name: up, from: work, to: [hub, end]}]\n", func(t *testing.T, w *wayBack, _ int) {
+		old := &message.Message{Body: []byte("old")}
+		lost := []*client.LostMessage{{Store: "work", ID: 98, Links: []string{"end"}, Message: old}, {Store: "work", ID: 99, Links: []string{"hub"}, Message: old}}
+		w.part()
+		if done := w.adds(lost); done.Stored != 1 || done.NoRoom != 1 {
+			t.Errorf("recovered %+v", done)
+		}
+		w.cut(nil)
+		w.has("end", "")
+		w.until("the destination answers", func() bool { return w.adds(lost).Stored == 1 })
+		w.adds(lost)
+		w.has("end", "old")
+	})
+}
