@@ -14,12 +14,12 @@ const (
 	toEnd     = "links: [{name: up, from: [work, more], to: end}]\n"
 )
 
-// behindLinks gives the cluster main the stores work and more. Another cluster on one server has the stores hub and end.
-func behindLinks(t *testing.T, server, end, links string, test func(*testing.T, *wayBack, int)) {
+// behindLinks gives the cluster main the stores work and more. Another cluster in the west has the stores hub and end.
+func behindLinks(t *testing.T, end, links string, test func(*testing.T, *wayBack, int)) {
 	atLevels(t, "async", "{name: more, endpoint: true}, {name: work, "+withDurable, func(t *testing.T, w *wayBack, level int) {
 		w.document += links
-		w.redefine("endpoints:\n", "  - {name: shop, services: [{name: shop-1, server: "+server+"}], "+
-			"stores: [{name: hub, endpoint: true}, {name: end, endpoint: true, "+end+"}]}\nendpoints:\n")
+		w.redefine("endpoints:\n", "  - {name: shop, services: [{name: shop-1, server: w1}], "+
+			"stores: [{name: hub}, {name: end, endpoint: true, "+end+"}]}\nendpoints:\n")
 		test(t, w, level)
 	})
 }
@@ -56,7 +56,7 @@ func TestWayBackKeepsNewerMessagesBehindLinks(t *testing.T) {
 	t.Parallel()
 	for name, links := range map[string]string{"end": toEnd, "hub": viaHub} {
 		t.Run(name, func(t *testing.T) {
-			behindLinks(t, "w1", limitedWork, links, func(_ *testing.T, w *wayBack, level int) {
+			behindLinks(t, limitedWork, links, func(_ *testing.T, w *wayBack, level int) {
 				w.losesUncrossed(func() { w.pub("work", "1", "2", "3", "4") })
 				w.pub("end", "a")
 				lost := w.plans(ofMain, "full the stores behind a link to "+name+" 2")
@@ -76,7 +76,7 @@ func TestWayBackKeepsNewerMessagesBehindLinks(t *testing.T) {
 }
 
 func TestWayBackSharesRoomAmongSources(t *testing.T) {
-	behindLinks(t, "w1", limitedWork, toEnd, func(_ *testing.T, w *wayBack, _ int) {
+	behindLinks(t, limitedWork, toEnd, func(_ *testing.T, w *wayBack, _ int) {
 		w.losesUncrossed(func() {
 			w.pub("more", "1")
 			w.pub("work", "2", "3")
@@ -90,7 +90,7 @@ func TestWayBackSharesRoomAmongSources(t *testing.T) {
 // The refusing durable gate keeps recovered messages in the hub. They take room in few, also from its own lost message.
 func TestWayBackCountsBacklogsOfLinks(t *testing.T) {
 	const end = "durables: [{name: few, type: standard, message_limit: 3}, {name: gate, type: standard, message_limit: 1, discard: refuse}]"
-	behindLinks(t, "w1", end, viaHub, func(_ *testing.T, w *wayBack, _ int) {
+	behindLinks(t, end, viaHub, func(_ *testing.T, w *wayBack, _ int) {
 		w.losesUncrossed(func() { w.pub("work", "1", "2", "3") })
 		w.pub("end", "a")
 		w.addsEach(w.plans(ofMain, behindHub+"1"))
@@ -103,7 +103,7 @@ func TestWayBackCountsBacklogsOfLinks(t *testing.T) {
 
 func TestWayBackKnowsMatchersAndBytesBehindLinks(t *testing.T) {
 	const end = "durables: [{name: other, type: standard, message_limit: 1, matcher: {n: 1}}, {name: small, type: standard, byte_limit: 4KiB}]"
-	behindLinks(t, "w1", end, toEnd, func(_ *testing.T, w *wayBack, _ int) {
+	behindLinks(t, end, toEnd, func(_ *testing.T, w *wayBack, _ int) {
 		w.losesUncrossed(func() {
 			for _, text := range []string{"1", "2", "3"} {
 				m := &message.Message{Body: []byte(text)}
@@ -118,7 +118,7 @@ func TestWayBackKnowsMatchersAndBytesBehindLinks(t *testing.T) {
 }
 
 func TestWayBackKeepsWhatIsRetainedBehindLinks(t *testing.T) {
-	behindLinks(t, "w1", "message_limit: 2, retention: {time: 1h}", toEnd, func(_ *testing.T, w *wayBack, _ int) {
+	behindLinks(t, "message_limit: 2, retention: {time: 1h}", toEnd, func(_ *testing.T, w *wayBack, _ int) {
 		w.losesUncrossed(func() { w.pub("work", "1", "2") })
 		w.pub("end", "a")
 		w.adds(w.plans(ofMain, behindEnd+"1"))
@@ -128,7 +128,7 @@ func TestWayBackKeepsWhatIsRetainedBehindLinks(t *testing.T) {
 
 // The store hub has no limit, so its link gets the message in any case.
 func TestWayBackWaitsForAPausedLink(t *testing.T) {
-	behindLinks(t, "w1", limitedWork, "links: [{name: up, from: work, to: [hub, end]}]\n", func(t *testing.T, w *wayBack, _ int) {
+	behindLinks(t, limitedWork, "links: [{name: up, from: work, to: [hub, end]}]\n", func(t *testing.T, w *wayBack, _ int) {
 		w.losesUncrossed(func() { w.pub("work", "1") })
 		must(w.c.Admin().PauseLink(w.ctx(), "up"))
 		w.has("end", "")
@@ -141,8 +141,9 @@ func TestWayBackWaitsForAPausedLink(t *testing.T) {
 	})
 }
 
+// A program may have made a durable with a limit in end, but not in hub.
 func TestWayBackWaitsForAnUnreachableDestination(t *testing.T) {
-	behindLinks(t, "w1", limitedWork, "links: [{name: up, from: work, to: [hub, end]}]\n", func(t *testing.T, w *wayBack, _ int) {
+	behindLinks(t, "retention: {time: 1h}", "links: [{name: up, from: work, to: [hub, end]}]\n", func(t *testing.T, w *wayBack, _ int) {
 		old := &message.Message{Body: []byte("old")}
 		lost := []*client.LostMessage{{Store: "work", ID: 98, Links: []string{"end"}, Message: old}, {Store: "work", ID: 99, Links: []string{"hub"}, Message: old}}
 		w.part()
@@ -154,5 +155,54 @@ func TestWayBackWaitsForAnUnreachableDestination(t *testing.T) {
 		w.until("the destination answers", func() bool { return w.adds(lost).Stored == 1 })
 		w.adds(lost)
 		w.has("end", "old")
+	})
+}
+
+// Only gold has a value from before its lost ones. The source has set tin again, and the destination has set zinc itself.
+func TestWayBackKeepsNewerValuesBehindLinks(t *testing.T) {
+	t.Parallel()
+	for name, links := range map[string]string{"end": toEnd, "hub": viaHub} {
+		t.Run(name, func(t *testing.T) {
+			behindLinks(t, "durables: [{name: latest, type: last-value}]", links, func(_ *testing.T, w *wayBack, _ int) {
+				set := func(endpoint, values string) {
+					for v := range strings.FieldsSeq(values) {
+						must(w.c.Publish(w.ctx(), endpoint, &message.Message{Key: v[:len(v)-1], Body: []byte(v)}))
+					}
+				}
+				set("work", "gold1")
+				w.has("end", "gold1")
+				w.losesUncrossed(func() { set("work", "tin1 gold2 zinc1 tin2 gold3 lead1") })
+				set("end", "zinc9")
+				set("work", "tin9")
+				w.hasOnce("end", "gold1 tin9 zinc9")
+				must(w.c.Admin().PauseLink(w.ctx(), "up"))
+				w.hasOnce("end", "gold1 tin9 zinc9")
+				w.adds(w.plans(ofMain, "full keys with newer values behind a link to "+name+" 3, full the stores behind a link to "+name+" 3"))
+				must(w.c.Admin().ResumeLink(w.ctx(), "up"))
+				w.hasOnce("end", "gold1 tin9 zinc9")
+				w.addsEach(w.plans(ofMain, "full keys with newer values behind a link to "+name+" 3"))
+				w.advises(ofMain, "give these up with --store work --without "+name)
+				w.hasOnce("end", "gold3 lead1 tin9 zinc9")
+				must(w.c.Admin().PurgeStore(w.ctx(), "end", 0))
+				w.addsEach(w.plans(ofMain, ""))
+				w.hasOnce("end", "tin2 zinc1")
+				w.lists(ofMain, "")
+			})
+		})
+	}
+}
+
+// A newer value waits in the backlog, because the durable gate refuses it. Later the destination does not answer.
+func TestWayBackKeepsValuesThatItCannotSee(t *testing.T) {
+	const end = "durables: [{name: latest, type: last-value}, {name: gate, type: standard, message_limit: 1, discard: refuse}]"
+	behindLinks(t, end, toEnd, func(t *testing.T, w *wayBack, _ int) {
+		w.pub("more", "gold", "tin")
+		lost := []*client.LostMessage{{Store: "work", ID: 99, Links: []string{"end"}, Message: &message.Message{Key: "tin"}}}
+		for range 2 {
+			if done := w.adds(lost); done.NoRoom != 1 {
+				t.Errorf("recovered %+v", done)
+			}
+			w.part()
+		}
 	})
 }

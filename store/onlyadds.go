@@ -6,7 +6,6 @@ import (
 	"slices"
 
 	statepb "github.com/perdure/perdure/api/state/v1"
-	"github.com/perdure/perdure/message"
 )
 
 // An operator's command stores old messages under new ids. A limit that discards the oldest would take them for the newest,
@@ -113,12 +112,3 @@ func (r Room) Fits(messages, bytes uint64) bool { return messages <= r.messages 
 
 // Left returns the messages and accounted bytes of the room. Each is math.MaxUint64 without a limit.
 func (r Room) Left() (messages, bytes uint64) { return r.messages, r.bytes }
-
-// MostRecovered counts the pending messages from the store's first recovered one to its last.
-func (v Durable) MostRecovered() uint64 {
-	pages := v.d.store.extensions().former.pages
-	if len(pages) == 0 {
-		return 0
-	}
-	return v.d.pending.Count(message.ID(pages[0].number()), message.ID(pages[len(pages)-1].last().series))
-}

@@ -2,6 +2,7 @@ package amqp
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -9,20 +10,25 @@ import (
 
 	"github.com/perdure/perdure/client"
 	"github.com/perdure/perdure/gateway/amqp/amqptool"
+	"github.com/perdure/perdure/message"
 	"github.com/perdure/perdure/realm"
 )
 
 // recoversEach recovers each lost message in a run of its own, and compares what the plan leaves out. It returns how many were stored.
-func (n *node) recoversEach(left string) (stored int) {
+func (n *node) recoversEach(left string, without ...string) (stored int) {
 	n.T.Helper()
 	ctx, c, q := n.T.Context(), n.Connect(), client.LostQuery{Cluster: "main"}
 	_, targets, err := amqptool.Losses(ctx, c, &realm.Realm{VirtualHosts: []realm.VirtualHost{slashHost}}, must(c.Admin().LostTopologies(ctx, q)))
+	for _, name := range without {
+		targets = append(targets, client.LostTarget{Name: name})
+	}
 	q.Targets = new(must(targets, err))
 	var lost []*client.LostMessage
 	report := must(c.Admin().LostMessages(ctx, q, func(l *client.LostMessage) error {
 		lost = append(lost, l)
 		return nil
 	}))
+	report.LeftOut = slices.DeleteFunc(report.LeftOut, func(l client.LeftOut) bool { return l.Why == "given-up" })
 	if got := strings.Trim(fmt.Sprint(report.LeftOut), "[{}]"); got != left {
 		n.T.Errorf("the plan leaves out %q, want %q", got, left)
 	}
@@ -73,8 +79,10 @@ func TestRecoveredLettersKeepNewerMessages(t *testing.T) {
 				ch.publish("", "latest", "new")
 				ch.publish("", "parked", "a", "b")
 				time.Sleep(time.Second)
-				west.recoversEach(c.left)
+				words := strings.Fields(c.left)
+				equal(ch.t, "stored without the queue that the plan names", west.recoversEach("", words[len(words)-3]), 1)
 				ch.has("free", "fits")
+				west.recoversEach(c.left)
 				ch.has("parked", "a", "b", "old")
 				time.Sleep(time.Second)
 				west.recoversEach("")
@@ -105,5 +113,28 @@ func TestRecoveryKeepsRoomForLateLetters(t *testing.T) {
 		east.door.Stop()
 		west.door.Stop()
 		equal(ch.t, "stored", west.recoversEach("amqp queue work full 1"), 2)
+	})
+}
+
+// Neither the fields of other lost messages, nor ordinary letters without a route between two recoveries, take room in small.
+func TestRecoveryChargesAQueueOnlyForItsOwn(t *testing.T) {
+	onOne(t, func(t *testing.T, n *node) {
+		ch, admin := n.channel(), n.Connect().Admin()
+		ch.queue("small", "x-max-length-bytes", 16000)
+		ch.keeping("work", "missing")
+		small := []string{must(admin.Durable(t.Context(), "amqp", "small")).Name}
+		var lost []*client.LostMessage
+		for i := range 50 {
+			m := &message.Message{}
+			m.SetBool(fmt.Sprint("the field of another queue ", i), true)
+			lost = append(lost, &client.LostMessage{Store: "amqp", ID: message.ID(1000 + i), Durables: small, Message: m})
+		}
+		r := &client.Recovery{Store: "amqp"}
+		for _, upTo := range []int{1, 2, 50} {
+			equal(t, "the recovery", admin.Recover(t.Context(), r, lost[:upTo]), nil)
+			ch.publish("", "work", strings.Repeat("x", 20000))
+			time.Sleep(3 * time.Second)
+		}
+		equal(t, "stored", r.Stored, 50)
 	})
 }

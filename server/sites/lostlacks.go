@@ -203,7 +203,7 @@ func (f *forecast) expiresSomewhere(c candidate) bool {
 // narrow takes the targets that were given up out of a message, and counts them. It reports whether one is left.
 func (f *forecast) narrow(c *candidate) bool {
 	_, retains := f.find(*c, statefile.RetainedName)
-	retains = !c.Deleted && !c.Unretained && (retains || len(c.Durables) == 0)
+	retains = !c.Deleted && !c.Unretained && (retains && !f.ofLetters || len(c.Durables) == 0)
 	c.Durables = slices.DeleteFunc(c.Durables, func(name string) bool {
 		why := f.givesUp(*c, name)
 		if why != "" {
@@ -223,6 +223,9 @@ func (f *forecast) narrow(c *candidate) bool {
 // givesUp returns why a target is to get nothing, or "". No program can declare a queue again whose name a server has chosen.
 func (f *forecast) givesUp(c candidate, name string) string {
 	why := f.Without[strings.TrimPrefix(name, statefile.OutletPrefix)]
+	if queue := f.queueOfLetter(c, name); queue != "" {
+		return cmp.Or(why, f.Without[queue])
+	}
 	if queue, _ := queuename.Split(name); f.virtual && why == "" && queue != "" {
 		why = f.Without[queue]
 		if d, exists := f.find(c, name); exists {

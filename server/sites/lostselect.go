@@ -93,7 +93,7 @@ func (x *selection) addBatch(ctx context.Context, b *statefile.Batch, positions 
 		}
 		ttl, _, _ := batch.Control(i)
 		if x.links == nil {
-			x.links = x.lookAlongLinks(ctx, x.view, x.name, true)
+			x.links = x.newRoomPoll(x.view).lookAlongLinks(ctx, x.name, true)
 		}
 		x.facts[id] = lostFacts{
 			Stamp: b.Stamp, Age: x.remains.Age(b.First, b.Stamp), TTL: ttl, Bytes: uint64(b.Len / b.Count),
@@ -135,7 +135,7 @@ func (x *selection) add(ctx context.Context, l store.LostMessage) error {
 	}
 	onward := x.facts[l.ID].Onward
 	letters := x.choices.lettersOf(l.Durables, onward.DiedIn)
-	x.lost, x.asked = append(x.lost, l), x.asked+200+len(onward.DiedIn)
+	x.lost, x.asked = append(x.lost, l), x.asked+200+len(onward.DiedIn)+100*len(onward.Keys)
 	for _, name := range l.Durables {
 		x.asked += 2*len(name) + len(l.Keys[name]) + 6*len(onward.Rooms[name]) + 10
 		for _, queue := range letters[name] {
@@ -210,6 +210,11 @@ func (x *selection) lacking(ctx context.Context) ([]store.LostMessage, error) {
 	defer cancel()
 	q := lacksQuestion{Store: x.name, Lost: x.lost, Facts: x.facts, Choices: x.choices, Taken: takenRoom{x.used, x.full[x.name]}}
 	if x.links != nil {
+		var onward []onwardFacts
+		for _, f := range x.facts {
+			onward = append(onward, f.Onward)
+		}
+		x.links.findValues(ctx, onward)
 		q.Links = *x.links
 	}
 	a, err := siteLacksCall.Ask(ctx, x.Peers, leader, q)

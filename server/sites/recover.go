@@ -31,7 +31,7 @@ const (
 
 // recovery is a call of RecoverMessages.
 type recovery struct {
-	sites   *Sites
+	poll    *roomPoll
 	view    *catalog.View
 	target  *route.Target
 	batch   message.Batch
@@ -53,8 +53,8 @@ func (s *Sites) RecoverMessages(ctx context.Context, m *perdurepb.RecoverMessage
 	if err != nil {
 		return nil, fault.Of(err)
 	}
-	r := &recovery{sites: s, view: s.Realm.View(), target: t, request: m, answer: &perdurepb.RecoverMessagesResponse{}, atOnce: recoverAtOnce}
-	r.full, r.stored = map[string]bool{}, map[int]bool{}
+	r := &recovery{view: s.Realm.View(), target: t, request: m, answer: &perdurepb.RecoverMessagesResponse{}, atOnce: recoverAtOnce}
+	r.poll, r.full, r.stored = s.newRoomPoll(r.view), map[string]bool{}, map[int]bool{}
 	for _, target := range m.GetFull() {
 		r.full[target] = true
 	}

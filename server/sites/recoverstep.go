@@ -46,10 +46,11 @@ func (s *recoveryStep) lookOnward(ctx context.Context) {
 		return
 	}
 	crosses := func(l *perdurepb.Lost) bool { return slices.ContainsFunc(targetsOf(l), statefile.IsOutlet) }
-	s.links = s.sites.lookAlongLinks(ctx, s.view, s.target.Store.Name, slices.ContainsFunc(messages, crosses))
+	s.links = s.poll.lookAlongLinks(ctx, s.target.Store.Name, slices.ContainsFunc(messages, crosses))
 	for i, l := range messages {
 		s.onward[i] = onwardFactsOf(s.links, s.batch, s.from+i, targetsOf(l))
 	}
+	s.links.findValues(ctx, s.onward)
 }
 
 // targetsOf returns the names of a message's durables and outlets.
@@ -178,8 +179,9 @@ func (s *recoveryStep) fill(t *statepb.Transact) (batches [][]byte, _ error) {
 }
 
 // encode returns the batch of a post. Each message has the rest of its time to live.
+// A selection keeps the names of all fields in the request, which would be too much for a message alone.
 func (s *recoveryStep) encode(p *recoveredPost) ([]byte, error) {
-	if !slices.ContainsFunc(p.verdicts, func(v verdict) bool { return v.ttl != 0 }) {
+	if !p.alone && !slices.ContainsFunc(p.verdicts, func(v verdict) bool { return v.ttl != 0 }) {
 		return s.batch.AppendSelection(nil, p.positions)
 	}
 	var b message.Builder

@@ -12,28 +12,38 @@ import (
 )
 
 // siteRoomsCall asks about stores of one cluster. Only its leader names them in the answer.
-const siteRoomsCall = peers.Call[[]string, map[string]storeRooms](peers.CallSiteRooms)
+const siteRoomsCall = peers.Call[roomsQuestion, map[string]storeRooms](peers.CallSiteRooms)
+
+// roomsQuestion may also ask for the values of some keys in a durable.
+type roomsQuestion struct {
+	Stores  []string `json:"stores"`
+	Durable string   `json:"durable"`
+	Keys    [][]byte `json:"keys"`
+}
 
 // storeRooms is what the messages of a link meet in a store.
 type storeRooms struct {
-	Limits   []roomAtLimit     `json:"limits"`
-	Backlogs map[string]amount `json:"backlogs"` // by destination
+	Limits   []roomAtLimit        `json:"limits"`
+	Backlogs map[string]amount    `json:"backlogs"` // by destination
+	Values   map[int]*valueOrigin `json:"values"`   // see valuesOf
 }
 
-// roomAtLimit is what a durable can gain before it discards.
+// roomAtLimit is what a durable can gain before it discards. A last-value durable discards without a limit too.
 type roomAtLimit struct {
 	Durable string `json:"durable"` // "": the store, which gives up retained messages
 	Matcher string `json:"matcher"`
 	Left    amount `json:"left"`
+	Keyed   bool   `json:"keyed"`
+	Field   string `json:"field"` // with the key
 }
 
-func (s *Sites) onSiteRooms(ctx context.Context, names []string) (map[string]storeRooms, error) {
-	v, all := s.Realm.View(), map[string]storeRooms{}
+func (s *Sites) onSiteRooms(ctx context.Context, q roomsQuestion) (map[string]storeRooms, error) {
+	v, names, all := s.Realm.View(), q.Stores, map[string]storeRooms{}
 	if v == nil || len(names) == 0 || !s.confirmsLead(ctx, v, names[0]) {
 		return all, nil
 	}
 	for _, name := range names {
-		if _, err := s.inTurn(ctx, v, name, func(svc *service.Service, st store.Store) { all[name] = roomsOf(svc, st) }); err != nil {
+		if _, err := s.inTurn(ctx, v, name, func(svc *service.Service, st store.Store) { all[name] = roomsOf(svc, st, q) }); err != nil {
 			return nil, err
 		}
 	}
@@ -52,18 +62,27 @@ func (s *Sites) confirmsLead(ctx context.Context, v *catalog.View, name string) 
 	return h != nil && h.Group.ConfirmTogether(ctx) == nil
 }
 
-func roomsOf(svc *service.Service, st store.Store) storeRooms {
+func roomsOf(svc *service.Service, st store.Store, q roomsQuestion) storeRooms {
 	a := storeRooms{Backlogs: map[string]amount{}}
 	if room, givesUp := svc.RoomOf(st); givesUp {
 		a.Limits = append(a.Limits, roomAtLimit{Left: leftIn(room)})
 	}
 	for _, d := range st.Discarding() {
-		if takesFromLinks(d) {
-			a.Limits = append(a.Limits, roomAtLimit{d.Name(), d.Matcher(), leftIn(d.Room())})
+		if takesFromLinks(d) && !d.Kind().Keyed() {
+			a.Limits = append(a.Limits, roomAtLimit{Durable: d.Name(), Matcher: d.Matcher(), Left: leftIn(d.Room())})
 		}
 	}
+	svc.Durables(st.ID(), func(d store.Durable) bool {
+		if d.Kind().Keyed() {
+			a.Limits = append(a.Limits, roomAtLimit{Durable: d.Name(), Matcher: d.Matcher(), Left: leftIn(d.Room()), Keyed: true, Field: d.KeyField()})
+		}
+		return true
+	})
+	if d, ok := svc.DurableByName(st.ID(), q.Durable); ok {
+		a.Values = valuesOf(st, d, q.Keys)
+	}
 	svc.Machine.Outlets(st.ID(), func(o store.Outlet) bool {
-		a.Backlogs[o.Link().GetTo()] = amount{o.Pending().Len(), svc.Size(o.Durable)}
+		a.Backlogs[o.Link().GetTo()] = amount{o.Pending().Len(), o.MostBytes()}
 		return true
 	})
 	return a
@@ -81,7 +100,19 @@ type roomPoll struct {
 	unknown map[string]bool // the stores that an answer has lacked
 }
 
+func (s *Sites) newRoomPoll(v *catalog.View) *roomPoll {
+	p := &roomPoll{Sites: s, view: v, silent: map[uint64]bool{}, unknown: map[string]bool{}}
+	maps.Copy(p.silent, s.Peers.Down())
+	return p
+}
+
 func (p *roomPoll) ask(ctx context.Context, names []string) map[string]storeRooms {
+	return p.put(ctx, roomsQuestion{Stores: names})
+}
+
+// put puts a question to all members of the clusters that have its stores.
+func (p *roomPoll) put(ctx context.Context, q roomsQuestion) map[string]storeRooms {
+	names := q.Stores
 	type member struct{ cluster, server uint64 }
 	questions := map[member][]string{}
 	for _, name := range names {
@@ -95,7 +126,7 @@ func (p *roomPoll) ask(ctx context.Context, names []string) map[string]storeRoom
 	ctx, cancel := context.WithTimeout(ctx, peers.AskTimeout)
 	defer cancel()
 	answers := peers.Gather(maps.Keys(questions), func(m member) (map[string]storeRooms, error) {
-		return siteRoomsCall.Ask(ctx, p.Peers, m.server, questions[m])
+		return siteRoomsCall.Ask(ctx, p.Peers, m.server, roomsQuestion{questions[m], q.Durable, q.Keys})
 	})
 	all := map[string]storeRooms{}
 	for m := range questions {

@@ -53,6 +53,8 @@ type triage struct {
 	ofLetters   bool // the store has the dead letters of a virtual host
 	links       *linkRooms
 	host        func() *hostLetters
+	sources     func() []trail // that end at the store
+	dying       func() amount  // see dyingInto
 	queues      func() map[string]string
 	letterRooms map[uint64][]letterRoom // by the durable that makes the letters
 
@@ -69,6 +71,8 @@ func newTriage(svc *service.Service, st store.Store, v *catalog.View, links *lin
 		svc: svc, st: st, time: svc.TimeOf(st), used: map[string]amount{}, full: map[string]bool{},
 		virtual: st.Name() == messages, ofLetters: st.Name() == letters, links: links,
 		host:        sync.OnceValue(func() *hostLetters { return lookAtLetters(svc, messages, letters) }),
+		sources:     sync.OnceValue(func() []trail { return trailsTo(v, st.Name()) }),
+		dying:       sync.OnceValue(func() amount { return dyingInto(svc, st.ID()) }),
 		letterRooms: map[uint64][]letterRoom{},
 		queues:      sync.OnceValue(func() map[string]string { return durablesOfQueues(svc, st) }),
 	}
@@ -151,7 +155,7 @@ func (t *triage) judge(c candidate) (v verdict) {
 			t.used[r.target] = t.used[r.target].plus(c.asLetter())
 		}
 		for _, r := range p.onward {
-			t.used[r.Name] = t.used[r.Name].plus(amount{1, p.onwardBytes})
+			t.used[r.Name] = t.used[r.Name].plus(r.chargeOf(p.onwardBytes))
 		}
 		if p.letter && lives {
 			p.why = whyApart

@@ -6,6 +6,7 @@ import (
 	"maps"
 	"math"
 	"slices"
+	"strings"
 
 	"github.com/perdure/perdure/message"
 	"github.com/perdure/perdure/realm"
@@ -22,9 +23,23 @@ import (
 // linkRooms is a look along the links of a store. The zero value has no limit.
 type linkRooms struct {
 	Rooms  []onwardRoom
-	Coming amount // to the store itself
+	Coming backlogs // to the store itself
 
+	poll  *roomPoll
 	gates map[string][]roomGate // by outlet
+}
+
+// backlogs has what is on its way to a store, by the last store before it.
+type backlogs map[string]amount
+
+// of returns what a durable may get of them. A hub sends nothing back.
+func (b backlogs) of(durable string) (sum amount) {
+	for from, some := range b {
+		if durable != statefile.OutletPrefix+from {
+			sum = sum.plus(some)
+		}
+	}
+	return sum
 }
 
 // roomGate says which messages of an outlet need a room.
@@ -38,6 +53,9 @@ func (l *linkRooms) needs(b message.Batch, i int, durables []string) (rooms map[
 	for _, name := range durables {
 		for _, g := range l.gates[name] {
 			if slices.ContainsFunc(g.matchers, func(m *message.Matcher) bool { return !m.All() && !m.Match(b, i) }) {
+				continue
+			}
+			if values := l.Rooms[g.room].Values; values != nil && len(values.keyOf(b, i)) == 0 {
 				continue
 			}
 			if rooms == nil {
@@ -67,7 +85,9 @@ func trailsFrom(v *catalog.View, from string) []trail {
 func (r trail) end() string { return r[len(r)-1] }
 
 // lookAlongLinks asks the leaders of the stores that links connect with one. Without onward, it only finds what is coming to that store.
-func (s *Sites) lookAlongLinks(ctx context.Context, v *catalog.View, from string, onward bool) *linkRooms {
+func (p *roomPoll) lookAlongLinks(ctx context.Context, from string, onward bool) *linkRooms {
+	v := p.view
+	clear(p.unknown)
 	var trails []trail
 	if onward {
 		trails = trailsFrom(v, from)
@@ -79,26 +99,24 @@ func (s *Sites) lookAlongLinks(ctx context.Context, v *catalog.View, from string
 	if _, st := v.StoreNamed(from); st != nil && len(st.Incoming) > 0 {
 		ends = append(ends, from)
 	}
-	poll := roomPoll{Sites: s, view: v, silent: map[uint64]bool{}, unknown: map[string]bool{}}
-	maps.Copy(poll.silent, s.Peers.Down())
-	stores := poll.ask(ctx, ends)
+	stores := p.ask(ctx, ends)
 	bounded := slices.DeleteFunc(ends, func(name string) bool { return len(stores[name].Limits) == 0 })
-	coming := poll.comingTo(ctx, bounded)
-	maps.Copy(stores, poll.ask(ctx, bounded))
+	coming := p.comingTo(ctx, bounded)
+	maps.Copy(stores, p.ask(ctx, bounded))
 
-	l := &linkRooms{Coming: coming[from], gates: map[string][]roomGate{}}
+	l := &linkRooms{Coming: coming[from], poll: p, gates: map[string][]roomGate{}}
 	for _, r := range trails {
 		limits := stores[r.end()].Limits
-		if _, st := v.StoreNamed(r.end()); len(limits) == 0 && poll.unknown[r.end()] && mayDiscard(st) {
+		if _, st := v.StoreNamed(r.end()); len(limits) == 0 && p.unknown[r.end()] && mayDiscard(v, st) {
 			limits = []roomAtLimit{{}}
 		}
-		l.add(v, r, limits, coming[r.end()], poll.doubt(r))
+		l.add(v, r, limits, coming[r.end()], p.doubt(r))
 	}
 	return l
 }
 
 // add adds the rooms at the end of a trail. With a doubt, they take nothing.
-func (l *linkRooms) add(v *catalog.View, r trail, limits []roomAtLimit, coming amount, doubt string) {
+func (l *linkRooms) add(v *catalog.View, r trail, limits []roomAtLimit, coming backlogs, doubt string) {
 	var relays []*message.Matcher
 	for i := 2; i < len(r); i++ {
 		relays = append(relays, matcherOrAll(v.Pair(r[i-1], r[i]).Matcher))
@@ -114,7 +132,11 @@ func (l *linkRooms) add(v *catalog.View, r trail, limits []roomAtLimit, coming a
 		}
 		matchers := append(slices.Clone(relays), matcherOrAll(limit.Matcher))
 		l.gates[outlet] = append(l.gates[outlet], roomGate{len(l.Rooms), matchers})
-		l.Rooms = append(l.Rooms, onwardRoom{Name: ofStore(target, r.end()), Left: limit.Left, Coming: coming, Doubt: doubt})
+		room := onwardRoom{Name: ofStore(target, r.end()), Left: limit.Left, Coming: coming.of(limit.Durable), Doubt: doubt}
+		if limit.Keyed {
+			room.Values = &valuesBehind{r, limit.Durable, limit.Field}
+		}
+		l.Rooms = append(l.Rooms, room)
 	}
 }
 
@@ -129,9 +151,10 @@ func matcherOrAll(text string) *message.Matcher {
 
 // comingTo sums the backlogs on the trails to some stores. It asks the farthest sources first.
 // A source that does not answer holds up no recovery: its messages come later, as those of a publisher do.
-func (p *roomPoll) comingTo(ctx context.Context, stores []string) map[string]amount {
-	byLength, coming := map[int][]trail{}, map[string]amount{}
+func (p *roomPoll) comingTo(ctx context.Context, stores []string) map[string]backlogs {
+	byLength, coming := map[int][]trail{}, map[string]backlogs{}
 	for _, name := range stores {
+		coming[name] = backlogs{}
 		for _, r := range trailsTo(p.view, name) {
 			byLength[len(r)] = append(byLength[len(r)], r)
 		}
@@ -143,7 +166,8 @@ func (p *roomPoll) comingTo(ctx context.Context, stores []string) map[string]amo
 		}
 		answers := p.ask(ctx, sources)
 		for _, r := range byLength[length] {
-			coming[r.end()] = coming[r.end()].plus(answers[r[0]].Backlogs[r[1]])
+			to, last := coming[r.end()], r[len(r)-2]
+			to[last] = to[last].plus(answers[r[0]].Backlogs[r[1]])
 		}
 	}
 	return coming
@@ -162,13 +186,17 @@ func (p *roomPoll) doubt(r trail) string {
 	return ""
 }
 
-// mayDiscard reports whether the definition of a store allows a limit at which it discards what a link brings.
-func mayDiscard(st *catalog.StoreView) bool {
-	discards := func(r realm.Rules) bool { return (r.MessageLimit > 0 || r.ByteLimit > 0) && !r.DiscardRefuse }
+// mayDiscard reports whether the definition of a store lets it discard or replace a message for one that a link brings.
+// Through the templates of an endpoint, programs make durables with rules of their own.
+func mayDiscard(v *catalog.View, st *catalog.StoreView) bool {
+	discards := func(kind realm.Kind, r realm.Rules) bool {
+		return kind == realm.LastValue || (r.MessageLimit > 0 || r.ByteLimit > 0) && !r.DiscardRefuse
+	}
 	r := st.Retention
 	return r.Messages > 0 || r.Bytes > 0 || r.Any() && (st.MessageLimit > 0 || st.ByteLimit > 0) ||
-		slices.ContainsFunc(st.Durables, func(d catalog.DurableView) bool { return discards(d.Rules) }) ||
-		slices.ContainsFunc(st.Templates, func(t realm.Template) bool { return discards(t.Rules) || len(t.OwnRules) > 0 }) ||
+		slices.ContainsFunc(st.Durables, func(d catalog.DurableView) bool { return discards(d.Kind, d.Rules) }) ||
+		slices.ContainsFunc(st.Templates, func(t realm.Template) bool { return discards(t.Kind, t.Rules) || len(t.OwnRules) > 0 }) ||
+		slices.ContainsFunc(st.Endpoints, func(name string) bool { return len(v.Endpoints[name].Templates) > 0 }) ||
 		slices.ContainsFunc(st.Outgoing, func(p *catalog.PairView) bool { return p.Relay && (p.MessageLimit > 0 || p.ByteLimit > 0) })
 }
 
@@ -176,8 +204,11 @@ func mayDiscard(st *catalog.StoreView) bool {
 func (t *triage) fitLink(c candidate, p pairing) pairing {
 	var rooms []onwardRoom
 	for _, at := range c.onward.Rooms[p.former] {
-		rooms = append(rooms, t.links.Rooms[at])
-		p.alone = p.alone || t.links.Rooms[at].Left.Bytes != math.MaxUint64
+		room := t.links.Rooms[at]
+		room.replaces = slices.ContainsFunc(c.onward.Keys, func(k keyBehind) bool { return k.Room == at && k.Value != nil })
+		rooms = append(rooms, room)
+		p.alone = p.alone || room.Left.Bytes != math.MaxUint64
 	}
-	return t.fitOnward(p, "the stores behind "+inWords(p.present, false), rooms, c.onward.Bytes)
+	to := strings.TrimPrefix(p.present, statefile.OutletPrefix)
+	return t.fitOnward(t.fitValues(c, p), "the stores behind "+inWords(p.present, false), to, rooms, c.onward.Bytes)
 }

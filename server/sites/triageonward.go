@@ -4,13 +4,12 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
-	"strings"
 
 	"github.com/perdure/perdure/internal/usertext"
 	"github.com/perdure/perdure/message"
 	"github.com/perdure/perdure/realm"
+	"github.com/perdure/perdure/server/service"
 	"github.com/perdure/perdure/store"
-	"github.com/perdure/perdure/store/statefile"
 )
 
 // Some targets only pass their messages on: outlets (triagelinks.go), and the durables with AMQP's dead letters (triagetrays.go).
@@ -27,32 +26,54 @@ const mostAdvice = 16
 type onwardRoom struct {
 	Name         string // in words, and a key of triage.used
 	Left, Coming amount
-	Doubt        string // why the room is not known, and what to do
+	Doubt        string        // why the room is not known, and what to do
+	Values       *valuesBehind // nil unless the durable has keys
+
+	replaces bool // the present message takes the place of a value
+}
+
+func (r onwardRoom) chargeOf(bytes uint64) amount {
+	if r.replaces {
+		return amount{0, bytes}
+	}
+	return amount{1, bytes}
 }
 
 // onwardFacts is what the content of a message says about its further way.
 type onwardFacts struct {
 	Rooms  map[string][]int `json:",omitempty"` // see linkRooms.needs
+	Keys   []keyBehind      `json:",omitempty"`
 	DiedIn string           `json:",omitempty"` // a durable
 	Bytes  uint64           `json:",omitempty"` // at most, in a batch of its own
 }
 
 func onwardFactsOf(links *linkRooms, b message.Batch, i int, durables []string) onwardFacts {
 	f := onwardFacts{Rooms: links.needs(b, i, durables)}
+	f.Keys = links.keysOf(b, i, f.Rooms)
 	if slices.Contains(durables, realm.LettersDurable) {
 		values := b.HeaderValues(message.HeaderDurable)
 		name, _ := values.Value(i)
 		f.DiedIn = string(name)
 	}
-	alone, err := b.AppendSelection(nil, []int{i})
-	if err != nil {
-		alone = b.Bytes()
-	}
-	f.Bytes = uint64(len(alone))
+	f.Bytes = uint64(sizeAlone(b, i))
 	if ttl, _, _ := b.Control(i); ttl != 0 {
 		f.Bytes += ttlBytes
 	}
 	return f
+}
+
+// sizeAlone returns the size of the batch that recoveryStep.encode makes for one message.
+func sizeAlone(b message.Batch, i int) int {
+	var alone message.Builder
+	alone.AllowReserved()
+	m, err := b.Message(i)
+	if err == nil {
+		err = alone.Add(&m)
+	}
+	if err != nil { // encode reports it
+		return len(b.Bytes())
+	}
+	return len(alone.AppendTo(nil, message.Options{}))
 }
 
 func leftIn(r store.Room) (left amount) {
@@ -76,6 +97,11 @@ func (t *triage) fits(r onwardRoom, more amount) bool {
 	if r.Doubt != "" || !r.Left.holds(sum) {
 		return false
 	}
+	if r.Values != nil && r.Coming.Messages > 0 {
+		t.unsettled = true
+		t.advise("newer values may be on their way to %s; stop the publishers for a moment, and let the links catch up", r.Name)
+		return false
+	}
 	if r.Left.holds(sum.plus(r.Coming)) {
 		return true
 	}
@@ -86,16 +112,17 @@ func (t *triage) fits(r onwardRoom, more amount) bool {
 }
 
 // fitOnward judges the rooms that a message of some bytes needs behind its target. The plan counts it under the words in behind.
-func (t *triage) fitOnward(p pairing, behind string, rooms []onwardRoom, bytes uint64) pairing {
+// name gives the target up.
+func (t *triage) fitOnward(p pairing, behind, name string, rooms []onwardRoom, bytes uint64) pairing {
 	if p.why != "" {
 		return p
 	}
 	p.onward, p.onwardBytes = rooms, bytes
 	for i := 0; i < len(rooms) && !t.full[behind]; i++ {
-		if r := rooms[i]; !t.fits(r, amount{1, bytes}) {
+		if r := rooms[i]; !t.fits(r, r.chargeOf(bytes)) {
 			t.full[behind] = true
-			t.advise("lost messages of store %s wait, because %s; then repeat the command, or give them up with --store %[1]s --without %[3]s",
-				t.st.Name(), cmp.Or(r.Doubt, r.Name+" would discard; make room or raise its limit"), strings.TrimPrefix(p.former, statefile.OutletPrefix))
+			t.advise("lost messages of store %s wait, because %s; then repeat the command, or give them up with %s",
+				t.st.Name(), cmp.Or(r.Doubt, r.Name+" would discard; make room or raise its limit"), t.givingUp(name))
 		}
 	}
 	if t.full[behind] {
@@ -107,13 +134,34 @@ func (t *triage) fitOnward(p pairing, behind string, rooms []onwardRoom, bytes u
 // comingTo returns what may be on its way to a discarding durable of the store.
 func (t *triage) comingTo(d store.Durable) (coming amount) {
 	if takesFromLinks(d) {
-		coming = t.links.Coming
+		coming = t.links.Coming.of(d.Name())
 	}
 	if t.virtual {
 		coming = coming.plus(t.host().comingTo(d))
 	}
-	return coming
+	return coming.plus(t.dying())
 }
+
+// dyingInto returns the messages that have died, and are not yet in a store of letters.
+func dyingInto(svc *service.Service, letters uint64) (sum amount) {
+	svc.Durables(0, func(d store.Durable) bool {
+		if n := d.Condemned().Len(); n > 0 && d.Rules().GetDeadLetter() == letters {
+			sum = sum.plus(asLetters(d, n))
+		}
+		return true
+	})
+	return sum
+}
+
+// asLetters returns the most that some pending messages of a durable take as dead letters.
+func asLetters(d store.Durable, n uint64) amount {
+	if n == 0 {
+		return amount{}
+	}
+	return amount{n, d.MostBytes() + n*letterHeaders}
+}
+
+func (t *triage) givingUp(name string) string { return "--store " + t.st.Name() + " --without " + name }
 
 func (t *triage) advise(format string, args ...any) {
 	if len(t.advice) < mostAdvice {

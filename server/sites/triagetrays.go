@@ -1,6 +1,7 @@
 package sites
 
 import (
+	"cmp"
 	"slices"
 
 	"github.com/perdure/perdure/internal/queuename"
@@ -26,7 +27,7 @@ type hostLetters struct {
 
 	waiting map[string]amount       // in trays, by the id of the queue that they wait for
 	inTrays amount                  // recovered, and without such a queue. The door may find a route to any
-	next    amount                  // in the store of letters: those that are recovered, or due
+	next    amount                  // still in their queues, or recovered or due in the store of letters
 	rooms   map[string][]onwardRoom // by tray, or by the durable in which a letter has died
 }
 
@@ -57,23 +58,17 @@ func lookAtLetters(svc *service.Service, messages, letters string) *hostLetters 
 		}
 		return true
 	})
-	some := func(d store.Durable, n uint64) amount {
-		if n == 0 {
-			return amount{}
-		}
-		return amount{n, svc.Size(d) + n*letterHeaders}
-	}
 	for x, d := range trays {
 		if id := h.targetOf(x); id != "" {
-			h.waiting[id] = h.waiting[id].plus(some(d, d.Pending().Len()))
+			h.waiting[id] = h.waiting[id].plus(asLetters(d, d.Pending().Len()))
 		} else {
-			h.inTrays = h.inTrays.plus(some(d, d.MostRecovered()))
+			h.inTrays = h.inTrays.plus(asLetters(d, d.Recovered()))
 		}
 	}
 	if way, ok := svc.StoreByName(letters); ok {
 		if d, ok := svc.DurableByName(way.ID(), realm.LettersDurable); ok {
 			all := d.Pending().Len()
-			h.next = some(d, min(all, all-d.Backlog().Delayed+d.MostRecovered()))
+			h.next = asLetters(d, min(all, all-d.Backlog().Delayed+d.Recovered())).plus(dyingInto(svc, way.ID()))
 		}
 	}
 	return h
@@ -101,8 +96,9 @@ func (h *hostLetters) inTraysFor(d store.Durable) amount {
 // fitUnderWay judges the room for a lost letter. x is its tray, or has nothing for a letter in the store of letters.
 func (t *triage) fitUnderWay(c candidate, p pairing, x tray.Tray) pairing {
 	h, key, from := t.host(), c.onward.DiedIn, c.onward.DiedIn
+	name, _ := queuename.Split(from)
 	if x.ID != "" {
-		key, from = p.former, queuename.Durable(x.From, x.FromID)
+		name, key, from = p.former, p.former, queuename.Durable(x.From, x.FromID)
 	}
 	behind, id := lettersInWords(from, true), h.targetOf(x)
 	if id != "" {
@@ -127,7 +123,21 @@ func (t *triage) fitUnderWay(c candidate, p pairing, x tray.Tray) pairing {
 	if len(rooms) == 0 { // it can wait in a tray
 		return p
 	}
-	return t.fitOnward(p, behind, rooms, c.onward.Bytes+letterHeaders)
+	return t.fitOnward(p, behind, cmp.Or(name, p.former), rooms, c.onward.Bytes+letterHeaders)
+}
+
+// queueOfLetter returns the queue under whose name the plan counts a lost letter in a durable, or "".
+func (t *triage) queueOfLetter(c candidate, durable string) (queue string) {
+	switch x, inTray := tray.Parse(durable); {
+	case t.ofLetters:
+		queue, _ = queuename.Split(c.onward.DiedIn)
+	case !t.virtual || !inTray:
+	case t.host().targetOf(x) != "":
+		queue = x.To
+	default:
+		queue = x.From
+	}
+	return queue
 }
 
 // namesQueue reports whether one of some durables is of the same queue as d. That may have been declared again.

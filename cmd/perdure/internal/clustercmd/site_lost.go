@@ -194,7 +194,8 @@ func clusterRecoverCommand(p *cli.Program) *cobra.Command {
 			"since the promotion stay as they are. site lost prints the messages.\n\n" +
 			"A recovery only adds: it discards no message, and leaves out what has expired. The messages for\n" +
 			"a full or missing durable or queue wait for a later run, unless you give it up with --without.\n" +
-			"So do those that a link or a dead letter exchange would take to one that is full, or does not answer.\n\n" +
+			"So do those that a link or a dead letter exchange would take to one that is full, or does not answer,\n" +
+			"and those that could replace a newer value behind a link.\n\n" +
 			"The stores remember what they have recovered, so you can repeat the command at any time. They cannot\n" +
 			"tell a message that someone has published anew. The exit status is 3 if messages may be left.",
 		Example: "  perdure cluster recover main --dry-run\n  perdure cluster recover main\n  perdure cluster recover main --store orders --yes",
@@ -226,8 +227,11 @@ func clusterRecoverCommand(p *cli.Program) *cobra.Command {
 		if *output != cli.FormatJSON {
 			r.printPlan(p.Stdout, p.Width())
 			warn(p, report.Notes...)
-		} else if stores && !*yes {
-			r.printPlan(p.Stderr, p.Width())
+		} else if stores {
+			if !*yes {
+				r.printPlan(p.Stderr, p.Width())
+			}
+			warn(p, report.Notes...) // the result would say them too late
 		}
 		if stores && !*yes {
 			if warn(p, left...); p.Ask("Store them? [y/N]") != "y" {

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"slices"
 	"strings"
 	"time"
 
@@ -26,18 +25,20 @@ type recoverer interface {
 
 // run stores the lost messages, and returns why some may be left. It waits for room only when all other targets have their messages.
 func (r *SiteRecovery) run(ctx context.Context, admin recoverer, q client.LostQuery, patience time.Duration) (left []string, err error) {
-	if left, err = r.pass(ctx, admin, q, 0); err != nil {
+	refused := map[string]string{}
+	if left, err = r.pass(ctx, admin, q, 0, refused); err != nil {
 		return nil, err
 	}
 	for _, s := range r.Stores {
 		if s.NoRoom > 0 {
 			q.Store = s.Store
 			first := s.Recovered
-			more, err := r.pass(ctx, admin, q, patience)
+			delete(refused, s.Store)
+			more, err := r.pass(ctx, admin, q, patience, refused)
 			if err != nil {
 				return nil, err
 			}
-			if slices.Contains(more, tooSlow(s.Store)) { // that pass has not counted to the end
+			if refused[s.Store] != "" { // that pass has not counted to the end
 				s.Unwanted, s.Missing, s.Full = first.Unwanted, first.Missing, first.Full
 				s.NoRoom = max(1, first.NoRoom-(s.Stored-first.Stored))
 			}
@@ -46,6 +47,9 @@ func (r *SiteRecovery) run(ctx context.Context, admin recoverer, q client.LostQu
 		}
 	}
 	for _, s := range r.Stores {
+		if why := refused[s.Store]; why != "" {
+			left = append(left, why)
+		}
 		if s.Unwanted > 0 {
 			left = append(left, fmt.Sprintf("store %s has not taken %s, because it lacks %s; add that, and repeat the command, "+
 				"or give it up with --store %[1]s --without NAME",
@@ -64,10 +68,11 @@ func tooSlow(store string) string {
 	return "store " + store + " has not taken the other messages in time; see perdure status, make room if it is full, and repeat the command"
 }
 
-// pass reads the lost messages once, and gives them to their stores. A store that refuses holds up no other.
-func (r *SiteRecovery) pass(ctx context.Context, admin recoverer, q client.LostQuery, patience time.Duration) (left []string, err error) {
+// pass reads the lost messages once, and gives them to their stores. A store that refuses holds up no other, and refused gets its reason.
+func (r *SiteRecovery) pass(ctx context.Context, admin recoverer, q client.LostQuery, patience time.Duration, refused map[string]string,
+) (warnings []string, err error) {
 	var waiting []*client.LostMessage
-	size, of, refused := 0, map[string]*client.Recovery{}, map[string]bool{}
+	size, of := 0, map[string]*client.Recovery{}
 	for _, s := range r.Stores {
 		if q.Store == "" || q.Store == s.Store { // this pass counts again what is left
 			s.Unwanted, s.Missing, s.NoRoom, s.Full = 0, nil, 0, nil
@@ -76,7 +81,7 @@ func (r *SiteRecovery) pass(ctx context.Context, admin recoverer, q client.LostQ
 	flush := func() error {
 		lost := waiting
 		waiting, size = nil, 0
-		if len(lost) == 0 || refused[lost[0].Store] {
+		if len(lost) == 0 || refused[lost[0].Store] != "" {
 			return nil
 		}
 		s := r.store(lost[0].Store)
@@ -88,12 +93,11 @@ func (r *SiteRecovery) pass(ctx context.Context, admin recoverer, q client.LostQ
 		err := admin.Recover(call, of[s.Store], lost)
 		switch {
 		case err != nil && call.Err() != nil && ctx.Err() == nil:
-			refused[s.Store] = true
-			left = append(left, tooSlow(s.Store))
+			refused[s.Store] = tooSlow(s.Store)
 		case errors.Is(err, client.ErrNoSuchStore):
 			of[s.Store].Add(&client.Recovered{Unwanted: len(lost), Missing: []string{"its definition"}})
 		case errors.Is(err, client.ErrStoreFull), errors.Is(err, client.ErrReadOnly):
-			left, refused[s.Store] = append(left, cli.Describe(err).Message), true
+			refused[s.Store] = cli.Describe(err).Message
 		case err != nil:
 			return err
 		}
@@ -115,5 +119,5 @@ func (r *SiteRecovery) pass(ctx context.Context, admin recoverer, q client.LostQ
 	if err := flush(); err != nil {
 		return nil, err
 	}
-	return append(report.Warnings, left...), nil
+	return report.Warnings, nil
 }

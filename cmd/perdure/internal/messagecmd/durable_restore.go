@@ -337,6 +337,7 @@ func (r *refill) print() error {
 	return cli.Incomplete("the restore is not complete", []string{
 		fmt.Sprintf("%s has no room for %s", usertext.Shown(strings.Join(r.recovery.Full, ", ")), cli.CountOf(v.NoRoom, "message")),
 		"raise the limit, let the consumers work or, below level 3, run perdure realm upgrade",
+		"backlogs of links and dead letters on their way take room too",
 		"continue with " + r.command(r.round),
 	})
 }
