@@ -206,3 +206,32 @@ func TestWayBackKeepsValuesThatItCannotSee(t *testing.T) {
 		}
 	})
 }
+
+// Both stores have lost three messages, whose crossing the source had not recorded. The link gets them late, and out of order.
+func TestWayBackStoresLateCopiesOnceBehindLinks(t *testing.T) {
+	const end = "{name: end, endpoint: true, durables: [{name: d, type: standard, message_limit: 9}]}"
+	atLevels(t, "async", end+", {name: work, "+withDurable, func(_ *testing.T, w *wayBack, _ int) {
+		w.redefine("endpoints:\n", "links: [{name: up, from: work, to: end}]\nendpoints:\n")
+		w.losesUncrossed(func() {
+			w.pub("work", "1", "2", "3")
+			w.has("end", "1 2 3")
+		})
+		lost, _ := w.lists(ofMain, "end:1[d] end:2[d] end:3[d] work:1[d] work:2[d] work:3[d]")
+		ofEnd, ofWork := lost[:3], lost[3:]
+		for _, l := range ofWork {
+			l.Links = []string{"end"}
+		}
+		must(w.c.Admin().PauseLink(w.ctx(), "up"))
+		w.has("end", "")
+		w.adds(ofWork)
+		must(w.c.Admin().ResumeLink(w.ctx(), "up"))
+		w.addsEach(ofEnd[:1])
+		w.has("end", "1")
+		w.adds(ofWork[2:])
+		w.adds(ofWork)
+		w.has("end", "1 3 2")
+		w.addsEach(ofEnd)
+		w.has("end", "1 3 2")
+		w.hasOnce("work", "1 2 3")
+	})
+}

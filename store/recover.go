@@ -293,6 +293,19 @@ func ascending(ids []uint64, n int) bool {
 	return len(ids) == n
 }
 
+// SeriesOfCopy returns the series under which some targets get a lost message, or 0. Later numbers may have crossed before
+// a copy for an outlet. It then gets a [lateSeries], so a destination that recovers the message too has it once.
+func (v Store) SeriesOfCopy(l LostMessage, targets []string) uint64 {
+	pays, overtaken := v.OnlyOwes(l), l.Number <= v.s.extensions().arrivals.last(l.Series)
+	switch {
+	case l.Series != 0 && (pays || overtaken) && slices.ContainsFunc(targets, statefile.IsOutlet):
+		return lateSeries | l.Series&familyBits
+	case pays:
+		return 0
+	}
+	return l.Series
+}
+
 // noteRecovery records that s is about to store recovered messages, and returns the origin that they keep. A series must cross
 // in order. So they get a new origin if later messages of theirs have been here.
 func (m *Machine) noteRecovery(s *storeState, c *statepb.Recovery) (o Origin) {
@@ -304,7 +317,10 @@ func (m *Machine) noteRecovery(s *storeState, c *statepb.Recovery) (o Origin) {
 		last = first + (r.Last - r.First)
 		m.addStretch(s, &s.ext.former, stretch{first, uint64(last), r.First})
 	}
-	if c.Pays {
+	if c.Series != 0 {
+		o = Origin{c.Series, runsOf(c.Numbers)}
+	}
+	if c.Pays { // see Store.SeriesOfCopy
 		return o
 	}
 	m.noteAliases(s, c.Aliases...)
@@ -314,7 +330,6 @@ func (m *Machine) noteRecovery(s *storeState, c *statepb.Recovery) (o Origin) {
 	if c.Series == 0 {
 		return o
 	}
-	o = Origin{c.Series, runsOf(c.Numbers)}
 	s.ext.noteNumbers(o)
 	first := o.Numbers[0].First
 	switch overtaken, _ := s.ext.arrivals.knows(o); {

@@ -59,8 +59,8 @@ func (s *recoveryStep) recoveryOf(st store.Store, c candidate, v verdict) *state
 			r.Durables = append(r.Durables, to.present)
 		}
 	}
-	if c.Series != 0 && !r.Pays {
-		r.Series, r.Numbers = c.Series, []uint64{uint64(c.Number)}
+	if series := st.SeriesOfCopy(c.LostMessage, r.Durables); series != 0 {
+		r.Series, r.Numbers = series, []uint64{uint64(c.Number)}
 	}
 	if c.Alias != 0 && !r.Pays {
 		r.Aliases = []uint64{uint64(c.Alias)}
