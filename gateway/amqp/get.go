@@ -2,7 +2,6 @@ package amqp
 
 import (
 	"errors"
-	"fmt"
 	"strings"
 	"time"
 
@@ -26,7 +25,7 @@ import (
 // errOtherQueue says that a name no longer stands for the queue of its getter.
 var errOtherQueue = errors.New("the queue has changed")
 
-// errAcksUnknown takes the place of a get-empty that would hide it.
+// errAcksUnknown takes the place of an answer to basic.get that would hide it.
 var errAcksUnknown = errors.New("the last acknowledgements may not be stored, so their messages may come again")
 
 // got is what a getter has received.
@@ -182,15 +181,11 @@ func (l *lane) noteSettled(s settlement) {
 func (l *lane) flushAcks() error {
 	l.mu.Lock()
 	acked := l.mu.acked
-	l.mu.acked = false
 	l.mu.Unlock()
 	if !acked {
 		return nil
 	}
-	if err := l.flushOrFail(); err != nil {
-		return fmt.Errorf("%w: %w", errAcksUnknown, err)
-	}
-	return nil
+	return l.flushOrFail()
 }
 
 // hasGetter reports whether the lane has an open getter for a queue.

@@ -199,3 +199,20 @@ func TestGetEmptyHidesNoLostAcknowledgement(t *testing.T) {
 		equal(t, "the answers", len(ch.replies[ch.number]), 0)
 	})
 }
+
+// With a limit on the length, basic.get waits for the acknowledgement before it asks.
+func TestGetHidesNoLostAcknowledgementOfALimitedQueue(t *testing.T) {
+	onSeveral(t, 3, func(t *testing.T, nodes []*node) {
+		lead(nodes, 0)
+		ch := nodes[0].channel()
+		ch.queue("work", "x-max-length", 5)
+		ch.publish("", "work", "a")
+		tag := ch.get("work").Tag
+		nodes[0].isolate(testnet.Link{Silent: true})
+		ch.ack(tag)
+		ch.send(method{ID: wire.BasicGet, Queue: "work"})
+		time.Sleep(roundTrip)
+		nodes[0].door.connections()[0].clients.dismiss()
+		ch.testConn.closedWith(wire.ConnectionForced, "may not be stored")
+	})
+}

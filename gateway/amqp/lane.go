@@ -1,6 +1,7 @@
 package amqp
 
 import (
+	"cmp"
 	"context"
 	"sync"
 	"time"
@@ -263,12 +264,16 @@ func (l *lane) sync() error { return l.catchUp(true) }
 func (l *lane) catchUp(all bool) error {
 	l.unstored.Wait()
 	l.mu.Lock()
-	all, l.mu.settled = all || l.mu.settled, false
+	settled := l.mu.settled
+	l.mu.settled = false
 	l.mu.Unlock()
+	var err error
 	if all {
 		l.flush()
+	} else if settled {
+		err = l.flushOrFail()
 	}
-	return l.loss()
+	return cmp.Or(l.loss(), err)
 }
 
 // loss returns why a message was lost, if the client cannot know that from a confirmation.

@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/binary"
 	"fmt"
+	"math"
 	"slices"
 
 	"google.golang.org/protobuf/proto"
@@ -85,12 +86,12 @@ type transaction struct {
 }
 
 // onlyBatches returns what lets a session recognize a repeat that the leader can no longer translate. t may be nil.
-// The caller must know that its sequence is decided, because the result has no conditions.
+// The result names a load that never was, so the state machine refuses it unless it is a repeat.
 func (t *transaction) onlyBatches() *transaction {
 	if t == nil || !t.posted {
 		return &transaction{head: new(statepb.Transact)}
 	}
-	return &transaction{head: &statepb.Transact{Posts: t.head.Posts}, body: t.body, into: t.into}
+	return &transaction{head: &statepb.Transact{Posts: t.head.Posts, Load: proto.Uint64(math.MaxUint64)}, body: t.body, into: t.into}
 }
 
 // aftermath returns what the outcome of a transaction needs, so that its batches need not stay in memory. t may be nil.

@@ -41,7 +41,7 @@ var (
 	MemoryLimit  = servers.gauge("memory_limit_bytes", "Memory that the server may have: see `--memory-limit`.")
 	MemoryFull   = servers.gauge("memory_full", "1 if stores refuse messages, because this server is short of memory.")
 	ValueCache   = servers.gauge("value_cache_bytes", "Memory that caches the values of keys, their places, and batches for partial deliveries.")
-	Refusals     = servers.counter("publish_refusals_total", "Batches that the server or its data API refused, by the reason of the error.", "reason")
+	Refusals     = servers.counter("publish_refusals_total", "Batches that the server or its data API refused, by reason. Lost AMQP bets do not count.", "reason")
 	Unconfirmed  = servers.counter("publish_noconfirm_dropped_total", "Batches of noconfirm publishers that may not be stored.")
 	Panics       = servers.counter("panics_total", "Requests that ended with an internal error. The log has the stack.")
 
