@@ -296,11 +296,10 @@ func ascending(ids []uint64, n int) bool {
 // SeriesOfCopy returns the series under which some targets get a lost message, or 0. Later numbers may have crossed before
 // a copy for an outlet. It then gets a [lateSeries], so a destination that recovers the message too has it once.
 func (v Store) SeriesOfCopy(l LostMessage, targets []string) uint64 {
-	pays, overtaken := v.OnlyOwes(l), l.Number <= v.s.extensions().arrivals.last(l.Series)
 	switch {
-	case l.Series != 0 && (pays || overtaken) && slices.ContainsFunc(targets, statefile.IsOutlet):
+	case l.Series != 0 && !v.InOrder(l) && slices.ContainsFunc(targets, statefile.IsOutlet):
 		return lateSeries | l.Series&familyBits
-	case pays:
+	case v.OnlyOwes(l):
 		return 0
 	}
 	return l.Series

@@ -215,6 +215,7 @@ func (x *selection) lacking(ctx context.Context) ([]store.LostMessage, error) {
 			onward = append(onward, f.Onward)
 		}
 		x.links.findValues(ctx, onward)
+		x.links.findKept(ctx, x.lost)
 		q.Links = *x.links
 	}
 	a, err := siteLacksCall.Ask(ctx, x.Peers, leader, q)

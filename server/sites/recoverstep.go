@@ -47,10 +47,13 @@ func (s *recoveryStep) lookOnward(ctx context.Context) {
 	}
 	crosses := func(l *perdurepb.Lost) bool { return slices.ContainsFunc(targetsOf(l), statefile.IsOutlet) }
 	s.links = s.poll.lookAlongLinks(ctx, s.target.Store.Name, slices.ContainsFunc(messages, crosses))
+	lost := make([]store.LostMessage, len(messages))
 	for i, l := range messages {
-		s.onward[i] = onwardFactsOf(s.links, s.batch, s.from+i, targetsOf(l))
+		lost[i] = store.LostMessage{Series: l.GetSeries(), Durables: targetsOf(l)}
+		s.onward[i] = onwardFactsOf(s.links, s.batch, s.from+i, lost[i].Durables)
 	}
 	s.links.findValues(ctx, s.onward)
+	s.links.findKept(ctx, lost)
 }
 
 // targetsOf returns the names of a message's durables and outlets.
@@ -66,6 +69,7 @@ func targetsOf(l *perdurepb.Lost) []string {
 func (s *recoveryStep) sort(svc *service.Service, st store.Store) {
 	t := newTriage(svc, st, s.view, s.links)
 	maps.Copy(t.full, s.full)
+	t.patient = slices.Contains(s.answer.Refusing, linkOrder)
 	s.level, s.lastID, s.filled = svc.Level(), st.LastID(), t.full
 	s.room, s.givesUp = svc.RoomOf(st)
 	seen := map[message.ID]bool{}
@@ -87,6 +91,12 @@ func (s *recoveryStep) sort(svc *service.Service, st store.Store) {
 			}
 			s.post(st, i, c, v)
 		}
+	}
+	switch { // the next call must know of linkOrder, even if no other target has waited yet
+	case t.patient:
+		s.left.Refusing = withNames(s.left.Refusing, linkOrder)
+	case t.full[linkOrder]:
+		s.left.Full = withNames(s.left.Full, linkOrder)
 	}
 	s.unsettled = t.unsettled
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"maps"
 
+	"github.com/perdure/perdure/message"
 	"github.com/perdure/perdure/realm/catalog"
 	"github.com/perdure/perdure/server/peers"
 	"github.com/perdure/perdure/server/service"
@@ -14,18 +15,22 @@ import (
 // siteRoomsCall asks about stores of one cluster. Only its leader names them in the answer.
 const siteRoomsCall = peers.Call[roomsQuestion, map[string]storeRooms](peers.CallSiteRooms)
 
-// roomsQuestion may also ask for the values of some keys in a durable.
+// roomsQuestion may also ask for the values of some keys in a durable, or for the last numbers of some series.
 type roomsQuestion struct {
 	Stores  []string `json:"stores"`
 	Durable string   `json:"durable"`
 	Keys    [][]byte `json:"keys"`
+
+	Series []uint64         `json:"series"`
+	Trails map[string]trail `json:"trails"` // by store: the stores that the series pass before it
 }
 
 // storeRooms is what the messages of a link meet in a store.
 type storeRooms struct {
-	Limits   []roomAtLimit        `json:"limits"`
-	Backlogs map[string]amount    `json:"backlogs"` // by destination
-	Values   map[int]*valueOrigin `json:"values"`   // see valuesOf
+	Limits   []roomAtLimit         `json:"limits"`
+	Backlogs map[string]amount     `json:"backlogs"` // by destination
+	Values   map[int]*valueOrigin  `json:"values"`   // see valuesOf
+	Last     map[uint64]message.ID `json:"last"`     // by series
 }
 
 // roomAtLimit is what a durable can gain before it discards. A last-value durable discards without a limit too.
@@ -63,7 +68,7 @@ func (s *Sites) confirmsLead(ctx context.Context, v *catalog.View, name string) 
 }
 
 func roomsOf(svc *service.Service, st store.Store, q roomsQuestion) storeRooms {
-	a := storeRooms{Backlogs: map[string]amount{}}
+	a := storeRooms{Backlogs: map[string]amount{}, Last: st.LastNumbers(q.Series, q.Trails[st.Name()])}
 	if room, givesUp := svc.RoomOf(st); givesUp {
 		a.Limits = append(a.Limits, roomAtLimit{Left: leftIn(room)})
 	}
@@ -126,7 +131,9 @@ func (p *roomPoll) put(ctx context.Context, q roomsQuestion) map[string]storeRoo
 	ctx, cancel := context.WithTimeout(ctx, peers.AskTimeout)
 	defer cancel()
 	answers := peers.Gather(maps.Keys(questions), func(m member) (map[string]storeRooms, error) {
-		return siteRoomsCall.Ask(ctx, p.Peers, m.server, roomsQuestion{questions[m], q.Durable, q.Keys})
+		own := q
+		own.Stores = questions[m]
+		return siteRoomsCall.Ask(ctx, p.Peers, m.server, own)
 	})
 	all := map[string]storeRooms{}
 	for m := range questions {

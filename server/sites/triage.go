@@ -63,6 +63,7 @@ type triage struct {
 	full      map[string]bool   // by target in words
 	advice    []string          // for the plan
 	unsettled bool              // a target is full only because of messages that may be on their way
+	patient   bool              // linkOrder is full only because of targets that refuse
 }
 
 func newTriage(svc *service.Service, st store.Store, v *catalog.View, links *linkRooms) *triage {
@@ -141,6 +142,7 @@ func (t *triage) judge(c candidate) (v verdict) {
 	if t.judgeRetention(c, &v) {
 		lives = true
 	}
+	t.keepOrder(c, &v)
 	v.stores = v.has("") && (t.keepsDebts() || !v.waits())
 	for i := range v.targets {
 		p := &v.targets[i]

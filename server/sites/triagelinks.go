@@ -24,9 +24,11 @@ import (
 type linkRooms struct {
 	Rooms  []onwardRoom
 	Coming backlogs // to the store itself
+	Kept   []keptBehind
 
-	poll  *roomPoll
-	gates map[string][]roomGate // by outlet
+	trails []trail
+	poll   *roomPoll
+	gates  map[string][]roomGate // by outlet
 }
 
 // backlogs has what is on its way to a store, by the last store before it.
@@ -104,7 +106,7 @@ func (p *roomPoll) lookAlongLinks(ctx context.Context, from string, onward bool)
 	coming := p.comingTo(ctx, bounded)
 	maps.Copy(stores, p.ask(ctx, bounded))
 
-	l := &linkRooms{Coming: coming[from], poll: p, gates: map[string][]roomGate{}}
+	l := &linkRooms{Coming: coming[from], trails: trails, poll: p, gates: map[string][]roomGate{}}
 	for _, r := range trails {
 		limits := stores[r.end()].Limits
 		if _, st := v.StoreNamed(r.end()); len(limits) == 0 && p.unknown[r.end()] && mayDiscard(v, st) {
@@ -132,7 +134,7 @@ func (l *linkRooms) add(v *catalog.View, r trail, limits []roomAtLimit, coming b
 		}
 		matchers := append(slices.Clone(relays), matcherOrAll(limit.Matcher))
 		l.gates[outlet] = append(l.gates[outlet], roomGate{len(l.Rooms), matchers})
-		room := onwardRoom{Name: ofStore(target, r.end()), Left: limit.Left, Coming: coming.of(limit.Durable), Doubt: doubt}
+		room := onwardRoom{Name: ofStore(target, r.end()), Left: limit.Left, Coming: coming.of(limit.Durable), Doubt: doubt, Trail: r}
 		if limit.Keyed {
 			room.Values = &valuesBehind{r, limit.Durable, limit.Field}
 		}
@@ -202,6 +204,7 @@ func mayDiscard(v *catalog.View, st *catalog.StoreView) bool {
 
 // fitLink judges the room behind an outlet.
 func (t *triage) fitLink(c candidate, p pairing) pairing {
+	c.onward.Rooms = map[string][]int{p.former: t.roomsReached(c, p.former)}
 	var rooms []onwardRoom
 	for _, at := range c.onward.Rooms[p.former] {
 		room := t.links.Rooms[at]

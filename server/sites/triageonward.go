@@ -27,6 +27,7 @@ type onwardRoom struct {
 	Name         string // in words, and a key of triage.used
 	Left, Coming amount
 	Doubt        string        // why the room is not known, and what to do
+	Trail        trail         // to its store, if links lead there
 	Values       *valuesBehind // nil unless the durable has keys
 
 	replaces bool // the present message takes the place of a value

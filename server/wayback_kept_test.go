@@ -1,0 +1,76 @@
+package server
+
+import (
+	"testing"
+	"time"
+
+	"github.com/perdure/perdure/client"
+)
+
+const roomyDurable = "endpoint: true, durables: [{name: d, type: standard, message_limit: 9}]}"
+
+// keptAtEnd lets work and hub lose three messages. The store end keeps the first two, and the third had not crossed.
+// The list owes all of them to the link to next, as if the old site had stored no confirmation.
+func keptAtEnd(t *testing.T, end, links, next string, test func(*testing.T, *wayBack, []*client.LostMessage)) {
+	atLevels(t, "async", "{name: hub, "+roomyDurable+", {name: work, "+withDurable, func(t *testing.T, w *wayBack, _ int) {
+		w.document += links
+		w.redefine("endpoints:\n", localStart+"{name: end, "+end+"]}\nendpoints:\n")
+		w.part()
+		w.pub("work", "1", "2")
+		w.has("end", "1 2")
+		must(w.c.Admin().PauseLink(w.ctx(), "up"))
+		time.Sleep(time.Second)
+		w.pub("work", "3")
+		w.lose("west")
+		w.cut(nil)
+		time.Sleep(30 * time.Second)
+		lost := w.plans(client.LostQuery{Cluster: "main", Store: "work"}, "")
+		for _, l := range lost {
+			l.Links = []string{next}
+		}
+		test(t, w, lost)
+		w.until("all messages fit", func() bool { return w.adds(lost).NoRoom == 0 })
+		w.has("end", "1 2 3", client.OfDurable("d"))
+		w.has("work", "1 2 3")
+	})
+}
+
+const workToEnd = "links: [{name: up, from: work, to: end}]\n"
+
+func TestWayBackKnowsWhatIsKeptBehindAHub(t *testing.T) {
+	keptAtEnd(t, roomyDurable, viaHub, "hub", func(t *testing.T, w *wayBack, lost []*client.LostMessage) {
+		must(w.c.Admin().PauseLink(w.ctx(), "up"))
+		w.has("hub", "")
+		if done := w.adds(lost); done.NoRoom != 3 {
+			t.Errorf("recovered %+v", done)
+		}
+		must(w.c.Admin().ResumeLink(w.ctx(), "up"))
+		w.has("hub", "")
+		w.adds(lost)
+		w.has("hub", "1 2 3")
+	})
+}
+
+// The second call of the run finds the destination again. Its message must not overtake the others.
+func TestWayBackKnowsWhatASilentStoreHasKept(t *testing.T) {
+	keptAtEnd(t, roomyDurable, workToEnd, "end", func(t *testing.T, w *wayBack, lost []*client.LostMessage) {
+		r := &client.Recovery{Store: "work"}
+		w.part()
+		w.check(w.c.Admin().Recover(w.ctx(), r, lost[:2]))
+		w.cut(nil)
+		time.Sleep(30 * time.Second)
+		w.check(w.c.Admin().Recover(w.ctx(), r, lost[2:]))
+		if r.NoRoom != 3 {
+			t.Errorf("recovered %+v", r.Recovered)
+		}
+	})
+}
+
+func TestWayBackNeedsNoRoomForWhatIsKept(t *testing.T) {
+	const end = "endpoint: true, durables: [{name: d, type: standard, message_limit: 3}]}"
+	keptAtEnd(t, end, workToEnd, "end", func(t *testing.T, w *wayBack, lost []*client.LostMessage) {
+		if done := w.adds(lost); done.Stored != 3 || done.NoRoom != 0 {
+			t.Fatalf("recovered %+v", done)
+		}
+	})
+}
