@@ -2,6 +2,7 @@ package server
 
 import (
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/perdure/perdure/client"
@@ -20,6 +21,7 @@ func keptAtEnd(t *testing.T, end, links, next string, test func(*testing.T, *way
 		w.has("end", "1 2")
 		must(w.c.Admin().PauseLink(w.ctx(), "up"))
 		time.Sleep(time.Second)
+		synctest.Wait()
 		w.pub("work", "3")
 		w.lose("west")
 		w.cut(nil)
