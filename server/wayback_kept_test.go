@@ -10,9 +10,9 @@ import (
 
 const roomyDurable = "endpoint: true, durables: [{name: d, type: standard, message_limit: 9}]}"
 
-// keptAtEnd lets work and hub lose three messages. The store end keeps the first two, and the third had not crossed.
+// losesKept lets work and hub lose three messages. The store end keeps the first two, and the third had not crossed.
 // The list owes all of them to the link to next, as if the old site had stored no confirmation.
-func keptAtEnd(t *testing.T, end, links, next string, test func(*testing.T, *wayBack, []*client.LostMessage)) {
+func losesKept(t *testing.T, end, links, next string, test func(*testing.T, *wayBack, []*client.LostMessage)) {
 	atLevels(t, "async", "{name: hub, "+roomyDurable+", {name: work, "+withDurable, func(t *testing.T, w *wayBack, _ int) {
 		w.document += links
 		w.redefine("endpoints:\n", localStart+"{name: end, "+end+"]}\nendpoints:\n")
@@ -30,6 +30,13 @@ func keptAtEnd(t *testing.T, end, links, next string, test func(*testing.T, *way
 		for _, l := range lost {
 			l.Links = []string{next}
 		}
+		test(t, w, lost)
+	})
+}
+
+// keptAtEnd is losesKept, after which each message must arrive once.
+func keptAtEnd(t *testing.T, end, links, next string, test func(*testing.T, *wayBack, []*client.LostMessage)) {
+	losesKept(t, end, links, next, func(t *testing.T, w *wayBack, lost []*client.LostMessage) {
 		test(t, w, lost)
 		w.until("all messages fit", func() bool { return w.adds(lost).NoRoom == 0 })
 		w.has("end", "1 2 3", client.OfDurable("d"))
@@ -74,5 +81,24 @@ func TestWayBackNeedsNoRoomForWhatIsKept(t *testing.T) {
 		if done := w.adds(lost); done.Stored != 3 || done.NoRoom != 0 {
 			t.Fatalf("recovered %+v", done)
 		}
+	})
+}
+
+// Below level 3, the first message waits for all its targets.
+func TestWayBackKeepsOrderBehindAMissingDurable(t *testing.T) {
+	keptAtEnd(t, roomyDurable, viaHub, "hub", func(_ *testing.T, w *wayBack, lost []*client.LostMessage) {
+		lost[0].Durables = []string{"d", "missing"}
+		w.adds(lost)
+		lost[0].Durables = []string{"d"}
+	})
+}
+
+func TestWayBackPassesAKeptMessageWithANewerValue(t *testing.T) {
+	losesKept(t, roomyDurable, viaHub, "hub", func(_ *testing.T, w *wayBack, lost []*client.LostMessage) {
+		w.redefine("{name: hub, "+roomyDurable, "{name: hub, endpoint: true, durables: [{name: latest, type: last-value}]}")
+		w.pub("hub", "1")
+		w.has("end", "1 2 1")
+		w.addsEach(lost)
+		w.has("end", "1 2 1 3")
 	})
 }

@@ -3,6 +3,7 @@ package sites
 import (
 	"context"
 	"slices"
+	"strings"
 
 	"github.com/perdure/perdure/message"
 	"github.com/perdure/perdure/store"
@@ -15,6 +16,7 @@ import (
 // So no wait makes such a message late. It needs no room in a store that will skip it. If its link must still wait, then its other
 // targets and all later messages wait too. For example, rio has lost 1 and 2, and hq does not answer. Both wait, also for
 // the durables of rio. A later run sends them in their series, and hq skips those that it has kept.
+// At a hub, the live messages of a relayed series can still overtake a lost one.
 
 // linkOrder stands for all targets while they wait for such a message.
 const linkOrder = "the line behind a waiting link"
@@ -64,18 +66,22 @@ func (t *triage) roomsReached(c candidate, outlet string) []int {
 
 // keepOrder lets all targets wait, from the first message on that would come late to a store which may have kept it.
 func (t *triage) keepOrder(c candidate, v *verdict) {
-	allWait := !t.keepsDebts() && v.has(whyFull)
+	allWait := !t.keepsDebts() && v.waits()
 	for _, k := range t.links.Kept {
 		if t.full[linkOrder] || t.full[wholeStore] || !k.Silent && !k.has(c) {
 			continue
 		}
 		outlet := statefile.OutletPrefix + k.Trail[1]
-		waits := func(p pairing) bool { return p.present == outlet && (p.why == whyFull || p.why == "" && allWait) }
+		waits := func(p pairing) bool {
+			forRoom := p.why == whyFull && !strings.HasPrefix(p.behind, newerValues) // a newer value stays, so the line would never move
+			return p.present == outlet && (forRoom || p.why == "" && allWait)
+		}
 		if slices.ContainsFunc(v.targets, waits) && t.st.InOrder(c.LostMessage) {
 			t.full[linkOrder] = true
-			t.patient = !slices.ContainsFunc(v.targets, func(p pairing) bool { return p.why == whyFull && !p.refuses })
+			t.patient = !v.has(whyMissing) && !slices.ContainsFunc(v.targets, func(p pairing) bool { return p.why == whyFull && !p.refuses })
 			t.advise("store %s may have kept a waiting message of store %s, and would get it twice out of order; "+
-				"so its other targets and all later messages wait with it", k.Trail.end(), t.st.Name())
+				"so its other targets and all later messages wait with it; to serve them now, give the link up for good with %s",
+				k.Trail.end(), t.st.Name(), t.givingUp(k.Trail[1]))
 		}
 	}
 	for i := range v.targets {

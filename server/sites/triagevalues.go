@@ -14,6 +14,9 @@ import (
 // the keys in a backlog, so nothing may be on its way there. A message that waits for its key holds up no other.
 // For example, rio has lost gold=2 and tin=2. hq has gold=1 from before them, and tin=3 from after the promotion. Only gold crosses.
 
+// newerValues begins the target in words of a message that waits for its key.
+const newerValues = "keys with newer values behind "
+
 // keyBehind is the key of a message in a last-value durable behind an outlet.
 type keyBehind struct {
 	Room  int
@@ -92,7 +95,7 @@ func (t *triage) fitValues(c candidate, p pairing) pairing {
 		if p.why != "" || k.Value == nil || !slices.Contains(c.onward.Rooms[p.former], k.Room) || t.precedes(*k.Value, c, room.Values.Trail) {
 			continue
 		}
-		p.why, p.refuses, p.behind = whyFull, false, "keys with newer values behind "+inWords(p.present, false)
+		p.why, p.refuses, p.behind = whyFull, false, newerValues+inWords(p.present, false)
 		t.advise("%s has values that may be newer than lost ones; recover the other messages, and then give these up with %s; "+
 			"to get them instead, purge those values, and repeat the command", room.Name, t.givingUp(room.Values.Trail[1]))
 	}
