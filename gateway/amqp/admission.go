@@ -196,7 +196,12 @@ func (a *admission) count() {
 func (a *admission) finish(n int64) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
+	behindOthers := a.mu.bytes > a.mu.unfinished
 	a.mu.unfinished -= n
+	if behindOthers { // this is no progress: a client that keeps publishing is blocked too
+		a.watch(0)
+		return
+	}
 	a.wake()
 }
 

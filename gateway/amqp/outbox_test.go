@@ -56,6 +56,21 @@ func TestReadOnlyBlocksAWorkerWithoutConfirms(t *testing.T) {
 	})
 }
 
+func TestASteadyPublisherIsBlockedToo(t *testing.T) {
+	onOne(t, func(t *testing.T, n *node) {
+		ch := carelessWorker(n, 0, 0)
+		n.setReadOnly(true)
+		for range 4 * blockedTicks {
+			ch.publish("", "out", "waits")
+			ch.listen(tickEvery / 2)
+		}
+		equal(t, "methods for the connection", len(ch.replies[0]), 1)
+		ch.on(0).expect(wire.ConnectionBlocked)
+		n.setReadOnly(false)
+		ch.on(0).expect(wire.ConnectionUnblocked)
+	})
+}
+
 func TestCloseWaitsForPublishesWithoutConfirms(t *testing.T) {
 	onOne(t, func(t *testing.T, n *node) {
 		worker, ch := carelessWorker(n, 5, 0), n.channel()
