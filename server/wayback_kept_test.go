@@ -98,7 +98,10 @@ func TestWayBackPassesAKeptMessageWithANewerValue(t *testing.T) {
 		w.redefine("{name: hub, "+roomyDurable, "{name: hub, endpoint: true, durables: [{name: latest, type: last-value}]}")
 		w.pub("hub", "1")
 		w.has("end", "1 2 1")
-		w.addsEach(lost)
+		for range lost {
+			w.adds(lost)
+			time.Sleep(time.Second)
+		}
 		w.has("end", "1 2 1 3")
 	})
 }
