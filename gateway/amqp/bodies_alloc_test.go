@@ -12,7 +12,6 @@ import (
 
 	"github.com/perdure/perdure/gateway/amqp/internal/wire"
 	"github.com/perdure/perdure/gateway/apitest"
-	"github.com/perdure/perdure/internal/testtier"
 	"github.com/perdure/perdure/server"
 )
 
@@ -24,9 +23,6 @@ func TestAllocationForALargeMessage(t *testing.T) {
 	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(2)) // a pool keeps a buffer for each processor
 	for _, servers := range []int{1, 3} {
 		t.Run(fmt.Sprint("servers=", servers), func(t *testing.T) {
-			if servers > 1 {
-				testtier.Long(t)
-			}
 			nodes := apitest.OnSockets(t, servers)
 			for _, n := range nodes {
 				n.Config.ListenAMQP = n.Reserve()
