@@ -12,6 +12,7 @@ import (
 
 	"github.com/perdure/perdure/gateway/amqp/internal/wire"
 	"github.com/perdure/perdure/gateway/apitest"
+	"github.com/perdure/perdure/internal/testtier"
 	"github.com/perdure/perdure/server"
 )
 
@@ -20,6 +21,7 @@ import (
 //
 //lint:ignore house it needs real sockets, because the network in memory allocates
 func TestAllocationForALargeMessage(t *testing.T) {
+	testtier.Long(t)
 	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(2)) // a pool keeps a buffer for each processor
 	for _, servers := range []int{1, 3} {
 		t.Run(fmt.Sprint("servers=", servers), func(t *testing.T) {
