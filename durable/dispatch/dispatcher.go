@@ -162,7 +162,7 @@ type Dispatcher struct {
 	leases  int     // of slots
 	lapsed  []Range // see Lapsed
 	excused []Range // the same
-	ending  bool    // of a standard durable, or one with priorities: the record may lack the end of a lease
+	ending  bool    // the record may lack the end of a lease; see inLease
 
 	rules Rules
 	late  []Range // see Overdue

@@ -122,7 +122,7 @@ func (d *Dispatcher) lapse(c span, now int64) {
 }
 
 // inLease reports whether a standard durable must hand out nothing, because it has a lease, or its record may have one.
-// A durable with priorities only waits until the record has the messages that a lease has given back.
+// A shared one only waits until the record has the messages of an abandoned lease; with priorities, all that a lease gives back.
 func (d *Dispatcher) inLease() bool {
 	if d.ending {
 		d.ending = false
@@ -135,7 +135,7 @@ func (d *Dispatcher) inLease() bool {
 // They also wait behind withheld ones.
 func (d *Dispatcher) Blocked() bool {
 	l := d.current()
-	return d.ranked && d.ending || l != nil && l.asked > l.src.Limit() || d.Stalled()
+	return (d.ranked || d.kind == Shared) && d.ending || l != nil && l.asked > l.src.Limit() || d.Stalled()
 }
 
 // Standing says what a lease may do with messages.
@@ -189,7 +189,7 @@ func (d *Dispatcher) Return(lease uint64, r Range, dst []Range) []Range {
 	}
 	from := len(dst)
 	back := func(c span) {
-		d.ending = d.ending || d.ranked // as when a client has lost its answer, and asks again: nothing may pass these messages
+		d.ending = d.ending || d.ranked || r == All // a client may have lost its answer, and ask again: nothing may pass these messages
 		d.await(c, c.ended)
 		dst = appendRun(dst, from, c.first, c.last)
 	}

@@ -301,7 +301,12 @@ func TestPrioritiesThatReturnInTheSameEntryStrandNoMessage(t *testing.T) {
 
 // A client that has lost an answer with its leader abandons that lease, and takes again in the same frame.
 func TestNothingPassesTheMessagesOfAnAbandonedLease(t *testing.T) {
-	r := queueRig(t, &statepb.Rules{Priorities: 3})
+	t.Run("priorities", func(t *testing.T) { takesAgainInOrder(t, &statepb.Rules{Priorities: 3}) })
+	t.Run("none", func(t *testing.T) { takesAgainInOrder(t, &statepb.Rules{}) })
+}
+
+func takesAgainInOrder(t *testing.T, rules *statepb.Rules) {
+	r := queueRig(t, rules)
 	r.publishLevels(2, 2, 2, 1, 0)
 	lost := r.taker(delays).take(2, 1, 2)
 	r.changeLeader()
