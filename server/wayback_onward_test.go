@@ -24,7 +24,7 @@ func behindLinks(t *testing.T, end, links string, test func(*testing.T, *wayBack
 	})
 }
 
-// losesUncrossed promotes west. What publish has stored does not reach that site.
+// losesUncrossed promotes west. The messages of publish do not reach that site.
 //
 //lint:ignore house its callers run in the bubble of atLevels
 func (w *wayBack) losesUncrossed(publish func()) {

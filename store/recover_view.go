@@ -2,7 +2,7 @@ package store
 
 import "github.com/perdure/perdure/message"
 
-// What a recovery reads, so that its messages displace none behind a link or a dead-letter exchange.
+// A recovery reads these views, so that its messages displace none behind a link or a dead-letter exchange.
 
 // mostWeighed bounds the work of [Durable.MostBytes].
 const mostWeighed = 1 << 16

@@ -175,7 +175,7 @@ func (p *roomPoll) comingTo(ctx context.Context, stores []string) map[string]bac
 	return coming
 }
 
-// doubt says why nobody knows the room that a message would find at the end of a trail, and what to do. It may return "".
+// doubt says why the leader cannot know the room at the end of a trail, and what the operator can do. It may return "".
 func (p *roomPoll) doubt(r trail) string {
 	for i, name := range r {
 		if p.unknown[name] {

@@ -13,7 +13,7 @@ import (
 )
 
 // Some targets only pass their messages on: outlets (triagelinks.go), and the durables with AMQP's dead letters (triagetrays.go).
-// Such a target gets a lost message only if that fits wherever it goes next. What is on its way to a durable takes room there,
+// Such a target gets a lost message only if that fits wherever it goes next. Messages on their way to a durable take room there,
 // also for the durable's own lost messages. So the order of stores, calls and runs does not matter.
 
 // ttlBytes is more than a message grows when a recovery rewrites its time to live.

@@ -10,8 +10,8 @@ import (
 
 // A last-value durable behind a link takes each arriving message for the newest value of its key.
 //
-// So a lost message crosses only if its key has no value there, or if the origin of that value proves that it is older. Nobody knows
-// the keys in a backlog, so nothing may be on its way there. A message that waits for its key holds up no other.
+// So a lost message crosses only if its key has no value there, or if the origin of that value proves that it is older.
+// The leader cannot see the keys in a backlog, so the links must be empty. A message that waits for its key holds up no other.
 // For example, rio has lost gold=2 and tin=2. hq has gold=1 from before them, and tin=3 from after the promotion. Only gold crosses.
 
 // newerValues begins the target in words of a message that waits for its key.
