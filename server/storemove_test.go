@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
 	"github.com/perdure/perdure/internal/testnet"
@@ -281,4 +282,43 @@ func testMovedStoreSurvivesAPromotion(t *testing.T) {
 		return err == nil
 	})
 	r.want("w", "old")
+}
+
+// The leader completes its status although many stores move, and the standby site is far away.
+func TestStatusWhileManyStoresMove(t *testing.T) {
+	t.Parallel()
+	testnet.Bubble(t, testStatusWhileManyStoresMove)
+}
+
+func testStatusWhileManyStoresMove(t *testing.T) {
+	r := openSites(t, 1, "sync")
+	e1 := r.nodes["e1"]
+	var many string
+	for i := range 30 {
+		many += fmt.Sprintf("{name: s%d}, ", i)
+	}
+	document := func(main, other string) string {
+		const cluster = "  - {name: other, sites: [east, west], services: [{name: o1, server: e1}, {name: o2, server: w1}], stores: [%s{name: q}]}\n"
+		text := replace(t, r.document, "stores: [", "stores: ["+main)
+		return replace(t, text, "endpoints:", fmt.Sprintf(cluster, other)+"endpoints:")
+	}
+	e1.apply(document(many, ""))
+	for _, name := range []string{"main", "other"} {
+		must(e1.admin.SuspendCluster(e1.ctx(), &perdurepb.SuspendClusterRequest{Cluster: name}))
+	}
+	must(e1.admin.ApplyRealm(e1.ctx(), &perdurepb.ApplyRealmRequest{Document: []byte(document("", many))}))
+	v := e1.realm.View()
+	main := v.Cluster("main")
+	e1.until("both sites have the stores", func() bool { return !e1.transfer.Departs(e1.ctx(), e1.services.LeaderHere(main.ID), v, main) })
+
+	networkOf(t).Set(testnet.Between("e1", "w1"), testnet.Link{Latency: 50 * time.Millisecond})
+	status := must(e1.admin.Status(e1.ctx(), &perdurepb.StatusRequest{}))
+	for _, c := range status.Clusters {
+		if len(c.Stores) == 0 || strings.Contains(c.String(), "does not have it yet") {
+			t.Errorf("cluster %s has %d stores, and the warnings %q", c.Name, len(c.Stores), c.Warnings)
+		}
+	}
+	if len(status.Clusters) != 2 || len(e1.realm.View().Moving()) != 30 {
+		t.Errorf("the status has %d clusters, and %d stores move", len(status.Clusters), len(e1.realm.View().Moving()))
+	}
 }

@@ -25,22 +25,44 @@ func MoveID(store uint64) uint64 {
 // Arrived reports whether a store has the data that it had in another part, as a service of the new part
 // knows. Before that, nothing may use it: a store that was used counts as arrived.
 func (tb *Table) Arrived(ctx context.Context, h *Service, st *catalog.StoreView) bool {
-	if !st.Moving || tb.KnownArrived(st.ID, h.Epoch) {
-		return true
+	return !st.Moving || tb.KnownArrived(st.ID, h.Epoch) || tb.ArrivedOf(ctx, h, []catalog.StoreView{*st})[st.ID]
+}
+
+// ArrivedOf is Arrived for many stores. It returns the ids of those that have their data, and waits for the group at most once.
+func (tb *Table) ArrivedOf(ctx context.Context, h *Service, stores []catalog.StoreView) map[uint64]bool {
+	arrived := map[uint64]bool{}
+	var unknown, found []uint64
+	for i := range stores {
+		st := &stores[i]
+		if !st.Moving || tb.KnownArrived(st.ID, h.Epoch) {
+			arrived[st.ID] = true
+		} else {
+			unknown = append(unknown, st.ID)
+		}
+	}
+	if len(unknown) == 0 {
+		return arrived
 	}
 	ctx, cancel := context.WithTimeout(ctx, submit.Timeout)
 	defer cancel()
-	found := false
 	err := h.Group.Do(ctx, func(cluster.Now) {
 		before, _ := h.Machine.LoadBefore()
-		it, ok := h.Machine.Store(st.ID)
-		found = ok && (!it.Untouched() || h.Machine.LoadOf(st.ID) == MoveID(st.ID) || before == MoveID(st.ID))
+		for _, id := range unknown {
+			it, ok := h.Machine.Store(id)
+			if ok && (!it.Untouched() || h.Machine.LoadOf(id) == MoveID(id) || before == MoveID(id)) {
+				found = append(found, id)
+			}
+		}
 	})
-	if err == nil && found {
-		h.Log.Sync() // the old part deletes messages now that are far older than the last sync
-		tb.NoteArrived(st.ID, h.Epoch)
+	if err != nil || len(found) == 0 {
+		return arrived
 	}
-	return err == nil && found
+	h.Log.Sync() // the old part deletes messages now that are far older than the last sync
+	for _, id := range found {
+		tb.NoteArrived(id, h.Epoch)
+		arrived[id] = true
+	}
+	return arrived
 }
 
 // KnownArrived reports whether this server has learnt that a store has arrived in an epoch of its new part.

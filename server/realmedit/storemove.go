@@ -158,13 +158,14 @@ func (ed *Editor) disturbsMove(ctx context.Context, v *catalog.View, next *realm
 			deletes[d.Cluster] = true
 		}
 	}
+	survey := ed.Transfer.Survey()
 	for _, at := range v.Moving() {
 		c, st, from := at.Cluster, at.Store, v.ClusterByID(at.Store.MovedFrom)
 		is, home := stores[st.Name], clusters[c.Name]
 		if is == nil || home != nil && home.Store(st.Name) != nil && clusters[from.Name] != nil && sameDurables(st, is) && !relinked[st.Name] && !deletes[c.Name] {
 			continue
 		}
-		if !ed.Transfer.NeedsOldCopy(ctx, c, st) {
+		if !survey.NeedsOldCopy(ctx, c, st) {
 			continue
 		}
 		if old, _ := ed.Transfer.AskMover(ctx, from, transfer.MoveQuestion{What: transfer.MoveSeal, Store: st.MovedID, Revision: st.CreatedRevision}); !old.Gone {
@@ -182,6 +183,7 @@ func sameDurables(was *catalog.StoreView, is *realm.Store) bool {
 // are counted. It has a text for each.
 func (ed *Editor) unarrived(ctx context.Context, v *catalog.View, deletions []realm.Deletion) map[realm.Deletion]string {
 	found := map[realm.Deletion]string{}
+	survey := ed.Transfer.Survey()
 	for _, at := range v.Moving() {
 		concerns := func(d realm.Deletion) bool {
 			return d.Store == at.Store.Name || d.Store == "" && d.Cluster == at.Cluster.Name
@@ -189,7 +191,7 @@ func (ed *Editor) unarrived(ctx context.Context, v *catalog.View, deletions []re
 		if !slices.ContainsFunc(deletions, concerns) {
 			continue
 		}
-		if arrived, _ := ed.Transfer.HasArrived(ctx, at.Cluster, at.Store); arrived {
+		if arrived, _ := survey.HasArrived(ctx, at.Cluster, at.Store); arrived {
 			continue
 		}
 		for _, d := range deletions {

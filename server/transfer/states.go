@@ -102,13 +102,14 @@ func (tr *Transfer) StateTarget(c *catalog.ClusterView, h *hosted.Service) *stat
 
 // firstArriving implements [states.Target.Arriving].
 func (tr *Transfer) firstArriving(ctx context.Context, c *catalog.ClusterView, h *hosted.Service, stores []string) string {
+	survey := tr.Survey()
 	for i := range c.Stores {
 		st := &c.Stores[i]
 		if len(stores) > 0 && !slices.Contains(stores, st.Name) || tr.Services.Arrived(ctx, h, st) {
 			continue
 		}
 		// Only the leader knows that a store has arrived if it was never used.
-		if arrived, _ := tr.HasArrived(ctx, c, st); !arrived {
+		if arrived, _ := survey.HasArrived(ctx, c, st); !arrived {
 			return st.Name
 		}
 	}

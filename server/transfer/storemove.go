@@ -71,6 +71,8 @@ type moveAnswer struct {
 	File    string `json:"file"`
 	Hash    string `json:"hash"`
 	Why     string `json:"why"` // it was not sealed, or not saved
+	// Stores has all stores of the part that have their data. It is nil if the server runs release 0.4 or older.
+	Stores map[uint64]bool `json:"stores"`
 }
 
 // answerMove answers a question about a store that moves.
@@ -82,10 +84,13 @@ func (tr *Transfer) answerMove(ctx context.Context, m MoveQuestion) (a moveAnswe
 	v := tr.Realm.View()
 	c := v.ClusterByID(m.Cluster)
 	if c != nil && m.What == moveCopied {
-		st := c.Store(m.Store)
-		a.Arrived = st != nil && slices.ContainsFunc(tr.Services.Of(c.ID), func(h *hosted.Service) bool {
-			return h.Running() && h.Epoch == c.Epoch && tr.Services.Arrived(ctx, h, st)
-		})
+		a.Stores = map[uint64]bool{}
+		for _, h := range tr.Services.Of(c.ID) {
+			if h.Running() && h.Epoch == c.Epoch {
+				maps.Copy(a.Stores, tr.Services.ArrivedOf(ctx, h, c.Stores))
+			}
+		}
+		a.Arrived = a.Stores[m.Store]
 		return a
 	}
 	h := tr.Services.LeaderHere(m.Cluster)
@@ -93,8 +98,9 @@ func (tr *Transfer) answerMove(ctx context.Context, m MoveQuestion) (a moveAnswe
 		return a
 	}
 	a.Leads = true
-	if st := c.Store(m.Store); m.What == moveArrived {
-		a.Arrived = st != nil && tr.Services.Arrived(ctx, h, st)
+	if m.What == moveArrived {
+		a.Stores = tr.Services.ArrivedOf(ctx, h, c.Stores)
+		a.Arrived = a.Stores[m.Store]
 		a.Why = tr.copyFailure(m.Store)
 		return a
 	}
@@ -144,7 +150,7 @@ func (tr *Transfer) sealStore(ctx context.Context, t *route.Target, m MoveQuesti
 // AskMover asks the leader of a part. The answer does not have Leads if no leader answers.
 func (tr *Transfer) AskMover(ctx context.Context, c *catalog.ClusterView, m MoveQuestion) (a moveAnswer, server uint64) {
 	m.Cluster = c.ID
-	for id := range c.ReplicaServers() {
+	for _, id := range tr.leaderFirst(c) {
 		// A deposed leader may answer, too. Its answer counts only if its log has something to show.
 		switch got := tr.storeMoveAt(ctx, id, m); {
 		case got.Arrived || got.Gone || got.Sealed && got.Why == "":
@@ -156,42 +162,17 @@ func (tr *Transfer) AskMover(ctx context.Context, c *catalog.ClusterView, m Move
 	return a, server
 }
 
-// HasArrived asks the leader of a part whether a store has its data. why is the last failure of the copy.
-func (tr *Transfer) HasArrived(ctx context.Context, c *catalog.ClusterView, st *catalog.StoreView) (arrived bool, why string) {
-	if !st.Moving {
-		return true, ""
-	}
-	a, _ := tr.AskMover(ctx, c, MoveQuestion{What: moveArrived, Store: st.ID})
-	if !a.Leads {
-		return false, "cluster " + c.Name + " has no leader that answers"
-	}
-	return a.Arrived, a.Why
-}
-
-// NeedsOldCopy reports whether a store has not arrived, or not in both sites of its new part.
-func (tr *Transfer) NeedsOldCopy(ctx context.Context, c *catalog.ClusterView, st *catalog.StoreView) bool {
-	arrived, _ := tr.HasArrived(ctx, c, st)
-	return !arrived || tr.siteWithout(ctx, c, st) != ""
-}
-
-// siteWithout returns a site in which no majority of a part's services has a store that moves, or "".
-func (tr *Transfer) siteWithout(ctx context.Context, c *catalog.ClusterView, st *catalog.StoreView) string {
-	if !c.HasSites() || !st.Moving {
-		return ""
-	}
-	down := tr.Peers.Down()
-	answers := peers.Gather(maps.Keys(c.Servers()), func(server uint64) (a moveAnswer, _ error) {
-		if !down[server] {
-			a = tr.storeMoveAt(ctx, server, MoveQuestion{What: moveCopied, Cluster: c.ID, Store: st.ID})
-		}
-		return a, nil
-	})
-	for _, site := range []string{c.Active, c.StandbySite} {
-		if _, majority := hosted.Lacking(c.In(site), func(svc *catalog.ServiceView) bool { return answers[svc.ServerID].Arrived }); !majority {
-			return site
+// leaderFirst returns the servers of a part. If this server knows a leader, that one is the first.
+func (tr *Transfer) leaderFirst(c *catalog.ClusterView) (servers []uint64) {
+	leader := tr.Finder.Leader(c).GetServer()
+	for id, name := range c.ReplicaServers() {
+		if name == leader {
+			servers = slices.Insert(servers, 0, id)
+		} else {
+			servers = append(servers, id)
 		}
 	}
-	return ""
+	return servers
 }
 
 func (tr *Transfer) storeMoveAt(ctx context.Context, server uint64, m MoveQuestion) (a moveAnswer) {
@@ -370,8 +351,11 @@ func (tr *Transfer) Arrivals(ctx context.Context, c *catalog.ClusterView) (warni
 		if !h.Leads() {
 			continue
 		}
+		arrived := tr.Services.ArrivedOf(ctx, h, c.Stores)
+		ctx, cancel := context.WithTimeout(ctx, peers.StatusTimeout)
+		survey := tr.Survey()
 		for i := range c.Stores {
-			if st := &c.Stores[i]; !tr.Services.Arrived(ctx, h, st) {
+			if st := &c.Stores[i]; !arrived[st.ID] {
 				text := fmt.Sprintf("store %s has moved, and is being copied here; it cannot be used before", st.Name)
 				if why := tr.copyFailure(st.ID); why != "" {
 					text += "; the last attempt failed: " + why
@@ -381,11 +365,12 @@ func (tr *Transfer) Arrivals(ctx context.Context, c *catalog.ClusterView) (warni
 						"perdure cluster resume " + c.Defined() + " lets the other stores work"
 				}
 				warnings = append(warnings, text)
-			} else if site := tr.siteWithout(ctx, c, st); site != "" {
+			} else if site := survey.siteWithout(ctx, c, st); site != "" {
 				warnings = append(warnings, fmt.Sprintf("store %s has moved here, and site %s does not have it yet; until then, the cluster that it has left keeps its copy, "+
 					"and takes no new definition; start the servers of that site, or remove the key sites of this cluster", st.Name, site))
 			}
 		}
+		cancel()
 	}
 	return warnings
 }
@@ -393,6 +378,7 @@ func (tr *Transfer) Arrivals(ctx context.Context, c *catalog.ClusterView) (warni
 // Departs reports whether a definition would delete a store of the service h, whose new part
 // may still need that copy.
 func (tr *Transfer) Departs(ctx context.Context, h *hosted.Service, v *catalog.View, c *catalog.ClusterView) bool {
+	survey := tr.Survey()
 	for _, to := range v.Departed(c.ID) {
 		if !to.Cluster.HasSites() && tr.Services.KnownArrived(to.Store.ID, to.Cluster.Epoch) {
 			continue
@@ -404,7 +390,7 @@ func (tr *Transfer) Departs(ctx context.Context, h *hosted.Service, v *catalog.V
 		if !has {
 			continue
 		}
-		if tr.NeedsOldCopy(ctx, to.Cluster, to.Store) {
+		if survey.NeedsOldCopy(ctx, to.Cluster, to.Store) {
 			return true
 		}
 	}
@@ -416,8 +402,9 @@ func (tr *Transfer) Departs(ctx context.Context, h *hosted.Service, v *catalog.V
 func (tr *Transfer) WithDeparting(ctx context.Context, v *catalog.View, c *catalog.ClusterView) (*catalog.ClusterView, error) {
 	kept := *c
 	kept.Stores = slices.Clone(c.Stores)
+	survey := tr.Survey()
 	for _, to := range v.Departed(c.ID) {
-		if tr.NeedsOldCopy(ctx, to.Cluster, to.Store) {
+		if survey.NeedsOldCopy(ctx, to.Cluster, to.Store) {
 			st := *to.Store
 			st.ID, st.Epochs = st.MovedID, st.Epochs+int64(to.Cluster.Epoch) // at least as many as it had here
 			kept.Stores = append(kept.Stores, st)
@@ -437,12 +424,13 @@ func (tr *Transfer) WithDeparting(ctx context.Context, v *catalog.View, c *catal
 func (tr *Transfer) LateStore(ctx context.Context, name string) (late *catalog.StoreView, why string) {
 	v := tr.Realm.View()
 	name = v.WholeName(name)
+	survey := tr.Survey()
 	for _, to := range v.Moving() {
 		from := v.ClusterByID(to.Store.MovedFrom)
 		if to.Cluster.Defined() != name && from.Defined() != name || tr.leftBehind(v, from) {
 			continue
 		}
-		if arrived, why := tr.HasArrived(ctx, to.Cluster, to.Store); !arrived {
+		if arrived, why := survey.HasArrived(ctx, to.Cluster, to.Store); !arrived {
 			return to.Store, why
 		}
 	}
