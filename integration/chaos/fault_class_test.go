@@ -80,6 +80,12 @@ var classBehindLink = fault{name: "class-behind-link", kind: alone, notOld: true
 	sleep(u.ctx, 3*time.Second)
 	err = u.setClass(c.Admin(), def, class, moving[1:]...)
 	sleep(u.ctx, 3*time.Second) // the clients write meanwhile
+	// The fault has occurred if the realm has the change. A leader that cannot hear of it must refuse to resume.
+	changed, _, unread := newest(u.call(), c.Admin())
+	if unread == nil {
+		_, s := changed.Store(moving[1].stores[0].name)
+		u.mayFail = s.Durability == class
+	}
 	return err
 }}
 

@@ -91,7 +91,17 @@ func (u *turn) move(admin *client.Admin, clusters []string, moving []workload, c
 	}
 	u.lasts(time.Second)
 	for _, name := range shuffled(u.rng, clusters) {
-		err = errors.Join(err, admin.ResumeCluster(u.call(), name))
+		err = errors.Join(err, u.resumeMoved(admin, name))
+	}
+	return err
+}
+
+// resumeMoved resumes a cluster. A rehearsal counts only faults that succeed, and may move 60 stores, one after the other.
+// So it repeats the command once while they are copied, as the error advises.
+func (u *turn) resumeMoved(admin *client.Admin, cluster string) error {
+	err := admin.ResumeCluster(u.call(), cluster)
+	if u.rehearsal && errors.Is(err, client.ErrLoading) {
+		return admin.ResumeCluster(u.call(), cluster)
 	}
 	return err
 }

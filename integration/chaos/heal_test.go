@@ -162,7 +162,7 @@ func (r *run) healthy(ctx context.Context) error {
 
 // resume resumes all clusters and links. It returns an error if any was suspended or paused.
 func (r *run) resume(ctx context.Context, s *client.Status) (err error) {
-	ctx, cancel := context.WithTimeout(ctx, 15*time.Second)
+	ctx, cancel := context.WithTimeout(ctx, r.stretch(15*time.Second))
 	defer cancel()
 	for _, c := range s.Clusters {
 		if c.Suspended {

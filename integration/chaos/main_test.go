@@ -32,7 +32,7 @@ var (
 	workloadsFlag = flag.String("workloads", "", "only these workloads, with commas; -NAME leaves one out")
 	offFlag       = flag.String("off", "", "invariants that are not checked, with commas")
 	slowFlag      = flag.Int("slow", 1, "for a busy machine: the pauses of actors, the times of Raft and the timeouts of commands are that many times as long")
-	paceFlag      = flag.Int("pace", 1, "for a small machine: the short pauses of actors are that many times as long; no timeout changes")
+	paceFlag      = flag.Int("pace", 1, "for a small machine: the short pauses of actors are that many times as long, and clients restart less often")
 	rehearsalFlag = flag.Bool("rehearsal", false, "with -sites: each fault must occur three times, and a server must not leak; see make rehearsal")
 	keepGoingFlag = flag.Bool("keep-going", false, "the faults continue after a violation, so that one long run shows several")
 	patienceFlag  = flag.Duration("patience", 2*time.Minute, "how long the realm may take to heal")
@@ -68,6 +68,9 @@ type options struct {
 
 // stretch returns a time as -slow makes it.
 func (o *options) stretch(d time.Duration) time.Duration { return d * time.Duration(max(o.slow, 1)) }
+
+// seldom returns the time between events that restart a client, as -pace makes it. A start costs as much as hundreds of calls.
+func (o *options) seldom(d time.Duration) time.Duration { return d * time.Duration(max(o.pace/4, 1)) }
 
 func TestChaos(t *testing.T) {
 	o := fromFlags(t)

@@ -233,7 +233,7 @@ func (r *run) storm(sources []*deck, length time.Duration, share float64) {
 	for _, d := range sources {
 		rest := 3 * time.Second
 		if d.all[0].kind == ofClients {
-			rest = time.Second
+			rest = r.seldom(time.Second)
 		}
 		wg.Go(func() {
 			for sleep(ctx, time.Duration(d.rng.Int64N(int64(rest)))) {

@@ -256,7 +256,7 @@ func (b *book) orderTrouble(g *ledger, jobs ...string) func(*life) error {
 		var batch []*message.Message
 		for began := time.Now(); err == nil && l.every(200*time.Millisecond); l.step() {
 			// One of the quick jobs may have become a dead letter.
-			if since := time.Since(began); batch == nil || since > 20*time.Second && b.quickAreDone(g, batch) || since > time.Minute {
+			if since := time.Since(began); batch == nil || since > l.seldom(20*time.Second) && b.quickAreDone(g, batch) || since > l.seldom(time.Minute) {
 				batch, err = b.order(l, g, jobs...)
 				began = time.Now()
 			}
