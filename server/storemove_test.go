@@ -321,4 +321,13 @@ func testStatusWhileManyStoresMove(t *testing.T) {
 	if len(status.Clusters) != 2 || len(e1.realm.View().Moving()) != 30 {
 		t.Errorf("the status has %d clusters, and %d stores move", len(status.Clusters), len(e1.realm.View().Moving()))
 	}
+
+	// The replica of main stands in for one that replaces a lost replica of other: it lacks the stores.
+	moved := v.Moving()[0]
+	lost := e1.services.LeaderHere(moved.Cluster.ID)
+	empty := *e1.services.LeaderHere(main.ID)
+	empty.Epoch, empty.Replica = lost.Epoch, lost.Replica+1
+	if e1.services.ArrivedOf(e1.ctx(), &empty, moved.Cluster.Stores)[moved.Store.ID] {
+		t.Error("a new replica claims a store that only its predecessor had")
+	}
 }

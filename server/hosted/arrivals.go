@@ -25,7 +25,7 @@ func MoveID(store uint64) uint64 {
 // Arrived reports whether a store has the data that it had in another part, as a service of the new part
 // knows. Before that, nothing may use it: a store that was used counts as arrived.
 func (tb *Table) Arrived(ctx context.Context, h *Service, st *catalog.StoreView) bool {
-	return !st.Moving || tb.KnownArrived(st.ID, h.Epoch) || tb.ArrivedOf(ctx, h, []catalog.StoreView{*st})[st.ID]
+	return !st.Moving || tb.arrivedAt(h, st.ID) || tb.ArrivedOf(ctx, h, []catalog.StoreView{*st})[st.ID]
 }
 
 // ArrivedOf is Arrived for many stores. It returns the ids of those that have their data, and waits for the group at most once.
@@ -34,7 +34,7 @@ func (tb *Table) ArrivedOf(ctx context.Context, h *Service, stores []catalog.Sto
 	var unknown, found []uint64
 	for i := range stores {
 		st := &stores[i]
-		if !st.Moving || tb.KnownArrived(st.ID, h.Epoch) {
+		if !st.Moving || tb.arrivedAt(h, st.ID) {
 			arrived[st.ID] = true
 		} else {
 			unknown = append(unknown, st.ID)
@@ -59,7 +59,7 @@ func (tb *Table) ArrivedOf(ctx context.Context, h *Service, stores []catalog.Sto
 	}
 	h.Log.Sync() // the old part deletes messages now that are far older than the last sync
 	for _, id := range found {
-		tb.NoteArrived(id, h.Epoch)
+		tb.NoteArrived(h, id)
 		arrived[id] = true
 	}
 	return arrived
@@ -71,7 +71,13 @@ func (tb *Table) KnownArrived(store uint64, epoch uint16) bool {
 	return known
 }
 
-// NoteArrived records that a store has arrived.
-func (tb *Table) NoteArrived(store uint64, epoch uint16) {
-	tb.arrivedStores.Store(arrival{store, epoch}, true)
+// arrivedAt is KnownArrived for one replica. A replica that replaces a lost one begins without the store.
+func (tb *Table) arrivedAt(h *Service, store uint64) bool {
+	replica, known := tb.arrivedStores.Load(arrival{store, h.Epoch})
+	return known && replica == h.Replica
+}
+
+// NoteArrived records that a store has arrived at a replica.
+func (tb *Table) NoteArrived(h *Service, store uint64) {
+	tb.arrivedStores.Store(arrival{store, h.Epoch}, h.Replica)
 }

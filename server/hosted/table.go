@@ -24,7 +24,7 @@ type Table struct {
 
 	services      atomic.Pointer[services] // replaced as a whole, never modified
 	savedRevision atomic.Uint64            // of a view that is on disk; see savedSwitch
-	arrivedStores sync.Map                 // the keys are of type arrival
+	arrivedStores sync.Map                 // from an arrival to the id of its replica
 }
 
 // New returns an empty table.

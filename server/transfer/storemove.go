@@ -155,7 +155,7 @@ func (tr *Transfer) AskMover(ctx context.Context, c *catalog.ClusterView, m Move
 		switch got := tr.storeMoveAt(ctx, id, m); {
 		case got.Arrived || got.Gone || got.Sealed && got.Why == "":
 			return got, id
-		case got.Leads:
+		case got.Leads && a.Why == "":
 			a, server = got, id
 		}
 	}
@@ -230,7 +230,7 @@ func (tr *Transfer) takeStore(ctx context.Context, h *hosted.Service, from, c *c
 	case !saved.Leads:
 		return fmt.Errorf("cluster %s has no leader that answers", from.Name)
 	case saved.Gone:
-		tr.Services.NoteArrived(st.ID, c.Epoch) // it has arrived long ago, and was never used
+		tr.Services.NoteArrived(h, st.ID) // it has arrived long ago, and was never used
 		return nil
 	case saved.Hash == "":
 		return errors.New(cmp.Or(saved.Why, "its leader did not save it"))
@@ -366,7 +366,8 @@ func (tr *Transfer) Arrivals(ctx context.Context, c *catalog.ClusterView) (warni
 				}
 				warnings = append(warnings, text)
 			} else if site := survey.siteWithout(ctx, c, st); site != "" {
-				warnings = append(warnings, fmt.Sprintf("store %s has moved here, and site %s does not have it yet; until then, the cluster that it has left keeps its copy, "+
+				warnings = append(warnings, fmt.Sprintf("store %s has moved here, and site %s does not have it yet, or answers too slowly; "+
+					"until it has, the cluster that the store has left keeps its copy, "+
 					"and takes no new definition; start the servers of that site, or remove the key sites of this cluster", st.Name, site))
 			}
 		}
