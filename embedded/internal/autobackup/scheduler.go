@@ -129,10 +129,14 @@ func (s *scheduler) collect(out *metrics.Scrape) {
 }
 
 func (s *scheduler) answer(_ context.Context, place []byte) ([]byte, error) {
-	if since := s.claimed.Load(); since != nil && time.Since(*since) < s.turn() && string(place) == s.plan.Place {
-		return []byte("mine"), nil
+	since := s.claimed.Load()
+	if since == nil || time.Since(*since) >= s.turn() || string(place) != s.plan.Place {
+		return nil, nil
 	}
-	return nil, nil
+	if s.Status().Running {
+		return []byte(s.rank(*since)), nil
+	}
+	return []byte("mine"), nil
 }
 
 var (
@@ -207,7 +211,8 @@ func (s *scheduler) attempt(ctx context.Context) error {
 	} else if time.Now().Before(s.restsUntil) {
 		return errResting
 	}
-	if err = s.add(ctx, c, place); err != nil && !errors.Is(err, backups.ErrOtherRealm) {
+	err = s.add(ctx, c, place)
+	if err != nil && !errors.Is(err, errWait) && !errors.Is(err, backups.ErrOtherRealm) {
 		if !errors.Is(err, backup.Incomplete) { // a backup with gaps has cost as much as a good one, and is worth something
 			s.retry = min(s.retry, lastRetry)
 		}
@@ -273,7 +278,10 @@ func (s *scheduler) add(ctx context.Context, c *client.Client, place *backups.Pl
 	s.note(func(st *inproc.BackupStatus) { st.Running = true })
 	defer s.note(func(st *inproc.BackupStatus) { st.Running = false })
 	writing, cancel := context.WithCancelCause(ctx)
+	var watching sync.WaitGroup
+	defer watching.Wait()
 	defer cancel(nil)
+	watching.Go(func() { s.yield(writing, c, cancel) })
 	opts := []backup.Option{backup.WithVersion(s.options.Version)}
 	if !backups.InBucket(s.plan.Place) {
 		hasRoom := states.WatchRoom(s.plan.Place)
@@ -287,7 +295,7 @@ func (s *scheduler) add(ctx context.Context, c *client.Client, place *backups.Pl
 	_, limit := s.host.ShortOfMemory()
 	place.SetMemoryLimit(limit)
 	added, err := place.Add(writing, c, s.plan.Keep, opts...)
-	if added == nil {
+	if added == nil || errors.Is(context.Cause(writing), errWait) {
 		return cmp.Or(context.Cause(writing), err)
 	}
 	if added.Untidy != nil {
