@@ -331,3 +331,42 @@ func testStatusWhileManyStoresMove(t *testing.T) {
 		t.Error("a new replica claims a store that only its predecessor had")
 	}
 }
+
+func TestStatusWhileStoresMoveToSilentSite(t *testing.T) {
+	t.Parallel()
+	testnet.Bubble(t, testStatusWhileStoresMoveToSilentSite)
+}
+
+func testStatusWhileStoresMoveToSilentSite(t *testing.T) {
+	const cluster = "  - {name: %[1]s, sites: [east, west], services: [{name: e, server: e1}, {name: w, server: w1}], stores: [%[2]s{name: q%[1]s}]}\n"
+	r := openSites(t, 1, "sync")
+	e1 := r.nodes["e1"]
+	targets := []string{"a", "b", "c", "d", "e", "f"}
+	before, after := r.document, r.document
+	for _, name := range targets {
+		moved := "{name: s" + name + "}, "
+		before = strings.Replace(before, "stores: [", "stores: ["+moved, 1)
+		before = replace(t, before, "endpoints:", fmt.Sprintf(cluster, name, "")+"endpoints:")
+		after = replace(t, after, "endpoints:", fmt.Sprintf(cluster, name, moved)+"endpoints:")
+	}
+	e1.apply(before)
+	for _, name := range append(targets, "main") {
+		must(e1.admin.SuspendCluster(e1.ctx(), &perdurepb.SuspendClusterRequest{Cluster: name}))
+	}
+	must(e1.admin.ApplyRealm(e1.ctx(), &perdurepb.ApplyRealmRequest{Document: []byte(after)}))
+	v := e1.realm.View()
+	main := v.Cluster("main")
+	e1.until("both sites have the stores", func() bool { return !e1.transfer.Departs(e1.ctx(), e1.services.LeaderHere(main.ID), v, main) })
+
+	networkOf(t).Set(testnet.Between("e1", "w1"), testnet.Link{Silent: true})
+	status := must(e1.admin.Status(e1.ctx(), &perdurepb.StatusRequest{}))
+	warned := 0
+	for _, c := range status.Clusters {
+		if len(c.Stores) > 0 && strings.Contains(c.String(), "site west does not have it yet") {
+			warned++
+		}
+	}
+	if warned != len(targets) {
+		t.Errorf("%d of %d clusters report their stores and the silent site: %v", warned, len(targets), status)
+	}
+}

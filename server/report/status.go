@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"sync"
 	"time"
 
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
@@ -77,6 +78,7 @@ func (rep *Reporter) Status(ctx context.Context, m *perdurepb.StatusRequest) (*p
 		for i := range v.Clusters {
 			r.Clusters = append(r.Clusters, rep.clusterStatus(ctx, m, v, &v.Clusters[i]))
 		}
+		rep.addArrivals(ctx, v, r)
 		if why := rep.Process.Memory.Report().Problem(); why != "" {
 			r.Problems = append(r.Problems, why)
 		}
@@ -89,6 +91,7 @@ func (rep *Reporter) Status(ctx context.Context, m *perdurepb.StatusRequest) (*p
 		rep.addOld(c, old[c.Name])
 		r.Clusters = append(r.Clusters, c)
 	}
+	rep.addArrivals(ctx, v, r)
 	rep.addLevels(ctx, v, r)
 	rep.addSetAside(r, v, old)
 	r.Problems = slices.Concat(r.Problems, rep.Realm.SiteProblems(), rep.Repair.CoreProblems(), rep.QueueProblems(ctx), rep.DiskProblems())
@@ -100,6 +103,23 @@ func (rep *Reporter) Status(ctx context.Context, m *perdurepb.StatusRequest) (*p
 	}
 	r.Warnings = append(r.Warnings, r.Problems...)
 	return r, nil
+}
+
+// addArrivals adds the warnings about stores that move. All clusters ask at once, so a silent server costs one timeout.
+func (rep *Reporter) addArrivals(ctx context.Context, v *catalog.View, r *perdurepb.StatusResponse) {
+	if len(v.Moving()) == 0 {
+		return
+	}
+	var asking sync.WaitGroup
+	for i, out := range r.Clusters {
+		if rep.Process.Fitness.Hangs(out.Id) {
+			continue
+		}
+		asking.Go(func() {
+			out.Warnings = append(out.Warnings, rep.Transfer.Arrivals(ctx, &v.Clusters[i])...)
+		})
+	}
+	asking.Wait()
 }
 
 // definedCluster returns what the view says of a cluster.
@@ -166,7 +186,6 @@ func (rep *Reporter) clusterStatus(ctx context.Context, m *perdurepb.StatusReque
 		out.Problems = append(out.Problems, "the cluster was formed again, and is loading its saved messages; clients wait")
 	}
 	out.Warnings = append(out.Warnings, out.Problems...)
-	out.Warnings = append(out.Warnings, rep.Transfer.Arrivals(ctx, c)...)
 	out.Warnings = slices.Concat(out.Warnings, stuckLetters(out.Stores), stuckKeys(out.Stores))
 	return out
 }
