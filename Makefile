@@ -62,7 +62,7 @@ rehearsal: TIME = 90m
 rehearsal: ## the chaos test with everything at once, on an idle machine with Linux; TIME= SEED= PACE=20 SLOW=2 ARGS=
 	@# Timers may be a millisecond late, as in .ci/run. That saves a tenth of the processor time.
 	echo 1000000 >/proc/self/timerslack_ns; $(MAKE) chaos-packages TIME=$(TIME) MODE=sync \
-		ARGS='-rehearsal -sites sync -tls on -backup-every 2m -pace $(or $(PACE),20) -slow $(or $(SLOW),2) $(ARGS)'
+		ARGS='-rehearsal -sites sync -tls on -backup-every 4m -pace $(or $(PACE),20) -slow $(or $(SLOW),2) $(ARGS)'
 
 disasters: ## a site is lost in a bad moment, twice, and the tools must tell the truth; SEED= SEEDS= ARGS=
 	go test ./integration/chaos -run TestDisasters -count 1 -timeout 0 -v -seed $(SEED) -drills $(SEEDS) $(ARGS)

@@ -63,7 +63,11 @@ func (u *turn) backUp(connect, when string, flags ...string) error {
 	b := backup{began: time.Now(), when: when}
 	b.dir = filepath.Join(u.dir, "backup-"+b.began.Format("150405.000"))
 	u.say("%s %s", b.dir, when)
-	if _, err := u.perdure(u.call(), connect, append([]string{"backup", "--all", b.dir}, flags...)...); err != nil {
+	ctx := u.call()
+	if u.rehearsal { // its stores grow for 90 minutes
+		ctx = u.callFor(u.patience)
+	}
+	if _, err := u.perdure(ctx, connect, append([]string{"backup", "--all", b.dir}, flags...)...); err != nil {
 		return err
 	}
 	u.mu.Lock()

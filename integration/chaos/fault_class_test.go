@@ -25,7 +25,7 @@ var changeClass = fault{name: "class", kind: operation, notOld: true, do: func(u
 	if len(away) == 0 {
 		return errNotNow
 	}
-	return u.setClass(u.admin, def, pick(u.rng, away), all[:1+u.rng.IntN(len(all))]...)
+	return u.setClass(u.admin, def, pick(u.rng, away), all[:1+u.rng.IntN(len(u.few(all)))]...)
 }}
 
 // classBehindLink changes the class of stores while the leader of their part cannot hear of it. That leader is
@@ -78,7 +78,7 @@ var classBehindLink = fault{name: "class-behind-link", kind: alone, notOld: true
 	defer c.Close(u.ctx)
 	u.separate([]*harness.Node{old}, core, bothWays)
 	sleep(u.ctx, 3*time.Second)
-	err = u.setClass(c.Admin(), def, class, moving[1:]...)
+	err = u.setClass(c.Admin(), def, class, u.few(moving[1:])...)
 	sleep(u.ctx, 3*time.Second) // the clients write meanwhile
 	// The fault has occurred if the realm has the change. A leader that cannot hear of it must refuse to resume.
 	changed, _, unread := newest(u.call(), c.Admin())

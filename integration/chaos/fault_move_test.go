@@ -9,6 +9,9 @@ import (
 	"github.com/perdure/perdure/realm"
 )
 
+// mostMoving is how many workloads one fault moves at most.
+const mostMoving = 6
+
 // moveStores moves the stores of some workloads to the other cluster. Their clients continue there, and all
 // their checks still hold.
 var moveStores = fault{name: "move", kind: operation, notOld: true, early: true, do: func(u *turn) error {
@@ -25,7 +28,7 @@ var moveStores = fault{name: "move", kind: operation, notOld: true, early: true,
 	}
 	from, to := clusters[0], clusters[1]
 	moving := u.movable(def, from)
-	moving = moving[:1+u.rng.IntN(min(len(moving), 6))]
+	moving = moving[:1+u.rng.IntN(min(len(moving), mostMoving))]
 	stores := storesOf(moving)
 	u.say("from %s to %s: %v", from, to, stores)
 	return u.move(u.admin, clusters, moving, func(def *realm.Realm) error {
@@ -96,7 +99,7 @@ func (u *turn) move(admin *client.Admin, clusters []string, moving []workload, c
 	return err
 }
 
-// resumeMoved resumes a cluster. A rehearsal counts only faults that succeed, and may move 60 stores, one after the other.
+// resumeMoved resumes a cluster. A rehearsal counts only faults that succeed, and its stores move slowly, one after the other.
 // So it repeats the command once while they are copied, as the error advises.
 func (u *turn) resumeMoved(admin *client.Admin, cluster string) error {
 	err := admin.ResumeCluster(u.call(), cluster)

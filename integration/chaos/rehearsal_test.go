@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"math/rand/v2"
 	"slices"
 	"strings"
 	"time"
@@ -19,9 +20,9 @@ import (
 const (
 	leastTimes    = 3                // that each fault must occur
 	fullRehearsal = 90 * time.Minute // a shorter run only reports the faults that were too rare
-	alonePerRound = 3                // with one, the storms would leave these faults too little time
+	alonePerRound = 4                // with one, the storms would leave these faults too little time
 	longStorm     = 35 * time.Second // a usual storm has time for only one or two of the operator's faults
-	overtime      = 20 * time.Minute // for the faults that are still too rare at the end
+	overtime      = 30 * time.Minute // for the faults that are still too rare at the end
 )
 
 // occurred returns how often a fault has taken effect.
@@ -63,9 +64,27 @@ func (r *run) hasTime(passed, total time.Duration) bool {
 	return passed < total || total >= fullRehearsal && passed < total+overtime && r.owes(inRounds...)
 }
 
+// operate lets the operator work while only clients fail. Among crashes, half of the slow commands fail, and so do not count.
+// It reports whether the realm works.
+func (r *run) operate(round int, length time.Duration, rng *rand.Rand) bool {
+	sources := []*deck{r.deck(operation, fmt.Sprint("operator ", round)), r.deck(ofClients, fmt.Sprint("clients ", round))}
+	r.prepare(rng)
+	r.note("only faults of the operator and of clients follow")
+	r.storm(slices.DeleteFunc(sources, func(d *deck) bool { return len(d.all) == 0 }), length, 1)
+	return r.recovers()
+}
+
+// few limits the workloads whose stores change their class at once. Eight servers on two cores need two minutes to copy all stores.
+func (r *run) few(moving []workload) []workload {
+	if r.rehearsal {
+		return moving[:min(len(moving), mostMoving)]
+	}
+	return moving
+}
+
 // strengthen gives all stores the class of the run, and keeps the next storm from weakening it. It reports whether the realm works.
-func (r *run) strengthen() bool {
-	u := &turn{run: r, name: "strengthen", rng: r.rng("strengthen")}
+func (r *run) strengthen(round int) bool {
+	u := &turn{run: r, name: "strengthen", rng: r.rng(fmt.Sprint("strengthen ", round))}
 	defer u.finish()
 	err := u.gather()
 	if !r.recovers() {

@@ -256,9 +256,12 @@ func (r *run) await(check func(context.Context) error) error {
 	ctx, cancel := context.WithTimeout(r.ctx, r.patience)
 	defer cancel()
 	var last error
-	for {
+	for began := time.Now(); ; {
 		err := check(ctx)
 		if err == nil {
+			if last != nil && time.Since(began) > r.patience/4 {
+				r.note("a wait took %v; its last obstacle was: %v", time.Since(began).Round(time.Second), last)
+			}
 			return nil
 		}
 		if ctx.Err() == nil || last == nil {

@@ -64,8 +64,11 @@ func (u *turn) say(format string, args ...any) {
 func (u *turn) lasts(most time.Duration) { sleep(u.ctx, time.Duration(u.rng.Int64N(int64(most)))) }
 
 // call returns the context of one command of the operator.
-func (u *turn) call() context.Context {
-	ctx, cancel := context.WithTimeout(u.ctx, u.stretch(15*time.Second))
+func (u *turn) call() context.Context { return u.callFor(u.stretch(15 * time.Second)) }
+
+// callFor is call with another timeout.
+func (u *turn) callFor(timeout time.Duration) context.Context {
+	ctx, cancel := context.WithTimeout(u.ctx, timeout)
 	u.undo = append(u.undo, cancel)
 	return ctx
 }
@@ -160,18 +163,26 @@ func (r *run) rounds(total time.Duration) bool {
 	sources := []*deck{r.deck(crash, "crash 1"), r.deck(crash, "crash 2"), r.deck(operation, "operator"), r.deck(ofClients, "clients")}
 	sources = slices.DeleteFunc(sources, func(d *deck) bool { return len(d.all) == 0 })
 	routine := r.routineDecks("routine")
+	operations := r.deck(operation, "operator").all
 	for round, began := 0, time.Now(); r.hasTime(time.Since(began), total) && !r.givesUp(); round++ {
 		calm := min(10*time.Second+time.Duration(rng.Int64N(int64(10*time.Second))), total/3)
-		if len(routine) > 0 && calm >= shortestStorm && !r.rolling() && !r.maintain(routine, calm, rng) {
+		works := true
+		switch {
+		case round%2 == 1 && r.owes(operations...):
+			works = r.operate(round, min(2*longStorm, total), rng)
+		case len(routine) > 0 && calm >= shortestStorm && !r.rolling():
+			works = r.maintain(routine, calm, rng)
+		}
+		if !works {
 			return false
 		}
 		length := min(10*time.Second+time.Duration(rng.Int64N(int64(15*time.Second))), max(shortestStorm, total-time.Since(began)))
-		if r.owes(r.deck(operation, "operator").all...) {
+		if r.owes(operations...) {
 			length = min(longStorm, total)
 		}
 		if len(sources) > 0 {
 			r.prepare(rng)
-			if round%2 == 1 && r.owes(powerLossOfAll, restartAll, killMany, removeServer) && !r.strengthen() {
+			if round%2 == 1 && r.owes(powerLossOfAll, restartAll, killMany, removeServer) && !r.strengthen(round) {
 				return false
 			}
 			r.storm(sources, length, float64(time.Since(began)+length)/float64(total))
