@@ -70,6 +70,7 @@ type scheduler struct {
 	cancel  context.CancelFunc
 	ended   chan struct{}
 	claimed atomic.Pointer[time.Time] // since when the server has the turn, or asks for it; or nil
+	wrote   atomic.Pointer[time.Time] // when its running backup last made progress; or nil
 
 	// Only run uses these.
 	interval   time.Time     // its beginning
@@ -133,7 +134,8 @@ func (s *scheduler) answer(_ context.Context, place []byte) ([]byte, error) {
 	if since == nil || time.Since(*since) >= s.turn() || string(place) != s.plan.Place {
 		return nil, nil
 	}
-	if s.Status().Running {
+	wrote := s.wrote.Load()
+	if wrote != nil && time.Since(*wrote) < stalled {
 		return []byte(s.rank(*since)), nil
 	}
 	return []byte("mine"), nil
@@ -282,21 +284,26 @@ func (s *scheduler) add(ctx context.Context, c *client.Client, place *backups.Pl
 	defer watching.Wait()
 	defer cancel(nil)
 	watching.Go(func() { s.yield(writing, c, cancel) })
-	opts := []backup.Option{backup.WithVersion(s.options.Version)}
+	defer s.wrote.Store(nil)
+	hasRoom := func() bool { return true }
 	if !backups.InBucket(s.plan.Place) {
-		hasRoom := states.WatchRoom(s.plan.Place)
-		opts = append(opts, backup.WithProgress(func(backup.Progress) {
-			if !hasRoom() {
-				cancel(errors.New("its disk is nearly full; delete the oldest backups, and lower backup_keep"))
-			}
-		}))
+		hasRoom = states.WatchRoom(s.plan.Place)
 	}
+	progress := backup.WithProgress(func(backup.Progress) {
+		s.wrote.Store(new(time.Now()))
+		if !hasRoom() {
+			cancel(errors.New("its disk is nearly full; delete the oldest backups, and lower backup_keep"))
+		}
+	})
 	place.SetPatience(s.patience(backups.Patience), func(cause error) { s.host.Logger().Info("the backup waits for its bucket", "err", cause) })
 	_, limit := s.host.ShortOfMemory()
 	place.SetMemoryLimit(limit)
-	added, err := place.Add(writing, c, s.plan.Keep, opts...)
-	if added == nil || errors.Is(context.Cause(writing), errWait) {
+	added, err := place.Add(writing, c, s.plan.Keep, backup.WithVersion(s.options.Version), progress)
+	if added == nil {
 		return cmp.Or(context.Cause(writing), err)
+	}
+	if errors.Is(context.Cause(writing), errWait) { // it has yielded too late; the next backup deletes what is left
+		added.Untidy, added.Remains = errors.Join(added.Untidy, added.Remains), nil
 	}
 	if added.Untidy != nil {
 		s.host.Logger().Warn("the place of the backups was not tidied", "err", added.Untidy)

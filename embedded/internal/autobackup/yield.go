@@ -16,6 +16,9 @@ import (
 // writerPrefix begins the answer of a server that writes. A server that only looks into the place displaces nobody.
 const writerPrefix = "writing "
 
+// stalled is the time without progress after which a writer displaces nobody. Its disk may hang.
+const stalled = 30 * time.Second
+
 // rank returns the answer of a writer that has the turn since a time. That of an earlier writer sorts first.
 func (s *scheduler) rank(since time.Time) string {
 	return fmt.Sprintf("%s%020d %s", writerPrefix, since.UnixNano(), s.host.Name())

@@ -2,13 +2,18 @@ package autobackup
 
 import (
 	"fmt"
+	"strings"
 	"testing"
 	"time"
 
+	"github.com/perdure/perdure/gateway/apitest"
 	"github.com/perdure/perdure/internal/testnet"
 	"github.com/perdure/perdure/server"
-	"github.com/perdure/perdure/server/inproc"
 )
+
+func answerOf(t *testing.T, s *scheduler) string {
+	return string(apitest.Must(s.answer(t.Context(), []byte(s.plan.Place))))
+}
 
 // s1 hears of the claim of s2 only while it writes, as after a partition.
 func TestWriterYieldsToAnEarlierOne(t *testing.T) {
@@ -18,12 +23,13 @@ func TestWriterYieldsToAnEarlierOne(t *testing.T) {
 		document += fmt.Sprintf("  - {name: c%d, services: [{name: m, server: s2}], stores: [{name: s%[1]d}]}\n", i)
 	}
 	for name, rival := range map[string]struct {
-		since        time.Duration
+		since, wrote time.Duration
 		writes, wins bool
 	}{
-		"earlier writer": {-time.Minute, true, true},
-		"later writer":   {0, true, false},
-		"only looks":     {-time.Minute, false, false},
+		"earlier writer": {-time.Minute, 0, true, true},
+		"hung writer":    {-time.Minute, -time.Minute, true, false},
+		"later writer":   {0, 0, true, false},
+		"only looks":     {-time.Minute, 0, false, false},
 	} {
 		t.Run(name, func(t *testing.T) {
 			testnet.Bubble(t, func(t *testing.T) {
@@ -38,12 +44,14 @@ func TestWriterYieldsToAnEarlierOne(t *testing.T) {
 				time.Sleep(10 * time.Second)
 				nodes[0].Network().Set(testnet.Around("s1"), testnet.Link{Latency: 150 * time.Millisecond})
 				s2.claimed.Store(nil)
-				for end := time.Now().Add(time.Minute); !s1.Status().Running; time.Sleep(10 * time.Millisecond) {
+				for end := time.Now().Add(time.Minute); !strings.HasPrefix(answerOf(t, s1), writerPrefix); time.Sleep(10 * time.Millisecond) {
 					if time.Now().After(end) {
 						t.Fatalf("s1 begins no backup: %+v", s1.Status())
 					}
 				}
-				s2.note(func(st *inproc.BackupStatus) { st.Running = rival.writes })
+				if rival.writes {
+					s2.wrote.Store(new(time.Now().Add(rival.wrote)))
+				}
 				s2.claimed.Store(new(time.Now().Add(rival.since)))
 				time.Sleep(30 * time.Second)
 				status := s1.Status()
