@@ -5,5 +5,5 @@
 // replaces one that has died. Servers with directories on their own disks make one each.
 //
 // A server waits while another says that it has the turn, for an interval or ten minutes at most.
-// That only saves work: if both write, each makes a valid backup.
+// That only saves work. If both write, the later one yields when it hears of the other. Otherwise each makes a valid backup.
 package autobackup
