@@ -30,6 +30,7 @@ const footprintVariable = "CHAOS_FOOTPRINT"
 const (
 	moreGoroutines = 40 + 7*6           // it may lead the realm, and have clients and their publishers; each other server may relay calls to it
 	moreFiles      = 16 + 7             // the sockets of those
+	moreFolders    = 16 + 5             // the engine of the class async, which stays open after its last use
 	moreHeap       = 16 << 20           // recent events and statistics, and maps that do not shrink
 	moreCached     = (3*128 + 64) << 20 // the cache of the log of each storage class, and that of values
 )
@@ -41,17 +42,19 @@ var inCaches = regexp.MustCompile(`pebble|raftlog|zstd|server/history|messaging\
 type footprint struct {
 	Began      time.Time
 	Goroutines int
-	Files      int   // descriptors, without the first one of each regular file that still exists
+	Files      int   // descriptors, without folders and the first one of each regular file that still exists
+	Folders    int   // descriptors of folders that still exist
 	Heap       int64 // live bytes outside the caches
 	Cached     int64
 }
 
 func (f footprint) String() string {
-	return fmt.Sprintf("%d goroutines, %d files, %d KiB of live heap, and %d KiB in caches", f.Goroutines, f.Files, f.Heap>>10, f.Cached>>10)
+	return fmt.Sprintf("%d goroutines, %d files, %d folders, %d KiB of live heap, and %d KiB in caches",
+		f.Goroutines, f.Files, f.Folders, f.Heap>>10, f.Cached>>10)
 }
 
 func (f footprint) exceeds(fresh footprint) bool {
-	return f.Goroutines > fresh.Goroutines+moreGoroutines || f.Files > fresh.Files+moreFiles ||
+	return f.Goroutines > fresh.Goroutines+moreGoroutines || f.Files > fresh.Files+moreFiles || f.Folders > fresh.Folders+moreFolders ||
 		f.Heap > fresh.Heap+moreHeap || f.Cached > fresh.Cached+moreCached
 }
 
@@ -81,7 +84,11 @@ func writeFootprint(base string, began time.Time) error {
 	seen := map[string]bool{}
 	for _, e := range entries {
 		target, _ := os.Readlink(filepath.Join(descriptors, e.Name())) // it may be closed by now
-		if info, err := os.Stat(target); err != nil || !info.Mode().IsRegular() || seen[target] {
+		info, err := os.Stat(target)
+		switch {
+		case err == nil && info.IsDir():
+			f.Folders++
+		case err != nil || !info.Mode().IsRegular() || seen[target]:
 			f.Files++
 		}
 		seen[target] = true
@@ -149,6 +156,7 @@ func (r *run) footprintAtRest(name string) (least footprint, err error) {
 			least = f
 		}
 		least.Goroutines, least.Files = min(least.Goroutines, f.Goroutines), min(least.Files, f.Files)
+		least.Folders = min(least.Folders, f.Folders)
 		least.Heap, least.Cached = min(least.Heap, f.Heap), min(least.Cached, f.Cached)
 	}
 	return least, nil
@@ -191,7 +199,7 @@ func (r *run) examineSpared() error {
 }
 
 func TestChecksOfFootprints(t *testing.T) {
-	for _, leaky := range []footprint{{Goroutines: 100}, {Files: 50}, {Heap: 32 << 20}, {Cached: 1 << 30}} {
+	for _, leaky := range []footprint{{Goroutines: 100}, {Files: 50}, {Folders: 42}, {Heap: 32 << 20}, {Cached: 1 << 30}} {
 		if !leaky.exceeds(footprint{}) || leaky.exceeds(leaky) {
 			t.Errorf("%v must be a leak, unless a new process has as much", leaky)
 		}
