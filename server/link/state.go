@@ -33,14 +33,14 @@ type State struct {
 const pairsAtOnce = 64
 
 // Pairs describes the pairs whose source this server leads. It leaves out those that their cluster does not
-// have yet, and those of a group that does not answer before ctx ends.
+// have yet, those of a cluster whose disk hangs, and those of a group that does not answer before ctx ends.
 func (l *Links) Pairs(ctx context.Context) (states []State) {
 	v := l.Realm.View()
 	for _, h := range l.Services.All() {
 		l.mu.Lock()
 		s := l.mu.sources[h]
 		l.mu.Unlock()
-		if s == nil {
+		if s == nil || !l.leads(h) {
 			continue
 		}
 		for some := range slices.Chunk(s.pairs, pairsAtOnce) {
@@ -92,7 +92,8 @@ type Arrival struct {
 	Unwanted       uint64 // messages that the destination has dropped
 }
 
-// Arrivals describes the pairs whose destination this server leads. It leaves out those of a group that does not answer before ctx ends.
+// Arrivals describes the pairs whose destination this server leads. It leaves out those of a cluster whose disk hangs,
+// and those of a group that does not answer before ctx ends.
 func (l *Links) Arrivals(ctx context.Context) (arrivals []Arrival) {
 	v := l.Realm.View()
 	if v == nil || len(v.Links) == 0 {
@@ -100,7 +101,7 @@ func (l *Links) Arrivals(ctx context.Context) (arrivals []Arrival) {
 	}
 	for _, h := range l.Services.All() {
 		c := v.ClusterByID(h.Cluster)
-		if c == nil || !h.Leads() || !slices.ContainsFunc(c.Stores, func(s catalog.StoreView) bool { return len(s.Incoming) > 0 }) {
+		if c == nil || !l.leads(h) || !slices.ContainsFunc(c.Stores, func(s catalog.StoreView) bool { return len(s.Incoming) > 0 }) {
 			continue
 		}
 		_ = h.Group.Do(ctx, func(cluster.Now) { // on an error, its pairs are missing

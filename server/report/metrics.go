@@ -31,11 +31,9 @@ func (rep *Reporter) collect(out *table.Scrape) {
 	rep.collectServer(out)
 	rep.Gateway(out)
 	rep.collectPeers(out)
-	if rep.diskHangs() {
-		rep.collectClusters(ctx, out, rep.Realm.View())
-		return
+	if !rep.diskHangs() {
+		rep.collectEngines(ctx, out)
 	}
-	rep.collectEngines(ctx, out)
 	if v := rep.Realm.View(); v != nil && ctx.Err() == nil {
 		rep.collectClusters(ctx, out, v)
 		rep.collectLinks(ctx, out)

@@ -17,6 +17,7 @@ import (
 	"github.com/perdure/perdure/server/hosted"
 	"github.com/perdure/perdure/server/peers"
 	"github.com/perdure/perdure/server/service"
+	"github.com/perdure/perdure/server/states"
 	"github.com/perdure/perdure/server/translate"
 	"github.com/perdure/perdure/store"
 )
@@ -66,26 +67,18 @@ func (rep *Reporter) Status(ctx context.Context, m *perdurepb.StatusRequest) (*p
 		}
 		r.Servers = append(r.Servers, st)
 	}
-	hangs := rep.diskHangs()
-	if !hangs && len(v.Links) > 0 && (m.GetLinksOnly() || !m.GetProcessOnly()) {
+	if len(v.Links) > 0 && (m.GetLinksOnly() || !m.GetProcessOnly()) {
 		addLinks(r, m, v, rep.Links.Pairs(ctx), rep.Links.Arrivals(ctx), time.Now())
 	}
 	if m.GetProcessOnly() || m.GetLinksOnly() {
 		return r, nil
 	}
 	r.Problems = append(r.Problems, rep.unfitness()...)
-	if hangs {
-		for i := range v.Clusters {
-			r.Clusters = append(r.Clusters, rep.clusterStatus(ctx, m, v, &v.Clusters[i]))
-		}
-		rep.addArrivals(ctx, v, r)
-		if why := rep.Process.Memory.Report().Problem(); why != "" {
-			r.Problems = append(r.Problems, why)
-		}
-		r.Level, r.Warnings = uint32(v.Level), r.Problems
-		return r, nil
+	hangs := rep.diskHangs()
+	var old map[string][]states.OldState
+	if !hangs {
+		old = rep.States.Old()
 	}
-	old := rep.States.Old()
 	for i := range v.Clusters {
 		c := rep.clusterStatus(ctx, m, v, &v.Clusters[i])
 		rep.addOld(c, old[c.Name])
@@ -93,8 +86,12 @@ func (rep *Reporter) Status(ctx context.Context, m *perdurepb.StatusRequest) (*p
 	}
 	rep.addArrivals(ctx, v, r)
 	rep.addLevels(ctx, v, r)
-	rep.addSetAside(r, v, old)
-	r.Problems = slices.Concat(r.Problems, rep.Realm.SiteProblems(), rep.Repair.CoreProblems(), rep.QueueProblems(ctx), rep.DiskProblems())
+	var ofQueues []string
+	if !hangs {
+		rep.addSetAside(r, v, old)
+		ofQueues = rep.QueueProblems(ctx)
+	}
+	r.Problems = slices.Concat(r.Problems, rep.Realm.SiteProblems(), rep.Repair.CoreProblems(), ofQueues, rep.DiskProblems())
 	if why := rep.Process.Memory.Report().Problem(); why != "" {
 		r.Problems = append(r.Problems, why)
 	}
@@ -462,7 +459,7 @@ func (rep *Reporter) addLevels(ctx context.Context, v *catalog.View, r *perdurep
 					what, needed = h.Machine.LevelWanted()
 				}
 			}
-			if !h.Running() || h.Group.Do(ctx, look) != nil {
+			if !h.Running() || rep.Process.Fitness.Hangs(h.Cluster) || h.Group.Do(ctx, look) != nil {
 				continue // the status of the service says why
 			}
 			if out.Level = max(out.Level, uint32(have)); what == "" {

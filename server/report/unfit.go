@@ -8,7 +8,8 @@ import (
 )
 
 // While a disk hangs, reports leave out all that needs the disk, a lock of its engine, or a turn of its groups.
-// Otherwise they would hang too, and the operator would take the server for down.
+// Otherwise they would hang too, and the operator would take the server for down. They keep everything else. For example,
+// the server may still lead a cluster in memory, and no other server can describe the links of that cluster.
 
 // diskHangs reports whether any disk of the server hangs.
 func (rep *Reporter) diskHangs() bool { return rep.Process.Fitness.Verdicts().Disk != "" }
