@@ -55,10 +55,8 @@ func Open(o Options) (*Engine, error) {
 	if o.Mode == Sync {
 		e.queue = newQueue(e)
 	}
-	if o.Mode != Memory {
-		e.interval.Store(int64(o.SyncInterval))
-		e.stop = e.startTimer()
-	}
+	e.interval.Store(int64(o.SyncInterval))
+	e.stop = e.startTimer()
 	return e, nil
 }
 

@@ -14,7 +14,9 @@ const restEvery = time.Second
 func (e *Engine) startTimer() (stop func()) {
 	ctx, cancel := context.WithCancel(context.Background())
 	var running sync.WaitGroup
-	running.Go(func() { pprof.Do(ctx, pprof.Labels("perdure", "log-timer"), e.tick) })
+	if e.opts.Mode != Memory {
+		running.Go(func() { pprof.Do(ctx, pprof.Labels("perdure", "log-timer"), e.tick) })
+	}
 	running.Go(func() { pprof.Do(ctx, pprof.Labels("perdure", "log-watch"), e.watch) })
 	return func() {
 		cancel()

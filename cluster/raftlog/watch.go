@@ -53,7 +53,7 @@ func (c *calls) look() {
 func (c *calls) waited() time.Duration { return time.Duration(c.looks.Load()) * lookEvery }
 
 // Hung returns for how long a write, a sync or another call of the disk has not returned. It takes no lock.
-// Waiting for room on a full disk does not count. In mode memory, it returns 0.
+// Waiting for room on a full disk does not count. Mode memory can hang too, when it writes its registry.
 func (e *Engine) Hung() time.Duration { return e.disk.calls.waited() }
 
 // SyncTimes returns the durations of all syncs so far. It takes no lock.

@@ -91,6 +91,39 @@ func TestAsyncStopsConfirmingBehindAHungSync(t *testing.T) {
 	})
 }
 
+func TestModeMemoryReportsAHungRegistry(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var hangs atomic.Bool
+		release := make(chan struct{})
+		e, err := Open(testOptions(t, Memory, renameHookFS{vfs.NewMem(), func() {
+			if hangs.Load() {
+				<-release
+			}
+		}}))
+		succeed(t, err)
+		defer func() { succeed(t, e.Close()) }()
+		hangs.Store(true)
+		go e.raise(newestFormat)
+		time.Sleep(10 * time.Second)
+		if e.Hung() < 9*time.Second {
+			t.Errorf("the disk has hung for %v", e.Hung())
+		}
+		close(release)
+		synctest.Wait()
+	})
+}
+
+// renameHookFS calls a function before each Rename.
+type renameHookFS struct {
+	vfs.FS
+	before func()
+}
+
+func (fs renameHookFS) Rename(from, to string) error {
+	fs.before()
+	return fs.FS.Rename(from, to)
+}
+
 // syncHookFS calls a function before each SyncData of a segment.
 type syncHookFS struct {
 	vfs.FS

@@ -69,7 +69,7 @@ func (w *Watchdog) verdict(v *catalog.View, up judge.Reached, s *judge.Sight, ca
 // diskProblem also names a disk that has only the realm group.
 func (w *Watchdog) diskProblem() string {
 	var dirs []string
-	for _, d := range [...]realm.Durability{realm.Sync, realm.Async} {
+	for _, d := range [...]realm.Durability{realm.Sync, realm.Async, realm.Memory} {
 		if w.Engines.Hung(d) >= judge.DiskPatience {
 			dirs = append(dirs, strings.ToValidUTF8(filepath.Join(w.Data, d.String()), "?"))
 		}
