@@ -30,7 +30,7 @@ const (
 )
 
 func (n *Node) serveCalls() {
-	helloCall.Serve(n.Peers, func(context.Context, hello) (hello, error) { return n.formation.hello(), nil })
+	helloCall.Serve(n.Peers, n.formation.onHello)
 	foundCall.Serve(n.Peers, func(_ context.Context, m found) (peers.None, error) { return peers.None{}, n.formation.onFound(m) })
 	viewCall.Serve(n.Peers, n.onView)
 	confirmCall.Serve(n.Peers, n.onConfirm)

@@ -64,11 +64,12 @@ type formation struct {
 		waiting string          // the reason for waiting, for status
 		invited datadir.RealmID // see invite
 	}
-	told process.Signal // this server now belongs to a realm
+	told      process.Signal // this server now belongs to a realm
+	answering chan struct{}  // see hellosAtOnce
 }
 
 func newFormation(self CoreServer, core []CoreServer, dir string, id *datadir.Identity, log *slog.Logger) *formation {
-	f := &formation{self: self, core: core, dir: dir, log: log, told: process.NewSignal()}
+	f := &formation{self: self, core: core, dir: dir, log: log, told: process.NewSignal(), answering: make(chan struct{}, hellosAtOnce)}
 	f.mu.id = id
 	f.mu.waiting = "the other core servers"
 	return f
@@ -316,6 +317,21 @@ func (f *formation) hello() hello {
 		}
 	}
 	return h
+}
+
+// hellosAtOnce bounds the answers that read the log's position. While the disk hangs, such an answer may never end.
+// Without a bound, these answers would take the places of all calls, and the other servers could ask nothing else.
+const hellosAtOnce = 8
+
+// onHello answers another server. A call that has to wait ends when its caller gives up.
+func (f *formation) onHello(ctx context.Context, _ hello) (hello, error) {
+	select {
+	case f.answering <- struct{}{}:
+	case <-ctx.Done():
+		return hello{}, context.Cause(ctx)
+	}
+	defer func() { <-f.answering }()
+	return f.hello(), nil
 }
 
 // onFound carries out the coordinator's request to found the realm.

@@ -361,3 +361,30 @@ func TestWhoMissedTheFoundingHearsOfIt(t *testing.T) {
 		w.same(a, b, c)
 	})
 }
+
+func TestHellosDoNotPileUpBehindAHungDisk(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := newFormation(CoreServer{Name: "s1"}, nil, t.TempDir(), new(datadir.Identity), slog.New(slog.DiscardHandler))
+		disk := make(chan struct{})
+		defer close(disk)
+		f.place = func() member {
+			<-disk
+			return member{}
+		}
+		const calls = 64
+		ended := make(chan error, calls)
+		ctx, giveUp := context.WithCancel(t.Context())
+		for range calls {
+			go func() {
+				_, err := f.onHello(ctx, hello{})
+				ended <- err
+			}()
+		}
+		synctest.Wait()
+		giveUp()
+		synctest.Wait()
+		if left := calls - len(ended); left != hellosAtOnce {
+			t.Errorf("%d calls remain after their callers gave up, want %d", left, hellosAtOnce)
+		}
+	})
+}
