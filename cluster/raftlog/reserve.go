@@ -37,6 +37,7 @@ type reserve struct {
 	space atomic.Uint32 // a cluster.Space
 
 	spares *spares
+	warned atomic.Bool // keepRoom has logged the present shortage; give changes the space without logging
 
 	mu struct {
 		sync.Mutex
@@ -181,16 +182,17 @@ func (e *Engine) keepRoom() error {
 	if e.reserve == nil || e.journal == nil {
 		return nil
 	}
-	was := e.Space()
 	err := e.reserve.look(e.journal.journal.Stats().Bytes)
 	e.disk.spares.fill()
 	if err != nil {
 		return err
 	}
-	switch now := e.Space(); {
-	case was == cluster.SpaceEnough && now != was:
+	short := e.Space() != cluster.SpaceEnough
+	warned := e.reserve.warned.Swap(short)
+	switch {
+	case short && !warned:
 		e.opts.Logger.Warn("the disk is nearly full: publishing is refused until messages are acknowledged or there is room", slog.String("dir", e.opts.Dir))
-	case was != cluster.SpaceEnough && now == cluster.SpaceEnough:
+	case warned && !short:
 		e.opts.Logger.Info("the disk has room again", slog.String("dir", e.opts.Dir))
 	}
 	return nil

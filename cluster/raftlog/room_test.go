@@ -7,6 +7,7 @@ import (
 	"sync"
 	"syscall"
 	"testing"
+	"testing/synctest"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 	pb "go.etcd.io/raft/v3/raftpb"
@@ -184,6 +185,40 @@ func TestFullDiskInPart(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
+}
+
+// A failed write may find the disk full before the timer does. The engine logs that shortage too, once.
+func TestShortageThatAWriteFindsIsLogged(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) { // the timer never fires
+		const size = 16 << 20
+		logger, warned := newSignal(t, "the disk is nearly full")
+		r := newRoomRig(t, Sync, size, logger)
+		warns := func() bool {
+			if err := r.e.keepRoom(); err != nil {
+				t.Fatal(err)
+			}
+			select {
+			case <-warned:
+				return true
+			default:
+				return false
+			}
+		}
+		for shortage := range 2 {
+			r.disk.Resize(0)
+			r.e.disk.gives(syscall.ENOSPC)
+			if !warns() {
+				t.Errorf("shortage %d is not logged", shortage)
+			}
+			if warns() {
+				t.Errorf("shortage %d is logged twice", shortage)
+			}
+			r.disk.Resize(size)
+			if warns() || r.e.Space() != cluster.SpaceEnough {
+				t.Fatalf("shortage %d has not ended", shortage)
+			}
+		}
+	})
 }
 
 // When other files fill the disk, an append waits, and continues when there is room.
