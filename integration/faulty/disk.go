@@ -76,6 +76,7 @@ func (d *Disk) linger() {
 }
 
 // Fill makes the disk full, or ends that. Files keep the room that they have reserved.
+// The room of a removed file becomes free, until the next call takes it too.
 func (d *Disk) Fill(full bool) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
