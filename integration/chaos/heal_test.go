@@ -100,7 +100,7 @@ func (r *run) recovers() bool {
 
 // heals finishes what the operator has begun, and waits until the realm is healthy.
 func (r *run) heals() bool {
-	if r.violated(heals, progress) {
+	if r.givesUp() && r.violated(heals, progress) {
 		return false
 	}
 	nudge := time.Now().Add(r.patience / 4)
