@@ -359,12 +359,18 @@ func (r *backlogRun) wantSaved() {
 	}
 }
 
-// drainUntilRoom drains a third of the backlog, and less of a very long one.
+// drainUntilRoom drains half of the backlog, and less of a very long one. The refusal ends below 45 % of the limit.
+// A fast publisher can reach 66 % before the refusal begins, and draining a third would then leave about 46 %.
 func (r *backlogRun) drainUntilRoom() {
-	r.drain(r, int(min(r.pending()/3, 1_500_000)))
+	r.drain(r, int(min(r.pending()/2, 1_500_000)))
 	r.awaitRoom()
 }
 
 func (r *backlogRun) awaitRoom() {
-	harness.Await(r.t, 2*time.Minute, "publishing to continue", func(context.Context) error { return r.fill(r) })
+	harness.Await(r.t, 2*time.Minute, "publishing to continue", func(context.Context) error {
+		if err := r.fill(r); err != nil {
+			return fmt.Errorf("%w; the data of s3 takes %.0f %%", err, 100*r.share(r.Nodes[2]))
+		}
+		return nil
+	})
 }
