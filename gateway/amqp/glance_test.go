@@ -180,21 +180,26 @@ func TestOnlyQueuesHaveAGlance(t *testing.T) {
 	})
 }
 
-// The acknowledgement passes a basic.get that is under way. Its subscription ends while the answer waits for it.
+// The acknowledgement passes a basic.get that is under way, and its subscription ends without a confirmation.
+// Only then does the leader hear its majority again. So the order holds even if basic.get waits behind another read.
 func TestGetEmptyHidesNoLostAcknowledgement(t *testing.T) {
 	onSeveral(t, 3, func(t *testing.T, nodes []*node) {
 		lead(nodes, 0)
 		ch := nodes[0].channel()
 		ch.queue("work")
+		ch.queue("empty")
 		ch.publish("", "work", "a")
 		tag := ch.get("work").Tag
-		nodes[0].isolate(testnet.Link{Latency: roundTrip / 2})
-		ch.send(method{ID: wire.BasicGet, Queue: "work"})
-		time.Sleep(roundTrip * 3 / 4)
-		nodes[0].Network().Set(func(from, to string) bool { return from == "s1" && to != "test" && to != from }, testnet.Link{Silent: true})
+		l := nodes[0].door.connections()[0].lanes()[0]
+		holder := must(l.getter("work", l.guessQueue("work")))
+		ch.has("empty")
+		nodes[0].isolate(testnet.Link{Silent: true})
+		ch.send(method{ID: wire.BasicGet, Queue: "empty"})
+		time.Sleep(roundTrip)
 		ch.ack(tag)
 		time.Sleep(roundTrip)
-		nodes[0].door.connections()[0].clients.dismiss()
+		_ = holder.Close(t.Context()) // no majority confirms it
+		nodes[0].Network().Heal()
 		ch.testConn.closedWith(wire.ConnectionForced, "may not be stored")
 		equal(t, "the answers", len(ch.replies[ch.number]), 0)
 	})
