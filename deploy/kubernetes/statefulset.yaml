@@ -47,7 +47,7 @@ spec:
             matchLabels: {app.kubernetes.io/name: perdure}
       containers:
         - name: perdure
-          image: perdure:0.5.0
+          image: perdure:0.6.0
           imagePullPolicy: IfNotPresent
           args: [server]
           env:

@@ -9,13 +9,7 @@ import (
 
 // differences has the tests of the last release's packages that fail with this version, as file/name, each with its reason.
 // A reason says why a program can live with the difference. The table is empty after a release.
-var differences = map[string]string{
-	"faults.py/test_life_of_a_message_does_not_begin_again":            restOfLife,
-	"virtual.js/a message that is passed on keeps the end of its life": restOfLife,
-}
-
-const restOfLife = "The test expects an end from the stamp and the client's clock, which lost messages after an outage. " +
-	"Servers now tell the rest, and the test's model does not. A copy lives longer only by its time in the program."
+var differences = map[string]string{}
 
 // reports says how to read the output of each language's tests.
 var reports = map[string]struct{ failure, summary *regexp.Regexp }{

@@ -22,9 +22,10 @@ var source = flag.String("source", "", "the folder with the source of the last r
 
 // differences has the tests of the release that fail with this version, as folder/TestName, each with its reason.
 // A reason says why a program can live with the difference. The table is empty after a release.
-var differences = map[string]string{
-	"client/TestRaiseLevels": "it expects level 2; RaiseLevels promises the newest level that the servers know",
-}
+var differences = map[string]string{}
+
+// tags selects all tests of the release. Releases up to 0.5.0 have the tag long, and later ones have integration.
+const tags = "long,integration"
 
 // retries is how often a test with an unexpected result runs again, alone. The tests of a release use the real clock, so a busy
 // machine can fail one, and nobody can correct it any more. A difference shows in every run.
@@ -118,7 +119,7 @@ func build(t *testing.T) map[string]releasedTest {
 	tests := map[string]releasedTest{}
 	for dir := range dirs {
 		binary := filepath.Join(work, filepath.Base(dir)+".test")
-		output(t, "go", "test", "-C", root, "-c", "-vet=off", "-tags", "long", "-overlay", overlay, "-o", binary, "./"+dir)
+		output(t, "go", "test", "-C", root, "-c", "-vet=off", "-tags", tags, "-overlay", overlay, "-o", binary, "./"+dir)
 		for name := range strings.FieldsSeq(output(t, binary, "-test.list", "^(Test|Example|Fuzz)")) {
 			tests[dir+"/"+name] = releasedTest{binary, dir, name}
 		}

@@ -19,9 +19,10 @@ import (
 
 // Release 0.3.0 has no holds. So a backup pauses a cycle of links as an operator does, and lists it in its directory.
 func TestBackupOfCycleBesideLastRelease(t *testing.T) {
+	mixes(t, "0.3.0")
 	both(t)
 	f := prepare(t, *newProgram)
-	f.Nodes[2].Program = *thirdProgram
+	f.Nodes[2].Program = programOf("0.3.0")
 	f.StartAll()
 	f.Apply(strings.Replace(twoClusters, "endpoints:", "links: [{name: mesh, from: [orders, copies], to: [orders, copies]}]\nendpoints:", 1))
 	c, ctx, dir := f.Client(), within(t, 2*time.Minute), t.TempDir()

@@ -12,10 +12,11 @@ import (
 // Servers of this version serve browsers while one of release 0.1.0 leads. Read replicas
 // wait until all servers know them.
 func TestBrowseBesideFirstRelease(t *testing.T) {
+	mixes(t, "0.1.0")
 	both(t)
 	f := prepare(t, *newProgram)
 	for _, n := range f.Nodes[:1] {
-		n.Program = *oldProgram
+		n.Program = programOf("0.1.0")
 	}
 	f.StartAll()
 	definition := harness.Definition(harness.Cluster{Name: "main"})
@@ -39,7 +40,7 @@ func TestBrowseBesideFirstRelease(t *testing.T) {
 // show held messages as free.
 func TestSingleMessagesAtPreviousRelease(t *testing.T) {
 	both(t)
-	f := prepare(t, *previousProgram)
+	f := prepare(t, programOf("0.2.0"))
 	f.StartAll()
 	f.Apply(harness.Definition(harness.Cluster{Name: "main"}))
 	run(t, *newProgram, f, "pub", "main", "one", "two")

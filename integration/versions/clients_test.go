@@ -13,8 +13,8 @@ import (
 func TestCommands(t *testing.T) {
 	both(t)
 	for _, test := range []struct{ name, program, servers string }{
-		{"old commands, new servers", *oldProgram, *newProgram},
-		{"new commands, old servers", *newProgram, *oldProgram},
+		{"old commands, new servers", programOf("0.1.0"), *newProgram},
+		{"new commands, old servers", *newProgram, programOf("0.1.0")},
 	} {
 		t.Run(test.name, func(t *testing.T) {
 			t.Parallel()

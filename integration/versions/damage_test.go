@@ -20,8 +20,9 @@ import (
 // TestDamagedVirtualHosts lets release 0.4.0 damage virtual hosts. One upgraded server then leads, and the test runs the commands that doctor names.
 // The doors and commands of 0.4.0 must work under that leader.
 func TestDamagedVirtualHosts(t *testing.T) {
+	mixes(t, "0.4.0")
 	both(t)
-	f := prepare(t, *lastProgram)
+	f := prepare(t, programOf("0.4.0"))
 	f.ServeAMQP()
 	f.StartAll()
 	upgraded, old := f.Nodes[0], f.Nodes[1]
@@ -43,7 +44,7 @@ func TestDamagedVirtualHosts(t *testing.T) {
 		w.publish("before")
 		for d, err := range f.Client().Admin().Durables(t.Context(), "amqp."+name, "work#") {
 			w.check(err)
-			run(t, *lastProgram, f, strings.Fields(strings.Replace(damage, "WORK", d.Name, 1))...)
+			run(t, programOf("0.4.0"), f, strings.Fields(strings.Replace(damage, "WORK", d.Name, 1))...)
 		}
 	}
 
@@ -86,12 +87,12 @@ func commandsOfLastRelease(t *testing.T, f *harness.Fleet) {
 	), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	run(t, *lastProgram, f, "amqp", "import", file, "--yes")
-	if shown := run(t, *lastProgram, f, "durable", "show", "amqp.reset", "parked"); !strings.Contains(shown, "amqp-letters.reset") {
+	run(t, programOf("0.4.0"), f, "amqp", "import", file, "--yes")
+	if shown := run(t, programOf("0.4.0"), f, "durable", "show", "amqp.reset", "parked"); !strings.Contains(shown, "amqp-letters.reset") {
 		t.Errorf("the queue lacks its policy: %s", shown)
 	}
-	run(t, *lastProgram, f, "amqp", "purge", "new", "--vhost", "reset", "--yes")
-	run(t, *lastProgram, f, "amqp", "delete", "new", "--vhost", "reset", "--yes")
+	run(t, programOf("0.4.0"), f, "amqp", "purge", "new", "--vhost", "reset", "--yes")
+	run(t, programOf("0.4.0"), f, "amqp", "delete", "new", "--vhost", "reset", "--yes")
 	for _, list := range []string{"store", "durable", "endpoint"} {
 		for output, want := range map[string]bool{"table": false, "json": true} {
 			if text := run(t, *newProgram, f, list, "ls", "-o", output); strings.Contains(text, "amqp-topology") != want {

@@ -20,6 +20,7 @@ const unknownCommand = "unknown kind of command"
 // what only this version knows. Release 0.1.0 must refuse that cluster, and this version must
 // have everything again.
 func TestWayBack(t *testing.T) {
+	mixes(t, "0.1.0")
 	both(t)
 	f := prepare(t, *newProgram)
 	f.Tolerate(laterVersion, unknownCommand)
@@ -33,7 +34,7 @@ func TestWayBack(t *testing.T) {
 	stores := []string{"safe", "quick"}
 	for _, store := range stores {
 		run(t, *newProgram, f, "pub", store, "one", "two", "three")
-		run(t, *oldProgram, f, "sub", store, "--durable", "late", "--kind", "shared", "--idle-timeout", "10ms")
+		run(t, programOf("0.1.0"), f, "sub", store, "--durable", "late", "--kind", "shared", "--idle-timeout", "10ms")
 		run(t, *newProgram, f, "pub", store, "four")
 		fail(t, f, store)
 	}
@@ -58,7 +59,7 @@ func TestWayBack(t *testing.T) {
 		f.AwaitPending(store, "late", late)
 		f.AwaitIdentical(store)
 	}
-	restart(*oldProgram)
+	restart(programOf("0.1.0"))
 	for _, store := range stores {
 		has(store, 1)
 	}
@@ -66,7 +67,7 @@ func TestWayBack(t *testing.T) {
 	restart(*newProgram)
 	has("quick", 1)
 	run(t, *newProgram, f, "pub", "quick", "five", "--ttl", "1h")
-	restart(*oldProgram)
+	restart(programOf("0.1.0"))
 	has("safe", 1)
 	harness.Await(t, 30*time.Second, "the services of cluster quick to refuse", func(ctx context.Context) error {
 		s, err := f.Status(ctx)
@@ -95,7 +96,7 @@ func TestWayBack(t *testing.T) {
 	// Release 0.1.0 does not read saved states with such messages either.
 	state := t.TempDir() + "/quick.state"
 	run(t, *newProgram, f, "cluster", "backup", "quick", "--output", state)
-	if r := try(t, *oldProgram, f, "state", "verify", state); r.code == 0 || !strings.Contains(r.errors, "STATE_NEWER") {
+	if r := try(t, programOf("0.1.0"), f, "state", "verify", state); r.code == 0 || !strings.Contains(r.errors, "STATE_NEWER") {
 		t.Errorf("release 0.1.0 reads the state: exit status %d\n%s%s", r.code, r.output, r.errors)
 	}
 }
@@ -104,7 +105,7 @@ func TestWayBack(t *testing.T) {
 // version would raise the level.
 func fail(t *testing.T, f *harness.Fleet, store string) {
 	t.Helper()
-	run(t, *oldProgram, f, "sub", store, "--durable", harness.Shared, "--ack", "--count", "1")
-	run(t, *oldProgram, f, "sub", store, "--durable", harness.Shared, "--count", "2")
+	run(t, programOf("0.1.0"), f, "sub", store, "--durable", harness.Shared, "--ack", "--count", "1")
+	run(t, programOf("0.1.0"), f, "sub", store, "--durable", harness.Shared, "--count", "2")
 	run(t, *newProgram, f, "sub", store, "--ack", "--count", "1")
 }

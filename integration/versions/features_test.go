@@ -15,6 +15,7 @@ import (
 // TestFeaturesWait wants features of this version while one server still runs release
 // 0.1.0. Status must name that server. After its upgrade both features work.
 func TestFeaturesWait(t *testing.T) {
+	mixes(t, "0.1.0")
 	both(t)
 	f := prepare(t, *newProgram)
 	f.Tolerate("may have forgotten")
@@ -25,7 +26,7 @@ func TestFeaturesWait(t *testing.T) {
 	f.Apply(harness.Definition(clusters[0]))
 	// The others have heard that s3 knows everything, before it goes back.
 	s3.Stop()
-	s3.Program = *oldProgram
+	s3.Program = programOf("0.1.0")
 	s3.Start()
 	s3.Ready()
 	more := [][]string{{"pub", "main", "one", "--ttl", "1h"}, {"pub", "main", "one", "--key", "k"}, {"durable", "pause", "main", harness.Shared}}

@@ -17,10 +17,11 @@ import (
 // release 0.2.0 it returns as that release does. After the upgrade its ids jump, and the commands of 0.2.0
 // still work.
 func TestForkBesidePreviousRelease(t *testing.T) {
+	mixes(t, "0.2.0")
 	both(t)
 	f := prepare(t, *newProgram)
 	f.Tolerate("may have forgotten")
-	f.Nodes[2].Program = *previousProgram
+	f.Nodes[2].Program = programOf("0.2.0")
 	f.StartAll()
 	f.Apply(harness.Definition(harness.Cluster{Name: "main", Durability: "memory"}))
 	formAgain := func(epoch uint64, body string) message.ID {
@@ -37,11 +38,11 @@ func TestForkBesidePreviousRelease(t *testing.T) {
 			}
 			return nil
 		})
-		run(t, *previousProgram, f, "pub", "main", body)
+		run(t, programOf("0.2.0"), f, "pub", "main", body)
 		f.AwaitPending("main", harness.Standard, epoch+1)
 		return message.ID(f.Cluster("main").Stores[0].LastID)
 	}
-	run(t, *previousProgram, f, "pub", "main", "one")
+	run(t, programOf("0.2.0"), f, "pub", "main", "one")
 	if id := formAgain(1, "two"); id != 2 || f.Cluster("main").Level != 0 {
 		t.Errorf("beside release 0.2.0 the next id is %v, and the level %d", id, f.Cluster("main").Level)
 	}
@@ -49,7 +50,7 @@ func TestForkBesidePreviousRelease(t *testing.T) {
 	if id := formAgain(2, "three"); id != message.MakeID(16, 1) {
 		t.Errorf("after the upgrade the next id is %v", id)
 	}
-	if got := run(t, *previousProgram, f, "sub", "main", "--ack", "--count", "3"); !strings.Contains(got, "two") || !strings.Contains(got, "16:1") {
+	if got := run(t, programOf("0.2.0"), f, "sub", "main", "--ack", "--count", "3"); !strings.Contains(got, "two") || !strings.Contains(got, "16:1") {
 		t.Errorf("a subscriber of release 0.2.0 gets\n%s", got)
 	}
 }

@@ -18,7 +18,35 @@ import (
 // TestLastGolden opens the files of release 0.4.0, and continues their work. Their README describes each way.
 func TestLastGolden(t *testing.T) {
 	both(t)
-	folder, err := filepath.Abs("testdata/golden-0.4.0")
+	lookAtGolden(t, "0.4.0", map[string]string{
+		"stopped": "data", "killed": "data", "backup": "backup", "series": "series",
+		"state": "state", "behind": "behind", "returned": "returned", "sites-series": "sites-series",
+	})
+}
+
+// TestGoldenOfRelease does the same for each later release.
+func TestGoldenOfRelease(t *testing.T) {
+	both(t)
+	ways := map[string]map[string]string{
+		"0.5.0": {
+			"stopped": "data", "killed": "data", "backup": "backup", "state": "state",
+			"behind": "behind", "returned": "returned", "importing": "importing", "vacated": "vacated",
+		},
+	}
+	for _, release := range since("0.5.0") {
+		t.Run(release, func(t *testing.T) {
+			t.Parallel()
+			lookAtGolden(t, release, ways[release])
+		})
+	}
+}
+
+// lookAtGolden runs the script look.py of a release once for each way. The map gives each way its file of expected facts.
+func lookAtGolden(t *testing.T, release string, ways map[string]string) {
+	if len(ways) == 0 {
+		t.Fatalf("release %s has no golden files; add them to testdata, and list their ways", release)
+	}
+	folder, err := filepath.Abs("testdata/golden-" + release)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -26,10 +54,7 @@ func TestLastGolden(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	for way, facts := range map[string]string{
-		"stopped": "data", "killed": "data", "backup": "backup", "series": "series",
-		"state": "state", "behind": "behind", "returned": "returned", "sites-series": "sites-series",
-	} {
+	for way, facts := range ways {
 		t.Run(way, func(t *testing.T) {
 			t.Parallel()
 			ports, err := fleet.FreePorts(5) // 15 ports: five for each of three servers

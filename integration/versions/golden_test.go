@@ -48,7 +48,7 @@ func hasGolden(t *testing.T, f *harness.Fleet) {
 		return nil
 	})
 	for store, cluster := range map[string]string{"flights": "main", "loose": "main", "events": "quick", "imports": "held"} {
-		want := run(t, *oldProgram, f, "state", "export", "testdata/golden/backup/"+cluster+".state", "--store", store)
+		want := run(t, programOf("0.1.0"), f, "state", "export", "testdata/golden/backup/"+cluster+".state", "--store", store)
 		if got := run(t, *newProgram, f, "store", "export", cluster, store); got != want {
 			t.Errorf("store %s has other messages than release 0.1.0 has saved: %d bytes of text, and %d", store, len(got), len(want))
 		}

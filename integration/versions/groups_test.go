@@ -14,8 +14,9 @@ import (
 // A server of release 0.1.0 must not take a standby for a subscriber that takes over. It must not get the
 // commands of locks either, also as a follower.
 func TestGroupsBesideFirstRelease(t *testing.T) {
+	mixes(t, "0.1.0")
 	both(t)
-	f := prepare(t, *oldProgram)
+	f := prepare(t, programOf("0.1.0"))
 	f.StartAll()
 	f.Apply(harness.Definition(harness.Cluster{Name: "main"}))
 	ctx, c := within(t, 2*time.Minute), f.Client()

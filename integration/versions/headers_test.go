@@ -13,9 +13,10 @@ import (
 // from clients, through a leader of this version. A follower of release 0.1.0 must
 // store them, and its servers and commands must deliver them.
 func TestHeadersBeyondTheFirstRelease(t *testing.T) {
+	mixes(t, "0.1.0")
 	both(t)
 	f := prepare(t, *newProgram)
-	f.Nodes[2].Program = *oldProgram
+	f.Nodes[2].Program = programOf("0.1.0")
 	f.StartAll()
 	f.Apply(harness.Definition(harness.Cluster{Name: "main", Weight: 2}))
 	f.Nodes[2].Stop() // it hands leadership over, if it leads
@@ -27,12 +28,12 @@ func TestHeadersBeyondTheFirstRelease(t *testing.T) {
 	f.AwaitIdentical("main")
 	for _, n := range f.Nodes[:2] {
 		n.Stop()
-		n.Program = *oldProgram
+		n.Program = programOf("0.1.0")
 		n.Start()
 		n.Ready()
 	}
 	f.AwaitIdentical("main")
-	for _, program := range []string{*oldProgram, *newProgram} {
+	for _, program := range []string{programOf("0.1.0"), *newProgram} {
 		for durable, count := range map[string]int{"odd": 1, harness.Standard: 2} {
 			got := run(t, program, f, "sub", "main", "--durable", durable, "--idle-timeout", "500ms", "-o", "json")
 			if n := strings.Count(got, `"_trace":"abc"`); n != count {

@@ -50,8 +50,8 @@ func wantLevel(t *testing.T, f *harness.Fleet, want uint32) {
 // that ends the hold.
 func tempt(t *testing.T, f *harness.Fleet) {
 	t.Helper()
-	run(t, *previousProgram, f, "map", "put", "seats", "plan", "12A", "Ada")
-	run(t, *previousProgram, f, "durable", "delete", "seats", "plan", "--yes")
+	run(t, programOf("0.2.0"), f, "map", "put", "seats", "plan", "12A", "Ada")
+	run(t, programOf("0.2.0"), f, "durable", "delete", "seats", "plan", "--yes")
 	for range 3 {
 		run(t, *newProgram, f, "pub", "history", "x")
 	}
@@ -70,8 +70,9 @@ func tempt(t *testing.T, f *harness.Fleet) {
 // TestHeldLevelKeepsWayBack follows docs/upgrading.md from release 0.2.0 to this version and back. Clients do what
 // raises a level, also while a server is down for its way back.
 func TestHeldLevelKeepsWayBack(t *testing.T) {
+	mixes(t, "0.2.0")
 	both(t)
-	f := prepare(t, *previousProgram)
+	f := prepare(t, programOf("0.2.0"))
 	f.StartAll()
 	f.Apply(holdRealm)
 	holdOn(f.Nodes...)
@@ -90,9 +91,9 @@ func TestHeldLevelKeepsWayBack(t *testing.T) {
 	tempt(t, f)
 	for _, n := range slices.Backward(f.Nodes) {
 		n.Flags = nil
-		restartAs(*previousProgram, n)
+		restartAs(programOf("0.2.0"), n)
 	}
-	run(t, *previousProgram, f, "pub", "orders", "three")
+	run(t, programOf("0.2.0"), f, "pub", "orders", "three")
 	f.AwaitPending("orders", harness.Standard, 3)
 	f.AwaitIdentical("main")
 }
@@ -100,6 +101,7 @@ func TestHeldLevelKeepsWayBack(t *testing.T) {
 // TestOneServerHoldsTheLevel lets only s3 hold the level. The others respect that while it is down, also after their
 // own restart, and so does a leader of release 0.3.0. The operator's upgrade ends the hold without a restart.
 func TestOneServerHoldsTheLevel(t *testing.T) {
+	mixes(t, "0.3.0")
 	both(t)
 	f := prepare(t, *newProgram)
 	s1, s3 := f.Nodes[0], f.Nodes[2]
@@ -108,7 +110,7 @@ func TestOneServerHoldsTheLevel(t *testing.T) {
 	f.Apply(holdRealm)
 	keyed := []string{"pub", "orders", "two", "--publish-key", "k"}
 
-	restartAs(*thirdProgram, s1)
+	restartAs(programOf("0.3.0"), s1)
 	run(t, *newProgram, f, "cluster", "lead", "main", "main-1")
 	refuses(t, *newProgram, f, ": s3;", keyed...)
 	restartAs(*newProgram, s1)
@@ -145,10 +147,11 @@ func TestOneServerHoldsTheLevel(t *testing.T) {
 
 // TestNewClusterBeginsAtLevelOfRealm adds clusters to a new realm. The one on a server of release 0.2.0 must stay at level 0.
 func TestNewClusterBeginsAtLevelOfRealm(t *testing.T) {
+	mixes(t, "0.2.0")
 	both(t)
 	f := prepare(t, *newProgram)
 	a1 := f.Add("a1")
-	a1.Program = *previousProgram
+	a1.Program = programOf("0.2.0")
 	f.StartAll()
 	f.Apply(strings.Replace(holdRealm, "endpoints: [", `  - name: old
     services: [{name: old-1, server: s1, prefer: true}, {name: old-2, server: s2}, {name: old-3, server: a1}]

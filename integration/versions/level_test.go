@@ -71,9 +71,10 @@ func startAtLevel0(f *harness.Fleet) {
 // TestLevelWaits wants level 1 while one server runs release 0.2.0. Every refusal must name that
 // server, and the way back must stay open.
 func TestLevelWaits(t *testing.T) {
+	mixes(t, "0.2.0")
 	both(t)
 	f := prepare(t, *newProgram)
-	f.Nodes[2].Program = *previousProgram
+	f.Nodes[2].Program = programOf("0.2.0")
 	f.StartAll()
 	f.Apply(levelRealm)
 	run(t, *newProgram, f, "cluster", "lead", "main", "main-1")
@@ -97,8 +98,8 @@ func TestLevelWaits(t *testing.T) {
 		}
 	}
 
-	restartAs(*previousProgram, f.Nodes[:2]...)
-	run(t, *previousProgram, f, "pub", "orders", "three")
+	restartAs(programOf("0.2.0"), f.Nodes[:2]...)
+	run(t, programOf("0.2.0"), f, "pub", "orders", "three")
 	f.AwaitPending("orders", harness.Standard, 3)
 	f.AwaitIdentical("main")
 
@@ -119,6 +120,7 @@ func TestLevelWaits(t *testing.T) {
 // TestLevelClosesWayBack raises the levels. Release 0.2.0 reads a backup from before, and must refuse
 // the later files and directories. This version must then have every message.
 func TestLevelClosesWayBack(t *testing.T) {
+	mixes(t, "0.2.0")
 	both(t)
 	f := prepare(t, *newProgram)
 	startAtLevel0(f)
@@ -129,27 +131,27 @@ func TestLevelClosesWayBack(t *testing.T) {
 	run(t, *newProgram, f, "realm", "upgrade", "--yes")
 	statusSays(t, f, "\nlevel 3\n")
 	run(t, *newProgram, f, "backup", "--all", after)
-	refuses(t, *previousProgram, f, "state file is of a newer version", "state", "verify", after+"/main.state")
+	refuses(t, programOf("0.2.0"), f, "state file is of a newer version", "state", "verify", after+"/main.state")
 
 	f.AwaitIdentical("main")
 	s1 := f.Nodes[0]
 	s1.Stop()
-	refuses(t, *previousProgram, f, "a later version wrote it; upgrade this server again", append([]string{"server"}, s1.Args()...)...)
+	refuses(t, programOf("0.2.0"), f, "a later version wrote it; upgrade this server again", append([]string{"server"}, s1.Args()...)...)
 	s1.Start()
 	f.AwaitPending("orders", harness.Standard, 2)
 	f.AwaitIdentical("main")
 
 	a1 := f.Auxiliary("a1")
 	a1.Stop()
-	a1.Program = *previousProgram
+	a1.Program = programOf("0.2.0")
 	a1.Start()
 	a1.Ready()
 	refuses(t, *newProgram, f, ": a1;", "realm", "apply", write(t, "a1.yaml", strings.Replace(levelRealm, "server: s3", "server: a1", 1)), "--connect", s1.Client)
 	refuses(t, *newProgram, f, ": a1;", "realm", "core", "s1,s2,a1", "--connect", s1.Client)
 
-	old := prepare(t, *previousProgram)
+	old := prepare(t, programOf("0.2.0"))
 	old.StartAll()
-	refuses(t, *previousProgram, old, "state file is of a newer version", "restore", after)
-	run(t, *previousProgram, old, "restore", before)
+	refuses(t, programOf("0.2.0"), old, "state file is of a newer version", "restore", after)
+	run(t, programOf("0.2.0"), old, "restore", before)
 	old.AwaitPending("orders", harness.Standard, 2)
 }

@@ -46,10 +46,11 @@ func moved(definition string) string {
 // While s3 runs release 0.2.0, operators, subjects, links, moves between clusters and the new keys of a service
 // are refused with its name, and all replicas stay equal. After its upgrade they work.
 func TestSubjectsAndLinksBesidePreviousRelease(t *testing.T) {
+	mixes(t, "0.2.0")
 	both(t)
 	f := prepare(t, *newProgram)
 	s1, s3 := f.Nodes[0], f.Nodes[2]
-	s3.Program = *previousProgram
+	s3.Program = programOf("0.2.0")
 	f.StartAll()
 	f.Auxiliary("a1")
 	f.Apply(twoClusters)

@@ -8,6 +8,8 @@ import (
 	"flag"
 	"os"
 	"os/exec"
+	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -16,22 +18,40 @@ import (
 	"github.com/perdure/perdure/integration/harness"
 )
 
-// The programs of all versions.
+// releases lists all releases, the oldest first.
+var releases = []string{"0.1.0", "0.2.0", "0.3.0", "0.4.0", "0.5.0"}
+
+var lastRelease = releases[len(releases)-1]
+
 var (
-	oldProgram      = flag.String("old", "", "file of the program perdure of release 0.1.0")
-	previousProgram = flag.String("previous", "", "file of the program perdure of release 0.2.0")
-	thirdProgram    = flag.String("third", "", "file of the program perdure of release 0.3.0")
-	lastProgram     = flag.String("last", "", "file of the program perdure of release 0.4.0")
-	newProgram      = flag.String("new", "", "file of the program perdure of this version")
+	releasesFolder = flag.String("releases", "", "folder with the program of each release, such as perdure-0.1.0")
+	newProgram     = flag.String("new", "", "file of the program perdure of this version")
+	allReleases    = flag.Bool("all-releases", false, "also mix and upgrade the servers of the releases before the last one")
 )
+
+// programOf returns the file of a release's program.
+func programOf(release string) string { return filepath.Join(*releasesFolder, "perdure-"+release) }
+
+// since returns a release and all later ones.
+func since(release string) []string { return releases[slices.Index(releases, release):] }
 
 // both begins a test that needs the programs.
 func both(t *testing.T) {
 	t.Helper()
-	if *oldProgram == "" || *previousProgram == "" || *thirdProgram == "" || *lastProgram == "" || *newProgram == "" {
-		t.Fatal("-old, -previous, -third, -last and -new must name the programs of five versions; .ci/run versions builds them")
+	if *releasesFolder == "" || *newProgram == "" {
+		t.Fatal("-releases and -new must name the programs of all versions; .ci/run versions builds them")
 	}
 	t.Parallel()
+}
+
+// mixes marks a test whose realm has servers of a release and of this version, together or in turn.
+// Without -all-releases, such a test runs only with the last release.
+func mixes(t *testing.T, release string) {
+	t.Helper()
+	if release != lastRelease && !*allReleases {
+		//lint:ignore house make release-check runs these tests
+		t.Skipf("servers of release %s need -all-releases", release)
+	}
 }
 
 // prepare prepares three servers that run a program, and starts none.

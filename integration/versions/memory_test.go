@@ -13,16 +13,17 @@ import (
 // docs/upgrading.md says: release 0.1.0 saves all clusters when it stops, and this
 // one loads them.
 func TestUpgradeFromSavedStates(t *testing.T) {
+	mixes(t, "0.1.0")
 	both(t)
-	f := prepare(t, *oldProgram)
+	f := prepare(t, programOf("0.1.0"))
 	f.Tolerate("may have forgotten")
 	f.StartAll()
 	definition := harness.Definition(harness.Cluster{Name: "volatile", Durability: "memory"}, harness.Cluster{Name: "safe"})
 	f.Apply(definition)
-	run(t, *oldProgram, f, "pub", "volatile", "one", "two", "three")
-	run(t, *oldProgram, f, "pub", "safe", "four", "five")
-	run(t, *oldProgram, f, "sub", "volatile", "--ack", "--count", "1")
-	f.StopBy(func() { run(t, *oldProgram, f, "server", "shutdown", "--all", "--save") }, f.Nodes...)
+	run(t, programOf("0.1.0"), f, "pub", "volatile", "one", "two", "three")
+	run(t, programOf("0.1.0"), f, "pub", "safe", "four", "five")
+	run(t, programOf("0.1.0"), f, "sub", "volatile", "--ack", "--count", "1")
+	f.StopBy(func() { run(t, programOf("0.1.0"), f, "server", "shutdown", "--all", "--save") }, f.Nodes...)
 	for _, n := range f.Nodes {
 		n.Program = *newProgram
 		n.StartWith("--load")

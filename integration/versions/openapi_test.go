@@ -14,13 +14,15 @@ import (
 	"github.com/perdure/perdure/integration/harness"
 )
 
-// TestOpenAPIKeepsTheRelease compares both OpenAPI documents with those that the last release serves.
+// TestOpenAPIKeepsTheRelease compares both OpenAPI documents with those that each release since 0.4.0 serves.
 func TestOpenAPIKeepsTheRelease(t *testing.T) {
 	both(t)
-	released, present := openAPIDocuments(t, *lastProgram), openAPIDocuments(t, *newProgram)
-	for api := range released {
-		for _, change := range breaks(api, released[api], present[api]) {
-			t.Errorf("%s; programs for the release must keep working", change)
+	present := openAPIDocuments(t, *newProgram)
+	for _, release := range since("0.4.0") {
+		for api, released := range openAPIDocuments(t, programOf(release)) {
+			for _, change := range breaks(api, released, present[api]) {
+				t.Errorf("%s; programs for release %s must keep working", change, release)
+			}
 		}
 	}
 }

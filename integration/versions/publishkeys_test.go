@@ -10,8 +10,9 @@ import (
 
 // While a server of release 0.2.0 leads or follows, a message with a publish key is refused, and not stored.
 func TestPublishKeyBesidePreviousRelease(t *testing.T) {
+	mixes(t, "0.2.0")
 	both(t)
-	f := prepare(t, *previousProgram)
+	f := prepare(t, programOf("0.2.0"))
 	f.StartAll()
 	f.Apply(levelRealm)
 	keyed := []string{"pub", "orders", "one", "--publish-key", "k"}

@@ -23,10 +23,13 @@ func TestRealmCommands(t *testing.T) {
 		{"one server of release 0.1.0", 1, "these do not answer, or must be upgraded first: s3"},
 	} {
 		t.Run(test.name, func(t *testing.T) {
+			if test.old < 3 {
+				mixes(t, "0.1.0")
+			}
 			t.Parallel()
 			f := prepare(t, *newProgram)
 			for _, n := range f.Nodes[3-test.old:] {
-				n.Program = *oldProgram
+				n.Program = programOf("0.1.0")
 			}
 			f.StartAll()
 			clusters := []harness.Cluster{{Name: "one"}, {Name: "two"}, {Name: "three"}}

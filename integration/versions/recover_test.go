@@ -27,11 +27,12 @@ links: [{name: up, from: orders, to: copies}]
 
 // The destination runs release 0.4.0, and then this version at level 2. It gets no marked message before level 3, and its link never waits.
 func TestRecoveryBesideLastRelease(t *testing.T) {
+	mixes(t, "0.4.0")
 	both(t)
-	f := prepare(t, *lastProgram)
+	f := prepare(t, programOf("0.4.0"))
 	f.StartAll()
 	f.Apply(linkedRealm)
-	run(t, *lastProgram, f, "realm", "upgrade", "--yes")
+	run(t, programOf("0.4.0"), f, "realm", "upgrade", "--yes")
 	restartAs(*newProgram, f.Nodes[:2]...)
 	admin := f.Client().Admin()
 	var crossed uint64

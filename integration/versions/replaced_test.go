@@ -23,6 +23,7 @@ const laterVersion = "of a later version (upgrade this server again)"
 // empty. So it must refuse these directories, and say why. This version must have every
 // message again. A cluster without a replaced replica goes back as before.
 func TestReplacedReplicas(t *testing.T) {
+	mixes(t, "0.1.0")
 	both(t)
 	f := prepare(t, *newProgram)
 	f.Tolerate("may have forgotten", laterVersion, "service does not start")
@@ -48,7 +49,7 @@ func TestReplacedReplicas(t *testing.T) {
 			n.Start()
 		}
 	}
-	back(*oldProgram, (*harness.Node).Kill)
+	back(programOf("0.1.0"), (*harness.Node).Kill)
 	f.AwaitPending("whole", harness.Standard, 2)
 	harness.Await(t, 30*time.Second, "all services of cluster lost to refuse", func(ctx context.Context) error {
 		s, err := f.Status(ctx)
@@ -80,7 +81,7 @@ func TestReplacedReplicas(t *testing.T) {
 	s3.Start()
 	f.AwaitState("whole", s3, "follower")
 	s1.Stop()
-	r := try(t, *oldProgram, f, append([]string{"server"}, s1.Args()...)...)
+	r := try(t, programOf("0.1.0"), f, append([]string{"server"}, s1.Args()...)...)
 	if r.code != 1 || !strings.Contains(r.errors, laterVersion) {
 		t.Errorf("release 0.1.0 starts: exit status %d\n%s%s", r.code, r.output, r.errors)
 	}
@@ -91,9 +92,9 @@ func TestReplacedReplicas(t *testing.T) {
 	// A backup is the way back from here.
 	dir := t.TempDir() + "/backup"
 	run(t, *newProgram, f, "backup", "--all", dir)
-	old := prepare(t, *oldProgram)
+	old := prepare(t, programOf("0.1.0"))
 	old.StartAll()
-	run(t, *oldProgram, old, "restore", dir)
+	run(t, programOf("0.1.0"), old, "restore", dir)
 	old.AwaitPending("lost", harness.Standard, 3)
 	old.AwaitPending("whole", harness.Standard, 2)
 }

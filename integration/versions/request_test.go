@@ -14,9 +14,10 @@ import (
 
 // Requests are refused while a server of the cluster runs release 0.1.0, whether it leads or not.
 func TestRequestBesideFirstRelease(t *testing.T) {
+	mixes(t, "0.1.0")
 	both(t)
 	f := prepare(t, *newProgram)
-	f.Nodes[0].Program = *oldProgram
+	f.Nodes[0].Program = programOf("0.1.0")
 	f.StartAll()
 	f.Apply(harness.Definition(harness.Cluster{Name: "main"}))
 	refused := func() {

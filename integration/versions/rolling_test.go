@@ -15,14 +15,15 @@ import (
 // of the shared durables would raise the level.
 func TestRollingUpgrade(t *testing.T) {
 	both(t)
-	t.Run("0.1.0", func(t *testing.T) { rollingUpgrade(t, *oldProgram) })
-	t.Run("0.2.0", func(t *testing.T) { rollingUpgrade(t, *previousProgram) })
-	t.Run("0.3.0", func(t *testing.T) { rollingUpgrade(t, *thirdProgram) })
-	t.Run("0.4.0", func(t *testing.T) { rollingUpgrade(t, *lastProgram) })
+	for _, release := range releases {
+		t.Run(release, func(t *testing.T) { rollingUpgrade(t, release) })
+	}
 }
 
-func rollingUpgrade(t *testing.T, old string) {
+func rollingUpgrade(t *testing.T, release string) {
+	mixes(t, release)
 	t.Parallel()
+	old := programOf(release)
 	f := prepare(t, old)
 	f.StartAll()
 	f.Apply(harness.Definition(harness.Cluster{Name: "safe", Stores: []string{"lines"}}, harness.Cluster{Name: "quick", Durability: "async"}))
@@ -62,12 +63,15 @@ func rollingUpgrade(t *testing.T, old string) {
 // The load raises the clusters of 0.3.0 to level 1, which that release has.
 func TestUpgradeAndWayBack(t *testing.T) {
 	both(t)
-	t.Run("0.3.0", func(t *testing.T) { upgradeAndGoBack(t, *thirdProgram) })
-	t.Run("0.4.0", func(t *testing.T) { upgradeAndGoBack(t, *lastProgram) })
+	for _, release := range since("0.3.0") {
+		t.Run(release, func(t *testing.T) { upgradeAndGoBack(t, release) })
+	}
 }
 
-func upgradeAndGoBack(t *testing.T, old string) {
+func upgradeAndGoBack(t *testing.T, release string) {
+	mixes(t, release)
 	t.Parallel()
+	old := programOf(release)
 	f := prepare(t, old)
 	f.StartAll()
 	f.Apply(harness.Definition(harness.Cluster{Name: "safe"}, harness.Cluster{Name: "quick", Durability: "async"}))
@@ -101,8 +105,9 @@ func replaceProgram(h *harness.History, n *harness.Node, program string) {
 // TestAuxiliaryServer has a server that is not a core server and runs another version than
 // the core servers, which keep the realm: first a newer one, then an older one.
 func TestAuxiliaryServer(t *testing.T) {
+	mixes(t, "0.1.0")
 	both(t)
-	f := prepare(t, *oldProgram)
+	f := prepare(t, programOf("0.1.0"))
 	f.StartAll()
 	aux := f.Auxiliary("a1")
 	servers := []string{"s1", "s2", "a1"}
@@ -122,7 +127,7 @@ func TestAuxiliaryServer(t *testing.T) {
 	for _, n := range f.Nodes[:3] {
 		restart(n, *newProgram)
 	}
-	restart(aux, *oldProgram)
+	restart(aux, programOf("0.1.0"))
 	f.Apply(harness.Definition(harness.Cluster{Name: "main", Servers: servers}, harness.Cluster{Name: "more", Servers: servers}))
 	load(f, h, "more")
 	h.AwaitProgress(30 * time.Second)

@@ -14,13 +14,14 @@ import (
 // TestKilledWithLongLogs kills all servers when their logs have several segments, with
 // pending messages in each, and starts the other version. Then it goes the other way.
 func TestKilledWithLongLogs(t *testing.T) {
+	mixes(t, "0.1.0")
 	both(t)
 	f := prepare(t, *newProgram)
 	startAtLevel0(f)
 	f.Apply(harness.Definition(harness.Cluster{Name: "safe", Durability: "sync"}, harness.Cluster{Name: "quick", Durability: "async"}))
 	clusters := []string{"safe", "quick"}
 	h := harness.NewHistory(t)
-	for _, next := range []string{*oldProgram, *newProgram} {
+	for _, next := range []string{programOf("0.1.0"), *newProgram} {
 		var publishers []*harness.Publishing
 		for _, cluster := range clusters {
 			publishers = append(publishers, h.Publish(f.Client(), cluster, harness.Load{Size: 16 << 10, Limit: 2500}))

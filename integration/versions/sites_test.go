@@ -30,10 +30,11 @@ endpoints: [{name: orders, store: orders}]
 // While a server runs release 0.2.0, the key sites is refused with its name: first that of a core server, then that of the
 // standby. After both upgrades, the cluster switches to the standby site with its message.
 func TestSitesBesidePreviousRelease(t *testing.T) {
+	mixes(t, "0.2.0")
 	both(t)
 	f := prepare(t, *newProgram)
 	s1, s3, w1 := f.Nodes[0], f.Nodes[2], f.Add("w1")
-	s3.Program, w1.Program = *previousProgram, *previousProgram
+	s3.Program, w1.Program = programOf("0.2.0"), programOf("0.2.0")
 	f.StartAll()
 	f.Apply(withoutSites)
 	run(t, *newProgram, f, "pub", "orders", "one")

@@ -15,7 +15,7 @@ import (
 // must never accept a condition on a version.
 func TestTransactionWithKeysOnPreviousRelease(t *testing.T) {
 	both(t)
-	f := prepare(t, *previousProgram)
+	f := prepare(t, programOf("0.2.0"))
 	f.StartAll()
 	f.Apply(`realm: tests
 clusters:

@@ -12,7 +12,8 @@ import (
 // The releases up to 0.3.0 have only grpc-go. Their servers ignore the mark of the lean transport, and their clients do not send it.
 func TestTransportsBesideEachRelease(t *testing.T) {
 	both(t)
-	for release, program := range map[string]string{"0.1.0": *oldProgram, "0.2.0": *previousProgram, "0.3.0": *thirdProgram, "0.4.0": *lastProgram} {
+	for _, release := range releases {
+		program := programOf(release)
 		for role, pair := range map[string]struct{ client, server string }{"client": {program, *newProgram}, "server": {*newProgram, program}} {
 			t.Run(role+" of "+release, func(t *testing.T) {
 				f := harness.New(t, 1)

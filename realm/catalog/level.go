@@ -15,7 +15,7 @@ import (
 type Level uint32
 
 // The levels, by what needs them. Release 0.2.0 and those before it know only level 0.
-// Release 0.3.0 has level 1, and 0.4.0 has level 2, so these levels are frozen. From level 2 on, the stamps of entries may fall.
+// Release 0.3.0 has level 1, 0.4.0 has level 2, and 0.5.0 has level 3, so these levels are frozen. From level 2 on, the stamps of entries may fall.
 const (
 	// LevelRemoveServer adds the command that forgets a server.
 	LevelRemoveServer Level = 1
