@@ -39,6 +39,21 @@ func newLoader(t testing.TB, seed uint64, stores ...*statepb.Store) *loader {
 // code.
 func (l *loader) want(code Code, command []byte) Result {
 	l.t.Helper()
+	result := l.unchecked(code, command)
+	for _, m := range []*Machine{l.m, l.twin} {
+		if err := m.check(); err != nil {
+			l.t.Fatalf("after %s: %v", Command(command), err)
+		}
+	}
+	if l.rnd.IntN(4) == 0 {
+		l.restart()
+	}
+	return result
+}
+
+// unchecked is want without the check of the whole state, and without a restart. So its cost does not grow with the backlog.
+func (l *loader) unchecked(code Code, command []byte) Result {
+	l.t.Helper()
 	l.index += 1 + uint64(l.rnd.IntN(3))
 	l.now += 1e6
 	data := append(make([]byte, l.rnd.IntN(50)), command...)
@@ -49,16 +64,10 @@ func (l *loader) want(code Code, command []byte) Result {
 		if err != nil {
 			l.t.Fatal(err)
 		}
-		if err := m.check(); err != nil {
-			l.t.Fatalf("after %s: %v", Command(command), err)
-		}
 		results[i] = out[0]
 	}
 	if results[0] != results[1] || results[0].Code != code {
 		l.t.Fatalf("%s: %+v, twin %+v, want %v", Command(command), results[0], results[1], code)
-	}
-	if l.rnd.IntN(4) == 0 {
-		l.restart()
 	}
 	return results[0]
 }
