@@ -107,9 +107,10 @@ func TestTheHighestDueLevelGoesFirst(t *testing.T) {
 				r.settle()
 			case len(waiting) > 0:
 				var want message.ID
+				highest := -1
 				for id, level := range waiting {
-					if want == 0 || level > waiting[want] || level == waiting[want] && id < want {
-						want = id
+					if level > highest || level == highest && id < want {
+						want, highest = id, level
 					}
 				}
 				s.got = nil
