@@ -25,6 +25,33 @@ var ErrDamaged = errors.New("cluster: an entry is damaged")
 // ErrRepairing is an ErrDamaged of Log.Entries that will probably be over soon.
 var ErrRepairing = fmt.Errorf("%w, and is being repaired", ErrDamaged)
 
+// ErrCorrupt means that the stored data of a log is damaged, and that no repair is in sight.
+var ErrCorrupt = errors.New("raftlog: stored data is corrupt")
+
+// ErrRepairWaits means that an entry is damaged, and that a member which may have a whole copy did not
+// send it. A later read may succeed. Errors of this kind are [DamagedError]s.
+var ErrRepairWaits = errors.New("raftlog: the repair of a damaged entry waits")
+
+// DamagedError is the error of a read that has met a damaged entry, and got no whole copy from another member.
+// It matches ErrDamaged, and either ErrCorrupt or ErrRepairWaits. It never matches ErrMayHaveForgotten.
+type DamagedError struct {
+	Group, Index uint64
+	// Waits says why a later attempt may succeed. It is empty if all members have answered, and none has a whole copy.
+	Waits string
+}
+
+func (e *DamagedError) Error() string {
+	if e.Waits != "" {
+		return fmt.Sprintf("entry %d of the log is damaged, and its repair waits: %s", e.Index, e.Waits)
+	}
+	return fmt.Sprintf("entry %d of the log is damaged, and no member has a whole copy", e.Index)
+}
+
+// Is makes the error match the sentinels that the type's comment names.
+func (e *DamagedError) Is(target error) bool {
+	return target == ErrDamaged || target == ErrCorrupt && e.Waits == "" || target == ErrRepairWaits && e.Waits != ""
+}
+
 // Log is one replica's local copy of its group: the Raft log, whose entries are the
 // stored messages, and the pages of the state machine's last checkpoint. From the first
 // index ([raft.Storage.FirstIndex]) on, the log has every entry, and Raft may ask for

@@ -39,7 +39,7 @@ func TestBacklogIsCountedLater(t *testing.T) {
 	if l, err = e.Open(7); err != nil {
 		t.Fatal(err)
 	}
-	if e.journal.countSome() {
+	if journalOf(e).countSome() {
 		t.Fatal("all is counted in one step; the test needs more entries")
 	}
 	c, err := l.Capture()
@@ -58,8 +58,8 @@ func TestBacklogIsCountedLater(t *testing.T) {
 	if err := e.note(); err != nil {
 		t.Fatal(err)
 	}
-	e.journal.checkAccount(t)
-	full := e.journal.journal.Full()
+	journalOf(e).checkAccount(t)
+	full := journalOf(e).journal.Full()
 	if err := c.Entries([]cluster.Range{{Lo: 1, Hi: last + 1}}, func(uint64, []byte) error { return nil }); err != nil {
 		t.Errorf("a capture from before the count: %v", err)
 	}
@@ -69,10 +69,10 @@ func TestBacklogIsCountedLater(t *testing.T) {
 	if err := e.note(); err != nil {
 		t.Fatal(err)
 	}
-	if after := e.journal.journal.Full(); len(after) == 0 || after[0] <= full[0] {
+	if after := journalOf(e).journal.Full(); len(after) == 0 || after[0] <= full[0] {
 		t.Errorf("segments from %d on are there, before the capture was closed from %d on", after[0], full[0])
 	}
-	e.journal.checkAccount(t)
+	journalOf(e).checkAccount(t)
 }
 
 // checkAccount compares the account with what is needed of each segment.

@@ -92,7 +92,7 @@ func (e *Engine) promise(changes ...*change) {
 	if e.watermark == nil {
 		return
 	}
-	if err := e.watermark.promise(e.journal.written(), changes...); err != nil {
+	if err := e.watermark.promise(journalOf(e).written(), changes...); err != nil {
 		fatal(&e.opts, err)
 	}
 }

@@ -47,8 +47,8 @@ func TestGroupsContinueBesideALargeCheckpoint(t *testing.T) {
 				}
 			}
 			r.quiet.Append(cluster.Write{Entries: []*pb.Entry{data(1, 1, "one"), data(2, 1, "two")}}, nil)
-			r.engine.journal.keeping.Lock() // as if the write took long
-			release := sync.OnceFunc(r.engine.journal.keeping.Unlock)
+			journalOf(r.engine).keeping.Lock() // as if the write took long
+			release := sync.OnceFunc(journalOf(r.engine).keeping.Unlock)
 			defer release()
 			must(r.quiet.Checkpoint(largeCheckpoint()))
 			for !r.engine.beside.writing.Load() {

@@ -243,7 +243,7 @@ func (e *Engine) openData(data string, have, crashed bool) error {
 		return err
 	}
 	e.judgeOrphans()
-	if err := w.fill(e.journal.written()); err != nil {
+	if err := w.fill(journalOf(e).written()); err != nil {
 		return err
 	}
 	r.Ready, r.Torn = true, false

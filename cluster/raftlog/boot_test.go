@@ -256,7 +256,7 @@ func TestTablesFollowTheJournal(t *testing.T) {
 	if err := l.Checkpoint(cluster.Checkpoint{Applied: 2, First: 1, ConfState: &pb.ConfState{Voters: clustertest.Voters}}); err != nil {
 		t.Fatal(err)
 	}
-	if err := e.journal.db.Flush(); err != nil {
+	if err := journalOf(e).db.Flush(); err != nil {
 		t.Fatal(err)
 	}
 	next := start(t, Async, fs.CrashClone(vfs.CrashCloneCfg{}), "boot 2")

@@ -54,7 +54,7 @@ func SyncCheckpoints(logs ...*Log) {
 	}
 	for e := range due {
 		e.beside.wait()
-		e.journal.syncAll()
+		journalOf(e).syncAll()
 	}
 }
 

@@ -66,7 +66,7 @@ func (s *pebbleShelf) apply(changes []*change, wait bool) error {
 		o = pebble.Sync
 	}
 	if len(changes) == 1 && changes[0].ready != nil {
-		b := changes[0].ready
+		b := changes[0].ready.(*pebble.Batch)
 		if err := s.db.Apply(b, o); err != nil {
 			return err
 		}
@@ -74,11 +74,11 @@ func (s *pebbleShelf) apply(changes []*change, wait bool) error {
 	}
 	b := s.newBatch()
 	for _, c := range changes {
-		if c.ready != nil {
-			if err := b.Apply(c.ready, nil); err != nil {
+		if ready, ok := c.ready.(*pebble.Batch); ok {
+			if err := b.Apply(ready, nil); err != nil {
 				return err
 			}
-			if err := c.ready.Close(); err != nil {
+			if err := ready.Close(); err != nil {
 				return err
 			}
 		} else if err := encode(b, c); err != nil {

@@ -416,7 +416,7 @@ func crashAgain(t *testing.T, mode Mode, seed uint64) {
 		l.drain()
 		e.beside.wait()
 		// With this the model is exact: else checkpoints might be missing.
-		if err := e.journal.db.LogData(nil, pebble.Sync); err != nil {
+		if err := journalOf(e).db.LogData(nil, pebble.Sync); err != nil {
 			t.Fatal(err)
 		}
 		fs = fs.CrashClone(vfs.CrashCloneCfg{UnsyncedDataPercent: 100, RNG: rng})

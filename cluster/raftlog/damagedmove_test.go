@@ -30,10 +30,10 @@ func TestMoveBesideADamagedPosition(t *testing.T) {
 	if err := l.Checkpoint(cluster.Checkpoint{Applied: 100, First: 101, Dead: dead}); err != nil {
 		t.Fatal(err)
 	}
-	if err := e.journal.db.Set(positionKey(l.mu.generation, 4), []byte("damaged"), pebble.Sync); err != nil {
+	if err := journalOf(e).db.Set(positionKey(l.mu.generation, 4), []byte("damaged"), pebble.Sync); err != nil {
 		t.Fatal(err)
 	}
-	was, err := e.journal.lookUp(l.mu.generation, 3)
+	was, err := journalOf(e).lookUp(l.mu.generation, 3)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -49,7 +49,7 @@ func TestMoveBesideADamagedPosition(t *testing.T) {
 	if _, err := l.Command(3); err != nil {
 		t.Error(err)
 	}
-	if is, err := e.journal.lookUp(l.mu.generation, 3); err != nil || is.at == was.at {
+	if is, err := journalOf(e).lookUp(l.mu.generation, 3); err != nil || is.at == was.at {
 		t.Errorf("entry 3 was not moved from %v: %v", was.at, err)
 	}
 }

@@ -51,7 +51,7 @@ func deadWithDamagedPositions(t *testing.T, last uint64, dead []cluster.Range, g
 	if err := l.Checkpoint(cluster.Checkpoint{Applied: last, First: last + 1}); err != nil {
 		t.Fatal(err)
 	}
-	if err := e.journal.db.Flush(); err != nil {
+	if err := journalOf(e).db.Flush(); err != nil {
 		t.Fatal(err)
 	}
 	if err := e.Close(); err != nil {
@@ -64,12 +64,12 @@ func deadWithDamagedPositions(t *testing.T, last uint64, dead []cluster.Range, g
 	if l, err = e.Open(7); err != nil {
 		t.Fatal(err)
 	}
-	full := len(e.journal.journal.Full())
+	full := len(journalOf(e).journal.Full())
 	if gaveUp {
 		if err := e.note(); err != nil {
 			t.Fatal(err)
 		}
-		if n := len(e.journal.journal.Full()); n < full {
+		if n := len(journalOf(e).journal.Full()); n < full {
 			t.Errorf("%d of %d segments are left; the engine must keep all while it cannot read which entries are needed", n, full)
 		}
 	}
@@ -97,8 +97,8 @@ func deadWithDamagedPositions(t *testing.T, last uint64, dead []cluster.Range, g
 	if e.Metrics().Damage == 0 {
 		t.Error("the damage is not counted")
 	}
-	if n := len(e.journal.journal.Full()); n > 2 {
+	if n := len(journalOf(e).journal.Full()); n > 2 {
 		t.Errorf("%d of %d segments are there, and few entries are needed", n, full)
 	}
-	e.journal.checkAccount(t)
+	journalOf(e).checkAccount(t)
 }

@@ -37,11 +37,11 @@ type Engine struct {
 	reserve   *reserve // nil in mode memory
 	lock      io.Closer
 	shelf     shelf
-	journal   *journalShelf // the shelf; nil in mode memory
-	unsynced  atomic.Bool   // a log has taken a checkpoint since the last SyncCheckpoints
-	watermark *watermark    // nil in mode memory
-	queue     *queue        // nil unless mode sync
-	lag       lag           // holds nothing unless mode async
+	journal   shelf       // see journalOf; nil in mode memory
+	unsynced  atomic.Bool // a log has taken a checkpoint since the last SyncCheckpoints
+	watermark *watermark  // nil in mode memory
+	queue     *queue      // nil unless mode sync
+	lag       lag         // holds nothing unless mode async
 	beside    beside
 	cache     cache
 	appends   atomic.Uint64
@@ -59,6 +59,16 @@ type Engine struct {
 		logs     map[uint64]*Log
 		closed   bool
 	}
+}
+
+// journalOf returns the shelf of an engine that has a journal, and otherwise nil.
+//
+// Go compiles a generic type again in each package that can reach it through fields or methods, even private ones.
+// Pebble has about 2,000 generic functions. So no exported type of this package leads to a type of Pebble's database.
+// For example, Engine.journal is an interface, and this function is not a method.
+func journalOf(e *Engine) *journalShelf {
+	s, _ := e.journal.(*journalShelf)
+	return s
 }
 
 // Create makes a new, empty local copy of a group and returns its log, with c's
@@ -160,7 +170,7 @@ func (e *Engine) Open(group uint64) (*Log, error) {
 			}
 		}
 	}
-	damaged := e.journal.foundDamaged(r.generation)
+	damaged := journalOf(e).foundDamaged(r.generation)
 	if known != nil && known.Forgot != "" {
 		if err := e.shorten(known, &v, damaged); err != nil {
 			return nil, err
@@ -334,7 +344,7 @@ func (e *Engine) note() error {
 	}
 	// tidy would wait for a large checkpoint, and so would the next sync.
 	if e.journal != nil && !e.beside.writing.Load() {
-		if err := e.journal.tidy(); errors.Is(err, journal.ErrNoRoom) {
+		if err := journalOf(e).tidy(); errors.Is(err, journal.ErrNoRoom) {
 			e.disk.gives(err) // and retry at the next interval: tidy frees room
 		} else if err != nil {
 			return err
@@ -346,7 +356,7 @@ func (e *Engine) note() error {
 // flush syncs all writes: first the log, then the data that depends on it.
 func (e *Engine) flush() error {
 	if e.journal != nil {
-		if err := e.journal.flush(); err != nil && !errors.Is(err, journal.ErrClosed) {
+		if err := journalOf(e).flush(); err != nil && !errors.Is(err, journal.ErrClosed) {
 			return err
 		}
 	}
@@ -356,7 +366,7 @@ func (e *Engine) flush() error {
 
 // Sync puts the entries on disk whose sync mode async has deferred.
 func (l *Log) Sync() {
-	if j := l.engine.journal; j != nil {
+	if j := journalOf(l.engine); j != nil {
 		if err := j.flush(); err != nil && !errors.Is(err, journal.ErrClosed) {
 			fatal(&l.engine.opts, err)
 		}

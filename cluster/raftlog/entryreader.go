@@ -91,7 +91,7 @@ func (r *EntryReader) Sums() *Sums {
 
 // readPart reads from the journal, and reports whether the bytes are there and intact.
 func (r *EntryReader) readPart(from, to int) ([]byte, bool) {
-	s := r.log.engine.journal
+	s := journalOf(r.log.engine)
 	if r.sums == nil || s == nil {
 		return nil, false
 	}

@@ -12,10 +12,9 @@ import (
 var (
 	// ErrCorrupt means that stored data is damaged. Errors of this kind are
 	// [CorruptError]s, or [DamagedError]s of an entry that has no whole copy.
-	ErrCorrupt = errors.New("raftlog: stored data is corrupt")
-	// ErrRepairWaits means that an entry is damaged, and that a member which may have a whole copy did not
-	// send it. A later read may succeed. Errors of this kind are [DamagedError]s.
-	ErrRepairWaits = errors.New("raftlog: the repair of a damaged entry waits")
+	ErrCorrupt = cluster.ErrCorrupt
+	// ErrRepairWaits means that a later read of a damaged entry may succeed.
+	ErrRepairWaits = cluster.ErrRepairWaits
 	// ErrLocked means that another process, or another engine of this one, uses
 	// the directory. Errors of this kind are [LockedError]s.
 	ErrLocked = errors.New("raftlog: directory is in use")
@@ -63,24 +62,7 @@ func (e *CorruptError) Is(target error) bool {
 func (e *CorruptError) Unwrap() error { return e.Err }
 
 // DamagedError is the error of a read that has met a damaged entry, and got no whole copy from another member.
-// It matches cluster.ErrDamaged, and either ErrCorrupt or ErrRepairWaits. It never matches cluster.ErrMayHaveForgotten.
-type DamagedError struct {
-	Group, Index uint64
-	// Waits says why a later attempt may succeed. It is empty if all members have answered, and none has a whole copy.
-	Waits string
-}
-
-func (e *DamagedError) Error() string {
-	if e.Waits != "" {
-		return fmt.Sprintf("entry %d of the log is damaged, and its repair waits: %s", e.Index, e.Waits)
-	}
-	return fmt.Sprintf("entry %d of the log is damaged, and no member has a whole copy", e.Index)
-}
-
-// Is makes the error match the sentinels that the type's comment names.
-func (e *DamagedError) Is(target error) bool {
-	return target == cluster.ErrDamaged || target == ErrCorrupt && e.Waits == "" || target == ErrRepairWaits && e.Waits != ""
-}
+type DamagedError = cluster.DamagedError
 
 // markReadOnly says so if err comes from a read-only file system.
 func markReadOnly(dir string, err error) error {

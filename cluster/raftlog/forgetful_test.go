@@ -65,7 +65,7 @@ func forgetAt(t *testing.T, mode Mode, n int64) int64 {
 		for range 4 {
 			work(d, l, e, 20, &issued, &acked)
 			l.drain()
-			if err := e.journal.db.Flush(); err != nil {
+			if err := journalOf(e).db.Flush(); err != nil {
 				t.Error(err)
 			}
 		}

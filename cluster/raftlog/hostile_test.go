@@ -66,7 +66,7 @@ func TestLostNumbersAreNotUsedAgain(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	for n, bytes := range e.journal.mu.live {
+	for n, bytes := range journalOf(e).mu.live {
 		if bytes < 0 {
 			t.Errorf("segment %d has %d bytes", n, bytes)
 		}
@@ -116,8 +116,8 @@ func TestSlowReaderHoldsNothing(t *testing.T) {
 		if err := errors.Join(c.Close(), c.Close(), e.Close()); err != nil {
 			t.Error(err)
 		}
-		if len(e.journal.mu.pins) != 0 {
-			t.Errorf("%d pins are left", len(e.journal.mu.pins))
+		if len(journalOf(e).mu.pins) != 0 {
+			t.Errorf("%d pins are left", len(journalOf(e).mu.pins))
 		}
 	}
 }
@@ -141,13 +141,13 @@ func TestDamagedPosition(t *testing.T) {
 	}
 	l.drain()
 	key := positionKey(l.mu.generation, 3)
-	v, closer, err := e.journal.db.Get(key)
+	v, closer, err := journalOf(e).db.Get(key)
 	if err != nil {
 		t.Fatal(err)
 	}
 	bad := append([]byte(nil), v...)
 	bad[len(bad)-1] ^= 1
-	if err := errors.Join(closer.Close(), e.journal.db.Set(key, bad, pebble.Sync), e.Close()); err != nil {
+	if err := errors.Join(closer.Close(), journalOf(e).db.Set(key, bad, pebble.Sync), e.Close()); err != nil {
 		t.Fatal(err)
 	}
 	if e, err = Open(o); err != nil {

@@ -16,7 +16,7 @@ func TestHugeCheckpointIsIngested(t *testing.T) {
 	}{{Sync, 1}, {Async, 1}, {Sync, 0}} {
 		mode := tt.mode
 		r := newJournalRig(t, mode)
-		fs, path := r.engine.opts.FS, r.engine.journal.ingestPath()
+		fs, path := r.engine.opts.FS, journalOf(r.engine).ingestPath()
 		if tt.tables == 0 { // the engine cannot write its table, and takes a batch
 			succeed(t, fs.MkdirAll(fs.PathJoin(path, "in the way"), 0o700))
 		}
@@ -36,7 +36,7 @@ func TestHugeCheckpointIsIngested(t *testing.T) {
 		}
 		succeed(t, r.quiet.Checkpoint(huge))
 		SyncCheckpoints(r.quiet)
-		if n := r.engine.journal.db.Metrics().Ingest.Count; n != tt.tables {
+		if n := journalOf(r.engine).db.Metrics().Ingest.Count; n != tt.tables {
 			t.Errorf("%v: Pebble has ingested %d tables", mode, n)
 		}
 		succeed(t, fs.RemoveAll(path))

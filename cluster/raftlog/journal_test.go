@@ -112,7 +112,7 @@ func TestLittleThatIsKept(t *testing.T) {
 				t.Fatal(err)
 			}
 			r.flow(600)
-			j := r.engine.journal
+			j := journalOf(r.engine)
 			if st := j.journal.Stats(); st.Segments > 16 {
 				t.Errorf("%d segments are held", st.Segments)
 			}
@@ -163,7 +163,7 @@ func TestNewerVoteIsKept(t *testing.T) {
 // replaced entries must not reappear.
 func TestMovedEntryOverwrites(t *testing.T) {
 	r := newJournalRig(t, Sync)
-	r.engine.journal.thrift.share = 1
+	journalOf(r.engine).thrift.share = 1
 	put := func(term uint64, from, to uint64) {
 		var entries []*pb.Entry
 		for i := from; i <= to; i++ {
@@ -176,14 +176,14 @@ func TestMovedEntryOverwrites(t *testing.T) {
 	put(1, 1, 9)
 	r.flow(40)
 	put(2, 4, 5)
-	second := r.engine.journal.journal.Current()
+	second := journalOf(r.engine).journal.Current()
 	r.flow(40)
 	put(2, 6, 6)
-	if err := r.engine.journal.relocate(second, false); err != nil {
+	if err := journalOf(r.engine).relocate(second, false); err != nil {
 		t.Fatal(err)
 	}
 	r.flow(40)
-	if full := r.engine.journal.journal.Full(); slices.Contains(full, second) {
+	if full := journalOf(r.engine).journal.Full(); slices.Contains(full, second) {
 		t.Fatalf("segment %d was not released: %v", second, full)
 	}
 	for range 2 {
@@ -207,7 +207,7 @@ func TestMovedEntryOverwrites(t *testing.T) {
 // A segment is not released while it may have a write that is not counted yet.
 func TestReleaseWaitsForWrites(t *testing.T) {
 	r := newJournalRig(t, Sync)
-	j := r.engine.journal
+	j := journalOf(r.engine)
 	r.flow(5)
 	w := &journalWrite{}
 	j.mu.Lock()
@@ -230,7 +230,7 @@ func TestReleaseWaitsForWrites(t *testing.T) {
 // segment.
 func TestCapturesHoldWhatTheySee(t *testing.T) {
 	r := newJournalRig(t, Sync)
-	j := r.engine.journal
+	j := journalOf(r.engine)
 	applied := uint64(0)
 	capture := func() (cluster.Capture, cluster.Range) {
 		live := cluster.Range{Lo: applied + 1, Hi: applied + 41}
@@ -298,7 +298,7 @@ func TestEntriesOfALostCopyStay(t *testing.T) {
 		r.stream.Append(cluster.Write{Entries: []*pb.Entry{data(i, 1, strings.Repeat("lost", 300))}}, func(bool) {})
 	}
 	r.stream.drain()
-	generation, db, counter := r.stream.generation(), r.engine.journal.db, appendKey(nil, 0, kindCounter)
+	generation, db, counter := r.stream.generation(), journalOf(r.engine).db, appendKey(nil, 0, kindCounter)
 	if err := errors.Join(db.Delete(copyKey(8), nil), db.Set(counter, sealed(counter, binary.BigEndian.AppendUint32(nil, generation)), nil)); err != nil {
 		t.Fatal(err)
 	}

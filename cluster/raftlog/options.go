@@ -5,7 +5,6 @@ import (
 	"log/slog"
 	"time"
 
-	"github.com/cockroachdb/pebble/v2"
 	"github.com/cockroachdb/pebble/v2/vfs"
 )
 
@@ -86,8 +85,8 @@ type Options struct {
 	allBeside bool
 	// allIngested writes small checkpoints as tables, too; for tests.
 	allIngested bool
-	// tune changes Pebble's options; for tests.
-	tune func(*pebble.Options)
+	// tune is a func(*pebble.Options) that changes them; for tests. journalOf says why the type is hidden.
+	tune any
 }
 
 func (o *Options) setDefaults() {

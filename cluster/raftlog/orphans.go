@@ -45,7 +45,7 @@ func (e *Engine) judgeOrphans() {
 			return
 		}
 	}
-	w := &e.journal.mu
+	w := &journalOf(e).mu
 	w.Lock()
 	defer w.Unlock()
 	for _, n := range w.orphans {
@@ -70,7 +70,7 @@ func orderOf(at journal.Position) uint64 { return at.Segment<<32 | uint64(at.Off
 // Orphans returns the orphans that this copy may have lost, in the order of generations and indexes. They are readable
 // until it is replaced. It returns none unless the copy is fenced for a reason that its mode does not allow.
 func (l *Log) Orphans() (all []Remnant, err error) {
-	s := l.engine.journal
+	s := journalOf(l.engine)
 	if s == nil || l.forgotten() == "" || l.LossAllowed() {
 		return nil, nil
 	}

@@ -120,7 +120,7 @@ func (s *pebbleShelf) options() *pebble.Options {
 		},
 	}
 	if s.disk.opts.tune != nil {
-		s.disk.opts.tune(o)
+		s.disk.opts.tune.(func(*pebble.Options))(o)
 	}
 	return o
 }

@@ -166,7 +166,7 @@ func (l *Log) fetchAndStore(found *CorruptError) (*pb.Entry, *DamagedError) {
 		failure.Waits = "other members have it, but this disk has lost its position too; start the server with an empty data directory"
 		return e, failure
 	}
-	stored, err := l.engine.journal.restore(found.record, e)
+	stored, err := journalOf(l.engine).restore(found.record, e)
 	if err != nil {
 		failure.Waits = fmt.Sprintf("other members have it, but this server cannot store it: %v", err)
 		return e, failure
@@ -184,7 +184,7 @@ func (l *Log) Repair(index uint64) error {
 	if !l.repairs() {
 		return nil
 	}
-	err := l.engine.journal.verify(l.generation(), cluster.Range{Lo: index, Hi: index + 1}, func(*pb.Entry) bool { return true })
+	err := journalOf(l.engine).verify(l.generation(), cluster.Range{Lo: index, Hi: index + 1}, func(*pb.Entry) bool { return true })
 	found := l.repairable(err)
 	if found == nil {
 		if err == nil {
@@ -272,7 +272,7 @@ func (l *Log) RepairUnapplied(patient bool) error {
 			return err
 		}
 		if err != nil {
-			l.engine.journal.markDamaged(l.generation(), d.Index)
+			journalOf(l.engine).markDamaged(l.generation(), d.Index)
 			return l.engine.condemn(l, &CorruptError{Group: l.group, Index: d.Index, What: "the replica must apply it, and got no whole copy"})
 		}
 	}

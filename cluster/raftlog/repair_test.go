@@ -82,7 +82,7 @@ func (p *pair) checkpoint(applied, first uint64, dead ...cluster.Range) {
 }
 
 func placeOf(s *engineSubject, index uint64) journal.Position {
-	at, err := s.engine.journal.lookUp(s.log.generation(), index)
+	at, err := journalOf(s.engine).lookUp(s.log.generation(), index)
 	if err != nil || at == nil {
 		s.t.Fatal(index, at, err)
 	}
@@ -201,8 +201,8 @@ func TestEveryReaderRepairs(t *testing.T) {
 						if n := p.log.Repaired(); n < 2 || int(n) != p.fetches {
 							t.Errorf("%d repairs, %d fetches", n, p.fetches)
 						}
-						p.engine.journal.countCold()
-						p.engine.journal.checkAccount(t)
+						journalOf(p.engine).countCold()
+						journalOf(p.engine).checkAccount(t)
 						p.wantWholeAlone()
 					})
 				}
@@ -383,7 +383,7 @@ func TestUnappliedDamageIsRepairedOrCondemns(t *testing.T) {
 func TestShortenedLogTakesOtherEntries(t *testing.T) {
 	p := newPair(t, Sync, Sync)
 	p.checkpoint(20, 1)
-	if err := p.engine.journal.keepHard(p.engine.journal.journal.Current()); err != nil {
+	if err := journalOf(p.engine).keepHard(journalOf(p.engine).journal.Current()); err != nil {
 		t.Fatal(err)
 	}
 	p.log.Trim(pairEntries + 1)
@@ -510,8 +510,8 @@ func TestDamagedEndMarkIsSkipped(t *testing.T) {
 	spoil(p.engineSubject, index, (header+int(placeOf(p.engineSubject, index).Length)+7)&^7, 1)
 	for range 2 {
 		p.Reopen()
-		if err := openingOf(p.engine, 7); err != nil || len(p.engine.journal.gaps) != 1 {
-			t.Fatal(err, p.engine.journal.gaps)
+		if err := openingOf(p.engine, 7); err != nil || len(journalOf(p.engine).gaps) != 1 {
+			t.Fatal(err, journalOf(p.engine).gaps)
 		}
 	}
 	p.wantWholeAlone()
@@ -558,12 +558,12 @@ func TestGapDoesNotFenceAnIdleCopy(t *testing.T) {
 		idle.drain()
 	}
 	write(1)
-	last, born := uint64(pairEntries), p.engine.journal.journal.Current()
+	last, born := uint64(pairEntries), journalOf(p.engine).journal.Current()
 	grow := func() {
 		last++
 		p.both(1, last, pairEntry(last, 1))
 	}
-	for p.engine.journal.floor <= born {
+	for journalOf(p.engine).floor <= born {
 		grow()
 		p.checkpoint(last, last+1)
 		if err := p.engine.note(); err != nil {
@@ -576,8 +576,8 @@ func TestGapDoesNotFenceAnIdleCopy(t *testing.T) {
 	write(2)
 	spoil(p.engineSubject, last-1, 0, 1)
 	p.Reopen()
-	if err := openingOf(p.engine, 8); err != nil || len(p.engine.journal.gaps) != 1 {
-		t.Error(err, p.engine.journal.gaps)
+	if err := openingOf(p.engine, 8); err != nil || len(journalOf(p.engine).gaps) != 1 {
+		t.Error(err, journalOf(p.engine).gaps)
 	}
 }
 

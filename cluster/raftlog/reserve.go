@@ -182,7 +182,7 @@ func (e *Engine) keepRoom() error {
 	if e.reserve == nil || e.journal == nil {
 		return nil
 	}
-	err := e.reserve.look(e.journal.journal.Stats().Bytes)
+	err := e.reserve.look(journalOf(e).journal.Stats().Bytes)
 	e.disk.spares.fill()
 	if err != nil {
 		return err

@@ -45,8 +45,8 @@ func TestCarriedSumIsTakenWhereTheWriteSaysSo(t *testing.T) {
 			s := newSubject(t, testOptions(t, Sync, vfs.NewMem()))
 			s.log.Append(cluster.Write{Entries: []*pb.Entry{test.entry}, Summed: test.summed}, func(bool) {})
 			s.Settle()
-			j := s.engine.journal.journal
-			at := s.engine.journal.mu.hot[s.log.mu.generation].find(1).at
+			j := journalOf(s.engine).journal
+			at := journalOf(s.engine).mu.hot[s.log.mu.generation].find(1).at
 			r, err := j.Read(at)
 			if test.bad != (err != nil) {
 				t.Errorf("read %v: %v", at, err)
@@ -91,7 +91,7 @@ func TestMovedEntriesCarryTheirSum(t *testing.T) {
 		r.flow(7)
 	}
 	r.flow(600)
-	s := r.engine.journal
+	s := journalOf(r.engine)
 	moved := 0
 	for i := uint64(1); i <= 40; i++ {
 		p, err := s.lookUp(r.quiet.mu.generation, i)

@@ -1,7 +1,6 @@
 package raftlog
 
 import (
-	"github.com/cockroachdb/pebble/v2"
 	pb "go.etcd.io/raft/v3/raftpb"
 
 	"github.com/perdure/perdure/cluster"
@@ -51,7 +50,7 @@ type change struct {
 	pages   []cluster.Page
 	dead    []cluster.Range
 
-	ready *pebble.Batch // made by prepare
+	ready interface{ Len() int } // the *pebble.Batch that prepare has made; journalOf says why the type is hidden
 
 	// For the append worker.
 	log  *Log

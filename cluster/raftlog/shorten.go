@@ -49,7 +49,7 @@ func (l *Log) Lengthen() {
 	}
 	last, _ := l.LastIndex() // it never fails
 	longer, whole := false, true
-	for _, found := range l.engine.journal.foundDamaged(l.generation()) {
+	for _, found := range journalOf(l.engine).foundDamaged(l.generation()) {
 		if found.Index <= last {
 			continue
 		}
@@ -80,7 +80,7 @@ func (l *Log) Behind() (entries cluster.Range, read func(index uint64) ([]byte, 
 	}
 	last, _ := l.LastIndex() // it never fails
 	entries = cluster.Range{Lo: last + 1, Hi: last + 1}
-	s, generation := l.engine.journal, l.generation()
+	s, generation := journalOf(l.engine), l.generation()
 	s.mu.RLock()
 	defer s.mu.RUnlock()
 	for s.mu.hot[generation].find(entries.Hi) != nil {
@@ -110,7 +110,7 @@ func (l *Log) borrow(index uint64) []byte {
 
 // behind reads one of these entries.
 func (l *Log) behind(index uint64) (e *pb.Entry, err error) {
-	err = l.engine.journal.scan(l.generation(), cluster.Range{Lo: index, Hi: index + 1}, func(found *pb.Entry) bool {
+	err = journalOf(l.engine).scan(l.generation(), cluster.Range{Lo: index, Hi: index + 1}, func(found *pb.Entry) bool {
 		e = found
 		return false
 	})

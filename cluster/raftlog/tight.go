@@ -29,7 +29,7 @@ func (l *Log) Tight() bool {
 // Size returns about how many bytes the journal has of the entries in r, from the first index on. It reads
 // no disk. Without a journal it returns 0.
 func (l *Log) Size(r cluster.Range) (bytes uint64) {
-	s := l.engine.journal
+	s := journalOf(l.engine)
 	if s == nil {
 		return 0
 	}

@@ -24,7 +24,7 @@ func (l *Log) Verify(r cluster.Range, entries, bytes uint64) (v Verified, err er
 		return v, nil
 	}
 	defer func() { l.engine.verified.Add(v.Bytes) }()
-	err = l.engine.journal.verify(l.generation(), r, func(e *pb.Entry) bool {
+	err = journalOf(l.engine).verify(l.generation(), r, func(e *pb.Entry) bool {
 		v.Entries, v.Bytes = v.Entries+1, v.Bytes+uint64(len(e.GetData()))+entryHeader
 		if v.Entries >= entries || v.Bytes >= bytes {
 			v.Next = e.GetIndex() + 1
@@ -49,7 +49,7 @@ func (l *Log) VerifyPages(pace func(bytes int) error) error {
 	}
 	_, err := l.Pages(func(key, value []byte) error { return pace(len(key) + len(value)) })
 	if errors.Is(err, ErrCorrupt) {
-		l.engine.journal.report(err)
+		journalOf(l.engine).report(err)
 	}
 	return err
 }
@@ -59,5 +59,5 @@ func (l *Log) StoredBytes() uint64 {
 	if l.engine.journal == nil {
 		return 0
 	}
-	return uint64(l.engine.journal.storedBytes(l.generation()))
+	return uint64(journalOf(l.engine).storedBytes(l.generation()))
 }

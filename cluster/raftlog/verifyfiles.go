@@ -51,7 +51,7 @@ func (e *Engine) VerifyFiles(ctx context.Context, pace func(bytes int) error) (F
 	if err != nil || e.journal == nil {
 		return c.report, err
 	}
-	err = c.segments(e.journal.journal.Segments())
+	err = c.segments(journalOf(e).journal.Segments())
 	if err == nil {
 		err = c.pebbleFiles(ctx)
 	}
@@ -69,7 +69,7 @@ func (e *Engine) RestoreSegments() (FileReport, error) {
 	if e.journal == nil {
 		return FileReport{}, nil
 	}
-	missing, err := e.journal.journal.Unlisted()
+	missing, err := journalOf(e).journal.Unlisted()
 	if len(missing) == 0 {
 		return FileReport{}, err
 	}
@@ -100,7 +100,7 @@ func (c *fileCheck) enter(path string, restored bool, err error) error {
 		return nil
 	}
 	if c.journal != nil {
-		c.journal.damaged.Add(1)
+		journalOf(c.Engine).damaged.Add(1)
 	}
 	c.opts.Logger.Warn("log engine: a file was missing or damaged", slog.String("path", path), slog.Bool("restored", err == nil), slog.Any("err", err))
 	return nil

@@ -104,7 +104,7 @@ func restoresAll(t *testing.T, patterns []string, harms ...string) {
 				p.both(1, pairEntries, pairEntry(pairEntries, 1))
 				for applied := uint64(31); applied < 34; applied++ {
 					p.checkpoint(applied, applied)
-					succeed(t, p.engine.note(), p.engine.journal.db.Flush())
+					succeed(t, p.engine.note(), journalOf(p.engine).db.Flush())
 				}
 				wantSoundFiles(t, p.engine)
 				p.wantWholeAlone()
@@ -131,7 +131,7 @@ func TestVerifyFilesRestoresAWholeJournal(t *testing.T) {
 func TestVerifyFilesReportsATableThatNoCacheHas(t *testing.T) {
 	for _, how := range []string{"deleted", "changed", "cut"} {
 		p := newPairOnDisk(t, Sync)
-		succeed(t, p.engine.journal.db.Flush())
+		succeed(t, journalOf(p.engine).db.Flush())
 		path := p.harm("data/*.sst", how)
 		if r := verifyFiles(t, p.engine); len(r.Damaged) != 1 || !strings.HasPrefix(r.Damaged[0], path) || len(r.Restored) > 0 {
 			t.Errorf("%s: %+v", how, r)
@@ -157,7 +157,7 @@ func TestVerifyFilesLeavesAnotherDirectoryAlone(t *testing.T) {
 func TestVerifyFilesSavesAHardState(t *testing.T) {
 	for _, at := range []int64{9, 60} { // in the header, and in the data
 		p := newPair(t, Sync, Memory)
-		j := p.engine.journal.journal
+		j := journalOf(p.engine).journal
 		succeed(t, j.Leave(j.Current()))
 		p.both(2, pairEntries) // the first record of its segment
 		f, err := p.opts.FS.OpenReadWrite(j.Path(j.Current()), vfs.WriteCategoryUnspecified)

@@ -36,7 +36,7 @@ const headerCost = 16 << 10
 
 // segments checks the names and headers of segments.
 func (c *fileCheck) segments(numbers []uint64) error {
-	s := c.journal
+	s := journalOf(c.Engine)
 	dir := c.disk.PathJoin(c.disk.data(), journalDir)
 	if err := s.whileOpen(func() error { return makeDir(c.opts.FS, dir) }); err != nil {
 		return c.enter(dir, false, err)
@@ -57,7 +57,7 @@ func (c *fileCheck) segments(numbers []uint64) error {
 // records reads the segments that an opening replays. An opening cannot tell what a lost record was, and may fence a copy
 // for it. The running engine knows, so it raises the floor above such a record.
 func (c *fileCheck) records() error {
-	s := c.journal
+	s := journalOf(c.Engine)
 	var damaged []uint64
 	var lastLost uint64
 	for _, n := range s.journal.Segments() {
@@ -92,7 +92,7 @@ func (c *fileCheck) records() error {
 // passOver saves all that an opening needs of the segments up to last, and raises the floor. A damaged entry cannot move,
 // and holds the floor down. An opening then finds the other entries in their new places, and the hard states in Pebble.
 func (c *fileCheck) passOver(last uint64) error {
-	s := c.journal
+	s := journalOf(c.Engine)
 	if err := s.whileOpen(func() error { return s.journal.Leave(last) }); err != nil {
 		return err
 	}
@@ -146,7 +146,7 @@ func (c *fileCheck) repairVital(segments []uint64) {
 		if l.MayHaveForgotten() != nil {
 			continue
 		}
-		for _, index := range c.journal.hotIn(l.generation(), segments) {
+		for _, index := range journalOf(c.Engine).hotIn(l.generation(), segments) {
 			if l.fences(index) && l.Repair(index) != nil {
 				c.report.Endangered[group] = l
 				break
@@ -172,7 +172,7 @@ func (s *journalShelf) hotIn(generation uint32, segments []uint64) (indexes []ui
 // fences reports whether the record of an entry has damage for which an opening fences the copy. Either the replica must
 // apply the entry, or the header is lost and the neighbours do not tell its term: see gaps.go.
 func (l *Log) fences(index uint64) bool {
-	s := l.engine.journal
+	s := journalOf(l.engine)
 	generation, applied := l.generation(), l.checkpointed()
 	var p placed
 	s.mu.RLock()

@@ -20,7 +20,7 @@ func (c *fileCheck) pebbleFiles(ctx context.Context) error {
 		if f := files[path]; f.isLog {
 			err = c.logFile(ctx, path, f)
 		} else {
-			err = c.journal.whileOpen(func() error { return c.keepWitnessed(path, f) })
+			err = journalOf(c.Engine).whileOpen(func() error { return c.keepWitnessed(path, f) })
 		}
 		if err != nil {
 			return err
@@ -50,7 +50,7 @@ func (c *fileCheck) logFile(ctx context.Context, path string, f *witnessed) erro
 	if Inconclusive(err) {
 		return err
 	}
-	s := c.journal
+	s := journalOf(c.Engine)
 	return c.enter(path, true, s.whileOpen(func() error {
 		flushed, err := s.db.AsyncFlush()
 		if err != nil {
@@ -97,7 +97,7 @@ func (s *pebbleShelf) liveTables() (map[string][]pebble.SSTableInfo, error) {
 
 // tables checks all blocks of Pebble's tables, past Pebble's descriptors and its cache.
 func (c *fileCheck) tables(ctx context.Context) error {
-	live, err := c.journal.liveTables()
+	live, err := journalOf(c.Engine).liveTables()
 	if err != nil {
 		return err
 	}
@@ -133,7 +133,7 @@ func (d *disk) readTable(ctx context.Context, path string) (size int64, err erro
 
 // saveTable lets Pebble write the content of a bad file into new tables, if its descriptor or its cache still has that content.
 func (c *fileCheck) saveTable(ctx context.Context, path string, damage error) error {
-	s := c.journal
+	s := journalOf(c.Engine)
 	live, err := s.liveTables()
 	if err != nil || live[path] == nil { // a compaction has removed it
 		return err

@@ -96,7 +96,7 @@ func (l *Log) wanted(found *CorruptError) Wanted {
 	if w.Term = r.term; r.at.Length != 0 { // see hotEnd.standIn
 		w.Length = &r.at.Length
 	}
-	if h, sum, ok := l.engine.journal.journal.Header(r.at); ok && h.Generation == r.generation && h.Index == w.Index && h.Term == r.term {
+	if h, sum, ok := journalOf(l.engine).journal.Header(r.at); ok && h.Generation == r.generation && h.Index == w.Index && h.Term == r.term {
 		w.Sum = &sum
 	}
 	return w

@@ -72,8 +72,8 @@ var layers = []layer{
 	// One persistence service as a deterministic object: the glue between the
 	// state machine, dispatch and the replica.
 	{"server/service", of("internal/fifo", "cluster", "store", "store/statefile", "durable", "durable/dispatch", "message", "api/perdure/v1", "api/state/v1")},
-	{"server/stored", of("server/service", "cluster", "cluster/raftlog", "store", "durable/dispatch", "message", "api/state/v1")},
-	{"server/fault", of("cluster", "cluster/raftlog", "store", "store/statefile", "message", "server/service", "api/perdure/v1", "internal/usertext")},
+	{"server/stored", of("server/service", "cluster", "store", "durable/dispatch", "message", "api/state/v1")},
+	{"server/fault", of("cluster", "store", "store/statefile", "message", "server/service", "api/perdure/v1", "internal/usertext")},
 	{"server/placement", []string{"internal/histogram"}},
 	{"server/internal/memory", of("internal/eventlog", "internal/heap", "internal/usertext", "realm")},
 	{"server/internal/fitness/judge", nil},

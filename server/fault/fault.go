@@ -11,7 +11,6 @@ import (
 
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
 	"github.com/perdure/perdure/cluster"
-	"github.com/perdure/perdure/cluster/raftlog"
 	"github.com/perdure/perdure/message"
 	"github.com/perdure/perdure/server/service"
 	"github.com/perdure/perdure/store/statefile"
@@ -180,9 +179,9 @@ var known = []struct {
 	reason perdurepb.Reason
 	text   string
 }{
-	{raftlog.ErrCorrupt, perdurepb.Reason_REASON_CORRUPT, "stored data failed a check; see the server's log"}, // it may match the next row too
+	{cluster.ErrCorrupt, perdurepb.Reason_REASON_CORRUPT, "stored data failed a check; see the server's log"}, // it may match the next row too
 	{cluster.ErrMayHaveForgotten, perdurepb.Reason_REASON_MAY_HAVE_FORGOTTEN, ""},
-	{raftlog.ErrRepairWaits, perdurepb.Reason_REASON_OVERLOADED, ""},
+	{cluster.ErrRepairWaits, perdurepb.Reason_REASON_OVERLOADED, ""},
 	{cluster.ErrNotLeader, perdurepb.Reason_REASON_NOT_LEADER, "this server does not lead the cluster"},
 	{cluster.ErrInstalling, perdurepb.Reason_REASON_OVERLOADED, "the service takes over a snapshot and has no state of its own; try again soon"},
 	{cluster.ErrStopped, perdurepb.Reason_REASON_STOPPING, "the service has stopped on this server; ask another"},

@@ -6,7 +6,7 @@ import (
 	"strings"
 
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
-	"github.com/perdure/perdure/cluster/raftlog"
+	"github.com/perdure/perdure/cluster"
 	"github.com/perdure/perdure/internal/usertext"
 	"github.com/perdure/perdure/message"
 	"github.com/perdure/perdure/store"
@@ -20,7 +20,7 @@ const (
 
 // LostEntry returns the entry of which err says that no member has a whole copy.
 func LostEntry(err error) (index uint64, ok bool) {
-	if e, damaged := errors.AsType[*raftlog.DamagedError](err); damaged && e.Waits == "" {
+	if e, damaged := errors.AsType[*cluster.DamagedError](err); damaged && e.Waits == "" {
 		return e.Index, true
 	}
 	return 0, false

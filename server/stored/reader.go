@@ -5,7 +5,6 @@ import (
 	"fmt"
 
 	"github.com/perdure/perdure/cluster"
-	"github.com/perdure/perdure/cluster/raftlog"
 	"github.com/perdure/perdure/message"
 	"github.com/perdure/perdure/store"
 )
@@ -19,7 +18,7 @@ type Log interface {
 
 // lost reports whether err says that no member has a whole copy of an entry.
 func lost(err error) bool {
-	return errors.Is(err, cluster.ErrDamaged) && errors.Is(err, raftlog.ErrCorrupt)
+	return errors.Is(err, cluster.ErrDamaged) && errors.Is(err, cluster.ErrCorrupt)
 }
 
 // Reader reads messages from a log. It keeps the last batch, because many messages are in one. One
