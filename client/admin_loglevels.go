@@ -44,7 +44,7 @@ type LogLevelsChange struct {
 // LogLevels returns the log levels of a server, or of all if server is empty. It fails if no
 // server answers.
 func (a *Admin) LogLevels(ctx context.Context, server string) (*LogLevels, error) {
-	return a.logLevels(ctx, "log levels", server, rpc(perdurepb.AdminClient.LogLevels, &perdurepb.LogLevelsRequest{}))
+	return askLogLevels(ctx, a, "log levels", server, rpc(perdurepb.AdminClient.LogLevels, &perdurepb.LogLevelsRequest{}))
 }
 
 // SetLogLevels changes log levels, and returns the new ones. It fails if no server answers.
@@ -56,10 +56,10 @@ func (a *Admin) SetLogLevels(ctx context.Context, c LogLevelsChange) (*LogLevels
 	if c.For > 0 {
 		request.ForMs = uint64(max(1, c.For.Milliseconds()))
 	}
-	return a.logLevels(ctx, "set log levels", c.Server, rpc(perdurepb.AdminClient.SetLogLevels, request))
+	return askLogLevels(ctx, a, "set log levels", c.Server, rpc(perdurepb.AdminClient.SetLogLevels, request))
 }
 
-func (a *Admin) logLevels(ctx context.Context, what, only string, call adminCall[*perdurepb.LogLevelsResponse]) (*LogLevels, error) {
+func askLogLevels(ctx context.Context, a *Admin, what, only string, call adminCall[*perdurepb.LogLevelsResponse]) (*LogLevels, error) {
 	servers, err := a.everyServer(ctx, what, only)
 	if err != nil {
 		return nil, err

@@ -12,7 +12,7 @@ import (
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
 )
 
-// adminCall sends one request to a server.
+// adminCall sends one request to a server. No method of an exported type names it, for the reason that treeOf gives.
 type adminCall[R any] func(context.Context, perdurepb.AdminClient) (R, error)
 
 // rpc returns the call of a method, such as perdurepb.AdminClient.GetRealm, with a request.

@@ -157,7 +157,7 @@ func (t *Table) Get(key string) (row TableRow, found bool, err error) {
 	if err := t.unusable(); err != nil {
 		return row, false, err
 	}
-	row.row, found = t.mu.rows.byKey.Get(key)
+	row.row, found = treeOf(t.mu.rows).Get(key)
 	return row, found, nil
 }
 
@@ -186,7 +186,7 @@ func (t *Table) Status() TableStatus {
 	defer t.mu.Unlock()
 	r := t.mu.rows
 	return TableStatus{
-		Store: r.begin.Store, KeyField: r.begin.KeyField, Durable: t.mu.durable, Rows: r.byKey.Len(), Position: r.position,
+		Store: r.begin.Store, KeyField: r.begin.KeyField, Durable: t.mu.durable, Rows: treeOf(r).Len(), Position: r.position,
 		Source: t.mu.source, Gaps: r.begin.Gaps, Current: t.unusable() == nil,
 	}
 }

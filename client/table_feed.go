@@ -214,7 +214,7 @@ func (f *tableFeed) install(rows *tableRows, source string) error {
 			return f.logError(err)
 		}
 	}
-	f.logger.Info("table recovered", "source", source, "rows", rows.byKey.Len(), "position", rows.position)
+	f.logger.Info("table recovered", "source", source, "rows", treeOf(rows).Len(), "position", rows.position)
 	if rows.begin.Gaps > 0 {
 		f.logger.Warn("table has skipped messages; rows may be missing or outdated", "gaps", rows.begin.Gaps)
 	}

@@ -91,8 +91,14 @@ func (e *rowEncoder) cut(b message.Batch, i int) ([]byte, error) {
 // never change.
 type tableRows struct {
 	begin    *tablepb.Begin
-	byKey    *btree.Map[string, *tablepb.Row]
+	byKey    any // see treeOf
 	position message.ID
+}
+
+// treeOf returns the rows by their keys. No field and no method names the type of the tree, because Go would then compile
+// it again in each package that uses a Client.
+func treeOf(r *tableRows) *btree.Map[string, *tablepb.Row] {
+	return r.byKey.(*btree.Map[string, *tablepb.Row])
 }
 
 func newTableRows(begin *tablepb.Begin) *tableRows {
@@ -101,15 +107,15 @@ func newTableRows(begin *tablepb.Begin) *tableRows {
 
 // copy takes constant time: the tree is copied on write. It counts as a write to r.
 func (r *tableRows) copy() *tableRows {
-	return &tableRows{begin: r.begin, byKey: r.byKey.Copy(), position: r.position}
+	return &tableRows{begin: r.begin, byKey: treeOf(r).Copy(), position: r.position}
 }
 
 // put sets or deletes a row. It returns the earlier row, or nil.
 func (r *tableRows) put(row *tablepb.Row) (before *tablepb.Row) {
 	if len(row.Message) == 0 {
-		before, _ = r.byKey.Delete(row.Key)
+		before, _ = treeOf(r).Delete(row.Key)
 	} else {
-		before, _ = r.byKey.Set(row.Key, row)
+		before, _ = treeOf(r).Set(row.Key, row)
 	}
 	return before
 }
@@ -126,7 +132,7 @@ func (r *tableRows) apply(f *tablepb.Frame) {
 func (r *tableRows) snapshot(m *message.Matcher) iter.Seq[*tablepb.Frame] {
 	return func(yield func(*tablepb.Frame) bool) {
 		f, size := &tablepb.Frame{Begin: r.begin, Position: uint64(r.position)}, 0
-		for _, row := range r.byKey.Scan {
+		for _, row := range treeOf(r).Scan {
 			if !rowMatches(m, row) {
 				continue
 			}

@@ -13,6 +13,8 @@ import (
 
 // scalar returns the form of a value that has one text in documents, and one in plans. If show is
 // nil, Diff compares the values itself.
+//
+//go:noinline
 func scalar[V any](read func(decoder, *V) reader, write, show func(V) string) form[V] {
 	f := form[V]{read: read, write: func(v *V) string { return write(*v) }}
 	if show != nil {
@@ -101,6 +103,8 @@ func lacking(have, want []string) []string {
 func deleting[N ~int64](f form[N], what string) form[N] { return f.destroying(what, lower[N]) }
 
 // destroying returns f for a value whose change may delete what the text says.
+//
+//go:noinline
 func (f form[V]) destroying(what string, deletes func(old, new V) bool) form[V] {
 	compare := f.compare
 	f.compare = func(d *differ, key string, old, new *V) {

@@ -9,6 +9,8 @@ import (
 
 // A table has the keys of one kind of mapping. Parse, Schema, Format, Marshal, Diff and Uses all
 // follow it. The tables are in keys.go, and the forms of their values in keyforms.go.
+//
+// Several generic functions forbid inlining. Go would otherwise compile their closures again for each key and each type.
 
 // reader reads a node of a document. path names the node in problems.
 type reader = func(n *node, path string)
@@ -33,6 +35,8 @@ type keyRow[T any] struct {
 }
 
 // keyOf returns the row of a key. field returns where a T keeps its value.
+//
+//go:noinline
 func keyOf[T, V any](name string, f form[V], field func(*T) *V) keyRow[T] {
 	k := keyRow[T]{name: name, take: func(to, from *T) { *field(to) = *field(from) }}
 	k.read = func(d decoder, x *T) reader { return f.read(d, field(x)) }
@@ -66,16 +70,21 @@ func (t keyTable[T]) leading(names ...string) (rows keyTable[T]) {
 }
 
 // without returns the table without the named keys.
+//
+//go:noinline
 func (t keyTable[T]) without(names ...string) keyTable[T] {
 	return slices.DeleteFunc(slices.Clone(t), func(k keyRow[T]) bool { return slices.Contains(names, k.name) })
 }
 
+//go:noinline
 func (t keyTable[T]) names() []string { return textsOf(t, func(k keyRow[T]) string { return k.name }) }
 
 // An effect says what the change of a key does to stored messages, or "" if it does nothing.
 type effect[T any] func(d *differ, old, new *T) (what string, deletes bool)
 
 // causing returns the row of a key whose change may have an effect that also depends on other keys.
+//
+//go:noinline
 func (k keyRow[T]) causing(effect effect[T]) keyRow[T] {
 	compare := k.compare
 	k.compare = func(d *differ, key string, old, new *T) {
@@ -92,6 +101,8 @@ func (k keyRow[T]) causing(effect effect[T]) keyRow[T] {
 }
 
 // fields returns the readers that fill x.
+//
+//go:noinline
 func (t keyTable[T]) fields(d decoder, x *T) []field {
 	fields := make([]field, len(t))
 	for i, k := range t {
@@ -100,6 +111,7 @@ func (t keyTable[T]) fields(d decoder, x *T) []field {
 	return fields
 }
 
+//go:noinline
 func (t keyTable[T]) read(d decoder, x *T) reader {
 	return func(n *node, path string) { d.mapping(n, path, t.fields(d, x)...) }
 }
@@ -161,6 +173,8 @@ type step struct {
 }
 
 // usesBelow notes where x, which a step leads to, needs one of LaterKeys.
+//
+//go:noinline
 func (t keyTable[T]) usesBelow(u *usage, s step, x *T) {
 	u.within = append(u.within, s)
 	t.uses(u, x)
@@ -178,6 +192,8 @@ func (u *usage) path(key string) (path string) {
 }
 
 // since returns f for a key that earlier releases do not know. later is one of LaterKeys.
+//
+//go:noinline
 func (f form[V]) since(later string) form[V] {
 	return f.needs(later, func(u *usage, key string, v *V) bool {
 		return f.write(v) != "" || u.source.keys[key] && u.source.has(u.path(key))
@@ -185,10 +201,13 @@ func (f form[V]) since(later string) form[V] {
 }
 
 // sinceIf is since for a key of which earlier releases do not know some values.
+//
+//go:noinline
 func (f form[V]) sinceIf(later string, unknown func(V) bool) form[V] {
 	return f.needs(later, func(_ *usage, _ string, v *V) bool { return unknown(*v) })
 }
 
+//go:noinline
 func (f form[V]) needs(later string, used func(u *usage, key string, v *V) bool) form[V] {
 	inner := f.uses
 	f.uses = func(u *usage, key string, v *V) {
