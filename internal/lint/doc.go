@@ -5,11 +5,12 @@
 // instead:
 //
 //   - layers: which package may import which of ours (layers_test.go, folders_test.go);
-//   - lines: no new wide one, and no new statement hidden in a condition (ratchet_test.go);
+//   - lines: no new wide one, and no new statement hidden in a condition (newlines_test.go);
+//   - generics: only their owners compile the large ones (generics_test.go);
 //   - dependencies: which modules we use at all, and where (deps.txt);
 //   - purity: no clock, chance, goroutine, file or socket in the packages that
 //     run while entries are applied (rules_test.go);
-//   - calls: no real sleep in a test, no skipped test without -short, no
+//   - calls: no real sleep in a test, no skip but that of testtier.Long, no
 //     fmt.Print and no package-wide logger outside commands (rules_test.go);
 //   - shape: package comments that go doc shows, package names, size of
 //     interfaces (shape_test.go);

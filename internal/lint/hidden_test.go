@@ -9,7 +9,7 @@ import (
 )
 
 // hiddenStatements refuses a line such as "if l.mu.Unlock(); done {". Its reader sees a condition, and overlooks the effect.
-var hiddenStatements = ratchet{file: "hidden.txt", fault: "hide a statement in a condition", remedy: "split", find: hiddenLines}
+var hiddenStatements = lineRule{advice: "a new line hides a statement in a condition; give the statement its own line", find: hiddenLines}
 
 func hiddenLines(s *source) (lines []int) {
 	ast.Inspect(s.file, func(n ast.Node) bool {

@@ -10,7 +10,7 @@ import (
 // maxWidth is how many characters a line of the product may have. A tab is one.
 const maxWidth = 160
 
-var width = ratchet{file: "wide.txt", fault: fmt.Sprintf("are wider than %d characters", maxWidth), remedy: "wrap", find: wideLines}
+var width = lineRule{advice: fmt.Sprintf("a new line is wider than %d characters; wrap it", maxWidth), find: wideLines}
 
 func wideLines(s *source) (lines []int) {
 	for i, line := range strings.Split(s.text, "\n") {
@@ -24,23 +24,29 @@ func wideLines(s *source) (lines []int) {
 func TestNoNewWideLines(t *testing.T) { width.check(t) }
 
 func TestWidthSeesPlantedLines(t *testing.T) {
-	for _, tc := range []struct {
-		path                     string
-		width, allowed, problems int
-	}{
-		{"store/x.go", maxWidth, 0, 0},
-		{"store/x.go", maxWidth + 1, 0, 1},
-		{"store/x.go", maxWidth + 1, 1, 0},
-		{"store/x.go", maxWidth, 1, 1},
-		{"store/x_test.go", maxWidth + 1, 0, 0},
-		{"integration/sim/x.go", maxWidth + 1, 0, 0},
-	} {
-		s, err := parse(tc.path, []byte("package x\n//"+strings.Repeat("─", tc.width-2)+"\n"))
+	file := func(path, lines string) []*source {
+		s, err := parse(path, []byte("package x\n"+lines+"\n"))
 		if err != nil {
 			t.Fatal(err)
 		}
-		if got := width.problems([]*source{s}, map[string]int{tc.path: tc.allowed}); len(got) != tc.problems {
-			t.Errorf("%+v: %q", tc, got)
+		return []*source{s}
+	}
+	full := "//" + strings.Repeat("─", maxWidth-2)
+	old := full + "o"
+	for _, tc := range []struct {
+		name, path, lines string
+		problems          int
+	}{
+		{"at the limit", "store/x.go", full, 0},
+		{"new in place of the old", "store/x.go", full + "n", 1},
+		{"old", "store/x.go", old, 0},
+		{"moved and indented", "realm/y.go", "\t" + old, 0},
+		{"copied", "store/x.go", old + "\n" + old, 1},
+		{"in a test", "store/x_test.go", full + "n", 0},
+		{"in a rig", "integration/sim/x.go", full + "n", 0},
+	} {
+		if got := width.problems(file(tc.path, tc.lines), file("store/x.go", old)); len(got) != tc.problems {
+			t.Errorf("%s: %q, want %d problems", tc.name, got, tc.problems)
 		}
 	}
 }
