@@ -34,8 +34,8 @@ import (
 // Every command has a short description, and examples with valid flags and arguments. The scripts
 // run most of these examples.
 func TestHelp(t *testing.T) {
-	p := &cli.Program{}
-	cli.EachCommand(root(p), func(cmd *cobra.Command) {
+	tree := root(&cli.Program{})
+	cli.EachCommand(tree, func(cmd *cobra.Command) {
 		if cmd.Name() == "help" || cmd.IsAdditionalHelpTopicCommand() {
 			return
 		}
@@ -43,7 +43,7 @@ func TestHelp(t *testing.T) {
 			t.Errorf("%s: no short description, or no example", cmd.CommandPath())
 		}
 		for line := range strings.Lines(cmd.Example) {
-			if err := checkExample(line); err != nil {
+			if err := checkExample(tree, line); err != nil {
 				t.Errorf("%s: example %q: %v", cmd.CommandPath(), strings.TrimSpace(line), err)
 			}
 		}
@@ -85,7 +85,7 @@ func TestJSONKeysAreDocumented(t *testing.T) {
 }
 
 // checkExample parses what follows the word perdure in a line of shell.
-func checkExample(line string) error {
+func checkExample(tree *cobra.Command, line string) error {
 	_, line, _ = strings.Cut(line, "perdure ")
 	var args []string
 	for word := range strings.FieldsSeq(line) {
@@ -94,12 +94,11 @@ func checkExample(line string) error {
 		}
 		args = append(args, strings.Trim(word, "'\")"))
 	}
-	p := &cli.Program{}
-	cmd, rest, err := root(p).Find(args)
+	cmd, rest, err := tree.Find(args)
 	if err != nil {
 		return err
 	}
-	if err := cmd.ParseFlags(rest); err != nil {
+	if err := parseAgain(cmd, rest); err != nil {
 		return err
 	}
 	return cmd.ValidateArgs(cmd.Flags().Args())
@@ -132,7 +131,7 @@ func TestEnvironmentTwins(t *testing.T) {
 		"status --connect": "PERDURE_CONNECT", "browse --region": "PERDURE_CLIENT_REGION", "sub --count": "PERDURE_COUNT",
 	} {
 		words, flag, _ := strings.Cut(command, " --")
-		cmd, _, err := root(p).Find(strings.Fields(words))
+		cmd, _, err := cmd.Root().Find(strings.Fields(words))
 		if err != nil {
 			t.Fatal(err)
 		}
