@@ -2,7 +2,6 @@ package main
 
 import (
 	"context"
-	"io"
 	"os"
 	"os/signal"
 	"syscall"
@@ -35,15 +34,14 @@ func main() {
 	// The first signal asks the command to end, and a later one ends the process at once. One
 	// Ctrl-C may arrive twice: from the terminal, and from the parent process, such as timeout(1).
 	context.AfterFunc(ctx, func() { time.AfterFunc(sameSignal, stop) })
-	os.Exit(run(ctx, os.Args[1:], os.Stdin, os.Stdout, os.Stderr, os.Environ()))
+	p, out := cli.NewProgram(os.Args[1:], os.Stdin, os.Stdout, os.Stderr, os.Environ())
+	os.Exit(execute(ctx, root(p), p, out))
 }
 
-// run is the program as a function. It returns the exit code.
-func run(ctx context.Context, args []string, stdin io.Reader, stdout, stderr io.Writer, environ []string) int {
-	p, out := cli.NewProgram(args, stdin, stdout, stderr, environ)
-	root := root(p)
-	root.SetArgs(args)
-	root.SetIn(stdin)
+// execute runs the command that the arguments of p select. It returns the exit code.
+func execute(ctx context.Context, root *cobra.Command, p *cli.Program, out *cli.CheckedWriter) int {
+	root.SetArgs(p.Args)
+	root.SetIn(p.Stdin)
 	root.SetOut(out)
 	root.SetErr(p.Stderr)
 	cmd, err := root.ExecuteContextC(ctx)
