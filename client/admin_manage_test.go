@@ -1,3 +1,5 @@
+//go:build integration
+
 package client_test
 
 import (
@@ -27,14 +29,6 @@ func published(ctx context.Context, t *testing.T, c *client.Client, endpoint str
 	}
 	if err := p.Close(ctx); err != nil {
 		t.Fatal(err)
-	}
-}
-
-// check fails the test unless err is want.
-func check(t *testing.T, what string, err, want error) {
-	t.Helper()
-	if !errors.Is(err, want) {
-		t.Errorf("%s: %v, want %v", what, err, want)
 	}
 }
 

@@ -1,3 +1,5 @@
+//go:build integration
+
 package client_test
 
 import (
@@ -100,9 +102,6 @@ func (r *relays) any() bool {
 // behind starts three servers, and returns their borders and the addresses of the leader and of another one.
 func behind(t *testing.T) (b *borders, leader, near string) {
 	t.Helper()
-	if testing.Short() {
-		t.Skip("starts three servers")
-	}
 	c := startServers(t, 3)
 	name := c.Leader()
 	for i, address := range strings.Split(c.Addresses(), ",") {
@@ -274,21 +273,6 @@ func testProxyNever(t *testing.T) {
 	c := connect(t, near, client.WithDialer(b.dial), client.WithProxy(client.ProxyNever), client.WithRetry(client.RetryNever))
 	if _, err := c.Publisher(t.Context(), "default"); !errors.Is(err, client.ErrUnavailable) && !errors.Is(err, client.ErrNotLeader) {
 		t.Errorf("a publisher: %v", err)
-	}
-}
-
-func TestParseProxy(t *testing.T) {
-	t.Parallel()
-	for _, want := range []client.Proxy{client.ProxyFallback, client.ProxyAlways, client.ProxyNever} {
-		if got, err := client.ParseProxy(want.String()); got != want || err != nil {
-			t.Errorf("%v: %v, %v", want, got, err)
-		}
-	}
-	if _, err := client.ParseProxy("sometimes"); !errors.Is(err, client.ErrInvalidArgument) {
-		t.Errorf("sometimes: %v", err)
-	}
-	if _, err := client.Connect(t.Context(), "127.0.0.1:1", client.WithProxy(9)); !errors.Is(err, client.ErrInvalidArgument) {
-		t.Errorf("an unknown value: %v", err)
 	}
 }
 

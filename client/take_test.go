@@ -1,3 +1,5 @@
+//go:build integration
+
 package client_test
 
 import (
@@ -14,7 +16,6 @@ import (
 	"testing"
 	"time"
 
-	perdurepb "github.com/perdure/perdure/api/perdure/v1"
 	"github.com/perdure/perdure/client"
 	"github.com/perdure/perdure/internal/testnet"
 	"github.com/perdure/perdure/message"
@@ -177,18 +178,6 @@ func testRefusedTakes(t *testing.T) {
 		_, err = r.c.Take(r.ctx, "orders", "one", client.TakeOptions{Wait: time.Millisecond})
 	}
 	r.check(err)
-}
-
-// A call may reach the stream of a deleted durable. It still means the durable that has the name now.
-func TestTakeAfterADeletion(t *testing.T) {
-	inStreamRig(t, streamKinds()["take"], func(r *streamRig) {
-		r.connect().begin()
-		r.end(perdurepb.Reason_REASON_DURABLE_DELETED, "")
-		r.wantOpen("s1")
-		r.refuse(perdurepb.Reason_REASON_NO_SUCH_DURABLE)
-		r.end(perdurepb.Reason_REASON_DURABLE_DELETED, "")
-		r.wantEnd(client.ErrNoSuchDurable)
-	})
 }
 
 func TestReceiptsOfAnotherLineage(t *testing.T) {
@@ -416,24 +405,6 @@ func testReplyByReceipt(t *testing.T) {
 	if confirmed, err := r.cluster.Connect(t).Reply(r.ctx, receipt, text("pong")); err != nil || !confirmed {
 		t.Errorf("confirmed %v: %v", confirmed, err)
 	}
-}
-
-// Programs store receipts, so this text stays valid.
-const goldenReceipt = "AQEAAAAAAAAAAgAAAAAAAIADAAAAAAAAAAVvcmRlcnN3b3Jr"
-
-func FuzzParseLeaseReceipt(f *testing.F) {
-	if r, err := client.ParseLeaseReceipt(goldenReceipt); err != nil || r.Endpoint != "orders" || r.Durable != "work" || r.ID != 3 || r.IsRequest() {
-		f.Fatalf("%#v: %v", r, err)
-	}
-	for n := range len(goldenReceipt) + 1 {
-		f.Add(goldenReceipt[:n])
-		f.Add("Ag" + goldenReceipt[2:] + goldenReceipt[:n])
-	}
-	f.Fuzz(func(t *testing.T, text string) {
-		if r, err := client.ParseLeaseReceipt(text); err == nil && r.String() != text || err != nil && !errors.Is(err, client.ErrInvalidArgument) {
-			t.Errorf("%q gives %q: %v", text, r, err)
-		}
-	})
 }
 
 // BenchmarkTake takes and acknowledges a backlog of messages of 128 bytes, on three servers in this process.

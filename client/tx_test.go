@@ -1,3 +1,5 @@
+//go:build integration
+
 package client_test
 
 import (
@@ -45,17 +47,6 @@ func txContext(t *testing.T) context.Context {
 	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
 	t.Cleanup(cancel)
 	return ctx
-}
-
-func must[T any](t *testing.T) func(T, error) T {
-	t.Helper()
-	return func(v T, err error) T {
-		t.Helper()
-		if err != nil {
-			t.Fatal(err)
-		}
-		return v
-	}
 }
 
 // A worker receives an order, writes a bill and acknowledges the order, in one transaction. Each

@@ -3,11 +3,11 @@
 // send them garbage, while clients work.
 // Afterwards they check what the clients saw.
 //
-//	go test -tags long ./integration          everything; without the tag, a few quick tests
-//	go test -tags long ./integration -run Kill -kills 100 -timeout 0
-//	go test -tags long ./integration -run NoElection -minute -timeout 0
-//	go test -tags long ./integration -run Consumed -stream-gb 10 -timeout 0
-//	go test -tags long ./integration -run Pending -pending 1000000 -timeout 0
+//	go test -tags integration ./integration -timeout 1h
+//	go test -tags integration ./integration -run Kill -kills 100 -timeout 0
+//	go test -tags integration ./integration -run NoElection -minute -timeout 0
+//	go test -tags integration ./integration -run Consumed -stream-gb 10 -timeout 0
+//	go test -tags integration ./integration -run Pending -pending 1000000 -timeout 0
 //
 // -keep DIR keeps the data and the logs of all servers.
 //

@@ -1,4 +1,4 @@
-//go:build disks
+//go:build integration && disks
 
 package integration
 
@@ -25,7 +25,7 @@ const smallDisk = 350 << 20
 
 // onSmallDisks gives each server its own file system, in memory. That needs the right
 // to mount (CAP_SYS_ADMIN). Root has it, but usually not in a container. So these tests
-// have a build tag, and their own section in .ci/run: go test -tags disks.
+// have a build tag, and their own section in .ci/run: go test -tags integration,disks.
 func onSmallDisks(t *testing.T, nodes ...*harness.Node) {
 	t.Helper()
 	onDisks(t, smallDisk, nodes...)

@@ -1,7 +1,6 @@
 package server
 
 import (
-	"context"
 	"errors"
 	"io"
 	"os"
@@ -12,12 +11,8 @@ import (
 	"google.golang.org/grpc/status"
 
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
-	"github.com/perdure/perdure/internal/testnet"
-	"github.com/perdure/perdure/realm/catalog"
 	"github.com/perdure/perdure/server/fault"
-	"github.com/perdure/perdure/server/guard"
 	"github.com/perdure/perdure/server/route"
-	"github.com/perdure/perdure/server/streaming"
 )
 
 // producers names the test that produces each reason on the wire. TestMain checks that the list is
@@ -140,47 +135,4 @@ func TestReceiveFault(t *testing.T) {
 		t.Errorf("stream that ended well: %v", err)
 	}
 	wantReason(t, fault.OfReceive(fault.Newf(perdurepb.Reason_REASON_INVALID_ARGUMENT, "too large")), perdurepb.Reason_REASON_INVALID_ARGUMENT)
-}
-
-// careless panics in every call.
-type careless struct {
-	perdurepb.UnimplementedMessagesServer
-	s *Server
-}
-
-func (careless) Resolve(context.Context, *perdurepb.ResolveRequest) (*perdurepb.ResolveResponse, error) {
-	panic("resolve")
-}
-
-func (careless) Publish(perdurepb.Messages_PublishServer) error { panic("publish") }
-
-func (c careless) Subscribe(stream perdurepb.Messages_SubscribeServer) error {
-	o := streaming.NewOutbox[int]()
-	c.s.process.SpawnThen(o.End, func() error { panic("receive") })
-	t := c.s.finder.TargetOf(&catalog.ClusterView{}, nil)
-	t.Store = &catalog.StoreView{}
-	return t.StreamEnd(stream.Context(), streaming.Converse(stream.Context(), c.s.process.Spawn, o, streaming.NewLiveness(patience, patience), nil, nil))
-}
-
-// A panic while serving a client only fails that client's call.
-func TestPanicsAreAnswered(t *testing.T) { testnet.Bubble(t, testPanicsAreAnswered) }
-
-func testPanicsAreAnswered(t *testing.T) {
-	n := start(t, testRealm)
-	c := perdurepb.NewMessagesClient(n.guarded(guard.Service{Desc: &perdurepb.Messages_ServiceDesc, Server: careless{s: n.Server}}))
-	_, err := c.Resolve(t.Context(), &perdurepb.ResolveRequest{})
-	wantReason(t, err, perdurepb.Reason_REASON_INTERNAL)
-	p, err := c.Publish(t.Context())
-	if err != nil {
-		t.Fatal(err)
-	}
-	_, err = p.Recv()
-	wantReason(t, err, perdurepb.Reason_REASON_INTERNAL)
-	sub, err := c.Subscribe(t.Context())
-	if err != nil {
-		t.Fatal(err)
-	}
-	_, err = sub.Recv()
-	wantReason(t, err, perdurepb.Reason_REASON_INTERNAL)
-	n.until("all three are counted", func() bool { return n.process.Panics.Load() == 3 })
 }

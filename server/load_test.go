@@ -1,3 +1,5 @@
+//go:build integration
+
 package server
 
 import (
@@ -344,9 +346,6 @@ func (l *loadStream) abort(n *node) (*perdurepb.LoadClusterResponse, error) {
 // Every server saves its own service; at the same entry the states are equal. A load
 // continues under another leader.
 func TestSaveAndLoadThreeServers(t *testing.T) {
-	if testing.Short() {
-		t.Skip("starts three servers")
-	}
 	t.Parallel()
 	testnet.Bubble(t, testSaveAndLoadThreeServers)
 }

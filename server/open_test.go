@@ -1,3 +1,5 @@
+//go:build integration
+
 package server
 
 import (
@@ -20,7 +22,6 @@ import (
 	"github.com/perdure/perdure/cluster"
 	"github.com/perdure/perdure/cluster/raftlog"
 	"github.com/perdure/perdure/internal/testnet"
-	"github.com/perdure/perdure/server/hosted"
 )
 
 func TestRealmErrors(t *testing.T) {
@@ -156,19 +157,6 @@ func testHealthFollowsTheState(t *testing.T) {
 	told(healthpb.HealthCheckResponse_NOT_SERVING)
 	if code, _ := n.get("/livez"); code != 200 {
 		t.Errorf("livez: %d", code)
-	}
-}
-
-// Before the reconciler has looked, a server that hosts services is not ready.
-func TestServicesThatAreAboutToStart(t *testing.T) {
-	for want, h := range map[string]*hosted.Service{
-		"about to start": nil,
-		"waits":          {Waiting: "waits"},
-		"broken":         {Err: errors.New("broken"), Progress: new(hosted.Progress)},
-	} {
-		if got := hosted.Unready(h); !strings.Contains(got, want) {
-			t.Errorf("%q, want %q", got, want)
-		}
 	}
 }
 

@@ -1,3 +1,5 @@
+//go:build integration
+
 package server
 
 import (
@@ -25,7 +27,6 @@ import (
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
 	"github.com/perdure/perdure/internal/testnet"
 	"github.com/perdure/perdure/internal/testtier"
-	"github.com/perdure/perdure/server/fault"
 	"github.com/perdure/perdure/server/guard"
 )
 
@@ -41,13 +42,10 @@ func TestMain(m *testing.M) {
 	}
 	testtier.Overlap()
 	goleak.VerifyTestMain(m, goleak.Cleanup(func(code int) {
-		if testing.Short() { // some of these tests were skipped
-			os.Exit(code)
-		}
 		if code == 0 && flag.Lookup("test.run").Value.String() == "" && flag.Lookup("test.list").Value.String() == "" {
 			for _, reason := range reasons() {
-				// Only the long tier has the time for a million keys.
-				if _, ok := produced.Load(reason); !ok && (reason != perdurepb.Reason_REASON_KEY_FORGOTTEN || !testtier.Quick()) {
+				// Only a long test has the time for a million keys, and CI skips those under the race detector.
+				if _, ok := produced.Load(reason); !ok && (reason != perdurepb.Reason_REASON_KEY_FORGOTTEN || flag.Lookup("test.skip").Value.String() == "") {
 					fmt.Fprintf(os.Stderr, "no test produces %v\n", reason)
 					code = 1
 				}
@@ -100,33 +98,6 @@ type node struct {
 	log      *logged
 	stopped  atomic.Bool
 	ahead    atomic.Int64 // of the clock by which credentials expire
-}
-
-// logged keeps what a server logs, for failures.
-type logged struct {
-	mu sync.Mutex
-	b  strings.Builder
-}
-
-func (l *logged) Write(p []byte) (int, error) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	return l.b.Write(p)
-}
-
-func (l *logged) String() string {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	return l.b.String()
-}
-
-// single is the configuration of a realm of one server, which forms at once.
-func single(t testing.TB) Config {
-	t.Helper()
-	return Config{
-		Name: "s1", Data: filepath.Join(t.TempDir(), "s1"), Core: "s1=127.0.0.1:1",
-		ListenClient: "127.0.0.1:0", ListenPeer: "127.0.0.1:0", ListenOps: "127.0.0.1:0",
-	}
 }
 
 // networks has the network of each test that runs.
@@ -254,47 +225,6 @@ func (n *node) get(path string) (code int, body string) {
 		n.t.Fatal(err)
 	}
 	return r.StatusCode, string(b)
-}
-
-// reasonOf returns the typed error in a status.
-func reasonOf(t testing.TB, err error) *perdurepb.Error {
-	t.Helper()
-	s, ok := status.FromError(err)
-	if !ok || err == nil {
-		t.Fatalf("no status: %v", err)
-	}
-	for _, d := range s.Details() {
-		if e, ok := d.(*perdurepb.Error); ok {
-			if want := status.Code(fault.Newf(e.Reason, "")); s.Code() != want {
-				t.Errorf("%v came with code %v, want %v", e.Reason, s.Code(), want)
-			}
-			checkError(t, e)
-			return e
-		}
-	}
-	t.Fatalf("status without details: %v", err)
-	return nil
-}
-
-// checkError checks what every error must have.
-func checkError(t testing.TB, e *perdurepb.Error) {
-	t.Helper()
-	produced.Store(e.Reason, true)
-	if e.Message == "" || e.Retryable != fault.Newf(e.Reason, "").Proto().Retryable {
-		t.Errorf("error %v: message %q, retryable %v", e.Reason, e.Message, e.Retryable)
-	}
-}
-
-// produced are the reasons that some test has seen on the wire.
-var produced sync.Map
-
-func wantReason(t testing.TB, err error, want perdurepb.Reason) *perdurepb.Error {
-	t.Helper()
-	e := reasonOf(t, err)
-	if e.Reason != want {
-		t.Fatalf("%v: %s, want %v", e.Reason, e.Message, want)
-	}
-	return e
 }
 
 // freeAddresses returns unused addresses on the network of the test.

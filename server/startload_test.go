@@ -1,3 +1,5 @@
+//go:build integration
+
 package server
 
 import (
@@ -17,9 +19,6 @@ import (
 // directory of each. It returns the hash of the state.
 func savedThree(t *testing.T) (nodes []*node, manifestHash string) {
 	t.Helper()
-	if testing.Short() {
-		t.Skip("starts three servers twice")
-	}
 	nodes = three(t)
 	nodes[0].apply(replace(t, threeRealm, "durability: async", quickGrace))
 	p := leader(t, nodes).mustPublisher("flights")

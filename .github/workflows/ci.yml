@@ -1,4 +1,4 @@
-# All checks are in .ci/run. This file only gives it a machine.
+# All checks are in .ci/run. This file only gives it four machines.
 name: CI
 
 on:
@@ -15,6 +15,12 @@ concurrency:
 
 jobs:
   ci:
+    strategy:
+      fail-fast: false
+      matrix:
+        job: [basics, race, faults, compatibility] # job_of in .ci/run gives each section its job
+    env:
+      CI_JOB: ${{ matrix.job }}
     runs-on: ubuntu-latest
     timeout-minutes: 90
     container:

@@ -1,3 +1,5 @@
+//go:build integration
+
 package importer
 
 import (
@@ -23,9 +25,6 @@ type rig struct {
 }
 
 func newRig(t *testing.T) *rig {
-	if testing.Short() {
-		t.Skip("starts a server")
-	}
 	t.Helper()
 	cluster := perduretest.Start(t, perduretest.MemoryNetwork(), perduretest.Realm(`
 realm: test

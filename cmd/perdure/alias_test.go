@@ -29,7 +29,7 @@ func TestAliases(t *testing.T) {
 		check := func(want string, environ []string, args ...string) {
 			t.Helper()
 			p := &cli.Program{Environ: environ}
-			cmd, _, err := root(p).Find(strings.Fields(tc.command))
+			cmd, _, err := rootFor(t, p).Find(strings.Fields(tc.command))
 			if err != nil {
 				t.Fatal(err)
 			}

@@ -1,4 +1,4 @@
-//go:build unix
+//go:build integration && unix
 
 package main
 
@@ -26,9 +26,6 @@ import (
 // startServers starts n servers and applies the default realm. files limits how many files each can
 // open; 0 means the limit of this process.
 func startServers(t *testing.T, n, files int, more ...string) (*fleet.Fleet, *client.Client) {
-	if testing.Short() {
-		t.Skip("starts servers")
-	}
 	t.Helper()
 	ports, err := fleet.FreePorts(n)
 	if err != nil {

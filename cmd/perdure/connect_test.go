@@ -26,7 +26,7 @@ func TestWhichServers(t *testing.T) {
 	servers := func(environ []string, args ...string) (addresses, origin string) {
 		t.Helper()
 		p := &cli.Program{Environ: environ}
-		cmd, _, err := root(p).Find([]string{"status"})
+		cmd, _, err := rootFor(t, p).Find([]string{"status"})
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -61,7 +61,7 @@ func TestContextPrecedence(t *testing.T) {
 		{"", "--tls-dir /d", prod + "tls-dir=/d " + alice},
 	} {
 		p := &cli.Program{Environ: append(strings.Fields(c.environ), "XDG_CONFIG_HOME="+dir, "PERDURE_DEV_DATA="+dir)}
-		cmd, _, err := root(p).Find([]string{"status"})
+		cmd, _, err := rootFor(t, p).Find([]string{"status"})
 		if err == nil {
 			err = cmd.ParseFlags(strings.Fields(c.args))
 		}
@@ -84,7 +84,7 @@ func TestContextPrecedence(t *testing.T) {
 }
 
 func TestEveryCommandThatConnectsHasContexts(t *testing.T) {
-	cli.EachCommand(root(&cli.Program{}), func(cmd *cobra.Command) {
+	cli.EachCommand(rootFor(t, &cli.Program{}), func(cmd *cobra.Command) {
 		if f := cmd.Flags().Lookup("connect"); f != nil && f.DefValue == cli.DefaultConnect && cmd.Flags().Lookup("context") == nil {
 			t.Errorf("%s has no --context", cmd.CommandPath())
 		}

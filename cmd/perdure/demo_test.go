@@ -14,9 +14,6 @@ import (
 
 // TestDemo runs a short demo: three servers, of which one is killed and restarted.
 func TestDemo(t *testing.T) {
-	if testing.Short() {
-		t.Skip("starts servers")
-	}
 	tmp := t.TempDir()
 	t.Setenv("TMPDIR", tmp)
 	code, stdout, stderr := output(t, "", "demo", "-o", "json", "--count", "600")

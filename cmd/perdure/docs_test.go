@@ -121,9 +121,6 @@ import (
 
 // TestGoSnippetsCompile checks the types of every Go program and snippet of the pages.
 func TestGoSnippetsCompile(t *testing.T) {
-	if testing.Short() {
-		t.Skip("runs the go command, which compiles")
-	}
 	list := exec.Command("go", append([]string{"list", "-export", "-deps", "-f", "{{.ImportPath}}={{.Export}}"}, snippetPackages...)...)
 	out, err := list.Output()
 	if err != nil {
@@ -164,12 +161,13 @@ var (
 // TestDocumentedCommandsExist parses every perdure command of the pages: its
 // subcommands and flags exist. Commands in blocks have valid arguments, too.
 func TestDocumentedCommandsExist(t *testing.T) {
+	tree := root(&cli.Program{})
 	found := 0
 	for _, b := range blocks(t, "sh") {
 		for line := range strings.Lines(strings.ReplaceAll(b.text, "\\\n", " ")) {
 			for _, m := range invocation.FindAllStringSubmatch(line, -1) {
 				found++
-				if err := checkCommand(m[1], true); err != nil {
+				if err := checkCommand(tree, m[1], true); err != nil {
 					t.Errorf("%s: %s: %v", b, strings.TrimSpace(line), err)
 				}
 			}
@@ -178,7 +176,7 @@ func TestDocumentedCommandsExist(t *testing.T) {
 	for file, text := range pages(t) {
 		for _, m := range codeSpan.FindAllStringSubmatch(text, -1) {
 			found++
-			if err := checkCommand(strings.TrimPrefix(strings.Join(strings.Fields(m[1]), " "), "perdure "), false); err != nil {
+			if err := checkCommand(tree, strings.TrimPrefix(strings.Join(strings.Fields(m[1]), " "), "perdure "), false); err != nil {
 				t.Errorf("%s: %s: %v", file, m[1], err)
 			}
 		}
@@ -190,7 +188,7 @@ func TestDocumentedCommandsExist(t *testing.T) {
 
 // checkCommand parses what follows the word perdure. If whole is false, arguments
 // may be missing.
-func checkCommand(line string, whole bool) error {
+func checkCommand(tree *cobra.Command, line string, whole bool) error {
 	var args []string
 	for word := range strings.FieldsSeq(line) {
 		if strings.HasPrefix(word, "#") || strings.HasPrefix(word, ">") || word == "<" {
@@ -202,7 +200,7 @@ func checkCommand(line string, whole bool) error {
 		}
 		args = append(args, strings.Trim(word, `'"`))
 	}
-	return checkArguments(root(&cli.Program{}), args, whole)
+	return checkArguments(tree, args, whole)
 }
 
 // checkArguments is checkCommand for the words of a command.
@@ -212,7 +210,7 @@ func checkArguments(root *cobra.Command, args []string, whole bool) error {
 	if err != nil {
 		return err
 	}
-	if err := cmd.ParseFlags(rest); errors.Is(err, pflag.ErrHelp) {
+	if err := parseAgain(cmd, rest); errors.Is(err, pflag.ErrHelp) {
 		return nil
 	} else if err != nil {
 		return err

@@ -19,7 +19,7 @@ func TestWithoutLeaderTheDisksAreNamed(t *testing.T) {
 	} {
 		p := &cli.Program{}
 		words := strings.Fields(command)
-		cmd, rest, err := root(p).Find(words)
+		cmd, rest, err := rootFor(t, p).Find(words)
 		if err != nil {
 			t.Fatal(err)
 		}

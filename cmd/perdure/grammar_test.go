@@ -32,7 +32,7 @@ var (
 )
 
 func TestGrammarOfCommands(t *testing.T) {
-	for _, top := range root(&cli.Program{}).Commands() {
+	for _, top := range rootFor(t, &cli.Program{}).Commands() {
 		if top.GroupID == "" && top.IsAvailableCommand() {
 			t.Errorf("%s is in no section of the help", top.CommandPath())
 		}
@@ -63,7 +63,7 @@ func TestGrammarOfCommands(t *testing.T) {
 }
 
 func TestGrammarOfFlags(t *testing.T) {
-	cli.EachCommand(root(&cli.Program{}), func(cmd *cobra.Command) {
+	cli.EachCommand(rootFor(t, &cli.Program{}), func(cmd *cobra.Command) {
 		cmd.Flags().VisitAll(func(f *pflag.Flag) {
 			// Events have kinds, also in JSON and in the Go client.
 			if word := otherFlags[f.Name]; word != "" && cmd.Name()+" --"+f.Name != "events --kind" {
@@ -84,7 +84,7 @@ func TestHelpIsBrief(t *testing.T) {
 			t.Errorf("perdure help connection lacks %s:\n%s", want, topic)
 		}
 	}
-	cli.EachCommand(root(&cli.Program{}), func(cmd *cobra.Command) {
+	cli.EachCommand(rootFor(t, &cli.Program{}), func(cmd *cobra.Command) {
 		usage := cmd.UsageString()
 		if strings.Contains(usage, "Aliases:") || strings.Contains(usage, "Slice ") {
 			t.Errorf("%s shows aliases, or the name of a Go type:\n%s", cmd.CommandPath(), usage)

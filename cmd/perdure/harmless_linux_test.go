@@ -1,3 +1,5 @@
+//go:build integration
+
 package main
 
 import (
@@ -59,19 +61,4 @@ func TestTextOfClientsStaysText(t *testing.T) {
 // acts reports whether a text has one of the characters of hostile that act on a terminal.
 func acts(text string) bool {
 	return strings.ContainsAny(strings.ReplaceAll(text, "\r\n", "\n"), "\x1b\u009b\u202e\r\x7f")
-}
-
-// A buffer may cut a character in two.
-func TestTerminalGetsWholeCharacters(t *testing.T) {
-	t.Parallel()
-	m := openTerminal(t)
-	p, _ := cli.NewProgram(nil, nil, m.program, m.program, nil)
-	for _, b := range []byte("ü🦊\u009b\x9b.") {
-		if _, err := p.Stdout.Write([]byte{b}); err != nil {
-			t.Fatal(err)
-		}
-	}
-	if got, want := m.await("."), `ü🦊\u009b\x9b`; got != want {
-		t.Errorf("%q, want %q", got, want)
-	}
 }

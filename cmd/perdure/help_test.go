@@ -34,7 +34,7 @@ import (
 // Every command has a short description, and examples with valid flags and arguments. The scripts
 // run most of these examples.
 func TestHelp(t *testing.T) {
-	tree := root(&cli.Program{})
+	tree := rootFor(t, &cli.Program{})
 	cli.EachCommand(tree, func(cmd *cobra.Command) {
 		if cmd.Name() == "help" || cmd.IsAdditionalHelpTopicCommand() {
 			return
@@ -106,7 +106,7 @@ func checkExample(tree *cobra.Command, line string) error {
 
 func TestEnvironmentTwins(t *testing.T) {
 	p := &cli.Program{Environ: []string{"PERDURE_OUTPUT=json", "PERDURE_TIMEOUT=", "PERDURE_COUNT=7", "PERDURE_IDLE_TIMEOUT=2s"}}
-	cmd, _, err := root(p).Find([]string{"sub"})
+	cmd, _, err := rootFor(t, p).Find([]string{"sub"})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -150,7 +150,7 @@ func TestEnvironmentLists(t *testing.T) {
 		"main-1,main-2": {"main-1", "main-2"}, "main-1": {"main-1"}, `"a,b",c`: {"a,b", "c"}, "": {},
 	} {
 		p := &cli.Program{Environ: []string{"PERDURE_SERVICE=" + value}}
-		cmd, _, err := root(p).Find([]string{"cluster", "save"})
+		cmd, _, err := rootFor(t, p).Find([]string{"cluster", "save"})
 		if err != nil {
 			t.Fatal(err)
 		}

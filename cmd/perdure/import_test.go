@@ -1,3 +1,5 @@
+//go:build integration
+
 package main
 
 import (
@@ -25,9 +27,6 @@ type importRig struct {
 }
 
 func newImportRig(t *testing.T) *importRig {
-	if testing.Short() {
-		t.Skip("starts servers")
-	}
 	t.Helper()
 	ports, err := fleet.FreePorts(1)
 	if err != nil {

@@ -28,24 +28,22 @@ import (
 // so, and perdure itself does when it starts servers.
 func TestMain(m *testing.M) {
 	testtier.Overlap()
-	testscript.Main(m, map[string]func(){"perdure": main})
+	testscript.Main(m, map[string]func(){"perdure": main, "substitute": substituteMain})
 }
 
-// quickScripts are the scripts of the quick tier. The others are long tests.
-var quickScripts = []string{
-	"amqp_import", "backup", "cluster_lead", "context", "deadletter", "durable_rules", "group", "looking", "manage", "map", "pub_ends", "realm_admin",
-	"realm_can_i", "realm_format", "realm_validate", "state", "tls", "usage", "user", "version",
-}
-
+// TestScripts runs the scripts. Except for the tour, one that starts servers begins with "[!integration] skip".
 func TestScripts(t *testing.T) {
 	testscript.Run(t, testscript.Params{
 		Dir:                 "testdata/script",
 		RequireExplicitExec: true,
 		RequireUniqueNames:  true,
-		Setup: func(e *testscript.Env) error {
-			if t := e.T().(testing.TB); !slices.Contains(quickScripts, filepath.Base(t.Name())) {
-				testtier.Long(t)
+		Condition: func(name string) (bool, error) {
+			if name != "integration" {
+				return false, errors.New("the only condition of our own is integration")
 			}
+			return !testtier.Quick(), nil
+		},
+		Setup: func(e *testscript.Env) error {
 			e.Values[runningDevs] = new([]*devProcess)
 			states, err := filepath.Abs("../../store/statefile/testdata")
 			e.Setenv("STATES", states)
@@ -59,6 +57,11 @@ func TestScripts(t *testing.T) {
 			"keys":      keysCommand,
 			"await":     awaitCommand,
 			"amqp-shop": amqpShopCommand,
+			"private":   privateCommand,
+			"noise":     noiseCommand,
+			"send":      sendCommand,
+			"receive":   receiveCommand,
+			"chop":      chopCommand,
 		},
 	})
 }
@@ -164,9 +167,9 @@ func stopDevCommand(ts *testscript.TestScript, neg bool, args []string) {
 
 // examplesCommand runs every example in the help of some commands in a shell.
 func examplesCommand(ts *testscript.TestScript, neg bool, args []string) {
-	p := &cli.Program{}
+	tree := root(&cli.Program{})
 	for _, name := range args {
-		cmd, _, err := root(p).Find(strings.Split(name, " "))
+		cmd, _, err := tree.Find(strings.Split(name, " "))
 		ts.Check(err)
 		for line := range strings.Lines(cmd.Example) {
 			line = strings.TrimSpace(line)

@@ -1,3 +1,5 @@
+//go:build integration
+
 package main
 
 import (
@@ -26,9 +28,6 @@ type pubRig struct {
 
 func newPubRig(t *testing.T, args ...string) *pubRig {
 	t.Helper()
-	if testing.Short() {
-		t.Skip("starts servers")
-	}
 	ports, err := fleet.FreePorts(1)
 	if err != nil {
 		t.Fatal(err)

@@ -3,6 +3,7 @@ package main
 import (
 	"context"
 	"io"
+	"testing"
 
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
@@ -16,6 +17,13 @@ func run(ctx context.Context, args []string, stdin io.Reader, stdout, stderr io.
 	tree := root(p)
 	defer dismantle(tree)
 	return execute(ctx, tree, p, out)
+}
+
+// rootFor returns a tree of commands that lives until the end of a test.
+func rootFor(t *testing.T, p *cli.Program) *cobra.Command {
+	tree := root(p)
+	t.Cleanup(func() { dismantle(tree) })
+	return tree
 }
 
 // dismantle lets the garbage collector free most of a tree of commands. Cobra keeps each flag with a completion in a global map.

@@ -1,3 +1,5 @@
+//go:build integration
+
 package main
 
 import (
@@ -269,9 +271,6 @@ func TestTableServerIsSilent(t *testing.T) {
 
 // Only clients with an accepted certificate get rows, and the rows cannot control their terminal.
 func TestTableTLS(t *testing.T) {
-	if testing.Short() {
-		t.Skip("starts processes")
-	}
 	t.Parallel()
 	s := newTableScenario(t, "")
 	for _, command := range []string{"own init --clients ada,bob", "own issue t --host 127.0.0.1", "other init --clients ada"} {

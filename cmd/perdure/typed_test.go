@@ -19,7 +19,7 @@ func TestFlagsAsTyped(t *testing.T) {
 	} {
 		for _, variable := range []bool{false, true} {
 			p := &cli.Program{}
-			cmd, _, err := root(p).Find(strings.Fields(tc.command))
+			cmd, _, err := rootFor(t, p).Find(strings.Fields(tc.command))
 			if err != nil {
 				t.Fatal(err)
 			}

@@ -99,7 +99,7 @@ func find(t *testing.T, root *cobra.Command, args ...string) *cobra.Command {
 // Every command of a release accepts its arguments, flags and variables. The scripts run the spellings that
 // have become aliases.
 func TestCommandsOfPreviousRelease(t *testing.T) {
-	typed, inherited := root(&cli.Program{}), root(&cli.Program{}) // for the command line, and for the environment
+	typed, inherited := rootFor(t, &cli.Program{}), rootFor(t, &cli.Program{}) // for the command line, and for the environment
 	for _, c := range released(t, "*") {
 		if err := checkArguments(typed, c.args, true); err != nil {
 			t.Errorf("%q: %v", c.args, err)
@@ -146,14 +146,14 @@ func captured(t *testing.T, root *cobra.Command) (flags []string) {
 }
 
 func TestNewFlagsReadNoReleasedVariable(t *testing.T) {
-	for _, flag := range captured(t, root(&cli.Program{})) {
+	for _, flag := range captured(t, rootFor(t, &cli.Program{})) {
 		t.Errorf("%s reads a variable that scripts may set for another command; give the flag another name", flag)
 	}
 }
 
 // A new flag needs only its declaration. The check finds the cases in which that is not enough.
 func TestVariablesOfNewFlags(t *testing.T) {
-	all := root(&cli.Program{})
+	all := rootFor(t, &cli.Program{})
 	added := &cobra.Command{Use: "fly-by"}
 	find(t, all, "realm").AddCommand(added)
 	cli.ConnectionFlags(added)
@@ -189,7 +189,7 @@ func TestVariablesOfNewFlags(t *testing.T) {
 // A server refuses a variable that resembles one of its own. It must accept those of all other commands.
 func TestServerAcceptsVariablesOfCommands(t *testing.T) {
 	all := variablesOf(released(t, "*"))
-	cli.EachCommand(root(&cli.Program{}), func(cmd *cobra.Command) {
+	cli.EachCommand(rootFor(t, &cli.Program{}), func(cmd *cobra.Command) {
 		cmd.Flags().VisitAll(func(f *pflag.Flag) { all[cli.EnvName(cmd, f.Name)] = true })
 	})
 	delete(all, "PERDURE_CONFIG") // it names a file
@@ -205,7 +205,7 @@ func TestServerAcceptsVariablesOfCommands(t *testing.T) {
 // A command warns of each variable that it read in release 0.3.0 for the first time, although 0.2.0 had both. Of the
 // commands that were new, only those warn whose work a variable narrows.
 func TestVariablesWithAnotherMeaningAreNamed(t *testing.T) {
-	all, before := root(&cli.Program{}), released(t, "0.2.0")
+	all, before := rootFor(t, &cli.Program{}), released(t, "0.2.0")
 	known := variablesOf(before)
 	narrowing := []string{"perdure site lost PERDURE_STORE", "perdure site release PERDURE_CLUSTER", "perdure site switch PERDURE_CLUSTER"}
 	manual, err := os.ReadFile("../../docs/upgrading.md")
@@ -248,7 +248,7 @@ func TestWarningNeedsAnEffect(t *testing.T) {
 		{"sub --durable a,b", "PERDURE_DURABLE=a,b", false},
 	} {
 		p := &cli.Program{Environ: []string{tc.variable}}
-		cmd, rest, err := root(p).Find(strings.Fields(tc.args))
+		cmd, rest, err := rootFor(t, p).Find(strings.Fields(tc.args))
 		if err != nil || cmd.ParseFlags(rest) != nil {
 			t.Fatalf("%s: %v", tc.args, err)
 		}

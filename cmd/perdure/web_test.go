@@ -1,8 +1,9 @@
+//go:build integration
+
 package main
 
 import (
 	"context"
-	"io"
 	"net/http"
 	"strings"
 	"testing"
@@ -52,12 +53,4 @@ func statusOfPage(ctx context.Context, url, host string) (int, error) {
 		return 0, err
 	}
 	return answer.StatusCode, answer.Body.Close()
-}
-
-func TestOpsHostsAreNames(t *testing.T) {
-	var log strings.Builder
-	code := run(t.Context(), []string{"server", "--ops-hosts", "http://perdure.example:7402"}, strings.NewReader(""), io.Discard, &log, nil)
-	if code != cli.ExitUsage || !strings.Contains(log.String(), "without scheme and port") {
-		t.Errorf("ended with %d, said %s", code, log.String())
-	}
 }

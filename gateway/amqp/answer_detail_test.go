@@ -1,16 +1,14 @@
+//go:build integration
+
 package amqp
 
 import (
 	"fmt"
-	"os"
-	"regexp"
 	"strings"
 	"testing"
 	"time"
 
 	"github.com/perdure/perdure/gateway/amqp/amqpview"
-	"github.com/perdure/perdure/gateway/amqp/internal/topology"
-	"github.com/perdure/perdure/server/metrics"
 )
 
 func (o operator) inDetail(queue string) amqpview.Queue {
@@ -96,16 +94,4 @@ func TestNoticesWithoutALeaderAreNotSilent(t *testing.T) {
 			t.Errorf("the warnings are %q", got)
 		}
 	})
-}
-
-func TestAQueueIsStuckAsInItsAlert(t *testing.T) {
-	q := queueState{Queue: new(topology.Queue), consumers: 1, backlog: metrics.Backlog{Unacked: 1, OldestAge: stuckAfter}}
-	equal(t, "at the limit", q.notice(""), "")
-	q.backlog.OldestAge++
-	equal(t, "beyond it", q.notice(""), amqpview.Stuck)
-	limit := regexp.MustCompile(`(?s)alert: PerdureQueueStuck\b.*?oldest_seconds.*?> (\d+)`).FindSubmatch(must(os.ReadFile("../../deploy/prometheus/alerts.yaml")))
-	if limit == nil {
-		t.Fatal("the alert has no limit on the age")
-	}
-	equal(t, "the limit of the alert", string(limit[1]), fmt.Sprint(stuckAfter.Seconds()))
 }

@@ -1,3 +1,5 @@
+//go:build integration
+
 package amqp
 
 import (
@@ -7,8 +9,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/perdure/perdure/gateway/amqp/internal/vhost"
-	"github.com/perdure/perdure/gateway/amqp/internal/wire"
 	"github.com/perdure/perdure/internal/testnet"
 )
 
@@ -48,17 +48,4 @@ func TestBurstIntoWideFanout(t *testing.T) {
 		ch.consume("q99")
 		ch.receive(bodies...)
 	})
-}
-
-func TestRepeatedBCCIsRemovedOnce(t *testing.T) {
-	var p wire.Properties
-	p.SetHeaders(args(slices.Repeat([]any{"BCC", []string{"hidden"}, "other", 1}, 1000)...))
-	encoded := p.Encode()
-	if allocations := testing.AllocsPerRun(1, func() {
-		if m := (vhost.Message{Encoded: encoded}); m.Parse() != nil || strings.Contains(m.Encoded, "hidden") {
-			t.Errorf("the message has %.80q", m.Encoded)
-		}
-	}); allocations > 1000 {
-		t.Errorf("%v allocations", allocations)
-	}
 }

@@ -1,8 +1,9 @@
+//go:build integration
+
 package amqp
 
 import (
 	"fmt"
-	"regexp"
 	"testing"
 
 	"github.com/perdure/perdure/gateway/amqp/internal/wire"
@@ -92,12 +93,6 @@ func TestEachConsumerOfKombuHasItsPrefetch(t *testing.T) {
 		ch.qos(0, false)
 		ch.receive("m", "m")
 	})
-}
-
-func TestVersionIsThreeNumbers(t *testing.T) {
-	if got, _ := new(door).properties().Get("version").Text(); !regexp.MustCompile(`^\d+\.\d+\.\d+$`).MatchString(got) {
-		t.Errorf("the version is %q", got)
-	}
 }
 
 func TestVirtualHostOfEarlierReleaseNeedsTheKey(t *testing.T) {

@@ -1,3 +1,5 @@
+//go:build integration
+
 package amqp
 
 import (
@@ -90,14 +92,6 @@ func TestRefusalsAreLoggedAtABoundedRate(t *testing.T) {
 		equal(t, "lines of a refused login", linesWith(log(), "refused a login"), 1)
 		equal(t, "lines with the password", linesWith(log(), cookPassword), 0)
 	})
-}
-
-func TestRefusedClientsAreBounded(t *testing.T) {
-	var r refusalLimit
-	for i := range 3 * refusedClients {
-		r.admit(refusedClient{user: fmt.Sprint(i)}, "no", time.Unix(1, 0))
-	}
-	equal(t, "remembered clients", len(r.clients), refusedClients)
 }
 
 func TestTemporaryQueuesAreRoutine(t *testing.T) {

@@ -1,3 +1,5 @@
+//go:build integration
+
 package amqp
 
 import (
@@ -11,33 +13,14 @@ import (
 	"testing"
 	"time"
 
-	"go.uber.org/goleak"
-
 	"github.com/perdure/perdure/gateway/amqp/internal/wire"
 	"github.com/perdure/perdure/gateway/apitest"
-	"github.com/perdure/perdure/internal/recycle"
 	"github.com/perdure/perdure/internal/testnet"
-	"github.com/perdure/perdure/internal/testtier"
 	"github.com/perdure/perdure/server"
 	"github.com/perdure/perdure/server/inproc"
 )
 
-func TestMain(m *testing.M) {
-	testtier.Overlap()
-	recycle.Overwrite()
-	goleak.VerifyTestMain(m)
-}
-
-func must[T any](v T, err error) T { return apitest.Must(v, err) }
-
 var eventually = apitest.Eventually
-
-func equal[T comparable](t *testing.T, what string, got, want T) {
-	t.Helper()
-	if got != want {
-		t.Errorf("%s: got %v, want %v", what, got, want)
-	}
-}
 
 // node is a server with the door.
 type node struct {
@@ -109,30 +92,6 @@ func onSeveral(t *testing.T, count int, test func(*testing.T, []*node)) {
 
 // method shortens the tests, which are mostly methods.
 type method = wire.Method
-
-// args returns a table of names and values. A value is a string, an int, a bool, a []string, a wire.Table or a wire.Value.
-func args(pairs ...any) wire.Table {
-	var fields []wire.Field
-	for pair := range slices.Chunk(pairs, 2) {
-		f := wire.Field{Name: pair[0].(string)}
-		switch v := pair[1].(type) {
-		case string:
-			f.Value = wire.String(v)
-		case int:
-			f.Value = wire.Int(int64(v))
-		case bool:
-			f.Value = wire.Bool(v)
-		case []string:
-			f.Value = wire.Strings(v...)
-		case wire.Table:
-			f.Value = wire.Nested(v)
-		default:
-			f.Value = v.(wire.Value)
-		}
-		fields = append(fields, f)
-	}
-	return wire.NewTable(fields...)
-}
 
 // reply is a method from the door, with its content if it has one.
 type reply struct {

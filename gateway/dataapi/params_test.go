@@ -1,3 +1,5 @@
+//go:build integration
+
 package dataapi
 
 import (
@@ -6,11 +8,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
-	"time"
 
-	"github.com/perdure/perdure/gateway/httpjson"
 	"github.com/perdure/perdure/internal/testnet"
-	"github.com/perdure/perdure/message"
 	"github.com/perdure/perdure/server"
 )
 
@@ -99,13 +98,6 @@ func testBadInputChangesNothing(t *testing.T) {
 	}
 	v.Ask("DELETE "+orders+"/durables/d", nil).Refused(404, "NO_SUCH_DURABLE", "")
 	v.Do("POST /v1/transactions", `{"expect_last":[{"endpoint":"orders","id":0},{"endpoint":"bills","id":0}]}`)
-}
-
-func TestTimeToLiveHasTheUnitsOfOtherDurations(t *testing.T) {
-	m := must(httpjson.ParseMessage([]byte(`{"ttl":"1d"}`))).(*message.Message)
-	if m.TTL != 24*time.Hour {
-		t.Errorf("1d is %v", m.TTL)
-	}
 }
 
 func TestListedOriginsGetHeadersOfCORS(t *testing.T) {

@@ -1,3 +1,5 @@
+//go:build integration
+
 package httpapi
 
 import (
@@ -8,26 +10,13 @@ import (
 	"strings"
 	"testing"
 
-	"go.uber.org/goleak"
-
 	"github.com/perdure/perdure/gateway/apitest"
 	"github.com/perdure/perdure/gateway/console"
-	"github.com/perdure/perdure/internal/testtier"
 	"github.com/perdure/perdure/server"
 	"github.com/perdure/perdure/server/meter"
 )
 
-func TestMain(m *testing.M) {
-	testtier.Overlap()
-	goleak.VerifyTestMain(m)
-}
-
-// object is a JSON object.
-type object = map[string]any
-
 type visitor = apitest.Visitor
-
-func must[T any](v T, err error) T { return apitest.Must(v, err) }
 
 var eventually = apitest.Eventually
 

@@ -1,3 +1,5 @@
+//go:build integration
+
 package httpapi
 
 import (
@@ -31,22 +33,6 @@ func grants() string {
 		text += "    - {name: " + p + ", allow: [{may: [" + p + "]" + on + "}]}\n"
 	}
 	return text
-}
-
-// permitted has the users that may use a route, by what docs/http-api.md says that it needs.
-var permitted = map[string][]string{
-	"`read-realm`":          {"read-realm", "write-realm", "administer", "keeper", "backup"},
-	"`write-realm`":         {"write-realm"},
-	"`administer`":          {"administer", "keeper"},
-	"`administer` on `'*'`": {"administer"},
-	"`administer` on `'*'`, and `write-realm`": {},
-	"`administer` on `'*'`, or `backup`":       {"administer", "backup"},
-	"`publish`":                                {"publish"},
-	"`browse`":                                 {"browse"},
-	"`browse`, and `read-realm`":               {},
-	"`publish`, and `read-realm`":              {},
-	"`administer`, and `browse`":               {},
-	"`create-durables`":                        {"create-durables"},
 }
 
 // The requests go to s1, which relays those for the cluster to s2.
@@ -286,16 +272,4 @@ func TestOpenAdminAPI(t *testing.T) {
 func testOpenAdminAPI(t *testing.T) {
 	n := start(t, 1, func(c *server.Config) { c.OpenAdminAPI = true })[0]
 	n.visit(nil).FromAfar().Do("GET /realm", nil).Has("revision", "0")
-}
-
-func TestLoginsAreLimitedForEachUser(t *testing.T) {
-	s, now := newSessions(), time.Now()
-	for i := range maxLogins + 1 {
-		if got := s.countLogin("ann", now); got != map[bool]time.Duration{true: time.Minute}[i >= maxLogins] {
-			t.Fatalf("login %d: %v", i+1, got)
-		}
-	}
-	if s.countLogin("bob", now) > 0 || s.countLogin("ann", now.Add(time.Minute)) > 0 {
-		t.Error("the limit holds for another user, or in the next minute")
-	}
 }

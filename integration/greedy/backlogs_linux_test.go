@@ -1,4 +1,4 @@
-//go:build disks
+//go:build integration && disks
 
 package greedy
 

@@ -9,7 +9,7 @@
 //
 // The test of guards is here, too. It misuses every route of a server that has 1 GiB, and needs Linux. docs/internals/guards.md describes it.
 //
-//	go test -tags long ./integration/greedy        the small forms
+//	go test -tags integration ./integration/greedy        the small forms
 //	make greedy                                    10,000 connections, and the rate of a bystander
 //	make guards                                    the long form of the test of guards
 //	make unguarded                                 each of its kinds against a server without the guard

@@ -36,9 +36,6 @@ type Fleet struct {
 // New prepares size core servers, and starts none. Servers that still run at the end of
 // the test are killed.
 func New(t testing.TB, size int) *Fleet {
-	if testing.Short() {
-		t.Skip("starts servers")
-	}
 	t.Helper()
 	return newFleet(t, size, nil)
 }

@@ -20,9 +20,6 @@ import (
 // network namespaces. The test is skipped if this process may not create them.
 func NewInRegions(t testing.TB, size int) *Fleet {
 	t.Helper()
-	if testing.Short() {
-		t.Skip("starts servers")
-	}
 	middle, _ := newRegion(t, "middle")
 	regions := make([]*Region, size)
 	setup := func(r *Region, args ...string) {
@@ -52,9 +49,6 @@ func NewInRegions(t testing.TB, size int) *Fleet {
 // So the links are the only way between the sites, and have no part in the traffic within one.
 func NewInSites(t testing.TB, size int, roundTrip time.Duration) (*Fleet, *Links) {
 	t.Helper()
-	if testing.Short() {
-		t.Skip("starts servers")
-	}
 	var regions []*Region
 	for _, name := range []string{"east", "west"} {
 		r, _ := newRegion(t, name)

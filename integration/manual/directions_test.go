@@ -31,8 +31,8 @@ type direction struct {
 // without one as they are.
 var directions = map[string]map[string]direction{
 	"README.md": {
-		"go test ./...":          {instead: "go list ./...", why: "this test is one of them"},
-		"perdure browse default": {prints: "hello"},
+		"CGO_ENABLED=0 go test ./...":                     {instead: "go list ./...", why: "this test is one of them"},
+		"perdure browse default":                          {prints: "hello"},
 		"perdure sub default --durable d --ack --count 2": {prints: "hello"},
 		"perdure dev kill leader":                         {prints: "was killed"},
 		"perdure realm apply shop.yaml":                   {prints: "stores[orders]"},

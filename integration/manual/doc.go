@@ -1,7 +1,7 @@
 // Package manual has the test that follows README.md and docs/*.md as a reader would.
 //
-//	go test -tags long ./integration/manual                               every page
-//	go test -tags long ./integration/manual -run Pages/docs/realm.md -v   one page, with what its commands print
+//	go test -tags integration ./integration/manual                               every page
+//	go test -tags integration ./integration/manual -run Pages/docs/realm.md -v   one page, with what its commands print
 //
 // The test builds the program, and runs every command of the blocks of language sh and console
 // by a shell, in the order of the page, against servers of its own. Commands that run until

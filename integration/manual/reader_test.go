@@ -206,7 +206,7 @@ func (r *reader) check(status int, command, out string, got int) string {
 func (r *reader) command(ctx context.Context, command string, environ []string) *exec.Cmd {
 	cmd := exec.CommandContext(ctx, "sh", "-c", command)
 	cmd.Dir = r.path(r.inside)
-	if strings.HasPrefix(command, "go ") {
+	if strings.HasPrefix(strings.TrimPrefix(command, "CGO_ENABLED=0 "), "go ") {
 		cmd.Dir = checkout
 	}
 	cmd.Env = slices.Concat(r.environ, []string{"PERDURE_CONNECT=" + r.connect}, environ)

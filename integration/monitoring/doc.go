@@ -3,5 +3,5 @@
 // The tests that need Prometheus have the build tag prometheus. The section monitoring of
 // .ci/run installs it and runs them:
 //
-//	go test -tags prometheus ./integration/monitoring -programs DIRECTORY
+//	go test -tags integration,prometheus ./integration/monitoring -programs DIRECTORY
 package monitoring

@@ -59,9 +59,6 @@ func TestSim(t *testing.T) {
 		return
 	}
 	seeds := *seedsFlag
-	if testing.Short() {
-		seeds = min(seeds, 3)
-	}
 	var seen Seen
 	for i := range seeds {
 		o := Options{Seed: *seedFlag + uint64(i), Steps: *stepsFlag, Faults: Faults(*faultsFlag), Mutant: Mutant(*mutantFlag), Workload: Workload(*workloadFlag), Verbose: *traceFlag}

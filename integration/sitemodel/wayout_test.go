@@ -17,7 +17,7 @@ import (
 
 var (
 	deeper = flag.Int("deeper", 0, "search this many events deeper for states without a way out")
-	update = flag.Bool("update", false, "in the long tier, write "+waysFile)
+	update = flag.Bool("update", false, "with the tag integration, write "+waysFile)
 )
 
 // maxSteps bounds the way from any state to a cluster that confirms messages.
@@ -285,7 +285,7 @@ func findWays(t *testing.T, l layout, events int, advise func(*client.Status) st
 }
 
 func TestStatusNamesAWayOut(t *testing.T) {
-	examples := "# go test -tags long ./integration/sitemodel -update writes these lines: a layout, events, and the steps that status then names.\n"
+	examples := "# go test -tags integration ./integration/sitemodel -update writes these lines: a layout, events, and the steps that status then names.\n"
 	for _, s := range searches {
 		if testtier.Quick() && s.servers == 3 {
 			s.events--
@@ -299,13 +299,13 @@ func TestStatusNamesAWayOut(t *testing.T) {
 		}
 	}
 	if testtier.Quick() || *deeper != 0 {
-		return // the examples are those of the long tier
+		return // the examples are those of the tag integration
 	}
 	if *update {
 		must(0, os.WriteFile(waysFile, []byte(examples), 0o644))
 	}
 	if string(must(os.ReadFile(waysFile))) != examples {
-		t.Errorf("the ways out have changed; run this test with -update, and then TestWaysOut of package server with -tags long")
+		t.Errorf("the ways out have changed; run this test with -update, and then TestWaysOut of package server with -tags integration")
 	}
 }
 

@@ -1,3 +1,5 @@
+//go:build integration
+
 package tracing
 
 import (
@@ -36,9 +38,6 @@ type rig struct {
 }
 
 func start(t *testing.T, durability, endpoint string) *harness.Fleet {
-	if testing.Short() {
-		t.Skip("starts servers")
-	}
 	f := harness.New(t, 3)
 	for _, n := range f.Nodes {
 		n.StartWith("--trace-endpoint", endpoint)

@@ -3,6 +3,6 @@
 // The calls come from the descriptors of the protocol and from the server's OpenAPI documents. Each needs a row in decisions_test.go.
 // After each call, a client of AMQP empties all queues, and compares their messages with a ledger of the confirmed ones.
 //
-//	go test -tags long ./integration/virtual
-//	go test -tags long ./integration/virtual -run 'TestEveryCall/Purge$' -program FILE    against release 0.4.0, which fails
+//	go test -tags integration ./integration/virtual
+//	go test -tags integration ./integration/virtual -run 'TestEveryCall/Purge$' -program FILE    against release 0.4.0, which fails
 package virtual

@@ -59,9 +59,9 @@ var packages = sync.OnceValues(func() ([]pkg, error) {
 	}
 })
 
-// goList runs go list in the root.
+// goList runs go list in the root, for the tests of both tiers.
 func goList(args ...string) ([]byte, error) {
-	cmd := exec.Command("go", append([]string{"list"}, args...)...)
+	cmd := exec.Command("go", append([]string{"list", "-tags", "integration"}, args...)...)
 	cmd.Dir = root
 	var stderr bytes.Buffer
 	cmd.Stderr = &stderr

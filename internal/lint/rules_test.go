@@ -2,7 +2,6 @@ package lint
 
 import (
 	"go/ast"
-	"go/token"
 	"path"
 	"slices"
 	"strings"
@@ -97,7 +96,6 @@ func uses(s *source, imp string) bool {
 func callProblems(s *source) []string {
 	var problems []string
 	imports, isExample := s.imports(), false
-	short := shortBlocks(s)
 	if isPure(s) {
 		for _, from := range imports {
 			if from == "math/rand/v2" && s.dir() == "cluster" {
@@ -122,7 +120,7 @@ func callProblems(s *source) []string {
 			}
 		case *ast.SelectorExpr:
 			x, ok := n.X.(*ast.Ident)
-			if !ok || s.ignored(n) || isSkip(n.Sel.Name) && short.contain(n) {
+			if !ok || s.ignored(n) {
 				return true
 			}
 			if p := selectorProblem(s, imports[x.Name], x.Name, n.Sel.Name, isExample); p != "" {
@@ -145,7 +143,7 @@ func selectorProblem(s *source, from, x, name string, isExample bool) string {
 	isTesting := slices.Contains([]string{"t", "b", "f", "tb"}, x) && from == ""
 	switch {
 	case isTesting && s.test() && isSkip(name):
-		return "a skipped test shows nothing; make it run everywhere, or skip it only inside `if testing.Short()`"
+		return "a skipped test shows nothing; make it run everywhere, or use the tag integration or testtier.Long"
 	case isTesting && s.test() && name == "Parallel" && s.dir() == "integration/sim":
 		return "seeds draw from the process's one random reader; run several processes instead"
 	}
@@ -154,42 +152,6 @@ func selectorProblem(s *source, from, x, name string, isExample bool) string {
 
 // isSkip reports whether a method of testing.T with this name skips the test.
 func isSkip(name string) bool { return slices.Contains([]string{"Skip", "Skipf", "SkipNow"}, name) }
-
-// blocks are parts of one file.
-type blocks []*ast.BlockStmt
-
-func (b blocks) contain(n ast.Node) bool {
-	return slices.ContainsFunc(b, func(in *ast.BlockStmt) bool { return in.Pos() <= n.Pos() && n.End() <= in.End() })
-}
-
-// shortBlocks finds the bodies of `if testing.Short()`, which run with -short
-// only.
-func shortBlocks(s *source) blocks {
-	var found blocks
-	ast.Inspect(s.file, func(n ast.Node) bool {
-		if n, ok := n.(*ast.IfStmt); ok && needsShort(n.Cond) {
-			found = append(found, n.Body)
-		}
-		return true
-	})
-	return found
-}
-
-// needsShort reports whether a condition is false whenever testing.Short() is.
-func needsShort(cond ast.Expr) bool {
-	switch cond := cond.(type) {
-	case *ast.BinaryExpr:
-		return cond.Op == token.LAND && (needsShort(cond.X) || needsShort(cond.Y))
-	case *ast.CallExpr:
-		f, ok := cond.Fun.(*ast.SelectorExpr)
-		if !ok {
-			return false
-		}
-		x, ok := f.X.(*ast.Ident)
-		return ok && x.Name == "testing" && f.Sel.Name == "Short"
-	}
-	return false
-}
 
 func TestCalls(t *testing.T) {
 	for _, s := range mustSources(t) {
@@ -233,15 +195,7 @@ func TestCallsSeePlantedCode(t *testing.T) {
 		{"own logger", "server/server.go", `import "log/slog"; func f(l *slog.Logger) { l.Info("x") }`, 0},
 		{"skip", "store/apply_test.go", `import "testing"; func TestF(t *testing.T) { t.Skip() }`, 1},
 		{"skip with -short", "store/apply_test.go",
-			`import "testing"; func TestF(t *testing.T) { if testing.Short() { t.Skip("starts servers") } }`, 0},
-		{"skip with -short and more", "store/apply_test.go",
-			`import "testing"; func TestF(t *testing.T) { if x && testing.Short() { t.Skip() } }`, 0},
-		{"skip without -short", "store/apply_test.go",
-			`import "testing"; func TestF(t *testing.T) { if !testing.Short() { t.Skip() } }`, 1},
-		{"skip with -short or more", "store/apply_test.go",
-			`import "testing"; func TestF(t *testing.T) { if x || testing.Short() { t.Skip() } }`, 1},
-		{"skip in the else of -short", "store/apply_test.go",
-			`import "testing"; func TestF(t *testing.T) { if testing.Short() {} else { t.Skip() } }`, 1},
+			`import "testing"; func TestF(t *testing.T) { if testing.Short() { t.Skip("starts servers") } }`, 1},
 		{"sleep with a reason", "cluster/host_test.go",
 			"import \"time\"; func f() {\n//lint:ignore house the disk has a real clock\ntime.Sleep(1) }", 0},
 		{"sleep with another check's reason", "cluster/host_test.go",

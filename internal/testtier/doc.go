@@ -1,8 +1,7 @@
-// Package testtier tells a test how much time it may take. Build tags choose the tier:
+// Package testtier tells a test how much time it may take. A build tag chooses the tier:
 //
-//	go test ./...                 the quick tier
-//	go test -tags long ./...      also the long tests; .ci/run runs these two tiers
-//	go test -tags long,soak ./... the same tests with large sizes
+//	go test ./...                    the plain tests
+//	go test -tags integration ./...  also the long tests, and those that start whole servers
 //
-// No file of a test has these tags, so every build and every linter sees all tests.
+// The further tag soak gives the same tests large sizes. CONTRIBUTING.md says where a new test belongs.
 package testtier

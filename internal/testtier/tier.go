@@ -7,15 +7,16 @@ import (
 	"testing"
 )
 
-// Quick reports whether the run is of the quick tier. A test may then try fewer cases.
-func Quick() bool { return !long || testing.Short() }
+// Quick reports whether the run lacks the tag integration. A test may then try fewer cases.
+// Call it in the body of a top-level test, where .ci/run looks for it.
+func Quick() bool { return !integration }
 
-// Long skips the test unless the tag long is set. Call it in the first line of a top-level test,
-// where .ci/run looks for it.
+// Long skips the test unless the tag integration is set. CI also runs such a test without the race detector.
+// Call it in the body of a top-level test, where .ci/run looks for it.
 func Long(t testing.TB) {
 	t.Helper()
 	if Quick() {
-		t.Skip("a long test; run it with -tags long")
+		t.Skip("a long test; run it with -tags integration")
 	}
 }
 

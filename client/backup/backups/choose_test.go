@@ -1,3 +1,5 @@
+//go:build integration
+
 package backups
 
 import (
@@ -7,7 +9,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/perdure/perdure/client/backup"
 	"github.com/perdure/perdure/gateway/apitest"
 	"github.com/perdure/perdure/internal/testnet"
 	"github.com/perdure/perdure/message"
@@ -43,18 +44,4 @@ func TestNewerMessagesAreNotPassedOver(t *testing.T) {
 			t.Errorf("with a damaged manifest: %v", err)
 		}
 	})
-}
-
-func TestChoiceAmongGaps(t *testing.T) {
-	entry := func(state State, c backup.Cluster, missing ...backup.Missing) *Entry {
-		return &Entry{State: state, manifest: &backup.Manifest{Clusters: []backup.Cluster{c}, Missing: missing}, files: map[string]int64{"": 0}}
-	}
-	for name, list := range map[string][]*Entry{
-		"a new log":      {entry(Gaps, backup.Cluster{Service: "x", Applied: 4}), entry(Good, backup.Cluster{Applied: 900, StateHash: "old"})},
-		"no good backup": {entry(Gaps, backup.Cluster{Name: "a"}, backup.Missing{Name: "b"}), entry(Gaps, backup.Cluster{Name: "b"})},
-	} {
-		if _, err := new(Place).chooseAmong(t.Context(), list); !errors.As(err, new(*UndecidedError)) {
-			t.Errorf("%s: %v", name, err)
-		}
-	}
 }

@@ -1,3 +1,5 @@
+//go:build integration
+
 package backups
 
 import (
@@ -12,7 +14,6 @@ import (
 
 	"github.com/perdure/perdure/client"
 	"github.com/perdure/perdure/client/backup"
-	"github.com/perdure/perdure/client/backup/internal/bucket"
 	"github.com/perdure/perdure/gateway/apitest"
 	"github.com/perdure/perdure/internal/testnet"
 	"github.com/perdure/perdure/internal/testtier"
@@ -185,26 +186,6 @@ func TestRestoreDownloadsOnce(t *testing.T) {
 		for range 2 {
 			if err := d.restore(c, true); err != nil || downloads.Swap(0) != 1 {
 				t.Errorf("the state was not downloaded once: %v", err)
-			}
-		}
-	})
-}
-
-func TestPatience(t *testing.T) {
-	t.Parallel()
-	testnet.Bubble(t, func(t *testing.T) {
-		store := imitate(t)
-		p := store.open(t)
-		for way, says := range map[string]string{"503": "SlowDown", "silence": "silent"} {
-			for _, patience := range []time.Duration{5 * time.Second, Patience} {
-				var told error
-				p.SetPatience(patience, func(cause error) { told = cause })
-				store.set(func(*http.Request) string { return way })
-				began := time.Now()
-				_, err := p.Choose(t.Context())
-				if over := time.Since(began) - patience; !errors.Is(err, bucket.ErrAway) || over < 0 || over > 2*time.Second || !strings.Contains(fmt.Sprint(told), says) {
-					t.Errorf("%s ends %v after %v with %v, and the caller has heard %v", way, over, patience, err, told)
-				}
 			}
 		}
 	})

@@ -1,3 +1,5 @@
+//go:build integration
+
 package amqpapi
 
 import (
@@ -19,8 +21,6 @@ import (
 	"github.com/perdure/perdure/internal/testnet"
 	"github.com/perdure/perdure/server"
 )
-
-func must[T any](v T, err error) T { return apitest.Must(v, err) }
 
 // tool is a program that uses the API of one server.
 type tool struct {

@@ -1,0 +1,24 @@
+package amqp
+
+import (
+	"fmt"
+	"os"
+	"regexp"
+	"testing"
+
+	"github.com/perdure/perdure/gateway/amqp/amqpview"
+	"github.com/perdure/perdure/gateway/amqp/internal/topology"
+	"github.com/perdure/perdure/server/metrics"
+)
+
+func TestAQueueIsStuckAsInItsAlert(t *testing.T) {
+	q := queueState{Queue: new(topology.Queue), consumers: 1, backlog: metrics.Backlog{Unacked: 1, OldestAge: stuckAfter}}
+	equal(t, "at the limit", q.notice(""), "")
+	q.backlog.OldestAge++
+	equal(t, "beyond it", q.notice(""), amqpview.Stuck)
+	limit := regexp.MustCompile(`(?s)alert: PerdureQueueStuck\b.*?oldest_seconds.*?> (\d+)`).FindSubmatch(must(os.ReadFile("../../deploy/prometheus/alerts.yaml")))
+	if limit == nil {
+		t.Fatal("the alert has no limit on the age")
+	}
+	equal(t, "the limit of the alert", string(limit[1]), fmt.Sprint(stuckAfter.Seconds()))
+}

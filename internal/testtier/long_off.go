@@ -1,5 +1,0 @@
-//go:build !long
-
-package testtier
-
-const long = false
