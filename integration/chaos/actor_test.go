@@ -17,16 +17,15 @@ import (
 
 // workload is a set of clients with the promises that they rely on.
 type workload struct {
-	name    string
-	stores  []store     // each has an endpoint of its name
-	apart   bool        // each store may move alone; otherwise they change their class and their cluster together
-	links   []string    // of the definition
-	drains  []string    // STORE/DURABLE: these have no backlog in the end
-	proves  []invariant // the run must judge these during maintenance
-	notOld  bool        // the previous release has a known defect here
-	onlyNew bool        // the last release has one too, so no server may go back to it
-	since   string      // the first release with all that it needs; no server may go back further
-	start   func(*run) checks
+	name   string
+	stores []store     // each has an endpoint of its name
+	apart  bool        // each store may move alone; otherwise they change their class and their cluster together
+	links  []string    // of the definition
+	drains []string    // STORE/DURABLE: these have no backlog in the end
+	proves []invariant // the run must judge these during maintenance
+	notOld bool        // the previous release has a known defect here
+	since  string      // the first release with all that it needs; no server may go back further
+	start  func(*run) checks
 }
 
 type store struct {

@@ -58,6 +58,7 @@ type options struct {
 	program, command, old string
 	hold                  bool
 	back                  string        // instead of old: a release that needs no excuse, and with which the servers begin and end
+	backRelease           string        // the version of that program
 	packages              string        // the folder of installPackages
 	schedule              time.Duration // of backups by the servers; 0: they make none
 	faults                []fault
@@ -134,6 +135,7 @@ func fromFlags(t *testing.T) options {
 		if o.old, o.back = "", o.old; o.back == "" {
 			t.Fatal("-back needs -old")
 		}
+		o.backRelease = releaseOf(t, o.back)
 	}
 	if o.hold && o.old == "" {
 		t.Fatal("-hold needs -old, without -back")
@@ -160,7 +162,7 @@ func fromFlags(t *testing.T) options {
 	})
 	o.workloads = choose(t, workloads, func(w workload) string { return w.name }, *workloadsFlag)
 	o.workloads = slices.DeleteFunc(o.workloads, func(w workload) bool {
-		return w.notOld && o.old != "" || o.back != "" && (w.onlyNew || releaseOf(t, o.back) < w.since) || w.name == packages.name && !*packagesFlag
+		return w.notOld && o.old != "" || o.back != "" && o.backRelease < w.since || w.name == packages.name && !*packagesFlag
 	})
 	if !slices.ContainsFunc(o.workloads, func(w workload) bool { return w.name == packages.name }) {
 		o.faults = slices.DeleteFunc(o.faults, func(f fault) bool { return f.name == killWorker.name })

@@ -165,7 +165,7 @@ func (r *run) startServers(f *harness.Fleet, program, logPrefix string) {
 		n.Program, n.Log = program, filepath.Join(r.dir, logPrefix+n.Name+".log")
 		n.ServesHTTP = r.old == "" || program == r.program // the previous release lacks the flag
 		n.ServesAMQP = r.hasDoors()
-		n.ServesAMQPAPI = n.ServesAMQP && r.old == "" && r.back == ""
+		n.ServesAMQPAPI = n.ServesAMQP && r.old == "" && (r.back == "" || r.backRelease >= "0.5.0")
 		r.security.equip(n)
 		if r.schedule > 0 && f == r.fleet {
 			f.Tolerate("backup failed")

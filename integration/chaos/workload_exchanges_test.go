@@ -18,10 +18,10 @@ import (
 // exchanges publishes to a delayed exchange, with and without delays. That leads to a queue whose consumer checks the times, and to a hash exchange.
 // The queues behind the hash exchange must have each message once, and each key in one queue, whichever door has routed it.
 var exchanges = workload{
-	name:    "exchanges",
-	stores:  overAMQP.stores,
-	notOld:  true,
-	onlyNew: true,
+	name:   "exchanges",
+	stores: overAMQP.stores,
+	notOld: true,
+	since:  "0.5.0",
 	start: func(r *run) checks {
 		b := shardBook{r.ledger("amqp (exchanges)")}
 		if err := r.await(func(ctx context.Context) error { return r.undisturbed(ctx, r.fleet.Nodes[0], declareShards) }); err != nil {

@@ -19,10 +19,10 @@ const (
 // forgotten fills a durable without subscribers, and then limits it or not. It deletes the durable, and uses the name again at once.
 // A limit keeps the newest messages, the next durable has no old one, and the store ends empty.
 var forgotten = workload{
-	name:    "forgotten",
-	stores:  []store{{name: "forgotten", template: "own", keys: "templates: [{name: own, type: shared, own_rules: all}]"}},
-	notOld:  true,
-	onlyNew: true,
+	name:   "forgotten",
+	stores: []store{{name: "forgotten", template: "own", keys: "templates: [{name: own, type: shared, own_rules: all}]"}},
+	notOld: true,
+	since:  "0.5.0",
 	start: func(r *run) checks {
 		r.sources("forgotten-operator", 1, func(l *life) (err error) {
 			for err == nil && l.every(4*time.Second) {

@@ -19,10 +19,10 @@ import (
 // moves has two operators who move messages between four queues at once, as perdure amqp move does. Two of the queues are often full, and
 // one of these would drop its oldest message. A consumer holds messages, and gives them back. So each confirmed message is in one queue, once.
 var moves = workload{
-	name:    "moves",
-	stores:  overAMQP.stores,
-	notOld:  true,
-	onlyNew: true,
+	name:   "moves",
+	stores: overAMQP.stores,
+	notOld: true,
+	since:  "0.5.0",
 	start: func(r *run) checks {
 		b := parcelBook{r.ledger("amqp (parcels)")}
 		if err := r.await(func(ctx context.Context) error { return r.undisturbed(ctx, r.fleet.Nodes[0], declareDepots) }); err != nil {

@@ -23,10 +23,10 @@ import (
 // empties the second, and the third has no limit. One of the two has at-least-once, and a route that comes and goes.
 // Each target must get each letter exactly once, or have it in a tray. All three must have the same order.
 var parked = workload{
-	name:    "parked",
-	stores:  overAMQP.stores,
-	notOld:  true,
-	onlyNew: true,
+	name:   "parked",
+	stores: overAMQP.stores,
+	notOld: true,
+	since:  "0.5.0",
 	start: func(r *run) checks {
 		b := parkBook{r.ledger("amqp (parked)")}
 		if err := r.await(func(ctx context.Context) error { return r.undisturbed(ctx, r.fleet.Nodes[0], declareParking) }); err != nil {

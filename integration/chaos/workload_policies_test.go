@@ -17,10 +17,10 @@ import (
 // policies has operators who keep changing the limits and the dead letter queue of some queues. A program declares these without arguments,
 // publishes, and rejects. Each policy has a dead letter exchange, so each confirmed message is in one queue, once.
 var policies = workload{
-	name:    "policies",
-	stores:  overAMQP.stores,
-	notOld:  true,
-	onlyNew: true,
+	name:   "policies",
+	stores: overAMQP.stores,
+	notOld: true,
+	since:  "0.5.0",
 	start: func(r *run) checks {
 		b := ruledBook{r.ledger("amqp (policies)")}
 		if err := r.await(func(ctx context.Context) error { return r.undisturbed(ctx, r.fleet.Nodes[0], declareRuledTargets) }); err != nil {

@@ -19,10 +19,10 @@ import (
 // unconfirmed has AMQP workers with default settings. Each receives a job, publishes its result without confirms, and acknowledges the job on the
 // same channel. So a job must have its result, or still be in its queue. It may have several results.
 var unconfirmed = workload{
-	name:    "unconfirmed",
-	stores:  overAMQP.stores,
-	notOld:  true,
-	onlyNew: true,
+	name:   "unconfirmed",
+	stores: overAMQP.stores,
+	notOld: true,
+	since:  "0.5.0",
 	start: func(r *run) checks {
 		b := choreBook{r.ledger("amqp (chores)")}
 		if err := r.await(func(ctx context.Context) error { return r.undisturbed(ctx, r.fleet.Nodes[0], declareChores) }); err != nil {
