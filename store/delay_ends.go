@@ -105,7 +105,7 @@ func ReadSavedDelays(in io.Reader) (*SavedDelays, error) {
 			err = d.stores[name].delayed.Calendar.LoadPage(p.Number, p.Value)
 		}
 		if err != nil {
-			return fmt.Errorf("store %s, page %d of kind %d: %w", name, p.Number, p.Kind, err)
+			return &statefile.Error{Code: statefile.Altered, Reason: fmt.Sprintf("store %s, page %d of kind %d: %v", name, p.Number, p.Kind, err)}
 		}
 		return nil
 	})

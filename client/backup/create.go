@@ -224,7 +224,7 @@ func (w *writer) copyAll(ctx context.Context) (*Manifest, error) {
 		return nil, err
 	}
 	w.revision, w.confirmed, w.doubt = found.Revision, false, ""
-	r, err := realm.Parse(realmName, found.Document)
+	r, err := realm.ParseAccepted(realmName, found.Document)
 	if err != nil {
 		return nil, err
 	}

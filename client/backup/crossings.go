@@ -72,7 +72,10 @@ func (c *crossings) addPage(p *statefile.Page) error {
 			c.arrived[realm.Pair{From: from, To: c.stores[p.Owner]}] = in.positions()
 		}
 	}
-	return in.err
+	if in.err != nil {
+		return &statefile.Error{Code: statefile.Altered, Reason: in.err.Error()}
+	}
+	return nil
 }
 
 // pageReader decodes a page. After an error, it returns zeros.

@@ -1,6 +1,12 @@
 package backup
 
-import "fmt"
+import (
+	"errors"
+	"fmt"
+)
+
+// ErrNewer means that the manifest of a backup has a format of a later version. The reason of such an [Error] is [NoBackup].
+var ErrNewer = errors.New("a later version wrote it; upgrade this program")
 
 // Reason tells what kind of problem an [Error] is. Reasons are stable, so programs may
 // compare them, also with [errors.Is].
@@ -11,7 +17,7 @@ const (
 	// can be written to it.
 	Occupied Reason = "OCCUPIED"
 	// NoBackup means that a directory does not hold a finished backup that this version can
-	// read.
+	// read. If the manifest has a later format, the error also matches [ErrNewer].
 	NoBackup Reason = "NO_BACKUP"
 	// Incomplete means that a backup was made, and has gaps: see [Manifest.Gaps].
 	Incomplete Reason = "INCOMPLETE"
@@ -35,6 +41,8 @@ type Error struct {
 	Reason  Reason
 	Message string // what happened, where, and what to do
 	Cluster string // the cluster that has been used, of NotEmpty
+
+	newer bool // the manifest has a later format
 }
 
 // Error returns the message.
@@ -42,6 +50,9 @@ func (e *Error) Error() string { return e.Message }
 
 // Unwrap returns the reason.
 func (e *Error) Unwrap() error { return e.Reason }
+
+// Is lets the error for a manifest of a later format match [ErrNewer].
+func (e *Error) Is(target error) bool { return e.newer && target == ErrNewer }
 
 func errorf(reason Reason, format string, args ...any) error {
 	return &Error{Reason: reason, Message: fmt.Sprintf(format, args...)}

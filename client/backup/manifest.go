@@ -135,7 +135,7 @@ func parseManifest(b []byte) (*Manifest, error) {
 		return nil, err
 	}
 	if head.Format > formatLinks {
-		return nil, fmt.Errorf("format %d, this program reads up to %d", head.Format, formatLinks)
+		return nil, fmt.Errorf("it has format %d, and this version reads up to %d: %w", head.Format, formatLinks, ErrNewer)
 	}
 	m := new(Manifest)
 	d := json.NewDecoder(bytes.NewReader(b))

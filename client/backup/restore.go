@@ -47,7 +47,7 @@ func ReadIn(ctx context.Context, dir Folder) (*Backup, error) {
 	}
 	m, err := parseManifest(text)
 	if err != nil {
-		return nil, errorf(NoBackup, "%s of %s: %v", manifestName, dir, err)
+		return nil, &Error{Reason: NoBackup, Message: fmt.Sprintf("%s of %s: %v", manifestName, dir, err), newer: errors.Is(err, ErrNewer)}
 	}
 	return &Backup{Manifest: m, dir: dir}, nil
 }

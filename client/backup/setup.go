@@ -27,7 +27,7 @@ func (r *restoration) replaceSetup(ctx context.Context) error {
 	case (now.Revision != 1 || now.File != firstrealm.Author) && (now.Revision != 2 || now.File != firstrealm.Vacated):
 		return nil
 	}
-	present, err := realm.Parse(now.File, now.Document)
+	present, err := realm.ParseAccepted(now.File, now.Document)
 	if err != nil {
 		return err
 	}

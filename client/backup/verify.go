@@ -31,7 +31,7 @@ func (b *Backup) Verify(ctx context.Context) error {
 	}); err != nil {
 		return err
 	}
-	r, err := realm.Parse(b.Manifest.File.Name, document)
+	r, err := realm.ParseAccepted(b.Manifest.File.Name, document)
 	if err != nil {
 		return err
 	}

@@ -11,6 +11,7 @@ import (
 	"io/fs"
 	"os"
 	"slices"
+	"strings"
 
 	"github.com/perdure/perdure/client"
 	"github.com/perdure/perdure/internal/wholefile"
@@ -115,10 +116,19 @@ func readSession(name string) (*session, error) {
 			return s, nil
 		}
 		if err := s.read(n, line); err != nil {
+			if n == 1 && s.head.isNewer(err) { // without the file, the import would publish its messages again
+				return nil, s.unusable(err, "%s: it is not a session file of an import that this version can continue: %v; "+
+					"upgrade this program, or to import everything again, give another file", name, err)
+			}
 			return nil, s.unusable(err, "%s:%d: it is not a session file of an import: %v; remove it, or give another", name, n, err)
 		}
 		s.size += int64(len(line))
 	}
+}
+
+// isNewer reports whether a later version has written a head that was refused with err.
+func (h *sessionHead) isNewer(err error) bool {
+	return h.Import > sessionVersion || h.Import == sessionVersion && h.Session != 0 && strings.Contains(err.Error(), "unknown field")
 }
 
 func (s *session) read(n int, text []byte) error {

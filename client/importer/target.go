@@ -31,7 +31,7 @@ func Find(ctx context.Context, c *client.Client, cluster, store string) (*Target
 	if err != nil {
 		return nil, err
 	}
-	r, err := realm.Parse("", found.Document)
+	r, err := realm.ParseAccepted("", found.Document)
 	if err != nil {
 		return nil, err
 	}

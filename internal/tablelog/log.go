@@ -106,7 +106,7 @@ func read(r io.Reader, left int64, take func(*tablepb.Frame) error) (ignored int
 		return left, err
 	}
 	if string(start) != magic {
-		return left, fmt.Errorf("%s is not the log of a table, or a later version wrote it", logName)
+		return left, fmt.Errorf("%s is not the log of a table, or a later version wrote it; in that case, upgrade this program", logName)
 	}
 	for left -= int64(len(magic)); left >= headerSize; {
 		var header [headerSize]byte

@@ -152,8 +152,12 @@ func (r *Reader) column(i int, name string) (column, error) {
 	}
 	take := contentColumn(name)
 	if take == nil {
-		return column{}, fmt.Errorf("%w: there is no such column; there are %s, and names of fields do not begin with '_'",
-			message.ErrName, strings.Join(columns, ", "))
+		advice := ""
+		if slices.ContainsFunc(r.cells, func(c cell) bool { return string(c.text) == columnStore }) {
+			advice = newerAdvice
+		}
+		return column{}, fmt.Errorf("%w: there is no such column; there are %s, and names of fields do not begin with '_'%s",
+			message.ErrName, strings.Join(columns, ", "), advice)
 	}
 	return column{name: name, take: take}, nil
 }

@@ -111,6 +111,15 @@ func (r *Reader) object(line []byte) (*message.Message, error) {
 // arrayAdvice is for JSON arrays, which are not JSON Lines.
 const arrayAdvice = "; this is a JSON array, and an object a line is wanted: convert it with jq -c '.[]'"
 
+// newerAdvice is for an unknown member or column of an export. An export has no version, and users may edit it.
+const newerAdvice = "; if a later version has exported this file, upgrade this program"
+
+// isExported reports whether a line has the members that only an export has together.
+func isExported(line []byte) bool {
+	var has struct{ ID, Fields, Headers json.RawMessage }
+	return json.Unmarshal(line, &has) == nil && has.ID != nil && has.Fields != nil && has.Headers != nil
+}
+
 // explain describes what the text of a line seems to be, if it is not a message.
 func (r *Reader) explain(line []byte, wrong *Error) *Error {
 	var syntax *message.SyntaxError
@@ -122,6 +131,9 @@ func (r *Reader) explain(line []byte, wrong *Error) *Error {
 	switch begins := bytes.TrimLeft(line, " \t"); {
 	case errors.Is(wrong.Err, message.ErrForeign):
 		wrong.Try = cmp.Or(wrong.Try, TryObjects)
+		if isExported(line) {
+			wrong.Err = fmt.Errorf("%w%s", wrong.Err, newerAdvice)
+		}
 	case errors.Is(wrong.Err, message.ErrUTF8):
 		// the error of wrong is sufficient
 	case begins[0] == '[':

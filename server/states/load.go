@@ -139,7 +139,10 @@ func (l *loading) verify() error {
 		return nil
 	}
 	var err error
-	if l.manifest, _, err = statefile.Verify(l.in, r); err != nil {
+	l.manifest, _, err = statefile.Verify(l.in, r)
+	if errors.Is(err, statefile.Newer) { // the advice must not seem to mean the client's program
+		return fault.Newf(perdurepb.Reason_REASON_STATE_NEWER, "server %s cannot read the file: %v on the servers", l.s.options.Server, err)
+	} else if err != nil {
 		return err
 	}
 	_, messages, _, _ := l.manifest.Totals()
@@ -160,7 +163,8 @@ func (l *loading) prepare(ctx context.Context) error {
 		}
 	}
 	if l.manifest.Level > uint32(store.NewestLevel) {
-		return fault.Newf(perdurepb.Reason_REASON_STATE_NEWER, "the state has level %d, and server %s knows levels up to %d; upgrade the servers", l.manifest.Level, l.s.options.Server, store.NewestLevel)
+		return fault.Newf(perdurepb.Reason_REASON_STATE_NEWER, "the state has level %d, and server %s knows levels up to %d; upgrade this program on the servers",
+			l.manifest.Level, l.s.options.Server, store.NewestLevel)
 	}
 	var suspended, empty, others bool
 	var fits error

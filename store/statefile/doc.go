@@ -89,5 +89,7 @@
 //
 // A reader refuses a section, a member of the manifest or a flag that it does not know,
 // and names it in the error. To skip it could lose data that was saved on purpose.
+// It reads a file of a later level if it knows all forms in that file. If such a file passes
+// its checksums and fails another check of its content, the error is [Newer], and not [Altered].
 // testdata/*.state are files of each version. They are never rewritten.
 package statefile

@@ -15,7 +15,7 @@ const (
 	// Foreign means that the file is not a state file.
 	Foreign Code = "FOREIGN"
 	// Newer means that a later version wrote the file, and this version would misread
-	// it.
+	// it. Upgrade the program that reads the file.
 	Newer Code = "NEWER"
 )
 
@@ -36,7 +36,11 @@ func (e *Error) Error() string {
 		return fmt.Sprintf("this is no state file: byte %d, %v: %s", e.Position, e.Section, e.Reason)
 	}
 	what := map[Code]string{Truncated: "is truncated", Altered: "is altered", Newer: "is of a newer version"}[e.Code]
-	return fmt.Sprintf("state file %s: byte %d, %v: %s", what, e.Position, e.Section, e.Reason)
+	text := fmt.Sprintf("state file %s: byte %d, %v: %s", what, e.Position, e.Section, e.Reason)
+	if e.Code == Newer {
+		text += "; upgrade this program"
+	}
+	return text
 }
 
 // Unwrap returns the code.

@@ -9,6 +9,7 @@ import (
 	"hash"
 	"hash/crc32"
 	"io"
+	"strings"
 
 	"github.com/klauspost/compress/zstd"
 
@@ -38,6 +39,7 @@ type Reader struct {
 	sum      hash.Hash
 	totals   Totals
 	manifest *Manifest
+	level    uint32  // of the manifest
 	section  Section // of the block being read
 	head     [blockHeader]byte
 	stored   []byte
@@ -68,12 +70,13 @@ func NewReader(in io.Reader) (*Reader, error) {
 		return nil, err
 	}
 	if r.manifest, err = decodeManifest(b.Content); err != nil {
-		code := Altered
-		if bytes.Contains([]byte(err.Error()), []byte("unknown field")) {
-			code = Newer
+		if strings.Contains(err.Error(), "unknown field") {
+			return nil, r.wrong(Newer, b.Position, "%v", err)
 		}
-		return nil, r.wrong(code, b.Position, "%v", err)
+		r.level = levelIn(b.Content)
+		return nil, r.unknown(b.Position, "%v", err)
 	}
+	r.level = r.manifest.Level
 	return r, nil
 }
 
@@ -171,7 +174,7 @@ func (r *Reader) next() (*Block, error) {
 		}
 		return nil, r.end(at)
 	case int64(content) > int64(b.Section.limit()):
-		return nil, r.wrong(Altered, at, "a block of %d bytes, at most %d are allowed", content, b.Section.limit())
+		return nil, r.unknown(at, "a block of %d bytes, at most %d are allowed", content, b.Section.limit())
 	case b.Count == 0 || content < b.Count || stored == 0 || stored > content || (stored == content) != (h[1] == storedPlain):
 		return nil, r.wrong(Altered, at, "%d records of %d bytes, stored as %d", b.Count, content, stored)
 	}
@@ -186,7 +189,7 @@ func (r *Reader) next() (*Block, error) {
 	r.totals.Records += uint64(b.Count)
 	r.totals.Content += uint64(content)
 	if err := r.held.block(b, r.totals.Size); err != nil {
-		return nil, r.wrong(Altered, at, "%v", err)
+		return nil, r.unknown(at, "%v", err)
 	}
 	return b, nil
 }

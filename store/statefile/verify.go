@@ -25,7 +25,9 @@ func Verify(in io.Reader, visit func(Record) error) (*Manifest, Totals, error) {
 	t, s := NewTally(m.LastSession), soundness{time: m.Time, falls: m.Level >= levelSteady, idle: MaxIdle, size: &r.totals.Size, limit: keptLimit}
 	err = r.Each(func(x Record) error {
 		for _, check := range []func(Record) error{t.Put, s.put} {
-			if err := check(x); err != nil {
+			if err := check(x); errors.Is(err, message.ErrVersion) {
+				return &Error{Code: Newer, Reason: err.Error()}
+			} else if err != nil {
 				return &Error{Code: Altered, Reason: err.Error()}
 			}
 		}
@@ -39,16 +41,17 @@ func Verify(in io.Reader, visit func(Record) error) (*Manifest, Totals, error) {
 	}
 	r.section = SectionManifest
 	if sum := t.Summary(); !reflect.DeepEqual(sum, m.Summary) {
-		return nil, Totals{}, r.wrong(Altered, int64(headerLen), "it says %s, the records are %s", m.Summary.line(), sum.line())
+		return nil, Totals{}, r.unknown(int64(headerLen), "it says %s, the records are %s", m.Summary.line(), sum.line())
 	}
 	if err := s.end(m); err != nil {
-		return nil, Totals{}, r.wrong(Altered, int64(headerLen), "%v", err)
+		return nil, Totals{}, r.unknown(int64(headerLen), "%v", err)
 	}
 	return m, r.Totals(), nil
 }
 
 // Each calls visit with each record up to the end of the file. If visit returns an
-// [Error], Each adds the position of the record's block to it.
+// [Error], Each adds the position of the record's block to it. In an intact file of a level
+// that this version does not know, Each reports [Newer] in place of [Altered].
 func (r *Reader) Each(visit func(Record) error) error {
 	var records Records
 	for {
@@ -73,6 +76,9 @@ func (r *Reader) Each(visit func(Record) error) error {
 			if errors.As(err, &wrong) && wrong.Section == 0 {
 				wrong.Section, wrong.Position = b.Section, b.Position
 				wrong.Reason = fmt.Sprintf("record ending at %d of the block's %d bytes: %s", records.Offset(), len(b.Content), wrong.Reason)
+				if wrong.Code == Altered && r.level > newestLevel {
+					err = r.unknownRecord(b.Position, wrong.Reason)
+				}
 			}
 			if err != nil {
 				r.err = err

@@ -106,7 +106,7 @@ const (
 	Gaps       State = "gaps"       // it can be restored, but may lack messages
 	Unfinished State = "unfinished" // it has no manifest: its writer still runs, or has failed
 	Damaged    State = "damaged"    // a file is missing or has another size, or the manifest is invalid
-	Unreadable State = "unreadable" // the place did not give its list or its manifest, so it may be good
+	Unreadable State = "unreadable" // the place did not give its list or its manifest, or that has a later format; so it may be good
 )
 
 // Entry describes a backup in a place.
@@ -222,7 +222,10 @@ func describe(ctx context.Context, name string, folder backup.Folder) (*Entry, e
 			return e, nil // another writer deletes the backup
 		}
 	}
-	if errors.Is(err, backup.NoBackup) {
+	if errors.Is(err, backup.ErrNewer) {
+		e.State, e.Why, e.unread = Unreadable, err.Error(), err
+		return e, nil
+	} else if errors.Is(err, backup.NoBackup) {
 		e.State, e.Why = Damaged, err.Error()
 		return e, nil
 	} else if err != nil {

@@ -42,7 +42,7 @@ func (plan *importPlan) planRealm(ctx context.Context, c *client.Client, b *rabb
 	if err != nil {
 		return nil, needsAdminister(err)
 	}
-	r, err := realm.Parse(definitionName, now.Document)
+	r, err := realm.ParseAccepted(definitionName, now.Document)
 	if err != nil || logins == nil {
 		return r, err
 	}

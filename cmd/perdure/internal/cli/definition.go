@@ -13,7 +13,7 @@ func Definition(ctx context.Context, c *client.Client, revision uint64, name str
 	if err != nil {
 		return nil, err
 	}
-	return realm.Parse(name, found.Document)
+	return realm.ParseAccepted(name, found.Document)
 }
 
 // RealmNames returns the names that of selects from the newest realm definition.

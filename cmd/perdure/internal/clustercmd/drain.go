@@ -118,7 +118,7 @@ func move(ctx context.Context, c *client.Client, why, from, to string, edit []cl
 	if err != nil {
 		return nil, "", err
 	}
-	r, err := realm.Parse("realm", current.Document)
+	r, err := realm.ParseAccepted("realm", current.Document)
 	if err != nil {
 		return nil, "", err
 	}

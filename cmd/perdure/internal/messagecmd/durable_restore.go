@@ -221,7 +221,9 @@ func (r *refill) comparePurges() error {
 				for range purgedAt + 1 {
 					purged, err = binary.ReadUvarint(numbers)
 				}
-				return err
+				if err != nil {
+					return &statefile.Error{Code: statefile.Altered, Reason: "the counters of a durable: " + err.Error()}
+				}
 			}
 		}
 		return nil

@@ -21,7 +21,7 @@ func definition(ctx context.Context, a *client.Admin) (*realm.Realm, error) {
 	if err != nil {
 		return nil, err
 	}
-	return realm.Parse("the present definition", found.Document)
+	return realm.ParseAccepted("the present definition", found.Document)
 }
 
 // endpointNamed returns an endpoint of the definition, or nil.

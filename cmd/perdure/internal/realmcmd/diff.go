@@ -147,7 +147,7 @@ func revisionSide(r *client.Realm, err error) (*side, error) {
 		return nil, err
 	}
 	name := fmt.Sprintf("revision %v", usertext.Revision(r.Revision))
-	parsed, err := realm.Parse(name, r.Document)
+	parsed, err := realm.ParseAccepted(name, r.Document)
 	return &side{name, r.Document, parsed, r.Revision}, err
 }
 

@@ -261,7 +261,7 @@ type RealmView struct {
 
 // resolve returns a definition with all its defaults.
 func resolve(r *client.Realm) ([]byte, error) {
-	parsed, err := realm.Parse(fmt.Sprintf("revision %v", usertext.Revision(r.Revision)), r.Document)
+	parsed, err := realm.ParseAccepted(fmt.Sprintf("revision %v", usertext.Revision(r.Revision)), r.Document)
 	if err != nil {
 		return nil, err
 	}
