@@ -23,14 +23,16 @@ test: ## the plain tests, as in the README
 fmt: ## formats the Go files
 	gofmt -w $$(find . -name .git -prune -o -name '*.go' -print)
 
-lint: ## gofmt, vet, staticcheck, errcheck and ineffassign, as in CI
+lint: ## gofmt, vet, staticcheck, errcheck, ineffassign and the house rules, as in CI
 	.ci/run format vet staticcheck lint
+	CGO_ENABLED=0 go vet ./... # the plain tests must also build without the tag
+	CGO_ENABLED=0 go test ./internal/lint
 
-check: lint ## the linters, the generated code and all Go tests
+check: lint ## the linters, the generated code and both tiers of tests
 	.ci/run generated
 	CGO_ENABLED=0 go test -tags integration -timeout 1h ./...
 
-ci: ## all checks that decide whether a change lands
+ci: ## all checks that decide whether a change lands; as root on Debian, where it installs packages
 	.ci/run
 
 proto: ## regenerate the code of api/

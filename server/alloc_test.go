@@ -33,7 +33,7 @@ const childEnv = "PERDURE_TEST_CHILD"
 
 // profileEnv names a directory for profiles of the allocations of every server:
 //
-//	PERDURE_TEST_PROFILE=/tmp go test ./server -run WholePath -v
+//	PERDURE_TEST_PROFILE=/tmp go test -tags integration ./server -run WholePath -v
 //	go tool pprof -sample_index=alloc_objects -base /tmp/s1.0.pprof /tmp/s1.1.pprof
 const profileEnv = "PERDURE_TEST_PROFILE"
 

@@ -32,7 +32,7 @@ amqp-scale: ## the AMQP door with 100,000 bindings, 10,000 connections, 100,000 
 	cd bench/peers && go test -run '^$$' -bench Door -benchtime 1x -timeout 0 -v .
 	go test -tags integration ./gateway/amqp -run 'TemporaryQueues|BesideBusyOne' -count 1 -timeout 0 -v -temporary 100000 -busy 1000
 
-chaos-packages: ## the same with workers in Python and TypeScript that crash, hang and block; it installs their tools
+chaos-packages: ## make chaos with workers in Python and TypeScript that crash, hang and block; it installs their tools
 	integration/clients/run exec $(MAKE) chaos ARGS='-packages $(ARGS)'
 
 rehearsal: TIME = 90m
@@ -138,7 +138,7 @@ bench-packages: ## the processor time of the packages for Python and TypeScript,
 figures: ## measures Perdure beside NATS and RabbitMQ for at most 15 minutes, and writes the tables and the chart; needs an idle machine
 	integration/amqp/run exec bench/peers/figures/run
 
-figures-smoke: ## the same with five short loads, into a temporary folder
+figures-smoke: ## make figures with five short loads, into a temporary folder
 	integration/amqp/run exec bench/peers/figures/run smoke
 
 figures-render: ## writes the tables and the chart again from the kept results
@@ -147,7 +147,7 @@ figures-render: ## writes the tables and the chart again from the kept results
 newest-grpc: ## tests the server and the client with the newest gRPC, and leaves go.mod as it is; GRPC=v1.86.0 names a version
 	dir=$$(mktemp -d) && trap 'rm -rf "$$dir"' EXIT && cp go.mod go.sum "$$dir" && export GOWORK=off && \
 		go get -modfile="$$dir/go.mod" google.golang.org/grpc@$(or $(GRPC),latest) && \
-		go test -mod=mod -modfile="$$dir/go.mod" -short $(or $(PACKAGES),./server/guard ./perduretest ./client)
+		go test -mod=mod -modfile="$$dir/go.mod" -tags integration -timeout 1h $(or $(PACKAGES),./server/guard ./perduretest ./client)
 
 images: ## only the images and the Helm chart of make release
 	cd tools && go run ./release -images -version '$(VERSION)' -out '$(abspath $(or $(DIST),dist))' -program '$(abspath $(PROGRAM))' $(filter linux/%,$(TARGETS))
@@ -164,6 +164,6 @@ deploy-check: ## runs the files of deploy/ in namespaces, as root; PROGRAM= name
 		$(MAKE) images TARGETS="linux/$$(go env GOARCH)" DIST="$$dir" PROGRAM="$$program" && \
 		tools/deploycheck/with go -C tools test -tags deploy -count 1 -parallel 4 -timeout 30m -v ./deploycheck -program "$$program" -images "$$dir" $(ARGS)
 
-deploy-all: ## the same with the image's own build, the installations of make release-check, and the types of Kubernetes
+deploy-all: ## make deploy-check with the image's own build, the installations of make release-check, and the types of Kubernetes
 	PROGRAM= tools/deploycheck/run
 	cd tools/kubecheck && go test -tags deploy -count 1 .

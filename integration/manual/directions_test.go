@@ -156,7 +156,7 @@ func (r *reader) publishFlights() { r.run("perdure pub flights --jsonl flights.j
 func (r *reader) changeClass() {
 	r.run("perdure realm apply realm.yaml")
 	r.run("perdure pub flights one")
-	r.run("sed -i 's/publisher_mode: confirm/durability: async/' realm.yaml")
+	r.run("sed -i.bak 's/publisher_mode: confirm/durability: async/' realm.yaml")
 }
 
 // replaceServers stops the servers, and starts new ones with empty data directories.

@@ -48,7 +48,7 @@ func TestStorms(t *testing.T) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			s := run(t, seed, table)
 			if len(s.mu.problems) > 0 {
-				t.Fatalf("seed %d:\n%s\nrepeat it with\n\tgo test ./integration/storm -run TestStorms -seed %[1]d -seeds 1 -count 10%[3]s", seed, s.report(), only)
+				t.Fatalf("seed %d:\n%s\nrepeat it with\n\tgo test -tags integration ./integration/storm -run TestStorms -seed %[1]d -seeds 1 -count 10%[3]s", seed, s.report(), only)
 			}
 			t.Logf("seed %d:\n%s", seed, strings.Join(s.mu.steps, "\n"))
 			for name, n := range s.mu.effects {
