@@ -32,7 +32,7 @@ func (c *call) definition(ctx context.Context) (*realm.Realm, error) {
 	if found.Revision == 0 {
 		return &realm.Realm{}, nil
 	}
-	return realm.Parse(found.File, found.Document)
+	return realm.ParseAccepted(found.File, found.Document)
 }
 
 // shownRealm has the document as text.

@@ -203,7 +203,7 @@ func addRights(ctx context.Context, c *client.Client) error {
 	if err != nil {
 		return err
 	}
-	r, err := realm.Parse("the realm", now.Document)
+	r, err := realm.ParseAccepted("the realm", now.Document)
 	if err != nil || r.Security != nil {
 		return err
 	}
