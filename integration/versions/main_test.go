@@ -44,6 +44,15 @@ func both(t *testing.T) {
 	t.Parallel()
 }
 
+// .ci/run has its own list of the releases, from which it builds the programs.
+func TestEachProgramIsListed(t *testing.T) {
+	both(t)
+	programs, err := filepath.Glob(programOf("*"))
+	if err != nil || len(programs) != len(releases) {
+		t.Errorf("the folder has %v (%v), and the tests know %v; add the new release to the variable releases", programs, err, releases)
+	}
+}
+
 // mixes marks a test whose realm has servers of a release and of this version, together or in turn.
 // Without -all-releases, such a test runs only with the last release.
 func mixes(t *testing.T, release string) {

@@ -36,7 +36,7 @@ func ignoreProblems(s *source) []string {
 		for _, c := range group.List {
 			if ignoreComment.MatchString(c.Text) && !withReason.MatchString(c.Text) {
 				problems = append(problems, s.at(c)+": "+c.Text+": an ignore comment needs a reason; "+
-					"write `//lint:ignore CHECK reason` or `//nolint:name // reason`")
+					"write `//lint:ignore CHECK reason`")
 			}
 		}
 	}
