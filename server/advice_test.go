@@ -18,7 +18,7 @@ import (
 	"github.com/perdure/perdure/internal/testtier"
 )
 
-// The search of integration/sitemodel writes an example of each way out that it finds. On whole servers, status must name the
+// The search of server/internal/sitemodel writes an example of each way out that it finds. On whole servers, status must name the
 // same steps, the commands must accept them, and the cluster must work afterwards.
 func TestWaysOut(t *testing.T) {
 	testtier.Long(t)

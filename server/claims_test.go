@@ -12,7 +12,7 @@ import (
 	"github.com/perdure/perdure/internal/testnet"
 	"github.com/perdure/perdure/realm"
 	"github.com/perdure/perdure/realm/catalog"
-	"github.com/perdure/perdure/server/datadir"
+	"github.com/perdure/perdure/server/internal/base/datadir"
 )
 
 // Many new clusters are claimed together. The number of writes to the realm, and of

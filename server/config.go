@@ -21,12 +21,12 @@ import (
 	"github.com/perdure/perdure/internal/loglevel"
 	"github.com/perdure/perdure/message"
 	"github.com/perdure/perdure/realm/catalog"
-	"github.com/perdure/perdure/server/guard"
-	"github.com/perdure/perdure/server/internal/memory"
-	"github.com/perdure/perdure/server/internal/proxies"
-	"github.com/perdure/perdure/server/listeners"
-	"github.com/perdure/perdure/server/ops"
-	"github.com/perdure/perdure/server/spans"
+	"github.com/perdure/perdure/server/internal/base/guard"
+	"github.com/perdure/perdure/server/internal/base/listeners"
+	"github.com/perdure/perdure/server/internal/base/memory"
+	"github.com/perdure/perdure/server/internal/base/proxies"
+	"github.com/perdure/perdure/server/internal/base/spans"
+	"github.com/perdure/perdure/server/internal/rpc/ops"
 )
 
 // Config is the configuration of one process. The realm definition, on which the

@@ -13,7 +13,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/perdure/perdure/server/realmnode"
+	"github.com/perdure/perdure/server/internal/state/realmnode"
 )
 
 // Shells, service managers and templates replace parts of a value. The server does not. If such a part

@@ -13,8 +13,8 @@ import (
 
 	"github.com/spf13/pflag"
 
-	"github.com/perdure/perdure/server/datadir"
-	"github.com/perdure/perdure/server/realmnode"
+	"github.com/perdure/perdure/server/internal/base/datadir"
+	"github.com/perdure/perdure/server/internal/state/realmnode"
 )
 
 // load loads a configuration as the command line does. file is YAML, "" for

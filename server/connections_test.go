@@ -17,8 +17,8 @@ import (
 	healthpb "google.golang.org/grpc/health/grpc_health_v1"
 	"google.golang.org/grpc/test/bufconn"
 
-	"github.com/perdure/perdure/server/listeners"
-	"github.com/perdure/perdure/server/streaming"
+	"github.com/perdure/perdure/server/internal/base/listeners"
+	"github.com/perdure/perdure/server/internal/base/streaming"
 )
 
 // dial connects to l and returns both ends; the second is nil if it was refused.

@@ -20,7 +20,7 @@ import (
 	"github.com/perdure/perdure/internal/passwords"
 	"github.com/perdure/perdure/internal/testnet"
 	"github.com/perdure/perdure/message"
-	"github.com/perdure/perdure/server/guard"
+	"github.com/perdure/perdure/server/internal/base/guard"
 )
 
 // renewals is a secured server whose clock for credentials can be set forward.

@@ -23,7 +23,7 @@ import (
 	"github.com/perdure/perdure/internal/testnet"
 	"github.com/perdure/perdure/internal/testtier"
 	"github.com/perdure/perdure/message"
-	"github.com/perdure/perdure/server/hosted"
+	"github.com/perdure/perdure/server/internal/state/hosted"
 )
 
 // decaying is three servers with a backlog, of which each message has an entry of its own. s1 leads.

@@ -12,8 +12,8 @@ import (
 
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
 	"github.com/perdure/perdure/internal/certs"
-	"github.com/perdure/perdure/server/datadir"
-	"github.com/perdure/perdure/server/listeners"
+	"github.com/perdure/perdure/server/internal/base/datadir"
+	"github.com/perdure/perdure/server/internal/base/listeners"
 )
 
 // Diagnose describes a server that would start with this configuration on this machine. It opens no

@@ -23,7 +23,7 @@ import (
 	"github.com/perdure/perdure/cluster"
 	"github.com/perdure/perdure/internal/testnet"
 	"github.com/perdure/perdure/message"
-	"github.com/perdure/perdure/server/streaming"
+	"github.com/perdure/perdure/server/internal/base/streaming"
 )
 
 // imported is a compressor and a codec that registers itself for the whole process, as an import can do.

@@ -12,7 +12,7 @@ import (
 
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
 	"github.com/perdure/perdure/server/fault"
-	"github.com/perdure/perdure/server/route"
+	"github.com/perdure/perdure/server/internal/state/route"
 )
 
 // producers names the test that produces each reason on the wire. TestMain checks that the list is

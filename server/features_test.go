@@ -8,7 +8,7 @@ import (
 
 	"github.com/perdure/perdure/internal/testnet"
 	"github.com/perdure/perdure/realm/catalog"
-	"github.com/perdure/perdure/server/peers"
+	"github.com/perdure/perdure/server/internal/base/peers"
 )
 
 // A new leader may never have asked the old one for its features. If the cluster uses rules

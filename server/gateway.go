@@ -13,8 +13,8 @@ import (
 	"github.com/perdure/perdure/server/fault"
 	"github.com/perdure/perdure/server/history"
 	"github.com/perdure/perdure/server/inproc"
+	"github.com/perdure/perdure/server/internal/rpc/ops"
 	"github.com/perdure/perdure/server/meter"
-	"github.com/perdure/perdure/server/ops"
 )
 
 // Gateway is what the admin API needs of its server. It finds out who sent an HTTP request, and opens

@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/perdure/perdure/server/datadir"
+	"github.com/perdure/perdure/server/internal/base/datadir"
 )
 
 func TestIdentityIsKept(t *testing.T) {

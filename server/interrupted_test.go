@@ -13,8 +13,8 @@ import (
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
 	"github.com/perdure/perdure/internal/testnet"
 	"github.com/perdure/perdure/server/fault"
-	"github.com/perdure/perdure/server/guard"
-	"github.com/perdure/perdure/server/route"
+	"github.com/perdure/perdure/server/internal/base/guard"
+	"github.com/perdure/perdure/server/internal/state/route"
 )
 
 // seated is a raw client's stream at a lock or in a group.

@@ -8,7 +8,7 @@ import (
 
 	"github.com/perdure/perdure/internal/testnet"
 	"github.com/perdure/perdure/realm/catalog"
-	"github.com/perdure/perdure/server/submit"
+	"github.com/perdure/perdure/server/internal/base/submit"
 	"github.com/perdure/perdure/store"
 )
 

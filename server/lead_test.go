@@ -11,8 +11,8 @@ import (
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
 	"github.com/perdure/perdure/internal/testnet"
 	"github.com/perdure/perdure/internal/testtier"
-	"github.com/perdure/perdure/server/peers"
-	"github.com/perdure/perdure/server/placement"
+	"github.com/perdure/perdure/server/internal/base/peers"
+	"github.com/perdure/perdure/server/internal/control/placement"
 )
 
 // lead asks a server to make a service of cluster main the leader.

@@ -29,7 +29,7 @@ import (
 	"github.com/perdure/perdure/message"
 	"github.com/perdure/perdure/realm/catalog"
 	"github.com/perdure/perdure/server/access"
-	"github.com/perdure/perdure/server/link"
+	"github.com/perdure/perdure/server/internal/rpc/link"
 	"github.com/perdure/perdure/store"
 	"github.com/perdure/perdure/store/statefile"
 )

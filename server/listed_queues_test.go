@@ -18,8 +18,8 @@ import (
 	"github.com/perdure/perdure/internal/testnet"
 	"github.com/perdure/perdure/message"
 	"github.com/perdure/perdure/realm/catalog"
-	"github.com/perdure/perdure/server/submit"
-	"github.com/perdure/perdure/server/translate"
+	"github.com/perdure/perdure/server/internal/base/submit"
+	"github.com/perdure/perdure/server/internal/base/translate"
 	"github.com/perdure/perdure/store"
 )
 

@@ -18,7 +18,7 @@ import (
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
 	"github.com/perdure/perdure/cluster"
 	"github.com/perdure/perdure/internal/testnet"
-	"github.com/perdure/perdure/server/report"
+	"github.com/perdure/perdure/server/internal/rpc/report"
 	"github.com/perdure/perdure/store/statefile"
 )
 

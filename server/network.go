@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/perdure/perdure/server/inproc"
-	"github.com/perdure/perdure/server/internal/memory"
+	"github.com/perdure/perdure/server/internal/base/memory"
 )
 
 // Network is how a server is reached and reaches other servers. A nil function stands

@@ -5,7 +5,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/perdure/perdure/server/hosted"
+	"github.com/perdure/perdure/server/internal/state/hosted"
 )
 
 // Before the reconciler has looked, a server that hosts services is not ready.

@@ -21,10 +21,10 @@ import (
 	"github.com/perdure/perdure/internal/testnet"
 	"github.com/perdure/perdure/internal/testtier"
 	"github.com/perdure/perdure/realm/catalog"
-	"github.com/perdure/perdure/server/datadir"
-	"github.com/perdure/perdure/server/guard"
-	"github.com/perdure/perdure/server/peers"
-	"github.com/perdure/perdure/server/realmnode"
+	"github.com/perdure/perdure/server/internal/base/datadir"
+	"github.com/perdure/perdure/server/internal/base/guard"
+	"github.com/perdure/perdure/server/internal/base/peers"
+	"github.com/perdure/perdure/server/internal/state/realmnode"
 )
 
 // twoSites is a realm with the servers e1, e2, ... in the east and w1, w2, ... in the west. The east founds it.

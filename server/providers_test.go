@@ -26,8 +26,8 @@ import (
 	"github.com/perdure/perdure/internal/certs"
 	"github.com/perdure/perdure/internal/testnet"
 	"github.com/perdure/perdure/message"
-	"github.com/perdure/perdure/server/guard"
-	"github.com/perdure/perdure/server/peers"
+	"github.com/perdure/perdure/server/internal/base/guard"
+	"github.com/perdure/perdure/server/internal/base/peers"
 )
 
 // pemFile returns a new file with a text.

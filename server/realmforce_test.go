@@ -11,7 +11,7 @@ import (
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
 	"github.com/perdure/perdure/internal/testnet"
 	"github.com/perdure/perdure/realm/catalog"
-	"github.com/perdure/perdure/server/peers"
+	"github.com/perdure/perdure/server/internal/base/peers"
 )
 
 // The realm group can be formed again more than once: each epoch has replicas and copies of

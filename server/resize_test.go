@@ -10,9 +10,9 @@ import (
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
 	"github.com/perdure/perdure/internal/testnet"
 	"github.com/perdure/perdure/realm"
-	"github.com/perdure/perdure/server/datadir"
-	"github.com/perdure/perdure/server/hosted"
-	"github.com/perdure/perdure/server/repair"
+	"github.com/perdure/perdure/server/internal/base/datadir"
+	"github.com/perdure/perdure/server/internal/control/repair"
+	"github.com/perdure/perdure/server/internal/state/hosted"
 )
 
 // A cluster of one service changes its durability. Then a copy appears in the old engine, as if

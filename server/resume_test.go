@@ -10,7 +10,7 @@ import (
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
 	"github.com/perdure/perdure/internal/testnet"
 	"github.com/perdure/perdure/server/fault"
-	"github.com/perdure/perdure/server/streaming"
+	"github.com/perdure/perdure/server/internal/base/streaming"
 )
 
 // A subscriber keeps what it names, whether the server has ended its stream or has not noticed the end.

@@ -29,7 +29,7 @@ import (
 	"github.com/perdure/perdure/internal/testnet"
 	"github.com/perdure/perdure/internal/testtier"
 	"github.com/perdure/perdure/message"
-	"github.com/perdure/perdure/server/guard"
+	"github.com/perdure/perdure/server/internal/base/guard"
 )
 
 // The user app works with the endpoint flights. The store sandbox is a second one that it may use,

@@ -27,7 +27,7 @@ import (
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
 	"github.com/perdure/perdure/internal/testnet"
 	"github.com/perdure/perdure/internal/testtier"
-	"github.com/perdure/perdure/server/guard"
+	"github.com/perdure/perdure/server/internal/base/guard"
 )
 
 // TestMain also checks, after all tests, that at least one of them has seen each reason

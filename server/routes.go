@@ -10,7 +10,7 @@ import (
 	"github.com/perdure/perdure/server/access"
 	"github.com/perdure/perdure/server/fault"
 	"github.com/perdure/perdure/server/inproc"
-	"github.com/perdure/perdure/server/ops"
+	"github.com/perdure/perdure/server/internal/rpc/ops"
 )
 
 // newWeb returns an HTTP listener. Programs that log in without TLS use names that the server cannot know, such as that of its container.

@@ -22,16 +22,16 @@ import (
 	"github.com/perdure/perdure/internal/lean"
 	"github.com/perdure/perdure/internal/version"
 	"github.com/perdure/perdure/realm/catalog"
-	"github.com/perdure/perdure/server/datadir"
 	"github.com/perdure/perdure/server/fault"
-	"github.com/perdure/perdure/server/guard"
 	"github.com/perdure/perdure/server/inproc"
-	"github.com/perdure/perdure/server/internal/memory"
-	"github.com/perdure/perdure/server/internal/proxies"
-	"github.com/perdure/perdure/server/listeners"
+	"github.com/perdure/perdure/server/internal/base/datadir"
+	"github.com/perdure/perdure/server/internal/base/guard"
+	"github.com/perdure/perdure/server/internal/base/listeners"
+	"github.com/perdure/perdure/server/internal/base/memory"
+	"github.com/perdure/perdure/server/internal/base/process"
+	"github.com/perdure/perdure/server/internal/base/proxies"
+	"github.com/perdure/perdure/server/internal/rpc/ops"
 	"github.com/perdure/perdure/server/meter"
-	"github.com/perdure/perdure/server/ops"
-	"github.com/perdure/perdure/server/process"
 )
 
 // Version is the version of this source. [BuildVersion] returns the version of the running program.

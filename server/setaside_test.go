@@ -13,9 +13,9 @@ import (
 	"github.com/perdure/perdure/internal/testnet"
 	"github.com/perdure/perdure/realm"
 	"github.com/perdure/perdure/realm/catalog"
-	"github.com/perdure/perdure/server/datadir"
-	"github.com/perdure/perdure/server/hosted"
-	"github.com/perdure/perdure/server/realmnode"
+	"github.com/perdure/perdure/server/internal/base/datadir"
+	"github.com/perdure/perdure/server/internal/state/hosted"
+	"github.com/perdure/perdure/server/internal/state/realmnode"
 )
 
 // coreAndAuxiliary opens the only core server, s1, and the auxiliary server s2.

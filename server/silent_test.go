@@ -14,7 +14,7 @@ import (
 
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
 	"github.com/perdure/perdure/server/fault"
-	"github.com/perdure/perdure/server/streaming"
+	"github.com/perdure/perdure/server/internal/base/streaming"
 )
 
 // lines is one stream's outbox in a bubble of fake time.

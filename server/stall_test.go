@@ -10,7 +10,7 @@ import (
 
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
 	"github.com/perdure/perdure/internal/testnet"
-	"github.com/perdure/perdure/server/hosted"
+	"github.com/perdure/perdure/server/internal/state/hosted"
 )
 
 // The status reports a change of services that waits for a server, and no longer when the change

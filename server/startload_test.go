@@ -12,7 +12,7 @@ import (
 
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
 	"github.com/perdure/perdure/internal/testnet"
-	"github.com/perdure/perdure/server/hosted"
+	"github.com/perdure/perdure/server/internal/state/hosted"
 )
 
 // savedThree starts three servers, and saves their suspended cluster in the state

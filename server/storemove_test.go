@@ -15,8 +15,8 @@ import (
 	"github.com/perdure/perdure/internal/testnet"
 	"github.com/perdure/perdure/internal/testtier"
 	"github.com/perdure/perdure/realm/catalog"
+	"github.com/perdure/perdure/server/internal/control/transfer"
 	"github.com/perdure/perdure/server/states"
-	"github.com/perdure/perdure/server/transfer"
 	"github.com/perdure/perdure/store"
 )
 

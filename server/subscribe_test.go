@@ -16,9 +16,9 @@ import (
 	"github.com/perdure/perdure/internal/testnet"
 	"github.com/perdure/perdure/message"
 	"github.com/perdure/perdure/server/fault"
+	"github.com/perdure/perdure/server/internal/base/streaming"
+	"github.com/perdure/perdure/server/internal/base/submit"
 	"github.com/perdure/perdure/server/service"
-	"github.com/perdure/perdure/server/streaming"
-	"github.com/perdure/perdure/server/submit"
 	"github.com/perdure/perdure/store"
 )
 

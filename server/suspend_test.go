@@ -12,7 +12,7 @@ import (
 
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
 	"github.com/perdure/perdure/internal/testnet"
-	"github.com/perdure/perdure/server/report"
+	"github.com/perdure/perdure/server/internal/rpc/report"
 )
 
 // suspend suspends cluster main, and returns how many messages were taken back.

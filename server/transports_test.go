@@ -16,8 +16,8 @@ import (
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
 	"github.com/perdure/perdure/internal/lean"
 	"github.com/perdure/perdure/internal/testnet"
-	"github.com/perdure/perdure/server/guard"
-	"github.com/perdure/perdure/server/streaming"
+	"github.com/perdure/perdure/server/internal/base/guard"
+	"github.com/perdure/perdure/server/internal/base/streaming"
 )
 
 // whichTransport names the transport of a call in its answer.

@@ -7,7 +7,7 @@ import (
 
 	"github.com/perdure/perdure/internal/testnet"
 	"github.com/perdure/perdure/realm/catalog"
-	"github.com/perdure/perdure/server/hosted"
+	"github.com/perdure/perdure/server/internal/state/hosted"
 )
 
 // A server has seen a resize, but not the definition that has undone it. Its next view has no resize.

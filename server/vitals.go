@@ -8,7 +8,7 @@ import (
 	"github.com/perdure/perdure/cluster"
 	"github.com/perdure/perdure/internal/certs"
 	"github.com/perdure/perdure/server/inproc"
-	"github.com/perdure/perdure/server/listeners"
+	"github.com/perdure/perdure/server/internal/base/listeners"
 )
 
 // answerVitals implements [inproc.Answerer].

@@ -17,8 +17,8 @@ import (
 	"github.com/perdure/perdure/cluster"
 	"github.com/perdure/perdure/internal/testnet"
 	"github.com/perdure/perdure/message"
-	"github.com/perdure/perdure/server/stored"
-	"github.com/perdure/perdure/server/submit"
+	"github.com/perdure/perdure/server/internal/base/submit"
+	"github.com/perdure/perdure/server/service/stored"
 	"github.com/perdure/perdure/store"
 )
 

@@ -10,7 +10,7 @@ import (
 	"github.com/perdure/perdure/client"
 	"github.com/perdure/perdure/internal/testnet"
 	"github.com/perdure/perdure/message"
-	"github.com/perdure/perdure/server/peers"
+	"github.com/perdure/perdure/server/internal/base/peers"
 )
 
 // While gateDurable has a message, the next one with its field waits on its way. Other messages pass.

@@ -110,7 +110,7 @@ scaling: ## 1 to 4 clusters on 3 to 12 servers with capped bandwidth, three runs
 	go test -tags integration ./integration -run '^$$' -bench 'Scaling/$(PART)' -benchtime 1x -count 3 -timeout 1h -v $(ARGS)
 
 ways: ## a deeper search for states of two sites from which status names no way out; DEEPER= adds events
-	go test -tags integration ./integration/sitemodel -run TestStatusNamesAWayOut -timeout 0 -v -deeper $(or $(DEEPER),1)
+	go test -tags integration ./server/internal/sitemodel -run TestStatusNamesAWayOut -timeout 0 -v -deeper $(or $(DEEPER),1)
 
 greedy: ## what one greedy client with 10,000 connections costs the others; then the rate of a bystander beside a greedy user of HTTP and gRPC
 	go build -o $(GREEDY) ./cmd/perdure
@@ -147,7 +147,7 @@ figures-render: ## writes the tables and the chart again from the kept results
 newest-grpc: ## tests the server and the client with the newest gRPC, and leaves go.mod as it is; GRPC=v1.86.0 names a version
 	dir=$$(mktemp -d) && trap 'rm -rf "$$dir"' EXIT && cp go.mod go.sum "$$dir" && export GOWORK=off && \
 		go get -modfile="$$dir/go.mod" google.golang.org/grpc@$(or $(GRPC),latest) && \
-		go test -mod=mod -modfile="$$dir/go.mod" -tags integration -timeout 1h $(or $(PACKAGES),./server/guard ./perduretest ./client)
+		go test -mod=mod -modfile="$$dir/go.mod" -tags integration -timeout 1h $(or $(PACKAGES),./server/internal/base/guard ./perduretest ./client)
 
 images: ## only the images and the Helm chart of make release
 	cd tools && go run ./release -images -version '$(VERSION)' -out '$(abspath $(or $(DIST),dist))' -program '$(abspath $(PROGRAM))' $(filter linux/%,$(TARGETS))

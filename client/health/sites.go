@@ -11,7 +11,7 @@ import (
 )
 
 // wayOut says why a cluster with sites confirms nothing, and names the next step. It returns nil for any other cluster, and
-// if the servers need no operator. The search in integration/sitemodel follows these steps from each state of its model.
+// if the servers need no operator. The search in server/internal/sitemodel follows these steps from each state of its model.
 func wayOut(s *client.Status, c *client.ClusterStatus) *Problem {
 	sites := c.Sites
 	if sites == nil || sites.Leader != "" && !sites.Waiting {

@@ -3,6 +3,6 @@
 //
 // This package is not offered to users, and may change in any version.
 //
-// It does not collect these answers, and it changes no log. Package server/sites does the first, and
+// It does not collect these answers, and it changes no log. Package server/internal/rpc/sites does the first, and
 // cluster.BeginEra the second.
 package promotion

@@ -5,13 +5,13 @@ import (
 
 	"github.com/perdure/perdure/cluster"
 	"github.com/perdure/perdure/message"
-	"github.com/perdure/perdure/server/stored"
+	"github.com/perdure/perdure/server/service/stored"
 	"github.com/perdure/perdure/store"
 )
 
 const kindCompact = 12
 
-// compact lets the leader move some batches, as package server/upkeep does. It does so far more
+// compact lets the leader move some batches, as package server/internal/control/upkeep does. It does so far more
 // eagerly, and also with entries that pin nothing. Time passes before it reads and before it proposes.
 func (w *world) compact() {
 	n := w.serving()

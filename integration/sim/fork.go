@@ -17,7 +17,7 @@ const (
 // floor returns the id before the first one of the present epoch.
 func (w *world) floor() message.ID { return message.MakeID(w.epoch*store.EpochGap, 0) }
 
-// forking returns what a leader proposes for a definition, as server/reconcile/fork.go does. In a cluster that was
+// forking returns what a leader proposes for a definition, as server/internal/control/reconcile/fork.go does. In a cluster that was
 // formed again, the first one is a fork. ready is false if the command only raises the level for that, or for the rules.
 func (w *world) forking(m *store.Machine, definition []byte) (command []byte, ready bool) {
 	switch {

@@ -97,7 +97,7 @@ func (l *lone) Apply(e cluster.Entry, out []store.Result) ([]store.Result, error
 }
 
 // runAlone starts the replica of a node as the only voter until it has applied its whole
-// log, as alone in server/repair/rescue.go does. The entries up to from were committed before.
+// log, as alone in server/internal/control/repair/rescue.go does. The entries up to from were committed before.
 func (w *world) runAlone(n *node, from uint64) *lone {
 	svc := service.New()
 	l := &lone{machine: newMachine(n, svc), from: from, leads: leads{Leading: svc}}

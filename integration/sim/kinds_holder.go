@@ -119,7 +119,7 @@ func (h *holder) introduce(s *shift) func(then func()) {
 	}
 }
 
-// resumes decides at the server whether the named ids still mean the same deliveries, as server/messaging/resume.go does.
+// resumes decides at the server whether the named ids still mean the same deliveries, as server/internal/rpc/messaging/resume.go does.
 func (s *shift) resumes() bool {
 	b := s.before
 	if b == nil || s.waited || b.epoch != s.epoch || b.rewinds != s.rewinds || b.token != s.token {
@@ -214,7 +214,7 @@ func (h *holder) release(g *grip) {
 	}
 }
 
-// end removes the subscriber after its stream has ended, as server/messaging/resume.go does. It runs in a turn of the group.
+// end removes the subscriber after its stream has ended, as server/internal/rpc/messaging/resume.go does. It runs in a turn of the group.
 func (h *holder) end(s *shift, now cluster.Now) {
 	svc, w := s.node.svc, s.w
 	if svc.Subscription(s.sub.ID) == nil {

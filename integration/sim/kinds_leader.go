@@ -6,12 +6,12 @@ import (
 
 	"github.com/perdure/perdure/cluster"
 	"github.com/perdure/perdure/message"
-	"github.com/perdure/perdure/server/stored"
+	"github.com/perdure/perdure/server/service/stored"
 	"github.com/perdure/perdure/store"
 )
 
 // A leader's server reads messages outside the turns of the group: for dead letters, replays and
-// ordering by key. This file does that as package server/upkeep does. Time passes between the turn and
+// ordering by key. This file does that as package server/internal/control/upkeep does. Time passes between the turn and
 // the reading, so the state may change meanwhile.
 
 func (k *kinds) equip(n *node) {

@@ -8,7 +8,7 @@ import (
 	statepb "github.com/perdure/perdure/api/state/v1"
 	"github.com/perdure/perdure/cluster"
 	"github.com/perdure/perdure/message"
-	"github.com/perdure/perdure/server/stored"
+	"github.com/perdure/perdure/server/service/stored"
 	"github.com/perdure/perdure/store"
 )
 

@@ -9,7 +9,7 @@ import (
 	"github.com/perdure/perdure/store/forward"
 )
 
-// carrier drives the sender of one outlet for one leader, as package server/link does.
+// carrier drives the sender of one outlet for one leader, as package server/internal/rpc/link does.
 type carrier struct {
 	*forward.Sender
 	pair

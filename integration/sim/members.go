@@ -8,7 +8,7 @@ import (
 	"github.com/perdure/perdure/internal/recovery"
 )
 
-// This file describes the world to package recovery, as the realm and package server/hosted do.
+// This file describes the world to package recovery, as the realm and package server/internal/state/hosted do.
 
 // cluster is what the realm says of the nodes.
 func (w *world) cluster() recovery.Cluster {

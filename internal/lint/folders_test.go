@@ -31,7 +31,7 @@ func TestFoldersShowTheLayers(t *testing.T) {
 			}
 		}
 	}
-	if folderProblem("internal/x", "store") == "" || folderProblem("server/admin", "client/backup") == "" {
+	if folderProblem("internal/x", "store") == "" || folderProblem("server/internal/rpc/admin", "client/backup") == "" {
 		t.Error("the check overlooks a planted import")
 	}
 }

@@ -10,7 +10,7 @@ import (
 	"time"
 
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
-	"github.com/perdure/perdure/server/internal/proxies"
+	"github.com/perdure/perdure/server/internal/base/proxies"
 )
 
 // later logs in on another goroutine, and returns when that has ended or waits.

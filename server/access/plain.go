@@ -7,7 +7,7 @@ import (
 	"net/netip"
 	"slices"
 
-	"github.com/perdure/perdure/server/internal/proxies"
+	"github.com/perdure/perdure/server/internal/base/proxies"
 )
 
 // PlainLogins are the networks that may send passwords without TLS. Many programs for RabbitMQ do that, and their only other way

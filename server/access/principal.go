@@ -14,7 +14,7 @@ import (
 
 	"github.com/perdure/perdure/internal/certs"
 	"github.com/perdure/perdure/realm"
-	"github.com/perdure/perdure/server/internal/proxies"
+	"github.com/perdure/perdure/server/internal/base/proxies"
 )
 
 // Method is how a client has shown who it is.

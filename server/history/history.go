@@ -8,10 +8,10 @@ import (
 	"time"
 
 	"github.com/perdure/perdure/realm/catalog"
-	"github.com/perdure/perdure/server/hosted"
-	"github.com/perdure/perdure/server/peers"
-	"github.com/perdure/perdure/server/process"
-	"github.com/perdure/perdure/server/realmnode"
+	"github.com/perdure/perdure/server/internal/base/peers"
+	"github.com/perdure/perdure/server/internal/base/process"
+	"github.com/perdure/perdure/server/internal/state/hosted"
+	"github.com/perdure/perdure/server/internal/state/realmnode"
 )
 
 const (

@@ -7,7 +7,7 @@ import (
 
 	"github.com/perdure/perdure/cluster"
 	"github.com/perdure/perdure/realm/catalog"
-	"github.com/perdure/perdure/server/hosted"
+	"github.com/perdure/perdure/server/internal/state/hosted"
 	"github.com/perdure/perdure/server/service"
 	"github.com/perdure/perdure/store"
 )

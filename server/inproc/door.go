@@ -9,8 +9,8 @@ import (
 
 	"github.com/perdure/perdure/realm"
 	"github.com/perdure/perdure/server/access"
-	"github.com/perdure/perdure/server/listeners"
-	"github.com/perdure/perdure/server/streaming"
+	"github.com/perdure/perdure/server/internal/base/listeners"
+	"github.com/perdure/perdure/server/internal/base/streaming"
 )
 
 // Door serves the connections of a listener with a protocol of its own.

@@ -1,6 +1,6 @@
 package inproc
 
-import "github.com/perdure/perdure/server/internal/fitness"
+import "github.com/perdure/perdure/server/internal/base/fitness"
 
 // Unfit returns why the server cannot serve the cluster of an endpoint, or nil. For an unknown endpoint, it fails
 // only if the server can serve no cluster. It takes no lock.

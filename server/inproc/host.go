@@ -22,14 +22,14 @@ import (
 	"github.com/perdure/perdure/realm/catalog"
 	"github.com/perdure/perdure/server/access"
 	"github.com/perdure/perdure/server/fault"
-	"github.com/perdure/perdure/server/guard"
-	"github.com/perdure/perdure/server/listeners"
+	"github.com/perdure/perdure/server/internal/base/guard"
+	"github.com/perdure/perdure/server/internal/base/listeners"
+	"github.com/perdure/perdure/server/internal/base/process"
+	"github.com/perdure/perdure/server/internal/rpc/ops"
+	"github.com/perdure/perdure/server/internal/rpc/relay"
+	"github.com/perdure/perdure/server/internal/state/realmnode"
 	"github.com/perdure/perdure/server/meter"
 	"github.com/perdure/perdure/server/metrics"
-	"github.com/perdure/perdure/server/ops"
-	"github.com/perdure/perdure/server/process"
-	"github.com/perdure/perdure/server/realmnode"
-	"github.com/perdure/perdure/server/relay"
 )
 
 // Host is a server as a gateway sees it. Its errors are of type *fault.Fault. Its methods may be called concurrently.

@@ -6,7 +6,7 @@ import (
 
 	"github.com/perdure/perdure/realm"
 	"github.com/perdure/perdure/server/access"
-	"github.com/perdure/perdure/server/listeners"
+	"github.com/perdure/perdure/server/internal/base/listeners"
 )
 
 // VitalsGateway is the name under which every server answers [Host.Ask] with the JSON of its [Vitals].

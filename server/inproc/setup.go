@@ -9,7 +9,7 @@ import (
 	"github.com/perdure/perdure/realm"
 	"github.com/perdure/perdure/realm/catalog"
 	"github.com/perdure/perdure/server/access"
-	"github.com/perdure/perdure/server/realmnode"
+	"github.com/perdure/perdure/server/internal/state/realmnode"
 )
 
 // Setup is a server as the code that sets its realm up sees it.

@@ -45,7 +45,7 @@ export function clustersPage({parameters, live}) {
 const whole = cluster => cluster.part_of || cluster.name;
 const part = cluster => status.data.clusters.some(other => other.part_of === cluster.name) ? `${cluster.name}/${cluster.durability}` : cluster.name;
 
-// Matches the warnings about the data that the old site has kept after a promotion. server/report/oldstates.go writes them.
+// Matches the warnings about the data that the old site has kept after a promotion. server/internal/rpc/report/oldstates.go writes them.
 const OLD_SITE = /^server .* keeps .*(: perdure site lost |has nothing to recover)/s;
 
 function clusterCard(cluster) {

@@ -1,0 +1,76 @@
+package leaders
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"github.com/perdure/perdure/cluster"
+	"github.com/perdure/perdure/realm"
+	"github.com/perdure/perdure/realm/catalog"
+	"github.com/perdure/perdure/server/internal/base/memory"
+	"github.com/perdure/perdure/server/internal/base/peers"
+	"github.com/perdure/perdure/server/internal/state/hosted"
+	"github.com/perdure/perdure/store"
+)
+
+// surveyTime is how long the guard of memory waits for the estimates of a group.
+const surveyTime = 100 * time.Millisecond
+
+// watchMemory runs the guard of memory until ctx ends. watchSpace tells the other servers what the guard demands.
+func (mv *Mover) watchMemory(ctx context.Context) {
+	var last map[*hosted.Service][]memory.Store
+	mv.Process.Memory.Run(ctx, memory.Server{
+		Name: mv.Process.Name, Events: mv.Process.Events, Changed: mv.memoryChanged.Send,
+		Upgraded: func() bool {
+			v := mv.Realm.View()
+			return v != nil && v.Level >= catalog.LevelMemoryGuard
+		},
+		Survey: func(ctx context.Context) (all []memory.Store) {
+			last = peers.Gather(slices.Values(mv.Services.All()), func(h *hosted.Service) ([]memory.Store, error) {
+				return survey(ctx, h, last[h]), nil
+			})
+			for _, stores := range last {
+				all = append(all, stores...)
+			}
+			return all
+		},
+	})
+}
+
+// survey estimates the stores of a service. It returns their last estimates if the group is busy.
+// Its turn also lets a quiet replica free its log.
+func survey(ctx context.Context, h *hosted.Service, last []memory.Store) []memory.Store {
+	if !h.Running() {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, surveyTime)
+	defer cancel()
+	var stores []memory.Store
+	err := h.Group.Do(ctx, func(cluster.Now) {
+		for st := range h.Machine.Stores {
+			stores = append(stores, estimate(h, st))
+		}
+	})
+	if err != nil {
+		return last
+	}
+	return stores
+}
+
+// estimate runs in a turn of the service's group.
+func estimate(h *hosted.Service, st store.Store) memory.Store {
+	s := memory.Store{ID: st.ID(), Name: st.Name(), Bytes: st.Footprint(), Keys: uint64(st.PublishKeys() + st.AutomaticKeys())}
+	s.Automatic = uint64(st.AutomaticKeys())
+	if h.Durability == realm.Memory {
+		_, content := st.Size()
+		s.Bytes += content
+	}
+	h.Machine.Durables(st.ID(), func(d store.Durable) bool {
+		if n := d.Pending().Len(); n > s.Pending && !d.Internal() {
+			s.Durable, s.Pending = d.Name(), n
+		}
+		return true
+	})
+	return s
+}

@@ -1,0 +1,91 @@
+package reconcile
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+
+	statepb "github.com/perdure/perdure/api/state/v1"
+	"github.com/perdure/perdure/cluster"
+	"github.com/perdure/perdure/realm/catalog"
+	"github.com/perdure/perdure/server/fault"
+	"github.com/perdure/perdure/server/internal/base/peers"
+	"github.com/perdure/perdure/server/internal/base/submit"
+	"github.com/perdure/perdure/server/internal/base/translate"
+	"github.com/perdure/perdure/server/internal/state/hosted"
+	"github.com/perdure/perdure/store"
+)
+
+// adopt turns durables that subscribers created into those that the definition lists
+// under the same names. It records in h which durables are still missing, and why. The
+// next pass tries those again.
+func (r *Reconciler) adopt(ctx context.Context, h *hosted.Service, v *catalog.View, c *catalog.ClusterView) {
+	var list []store.Unplaced
+	var rematched []*statepb.AdoptDurable
+	suspended, definition := false, translate.Deployment(v.Revision, c)
+	if err := h.Group.Do(ctx, func(cluster.Now) {
+		list, suspended = h.Machine.Unplaced(definition), h.Machine.Suspended()
+		if h.Machine.Revision() == v.Revision {
+			rematched = h.Machine.Rematched(definition)
+		}
+	}); err != nil {
+		return
+	}
+	var notes []string
+	for _, x := range rematched {
+		if err := r.rematch(ctx, h, c, x); err != nil {
+			notes = append(notes, fmt.Sprintf("durable %s still has its old matcher: %s; it is tried again", x.Durable.Name, fault.Of(err).Text))
+			break // the others would fail for the same reason
+		}
+	}
+	var later string
+	if slices.ContainsFunc(list, func(u store.Unplaced) bool { return u.Conflict == "" }) {
+		if suspended {
+			later = "while " + fault.SuspendedText(c.Name)
+		} else if why := r.Peers.Lacking(ctx, peers.FeatureAdoptDurable, c.Servers(), peers.AskAlways).Until(); why != "" {
+			later = "until " + why
+		}
+	}
+	for _, u := range list {
+		what := fmt.Sprintf("durable %s of store %s is still the one that a subscriber made", u.Adopt.Durable.Name, u.Store)
+		switch {
+		case u.Conflict != "":
+			notes = append(notes, fmt.Sprintf("%s: %s; define it as it is, or under another name", what, u.Conflict))
+			continue
+		case later != "":
+			notes = append(notes, fmt.Sprintf("%s: the definition cannot adopt it %s", what, later))
+			continue
+		}
+		result, err := submit.One[store.Result](ctx, h.Group, store.AppendAdoptDurable(nil, u.Adopt))
+		switch {
+		case err != nil:
+			notes = append(notes, fmt.Sprintf("%s: %v; it is tried again", what, err))
+		case result.Code != store.OK:
+			notes = append(notes, fmt.Sprintf("%s: %s; it is tried again", what, result.Detail))
+		default:
+			r.Process.Logger.Info("durable adopted", "cluster", c.Name, "store", u.Store, "durable", u.Adopt.Durable.Name)
+		}
+	}
+	if was := h.Unplaced(); len(notes) > 0 && !slices.Equal(was, notes) {
+		r.Process.Logger.Warn("the definition's durables are not all there", "cluster", c.Name, "revision", v.Revision, "why", strings.Join(notes, "; "))
+	}
+	if len(notes) == 0 {
+		h.Unadopted.Store(nil)
+		return
+	}
+	h.Unadopted.Store(&notes)
+}
+
+// rematch gives a durable the matcher of the deployed definition. The cluster has overlooked it if an earlier definition
+// was still under way when deploy looked whether this one needs a level.
+func (r *Reconciler) rematch(ctx context.Context, h *hosted.Service, c *catalog.ClusterView, x *statepb.AdoptDurable) error {
+	if err := r.Finder.TargetOf(c, h).ReachLevel(ctx, store.LevelQueues, "the new matcher of durable "+x.Durable.Name); err != nil {
+		return err
+	}
+	result, err := submit.One[store.Result](ctx, h.Group, store.AppendAdoptDurable(nil, x))
+	if err == nil && result.Code != store.OK {
+		return fault.OfResult(result)
+	}
+	return err
+}

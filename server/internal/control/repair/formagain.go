@@ -1,0 +1,224 @@
+package repair
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/perdure/perdure/internal/eventlog"
+	"github.com/perdure/perdure/internal/recovery"
+	"github.com/perdure/perdure/internal/usertext"
+	"github.com/perdure/perdure/realm"
+	"github.com/perdure/perdure/realm/catalog"
+	"github.com/perdure/perdure/server/internal/base/peers"
+	"github.com/perdure/perdure/server/internal/base/submit"
+	"github.com/perdure/perdure/server/internal/state/hosted"
+)
+
+// If a majority of a cluster may have forgotten something, it can have no leader any more,
+// and nobody can give its services new replicas. Then the cluster is formed again, in its
+// next epoch. Its services get new replica ids from the realm and begin as those of a new
+// cluster do. The cluster then loads what the most advanced of the old replicas had. Its stores
+// continue with higher ids: see package reconcile, fork.go.
+//
+// A cluster does this by itself if all its servers answer, and if its durability mode
+// allows the loss. Otherwise an operator decides: see forcequorum.go. Package recovery has the decisions.
+
+// settledMembers returns what the servers say of a cluster at one moment. A lost replica
+// stays lost, but while the servers are asked, its service may return with another replica.
+// So there are two rounds of questions. If both name the same replica as lost, it was lost
+// at the moment between the rounds.
+func (rp *Repairer) settledMembers(ctx context.Context, c *catalog.ClusterView) map[uint64]recovery.Member {
+	first := rp.Services.AskMembers(ctx, c)
+	second := rp.Services.AskMembers(ctx, c)
+	for seat, m := range second {
+		if before, ok := first[seat]; m.Lost && (!ok || !before.Lost || before.Replica != m.Replica) {
+			delete(second, seat) // ask again later
+		}
+	}
+	return second
+}
+
+// seatsOf describes a cluster to package recovery.
+func seatsOf(c *catalog.ClusterView) recovery.Cluster {
+	out := recovery.Cluster{Resizing: c.Resizing != 0}
+	for i, svc := range c.All() {
+		out.Seats = append(out.Seats, recovery.Seat{
+			ID: svc.ReplicaID, Server: svc.ServerName, Reader: svc.Reader, Late: svc.Late, Memory: svc.Durability == realm.Memory,
+			Leaving: i >= len(c.Services)+len(c.Readers),
+		})
+	}
+	return out
+}
+
+// leaveStranded ends the stranded replica of a service for good if its cluster can have no
+// leader without such replicas. Then the service counts as lost, and the cluster can be formed
+// again. A replica may always end: what it has stays in its log.
+func (rp *Repairer) leaveStranded(ctx context.Context, c *catalog.ClusterView, h *hosted.Service) {
+	members := rp.settledMembers(ctx, c)
+	if !recovery.OnlyStranded(seatsOf(c), members) {
+		return
+	}
+	if _, err := rp.retireReplica(ctx, c, h.Seat); err == nil {
+		rp.Process.Logger.Warn("a new replica ends before it got its vote, because its cluster has lost its majority", "cluster", c.Name, "service", h.Name, "replica", h.Replica, "members", members)
+	}
+}
+
+// formAgain has a cluster formed again if that is necessary and may happen without an
+// operator. It returns what a lost service waits for, or why it cannot return.
+func (rp *Repairer) formAgain(ctx context.Context, v *catalog.View, c *catalog.ClusterView, h *hosted.Service) string {
+	members := rp.settledMembers(ctx, c)
+	o := recovery.Assess(seatsOf(c), members)
+	if why := rp.Peers.Lacking(ctx, peers.FeatureReadmit, c.Servers(), peers.AskAlways).Until(); why != "" && !o.Dead {
+		why = "returns with a new replica when " + why
+		if c.Durability == realm.Memory {
+			why += "; save the cluster before you restart them, because they lose its messages"
+		}
+		return why
+	}
+	switch {
+	case c.Beginning != nil: // the logs may end in different eras, and only an operator can accept that
+		return "waits for the promotion of site " + c.Active + "; if that was interrupted, run perdure site promote again"
+	case !o.Dead && len(o.Silent) > 0:
+		return "waits for the leader of the cluster, or for servers that do not answer: " + strings.Join(o.Silent, ", ")
+	case !o.Dead && c.Resizing != 0 && !recovery.Electable(members):
+		return noMajority
+	case !o.Dead:
+		return "waits for the leader of the cluster, which gives it a new replica"
+	case len(o.Silent) > 0:
+		return "waits for all servers of the cluster, because a majority may have forgotten something; these do not answer: " + strings.Join(o.Silent, ", ")
+	case brokenOf(c, members) != "":
+		return "waits: " + brokenOf(c, members)
+	case !o.Allowed:
+		return noMajority
+	case o.First != h.Seat:
+		return "waits for the other services, which form the cluster again"
+	}
+	if why := rp.beginEpoch(ctx, v, c, nil); why != "" {
+		return "waits: the cluster cannot be formed again yet: " + why
+	}
+	return "waits for the other services, which form the cluster again"
+}
+
+// brokenOf looks for a server whose disk is too damaged for a new replica. It returns advice for the operator, or "".
+func brokenOf(c *catalog.ClusterView, members map[uint64]recovery.Member) string {
+	for _, svc := range c.Present() {
+		if why := members[svc.ReplicaID].Broken; why != "" && members[svc.ReplicaID].Lost {
+			return "on server " + svc.ServerName + ", " + why
+		}
+	}
+	return ""
+}
+
+// noMajority says that a cluster cannot recover by itself.
+const noMajority = "cannot return: the cluster has lost its majority; if all disks are mounted, run perdure cluster force-quorum"
+
+// beginEpoch has a dead cluster formed again. It returns why that is not possible yet.
+func (rp *Repairer) beginEpoch(ctx context.Context, v *catalog.View, c *catalog.ClusterView, missing []uint64) string {
+	servers := map[uint64]string{}
+	for _, srv := range v.Servers {
+		if srv.Core {
+			servers[srv.ID] = srv.Name
+		}
+	}
+	for _, svc := range c.Present() {
+		if servers[svc.ServerID] = svc.ServerName; slices.Contains(missing, svc.ReplicaID) {
+			delete(servers, svc.ServerID) // it is gone, also as a core server
+		}
+	}
+	if names := rp.Peers.Lacking(ctx, peers.FeatureFormAgain, servers, peers.AskAlways); len(names) > 0 {
+		return "servers do not answer, or must be upgraded first: " + strings.Join(names, ", ")
+	}
+	if why := rp.outOfDate(ctx, v); why != "" {
+		return why
+	}
+	members, err := rp.endReplicas(ctx, c, missing)
+	if err != nil {
+		return err.Error()
+	}
+	next := catalog.FormAgain{Cluster: c.ID, Epoch: c.Epoch + 1, Missing: missing, Replicas: c.Replicas()}
+	logger := rp.Process.Logger.With("cluster", c.Name, "epoch", next.Epoch)
+	o := recovery.Assess(seatsOf(c), members)
+	saves := len(o.Sources) == 0
+	if saves { // the epoch begins without messages, or with the state that the present one has not loaded
+		next.StateHash, next.Suspended = c.StateHash, c.Suspended
+		if err := rp.askForBehind(ctx, c, members, 0); err != nil {
+			return "the messages of a damaged log are not set aside yet: " + err.Error()
+		}
+	}
+	for _, m := range o.Sources {
+		from := c.Service(m.Seat)
+		saved, err := rp.askForState(ctx, c, members, m)
+		if err != nil {
+			// Another service may lack messages that this one has, so wait for it.
+			return fmt.Sprintf("the state of service %s is not saved yet: %v", from.Name, err)
+		}
+		if saved.Damaged != "" {
+			logger.Warn("the data of a service is damaged; the next one is tried", "service", from.Name, "err", saved.Damaged)
+			continue
+		}
+		if saved.Unloaded {
+			holder, first, err := rp.askForBeginning(ctx, c, members)
+			if err != nil {
+				return fmt.Sprintf("server %s has not offered the state with which epoch %d began: %v", holder.ServerName, c.Epoch, err)
+			}
+			if holder != nil {
+				from, saved = holder, first
+			}
+		}
+		next.StateHash, next.Suspended, saves = saved.StateHash, saved.Suspended, true
+		copying, cancel := withReserve(ctx)
+		err = rp.copyState(copying, c, from.ReplicaID, saved, missing)
+		cancel()
+		if err != nil && !slices.ContainsFunc(c.Services, func(svc catalog.ServiceView) bool { return svc.ServerID == from.ServerID }) {
+			return fmt.Sprintf("no server of the next epoch has the state of service %s yet: %v", from.Name, err)
+		}
+		if err != nil {
+			logger.Warn("only one server has the state with which the epoch begins; do not lose that server until the cluster runs", "server", from.ServerName, "err", err)
+		}
+		break
+	}
+	if !saves {
+		return "the data of all services is damaged"
+	}
+	switch result, err := rp.Realm.Submit(ctx, next.Encode(), true); {
+	case err != nil:
+		return fmt.Sprintf("the realm's leader does not answer: %v", err)
+	case result.Code != catalog.OK:
+		logger.Error("cluster not formed again", "detail", result.Detail)
+		return result.Detail
+	}
+	logger.Warn("cluster is formed again, because a majority of it had forgotten something", "state", next.StateHash)
+	rp.Process.Events.Add(eventlog.Reformed, c.Name, "cluster %s begins epoch %d from the best state that is left", c.Name, next.Epoch)
+	return ""
+}
+
+// withReserve returns a context that ends soon enough before ctx to still change the realm.
+func withReserve(ctx context.Context) (context.Context, context.CancelFunc) {
+	if end, ok := ctx.Deadline(); ok {
+		return context.WithDeadline(ctx, end.Add(-2*submit.Timeout))
+	}
+	return context.WithCancel(ctx)
+}
+
+// outOfDate returns why v may not be the newest view of the realm, or "". A server that has just
+// started may know only an earlier one, in which a cluster has other replicas. Then it would form
+// the cluster again without the data of the present ones. The realm refuses this claim, and so
+// changes nothing. Its answer names the newest revision.
+func (rp *Repairer) outOfDate(ctx context.Context, v *catalog.View) string {
+	r, err := rp.Realm.Submit(ctx, catalog.Claim{Cluster: catalog.RealmGroup, Server: rp.Process.ServerID(), Tag: 1}.Encode(), true)
+	switch {
+	case err != nil:
+		return fmt.Sprintf("the realm's leader does not answer: %v", err)
+	case r.Revision != v.Revision:
+		return fmt.Sprintf("this server knows revision %v of the definition, and the newest is %v",
+			usertext.Revision(v.Revision), usertext.Revision(r.Revision))
+	}
+	return ""
+}
+
+// formAgainTimeout bounds an attempt to form a cluster again, with the time for saving its
+// state.
+const formAgainTimeout = 10 * time.Minute

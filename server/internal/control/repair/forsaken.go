@@ -1,0 +1,96 @@
+package repair
+
+import (
+	"context"
+	"slices"
+
+	"github.com/perdure/perdure/cluster"
+	"github.com/perdure/perdure/realm"
+	"github.com/perdure/perdure/realm/catalog"
+	"github.com/perdure/perdure/server/internal/base/datadir"
+	"github.com/perdure/perdure/server/states"
+)
+
+// A promotion forsakes the copies of the other site, and those of its own site that it does not keep. They may
+// have confirmed messages that the cluster has lost. So their servers set them aside, whatever the realm's history
+// says, and perdure site lost reads these files. The services get new replicas meanwhile.
+
+// forsaken reports whether a copy has entries, and ends in an earlier era than that of its cluster.
+func (rp *Repairer) forsaken(c *catalog.ClusterView, d realm.Durability, copyID uint64) bool {
+	if c.Era == 0 {
+		return false
+	}
+	term, last, _ := rp.Engines.Position(d, copyID)
+	return last > 0 && cluster.EraOf(term) < c.Era
+}
+
+// fileOfForsaken returns the function that names the file of a forsaken copy. A lossless promotion has lost nothing of
+// a log of the era before it, unless that log shows a release.
+func fileOfForsaken(c *catalog.ClusterView, log cluster.Log) func(cluster, service string, promotion uint64, id string) string {
+	if d, err := cluster.Describe(log, 0); err == nil && lostNothing(c.Began, d) {
+		return states.FileOfLossless
+	}
+	return states.FileOfSite
+}
+
+// lostNothing reports whether an era has all that a log has confirmed. A gate with an empty set is still closing after a release.
+func lostNothing(b *catalog.Beginning, d cluster.Description) bool {
+	released := len(d.Newest.Gate) == 0 || slices.ContainsFunc(d.Newest.Gate, func(set []uint64) bool { return len(set) == 0 })
+	return b != nil && b.Lossless && cluster.EraOf(d.LastTerm) == cluster.EraOf(b.Term) && d.Commit <= b.Last && !released
+}
+
+// forsakenCopies returns the forsaken copies of a cluster that no service has any more.
+func (rp *Repairer) forsakenCopies(v *catalog.View, c *catalog.ClusterView) (list []leftover) {
+	if c.Era == 0 {
+		return nil
+	}
+	for d := range datadir.Modes {
+		for _, id := range rp.outdated(d, c) {
+			if !rp.forsaken(c, d, id) {
+				continue
+			}
+			l := rp.leftover(v, d, id)
+			if here := slices.IndexFunc(c.All(), func(s catalog.ServiceView) bool { return s.ServerName == rp.Process.Name }); here >= 0 {
+				l.service = c.All()[here].Name
+			}
+			l.cluster = c
+			list = append(list, l)
+		}
+	}
+	return list
+}
+
+// retireForsaken sets the forsaken copies aside in the background, one after the other, and deletes them. It does not
+// wait for a new replica or a leader: a copy in memory would not survive the next restart.
+func (rp *Repairer) retireForsaken(ctx context.Context, v *catalog.View) {
+	defer rp.promotion.Store(v.Promotions.Number())
+	if !slices.ContainsFunc(v.Clusters, func(c catalog.ClusterView) bool { return len(rp.forsakenCopies(v, &c)) > 0 }) || !rp.forsaking.CompareAndSwap(false, true) {
+		return
+	}
+	rp.Process.Go(func() {
+		defer rp.forsaking.Store(false)
+		for i := range v.Clusters {
+			c := &v.Clusters[i]
+			if !rp.saving.Begin(c.ID) {
+				continue
+			}
+			for _, l := range rp.forsakenCopies(v, c) {
+				rp.retireNow(ctx, v, l)
+			}
+			rp.saving.End(c.ID)
+		}
+	})
+}
+
+// SetsAside reports whether this server may have a copy of a cluster or of its parts that is not set aside yet.
+func (rp *Repairer) SetsAside(v *catalog.View, name string) bool {
+	if rp.promotion.Load() < v.Promotions.Number() {
+		return true
+	}
+	for _, l := range rp.leftovers.Range {
+		if v.ClusterByID(l.(leftover).cluster.ID) == nil {
+			return true // it may not know the name of that cluster
+		}
+	}
+	return slices.ContainsFunc(v.Parts(name), func(c *catalog.ClusterView) bool { return len(rp.forsakenCopies(v, c)) > 0 })
+}

@@ -1,0 +1,269 @@
+package repair
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/perdure/perdure/realm/catalog"
+	"github.com/perdure/perdure/server/internal/base/datadir"
+	"github.com/perdure/perdure/server/internal/base/peers"
+	"github.com/perdure/perdure/server/internal/base/process"
+	"github.com/perdure/perdure/server/internal/state/hosted"
+	"github.com/perdure/perdure/server/internal/state/realmnode"
+)
+
+// A service whose copy may have forgotten something returns with a new replica: see
+// package cluster, membership.go. This file has the servers' part. The server of the lost
+// replica asks the leader of the cluster for a new replica id, records it, makes an empty
+// copy under that id, and starts the replica.
+
+// readmitAll asks for new replicas in place of those that may have forgotten something. If
+// no leader can admit them, it has the cluster formed again. This runs in the background,
+// because a cluster without a leader does not answer.
+//
+// Only a pass of the reconciler makes a seat busy, and passes leave a lost service alone while
+// its seat is busy. So a pass never sees a seat whose copies are half replaced.
+func (rp *Repairer) readmitAll(ctx context.Context, v *catalog.View, list []*hosted.Service) {
+	for _, h := range list {
+		c := v.ClusterByID(h.Cluster)
+		if !h.Lost() && !unheard(h) || !rp.Readmitting.Begin([2]uint64{h.Cluster, h.Seat}) {
+			continue
+		}
+		if rp.Seats.Replica(h.Cluster, h.Seat) != h.Replica { // it got a new replica since the list was made
+			rp.Readmitting.End([2]uint64{h.Cluster, h.Seat})
+			continue
+		}
+		rp.Process.Go(func() {
+			var again bool
+			if h.Lost() {
+				again = rp.readmit(ctx, v, c, h)
+			} else if again = rp.leaveRetired(ctx, c, h); !again && h.Stranded() {
+				rp.leaveStranded(ctx, c, h)
+			}
+			rp.Readmitting.End([2]uint64{h.Cluster, h.Seat})
+			if again {
+				rp.WakeReconciler.Send()
+			}
+		})
+	}
+}
+
+// readmit asks for a new replica for a lost service. It reports whether the next pass is due.
+func (rp *Repairer) readmit(ctx context.Context, v *catalog.View, c *catalog.ClusterView, h *hosted.Service) (again bool) {
+	if why := rp.supersede(h); why != "" {
+		h.WaitsFor.Store(&why)
+		return false
+	}
+	if why := rp.Engines.Broken(h.Durability); why != "" {
+		why = "cannot return: " + why
+		h.WaitsFor.Store(&why)
+		return false
+	}
+	logger := rp.Process.Logger.With("cluster", c.Name, "service", h.Name)
+	asking, cancel := context.WithTimeout(ctx, realmnode.ReadmitTimeout)
+	defer cancel()
+	got, err := rp.askForReplica(asking, c, h.Seat)
+	if err == nil {
+		err = rp.newReplica(h, c, got)
+	}
+	if err == nil {
+		logger.Info("service returns with a new replica", "replica", got.Replica)
+		return true
+	}
+	logger.Debug("no new replica yet", "err", err)
+	forming, cancel := context.WithTimeout(ctx, formAgainTimeout)
+	defer cancel()
+	why := rp.formAgain(forming, v, c, h)
+	h.WaitsFor.Store(&why)
+	if !errors.Is(h.Err, ErrLate) && c.Stays(h.Seat) {
+		return false
+	}
+	process.Pause(ctx, hosted.PassEvery) // it may wait for long, while others get their copies
+	return true
+}
+
+// leaveRetired ends the replica of a service if the group has replaced it, and reports whether it
+// did. The service then asks for another one. A leader replaces a replica that runs if it gets an
+// earlier request of the same server late. Nobody tells that replica: it only hears no leader.
+func (rp *Repairer) leaveRetired(ctx context.Context, c *catalog.ClusterView, h *hosted.Service) bool {
+	if !c.Stays(h.Seat) || !rp.isRetired(ctx, c, h.Replica) {
+		return false
+	}
+	if _, err := rp.retireReplica(ctx, c, h.Seat); err != nil {
+		return false
+	}
+	rp.Process.Logger.Warn("the cluster has replaced the replica of a service, which asks for another one", "cluster", c.Name, "service", h.Name, "replica", h.Replica)
+	return true
+}
+
+// retirement asks whether a group has replaced a replica.
+type retirement struct {
+	Cluster uint64 `json:"cluster,string"`
+	Replica uint64 `json:"replica,string"`
+}
+
+// isRetired reports whether some server of a cluster knows that the group has replaced a replica.
+func (rp *Repairer) isRetired(ctx context.Context, c *catalog.ClusterView, replica uint64) bool {
+	ctx, cancel := context.WithTimeout(ctx, peers.AskTimeout)
+	defer cancel()
+	answers := peers.Gather(maps.Keys(c.ReplicaServers()), func(server uint64) (bool, error) {
+		return retiredCall.Ask(ctx, rp.Peers, server, retirement{c.ID, replica})
+	})
+	return slices.Contains(slices.Collect(maps.Values(answers)), true)
+}
+
+// onRetired answers a server whose replica hears no leader.
+func (rp *Repairer) onRetired(ctx context.Context, m retirement) (bool, error) {
+	return slices.ContainsFunc(rp.Services.Of(m.Cluster), func(h *hosted.Service) bool { return h.Running() && h.Group.Retired(ctx, m.Replica) }), nil
+}
+
+// confirmRejoin finds out whether the others count on the replicas that have taken over a seat
+// here. A replica campaigns with the configuration that it has applied. If the next server
+// fails before the last replica has applied the new one, the group may find no leader. So
+// this server is not ready before that: whoever restarts servers in turn waits for it. A
+// server that does not answer is not waited for.
+func (rp *Repairer) confirmRejoin(ctx context.Context, v *catalog.View, list []*hosted.Service) {
+	for _, h := range list {
+		if h.Replica == h.Seat || h.Settled.Load() || !h.Running() || !slices.Contains(h.Group.Voters(), h.Replica) {
+			continue
+		}
+		settled := true
+		c := v.ClusterByID(h.Cluster)
+		for seat, m := range rp.Services.AskMembers(ctx, c) {
+			settled = settled && (m.Lost || !c.Votes(seat) || slices.Contains(m.Voters, h.Replica))
+		}
+		if h.Settled.Store(settled); !settled {
+			time.AfterFunc(realmnode.SettleEvery, rp.WakeReconciler.Send)
+		} else {
+			rp.noteRejoined(h, c.Name)
+		}
+	}
+}
+
+// newReplica makes the copy of a replica that takes over the seat of a service.
+func (rp *Repairer) newReplica(h *hosted.Service, c *catalog.ClusterView, got realmnode.Readmitted) error {
+	if err := rp.Engines.Free(h.Durability, datadir.CopyID(c.ID, got.Replica)); err != nil {
+		return err
+	}
+	if err := rp.Seats.Take(c.ID, h.Seat, got.Replica); err != nil {
+		return err
+	}
+	if err := rp.Engines.Create(h.Durability, datadir.NewCopy{ID: datadir.CopyID(c.ID, got.Replica), Replica: got.Replica, Voters: got.Founders}); err != nil {
+		return err
+	}
+	if rp.forsaken(c, h.Durability, h.Copy) {
+		return nil // retireForsaken sets it aside
+	}
+	if err := rp.Engines.Remove(h.Durability, h.Copy); err != nil {
+		rp.Process.Logger.Warn("the copy of a replaced replica was not removed", "cluster", c.Name, "service", h.Name, "err", err)
+	}
+	return nil
+}
+
+// askForReplica asks the servers of a cluster, one of which leads it, for a new replica.
+func (rp *Repairer) askForReplica(ctx context.Context, c *catalog.ClusterView, seat uint64) (realmnode.Readmitted, error) {
+	var errs []error
+	for _, svc := range c.All() { // this server may have another service of the cluster
+		got, err := realmnode.ReadmitCall.Ask(ctx, rp.Peers, svc.ServerID, realmnode.Readmission{Cluster: c.ID, Seat: seat})
+		if err == nil && got.Replica != 0 {
+			return got, nil
+		}
+		errs = append(errs, err)
+	}
+	return realmnode.Readmitted{}, errors.Join(errs...)
+}
+
+// onReadmit answers a server that asks for a new replica.
+func (rp *Repairer) onReadmit(ctx context.Context, m realmnode.Readmission) (realmnode.Readmitted, error) {
+	server := peers.Asker(ctx)
+	if m.Cluster == catalog.RealmGroup {
+		return rp.Realm.Readmit(ctx, server)
+	}
+	v := rp.Realm.View()
+	if v == nil || v.ClusterByID(m.Cluster) == nil {
+		return realmnode.Readmitted{}, fmt.Errorf("server %s does not know cluster %d", rp.Process.Name, m.Cluster)
+	}
+	c := v.ClusterByID(m.Cluster)
+	service := c.Service(m.Seat)
+	if service == nil || service.ServerID != server {
+		return realmnode.Readmitted{}, fmt.Errorf("cluster %s has no service with replica %d on server %d", c.Name, m.Seat, server)
+	}
+	h, err := rp.admitter(ctx, c, m.Seat)
+	if err != nil {
+		return realmnode.Readmitted{}, err
+	}
+	// A gate that holds excuses a lost standby only while all other silent ones ask too. So their requests must not wait for each other.
+	if service.Late && c.Resizing != 0 && !h.Held() {
+		if !rp.admitting.Begin(c.ID) {
+			return realmnode.Readmitted{}, fmt.Errorf("cluster %s is admitting another service", c.Name)
+		}
+		defer rp.admitting.End(c.ID)
+		if err := rp.copying(ctx, c, h, m.Seat); err != nil {
+			return realmnode.Readmitted{}, err
+		}
+	}
+	others := map[uint64]string{}
+	for _, svc := range c.All() {
+		if svc.ServerID != server {
+			others[svc.ServerID] = svc.ServerName
+		}
+	}
+	if names := rp.Peers.Lacking(ctx, peers.FeatureReadmit, others, peers.AskAlways); len(names) > 0 {
+		return realmnode.Readmitted{}, fmt.Errorf("a new replica needs all servers of cluster %s; these do not answer, or must be upgraded first: %s", c.Name, strings.Join(names, ", "))
+	}
+	h.Group.Place(hosted.Members(c))
+	var id uint64
+	if service.Reader {
+		id, err = h.Group.AdmitReader(ctx, m.Seat, cmp.Or(c.Resizing, v.Revision))
+	} else {
+		id, err = h.Group.Readmit(ctx, m.Seat)
+	}
+	if err != nil {
+		return realmnode.Readmitted{}, err
+	}
+	log, err := rp.Engines.Log(h.Durability, h.Copy)
+	if err != nil {
+		return realmnode.Readmitted{}, err
+	}
+	rp.Process.Logger.Info("new replica admitted", "cluster", c.Name, "service", service.Name, "replica", id)
+	return realmnode.Readmitted{Replica: id, Founders: log.Copy().Voters}, nil
+}
+
+// admitter returns the service on this server that can give a seat a new replica. That is the leader, also while
+// its gate holds its first entry back.
+func (rp *Repairer) admitter(ctx context.Context, c *catalog.ClusterView, seat uint64) (*hosted.Service, error) {
+	here := rp.Services.Of(c.ID)
+	i := slices.IndexFunc(here, func(h *hosted.Service) bool { return h.Leads() || h.Held() })
+	if i < 0 {
+		return nil, fmt.Errorf("server %s does not lead cluster %s", rp.Process.Name, c.Name)
+	}
+	// A gate takes the request as proof that the replica is lost, so the request must not be an old one.
+	h := here[i]
+	if (h.Group.Gated() || h.Held()) && !rp.Services.AskMembers(ctx, c)[seat].Lost {
+		return nil, fmt.Errorf("the server of replica %d of cluster %s does not confirm that it needs a new one", seat, c.Name)
+	}
+	return h, nil
+}
+
+// The calls with which servers repair a cluster.
+const (
+	retiredCall   = peers.Call[retirement, bool](peers.CallRetired)
+	rescueCall    = peers.Call[rescue, rescued](peers.CallRescue)
+	copyStateCall = peers.Call[stateCopy, peers.None](peers.CallCopyState)
+)
+
+// unheard reports whether the service has a replica that took over its seat, and that knows no
+// leader.
+func unheard(h *hosted.Service) bool {
+	if h.Replica == h.Seat || !h.Running() {
+		return false
+	}
+	leader, _ := h.Group.Leader()
+	return leader == 0
+}

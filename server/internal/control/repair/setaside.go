@@ -1,0 +1,247 @@
+package repair
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"hash/crc32"
+	"maps"
+	"slices"
+
+	perdurepb "github.com/perdure/perdure/api/perdure/v1"
+	"github.com/perdure/perdure/cluster"
+	"github.com/perdure/perdure/realm"
+	"github.com/perdure/perdure/realm/catalog"
+	"github.com/perdure/perdure/server/fault"
+	"github.com/perdure/perdure/server/internal/state/hosted"
+	"github.com/perdure/perdure/server/service"
+	"github.com/perdure/perdure/server/states"
+	"github.com/perdure/perdure/store"
+)
+
+// A realm group that was formed again may have lost revisions. Then the definition lacks clusters,
+// services, stores or durables that nobody has deleted. A server tells the two cases apart by the
+// revision that the data itself has applied. If the realm's history has that revision, the realm
+// knew the data, and its log has recorded the deletion. Otherwise the server saves the messages into
+// its state directory before it follows the definition. Only an operator deletes such a file.
+
+// leftover is a copy that no service of the realm has any more.
+type leftover struct {
+	cluster    *catalog.ClusterView // as this server knew it last
+	service    string
+	durability realm.Durability
+	copy       uint64
+}
+
+// RetireService deletes the copy of a service that the realm does not have any more.
+func (rp *Repairer) RetireService(v *catalog.View, h *hosted.Service) {
+	rp.retire(v, leftover{h.Known, h.Name, h.Durability, h.Copy})
+}
+
+// retire deletes a leftover. In a realm that was formed again, that takes a while: see retireAll.
+func (rp *Repairer) retire(v *catalog.View, l leftover) {
+	if !v.Forced() {
+		err := rp.removeCopy(l)
+		if err == nil {
+			return
+		}
+		rp.Process.Logger.Error("the copy of a removed service is still here", "cluster", l.cluster.Name, "service", l.service, "err", err)
+	}
+	rp.leftovers.Store(l.copy, l)
+}
+
+// retireAll deletes the leftovers in the background, and sets their messages aside if necessary. It
+// tries again in each pass.
+func (rp *Repairer) retireAll(ctx context.Context, v *catalog.View) {
+	var all []leftover
+	for _, l := range rp.leftovers.Range {
+		all = append(all, l.(leftover))
+	}
+	if len(all) == 0 || !rp.retiring.CompareAndSwap(false, true) {
+		return
+	}
+	rp.Process.Go(func() {
+		defer rp.retiring.Store(false)
+		for _, l := range all {
+			if !rp.saving.Begin(l.cluster.ID) {
+				continue // removeOldCopies may work on the same copy
+			}
+			if rp.retireNow(ctx, v, l) {
+				rp.leftovers.Delete(l.copy)
+			}
+			rp.saving.End(l.cluster.ID)
+		}
+	})
+}
+
+// retireNow sets the messages of a leftover aside if necessary, and deletes it. It reports whether that has
+// succeeded; otherwise the status says why not. The caller has made the cluster busy with saving.
+func (rp *Repairer) retireNow(ctx context.Context, v *catalog.View, l leftover) bool {
+	err := rp.saveIfLost(ctx, v, l)
+	if err == nil {
+		err = rp.removeCopy(l)
+	}
+	if err == nil {
+		rp.unretired.Delete(l.copy)
+		return true
+	}
+	if rp.keep(l, err) && ctx.Err() == nil {
+		rp.Process.Logger.Warn("a copy that the definition lacks is not set aside yet", "cluster", l.cluster.Name, "service", l.service, "err", err)
+	}
+	return false
+}
+
+// removeCopy deletes a leftover, and the record of its seat.
+func (rp *Repairer) removeCopy(l leftover) error {
+	if err := rp.Engines.Remove(l.durability, l.copy); err != nil {
+		return err
+	}
+	c, seat := rp.Realm.View().ClusterByID(l.cluster.ID), rp.seatOf(l.copy)
+	if c == nil || c.Service(seat) == nil { // otherwise a later replica has the seat
+		if err := rp.Seats.Take(l.cluster.ID, seat, 0); err != nil {
+			return err
+		}
+	}
+	rp.Process.Logger.Info("service removed", "cluster", l.cluster.Name, "service", l.service)
+	return nil
+}
+
+// saveIfLost sets the messages of a leftover aside, unless the realm's log has recorded its end.
+func (rp *Repairer) saveIfLost(ctx context.Context, v *catalog.View, l leftover) error {
+	if !v.Forced() {
+		return nil
+	}
+	if there, err := rp.Engines.Exists(l.durability, l.copy); err != nil || !there {
+		return err
+	}
+	log, err := rp.Engines.Log(l.durability, l.copy)
+	if err != nil {
+		return err
+	}
+	if last, err := log.LastIndex(); err != nil || last == 0 {
+		return errors.Join(err, rp.SaveBehind(l.cluster, l.service, log, 0))
+	}
+	svc := service.New()
+	if err := cluster.Replay(ctx, log, svc); err != nil {
+		return err
+	}
+	id := fmt.Sprintf("%08x", crc32.ChecksumIEEE(fmt.Append(nil, l.copy, log.Copy().ReplicaID, svc.Term(), svc.Applied())))
+	file, c := states.FileOfLost(l.cluster.Name, l.service, id), v.ClusterByID(l.cluster.ID)
+	if c != nil && rp.forsaken(c, l.durability, l.copy) && svc.Revision() > 0 {
+		// Even without messages, the file tells that those in the files of other services were consumed.
+		file = fileOfForsaken(c, log)(l.cluster.Name, l.service, c.Era, id)
+	} else {
+		if lost, err := rp.hasLost(ctx, v, l.cluster.ID, svc); err != nil || !lost {
+			return err
+		}
+		if c == nil && v.Promotions.Number() > 0 {
+			file = states.FileOfSite(l.cluster.Name, l.service, v.Promotions.Number(), id)
+		}
+	}
+	if err := rp.SaveBehind(l.cluster, l.service, log, 0); err != nil {
+		return &unsavedError{err, svc.Stats()}
+	}
+	if err := rp.States.SaveStopped(ctx, l.cluster, file, svc.Machine, log.Command); err != nil {
+		return &unsavedError{err, svc.Stats()}
+	}
+	rp.Process.Logger.Warn("the realm has lost the revision that a service had, or has continued in another site; its messages are set aside, see perdure status",
+		"cluster", l.cluster.Name, "service", l.service, "revision", svc.Revision(), "file", file)
+	return nil
+}
+
+// hasLost reports whether a stopped service has messages, and a revision that the realm has lost.
+func (rp *Repairer) hasLost(ctx context.Context, v *catalog.View, cluster uint64, svc *service.Service) (bool, error) {
+	if !slices.ContainsFunc(svc.Stats(), func(st store.StoreStats) bool { return st.Messages > 0 }) {
+		return false, nil
+	}
+	// A cluster also gets other replicas when it is formed again, which needs no revision. So if
+	// the cluster still exists, the history must also continue after the copy's revision.
+	have := svc.Revision()
+	revisions := []uint64{have}
+	if v.ClusterByID(cluster) != nil && have < v.Revision {
+		revisions = append(revisions, have+1)
+	}
+	recorded, err := rp.Realm.Recorded(ctx, v, revisions...)
+	return !recorded || v.NeverDefined(cluster), err
+}
+
+// setAside saves stores of a service that has applied a lost revision. Without names, it saves all.
+func (rp *Repairer) setAside(ctx context.Context, c *catalog.ClusterView, h *hosted.Service, revision uint64, stores []string) error {
+	id := fmt.Sprintf("%08x", crc32.ChecksumIEEE(fmt.Append(nil, h.Copy, h.Replica, revision, stores)))
+	file, err := rp.States.SetAside(ctx, rp.Transfer.StateTarget(c, h), id, stores)
+	if err == nil {
+		rp.Process.Logger.Warn("the realm has lost the revision that a service had; its messages are set aside, see perdure status", "cluster", c.Name, "service", h.Name, "revision", revision, "file", file)
+	}
+	return err
+}
+
+// threatenedBy compares the stores of a service with a definition.
+// linked has the stores whose links have a backlog: the definition may lack these links.
+func threatenedBy(c *catalog.ClusterView, stores []store.StoreStats, linked map[uint64]bool) hosted.Threatened {
+	found := hosted.Threatened{}
+	for _, st := range stores {
+		switch defined := c.Store(st.ID); {
+		case st.Messages == 0:
+		case defined == nil:
+			found[st.Name] = st.LastID
+		case linked[st.ID] || mayDiscard(defined, &st):
+			found[st.Name] = 0
+		}
+	}
+	return found
+}
+
+// mayDiscard reports whether the definition of a store lacks something that keeps messages, or has
+// a limit that deletes them. The store may have had a wider limit.
+func mayDiscard(defined *catalog.StoreView, st *store.StoreStats) bool {
+	return st.Retained > 0 || slices.ContainsFunc(st.Durables, func(d store.DurableStats) bool {
+		now := defined.Durable(d.Name)
+		if d.Dynamic || d.Pending == 0 {
+			return false
+		}
+		return now == nil || now.ID != d.ID || now.MessageTTL != 0 || now.MessageLimit != 0 || now.ByteLimit != 0
+	})
+}
+
+// SavesFirst reports whether a definition must wait, because the cluster has a lost revision and
+// its messages are not set aside yet. h leads the cluster, and has applied the revision have.
+func (rp *Repairer) SavesFirst(ctx context.Context, h *hosted.Service, v *catalog.View, c *catalog.ClusterView, have uint64) bool {
+	if have == 0 || have+1 == v.Revision || !v.Forced() {
+		return false
+	}
+	recorded, err := rp.Realm.Recorded(ctx, v, have)
+	if err != nil || recorded {
+		return err != nil
+	}
+	var stores []store.StoreStats
+	linked := map[uint64]bool{}
+	if err := h.Group.Do(ctx, func(cluster.Now) {
+		stores = h.Machine.Stats()
+		h.Machine.Outlets(0, func(o store.Outlet) bool {
+			linked[o.Store()] = linked[o.Store()] || o.Pending().Len() > 0
+			return true
+		})
+	}); err != nil {
+		return true
+	}
+	for _, st := range stores {
+		if c.Store(st.ID) == nil {
+			rp.Streams.EndStore(st.ID, fault.Newf(perdurepb.Reason_REASON_NO_SUCH_STORE, "the realm was formed again, and its definition lacks store %s; see perdure status", st.Name))
+		}
+	}
+	// A message that was on its way may have arrived during the save. Then the ids differ.
+	want := threatenedBy(c, stores, linked)
+	if saved := h.Saved.Load(); len(want) == 0 || saved != nil && saved.Revision == have && saved.Covers(want) {
+		return false
+	}
+	if rp.saving.Begin(c.ID) {
+		rp.Process.Go(func() {
+			err := rp.setAside(ctx, c, h, have, slices.Sorted(maps.Keys(want)))
+			h.Saved.Store(&hosted.SavedStores{Revision: have, Stores: want, Err: err})
+			if rp.saving.End(c.ID); err == nil {
+				rp.WakeReconciler.Send()
+			}
+		})
+	}
+	return true
+}

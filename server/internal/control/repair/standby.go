@@ -1,0 +1,102 @@
+package repair
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/perdure/perdure/cluster"
+	"github.com/perdure/perdure/cluster/promotion"
+	"github.com/perdure/perdure/cluster/raftlog"
+	"github.com/perdure/perdure/realm/catalog"
+	"github.com/perdure/perdure/server/internal/state/hosted"
+	"github.com/perdure/perdure/server/states"
+)
+
+// One cluster is promoted while the realm lives: it is formed again in the site to which it switches. The voters of the
+// other site cannot be asked to end. So the standbys end, and get no new replicas until the switch is over. With
+// standby: sync, those voters then never pass their gate again. Package sites has the steps.
+
+// EndStandby ends the replica of a service in the site to which its cluster switches. The view with that switch is on disk.
+func (rp *Repairer) EndStandby(ctx context.Context, c *catalog.ClusterView, seat uint64) error {
+	_, err := rp.retireReplica(ctx, c, seat)
+	return err
+}
+
+// supersede prepares the request of a lost service for a new replica, or says why it must wait. A leader excuses a standby
+// that asks, so its ended log does not count as whole any more.
+func (rp *Repairer) supersede(h *hosted.Service) string {
+	if why := rp.awaitsPromotion(h); why != "" {
+		return why
+	}
+	if log, err := rp.Engines.Log(h.Durability, h.Copy); err == nil && log.Ended() {
+		if err := log.Supersede(); err != nil {
+			return err.Error()
+		}
+	}
+	return rp.awaitsPromotion(h) // a promotion may have read the log meanwhile
+}
+
+// awaitsPromotion says why a service that EndStandby has ended may not get a new replica, or returns "".
+func (rp *Repairer) awaitsPromotion(h *hosted.Service) string {
+	c := rp.Realm.View().ClusterByID(h.Cluster)
+	if c == nil || !c.Switching || !c.Votes(h.Seat) {
+		return ""
+	}
+	if log, err := rp.Engines.Log(h.Durability, h.Copy); err != nil || !log.GaveUp() {
+		return ""
+	}
+	return fmt.Sprintf("waits for the promotion of its cluster; repeat perdure site promote %s --cluster %s, "+
+		"or undo it with perdure site switch %s --cluster %[2]s",
+		c.Active, c.Defined(), c.StandbySite)
+}
+
+// fileOfMissing returns the name for the state of a copy that was missing when its cluster was formed again. The lossless
+// promotion of a cluster has lost nothing of it, unless its log shows a release.
+func (rp *Repairer) fileOfMissing(c *catalog.ClusterView, service string, copyID uint64, log *raftlog.Log) string {
+	if log.Astray() {
+		return states.FileOfAstray(c.Name, service, c.Epoch)
+	}
+	d, err := cluster.Describe(log, 0)
+	if err != nil || !slices.Contains(c.LosslessSeats, rp.seatOf(copyID)) || (cluster.Gate{Sets: d.Newest.Gate}).Open() {
+		return states.FileSetAside(c.Name, service, c.Epoch)
+	}
+	return states.FileOfLosslessEpoch(c.Name, service, c.Epoch)
+}
+
+// FormInSite forms a switching cluster again by a plan. Its standbys have ended, except for the missing ones.
+func (rp *Repairer) FormInSite(ctx context.Context, c *catalog.ClusterView, plan promotion.Plan, missing []uint64) error {
+	ctx, cancel := context.WithTimeout(ctx, formAgainTimeout)
+	defer cancel()
+	next := catalog.FormAgain{Cluster: c.ID, Epoch: c.Epoch + 1, Missing: missing, Replicas: c.Replicas(), StateHash: plan.File.Hash}
+	next.Lossless = plan.Lossless && rp.Realm.View().Level >= catalog.LevelLossless
+	if from := c.Service(plan.Source); from != nil {
+		m := rescue{Cluster: c.ID, Epoch: c.Epoch, Seat: plan.Source, Doubt: true, Cut: true, Held: plan.Last}
+		saved, err := rescueCall.Ask(ctx, rp.Peers, from.ServerID, m)
+		if err == nil && saved.Damaged != "" {
+			err = errors.New(saved.Damaged)
+		}
+		if err != nil {
+			return fmt.Errorf("the state of service %s is not saved: %w", from.Name, err)
+		}
+		next.StateHash, next.Suspended = saved.StateHash, saved.Suspended
+		if saved.File != "" {
+			if err := rp.copyStateTo(ctx, c, c.Services, from.ServerID, saved, missing); err != nil {
+				rp.Process.Logger.Warn("only one server has the state with which the epoch begins; do not lose that server until the cluster runs",
+					"server", from.ServerName, "err", err)
+			}
+		}
+	}
+	if err := rp.Realm.Confirm(ctx); err != nil {
+		return err
+	}
+	if now := rp.Realm.View().ClusterByID(c.ID); now == nil || now.Resizing != c.Resizing || now.Releases != c.Releases {
+		return errors.New("another command has changed the cluster meanwhile")
+	}
+	result, err := rp.Realm.Submit(ctx, next.Encode(), true)
+	if err == nil && result.Code != catalog.OK {
+		err = errors.New(result.Detail)
+	}
+	return err
+}

@@ -1,0 +1,300 @@
+package virtual
+
+import (
+	"cmp"
+	"context"
+	"time"
+
+	perdurepb "github.com/perdure/perdure/api/perdure/v1"
+	"github.com/perdure/perdure/internal/queuename"
+	"github.com/perdure/perdure/internal/tray"
+	"github.com/perdure/perdure/realm"
+	"github.com/perdure/perdure/server/access"
+	"github.com/perdure/perdure/server/fault"
+	"github.com/perdure/perdure/server/internal/base/guard"
+	"github.com/perdure/perdure/server/internal/state/route"
+	"github.com/perdure/perdure/server/service"
+	"github.com/perdure/perdure/store"
+)
+
+// Decide returns why a client may not make a request, or nil. For a stream, that is the first one. Decide replaces the plain name of a queue
+// in the request with the name of its durable. It may wait for the cluster, and then has the errors of a handler.
+func (hs *Hosts) Decide(ctx context.Context, who access.Principal, request any) error {
+	if who.Method == access.Keeper {
+		return hs.unlessOutdated(ctx, request)
+	}
+	switch m := request.(type) {
+	case *perdurepb.JoinRequest:
+		return hs.join(m)
+	case *perdurepb.RedriveDeadLettersRequest:
+		if h := hs.hostOf(m.GetEndpoint()); h != nil && m.GetEndpoint() != h.messages {
+			return h.closed(m.GetEndpoint())
+		}
+	}
+	name := storeOf(request)
+	switch h := hs.hostOf(name); {
+	case h == nil:
+		return nil
+	case name == h.topology:
+		return h.onTopology(request)
+	case name == h.letters:
+		return h.onLetters(request)
+	default:
+		return queueCall{h, hs.finder}.decide(ctx, request)
+	}
+}
+
+func byKeeper(ctx context.Context) bool { return guard.CallerOf(ctx).Method == access.Keeper }
+
+// storeOf returns the store or the endpoint on which a request acts, or "".
+func storeOf(request any) string {
+	switch m := request.(type) {
+	case *perdurepb.SubscribeRequest:
+		return m.GetOpen().GetEndpoint()
+	case *perdurepb.UnsubscribeRequest: // its store is only a check
+		return m.GetEndpoint()
+	case interface{ GetStore() string }:
+		return m.GetStore()
+	case interface{ GetEndpoint() string }:
+		return m.GetEndpoint()
+	}
+	return ""
+}
+
+// join keeps other programs out of the group of doors. As its active member, such a program would move no dead letter.
+func (hs *Hosts) join(m *perdurepb.JoinRequest) error {
+	h := hs.hostOf(m.GetName())
+	if h == nil || m.GetName() != h.topology || m.GetLock() || m.GetObserver() || queuename.IsDoor(m.GetAbout()) {
+		return nil
+	}
+	if endpoints := hs.finder.Realm.View().Endpoints; endpoints[m.GetEndpoint()].ClusterID != endpoints[h.topology].ClusterID {
+		return nil
+	}
+	return refusal("group %s chooses the server that moves the dead letters of virtual host %s; use another name, or see its members with perdure group ls",
+		h.topology, h.name)
+}
+
+// onTopology lets clients only read the topology. Transaction has the exception.
+func (h *host) onTopology(request any) error {
+	switch m := request.(type) {
+	case *perdurepb.PurgeRequest, *perdurepb.PurgeMessagesRequest, *perdurepb.RecoverMessagesRequest:
+		return h.closed(h.topology)
+	case *perdurepb.RewindDurableRequest:
+		return because(perdurepb.Reason_REASON_KIND_MISMATCH, h.closed(h.topology))
+	case *perdurepb.PauseDurableRequest:
+		if m.GetPaused() {
+			return because(perdurepb.Reason_REASON_KIND_MISMATCH, h.closed(h.topology))
+		}
+	}
+	return h.onInner(h.topology, realm.TopologyDurable, request)
+}
+
+// onLetters lets clients read the letters, purge them, and recover those that a promotion has lost.
+func (h *host) onLetters(request any) error {
+	switch m := request.(type) {
+	case *perdurepb.SubscribeRequest, *perdurepb.TakeRequest, *perdurepb.RewindDurableRequest:
+		return h.closed(h.letters)
+	case *perdurepb.PauseDurableRequest:
+		if m.GetPaused() {
+			return refusal("a pause of store %s would stop all retries and delays of virtual host %s; pause one queue with %s",
+				h.letters, h.name, command("durable pause", h.messages, "QUEUE"))
+		}
+	}
+	return h.onInner(h.letters, realm.LettersDurable, request)
+}
+
+// onInner decides what is the same for both inner stores. durable is the only one of the store.
+func (h *host) onInner(store, durable string, request any) error {
+	switch m := request.(type) {
+	case *perdurepb.DeleteDurableRequest, *perdurepb.DeleteIdleDurableRequest, *perdurepb.UnsubscribeRequest, *perdurepb.UnsubscribeOnceRequest,
+		*perdurepb.MoveMessagesRequest, *perdurepb.ChangeDurableRequest, *perdurepb.RedriveDeadLettersRequest, *perdurepb.PurgeDeadLettersRequest:
+		return h.closed(store)
+	case *perdurepb.SubscribeOpen:
+		if m.GetDurable() != durable && !m.GetMustExist() {
+			return because(perdurepb.Reason_REASON_NO_TEMPLATE, h.closed(store))
+		}
+	}
+	return nil
+}
+
+// queueCall is a call on the store of messages. That has the durables of queues, the trays, and the durables that other programs have created.
+type queueCall struct {
+	*host
+	finder *route.Finder
+}
+
+func (c queueCall) decide(ctx context.Context, request any) error {
+	switch m := request.(type) {
+	case *perdurepb.ListDurablesRequest:
+		return c.resolve(ctx, &m.Name)
+	case *perdurepb.BrowseRequest:
+		return c.browse(ctx, m)
+	case *perdurepb.PurgeRequest:
+		return c.resolve(ctx, &m.Durable)
+	case *perdurepb.PurgeMessagesRequest:
+		return c.resolve(ctx, &m.Durable)
+	case *perdurepb.PauseDurableRequest:
+		return c.use(ctx, &m.Durable)
+	case *perdurepb.MoveMessagesRequest:
+		return cmp.Or(c.unlessTray(m.GetTo()), c.unlessDelayed(m.GetDurable()), c.resolve(ctx, &m.Durable))
+	case *perdurepb.TakeRequest:
+		return c.use(ctx, &m.Durable)
+	case *perdurepb.SubscribeRequest:
+		return c.open(ctx, m.GetOpen())
+	case *perdurepb.SubscribeOpen:
+		return c.ensure(ctx, m)
+	case *perdurepb.ChangeDurableRequest:
+		return c.change(ctx, m)
+	case *perdurepb.DeleteDurableRequest:
+		return c.delete(ctx, m.GetDurable(), 0)
+	case *perdurepb.DeleteIdleDurableRequest:
+		return c.delete(ctx, m.GetDurable(), m.GetMatched()+1)
+	case *perdurepb.UnsubscribeOnceRequest:
+		return c.delete(ctx, m.GetDurable(), 0)
+	case *perdurepb.UnsubscribeRequest:
+		return c.unsubscribe(ctx, m)
+	case *perdurepb.RewindDurableRequest:
+		return fault.Newf(perdurepb.Reason_REASON_NO_RETENTION,
+			"virtual host %s keeps no acknowledged messages, so a queue cannot be rewound; retry dead letters with %s", c.name, c.command("move", "QUEUE"))
+	case *perdurepb.DeadLettersRequest, *perdurepb.RedriveDeadLettersRequest, *perdurepb.PurgeDeadLettersRequest:
+		return refusal("store %s belongs to virtual host %s, whose dead letters go to queues; %s", c.messages, c.name, c.aboutLetters())
+	}
+	return nil
+}
+
+// isPlain reports whether a name may be that of a queue. The calls of doors have the names of durables, and so cost nothing.
+func isPlain(name string) bool {
+	_, id := queuename.Split(name)
+	return name != "" && id == ""
+}
+
+// lookUp is host.find at the leader.
+func (c queueCall) lookUp(ctx context.Context, name string) (*described, error) {
+	t, err := c.finder.StoreTarget(ctx, "", c.messages)
+	if err != nil {
+		return nil, fault.Of(err)
+	}
+	return c.find(ctx, t, name)
+}
+
+// resolve replaces the plain name of a queue with that of its durable.
+func (c queueCall) resolve(ctx context.Context, name *string) error {
+	if !isPlain(*name) {
+		return nil
+	}
+	d, err := c.lookUp(ctx, *name)
+	if d != nil {
+		*name = d.durable
+	}
+	return err
+}
+
+// browse is resolve at any service.
+func (c queueCall) browse(ctx context.Context, m *perdurepb.BrowseRequest) error {
+	if !isPlain(m.GetDurable()) {
+		return nil
+	}
+	t, err := c.finder.ReadTarget(c.messages)
+	if err == nil {
+		err = c.finder.AwaitFresh(ctx, t, time.Duration(min(m.GetStaleMs(), route.MaxStaleMs))*time.Millisecond)
+	}
+	if err != nil {
+		return fault.Of(err)
+	}
+	d, err := c.find(ctx, t, m.GetDurable())
+	if d != nil {
+		m.Durable = d.durable
+	}
+	return err
+}
+
+// use is resolve for a call that no tray accepts.
+func (c queueCall) use(ctx context.Context, name *string) error {
+	if err := c.unlessTray(*name); err != nil {
+		return err
+	}
+	return c.resolve(ctx, name)
+}
+
+func (h *host) unlessDelayed(durable string) error {
+	if t, ok := tray.Parse(durable); ok && t.HasDelayed() {
+		return refusal("durable %s has delayed messages of virtual host %s, and the servers move them; read them with %s, or delete them with %s",
+			durable, h.name, h.command("delayed browse"), h.command("delayed purge", "EXCHANGE"))
+	}
+	return nil
+}
+
+func (h *host) unlessTray(durable string) error {
+	if err := h.unlessDelayed(durable); err != nil {
+		return err
+	}
+	if t, ok := tray.Parse(durable); ok {
+		return refusal("durable %s has the waiting dead letters of queue %q in virtual host %s, and the servers move them; read them with %s, or delete them with %s",
+			durable, t.From, h.name, command("durable browse", h.messages, durable), command("durable purge", h.messages, durable))
+	}
+	return nil
+}
+
+// ensure is open without a subscriber. An import of waiting letters may create their tray as a door does.
+func (c queueCall) ensure(ctx context.Context, m *perdurepb.SubscribeOpen) error {
+	t, isTray := tray.Parse(m.GetDurable())
+	if !isTray || m.GetMatcher() != t.Matcher() || m.GetRules() != "" || t.HasDelayed() && m.GetKind() != perdurepb.Kind_KIND_SHARED {
+		return c.open(ctx, m)
+	}
+	if uint32(c.finder.Realm.View().Level) < uint32(store.LevelLetters) {
+		return refusal("virtual host %s takes waiting dead letters from level %d on; run perdure realm upgrade, or export each queue with --durable",
+			c.name, store.LevelLetters)
+	}
+	return nil
+}
+
+// open decides a request that creates its durable if that is missing.
+func (c queueCall) open(ctx context.Context, m *perdurepb.SubscribeOpen) error {
+	if m.GetMatcher() != "" { // the client describes a durable of its own, or an import that of a new queue
+		return c.unlessTray(m.GetDurable())
+	}
+	err := c.use(ctx, &m.Durable)
+	if m.GetDurable() != "" && !isPlain(m.GetDurable()) {
+		m.MustExist = true // a new one would get the messages of all queues
+	}
+	return err
+}
+
+// delete refuses to delete the durable of a queue. An import may finish a deletion with if-empty, and then unless is what the entry has.
+func (c queueCall) delete(ctx context.Context, name string, unless uint64) error {
+	d, err := c.lookUp(ctx, name)
+	switch {
+	case d == nil || !d.listed() && !d.awaited:
+		return cmp.Or(err, c.unlessTray(name))
+	case unless > 0 && unless == d.unless:
+		return nil
+	case d.gone && !d.deadLetters:
+		return nil
+	case d.gone:
+		return refusal("queue %q of virtual host %s is deleted; a server with --listen-amqp deletes its durable when that has handed over its dead letters",
+			d.name, c.name)
+	}
+	return refusal("durable %s is only a part of queue %q in virtual host %s; delete the queue with %s, or only its messages with %s",
+		d.durable, d.name, c.name, c.command("delete", d.name), c.command("purge", d.name))
+}
+
+// unsubscribe is delete for a request that may have only the id of its durable. If it has a name, the handler deletes no durable of another one.
+func (c queueCall) unsubscribe(ctx context.Context, m *perdurepb.UnsubscribeRequest) error {
+	if m.GetDurable() != "" {
+		return c.delete(ctx, m.GetDurable(), 0)
+	}
+	t, err := c.finder.StoreTarget(ctx, "", c.messages)
+	if err != nil {
+		return fault.Of(err)
+	}
+	found, err := c.describe(ctx, t, func(svc *service.Service) []store.Durable {
+		if d, ok := svc.Durable(m.GetDurableId()); ok && d.Store() == t.Store.ID {
+			return []store.Durable{d}
+		}
+		return nil
+	})
+	if len(found) == 0 {
+		return err
+	}
+	return c.delete(ctx, found[0].durable, 0)
+}

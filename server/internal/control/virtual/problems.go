@@ -1,0 +1,241 @@
+package virtual
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/perdure/perdure/cluster"
+	"github.com/perdure/perdure/internal/queuename"
+	"github.com/perdure/perdure/internal/tray"
+	"github.com/perdure/perdure/internal/usertext"
+	"github.com/perdure/perdure/realm"
+	"github.com/perdure/perdure/server/internal/state/route"
+	"github.com/perdure/perdure/server/service"
+	"github.com/perdure/perdure/store"
+)
+
+const (
+	// lettersLate is how long a dead letter may wait before it needs attention. A queue is often full for a moment.
+	lettersLate = 30 * time.Second
+	// mostProblems bounds the problems of a virtual host that a status names. It counts the others.
+	mostProblems = 10
+	// mostExamined bounds the entries of a virtual host that one status reads from the log. The next status continues.
+	mostExamined = 2000
+)
+
+// Problems describes the damage and the waiting dead letters of the virtual hosts that this server leads.
+// Each text begins with "virtual host", and has its remedy behind a semicolon.
+func (hs *Hosts) Problems(ctx context.Context) (problems []string) {
+	known, sound := *hs.sound.Load(), map[string]bool{}
+	for _, h := range hs.current().all {
+		t, err := hs.finder.StreamTarget(h.messages, 0)
+		if err != nil || h.moves(t) {
+			continue
+		}
+		e := &examination{host: h, target: t, known: known}
+		if t.Service.Group.Do(ctx, e.look) != nil {
+			continue
+		}
+		e.readSuspects()
+		for _, durable := range e.sound {
+			sound[durable] = true
+		}
+		problems = append(problems, e.problems...)
+		if e.more > 0 {
+			problems = append(problems, fmt.Sprintf("virtual host %s: it has %s; remedy the others to see them", h.name, usertext.Count(e.more, "more problem")))
+		}
+	}
+	hs.sound.Store(&sound)
+	return problems
+}
+
+// moves reports whether a part of the virtual host may be in another cluster.
+func (h *host) moves(t *route.Target) bool {
+	topology := t.Cluster.StoreByName(h.topology)
+	return topology == nil || topology.Moving || t.Store.Moving
+}
+
+// examination is one look at a virtual host.
+//
+// A durable without dead_letter is right unless its queue has a dead letter exchange. Only the entry says that, and entries are on the disk.
+// So the server reads each one once, and then remembers the durable as sound. No call can make it unsound again.
+type examination struct {
+	*host
+	target   *route.Target
+	known    map[string]bool // the sound durables of the last examination
+	sound    []string
+	suspects []described
+	problems []string
+	more     int
+}
+
+// report adds a problem. It calls text only for those that the status names.
+func (e *examination) report(text func() string) {
+	if len(e.problems) == mostProblems {
+		e.more++
+		return
+	}
+	e.problems = append(e.problems, strings.ToValidUTF8("virtual host "+e.name+": "+text(), "?"))
+}
+
+// look runs in a turn of the group.
+func (e *examination) look(now cluster.Now) {
+	svc := e.target.Service.Machine
+	topology, ok := e.topologyIn(svc.Machine)
+	if !ok {
+		return
+	}
+	if headOf(topology).ID == 0 && len(topology.Values(nil, keyQueue, "", 1)) > 0 {
+		e.report(func() string {
+			return "its topology has lost the key head, so no server can read it; add that with " +
+				command("map put", e.topology, realm.TopologyDurable, keyHead, "restored", "--if-revision", "0")
+		})
+	}
+	late := func(d store.Durable) bool {
+		st, _ := svc.Store(d.Store())
+		return d.Pending().Len() > 0 && time.Duration(svc.FlowOf(st, d, now).OldestAge) >= lettersLate
+	}
+	if st, ok := svc.StoreByName(e.letters); ok {
+		if d, ok := svc.DurableByName(st.ID(), realm.LettersDurable); ok && (d.Paused() || late(d)) {
+			e.report(func() string { return e.unmovedText(d) })
+		}
+	}
+	var lines []tray.Tray // each door that was active may have left a tray for the same two queues
+	trays := map[tray.Tray][]store.Durable{}
+	svc.Durables(e.target.Store.ID, func(d store.Durable) bool {
+		if t, ok := tray.Parse(d.Name()); !ok {
+			e.lookAtQueue(svc, topology, d)
+		} else if t == tray.Delayed() {
+			e.lookAtDelayed(svc, d, now)
+		} else if d.Pending().Len() > 0 {
+			t.ID = ""
+			if trays[t] == nil {
+				lines = append(lines, t)
+			}
+			trays[t] = append(trays[t], d)
+		}
+		return true
+	})
+	for _, t := range lines {
+		if slices.ContainsFunc(trays[t], late) {
+			e.report(func() string { return e.trayText(t, trays[t]) })
+		}
+	}
+}
+
+// lookAtDelayed reports delayed messages that no door moves. Their age says nothing until they are due.
+func (e *examination) lookAtDelayed(svc *service.Service, d store.Durable, now cluster.Now) {
+	st, _ := svc.Store(d.Store())
+	if d.Pending().Len() > 0 && time.Duration(svc.FlowOf(st, d, now).OldestDue) >= lettersLate {
+		e.report(func() string {
+			return fmt.Sprintf("its delayed messages are over %v late; check that a server has --listen-amqp and that the store is writable, "+
+				"or count them with %s", lettersLate, e.command("delayed ls"))
+		})
+	}
+}
+
+func (e *examination) lookAtQueue(svc *service.Service, topology, d store.Durable) {
+	queue, id := queuename.Split(d.Name())
+	if id == "" {
+		return
+	}
+	listed := func() bool { return valueOf(topology, keyQueue+id).ID != 0 }
+	if d.Pending().Len() > 0 && !listed() {
+		e.report(func() string { return e.orphanText(queue, d) })
+		return
+	}
+	if d.Matcher() != queuename.Matcher(id) && listed() {
+		e.report(func() string {
+			return fmt.Sprintf("queue %q does not follow its bindings, because its durable has another matcher; connect it again with %s",
+				queue, command("durable change", e.messages, d.Name(), "--match", queuename.Matcher(id)))
+		})
+	}
+	rules := d.Rules()
+	usual := rules.GetSpareHeld() && rules.GetDurableTtl() == 0
+	switch {
+	case usual && rules.GetDeadLetter() != 0 && d.Letters(store.Expired):
+	case usual && e.known[d.Name()]:
+		e.sound = append(e.sound, d.Name())
+	case (!usual || len(e.suspects) < mostExamined) && listed():
+		e.suspects = append(e.suspects, describeOne(d, e.target.Rules(svc, d), topology))
+	}
+}
+
+// readSuspects compares the rules of the suspects with their entries.
+func (e *examination) readSuspects() {
+	if readEntries(e.target, e.suspects) != nil {
+		return // an entry has just changed, or the status names the damage of the log
+	}
+	for _, d := range e.suspects {
+		if !d.listed() || d.gone || d.changing {
+			continue
+		}
+		if d.rules.SpareHeld && d.rules.DurableTTL == 0 && !d.deadLetters {
+			e.sound = append(e.sound, d.durable)
+			continue
+		}
+		arguments, has := []string{e.messages, d.durable}, boundRules(d.rules)
+		for i, rule := range e.needed(d.entry, d.rules) {
+			if rule != has[i] {
+				arguments = append(arguments, "--rule", rule.key+"="+rule.value)
+			}
+		}
+		if d.deadLetters && d.rules.DiscardFailed {
+			arguments = append(arguments, "--rule", "discard_failed=")
+		}
+		e.report(func() string {
+			return fmt.Sprintf("queue %q can lose messages, because the rules of its durable were changed; compare its limits and times with its arguments "+
+				"in %s, and restore the other rules with %s", d.name, e.command("queues"), command("durable change", arguments...))
+		})
+	}
+}
+
+func (h *host) unmovedText(d store.Durable) string {
+	if d.Paused() {
+		return "its dead letters and delayed messages are paused; let them move with " + command("durable resume", h.letters, d.Name())
+	}
+	return fmt.Sprintf("it has %s on the way, the oldest for over %v; check that a server has --listen-amqp and that the next queues exist and have room, "+
+		"or read the dead letters with %s", usertext.Count(d.Pending().Len(), "dead letter"), lettersLate, command("durable browse", h.letters, d.Name()))
+}
+
+func (h *host) trayText(t tray.Tray, trays []store.Durable) string {
+	var waiting uint64
+	for _, d := range trays {
+		waiting += d.Pending().Len()
+	}
+	if t.HasDelayed() {
+		return h.blockedText(t, waiting)
+	}
+	letters, purged := usertext.Count(waiting, "dead letter"), "the dead letters"
+	if len(trays) > 1 {
+		purged = fmt.Sprintf("%d of them", trays[0].Pending().Len())
+	}
+	purge := purged + " with " + command("durable purge", h.messages, trays[0].Name())
+	if t.ToID == "" {
+		return fmt.Sprintf("queue %q has %s without a route; bind a queue to its dead letter exchange, or delete %s", t.From, letters, purge)
+	}
+	return fmt.Sprintf("queue %q has %s waiting for queue %q; make room there with a consumer or %s, declare that queue if it is missing, "+
+		"or delete %s", t.From, letters, t.To, h.command("move", t.To), purge)
+}
+
+// blockedText is trayText for delayed messages that are due.
+func (h *host) blockedText(t tray.Tray, waiting uint64) string {
+	messages := usertext.Count(waiting, "delayed message")
+	if t.ToID == "" {
+		return fmt.Sprintf("it keeps %s without a route; declare the exchanges and their bindings again, which you find with %s",
+			messages, h.command("delayed browse"))
+	}
+	return fmt.Sprintf("it has %s waiting for queue %q; declare that queue if it is missing, or make room there with a consumer or %s",
+		messages, t.To, h.command("move", t.To))
+}
+
+func (h *host) orphanText(queue string, d store.Durable) string {
+	if len(queue) >= queuename.MaxStem || strings.HasPrefix(queue, "amq.") { // nobody can declare that name
+		queue = "QUEUE"
+	}
+	return fmt.Sprintf("durable %s has %s, but its queue was lost; declare the queue again with its bindings, and get the messages back with %s",
+		d.Name(), usertext.Count(d.Pending().Len(), "message"), h.command("move", d.Name(), queue))
+}

@@ -1,0 +1,82 @@
+package virtual
+
+import (
+	"context"
+	"slices"
+
+	perdurepb "github.com/perdure/perdure/api/perdure/v1"
+	"github.com/perdure/perdure/realm"
+	"github.com/perdure/perdure/server/internal/state/route"
+	"github.com/perdure/perdure/server/service"
+	"github.com/perdure/perdure/store"
+)
+
+// Package vhost of the door explains these keys of the topology.
+const (
+	keyRoutes      = "routes"
+	keyKnowsRoutes = "knows-routes"
+)
+
+// IsBet reports whether a transaction of a stream to an endpoint is the bet of a door: it publishes to a virtual host, and its only condition
+// is that the routes are unchanged. That condition needs no permission on the topology. The publisher learns only a revision from it.
+func (hs *Hosts) IsBet(endpoint string, m *perdurepb.Transaction) bool {
+	h := hs.hostOf(endpoint)
+	if h == nil || endpoint != h.messages || len(m.GetConditions()) != 1 || len(m.GetPosts()) == 0 || len(m.GetDeletes()) > 0 {
+		return false
+	}
+	if slices.ContainsFunc(m.GetPosts(), func(p *perdurepb.Transaction_Post) bool { return p.GetEndpoint() != endpoint || p.GetDurable() != "" }) {
+		return false
+	}
+	c := m.GetConditions()[0]
+	return c.GetEndpoint() == h.topology && c.GetDurable() == realm.TopologyDurable && c.GetLineage() != 0 && (c.GetKey() == keyRoutes || isHead(c.GetKey()))
+}
+
+// EndBets adds the deletion of keyRoutes to a transaction that changes a topology, if its writer does not know that key.
+// Doors would otherwise continue to win their bets with the old routes. Each change has a condition on the head.
+//
+// It adds nothing while the key does not exist, as below level 3. A leader of release 0.4.0 may get the same transaction then, and
+// the session recognizes that repeat only if both leaders translate it alike.
+func (hs *Hosts) EndBets(ctx context.Context, t *route.Target, m *perdurepb.Transaction) error {
+	var seen []*host
+	for _, post := range m.GetPosts() {
+		h := hs.hostOf(post.GetEndpoint())
+		if h == nil || post.GetEndpoint() != h.topology || slices.Contains(seen, h) {
+			continue
+		}
+		seen = append(seen, h)
+		head := h.conditionOn(m, keyHead)
+		if head == nil || h.conditionOn(m, keyKnowsRoutes) != nil {
+			continue
+		}
+		err := t.Do(ctx, func(svc *service.Service) {
+			if h.mayHaveRoutes(svc.Machine, head) {
+				m.Deletes = append(m.Deletes, &perdurepb.Transaction_Keys{Endpoint: h.topology, Durable: realm.TopologyDurable, Keys: []string{keyRoutes}})
+			}
+		})
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// mayHaveRoutes reports whether keyRoutes may exist when a condition on the head holds. A door that creates the key
+// also moves the head. So a replica can tell, unless it has not reached that head.
+func (h *host) mayHaveRoutes(m *store.Machine, head *perdurepb.Transaction_Condition) bool {
+	expected := head.GetLastId()
+	if head.GetLineage() != 0 {
+		expected = head.GetRevision()
+	}
+	topology, here := h.topologyIn(m)
+	return !here || valueOf(topology, keyRoutes).ID != 0 || uint64(valueOf(topology, keyHead).ID) < expected
+}
+
+// conditionOn returns the condition of a transaction on a key of the topology, or nil.
+func (h *host) conditionOn(m *perdurepb.Transaction, key string) *perdurepb.Transaction_Condition {
+	for _, c := range m.GetConditions() {
+		if c.GetEndpoint() == h.topology && c.GetKey() == key {
+			return c
+		}
+	}
+	return nil
+}

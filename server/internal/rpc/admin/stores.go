@@ -1,0 +1,369 @@
+package admin
+
+import (
+	"context"
+	"log/slog"
+	"slices"
+	"strings"
+
+	perdurepb "github.com/perdure/perdure/api/perdure/v1"
+	"github.com/perdure/perdure/internal/eventlog"
+	"github.com/perdure/perdure/internal/usertext"
+	"github.com/perdure/perdure/message"
+	"github.com/perdure/perdure/server/access"
+	"github.com/perdure/perdure/server/fault"
+	"github.com/perdure/perdure/server/internal/base/guard"
+	"github.com/perdure/perdure/server/internal/base/translate"
+	"github.com/perdure/perdure/server/internal/state/route"
+	"github.com/perdure/perdure/server/service"
+	"github.com/perdure/perdure/store"
+)
+
+// durablesAtOnce bounds the durables in one answer of ListDurables.
+const durablesAtOnce = 1000
+
+// ListStores implements perdurepb.AdminServer.
+func (adm *Admin) ListStores(ctx context.Context, m *perdurepb.ListStoresRequest) (*perdurepb.ListStoresResponse, error) {
+	if err := adm.Realm.Forming(); err != nil {
+		return nil, err
+	}
+	r := &perdurepb.ListStoresResponse{}
+	v := adm.Realm.View()
+	if m.GetCluster()+m.GetStore() == "" {
+		for i := range v.Clusters {
+			r.Clusters = append(r.Clusters, v.Clusters[i].Name)
+		}
+		return r, nil
+	}
+	var t *route.Target
+	var err error
+	if m.GetStore() != "" {
+		t, err = adm.Finder.StoreTarget(ctx, m.GetCluster(), m.GetStore())
+	} else if t, err = adm.Finder.ClusterTarget(m.GetCluster()); err == nil {
+		err = t.Confirm(ctx)
+	}
+	if err != nil {
+		return nil, fault.Of(err)
+	}
+	endpoints := map[string][]string{}
+	for _, confined := range []bool{false, true} { // tools browse a store through its first endpoint
+		for _, e := range v.Realm.Endpoints {
+			if e.Confined == confined {
+				endpoints[e.Store] = append(endpoints[e.Store], e.Name)
+			}
+		}
+	}
+	r.Clusters = []string{t.Cluster.Name}
+	err = t.Do(ctx, func(svc *service.Service) {
+		byID := map[uint64]*perdurepb.StoreInfo{}
+		for _, st := range svc.Totals() {
+			if is, _ := svc.Store(st.ID); is.Sealed() != 0 || t.Store != nil && t.Store.ID != st.ID {
+				continue
+			}
+			p := &perdurepb.StoreInfo{
+				Cluster: t.Cluster.Name, Name: st.Name, Messages: st.Messages, Bytes: st.Bytes, Retained: st.Retained,
+				FirstId: uint64(st.FirstID), LastId: uint64(st.LastID), Durables: st.Durables, Dynamic: st.Dynamic, Pending: st.Pending,
+				ReadOnly: t.Service.ReadOnlyStore(st.ID), Endpoints: endpoints[st.Name],
+			}
+			is, _ := svc.Store(st.ID)
+			if p.Unwanted = svc.Unwanted(is, ""); t.Store != nil {
+				p.PinnedBytes, p.Distinct = svc.PinnedBy(is), svc.Distinct(st.ID, st.LastID)
+			}
+			if d := t.Cluster.Store(st.ID); d != nil {
+				p.MessageLimit, p.ByteLimit = uint64(d.MessageLimit), uint64(d.ByteLimit)
+			}
+			byID[st.ID], r.Stores = p, append(r.Stores, p)
+		}
+		svc.Durables(0, func(d store.Durable) bool {
+			if p := byID[d.Store()]; p != nil {
+				p.Delayed += d.Backlog().Delayed
+			}
+			return true
+		})
+		svc.Users(func(store uint64, unacked, subscribers uint64) {
+			if p := byID[store]; p != nil {
+				p.Unacked, p.Subscribers = p.Unacked+unacked, p.Subscribers+subscribers
+			}
+		})
+	})
+	if err != nil {
+		return nil, t.Fault(err)
+	}
+	slices.SortFunc(r.Stores, func(a, b *perdurepb.StoreInfo) int { return strings.Compare(a.Name, b.Name) })
+	return r, nil
+}
+
+// ListDurables implements perdurepb.AdminServer.
+func (adm *Admin) ListDurables(ctx context.Context, m *perdurepb.ListDurablesRequest) (*perdurepb.ListDurablesResponse, error) {
+	t, err := adm.Finder.StoreTarget(ctx, m.GetCluster(), m.GetStore())
+	if err != nil {
+		return nil, fault.Of(err)
+	}
+	if m.GetName() != "" {
+		r := &perdurepb.ListDurablesResponse{Total: 1}
+		err := onDurable(ctx, t, m.GetName(), func(svc *service.Service, d store.Durable) {
+			if m.GetGlance() {
+				r.Glance = adm.Virtual.Glance(t, svc, d.ID())
+			}
+			if r.Glance == nil {
+				r.Durables = append(r.Durables, durableDetails(t, svc, d))
+			}
+		})
+		if err != nil {
+			return nil, t.Fault(err)
+		}
+		return r, nil
+	}
+	var names []string
+	err = t.Do(ctx, func(svc *service.Service) {
+		svc.Durables(t.Store.ID, func(d store.Durable) bool {
+			if !d.Internal() && strings.HasPrefix(d.Name(), m.GetPrefix()) {
+				names = append(names, d.Name())
+			}
+			return true
+		})
+	})
+	if err != nil {
+		return nil, t.Fault(err)
+	}
+	slices.Sort(names) // outside of the group's turn, because there may be many
+	r := &perdurepb.ListDurablesResponse{Total: uint64(len(names))}
+	from, found := slices.BinarySearch(names, m.GetAfter())
+	if found {
+		from++
+	}
+	most := durablesAtOnce
+	if n := int(m.GetLimit()); n > 0 {
+		most = min(n, most)
+	}
+	if names = names[from:]; len(names) > most {
+		names = names[:most]
+		r.Next = names[most-1]
+	}
+	err = t.Do(ctx, func(svc *service.Service) {
+		for _, name := range names {
+			if d, ok := svc.DurableByName(t.Store.ID, name); ok {
+				r.Durables = append(r.Durables, durableInfo(t, svc, d))
+			}
+		}
+	})
+	if err != nil {
+		return nil, t.Fault(err)
+	}
+	return r, nil
+}
+
+// onDurable calls f in a turn of the group with a durable of the store.
+func onDurable(ctx context.Context, t *route.Target, name string, f func(*service.Service, store.Durable)) error {
+	found := false
+	var names []string
+	err := t.Do(ctx, func(svc *service.Service) {
+		d, ok := svc.DurableByName(t.Store.ID, name)
+		if found = ok && !d.Internal(); found {
+			f(svc, d)
+			return
+		}
+		svc.Durables(t.Store.ID, func(d store.Durable) bool {
+			if !d.Internal() {
+				names = append(names, d.Name())
+			}
+			return len(names) < durablesAtOnce
+		})
+	})
+	if err == nil && !found {
+		return fault.Newf(perdurepb.Reason_REASON_NO_SUCH_DURABLE, "store %s has no durable %q%s", t.Store.Name, name, fault.Suggest(name, names))
+	}
+	return err
+}
+
+// durableInfo describes a durable, in a turn of the group.
+func durableInfo(t *route.Target, svc *service.Service, d store.Durable) *perdurepb.DurableInfo {
+	unacked, subscribers := svc.Unacked(d.ID())
+	p := t.Describe(svc, d)
+	p.Cluster, p.Unacked, p.Subscribers = t.Cluster.Name, unacked, subscribers
+	p.FirstId, p.Matched, p.Acked, p.Delayed = uint64(d.Pending().Floor()), d.Matched(), d.Acked(), d.Backlog().Delayed
+	p.StuckKeys = translate.Stuck(svc.Stuck(d.ID()))
+	for _, why := range store.Whys() {
+		if n := d.Dropped(why); n > 0 {
+			if p.Dropped == nil {
+				p.Dropped = map[string]uint64{}
+			}
+			p.Dropped[why.String()] = n
+			p.Acked -= n
+		}
+	}
+	return p
+}
+
+// durableDetails is durableInfo with what costs more.
+func durableDetails(t *route.Target, svc *service.Service, d store.Durable) *perdurepb.DurableInfo {
+	p := durableInfo(t, svc, d)
+	p.Bytes = svc.Size(d)
+	if ttl := d.Rules().GetDurableTtl(); ttl > 0 && d.Dynamic() {
+		unused := d.Unused(svc.Machine)
+		if p.Subscribers > 0 {
+			unused = 0
+		}
+		p.DurableTtlMs, p.ExpiresMs = uint64(ttl/1e6), uint64(max(0, ttl-unused)/1e6)
+	}
+	for _, sub := range svc.Subscribers(d.ID()) {
+		p.Subscribed = append(p.Subscribed, &perdurepb.SubscriberInfo{
+			Process: sub.Process, Name: sub.Name, Unacked: svc.Held(sub.ID),
+			LastDispatchedId: uint64(sub.Dispatched), LastSentId: uint64(sub.Sent()), LastAckedId: uint64(sub.Acked),
+		})
+	}
+	p.Subscribed = append(p.Subscribed, workerInfos(svc.Workers(d.ID()))...)
+	return p
+}
+
+// DeleteDurable implements perdurepb.AdminServer.
+func (adm *Admin) DeleteDurable(ctx context.Context, m *perdurepb.DeleteDurableRequest) (*perdurepb.DeleteDurableResponse, error) {
+	t, err := adm.Finder.StoreTarget(ctx, m.GetCluster(), m.GetStore())
+	if err != nil {
+		return nil, fault.Of(err)
+	}
+	return adm.deleteDurable(ctx, t, m.GetDurable(), func(id uint64) []byte { return store.AppendDeleteDurable(nil, id) })
+}
+
+// DeleteIdleDurable implements perdurepb.AdminServer.
+func (adm *Admin) DeleteIdleDurable(ctx context.Context, m *perdurepb.DeleteIdleDurableRequest) (*perdurepb.DeleteDurableResponse, error) {
+	t, err := adm.Finder.StoreTarget(ctx, m.GetCluster(), m.GetStore())
+	if err != nil {
+		return nil, fault.Of(err)
+	}
+	if err = t.Confirm(ctx); err == nil { // a deposed leader may lack the durable
+		err = t.ReachLevel(ctx, store.LevelQueues, "the deletion of idle durable "+m.GetDurable())
+	}
+	if err != nil {
+		return nil, t.Fault(err)
+	}
+	return adm.deleteDurable(ctx, t, m.GetDurable(), func(id uint64) []byte { return store.AppendDeleteIdle(nil, id, m.GetMatched()) })
+}
+
+func (adm *Admin) deleteDurable(ctx context.Context, t *route.Target, name string, command func(id uint64) []byte) (*perdurepb.DeleteDurableResponse, error) {
+	id, dynamic := uint64(0), false
+	err := onDurable(ctx, t, name, func(_ *service.Service, d store.Durable) { id, dynamic = d.ID(), d.Dynamic() })
+	if err == nil && !dynamic {
+		err = fault.StaticDurable(t.Store.Name, name)
+	}
+	if err == nil {
+		_, err = t.Propose(ctx, command(id))
+	}
+	if err != nil {
+		return nil, t.Fault(err)
+	}
+	adm.Process.Logger.Log(ctx, levelOf(ctx), "durable deleted",
+		"cluster", t.Cluster.Name, "store", t.Store.Name, "durable", name, "user", guard.CallerOf(ctx).Name)
+	adm.noteDurable(ctx, t, name, "deleted")
+	return &perdurepb.DeleteDurableResponse{}, nil
+}
+
+// PauseDurable implements perdurepb.AdminServer.
+func (adm *Admin) PauseDurable(ctx context.Context, m *perdurepb.PauseDurableRequest) (*perdurepb.PauseDurableResponse, error) {
+	t, err := adm.Finder.StoreTarget(ctx, m.GetCluster(), m.GetStore())
+	if err != nil {
+		return nil, fault.Of(err)
+	}
+	id, paused, keyed := uint64(0), false, false
+	err = onDurable(ctx, t, m.GetDurable(), func(_ *service.Service, d store.Durable) { id, paused, keyed = d.ID(), d.Paused(), d.Kind().Keyed() })
+	if err == nil && keyed && m.GetPaused() {
+		err = fault.Newf(perdurepb.Reason_REASON_KIND_MISMATCH, "durable %s keeps the newest value of each key, and cannot be paused; make its store read-only to stop changes", m.GetDurable())
+	}
+	if err == nil && paused != m.GetPaused() {
+		if err = adm.Finder.RequireDurables(ctx, t.Cluster); err == nil {
+			_, err = t.Propose(ctx, store.AppendPause(nil, id, m.GetPaused()))
+		}
+	}
+	if err != nil {
+		return nil, t.Fault(err)
+	}
+	adm.Process.Logger.Info("durable paused or resumed", "cluster", t.Cluster.Name, "store", t.Store.Name, "durable", m.GetDurable(), "paused", m.GetPaused())
+	adm.noteDurable(ctx, t, m.GetDurable(), map[bool]string{true: "paused", false: "resumed"}[m.GetPaused()])
+	return &perdurepb.PauseDurableResponse{}, nil
+}
+
+// RewindDurable implements perdurepb.AdminServer.
+func (adm *Admin) RewindDurable(ctx context.Context, m *perdurepb.RewindDurableRequest) (*perdurepb.RewindDurableResponse, error) {
+	t, err := adm.Finder.StoreTarget(ctx, m.GetCluster(), m.GetStore())
+	if err != nil {
+		return nil, fault.Of(err)
+	}
+	if m.GetFrom() == nil {
+		return nil, fault.Newf(perdurepb.Reason_REASON_INVALID_ARGUMENT, "say from which message durable %s is rewound: an id or a time", m.GetDurable())
+	}
+	id, last, needs := uint64(0), uint64(0), ""
+	err = onDurable(ctx, t, m.GetDurable(), func(svc *service.Service, d store.Durable) {
+		id, needs = d.ID(), svc.RewindNeeds(d.ID(), translate.Start(m.GetFrom()))
+		if st, ok := svc.Store(t.Store.ID); ok {
+			last = uint64(st.LastID())
+		}
+	})
+	if from := m.GetFrom().GetId(); err == nil && from > max(last, 1) {
+		err = fault.Newf(perdurepb.Reason_REASON_INVALID_ARGUMENT, "store %s has no message %v yet; its last one is %v", t.Store.Name, message.ID(from), message.ID(last))
+	}
+	if err == nil {
+		err = adm.Finder.RequireDurables(ctx, t.Cluster)
+	}
+	if err == nil && needs != "" {
+		err = t.ReachLevel(ctx, store.LevelRewind, needs)
+	}
+	var r store.Result
+	if err == nil {
+		r, err = t.Propose(ctx, store.AppendRewind(nil, id, translate.Start(m.GetFrom())))
+	}
+	if err != nil {
+		return nil, t.Fault(err)
+	}
+	r.First = retainedFrom(ctx, t, r.First)
+	adm.Process.Logger.Info("durable rewound", "cluster", t.Cluster.Name, "store", t.Store.Name, "durable", m.GetDurable(), "from", r.First.String())
+	adm.noteDurable(ctx, t, m.GetDurable(), "rewound")
+	return &perdurepb.RewindDurableResponse{FromId: uint64(r.First)}, nil
+}
+
+// retainedFrom returns the first retained message at or above an id. It returns the id itself if the
+// store retains no such message, or if the group does not answer.
+func retainedFrom(ctx context.Context, t *route.Target, from message.ID) message.ID {
+	first := from
+	if err := t.Do(ctx, func(svc *service.Service) {
+		if all, ok := svc.Durable(store.RetainedBy(t.Store.ID)); ok {
+			if id, _, ok := all.Pending().NextRun(from); ok {
+				first = id
+			}
+		}
+	}); err != nil {
+		return from
+	}
+	return first
+}
+
+// routine reports whether a door makes a call. The door knows the real user, and makes the event itself.
+func routine(ctx context.Context) bool { return guard.CallerOf(ctx).Method == access.Keeper }
+
+func levelOf(ctx context.Context) slog.Level {
+	if routine(ctx) {
+		return slog.LevelDebug
+	}
+	return slog.LevelInfo
+}
+
+// noteDurable makes an event of what an operator did with a durable.
+func (adm *Admin) noteDurable(ctx context.Context, t *route.Target, durable, done string) {
+	if routine(ctx) {
+		return
+	}
+	adm.Process.Events.Add(eventlog.DurableChanged, t.Cluster.Name, "durable %s of store %s is %s%s", durable, t.Store.Name, done, guard.By(ctx))
+}
+
+// notePurge logs a purge up to an id, and makes an event of it. durable is empty for a whole store.
+func (adm *Admin) notePurge(ctx context.Context, t *route.Target, durable string, last, messages uint64) {
+	adm.Process.Logger.Log(ctx, levelOf(ctx), "messages purged",
+		"cluster", t.Cluster.Name, "store", t.Store.Name, "durable", durable, "last", last, "messages", messages, "user", guard.CallerOf(ctx).Name)
+	if routine(ctx) {
+		return
+	}
+	from := "store " + t.Store.Name
+	if durable != "" {
+		from = "durable " + durable + " of " + from
+	}
+	adm.Process.Events.Add(eventlog.Purged, t.Cluster.Name, "purged %s from %s%s", usertext.Count(messages, "message"), from, guard.By(ctx))
+}

@@ -1,0 +1,225 @@
+package messaging
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"io"
+	"strings"
+	"sync/atomic"
+	"time"
+
+	perdurepb "github.com/perdure/perdure/api/perdure/v1"
+	statepb "github.com/perdure/perdure/api/state/v1"
+	"github.com/perdure/perdure/cluster"
+	"github.com/perdure/perdure/message"
+	"github.com/perdure/perdure/server/fault"
+	"github.com/perdure/perdure/server/internal/base/peers"
+	"github.com/perdure/perdure/server/internal/base/streaming"
+	"github.com/perdure/perdure/server/internal/state/route"
+	"github.com/perdure/perdure/server/service"
+	"github.com/perdure/perdure/store"
+)
+
+// The leases that a client may ask for, in milliseconds.
+const minLease, maxLease = 100, 3_600_000
+
+// joinStream is the stream of a client in a group or at a lock.
+type joinStream struct {
+	messaging *Messaging
+	stream    perdurepb.Messages_JoinServer
+	target    *route.Target
+	seat      service.Seat
+	liveness  *streaming.Liveness
+	out       *streaming.Outbox[struct{}]  // has one item while unsent is set
+	unsent    atomic.Pointer[store.Roster] // a slow client gets only the newest
+	answered  atomic.Bool                  // the client has sent a frame after the first
+	unseat    context.CancelFunc           // ends the wait of beat
+	sent      *store.Roster                // the last one, if the client understands kept members; send owns it
+	keeps     bool                         // it does
+
+	// Turns of the group own these fields.
+	resumes bool        // the client was a member before this stream
+	over    bool        // the service has ended the seat
+	kept    *time.Timer // vacates a seat that outlasts its stream
+}
+
+// Join implements perdurepb.MessagesServer.
+func (msg *Messaging) Join(stream perdurepb.Messages_JoinServer) error {
+	open, err := stream.Recv()
+	if err != nil {
+		return fault.OfReceive(err)
+	}
+	t, err := msg.Finder.StreamTarget(open.GetEndpoint(), 0)
+	if err != nil {
+		return fault.Of(err)
+	}
+	ctx := stream.Context()
+	p := &joinStream{messaging: msg, stream: stream, target: t, out: streaming.NewOutbox[struct{}](), keeps: open.GetUnderstandsKept()}
+	seated, unseat := context.WithCancel(ctx)
+	defer unseat()
+	p.unseat = unseat
+	if err := p.prepare(ctx, open); err != nil {
+		return t.StreamFault(err)
+	}
+	release, err := msg.Streams.AddTo(t.Store.ID, p.out.End)
+	if err != nil {
+		return err
+	}
+	defer release()
+	t.Service.Group.Go(func(cluster.Now) {
+		j := p.seat.Join
+		p.resumes = t.Service.Machine.Roster(store.RosterName{Lock: j.Lock, Name: j.Name}).Ordinal(j.Member) > 0
+		if err := t.Service.Machine.Sit(&p.seat); err != nil {
+			p.forget()
+			p.out.End(err)
+		}
+	})
+	msg.Process.SpawnThen(p.out.End, p.receive)
+	err = streaming.Converse(ctx, msg.Process.Spawn, p.out, p.liveness, p.send, func() error { return p.beat(seated) })
+	if !msg.Process.Stopping() { // else the client keeps its place, and continues at the next leader
+		p.ended(msg.Relay.Interrupted(ctx, err), errors.As(err, new(*fault.Fault)))
+	}
+	return t.StreamEnd(ctx, err)
+}
+
+// ended vacates the seat after the end of its stream. If the client will probably resume, the seat
+// stays for its lease. The next stream of the client replaces it. byServer is false if the client
+// has ended the stream.
+func (p *joinStream) ended(interrupted, byServer bool) {
+	p.target.Service.Group.Go(func(cluster.Now) {
+		// A client gives a stream up if the leader is slow to answer, and opens another.
+		impatient := !byServer && p.resumes && !p.answered.Load()
+		switch {
+		case p.over:
+		case !p.seat.Observer && (interrupted || impatient):
+			p.kept = time.AfterFunc(time.Duration(p.seat.Join.Lease), p.vacate)
+		default:
+			p.leave()
+		}
+	})
+}
+
+// forget records that the service has no seat for this stream. It runs in a turn of the group.
+func (p *joinStream) forget() {
+	p.unseat()
+	if p.over = true; p.kept != nil {
+		p.kept.Stop()
+	}
+}
+
+// prepare checks the request, and makes the seat.
+func (p *joinStream) prepare(ctx context.Context, m *perdurepb.JoinRequest) error {
+	t, name := p.target, store.RosterName{Lock: m.GetLock(), Name: m.GetName()}
+	bad := func(format string, args ...any) error {
+		return fault.Newf(perdurepb.Reason_REASON_INVALID_ARGUMENT, format, args...)
+	}
+	if err := message.ValidName(name.Name); err != nil {
+		return err
+	}
+	switch ms := m.GetLeaseMs(); {
+	case ms != 0 && (ms < minLease || ms > maxLease):
+		return bad("%v: the lease must be 100 ms to 1 hour", name)
+	case len(m.GetAbout()) > store.MaxDescriptor:
+		return bad("%v: the descriptor has %d bytes; at most %d are allowed", name, len(m.GetAbout()), store.MaxDescriptor)
+	case m.GetMember() == 0:
+		return bad("%v: the member has no id; choose a random one", name)
+	case name.Lock && (m.GetSticky() || m.GetWeight() > 0 || m.GetObserver()), !name.Lock && (m.GetSteal() || m.GetNoWait()):
+		return bad("%v: sticky, weight and observer are for groups; steal and no_wait are for locks", name)
+	}
+	// Members resume also while a new server of the cluster has not answered: the log has their roster.
+	exists := false
+	if m.GetStream() > 1 {
+		if err := t.Do(ctx, func(svc *service.Service) { exists = svc.Roster(name) != nil }); err != nil {
+			return err
+		}
+	}
+	if !exists {
+		if why := p.messaging.Peers.Lacking(ctx, peers.FeatureDurables, t.Cluster.Servers(), peers.AskIfNeeded).Until(); why != "" {
+			return bad("cluster %s can have groups and locks when %s", t.Cluster.Name, why)
+		}
+	}
+	if f := t.ReadOnly(); f != nil && name.Lock && !m.GetResume() {
+		return f
+	}
+	lease := cmp.Or(time.Duration(m.GetLeaseMs())*time.Millisecond, t.Cluster.Tuning.ClientTimeout)
+	// The last tenth of the lease is for replicating its end. The leader sends heartbeats twice as
+	// often as it promises, so that the client has most of its lease left when the leader fails.
+	p.liveness = streaming.NewLiveness(min(t.Cluster.Tuning.ClientHeartbeat, lease/5)/2, lease*9/10)
+	client := m.GetClient()
+	p.seat = service.Seat{
+		Join: &statepb.Join{
+			Lock: name.Lock, Name: name.Name, Member: m.GetMember(), Stream: m.GetStream(), Process: m.GetProcess(), About: m.GetAbout(), Weight: m.GetWeight(),
+			Client: strings.ToValidUTF8(client[:min(len(client), message.MaxNameLen)], ""),
+			Lease:  int64(lease), Sticky: m.GetSticky(), Resume: m.GetResume(), Steal: m.GetSteal(), NoWait: m.GetNoWait(),
+		},
+		Observer: m.GetObserver(),
+		Changed: func(r *store.Roster) {
+			if p.unsent.Swap(r) == nil {
+				p.out.Put(struct{}{})
+			}
+		},
+		Refused: func(r store.Result) {
+			p.forget()
+			p.out.End(fault.OfResult(r))
+		},
+		Ended: func(why perdurepb.Reason) {
+			p.forget()
+			if why == perdurepb.Reason_REASON_FORCE_CLOSED {
+				p.out.End(fault.Newf(why, "another client has stolen %v", name))
+				return
+			}
+			p.out.End(p.messaging.ending(why, "the stream of "+name.String()))
+		},
+	}
+	return nil
+}
+
+// beat sends a heartbeat if a majority has lately confirmed this leader. A heartbeat tells the client
+// that it still has its place. A leader that is cut off cannot know that: its successor may give the
+// place away before it steps down.
+func (p *joinStream) beat(ctx context.Context) error {
+	if !p.target.StillLeads(ctx, p.liveness.Heartbeat) {
+		return nil // the next heartbeat asks again
+	}
+	return p.stream.Send(&perdurepb.JoinResponse{})
+}
+
+// receive reads heartbeats, and the request to leave.
+func (p *joinStream) receive() error {
+	for left := false; ; {
+		m, err := p.stream.Recv()
+		if err != nil {
+			return fault.OfReceive(err)
+		}
+		p.answered.Store(true)
+		if p.liveness.Beat(); m.GetLeave() && !left {
+			left = true
+			p.vacate()
+		}
+	}
+}
+
+// vacate takes the client out of its roster. The stream ends without an error when that is stored.
+func (p *joinStream) vacate() { p.target.Service.Group.Go(func(cluster.Now) { p.leave() }) }
+
+// leave is vacate in a turn of the group.
+func (p *joinStream) leave() { p.target.Service.Machine.Vacate(&p.seat, func() { p.out.End(io.EOF) }) }
+
+func (p *joinStream) send([]struct{}) error {
+	r, member := p.unsent.Swap(nil), p.seat.Join.Member
+	place := &perdurepb.Place{HeartbeatMs: uint64((2 * p.liveness.Heartbeat).Milliseconds()), LeaseMs: uint64(p.seat.Join.Lease / 1e6)}
+	if r.Lock {
+		place.Ordinal = uint32(r.Ordinal(member))
+	} else {
+		l := p.messaging.lineups.of(p.sent, r)
+		place.Ordinal, place.Members, place.Kept = l.ordinals[member], l.members, l.kept
+		if p.keeps {
+			p.sent = r
+		}
+	}
+	if place.Ordinal == 1 {
+		place.Token = r.Token
+	}
+	return p.stream.Send(&perdurepb.JoinResponse{Place: place})
+}

@@ -1,0 +1,342 @@
+package realmedit
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+	"sync"
+	"time"
+
+	perdurepb "github.com/perdure/perdure/api/perdure/v1"
+	"github.com/perdure/perdure/cluster"
+	"github.com/perdure/perdure/realm"
+	"github.com/perdure/perdure/realm/catalog"
+	"github.com/perdure/perdure/server/fault"
+	"github.com/perdure/perdure/server/internal/base/peers"
+	"github.com/perdure/perdure/server/internal/rpc/report"
+	"github.com/perdure/perdure/server/internal/state/realmnode"
+	"github.com/perdure/perdure/store"
+)
+
+// A definition deletes the stores, durables and links that it omits. ApplyRealmKeeping refuses that while
+// they hold messages. It asks the leaders of the clusters right before it proposes the definition,
+// and the realm group accepts the definition only for the revision that was examined. A message
+// that is published between that answer and the moment at which the cluster adopts the definition
+// is still deleted: the clusters and the realm do not share a log.
+
+// heldStores are the messages of a cluster, as a server that leads it reports them.
+type heldStores struct {
+	Cluster uint64                   `json:"cluster"`
+	Term    uint64                   `json:"term"`
+	Stores  []*perdurepb.StoreStatus `json:"stores"`
+	Level   uint32                   `json:"level,omitempty"`
+	// Backlogs has the messages that wait for links, by source and destination.
+	Backlogs map[string]map[string]uint64 `json:"backlogs,omitempty"`
+	// Leaving has the expired and discarded messages that are still pending, by store and durable.
+	Leaving map[string]map[string]uint64 `json:"leaving,omitempty"`
+	// Rejected has the same for rejected messages.
+	Rejected map[string]map[string]uint64 `json:"rejected,omitempty"`
+}
+
+// The calls with which a server examines a change of the realm, and makes it known.
+const (
+	heldCall  = peers.Call[[]uint64, []heldStores](peers.CallHeld) // by the ids of clusters
+	madeCall  = peers.Call[[]madeQuery, madeAnswer](peers.CallMade)
+	usersCall = peers.Call[uint64, peers.None](peers.CallUsers) // see onUsers
+)
+
+// heldHere reports the clusters that this server leads.
+func (ed *Editor) heldHere(ctx context.Context, clusters []uint64) (held []heldStores, _ error) {
+	for _, id := range clusters {
+		for _, h := range ed.Services.Of(id) {
+			if !h.Leads() || h.Group.Confirm(ctx) != nil {
+				continue
+			}
+			stores := report.Stores(ctx, h)
+			found := heldStores{Cluster: id, Stores: stores}
+			if h.Group.Do(ctx, func(cluster.Now) {
+				m := h.Machine.Machine
+				found.Level, found.Backlogs = m.StateLevel(), backlogs(m)
+				found.Leaving = byDurable(m, func(d store.Durable) uint64 { return d.Condemned().Len() })
+				found.Rejected = byDurable(m, func(d store.Durable) uint64 { return h.Machine.Rejected(d.ID()) })
+			}) != nil {
+				continue
+			}
+			if status, err := h.Group.Status(ctx); err == nil && status.Role == "leader" {
+				found.Term = status.Term
+				held = append(held, found)
+			}
+		}
+	}
+	return held, nil
+}
+
+// backlogs counts the messages that wait for links, by source and destination.
+func backlogs(m *store.Machine) map[string]map[string]uint64 {
+	counts := map[string]map[string]uint64{}
+	m.Outlets(0, func(o store.Outlet) bool {
+		source, _ := m.Store(o.Store())
+		if counts[source.Name()] == nil {
+			counts[source.Name()] = map[string]uint64{}
+		}
+		counts[source.Name()][o.Link().GetTo()] = o.Pending().Len()
+		return true
+	})
+	return counts
+}
+
+// byDurable returns the counts above 0, by store and durable.
+func byDurable(m *store.Machine, count func(store.Durable) uint64) map[string]map[string]uint64 {
+	counts := map[string]map[string]uint64{}
+	m.Durables(0, func(d store.Durable) bool {
+		if n := count(d); n > 0 {
+			s, _ := m.Store(d.Store())
+			if counts[s.Name()] == nil {
+				counts[s.Name()] = map[string]uint64{}
+			}
+			counts[s.Name()][d.Name()] = n
+		}
+		return true
+	})
+	return counts
+}
+
+// leaderTimeout limits how long to wait for leaders to report their messages. It is longer than an
+// election.
+const leaderTimeout = 3 * time.Second
+
+// losses returns the messages in everything that next omits or adopts, by the path of the change. It waits a
+// little for clusters without a leader.
+func (ed *Editor) losses(ctx context.Context, v *catalog.View, next *realm.Realm, adopted []realm.Deletion) map[string]*perdurepb.Held {
+	deletions := append(realm.Deletions(v.Realm, next), adopted...)
+	if len(deletions) == 0 {
+		return nil
+	}
+	patience := leaderTimeout
+	if end, ok := ctx.Deadline(); ok {
+		patience = min(patience, time.Until(end)/3) // leave time for applying the definition
+	}
+	ctx, cancel := context.WithTimeout(ctx, patience)
+	defer cancel()
+	unarrived := ed.unarrived(ctx, v, deletions) // before the count: a store may arrive after it
+	for {
+		stores, unknown, outdated := ed.heldStores(ctx, v, deletions)
+		if len(unknown) > len(outdated) {
+			select {
+			case <-time.After(realmnode.Retry): // poll, because an election elsewhere causes no event here
+				continue
+			case <-ctx.Done():
+			}
+		}
+		found := make(map[string]*perdurepb.Held, len(deletions))
+		for _, d := range deletions {
+			held := heldIn(v.Cluster(d.Cluster), d, stores[d.Cluster], cmp.Or(unarrived[d], unknown[d.Cluster]))
+			held.Outdated = outdated[d.Cluster]
+			if other := found[d.Path]; other != nil { // another part of the cluster, or another pair of the link
+				held.Messages, held.Bytes, held.Pending = held.Messages+other.Messages, held.Bytes+other.Bytes, held.Pending+other.Pending
+				held.Unknown, held.Outdated = cmp.Or(held.Unknown, other.Unknown), held.Outdated || other.Outdated
+			}
+			found[d.Path] = held
+		}
+		return found
+	}
+}
+
+// heldStores asks the leaders of the clusters from which something is deleted. It returns their
+// stores, or why they are not known, by the name of the cluster. outdated has the clusters of which a
+// server runs a version that cannot answer, and may lead.
+func (ed *Editor) heldStores(ctx context.Context, v *catalog.View, deletions []realm.Deletion) (stores map[string]map[string]*heldStore, unknown map[string]string, outdated map[string]bool) {
+	asked := map[uint64][]uint64{} // by server
+	unknown = map[string]string{}
+	for _, d := range deletions {
+		c := v.Cluster(d.Cluster)
+		if unknown[c.Name] != "" {
+			continue
+		}
+		unknown[c.Name] = "cluster " + c.Name + " has no leader"
+		for _, svc := range c.All() {
+			if svc.ServerID != 0 && !slices.Contains(asked[svc.ServerID], c.ID) {
+				asked[svc.ServerID] = append(asked[svc.ServerID], c.ID)
+			}
+		}
+	}
+	stores = map[string]map[string]*heldStore{}
+	terms := map[uint64]uint64{}
+	outdated = map[string]bool{}
+	var mu sync.Mutex
+	var wg sync.WaitGroup
+	for server, clusters := range asked {
+		wg.Go(func() {
+			held, err := heldCall.Ask(ctx, ed.Peers, server, clusters)
+			mu.Lock()
+			defer mu.Unlock()
+			for _, h := range held {
+				// A leader that lost its place does not know it at once, so the latest counts.
+				if h.Term >= terms[h.Cluster] {
+					terms[h.Cluster] = h.Term
+					stores[v.ClusterByID(h.Cluster).Name] = byName(h)
+				}
+			}
+			for _, id := range clusters {
+				if name := v.ClusterByID(id).Name; peers.IsRefusal(err) {
+					srv, _ := v.ServerByID(server)
+					outdated[name] = true
+					unknown[name] = fmt.Sprintf("server %s of cluster %s runs an earlier version, and may lead it", srv.Name, name)
+				}
+			}
+		})
+	}
+	wg.Wait()
+	for name := range stores {
+		delete(unknown, name)
+		delete(outdated, name)
+	}
+	return stores, unknown, outdated
+}
+
+// heldStore is a store with its durables by name.
+type heldStore struct {
+	*perdurepb.StoreStatus
+	durables map[string]*perdurepb.DurableStatus
+	backlogs map[string]uint64 // by destination
+	leaving  map[string]uint64 // by durable
+	rejected map[string]uint64 // the same
+}
+
+func byName(h heldStores) map[string]*heldStore {
+	stores := make(map[string]*heldStore, len(h.Stores))
+	for _, s := range h.Stores {
+		held := &heldStore{s, map[string]*perdurepb.DurableStatus{}, h.Backlogs[s.GetName()], h.Leaving[s.GetName()], h.Rejected[s.GetName()]}
+		for _, d := range s.GetDurables() {
+			held.durables[d.GetName()] = d
+		}
+		stores[s.GetName()] = held
+	}
+	return stores
+}
+
+// heldIn returns the messages of a deletion. stores are those of its cluster; why is the reason if
+// they are not known.
+func heldIn(c *catalog.ClusterView, d realm.Deletion, stores map[string]*heldStore, why string) *perdurepb.Held {
+	sum := &perdurepb.Held{Unknown: why}
+	if why != "" {
+		return sum
+	}
+	concerned := c.Stores
+	if d.Store != "" {
+		concerned = nil
+		if defined := c.StoreByName(d.Store); defined != nil {
+			concerned = append(concerned, *defined)
+		}
+	}
+	for _, defined := range concerned {
+		held := stores[defined.Name]
+		if held == nil {
+			// The cluster may not have adopted the store's definition yet.
+			return &perdurepb.Held{Unknown: "the leader of cluster " + d.Cluster + " does not list store " + defined.Name}
+		}
+		if d.Durable != "" || d.To != "" {
+			return heldByDurable(d, held)
+		}
+		sum.Messages, sum.Bytes = sum.Messages+held.GetMessages(), sum.Bytes+held.GetBytes()
+		for _, s := range held.GetDurables() {
+			sum.Pending += s.GetPending()
+			if d.Store != "" && (s.GetDynamic() || defined.Durable(s.GetName()) == nil) {
+				sum.Dynamic = append(sum.Dynamic, &perdurepb.HeldDurable{Name: s.GetName(), Pending: s.GetPending()})
+			}
+		}
+	}
+	return sum
+}
+
+func heldByDurable(d realm.Deletion, held *heldStore) *perdurepb.Held {
+	beyond := func(pending uint64) uint64 { return pending - min(pending, uint64(d.Keeps)) }
+	loses := func(s *perdurepb.DurableStatus) uint64 {
+		var waiting uint64 // for the dead-letter store
+		if d.Leaving {
+			waiting = held.leaving[s.GetName()]
+		}
+		if d.Failed {
+			waiting = max(waiting, s.GetFailed())
+		} else if d.Rejected {
+			waiting += held.rejected[s.GetName()]
+		}
+		return max(beyond(s.GetPending()), min(waiting, s.GetPending()))
+	}
+	switch {
+	case d.To != "":
+		backlog, listed := held.backlogs[d.To]
+		if !listed {
+			return &perdurepb.Held{Unknown: "the leader of cluster " + d.Cluster + " does not list the link from " + d.Store + " to " + d.To}
+		}
+		return &perdurepb.Held{Pending: beyond(backlog)}
+	case d.Durable == realm.RetentionDurable:
+		return &perdurepb.Held{Messages: held.GetRetained()}
+	case d.Template:
+		sum := &perdurepb.Held{}
+		for _, s := range held.GetDurables() {
+			if s.GetTemplate() == d.Durable && loses(s) > 0 {
+				sum.Dynamic = append(sum.Dynamic, &perdurepb.HeldDurable{Name: s.GetName(), Pending: loses(s)})
+				sum.Pending += loses(s)
+			}
+		}
+		return sum
+	}
+	switch s := held.durables[d.Durable]; {
+	case s == nil:
+		return &perdurepb.Held{Unknown: "the leader of cluster " + d.Cluster + " does not list durable " + d.Durable}
+	case s.GetDynamic() && !d.Adopted:
+		return &perdurepb.Held{Stays: true}
+	default:
+		return &perdurepb.Held{Pending: loses(s)}
+	}
+}
+
+// addHeldMessages adds to the changes of a plan what each deletion would delete.
+func (ed *Editor) addHeldMessages(ctx context.Context, v *catalog.View, next *realm.Realm, adopted []realm.Deletion,
+	changes []*perdurepb.Change) []*perdurepb.Change {
+	if !slices.ContainsFunc(changes, (*perdurepb.Change).GetDestroys) {
+		return changes
+	}
+	found := ed.losses(ctx, v, next, adopted)
+	for _, c := range changes {
+		c.Holds = found[c.GetPath()]
+	}
+	return changes
+}
+
+// wouldDelete returns a fault if a definition deletes messages, or may delete some.
+func (ed *Editor) wouldDelete(ctx context.Context, v *catalog.View, file string, changes []realm.Change, next *realm.Realm, made []realm.Made) *fault.Fault {
+	changes, adopted := realm.Adoptions(changes, next, made)
+	found := ed.losses(ctx, v, next, adopted)
+	f := fault.Newf(perdurepb.Reason_REASON_WOULD_DELETE, "%s would delete messages, so nothing was applied; add the missing parts to the definition, or allow the deletion", cmp.Or(file, "the definition"))
+	for _, c := range changesProto(changes) {
+		if c.Holds = found[c.GetPath()]; holdsAny(c.GetHolds()) {
+			f.Deletes = append(f.Deletes, c)
+		}
+	}
+	if len(f.Deletes) == 0 {
+		return nil
+	}
+	return f
+}
+
+// holdsAny reports whether messages are deleted, or may be.
+func holdsAny(h *perdurepb.Held) bool {
+	return h.GetUnknown() != "" || h.GetMessages() > 0 || h.GetPending() > 0
+}
+
+// losesSuspended refuses a definition that lacks a suspended cluster: applying it would
+// delete data that the operator wants to keep. It is called once, before the realm
+// changes.
+func (ed *Editor) losesSuspended(ctx context.Context, v *catalog.View, next *realm.Realm) *fault.Fault {
+	stays := clustersOf(next)
+	goes := func(c *catalog.ClusterView) bool { return stays[c.Name] == nil && !c.Emptied() }
+	for id, st := range ed.Services.AskLeaders(ctx, v, goes) {
+		if st.Suspended {
+			return fault.Newf(perdurepb.Reason_REASON_SUSPENDED, "the definition deletes a suspended cluster: %s", fault.SuspendedText(v.ClusterByID(id).Name))
+		}
+	}
+	return nil
+}

@@ -1,0 +1,292 @@
+package sites
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+
+	perdurepb "github.com/perdure/perdure/api/perdure/v1"
+	"github.com/perdure/perdure/message"
+	"github.com/perdure/perdure/realm/catalog"
+	"github.com/perdure/perdure/server/fault"
+	"github.com/perdure/perdure/server/internal/base/peers"
+	"github.com/perdure/perdure/store"
+	"github.com/perdure/perdure/store/statefile"
+)
+
+// A message that a promotion has cut off is lost unless subscribers had acknowledged it, or the present store has it again.
+// The saved state tells the first. The leader of the present store tells the second, as it does in RecoverMessages.
+
+const (
+	// askBytes bounds the descriptions of messages in a question to the leader, and in a frame.
+	askBytes = 256 << 10
+	// heldBytes bounds the batches that wait for the answer.
+	heldBytes = 4 << 20
+)
+
+// onSiteCrossed returns the positions of a source at the destinations whose clusters this server leads.
+func (s *Sites) onSiteCrossed(ctx context.Context, from string) (map[string]store.Positions, error) {
+	v, all := s.Realm.View(), map[string]store.Positions{}
+	for i := 0; v != nil && i < len(v.Clusters); i++ {
+		for _, to := range v.Clusters[i].Stores {
+			if v.Pair(from, to.Name) == nil {
+				continue
+			}
+			if _, err := s.onLeader(ctx, v, to.Name, func(st store.Store) { all[to.Name] = st.PositionsOf(from) }); err != nil {
+				return nil, err
+			}
+		}
+	}
+	return all, nil
+}
+
+// crossedFrom returns the positions of a source at its destinations, by outlet. It does not wait for servers that are down.
+func (s *Sites) crossedFrom(ctx context.Context, v *catalog.View, source string) map[string]store.Positions {
+	down, crossed := s.Peers.Down(), map[string]store.Positions{}
+	up := slices.DeleteFunc(slices.Clone(v.Servers), func(srv catalog.Server) bool { return down[srv.ID] })
+	for _, answer := range askAll(ctx, s, up, siteCrossedCall, source) {
+		for to, positions := range answer {
+			crossed[statefile.OutletPrefix+to] = positions
+		}
+	}
+	return crossed
+}
+
+// selection sends the lost messages of one store in one state.
+type selection struct {
+	*lostExport
+	name    string
+	source  *lostSource
+	blind   bool // a later promotion may have lost changes of keys, and its states are not there yet
+	remains *store.Remains
+	later   []*store.Remains           // of the same store in later states, which may have recovered messages and lost them again
+	crossed map[string]store.Positions // by outlet; nil until a message needs it
+	links   *linkRooms                 // likewise
+	choices choices
+	born    map[message.ID]int64 // of the leader's last answer
+
+	// These wait for the next question to the leader.
+	lost        []store.LostMessage
+	facts       map[message.ID]lostFacts
+	batches     []statefile.Batch // of those that are messages
+	asked, held int               // bytes
+}
+
+// addBatch takes the messages of a batch that are cut off.
+func (x *selection) addBatch(ctx context.Context, b *statefile.Batch, positions []int) error {
+	batch, err := message.ParseBatch(b.Bytes)
+	if err != nil {
+		return fmt.Errorf("batch %v of store %s: %w", b.First, x.name, err)
+	}
+	for _, i := range positions {
+		id := b.First + message.ID(i)
+		l, acknowledged := x.remains.Message(batch, i, id)
+		l.Durables = slices.DeleteFunc(l.Durables, func(name string) bool { return statefile.IsOutlet(name) && x.hasCrossed(ctx, name, id) })
+		unwanted := len(l.Durables) == 0 && (!x.remains.Retains(id) || acknowledged && !x.request.GetRetained())
+		due := !unwanted
+		for n := 0; due && n < len(x.later); n++ {
+			l, due = x.later[n].Due(l)
+		}
+		if !due {
+			continue
+		}
+		ttl, _, _ := batch.Control(i)
+		if x.links == nil {
+			x.links = x.newRoomPoll(x.view).lookAlongLinks(ctx, x.name, true)
+		}
+		x.facts[id] = lostFacts{
+			Stamp: b.Stamp, Age: x.remains.Age(b.First, b.Stamp), TTL: ttl, Bytes: uint64(b.Len / b.Count),
+			Onward: onwardFactsOf(x.links, batch, i, l.Durables),
+		}
+		if n := len(x.batches); n == 0 || x.batches[n-1].First != b.First {
+			kept := *b
+			kept.Bytes = slices.Clone(b.Bytes)
+			x.batches, x.held = append(x.batches, kept), x.held+len(b.Bytes)
+		}
+		if err := x.add(ctx, l); err != nil {
+			return err
+		}
+	}
+	if x.held >= heldBytes {
+		return x.flush(ctx)
+	}
+	return nil
+}
+
+// hasCrossed reports whether the destination of an outlet has a message whose confirmation the old site had not stored.
+// A destination that does not answer will know the message by its origin.
+func (x *selection) hasCrossed(ctx context.Context, outlet string, id message.ID) bool {
+	if x.crossed == nil {
+		x.crossed = x.crossedFrom(ctx, x.view, x.name)
+	}
+	return x.remains.Crossed(id, x.crossed[outlet])
+}
+
+func (x *selection) add(ctx context.Context, l store.LostMessage) error {
+	if len(l.Keys) > 0 && len(l.Durables) > 0 { // a recovery would give this change a newer id than one that a later promotion has lost
+		l.Durables = slices.DeleteFunc(l.Durables, func(name string) bool {
+			return slices.ContainsFunc(x.later, func(r *store.Remains) bool { return r.Changed(name, l.Keys[name]) })
+		})
+		if x.blind || len(l.Durables) == 0 {
+			delete(x.facts, l.ID)
+			return nil
+		}
+	}
+	onward := x.facts[l.ID].Onward
+	letters := x.choices.lettersOf(l.Durables, onward.DiedIn)
+	x.lost, x.asked = append(x.lost, l), x.asked+200+len(onward.DiedIn)+100*len(onward.Keys)
+	for _, name := range l.Durables {
+		x.asked += 2*len(name) + len(l.Keys[name]) + 6*len(onward.Rooms[name]) + 10
+		for _, queue := range letters[name] {
+			x.asked += len(queue) + 4
+		}
+	}
+	if x.asked >= askBytes {
+		return x.flush(ctx)
+	}
+	return nil
+}
+
+// flush sends those of the waiting messages or deletions that the present store lacks.
+func (x *selection) flush(ctx context.Context) error {
+	lost, err := x.lacking(ctx)
+	batches := x.batches
+	if err == nil && len(lost) > 0 && !lost[0].Deleted {
+		lost, err = x.withoutRepeats(ctx, lost, batches)
+	}
+	x.lost, x.batches, x.asked, x.held = nil, nil, 0, 0
+	defer clear(x.facts)
+	if err != nil || len(lost) == 0 {
+		return err
+	}
+	if x.request.GetMark() {
+		x.left[storeAt{x.name, x.source.Promotion}] = true
+		return nil
+	}
+	if lost[0].Deleted {
+		return x.send(&perdurepb.SiteLostResponse{Store: x.name, Deletions: x.protos(lost)})
+	}
+	if x.remains.HidesOrigins() {
+		x.note("the old site ran below level 2, and did not record which messages of store %s came by a link; the link may have sent them again", x.name)
+	}
+	for _, b := range batches {
+		var positions []int
+		for n := 0; n < len(lost) && lost[n].ID < b.First+message.ID(b.Count); n++ {
+			positions = append(positions, int(lost[n].ID-b.First))
+		}
+		if len(positions) == 0 {
+			continue
+		}
+		r := &perdurepb.SiteLostResponse{Store: x.name, Delivery: &perdurepb.Delivery{Stamp: b.Stamp, Ids: idRanges(b.First, positions)}}
+		r.Messages, lost = x.protos(lost[:len(positions)]), lost[len(positions):]
+		if r.Batch, err = message.AppendSelection(nil, b.Bytes, positions); err != nil {
+			return fmt.Errorf("batch %v of store %s: %w", b.First, x.name, err)
+		}
+		if err := x.send(r); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// lacking asks the leader of the present store about the waiting messages.
+func (x *selection) lacking(ctx context.Context) ([]store.LostMessage, error) {
+	leader, exists := x.leaders[x.name]
+	if len(x.lost) == 0 || !exists && x.lost[0].Deleted {
+		return nil, nil
+	}
+	virtual, topology := virtualStore(x.view, x.name)
+	if topology {
+		x.note("the newest changes of queues, exchanges and bindings in store %s are not recovered; "+
+			"perdure site lost --definitions prints those that you must declare again", x.name)
+		return nil, nil
+	}
+	if !exists {
+		x.note("the realm has no store %s; apply a definition with it before you recover its messages", x.name)
+		return x.lost, nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, 10*peers.AskTimeout)
+	defer cancel()
+	q := lacksQuestion{Store: x.name, Lost: x.lost, Facts: x.facts, Choices: x.choices, Taken: takenRoom{x.used, x.full[x.name]}}
+	if x.links != nil {
+		var onward []onwardFacts
+		for _, f := range x.facts {
+			onward = append(onward, f.Onward)
+		}
+		x.links.findValues(ctx, onward)
+		x.links.findKept(ctx, x.lost)
+		q.Links = *x.links
+	}
+	a, err := siteLacksCall.Ask(ctx, x.Peers, leader, q)
+	switch {
+	case peers.IsRefusal(err) && !x.recoverable() && x.lost[0].Deleted:
+		return nil, nil
+	case peers.IsRefusal(err) && !x.recoverable(): // the leader runs release 0.3.0
+		return x.lost, nil
+	case err != nil:
+		return nil, x.fail(fault.Newf(perdurepb.Reason_REASON_NO_LEADER, "the export is incomplete, because the leader of store %s does not answer: %v; try again",
+			x.name, fault.Plain(err)))
+	}
+	x.unsure += a.Unsure
+	x.born = a.Born
+	x.count(x.name, &a)
+	if a.Judged {
+		return a.Lost, nil
+	}
+	if virtual {
+		a.Missing = slices.DeleteFunc(a.Missing, isTray)
+		all := len(a.Missing)
+		if a.Lost, a.Missing = withoutTemporary(a.Lost, a.Missing); len(a.Missing) < all {
+			x.noteTemporary(x.name)
+		}
+	}
+	for _, what := range a.Missing {
+		if queue := asQueue(what); virtual && queue != what {
+			x.note("the old site had kept messages for an earlier %s of store %s; a queue of that name must exist when you recover them", queue, x.name)
+			continue
+		}
+		x.noteMissing(x.name, what)
+	}
+	return a.Lost, nil
+}
+
+func (x *selection) protos(list []store.LostMessage) (out []*perdurepb.Lost) {
+	for _, l := range list {
+		p := &perdurepb.Lost{Id: uint64(l.ID), Series: l.Series, Number: uint64(l.Number), Alias: uint64(l.Alias), Born: x.born[l.ID], Rest: l.Rest}
+		p.Former, p.Unretained, p.Letters = uint64(l.Former), l.Unretained, map[string]*perdurepb.LetterQueues{}
+		for name, queues := range x.choices.lettersOf(l.Durables, x.facts[l.ID].Onward.DiedIn) {
+			p.Letters[name] = &perdurepb.LetterQueues{Durables: queues}
+		}
+		for _, name := range l.Durables {
+			if successor := x.choices.Successors[name]; successor != "" {
+				if p.Successors == nil {
+					p.Successors = map[string]string{}
+				}
+				p.Successors[name] = successor
+			}
+			if to, ok := strings.CutPrefix(name, statefile.OutletPrefix); ok {
+				p.Links = append(p.Links, to)
+			} else {
+				p.Durables = append(p.Durables, name)
+			}
+		}
+		if l.Deleted {
+			p.DeletedKey = l.Keys[l.Durables[0]]
+		}
+		out = append(out, p)
+	}
+	return out
+}
+
+// idRanges returns the first and the last id of each run of positions.
+func idRanges(first message.ID, positions []int) (ids []uint64) {
+	for _, i := range positions {
+		if id, n := uint64(first)+uint64(i), len(ids); n > 0 && ids[n-1]+1 == id {
+			ids[n-1] = id
+		} else {
+			ids = append(ids, id, id)
+		}
+	}
+	return ids
+}

@@ -1,0 +1,46 @@
+package sites
+
+import (
+	"github.com/perdure/perdure/server/internal/base/datadir"
+	"github.com/perdure/perdure/server/internal/base/peers"
+	"github.com/perdure/perdure/server/internal/base/process"
+	"github.com/perdure/perdure/server/internal/control/repair"
+	"github.com/perdure/perdure/server/internal/control/transfer"
+	"github.com/perdure/perdure/server/internal/state/hosted"
+	"github.com/perdure/perdure/server/internal/state/realmnode"
+	"github.com/perdure/perdure/server/internal/state/route"
+	"github.com/perdure/perdure/server/states"
+)
+
+// Options are what Sites needs.
+type Options struct {
+	Process  *process.Process
+	Engines  *datadir.Engines
+	Seats    *datadir.Seats
+	Identity *datadir.Identity
+	Peers    *peers.Peers
+	Realm    *realmnode.Node
+	Services *hosted.Table
+	Finder   *route.Finder
+	States   *states.States
+	Transfer *transfer.Transfer
+	Repair   *repair.Repairer
+}
+
+// Sites has the handlers. Its methods may be called concurrently.
+type Sites struct{ Options }
+
+// New returns the handlers.
+func New(o Options) *Sites {
+	s := &Sites{o}
+	surveyCall.Serve(s.Peers, s.onSurvey)
+	listCall.Serve(s.Peers, s.onList)
+	siteStatesCall.Serve(s.Peers, s.onSiteStates)
+	siteForksCall.Serve(s.Peers, s.onSiteForks)
+	siteLacksCall.Serve(s.Peers, s.onSiteLacks)
+	siteCrossedCall.Serve(s.Peers, s.onSiteCrossed)
+	siteRepeatedCall.Serve(s.Peers, s.onSiteRepeated)
+	siteRoomsCall.Serve(s.Peers, s.onSiteRooms)
+	siteMarkCall.Serve(s.Peers, s.onSiteMark)
+	return s
+}

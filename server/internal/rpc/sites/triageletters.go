@@ -1,0 +1,187 @@
+package sites
+
+import (
+	"cmp"
+	"context"
+	"slices"
+	"time"
+
+	"github.com/perdure/perdure/message"
+	"github.com/perdure/perdure/realm"
+	"github.com/perdure/perdure/server/internal/base/process"
+	"github.com/perdure/perdure/server/service"
+	"github.com/perdure/perdure/store"
+)
+
+// A queue for retries hands its messages on when they expire. So a recovery stores an expired message there, and it becomes a dead letter
+// at once. If its next durable is full, that one discards the letter.
+//
+// So the message needs room in each discarding durable that its letter may reach, beside the letters that are on their way.
+// For example, 5 lost messages of retry have expired, and parked has room for 2. Retry gets 2, and the others wait for a later run.
+
+const (
+	// letterHeaders is more than a message grows when it becomes a dead letter, with names of a usual length.
+	letterHeaders = 1024
+	// A step looks so often, with such pauses, whether its letters have arrived.
+	letterLooks, letterPause = 500, 10 * time.Millisecond
+)
+
+// letterRoom is the room of a durable that dead letters may reach.
+type letterRoom struct {
+	left       amount
+	target     string // a key of triage.used
+	name       string // in words
+	way, after uint64 // in a virtual host: the store of letters, and its last id
+	coming     amount // letters that may be on their way there
+}
+
+func lettersExpired(d store.Durable) bool { return d.Letters(store.Expired) && !d.Kind().Keyed() }
+
+func lettersInWords(name string, virtual bool) string {
+	return "the dead-letter target of " + inWords(name, virtual)
+}
+
+func (c candidate) asLetter() amount { return amount{1, max(c.bytes, c.onward.Bytes) + letterHeaders} }
+
+// fitLetter judges the room for the letter of a message that has expired in d.
+func (t *triage) fitLetter(c candidate, p pairing, d store.Durable) pairing {
+	if p.why != "" {
+		return p
+	}
+	if _, known := t.letterRooms[d.ID()]; !known {
+		t.letterRooms[d.ID()] = t.letterRoomsOf(c, p.former, d)
+	}
+	p.letter, p.letterRooms = true, t.letterRooms[d.ID()]
+	target := lettersInWords(p.present, t.virtual)
+	if len(p.letterRooms) > 0 && !t.marks() {
+		t.full[target] = true
+		t.advise("expired messages of store %s wait, because %s", t.st.Name(), belowLevel(t.st.Name()))
+	}
+	crowds := t.full[target] || slices.ContainsFunc(p.letterRooms, func(r letterRoom) bool {
+		sum := t.taken(r.target).plus(r.coming).plus(c.asLetter())
+		full := !r.left.holds(sum)
+		if full {
+			t.crowded = withNames(t.crowded, r.name)
+		}
+		return full
+	})
+	if crowds {
+		p.why, p.refuses, p.behind, t.full[target] = whyFull, false, target, true
+	}
+	return p
+}
+
+// letterRoomsOf returns the rooms that the letters of d need. A server does not know the routes of a virtual host. So a letter
+// may reach any queue, unless the client has named the queues for d's former name.
+func (t *triage) letterRoomsOf(c candidate, former string, d store.Durable) (rooms []letterRoom) {
+	letters, ok := t.svc.Store(d.Rules().GetDeadLetter())
+	if !ok {
+		return nil
+	}
+	if !t.virtual {
+		dying, links := dyingInto(t.svc, letters.ID()), cmp.Or(t.links.Letters[letters.Name()], &linkRooms{})
+		for _, to := range letters.Discarding() {
+			name, coming := inWords(to.Name(), false), dying.plus(links.Coming.of(to.Name()))
+			rooms = append(rooms, letterRoom{left: leftIn(to.Room()), target: ofStore(name, letters.Name()), name: name, coming: coming})
+		}
+		return append(rooms, t.behindLetters(letters.Name())...)
+	}
+	n := d.Condemned().Len()
+	coming := amount{n, n * c.asLetter().Bytes}
+	if way, ok := t.svc.DurableByName(letters.ID(), realm.LettersDurable); ok && way.Pending().Len() > 0 {
+		_, bytes := letters.Size()
+		coming = coming.plus(amount{way.Pending().Len(), bytes + way.Pending().Len()*letterHeaders})
+	}
+	named, known := c.letters[former]
+	for _, to := range t.st.Discarding() {
+		if to.ID() != d.ID() && (!known || namesQueue(named, to)) {
+			name := inWords(to.Name(), true)
+			rooms = append(rooms, letterRoom{
+				left: leftIn(to.Room()), target: ofStore(name, t.st.Name()), name: name,
+				way: letters.ID(), after: uint64(letters.LastID()), coming: coming.plus(t.host().inTraysFor(to)),
+			})
+		}
+	}
+	return rooms
+}
+
+// behindLetters returns the rooms behind the links of a store of letters. A room with a doubt takes nothing.
+func (t *triage) behindLetters(letters string) (rooms []letterRoom) {
+	links := t.links.Letters[letters]
+	if links == nil {
+		return nil
+	}
+	onward := slices.Clone(links.Rooms)
+	for _, low := range links.Low {
+		if t.marks() {
+			onward = append(onward, onwardRoom{Name: ofStore(wholeStore, low), Doubt: belowLevel(low)})
+		}
+	}
+	for _, r := range onward {
+		if r.Refuses && !t.marks() { // any room would demand an upgrade
+			continue
+		}
+		if r.Values != nil { // a letter has a new origin
+			r.Doubt = r.Name + " would take their dead letters for its newest values; remove it, or give them up with --without"
+		}
+		if r.Doubt != "" {
+			r.Left = amount{}
+			t.advise("expired messages of store %s wait, because %s", t.st.Name(), r.Doubt)
+		}
+		rooms = append(rooms, letterRoom{left: r.Left, target: r.Name, name: r.Name, coming: r.Coming})
+	}
+	return rooms
+}
+
+// awaitLetters waits until the letters of a step have arrived, so that the next look counts them. If they are late,
+// their sources get no further expired messages, and their queues no messages. firsts has the first id of each post.
+func (s *recoveryStep) awaitLetters(ctx context.Context, firsts []message.ID) error {
+	var targets []string
+	var room letterRoom
+	for _, p := range s.posts {
+		for _, d := range p.dying {
+			targets, room = withNames(targets, lettersInWords(d.present, s.virtual)), d.letterRooms[0]
+			for i := 0; s.virtual && i < len(d.letterRooms); i++ {
+				targets = withNames(targets, d.letterRooms[i].name)
+			}
+		}
+	}
+	if len(targets) == 0 {
+		return nil
+	}
+	var last message.ID // in the store of letters, when all messages had left their durables
+	for range letterLooks {
+		arrived := false
+		err := s.onStore(ctx, func(svc *service.Service, _ store.Store) {
+			arrived = s.haveDied(svc, firsts)
+			if letters, ok := svc.Store(room.way); ok && arrived {
+				last = cmp.Or(last, letters.LastID())
+				way, ok := svc.DurableByName(room.way, realm.LettersDurable)
+				arrived = !ok || uint64(last) <= room.after || !way.Pending().Overlaps(message.ID(room.after)+1, last)
+			}
+		})
+		if err != nil || arrived {
+			return err
+		}
+		if !process.Pause(ctx, letterPause) {
+			return context.Cause(ctx)
+		}
+	}
+	for _, target := range targets {
+		s.full[target], s.filled[target] = true, true
+	}
+	s.answer.Full = withNames(s.answer.Full, targets...)
+	return nil
+}
+
+// haveDied reports whether the expired messages of a step have left their durables.
+func (s *recoveryStep) haveDied(svc *service.Service, firsts []message.ID) bool {
+	for i, p := range s.posts {
+		for durable, m := range p.dying {
+			if d, ok := svc.Durable(durable); ok && d.Pending().Contains(firsts[i]+message.ID(m.at)) {
+				return false
+			}
+		}
+	}
+	return true
+}
