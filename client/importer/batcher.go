@@ -10,7 +10,7 @@ import (
 	"io"
 
 	"github.com/perdure/perdure/client"
-	"github.com/perdure/perdure/internal/tray"
+	"github.com/perdure/perdure/internal/amqp/tray"
 	"github.com/perdure/perdure/message"
 	"github.com/perdure/perdure/message/portable"
 )

@@ -5,7 +5,7 @@ import (
 	"slices"
 
 	"github.com/perdure/perdure/client"
-	"github.com/perdure/perdure/internal/queuename"
+	"github.com/perdure/perdure/internal/amqp/queuename"
 	"github.com/perdure/perdure/message"
 )
 

@@ -10,8 +10,8 @@ import (
 	"strings"
 
 	"github.com/perdure/perdure/client"
-	"github.com/perdure/perdure/internal/queuename"
-	"github.com/perdure/perdure/internal/tray"
+	"github.com/perdure/perdure/internal/amqp/queuename"
+	"github.com/perdure/perdure/internal/amqp/tray"
 	"github.com/perdure/perdure/message"
 )
 

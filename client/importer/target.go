@@ -6,7 +6,7 @@ import (
 	"strings"
 
 	"github.com/perdure/perdure/client"
-	"github.com/perdure/perdure/internal/queuename"
+	"github.com/perdure/perdure/internal/amqp/queuename"
 	"github.com/perdure/perdure/internal/usertext"
 	"github.com/perdure/perdure/realm"
 )

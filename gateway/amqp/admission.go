@@ -5,7 +5,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/perdure/perdure/gateway/amqp/internal/wire"
+	"github.com/perdure/perdure/internal/amqp/wire"
 	"github.com/perdure/perdure/server/meter"
 )
 

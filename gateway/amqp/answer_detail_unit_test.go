@@ -7,7 +7,7 @@ import (
 	"testing"
 
 	"github.com/perdure/perdure/gateway/amqp/amqpview"
-	"github.com/perdure/perdure/gateway/amqp/internal/topology"
+	"github.com/perdure/perdure/internal/amqp/topology"
 	"github.com/perdure/perdure/server/metrics"
 )
 

@@ -7,7 +7,7 @@ import (
 
 	"github.com/perdure/perdure/client"
 	"github.com/perdure/perdure/gateway/amqp/internal/channel"
-	"github.com/perdure/perdure/gateway/amqp/internal/wire"
+	"github.com/perdure/perdure/internal/amqp/wire"
 )
 
 // commitPatience is how long the publishes of a transaction wait for their commit. Afterwards the lane reads the head, while the client still works.

@@ -4,7 +4,7 @@ import (
 	"cmp"
 	"strings"
 
-	"github.com/perdure/perdure/gateway/amqp/internal/wire"
+	"github.com/perdure/perdure/internal/amqp/wire"
 )
 
 // noteEndpoint remembers the last endpoint to which the connection has published through its exchange.

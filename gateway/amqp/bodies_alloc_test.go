@@ -10,8 +10,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/perdure/perdure/gateway/amqp/internal/wire"
 	"github.com/perdure/perdure/gateway/apitest"
+	"github.com/perdure/perdure/internal/amqp/wire"
 	"github.com/perdure/perdure/internal/testtier"
 	"github.com/perdure/perdure/server"
 )

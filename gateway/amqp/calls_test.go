@@ -16,8 +16,8 @@ import (
 	"github.com/perdure/perdure/client"
 	"github.com/perdure/perdure/client/health"
 	"github.com/perdure/perdure/client/importer"
-	"github.com/perdure/perdure/gateway/amqp/internal/topology"
-	"github.com/perdure/perdure/gateway/amqp/internal/wire"
+	"github.com/perdure/perdure/internal/amqp/topology"
+	"github.com/perdure/perdure/internal/amqp/wire"
 	"github.com/perdure/perdure/message/portable"
 	"github.com/perdure/perdure/store/statefile"
 )

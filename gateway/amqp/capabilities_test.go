@@ -7,7 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/perdure/perdure/gateway/amqp/internal/wire"
+	"github.com/perdure/perdure/internal/amqp/wire"
 )
 
 // Each capability that the door announces needs a proof here. A proof has a connection of its own, and names of its own.

@@ -15,7 +15,7 @@ import (
 	"time"
 
 	"github.com/perdure/perdure/client"
-	"github.com/perdure/perdure/gateway/amqp/internal/wire"
+	"github.com/perdure/perdure/internal/amqp/wire"
 )
 
 // visit publishes a message to the queue work on a connection of its own. It returns when the door has finished that connection.

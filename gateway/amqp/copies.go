@@ -6,7 +6,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/perdure/perdure/gateway/amqp/internal/wire"
+	"github.com/perdure/perdure/internal/amqp/wire"
 )
 
 // A copy names each of its queues. So a message of one byte takes 375 KiB once it has its route to 3,000 queues, and it keeps

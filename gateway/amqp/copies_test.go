@@ -10,7 +10,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/perdure/perdure/gateway/amqp/internal/wire"
+	"github.com/perdure/perdure/internal/amqp/wire"
 	"github.com/perdure/perdure/internal/testnet"
 	"github.com/perdure/perdure/server/meter"
 )

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/perdure/perdure/gateway/amqp/amqptool"
-	"github.com/perdure/perdure/gateway/amqp/internal/wire"
+	"github.com/perdure/perdure/internal/amqp/wire"
 	"github.com/perdure/perdure/realm"
 )
 

@@ -5,8 +5,8 @@ import (
 	"log/slog"
 
 	"github.com/perdure/perdure/client"
-	"github.com/perdure/perdure/gateway/amqp/internal/topology"
 	"github.com/perdure/perdure/gateway/amqp/internal/vhost"
+	"github.com/perdure/perdure/internal/amqp/topology"
 	"github.com/perdure/perdure/realm"
 )
 

@@ -7,7 +7,7 @@ import (
 	"slices"
 
 	"github.com/perdure/perdure/client"
-	"github.com/perdure/perdure/gateway/amqp/internal/wire"
+	"github.com/perdure/perdure/internal/amqp/wire"
 )
 
 // codes has the reply codes for errors of the client. Any other error is 541.

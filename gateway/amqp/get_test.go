@@ -5,7 +5,7 @@ package amqp
 import (
 	"testing"
 
-	"github.com/perdure/perdure/gateway/amqp/internal/wire"
+	"github.com/perdure/perdure/internal/amqp/wire"
 )
 
 func TestGetSeesEarlierSettlements(t *testing.T) {

@@ -7,7 +7,7 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/perdure/perdure/gateway/amqp/internal/wire"
+	"github.com/perdure/perdure/internal/amqp/wire"
 )
 
 // Each door sends 10 messages that differ in all but the hashed part. A queue that is declared again keeps its keys.

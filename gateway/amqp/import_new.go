@@ -3,7 +3,7 @@ package amqp
 import (
 	"strconv"
 
-	"github.com/perdure/perdure/gateway/amqp/internal/topology"
+	"github.com/perdure/perdure/internal/amqp/topology"
 	"github.com/perdure/perdure/realm"
 )
 

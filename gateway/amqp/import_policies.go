@@ -6,9 +6,9 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/perdure/perdure/gateway/amqp/internal/topology"
 	"github.com/perdure/perdure/gateway/amqp/internal/vhost"
-	"github.com/perdure/perdure/gateway/amqp/internal/wire"
+	"github.com/perdure/perdure/internal/amqp/topology"
+	"github.com/perdure/perdure/internal/amqp/wire"
 )
 
 // The kinds of a [Definition] that concern a whole virtual host. They come before the others.

@@ -7,7 +7,7 @@ import (
 
 	"github.com/perdure/perdure/gateway/amqp/amqpview"
 	"github.com/perdure/perdure/gateway/amqp/internal/vhost"
-	"github.com/perdure/perdure/gateway/amqp/internal/wire"
+	"github.com/perdure/perdure/internal/amqp/wire"
 	"github.com/perdure/perdure/internal/socket"
 	"github.com/perdure/perdure/server/access"
 	"github.com/perdure/perdure/server/inproc"

@@ -7,8 +7,8 @@ import (
 	"testing"
 
 	"github.com/perdure/perdure/client"
-	"github.com/perdure/perdure/gateway/amqp/internal/wire"
 	"github.com/perdure/perdure/gateway/apitest"
+	"github.com/perdure/perdure/internal/amqp/wire"
 	"github.com/perdure/perdure/internal/passwords"
 	"github.com/perdure/perdure/internal/testnet"
 	"github.com/perdure/perdure/server"

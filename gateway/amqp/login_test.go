@@ -18,8 +18,8 @@ import (
 
 	"github.com/perdure/perdure/client"
 	"github.com/perdure/perdure/gateway/amqp/amqpview"
-	"github.com/perdure/perdure/gateway/amqp/internal/wire"
 	"github.com/perdure/perdure/gateway/apitest"
+	"github.com/perdure/perdure/internal/amqp/wire"
 	"github.com/perdure/perdure/internal/certs"
 	"github.com/perdure/perdure/internal/testnet"
 	"github.com/perdure/perdure/server"

@@ -6,9 +6,9 @@ import (
 	"slices"
 	"time"
 
-	"github.com/perdure/perdure/gateway/amqp/internal/topology"
 	"github.com/perdure/perdure/gateway/amqp/internal/vhost"
-	"github.com/perdure/perdure/internal/tray"
+	"github.com/perdure/perdure/internal/amqp/topology"
+	"github.com/perdure/perdure/internal/amqp/tray"
 	"github.com/perdure/perdure/server/metrics"
 )
 

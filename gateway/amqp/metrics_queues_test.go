@@ -10,7 +10,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/perdure/perdure/gateway/amqp/internal/wire"
+	"github.com/perdure/perdure/internal/amqp/wire"
 	"github.com/perdure/perdure/internal/testtier"
 	"github.com/perdure/perdure/server/metrics"
 )

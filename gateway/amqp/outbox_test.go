@@ -10,7 +10,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/perdure/perdure/gateway/amqp/internal/wire"
+	"github.com/perdure/perdure/internal/amqp/wire"
 )
 
 // carelessWorker returns a consumer without confirms, whose queue "in" has so many jobs of a size. The queue "out" has further arguments.

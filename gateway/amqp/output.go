@@ -3,7 +3,7 @@ package amqp
 import (
 	"sync"
 
-	"github.com/perdure/perdure/gateway/amqp/internal/wire"
+	"github.com/perdure/perdure/internal/amqp/wire"
 	"github.com/perdure/perdure/internal/recycle"
 )
 

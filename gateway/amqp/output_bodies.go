@@ -5,7 +5,7 @@ import (
 	"slices"
 
 	"github.com/perdure/perdure/gateway/amqp/internal/vhost"
-	"github.com/perdure/perdure/gateway/amqp/internal/wire"
+	"github.com/perdure/perdure/internal/amqp/wire"
 	"github.com/perdure/perdure/internal/recycle"
 )
 

@@ -3,7 +3,7 @@ package amqp
 import (
 	"testing"
 
-	"github.com/perdure/perdure/gateway/amqp/internal/topology"
+	"github.com/perdure/perdure/internal/amqp/topology"
 )
 
 func limitOfWork() Definition {

@@ -12,7 +12,7 @@ import (
 
 	"github.com/perdure/perdure/client"
 	"github.com/perdure/perdure/gateway/amqp/amqptool"
-	"github.com/perdure/perdure/gateway/amqp/internal/topology"
+	"github.com/perdure/perdure/internal/amqp/topology"
 	"github.com/perdure/perdure/internal/testnet"
 	"github.com/perdure/perdure/realm"
 )

@@ -6,7 +6,7 @@ import (
 	"testing"
 
 	"github.com/perdure/perdure/gateway/amqp/internal/vhost"
-	"github.com/perdure/perdure/gateway/amqp/internal/wire"
+	"github.com/perdure/perdure/internal/amqp/wire"
 )
 
 func TestRepeatedBCCIsRemovedOnce(t *testing.T) {

@@ -6,9 +6,9 @@ import (
 	"time"
 	"unicode"
 
-	"github.com/perdure/perdure/gateway/amqp/internal/routing"
-	"github.com/perdure/perdure/gateway/amqp/internal/topology"
 	"github.com/perdure/perdure/gateway/amqp/internal/vhost"
+	"github.com/perdure/perdure/internal/amqp/routing"
+	"github.com/perdure/perdure/internal/amqp/topology"
 	"github.com/perdure/perdure/server/metrics"
 )
 

@@ -6,7 +6,7 @@ import (
 	"fmt"
 	"testing"
 
-	"github.com/perdure/perdure/gateway/amqp/internal/wire"
+	"github.com/perdure/perdure/internal/amqp/wire"
 )
 
 // publishPriorities publishes messages whose bodies are their priorities.

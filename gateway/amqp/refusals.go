@@ -8,7 +8,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/perdure/perdure/gateway/amqp/internal/wire"
+	"github.com/perdure/perdure/internal/amqp/wire"
 )
 
 // A program often repeats a refused method for ever, and may not show the answer. So the server logs refusals. Its own limit on warnings

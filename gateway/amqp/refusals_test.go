@@ -7,7 +7,7 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/perdure/perdure/gateway/amqp/internal/wire"
+	"github.com/perdure/perdure/internal/amqp/wire"
 )
 
 // The door never ignores what changes delivery.

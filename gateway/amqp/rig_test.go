@@ -13,8 +13,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/perdure/perdure/gateway/amqp/internal/wire"
 	"github.com/perdure/perdure/gateway/apitest"
+	"github.com/perdure/perdure/internal/amqp/wire"
 	"github.com/perdure/perdure/internal/testnet"
 	"github.com/perdure/perdure/server"
 	"github.com/perdure/perdure/server/inproc"

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/perdure/perdure/client"
-	"github.com/perdure/perdure/gateway/amqp/internal/wire"
+	"github.com/perdure/perdure/internal/amqp/wire"
 )
 
 // A read-only store creates no queue. But many programs create a temporary queue with each connection, and do not expect a refusal.

@@ -2,7 +2,7 @@ package httpapi
 
 import (
 	"github.com/perdure/perdure/gateway/httpjson"
-	"github.com/perdure/perdure/internal/tray"
+	"github.com/perdure/perdure/internal/amqp/tray"
 	"github.com/perdure/perdure/realm"
 )
 

@@ -12,7 +12,7 @@ import (
 	amqp "github.com/rabbitmq/amqp091-go"
 
 	"github.com/perdure/perdure/client"
-	"github.com/perdure/perdure/internal/tray"
+	"github.com/perdure/perdure/internal/amqp/tray"
 )
 
 // exchanges publishes to a delayed exchange, with and without delays. That leads to a queue whose consumer checks the times, and to a hash exchange.

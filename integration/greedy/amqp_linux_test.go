@@ -56,7 +56,7 @@ var ofServers = regexp.MustCompile(`OK$|^Connection(Start|Secure|Tune|Blocked)$|
 
 // methodIDs has all methods that the door's source names.
 var methodIDs = sync.OnceValue(func() map[string]uint32 {
-	ids, source := map[string]uint32{}, must(os.ReadFile("../../gateway/amqp/internal/wire/id.go"))
+	ids, source := map[string]uint32{}, must(os.ReadFile("../../internal/amqp/wire/id.go"))
 	for _, m := range regexp.MustCompile(`(\w+) +ID = (\d+)<<16 \| (\d+)`).FindAllStringSubmatch(string(source), -1) {
 		ids[m[1]] = uint32(must(strconv.Atoi(m[2]))<<16 | must(strconv.Atoi(m[3])))
 	}

@@ -17,8 +17,8 @@ import (
 	"google.golang.org/protobuf/reflect/protoregistry"
 
 	"github.com/perdure/perdure/integration/harness"
+	"github.com/perdure/perdure/internal/amqp/tray"
 	"github.com/perdure/perdure/internal/testtier"
-	"github.com/perdure/perdure/internal/tray"
 )
 
 var program = flag.String("program", "", "file of the program of release 0.4.0, to run the server in place of this version")

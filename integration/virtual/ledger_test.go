@@ -16,8 +16,8 @@ import (
 
 	"github.com/perdure/perdure/client"
 	"github.com/perdure/perdure/integration/harness"
-	"github.com/perdure/perdure/internal/queuename"
-	"github.com/perdure/perdure/internal/tray"
+	"github.com/perdure/perdure/internal/amqp/queuename"
+	"github.com/perdure/perdure/internal/amqp/tray"
 	"github.com/perdure/perdure/realm"
 )
 

@@ -13,7 +13,7 @@ import (
 var pure = []string{
 	"message", "durable", "durable/dispatch", "store", "store/forward", "store/statefile", "realm/catalog", "cluster/promotion",
 	"internal/recovery", "server/service", "server/internal/control/placement", "server/internal/control/watchdog/judge",
-	"gateway/amqp/internal/wire", "gateway/amqp/internal/channel", "gateway/amqp/internal/routing", "gateway/amqp/internal/topology",
+	"internal/amqp/wire", "gateway/amqp/internal/channel", "internal/amqp/routing", "internal/amqp/topology",
 }
 
 // isPure reports whether a file must not use the clock, random numbers or I/O. In

@@ -6,7 +6,7 @@ import (
 	"slices"
 
 	"github.com/perdure/perdure/durable"
-	"github.com/perdure/perdure/internal/queuename"
+	"github.com/perdure/perdure/internal/amqp/queuename"
 	"github.com/perdure/perdure/message"
 )
 

@@ -9,10 +9,10 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/perdure/perdure/gateway/amqp/internal/routing"
-	"github.com/perdure/perdure/gateway/amqp/internal/topology"
 	"github.com/perdure/perdure/gateway/amqp/internal/vhost"
-	"github.com/perdure/perdure/gateway/amqp/internal/wire"
+	"github.com/perdure/perdure/internal/amqp/routing"
+	"github.com/perdure/perdure/internal/amqp/topology"
+	"github.com/perdure/perdure/internal/amqp/wire"
 )
 
 // binding has the name of its target, also for a queue.

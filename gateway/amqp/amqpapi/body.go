@@ -8,8 +8,8 @@ import (
 	"strings"
 
 	"github.com/perdure/perdure/gateway/amqp/amqptool"
-	"github.com/perdure/perdure/gateway/amqp/internal/wire"
 	"github.com/perdure/perdure/gateway/httpjson"
+	"github.com/perdure/perdure/internal/amqp/wire"
 )
 
 // body is the JSON object of a request. Tools send further members, and some send numbers and flags as texts.

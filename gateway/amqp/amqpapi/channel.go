@@ -9,7 +9,7 @@ import (
 
 	"github.com/perdure/perdure/gateway/amqp"
 	"github.com/perdure/perdure/gateway/amqp/internal/vhost"
-	"github.com/perdure/perdure/gateway/amqp/internal/wire"
+	"github.com/perdure/perdure/internal/amqp/wire"
 )
 
 // channel is the only channel of a request's own connection to the door. One goroutine uses it.

@@ -4,9 +4,9 @@ import (
 	"cmp"
 	"slices"
 
-	"github.com/perdure/perdure/gateway/amqp/internal/routing"
-	"github.com/perdure/perdure/gateway/amqp/internal/topology"
-	"github.com/perdure/perdure/gateway/amqp/internal/wire"
+	"github.com/perdure/perdure/internal/amqp/routing"
+	"github.com/perdure/perdure/internal/amqp/topology"
+	"github.com/perdure/perdure/internal/amqp/wire"
 )
 
 type exchange struct {

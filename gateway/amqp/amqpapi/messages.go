@@ -11,7 +11,7 @@ import (
 	"github.com/perdure/perdure/gateway/amqp"
 	"github.com/perdure/perdure/gateway/amqp/amqptool"
 	"github.com/perdure/perdure/gateway/amqp/amqpview"
-	"github.com/perdure/perdure/gateway/amqp/internal/wire"
+	"github.com/perdure/perdure/internal/amqp/wire"
 )
 
 func publish(c *call) (any, error) {

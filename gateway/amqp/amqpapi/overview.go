@@ -5,8 +5,8 @@ import (
 	"strings"
 
 	"github.com/perdure/perdure/gateway/amqp/amqpview"
-	"github.com/perdure/perdure/gateway/amqp/internal/topology"
 	"github.com/perdure/perdure/gateway/amqp/internal/vhost"
+	"github.com/perdure/perdure/internal/amqp/topology"
 	"github.com/perdure/perdure/internal/version"
 	"github.com/perdure/perdure/realm"
 )

@@ -8,8 +8,8 @@ import (
 	"strings"
 
 	"github.com/perdure/perdure/gateway/amqp/amqptool"
-	"github.com/perdure/perdure/gateway/amqp/internal/topology"
 	"github.com/perdure/perdure/gateway/httpjson"
+	"github.com/perdure/perdure/internal/amqp/topology"
 )
 
 // ofOperator reports whether the route is one of operator policies.

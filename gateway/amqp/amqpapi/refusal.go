@@ -7,8 +7,8 @@ import (
 	"net/http"
 	"strings"
 
-	"github.com/perdure/perdure/gateway/amqp/internal/wire"
 	"github.com/perdure/perdure/gateway/httpjson"
+	"github.com/perdure/perdure/internal/amqp/wire"
 	"github.com/perdure/perdure/server/fault"
 )
 

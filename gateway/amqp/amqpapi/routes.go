@@ -8,7 +8,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/perdure/perdure/gateway/amqp/amqpview"
-	"github.com/perdure/perdure/gateway/amqp/internal/wire"
+	"github.com/perdure/perdure/internal/amqp/wire"
 	"github.com/perdure/perdure/realm"
 )
 

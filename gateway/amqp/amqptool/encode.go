@@ -6,7 +6,7 @@ import (
 	"maps"
 	"slices"
 
-	"github.com/perdure/perdure/gateway/amqp/internal/wire"
+	"github.com/perdure/perdure/internal/amqp/wire"
 )
 
 // EncodeTable converts an object of [ParseObject] into a table that fits into a frame.

@@ -6,7 +6,7 @@ import (
 	"fmt"
 
 	"github.com/perdure/perdure/client"
-	"github.com/perdure/perdure/gateway/amqp/internal/topology"
+	"github.com/perdure/perdure/internal/amqp/topology"
 	"github.com/perdure/perdure/message"
 )
 

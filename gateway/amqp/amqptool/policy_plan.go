@@ -8,8 +8,8 @@ import (
 	"slices"
 
 	"github.com/perdure/perdure/client"
-	"github.com/perdure/perdure/gateway/amqp/internal/topology"
 	"github.com/perdure/perdure/gateway/amqp/internal/vhost"
+	"github.com/perdure/perdure/internal/amqp/topology"
 )
 
 // PolicyPlan says what a change of a policy does. Its counts are those of the moment before the change.

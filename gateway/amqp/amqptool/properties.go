@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"github.com/perdure/perdure/gateway/amqp/amqpview"
-	"github.com/perdure/perdure/gateway/amqp/internal/wire"
+	"github.com/perdure/perdure/internal/amqp/wire"
 )
 
 // maxProperties bounds the encoded properties and headers. They must fit into one frame of a consumer.

@@ -22,8 +22,8 @@ import (
 	"github.com/perdure/perdure/cmd/perdure/internal/cli"
 	"github.com/perdure/perdure/gateway/amqp/amqptool"
 	"github.com/perdure/perdure/gateway/amqp/amqpview"
-	"github.com/perdure/perdure/internal/queuename"
-	"github.com/perdure/perdure/internal/tray"
+	"github.com/perdure/perdure/internal/amqp/queuename"
+	"github.com/perdure/perdure/internal/amqp/tray"
 	"github.com/perdure/perdure/internal/usertext"
 	"github.com/perdure/perdure/message"
 )

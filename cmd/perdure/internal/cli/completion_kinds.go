@@ -7,7 +7,7 @@ import (
 
 	"github.com/perdure/perdure/client"
 	"github.com/perdure/perdure/cmd/perdure/internal/contexts"
-	"github.com/perdure/perdure/internal/queuename"
+	"github.com/perdure/perdure/internal/amqp/queuename"
 	"github.com/perdure/perdure/realm"
 	"github.com/perdure/perdure/store/statefile"
 )

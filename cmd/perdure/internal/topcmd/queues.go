@@ -5,8 +5,8 @@ import (
 	"strings"
 
 	"github.com/perdure/perdure/client"
-	"github.com/perdure/perdure/internal/queuename"
-	"github.com/perdure/perdure/internal/tray"
+	"github.com/perdure/perdure/internal/amqp/queuename"
+	"github.com/perdure/perdure/internal/amqp/tray"
 )
 
 // outerStores returns the stores without the inner ones of virtual hosts. An inner store stays if the user has asked for it alone.

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/perdure/perdure/client"
-	"github.com/perdure/perdure/internal/tray"
+	"github.com/perdure/perdure/internal/amqp/tray"
 )
 
 func TestTablesShowQueuesAndNoInnerStores(t *testing.T) {

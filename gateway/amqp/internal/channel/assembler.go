@@ -1,6 +1,6 @@
 package channel
 
-import "github.com/perdure/perdure/gateway/amqp/internal/wire"
+import "github.com/perdure/perdure/internal/amqp/wire"
 
 // Assembler checks the order of a channel's frames: a publish is a method, a header, and frames with as many bytes as the header says.
 // The zero Assembler expects a method.

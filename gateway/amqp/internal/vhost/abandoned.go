@@ -6,7 +6,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/perdure/perdure/gateway/amqp/internal/topology"
+	"github.com/perdure/perdure/internal/amqp/topology"
 )
 
 // reprieve is how long an abandoned queue or exchange stays. A client that has waited for the removal of its former door finishes its recovery meanwhile.

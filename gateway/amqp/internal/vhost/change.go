@@ -8,8 +8,8 @@ import (
 	"sync/atomic"
 
 	"github.com/perdure/perdure/client"
-	"github.com/perdure/perdure/gateway/amqp/internal/topology"
-	"github.com/perdure/perdure/gateway/amqp/internal/wire"
+	"github.com/perdure/perdure/internal/amqp/topology"
+	"github.com/perdure/perdure/internal/amqp/wire"
 )
 
 // Operation changes the topology. A host may call it several times, and only the last call counts. It must not block, and must not call the host.

@@ -6,8 +6,8 @@ import (
 	"time"
 
 	"github.com/perdure/perdure/client"
-	"github.com/perdure/perdure/gateway/amqp/internal/routing"
-	"github.com/perdure/perdure/internal/tray"
+	"github.com/perdure/perdure/internal/amqp/routing"
+	"github.com/perdure/perdure/internal/amqp/tray"
 	"github.com/perdure/perdure/message"
 )
 

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/perdure/perdure/client"
-	"github.com/perdure/perdure/gateway/amqp/internal/topology"
+	"github.com/perdure/perdure/internal/amqp/topology"
 )
 
 // lastLetters is how long a deletion with if-empty waits for the queue to hand over its dead letters. Then the queue counts as not empty.

@@ -4,7 +4,7 @@ import (
 	"cmp"
 
 	"github.com/perdure/perdure/client"
-	"github.com/perdure/perdure/gateway/amqp/internal/topology"
+	"github.com/perdure/perdure/internal/amqp/topology"
 )
 
 // An operator can change the rules of a queue's durable, and its entry does not show that. Rules from the entry alone would undo such a change.

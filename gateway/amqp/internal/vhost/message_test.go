@@ -4,8 +4,8 @@ import (
 	"strconv"
 	"testing"
 
-	"github.com/perdure/perdure/gateway/amqp/internal/topology"
-	"github.com/perdure/perdure/gateway/amqp/internal/wire"
+	"github.com/perdure/perdure/internal/amqp/topology"
+	"github.com/perdure/perdure/internal/amqp/wire"
 )
 
 // A limit of bytes charges a queue for its whole copy. And many copies must not take the memory of many messages.

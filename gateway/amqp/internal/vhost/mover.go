@@ -9,8 +9,8 @@ import (
 	"time"
 
 	"github.com/perdure/perdure/client"
-	"github.com/perdure/perdure/gateway/amqp/internal/topology"
-	"github.com/perdure/perdure/internal/tray"
+	"github.com/perdure/perdure/internal/amqp/topology"
+	"github.com/perdure/perdure/internal/amqp/tray"
 )
 
 // All dead letters of a virtual host pass one durable. A letter that waited there for a full queue would hold up all later ones, or lose its place.

@@ -2,7 +2,7 @@ package vhost
 
 import (
 	"github.com/perdure/perdure/client"
-	"github.com/perdure/perdure/gateway/amqp/internal/topology"
+	"github.com/perdure/perdure/internal/amqp/topology"
 )
 
 // A publish can prove that its route was current, with a condition on the head. But each new consumer moves the head, and would make such publishes fail.

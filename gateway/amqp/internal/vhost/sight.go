@@ -6,7 +6,7 @@ import (
 	"sync"
 
 	"github.com/perdure/perdure/client"
-	"github.com/perdure/perdure/gateway/amqp/internal/topology"
+	"github.com/perdure/perdure/internal/amqp/topology"
 )
 
 // Known reports whether the copy has had its first state. Before that, it is empty whatever the virtual host has.

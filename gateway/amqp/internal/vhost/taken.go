@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/perdure/perdure/client"
-	"github.com/perdure/perdure/gateway/amqp/internal/topology"
+	"github.com/perdure/perdure/internal/amqp/topology"
 )
 
 // The entries of a dead connection stay until the sweeper has removed its door. Its client returns sooner, and many clients try only once.

@@ -5,7 +5,7 @@ import (
 	"log/slog"
 
 	"github.com/perdure/perdure/client"
-	"github.com/perdure/perdure/gateway/amqp/internal/topology"
+	"github.com/perdure/perdure/internal/amqp/topology"
 )
 
 // A newer release may give the entries a meaning that this one would get wrong. For example, this door would drop the messages of a new kind of binding.

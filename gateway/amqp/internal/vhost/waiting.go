@@ -4,8 +4,8 @@ import (
 	"context"
 
 	"github.com/perdure/perdure/client"
-	"github.com/perdure/perdure/gateway/amqp/internal/topology"
-	"github.com/perdure/perdure/internal/tray"
+	"github.com/perdure/perdure/internal/amqp/topology"
+	"github.com/perdure/perdure/internal/amqp/tray"
 )
 
 // LetterCounts has the waiting dead letters that concern one queue.

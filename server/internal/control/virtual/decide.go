@@ -6,8 +6,8 @@ import (
 	"time"
 
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
-	"github.com/perdure/perdure/internal/queuename"
-	"github.com/perdure/perdure/internal/tray"
+	"github.com/perdure/perdure/internal/amqp/queuename"
+	"github.com/perdure/perdure/internal/amqp/tray"
 	"github.com/perdure/perdure/realm"
 	"github.com/perdure/perdure/server/access"
 	"github.com/perdure/perdure/server/fault"

@@ -4,7 +4,7 @@ import (
 	"slices"
 
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
-	"github.com/perdure/perdure/internal/queuename"
+	"github.com/perdure/perdure/internal/amqp/queuename"
 	"github.com/perdure/perdure/server/fault"
 	"github.com/perdure/perdure/store"
 	"github.com/perdure/perdure/store/statefile"

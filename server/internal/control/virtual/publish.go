@@ -6,8 +6,8 @@ import (
 	"strings"
 
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
+	"github.com/perdure/perdure/internal/amqp/queuename"
 	"github.com/perdure/perdure/internal/eventlog"
-	"github.com/perdure/perdure/internal/queuename"
 	"github.com/perdure/perdure/message"
 	"github.com/perdure/perdure/server/fault"
 	"github.com/perdure/perdure/server/internal/base/guard"

@@ -7,7 +7,7 @@ import (
 
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
 	"github.com/perdure/perdure/cluster"
-	"github.com/perdure/perdure/internal/queuename"
+	"github.com/perdure/perdure/internal/amqp/queuename"
 	"github.com/perdure/perdure/realm"
 	"github.com/perdure/perdure/server/fault"
 	"github.com/perdure/perdure/server/internal/state/route"

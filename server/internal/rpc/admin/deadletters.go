@@ -11,7 +11,7 @@ import (
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
 	statepb "github.com/perdure/perdure/api/state/v1"
 	"github.com/perdure/perdure/cluster"
-	"github.com/perdure/perdure/internal/queuename"
+	"github.com/perdure/perdure/internal/amqp/queuename"
 	"github.com/perdure/perdure/message"
 	"github.com/perdure/perdure/realm/catalog"
 	"github.com/perdure/perdure/server/fault"

@@ -3,7 +3,7 @@ package sites
 import (
 	"slices"
 
-	"github.com/perdure/perdure/internal/tray"
+	"github.com/perdure/perdure/internal/amqp/tray"
 	"github.com/perdure/perdure/message"
 )
 

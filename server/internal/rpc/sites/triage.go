@@ -7,8 +7,8 @@ import (
 	"sync"
 
 	statepb "github.com/perdure/perdure/api/state/v1"
-	"github.com/perdure/perdure/internal/queuename"
-	"github.com/perdure/perdure/internal/tray"
+	"github.com/perdure/perdure/internal/amqp/queuename"
+	"github.com/perdure/perdure/internal/amqp/tray"
 	"github.com/perdure/perdure/realm"
 	"github.com/perdure/perdure/realm/catalog"
 	"github.com/perdure/perdure/server/service"

@@ -3,7 +3,7 @@ package topology
 import (
 	"testing"
 
-	"github.com/perdure/perdure/gateway/amqp/internal/wire"
+	"github.com/perdure/perdure/internal/amqp/wire"
 )
 
 func TestLargeTopologyStopsWhileMemoryIsShort(t *testing.T) {

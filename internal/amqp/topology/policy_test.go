@@ -7,8 +7,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/perdure/perdure/gateway/amqp/internal/routing"
-	"github.com/perdure/perdure/gateway/amqp/internal/wire"
+	"github.com/perdure/perdure/internal/amqp/routing"
+	"github.com/perdure/perdure/internal/amqp/wire"
 )
 
 func putting(p Policy) func(*Editor) error {

@@ -3,8 +3,8 @@ package topology
 import (
 	"strings"
 
-	"github.com/perdure/perdure/gateway/amqp/internal/routing"
-	"github.com/perdure/perdure/gateway/amqp/internal/wire"
+	"github.com/perdure/perdure/internal/amqp/routing"
+	"github.com/perdure/perdure/internal/amqp/wire"
 )
 
 // Door is a gateway that may own consumers and exclusive queues. It loses them with its entry, and then takes a new id.

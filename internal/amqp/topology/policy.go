@@ -1,6 +1,6 @@
 package topology
 
-import "github.com/perdure/perdure/gateway/amqp/internal/wire"
+import "github.com/perdure/perdure/internal/amqp/wire"
 
 // WithPolicy returns a copy of the queue with another policy.
 func (q *Queue) WithPolicy(policy wire.Table) *Queue {

@@ -5,8 +5,8 @@ import (
 	"maps"
 	"slices"
 
-	"github.com/perdure/perdure/gateway/amqp/internal/routing"
-	"github.com/perdure/perdure/gateway/amqp/internal/wire"
+	"github.com/perdure/perdure/internal/amqp/routing"
+	"github.com/perdure/perdure/internal/amqp/wire"
 )
 
 // Undecided is the error for a queue whose deletion with if-empty is under way. The queue may have lost its durable, so no method may

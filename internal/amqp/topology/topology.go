@@ -7,7 +7,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/perdure/perdure/gateway/amqp/internal/routing"
+	"github.com/perdure/perdure/internal/amqp/routing"
 )
 
 // Changes has new values by their keys. The value "" deletes its key.

@@ -5,7 +5,7 @@ import (
 	"maps"
 	"slices"
 
-	"github.com/perdure/perdure/gateway/amqp/internal/wire"
+	"github.com/perdure/perdure/internal/amqp/wire"
 )
 
 func (p *Policy) members() []member {

@@ -4,7 +4,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/perdure/perdure/gateway/amqp/internal/wire"
+	"github.com/perdure/perdure/internal/amqp/wire"
 )
 
 // The types of exchanges.

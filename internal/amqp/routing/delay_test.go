@@ -4,7 +4,7 @@ import (
 	"math"
 	"testing"
 
-	"github.com/perdure/perdure/gateway/amqp/internal/wire"
+	"github.com/perdure/perdure/internal/amqp/wire"
 )
 
 func TestDelayHeader(t *testing.T) {

@@ -1,6 +1,6 @@
 package topology
 
-import "github.com/perdure/perdure/gateway/amqp/internal/wire"
+import "github.com/perdure/perdure/internal/amqp/wire"
 
 // memoryShare divides a server's memory limit into the part that a topology may always have.
 // temporaryShare does that for exclusive and auto-delete queues, and for their bindings.

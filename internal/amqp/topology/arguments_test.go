@@ -6,8 +6,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/perdure/perdure/gateway/amqp/internal/routing"
-	"github.com/perdure/perdure/gateway/amqp/internal/wire"
+	"github.com/perdure/perdure/internal/amqp/routing"
+	"github.com/perdure/perdure/internal/amqp/wire"
 )
 
 // checkError checks the code and a part of the text. The text "" stands for no error.

@@ -6,8 +6,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/perdure/perdure/gateway/amqp/internal/routing"
-	"github.com/perdure/perdure/gateway/amqp/internal/wire"
+	"github.com/perdure/perdure/internal/amqp/routing"
+	"github.com/perdure/perdure/internal/amqp/wire"
 )
 
 // Release 0.4.0 may have stored more bindings than the router's limit allows.

@@ -4,7 +4,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/perdure/perdure/gateway/amqp/internal/wire"
+	"github.com/perdure/perdure/internal/amqp/wire"
 )
 
 // filter is a binding of an exchange of the type headers.

@@ -1,6 +1,6 @@
 package topology
 
-import "github.com/perdure/perdure/gateway/amqp/internal/wire"
+import "github.com/perdure/perdure/internal/amqp/wire"
 
 const (
 	// Version is the newest version of the entries that this program understands. The package's comment says how it rises.

@@ -3,8 +3,8 @@ package topology
 import (
 	"slices"
 
-	"github.com/perdure/perdure/gateway/amqp/internal/routing"
-	"github.com/perdure/perdure/gateway/amqp/internal/wire"
+	"github.com/perdure/perdure/internal/amqp/routing"
+	"github.com/perdure/perdure/internal/amqp/wire"
 )
 
 // RoutesAs returns the type whose rules the exchange follows.

@@ -4,7 +4,7 @@ import (
 	"errors"
 	"strings"
 
-	"github.com/perdure/perdure/gateway/amqp/internal/wire"
+	"github.com/perdure/perdure/internal/amqp/wire"
 )
 
 // ErrAgain says that an operation has made only a part of its changes, because the Editor is full. Store them, and repeat the operation.
