@@ -7,8 +7,8 @@ import (
 	"time"
 
 	"github.com/perdure/perdure/client"
+	"github.com/perdure/perdure/internal/amqp/deadletter"
 	"github.com/perdure/perdure/internal/amqp/queuename"
-	"github.com/perdure/perdure/internal/amqp/tray"
 )
 
 const (
@@ -39,7 +39,7 @@ func (n Notice) rank() int {
 // Unread reports whether a durable has messages to deliver, and no subscriber. Delayed or leased messages and the values
 // of keys do not count, nor does a durable that an operator has paused. Only the leader knows the subscribers.
 func Unread(d *client.DurableStatus) bool {
-	if _, isTray := tray.Parse(d.Name); isTray { // the status has a problem if its letters wait for long
+	if _, isTray := deadletter.Parse(d.Name); isTray { // the status has a problem if its letters wait for long
 		return false
 	}
 	return (d.Type == "standard" || d.Type == "shared") && !d.Paused && d.Subscribers == 0 && d.Pending > d.Delayed+d.Unacked

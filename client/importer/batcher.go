@@ -10,7 +10,7 @@ import (
 	"io"
 
 	"github.com/perdure/perdure/client"
-	"github.com/perdure/perdure/internal/amqp/tray"
+	"github.com/perdure/perdure/internal/amqp/deadletter"
 	"github.com/perdure/perdure/message"
 	"github.com/perdure/perdure/message/portable"
 )
@@ -20,7 +20,7 @@ type batch struct {
 	number      uint64 // in the input, from 1 on; 0 for lost messages
 	messages    []*message.Message
 	lost        []*client.LostMessage // describes all messages, if the store has lost them
-	trays       []tray.Tray           // in which some of the messages are to wait
+	trays       []deadletter.Buffer   // in which some of the messages are to wait
 	first, last int                   // lines of the input
 	sum         string                // SHA-256 of the input up to the end of the batch, in hexadecimal
 	columns     []portable.Column     // of CSV

@@ -10,8 +10,8 @@ import (
 	"strings"
 
 	"github.com/perdure/perdure/client"
+	"github.com/perdure/perdure/internal/amqp/deadletter"
 	"github.com/perdure/perdure/internal/amqp/queuename"
-	"github.com/perdure/perdure/internal/amqp/tray"
 	"github.com/perdure/perdure/message"
 )
 
@@ -25,9 +25,9 @@ import (
 type addressing struct {
 	// find returns the present durable of a name. It is nil in a check, which asks no server.
 	find   func(name string) (*client.DurableInfo, error)
-	known  map[string]string    // in a check: the ids of some queues, by name
-	fields map[string]string    // of the present queues, by the durables of the input
-	trays  map[string]tray.Tray // by their fields
+	known  map[string]string            // in a check: the ids of some queues, by name
+	fields map[string]string            // of the present queues, by the durables of the input
+	trays  map[string]deadletter.Buffer // by their fields
 }
 
 // addressingOf returns nil unless the target has queues. c may be nil.
@@ -35,7 +35,7 @@ func addressingOf(ctx context.Context, c *client.Client, to *Target) *addressing
 	if !to.queues {
 		return nil
 	}
-	a := &addressing{fields: map[string]string{}, trays: map[string]tray.Tray{}}
+	a := &addressing{fields: map[string]string{}, trays: map[string]deadletter.Buffer{}}
 	if c != nil {
 		a.find = func(name string) (*client.DurableInfo, error) { return c.Admin().Durable(ctx, to.Store, name) }
 	} else if to.limits != nil {
@@ -46,8 +46,8 @@ func addressingOf(ctx context.Context, c *client.Client, to *Target) *addressing
 
 // address replaces the queues of the message that was read last. durables are those that its line names, or nil.
 func (b *batcher) address(m *message.Message, durables []string) error {
-	if _, delayed := m.Get(tray.FieldDelayedBy); delayed {
-		m.SetBool(tray.FieldKept, true)
+	if _, delayed := m.Get(deadletter.FieldDelayedBy); delayed {
+		m.SetBool(deadletter.FieldKept, true)
 	}
 	fields := slices.DeleteFunc(slices.Clone(m.Fields), isAddress)
 	if had := len(m.Fields) - len(fields); durables == nil && had > 1 {
@@ -74,7 +74,7 @@ func (b *batcher) address(m *message.Message, durables []string) error {
 func isAddress(f message.Field) bool {
 	kind, id, _ := strings.Cut(f.Name, ".")
 	door, _, _ := strings.Cut(id, "-")
-	return queuename.IsDoor(door) && (kind+"." == queuename.FieldPrefix || f.Name == tray.Tray{ID: id}.Field())
+	return queuename.IsDoor(door) && (kind+"." == queuename.FieldPrefix || f.Name == deadletter.Buffer{ID: id}.Field())
 }
 
 // fieldFor returns the field for the messages of a durable, or "" if that has a matcher of its own.
@@ -82,7 +82,7 @@ func (a *addressing) fieldFor(durable string) (field string, err error) {
 	if field, ok := a.fields[durable]; ok {
 		return field, nil
 	}
-	if t, ok := tray.Parse(durable); ok {
+	if t, ok := deadletter.Parse(durable); ok {
 		field, err = a.trayField(t)
 	} else if queue, id := queuename.Split(durable); id != "" {
 		var present string
@@ -134,7 +134,7 @@ func (a *addressing) idOf(queue string) (string, error) {
 }
 
 // trayField lets dead letters wait again, between the queues that have the tray's names now. Their target has no room for them: the same input fills it.
-func (a *addressing) trayField(former tray.Tray) (string, error) {
+func (a *addressing) trayField(former deadletter.Buffer) (string, error) {
 	from, noSource := a.idOf(former.From)
 	to, noTarget := a.idOf(former.To)
 	if err := cmp.Or(noSource, noTarget); err != nil {
@@ -154,7 +154,7 @@ func (a *addressing) trayField(former tray.Tray) (string, error) {
 }
 
 // traysOf returns the trays that get some of the messages. a may be nil.
-func (a *addressing) traysOf(messages []*message.Message) (trays []tray.Tray) {
+func (a *addressing) traysOf(messages []*message.Message) (trays []deadletter.Buffer) {
 	if a == nil || len(a.trays) == 0 {
 		return nil
 	}

@@ -11,8 +11,8 @@ import (
 	"github.com/perdure/perdure/client"
 	"github.com/perdure/perdure/gateway/amqp/amqpview"
 	"github.com/perdure/perdure/gateway/amqp/internal/vhost"
+	"github.com/perdure/perdure/internal/amqp/deadletter"
 	"github.com/perdure/perdure/internal/amqp/topology"
-	"github.com/perdure/perdure/internal/amqp/tray"
 	"github.com/perdure/perdure/server/metrics"
 )
 
@@ -59,7 +59,7 @@ func (q *queueState) notice(p purpose) string {
 
 // addDetails gives details to the queues whose durables are known.
 func addDetails(ctx context.Context, h *vhost.Host, all []*counted, ways bool) error {
-	prefix := tray.Prefix
+	prefix := deadletter.Prefix
 	if slices.ContainsFunc(all, func(c *counted) bool { return c.consumers == 0 && c.ready+c.unacked > 0 }) {
 		prefix = "" // only such a queue needs its purpose, which depends on all others
 	}
@@ -136,8 +136,8 @@ func firstNames(all []string) amqpview.Names {
 // waitingIn describes the trays with letters among some durables, the oldest first.
 func waitingIn(h *vhost.Host, durables []*client.DurableInfo) (rows []amqpview.WaitingLetters) {
 	for _, d := range durables {
-		x, ok := tray.Parse(d.Name)
-		if !ok || d.Pending == 0 || x == tray.Delayed() {
+		x, ok := deadletter.Parse(d.Name)
+		if !ok || d.Pending == 0 || x == deadletter.Delayed() {
 			continue
 		}
 		h.View(func(t *topology.Topology) { // a tray has only the beginning of a long name

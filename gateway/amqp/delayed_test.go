@@ -9,7 +9,7 @@ import (
 
 	"github.com/perdure/perdure/client"
 	"github.com/perdure/perdure/gateway/amqp/amqptool"
-	"github.com/perdure/perdure/internal/amqp/tray"
+	"github.com/perdure/perdure/internal/amqp/deadletter"
 	"github.com/perdure/perdure/internal/amqp/wire"
 	"github.com/perdure/perdure/internal/testnet"
 	"github.com/perdure/perdure/internal/testtier"
@@ -36,7 +36,7 @@ func (ch testChannel) publishLater(key string, ms any, bodies ...string) {
 }
 
 func (n *node) delayedMessages() uint64 {
-	return must(n.Connect().Admin().Durable(n.T.Context(), "amqp", tray.DelayedName)).Pending
+	return must(n.Connect().Admin().Durable(n.T.Context(), "amqp", deadletter.DelayedName)).Pending
 }
 
 func TestDelayedMessageFollowsLaterBindings(t *testing.T) {
@@ -141,7 +141,7 @@ func TestImportedDelayedMessageWaitsForItsRoute(t *testing.T) {
 		ch.publishLater("work", 100_000, "not yet")
 		equal(t, "confirmations", ch.outcomes(1, 2), "++")
 		fresh := startShop(t, "")
-		equal(t, "the import", fresh.importText(n.exportedText(tray.DelayedName, portable.JSONLines), portable.JSONLines), nil)
+		equal(t, "the import", fresh.importText(n.exportedText(deadletter.DelayedName, portable.JSONLines), portable.JSONLines), nil)
 		time.Sleep(70 * time.Second)
 		ch = fresh.channel()
 		ch.behindLater("work")

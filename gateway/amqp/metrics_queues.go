@@ -7,8 +7,8 @@ import (
 	"time"
 
 	"github.com/perdure/perdure/gateway/amqp/internal/vhost"
+	"github.com/perdure/perdure/internal/amqp/deadletter"
 	"github.com/perdure/perdure/internal/amqp/topology"
-	"github.com/perdure/perdure/internal/amqp/tray"
 	"github.com/perdure/perdure/server/metrics"
 )
 
@@ -140,8 +140,8 @@ func (all letterGauges) add(of letterLabels, g letterGauge) {
 // addTrays adds the trays among some durables. A tray outlasts its queues, and then has only the beginnings of their names.
 func (all letterGauges) addTrays(h *vhost.Host, durables []metrics.Backlog) {
 	for _, b := range durables {
-		found, ok := tray.Parse(b.Durable)
-		if !ok || found == tray.Delayed() {
+		found, ok := deadletter.Parse(b.Durable)
+		if !ok || found == deadletter.Delayed() {
 			continue
 		}
 		of := letterLabels{h.Name, found.From, found.To}

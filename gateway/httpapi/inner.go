@@ -2,7 +2,7 @@ package httpapi
 
 import (
 	"github.com/perdure/perdure/gateway/httpjson"
-	"github.com/perdure/perdure/internal/amqp/tray"
+	"github.com/perdure/perdure/internal/amqp/deadletter"
 	"github.com/perdure/perdure/realm"
 )
 
@@ -42,6 +42,6 @@ func (h hidden) store(name string) bool { return h[name] }
 
 func (h hidden) durable(store, name string) bool {
 	inner, virtual := h[store]
-	_, waits := tray.Parse(name)
+	_, waits := deadletter.Parse(name)
 	return inner || virtual && waits
 }

@@ -12,7 +12,7 @@ import (
 	amqp "github.com/rabbitmq/amqp091-go"
 
 	"github.com/perdure/perdure/client"
-	"github.com/perdure/perdure/internal/amqp/tray"
+	"github.com/perdure/perdure/internal/amqp/deadletter"
 )
 
 // exchanges publishes to a delayed exchange, with and without delays. That leads to a queue whose consumer checks the times, and to a hash exchange.
@@ -91,7 +91,7 @@ func (b shardBook) consume(l *life, v *visit) error {
 
 // delaysEnded returns nil if no delayed message waits. It asks in the order in which messages move.
 func delaysEnded(ctx context.Context, c *client.Client) error {
-	for _, prefix := range []string{tray.DelayedName, tray.Prefix + tray.DelayedName} {
+	for _, prefix := range []string{deadletter.DelayedName, deadletter.Prefix + deadletter.DelayedName} {
 		for d, err := range c.Admin().Durables(ctx, virtualStore, prefix) {
 			if err != nil || d.Pending > 0 {
 				return errors.Join(err, fmt.Errorf("delayed messages wait in %+v", d))

@@ -14,7 +14,7 @@ import (
 	amqp "github.com/rabbitmq/amqp091-go"
 
 	"github.com/perdure/perdure/client"
-	"github.com/perdure/perdure/internal/amqp/tray"
+	"github.com/perdure/perdure/internal/amqp/deadletter"
 	"github.com/perdure/perdure/message"
 	"github.com/perdure/perdure/realm"
 )
@@ -117,7 +117,7 @@ func parkPlaces(ctx context.Context, c *client.Client) (durables map[string][]st
 			return nil, "", err
 		}
 		place, _, _ := strings.Cut(d.Name, "#")
-		if x, ok := tray.Parse(d.Name); ok {
+		if x, ok := deadletter.Parse(d.Name); ok {
 			place = "for " + x.To
 		}
 		if d.Pending > 0 && strings.Contains(d.Name, "park-") {

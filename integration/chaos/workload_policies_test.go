@@ -9,7 +9,7 @@ import (
 
 	"github.com/perdure/perdure/client"
 	"github.com/perdure/perdure/gateway/amqp/amqptool"
-	"github.com/perdure/perdure/internal/amqp/tray"
+	"github.com/perdure/perdure/internal/amqp/deadletter"
 	"github.com/perdure/perdure/message"
 	"github.com/perdure/perdure/realm"
 )
@@ -117,7 +117,7 @@ func (b ruledBook) audit(a *audit) {
 	for _, m := range a.browse(lettersStore, client.OfDurable(realm.LettersDurable)) {
 		note(m.body)
 	}
-	read(tray.Prefix, note)
+	read(deadletter.Prefix, note)
 	read(ruledPrefix+"dead", func(body string) {
 		b.messages.saw(0, []byte(body))
 		if dead[body] {

@@ -10,7 +10,7 @@ import (
 	amqp "github.com/rabbitmq/amqp091-go"
 
 	perdure "github.com/perdure/perdure/client"
-	"github.com/perdure/perdure/internal/amqp/tray"
+	"github.com/perdure/perdure/internal/amqp/deadletter"
 	"github.com/perdure/perdure/message"
 )
 
@@ -173,16 +173,16 @@ func fillExchange(r *backlogRun) error { return r.publishOverAMQP(delayedExchang
 // drainExchange deletes the oldest messages, because none becomes due.
 func drainExchange(r *backlogRun, messages int) {
 	var last message.ID
-	for m, err := range r.client.Browse(r.ctx, "amqp", perdure.OfDurable(tray.DelayedName), perdure.Limit(messages)) {
+	for m, err := range r.client.Browse(r.ctx, "amqp", perdure.OfDurable(deadletter.DelayedName), perdure.Limit(messages)) {
 		r.check(err)
 		last = m.ID()
 	}
-	_, err := r.client.Admin().PurgeDurable(r.ctx, "amqp", tray.DelayedName, last)
+	_, err := r.client.Admin().PurgeDurable(r.ctx, "amqp", deadletter.DelayedName, last)
 	r.check(err)
 }
 
 func purgeExchange(r *backlogRun) {
-	_, err := r.client.Admin().PurgeDurable(r.ctx, "amqp", tray.DelayedName, 0)
+	_, err := r.client.Admin().PurgeDurable(r.ctx, "amqp", deadletter.DelayedName, 0)
 	r.check(err)
 }
 

@@ -17,7 +17,7 @@ import (
 	"google.golang.org/protobuf/reflect/protoregistry"
 
 	"github.com/perdure/perdure/integration/harness"
-	"github.com/perdure/perdure/internal/amqp/tray"
+	"github.com/perdure/perdure/internal/amqp/deadletter"
 	"github.com/perdure/perdure/internal/testtier"
 )
 
@@ -139,7 +139,7 @@ func try(h *host, c call, d decision) {
 	for i, want := range outcomes {
 		what := objects[i]
 		h.what = what
-		if h.objects()[i].durable == tray.DelayedName {
+		if h.objects()[i].durable == deadletter.DelayedName {
 			h.delayOne()
 		}
 		h.fill()

@@ -16,8 +16,8 @@ import (
 
 	"github.com/perdure/perdure/client"
 	"github.com/perdure/perdure/integration/harness"
+	"github.com/perdure/perdure/internal/amqp/deadletter"
 	"github.com/perdure/perdure/internal/amqp/queuename"
-	"github.com/perdure/perdure/internal/amqp/tray"
 	"github.com/perdure/perdure/realm"
 )
 
@@ -91,7 +91,7 @@ func (h *host) objects() []object {
 		{h.messages, ""}, {h.messages, h.billing}, {h.messages, "billing"}, {h.messages, h.tray},
 		{h.topology, ""}, {h.topology, realm.TopologyDurable},
 		{h.letters, ""}, {h.letters, realm.LettersDurable},
-		{h.messages, tray.DelayedName},
+		{h.messages, deadletter.DelayedName},
 	}
 }
 
@@ -150,7 +150,7 @@ func (h *host) fill() {
 	h.publish()
 	want := stock{billing: 1, mail: 3, parked: 1, trays: 1}
 	if *program != "" { // release 0.4.0 has no trays
-		want.trays, want.letters, h.tray = 0, 1, tray.Tray{ID: "none"}.Name()
+		want.trays, want.letters, h.tray = 0, 1, deadletter.Buffer{ID: "none"}.Name()
 	}
 	h.awaitStock(want)
 }
@@ -167,7 +167,7 @@ func (h *host) awaitStock(want stock) {
 		got := stock{letters: letters.Pending}
 		for d, err := range h.client.Admin().Durables(h.ctx, h.messages, "") {
 			h.must(err)
-			_, isTray := tray.Parse(d.Name)
+			_, isTray := deadletter.Parse(d.Name)
 			switch queue, _ := queuename.Split(d.Name); {
 			case queue == "billing":
 				h.billing, got.billing = d.Name, got.billing+d.Pending
@@ -175,7 +175,7 @@ func (h *host) awaitStock(want stock) {
 				got.mail += d.Pending
 			case queue == "parked":
 				got.parked += d.Pending
-			case d.Name == tray.DelayedName:
+			case d.Name == deadletter.DelayedName:
 				got.delayed = d.Pending
 			case isTray && d.Pending > 0:
 				h.tray, got.trays = d.Name, got.trays+d.Pending
@@ -197,7 +197,7 @@ func (h *host) forget(o object) {
 	case o.store == h.letters && waitsInLetters, o.durable == h.tray:
 		h.ledger["parked"] = h.ledger["parked"][:1]
 	case o.store != h.messages:
-	case o.durable == tray.DelayedName:
+	case o.durable == deadletter.DelayedName:
 		h.delayed = 0
 	case o.durable != "":
 		delete(h.ledger, "billing")

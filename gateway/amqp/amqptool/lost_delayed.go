@@ -4,9 +4,9 @@ import (
 	"slices"
 
 	"github.com/perdure/perdure/client"
+	"github.com/perdure/perdure/internal/amqp/deadletter"
 	"github.com/perdure/perdure/internal/amqp/routing"
 	"github.com/perdure/perdure/internal/amqp/topology"
-	"github.com/perdure/perdure/internal/amqp/tray"
 )
 
 // delayedTargets is letterTargets for the messages of delayed exchanges. While one of these is missing, its messages may reach any queue.
@@ -29,6 +29,6 @@ func delayedTargets(store string, was, now *topology.Topology) client.LostTarget
 		durables = append(durables, w.discarding(letterWay{exchange: x.Name})...)
 	}
 	slices.Sort(durables)
-	source := topology.Queue{ID: tray.Delayed().FromID, Name: tray.DelayedName} // the trays of delayed messages name it
+	source := topology.Queue{ID: deadletter.Delayed().FromID, Name: deadletter.DelayedName} // the trays of delayed messages name it
 	return client.LostTargets{{Store: store, Name: source.DurableName(), Letters: slices.Compact(durables)}}
 }

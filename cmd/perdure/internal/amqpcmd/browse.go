@@ -22,8 +22,8 @@ import (
 	"github.com/perdure/perdure/cmd/perdure/internal/cli"
 	"github.com/perdure/perdure/gateway/amqp/amqptool"
 	"github.com/perdure/perdure/gateway/amqp/amqpview"
+	"github.com/perdure/perdure/internal/amqp/deadletter"
 	"github.com/perdure/perdure/internal/amqp/queuename"
-	"github.com/perdure/perdure/internal/amqp/tray"
 	"github.com/perdure/perdure/internal/usertext"
 	"github.com/perdure/perdure/message"
 )
@@ -117,11 +117,11 @@ func browseCommand(p *cli.Program) *cobra.Command {
 func traysOf(ctx context.Context, c *client.Client, store, queue, durable string) (trays []string, letters uint64, _ error) {
 	_, id := queuename.Split(durable)
 	oldest := map[string]message.ID{}
-	for d, err := range c.Admin().Durables(ctx, store, tray.Prefix) {
+	for d, err := range c.Admin().Durables(ctx, store, deadletter.Prefix) {
 		if err != nil {
 			return nil, 0, err
 		}
-		if t, ok := tray.Parse(d.Name); ok && d.Pending > 0 && (t.FromID == id || t.ToID == id || t.Names(queue)) {
+		if t, ok := deadletter.Parse(d.Name); ok && d.Pending > 0 && (t.FromID == id || t.ToID == id || t.Names(queue)) {
 			trays = append(trays, d.Name)
 			oldest[d.Name] = d.FirstID
 			letters += d.Pending

@@ -17,7 +17,7 @@ import (
 	"github.com/perdure/perdure/client"
 	"github.com/perdure/perdure/cmd/perdure/internal/cli"
 	"github.com/perdure/perdure/gateway/amqp/amqpview"
-	"github.com/perdure/perdure/internal/amqp/tray"
+	"github.com/perdure/perdure/internal/amqp/deadletter"
 	"github.com/perdure/perdure/message"
 )
 
@@ -73,7 +73,7 @@ func (q *delayedQuery) each(ctx context.Context, c *client.Client, visit func(du
 	}
 	var options []client.BrowseOption
 	if q.exchange != "" {
-		matcher, _ := json.Marshal(map[string]string{tray.FieldDelayedBy: q.exchange}) // texts never fail
+		matcher, _ := json.Marshal(map[string]string{deadletter.FieldDelayedBy: q.exchange}) // texts never fail
 		options = append(options, client.Matching(string(matcher)))
 	}
 	text := bytes.ToLower([]byte(q.search))
@@ -98,12 +98,12 @@ func (q *delayedQuery) each(ctx context.Context, c *client.Client, visit func(du
 }
 
 func delayedDurables(ctx context.Context, c *client.Client, store string) (names []string, _ error) {
-	for _, prefix := range []string{tray.Prefix + tray.DelayedName, tray.DelayedName} {
+	for _, prefix := range []string{deadletter.Prefix + deadletter.DelayedName, deadletter.DelayedName} {
 		for d, err := range c.Admin().Durables(ctx, store, prefix) {
 			if err != nil {
 				return nil, err
 			}
-			if t, ok := tray.Parse(d.Name); ok && t.HasDelayed() {
+			if t, ok := deadletter.Parse(d.Name); ok && t.HasDelayed() {
 				names = append(names, d.Name)
 			}
 		}
@@ -113,7 +113,7 @@ func delayedDurables(ctx context.Context, c *client.Client, store string) (names
 
 // delayOf returns the exchange that has delayed a message, or "". The time is zero if the message has moved into a tray.
 func delayOf(s client.Stored, m *message.Message) (exchange string, due time.Time) {
-	field, _ := m.Get(tray.FieldDelayedBy)
+	field, _ := m.Get(deadletter.FieldDelayedBy)
 	exchange, _ = field.AsString()
 	if exchange != "" && !m.DeliverAt.IsZero() {
 		due = m.DeliverAt.Add(s.Postponed()).UTC()
@@ -139,7 +139,7 @@ func listDelayedCommand(p *cli.Program) *cobra.Command {
 			name, due := delayOf(s, m)
 			n := counts[name]
 			n.Name, n.Messages = name, n.Messages+1
-			if durable != tray.DelayedName {
+			if durable != deadletter.DelayedName {
 				n.Blocked++
 			} else if n.NextDue.IsZero() || due.Before(n.NextDue) {
 				n.NextDue = due

@@ -7,7 +7,7 @@ import (
 
 	"github.com/perdure/perdure/client"
 	"github.com/perdure/perdure/cmd/perdure/internal/cli"
-	"github.com/perdure/perdure/internal/amqp/tray"
+	"github.com/perdure/perdure/internal/amqp/deadletter"
 	"github.com/perdure/perdure/internal/usertext"
 	"github.com/perdure/perdure/realm"
 )
@@ -73,7 +73,7 @@ func (r *report) virtualHosts(hosts []realm.VirtualHost, s *client.Status) {
 				continue
 			}
 			for _, d := range store.Durables {
-				if _, isTray := tray.Parse(d.Name); isTray {
+				if _, isTray := deadletter.Parse(d.Name); isTray {
 					continue
 				}
 				name := d.Name

@@ -5,8 +5,8 @@ import (
 	"strings"
 
 	"github.com/perdure/perdure/client"
+	"github.com/perdure/perdure/internal/amqp/deadletter"
 	"github.com/perdure/perdure/internal/amqp/queuename"
-	"github.com/perdure/perdure/internal/amqp/tray"
 )
 
 // outerStores returns the stores without the inner ones of virtual hosts. An inner store stays if the user has asked for it alone.
@@ -22,10 +22,10 @@ func forPeople(store, durable, kind string) (string, string) {
 	if queue, id := queuename.Split(durable); id != "" {
 		return queue, "queue"
 	}
-	if durable == tray.DelayedName {
+	if durable == deadletter.DelayedName {
 		return durable, "delayed"
 	}
-	if t, ok := tray.Parse(durable); ok {
+	if t, ok := deadletter.Parse(durable); ok {
 		return t.From + " -> " + cmp.Or(t.To, "(no route)"), "dead letters"
 	}
 	return durable, kind

@@ -6,11 +6,11 @@ import (
 	"time"
 
 	"github.com/perdure/perdure/client"
-	"github.com/perdure/perdure/internal/amqp/tray"
+	"github.com/perdure/perdure/internal/amqp/deadletter"
 )
 
 func TestTablesShowQueuesAndNoInnerStores(t *testing.T) {
-	waiting := tray.Tray{ID: "3", FromID: "1", ToID: "2", From: "orders", To: "parked"}
+	waiting := deadletter.Buffer{ID: "3", FromID: "1", ToID: "2", From: "orders", To: "parked"}
 	stores := []client.StoreStats{
 		{Name: "amqp", Durables: []client.DurableStats{{Name: "orders#tej7m2ec6e-2", Type: "shared"}, {Name: waiting.Name(), Type: "shared"}}},
 		{Name: "amqp-topology"}, {Name: "amqp-letters"},

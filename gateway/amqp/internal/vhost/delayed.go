@@ -6,14 +6,14 @@ import (
 	"time"
 
 	"github.com/perdure/perdure/client"
+	"github.com/perdure/perdure/internal/amqp/deadletter"
 	"github.com/perdure/perdure/internal/amqp/routing"
-	"github.com/perdure/perdure/internal/amqp/tray"
 	"github.com/perdure/perdure/message"
 )
 
 // A delayed message follows the bindings of the moment at which it is due, and its time to live begins only then. So it cannot wait in its queues.
 //
-// It waits in the durable tray.DelayedName instead, and the store counts its delay. The mover then takes it as it takes a new dead letter.
+// It waits in the durable deadletter.DelayedName instead, and the store counts its delay. The mover then takes it as it takes a new dead letter.
 // One transaction acknowledges it, and stores it for its queues or their trays. So it is always in exactly one of these places.
 //
 // For example, a message for the exchange later has x-delay 5000. A program binds the queue mail after 2 s, and mail gets the message after 5 s.
@@ -25,7 +25,7 @@ func (m *Message) DelayedCopies(r routing.Route) (copies []Copy) {
 	}
 	fields := m.fields()
 	for _, exchange := range r.Delayers {
-		s := m.stored(fields, lifetime{}).Set(tray.FieldDelayedBy, textOrBytes(exchange)).SetBool(tray.Delayed().Field(), true)
+		s := m.stored(fields, lifetime{}).Set(deadletter.FieldDelayedBy, textOrBytes(exchange)).SetBool(deadletter.Delayed().Field(), true)
 		s.DeliverAfter = r.Delay
 		copies = append(copies, Copy{Message: s})
 	}
@@ -43,7 +43,7 @@ func (h *Host) EnsureDelayed(ctx context.Context) error {
 	}
 	exists, err := h.hasDelayed(ctx) // this also works while the store takes no durables
 	if err == nil && !exists {
-		_, err = h.c.Admin().EnsureDurable(ctx, h.Messages, tray.DelayedName, client.Shared(), client.Match(tray.Delayed().Matcher()))
+		_, err = h.c.Admin().EnsureDurable(ctx, h.Messages, deadletter.DelayedName, client.Shared(), client.Match(deadletter.Delayed().Matcher()))
 	}
 	if err == nil {
 		h.delayedFor.Store(self)
@@ -52,11 +52,11 @@ func (h *Host) EnsureDelayed(ctx context.Context) error {
 }
 
 func (h *Host) hasDelayed(ctx context.Context) (bool, error) {
-	d, err := h.c.Admin().Durable(ctx, h.Messages, tray.DelayedName)
+	d, err := h.c.Admin().Durable(ctx, h.Messages, deadletter.DelayedName)
 	if errors.Is(err, client.ErrNoSuchDurable) {
 		return false, nil
 	}
-	return err == nil && d.Matcher == tray.Delayed().Matcher(), err
+	return err == nil && d.Matcher == deadletter.Delayed().Matcher(), err
 }
 
 // feedDue hands due messages to the mover until ctx ends. It has its own goroutine, so its failures hold up no dead letter.
@@ -104,7 +104,7 @@ func (h *Host) awaitDelayed(ctx context.Context, g *client.Group) error {
 }
 
 func (h *Host) fetchDue(ctx context.Context, g *client.Group, due chan<- []client.Delivery) error {
-	s, err := h.c.Subscribe(ctx, h.Messages, client.Durable(tray.DelayedName), client.Shared(), client.MustExist(), client.InGroup(g),
+	s, err := h.c.Subscribe(ctx, h.Messages, client.Durable(deadletter.DelayedName), client.Shared(), client.MustExist(), client.InGroup(g),
 		client.Prefetch(3*lettersAtOnce), client.PrefetchBytes(letterBytes))
 	if err != nil {
 		return err
@@ -143,12 +143,12 @@ func awaitDue(ctx context.Context, stop func(), due <-chan []client.Delivery) (b
 
 // dueLetter reads a message whose delay has ended.
 func (h *Host) dueLetter(d client.Delivery) (*letter, error) {
-	l := &letter{delivery: d, origin: tray.Tray{FromID: tray.Delayed().FromID, From: tray.DelayedName}}
+	l := &letter{delivery: d, origin: deadletter.Buffer{FromID: deadletter.Delayed().FromID, From: deadletter.DelayedName}}
 	stored, err := d.Message()
 	if err != nil {
 		return l, err
 	}
-	_, l.origin.Kept = stored.Get(tray.FieldKept)
+	_, l.origin.Kept = stored.Get(deadletter.FieldKept)
 	l.Message = Load(&stored, h.Messages, false)
 	l.readDelayed(&stored)
 	l.SetHeaders(routing.AfterDelay(l.Headers))
@@ -158,7 +158,7 @@ func (h *Host) dueLetter(d client.Delivery) (*letter, error) {
 
 // readDelayed completes a letter that is a delayed message. Unlike a dead letter, it still has its expiration.
 func (l *letter) readDelayed(stored *message.Message) {
-	exchange, _ := stored.Get(tray.FieldDelayedBy)
+	exchange, _ := stored.Get(deadletter.FieldDelayedBy)
 	l.delayedBy = textOf(exchange)
 	l.nowhere = l.delayedBy == ""
 	cc := l.cc    // see fieldCC

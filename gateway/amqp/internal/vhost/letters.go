@@ -6,9 +6,9 @@ import (
 	"time"
 
 	"github.com/perdure/perdure/client"
+	"github.com/perdure/perdure/internal/amqp/deadletter"
 	"github.com/perdure/perdure/internal/amqp/routing"
 	"github.com/perdure/perdure/internal/amqp/topology"
-	"github.com/perdure/perdure/internal/amqp/tray"
 	"github.com/perdure/perdure/internal/amqp/wire"
 	"github.com/perdure/perdure/message"
 )
@@ -30,10 +30,10 @@ const (
 // letter is a dead letter on its way. It has its x-death already. A delayed message that is due takes the same way, without an x-death.
 type letter struct {
 	Message
-	origin       tray.Tray // its tray. A new letter has only the source and Kept
-	shared, lost bool      // see the fields
-	nowhere      bool      // its queue has no dead letter exchange any more
-	delayedBy    string    // the exchange that routes a delayed message
+	origin       deadletter.Buffer // its tray. A new letter has only the source and Kept
+	shared, lost bool              // see the fields
+	nowhere      bool              // its queue has no dead letter exchange any more
+	delayedBy    string            // the exchange that routes a delayed message
 
 	delivery client.Delivery // of a new letter
 	stored   client.Stored   // of one from a tray,
@@ -60,7 +60,7 @@ func (h *Host) newLetter(t *topology.Topology, d client.Delivery) (*letter, erro
 		l.lost = id != ""
 		q = cmp.Or(t.QueueFor(durable), &topology.Queue{Name: topology.NameIn(durable), Settings: topology.Settings{MaxLength: -1, MaxBytes: -1}})
 	}
-	l.origin = tray.Tray{FromID: id, From: q.Name, Kept: l.lost || q.AtLeastOnce && q.DeadLetters}
+	l.origin = deadletter.Buffer{FromID: id, From: q.Name, Kept: l.lost || q.AtLeastOnce && q.DeadLetters}
 	l.nowhere = !l.lost && !q.DeadLetters
 	l.die(q, reasonOf(why, q), d.Stamp())
 	return l, nil
@@ -72,7 +72,7 @@ func (h *Host) letterOf(x *openTray, s client.Stored) (*letter, error) {
 	if err != nil {
 		return nil, err
 	}
-	l := &letter{Message: Load(&stored, h.Messages, false), origin: x.Tray, stored: s, in: x, pass: x.pass}
+	l := &letter{Message: Load(&stored, h.Messages, false), origin: x.Buffer, stored: s, in: x, pass: x.pass}
 	for _, f := range stored.Fields {
 		l.shared = l.shared || f.Name == fieldShared
 		l.lost = l.lost || f.Name == fieldLost
@@ -119,7 +119,7 @@ func (l *letter) copiesFor(trays []*openTray, queues int) (copies []Copy) {
 			s.SetBool(fieldShared, true)
 		}
 		if l.origin.HasDelayed() {
-			s.Set(tray.FieldDelayedBy, textOrBytes(l.delayedBy))
+			s.Set(deadletter.FieldDelayedBy, textOrBytes(l.delayedBy))
 		}
 		if l.lost && queues == 0 {
 			s.SetBool(fieldLost, true)

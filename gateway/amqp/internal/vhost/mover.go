@@ -9,8 +9,8 @@ import (
 	"time"
 
 	"github.com/perdure/perdure/client"
+	"github.com/perdure/perdure/internal/amqp/deadletter"
 	"github.com/perdure/perdure/internal/amqp/topology"
-	"github.com/perdure/perdure/internal/amqp/tray"
 )
 
 // All dead letters of a virtual host pass one durable. A letter that waited there for a full queue would hold up all later ones, or lose its place.
@@ -44,8 +44,8 @@ type mover struct {
 	inbox   []*letter         // new letters, in their order
 	full    map[string]bool   // the queues that have refused a letter in this round
 
-	trays    map[string]*openTray    // by name
-	own      map[tray.Tray]*openTray // those that take letters, by all but their id
+	trays    map[string]*openTray            // by name
+	own      map[deadletter.Buffer]*openTray // those that take letters, by all but their id
 	stacks   map[stackKey]*stack
 	arranged uint64 // names the state of the topology that stacks follows; 0 after a change of trays
 	surveyAt time.Time
@@ -102,7 +102,7 @@ func (h *Host) moveLetters(ctx context.Context, g *client.Group) error {
 // begin forgets what the mover has known under an earlier fence.
 func (m *mover) begin(fence client.Fence) {
 	m.fence, m.surveyAt = fence, time.Time{}
-	m.trays, m.own, m.stacks = map[string]*openTray{}, map[tray.Tray]*openTray{}, map[stackKey]*stack{}
+	m.trays, m.own, m.stacks = map[string]*openTray{}, map[deadletter.Buffer]*openTray{}, map[stackKey]*stack{}
 }
 
 func (m *mover) usesTrays() bool { return !m.mayGoBack() }

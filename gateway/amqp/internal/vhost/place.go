@@ -5,9 +5,9 @@ import (
 	"slices"
 
 	"github.com/perdure/perdure/client"
+	"github.com/perdure/perdure/internal/amqp/deadletter"
 	"github.com/perdure/perdure/internal/amqp/routing"
 	"github.com/perdure/perdure/internal/amqp/topology"
-	"github.com/perdure/perdure/internal/amqp/tray"
 )
 
 var (
@@ -20,9 +20,9 @@ var (
 type placement struct {
 	*letter
 	way    routing.Route
-	copies []Copy      // for the queues that get it now, and for delayed exchanges
-	trays  []tray.Tray // without ids
-	stays  bool        // in its tray
+	copies []Copy              // for the queues that get it now, and for delayed exchanges
+	trays  []deadletter.Buffer // without ids
+	stays  bool                // in its tray
 }
 
 // plan decides where a letter goes that is new, or has had no route.
@@ -34,12 +34,12 @@ func (m *mover) plan(budget *routing.Budget, t *topology.Topology, l *letter) pl
 		return p
 	}
 	p.way = l.route(budget, t)
-	waits := tray.Tray{FromID: l.origin.FromID, From: l.origin.From, Kept: l.origin.Kept || budget.Exceeded()}
+	waits := deadletter.Buffer{FromID: l.origin.FromID, From: l.origin.From, Kept: l.origin.Kept || budget.Exceeded()}
 	switch {
 	case l.in != nil && p.way.Len() == 0:
 		p.stays = waits.Kept || t.QueueByID(l.origin.ToID) == nil // a promotion may have lost the target, so its letters must stay
 	case l.in == nil && waits.Kept && (p.way.Len() == 0 || m.stacks[stackKey{from: waits.FromID}].hasWork()):
-		p.way, p.trays = routing.Route{}, []tray.Tray{waits}
+		p.way, p.trays = routing.Route{}, []deadletter.Buffer{waits}
 	default:
 		var open []string
 		for _, id := range p.way.Queues {
@@ -53,7 +53,7 @@ func (m *mover) plan(budget *routing.Budget, t *topology.Topology, l *letter) pl
 		p.copies, _ = l.Copies(t, open)
 		for _, c := range l.DelayedCopies(p.way) {
 			if waits.Kept {
-				c.SetBool(tray.FieldKept, true)
+				c.SetBool(deadletter.FieldKept, true)
 			}
 			p.copies = append(p.copies, c)
 		}

@@ -7,9 +7,9 @@ import (
 	"time"
 
 	"github.com/perdure/perdure/client"
+	"github.com/perdure/perdure/internal/amqp/deadletter"
 	"github.com/perdure/perdure/internal/amqp/routing"
 	"github.com/perdure/perdure/internal/amqp/topology"
-	"github.com/perdure/perdure/internal/amqp/tray"
 	"github.com/perdure/perdure/message"
 )
 
@@ -27,7 +27,7 @@ const (
 
 // openTray is a tray as the mover knows it.
 type openTray struct {
-	tray.Tray
+	deadletter.Buffer
 	name    string
 	stack   *stack
 	next    message.ID // the letters before it have moved, or have had no route in this pass
@@ -53,7 +53,7 @@ func (m *mover) ownTrays(p placement) (trays []*openTray, _ error) {
 		}
 		x := m.own[want]
 		if x == nil {
-			x = &openTray{Tray: want}
+			x = &openTray{Buffer: want}
 			x.ID = m.NewID()
 			x.name = x.Name()
 			if _, err := m.c.Admin().EnsureDurable(m.ctx, m.Messages, x.name, client.Shared(), client.Match(x.Matcher())); err != nil {
@@ -99,7 +99,7 @@ func (m *mover) survey() error {
 		switch {
 		case x == nil:
 			x = &openTray{name: d.Name}
-			x.Tray, _ = tray.Parse(d.Name)
+			x.Buffer, _ = deadletter.Parse(d.Name)
 		case d.Pending == 0 && x.empty && d.Matched == x.matched && len(unused) < deletions:
 			unused = append(unused, d)
 			continue
@@ -117,7 +117,7 @@ func (m *mover) survey() error {
 	if len(list) > 0 {
 		m.surveyAt = time.Now().Add(surveyEvery)
 	}
-	maps.DeleteFunc(m.own, func(_ tray.Tray, x *openTray) bool { return trays[x.name] == nil })
+	maps.DeleteFunc(m.own, func(_ deadletter.Buffer, x *openTray) bool { return trays[x.name] == nil })
 	m.noteTrays()
 	m.warn("delete empty trays", m.deleteTrays(unused), &m.last) // the next survey finds them again
 	return nil

@@ -4,8 +4,8 @@ import (
 	"context"
 
 	"github.com/perdure/perdure/client"
+	"github.com/perdure/perdure/internal/amqp/deadletter"
 	"github.com/perdure/perdure/internal/amqp/topology"
-	"github.com/perdure/perdure/internal/amqp/tray"
 )
 
 // LetterCounts has the waiting dead letters that concern one queue.
@@ -22,7 +22,7 @@ type Waiting map[string]LetterCounts
 
 // Add counts the pending messages of a durable, if that is a tray.
 func (w Waiting) Add(t *topology.Topology, durable string, pending uint64) {
-	x, ok := tray.Parse(durable)
+	x, ok := deadletter.Parse(durable)
 	if !ok || pending == 0 {
 		return
 	}
@@ -77,11 +77,11 @@ func (h *Host) WaitingLetters(ctx context.Context) (Waiting, error) {
 
 // listTrays returns the durables of all trays.
 func (h *Host) listTrays(ctx context.Context) (list []*client.DurableInfo, _ error) {
-	for d, err := range h.c.Admin().Durables(ctx, h.Messages, tray.Prefix) {
+	for d, err := range h.c.Admin().Durables(ctx, h.Messages, deadletter.Prefix) {
 		if err != nil {
 			return nil, err
 		}
-		if x, ok := tray.Parse(d.Name); ok && d.Matcher == x.Matcher() {
+		if x, ok := deadletter.Parse(d.Name); ok && d.Matcher == x.Matcher() {
 			list = append(list, &d)
 		}
 	}

@@ -6,8 +6,8 @@ import (
 	"time"
 
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
+	"github.com/perdure/perdure/internal/amqp/deadletter"
 	"github.com/perdure/perdure/internal/amqp/queuename"
-	"github.com/perdure/perdure/internal/amqp/tray"
 	"github.com/perdure/perdure/realm"
 	"github.com/perdure/perdure/server/access"
 	"github.com/perdure/perdure/server/fault"
@@ -217,7 +217,7 @@ func (c queueCall) use(ctx context.Context, name *string) error {
 }
 
 func (h *host) unlessDelayed(durable string) error {
-	if t, ok := tray.Parse(durable); ok && t.HasDelayed() {
+	if t, ok := deadletter.Parse(durable); ok && t.HasDelayed() {
 		return refusal("durable %s has delayed messages of virtual host %s, and the servers move them; read them with %s, or delete them with %s",
 			durable, h.name, h.command("delayed browse"), h.command("delayed purge", "EXCHANGE"))
 	}
@@ -228,7 +228,7 @@ func (h *host) unlessTray(durable string) error {
 	if err := h.unlessDelayed(durable); err != nil {
 		return err
 	}
-	if t, ok := tray.Parse(durable); ok {
+	if t, ok := deadletter.Parse(durable); ok {
 		return refusal("durable %s has the waiting dead letters of queue %q in virtual host %s, and the servers move them; read them with %s, or delete them with %s",
 			durable, t.From, h.name, command("durable browse", h.messages, durable), command("durable purge", h.messages, durable))
 	}
@@ -237,7 +237,7 @@ func (h *host) unlessTray(durable string) error {
 
 // ensure is open without a subscriber. An import of waiting letters may create their tray as a door does.
 func (c queueCall) ensure(ctx context.Context, m *perdurepb.SubscribeOpen) error {
-	t, isTray := tray.Parse(m.GetDurable())
+	t, isTray := deadletter.Parse(m.GetDurable())
 	if !isTray || m.GetMatcher() != t.Matcher() || m.GetRules() != "" || t.HasDelayed() && m.GetKind() != perdurepb.Kind_KIND_SHARED {
 		return c.open(ctx, m)
 	}

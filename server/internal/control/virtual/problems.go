@@ -8,8 +8,8 @@ import (
 	"time"
 
 	"github.com/perdure/perdure/cluster"
+	"github.com/perdure/perdure/internal/amqp/deadletter"
 	"github.com/perdure/perdure/internal/amqp/queuename"
-	"github.com/perdure/perdure/internal/amqp/tray"
 	"github.com/perdure/perdure/internal/usertext"
 	"github.com/perdure/perdure/realm"
 	"github.com/perdure/perdure/server/internal/state/route"
@@ -103,12 +103,12 @@ func (e *examination) look(now cluster.Now) {
 			e.report(func() string { return e.unmovedText(d) })
 		}
 	}
-	var lines []tray.Tray // each door that was active may have left a tray for the same two queues
-	trays := map[tray.Tray][]store.Durable{}
+	var lines []deadletter.Buffer // each door that was active may have left a tray for the same two queues
+	trays := map[deadletter.Buffer][]store.Durable{}
 	svc.Durables(e.target.Store.ID, func(d store.Durable) bool {
-		if t, ok := tray.Parse(d.Name()); !ok {
+		if t, ok := deadletter.Parse(d.Name()); !ok {
 			e.lookAtQueue(svc, topology, d)
-		} else if t == tray.Delayed() {
+		} else if t == deadletter.Delayed() {
 			e.lookAtDelayed(svc, d, now)
 		} else if d.Pending().Len() > 0 {
 			t.ID = ""
@@ -201,7 +201,7 @@ func (h *host) unmovedText(d store.Durable) string {
 		"or read the dead letters with %s", usertext.Count(d.Pending().Len(), "dead letter"), lettersLate, command("durable browse", h.letters, d.Name()))
 }
 
-func (h *host) trayText(t tray.Tray, trays []store.Durable) string {
+func (h *host) trayText(t deadletter.Buffer, trays []store.Durable) string {
 	var waiting uint64
 	for _, d := range trays {
 		waiting += d.Pending().Len()
@@ -222,7 +222,7 @@ func (h *host) trayText(t tray.Tray, trays []store.Durable) string {
 }
 
 // blockedText is trayText for delayed messages that are due.
-func (h *host) blockedText(t tray.Tray, waiting uint64) string {
+func (h *host) blockedText(t deadletter.Buffer, waiting uint64) string {
 	messages := usertext.Count(waiting, "delayed message")
 	if t.ToID == "" {
 		return fmt.Sprintf("it keeps %s without a route; declare the exchanges and their bindings again, which you find with %s",

@@ -3,15 +3,15 @@ package sites
 import (
 	"slices"
 
-	"github.com/perdure/perdure/internal/amqp/tray"
+	"github.com/perdure/perdure/internal/amqp/deadletter"
 	"github.com/perdure/perdure/message"
 )
 
-// encodeKept is encode, but gives the messages of delayed exchanges the field [tray.FieldKept].
+// encodeKept is encode, but gives the messages of delayed exchanges the field [deadletter.FieldKept].
 // The promotion may have lost their bindings too, and the door would then drop what the recovery has just stored.
 func (s *recoveryStep) encodeKept(p *recoveredPost) ([]byte, error) {
 	data, err := s.encode(p)
-	if err != nil || !s.virtual || !slices.Contains(p.GetDurables(), tray.DelayedName) {
+	if err != nil || !s.virtual || !slices.Contains(p.GetDurables(), deadletter.DelayedName) {
 		return data, err
 	}
 	batch, err := message.ParseBatch(data)
@@ -25,8 +25,8 @@ func (s *recoveryStep) encodeKept(p *recoveredPost) ([]byte, error) {
 		if err != nil {
 			return nil, err
 		}
-		if _, delayed := m.Get(tray.FieldDelayedBy); delayed {
-			m.SetBool(tray.FieldKept, true)
+		if _, delayed := m.Get(deadletter.FieldDelayedBy); delayed {
+			m.SetBool(deadletter.FieldKept, true)
 		}
 		if err := b.Add(&m); err != nil {
 			return nil, err

@@ -6,7 +6,7 @@ import (
 
 	statepb "github.com/perdure/perdure/api/state/v1"
 	"github.com/perdure/perdure/durable"
-	"github.com/perdure/perdure/internal/amqp/tray"
+	"github.com/perdure/perdure/internal/amqp/deadletter"
 	"github.com/perdure/perdure/realm"
 	"github.com/perdure/perdure/store"
 )
@@ -15,7 +15,7 @@ import (
 
 // isTray reports whether a text such as "durable NAME" names a tray.
 func isTray(missing string) bool {
-	_, ok := tray.Parse(strings.TrimPrefix(missing, "durable "))
+	_, ok := deadletter.Parse(strings.TrimPrefix(missing, "durable "))
 	return ok
 }
 
@@ -28,7 +28,7 @@ func (r *recovery) ensureTrays(ctx context.Context, from, to int) (conditions []
 	made := map[string]bool{}
 	for _, m := range r.request.GetMessages()[from:to] {
 		for _, name := range m.GetDurables() {
-			x, ok := tray.Parse(name)
+			x, ok := deadletter.Parse(name)
 			if !ok || made[name] {
 				continue
 			}

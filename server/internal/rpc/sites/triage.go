@@ -7,8 +7,8 @@ import (
 	"sync"
 
 	statepb "github.com/perdure/perdure/api/state/v1"
+	"github.com/perdure/perdure/internal/amqp/deadletter"
 	"github.com/perdure/perdure/internal/amqp/queuename"
-	"github.com/perdure/perdure/internal/amqp/tray"
 	"github.com/perdure/perdure/realm"
 	"github.com/perdure/perdure/realm/catalog"
 	"github.com/perdure/perdure/server/service"
@@ -237,7 +237,7 @@ func (t *triage) expired(c candidate, d store.Durable) bool {
 func (t *triage) pair(c candidate, name string) pairing {
 	p := pairing{former: name, present: name, adds: 1}
 	d, exists := t.find(c, name)
-	if x, ok := tray.Parse(name); ok && t.virtual { // the recovery creates trays
+	if x, ok := deadletter.Parse(name); ok && t.virtual { // the recovery creates trays
 		if exists {
 			p = t.fit(c, p, d)
 		}
@@ -257,7 +257,7 @@ func (t *triage) pair(c candidate, name string) pairing {
 	case c.Rest && p.present != name && t.st.Served(p.present, c.LostMessage):
 		p.why = whyServed
 	case t.ofLetters && name == realm.LettersDurable && !t.expired(c, d):
-		return t.fitUnderWay(c, t.fit(c, p, d), tray.Tray{})
+		return t.fitUnderWay(c, t.fit(c, p, d), deadletter.Buffer{})
 	case statefile.IsOutlet(name) && !t.expired(c, d):
 		return t.fitLink(c, t.fit(c, p, d))
 	case !t.expired(c, d):

@@ -4,8 +4,8 @@ import (
 	"cmp"
 	"slices"
 
+	"github.com/perdure/perdure/internal/amqp/deadletter"
 	"github.com/perdure/perdure/internal/amqp/queuename"
-	"github.com/perdure/perdure/internal/amqp/tray"
 	"github.com/perdure/perdure/realm"
 	"github.com/perdure/perdure/realm/catalog"
 	"github.com/perdure/perdure/server/service"
@@ -49,9 +49,9 @@ func lookAtLetters(svc *service.Service, messages, letters string) *hostLetters 
 		return h
 	}
 	h.discarding, h.byName = st.Discarding(), durablesOfQueues(svc, st)
-	trays := map[tray.Tray]store.Durable{}
+	trays := map[deadletter.Buffer]store.Durable{}
 	svc.Durables(st.ID(), func(d store.Durable) bool {
-		if x, ok := tray.Parse(d.Name()); ok {
+		if x, ok := deadletter.Parse(d.Name()); ok {
 			trays[x] = d
 		} else if id := queueID(d.Name()); id != "" {
 			h.byID[id] = d
@@ -80,7 +80,7 @@ func queueID(durable string) string {
 }
 
 // targetOf returns the id of the present queue that a tray waits for, or "".
-func (h *hostLetters) targetOf(x tray.Tray) string {
+func (h *hostLetters) targetOf(x deadletter.Buffer) string {
 	if _, exists := h.byID[x.ToID]; exists || x.ToID == "" {
 		return x.ToID
 	}
@@ -94,7 +94,7 @@ func (h *hostLetters) inTraysFor(d store.Durable) amount {
 }
 
 // fitUnderWay judges the room for a lost letter. x is its tray, or has nothing for a letter in the store of letters.
-func (t *triage) fitUnderWay(c candidate, p pairing, x tray.Tray) pairing {
+func (t *triage) fitUnderWay(c candidate, p pairing, x deadletter.Buffer) pairing {
 	h, key, from := t.host(), c.onward.DiedIn, c.onward.DiedIn
 	name, _ := queuename.Split(from)
 	if x.ID != "" {
@@ -111,7 +111,7 @@ func (t *triage) fitUnderWay(c candidate, p pairing, x tray.Tray) pairing {
 			queue, toID := queuename.Split(to.Name())
 			reached := toID == id
 			if id == "" {
-				reached = !known || namesQueue(named, to) || tray.Tray{To: x.To}.Names(queue) // a tray has only the start of a long name
+				reached = !known || namesQueue(named, to) || deadletter.Buffer{To: x.To}.Names(queue) // a tray has only the start of a long name
 			}
 			if reached {
 				name := ofStore(inWords(to.Name(), true), h.messages)
@@ -128,7 +128,7 @@ func (t *triage) fitUnderWay(c candidate, p pairing, x tray.Tray) pairing {
 
 // queueOfLetter returns the queue under whose name the plan counts a lost letter in a durable, or "".
 func (t *triage) queueOfLetter(c candidate, durable string) (queue string) {
-	switch x, inTray := tray.Parse(durable); {
+	switch x, inTray := deadletter.Parse(durable); {
 	case t.ofLetters:
 		queue, _ = queuename.Split(c.onward.DiedIn)
 	case !t.virtual || !inTray:
@@ -149,7 +149,7 @@ func namesQueue(durables []string, d store.Durable) bool {
 func (c choices) lettersOf(durables []string, diedIn string) (letters map[string][]string) {
 	for _, name := range durables {
 		id := queueID(name)
-		if x, ok := tray.Parse(name); ok {
+		if x, ok := deadletter.Parse(name); ok {
 			id = x.FromID
 		} else if name == realm.LettersDurable {
 			id = queueID(diedIn)

@@ -1,4 +1,4 @@
-package tray
+package deadletter
 
 import (
 	"net/url"
@@ -6,28 +6,28 @@ import (
 )
 
 const (
-	// Prefix begins the name of each tray but [Delayed]. The name of a queue may begin with it too.
+	// Prefix begins the name of each buffer but [Delayed]. The name of a queue may begin with it too.
 	Prefix = "letters:"
 	// mostOfName bounds the escaped name of a queue, so that two of them and three ids fit into the name of a durable.
 	mostOfName = 80
 	keptMark   = "kept"
 )
 
-// Tray describes a durable with waiting letters.
-type Tray struct {
+// Buffer describes a durable with waiting letters.
+type Buffer struct {
 	ID           string
 	FromID, ToID string // of the queues. ToID is "" for letters without a route
-	From, To     string // their names. In a parsed tray, a long one is cut, and ends with "..."
+	From, To     string // their names. In a parsed buffer, a long one is cut, and ends with "..."
 	Kept         bool   // its letters stay when they have no route
 }
 
 // Name returns the name of the durable.
-func (t Tray) Name() string {
-	if t == Delayed() {
+func (b Buffer) Name() string {
+	if b == Delayed() {
 		return DelayedName
 	}
-	parts := []string{escape(t.From), escape(t.To), t.FromID, t.ToID, t.ID}
-	if t.Kept {
+	parts := []string{escape(b.From), escape(b.To), b.FromID, b.ToID, b.ID}
+	if b.Kept {
 		parts = append(parts, keptMark)
 	}
 	return Prefix + strings.Join(parts, ":")
@@ -42,35 +42,35 @@ func escape(name string) string {
 }
 
 // Names reports whether the letters have died in a queue with this name, or wait for one. The queue may have been declared again since.
-func (t Tray) Names(queue string) bool {
+func (b Buffer) Names(queue string) bool {
 	name := escape(queue)
-	return name == escape(t.From) || name == escape(t.To)
+	return name == escape(b.From) || name == escape(b.To)
 }
 
-// Field returns the name of the field that gives a message to the tray.
-func (t Tray) Field() string { return "t." + t.ID }
+// Field returns the name of the field that gives a message to the buffer.
+func (b Buffer) Field() string { return "t." + b.ID }
 
 // Matcher returns the matcher of the durable.
-func (t Tray) Matcher() string { return `{"` + t.Field() + `":true}` }
+func (b Buffer) Matcher() string { return `{"` + b.Field() + `":true}` }
 
-// Parse reads the name of a durable, and reports whether it is that of a tray.
-func Parse(durable string) (Tray, bool) {
+// Parse reads the name of a durable, and reports whether it is that of a buffer.
+func Parse(durable string) (Buffer, bool) {
 	if durable == DelayedName {
 		return Delayed(), true
 	}
 	rest, ok := strings.CutPrefix(durable, Prefix)
 	if !ok || strings.ContainsAny(rest, `#"\`) {
-		return Tray{}, false
+		return Buffer{}, false
 	}
 	parts := strings.Split(rest, ":")
 	if len(parts) < 5 {
-		return Tray{}, false
+		return Buffer{}, false
 	}
-	t := Tray{FromID: parts[2], ToID: parts[3], ID: parts[4], Kept: len(parts) > 5}
-	t.From, _ = url.QueryUnescape(parts[0]) // after an error, the names below differ
-	t.To, _ = url.QueryUnescape(parts[1])
-	if t.ID == "" || t.Name() != durable {
-		return Tray{}, false
+	b := Buffer{FromID: parts[2], ToID: parts[3], ID: parts[4], Kept: len(parts) > 5}
+	b.From, _ = url.QueryUnescape(parts[0]) // after an error, the names below differ
+	b.To, _ = url.QueryUnescape(parts[1])
+	if b.ID == "" || b.Name() != durable {
+		return Buffer{}, false
 	}
-	return t, true
+	return b, true
 }

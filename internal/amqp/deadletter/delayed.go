@@ -1,4 +1,4 @@
-package tray
+package deadletter
 
 const (
 	// DelayedName is the durable with the messages of all delayed exchanges. No queue can have that name.
@@ -13,8 +13,8 @@ const (
 	FieldKept = "kept"
 )
 
-// Delayed returns the tray with the name DelayedName.
-func Delayed() Tray { return Tray{ID: delayedID, FromID: delayedID, From: DelayedName, Kept: true} }
+// Delayed returns the buffer with the name DelayedName.
+func Delayed() Buffer { return Buffer{ID: delayedID, FromID: delayedID, From: DelayedName, Kept: true} }
 
-// HasDelayed reports whether the tray has messages of delayed exchanges. Unless it is [Delayed], they are due, and wait for room or for a route.
-func (t Tray) HasDelayed() bool { return t.FromID == delayedID }
+// HasDelayed reports whether the buffer has messages of delayed exchanges. Unless it is [Delayed], they are due, and wait for room or for a route.
+func (t Buffer) HasDelayed() bool { return t.FromID == delayedID }
