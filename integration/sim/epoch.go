@@ -5,13 +5,13 @@ import (
 	"slices"
 
 	"github.com/perdure/perdure/cluster/clustertest"
-	"github.com/perdure/perdure/internal/recovery"
+	"github.com/perdure/perdure/internal/lostquorum"
 )
 
 // If a majority of the cluster has forgotten something, the cluster begins its next epoch:
 // all seats get new replicas, and these load what the most advanced of the old ones had.
 // The servers do that by themselves (cold start) if the durability mode allows the loss,
-// and else an operator forces it. Package recovery makes the decisions, at one moment.
+// and else an operator forces it. Package lostquorum makes the decisions, at one moment.
 // But the attempt may end when the old replicas have ended, and another server must begin again.
 
 // amnesia makes most servers forget their data at the same time. Another one may be away
@@ -48,7 +48,7 @@ func (w *world) amnesia() {
 func (n *node) formAgain() {
 	w := n.w
 	members, _ := w.members(n)
-	if o := recovery.Assess(w.cluster(), members); o.Dead && len(o.Silent) == 0 && o.Allowed && o.First == n.seat {
+	if o := lostquorum.Assess(w.cluster(), members); o.Dead && len(o.Silent) == 0 && o.Allowed && o.First == n.seat {
 		w.seen.hit(ColdStart)
 		if w.resizing {
 			w.seen.hit(ColdStartResizing)
@@ -61,7 +61,7 @@ func (n *node) formAgain() {
 // leader without such replicas.
 func (n *node) leaveStranded() {
 	w := n.w
-	if members, _ := w.members(n); members[n.seat].Stranded && recovery.OnlyStranded(w.cluster(), members) {
+	if members, _ := w.members(n); members[n.seat].Stranded && lostquorum.OnlyStranded(w.cluster(), members) {
 		w.checkDead(w.nodes, "a stranded replica ends")
 		w.seen.hit(StrandedEnded)
 		n.giveUp()
@@ -79,9 +79,9 @@ func (w *world) oversee() {
 	}
 	members, silent := w.members(nil)
 	gone := !slices.ContainsFunc(silent, func(n *node) bool { return n.up })
-	o := recovery.Assess(w.cluster(), members)
+	o := lostquorum.Assess(w.cluster(), members)
 	itself := o.Dead && o.Allowed && len(silent) == 0 // perdure status says so
-	if itself || recovery.Electable(members) || w.resizing && len(silent) > 0 || !gone || 2*len(members) <= len(w.nodes) {
+	if itself || lostquorum.Electable(members) || w.resizing && len(silent) > 0 || !gone || 2*len(members) <= len(w.nodes) {
 		w.leaderless = 0
 		return
 	}
@@ -118,7 +118,7 @@ func (w *world) beginEpoch(missing []*node) {
 	if w.checkDead(there, "the cluster is formed again"); w.judge.Err() != nil {
 		return
 	}
-	members := map[uint64]recovery.Member{}
+	members := map[uint64]lostquorum.Member{}
 	for _, n := range there {
 		n.giveUp()
 		members[n.seat] = n.member()
@@ -127,7 +127,7 @@ func (w *world) beginEpoch(missing []*node) {
 		w.seen.hit(EpochInterrupted)
 		return
 	}
-	sources := recovery.Assess(w.cluster(), members).Sources
+	sources := lostquorum.Assess(w.cluster(), members).Sources
 	if w.opts.Mutant == LeastSource {
 		slices.Reverse(sources)
 	}
@@ -201,7 +201,7 @@ func stay(source *node, there []*node) {
 }
 
 // checkDead checks that none of the nodes can win an election among them. It judges by the rules of Raft, and
-// not by package recovery. It also counts the nodes that have their data and do not answer.
+// not by package lostquorum. It also counts the nodes that have their data and do not answer.
 func (w *world) checkDead(nodes []*node, what string) {
 	for _, n := range nodes {
 		if !n.up {
@@ -230,7 +230,7 @@ func (w *world) checkDead(nodes []*node, what string) {
 
 // checkSource checks that the first source has every entry that was committed and that any
 // of the others has.
-func (w *world) checkSource(sources []recovery.Member) {
+func (w *world) checkSource(sources []lostquorum.Member) {
 	has := w.agreed(w.home(sources[0].Seat))
 	for _, m := range sources[1:] {
 		if other := w.agreed(w.home(m.Seat)); other > has {

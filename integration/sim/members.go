@@ -5,16 +5,16 @@ import (
 	"strconv"
 
 	"github.com/perdure/perdure/cluster/clustertest"
-	"github.com/perdure/perdure/internal/recovery"
+	"github.com/perdure/perdure/internal/lostquorum"
 )
 
-// This file describes the world to package recovery, as the realm and package server/internal/state/hosted do.
+// This file describes the world to package lostquorum, as the realm and package server/internal/state/hosted do.
 
 // cluster is what the realm says of the nodes.
-func (w *world) cluster() recovery.Cluster {
-	c := recovery.Cluster{Resizing: w.resizing && w.opts.Mutant != HideResize}
+func (w *world) cluster() lostquorum.Cluster {
+	c := lostquorum.Cluster{Resizing: w.resizing && w.opts.Mutant != HideResize}
 	for _, n := range w.nodes {
-		c.Seats = append(c.Seats, recovery.Seat{
+		c.Seats = append(c.Seats, lostquorum.Seat{
 			ID: n.seat, Server: strconv.FormatUint(n.id, 10), Leaving: n.leaving, Late: n.late, Memory: w.setup.mode == clustertest.Memory,
 		})
 	}
@@ -22,8 +22,8 @@ func (w *world) cluster() recovery.Cluster {
 }
 
 // member describes the service of a node.
-func (n *node) member() recovery.Member {
-	m := recovery.Member{Seat: n.seat, Replica: n.replicaID, Lost: n.fenced, Allowed: n.allowed}
+func (n *node) member() lostquorum.Member {
+	m := lostquorum.Member{Seat: n.seat, Replica: n.replicaID, Lost: n.fenced, Allowed: n.allowed}
 	m.Last, _ = n.mem.LastIndex() // a MemLog returns no error here
 	m.Term, _ = n.mem.Term(m.Last)
 	if !n.up {
@@ -40,8 +40,8 @@ func (n *node) member() recovery.Member {
 
 // members asks all servers about their services, and returns the answers by seat. from is the node
 // that asks; without one, the operator asks. silent are the nodes that do not answer.
-func (w *world) members(from *node) (answers map[uint64]recovery.Member, silent []*node) {
-	answers = map[uint64]recovery.Member{}
+func (w *world) members(from *node) (answers map[uint64]lostquorum.Member, silent []*node) {
+	answers = map[uint64]lostquorum.Member{}
 	for _, n := range w.nodes {
 		cut := from != nil && from != n && (w.cut(from.id, n.id) || w.cut(n.id, from.id))
 		if !n.up && !n.fenced || w.now < n.frozenUntil || cut {

@@ -66,7 +66,7 @@ var layers = []layer{
 	{"server/salvage", of("cluster", "cluster/raftlog", "message", "realm/catalog", "store")},
 	{"cluster/peer", of("cluster", "api/peer/v1", "internal/longlock", "internal/records", "internal/recycle", "internal/socket")},
 	{"cluster/promotion", of("cluster")},
-	{"internal/recovery", nil},
+	{"internal/lostquorum", nil},
 	{"cluster/clustertest", of("cluster")},
 
 	// One persistence service as a deterministic object: the glue between the
@@ -100,7 +100,7 @@ var layers = []layer{
 	{"server/internal/base/guard", part("server/internal/base/proxies", "server/access", "server/audit", "server/internal/base/listeners", "server/meter", "server/internal/base/process", "server/internal/base/streaming",
 		"internal/lean")},
 	{"server/internal/state/realmnode", part("cluster/peer", "cluster/raftlog", "server/internal/base/datadir", "server/internal/base/guard", "server/internal/base/listeners", "server/internal/base/peers", "server/internal/base/process", "server/internal/base/secure", "server/internal/base/submit", "server/internal/base/translate")},
-	{"server/internal/state/hosted", part("cluster/raftlog", "internal/histogram", "internal/recovery", "internal/standby", "server/internal/base/datadir", "server/internal/base/peers",
+	{"server/internal/state/hosted", part("cluster/raftlog", "internal/histogram", "internal/lostquorum", "internal/standby", "server/internal/base/datadir", "server/internal/base/peers",
 		"server/internal/state/realmnode", "server/internal/base/submit", "server/internal/base/translate")},
 	{"server/internal/state/route", part("server/access", "server/internal/base/datadir", "server/internal/state/hosted", "server/internal/base/peers", "server/internal/base/process", "server/internal/state/realmnode", "server/states", "server/internal/base/submit",
 		"server/internal/base/translate", "internal/amqp/queuename")},
@@ -112,7 +112,7 @@ var layers = []layer{
 	{"server/internal/control/traces", part("internal/version", "server/internal/state/hosted", "server/internal/base/process", "server/internal/base/spans")},
 	{"server/internal/control/leaders", part("server/internal/base/datadir", "server/internal/state/hosted", "server/internal/base/peers", "server/internal/control/placement", "server/internal/base/process", "server/internal/state/realmnode", "server/internal/state/route", "server/states")},
 	{"server/internal/control/transfer", part("server/internal/base/datadir", "server/internal/state/hosted", "server/internal/base/peers", "server/internal/base/process", "server/internal/state/realmnode", "server/internal/state/route", "server/states", "server/internal/base/streaming", "server/internal/base/submit", "store/statefile")},
-	{"server/internal/control/repair", part("cluster/promotion", "cluster/raftlog", "internal/recovery", "server/internal/base/datadir", "server/internal/base/guard", "server/internal/state/hosted", "server/internal/base/peers", "server/internal/base/process",
+	{"server/internal/control/repair", part("cluster/promotion", "cluster/raftlog", "internal/lostquorum", "server/internal/base/datadir", "server/internal/base/guard", "server/internal/state/hosted", "server/internal/base/peers", "server/internal/base/process",
 		"server/salvage", "server/internal/state/realmnode", "server/internal/state/route", "server/states", "server/internal/base/streaming", "server/internal/base/submit", "server/internal/control/transfer", "server/internal/base/translate")},
 	{"server/internal/control/decay", part("cluster/peer", "cluster/raftlog", "server/internal/base/datadir", "server/internal/state/hosted", "server/internal/base/peers", "server/internal/base/process",
 		"server/internal/state/realmnode", "server/internal/base/streaming")},
@@ -227,7 +227,7 @@ var layers = []layer{
 	{"server/internal/sitemodel", of()},
 	{"integration/...", of("api/...", "message", "realm/...", "durable/...", "store/...", "cluster/...", "server/...",
 		"client", "bench", "embedded", "gateway/amqp", "gateway/dataapi", "internal/fleet", "internal/flights", "internal/heap", "internal/lean",
-		"internal/recovery", "integration/...")},
+		"internal/lostquorum", "integration/...")},
 }
 
 // testOnly packages hold harnesses. Only tests, integration and other harnesses import them, so

@@ -12,7 +12,7 @@ import (
 // equal input must give equal output on every replica and in every replay.
 var pure = []string{
 	"message", "durable", "durable/dispatch", "store", "store/forward", "store/statefile", "realm/catalog", "cluster/promotion",
-	"internal/recovery", "server/service", "server/internal/control/placement", "server/internal/control/watchdog/judge",
+	"internal/lostquorum", "server/service", "server/internal/control/placement", "server/internal/control/watchdog/judge",
 	"internal/amqp/wire", "gateway/amqp/internal/channel", "internal/amqp/routing", "internal/amqp/topology",
 }
 

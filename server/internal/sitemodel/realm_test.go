@@ -8,7 +8,7 @@ import (
 
 	"github.com/perdure/perdure/cluster"
 	"github.com/perdure/perdure/cluster/promotion"
-	"github.com/perdure/perdure/internal/recovery"
+	"github.com/perdure/perdure/internal/lostquorum"
 	"github.com/perdure/perdure/realm"
 	"github.com/perdure/perdure/realm/catalog"
 	"github.com/perdure/perdure/server/internal/control/repair"
@@ -313,16 +313,16 @@ func (r replica) after(o replica) bool {
 }
 
 // members returns what the servers say to one that repairs the cluster.
-func (d *deployment) members(w *world, v *version) map[uint64]recovery.Member {
+func (d *deployment) members(w *world, v *version) map[uint64]lostquorum.Member {
 	leader, _ := d.leader(w)
-	members := map[uint64]recovery.Member{}
+	members := map[uint64]lostquorum.Member{}
 	for i := range d.names {
 		s := &w[i]
 		if !s.up || d.held(i, s) {
 			continue
 		}
 		seat := v.services[i].ReplicaID
-		m := recovery.Member{Seat: seat, Replica: seat, Lost: d.lost(i, s), Allowed: s.log.condition >= fenced}
+		m := lostquorum.Member{Seat: seat, Replica: seat, Lost: d.lost(i, s), Allowed: s.log.condition >= fenced}
 		m.Term, m.Last = uint64(s.log.epoch), uint64(s.log.last)
 		if !m.Lost && s.log.condition == whole {
 			m.Leader, m.Voters = leader >= 0, d.seats(v, d.services[s.log.votes])
@@ -504,7 +504,7 @@ func (d *deployment) outlook(w *world, v *version) (stuck, allowed bool) {
 	if len(o.Silent) > 0 {
 		return false, false
 	}
-	return o.Dead && !o.Allowed || !o.Dead && v.main.Resizing != 0 && !recovery.Electable(members), o.Dead && o.Allowed
+	return o.Dead && !o.Allowed || !o.Dead && v.main.Resizing != 0 && !lostquorum.Electable(members), o.Dead && o.Allowed
 }
 
 // formAgain forms the cluster again if its durability allows the loss.

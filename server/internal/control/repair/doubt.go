@@ -5,7 +5,7 @@ import (
 
 	"github.com/perdure/perdure/cluster"
 	"github.com/perdure/perdure/cluster/raftlog"
-	"github.com/perdure/perdure/internal/recovery"
+	"github.com/perdure/perdure/internal/lostquorum"
 	"github.com/perdure/perdure/realm/catalog"
 	"github.com/perdure/perdure/server/internal/control/transfer"
 	"github.com/perdure/perdure/server/service"
@@ -18,7 +18,7 @@ import (
 
 // heldByMajority returns the last entry of a source's log that a majority of the voters has, or 0. Every
 // later leader had that entry, too. doubt is false if there was no later leader.
-func heldByMajority(c *catalog.ClusterView, members map[uint64]recovery.Member, source recovery.Member) (held uint64, doubt bool) {
+func heldByMajority(c *catalog.ClusterView, members map[uint64]lostquorum.Member, source lostquorum.Member) (held uint64, doubt bool) {
 	var lasts []uint64
 	for _, svc := range c.Services {
 		m := members[svc.ReplicaID]

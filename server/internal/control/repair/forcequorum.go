@@ -10,7 +10,7 @@ import (
 
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
 	"github.com/perdure/perdure/internal/eventlog"
-	"github.com/perdure/perdure/internal/recovery"
+	"github.com/perdure/perdure/internal/lostquorum"
 	"github.com/perdure/perdure/realm"
 	"github.com/perdure/perdure/realm/catalog"
 	"github.com/perdure/perdure/server/fault"
@@ -42,7 +42,7 @@ func (rp *Repairer) ForceQuorum(ctx context.Context, m *perdurepb.ForceQuorumReq
 	if len(rp.Realm.View().OtherParts(m.GetCluster())) > 0 {
 		electable := func(c *catalog.ClusterView) bool {
 			members := rp.settledMembers(ctx, c)
-			return recovery.Electable(members) && !anyStuck(members)
+			return lostquorum.Electable(members) && !anyStuck(members)
 		}
 		if lost = slices.DeleteFunc(rp.Realm.View().Parts(c.Name), electable); len(lost) == 0 {
 			lost = append(lost, c) // it is refused, with the reason
@@ -101,7 +101,7 @@ const forceTimeout = 5 * time.Second
 
 // patientMembers returns the members of a cluster when all but the missing ones answer, or
 // after a while.
-func (rp *Repairer) patientMembers(ctx context.Context, c *catalog.ClusterView, missing int) map[uint64]recovery.Member {
+func (rp *Repairer) patientMembers(ctx context.Context, c *catalog.ClusterView, missing int) map[uint64]lostquorum.Member {
 	for end := time.Now().Add(forceTimeout); ; {
 		members := rp.settledMembers(ctx, c)
 		if len(members)+missing >= len(c.Present()) || time.Now().After(end) || ctx.Err() != nil {
@@ -111,14 +111,14 @@ func (rp *Repairer) patientMembers(ctx context.Context, c *catalog.ClusterView, 
 	}
 }
 
-func anyStuck(members map[uint64]recovery.Member) bool {
-	return slices.ContainsFunc(slices.Collect(maps.Values(members)), func(m recovery.Member) bool { return m.Stuck })
+func anyStuck(members map[uint64]lostquorum.Member) bool {
+	return slices.ContainsFunc(slices.Collect(maps.Values(members)), func(m lostquorum.Member) bool { return m.Stuck })
 }
 
 // weighForce decides whether a cluster may be formed again from the services that answer.
 // It returns an error if that is not necessary, or if the operator has not accounted for
 // all others.
-func weighForce(c *catalog.ClusterView, members map[uint64]recovery.Member, missing []string) (*perdurepb.ForceQuorumResponse, error) {
+func weighForce(c *catalog.ClusterView, members map[uint64]lostquorum.Member, missing []string) (*perdurepb.ForceQuorumResponse, error) {
 	for _, name := range missing {
 		if !slices.ContainsFunc(c.Present(), func(svc catalog.ServiceView) bool { return svc.Name == name }) {
 			return nil, fault.Newf(perdurepb.Reason_REASON_INVALID_ARGUMENT, "cluster %s has no service %q%s", c.Name, name, fault.Suggest(name, c.ServiceNames()))
@@ -153,12 +153,12 @@ func weighForce(c *catalog.ClusterView, members map[uint64]recovery.Member, miss
 		}
 		out.Members = append(out.Members, &perdurepb.QuorumMember{Name: svc.Name, Server: svc.ServerName, State: state, LastTerm: m.Term, LastIndex: m.Last})
 	}
-	switch o := recovery.Assess(seatsOf(c), members); {
+	switch o := lostquorum.Assess(seatsOf(c), members); {
 	case c.Resizing != 0 && len(o.Silent) > 0:
 		return nil, fault.ForceRefused("cluster %s is getting other services, so all its old and new servers must answer; these do not: %s; start them, or empty servers under the names of those that are gone for good, whose messages are lost", c.Name, strings.Join(o.Silent, ", "))
 	case len(silent) > 0:
 		return nil, fault.ForceRefused("these services of cluster %s do not answer, and may have newer messages: %s; start their servers, or give each service that is gone for good as --missing", c.Name, strings.Join(silent, ", "))
-	case recovery.Electable(members) && !stuck:
+	case lostquorum.Electable(members) && !stuck:
 		return nil, fault.ForceRefused("a majority of cluster %s has its data, and elects a leader by itself", c.Name)
 	case brokenOf(c, members) != "":
 		return nil, fault.ForceRefused("cluster %s cannot be formed again yet: %s", c.Name, brokenOf(c, members))

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/perdure/perdure/internal/eventlog"
-	"github.com/perdure/perdure/internal/recovery"
+	"github.com/perdure/perdure/internal/lostquorum"
 	"github.com/perdure/perdure/internal/usertext"
 	"github.com/perdure/perdure/realm"
 	"github.com/perdure/perdure/realm/catalog"
@@ -24,13 +24,13 @@ import (
 // continue with higher ids: see package reconcile, fork.go.
 //
 // A cluster does this by itself if all its servers answer, and if its durability mode
-// allows the loss. Otherwise an operator decides: see forcequorum.go. Package recovery has the decisions.
+// allows the loss. Otherwise an operator decides: see forcequorum.go. Package lostquorum has the decisions.
 
 // settledMembers returns what the servers say of a cluster at one moment. A lost replica
 // stays lost, but while the servers are asked, its service may return with another replica.
 // So there are two rounds of questions. If both name the same replica as lost, it was lost
 // at the moment between the rounds.
-func (rp *Repairer) settledMembers(ctx context.Context, c *catalog.ClusterView) map[uint64]recovery.Member {
+func (rp *Repairer) settledMembers(ctx context.Context, c *catalog.ClusterView) map[uint64]lostquorum.Member {
 	first := rp.Services.AskMembers(ctx, c)
 	second := rp.Services.AskMembers(ctx, c)
 	for seat, m := range second {
@@ -41,11 +41,11 @@ func (rp *Repairer) settledMembers(ctx context.Context, c *catalog.ClusterView) 
 	return second
 }
 
-// seatsOf describes a cluster to package recovery.
-func seatsOf(c *catalog.ClusterView) recovery.Cluster {
-	out := recovery.Cluster{Resizing: c.Resizing != 0}
+// seatsOf describes a cluster to package lostquorum.
+func seatsOf(c *catalog.ClusterView) lostquorum.Cluster {
+	out := lostquorum.Cluster{Resizing: c.Resizing != 0}
 	for i, svc := range c.All() {
-		out.Seats = append(out.Seats, recovery.Seat{
+		out.Seats = append(out.Seats, lostquorum.Seat{
 			ID: svc.ReplicaID, Server: svc.ServerName, Reader: svc.Reader, Late: svc.Late, Memory: svc.Durability == realm.Memory,
 			Leaving: i >= len(c.Services)+len(c.Readers),
 		})
@@ -58,7 +58,7 @@ func seatsOf(c *catalog.ClusterView) recovery.Cluster {
 // again. A replica may always end: what it has stays in its log.
 func (rp *Repairer) leaveStranded(ctx context.Context, c *catalog.ClusterView, h *hosted.Service) {
 	members := rp.settledMembers(ctx, c)
-	if !recovery.OnlyStranded(seatsOf(c), members) {
+	if !lostquorum.OnlyStranded(seatsOf(c), members) {
 		return
 	}
 	if _, err := rp.retireReplica(ctx, c, h.Seat); err == nil {
@@ -70,7 +70,7 @@ func (rp *Repairer) leaveStranded(ctx context.Context, c *catalog.ClusterView, h
 // operator. It returns what a lost service waits for, or why it cannot return.
 func (rp *Repairer) formAgain(ctx context.Context, v *catalog.View, c *catalog.ClusterView, h *hosted.Service) string {
 	members := rp.settledMembers(ctx, c)
-	o := recovery.Assess(seatsOf(c), members)
+	o := lostquorum.Assess(seatsOf(c), members)
 	if why := rp.Peers.Lacking(ctx, peers.FeatureReadmit, c.Servers(), peers.AskAlways).Until(); why != "" && !o.Dead {
 		why = "returns with a new replica when " + why
 		if c.Durability == realm.Memory {
@@ -83,7 +83,7 @@ func (rp *Repairer) formAgain(ctx context.Context, v *catalog.View, c *catalog.C
 		return "waits for the promotion of site " + c.Active + "; if that was interrupted, run perdure site promote again"
 	case !o.Dead && len(o.Silent) > 0:
 		return "waits for the leader of the cluster, or for servers that do not answer: " + strings.Join(o.Silent, ", ")
-	case !o.Dead && c.Resizing != 0 && !recovery.Electable(members):
+	case !o.Dead && c.Resizing != 0 && !lostquorum.Electable(members):
 		return noMajority
 	case !o.Dead:
 		return "waits for the leader of the cluster, which gives it a new replica"
@@ -103,7 +103,7 @@ func (rp *Repairer) formAgain(ctx context.Context, v *catalog.View, c *catalog.C
 }
 
 // brokenOf looks for a server whose disk is too damaged for a new replica. It returns advice for the operator, or "".
-func brokenOf(c *catalog.ClusterView, members map[uint64]recovery.Member) string {
+func brokenOf(c *catalog.ClusterView, members map[uint64]lostquorum.Member) string {
 	for _, svc := range c.Present() {
 		if why := members[svc.ReplicaID].Broken; why != "" && members[svc.ReplicaID].Lost {
 			return "on server " + svc.ServerName + ", " + why
@@ -140,7 +140,7 @@ func (rp *Repairer) beginEpoch(ctx context.Context, v *catalog.View, c *catalog.
 	}
 	next := catalog.FormAgain{Cluster: c.ID, Epoch: c.Epoch + 1, Missing: missing, Replicas: c.Replicas()}
 	logger := rp.Process.Logger.With("cluster", c.Name, "epoch", next.Epoch)
-	o := recovery.Assess(seatsOf(c), members)
+	o := lostquorum.Assess(seatsOf(c), members)
 	saves := len(o.Sources) == 0
 	if saves { // the epoch begins without messages, or with the state that the present one has not loaded
 		next.StateHash, next.Suspended = c.StateHash, c.Suspended

@@ -9,7 +9,7 @@ import (
 	"github.com/perdure/perdure/cluster"
 	"github.com/perdure/perdure/cluster/raftlog"
 	"github.com/perdure/perdure/internal/eventlog"
-	"github.com/perdure/perdure/internal/recovery"
+	"github.com/perdure/perdure/internal/lostquorum"
 	"github.com/perdure/perdure/internal/usertext"
 	"github.com/perdure/perdure/realm"
 	"github.com/perdure/perdure/realm/catalog"
@@ -62,7 +62,7 @@ type rescued struct {
 
 // endReplicas has the replicas of a cluster end for good, so that none of them confirms
 // anything that the next epoch will not have. It returns what their servers say after that.
-func (rp *Repairer) endReplicas(ctx context.Context, c *catalog.ClusterView, missing []uint64) (map[uint64]recovery.Member, error) {
+func (rp *Repairer) endReplicas(ctx context.Context, c *catalog.ClusterView, missing []uint64) (map[uint64]lostquorum.Member, error) {
 	ctx, cancel := context.WithTimeout(ctx, realmnode.ReadmitTimeout)
 	defer cancel()
 	there := slices.DeleteFunc(c.All(), func(svc catalog.ServiceView) bool { return slices.Contains(missing, svc.ReplicaID) })
@@ -81,7 +81,7 @@ func (rp *Repairer) endReplicas(ctx context.Context, c *catalog.ClusterView, mis
 }
 
 // askForBehind has the servers set aside what their logs have behind a damaged entry, and after the entry kept.
-func (rp *Repairer) askForBehind(ctx context.Context, c *catalog.ClusterView, members map[uint64]recovery.Member, kept uint64) error {
+func (rp *Repairer) askForBehind(ctx context.Context, c *catalog.ClusterView, members map[uint64]lostquorum.Member, kept uint64) error {
 	for _, svc := range c.All() {
 		if _, there := members[svc.ReplicaID]; there {
 			behind := rescue{Cluster: c.ID, Epoch: c.Epoch, Seat: svc.ReplicaID, End: true, Behind: true, Held: kept}
@@ -95,7 +95,7 @@ func (rp *Repairer) askForBehind(ctx context.Context, c *catalog.ClusterView, me
 }
 
 // askForState has the state of a service saved into the state directory of its server.
-func (rp *Repairer) askForState(ctx context.Context, c *catalog.ClusterView, members map[uint64]recovery.Member, source recovery.Member) (rescued, error) {
+func (rp *Repairer) askForState(ctx context.Context, c *catalog.ClusterView, members map[uint64]lostquorum.Member, source lostquorum.Member) (rescued, error) {
 	if err := rp.askForBehind(ctx, c, members, source.Last); err != nil { // any log may be longer than the source's
 		return rescued{}, err
 	}
@@ -106,7 +106,7 @@ func (rp *Repairer) askForState(ctx context.Context, c *catalog.ClusterView, mem
 
 // askForBeginning finds the state with which the present epoch of a cluster began, and the service whose server has it.
 // It returns nil if no server has it.
-func (rp *Repairer) askForBeginning(ctx context.Context, c *catalog.ClusterView, members map[uint64]recovery.Member) (*catalog.ServiceView, rescued, error) {
+func (rp *Repairer) askForBeginning(ctx context.Context, c *catalog.ClusterView, members map[uint64]lostquorum.Member) (*catalog.ServiceView, rescued, error) {
 	for _, svc := range c.Present() {
 		if _, there := members[svc.ReplicaID]; !there {
 			continue

@@ -6,7 +6,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/perdure/perdure/internal/recovery"
+	"github.com/perdure/perdure/internal/lostquorum"
 	"github.com/perdure/perdure/realm/catalog"
 	"github.com/perdure/perdure/server/internal/base/peers"
 	"github.com/perdure/perdure/server/internal/state/realmnode"
@@ -28,7 +28,7 @@ type ClusterState struct {
 	// Switch is the revision of the cluster's switch of sites, if the server has that on disk.
 	Switch uint64 `json:"switch,omitempty"`
 	// Members are the services of the cluster on the server.
-	Members []recovery.Member `json:"members,omitempty"`
+	Members []lostquorum.Member `json:"members,omitempty"`
 }
 
 // clustersCall asks a server about its part in some clusters, by their ids.
@@ -62,10 +62,10 @@ func (tb *Table) clusterStates(_ context.Context, ids []uint64) ([]ClusterState,
 }
 
 // members describes the services of a cluster on this server.
-func (tb *Table) members(cluster uint64) []recovery.Member {
-	list := make([]recovery.Member, 0, 1)
+func (tb *Table) members(cluster uint64) []lostquorum.Member {
+	list := make([]lostquorum.Member, 0, 1)
 	for _, h := range tb.Of(cluster) {
-		m := recovery.Member{Seat: h.Seat, Replica: h.Replica, Lost: h.Lost(), Told: h.Resizing.Load()}
+		m := lostquorum.Member{Seat: h.Seat, Replica: h.Replica, Lost: h.Lost(), Told: h.Resizing.Load()}
 		if h.Running() {
 			leader, _ := h.Group.Leader()
 			if leader == 0 {
@@ -85,7 +85,7 @@ func (tb *Table) members(cluster uint64) []recovery.Member {
 	return list
 }
 
-// Stuck is [recovery.Member.Stuck] for a running service.
+// Stuck is [lostquorum.Member.Stuck] for a running service.
 func (h *Service) Stuck() bool {
 	var lost uint64 // the newest such entry
 	for _, d := range h.Log.Damaged() {
@@ -156,14 +156,14 @@ func (tb *Table) AskLeaders(ctx context.Context, v *catalog.View, about func(*ca
 
 // AskMembers asks the servers of a cluster about its services, and returns them by seat.
 // Services whose servers do not answer are missing.
-func (tb *Table) AskMembers(ctx context.Context, c *catalog.ClusterView) map[uint64]recovery.Member {
+func (tb *Table) AskMembers(ctx context.Context, c *catalog.ClusterView) map[uint64]lostquorum.Member {
 	ctx, cancel := context.WithTimeout(ctx, peers.AskTimeout)
 	defer cancel()
 	ids := map[uint64][]uint64{}
 	for _, svc := range c.All() {
 		ids[svc.ServerID] = []uint64{c.ID}
 	}
-	found := map[uint64]recovery.Member{}
+	found := map[uint64]lostquorum.Member{}
 	for server, states := range tb.statesAt(ctx, ids) {
 		for _, m := range states[0].Members {
 			if svc := c.Service(m.Seat); svc != nil && svc.ServerID == server {

@@ -4,7 +4,7 @@ import (
 	"context"
 	"slices"
 
-	"github.com/perdure/perdure/internal/recovery"
+	"github.com/perdure/perdure/internal/lostquorum"
 	"github.com/perdure/perdure/realm/catalog"
 	"github.com/perdure/perdure/server/internal/base/peers"
 )
@@ -33,13 +33,13 @@ func (tb *Table) savedSwitch(cluster uint64) uint64 {
 type Answers map[uint64]ClusterState
 
 // Member returns what the server of a service says about it.
-func (a Answers) Member(svc *catalog.ServiceView) (m recovery.Member, ok bool) {
+func (a Answers) Member(svc *catalog.ServiceView) (m lostquorum.Member, ok bool) {
 	for _, m := range a[svc.ServerID].Members {
 		if m.Seat == svc.ReplicaID {
 			return m, true
 		}
 	}
-	return recovery.Member{}, false
+	return lostquorum.Member{}, false
 }
 
 // Lacking returns the services that fail a test, and reports whether the others are a majority.

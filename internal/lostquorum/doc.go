@@ -1,6 +1,6 @@
-// Package recovery decides whether a cluster can have a leader again, and from which replica it is formed
+// Package lostquorum decides whether a cluster can have a leader again, and from which replica it is formed
 // again if it cannot. A wrong decision loses confirmed messages. The package is a core: it knows only the
 // seats of the cluster, and what their servers have said at one moment.
 //
 // It asks no server, and it ends no replica. Package server/internal/control/repair does both, and so does the simulator.
-package recovery
+package lostquorum
