@@ -6,8 +6,8 @@ import (
 	"testing"
 )
 
-// layers lists every package, bottom first, with what it may import from this
-// module. A package without a line fails: give it a place here first. x/...
+// layers lists the packages, bottom first, with what each may import from this
+// module. Outside server, a package without a line fails: give it a place here first. x/...
 // stands for x and everything below it. Tests may import more, within what the
 // compiler allows; but see testOnly.
 var layers = []layer{
@@ -36,7 +36,6 @@ var layers = []layer{
 	{"internal/testnet", of("internal/lazy")},
 	{"internal/usertext", nil},
 	{"internal/standby", of("api/perdure/v1", "internal/usertext")},
-	{"server/internal/base/loglimit", nil},
 	{"internal/certs", of("internal/usertext")},
 	{"internal/passwords", nil},
 	{"internal/socket", nil},
@@ -63,86 +62,16 @@ var layers = []layer{
 	{"cluster", of("internal/fifo", "internal/histogram", "internal/usertext")},
 	{"cluster/journal", nil},
 	{"cluster/raftlog", of("cluster", "cluster/journal", "internal/heap", "internal/histogram", "internal/usertext")},
-	{"server/salvage", of("cluster", "cluster/raftlog", "message", "realm/catalog", "store")},
 	{"cluster/peer", of("cluster", "api/peer/v1", "internal/longlock", "internal/records", "internal/recycle", "internal/socket")},
 	{"cluster/promotion", of("cluster")},
 	{"internal/lostquorum", nil},
 	{"cluster/clustertest", of("cluster")},
 
-	// One persistence service as a deterministic object: the glue between the
-	// state machine, dispatch and the replica.
+	// The cores of a server. Its other parts need no line: see rows.
 	{"server/service", of("internal/fifo", "cluster", "store", "store/statefile", "durable", "durable/dispatch", "message", "api/perdure/v1", "api/state/v1")},
 	{"server/service/stored", of("server/service", "cluster", "store", "durable/dispatch", "message", "api/state/v1")},
-	{"server/fault", of("cluster", "store", "store/statefile", "message", "server/service", "api/perdure/v1", "internal/usertext")},
 	{"server/internal/control/placement", []string{"internal/histogram"}},
-	{"server/internal/base/memory", of("internal/eventlog", "internal/heap", "internal/usertext", "realm")},
 	{"server/internal/control/watchdog/judge", nil},
-	{"server/internal/base/fitness", of("server/fault", "api/perdure/v1")},
-	{"server/internal/base/secure", of("internal/certs", "internal/records", "internal/socket")},
-	{"server/audit", nil},
-	{"server/internal/base/proxies", of("internal/socket")},
-	{"server/access", of("server/internal/base/proxies", "internal/certs", "internal/passwords", "internal/usertext", "realm", "server/fault", "api/perdure/v1")},
-	{"server/meter", of("server/fault", "api/perdure/v1", "internal/socket")},
-	{"server/metrics", of("internal/histogram")},
-	{"server/internal/base/spans", of("message", "internal/spannames")},
-	{"server/states", of("server/internal/base/memory",
-		"server/salvage", "server/fault", "server/service", "cluster", "store", "store/statefile", "durable", "message", "realm", "realm/catalog",
-		"api/perdure/v1", "api/state/v1", "internal/wholefile", "internal/eventlog", "internal/usertext")},
-
-	// The parts of a server. None imports package server.
-	{"server/internal/base/translate", part("durable")},
-	{"server/internal/base/submit", part()},
-	{"server/internal/base/process", part("server/internal/base/loglimit")},
-	{"server/internal/base/datadir", part("cluster/raftlog", "internal/histogram", "internal/wholefile", "server/internal/base/process")},
-	{"server/internal/base/listeners", part("internal/certs", "internal/socket", "server/internal/base/process", "server/internal/base/secure")},
-	{"server/internal/base/streaming", part("internal/heap", "internal/lean", "internal/rest", "server/internal/base/process")},
-	{"server/internal/base/peers", part("cluster/peer", "server/internal/base/datadir", "server/internal/base/process")},
-	{"server/internal/base/guard", part("server/internal/base/proxies", "server/access", "server/audit", "server/internal/base/listeners", "server/meter", "server/internal/base/process", "server/internal/base/streaming",
-		"internal/lean")},
-	{"server/internal/state/realmnode", part("cluster/peer", "cluster/raftlog", "server/internal/base/datadir", "server/internal/base/guard", "server/internal/base/listeners", "server/internal/base/peers", "server/internal/base/process", "server/internal/base/secure", "server/internal/base/submit", "server/internal/base/translate")},
-	{"server/internal/state/hosted", part("cluster/raftlog", "internal/histogram", "internal/lostquorum", "internal/standby", "server/internal/base/datadir", "server/internal/base/peers",
-		"server/internal/state/realmnode", "server/internal/base/submit", "server/internal/base/translate")},
-	{"server/internal/state/route", part("server/access", "server/internal/base/datadir", "server/internal/state/hosted", "server/internal/base/peers", "server/internal/base/process", "server/internal/state/realmnode", "server/states", "server/internal/base/submit",
-		"server/internal/base/translate", "internal/amqp/queuename")},
-	{"server/internal/control/virtual", part("internal/amqp/queuename", "internal/amqp/deadletter", "server/access", "server/internal/base/guard", "server/internal/state/route", "server/service/stored",
-		"store/statefile")},
-	{"server/internal/control/watchdog", part("server/internal/control/watchdog/judge", "server/internal/base/datadir", "server/internal/state/hosted", "server/internal/base/peers", "server/internal/base/process",
-		"server/internal/state/realmnode", "server/internal/base/streaming")},
-	{"server/history", part("server/internal/state/hosted", "server/internal/base/peers", "server/internal/base/process", "server/internal/state/realmnode")},
-	{"server/internal/control/traces", part("internal/version", "server/internal/state/hosted", "server/internal/base/process", "server/internal/base/spans")},
-	{"server/internal/control/leaders", part("server/internal/base/datadir", "server/internal/state/hosted", "server/internal/base/peers", "server/internal/control/placement", "server/internal/base/process", "server/internal/state/realmnode", "server/internal/state/route", "server/states")},
-	{"server/internal/control/transfer", part("server/internal/base/datadir", "server/internal/state/hosted", "server/internal/base/peers", "server/internal/base/process", "server/internal/state/realmnode", "server/internal/state/route", "server/states", "server/internal/base/streaming", "server/internal/base/submit", "store/statefile")},
-	{"server/internal/control/repair", part("cluster/promotion", "cluster/raftlog", "internal/lostquorum", "server/internal/base/datadir", "server/internal/base/guard", "server/internal/state/hosted", "server/internal/base/peers", "server/internal/base/process",
-		"server/salvage", "server/internal/state/realmnode", "server/internal/state/route", "server/states", "server/internal/base/streaming", "server/internal/base/submit", "server/internal/control/transfer", "server/internal/base/translate")},
-	{"server/internal/control/decay", part("cluster/peer", "cluster/raftlog", "server/internal/base/datadir", "server/internal/state/hosted", "server/internal/base/peers", "server/internal/base/process",
-		"server/internal/state/realmnode", "server/internal/base/streaming")},
-	{"server/internal/control/upkeep", part("server/internal/state/hosted", "server/internal/base/process", "server/internal/state/realmnode", "server/internal/state/route", "server/service/stored", "server/internal/base/submit", "server/internal/base/translate")},
-	{"server/internal/control/readonly", part("realm/schedule", "server/internal/base/guard", "server/internal/state/hosted", "server/internal/base/peers", "server/internal/base/process", "server/internal/state/realmnode", "server/internal/state/route", "server/internal/base/submit", "server/internal/base/translate")},
-	{"server/internal/control/reconcile", part("cluster/raftlog", "internal/histogram", "server/internal/base/datadir", "server/internal/state/hosted", "server/internal/base/peers", "server/internal/base/process", "server/internal/control/readonly", "server/internal/state/realmnode", "server/internal/control/repair", "server/internal/state/route", "server/states", "server/internal/base/submit", "server/internal/control/traces", "server/internal/control/transfer", "server/internal/base/translate", "server/internal/control/upkeep")},
-	{"server/internal/rpc/relay", part("internal/lean", "internal/socket", "server/access", "server/internal/base/guard", "server/meter", "server/internal/base/peers", "server/internal/base/process", "server/internal/state/realmnode", "server/internal/base/streaming")},
-	{"server/internal/rpc/link", part("api/peer/v1", "server/internal/base/guard", "server/internal/state/hosted", "server/internal/base/peers", "server/internal/base/process", "server/internal/state/realmnode", "server/internal/rpc/relay", "server/internal/state/route", "server/internal/base/streaming", "server/internal/base/submit", "store/forward")},
-	{"server/internal/rpc/messaging", part("internal/lean", "internal/rest",
-		"internal/alias", "cluster/raftlog", "durable", "durable/dispatch", "server/internal/base/guard", "server/internal/state/hosted", "server/meter", "server/internal/base/peers", "server/internal/base/process", "server/internal/state/realmnode", "server/internal/rpc/relay", "server/internal/state/route", "server/internal/base/spans", "server/internal/base/streaming", "server/internal/base/submit", "server/internal/control/traces", "server/internal/base/translate",
-		"server/access", "server/internal/control/virtual")},
-	{"server/internal/rpc/report", part("cluster/raftlog", "internal/certs", "internal/heap", "internal/histogram", "internal/version", "server/internal/base/datadir", "server/internal/base/guard", "server/internal/state/hosted", "server/internal/rpc/link", "server/internal/base/listeners", "server/internal/rpc/messaging", "server/meter", "server/metrics", "server/internal/base/peers", "server/internal/base/process", "server/internal/state/realmnode", "server/internal/control/repair", "server/internal/state/route", "server/states", "server/internal/base/streaming", "server/internal/control/transfer", "server/internal/base/translate",
-		"internal/standby", "server/internal/control/decay")},
-	{"server/internal/rpc/realmedit", part("durable", "internal/passwords", "server/internal/base/guard", "server/internal/state/hosted", "server/internal/base/peers", "server/internal/base/process", "server/internal/state/realmnode", "server/internal/rpc/report", "server/internal/control/transfer", "server/internal/base/translate",
-		"internal/firstrealm")},
-	{"server/internal/rpc/admin", part("server/internal/base/guard", "server/internal/state/hosted", "server/internal/control/leaders", "server/internal/base/peers", "server/internal/base/process", "server/internal/state/realmnode", "server/internal/rpc/relay",
-		"server/internal/control/repair", "server/internal/state/route", "server/states", "server/service/stored", "server/internal/base/submit", "server/internal/control/transfer", "server/internal/base/translate", "internal/amqp/queuename",
-		"server/access", "server/internal/control/virtual")},
-	{"server/internal/rpc/sites", part("cluster/promotion", "server/internal/base/datadir", "server/internal/base/guard", "server/internal/state/hosted", "server/internal/base/peers", "server/internal/base/process", "server/internal/state/realmnode", "server/internal/control/repair", "server/states", "server/internal/control/transfer", "store/statefile",
-		"internal/standby", "server/internal/state/route", "server/internal/base/submit", "durable", "internal/amqp/deadletter", "internal/alias", "internal/amqp/queuename")},
-	{"server/internal/rpc/ops", part("server/internal/base/proxies", "server/internal/base/listeners", "server/meter", "server/internal/base/process", "server/internal/base/streaming")},
-	{"server/inproc", part("server/access", "server/internal/base/guard", "server/internal/base/listeners", "server/internal/rpc/ops", "server/internal/base/process", "server/internal/state/realmnode", "server/internal/rpc/relay",
-		"server/meter", "server/metrics", "server/internal/base/streaming", "server/audit")},
-	{"server", part(
-		"cluster/peer", "internal/certs", "internal/version", "server/access", "server/internal/rpc/admin", "server/internal/base/datadir", "server/internal/base/guard",
-		"server/history", "server/internal/state/hosted", "server/inproc", "server/internal/control/leaders", "server/internal/rpc/link", "server/internal/base/listeners", "server/internal/rpc/messaging", "server/meter", "server/internal/rpc/ops", "server/internal/base/peers",
-		"server/internal/control/placement", "server/internal/base/process", "server/internal/control/readonly", "server/internal/rpc/realmedit", "server/internal/state/realmnode", "server/internal/control/reconcile",
-		"server/internal/rpc/relay", "server/internal/control/repair", "server/internal/rpc/report", "server/internal/state/route", "server/internal/rpc/sites", "server/internal/base/spans", "server/states", "server/internal/base/streaming",
-		"server/internal/control/traces", "server/internal/control/transfer", "server/internal/control/upkeep", "server/internal/control/decay", "server/internal/base/proxies", "internal/lean",
-		"server/internal/control/virtual", "server/internal/control/watchdog")},
 
 	{"client", of("api/perdure/v1", "api/table/v1", "message", "internal/longlock", "internal/passwords", "internal/records", "internal/socket", "internal/tablelog", "internal/eventlog",
 		"internal/glance", "internal/lean", "internal/recycle", "internal/rest", "internal/standby", "internal/usertext")},
@@ -224,10 +153,32 @@ var layers = []layer{
 	{"cmd/perdure/internal/benchcmd", of("cmd/perdure/internal/cli", "client", "bench", "realm", "internal/usertext")},
 	{"cmd/perdure", of("cmd/perdure/internal/...", "client/backup/backups", "embedded", "server", "internal/fleet", "internal/loglevel")},
 
-	{"server/internal/sitemodel", of()},
 	{"integration/...", of("api/...", "message", "realm/...", "durable/...", "store/...", "cluster/...", "server/...",
 		"client", "bench", "embedded", "gateway/amqp", "gateway/dataapi", "internal/fleet", "internal/flights", "internal/heap", "internal/lean",
 		"internal/lostquorum", "integration/...")},
+}
+
+// rows has the parts of a server, bottom first. A part imports its own row, the rows below it, and belowServer.
+// Some parts lie outside the folder of their row, because gateways or commands import them.
+var rows = [][]string{
+	{"server/internal/base/...", "server/access", "server/audit", "server/fault", "server/meter", "server/metrics", "server/salvage",
+		"server/service/...", "server/states"},
+	{"server/internal/state/..."},
+	{"server/internal/control/...", "server/history"},
+	{"server/internal/rpc/...", "server/inproc"},
+	{"server", "server/internal/sitemodel"},
+}
+
+var belowServer = of("api/...", "cluster/...", "durable/...", "internal/...", "message/...", "realm/...", "store/...")
+
+// rowOf returns the index of a package in rows, or -1.
+func rowOf(dir string) int {
+	return slices.IndexFunc(rows, func(row []string) bool { return matches(dir, row) })
+}
+
+func partMayImport(dir, imported string) bool {
+	row := rowOf(imported)
+	return matches(imported, belowServer) || row >= 0 && row <= rowOf(dir)
 }
 
 // testOnly packages hold harnesses. Only tests, integration and other harnesses import them, so
@@ -240,12 +191,6 @@ type layer struct {
 }
 
 func of(dirs ...string) []string { return dirs }
-
-// part is of for a part of a server. All parts may use the cores, and the packages of errors, events and logs.
-func part(dirs ...string) []string {
-	return append(dirs, "api/perdure/v1", "api/state/v1", "cluster", "message", "realm", "realm/catalog", "store", "server/fault",
-		"server/internal/base/fitness", "server/internal/base/memory", "server/service", "internal/eventlog", "internal/loglevel", "internal/longlock", "internal/usertext")
-}
 
 // place finds the line of a package.
 func place(dir string) (layer, bool) {
@@ -261,7 +206,10 @@ func place(dir string) (layer, bool) {
 func layerProblems(p pkg) []string {
 	dir := p.dir()
 	l, listed := place(dir)
-	if !listed {
+	if !listed && topFolder(dir) == "server" && rowOf(dir) < 0 {
+		return []string{dir + " is in no row; move it below server/internal/rpc, control, state or base, as ARCHITECTURE.md describes"}
+	}
+	if !listed && rowOf(dir) < 0 {
 		return []string{dir + " has no place in layers; give it a line in internal/lint/layers_test.go"}
 	}
 	var problems []string
@@ -270,7 +218,7 @@ func layerProblems(p pkg) []string {
 		if !ok {
 			continue
 		}
-		if !matches(own, l.may) {
+		if listed && !matches(own, l.may) || !listed && !partMayImport(dir, own) {
 			problems = append(problems, dir+" imports "+own+", which is not below it; "+
 				"declare the interface where it is used, or move the code down")
 			continue
@@ -305,7 +253,7 @@ func missing(all []pkg, patterns []string) []string {
 // TestTablesNamePackages finds lines about packages that do not exist. They
 // would permit imports that nobody reviewed.
 func TestTablesNamePackages(t *testing.T) {
-	named := slices.Concat(pure, testOnly)
+	named := slices.Concat(pure, testOnly, slices.Concat(rows...))
 	for _, l := range layers {
 		named = append(append(named, l.dir), l.may...)
 	}
@@ -335,9 +283,18 @@ func TestLayersSeePlantedImports(t *testing.T) {
 		{"client", module + "store", 1},
 		{"cluster/raftlog", module + "cluster", 0},
 		{"cluster/raftlog", module + "api/state/v1", 1},
-		{"server", module + "cluster/clustertest", 1},
 		{"integration/sim", module + "cluster/clustertest", 0},
-		{"server", module + "client", 1},
+		{"server/internal/control/fresh", module + "store", 0},
+		{"server/internal/control/fresh", module + "server/fault", 0},
+		{"server/internal/control/fresh", module + "server/internal/state/route", 0},
+		{"server/internal/control/fresh", module + "server/internal/control/upkeep", 0},
+		{"server/internal/control/fresh", module + "server/internal/rpc/admin", 1},
+		{"server/internal/control/fresh", module + "server/inproc", 1},
+		{"server/internal/rpc/fresh", module + "server", 1},
+		{"server/internal/rpc/fresh", module + "server/httpapi", 1},
+		{"server/internal/base/fresh", module + "server/internal/state/route", 1},
+		{"server/service", module + "server/fault", 1},
+		{"server/fresh", "fmt", 1},
 		{"nowhere", "fmt", 1},
 	} {
 		got := layerProblems(pkg{ImportPath: module + tc.dir, Imports: []string{tc.imports}})

@@ -15,11 +15,8 @@ const notOffered = "This package is not offered to users, and may change in any 
 var exposed = strings.Fields(`
 	cluster cluster/clustertest cluster/journal cluster/peer cluster/promotion cluster/raftlog durable durable/dispatch gateway/dataapi
 	gateway/httpjson gateway/openapi gateway/openapi/openapitest integration/faulty integration/greedy integration/harness integration/model
-	integration/sim realm/catalog server/access server/internal/rpc/admin server/audit server/console server/internal/base/datadir server/fault server/internal/base/guard
-	server/history server/internal/state/hosted server/httpapi server/inproc server/internal/control/leaders server/internal/rpc/link server/internal/base/listeners server/internal/base/loglimit server/internal/rpc/messaging
-	server/meter server/metrics server/internal/rpc/ops server/internal/base/peers server/internal/control/placement server/internal/base/process server/internal/control/readonly server/internal/rpc/realmedit server/internal/state/realmnode
-	server/internal/control/reconcile server/internal/rpc/relay server/internal/control/repair server/internal/rpc/report server/internal/state/route server/internal/base/secure server/service server/internal/rpc/sites server/internal/base/spans server/states
-	server/service/stored server/internal/base/streaming server/internal/base/submit server/internal/control/traces server/internal/control/transfer server/internal/base/translate server/internal/control/upkeep store store/forward`)
+	integration/sim realm/catalog server/access server/audit server/console server/fault server/history server/httpapi server/inproc
+	server/meter server/metrics server/service server/states store store/forward`)
 
 // offered returns the packages in the table of docs/promises.md. The section api of .ci/run reads the same cells.
 func offered(t *testing.T) (dirs []string) {
