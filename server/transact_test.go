@@ -17,7 +17,7 @@ import (
 )
 
 // transaction encodes a transaction. It sets the lengths of the batches that have none.
-func transactionOf(t *testing.T, head *perdurepb.Transaction, batches ...[]byte) []byte {
+func transactionOf(t testing.TB, head *perdurepb.Transaction, batches ...[]byte) []byte {
 	t.Helper()
 	for i, p := range head.Posts {
 		if p.Bytes == 0 && i < len(batches) {
