@@ -39,7 +39,7 @@ func (n Notice) rank() int {
 // Unread reports whether a durable has messages to deliver, and no subscriber. Delayed or leased messages and the values
 // of keys do not count, nor does a durable that an operator has paused. Only the leader knows the subscribers.
 func Unread(d *client.DurableStatus) bool {
-	if _, isTray := deadletter.Parse(d.Name); isTray { // the status has a problem if its letters wait for long
+	if _, isBuffer := deadletter.Parse(d.Name); isBuffer { // the status has a problem if its letters wait for long
 		return false
 	}
 	return (d.Type == "standard" || d.Type == "shared") && !d.Paused && d.Subscribers == 0 && d.Pending > d.Delayed+d.Unacked

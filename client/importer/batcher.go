@@ -20,7 +20,7 @@ type batch struct {
 	number      uint64 // in the input, from 1 on; 0 for lost messages
 	messages    []*message.Message
 	lost        []*client.LostMessage // describes all messages, if the store has lost them
-	trays       []deadletter.Buffer   // in which some of the messages are to wait
+	buffers     []deadletter.Buffer   // in which some of the messages are to wait
 	first, last int                   // lines of the input
 	sum         string                // SHA-256 of the input up to the end of the batch, in hexadecimal
 	columns     []portable.Column     // of CSV
@@ -102,7 +102,7 @@ func (b *batcher) next() *batch {
 		out.number = b.number
 	}
 	out.sum = hex.EncodeToString(b.sum.Sum(nil))
-	out.trays = b.queues.traysOf(out.messages)
+	out.buffers = b.queues.buffersOf(out.messages)
 	out.columns = b.in.Columns()
 	return out
 }

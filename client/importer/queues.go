@@ -24,10 +24,10 @@ import (
 // addressing gives the messages of an input their queues. The goroutine that reads the input owns it.
 type addressing struct {
 	// find returns the present durable of a name. It is nil in a check, which asks no server.
-	find   func(name string) (*client.DurableInfo, error)
-	known  map[string]string            // in a check: the ids of some queues, by name
-	fields map[string]string            // of the present queues, by the durables of the input
-	trays  map[string]deadletter.Buffer // by their fields
+	find    func(name string) (*client.DurableInfo, error)
+	known   map[string]string            // in a check: the ids of some queues, by name
+	fields  map[string]string            // of the present queues, by the durables of the input
+	buffers map[string]deadletter.Buffer // by their fields
 }
 
 // addressingOf returns nil unless the target has queues. c may be nil.
@@ -35,7 +35,7 @@ func addressingOf(ctx context.Context, c *client.Client, to *Target) *addressing
 	if !to.queues {
 		return nil
 	}
-	a := &addressing{fields: map[string]string{}, trays: map[string]deadletter.Buffer{}}
+	a := &addressing{fields: map[string]string{}, buffers: map[string]deadletter.Buffer{}}
 	if c != nil {
 		a.find = func(name string) (*client.DurableInfo, error) { return c.Admin().Durable(ctx, to.Store, name) }
 	} else if to.limits != nil {
@@ -70,11 +70,11 @@ func (b *batcher) address(m *message.Message, durables []string) error {
 	return nil
 }
 
-// isAddress reports whether a field gives its message to a queue or a tray.
+// isAddress reports whether a field gives its message to a queue or a dead-letter buffer.
 func isAddress(f message.Field) bool {
 	kind, id, _ := strings.Cut(f.Name, ".")
-	door, _, _ := strings.Cut(id, "-")
-	return queuename.IsDoor(door) && (kind+"." == queuename.FieldPrefix || f.Name == deadletter.Buffer{ID: id}.Field())
+	gateway, _, _ := strings.Cut(id, "-")
+	return queuename.IsGatewayID(gateway) && (kind+"." == queuename.FieldPrefix || f.Name == deadletter.Buffer{ID: id}.Field())
 }
 
 // fieldFor returns the field for the messages of a durable, or "" if that has a matcher of its own.
@@ -82,8 +82,8 @@ func (a *addressing) fieldFor(durable string) (field string, err error) {
 	if field, ok := a.fields[durable]; ok {
 		return field, nil
 	}
-	if t, ok := deadletter.Parse(durable); ok {
-		field, err = a.trayField(t)
+	if buffer, ok := deadletter.Parse(durable); ok {
+		field, err = a.bufferField(buffer)
 	} else if queue, id := queuename.Split(durable); id != "" {
 		var present string
 		present, err = a.idOf(queue)
@@ -133,45 +133,47 @@ func (a *addressing) idOf(queue string) (string, error) {
 	return id, nil
 }
 
-// trayField lets dead letters wait again, between the queues that have the tray's names now. Their target has no room for them: the same input fills it.
-func (a *addressing) trayField(former deadletter.Buffer) (string, error) {
+// bufferField lets dead letters wait again, between the queues that have the buffer's names now.
+// Their target has no room for them: the same input fills it.
+func (a *addressing) bufferField(former deadletter.Buffer) (string, error) {
 	from, noSource := a.idOf(former.From)
 	to, noTarget := a.idOf(former.To)
 	if err := cmp.Or(noSource, noTarget); err != nil {
 		return "", err
 	}
-	if a.find != nil && to == "" && former.ToID != "" && !former.Kept && !strings.HasSuffix(former.To, "...") { // a door would drop them unseen
+	if a.find != nil && to == "" && former.ToID != "" && !former.Kept && !strings.HasSuffix(former.To, "...") { // a gateway would drop them unseen
 		return "", noQueue(former.To)
 	}
-	t := former
-	t.FromID, t.ToID = cmp.Or(from, t.FromID), cmp.Or(to, t.ToID)
-	if t != former { // the former tray may still exist, and must not get them too
-		door, _, _ := strings.Cut(t.ID, "-")
-		t.ID = fmt.Sprintf("%s-%.6x", door, sha256.Sum256([]byte(t.Name())))
+	buffer := former
+	buffer.FromID, buffer.ToID = cmp.Or(from, buffer.FromID), cmp.Or(to, buffer.ToID)
+	if buffer != former { // the former dead-letter buffer may still exist, and must not get them too
+		gateway, _, _ := strings.Cut(buffer.ID, "-")
+		buffer.ID = fmt.Sprintf("%s-%.6x", gateway, sha256.Sum256([]byte(buffer.Name())))
 	}
-	a.trays[t.Field()] = t
-	return t.Field(), nil
+	a.buffers[buffer.Field()] = buffer
+	return buffer.Field(), nil
 }
 
-// traysOf returns the trays that get some of the messages. a may be nil.
-func (a *addressing) traysOf(messages []*message.Message) (trays []deadletter.Buffer) {
-	if a == nil || len(a.trays) == 0 {
+// buffersOf returns the dead-letter buffers that get some of the messages. a may be nil.
+func (a *addressing) buffersOf(messages []*message.Message) (buffers []deadletter.Buffer) {
+	if a == nil || len(a.buffers) == 0 {
 		return nil
 	}
 	for _, m := range messages {
 		for _, f := range m.Fields {
-			if t, ok := a.trays[f.Name]; ok && !slices.Contains(trays, t) {
-				trays = append(trays, t)
+			if buffer, ok := a.buffers[f.Name]; ok && !slices.Contains(buffers, buffer) {
+				buffers = append(buffers, buffer)
 			}
 		}
 	}
-	return trays
+	return buffers
 }
 
-// ensureTrays runs before each batch, because a door deletes empty trays. If the door is faster than the batch, the store reports the letters as unwanted.
-func (r *run) ensureTrays(ctx context.Context, b *batch) error {
-	for _, t := range b.trays {
-		if _, err := r.client.Admin().EnsureDurable(ctx, r.input.store, t.Name(), client.Shared(), client.Match(t.Matcher())); err != nil {
+// ensureBuffers runs before each batch, because a gateway deletes empty dead-letter buffers.
+// If the gateway is faster than the batch, the store reports the letters as unwanted.
+func (r *run) ensureBuffers(ctx context.Context, b *batch) error {
+	for _, buffer := range b.buffers {
+		if _, err := r.client.Admin().EnsureDurable(ctx, r.input.store, buffer.Name(), client.Shared(), client.Match(buffer.Matcher())); err != nil {
 			return fmt.Errorf("%s, lines %d to %d: %w", r.input.name, b.first, b.last, err)
 		}
 	}

@@ -204,7 +204,7 @@ func (r *run) send(ctx context.Context, b *batch, sent chan<- sentBatch) error {
 	if err := r.warnOfLimits(b); err != nil {
 		return err
 	}
-	if err := r.ensureTrays(ctx, b); err != nil {
+	if err := r.ensureBuffers(ctx, b); err != nil {
 		return err
 	}
 	err := r.session.append(sessionLine{Sent: b.number, Lines: b.last, Messages: len(b.messages), Sum: b.sum, Lineage: r.publisher.History().Lineage})

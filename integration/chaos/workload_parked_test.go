@@ -21,7 +21,7 @@ import (
 
 // parked has dead letters with full targets. The messages of two queues expire into an exchange with three queues: one is always full, a worker
 // empties the second, and the third has no limit. One of the two has at-least-once, and a route that comes and goes.
-// Each target must get each letter exactly once, or have it in a tray. All three must have the same order.
+// Each target must get each letter exactly once, or have it in a dead-letter buffer. All three must have the same order.
 var parked = workload{
 	name:   "parked",
 	stores: overAMQP.stores,
@@ -108,7 +108,7 @@ func unpark(l *life, v *visit) error {
 	})
 }
 
-// parkPlaces returns the durables of the workload that have messages, by queue. The trays for a queue have its name after "for ".
+// parkPlaces returns the durables of the workload that have messages, by queue. The dead-letter buffers for a queue have its name after "for ".
 // The text changes whenever one of them does.
 func parkPlaces(ctx context.Context, c *client.Client) (durables map[string][]string, text string, _ error) {
 	durables = map[string][]string{}
@@ -180,7 +180,7 @@ func (b parkBook) judge(a *audit, found map[string][]stored) {
 			}
 		}
 		if text := lacking(b.letters.confirmed(a.before), func(w write) bool { return copies[w.body] > 0 }); text != "" {
-			a.violate(noLoss, "queue %s and its trays lack %s", queue, text)
+			a.violate(noLoss, "queue %s and its dead-letter buffers lack %s", queue, text)
 			return
 		}
 	}

@@ -4,14 +4,14 @@ package virtual
 
 // objects are what a call can name in a virtual host. The letters of a decision follow this order.
 var objects = []string{
-	"the store of messages", "a queue's durable", "a queue's plain name", "a tray",
+	"the store of messages", "a queue's durable", "a queue's plain name", "a dead-letter buffer",
 	"the store of the topology", "its map",
 	"the store of letters", "its durable",
 	"the delayed messages",
 }
 
-// ofTray is the position of the tray among the objects. The delayed messages have its letter.
-const ofTray = 3
+// ofBuffer is the position of the dead-letter buffer among the objects. The delayed messages have its letter.
+const ofBuffer = 3
 
 // The outcomes of a call.
 const (
@@ -69,7 +69,7 @@ var decisions = map[string]decision{
 	"DeleteDurable":         {outcomes: "-RRR RR RR"},
 	"DeleteIdleDurable":     {outcomes: "-RRR RR RR", request: `matched: $MATCHED`},
 	"Unsubscribe":           {outcomes: "wRRR RR RR", request: `durable_id: $NUMBER`},
-	"Unsubscribe id":        {outcomes: "wRRw RR RR", call: unsubscribeByID}, // no call tells the id of a tray
+	"Unsubscribe id":        {outcomes: "wRRw RR RR", call: unsubscribeByID}, // no call tells the id of a dead-letter buffer
 	"UnsubscribeOnce":       {outcomes: "-RRR RR RR", request: `key: "$KEY"`},
 	"Purge":                 {outcomes: "PPPP RR PP"},
 	"PurgeMessages":         {outcomes: "PPPP RR PP", call: purgeByID},

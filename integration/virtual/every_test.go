@@ -134,7 +134,7 @@ amqp:
 func try(h *host, c call, d decision) {
 	outcomes := strings.ReplaceAll(d.outcomes, " ", "")
 	if *program == "" { // release 0.4.0 has no delayed exchange
-		outcomes += string(outcomes[ofTray])
+		outcomes += string(outcomes[ofBuffer])
 	}
 	for i, want := range outcomes {
 		what := objects[i]

@@ -42,10 +42,10 @@ type host struct {
 	messages, topology, letters string
 	ch                          *amqp.Channel
 
-	ledger        map[string][]string // the confirmed bodies that each queue owes. A waiting letter is the second one of parked
-	published     int
-	delayed       uint64 // how many messages wait in the exchange later
-	billing, tray string // durables
+	ledger          map[string][]string // the confirmed bodies that each queue owes. A waiting letter is the second one of parked
+	published       int
+	delayed         uint64 // how many messages wait in the exchange later
+	billing, buffer string // durables
 }
 
 func (h *host) must(err error) {
@@ -88,7 +88,7 @@ func (h *host) declare() {
 
 func (h *host) objects() []object {
 	return []object{
-		{h.messages, ""}, {h.messages, h.billing}, {h.messages, "billing"}, {h.messages, h.tray},
+		{h.messages, ""}, {h.messages, h.billing}, {h.messages, "billing"}, {h.messages, h.buffer},
 		{h.topology, ""}, {h.topology, realm.TopologyDurable},
 		{h.letters, ""}, {h.letters, realm.LettersDurable},
 		{h.messages, deadletter.DelayedName},
@@ -148,15 +148,15 @@ func (h *host) fill() {
 		h.ledger["parked"] = append(h.ledger["parked"], string(d.Body))
 	}
 	h.publish()
-	want := stock{billing: 1, mail: 3, parked: 1, trays: 1}
-	if *program != "" { // release 0.4.0 has no trays
-		want.trays, want.letters, h.tray = 0, 1, deadletter.Buffer{ID: "none"}.Name()
+	want := stock{billing: 1, mail: 3, parked: 1, buffers: 1}
+	if *program != "" { // release 0.4.0 has no dead-letter buffers
+		want.buffers, want.letters, h.buffer = 0, 1, deadletter.Buffer{ID: "none"}.Name()
 	}
 	h.awaitStock(want)
 }
 
 // stock counts the pending messages of the virtual host.
-type stock struct{ billing, mail, parked, trays, letters, delayed, others uint64 }
+type stock struct{ billing, mail, parked, buffers, letters, delayed, others uint64 }
 
 // awaitStock also notes the names of the durables.
 func (h *host) awaitStock(want stock) {
@@ -167,7 +167,7 @@ func (h *host) awaitStock(want stock) {
 		got := stock{letters: letters.Pending}
 		for d, err := range h.client.Admin().Durables(h.ctx, h.messages, "") {
 			h.must(err)
-			_, isTray := deadletter.Parse(d.Name)
+			_, isBuffer := deadletter.Parse(d.Name)
 			switch queue, _ := queuename.Split(d.Name); {
 			case queue == "billing":
 				h.billing, got.billing = d.Name, got.billing+d.Pending
@@ -177,8 +177,8 @@ func (h *host) awaitStock(want stock) {
 				got.parked += d.Pending
 			case d.Name == deadletter.DelayedName:
 				got.delayed = d.Pending
-			case isTray && d.Pending > 0:
-				h.tray, got.trays = d.Name, got.trays+d.Pending
+			case isBuffer && d.Pending > 0:
+				h.buffer, got.buffers = d.Name, got.buffers+d.Pending
 			default:
 				got.others += d.Pending
 			}
@@ -194,7 +194,7 @@ func (h *host) awaitStock(want stock) {
 func (h *host) forget(o object) {
 	waitsInLetters := *program != ""
 	switch {
-	case o.store == h.letters && waitsInLetters, o.durable == h.tray:
+	case o.store == h.letters && waitsInLetters, o.durable == h.buffer:
 		h.ledger["parked"] = h.ledger["parked"][:1]
 	case o.store != h.messages:
 	case o.durable == deadletter.DelayedName:

@@ -3,7 +3,7 @@ package deadletter
 const (
 	// DelayedName is the durable with the messages of all delayed exchanges. No queue can have that name.
 	DelayedName = "amq.delayed"
-	// delayedID has the form of a queue's id, but no door makes it.
+	// delayedID has the form of a queue's id, but no gateway makes it.
 	delayedID = "0000000000-0"
 
 	// FieldDelayedBy has the name of the exchange that routes a delayed message when it is due.
@@ -17,4 +17,4 @@ const (
 func Delayed() Buffer { return Buffer{ID: delayedID, FromID: delayedID, From: DelayedName, Kept: true} }
 
 // HasDelayed reports whether the buffer has messages of delayed exchanges. Unless it is [Delayed], they are due, and wait for room or for a route.
-func (t Buffer) HasDelayed() bool { return t.FromID == delayedID }
+func (b Buffer) HasDelayed() bool { return b.FromID == delayedID }

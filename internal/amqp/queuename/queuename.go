@@ -24,8 +24,8 @@ func Durable(queue, id string) string {
 // Split is the reverse of Durable, as far as the durable has the name of its queue. Both results are "" for a name of another form.
 func Split(durable string) (queue, id string) {
 	at := strings.LastIndexByte(durable, '#')
-	door, counter, _ := strings.Cut(durable[at+1:], "-")
-	if at < 0 || !IsDoor(door) || !isNumber(counter) {
+	gateway, counter, _ := strings.Cut(durable[at+1:], "-")
+	if at < 0 || !IsGatewayID(gateway) || !isNumber(counter) {
 		return "", ""
 	}
 	if rest, ok := strings.CutPrefix(durable[:at], "%5F"); ok {
@@ -47,8 +47,8 @@ func Of(queue string) func(durable string) bool {
 	}
 }
 
-// IsDoor reports whether a text has the form of a door's id: a number of 52 bits, to the base 36.
-func IsDoor(id string) bool { return (len(id) == 10 || len(id) == 11) && isNumber(id) }
+// IsGatewayID reports whether a text has the form of a gateway's id: a number of 52 bits, to the base 36.
+func IsGatewayID(id string) bool { return (len(id) == 10 || len(id) == 11) && isNumber(id) }
 
 func isNumber(text string) bool {
 	return text != "" && !strings.ContainsFunc(text, func(r rune) bool { return (r < '0' || r > '9') && (r < 'a' || r > 'z') })

@@ -7,7 +7,7 @@ import (
 	"github.com/perdure/perdure/internal/amqp/wire"
 )
 
-// A hash exchange gives each key to one target. All doors must agree on it, whatever the order in which they have read the bindings.
+// A hash exchange gives each key to one target. All gateways must agree on it, whatever the order in which they have read the bindings.
 //
 // So it uses weighted rendezvous hashing, which has no state. Each target draws a number u in (0, 1] from the key and its own name.
 // The lowest -log2(u) / weight wins. For example, a fourth queue takes a quarter of the keys, and no key moves between the other three.
@@ -77,34 +77,34 @@ func (h *rendezvous) match(dst []Target, m *Message, budget *Budget) []Target {
 	key := h.keyOf(m)
 	budget.spend((len(m.Headers) + len(key)) / bytesOfStep)
 	seed := fnv1a(fnvOffset, key)
-	var best entrant
+	var best candidate
 	for b, weight := range h.weights {
-		e := entrant{Target: b.Target, label: b.Target.Name, weight: weight}
+		c := candidate{Target: b.Target, label: b.Target.Name, weight: weight}
 		kind := "\x00x"
-		if !e.Exchange {
-			kind, e.label = "\x00q", h.queueName(e.Name)
+		if !c.Exchange {
+			kind, c.label = "\x00q", h.queueName(c.Name)
 		}
-		e.draw = drawOf(fnv1a(fnv1a(seed, kind), e.label))
-		if best.weight == 0 || e.beats(best) {
-			best = e
+		c.draw = drawOf(fnv1a(fnv1a(seed, kind), c.label))
+		if best.weight == 0 || c.beats(best) {
+			best = c
 		}
 	}
 	return append(dst, best.Target)
 }
 
-// entrant is a target with its draw for one key.
-type entrant struct {
+// candidate is a target with its draw for one key.
+type candidate struct {
 	Target
 	label        string // the name that clients know
 	draw, weight uint64
 }
 
-func (e entrant) beats(other entrant) bool {
-	switch mine, theirs := e.draw*other.weight, other.draw*e.weight; {
+func (c candidate) beats(other candidate) bool {
+	switch mine, theirs := c.draw*other.weight, other.draw*c.weight; {
 	case mine != theirs:
 		return mine < theirs
-	case e.label != other.label:
-		return e.label < other.label
+	case c.label != other.label:
+		return c.label < other.label
 	}
 	return other.Exchange
 }

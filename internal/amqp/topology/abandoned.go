@@ -5,14 +5,14 @@ import (
 	"slices"
 )
 
-// The clients of a lost door have not left on purpose. They are about to return, or a restore has brought their entries back.
-// So the loss of a door itself deletes nothing with auto-delete. Neither does its orderly stop.
+// The clients of a lost gateway have not left on purpose. They are about to return, or a restore has brought their entries back.
+// So the loss of a gateway itself deletes nothing with auto-delete. Neither does its orderly stop.
 //
 // A durable queue stays until its next consumers have left, as it does when its node of RabbitMQ dies. Another queue, or an exchange, is marked
 // as abandoned. The sweeper deletes it a little later, unless a client has declared or used it. For example, a client that recovers declares its
 // exchange, waits for the name of its exclusive queue, and binds the two. The old queue was the exchange's last one, and the binding must not fail.
 
-// RemoveDoor removes a door with its consumers and its exclusive queues.
+// RemoveDoor removes a gateway with its consumers and its exclusive queues.
 func (e *Editor) RemoveDoor(id string) error {
 	defer func(before bool) { e.Abandons = before }(e.Abandons)
 	e.Abandons = true
@@ -30,26 +30,27 @@ func (e *Editor) RemoveDoor(id string) error {
 			}
 		}
 	}
-	if e.doors[id] != nil {
+	if e.gateways[id] != nil {
 		e.put("d/"+id, "")
 	}
 	return nil
 }
 
-// outlives reports whether a queue with auto-delete stays after its last consumer. A door that has taken a new id has lost the consumers of its former id.
+// outlives reports whether a queue with auto-delete stays after its last consumer.
+// A gateway that has taken a new id has lost the consumers of its former id.
 // Release 0.4.0 ignores the mark, so there an abandoned queue would fill for ever. While that release may return, only durable queues stay.
 func (e *Editor) outlives(c *Consumer) bool {
 	lost := e.Abandons || c.Owner.Door != e.Self
 	return lost && e.Alive(c.Queue) && (e.queues[c.Queue].Durable || !e.MayGoBack)
 }
 
-// abandon removes the last consumer of a queue with auto-delete, after the loss of its door.
-// Release 0.4.0 let a durable queue end with such a consumer. For the consumers of its doors, an empty one still does.
+// abandon removes the last consumer of a queue with auto-delete, after the loss of its gateway.
+// Release 0.4.0 let a durable queue end with such a consumer. For the consumers of its gateways, an empty one still does.
 func (e *Editor) abandon(c *Consumer) {
 	e.put("c/"+c.ID, "")
 	e.Use(c.Queue)
-	q, door := *e.queues[c.Queue], e.doors[c.Owner.Door]
-	if !q.Durable || door != nil && !door.Answers {
+	q, gateway := *e.queues[c.Queue], e.gateways[c.Owner.Door]
+	if !q.Durable || gateway != nil && !gateway.Answers {
 		q.Abandoned = true
 		e.PutQueue(q)
 	}

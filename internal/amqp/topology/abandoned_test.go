@@ -2,7 +2,7 @@ package topology
 
 import "testing"
 
-// After a load into running servers, a door takes a new id, and closes its connections. Their consumers have not left on purpose.
+// After a load into running servers, a gateway takes a new id, and closes its connections. Their consumers have not left on purpose.
 func TestConsumerOfFormerIDDeletesNoQueue(t *testing.T) {
 	s := newStored(t)
 	s.must(func(e *Editor) error { return e.declare(Declaration{Name: "q", Durable: true, AutoDelete: true}) })

@@ -1,14 +1,14 @@
 // Package topology has the exchanges, queues, bindings and consumers of a virtual host, and the rules that change them. It does no I/O.
 //
 // A [Topology] is a copy of the entries of a map. An [Editor] turns methods into changes of these entries. The caller stores the changes in one
-// transaction, on the condition that the map has not changed since. So all doors agree on one order.
+// transaction, on the condition that the map has not changed since. So all gateways agree on one order.
 //
 // # Entries
 //
-// A key is a letter, a slash and an id. An id is that of the door that has made the entry, a dash and a counter, so no key is used twice.
+// A key is a letter, a slash and an id. An id is that of the gateway that has made the entry, a dash and a counter, so no key is used twice.
 // A value is an AMQP table. A reader ignores fields that it does not know, and takes a missing one as zero.
 //
-//	d/DOOR  a door       server, answers
+//	d/GATEWAY  a gateway       server, answers
 //	p/ID    a policy     name, operator, pattern, apply-to, priority, definition
 //	x/ID    an exchange  name, type, durable, auto-delete, internal, args, policy, abandoned
 //	q/ID    a queue      name, durable, auto-delete, door, connection (both only if it is exclusive), args, policy, uses, gone, unless, asked, abandoned,
@@ -18,16 +18,16 @@
 //
 // No entry refers to a missing one. A deleted queue stays as "gone" until its durable is deleted, and no dead letter from it or for it waits.
 // A deletion with if-empty first sets "unless". The store then decides, and until then the queue is [Undecided].
-// [Taken] explains "asked". The loss of a door sets "abandoned" instead of deleting a queue or an exchange. Release 0.4.0 ignores both fields.
+// [Taken] explains "asked". The loss of a gateway sets "abandoned" instead of deleting a queue or an exchange. Release 0.4.0 ignores both fields.
 // [Topology.Recent] explains the key v/recent, and [PoliciesKey] the key v/policies. The key v/queue-type has the default queue type in its field "type".
 //
 // # Versions
 //
 // The key v/format has a table with the field "version". Without that key the version is 1. Release 0.4.0 neither writes nor
-// reads the key, and leaves it in place. A new field or letter needs no new version if a door that ignores it still acts correctly.
+// reads the key, and leaves it in place. A new field or letter needs no new version if a gateway that ignores it still acts correctly.
 //
-// Any other change needs one. A door raises the version in the transaction that first uses the new form, or in an earlier one. It puts v/format
-// before the other keys, and changes or deletes the keys "head" and "routes". An older door then stops serving the virtual host: see [CheckVersion].
+// Any other change needs one. A gateway raises the version in the transaction that first uses the new form, or in an earlier one. It puts v/format
+// before the other keys, and changes or deletes the keys "head" and "routes". An older gateway then stops serving the virtual host: see [CheckVersion].
 //
 // Version 2 adds policies, the default queue type, and the delayed and hash exchanges. A topology gets it with the first of these: see [Editor.RaiseVersion].
 // Release 0.4.0 checks no version, so that rise has two more rules:

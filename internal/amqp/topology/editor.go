@@ -22,9 +22,9 @@ func Reserved(name string) bool {
 // All other errors are of type *wire.Error, [Taken] or [Undecided].
 type Editor struct {
 	*Topology
-	// Self is the id of the door that makes the changes.
+	// Self is the id of the gateway that makes the changes.
 	Self string
-	// Abandons says that clients do not leave on purpose: their door stops, or is lost.
+	// Abandons says that clients do not leave on purpose: their gateway stops, or is lost.
 	Abandons bool
 	// MayGoBack says that the servers can still return to release 0.4.0.
 	MayGoBack   bool
@@ -33,7 +33,7 @@ type Editor struct {
 	size, edits int
 }
 
-// Edit begins changes in the name of a door. newID returns an id that no entry ever had. Nothing else may use the topology until Finish.
+// Edit begins changes in the name of a gateway. newID returns an id that no entry ever had. Nothing else may use the topology until Finish.
 func (t *Topology) Edit(self string, newID func() string) *Editor {
 	return &Editor{Topology: t, Self: self, newID: newID, undo: Changes{}}
 }
@@ -86,7 +86,7 @@ func (t *Topology) Missing(kind, name string) error {
 	return wire.Errorf(wire.NotFound, "no %s", t.describe(kind, name))
 }
 
-// Enter gives the editor's door its entry.
+// Enter gives the editor's gateway its entry.
 func (e *Editor) Enter(server string) {
-	e.put("d/"+e.Self, encode((&Door{Server: server, Answers: true}).members()))
+	e.put("d/"+e.Self, encode((&Door{Server: server, Answers: true}).fields()))
 }

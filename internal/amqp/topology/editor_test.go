@@ -42,7 +42,7 @@ func args(pairs ...any) wire.Table {
 	return wire.NewTable(fields...)
 }
 
-// stored plays the map and its doors.
+// stored plays the map and its gateways.
 type stored struct {
 	*Topology
 	t    *testing.T
@@ -60,12 +60,12 @@ func (s *stored) newID() string {
 }
 
 // change repeats an operation as a host does, and checks the state after each transaction.
-func (s *stored) change(door string, do func(*Editor) error) error {
+func (s *stored) change(gateway string, do func(*Editor) error) error {
 	s.t.Helper()
 	for {
 		before := s.Clone()
-		e := s.Edit(door, s.newID)
-		if e.Door(door) == nil {
+		e := s.Edit(gateway, s.newID)
+		if e.Door(gateway) == nil {
 			e.Enter("server")
 		}
 		if s.room != nil {
@@ -106,7 +106,7 @@ func (s *stored) must(do func(*Editor) error) {
 	}
 }
 
-// sameAs compares all indexes with those of a topology that was built from entries alone, as a door that starts does.
+// sameAs compares all indexes with those of a topology that was built from entries alone, as a gateway that starts does.
 func (s *stored) sameAs(fresh *Topology, when string) {
 	s.t.Helper()
 	ours, theirs := *s.Topology, *fresh
@@ -135,13 +135,13 @@ func (s *stored) checkRules() {
 		require(b.Target.Exchange && s.Exchange(b.Target.Name) != nil || !b.Target.Exchange && s.QueueByID(b.Target.Name) != nil, "a binding has its target", b)
 	}
 	for c := range s.AllConsumers() {
-		require(s.QueueByID(c.Queue) != nil && s.Door(c.Owner.Door) != nil, "a consumer has its queue and its door", c)
+		require(s.QueueByID(c.Queue) != nil && s.Door(c.Owner.Door) != nil, "a consumer has its queue and its gateway", c)
 		require(!c.Exclusive || s.Consumers(c.Queue) == 1, "an exclusive consumer is alone", c)
 		require(s.queues[c.Queue].Owner == Owner{} || s.queues[c.Queue].Owner == c.Owner, "only its owner uses an exclusive queue", c)
 	}
 	for _, q := range s.queues {
 		require(q.Gone || s.Queue(q.Name) == q, "a name has one queue", q)
-		require(q.Gone || q.Owner == Owner{} || s.Door(q.Owner.Door) != nil, "an exclusive queue has its door", q)
+		require(q.Gone || q.Owner == Owner{} || s.Door(q.Owner.Door) != nil, "an exclusive queue has its gateway", q)
 		if q.Gone {
 			continue // its consumers go in further steps
 		}
@@ -351,18 +351,18 @@ func TestDurableNames(t *testing.T) {
 		"work": "work#d-1", "a#b-c": "a#b-c#d-1", "_own": "%5Fown#d-1", "a" + strings.Repeat("ä", 127): "a" + strings.Repeat("ä", 99) + "?#d-1",
 	} {
 		got := (&Queue{ID: "d-1", Name: name}).DurableName()
-		if id, door := QueueOf(got); got != want || id != "d-1" || door != "d" {
-			t.Errorf("%q has the durable %q, of the queue %q and the door %q", name, got, id, door)
+		if id, gateway := QueueOf(got); got != want || id != "d-1" || gateway != "d" {
+			t.Errorf("%q has the durable %q, of the queue %q and the gateway %q", name, got, id, gateway)
 		}
 	}
 	for _, foreign := range []string{"", "a-b", "a#b"} {
-		if id, door := QueueOf(foreign); id+door != "" {
-			t.Errorf("%q is of the queue %q and the door %q", foreign, id, door)
+		if id, gateway := QueueOf(foreign); id+gateway != "" {
+			t.Errorf("%q is of the queue %q and the gateway %q", foreign, id, gateway)
 		}
 	}
 }
 
-// The door of a long deletion may crash after its first step.
+// The gateway of a long deletion may crash after its first step.
 func TestNoQueueSurvivesWithPartOfItsBindings(t *testing.T) {
 	s := newStored(t)
 	step := func(do func(*Editor) error) error {

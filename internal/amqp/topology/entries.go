@@ -7,10 +7,10 @@ import (
 	"github.com/perdure/perdure/internal/amqp/wire"
 )
 
-// Door is a gateway that may own consumers and exclusive queues. It loses them with its entry, and then takes a new id.
+// Door is the entry of a gateway, which may own consumers and exclusive queues. It loses them with its entry, and then takes a new id.
 type Door struct {
 	ID, Server string
-	Answers    bool // it answers the questions of [Editor.Ask]; a door of release 0.4.0 does not
+	Answers    bool // it answers the questions of [Editor.Ask]; a gateway of release 0.4.0 does not
 }
 
 // Owner is a connection. The zero Owner stands for none.
@@ -26,7 +26,7 @@ type Exchange struct {
 	Args                          wire.Table
 	Policy                        wire.Table // as for a queue. Only the values of an import are stored
 	Effect                        Effect     // follows from the policies
-	Abandoned                     bool       // it has auto-delete, and its last binding was lost with a door
+	Abandoned                     bool       // it has auto-delete, and its last binding was lost with a gateway
 }
 
 // Queue is a queue. Nobody changes the values that a Topology returns.
@@ -38,13 +38,13 @@ type Queue struct {
 	Policy              wire.Table // arguments from policies or an import. They come before Args, and no declaration must repeat them
 	Governed            bool       // Policy follows the policies, and no longer an import
 	Inherited           wire.Table // while Governed: the values of an import that no policy has replaced
-	Effect              Effect     // of the policies that a door has applied last
+	Effect              Effect     // of the policies that a gateway has applied last
 	Hindrance           string     // why Policy lacks a part of that effect
 	Uses                int64      // rises whenever x-expires begins again
 	Gone                bool
 	Unless              int64 // if above 0: the queue is to be deleted, unless its durable has ever got this many messages
 	Asked               int64 // see Taken
-	Abandoned           bool  // it has auto-delete, and its last consumer was lost with a door
+	Abandoned           bool  // it has auto-delete, and its last consumer was lost with a gateway
 	DroppedLetters      int64 // how many of its dead letters had no route, and were deleted
 	Settings                  // from Policy and Args
 }
@@ -62,27 +62,29 @@ type Consumer struct {
 	Asked            int64 // see Taken
 }
 
-// member is a field of an entry. at points to a string, a bool, an int64 or a wire.Table.
-type member struct {
+// entryField is a field of an entry. at points to a string, a bool, an int64 or a wire.Table.
+type entryField struct {
 	name string
 	at   any
 }
 
-func (d *Door) members() []member { return []member{{"server", &d.Server}, {"answers", &d.Answers}} }
+func (g *Door) fields() []entryField {
+	return []entryField{{"server", &g.Server}, {"answers", &g.Answers}}
+}
 
-func (x *Exchange) members() []member {
+func (x *Exchange) fields() []entryField {
 	imported := &x.Policy
 	if x.Effect != (Effect{}) {
 		imported = new(wire.Table)
 	}
-	return []member{
+	return []entryField{
 		{"name", &x.Name}, {"type", &x.Type}, {"durable", &x.Durable}, {"auto-delete", &x.AutoDelete}, {"internal", &x.Internal},
 		{"args", &x.Args}, {"policy", imported}, {"abandoned", &x.Abandoned},
 	}
 }
 
-func (q *Queue) members() []member {
-	return []member{
+func (q *Queue) fields() []entryField {
+	return []entryField{
 		{"name", &q.Name}, {"durable", &q.Durable}, {"auto-delete", &q.AutoDelete}, {"door", &q.Owner.Door}, {"connection", &q.Owner.Connection},
 		{"args", &q.Args}, {"policy", &q.Policy}, {"uses", &q.Uses}, {"gone", &q.Gone}, {"unless", &q.Unless},
 		{"asked", &q.Asked}, {"abandoned", &q.Abandoned}, {"dropped", &q.DroppedLetters},
@@ -91,24 +93,24 @@ func (q *Queue) members() []member {
 	}
 }
 
-func bindingMembers(b *routing.Binding) []member {
-	return []member{{"source", &b.Source}, {"target", &b.Target.Name}, {"to-exchange", &b.Target.Exchange}, {"key", &b.Key}, {"args", &b.Args}}
+func bindingFields(b *routing.Binding) []entryField {
+	return []entryField{{"source", &b.Source}, {"target", &b.Target.Name}, {"to-exchange", &b.Target.Exchange}, {"key", &b.Key}, {"args", &b.Args}}
 }
 
-func (c *Consumer) members() []member {
-	return []member{
+func (c *Consumer) fields() []entryField {
+	return []entryField{
 		{"queue", &c.Queue}, {"door", &c.Owner.Door}, {"connection", &c.Owner.Connection}, {"name", &c.Name}, {"channel", &c.Channel}, {"tag", &c.Tag},
 		{"exclusive", &c.Exclusive}, {"no-ack", &c.NoAck}, {"prefetch", &c.Prefetch}, {"turn", &c.Turn}, {"asked", &c.Asked},
 	}
 }
 
-// encode returns the value of an entry. It has the first member always, so it is never empty.
-func encode(members []member) string {
-	fields := make([]wire.Field, 0, len(members))
-	for i, m := range members {
+// encode returns the value of an entry. It has the first field always, so it is never empty.
+func encode(fields []entryField) string {
+	table := make([]wire.Field, 0, len(fields))
+	for i, f := range fields {
 		var v wire.Value
 		var zero bool
-		switch at := m.at.(type) {
+		switch at := f.at.(type) {
 		case *string:
 			v, zero = wire.String(*at), *at == ""
 		case *bool:
@@ -119,15 +121,15 @@ func encode(members []member) string {
 			v, zero = wire.Nested(*at), *at == ""
 		}
 		if i == 0 || !zero {
-			fields = append(fields, wire.Field{Name: m.name, Value: v})
+			table = append(table, wire.Field{Name: f.name, Value: v})
 		}
 	}
-	return string(wire.NewTable(fields...))
+	return string(wire.NewTable(table...))
 }
 
-func decode(value string, members []member) {
-	for _, m := range members {
-		switch v := wire.Table(value).Get(m.name); at := m.at.(type) {
+func decode(value string, fields []entryField) {
+	for _, f := range fields {
+		switch v := wire.Table(value).Get(f.name); at := f.at.(type) {
 		case *string:
 			*at, _ = v.Text()
 		case *bool:
@@ -149,14 +151,14 @@ func (q *Queue) DurableName() string {
 	return name + "#" + q.ID
 }
 
-// QueueOf returns the id in the name of a queue's durable, and the door that has made it. Both are "" for another durable.
-func QueueOf(durable string) (id, door string) {
+// QueueOf returns the id in the name of a queue's durable, and the gateway that has made it. Both are "" for another durable.
+func QueueOf(durable string) (id, gateway string) {
 	at := strings.LastIndexByte(durable, '#')
-	door, _, ok := strings.Cut(durable[at+1:], "-")
+	gateway, _, ok := strings.Cut(durable[at+1:], "-")
 	if at < 0 || !ok {
 		return "", ""
 	}
-	return durable[at+1:], door
+	return durable[at+1:], gateway
 }
 
 // NameIn returns the name of a queue, as far as its durable has it.

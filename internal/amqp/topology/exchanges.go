@@ -79,7 +79,7 @@ func (e *Editor) DeclareExchange(x Exchange) error {
 }
 
 // PutExchange stores an exchange under its id.
-func (e *Editor) PutExchange(x Exchange) { e.put("x/"+x.ID, encode(x.members())) }
+func (e *Editor) PutExchange(x Exchange) { e.put("x/"+x.ID, encode(x.fields())) }
 
 func reservedName(kind, name string) error {
 	prefix := "amq."
@@ -203,7 +203,7 @@ func (e *Editor) Bind(b routing.Binding, by Owner) error {
 		return wire.Errorf(wire.PreconditionFailed, "the bindings of vhost '%s' have reached their limit of %d MiB for routing; "+
 			"delete some, give them fewer arguments, or use more virtual hosts", e.name, MaxRouterBytes>>20)
 	}
-	e.put("b/"+e.newID(), encode(bindingMembers(&b)))
+	e.put("b/"+e.newID(), encode(bindingFields(&b)))
 	return nil
 }
 

@@ -5,9 +5,9 @@ import (
 	"slices"
 )
 
-// Taken is the refusal of a method because of the exclusive queue or the consumer of a connection. That connection may be dead, and only its door knows.
+// Taken is the refusal of a method because of the exclusive queue or the consumer of a connection. That connection may be dead, and only its gateway knows.
 //
-// So the entry has the counter "asked". Another door asks by making it odd. The owner's door answers by making it even, but only for an open
+// So the entry has the counter "asked". Another gateway asks by making it odd. The owner's gateway answers by making it even, but only for an open
 // connection. Many callers share one question, and it ends with its entry.
 type Taken struct {
 	Refusal   error
@@ -41,7 +41,7 @@ func (e *Editor) setAsked(key string, asked int64) {
 	}
 	c := *e.consumers[key[2:]]
 	c.Asked = asked
-	e.put(key, encode(c.members()))
+	e.put(key, encode(c.fields()))
 }
 
 // Ask asks whether the connection of an entry is open. It returns the counter, which the answer raises. A missing entry is no error.
@@ -54,9 +54,9 @@ func (e *Editor) Ask(key string) int64 {
 	return asked
 }
 
-// Questions returns the connections of a door for which an answer is missing.
-func (t *Topology) Questions(door string) []Owner {
-	return slices.DeleteFunc(slices.Collect(maps.Keys(t.questions)), func(o Owner) bool { return o.Door != door })
+// Questions returns the connections of a gateway for which an answer is missing.
+func (t *Topology) Questions(gateway string) []Owner {
+	return slices.DeleteFunc(slices.Collect(maps.Keys(t.questions)), func(o Owner) bool { return o.Door != gateway })
 }
 
 // Answer says that connections are open.

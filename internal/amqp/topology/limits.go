@@ -1,6 +1,6 @@
 package topology
 
-// Limits of a virtual host. Every door keeps the whole topology in memory. Beyond a limit, a method fails with the code 406.
+// Limits of a virtual host. Every gateway keeps the whole topology in memory. Beyond a limit, a method fails with the code 406.
 const (
 	MaxQueues = 100_000
 	// MaxBytes bounds all entries together. Each counts with its size and entryCost, so about 450,000 bindings fit.

@@ -13,13 +13,13 @@ import (
 // Release 0.4.0 may have stored more bindings than the router's limit allows.
 func TestTopologyBeyondTheRoutersLimit(t *testing.T) {
 	args := wire.NewTable(slices.Repeat([]wire.Field{{Name: "a", Value: wire.Value{Kind: wire.KindVoid}}}, 20_000)...)
-	stored := Changes{"q/1": encode((&Queue{Name: "work"}).members())}
+	stored := Changes{"q/1": encode((&Queue{Name: "work"}).fields())}
 	small := routing.Binding{Source: "amq.direct", Key: "old", Target: routing.Target{Name: "1"}}
-	stored["b/small"] = encode(bindingMembers(&small))
+	stored["b/small"] = encode(bindingFields(&small))
 	deleted := Changes{}
 	for i := range 150 {
 		key := fmt.Sprint("b/", i)
-		stored[key], deleted[key] = encode(bindingMembers(&routing.Binding{Source: "amq.direct", Key: key, Args: args, Target: small.Target})), ""
+		stored[key], deleted[key] = encode(bindingFields(&routing.Binding{Source: "amq.direct", Key: key, Args: args, Target: small.Target})), ""
 	}
 	top := New("/")
 	top.Apply(stored)

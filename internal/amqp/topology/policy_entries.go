@@ -8,8 +8,8 @@ import (
 	"github.com/perdure/perdure/internal/amqp/wire"
 )
 
-func (p *Policy) members() []member {
-	return []member{
+func (p *Policy) fields() []entryField {
+	return []entryField{
 		{"name", &p.Name}, {"operator", &p.Operator}, {"pattern", &p.Pattern}, {"apply-to", &p.ApplyTo},
 		{"priority", &p.Priority}, {"definition", &p.Definition},
 	}
@@ -18,11 +18,11 @@ func (p *Policy) members() []member {
 // Policies returns the policies and the operator policies.
 func (t *Topology) Policies() PolicySet { return t.policies }
 
-// listPolicy adds a policy or removes it, and lists the exchanges again that it matches. So they change in the same step at every door.
+// listPolicy adds a policy or removes it, and lists the exchanges again that it matches. So they change in the same step at every gateway.
 func (t *Topology) listPolicy(id, value string, present bool) {
 	p := &Policy{ID: id}
 	if present {
-		decode(value, p.members())
+		decode(value, p.fields())
 		_ = p.Prepare() // its writer has checked it
 		t.policies = t.policies.With(p)
 	} else if at := slices.IndexFunc(t.policies, func(other *Policy) bool { return other.ID == id }); at >= 0 {
@@ -63,7 +63,7 @@ func (e *Editor) PutPolicies(all ...Policy) error {
 		sizes[identity{p.Name, p.Operator}] = len(e.entries["p/"+p.ID])
 	}
 	for _, p := range all {
-		sizes[identity{p.Name, p.Operator}] = len(encode(p.members()))
+		sizes[identity{p.Name, p.Operator}] = len(encode(p.fields()))
 	}
 	for _, size := range sizes {
 		total += size
@@ -76,7 +76,7 @@ func (e *Editor) PutPolicies(all ...Policy) error {
 		return err
 	}
 	for _, p := range all {
-		switch old, value := e.policies.Find(p.Name, p.Operator), encode(p.members()); {
+		switch old, value := e.policies.Find(p.Name, p.Operator), encode(p.fields()); {
 		case old == nil:
 			e.putPolicy(e.newID(), value)
 		case e.entries["p/"+old.ID] != value:
@@ -91,7 +91,7 @@ const PoliciesKey = "v/policies"
 
 func (e *Editor) putPolicy(id, value string) {
 	e.put("p/"+id, value)
-	e.put(PoliciesKey, encode([]member{{"change", new(e.newID())}}))
+	e.put(PoliciesKey, encode([]entryField{{"change", new(e.newID())}}))
 }
 
 // DeletePolicy deletes a policy. A missing one is no error.
@@ -140,7 +140,7 @@ func (e *Editor) SetDefaultQueueType(kind string) error {
 	if err := e.RaiseVersion("a default queue type"); err != nil {
 		return err
 	}
-	e.put(QueueTypeKey, encode([]member{{"type", &kind}}))
+	e.put(QueueTypeKey, encode([]entryField{{"type", &kind}}))
 	return nil
 }
 

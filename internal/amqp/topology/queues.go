@@ -49,7 +49,7 @@ type Declaration struct {
 	Name                           string
 	Durable, Exclusive, AutoDelete bool
 	Args, Policy                   wire.Table
-	Generated                      bool  // the door has chosen the name, so it may be a reserved one
+	Generated                      bool  // the gateway has chosen the name, so it may be a reserved one
 	By                             Owner // the connection that asks
 }
 
@@ -84,7 +84,7 @@ func (t *Topology) Judge(d *Declaration) (*Queue, error) {
 }
 
 // PutQueue adds a queue that Judge has returned, and whose durable exists. If the queue is gone, only its durable is to be deleted.
-func (e *Editor) PutQueue(q Queue) { e.put("q/"+q.ID, encode(q.members())) }
+func (e *Editor) PutQueue(q Queue) { e.put("q/"+q.ID, encode(q.fields())) }
 
 // RecordsUse reports whether [Editor.Use] changes the entry of the queue.
 func (q *Queue) RecordsUse() bool { return q.Expires > 0 || q.Abandoned }
@@ -148,7 +148,7 @@ func (e *Editor) DeleteQueue(id string) error {
 	return nil
 }
 
-// Forget removes the entries of queues that are gone. It finishes a deletion whose door has crashed.
+// Forget removes the entries of queues that are gone. It finishes a deletion whose gateway has crashed.
 func (e *Editor) Forget(ids []string) error {
 	for _, id := range ids {
 		if q := e.queues[id]; q != nil && q.Gone {
@@ -203,7 +203,7 @@ func (e *Editor) AddConsumer(queue string, c Consumer) (*Queue, error) {
 		return nil, err
 	}
 	c.Queue = q.ID
-	e.put("c/"+c.ID, encode(c.members()))
+	e.put("c/"+c.ID, encode(c.fields()))
 	return q, nil
 }
 
@@ -214,7 +214,7 @@ func (e *Editor) Withdraw(id string) {
 	}
 }
 
-// RemoveConsumers removes consumers by their ids. A queue with auto-delete goes with its last one, unless that was lost with its door.
+// RemoveConsumers removes consumers by their ids. A queue with auto-delete goes with its last one, unless that was lost with its gateway.
 // Missing consumers are no error.
 func (e *Editor) RemoveConsumers(ids ...string) error {
 	for _, id := range ids {

@@ -28,4 +28,4 @@ const recentKey = "v/recent"
 func (t *Topology) Recent() bool { return t.entries[recentKey] != "" }
 
 // MarkRecent belongs into the first change of a topology.
-func (e *Editor) MarkRecent() { e.put(recentKey, encode([]member{{"recent", new(true)}})) }
+func (e *Editor) MarkRecent() { e.put(recentKey, encode([]entryField{{"recent", new(true)}})) }

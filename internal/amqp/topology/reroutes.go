@@ -2,7 +2,7 @@ package topology
 
 import "strings"
 
-// Reroutes reports whether changes may alter where a message goes, or how it is stored. Those of doors and consumers do not.
+// Reroutes reports whether changes may alter where a message goes, or how it is stored. Those of gateways and consumers do not.
 func (t *Topology) Reroutes(changes Changes) bool {
 	for key, value := range changes {
 		switch {
@@ -21,10 +21,10 @@ func routingPart(value string) string {
 		return ""
 	}
 	var q Queue
-	decode(value, q.members())
-	if q.Gone { // it gets no messages, so its burial changes no route
+	decode(value, q.fields())
+	if q.Gone { // it gets no messages, so the removal of its entry changes no route
 		return ""
 	}
 	q.Uses, q.Asked, q.Abandoned, q.DroppedLetters = 0, 0, false, 0
-	return encode(q.members())
+	return encode(q.fields())
 }

@@ -53,7 +53,7 @@ type Topology struct {
 	router      routing.Router
 	routerBytes int64 // of all bindings
 
-	doors     map[string]*Door
+	gateways  map[string]*Door
 	exchanges map[string]*Exchange // by name
 	queues    map[string]*Queue    // by id, also those that are gone
 	named     map[string]*Queue    // the others by name
@@ -66,7 +66,7 @@ type Topology struct {
 	to        index[routing.Target] // bindings by their target
 	consuming index[string]         // consumers by their queue
 	owned     index[Owner]          // exclusive queues, also those that are gone
-	questions index[Owner]          // the keys of queues and consumers whose door owes an answer
+	questions index[Owner]          // the keys of queues and consumers whose gateway owes an answer
 
 	abandonedQueues    map[string]*Queue    // by id, without those that are gone or undecided
 	abandonedExchanges map[string]*Exchange // by id
@@ -78,7 +78,7 @@ type Topology struct {
 // New returns the topology of a virtual host without entries.
 func New(name string) *Topology {
 	t := &Topology{
-		name: name, entries: map[string]string{}, doors: map[string]*Door{}, exchanges: map[string]*Exchange{},
+		name: name, entries: map[string]string{}, gateways: map[string]*Door{}, exchanges: map[string]*Exchange{},
 		queues: map[string]*Queue{}, named: map[string]*Queue{}, watched: map[string]*Queue{},
 		bindings: map[string]routing.Binding{}, bound: map[routing.Binding]string{}, consumers: map[string]*Consumer{},
 		from: index[string]{}, to: index[routing.Target]{}, consuming: index[string]{}, owned: index[Owner]{}, questions: index[Owner]{},
@@ -152,28 +152,29 @@ func (t *Topology) set(key, value string) (queue string) {
 func (t *Topology) list(key, value string, present bool) (queue string) {
 	switch id := key[2:]; key[0] {
 	case 'd':
-		d := &Door{ID: id}
-		decode(value, d.members())
-		place(t.doors, id, d, present)
+		g := &Door{ID: id}
+		decode(value, g.fields())
+		place(t.gateways, id, g, present)
 	case 'p':
 		t.listPolicy(id, value, present)
 	case 'x':
 		x := &Exchange{ID: id}
-		if decode(value, x.members()); !Reserved(x.Name) {
+		decode(value, x.fields())
+		if !Reserved(x.Name) {
 			t.listExchange(t.governed(x), present)
 		}
 	case 'q':
 		q := &Queue{ID: id}
-		decode(value, q.members())
+		decode(value, q.fields())
 		t.listQueue(q, present)
 		return id
 	case 'b':
 		var b routing.Binding
-		decode(value, bindingMembers(&b))
+		decode(value, bindingFields(&b))
 		t.listBinding(id, b, present)
 	case 'c':
 		c := &Consumer{ID: id}
-		decode(value, c.members())
+		decode(value, c.fields())
 		place(t.consumers, id, c, present)
 		t.consuming.set(c.Queue, id, present)
 		t.questions.set(c.Owner, key, present && unanswered(c.Asked))
@@ -240,8 +241,8 @@ func (t *Topology) route(b routing.Binding, present bool) {
 // Router returns the router. Its targets are ids of queues.
 func (t *Topology) Router() *routing.Router { return &t.router }
 
-// Door returns a door by its id, or nil.
-func (t *Topology) Door(id string) *Door { return t.doors[id] }
+// Door returns a gateway by its id, or nil.
+func (t *Topology) Door(id string) *Door { return t.gateways[id] }
 
 // Exchange returns an exchange by its name, or nil.
 func (t *Topology) Exchange(name string) *Exchange { return t.exchanges[name] }
@@ -258,7 +259,7 @@ func (t *Topology) Alive(id string) bool { return t.queues[id] != nil && !t.queu
 // Consumers returns how many consumers the queue with an id has.
 func (t *Topology) Consumers(queue string) int { return len(t.consuming[queue]) }
 
-// FirstConsumer returns one consumer of the queue with an id, or nil. All doors choose the same: the single active one, or the oldest of one door.
+// FirstConsumer returns one consumer of the queue with an id, or nil. All gateways choose the same: the single active one, or the oldest of one gateway.
 func (t *Topology) FirstConsumer(queue string) (first *Consumer) {
 	for id := range t.consuming[queue] {
 		if c := t.consumers[id]; first == nil || cmp.Or(cmp.Compare(c.Turn, first.Turn), len(c.ID)-len(first.ID), cmp.Compare(c.ID, first.ID)) < 0 {
@@ -289,8 +290,8 @@ func (t *Topology) Counts() (queues, exchanges, bindings, consumers int) {
 	return len(t.named), len(t.exchanges), len(t.bindings), len(t.consumers)
 }
 
-// AllDoors yields the doors in any order.
-func (t *Topology) AllDoors() iter.Seq[*Door] { return maps.Values(t.doors) }
+// AllDoors yields the gateways in any order.
+func (t *Topology) AllDoors() iter.Seq[*Door] { return maps.Values(t.gateways) }
 
 // AllExchanges yields the exchanges in any order.
 func (t *Topology) AllExchanges() iter.Seq[*Exchange] { return maps.Values(t.exchanges) }

@@ -11,14 +11,14 @@ const (
 	firstVersion = 1
 )
 
-func versionMembers(version *int64) []member { return []member{{"version", version}} }
+func versionFields(version *int64) []entryField { return []entryField{{"version", version}} }
 
 // CheckVersion returns an error unless this program understands a virtual host whose VersionKey has this value. A missing entry has the value "".
 // The error has the code that makes clients connect again.
 func CheckVersion(virtualHost, value string) error {
 	version := int64(firstVersion)
 	if value != "" {
-		decode(value, versionMembers(&version))
+		decode(value, versionFields(&version))
 	}
 	switch {
 	case version < firstVersion:
@@ -34,7 +34,7 @@ func CheckVersion(virtualHost, value string) error {
 // StateVersion gives the topology its entry for the version, if it has none. It never changes the version.
 func (e *Editor) StateVersion() {
 	if e.entries[VersionKey] == "" {
-		e.put(VersionKey, encode(versionMembers(new(int64(firstVersion)))))
+		e.put(VersionKey, encode(versionFields(new(int64(firstVersion)))))
 	}
 }
 
@@ -56,7 +56,7 @@ func (e *Editor) RaiseVersion(what string) error {
 		return wire.Errorf(wire.PreconditionFailed, "%s needs level 3 of the realm; upgrade all servers, and run perdure realm upgrade", what)
 	}
 	if !e.Raised() {
-		e.put(VersionKey, encode(versionMembers(new(int64(Version)))))
+		e.put(VersionKey, encode(versionFields(new(int64(Version)))))
 	}
 	return nil
 }

@@ -67,13 +67,13 @@ func browseCommand(p *cli.Program) *cobra.Command {
 		if err != nil {
 			return err
 		}
-		trays, letters, err := traysOf(ctx, c, endpoint, args[0], durable)
+		buffers, letters, err := buffersOf(ctx, c, endpoint, args[0], durable)
 		if err != nil {
 			return err
 		}
 		durables := []string{durable}
 		if *waiting {
-			durables = trays
+			durables = buffers
 		} else if letters > 0 && *output != cli.FormatJSON {
 			defer fmt.Fprintf(p.Stderr, "perdure: the queue also has %s; add --waiting to read them\n", cli.CountOf(letters, "waiting dead letter"))
 		}
@@ -113,8 +113,8 @@ func browseCommand(p *cli.Program) *cobra.Command {
 	})
 }
 
-// traysOf returns the durables with the dead letters that wait for a queue or have died in it, and the number of these letters.
-func traysOf(ctx context.Context, c *client.Client, store, queue, durable string) (trays []string, letters uint64, _ error) {
+// buffersOf returns the durables with the dead letters that wait for a queue or have died in it, and the number of these letters.
+func buffersOf(ctx context.Context, c *client.Client, store, queue, durable string) (buffers []string, letters uint64, _ error) {
 	_, id := queuename.Split(durable)
 	oldest := map[string]message.ID{}
 	for d, err := range c.Admin().Durables(ctx, store, deadletter.Prefix) {
@@ -122,13 +122,13 @@ func traysOf(ctx context.Context, c *client.Client, store, queue, durable string
 			return nil, 0, err
 		}
 		if t, ok := deadletter.Parse(d.Name); ok && d.Pending > 0 && (t.FromID == id || t.ToID == id || t.Names(queue)) {
-			trays = append(trays, d.Name)
+			buffers = append(buffers, d.Name)
 			oldest[d.Name] = d.FirstID
 			letters += d.Pending
 		}
 	}
-	slices.SortStableFunc(trays, func(a, b string) int { return cmp.Compare(oldest[a], oldest[b]) })
-	return trays, letters, nil
+	slices.SortStableFunc(buffers, func(a, b string) int { return cmp.Compare(oldest[a], oldest[b]) })
+	return buffers, letters, nil
 }
 
 // parseID reads an id as text or JSON shows it.

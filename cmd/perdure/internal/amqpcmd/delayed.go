@@ -59,7 +59,8 @@ type delayedQuery struct {
 	store                   string // each sets it, and completes vhost
 }
 
-// each calls visit for the chosen messages, until that returns false. It reads the trays first, so it sees no message before and after its move.
+// each calls visit for the chosen messages, until that returns false.
+// It reads the dead-letter buffers first, so it sees no message before and after its move.
 func (q *delayedQuery) each(ctx context.Context, c *client.Client, visit func(durable string, s client.Stored, m *message.Message) bool) error {
 	v, err := findHost(ctx, c, q.vhost)
 	if err != nil {
@@ -79,7 +80,7 @@ func (q *delayedQuery) each(ctx context.Context, c *client.Client, visit func(du
 	text := bytes.ToLower([]byte(q.search))
 	for _, durable := range durables {
 		for stored, err := range c.Browse(ctx, q.store, append(options, client.OfDurable(durable))...) {
-			if errors.Is(err, client.ErrNoSuchDurable) { // a door deletes empty trays
+			if errors.Is(err, client.ErrNoSuchDurable) { // a gateway deletes empty dead-letter buffers
 				break
 			}
 			if err != nil {
@@ -111,7 +112,7 @@ func delayedDurables(ctx context.Context, c *client.Client, store string) (names
 	return names, nil
 }
 
-// delayOf returns the exchange that has delayed a message, or "". The time is zero if the message has moved into a tray.
+// delayOf returns the exchange that has delayed a message, or "". The time is zero if the message has moved into a dead-letter buffer.
 func delayOf(s client.Stored, m *message.Message) (exchange string, due time.Time) {
 	field, _ := m.Get(deadletter.FieldDelayedBy)
 	exchange, _ = field.AsString()

@@ -73,7 +73,7 @@ func (r *report) virtualHosts(hosts []realm.VirtualHost, s *client.Status) {
 				continue
 			}
 			for _, d := range store.Durables {
-				if _, isTray := deadletter.Parse(d.Name); isTray {
+				if _, isBuffer := deadletter.Parse(d.Name); isBuffer {
 					continue
 				}
 				name := d.Name

@@ -21,14 +21,14 @@ import (
 // in the request with the name of its durable. It may wait for the cluster, and then has the errors of a handler.
 func (hs *Hosts) Decide(ctx context.Context, who access.Principal, request any) error {
 	if who.Method == access.Keeper {
-		return hs.unlessOutdated(ctx, request)
+		return hs.refuseOutdated(ctx, request)
 	}
 	switch m := request.(type) {
 	case *perdurepb.JoinRequest:
 		return hs.join(m)
 	case *perdurepb.RedriveDeadLettersRequest:
 		if h := hs.hostOf(m.GetEndpoint()); h != nil && m.GetEndpoint() != h.messages {
-			return h.closed(m.GetEndpoint())
+			return h.innerRefusal(m.GetEndpoint())
 		}
 	}
 	name := storeOf(request)
@@ -61,10 +61,10 @@ func storeOf(request any) string {
 	return ""
 }
 
-// join keeps other programs out of the group of doors. As its active member, such a program would move no dead letter.
+// join keeps other programs out of the group of gateways. As its active member, such a program would move no dead letter.
 func (hs *Hosts) join(m *perdurepb.JoinRequest) error {
 	h := hs.hostOf(m.GetName())
-	if h == nil || m.GetName() != h.topology || m.GetLock() || m.GetObserver() || queuename.IsDoor(m.GetAbout()) {
+	if h == nil || m.GetName() != h.topology || m.GetLock() || m.GetObserver() || queuename.IsGatewayID(m.GetAbout()) {
 		return nil
 	}
 	if endpoints := hs.finder.Realm.View().Endpoints; endpoints[m.GetEndpoint()].ClusterID != endpoints[h.topology].ClusterID {
@@ -78,12 +78,12 @@ func (hs *Hosts) join(m *perdurepb.JoinRequest) error {
 func (h *host) onTopology(request any) error {
 	switch m := request.(type) {
 	case *perdurepb.PurgeRequest, *perdurepb.PurgeMessagesRequest, *perdurepb.RecoverMessagesRequest:
-		return h.closed(h.topology)
+		return h.innerRefusal(h.topology)
 	case *perdurepb.RewindDurableRequest:
-		return because(perdurepb.Reason_REASON_KIND_MISMATCH, h.closed(h.topology))
+		return withReason(perdurepb.Reason_REASON_KIND_MISMATCH, h.innerRefusal(h.topology))
 	case *perdurepb.PauseDurableRequest:
 		if m.GetPaused() {
-			return because(perdurepb.Reason_REASON_KIND_MISMATCH, h.closed(h.topology))
+			return withReason(perdurepb.Reason_REASON_KIND_MISMATCH, h.innerRefusal(h.topology))
 		}
 	}
 	return h.onInner(h.topology, realm.TopologyDurable, request)
@@ -93,7 +93,7 @@ func (h *host) onTopology(request any) error {
 func (h *host) onLetters(request any) error {
 	switch m := request.(type) {
 	case *perdurepb.SubscribeRequest, *perdurepb.TakeRequest, *perdurepb.RewindDurableRequest:
-		return h.closed(h.letters)
+		return h.innerRefusal(h.letters)
 	case *perdurepb.PauseDurableRequest:
 		if m.GetPaused() {
 			return refusal("a pause of store %s would stop all retries and delays of virtual host %s; pause one queue with %s",
@@ -108,16 +108,16 @@ func (h *host) onInner(store, durable string, request any) error {
 	switch m := request.(type) {
 	case *perdurepb.DeleteDurableRequest, *perdurepb.DeleteIdleDurableRequest, *perdurepb.UnsubscribeRequest, *perdurepb.UnsubscribeOnceRequest,
 		*perdurepb.MoveMessagesRequest, *perdurepb.ChangeDurableRequest, *perdurepb.RedriveDeadLettersRequest, *perdurepb.PurgeDeadLettersRequest:
-		return h.closed(store)
+		return h.innerRefusal(store)
 	case *perdurepb.SubscribeOpen:
 		if m.GetDurable() != durable && !m.GetMustExist() {
-			return because(perdurepb.Reason_REASON_NO_TEMPLATE, h.closed(store))
+			return withReason(perdurepb.Reason_REASON_NO_TEMPLATE, h.innerRefusal(store))
 		}
 	}
 	return nil
 }
 
-// queueCall is a call on the store of messages. That has the durables of queues, the trays, and the durables that other programs have created.
+// queueCall is a call on the store of messages. That has the durables of queues, the dead-letter buffers, and the durables that other programs have created.
 type queueCall struct {
 	*host
 	finder *route.Finder
@@ -136,7 +136,7 @@ func (c queueCall) decide(ctx context.Context, request any) error {
 	case *perdurepb.PauseDurableRequest:
 		return c.use(ctx, &m.Durable)
 	case *perdurepb.MoveMessagesRequest:
-		return cmp.Or(c.unlessTray(m.GetTo()), c.unlessDelayed(m.GetDurable()), c.resolve(ctx, &m.Durable))
+		return cmp.Or(c.refuseBuffer(m.GetTo()), c.refuseDelayed(m.GetDurable()), c.resolve(ctx, &m.Durable))
 	case *perdurepb.TakeRequest:
 		return c.use(ctx, &m.Durable)
 	case *perdurepb.SubscribeRequest:
@@ -162,14 +162,14 @@ func (c queueCall) decide(ctx context.Context, request any) error {
 	return nil
 }
 
-// isPlain reports whether a name may be that of a queue. The calls of doors have the names of durables, and so cost nothing.
-func isPlain(name string) bool {
+// mayBeQueueName reports whether a name may be that of a queue. The calls of gateways have the names of durables, and so cost nothing.
+func mayBeQueueName(name string) bool {
 	_, id := queuename.Split(name)
 	return name != "" && id == ""
 }
 
 // lookUp is host.find at the leader.
-func (c queueCall) lookUp(ctx context.Context, name string) (*described, error) {
+func (c queueCall) lookUp(ctx context.Context, name string) (*durableInfo, error) {
 	t, err := c.finder.StoreTarget(ctx, "", c.messages)
 	if err != nil {
 		return nil, fault.Of(err)
@@ -179,7 +179,7 @@ func (c queueCall) lookUp(ctx context.Context, name string) (*described, error) 
 
 // resolve replaces the plain name of a queue with that of its durable.
 func (c queueCall) resolve(ctx context.Context, name *string) error {
-	if !isPlain(*name) {
+	if !mayBeQueueName(*name) {
 		return nil
 	}
 	d, err := c.lookUp(ctx, *name)
@@ -191,7 +191,7 @@ func (c queueCall) resolve(ctx context.Context, name *string) error {
 
 // browse is resolve at any service.
 func (c queueCall) browse(ctx context.Context, m *perdurepb.BrowseRequest) error {
-	if !isPlain(m.GetDurable()) {
+	if !mayBeQueueName(m.GetDurable()) {
 		return nil
 	}
 	t, err := c.finder.ReadTarget(c.messages)
@@ -208,37 +208,37 @@ func (c queueCall) browse(ctx context.Context, m *perdurepb.BrowseRequest) error
 	return err
 }
 
-// use is resolve for a call that no tray accepts.
+// use is resolve for a call that no dead-letter buffer accepts.
 func (c queueCall) use(ctx context.Context, name *string) error {
-	if err := c.unlessTray(*name); err != nil {
+	if err := c.refuseBuffer(*name); err != nil {
 		return err
 	}
 	return c.resolve(ctx, name)
 }
 
-func (h *host) unlessDelayed(durable string) error {
-	if t, ok := deadletter.Parse(durable); ok && t.HasDelayed() {
+func (h *host) refuseDelayed(durable string) error {
+	if b, ok := deadletter.Parse(durable); ok && b.HasDelayed() {
 		return refusal("durable %s has delayed messages of virtual host %s, and the servers move them; read them with %s, or delete them with %s",
 			durable, h.name, h.command("delayed browse"), h.command("delayed purge", "EXCHANGE"))
 	}
 	return nil
 }
 
-func (h *host) unlessTray(durable string) error {
-	if err := h.unlessDelayed(durable); err != nil {
+func (h *host) refuseBuffer(durable string) error {
+	if err := h.refuseDelayed(durable); err != nil {
 		return err
 	}
-	if t, ok := deadletter.Parse(durable); ok {
+	if b, ok := deadletter.Parse(durable); ok {
 		return refusal("durable %s has the waiting dead letters of queue %q in virtual host %s, and the servers move them; read them with %s, or delete them with %s",
-			durable, t.From, h.name, command("durable browse", h.messages, durable), command("durable purge", h.messages, durable))
+			durable, b.From, h.name, command("durable browse", h.messages, durable), command("durable purge", h.messages, durable))
 	}
 	return nil
 }
 
-// ensure is open without a subscriber. An import of waiting letters may create their tray as a door does.
+// ensure is open without a subscriber. An import of waiting letters may create their dead-letter buffer as a gateway does.
 func (c queueCall) ensure(ctx context.Context, m *perdurepb.SubscribeOpen) error {
-	t, isTray := deadletter.Parse(m.GetDurable())
-	if !isTray || m.GetMatcher() != t.Matcher() || m.GetRules() != "" || t.HasDelayed() && m.GetKind() != perdurepb.Kind_KIND_SHARED {
+	b, isBuffer := deadletter.Parse(m.GetDurable())
+	if !isBuffer || m.GetMatcher() != b.Matcher() || m.GetRules() != "" || b.HasDelayed() && m.GetKind() != perdurepb.Kind_KIND_SHARED {
 		return c.open(ctx, m)
 	}
 	if uint32(c.finder.Realm.View().Level) < uint32(store.LevelLetters) {
@@ -251,10 +251,10 @@ func (c queueCall) ensure(ctx context.Context, m *perdurepb.SubscribeOpen) error
 // open decides a request that creates its durable if that is missing.
 func (c queueCall) open(ctx context.Context, m *perdurepb.SubscribeOpen) error {
 	if m.GetMatcher() != "" { // the client describes a durable of its own, or an import that of a new queue
-		return c.unlessTray(m.GetDurable())
+		return c.refuseBuffer(m.GetDurable())
 	}
 	err := c.use(ctx, &m.Durable)
-	if m.GetDurable() != "" && !isPlain(m.GetDurable()) {
+	if m.GetDurable() != "" && !mayBeQueueName(m.GetDurable()) {
 		m.MustExist = true // a new one would get the messages of all queues
 	}
 	return err
@@ -265,7 +265,7 @@ func (c queueCall) delete(ctx context.Context, name string, unless uint64) error
 	d, err := c.lookUp(ctx, name)
 	switch {
 	case d == nil || !d.listed() && !d.awaited:
-		return cmp.Or(err, c.unlessTray(name))
+		return cmp.Or(err, c.refuseBuffer(name))
 	case unless > 0 && unless == d.unless:
 		return nil
 	case d.gone && !d.deadLetters:

@@ -5,7 +5,7 @@ import (
 	"strings"
 )
 
-// The keys of the topology. Package topology of the door specifies them, and their values.
+// The keys of the topology. Package topology of the gateway specifies them, and their values.
 const (
 	keyHead      = "head"
 	keyQueue     = "q/" // and its id
@@ -23,9 +23,9 @@ func isHead(key string) bool { return key == keyHead || key == keyRaisedHead }
 // entry is what a server must know of the entry of a queue.
 type entry struct {
 	name        string
-	gone        bool   // the queue is deleted, and a door deletes its durable
+	gone        bool   // the queue is deleted, and a gateway deletes its durable
 	unless      uint64 // above 0: a deletion with if-empty is under way
-	changing    bool   // a door or an import is giving the queue another policy
+	changing    bool   // a gateway or an import is giving the queue another policy
 	deadLetters bool   // it has a dead letter exchange
 	refuses     bool   // it has reject-publish
 }

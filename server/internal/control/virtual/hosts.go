@@ -84,13 +84,13 @@ func refusal(format string, args ...any) *fault.Fault {
 	return fault.Newf(perdurepb.Reason_REASON_INVALID_ARGUMENT, format, args...)
 }
 
-// because gives a refusal the reason with which release 0.4.0 has refused the same call.
-func because(reason perdurepb.Reason, f *fault.Fault) *fault.Fault {
+// withReason gives a refusal the reason with which release 0.4.0 has refused the same call.
+func withReason(reason perdurepb.Reason, f *fault.Fault) *fault.Fault {
 	return fault.Newf(reason, "%s", f.Text)
 }
 
-// closed returns the refusal of a change to the store of the topology or of the letters.
-func (h *host) closed(store string) *fault.Fault {
+// innerRefusal returns the refusal of a change to the store of the topology or of the letters.
+func (h *host) innerRefusal(store string) *fault.Fault {
 	if store == h.topology {
 		return refusal("store %s has the queues, exchanges and bindings of virtual host %s, and is not a backlog; "+
 			"empty a queue with %s, delete it with %s, and add queues with perdure amqp import",

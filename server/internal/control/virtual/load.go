@@ -20,7 +20,7 @@ func (hs *Hosts) Loadable(m *store.Machine, names []string, file *statefile.Mani
 		if h == nil || slices.Contains(names, h.messages) && slices.Contains(names, h.topology) {
 			continue
 		}
-		if why := h.misfit(m, name, &file.Stores[i]); why != "" {
+		if why := h.whyNotAlone(m, name, &file.Stores[i]); why != "" {
 			return fault.Newf(perdurepb.Reason_REASON_LOAD_REFUSED, "store %s is only a part of virtual host %s, and %s; load the stores %s, %s and %s together, "+
 				"or add the saved messages of one queue with perdure state export --durable QUEUE and %s",
 				name, h.name, why, h.messages, h.topology, h.letters, command("store import", h.messages))
@@ -29,8 +29,8 @@ func (hs *Hosts) Loadable(m *store.Machine, names []string, file *statefile.Mani
 	return nil
 }
 
-// misfit says why a saved store cannot replace a store of the virtual host alone, or returns "".
-func (h *host) misfit(m *store.Machine, name string, saved *statefile.StoreSummary) string {
+// whyNotAlone says why a saved store cannot replace a store of the virtual host alone, or returns "".
+func (h *host) whyNotAlone(m *store.Machine, name string, saved *statefile.StoreSummary) string {
 	queues := h.durablesOfQueues(m)
 	switch st, _ := m.StoreByName(name); {
 	case len(queues) == 0, name == h.letters && st.Untouched():
@@ -54,14 +54,14 @@ func (h *host) misfit(m *store.Machine, name string, saved *statefile.StoreSumma
 
 // durablesOfQueues returns the names of the durables that have an entry in the topology.
 func (h *host) durablesOfQueues(m *store.Machine) map[string]bool {
-	topology, hasTopology := h.topologyIn(m)
+	entries, hasTopology := h.topologyIn(m)
 	messages, hasMessages := m.StoreByName(h.messages)
 	if !hasTopology || !hasMessages {
 		return nil
 	}
 	names := map[string]bool{}
 	m.Durables(messages.ID(), func(d store.Durable) bool {
-		if _, id := queuename.Split(d.Name()); id != "" && valueOf(topology, keyQueue+id).ID != 0 {
+		if _, id := queuename.Split(d.Name()); id != "" && valueOf(entries, keyQueue+id).ID != 0 {
 			names[d.Name()] = true
 		}
 		return true

@@ -11,14 +11,15 @@ import (
 	"github.com/perdure/perdure/store"
 )
 
-// Package vhost of the door explains these keys of the topology.
+// Package vhost of the gateway explains these keys of the topology.
 const (
 	keyRoutes      = "routes"
 	keyKnowsRoutes = "knows-routes"
 )
 
-// IsBet reports whether a transaction of a stream to an endpoint is the bet of a door: it publishes to a virtual host, and its only condition
-// is that the routes are unchanged. That condition needs no permission on the topology. The publisher learns only a revision from it.
+// IsBet reports whether a transaction of a stream to an endpoint is an optimistic publish of a gateway.
+// Such a transaction publishes to a virtual host, and its only condition is that the routes are unchanged.
+// That condition needs no permission on the topology. The publisher learns only a revision from it.
 func (hs *Hosts) IsBet(endpoint string, m *perdurepb.Transaction) bool {
 	h := hs.hostOf(endpoint)
 	if h == nil || endpoint != h.messages || len(m.GetConditions()) != 1 || len(m.GetPosts()) == 0 || len(m.GetDeletes()) > 0 {
@@ -32,7 +33,7 @@ func (hs *Hosts) IsBet(endpoint string, m *perdurepb.Transaction) bool {
 }
 
 // EndBets adds the deletion of keyRoutes to a transaction that changes a topology, if its writer does not know that key.
-// Doors would otherwise continue to win their bets with the old routes. Each change has a condition on the head.
+// Optimistic publishes with the old routes would otherwise still succeed. Each change has a condition on the head.
 //
 // It adds nothing while the key does not exist, as below level 3. A leader of release 0.4.0 may get the same transaction then, and
 // the session recognizes that repeat only if both leaders translate it alike.
@@ -60,15 +61,15 @@ func (hs *Hosts) EndBets(ctx context.Context, t *route.Target, m *perdurepb.Tran
 	return nil
 }
 
-// mayHaveRoutes reports whether keyRoutes may exist when a condition on the head holds. A door that creates the key
+// mayHaveRoutes reports whether keyRoutes may exist when a condition on the head holds. A gateway that creates the key
 // also moves the head. So a replica can tell, unless it has not reached that head.
 func (h *host) mayHaveRoutes(m *store.Machine, head *perdurepb.Transaction_Condition) bool {
 	expected := head.GetLastId()
 	if head.GetLineage() != 0 {
 		expected = head.GetRevision()
 	}
-	topology, here := h.topologyIn(m)
-	return !here || valueOf(topology, keyRoutes).ID != 0 || uint64(valueOf(topology, keyHead).ID) < expected
+	entries, here := h.topologyIn(m)
+	return !here || valueOf(entries, keyRoutes).ID != 0 || uint64(valueOf(entries, keyHead).ID) < expected
 }
 
 // conditionOn returns the condition of a transaction on a key of the topology, or nil.

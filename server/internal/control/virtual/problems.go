@@ -54,8 +54,8 @@ func (hs *Hosts) Problems(ctx context.Context) (problems []string) {
 
 // moves reports whether a part of the virtual host may be in another cluster.
 func (h *host) moves(t *route.Target) bool {
-	topology := t.Cluster.StoreByName(h.topology)
-	return topology == nil || topology.Moving || t.Store.Moving
+	st := t.Cluster.StoreByName(h.topology)
+	return st == nil || st.Moving || t.Store.Moving
 }
 
 // examination is one look at a virtual host.
@@ -67,7 +67,7 @@ type examination struct {
 	target   *route.Target
 	known    map[string]bool // the sound durables of the last examination
 	sound    []string
-	suspects []described
+	suspects []durableInfo
 	problems []string
 	more     int
 }
@@ -84,11 +84,11 @@ func (e *examination) report(text func() string) {
 // look runs in a turn of the group.
 func (e *examination) look(now cluster.Now) {
 	svc := e.target.Service.Machine
-	topology, ok := e.topologyIn(svc.Machine)
+	entries, ok := e.topologyIn(svc.Machine)
 	if !ok {
 		return
 	}
-	if headOf(topology).ID == 0 && len(topology.Values(nil, keyQueue, "", 1)) > 0 {
+	if headOf(entries).ID == 0 && len(entries.Values(nil, keyQueue, "", 1)) > 0 {
 		e.report(func() string {
 			return "its topology has lost the key head, so no server can read it; add that with " +
 				command("map put", e.topology, realm.TopologyDurable, keyHead, "restored", "--if-revision", "0")
@@ -103,30 +103,30 @@ func (e *examination) look(now cluster.Now) {
 			e.report(func() string { return e.unmovedText(d) })
 		}
 	}
-	var lines []deadletter.Buffer // each door that was active may have left a tray for the same two queues
-	trays := map[deadletter.Buffer][]store.Durable{}
+	var pairs []deadletter.Buffer // each gateway that was active may have left a dead-letter buffer for the same two queues
+	buffers := map[deadletter.Buffer][]store.Durable{}
 	svc.Durables(e.target.Store.ID, func(d store.Durable) bool {
-		if t, ok := deadletter.Parse(d.Name()); !ok {
-			e.lookAtQueue(svc, topology, d)
-		} else if t == deadletter.Delayed() {
+		if b, ok := deadletter.Parse(d.Name()); !ok {
+			e.lookAtQueue(svc, entries, d)
+		} else if b == deadletter.Delayed() {
 			e.lookAtDelayed(svc, d, now)
 		} else if d.Pending().Len() > 0 {
-			t.ID = ""
-			if trays[t] == nil {
-				lines = append(lines, t)
+			b.ID = ""
+			if buffers[b] == nil {
+				pairs = append(pairs, b)
 			}
-			trays[t] = append(trays[t], d)
+			buffers[b] = append(buffers[b], d)
 		}
 		return true
 	})
-	for _, t := range lines {
-		if slices.ContainsFunc(trays[t], late) {
-			e.report(func() string { return e.trayText(t, trays[t]) })
+	for _, b := range pairs {
+		if slices.ContainsFunc(buffers[b], late) {
+			e.report(func() string { return e.bufferText(b, buffers[b]) })
 		}
 	}
 }
 
-// lookAtDelayed reports delayed messages that no door moves. Their age says nothing until they are due.
+// lookAtDelayed reports delayed messages that no gateway moves. Their age says nothing until they are due.
 func (e *examination) lookAtDelayed(svc *service.Service, d store.Durable, now cluster.Now) {
 	st, _ := svc.Store(d.Store())
 	if d.Pending().Len() > 0 && time.Duration(svc.FlowOf(st, d, now).OldestDue) >= lettersLate {
@@ -137,12 +137,12 @@ func (e *examination) lookAtDelayed(svc *service.Service, d store.Durable, now c
 	}
 }
 
-func (e *examination) lookAtQueue(svc *service.Service, topology, d store.Durable) {
+func (e *examination) lookAtQueue(svc *service.Service, entries, d store.Durable) {
 	queue, id := queuename.Split(d.Name())
 	if id == "" {
 		return
 	}
-	listed := func() bool { return valueOf(topology, keyQueue+id).ID != 0 }
+	listed := func() bool { return valueOf(entries, keyQueue+id).ID != 0 }
 	if d.Pending().Len() > 0 && !listed() {
 		e.report(func() string { return e.orphanText(queue, d) })
 		return
@@ -160,7 +160,7 @@ func (e *examination) lookAtQueue(svc *service.Service, topology, d store.Durabl
 	case usual && e.known[d.Name()]:
 		e.sound = append(e.sound, d.Name())
 	case (!usual || len(e.suspects) < mostExamined) && listed():
-		e.suspects = append(e.suspects, describeOne(d, e.target.Rules(svc, d), topology))
+		e.suspects = append(e.suspects, describeOne(d, e.target.Rules(svc, d), entries))
 	}
 }
 
@@ -201,35 +201,35 @@ func (h *host) unmovedText(d store.Durable) string {
 		"or read the dead letters with %s", usertext.Count(d.Pending().Len(), "dead letter"), lettersLate, command("durable browse", h.letters, d.Name()))
 }
 
-func (h *host) trayText(t deadletter.Buffer, trays []store.Durable) string {
+func (h *host) bufferText(b deadletter.Buffer, buffers []store.Durable) string {
 	var waiting uint64
-	for _, d := range trays {
+	for _, d := range buffers {
 		waiting += d.Pending().Len()
 	}
-	if t.HasDelayed() {
-		return h.blockedText(t, waiting)
+	if b.HasDelayed() {
+		return h.blockedText(b, waiting)
 	}
 	letters, purged := usertext.Count(waiting, "dead letter"), "the dead letters"
-	if len(trays) > 1 {
-		purged = fmt.Sprintf("%d of them", trays[0].Pending().Len())
+	if len(buffers) > 1 {
+		purged = fmt.Sprintf("%d of them", buffers[0].Pending().Len())
 	}
-	purge := purged + " with " + command("durable purge", h.messages, trays[0].Name())
-	if t.ToID == "" {
-		return fmt.Sprintf("queue %q has %s without a route; bind a queue to its dead letter exchange, or delete %s", t.From, letters, purge)
+	purge := purged + " with " + command("durable purge", h.messages, buffers[0].Name())
+	if b.ToID == "" {
+		return fmt.Sprintf("queue %q has %s without a route; bind a queue to its dead letter exchange, or delete %s", b.From, letters, purge)
 	}
 	return fmt.Sprintf("queue %q has %s waiting for queue %q; make room there with a consumer or %s, declare that queue if it is missing, "+
-		"or delete %s", t.From, letters, t.To, h.command("move", t.To), purge)
+		"or delete %s", b.From, letters, b.To, h.command("move", b.To), purge)
 }
 
-// blockedText is trayText for delayed messages that are due.
-func (h *host) blockedText(t deadletter.Buffer, waiting uint64) string {
+// blockedText is bufferText for delayed messages that are due.
+func (h *host) blockedText(b deadletter.Buffer, waiting uint64) string {
 	messages := usertext.Count(waiting, "delayed message")
-	if t.ToID == "" {
+	if b.ToID == "" {
 		return fmt.Sprintf("it keeps %s without a route; declare the exchanges and their bindings again, which you find with %s",
 			messages, h.command("delayed browse"))
 	}
 	return fmt.Sprintf("it has %s waiting for queue %q; declare that queue if it is missing, or make room there with a consumer or %s",
-		messages, t.To, h.command("move", t.To))
+		messages, b.To, h.command("move", b.To))
 }
 
 func (h *host) orphanText(queue string, d store.Durable) string {

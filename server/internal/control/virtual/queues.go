@@ -19,19 +19,19 @@ import (
 // mostReads is how often the server looks up entries again that change before it has read them.
 const mostReads = 50
 
-// described is a durable in the store of messages, with what the topology says of it.
-type described struct {
+// durableInfo is a durable in the store of messages, with what the topology says of it.
+type durableInfo struct {
 	entry
 	durable string
 	id      string // of its queue, if it has the name of a queue's durable
 	rules   realm.Rules
 	pending uint64
 	stored  store.Value // the entry; its ID is 0 without one
-	awaited bool        // it has no entry, but its door may be about to write one
+	awaited bool        // it has no entry, but its gateway may be about to write one
 }
 
 // listed reports whether the topology has the durable's queue, also one that is gone.
-func (d *described) listed() bool {
+func (d *durableInfo) listed() bool {
 	return d.stored.ID != 0 && queuename.Durable(d.name, d.id) == d.durable
 }
 
@@ -45,36 +45,36 @@ func (h *host) topologyIn(m *store.Machine) (store.Durable, bool) {
 }
 
 // valueOf returns where the value of a key is. Its ID is 0 if the map lacks the key.
-func valueOf(topology store.Durable, key string) store.Value {
-	if v, ok := topology.Value([]byte(key)); ok && !v.Deleted {
+func valueOf(entries store.Durable, key string) store.Value {
+	if v, ok := entries.Value([]byte(key)); ok && !v.Deleted {
 		return v
 	}
 	return store.Value{}
 }
 
 // headOf is valueOf for the head, under either of its keys.
-func headOf(topology store.Durable) store.Value {
-	if v := valueOf(topology, keyRaisedHead); v.ID != 0 {
+func headOf(entries store.Durable) store.Value {
+	if v := valueOf(entries, keyRaisedHead); v.ID != 0 {
 		return v
 	}
-	return valueOf(topology, keyHead)
+	return valueOf(entries, keyHead)
 }
 
 // describe describes the durables that choose returns in a turn of the group. t has the store of messages.
-func (h *host) describe(ctx context.Context, t *route.Target, choose func(*service.Service) []store.Durable) ([]described, error) {
-	if topology := t.Cluster.StoreByName(h.topology); topology != nil {
-		if f := t.ArrivingOther(ctx, topology.ID); f != nil {
+func (h *host) describe(ctx context.Context, t *route.Target, choose func(*service.Service) []store.Durable) ([]durableInfo, error) {
+	if st := t.Cluster.StoreByName(h.topology); st != nil {
+		if f := t.ArrivingOther(ctx, st.ID); f != nil {
 			return nil, f
 		}
 	}
 	for range mostReads {
-		var found []described
+		var found []durableInfo
 		var here bool
 		if err := t.Do(ctx, func(svc *service.Service) {
-			var topology store.Durable
-			if topology, here = h.topologyIn(svc.Machine); here {
+			var entries store.Durable
+			if entries, here = h.topologyIn(svc.Machine); here {
 				for _, d := range choose(svc) {
-					found = append(found, describeOne(d, t.Rules(svc, d), topology))
+					found = append(found, describeOne(d, t.Rules(svc, d), entries))
 				}
 			}
 		}); err != nil {
@@ -94,19 +94,19 @@ func (h *host) describe(ctx context.Context, t *route.Target, choose func(*servi
 	return nil, fault.Newf(perdurepb.Reason_REASON_OVERLOADED, "the queues of virtual host %s change faster than the server can read them; try again", h.name)
 }
 
-func describeOne(d store.Durable, rules realm.Rules, topology store.Durable) described {
-	out := described{durable: d.Name(), rules: rules, pending: d.Pending().Len()}
+func describeOne(d store.Durable, rules realm.Rules, entries store.Durable) durableInfo {
+	out := durableInfo{durable: d.Name(), rules: rules, pending: d.Pending().Len()}
 	out.name, out.id = queuename.Split(d.Name())
 	if out.id != "" {
-		door, _, _ := strings.Cut(out.id, "-")
-		out.stored = valueOf(topology, keyQueue+out.id)
-		out.awaited = out.stored.ID == 0 && d.Matched() == 0 && valueOf(topology, keyDoor+door).ID != 0
+		gateway, _, _ := strings.Cut(out.id, "-")
+		out.stored = valueOf(entries, keyQueue+out.id)
+		out.awaited = out.stored.ID == 0 && d.Matched() == 0 && valueOf(entries, keyDoor+gateway).ID != 0
 	}
 	return out
 }
 
 // readEntries may wait for the disk, so it runs outside of a turn.
-func readEntries(t *route.Target, list []described) error {
+func readEntries(t *route.Target, list []durableInfo) error {
 	r := stored.Reader{Log: t.Service.Group.Log()}
 	for i := range list {
 		if d := &list[i]; d.stored.ID != 0 {
@@ -121,7 +121,7 @@ func readEntries(t *route.Target, list []described) error {
 }
 
 // find describes the durable with a name or, without one, the durable of the queue with that name. It returns nil if neither exists.
-func (h *host) find(ctx context.Context, t *route.Target, name string) (*described, error) {
+func (h *host) find(ctx context.Context, t *route.Target, name string) (*durableInfo, error) {
 	ofQueue := queuename.Of(name)
 	found, err := h.describe(ctx, t, func(svc *service.Service) (list []store.Durable) {
 		if d, ok := svc.DurableByName(t.Store.ID, name); ok {

@@ -6,21 +6,21 @@ import (
 	"github.com/perdure/perdure/server/service"
 )
 
-// Glance returns the count of a queue with the head of its topology, in a turn of the group. It saves a door two calls.
+// Glance returns the count of a queue with the head of its topology, in a turn of the group. It saves a gateway two calls.
 //
 // It returns nil outside of a virtual host, where a subscriber may lack the permission to read counts. It also returns nil
-// while the topology is empty or elsewhere, or the cluster is suspended. The door then makes its calls, and these decide.
+// while the topology is empty or elsewhere, or the cluster is suspended. The gateway then makes its calls, and these decide.
 func (hs *Hosts) Glance(t *route.Target, svc *service.Service, durable uint64) *perdurepb.Glance {
 	h := hs.hostOf(t.Store.Name)
 	if h == nil || t.Store.Name != h.messages || svc.Machine.Suspended() {
 		return nil
 	}
 	d, exists := svc.Machine.Durable(durable)
-	topology, here := h.topologyIn(svc.Machine)
+	entries, here := h.topologyIn(svc.Machine)
 	if !exists || !here {
 		return nil
 	}
-	head := headOf(topology)
+	head := headOf(entries)
 	if head.ID == 0 {
 		return nil
 	}

@@ -15,10 +15,10 @@ import (
 	"github.com/perdure/perdure/server/service"
 )
 
-// Doors rely on the matcher of a queue's durable, and on some of its rules. A change may leave these as they are, or give them the values that the queue
+// Gateways rely on the matcher of a queue's durable, and on some of its rules. A change may leave these as they are, or give them the values that the queue
 // needs. All other rules act on the queue as on any durable. For example, an operator may add a backoff, but may not remove dead_letter.
 
-// boundRule is a rule on which doors rely, with its value as --rule takes it. The value is "" if the rule is not set.
+// boundRule is a rule on which gateways rely, with its value as --rule takes it. The value is "" if the rule is not set.
 type boundRule struct{ key, value string }
 
 func boundRules(r realm.Rules) []boundRule {
@@ -51,7 +51,7 @@ func (h *host) needed(e entry, r realm.Rules) []boundRule {
 func (c queueCall) change(ctx context.Context, m *perdurepb.ChangeDurableRequest) error {
 	d, err := c.lookUp(ctx, m.GetDurable())
 	if d == nil || !d.listed() && !d.awaited {
-		return cmp.Or(err, c.unlessTray(m.GetDurable()))
+		return cmp.Or(err, c.refuseBuffer(m.GetDurable()))
 	}
 	m.Durable = d.durable
 	if matcher, err := message.ParseMatcher(m.GetMatcher()); err == nil && m.GetMatcher() != "" && matcher.String() != queuename.Matcher(d.id) {
@@ -70,8 +70,9 @@ func (c queueCall) change(ctx context.Context, m *perdurepb.ChangeDurableRequest
 	return nil // the handler explains a matcher or rules that do not parse
 }
 
-// unlessOutdated refuses a door's change of a queue's durable unless the entry announces one. That door was cut off, and another has finished its work.
-func (hs *Hosts) unlessOutdated(ctx context.Context, request any) error {
+// refuseOutdated refuses a gateway's change of a queue's durable unless the entry announces one.
+// That gateway was cut off, and another has finished its work.
+func (hs *Hosts) refuseOutdated(ctx context.Context, request any) error {
 	m, ok := request.(*perdurepb.ChangeDurableRequest)
 	if !ok {
 		return nil
@@ -95,8 +96,8 @@ func (hs *Hosts) OnPolicies(ctx context.Context, t *route.Target, revision uint6
 	}
 	var c *statepb.Condition
 	err := t.Do(ctx, func(svc *service.Service) {
-		if topology, here := h.topologyIn(svc.Machine); here {
-			c = &statepb.Condition{Store: topology.Store(), Durable: topology.ID(), Key: keyPolicies, Revision: revision}
+		if entries, here := h.topologyIn(svc.Machine); here {
+			c = &statepb.Condition{Store: entries.Store(), Durable: entries.ID(), Key: keyPolicies, Revision: revision}
 		}
 	})
 	if err != nil {

@@ -16,7 +16,7 @@ import (
 // RefusesBatches returns why the client of a stream may publish no batch to an endpoint, or nil. It may open the stream, which transactions need too.
 func (hs *Hosts) RefusesBatches(ctx context.Context, endpoint string) *fault.Fault {
 	if h := hs.hostOf(endpoint); h != nil && endpoint != h.messages && !byKeeper(ctx) {
-		return h.closed(endpoint)
+		return h.innerRefusal(endpoint)
 	}
 	return nil
 }
@@ -27,7 +27,7 @@ func (hs *Hosts) Acked(ctx context.Context, a *perdurepb.Transaction_Acked) erro
 	case h == nil || byKeeper(ctx):
 		return nil
 	case a.GetEndpoint() != h.messages:
-		return h.closed(a.GetEndpoint())
+		return h.innerRefusal(a.GetEndpoint())
 	default:
 		return queueCall{h, hs.finder}.use(ctx, &a.Durable)
 	}
@@ -36,8 +36,8 @@ func (hs *Hosts) Acked(ctx context.Context, a *perdurepb.Transaction_Acked) erro
 // Transaction is Decide for the batches and the deleted keys of a transaction. body has the batches, whose lengths are checked.
 // If stored is not nil, the caller calls it after the commit. It may block.
 //
-// A client changes the topology as a door does, or not at all: on the condition that the head has not changed, and with a new head.
-// It may also join and leave the waitlist of the doors, whose keys expire and are not entries.
+// A client changes the topology as a gateway does, or not at all: on the condition that the head has not changed, and with a new head.
+// It may also join and leave the waitlist of the gateways, whose keys expire and are not entries.
 func (hs *Hosts) Transaction(ctx context.Context, m *perdurepb.Transaction, body []byte) (stored func(), _ error) {
 	var changes []*topologyChange
 	changeOf := func(endpoint string) *topologyChange {
@@ -71,7 +71,7 @@ func (hs *Hosts) Transaction(ctx context.Context, m *perdurepb.Transaction, body
 		}
 		movesHead := c.setsHead && slices.ContainsFunc(m.GetConditions(), onHead)
 		if c.store != c.topology || c.edits && !movesHead {
-			return nil, c.closed(c.store)
+			return nil, c.innerRefusal(c.store)
 		}
 	}
 	return hs.recorder(ctx, changes), nil
@@ -81,11 +81,11 @@ func (hs *Hosts) Transaction(ctx context.Context, m *perdurepb.Transaction, body
 type topologyChange struct {
 	*host
 	store    string
-	edits    bool        // it does more than join or leave the waitlist
-	setsHead bool        // with its last message, which does not expire
-	last     string      // the key of that message
-	deleted  []described // the queues that it marks as gone
-	policies [][2]string // an action and an object for each change of a policy
+	edits    bool          // it does more than join or leave the waitlist
+	setsHead bool          // with its last message, which does not expire
+	last     string        // the key of that message
+	deleted  []durableInfo // the queues that it marks as gone
+	policies [][2]string   // an action and an object for each change of a policy
 }
 
 func (c *topologyChange) remove(keys []string) {
@@ -111,7 +111,7 @@ func (c *topologyChange) read(data []byte) {
 		c.notePolicy(m.Key, m.Body)
 		if id, ok := strings.CutPrefix(m.Key, keyQueue); ok {
 			if e := parseEntry(string(m.Body)); e.gone {
-				c.deleted = append(c.deleted, described{entry: e, durable: queuename.Durable(e.name, id)})
+				c.deleted = append(c.deleted, durableInfo{entry: e, durable: queuename.Durable(e.name, id)})
 			}
 		}
 	}
@@ -129,10 +129,10 @@ func (c *topologyChange) notePolicy(key string, entry []byte) {
 	}
 }
 
-// recorder returns a function that records the deleted queues and the changed policies. No door learns who has changed them.
+// recorder returns a function that records the deleted queues and the changed policies. No gateway learns who has changed them.
 func (hs *Hosts) recorder(ctx context.Context, changes []*topologyChange) func() {
 	for _, c := range changes {
-		c.deleted = slices.DeleteFunc(c.deleted, func(q described) bool { // an import discards a spare durable in the same way
+		c.deleted = slices.DeleteFunc(c.deleted, func(q durableInfo) bool { // an import discards a spare durable in the same way
 			before, _ := queueCall{c.host, hs.finder}.lookUp(ctx, q.durable) // in doubt, it is recorded
 			return before != nil && !before.listed()
 		})
