@@ -2,13 +2,13 @@ package realm
 
 import (
 	"cmp"
-	"crypto/sha256"
 	"fmt"
 	"slices"
 	"strings"
 	"time"
 	"unicode/utf8"
 
+	"github.com/perdure/perdure/internal/amqp/storename"
 	"github.com/perdure/perdure/message"
 )
 
@@ -56,8 +56,6 @@ const (
 	maxVirtualName  = 255      // bytes; AMQP has no longer one
 	defaultBodySize = 16 << 20 // as in RabbitMQ
 	queuePrefetch   = 65_536
-	// maxSuffix bounds what the names of stores have of the name of their virtual host.
-	maxSuffix = 200
 )
 
 // The names of what the stores of a virtual host list.
@@ -70,14 +68,7 @@ const (
 // Stores returns the names of the virtual host's stores, which are also those of their endpoints. They follow from
 // its name, and must never change.
 func (v VirtualHost) Stores() (messages, topology, letters string) {
-	suffix := "." + v.Name
-	if v.Name == "/" {
-		suffix = ""
-	} else if len(suffix) > maxSuffix {
-		sum := sha256.Sum256([]byte(v.Name))
-		suffix = fmt.Sprintf("%s~%x", strings.ToValidUTF8(suffix[:maxSuffix], ""), sum[:8])
-	}
-	return "amqp" + suffix, "amqp-topology" + suffix, "amqp-letters" + suffix
+	return storename.Of(v.Name)
 }
 
 // parts returns the stores and endpoints of the virtual host.

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"strings"
 
+	"github.com/perdure/perdure/internal/amqp/storename"
 	"github.com/perdure/perdure/realm"
 )
 
@@ -19,13 +20,13 @@ const LevelLetters Level = 3
 // lettersOnTheirWay returns the bytes of the dead letters that count for the byte_limit of s, and are not in s.
 // It knows the stores of a virtual host by their names, which never change. So a definition from before the level needs no new deployment.
 func (m *Machine) lettersOnTheirWay(s *storeState) uint64 {
-	suffix, ok := strings.CutPrefix(s.spec.name, "amqp")
+	suffix, ok := strings.CutPrefix(s.spec.name, storename.Messages)
 	if !ok || s.spec.byteLimit == 0 || m.level < LevelLetters {
 		return 0
 	}
 	for _, id := range m.rules.templates[templateOf{s.id, realm.QueueTemplate}].GetDeadLetterStores() {
 		letters := m.store(id)
-		if letters == nil || letters.messages == 0 || letters.spec.name != "amqp-letters"+suffix {
+		if letters == nil || letters.messages == 0 || letters.spec.name != storename.Letters+suffix {
 			continue
 		}
 		if d := letters.names[realm.LettersDurable]; d != nil { // the store also retains those that have just moved

@@ -6,7 +6,7 @@ import (
 	"strings"
 
 	"github.com/perdure/perdure/client"
-	"github.com/perdure/perdure/internal/amqp/queuename"
+	"github.com/perdure/perdure/internal/amqp/storename"
 	"github.com/perdure/perdure/internal/usertext"
 	"github.com/perdure/perdure/realm"
 )
@@ -92,7 +92,7 @@ func find(r *realm.Realm, cluster, store string) (*Target, error) {
 // among returns advice for a name that does not exist: the name that was probably meant,
 // or all names if there are few.
 func among(name string, names []string) string {
-	names = queuename.Outer(names)
+	names = storename.Outer(names)
 	if near := usertext.Nearest(name, names); near != "" {
 		return fmt.Sprintf("; did you mean %q?", near)
 	}

@@ -1,9 +1,6 @@
 package queuename
 
-import (
-	"slices"
-	"strings"
-)
+import "strings"
 
 const (
 	// MaxStem is how many bytes of a queue's name its durable has.
@@ -56,23 +53,3 @@ func isNumber(text string) bool {
 
 // Matcher returns the matcher of the durable of the queue with an id.
 func Matcher(id string) string { return `{"` + FieldPrefix + id + `":true}` }
-
-// WithoutInner returns a copy of a list of stores or endpoints, without those that keep the topology and the letters of a virtual host.
-// It knows a virtual host by its three names.
-func WithoutInner[T any](list []T, nameOf func(T) string) []T {
-	listed, inner := map[string]bool{}, map[string]bool{}
-	for _, item := range list {
-		listed[nameOf(item)] = true
-	}
-	for name := range listed {
-		if suffix, ok := strings.CutPrefix(name, "amqp-topology"); ok && listed["amqp"+suffix] && listed["amqp-letters"+suffix] {
-			inner[name], inner["amqp-letters"+suffix] = true, true
-		}
-	}
-	return slices.DeleteFunc(slices.Clone(list), func(item T) bool { return inner[nameOf(item)] })
-}
-
-// Outer is WithoutInner for names.
-func Outer(names []string) []string {
-	return WithoutInner(names, func(name string) string { return name })
-}

@@ -1,11 +1,6 @@
 package queuename
 
-import (
-	"slices"
-	"testing"
-
-	"github.com/perdure/perdure/realm"
-)
+import "testing"
 
 func TestSplit(t *testing.T) {
 	const id = "tej7m2ec6e-2"
@@ -19,16 +14,5 @@ func TestSplit(t *testing.T) {
 		if queue, got := Split(durable); queue+got != "" {
 			t.Errorf("%s gives %q and %q", durable, queue, got)
 		}
-	}
-}
-
-func TestOuter(t *testing.T) {
-	all := []string{"amqp-letters.own", "amqp-topology.own"}
-	for _, name := range []string{"/", "shop"} {
-		messages, topology, letters := realm.VirtualHost{Name: name}.Stores()
-		all = append(all, messages, topology, letters)
-	}
-	if got := Outer(all); !slices.Equal(got, []string{"amqp-letters.own", "amqp-topology.own", "amqp", "amqp.shop"}) {
-		t.Errorf("got %q", got)
 	}
 }

@@ -7,7 +7,7 @@ import (
 
 	"github.com/perdure/perdure/client"
 	"github.com/perdure/perdure/cmd/perdure/internal/contexts"
-	"github.com/perdure/perdure/internal/amqp/queuename"
+	"github.com/perdure/perdure/internal/amqp/storename"
 	"github.com/perdure/perdure/realm"
 	"github.com/perdure/perdure/store/statefile"
 )
@@ -18,7 +18,7 @@ var kinds = map[string]func(*scope) []string{
 	"REALM":   inRealm(func(_ *scope, r *realm.Realm) []string { return []string{r.Name} }),
 	"CLUSTER": inRealm(func(_ *scope, r *realm.Realm) []string { return ClusterNames(r) }),
 	"ENDPOINT": inRealm(func(_ *scope, r *realm.Realm) []string {
-		return queuename.Outer(namesOf(r.Endpoints, func(e realm.Endpoint) string { return e.Name }))
+		return storename.Outer(namesOf(r.Endpoints, func(e realm.Endpoint) string { return e.Name }))
 	}),
 	"LINK": inRealm(func(_ *scope, r *realm.Realm) []string {
 		return namesOf(r.Links, func(l realm.Link) string { return l.Name })
@@ -87,7 +87,7 @@ func stores(s *scope, r *realm.Realm) (names []string) {
 	for _, c := range s.clusters(r) {
 		names = append(names, namesOf(c.Stores, func(v realm.Store) string { return v.Name })...)
 	}
-	return queuename.Outer(names)
+	return storename.Outer(names)
 }
 
 func templates(s *scope, r *realm.Realm) (names []string) {

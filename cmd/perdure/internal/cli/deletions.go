@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/perdure/perdure/client"
+	"github.com/perdure/perdure/internal/amqp/storename"
 	"github.com/perdure/perdure/internal/usertext"
 )
 
@@ -88,7 +89,7 @@ func (e *WouldDelete) unknown() bool {
 }
 
 // topologyPath matches the path of the store that has the topology of a virtual host.
-var topologyPath = regexp.MustCompile(`\.stores\[amqp-topology(\..*)?\]$`)
+var topologyPath = regexp.MustCompile(`\.stores\[` + storename.Topology + `(` + regexp.QuoteMeta(storename.Separator) + `.*)?\]$`)
 
 // Effect describes the deletion. The messages of a topology are its entries, so their number would mislead.
 func (d Deletion) Effect() string {

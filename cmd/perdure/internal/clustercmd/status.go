@@ -15,7 +15,7 @@ import (
 	"github.com/perdure/perdure/client"
 	"github.com/perdure/perdure/client/health"
 	"github.com/perdure/perdure/cmd/perdure/internal/cli"
-	"github.com/perdure/perdure/internal/amqp/queuename"
+	"github.com/perdure/perdure/internal/amqp/storename"
 	"github.com/perdure/perdure/internal/usertext"
 	"github.com/perdure/perdure/message"
 )
@@ -203,7 +203,7 @@ func printCluster(l *layout, c ClusterStatusView, down bool) {
 	}
 	printServices(l, c.Services, c.Leader != "")
 	if len(c.Stores) > 0 {
-		printStores(l, queuename.WithoutInner(c.Stores, func(s StoreStatusView) string { return s.Name }))
+		printStores(l, storename.WithoutInner(c.Stores, func(s StoreStatusView) string { return s.Name }))
 	}
 }
 

@@ -3,11 +3,11 @@ package messagecmd
 import (
 	"context"
 	"fmt"
-	"strings"
 
 	"github.com/perdure/perdure/client"
 	"github.com/perdure/perdure/cmd/perdure/internal/cli"
 	"github.com/perdure/perdure/gateway/amqp/amqpview"
+	"github.com/perdure/perdure/internal/amqp/storename"
 	"github.com/perdure/perdure/realm"
 )
 
@@ -19,7 +19,7 @@ type listedLetter struct {
 
 // virtualHostOf returns the virtual host to which a store belongs. It returns nil for another store, and if it cannot tell.
 func virtualHostOf(ctx context.Context, c *client.Client, store string) *realm.VirtualHost {
-	if !strings.HasPrefix(store, "amqp") {
+	if !storename.MayBeVirtual(store) {
 		return nil
 	}
 	r, err := cli.Definition(ctx, c, 0, "the realm definition")

@@ -12,7 +12,7 @@ import (
 
 	"github.com/perdure/perdure/client"
 	"github.com/perdure/perdure/cmd/perdure/internal/cli"
-	"github.com/perdure/perdure/internal/amqp/queuename"
+	"github.com/perdure/perdure/internal/amqp/storename"
 	"github.com/perdure/perdure/realm"
 )
 
@@ -43,7 +43,7 @@ func storeListCommand(p *cli.Program) *cobra.Command {
 
 // forPeople leaves out the stores that only the servers of a virtual host use.
 func forPeople(stores []client.StoreInfo) []client.StoreInfo {
-	return queuename.WithoutInner(stores, func(s client.StoreInfo) string { return s.Name })
+	return storename.WithoutInner(stores, func(s client.StoreInfo) string { return s.Name })
 }
 
 // printPart prints the result of a command that only some servers may have answered. missing says which

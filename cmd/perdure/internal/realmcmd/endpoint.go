@@ -10,7 +10,7 @@ import (
 
 	"github.com/perdure/perdure/client"
 	"github.com/perdure/perdure/cmd/perdure/internal/cli"
-	"github.com/perdure/perdure/internal/amqp/queuename"
+	"github.com/perdure/perdure/internal/amqp/storename"
 	"github.com/perdure/perdure/realm"
 )
 
@@ -58,7 +58,7 @@ func endpointListCommand(p *cli.Program) *cobra.Command {
 		for _, e := range r.Endpoints {
 			list = append(list, EndpointView{e.Name, e.Store, e.DefaultDurable, e.Templates, e.Confined, e.Subjects})
 		}
-		for _, e := range queuename.WithoutInner(r.Endpoints, func(e realm.Endpoint) string { return e.Name }) {
+		for _, e := range storename.WithoutInner(r.Endpoints, func(e realm.Endpoint) string { return e.Name }) {
 			row := []any{cli.Cell(e.Name), cli.Cell(e.Store), cli.Cell(e.DefaultDurable), cli.Cell(strings.Join(e.Templates, ", ")), cli.Cell(strings.Join(e.Subjects, ", "))}
 			rows = append(rows, row[:len(heads)])
 		}

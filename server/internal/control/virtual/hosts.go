@@ -6,6 +6,7 @@ import (
 	"sync/atomic"
 
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
+	"github.com/perdure/perdure/internal/amqp/storename"
 	"github.com/perdure/perdure/internal/usertext"
 	"github.com/perdure/perdure/realm"
 	"github.com/perdure/perdure/server/fault"
@@ -57,7 +58,7 @@ func (hs *Hosts) current() *index {
 
 // hostOf returns the virtual host that has a store or an endpoint, or nil.
 func (hs *Hosts) hostOf(store string) *host {
-	if !strings.HasPrefix(store, "amqp") {
+	if !storename.MayBeVirtual(store) {
 		return nil
 	}
 	return hs.current().byStore[store]

@@ -11,7 +11,7 @@ import (
 
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
 	"github.com/perdure/perdure/cluster"
-	"github.com/perdure/perdure/internal/amqp/queuename"
+	"github.com/perdure/perdure/internal/amqp/storename"
 	"github.com/perdure/perdure/internal/usertext"
 	"github.com/perdure/perdure/message"
 	"github.com/perdure/perdure/realm"
@@ -107,7 +107,7 @@ func suggestEndpoint(v *catalog.View, who access.Principal, endpoint string) str
 			names = append(names, e.Name)
 		}
 	}
-	if near := fault.Suggest(endpoint, queuename.Outer(names)); near != "" {
+	if near := fault.Suggest(endpoint, storename.Outer(names)); near != "" {
 		return near
 	}
 	if e, err := endpointOf(v.Realm, who, []string{endpoint}); err == nil {
@@ -347,5 +347,5 @@ func noStore(v *catalog.View, cluster, name string) *fault.Fault {
 		of = "cluster " + cluster
 	}
 	return fault.Newf(perdurepb.Reason_REASON_NO_SUCH_STORE, "%s has no store %q in revision %v%s",
-		of, name, usertext.Revision(v.Revision), fault.Suggest(name, queuename.Outer(names)))
+		of, name, usertext.Revision(v.Revision), fault.Suggest(name, storename.Outer(names)))
 }
