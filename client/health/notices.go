@@ -31,7 +31,7 @@ type Notice struct {
 
 // rank puts the notices of virtual hosts last. Their delay queues never have a subscriber, and must not push other notices out.
 func (n Notice) rank() int {
-	if _, id := queuename.Split(n.Durable); id != "" || strings.HasPrefix(n.Store, storename.Letters) {
+	if queuename.IDOf(n.Durable) != "" || strings.HasPrefix(n.Store, storename.Letters) {
 		return 1
 	}
 	return 0

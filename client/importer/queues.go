@@ -72,9 +72,11 @@ func (b *batcher) address(m *message.Message, durables []string) error {
 
 // isAddress reports whether a field gives its message to a queue or a dead-letter buffer.
 func isAddress(f message.Field) bool {
-	kind, id, _ := strings.Cut(f.Name, ".")
-	gateway, _, _ := strings.Cut(id, "-")
-	return queuename.IsGatewayID(gateway) && (kind+"." == queuename.FieldPrefix || f.Name == deadletter.Buffer{ID: id}.Field())
+	id, ok := strings.CutPrefix(f.Name, queuename.FieldPrefix)
+	if !ok {
+		id, ok = strings.CutPrefix(f.Name, deadletter.FieldPrefix)
+	}
+	return ok && queuename.IsGatewayID(queuename.GatewayOf(id))
 }
 
 // fieldFor returns the field for the messages of a durable, or "" if that has a matcher of its own.
@@ -129,8 +131,7 @@ func (a *addressing) idOf(queue string) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	_, id := queuename.Split(d.Name)
-	return id, nil
+	return queuename.IDOf(d.Name), nil
 }
 
 // bufferField lets dead letters wait again, between the queues that have the buffer's names now.
@@ -141,14 +142,14 @@ func (a *addressing) bufferField(former deadletter.Buffer) (string, error) {
 	if err := cmp.Or(noSource, noTarget); err != nil {
 		return "", err
 	}
-	if a.find != nil && to == "" && former.ToID != "" && !former.Kept && !strings.HasSuffix(former.To, "...") { // a gateway would drop them unseen
+	if a.find != nil && to == "" && former.ToID != "" && !former.Kept && !former.TargetIsCut() { // a gateway would drop them unseen
 		return "", noQueue(former.To)
 	}
 	buffer := former
 	buffer.FromID, buffer.ToID = cmp.Or(from, buffer.FromID), cmp.Or(to, buffer.ToID)
 	if buffer != former { // the former dead-letter buffer may still exist, and must not get them too
-		gateway, _, _ := strings.Cut(buffer.ID, "-")
-		buffer.ID = fmt.Sprintf("%s-%.6x", gateway, sha256.Sum256([]byte(buffer.Name())))
+		serial := fmt.Sprintf("%.6x", sha256.Sum256([]byte(buffer.Name())))
+		buffer.ID = queuename.ID(queuename.GatewayOf(buffer.ID), serial)
 	}
 	a.buffers[buffer.Field()] = buffer
 	return buffer.Field(), nil

@@ -11,6 +11,7 @@ import (
 	amqp "github.com/rabbitmq/amqp091-go"
 
 	"github.com/perdure/perdure/client"
+	"github.com/perdure/perdure/internal/amqp/queuename"
 	"github.com/perdure/perdure/realm"
 )
 
@@ -286,7 +287,10 @@ func (b *doorBook) rests(ctx context.Context, c *client.Client, asOf time.Time, 
 		if err != nil {
 			return nil, err
 		}
-		queue, _, _ := strings.Cut(d.Name, "#")
+		queue, id := queuename.Split(d.Name)
+		if id == "" {
+			queue = d.Name
+		}
 		if b.mustGo(d.Name, asOf) || durables[queue] != "" || d.Failed+d.Leaving > 0 || d.Pending > 0 && slices.Contains(empty, queue) {
 			return nil, fmt.Errorf("the virtual host has the durable %+v", d)
 		}

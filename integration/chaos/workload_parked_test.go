@@ -15,6 +15,7 @@ import (
 
 	"github.com/perdure/perdure/client"
 	"github.com/perdure/perdure/internal/amqp/deadletter"
+	"github.com/perdure/perdure/internal/amqp/queuename"
 	"github.com/perdure/perdure/message"
 	"github.com/perdure/perdure/realm"
 )
@@ -116,7 +117,7 @@ func parkPlaces(ctx context.Context, c *client.Client) (durables map[string][]st
 		if err != nil {
 			return nil, "", err
 		}
-		place, _, _ := strings.Cut(d.Name, "#")
+		place, _ := queuename.Split(d.Name)
 		if x, ok := deadletter.Parse(d.Name); ok {
 			place = "for " + x.To
 		}

@@ -13,6 +13,7 @@ import (
 	amqp "github.com/rabbitmq/amqp091-go"
 
 	"github.com/perdure/perdure/client"
+	"github.com/perdure/perdure/internal/amqp/queuename"
 	"github.com/perdure/perdure/message"
 )
 
@@ -88,7 +89,7 @@ func (b choreBook) work(l *life, v *visit) error {
 // durableOfQueue returns the durable of a queue of the virtual host /. It is the zero value if the queue has never had a message.
 func durableOfQueue(ctx context.Context, c *client.Client, queue string) (client.DurableInfo, error) {
 	for d, err := range c.Admin().Durables(ctx, virtualStore, queue) {
-		if err != nil || strings.HasPrefix(d.Name, queue+"#") && d.Matched > 0 { // a declaration without an answer may leave an empty one for a while
+		if err != nil || queuename.Of(queue)(d.Name) && d.Matched > 0 { // a declaration without an answer may leave an empty one for a while
 			return d, err
 		}
 	}

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/perdure/perdure/client"
+	"github.com/perdure/perdure/internal/amqp/queuename"
 )
 
 // Brokers are Machines whose servers speak AMQP. Their drills also check that a recovery only adds.
@@ -67,7 +68,7 @@ func (d *drill) publishToQueues() {
 func (d *drill) onQueue(queue, what string, try func(context.Context, *client.Client, client.DurableInfo) error) {
 	d.t.Helper()
 	d.await("queue "+queue+" "+what, d.running(), func(ctx context.Context, c *client.Client) error {
-		for info, err := range c.Admin().Durables(ctx, queueStore, queue+"#") {
+		for info, err := range c.Admin().Durables(ctx, queueStore, queuename.Durable(queue, "")) {
 			if err != nil {
 				return err
 			}

@@ -3,11 +3,17 @@ package deadletter
 import (
 	"net/url"
 	"strings"
+
+	"github.com/perdure/perdure/internal/amqp/queuename"
 )
 
 const (
 	// Prefix begins the name of each buffer but [Delayed]. The name of a queue may begin with it too.
 	Prefix = "letters:"
+	// FieldPrefix begins the name of each field that gives a message to a buffer.
+	FieldPrefix = "t."
+	// cutMark ends the name of a queue of which a buffer has only the start.
+	cutMark = "..."
 	// mostOfName bounds the escaped name of a queue, so that two of them and three ids fit into the name of a durable.
 	mostOfName = 80
 	keptMark   = "kept"
@@ -36,7 +42,7 @@ func (b Buffer) Name() string {
 func escape(name string) string {
 	escaped := url.QueryEscape(name)
 	for n := min(len(name), mostOfName); len(escaped) > mostOfName; n-- {
-		escaped = url.QueryEscape(strings.ToValidUTF8(name[:n], "")) + "..."
+		escaped = url.QueryEscape(strings.ToValidUTF8(name[:n], "")) + cutMark
 	}
 	return escaped
 }
@@ -47,8 +53,11 @@ func (b Buffer) Names(queue string) bool {
 	return name == escape(b.From) || name == escape(b.To)
 }
 
+// TargetIsCut reports whether To may be only the start of a name.
+func (b Buffer) TargetIsCut() bool { return strings.HasSuffix(b.To, cutMark) }
+
 // Field returns the name of the field that gives a message to the buffer.
-func (b Buffer) Field() string { return "t." + b.ID }
+func (b Buffer) Field() string { return FieldPrefix + b.ID }
 
 // Matcher returns the matcher of the durable.
 func (b Buffer) Matcher() string { return `{"` + b.Field() + `":true}` }
@@ -59,7 +68,7 @@ func Parse(durable string) (Buffer, bool) {
 		return Delayed(), true
 	}
 	rest, ok := strings.CutPrefix(durable, Prefix)
-	if !ok || strings.ContainsAny(rest, `#"\`) {
+	if !ok || strings.ContainsAny(rest, queuename.Separator+`"\`) {
 		return Buffer{}, false
 	}
 	parts := strings.Split(rest, ":")

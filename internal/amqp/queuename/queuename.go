@@ -3,52 +3,73 @@ package queuename
 import "strings"
 
 const (
+	// Separator stands between the stem and the id in the name of a durable. A stem may contain it too, and an id never does.
+	Separator = "#"
 	// MaxStem is how many bytes of a queue's name its durable has.
 	MaxStem = 200
 	// FieldPrefix begins the name of each field that gives a message to a queue.
 	FieldPrefix = "q."
+	// ReservedPrefix begins the names of the queues and exchanges that only a gateway may create.
+	ReservedPrefix = "amq."
+
+	// escapedUnderscore replaces a leading underscore, which the name of a durable may not have.
+	escapedUnderscore = "%5F"
 )
 
-// Durable returns the name of a queue's durable. With an empty id, it returns how all durables of that queue's name begin.
-func Durable(queue, id string) string {
+// Stem returns the name of a queue as its durable has it: cut, valid as UTF-8, and escaped. Several queues may have one stem.
+func Stem(queue string) string {
 	stem := strings.ToValidUTF8(queue[:min(len(queue), MaxStem)], "?")
-	if strings.HasPrefix(stem, "_") {
-		stem = "%5F" + stem[1:]
+	if rest, ok := strings.CutPrefix(stem, "_"); ok {
+		return escapedUnderscore + rest
 	}
-	return stem + "#" + id
+	return stem
+}
+
+// Durable returns the name of a queue's durable. With an empty id, it returns how all durables of that queue's name begin.
+func Durable(queue, id string) string { return Stem(queue) + Separator + id }
+
+// cut returns the two parts of a durable's name. Both are "" unless a gateway can have made the id.
+// A program may call its own durable report#eu-1, and no caller may take that for a queue: the sweeper deletes the durables of missing queues.
+func cut(durable string) (stem, id string) {
+	at := strings.LastIndex(durable, Separator)
+	if at < 0 {
+		return "", ""
+	}
+	stem, id = durable[:at], durable[at+len(Separator):]
+	if !isID(id) {
+		return "", ""
+	}
+	return stem, id
 }
 
 // Split is the reverse of Durable, as far as the durable has the name of its queue. Both results are "" for a name of another form.
 func Split(durable string) (queue, id string) {
-	at := strings.LastIndexByte(durable, '#')
-	gateway, counter, _ := strings.Cut(durable[at+1:], "-")
-	if at < 0 || !IsGatewayID(gateway) || !isNumber(counter) {
-		return "", ""
+	stem, id := cut(durable)
+	if rest, ok := strings.CutPrefix(stem, escapedUnderscore); ok {
+		return "_" + rest, id
 	}
-	if rest, ok := strings.CutPrefix(durable[:at], "%5F"); ok {
-		return "_" + rest, durable[at+1:]
-	}
-	return durable[:at], durable[at+1:]
+	return stem, id
+}
+
+// IDOf returns the id of a durable's queue, or "" for a name of another form. It never allocates.
+func IDOf(durable string) string {
+	_, id := cut(durable)
+	return id
+}
+
+// StemOf returns the [Stem] of a durable's queue, or "" for a name of another form. A text for people needs [Split] instead.
+func StemOf(durable string) string {
+	stem, _ := cut(durable)
+	return stem
 }
 
 // Of returns a function that reports whether a durable may be that of a queue.
 func Of(queue string) func(durable string) bool {
 	prefix := Durable(queue, "")
 	return func(durable string) bool {
-		rest, ok := strings.CutPrefix(durable, prefix)
-		if !ok {
-			return false
-		}
-		_, id := Split(durable)
-		return id != "" && id == rest
+		id, ok := strings.CutPrefix(durable, prefix)
+		return ok && isID(id)
 	}
-}
-
-// IsGatewayID reports whether a text has the form of a gateway's id: a number of 52 bits, to the base 36.
-func IsGatewayID(id string) bool { return (len(id) == 10 || len(id) == 11) && isNumber(id) }
-
-func isNumber(text string) bool {
-	return text != "" && !strings.ContainsFunc(text, func(r rune) bool { return (r < '0' || r > '9') && (r < 'a' || r > 'z') })
 }
 
 // Matcher returns the matcher of the durable of the queue with an id.

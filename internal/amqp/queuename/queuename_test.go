@@ -16,3 +16,15 @@ func TestSplit(t *testing.T) {
 		}
 	}
 }
+
+// The sweeper would never delete a durable whose id Split rejects.
+func TestSplitAcceptsTheIDsOfAllGateways(t *testing.T) {
+	for _, random := range []uint64{0, 1 << 63, 1<<64 - 1} {
+		gateway := GatewayID(random)
+		id := ID(gateway, "z9")
+		durable := Durable("_a", id)
+		if IDOf(durable) != id || GatewayOf(id) != gateway || StemOf(durable) != Stem("_a") {
+			t.Errorf("%s has the stem %q and the id %q", durable, StemOf(durable), IDOf(durable))
+		}
+	}
+}

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"strings"
 
+	"github.com/perdure/perdure/internal/amqp/queuename"
 	"github.com/perdure/perdure/internal/amqp/wire"
 )
 
@@ -15,7 +16,7 @@ const NativePrefix = "perdure:"
 
 // Reserved reports whether no client may create a queue or an exchange with a name.
 func Reserved(name string) bool {
-	return name == "" || strings.HasPrefix(name, "amq.") || strings.HasPrefix(name, NativePrefix)
+	return name == "" || strings.HasPrefix(name, queuename.ReservedPrefix) || strings.HasPrefix(name, NativePrefix)
 }
 
 // Editor tries changes on a topology. Each operation sees those before it. An operation that fails has changed nothing, except with [ErrAgain].

@@ -10,6 +10,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/perdure/perdure/internal/amqp/queuename"
 	"github.com/perdure/perdure/internal/amqp/routing"
 	"github.com/perdure/perdure/internal/amqp/wire"
 	"github.com/perdure/perdure/internal/testtier"
@@ -347,17 +348,18 @@ func TestFormatOfEntries(t *testing.T) {
 }
 
 func TestDurableNames(t *testing.T) {
+	const id = "tej7m2ec6e-1"
 	for name, want := range map[string]string{
-		"work": "work#d-1", "a#b-c": "a#b-c#d-1", "_own": "%5Fown#d-1", "a" + strings.Repeat("ä", 127): "a" + strings.Repeat("ä", 99) + "?#d-1",
+		"work": "work#", "a#b-c": "a#b-c#", "_own": "%5Fown#", "a" + strings.Repeat("ä", 127): "a" + strings.Repeat("ä", 99) + "?#",
 	} {
-		got := (&Queue{ID: "d-1", Name: name}).DurableName()
-		if id, gateway := QueueOf(got); got != want || id != "d-1" || gateway != "d" {
-			t.Errorf("%q has the durable %q, of the queue %q and the gateway %q", name, got, id, gateway)
+		got := (&Queue{ID: id, Name: name}).DurableName()
+		if found := queuename.IDOf(got); got != want+id || found != id || queuename.GatewayOf(found) != "tej7m2ec6e" {
+			t.Errorf("%q has the durable %q, of the queue %q", name, got, found)
 		}
 	}
-	for _, foreign := range []string{"", "a-b", "a#b"} {
-		if id, gateway := QueueOf(foreign); id+gateway != "" {
-			t.Errorf("%q is of the queue %q and the gateway %q", foreign, id, gateway)
+	for _, foreign := range []string{"", "a-b", "a#b", "a#b-c"} {
+		if found := queuename.IDOf(foreign); found != "" {
+			t.Errorf("%q is of the queue %q", foreign, found)
 		}
 	}
 }

@@ -1,8 +1,7 @@
 package topology
 
 import (
-	"strings"
-
+	"github.com/perdure/perdure/internal/amqp/queuename"
 	"github.com/perdure/perdure/internal/amqp/routing"
 	"github.com/perdure/perdure/internal/amqp/wire"
 )
@@ -142,44 +141,19 @@ func decode(value string, fields []entryField) {
 	}
 }
 
-// DurableName returns the name of the queue's durable: its own name, as far as a durable can have it, a # and its id.
-func (q *Queue) DurableName() string {
-	name := strings.ToValidUTF8(q.Name[:min(len(q.Name), 200)], "?")
-	if strings.HasPrefix(name, "_") {
-		name = "%5F" + name[1:]
-	}
-	return name + "#" + q.ID
-}
-
-// QueueOf returns the id in the name of a queue's durable, and the gateway that has made it. Both are "" for another durable.
-func QueueOf(durable string) (id, gateway string) {
-	at := strings.LastIndexByte(durable, '#')
-	gateway, _, ok := strings.Cut(durable[at+1:], "-")
-	if at < 0 || !ok {
-		return "", ""
-	}
-	return durable[at+1:], gateway
-}
-
-// NameIn returns the name of a queue, as far as its durable has it.
-func NameIn(durable string) string {
-	name := durable[:max(0, strings.LastIndexByte(durable, '#'))]
-	if rest, ok := strings.CutPrefix(name, "%5F"); ok {
-		return "_" + rest
-	}
-	return name
-}
+// DurableName returns the name of the queue's durable.
+func (q *Queue) DurableName() string { return queuename.Durable(q.Name, q.ID) }
 
 // QueueFor returns the queue of a durable, also if that is gone. A recovery after a promotion may bring the name of a durable
 // that this site never had. It stands for the queue that has its queue's name now.
 func (t *Topology) QueueFor(durable string) *Queue {
-	id, _ := QueueOf(durable)
+	id := queuename.IDOf(durable)
 	if q := t.QueueByID(id); q != nil || id == "" {
 		return q
 	}
-	name := strings.TrimSuffix(durable, "#"+id)
-	if rest, ok := strings.CutPrefix(name, "%5F"); ok && t.named[name] == nil {
-		name = "_" + rest
+	if q := t.named[queuename.StemOf(durable)]; q != nil { // the name of a queue may look like an escaped one
+		return q
 	}
+	name, _ := queuename.Split(durable)
 	return t.named[name]
 }

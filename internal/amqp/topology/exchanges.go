@@ -4,6 +4,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/perdure/perdure/internal/amqp/queuename"
 	"github.com/perdure/perdure/internal/amqp/routing"
 	"github.com/perdure/perdure/internal/amqp/wire"
 )
@@ -82,7 +83,7 @@ func (e *Editor) DeclareExchange(x Exchange) error {
 func (e *Editor) PutExchange(x Exchange) { e.put("x/"+x.ID, encode(x.fields())) }
 
 func reservedName(kind, name string) error {
-	prefix := "amq."
+	prefix := queuename.ReservedPrefix
 	if strings.HasPrefix(name, NativePrefix) {
 		prefix = NativePrefix
 	}

@@ -115,7 +115,7 @@ func browseCommand(p *cli.Program) *cobra.Command {
 
 // buffersOf returns the durables with the dead letters that wait for a queue or have died in it, and the number of these letters.
 func buffersOf(ctx context.Context, c *client.Client, store, queue, durable string) (buffers []string, letters uint64, _ error) {
-	_, id := queuename.Split(durable)
+	id := queuename.IDOf(durable)
 	oldest := map[string]message.ID{}
 	for d, err := range c.Admin().Durables(ctx, store, deadletter.Prefix) {
 		if err != nil {

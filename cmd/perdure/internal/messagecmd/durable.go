@@ -362,7 +362,7 @@ func durableDeleteCommand(p *cli.Program) *cobra.Command {
 		},
 		tell: func(v *DestroyedView) string {
 			text := fmt.Sprintf("This deletes %s with %s, for good.", v.name(), v.held())
-			if _, id := queuename.Split(v.Durable); id != "" {
+			if queuename.IDOf(v.Durable) != "" {
 				return text + " The server refuses that while its queue exists: perdure amqp delete deletes a queue."
 			}
 			if v.Subscribers > 0 {

@@ -164,8 +164,7 @@ func (c queueCall) decide(ctx context.Context, request any) error {
 
 // mayBeQueueName reports whether a name may be that of a queue. The calls of gateways have the names of durables, and so cost nothing.
 func mayBeQueueName(name string) bool {
-	_, id := queuename.Split(name)
-	return name != "" && id == ""
+	return name != "" && queuename.IDOf(name) == ""
 }
 
 // lookUp is host.find at the leader.

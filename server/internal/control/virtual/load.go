@@ -41,7 +41,7 @@ func (h *host) whyNotAlone(m *store.Machine, name string, saved *statefile.Store
 		return "its newer queues would be lost"
 	}
 	for _, d := range saved.Durables {
-		if _, id := queuename.Split(d.Name); id != "" && !queues[d.Name] && d.Pending > 0 {
+		if id := queuename.IDOf(d.Name); id != "" && !queues[d.Name] && d.Pending > 0 {
 			return "the file has messages of a queue that was deleted since"
 		}
 		delete(queues, d.Name)
@@ -61,7 +61,7 @@ func (h *host) durablesOfQueues(m *store.Machine) map[string]bool {
 	}
 	names := map[string]bool{}
 	m.Durables(messages.ID(), func(d store.Durable) bool {
-		if _, id := queuename.Split(d.Name()); id != "" && valueOf(entries, keyQueue+id).ID != 0 {
+		if id := queuename.IDOf(d.Name()); id != "" && valueOf(entries, keyQueue+id).ID != 0 {
 			names[d.Name()] = true
 		}
 		return true

@@ -233,7 +233,7 @@ func (h *host) blockedText(b deadletter.Buffer, waiting uint64) string {
 }
 
 func (h *host) orphanText(queue string, d store.Durable) string {
-	if len(queue) >= queuename.MaxStem || strings.HasPrefix(queue, "amq.") { // nobody can declare that name
+	if len(queue) >= queuename.MaxStem || strings.HasPrefix(queue, queuename.ReservedPrefix) { // nobody can declare that name
 		queue = "QUEUE"
 	}
 	return fmt.Sprintf("durable %s has %s, but its queue was lost; declare the queue again with its bindings, and get the messages back with %s",

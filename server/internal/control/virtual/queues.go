@@ -3,7 +3,6 @@ package virtual
 import (
 	"context"
 	"errors"
-	"strings"
 
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
 	"github.com/perdure/perdure/cluster"
@@ -98,7 +97,7 @@ func describeOne(d store.Durable, rules realm.Rules, entries store.Durable) dura
 	out := durableInfo{durable: d.Name(), rules: rules, pending: d.Pending().Len()}
 	out.name, out.id = queuename.Split(d.Name())
 	if out.id != "" {
-		gateway, _, _ := strings.Cut(out.id, "-")
+		gateway := queuename.GatewayOf(out.id)
 		out.stored = valueOf(entries, keyQueue+out.id)
 		out.awaited = out.stored.ID == 0 && d.Matched() == 0 && valueOf(entries, keyDoor+gateway).ID != 0
 	}
