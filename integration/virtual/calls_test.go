@@ -24,6 +24,7 @@ import (
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
 	"github.com/perdure/perdure/client"
 	"github.com/perdure/perdure/internal/amqp/queuename"
+	"github.com/perdure/perdure/internal/amqp/topology"
 	"github.com/perdure/perdure/message"
 	"github.com/perdure/perdure/realm"
 )
@@ -130,8 +131,7 @@ func ask(ctx context.Context, verb, address, body string) ([]byte, error) {
 
 // entryKey returns the key of billing in the topology.
 func (h *host) entryKey() string {
-	_, id := queuename.Split(h.billing)
-	return "q/" + id
+	return topology.QueuePrefix + queuename.IDOf(h.billing)
 }
 
 // durableID returns 0 if the server does not tell it.

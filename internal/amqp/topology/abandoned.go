@@ -31,7 +31,7 @@ func (e *Editor) RemoveDoor(id string) error {
 		}
 	}
 	if e.gateways[id] != nil {
-		e.put("d/"+id, "")
+		e.put(GatewayPrefix+id, "")
 	}
 	return nil
 }
@@ -47,7 +47,7 @@ func (e *Editor) outlives(c *Consumer) bool {
 // abandon removes the last consumer of a queue with auto-delete, after the loss of its gateway.
 // Release 0.4.0 let a durable queue end with such a consumer. For the consumers of its gateways, an empty one still does.
 func (e *Editor) abandon(c *Consumer) {
-	e.put("c/"+c.ID, "")
+	e.put(ConsumerPrefix+c.ID, "")
 	e.Use(c.Queue)
 	q, gateway := *e.queues[c.Queue], e.gateways[c.Owner.Door]
 	if !q.Durable || gateway != nil && !gateway.Answers {

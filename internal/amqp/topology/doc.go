@@ -8,13 +8,15 @@
 // A key is a letter, a slash and an id. An id is that of the gateway that has made the entry, a dash and a counter, so no key is used twice.
 // A value is an AMQP table. A reader ignores fields that it does not know, and takes a missing one as zero.
 //
-//	d/GATEWAY  a gateway       server, answers
-//	p/ID    a policy     name, operator, pattern, apply-to, priority, definition
-//	x/ID    an exchange  name, type, durable, auto-delete, internal, args, policy, abandoned
-//	q/ID    a queue      name, durable, auto-delete, door, connection (both only if it is exclusive), args, policy, uses, gone, unless, asked, abandoned,
-//	                     dropped, governed, policy-name, operator-policy, definition, hindrance, inherited
-//	b/ID    a binding    source, target, to-exchange, key, args; target is the id of a queue, or the name of an exchange
-//	c/ID    a consumer   queue, door, connection, name (of the connection), channel, tag, exclusive, no-ack, prefetch, turn, asked
+//	d/GATEWAY  a gateway    server, answers
+//	p/ID       a policy     name, operator, pattern, apply-to, priority, definition
+//	x/ID       an exchange  name, type, durable, auto-delete, internal, args, policy, abandoned
+//	q/ID       a queue      name, durable, auto-delete, door, connection (both only if it is exclusive), args, policy, uses, gone, unless, asked, abandoned,
+//	                        dropped, governed, policy-name, operator-policy, definition, hindrance, inherited
+//	b/ID       a binding    source, target, to-exchange, key, args; target is the id of a queue, or the name of an exchange
+//	c/ID       a consumer   queue, door, connection, name (of the connection), channel, tag, exclusive, no-ack, prefetch, turn, asked
+//
+// The field "door" has the id of a gateway. The file keys.go declares all keys of the map, also those that are not entries.
 //
 // No entry refers to a missing one. A deleted queue stays as "gone" until its durable is deleted, and no dead letter from it or for it waits.
 // A deletion with if-empty first sets "unless". The store then decides, and until then the queue is [Undecided].

@@ -89,5 +89,5 @@ func (t *Topology) Missing(kind, name string) error {
 
 // Enter gives the editor's gateway its entry.
 func (e *Editor) Enter(server string) {
-	e.put("d/"+e.Self, encode((&Door{Server: server, Answers: true}).fields()))
+	e.put(GatewayPrefix+e.Self, encode((&Door{Server: server, Answers: true}).fields()))
 }

@@ -141,6 +141,15 @@ func decode(value string, fields []entryField) {
 	}
 }
 
+// DecodeQueue reads the entry of a queue. It accepts any bytes, because a client may have written them.
+// A field is zero if it is missing, has another type, or follows a malformed field.
+func DecodeQueue(id, value string) *Queue {
+	q := &Queue{ID: id}
+	decode(value, q.fields())
+	q.Settings = settingsOf(q.Policy + q.Args)
+	return q
+}
+
 // DurableName returns the name of the queue's durable.
 func (q *Queue) DurableName() string { return queuename.Durable(q.Name, q.ID) }
 

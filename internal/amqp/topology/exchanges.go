@@ -80,7 +80,7 @@ func (e *Editor) DeclareExchange(x Exchange) error {
 }
 
 // PutExchange stores an exchange under its id.
-func (e *Editor) PutExchange(x Exchange) { e.put("x/"+x.ID, encode(x.fields())) }
+func (e *Editor) PutExchange(x Exchange) { e.put(ExchangePrefix+x.ID, encode(x.fields())) }
 
 func reservedName(kind, name string) error {
 	prefix := queuename.ReservedPrefix
@@ -106,7 +106,7 @@ func (e *Editor) DeleteExchange(name string, ifUnused bool) error {
 		return err
 	}
 	if x := e.exchanges[name]; x != nil { // else it has gone with its last binding
-		e.put("x/"+x.ID, "")
+		e.put(ExchangePrefix+x.ID, "")
 	}
 	return nil
 }
@@ -138,9 +138,9 @@ func (e *Editor) unbindAll(ids []string) error {
 			if len(leading) > 0 {
 				dangling = leading[0]
 			}
-			e.put("x/"+x.ID, "")
+			e.put(ExchangePrefix+x.ID, "")
 		}
-		e.put("b/"+id, "")
+		e.put(BindingPrefix+id, "")
 	}
 	return nil
 }
@@ -204,7 +204,7 @@ func (e *Editor) Bind(b routing.Binding, by Owner) error {
 		return wire.Errorf(wire.PreconditionFailed, "the bindings of vhost '%s' have reached their limit of %d MiB for routing; "+
 			"delete some, give them fewer arguments, or use more virtual hosts", e.name, MaxRouterBytes>>20)
 	}
-	e.put("b/"+e.newID(), encode(bindingFields(&b)))
+	e.put(BindingPrefix+e.newID(), encode(bindingFields(&b)))
 	return nil
 }
 

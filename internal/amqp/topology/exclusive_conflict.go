@@ -23,23 +23,24 @@ func unanswered(asked int64) bool { return asked%2 == 1 }
 
 // Asked returns the counter of a queue or a consumer by its key, and whether that entry exists.
 func (t *Topology) Asked(key string) (asked int64, exists bool) {
-	switch id := key[2:]; {
-	case key[0] == 'q' && t.Alive(id):
+	switch prefix, id := splitKey(key); {
+	case prefix == QueuePrefix && t.Alive(id):
 		return t.queues[id].Asked, true
-	case key[0] == 'c' && t.consumers[id] != nil:
+	case prefix == ConsumerPrefix && t.consumers[id] != nil:
 		return t.consumers[id].Asked, true
 	}
 	return 0, false
 }
 
 func (e *Editor) setAsked(key string, asked int64) {
-	if key[0] == 'q' {
-		q := *e.queues[key[2:]]
+	prefix, id := splitKey(key)
+	if prefix == QueuePrefix {
+		q := *e.queues[id]
 		q.Asked = asked
 		e.PutQueue(q)
 		return
 	}
-	c := *e.consumers[key[2:]]
+	c := *e.consumers[id]
 	c.Asked = asked
 	e.put(key, encode(c.fields()))
 }

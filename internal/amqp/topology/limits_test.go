@@ -13,7 +13,7 @@ import (
 // Release 0.4.0 may have stored more bindings than the router's limit allows.
 func TestTopologyBeyondTheRoutersLimit(t *testing.T) {
 	args := wire.NewTable(slices.Repeat([]wire.Field{{Name: "a", Value: wire.Value{Kind: wire.KindVoid}}}, 20_000)...)
-	stored := Changes{"q/1": encode((&Queue{Name: "work"}).fields())}
+	stored := Changes{QueuePrefix + "1": encode((&Queue{Name: "work"}).fields())}
 	small := routing.Binding{Source: "amq.direct", Key: "old", Target: routing.Target{Name: "1"}}
 	stored["b/small"] = encode(bindingFields(&small))
 	deleted := Changes{}

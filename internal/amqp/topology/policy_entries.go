@@ -15,6 +15,13 @@ func (p *Policy) fields() []entryField {
 	}
 }
 
+// DecodePolicy reads the entry of a policy, as [DecodeQueue] does. It does not compile the pattern: see [Policy.Prepare].
+func DecodePolicy(id, value string) *Policy {
+	p := &Policy{ID: id}
+	decode(value, p.fields())
+	return p
+}
+
 // Policies returns the policies and the operator policies.
 func (t *Topology) Policies() PolicySet { return t.policies }
 
@@ -36,7 +43,7 @@ func (t *Topology) listPolicy(id, value string, present bool) {
 		switch x := t.exchanges[name]; {
 		case name == "" || !p.fits(name, exchangeKind):
 		case x.ID != "":
-			t.set("x/"+x.ID, t.entries["x/"+x.ID])
+			t.set(ExchangePrefix+x.ID, t.entries[ExchangePrefix+x.ID])
 		default:
 			t.listExchange(x, false)
 			t.listExchange(t.governed(&Exchange{Name: name, Type: x.Type, Durable: true}), true)
@@ -60,7 +67,7 @@ func (e *Editor) PutPolicies(all ...Policy) error {
 	}
 	sizes, total := map[identity]int{}, 0
 	for _, p := range e.policies {
-		sizes[identity{p.Name, p.Operator}] = len(e.entries["p/"+p.ID])
+		sizes[identity{p.Name, p.Operator}] = len(e.entries[PolicyPrefix+p.ID])
 	}
 	for _, p := range all {
 		sizes[identity{p.Name, p.Operator}] = len(encode(p.fields()))
@@ -79,18 +86,15 @@ func (e *Editor) PutPolicies(all ...Policy) error {
 		switch old, value := e.policies.Find(p.Name, p.Operator), encode(p.fields()); {
 		case old == nil:
 			e.putPolicy(e.newID(), value)
-		case e.entries["p/"+old.ID] != value:
+		case e.entries[PolicyPrefix+old.ID] != value:
 			e.putPolicy(old.ID, value)
 		}
 	}
 	return nil
 }
 
-// PoliciesKey gets a new value with each change of a policy. So one condition covers all policies.
-const PoliciesKey = "v/policies"
-
 func (e *Editor) putPolicy(id, value string) {
-	e.put("p/"+id, value)
+	e.put(PolicyPrefix+id, value)
 	e.put(PoliciesKey, encode([]entryField{{"change", new(e.newID())}}))
 }
 
@@ -104,7 +108,7 @@ func (e *Editor) DeletePolicy(name string, operator bool) {
 // DropImported removes the values of an import from the exchanges that have a policy now. They would return with the deletion of that policy.
 func (e *Editor) DropImported() error {
 	for _, name := range slices.Sorted(maps.Keys(e.exchanges)) {
-		if x := e.exchanges[name]; x.Effect != (Effect{}) && wire.Table(e.entries["x/"+x.ID]).Get("policy").Kind != 0 {
+		if x := e.exchanges[name]; x.Effect != (Effect{}) && wire.Table(e.entries[ExchangePrefix+x.ID]).Get("policy").Kind != 0 {
 			if e.Full() {
 				return ErrAgain
 			}
@@ -115,16 +119,18 @@ func (e *Editor) DropImported() error {
 }
 
 const (
-	// QueueTypeKey has the default queue type.
-	QueueTypeKey = "v/queue-type"
 	typeArgument = "x-queue-type"
+	typeField    = "type" // of the entry with QueueTypeKey
 )
 
-// StatedQueueType returns the default queue type that an operator has set, or "".
-func (t *Topology) StatedQueueType() string {
-	kind, _ := wire.Table(t.entries[QueueTypeKey]).Get("type").Text()
+// DecodeQueueType reads the value of QueueTypeKey. It returns "" for a missing or malformed one.
+func DecodeQueueType(value string) string {
+	kind, _ := wire.Table(value).Get(typeField).Text()
 	return kind
 }
+
+// StatedQueueType returns the default queue type that an operator has set, or "".
+func (t *Topology) StatedQueueType() string { return DecodeQueueType(t.entries[QueueTypeKey]) }
 
 // DefaultQueueType returns the type of a new queue without x-queue-type.
 func (t *Topology) DefaultQueueType() string { return cmp.Or(t.StatedQueueType(), classic) }
@@ -140,7 +146,7 @@ func (e *Editor) SetDefaultQueueType(kind string) error {
 	if err := e.RaiseVersion("a default queue type"); err != nil {
 		return err
 	}
-	e.put(QueueTypeKey, encode([]entryField{{"type", &kind}}))
+	e.put(QueueTypeKey, encode([]entryField{{typeField, &kind}}))
 	return nil
 }
 

@@ -41,7 +41,7 @@ func (t *Topology) locked(q *Queue, by Owner) error {
 	if q.Owner == (Owner{}) {
 		return refusal
 	}
-	return Taken{Refusal: refusal, Key: "q/" + q.ID, Owner: q.Owner, By: by}
+	return Taken{Refusal: refusal, Key: QueuePrefix + q.ID, Owner: q.Owner, By: by}
 }
 
 // Declaration asks for a queue.
@@ -84,7 +84,7 @@ func (t *Topology) Judge(d *Declaration) (*Queue, error) {
 }
 
 // PutQueue adds a queue that Judge has returned, and whose durable exists. If the queue is gone, only its durable is to be deleted.
-func (e *Editor) PutQueue(q Queue) { e.put("q/"+q.ID, encode(q.fields())) }
+func (e *Editor) PutQueue(q Queue) { e.put(QueuePrefix+q.ID, encode(q.fields())) }
 
 // RecordsUse reports whether [Editor.Use] changes the entry of the queue.
 func (q *Queue) RecordsUse() bool { return q.Expires > 0 || q.Abandoned }
@@ -143,7 +143,7 @@ func (e *Editor) DeleteQueue(id string) error {
 		if e.Full() {
 			return ErrAgain
 		}
-		e.put("c/"+c, "")
+		e.put(ConsumerPrefix+c, "")
 	}
 	return nil
 }
@@ -158,7 +158,7 @@ func (e *Editor) Forget(ids []string) error {
 			if err := e.DeleteQueue(id); err != nil {
 				return err
 			}
-			e.put("q/"+id, "")
+			e.put(QueuePrefix+id, "")
 		}
 	}
 	return nil
@@ -192,7 +192,7 @@ func (e *Editor) AddConsumer(queue string, c Consumer) (*Queue, error) {
 		other := e.consumers[id]
 		if c.Exclusive || other.Exclusive {
 			other = e.consumers[slices.Min(slices.Collect(maps.Keys(e.consuming[q.ID])))] // so all callers ask about the same one
-			return nil, Taken{Refusal: taken, Key: "c/" + other.ID, Owner: other.Owner, By: c.Owner}
+			return nil, Taken{Refusal: taken, Key: ConsumerPrefix + other.ID, Owner: other.Owner, By: c.Owner}
 		}
 		if !q.SingleActive {
 			break // an exclusive consumer is the only one
@@ -203,14 +203,14 @@ func (e *Editor) AddConsumer(queue string, c Consumer) (*Queue, error) {
 		return nil, err
 	}
 	c.Queue = q.ID
-	e.put("c/"+c.ID, encode(c.fields()))
+	e.put(ConsumerPrefix+c.ID, encode(c.fields()))
 	return q, nil
 }
 
 // Withdraw removes a consumer that has never begun. Its queue stays, also with auto-delete.
 func (e *Editor) Withdraw(id string) {
 	if e.consumers[id] != nil {
-		e.put("c/"+id, "")
+		e.put(ConsumerPrefix+id, "")
 	}
 }
 
@@ -230,7 +230,8 @@ func (e *Editor) RemoveConsumers(ids ...string) error {
 				return err
 			}
 		default:
-			if e.put("c/"+id, ""); e.Consumers(c.Queue) == 0 {
+			e.put(ConsumerPrefix+id, "")
+			if e.Consumers(c.Queue) == 0 {
 				e.Use(c.Queue)
 			}
 		}

@@ -21,8 +21,6 @@ func (d Declaration) WithDefaults(rabbit bool) *Declaration {
 	return &d
 }
 
-const recentKey = "v/recent"
-
 // Recent reports whether a release after 0.4.0 has made the first change of the topology. Only such a virtual host gets RabbitMQ's
 // defaults without a key in its definition. The definition cannot tell: a restore applies the same text as a new realm does.
 func (t *Topology) Recent() bool { return t.entries[recentKey] != "" }

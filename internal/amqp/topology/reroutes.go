@@ -6,8 +6,8 @@ import "strings"
 func (t *Topology) Reroutes(changes Changes) bool {
 	for key, value := range changes {
 		switch {
-		case strings.HasPrefix(key, "d/"), strings.HasPrefix(key, "c/"):
-		case strings.HasPrefix(key, "q/") && routingPart(value) == routingPart(t.entries[key]):
+		case strings.HasPrefix(key, GatewayPrefix), strings.HasPrefix(key, ConsumerPrefix):
+		case strings.HasPrefix(key, QueuePrefix) && routingPart(value) == routingPart(t.entries[key]):
 		default:
 			return true
 		}

@@ -94,13 +94,10 @@ func New(name string) *Topology {
 	return t
 }
 
-// order has the letters of the keys. An entry refers only to those with an earlier letter.
-const order = "dpxqbc"
-
 // Apply makes changes that lead from one stored state to another. It returns the ids of the queues whose entry or consumers have changed.
 func (t *Topology) Apply(changes Changes) (queues []string) {
 	keys := slices.DeleteFunc(slices.Collect(maps.Keys(changes)), func(key string) bool {
-		return len(key) < 3 || key[1] != '/' || changes[key] == t.entries[key]
+		return !isEntryKey(key) || changes[key] == t.entries[key]
 	})
 	slices.SortFunc(keys, func(a, b string) int {
 		return cmp.Or(strings.IndexByte(order, a[0])-strings.IndexByte(order, b[0]), cmp.Compare(a, b))
@@ -150,29 +147,27 @@ func (t *Topology) set(key, value string) (queue string) {
 
 // list adds an entry to the indexes, or takes it out of them.
 func (t *Topology) list(key, value string, present bool) (queue string) {
-	switch id := key[2:]; key[0] {
-	case 'd':
+	switch prefix, id := splitKey(key); prefix {
+	case GatewayPrefix:
 		g := &Door{ID: id}
 		decode(value, g.fields())
 		place(t.gateways, id, g, present)
-	case 'p':
+	case PolicyPrefix:
 		t.listPolicy(id, value, present)
-	case 'x':
+	case ExchangePrefix:
 		x := &Exchange{ID: id}
 		decode(value, x.fields())
 		if !Reserved(x.Name) {
 			t.listExchange(t.governed(x), present)
 		}
-	case 'q':
-		q := &Queue{ID: id}
-		decode(value, q.fields())
-		t.listQueue(q, present)
+	case QueuePrefix:
+		t.listQueue(DecodeQueue(id, value), present)
 		return id
-	case 'b':
+	case BindingPrefix:
 		var b routing.Binding
 		decode(value, bindingFields(&b))
 		t.listBinding(id, b, present)
-	case 'c':
+	case ConsumerPrefix:
 		c := &Consumer{ID: id}
 		decode(value, c.fields())
 		place(t.consumers, id, c, present)
@@ -198,13 +193,12 @@ func (t *Topology) listExchange(x *Exchange, present bool) {
 }
 
 func (t *Topology) listQueue(q *Queue, present bool) {
-	q.Settings = settingsOf(q.Policy + q.Args)
 	place(t.queues, q.ID, q, present)
 	place(t.watched, q.ID, q, present && (q.Gone || q.Unless > 0 || q.Expires > 0))
 	place(t.unfinished, q.ID, q, present && q.Governed && !q.Gone && (q.Hindrance != "" || q.Changing()))
 	place(t.abandonedQueues, q.ID, q, present && q.Abandoned && !q.Gone && q.Unless == 0)
 	if q.Owner != (Owner{}) {
-		t.questions.set(q.Owner, "q/"+q.ID, present && !q.Gone && unanswered(q.Asked))
+		t.questions.set(q.Owner, QueuePrefix+q.ID, present && !q.Gone && unanswered(q.Asked))
 		t.owned.set(q.Owner, q.ID, present)
 	}
 	if q.Gone { // its bindings route nothing, so an alternate exchange gets their messages

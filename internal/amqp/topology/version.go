@@ -5,9 +5,7 @@ import "github.com/perdure/perdure/internal/amqp/wire"
 const (
 	// Version is the newest version of the entries that this program understands. The package's comment says how it rises.
 	Version = 2
-	// VersionKey is the key of the entry that has the version.
-	VersionKey = "v/format"
-	// firstVersion is the version of a topology without that entry.
+	// firstVersion is the version of a topology without VersionKey.
 	firstVersion = 1
 )
 

@@ -265,16 +265,16 @@ func (c queueCall) delete(ctx context.Context, name string, unless uint64) error
 	switch {
 	case d == nil || !d.listed() && !d.awaited:
 		return cmp.Or(err, c.refuseBuffer(name))
-	case unless > 0 && unless == d.unless:
+	case unless > 0 && unless == uint64(d.queue.Unless):
 		return nil
-	case d.gone && !d.deadLetters:
+	case d.queue.Gone && !d.queue.DeadLetters:
 		return nil
-	case d.gone:
+	case d.queue.Gone:
 		return refusal("queue %q of virtual host %s is deleted; a server with --listen-amqp deletes its durable when that has handed over its dead letters",
-			d.name, c.name)
+			d.queue.Name, c.name)
 	}
 	return refusal("durable %s is only a part of queue %q in virtual host %s; delete the queue with %s, or only its messages with %s",
-		d.durable, d.name, c.name, c.command("delete", d.name), c.command("purge", d.name))
+		d.durable, d.queue.Name, c.name, c.command("delete", d.queue.Name), c.command("purge", d.queue.Name))
 }
 
 // unsubscribe is delete for a request that may have only the id of its durable. If it has a name, the handler deletes no durable of another one.

@@ -5,6 +5,7 @@ import (
 
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
 	"github.com/perdure/perdure/internal/amqp/queuename"
+	"github.com/perdure/perdure/internal/amqp/topology"
 	"github.com/perdure/perdure/server/fault"
 	"github.com/perdure/perdure/store"
 	"github.com/perdure/perdure/store/statefile"
@@ -61,7 +62,7 @@ func (h *host) durablesOfQueues(m *store.Machine) map[string]bool {
 	}
 	names := map[string]bool{}
 	m.Durables(messages.ID(), func(d store.Durable) bool {
-		if id := queuename.IDOf(d.Name()); id != "" && valueOf(entries, keyQueue+id).ID != 0 {
+		if id := queuename.IDOf(d.Name()); id != "" && valueOf(entries, topology.QueuePrefix+id).ID != 0 {
 			names[d.Name()] = true
 		}
 		return true

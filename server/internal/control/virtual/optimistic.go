@@ -5,16 +5,11 @@ import (
 	"slices"
 
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
+	"github.com/perdure/perdure/internal/amqp/topology"
 	"github.com/perdure/perdure/realm"
 	"github.com/perdure/perdure/server/internal/state/route"
 	"github.com/perdure/perdure/server/service"
 	"github.com/perdure/perdure/store"
-)
-
-// Package vhost of the gateway explains these keys of the topology.
-const (
-	keyRoutes      = "routes"
-	keyKnowsRoutes = "knows-routes"
 )
 
 // IsBet reports whether a transaction of a stream to an endpoint is an optimistic publish of a gateway.
@@ -29,10 +24,11 @@ func (hs *Hosts) IsBet(endpoint string, m *perdurepb.Transaction) bool {
 		return false
 	}
 	c := m.GetConditions()[0]
-	return c.GetEndpoint() == h.topology && c.GetDurable() == realm.TopologyDurable && c.GetLineage() != 0 && (c.GetKey() == keyRoutes || isHead(c.GetKey()))
+	onRoutes := c.GetKey() == topology.RoutesKey || topology.IsHeadKey(c.GetKey())
+	return c.GetEndpoint() == h.topology && c.GetDurable() == realm.TopologyDurable && c.GetLineage() != 0 && onRoutes
 }
 
-// EndBets adds the deletion of keyRoutes to a transaction that changes a topology, if its writer does not know that key.
+// EndBets adds the deletion of topology.RoutesKey to a transaction that changes a topology, if its writer does not know that key.
 // Optimistic publishes with the old routes would otherwise still succeed. Each change has a condition on the head.
 //
 // It adds nothing while the key does not exist, as below level 3. A leader of release 0.4.0 may get the same transaction then, and
@@ -45,13 +41,14 @@ func (hs *Hosts) EndBets(ctx context.Context, t *route.Target, m *perdurepb.Tran
 			continue
 		}
 		seen = append(seen, h)
-		head := h.conditionOn(m, keyHead)
-		if head == nil || h.conditionOn(m, keyKnowsRoutes) != nil {
+		head := h.conditionOn(m, topology.HeadKey)
+		if head == nil || h.conditionOn(m, topology.KnowsRoutesKey) != nil {
 			continue
 		}
 		err := t.Do(ctx, func(svc *service.Service) {
 			if h.mayHaveRoutes(svc.Machine, head) {
-				m.Deletes = append(m.Deletes, &perdurepb.Transaction_Keys{Endpoint: h.topology, Durable: realm.TopologyDurable, Keys: []string{keyRoutes}})
+				routes := &perdurepb.Transaction_Keys{Endpoint: h.topology, Durable: realm.TopologyDurable, Keys: []string{topology.RoutesKey}}
+				m.Deletes = append(m.Deletes, routes)
 			}
 		})
 		if err != nil {
@@ -61,7 +58,7 @@ func (hs *Hosts) EndBets(ctx context.Context, t *route.Target, m *perdurepb.Tran
 	return nil
 }
 
-// mayHaveRoutes reports whether keyRoutes may exist when a condition on the head holds. A gateway that creates the key
+// mayHaveRoutes reports whether topology.RoutesKey may exist when a condition on the head holds. A gateway that creates the key
 // also moves the head. So a replica can tell, unless it has not reached that head.
 func (h *host) mayHaveRoutes(m *store.Machine, head *perdurepb.Transaction_Condition) bool {
 	expected := head.GetLastId()
@@ -69,7 +66,7 @@ func (h *host) mayHaveRoutes(m *store.Machine, head *perdurepb.Transaction_Condi
 		expected = head.GetRevision()
 	}
 	entries, here := h.topologyIn(m)
-	return !here || valueOf(entries, keyRoutes).ID != 0 || uint64(valueOf(entries, keyHead).ID) < expected
+	return !here || valueOf(entries, topology.RoutesKey).ID != 0 || uint64(valueOf(entries, topology.HeadKey).ID) < expected
 }
 
 // conditionOn returns the condition of a transaction on a key of the topology, or nil.

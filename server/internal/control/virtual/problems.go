@@ -10,6 +10,7 @@ import (
 	"github.com/perdure/perdure/cluster"
 	"github.com/perdure/perdure/internal/amqp/deadletter"
 	"github.com/perdure/perdure/internal/amqp/queuename"
+	"github.com/perdure/perdure/internal/amqp/topology"
 	"github.com/perdure/perdure/internal/usertext"
 	"github.com/perdure/perdure/realm"
 	"github.com/perdure/perdure/server/internal/state/route"
@@ -88,10 +89,10 @@ func (e *examination) look(now cluster.Now) {
 	if !ok {
 		return
 	}
-	if headOf(entries).ID == 0 && len(entries.Values(nil, keyQueue, "", 1)) > 0 {
+	if headOf(entries).ID == 0 && len(entries.Values(nil, topology.QueuePrefix, "", 1)) > 0 {
 		e.report(func() string {
 			return "its topology has lost the key head, so no server can read it; add that with " +
-				command("map put", e.topology, realm.TopologyDurable, keyHead, "restored", "--if-revision", "0")
+				command("map put", e.topology, realm.TopologyDurable, topology.HeadKey, "restored", "--if-revision", "0")
 		})
 	}
 	late := func(d store.Durable) bool {
@@ -142,7 +143,7 @@ func (e *examination) lookAtQueue(svc *service.Service, entries, d store.Durable
 	if id == "" {
 		return
 	}
-	listed := func() bool { return valueOf(entries, keyQueue+id).ID != 0 }
+	listed := func() bool { return valueOf(entries, topology.QueuePrefix+id).ID != 0 }
 	if d.Pending().Len() > 0 && !listed() {
 		e.report(func() string { return e.orphanText(queue, d) })
 		return
@@ -170,25 +171,25 @@ func (e *examination) readSuspects() {
 		return // an entry has just changed, or the status names the damage of the log
 	}
 	for _, d := range e.suspects {
-		if !d.listed() || d.gone || d.changing {
+		if !d.listed() || d.queue.Gone || d.queue.Changing() {
 			continue
 		}
-		if d.rules.SpareHeld && d.rules.DurableTTL == 0 && !d.deadLetters {
+		if d.rules.SpareHeld && d.rules.DurableTTL == 0 && !d.queue.DeadLetters {
 			e.sound = append(e.sound, d.durable)
 			continue
 		}
 		arguments, has := []string{e.messages, d.durable}, boundRules(d.rules)
-		for i, rule := range e.needed(d.entry, d.rules) {
+		for i, rule := range e.needed(&d.queue, d.rules) {
 			if rule != has[i] {
 				arguments = append(arguments, "--rule", rule.key+"="+rule.value)
 			}
 		}
-		if d.deadLetters && d.rules.DiscardFailed {
+		if d.queue.DeadLetters && d.rules.DiscardFailed {
 			arguments = append(arguments, "--rule", "discard_failed=")
 		}
 		e.report(func() string {
 			return fmt.Sprintf("queue %q can lose messages, because the rules of its durable were changed; compare its limits and times with its arguments "+
-				"in %s, and restore the other rules with %s", d.name, e.command("queues"), command("durable change", arguments...))
+				"in %s, and restore the other rules with %s", d.queue.Name, e.command("queues"), command("durable change", arguments...))
 		})
 	}
 }

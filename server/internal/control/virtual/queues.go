@@ -7,6 +7,7 @@ import (
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
 	"github.com/perdure/perdure/cluster"
 	"github.com/perdure/perdure/internal/amqp/queuename"
+	"github.com/perdure/perdure/internal/amqp/topology"
 	"github.com/perdure/perdure/realm"
 	"github.com/perdure/perdure/server/fault"
 	"github.com/perdure/perdure/server/internal/state/route"
@@ -20,9 +21,8 @@ const mostReads = 50
 
 // durableInfo is a durable in the store of messages, with what the topology says of it.
 type durableInfo struct {
-	entry
+	queue   topology.Queue // without an entry, it has only the Name and the ID that the name of the durable gives
 	durable string
-	id      string // of its queue, if it has the name of a queue's durable
 	rules   realm.Rules
 	pending uint64
 	stored  store.Value // the entry; its ID is 0 without one
@@ -31,7 +31,7 @@ type durableInfo struct {
 
 // listed reports whether the topology has the durable's queue, also one that is gone.
 func (d *durableInfo) listed() bool {
-	return d.stored.ID != 0 && queuename.Durable(d.name, d.id) == d.durable
+	return d.stored.ID != 0 && d.queue.DurableName() == d.durable
 }
 
 // topologyIn returns the map of the topology, in a turn of the group.
@@ -53,10 +53,10 @@ func valueOf(entries store.Durable, key string) store.Value {
 
 // headOf is valueOf for the head, under either of its keys.
 func headOf(entries store.Durable) store.Value {
-	if v := valueOf(entries, keyRaisedHead); v.ID != 0 {
+	if v := valueOf(entries, topology.RaisedHeadKey); v.ID != 0 {
 		return v
 	}
-	return valueOf(entries, keyHead)
+	return valueOf(entries, topology.HeadKey)
 }
 
 // describe describes the durables that choose returns in a turn of the group. t has the store of messages.
@@ -95,11 +95,11 @@ func (h *host) describe(ctx context.Context, t *route.Target, choose func(*servi
 
 func describeOne(d store.Durable, rules realm.Rules, entries store.Durable) durableInfo {
 	out := durableInfo{durable: d.Name(), rules: rules, pending: d.Pending().Len()}
-	out.name, out.id = queuename.Split(d.Name())
-	if out.id != "" {
-		gateway := queuename.GatewayOf(out.id)
-		out.stored = valueOf(entries, keyQueue+out.id)
-		out.awaited = out.stored.ID == 0 && d.Matched() == 0 && valueOf(entries, keyDoor+gateway).ID != 0
+	out.queue.Name, out.queue.ID = queuename.Split(d.Name())
+	if out.queue.ID != "" {
+		gateway := queuename.GatewayOf(out.queue.ID)
+		out.stored = valueOf(entries, topology.QueuePrefix+out.queue.ID)
+		out.awaited = out.stored.ID == 0 && d.Matched() == 0 && valueOf(entries, topology.GatewayPrefix+gateway).ID != 0
 	}
 	return out
 }
@@ -113,7 +113,7 @@ func readEntries(t *route.Target, list []durableInfo) error {
 			if err != nil {
 				return err
 			}
-			d.entry = parseEntry(string(m.Body))
+			d.queue = *topology.DecodeQueue(d.queue.ID, string(m.Body))
 		}
 	}
 	return nil
@@ -136,7 +136,7 @@ func (h *host) find(ctx context.Context, t *route.Target, name string) (*durable
 	})
 	for i := range found {
 		switch d := &found[i]; {
-		case d.durable == name, d.listed() && !d.gone && d.name == name:
+		case d.durable == name, d.listed() && !d.queue.Gone && d.queue.Name == name:
 			return d, nil
 		case d.stored.ID == 0 && d.pending > 0:
 			err = fault.Newf(perdurepb.Reason_REASON_DURABLE_DELETED,

@@ -8,6 +8,7 @@ import (
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
 	statepb "github.com/perdure/perdure/api/state/v1"
 	"github.com/perdure/perdure/internal/amqp/queuename"
+	"github.com/perdure/perdure/internal/amqp/topology"
 	"github.com/perdure/perdure/message"
 	"github.com/perdure/perdure/realm"
 	"github.com/perdure/perdure/server/fault"
@@ -39,11 +40,11 @@ func boundRules(r realm.Rules) []boundRule {
 }
 
 // needed returns the bound rules that a queue needs beside the limits of r.
-func (h *host) needed(e entry, r realm.Rules) []boundRule {
+func (h *host) needed(q *topology.Queue, r realm.Rules) []boundRule {
 	limited := r.MessageLimit > 0 || r.ByteLimit > 0
-	needs := realm.Rules{SpareHeld: true, DiscardRefuse: limited && e.refuses}
-	if e.deadLetters {
-		needs.DeadLetter, needs.DeadLetterExpired, needs.DeadLetterDiscarded = h.letters, true, limited && !e.refuses
+	needs := realm.Rules{SpareHeld: true, DiscardRefuse: limited && q.Refuses}
+	if q.DeadLetters {
+		needs.DeadLetter, needs.DeadLetterExpired, needs.DeadLetterDiscarded = h.letters, true, limited && !q.Refuses
 	}
 	return boundRules(needs)
 }
@@ -54,16 +55,17 @@ func (c queueCall) change(ctx context.Context, m *perdurepb.ChangeDurableRequest
 		return cmp.Or(err, c.refuseBuffer(m.GetDurable()))
 	}
 	m.Durable = d.durable
-	if matcher, err := message.ParseMatcher(m.GetMatcher()); err == nil && m.GetMatcher() != "" && matcher.String() != queuename.Matcher(d.id) {
+	matcher, err := message.ParseMatcher(m.GetMatcher())
+	if err == nil && m.GetMatcher() != "" && matcher.String() != queuename.Matcher(d.queue.ID) {
 		return refusal("the bindings of queue %q in virtual host %s choose its messages, and another matcher would cut it off; "+
-			"list them with %s, and add some with perdure amqp import", d.name, c.name, c.command("bindings", "--queue", d.name))
+			"list them with %s, and add some with perdure amqp import", d.queue.Name, c.name, c.command("bindings", "--queue", d.queue.Name))
 	}
-	if rules, err := realm.ParseRules(m.GetRules()); err == nil && m.GetRules() != "" && !d.changing {
-		has, needs := boundRules(d.rules), c.needed(d.entry, rules)
+	if rules, err := realm.ParseRules(m.GetRules()); err == nil && m.GetRules() != "" && !d.queue.Changing() {
+		has, needs := boundRules(d.rules), c.needed(&d.queue, rules)
 		for i, rule := range boundRules(rules) {
 			if rule != has[i] && rule != needs[i] {
 				return refusal("the arguments of queue %q in virtual host %s decide its rule %s; leave that rule as it is, "+
-					"or give the queue a policy with perdure amqp policy set", d.name, c.name, rule.key)
+					"or give the queue a policy with perdure amqp policy set", d.queue.Name, c.name, rule.key)
 			}
 		}
 	}
@@ -82,8 +84,8 @@ func (hs *Hosts) refuseOutdated(ctx context.Context, request any) error {
 		return nil
 	}
 	d, err := queueCall{h, hs.finder}.lookUp(ctx, m.GetDurable())
-	if d != nil && d.listed() && !d.changing {
-		return refusal("another server has already given queue %q of virtual host %s its policy", d.name, h.name)
+	if d != nil && d.listed() && !d.queue.Changing() {
+		return refusal("another server has already given queue %q of virtual host %s its policy", d.queue.Name, h.name)
 	}
 	return err
 }
@@ -97,7 +99,7 @@ func (hs *Hosts) OnPolicies(ctx context.Context, t *route.Target, revision uint6
 	var c *statepb.Condition
 	err := t.Do(ctx, func(svc *service.Service) {
 		if entries, here := h.topologyIn(svc.Machine); here {
-			c = &statepb.Condition{Store: entries.Store(), Durable: entries.ID(), Key: keyPolicies, Revision: revision}
+			c = &statepb.Condition{Store: entries.Store(), Durable: entries.ID(), Key: topology.PoliciesKey, Revision: revision}
 		}
 	})
 	if err != nil {

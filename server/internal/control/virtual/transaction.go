@@ -6,7 +6,7 @@ import (
 	"strings"
 
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
-	"github.com/perdure/perdure/internal/amqp/queuename"
+	"github.com/perdure/perdure/internal/amqp/topology"
 	"github.com/perdure/perdure/internal/eventlog"
 	"github.com/perdure/perdure/message"
 	"github.com/perdure/perdure/server/fault"
@@ -67,7 +67,7 @@ func (hs *Hosts) Transaction(ctx context.Context, m *perdurepb.Transaction, body
 	}
 	for _, c := range changes {
 		onHead := func(k *perdurepb.Transaction_Condition) bool {
-			return k.GetEndpoint() == c.store && isHead(k.GetKey())
+			return k.GetEndpoint() == c.store && topology.IsHeadKey(k.GetKey())
 		}
 		movesHead := c.setsHead && slices.ContainsFunc(m.GetConditions(), onHead)
 		if c.store != c.topology || c.edits && !movesHead {
@@ -81,17 +81,17 @@ func (hs *Hosts) Transaction(ctx context.Context, m *perdurepb.Transaction, body
 type topologyChange struct {
 	*host
 	store    string
-	edits    bool          // it does more than join or leave the waitlist
-	setsHead bool          // with its last message, which does not expire
-	last     string        // the key of that message
-	deleted  []durableInfo // the queues that it marks as gone
-	policies [][2]string   // an action and an object for each change of a policy
+	edits    bool              // it does more than join or leave the waitlist
+	setsHead bool              // with its last message, which does not expire
+	last     string            // the key of that message
+	deleted  []*topology.Queue // the queues that it marks as gone
+	policies [][2]string       // an action and an object for each change of a policy
 }
 
 func (c *topologyChange) remove(keys []string) {
 	for _, key := range keys {
-		c.setsHead = c.setsHead && key != c.last && key != keyRaisedHead
-		c.edits = c.edits || !strings.HasPrefix(key, keyWaiting)
+		c.setsHead = c.setsHead && key != c.last && key != topology.RaisedHeadKey
+		c.edits = c.edits || !strings.HasPrefix(key, topology.WaitlistPrefix)
 		c.notePolicy(key, nil)
 	}
 }
@@ -104,14 +104,14 @@ func (c *topologyChange) read(data []byte) {
 		return
 	}
 	var m message.Message
-	joins := batch.Count() == 1 && batch.Decode(0, &m) == nil && strings.HasPrefix(m.Key, keyWaiting) && m.TTL > 0
+	joins := batch.Count() == 1 && batch.Decode(0, &m) == nil && strings.HasPrefix(m.Key, topology.WaitlistPrefix) && m.TTL > 0
 	c.edits = c.edits || !joins
 	for i := 0; i < batch.Count() && batch.Decode(i, &m) == nil; i++ {
-		c.setsHead, c.last = isHead(m.Key) && m.TTL == 0, m.Key
+		c.setsHead, c.last = topology.IsHeadKey(m.Key) && m.TTL == 0, m.Key
 		c.notePolicy(m.Key, m.Body)
-		if id, ok := strings.CutPrefix(m.Key, keyQueue); ok {
-			if e := parseEntry(string(m.Body)); e.gone {
-				c.deleted = append(c.deleted, durableInfo{entry: e, durable: queuename.Durable(e.name, id)})
+		if id, ok := strings.CutPrefix(m.Key, topology.QueuePrefix); ok {
+			if q := topology.DecodeQueue(id, string(m.Body)); q.Gone {
+				c.deleted = append(c.deleted, q)
 			}
 		}
 	}
@@ -119,21 +119,21 @@ func (c *topologyChange) read(data []byte) {
 
 // notePolicy keeps the change of a policy for the audit log. A deletion has no value, so it has only the id that the earlier records have.
 func (c *topologyChange) notePolicy(key string, entry []byte) {
-	switch id, isPolicy := strings.CutPrefix(key, keyPolicy); {
-	case key == keyQueueType:
-		c.policies = append(c.policies, [2]string{"policy.queue-type", field(string(entry), "type").data})
+	switch id, isPolicy := strings.CutPrefix(key, topology.PolicyPrefix); {
+	case key == topology.QueueTypeKey:
+		c.policies = append(c.policies, [2]string{"policy.queue-type", topology.DecodeQueueType(string(entry))})
 	case isPolicy && entry == nil:
 		c.policies = append(c.policies, [2]string{"policy.delete", "#" + id})
 	case isPolicy:
-		c.policies = append(c.policies, [2]string{"policy.set", field(string(entry), "name").data + "#" + id})
+		c.policies = append(c.policies, [2]string{"policy.set", topology.DecodePolicy(id, string(entry)).Name + "#" + id})
 	}
 }
 
 // recorder returns a function that records the deleted queues and the changed policies. No gateway learns who has changed them.
 func (hs *Hosts) recorder(ctx context.Context, changes []*topologyChange) func() {
 	for _, c := range changes {
-		c.deleted = slices.DeleteFunc(c.deleted, func(q durableInfo) bool { // an import discards a spare durable in the same way
-			before, _ := queueCall{c.host, hs.finder}.lookUp(ctx, q.durable) // in doubt, it is recorded
+		c.deleted = slices.DeleteFunc(c.deleted, func(q *topology.Queue) bool { // an import discards a spare durable in the same way
+			before, _ := queueCall{c.host, hs.finder}.lookUp(ctx, q.DurableName()) // in doubt, it is recorded
 			return before != nil && !before.listed()
 		})
 	}
@@ -144,9 +144,9 @@ func (hs *Hosts) recorder(ctx context.Context, changes []*topologyChange) func()
 				hs.guard.RecordAction(guard.CallerOf(ctx), p[0], c.messages+"/"+p[1], nil)
 			}
 			for _, q := range c.deleted {
-				hs.guard.RecordAction(guard.CallerOf(ctx), "queue.delete", c.messages+"/"+q.name, nil)
+				hs.guard.RecordAction(guard.CallerOf(ctx), "queue.delete", c.messages+"/"+q.Name, nil)
 				hs.finder.Process.Events.Add(eventlog.DurableChanged, cluster, "queue %s of virtual host %s is deleted%s",
-					strings.ToValidUTF8(q.name, "?"), c.name, guard.By(ctx))
+					strings.ToValidUTF8(q.Name, "?"), c.name, guard.By(ctx))
 			}
 		}
 	}
