@@ -8,6 +8,7 @@ import (
 	"github.com/perdure/perdure/client"
 	"github.com/perdure/perdure/cmd/perdure/internal/cli"
 	"github.com/perdure/perdure/internal/amqp/deadletter"
+	"github.com/perdure/perdure/internal/amqp/queuename"
 	"github.com/perdure/perdure/internal/usertext"
 	"github.com/perdure/perdure/realm"
 )
@@ -62,7 +63,8 @@ func (r *report) virtualHosts(hosts []realm.VirtualHost, s *client.Status) {
 	hostOf := map[string]string{} // by the store of its queues
 	for _, v := range hosts {
 		messages, _, _ := v.Stores()
-		if hostOf[messages] = v.Name; v.ByteLimit == 0 {
+		hostOf[messages] = v.Name
+		if v.ByteLimit == 0 {
 			unlimited = append(unlimited, v.Name)
 		}
 	}
@@ -77,10 +79,11 @@ func (r *report) virtualHosts(hosts []realm.VirtualHost, s *client.Status) {
 					continue
 				}
 				name := d.Name
-				if id := strings.LastIndexByte(name, '#'); id >= 0 {
-					name = name[:id]
+				if queue, id := queuename.Split(name); id != "" {
+					name = queue
 				}
-				if name += " in " + host; d.MaxDeliveries == 0 {
+				name += " in " + host
+				if d.MaxDeliveries == 0 {
 					endless = append(endless, name)
 				}
 				if d.Subscribers == 0 && c.Leader != "" {

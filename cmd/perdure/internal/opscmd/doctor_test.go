@@ -255,8 +255,8 @@ amqp: {vhosts: [{name: /, cluster: main}, {name: shop, cluster: main, byte_limit
 	}
 	r := &report{}
 	r.production(definition, &client.Status{Clusters: []client.ClusterStatus{{Leader: "s1", Stores: []client.StoreStatus{
-		{Name: "amqp", Durables: []client.DurableStatus{{Name: "a#b#1-2", Type: "shared", Dynamic: true, Subscribers: 1}}},
-		{Name: "amqp.shop", Durables: []client.DurableStatus{{Name: "parked#1-3", Type: "shared", Dynamic: true, MaxDeliveries: 3}}},
+		{Name: "amqp", Durables: []client.DurableStatus{{Name: "a#b#tej7m2ec6e-2", Type: "shared", Dynamic: true, Subscribers: 1}}},
+		{Name: "amqp.shop", Durables: []client.DurableStatus{{Name: "parked#tej7m2ec6e-3", Type: "shared", Dynamic: true, MaxDeliveries: 3}}},
 		{Name: "amqp-letters", Durables: []client.DurableStatus{{Name: "letters", Type: "shared"}}},
 	}}}}, true)
 	var got []string

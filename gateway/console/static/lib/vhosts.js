@@ -2,6 +2,10 @@
 
 import {session} from './state.js';
 
+// The names of durables. internal/amqp defines them, and names_test.go compares these patterns with it.
+const QUEUE = /^(%5F)?(.*)#[a-z\d]{10,11}-[a-z\d]+$/s;
+const BUFFER = /^(letters:[^#]*|amq\.delayed)$/;
+
 export const allHosts = () => session.data?.vhosts ?? [];
 
 /** Without a name, it returns the virtual host that the API chooses: /, or else the first one. */
@@ -12,5 +16,8 @@ export const hostOf = store => store?.startsWith('amqp') ? allHosts().find(host 
 
 export const isInner = store => Boolean(hostOf(store)?.inner_stores.includes(store));
 
+/** Reports whether a durable is a dead-letter buffer, or has the delayed messages. */
+export const isBuffer = (store, durable) => Boolean(hostOf(store)) && BUFFER.test(durable);
+
 /** Returns the name of a durable for people: that of a queue has no id at its end. */
-export const plainName = (store, durable) => hostOf(store) ? durable.replace(/^(%5F)?(.*)#[a-z\d]{10,11}-[a-z\d]+$/s, (_, mark, name) => mark ? '_' + name : name) : durable;
+export const plainName = (store, durable) => hostOf(store) ? durable.replace(QUEUE, (_, mark, name) => mark ? '_' + name : name) : durable;

@@ -5,7 +5,7 @@ import {h} from '../lib/dom.js';
 import * as format from '../lib/format.js';
 import {go, href} from '../lib/route.js';
 import {cannotAdminister} from '../lib/state.js';
-import {hostOf, isInner} from '../lib/vhosts.js';
+import {hostOf, isBuffer, isInner} from '../lib/vhosts.js';
 import {partOfHost} from '../parts/amqp.js';
 import {action, ask, done} from '../parts/dialog.js';
 import {loaded} from '../parts/problem.js';
@@ -151,7 +151,7 @@ function actions(route, store, durable) {
     await api.post(route + '/resume');
     done(`Resumed ${durable.name}.`);
   };
-  if (isInner(store.name) || hostOf(store.name) && /^(letters:[^#]*|amq\.delayed)$/.test(durable.name)) { // the server refuses all else
+  if (isInner(store.name) || isBuffer(store.name, durable.name)) { // the server refuses all else
     return [browseButton(store, durable.name), durable.paused && action('Resume', resume, {denied}), !keyed(durable) && purgeButton(store, durable.name)];
   }
   return [
