@@ -373,7 +373,7 @@ func (s *Subscription) flush(l *subscribeLink, tick bool) (frames []*perdurepb.S
 func (s *Subscription) receive(l *subscribeLink) error {
 	received, share := new(perdurepb.DeliveryFrame), l.share.Load()
 	into, pooled := any(received), &recycle.Receiver{Frame: received}
-	if s.recycles {
+	if s.cfg.gateway.Recycle {
 		into = pooled
 	}
 	for frame := &received.SubscribeResponse; ; {
