@@ -102,7 +102,8 @@ func (l *lane) post(cmd command) {
 	if cmd.changes() {
 		l.mu.changing++
 	}
-	if l.mu.inbox = append(l.mu.inbox, cmd); !l.mu.working {
+	l.mu.inbox = append(l.mu.inbox, cmd)
+	if !l.mu.working {
 		l.mu.working = true
 		l.c.working.Go(l.work)
 	}
@@ -118,7 +119,8 @@ func (l *lane) work() {
 		if cap(done) > 16 {
 			l.mu.inbox = nil
 		}
-		if l.mu.Unlock(); len(commands) == 0 {
+		l.mu.Unlock()
+		if len(commands) == 0 {
 			return
 		}
 		for done = commands; len(commands) > 0; {
@@ -223,7 +225,8 @@ func (l *lane) handle(m *wire.Method) error {
 func (l *lane) stalls() bool {
 	l.mu.Lock()
 	confirming := l.mu.confirming
-	if l.mu.Unlock(); confirming == nil {
+	l.mu.Unlock()
+	if confirming == nil {
 		return false
 	}
 	select {
@@ -310,7 +313,8 @@ func (l *lane) end() error {
 func (l *lane) tick() {
 	l.mu.Lock()
 	due := (l.mu.timed || len(l.mu.getters) > 0) && len(l.mu.inbox) == 0
-	if l.mu.Unlock(); !due {
+	l.mu.Unlock()
+	if !due {
 		return
 	}
 	l.post(command{do: func() error {
