@@ -19,9 +19,9 @@ type admission struct {
 	mu struct {
 		sync.Mutex
 		account                  // it has a request while bytes are more than meter.FreeBytes
-		holding    chan struct{} // while the reader or a lane uses the request without the lock; it closes the channel
+		holding    chan struct{} // while the reader or a channel uses the request without the lock; closed afterwards
 		reading    bool          // the reader waits for the socket
-		bytes      int64         // that the door has read or made room for, and not finished with
+		bytes      int64         // that the gateway has read or made room for, and not finished with
 		unfinished int64         // of these: they wait for the client, and not for the cluster
 		padding    int64         // of bytes: by how much recycled buffers are larger than their bodies
 		progress   uint64        // calls of release
@@ -127,7 +127,7 @@ func (a *admission) pad(n int64) {
 	a.mu.padding += n
 }
 
-// grow waits for room for n more bytes of a message that the door has read. It reports false if ctx has ended first.
+// grow waits for room for n more bytes of a message that the gateway has read. It reports false if ctx has ended first.
 func (a *admission) grow(ctx context.Context, n int64) bool {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -143,7 +143,7 @@ func (a *admission) grow(ctx context.Context, n int64) bool {
 // fits asks the meter for so many bytes in all. It releases the lock while it waits.
 func (a *admission) fits(ctx context.Context, bytes int64) bool {
 	r := a.mu.request
-	if bytes <= meter.FreeBytes || r != nil && (bytes <= r.Held()+spareBytes || a.mu.holding == nil && r.Fits(bytes)) || a.c.inside() {
+	if bytes <= meter.FreeBytes || r != nil && (bytes <= r.Held()+spareBytes || a.mu.holding == nil && r.Fits(bytes)) || a.c.isDirect() {
 		return true
 	}
 	if other := a.mu.holding; other != nil {
@@ -258,7 +258,7 @@ func (a *admission) read(p []byte) (int, error) {
 
 // close follows the last use.
 func (a *admission) close() {
-	a.c.backlog.close()
+	a.c.sendBacklog.close()
 	a.mu.close()
 	a.line.Close()
 }

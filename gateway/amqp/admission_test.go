@@ -25,7 +25,7 @@ import (
 
 // counted returns the bytes in a room of the meter.
 func (n *node) counted(k meter.Kind) int64 {
-	used, _ := n.door.host.Meter().Bytes(k)
+	used, _ := n.gateway.server.Meter().Bytes(k)
 	return used
 }
 
@@ -33,8 +33,8 @@ func (n *node) counted(k meter.Kind) int64 {
 func (n *node) holdsNothing() {
 	n.T.Helper()
 	eventually(n.T, "the meter counts nothing", func() bool {
-		working, _ := n.door.host.Meter().Places(meter.Works)
-		delivering, _ := n.door.host.Meter().Places(meter.Delivers)
+		working, _ := n.gateway.server.Meter().Places(meter.Works)
+		delivering, _ := n.gateway.server.Meter().Places(meter.Delivers)
 		return working+delivering+n.counted(meter.Works)+n.counted(meter.Delivers) == 0
 	})
 }
@@ -176,7 +176,7 @@ func TestConsumersThatDoNotReadAreBounded(t *testing.T) {
 		n.holdsNothing()
 
 		deaf, most := consumers(queues), int64(0)
-		for began := time.Now(); most == 0 || len(n.door.connections()) > 1; time.Sleep(50 * time.Millisecond) {
+		for began := time.Now(); most == 0 || len(n.gateway.connections()) > 1; time.Sleep(50 * time.Millisecond) {
 			if most = max(most, n.counted(meter.Delivers)); time.Since(began) > apitest.Patience {
 				t.Fatalf("the connection stays, with %d MiB", most>>20)
 			}
@@ -214,7 +214,7 @@ func TestClientThatSaysGoodbyeAndDoesNotReadFreesItsRoom(t *testing.T) {
 		deaf.on(0).send(method{ID: wire.ConnectionClose, Code: wire.Success})
 		time.Sleep(100 * time.Millisecond)
 		_ = deaf.Close() // the socket is open
-		eventually(t, "the connection ends", func() bool { return len(n.door.connections()) == 1 })
+		eventually(t, "the connection ends", func() bool { return len(n.gateway.connections()) == 1 })
 		n.holdsNothing()
 	})
 }
@@ -229,7 +229,7 @@ func TestAnswersThatAreNotReadStopTheReader(t *testing.T) {
 				break
 			}
 			if sent > 8*maxAhead {
-				t.Fatalf("the door has read %d MiB", sent>>20)
+				t.Fatalf("the gateway has read %d MiB", sent>>20)
 			}
 		}
 		_ = ch.Close() // likewise
@@ -243,7 +243,7 @@ func TestConsumersThatDoNotReadEndBesideAnotherLeader(t *testing.T) {
 	testnet.Bubble(t, func(t *testing.T) {
 		n := start(t, 3, nil)[2]
 		n.Apply(shop(1, ""))
-		eventually(t, "the door has the virtual host", func() bool { return n.door.virtualHost("/") != nil })
+		eventually(t, "the gateway has the virtual host", func() bool { return n.gateway.virtualHost("/") != nil })
 		ch, deaf := n.channel(), n.channel()
 		for i := range meter.DeliveryBytes / (6 << 20) {
 			ch.queue(fmt.Sprint(i))
@@ -251,7 +251,7 @@ func TestConsumersThatDoNotReadEndBesideAnotherLeader(t *testing.T) {
 			deaf.consume(fmt.Sprint(i))
 		}
 		ch.publish("amq.fanout", "", strings.Repeat("a", 4<<20))
-		eventually(t, "the connection ends", func() bool { return len(n.door.connections()) == 1 })
+		eventually(t, "the connection ends", func() bool { return len(n.gateway.connections()) == 1 })
 		n.holdsNothing()
 		equal(t, "bytes of the message", len(ch.get("0").body), 4<<20)
 	})
@@ -261,24 +261,24 @@ func TestLimitsOfChannelsAndConsumers(t *testing.T) {
 	onOne(t, func(t *testing.T, n *node) {
 		ch := n.channel()
 		ch.queue("work")
-		n.door.connections()[0].sources.Add(maxConnectionSources - 1)
+		n.gateway.connections()[0].subscriptions.Add(maxConnectionSubscriptions - 1)
 		ch.consume("work")
 		ch.refused(method{ID: wire.BasicConsume, Queue: "work"}, wire.PreconditionFailed, "a connection 4000")
 		ch.consume("work") // the closed channel has given its place back
 		ch.close()
 
 		ch = n.channel()
-		for range maxSources {
+		for range maxSubscriptions {
 			ch.send(method{ID: wire.BasicConsume, Queue: "perdure:orders/kitchen", NoWait: true})
 		}
 		ch.refused(method{ID: wire.BasicConsume, Queue: "work"}, wire.PreconditionFailed, "a channel may have 1024 consumers")
 
-		n.door.channels.Add(maxDoorChannels)
+		n.gateway.channels.Add(maxGatewayChannels)
 		for range fewChannels - 1 {
 			ch.channel()
 		}
 		ch.on(fewChannels+1).refused(method{ID: wire.ChannelOpen}, wire.NotAllowed, "allows a connection only 16")
-		eventually(t, "the channels count no longer", func() bool { return n.door.channels.Load() == maxDoorChannels })
+		eventually(t, "the channels count no longer", func() bool { return n.gateway.channels.Load() == maxGatewayChannels })
 	})
 }
 
@@ -305,7 +305,7 @@ func TestBlockedPublisherStillAcknowledges(t *testing.T) {
 	testnet.Bubble(t, func(t *testing.T) {
 		n := start(t, 1, nil)[0]
 		n.Apply(shop(1, ", byte_limit: 1MiB"))
-		eventually(t, "the door has the virtual host", func() bool { return n.door.virtualHost("/") != nil })
+		eventually(t, "the gateway has the virtual host", func() bool { return n.gateway.virtualHost("/") != nil })
 		ch, body := n.channel().confirms(), strings.Repeat("a", 600<<10)
 		worker := ch.channel()
 		ch.queue("work")
@@ -315,7 +315,7 @@ func TestBlockedPublisherStillAcknowledges(t *testing.T) {
 		ch.publish("", "work", body)
 		ch.on(0).expect(wire.ConnectionBlocked)
 
-		line, others := n.door.host.Meter().Open(nil), make([]meter.Request, 2)
+		line, others := n.gateway.server.Meter().Open(nil), make([]meter.Request, 2)
 		defer line.Close()
 		for i := range others {
 			line.Begin(&others[i], 0, nil)

@@ -21,21 +21,21 @@ import (
 	"github.com/perdure/perdure/server/inproc"
 )
 
-// These end before the client gives up a server, so that the door can still say what it could not see.
+// These end before the client gives up a server, so that the gateway can still say what it could not see.
 const (
 	confirmTime = 1400 * time.Millisecond
 	countTime   = 8 * time.Second
 )
 
-// question is a question of an operator, with its answer.
-type question struct {
+// query is a question of an operator, with its answer.
+type query struct {
 	amqpview.Question
 	answer amqpview.Answer
 }
 
-// answer implements [inproc.Answerer].
-func (d *door) answer(ctx context.Context, text []byte) ([]byte, error) {
-	var q question
+// answerQuery implements [inproc.Answerer].
+func (g *gateway) answerQuery(ctx context.Context, text []byte) ([]byte, error) {
+	var q query
 	if err := json.Unmarshal(text, &q.Question); err != nil {
 		return nil, err
 	}
@@ -45,8 +45,8 @@ func (d *door) answer(ctx context.Context, text []byte) ([]byte, error) {
 	if q.Sort != "" && !slices.Contains(amqpview.QueueOrders, strings.TrimPrefix(q.Sort, "-")) {
 		return nil, fmt.Errorf("cannot sort by %.40q; use one of %s", q.Sort, strings.Join(amqpview.QueueOrders, ", "))
 	}
-	d.matchRealm()
-	hosts := d.virtualHosts()
+	g.reconcileVirtualHosts()
+	hosts := g.virtualHosts()
 	names := append([]string{}, slices.Sorted(maps.Keys(hosts))...)
 	if q.VHost == "" && q.Kind.Shared() {
 		if q.VHost = "/"; hosts["/"] == nil && len(names) > 0 {
@@ -59,38 +59,38 @@ func (d *door) answer(ctx context.Context, text []byte) ([]byte, error) {
 	case v == nil && q.VHost != "":
 		return nil, fmt.Errorf("the realm has no virtual host %.255q; the section amqp of its definition lists %.255q", q.VHost, names[:min(len(names), 10)])
 	case q.Kind == amqptool.CopiesKind && v != nil:
-		return answerCopies(ctx, v, text)
+		return answerRoute(ctx, v, text)
 	case q.Kind.Shared():
 		if err := v.unreadable(); err != nil {
 			return nil, err
 		}
 		q.answer.Store = v.Messages
-		q.aboutTopology(ctx, v.known())
+		q.listTopology(ctx, v.known())
 	case q.Kind == amqpview.Notices:
-		if err := q.aboutNotices(ctx, hosts); err != nil {
+		if err := q.listNotices(ctx, hosts); err != nil {
 			return nil, err
 		}
 	case q.Kind == amqpview.Connections || q.Kind == amqpview.Channels || q.Kind == amqpview.Consumers:
-		q.aboutClients(d)
+		q.listClients(g)
 	default:
 		return nil, fmt.Errorf("this version cannot list %.40q", q.Kind)
 	}
 	return json.Marshal(&q.answer)
 }
 
-// finds reports whether one of the names of a row has the text of the search.
-func (q *question) finds(names ...string) bool {
+// matches reports whether one of the names of a row has the text of the search.
+func (q *query) matches(names ...string) bool {
 	return q.Search == "" || slices.ContainsFunc(names, func(name string) bool { return strings.Contains(strings.ToLower(name), q.Search) })
 }
 
-func (q *question) wants(queue string) bool { return q.Queue == "" || q.Queue == queue }
+func (q *query) wants(queue string) bool { return q.Queue == "" || q.Queue == queue }
 
-func (q *question) wantsExchange(name string) bool {
+func (q *query) wantsExchange(name string) bool {
 	return q.Exchange == "" || q.Exchange == cmp.Or(name, amqpview.DefaultExchange)
 }
 
-// window returns the items that the question asks for.
-func window[T any](q *question, all []T) []T {
+// pageOf returns the items that the question asks for.
+func pageOf[T any](q *query, all []T) []T {
 	q.answer.Total, all = len(all), all[min(q.Offset, len(all)):]
 	return all[:min(q.Limit, len(all))]
 }
@@ -115,27 +115,27 @@ func arguments(t wire.Table) amqpview.Arguments {
 	return texts
 }
 
-// aboutTopology answers from the copy of h, which may be nil. Publishes wait behind a long view, so it searches and sorts afterwards.
-func (q *question) aboutTopology(ctx context.Context, h *vhost.Host) {
+// listTopology answers from the cache of h, which may be nil. Publishes wait behind a long view, so it searches and sorts afterwards.
+func (q *query) listTopology(ctx context.Context, h *vhost.Host) {
 	switch {
 	case h == nil:
 		q.answer.Unknown = true
 	case q.Limit == 0:
 		ctx, cancel := context.WithTimeout(ctx, confirmTime)
 		defer cancel()
-		if err := h.Confirm(ctx); err != nil {
-			q.answer.Outdated = silence(err)
+		if err := h.Sync(ctx); err != nil {
+			q.answer.Outdated = explainFailure(err)
 		}
 	case q.Kind == amqpview.Queues:
-		q.aboutQueues(ctx, h)
+		q.listQueues(ctx, h)
 	case q.Kind == amqpview.Bindings:
-		q.aboutBindings(h)
+		q.listBindings(h)
 	default:
 		var all []*topology.Exchange
 		h.View(func(t *topology.Topology) { all = slices.Collect(t.AllExchanges()) })
-		all = slices.DeleteFunc(all, func(x *topology.Exchange) bool { return !q.wantsExchange(x.Name) || !q.finds(x.Name) })
+		all = slices.DeleteFunc(all, func(x *topology.Exchange) bool { return !q.wantsExchange(x.Name) || !q.matches(x.Name) })
 		slices.SortFunc(all, func(a, b *topology.Exchange) int { return cmp.Compare(a.Name, b.Name) })
-		q.answer.Exchanges = fitting(window(q, all), func(x *topology.Exchange) amqpview.Exchange {
+		q.answer.Exchanges = fitting(pageOf(q, all), func(x *topology.Exchange) amqpview.Exchange {
 			return amqpview.Exchange{
 				Name: x.Name, Type: x.Type, Durable: x.Durable, AutoDelete: x.AutoDelete, Internal: x.Internal,
 				Arguments: arguments(x.Args), Policy: arguments(x.Policy), PolicyName: x.Effect.Policy,
@@ -144,15 +144,15 @@ func (q *question) aboutTopology(ctx context.Context, h *vhost.Host) {
 	}
 }
 
-// silence says why a call to the cluster has failed.
-func silence(err error) string {
+// explainFailure says why a call to the cluster has failed.
+func explainFailure(err error) string {
 	if errors.Is(err, context.DeadlineExceeded) {
 		return "the cluster does not answer in time; it may have no leader, or be suspended"
 	}
 	return err.Error()
 }
 
-func (q *question) aboutBindings(h *vhost.Host) {
+func (q *query) listBindings(h *vhost.Host) {
 	var all []routing.Binding
 	h.View(func(t *topology.Topology) {
 		_, _, n, _ := t.Counts()
@@ -169,7 +169,7 @@ func (q *question) aboutBindings(h *vhost.Host) {
 	})
 	all = slices.DeleteFunc(all, func(b routing.Binding) bool {
 		touches := q.wantsExchange(b.Source) || b.Target.Exchange && q.wantsExchange(b.Target.Name)
-		return !touches || q.Queue != "" && b.Target != routing.Target{Name: q.Queue} || !q.finds(b.Source, b.Target.Name, b.Key)
+		return !touches || q.Queue != "" && b.Target != routing.Target{Name: q.Queue} || !q.matches(b.Source, b.Target.Name, b.Key)
 	})
 	kinds := map[bool]string{false: "queue", true: "exchange"}
 	slices.SortFunc(all, func(a, b routing.Binding) int {
@@ -178,15 +178,15 @@ func (q *question) aboutBindings(h *vhost.Host) {
 		}
 		return cmp.Or(cmp.Compare(a.Args, b.Args), cmp.Compare(kinds[a.Target.Exchange], kinds[b.Target.Exchange]))
 	})
-	q.answer.Bindings = fitting(window(q, all), func(b routing.Binding) amqpview.Binding {
+	q.answer.Bindings = fitting(pageOf(q, all), func(b routing.Binding) amqpview.Binding {
 		return amqpview.Binding{
 			Source: b.Source, Destination: b.Target.Name, DestinationType: kinds[b.Target.Exchange], RoutingKey: b.Key, Arguments: arguments(b.Args),
 		}
 	})
 }
 
-// counted is a queue with its figures.
-type counted struct {
+// countedQueue is a queue with its figures.
+type countedQueue struct {
 	*topology.Queue
 	ready, unacked, consumers uint64
 	info                      *client.DurableInfo // nil if the figures are not known
@@ -195,15 +195,15 @@ type counted struct {
 	detail                    *amqpview.QueueDetail
 }
 
-func (q *question) aboutQueues(ctx context.Context, h *vhost.Host) {
-	var all []*counted
+func (q *query) listQueues(ctx context.Context, h *vhost.Host) {
+	var all []*countedQueue
 	h.View(func(t *topology.Topology) {
 		for queue := range t.AllQueues() {
-			all = append(all, &counted{Queue: queue, consumers: uint64(t.Consumers(queue.ID))})
+			all = append(all, &countedQueue{Queue: queue, consumers: uint64(t.Consumers(queue.ID))})
 		}
 	})
-	all = slices.DeleteFunc(all, func(c *counted) bool {
-		return !q.wants(c.Name) || !q.finds(c.Name) && strings.ToLower(c.DurableName()) != q.Search
+	all = slices.DeleteFunc(all, func(c *countedQueue) bool {
+		return !q.wants(c.Name) || !q.matches(c.Name) && strings.ToLower(c.DurableName()) != q.Search
 	})
 	by, reversed := strings.CutPrefix(q.Sort, "-")
 	early := by == "ready" || by == "unacked" || by == "oldest"
@@ -211,7 +211,7 @@ func (q *question) aboutQueues(ctx context.Context, h *vhost.Host) {
 	if early {
 		q.count(ctx, h, all)
 	}
-	slices.SortFunc(all, func(a, b *counted) (n int) {
+	slices.SortFunc(all, func(a, b *countedQueue) (n int) {
 		switch by {
 		case "ready":
 			n = cmp.Compare(a.ready, b.ready)
@@ -229,11 +229,11 @@ func (q *question) aboutQueues(ctx context.Context, h *vhost.Host) {
 		}
 		return cmp.Or(n, cmp.Compare(a.Name, b.Name))
 	})
-	all = window(q, all)
+	all = pageOf(q, all)
 	if !early {
 		q.count(ctx, h, all)
 	}
-	q.answer.Queues = fitting(all, func(c *counted) amqpview.Queue {
+	q.answer.Queues = fitting(all, func(c *countedQueue) amqpview.Queue {
 		row := amqpview.Queue{
 			Name: c.Name, Consumers: int(c.consumers), Durable: c.Durable, Exclusive: c.Owner != topology.Owner{}, AutoDelete: c.AutoDelete,
 			Arguments: arguments(c.Args), Policy: arguments(c.Policy), StoredAs: c.DurableName(), Detail: c.detail,
@@ -248,7 +248,7 @@ func (q *question) aboutQueues(ctx context.Context, h *vhost.Host) {
 }
 
 // count asks the leader for the messages of queues. It warns of those that stay unknown.
-func (q *question) count(ctx context.Context, h *vhost.Host, all []*counted) {
+func (q *query) count(ctx context.Context, h *vhost.Host, all []*countedQueue) {
 	if len(all) == 0 {
 		return
 	}
@@ -265,60 +265,60 @@ func (q *question) count(ctx context.Context, h *vhost.Host, all []*counted) {
 	if err := h.Describe(ctx, queues, func(i int, d *client.DurableInfo) {
 		all[i].ready, all[i].unacked, all[i].info = vhost.Ready(d), d.Unacked, d
 	}); err != nil {
-		q.answer.Warnings = append(q.answer.Warnings, "counts of messages are missing: "+silence(err))
+		q.answer.Warnings = append(q.answer.Warnings, "counts of messages are missing: "+explainFailure(err))
 		return
 	}
 	waiting, err := h.WaitingLetters(ctx)
 	if err != nil {
-		q.answer.Warnings = append(q.answer.Warnings, "the counts of waiting dead letters are missing: "+silence(err))
+		q.answer.Warnings = append(q.answer.Warnings, "the counts of waiting dead letters are missing: "+explainFailure(err))
 	}
 	for _, c := range all {
 		c.letters = waiting[c.ID]
 	}
 	if q.Detail {
 		if err := addDetails(ctx, h, all, q.Queue != ""); err != nil {
-			q.answer.Warnings = append(q.answer.Warnings, "the details of queues are missing: "+silence(err))
+			q.answer.Warnings = append(q.answer.Warnings, "the details of queues are missing: "+explainFailure(err))
 		}
 	}
 	h.View(func(t *topology.Topology) { // a queue that was deleted meanwhile needs no warning
-		if at := slices.IndexFunc(all, func(c *counted) bool { return c.info == nil && t.Alive(c.ID) }); at >= 0 {
-			h.Doubt()
+		if at := slices.IndexFunc(all, func(c *countedQueue) bool { return c.info == nil && t.Alive(c.ID) }); at >= 0 {
+			h.RecheckDurables()
 			q.answer.Warnings = append(q.answer.Warnings, fmt.Sprintf("the durable of queue %q was deleted; the server creates it again", all[at].Name))
 		}
 	})
 }
 
-// aboutClients answers for the connections of the door.
-func (q *question) aboutClients(d *door) {
+// listClients answers for the connections of the gateway.
+func (q *query) listClients(g *gateway) {
 	var connections []amqpview.Connection
 	var channels []amqpview.Channel
 	var consumers []amqpview.Consumer
-	open := slices.DeleteFunc(d.openConnections(), (*connection).inside)
+	open := slices.DeleteFunc(g.openConnections(), (*connection).isDirect)
 	slices.SortFunc(open, func(a, b *connection) int { return cmp.Compare(a.number, b.number) })
 	for _, c := range open {
 		row := amqpview.Connection{
-			Origin: amqpview.Origin{Server: d.host.Name(), Connection: c.number, Client: c.name, VHost: c.vhost.Name},
+			Origin: amqpview.Origin{Server: g.server.Name(), Connection: c.number, Client: c.name, VHost: c.vhost.Name},
 			User:   c.userID, Address: c.socket.RemoteAddr().String(), Product: c.product, Since: c.since.UTC(),
 			Heartbeat: int(c.heartbeat / time.Second), Blocked: c.blocked.Load(), Listener: c.socket.LocalAddr().String(), TLS: inproc.Encrypted(c.socket),
 		}
-		found := q.finds(row.Client, row.User, row.Address, row.Server)
+		found := q.matches(row.Client, row.User, row.Address, row.Server)
 		if q.VHost != "" && q.VHost != row.VHost || !found && q.Kind != amqpview.Consumers {
 			continue
 		}
-		lanes := c.lanes()
-		slices.SortFunc(lanes, func(a, b *lane) int { return cmp.Compare(a.number, b.number) })
-		for _, l := range lanes {
-			ch, open := l.sight(row.Origin)
+		ofConnection := c.allChannels()
+		slices.SortFunc(ofConnection, func(a, b *channel) int { return cmp.Compare(a.number, b.number) })
+		for _, ch := range ofConnection {
+			channelRow, open := ch.channelRow(row.Origin)
 			if !open {
 				continue
 			}
-			row.Channels, row.Consumers, row.Unacked = row.Channels+1, row.Consumers+ch.Consumers, row.Unacked+ch.Unacked
+			row.Channels, row.Consumers, row.Unacked = row.Channels+1, row.Consumers+channelRow.Consumers, row.Unacked+channelRow.Unacked
 			switch q.Kind {
 			case amqpview.Channels:
-				channels = append(channels, ch)
+				channels = append(channels, channelRow)
 			case amqpview.Consumers:
-				consumers = append(consumers, slices.DeleteFunc(l.consumerRows(row.Origin, q), func(k amqpview.Consumer) bool {
-					return !q.wants(k.Queue) || !found && !q.finds(k.Queue, k.Tag)
+				consumers = append(consumers, slices.DeleteFunc(ch.consumerRows(row.Origin, q), func(k amqpview.Consumer) bool {
+					return !q.wants(k.Queue) || !found && !q.matches(k.Queue, k.Tag)
 				})...)
 			}
 		}
@@ -326,47 +326,47 @@ func (q *question) aboutClients(d *door) {
 	}
 	switch q.Kind {
 	case amqpview.Channels:
-		q.answer.Channels = fitting(window(q, channels), same)
+		q.answer.Channels = fitting(pageOf(q, channels), same)
 	case amqpview.Consumers:
-		q.answer.Consumers = fitting(window(q, consumers), same)
+		q.answer.Consumers = fitting(pageOf(q, consumers), same)
 	default:
-		q.answer.Connections = fitting(window(q, connections), same)
+		q.answer.Connections = fitting(pageOf(q, connections), same)
 	}
 }
 
-// sight describes the channel. It reports false if the channel has ended.
-func (l *lane) sight(from amqpview.Origin) (amqpview.Channel, bool) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
+// channelRow describes the channel. It reports false if the channel has ended.
+func (ch *channel) channelRow(from amqpview.Origin) (amqpview.Channel, bool) {
+	ch.mu.Lock()
+	defer ch.mu.Unlock()
 	row := amqpview.Channel{
-		Origin: from, Channel: int(l.number), Prefetch: l.mu.prefetch, GlobalPrefetch: l.mu.limit,
-		Consumers: len(l.mu.consumers), Unacked: l.mu.core.Unsettled() + l.mu.outbox.settlements(),
+		Origin: from, Channel: int(ch.number), Prefetch: ch.mu.prefetch, GlobalPrefetch: ch.mu.globalPrefetch,
+		Consumers: len(ch.mu.consumers), Unacked: ch.mu.state.Unsettled() + ch.mu.outbox.settlements(),
 	}
-	if l.mu.core.Confirming() {
+	if ch.mu.state.Confirming() {
 		row.Mode = "confirm"
-	} else if l.mu.core.Transacting() {
+	} else if ch.mu.state.Transacting() {
 		row.Mode = "tx"
 	}
-	return row, !l.mu.ended
+	return row, !ch.mu.ended
 }
 
-func (l *lane) consumerRows(from amqpview.Origin, q *question) (rows []amqpview.Consumer) {
+func (ch *channel) consumerRows(from amqpview.Origin, q *query) (rows []amqpview.Consumer) {
 	var ids []string
-	var holds map[*source][]string
-	l.mu.Lock()
+	var holds map[*subscription][]string
+	ch.mu.Lock()
 	if q.Detail && q.Limit > 0 {
-		holds = l.heldIDs(q.Queue)
+		holds = ch.heldIDs(q.Queue)
 	}
-	for _, tag := range slices.Sorted(maps.Keys(l.mu.consumers)) {
-		k := l.mu.consumers[tag]
-		single := k.from.queue != nil && k.from.queue.SingleActive
+	for _, tag := range slices.Sorted(maps.Keys(ch.mu.consumers)) {
+		k := ch.mu.consumers[tag]
+		single := k.sub.queue != nil && k.sub.queue.SingleActive
 		ids, rows = append(ids, k.id), append(rows, amqpview.Consumer{
-			Origin: from, Channel: int(l.number), Queue: k.queue, Tag: tag, Active: !single, Exclusive: k.sole && !single,
-			NoAck: k.noAck, Prefetch: k.prefetch % maxHeld, Unacked: k.from.users - 1, Held: holds[k.from],
+			Origin: from, Channel: int(ch.number), Queue: k.queue, Tag: tag, Active: !single, Exclusive: k.sole && !single,
+			NoAck: k.noAck, Prefetch: k.prefetch % maxHeld, Unacked: k.sub.refs - 1, Held: holds[k.sub],
 		})
 	}
-	l.mu.Unlock()
-	l.host.View(func(t *topology.Topology) {
+	ch.mu.Unlock()
+	ch.host.View(func(t *topology.Topology) {
 		for i, id := range ids {
 			if !rows[i].Active {
 				_, rows[i].Active = t.Standing(id)

@@ -6,8 +6,8 @@ import (
 	"github.com/perdure/perdure/gateway/amqp/amqptool"
 )
 
-// answerCopies routes the message of an operator. It stores nothing.
-func answerCopies(ctx context.Context, v *virtualHost, question []byte) ([]byte, error) {
+// answerRoute routes the message of an operator. It stores nothing.
+func answerRoute(ctx context.Context, v *virtualHost, question []byte) ([]byte, error) {
 	if err := v.unreadable(); err != nil {
 		return nil, err
 	}

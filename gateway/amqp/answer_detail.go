@@ -35,8 +35,8 @@ func backlogOf(d *client.DurableInfo) metrics.Backlog {
 	}
 }
 
-// statesOf returns the queues that have one of the durables.
-func statesOf(h *vhost.Host, durables []*client.DurableInfo) []queueState {
+// statsOf returns the queues that have one of the durables.
+func statsOf(h *vhost.Host, durables []*client.DurableInfo) []queueStats {
 	backlogs := make([]metrics.Backlog, len(durables))
 	for i, d := range durables {
 		backlogs[i] = backlogOf(d)
@@ -45,7 +45,7 @@ func statesOf(h *vhost.Host, durables []*client.DurableInfo) []queueState {
 }
 
 // notice returns the kind of notice that the messages of a queue deserve, or "".
-func (q *queueState) notice(p purpose) string {
+func (q *queueStats) notice(p queuePurpose) string {
 	switch b := &q.backlog; {
 	case b.OldestAge > stuckAfter && (q.consumers > 0 || b.Ready == 0 && p == ""):
 		return amqpview.Stuck
@@ -58,30 +58,30 @@ func (q *queueState) notice(p purpose) string {
 }
 
 // addDetails gives details to the queues whose durables are known.
-func addDetails(ctx context.Context, h *vhost.Host, all []*counted, ways bool) error {
+func addDetails(ctx context.Context, h *vhost.Host, all []*countedQueue, ways bool) error {
 	prefix := deadletter.Prefix
-	if slices.ContainsFunc(all, func(c *counted) bool { return c.consumers == 0 && c.ready+c.unacked > 0 }) {
+	if slices.ContainsFunc(all, func(c *countedQueue) bool { return c.consumers == 0 && c.ready+c.unacked > 0 }) {
 		prefix = "" // only such a queue needs its purpose, which depends on all others
 	}
 	durables, err := h.Durables(ctx, h.Messages, prefix)
 	if err != nil {
 		return err
 	}
-	var purposes map[string]purpose
+	var purposes map[string]queuePurpose
 	if prefix == "" {
-		purposes = purposesOf(h, statesOf(h, durables))
+		purposes = purposesOf(h, statsOf(h, durables))
 	}
 	for _, c := range all {
 		if c.info == nil {
 			continue
 		}
-		s, p := queueState{Queue: c.Queue, consumers: int(c.consumers), backlog: backlogOf(c.info)}, purposes[c.ID]
+		s, p := queueStats{Queue: c.Queue, consumers: int(c.consumers), backlog: backlogOf(c.info)}, purposes[c.ID]
 		c.oldest = s.backlog.OldestAge
 		c.detail = &amqpview.QueueDetail{
 			OldestAge: c.oldest, Arrived: c.info.Matched, Acknowledged: c.info.Acked, Delays: p == purposeDelay, Notice: s.notice(p),
 		}
 		if ways {
-			c.detail.DeadLetters = letterWays(h, c.Queue)
+			c.detail.DeadLetters = deadLetterRoutes(h, c.Queue)
 			waiting := slices.DeleteFunc(waitingIn(h, durables), func(w amqpview.WaitingLetters) bool { return w.From != c.Name && w.To != c.Name })
 			c.detail.DeadLetters.Waiting = waiting[:min(len(waiting), amqpview.MaxNames)]
 		}
@@ -89,24 +89,24 @@ func addDetails(ctx context.Context, h *vhost.Host, all []*counted, ways bool) e
 	return nil
 }
 
-func exitOf(q *topology.Queue) letterExit {
+func deadLetterTargetOf(q *topology.Queue) deadLetterTarget {
 	if q.DeadKey == nil {
-		return letterExit{exchange: q.DeadExchange, anyKey: true}
+		return deadLetterTarget{exchange: q.DeadExchange, anyKey: true}
 	}
-	return letterExit{exchange: q.DeadExchange, key: *q.DeadKey}
+	return deadLetterTarget{exchange: q.DeadExchange, key: *q.DeadKey}
 }
 
-// letterWays follows the dead letters of a queue, and finds the queues whose letters can reach it.
-func letterWays(h *vhost.Host, q *topology.Queue) *amqpview.LetterWays {
+// deadLetterRoutes follows the dead letters of a queue, and finds the queues whose letters can reach it.
+func deadLetterRoutes(h *vhost.Host, q *topology.Queue) *amqpview.LetterWays {
 	ways := new(amqpview.LetterWays)
 	var all []*topology.Queue
 	h.View(func(t *topology.Topology) {
 		all, ways.ExchangeMissing = slices.Collect(t.AllQueues()), q.DeadLetters && t.Exchange(q.DeadExchange) == nil
 	})
-	graph, leadsHere := exchangeGraph{host: h}, map[letterExit]bool{}
+	graph, leadsHere := exchangeGraph{host: h}, map[deadLetterTarget]bool{}
 	var targets map[string]bool
 	if q.DeadLetters {
-		ways.Exchange, ways.RoutingKey, targets = &q.DeadExchange, q.DeadKey, graph.queuesBehind(map[letterExit]bool{exitOf(q): true})
+		ways.Exchange, ways.RoutingKey, targets = &q.DeadExchange, q.DeadKey, graph.queuesBehind(map[deadLetterTarget]bool{deadLetterTargetOf(q): true})
 	}
 	var from, to []string
 	for _, other := range all {
@@ -116,9 +116,9 @@ func letterWays(h *vhost.Host, q *topology.Queue) *amqpview.LetterWays {
 		if !other.DeadLetters {
 			continue
 		}
-		exit := exitOf(other)
+		exit := deadLetterTargetOf(other)
 		if _, known := leadsHere[exit]; !known {
-			leadsHere[exit] = graph.queuesBehind(map[letterExit]bool{exit: true})[q.ID]
+			leadsHere[exit] = graph.queuesBehind(map[deadLetterTarget]bool{exit: true})[q.ID]
 		}
 		if leadsHere[exit] {
 			from = append(from, other.Name)
@@ -133,14 +133,14 @@ func firstNames(all []string) amqpview.Names {
 	return amqpview.Names{Names: append([]string{}, all[:min(len(all), amqpview.MaxNames)]...), Total: len(all)}
 }
 
-// waitingIn describes the trays with letters among some durables, the oldest first.
+// waitingIn describes the dead-letter buffers with letters among some durables, the oldest first.
 func waitingIn(h *vhost.Host, durables []*client.DurableInfo) (rows []amqpview.WaitingLetters) {
 	for _, d := range durables {
 		x, ok := deadletter.Parse(d.Name)
 		if !ok || d.Pending == 0 || x == deadletter.Delayed() {
 			continue
 		}
-		h.View(func(t *topology.Topology) { // a tray has only the beginning of a long name
+		h.View(func(t *topology.Topology) { // a dead-letter buffer has only the beginning of a long name
 			if q := t.QueueByID(x.FromID); q != nil {
 				x.From = q.Name
 			}
@@ -157,14 +157,14 @@ func waitingIn(h *vhost.Host, durables []*client.DurableInfo) (rows []amqpview.W
 }
 
 // heldIDs returns the ids of the first messages that each consumer of a queue holds, or of any queue for "". The caller holds the lock.
-func (l *lane) heldIDs(queue string) map[*source][]string {
-	ids := map[*source][]string{}
-	if !slices.ContainsFunc(slices.Collect(maps.Values(l.mu.consumers)), func(k *consumer) bool { return queue == "" || k.queue == queue }) {
+func (ch *channel) heldIDs(queue string) map[*subscription][]string {
+	ids := map[*subscription][]string{}
+	if !slices.ContainsFunc(slices.Collect(maps.Values(ch.mu.consumers)), func(k *consumer) bool { return queue == "" || k.queue == queue }) {
 		return ids
 	}
-	for d := range l.mu.core.Held() {
-		if len(ids[d.from]) < amqpview.MaxHeld {
-			ids[d.from] = append(ids[d.from], strconv.FormatUint(uint64(d.ID()), 10))
+	for d := range ch.mu.state.Held() {
+		if len(ids[d.sub]) < amqpview.MaxHeld {
+			ids[d.sub] = append(ids[d.sub], strconv.FormatUint(uint64(d.ID()), 10))
 		}
 	}
 	return ids

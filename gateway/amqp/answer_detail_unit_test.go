@@ -12,7 +12,7 @@ import (
 )
 
 func TestAQueueIsStuckAsInItsAlert(t *testing.T) {
-	q := queueState{Queue: new(topology.Queue), consumers: 1, backlog: metrics.Backlog{Unacked: 1, OldestAge: stuckAfter}}
+	q := queueStats{Queue: new(topology.Queue), consumers: 1, backlog: metrics.Backlog{Unacked: 1, OldestAge: stuckAfter}}
 	equal(t, "at the limit", q.notice(""), "")
 	q.backlog.OldestAge++
 	equal(t, "beyond it", q.notice(""), amqpview.Stuck)

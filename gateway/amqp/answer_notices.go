@@ -20,8 +20,8 @@ const lettersLate = 5 * time.Second
 // noticeTime lets the answer about the other virtual hosts arrive while a console still waits for it.
 const noticeTime = 2 * time.Second
 
-// aboutNotices answers for one virtual host, or for all. It warns of each one that it cannot judge.
-func (q *question) aboutNotices(ctx context.Context, hosts map[string]*virtualHost) error {
+// listNotices answers for one virtual host, or for all. It warns of each one that it cannot judge.
+func (q *query) listNotices(ctx context.Context, hosts map[string]*virtualHost) error {
 	kinds := strings.Fields(strings.ReplaceAll(q.Notices, ",", " "))
 	for _, kind := range kinds {
 		if !slices.Contains(amqpview.NoticeKinds, kind) {
@@ -41,8 +41,8 @@ func (q *question) aboutNotices(ctx context.Context, hosts map[string]*virtualHo
 			known = append(known, h)
 		}
 	}
-	if len(known) == 0 || q.Limit == 0 { // the first virtual host shows whether this door is cut off
-		q.aboutTopology(ctx, cmp.Or(known...))
+	if len(known) == 0 || q.Limit == 0 { // the first virtual host shows whether this gateway is cut off
+		q.listTopology(ctx, cmp.Or(known...))
 		return nil
 	}
 	ctx, cancel := context.WithTimeout(ctx, noticeTime)
@@ -55,18 +55,18 @@ func (q *question) aboutNotices(ctx context.Context, hosts map[string]*virtualHo
 	asking.Wait()
 	for i, err := range errs {
 		if err != nil {
-			missing(known[i].Name, silence(err))
+			missing(known[i].Name, explainFailure(err))
 		}
 	}
 	all := slices.Concat(found...)
 	all = slices.DeleteFunc(all, func(n amqpview.Notice) bool {
-		return !q.finds(n.Queue) || len(kinds) > 0 && !slices.Contains(kinds, n.Kind)
+		return !q.matches(n.Queue) || len(kinds) > 0 && !slices.Contains(kinds, n.Kind)
 	})
 	slices.SortFunc(all, func(a, b amqpview.Notice) int {
 		return cmp.Or(slices.Index(amqpview.NoticeKinds, a.Kind)-slices.Index(amqpview.NoticeKinds, b.Kind), cmp.Compare(b.Messages, a.Messages),
 			cmp.Compare(a.VHost, b.VHost), cmp.Compare(a.Queue, b.Queue), cmp.Compare(a.StoredAs, b.StoredAs))
 	})
-	q.answer.Notices = fitting(window(q, all), same)
+	q.answer.Notices = fitting(pageOf(q, all), same)
 	return nil
 }
 
@@ -85,9 +85,9 @@ func noticesOf(ctx context.Context, h *vhost.Host) (all []amqpview.Notice, _ err
 			all = append(all, n)
 		}
 	}
-	states := statesOf(h, durables)
-	purposes := purposesOf(h, states)
-	for _, s := range states {
+	stats := statsOf(h, durables)
+	purposes := purposesOf(h, stats)
+	for _, s := range stats {
 		add(amqpview.Notice{Kind: s.notice(purposes[s.ID]), Queue: s.Name, Messages: s.backlog.Ready + s.backlog.Unacked, Age: s.backlog.OldestAge})
 		add(amqpview.Notice{Kind: amqpview.LettersDropped, Queue: s.Name, Messages: uint64(s.DroppedLetters)})
 		if s.DeadLetters && purposes[s.ID] != purposeDelay {

@@ -7,11 +7,11 @@ import (
 	"github.com/perdure/perdure/server/meter"
 )
 
-// backlog tells the meter what waits for a connection's socket, in subscriptions and in the output. The server loads messages only
+// sendBacklog tells the meter what waits for a connection's socket, in subscriptions and in the output. The server loads messages only
 // while their user has room, and ends the connections that have not read for the longest time if that is short.
 //
 // It estimates the amount as what the connection's own client has received, less what the socket has taken.
-type backlog struct {
+type sendBacklog struct {
 	c *connection
 
 	mu struct {
@@ -25,21 +25,21 @@ type backlog struct {
 	}
 }
 
-// inflow is the socket of a connection's own client.
-type inflow struct {
+// countedConn is the socket of a connection's own client.
+type countedConn struct {
 	net.Conn
-	to *backlog
+	to *sendBacklog
 }
 
 // Read implements [net.Conn].
-func (f inflow) Read(p []byte) (int, error) {
+func (f countedConn) Read(p []byte) (int, error) {
 	n, err := f.Conn.Read(p)
 	b := f.to
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	b.mu.recent += int64(n)
 	if b.mu.bytes += int64(n); b.mu.ended && b.mu.bytes > maxLate {
-		b.c.clients.dismiss() // it can read no more, so it would try for ever to end its subscriptions in order
+		b.c.clients.abort() // it can read no more, so it would try for ever to end its subscriptions in order
 		return 0, errUnwritten
 	}
 	b.count(0)
@@ -47,7 +47,7 @@ func (f inflow) Read(p []byte) (int, error) {
 }
 
 // count tells the meter. Each byte counts twice, because the output may have a copy. The caller holds the lock.
-func (b *backlog) count(moved int) {
+func (b *sendBacklog) count(moved int) {
 	held := 2 * int64(b.mu.left)
 	if !b.mu.ended { // otherwise its subscriptions might wait for room before they can end
 		held = max(held, 2*b.mu.bytes)
@@ -60,7 +60,7 @@ func (b *backlog) count(moved int) {
 }
 
 // write writes to the socket.
-func (b *backlog) write(frames []byte, splices []splice) (err error) {
+func (b *sendBacklog) write(frames []byte, splices []splice) (err error) {
 	pieces := appendPieces(make(net.Buffers, 0, 4), frames, splices)
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -75,11 +75,11 @@ func (b *backlog) write(frames []byte, splices []splice) (err error) {
 		b.mu.Lock()
 		b.mu.written += uint64(n)
 		if len(pieces) == 0 || err != nil {
-			most := b.c.sources.Load()*consumerBytes + int64(b.c.out.position()-b.mu.written) // so errors of the estimate do not add up
+			most := b.c.subscriptions.Load()*consumerBytes + int64(b.c.out.position()-b.mu.written) // so errors of the estimate do not add up
 			b.mu.bytes, b.mu.left = min(max(b.mu.bytes-int64(b.mu.left), 0), most), 0
 		}
 		if b.mu.waits {
-			if used, most := b.c.door.host.Meter().Bytes(meter.Delivers); used > most {
+			if used, most := b.c.gateway.server.Meter().Bytes(meter.Delivers); used > most {
 				n = 0 // all users wait now, so steady reading is not enough
 			}
 		}
@@ -89,14 +89,14 @@ func (b *backlog) write(frames []byte, splices []splice) (err error) {
 }
 
 // progress returns how many bytes the socket has taken, and whether further ones wait.
-func (b *backlog) progress() (taken uint64, writes bool) {
+func (b *sendBacklog) progress() (taken uint64, writes bool) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	return b.mu.written, b.mu.left > 0
 }
 
 // tick gives back the room of a connection that has nothing to write. Recent messages may still be on their way to the output.
-func (b *backlog) tick() {
+func (b *sendBacklog) tick() {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	if b.mu.left == 0 {
@@ -109,7 +109,7 @@ func (b *backlog) tick() {
 }
 
 // end says that the connection has failed.
-func (b *backlog) end() {
+func (b *sendBacklog) end() {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	b.mu.bytes, b.mu.ended = 0, true
@@ -117,7 +117,7 @@ func (b *backlog) end() {
 }
 
 // close follows the last use.
-func (b *backlog) close() {
+func (b *sendBacklog) close() {
 	b.end()
 	b.tick()
 }

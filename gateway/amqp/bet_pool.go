@@ -11,92 +11,92 @@ import (
 	"github.com/perdure/perdure/client"
 )
 
-// After a lost bet, a login does not bet for betPauseFactor times as long as that bet took, within these bounds. So it
+// After an abort, a login makes no optimistic publish for optimisticPauseFactor times as long as that attempt took, within these bounds. So it
 // wastes little while the routes change without pause, or the store is full.
 const (
-	betPauseFactor = 16
-	leastBetPause  = 20 * time.Millisecond
-	mostBetPause   = time.Second
+	optimisticPauseFactor = 16
+	minOptimisticPause    = 20 * time.Millisecond
+	maxOptimisticPause    = time.Second
 )
 
-// betPool joins the bets of all connections of a login. One transaction is under way, and the next one takes all bets that wait.
-// These have one stake, and at most batchBytes. A lane whose bet does not fit reads the head instead.
-type betPool struct {
+// groupCommit joins the optimistic publishes of all connections of a login. One transaction is under way, and the next one takes all that wait.
+// These have one revision of the routes, and at most batchBytes. A channel whose publish does not fit reads the head instead.
+type groupCommit struct {
 	resumes atomic.Pointer[time.Time] // the end of the last pause
 
 	mu struct {
 		sync.Mutex
-		waiting []*placedBet
+		waiting []*commitRequest
 		bytes   int
-		busy    bool // commitBets runs
+		busy    bool // runGroupCommit runs
 	}
 }
 
-// placedBet is a bet in a pool. The pool reads its messages only under the lock, and while it waits.
-type placedBet struct {
-	bet
+// commitRequest is an optimistic publish that waits for a groupCommit, which reads its messages only under the lock, and while it waits.
+type commitRequest struct {
+	optimisticPublish
 	copies   int
 	done     chan struct{} // closed when the fields below are set
 	receipts []client.Receipt
 	err      error
 }
 
-func (q *betPool) pauses() bool {
-	resumes := q.resumes.Load()
+func (gc *groupCommit) pauses() bool {
+	resumes := gc.resumes.Load()
 	return resumes != nil && time.Until(*resumes) > 0
 }
 
-// note takes the outcome of a transaction with bets.
-func (q *betPool) note(began time.Time, err error) {
+// note takes the outcome of a transaction with optimistic publishes.
+func (gc *groupCommit) note(began time.Time, err error) {
 	if err != nil {
-		pause := min(max(betPauseFactor*time.Since(began), leastBetPause), mostBetPause)
-		q.resumes.Store(new(time.Now().Add(pause)))
+		pause := min(max(optimisticPauseFactor*time.Since(began), minOptimisticPause), maxOptimisticPause)
+		gc.resumes.Store(new(time.Now().Add(pause)))
 	}
 }
 
-// add adds a bet if it fits. first says that the caller must start commitBets.
-func (q *betPool) add(b *placedBet) (fits, first bool) {
-	q.mu.Lock()
-	defer q.mu.Unlock()
-	if len(q.mu.waiting) > 0 && (q.mu.waiting[0].stake != b.stake || q.mu.bytes+b.bytes > batchBytes) {
+// add adds a request if it fits. first says that the caller must start runGroupCommit.
+func (gc *groupCommit) add(r *commitRequest) (fits, first bool) {
+	gc.mu.Lock()
+	defer gc.mu.Unlock()
+	if len(gc.mu.waiting) > 0 && (gc.mu.waiting[0].revision != r.revision || gc.mu.bytes+r.bytes > batchBytes) {
 		return false, false
 	}
-	q.mu.waiting = append(q.mu.waiting, b)
-	q.mu.bytes += b.bytes
-	first, q.mu.busy = !q.mu.busy, true
+	gc.mu.waiting = append(gc.mu.waiting, r)
+	gc.mu.bytes += r.bytes
+	first, gc.mu.busy = !gc.mu.busy, true
 	return true, first
 }
 
-// remove takes a bet out, if it still waits.
-func (q *betPool) remove(b *placedBet) {
-	q.mu.Lock()
-	defer q.mu.Unlock()
-	at := slices.Index(q.mu.waiting, b)
+// remove takes a request out, if it still waits.
+func (gc *groupCommit) remove(r *commitRequest) {
+	gc.mu.Lock()
+	defer gc.mu.Unlock()
+	at := slices.Index(gc.mu.waiting, r)
 	if at >= 0 {
-		q.mu.waiting = slices.Delete(q.mu.waiting, at, at+1)
-		q.mu.bytes -= b.bytes
+		gc.mu.waiting = slices.Delete(gc.mu.waiting, at, at+1)
+		gc.mu.bytes -= r.bytes
 	}
 }
 
-// take returns the waiting bets, and a transaction with their messages. If there are none, commitBets must end.
-func (q *betPool) take(c *client.Client) (bets []*placedBet, tx *client.Tx) {
-	q.mu.Lock()
-	defer q.mu.Unlock()
-	bets = q.mu.waiting
-	q.mu.waiting, q.mu.bytes, q.mu.busy = nil, 0, len(bets) > 0
-	if len(bets) == 0 {
+// take returns the waiting requests, and a transaction with their messages. If there are none, runGroupCommit must end.
+func (gc *groupCommit) take(c *client.Client) (requests []*commitRequest, tx *client.Tx) {
+	gc.mu.Lock()
+	defer gc.mu.Unlock()
+	requests = gc.mu.waiting
+	gc.mu.waiting, gc.mu.bytes, gc.mu.busy = nil, 0, len(requests) > 0
+	if len(requests) == 0 {
 		return nil, nil
 	}
 	tx = c.Tx()
-	for _, b := range bets {
-		b.copies = b.addTo(tx)
+	for _, r := range requests {
+		r.copies = r.addTo(tx)
 	}
-	return bets, tx
+	return requests, tx
 }
 
 // addTo adds the copies to a transaction, and returns their number.
-func (b *bet) addTo(tx *client.Tx) (copies int) {
-	for _, p := range b.run {
+func (op *optimisticPublish) addTo(tx *client.Tx) (copies int) {
+	for _, p := range op.run {
 		for _, c := range p.copies {
 			c.AddTo(tx, p.endpoint)
 		}
@@ -105,59 +105,60 @@ func (b *bet) addTo(tx *client.Tx) (copies int) {
 	return copies
 }
 
-// place returns the outcome of a bet, with a receipt for each copy. Like a read of the head, it waits only for a leader and its majority.
-// So the acknowledgements behind a bet never wait for room, or for the end of a suspension.
-func (s *sharedClient) place(by *connection, b bet) ([]client.Receipt, error) {
-	ctx := by.publishing()
-	c, _, err := s.open(by.door, false)
+// commitOptimistic returns the outcome of an optimistic publish, with a receipt for each copy.
+// Like a read of the head, it waits only for a leader and its majority.
+// So the acknowledgements behind an optimistic publish never wait for room, or for the end of a suspension.
+func (s *sharedClient) commitOptimistic(by *connection, op optimisticPublish) ([]client.Receipt, error) {
+	ctx := by.publishContext()
+	c, _, err := s.open(by.gateway, false)
 	if err != nil || ctx.Err() != nil {
-		return nil, errNoBet
+		return nil, errNotAttempted
 	}
-	placed := &placedBet{bet: b, done: make(chan struct{})}
-	fits, first := s.bets.add(placed)
+	request := &commitRequest{optimisticPublish: op, done: make(chan struct{})}
+	fits, first := s.optimistic.add(request)
 	if !fits {
-		return nil, errNoBet
+		return nil, errNotAttempted
 	}
 	if first {
-		by.door.running.Go(func() { s.commitBets(by.door, c) })
+		by.gateway.running.Go(func() { s.runGroupCommit(by.gateway, c) })
 	}
 	select {
-	case <-placed.done:
-		return placed.receipts, placed.err
+	case <-request.done:
+		return request.receipts, request.err
 	case <-ctx.Done():
 	}
-	s.bets.remove(placed)
+	s.optimistic.remove(request)
 	return nil, fmt.Errorf("%w: %w", client.ErrOutcomeUnknown, context.Cause(ctx))
 }
 
-// commitBets runs while the pool has bets. The end of the client or of the virtual host ends its transaction.
-func (s *sharedClient) commitBets(d *door, c *client.Client) {
+// runGroupCommit runs while requests wait. The end of the client or of the virtual host ends its transaction.
+func (s *sharedClient) runGroupCommit(g *gateway, c *client.Client) {
 	for v := s.key.vhost; ; {
-		bets, tx := s.bets.take(c)
-		if len(bets) == 0 {
+		requests, tx := s.optimistic.take(c)
+		if len(requests) == 0 {
 			return
 		}
 		began := time.Now()
-		receipts, err := v.host.Commit(v.ctx, v.host.Expect(tx, bets[0].stake).FailFast())
-		s.bets.note(began, err)
-		for _, b := range bets {
-			d.counts.bets.add(len(b.run), err)
-			b.err = err
+		receipts, err := v.host.Commit(v.ctx, v.host.ExpectRoutes(tx, requests[0].revision).FailFast())
+		s.optimistic.note(began, err)
+		for _, r := range requests {
+			g.counts.optimistic.add(len(r.run), err)
+			r.err = err
 			if err == nil {
-				b.receipts, receipts = receipts[:b.copies], receipts[b.copies:]
+				r.receipts, receipts = receipts[:r.copies], receipts[r.copies:]
 			}
-			close(b.done)
+			close(r.done)
 		}
 	}
 }
 
-// betCounts counts the messages of bets by their outcome.
-type betCounts struct{ won, lost atomic.Uint64 }
+// optimisticCounts counts the messages of optimistic publishes by their outcome. The metric calls them bets, which are won or lost.
+type optimisticCounts struct{ committed, aborted atomic.Uint64 }
 
-func (n *betCounts) add(messages int, err error) {
+func (n *optimisticCounts) add(messages int, err error) {
 	if err == nil {
-		n.won.Add(uint64(messages))
+		n.committed.Add(uint64(messages))
 	} else if hadNoEffect(err) {
-		n.lost.Add(uint64(messages))
+		n.aborted.Add(uint64(messages))
 	}
 }

@@ -20,15 +20,15 @@ import (
 	"github.com/perdure/perdure/message"
 )
 
-// betsWere checks how many messages have won and lost their bets since the last call.
-func (n *node) betsWere(won, lost uint64) {
+// optimisticWere checks how many messages were committed and aborted in optimistic publishes since the last call.
+func (n *node) optimisticWere(committed, aborted uint64) {
 	n.T.Helper()
-	counts := &n.door.counts.bets
-	equal(n.T, "the won and lost bets", [2]uint64{counts.won.Swap(0), counts.lost.Swap(0)}, [2]uint64{won, lost})
+	counts := &n.gateway.counts.optimistic
+	equal(n.T, "the committed and aborted optimistic publishes", [2]uint64{counts.committed.Swap(0), counts.aborted.Swap(0)}, [2]uint64{committed, aborted})
 }
 
-// bettor is a channel that waits for its publishes in one of three ways.
-type bettor struct {
+// syncPublisher is a channel that waits for its publishes in one of three ways.
+type syncPublisher struct {
 	testChannel
 	mode string
 	sent uint64
@@ -41,130 +41,130 @@ func inEachMode(t *testing.T, test func(t *testing.T, mode string)) {
 	}
 }
 
-func (n *node) bettor(mode string, h ...hello) *bettor {
-	b := &bettor{testChannel: n.channel(h...), mode: mode}
+func (n *node) syncPublisher(mode string, h ...hello) *syncPublisher {
+	pub := &syncPublisher{testChannel: n.channel(h...), mode: mode}
 	switch mode {
 	case "confirms":
-		b.confirms()
+		pub.confirms()
 	case "transactions":
-		b.call(method{ID: wire.TxSelect})
+		pub.call(method{ID: wire.TxSelect})
 	}
-	return b
+	return pub
 }
 
 // begin publishes a mandatory message, and commits it.
-func (b *bettor) begin(exchange, key, body string, p wire.Properties) {
-	b.publishWith(method{Exchange: exchange, Key: key, Mandatory: true}, p, body)
-	if b.mode == "transactions" {
-		b.send(method{ID: wire.TxCommit})
+func (pub *syncPublisher) begin(exchange, key, body string, p wire.Properties) {
+	pub.publishWith(method{Exchange: exchange, Key: key, Mandatory: true}, p, body)
+	if pub.mode == "transactions" {
+		pub.send(method{ID: wire.TxCommit})
 	}
 }
 
 // finish waits until the oldest unfinished message is stored.
-func (b *bettor) finish() {
-	b.t.Helper()
-	b.sent++
-	switch b.mode {
+func (pub *syncPublisher) finish() {
+	pub.t.Helper()
+	pub.sent++
+	switch pub.mode {
 	case "confirms":
-		equal(b.t, "the confirmation", b.outcomes(b.sent, b.sent), "+")
+		equal(pub.t, "the confirmation", pub.outcomes(pub.sent, pub.sent), "+")
 	case "transactions":
-		b.expect(wire.TxCommitOK)
+		pub.expect(wire.TxCommitOK)
 	default:
-		b.call(method{ID: wire.ChannelFlow, Active: true})
+		pub.call(method{ID: wire.ChannelFlow, Active: true})
 	}
 }
 
-func (b *bettor) store(exchange, key, body string) {
-	b.t.Helper()
-	b.begin(exchange, key, body, wire.Properties{})
-	b.finish()
+func (pub *syncPublisher) store(exchange, key, body string) {
+	pub.t.Helper()
+	pub.begin(exchange, key, body, wire.Properties{})
+	pub.finish()
 }
 
-// onLagging runs a test in each mode, with a channel at the leader, and a bettor at the third server. That learns of each change 50 ms late.
+// onLagging runs a test in each mode, with a channel at the leader, and a syncPublisher at the third server. That learns of each change 50 ms late.
 // The exchange x routes the key k to the queue old, and nothing to the queue new.
-func onLagging(t *testing.T, test func(t *testing.T, nodes []*node, admin testChannel, b *bettor)) {
+func onLagging(t *testing.T, test func(t *testing.T, nodes []*node, admin testChannel, pub *syncPublisher)) {
 	inEachMode(t, func(t *testing.T, mode string) {
 		onSeveral(t, 3, func(t *testing.T, nodes []*node) {
 			lead(nodes, 0)
-			admin, b := nodes[0].channel(), nodes[2].bettor(mode)
+			admin, pub := nodes[0].channel(), nodes[2].syncPublisher(mode)
 			admin.exchange("x", "direct")
 			admin.queue("old", "x-expires", 600000)
 			admin.queue("new")
 			admin.bind("old", "x", "k")
 			time.Sleep(2 * time.Second)
-			b.store("x", "k", "first")
-			nodes[2].betsWere(1, 0)
+			pub.store("x", "k", "first")
+			nodes[2].optimisticWere(1, 0)
 			admin.has("old", "first")
 			nodes[0].Network().Set(testnet.OneWay("s1", "s3"), testnet.Link{Latency: 50 * time.Millisecond})
-			test(t, nodes, admin, b)
+			test(t, nodes, admin, pub)
 		})
 	})
 }
 
 func TestLostBetKeepsOrderAndProperties(t *testing.T) {
-	onLagging(t, func(t *testing.T, nodes []*node, admin testChannel, b *bettor) {
+	onLagging(t, func(t *testing.T, nodes []*node, admin testChannel, pub *syncPublisher) {
 		admin.call(method{ID: wire.QueueUnbind, Queue: "old", Exchange: "x", Key: "k"})
 		admin.bind("new", "x", "k")
-		b.begin("x", "other", "1", wire.Properties{Present: wire.HasHeaders, Headers: args("BCC", []string{"k"})})
+		pub.begin("x", "other", "1", wire.Properties{Present: wire.HasHeaders, Headers: args("BCC", []string{"k"})})
 		time.Sleep(10 * time.Millisecond)
-		b.begin("", "new", "2", wire.Properties{})
-		b.count("new")
-		nodes[2].betsWere(0, 1)
+		pub.begin("", "new", "2", wire.Properties{})
+		pub.count("new")
+		nodes[2].optimisticWere(0, 1)
 		first := admin.get("new")
 		equal(t, "the first message", first.body, "1")
 		equal(t, "its headers", first.props.Headers, "")
 		admin.has("new", "2")
 		admin.has("old")
-		equal(t, "the published messages", nodes[2].door.counts.published.Load(), 3)
+		equal(t, "the published messages", nodes[2].gateway.counts.published.Load(), 3)
 	})
 }
 
 func TestOnlyCurrentRoutesReturnOrRefuse(t *testing.T) {
-	onLagging(t, func(_ *testing.T, nodes []*node, admin testChannel, b *bettor) {
+	onLagging(t, func(_ *testing.T, nodes []*node, admin testChannel, pub *syncPublisher) {
 		admin.bind("new", "x", "fresh")
-		b.store("x", "fresh", "new binding")
+		pub.store("x", "fresh", "new binding")
 		admin.exchange("y", "fanout")
 		admin.bind("new", "y", "")
-		b.store("y", "", "new exchange")
-		b.quiet()
+		pub.store("y", "", "new exchange")
+		pub.quiet()
 		admin.has("new", "new binding", "new exchange")
-		nodes[2].betsWere(0, 0)
+		nodes[2].optimisticWere(0, 0)
 
 		admin.call(method{ID: wire.QueueUnbind, Queue: "old", Exchange: "x", Key: "k"})
-		b.store("x", "k", "returned")
-		b.expect(wire.BasicReturn)
-		time.Sleep(mostBetPause)
+		pub.store("x", "k", "returned")
+		pub.expect(wire.BasicReturn)
+		time.Sleep(maxOptimisticPause)
 		admin.call(method{ID: wire.ExchangeDelete, Exchange: "y"})
-		b.begin("y", "", "refused", wire.Properties{})
-		equal(b.t, "the cause", b.closedWith(wire.NotFound, "no exchange 'y'").Cause, wire.BasicPublish)
-		nodes[2].betsWere(0, 2)
+		pub.begin("y", "", "refused", wire.Properties{})
+		equal(pub.t, "the cause", pub.closedWith(wire.NotFound, "no exchange 'y'").Cause, wire.BasicPublish)
+		nodes[2].optimisticWere(0, 2)
 		admin.has("old")
 		admin.has("new")
 	})
 }
 
 func TestConsumersLoseNoBet(t *testing.T) {
-	onLagging(t, func(_ *testing.T, nodes []*node, admin testChannel, b *bettor) {
+	onLagging(t, func(_ *testing.T, nodes []*node, admin testChannel, pub *syncPublisher) {
 		other := nodes[1].channel()
 		tag := other.consume("old")
-		b.store("x", "k", "1")
+		pub.store("x", "k", "1")
 		other.ack(other.receive("1").Tag)
 		other.call(method{ID: wire.BasicCancel, Consumer: tag})
 		admin.queue("old", "x-expires", 600000)
-		b.store("x", "k", "2")
-		nodes[2].betsWere(2, 0)
+		pub.store("x", "k", "2")
+		nodes[2].optimisticWere(2, 0)
 
 		admin.consume("new") // the lifetime of this message depends on that consumer
-		b.begin("", "new", "instant", wire.Properties{Present: wire.HasExpiration, Expiration: "0"})
-		b.finish()
+		pub.begin("", "new", "instant", wire.Properties{Present: wire.HasExpiration, Expiration: "0"})
+		pub.finish()
 		admin.receive("instant")
-		nodes[2].betsWere(0, 0)
+		nodes[2].optimisticWere(0, 0)
 	})
 }
 
-// The client changes the topology as a door of release 0.4.0 does.
+// The client changes the topology as a gateway of release 0.4.0 does.
 func TestWriterThatMovesOnlyTheHeadEndsBets(t *testing.T) {
-	onLagging(t, func(t *testing.T, nodes []*node, admin testChannel, b *bettor) {
+	onLagging(t, func(t *testing.T, nodes []*node, admin testChannel, pub *syncPublisher) {
 		admin.bind("new", "amq.fanout", "")
 		time.Sleep(time.Second)
 		c := nodes[0].keeper()
@@ -172,29 +172,29 @@ func TestWriterThatMovesOnlyTheHeadEndsBets(t *testing.T) {
 		tx := c.Tx().ExpectVersion(m, "head", must(m.Get(t.Context(), "head")).Version())
 		tx.Put(m, "b/old-1", []byte(args("source", "x", "target", "amq.fanout", "to-exchange", true, "key", "k")))
 		must(tx.Put(m, "head", []byte("old-2")).Commit(t.Context()))
-		b.store("x", "k", "lost")
-		nodes[2].betsWere(0, 1)
-		time.Sleep(mostBetPause)
-		b.store("x", "k", "on the head")
+		pub.store("x", "k", "lost")
+		nodes[2].optimisticWere(0, 1)
+		time.Sleep(maxOptimisticPause)
+		pub.store("x", "k", "on the head")
 		admin.consume("old")
 		time.Sleep(time.Second)
 		admin.consume("old")
-		b.store("x", "k", "on the routes")
-		nodes[2].betsWere(2, 0)
+		pub.store("x", "k", "on the routes")
+		nodes[2].optimisticWere(2, 0)
 		admin.has("new", "lost", "on the head", "on the routes")
 	})
 }
 
 func TestBetWithoutAnswerIsStoredOnce(t *testing.T) {
-	onLagging(t, func(_ *testing.T, nodes []*node, admin testChannel, b *bettor) {
+	onLagging(t, func(_ *testing.T, nodes []*node, admin testChannel, pub *syncPublisher) {
 		nodes[0].Network().Set(testnet.OneWay("s1", "s3"), testnet.Link{Silent: true})
-		b.begin("x", "k", "once", wire.Properties{})
-		eventually(b.t, "the message is stored", func() bool { return admin.count("old") == 1 })
+		pub.begin("x", "k", "once", wire.Properties{})
+		eventually(pub.t, "the message is stored", func() bool { return admin.count("old") == 1 })
 		admin.bind("new", "x", "k") // the condition of the repeat no longer holds
 		nodes[0].crash()
-		b.finish()
-		nodes[2].betsWere(1, 0)
-		equal(b.t, "the messages", fmt.Sprint(b.count("old"), b.count("new")), "1 0")
+		pub.finish()
+		nodes[2].optimisticWere(1, 0)
+		equal(pub.t, "the messages", fmt.Sprint(pub.count("old"), pub.count("new")), "1 0")
 	})
 }
 
@@ -206,8 +206,8 @@ func (n *node) moveVirtualHost(servers int) {
 	eventually(n.T, "the cluster is resumed", func() bool { return admin.ResumeCluster(n.T.Context(), "main") == nil })
 }
 
-// betFromAfar lets the only login of a door bet through the host "far", whose links can fail alone.
-func (n *node) betFromAfar() {
+// publishFromAfar lets the only login of a gateway publish through the host "far", whose links can fail alone.
+func (n *node) publishFromAfar() {
 	far := must(client.Connect(n.T.Context(), n.ClientAddr(), client.WithDialer(n.Network().Host("far").Dial)))
 	s := n.sharedClients()[0]
 	s.mu.Lock()
@@ -222,57 +222,57 @@ func TestBetWithoutAnswerOutlivesMoveOfItsStore(t *testing.T) {
 	for lost, name := range []string{"won", "lost"} {
 		t.Run(name, func(t *testing.T) {
 			inEachMode(t, func(t *testing.T, mode string) {
-				onOne(t, func(t *testing.T, n *node) { moveDuringBet(t, n, n.bettor(mode), uint64(lost)) })
+				onOne(t, func(t *testing.T, n *node) { moveDuringOptimisticPublish(t, n, n.syncPublisher(mode), uint64(lost)) })
 			})
 		})
 	}
 }
 
-func moveDuringBet(t *testing.T, n *node, b *bettor, lost uint64) {
+func moveDuringOptimisticPublish(t *testing.T, n *node, pub *syncPublisher, aborted uint64) {
 	admin := n.channel()
 	admin.queue("old")
 	admin.queue("new")
 	admin.bind("old", "amq.fanout", "")
-	b.store("", "old", "near")
-	n.betFromAfar()
-	b.store("", "old", "far")
-	n.betsWere(2, 0)
+	pub.store("", "old", "near")
+	n.publishFromAfar()
+	pub.store("", "old", "far")
+	n.optimisticWere(2, 0)
 	n.Network().Set(testnet.OneWay("far", "s1"), testnet.Link{Latency: 100 * time.Millisecond})
 	n.Network().Set(testnet.OneWay("s1", "far"), testnet.Link{Silent: true})
-	b.begin("amq.fanout", "", "once", wire.Properties{})
+	pub.begin("amq.fanout", "", "once", wire.Properties{})
 	time.Sleep(10 * time.Millisecond)
-	if lost == 1 {
+	if aborted == 1 {
 		admin.bind("new", "amq.fanout", "")
 	}
 	time.Sleep(200 * time.Millisecond)
-	equal(t, "the messages before the move", uint64(admin.count("old")), 3-lost)
+	equal(t, "the messages before the move", uint64(admin.count("old")), 3-aborted)
 	n.Network().Set(testnet.OneWay("far", "s1"), testnet.Link{Cut: true})
 	n.moveVirtualHost(1)
-	n.betsWere(0, 0)
+	n.optimisticWere(0, 0)
 	n.Network().Heal()
-	b.finish()
-	n.betsWere(1-lost, lost)
-	equal(t, "the messages", fmt.Sprint(b.count("old"), b.count("new")), fmt.Sprint(3, lost))
+	pub.finish()
+	n.optimisticWere(1-aborted, aborted)
+	equal(t, "the messages", fmt.Sprint(pub.count("old"), pub.count("new")), fmt.Sprint(3, aborted))
 }
 
-// Such a body is in recycled memory, which these tests overwrite when the door gives it back.
+// Such a body is in recycled memory, which these tests overwrite when the gateway gives it back.
 func TestBetKeepsItsRecycledBody(t *testing.T) {
-	onLagging(t, func(t *testing.T, nodes []*node, admin testChannel, b *bettor) {
+	onLagging(t, func(t *testing.T, nodes []*node, admin testChannel, pub *syncPublisher) {
 		body := noise(40 << 10)
-		b.store("x", "k", body)
+		pub.store("x", "k", body)
 		admin.bind("new", "x", "k")
-		b.store("x", "k", body)
-		nodes[2].betsWere(1, 1)
+		pub.store("x", "k", body)
+		nodes[2].optimisticWere(1, 1)
 		admin.has("old", body, body)
 		admin.has("new", body)
-		time.Sleep(mostBetPause)
-		b.store("x", "nowhere", body)
-		equal(t, "the returned body is whole", b.expect(wire.BasicReturn).body == body, true)
+		time.Sleep(maxOptimisticPause)
+		pub.store("x", "nowhere", body)
+		equal(t, "the returned body is whole", pub.expect(wire.BasicReturn).body == body, true)
 	})
 }
 
 func TestBetsOutliveMoveOfTheirStore(t *testing.T) {
-	onLagging(t, func(t *testing.T, nodes []*node, _ testChannel, b *bettor) {
+	onLagging(t, func(t *testing.T, nodes []*node, _ testChannel, pub *syncPublisher) {
 		moved := make(chan struct{})
 		go func() {
 			defer close(moved)
@@ -280,14 +280,14 @@ func TestBetsOutliveMoveOfTheirStore(t *testing.T) {
 			nodes[0].moveVirtualHost(3)
 		}()
 		for _, body := range numbers(0, 40) {
-			b.store("", "new", body)
+			pub.store("", "new", body)
 		}
 		<-moved
-		equal(t, "the messages", b.count("new"), 40)
-		time.Sleep(2 * mostBetPause)
-		won := nodes[2].door.counts.bets.won.Load()
-		b.store("", "new", "last")
-		equal(t, "the won bets", nodes[2].door.counts.bets.won.Load(), won+1)
+		equal(t, "the messages", pub.count("new"), 40)
+		time.Sleep(2 * maxOptimisticPause)
+		committed := nodes[2].gateway.counts.optimistic.committed.Load()
+		pub.store("", "new", "last")
+		equal(t, "the committed optimistic publishes", nodes[2].gateway.counts.optimistic.committed.Load(), committed+1)
 	})
 }
 
@@ -317,40 +317,40 @@ func TestSharedBetGivesEachMessageItsReceipt(t *testing.T) {
 			signs += ch.outcomes(1, 1)
 		}
 		equal(t, "the confirmations", signs, "+++-+")
-		nodes[2].betsWere(5, 0)
+		nodes[2].optimisticWere(5, 0)
 	})
 }
 
 func TestBetDoesNotWaitForRoom(t *testing.T) {
 	onOneWith(t, ", byte_limit: 64KiB, max_message_size: 16KiB", func(_ *testing.T, n *node) {
-		b, body := n.bettor("confirms"), strings.Repeat("x", 10<<10)
-		b.queue("work")
-		b.queue("short", "x-max-length", 1, "x-overflow", "reject-publish")
-		b.queue("light", "x-max-length-bytes", 5000)
-		b.store("", "short", "")
-		b.store("", "light", "")
-		n.betsWere(0, 0)
+		pub, body := n.syncPublisher("confirms"), strings.Repeat("x", 10<<10)
+		pub.queue("work")
+		pub.queue("short", "x-max-length", 1, "x-overflow", "reject-publish")
+		pub.queue("light", "x-max-length-bytes", 5000)
+		pub.store("", "short", "")
+		pub.store("", "light", "")
+		n.optimisticWere(0, 0)
 		for range 6 {
-			b.store("", "work", body)
+			pub.store("", "work", body)
 		}
-		tag := b.get("work").Tag
-		b.begin("", "work", body, wire.Properties{})
-		b.ack(tag)
-		b.finish()
-		n.betsWere(6, 1)
+		tag := pub.get("work").Tag
+		pub.begin("", "work", body, wire.Properties{})
+		pub.ack(tag)
+		pub.finish()
+		n.optimisticWere(6, 1)
 	})
 }
 
 func TestBetDoesNotWaitForSuspendedCluster(t *testing.T) {
 	inEachMode(t, func(t *testing.T, mode string) {
 		onOne(t, func(t *testing.T, n *node) {
-			admin, first, second := n.Connect().Admin(), n.bettor(mode), n.bettor(mode)
+			admin, first, second := n.Connect().Admin(), n.syncPublisher(mode), n.syncPublisher(mode)
 			first.queue("work")
 			must(admin.SuspendCluster(t.Context(), "main"))
-			for _, b := range []*bettor{first, second} { // the second bet must not wait behind the first message
-				b.begin("", "work", "m", wire.Properties{})
-				time.Sleep(2 * mostBetPause)
-				n.betsWere(0, 1)
+			for _, pub := range []*syncPublisher{first, second} { // the second optimistic publish must not wait behind the first message
+				pub.begin("", "work", "m", wire.Properties{})
+				time.Sleep(2 * maxOptimisticPause)
+				n.optimisticWere(0, 1)
 			}
 			equal(t, "resuming", admin.ResumeCluster(t.Context(), "main"), nil)
 			first.finish()
@@ -360,21 +360,21 @@ func TestBetDoesNotWaitForSuspendedCluster(t *testing.T) {
 	})
 }
 
-// The first bet is under way, and the second waits in the pool.
+// The first optimistic publish is under way, and the second waits for the next group commit.
 func TestOrphanedBetsEnd(t *testing.T) {
 	onSeveral(t, 3, func(t *testing.T, nodes []*node) {
 		lead(nodes, 0)
-		first, second := nodes[2].bettor("confirms"), nodes[2].bettor("confirms")
+		first, second := nodes[2].syncPublisher("confirms"), nodes[2].syncPublisher("confirms")
 		first.queue("work")
 		first.store("", "work", "before")
 		nodes[2].isolate(testnet.Link{Silent: true})
-		for _, b := range []*bettor{first, second} {
-			b.begin("", "work", "orphan", wire.Properties{})
+		for _, pub := range []*syncPublisher{first, second} {
+			pub.begin("", "work", "orphan", wire.Properties{})
 			time.Sleep(10 * time.Millisecond)
-			equal(t, "closing", b.Close(), nil)
+			equal(t, "closing", pub.Close(), nil)
 		}
 		time.Sleep(orphanTime + 5*time.Second)
-		equal(t, "the connections", len(nodes[2].door.connections()), 0)
+		equal(t, "the connections", len(nodes[2].gateway.connections()), 0)
 		nodes[2].Network().Heal()
 		time.Sleep(5 * time.Second)
 		if count := nodes[0].channel().count("work"); count > 2 {
@@ -385,29 +385,29 @@ func TestOrphanedBetsEnd(t *testing.T) {
 
 func TestPostponedPublishKeepsItsMoment(t *testing.T) {
 	onOne(t, func(t *testing.T, n *node) {
-		b, other := n.bettor("transactions"), n.channel()
-		b.queue("work")
+		pub, other := n.syncPublisher("transactions"), n.channel()
+		pub.queue("work")
 		unbind := method{ID: wire.QueueUnbind, Queue: "work", Exchange: "amq.fanout"}
-		for ch, pause := range map[testChannel]time.Duration{b.testChannel: 0, other: 10 * commitPatience} {
-			b.bind("work", "amq.fanout", "")
-			b.publish("amq.fanout", "", "bound")
+		for ch, pause := range map[testChannel]time.Duration{pub.testChannel: 0, other: 10 * commitWait} {
+			pub.bind("work", "amq.fanout", "")
+			pub.publish("amq.fanout", "", "bound")
 			time.Sleep(pause)
 			ch.call(unbind)
-			b.call(method{ID: wire.TxCommit})
+			pub.call(method{ID: wire.TxCommit})
 			other.has("work", "bound")
 		}
-		b.publish("", "work", "rolled back")
-		b.call(method{ID: wire.TxRollback})
-		b.publish("", "work", "small", strings.Repeat("x", batchBytes), "last")
-		b.call(method{ID: wire.TxCommit})
+		pub.publish("", "work", "rolled back")
+		pub.call(method{ID: wire.TxRollback})
+		pub.publish("", "work", "small", strings.Repeat("x", batchBytes), "last")
+		pub.call(method{ID: wire.TxCommit})
 		other.has("work", "small", strings.Repeat("x", batchBytes), "last")
-		b.publish("", "work", "closed")
-		b.ack(99)
-		b.closedWith(wire.PreconditionFailed, "unknown delivery tag")
+		pub.publish("", "work", "closed")
+		pub.ack(99)
+		pub.closedWith(wire.PreconditionFailed, "unknown delivery tag")
 		other.has("work")
-		n.betsWere(0, 0)
+		n.optimisticWere(0, 0)
 		time.Sleep(time.Second)
-		for _, c := range n.door.connections() {
+		for _, c := range n.gateway.connections() {
 			waits, _ := c.admission.waiting()
 			equal(t, "a connection holds memory", waits, false)
 		}
@@ -415,25 +415,25 @@ func TestPostponedPublishKeepsItsMoment(t *testing.T) {
 }
 
 func TestWorkerBetsWithItsAcknowledgement(t *testing.T) {
-	onLagging(t, func(t *testing.T, nodes []*node, admin testChannel, b *bettor) {
+	onLagging(t, func(t *testing.T, nodes []*node, admin testChannel, pub *syncPublisher) {
 		admin.queue("jobs")
 		admin.publish("", "jobs", "won", "lost")
 		admin.count("jobs")
 		for range 2 {
-			job := b.get("jobs")
+			job := pub.get("jobs")
 			if job.body == "lost" {
 				admin.bind("new", "x", "k")
 			}
-			b.publish("x", "k", job.body)
-			b.ack(job.Tag)
-			if b.mode == "transactions" {
-				time.Sleep(commitPatience / 2)
-				b.send(method{ID: wire.TxCommit})
+			pub.publish("x", "k", job.body)
+			pub.ack(job.Tag)
+			if pub.mode == "transactions" {
+				time.Sleep(commitWait / 2)
+				pub.send(method{ID: wire.TxCommit})
 			}
-			b.finish()
+			pub.finish()
 		}
-		b.close()
-		nodes[2].betsWere(1, 1)
+		pub.close()
+		nodes[2].optimisticWere(1, 1)
 		equal(t, "the jobs", admin.count("jobs"), 0)
 		admin.has("old", "won", "lost")
 		admin.has("new", "lost")
@@ -443,13 +443,13 @@ func TestWorkerBetsWithItsAcknowledgement(t *testing.T) {
 func TestPublisherMayNameOnlyTheRoutes(t *testing.T) {
 	onGuarded(t, func(t *testing.T, g *guarded) {
 		g.channel(g.as("cook")).queue("work")
-		g.bettor("confirms", g.as("publish")).store("", "work", "m")
-		g.betsWere(1, 0)
+		g.syncPublisher("confirms", g.as("publish")).store("", "work", "m")
+		g.optimisticWere(1, 0)
 		equal(t, "the audit log has a refusal", g.Audited("PERMISSION_DENIED"), false)
 		reader := g.channel(g.as("subscribe"))
 		reader.publish("", "work", "m")
 		reader.closedWith(wire.AccessRefused, "publish")
-		g.betsWere(0, 0)
+		g.optimisticWere(0, 0)
 		for _, c := range []struct {
 			user, endpoint, key string
 			want                error
@@ -470,18 +470,18 @@ func TestPublisherMayNameOnlyTheRoutes(t *testing.T) {
 
 func TestNoBetsBelowLevel(t *testing.T) {
 	onOne(t, func(t *testing.T, n *node) {
-		b := n.bettor("confirms")
+		pub := n.syncPublisher("confirms")
 		time.Sleep(time.Second)
 		synctest.Wait()
-		n.door.virtualHost("/").host.Level = func() uint32 { return 2 }
-		b.queue("work")
-		b.store("", "work", "m")
-		n.betsWere(0, 0)
+		n.gateway.virtualHost("/").host.Level = func() uint32 { return 2 }
+		pub.queue("work")
+		pub.store("", "work", "m")
+		n.optimisticWere(0, 0)
 		c := n.Connect()
 		m := topologyMap(t, c)
 		equal(t, "the revision of the key routes", must(m.Get(t.Context(), "routes")).Revision, 0)
 
-		// A leader of release 0.4.0 must be able to repeat the entry for a change by one of its doors.
+		// A leader of release 0.4.0 must be able to repeat the entry for a change by one of its gateways.
 		tx := c.Tx().ExpectVersion(m, "head", must(m.Get(t.Context(), "head")).Version())
 		must(tx.Put(m, "head", []byte("an old door's head")).Commit(t.Context()))
 		eventually(t, "the log has the change", func() bool { return n.hasOnDisk("an old door's head") })

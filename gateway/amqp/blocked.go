@@ -14,11 +14,11 @@ func (c *connection) noteEndpoint(name string) {
 	}
 }
 
-// whyBlocked returns the reason for connection.blocked. The door's client retries by itself, so the door sees no refusal, and asks its server.
+// whyBlocked returns the reason for connection.blocked. The gateway's client retries by itself, so the gateway sees no refusal, and asks its server.
 func (c *connection) whyBlocked() string {
-	why := c.door.host.MemoryRefusal(c.vhost.Messages)
+	why := c.gateway.server.MemoryRefusal(c.vhost.Messages)
 	if last := c.endpoint.Load(); last != nil {
-		why = cmp.Or(c.door.host.MemoryRefusal(*last), why)
+		why = cmp.Or(c.gateway.server.MemoryRefusal(*last), why)
 	}
 	why = cmp.Or(why, "the store is full or read-only, or its cluster is suspended or has no leader")
 	return strings.ToValidUTF8(why[:min(len(why), wire.MaxShort)], "")

@@ -47,7 +47,7 @@ func TestAllocationForALargeMessage(t *testing.T) {
 // checkAllocation sends rounds of messages through a queue until the pools are filled.
 func checkAllocation(t *testing.T, n *node, confirms bool) {
 	const size, most, messages, rounds = 1 << 20, 3.0, 8, 8
-	eventually(t, "the door has the virtual host", func() bool { return n.dial().login(hello{}).ID == wire.ConnectionOpenOK })
+	eventually(t, "the gateway has the virtual host", func() bool { return n.dial().login(hello{}).ID == wire.ConnectionOpenOK })
 	publisher, consumer, queue := n.channel(), n.channel(), fmt.Sprint(n.Config.Name, confirms)
 	if confirms {
 		publisher.confirms()

@@ -59,7 +59,7 @@ func TestTheWholeBufferOfABodyCounts(t *testing.T) {
 		ch := n.channel()
 		ch.write(ch.frames(method{}, wire.Properties{}, noise(1<<20+1))[:100])
 		eventually(t, "the meter counts the buffer", func() bool {
-			used, _ := n.door.host.Meter().Bytes(meter.Works)
+			used, _ := n.gateway.server.Meter().Bytes(meter.Works)
 			return used >= 9<<17-meter.FreeBytes
 		})
 	})
@@ -69,7 +69,7 @@ func TestTheWholeBufferOfABodyCounts(t *testing.T) {
 func TestPaddingIsNotUnfinished(t *testing.T) {
 	onOne(t, func(t *testing.T, n *node) {
 		n.channel()
-		a := &n.door.connections()[0].admission
+		a := &n.gateway.connections()[0].admission
 		a.pad(1 << 20)
 		equal(t, "with padding", a.keep(maxUnfinished+1<<20, 0), nil)
 		a.pad(-1 << 20)

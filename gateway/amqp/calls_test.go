@@ -22,18 +22,18 @@ import (
 	"github.com/perdure/perdure/store/statefile"
 )
 
-// These tests check package server/internal/control/virtual against the entries and names of a real door. Package integration/virtual tries every call.
+// These tests check package server/internal/control/virtual against the entries and names of a real gateway. Package integration/virtual tries every call.
 
-// keeper returns a client with the identity of the door. It may do to the virtual host / what everybody could under release 0.4.0.
+// keeper returns a client with the identity of the gateway. It may do to the virtual host / what everybody could under release 0.4.0.
 func (n *node) keeper() *client.Client {
-	who := n.door.host.Keeper(n.door.virtualHost("/").VirtualHost)
-	c := must(n.door.connect(n.T.Context(), "keeper", func() net.Conn { return n.door.host.DialLean(who) }))
+	who := n.gateway.server.Keeper(n.gateway.virtualHost("/").VirtualHost)
+	c := must(n.gateway.connect(n.T.Context(), "keeper", func() net.Conn { return n.gateway.server.DialLean(who) }))
 	n.T.Cleanup(func() { closeNow(c) })
 	return c
 }
 
 func (n *node) durableNamed(queue string) (durable string) {
-	equal(n.T, "reading the topology", n.door.virtualHost("/").host.Read(func(t *topology.Topology) error {
+	equal(n.T, "reading the topology", n.gateway.virtualHost("/").host.Read(func(t *topology.Topology) error {
 		durable = t.Queue(queue).DurableName()
 		return nil
 	}), nil)
@@ -131,7 +131,7 @@ func TestImportedLettersWaitAgain(t *testing.T) {
 			for _, queue := range deleted {
 				ch.call(method{ID: wire.QueueDelete, Queue: queue})
 			}
-			time.Sleep(20 * time.Second) // the door deletes the trays
+			time.Sleep(20 * time.Second) // the gateway deletes the dead-letter buffers
 			declare()
 			equal(t, "importing", n.importText(text, portable.JSONLines), nil)
 			ch.publish("", "work", "new")

@@ -10,7 +10,7 @@ import (
 	"github.com/perdure/perdure/internal/amqp/wire"
 )
 
-// Each capability that the door announces needs a proof here. A proof has a connection of its own, and names of its own.
+// Each capability that the gateway announces needs a proof here. A proof has a connection of its own, and names of its own.
 func TestCapabilities(t *testing.T) {
 	proofs := map[string]func(*testing.T, *node){
 		"publisher_confirms": proveConfirms, "basic.nack": proveNack, "consumer_cancel_notify": proveCancel, "connection.blocked": proveBlocked,
@@ -20,7 +20,7 @@ func TestCapabilities(t *testing.T) {
 	onOne(t, func(t *testing.T, n *node) {
 		for name, v := range n.connect().start.Args.Get("capabilities").Table().All() {
 			if !v.True() || proofs[name] == nil {
-				t.Fatalf("the door announces %s: %v, which has no proof", name, v)
+				t.Fatalf("the gateway announces %s: %v, which has no proof", name, v)
 			}
 			proofs[name](t, n)
 			delete(proofs, name)
@@ -145,7 +145,7 @@ func proveQos(t *testing.T, n *node) {
 
 func proveReplyTo(t *testing.T, n *node) { directReply(t, n, n) }
 
-// directReply sends a request through one door, and its reply through another.
+// directReply sends a request through one gateway, and its reply through another.
 func directReply(t *testing.T, from, to *node) {
 	asker, server, request := from.channel(), to.channel().confirms(), wire.Properties{Present: wire.HasReplyTo, ReplyTo: replyTo}
 	server.queue("requests")

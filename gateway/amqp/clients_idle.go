@@ -11,7 +11,7 @@ import (
 // So a shared client stays for a while after its last connection. The invariant: an idle client has no message under way, and gives
 // nobody a right. Each connection logs in by itself, and gets only the client of its own login.
 //
-// For example, a script connects each second, and all its messages use one session. If the door gives up one of them at a full
+// For example, a script connects each second, and all its messages use one session. If the gateway gives up one of them at a full
 // store, the client closes with its last connection. Otherwise it would store that message later.
 
 const (
@@ -22,12 +22,12 @@ const (
 )
 
 // putClient takes one user from a client. gaveUp says that the client may still have messages of that user.
-func (d *door) putClient(c *sharedClient, gaveUp bool) {
-	s := &d.clients
+func (g *gateway) putClient(c *sharedClient, gaveUp bool) {
+	s := &g.clients
 	s.Lock()
 	c.users--
 	c.gaveUp = c.gaveUp || gaveUp
-	closes := c.users == 0 && (c.gaveUp || len(s.idle) >= maxIdleClients || !d.mayKeep(c))
+	closes := c.users == 0 && (c.gaveUp || len(s.idle) >= maxIdleClients || !g.mayKeep(c))
 	if closes {
 		delete(s.open, c.key)
 	} else if c.users == 0 {
@@ -40,21 +40,21 @@ func (d *door) putClient(c *sharedClient, gaveUp bool) {
 }
 
 // mayKeep reports whether a new connection could still publish through a client.
-func (d *door) mayKeep(c *sharedClient) bool {
+func (g *gateway) mayKeep(c *sharedClient) bool {
 	v := c.key.vhost
-	return !d.stopping.Load() && v.ctx.Err() == nil && d.host.Still(c.who) == nil && d.host.Permit(c.who, realm.MayPublish, v.Messages) == nil
+	return !g.stopping.Load() && v.ctx.Err() == nil && g.server.Still(c.who) == nil && g.server.Permit(c.who, realm.MayPublish, v.Messages) == nil
 }
 
 // closeIdleClients begins to close the idle clients that may not stay. Stop waits for them.
-func (d *door) closeIdleClients() {
-	s := &d.clients
+func (g *gateway) closeIdleClients() {
+	s := &g.clients
 	s.Lock()
 	defer s.Unlock()
 	for c, since := range s.idle {
-		if time.Since(since) >= clientIdle || !d.mayKeep(c) {
+		if time.Since(since) >= clientIdle || !g.mayKeep(c) {
 			delete(s.idle, c)
 			delete(s.open, c.key)
-			d.running.Go(c.close)
+			g.running.Go(c.close)
 		}
 	}
 }

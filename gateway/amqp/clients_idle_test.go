@@ -18,7 +18,7 @@ import (
 	"github.com/perdure/perdure/internal/amqp/wire"
 )
 
-// visit publishes a message to the queue work on a connection of its own. It returns when the door has finished that connection.
+// visit publishes a message to the queue work on a connection of its own. It returns when the gateway has finished that connection.
 func (n *node) visit(body string, h ...hello) {
 	n.T.Helper()
 	ch := n.channel(h...).confirms()
@@ -29,9 +29,9 @@ func (n *node) visit(body string, h ...hello) {
 }
 
 func (n *node) sharedClients() []*sharedClient {
-	n.door.clients.Lock()
-	defer n.door.clients.Unlock()
-	return slices.Collect(maps.Values(n.door.clients.open))
+	n.gateway.clients.Lock()
+	defer n.gateway.clients.Unlock()
+	return slices.Collect(maps.Values(n.gateway.clients.open))
 }
 
 func TestLoginThatReturnsFindsItsClient(t *testing.T) {

@@ -31,7 +31,7 @@ func (n *node) isolate(link testnet.Link) {
 	n.Network().Set(func(from, to string) bool { return from != "test" && to != "test" && (from == name) != (to == name) }, link)
 }
 
-// crash ends a server so that its door cannot tidy up.
+// crash ends a server so that its gateway cannot tidy up.
 func (n *node) crash() {
 	n.isolate(testnet.Link{Cut: true})
 	n.Kill()
@@ -54,7 +54,7 @@ func (ch testChannel) exists(queue string) bool {
 	return r.Code != wire.NotFound
 }
 
-// The copy of the publisher's door lags by a slow link, so only its read of the head can make the route right.
+// The cache of the publisher's gateway lags by a slow link, so only its read of the head can make the route right.
 func TestConfirmedBindingRoutesAtAnotherDoor(t *testing.T) {
 	onSeveral(t, 3, func(t *testing.T, nodes []*node) {
 		lead(nodes, 0)
@@ -166,7 +166,7 @@ func TestChangeOfLeaderDisturbsNothing(t *testing.T) {
 			})
 		}
 		all := numbers(0, len(changes)*each)
-		time.Sleep(10 * time.Second) // the sweeper must not take the consumers of the living doors
+		time.Sleep(10 * time.Second) // the sweeper must not take the consumers of the living gateways
 		publisher.has("stream", all...)
 		publisher.has("tx-a", "0", "20", "40")
 		publisher.has("tx-b", "0", "20", "40")
@@ -225,7 +225,7 @@ func TestOwnershipAcrossDoors(t *testing.T) {
 	})
 }
 
-// A door that is cut off keeps its clients for some seconds. It must send them nothing, while another door takes over what it has owned.
+// A gateway that is cut off keeps its clients for some seconds. It must send them nothing, while another gateway takes over what it has owned.
 func TestDoorIsLost(t *testing.T) {
 	t.Parallel()
 	for _, how := range []string{"dies", "dies as the leader", "is cut off"} {
@@ -271,7 +271,7 @@ func TestDoorIsLost(t *testing.T) {
 	}
 }
 
-// The active door moves dead letters and expires queues. Whichever door dies, another one continues.
+// The active gateway moves dead letters and expires queues. Whichever gateway dies, another one continues.
 func TestWorkOutlivesEachDoor(t *testing.T) {
 	testtier.Long(t)
 	t.Parallel()

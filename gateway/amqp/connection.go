@@ -20,75 +20,75 @@ import (
 )
 
 var (
-	errClosedByClient = errors.New("the client has closed the connection")
-	errSilent         = errors.New("the client has missed its heartbeats")
-	errDeaf           = errors.New("the client has stopped reading")
+	errClosedByClient   = errors.New("the client has closed the connection")
+	errMissedHeartbeats = errors.New("the client has missed its heartbeats")
+	errNotReading       = errors.New("the client has stopped reading")
 )
 
 // connection is a connection of a client. Its reader is the goroutine of serve.
 type connection struct {
-	door      *door
-	socket    net.Conn
-	tcp       *net.TCPConn // below socket, if its bytes pass unchanged
-	number    int64
-	since     time.Time
-	ctx       context.Context // its cause is why the reader must stop
-	cancel    context.CancelCauseFunc
-	wanted    context.Context // ends when its unfinished methods must have no effect; see withdraw
-	unwant    context.CancelCauseFunc
-	admission admission
-	backlog   backlog
-	out       output
-	clients   clients
-	working   sync.WaitGroup // the goroutines of its lanes
-	sources   atomic.Int64   // of all lanes
-	copyBytes atomic.Int64   // that its publishes hold of the door's copyRoom
+	gateway       *gateway
+	socket        net.Conn
+	tcp           *net.TCPConn // below socket, if its bytes pass unchanged
+	number        int64
+	since         time.Time
+	ctx           context.Context // its cause is why the reader must stop
+	cancel        context.CancelCauseFunc
+	methodsCtx    context.Context // ends when its unfinished methods must have no effect; see cancelPending
+	cancelMethods context.CancelCauseFunc
+	admission     admission
+	sendBacklog   sendBacklog
+	out           output
+	clients       clients
+	working       sync.WaitGroup // the goroutines of its channels
+	subscriptions atomic.Int64   // of all channels
+	copyBytes     atomic.Int64   // that its publishes hold of the gateway's copyQuota
 
 	// Only the reader uses these.
 	in     *bufio.Reader
 	method wire.Method
 
 	// The login sets these. Other goroutines read them only after opened or owns is set.
-	who                       atomic.Pointer[access.Principal]
-	userID                    string // what the property user_id must be
-	name, product             string
-	hearsCancel, hearsBlocked bool
-	channelMax                uint16
-	frameMax                  int
-	heartbeat                 time.Duration
-	vhost                     *virtualHost
+	who                         atomic.Pointer[access.Principal]
+	userID                      string // what the property user_id must be
+	name, product               string
+	notifyCancel, notifyBlocked bool
+	channelMax                  uint16
+	frameMax                    int
+	heartbeat                   time.Duration
+	vhost                       *virtualHost
 
-	opened    atomic.Bool
-	owns      atomic.Bool // it may have consumers or exclusive queues
-	publishes atomic.Bool // it has published
-	blocked   atomic.Bool
-	finishing atomic.Bool
-	parting   atomic.Bool   // see part
-	reads     atomic.Uint64 // odd while the reader waits for the socket
-	ending    atomic.Int32  // lanes that wait until the socket has their last deliveries
-	pulse     pulse
-	endpoint  atomic.Pointer[string] // see noteEndpoint
+	opened       atomic.Bool
+	owns         atomic.Bool // it may have consumers or exclusive queues
+	publishes    atomic.Bool // it has published
+	blocked      atomic.Bool
+	finishing    atomic.Bool
+	shuttingDown atomic.Bool   // see beginShutdown
+	reads        atomic.Uint64 // odd while the reader waits for the socket
+	ending       atomic.Int32  // channels that wait until the socket has their last deliveries
+	liveness     liveness
+	endpoint     atomic.Pointer[string] // see noteEndpoint
 
 	mu struct {
 		sync.Mutex
-		lanes map[uint16]*lane  // only the reader changes it
-		pipes map[net.Conn]bool // of its own client, which opens a further one for very many calls
+		channels map[uint16]*channel // only the reader changes it
+		ownConns map[net.Conn]bool   // of its own client, which opens a further one for very many calls
 	}
 }
 
-// pulse is what tick remembers.
-type pulse struct {
-	reads, written, progress, taken uint64
-	silent, quiet, stalled, deaf    int // ticks since each has changed
+// liveness has the counters by which tick notices missed heartbeats, a client that does not read, and blocked publishes.
+type liveness struct {
+	reads, written, progress, sent             uint64
+	readIdle, writeIdle, stalled, writeBlocked int // ticks since each has changed
 }
 
-func newConnection(d *door, socket net.Conn) *connection {
-	c := &connection{door: d, socket: socket, number: d.numbers.Add(1), since: time.Now()}
+func newConnection(g *gateway, socket net.Conn) *connection {
+	c := &connection{gateway: g, socket: socket, number: g.numbers.Add(1), since: time.Now()}
 	c.ctx, c.cancel = context.WithCancelCause(context.Background())
-	c.wanted, c.unwant = context.WithCancelCause(context.Background())
-	c.admission.c, c.backlog.c, c.admission.line = c, c, d.host.Meter().Open(socket)
-	c.out.init(c.backlog.write, c.fail)
-	c.in, c.mu.lanes, c.mu.pipes = bufio.NewReaderSize(c.unwrap(), readBuffer), map[uint16]*lane{}, map[net.Conn]bool{}
+	c.methodsCtx, c.cancelMethods = context.WithCancelCause(context.Background())
+	c.admission.c, c.sendBacklog.c, c.admission.line = c, c, g.server.Meter().Open(socket)
+	c.out.init(c.sendBacklog.write, c.fail)
+	c.in, c.mu.channels, c.mu.ownConns = bufio.NewReaderSize(c.unwrap(), readBuffer), map[uint16]*channel{}, map[net.Conn]bool{}
 	return c
 }
 
@@ -125,7 +125,7 @@ func (c *connection) serve() {
 	for err == nil && c.ctx.Err() == nil {
 		err = c.readFrame()
 	}
-	defer c.door.channels.Add(-int64(len(c.mu.lanes)))
+	defer c.gateway.channels.Add(-int64(len(c.mu.channels)))
 	if c.ctx.Err() == nil && errors.Is(err, errClosedByClient) {
 		// The client waits for the answer, and reads meanwhile. If it goes away, its publishes must not wait for ever.
 		var watching sync.WaitGroup
@@ -133,7 +133,7 @@ func (c *connection) serve() {
 		watching.Go(func() {
 			_, _ = io.Copy(io.Discard, c.socket) // it ends with the socket, or with fail
 			c.fail(err)
-			c.backlog.end()
+			c.sendBacklog.end()
 			select {
 			case <-finished:
 			case <-time.After(closeTime): // fail allows no later answer, so a client at a cut-off server would wait in vain
@@ -150,7 +150,7 @@ func (c *connection) serve() {
 		return
 	}
 	c.fail(err)
-	c.backlog.end()
+	c.sendBacklog.end()
 	var finishing sync.WaitGroup
 	finished := make(chan struct{})
 	finishing.Go(func() {
@@ -170,11 +170,11 @@ func (c *connection) serve() {
 	finishing.Wait()
 }
 
-// answerToClose returns the answer to connection.close, after all lanes have ended. It confirms the close only if they have lost no message.
+// answerToClose returns the answer to connection.close, after all channels have ended. It confirms the close only if they have lost no message.
 func (c *connection) answerToClose() *wire.Method {
-	for _, l := range c.lanes() {
-		if err := l.loss(); err != nil {
-			e := &wire.Error{Code: wire.ConnectionForced, Text: because(err, 0).Text}
+	for _, ch := range c.allChannels() {
+		if err := ch.loss(); err != nil {
+			e := &wire.Error{Code: wire.ConnectionForced, Text: amqpError(err, 0).Text}
 			return e.Close(wire.ConnectionClose)
 		}
 	}
@@ -184,7 +184,7 @@ func (c *connection) answerToClose() *wire.Method {
 // refuse tells the client why the connection ends, and waits a while for its answer. Closing at once could discard the reason.
 func (c *connection) refuse(e *wire.Error) {
 	if e.Code != wire.ConnectionForced {
-		c.door.counts.connectionErrors.Add(1)
+		c.gateway.counts.connectionErrors.Add(1)
 		c.logRefusal(e.Cause, e.Error())
 	}
 	_ = c.socket.SetDeadline(time.Now().Add(closeTime)) // it fails only for a closed socket
@@ -199,15 +199,15 @@ func (c *connection) refuse(e *wire.Error) {
 	}
 }
 
-// finish lets the lanes carry out what the reader has handed them, closes them, and deletes the connection's exclusive queues.
+// finish lets the channels carry out what the reader has handed them, closes them, and deletes the connection's exclusive queues.
 func (c *connection) finish() {
 	c.finishing.Store(true)
-	for _, l := range c.lanes() {
-		if p := l.incoming; p != nil {
-			l.incoming = nil
-			l.dropKept([]*publish{p})
+	for _, ch := range c.allChannels() {
+		if p := ch.incoming; p != nil {
+			ch.incoming = nil
+			ch.dropKept([]*publish{p})
 		}
-		l.post(command{do: l.end})
+		ch.submit(command{do: ch.end})
 	}
 	c.working.Wait()
 	if c.owns.Load() {
@@ -221,19 +221,19 @@ func (c *connection) owner() topology.Owner {
 	return topology.Owner{Door: c.vhost.host.Self(), Connection: c.number}
 }
 
-func (c *connection) lanes() []*lane {
+func (c *connection) allChannels() []*channel {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return slices.Collect(maps.Values(c.mu.lanes))
+	return slices.Collect(maps.Values(c.mu.channels))
 }
 
-// tick does all that depends on time. The door calls it from one goroutine, every tickEvery.
+// tick does all that depends on time. The gateway calls it from one goroutine, every tickEvery.
 func (c *connection) tick(n int) {
 	if !c.opened.Load() || c.ctx.Err() != nil {
 		return
 	}
-	c.backlog.tick()
-	p := &c.pulse
+	c.sendBacklog.tick()
+	p := &c.liveness
 	same := func(last *uint64, now uint64, ticks *int, counts bool) time.Duration {
 		if *ticks++; *last != now || !counts {
 			*last, *ticks = now, 0
@@ -241,32 +241,32 @@ func (c *connection) tick(n int) {
 		return time.Duration(*ticks) * tickEvery
 	}
 	reads := c.reads.Load()
-	if silent := same(&p.reads, reads, &p.silent, reads%2 == 1); c.heartbeat > 0 && silent > 2*c.heartbeat {
-		c.fail(errSilent)
+	if readIdle := same(&p.reads, reads, &p.readIdle, reads%2 == 1); c.heartbeat > 0 && readIdle > 2*c.heartbeat {
+		c.fail(errMissedHeartbeats)
 	}
-	taken, writes := c.backlog.progress()
+	taken, writes := c.sendBacklog.progress()
 	// The reader sees no heartbeats while it waits for the output. And a channel that has failed must give its messages back.
-	if deaf := same(&p.taken, taken, &p.deaf, writes); c.heartbeat > 0 && deaf > 2*c.heartbeat && c.out.full() ||
-		deaf > deafTime && (c.ending.Load() > 0 || slices.ContainsFunc(c.lanes(), (*lane).overdue)) {
-		c.fail(errDeaf)
+	if writeBlocked := same(&p.sent, taken, &p.writeBlocked, writes); c.heartbeat > 0 && writeBlocked > 2*c.heartbeat && c.out.full() ||
+		writeBlocked > writeTimeout && (c.ending.Load() > 0 || slices.ContainsFunc(c.allChannels(), (*channel).overdue)) {
+		c.fail(errNotReading)
 	}
-	if time.Duration(p.deaf)*tickEvery > deafTime && c.out.full() && c.keepsCopiesFromOthers() { // a publish ends only when its answer has room
-		c.fail(errDeaf)
+	if time.Duration(p.writeBlocked)*tickEvery > writeTimeout && c.out.full() && c.keepsCopiesFromOthers() { // a publish ends only when its answer has room
+		c.fail(errNotReading)
 	}
-	if quiet := same(&p.written, c.out.position(), &p.quiet, true); c.owesHeartbeat(quiet) {
+	if writeIdle := same(&p.written, c.out.position(), &p.writeIdle, true); c.owesHeartbeat(writeIdle) {
 		c.out.answer(wire.AppendHeartbeat)
-		p.written, p.quiet = c.out.position(), -1
+		p.written, p.writeIdle = c.out.position(), -1
 	}
 	waits, progress := c.admission.waiting()
 	same(&p.progress, progress, &p.stalled, waits && c.publishes.Load())
-	if blocked := p.stalled >= blockedTicks; c.blocked.Swap(blocked) != blocked && c.hearsBlocked {
+	if blocked := p.stalled >= blockedTicks; c.blocked.Swap(blocked) != blocked && c.notifyBlocked {
 		m := &wire.Method{ID: wire.ConnectionUnblocked}
 		if blocked {
 			m.ID, m.Text = wire.ConnectionBlocked, c.whyBlocked()
 		}
 		c.out.send(0, m)
 	}
-	if time.Duration(p.stalled)*tickEvery > deafTime && slices.ContainsFunc(c.lanes(), (*lane).overdue) { // its lane cannot tell
+	if time.Duration(p.stalled)*tickEvery > writeTimeout && slices.ContainsFunc(c.allChannels(), (*channel).overdue) { // its channel cannot tell
 		c.fail(wire.Errorf(wire.ConnectionForced, "a delivery has passed its x-consumer-timeout, while the connection's publishes wait"))
 	}
 	if n%2 == 0 {
@@ -277,13 +277,13 @@ func (c *connection) tick(n int) {
 	} else if err != nil {
 		c.fail(err)
 	}
-	for _, l := range c.lanes() {
-		l.tick()
+	for _, ch := range c.allChannels() {
+		ch.tick()
 	}
 }
 
-// owesHeartbeat reports whether the door must send a heartbeat after it has sent nothing for some time. While the reader waits
+// owesHeartbeat reports whether the gateway must send a heartbeat after it has sent nothing for some time. While the reader waits
 // for room, only a write shows that a client has died. So a client that may hold messages then gets some without having asked.
-func (c *connection) owesHeartbeat(quiet time.Duration) bool {
-	return c.heartbeat > 0 && quiet+tickEvery >= c.heartbeat/2 || quiet >= probeEvery && c.sources.Load() > 0 && c.admission.stopsReader()
+func (c *connection) owesHeartbeat(writeIdle time.Duration) bool {
+	return c.heartbeat > 0 && writeIdle+tickEvery >= c.heartbeat/2 || writeIdle >= probeEvery && c.subscriptions.Load() > 0 && c.admission.stopsReader()
 }

@@ -182,7 +182,7 @@ func TestMessageThatClosesChannelsReachesItsLimit(t *testing.T) {
 	})
 }
 
-// The door stores the acknowledgements that it has read, even if the socket ends while the cluster has no leader.
+// The gateway stores the acknowledgements that it has read, even if the socket ends while the cluster has no leader.
 func TestAcknowledgementsOutliveTheirSocket(t *testing.T) {
 	onSeveral(t, 3, func(t *testing.T, nodes []*node) {
 		ch := nodes[0].channel()

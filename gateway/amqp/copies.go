@@ -12,24 +12,24 @@ import (
 // A copy names each of its queues. So a message of one byte takes 375 KiB once it has its route to 3,000 queues, and it keeps
 // them while the store is full. The admission cannot wait for that memory: unrouted messages may have filled its room already.
 //
-// So copies have a room of their own. A lane reserves their memory before it builds them, unless they take less than the admission
+// So copies have a quota of their own. A channel reserves their memory before it builds them, unless they take less than the admission
 // has counted for their message. It waits only after it has begun to store all its earlier copies. So each reservation ends without another one.
 //
 // A share may hold as much as stays free, and always one message. So a full store stops neither other virtual hosts nor the workers that empty it.
-// For example, the room has 64 MiB, and 400 channels publish such messages to a full store. 87 messages have their copies, and the others wait unrouted.
-type copyRoom struct {
+// For example, the quota has 64 MiB, and 400 channels publish such messages to a full store. 87 messages have their copies, and the others wait unrouted.
+type copyQuota struct {
 	most   int64
 	report func(more int64) // learns each change
 
 	mu struct {
 		sync.Mutex
 		used   int64
-		shares map[copyParty]*copyShare // those that hold something
+		shares map[shareKey]*copyShare // those that hold something
 	}
 }
 
-// copyParty names the lanes that may wait for each other's copies.
-type copyParty struct {
+// shareKey names the channels that may wait for each other's copies.
+type shareKey struct {
 	vhost    *virtualHost
 	user     string
 	holds    bool // deliveries, whose acknowledgements may wait behind its publishes
@@ -38,7 +38,7 @@ type copyParty struct {
 
 type copyShare struct {
 	used    int64
-	waiting []*copyWait // the oldest first; at most one for each lane
+	waiting []*copyWait // the oldest first; at most one for each channel
 }
 
 type copyWait struct {
@@ -48,70 +48,70 @@ type copyWait struct {
 }
 
 // fits reports whether a share may hold n more bytes. The caller holds the lock.
-func (r *copyRoom) fits(s *copyShare, n int64) bool {
-	return s.used == 0 || s.used+n <= r.most-r.mu.used-n
+func (q *copyQuota) fits(s *copyShare, n int64) bool {
+	return s.used == 0 || s.used+n <= q.most-q.mu.used-n
 }
 
 // count changes what a share holds. The caller holds the lock.
-func (r *copyRoom) count(s *copyShare, n int64) {
+func (q *copyQuota) count(s *copyShare, n int64) {
 	s.used += n
-	r.mu.used += n
-	r.report(n)
+	q.mu.used += n
+	q.report(n)
 }
 
 // take reserves n bytes if that needs no wait, and reports whether it has. It takes no other lock.
-func (r *copyRoom) take(p copyParty, n int64) bool {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	return r.takeLocked(p, n)
+func (q *copyQuota) take(key shareKey, n int64) bool {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	return q.takeLocked(key, n)
 }
 
-func (r *copyRoom) takeLocked(p copyParty, n int64) bool {
-	if r.mu.shares == nil {
-		r.mu.shares = map[copyParty]*copyShare{}
+func (q *copyQuota) takeLocked(key shareKey, n int64) bool {
+	if q.mu.shares == nil {
+		q.mu.shares = map[shareKey]*copyShare{}
 	}
-	s := r.mu.shares[p]
+	s := q.mu.shares[key]
 	if s == nil {
 		s = new(copyShare)
-		r.mu.shares[p] = s
+		q.mu.shares[key] = s
 	}
-	if len(s.waiting) > 0 || !r.fits(s, n) {
+	if len(s.waiting) > 0 || !q.fits(s, n) {
 		return false
 	}
-	r.count(s, n)
+	q.count(s, n)
 	return true
 }
 
-// await reserves n bytes. It reports false if ctx has ended first, or if the lane has got its first delivery and so belongs to another share.
-func (r *copyRoom) await(ctx context.Context, l *lane, p copyParty, n int64) bool {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	if r.takeLocked(p, n) {
+// await reserves n bytes. It reports false if ctx has ended first, or if the channel has got its first delivery and so belongs to another share.
+func (q *copyQuota) await(ctx context.Context, ch *channel, key shareKey, n int64) bool {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	if q.takeLocked(key, n) {
 		return true
 	}
-	s, w := r.mu.shares[p], &copyWait{l.c, n, make(chan struct{})}
+	s, w := q.mu.shares[key], &copyWait{ch.conn, n, make(chan struct{})}
 	s.waiting = append(s.waiting, w)
-	r.mu.Unlock()
-	l.awaitGrant(ctx, w, p)
-	r.mu.Lock()
+	q.mu.Unlock()
+	ch.awaitGrant(ctx, w, key)
+	q.mu.Lock()
 	select {
 	case <-w.granted:
 		return true
 	default:
 	}
 	s.waiting = slices.DeleteFunc(s.waiting, func(other *copyWait) bool { return other == w })
-	r.grant(s)
+	q.grant(s)
 	return false
 }
 
-// awaitGrant is the part of await that runs without the lock of the room.
-func (l *lane) awaitGrant(ctx context.Context, w *copyWait, p copyParty) {
+// awaitGrant is the part of await that runs without the lock of the quota.
+func (ch *channel) awaitGrant(ctx context.Context, w *copyWait, key shareKey) {
 	var look <-chan time.Time
-	l.mu.Lock()
-	if !p.holds && len(l.mu.consumers) > 0 {
+	ch.mu.Lock()
+	if !key.holds && len(ch.mu.consumers) > 0 {
 		look = time.Tick(tickEvery)
 	}
-	l.mu.Unlock()
+	ch.mu.Unlock()
 	for {
 		select {
 		case <-w.granted:
@@ -119,7 +119,7 @@ func (l *lane) awaitGrant(ctx context.Context, w *copyWait, p copyParty) {
 		case <-ctx.Done():
 			return
 		case <-look:
-			if l.party().holds {
+			if ch.shareKey().holds {
 				return
 			}
 		}
@@ -127,24 +127,24 @@ func (l *lane) awaitGrant(ctx context.Context, w *copyWait, p copyParty) {
 }
 
 // change lets a reservation grow or shrink, whether that fits or not.
-func (r *copyRoom) change(p copyParty, more int64) {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	s := r.mu.shares[p]
-	r.count(s, more)
-	r.grant(s)
+func (q *copyQuota) change(key shareKey, more int64) {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	s := q.mu.shares[key]
+	q.count(s, more)
+	q.grant(s)
 	if s.used == 0 {
-		delete(r.mu.shares, p)
-		for _, other := range r.mu.shares {
-			r.grant(other)
+		delete(q.mu.shares, key)
+		for _, other := range q.mu.shares {
+			q.grant(other)
 		}
 	}
 }
 
-// grant serves the waiting lanes of a share in their order. The caller holds the lock.
-func (r *copyRoom) grant(s *copyShare) {
-	for len(s.waiting) > 0 && r.fits(s, s.waiting[0].bytes) {
-		r.count(s, s.waiting[0].bytes)
+// grant serves the waiting channels of a share in their order. The caller holds the lock.
+func (q *copyQuota) grant(s *copyShare) {
+	for len(s.waiting) > 0 && q.fits(s, s.waiting[0].bytes) {
+		q.count(s, s.waiting[0].bytes)
 		close(s.waiting[0].granted)
 		s.waiting = s.waiting[1:]
 	}
@@ -156,30 +156,30 @@ func copyCost(queues int) int64 { return 256 + 128*int64(queues) }
 // reservation is the memory that a publish has for its copies.
 type reservation struct {
 	bytes int64
-	// party is nil in a transaction. Its copies wait for the client, so they are a part of the publish's cost in the admission.
-	party *copyParty
+	// share is nil in a transaction. Its copies wait for the client, so they are a part of the publish's cost in the admission.
+	share *shareKey
 }
 
-// party returns in whose share the lane's next copies count, or nil in a transaction.
-func (l *lane) party() *copyParty {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	if l.mu.core.Transacting() {
+// shareKey returns in whose share the channel's next copies count, or nil in a transaction.
+func (ch *channel) shareKey() *shareKey {
+	ch.mu.Lock()
+	defer ch.mu.Unlock()
+	if ch.mu.state.Transacting() {
 		return nil
 	}
-	return &copyParty{l.c.vhost, l.c.admission.party.User, l.mu.core.Unsettled() > 0, l.mu.core.Confirming()}
+	return &shareKey{ch.conn.vhost, ch.conn.admission.party.User, ch.mu.state.Unsettled() > 0, ch.mu.state.Confirming()}
 }
 
 // reserveCopies reports whether a publish may build copies of so many bytes. It does not wait.
-func (l *lane) reserveCopies(p *publish, bytes int64) bool {
+func (ch *channel) reserveCopies(p *publish, bytes int64) bool {
 	r := &p.reserved
 	switch {
 	case bytes <= p.cost || bytes <= 2*r.bytes: // its route may have grown while it waited
 		return true
-	case r.party == nil || !l.c.door.copies.take(*r.party, bytes-r.bytes):
+	case r.share == nil || !ch.conn.gateway.copyQuota.take(*r.share, bytes-r.bytes):
 		return false
 	}
-	l.c.copyBytes.Add(bytes - r.bytes)
+	ch.conn.copyBytes.Add(bytes - r.bytes)
 	r.bytes = bytes
 	return true
 }
@@ -187,51 +187,51 @@ func (l *lane) reserveCopies(p *publish, bytes int64) bool {
 var errNoCopies = wire.Errorf(wire.ConnectionForced, "the connection ends, and its messages were not stored: they have waited for memory")
 
 // awaitCopies waits until a publish may build copies of so many bytes.
-func (l *lane) awaitCopies(p *publish, bytes int64) error {
+func (ch *channel) awaitCopies(p *publish, bytes int64) error {
 	r := &p.reserved
-	if r.party == nil {
-		if !l.c.admission.grow(l.c.publishing(), bytes-r.bytes) {
+	if r.share == nil {
+		if !ch.conn.admission.grow(ch.conn.publishContext(), bytes-r.bytes) {
 			return errNoCopies
 		}
 		p.cost += bytes - r.bytes
 	} else {
-		l.recountCopies(p, 0)
-		for !l.c.door.copies.await(l.c.publishing(), l, *r.party, bytes) {
-			if l.c.publishing().Err() != nil {
+		ch.recountCopies(p, 0)
+		for !ch.conn.gateway.copyQuota.await(ch.conn.publishContext(), ch, *r.share, bytes) {
+			if ch.conn.publishContext().Err() != nil {
 				return errNoCopies
 			}
-			r.party = l.party()
+			r.share = ch.shareKey()
 		}
-		l.c.copyBytes.Add(bytes)
+		ch.conn.copyBytes.Add(bytes)
 	}
 	r.bytes = bytes
 	return nil
 }
 
-// recountCopies sets what a publish holds of the room, if it holds anything.
-func (l *lane) recountCopies(p *publish, bytes int64) {
-	if r := &p.reserved; r.party != nil && r.bytes > 0 && r.bytes != bytes {
-		l.c.door.copies.change(*r.party, bytes-r.bytes)
-		l.c.copyBytes.Add(bytes - r.bytes)
+// recountCopies sets what a publish holds of the quota, if it holds anything.
+func (ch *channel) recountCopies(p *publish, bytes int64) {
+	if r := &p.reserved; r.share != nil && r.bytes > 0 && r.bytes != bytes {
+		ch.conn.gateway.copyQuota.change(*r.share, bytes-r.bytes)
+		ch.conn.copyBytes.Add(bytes - r.bytes)
 		r.bytes = bytes
 	}
 }
 
-// repeatedBytes returns what the body and the properties take in all batches but the first. A lane encodes only about maxAhead at a time.
+// repeatedBytes returns what the body and the properties take in all batches but the first. A channel encodes only about maxAhead at a time.
 func (p *publish) repeatedBytes() int64 {
 	return min(int64(max(len(p.copies)-1, 0))*int64(len(p.Body)+len(p.Encoded)), maxAhead)
 }
 
-// keepsCopiesFromOthers reports whether the connection holds copies while a lane of another connection may wait for them.
+// keepsCopiesFromOthers reports whether the connection holds copies while a channel of another connection may wait for them.
 func (c *connection) keepsCopiesFromOthers() bool {
 	if c.copyBytes.Load() == 0 {
 		return false
 	}
-	r := &c.door.copies
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	for p, s := range r.mu.shares {
-		if p.vhost == c.vhost && p.user == c.admission.party.User && slices.ContainsFunc(s.waiting, func(w *copyWait) bool { return w.by != c }) {
+	q := &c.gateway.copyQuota
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	for key, s := range q.mu.shares {
+		if key.vhost == c.vhost && key.user == c.admission.party.User && slices.ContainsFunc(s.waiting, func(w *copyWait) bool { return w.by != c }) {
 			return true
 		}
 	}

@@ -23,9 +23,9 @@ func onFanout(t *testing.T, test func(*testing.T, *node, testChannel)) {
 	t.Parallel()
 	testnet.Bubble(t, func(t *testing.T) {
 		n := start(t, 1, nil)[0]
-		n.door.copies.most = 8 * copyCost(fanQueues)
+		n.gateway.copyQuota.most = 8 * copyCost(fanQueues)
 		n.Apply(shop(1, ", byte_limit: 1MiB}, {name: second, cluster: main"))
-		eventually(t, "the door has the virtual host", func() bool { return n.door.virtualHost("/") != nil })
+		eventually(t, "the gateway has the virtual host", func() bool { return n.gateway.virtualHost("/") != nil })
 		test(t, n, n.channel().fan())
 		eventually(t, "the room is empty", func() bool { return n.copies() == 0 })
 	})
@@ -41,7 +41,7 @@ func (ch testChannel) fan() testChannel {
 
 // copies returns how many messages have their copies.
 func (n *node) copies() int64 {
-	r := &n.door.copies
+	r := &n.gateway.copyQuota
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	return (r.mu.used + copyCost(fanQueues) - 1) / copyCost(fanQueues)
@@ -85,9 +85,9 @@ func TestCopiesWaitForMemory(t *testing.T) {
 				worker.ack(job.Tag)
 				worker.has("q0", "result")
 
-				before := len(n.door.connections())
+				before := len(n.gateway.connections())
 				_ = publishers[4].Close() // it is open
-				eventually(t, "a connection that waits can end", func() bool { return len(n.door.connections()) < before })
+				eventually(t, "a connection that waits can end", func() bool { return len(n.gateway.connections()) < before })
 				worker.call(method{ID: wire.QueueDelete, Queue: "filling"})
 				worker.consume("q0")
 				var got [4]string
@@ -119,7 +119,7 @@ func TestWaitingChannelBecomesAWorker(t *testing.T) {
 	})
 }
 
-// The door has read all these messages before it has routed the first one, so no later frame asks the meter.
+// The gateway has read all these messages before it has routed the first one, so no later frame asks the meter.
 func TestCopiesOfATransactionCount(t *testing.T) {
 	onFanout(t, func(t *testing.T, n *node, ch testChannel) {
 		ch.call(method{ID: wire.TxSelect})
@@ -150,7 +150,7 @@ func TestClientThatDoesNotReadLosesItsCopies(t *testing.T) {
 		writing.Go(func() { deaf.write(slices.Repeat(returned, 100)) })
 		time.Sleep(time.Second)
 		ch.call(method{ID: wire.QueueDelete, Queue: "filling"})
-		time.Sleep(2 * deafTime)
+		time.Sleep(2 * writeTimeout)
 		equal(t, "messages with copies, while no other client waits", n.copies(), 4)
 		ch.confirms().publish("amq.fanout", "", "next")
 		equal(t, "the confirmation", ch.outcomes(1, 1), "+")
@@ -166,9 +166,9 @@ func TestFirstPublishIsToldThatItWaits(t *testing.T) {
 	})
 }
 
-// takeAllMemory fills the meter's room for bodies. The door must have a connection.
+// takeAllMemory fills the meter's room for bodies. The gateway must have a connection.
 func (n *node) takeAllMemory() (giveBack func()) {
-	a := &n.door.connections()[0].admission
+	a := &n.gateway.connections()[0].admission
 	halves := []*meter.Request{must(a.begin(meter.Works)), must(a.begin(meter.Works))}
 	each(halves, func(r *meter.Request) { r.Count(meter.MostBytes) })
 	return func() { each(halves, (*meter.Request).Close) }

@@ -77,7 +77,7 @@ clusters: [{name: main, durability: async, sites: [east, west], standby: async}]
 amqp: {vhosts: [{name: /, cluster: main}]}
 `)
 	for _, n := range nodes {
-		eventually(t, "the door has the virtual host", func() bool { return n.door.virtualHost("/") != nil })
+		eventually(t, "the gateway has the virtual host", func() bool { return n.gateway.virtualHost("/") != nil })
 	}
 	return nodes
 }

@@ -65,7 +65,7 @@ func TestDelayedMessageFollowsLaterBindings(t *testing.T) {
 		equal(t, "the first message", r.body+" "+r.Exchange+" "+r.props.Headers.Get("x-delay").String(), "confirmed later -50000")
 		ch.has("mail", "plain", "committed")
 		equal(t, "waiting", n.delayedMessages(), 0)
-		equal(t, "unroutable", n.door.counts.unroutable.Load(), 1)
+		equal(t, "unroutable", n.gateway.counts.unroutable.Load(), 1)
 	})
 }
 

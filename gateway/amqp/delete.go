@@ -11,7 +11,7 @@ import (
 )
 
 // DeleteQueue deletes the queue that has a durable, also an exclusive one, and cancels its consumers. It works with the permissions of c.
-// A door then deletes the durable. A missing queue is no error.
+// A gateway then deletes the durable. A missing queue is no error.
 func DeleteQueue(ctx context.Context, c *client.Client, virtualHost, durable string) error {
 	o := vhost.Options{Name: virtualHost, Logger: slog.New(slog.DiscardHandler)}
 	o.Messages, o.Topology, o.Letters = realm.VirtualHost{Name: virtualHost}.Stores()

@@ -67,10 +67,10 @@ func TestIfEmptyDuringSuspension(t *testing.T) {
 	})
 }
 
-// A door may crash after the first step of a deletion. A method that names the queue finishes the work, and otherwise the sweeper does.
+// A gateway may crash after the first step of a deletion. A method that names the queue finishes the work, and otherwise the sweeper does.
 func TestUndecidedQueues(t *testing.T) {
 	onOne(t, func(t *testing.T, n *node) {
-		ch, host := n.channel().confirms(), n.door.virtualHost("/").host
+		ch, host := n.channel().confirms(), n.gateway.virtualHost("/").host
 		for _, queue := range []string{"full", "declared", "swept"} {
 			ch.queue(queue)
 		}
@@ -104,7 +104,7 @@ func TestRefusedConsumerDeletesNoQueue(t *testing.T) {
 		ch.call(method{ID: wire.QueueDeclare, Queue: "work", AutoDelete: true})
 		ch.publish("", "work", "a")
 		ch.outcomes(1, 1)
-		n.door.connections()[0].sources.Add(maxConnectionSources) // in place of 4,000 consumers
+		n.gateway.connections()[0].subscriptions.Add(maxConnectionSubscriptions) // in place of 4,000 consumers
 		ch.refused(method{ID: wire.BasicConsume, Queue: "work"}, wire.PreconditionFailed, "consumers")
 		equal(t, "the queue exists", ch.exists("work"), true)
 	})
@@ -157,7 +157,7 @@ func TestWaitingLetterKeepsOnlyItsOwnQueue(t *testing.T) {
 		time.Sleep(time.Second)
 		ch.call(method{ID: wire.QueueDelete, Queue: "other"})
 		time.Sleep(70 * time.Second)
-		n.door.virtualHost("/").host.View(func(v *topology.Topology) {
+		n.gateway.virtualHost("/").host.View(func(v *topology.Topology) {
 			equal(t, "entries of deleted queues", len(slices.Collect(v.Watched())), 1)
 		})
 		ch.consume("dead")
@@ -205,7 +205,7 @@ func TestPurgeSparesWaitingLetters(t *testing.T) {
 
 func TestPolicyWaitsForMessagesAndLetters(t *testing.T) {
 	onOne(t, func(t *testing.T, n *node) {
-		ch, host := n.channel(), n.door.virtualHost("/").host
+		ch, host := n.channel(), n.gateway.virtualHost("/").host
 		set := func(queue string, pairs ...any) error {
 			var q *topology.Queue
 			host.View(func(v *topology.Topology) { q = v.Queue(queue) })

@@ -2,7 +2,7 @@
 //
 // This package is not offered to users, and may change in any version.
 //
-// The door is a user of package client, and keeps nothing on its own disk. So every server can serve every connection.
+// The gateway is a user of package client, and keeps nothing on its own disk. So every server can serve every connection.
 // This package is the shell; the packages below it decide:
 //
 //	wire      frames, methods and tables
@@ -13,9 +13,10 @@
 //
 // # Goroutines
 //
-// An idle connection has one goroutine, which reads its frames. It hands each method to the lane of its channel. The other goroutines run only
-// while they have work: a lane carries out its methods in order, a second goroutine of the lane waits for the outcomes of publishes or empties its outbox,
-// and one for each connection writes. Each consumer has a goroutine that passes on its messages. One for each login commits its bets: see bet.go.
+// An idle connection has one goroutine, which reads its frames. It hands each method to its channel. The other goroutines run only
+// while they have work: a channel carries out its methods in order, a second goroutine of the channel waits for the outcomes of
+// publishes or empties its outbox, and one for each connection writes. Each consumer has a goroutine that passes on its messages.
+// One for each login commits its optimistic publishes: see bet.go.
 //
-// The lock of a lane comes before that of the output, so tags reach the socket in their order.
+// The lock of a channel comes before that of the output, so tags reach the socket in their order.
 package amqp

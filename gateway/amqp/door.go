@@ -17,20 +17,20 @@ import (
 	"github.com/perdure/perdure/server/meter"
 )
 
-// door serves the connections of one listener.
-type door struct {
-	host     *inproc.Host
-	ctx      context.Context // ends when the door gives up its work
-	cancel   context.CancelFunc
-	running  sync.WaitGroup
-	serving  sync.WaitGroup
-	stopping atomic.Bool
-	numbers  atomic.Int64 // of connections
-	channels atomic.Int64 // open ones, of all connections
-	clients  sharedClients
-	copies   copyRoom
-	sources  sourceCount
-	counts   counts
+// gateway serves the connections of one listener.
+type gateway struct {
+	server        *inproc.Host
+	ctx           context.Context // ends when the gateway gives up its work
+	cancel        context.CancelFunc
+	running       sync.WaitGroup
+	serving       sync.WaitGroup
+	stopping      atomic.Bool
+	numbers       atomic.Int64 // of connections
+	channels      atomic.Int64 // open ones, of all connections
+	clients       sharedClients
+	copyQuota     copyQuota
+	subscriptions subscriptionLimit
+	counts        counts
 
 	unroutables unroutables
 	refusals    refusalLimit
@@ -42,17 +42,17 @@ type door struct {
 	}
 }
 
-// counts has what the door has done since it began.
+// counts has what the gateway has done since it began.
 type counts struct {
 	published, unroutable, refused  atomic.Uint64 // messages; the last two are parts of the first
 	returned                        atomic.Uint64 // a part of unroutable
-	givenUp                         atomic.Uint64 // see lane.giveUp
+	givenUp                         atomic.Uint64 // see channel.giveUp
 	delivered                       atomic.Uint64
-	bets                            betCounts
+	optimistic                      optimisticCounts
 	channelErrors, connectionErrors atomic.Uint64
 }
 
-// virtualHost is a virtual host of the definition. The door opens each one, because dead letters must move without connections too.
+// virtualHost is a virtual host of the definition. The gateway opens each one, because dead letters must move without connections too.
 type virtualHost struct {
 	inproc.VirtualHost
 	host   *vhost.Host // is set before opened is closed
@@ -63,106 +63,106 @@ type virtualHost struct {
 
 var errStopping = wire.Errorf(wire.ConnectionForced, "the server is stopping; connect to another one")
 
-// Open returns the door of a server.
+// Open returns the gateway of a server.
 func Open(host *inproc.Host) inproc.Door {
-	d := &door{host: host}
-	d.ctx, d.cancel = context.WithCancel(context.Background())
-	d.mu.connections, d.mu.hosts = map[int64]*connection{}, map[string]*virtualHost{}
+	g := &gateway{server: host}
+	g.ctx, g.cancel = context.WithCancel(context.Background())
+	g.mu.connections, g.mu.hosts = map[int64]*connection{}, map[string]*virtualHost{}
 	_, forBodies := host.Meter().Bytes(meter.Works)
-	d.copies.most, d.copies.report = forBodies/2, host.Meter().CountAside
-	d.sources.short = host.ShortOfMemory
-	host.OnQuestion(amqpview.Gateway, d.answer)
-	host.OnScrape(d.collect)
-	host.OnBacklogs(d.collectQueues)
-	d.running.Go(func() {
-		tick, changed := time.Tick(tickEvery), d.matchRealm()
+	g.copyQuota.most, g.copyQuota.report = forBodies/2, host.Meter().CountAside
+	g.subscriptions.short = host.ShortOfMemory
+	host.OnQuestion(amqpview.Gateway, g.answerQuery)
+	host.OnScrape(g.collect)
+	host.OnBacklogs(g.collectQueues)
+	g.running.Go(func() {
+		tick, changed := time.Tick(tickEvery), g.reconcileVirtualHosts()
 		for n := 0; ; n++ {
 			select {
 			case <-changed:
-				changed = d.matchRealm()
+				changed = g.reconcileVirtualHosts()
 			case <-tick:
-				for _, c := range d.connections() {
+				for _, c := range g.connections() {
 					c.checkVersion()
 					c.checkFitness()
 					c.tick(n)
 				}
-			case <-d.ctx.Done():
+			case <-g.ctx.Done():
 				return
 			}
-			d.closeIdleClients()
+			g.closeIdleClients()
 		}
 	})
-	return d
+	return g
 }
 
 // Serve implements [inproc.Door].
-func (d *door) Serve(socket net.Conn) {
-	c := newConnection(d, socket)
+func (g *gateway) Serve(socket net.Conn) {
+	c := newConnection(g, socket)
 	defer c.admission.close()
-	d.mu.Lock()
-	if d.stopping.Load() {
-		d.mu.Unlock()
+	g.mu.Lock()
+	if g.stopping.Load() {
+		g.mu.Unlock()
 		return
 	}
-	d.mu.connections[c.number] = c
-	d.serving.Add(1)
-	d.mu.Unlock()
+	g.mu.connections[c.number] = c
+	g.serving.Add(1)
+	g.mu.Unlock()
 	defer func() {
-		d.mu.Lock()
-		defer d.mu.Unlock()
-		delete(d.mu.connections, c.number)
-		d.serving.Done()
+		g.mu.Lock()
+		defer g.mu.Unlock()
+		delete(g.mu.connections, c.number)
+		g.serving.Done()
 	}()
 	c.serve()
 }
 
 // Stop implements [inproc.Door].
-func (d *door) Stop() {
-	d.mu.Lock()
-	d.stopping.Store(true)
-	d.mu.Unlock()
-	d.closeIdleClients()
-	for _, c := range d.connections() {
-		c.part(errStopping)
+func (g *gateway) Stop() {
+	g.mu.Lock()
+	g.stopping.Store(true)
+	g.mu.Unlock()
+	g.closeIdleClients()
+	for _, c := range g.connections() {
+		c.beginShutdown(errStopping)
 	}
 	late := time.AfterFunc(stopTime, func() {
-		d.cancel()
-		for _, c := range d.connections() {
+		g.cancel()
+		for _, c := range g.connections() {
 			_ = c.socket.Close() // the server closes it again
 		}
 	})
-	d.serving.Wait()
+	g.serving.Wait()
 	late.Stop()
-	d.cancel()
-	d.running.Wait()
+	g.cancel()
+	g.running.Wait()
 }
 
-func (d *door) connections() []*connection {
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	return slices.Collect(maps.Values(d.mu.connections))
+func (g *gateway) connections() []*connection {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	return slices.Collect(maps.Values(g.mu.connections))
 }
 
 // openConnections returns those that have logged in, and have not begun to close.
-func (d *door) openConnections() []*connection {
-	return slices.DeleteFunc(d.connections(), func(c *connection) bool { return !c.opened.Load() || c.ctx.Err() != nil })
+func (g *gateway) openConnections() []*connection {
+	return slices.DeleteFunc(g.connections(), func(c *connection) bool { return !c.opened.Load() || c.ctx.Err() != nil })
 }
 
 // isOpen reports whether the connection with a number exists, and has not begun to close.
-func (d *door) isOpen(number int64) bool {
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	c := d.mu.connections[number]
+func (g *gateway) isOpen(number int64) bool {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	c := g.mu.connections[number]
 	return c != nil && c.ctx.Err() == nil && !c.finishing.Load()
 }
 
-func (d *door) virtualHosts() map[string]*virtualHost {
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	return maps.Clone(d.mu.hosts)
+func (g *gateway) virtualHosts() map[string]*virtualHost {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	return maps.Clone(g.mu.hosts)
 }
 
-// known returns the host once it has a copy of the topology, and nil before. It also returns nil while the topology is unreadable.
+// known returns the host once it has a cache of the topology, and nil before. It also returns nil while the topology is unreadable.
 func (v *virtualHost) known() *vhost.Host {
 	select {
 	case <-v.opened:
@@ -174,7 +174,7 @@ func (v *virtualHost) known() *vhost.Host {
 	return nil
 }
 
-// unreadable returns why the door does not understand the stored topology, or nil.
+// unreadable returns why the gateway does not understand the stored topology, or nil.
 func (v *virtualHost) unreadable() error {
 	select {
 	case <-v.opened:
@@ -184,7 +184,7 @@ func (v *virtualHost) unreadable() error {
 	}
 }
 
-// checkVersion ends a connection whose virtual host the door does not understand. So an idle client moves to another server too.
+// checkVersion ends a connection whose virtual host the gateway does not understand. So an idle client moves to another server too.
 func (c *connection) checkVersion() {
 	if !c.opened.Load() {
 		return
@@ -194,42 +194,42 @@ func (c *connection) checkVersion() {
 	}
 }
 
-// matchRealm opens and closes virtual hosts as the definition says. It returns a channel that is closed when that may have changed.
-func (d *door) matchRealm() <-chan struct{} {
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	list, changed := d.host.VirtualHosts()
-	for name, v := range d.mu.hosts {
+// reconcileVirtualHosts opens and closes virtual hosts as the definition says. It returns a channel that is closed when that may have changed.
+func (g *gateway) reconcileVirtualHosts() <-chan struct{} {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	list, changed := g.server.VirtualHosts()
+	for name, v := range g.mu.hosts {
 		if !slices.Contains(list, v.VirtualHost) {
-			delete(d.mu.hosts, name)
+			delete(g.mu.hosts, name)
 			v.close()
 		}
 	}
 	for _, defined := range list {
-		if d.mu.hosts[defined.Name] == nil && !d.stopping.Load() {
+		if g.mu.hosts[defined.Name] == nil && !g.stopping.Load() {
 			v := &virtualHost{VirtualHost: defined, opened: make(chan struct{})}
-			v.ctx, v.close = context.WithCancel(d.ctx)
-			d.mu.hosts[v.Name] = v
-			d.running.Go(func() { d.keep(v) })
+			v.ctx, v.close = context.WithCancel(g.ctx)
+			g.mu.hosts[v.Name] = v
+			g.running.Go(func() { g.keepOpen(v) })
 		}
 	}
 	return changed
 }
 
 // virtualHost returns a virtual host by its name, or nil.
-func (d *door) virtualHost(name string) *virtualHost {
-	d.matchRealm() // the definition may be newer than the last look at it
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	return d.mu.hosts[name]
+func (g *gateway) virtualHost(name string) *virtualHost {
+	g.reconcileVirtualHosts() // the definition may be newer than the last look at it
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	return g.mu.hosts[name]
 }
 
-// keep holds a virtual host open until it is closed. Its stores may come later than its definition.
-func (d *door) keep(v *virtualHost) {
+// keepOpen holds a virtual host open until it is closed. Its stores may come later than its definition.
+func (g *gateway) keepOpen(v *virtualHost) {
 	for tries := 1; v.ctx.Err() == nil; tries++ {
-		err := d.hold(v)
+		err := g.runVirtualHost(v)
 		if tries == 50 && v.ctx.Err() == nil {
-			d.host.Logger().Warn("AMQP: cannot open a virtual host, and goes on trying", slog.String("vhost", v.Name), slog.Any("err", err))
+			g.server.Logger().Warn("AMQP: cannot open a virtual host, and goes on trying", slog.String("vhost", v.Name), slog.Any("err", err))
 		}
 		select {
 		case <-time.After(min(time.Duration(tries)*10*time.Millisecond, time.Second)):
@@ -238,15 +238,15 @@ func (d *door) keep(v *virtualHost) {
 	}
 }
 
-func (d *door) hold(v *virtualHost) error {
-	keeper := d.host.Keeper(v.VirtualHost)
-	c, err := d.connect(v.ctx, "amqp-keeper", func() net.Conn { return d.host.DialLean(keeper) })
+func (g *gateway) runVirtualHost(v *virtualHost) error {
+	keeper := g.server.Keeper(v.VirtualHost)
+	c, err := g.connect(v.ctx, "amqp-keeper", func() net.Conn { return g.server.DialLean(keeper) })
 	if err != nil {
 		return err
 	}
 	defer closeNow(c)
 	lost := func() {
-		for _, c := range d.connections() {
+		for _, c := range g.connections() {
 			if c.owns.Load() && c.vhost == v {
 				c.fail(wire.Errorf(wire.ConnectionForced, "this server was cut off from its cluster, or that was restored; "+
 					"the consumers and exclusive queues of the connection are gone"))
@@ -254,11 +254,11 @@ func (d *door) hold(v *virtualHost) error {
 		}
 	}
 	h, err := vhost.Open(v.ctx, c, vhost.Options{
-		ShortOfMemory: d.host.ShortOfMemory,
-		Unrouted:      func(exchange, key string) { d.noteUnrouted(v.Name, exchange, key) },
+		ShortOfMemory: g.server.ShortOfMemory,
+		Unrouted:      func(exchange, key string) { g.noteUnrouted(v.Name, exchange, key) },
 
-		Name: v.Name, Messages: v.Messages, Topology: v.Topology, Letters: v.Letters, Server: d.host.Name(), Logger: d.host.Logger(),
-		Level: d.host.Level, Keeps: true, Lost: lost, IsOpen: d.isOpen, Stopping: d.stopping.Load,
+		Name: v.Name, Messages: v.Messages, Topology: v.Topology, Letters: v.Letters, Server: g.server.Name(), Logger: g.server.Logger(),
+		Level: g.server.Level, JoinGroup: true, Lost: lost, IsOpen: g.isOpen, Stopping: g.stopping.Load,
 	})
 	if err != nil {
 		return err

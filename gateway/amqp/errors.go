@@ -29,8 +29,8 @@ func isAny(err error, targets ...error) bool {
 	return slices.ContainsFunc(targets, func(target error) bool { return errors.Is(err, target) })
 }
 
-// because returns an error as AMQP tells it, with the method that has caused it.
-func because(err error, cause wire.ID) *wire.Error {
+// amqpError returns an error as AMQP tells it, with the method that has caused it.
+func amqpError(err error, cause wire.ID) *wire.Error {
 	if e, ok := errors.AsType[*wire.Error](err); ok {
 		return &wire.Error{Code: e.Code, Text: e.Text, Cause: cmp.Or(e.Cause, cause)}
 	}

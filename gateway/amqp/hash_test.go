@@ -10,7 +10,7 @@ import (
 	"github.com/perdure/perdure/internal/amqp/wire"
 )
 
-// Each door sends 10 messages that differ in all but the hashed part. A queue that is declared again keeps its keys.
+// Each gateway sends 10 messages that differ in all but the hashed part. A queue that is declared again keeps its keys.
 func TestHashExchangeKeepsAKeyTogether(t *testing.T) {
 	onSeveral(t, 3, func(t *testing.T, nodes []*node) {
 		ch, queues := nodes[0].channel(), []string{"a", "b", "c"}

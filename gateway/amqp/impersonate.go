@@ -5,12 +5,12 @@ import (
 	"github.com/perdure/perdure/server/access"
 )
 
-// vouchesFor reports whether the connection may send a user_id. An administrator may send that of another user, as a shovel must.
+// maySendUserID reports whether the connection may send a user_id. An administrator may send that of another user, as a shovel must.
 // In a realm without users, an anonymous program gets the answer that RabbitMQ gives to guest.
-func (c *connection) vouchesFor(userID string) bool {
+func (c *connection) maySendUserID(userID string) bool {
 	if userID == c.userID {
 		return true
 	}
 	who := c.user()
-	return who.Method != access.Anonymous && c.door.host.Permit(who, realm.MayAdminister, c.vhost.Messages) == nil
+	return who.Method != access.Anonymous && c.gateway.server.Permit(who, realm.MayAdminister, c.vhost.Messages) == nil
 }

@@ -39,8 +39,8 @@ type Verdict struct {
 	Policy           map[string]any // what a new or changed queue or exchange gets beside its arguments
 }
 
-// visit opens a virtual host for a short time, in the name of a client's user.
-func visit(ctx context.Context, c *client.Client, v realm.VirtualHost) (*vhost.Host, error) {
+// openAsUser opens a virtual host for a short time, in the name of a client's user.
+func openAsUser(ctx context.Context, c *client.Client, v realm.VirtualHost) (*vhost.Host, error) {
 	o := vhost.Options{Name: v.Name, Logger: slog.New(slog.DiscardHandler)}
 	o.Messages, o.Topology, o.Letters = v.Stores()
 	return vhost.Open(ctx, c, o)
@@ -48,7 +48,7 @@ func visit(ctx context.Context, c *client.Client, v realm.VirtualHost) (*vhost.H
 
 // PlanImport tries definitions on a copy of a virtual host, in their order. It refuses the bindings of what it has refused.
 func PlanImport(ctx context.Context, c *client.Client, v realm.VirtualHost, all []Definition) ([]Verdict, error) {
-	h, err := visit(ctx, c, v)
+	h, err := openAsUser(ctx, c, v)
 	if err != nil {
 		return nil, err
 	}
@@ -109,7 +109,7 @@ func (d *Definition) lookUp(t *topology.Topology) (policy wire.Table, exists boo
 // edit gives a topology the definition. For a queue it makes only the entry, so that is only for plans.
 func (d *Definition) edit(e *topology.Editor, newID func() string) error {
 	if d.Governs() {
-		return governAll(e, *d)
+		return putPolicies(e, *d)
 	}
 	q, err := d.declaration()
 	switch {
@@ -182,7 +182,7 @@ func Import(ctx context.Context, c *client.Client, v realm.VirtualHost, all []De
 	if err != nil {
 		return err
 	}
-	h, err := visit(ctx, c, v)
+	h, err := openAsUser(ctx, c, v)
 	if err != nil {
 		return err
 	}
@@ -195,7 +195,7 @@ func Import(ctx context.Context, c *client.Client, v realm.VirtualHost, all []De
 }
 
 func storeAll(ctx context.Context, c *client.Client, h *vhost.Host, defaults realm.QuorumDefaults, all []Definition, done func()) error {
-	// The sweeper would take a door outside the group for dead, and delete the durables that wait for their entries.
+	// The sweeper would take a gateway outside the group for dead, and delete the durables that wait for their entries.
 	g, err := c.Group(ctx, h.Topology, h.Topology, client.Descriptor(h.Self()))
 	if err != nil {
 		return err
@@ -258,7 +258,7 @@ func (d *Definition) store(h *vhost.Host, defaults realm.QuorumDefaults, policie
 	}
 	var next *topology.Queue
 	h.View(func(t *topology.Topology) { next = t.Imported(q, declaration.Policy) })
-	if next == q || next.Governed || q.Governed { // the active door applies policies
+	if next == q || next.Governed || q.Governed { // the active gateway applies policies
 		return nil
 	}
 	return h.SetPolicy(q, declaration.Policy)

@@ -86,8 +86,8 @@ func policyValues(overrides wire.Table) map[string]any {
 	return values
 }
 
-// governAll gives a topology the policies and the default queue type among some definitions.
-func governAll(e *topology.Editor, all ...Definition) error {
+// putPolicies gives a topology the policies and the default queue type among some definitions.
+func putPolicies(e *topology.Editor, all ...Definition) error {
 	var policies []topology.Policy
 	kind := e.DefaultQueueType()
 	for _, d := range all {
@@ -115,7 +115,7 @@ func storePolicies(h *vhost.Host, all []Definition, done func()) error {
 	if len(all) == 0 {
 		return nil
 	}
-	if err := h.Change(func(e *topology.Editor) error { return governAll(e, all...) }); err != nil {
+	if err := h.Change(func(e *topology.Editor) error { return putPolicies(e, all...) }); err != nil {
 		return fmt.Errorf("the policies: %w", err)
 	}
 	for range all {

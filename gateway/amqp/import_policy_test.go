@@ -90,7 +90,7 @@ func TestInterruptedImportStillRefusesAByteLimit(t *testing.T) {
 				file := []Definition{importedQueue("small", map[string]any{"x-max-length-bytes": int64(5000)})}
 				ctx, cancel := context.WithCancel(t.Context())
 				defer cancel()
-				h, id := n.door.virtualHost("/").host, ""
+				h, id := n.gateway.virtualHost("/").host, ""
 				h.View(func(t *topology.Topology) { id = t.Queue("small").ID })
 				if interrupt {
 					defer h.Watch(id, cancel)() // Ctrl-C as soon as the entry has changed

@@ -155,7 +155,7 @@ func TestImportRefusesAsTheDoorDoes(t *testing.T) {
 	})
 }
 
-// An import owns the durables that wait for their entries. So the sweeper must not take it for a dead door, however long it runs.
+// An import owns the durables that wait for their entries. So the sweeper must not take it for a dead gateway, however long it runs.
 func TestSlowImportKeepsItsPlace(t *testing.T) {
 	onOne(t, func(t *testing.T, n *node) {
 		var all []Definition
@@ -163,18 +163,18 @@ func TestSlowImportKeepsItsPlace(t *testing.T) {
 			all = append(all, importedQueue(fmt.Sprint("q", i), nil))
 		}
 		n.imports(func() { time.Sleep(10 * time.Second) }, all...)
-		var doors []string
-		v := n.door.virtualHost("/")
+		var gateways []string
+		v := n.gateway.virtualHost("/")
 		<-v.opened
 		equal(t, "reading", v.host.Read(func(t *topology.Topology) error {
 			for q := range t.AllQueues() {
-				_, door := topology.QueueOf(q.DurableName())
-				doors = append(doors, door)
+				_, gateway := topology.QueueOf(q.DurableName())
+				gateways = append(gateways, gateway)
 			}
 			return nil
 		}), nil)
-		equal(t, "queues", len(doors), len(all))
-		equal(t, "ids of the import", len(slices.Compact(doors)), 1)
+		equal(t, "queues", len(gateways), len(all))
+		equal(t, "ids of the import", len(slices.Compact(gateways)), 1)
 	})
 }
 

@@ -14,29 +14,29 @@ import (
 	"github.com/perdure/perdure/server/meter"
 )
 
-// The management API declares, purges, publishes and gets. With code of its own, it would need each rule of the door again.
+// The management API declares, purges, publishes and gets. With code of its own, it would need each rule of the gateway again.
 //
 // So it is an AMQP client within the process. The invariant: its methods take the same way as those of any other connection.
-// For example, a purge over HTTP becomes queue.purge. The door checks the permission, and records the caller's address.
+// For example, a purge over HTTP becomes queue.purge. The gateway checks the permission, and records the caller's address.
 
-// Inside is the door as the management API of its server sees it.
-type Inside struct{ d *door }
+// Direct is the gateway as the management API of its server sees it. It offers direct connections, as RabbitMQ does to its plugins.
+type Direct struct{ gateway *gateway }
 
-// InsideOf takes a door that [Open] has returned.
-func InsideOf(d inproc.Door) Inside { return Inside{d.(*door)} }
+// DirectOf takes a gateway that [Open] has returned.
+func DirectOf(g inproc.Door) Direct { return Direct{g.(*gateway)} }
 
-// Current returns a virtual host whose copy has every change that was confirmed before the call. It checks no permission.
-func (in Inside) Current(ctx context.Context, name string) (*vhost.Host, error) {
-	v := in.d.virtualHost(name)
+// Current returns a virtual host whose cache has every change that was confirmed before the call. It checks no permission.
+func (d Direct) Current(ctx context.Context, name string) (*vhost.Host, error) {
+	v := d.gateway.virtualHost(name)
 	if v == nil {
 		return nil, wire.Errorf(wire.ConnectionForced, "this server has closed it")
 	}
-	if err := in.d.unfit(v); err != nil {
+	if err := d.gateway.unfit(v); err != nil {
 		return nil, err
 	}
 	select {
 	case <-v.opened:
-		return v.host, v.host.Confirm(ctx)
+		return v.host, v.host.Sync(ctx)
 	case <-ctx.Done():
 		return nil, ctx.Err()
 	}
@@ -45,15 +45,15 @@ func (in Inside) Current(ctx context.Context, name string) (*vhost.Host, error) 
 // PipeFrame is the frame_max of a [Pipe].
 const PipeFrame = maxFrame
 
-// Pipe is the client's end of a connection within the process. The door's first frame is its answer to connection.open.
-// The door admits no memory for what the client sends. The client holds that until Wait returns, and the door must not wait for the same room.
+// Pipe is the client's end of a connection within the process. The gateway's first frame is its answer to connection.open.
+// The gateway admits no memory for what the client sends. The client holds that until Wait returns, and the gateway must not wait for the same room.
 type Pipe struct {
 	net.Conn
 	far   *pipeEnd
 	ended chan struct{}
 }
 
-// pipeEnd is the door's end.
+// pipeEnd is the gateway's end.
 type pipeEnd struct {
 	net.Conn
 	ctx           context.Context
@@ -62,19 +62,19 @@ type pipeEnd struct {
 	failure       atomic.Pointer[error]
 }
 
-// Connect opens a connection for a user who has logged in. When ctx ends, the door withdraws the methods that it has not carried out.
-func (in Inside) Connect(ctx context.Context, who access.Principal, userID, virtualHost string) *Pipe {
+// Connect opens a connection for a user who has logged in. When ctx ends, the gateway withdraws the methods that it has not carried out.
+func (d Direct) Connect(ctx context.Context, who access.Principal, userID, virtualHost string) *Pipe {
 	near, far := socket.Pipe()
 	p := &Pipe{near, &pipeEnd{Conn: far, ctx: ctx, who: who, userID: userID, vhost: virtualHost}, make(chan struct{})}
 	go func() { // Stop waits for Serve
 		defer close(p.ended)
-		in.d.Serve(p.far)
+		d.gateway.Serve(p.far)
 		_ = far.Close() // it cannot fail
 	}()
 	return p
 }
 
-// Wait waits until the door has finished with the connection. It follows Close.
+// Wait waits until the gateway has finished with the connection. It follows Close.
 func (p *Pipe) Wait() { <-p.ended }
 
 // Failure returns why a method has failed, or nil. It says more than a reply code, for example that the outcome is unknown.
@@ -95,8 +95,8 @@ func (callerAddress) Network() string { return "tcp" }
 
 func (a callerAddress) String() string { return string(a) }
 
-// inside reports whether the connection is a [Pipe].
-func (c *connection) inside() bool {
+// isDirect reports whether the connection is a [Pipe].
+func (c *connection) isDirect() bool {
 	_, ok := c.socket.(*pipeEnd)
 	return ok
 }
@@ -111,10 +111,10 @@ func (c *connection) noteFailure(err error) {
 // begin leads a connection of either kind to connection.open-ok.
 func (c *connection) begin() error {
 	if p, ok := c.socket.(*pipeEnd); ok {
-		return c.loginInside(p)
+		return c.loginDirect(p)
 	}
-	name := amqpview.ConnectionName(c.socket.RemoteAddr().String(), c.door.host.Name(), c.number)
-	detach, err := c.door.host.Attach(name, func(string) { c.disconnect("Closed via management plugin") }) // programs compare this text
+	name := amqpview.ConnectionName(c.socket.RemoteAddr().String(), c.gateway.server.Name(), c.number)
+	detach, err := c.gateway.server.Attach(name, func(string) { c.disconnect("Closed via management plugin") }) // programs compare this text
 	if err != nil {
 		return err
 	}
@@ -124,7 +124,7 @@ func (c *connection) begin() error {
 
 var errRequestEnded = wire.Errorf(wire.ConnectionForced, "the request has ended")
 
-func (c *connection) loginInside(p *pipeEnd) error {
+func (c *connection) loginDirect(p *pipeEnd) error {
 	var r meter.Request // as in identify
 	c.admission.line.Begin(&r, 0, &c.admission)
 	defer r.Close()
@@ -135,9 +135,9 @@ func (c *connection) loginInside(p *pipeEnd) error {
 	c.who.Store(&p.who)
 	c.userID, c.name, c.channelMax, c.frameMax = p.userID, "amqp-api", 1, PipeFrame
 	if err := c.open(&wire.Method{ID: wire.ConnectionOpen, Text: p.vhost}); err != nil {
-		return because(err, wire.ConnectionOpen)
+		return amqpError(err, wire.ConnectionOpen)
 	}
-	context.AfterFunc(p.ctx, func() { c.withdraw(errRequestEnded) })
+	context.AfterFunc(p.ctx, func() { c.cancelPending(errRequestEnded) })
 	c.opened.Store(true)
 	c.out.send(0, &wire.Method{ID: wire.ConnectionOpenOK})
 	return nil

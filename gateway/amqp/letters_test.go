@@ -56,7 +56,7 @@ func (n *node) worksOff(queue string, bodies ...string) {
 func (n *node) hasLetters(queue, want string) {
 	n.T.Helper()
 	time.Sleep(7 * time.Second)
-	h := n.door.virtualHost("/").host
+	h := n.gateway.virtualHost("/").host
 	var q *topology.Queue
 	h.View(func(t *topology.Topology) { q = t.Queue(queue) })
 	c := must(h.WaitingLetters(n.T.Context()))[q.ID]
@@ -184,7 +184,7 @@ func TestLettersOfDeletedTargetTakeItsReplacement(t *testing.T) {
 	})
 }
 
-// The door that moves the letters is at a follower in some of the rounds.
+// The gateway that moves the letters is at a follower in some of the rounds.
 func TestWaitingLettersCountForByteLimit(t *testing.T) {
 	onSeveral(t, 3, func(t *testing.T, nodes []*node) {
 		n, bodies := nodes[0], numbers(0, 150)
@@ -214,7 +214,7 @@ func TestNextDoorContinuesWaitingLetters(t *testing.T) {
 		ch.queue("work", expiresTo("amq.fanout")...)
 		ch.publish("", "work", numbers(0, 10)...)
 		nodes[0].hasLetters("work", "from 8")
-		active := slices.IndexFunc(nodes, func(n *node) bool { return n.door.virtualHost("/").host.Moved.Load() > 0 })
+		active := slices.IndexFunc(nodes, func(n *node) bool { return n.gateway.virtualHost("/").host.Moved.Load() > 0 })
 		ch.close()
 		nodes[active].Kill()
 		n := nodes[(active+1)%3]
@@ -233,7 +233,7 @@ func TestLettersBelowLevelNeedNoTray(t *testing.T) {
 		var level atomic.Uint32
 		level.Store(2)
 		synctest.Wait()
-		n.door.virtualHost("/").host.Level = level.Load
+		n.gateway.virtualHost("/").host.Level = level.Load
 		ch.publish("", "work", "a", "a", "a")
 		ch.publish("", "kept", "b")
 		n.hasLetters("work", "")

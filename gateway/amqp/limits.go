@@ -2,7 +2,7 @@ package amqp
 
 import "time"
 
-// The door offers these values in connection.tune. A client may choose less, and any heartbeat.
+// The gateway offers these values in connection.tune. A client may choose less, and any heartbeat.
 const (
 	maxChannels      = 2047
 	maxFrame         = 131072
@@ -17,8 +17,8 @@ const (
 	loginHeartbeats = 16
 	// closeTime is how long a closing connection waits for its client to read the last frames, and to answer them.
 	closeTime = 3 * time.Second
-	// deafTime is how long a channel that closes waits for a client that reads nothing. Then the connection ends.
-	deafTime = 10 * time.Second
+	// writeTimeout is how long a channel that closes waits for a client that reads nothing. Then the connection ends.
+	writeTimeout = 10 * time.Second
 	// stopTime is how long a server that stops waits for the publishes and acknowledgements that it has read.
 	stopTime = 1500 * time.Millisecond
 	// tickEvery is the time between two looks at each connection. It is half of the shortest heartbeat.
@@ -27,8 +27,8 @@ const (
 	probeEvery = 5 * time.Second
 	// blockedTicks is how many ticks a publisher's methods may make no progress before it gets connection.blocked.
 	blockedTicks = 4
-	// getPatience is how long a basic.get waits for messages that are ready, and that the leader does not hand out yet.
-	getPatience = 15 * time.Second
+	// getTimeout is how long a basic.get waits for messages that are ready, and that the leader does not hand out yet.
+	getTimeout = 15 * time.Second
 	// getterIdle is how long a channel keeps the subscription of a basic.get for the next one.
 	getterIdle = 2 * time.Second
 )
@@ -36,9 +36,9 @@ const (
 const (
 	// readBuffer is small, because each idle connection has one.
 	readBuffer = 8 << 10
-	// maxAhead bounds the methods and messages of a connection that wait for the cluster. Then the door stops reading.
+	// maxAhead bounds the methods and messages of a connection that wait for the cluster. Then the gateway stops reading.
 	maxAhead = 4 << 20
-	// maxUnfinished bounds the messages of a connection that lack frames or a commit. Then the door closes it with 506.
+	// maxUnfinished bounds the messages of a connection that lack frames or a commit. Then the gateway closes it with 506.
 	maxUnfinished = 64 << 20
 	// methodCost is what a method counts for both, beside its frames.
 	methodCost = 512
@@ -46,17 +46,17 @@ const (
 	spareBytes = 4 << 10
 	// nativeGrowth is about how many times the properties of a message grow when they become native fields.
 	nativeGrowth = 16
-	// writeStep is how much the door writes before it tells the meter that the client reads.
+	// writeStep is how much the gateway writes before it tells the meter that the client reads.
 	writeStep = 256 << 10
-	// maxLate bounds the messages that still come for a connection that has failed. Then the door ends its subscriptions as a crash does.
+	// maxLate bounds the messages that still come for a connection that has failed. Then the gateway ends its subscriptions as a crash does.
 	maxLate = 16 << 20
-	// maxAnswers bounds the frames other than deliveries that a client has not read. Then the door stops reading.
+	// maxAnswers bounds the frames other than deliveries that a client has not read. Then the gateway stops reading.
 	maxAnswers = 1 << 20
 )
 
 const (
-	// outboxPosts bounds the copies in one transaction of an outbox. Each may need a batch, and a transaction has at most 4,096.
-	outboxPosts = 2048
+	// outboxCopies bounds the copies in one transaction of an outbox. Each may need a batch, and a transaction has at most 4,096.
+	outboxCopies = 2048
 	// batchBytes is about the size of these batches, as with a publisher. The leader reads a whole batch to deliver one message.
 	batchBytes = 64 << 10
 	// An outbox doubles its pause after each refusal, from firstRetry to lastRetry. That is well below stopTime.
@@ -64,10 +64,10 @@ const (
 	lastRetry  = 500 * time.Millisecond
 )
 
-// While a server has maxDoorChannels, a connection may open only fewChannels. So a greedy client locks nobody out.
+// While a server has maxGatewayChannels, a connection may open only fewChannels. So a greedy client locks nobody out.
 const (
-	maxDoorChannels = 1 << 17
-	fewChannels     = 16
+	maxGatewayChannels = 1 << 17
+	fewChannels        = 16
 )
 
 const (
@@ -77,8 +77,8 @@ const (
 	consumerBytes = 256 << 10
 	// deliveriesAtOnce bounds the messages of one consumer in one write.
 	deliveriesAtOnce = 256
-	// maxSources bounds the consumers of a channel, together with the queues from which it gets or holds messages. A pool has no more.
-	maxSources = 1024
-	// maxConnectionSources is that bound for a connection. Its client has at most 4,096 streams.
-	maxConnectionSources = 4000
+	// maxSubscriptions bounds the consumers of a channel, together with the queues from which it gets or holds messages. A pool has no more.
+	maxSubscriptions = 1024
+	// maxConnectionSubscriptions is that bound for a connection. Its client has at most 4,096 streams.
+	maxConnectionSubscriptions = 4000
 )

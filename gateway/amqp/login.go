@@ -17,7 +17,7 @@ import (
 	"github.com/perdure/perdure/server/meter"
 )
 
-// capabilities are the extensions of RabbitMQ that the door has.
+// capabilities are the extensions of RabbitMQ that the gateway has.
 var capabilities = []string{
 	"publisher_confirms", "basic.nack", "consumer_cancel_notify", "exchange_exchange_bindings", "connection.blocked", "authentication_failure_close",
 	"per_consumer_qos", "direct_reply_to",
@@ -26,8 +26,8 @@ var capabilities = []string{
 // errProtocol ends a connection that does not speak AMQP 0-9-1.
 var errProtocol = errors.New("the client speaks another protocol")
 
-// errStranger ends a refused login with a closed socket, as the specification says. Other clients ask for the reason with a capability.
-var errStranger = errors.New("the login was refused")
+// errLoginRefused ends a refused login with a closed socket, as the specification says. Other clients ask for the reason with a capability.
+var errLoginRefused = errors.New("the login was refused")
 
 // login leads a connection from its first byte to connection.open-ok.
 func (c *connection) login() error {
@@ -40,7 +40,7 @@ func (c *connection) login() error {
 		c.out.answer(func(dst []byte) []byte { return append(dst, wire.Protocol...) })
 		return errProtocol
 	}
-	c.out.send(0, &wire.Method{ID: wire.ConnectionStart, Args: c.door.properties(), Mechanism: "PLAIN AMQPLAIN EXTERNAL", Locale: "en_US"})
+	c.out.send(0, &wire.Method{ID: wire.ConnectionStart, Args: c.gateway.properties(), Mechanism: "PLAIN AMQPLAIN EXTERNAL", Locale: "en_US"})
 	for _, step := range []struct {
 		id wire.ID
 		do func(*wire.Method) error
@@ -48,10 +48,10 @@ func (c *connection) login() error {
 		if err := c.expect(step.id); err != nil {
 			return err
 		}
-		if err := step.do(&c.method); errors.Is(err, errStranger) {
+		if err := step.do(&c.method); errors.Is(err, errLoginRefused) {
 			return err
 		} else if err != nil {
-			return because(err, step.id)
+			return amqpError(err, step.id)
 		}
 	}
 	_ = c.socket.SetDeadline(time.Time{}) // as above
@@ -60,7 +60,7 @@ func (c *connection) login() error {
 	return nil
 }
 
-func (d *door) properties() wire.Table {
+func (g *gateway) properties() wire.Table {
 	var has []wire.Field
 	for _, name := range capabilities {
 		has = append(has, wire.Field{Name: name, Value: wire.Bool(true)})
@@ -118,7 +118,7 @@ func (c *connection) identify(m *wire.Method) error {
 	var r meter.Request // the meter spares a stranger with a request, and the place makes the connection a user's
 	c.admission.line.Begin(&r, 0, &c.admission)
 	defer r.Close()
-	who, err := c.door.host.LoginWith(c.socket, user, password)
+	who, err := c.gateway.server.LoginWith(c.socket, user, password)
 	c.admission.party.User = who.Name
 	if err == nil {
 		err = r.Enter(c.ctx, meter.Delivers, c.admission.party, nil)
@@ -126,7 +126,7 @@ func (c *connection) identify(m *wire.Method) error {
 	can := m.Args.Get("capabilities").Table()
 	if err != nil && !can.Get("authentication_failure_close").True() {
 		c.logRefusal(m.ID, err.Error())
-		return errStranger
+		return errLoginRefused
 	} else if err != nil {
 		return wire.Errorf(wire.AccessRefused, "Login was refused using authentication mechanism %s: %v", m.Mechanism, err)
 	}
@@ -137,7 +137,7 @@ func (c *connection) identify(m *wire.Method) error {
 		return strings.Clone(strings.ToValidUTF8(s[:min(len(s), 200)], "?"))
 	}
 	c.product, c.name = text("product"), cmp.Or(text("connection_name"), text("product"), "amqp")
-	c.hearsCancel, c.hearsBlocked = can.Get("consumer_cancel_notify").True(), can.Get("connection.blocked").True()
+	c.notifyCancel, c.notifyBlocked = can.Get("consumer_cancel_notify").True(), can.Get("connection.blocked").True()
 	c.out.send(0, &wire.Method{ID: wire.ConnectionTune, ChannelMax: maxChannels, FrameMax: maxFrame, Heartbeat: heartbeatSeconds})
 	return nil
 }
@@ -154,13 +154,13 @@ func (c *connection) tune(m *wire.Method) error {
 }
 
 func (c *connection) open(m *wire.Method) error {
-	c.vhost = c.door.virtualHost(m.Text)
+	c.vhost = c.gateway.virtualHost(m.Text)
 	if c.vhost == nil {
-		c.door.host.RecordChange(c.user(), audit.Record{
+		c.gateway.server.RecordChange(c.user(), audit.Record{
 			Action: m.ID.String(), Object: m.Text, Outcome: audit.Failed, Reason: wire.NotFound.String(), Class: audit.OfProgram,
 		})
 	} else if err := c.mayUse(); err != nil {
-		c.door.host.Record(c.user(), m.ID.String(), c.vhost.Messages, err)
+		c.gateway.server.Record(c.user(), m.ID.String(), c.vhost.Messages, err)
 		c.vhost = nil
 	}
 	if c.vhost == nil && m.Text == "" {
@@ -169,7 +169,7 @@ func (c *connection) open(m *wire.Method) error {
 		return wire.Errorf(wire.NotAllowed,
 			"vhost %s not found, or user '%s' has no permission on it; the section amqp of the realm definition lists the virtual hosts", m.Text, c.userID)
 	}
-	if err := c.door.unfit(c.vhost); err != nil {
+	if err := c.gateway.unfit(c.vhost); err != nil {
 		return err
 	}
 	select {
@@ -184,7 +184,7 @@ func (c *connection) open(m *wire.Method) error {
 		return err
 	}
 	c.admission.party.Store = c.vhost.Messages
-	detach, err := c.door.host.Attach(c.name, c.disconnect)
+	detach, err := c.gateway.server.Attach(c.name, c.disconnect)
 	if err != nil {
 		return wire.Errorf(wire.ConnectionForced, "%v", err)
 	}
@@ -203,24 +203,24 @@ func (c *connection) dial() net.Conn {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	who := c.user()
-	inner := c.door.host.DialFor(who.Shared(who.Address), func(why string) {
+	inner := c.gateway.server.DialFor(who.Shared(who.Address), func(why string) {
 		c.disconnect(why)
-		c.clients.dismiss()
+		c.clients.abort()
 	})
-	c.mu.pipes[inner] = true
-	return inflow{pipe{inner, c}, &c.backlog}
+	c.mu.ownConns[inner] = true
+	return countedConn{ownClientConn{inner, c}, &c.sendBacklog}
 }
 
-// pipe is a connection of a connection's own client.
-type pipe struct {
+// ownClientConn is a connection of a connection's own client.
+type ownClientConn struct {
 	net.Conn
 	of *connection
 }
 
 // Close implements [net.Conn].
-func (p pipe) Close() error {
+func (p ownClientConn) Close() error {
 	p.of.mu.Lock()
-	delete(p.of.mu.pipes, p.Conn)
+	delete(p.of.mu.ownConns, p.Conn)
 	p.of.mu.Unlock()
 	return p.Conn.Close()
 }
@@ -228,7 +228,7 @@ func (p pipe) Close() error {
 // mayUse returns why the user has no permission at all on the virtual host, or nil.
 func (c *connection) mayUse() (err error) {
 	for _, p := range [...]realm.Permission{realm.MayCreateDurables, realm.MaySubscribe, realm.MayPublish} {
-		if err = c.door.host.Permit(c.user(), p, c.vhost.Messages); err == nil {
+		if err = c.gateway.server.Permit(c.user(), p, c.vhost.Messages); err == nil {
 			break
 		}
 	}
@@ -237,53 +237,53 @@ func (c *connection) mayUse() (err error) {
 
 // permitted returns why the user may no longer use the virtual host, or nil.
 func (c *connection) permitted() error {
-	err := c.door.host.Still(c.user())
+	err := c.gateway.server.Still(c.user())
 	if err == nil {
 		err = c.mayUse()
 	}
 	if err == nil {
 		return nil
 	}
-	return c.dismiss(err)
+	return c.revokeAccess(err)
 }
 
-func (c *connection) dismiss(err error) error {
-	c.door.host.Record(c.user(), wire.ConnectionClose.String(), c.vhost.Messages, err)
+func (c *connection) revokeAccess(err error) error {
+	c.gateway.server.Record(c.user(), wire.ConnectionClose.String(), c.vhost.Messages, err)
 	ended := wire.Errorf(wire.ConnectionForced, "access to vhost '%s' has ended: %v", c.vhost.Name, err)
 	c.logRefusal(0, ended.Error())
 	return ended
 }
 
-// permit returns why the user lacks a permission on the virtual host, or nil. The door acts under its own identity afterwards, or the core checks again.
+// permit returns why the user lacks a permission on the virtual host, or nil. The gateway acts under its own identity afterwards, or the core checks again.
 func (c *connection) permit(p realm.Permission, method wire.ID, object string) error {
 	return c.permitOn(c.vhost.Messages, p, method, object)
 }
 
 // permitOn is permit for any endpoint. It does not wait for tick to notice an expired token.
 func (c *connection) permitOn(endpoint string, p realm.Permission, method wire.ID, object string) error {
-	who, host := c.user(), c.door.host
-	if err := host.Still(who); err != nil {
-		return c.dismiss(err)
+	who, server := c.user(), c.gateway.server
+	if err := server.Still(who); err != nil {
+		return c.revokeAccess(err)
 	}
-	if err := host.Permit(who, p, endpoint); err != nil {
+	if err := server.Permit(who, p, endpoint); err != nil {
 		c.record(method, object, err)
 		return wire.Errorf(wire.AccessRefused, "access to '%s' in vhost '%s' refused: %v", object, c.vhost.Name, err)
 	}
 	return nil
 }
 
-// record writes to the audit log what the door has refused.
+// record writes to the audit log what the gateway has refused.
 func (c *connection) record(method wire.ID, object string, err error) {
 	if e, ok := errors.AsType[*wire.Error](err); ok {
-		c.door.host.RecordFailure(c.user(), method.String(), c.vhost.Messages+"/"+object, e.Code.String())
+		c.gateway.server.RecordFailure(c.user(), method.String(), c.vhost.Messages+"/"+object, e.Code.String())
 	} else {
-		c.door.host.Record(c.user(), method.String(), c.vhost.Messages+"/"+object, err)
+		c.gateway.server.Record(c.user(), method.String(), c.vhost.Messages+"/"+object, err)
 	}
 }
 
 // updateSecret takes a new token or password of the same user.
 func (c *connection) updateSecret(m *wire.Method) error {
-	who, err := c.door.host.LoginWith(c.socket, c.userID, m.Secret)
+	who, err := c.gateway.server.LoginWith(c.socket, c.userID, m.Secret)
 	if err == nil && who.Name != c.user().Name {
 		err = errors.New("it belongs to another user")
 		c.record(m.ID, who.Name, wire.Errorf(wire.NotAllowed, "%v", err))
@@ -293,7 +293,7 @@ func (c *connection) updateSecret(m *wire.Method) error {
 	}
 	c.mu.Lock()
 	if before := c.who.Swap(&who); before.Login() != who.Login() {
-		for p := range c.mu.pipes {
+		for p := range c.mu.ownConns {
 			_ = p.Close() // the client dials again, and the core checks its subscriptions against the new roles
 		}
 	}

@@ -68,7 +68,7 @@ func secure(n *node, options ...client.Option) *guarded {
 	must(n.Connect(options...).Admin().AddUser(n.T.Context(), "cook", cookPassword))
 	g.options = append(options, client.WithCredentials(client.Token(g.token("root", time.Hour))))
 	n.Apply(g.definition, g.options...)
-	eventually(n.T, "the door has the virtual host", func() bool { return n.door.virtualHost("/") != nil })
+	eventually(n.T, "the gateway has the virtual host", func() bool { return n.gateway.virtualHost("/") != nil })
 	return g
 }
 
@@ -339,7 +339,7 @@ func TestNativeNamesNeedTheirOwnPermissions(t *testing.T) {
 		refused(everywhere, "amqp-topology", "topology")
 		refused(everywhere, "amqp-letters", "letters")
 
-		// The door's own identity carries nothing out of the virtual host.
+		// The gateway's own identity carries nothing out of the virtual host.
 		cook.refused(method{ID: wire.QueueDeclare, Queue: "q", Args: args("x-dead-letter-exchange", "perdure:orders")}, wire.PreconditionFailed, "")
 		cook.refused(method{ID: wire.ExchangeDeclare, Exchange: "x", Type: "direct", Args: args("alternate-exchange", "perdure:orders")},
 			wire.PreconditionFailed, "")
@@ -459,7 +459,7 @@ func TestLimitsOfALogin(t *testing.T) {
 		for _, h := range []hello{{channelMax: maxChannels + 1}, {frameMax: maxFrame + 1}, {frameMax: wire.MinFrame - 1}} {
 			n.dial().refusedLogin(h, wire.NotAllowed, "negotiated")
 		}
-		eventually(t, "strangers hold nothing", func() bool { return n.door.host.Meter().Held() == 0 })
+		eventually(t, "strangers hold nothing", func() bool { return n.gateway.server.Meter().Held() == 0 })
 	})
 }
 
@@ -478,7 +478,7 @@ func TestUpdateSecretReachesEveryPipe(t *testing.T) {
 	onGuarded(t, func(t *testing.T, g *guarded) {
 		ch := g.channel(plainLogin("", g.token("cook", time.Hour, "waiters")))
 		ch.consume("perdure:orders/kitchen")
-		second := g.door.connections()[0].dial()
+		second := g.gateway.connections()[0].dial()
 		defer second.Close()
 		ch.on(0).call(method{ID: wire.ConnectionUpdateSecret, Secret: g.token("cook", time.Hour)})
 		ch.testConn.closedWith(wire.ConnectionForced, "subscribe")

@@ -39,7 +39,7 @@ func (n *node) recoversEach(left string, without ...string) (stored int) {
 		err := c.Admin().Recover(ctx, r, []*client.LostMessage{l})
 		stored += must(r.Stored, err)
 	}
-	time.Sleep(65 * time.Second) // until the door looks for new trays
+	time.Sleep(65 * time.Second) // until the gateway looks for new dead-letter buffers
 	return stored
 }
 
@@ -47,7 +47,7 @@ func (n *node) recoversEach(left string, without ...string) (stored int) {
 func TestRecoveredLettersKeepNewerMessages(t *testing.T) {
 	t.Parallel()
 	for name, c := range map[string]struct {
-		level  uint32 // of the doors
+		level  uint32 // of the gateways
 		routed bool
 		left   string
 	}{
@@ -60,7 +60,7 @@ func TestRecoveredLettersKeepNewerMessages(t *testing.T) {
 			ch.queue("other", expiresTo("amq.direct")...)
 			ch.bind("free", "amq.direct", "other")
 			synctest.Wait()
-			n.door.virtualHost("/").host.Level = func() uint32 { return c.level }
+			n.gateway.virtualHost("/").host.Level = func() uint32 { return c.level }
 		}
 		t.Run(name, func(t *testing.T) {
 			promotedFrom(t, func(east *node, old testChannel) {
@@ -95,7 +95,7 @@ func TestRecoveredLettersKeepNewerMessages(t *testing.T) {
 	}
 }
 
-// No door moves the letters of the expired messages. The lost message of work must not take their room.
+// No gateway moves the letters of the expired messages. The lost message of work must not take their room.
 func TestRecoveryKeepsRoomForLateLetters(t *testing.T) {
 	var east *node
 	declare := func(ch testChannel) {
@@ -112,8 +112,8 @@ func TestRecoveryKeepsRoomForLateLetters(t *testing.T) {
 		declare(ch)
 		ch.publish("", "work", "new")
 		time.Sleep(time.Minute)
-		east.door.Stop()
-		west.door.Stop()
+		east.gateway.Stop()
+		west.gateway.Stop()
 		equal(ch.t, "stored", west.recoversEach("amqp queue work full 1"), 2)
 	})
 }

@@ -6,19 +6,19 @@ import (
 	"github.com/perdure/perdure/server/metrics"
 )
 
-// collect reports the metrics of the door. It never waits for a cluster.
-func (d *door) collect(out *metrics.Scrape) {
+// collect reports the metrics of the gateway. It never waits for a cluster.
+func (g *gateway) collect(out *metrics.Scrape) {
 	type use struct{ connections, blocked, channels, consumers uint64 }
-	hosts, uses := d.virtualHosts(), map[*virtualHost]use{}
-	for _, c := range d.openConnections() {
+	hosts, uses := g.virtualHosts(), map[*virtualHost]use{}
+	for _, c := range g.openConnections() {
 		u := uses[c.vhost]
 		u.connections++
 		if c.blocked.Load() {
 			u.blocked++
 		}
-		for _, l := range c.lanes() {
-			if ch, open := l.sight(amqpview.Origin{}); open {
-				u.channels, u.consumers = u.channels+1, u.consumers+uint64(ch.Consumers)
+		for _, ch := range c.allChannels() {
+			if row, open := ch.channelRow(amqpview.Origin{}); open {
+				u.channels, u.consumers = u.channels+1, u.consumers+uint64(row.Consumers)
 			}
 		}
 		uses[c.vhost] = u
@@ -40,18 +40,18 @@ func (d *door) collect(out *metrics.Scrape) {
 			out.Count(metrics.AMQPStore, 1, name, v.Letters)
 		}
 	}
-	for of, n := range d.unroutables.snapshot() {
+	for of, n := range g.unroutables.snapshot() {
 		out.Count(metrics.AMQPExchangeUnroutable, n, of.vhost, of.exchange)
 	}
-	out.Count(metrics.AMQPOpened, uint64(d.numbers.Load()))
-	out.Count(metrics.AMQPPublished, d.counts.published.Load())
-	out.Count(metrics.AMQPUnroutable, d.counts.unroutable.Load())
-	out.Count(metrics.AMQPReturned, d.counts.returned.Load())
-	out.Count(metrics.AMQPRefused, d.counts.refused.Load())
-	out.Count(metrics.AMQPGivenUp, d.counts.givenUp.Load())
-	out.Count(metrics.AMQPBets, d.counts.bets.won.Load(), "won")
-	out.Count(metrics.AMQPBets, d.counts.bets.lost.Load(), "lost")
-	out.Count(metrics.AMQPDelivered, d.counts.delivered.Load())
-	out.Count(metrics.AMQPErrors, d.counts.channelErrors.Load(), "channel")
-	out.Count(metrics.AMQPErrors, d.counts.connectionErrors.Load(), "connection")
+	out.Count(metrics.AMQPOpened, uint64(g.numbers.Load()))
+	out.Count(metrics.AMQPPublished, g.counts.published.Load())
+	out.Count(metrics.AMQPUnroutable, g.counts.unroutable.Load())
+	out.Count(metrics.AMQPReturned, g.counts.returned.Load())
+	out.Count(metrics.AMQPRefused, g.counts.refused.Load())
+	out.Count(metrics.AMQPGivenUp, g.counts.givenUp.Load())
+	out.Count(metrics.AMQPBets, g.counts.optimistic.committed.Load(), "won")
+	out.Count(metrics.AMQPBets, g.counts.optimistic.aborted.Load(), "lost")
+	out.Count(metrics.AMQPDelivered, g.counts.delivered.Load())
+	out.Count(metrics.AMQPErrors, g.counts.channelErrors.Load(), "channel")
+	out.Count(metrics.AMQPErrors, g.counts.connectionErrors.Load(), "connection")
 }

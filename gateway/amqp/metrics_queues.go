@@ -17,9 +17,9 @@ const queuesOfView = 1000
 
 // scrapedQueue is a queue that may get series of its own.
 type scrapedQueue struct {
-	*queueState
+	*queueStats
 	vhost   string
-	purpose purpose
+	purpose queuePurpose
 }
 
 // rank orders the queues for the places of a scrape. Those that can raise an alert come first.
@@ -36,9 +36,9 @@ func (q scrapedQueue) rank() int {
 }
 
 // collectQueues reports the queues and the waiting letters of the virtual hosts that this server leads.
-func (d *door) collectQueues(out *metrics.Scrape, read metrics.ReadBacklogs) {
+func (g *gateway) collectQueues(out *metrics.Scrape, read metrics.ReadBacklogs) {
 	var all []scrapedQueue
-	hosts, unlisted, letters := d.virtualHosts(), map[string]uint64{}, letterGauges{}
+	hosts, unlisted, letters := g.virtualHosts(), map[string]uint64{}, letterGauges{}
 	for _, name := range slices.Sorted(maps.Keys(hosts)) {
 		h := hosts[name].known()
 		if h == nil {
@@ -54,7 +54,7 @@ func (d *door) collectQueues(out *metrics.Scrape, read metrics.ReadBacklogs) {
 			all = append(all, scrapedQueue{&queues[i], name, purposes[queues[i].ID]})
 		}
 		unlisted[name] = 0
-		letters.addTrays(h, durables)
+		letters.addBuffers(h, durables)
 		unsorted, _ := read(h.Letters)
 		for _, b := range unsorted {
 			letters.add(letterLabels{vhost: name}, letterGauge{b.Pending, b.OldestAge})
@@ -71,15 +71,15 @@ func (d *door) collectQueues(out *metrics.Scrape, read metrics.ReadBacklogs) {
 		out.Count(metrics.AMQPUnlisted, n, name)
 	}
 	letters.limit(metrics.MaxQueues)
-	for of, g := range letters {
-		out.Count(metrics.AMQPWaitingLetters, g.count, of.vhost, of.queue, of.target)
-		out.Value(metrics.AMQPOldestLetter, g.oldest.Seconds(), of.vhost, of.queue, of.target)
+	for of, gauge := range letters {
+		out.Count(metrics.AMQPWaitingLetters, gauge.count, of.vhost, of.queue, of.target)
+		out.Value(metrics.AMQPOldestLetter, gauge.oldest.Seconds(), of.vhost, of.queue, of.target)
 	}
 }
 
 // queuesAmong returns the queues that have one of the durables, in their order.
-func queuesAmong(h *vhost.Host, durables []metrics.Backlog) []queueState {
-	queues := make([]queueState, 0, len(durables))
+func queuesAmong(h *vhost.Host, durables []metrics.Backlog) []queueStats {
+	queues := make([]queueStats, 0, len(durables))
 	names := make(map[string]bool, len(durables)) // between two views, a new queue may take the name of a deleted one
 	for part := range slices.Chunk(durables, queuesOfView) {
 		h.View(func(t *topology.Topology) {
@@ -87,7 +87,7 @@ func queuesAmong(h *vhost.Host, durables []metrics.Backlog) []queueState {
 				id, _ := topology.QueueOf(b.Durable)
 				if q := t.QueueByID(id); t.Alive(id) && q.DurableName() == b.Durable && !names[q.Name] {
 					names[q.Name] = true
-					queues = append(queues, queueState{q, t.Consumers(id), b})
+					queues = append(queues, queueStats{q, t.Consumers(id), b})
 				}
 			}
 		})
@@ -137,8 +137,8 @@ func (all letterGauges) add(of letterLabels, g letterGauge) {
 	all[of] = letterGauge{all[of].count + g.count, max(all[of].oldest, g.oldest)}
 }
 
-// addTrays adds the trays among some durables. A tray outlasts its queues, and then has only the beginnings of their names.
-func (all letterGauges) addTrays(h *vhost.Host, durables []metrics.Backlog) {
+// addBuffers adds the dead-letter buffers among some durables. A dead-letter buffer outlasts its queues, and then has only the beginnings of their names.
+func (all letterGauges) addBuffers(h *vhost.Host, durables []metrics.Backlog) {
 	for _, b := range durables {
 		found, ok := deadletter.Parse(b.Durable)
 		if !ok || found == deadletter.Delayed() {

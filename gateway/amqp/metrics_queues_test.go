@@ -53,7 +53,7 @@ func TestPurposesOfQueues(t *testing.T) {
 		ch.bind("unrouted", "amq.fanout", "")
 
 		series := scraped(t, n)
-		for p, queues := range map[purpose]string{purposeDelay: "wait later purged", purposeParking: "attic cellar unrouted Orders_error x.dead-letter.queue"} {
+		for p, queues := range map[queuePurpose]string{purposeDelay: "wait later purged", purposeParking: "attic cellar unrouted Orders_error x.dead-letter.queue"} {
 			for queue := range strings.FieldsSeq(queues) {
 				name := fmt.Sprintf(`queue_purpose_info{purpose=%q,queue=%q,vhost="/"}`, p, queue)
 				equal(t, name, series[name], 1)

@@ -196,7 +196,7 @@ func TestMoveStopsAtADeletedTarget(t *testing.T) {
 	})
 }
 
-// With its old x-death, the door would drop the letter on its second way through the queue second.
+// With its old x-death, the gateway would drop the letter on its second way through the queue second.
 func TestMovedLetterMayDieAgain(t *testing.T) {
 	onOne(t, func(t *testing.T, n *node) {
 		ch := n.channel()

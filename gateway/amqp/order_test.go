@@ -87,7 +87,7 @@ func TestOrderlyStopMarksRepeats(t *testing.T) {
 		lead(nodes, 2)
 		fillJobs(nodes[1], "x-queue-type", "quorum", "x-delivery-limit", 0)
 		jobsConsumer(nodes[0], 2).receive("0", "1")
-		nodes[0].door.Stop()
+		nodes[0].gateway.Stop()
 		jobsConsumer(nodes[1], 3).receive("0*", "1*", "2")
 	})
 }

@@ -96,14 +96,14 @@ func TestLostResultsKeepTheirJobs(t *testing.T) {
 	for name, end := range map[string]func(*node, testChannel){
 		"the client goes away": func(_ *node, worker testChannel) { _ = worker.Close() },
 		"the server stops": func(n *node, worker testChannel) {
-			go n.door.Stop()
+			go n.gateway.Stop()
 			worker.on(0).expect(wire.ConnectionClose)
 			equal(n.T, "errors of the channel", len(worker.replies[worker.number]), 0)
 		},
 		"the server stops during a close": func(n *node, worker testChannel) {
 			worker.on(0).send(method{ID: wire.ConnectionClose})
 			worker.listen(time.Second)
-			go n.door.Stop()
+			go n.gateway.Stop()
 			equal(n.T, "the answer", worker.on(0).expect(wire.ConnectionClose, wire.ConnectionCloseOK).ID, wire.ConnectionClose)
 		},
 	} {
@@ -121,7 +121,7 @@ func TestLostResultsKeepTheirJobs(t *testing.T) {
 				ch := nodes[1].channel()
 				equal(t, "jobs", ch.count("in"), 5)
 				equal(t, "results", ch.count("out"), 0)
-				equal(t, "publishes that were given up", n.door.counts.givenUp.Load(), 5)
+				equal(t, "publishes that were given up", n.gateway.counts.givenUp.Load(), 5)
 			})
 		})
 	}
@@ -186,7 +186,7 @@ func TestFullQueueRefusesAPublishWithoutConfirms(t *testing.T) {
 		passOn(worker, 5, 0)
 		worker.close()
 		n.channel().has("out", "0", "1")
-		equal(t, "refused messages", n.door.counts.refused.Load(), 3)
+		equal(t, "refused messages", n.gateway.counts.refused.Load(), 3)
 	})
 }
 
@@ -214,7 +214,7 @@ func TestFullStoreDrainsThroughLaterSettlements(t *testing.T) {
 	}
 }
 
-// The door reads nothing behind a result of this size, and so cannot see the acknowledgement.
+// The gateway reads nothing behind a result of this size, and so cannot see the acknowledgement.
 func TestFullStoreTakesALargeResult(t *testing.T) {
 	onOneWith(t, ", byte_limit: 8MiB", func(t *testing.T, n *node) {
 		worker := carelessWorker(n, 0, 0)

@@ -10,7 +10,7 @@ import (
 // keptBuffer is the largest buffer that an output keeps between two writes.
 const keptBuffer = 16 << 10
 
-// output has the frames that wait for the socket. Adding to it never waits, so a client that does not read cannot block a lane.
+// output has the frames that wait for the socket. Adding to it never waits, so a client that does not read cannot block a channel.
 // The prefetch in bytes bounds the deliveries in it, and room bounds the rest.
 type output struct {
 	write  func([]byte, []splice) error // one call at a time
@@ -33,8 +33,8 @@ func (o *output) init(write func([]byte, []splice) error, failed func(error)) {
 }
 
 // send adds a method, and has it written.
-func (o *output) send(channel uint16, m *wire.Method) {
-	o.answer(func(dst []byte) []byte { return wire.AppendMethod(dst, channel, m) })
+func (o *output) send(number uint16, m *wire.Method) {
+	o.answer(func(dst []byte) []byte { return wire.AppendMethod(dst, number, m) })
 }
 
 // end sends the last method of the connection.

@@ -12,7 +12,7 @@ import (
 // A copy of a large body in the output would cost time, and as much memory again.
 //
 // So the output only notes where the large parts of a delivery belong, and the socket gets them from the subscription's batch.
-// The lane keeps that batch until await has returned.
+// The channel keeps that batch until await has returned.
 //
 // For example, a body of 200 KiB has two frames. The socket gets five pieces: all up to the first part, that part,
 // the eight bytes between the parts, the second part, and the end of its frame.
@@ -29,8 +29,8 @@ const (
 )
 
 // appendContent is [wire.AppendContent] within the function that deliver calls.
-func (o *output) appendContent(dst []byte, channel uint16, properties string, body []byte, frameMax int) []byte {
-	return wire.AppendContentWith(dst, channel, properties, body, frameMax, func(dst, part []byte) []byte {
+func (o *output) appendContent(dst []byte, number uint16, properties string, body []byte, frameMax int) []byte {
+	return wire.AppendContentWith(dst, number, properties, body, frameMax, func(dst, part []byte) []byte {
 		if len(part) < leastSplice {
 			return append(dst, part...)
 		}

@@ -100,7 +100,7 @@ func TestOpenOwnerIsDefendedAtOnce(t *testing.T) {
 	})
 }
 
-// A slow link keeps the owner's door from removing the entries before the client is back.
+// A slow link keeps the owner's gateway from removing the entries before the client is back.
 func TestClientReturnsWhileItsConnectionCloses(t *testing.T) {
 	onSeveral(t, 3, func(t *testing.T, nodes []*node) {
 		lead(nodes, 0)
@@ -116,13 +116,13 @@ func TestClientReturnsWhileItsConnectionCloses(t *testing.T) {
 	})
 }
 
-// The test plays a door that stays in the group, and answers no question.
+// The test plays a gateway that stays in the group, and answers no question.
 func TestOwnerThatNeverAnswers(t *testing.T) {
 	onOne(t, func(t *testing.T, n *node) {
 		ch, c := n.channel(), n.keeper()
 		ch.queue("first")
 		must(c.Group(t.Context(), "amqp-topology", "amqp-topology", client.Descriptor("mute")))
-		for _, answers := range []bool{false, true} { // a door of release 0.4.0 does not promise it
+		for _, answers := range []bool{false, true} { // a gateway of release 0.4.0 does not promise it
 			n.putEntries(map[string]wire.Table{"d/mute": args("server", "s9", "answers", answers), "q/mute-1": args("name", "own", "door", "mute", "connection", 1)})
 			began := time.Now()
 			ch.refused(declareOwn, wire.ResourceLocked, "exclusive access")
@@ -131,7 +131,7 @@ func TestOwnerThatNeverAnswers(t *testing.T) {
 	})
 }
 
-// putEntries changes the topology as another door does.
+// putEntries changes the topology as another gateway does.
 func (n *node) putEntries(entries map[string]wire.Table) {
 	c := n.keeper()
 	m, tx := must(c.Map(n.T.Context(), "amqp-topology", "topology", client.MustExist())), c.Tx()
@@ -158,7 +158,7 @@ func TestRestoreKeepsDurableQueuesWithAutoDelete(t *testing.T) {
 				ch.publish("full", "", "saved")
 				ch.receive("saved")
 				if release == "0.4.0" {
-					old.putEntries(map[string]wire.Table{"d/" + old.door.virtualHost("/").host.Self(): args("server", "s1")})
+					old.putEntries(map[string]wire.Table{"d/" + old.gateway.virtualHost("/").host.Self(): args("server", "s1")})
 				}
 				must(backup.Create(t.Context(), old.Connect(), dir))
 				old.Kill()
@@ -167,7 +167,7 @@ func TestRestoreKeepsDurableQueuesWithAutoDelete(t *testing.T) {
 				must(must(backup.Read(dir)).Restore(t.Context(), fresh.Connect()))
 				time.Sleep(time.Minute)
 				ch = fresh.channel()
-				fresh.door.virtualHost("/").host.View(func(now *topology.Topology) {
+				fresh.gateway.virtualHost("/").host.View(func(now *topology.Topology) {
 					for name, want := range map[string]bool{"full": true, "empty": release == "this", "transient": false, "own": false} {
 						equal(t, "the queue "+name+" exists", now.Queue(name) != nil, want)
 						equal(t, "the exchange "+name+" exists", now.Exchange(name) != nil, want)

@@ -12,69 +12,69 @@ import (
 // A client publishes until it sees connection.close. Without confirms, it never learns which of its last messages a stopping server has not read.
 // For example, Celery publishes the next task of a chain at this server, and acknowledges the finished one at another.
 //
-// So a stopping door first ends each channel: it sends the last confirms, and gives back the held messages. Then it sends connection.close,
+// So a stopping gateway first ends each channel: it sends the last confirms, and gives back the held messages. Then it sends connection.close,
 // and reads on until the answer. It stores each publish without confirms that comes before that answer, and ignores the other methods.
 
 // Both times count from the beginning of the stop. The rest of stopTime remains to store the messages.
 const (
-	partingClose = stopTime / 2     // the door sends its close, even if a channel has not ended
-	partingTime  = stopTime * 2 / 3 // the door stops reading, even if the client has not answered
+	shutdownCloseAfter = stopTime / 2     // the gateway sends its close, even if a channel has not ended
+	shutdownReadTime   = stopTime * 2 / 3 // the gateway stops reading, even if the client has not answered
 )
 
-var errParted = errors.New("the client has answered the close of a stopping server")
+var errShutdownAnswered = errors.New("the client has answered the close of a stopping server")
 
-// part begins to end the connection, because the server stops or cannot serve its virtual host.
-func (c *connection) part(why error) {
-	if c.parting.Swap(true) {
+// beginShutdown begins to end the connection, because the server stops or cannot serve its virtual host.
+func (c *connection) beginShutdown(why error) {
+	if c.shuttingDown.Swap(true) {
 		return
 	}
 	if !c.opened.Load() || c.ctx.Err() != nil || c.finishing.Swap(true) {
 		c.fail(why)
 		return
 	}
-	lanes := c.lanes()
-	for _, l := range lanes {
-		l.post(command{do: l.part})
+	channels := c.allChannels()
+	for _, ch := range channels {
+		ch.submit(command{do: ch.beginShutdown})
 	}
-	time.AfterFunc(partingTime, func() { c.fail(why) })
-	c.door.running.Go(func() {
-		late, cancel := context.WithTimeout(context.Background(), partingClose)
+	time.AfterFunc(shutdownReadTime, func() { c.fail(why) })
+	c.gateway.running.Go(func() {
+		late, cancel := context.WithTimeout(context.Background(), shutdownCloseAfter)
 		defer cancel()
-		for _, l := range lanes {
+		for _, ch := range channels {
 			select {
-			case <-l.done:
+			case <-ch.done:
 			case <-late.Done():
 			}
 		}
-		c.out.end(because(why, 0).Close(wire.ConnectionClose))
-		if late.Err() != nil && !c.door.stopping.Load() {
-			c.withdraw(why)
+		c.out.end(amqpError(why, 0).Close(wire.ConnectionClose))
+		if late.Err() != nil && !c.gateway.stopping.Load() {
+			c.cancelPending(why)
 		}
 	})
 }
 
-// part ends a lane, except for its publishes without confirms.
-func (l *lane) part() error {
-	_ = l.end() // the close of the connection follows, and the log has each lost message
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	l.parted = !l.mu.core.Confirming() && !l.mu.core.Transacting()
+// beginShutdown ends a channel, except for its publishes without confirms.
+func (ch *channel) beginShutdown() error {
+	_ = ch.end() // the close of the connection follows, and the log has each lost message
+	ch.mu.Lock()
+	defer ch.mu.Unlock()
+	ch.draining = !ch.mu.state.Confirming() && !ch.mu.state.Transacting()
 	return nil
 }
 
-// withdraw gives up what a connection still asks of a cluster that is out of reach. Its client continues at another server.
+// cancelPending gives up what a connection still asks of a cluster that is out of reach. Its client continues at another server.
 // When the cluster returns, a late purge would delete newer messages, and a subscription would hold messages back.
-func (c *connection) withdraw(why error) {
-	c.unwant(why)
-	c.clients.dismiss()
+func (c *connection) cancelPending(why error) {
+	c.cancelMethods(why)
+	c.clients.abort()
 }
 
-// sentAway reports whether the server ends the connection for a reason of its own. Its deliveries have then not failed.
-func (c *connection) sentAway() bool { return c.door.stopping.Load() || c.parting.Load() }
+// closedByServer reports whether the server ends the connection for a reason of its own. Its deliveries have then not failed.
+func (c *connection) closedByServer() bool { return c.gateway.stopping.Load() || c.shuttingDown.Load() }
 
 // unfit returns why the server cannot serve a virtual host, or nil. The stores of a virtual host share one cluster.
-func (d *door) unfit(v *virtualHost) error {
-	if err := d.host.Unfit(v.Messages); err != nil {
+func (g *gateway) unfit(v *virtualHost) error {
+	if err := g.server.Unfit(v.Messages); err != nil {
 		return wire.Errorf(wire.ConnectionForced, "%v", err)
 	}
 	return nil
@@ -85,22 +85,22 @@ func (c *connection) checkFitness() {
 	if !c.opened.Load() {
 		return
 	}
-	switch err := c.door.unfit(c.vhost); {
+	switch err := c.gateway.unfit(c.vhost); {
 	case err == nil:
 	case c.ctx.Err() != nil: // its client may have left by itself
-		c.withdraw(err)
+		c.cancelPending(err)
 	default:
-		c.part(err)
+		c.beginShutdown(err)
 	}
 }
 
 // giveUpLater calls giveUp when the publishes of a connection that has ended have waited for orphanTime. The time begins
 // again while the server is unfit: a client without confirms cannot repeat its publishes, and no new client adds any.
 func (c *connection) giveUpLater(giveUp func()) {
-	unfit := func() bool { return c.vhost.ctx.Err() == nil && c.door.unfit(c.vhost) != nil }
+	unfit := func() bool { return c.vhost.ctx.Err() == nil && c.gateway.unfit(c.vhost) != nil }
 	wasUnfit := unfit()
 	time.AfterFunc(orphanTime, func() {
-		if (wasUnfit || unfit()) && slices.ContainsFunc(c.lanes(), (*lane).neverRepeats) {
+		if (wasUnfit || unfit()) && slices.ContainsFunc(c.allChannels(), (*channel).neverRepeats) {
 			c.giveUpLater(giveUp)
 		} else {
 			giveUp()
@@ -109,8 +109,8 @@ func (c *connection) giveUpLater(giveUp func()) {
 }
 
 // neverRepeats reports whether the client cannot know which publishes of the channel it must repeat.
-func (l *lane) neverRepeats() bool {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	return !l.mu.core.Confirming() && !l.mu.core.Transacting()
+func (ch *channel) neverRepeats() bool {
+	ch.mu.Lock()
+	defer ch.mu.Unlock()
+	return !ch.mu.state.Confirming() && !ch.mu.state.Transacting()
 }

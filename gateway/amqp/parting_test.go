@@ -11,7 +11,7 @@ import (
 	"github.com/perdure/perdure/internal/amqp/wire"
 )
 
-// The messages cross the door's connection.close, as those of any busy publisher do.
+// The messages cross the gateway's connection.close, as those of any busy publisher do.
 func TestStoppingDoorReadsUntilItsCloseIsAnswered(t *testing.T) {
 	onSeveral(t, 3, func(t *testing.T, nodes []*node) {
 		answers, silent := nodes[2].channel(), nodes[2].channel()
@@ -33,7 +33,7 @@ func TestStoppingDoorReadsUntilItsCloseIsAnswered(t *testing.T) {
 		ch := nodes[0].channel()
 		ch.has("first", "early", "a", "b")
 		ch.has("second", "c")
-		equal(t, "errors of connections", nodes[2].door.counts.connectionErrors.Load(), 0)
+		equal(t, "errors of connections", nodes[2].gateway.counts.connectionErrors.Load(), 0)
 	})
 }
 
@@ -88,7 +88,7 @@ func TestStopLeavesNoAbandonedQueueBelowLevel(t *testing.T) {
 					ch.consume(name)
 				}
 				synctest.Wait()
-				nodes[2].door.virtualHost("/").host.Level = func() uint32 { return level }
+				nodes[2].gateway.virtualHost("/").host.Level = func() uint32 { return level }
 				equal(t, "stopping", nodes[2].Close(t.Context()), nil)
 				ch = nodes[0].channel()
 				equal(t, "the durable queue exists", ch.exists("durable"), true)

@@ -83,7 +83,7 @@ func TestLostSettingsAreNamed(t *testing.T) {
 		n.changePolicy(workPolicy(`"max-length":1`))
 		e := topology.New("/").Edit("old", func() string { return "old-1" })
 		rest := Definition{Kind: KindPolicy, Name: "rest", Arguments: map[string]any{"alternate-exchange": "amq.fanout"}}
-		equal(t, "the settings", governAll(e, rest, Definition{Kind: KindQueueType, Name: "quorum"}), nil)
+		equal(t, "the settings", putPolicies(e, rest, Definition{Kind: KindQueueType, Name: "quorum"}), nil)
 		equal(t, "the exchange", e.DeclareExchange(topology.Exchange{Name: "orders", Type: "direct", Durable: true}), nil)
 		old := client.LostTopology{Store: "amqp-topology", Entries: e.Finish(), CutOff: map[string]bool{}}
 		losses := func() *amqptool.Definitions {

@@ -29,14 +29,14 @@ func (n *node) changePolicy(change amqptool.PolicyChange) *amqptool.PolicyPlan {
 }
 
 func (n *node) queueEntry(name string) (q *topology.Queue) {
-	equal(n.T, "reading", n.door.virtualHost("/").host.Read(func(t *topology.Topology) error {
+	equal(n.T, "reading", n.gateway.virtualHost("/").host.Read(func(t *topology.Topology) error {
 		q = t.Queue(name)
 		return nil
 	}), nil)
 	return q
 }
 
-// The policy is the first entry of its map, so each door has an empty copy at the rise of the version.
+// The policy is the first entry of its map, so each gateway has an empty cache at the rise of the version.
 func TestPolicyReachesLaterQueuesAtEveryDoor(t *testing.T) {
 	onSeveral(t, 3, func(t *testing.T, nodes []*node) {
 		equal(t, "action", nodes[0].changePolicy(workPolicy(toDead)).Action, "create")
@@ -109,7 +109,7 @@ func TestPolicyAppliesWhatNeedNotWait(t *testing.T) {
 	})
 }
 
-// The test plays a door that dies between its steps, and whose last call arrives again later.
+// The test plays a gateway that dies between its steps, and whose last call arrives again later.
 func TestPolicyOfADeadDoorIsUndone(t *testing.T) {
 	onOne(t, func(t *testing.T, n *node) {
 		ch, keeper := n.channel(), n.keeper()
@@ -119,7 +119,7 @@ func TestPolicyOfADeadDoorIsUndone(t *testing.T) {
 			_, err := keeper.ChangeDurable(t.Context(), "amqp", q.DurableName(), client.WithRules(client.Rules{SpareHeld: true, MessageLimit: 1}))
 			return err
 		}
-		equal(t, "marking", n.door.virtualHost("/").host.Change(func(e *topology.Editor) error {
+		equal(t, "marking", n.gateway.virtualHost("/").host.Change(func(e *topology.Editor) error {
 			marked := q.WithPolicy(q.Towards(args("x-max-length", 1)))
 			marked.Governed = true
 			e.PutQueue(*marked)

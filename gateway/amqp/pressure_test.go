@@ -85,7 +85,7 @@ func TestLargestMessageBecomesALetter(t *testing.T) {
 		ch.call(method{ID: wire.QueueDelete, Queue: "temp"})
 		time.Sleep(20 * time.Second)
 		equal(t, "dead letters", ch.count("dead"), 1)
-		n.door.virtualHost("/").host.View(func(top *topology.Topology) {
+		n.gateway.virtualHost("/").host.View(func(top *topology.Topology) {
 			for q := range top.Watched() {
 				t.Errorf("the entry of %s stays", q.Name)
 			}
@@ -211,7 +211,7 @@ func TestBindingWithoutItsQueueRoutesNothing(t *testing.T) {
 		ch.queue("work")
 		ch.bind("work", "amq.fanout", "")
 		var id string
-		n.door.virtualHost("/").host.View(func(top *topology.Topology) { id = top.Queue("work").ID })
+		n.gateway.virtualHost("/").host.View(func(top *topology.Topology) { id = top.Queue("work").ID })
 		c := n.keeper()
 		must(c.Tx().Delete(must(c.Map(t.Context(), "amqp-topology", "topology")), "q/"+id).Commit(t.Context()))
 		ch.queue("other")
@@ -224,7 +224,7 @@ func TestNativeNamesDoNotReachVirtualHosts(t *testing.T) {
 	onOne(t, func(t *testing.T, n *node) {
 		n.channel().call(method{ID: wire.QueueDeclare, Queue: "own", Exclusive: true})
 		var durable string
-		n.door.virtualHost("/").host.View(func(top *topology.Topology) { durable = top.Queue("own").DurableName() })
+		n.gateway.virtualHost("/").host.View(func(top *topology.Topology) { durable = top.Queue("own").DurableName() })
 		n.channel().refused(method{ID: wire.BasicGet, Queue: "perdure:amqp/" + durable}, wire.AccessRefused, "virtual host")
 		for _, endpoint := range []string{"amqp", "amqp-topology", "amqp-letters"} {
 			ch := n.channel()

@@ -26,11 +26,11 @@ func TestPublisherDiesBeforeFullStore(t *testing.T) {
 		_ = ch.Close()
 		time.Sleep(2 * orphanTime)
 		other.has("work", "held*")
-		equal(t, "connections", len(n.door.connections()), 1)
+		equal(t, "connections", len(n.gateway.connections()), 1)
 	})
 }
 
-// The names of the queues take more memory than the lane routes at once.
+// The names of the queues take more memory than the channel routes at once.
 func TestBurstIntoWideFanout(t *testing.T) {
 	onOne(t, func(t *testing.T, n *node) {
 		const queues = 100

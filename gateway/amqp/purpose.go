@@ -13,17 +13,17 @@ import (
 )
 
 // Old messages without a consumer are a fault in a work queue, and normal in a delay queue or a parking queue. AMQP does not declare which
-// is which, so the door infers it from the topology and from stored counters. Only reports use the result; no delivery depends on it.
+// is which, so the gateway infers it from the topology and from stored counters. Only reports use the result; no delivery depends on it.
 //
 // For example, the queue "work" sends its dead letters to the queue "wait". They expire there, and return. Nobody has ever consumed from "wait",
 // so it is a delay queue. The letters of a delay queue are meant for consumers, so work is not a parking queue.
 
-// purpose says why a queue needs no consumer. A work queue has none.
-type purpose string
+// queuePurpose says why a queue needs no consumer. A work queue has none.
+type queuePurpose string
 
 const (
-	purposeDelay   purpose = "delay"
-	purposeParking purpose = "parking"
+	purposeDelay   queuePurpose = "delay"
+	purposeParking queuePurpose = "parking"
 )
 
 // lateExpiry is how long a message may outlast the time to live of a delay queue. After that, the queue no longer does its job.
@@ -32,20 +32,20 @@ const lateExpiry = time.Minute
 // parkingWords end the names of queues into which frameworks publish failed messages themselves. No binding shows that.
 var parkingWords = []string{"dlq", "dlx", "dead", "deadletter", "deadletters", "error", "errors", "parked", "parking", "parkinglot", "poison", "skipped"}
 
-// queueState is a queue with its figures.
-type queueState struct {
+// queueStats is a queue with its figures.
+type queueStats struct {
 	*topology.Queue
 	consumers int
 	backlog   metrics.Backlog
 }
 
 // unacknowledged returns how many messages have left the queue because they were rejected, too old or too many.
-func (q *queueState) unacknowledged() uint64 {
+func (q *queueStats) unacknowledged() uint64 {
 	return q.backlog.Failed + q.backlog.Expired + q.backlog.Discarded
 }
 
 // delays reports whether expiry, and not a consumer, is the usual way out of the queue.
-func (q *queueState) delays() bool {
+func (q *queueStats) delays() bool {
 	b := &q.backlog
 	expires := q.TTL >= 0 || b.Expiring || b.Expired > 0
 	return q.DeadLetters && q.consumers == 0 && expires && b.Acknowledged+b.Failed <= b.Expired
@@ -63,14 +63,14 @@ func hasParkingName(name string) bool {
 }
 
 // purposesOf returns the purposes by the ids of their queues. It needs all queues of the virtual host, and takes views of h itself.
-func purposesOf(h *vhost.Host, queues []queueState) map[string]purpose {
-	used, unused := map[letterExit]bool{}, map[letterExit]bool{}
+func purposesOf(h *vhost.Host, queues []queueStats) map[string]queuePurpose {
+	used, unused := map[deadLetterTarget]bool{}, map[deadLetterTarget]bool{}
 	for i := range queues {
 		q := &queues[i]
 		if !q.DeadLetters || q.delays() {
 			continue
 		}
-		exit := letterExit{exchange: q.DeadExchange, anyKey: q.DeadKey == nil}
+		exit := deadLetterTarget{exchange: q.DeadExchange, anyKey: q.DeadKey == nil}
 		if q.DeadKey != nil {
 			exit.key = *q.DeadKey
 		}
@@ -82,10 +82,10 @@ func purposesOf(h *vhost.Host, queues []queueState) map[string]purpose {
 	}
 	graph := exchangeGraph{host: h}
 	for _, name := range graph.alternates() {
-		unused[letterExit{exchange: name, anyKey: true}] = true
+		unused[deadLetterTarget{exchange: name, anyKey: true}] = true
 	}
 	gets, mayGet := graph.queuesBehind(used), graph.queuesBehind(unused)
-	purposes := map[string]purpose{}
+	purposes := map[string]queuePurpose{}
 	for i := range queues {
 		q := &queues[i]
 		// A source without letters may still turn out to be a delay queue. So it proves nothing about a queue that consumers have served.
@@ -100,8 +100,8 @@ func purposesOf(h *vhost.Host, queues []queueState) map[string]purpose {
 	return purposes
 }
 
-// letterExit is where a queue sends its dead letters.
-type letterExit struct {
+// deadLetterTarget is where a queue sends its dead letters.
+type deadLetterTarget struct {
 	exchange, key string
 	anyKey        bool // the letters keep their routing keys
 }
@@ -125,7 +125,7 @@ func (g *exchangeGraph) alternates() (names []string) {
 }
 
 // queuesBehind returns the ids of the queues that letters can reach through some exits.
-func (g *exchangeGraph) queuesBehind(exits map[letterExit]bool) map[string]bool {
+func (g *exchangeGraph) queuesBehind(exits map[deadLetterTarget]bool) map[string]bool {
 	queues, seen := map[string]bool{}, map[string]bool{}
 	var next []routing.Target
 	for exit := range exits {

@@ -15,7 +15,7 @@ import (
 	"github.com/perdure/perdure/server/audit"
 )
 
-// The door changes a virtual host under its own identity, so the server below it does not know the user. The door therefore writes the
+// The gateway changes a virtual host under its own identity, so the server below it does not know the user. The gateway therefore writes the
 // audit records and the events itself.
 
 // recordChange writes a change of the virtual host to the audit log. temporary says that it concerns a queue or an exchange that ends by itself.
@@ -27,9 +27,9 @@ func (c *connection) recordChange(method wire.ID, object string, temporary bool,
 	if errors.Is(err, client.ErrOutcomeUnknown) {
 		r.Outcome, r.Reason = audit.Unknown, "OUTCOME_UNKNOWN"
 	} else if err != nil {
-		r.Outcome, r.Reason = audit.Failed, because(err, method).Code.String()
+		r.Outcome, r.Reason = audit.Failed, amqpError(err, method).Code.String()
 	}
-	c.door.host.RecordChange(c.user(), r)
+	c.gateway.server.RecordChange(c.user(), r)
 }
 
 // recordDeletion records queue.delete or queue.purge. The loss of a durable queue's messages is never routine.
@@ -42,9 +42,9 @@ func (c *connection) recordDeletion(method wire.ID, q *topology.Queue, messages 
 	queue, count := fmt.Sprintf("queue %.100q of virtual host %s", q.Name, c.vhost.Name), usertext.Count(messages, "message")
 	by := fmt.Sprintf("(user %.100s at %s)", c.userName(), c.socket.RemoteAddr())
 	if method == wire.QueueDelete {
-		c.door.host.AddEvent(eventlog.DurableChanged, c.vhost.Messages, queue+" is deleted with "+count+" "+by)
+		c.gateway.server.AddEvent(eventlog.DurableChanged, c.vhost.Messages, queue+" is deleted with "+count+" "+by)
 	} else if messages > 0 {
-		c.door.host.AddEvent(eventlog.Purged, c.vhost.Messages, "purged "+count+" from "+queue+" "+by)
+		c.gateway.server.AddEvent(eventlog.Purged, c.vhost.Messages, "purged "+count+" from "+queue+" "+by)
 	}
 }
 
@@ -61,10 +61,10 @@ func anyTemporary(t *topology.Topology, objects []routing.Target) bool {
 	return false
 }
 
-// tidy is [vhost.Host.Tidy] for an operation that may delete some queues, whose ids it gets from among. It records these deletions in the user's name.
+// tidy is [vhost.Host.CleanUp] for an operation that may delete some queues, whose ids it gets from among. It records these deletions in the user's name.
 func (c *connection) tidy(among func(*topology.Topology) []string, do vhost.Operation) {
 	var deleted sync.Map // names by id; the host may repeat the operation in the background
-	c.vhost.host.Tidy(func(e *topology.Editor) error {
+	c.vhost.host.CleanUp(func(e *topology.Editor) error {
 		var alive []*topology.Queue
 		for _, id := range among(e.Topology) {
 			if e.Alive(id) {
@@ -72,7 +72,7 @@ func (c *connection) tidy(among func(*topology.Topology) []string, do vhost.Oper
 			}
 		}
 		others := e.Abandons // the editor also serves other connections
-		e.Abandons = others || c.sentAway()
+		e.Abandons = others || c.closedByServer()
 		err := do(e)
 		e.Abandons = others
 		for _, q := range alive {

@@ -28,8 +28,8 @@ func onLogged(t *testing.T, test func(t *testing.T, g *guarded, log func() strin
 		n := &node{Node: apitest.InMemory(t, 1)[0]}
 		n.Config.ListenAMQP, n.Log = n.Reserve(), file
 		n.Open(server.Network{AMQP: func(host *inproc.Host) inproc.Door {
-			n.door = Open(host).(*door)
-			return n.door
+			n.gateway = Open(host).(*gateway)
+			return n.gateway
 		}})
 		n.AwaitReady()
 		test(t, secure(n), func() string { return string(must(os.ReadFile(file.Name()))) })

@@ -14,20 +14,20 @@ import (
 // A program often repeats a refused method for ever, and may not show the answer. So the server logs refusals. Its own limit on warnings
 // bounds their rate, but one noisy program would use up that limit, and hide all others.
 //
-// So the door logs a text once in a period for each user and machine, and only a few different texts. For example, a shovel that is refused
+// So the gateway logs a text once in a period for each user and machine, and only a few different texts. For example, a shovel that is refused
 // each second has one line a minute, and that line counts the 59 others.
 
 const (
 	refusalPeriod = time.Minute
-	// refusalTexts is how many different refusals of one user and machine the door logs in a period.
+	// refusalTexts is how many different refusals of one user and machine the gateway logs in a period.
 	refusalTexts = 10
-	// refusedClients bounds the users and machines that the door remembers. Then it forgets all, and the server's limit still holds.
+	// refusedClients bounds the users and machines that the gateway remembers. Then it forgets all, and the server's limit still holds.
 	refusedClients = 1000
 	// loggedText bounds a text of a client in the log, in bytes. A refusal may quote a long argument.
 	loggedText = 1000
 )
 
-// refusalLimit decides which refusals the door logs. It has no clock.
+// refusalLimit decides which refusals the gateway logs. It has no clock.
 type refusalLimit struct {
 	sync.Mutex
 	clients map[refusedClient]*refusalLines
@@ -41,7 +41,7 @@ type refusalLines struct {
 	left  int             // refusals since the last line
 }
 
-// admit reports whether the door logs a refusal. It then returns how many of that client it has left out before.
+// admit reports whether the gateway logs a refusal. It then returns how many of that client it has left out before.
 func (r *refusalLimit) admit(who refusedClient, text string, now time.Time) (left int, ok bool) {
 	r.Lock()
 	defer r.Unlock()
@@ -77,18 +77,18 @@ func (c *connection) userName() string { return cutForLog(cmp.Or(c.userID, c.adm
 
 // logger returns a logger that names the connection.
 func (c *connection) logger() *slog.Logger {
-	logger := c.door.host.Logger().With(slog.String("user", c.userName()), slog.String("client", c.socket.RemoteAddr().String()), slog.String("name", c.name))
+	logger := c.gateway.server.Logger().With(slog.String("user", c.userName()), slog.String("client", c.socket.RemoteAddr().String()), slog.String("name", c.name))
 	if c.vhost != nil {
 		logger = logger.With(slog.String("vhost", c.vhost.Name))
 	}
 	return logger
 }
 
-// logRefusal logs that the door has refused a method, or with the id 0 something else that the client did.
+// logRefusal logs that the gateway has refused a method, or with the id 0 something else that the client did.
 func (c *connection) logRefusal(id wire.ID, text string) {
 	machine, _, _ := net.SplitHostPort(c.socket.RemoteAddr().String()) // addresses without a port share one count
 	text = cutForLog(text)
-	left, ok := c.door.refusals.admit(refusedClient{c.userName(), machine}, text, time.Now())
+	left, ok := c.gateway.refusals.admit(refusedClient{c.userName(), machine}, text, time.Now())
 	if !ok {
 		return
 	}
@@ -108,7 +108,7 @@ func (c *connection) logRefusal(id wire.ID, text string) {
 
 // noteRefused counts and logs a message that a queue or the store has refused.
 func (c *connection) noteRefused(p *publish) {
-	c.door.counts.refused.Add(1)
+	c.gateway.counts.refused.Add(1)
 	why := "a queue with reject-publish is full"
 	if p.err != nil {
 		why = p.err.Error()

@@ -10,7 +10,7 @@ import (
 	"github.com/perdure/perdure/internal/amqp/wire"
 )
 
-// The door never ignores what changes delivery.
+// The gateway never ignores what changes delivery.
 func TestRefusalsNameTheFeature(t *testing.T) {
 	onOne(t, func(t *testing.T, n *node) {
 		ch := n.channel()
@@ -46,7 +46,7 @@ func rawFrame(kind byte, channel uint16, payload string) []byte {
 	return append(append(head, payload...), wire.FrameEnd)
 }
 
-// Each bad frame comes directly behind good publishes. The door stores those, and gives back the message that the connection holds.
+// Each bad frame comes directly behind good publishes. The gateway stores those, and gives back the message that the connection holds.
 func TestBadFrameLosesNoMessage(t *testing.T) {
 	encode := func(channel uint16, m method) []byte { return wire.AppendMethod(nil, channel, &m) }
 	begin := encode(1, method{ID: wire.BasicPublish, Key: "work"})

@@ -22,10 +22,10 @@ import (
 
 var eventually = apitest.Eventually
 
-// node is a server with the door.
+// node is a server with the gateway.
 type node struct {
 	*apitest.Node
-	door *door
+	gateway *gateway
 }
 
 // start opens servers without a realm in the bubble of a test, and waits until they are ready. change may be nil.
@@ -39,8 +39,8 @@ func start(t *testing.T, count int, change func(*server.Config)) (nodes []*node)
 	}
 	for _, n := range nodes {
 		n.Open(server.Network{AMQP: func(host *inproc.Host) inproc.Door {
-			n.door = Open(host).(*door)
-			return n.door
+			n.gateway = Open(host).(*gateway)
+			return n.gateway
 		}})
 	}
 	for _, n := range nodes {
@@ -84,7 +84,7 @@ func onSeveral(t *testing.T, count int, test func(*testing.T, []*node)) {
 		nodes := start(t, count, nil)
 		nodes[0].Apply(shop(count, ""))
 		for _, n := range nodes {
-			eventually(t, "the door has the virtual host", func() bool { return n.door.virtualHost("/") != nil })
+			eventually(t, "the gateway has the virtual host", func() bool { return n.gateway.virtualHost("/") != nil })
 		}
 		test(t, nodes)
 	})
@@ -93,7 +93,7 @@ func onSeveral(t *testing.T, count int, test func(*testing.T, []*node)) {
 // method shortens the tests, which are mostly methods.
 type method = wire.Method
 
-// reply is a method from the door, with its content if it has one.
+// reply is a method from the gateway, with its content if it has one.
 type reply struct {
 	method
 	props   wire.Properties
@@ -110,7 +110,7 @@ func (r reply) String() string {
 type testConn struct {
 	net.Conn
 	t           *testing.T
-	start, tune reply // what the door has offered
+	start, tune reply // what the gateway has offered
 	frameMax    int
 	channels    uint16
 
@@ -118,7 +118,7 @@ type testConn struct {
 	replies    map[uint16][]reply
 	partial    map[uint16]*reply // those that lack content
 	left       map[uint16]uint64
-	heartbeats int   // that the door has sent
+	heartbeats int   // that the gateway has sent
 	largest    int   // frame, with its overhead
 	err        error // why the socket has ended
 }
@@ -129,7 +129,7 @@ func speak(t *testing.T, socket net.Conn) *testConn {
 	return &testConn{Conn: socket, t: t, frameMax: maxFrame, replies: map[uint16][]reply{}, partial: map[uint16]*reply{}, left: map[uint16]uint64{}}
 }
 
-// dial opens a socket to the door.
+// dial opens a socket to the gateway.
 func (n *node) dial() *testConn { return speak(n.T, must(n.Dial(n.T.Context(), n.AMQPAddr()))) }
 
 // hello is what a client says during the login. With the zero value, guest opens the virtual host /, has all capabilities, and wants no heartbeats.
@@ -179,7 +179,7 @@ func (n *node) channel(h ...hello) testChannel {
 	return n.connect(h...).channel()
 }
 
-// write sends bytes. If the door has closed the socket, the next read shows that.
+// write sends bytes. If the gateway has closed the socket, the next read shows that.
 func (c *testConn) write(b []byte) { _, _ = c.Write(b) }
 
 // readFrame reads a frame. It reports false if the socket ends, or at the deadline.
@@ -199,7 +199,7 @@ func (c *testConn) readFrame() bool {
 	payload, end := string(c.in[wire.HeadSize:][:head.Size]), c.in[wire.HeadSize+head.Size]
 	c.in, c.largest = c.in[wire.Overhead+head.Size:], max(c.largest, wire.Overhead+len(payload))
 	if err := c.takeFrame(head, payload); err != nil || end != wire.FrameEnd {
-		c.t.Errorf("the door has sent the frame %+v, which ends with %#x: %v", head, end, err)
+		c.t.Errorf("the gateway has sent the frame %+v, which ends with %#x: %v", head, end, err)
 	}
 	return true
 }
@@ -250,7 +250,7 @@ func (c *testConn) closedWith(code wire.Code, says string) {
 func (c *testConn) close() {
 	c.t.Helper()
 	c.on(0).call(method{ID: wire.ConnectionClose, Code: wire.Success})
-	_ = c.Close() // the door may have been first
+	_ = c.Close() // the gateway may have been first
 }
 
 // testChannel is a channel of a connection, or its channel 0.

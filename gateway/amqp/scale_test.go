@@ -106,7 +106,7 @@ func TestTemporaryQueuesLeaveNothing(t *testing.T) {
 	testnet.Bubble(t, func(t *testing.T) {
 		const each, spareBytes, spareGoroutines = 1000, 2 << 20, 10
 		n := startShop(t, "")
-		c, v := n.Connect(), n.door.virtualHost("/")
+		c, v := n.Connect(), n.gateway.virtualHost("/")
 		entries := must(c.Map(t.Context(), v.Topology, "topology", client.MustExist()))
 		var firstBytes int64
 		var firstGoroutines int
@@ -116,7 +116,7 @@ func TestTemporaryQueuesLeaveNothing(t *testing.T) {
 			}
 			time.Sleep(20 * time.Second)
 			keys, store := must(entries.Len(t.Context())), must(c.Admin().Store(t.Context(), v.Messages))
-			if keys != 6 || store.Durables != 0 || store.Messages != 0 { // head, routes, removed, the version, v/recent and the door
+			if keys != 6 || store.Durables != 0 || store.Messages != 0 { // head, routes, removed, the version, v/recent and the gateway
 				t.Fatalf("round %d leaves %d keys, %d durables and %d messages", round, keys, store.Durables, store.Messages)
 			}
 			bytes, goroutines, disk := keptBytes(), runtime.NumGoroutine(), diskBytes(n)
@@ -166,7 +166,7 @@ func TestIdleQueueBesideBusyOne(t *testing.T) {
 		}
 		time.Sleep(time.Minute)
 		equal(t, "idle messages", out.count("idle"), rounds)
-		store, disk := must(n.Connect().Admin().Store(t.Context(), n.door.virtualHost("/").Messages)), diskBytes(n)
+		store, disk := must(n.Connect().Admin().Store(t.Context(), n.gateway.virtualHost("/").Messages)), diskBytes(n)
 		t.Logf("after %d MiB, the idle queue has %d KiB, and pins %d KiB; the files take %d MiB, and took at most %d",
 			*busyMiB, store.Bytes>>10, store.PinnedBytes>>10, disk>>20, max(most, disk)>>20)
 		if needed := uint64(rounds * size); store.Bytes > 2*needed || store.PinnedBytes > 2*needed+4<<20 || uint64(disk) > 3*needed+emptyDisk {
@@ -177,7 +177,7 @@ func TestIdleQueueBesideBusyOne(t *testing.T) {
 
 func TestNewConsumerWakesNoOther(t *testing.T) {
 	onOne(t, func(t *testing.T, n *node) {
-		ch, host := n.channel(), n.door.virtualHost("/").host
+		ch, host := n.channel(), n.gateway.virtualHost("/").host
 		ch.queue("work")
 		var id string
 		var woken atomic.Int64

@@ -114,7 +114,7 @@ func TestEndingChannelGivesBackAtFullStore(t *testing.T) {
 				other.consume("work")
 				equal(t, "redelivered", other.next().Redelivered, true)
 				_ = ch.Close() // it cannot fail
-				eventually(t, "the door forgets the connection", func() bool { return len(n.door.connections()) == 1 })
+				eventually(t, "the gateway forgets the connection", func() bool { return len(n.gateway.connections()) == 1 })
 			})
 		})
 	}

@@ -41,7 +41,7 @@ clusters: [{name: main, durability: async, sites: [east, west], standby: async}]
 amqp: {vhosts: [{name: /, cluster: main}]}
 `)
 		for _, n := range nodes {
-			eventually(t, "the door has the virtual host", func() bool { return n.door.virtualHost("/") != nil })
+			eventually(t, "the gateway has the virtual host", func() bool { return n.gateway.virtualHost("/") != nil })
 		}
 		old := east.channel().confirms()
 		old.queue("deleted")
@@ -117,7 +117,7 @@ clusters: [{name: main, durability: async, sites: [east, west], standby: async}]
 amqp: {vhosts: [{name: /, cluster: main}]}
 `)
 		for _, n := range nodes {
-			eventually(t, "the door has the virtual host", func() bool { return n.door.virtualHost("/") != nil })
+			eventually(t, "the gateway has the virtual host", func() bool { return n.gateway.virtualHost("/") != nil })
 		}
 		old := east.channel().confirms()
 		time.Sleep(3 * time.Second)
@@ -155,7 +155,7 @@ func TestRecoveredLetterWaitsForItsRoute(t *testing.T) {
 			step()
 			time.Sleep(5 * time.Second)
 		}
-		time.Sleep(time.Minute) // until the door looks for new trays
+		time.Sleep(time.Minute) // until the gateway looks for new dead-letter buffers
 		ch.has("full", "letter")
 	})
 }

@@ -13,7 +13,7 @@ func TestConsumersCountWhileMemoryIsShort(t *testing.T) {
 	onOne(t, func(t *testing.T, n *node) {
 		var short atomic.Bool
 		short.Store(true)
-		n.door.sources.short = func() (bool, uint64) { return short.Load(), 2 * sourceBytes * sourcesShare }
+		n.gateway.subscriptions.short = func() (bool, uint64) { return short.Load(), 2 * subscriptionBytes * subscriptionsShare }
 		ch, late := n.channel(), n.channel()
 		ch.queue("idle")
 		ch.queue("work")
@@ -31,6 +31,6 @@ func TestConsumersCountWhileMemoryIsShort(t *testing.T) {
 		short.Store(false)
 		late.call(method{ID: wire.BasicCancel, Consumer: late.consume("idle")})
 		ch.close()
-		eventually(t, "no consumer counts", func() bool { return n.door.sources.open.Load() == 0 })
+		eventually(t, "no consumer counts", func() bool { return n.gateway.subscriptions.open.Load() == 0 })
 	})
 }

@@ -25,7 +25,7 @@ func onOneWith(t *testing.T, vhost string, test func(*testing.T, *node)) {
 func startShop(t *testing.T, vhost string) *node {
 	n := start(t, 1, nil)[0]
 	n.Apply(shop(1, vhost))
-	eventually(t, "the door has the virtual host", func() bool { return n.door.virtualHost("/") != nil })
+	eventually(t, "the gateway has the virtual host", func() bool { return n.gateway.virtualHost("/") != nil })
 	return n
 }
 
@@ -151,8 +151,8 @@ func TestRetryLoopCountsDeaths(t *testing.T) {
 
 		ch.queue("circle", append(to("circle"), "x-message-ttl", 100)...)
 		ch.publish("", "circle", "never rejected")
-		host := n.door.virtualHost("/").host
-		eventually(t, "the door drops the letter", func() bool { return host.Dropped.Load() == 1 })
+		host := n.gateway.virtualHost("/").host
+		eventually(t, "the gateway drops the letter", func() bool { return host.Dropped.Load() == 1 })
 		ch.has("circle")
 	})
 }
@@ -271,10 +271,10 @@ func TestConsumersComeAndGoWhileReadOnly(t *testing.T) {
 func TestMoreQueuesThanNamesOfABatch(t *testing.T) {
 	testtier.Long(t)
 	onOne(t, func(t *testing.T, n *node) {
-		const lanes, each = 50, message.MaxNames/50 + 1
+		const channelCount, each = 50, message.MaxNames/50 + 1
 		c := n.connect()
 		var channels []testChannel
-		for i := range lanes {
+		for i := range channelCount {
 			ch := c.channel()
 			for _, name := range numbers(i*each, each) {
 				ch.send(method{ID: wire.QueueDeclare, Queue: name, NoWait: true})
@@ -297,7 +297,7 @@ func TestMoreQueuesThanNamesOfABatch(t *testing.T) {
 				complete++
 			}
 		}
-		equal(t, "queues with all messages", complete, lanes*each)
+		equal(t, "queues with all messages", complete, channelCount*each)
 		ch.has("0", "a", "b", "c")
 	})
 }
@@ -324,7 +324,7 @@ func TestRestoreKeepsTopology(t *testing.T) {
 		old.Kill()
 
 		fresh := startShop(t, "")
-		ch = fresh.channel() // its door has followed the empty map
+		ch = fresh.channel() // its gateway has followed the empty map
 		must(must(backup.Read(dir)).Restore(t.Context(), fresh.Connect()))
 		ch.publish("events", "order.2", "routed")
 		ch.publish("events", "other", "alternate")

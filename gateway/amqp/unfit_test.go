@@ -27,7 +27,7 @@ func TestServerWithoutItsLeaderSendsClientsAway(t *testing.T) {
 	})
 }
 
-// The door closes the connections, but loses nothing that it has read, and deletes no durable queue.
+// The gateway closes the connections, but loses nothing that it has read, and deletes no durable queue.
 func TestLostMajorityLosesNoMessage(t *testing.T) {
 	onSeveral(t, 3, func(t *testing.T, nodes []*node) {
 		publisher, consumer := nodes[0].channel(), nodes[0].channel()
@@ -52,14 +52,14 @@ func TestLostMajorityLosesNoMessage(t *testing.T) {
 		consumer.testConn.closedWith(wire.ConnectionForced, "cut off from s2, s3")
 		nodes[0].Network().Heal()
 		time.Sleep(15 * time.Second)
-		equal(t, "connections", len(nodes[0].door.connections()), 0)
+		equal(t, "connections", len(nodes[0].gateway.connections()), 0)
 		ch := nodes[0].channel()
 		equal(t, "the task", ch.get("tasks").body, "unconfirmed")
 		ch.has("kept", "held*")
 	})
 }
 
-// The door has stopped reading, and the client has asked for no heartbeats.
+// The gateway has stopped reading, and the client has asked for no heartbeats.
 func TestDeadClientBehindBlockedPublishes(t *testing.T) {
 	t.Parallel()
 	testnet.Bubble(t, func(t *testing.T) {
@@ -97,7 +97,7 @@ func TestMethodsOfAClientThatWasSentAway(t *testing.T) {
 		there.publish("amq.direct", "k", "during")
 		equal(t, "confirmation", there.outcomes(1, 1), "+")
 		nodes[1].Network().Heal()
-		eventually(t, "the connections have ended", func() bool { return len(nodes[1].door.connections()) == 0 })
+		eventually(t, "the connections have ended", func() bool { return len(nodes[1].gateway.connections()) == 0 })
 		there.publish("amq.direct", "k", "after")
 		equal(t, "confirmation", there.outcomes(2, 2), "+")
 		there.has("q", "during", "after")

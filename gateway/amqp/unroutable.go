@@ -83,40 +83,40 @@ func (u *unroutables) snapshot() map[exchangeLabels]uint64 {
 
 // noteUnroutable counts a message that has reached no queue. Now and then it logs one, because a label cannot hold routing keys.
 func (c *connection) noteUnroutable(p *publish) {
-	c.door.counts.unroutable.Add(1)
+	c.gateway.counts.unroutable.Add(1)
 	if p.Exchange == "" && strings.HasPrefix(p.Key, "amq.") { // a reply whose requester has gone
 		return
 	}
 	of := exchangeLabels{c.vhost.Name, cmp.Or(p.Exchange, defaultExchange)}
-	if c.door.unroutables.add(of, time.Now()) {
+	if c.gateway.unroutables.add(of, time.Now()) {
 		c.logger().Info("AMQP: a message has reached no queue", slog.String("exchange", of.exchange), slog.String("routing_key", p.Key))
 	}
 }
 
 // noteUnrouted is noteUnroutable for a delayed message that is due.
-func (d *door) noteUnrouted(virtualHost, exchange, key string) {
-	d.counts.unroutable.Add(1)
-	if d.unroutables.add(exchangeLabels{virtualHost, cmp.Or(exchange, defaultExchange)}, time.Now()) {
-		d.host.Logger().Info("AMQP: a delayed message has reached no queue",
+func (g *gateway) noteUnrouted(virtualHost, exchange, key string) {
+	g.counts.unroutable.Add(1)
+	if g.unroutables.add(exchangeLabels{virtualHost, cmp.Or(exchange, defaultExchange)}, time.Now()) {
+		g.server.Logger().Info("AMQP: a delayed message has reached no queue",
 			slog.String("vhost", virtualHost), slog.String("exchange", exchange), slog.String("routing_key", key))
 	}
 }
 
-// tellRoute counts a publish that has its outcome, and returns it to the client if it is mandatory and had no route.
-func (l *lane) tellRoute(p *publish) {
+// reportRoute counts a publish that has its outcome, and returns it to the client if it is mandatory and had no route.
+func (ch *channel) reportRoute(p *publish) {
 	if p.err != nil || p.refused {
-		l.c.noteRefused(p)
+		ch.conn.noteRefused(p)
 		return
 	}
 	if p.routed {
 		return
 	}
-	l.c.noteUnroutable(p)
+	ch.conn.noteUnroutable(p)
 	if p.mandatory && (p.Exchange != "" || !isReplyQueue(p.Key)) { // RabbitMQ returns no reply whose requester has gone
-		l.c.door.counts.returned.Add(1)
-		l.c.out.answer(func(dst []byte) []byte {
+		ch.conn.gateway.counts.returned.Add(1)
+		ch.conn.out.answer(func(dst []byte) []byte {
 			m := &wire.Method{ID: wire.BasicReturn, Code: wire.NoRoute, Text: wire.NoRoute.String(), Exchange: p.Exchange, Key: p.Key}
-			return wire.AppendContent(wire.AppendMethod(dst, l.number, m), l.number, p.Encoded, p.Body, l.c.frameMax)
+			return wire.AppendContent(wire.AppendMethod(dst, ch.number, m), ch.number, p.Encoded, p.Body, ch.conn.frameMax)
 		})
 	}
 }

@@ -15,7 +15,7 @@ import (
 	"github.com/perdure/perdure/realm"
 )
 
-// The test plays a newer door, which raises the version while this one runs. In the end the topology has no version, as one of release 0.4.0.
+// The test plays a newer gateway, which raises the version while this one runs. In the end the topology has no version, as one of release 0.4.0.
 func TestUnknownVersionOfTopology(t *testing.T) {
 	t.Parallel()
 	for name, newer := range map[string]struct {
@@ -49,7 +49,7 @@ func TestUnknownVersionOfTopology(t *testing.T) {
 				ch.closedWith(wire.ConnectionForced, newer.says)
 				idle.closedWith(wire.ConnectionForced, newer.says)
 				_, planning := PlanImport(ctx, c, realm.VirtualHost{Name: "/"}, nil)
-				_, listing := n.door.answer(ctx, []byte(`{"kind": "queues", "limit": 10}`))
+				_, listing := n.gateway.answerQuery(ctx, []byte(`{"kind": "queues", "limit": 10}`))
 				for _, err := range []error{planning, listing, DeleteQueue(ctx, c, "/", "dead#a-1")} {
 					if !strings.Contains(fmt.Sprint(err), newer.says) {
 						t.Errorf("a command ends with %v, want %q", err, newer.says)
@@ -60,11 +60,11 @@ func TestUnknownVersionOfTopology(t *testing.T) {
 				equal(t, "the last change", must(c.Admin().Store(ctx, "amqp-topology")).LastID, last)
 				equal(t, "waiting letters", must(c.Admin().Durable(ctx, "amqp-letters", "letters")).Pending, 1)
 				g := must(c.Group(ctx, "amqp-topology", "amqp-topology"))
-				equal(t, "the newer door is the active one", g.State().Active(), true)
+				equal(t, "the newer gateway is the active one", g.State().Active(), true)
 				equal(t, "leaving", g.Leave(ctx), nil)
 
 				must(c.Tx().Put(m, "head", []byte("lowered")).Delete(m, topology.VersionKey).Commit(ctx))
-				eventually(t, "the door serves again", func() bool { return n.door.virtualHost("/").unreadable() == nil })
+				eventually(t, "the gateway serves again", func() bool { return n.gateway.virtualHost("/").unreadable() == nil })
 				ch = n.channel()
 				ch.consume("dead")
 				ch.receive("letter")

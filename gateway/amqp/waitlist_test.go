@@ -77,7 +77,7 @@ func TestFollowersGetTheirShareOfChanges(t *testing.T) {
 					}
 				}
 
-				// A door without competition stops using the list.
+				// A gateway without competition stops using the list.
 				all[0].step()
 				all[0].step()
 				m := topologyMap(t, nodes[0].keeper())
@@ -102,7 +102,7 @@ func TestCommandChangesABusyTopology(t *testing.T) {
 		all, ch, c := rebinders(nodes[0], nodes[0], nodes[0]), nodes[0].channel(), nodes[1].Connect()
 		ch.queue("old")
 		var durable string
-		nodes[0].door.virtualHost("/").host.View(func(t *topology.Topology) { durable = t.Queue("old").DurableName() })
+		nodes[0].gateway.virtualHost("/").host.View(func(t *topology.Topology) { durable = t.Queue("old").DurableName() })
 		ctx, stop := context.WithCancel(t.Context())
 		var busy sync.WaitGroup
 		busy.Go(func() { rebindAll(ctx, all, most) })
@@ -172,9 +172,9 @@ func TestStoppingDoorPassesADeadOne(t *testing.T) {
 		nodes[2].channel().call(method{ID: wire.QueueDeclare, Queue: "own", Exclusive: true})
 		must(topologyMap(t, nodes[0].keeper()).Put(t.Context(), "waiting/dead", nil))
 		time.Sleep(100 * time.Millisecond)
-		nodes[2].door.Stop()
+		nodes[2].gateway.Stop()
 		synctest.Wait()
-		nodes[0].door.virtualHost("/").host.View(func(now *topology.Topology) { equal(t, "the exclusive queue", now.Queue("own"), nil) })
+		nodes[0].gateway.virtualHost("/").host.View(func(now *topology.Topology) { equal(t, "the exclusive queue", now.Queue("own"), nil) })
 	})
 }
 
@@ -188,7 +188,7 @@ func TestUsersOfAVirtualHostCannotJoinTheWaitlist(t *testing.T) {
 	})
 }
 
-// Two doors declare one exchange. The second finds nothing to change at the front of the list, and must still leave it.
+// Two gateways declare one exchange. The second finds nothing to change at the front of the list, and must still leave it.
 func TestDoorWithoutAChangeLeavesTheWaitlist(t *testing.T) {
 	onSeveral(t, 3, func(t *testing.T, nodes []*node) {
 		all, m := rebinders(nodes...), topologyMap(t, nodes[0].keeper())

@@ -23,28 +23,28 @@ func createsTemporaryQueue(m *wire.Method) bool {
 	return m.ID == wire.BasicConsume && m.Queue == replyTo
 }
 
-// outwaitWindow carries out a method. It repeats one that creates a temporary queue while the store is read-only.
-func (l *lane) outwaitWindow(m *wire.Method, do func(*lane, *wire.Method) (*wire.Method, error)) (*wire.Method, error) {
+// retryWhileReadOnly carries out a method. It repeats one that creates a temporary queue while the store is read-only.
+func (ch *channel) retryWhileReadOnly(m *wire.Method, do func(*channel, *wire.Method) (*wire.Method, error)) (*wire.Method, error) {
 	for {
-		answer, err := do(l, m)
+		answer, err := do(ch, m)
 		if !errors.Is(err, client.ErrReadOnly) || !createsTemporaryQueue(m) {
 			return answer, err
 		}
-		l.c.publishes.Store(true) // so the client gets connection.blocked
+		ch.conn.publishes.Store(true) // so the client gets connection.blocked
 		select {
 		case <-time.After(lastRetry):
-		case <-l.c.ctx.Done():
+		case <-ch.conn.ctx.Done():
 		}
-		if l.c.sentAway() { // a refusal would close only the channel, and the program would not try again
-			return nil, cmp.Or[error](l.c.door.unfit(l.c.vhost), errStopping)
+		if ch.conn.closedByServer() { // a refusal would close only the channel, and the program would not try again
+			return nil, cmp.Or[error](ch.conn.gateway.unfit(ch.conn.vhost), errStopping)
 		}
-		if l.mustEnd() {
+		if ch.mustEnd() {
 			return nil, err
 		}
 	}
 }
 
 // mustEnd reports whether the end of the channel waits behind the present method.
-func (l *lane) mustEnd() bool {
-	return l.c.ctx.Err() != nil || l.c.finishing.Load() || !slices.Contains(l.c.lanes(), l) || l.overdue()
+func (ch *channel) mustEnd() bool {
+	return ch.conn.ctx.Err() != nil || ch.conn.finishing.Load() || !slices.Contains(ch.conn.allChannels(), ch) || ch.overdue()
 }

@@ -35,13 +35,13 @@ func TestStopEndsTheWaitForAWindow(t *testing.T) {
 		ch.quiet()
 		equal(t, "stopping", n.Close(t.Context()), nil)
 		equal(t, "the code", ch.on(0).expect(wire.ConnectionClose).Code, wire.ConnectionForced)
-		equal(t, "errors of channels", n.door.counts.channelErrors.Load(), 0)
+		equal(t, "errors of channels", n.gateway.counts.channelErrors.Load(), 0)
 	})
 }
 
 func TestWaitingDeclarationIsVisibleAndWritesNothing(t *testing.T) {
 	onOne(t, func(t *testing.T, n *node) {
-		ch, admin, topology := n.channel(), n.Connect().Admin(), n.door.virtualHost("/").Topology
+		ch, admin, topology := n.channel(), n.Connect().Admin(), n.gateway.virtualHost("/").Topology
 		ch.queue("q")
 		n.setReadOnly(true)
 		before := must(admin.Store(t.Context(), topology)).LastID
@@ -65,6 +65,6 @@ func TestCloseGetsTheRefusalOfAWaitingDeclaration(t *testing.T) {
 		equal(t, "the connection's code", connection.expect(wire.ChannelClose).Code, wire.PreconditionFailed)
 		channel.expect(wire.ChannelCloseOK)
 		connection.on(0).expect(wire.ConnectionCloseOK)
-		equal(t, "given up", n.door.counts.givenUp.Load(), 2)
+		equal(t, "given up", n.gateway.counts.givenUp.Load(), 2)
 	})
 }

@@ -27,7 +27,7 @@ func (c *call) readAll(most int64) ([]byte, error) {
 		return nil, err
 	}
 	c.read = true
-	return data, c.hold(cap(data) + 3*len(data)) // its texts, their frames, and the door's copy
+	return data, c.hold(cap(data) + 3*len(data)) // its texts, their frames, and the gateway's copy
 }
 
 func (c *call) readBody(most int64) *body {

@@ -25,7 +25,7 @@ import (
 // api is the gateway of one server.
 type api struct {
 	host    *inproc.Host
-	door    amqp.Inside
+	gateway amqp.Direct
 	web     inproc.Web
 	rates   rates
 	running context.Context // ends in Stop
@@ -33,8 +33,8 @@ type api struct {
 }
 
 // Open returns the management API of a server. It is the value for server.Network.AMQPAPI.
-func Open(host *inproc.Host, door inproc.Door, web inproc.Web) inproc.Gateway {
-	a := &api{host: host, door: amqp.InsideOf(door), web: web}
+func Open(host *inproc.Host, gateway inproc.Door, web inproc.Web) inproc.Gateway {
+	a := &api{host: host, gateway: amqp.DirectOf(gateway), web: web}
 	a.running, a.stop = context.WithCancel(context.Background())
 	return a
 }
@@ -60,7 +60,7 @@ type call struct {
 	own   *client.Client // or nil
 	pipe  *amqp.Pipe     // or nil
 
-	attended *attendance // or nil
+	reached *reachability // or nil
 }
 
 // A handler returns an object, a listing, an HTTP status for an answer without a body, or answered.
@@ -71,10 +71,10 @@ func (a *api) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	c := &call{api: a, w: w, r: r, held: inproc.Metered(w)}
 	answer, err := c.run()
 	if c.pipe != nil {
-		defer c.pipe.Wait() // the request keeps its place and its memory while the door works for it
+		defer c.pipe.Wait() // the request keeps its place and its memory while the gateway works for it
 	}
 	if r.ProtoMajor == 1 && (!c.read && r.ContentLength != 0 || c.pipe != nil && err != nil) {
-		w.Header().Set("Connection", "close") // otherwise the answer waits for the body, or the next request for the door
+		w.Header().Set("Connection", "close") // otherwise the answer waits for the body, or the next request for the gateway
 	}
 	if err != nil {
 		describe(err).write(w, r)
@@ -171,7 +171,7 @@ func (c *call) admit() (err error) {
 	return httpjson.CheckEncoding(c.r)
 }
 
-// permit comes before the search for the virtual host, so that nobody learns other names. The door or the guard checks each change again.
+// permit comes before the search for the virtual host, so that nobody learns other names. The gateway or the guard checks each change again.
 func (c *call) permit() error {
 	v := realm.VirtualHost{Name: c.names["vhost"]}
 	if c.has("vhost") && len(c.route.needs) == 0 {
@@ -209,7 +209,7 @@ func (c *call) has(kind string) bool {
 // wants reports whether the path has this name, or none of its kind.
 func (c *call) wants(kind, name string) bool { return !c.has(kind) || c.names[kind] == name }
 
-// userID returns the name of the user. Without security, that is the name which the caller has given, as at the door.
+// userID returns the name of the user. Without security, that is the name which the caller has given, as at the gateway.
 func (c *call) userID() string {
 	given, _, _ := c.r.BasicAuth()
 	return cmp.Or(c.who.Name, given)
@@ -225,7 +225,7 @@ func (c *call) hold(n int) error {
 func (c *call) current(name string) (*vhost.Host, error) {
 	ctx, cancel := context.WithTimeout(c.ctx, leaderTime)
 	defer cancel()
-	h, err := c.door.Current(ctx, name)
+	h, err := c.gateway.Current(ctx, name)
 	if err != nil {
 		return nil, unavailable(name, err)
 	}

@@ -12,7 +12,7 @@ import (
 	"github.com/perdure/perdure/internal/amqp/wire"
 )
 
-// channel is the only channel of a request's own connection to the door. One goroutine uses it.
+// channel is the only channel of a request's own connection to the gateway. One goroutine uses it.
 type channel struct {
 	c    *call
 	pipe *amqp.Pipe
@@ -23,7 +23,7 @@ func (c *call) openChannel(h *vhost.Host) (*channel, error) {
 	if err := c.hold(clientBytes); err != nil {
 		return nil, err
 	}
-	c.pipe = c.door.Connect(c.ctx, c.who, c.userID(), h.Name)
+	c.pipe = c.gateway.Connect(c.ctx, c.who, c.userID(), h.Name)
 	ch := &channel{c, c.pipe}
 	context.AfterFunc(c.ctx, func() { _ = ch.pipe.Close() }) // it cannot fail
 	_, err := ch.next()
@@ -36,7 +36,7 @@ func (c *call) openChannel(h *vhost.Host) (*channel, error) {
 	return ch, nil
 }
 
-// carryOut sends methods that change a virtual host, and waits for the answer to each.
+// commitMoves sends methods that change a virtual host, and waits for the answer to each.
 func (c *call) carryOut(h *vhost.Host, methods ...*wire.Method) error {
 	ch, err := c.openChannel(h)
 	if err != nil {

@@ -18,7 +18,7 @@ func nameOf(k amqpview.Connection) string {
 
 // connections returns those that the path selects.
 func (c *call) connections() ([]amqpview.Connection, error) {
-	all, err := askDoors(c, amqpview.Connections, func(l *amqpview.List) []amqpview.Connection { return l.Connections })
+	all, err := askGateways(c, amqpview.Connections, func(l *amqpview.List) []amqpview.Connection { return l.Connections })
 	if err != nil {
 		return nil, err
 	}
@@ -77,8 +77,8 @@ func closeConnections(c *call) (any, error) {
 			return nil, httpjson.Doubtful(err)
 		}
 	}
-	if c.has("user") && len(c.attended.silent) > 0 { // a server that only stands still may return with them
-		return nil, refusef(http.StatusGatewayTimeout, "the user may still have connections: %s; repeat the request when all servers answer", c.attended.complaint())
+	if c.has("user") && len(c.reached.silent) > 0 { // a server that only stands still may return with them
+		return nil, refusef(http.StatusGatewayTimeout, "the user may still have connections: %s; repeat the request when all servers answer", c.reached.complaint())
 	}
 	return http.StatusNoContent, nil
 }
@@ -102,7 +102,7 @@ func listChannels(c *call) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	all, err := askDoors(c, amqpview.Channels, func(l *amqpview.List) []amqpview.Channel { return l.Channels })
+	all, err := askGateways(c, amqpview.Channels, func(l *amqpview.List) []amqpview.Channel { return l.Channels })
 	if err := cmp.Or(err, c.incomplete()); err != nil {
 		return nil, err
 	}
@@ -126,7 +126,7 @@ func listConsumers(c *call) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	all, err := askDoors(c, amqpview.Consumers, func(l *amqpview.List) []amqpview.Consumer { return l.Consumers })
+	all, err := askGateways(c, amqpview.Consumers, func(l *amqpview.List) []amqpview.Consumer { return l.Consumers })
 	if err := cmp.Or(err, c.incomplete()); err != nil {
 		return nil, err
 	}

@@ -108,7 +108,7 @@ func (c *call) readCounts(h *vhost.Host, some []*queue) error {
 	if err != nil || !slices.ContainsFunc(some, func(q *queue) bool { return !q.counted }) {
 		return err
 	}
-	if err := h.Confirm(c.ctx); err != nil {
+	if err := h.Sync(c.ctx); err != nil {
 		return err
 	}
 	h.View(func(t *topology.Topology) {
@@ -119,7 +119,7 @@ func (c *call) readCounts(h *vhost.Host, some []*queue) error {
 		}
 	})
 	if err != nil {
-		h.Doubt()
+		h.RecheckDurables()
 	}
 	return err
 }

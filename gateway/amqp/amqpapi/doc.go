@@ -4,7 +4,7 @@
 //
 // It only translates. A request takes one of three ways:
 //
-//	lists of the topology          the door's copy, after the leader has confirmed it; counts.go adds the messages
+//	lists of the topology          the gateway's cache, after the leader has confirmed it; counts.go adds the messages
 //	declare, purge, publish, get   an AMQP connection within the process: see channel.go
 //	all others                     what the command calls, with a client in the user's name
 package amqpapi

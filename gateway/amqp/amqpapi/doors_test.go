@@ -12,11 +12,11 @@ import (
 	"github.com/perdure/perdure/internal/testnet"
 )
 
-var listsOfDoors = []string{"/overview", "/connections", "/channels", "/consumers"}
+var listsOfGateways = []string{"/overview", "/connections", "/channels", "/consumers"}
 
 // followers returns the servers that do not lead the cluster. Each gets a program that owns nothing in the topology.
 func followers(tools []tool) (asked, other tool) {
-	time.Sleep(10 * time.Second) // each door joins its groups
+	time.Sleep(10 * time.Second) // each gateway joins its groups
 	for _, s := range must(tools[0].Connect().Admin().BriefStatus(tools[0].T.Context(), true)).Clusters[0].Services {
 		tools = slices.DeleteFunc(tools, func(n tool) bool { return s.State == "leader" && n.Config.Name == s.Server })
 	}
@@ -39,7 +39,7 @@ func TestMonitorsWorkWithoutOneServer(t *testing.T) {
 				n.fill("q", "1")
 				lose(lost)
 				time.Sleep(15 * time.Second)
-				for _, path := range append(listsOfDoors, "/nodes", "/queues", "/exchanges", "/vhosts", "/health/checks/alarms") {
+				for _, path := range append(listsOfGateways, "/nodes", "/queues", "/exchanges", "/vhosts", "/health/checks/alarms") {
 					began := time.Now()
 					n.expect("GET "+path, "", 200)
 					if took := time.Since(began); took > time.Second { // on the clock of the bubble
@@ -59,7 +59,7 @@ func TestUnreachableServerKeepsItsConnections(t *testing.T) {
 		n, other := followers(tools)
 		n.Network().Set(testnet.Between(n.Config.Name, other.Config.Name), testnet.Link{Cut: true})
 		time.Sleep(30 * time.Second)
-		for _, path := range append(listsOfDoors, "/channels/unknown") {
+		for _, path := range append(listsOfGateways, "/channels/unknown") {
 			n.expect("GET "+path, "", 503, "server "+other.Config.Name)
 		}
 		n.expect("GET /overview?columns=queue_totals", "", 200)

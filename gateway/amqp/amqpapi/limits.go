@@ -28,7 +28,7 @@ const (
 
 // About what the parts of a request take. The meter admits them.
 const (
-	clientBytes     = 512 << 10 // a client, or a connection to the door
+	clientBytes     = 512 << 10 // a client, or a connection to the gateway
 	itemBytes       = 512       // an object of a list, before it is encoded
 	definitionBytes = 2 << 10   // an object in a copy of the topology, and in a file
 	decodedGrowth   = 40        // of JSON that has only tiny values

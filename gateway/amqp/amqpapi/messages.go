@@ -26,7 +26,7 @@ func publish(c *call) (any, error) {
 		}
 		payload = decoded
 	}
-	properties, err := amqptool.EncodeForDoor(b.members("properties"))
+	properties, err := amqptool.EncodeForGateway(b.members("properties"))
 	if err := cmp.Or(b.err, err); err != nil {
 		return nil, err
 	}

@@ -34,7 +34,7 @@ func overview(c *call) (any, error) {
 			return nil, err
 		}
 		for _, kind := range []amqpview.Kind{amqpview.Connections, amqpview.Channels} {
-			n, err := c.countAtDoors(kind)
+			n, err := c.countAtGateways(kind)
 			if err != nil {
 				return nil, err
 			}
@@ -61,7 +61,7 @@ func unmeasured() object {
 	return object{{"erlang_version", "0"}, {"erlang_full_version", "none"}, {"statistics_db_event_queue", 0}, {"churn_rates", churn}}
 }
 
-// listeners describes the door and the API of this server.
+// listeners describes the gateway and the API of this server.
 func (c *call) listeners() []object {
 	row := func(address, protocol, withTLS string) object {
 		if c.web.TLS {
@@ -87,7 +87,7 @@ func whoami(c *call) (any, error) {
 
 func clusterName(c *call) (any, error) { return object{{"name", c.host.Definition().Name}}, nil }
 
-// featureFlags has no stream_queue, because the door has no streams.
+// featureFlags has no stream_queue, because the gateway has no streams.
 func featureFlags(c *call) (any, error) {
 	var all []object
 	for _, name := range []string{"implicit_default_bindings", "quorum_queue"} {

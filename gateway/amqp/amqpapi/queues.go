@@ -55,7 +55,7 @@ func inForce(q *topology.Queue) wire.Table {
 	return q.Effect.Definition
 }
 
-// declared returns arguments without those that the door has added for itself.
+// declared returns arguments without those that the gateway has added for itself.
 func declared(args wire.Table) wire.Table {
 	return wire.NewTable(slices.DeleteFunc(args.Fields(), func(f wire.Field) bool { return strings.HasPrefix(f.Name, "x-perdure-") })...)
 }

@@ -145,7 +145,7 @@ func (n tool) fill(name string, bodies ...string) {
 	}
 }
 
-// program connects to the door.
+// program connects to the gateway.
 func (n tool) program() *amqp091.Connection {
 	dial := func(_, address string) (net.Conn, error) { return n.Dial(n.T.Context(), address) }
 	c := must(amqp091.DialConfig("amqp://guest:guest@"+n.AMQPAddr(), amqp091.Config{Dial: dial}))

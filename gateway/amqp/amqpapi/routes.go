@@ -199,7 +199,7 @@ func namesIn(pattern string, parts []string) (map[string]string, error) {
 		kind := strings.Trim(want, "{}")
 		name, err := url.PathUnescape(parts[i])
 		long := len(name) > wire.MaxShort && kind != "key"
-		if err != nil || long || !utf8.ValidString(name) || strings.ContainsAny(name, "\r\n") { // the door would drop line ends
+		if err != nil || long || !utf8.ValidString(name) || strings.ContainsAny(name, "\r\n") { // the gateway would drop line ends
 			return nil, invalidf("the %s in the path must be UTF-8 of at most %d bytes, without line ends", kind, wire.MaxShort)
 		}
 		if name == amqpview.DefaultExchange && (kind == "exchange" || kind == "destination") {

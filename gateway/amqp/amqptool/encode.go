@@ -18,19 +18,19 @@ func EncodeTable(object map[string]any) (wire.Table, error) {
 	return v.Table(), err
 }
 
-// EncodeForDoor converts an object of [ParseObject] into the properties of a message for a door, which checks the user_id.
+// EncodeForGateway converts an object of [ParseObject] into the properties of a message for a gateway, which checks the user_id.
 // The headers are one of its members. It adds no property.
-func EncodeForDoor(properties map[string]any) (string, error) {
+func EncodeForGateway(properties map[string]any) (string, error) {
 	var p wire.Properties
 	for _, name := range slices.Sorted(maps.Keys(properties)) {
-		if err := setForDoor(&p, name, properties[name]); err != nil {
+		if err := setForGateway(&p, name, properties[name]); err != nil {
 			return "", invalidf("property %.40q: %v", name, err)
 		}
 	}
 	return p.Encode(), nil
 }
 
-func setForDoor(p *wire.Properties, name string, value any) error {
+func setForGateway(p *wire.Properties, name string, value any) error {
 	switch {
 	case value == nil:
 	case name == "headers":

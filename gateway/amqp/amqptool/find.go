@@ -66,8 +66,8 @@ func IsDurableOfQueue(name string) bool {
 	return id != ""
 }
 
-// visit opens a virtual host for a short time. Only the administrators of its cluster may read its topology.
-func visit(ctx context.Context, c *client.Client, v realm.VirtualHost) (*vhost.Host, error) {
+// openAsUser opens a virtual host for a short time. Only the administrators of its cluster may read its topology.
+func openAsUser(ctx context.Context, c *client.Client, v realm.VirtualHost) (*vhost.Host, error) {
 	o := vhost.Options{Name: v.Name, Logger: slog.New(slog.DiscardHandler)}
 	o.Messages, o.Topology, o.Letters = v.Stores()
 	h, err := vhost.Open(ctx, c, o)

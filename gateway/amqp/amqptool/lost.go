@@ -54,11 +54,11 @@ func Losses(ctx context.Context, c *client.Client, r *realm.Realm, old []client.
 
 // readTopology returns the present topology of a virtual host.
 func readTopology(ctx context.Context, c *client.Client, v realm.VirtualHost) (now *topology.Topology, _ error) {
-	h, err := visit(ctx, c, v)
+	h, err := openAsUser(ctx, c, v)
 	if err != nil {
 		return nil, err
 	}
-	err = h.Confirm(ctx)
+	err = h.Sync(ctx)
 	h.Close()
 	if err != nil {
 		return nil, fmt.Errorf("virtual host %q: %w", v.Name, err)

@@ -29,6 +29,6 @@ func delayedTargets(store string, was, now *topology.Topology) client.LostTarget
 		durables = append(durables, w.discarding(letterWay{exchange: x.Name})...)
 	}
 	slices.Sort(durables)
-	source := topology.Queue{ID: deadletter.Delayed().FromID, Name: deadletter.DelayedName} // the trays of delayed messages name it
+	source := topology.Queue{ID: deadletter.Delayed().FromID, Name: deadletter.DelayedName} // the dead-letter buffers of delayed messages name it
 	return client.LostTargets{{Store: store, Name: source.DurableName(), Letters: slices.Compact(durables)}}
 }

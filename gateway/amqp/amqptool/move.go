@@ -89,7 +89,7 @@ type mover struct {
 // Move moves messages from a queue to others, each exactly once. It needs administer and browse. Its result is valid also with an error.
 func Move(ctx context.Context, c *client.Client, v realm.VirtualHost, what Moving) (*Moved, error) {
 	result := &Moved{VHost: v.Name, Queue: what.From, Targets: []Arrival{}, Left: []Leftover{}, Warnings: []string{}, DryRun: what.DryRun}
-	h, err := visit(ctx, c, v)
+	h, err := openAsUser(ctx, c, v)
 	if err != nil {
 		return result, err
 	}

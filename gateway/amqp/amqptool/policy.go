@@ -120,7 +120,7 @@ func (change *PolicyChange) operation() (vhost.Operation, error) {
 
 // ChangePolicy plans a change, and carries it out unless it is a dry run. It then waits until the queues have followed. It needs administer.
 func ChangePolicy(ctx context.Context, c *client.Client, v realm.VirtualHost, change PolicyChange) (*PolicyPlan, error) {
-	h, err := visitToGovern(ctx, c, v)
+	h, err := openForPolicies(ctx, c, v)
 	if err != nil {
 		return nil, err
 	}
@@ -133,7 +133,7 @@ func ChangePolicy(ctx context.Context, c *client.Client, v realm.VirtualHost, ch
 	if err != nil || change.DryRun {
 		return plan, asInvalid(err)
 	}
-	if err := h.ChangeOrDoubt(do); err != nil {
+	if err := h.ChangeOrUnknown(do); err != nil {
 		return nil, asInvalid(err)
 	}
 	if err := h.Change((*topology.Editor).DropImported); err != nil {
@@ -145,17 +145,17 @@ func ChangePolicy(ctx context.Context, c *client.Client, v realm.VirtualHost, ch
 
 // SetDefaultQueueType sets the type of new queues without x-queue-type. It needs administer.
 func SetDefaultQueueType(ctx context.Context, c *client.Client, v realm.VirtualHost, kind string) error {
-	h, err := visitToGovern(ctx, c, v)
+	h, err := openForPolicies(ctx, c, v)
 	if err != nil {
 		return err
 	}
 	defer h.Close()
-	return asInvalid(h.ChangeOrDoubt(func(e *topology.Editor) error { return e.SetDefaultQueueType(kind) }))
+	return asInvalid(h.ChangeOrUnknown(func(e *topology.Editor) error { return e.SetDefaultQueueType(kind) }))
 }
 
-// visitToGovern is visit for a change that depends on the level of the realm.
-func visitToGovern(ctx context.Context, c *client.Client, v realm.VirtualHost) (*vhost.Host, error) {
-	h, err := visit(ctx, c, v)
+// openForPolicies is openAsUser for a change that depends on the level of the realm.
+func openForPolicies(ctx context.Context, c *client.Client, v realm.VirtualHost) (*vhost.Host, error) {
+	h, err := openAsUser(ctx, c, v)
 	if err != nil {
 		return nil, err
 	}

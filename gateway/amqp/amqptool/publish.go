@@ -20,7 +20,7 @@ import (
 	"github.com/perdure/perdure/realm"
 )
 
-// A user who may publish cannot read the topology. So a door routes the message, without its body, and returns the copies
+// A user who may publish cannot read the topology. So a gateway routes the message, without its body, and returns the copies
 // that it would store. That stores no message. The user's own client then adds the body, and stores all copies in one transaction.
 
 // CopiesKind is the kind of that question.
@@ -103,7 +103,7 @@ func Publish(ctx context.Context, c *client.Client, v realm.VirtualHost, p Publi
 	return result, nil
 }
 
-// askCopies returns the answer of any door that has a current topology.
+// askCopies returns the answer of any gateway that has a current topology.
 func askCopies(ctx context.Context, c *client.Client, q copiesQuestion) (*copiesAnswer, error) {
 	question, err := json.Marshal(q)
 	if err != nil {
@@ -114,7 +114,7 @@ func askCopies(ctx context.Context, c *client.Client, q copiesQuestion) (*copies
 	for _, a := range answers {
 		var routed copiesAnswer
 		switch {
-		case json.Unmarshal(a.Answer, &routed) != nil: // a server without a door
+		case json.Unmarshal(a.Answer, &routed) != nil: // a server without a gateway
 		case routed.Reason == "UNAVAILABLE":
 			outage = &client.Error{Reason: routed.Reason, Message: routed.Refusal, Retryable: true}
 		case routed.Reason != "":
@@ -132,13 +132,13 @@ func askCopies(ctx context.Context, c *client.Client, q copiesQuestion) (*copies
 	return nil, cmp.Or(outage, err, refusef("UNSUPPORTED", "no server has an AMQP listener; start one with --listen-amqp, or use perdure dev --amqp"))
 }
 
-// AnswerCopies is the door's part of Publish. h is nil if the door has not read the virtual host yet.
+// AnswerCopies is the gateway's part of Publish. h is nil if the gateway has not read the virtual host yet.
 func AnswerCopies(ctx context.Context, h *vhost.Host, question []byte) ([]byte, error) {
 	var q copiesQuestion
 	if err := json.Unmarshal(question, &q); err != nil {
 		return nil, err
 	}
-	if h == nil || h.Confirm(ctx) != nil {
+	if h == nil || h.Sync(ctx) != nil {
 		const why = "nothing was published, because the cluster of the virtual host does not answer in time; perdure status shows the cluster"
 		return json.Marshal(copiesAnswer{Reason: "UNAVAILABLE", Refusal: why})
 	}

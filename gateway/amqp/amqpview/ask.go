@@ -12,7 +12,7 @@ import (
 	"github.com/perdure/perdure/client"
 )
 
-// Gateway is the name of the door in [client.Admin.AskGateway].
+// Gateway is the name of the gateway in [client.Admin.AskGateway].
 const Gateway = "amqp"
 
 // Limits of a page. It ends early at either; its total then shows that more rows follow.
@@ -32,10 +32,10 @@ const (
 	Consumers   Kind = "consumers"
 	Connections Kind = "connections"
 	Channels    Kind = "channels"
-	Notices     Kind = "notices" // one door answers for all virtual hosts
+	Notices     Kind = "notices" // one gateway answers for all virtual hosts
 )
 
-// Shared reports whether every door knows all rows of the kind.
+// Shared reports whether every gateway knows all rows of the kind.
 func (k Kind) Shared() bool { return k == Queues || k == Exchanges || k == Bindings }
 
 // QueueOrders are the values of Query.Sort. A - before one reverses it.
@@ -60,20 +60,20 @@ type Query struct {
 	Notices  string `json:"notices,omitempty"`  // only these kinds of them, with commas between
 }
 
-// Question is what a door gets. Without a limit, it asks whether the door can answer: for a shared kind, whether its copy
+// Question is what a gateway gets. Without a limit, it asks whether the gateway can answer: for a shared kind, whether its cache
 // is current, and otherwise for the total.
 type Question struct {
 	Query
-	// Current says that the door has just found its copy current. Otherwise it does not wait for the counts of messages.
+	// Current says that the gateway has just found its cache current. Otherwise it does not wait for the counts of messages.
 	Current bool `json:"current,omitempty"`
 }
 
-// Answer is what a door returns.
+// Answer is what a gateway returns.
 type Answer struct {
 	List
-	Unknown  bool   `json:"unknown,omitempty"`  // the door has no copy of the virtual host
-	Outdated string `json:"outdated,omitempty"` // why its copy may be outdated
-	Details  bool   `json:"details,omitempty"`  // it knows Query.Exchange and Query.Detail; a door of release 0.4.0 ignores them
+	Unknown  bool   `json:"unknown,omitempty"`  // the gateway has no cache of the virtual host
+	Outdated string `json:"outdated,omitempty"` // why its cache may be outdated
+	Details  bool   `json:"details,omitempty"`  // it knows Query.Exchange and Query.Detail; a gateway of release 0.4.0 ignores them
 	server   string
 }
 
@@ -81,18 +81,18 @@ type Answer struct {
 func Ask(ctx context.Context, admin *client.Admin, q Query) (*List, error) {
 	first := q
 	first.Offset, first.Limit = 0, 0
-	doors, problems, err := askDoors(ctx, admin, "", Question{Query: first})
+	gateways, problems, err := askGateways(ctx, admin, "", Question{Query: first})
 	if err != nil {
 		return nil, err
 	}
 	l := Empty(q.Kind)
 	for _, p := range problems {
 		switch p.Reason {
-		case "UNSUPPORTED": // an earlier version has no door
+		case "UNSUPPORTED": // an earlier version has no gateway
 		case "UNAVAILABLE":
 			l.Warnings = append(l.Warnings, fmt.Sprintf("server %s does not answer, so its %s are missing", p.Server, q.Kind))
 		case "INVALID_ARGUMENT":
-			if len(doors) == 0 { // only servers without a door have answered
+			if len(gateways) == 0 { // only servers without a gateway have answered
 				return nil, &client.Error{Reason: p.Reason, Message: p.Message}
 			}
 			fallthrough
@@ -101,26 +101,26 @@ func Ask(ctx context.Context, admin *client.Admin, q Query) (*List, error) {
 		}
 	}
 	switch {
-	case len(doors) == 0 && len(l.Warnings) > 0:
+	case len(gateways) == 0 && len(l.Warnings) > 0:
 		return nil, unavailable("no server that answers has an AMQP listener; %s", strings.Join(l.Warnings, "; "))
-	case len(doors) == 0:
+	case len(gateways) == 0:
 		return nil, &client.Error{Reason: "UNSUPPORTED", Message: "no server has an AMQP listener; start one with --listen-amqp, or use perdure dev --amqp"}
 	case q.Kind.Shared() || q.Kind == Notices:
-		return askOne(ctx, admin, q, doors)
+		return askOne(ctx, admin, q, gateways)
 	}
-	l.VHosts, l.VHost, l.Store = doors[0].VHosts, doors[0].VHost, doors[0].Store
-	return l, askEach(ctx, admin, q, doors, l)
+	l.VHosts, l.VHost, l.Store = gateways[0].VHosts, gateways[0].VHost, gateways[0].Store
+	return l, askEach(ctx, admin, q, gateways, l)
 }
 
-// askOne takes the page from the first door that answers. Doors with a current copy come first, and among them those that know details.
-func askOne(ctx context.Context, admin *client.Admin, q Query, doors []Answer) (*List, error) {
+// askOne takes the page from the first gateway that answers. Gateways with a current cache come first, and among them those that know details.
+func askOne(ctx context.Context, admin *client.Admin, q Query, gateways []Answer) (*List, error) {
 	err := unavailable("no server has read virtual host %q yet, because none reaches a leader of its cluster; perdure status shows the cluster",
-		cmp.Or(doors[0].VHost, cmp.Or(doors[0].VHosts...)))
+		cmp.Or(gateways[0].VHost, cmp.Or(gateways[0].VHosts...)))
 	rank := map[bool]int{true: 0, false: 1}
-	slices.SortStableFunc(doors, func(a, b Answer) int {
+	slices.SortStableFunc(gateways, func(a, b Answer) int {
 		return cmp.Or(cmp.Compare(a.Outdated, b.Outdated), rank[a.Details]-rank[b.Details])
 	})
-	for _, d := range doors {
+	for _, d := range gateways {
 		if d.Unknown {
 			continue
 		}
@@ -144,9 +144,9 @@ func askOne(ctx context.Context, admin *client.Admin, q Query, doors []Answer) (
 	return nil, err
 }
 
-// askEach fills l with a page of the rows of all doors, one door behind the other.
-func askEach(ctx context.Context, admin *client.Admin, q Query, doors []Answer, l *List) error {
-	for _, d := range doors {
+// askEach fills l with a page of the rows of all gateways, one gateway behind the other.
+func askEach(ctx context.Context, admin *client.Admin, q Query, gateways []Answer, l *List) error {
+	for _, d := range gateways {
 		if l.Total += d.Total; q.Offset >= d.Total || q.Limit == 0 {
 			q.Offset -= min(q.Offset, d.Total)
 			continue
@@ -158,7 +158,8 @@ func askEach(ctx context.Context, admin *client.Admin, q Query, doors []Answer, 
 			continue
 		}
 		l.add(page)
-		if l.Total += page.Total - d.Total; q.Offset+page.Len() < page.Total { // the next door's rows would leave a gap
+		l.Total += page.Total - d.Total
+		if q.Offset+page.Len() < page.Total { // the next gateway's rows would leave a gap
 			q.Limit = 0
 		} else {
 			q.Limit -= page.Len()
@@ -169,7 +170,7 @@ func askEach(ctx context.Context, admin *client.Admin, q Query, doors []Answer, 
 }
 
 func askPage(ctx context.Context, admin *client.Admin, server string, q Question) (*List, error) {
-	answers, _, err := askDoors(ctx, admin, server, q)
+	answers, _, err := askGateways(ctx, admin, server, q)
 	if err != nil {
 		return nil, err
 	}
@@ -179,15 +180,15 @@ func askPage(ctx context.Context, admin *client.Admin, server string, q Question
 	return &answers[0].List, nil
 }
 
-// askDoors returns the answers of the servers that have a door, by their names.
-func askDoors(ctx context.Context, admin *client.Admin, server string, q Question) (doors []Answer, _ []client.ServerProblem, _ error) {
+// askGateways returns the answers of the servers that have a gateway, by their names.
+func askGateways(ctx context.Context, admin *client.Admin, server string, q Question) (gateways []Answer, _ []client.ServerProblem, _ error) {
 	question, err := json.Marshal(q)
 	if err != nil {
 		return nil, nil, err
 	}
 	answers, problems, err := admin.AskGateway(ctx, Gateway, server, question)
 	if e, ok := errors.AsType[*client.Error](err); ok && e.Reason == "INVALID_ARGUMENT" {
-		err = &client.Error{Reason: e.Reason, Message: e.Message} // the text of the door says all
+		err = &client.Error{Reason: e.Reason, Message: e.Message} // the text of the gateway says all
 	}
 	for _, a := range answers {
 		if d := (Answer{server: a.Server}); len(a.Answer) > 0 {
@@ -195,11 +196,11 @@ func askDoors(ctx context.Context, admin *client.Admin, server string, q Questio
 				problems = append(problems, client.ServerProblem{Server: a.Server, Message: "this version cannot read its answer: " + err.Error()})
 				continue
 			}
-			doors = append(doors, d)
+			gateways = append(gateways, d)
 		}
 	}
-	slices.SortFunc(doors, func(a, b Answer) int { return cmp.Compare(a.server, b.server) })
-	return doors, problems, err
+	slices.SortFunc(gateways, func(a, b Answer) int { return cmp.Compare(a.server, b.server) })
+	return gateways, problems, err
 }
 
 func unavailable(format string, args ...any) error {

@@ -60,7 +60,7 @@ var NoticeKinds = []string{Stuck, NoConsumer, LettersWait, Parked, LettersDroppe
 type Notice struct {
 	Kind     string        `json:"kind"`
 	VHost    string        `json:"vhost"`
-	Queue    string        `json:"queue"`               // empty for waiting letters that no door has sorted by their queue
+	Queue    string        `json:"queue"`               // empty for waiting letters that no gateway has sorted by their queue
 	StoredAs string        `json:"stored_as,omitempty"` // the durable of waiting letters that have a queue. That queue may be gone
 	Messages uint64        `json:"messages"`
 	Age      time.Duration `json:"age,omitempty"` // of the oldest

@@ -18,7 +18,7 @@ import (
 // maxDeaths bounds Envelope.Deaths. A client can send any x-death, and the headers have all of it.
 const maxDeaths = 64
 
-// maxEncoded is twice the largest frame. A door has not stored larger properties, and their JSON could take much memory.
+// maxEncoded is twice the largest frame. A gateway has not stored larger properties, and their JSON could take much memory.
 const maxEncoded = 256 << 10
 
 // Envelope is all of an AMQP message but its body, for people.
@@ -58,7 +58,7 @@ func TextProperties(p *wire.Properties) []TextProperty {
 	}
 }
 
-// Decode returns the envelope of a message that a door has stored, and nil for any other message.
+// Decode returns the envelope of a message that a gateway has stored, and nil for any other message.
 func Decode(m *message.Message) *Envelope {
 	e, headers := open(m)
 	if e != nil {
@@ -166,7 +166,7 @@ func AppendJSON(dst []byte, v wire.Value) []byte {
 }
 
 // Contains reports whether a message of a queue has a text, which is in lower case. It looks at the body, the exchange, the routing key,
-// the values of the properties, and the headers. It ignores how a door has stored them, because a search also chooses what a move takes.
+// the values of the properties, and the headers. It ignores how a gateway has stored them, because a search also chooses what a move takes.
 func Contains(m *message.Message, text []byte) bool {
 	if len(text) == 0 || bytes.Contains(bytes.ToLower(m.Body), text) {
 		return true

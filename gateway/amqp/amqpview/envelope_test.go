@@ -32,7 +32,7 @@ func TestDecodeOddValues(t *testing.T) {
 		t.Errorf("got %v with %v", e, e.Deaths)
 	}
 	if Decode(storedWith("x")) != nil || Decode(new(message.Message)) != nil {
-		t.Error("a message of another door has an envelope")
+		t.Error("a message of another protocol has an envelope")
 	}
 }
 

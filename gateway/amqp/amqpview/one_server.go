@@ -7,11 +7,11 @@ import (
 	"github.com/perdure/perdure/client"
 )
 
-// AskServer returns a page of the connections, channels or consumers of one server. It returns nil if that server has no door.
+// AskServer returns a page of the connections, channels or consumers of one server. It returns nil if that server has no gateway.
 func AskServer(ctx context.Context, admin *client.Admin, server string, q Query) (*List, error) {
-	answers, problems, err := askDoors(ctx, admin, server, Question{Query: q})
+	answers, problems, err := askGateways(ctx, admin, server, Question{Query: q})
 	switch {
-	case errors.Is(err, client.ErrUnsupported): // an earlier version has no door
+	case errors.Is(err, client.ErrUnsupported): // an earlier version has no gateway
 		return nil, nil
 	case len(problems) > 0:
 		return nil, unavailable("%s", problems[0].Message)

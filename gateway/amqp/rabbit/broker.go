@@ -245,7 +245,7 @@ func (h *Host) warn() {
 	h.Warnings = slices.Compact(h.Warnings)
 }
 
-// missingExchanges returns the exchanges that the definitions name and lack. The door would drop dead letters and unroutable messages for them.
+// missingExchanges returns the exchanges that the definitions name and lack. The gateway would drop dead letters and unroutable messages for them.
 func (h *Host) missingExchanges() []string {
 	used := map[string]bool{}
 	use := func(v any) {

@@ -9,8 +9,9 @@ import (
 	"github.com/perdure/perdure/internal/amqp/topology"
 )
 
-// reprieve is how long an abandoned queue or exchange stays. A client that has waited for the removal of its former door finishes its recovery meanwhile.
-const reprieve = 5 * time.Second
+// abandonedGrace is how long an abandoned queue or exchange stays.
+// A client that has waited for the removal of its former gateway finishes its recovery meanwhile.
+const abandonedGrace = 5 * time.Second
 
 // clearAbandoned deletes the queues and exchanges to which no client has returned. round is the time since the last call.
 func (s *sweeper) clearAbandoned(round time.Duration) error {
@@ -21,7 +22,7 @@ func (s *sweeper) clearAbandoned(round time.Duration) error {
 	var due []func() error
 	age := func(id string, end func() error) {
 		ages[id] = s.abandoned[id] + round
-		if ages[id] > reprieve {
+		if ages[id] > abandonedGrace {
 			due = append(due, end)
 		}
 	}

@@ -31,14 +31,14 @@ type request struct {
 	done chan struct{}
 }
 
-// Change carries out an operation on the newest state, and returns its error. Afterwards the copy has the change.
+// Change carries out an operation on the newest state, and returns its error. Afterwards the cache has the change.
 func (h *Host) Change(do Operation) error {
-	return h.outwaiting(func() error { return h.change(do) })
+	return h.retryWhileLocked(func() error { return h.change(do) })
 }
 
-// ChangeOrDoubt is Change for a command, which has its host alone. A read follows a transaction, and may fail although the change is stored.
+// ChangeOrUnknown is Change for a command, which has its host alone. A read follows a transaction, and may fail although the change is stored.
 // The error is then [client.ErrOutcomeUnknown].
-func (h *Host) ChangeOrDoubt(do Operation) error {
+func (h *Host) ChangeOrUnknown(do Operation) error {
 	unrefused := func() uint64 { return h.changes.stored.Load() + h.changes.unknown.Load() }
 	before := unrefused()
 	err := h.Change(do)
@@ -74,8 +74,8 @@ func (h *Host) Draft() (e *topology.Editor, err error) {
 	return e, err
 }
 
-// Tidy is Change for an operation that only removes things. If the stores refuse it now, the host repeats it in the background.
-func (h *Host) Tidy(do Operation) {
+// CleanUp is Change for an operation that only removes things. If the stores refuse it now, the host repeats it in the background.
+func (h *Host) CleanUp(do Operation) {
 	if h.Change(do) != nil {
 		h.repeat("remove entries", func() error { return h.Change(do) })
 	}
@@ -110,8 +110,8 @@ func (h *Host) changeAll() {
 	}
 }
 
-// step carries out the first n requests in one transaction. A transaction that succeeds proves that the copy was current.
-// An answer without any change needs a read of the head. n is 0 after a wait for other doors, so that newer requests can share the next try.
+// step carries out the first n requests in one transaction. A transaction that succeeds proves that the cache was current.
+// An answer without any change needs a read of the head. n is 0 after a wait for other gateways, so that newer requests can share the next try.
 func (h *Host) step(requests []*request) (int, error) {
 	for current := false; ; current = true {
 		if err := h.Unreadable(); err != nil {
@@ -126,7 +126,7 @@ func (h *Host) step(requests []*request) (int, error) {
 				h.joinWaitlist()
 				return 0, nil
 			}
-			// A door of release 0.4.0 notices the rise by the loss of its head. So an empty map first gets one.
+			// A gateway of release 0.4.0 notices the rise by the loss of its head. So an empty map first gets one.
 			early := version.Revision == 0 && topology.Raised(changes[topology.VersionKey])
 			if early {
 				changes = topology.FirstChanges()
@@ -138,7 +138,7 @@ func (h *Host) step(requests []*request) (int, error) {
 				h.changes.unknown.Add(1)
 			case errors.Is(err, client.ErrConflict):
 				h.waitlist.lose()
-				if h.waitlist.mustJoin() || h.movedFrom(version) { // the copy catches up without a read
+				if h.waitlist.mustJoin() || h.movedFrom(version) { // the cache catches up without a read
 					return 0, nil
 				}
 			default:
@@ -151,14 +151,14 @@ func (h *Host) step(requests []*request) (int, error) {
 	}
 }
 
-// movedFrom reports whether the head of the copy has another version by now.
+// movedFrom reports whether the head of the cache has another version by now.
 func (h *Host) movedFrom(version client.Version) bool {
 	h.view.RLock()
 	defer h.view.RUnlock()
 	return h.view.version != version
 }
 
-// plan tries the first n requests on the copy. It returns their changes, and the version that these depend on.
+// plan tries the first n requests on the cache. It returns their changes, and the version that these depend on.
 func (h *Host) plan(requests []*request) (n int, changes topology.Changes, version client.Version, known bool) {
 	v := &h.view
 	v.Lock()
@@ -181,9 +181,9 @@ func (h *Host) plan(requests []*request) (n int, changes topology.Changes, versi
 	return n, e.Finish(), v.version, v.known
 }
 
-// commit stores changes if the head still has a version, and waits until the copy has them.
+// commit stores changes if the head still has a version, and waits until the cache has them.
 func (h *Host) commit(changes topology.Changes, version client.Version) error {
-	raised, rises := h.raised(), topology.Raised(changes[topology.VersionKey]) // if the copy has moved since the plan, the condition fails
+	raised, rises := h.raised(), topology.Raised(changes[topology.VersionKey]) // if the cache has moved since the plan, the condition fails
 	tx, head := h.c.Tx().ExpectVersion(h.m, headKey(raised), version), h.NewID()
 	if version.Revision == 0 {
 		tx.ExpectRevision(h.m, headKey(!raised), 0)

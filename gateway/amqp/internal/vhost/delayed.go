@@ -13,8 +13,8 @@ import (
 
 // A delayed message follows the bindings of the moment at which it is due, and its time to live begins only then. So it cannot wait in its queues.
 //
-// It waits in the durable deadletter.DelayedName instead, and the store counts its delay. The mover then takes it as it takes a new dead letter.
-// One transaction acknowledges it, and stores it for its queues or their trays. So it is always in exactly one of these places.
+// It waits in the durable deadletter.DelayedName instead, and the store counts its delay. The dead-letter worker then takes it as it takes a new dead letter.
+// One transaction acknowledges it, and stores it for its queues or their dead-letter buffers. So it is always in exactly one of these places.
 //
 // For example, a message for the exchange later has x-delay 5000. A program binds the queue mail after 2 s, and mail gets the message after 5 s.
 
@@ -59,7 +59,7 @@ func (h *Host) hasDelayed(ctx context.Context) (bool, error) {
 	return err == nil && d.Matcher == deadletter.Delayed().Matcher(), err
 }
 
-// feedDue hands due messages to the mover until ctx ends. It has its own goroutine, so its failures hold up no dead letter.
+// feedDue hands due messages to the dead-letter worker until ctx ends. It has its own goroutine, so its failures hold up no dead letter.
 func (h *Host) feedDue(ctx context.Context, g *client.Group, due chan<- []client.Delivery) {
 	for last := ""; ; {
 		err := h.awaitDelayed(ctx, g)
@@ -76,7 +76,7 @@ func (h *Host) feedDue(ctx context.Context, g *client.Group, due chan<- []client
 	}
 }
 
-// awaitDelayed waits until this door is the active one, and the durable exists. Its messages may outlive all delayed exchanges.
+// awaitDelayed waits until this gateway is the active one, and the durable exists. Its messages may outlive all delayed exchanges.
 func (h *Host) awaitDelayed(ctx context.Context, g *client.Group) error {
 	look := time.NewTimer(0)
 	defer look.Stop()
@@ -142,8 +142,8 @@ func awaitDue(ctx context.Context, stop func(), due <-chan []client.Delivery) (b
 }
 
 // dueLetter reads a message whose delay has ended.
-func (h *Host) dueLetter(d client.Delivery) (*letter, error) {
-	l := &letter{delivery: d, origin: deadletter.Buffer{FromID: deadletter.Delayed().FromID, From: deadletter.DelayedName}}
+func (h *Host) dueLetter(d client.Delivery) (*deadLetter, error) {
+	l := &deadLetter{delivery: d, origin: deadletter.Buffer{FromID: deadletter.Delayed().FromID, From: deadletter.DelayedName}}
 	stored, err := d.Message()
 	if err != nil {
 		return l, err
@@ -157,11 +157,11 @@ func (h *Host) dueLetter(d client.Delivery) (*letter, error) {
 }
 
 // readDelayed completes a letter that is a delayed message. Unlike a dead letter, it still has its expiration.
-func (l *letter) readDelayed(stored *message.Message) {
+func (l *deadLetter) readDelayed(stored *message.Message) {
 	exchange, _ := stored.Get(deadletter.FieldDelayedBy)
 	l.delayedBy = textOf(exchange)
 	l.nowhere = l.delayedBy == ""
 	cc := l.cc    // see fieldCC
-	_ = l.Parse() // a door has checked it at the publish
+	_ = l.Parse() // a gateway has checked it at the publish
 	l.cc = cc
 }

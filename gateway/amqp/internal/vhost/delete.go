@@ -15,7 +15,7 @@ const lastLetters = 10 * time.Second
 // DeleteQueue deletes a queue by its name, and returns how many messages have waited in it. A missing queue is no error.
 //
 // Only the store can know that no message has come since a count. So with ifEmpty, the entry first records the count, and the store then
-// deletes the durable on that condition. Any door can finish this work, and all reach the same result.
+// deletes the durable on that condition. Any gateway can finish this work, and all reach the same result.
 // It begins no deletion after wanted has ended.
 func (h *Host) DeleteQueue(wanted context.Context, name string, connection int64, ifUnused, ifEmpty bool) (messages uint64, err error) {
 	var q *topology.Queue

@@ -30,8 +30,8 @@ func WithLimits(q *topology.Queue, which topology.Limits, r client.Rules) *topol
 	return q
 }
 
-// withHandSet adds those of a durable's present rules that no policy can give.
-func withHandSet(r, present client.Rules) client.Rules {
+// withManualRules adds those of a durable's present rules that no policy can give.
+func withManualRules(r, present client.Rules) client.Rules {
 	r.Backoff, r.AckTimeout = present.Backoff, present.AckTimeout
 	r.Key, r.KeyOrder = present.Key, present.KeyOrder
 	r.Priorities, r.Priority = present.Priorities, present.Priority

@@ -29,19 +29,19 @@ const (
 // pause is the time between two tries of work in the background.
 const pause = 500 * time.Millisecond
 
-// Options name a virtual host and its door.
+// Options name a virtual host and its gateway.
 type Options struct {
 	Name                        string
 	Messages, Topology, Letters string // the stores, and their endpoints
 	Server                      string
 	Logger                      *slog.Logger
-	// Keeps makes the host join the group of doors. Without it, the host is only for a short visit, as of a command.
-	Keeps bool
-	// Lost, if set, learns that the door has lost its consumers and exclusive queues. It must not block.
+	// JoinGroup makes the host join the group of gateways. Without it, the host does no upkeep, as in a command.
+	JoinGroup bool
+	// Lost, if set, learns that the gateway has lost its consumers and exclusive queues. It must not block.
 	Lost func()
-	// IsOpen, if set, reports whether the door's connection with a number exists, and has not begun to close.
+	// IsOpen, if set, reports whether the gateway's connection with a number exists, and has not begun to close.
 	IsOpen func(connection int64) bool
-	// Stopping, if set, reports whether the door closes its connections because the server stops. It must not block.
+	// Stopping, if set, reports whether the gateway closes its connections because the server stops. It must not block.
 	Stopping func() bool
 	// Unrouted, if set, learns of each delayed message that is dropped, because it is due and has no route. It must not block.
 	Unrouted func(exchange, key string)
@@ -51,27 +51,27 @@ type Options struct {
 	ShortOfMemory func() (short bool, limit uint64)
 }
 
-// Host is a virtual host as one door sees it. Many goroutines may use it at once.
+// Host is a virtual host as one gateway sees it. Many goroutines may use it at once.
 // Its methods wait for the cluster as long as the client retries, or until Close.
 type Host struct {
 	Options
-	// Moved and Dropped count the dead letters that this door has routed to some queue, and to none.
+	// Moved and Dropped count the dead letters that this gateway has routed to some queue, and to none.
 	Moved, Dropped atomic.Uint64
 
-	c       *client.Client
-	m       *client.Map
-	ctx     context.Context
-	stop    context.CancelFunc
-	running sync.WaitGroup
-	ids     atomic.Uint64
-	self    atomic.Pointer[string] // the id of the door; it changes under view
-	untidy  chan struct{}          // wakes the sweeper
-	doubted atomic.Bool            // a queue may lack its durable
+	c        *client.Client
+	m        *client.Map
+	ctx      context.Context
+	stop     context.CancelFunc
+	running  sync.WaitGroup
+	ids      atomic.Uint64
+	self     atomic.Pointer[string] // the id of the gateway; it changes under view
+	sweepNow chan struct{}          // wakes the sweeper
+	recheck  atomic.Bool            // a queue may lack its durable
 
-	inTrays    atomic.Pointer[map[string]bool] // the ids of the queues that trays name; nil unless the mover knows them
+	inBuffers  atomic.Pointer[map[string]bool] // the ids of the queues that dead-letter buffers name; nil unless the dead-letter worker knows them
 	delayedFor atomic.Pointer[string]          // the value of self at the last success of EnsureDelayed
 	unreadable atomic.Pointer[error]           // see Unreadable; only follow changes it
-	group      atomic.Pointer[client.Group]    // the door's last membership, or nil
+	group      atomic.Pointer[client.Group]    // the gateway's last membership, or nil
 	probed     chan time.Time                  // has the time of the last probe of awaitCluster, except while a caller has its turn
 
 	view struct {
@@ -85,7 +85,7 @@ type Host struct {
 		advanced chan struct{} // closed at the next head
 		watchers map[string]map[*func()]struct{}
 	}
-	barrier barrier
+	barrier readBarrier
 	changes changes
 
 	waitlist *waitlist
@@ -97,7 +97,7 @@ func Open(ctx context.Context, c *client.Client, o Options) (*Host, error) {
 	if err != nil {
 		return nil, err
 	}
-	h := &Host{Options: o, c: c, m: m, untidy: make(chan struct{}, 1), probed: make(chan time.Time, 1)}
+	h := &Host{Options: o, c: c, m: m, sweepNow: make(chan struct{}, 1), probed: make(chan time.Time, 1)}
 	h.probed <- time.Time{}
 	h.self.Store(new(randomID()))
 	h.changes.commit = h.commit
@@ -106,16 +106,16 @@ func Open(ctx context.Context, c *client.Client, o Options) (*Host, error) {
 	h.view.Topology, h.view.advanced, h.view.watchers = topology.New(o.Name), make(chan struct{}), map[string]map[*func()]struct{}{}
 	h.view.ShortOfMemory = o.ShortOfMemory
 	h.repeat("follow the topology", h.follow)
-	if o.Keeps {
-		h.repeat("keep the virtual host", h.keep)
+	if o.JoinGroup {
+		h.repeat("keep the virtual host", h.runMember)
 	}
 	if o.IsOpen != nil {
-		h.repeat("answer other servers", h.answer)
+		h.repeat("answer other servers", h.answerPings)
 	}
 	return h, nil
 }
 
-// Close stops the host. The sweeper of another door removes what this one owns.
+// Close stops the host. The sweeper of another gateway removes what this one owns.
 func (h *Host) Close() {
 	h.changes.Lock() // no goroutine begins afterwards
 	h.stop()
@@ -126,13 +126,15 @@ func (h *Host) Close() {
 // randomID returns 51 random bits as text.
 func randomID() string { return strconv.FormatUint(1<<51|rand.Uint64()>>13, 36) }
 
-// Self returns the present id of the door.
+// Self returns the present id of the gateway.
 func (h *Host) Self() string { return *h.self.Load() }
 
 // NewID returns an id for an entry.
 func (h *Host) NewID() string { return h.idOf(h.Self()) }
 
-func (h *Host) idOf(door string) string { return door + "-" + strconv.FormatUint(h.ids.Add(1), 36) }
+func (h *Host) idOf(gateway string) string {
+	return gateway + "-" + strconv.FormatUint(h.ids.Add(1), 36)
+}
 
 // repeat runs work in the background until it succeeds, or the host is closed.
 func (h *Host) repeat(what string, work func() error) {
@@ -169,7 +171,7 @@ func (h *Host) sleep(d time.Duration) error {
 	return h.ctx.Err()
 }
 
-// follow keeps the copy up to date. A watch yields the keys in the order of their changes, so the head ends each transaction.
+// follow keeps the cache up to date. A watch yields the keys in the order of their changes, so the head ends each transaction.
 func (h *Host) follow() error {
 	changes, whole := topology.Changes{}, true
 	understood, head := true, keyHead
@@ -223,7 +225,7 @@ func (h *Host) follow() error {
 	return errors.New("the watch has ended")
 }
 
-// advance gives the copy a stored state. whole says that changes has all its keys.
+// advance gives the cache a stored state. whole says that changes has all its keys.
 func (h *Host) advance(changes topology.Changes, whole bool, version client.Version, head string, routes message.ID) {
 	v := &h.view
 	v.Lock()
@@ -241,7 +243,7 @@ func (h *Host) advance(changes topology.Changes, whole bool, version client.Vers
 		}
 		if strings.HasPrefix(key, "p/") { // a policy may name an alternate exchange
 			v.reroutes++
-			h.nudge()
+			h.wakeSweeper()
 		}
 	}
 	for _, id := range v.Apply(changes) {
@@ -250,15 +252,15 @@ func (h *Host) advance(changes topology.Changes, whole bool, version client.Vers
 				wake = append(wake, *f)
 			}
 		}
-		if q := v.QueueByID(id); q != nil && buriedAtOnce(q) {
-			h.nudge()
+		if q := v.QueueByID(id); q != nil && removedAtOnce(q) {
+			h.wakeSweeper()
 		}
 	}
-	// In another history, as after a restore, entries of this door may have returned or vanished.
+	// In another history, as after a restore, entries of this gateway may have returned or vanished.
 	lost := entered && v.Door(h.Self()) == nil || v.known && whole && v.version.Lineage != version.Lineage
 	if lost {
 		h.self.Store(new(randomID()))
-		h.nudge()
+		h.wakeSweeper()
 	}
 	v.version, v.head, v.routes, v.known = version, head, routes, true
 	h.unreadable.Store(nil)
@@ -273,16 +275,16 @@ func (h *Host) advance(changes topology.Changes, whole bool, version client.Vers
 	}
 }
 
-// View calls read with the copy, which may be outdated. read must not block, and must not call the host.
+// View calls read with the cache, which may be outdated. read must not block, and must not call the host.
 func (h *Host) View(read func(*topology.Topology)) {
 	h.view.RLock()
 	defer h.view.RUnlock()
 	read(h.view.Topology)
 }
 
-// Read is View for a copy that has every change which was confirmed before the call. The host may call read again.
+// Read is View for a cache that has every change which was confirmed before the call. The host may call read again.
 func (h *Host) Read(read func(*topology.Topology) error) error {
-	return h.outwaiting(func() (err error) {
+	return h.retryWhileLocked(func() (err error) {
 		if err = h.Await(h.Ticket()); err == nil {
 			h.View(func(t *topology.Topology) { err = read(t) })
 		}
@@ -308,8 +310,8 @@ func (h *Host) Watch(queue string, changed func()) (stop func()) {
 	}
 }
 
-// barrier lets many callers share the reads of the head. The reads are numbered, and one is under way at a time.
-type barrier struct {
+// readBarrier lets many callers share the reads of the head. The reads are numbered, and one is under way at a time.
+type readBarrier struct {
 	sync.Mutex
 	begun, done atomic.Uint64
 	ended       chan struct{} // of the read that is under way, or nil
@@ -318,7 +320,7 @@ type barrier struct {
 // Ticket marks the present moment for Await.
 func (h *Host) Ticket() uint64 { return h.barrier.begun.Load() + 1 }
 
-// Await waits until the copy has every change that was confirmed before the moment of a ticket.
+// Await waits until the cache has every change that was confirmed before the moment of a ticket.
 func (h *Host) Await(ticket uint64) (err error) {
 	b := &h.barrier
 	for err == nil && b.done.Load() < ticket {
@@ -332,7 +334,7 @@ func (h *Host) Await(ticket uint64) (err error) {
 		b.ended = make(chan struct{})
 		number := b.begun.Add(1)
 		b.Unlock()
-		err = h.Confirm(h.ctx)
+		err = h.Sync(h.ctx)
 		b.Lock()
 		if err == nil {
 			b.done.Store(number)
@@ -344,7 +346,7 @@ func (h *Host) Await(ticket uint64) (err error) {
 	return err
 }
 
-// reaches waits a while until the copy has a head, or a later one of the same history. It reports whether it has.
+// reaches waits a while until the cache has a head, or a later one of the same history. It reports whether it has.
 func (h *Host) reaches(lineage uint64, revision message.ID, head string) bool {
 	var late <-chan time.Time
 	for v := &h.view; ; {

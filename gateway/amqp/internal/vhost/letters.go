@@ -21,31 +21,31 @@ const (
 	reasonLimit    = "delivery_limit"
 )
 
-// The further fields of a letter in a tray.
+// The further fields of a letter in a buffer.
 const (
 	fieldShared = "shared" // its route had several queues. A new route could give it to one of them again
 	fieldLost   = "lost"   // a promotion has lost its queue, so it does not know its exchange
 )
 
-// letter is a dead letter on its way. It has its x-death already. A delayed message that is due takes the same way, without an x-death.
-type letter struct {
+// deadLetter is a dead letter on its way. It has its x-death already. A delayed message that is due takes the same way, without an x-death.
+type deadLetter struct {
 	Message
-	origin       deadletter.Buffer // its tray. A new letter has only the source and Kept
+	origin       deadletter.Buffer // its buffer. A new letter has only the source and Kept
 	shared, lost bool              // see the fields
 	nowhere      bool              // its queue has no dead letter exchange any more
 	delayedBy    string            // the exchange that routes a delayed message
 
 	delivery client.Delivery // of a new letter
-	stored   client.Stored   // of one from a tray,
-	in       *openTray       // which is nil for a new letter
-	pass     int             // of that tray when the letter was read
-	last     bool            // that tray had no later one
+	stored   client.Stored   // of one from a buffer,
+	buffer   *openBuffer     // which is nil for a new letter
+	pass     int             // of that buffer when the letter was read
+	last     bool            // that buffer had no later one
 	done     bool            // it has left its durable, or was given back
 }
 
 // newLetter reads a message that the leader has taken out of its queue.
-func (h *Host) newLetter(t *topology.Topology, d client.Delivery) (*letter, error) {
-	l := &letter{delivery: d}
+func (h *Host) newLetter(t *topology.Topology, d client.Delivery) (*deadLetter, error) {
+	l := &deadLetter{delivery: d}
 	stored, err := d.Message()
 	if err := cmp.Or(err, stored.Unpack()); err != nil {
 		return l, err
@@ -62,17 +62,17 @@ func (h *Host) newLetter(t *topology.Topology, d client.Delivery) (*letter, erro
 	}
 	l.origin = deadletter.Buffer{FromID: id, From: q.Name, Kept: l.lost || q.AtLeastOnce && q.DeadLetters}
 	l.nowhere = !l.lost && !q.DeadLetters
-	l.die(q, reasonOf(why, q), d.Stamp())
+	l.recordDeath(q, reasonOf(why, q), d.Stamp())
 	return l, nil
 }
 
-// letterOf reads a letter of a tray.
-func (h *Host) letterOf(x *openTray, s client.Stored) (*letter, error) {
+// letterOf reads a letter of a buffer.
+func (h *Host) letterOf(x *openBuffer, s client.Stored) (*deadLetter, error) {
 	stored, err := s.Message()
 	if err != nil {
 		return nil, err
 	}
-	l := &letter{Message: Load(&stored, h.Messages, false), origin: x.Buffer, stored: s, in: x, pass: x.pass}
+	l := &deadLetter{Message: Load(&stored, h.Messages, false), origin: x.Buffer, stored: s, buffer: x, pass: x.pass}
 	for _, f := range stored.Fields {
 		l.shared = l.shared || f.Name == fieldShared
 		l.lost = l.lost || f.Name == fieldLost
@@ -87,7 +87,7 @@ func (h *Host) letterOf(x *openTray, s client.Stored) (*letter, error) {
 }
 
 // route returns where the letter should go now. It follows a new dead letter exchange of the letter's queue.
-func (l *letter) route(budget *routing.Budget, t *topology.Topology) routing.Route {
+func (l *deadLetter) route(budget *routing.Budget, t *topology.Topology) routing.Route {
 	if l.shared || l.nowhere {
 		return routing.Route{}
 	}
@@ -95,13 +95,13 @@ func (l *letter) route(budget *routing.Budget, t *topology.Topology) routing.Rou
 		return l.routeFrom(l.delayedBy, budget, t)
 	}
 	from := t.QueueByID(l.origin.FromID)
-	if l.in != nil || from == nil { // an operator may have declared the queue again, to correct its exchange
+	if l.buffer != nil || from == nil { // an operator may have declared the queue again, to correct its exchange
 		if next := successor(t, l.origin.FromID, l.origin.From); next != nil && next.DeadLetters {
 			from = next
 		}
 	}
 	if from != nil && from.DeadLetters {
-		l.aim(from)
+		l.setDeadLetterTarget(from)
 	} else if l.lost {
 		return routing.Route{}
 	}
@@ -111,9 +111,9 @@ func (l *letter) route(budget *routing.Budget, t *topology.Topology) routing.Rou
 	return r
 }
 
-// copiesFor returns what the store needs to put the letter into trays. Its route has so many queues and delayed exchanges.
-func (l *letter) copiesFor(trays []*openTray, queues int) (copies []Copy) {
-	for some := range slices.Chunk(trays, queuesOfCopy) {
+// copiesFor returns what the store needs to put the letter into buffers. Its route has so many queues and delayed exchanges.
+func (l *deadLetter) copiesFor(buffers []*openBuffer, queues int) (copies []Copy) {
+	for some := range slices.Chunk(buffers, queuesOfCopy) {
 		s := l.Message.stored(l.fields(), lifetime{})
 		if queues > 1 {
 			s.SetBool(fieldShared, true)
@@ -166,9 +166,9 @@ func reasonOf(why string, q *topology.Queue) string {
 	return reasonRejected
 }
 
-// die turns a message that Load has returned into the dead letter of a queue.
-// As in RabbitMQ 4, only those count that a door has written since the last publish by a client.
-func (m *Message) die(q *topology.Queue, reason string, at time.Time) {
+// recordDeath turns a message that Load has returned into the dead letter of a queue.
+// As in RabbitMQ 4, only those count that a gateway has written since the last publish by a client.
+func (m *Message) recordDeath(q *topology.Queue, reason string, at time.Time) {
 	_ = wire.ParseProperties(m.Encoded, &m.Properties) // Load has checked them
 	death := wire.NewTable(
 		wire.Field{Name: "count", Value: wire.Int(1)}, wire.Field{Name: "reason", Value: wire.String(reason)},
@@ -201,8 +201,8 @@ func (m *Message) die(q *topology.Queue, reason string, at time.Time) {
 	m.Encoded, m.ttl, m.dead = m.Encode(), -1, true
 }
 
-// aim gives a dead letter the exchange and the routing key that its queue names.
-func (m *Message) aim(q *topology.Queue) {
+// setDeadLetterTarget gives a dead letter the exchange and the routing key that its queue names.
+func (m *Message) setDeadLetterTarget(q *topology.Queue) {
 	m.Exchange = q.DeadExchange
 	if q.DeadKey != nil {
 		m.Key, m.cc, m.bcc = *q.DeadKey, wire.Value{}, wire.Value{}

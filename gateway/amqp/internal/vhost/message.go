@@ -25,7 +25,7 @@ const (
 	fieldUrgent     = "urgent"  // its level in a quorum queue: 1 for a priority above normalPriority
 	fieldCC         = "cc"      // further routing keys. A dead letter may have lost them, and keeps the header CC
 	fieldBCC        = "bcc"     // the same for those that consumers do not see
-	fieldDead       = "dead"    // a door has written the header x-death
+	fieldDead       = "dead"    // a gateway has written the header x-death
 	fieldInstant    = "instant" // it is only for a consumer that waits, so it expires if that gives it back
 )
 
@@ -135,8 +135,8 @@ type Copy struct {
 	Queues []string // ids
 	// Refusable says that its queues refuse messages beyond a limit. Do not wait for room. After a refusal, store it [Copy.Without] that queue.
 	Refusable bool
-	// Weighed says that its queues have a limit of bytes. A store would charge them the average of a batch, so the copy needs its own.
-	Weighed bool
+	// ByteLimited says that its queues have a limit of bytes. A store would charge them the average of a batch, so the copy needs its own.
+	ByteLimited bool
 }
 
 // Size returns at least what the copy takes in a batch of its own.
@@ -173,7 +173,7 @@ func (c Copy) Without(queue string) Copy {
 
 // AddTo adds the copy to a transaction.
 func (c Copy) AddTo(tx *client.Tx, endpoint string) {
-	if c.Weighed {
+	if c.ByteLimited {
 		tx.PublishAlone(endpoint, c.Message)
 	} else {
 		tx.Publish(endpoint, c.Message)
@@ -208,7 +208,7 @@ func (m *Message) lifetime(q *topology.Queue, consumers bool) lifetime {
 func (m *Message) Copies(t *topology.Topology, queues []string) (copies []Copy, refused bool) {
 	type kind struct {
 		lifetime
-		weighed, refusable bool
+		byteLimited, refusable bool
 	}
 	open, fields := map[kind]int{}, m.fields() // open has the copies that take further queues
 	if m.Priority > normalPriority && slices.ContainsFunc(queues, func(id string) bool { return t.QueueByID(id).Quorum }) {
@@ -222,10 +222,10 @@ func (m *Message) Copies(t *topology.Topology, queues []string) (copies []Copy, 
 			continue
 		}
 		at, ok := open[k]
-		if !ok || len(copies[at].Queues) == m.queuesOfCopy(k.weighed) {
+		if !ok || len(copies[at].Queues) == m.queuesOfCopy(k.byteLimited) {
 			at = len(copies)
 			open[k] = at
-			copies = append(copies, Copy{Message: m.stored(fields, k.lifetime), Refusable: k.refusable, Weighed: k.weighed})
+			copies = append(copies, Copy{Message: m.stored(fields, k.lifetime), Refusable: k.refusable, ByteLimited: k.byteLimited})
 		}
 		c := &copies[at]
 		c.Queues, c.Fields = append(c.Queues, id), append(c.Fields, message.Field{Name: queueField + id, Value: message.Bool(true)})
@@ -234,8 +234,8 @@ func (m *Message) Copies(t *topology.Topology, queues []string) (copies []Copy, 
 }
 
 // queuesOfCopy returns how many queues may share a copy. A limit of bytes charges each queue for the names of all.
-func (m *Message) queuesOfCopy(weighed bool) int {
-	if weighed {
+func (m *Message) queuesOfCopy(byteLimited bool) int {
+	if byteLimited {
 		return min(8+len(m.Body)/256, queuesOfCopy)
 	}
 	return queuesOfCopy
@@ -286,7 +286,7 @@ func textOf(v message.Value) string {
 }
 
 // Load returns a stored message as AMQP has it. It shares the bytes of s, and has not been parsed.
-// A program of another door may have published it, even to the store of a virtual host.
+// A program with another protocol may have published it, even to the store of a virtual host.
 func Load(s *message.Message, endpoint string, native bool) Message {
 	m := Message{Body: s.Body}
 	for _, f := range s.Fields {

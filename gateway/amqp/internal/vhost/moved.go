@@ -10,7 +10,7 @@ import (
 // MovedTo returns what a queue gets in place of a message that an operator moves there. It needs Parse.
 //
 // The copy counts as a new publish, as with RabbitMQ's shovel. It keeps x-death, but its next death begins that header anew.
-// The door would otherwise take its second way through the same queues for a cycle, and drop it.
+// The gateway would otherwise take its second way through the same queues for a cycle, and drop it.
 func (m *Message) MovedTo(q *topology.Queue) *message.Message {
 	m.dead = false
 	s := m.stored(m.fields(), m.lifetime(q, false))

@@ -31,7 +31,7 @@ func textProperties(p *wire.Properties) []textProperty {
 	}
 }
 
-// ToNative returns the message as the programs of other doors expect it. It needs Parse.
+// ToNative returns the message as programs with other protocols expect it. It needs Parse.
 func (m *Message) ToNative() (*message.Message, error) {
 	s, err := nested(m.Headers)
 	if err != nil {
@@ -151,7 +151,7 @@ func fromNative(s *message.Message, endpoint string) Message {
 		stamp, err := time.Parse(time.RFC3339, h.Value)
 		_, taken := s.Get(h.Name)
 		switch {
-		case at >= 0 && known[at].bit != wire.HasUserID && len(h.Value) <= wire.MaxShort: // only a door vouches for user_id
+		case at >= 0 && known[at].bit != wire.HasUserID && len(h.Value) <= wire.MaxShort: // only a gateway vouches for user_id
 			*known[at].at, p.Present = h.Value, p.Present|known[at].bit
 		case h.Name == headerTimestamp && err == nil:
 			p.Timestamp, p.Present = uint64(stamp.Unix()), p.Present|wire.HasTimestamp

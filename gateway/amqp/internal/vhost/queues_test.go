@@ -21,14 +21,14 @@ clusters: [{name: main, durability: async, services: [{name: main-1, server: s1}
 amqp: {vhosts: [{name: /, cluster: main}]}
 `
 
-// idleDoor serves no client, so the hosts of a test are the only ones.
-type idleDoor struct{ *inproc.Host }
+// idleGateway serves no client, so the hosts of a test are the only ones.
+type idleGateway struct{ *inproc.Host }
 
-func (idleDoor) Serve(net.Conn) {}
-func (idleDoor) Stop()          {}
+func (idleGateway) Serve(net.Conn) {}
+func (idleGateway) Stop()          {}
 
 // keeper returns a client that may move dead letters.
-func (d idleDoor) keeper(n *apitest.Node) *client.Client {
+func (d idleGateway) keeper(n *apitest.Node) *client.Client {
 	dial := func(context.Context, string) (net.Conn, error) {
 		return d.DialLean(d.Keeper(inproc.VirtualHost{Name: "/"})), nil
 	}
@@ -37,26 +37,26 @@ func (d idleDoor) keeper(n *apitest.Node) *client.Client {
 	return c
 }
 
-// A declaration takes effect, but its door does not learn that. Another door deletes the queue before the first one tries again.
+// A declaration takes effect, but its gateway does not learn that. Another gateway deletes the queue before the first one tries again.
 func TestDeclarationWithUnknownOutcome(t *testing.T) {
 	testnet.Bubble(t, func(t *testing.T) {
 		n := apitest.InMemory(t, 1)[0]
 		n.Config.ListenAMQP = n.Reserve()
-		var door idleDoor
+		var gateway idleGateway
 		n.Open(server.Network{AMQP: func(host *inproc.Host) inproc.Door {
-			door.Host = host
-			return door
+			gateway.Host = host
+			return gateway
 		}})
 		n.AwaitReady()
 		n.Apply(oneHost)
 		open := func(keeps bool) *Host {
-			o := Options{Name: "/", Logger: n.Logger(), Keeps: keeps}
+			o := Options{Name: "/", Logger: n.Logger(), JoinGroup: keeps}
 			o.Messages, o.Topology, o.Letters = realm.VirtualHost{Name: "/"}.Stores()
-			h := apitest.Must(Open(t.Context(), door.keeper(n), o))
+			h := apitest.Must(Open(t.Context(), gateway.keeper(n), o))
 			t.Cleanup(h.Close)
 			return h
 		}
-		// The test holds up the changes of h, so only the other door may be the sweeper.
+		// The test holds up the changes of h, so only the other gateway may be the sweeper.
 		other, h, lost := open(true), open(false), false
 		h.changes.Lock()
 		h.changes.commit = func(changes topology.Changes, version client.Version) error {

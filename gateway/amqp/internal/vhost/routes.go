@@ -7,49 +7,50 @@ import (
 
 // A publish can prove that its route was current, with a condition on the head. But each new consumer moves the head, and would make such publishes fail.
 //
-// So the map has a second key. While keyRoutes keeps its revision, no route has changed. A door sets it with each change of a route.
+// So the map has a second key. While keyRoutes keeps its revision, no route has changed. A gateway sets it with each change of a route.
 // A writer of release 0.4.0 does not, so the leader deletes the key with each of its changes. Publishes then use the head, until the
-// next change by a newer door. A leader of that release deletes nothing, so no door creates the key below level 3.
+// next change by a newer gateway. A leader of that release deletes nothing, so no gateway creates the key below level 3.
 //
-// For example, a binding sets both keys, and two consumers then move only the head. A door that has seen just the binding still routes correctly.
+// For example, a binding sets both keys, and two consumers then move only the head. A gateway that has seen just the binding still routes correctly.
 const keyRoutes = "routes"
 
 // keyKnowsRoutes never exists. With a condition on it, a writer tells the leader that it maintains keyRoutes. Earlier leaders accept that too.
 const keyKnowsRoutes = "knows-routes"
 
-// Stake is a condition that holds only while the routes of a copy are current. The zero Stake stands for none.
-type Stake struct {
+// RoutesRevision is the revision of the routes in a cache. A condition on it holds only while these routes are current.
+// The zero RoutesRevision stands for none.
+type RoutesRevision struct {
 	key     string
 	version client.Version
 }
 
-// Stake returns the condition for the present copy, if it has one. Leaders of release 0.4.0 would deny it to most users.
-func (h *Host) Stake() Stake {
+// RoutesRevision returns that of the present cache, if it has one. Leaders of release 0.4.0 would deny it to most users.
+func (h *Host) RoutesRevision() RoutesRevision {
 	if h.mayGoBack() || h.Unreadable() != nil {
-		return Stake{}
+		return RoutesRevision{}
 	}
 	v := &h.view
 	v.RLock()
 	defer v.RUnlock()
 	switch {
 	case v.version.Revision == 0:
-		return Stake{}
+		return RoutesRevision{}
 	case v.routes == 0:
-		return Stake{headKey(v.Raised()), v.version}
+		return RoutesRevision{headKey(v.Raised()), v.version}
 	}
-	return Stake{keyRoutes, client.Version{Lineage: v.version.Lineage, Revision: v.routes}}
+	return RoutesRevision{keyRoutes, client.Version{Lineage: v.version.Lineage, Revision: v.routes}}
 }
 
-// Expect adds a stake to the transaction of any client.
-func (h *Host) Expect(tx *client.Tx, s Stake) *client.Tx {
-	return tx.ExpectVersionIn(h.Topology, mapName, s.key, s.version)
+// ExpectRoutes adds the condition on a revision of the routes to the transaction of any client.
+func (h *Host) ExpectRoutes(tx *client.Tx, r RoutesRevision) *client.Tx {
+	return tx.ExpectVersionIn(h.Topology, mapName, r.key, r.version)
 }
 
-// DependsOnConsumers reports whether the consumers of its queues may have decided the copy's time to live. A Stake does not cover them.
+// DependsOnConsumers reports whether the consumers of its queues may have decided the copy's time to live. A RoutesRevision does not cover them.
 func (c Copy) DependsOnConsumers() bool { return c.TTL > 0 && c.TTL <= grace }
 
 // markRoutes adds keyRoutes to the transaction with some changes, if they need that. It must come before the head.
-// If the copy is no longer the one that the changes were made on, the transaction fails anyway.
+// If the cache is no longer the one that the changes were made on, the transaction fails anyway.
 func (h *Host) markRoutes(tx *client.Tx, changes topology.Changes, head string) {
 	tx.ExpectRevision(h.m, keyKnowsRoutes, 0)
 	v := &h.view

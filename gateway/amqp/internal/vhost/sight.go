@@ -9,15 +9,15 @@ import (
 	"github.com/perdure/perdure/internal/amqp/topology"
 )
 
-// Known reports whether the copy has had its first state. Before that, it is empty whatever the virtual host has.
+// Known reports whether the cache has had its first state. Before that, it is empty whatever the virtual host has.
 func (h *Host) Known() bool {
 	h.view.RLock()
 	defer h.view.RUnlock()
 	return h.view.known
 }
 
-// Confirm is Await for a caller that cannot wait for a leader. It gives up soon after ctx has ended.
-func (h *Host) Confirm(ctx context.Context) error {
+// Sync is Await for a caller that cannot wait for a leader. It gives up soon after ctx has ended.
+func (h *Host) Sync(ctx context.Context) error {
 	for {
 		if err := h.Unreadable(); err != nil {
 			return err

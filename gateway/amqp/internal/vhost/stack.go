@@ -13,80 +13,80 @@ import (
 )
 
 const (
-	// waitingAtOnce bounds the letters that leave a stack in one transaction. It is above lettersAtOnce, so a stack catches up with new letters.
+	// waitingAtOnce bounds the letters that leave a retry set in one transaction. It is above lettersAtOnce, so a retry set catches up with new letters.
 	waitingAtOnce = 2 * lettersAtOnce
-	// traysAtOnce bounds the trays of one read, and stacksAtOnce the reads of one round. New letters wait meanwhile.
-	traysAtOnce, stacksAtOnce = 16, 8
+	// buffersAtOnce bounds the buffers of one read, and setsAtOnce the reads of one round. New letters wait meanwhile.
+	buffersAtOnce, setsAtOnce = 16, 8
 	// The pause between two looks at a full queue doubles from firstLook to lastLook.
 	firstLook, lastLook = 2 * time.Millisecond, 1024 * time.Millisecond
-	// restFactor is how much longer a stack rests than it was searched in vain, up to longestRest.
+	// restFactor is how much longer a retry set rests than it was searched in vain, up to longestRest.
 	restFactor, longestRest = 50, 3 * time.Minute
 	// longestRead is the most that one read counts for that. A longer one has waited for the cluster.
 	longestRead = 20 * time.Millisecond
 )
 
-// stackKey has the id of the queue that a stack waits for. If its letters have no route, it has the id of their own queue instead.
-type stackKey struct{ to, from string }
+// retryKey has the id of the queue that a retry set waits for. If its letters have no route, it has the id of their own queue instead.
+type retryKey struct{ to, from string }
 
-// stack has the trays whose letters wait for the same thing. Its letters leave in the order of their ids.
-type stack struct {
-	trays  []*openTray
-	target *topology.Queue // nil without a route
-	due    time.Time
-	pause  time.Duration
-	last   string // error
+// retrySet has the buffers whose letters wait for the same thing. Its letters leave in the order of their ids.
+type retrySet struct {
+	buffers []*openBuffer
+	target  *topology.Queue // nil without a route
+	due     time.Time
+	pause   time.Duration
+	last    string // error
 
-	refused filling // of the target, when the first letter has not fitted
-	most    int     // letters in the next try; 0 is no limit
-	search
+	refused targetState // of the target, when the first letter has not fitted
+	most    int         // letters in the next try; 0 is no limit
+	routeSearch
 }
 
-// search is the state of a stack without a route. Its letters may have different keys, so a change of the topology makes the mover read them all.
-// That happens at once if the oldest one has a route, and otherwise after a rest. While it lasts, new letters of the same queue join the stack.
-type search struct {
+// routeSearch is the state of a retry set without a route. Its letters may have different keys, so a change of the topology makes the worker read them all.
+// That happens at once if the oldest one has a route, and otherwise after a rest. While it lasts, new letters of the same queue join the retry set.
+type routeSearch struct {
 	searching bool
 	searched  uint64        // the arrangement at the beginning of the last search
-	oldest    *letter       // that has stayed in that search; without its body
+	oldest    *deadLetter   // that has stayed in that search; without its body
 	wasted    time.Duration // by that search
 	rests     time.Time     // until then
 }
 
-// filling changes whenever a queue may have got room for a letter. A purge of that letter changes first.
-type filling struct {
+// targetState changes whenever a queue may have got room for a letter. A purge of that letter changes first.
+type targetState struct {
 	left            uint64
 	messages, bytes int64
 	first           message.ID
 }
 
-// hasWork reports whether the stack may have letters that new ones must not pass. k may be nil.
-func (k *stack) hasWork() bool {
-	if k == nil {
+// hasWork reports whether the retry set may have letters that new ones must not pass. k may be nil.
+func (set *retrySet) hasWork() bool {
+	if set == nil {
 		return false
 	}
-	return k.searching || k.target != nil && k.unread()
+	return set.searching || set.target != nil && set.unread()
 }
 
-func (k *stack) unread() bool {
-	return slices.ContainsFunc(k.trays, func(x *openTray) bool { return x.unread })
+func (set *retrySet) unread() bool {
+	return slices.ContainsFunc(set.buffers, func(x *openBuffer) bool { return x.unread })
 }
 
-func (k *stack) beginSearch(arrangement uint64) {
-	k.search = search{searching: true, searched: arrangement}
-	for _, x := range k.trays {
+func (set *retrySet) beginRouteSearch(arrangement uint64) {
+	set.routeSearch = routeSearch{searching: true, searched: arrangement}
+	for _, x := range set.buffers {
 		x.rewind()
 	}
 }
 
-// postpone doubles the pause. Stacks with the same pause are due together, so they share one question to the leader.
-func (k *stack) postpone() {
-	k.pause = min(max(2*k.pause, firstLook), lastLook)
+// backOff doubles the pause. Sets with the same pause are due together, so they share one question to the leader.
+func (set *retrySet) backOff() {
+	set.pause = min(max(2*set.pause, firstLook), lastLook)
 	now := time.Now()
-	k.due = now.Add(k.pause - now.Sub(now.Truncate(k.pause)))
+	set.due = now.Add(set.pause - now.Sub(now.Truncate(set.pause)))
 }
 
-func (k *stack) fillingOf(d *client.DurableInfo) filling {
-	f := filling{left: d.Matched - d.Pending + d.Leaving, messages: d.Rules.MessageLimit, bytes: d.Rules.ByteLimit, first: ^message.ID(0)}
-	for _, x := range k.trays {
+func (set *retrySet) targetStateOf(d *client.DurableInfo) targetState {
+	f := targetState{left: d.Matched - d.Pending + d.Leaving, messages: d.Rules.MessageLimit, bytes: d.Rules.ByteLimit, first: ^message.ID(0)}
+	for _, x := range set.buffers {
 		if x.unread {
 			f.first = min(f.first, x.next)
 		}
@@ -95,147 +95,147 @@ func (k *stack) fillingOf(d *client.DurableInfo) filling {
 }
 
 // room returns how many letters the target may take. d is its durable, or nil.
-func (k *stack) room(d *client.DurableInfo) int {
-	if d == nil || k.target.Refuses && k.target.Roomless() || k.refused == k.fillingOf(d) {
+func (set *retrySet) room(d *client.DurableInfo) int {
+	if d == nil || set.target.Refuses && set.target.Roomless() || set.refused == set.targetStateOf(d) {
 		return 0
 	}
-	room := int64(cmp.Or(k.most, waitingAtOnce))
+	room := int64(cmp.Or(set.most, waitingAtOnce))
 	if d.Rules.Discard == client.DiscardRefuse && d.Rules.MessageLimit > 0 {
 		room = min(room, d.Rules.MessageLimit-int64(d.Pending-min(d.Pending, d.Leaving)))
 	}
 	return int(max(room, 0))
 }
 
-// moveWaiting serves the stacks that are due, the most overdue ones first. The failure of one holds up no other.
-func (m *mover) moveWaiting() error {
-	m.View(m.arrange)
-	var due []*stack
+// moveWaiting serves the retry sets that are due, the most overdue ones first. The failure of one holds up no other.
+func (w *deadLetterWorker) moveWaiting() error {
+	w.View(w.arrange)
+	var due []*retrySet
 	var targets []*topology.Queue
-	position := map[*stack]int{} // in targets
-	for _, k := range m.stacks {
-		if k.hasWork() && !time.Now().Before(k.due) {
-			due = append(due, k)
-			if k.target != nil {
-				position[k], targets = len(targets), append(targets, k.target)
+	position := map[*retrySet]int{} // in targets
+	for _, set := range w.retrySets {
+		if set.hasWork() && !time.Now().Before(set.due) {
+			due = append(due, set)
+			if set.target != nil {
+				position[set], targets = len(targets), append(targets, set.target)
 			}
 		}
 	}
 	durables := make([]*client.DurableInfo, len(targets))
 	if len(targets) > 0 {
-		if err := m.Describe(m.ctx, targets, func(i int, d *client.DurableInfo) { durables[i] = d }); err != nil {
+		if err := w.Describe(w.ctx, targets, func(i int, d *client.DurableInfo) { durables[i] = d }); err != nil {
 			return err
 		}
 	}
-	slices.SortFunc(due, func(a, b *stack) int { return a.due.Compare(b.due) })
+	slices.SortFunc(due, func(a, b *retrySet) int { return a.due.Compare(b.due) })
 	served := 0
-	for _, k := range due {
+	for _, set := range due {
 		var err error
 		switch {
-		case k.target != nil && k.room(durables[position[k]]) == 0:
-			k.postpone()
+		case set.target != nil && set.room(durables[position[set]]) == 0:
+			set.backOff()
 			continue
-		case served == stacksAtOnce:
+		case served == setsAtOnce:
 			continue
-		case k.target != nil:
-			err = m.refill(k, durables[position[k]])
+		case set.target != nil:
+			err = w.moveToTarget(set, durables[position[set]])
 		default:
-			err = m.searchOn(k)
+			err = w.searchOn(set)
 		}
 		served++
 		switch {
 		case err == nil:
-			k.due, k.pause = time.Now(), 0
+			set.due, set.pause = time.Now(), 0
 		case errors.Is(err, client.ErrOutcomeUnknown):
 			return err
 		default:
-			m.warn("move waiting dead letters", err, &k.last)
-			k.postpone()
+			w.warn("move waiting dead letters", err, &set.last)
+			set.backOff()
 		}
 	}
 	return nil
 }
 
-// refill moves the first letters of a stack into its queue, whose durable is d.
-func (m *mover) refill(k *stack, d *client.DurableInfo) error {
-	letters, err := m.readStack(k, k.room(d))
+// moveToTarget moves the first letters of a retry set into its queue, whose durable is d.
+func (w *deadLetterWorker) moveToTarget(set *retrySet, d *client.DurableInfo) error {
+	letters, err := w.readSet(set, set.room(d))
 	if err != nil || len(letters) == 0 {
 		return err
 	}
-	var plans []placement
-	m.View(func(t *topology.Topology) {
-		if q := t.QueueByID(k.target.ID); q == nil || q.Gone || q.Refuses && q.Roomless() { // a deletion makes room too
+	var plans []movePlan
+	w.View(func(t *topology.Topology) {
+		if q := t.QueueByID(set.target.ID); q == nil || q.Gone || q.Refuses && q.Roomless() { // a deletion makes room too
 			return
 		}
 		for _, l := range letters {
-			copies, _ := l.Copies(t, []string{k.target.ID})
-			plans = append(plans, placement{letter: l, copies: copies})
+			copies, _ := l.Copies(t, []string{set.target.ID})
+			plans = append(plans, movePlan{deadLetter: l, copies: copies})
 		}
 	})
 	if len(plans) == 0 {
 		return nil
 	}
-	switch err := m.carryOut(plans); {
+	switch err := w.commitMoves(plans); {
 	case err == nil:
-		k.most = min(2*k.most, waitingAtOnce)
+		set.most = min(2*set.most, waitingAtOnce)
 		passOver(letters)
-	case m.concernsAll(err):
+	case w.concernsAll(err):
 		return err
 	case len(letters) > 1:
-		k.most = len(letters) / 2
+		set.most = len(letters) / 2
 	case RefusingQueue(err) != "":
-		k.refused = k.fillingOf(d)
+		set.refused = set.targetStateOf(d)
 	default:
-		return fmt.Errorf("dead letter %v of durable %s: %w", letters[0].stored.ID(), letters[0].in.name, err)
+		return fmt.Errorf("dead letter %v of durable %s: %w", letters[0].stored.ID(), letters[0].buffer.name, err)
 	}
 	return nil
 }
 
-// searchOn continues the search of a stack for letters that have a route.
-func (m *mover) searchOn(k *stack) error {
+// searchOn continues the search of a retry set for letters that have a route.
+func (w *deadLetterWorker) searchOn(set *retrySet) error {
 	began := time.Now()
-	letters, err := m.readStack(k, waitingAtOnce)
+	letters, err := w.readSet(set, waitingAtOnce)
 	if err == nil {
-		err = m.place(letters)
+		err = w.move(letters)
 	}
 	if err != nil {
 		return err
 	}
-	if slices.ContainsFunc(letters, func(l *letter) bool { return l.pass != l.in.pass }) {
+	if slices.ContainsFunc(letters, func(l *deadLetter) bool { return l.pass != l.buffer.pass }) {
 		return nil // the search has begun again
 	}
 	passOver(letters)
-	if at := slices.IndexFunc(letters, func(l *letter) bool { return !l.done }); at >= 0 {
-		k.wasted += min(time.Since(began), longestRead)
-		if k.oldest == nil && !letters[at].shared {
-			k.oldest = letters[at]
-			k.oldest.Body, k.oldest.stored = nil, client.Stored{}
+	if at := slices.IndexFunc(letters, func(l *deadLetter) bool { return !l.done }); at >= 0 {
+		set.wasted += min(time.Since(began), longestRead)
+		if set.oldest == nil && !letters[at].shared {
+			set.oldest = letters[at]
+			set.oldest.Body, set.oldest.stored = nil, client.Stored{}
 		}
 	}
-	if !k.unread() {
-		k.searching, k.rests = false, time.Now().Add(min(restFactor*k.wasted, longestRest))
+	if !set.unread() {
+		set.searching, set.rests = false, time.Now().Add(min(restFactor*set.wasted, longestRest))
 	}
 	return nil
 }
 
 // passOver makes the next read begin after these letters.
-func passOver(letters []*letter) {
+func passOver(letters []*deadLetter) {
 	for _, l := range letters {
-		l.in.next, l.in.unread = l.stored.ID()+1, !l.last
+		l.buffer.next, l.buffer.unread = l.stored.ID()+1, !l.last
 	}
 }
 
-// readStack returns the oldest unread letters of a stack, at most n. It may return none, and has then learnt where some trays begin.
-// Afterwards the copy of the topology is current.
-func (m *mover) readStack(k *stack, n int) (letters []*letter, _ error) {
-	trays := slices.DeleteFunc(slices.Clone(k.trays), func(x *openTray) bool { return !x.unread })
-	slices.SortFunc(trays, func(a, b *openTray) int { return cmp.Compare(a.next, b.next) })
+// readSet returns the oldest unread letters of a retry set, at most n. It may return none, and has then learnt where some buffers begin.
+// Afterwards the cache of the topology is current.
+func (w *deadLetterWorker) readSet(set *retrySet, n int) (letters []*deadLetter, _ error) {
+	buffers := slices.DeleteFunc(slices.Clone(set.buffers), func(x *openBuffer) bool { return !x.unread })
+	slices.SortFunc(buffers, func(a, b *openBuffer) int { return cmp.Compare(a.next, b.next) })
 	size, until := 0, ^message.ID(0) // no letter before until is missing
-	for i, x := range trays {
-		if i == traysAtOnce || size > letterBytes || x.next > until {
+	for i, x := range buffers {
+		if i == buffersAtOnce || size > letterBytes || x.next > until {
 			until = min(until, x.next)
 			break
 		}
-		some, bytes, err := m.readTray(x, n, letterBytes/min(len(trays), traysAtOnce))
+		some, bytes, err := w.readBuffer(x, n, letterBytes/min(len(buffers), buffersAtOnce))
 		if err != nil {
 			return nil, err
 		}
@@ -244,21 +244,21 @@ func (m *mover) readStack(k *stack, n int) (letters []*letter, _ error) {
 		}
 		letters, size = append(letters, some...), size+bytes
 	}
-	letters = slices.DeleteFunc(letters, func(l *letter) bool { return l.stored.ID() > until })
-	slices.SortFunc(letters, func(a, b *letter) int { return cmp.Compare(a.stored.ID(), b.stored.ID()) })
-	return letters[:min(n, len(letters))], m.Await(m.Ticket())
+	letters = slices.DeleteFunc(letters, func(l *deadLetter) bool { return l.stored.ID() > until })
+	slices.SortFunc(letters, func(a, b *deadLetter) int { return cmp.Compare(a.stored.ID(), b.stored.ID()) })
+	return letters[:min(n, len(letters))], w.Await(w.Ticket())
 }
 
-// readTray returns the next letters of a tray, and their size. It stops at n letters, or after so many bytes.
-func (m *mover) readTray(x *openTray, n, bytes int) (letters []*letter, size int, _ error) {
-	for s, err := range m.c.Browse(m.ctx, m.Messages, client.OfDurable(x.name), client.FromID(max(x.next, 1)), client.Limit(n)) {
+// readBuffer returns the next letters of a buffer, and their size. It stops at n letters, or after so many bytes.
+func (w *deadLetterWorker) readBuffer(x *openBuffer, n, bytes int) (letters []*deadLetter, size int, _ error) {
+	for s, err := range w.c.Browse(w.ctx, w.Messages, client.OfDurable(x.name), client.FromID(max(x.next, 1)), client.Limit(n)) {
 		if errors.Is(err, client.ErrNoSuchDurable) {
 			break
 		}
 		if err != nil {
 			return nil, 0, err
 		}
-		l, err := m.letterOf(x, s)
+		l, err := w.letterOf(x, s)
 		if err != nil {
 			return nil, 0, fmt.Errorf("dead letter %v of durable %s: %w", s.ID(), x.name, err)
 		}

@@ -17,9 +17,9 @@ import (
 const (
 	// sweepEvery is the time between two rounds of the sweeper, and so about how late a queue expires.
 	sweepEvery = 200 * time.Millisecond
-	// absence is how long a door may lack in the group. It has lost its connection or its lease before, and may just be joining again.
+	// absence is how long a gateway may lack in the group. It has lost its connection or its lease before, and may just be joining again.
 	absence = 3 * time.Second
-	// checkEvery is the time between two comparisons of the queues with the durables. Doubts cause one at most each second.
+	// checkEvery is the time between two comparisons of the queues with the durables. RecheckDurables causes one at most each second.
 	checkEvery = time.Minute
 	// longestRound is the most that one round counts towards x-expires. A longer one has waited for the cluster, whose durations stood still.
 	longestRound = 500 * time.Millisecond
@@ -30,22 +30,22 @@ const (
 // UseEvery returns how often a basic.get must count as a use of a queue with x-expires. The sweeper waits that much longer.
 func UseEvery(q *topology.Queue) time.Duration { return q.Expires / 8 }
 
-// buriedAtOnce reports whether a queue is gone, and must not wait for the sweeper's next round. Some programs use an exclusive queue for each request.
-// One round buries many of these with one change, which competes less with the changes of clients. The messages of a queue with a
+// removedAtOnce reports whether a queue is gone, and must not wait for the sweeper's next round. Some programs use an exclusive queue for each request.
+// One round removes many of these with one change, which competes less with the changes of clients. The messages of a queue with a
 // dead letter exchange must not become letters meanwhile.
-func buriedAtOnce(q *topology.Queue) bool {
+func removedAtOnce(q *topology.Queue) bool {
 	return q.Gone && (q.Owner == topology.Owner{} || q.DeadLetters)
 }
 
-func (h *Host) nudge() {
+func (h *Host) wakeSweeper() {
 	select {
-	case h.untidy <- struct{}{}:
+	case h.sweepNow <- struct{}{}:
 	default:
 	}
 }
 
-// keep makes the door a member of the group, and does the work of the active member in its turn.
-func (h *Host) keep() error {
+// runMember makes the gateway a member of the group, and does the work of the active member in its turn.
+func (h *Host) runMember() error {
 	if err := h.Unreadable(); err != nil {
 		return err
 	}
@@ -60,7 +60,8 @@ func (h *Host) keep() error {
 	parts.Go(func() { stop(h.moveLetters(ctx, g)) })
 	parts.Go(func() {
 		for _, err := range g.Changes(ctx) {
-			if h.nudge(); err != nil {
+			h.wakeSweeper()
+			if err != nil {
 				stop(err)
 			}
 		}
@@ -79,7 +80,7 @@ func (h *Host) keep() error {
 		} else {
 			s.fence = client.Fence{}
 		}
-		if h.doubted.Load() {
+		if h.recheck.Load() {
 			next = time.After(sweepEvery)
 			if time.Since(s.checked) > time.Second {
 				h.warn("check the durables", s.check(), &s.last)
@@ -87,7 +88,7 @@ func (h *Host) keep() error {
 		}
 		select {
 		case <-next:
-		case <-h.untidy:
+		case <-h.sweepNow:
 		case <-ctx.Done():
 		}
 	}
@@ -99,19 +100,19 @@ func (h *Host) keep() error {
 // sweeper is the memory of the active member. Its times begin again with each turn.
 type sweeper struct {
 	*Host
-	fence     client.Fence
-	absent    map[string]time.Time     // doors
-	seen      map[string]sighting      // queues that are gone, or wait to expire
-	abandoned map[string]time.Duration // for how long, by the id of a queue or an exchange
-	swept     time.Time
-	probed    time.Time
-	browsed   time.Time // the letters
-	checked   time.Time
-	last      string // error
-	governor  governor
+	fence      client.Fence
+	absent     map[string]time.Time     // gateways
+	seen       map[string]watchedQueue  // queues that are gone, or wait to expire
+	abandoned  map[string]time.Duration // for how long, by the id of a queue or an exchange
+	swept      time.Time
+	probed     time.Time
+	browsed    time.Time // the letters
+	checked    time.Time
+	last       string // error
+	reconciler policyReconciler
 }
 
-type sighting struct {
+type watchedQueue struct {
 	uses    int64
 	gone    bool
 	unused  time.Duration
@@ -124,8 +125,8 @@ func (s *sweeper) sweep(state client.GroupState) error {
 	if state.Fence != s.fence {
 		s.fence, s.absent, s.seen, s.abandoned, s.checked = state.Fence, nil, nil, nil, time.Time{}
 	}
-	s.govern()
-	now, absent, seen := time.Now(), map[string]time.Time{}, map[string]sighting{}
+	s.reconcilePolicies()
+	now, absent, seen := time.Now(), map[string]time.Time{}, map[string]watchedQueue{}
 	round := min(now.Sub(s.swept), longestRound)
 	var expired, gone, undecided []*topology.Queue
 	s.View(func(t *topology.Topology) {
@@ -143,7 +144,7 @@ func (s *sweeper) sweep(state client.GroupState) error {
 			}
 			at, was := s.seen[q.ID]
 			if at.unused += round; !was || at.uses != q.Uses || at.gone != q.Gone {
-				at = sighting{uses: q.Uses, gone: q.Gone}
+				at = watchedQueue{uses: q.Uses, gone: q.Gone}
 			}
 			if seen[q.ID] = at; q.Gone {
 				gone = append(gone, q)
@@ -159,18 +160,18 @@ func (s *sweeper) sweep(state client.GroupState) error {
 	}
 	for id, since := range absent {
 		if now.Sub(since) >= absence {
-			s.doubted.Store(true) // the door may have left durables without entries
+			s.recheck.Store(true) // the gateway may have left durables without entries
 			errs = append(errs, s.Change(func(e *topology.Editor) error { return e.RemoveDoor(id) }))
 		}
 	}
-	for _, q := range undecided { // their door may have crashed
+	for _, q := range undecided { // their gateway may have crashed
 		_, err := s.decide(q)
 		errs = append(errs, err)
 	}
 	if now.Sub(s.checked) > checkEvery {
-		s.doubted.Store(true)
+		s.recheck.Store(true)
 	}
-	return errors.Join(append(errs, s.clearAbandoned(round), s.expire(expired), s.bury(gone))...)
+	return errors.Join(append(errs, s.clearAbandoned(round), s.expire(expired), s.removeDeleted(gone))...)
 }
 
 // probe commits a transaction without an effect. It waits while the cluster is suspended or has no leader, as the users of a queue must.
@@ -226,35 +227,36 @@ func (s *sweeper) delays(q *topology.Queue) bool {
 	return d.FirstID <= at.due
 }
 
-// bury deletes the durables of queues that are gone, and then their entries. A dead letter needs the entry of its queue to find its exchange.
-func (s *sweeper) bury(queues []*topology.Queue) error {
+// removeDeleted deletes the durables of queues that are gone, and then their entries. A dead letter needs the entry of its queue to find its exchange.
+func (s *sweeper) removeDeleted(queues []*topology.Queue) error {
 	var failure error
 	for part := range slices.Chunk(queues, deletions) {
-		sightings, errs := make([]sighting, len(part)), make([]error, len(part))
+		watched, errs := make([]watchedQueue, len(part)), make([]error, len(part))
 		var all sync.WaitGroup
 		for i, q := range part {
-			if sightings[i] = s.seen[q.ID]; !sightings[i].deleted {
-				all.Go(func() { errs[i] = s.deleteDurable(q, &sightings[i]) })
+			if watched[i] = s.seen[q.ID]; !watched[i].deleted {
+				all.Go(func() { errs[i] = s.deleteDurable(q, &watched[i]) })
 			}
 		}
 		all.Wait()
 		for i, q := range part {
-			if s.seen[q.ID] = sightings[i]; errs[i] != nil {
+			s.seen[q.ID] = watched[i]
+			if errs[i] != nil {
 				failure = errs[i]
 			}
 		}
 	}
-	ids, err := s.withoutLetters(slices.DeleteFunc(queues, func(q *topology.Queue) bool { return !s.seen[q.ID].deleted || s.mayHaveTray(q.ID) }))
-	ids = slices.DeleteFunc(ids, s.mayHaveTray) // their last letters may just have moved into one
+	ids, err := s.withoutLetters(slices.DeleteFunc(queues, func(q *topology.Queue) bool { return !s.seen[q.ID].deleted || s.mayHaveBuffer(q.ID) }))
+	ids = slices.DeleteFunc(ids, s.mayHaveBuffer) // their last letters may just have moved into one
 	if len(ids) == 0 {
 		return errors.Join(failure, err)
 	}
 	return errors.Join(failure, err, s.Change(func(e *topology.Editor) error { return e.Forget(ids) }))
 }
 
-// mayHaveTray reports whether a tray may have letters from or for the queue with an id.
-func (h *Host) mayHaveTray(id string) bool {
-	named := h.inTrays.Load()
+// mayHaveBuffer reports whether a dead-letter buffer may have letters from or for the queue with an id.
+func (h *Host) mayHaveBuffer(id string) bool {
+	named := h.inBuffers.Load()
 	return named == nil || (*named)[id]
 }
 
@@ -285,7 +287,7 @@ func (s *sweeper) withoutLetters(queues []*topology.Queue) (ids []string, err er
 	return slices.AppendSeq(ids, maps.Keys(doubtful)), nil
 }
 
-func (s *sweeper) deleteDurable(q *topology.Queue, at *sighting) error {
+func (s *sweeper) deleteDurable(q *topology.Queue, at *watchedQueue) error {
 	admin := s.c.Admin()
 	if q.DeadLetters {
 		if d, err := admin.Durable(s.ctx, s.Messages, q.DurableName()); err == nil && hasLetters(q, d) {
@@ -312,9 +314,9 @@ func (s *sweeper) deleteDurable(q *topology.Queue, at *sighting) error {
 }
 
 // check compares the queues with the durables. Neither repair can lose a message, so an outdated list does no harm.
-// It creates a missing durable again. It deletes a durable that never had an entry, and whose door can no longer give it one.
+// It creates a missing durable again. It deletes a durable that never had an entry, and whose gateway can no longer give it one.
 func (s *sweeper) check() error {
-	s.doubted.Store(false)
+	s.recheck.Store(false)
 	s.checked = time.Now()
 	missing := map[string]*topology.Queue{}
 	s.View(func(t *topology.Topology) {
@@ -339,8 +341,8 @@ func (s *sweeper) check() error {
 	errs := []error{s.Read(func(t *topology.Topology) error {
 		maps.DeleteFunc(missing, func(id string, _ *topology.Queue) bool { return !t.Alive(id) || t.QueueByID(id).Unless > 0 })
 		unused = slices.DeleteFunc(unused, func(name string) bool {
-			id, door := topology.QueueOf(name)
-			return t.QueueByID(id) != nil || t.Door(door) != nil
+			id, gateway := topology.QueueOf(name)
+			return t.QueueByID(id) != nil || t.Door(gateway) != nil
 		})
 		return nil
 	})}

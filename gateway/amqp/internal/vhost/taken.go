@@ -9,19 +9,19 @@ import (
 	"github.com/perdure/perdure/internal/amqp/topology"
 )
 
-// The entries of a dead connection stay until the sweeper has removed its door. Its client returns sooner, and many clients try only once.
+// The entries of a dead connection stay until the sweeper has removed its gateway. Its client returns sooner, and many clients try only once.
 //
-// So a door refuses a method for another connection's sake only when it knows that this connection is open. It asks that connection's door:
+// So a gateway refuses a method for another connection's sake only when it knows that this connection is open. It asks that connection's gateway:
 // see [topology.Taken]. Without an answer, the method waits until the entry is gone. For example, a server dies, and 2 s later its client declares
 // its exclusive queue at another one. No answer comes, the sweeper removes the old queue 6 s later, and the declaration succeeds.
 //
 // A method that waits takes nothing from an owner. So no timing can give a queue two owners.
 
-// leastPatience is how long a method waits for an owner that neither answers nor is removed. A long lease of the doors extends it.
-const leastPatience = 15 * time.Second
+// minOwnerTimeout is how long a method waits for an owner that neither answers nor is removed. A long lease of the gateways extends it.
+const minOwnerTimeout = 15 * time.Second
 
-// outwaiting runs work until no dead connection is in its way.
-func (h *Host) outwaiting(work func() error) error {
+// retryWhileLocked runs work until no dead connection is in its way.
+func (h *Host) retryWhileLocked(work func() error) error {
 	var waited time.Duration
 	for {
 		err := h.deciding(work)
@@ -32,15 +32,16 @@ func (h *Host) outwaiting(work func() error) error {
 		if h.IsOpen == nil { // a command has no connections
 			return taken.Refusal
 		}
-		if err := h.outwait(taken, &waited); err != nil {
+		if err := h.awaitUnlock(taken, &waited); err != nil {
 			return err
 		}
 	}
 }
 
-// outwait returns nil when the entry in the way is gone. It adds its pauses to waited. A wait for the cluster does not count, because leases stand still then.
-func (h *Host) outwait(taken topology.Taken, waited *time.Duration) error {
-	isOpen, err := h.ask(taken)
+// awaitUnlock returns nil when the entry in the way is gone. It adds its pauses to waited.
+// A wait for the cluster does not count, because leases stand still then.
+func (h *Host) awaitUnlock(taken topology.Taken, waited *time.Duration) error {
+	isOpen, err := h.pingOwner(taken)
 	if errors.Is(err, client.ErrReadOnly) { // the sweeper cannot remove the entry either
 		return taken.Refusal
 	}
@@ -51,7 +52,7 @@ func (h *Host) outwait(taken topology.Taken, waited *time.Duration) error {
 		if !exists {
 			return nil
 		}
-		if isOpen(asked) || !h.IsOpen(taken.By.Connection) || *waited > h.patience() {
+		if isOpen(asked) || !h.IsOpen(taken.By.Connection) || *waited > h.ownerTimeout() {
 			return taken.Refusal
 		}
 		*waited += wait
@@ -78,15 +79,15 @@ func (h *Host) awaitCluster() error {
 	return err
 }
 
-// ask returns a function that reports whether the owner of an entry is known to be open. That function takes the entry's present counter.
-func (h *Host) ask(taken topology.Taken) (isOpen func(asked int64) bool, err error) {
+// pingOwner returns a function that reports whether the owner of an entry is known to be open. That function takes the entry's present counter.
+func (h *Host) pingOwner(taken topology.Taken) (isOpen func(asked int64) bool, err error) {
 	owner := taken.Owner
 	if owner.Door == h.Self() {
 		return func(int64) bool { return h.IsOpen(owner.Connection) }, nil
 	}
-	var door *topology.Door
-	h.View(func(t *topology.Topology) { door = t.Door(owner.Door) })
-	if door != nil && !door.Answers { // of release 0.4.0; the group notices its death only after a while
+	var gateway *topology.Door
+	h.View(func(t *topology.Topology) { gateway = t.Door(owner.Door) })
+	if gateway != nil && !gateway.Answers { // of release 0.4.0; the group notices its death only after a while
 		return func(int64) bool {
 			return slices.ContainsFunc(h.members(), func(m client.Member) bool { return m.Descriptor == owner.Door && m.Connected })
 		}, nil
@@ -99,7 +100,7 @@ func (h *Host) ask(taken topology.Taken) (isOpen func(asked int64) bool, err err
 	return func(asked int64) bool { return asked > question }, err
 }
 
-// members returns the group of doors, or nothing while this door is not in it.
+// members returns the group of gateways, or nothing while this gateway is not in it.
 func (h *Host) members() []client.Member {
 	if g := h.group.Load(); g != nil {
 		return g.State().Members
@@ -107,20 +108,20 @@ func (h *Host) members() []client.Member {
 	return nil
 }
 
-// Doors returns how many doors serve the virtual host, or 0 while this door does not know that.
-func (h *Host) Doors() int { return len(h.members()) }
+// Gateways returns how many gateways serve the virtual host, or 0 while this gateway does not know that.
+func (h *Host) Gateways() int { return len(h.members()) }
 
-// patience allows for two leases, because a new leader begins each lease again.
-func (h *Host) patience() time.Duration {
-	patience := leastPatience
+// ownerTimeout allows for two leases, because a new leader begins each lease again.
+func (h *Host) ownerTimeout() time.Duration {
+	patience := minOwnerTimeout
 	for _, m := range h.members() {
 		patience = max(patience, 2*m.Lease+absence)
 	}
 	return patience
 }
 
-// answer tells other doors which connections of this one are open. It runs until the host is closed, or a change fails.
-func (h *Host) answer() error {
+// answerPings tells other gateways which connections of this one are open. It runs until the host is closed, or a change fails.
+func (h *Host) answerPings() error {
 	for h.ctx.Err() == nil {
 		var owners []topology.Owner
 		var advanced <-chan struct{}

@@ -13,139 +13,139 @@ import (
 	"github.com/perdure/perdure/message"
 )
 
-// The deletion of a durable has no fence. So a deposed mover could delete an empty tray just before its successor puts a letter there.
+// The deletion of a durable has no fence. So a deposed worker could delete an empty buffer just before its successor puts a letter there.
 //
-// So a mover puts letters only into trays that it has created under its present fence, and never into one that it has tried to delete.
-// And it deletes only trays that it has listed before its fence was last confirmed. A successor's tray is not among these.
+// So a worker puts letters only into buffers that it has created under its present fence, and never into one that it has tried to delete.
+// And it deletes only buffers that it has listed before its fence was last confirmed. A successor's buffer is not among these.
 
 const (
-	// surveyEvery is the time between two lists of the trays, while there are some. An empty tray stays at least so long.
-	surveyEvery = 5 * time.Second
-	// maxTrays leaves the durables of a store to the queues. Beyond it, further sources share a tray, and their letters show only at their target.
-	maxTrays = 5000
+	// scanEvery is the time between two lists of the buffers, while there are some. An empty buffer stays at least so long.
+	scanEvery = 5 * time.Second
+	// maxBuffers leaves the durables of a store to the queues. Beyond it, further sources share a buffer, and their letters show only at their target.
+	maxBuffers = 5000
 )
 
-// openTray is a tray as the mover knows it.
-type openTray struct {
+// openBuffer is a dead-letter buffer as the worker knows it.
+type openBuffer struct {
 	deadletter.Buffer
 	name    string
-	stack   *stack
+	set     *retrySet
 	next    message.ID // the letters before it have moved, or have had no route in this pass
 	unread  bool       // it may have letters from next on
 	pass    int        // rises when next falls
-	matched uint64     // at the last survey
+	matched uint64     // at the last scan
 	empty   bool       // likewise
 	first   message.ID // likewise
-	stood   int        // for how many surveys first has not changed
+	stood   int        // for how many scans first has not changed
 }
 
-// rewind makes the mover read the tray from its beginning.
-func (x *openTray) rewind() {
+// rewind makes the worker read the buffer from its beginning.
+func (x *openBuffer) rewind() {
 	x.next, x.unread = 0, true
 	x.pass++
 }
 
-// ownTrays returns the trays for a letter, and creates the missing ones.
-func (m *mover) ownTrays(p placement) (trays []*openTray, _ error) {
-	for _, want := range p.trays {
-		if m.own[want] == nil && len(m.trays) >= maxTrays && !p.lost && !want.HasDelayed() {
+// ownBuffers returns the buffers for a letter, and creates the missing ones.
+func (w *deadLetterWorker) ownBuffers(p movePlan) (buffers []*openBuffer, _ error) {
+	for _, want := range p.buffers {
+		if w.own[want] == nil && len(w.buffers) >= maxBuffers && !p.lost && !want.HasDelayed() {
 			want.FromID, want.From = "", ""
 		}
-		x := m.own[want]
+		x := w.own[want]
 		if x == nil {
-			x = &openTray{Buffer: want}
-			x.ID = m.NewID()
+			x = &openBuffer{Buffer: want}
+			x.ID = w.NewID()
 			x.name = x.Name()
-			if _, err := m.c.Admin().EnsureDurable(m.ctx, m.Messages, x.name, client.Shared(), client.Match(x.Matcher())); err != nil {
+			if _, err := w.c.Admin().EnsureDurable(w.ctx, w.Messages, x.name, client.Shared(), client.Match(x.Matcher())); err != nil {
 				return nil, err
 			}
-			if len(m.trays) == 0 {
-				m.surveyAt = time.Now().Add(surveyEvery)
+			if len(w.buffers) == 0 {
+				w.scanAt = time.Now().Add(scanEvery)
 			}
-			m.trays[x.name], m.own[want] = x, x
-			m.noteTrays()
+			w.buffers[x.name], w.own[want] = x, x
+			w.noteBuffers()
 		}
 		x.unread = true
-		trays = append(trays, x)
+		buffers = append(buffers, x)
 	}
-	return trays, nil
+	return buffers, nil
 }
 
-// noteTrays follows each change of the set of trays.
-func (m *mover) noteTrays() {
+// noteBuffers follows each change of the set of buffers.
+func (w *deadLetterWorker) noteBuffers() {
 	named := map[string]bool{}
-	for _, x := range m.trays {
+	for _, x := range w.buffers {
 		named[x.FromID], named[x.ToID] = true, true
 	}
-	m.inTrays.Store(&named)
-	m.arranged = 0
+	w.inBuffers.Store(&named)
+	w.arranged = 0
 }
 
-// survey lists the trays. It finds those of earlier movers and of a recovery, and deletes those that have stayed empty.
-func (m *mover) survey() error {
-	if len(m.trays) == 0 { // after this read, the leader has applied all that an earlier mover has done
-		if err := m.Await(m.Ticket()); err != nil {
+// scanBuffers lists the buffers. It finds those of earlier workers and of a recovery, and deletes those that have stayed empty.
+func (w *deadLetterWorker) scanBuffers() error {
+	if len(w.buffers) == 0 { // after this read, the leader has applied all that an earlier worker has done
+		if err := w.Await(w.Ticket()); err != nil {
 			return err
 		}
 	}
-	list, err := m.listTrays(m.ctx)
+	list, err := w.listBuffers(w.ctx)
 	if err != nil {
 		return err
 	}
 	var unused []*client.DurableInfo
-	trays := make(map[string]*openTray, len(list))
+	buffers := make(map[string]*openBuffer, len(list))
 	for _, d := range list {
-		x := m.trays[d.Name]
+		x := w.buffers[d.Name]
 		switch {
 		case x == nil:
-			x = &openTray{name: d.Name}
+			x = &openBuffer{name: d.Name}
 			x.Buffer, _ = deadletter.Parse(d.Name)
 		case d.Pending == 0 && x.empty && d.Matched == x.matched && len(unused) < deletions:
 			unused = append(unused, d)
 			continue
-		case d.Pending == 0 || x.stack == nil:
-		case x.stack.target != nil: // a promotion may have undone moves
+		case d.Pending == 0 || x.set == nil:
+		case x.set.target != nil: // a promotion may have undone moves
 			x.next, x.unread = d.FirstID, true
 		case d.Matched != x.matched: // a recovery may have added letters
-			x.stack.searched = 0
+			x.set.searched = 0
 		}
-		m.observe(x, d)
-		trays[d.Name] = x
+		w.observe(x, d)
+		buffers[d.Name] = x
 	}
-	m.surveyed = time.Now()
-	m.trays, m.surveyAt = trays, time.Now().Add(checkEvery)
+	w.scanned = time.Now()
+	w.buffers, w.scanAt = buffers, time.Now().Add(checkEvery)
 	if len(list) > 0 {
-		m.surveyAt = time.Now().Add(surveyEvery)
+		w.scanAt = time.Now().Add(scanEvery)
 	}
-	maps.DeleteFunc(m.own, func(_ deadletter.Buffer, x *openTray) bool { return trays[x.name] == nil })
-	m.noteTrays()
-	m.warn("delete empty trays", m.deleteTrays(unused), &m.last) // the next survey finds them again
+	maps.DeleteFunc(w.own, func(_ deadletter.Buffer, x *openBuffer) bool { return buffers[x.name] == nil })
+	w.noteBuffers()
+	w.warn("delete empty trays", w.deleteBuffers(unused), &w.last) // the next scan finds them again
 	return nil
 }
 
-// observe notes what a survey has found. It logs once that the first letter of a tray has waited for a minute.
-func (m *mover) observe(x *openTray, d *client.DurableInfo) {
+// observe notes what a scan has found. It logs once that the first letter of a buffer has waited for a minute.
+func (w *deadLetterWorker) observe(x *openBuffer, d *client.DurableInfo) {
 	x.stood++
 	if d.Pending == 0 || d.FirstID != x.first {
 		x.stood = 0
 	}
 	x.matched, x.empty, x.first = d.Matched, d.Pending == 0, d.FirstID
-	if x.stood == int(time.Minute/surveyEvery) {
-		m.Logger.Warn("AMQP: dead letters wait for room or for a route", slog.String("vhost", m.Name), slog.String("queue", x.From),
+	if x.stood == int(time.Minute/scanEvery) {
+		w.Logger.Warn("AMQP: dead letters wait for room or for a route", slog.String("vhost", w.Name), slog.String("queue", x.From),
 			slog.String("target", x.To), slog.Uint64("letters", d.Pending), slog.String("durable", x.name))
 	}
 }
 
-func (m *mover) deleteTrays(unused []*client.DurableInfo) error {
+func (w *deadLetterWorker) deleteBuffers(unused []*client.DurableInfo) error {
 	if len(unused) == 0 {
 		return nil
 	}
 	// A transaction needs more than a fence. The store checks the fence before the condition.
-	if _, err := m.c.Tx().Fenced(m.fence).ExpectLast(m.Messages, 0).Commit(m.ctx); err != nil && !errors.Is(err, client.ErrConflict) {
+	if _, err := w.c.Tx().Fenced(w.fence).ExpectLast(w.Messages, 0).Commit(w.ctx); err != nil && !errors.Is(err, client.ErrConflict) {
 		return err
 	}
 	for _, d := range unused {
-		err := m.c.Admin().DeleteIdleDurable(m.ctx, m.Messages, d.Name, d.Matched)
+		err := w.c.Admin().DeleteIdleDurable(w.ctx, w.Messages, d.Name, d.Matched)
 		if err != nil && !errors.Is(err, client.ErrConflict) && !errors.Is(err, client.ErrNoSuchDurable) {
 			return err
 		}
@@ -153,44 +153,44 @@ func (m *mover) deleteTrays(unused []*client.DurableInfo) error {
 	return nil
 }
 
-// arrange sorts the trays into stacks, and begins the searches that are due. The caller is within View.
-func (m *mover) arrange(t *topology.Topology) {
-	reroutes := m.view.reroutes + 1 // never 0
-	changed := reroutes != m.arranged
+// arrange sorts the buffers into retry sets, and begins the searches that are due. The caller is within View.
+func (w *deadLetterWorker) arrange(t *topology.Topology) {
+	reroutes := w.view.reroutes + 1 // never 0
+	changed := reroutes != w.arranged
 	if changed {
-		m.arranged = reroutes
-		m.restack(t)
+		w.arranged = reroutes
+		w.rebuildSets(t)
 	}
 	var budget routing.Budget // beyond it, a search begins only after its rest
-	for _, k := range m.stacks {
-		if k.target != nil || k.searched == reroutes {
+	for _, set := range w.retrySets {
+		if set.target != nil || set.searched == reroutes {
 			continue
 		}
-		if !k.searching && !time.Now().Before(k.rests) || changed && k.oldest != nil && k.oldest.route(&budget, t).Len() > 0 {
-			k.beginSearch(reroutes)
+		if !set.searching && !time.Now().Before(set.rests) || changed && set.oldest != nil && set.oldest.route(&budget, t).Len() > 0 {
+			set.beginRouteSearch(reroutes)
 		}
 	}
 }
 
-func (m *mover) restack(t *topology.Topology) {
-	for _, k := range m.stacks {
-		k.trays = nil
+func (w *deadLetterWorker) rebuildSets(t *topology.Topology) {
+	for _, set := range w.retrySets {
+		set.buffers = nil
 	}
-	for _, x := range m.trays {
-		key, target := stackKey{from: x.FromID}, successor(t, x.ToID, x.To)
+	for _, x := range w.buffers {
+		key, target := retryKey{from: x.FromID}, successor(t, x.ToID, x.To)
 		if target != nil {
-			key = stackKey{to: target.ID}
+			key = retryKey{to: target.ID}
 		}
-		k := m.stacks[key]
-		if k == nil {
-			k = new(stack)
-			m.stacks[key] = k
+		set := w.retrySets[key]
+		if set == nil {
+			set = new(retrySet)
+			w.retrySets[key] = set
 		}
-		k.target, k.trays = target, append(k.trays, x)
-		if x.stack != k {
-			x.stack, k.search = k, search{}
+		set.target, set.buffers = target, append(set.buffers, x)
+		if x.set != set {
+			x.set, set.routeSearch = set, routeSearch{}
 			x.rewind()
 		}
 	}
-	maps.DeleteFunc(m.stacks, func(_ stackKey, k *stack) bool { return len(k.trays) == 0 })
+	maps.DeleteFunc(w.retrySets, func(_ retryKey, set *retrySet) bool { return len(set.buffers) == 0 })
 }

@@ -8,11 +8,11 @@ import (
 	"github.com/perdure/perdure/internal/amqp/topology"
 )
 
-// A newer release may give the entries a meaning that this one would get wrong. For example, this door would drop the messages of a new kind of binding.
+// A newer release may give the entries a meaning that this one would get wrong. For example, this gateway would drop the messages of a new kind of binding.
 //
-// So the copy takes nothing that is stored after an unknown version. It keeps its last state, and that state's head. It is then merely outdated, which
-// each user of a copy must expect: no transaction on it commits, and no read of the head confirms it. Callers get the reason instead of waiting.
-// The door also leaves its group, so that a newer door sweeps and moves the letters.
+// So the cache takes nothing that is stored after an unknown version. It keeps its last state, and that state's head. It is then merely outdated, which
+// each user of a cache must expect: no transaction on it commits, and no read of the head confirms it. Callers get the reason instead of waiting.
+// The gateway also leaves its group, so that a newer gateway sweeps and moves the letters.
 
 // Unreadable returns why the host does not understand the stored topology, or nil. The error ends when a known version returns, as after a restore.
 func (h *Host) Unreadable() error {
@@ -27,13 +27,13 @@ func (h *Host) refuse(why error) {
 	if h.unreadable.Swap(&why) == nil {
 		h.Logger.Error("AMQP: this server does not serve a virtual host", slog.String("vhost", h.Name), slog.Any("err", why))
 	}
-	h.nudge()
+	h.wakeSweeper()
 }
 
 // mayGoBack reports whether the realm's level may still admit servers of release 0.4.0.
 func (h *Host) mayGoBack() bool { return h.Level == nil || h.Level() < 3 }
 
-// LearnLevel lets a visit raise the version of the topology, if that is still needed and the realm allows it. It must come before all changes.
+// LearnLevel lets a command raise the version of the topology, if that is still needed and the realm allows it. It must come before all changes.
 func (h *Host) LearnLevel() error {
 	if err := h.Await(h.Ticket()); err != nil || h.raised() {
 		return err
@@ -47,7 +47,7 @@ func (h *Host) LearnLevel() error {
 
 // Release 0.4.0 reads no version. So the rise to version 2 moves the head to another key, which that release never finds.
 // The invariant: a map with entries has exactly one of the two keys, and only a map with neither is empty.
-// For example, a door that has missed the rise finds no "head". It must then read "head2", and may not conclude that no queue exists.
+// For example, a gateway that has missed the rise finds no "head". It must then read "head2", and may not conclude that no queue exists.
 
 // headKey returns the key of the head, before or after the rise.
 func headKey(raised bool) string {
@@ -57,7 +57,7 @@ func headKey(raised bool) string {
 	return keyHead
 }
 
-// raised reports whether the copy has had the rise.
+// raised reports whether the cache has had the rise.
 func (h *Host) raised() (raised bool) {
 	h.View(func(t *topology.Topology) { raised = t.Raised() })
 	return raised

@@ -14,13 +14,13 @@ type LetterCounts struct {
 	Unrouted uint64   // of From: they have no route
 	For      uint64   // they wait for room in this queue
 	Doomed   uint64   // of For: the deletion of this queue deletes them, unless they find another route at once
-	Trays    []string // the durables that have From and For
+	Buffers  []string // the durables that have From and For
 }
 
 // Waiting has the waiting dead letters by the ids of queues.
 type Waiting map[string]LetterCounts
 
-// Add counts the pending messages of a durable, if that is a tray.
+// Add counts the pending messages of a durable, if that is a buffer.
 func (w Waiting) Add(t *topology.Topology, durable string, pending uint64) {
 	x, ok := deadletter.Parse(durable)
 	if !ok || pending == 0 {
@@ -33,7 +33,7 @@ func (w Waiting) Add(t *topology.Topology, durable string, pending uint64) {
 		if to == nil {
 			c.Unrouted += pending
 		}
-		c.Trays = append(c.Trays, durable)
+		c.Buffers = append(c.Buffers, durable)
 		w[from.ID] = c
 	}
 	if to != nil {
@@ -43,7 +43,7 @@ func (w Waiting) Add(t *topology.Topology, durable string, pending uint64) {
 			c.Doomed += pending
 		}
 		if to != from {
-			c.Trays = append(c.Trays, durable)
+			c.Buffers = append(c.Buffers, durable)
 		}
 		w[to.ID] = c
 	}
@@ -60,9 +60,9 @@ func successor(t *topology.Topology, id, name string) *topology.Queue {
 	return t.Queue(name)
 }
 
-// WaitingLetters asks the leader for the letters in all trays.
+// WaitingLetters asks the leader for the letters in all buffers.
 func (h *Host) WaitingLetters(ctx context.Context) (Waiting, error) {
-	durables, err := h.listTrays(ctx)
+	durables, err := h.listBuffers(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -75,8 +75,8 @@ func (h *Host) WaitingLetters(ctx context.Context) (Waiting, error) {
 	return w, nil
 }
 
-// listTrays returns the durables of all trays.
-func (h *Host) listTrays(ctx context.Context) (list []*client.DurableInfo, _ error) {
+// listBuffers returns the durables of all buffers.
+func (h *Host) listBuffers(ctx context.Context) (list []*client.DurableInfo, _ error) {
 	for d, err := range h.c.Admin().Durables(ctx, h.Messages, deadletter.Prefix) {
 		if err != nil {
 			return nil, err

@@ -9,44 +9,44 @@ import (
 	"github.com/perdure/perdure/message"
 )
 
-// Each change has the condition that the head has not moved. The door at the leader learns of a new head first, so it wins every race.
-// While it has work, a door that only tries again never commits.
+// Each change has the condition that the head has not moved. The gateway at the leader learns of a new head first, so it wins every race.
+// While it has work, a gateway that only tries again never commits.
 //
-// So a door that has lost puts a key of its own into the map, without a condition. These keys are the waitlist, in the order of their revisions.
-// While the list is not empty, each door joins it before a change, and waits for the doors ahead. The transaction of the change deletes the key.
-// For example, door B loses against A, and joins. A sees that, and joins behind B. B commits all its waiting operations, and then A commits its own.
+// So a gateway that has lost puts a key of its own into the map, without a condition. These keys are the waitlist, in the order of their revisions.
+// While the list is not empty, each gateway joins it before a change, and waits for the gateways ahead. The transaction of the change deletes the key.
+// For example, gateway B loses against A, and joins. A sees that, and joins behind B. B commits all its waiting operations, and then A commits its own.
 //
-// The list only decides when a door tries. The condition on the head still decides whether it succeeds. So a door may pass a dead one,
-// and release 0.4.0 may ignore these keys, as it does each key without a slash in second place. Doors that do not compete write no such key.
+// The list only decides when a gateway tries. The condition on the head still decides whether it succeeds. So a gateway may pass a dead one,
+// and release 0.4.0 may ignore these keys, as it does each key without a slash in second place. Gateways that do not compete write no such key.
 
 const (
 	// keyWaiting begins the keys of the waitlist. Package virtual of the server lets commands write them.
 	keyWaiting = "waiting/"
-	// waitingTTL removes the key of a dead door.
+	// waitingTTL removes the key of a dead gateway.
 	waitingTTL = 10 * time.Second
-	// passAfter is how long the first door may hold up the others. It allows for triesAtFront with round trips of 300 ms.
+	// passAfter is how long the first gateway may hold up the others. It allows for triesAtFront with round trips of 300 ms.
 	passAfter = 2 * time.Second
-	// stopPatience replaces passAfter while the server stops. It also bounds the time in which a closed host leaves the list.
-	stopPatience = 250 * time.Millisecond
-	// triesAtFront is how often the first door may lose before it joins at the end again. It loses against changes that were under way
-	// when it joined, and against doors that have passed it or ignore the list.
+	// passAfterOnStop replaces passAfter while the server stops. It also bounds the time in which a closed host leaves the list.
+	passAfterOnStop = 250 * time.Millisecond
+	// triesAtFront is how often the first gateway may lose before it joins at the end again. It loses against changes that were under way
+	// when it joined, and against gateways that have passed it or ignore the list.
 	triesAtFront = 3
 )
 
-// waitlist is a door's copy of the list, and its own part in it.
+// waitlist is a gateway's copy of the list, and its own part in it.
 type waitlist struct {
-	key     string        // of this door
+	key     string        // of this gateway
 	changed chan struct{} // wakes awaitFront
 
 	// Only Host.changeAll uses these.
 	joined    bool      // the map may have the key
-	losses    int       // since the door has joined
+	losses    int       // since the gateway has joined
 	contested time.Time // when it has last lost or waited since then; a change soon afterwards would probably lose
 
 	mu struct {
 		sync.Mutex
 		others map[string]message.ID // revisions by key
-		own    message.ID            // the last revision of the door's key that the watch has brought
+		own    message.ID            // the last revision of the gateway's key that the watch has brought
 	}
 }
 
@@ -56,7 +56,7 @@ func newWaitlist() *waitlist {
 	return w
 }
 
-// note records that a door has joined with a revision, or has left.
+// note records that a gateway has joined with a revision, or has left.
 func (w *waitlist) note(key string, revision message.ID, left bool) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -87,7 +87,7 @@ func (w *waitlist) lose() {
 	w.contested = time.Now()
 }
 
-// mustJoin reports whether the door must go to the end of the list before it tries a change.
+// mustJoin reports whether the gateway must go to the end of the list before it tries a change.
 func (w *waitlist) mustJoin() bool {
 	if w.joined {
 		return w.losses >= triesAtFront
@@ -97,7 +97,7 @@ func (w *waitlist) mustJoin() bool {
 	return time.Since(w.contested) < passAfter || len(w.mu.others) > 0
 }
 
-// first returns the key and the revision of the first door, given the revision of this one. It returns "" if the copy cannot tell yet.
+// first returns the key and the revision of the first gateway, given the revision of this one. It returns "" if the copy cannot tell yet.
 func (w *waitlist) first(own message.ID) (key string, least message.ID) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -113,18 +113,18 @@ func (w *waitlist) first(own message.ID) (key string, least message.ID) {
 	return key, least
 }
 
-// joinWaitlist puts the door at the end of the list, and waits until it may try a change.
+// joinWaitlist puts the gateway at the end of the list, and waits until it may try a change.
 func (h *Host) joinWaitlist() {
 	w := h.waitlist
 	w.joined, w.losses, w.contested = true, 0, time.Time{}
-	// After an error the door tries at once. The change then reports what is wrong with the store, or makes room in it.
+	// After an error the gateway tries at once. The change then reports what is wrong with the store, or makes room in it.
 	receipts, err := h.c.Tx().NoWait().Put(h.m, w.key, []byte(h.Server), client.WithTTL(waitingTTL)).Commit(h.ctx)
 	if err == nil {
 		h.awaitFront(receipts[0].ID)
 	}
 }
 
-// awaitFront waits until each door before a revision has left the list. It removes a door that has been the first for too long.
+// awaitFront waits until each gateway before a revision has left the list. It removes a gateway that has been the first for too long.
 func (h *Host) awaitFront(own message.ID) {
 	w := h.waitlist
 	var awaited message.ID
@@ -144,27 +144,27 @@ func (h *Host) awaitFront(own message.ID) {
 		case time.Since(since) < h.passesAfter():
 			select {
 			case <-w.changed:
-			case <-time.After(stopPatience):
+			case <-time.After(passAfterOnStop):
 			case <-h.ctx.Done():
 			}
 		case first == "": // the watch lags
 			return
 		default:
 			w.note(first, 0, true)
-			_ = h.m.DeleteIf(h.ctx, first, revision) // otherwise each other door waits for it, until it expires
+			_ = h.m.DeleteIf(h.ctx, first, revision) // otherwise each other gateway waits for it, until it expires
 		}
 	}
 }
 
-// passesAfter returns how long this door waits for the first one.
+// passesAfter returns how long this gateway waits for the first one.
 func (h *Host) passesAfter() time.Duration {
 	if h.Stopping != nil && h.Stopping() {
-		return stopPatience
+		return passAfterOnStop
 	}
 	return passAfter
 }
 
-// leaveWaitlist deletes the door's key, unless a change has done that. If it fails, the next door removes the key.
+// leaveWaitlist deletes the gateway's key, unless a change has done that. If it fails, the next gateway removes the key.
 func (h *Host) leaveWaitlist() {
 	w := h.waitlist
 	if !w.joined {
@@ -172,7 +172,7 @@ func (h *Host) leaveWaitlist() {
 	}
 	w.joined = false
 	if h.m.Delete(h.ctx, w.key) != nil && h.ctx.Err() != nil {
-		ctx, cancel := context.WithTimeout(context.WithoutCancel(h.ctx), stopPatience)
+		ctx, cancel := context.WithTimeout(context.WithoutCancel(h.ctx), passAfterOnStop)
 		defer cancel()
 		_ = h.m.Delete(ctx, w.key) // see above
 	}

@@ -1,4 +1,4 @@
-package channel
+package channelstate
 
 import (
 	"cmp"
@@ -44,8 +44,8 @@ const (
 	transacting
 )
 
-// Channel is the state of one channel. D is the caller's type for a delivery, and P for a publish. The zero Channel has just been opened.
-type Channel[D, P any] struct {
+// State is the state of one channel. D is the caller's type for a delivery, and P for a publish. The zero State is that of a channel that has just been opened.
+type State[D, P any] struct {
 	mode mode
 
 	lastTag uint64
@@ -59,22 +59,22 @@ type Channel[D, P any] struct {
 }
 
 // Deliver returns the tag of a delivery that needs no acknowledgement.
-func (c *Channel[D, P]) Deliver() uint64 {
+func (c *State[D, P]) Deliver() uint64 {
 	c.lastTag++
 	return c.lastTag
 }
 
 // Hold returns the tag of a delivery that the client must settle before a deadline, or at any time if that is 0.
-func (c *Channel[D, P]) Hold(d D, deadline int64) uint64 {
+func (c *State[D, P]) Hold(d D, deadline int64) uint64 {
 	c.held = append(c.held, held[D]{tag: c.Deliver(), deadline: deadline, delivery: d})
 	return c.lastTag
 }
 
 // Unsettled returns how many deliveries the channel holds. Those that an open transaction has settled count too.
-func (c *Channel[D, P]) Unsettled() int { return len(c.held) - c.settled + len(c.pending) }
+func (c *State[D, P]) Unsettled() int { return len(c.held) - c.settled + len(c.pending) }
 
 // Overdue returns the tag of a delivery whose deadline has passed, or 0.
-func (c *Channel[D, P]) Overdue(now int64) uint64 {
+func (c *State[D, P]) Overdue(now int64) uint64 {
 	for i := range c.held {
 		if h := &c.held[i]; !h.settled && h.deadline != 0 && h.deadline <= now {
 			return h.tag
@@ -85,7 +85,7 @@ func (c *Channel[D, P]) Overdue(now int64) uint64 {
 
 // Settle settles the delivery with a tag, or with multiple all up to it. With multiple, the tag 0 stands for all deliveries.
 // It appends the settlements to dst, but a transaction keeps them until its commit.
-func (c *Channel[D, P]) Settle(dst []Settlement[D], tag uint64, multiple bool, v Verdict) ([]Settlement[D], error) {
+func (c *State[D, P]) Settle(dst []Settlement[D], tag uint64, multiple bool, v Verdict) ([]Settlement[D], error) {
 	from, found := slices.BinarySearchFunc(c.held, tag, func(h held[D], tag uint64) int { return cmp.Compare(h.tag, tag) })
 	to := from + 1
 	switch {
@@ -107,7 +107,7 @@ func (c *Channel[D, P]) Settle(dst []Settlement[D], tag uint64, multiple bool, v
 }
 
 // take removes the unsettled deliveries among held[from:to], and yields them.
-func (c *Channel[D, P]) take(from, to int, yield func(held[D])) {
+func (c *State[D, P]) take(from, to int, yield func(held[D])) {
 	for i := from; i < to; i++ {
 		if h := c.held[i]; !h.settled {
 			c.held[i] = held[D]{tag: h.tag, settled: true}
@@ -124,20 +124,20 @@ func (c *Channel[D, P]) take(from, to int, yield func(held[D])) {
 }
 
 // Recover gives all unsettled deliveries back at once, also during a transaction.
-func (c *Channel[D, P]) Recover() (all []Settlement[D]) {
+func (c *State[D, P]) Recover() (all []Settlement[D]) {
 	c.take(0, len(c.held), func(h held[D]) { all = append(all, Settlement[D]{h.delivery, Requeue}) })
 	return all
 }
 
 // Close ends the channel. It returns the deliveries that it held, and the publishes of an open transaction.
-func (c *Channel[D, P]) Close() (deliveries []D, publishes []P) {
+func (c *State[D, P]) Close() (deliveries []D, publishes []P) {
 	publishes = c.rollback()
 	c.take(0, len(c.held), func(h held[D]) { deliveries = append(deliveries, h.delivery) })
 	return deliveries, publishes
 }
 
 // SelectConfirms makes the channel confirm its later publishes. The caller has reported the outcomes of all earlier ones.
-func (c *Channel[D, P]) SelectConfirms() error {
+func (c *State[D, P]) SelectConfirms() error {
 	if c.mode == transacting {
 		return wire.Errorf(wire.PreconditionFailed, "cannot switch from tx to confirm mode")
 	}
@@ -146,7 +146,7 @@ func (c *Channel[D, P]) SelectConfirms() error {
 }
 
 // Confirming reports whether the channel confirms publishes.
-func (c *Channel[D, P]) Confirming() bool { return c.mode == confirming }
+func (c *State[D, P]) Confirming() bool { return c.mode == confirming }
 
 // Confirmation is a basic.ack or a basic.nack for publishes.
 type Confirmation struct {
@@ -155,7 +155,7 @@ type Confirmation struct {
 }
 
 // Confirm takes the outcome of the oldest publish that has none. It appends the confirmation to dst, or joins it to the last one there.
-func (c *Channel[D, P]) Confirm(dst []Confirmation, stored bool) []Confirmation {
+func (c *State[D, P]) Confirm(dst []Confirmation, stored bool) []Confirmation {
 	if c.mode != confirming {
 		return dst
 	}
@@ -170,7 +170,7 @@ func (c *Channel[D, P]) Confirm(dst []Confirmation, stored bool) []Confirmation 
 var errNoTransaction = wire.Errorf(wire.PreconditionFailed, "channel is not transactional")
 
 // SelectTransactions makes the channel keep publishes and settlements until a commit.
-func (c *Channel[D, P]) SelectTransactions() error {
+func (c *State[D, P]) SelectTransactions() error {
 	if c.mode == confirming {
 		return wire.Errorf(wire.PreconditionFailed, "cannot switch from confirm to tx mode")
 	}
@@ -179,13 +179,13 @@ func (c *Channel[D, P]) SelectTransactions() error {
 }
 
 // Transacting reports whether the channel uses transactions.
-func (c *Channel[D, P]) Transacting() bool { return c.mode == transacting }
+func (c *State[D, P]) Transacting() bool { return c.mode == transacting }
 
 // Keep adds a publish to the open transaction.
-func (c *Channel[D, P]) Keep(p P) { c.publishes = append(c.publishes, p) }
+func (c *State[D, P]) Keep(p P) { c.publishes = append(c.publishes, p) }
 
 // Transaction returns the content of the open transaction, and changes nothing. The caller stores it, and then calls Committed.
-func (c *Channel[D, P]) Transaction() (publishes []P, settlements []Settlement[D], err error) {
+func (c *State[D, P]) Transaction() (publishes []P, settlements []Settlement[D], err error) {
 	if c.mode != transacting {
 		return nil, nil, errNoTransaction
 	}
@@ -196,17 +196,17 @@ func (c *Channel[D, P]) Transaction() (publishes []P, settlements []Settlement[D
 }
 
 // Committed begins the next transaction.
-func (c *Channel[D, P]) Committed() { c.publishes, c.pending = nil, nil }
+func (c *State[D, P]) Committed() { c.publishes, c.pending = nil, nil }
 
 // Rollback drops the open transaction, and returns its publishes.
-func (c *Channel[D, P]) Rollback() ([]P, error) {
+func (c *State[D, P]) Rollback() ([]P, error) {
 	if c.mode != transacting {
 		return nil, errNoTransaction
 	}
 	return c.rollback(), nil
 }
 
-func (c *Channel[D, P]) rollback() []P {
+func (c *State[D, P]) rollback() []P {
 	if len(c.pending) > 0 {
 		c.held, c.settled = slices.DeleteFunc(c.held, func(h held[D]) bool { return h.settled }), 0
 		for _, p := range c.pending {

@@ -1,4 +1,4 @@
-package channel
+package channelstate
 
 import "github.com/perdure/perdure/internal/amqp/wire"
 

@@ -1,4 +1,4 @@
-package channel
+package channelstate
 
 import (
 	"errors"
@@ -75,7 +75,7 @@ type trial struct {
 	t    *testing.T
 	seed uint64
 	step int
-	c    Channel[uint64, int]
+	c    State[uint64, int]
 	m    model
 	left map[uint64]int // how often each delivery has left the channel
 }
