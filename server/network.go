@@ -30,9 +30,9 @@ type Network struct {
 	// DataAPI opens the gateway that serves Config.ListenHTTP: see package dataapi.
 	DataAPI func(*inproc.Host, inproc.Web) inproc.Gateway
 	// AMQP opens the gateway that serves Config.ListenAMQP: see package amqp.
-	AMQP func(*inproc.Host) inproc.Door
-	// AMQPAPI opens the gateway that serves Config.ListenAMQPAPI, beside the door that AMQP has returned: see package amqpapi.
-	AMQPAPI func(*inproc.Host, inproc.Door, inproc.Web) inproc.Gateway
+	AMQP func(*inproc.Host) inproc.ConnGateway
+	// AMQPAPI opens the gateway that serves Config.ListenAMQPAPI, beside the one that AMQP has returned: see package amqpapi.
+	AMQPAPI func(*inproc.Host, inproc.ConnGateway, inproc.Web) inproc.Gateway
 	// Backups starts the backups to Config.BackupTo.
 	Backups func(*inproc.Host, inproc.BackupPlan) inproc.Backups
 	// SetUp carries out the settings of a setup. It returns when the realm is set up, or when its context ends.

@@ -64,7 +64,7 @@ type virtualHost struct {
 var errStopping = wire.Errorf(wire.ConnectionForced, "the server is stopping; connect to another one")
 
 // Open returns the gateway of a server.
-func Open(host *inproc.Host) inproc.Door {
+func Open(host *inproc.Host) inproc.ConnGateway {
 	g := &gateway{server: host}
 	g.ctx, g.cancel = context.WithCancel(context.Background())
 	g.mu.connections, g.mu.hosts = map[int64]*connection{}, map[string]*virtualHost{}
@@ -95,7 +95,7 @@ func Open(host *inproc.Host) inproc.Door {
 	return g
 }
 
-// Serve implements [inproc.Door].
+// Serve implements [inproc.ConnGateway].
 func (g *gateway) Serve(socket net.Conn) {
 	c := newConnection(g, socket)
 	defer c.admission.close()
@@ -116,7 +116,7 @@ func (g *gateway) Serve(socket net.Conn) {
 	c.serve()
 }
 
-// Stop implements [inproc.Door].
+// Stop implements [inproc.ConnGateway].
 func (g *gateway) Stop() {
 	g.mu.Lock()
 	g.stopping.Store(true)

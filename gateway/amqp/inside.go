@@ -23,7 +23,7 @@ import (
 type Direct struct{ gateway *gateway }
 
 // DirectOf takes a gateway that [Open] has returned.
-func DirectOf(g inproc.Door) Direct { return Direct{g.(*gateway)} }
+func DirectOf(g inproc.ConnGateway) Direct { return Direct{g.(*gateway)} }
 
 // Current returns a virtual host whose cache has every change that was confirmed before the call. It checks no permission.
 func (d Direct) Current(ctx context.Context, name string) (*vhost.Host, error) {

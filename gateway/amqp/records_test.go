@@ -27,7 +27,7 @@ func onLogged(t *testing.T, test func(t *testing.T, g *guarded, log func() strin
 		t.Cleanup(func() { _ = file.Close() }) // the test has read it
 		n := &node{Node: apitest.InMemory(t, 1)[0]}
 		n.Config.ListenAMQP, n.Log = n.Reserve(), file
-		n.Open(server.Network{AMQP: func(host *inproc.Host) inproc.Door {
+		n.Open(server.Network{AMQP: func(host *inproc.Host) inproc.ConnGateway {
 			n.gateway = Open(host).(*gateway)
 			return n.gateway
 		}})

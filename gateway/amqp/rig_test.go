@@ -38,7 +38,7 @@ func start(t *testing.T, count int, change func(*server.Config)) (nodes []*node)
 		nodes = append(nodes, &node{Node: p})
 	}
 	for _, n := range nodes {
-		n.Open(server.Network{AMQP: func(host *inproc.Host) inproc.Door {
+		n.Open(server.Network{AMQP: func(host *inproc.Host) inproc.ConnGateway {
 			n.gateway = Open(host).(*gateway)
 			return n.gateway
 		}})

@@ -63,7 +63,7 @@ type Web struct {
 	CheckHost func(*http.Request) error // refuses a request that names a host which is not known as this server
 
 	// Only the management API gets these.
-	Door string // the address of the AMQP door
+	Door string // the address of the AMQP gateway
 	TLS  bool   // both have a certificate
 	// Admit refuses the anonymous requests that the admin API refuses.
 	Admit func(*http.Request, access.Principal) error

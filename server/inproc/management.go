@@ -30,7 +30,7 @@ func (h *Host) Definition() *realm.Realm {
 	return &realm.Realm{}
 }
 
-// Encrypted reports whether a connection that the server has given to a [Door] has TLS.
+// Encrypted reports whether a connection that the server has given to a [ConnGateway] has TLS.
 func Encrypted(c net.Conn) bool { return listeners.TLSOf(c) != nil }
 
 // PermitAll returns why a user does not have a permission on the realm, or on all clusters.

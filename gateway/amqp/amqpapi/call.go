@@ -33,7 +33,7 @@ type api struct {
 }
 
 // Open returns the management API of a server. It is the value for server.Network.AMQPAPI.
-func Open(host *inproc.Host, gateway inproc.Door, web inproc.Web) inproc.Gateway {
+func Open(host *inproc.Host, gateway inproc.ConnGateway, web inproc.Web) inproc.Gateway {
 	a := &api{host: host, gateway: amqp.DirectOf(gateway), web: web}
 	a.running, a.stop = context.WithCancel(context.Background())
 	return a

@@ -43,7 +43,7 @@ func TestDeclarationWithUnknownOutcome(t *testing.T) {
 		n := apitest.InMemory(t, 1)[0]
 		n.Config.ListenAMQP = n.Reserve()
 		var gateway idleGateway
-		n.Open(server.Network{AMQP: func(host *inproc.Host) inproc.Door {
+		n.Open(server.Network{AMQP: func(host *inproc.Host) inproc.ConnGateway {
 			gateway.Host = host
 			return gateway
 		}})

@@ -24,7 +24,7 @@ import (
 
 func must[T any](v T, err error) T { return apitest.Must(v, err) }
 
-// echo is a door that returns what it reads. It leaves its connections to the server.
+// echo is a gateway that returns what it reads. It leaves its connections to the server.
 type echo struct{}
 
 func (echo) Serve(c net.Conn) { _, _ = io.Copy(c, c) }
@@ -42,7 +42,7 @@ func start(t *testing.T, count int, change func(*server.Config)) (nodes []*node)
 		nodes = append(nodes, &node{Node: p})
 	}
 	for _, n := range nodes {
-		n.Open(server.Network{AMQP: func(h *inproc.Host) inproc.Door {
+		n.Open(server.Network{AMQP: func(h *inproc.Host) inproc.ConnGateway {
 			n.host = h
 			return echo{}
 		}})
@@ -195,7 +195,7 @@ func TestDoorHasTheTLSOfItsServer(t *testing.T) {
 		must(io.WriteString(secured, "x"))
 		for _, first := range []string{"", "\x16", "AMQP\x00\x00\x09\x01"} { // a silent client, an unfinished handshake, and none
 			if got, _ := io.ReadAll(dial(first)); len(got) > 0 {
-				t.Errorf("after %q, the door has answered %q", first, got)
+				t.Errorf("after %q, the gateway has answered %q", first, got)
 			}
 		}
 		must(io.WriteString(secured, "y"))

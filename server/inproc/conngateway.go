@@ -13,13 +13,18 @@ import (
 	"github.com/perdure/perdure/server/internal/base/streaming"
 )
 
-// Door serves the connections of a listener with a protocol of its own.
-type Door interface {
+// ConnGateway is a gateway whose protocol is not HTTP. It serves whole connections, while a [Gateway] serves requests.
+type ConnGateway interface {
 	// Serve blocks for one connection, after any TLS handshake. The server closes c afterwards. The connection has no deadline.
 	Serve(c net.Conn)
 	// Stop is as for [Gateway]. The server then closes the connections that are left, and waits for Serve.
 	Stop()
 }
+
+// Door is the name that server.Network had for a ConnGateway in release 0.5.0.
+//
+// Deprecated: Use [ConnGateway].
+type Door = ConnGateway
 
 // VirtualHost is a virtual host of AMQP. The last three fields name its stores, and their endpoints.
 type VirtualHost struct{ Name, Messages, Topology, Letters string }
@@ -60,11 +65,11 @@ func (h *Host) Level() uint32 {
 	return 0
 }
 
-// Keeper returns the door's own identity for a virtual host. Every server lets it use and manage the three stores, and join
+// Keeper returns the gateway's own identity for a virtual host. Every server lets it use and manage the three stores, and join
 // the group with the name v.Topology. It may do nothing else.
 func (h *Host) Keeper(v VirtualHost) access.Principal { return access.KeeperOf(v.Name, h.Address()) }
 
-// Attach lets an operator disconnect a connection by its name, until the door calls detach. The server then calls end, which must not block.
+// Attach lets an operator disconnect a connection by its name, until the gateway calls detach. The server then calls end, which must not block.
 // Attach fails while an operator keeps that name out.
 func (h *Host) Attach(name string, end func(why string)) (detach func(), _ error) {
 	return h.guard.Attach(name, end)
@@ -76,7 +81,7 @@ func (h *Host) DialFor(who access.Principal, disconnected func(why string)) net.
 	return h.relay.DialLean(who, disconnected)
 }
 
-// LoginWith returns the user of a connection that the server has given to a [Door]. password may be a token, and then
+// LoginWith returns the user of a connection that the server has given to a [ConnGateway]. password may be a token, and then
 // user does not count. If both are empty, the certificate of c names the user. Without security, the server does not
 // look at them. It throttles wrong passwords, and writes refusals to the audit log.
 func (h *Host) LoginWith(c net.Conn, user, password string) (who access.Principal, err error) {
