@@ -16,7 +16,7 @@
 // An idle connection has one goroutine, which reads its frames. It hands each method to its channel. The other goroutines run only
 // while they have work: a channel carries out its methods in order, a second goroutine of the channel waits for the outcomes of
 // publishes or empties its outbox, and one for each connection writes. Each consumer has a goroutine that passes on its messages.
-// One for each login commits its optimistic publishes: see bet.go.
+// One for each login commits its optimistic publishes: see publish_optimistic.go.
 //
 // The lock of a channel comes before that of the output, so tags reach the socket in their order.
 package amqp

@@ -28,7 +28,7 @@ type channel struct {
 	reply     *consumer
 	pool      *client.Pool
 	postponed postponed
-	draining  bool           // it has ended, but still stores publishes; see parting.go
+	draining  bool           // it has ended, but still stores publishes; see connection_shutdown.go
 	unstored  sync.WaitGroup // publishes without an outcome
 
 	mu struct {
