@@ -344,3 +344,12 @@ func (ch *channel) overdue() bool {
 
 // now returns the time for deadlines.
 func (ch *channel) now() int64 { return int64(time.Since(ch.conn.since)) }
+
+func (ch *channel) selectMode(m *wire.Method) (*wire.Method, error) {
+	ch.mu.Lock()
+	defer ch.mu.Unlock()
+	if m.ID == wire.ConfirmSelect {
+		return &wire.Method{ID: wire.ConfirmSelectOK}, ch.mu.state.SelectConfirms()
+	}
+	return &wire.Method{ID: wire.TxSelectOK}, ch.mu.state.SelectTransactions()
+}

@@ -30,22 +30,6 @@ var errNotAttempted = errors.New("the server does not bet now")
 // The client repeats a transaction under its identity, so an unknown outcome means that its session or its connection has ended.
 func hadNoEffect(err error) bool { return err != nil && !errors.Is(err, client.ErrOutcomeUnknown) }
 
-// publish stores messages, or begins to. It stops at the first one that the gateway refuses, and returns why.
-func (ch *channel) publish(run []*publish) error {
-	ch.mu.Lock()
-	transacting := ch.mu.state.Transacting()
-	// One settlement may follow. If more waits, the client does not wait for each message, and its publishes should overlap.
-	idle := ch.mu.confirming == nil && ch.mu.before <= len(run)+1 && ch.mu.lost == nil
-	ch.mu.Unlock()
-	if transacting {
-		return ch.postpone(run)
-	}
-	if idle && ch.publishOptimistically(run) {
-		return nil
-	}
-	return ch.publishCurrent(run)
-}
-
 // publishOptimistically tries an optimistic publish outside a transaction. It reports whether the messages have got their outcome.
 func (ch *channel) publishOptimistically(run []*publish) bool {
 	var op optimisticPublish

@@ -1,0 +1,124 @@
+package amqp
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/perdure/perdure/client"
+	"github.com/perdure/perdure/gateway/amqp/internal/channelstate"
+	"github.com/perdure/perdure/gateway/amqp/internal/vhost"
+	"github.com/perdure/perdure/internal/amqp/topology"
+	"github.com/perdure/perdure/internal/amqp/wire"
+	"github.com/perdure/perdure/realm"
+)
+
+func (ch *channel) rollback(*wire.Method) (*wire.Method, error) {
+	ch.mu.Lock()
+	defer ch.mu.Unlock()
+	publishes, err := ch.mu.state.Rollback()
+	ch.dropKept(publishes)
+	return &wire.Method{ID: wire.TxRollbackOK}, err
+}
+
+// dropKept gives back the memory of publishes that a transaction has kept.
+func (ch *channel) dropKept(publishes []*publish) {
+	for _, p := range publishes {
+		ch.conn.admission.finish(p.cost)
+	}
+	ch.release(publishes)
+}
+
+// commit stores the publishes and acknowledgements of a transaction in one step. Its other settlements follow.
+func (ch *channel) commit(*wire.Method) (*wire.Method, error) {
+	ch.mu.Lock()
+	publishes, settlements, err := ch.mu.state.Transaction()
+	ch.mu.Unlock()
+	if err != nil {
+		return nil, err
+	}
+	acks := slices.DeleteFunc(slices.Clone(settlements), func(s settlement) bool { return s.Verdict != channelstate.Ack })
+	if len(publishes) == 0 && len(acks) > 0 && ch.conn.gateway.server.Permit(ch.conn.user(), realm.MayPublish, acks[0].Delivery.sub.endpoint) != nil {
+		acks = nil // a transaction of the store needs that permission, so they follow one by one
+	}
+	ch.host.View(func(t *topology.Topology) {
+		for _, p := range publishes { // a deleted queue may still have its durable
+			if !p.native && p.delayed() == 0 && !slices.ContainsFunc(p.copies, func(c vhost.Copy) bool { return slices.ContainsFunc(c.Queues, t.Alive) }) {
+				p.copies, p.routed = nil, false
+			}
+		}
+	})
+	err = ch.transact(publishes, acks)
+	if isAny(err, client.ErrConflict, client.ErrNoSuchDurable, client.ErrDurableDeleted, client.ErrEpochChanged) {
+		// The messages of a deleted queue need no acknowledgement. Without publishes, neither do those that another consumer has finished.
+		err = ch.host.Read(func(t *topology.Topology) error {
+			acks = slices.DeleteFunc(acks, func(s settlement) bool {
+				return len(publishes) == 0 || s.Delivery.sub.queue != nil && !t.Alive(s.Delivery.sub.queue.ID)
+			})
+			return nil
+		})
+		if err == nil {
+			err = ch.transact(publishes, acks)
+		}
+	}
+	if errors.Is(err, client.ErrOutcomeUnknown) {
+		return nil, fmt.Errorf("the transaction has either taken effect as a whole, or not at all: %w", err)
+	} else if err != nil {
+		return nil, fmt.Errorf("the transaction has no effect: %w", err)
+	}
+	ch.mu.Lock()
+	ch.mu.state.Committed()
+	ch.apply(settlements)
+	for _, p := range publishes {
+		ch.reportRoute(p)
+	}
+	ch.mu.Unlock()
+	ch.dropKept(publishes)
+	ch.flush()
+	return &wire.Method{ID: wire.TxCommitOK}, nil
+}
+
+func (ch *channel) transact(publishes []*publish, acks []settlement) (err error) {
+	if slices.ContainsFunc(publishes, func(p *publish) bool { return p.refused }) {
+		return wire.Errorf(wire.PreconditionFailed, "the transaction has no effect: a queue with x-overflow reject-publish has no room")
+	}
+	var c *client.Client
+	switch {
+	case len(acks) > 0:
+		c, err = ch.conn.ownClient()
+	case slices.ContainsFunc(publishes, func(p *publish) bool { return p.routed }):
+		c, _, err = ch.conn.sharedClient().open(ch.conn.gateway, false)
+	}
+	if c == nil || err != nil {
+		return err
+	}
+	tx, size, sizes := c.Tx(), 0, map[string]int64{}
+	for _, p := range publishes {
+		if p.delayed() > 0 {
+			tx.MustBeWanted() // see errNotDelayed
+		}
+		for _, c := range p.copies {
+			if size += c.Size(); size > vhost.MaxTogether { // before the copies take memory
+				return wire.Errorf(wire.PreconditionFailed, "the transaction has no effect: its messages take more than %d MiB", vhost.MaxTogether>>20)
+			}
+			sizes[p.endpoint] += int64(c.Size())
+			if p.storeLimit > 0 && sizes[p.endpoint] > p.storeLimit { // it would wait for ever
+				return wire.Errorf(wire.PreconditionFailed, "the transaction has no effect: its messages pass the byte_limit %d of the whole store", p.storeLimit)
+			}
+			if c.AddTo(tx, p.endpoint); c.Refusable {
+				tx.NoWait()
+			}
+		}
+	}
+	for _, s := range acks {
+		tx.Ack(s.Delivery.Delivery)
+	}
+	receipts, err := ch.host.Commit(ch.conn.publishContext(), tx)
+	for _, p := range publishes {
+		if err == nil && p.routed {
+			p.routed = slices.ContainsFunc(receipts[:len(p.copies)], func(r client.Receipt) bool { return !r.Unwanted })
+			receipts = receipts[len(p.copies):]
+		}
+	}
+	return err
+}
