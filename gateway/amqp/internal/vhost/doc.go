@@ -11,4 +11,24 @@
 //
 // The gateways of a virtual host form a group. Its active member sweeps, and moves dead letters. The group only detects failures:
 // each step of the sweeper is a change of the topology, so a wrong suspicion closes connections, and breaks no rule.
+//
+// A copy is a stored message for some queues. A letter is a dead letter. The stored entries call a gateway "door".
+//
+// # Files
+//
+//	host.go, cache.go      open the virtual host, and follow its topology; version.go refuses one of a newer release
+//	change*.go             change the topology
+//	routes_revision.go     the condition of an optimistic publish
+//	queue*.go              declare, count, purge and delete queues; durables.go describes many at once
+//	queue_arguments.go     turns the arguments of a queue into the rules of its durable
+//	exclusive_owner.go     finds out whether the owner of an exclusive queue or consumer still lives
+//	policy*.go             apply policies to existing queues
+//	message*.go            convert between AMQP messages and stored ones
+//	deadletter.go          x-death, and the route of a dead letter
+//	deadletter_worker.go   the loop that receives dead letters; read it first
+//	deadletter_move.go     decides whether a dead letter moves now, waits in a buffer, or is dropped
+//	deadletter_retry.go    decides when a waiting one moves
+//	deadletter_buffers.go  creates, finds and deletes the buffers; deadletter_counts.go counts their letters
+//	delayed.go             the messages of delayed exchanges
+//	sweep*.go              remove expired queues, and the entries of dead gateways
 package vhost

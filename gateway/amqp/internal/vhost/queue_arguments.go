@@ -6,6 +6,8 @@ import (
 )
 
 // rules returns the rules of a queue's durable. The copy of a message carries a short time to live itself: see lifetime.
+//
+// For a new queue argument, first let internal/amqp/topology/arguments.go parse it into [topology.Settings]. Then give it its effect here.
 func (h *Host) rules(q *topology.Queue) client.Rules {
 	r := client.Rules{SpareHeld: true, MessageLimit: max(q.MaxLength, 0), ByteLimit: max(q.MaxBytes, 0), Priorities: q.Levels}
 	if q.Quorum && q.Levels > 0 {
