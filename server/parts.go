@@ -31,6 +31,7 @@ import (
 	"github.com/perdure/perdure/server/internal/rpc/link"
 	"github.com/perdure/perdure/server/internal/rpc/messaging"
 	"github.com/perdure/perdure/server/internal/rpc/realmedit"
+	"github.com/perdure/perdure/server/internal/rpc/recovery"
 	"github.com/perdure/perdure/server/internal/rpc/relay"
 	"github.com/perdure/perdure/server/internal/rpc/report"
 	"github.com/perdure/perdure/server/internal/rpc/sites"
@@ -84,6 +85,7 @@ type handlers struct {
 	*decay.Mender
 	*realmnode.Node
 	*sites.Sites
+	*recovery.Recoverer
 	*link.Links
 	perdurepb.UnsafeMessagesServer
 	perdurepb.UnsafeAdminServer
@@ -214,7 +216,10 @@ func (s *Server) build(ctx context.Context, network Network, core []CoreServer, 
 	})
 	h.Sites = sites.New(sites.Options{
 		Process: pr, Engines: s.engines, Seats: s.seats, Identity: s.id, Peers: s.peers, Realm: s.realm, Services: s.services,
-		Finder: s.finder, States: saved, Transfer: s.transfer, Repair: s.repair,
+		States: saved, Repair: s.repair,
+	})
+	h.Recoverer = recovery.New(recovery.Options{
+		Process: pr, Peers: s.peers, Realm: s.realm, Services: s.services, Finder: s.finder, States: saved, Transfer: s.transfer, Repair: s.repair,
 	})
 	s.report, s.rpcs = h.Reporter, rpcs{h, h}
 	return nil

@@ -5,10 +5,8 @@ import (
 	"github.com/perdure/perdure/server/internal/base/peers"
 	"github.com/perdure/perdure/server/internal/base/process"
 	"github.com/perdure/perdure/server/internal/control/repair"
-	"github.com/perdure/perdure/server/internal/control/transfer"
 	"github.com/perdure/perdure/server/internal/state/hosted"
 	"github.com/perdure/perdure/server/internal/state/realmnode"
-	"github.com/perdure/perdure/server/internal/state/route"
 	"github.com/perdure/perdure/server/states"
 )
 
@@ -21,9 +19,7 @@ type Options struct {
 	Peers    *peers.Peers
 	Realm    *realmnode.Node
 	Services *hosted.Table
-	Finder   *route.Finder
 	States   *states.States
-	Transfer *transfer.Transfer
 	Repair   *repair.Repairer
 }
 
@@ -35,12 +31,5 @@ func New(o Options) *Sites {
 	s := &Sites{o}
 	surveyCall.Serve(s.Peers, s.onSurvey)
 	listCall.Serve(s.Peers, s.onList)
-	siteStatesCall.Serve(s.Peers, s.onSiteStates)
-	siteForksCall.Serve(s.Peers, s.onSiteForks)
-	siteLacksCall.Serve(s.Peers, s.onSiteLacks)
-	siteCrossedCall.Serve(s.Peers, s.onSiteCrossed)
-	siteRepeatedCall.Serve(s.Peers, s.onSiteRepeated)
-	siteRoomsCall.Serve(s.Peers, s.onSiteRooms)
-	siteMarkCall.Serve(s.Peers, s.onSiteMark)
 	return s
 }

@@ -1,4 +1,4 @@
-package sites
+package recovery
 
 import (
 	"cmp"
@@ -41,7 +41,7 @@ type siteStates struct {
 	Bad        []string           `json:"bad"`
 }
 
-func (s *Sites) onSiteStates(ctx context.Context, cluster string) (a siteStates, err error) {
+func (s *Recoverer) onSiteStates(ctx context.Context, cluster string) (a siteStates, err error) {
 	v := s.Realm.View()
 	if v == nil {
 		return a, nil
@@ -72,7 +72,7 @@ func (s *Sites) onSiteStates(ctx context.Context, cluster string) (a siteStates,
 func formedAgain(c *catalog.ClusterView) bool { return c.Epoch > 0 && !c.InPlace }
 
 // setsAside reports whether this server has a copy that may have messages of a cluster's stores, and that is not in a file yet.
-func (s *Sites) setsAside(ctx context.Context, v *catalog.View, name string) bool {
+func (s *Recoverer) setsAside(ctx context.Context, v *catalog.View, name string) bool {
 	copies := func(c catalog.ClusterView) bool { return s.Repair.SetsAside(v, c.Defined()) }
 	if s.Repair.SetsAside(v, v.WholeName(name)) || slices.ContainsFunc(v.Clusters, copies) {
 		return true
@@ -101,12 +101,12 @@ func hasStore(v *catalog.View, cluster, store string) bool {
 }
 
 // onLeader calls f in a turn of the group, if this server leads the cluster of a store. A leader has applied the beginning of its era.
-func (s *Sites) onLeader(ctx context.Context, v *catalog.View, name string, f func(store.Store)) (leads bool, err error) {
+func (s *Recoverer) onLeader(ctx context.Context, v *catalog.View, name string, f func(store.Store)) (leads bool, err error) {
 	return s.inTurn(ctx, v, name, func(_ *service.Service, st store.Store) { f(st) })
 }
 
 // inTurn is onLeader with the service.
-func (s *Sites) inTurn(ctx context.Context, v *catalog.View, name string, f func(*service.Service, store.Store)) (leads bool, err error) {
+func (s *Recoverer) inTurn(ctx context.Context, v *catalog.View, name string, f func(*service.Service, store.Store)) (leads bool, err error) {
 	if v == nil {
 		return false, nil
 	}
@@ -128,7 +128,7 @@ func (s *Sites) inTurn(ctx context.Context, v *catalog.View, name string, f func
 }
 
 // onSiteForks returns the forks of those stores whose clusters this server leads.
-func (s *Sites) onSiteForks(ctx context.Context, names []string) (map[string][]store.Fork, error) {
+func (s *Recoverer) onSiteForks(ctx context.Context, names []string) (map[string][]store.Fork, error) {
 	v, forks := s.Realm.View(), map[string][]store.Fork{}
 	for _, name := range names {
 		if _, err := s.onLeader(ctx, v, name, func(st store.Store) { forks[name] = st.Forks() }); err != nil {
@@ -139,7 +139,7 @@ func (s *Sites) onSiteForks(ctx context.Context, names []string) (map[string][]s
 }
 
 // SiteLost implements perdurepb.AdminServer.
-func (s *Sites) SiteLost(m *perdurepb.SiteLostRequest, stream perdurepb.Admin_SiteLostServer) error {
+func (s *Recoverer) SiteLost(m *perdurepb.SiteLostRequest, stream perdurepb.Admin_SiteLostServer) error {
 	if err := s.Realm.Forming(); err != nil {
 		return err
 	}
@@ -152,7 +152,7 @@ func (s *Sites) SiteLost(m *perdurepb.SiteLostRequest, stream perdurepb.Admin_Si
 		return fault.SiteRefused("there is no promotion %d; the newest one has the number %d", m.GetPromotion(), newest)
 	}
 	err := s.States.Export(stream.Context(), func() error { return stream.Send(&perdurepb.SiteLostResponse{}) }, func(ctx context.Context, turn func(func() error) error) error {
-		x := &lostExport{Sites: s, view: v, request: m, leaders: map[string]uint64{}, left: map[storeAt]bool{}}
+		x := &lostExport{Recoverer: s, view: v, request: m, leaders: map[string]uint64{}, left: map[storeAt]bool{}}
 		x.sent = map[*keptState]map[string]*store.Publications{}
 		x.used, x.full, x.leftOut = map[string]amount{}, map[string]map[string]bool{}, map[exclusion]uint64{}
 		x.send = func(r *perdurepb.SiteLostResponse) error { return x.fail(turn(func() error { return stream.Send(r) })) }
@@ -166,7 +166,7 @@ func (s *Sites) SiteLost(m *perdurepb.SiteLostRequest, stream perdurepb.Admin_Si
 
 // lostExport is a call of SiteLost.
 type lostExport struct {
-	*Sites
+	*Recoverer
 	view    *catalog.View
 	request *perdurepb.SiteLostRequest
 	send    func(*perdurepb.SiteLostResponse) error
@@ -262,7 +262,7 @@ func (x *lostExport) run(ctx context.Context) error {
 // findStates asks all servers for the states that they have set aside, and chooses the promotion. The warnings say why these may not be all.
 func (x *lostExport) findStates(ctx context.Context) (kept []keptState, warnings []string, err error) {
 	v, name := x.view, x.request.GetCluster()
-	answers := askAll(ctx, x.Sites, v.Servers, siteStatesCall, name)
+	answers := askAll(ctx, x.Recoverer, v.Servers, siteStatesCall, name)
 	var away, busy []string
 	var all []keptState
 	for _, srv := range v.Servers {
@@ -386,7 +386,7 @@ func (x *lostExport) presentForks(ctx context.Context, kept []keptState) (map[st
 		names = slices.DeleteFunc(names, func(name string) bool { return name != only })
 	}
 	present := map[string][]store.Fork{}
-	for server, forks := range askAll(ctx, x.Sites, v.Servers, siteForksCall, names) {
+	for server, forks := range askAll(ctx, x.Recoverer, v.Servers, siteForksCall, names) {
 		for name, list := range forks {
 			if presentHistory(list).last >= presentHistory(present[name]).last { // a leader of the old site may answer, too
 				present[name], x.leaders[name] = list, server
@@ -432,7 +432,7 @@ func (x *lostExport) judgeUnforked(kept []keptState, present map[string][]store.
 }
 
 // askAll returns the answers of servers, by their ids.
-func askAll[Q, A any](ctx context.Context, s *Sites, servers []catalog.Server, call peers.Call[Q, A], question Q) map[uint64]A {
+func askAll[Q, A any](ctx context.Context, s *Recoverer, servers []catalog.Server, call peers.Call[Q, A], question Q) map[uint64]A {
 	ctx, cancel := context.WithTimeout(ctx, peers.AskTimeout)
 	defer cancel()
 	var ids []uint64

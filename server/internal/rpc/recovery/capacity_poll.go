@@ -1,4 +1,4 @@
-package sites
+package recovery
 
 import (
 	"context"
@@ -49,7 +49,7 @@ type roomAtLimit struct {
 	Field   string `json:"field"` // with the key
 }
 
-func (s *Sites) onSiteRooms(ctx context.Context, q roomsQuestion) (map[string]storeRooms, error) {
+func (s *Recoverer) onSiteRooms(ctx context.Context, q roomsQuestion) (map[string]storeRooms, error) {
 	v, names, all := s.Realm.View(), q.Stores, map[string]storeRooms{}
 	if v == nil || len(names) == 0 || !s.confirmsLead(ctx, v, names[0]) {
 		return all, nil
@@ -63,7 +63,7 @@ func (s *Sites) onSiteRooms(ctx context.Context, q roomsQuestion) (map[string]st
 }
 
 // confirmsLead reports whether this server leads the cluster of a store, and has applied all that it has confirmed.
-func (s *Sites) confirmsLead(ctx context.Context, v *catalog.View, name string) bool {
+func (s *Recoverer) confirmsLead(ctx context.Context, v *catalog.View, name string) bool {
 	c, _ := v.StoreNamed(name)
 	if c == nil {
 		return false
@@ -120,14 +120,14 @@ func takesFromLinks(d store.Durable) bool {
 
 // roomPoll asks the leaders of stores several times. It waits only once for a server.
 type roomPoll struct {
-	*Sites
+	*Recoverer
 	view    *catalog.View
 	silent  map[uint64]bool // servers
 	unknown map[string]bool // the stores that an answer has lacked
 }
 
-func (s *Sites) newRoomPoll(v *catalog.View) *roomPoll {
-	p := &roomPoll{Sites: s, view: v, silent: map[uint64]bool{}, unknown: map[string]bool{}}
+func (s *Recoverer) newRoomPoll(v *catalog.View) *roomPoll {
+	p := &roomPoll{Recoverer: s, view: v, silent: map[uint64]bool{}, unknown: map[string]bool{}}
 	maps.Copy(p.silent, s.Peers.Down())
 	return p
 }

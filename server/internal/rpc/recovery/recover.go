@@ -1,4 +1,4 @@
-package sites
+package recovery
 
 import (
 	"cmp"
@@ -48,7 +48,7 @@ type recovery struct {
 }
 
 // RecoverMessages implements perdurepb.AdminServer.
-func (s *Sites) RecoverMessages(ctx context.Context, m *perdurepb.RecoverMessagesRequest) (*perdurepb.RecoverMessagesResponse, error) {
+func (s *Recoverer) RecoverMessages(ctx context.Context, m *perdurepb.RecoverMessagesRequest) (*perdurepb.RecoverMessagesResponse, error) {
 	t, err := s.Finder.StoreTarget(ctx, "", m.GetStore())
 	if err != nil {
 		return nil, fault.Of(err)

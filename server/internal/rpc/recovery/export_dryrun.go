@@ -1,4 +1,4 @@
-package sites
+package recovery
 
 import (
 	"cmp"
@@ -74,7 +74,7 @@ func (a *lacksAnswer) leaveOut(why, target string) {
 	a.LeftOut[why][target]++
 }
 
-func (s *Sites) onSiteLacks(ctx context.Context, q lacksQuestion) (lacksAnswer, error) {
+func (s *Recoverer) onSiteLacks(ctx context.Context, q lacksQuestion) (lacksAnswer, error) {
 	v, missing := s.Realm.View(), map[string]bool{}
 	a := lacksAnswer{Judged: true, Born: map[message.ID]int64{}, LeftOut: map[string]map[string]uint64{}}
 	s.logTime(ctx, v, q.Store)
@@ -109,7 +109,7 @@ func (s *Sites) onSiteLacks(ctx context.Context, q lacksQuestion) (lacksAnswer, 
 }
 
 // logTime lets the time of a store catch up, if this server leads it.
-func (s *Sites) logTime(ctx context.Context, v *catalog.View, name string) {
+func (s *Recoverer) logTime(ctx context.Context, v *catalog.View, name string) {
 	if v == nil || uint32(v.Level) < uint32(store.LevelRecover) {
 		return
 	}
@@ -125,7 +125,7 @@ func (s *Sites) logTime(ctx context.Context, v *catalog.View, name string) {
 }
 
 // shortage returns why a store that this server leads takes no messages for lack of disk space or memory, or "".
-func (s *Sites) shortage(v *catalog.View, name string) string {
+func (s *Recoverer) shortage(v *catalog.View, name string) string {
 	if v == nil {
 		return ""
 	}

@@ -1,4 +1,4 @@
-package sites
+package recovery
 
 import (
 	"context"
@@ -36,6 +36,6 @@ func (x *lostExport) mark(ctx context.Context, kept []keptState, certain bool) e
 	return nil
 }
 
-func (s *Sites) onSiteMark(_ context.Context, file string) (peers.None, error) {
+func (s *Recoverer) onSiteMark(_ context.Context, file string) (peers.None, error) {
 	return peers.None{}, s.States.MarkLossless(file)
 }

@@ -1,4 +1,4 @@
-package sites
+package recovery
 
 import (
 	"cmp"
@@ -12,7 +12,7 @@ import (
 	"github.com/perdure/perdure/store"
 )
 
-// Some targets only pass their messages on: outlets (triagelinks.go), and the durables with AMQP's dead letters (triagetrays.go).
+// Some targets only pass their messages on: outlets (capacity_links.go), and the durables with AMQP's dead letters (filter_deadletters.go).
 // Such a target gets a lost message only if that fits wherever it goes next. Messages on their way to a durable take room there,
 // also for the durable's own lost messages. So the order of stores, calls and runs does not matter.
 //

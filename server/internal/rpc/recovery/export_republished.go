@@ -1,4 +1,4 @@
-package sites
+package recovery
 
 import (
 	"context"
@@ -51,7 +51,7 @@ type repeatedAnswer struct {
 	Repeated []int `json:"repeated"`
 }
 
-func (s *Sites) onSiteRepeated(ctx context.Context, q repeatedQuestion) (a repeatedAnswer, err error) {
+func (s *Recoverer) onSiteRepeated(ctx context.Context, q repeatedQuestion) (a repeatedAnswer, err error) {
 	a.Leads, err = s.onLeader(ctx, s.Realm.View(), q.Store, func(st store.Store) {
 		a.Linked = st.LinkedSinceFork(q.To)
 		for i, l := range q.Lost {
@@ -144,7 +144,7 @@ func (x *selection) askRepeated(ctx context.Context, q repeatedQuestion) (repeat
 	servers := slices.DeleteFunc(slices.Clone(x.view.Servers), func(srv catalog.Server) bool {
 		return down[srv.ID] || !slices.ContainsFunc(c.Services, func(svc catalog.ServiceView) bool { return svc.ServerID == srv.ID })
 	})
-	for a := range maps.Values(askAll(ctx, x.Sites, servers, siteRepeatedCall, q)) {
+	for a := range maps.Values(askAll(ctx, x.Recoverer, servers, siteRepeatedCall, q)) {
 		if a.Leads {
 			return a, nil
 		}

@@ -1,4 +1,4 @@
-package sites
+package recovery
 
 import (
 	"context"
@@ -26,7 +26,7 @@ const (
 )
 
 // onSiteCrossed returns the positions of a source at the destinations whose clusters this server leads.
-func (s *Sites) onSiteCrossed(ctx context.Context, from string) (map[string]store.Positions, error) {
+func (s *Recoverer) onSiteCrossed(ctx context.Context, from string) (map[string]store.Positions, error) {
 	v, all := s.Realm.View(), map[string]store.Positions{}
 	for i := 0; v != nil && i < len(v.Clusters); i++ {
 		for _, to := range v.Clusters[i].Stores {
@@ -42,7 +42,7 @@ func (s *Sites) onSiteCrossed(ctx context.Context, from string) (map[string]stor
 }
 
 // crossedFrom returns the positions of a source at its destinations, by outlet. It does not wait for servers that are down.
-func (s *Sites) crossedFrom(ctx context.Context, v *catalog.View, source string) map[string]store.Positions {
+func (s *Recoverer) crossedFrom(ctx context.Context, v *catalog.View, source string) map[string]store.Positions {
 	down, crossed := s.Peers.Down(), map[string]store.Positions{}
 	up := slices.DeleteFunc(slices.Clone(v.Servers), func(srv catalog.Server) bool { return down[srv.ID] })
 	for _, answer := range askAll(ctx, s, up, siteCrossedCall, source) {
