@@ -234,21 +234,7 @@ func (x *selection) lacking(ctx context.Context) ([]store.LostMessage, error) {
 	if a.Judged {
 		return a.Lost, nil
 	}
-	if virtual {
-		a.Missing = slices.DeleteFunc(a.Missing, isTray)
-		all := len(a.Missing)
-		if a.Lost, a.Missing = withoutTemporary(a.Lost, a.Missing); len(a.Missing) < all {
-			x.noteTemporary(x.name)
-		}
-	}
-	for _, what := range a.Missing {
-		if queue := asQueue(what); virtual && queue != what {
-			x.note("the old site had kept messages for an earlier %s of store %s; a queue of that name must exist when you recover them", queue, x.name)
-			continue
-		}
-		x.noteMissing(x.name, what)
-	}
-	return a.Lost, nil
+	return x.filterForOldLeader(x.name, virtual, &a), nil
 }
 
 func (x *selection) protos(list []store.LostMessage) (out []*perdurepb.Lost) {

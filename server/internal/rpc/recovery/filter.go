@@ -118,6 +118,7 @@ type pairing struct {
 	onward          []onwardRoom // that it needs when the target passes it on
 	onwardBytes     uint64
 	behind          string // in words, if one of all these rooms is full
+	valueConflict   bool   // the message waits because its key may have a newer value downstream
 }
 
 // verdict is the judgement of a message.

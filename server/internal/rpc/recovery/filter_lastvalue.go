@@ -14,9 +14,6 @@ import (
 // So such a message waits for the operator's choice, and holds up no other. For example, rio has lost gold=2, tin=2 and zinc=2.
 // hq has gold=1 from before them, tin=3 from after the promotion, and zinc=1 from oslo. Only zinc waits.
 
-// newerValues begins the target in words of a message that waits for its key.
-const newerValues = "keys with newer values behind "
-
 // keyBehind is the key of a message in a last-value durable behind an outlet.
 type keyBehind struct {
 	Room  int
@@ -95,7 +92,8 @@ func (t *triage) fitValues(c candidate, p pairing) pairing {
 		if p.why != "" || !t.marks() || k.Value == nil || !slices.Contains(c.onward.Rooms[p.former], k.Room) || t.ordered(*k.Value, c, room.Values.Trail) {
 			continue
 		}
-		p.why, p.refuses, p.behind = whyFull, false, newerValues+inWords(p.present, false)
+		p.why, p.refuses, p.behind = whyFull, false, "keys with newer values behind "+inWords(p.present, false)
+		p.valueConflict = true
 		t.advise("%s has values that may be newer than lost ones; recover the other messages, and then give these up with %s; "+
 			"to get them instead, purge those values, and repeat the command", room.Name, t.givingUp(room.Values.Trail[1]))
 	}

@@ -3,7 +3,6 @@ package recovery
 import (
 	"context"
 	"slices"
-	"strings"
 
 	"github.com/perdure/perdure/message"
 	"github.com/perdure/perdure/store"
@@ -73,7 +72,7 @@ func (t *triage) keepOrder(c candidate, v *verdict) {
 		}
 		outlet := statefile.OutletPrefix + k.Trail[1]
 		waits := func(p pairing) bool {
-			forRoom := p.why == whyFull && !strings.HasPrefix(p.behind, newerValues) // a newer value stays, so the line would never move
+			forRoom := p.why == whyFull && !p.valueConflict // a newer value stays, so the line would never move
 			return p.present == outlet && (forRoom || p.why == "" && allWait)
 		}
 		if slices.ContainsFunc(v.targets, waits) && t.st.InOrder(c.LostMessage) {

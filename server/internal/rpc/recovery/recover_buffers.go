@@ -2,7 +2,6 @@ package recovery
 
 import (
 	"context"
-	"strings"
 
 	statepb "github.com/perdure/perdure/api/state/v1"
 	"github.com/perdure/perdure/durable"
@@ -12,12 +11,6 @@ import (
 )
 
 // No program can declare the tray of a waiting dead letter again. Its name describes it, so a recovery creates it, and the active door finds it.
-
-// isTray reports whether a text such as "durable NAME" names a tray.
-func isTray(missing string) bool {
-	_, ok := deadletter.Parse(strings.TrimPrefix(missing, "durable "))
-	return ok
-}
 
 // ensureTrays creates the trays of the messages between two positions. The door deletes a tray that stays empty.
 // So ensureTrays returns settlements without messages, which make a transaction fail if one of the trays has gone.

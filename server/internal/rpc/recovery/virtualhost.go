@@ -1,9 +1,9 @@
 package recovery
 
 import (
-	"slices"
 	"strings"
 
+	"github.com/perdure/perdure/internal/amqp/deadletter"
 	"github.com/perdure/perdure/realm/catalog"
 	"github.com/perdure/perdure/server/service"
 	"github.com/perdure/perdure/store"
@@ -45,29 +45,8 @@ func durablesOfQueues(svc *service.Service, st store.Store) map[string]string {
 	return all
 }
 
-// asQueue turns "durable NAME#ID" into "queue NAME", which a user can add.
-func asQueue(missing string) string {
-	if name, ok := strings.CutPrefix(missing, "durable "); ok && queueOf(name) != "" {
-		return "queue " + queueOf(name)
-	}
-	return missing
-}
-
-// withoutTemporary leaves out the missing queues whose names a server has chosen, and the messages that only these want. Nobody can declare them again.
-func withoutTemporary(lost []store.LostMessage, missing []string) (kept []store.LostMessage, others []string) {
-	gone := map[string]bool{}
-	for _, what := range missing {
-		if name, ok := strings.CutPrefix(what, "durable "); ok && strings.HasPrefix(name, "amq.") {
-			gone[name] = true
-		} else {
-			others = append(others, what)
-		}
-	}
-	for _, l := range lost {
-		had := len(l.Durables)
-		if l.Durables = slices.DeleteFunc(slices.Clone(l.Durables), func(name string) bool { return gone[name] }); had == 0 || len(l.Durables) > 0 {
-			kept = append(kept, l)
-		}
-	}
-	return kept, others
+// isBuffer reports whether a durable is a dead-letter buffer.
+func isBuffer(durable string) bool {
+	_, ok := deadletter.Parse(durable)
+	return ok
 }
