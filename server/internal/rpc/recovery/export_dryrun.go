@@ -8,7 +8,6 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/perdure/perdure/internal/amqp/queuename"
 	"github.com/perdure/perdure/message"
 	"github.com/perdure/perdure/realm/catalog"
 	"github.com/perdure/perdure/server/internal/base/peers"
@@ -226,11 +225,11 @@ func (f *forecast) givesUp(c candidate, name string) string {
 	if queue := f.queueOfLetter(c, name); queue != "" {
 		return cmp.Or(why, f.Without[queue])
 	}
-	if queue, _ := queuename.Split(name); f.virtual && why == "" && queue != "" {
+	if queue := queueOf(name); f.virtual && why == "" && queue != "" {
 		why = f.Without[queue]
 		if d, exists := f.find(c, name); exists {
 			why = cmp.Or(why, f.Without[d.Name()])
-		} else if strings.HasPrefix(queue, "amq.") {
+		} else if isServerNamed(name) {
 			why = whyTemporary
 		}
 	}

@@ -2,7 +2,6 @@ package recovery
 
 import (
 	"slices"
-	"strings"
 
 	"github.com/perdure/perdure/store"
 	"github.com/perdure/perdure/store/statefile"
@@ -52,7 +51,7 @@ func (x *lostExport) filterForOldLeader(name string, virtual bool, a *lacksAnswe
 func withoutServerNamed(lost []store.LostMessage, missing []string) (kept []store.LostMessage, others []string) {
 	gone := map[string]bool{}
 	for _, name := range missing {
-		if strings.HasPrefix(name, "amq.") {
+		if isServerNamed(name) {
 			gone[name] = true
 		} else {
 			others = append(others, name)

@@ -55,7 +55,7 @@ type triage struct {
 	host        func() *hostLetters
 	sources     func() []trail // that end at the store
 	dying       func() amount  // see dyingInto
-	queues      func() map[string]string
+	queues      func() queueIndex
 	letterRooms map[uint64][]letterRoom // by the durable that makes the letters
 
 	crowded   []string          // the durables that had no room for letters, in words
@@ -77,7 +77,7 @@ func newTriage(svc *service.Service, st store.Store, v *catalog.View, links *lin
 		sources:     sync.OnceValue(func() []trail { return trailsTo(v, st.Name()) }),
 		dying:       sync.OnceValue(func() amount { return dyingInto(svc, st.ID()) }),
 		letterRooms: map[uint64][]letterRoom{},
-		queues:      sync.OnceValue(func() map[string]string { return durablesOfQueues(svc, st) }),
+		queues:      sync.OnceValue(func() queueIndex { return indexQueues(svc, st) }),
 	}
 }
 
@@ -226,7 +226,7 @@ func (t *triage) find(c candidate, name string) (store.Durable, bool) {
 	if exists || !t.virtual {
 		return d, exists
 	}
-	return t.svc.DurableByName(t.st.ID(), cmp.Or(c.successors[name], t.queues()[queueOf(name)], name))
+	return t.svc.DurableByName(t.st.ID(), cmp.Or(c.successors[name], t.queues().durableOf(queueOf(name)), name))
 }
 
 // expired reports whether a message has passed its own time to live, or that of a durable.
@@ -308,7 +308,7 @@ func inWords(name string, virtual bool) string {
 	if to, ok := strings.CutPrefix(name, statefile.OutletPrefix); ok {
 		return "a link to " + to
 	}
-	switch queue, _ := queuename.Split(name); {
+	switch queue := queueOf(name); {
 	case name == statefile.RetainedName:
 		return retentionInWords
 	case !virtual || queue == "":

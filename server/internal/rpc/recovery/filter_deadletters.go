@@ -23,7 +23,7 @@ type hostLetters struct {
 	messages   string // the store
 	discarding []store.Durable
 	byID       map[string]store.Durable // the queues
-	byName     map[string]string        // see durablesOfQueues
+	byName     queueIndex
 
 	waiting map[string]amount       // in trays, by the id of the queue that they wait for
 	inTrays amount                  // recovered, and without such a queue. The door may find a route to any
@@ -48,7 +48,7 @@ func lookAtLetters(svc *service.Service, messages, letters string) *hostLetters 
 	if !ok {
 		return h
 	}
-	h.discarding, h.byName = st.Discarding(), durablesOfQueues(svc, st)
+	h.discarding, h.byName = st.Discarding(), indexQueues(svc, st)
 	trays := map[deadletter.Buffer]store.Durable{}
 	svc.Durables(st.ID(), func(d store.Durable) bool {
 		if x, ok := deadletter.Parse(d.Name()); ok {
@@ -84,7 +84,7 @@ func (h *hostLetters) targetOf(x deadletter.Buffer) string {
 	if _, exists := h.byID[x.ToID]; exists || x.ToID == "" {
 		return x.ToID
 	}
-	return queueID(h.byName[queueOf(queuename.Durable(x.To, ""))])
+	return queueID(h.byName.durableOf(x.To))
 }
 
 func (h *hostLetters) comingTo(d store.Durable) amount { return h.inTraysFor(d).plus(h.next) }
@@ -96,7 +96,7 @@ func (h *hostLetters) inTraysFor(d store.Durable) amount {
 // fitUnderWay judges the room for a lost letter. x is its tray, or has nothing for a letter in the store of letters.
 func (t *triage) fitUnderWay(c candidate, p pairing, x deadletter.Buffer) pairing {
 	h, key, from := t.host(), c.onward.DiedIn, c.onward.DiedIn
-	name, _ := queuename.Split(from)
+	name := queueOf(from)
 	if x.ID != "" {
 		name, key, from = p.former, p.former, queuename.Durable(x.From, x.FromID)
 	}
@@ -130,7 +130,7 @@ func (t *triage) fitUnderWay(c candidate, p pairing, x deadletter.Buffer) pairin
 func (t *triage) queueOfLetter(c candidate, durable string) (queue string) {
 	switch x, inTray := deadletter.Parse(durable); {
 	case t.ofLetters:
-		queue, _ = queuename.Split(c.onward.DiedIn)
+		queue = queueOf(c.onward.DiedIn)
 	case !t.virtual || !inTray:
 	case t.host().targetOf(x) != "":
 		queue = x.To

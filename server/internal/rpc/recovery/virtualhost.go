@@ -1,22 +1,19 @@
 package recovery
 
 import (
-	"strings"
-
 	"github.com/perdure/perdure/internal/amqp/deadletter"
+	"github.com/perdure/perdure/internal/amqp/queuename"
+	"github.com/perdure/perdure/internal/amqp/topology"
 	"github.com/perdure/perdure/realm/catalog"
 	"github.com/perdure/perdure/server/service"
 	"github.com/perdure/perdure/store"
 )
 
 // The keys of a virtual host's topology change only together, and programs declare their queues again after a promotion.
-// So a recovery leaves that store out, and finds a queue by its name. The durable of a queue has that name, a # and an id.
-
-// mostOfQueueName is how many bytes of a queue's name its durable has.
-const mostOfQueueName = 200
+// So a recovery leaves that store out, and finds a queue by its name. Package queuename knows how a durable encodes that name.
 
 // virtualStore reports whether a store has the messages of a virtual host, or its topology.
-func virtualStore(v *catalog.View, name string) (messages, topology bool) {
+func virtualStore(v *catalog.View, name string) (hasMessages, hasTopology bool) {
 	if v == nil || v.Realm == nil {
 		return false, false
 	}
@@ -28,25 +25,45 @@ func virtualStore(v *catalog.View, name string) (messages, topology bool) {
 	return false, false
 }
 
-func queueOf(durable string) string { return durable[:max(0, strings.LastIndexByte(durable, '#'))] }
-
-// durablesOfQueues returns the durables of a store by the names of their queues. A name that is in doubt has "".
-func durablesOfQueues(svc *service.Service, st store.Store) map[string]string {
-	all := map[string]string{}
-	svc.Durables(st.ID(), func(d store.Durable) bool {
-		queue := queueOf(d.Name())
-		if _, twice := all[queue]; twice || queue == "" || len(queue) >= mostOfQueueName {
-			all[queue] = ""
-		} else {
-			all[queue] = d.Name()
-		}
-		return true
-	})
-	return all
-}
-
 // isBuffer reports whether a durable is a dead-letter buffer.
 func isBuffer(durable string) bool {
 	_, ok := deadletter.Parse(durable)
 	return ok
 }
+
+// queueOf returns the name of a durable's queue, or "". It returns only the start of a long name.
+func queueOf(durable string) string {
+	queue, _ := queuename.Split(durable)
+	return queue
+}
+
+// isServerNamed reports whether a durable is that of a server-named queue. No program can declare such a queue again.
+func isServerNamed(durable string) bool {
+	queue := queueOf(durable)
+	return queue != "" && topology.Reserved(queue)
+}
+
+// queueIndex finds the present durable of a queue that was declared again. Its keys are the durables' names without their ids.
+type queueIndex map[string]string
+
+// indexQueues returns the index of a store's queues.
+func indexQueues(svc *service.Service, st store.Store) queueIndex {
+	index := queueIndex{}
+	svc.Durables(st.ID(), func(d store.Durable) bool {
+		index.add(d.Name())
+		return true
+	})
+	return index
+}
+
+func (index queueIndex) add(durable string) {
+	queue := queueOf(durable)
+	key := queuename.Durable(queue, "")
+	if _, twice := index[key]; twice || queue == "" || len(key) > queuename.MaxStem {
+		durable = ""
+	}
+	index[key] = durable
+}
+
+// durableOf returns the durable of a queue. It returns "" if there is none, if there are two, or if the name may be truncated.
+func (index queueIndex) durableOf(queue string) string { return index[queuename.Durable(queue, "")] }

@@ -1,0 +1,56 @@
+package recovery
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/perdure/perdure/internal/amqp/deadletter"
+	"github.com/perdure/perdure/internal/amqp/queuename"
+	"github.com/perdure/perdure/store"
+)
+
+const oldID, newID = "tej7m2ec6e-2", "uej7m2ec6e-7"
+
+func TestQueuesKeepTheirNames(t *testing.T) {
+	queues, index := []string{"a", "_a", "a#b", "a#" + oldID, "durable a"}, queueIndex{}
+	for _, queue := range queues {
+		index.add(queuename.Durable(queue, newID))
+	}
+	for _, queue := range queues {
+		old := queuename.Durable(queue, oldID)
+		if got := inWords(old, true); got != "queue "+queue {
+			t.Errorf("%s has the label %q", queue, got)
+		}
+		if got := index.durableOf(queueOf(old)); got != queuename.Durable(queue, newID) {
+			t.Errorf("the messages of %s go to %q", queue, got)
+		}
+		if got := (&hostLetters{byName: index}).targetOf(deadletter.Buffer{To: queue, ToID: oldID}); got != newID {
+			t.Errorf("the dead letters for %s go to %q", queue, got)
+		}
+		var x lostExport
+		x.filterForOldLeader("amqp", true, &lacksAnswer{Lost: []store.LostMessage{{Durables: []string{old}}}, Missing: []string{"durable " + old}})
+		if len(x.notes) != 1 || !strings.Contains(x.notes[0], "an earlier queue "+queue+" of store") {
+			t.Errorf("%s has the notes %q", queue, x.notes)
+		}
+	}
+}
+
+func TestQueueIndexDoesNotGuess(t *testing.T) {
+	long, index := strings.Repeat("x", queuename.MaxStem), queueIndex{}
+	for _, queue := range []string{"a", "twice", long, long[1:]} {
+		index.add(queuename.Durable(queue, newID))
+	}
+	index.add(queuename.Durable("twice", oldID))
+	index.add("native")
+	for durable, found := range map[string]bool{
+		queuename.Durable(long[1:], oldID): true,
+		queuename.Durable(long, oldID):     false,
+		queuename.Durable("twice", oldID):  false,
+		queuename.Durable("absent", oldID): false,
+		"a#b":                              false, // not the durable of a queue
+	} {
+		if got := index.durableOf(queueOf(durable)); (got != "") != found {
+			t.Errorf("the messages of %s go to %q", durable, got)
+		}
+	}
+}
