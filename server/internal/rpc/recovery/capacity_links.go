@@ -6,7 +6,6 @@ import (
 	"maps"
 	"math"
 	"slices"
-	"strings"
 
 	"github.com/perdure/perdure/message"
 	"github.com/perdure/perdure/realm"
@@ -71,34 +70,6 @@ func (l *linkRooms) needs(b message.Batch, i int, durables []string) (rooms map[
 		}
 	}
 	return rooms
-}
-
-// trailsFrom returns the trails that begin at a store.
-func trailsFrom(v *catalog.View, from string) []trail {
-	trails, seen := []trail{{from}}, map[string]bool{from: true}
-	for n := 0; n < len(trails); n++ {
-		_, st := v.StoreNamed(trails[n].end())
-		for i := 0; st != nil && i < len(st.Outgoing); i++ {
-			if pair := st.Outgoing[i]; !seen[pair.To.Store] && (n == 0 || pair.Relay) {
-				seen[pair.To.Store] = true
-				trails = append(trails, append(slices.Clone(trails[n]), pair.To.Store))
-			}
-		}
-	}
-	return trails[1:]
-}
-
-func (r trail) end() string { return r[len(r)-1] }
-
-// mayDrop reports whether a link of the trail drops messages while it waits. A recovered message must not make it wait.
-func (r trail) mayDrop(v *catalog.View) bool {
-	for i := 1; i < len(r); i++ {
-		pair := v.Pair(r[i-1], r[i])
-		if pair.MessageLimit > 0 || pair.ByteLimit > 0 || pair.MessageTTL > 0 {
-			return true
-		}
-	}
-	return false
 }
 
 // lookAlongLinks asks the leaders of the stores that links connect with one. Without onward, it only finds what is coming to that store.
@@ -244,21 +215,4 @@ func mayDiscard(v *catalog.View, st *catalog.StoreView) bool {
 		slices.ContainsFunc(st.Templates, func(t realm.Template) bool { return discards(t.Kind, t.Rules) || len(t.OwnRules) > 0 }) ||
 		slices.ContainsFunc(st.Endpoints, func(name string) bool { return len(v.Endpoints[name].Templates) > 0 }) ||
 		slices.ContainsFunc(st.Outgoing, func(p *catalog.PairView) bool { return p.Relay && (p.MessageLimit > 0 || p.ByteLimit > 0) })
-}
-
-// fitLink judges the room behind an outlet.
-func (t *triage) fitLink(c candidate, p pairing) pairing {
-	c.onward.Rooms = map[string][]int{p.former: t.roomsReached(c, p.former)}
-	var rooms []onwardRoom
-	for _, at := range c.onward.Rooms[p.former] {
-		room := t.links.Rooms[at]
-		room.replaces = slices.ContainsFunc(c.onward.Keys, func(k keyBehind) bool { return k.Room == at && k.Value != nil })
-		rooms = append(rooms, room)
-		p.alone = p.alone || room.Left.Bytes != math.MaxUint64 && !room.Refuses
-	}
-	if low := t.links.Low[p.former]; low != "" && t.marks() { // it would refuse the mark
-		rooms = append(rooms, onwardRoom{Doubt: belowLevel(low)})
-	}
-	to := strings.TrimPrefix(p.present, statefile.OutletPrefix)
-	return t.fitOnward(t.fitValues(c, p), "the stores behind "+inWords(p.present, false), to, rooms, c.onward.Bytes)
 }

@@ -13,9 +13,6 @@ import (
 	"github.com/perdure/perdure/store/statefile"
 )
 
-// siteRoomsCall asks about stores of one cluster. Only its leader names them in the answer.
-const siteRoomsCall = peers.Call[roomsQuestion, map[string]storeRooms](peers.CallSiteRooms)
-
 // roomsQuestion may also ask for the values of some keys in a durable, or for the last numbers of some series.
 type roomsQuestion struct {
 	Stores  []string `json:"stores"`
@@ -60,18 +57,6 @@ func (s *Recoverer) onSiteRooms(ctx context.Context, q roomsQuestion) (map[strin
 		}
 	}
 	return all, nil
-}
-
-// confirmsLead reports whether this server leads the cluster of a store, and has applied all that it has confirmed.
-func (s *Recoverer) confirmsLead(ctx context.Context, v *catalog.View, name string) bool {
-	c, _ := v.StoreNamed(name)
-	if c == nil {
-		return false
-	}
-	ctx, cancel := context.WithTimeout(ctx, peers.AskTimeout/2) // the asker must not take this server for a silent one
-	defer cancel()
-	h := s.Services.LeaderHere(c.ID)
-	return h != nil && h.Group.ConfirmTogether(ctx) == nil
 }
 
 func roomsOf(svc *service.Service, st store.Store, q roomsQuestion) storeRooms {

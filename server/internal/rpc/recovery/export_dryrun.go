@@ -35,14 +35,6 @@ type lostFacts struct {
 	Onward          onwardFacts `json:",omitzero"`
 }
 
-// choices is what a request says about one store.
-type choices struct {
-	Expired    bool
-	Without    map[string]string // why, by the name of a durable, a queue or a destination
-	Successors map[string]string
-	Letters    map[string][]string // by the id of a queue; see lettersOf
-}
-
 // takenRoom is the room that the earlier messages of a plan would take.
 type takenRoom struct {
 	Used map[string]amount

@@ -15,28 +15,6 @@ const leftOutAtOnce = 512
 // exclusion names the messages that a plan counts together.
 type exclusion struct{ store, why, target string }
 
-// choicesFor returns what the request says about a store.
-func (x *lostExport) choicesFor(name string) choices {
-	c := choices{Expired: x.request.GetExpired(), Without: map[string]string{}, Successors: map[string]string{}, Letters: map[string][]string{}}
-	messages, _ := hostOf(x.view, name)
-	for _, t := range x.request.GetTargets() {
-		switch {
-		case t.GetLetters() != nil:
-			if t.GetStore() == "" || t.GetStore() == messages {
-				c.Letters[queueID(t.GetName())] = t.GetLetters().GetDurables()
-			}
-		case t.GetStore() != "" && t.GetStore() != name:
-		case t.GetSuccessor() != "":
-			c.Successors[t.GetName()] = t.GetSuccessor()
-		case t.GetTemporary():
-			c.Without[t.GetName()] = whyTemporary
-		default:
-			c.Without[t.GetName()] = whyGivenUp
-		}
-	}
-	return c
-}
-
 // count adds the forecast of a store's leader to the plan. Clients of release 0.4.0 show only the notes.
 func (x *lostExport) count(name string, a *lacksAnswer) {
 	x.full[name] = a.Taken.Full

@@ -16,27 +16,6 @@ import (
 // A publisher may send a message again after a promotion, without knowing its old id. It then crosses the links under a new origin.
 // So the recovery of a destination looks for the aliases of the message in the old state of its first store, and asks that store.
 
-// trail has the stores that a message passes: its first store, the hubs, and the destination.
-type trail []string
-
-// trailsTo returns the trails that end at a store. A valid definition has at most one from each store.
-func trailsTo(v *catalog.View, to string) (trails []trail) {
-	seen := map[string]bool{to: true}
-	for open := []trail{{to}}; len(open) > 0; open = open[1:] {
-		_, st := v.StoreNamed(open[0][0])
-		for i := 0; st != nil && i < len(st.Incoming); i++ {
-			pair := st.Incoming[i]
-			if from := pair.From.Store; !seen[from] {
-				r := append(trail{from}, open[0]...)
-				if seen[from], trails = true, append(trails, r); pair.Relay {
-					open = append(open, r)
-				}
-			}
-		}
-	}
-	return trails
-}
-
 // repeatedQuestion asks the leader of a store which messages its publishers have sent again, and so over a link.
 type repeatedQuestion struct {
 	Store string              `json:"store"`

@@ -8,7 +8,6 @@ import (
 
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
 	"github.com/perdure/perdure/message"
-	"github.com/perdure/perdure/realm/catalog"
 	"github.com/perdure/perdure/server/fault"
 	"github.com/perdure/perdure/server/internal/base/peers"
 	"github.com/perdure/perdure/store"
@@ -24,34 +23,6 @@ const (
 	// heldBytes bounds the batches that wait for the answer.
 	heldBytes = 4 << 20
 )
-
-// onSiteCrossed returns the positions of a source at the destinations whose clusters this server leads.
-func (s *Recoverer) onSiteCrossed(ctx context.Context, from string) (map[string]store.Positions, error) {
-	v, all := s.Realm.View(), map[string]store.Positions{}
-	for i := 0; v != nil && i < len(v.Clusters); i++ {
-		for _, to := range v.Clusters[i].Stores {
-			if v.Pair(from, to.Name) == nil {
-				continue
-			}
-			if _, err := s.onLeader(ctx, v, to.Name, func(st store.Store) { all[to.Name] = st.PositionsOf(from) }); err != nil {
-				return nil, err
-			}
-		}
-	}
-	return all, nil
-}
-
-// crossedFrom returns the positions of a source at its destinations, by outlet. It does not wait for servers that are down.
-func (s *Recoverer) crossedFrom(ctx context.Context, v *catalog.View, source string) map[string]store.Positions {
-	down, crossed := s.Peers.Down(), map[string]store.Positions{}
-	up := slices.DeleteFunc(slices.Clone(v.Servers), func(srv catalog.Server) bool { return down[srv.ID] })
-	for _, answer := range askAll(ctx, s, up, siteCrossedCall, source) {
-		for to, positions := range answer {
-			crossed[statefile.OutletPrefix+to] = positions
-		}
-	}
-	return crossed
-}
 
 // selection sends the lost messages of one store in one state.
 type selection struct {

@@ -8,7 +8,6 @@ import (
 
 	statepb "github.com/perdure/perdure/api/state/v1"
 	"github.com/perdure/perdure/internal/amqp/deadletter"
-	"github.com/perdure/perdure/internal/amqp/queuename"
 	"github.com/perdure/perdure/realm"
 	"github.com/perdure/perdure/realm/catalog"
 	"github.com/perdure/perdure/server/service"
@@ -32,17 +31,6 @@ const (
 	whyApart     = "apart"  // it needs a copy of its own, which expires at once
 	whyServed    = "served" // it has got the message under its present name
 )
-
-// wholeStore stands for all targets, if the store itself is full.
-const wholeStore = "the store"
-
-// retentionInWords also gives retention up, unless a durable has that name.
-const retentionInWords = "retention"
-
-// amount is a number of messages, and their bytes.
-type amount struct{ Messages, Bytes uint64 }
-
-func (a amount) plus(o amount) amount { return amount{a.Messages + o.Messages, a.Bytes + o.Bytes} }
 
 // triage judges the lost messages of one store. It is valid within one turn of the group.
 type triage struct {
@@ -301,21 +289,4 @@ func (t *triage) obstacle(p pairing) string {
 		return p.behind
 	}
 	return inWords(p.present, t.virtual)
-}
-
-// inWords describes a target to an operator.
-func inWords(name string, virtual bool) string {
-	if to, ok := strings.CutPrefix(name, statefile.OutletPrefix); ok {
-		return "a link to " + to
-	}
-	switch queue := queueOf(name); {
-	case name == statefile.RetainedName:
-		return retentionInWords
-	case !virtual || queue == "":
-		return "durable " + name
-	case len(queue) >= queuename.MaxStem: // the durable has only the start of the name
-		return "queue " + name
-	default:
-		return "queue " + queue
-	}
 }

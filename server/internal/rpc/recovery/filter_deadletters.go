@@ -2,12 +2,10 @@ package recovery
 
 import (
 	"cmp"
-	"slices"
 
 	"github.com/perdure/perdure/internal/amqp/deadletter"
 	"github.com/perdure/perdure/internal/amqp/queuename"
 	"github.com/perdure/perdure/realm"
-	"github.com/perdure/perdure/realm/catalog"
 	"github.com/perdure/perdure/server/service"
 	"github.com/perdure/perdure/store"
 )
@@ -29,16 +27,6 @@ type hostLetters struct {
 	inTrays amount                  // recovered, and without such a queue. The door may find a route to any
 	next    amount                  // still in their queues, or recovered or due in the store of letters
 	rooms   map[string][]onwardRoom // by tray, or by the durable in which a letter has died
-}
-
-// hostOf returns the stores of the virtual host whose messages or letters a store has, or "".
-func hostOf(v *catalog.View, name string) (messages, letters string) {
-	for i := 0; v != nil && v.Realm != nil && i < len(v.Realm.VirtualHosts); i++ {
-		if m, _, l := v.Realm.VirtualHosts[i].Stores(); name == m || name == l {
-			return m, l
-		}
-	}
-	return "", ""
 }
 
 // lookAtLetters reads both stores of a virtual host, which are in one group.
@@ -72,11 +60,6 @@ func lookAtLetters(svc *service.Service, messages, letters string) *hostLetters 
 		}
 	}
 	return h
-}
-
-func queueID(durable string) string {
-	_, id := queuename.Split(durable)
-	return id
 }
 
 // targetOf returns the id of the present queue that a tray waits for, or "".
@@ -138,28 +121,4 @@ func (t *triage) queueOfLetter(c candidate, durable string) (queue string) {
 		queue = x.From
 	}
 	return queue
-}
-
-// namesQueue reports whether one of some durables is of the same queue as d. That may have been declared again.
-func namesQueue(durables []string, d store.Durable) bool {
-	return slices.ContainsFunc(durables, func(name string) bool { return queueOf(name) == queueOf(d.Name()) })
-}
-
-// lettersOf returns for some durables of a message which discarding queues its letter can reach, as far as the client has said that.
-func (c choices) lettersOf(durables []string, diedIn string) (letters map[string][]string) {
-	for _, name := range durables {
-		id := queueID(name)
-		if x, ok := deadletter.Parse(name); ok {
-			id = x.FromID
-		} else if name == realm.LettersDurable {
-			id = queueID(diedIn)
-		}
-		if queues, ok := c.Letters[id]; ok && id != "" {
-			if letters == nil {
-				letters = map[string][]string{}
-			}
-			letters[name] = queues
-		}
-	}
-	return letters
 }

@@ -3,13 +3,15 @@ package recovery
 import (
 	"cmp"
 	"fmt"
+	"math"
 	"slices"
+	"strings"
 
 	"github.com/perdure/perdure/internal/usertext"
 	"github.com/perdure/perdure/message"
 	"github.com/perdure/perdure/realm"
-	"github.com/perdure/perdure/server/service"
 	"github.com/perdure/perdure/store"
+	"github.com/perdure/perdure/store/statefile"
 )
 
 // Some targets only pass their messages on: outlets (capacity_links.go), and the durables with AMQP's dead letters (filter_deadletters.go).
@@ -82,21 +84,6 @@ func sizeAlone(b message.Batch, i int) int {
 	return len(alone.AppendTo(nil, message.Options{}))
 }
 
-func leftIn(r store.Room) (left amount) {
-	left.Messages, left.Bytes = r.Left()
-	return left
-}
-
-func (a amount) holds(o amount) bool { return o.Messages <= a.Messages && o.Bytes <= a.Bytes }
-
-// ofStore names a target among those of all stores.
-func ofStore(target, store string) string {
-	if target == wholeStore {
-		return "store " + store
-	}
-	return target + " of store " + store
-}
-
 // fits reports whether a room has more left, beside the earlier messages and those on their way.
 func (t *triage) fits(r onwardRoom, more amount) bool {
 	sum := t.taken(r.Name).plus(more)
@@ -163,29 +150,27 @@ func (t *triage) comingTo(d store.Durable) (coming amount) {
 	return coming.plus(t.dying())
 }
 
-// dyingInto returns the messages that have died, and are not yet in a store of letters.
-func dyingInto(svc *service.Service, letters uint64) (sum amount) {
-	svc.Durables(0, func(d store.Durable) bool {
-		if n := d.Condemned().Len(); n > 0 && d.Rules().GetDeadLetter() == letters {
-			sum = sum.plus(amount{n, d.CondemnedBytes() + n*letterHeaders})
-		}
-		return true
-	})
-	return sum
-}
-
-// asLetters returns the most that some pending messages of a durable take as dead letters.
-func asLetters(d store.Durable, n uint64) amount {
-	if n == 0 {
-		return amount{}
-	}
-	return amount{n, d.MostBytes() + n*letterHeaders}
-}
-
 func (t *triage) givingUp(name string) string { return "--store " + t.st.Name() + " --without " + name }
 
 func (t *triage) advise(format string, args ...any) {
 	if len(t.advice) < mostAdvice {
 		t.advice = withNames(t.advice, fmt.Sprintf(format, args...))
 	}
+}
+
+// fitLink judges the room behind an outlet.
+func (t *triage) fitLink(c candidate, p pairing) pairing {
+	c.onward.Rooms = map[string][]int{p.former: t.roomsReached(c, p.former)}
+	var rooms []onwardRoom
+	for _, at := range c.onward.Rooms[p.former] {
+		room := t.links.Rooms[at]
+		room.replaces = slices.ContainsFunc(c.onward.Keys, func(k keyBehind) bool { return k.Room == at && k.Value != nil })
+		rooms = append(rooms, room)
+		p.alone = p.alone || room.Left.Bytes != math.MaxUint64 && !room.Refuses
+	}
+	if low := t.links.Low[p.former]; low != "" && t.marks() { // it would refuse the mark
+		rooms = append(rooms, onwardRoom{Doubt: belowLevel(low)})
+	}
+	to := strings.TrimPrefix(p.present, statefile.OutletPrefix)
+	return t.fitOnward(t.fitValues(c, p), "the stores behind "+inWords(p.present, false), to, rooms, c.onward.Bytes)
 }

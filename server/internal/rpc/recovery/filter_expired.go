@@ -2,14 +2,9 @@ package recovery
 
 import (
 	"cmp"
-	"context"
 	"slices"
-	"time"
 
-	"github.com/perdure/perdure/message"
 	"github.com/perdure/perdure/realm"
-	"github.com/perdure/perdure/server/internal/base/process"
-	"github.com/perdure/perdure/server/service"
 	"github.com/perdure/perdure/store"
 )
 
@@ -18,13 +13,6 @@ import (
 //
 // So the message needs room in each discarding durable that its letter may reach, beside the letters that are on their way.
 // For example, 5 lost messages of retry have expired, and parked has room for 2. Retry gets 2, and the others wait for a later run.
-
-const (
-	// letterHeaders is more than a message grows when it becomes a dead letter, with names of a usual length.
-	letterHeaders = 1024
-	// A step looks so often, with such pauses, whether its letters have arrived.
-	letterLooks, letterPause = 500, 10 * time.Millisecond
-)
 
 // letterRoom is the room of a durable that dead letters may reach.
 type letterRoom struct {
@@ -36,10 +24,6 @@ type letterRoom struct {
 }
 
 func lettersExpired(d store.Durable) bool { return d.Letters(store.Expired) && !d.Kind().Keyed() }
-
-func lettersInWords(name string, virtual bool) string {
-	return "the dead-letter target of " + inWords(name, virtual)
-}
 
 func (c candidate) asLetter() amount { return amount{1, max(c.bytes, c.onward.Bytes) + letterHeaders} }
 
@@ -131,57 +115,4 @@ func (t *triage) behindLetters(letters string) (rooms []letterRoom) {
 		rooms = append(rooms, letterRoom{left: r.Left, target: r.Name, name: r.Name, coming: r.Coming})
 	}
 	return rooms
-}
-
-// awaitLetters waits until the letters of a step have arrived, so that the next look counts them. If they are late,
-// their sources get no further expired messages, and their queues no messages. firsts has the first id of each post.
-func (s *recoveryStep) awaitLetters(ctx context.Context, firsts []message.ID) error {
-	var targets []string
-	var room letterRoom
-	for _, p := range s.posts {
-		for _, d := range p.dying {
-			targets, room = withNames(targets, lettersInWords(d.present, s.virtual)), d.letterRooms[0]
-			for i := 0; s.virtual && i < len(d.letterRooms); i++ {
-				targets = withNames(targets, d.letterRooms[i].name)
-			}
-		}
-	}
-	if len(targets) == 0 {
-		return nil
-	}
-	var last message.ID // in the store of letters, when all messages had left their durables
-	for range letterLooks {
-		arrived := false
-		err := s.onStore(ctx, func(svc *service.Service, _ store.Store) {
-			arrived = s.haveDied(svc, firsts)
-			if letters, ok := svc.Store(room.way); ok && arrived {
-				last = cmp.Or(last, letters.LastID())
-				way, ok := svc.DurableByName(room.way, realm.LettersDurable)
-				arrived = !ok || uint64(last) <= room.after || !way.Pending().Overlaps(message.ID(room.after)+1, last)
-			}
-		})
-		if err != nil || arrived {
-			return err
-		}
-		if !process.Pause(ctx, letterPause) {
-			return context.Cause(ctx)
-		}
-	}
-	for _, target := range targets {
-		s.full[target], s.filled[target] = true, true
-	}
-	s.answer.Full = withNames(s.answer.Full, targets...)
-	return nil
-}
-
-// haveDied reports whether the expired messages of a step have left their durables.
-func (s *recoveryStep) haveDied(svc *service.Service, firsts []message.ID) bool {
-	for i, p := range s.posts {
-		for durable, m := range p.dying {
-			if d, ok := svc.Durable(durable); ok && d.Pending().Contains(firsts[i]+message.ID(m.at)) {
-				return false
-			}
-		}
-	}
-	return true
 }

@@ -17,9 +17,6 @@ import (
 // the durables of rio. A later run sends them in their series, and hq skips those that it has kept.
 // At a hub, the live messages of a relayed series can still overtake a lost one.
 
-// linkOrder stands for all targets while they wait for such a message.
-const linkOrder = "the line behind a waiting link"
-
 // keptBehind says which messages have reached the store at the end of a trail.
 type keptBehind struct {
 	Trail  trail

@@ -2,9 +2,11 @@ package recovery
 
 import (
 	"slices"
+	"time"
 
 	statepb "github.com/perdure/perdure/api/state/v1"
 	"github.com/perdure/perdure/internal/alias"
+	"github.com/perdure/perdure/message"
 	"github.com/perdure/perdure/store"
 	"github.com/perdure/perdure/store/statefile"
 )
@@ -119,4 +121,42 @@ func (p *recoveredPost) add(position int, v verdict) {
 		}
 	}
 	p.positions, p.verdicts = append(p.positions, position), append(p.verdicts, v)
+}
+
+// fill gives a transaction its posts, and returns their batches. The error is message.ErrFull if they are too large together.
+func (s *recoveryStep) fill(t *statepb.Transact) (batches [][]byte, _ error) {
+	size := 0
+	for _, p := range s.posts {
+		if size > message.MaxBatchSize { // each batch repeats the names of the fields
+			return nil, message.ErrFull
+		}
+		b, err := s.encodeKept(p)
+		if err != nil {
+			return nil, err
+		}
+		t.Posts = append(t.Posts, &statepb.Post{Store: s.target.Store.ID, Durable: p.only, Bytes: uint32(len(b)), Recovery: p.Recovery})
+		batches, size = append(batches, b), size+len(b)
+	}
+	return batches, nil
+}
+
+// encode returns the batch of a post. Each message has the rest of its time to live.
+// A selection keeps the names of all fields in the request, which would be too much for a message alone.
+func (s *recoveryStep) encode(p *recoveredPost) ([]byte, error) {
+	if !p.alone && !slices.ContainsFunc(p.verdicts, func(v verdict) bool { return v.ttl != 0 }) {
+		return s.batch.AppendSelection(nil, p.positions)
+	}
+	var b message.Builder
+	b.AllowReserved()
+	for i, position := range p.positions {
+		m, err := s.batch.Message(position)
+		if err != nil {
+			return nil, err
+		}
+		m.TTL = time.Duration(p.verdicts[i].ttl)
+		if err := b.Add(&m); err != nil {
+			return nil, err
+		}
+	}
+	return b.AppendTo(nil, message.Options{}), nil
 }

@@ -5,7 +5,6 @@ import (
 	"context"
 	"maps"
 	"slices"
-	"time"
 
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
 	statepb "github.com/perdure/perdure/api/state/v1"
@@ -160,54 +159,6 @@ func (s *recoveryStep) noteLeft(t *triage, c candidate, v verdict) {
 	if v.has(whyExpired) {
 		left.Expired++
 	}
-}
-
-// withNames adds names to a sorted set.
-func withNames(set []string, names ...string) []string {
-	for _, name := range names {
-		if at, found := slices.BinarySearch(set, name); !found {
-			set = slices.Insert(set, at, name)
-		}
-	}
-	return set
-}
-
-// fill gives a transaction its posts, and returns their batches. The error is message.ErrFull if they are too large together.
-func (s *recoveryStep) fill(t *statepb.Transact) (batches [][]byte, _ error) {
-	size := 0
-	for _, p := range s.posts {
-		if size > message.MaxBatchSize { // each batch repeats the names of the fields
-			return nil, message.ErrFull
-		}
-		b, err := s.encodeKept(p)
-		if err != nil {
-			return nil, err
-		}
-		t.Posts = append(t.Posts, &statepb.Post{Store: s.target.Store.ID, Durable: p.only, Bytes: uint32(len(b)), Recovery: p.Recovery})
-		batches, size = append(batches, b), size+len(b)
-	}
-	return batches, nil
-}
-
-// encode returns the batch of a post. Each message has the rest of its time to live.
-// A selection keeps the names of all fields in the request, which would be too much for a message alone.
-func (s *recoveryStep) encode(p *recoveredPost) ([]byte, error) {
-	if !p.alone && !slices.ContainsFunc(p.verdicts, func(v verdict) bool { return v.ttl != 0 }) {
-		return s.batch.AppendSelection(nil, p.positions)
-	}
-	var b message.Builder
-	b.AllowReserved()
-	for i, position := range p.positions {
-		m, err := s.batch.Message(position)
-		if err != nil {
-			return nil, err
-		}
-		m.TTL = time.Duration(p.verdicts[i].ttl)
-		if err := b.Add(&m); err != nil {
-			return nil, err
-		}
-	}
-	return b.AppendTo(nil, message.Options{}), nil
 }
 
 // guard makes sure that a transaction discards nothing, or returns a target that has no room for it. Below store.LevelOnlyAdds,
