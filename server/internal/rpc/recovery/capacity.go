@@ -9,7 +9,10 @@ import (
 const letterHeaders = 1024
 
 // amount is a number of messages, and their bytes.
-type amount struct{ Messages, Bytes uint64 }
+type amount struct {
+	Messages uint64 `json:"Messages"`
+	Bytes    uint64 `json:"Bytes"`
+}
 
 func (a amount) plus(o amount) amount { return amount{a.Messages + o.Messages, a.Bytes + o.Bytes} }
 

@@ -22,11 +22,11 @@ import (
 
 // linkRooms is a look along the links of a store. The zero value has no limit.
 type linkRooms struct {
-	Rooms   []onwardRoom
-	Coming  backlogs // to the store itself
-	Kept    []keptBehind
-	Low     map[string]string     // by outlet: a store behind it that may be below store.LevelBelated
-	Letters map[string]*linkRooms // of the stores that get its expired messages, and have links
+	Rooms   []onwardRoom          `json:"Rooms"`
+	Coming  backlogs              `json:"Coming"` // to the store itself
+	Kept    []keptBehind          `json:"Kept"`
+	Low     map[string]string     `json:"Low"`     // by outlet: a store behind it that may be below store.LevelBelated
+	Letters map[string]*linkRooms `json:"Letters"` // of the stores that get its expired messages, and have links
 
 	trails []trail
 	poll   *roomPoll

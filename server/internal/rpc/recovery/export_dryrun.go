@@ -30,15 +30,17 @@ type lacksQuestion struct {
 
 // lostFacts is what the old site knows of a message's age, size and further way.
 type lostFacts struct {
-	Stamp, Age, TTL int64
-	Bytes           uint64
-	Onward          onwardFacts `json:",omitzero"`
+	Stamp  int64       `json:"Stamp"`
+	Age    int64       `json:"Age"`
+	TTL    int64       `json:"TTL"`
+	Bytes  uint64      `json:"Bytes"`
+	Onward onwardFacts `json:"Onward,omitzero"`
 }
 
 // takenRoom is the room that the earlier messages of a plan would take.
 type takenRoom struct {
-	Used map[string]amount
-	Full map[string]bool
+	Used map[string]amount `json:"Used"`
+	Full map[string]bool   `json:"Full"`
 }
 
 // lacksAnswer has the messages that the store lacks, in their order, and those of their durables that it does not have.

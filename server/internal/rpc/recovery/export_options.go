@@ -7,10 +7,10 @@ import (
 
 // choices is what a request says about one store.
 type choices struct {
-	Expired    bool
-	Without    map[string]string // why, by the name of a durable, a queue or a destination
-	Successors map[string]string
-	Letters    map[string][]string // by the id of a queue; see lettersOf
+	Expired    bool                `json:"Expired"`
+	Without    map[string]string   `json:"Without"` // why, by the name of a durable, a queue or a destination
+	Successors map[string]string   `json:"Successors"`
+	Letters    map[string][]string `json:"Letters"` // by the id of a queue; see lettersOf
 }
 
 // choicesFor returns what the request says about a store.

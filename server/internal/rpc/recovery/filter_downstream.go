@@ -29,13 +29,14 @@ const mostAdvice = 16
 
 // onwardRoom is the room of a durable that a message reaches after its recovery.
 type onwardRoom struct {
-	Name         string // in words, and a key of triage.used
-	Left, Coming amount
-	Doubt        string        // why the room is not known, and what to do
-	Trail        trail         // to its store, if links lead there
-	Values       *valuesBehind // nil unless the durable has keys
-	Refuses      bool          // it discards nothing, but makes a link with limits wait
-	Contested    bool          // recovered values of another source may be on their way there
+	Name      string        `json:"Name"` // in words, and a key of triage.used
+	Left      amount        `json:"Left"`
+	Coming    amount        `json:"Coming"`
+	Doubt     string        `json:"Doubt"`     // why the room is not known, and what to do
+	Trail     trail         `json:"Trail"`     // to its store, if links lead there
+	Values    *valuesBehind `json:"Values"`    // nil unless the durable has keys
+	Refuses   bool          `json:"Refuses"`   // it discards nothing, but makes a link with limits wait
+	Contested bool          `json:"Contested"` // recovered values of another source may be on their way there
 
 	replaces bool // the present message takes the place of a value
 }
@@ -49,10 +50,10 @@ func (r onwardRoom) chargeOf(bytes uint64) amount {
 
 // onwardFacts is what the content of a message says about its further way.
 type onwardFacts struct {
-	Rooms  map[string][]int `json:",omitempty"` // see linkRooms.needs
-	Keys   []keyBehind      `json:",omitempty"`
-	DiedIn string           `json:",omitempty"` // a durable
-	Bytes  uint64           `json:",omitempty"` // at most, in a batch of its own
+	Rooms  map[string][]int `json:"Rooms,omitempty"` // see linkRooms.needs
+	Keys   []keyBehind      `json:"Keys,omitempty"`
+	DiedIn string           `json:"DiedIn,omitempty"` // a durable
+	Bytes  uint64           `json:"Bytes,omitempty"`  // at most, in a batch of its own
 }
 
 func onwardFactsOf(links *linkRooms, b message.Batch, i int, durables []string) onwardFacts {

@@ -16,15 +16,15 @@ import (
 
 // keyBehind is the key of a message in a last-value durable behind an outlet.
 type keyBehind struct {
-	Room  int
-	Value *valueOrigin // nil if the key has no value
+	Room  int          `json:"Room"`
+	Value *valueOrigin `json:"Value"` // nil if the key has no value
 	key   []byte
 }
 
 // valueOrigin says where a value was published. It is zero if that is not known.
 type valueOrigin struct {
-	Series uint64
-	Number message.ID
+	Series uint64     `json:"Series"`
+	Number message.ID `json:"Number"`
 }
 
 // keysOf returns the keys of a message in those of its rooms that have keys.
@@ -41,7 +41,7 @@ func (l *linkRooms) keysOf(b message.Batch, i int, rooms map[string][]int) (keys
 
 // valuesBehind is a last-value durable at the end of a trail.
 type valuesBehind struct {
-	Trail          trail
+	Trail          trail `json:"Trail"`
 	durable, field string
 }
 

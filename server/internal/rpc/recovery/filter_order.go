@@ -19,9 +19,9 @@ import (
 
 // keptBehind says which messages have reached the store at the end of a trail.
 type keptBehind struct {
-	Trail  trail
-	Silent bool
-	Last   map[uint64]message.ID // by the series at the start of the trail
+	Trail  trail                 `json:"Trail"`
+	Silent bool                  `json:"Silent"`
+	Last   map[uint64]message.ID `json:"Last"` // by the series at the start of the trail
 }
 
 func (k keptBehind) has(c candidate) bool { return c.Number <= k.Last[c.Series] }
