@@ -11,37 +11,37 @@ import (
 	"github.com/perdure/perdure/store"
 )
 
-// The calls with which a server finds the lost messages.
+// The calls between servers. Their requests and responses are JSON that other releases read, so the keys never change.
 const (
-	siteStatesCall   = peers.Call[string, siteStates](peers.CallSiteStates)               // of a cluster
-	siteForksCall    = peers.Call[[]string, map[string][]store.Fork](peers.CallSiteForks) // of stores
-	siteLacksCall    = peers.Call[lacksQuestion, lacksAnswer](peers.CallSiteLacks)
-	siteMarkCall     = peers.Call[string, peers.None](peers.CallSiteMark)                    // a file
-	siteCrossedCall  = peers.Call[string, map[string]store.Positions](peers.CallSiteCrossed) // of a source
-	siteRepeatedCall = peers.Call[repeatedQuestion, repeatedAnswer](peers.CallSiteRepeats)
+	listStatesCall    = peers.Call[string, statesResponse](peers.CallSiteStates)           // of a cluster
+	listForksCall     = peers.Call[[]string, map[string][]store.Fork](peers.CallSiteForks) // of stores
+	dryRunCall        = peers.Call[dryRunRequest, dryRunResponse](peers.CallSiteLacks)
+	markRecoveredCall = peers.Call[string, peers.None](peers.CallSiteMark)                    // a file
+	linkPositionsCall = peers.Call[string, map[string]store.Positions](peers.CallSiteCrossed) // of a source
+	republishedCall   = peers.Call[republishedRequest, republishedResponse](peers.CallSiteRepeats)
 )
 
-// siteRoomsCall asks about stores of one cluster. Only its leader names them in the answer.
-const siteRoomsCall = peers.Call[roomsQuestion, map[string]storeRooms](peers.CallSiteRooms)
+// capacityCall asks about stores of one cluster. Only its leader names them in the answer.
+const capacityCall = peers.Call[capacityRequest, map[string]storeCapacity](peers.CallSiteRooms)
 
 // askAll returns the answers of servers, by their ids.
-func askAll[Q, A any](ctx context.Context, s *Recoverer, servers []catalog.Server, call peers.Call[Q, A], question Q) map[uint64]A {
+func askAll[Q, A any](ctx context.Context, r *Recoverer, servers []catalog.Server, call peers.Call[Q, A], request Q) map[uint64]A {
 	ctx, cancel := context.WithTimeout(ctx, peers.AskTimeout)
 	defer cancel()
 	var ids []uint64
 	for _, srv := range servers {
 		ids = append(ids, srv.ID)
 	}
-	return peers.Gather(slices.Values(ids), func(id uint64) (A, error) { return call.Ask(ctx, s.Peers, id, question) })
+	return peers.Gather(slices.Values(ids), func(id uint64) (A, error) { return call.Ask(ctx, r.Peers, id, request) })
 }
 
 // onLeader calls f in a turn of the group, if this server leads the cluster of a store. A leader has applied the beginning of its era.
-func (s *Recoverer) onLeader(ctx context.Context, v *catalog.View, name string, f func(store.Store)) (leads bool, err error) {
-	return s.inTurn(ctx, v, name, func(_ *service.Service, st store.Store) { f(st) })
+func (r *Recoverer) onLeader(ctx context.Context, v *catalog.View, name string, f func(store.Store)) (leads bool, err error) {
+	return r.onLeaderService(ctx, v, name, func(_ *service.Service, st store.Store) { f(st) })
 }
 
-// inTurn is onLeader with the service.
-func (s *Recoverer) inTurn(ctx context.Context, v *catalog.View, name string, f func(*service.Service, store.Store)) (leads bool, err error) {
+// onLeaderService is onLeader with the service.
+func (r *Recoverer) onLeaderService(ctx context.Context, v *catalog.View, name string, f func(*service.Service, store.Store)) (leads bool, err error) {
 	if v == nil {
 		return false, nil
 	}
@@ -49,8 +49,8 @@ func (s *Recoverer) inTurn(ctx context.Context, v *catalog.View, name string, f 
 	if c == nil {
 		return false, nil
 	}
-	h := s.Services.LeaderHere(c.ID)
-	if h == nil || h.Epoch != c.Epoch || c.StateHash != "" || !s.Services.Arrived(ctx, h, st) {
+	h := r.Services.LeaderHere(c.ID)
+	if h == nil || h.Epoch != c.Epoch || c.StateHash != "" || !r.Services.Arrived(ctx, h, st) {
 		return false, nil
 	}
 	err = h.Group.Do(ctx, func(cluster.Now) {
@@ -62,14 +62,14 @@ func (s *Recoverer) inTurn(ctx context.Context, v *catalog.View, name string, f 
 	return err == nil && leads, err
 }
 
-// confirmsLead reports whether this server leads the cluster of a store, and has applied all that it has confirmed.
-func (s *Recoverer) confirmsLead(ctx context.Context, v *catalog.View, name string) bool {
+// confirmLeadership reports whether this server leads the cluster of a store, and has applied all that it has confirmed.
+func (r *Recoverer) confirmLeadership(ctx context.Context, v *catalog.View, name string) bool {
 	c, _ := v.StoreNamed(name)
 	if c == nil {
 		return false
 	}
-	ctx, cancel := context.WithTimeout(ctx, peers.AskTimeout/2) // the asker must not take this server for a silent one
+	ctx, cancel := context.WithTimeout(ctx, peers.AskTimeout/2) // answer before the caller takes this server for unreachable
 	defer cancel()
-	h := s.Services.LeaderHere(c.ID)
+	h := r.Services.LeaderHere(c.ID)
 	return h != nil && h.Group.ConfirmTogether(ctx) == nil
 }

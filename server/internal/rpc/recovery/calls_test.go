@@ -17,13 +17,13 @@ func TestCallsKeepTheirEncoding(t *testing.T) {
 		value   any
 		encoded string
 	}{
-		{&siteStates{}, `{"promotions":[1,2],"pending":true,"epochs":{"1":2},"states":[],"others":[],"bad":["b"]}`},
-		{&repeatedQuestion{}, `{"store":"s","to":"t","lost":[]}`},
-		{&repeatedAnswer{}, `{"leads":true,"linked":true,"repeated":[1]}`},
-		{&roomsQuestion{}, `{"stores":["s"],"durable":"d","keys":["YQ=="],"series":[1],"trails":{"s":["a"]}}`},
-		{&storeRooms{}, `{"level":3,"limits":[` + limit + `],"refusing":[],"dying":` + some + `,"backlogs":{"a":` + some + `},
+		{&statesResponse{}, `{"promotions":[1,2],"pending":true,"epochs":{"1":2},"states":[],"others":[],"bad":["b"]}`},
+		{&republishedRequest{}, `{"store":"s","to":"t","lost":[]}`},
+		{&republishedResponse{}, `{"leads":true,"linked":true,"repeated":[1]}`},
+		{&capacityRequest{}, `{"stores":["s"],"durable":"d","keys":["YQ=="],"series":[1],"trails":{"s":["a"]}}`},
+		{&storeCapacity{}, `{"level":3,"limits":[` + limit + `],"refusing":[],"dying":` + some + `,"backlogs":{"a":` + some + `},
 			"values":{"0":{"Series":1,"Number":2}},"last":{"1":2},"belated":["b"],"letters":["l"]}`},
-		{&lacksQuestion{}, `{"store":"s","lost":[],
+		{&dryRunRequest{}, `{"store":"s","lost":[],
 			"facts":{
 				"1":{"Stamp":1,"Age":2,"TTL":3,"Bytes":4,"Onward":{"Rooms":{"a":[0]},"Keys":[{"Room":1,"Value":null}],"DiedIn":"d","Bytes":5}},
 				"2":{"Stamp":1,"Age":2,"TTL":3,"Bytes":4,"Onward":{"Bytes":5}},
@@ -34,7 +34,7 @@ func TestCallsKeepTheirEncoding(t *testing.T) {
 				"Rooms":[{"Name":"n","Left":` + some + `,"Coming":` + some + `,"Doubt":"d","Trail":["a"],"Values":{"Trail":["a"]},
 					"Refuses":true,"Contested":true}],
 				"Coming":{"a":` + some + `},"Kept":[{"Trail":["a"],"Silent":true,"Last":{"1":2}}],"Low":{"a":"b"},"Letters":{"a":null}}}`},
-		{&lacksAnswer{}, `{"lost":[],"missing":["retention"],"unsure":1,"judged":true,"born":{"1":2},"left_out":{"full":{"a":1}},
+		{&dryRunResponse{}, `{"lost":[],"missing":["retention"],"unsure":1,"judged":true,"born":{"1":2},"left_out":{"full":{"a":1}},
 			"taken":` + taken + `,"refusal":"r","deletes":true,"gives_up":true,"crowded":["c"],"advice":["a"]}`},
 	} {
 		want := strings.Join(strings.Fields(tc.encoded), "")

@@ -5,8 +5,8 @@ import (
 	"github.com/perdure/perdure/store"
 )
 
-// letterHeaders is more than a message grows when it becomes a dead letter, with names of a usual length.
-const letterHeaders = 1024
+// deadLetterOverhead bounds how much a message grows when it becomes a dead letter, with names of a usual length.
+const deadLetterOverhead = 1024
 
 // amount is a number of messages, and their bytes.
 type amount struct {
@@ -18,26 +18,26 @@ func (a amount) plus(o amount) amount { return amount{a.Messages + o.Messages, a
 
 func (a amount) holds(o amount) bool { return o.Messages <= a.Messages && o.Bytes <= a.Bytes }
 
-func leftIn(r store.Room) (left amount) {
+func freeIn(r store.Room) (left amount) {
 	left.Messages, left.Bytes = r.Left()
 	return left
 }
 
-// dyingInto returns the messages that have died, and are not yet in a store of letters.
-func dyingInto(svc *service.Service, letters uint64) (sum amount) {
+// deadLettersBoundFor sums the expired or discarded messages that the leader has yet to move into a dead-letter store.
+func deadLettersBoundFor(svc *service.Service, letters uint64) (sum amount) {
 	svc.Durables(0, func(d store.Durable) bool {
 		if n := d.Condemned().Len(); n > 0 && d.Rules().GetDeadLetter() == letters {
-			sum = sum.plus(amount{n, d.CondemnedBytes() + n*letterHeaders})
+			sum = sum.plus(amount{n, d.CondemnedBytes() + n*deadLetterOverhead})
 		}
 		return true
 	})
 	return sum
 }
 
-// asLetters returns the most that some pending messages of a durable take as dead letters.
-func asLetters(d store.Durable, n uint64) amount {
+// asDeadLetters returns the most that some pending messages of a durable take as dead letters.
+func asDeadLetters(d store.Durable, n uint64) amount {
 	if n == 0 {
 		return amount{}
 	}
-	return amount{n, d.MostBytes() + n*letterHeaders}
+	return amount{n, d.MostBytes() + n*deadLetterOverhead}
 }

@@ -16,25 +16,25 @@ import (
 
 // A full durable discards a recovered message that a link brings (store/belated.go), and no later run can bring it again.
 //
-// So the message needs room in each discarding durable that it reaches, also behind hubs, beside the backlogs of the links that lead there.
-// The look at a backlog comes before the look at the next store. So a message that crosses meanwhile may count twice, but it always counts.
+// So the message needs capacity in each discarding durable downstream, also behind hubs. The backlogs of the links take capacity first.
+// The poller reads a backlog before it reads the next store. So a message that a link forwards meanwhile may count twice, but it always counts.
 // For example, a durable of hq has room for 3, and 1 message waits in oslo. Of the 5 that rio has lost, 2 cross, and 3 wait for a later run.
 
-// linkRooms is a look along the links of a store. The zero value has no limit.
-type linkRooms struct {
-	Rooms   []onwardRoom          `json:"Rooms"`
-	Coming  backlogs              `json:"Coming"` // to the store itself
-	Kept    []keptBehind          `json:"Kept"`
-	Low     map[string]string     `json:"Low"`     // by outlet: a store behind it that may be below store.LevelBelated
-	Letters map[string]*linkRooms `json:"Letters"` // of the stores that get its expired messages, and have links
+// linkCapacity is a snapshot of the limits and backlogs along the links of a store. The zero value has no limit.
+type linkCapacity struct {
+	Limits           []downstreamLimit        `json:"Rooms"`
+	InFlight         backlogs                 `json:"Coming"` // to the store itself
+	Progress         []destinationProgress    `json:"Kept"`
+	BelowLevel       map[string]string        `json:"Low"`     // by outlet: a downstream store that may be below store.LevelBelated
+	DeadLetterStores map[string]*linkCapacity `json:"Letters"` // of the stores that get its expired messages, and have links
 
-	trails []trail
-	poll   *roomPoll
-	rivals map[string]bool       // see roomPoll.comingTo
-	gates  map[string][]roomGate // by outlet
+	paths     []linkPath
+	poller    *capacityPoller
+	contested map[string]bool           // see capacityPoller.inFlightTo
+	matchers  map[string][]limitMatcher // by outlet
 }
 
-// backlogs has what is on its way to a store, by the last store before it.
+// backlogs sums the messages in flight to a store, by the last store before it.
 type backlogs map[string]amount
 
 // of returns what a durable may get of them. A hub sends nothing back.
@@ -47,108 +47,114 @@ func (b backlogs) of(durable string) (sum amount) {
 	return sum
 }
 
-// roomGate says which messages of an outlet need a room.
-type roomGate struct {
-	room     int
+// limitMatcher says which messages of an outlet count against a limit.
+type limitMatcher struct {
+	limit    int
 	matchers []*message.Matcher // of the links behind the first, and of the durable
 }
 
-// needs returns the positions of the rooms that a message needs, by outlet.
-func (l *linkRooms) needs(b message.Batch, i int, durables []string) (rooms map[string][]int) {
+// limitsFor returns the limits that a message counts against, by outlet. They are indexes into Limits.
+func (l *linkCapacity) limitsFor(b message.Batch, i int, durables []string) (limits map[string][]int) {
 	for _, name := range durables {
-		for _, g := range l.gates[name] {
+		for _, g := range l.matchers[name] {
 			if slices.ContainsFunc(g.matchers, func(m *message.Matcher) bool { return !m.All() && !m.Match(b, i) }) {
 				continue
 			}
-			if values := l.Rooms[g.room].Values; values != nil && len(values.keyOf(b, i)) == 0 {
+			if values := l.Limits[g.limit].LastValue; values != nil && len(values.keyOf(b, i)) == 0 {
 				continue
 			}
-			if rooms == nil {
-				rooms = map[string][]int{}
+			if limits == nil {
+				limits = map[string][]int{}
 			}
-			rooms[name] = append(rooms[name], g.room)
+			limits[name] = append(limits[name], g.limit)
 		}
 	}
-	return rooms
+	return limits
 }
 
-// lookAlongLinks asks the leaders of the stores that links connect with one. Without onward, it only finds what is coming to that store.
-func (p *roomPoll) lookAlongLinks(ctx context.Context, from string, onward bool) *linkRooms {
-	l := p.lookFrom(ctx, from, onward)
+// pollLinks asks the leaders of all stores that links connect with one. Without downstream, it only sums the messages in flight to that store.
+func (p *capacityPoller) pollLinks(ctx context.Context, from string, downstream bool) *linkCapacity {
+	l := p.pollPaths(ctx, from, downstream)
 	c, _ := p.view.StoreNamed(from)
 	if c == nil || !slices.ContainsFunc(c.Stores, func(st catalog.StoreView) bool { return st.Name != from && len(st.Outgoing)+len(st.Incoming) > 0 }) {
 		return l
 	}
-	l.Letters = map[string]*linkRooms{}
-	own := *p // its looks must not clear the stores that are unknown to l
+	l.DeadLetterStores = map[string]*linkCapacity{}
+	own := *p // its polls must not clear the stores that are unknown to l
 	own.unknown = map[string]bool{}
-	for _, name := range own.ask(ctx, []string{from})[from].Letters {
-		l.Letters[name] = own.lookFrom(ctx, name, true)
+	for _, name := range own.queryStores(ctx, []string{from})[from].DeadLetterStores {
+		l.DeadLetterStores[name] = own.pollPaths(ctx, name, true)
 	}
 	return l
 }
 
-// lookFrom is lookAlongLinks without the ways of dead letters.
-func (p *roomPoll) lookFrom(ctx context.Context, from string, onward bool) *linkRooms {
+// pollPaths is pollLinks without the links of the dead-letter stores.
+func (p *capacityPoller) pollPaths(ctx context.Context, from string, downstream bool) *linkCapacity {
 	v := p.view
 	clear(p.unknown)
-	var trails []trail
-	if onward {
-		trails = trailsFrom(v, from)
+	var paths []linkPath
+	if downstream {
+		paths = pathsFrom(v, from)
 	}
 	var ends []string
-	for _, r := range trails {
-		ends = append(ends, r.end())
+	for _, path := range paths {
+		ends = append(ends, path.end())
 	}
 	if _, st := v.StoreNamed(from); st != nil && len(st.Incoming) > 0 {
 		ends = append(ends, from)
 	}
-	stores := p.ask(ctx, ends)
+	stores := p.queryStores(ctx, ends)
 	bounded := slices.DeleteFunc(ends, func(name string) bool { return len(stores[name].Limits)+len(stores[name].Refusing) == 0 })
-	coming, rivals := p.comingTo(ctx, from, bounded)
-	maps.Copy(stores, p.ask(ctx, bounded))
+	inFlight, contested := p.inFlightTo(ctx, from, bounded)
+	maps.Copy(stores, p.queryStores(ctx, bounded))
 
-	l := &linkRooms{Coming: coming[from], Low: map[string]string{}, rivals: rivals, trails: trails, poll: p, gates: map[string][]roomGate{}}
-	for _, r := range trails {
-		if a, ok := stores[r.end()]; a.Level < store.LevelBelated && (ok || store.Level(v.Level) < store.LevelBelated) {
-			l.Low[statefile.OutletPrefix+r[1]] = r.end()
+	l := &linkCapacity{
+		InFlight: inFlight[from], BelowLevel: map[string]string{},
+		contested: contested, paths: paths, poller: p, matchers: map[string][]limitMatcher{},
+	}
+	for _, path := range paths {
+		if a, ok := stores[path.end()]; a.Level < store.LevelBelated && (ok || store.Level(v.Level) < store.LevelBelated) {
+			l.BelowLevel[statefile.OutletPrefix+path[1]] = path.end()
 		}
-		limits := stores[r.end()].Limits
-		if _, st := v.StoreNamed(r.end()); len(limits) == 0 && p.unknown[r.end()] && mayDiscard(v, st) {
-			limits = []roomAtLimit{{}}
+		limits := stores[path.end()].Limits
+		if _, st := v.StoreNamed(path.end()); len(limits) == 0 && p.unknown[path.end()] && mayDiscard(v, st) {
+			limits = []durableLimit{{}}
 		}
-		if r.mayDrop(v) {
-			limits = slices.Concat(limits, stores[r.end()].Refusing)
+		if path.mayDrop(v) {
+			limits = slices.Concat(limits, stores[path.end()].Refusing)
 		}
-		l.add(v, r, limits, coming[r.end()], stores[r.end()].Dying)
+		l.add(v, path, limits, inFlight[path.end()], stores[path.end()].InFlightDeadLetters)
 	}
 	return l
 }
 
-// add adds the rooms at the end of a trail.
-func (l *linkRooms) add(v *catalog.View, r trail, limits []roomAtLimit, coming backlogs, dying amount) {
+// add adds the limits of the store at the end of a path.
+func (l *linkCapacity) add(v *catalog.View, path linkPath, limits []durableLimit, inFlight backlogs, deadLetters amount) {
 	var relays []*message.Matcher
-	for i := 2; i < len(r); i++ {
-		relays = append(relays, matcherOrAll(v.Pair(r[i-1], r[i]).Matcher))
+	for i := 2; i < len(path); i++ {
+		relays = append(relays, matcherOrAll(v.Pair(path[i-1], path[i]).Matcher))
 	}
-	outlet, back := statefile.OutletPrefix+r[1], statefile.OutletPrefix+r[len(r)-2]
+	outlet, back := statefile.OutletPrefix+path[1], statefile.OutletPrefix+path[len(path)-2]
 	for _, limit := range limits {
 		if limit.Durable == back {
 			continue
 		}
-		target := wholeStore
+		target := storeLabel
 		if limit.Durable != "" {
-			target = inWords(limit.Durable, false)
+			target = targetLabel(limit.Durable, false)
 		}
 		matchers := append(slices.Clone(relays), matcherOrAll(limit.Matcher))
-		l.gates[outlet] = append(l.gates[outlet], roomGate{len(l.Rooms), matchers})
-		room := onwardRoom{Name: ofStore(target, r.end()), Left: limit.Left, Coming: coming.of(limit.Durable).plus(dying), Trail: r, Refuses: limit.Refuses}
-		room.Doubt = l.poll.doubt(room)
-		if limit.Keyed {
-			room.Values = &valuesBehind{r, limit.Durable, limit.Field}
-			room.Contested = l.rivals[r.end()]
+		l.matchers[outlet] = append(l.matchers[outlet], limitMatcher{len(l.Limits), matchers})
+		downstream := downstreamLimit{
+			Label: qualifiedLabel(target, path.end()), Path: path, Refuses: limit.Refuses,
+			Free: limit.Free, InFlight: inFlight.of(limit.Durable).plus(deadLetters),
 		}
-		l.Rooms = append(l.Rooms, room)
+		downstream.WhyUnknown = l.poller.whyUnknown(downstream)
+		if limit.Keyed {
+			downstream.LastValue = &lastValueDurable{path, limit.Durable, limit.Field}
+			downstream.Contested = l.contested[path.end()]
+		}
+		l.Limits = append(l.Limits, downstream)
 	}
 }
 
@@ -161,43 +167,43 @@ func matcherOrAll(text string) *message.Matcher {
 	return m
 }
 
-// comingTo sums the backlogs on the trails to some stores. It asks the farthest sources first.
+// inFlightTo sums the backlogs on the paths to some stores. It asks the farthest sources first.
 // A source that does not answer holds up no recovery: its messages come later, as those of a publisher do.
-// rivals has those stores for which recovered messages wait elsewhere than in from.
-func (p *roomPoll) comingTo(ctx context.Context, from string, stores []string) (coming map[string]backlogs, rivals map[string]bool) {
-	byLength, coming, rivals := map[int][]trail{}, map[string]backlogs{}, map[string]bool{}
+// contested has those stores for which recovered messages wait elsewhere than in from.
+func (p *capacityPoller) inFlightTo(ctx context.Context, from string, stores []string) (inFlight map[string]backlogs, contested map[string]bool) {
+	byLength, inFlight, contested := map[int][]linkPath{}, map[string]backlogs{}, map[string]bool{}
 	for _, name := range stores {
-		coming[name] = backlogs{}
-		for _, r := range trailsTo(p.view, name) {
-			byLength[len(r)] = append(byLength[len(r)], r)
+		inFlight[name] = backlogs{}
+		for _, path := range pathsTo(p.view, name) {
+			byLength[len(path)] = append(byLength[len(path)], path)
 		}
 	}
 	for _, length := range slices.Backward(slices.Sorted(maps.Keys(byLength))) {
 		var sources []string
-		for _, r := range byLength[length] {
-			sources = withNames(sources, r[0])
+		for _, path := range byLength[length] {
+			sources = addSorted(sources, path[0])
 		}
-		answers := p.ask(ctx, sources)
-		for _, r := range byLength[length] {
-			to, last := coming[r.end()], r[len(r)-2]
-			to[last] = to[last].plus(answers[r[0]].Backlogs[r[1]]).plus(answers[r[0]].Dying)
-			if r[0] != from && slices.Contains(answers[r[0]].Belated, r[1]) {
-				rivals[r.end()] = true
+		answers := p.queryStores(ctx, sources)
+		for _, path := range byLength[length] {
+			to, last := inFlight[path.end()], path[len(path)-2]
+			to[last] = to[last].plus(answers[path[0]].Backlogs[path[1]]).plus(answers[path[0]].InFlightDeadLetters)
+			if path[0] != from && slices.Contains(answers[path[0]].RecoveredBacklogs, path[1]) {
+				contested[path.end()] = true
 			}
 		}
 	}
-	return coming, rivals
+	return inFlight, contested
 }
 
-// doubt says why the leader cannot know the room at the end of a trail, and what the operator can do. It may return "".
-func (p *roomPoll) doubt(room onwardRoom) string {
-	r, limited := room.Trail, room.Left != amount{math.MaxUint64, math.MaxUint64}
-	for i, name := range r {
+// whyUnknown says why the leader cannot know the free capacity at the end of a path, and what the operator can do. It may return "".
+func (p *capacityPoller) whyUnknown(limit downstreamLimit) string {
+	path, limited := limit.Path, limit.Free != amount{math.MaxUint64, math.MaxUint64}
+	for i, name := range path {
 		if p.unknown[name] {
 			return fmt.Sprintf("no leader of store %s says how much room is left; see perdure status, and upgrade servers of release 0.4.0", name)
 		}
-		if limited && !room.Refuses && i > 0 && p.view.Pair(r[i-1], name).Paused {
-			return fmt.Sprintf("link %s is paused, and store %s may fill meanwhile; resume the link", p.view.Pair(r[i-1], name).Link, r.end())
+		if limited && !limit.Refuses && i > 0 && p.view.Pair(path[i-1], name).Paused {
+			return fmt.Sprintf("link %s is paused, and store %s may fill meanwhile; resume the link", p.view.Pair(path[i-1], name).Link, path.end())
 		}
 	}
 	return ""

@@ -13,76 +13,76 @@ import (
 	"github.com/perdure/perdure/store/statefile"
 )
 
-// roomsQuestion may also ask for the values of some keys in a durable, or for the last numbers of some series.
-type roomsQuestion struct {
+// capacityRequest asks for the limits of stores. It may also ask for the values of keys in a durable, or for the last numbers of series.
+type capacityRequest struct {
 	Stores  []string `json:"stores"`
 	Durable string   `json:"durable"`
 	Keys    [][]byte `json:"keys"`
 
-	Series []uint64         `json:"series"`
-	Trails map[string]trail `json:"trails"` // by store: the stores that the series pass before it
+	Series []uint64            `json:"series"`
+	Paths  map[string]linkPath `json:"trails"` // by store: the stores that the series pass before it
 }
 
-// storeRooms is what the messages of a link meet in a store.
-type storeRooms struct {
-	Level    store.Level           `json:"level"`
-	Limits   []roomAtLimit         `json:"limits"`
-	Refusing []roomAtLimit         `json:"refusing"` // these make a link wait
-	Dying    amount                `json:"dying"`    // dead letters on their way to the store
-	Backlogs map[string]amount     `json:"backlogs"` // by destination
-	Values   map[int]*valueOrigin  `json:"values"`   // see valuesOf
-	Last     map[uint64]message.ID `json:"last"`     // by series
-	Belated  []string              `json:"belated"`  // the destinations whose backlogs have recovered messages
-	Letters  []string              `json:"letters"`  // the stores that get its expired messages
+// storeCapacity has the limits and backlogs of a store, as its leader reports them.
+type storeCapacity struct {
+	Level               store.Level           `json:"level"`
+	Limits              []durableLimit        `json:"limits"`
+	Refusing            []durableLimit        `json:"refusing"` // these make a link wait
+	InFlightDeadLetters amount                `json:"dying"`    // to the store
+	Backlogs            map[string]amount     `json:"backlogs"` // by destination
+	Values              map[int]*valueOrigin  `json:"values"`   // see valuesOf
+	Last                map[uint64]message.ID `json:"last"`     // by series
+	RecoveredBacklogs   []string              `json:"belated"`  // the destinations whose backlogs have recovered messages
+	DeadLetterStores    []string              `json:"letters"`  // the stores that get its expired messages
 }
 
-// roomAtLimit is what a durable can gain before it discards. A last-value durable discards without a limit too.
-type roomAtLimit struct {
+// durableLimit is the free capacity of a durable. A last-value durable always has one, because it also discards without a limit.
+type durableLimit struct {
 	Durable string `json:"durable"` // "": the whole store
 	Matcher string `json:"matcher"`
-	Left    amount `json:"left"`
+	Free    amount `json:"left"`
 	Refuses bool   `json:"refuses"` // instead of discarding
 	Keyed   bool   `json:"keyed"`
 	Field   string `json:"field"` // with the key
 }
 
-func (s *Recoverer) onSiteRooms(ctx context.Context, q roomsQuestion) (map[string]storeRooms, error) {
-	v, names, all := s.Realm.View(), q.Stores, map[string]storeRooms{}
-	if v == nil || len(names) == 0 || !s.confirmsLead(ctx, v, names[0]) {
+func (r *Recoverer) onCapacity(ctx context.Context, q capacityRequest) (map[string]storeCapacity, error) {
+	v, names, all := r.Realm.View(), q.Stores, map[string]storeCapacity{}
+	if v == nil || len(names) == 0 || !r.confirmLeadership(ctx, v, names[0]) {
 		return all, nil
 	}
 	for _, name := range names {
-		if _, err := s.inTurn(ctx, v, name, func(svc *service.Service, st store.Store) { all[name] = roomsOf(svc, st, q) }); err != nil {
+		if _, err := r.onLeaderService(ctx, v, name, func(svc *service.Service, st store.Store) { all[name] = capacityOf(svc, st, q) }); err != nil {
 			return nil, err
 		}
 	}
 	return all, nil
 }
 
-func roomsOf(svc *service.Service, st store.Store, q roomsQuestion) storeRooms {
-	a := storeRooms{Level: svc.Level(), Backlogs: map[string]amount{}, Last: st.LastNumbers(q.Series, q.Trails[st.Name()])}
-	room, givesUp := svc.RoomOf(st)
+func capacityOf(svc *service.Service, st store.Store, q capacityRequest) storeCapacity {
+	a := storeCapacity{Level: svc.Level(), Backlogs: map[string]amount{}, Last: st.LastNumbers(q.Series, q.Paths[st.Name()])}
+	capacity, evictsRetained := svc.RoomOf(st)
 	switch {
-	case givesUp:
-		a.Limits = append(a.Limits, roomAtLimit{Left: leftIn(room)})
-	case !room.Fits(math.MaxUint64, math.MaxUint64):
-		a.Refusing = append(a.Refusing, roomAtLimit{Left: leftIn(room), Refuses: true})
+	case evictsRetained:
+		a.Limits = append(a.Limits, durableLimit{Free: freeIn(capacity)})
+	case !capacity.Fits(math.MaxUint64, math.MaxUint64):
+		a.Refusing = append(a.Refusing, durableLimit{Free: freeIn(capacity), Refuses: true})
 	}
 	for _, d := range st.Discarding() {
 		if takesFromLinks(d) && !d.Kind().Keyed() {
-			a.Limits = append(a.Limits, roomAtLimit{Durable: d.Name(), Matcher: d.Matcher(), Left: leftIn(d.Room())})
+			a.Limits = append(a.Limits, durableLimit{Durable: d.Name(), Matcher: d.Matcher(), Free: freeIn(d.Room())})
 		}
 	}
 	for _, d := range st.Refusing() {
-		a.Refusing = append(a.Refusing, roomAtLimit{Durable: d.Name(), Matcher: d.Matcher(), Left: leftIn(d.Room()), Refuses: true})
+		a.Refusing = append(a.Refusing, durableLimit{Durable: d.Name(), Matcher: d.Matcher(), Free: freeIn(d.Room()), Refuses: true})
 	}
-	a.Dying = dyingInto(svc, st.ID())
+	a.InFlightDeadLetters = deadLettersBoundFor(svc, st.ID())
 	svc.Durables(st.ID(), func(d store.Durable) bool {
-		if to, ok := svc.Store(d.Rules().GetDeadLetter()); ok && lettersExpired(d) {
-			a.Letters = withNames(a.Letters, to.Name())
+		if to, ok := svc.Store(d.Rules().GetDeadLetter()); ok && deadLettersOnExpiry(d) {
+			a.DeadLetterStores = addSorted(a.DeadLetterStores, to.Name())
 		}
 		if d.Kind().Keyed() {
-			a.Limits = append(a.Limits, roomAtLimit{Durable: d.Name(), Matcher: d.Matcher(), Left: leftIn(d.Room()), Keyed: true, Field: d.KeyField()})
+			a.Limits = append(a.Limits, durableLimit{Durable: d.Name(), Matcher: d.Matcher(), Free: freeIn(d.Room()), Keyed: true, Field: d.KeyField()})
 		}
 		return true
 	})
@@ -92,7 +92,7 @@ func roomsOf(svc *service.Service, st store.Store, q roomsQuestion) storeRooms {
 	svc.Machine.Outlets(st.ID(), func(o store.Outlet) bool {
 		a.Backlogs[o.Link().GetTo()] = amount{o.Pending().Len(), o.MostBytes()}
 		if o.HasBelated() {
-			a.Belated = append(a.Belated, o.Link().GetTo())
+			a.RecoveredBacklogs = append(a.RecoveredBacklogs, o.Link().GetTo())
 		}
 		return true
 	})
@@ -103,49 +103,49 @@ func takesFromLinks(d store.Durable) bool {
 	return !statefile.IsOutlet(d.Name()) || store.Outlet{Durable: d}.Link().GetRelay()
 }
 
-// roomPoll asks the leaders of stores several times. It waits only once for a server.
-type roomPoll struct {
+// capacityPoller asks the leaders of stores several times. It waits only once for a server.
+type capacityPoller struct {
 	*Recoverer
-	view    *catalog.View
-	silent  map[uint64]bool // servers
-	unknown map[string]bool // the stores that an answer has lacked
+	view        *catalog.View
+	unreachable map[uint64]bool // servers
+	unknown     map[string]bool // the stores for which no leader has answered
 }
 
-func (s *Recoverer) newRoomPoll(v *catalog.View) *roomPoll {
-	p := &roomPoll{Recoverer: s, view: v, silent: map[uint64]bool{}, unknown: map[string]bool{}}
-	maps.Copy(p.silent, s.Peers.Down())
+func (r *Recoverer) newCapacityPoller(v *catalog.View) *capacityPoller {
+	p := &capacityPoller{Recoverer: r, view: v, unreachable: map[uint64]bool{}, unknown: map[string]bool{}}
+	maps.Copy(p.unreachable, r.Peers.Down())
 	return p
 }
 
-func (p *roomPoll) ask(ctx context.Context, names []string) map[string]storeRooms {
-	return p.put(ctx, roomsQuestion{Stores: names})
+func (p *capacityPoller) queryStores(ctx context.Context, names []string) map[string]storeCapacity {
+	return p.query(ctx, capacityRequest{Stores: names})
 }
 
-// put puts a question to all members of the clusters that have its stores.
-func (p *roomPoll) put(ctx context.Context, q roomsQuestion) map[string]storeRooms {
+// query sends a request to all members of the clusters that have its stores.
+func (p *capacityPoller) query(ctx context.Context, q capacityRequest) map[string]storeCapacity {
 	names := q.Stores
 	type member struct{ cluster, server uint64 }
 	questions := map[member][]string{}
 	for _, name := range names {
 		c, _ := p.view.StoreNamed(name)
 		for i := 0; c != nil && i < len(c.Services); i++ {
-			if m := (member{c.ID, c.Services[i].ServerID}); !p.silent[m.server] {
+			if m := (member{c.ID, c.Services[i].ServerID}); !p.unreachable[m.server] {
 				questions[m] = append(questions[m], name)
 			}
 		}
 	}
 	ctx, cancel := context.WithTimeout(ctx, peers.AskTimeout)
 	defer cancel()
-	answers := peers.Gather(maps.Keys(questions), func(m member) (map[string]storeRooms, error) {
+	answers := peers.Gather(maps.Keys(questions), func(m member) (map[string]storeCapacity, error) {
 		own := q
 		own.Stores = questions[m]
-		return siteRoomsCall.Ask(ctx, p.Peers, m.server, own)
+		return capacityCall.Ask(ctx, p.Peers, m.server, own)
 	})
-	all := map[string]storeRooms{}
+	all := map[string]storeCapacity{}
 	for m := range questions {
 		answer, ok := answers[m]
 		maps.Copy(all, answer)
-		p.silent[m.server] = p.silent[m.server] || !ok
+		p.unreachable[m.server] = p.unreachable[m.server] || !ok
 	}
 	for _, name := range names {
 		if _, ok := all[name]; !ok {

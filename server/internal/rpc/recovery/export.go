@@ -18,23 +18,26 @@ import (
 )
 
 // SiteLost implements perdurepb.AdminServer.
-func (s *Recoverer) SiteLost(m *perdurepb.SiteLostRequest, stream perdurepb.Admin_SiteLostServer) error {
-	if err := s.Realm.Forming(); err != nil {
+func (r *Recoverer) SiteLost(m *perdurepb.SiteLostRequest, stream perdurepb.Admin_SiteLostServer) error {
+	if err := r.Realm.Forming(); err != nil {
 		return err
 	}
-	v := s.Realm.View()
+	v := r.Realm.View()
 	switch newest := v.Promotions.Number(); {
 	case newest == 0 && !slices.ContainsFunc(v.Clusters, func(c catalog.ClusterView) bool { return c.Epoch > 0 }):
 		return fault.SiteRefused("no site of the realm was promoted, and no cluster was promoted or formed again, as far as server %s knows; "+
-			"so no server keeps lost messages", s.Process.Name)
+			"so no server keeps lost messages", r.Process.Name)
 	case m.GetPromotion() > newest:
 		return fault.SiteRefused("there is no promotion %d; the newest one has the number %d", m.GetPromotion(), newest)
 	}
-	err := s.States.Export(stream.Context(), func() error { return stream.Send(&perdurepb.SiteLostResponse{}) }, func(ctx context.Context, turn func(func() error) error) error {
-		x := &lostExport{Recoverer: s, view: v, request: m, leaders: map[string]uint64{}, left: map[storeAt]bool{}}
-		x.sent = map[*keptState]map[string]*store.Publications{}
-		x.used, x.full, x.leftOut = map[string]amount{}, map[string]map[string]bool{}, map[exclusion]uint64{}
-		x.send = func(r *perdurepb.SiteLostResponse) error { return x.fail(turn(func() error { return stream.Send(r) })) }
+	keepalive := func() error { return stream.Send(&perdurepb.SiteLostResponse{}) }
+	err := r.States.Export(stream.Context(), keepalive, func(ctx context.Context, turn func(func() error) error) error {
+		x := &export{Recoverer: r, view: v, request: m, leaders: map[string]uint64{}, unrecovered: map[storeAtPromotion]bool{}}
+		x.publications = map[*savedState]map[string]*store.Publications{}
+		x.reserved, x.full, x.leftOut = map[string]amount{}, map[string]map[string]bool{}, map[leftOutKey]uint64{}
+		x.send = func(frame *perdurepb.SiteLostResponse) error {
+			return x.fail(turn(func() error { return stream.Send(frame) }))
+		}
 		return x.run(ctx)
 	})
 	if err != nil {
@@ -43,85 +46,85 @@ func (s *Recoverer) SiteLost(m *perdurepb.SiteLostRequest, stream perdurepb.Admi
 	return nil
 }
 
-// lostExport is a call of SiteLost.
-type lostExport struct {
+// export is a call of SiteLost.
+type export struct {
 	*Recoverer
 	view    *catalog.View
 	request *perdurepb.SiteLostRequest
 	send    func(*perdurepb.SiteLostResponse) error
 
-	promotion uint64            // whose losses it sends
-	leaders   map[string]uint64 // the ids of servers, by the names of the stores that the realm has
-	notes     []string
-	partial   bool             // some states may not be there yet
-	left      map[storeAt]bool // for a request to mark files: what is not recovered
-	unsure    int              // values that are left out, because their map has forgotten deletions
-	failed    error            // if the file is not the reason
+	promotion   uint64            // whose losses it sends
+	leaders     map[string]uint64 // the ids of servers, by the names of the stores that the realm has
+	notes       []string
+	partial     bool                      // some states may not be there yet
+	unrecovered map[storeAtPromotion]bool // for a request to mark files: what is not recovered
+	unsure      int                       // values that are left out, because their map has forgotten deletions
+	failed      error                     // if the file is not the reason
 
-	used    map[string]amount          // see triage.used. Several stores may need the same room
-	full    map[string]map[string]bool // by store
-	leftOut map[exclusion]uint64       // messages
+	reserved map[string]amount          // see targetFilter.reserved; several stores may need the same capacity
+	full     map[string]map[string]bool // by store
+	leftOut  map[leftOutKey]uint64      // messages
 
-	firsts map[string][]storeIn                          // the states of all stores, also of other clusters: a message may have been published there
-	sent   map[*keptState]map[string]*store.Publications // of those that were read
+	savedStores  map[string][]savedStore                        // the states of all stores, also of other clusters: a message may have been published there
+	publications map[*savedState]map[string]*store.Publications // of those that were read
 }
 
-func (x *lostExport) note(format string, args ...any) {
+func (x *export) note(format string, args ...any) {
 	if text := fmt.Sprintf(format, args...); !slices.Contains(x.notes, text) {
 		x.notes = append(x.notes, text)
 	}
 }
 
-func (x *lostExport) fail(err error) error {
+func (x *export) fail(err error) error {
 	x.failed = cmp.Or(x.failed, err)
 	return err
 }
 
-func (x *lostExport) recoverable() bool { return uint32(x.view.Level) >= uint32(store.LevelRecover) }
+func (x *export) recoverable() bool { return uint32(x.view.Level) >= uint32(store.LevelRecover) }
 
 // selects reports whether the call is about a state. The files of a lost revision and of one cluster's promotion have no number.
-func (x *lostExport) selects(state *keptState) bool {
+func (x *export) selects(state *savedState) bool {
 	return state.Promotion == x.promotion || state.Promotion == 0
 }
 
-func (x *lostExport) run(ctx context.Context) error {
-	kept, warnings, err := x.findStates(ctx)
+func (x *export) run(ctx context.Context) error {
+	saved, warnings, err := x.findStates(ctx)
 	if err != nil {
 		return err
 	}
-	present, err := x.presentForks(ctx, kept)
+	present, err := x.presentForks(ctx, saved)
 	if err != nil {
 		return err
 	}
 	if x.request.GetTopology() {
-		return x.sendTopologies(ctx, kept, present)
+		return x.sendTopologies(ctx, saved, present)
 	}
 	x.partial = len(warnings) > 0
-	if warnings = append(warnings, x.judgeUnforked(kept, present)...); len(warnings) > 0 {
+	if warnings = append(warnings, x.excludeUnforked(saved, present)...); len(warnings) > 0 {
 		if err := x.send(&perdurepb.SiteLostResponse{Warnings: warnings}); err != nil {
 			return err
 		}
 	}
-	plan := planLost(kept, present)
-	for len(plan) > 0 && !x.selects(plan[0].keptState) {
+	plan := chooseSources(saved, present)
+	for len(plan) > 0 && !x.selects(plan[0].savedState) {
 		plan = plan[1:]
 	}
 	remains := make([]map[string]*store.Remains, len(plan))
 	for i, source := range plan {
-		if remains[i], err = store.ReadRemains(x.Transfer.ReadState(ctx, source.id, source.File), source.cuts()); err != nil {
-			return x.unread(ctx, source, err)
+		if remains[i], err = store.ReadRemains(x.Transfer.ReadState(ctx, source.serverID, source.File), source.cuts()); err != nil {
+			return x.readError(ctx, source, err)
 		}
 	}
 	for i, source := range plan {
-		if !x.selects(source.keptState) {
+		if !x.selects(source.savedState) {
 			continue
 		}
 		if err := x.sendLost(ctx, source, remains[i], remains[i+1:]); err != nil {
-			return x.unread(ctx, source, err)
+			return x.readError(ctx, source, err)
 		}
 	}
 	if x.request.GetMark() {
-		return x.mark(ctx, kept, len(warnings)+x.unsure == 0)
+		return x.mark(ctx, saved, len(warnings)+x.unsure == 0)
 	}
 	if len(plan) > 0 && !x.recoverable() {
 		x.note("perdure cluster recover needs level 2, which perdure realm upgrade brings; " +
@@ -139,7 +142,7 @@ func (x *lostExport) run(ctx context.Context) error {
 }
 
 // sendLost reads a state from its server a second time, piece by piece, and sends its lost messages and then its lost deletions.
-func (x *lostExport) sendLost(ctx context.Context, source *lostSource, remains map[string]*store.Remains, later []map[string]*store.Remains) error {
+func (x *export) sendLost(ctx context.Context, source *lostSource, remains map[string]*store.Remains, later []map[string]*store.Remains) error {
 	from := &perdurepb.LostSource{
 		Server: source.server, File: source.File, Cluster: source.Manifest.Cluster, Promotion: x.promotion, Recoverable: x.recoverable(),
 	}
@@ -147,15 +150,15 @@ func (x *lostExport) sendLost(ctx context.Context, source *lostSource, remains m
 		from.Promotion = 0
 	}
 	c := x.view.Cluster(source.Manifest.Cluster)
-	blind := x.partial && (x.promotion < x.view.Promotions.Number() || c != nil && source.Manifest.Epoch < uint64(c.Epoch))
+	laterStatesMissing := x.partial && (x.promotion < x.view.Promotions.Number() || c != nil && source.Manifest.Epoch < uint64(c.Epoch))
 	if err := x.send(&perdurepb.SiteLostResponse{Source: from}); err != nil {
 		return err
 	}
-	of := &selection{lostExport: x}
-	turnTo := func(name string) error {
+	of := &storeExport{export: x}
+	beginStore := func(name string) error {
 		err := of.flush(ctx)
-		of = &selection{lostExport: x, name: name, source: source, blind: blind, remains: remains[name]}
-		of.choices, of.facts = x.choicesFor(name), map[message.ID]lostFacts{}
+		of = &storeExport{export: x, name: name, source: source, laterStatesMissing: laterStatesMissing, remains: remains[name]}
+		of.options, of.meta = x.optionsFor(name), map[message.ID]messageMeta{}
 		for _, stores := range later {
 			if r := stores[name]; r != nil {
 				of.later = append(of.later, r)
@@ -163,13 +166,13 @@ func (x *lostExport) sendLost(ctx context.Context, source *lostSource, remains m
 		}
 		return err
 	}
-	if err := statefile.ExportBatches(x.Transfer.ReadState(ctx, source.id, source.File), func(name string, b *statefile.Batch, wanted []int) error {
+	if err := statefile.ExportBatches(x.Transfer.ReadState(ctx, source.serverID, source.File), func(name string, b *statefile.Batch, wanted []int) error {
 		wanted = slices.DeleteFunc(wanted, func(i int) bool { return !source.lost(name, b.First+message.ID(i)) })
 		if len(wanted) == 0 {
 			return nil
 		}
 		if name != of.name {
-			if err := turnTo(name); err != nil {
+			if err := beginStore(name); err != nil {
 				return err
 			}
 		}
@@ -178,7 +181,7 @@ func (x *lostExport) sendLost(ctx context.Context, source *lostSource, remains m
 		return err
 	}
 	for _, name := range slices.Sorted(maps.Keys(remains)) {
-		if err := turnTo(name); err != nil {
+		if err := beginStore(name); err != nil {
 			return err
 		}
 		for _, l := range remains[name].Deletions() {
@@ -190,8 +193,8 @@ func (x *lostExport) sendLost(ctx context.Context, source *lostSource, remains m
 	return of.flush(ctx)
 }
 
-// unread returns the error of an export that has ended within a state.
-func (x *lostExport) unread(ctx context.Context, source *lostSource, err error) error {
+// readError returns the error of an export that has ended within a state.
+func (x *export) readError(ctx context.Context, source *lostSource, err error) error {
 	if x.failed != nil || ctx.Err() != nil {
 		return cmp.Or(context.Cause(ctx), x.failed)
 	}

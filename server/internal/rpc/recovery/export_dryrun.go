@@ -17,92 +17,92 @@ import (
 	"github.com/perdure/perdure/store/statefile"
 )
 
-// lacksQuestion asks the leader of a store which messages it lacks. Release 0.4.0 knows only the first two members.
-type lacksQuestion struct {
+// dryRunRequest asks the leader of a store what a recovery would do with some messages. Release 0.4.0 knows only the first two fields.
+type dryRunRequest struct {
 	Store string              `json:"store"`
 	Lost  []store.LostMessage `json:"lost"`
 
-	Facts   map[message.ID]lostFacts `json:"facts,omitempty"` // of the messages
-	Choices choices                  `json:"choices"`
-	Taken   takenRoom                `json:"taken"` // of the last answer
-	Links   linkRooms                `json:"links"`
+	Meta     map[message.ID]messageMeta `json:"facts,omitempty"` // of the messages
+	Options  storeOptions               `json:"choices"`
+	Reserved reservations               `json:"taken"` // from the last response
+	Links    linkCapacity               `json:"links"`
 }
 
-// lostFacts is what the old site knows of a message's age, size and further way.
-type lostFacts struct {
-	Stamp  int64       `json:"Stamp"`
-	Age    int64       `json:"Age"`
-	TTL    int64       `json:"TTL"`
-	Bytes  uint64      `json:"Bytes"`
-	Onward onwardFacts `json:"Onward,omitzero"`
+// messageMeta stands in for a message in a dry run, which sends no bodies. It has the age, the size and the downstream limits.
+type messageMeta struct {
+	Stamp      int64          `json:"Stamp"`
+	Age        int64          `json:"Age"`
+	TTL        int64          `json:"TTL"`
+	Bytes      uint64         `json:"Bytes"`
+	Downstream downstreamMeta `json:"Onward,omitzero"`
 }
 
-// takenRoom is the room that the earlier messages of a plan would take.
-type takenRoom struct {
+// reservations is the capacity that the earlier messages of a dry run would take.
+type reservations struct {
 	Used map[string]amount `json:"Used"`
 	Full map[string]bool   `json:"Full"`
 }
 
-// lacksAnswer has the messages that the store lacks, in their order, and those of their durables that it does not have.
-type lacksAnswer struct {
+// dryRunResponse has the messages that the store still needs, in their order. Missing has the labels of their targets that do not exist.
+type dryRunResponse struct {
 	Lost    []store.LostMessage `json:"lost"`
 	Missing []string            `json:"missing"`
 	Unsure  int                 `json:"unsure"` // see store.Store.Unsure
 
-	Judged  bool                         `json:"judged"` // false from release 0.4.0, which sets none of the following
-	Born    map[message.ID]int64         `json:"born"`
-	LeftOut map[string]map[string]uint64 `json:"left_out"` // messages, by why and target
-	Taken   takenRoom                    `json:"taken"`
-	Refusal string                       `json:"refusal"`  // why the store takes no messages, for lack of disk space or memory
-	Deletes bool                         `json:"deletes"`  // expired values would delete their keys
-	GivesUp bool                         `json:"gives_up"` // see store.Machine.RoomOf
-	Crowded []string                     `json:"crowded"`  // see triage.crowded
-	Advice  []string                     `json:"advice"`
+	Filtered              bool                         `json:"judged"` // false from release 0.4.0, which sets none of the following
+	Born                  map[message.ID]int64         `json:"born"`
+	LeftOut               map[string]map[string]uint64 `json:"left_out"` // messages, by why and target
+	Reserved              reservations                 `json:"taken"`
+	Refusal               string                       `json:"refusal"`  // why the store takes no messages, for lack of disk space or memory
+	Deletes               bool                         `json:"deletes"`  // expired values would delete their keys
+	EvictsRetained        bool                         `json:"gives_up"` // see store.Machine.RoomOf
+	FullDeadLetterTargets []string                     `json:"crowded"`  // see targetFilter.fullDeadLetterTargets
+	Advice                []string                     `json:"advice"`
 }
 
-func (a *lacksAnswer) leaveOut(why, target string) {
+func (a *dryRunResponse) leaveOut(why, target string) {
 	if a.LeftOut[why] == nil {
 		a.LeftOut[why] = map[string]uint64{}
 	}
 	a.LeftOut[why][target]++
 }
 
-func (s *Recoverer) onSiteLacks(ctx context.Context, q lacksQuestion) (lacksAnswer, error) {
-	v, missing := s.Realm.View(), map[string]bool{}
-	a := lacksAnswer{Judged: true, Born: map[message.ID]int64{}, LeftOut: map[string]map[string]uint64{}}
-	s.logTime(ctx, v, q.Store)
-	a.Refusal = s.shortage(v, q.Store)
-	leads, err := s.inTurn(ctx, v, q.Store, func(svc *service.Service, st store.Store) {
-		f := forecast{triage: newTriage(svc, st, v, &q.Links), choices: q.Choices, answer: &a}
-		maps.Copy(f.used, q.Taken.Used)
-		maps.Copy(f.full, q.Taken.Full)
+func (r *Recoverer) onDryRun(ctx context.Context, q dryRunRequest) (dryRunResponse, error) {
+	v, missing := r.Realm.View(), map[string]bool{}
+	a := dryRunResponse{Filtered: true, Born: map[message.ID]int64{}, LeftOut: map[string]map[string]uint64{}}
+	r.advanceTime(ctx, v, q.Store)
+	a.Refusal = r.shortage(v, q.Store)
+	leads, err := r.onLeaderService(ctx, v, q.Store, func(svc *service.Service, st store.Store) {
+		f := dryRun{targetFilter: newTargetFilter(svc, st, v, &q.Links), storeOptions: q.Options, response: &a}
+		maps.Copy(f.reserved, q.Reserved.Used)
+		maps.Copy(f.full, q.Reserved.Full)
 		if a.Refusal != "" {
-			f.full[wholeStore] = true
+			f.full[storeLabel] = true
 		}
 		for _, l := range q.Lost {
 			if st.Unsure(l) {
 				a.Unsure++
 			}
-			l, lacks := st.Due(l)
-			if lacks && f.keeps(&l, q.Facts[l.ID]) {
+			l, needed := st.Due(l)
+			if needed && f.keeps(&l, q.Meta[l.ID]) {
 				a.Lost = append(a.Lost, l)
 				for _, name := range st.Missing(l.Durables) {
-					missing[inWords(name, false)] = true
+					missing[targetLabel(name, false)] = true
 				}
 			}
 		}
-		a.Taken, a.Crowded, a.Advice = takenRoom{f.used, f.full}, f.crowded, f.advice
-		_, a.GivesUp = svc.RoomOf(st)
+		a.Reserved, a.FullDeadLetterTargets, a.Advice = reservations{f.reserved, f.full}, f.fullDeadLetterTargets, f.advice
+		_, a.EvictsRetained = svc.RoomOf(st)
 	})
 	if err == nil && !leads {
-		err = fmt.Errorf("server %s does not lead it any more", s.Process.Name)
+		err = fmt.Errorf("server %s does not lead it any more", r.Process.Name)
 	}
 	a.Missing = slices.Sorted(maps.Keys(missing))
 	return a, err
 }
 
-// logTime lets the time of a store catch up, if this server leads it.
-func (s *Recoverer) logTime(ctx context.Context, v *catalog.View, name string) {
+// advanceTime lets the time of a store catch up, if this server leads it.
+func (r *Recoverer) advanceTime(ctx context.Context, v *catalog.View, name string) {
 	if v == nil || uint32(v.Level) < uint32(store.LevelRecover) {
 		return
 	}
@@ -112,13 +112,13 @@ func (s *Recoverer) logTime(ctx context.Context, v *catalog.View, name string) {
 	}
 	ctx, cancel := context.WithTimeout(ctx, peers.AskTimeout)
 	defer cancel()
-	if h := s.Services.LeaderHere(c.ID); h != nil {
-		_, _ = submit.One[store.Result](ctx, h.Group, tick()) // a plan also works while nothing commits, and the recovery judges again
+	if h := r.Services.LeaderHere(c.ID); h != nil {
+		_, _ = submit.One[store.Result](ctx, h.Group, noopCommand()) // a dry run also works while nothing commits, and the recovery decides again
 	}
 }
 
 // shortage returns why a store that this server leads takes no messages for lack of disk space or memory, or "".
-func (s *Recoverer) shortage(v *catalog.View, name string) string {
+func (r *Recoverer) shortage(v *catalog.View, name string) string {
 	if v == nil {
 		return ""
 	}
@@ -126,11 +126,11 @@ func (s *Recoverer) shortage(v *catalog.View, name string) string {
 	if c == nil {
 		return ""
 	}
-	h := s.Services.LeaderHere(c.ID)
+	h := r.Services.LeaderHere(c.ID)
 	if h == nil {
 		return ""
 	}
-	t := s.Finder.TargetOf(c, h)
+	t := r.Finder.TargetOf(c, h)
 	t.Store = st
 	if f := cmp.Or(t.Full(), t.ShortOfMemory()); f != nil {
 		return f.Text
@@ -138,90 +138,90 @@ func (s *Recoverer) shortage(v *catalog.View, name string) string {
 	return ""
 }
 
-// forecast counts what a recovery would leave out.
-type forecast struct {
-	*triage
-	choices
-	answer *lacksAnswer
+// dryRun counts what a recovery would leave out.
+type dryRun struct {
+	*targetFilter
+	storeOptions
+	response *dryRunResponse
 }
 
-// keeps takes the targets that were given up out of a message. It reports whether another one gets it, now or later.
-func (f *forecast) keeps(l *store.LostMessage, facts lostFacts) bool {
-	c := candidate{LostMessage: *l, ttl: facts.TTL, bytes: facts.Bytes, successors: f.Successors, onward: facts.Onward}
-	c.letters = f.lettersOf(l.Durables, c.onward.DiedIn)
-	if !f.narrow(&c) {
+// keeps removes the excluded targets from a message. It reports whether another target gets the message, now or later.
+func (f *dryRun) keeps(l *store.LostMessage, meta messageMeta) bool {
+	c := candidate{LostMessage: *l, ttl: meta.TTL, bytes: meta.Bytes, successors: f.Successors, downstream: meta.Downstream}
+	c.deadLetterRoutes = f.deadLetterRoutesOf(l.Durables, c.downstream.DeadLetteredFrom)
+	if !f.dropExcluded(&c) {
 		return false
 	}
 	*l = c.LostMessage
 	if l.Deleted {
 		return true
 	}
-	if facts.Stamp != 0 {
-		c.born = cmp.Or(f.time.Born(l.ID, facts.Stamp, facts.Age), -1)
+	if meta.Stamp != 0 {
+		c.born = cmp.Or(f.time.Born(l.ID, meta.Stamp, meta.Age), -1)
 	}
 	if f.Expired && f.expiresSomewhere(c) {
 		c.born = 0
 	}
-	whole := ofStore(wholeStore, f.st.Name())
-	sum := f.used[whole].plus(amount{1, c.bytes})
-	if room, _ := f.svc.RoomOf(f.st); !room.Fits(sum.Messages, sum.Bytes) {
-		f.full[wholeStore] = true
+	whole := qualifiedLabel(storeLabel, f.st.Name())
+	sum := f.reserved[whole].plus(amount{1, c.bytes})
+	if capacity, _ := f.svc.RoomOf(f.st); !capacity.Fits(sum.Messages, sum.Bytes) {
+		f.full[storeLabel] = true
 	}
-	v := f.judge(c)
+	v := f.decide(c)
 	if v.stores {
-		f.used[whole] = sum
+		f.reserved[whole] = sum
 	}
 	var counted []string
 	for _, p := range v.targets {
-		if p.why != "" && p.why != whyApart && p.why != whyServed && !slices.Contains(counted, f.obstacle(p)) {
-			counted = append(counted, f.obstacle(p))
-			f.answer.leaveOut(p.why, f.obstacle(p))
+		if p.why != "" && p.why != whyOwnCopy && p.why != whyServed && !slices.Contains(counted, f.blockerLabel(p)) {
+			counted = append(counted, f.blockerLabel(p))
+			f.response.leaveOut(p.why, f.blockerLabel(p))
 		}
 	}
-	f.answer.Born[l.ID] = c.born
-	deletes := slices.ContainsFunc(v.targets, func(p pairing) bool { return p.deletes })
-	f.answer.Deletes = f.answer.Deletes || deletes
+	f.response.Born[l.ID] = c.born
+	deletes := slices.ContainsFunc(v.targets, func(p targetDecision) bool { return p.deletes })
+	f.response.Deletes = f.response.Deletes || deletes
 	return v.stores || v.waits() || deletes
 }
 
 // expiresSomewhere reports whether a target would not get a message because of its age.
-func (f *forecast) expiresSomewhere(c candidate) bool {
+func (f *dryRun) expiresSomewhere(c candidate) bool {
 	expires := func(name string) bool {
-		d, exists := f.find(c, name)
-		return exists && f.expired(c, d) && !lettersExpired(d)
+		d, exists := f.findTarget(c, name)
+		return exists && f.expired(c, d) && !deadLettersOnExpiry(d)
 	}
 	return slices.ContainsFunc(c.Durables, expires) || len(c.Durables) == 0 && expires(statefile.RetainedName)
 }
 
-// narrow takes the targets that were given up out of a message, and counts them. It reports whether one is left.
-func (f *forecast) narrow(c *candidate) bool {
-	_, retains := f.find(*c, statefile.RetainedName)
-	retains = !c.Deleted && !c.Unretained && (retains && !f.ofLetters || len(c.Durables) == 0)
+// dropExcluded removes the excluded targets from a message, and counts them. It reports whether a target remains.
+func (f *dryRun) dropExcluded(c *candidate) bool {
+	_, retains := f.findTarget(*c, statefile.RetainedName)
+	retains = !c.Deleted && !c.Unretained && (retains && !f.isDeadLetterStore || len(c.Durables) == 0)
 	c.Durables = slices.DeleteFunc(c.Durables, func(name string) bool {
-		why := f.givesUp(*c, name)
+		why := f.whyExcluded(*c, name)
 		if why != "" {
-			f.answer.leaveOut(why, inWords(name, f.virtual))
+			f.response.leaveOut(why, targetLabel(name, f.virtual))
 		}
 		c.Rest = c.Rest || why == whyGivenUp // the operator may still want it later
 		return why != ""
 	})
-	_, taken := f.svc.DurableByName(f.st.ID(), retentionInWords)
-	if retains && f.Without[retentionInWords] != "" && !taken && (f.keepsDebts() || len(c.Durables) == 0) {
-		f.answer.leaveOut(whyGivenUp, retentionInWords)
+	_, taken := f.svc.DurableByName(f.st.ID(), retentionLabel)
+	if retains && f.Without[retentionLabel] != "" && !taken && (f.allowsPartial() || len(c.Durables) == 0) {
+		f.response.leaveOut(whyGivenUp, retentionLabel)
 		c.Rest, c.Unretained, retains = true, true, false
 	}
 	return retains || len(c.Durables) > 0
 }
 
-// givesUp returns why a target is to get nothing, or "". No program can declare a queue again whose name a server has chosen.
-func (f *forecast) givesUp(c candidate, name string) string {
+// whyExcluded returns why a target is to get nothing, or "". The request may exclude it, or it is a server-named queue that has gone.
+func (f *dryRun) whyExcluded(c candidate, name string) string {
 	why := f.Without[strings.TrimPrefix(name, statefile.OutletPrefix)]
-	if queue := f.queueOfLetter(c, name); queue != "" {
+	if queue := f.queueOfDeadLetter(c, name); queue != "" {
 		return cmp.Or(why, f.Without[queue])
 	}
 	if queue := queueOf(name); f.virtual && why == "" && queue != "" {
 		why = f.Without[queue]
-		if d, exists := f.find(c, name); exists {
+		if d, exists := f.findTarget(c, name); exists {
 			why = cmp.Or(why, f.Without[d.Name()])
 		} else if isServerNamed(name) {
 			why = whyTemporary

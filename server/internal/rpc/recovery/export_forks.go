@@ -12,21 +12,21 @@ import (
 	"github.com/perdure/perdure/store/statefile"
 )
 
-// onSiteForks returns the forks of those stores whose clusters this server leads.
-func (s *Recoverer) onSiteForks(ctx context.Context, names []string) (map[string][]store.Fork, error) {
-	v, forks := s.Realm.View(), map[string][]store.Fork{}
+// onListForks returns the forks of those stores whose clusters this server leads.
+func (r *Recoverer) onListForks(ctx context.Context, names []string) (map[string][]store.Fork, error) {
+	v, forks := r.Realm.View(), map[string][]store.Fork{}
 	for _, name := range names {
-		if _, err := s.onLeader(ctx, v, name, func(st store.Store) { forks[name] = st.Forks() }); err != nil {
+		if _, err := r.onLeader(ctx, v, name, func(st store.Store) { forks[name] = st.Forks() }); err != nil {
 			return nil, err
 		}
 	}
 	return forks, nil
 }
 
-// presentForks returns the argument of planLost, and finds the leaders.
-func (x *lostExport) presentForks(ctx context.Context, kept []keptState) (map[string][]store.Fork, error) {
+// presentForks returns the argument of chooseSources, and finds the leaders.
+func (x *export) presentForks(ctx context.Context, saved []savedState) (map[string][]store.Fork, error) {
 	v, m := x.view, x.request
-	names := slices.Sorted(maps.Keys(mostAdvanced(kept)))
+	names := slices.Sorted(maps.Keys(mostAdvanced(saved)))
 	if only := m.GetStore(); only != "" {
 		switch c, _ := v.StoreNamed(only); {
 		case slices.Contains(names, only) || c != nil && c.Defined() == v.WholeName(m.GetCluster()):
@@ -38,7 +38,7 @@ func (x *lostExport) presentForks(ctx context.Context, kept []keptState) (map[st
 		names = slices.DeleteFunc(names, func(name string) bool { return name != only })
 	}
 	present := map[string][]store.Fork{}
-	for server, forks := range askAll(ctx, x.Recoverer, v.Servers, siteForksCall, names) {
+	for server, forks := range askAll(ctx, x.Recoverer, v.Servers, listForksCall, names) {
 		for name, list := range forks {
 			if presentHistory(list).last >= presentHistory(present[name]).last { // a leader of the old site may answer, too
 				present[name], x.leaders[name] = list, server
@@ -57,12 +57,12 @@ func (x *lostExport) presentForks(ctx context.Context, kept []keptState) (map[st
 	return present, nil
 }
 
-// judgeUnforked handles the stores whose ids have not jumped since one of their states. If a move has taken the store from that state,
+// excludeUnforked handles the stores whose ids have not jumped since one of their states. If a move has taken the store from that state,
 // it lacks nothing of it. If the store has always been in a cluster with sites, it was created later, because a promotion forks all stores.
-// Otherwise the ids do not tell what it lacks. So judgeUnforked removes it from present, and returns a warning.
-func (x *lostExport) judgeUnforked(kept []keptState, present map[string][]store.Fork) (warnings []string) {
+// Otherwise the ids do not tell what it lacks. So excludeUnforked removes it from present, and returns a warning.
+func (x *export) excludeUnforked(saved []savedState, present map[string][]store.Fork) (warnings []string) {
 	left := map[string]string{}
-	for _, k := range kept {
+	for _, k := range saved {
 		k.Manifest.Stores = slices.DeleteFunc(k.Manifest.Stores, func(st statefile.StoreSummary) bool {
 			c, defined := x.view.StoreNamed(st.Name)
 			switch forks, asked := present[st.Name]; {

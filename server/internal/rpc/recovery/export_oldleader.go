@@ -7,17 +7,17 @@ import (
 	"github.com/perdure/perdure/store/statefile"
 )
 
-// A leader of release 0.4.0 makes no dry run, and knows nothing of queues here. It sends only a label for each target that its store does not have.
+// A leader of release 0.4.0 runs no targetFilter in a dry run. It sends only a label for each target that its store does not have.
 //
 // So the export handles these targets itself. It takes their names from the messages, and never from the labels.
 // For example, a message has the targets billing and mail, and the leader sends the label of mail. Then mail is missing.
 
 // missingTargets returns the names of the targets whose labels are in Missing, in that order.
-func (a *lacksAnswer) missingTargets() (names []string) {
-	byLabel := map[string]string{retentionInWords: statefile.RetainedName}
+func (a *dryRunResponse) missingTargets() (names []string) {
+	byLabel := map[string]string{retentionLabel: statefile.RetainedName}
 	for _, l := range a.Lost {
 		for _, name := range l.Durables {
-			byLabel[inWords(name, false)] = name
+			byLabel[targetLabel(name, false)] = name
 		}
 	}
 	for _, label := range a.Missing {
@@ -27,7 +27,7 @@ func (a *lacksAnswer) missingTargets() (names []string) {
 }
 
 // filterForOldLeader writes a note for each missing target of a store, and returns the messages to export.
-func (x *lostExport) filterForOldLeader(name string, virtual bool, a *lacksAnswer) []store.LostMessage {
+func (x *export) filterForOldLeader(name string, virtual bool, a *dryRunResponse) []store.LostMessage {
 	lost, missing := a.Lost, a.missingTargets()
 	if virtual {
 		missing = slices.DeleteFunc(missing, isBuffer) // the recovery creates them
@@ -41,7 +41,7 @@ func (x *lostExport) filterForOldLeader(name string, virtual bool, a *lacksAnswe
 		if queue := queueOf(target); virtual && queue != "" {
 			x.note("the old site had kept messages for an earlier queue %s of store %s; a queue of that name must exist when you recover them", queue, name)
 		} else {
-			x.noteMissing(name, inWords(target, false))
+			x.noteMissing(name, targetLabel(target, false))
 		}
 	}
 	return lost

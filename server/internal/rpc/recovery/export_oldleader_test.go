@@ -14,11 +14,11 @@ import (
 func TestMissingTargetsOfAnOldLeader(t *testing.T) {
 	gone, present := queuename.Durable("amq.gen-1", oldID), queuename.Durable("amq.gen-2", oldID)
 	buffer, outlet := deadletter.DelayedName, statefile.OutletPrefix+"hq"
-	a := lacksAnswer{Missing: []string{"a link to hq", "durable " + buffer, "durable " + gone, "durable mail", "retention"}}
+	a := dryRunResponse{Missing: []string{"a link to hq", "durable " + buffer, "durable " + gone, "durable mail", "retention"}}
 	for _, targets := range [][]string{{gone}, {gone, present}, {buffer}, {outlet, "mail"}, nil} {
 		a.Lost = append(a.Lost, store.LostMessage{Durables: targets})
 	}
-	var x lostExport
+	var x export
 	var got [][]string
 	for _, l := range x.filterForOldLeader("amqp", true, &a) {
 		got = append(got, l.Durables)

@@ -5,23 +5,23 @@ import (
 	"github.com/perdure/perdure/realm"
 )
 
-// choices is what a request says about one store.
-type choices struct {
-	Expired    bool                `json:"Expired"`
-	Without    map[string]string   `json:"Without"` // why, by the name of a durable, a queue or a destination
-	Successors map[string]string   `json:"Successors"`
-	Letters    map[string][]string `json:"Letters"` // by the id of a queue; see lettersOf
+// storeOptions is what a request says about one store.
+type storeOptions struct {
+	Expired          bool                `json:"Expired"`
+	Without          map[string]string   `json:"Without"` // why, by the name of a durable, a queue or a destination
+	Successors       map[string]string   `json:"Successors"`
+	DeadLetterRoutes map[string][]string `json:"Letters"` // by the id of a queue; see deadLetterRoutesOf
 }
 
-// choicesFor returns what the request says about a store.
-func (x *lostExport) choicesFor(name string) choices {
-	c := choices{Expired: x.request.GetExpired(), Without: map[string]string{}, Successors: map[string]string{}, Letters: map[string][]string{}}
-	messages, _ := hostOf(x.view, name)
+// optionsFor returns what the request says about a store.
+func (x *export) optionsFor(name string) storeOptions {
+	c := storeOptions{Expired: x.request.GetExpired(), Without: map[string]string{}, Successors: map[string]string{}, DeadLetterRoutes: map[string][]string{}}
+	messages, _ := virtualHostStores(x.view, name)
 	for _, t := range x.request.GetTargets() {
 		switch {
 		case t.GetLetters() != nil:
 			if t.GetStore() == "" || t.GetStore() == messages {
-				c.Letters[queueID(t.GetName())] = t.GetLetters().GetDurables()
+				c.DeadLetterRoutes[queueID(t.GetName())] = t.GetLetters().GetDurables()
 			}
 		case t.GetStore() != "" && t.GetStore() != name:
 		case t.GetSuccessor() != "":
@@ -35,16 +35,16 @@ func (x *lostExport) choicesFor(name string) choices {
 	return c
 }
 
-// lettersOf returns for some durables of a message which discarding queues its letter can reach, as far as the client has said that.
-func (c choices) lettersOf(durables []string, diedIn string) (letters map[string][]string) {
+// deadLetterRoutesOf returns the discarding queues that a message can reach as a dead letter, by durable. It knows only what the client has sent.
+func (c storeOptions) deadLetterRoutesOf(durables []string, deadLetteredFrom string) (letters map[string][]string) {
 	for _, name := range durables {
 		id := queueID(name)
 		if x, ok := deadletter.Parse(name); ok {
 			id = x.FromID
 		} else if name == realm.LettersDurable {
-			id = queueID(diedIn)
+			id = queueID(deadLetteredFrom)
 		}
-		if queues, ok := c.Letters[id]; ok && id != "" {
+		if queues, ok := c.DeadLetterRoutes[id]; ok && id != "" {
 			if letters == nil {
 				letters = map[string][]string{}
 			}

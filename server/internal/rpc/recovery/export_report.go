@@ -9,22 +9,22 @@ import (
 	"github.com/perdure/perdure/store"
 )
 
-// leftOutAtOnce bounds the counts in one frame.
-const leftOutAtOnce = 512
+// maxLeftOutPerFrame bounds the counts in one frame.
+const maxLeftOutPerFrame = 512
 
-// exclusion names the messages that a plan counts together.
-type exclusion struct{ store, why, target string }
+// leftOutKey names the messages that the report counts together.
+type leftOutKey struct{ store, why, target string }
 
-// count adds the forecast of a store's leader to the plan. Clients of release 0.4.0 show only the notes.
-func (x *lostExport) count(name string, a *lacksAnswer) {
-	x.full[name] = a.Taken.Full
-	maps.Copy(x.used, a.Taken.Used)
+// addDryRun adds the result of a dry run to the report. Clients of release 0.4.0 show only the notes.
+func (x *export) addDryRun(name string, a *dryRunResponse) {
+	x.full[name] = a.Reserved.Full
+	maps.Copy(x.reserved, a.Reserved.Used)
 	for why, targets := range a.LeftOut {
 		for target, n := range targets {
-			x.leftOut[exclusion{name, why, target}] += n
+			x.leftOut[leftOutKey{name, why, target}] += n
 		}
 	}
-	if !a.Judged && len(a.Lost) > 0 {
+	if !a.Filtered && len(a.Lost) > 0 {
 		x.note("the leader of store %s runs release 0.4.0, whose recovery discards newer messages at a limit, and revives expired ones; upgrade it first", name)
 	}
 	if a.Refusal != "" && len(a.Lost) > 0 {
@@ -46,21 +46,21 @@ func (x *lostExport) count(name string, a *lacksAnswer) {
 	}
 }
 
-// noteRemedies speaks where the usual advice of a plan is not enough.
-func (x *lostExport) noteRemedies(name string, a *lacksAnswer) {
-	for _, target := range a.Crowded {
+// noteRemedies adds notes where the client's usual advice is not enough.
+func (x *export) noteRemedies(name string, a *dryRunResponse) {
+	for _, target := range a.FullDeadLetterTargets {
 		x.note("the dead letters of store %s need room in %s", name, target)
 	}
 	for _, text := range a.Advice {
 		x.note("%s", text)
 	}
-	if a.GivesUp && a.Refusal == "" && a.LeftOut[whyFull][wholeStore] > 0 {
+	if a.EvictsRetained && a.Refusal == "" && a.LeftOut[whyFull][storeLabel] > 0 {
 		x.note("store %s is full, and retains what its subscribers acknowledge; raise its limit for the recovery", name)
 	}
 	if uint32(x.view.Level) >= uint32(store.LevelDebts) {
 		return
 	}
-	if a.LeftOut[whyFull][retentionInWords] > 0 {
+	if a.LeftOut[whyFull][retentionLabel] > 0 {
 		x.note("the durables of store %s wait for its retention, also with --without retention; raise its limit, or run perdure realm upgrade", name)
 	}
 	if len(a.LeftOut[whyExpired])+len(a.LeftOut[whyGivenUp]) > 0 {
@@ -68,16 +68,16 @@ func (x *lostExport) noteRemedies(name string, a *lacksAnswer) {
 	}
 }
 
-func (x *lostExport) noteTemporary(name string) {
+func (x *export) noteTemporary(name string) {
 	x.note("store %s had messages for temporary queues, or for queues whose names a server chose; "+
 		"those queues get none, and perdure state export shows them in the old site's files", name)
 }
 
-func (x *lostExport) noteMissing(name, target string) {
+func (x *export) noteMissing(name, target string) {
 	x.note("store %s lacks %s, for which the old site had kept messages; add that before you recover them", name, target)
 }
 
-func (x *lostExport) sendLeftOut() error {
+func (x *export) sendLeftOut() error {
 	var list []*perdurepb.LeftOut
 	for e, n := range x.leftOut {
 		list = append(list, &perdurepb.LeftOut{Store: e.store, Target: e.target, Why: e.why, Messages: n})
@@ -85,7 +85,7 @@ func (x *lostExport) sendLeftOut() error {
 	slices.SortFunc(list, func(a, b *perdurepb.LeftOut) int {
 		return cmp.Or(cmp.Compare(a.Store, b.Store), cmp.Compare(a.Why, b.Why), cmp.Compare(a.Target, b.Target))
 	})
-	for some := range slices.Chunk(list, leftOutAtOnce) {
+	for some := range slices.Chunk(list, maxLeftOutPerFrame) {
 		if err := x.send(&perdurepb.SiteLostResponse{LeftOut: some}); err != nil {
 			return err
 		}

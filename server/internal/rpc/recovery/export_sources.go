@@ -15,10 +15,10 @@ import (
 // store, only the most advanced state counts: the others have messages that were consumed since, or never confirmed.
 // A message of that state is lost unless the present store, or a state with a later epoch, has had its id.
 
-// keptState is a state that a server has set aside.
-type keptState struct {
-	server string
-	id     uint64 // of the server
+// savedState is a state that a server has set aside.
+type savedState struct {
+	server   string
+	serverID uint64
 	states.SiteState
 	whole bool // the call is about all of its stores
 }
@@ -42,7 +42,7 @@ func presentHistory(forks []store.Fork) idHistory {
 
 // lostSource is a state with lost messages.
 type lostSource struct {
-	*keptState
+	*savedState
 	others map[string][]idHistory // for each store that is to be read: these have the messages that are not lost
 }
 
@@ -61,31 +61,31 @@ func (s *lostSource) lost(store string, id message.ID) bool {
 	return read && !slices.ContainsFunc(others, func(h idHistory) bool { return h.has(id) })
 }
 
-// storeIn is a store in a state.
-type storeIn struct {
-	*keptState
+// savedStore is a store in a state.
+type savedStore struct {
+	*savedState
 	statefile.StoreSummary
 }
 
-// planLost returns the states that must be read, the oldest first. present has the forks of each store that is asked
+// chooseSources returns the states that must be read, the oldest first. present has the forks of each store that is asked
 // for, and none for a store that the realm lacks.
-func planLost(kept []keptState, present map[string][]store.Fork) (plan []*lostSource) {
-	sources := map[*keptState]*lostSource{}
-	for name, found := range mostAdvanced(kept) {
+func chooseSources(saved []savedState, present map[string][]store.Fork) (plan []*lostSource) {
+	sources := map[*savedState]*lostSource{}
+	for name, found := range mostAdvanced(saved) {
 		forks, asked := present[name]
 		if !asked {
 			continue
 		}
 		others := []idHistory{presentHistory(forks)}
-		slices.SortFunc(found, func(a, b storeIn) int {
+		slices.SortFunc(found, func(a, b savedStore) int {
 			return cmp.Or(cmp.Compare(b.LastID, a.LastID), cmp.Compare(b.Manifest.Time, a.Manifest.Time), cmp.Compare(a.File, b.File))
 		})
 		for _, st := range found {
 			if !slices.ContainsFunc(others, func(h idHistory) bool { return h.has(st.LastID) }) {
-				if sources[st.keptState] == nil {
-					sources[st.keptState] = &lostSource{st.keptState, map[string][]idHistory{}}
+				if sources[st.savedState] == nil {
+					sources[st.savedState] = &lostSource{st.savedState, map[string][]idHistory{}}
 				}
-				sources[st.keptState].others[name] = slices.Clone(others)
+				sources[st.savedState].others[name] = slices.Clone(others)
 			}
 			others = append(others, idHistory{st.LastID, st.Manifest.Histories[name].Forks})
 		}
@@ -96,17 +96,17 @@ func planLost(kept []keptState, present map[string][]store.Fork) (plan []*lostSo
 }
 
 // mostAdvanced returns, for each store, its most advanced state in each of its epochs and parts.
-func mostAdvanced(kept []keptState) map[string][]storeIn {
-	all := map[string][]storeIn{}
-	for i := range kept {
-		m := kept[i].Manifest
+func mostAdvanced(saved []savedState) map[string][]savedStore {
+	all := map[string][]savedStore{}
+	for i := range saved {
+		m := saved[i].Manifest
 		for _, st := range m.Stores {
 			found := all[st.Name]
-			switch at := slices.IndexFunc(found, func(o storeIn) bool { return o.Epoch == st.Epoch && o.Manifest.Cluster == m.Cluster }); {
+			switch at := slices.IndexFunc(found, func(o savedStore) bool { return o.Epoch == st.Epoch && o.Manifest.Cluster == m.Cluster }); {
 			case at < 0:
-				all[st.Name] = append(found, storeIn{&kept[i], st})
+				all[st.Name] = append(found, savedStore{&saved[i], st})
 			case cmp.Or(cmp.Compare(m.Term, found[at].Manifest.Term), cmp.Compare(m.Applied, found[at].Manifest.Applied)) > 0:
-				found[at] = storeIn{&kept[i], st}
+				found[at] = savedStore{&saved[i], st}
 			}
 		}
 	}

@@ -13,8 +13,8 @@ import (
 
 func TestPlanLost(t *testing.T) {
 	id := message.MakeID
-	state := func(file, part string, term, applied uint64, last message.ID, forks ...store.Fork) keptState {
-		return keptState{SiteState: states.SiteState{File: file, Manifest: &statefile.Manifest{
+	state := func(file, part string, term, applied uint64, last message.ID, forks ...store.Fork) savedState {
+		return savedState{SiteState: states.SiteState{File: file, Manifest: &statefile.Manifest{
 			Cluster: part, Term: term, Applied: applied, Histories: map[string]statefile.History{"s": {Forks: forks}},
 			Summary: statefile.Summary{Stores: []statefile.StoreSummary{{Name: "s", Epoch: last.Epoch(), LastID: last, Messages: 1}}},
 		}}}
@@ -22,23 +22,26 @@ func TestPlanLost(t *testing.T) {
 	promoted := []store.Fork{{Last: 2, Epoch: 256}}
 	for _, tc := range []struct {
 		name    string
-		kept    []keptState
+		saved   []savedState
 		present []store.Fork
 		want    string
 	}{
-		{"the longest log", []keptState{state("a", "m", 1, 8, 3), state("b", "m", 1, 9, 4)}, promoted, "b 0:3 0:4"},
-		{"a deposed leader has the longest log", []keptState{state("a", "m", 1, 9, 5), state("b", "m", 2, 8, 3)}, promoted, "b 0:3"},
-		{"nothing is lost", []keptState{state("a", "m", 1, 9, 2)}, promoted, ""},
-		{"the store was created again", []keptState{state("a", "m", 1, 9, 2)}, nil, "a 0:1 0:2"},
-		{"the store has moved in the old site", []keptState{state("a", "m", 7, 9, 3), state("b", "m/async", 1, 2, 4)}, promoted, "b 0:3 0:4"},
-		{"the old site was formed again", []keptState{state("a", "m", 7, 9, 5), state("b", "m", 1, 2, id(8, 1), store.Fork{Last: 4, Epoch: 8})}, promoted, "a 0:5 b 0:3 0:4 8:1"},
+		{"the longest log", []savedState{state("a", "m", 1, 8, 3), state("b", "m", 1, 9, 4)}, promoted, "b 0:3 0:4"},
+		{"a deposed leader has the longest log", []savedState{state("a", "m", 1, 9, 5), state("b", "m", 2, 8, 3)}, promoted, "b 0:3"},
+		{"nothing is lost", []savedState{state("a", "m", 1, 9, 2)}, promoted, ""},
+		{"the store was created again", []savedState{state("a", "m", 1, 9, 2)}, nil, "a 0:1 0:2"},
+		{"the store has moved in the old site", []savedState{state("a", "m", 7, 9, 3), state("b", "m/async", 1, 2, 4)}, promoted, "b 0:3 0:4"},
 		{
-			"two promotions", []keptState{state("a", "m", 1, 9, 3), state("b", "m", 2<<40, 9, id(256, 2), promoted...)},
+			"the old site was formed again", []savedState{state("a", "m", 7, 9, 5), state("b", "m", 1, 2, id(8, 1), store.Fork{Last: 4, Epoch: 8})},
+			promoted, "a 0:5 b 0:3 0:4 8:1",
+		},
+		{
+			"two promotions", []savedState{state("a", "m", 1, 9, 3), state("b", "m", 2<<40, 9, id(256, 2), promoted...)},
 			[]store.Fork{promoted[0], {Last: id(256, 1), Epoch: 384}}, "a 0:3 b 256:2",
 		},
 	} {
 		var got []string
-		for _, source := range planLost(tc.kept, map[string][]store.Fork{"s": tc.present}) {
+		for _, source := range chooseSources(tc.saved, map[string][]store.Fork{"s": tc.present}) {
 			got = append(got, source.File)
 			own := idHistory{source.Manifest.Stores[0].LastID, source.Manifest.Histories["s"].Forks}
 			for _, epoch := range []uint16{0, 8, 256} {

@@ -18,34 +18,34 @@ import (
 // The saved state tells the first. The leader of the present store tells the second, as it does in RecoverMessages.
 
 const (
-	// askBytes bounds the descriptions of messages in a question to the leader, and in a frame.
-	askBytes = 256 << 10
-	// heldBytes bounds the batches that wait for the answer.
-	heldBytes = 4 << 20
+	// maxRequestBytes bounds the descriptions of messages in a dry run, and in a frame.
+	maxRequestBytes = 256 << 10
+	// maxBufferedBytes bounds the batches that wait for a dry run.
+	maxBufferedBytes = 4 << 20
 )
 
-// selection sends the lost messages of one store in one state.
-type selection struct {
-	*lostExport
-	name    string
-	source  *lostSource
-	blind   bool // a later promotion may have lost changes of keys, and its states are not there yet
-	remains *store.Remains
-	later   []*store.Remains           // of the same store in later states, which may have recovered messages and lost them again
-	crossed map[string]store.Positions // by outlet; nil until a message needs it
-	links   *linkRooms                 // likewise
-	choices choices
-	born    map[message.ID]int64 // of the leader's last answer
+// storeExport sends the lost messages of one store in one state.
+type storeExport struct {
+	*export
+	name               string
+	source             *lostSource
+	laterStatesMissing bool // a later promotion may have lost changes of keys, and its states are not there yet
+	remains            *store.Remains
+	later              []*store.Remains           // of the same store in later states, which may have recovered messages and lost them again
+	forwarded          map[string]store.Positions // by outlet; nil until a message needs it
+	links              *linkCapacity              // likewise
+	options            storeOptions
+	born               map[message.ID]int64 // from the last dry run
 
-	// These wait for the next question to the leader.
-	lost        []store.LostMessage
-	facts       map[message.ID]lostFacts
-	batches     []statefile.Batch // of those that are messages
-	asked, held int               // bytes
+	// These wait for the next dry run.
+	lost                        []store.LostMessage
+	meta                        map[message.ID]messageMeta
+	batches                     []statefile.Batch // of those that are messages
+	requestBytes, bufferedBytes int
 }
 
 // addBatch takes the messages of a batch that are cut off.
-func (x *selection) addBatch(ctx context.Context, b *statefile.Batch, positions []int) error {
+func (x *storeExport) addBatch(ctx context.Context, b *statefile.Batch, positions []int) error {
 	batch, err := message.ParseBatch(b.Bytes)
 	if err != nil {
 		return fmt.Errorf("batch %v of store %s: %w", b.First, x.name, err)
@@ -53,7 +53,7 @@ func (x *selection) addBatch(ctx context.Context, b *statefile.Batch, positions 
 	for _, i := range positions {
 		id := b.First + message.ID(i)
 		l, acknowledged := x.remains.Message(batch, i, id)
-		l.Durables = slices.DeleteFunc(l.Durables, func(name string) bool { return statefile.IsOutlet(name) && x.hasCrossed(ctx, name, id) })
+		l.Durables = slices.DeleteFunc(l.Durables, func(name string) bool { return statefile.IsOutlet(name) && x.wasForwarded(ctx, name, id) })
 		unwanted := len(l.Durables) == 0 && (!x.remains.Retains(id) || acknowledged && !x.request.GetRetained())
 		due := !unwanted
 		for n := 0; due && n < len(x.later); n++ {
@@ -64,75 +64,75 @@ func (x *selection) addBatch(ctx context.Context, b *statefile.Batch, positions 
 		}
 		ttl, _, _ := batch.Control(i)
 		if x.links == nil {
-			x.links = x.newRoomPoll(x.view).lookAlongLinks(ctx, x.name, true)
+			x.links = x.newCapacityPoller(x.view).pollLinks(ctx, x.name, true)
 		}
-		x.facts[id] = lostFacts{
+		x.meta[id] = messageMeta{
 			Stamp: b.Stamp, Age: x.remains.Age(b.First, b.Stamp), TTL: ttl, Bytes: uint64(b.Len / b.Count),
-			Onward: onwardFactsOf(x.links, batch, i, l.Durables),
+			Downstream: downstreamMetaOf(x.links, batch, i, l.Durables),
 		}
 		if n := len(x.batches); n == 0 || x.batches[n-1].First != b.First {
 			kept := *b
 			kept.Bytes = slices.Clone(b.Bytes)
-			x.batches, x.held = append(x.batches, kept), x.held+len(b.Bytes)
+			x.batches, x.bufferedBytes = append(x.batches, kept), x.bufferedBytes+len(b.Bytes)
 		}
 		if err := x.add(ctx, l); err != nil {
 			return err
 		}
 	}
-	if x.held >= heldBytes {
+	if x.bufferedBytes >= maxBufferedBytes {
 		return x.flush(ctx)
 	}
 	return nil
 }
 
-// hasCrossed reports whether the destination of an outlet has a message whose confirmation the old site had not stored.
+// wasForwarded reports whether the destination of an outlet has a message whose confirmation the old site had not stored.
 // A destination that does not answer will know the message by its origin.
-func (x *selection) hasCrossed(ctx context.Context, outlet string, id message.ID) bool {
-	if x.crossed == nil {
-		x.crossed = x.crossedFrom(ctx, x.view, x.name)
+func (x *storeExport) wasForwarded(ctx context.Context, outlet string, id message.ID) bool {
+	if x.forwarded == nil {
+		x.forwarded = x.linkPositions(ctx, x.view, x.name)
 	}
-	return x.remains.Crossed(id, x.crossed[outlet])
+	return x.remains.Crossed(id, x.forwarded[outlet])
 }
 
-func (x *selection) add(ctx context.Context, l store.LostMessage) error {
+func (x *storeExport) add(ctx context.Context, l store.LostMessage) error {
 	if len(l.Keys) > 0 && len(l.Durables) > 0 { // a recovery would give this change a newer id than one that a later promotion has lost
 		l.Durables = slices.DeleteFunc(l.Durables, func(name string) bool {
 			return slices.ContainsFunc(x.later, func(r *store.Remains) bool { return r.Changed(name, l.Keys[name]) })
 		})
-		if x.blind || len(l.Durables) == 0 {
-			delete(x.facts, l.ID)
+		if x.laterStatesMissing || len(l.Durables) == 0 {
+			delete(x.meta, l.ID)
 			return nil
 		}
 	}
-	onward := x.facts[l.ID].Onward
-	letters := x.choices.lettersOf(l.Durables, onward.DiedIn)
-	x.lost, x.asked = append(x.lost, l), x.asked+200+len(onward.DiedIn)+100*len(onward.Keys)
+	downstream := x.meta[l.ID].Downstream
+	letters := x.options.deadLetterRoutesOf(l.Durables, downstream.DeadLetteredFrom)
+	x.lost, x.requestBytes = append(x.lost, l), x.requestBytes+200+len(downstream.DeadLetteredFrom)+100*len(downstream.Keys)
 	for _, name := range l.Durables {
-		x.asked += 2*len(name) + len(l.Keys[name]) + 6*len(onward.Rooms[name]) + 10
+		x.requestBytes += 2*len(name) + len(l.Keys[name]) + 6*len(downstream.Limits[name]) + 10
 		for _, queue := range letters[name] {
-			x.asked += len(queue) + 4
+			x.requestBytes += len(queue) + 4
 		}
 	}
-	if x.asked >= askBytes {
+	if x.requestBytes >= maxRequestBytes {
 		return x.flush(ctx)
 	}
 	return nil
 }
 
-// flush sends those of the waiting messages or deletions that the present store lacks.
-func (x *selection) flush(ctx context.Context) error {
-	lost, err := x.lacking(ctx)
+// flush sends those buffered messages or deletions that the present store still needs.
+func (x *storeExport) flush(ctx context.Context) error {
+	lost, err := x.askLeader(ctx)
 	batches := x.batches
 	if err == nil && len(lost) > 0 && !lost[0].Deleted {
-		lost, err = x.withoutRepeats(ctx, lost, batches)
+		lost, err = x.withoutRepublished(ctx, lost, batches)
 	}
-	x.lost, x.batches, x.asked, x.held = nil, nil, 0, 0
-	defer clear(x.facts)
+	x.lost, x.batches, x.requestBytes, x.bufferedBytes = nil, nil, 0, 0
+	defer clear(x.meta)
 	if err != nil || len(lost) == 0 {
 		return err
 	}
 	if x.request.GetMark() {
-		x.left[storeAt{x.name, x.source.Promotion}] = true
+		x.unrecovered[storeAtPromotion{x.name, x.source.Promotion}] = true
 		return nil
 	}
 	if lost[0].Deleted {
@@ -161,8 +161,8 @@ func (x *selection) flush(ctx context.Context) error {
 	return nil
 }
 
-// lacking asks the leader of the present store about the waiting messages.
-func (x *selection) lacking(ctx context.Context) ([]store.LostMessage, error) {
+// askLeader asks the leader of the present store for a dry run with the buffered messages. It returns those that the store still needs.
+func (x *storeExport) askLeader(ctx context.Context) ([]store.LostMessage, error) {
 	leader, exists := x.leaders[x.name]
 	if len(x.lost) == 0 || !exists && x.lost[0].Deleted {
 		return nil, nil
@@ -179,17 +179,17 @@ func (x *selection) lacking(ctx context.Context) ([]store.LostMessage, error) {
 	}
 	ctx, cancel := context.WithTimeout(ctx, 10*peers.AskTimeout)
 	defer cancel()
-	q := lacksQuestion{Store: x.name, Lost: x.lost, Facts: x.facts, Choices: x.choices, Taken: takenRoom{x.used, x.full[x.name]}}
+	q := dryRunRequest{Store: x.name, Lost: x.lost, Meta: x.meta, Options: x.options, Reserved: reservations{x.reserved, x.full[x.name]}}
 	if x.links != nil {
-		var onward []onwardFacts
-		for _, f := range x.facts {
-			onward = append(onward, f.Onward)
+		var downstream []downstreamMeta
+		for _, f := range x.meta {
+			downstream = append(downstream, f.Downstream)
 		}
-		x.links.findValues(ctx, onward)
-		x.links.findKept(ctx, x.lost)
+		x.links.pollValues(ctx, downstream)
+		x.links.pollProgress(ctx, x.lost)
 		q.Links = *x.links
 	}
-	a, err := siteLacksCall.Ask(ctx, x.Peers, leader, q)
+	a, err := dryRunCall.Ask(ctx, x.Peers, leader, q)
 	switch {
 	case peers.IsRefusal(err) && !x.recoverable() && x.lost[0].Deleted:
 		return nil, nil
@@ -201,22 +201,22 @@ func (x *selection) lacking(ctx context.Context) ([]store.LostMessage, error) {
 	}
 	x.unsure += a.Unsure
 	x.born = a.Born
-	x.count(x.name, &a)
-	if a.Judged {
+	x.addDryRun(x.name, &a)
+	if a.Filtered {
 		return a.Lost, nil
 	}
 	return x.filterForOldLeader(x.name, virtual, &a), nil
 }
 
-func (x *selection) protos(list []store.LostMessage) (out []*perdurepb.Lost) {
+func (x *storeExport) protos(list []store.LostMessage) (out []*perdurepb.Lost) {
 	for _, l := range list {
 		p := &perdurepb.Lost{Id: uint64(l.ID), Series: l.Series, Number: uint64(l.Number), Alias: uint64(l.Alias), Born: x.born[l.ID], Rest: l.Rest}
 		p.Former, p.Unretained, p.Letters = uint64(l.Former), l.Unretained, map[string]*perdurepb.LetterQueues{}
-		for name, queues := range x.choices.lettersOf(l.Durables, x.facts[l.ID].Onward.DiedIn) {
+		for name, queues := range x.options.deadLetterRoutesOf(l.Durables, x.meta[l.ID].Downstream.DeadLetteredFrom) {
 			p.Letters[name] = &perdurepb.LetterQueues{Durables: queues}
 		}
 		for _, name := range l.Durables {
-			if successor := x.choices.Successors[name]; successor != "" {
+			if successor := x.options.Successors[name]; successor != "" {
 				if p.Successors == nil {
 					p.Successors = map[string]string{}
 				}

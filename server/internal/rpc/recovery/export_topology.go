@@ -12,18 +12,18 @@ import (
 	"github.com/perdure/perdure/store/statefile"
 )
 
-// sendTopologies sends the entries that the virtual hosts had in the old site. A server does not decode AMQP,
+// sendTopologies sends the entries that the virtual hosts had in the old site. The recovery does not decode them,
 // so the client finds the temporary and the lost queues in them.
-func (x *lostExport) sendTopologies(ctx context.Context, kept []keptState, present map[string][]store.Fork) error {
-	found := mostAdvanced(slices.DeleteFunc(kept, func(k keptState) bool { return !x.selects(&k) }))
+func (x *export) sendTopologies(ctx context.Context, saved []savedState, present map[string][]store.Fork) error {
+	found := mostAdvanced(slices.DeleteFunc(saved, func(k savedState) bool { return !x.selects(&k) }))
 	for _, name := range slices.Sorted(maps.Keys(found)) {
 		if _, topology := virtualStore(x.view, name); !topology {
 			continue
 		}
-		slices.SortFunc(found[name], func(a, b storeIn) int { return int(a.Epoch) - int(b.Epoch) })
+		slices.SortFunc(found[name], func(a, b savedStore) int { return int(a.Epoch) - int(b.Epoch) })
 		for _, st := range found[name] {
 			if err := x.sendTopology(ctx, st, presentHistory(present[name])); err != nil {
-				return x.unread(ctx, &lostSource{keptState: st.keptState}, err)
+				return x.readError(ctx, &lostSource{savedState: st.savedState}, err)
 			}
 		}
 	}
@@ -31,16 +31,16 @@ func (x *lostExport) sendTopologies(ctx context.Context, kept []keptState, prese
 }
 
 // sendTopology begins with a frame that has the source, so that the client keeps the states apart.
-func (x *lostExport) sendTopology(ctx context.Context, st storeIn, present idHistory) error {
+func (x *export) sendTopology(ctx context.Context, st savedStore, present idHistory) error {
 	if st.Messages == 0 {
 		return nil
 	}
 	r, size := &perdurepb.SiteLostResponse{Store: st.Name, Source: &perdurepb.LostSource{Server: st.server, File: st.File}}, 0
 	entries := statefile.Selection{Store: st.Name, Durable: realm.TopologyDurable}
-	err := statefile.Export(x.Transfer.ReadState(ctx, st.id, st.File), entries, func(m *statefile.Message) error {
+	err := statefile.Export(x.Transfer.ReadState(ctx, st.serverID, st.File), entries, func(m *statefile.Message) error {
 		r.Entries = append(r.Entries, &perdurepb.LostEntry{Key: strings.Clone(m.Key), Value: slices.Clone(m.Body), CutOff: !present.has(m.ID)})
 		size += len(m.Key) + len(m.Body)
-		if size < askBytes {
+		if size < maxRequestBytes {
 			return nil
 		}
 		full := r

@@ -10,112 +10,115 @@ import (
 	"github.com/perdure/perdure/store"
 )
 
-// A promotion can lose dead letters that were on their way, in the store of letters or in trays. A full queue that drops its head
+// A promotion can lose dead letters in flight, in the dead-letter store or in dead-letter buffers. A full queue that drops its head
 // discards a recovered one.
 //
-// So such a letter needs room in the queue that its tray waits for, or else in each discarding queue that it may reach.
-// For example, a tray has lost 3 letters for parked, which has room for 1. The tray gets 1, and that room stays taken until the door has moved it.
+// So such a message needs capacity in the queue that its buffer waits for, or else in each discarding queue that it may reach.
+// For example, a buffer has lost 3 dead letters for parked, which has room for 1. The buffer gets 1.
+// That capacity stays reserved until the gateway has moved the message.
 
-// hostLetters is a look at the dead letters of a virtual host.
-type hostLetters struct {
+// pendingDeadLetters is a snapshot of the dead letters of a virtual host that have not reached their queues.
+type pendingDeadLetters struct {
 	messages   string // the store
 	discarding []store.Durable
 	byID       map[string]store.Durable // the queues
 	byName     queueIndex
 
-	waiting map[string]amount       // in trays, by the id of the queue that they wait for
-	inTrays amount                  // recovered, and without such a queue. The door may find a route to any
-	next    amount                  // still in their queues, or recovered or due in the store of letters
-	rooms   map[string][]onwardRoom // by tray, or by the durable in which a letter has died
+	waiting    map[string]amount            // in buffers, by the id of the queue that they wait for
+	unrouted   amount                       // recovered, and without such a queue. The gateway may find a route to any
+	unbuffered amount                       // still in their queues, or recovered or due in the dead-letter store
+	limits     map[string][]downstreamLimit // by buffer, or by the durable that has dead-lettered the message
 }
 
-// lookAtLetters reads both stores of a virtual host, which are in one group.
-func lookAtLetters(svc *service.Service, messages, letters string) *hostLetters {
-	h := &hostLetters{messages: messages, byID: map[string]store.Durable{}, waiting: map[string]amount{}, rooms: map[string][]onwardRoom{}}
+// readPendingDeadLetters reads both stores of a virtual host, which are in one group.
+func readPendingDeadLetters(svc *service.Service, messages, letters string) *pendingDeadLetters {
+	h := &pendingDeadLetters{messages: messages, byID: map[string]store.Durable{}, waiting: map[string]amount{}, limits: map[string][]downstreamLimit{}}
 	st, ok := svc.StoreByName(messages)
 	if !ok {
 		return h
 	}
 	h.discarding, h.byName = st.Discarding(), indexQueues(svc, st)
-	trays := map[deadletter.Buffer]store.Durable{}
+	buffers := map[deadletter.Buffer]store.Durable{}
 	svc.Durables(st.ID(), func(d store.Durable) bool {
 		if x, ok := deadletter.Parse(d.Name()); ok {
-			trays[x] = d
+			buffers[x] = d
 		} else if id := queueID(d.Name()); id != "" {
 			h.byID[id] = d
 		}
 		return true
 	})
-	for x, d := range trays {
+	for x, d := range buffers {
 		if id := h.targetOf(x); id != "" {
-			h.waiting[id] = h.waiting[id].plus(asLetters(d, d.Pending().Len()))
+			h.waiting[id] = h.waiting[id].plus(asDeadLetters(d, d.Pending().Len()))
 		} else {
-			h.inTrays = h.inTrays.plus(asLetters(d, d.Recovered()))
+			h.unrouted = h.unrouted.plus(asDeadLetters(d, d.Recovered()))
 		}
 	}
-	if way, ok := svc.StoreByName(letters); ok {
-		if d, ok := svc.DurableByName(way.ID(), realm.LettersDurable); ok {
+	if deadLetters, ok := svc.StoreByName(letters); ok {
+		if d, ok := svc.DurableByName(deadLetters.ID(), realm.LettersDurable); ok {
 			all := d.Pending().Len()
-			h.next = asLetters(d, min(all, all-d.Backlog().Delayed+d.Recovered())).plus(dyingInto(svc, way.ID()))
+			h.unbuffered = asDeadLetters(d, min(all, all-d.Backlog().Delayed+d.Recovered())).plus(deadLettersBoundFor(svc, deadLetters.ID()))
 		}
 	}
 	return h
 }
 
-// targetOf returns the id of the present queue that a tray waits for, or "".
-func (h *hostLetters) targetOf(x deadletter.Buffer) string {
+// targetOf returns the id of the present queue that a buffer waits for, or "".
+func (h *pendingDeadLetters) targetOf(x deadletter.Buffer) string {
 	if _, exists := h.byID[x.ToID]; exists || x.ToID == "" {
 		return x.ToID
 	}
 	return queueID(h.byName.durableOf(x.To))
 }
 
-func (h *hostLetters) comingTo(d store.Durable) amount { return h.inTraysFor(d).plus(h.next) }
-
-func (h *hostLetters) inTraysFor(d store.Durable) amount {
-	return h.waiting[queueID(d.Name())].plus(h.inTrays)
+func (h *pendingDeadLetters) inFlightTo(d store.Durable) amount {
+	return h.bufferedFor(d).plus(h.unbuffered)
 }
 
-// fitUnderWay judges the room for a lost letter. x is its tray, or has nothing for a letter in the store of letters.
-func (t *triage) fitUnderWay(c candidate, p pairing, x deadletter.Buffer) pairing {
-	h, key, from := t.host(), c.onward.DiedIn, c.onward.DiedIn
+func (h *pendingDeadLetters) bufferedFor(d store.Durable) amount {
+	return h.waiting[queueID(d.Name())].plus(h.unrouted)
+}
+
+// checkDeadLetter checks the queues that a lost dead letter may reach. x is its buffer, or zero for a message in the dead-letter store.
+func (t *targetFilter) checkDeadLetter(c candidate, p targetDecision, x deadletter.Buffer) targetDecision {
+	h, key, from := t.deadLetters(), c.downstream.DeadLetteredFrom, c.downstream.DeadLetteredFrom
 	name := queueOf(from)
 	if x.ID != "" {
-		name, key, from = p.former, p.former, queuename.Durable(x.From, x.FromID)
+		name, key, from = p.oldName, p.oldName, queuename.Durable(x.From, x.FromID)
 	}
-	behind, id := lettersInWords(from, true), h.targetOf(x)
+	label, id := deadLetterLabel(from, true), h.targetOf(x)
 	if id != "" {
-		behind = inWords(h.byID[id].Name(), true)
+		label = targetLabel(h.byID[id].Name(), true)
 	}
-	rooms, found := h.rooms[key]
+	limits, found := h.limits[key]
 	if !found {
-		named, known := c.letters[p.former]
+		named, known := c.deadLetterRoutes[p.oldName]
 		for _, to := range h.discarding {
 			queue, toID := queuename.Split(to.Name())
 			reached := toID == id
 			if id == "" {
-				reached = !known || namesQueue(named, to) || deadletter.Buffer{To: x.To}.Names(queue) // a tray has only the start of a long name
+				reached = !known || containsQueue(named, to) || deadletter.Buffer{To: x.To}.Names(queue) // a buffer has only the start of a long name
 			}
 			if reached {
-				name := ofStore(inWords(to.Name(), true), h.messages)
-				rooms = append(rooms, onwardRoom{Name: name, Left: leftIn(to.Room()), Coming: h.comingTo(to)})
+				name := qualifiedLabel(targetLabel(to.Name(), true), h.messages)
+				limits = append(limits, downstreamLimit{Label: name, Free: freeIn(to.Room()), InFlight: h.inFlightTo(to)})
 			}
 		}
-		h.rooms[key] = rooms
+		h.limits[key] = limits
 	}
-	if len(rooms) == 0 { // it can wait in a tray
+	if len(limits) == 0 { // it can wait in a buffer
 		return p
 	}
-	return t.fitOnward(p, behind, cmp.Or(name, p.former), rooms, c.onward.Bytes+letterHeaders)
+	return t.checkDownstream(p, label, cmp.Or(name, p.oldName), limits, c.downstream.Bytes+deadLetterOverhead)
 }
 
-// queueOfLetter returns the queue under whose name the plan counts a lost letter in a durable, or "".
-func (t *triage) queueOfLetter(c candidate, durable string) (queue string) {
-	switch x, inTray := deadletter.Parse(durable); {
-	case t.ofLetters:
-		queue = queueOf(c.onward.DiedIn)
-	case !t.virtual || !inTray:
-	case t.host().targetOf(x) != "":
+// queueOfDeadLetter returns the queue under whose name the report counts a lost dead letter in a durable, or "".
+func (t *targetFilter) queueOfDeadLetter(c candidate, durable string) (queue string) {
+	switch x, inBuffer := deadletter.Parse(durable); {
+	case t.isDeadLetterStore:
+		queue = queueOf(c.downstream.DeadLetteredFrom)
+	case !t.virtual || !inBuffer:
+	case t.deadLetters().targetOf(x) != "":
 		queue = x.To
 	default:
 		queue = x.From

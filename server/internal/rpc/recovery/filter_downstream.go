@@ -14,64 +14,64 @@ import (
 	"github.com/perdure/perdure/store/statefile"
 )
 
-// Some targets only pass their messages on: outlets (capacity_links.go), and the durables with AMQP's dead letters (filter_deadletters.go).
-// Such a target gets a lost message only if that fits wherever it goes next. Messages on their way to a durable take room there,
+// Some targets only forward their messages: outlets (capacity_links.go), and the durables with AMQP's dead letters (filter_deadletters.go).
+// Such a target gets a lost message only if that fits everywhere downstream. Messages in flight to a durable take capacity there,
 // also for the durable's own lost messages. So the order of stores, calls and runs does not matter.
 //
-// This look protects the lost message. The log of each store protects the newer ones when it arrives (store/belated.go).
-// Below that level, no message goes on to a durable that may discard or replace another one.
+// This check protects the lost message. The log of each store protects the newer ones when it arrives (store/belated.go).
+// Below store.LevelBelated, the recovery forwards no message to a durable that may discard or replace another one.
 
-// ttlBytes is more than a message grows when a recovery rewrites its time to live.
-const ttlBytes = 16
+// ttlOverhead bounds how much a message grows when a recovery rewrites its time to live.
+const ttlOverhead = 16
 
-// mostAdvice bounds the reasons that one answer gives for such targets.
-const mostAdvice = 16
+// maxAdvice bounds the reasons that one answer gives for such targets.
+const maxAdvice = 16
 
-// onwardRoom is the room of a durable that a message reaches after its recovery.
-type onwardRoom struct {
-	Name      string        `json:"Name"` // in words, and a key of triage.used
-	Left      amount        `json:"Left"`
-	Coming    amount        `json:"Coming"`
-	Doubt     string        `json:"Doubt"`     // why the room is not known, and what to do
-	Trail     trail         `json:"Trail"`     // to its store, if links lead there
-	Values    *valuesBehind `json:"Values"`    // nil unless the durable has keys
-	Refuses   bool          `json:"Refuses"`   // it discards nothing, but makes a link with limits wait
-	Contested bool          `json:"Contested"` // recovered values of another source may be on their way there
+// downstreamLimit is the free capacity of a durable that a message reaches after its recovery.
+type downstreamLimit struct {
+	Label      string            `json:"Name"` // qualified; a key of targetFilter.reserved
+	Free       amount            `json:"Left"`
+	InFlight   amount            `json:"Coming"`
+	WhyUnknown string            `json:"Doubt"`     // why the capacity is not known, and what to do
+	Path       linkPath          `json:"Trail"`     // to its store, if links lead there
+	LastValue  *lastValueDurable `json:"Values"`    // nil unless the durable has keys
+	Refuses    bool              `json:"Refuses"`   // it discards nothing, but makes a link with limits wait
+	Contested  bool              `json:"Contested"` // recovered values of another source may be on their way there
 
 	replaces bool // the present message takes the place of a value
 }
 
-func (r onwardRoom) chargeOf(bytes uint64) amount {
+func (r downstreamLimit) sizeOf(bytes uint64) amount {
 	if r.replaces {
 		return amount{0, bytes}
 	}
 	return amount{1, bytes}
 }
 
-// onwardFacts is what the content of a message says about its further way.
-type onwardFacts struct {
-	Rooms  map[string][]int `json:"Rooms,omitempty"` // see linkRooms.needs
-	Keys   []keyBehind      `json:"Keys,omitempty"`
-	DiedIn string           `json:"DiedIn,omitempty"` // a durable
-	Bytes  uint64           `json:"Bytes,omitempty"`  // at most, in a batch of its own
+// downstreamMeta is what the filter must know of a message's content to follow it downstream.
+type downstreamMeta struct {
+	Limits           map[string][]int `json:"Rooms,omitempty"` // see linkCapacity.limitsFor
+	Keys             []downstreamKey  `json:"Keys,omitempty"`
+	DeadLetteredFrom string           `json:"DiedIn,omitempty"` // a durable
+	Bytes            uint64           `json:"Bytes,omitempty"`  // at most, in a batch of its own
 }
 
-func onwardFactsOf(links *linkRooms, b message.Batch, i int, durables []string) onwardFacts {
-	f := onwardFacts{Rooms: links.needs(b, i, durables)}
-	f.Keys = links.keysOf(b, i, f.Rooms)
+func downstreamMetaOf(links *linkCapacity, b message.Batch, i int, durables []string) downstreamMeta {
+	f := downstreamMeta{Limits: links.limitsFor(b, i, durables)}
+	f.Keys = links.keysOf(b, i, f.Limits)
 	if slices.Contains(durables, realm.LettersDurable) {
 		values := b.HeaderValues(message.HeaderDurable)
 		name, _ := values.Value(i)
-		f.DiedIn = string(name)
+		f.DeadLetteredFrom = string(name)
 	}
 	f.Bytes = uint64(sizeAlone(b, i))
 	if ttl, _, _ := b.Control(i); ttl != 0 {
-		f.Bytes += ttlBytes
+		f.Bytes += ttlOverhead
 	}
 	return f
 }
 
-// sizeAlone returns the size of the batch that recoveryStep.encode makes for one message.
+// sizeAlone returns the size of the batch that transaction.encode makes for one message.
 func sizeAlone(b message.Batch, i int) int {
 	var alone message.Builder
 	alone.AllowReserved()
@@ -85,93 +85,96 @@ func sizeAlone(b message.Batch, i int) int {
 	return len(alone.AppendTo(nil, message.Options{}))
 }
 
-// fits reports whether a room has more left, beside the earlier messages and those on their way.
-func (t *triage) fits(r onwardRoom, more amount) bool {
-	sum := t.taken(r.Name).plus(more)
-	if r.Doubt != "" || !r.Left.holds(sum) {
+// fits reports whether a limit allows more, beside the reserved capacity and the messages in flight.
+func (t *targetFilter) fits(r downstreamLimit, more amount) bool {
+	sum := t.reservedIn(r.Label).plus(more)
+	if r.WhyUnknown != "" || !r.Free.holds(sum) {
 		return false
 	}
 	if r.Contested {
-		t.unsettled = true
-		t.advise("other recovered values may be on their way to %s; let the links catch up", r.Name)
+		t.awaitsInFlight = true
+		t.advise("other recovered values may be on their way to %s; let the links catch up", r.Label)
 		return false
 	}
-	if r.Left.holds(sum.plus(r.Coming)) {
+	if r.Free.holds(sum.plus(r.InFlight)) {
 		return true
 	}
-	t.unsettled = true
+	t.awaitsInFlight = true
 	t.advise("%s keeps room for %s that links or dead-letter exchanges may bring; let those arrive, or raise its limit",
-		r.Name, usertext.Count(r.Coming.Messages, "message"))
+		r.Label, usertext.Count(r.InFlight.Messages, "message"))
 	return false
 }
 
-// fitOnward judges the rooms that a message of some bytes needs behind its target. The plan counts it under the words in behind.
-// name gives the target up.
-func (t *triage) fitOnward(p pairing, behind, name string, rooms []onwardRoom, bytes uint64) pairing {
+// checkDownstream checks the limits that a message of some bytes meets after its target. The report counts a waiting message under label.
+// name is the argument of --without that excludes the target.
+func (t *targetFilter) checkDownstream(p targetDecision, label, name string, limits []downstreamLimit, bytes uint64) targetDecision {
 	if p.why != "" {
 		return p
 	}
-	p.onward, p.onwardBytes = rooms, bytes
-	for i := 0; i < len(rooms) && !t.full[behind]; i++ {
-		r := rooms[i]
-		if !t.marks() && !r.Refuses {
-			r.Doubt = belowLevel(t.st.Name())
+	p.downstream, p.downstreamBytes = limits, bytes
+	for i := 0; i < len(limits) && !t.full[label]; i++ {
+		r := limits[i]
+		if !t.flagsRecovered() && !r.Refuses {
+			r.WhyUnknown = upgradeAdvice(t.st.Name())
 		}
-		if !t.fits(r, r.chargeOf(bytes)) {
-			t.full[behind] = true
-			if r.Refuses && r.Doubt == "" {
-				t.refusing = append(t.refusing, behind)
+		if !t.fits(r, r.sizeOf(bytes)) {
+			t.full[label] = true
+			if r.Refuses && r.WhyUnknown == "" {
+				t.refusing = append(t.refusing, label)
 			}
 			t.advise("lost messages of store %s wait, because %s; then repeat the command, or give them up with %s",
-				t.st.Name(), cmp.Or(r.Doubt, r.Name+" is full; make room or raise its limit"), t.givingUp(name))
+				t.st.Name(), cmp.Or(r.WhyUnknown, r.Label+" is full; make room or raise its limit"), t.withoutOption(name))
 		}
 	}
-	if t.full[behind] {
-		p.why, p.refuses, p.behind = whyFull, slices.Contains(t.refusing, behind), behind
+	if t.full[label] {
+		p.why, p.refuses, p.blockedBy = whyFull, slices.Contains(t.refusing, label), label
 	}
 	return p
 }
 
-func (t *triage) marks() bool { return t.svc.Level() >= store.LevelBelated }
+// flagsRecovered reports whether the store flags recovered messages, so that they displace no newer ones downstream.
+func (t *targetFilter) flagsRecovered() bool { return t.svc.Level() >= store.LevelBelated }
 
-// belowLevel is the doubt about a store that neither sets nor reads the mark of a recovered message.
-func belowLevel(name string) string {
+// upgradeAdvice says why messages wait for a store that neither sets nor reads the flag of a recovered message.
+func upgradeAdvice(name string) string {
 	return fmt.Sprintf("they could displace newer ones on their way while store %s is below level %d; upgrade all servers, and run perdure realm upgrade",
 		name, store.LevelBelated)
 }
 
-// comingTo returns what may be on its way to a discarding durable of the store.
-func (t *triage) comingTo(d store.Durable) (coming amount) {
+// inFlightTo sums the messages that may be in flight to a discarding durable of the store.
+func (t *targetFilter) inFlightTo(d store.Durable) (inFlight amount) {
 	if takesFromLinks(d) {
-		coming = t.links.Coming.of(d.Name())
+		inFlight = t.links.InFlight.of(d.Name())
 	}
 	if t.virtual {
-		coming = coming.plus(t.host().comingTo(d))
+		inFlight = inFlight.plus(t.deadLetters().inFlightTo(d))
 	}
-	return coming.plus(t.dying())
+	return inFlight.plus(t.inFlightDeadLetters())
 }
 
-func (t *triage) givingUp(name string) string { return "--store " + t.st.Name() + " --without " + name }
+func (t *targetFilter) withoutOption(name string) string {
+	return "--store " + t.st.Name() + " --without " + name
+}
 
-func (t *triage) advise(format string, args ...any) {
-	if len(t.advice) < mostAdvice {
-		t.advice = withNames(t.advice, fmt.Sprintf(format, args...))
+func (t *targetFilter) advise(format string, args ...any) {
+	if len(t.advice) < maxAdvice {
+		t.advice = addSorted(t.advice, fmt.Sprintf(format, args...))
 	}
 }
 
-// fitLink judges the room behind an outlet.
-func (t *triage) fitLink(c candidate, p pairing) pairing {
-	c.onward.Rooms = map[string][]int{p.former: t.roomsReached(c, p.former)}
-	var rooms []onwardRoom
-	for _, at := range c.onward.Rooms[p.former] {
-		room := t.links.Rooms[at]
-		room.replaces = slices.ContainsFunc(c.onward.Keys, func(k keyBehind) bool { return k.Room == at && k.Value != nil })
-		rooms = append(rooms, room)
-		p.alone = p.alone || room.Left.Bytes != math.MaxUint64 && !room.Refuses
+// checkLink checks the limits downstream of an outlet.
+func (t *targetFilter) checkLink(c candidate, p targetDecision) targetDecision {
+	c.downstream.Limits = map[string][]int{p.oldName: t.limitsReached(c, p.oldName)}
+	var limits []downstreamLimit
+	for _, at := range c.downstream.Limits[p.oldName] {
+		limit := t.links.Limits[at]
+		limit.replaces = slices.ContainsFunc(c.downstream.Keys, func(k downstreamKey) bool { return k.Limit == at && k.Value != nil })
+		limits = append(limits, limit)
+		p.ownBatch = p.ownBatch || limit.Free.Bytes != math.MaxUint64 && !limit.Refuses
 	}
-	if low := t.links.Low[p.former]; low != "" && t.marks() { // it would refuse the mark
-		rooms = append(rooms, onwardRoom{Doubt: belowLevel(low)})
+	if low := t.links.BelowLevel[p.oldName]; low != "" && t.flagsRecovered() { // it would refuse the flag
+		limits = append(limits, downstreamLimit{WhyUnknown: upgradeAdvice(low)})
 	}
-	to := strings.TrimPrefix(p.present, statefile.OutletPrefix)
-	return t.fitOnward(t.fitValues(c, p), "the stores behind "+inWords(p.present, false), to, rooms, c.onward.Bytes)
+	to := strings.TrimPrefix(p.name, statefile.OutletPrefix)
+	return t.checkDownstream(t.checkLastValues(c, p), "the stores behind "+targetLabel(p.name, false), to, limits, c.downstream.Bytes)
 }

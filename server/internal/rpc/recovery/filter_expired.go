@@ -8,111 +8,113 @@ import (
 	"github.com/perdure/perdure/store"
 )
 
-// A queue for retries hands its messages on when they expire. So a recovery stores an expired message there, and it becomes a dead letter
-// at once. If its next durable is full, that one discards the letter.
+// A queue for retries dead-letters its messages when they expire. So a recovery stores an expired message there, and it becomes a dead letter
+// at once. If its next durable is full, that one discards it.
 //
-// So the message needs room in each discarding durable that its letter may reach, beside the letters that are on their way.
+// So the message needs capacity in each discarding durable that it may reach, beside the dead letters in flight.
 // For example, 5 lost messages of retry have expired, and parked has room for 2. Retry gets 2, and the others wait for a later run.
 
-// letterRoom is the room of a durable that dead letters may reach.
-type letterRoom struct {
-	left       amount
-	target     string // a key of triage.used
-	name       string // in words
-	way, after uint64 // in a virtual host: the store of letters, and its last id
-	coming     amount // letters that may be on their way there
+// deadLetterLimit is the free capacity of a durable that dead letters may reach.
+type deadLetterLimit struct {
+	free                    amount
+	key                     string // of targetFilter.reserved
+	label                   string
+	deadLetterStore, lastID uint64 // only in a virtual host; lastID is that store's
+	inFlight                amount // dead letters that may reach the durable first
 }
 
-func lettersExpired(d store.Durable) bool { return d.Letters(store.Expired) && !d.Kind().Keyed() }
+func deadLettersOnExpiry(d store.Durable) bool { return d.Letters(store.Expired) && !d.Kind().Keyed() }
 
-func (c candidate) asLetter() amount { return amount{1, max(c.bytes, c.onward.Bytes) + letterHeaders} }
+func (c candidate) asDeadLetter() amount {
+	return amount{1, max(c.bytes, c.downstream.Bytes) + deadLetterOverhead}
+}
 
-// fitLetter judges the room for the letter of a message that has expired in d.
-func (t *triage) fitLetter(c candidate, p pairing, d store.Durable) pairing {
+// checkExpired checks the dead-letter targets of a message that has expired in d.
+func (t *targetFilter) checkExpired(c candidate, p targetDecision, d store.Durable) targetDecision {
 	if p.why != "" {
 		return p
 	}
-	if _, known := t.letterRooms[d.ID()]; !known {
-		t.letterRooms[d.ID()] = t.letterRoomsOf(c, p.former, d)
+	if _, known := t.deadLetterLimits[d.ID()]; !known {
+		t.deadLetterLimits[d.ID()] = t.deadLetterLimitsOf(c, p.oldName, d)
 	}
-	p.letter, p.letterRooms = true, t.letterRooms[d.ID()]
-	target := lettersInWords(p.present, t.virtual)
-	if len(p.letterRooms) > 0 && !t.marks() {
+	p.deadLetter, p.deadLetterLimits = true, t.deadLetterLimits[d.ID()]
+	target := deadLetterLabel(p.name, t.virtual)
+	if len(p.deadLetterLimits) > 0 && !t.flagsRecovered() {
 		t.full[target] = true
-		t.advise("expired messages of store %s wait, because %s", t.st.Name(), belowLevel(t.st.Name()))
+		t.advise("expired messages of store %s wait, because %s", t.st.Name(), upgradeAdvice(t.st.Name()))
 	}
-	crowds := t.full[target] || slices.ContainsFunc(p.letterRooms, func(r letterRoom) bool {
-		sum := t.taken(r.target).plus(r.coming).plus(c.asLetter())
-		full := !r.left.holds(sum)
+	blocked := t.full[target] || slices.ContainsFunc(p.deadLetterLimits, func(r deadLetterLimit) bool {
+		sum := t.reservedIn(r.key).plus(r.inFlight).plus(c.asDeadLetter())
+		full := !r.free.holds(sum)
 		if full {
-			t.crowded = withNames(t.crowded, r.name)
+			t.fullDeadLetterTargets = addSorted(t.fullDeadLetterTargets, r.label)
 		}
 		return full
 	})
-	if crowds {
-		p.why, p.refuses, p.behind, t.full[target] = whyFull, false, target, true
+	if blocked {
+		p.why, p.refuses, p.blockedBy, t.full[target] = whyFull, false, target, true
 	}
 	return p
 }
 
-// letterRoomsOf returns the rooms that the letters of d need. A server does not know the routes of a virtual host. So a letter
-// may reach any queue, unless the client has named the queues for d's former name.
-func (t *triage) letterRoomsOf(c candidate, former string, d store.Durable) (rooms []letterRoom) {
+// deadLetterLimitsOf returns the limits that the dead letters of d count against. The recovery does not know the routes of a virtual host.
+// So a dead letter may reach any queue, unless the client has named the queues for d's old name.
+func (t *targetFilter) deadLetterLimitsOf(c candidate, oldName string, d store.Durable) (limits []deadLetterLimit) {
 	letters, ok := t.svc.Store(d.Rules().GetDeadLetter())
 	if !ok {
 		return nil
 	}
 	if !t.virtual {
-		dying, links := dyingInto(t.svc, letters.ID()), cmp.Or(t.links.Letters[letters.Name()], &linkRooms{})
+		deadLetters, links := deadLettersBoundFor(t.svc, letters.ID()), cmp.Or(t.links.DeadLetterStores[letters.Name()], &linkCapacity{})
 		for _, to := range letters.Discarding() {
-			name, coming := inWords(to.Name(), false), dying.plus(links.Coming.of(to.Name()))
-			rooms = append(rooms, letterRoom{left: leftIn(to.Room()), target: ofStore(name, letters.Name()), name: name, coming: coming})
+			name, inFlight := targetLabel(to.Name(), false), deadLetters.plus(links.InFlight.of(to.Name()))
+			limits = append(limits, deadLetterLimit{free: freeIn(to.Room()), key: qualifiedLabel(name, letters.Name()), label: name, inFlight: inFlight})
 		}
-		return append(rooms, t.behindLetters(letters.Name())...)
+		return append(limits, t.deadLetterLinkLimits(letters.Name())...)
 	}
 	n := d.Condemned().Len()
-	coming := amount{n, n * c.asLetter().Bytes}
-	if way, ok := t.svc.DurableByName(letters.ID(), realm.LettersDurable); ok && way.Pending().Len() > 0 {
+	inFlight := amount{n, n * c.asDeadLetter().Bytes}
+	if pending, ok := t.svc.DurableByName(letters.ID(), realm.LettersDurable); ok && pending.Pending().Len() > 0 {
 		_, bytes := letters.Size()
-		coming = coming.plus(amount{way.Pending().Len(), bytes + way.Pending().Len()*letterHeaders})
+		inFlight = inFlight.plus(amount{pending.Pending().Len(), bytes + pending.Pending().Len()*deadLetterOverhead})
 	}
-	named, known := c.letters[former]
+	named, known := c.deadLetterRoutes[oldName]
 	for _, to := range t.st.Discarding() {
-		if to.ID() != d.ID() && (!known || namesQueue(named, to)) {
-			name := inWords(to.Name(), true)
-			rooms = append(rooms, letterRoom{
-				left: leftIn(to.Room()), target: ofStore(name, t.st.Name()), name: name,
-				way: letters.ID(), after: uint64(letters.LastID()), coming: coming.plus(t.host().inTraysFor(to)),
+		if to.ID() != d.ID() && (!known || containsQueue(named, to)) {
+			name := targetLabel(to.Name(), true)
+			limits = append(limits, deadLetterLimit{
+				free: freeIn(to.Room()), key: qualifiedLabel(name, t.st.Name()), label: name,
+				deadLetterStore: letters.ID(), lastID: uint64(letters.LastID()), inFlight: inFlight.plus(t.deadLetters().bufferedFor(to)),
 			})
 		}
 	}
-	return rooms
+	return limits
 }
 
-// behindLetters returns the rooms behind the links of a store of letters. A room with a doubt takes nothing.
-func (t *triage) behindLetters(letters string) (rooms []letterRoom) {
-	links := t.links.Letters[letters]
+// deadLetterLinkLimits returns the limits downstream of a dead-letter store. An unknown capacity counts as none.
+func (t *targetFilter) deadLetterLinkLimits(letters string) (limits []deadLetterLimit) {
+	links := t.links.DeadLetterStores[letters]
 	if links == nil {
 		return nil
 	}
-	onward := slices.Clone(links.Rooms)
-	for _, low := range links.Low {
-		if t.marks() {
-			onward = append(onward, onwardRoom{Name: ofStore(wholeStore, low), Doubt: belowLevel(low)})
+	downstream := slices.Clone(links.Limits)
+	for _, low := range links.BelowLevel {
+		if t.flagsRecovered() {
+			downstream = append(downstream, downstreamLimit{Label: qualifiedLabel(storeLabel, low), WhyUnknown: upgradeAdvice(low)})
 		}
 	}
-	for _, r := range onward {
-		if r.Refuses && !t.marks() { // any room would demand an upgrade
+	for _, r := range downstream {
+		if r.Refuses && !t.flagsRecovered() { // any limit would demand an upgrade
 			continue
 		}
-		if r.Values != nil { // a letter has a new origin
-			r.Doubt = r.Name + " would take their dead letters for its newest values; remove it, or give them up with --without"
+		if r.LastValue != nil { // a dead letter has a new origin
+			r.WhyUnknown = r.Label + " would take their dead letters for its newest values; remove it, or give them up with --without"
 		}
-		if r.Doubt != "" {
-			r.Left = amount{}
-			t.advise("expired messages of store %s wait, because %s", t.st.Name(), r.Doubt)
+		if r.WhyUnknown != "" {
+			r.Free = amount{}
+			t.advise("expired messages of store %s wait, because %s", t.st.Name(), r.WhyUnknown)
 		}
-		rooms = append(rooms, letterRoom{left: r.Left, target: r.Name, name: r.Name, coming: r.Coming})
+		limits = append(limits, deadLetterLimit{free: r.Free, key: r.Label, label: r.Label, inFlight: r.InFlight})
 	}
-	return rooms
+	return limits
 }

@@ -17,72 +17,72 @@ import (
 // the durables of rio. A later run sends them in their series, and hq skips those that it has kept.
 // At a hub, the live messages of a relayed series can still overtake a lost one.
 
-// keptBehind says which messages have reached the store at the end of a trail.
-type keptBehind struct {
-	Trail  trail                 `json:"Trail"`
-	Silent bool                  `json:"Silent"`
-	Last   map[uint64]message.ID `json:"Last"` // by the series at the start of the trail
+// destinationProgress says which messages have reached the store at the end of a path.
+type destinationProgress struct {
+	Path        linkPath              `json:"Trail"`
+	Unreachable bool                  `json:"Silent"`
+	Last        map[uint64]message.ID `json:"Last"` // by the series at the start of the path
 }
 
-func (k keptBehind) has(c candidate) bool { return c.Number <= k.Last[c.Series] }
+func (k destinationProgress) has(c candidate) bool { return c.Number <= k.Last[c.Series] }
 
-// findKept asks the stores behind the links for the last numbers in the series of some messages.
-func (l *linkRooms) findKept(ctx context.Context, messages []store.LostMessage) {
-	q := roomsQuestion{Trails: map[string]trail{}}
+// pollProgress asks the stores behind the links for the last numbers in the series of some messages.
+func (l *linkCapacity) pollProgress(ctx context.Context, messages []store.LostMessage) {
+	q := capacityRequest{Paths: map[string]linkPath{}}
 	for _, m := range messages {
 		if m.Series != 0 && slices.ContainsFunc(m.Durables, statefile.IsOutlet) && !slices.Contains(q.Series, m.Series) {
 			q.Series = append(q.Series, m.Series)
 		}
 	}
-	l.Kept = nil
+	l.Progress = nil
 	if len(q.Series) == 0 {
 		return
 	}
-	for _, r := range l.trails {
-		q.Stores, q.Trails[r.end()] = append(q.Stores, r.end()), r[:len(r)-1]
+	for _, path := range l.paths {
+		q.Stores, q.Paths[path.end()] = append(q.Stores, path.end()), path[:len(path)-1]
 	}
-	answers := l.poll.put(ctx, q)
-	for _, r := range l.trails {
-		if a, ok := answers[r.end()]; !ok || len(a.Last) > 0 {
-			l.Kept = append(l.Kept, keptBehind{r, !ok, a.Last})
+	answers := l.poller.query(ctx, q)
+	for _, path := range l.paths {
+		if a, ok := answers[path.end()]; !ok || len(a.Last) > 0 {
+			l.Progress = append(l.Progress, destinationProgress{path, !ok, a.Last})
 		}
 	}
 }
 
-// roomsReached returns the rooms that a message needs behind an outlet, without those of the stores that will skip it.
-func (t *triage) roomsReached(c candidate, outlet string) []int {
-	rooms := slices.Clone(c.onward.Rooms[outlet])
-	for _, k := range t.links.Kept {
+// limitsReached returns the limits that a message meets downstream of an outlet, without those of the stores that will skip it.
+func (t *targetFilter) limitsReached(c candidate, outlet string) []int {
+	limits := slices.Clone(c.downstream.Limits[outlet])
+	for _, k := range t.links.Progress {
 		if k.has(c) && t.st.InOrder(c.LostMessage) {
-			rooms = slices.DeleteFunc(rooms, func(at int) bool { return slices.Contains(t.links.Rooms[at].Trail, k.Trail.end()) })
+			limits = slices.DeleteFunc(limits, func(at int) bool { return slices.Contains(t.links.Limits[at].Path, k.Path.end()) })
 		}
 	}
-	return rooms
+	return limits
 }
 
 // keepOrder lets all targets wait, from the first message on that would come late to a store which may have kept it.
-func (t *triage) keepOrder(c candidate, v *verdict) {
-	allWait := !t.keepsDebts() && v.waits()
-	for _, k := range t.links.Kept {
-		if t.full[linkOrder] || t.full[wholeStore] || !k.Silent && !k.has(c) {
+func (t *targetFilter) keepOrder(c candidate, v *decision) {
+	allWait := !t.allowsPartial() && v.waits()
+	for _, k := range t.links.Progress {
+		if t.full[linkOrderLabel] || t.full[storeLabel] || !k.Unreachable && !k.has(c) {
 			continue
 		}
-		outlet := statefile.OutletPrefix + k.Trail[1]
-		waits := func(p pairing) bool {
-			forRoom := p.why == whyFull && !p.valueConflict // a newer value stays, so the line would never move
-			return p.present == outlet && (forRoom || p.why == "" && allWait)
+		outlet := statefile.OutletPrefix + k.Path[1]
+		waits := func(p targetDecision) bool {
+			forCapacity := p.why == whyFull && !p.valueConflict // a newer value stays, so the wait would never end
+			return p.name == outlet && (forCapacity || p.why == "" && allWait)
 		}
 		if slices.ContainsFunc(v.targets, waits) && t.st.InOrder(c.LostMessage) {
-			t.full[linkOrder] = true
-			t.patient = !v.has(whyMissing) && !slices.ContainsFunc(v.targets, func(p pairing) bool { return p.why == whyFull && !p.refuses })
+			t.full[linkOrderLabel] = true
+			t.orderBackPressure = !v.has(whyMissing) && !slices.ContainsFunc(v.targets, func(p targetDecision) bool { return p.why == whyFull && !p.refuses })
 			t.advise("store %s may have kept a waiting message of store %s, and would get it twice out of order; "+
 				"so its other targets and all later messages wait with it; to serve them now, give the link up for good with %s",
-				k.Trail.end(), t.st.Name(), t.givingUp(k.Trail[1]))
+				k.Path.end(), t.st.Name(), t.withoutOption(k.Path[1]))
 		}
 	}
 	for i := range v.targets {
-		if p := &v.targets[i]; p.why == "" && t.full[linkOrder] {
-			p.why, p.refuses, p.behind = whyFull, t.patient, linkOrder
+		if p := &v.targets[i]; p.why == "" && t.full[linkOrderLabel] {
+			p.why, p.refuses, p.blockedBy = whyFull, t.orderBackPressure, linkOrderLabel
 		}
 	}
 }

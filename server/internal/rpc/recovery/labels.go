@@ -8,23 +8,26 @@ import (
 	"github.com/perdure/perdure/store/statefile"
 )
 
-// wholeStore stands for all targets, if the store itself is full.
-const wholeStore = "the store"
+// A label names a target for the operator, such as "queue orders". Clients and other servers send labels back, to say which targets are full.
+// So labels are also keys, and their texts never change. Code compares whole labels, and reads nothing out of them.
 
-// retentionInWords also gives retention up, unless a durable has that name.
-const retentionInWords = "retention"
+// storeLabel stands for all targets, if the store itself is full.
+const storeLabel = "the store"
 
-// linkOrder stands for all targets while they wait for such a message.
-const linkOrder = "the line behind a waiting link"
+// retentionLabel is also the argument of --without that excludes retention, unless a durable has that name.
+const retentionLabel = "retention"
 
-// inWords describes a target to an operator.
-func inWords(name string, virtual bool) string {
+// linkOrderLabel stands for all targets while they wait to keep the order of a link; see targetFilter.keepOrder.
+const linkOrderLabel = "the line behind a waiting link"
+
+// targetLabel describes a target to an operator.
+func targetLabel(name string, virtual bool) string {
 	if to, ok := strings.CutPrefix(name, statefile.OutletPrefix); ok {
 		return "a link to " + to
 	}
 	switch queue := queueOf(name); {
 	case name == statefile.RetainedName:
-		return retentionInWords
+		return retentionLabel
 	case !virtual || queue == "":
 		return "durable " + name
 	case len(queue) >= queuename.MaxStem: // the durable has only the start of the name
@@ -34,20 +37,20 @@ func inWords(name string, virtual bool) string {
 	}
 }
 
-func lettersInWords(name string, virtual bool) string {
-	return "the dead-letter target of " + inWords(name, virtual)
+func deadLetterLabel(name string, virtual bool) string {
+	return "the dead-letter target of " + targetLabel(name, virtual)
 }
 
-// ofStore names a target among those of all stores.
-func ofStore(target, store string) string {
-	if target == wholeStore {
+// qualifiedLabel names a target among those of all stores.
+func qualifiedLabel(target, store string) string {
+	if target == storeLabel {
 		return "store " + store
 	}
 	return target + " of store " + store
 }
 
-// withNames adds names to a sorted set.
-func withNames(set []string, names ...string) []string {
+// addSorted adds names to a sorted set.
+func addSorted(set []string, names ...string) []string {
 	for _, name := range names {
 		if at, found := slices.BinarySearch(set, name); !found {
 			set = slices.Insert(set, at, name)

@@ -21,48 +21,49 @@ import (
 )
 
 const (
-	// recoverAtOnce bounds the messages or deletions of one transaction, so that its turns are short.
-	recoverAtOnce = 1024
-	// mostOvertaken is how often in a row publishers may come between a look and its transaction, below store.LevelOnlyAdds.
-	mostOvertaken = 64
-	// A call waits so long in all, with such pauses, for messages on their way. They may count twice, or go elsewhere.
-	arrivalPatience, arrivalPause = 3 * time.Second, 100 * time.Millisecond
+	// maxPerTransaction bounds the messages or deletions of one transaction, so that its turns are short.
+	maxPerTransaction = 1024
+	// maxConflicts is how often in a row publishers may come between the filter and its transaction, below store.LevelOnlyAdds.
+	maxConflicts = 64
+	// A call waits so long in all, with such pauses, for messages in flight. They may count twice, or go elsewhere.
+	inFlightTimeout, inFlightPause = 3 * time.Second, 100 * time.Millisecond
 )
 
-// recovery is a call of RecoverMessages.
-type recovery struct {
-	poll    *roomPoll
-	view    *catalog.View
-	target  *route.Target
-	batch   message.Batch
-	request *perdurepb.RecoverMessagesRequest
-	answer  *perdurepb.RecoverMessagesResponse
-	crossed map[string]store.Positions // by outlet, for the messages of a publisher
-	virtual bool                       // the store has the messages of a virtual host
+// recoverCall is a call of RecoverMessages.
+type recoverCall struct {
+	poller        *capacityPoller
+	view          *catalog.View
+	leader        *route.Target
+	batch         message.Batch
+	request       *perdurepb.RecoverMessagesRequest
+	response      *perdurepb.RecoverMessagesResponse
+	linkPositions map[string]store.Positions // by outlet, for the messages of a publisher
+	virtual       bool                       // the store has the messages of a virtual host
 
-	atOnce    int             // messages of the next transaction
-	overtaken int             // transactions in a row
-	waited    time.Duration   // see arrivalPatience
-	full      map[string]bool // targets in words
-	stored    map[int]bool    // positions
+	perTransaction int             // messages of the next transaction
+	conflicts      int             // transactions in a row
+	waited         time.Duration   // see inFlightTimeout
+	full           map[string]bool // by label
+	stored         map[int]bool    // positions
 }
 
 // RecoverMessages implements perdurepb.AdminServer.
-func (s *Recoverer) RecoverMessages(ctx context.Context, m *perdurepb.RecoverMessagesRequest) (*perdurepb.RecoverMessagesResponse, error) {
-	t, err := s.Finder.StoreTarget(ctx, "", m.GetStore())
+func (r *Recoverer) RecoverMessages(ctx context.Context, m *perdurepb.RecoverMessagesRequest) (*perdurepb.RecoverMessagesResponse, error) {
+	t, err := r.Finder.StoreTarget(ctx, "", m.GetStore())
 	if err != nil {
 		return nil, fault.Of(err)
 	}
-	r := &recovery{view: s.Realm.View(), target: t, request: m, answer: &perdurepb.RecoverMessagesResponse{}, atOnce: recoverAtOnce}
-	r.poll, r.full, r.stored = s.newRoomPoll(r.view), map[string]bool{}, map[int]bool{}
+	call := &recoverCall{view: r.Realm.View(), leader: t, request: m, response: &perdurepb.RecoverMessagesResponse{}, perTransaction: maxPerTransaction}
+	call.poller, call.full, call.stored = r.newCapacityPoller(call.view), map[string]bool{}, map[int]bool{}
 	for _, target := range m.GetFull() {
-		r.full[target] = true
+		call.full[target] = true
 	}
-	if err := r.check(); err != nil {
+	if err := call.validate(); err != nil {
 		return nil, err
 	}
 	var topology bool
-	if r.virtual, topology = virtualStore(r.view, t.Store.Name); topology && !m.GetOfPublisher() {
+	call.virtual, topology = virtualStore(call.view, t.Store.Name)
+	if topology && !m.GetOfPublisher() {
 		return nil, fault.Newf(perdurepb.Reason_REASON_INVALID_ARGUMENT,
 			"store %s has the queues and bindings of a virtual host, which cannot be recovered one by one; declare them again", t.Store.Name)
 	}
@@ -71,32 +72,32 @@ func (s *Recoverer) RecoverMessages(ctx context.Context, m *perdurepb.RecoverMes
 	}
 	err = t.ReachLevel(ctx, store.LevelRecover, "the recovery of lost messages")
 	if err == nil && slices.ContainsFunc(m.GetMessages(), func(l *perdurepb.Lost) bool { return l.GetBorn() != 0 }) {
-		_, err = t.Propose(ctx, tick())
+		_, err = t.Propose(ctx, noopCommand())
 	}
 	if err == nil && m.GetOfPublisher() && len(t.Store.Outgoing) > 0 {
-		r.crossed = s.crossedFrom(ctx, r.view, t.Store.Name)
+		call.linkPositions = r.linkPositions(ctx, call.view, t.Store.Name)
 	}
 	for next := 0; err == nil && next < len(m.GetMessages()); {
-		next, err = r.store(ctx, next)
+		next, err = call.storeNext(ctx, next)
 	}
-	for some := range slices.Chunk(m.GetDeletions(), recoverAtOnce) {
+	for some := range slices.Chunk(m.GetDeletions(), maxPerTransaction) {
 		if err == nil {
-			err = r.delete(ctx, some)
+			err = call.deleteKeys(ctx, some)
 		}
 	}
 	if err != nil {
 		return nil, t.Fault(err)
 	}
-	r.answer.Stored = uint64(len(r.stored))
-	if a := r.answer; a.NoRoom > 0 && !m.GetCountFull() {
+	call.response.Stored = uint64(len(call.stored))
+	if a := call.response; a.NoRoom > 0 && !m.GetCountFull() {
 		return nil, fault.Newf(perdurepb.Reason_REASON_STORE_FULL, "store %s has recovered what fits; %d lost messages wait for room in %.1000s",
 			t.Store.Name, a.NoRoom, strings.Join(slices.Concat(a.Full, a.Refusing), ", "))
 	}
-	return r.answer, nil
+	return call.response, nil
 }
 
-// check validates the request, and opens its batch.
-func (r *recovery) check() (err error) {
+// validate checks the request, and opens its batch.
+func (r *recoverCall) validate() (err error) {
 	invalid := func(format string, args ...any) error {
 		return fault.Newf(perdurepb.Reason_REASON_INVALID_ARGUMENT, format, args...)
 	}
@@ -129,8 +130,8 @@ func (r *recovery) check() (err error) {
 }
 
 // onStore calls f in a turn of the group.
-func (r *recovery) onStore(ctx context.Context, f func(*service.Service, store.Store)) error {
-	t, found := r.target, false
+func (r *recoverCall) onStore(ctx context.Context, f func(*service.Service, store.Store)) error {
+	t, found := r.leader, false
 	err := t.Do(ctx, func(svc *service.Service) {
 		var st store.Store
 		if st, found = svc.Store(t.Store.ID); found {
@@ -143,70 +144,70 @@ func (r *recovery) onStore(ctx context.Context, f func(*service.Service, store.S
 	return err
 }
 
-// store tries one transaction with the messages from a position on, and returns the position at which to continue.
-func (r *recovery) store(ctx context.Context, from int) (next int, err error) {
-	s := &recoveryStep{recovery: r, from: from, to: min(from+r.atOnce, r.batch.Count())}
+// storeNext tries one transaction with the messages from a position on, and returns the position at which to continue.
+func (r *recoverCall) storeNext(ctx context.Context, from int) (next int, err error) {
+	tx := &transaction{recoverCall: r, from: from, to: min(from+r.perTransaction, r.batch.Count())}
 	began := time.Now()
-	s.lookOnward(ctx)
-	trays, err := r.ensureTrays(ctx, s.from, s.to)
+	tx.pollDownstream(ctx)
+	buffers, err := r.ensureBuffers(ctx, tx.from, tx.to)
 	if err != nil {
 		return from, err
 	}
-	if err := r.onStore(ctx, s.sort); err != nil {
+	if err := r.onStore(ctx, tx.filterMessages); err != nil {
 		return from, err
 	}
-	if s.unsettled && r.waited < arrivalPatience {
-		if !process.Pause(ctx, arrivalPause) {
+	if tx.awaitsInFlight && r.waited < inFlightTimeout {
+		if !process.Pause(ctx, inFlightPause) {
 			return from, context.Cause(ctx)
 		}
 		r.waited += time.Since(began)
 		return from, nil
 	}
-	t := &statepb.Transact{Settles: trays, Removes: s.removes}
-	batches, err := s.fill(t)
-	if errors.Is(err, message.ErrFull) && s.halve() {
+	command := &statepb.Transact{Settles: buffers, Removes: tx.removes}
+	batches, err := tx.encodeBatches(command)
+	if errors.Is(err, message.ErrFull) && tx.halve() {
 		return from, nil
 	}
-	if errors.Is(err, message.ErrFull) && len(s.posts) > 1 { // the copies of one message do not fit into one transaction
-		s.full[lettersInWords(s.posts[1].verdicts[0].targets[0].present, r.virtual)] = true
+	if errors.Is(err, message.ErrFull) && len(tx.batches) > 1 { // the copies of one message do not fit into one transaction
+		tx.full[deadLetterLabel(tx.batches[1].decisions[0].targets[0].name, r.virtual)] = true
 		return from, nil
 	}
 	if err != nil {
 		return from, err
 	}
-	if full := s.guard(t); full != "" {
-		s.noRoomIn(full)
+	if full := tx.guardCapacity(command); full != "" {
+		tx.halveOrMarkFull(full)
 		return from, nil
 	}
-	if len(batches)+len(t.Removes) > 0 {
-		result, err := submit.One[store.Result](ctx, r.target.Service.Group, store.AppendTransact(nil, 0, 0, 1, t, batches...))
+	if len(batches)+len(command.Removes) > 0 {
+		result, err := submit.One[store.Result](ctx, r.leader.Service.Group, store.AppendTransact(nil, 0, 0, 1, command, batches...))
 		if err != nil {
 			return from, err
 		}
 		if result.Code != store.OK {
-			return from, s.refused(ctx, result)
+			return from, tx.handleRefusal(ctx, result)
 		}
-		s.countStored(result.Posts.IDs())
-		r.answer.Deleted += uint64(result.Removed)
-		if err := s.awaitLetters(ctx, result.Posts.IDs()); err != nil {
+		tx.countStored(result.Posts.IDs())
+		r.response.Deleted += uint64(result.Removed)
+		if err := tx.awaitDeadLetters(ctx, result.Posts.IDs()); err != nil {
 			return from, err
 		}
 	}
-	if s.again {
+	if tx.again {
 		return from, nil
 	}
-	s.countLeft()
-	r.overtaken, r.atOnce = 0, min(2*r.atOnce, recoverAtOnce)
-	return s.to, nil
+	tx.countLeftOut()
+	r.conflicts, r.perTransaction = 0, min(2*r.perTransaction, maxPerTransaction)
+	return tx.to, nil
 }
 
-// delete deletes the keys that have not changed since their lost deletions.
-func (r *recovery) delete(ctx context.Context, deletions []*perdurepb.Lost) error {
+// deleteKeys deletes the keys that have not changed since their lost deletions.
+func (r *recoverCall) deleteKeys(ctx context.Context, deletions []*perdurepb.Lost) error {
 	t := &statepb.Transact{}
 	err := r.onStore(ctx, func(svc *service.Service, _ store.Store) {
 		for _, l := range deletions {
 			for _, name := range l.GetDurables() {
-				if d, ok := svc.DurableByName(r.target.Store.ID, name); ok && d.Kind().Keyed() {
+				if d, ok := svc.DurableByName(r.leader.Store.ID, name); ok && d.Kind().Keyed() {
 					t.Removes = append(t.Removes, &statepb.RemoveKeys{Durable: d.ID(), Keys: []string{l.GetDeletedKey()}, Lost: l.GetId()})
 				}
 			}
@@ -215,7 +216,7 @@ func (r *recovery) delete(ctx context.Context, deletions []*perdurepb.Lost) erro
 	if err != nil || len(t.Removes) == 0 {
 		return err
 	}
-	result, err := r.target.Propose(ctx, store.AppendTransact(nil, 0, 0, 1, t))
-	r.answer.Deleted += uint64(result.Removed)
+	result, err := r.leader.Propose(ctx, store.AppendTransact(nil, 0, 0, 1, t))
+	r.response.Deleted += uint64(result.Removed)
 	return err
 }

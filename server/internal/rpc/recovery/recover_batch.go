@@ -11,54 +11,54 @@ import (
 	"github.com/perdure/perdure/store/statefile"
 )
 
-// recoveredPost has messages that go to the same targets, and have one series.
-type recoveredPost struct {
+// targetBatch has messages that go to the same targets, and have one series. It becomes one statepb.Post of the transaction.
+type targetBatch struct {
 	*statepb.Recovery        // nil if only is set
 	only              uint64 // the durable that gets a copy of its own, below store.LevelDebts
-	alone             bool   // see pairing.alone
+	ownBatch          bool   // see targetDecision.ownBatch
 	positions         []int
-	verdicts          []verdict
-	dying             map[uint64]dyingMessage // by durable: the last message of the post that becomes a letter there, and needs room for that
+	decisions         []decision
+	expired           map[uint64]expiredMessage // by durable: the last message that becomes a dead letter there, and needs capacity for that
 }
 
-type dyingMessage struct {
-	pairing
-	at int // in the post
+type expiredMessage struct {
+	targetDecision
+	at int // in the batch
 }
 
-// post adds a message to the last post, or to a new one.
-func (s *recoveryStep) post(st store.Store, position int, c candidate, v verdict) {
+// addToBatch adds a message to the last batch, or to a new one.
+func (tx *transaction) addToBatch(st store.Store, position int, c candidate, v decision) {
 	if !v.stores {
 		return
 	}
-	r := s.recoveryOf(st, c, v)
-	alone := slices.ContainsFunc(v.targets, func(to pairing) bool { return to.why == "" && to.alone })
-	if alone || len(s.posts) == 0 || s.posts[len(s.posts)-1].alone || !s.posts[len(s.posts)-1].join(r) {
-		s.posts = append(s.posts, &recoveredPost{Recovery: r, alone: alone})
+	r := tx.recoveryOf(st, c, v)
+	alone := slices.ContainsFunc(v.targets, func(to targetDecision) bool { return to.why == "" && to.ownBatch })
+	if alone || len(tx.batches) == 0 || tx.batches[len(tx.batches)-1].ownBatch || !tx.batches[len(tx.batches)-1].join(r) {
+		tx.batches = append(tx.batches, &targetBatch{Recovery: r, ownBatch: alone})
 	}
-	s.posts[len(s.posts)-1].add(position, v)
+	tx.batches[len(tx.batches)-1].add(position, v)
 	for _, to := range v.targets {
-		if to.why == whyApart && s.level < store.LevelDebts { // the store remembers no debt, so the same transaction makes the copy
+		if to.why == whyOwnCopy && tx.level < store.LevelDebts { // the store records no partial recovery, so the same transaction makes the copy
 			to.why = ""
-			p := &recoveredPost{only: to.id}
-			p.add(position, verdict{targets: []pairing{to}, ttl: 1})
-			s.posts = append(s.posts, p)
+			p := &targetBatch{only: to.id}
+			p.add(position, decision{targets: []targetDecision{to}, ttl: 1})
+			tx.batches = append(tx.batches, p)
 		}
 	}
 }
 
 // recoveryOf describes one message to the store.
-func (s *recoveryStep) recoveryOf(st store.Store, c candidate, v verdict) *statepb.Recovery {
-	r := &statepb.Recovery{Ids: []uint64{uint64(c.ID)}, Had: !s.request.GetOfPublisher(), Pays: st.OnlyOwes(c.LostMessage)}
+func (tx *transaction) recoveryOf(st store.Store, c candidate, v decision) *statepb.Recovery {
+	r := &statepb.Recovery{Ids: []uint64{uint64(c.ID)}, Had: !tx.request.GetOfPublisher(), Pays: st.OnlyOwes(c.LostMessage)}
 	retained, partial := false, c.Rest || c.Former != 0
 	for _, to := range v.targets {
 		switch {
 		case to.why != "":
 			partial = true
-		case to.present == statefile.RetainedName:
+		case to.name == statefile.RetainedName:
 			retained = true
 		default:
-			r.Durables = append(r.Durables, to.present)
+			r.Durables = append(r.Durables, to.name)
 		}
 	}
 	if series := st.SeriesOfCopy(c.LostMessage, r.Durables); series != 0 {
@@ -67,7 +67,7 @@ func (s *recoveryStep) recoveryOf(st store.Store, c candidate, v verdict) *state
 	if c.Alias != 0 && !r.Pays {
 		r.Aliases = []uint64{uint64(c.Alias)}
 	}
-	if s.level < store.LevelDebts {
+	if tx.level < store.LevelDebts {
 		return r
 	}
 	r.Unretained = !retained
@@ -82,11 +82,11 @@ func (s *recoveryStep) recoveryOf(st store.Store, c candidate, v verdict) *state
 
 // servedBy returns the records of the targets that need a message no more. A queue that was declared again has two names:
 // the message knows the former one, and a lost copy of it the present one.
-func servedBy(st store.Store, c candidate, v verdict) (aliases []uint64) {
+func servedBy(st store.Store, c candidate, v decision) (aliases []uint64) {
 	var names []string
 	for _, to := range v.targets {
 		if to.why == "" {
-			names = append(names, to.former, to.present)
+			names = append(names, to.oldName, to.name)
 		}
 	}
 	if v.unretainable && !st.Served(statefile.RetainedName, c.LostMessage) {
@@ -98,8 +98,8 @@ func servedBy(st store.Store, c candidate, v verdict) (aliases []uint64) {
 	return aliases
 }
 
-// join adds the description of one message, and reports whether the post can have it.
-func (p *recoveredPost) join(r *statepb.Recovery) bool {
+// join adds the description of one message, and reports whether the batch can have it.
+func (p *targetBatch) join(r *statepb.Recovery) bool {
 	if p.Recovery == nil || p.Series != r.Series || p.Pays != r.Pays || p.Unretained != r.Unretained || !slices.Equal(p.Durables, r.Durables) {
 		return false
 	}
@@ -111,49 +111,49 @@ func (p *recoveredPost) join(r *statepb.Recovery) bool {
 	return true
 }
 
-func (p *recoveredPost) add(position int, v verdict) {
-	if p.dying == nil {
-		p.dying = map[uint64]dyingMessage{}
+func (p *targetBatch) add(position int, v decision) {
+	if p.expired == nil {
+		p.expired = map[uint64]expiredMessage{}
 	}
 	for _, to := range v.targets {
-		if to.why == "" && len(to.letterRooms) > 0 {
-			p.dying[to.id] = dyingMessage{to, len(p.positions)}
+		if to.why == "" && len(to.deadLetterLimits) > 0 {
+			p.expired[to.id] = expiredMessage{to, len(p.positions)}
 		}
 	}
-	p.positions, p.verdicts = append(p.positions, position), append(p.verdicts, v)
+	p.positions, p.decisions = append(p.positions, position), append(p.decisions, v)
 }
 
-// fill gives a transaction its posts, and returns their batches. The error is message.ErrFull if they are too large together.
-func (s *recoveryStep) fill(t *statepb.Transact) (batches [][]byte, _ error) {
+// encodeBatches describes the batches in the command, and returns their bytes. The error is message.ErrFull if they are too large together.
+func (tx *transaction) encodeBatches(command *statepb.Transact) (batches [][]byte, _ error) {
 	size := 0
-	for _, p := range s.posts {
+	for _, p := range tx.batches {
 		if size > message.MaxBatchSize { // each batch repeats the names of the fields
 			return nil, message.ErrFull
 		}
-		b, err := s.encodeKept(p)
+		b, err := tx.encodeKeepingDelayed(p)
 		if err != nil {
 			return nil, err
 		}
-		t.Posts = append(t.Posts, &statepb.Post{Store: s.target.Store.ID, Durable: p.only, Bytes: uint32(len(b)), Recovery: p.Recovery})
+		command.Posts = append(command.Posts, &statepb.Post{Store: tx.leader.Store.ID, Durable: p.only, Bytes: uint32(len(b)), Recovery: p.Recovery})
 		batches, size = append(batches, b), size+len(b)
 	}
 	return batches, nil
 }
 
-// encode returns the batch of a post. Each message has the rest of its time to live.
+// encode returns the bytes of a batch. Each message has the rest of its time to live.
 // A selection keeps the names of all fields in the request, which would be too much for a message alone.
-func (s *recoveryStep) encode(p *recoveredPost) ([]byte, error) {
-	if !p.alone && !slices.ContainsFunc(p.verdicts, func(v verdict) bool { return v.ttl != 0 }) {
-		return s.batch.AppendSelection(nil, p.positions)
+func (tx *transaction) encode(p *targetBatch) ([]byte, error) {
+	if !p.ownBatch && !slices.ContainsFunc(p.decisions, func(v decision) bool { return v.ttl != 0 }) {
+		return tx.batch.AppendSelection(nil, p.positions)
 	}
 	var b message.Builder
 	b.AllowReserved()
 	for i, position := range p.positions {
-		m, err := s.batch.Message(position)
+		m, err := tx.batch.Message(position)
 		if err != nil {
 			return nil, err
 		}
-		m.TTL = time.Duration(p.verdicts[i].ttl)
+		m.TTL = time.Duration(p.decisions[i].ttl)
 		if err := b.Add(&m); err != nil {
 			return nil, err
 		}

@@ -10,11 +10,11 @@ import (
 	"github.com/perdure/perdure/store"
 )
 
-// No program can declare the tray of a waiting dead letter again. Its name describes it, so a recovery creates it, and the active door finds it.
+// No program can declare a dead-letter buffer again. Its name describes it, so the recovery creates it, and the active gateway finds it.
 
-// ensureTrays creates the trays of the messages between two positions. The door deletes a tray that stays empty.
-// So ensureTrays returns settlements without messages, which make a transaction fail if one of the trays has gone.
-func (r *recovery) ensureTrays(ctx context.Context, from, to int) (conditions []*statepb.SettleIn, _ error) {
+// ensureBuffers creates the buffers of the messages between two positions. The gateway deletes a buffer that stays empty.
+// So ensureBuffers returns settlements without messages, which make a transaction fail if one of the buffers has gone.
+func (r *recoverCall) ensureBuffers(ctx context.Context, from, to int) (conditions []*statepb.SettleIn, _ error) {
 	if !r.virtual {
 		return nil, nil
 	}
@@ -26,8 +26,8 @@ func (r *recovery) ensureTrays(ctx context.Context, from, to int) (conditions []
 				continue
 			}
 			made[name] = true
-			result, err := r.target.Propose(ctx, store.AppendCreateDurable(nil, &statepb.CreateDurable{
-				Store: r.target.Store.ID, Name: name, Kind: uint32(durable.KindShared), Matcher: x.Matcher(), Template: realm.QueueTemplate,
+			result, err := r.leader.Propose(ctx, store.AppendCreateDurable(nil, &statepb.CreateDurable{
+				Store: r.leader.Store.ID, Name: name, Kind: uint32(durable.KindShared), Matcher: x.Matcher(), Template: realm.QueueTemplate,
 			}))
 			if err != nil {
 				return nil, err

@@ -7,11 +7,11 @@ import (
 	"github.com/perdure/perdure/message"
 )
 
-// encodeKept is encode, but gives the messages of delayed exchanges the field [deadletter.FieldKept].
-// The promotion may have lost their bindings too, and the door would then drop what the recovery has just stored.
-func (s *recoveryStep) encodeKept(p *recoveredPost) ([]byte, error) {
-	data, err := s.encode(p)
-	if err != nil || !s.virtual || !slices.Contains(p.GetDurables(), deadletter.DelayedName) {
+// encodeKeepingDelayed is encode, but gives the messages of delayed exchanges the field [deadletter.FieldKept].
+// The promotion may have lost their bindings too, and the gateway would then drop what the recovery has just stored.
+func (tx *transaction) encodeKeepingDelayed(p *targetBatch) ([]byte, error) {
+	data, err := tx.encode(p)
+	if err != nil || !tx.virtual || !slices.Contains(p.GetDurables(), deadletter.DelayedName) {
 		return data, err
 	}
 	batch, err := message.ParseBatch(data)

@@ -28,13 +28,13 @@ type Recoverer struct{ Options }
 
 // New returns the handlers.
 func New(o Options) *Recoverer {
-	s := &Recoverer{o}
-	siteStatesCall.Serve(s.Peers, s.onSiteStates)
-	siteForksCall.Serve(s.Peers, s.onSiteForks)
-	siteLacksCall.Serve(s.Peers, s.onSiteLacks)
-	siteCrossedCall.Serve(s.Peers, s.onSiteCrossed)
-	siteRepeatedCall.Serve(s.Peers, s.onSiteRepeated)
-	siteRoomsCall.Serve(s.Peers, s.onSiteRooms)
-	siteMarkCall.Serve(s.Peers, s.onSiteMark)
-	return s
+	r := &Recoverer{o}
+	listStatesCall.Serve(r.Peers, r.onListStates)
+	listForksCall.Serve(r.Peers, r.onListForks)
+	dryRunCall.Serve(r.Peers, r.onDryRun)
+	linkPositionsCall.Serve(r.Peers, r.onLinkPositions)
+	republishedCall.Serve(r.Peers, r.onRepublished)
+	capacityCall.Serve(r.Peers, r.onCapacity)
+	markRecoveredCall.Serve(r.Peers, r.onMarkRecovered)
+	return r
 }

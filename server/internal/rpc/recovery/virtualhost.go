@@ -70,8 +70,8 @@ func (index queueIndex) add(durable string) {
 // durableOf returns the durable of a queue. It returns "" if there is none, if there are two, or if the name may be truncated.
 func (index queueIndex) durableOf(queue string) string { return index[queuename.Durable(queue, "")] }
 
-// hostOf returns the stores of the virtual host whose messages or letters a store has, or "".
-func hostOf(v *catalog.View, name string) (messages, letters string) {
+// virtualHostStores returns the stores of the virtual host whose messages or dead letters a store has, or "".
+func virtualHostStores(v *catalog.View, name string) (messages, letters string) {
 	for i := 0; v != nil && v.Realm != nil && i < len(v.Realm.VirtualHosts); i++ {
 		if m, _, l := v.Realm.VirtualHosts[i].Stores(); name == m || name == l {
 			return m, l
@@ -85,7 +85,7 @@ func queueID(durable string) string {
 	return id
 }
 
-// namesQueue reports whether one of some durables is of the same queue as d. That may have been declared again.
-func namesQueue(durables []string, d store.Durable) bool {
+// containsQueue reports whether one of some durables is of the same queue as d. That may have been declared again.
+func containsQueue(durables []string, d store.Durable) bool {
 	return slices.ContainsFunc(durables, func(name string) bool { return queueOf(name) == queueOf(d.Name()) })
 }

@@ -18,17 +18,17 @@ func TestQueuesKeepTheirNames(t *testing.T) {
 	}
 	for _, queue := range queues {
 		old := queuename.Durable(queue, oldID)
-		if got := inWords(old, true); got != "queue "+queue {
+		if got := targetLabel(old, true); got != "queue "+queue {
 			t.Errorf("%s has the label %q", queue, got)
 		}
 		if got := index.durableOf(queueOf(old)); got != queuename.Durable(queue, newID) {
 			t.Errorf("the messages of %s go to %q", queue, got)
 		}
-		if got := (&hostLetters{byName: index}).targetOf(deadletter.Buffer{To: queue, ToID: oldID}); got != newID {
+		if got := (&pendingDeadLetters{byName: index}).targetOf(deadletter.Buffer{To: queue, ToID: oldID}); got != newID {
 			t.Errorf("the dead letters for %s go to %q", queue, got)
 		}
-		var x lostExport
-		x.filterForOldLeader("amqp", true, &lacksAnswer{Lost: []store.LostMessage{{Durables: []string{old}}}, Missing: []string{"durable " + old}})
+		var x export
+		x.filterForOldLeader("amqp", true, &dryRunResponse{Lost: []store.LostMessage{{Durables: []string{old}}}, Missing: []string{"durable " + old}})
 		if len(x.notes) != 1 || !strings.Contains(x.notes[0], "an earlier queue "+queue+" of store") {
 			t.Errorf("%s has the notes %q", queue, x.notes)
 		}
