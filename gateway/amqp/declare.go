@@ -10,6 +10,7 @@ import (
 
 	"github.com/perdure/perdure/gateway/amqp/internal/vhost"
 	"github.com/perdure/perdure/internal/amqp/routing"
+	"github.com/perdure/perdure/internal/amqp/storename"
 	"github.com/perdure/perdure/internal/amqp/topology"
 	"github.com/perdure/perdure/internal/amqp/wire"
 	"github.com/perdure/perdure/realm"
@@ -103,7 +104,7 @@ func (c *connection) findEndpoint(endpoint string) error {
 
 // checkNativeEndpoint refuses the endpoints of virtual hosts. Their names would lead around exclusive queues, user_id and the rules of the topology.
 func (c *connection) checkNativeEndpoint(endpoint string) error {
-	if !strings.HasPrefix(endpoint, "amqp") {
+	if !storename.MayBeVirtual(endpoint) {
 		return nil
 	}
 	hosts, _ := c.gateway.server.VirtualHosts()

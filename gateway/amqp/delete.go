@@ -6,6 +6,7 @@ import (
 
 	"github.com/perdure/perdure/client"
 	"github.com/perdure/perdure/gateway/amqp/internal/vhost"
+	"github.com/perdure/perdure/internal/amqp/queuename"
 	"github.com/perdure/perdure/internal/amqp/topology"
 	"github.com/perdure/perdure/realm"
 )
@@ -20,6 +21,6 @@ func DeleteQueue(ctx context.Context, c *client.Client, virtualHost, durable str
 		return err
 	}
 	defer h.Close()
-	id, _ := topology.QueueOf(durable)
+	id := queuename.IDOf(durable)
 	return h.Change(func(e *topology.Editor) error { return e.DeleteQueue(id) })
 }

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/perdure/perdure/gateway/amqp/amqpview"
+	"github.com/perdure/perdure/internal/amqp/queuename"
 	"github.com/perdure/perdure/internal/amqp/topology"
 	"github.com/perdure/perdure/internal/amqp/wire"
 	"github.com/perdure/perdure/realm"
@@ -168,7 +169,7 @@ func TestSlowImportKeepsItsPlace(t *testing.T) {
 		<-v.opened
 		equal(t, "reading", v.host.Read(func(t *topology.Topology) error {
 			for q := range t.AllQueues() {
-				_, gateway := topology.QueueOf(q.DurableName())
+				gateway := queuename.GatewayOf(queuename.IDOf(q.DurableName()))
 				gateways = append(gateways, gateway)
 			}
 			return nil

@@ -8,6 +8,7 @@ import (
 
 	"github.com/perdure/perdure/gateway/amqp/internal/vhost"
 	"github.com/perdure/perdure/internal/amqp/deadletter"
+	"github.com/perdure/perdure/internal/amqp/queuename"
 	"github.com/perdure/perdure/internal/amqp/topology"
 	"github.com/perdure/perdure/server/metrics"
 )
@@ -84,7 +85,7 @@ func queuesAmong(h *vhost.Host, durables []metrics.Backlog) []queueStats {
 	for part := range slices.Chunk(durables, queuesOfView) {
 		h.View(func(t *topology.Topology) {
 			for _, b := range part {
-				id, _ := topology.QueueOf(b.Durable)
+				id := queuename.IDOf(b.Durable)
 				if q := t.QueueByID(id); t.Alive(id) && q.DurableName() == b.Durable && !names[q.Name] {
 					names[q.Name] = true
 					queues = append(queues, queueStats{q, t.Consumers(id), b})

@@ -8,6 +8,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/perdure/perdure/internal/amqp/queuename"
 	"github.com/perdure/perdure/internal/amqp/wire"
 	"github.com/perdure/perdure/server/metrics"
 )
@@ -84,7 +85,7 @@ func (u *unroutables) snapshot() map[exchangeLabels]uint64 {
 // noteUnroutable counts a message that has reached no queue. Now and then it logs one, because a label cannot hold routing keys.
 func (c *connection) noteUnroutable(p *publish) {
 	c.gateway.counts.unroutable.Add(1)
-	if p.Exchange == "" && strings.HasPrefix(p.Key, "amq.") { // a reply whose requester has gone
+	if p.Exchange == "" && strings.HasPrefix(p.Key, queuename.ReservedPrefix) { // a reply whose requester has gone
 		return
 	}
 	of := exchangeLabels{c.vhost.Name, cmp.Or(p.Exchange, defaultExchange)}

@@ -14,6 +14,7 @@ import (
 
 	"github.com/perdure/perdure/client"
 	"github.com/perdure/perdure/gateway/amqp/amqpview"
+	"github.com/perdure/perdure/internal/amqp/queuename"
 	"github.com/perdure/perdure/internal/amqp/routing"
 	"github.com/perdure/perdure/internal/amqp/topology"
 	"github.com/perdure/perdure/internal/amqp/wire"
@@ -165,7 +166,7 @@ func (e *exporter) addQueues(t *topology.Topology) {
 	const typeKey = "x-queue-type"
 	policies, unlimited := map[wire.Table][]string{}, 0
 	for _, q := range slices.SortedFunc(t.AllQueues(), func(a, b *topology.Queue) int { return cmp.Compare(a.Name, b.Name) }) {
-		if q.Owner != (topology.Owner{}) || strings.HasPrefix(q.Name, "amq.") {
+		if q.Owner != (topology.Owner{}) || strings.HasPrefix(q.Name, queuename.ReservedPrefix) {
 			continue
 		}
 		kind := "classic" // RabbitMQ may have another default

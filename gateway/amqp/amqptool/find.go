@@ -11,7 +11,7 @@ import (
 	"github.com/perdure/perdure/client"
 	"github.com/perdure/perdure/gateway/amqp/amqpview"
 	"github.com/perdure/perdure/gateway/amqp/internal/vhost"
-	"github.com/perdure/perdure/internal/amqp/topology"
+	"github.com/perdure/perdure/internal/amqp/queuename"
 	"github.com/perdure/perdure/realm"
 )
 
@@ -62,8 +62,7 @@ func FindQueue(ctx context.Context, c *client.Client, virtualHost, name string) 
 
 // IsDurableOfQueue reports whether a name has the form NAME#ID.
 func IsDurableOfQueue(name string) bool {
-	id, _ := topology.QueueOf(name)
-	return id != ""
+	return queuename.IDOf(name) != ""
 }
 
 // openAsUser opens a virtual host for a short time. Only the administrators of its cluster may read its topology.

@@ -8,6 +8,7 @@ import (
 
 	"github.com/perdure/perdure/client"
 	"github.com/perdure/perdure/gateway/amqp/amqpview"
+	"github.com/perdure/perdure/internal/amqp/queuename"
 	"github.com/perdure/perdure/internal/amqp/routing"
 	"github.com/perdure/perdure/internal/amqp/topology"
 	"github.com/perdure/perdure/internal/amqp/wire"
@@ -71,12 +72,12 @@ func temporary(q *topology.Queue) bool { return q.AutoDelete || q.Owner != topol
 
 // targetsOf names the temporary queues that have ended, and the queues that a server cannot find by the names of their durables.
 func targetsOf(store string, was, now *topology.Topology) (targets client.LostTargets) {
-	const stem = 200 // bytes of a queue's name in that of its durable
 	for q := range was.AllQueues() {
+		name, _ := queuename.Split(q.DurableName())
 		switch successor := now.Queue(q.Name); {
 		case successor == nil && temporary(q):
 			targets = append(targets, client.LostTarget{Store: store, Name: q.DurableName(), Temporary: true})
-		case successor != nil && successor.ID != q.ID && (len(q.DurableName())-len(q.ID) > stem || topology.NameIn(q.DurableName()) != q.Name):
+		case successor != nil && successor.ID != q.ID && (len(queuename.Stem(q.Name)) >= queuename.MaxStem || name != q.Name):
 			targets = append(targets, client.LostTarget{Store: store, Name: q.DurableName(), Successor: successor.DurableName()})
 		}
 	}
@@ -88,7 +89,7 @@ func (e *exporter) addLost(state client.LostTopology, now *topology.Topology) {
 	was, entries := topology.New(e.host.Name), topology.Changes{}
 	was.Apply(state.Entries)
 	for q := range was.AllQueues() {
-		switch key := "q/" + q.ID; {
+		switch key := topology.QueuePrefix + q.ID; {
 		case temporary(q):
 		case now.Queue(q.Name) != nil:
 			e.names[routing.Target{Name: q.ID}] = q.Name
@@ -97,7 +98,7 @@ func (e *exporter) addLost(state client.LostTopology, now *topology.Topology) {
 		}
 	}
 	for x := range was.AllExchanges() {
-		if key := "x/" + x.ID; now.Exchange(x.Name) != nil {
+		if key := topology.ExchangePrefix + x.ID; now.Exchange(x.Name) != nil {
 			e.names[routing.Target{Name: x.Name, Exchange: true}] = x.Name
 		} else if state.CutOff[key] {
 			entries[key] = state.Entries[key]
@@ -115,7 +116,7 @@ func (e *exporter) addLost(state client.LostTopology, now *topology.Topology) {
 		has[b] = true
 	}
 	for key := range state.Entries {
-		if strings.HasPrefix(key, "b/") && !state.CutOff[key] {
+		if strings.HasPrefix(key, topology.BindingPrefix) && !state.CutOff[key] {
 			settled[key] = ""
 		}
 	}
@@ -135,7 +136,7 @@ func (e *exporter) addLostPolicies(state client.LostTopology, was, now *topology
 	for _, p := range was.Policies() {
 		has := e.live.Find(p.Name, p.Operator)
 		same := has != nil && has.Pattern == p.Pattern && has.ApplyTo == p.ApplyTo && has.Priority == p.Priority && has.Definition == p.Definition
-		if same || !state.CutOff["p/"+p.ID] {
+		if same || !state.CutOff[topology.PolicyPrefix+p.ID] {
 			continue
 		}
 		e.standsIn = true

@@ -11,6 +11,7 @@ import (
 	"github.com/perdure/perdure/client"
 	"github.com/perdure/perdure/gateway/amqp/amqpview"
 	"github.com/perdure/perdure/gateway/amqp/internal/vhost"
+	"github.com/perdure/perdure/internal/amqp/queuename"
 	"github.com/perdure/perdure/internal/amqp/topology"
 	"github.com/perdure/perdure/internal/amqp/wire"
 	"github.com/perdure/perdure/message"
@@ -140,7 +141,7 @@ func (m *mover) findQueues(t *topology.Topology) error {
 // warnOfWaiting names the dead letters that will fill the queue again.
 func (m *mover) warnOfWaiting(ctx context.Context) error {
 	waiting, err := m.host.WaitingLetters(ctx)
-	id, _ := topology.QueueOf(m.durable)
+	id := queuename.IDOf(m.durable)
 	if n := waiting[id].For; n > 0 {
 		m.result.Warnings = append(m.result.Warnings, fmt.Sprintf("further dead letters (%d) wait for room in queue %q; repeat the move for them", n, m.From))
 	}

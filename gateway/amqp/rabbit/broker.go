@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/perdure/perdure/gateway/amqp"
+	"github.com/perdure/perdure/internal/amqp/queuename"
 )
 
 // Broker is what a file defines.
@@ -249,7 +250,7 @@ func (h *Host) warn() {
 func (h *Host) missingExchanges() []string {
 	used := map[string]bool{}
 	use := func(v any) {
-		if name, _ := v.(string); name != "" && !strings.HasPrefix(name, "amq.") {
+		if name, _ := v.(string); name != "" && !strings.HasPrefix(name, queuename.ReservedPrefix) {
 			used[name] = true
 		}
 	}

@@ -17,7 +17,7 @@ import (
 // follow keeps the cache up to date. A watch yields the keys in the order of their changes, so the head ends each transaction.
 func (h *Host) follow() error {
 	changes, whole := topology.Changes{}, true
-	understood, head := true, keyHead
+	understood, head := true, topology.HeadKey
 	var routes message.ID
 	h.waitlist.reset()
 	for d, err := range h.m.Watch(h.ctx, client.WithNewSnapshots()) {
@@ -26,7 +26,7 @@ func (h *Host) follow() error {
 		}
 		if d.NewSnapshot() {
 			changes, whole, understood, routes = topology.Changes{}, true, true, 0
-			head = keyHead
+			head = topology.HeadKey
 			h.waitlist.reset()
 		}
 		switch key := d.Key(); {
@@ -40,24 +40,24 @@ func (h *Host) follow() error {
 				return errors.New("the topology has a known version again, and the server must read all of it")
 			}
 		case !understood:
-		case strings.HasPrefix(key, keyWaiting):
+		case strings.HasPrefix(key, topology.WaitlistPrefix):
 			h.waitlist.note(key, d.ID(), d.Deleted())
 		case d.EndOfSnapshot():
 			if whole && len(changes) == 0 { // the map is empty
 				h.advance(changes, true, client.Version{Lineage: d.Version().Lineage}, "", 0)
 				whole = false
 			}
-		case (key == head || key == keyRaisedHead) && d.Deleted(): // an operator has purged the map
+		case (key == head || key == topology.RaisedHeadKey) && d.Deleted(): // an operator has purged the map
 			return errors.New("the head of the topology was deleted")
 		case key == head:
 			h.advance(changes, whole, d.Version(), string(d.Body()), routes)
 			changes, whole = topology.Changes{}, false
-		case key == keyRoutes && d.Deleted():
+		case key == topology.RoutesKey && d.Deleted():
 			routes = 0
 			h.forgetRoutes()
-		case key == keyRoutes:
+		case key == topology.RoutesKey:
 			routes = d.Version().Revision
-		case key == keyRemoved:
+		case key == topology.RemovedKey:
 			for _, gone := range (wire.Value{Kind: wire.KindArray, Raw: string(d.Body())}).Texts() {
 				changes[gone] = ""
 			}
@@ -72,7 +72,7 @@ func (h *Host) follow() error {
 func (h *Host) advance(changes topology.Changes, whole bool, version client.Version, head string, routes message.ID) {
 	v := &h.view
 	v.Lock()
-	_, named := changes["d/"+h.Self()] // its entry may have come and gone unseen
+	_, named := changes[topology.GatewayPrefix+h.Self()] // its entry may have come and gone unseen
 	entered := named || v.Door(h.Self()) != nil
 	if whole {
 		v.Complete(changes)
@@ -80,17 +80,17 @@ func (h *Host) advance(changes topology.Changes, whole bool, version client.Vers
 	var wake []func()
 	left := false // a new consumer changes nothing for the others, of which a queue may have thousands
 	for key, value := range changes {
-		left = left || value == "" && strings.HasPrefix(key, "c/")
-		if strings.HasPrefix(key, "q/") || strings.HasPrefix(key, "x/") || strings.HasPrefix(key, "b/") {
+		left = left || value == "" && strings.HasPrefix(key, topology.ConsumerPrefix)
+		if strings.HasPrefix(key, topology.QueuePrefix) || strings.HasPrefix(key, topology.ExchangePrefix) || strings.HasPrefix(key, topology.BindingPrefix) {
 			v.reroutes++
 		}
-		if strings.HasPrefix(key, "p/") { // a policy may name an alternate exchange
+		if strings.HasPrefix(key, topology.PolicyPrefix) { // a policy may name an alternate exchange
 			v.reroutes++
 			h.wakeSweeper()
 		}
 	}
 	for _, id := range v.Apply(changes) {
-		if _, changed := changes["q/"+id]; changed || left {
+		if _, changed := changes[topology.QueuePrefix+id]; changed || left {
 			for f := range v.watchers[id] {
 				wake = append(wake, *f)
 			}

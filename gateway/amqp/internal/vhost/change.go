@@ -201,13 +201,13 @@ func (h *Host) commit(changes topology.Changes, version client.Version) error {
 		}
 	}
 	if len(removed) > 0 {
-		tx.Put(h.m, keyRemoved, []byte(wire.Strings(removed...).Raw))
+		tx.Put(h.m, topology.RemovedKey, []byte(wire.Strings(removed...).Raw))
 	}
 	if h.waitlist.joined {
 		removed = append(removed, h.waitlist.key)
 	}
 	if rises {
-		removed = append(removed, keyHead)
+		removed = append(removed, topology.HeadKey)
 	}
 	receipts, err := tx.Put(h.m, headKey(raised || rises), []byte(head)).Delete(h.m, removed...).Commit(h.ctx)
 	if err == nil {

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/perdure/perdure/client"
+	"github.com/perdure/perdure/internal/amqp/topology"
 	"github.com/perdure/perdure/message"
 )
 
@@ -20,8 +21,6 @@ import (
 // and release 0.4.0 may ignore these keys, as it does each key without a slash in second place. Gateways that do not compete write no such key.
 
 const (
-	// keyWaiting begins the keys of the waitlist. Package virtual of the server lets commands write them.
-	keyWaiting = "waiting/"
 	// waitingTTL removes the key of a dead gateway.
 	waitingTTL = 10 * time.Second
 	// passAfter is how long the first gateway may hold up the others. It allows for triesAtFront with round trips of 300 ms.
@@ -51,7 +50,7 @@ type waitlist struct {
 }
 
 func newWaitlist() *waitlist {
-	w := &waitlist{key: keyWaiting + randomID(), changed: make(chan struct{}, 1)}
+	w := &waitlist{key: topology.WaitlistPrefix + randomID(), changed: make(chan struct{}, 1)}
 	w.mu.others = map[string]message.ID{}
 	return w
 }

@@ -7,10 +7,12 @@ import (
 
 	"github.com/perdure/perdure/client"
 	"github.com/perdure/perdure/internal/amqp/deadletter"
+	"github.com/perdure/perdure/internal/amqp/queuename"
 	"github.com/perdure/perdure/internal/amqp/routing"
 	"github.com/perdure/perdure/internal/amqp/topology"
 	"github.com/perdure/perdure/internal/amqp/wire"
 	"github.com/perdure/perdure/message"
+	"github.com/perdure/perdure/realm"
 )
 
 // The reasons in x-death.
@@ -52,13 +54,14 @@ func (h *Host) newLetter(t *topology.Topology, d client.Delivery) (*deadLetter, 
 	}
 	why, _ := stored.Header(message.HeaderReason)
 	durable, _ := stored.Header(message.HeaderDurable)
-	id, _ := topology.QueueOf(durable)
+	id := queuename.IDOf(durable)
 	stored.DropReserved()
 	l.Message = Load(&stored, h.Messages, false)
 	q := t.QueueByID(id)
 	if q == nil {
 		l.lost = id != ""
-		q = cmp.Or(t.QueueFor(durable), &topology.Queue{Name: topology.NameIn(durable), Settings: topology.Settings{MaxLength: -1, MaxBytes: -1}})
+		name, _ := queuename.Split(durable)
+		q = cmp.Or(t.QueueFor(durable), &topology.Queue{Name: name, Settings: topology.Settings{MaxLength: -1, MaxBytes: -1}})
 	}
 	l.origin = deadletter.Buffer{FromID: id, From: q.Name, Kept: l.lost || q.AtLeastOnce && q.DeadLetters}
 	l.nowhere = !l.lost && !q.DeadLetters
@@ -135,13 +138,12 @@ func (l *deadLetter) copiesFor(buffers []*openBuffer, queues int) (copies []Copy
 // queueOf returns the id of the queue in which a letter has died.
 func queueOf(letter *message.Message) string {
 	durable, _ := letter.Header(message.HeaderDurable)
-	id, _ := topology.QueueOf(durable)
-	return id
+	return queuename.IDOf(durable)
 }
 
 // dropWithLetters takes those ids out of queues that have a letter in the store of letters, up to the last one.
 func (h *Host) dropWithLetters(queues map[string]bool, last message.ID) error {
-	for letter, err := range h.c.Browse(h.ctx, h.Letters, client.OfDurable(lettersName)) {
+	for letter, err := range h.c.Browse(h.ctx, h.Letters, client.OfDurable(realm.LettersDurable)) {
 		if err != nil || letter.ID() > last || len(queues) == 0 {
 			return err
 		}

@@ -11,6 +11,7 @@ import (
 	"github.com/perdure/perdure/client"
 	"github.com/perdure/perdure/internal/amqp/deadletter"
 	"github.com/perdure/perdure/internal/amqp/topology"
+	"github.com/perdure/perdure/realm"
 )
 
 // All dead letters of a virtual host pass one durable. A letter that waited there for a full queue would hold up all later ones, or lose its place.
@@ -59,7 +60,7 @@ type deadLetterWorker struct {
 // moveLetters routes dead letters and due messages while this gateway is the active one. After an error, the gateway must leave the group:
 // only a new fence stops a transaction whose outcome is unknown.
 func (h *Host) moveLetters(ctx context.Context, g *client.Group) error {
-	s, err := h.c.Subscribe(ctx, h.Letters, client.Durable(lettersName), client.MustExist(), client.InGroup(g),
+	s, err := h.c.Subscribe(ctx, h.Letters, client.Durable(realm.LettersDurable), client.MustExist(), client.InGroup(g),
 		client.Prefetch(2*lettersAtOnce), client.PrefetchBytes(letterBytes))
 	if err != nil {
 		return err

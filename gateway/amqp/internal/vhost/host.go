@@ -10,17 +10,10 @@ import (
 	"time"
 
 	"github.com/perdure/perdure/client"
+	"github.com/perdure/perdure/internal/amqp/queuename"
 	"github.com/perdure/perdure/internal/amqp/topology"
 	"github.com/perdure/perdure/message"
-)
-
-// The durables and keys of a virtual host.
-const (
-	mapName       = "topology"
-	lettersName   = "letters"
-	keyHead       = "head"
-	keyRaisedHead = "head2" // see headKey
-	keyRemoved    = "removed"
+	"github.com/perdure/perdure/realm"
 )
 
 // pause is the time between two tries of work in the background.
@@ -76,7 +69,7 @@ type Host struct {
 		*topology.Topology
 		version  client.Version // of the head
 		head     string
-		routes   message.ID    // the revision of keyRoutes, or 0
+		routes   message.ID    // the revision of topology.RoutesKey, or 0
 		reroutes uint64        // rises with each change of a queue, an exchange, a binding or a policy
 		known    bool          // the first snapshot has come
 		advanced chan struct{} // closed at the next head
@@ -90,7 +83,7 @@ type Host struct {
 
 // Open begins to follow a virtual host. It runs until ctx ends, or until Close.
 func Open(ctx context.Context, c *client.Client, o Options) (*Host, error) {
-	m, err := c.Map(ctx, o.Topology, mapName, client.MustExist())
+	m, err := c.Map(ctx, o.Topology, realm.TopologyDurable, client.MustExist())
 	if err != nil {
 		return nil, err
 	}
@@ -121,7 +114,7 @@ func (h *Host) Close() {
 }
 
 // randomID returns 51 random bits as text.
-func randomID() string { return strconv.FormatUint(1<<51|rand.Uint64()>>13, 36) }
+func randomID() string { return queuename.GatewayID(rand.Uint64()) }
 
 // Self returns the present id of the gateway.
 func (h *Host) Self() string { return *h.self.Load() }
@@ -130,7 +123,7 @@ func (h *Host) Self() string { return *h.self.Load() }
 func (h *Host) NewID() string { return h.idOf(h.Self()) }
 
 func (h *Host) idOf(gateway string) string {
-	return gateway + "-" + strconv.FormatUint(h.ids.Add(1), 36)
+	return queuename.ID(gateway, strconv.FormatUint(h.ids.Add(1), 36))
 }
 
 // repeat runs work in the background until it succeeds, or the host is closed.

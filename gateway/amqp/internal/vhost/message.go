@@ -9,6 +9,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/perdure/perdure/client"
+	"github.com/perdure/perdure/internal/amqp/queuename"
 	"github.com/perdure/perdure/internal/amqp/routing"
 	"github.com/perdure/perdure/internal/amqp/topology"
 	"github.com/perdure/perdure/internal/amqp/wire"
@@ -17,7 +18,6 @@ import (
 
 // The fields of a stored message.
 const (
-	queueField      = "q." // and the id of a queue that gets it
 	fieldExchange   = "exchange"
 	fieldKey        = "routing_key"
 	fieldProperties = "properties" // encoded
@@ -158,13 +158,12 @@ func RefusingQueue(err error) string {
 	_, rest, _ := strings.Cut(err.Error(), `durable "`)
 	quoted, _ := strconv.QuotedPrefix(`"` + rest)
 	durable, _ := strconv.Unquote(quoted) // "" after either error
-	id, _ := topology.QueueOf(durable)
-	return id
+	return queuename.IDOf(durable)
 }
 
 // Without returns the copy for all its other queues. It shares the bytes of c.
 func (c Copy) Without(queue string) Copy {
-	field := queueField + queue
+	field := queuename.FieldPrefix + queue
 	c.Message = new(*c.Message)
 	c.Fields = slices.DeleteFunc(slices.Clone(c.Fields), func(f message.Field) bool { return f.Name == field })
 	c.Queues = slices.DeleteFunc(slices.Clone(c.Queues), func(id string) bool { return id == queue })
@@ -228,7 +227,7 @@ func (m *Message) Copies(t *topology.Topology, queues []string) (copies []Copy, 
 			copies = append(copies, Copy{Message: m.stored(fields, k.lifetime), Refusable: k.refusable, ByteLimited: k.byteLimited})
 		}
 		c := &copies[at]
-		c.Queues, c.Fields = append(c.Queues, id), append(c.Fields, message.Field{Name: queueField + id, Value: message.Bool(true)})
+		c.Queues, c.Fields = append(c.Queues, id), append(c.Fields, message.Field{Name: queuename.FieldPrefix + id, Value: message.Bool(true)})
 	}
 	return copies, refused
 }

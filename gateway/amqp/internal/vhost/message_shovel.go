@@ -3,6 +3,7 @@ package vhost
 import (
 	"context"
 
+	"github.com/perdure/perdure/internal/amqp/queuename"
 	"github.com/perdure/perdure/internal/amqp/topology"
 	"github.com/perdure/perdure/message"
 )
@@ -17,7 +18,7 @@ func (m *Message) MovedTo(q *topology.Queue) *message.Message {
 	if q.Quorum && m.Priority > normalPriority {
 		s.SetInt(fieldUrgent, 1)
 	}
-	s.SetBool(queueField+q.ID, true)
+	s.SetBool(queuename.FieldPrefix+q.ID, true)
 	return s
 }
 
@@ -29,14 +30,13 @@ func (m *Message) ExpiresAtOnce(q *topology.Queue) bool {
 
 // EntryOf returns the key of a queue in the topology, and a revision at which the queue is alive. That is 0 if it was deleted.
 func (h *Host) EntryOf(ctx context.Context, q *topology.Queue) (key string, revision message.ID, _ error) {
-	key = "q/" + q.ID
+	key = topology.QueuePrefix + q.ID
 	entry, err := h.m.Get(ctx, key)
 	if err != nil {
 		return key, 0, err
 	}
-	t := topology.New(h.Name)
-	t.Apply(topology.Changes{key: string(entry.Value)})
-	if !t.Alive(q.ID) || t.QueueByID(q.ID).Decided() != nil {
+	stored := topology.DecodeQueue(q.ID, string(entry.Value))
+	if len(entry.Value) == 0 || stored.Gone || stored.Decided() != nil {
 		return key, 0, nil
 	}
 	return key, entry.Revision, nil

@@ -5,9 +5,9 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"strings"
 
 	"github.com/perdure/perdure/client"
+	"github.com/perdure/perdure/internal/amqp/queuename"
 	"github.com/perdure/perdure/internal/amqp/topology"
 	"github.com/perdure/perdure/realm"
 )
@@ -47,7 +47,7 @@ func (h *Host) DeclareQueueWith(d topology.Declaration, defaults realm.QuorumDef
 		case e.Door(e.Self) == nil:
 			e.Enter(h.Server)
 			return errNoDurable
-		case made == nil || !strings.HasPrefix(made.ID, e.Self+"-") || e.QueueByID(made.ID) != nil:
+		case made == nil || queuename.GatewayOf(made.ID) != e.Self || e.QueueByID(made.ID) != nil:
 			return errNoDurable
 		case made.Args != q.Args || made.Policy != q.Policy: // an outdated view has given the durable other rules
 			return errNoDurable
@@ -99,14 +99,13 @@ func (h *Host) discard(q topology.Queue) {
 }
 
 func (h *Host) ensureDurable(q *topology.Queue) error {
-	_, err := h.c.Admin().EnsureDurable(h.ctx, h.Messages, q.DurableName(), client.Shared(), client.Match(matcher(q.ID)), client.WithRules(h.rules(q)))
+	match := client.Match(queuename.Matcher(q.ID))
+	_, err := h.c.Admin().EnsureDurable(h.ctx, h.Messages, q.DurableName(), client.Shared(), match, client.WithRules(h.rules(q)))
 	if err != nil && q.Levels > usualLevels && h.Level != nil && h.Level() < manyLevelsFrom {
 		return fmt.Errorf("x-max-priority of queue '%s' is above %d: %w", q.Name, usualLevels-1, err)
 	}
 	return err
 }
-
-func matcher(queue string) string { return `{"` + queueField + queue + `":true}` }
 
 // Ready returns how many messages of a durable wait for a consumer.
 func Ready(d *client.DurableInfo) uint64 {

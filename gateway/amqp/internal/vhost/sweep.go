@@ -10,8 +10,10 @@ import (
 	"time"
 
 	"github.com/perdure/perdure/client"
+	"github.com/perdure/perdure/internal/amqp/queuename"
 	"github.com/perdure/perdure/internal/amqp/topology"
 	"github.com/perdure/perdure/message"
+	"github.com/perdure/perdure/realm"
 )
 
 const (
@@ -267,7 +269,7 @@ func (s *sweeper) withoutLetters(queues []*topology.Queue) (ids []string, err er
 	doubtful, last := map[string]bool{}, message.ID(0)
 	for _, q := range queues {
 		if q.DeadLetters && letters == nil {
-			if letters, err = s.c.Admin().Durable(s.ctx, s.Letters, lettersName); err != nil {
+			if letters, err = s.c.Admin().Durable(s.ctx, s.Letters, realm.LettersDurable); err != nil {
 				return ids, err
 			}
 		}
@@ -329,8 +331,8 @@ func (s *sweeper) check() error {
 		if err != nil {
 			return err
 		}
-		id, _ := topology.QueueOf(d.Name)
-		if missing[id] == nil && d.Dynamic && d.Matched == 0 && d.Matcher == matcher(id) {
+		id := queuename.IDOf(d.Name)
+		if id != "" && missing[id] == nil && d.Dynamic && d.Matched == 0 && d.Matcher == queuename.Matcher(id) {
 			unused = append(unused, d.Name)
 		}
 		delete(missing, id)
@@ -341,7 +343,8 @@ func (s *sweeper) check() error {
 	errs := []error{s.Read(func(t *topology.Topology) error {
 		maps.DeleteFunc(missing, func(id string, _ *topology.Queue) bool { return !t.Alive(id) || t.QueueByID(id).Unless > 0 })
 		unused = slices.DeleteFunc(unused, func(name string) bool {
-			id, gateway := topology.QueueOf(name)
+			id := queuename.IDOf(name)
+			gateway := queuename.GatewayOf(id)
 			return t.QueueByID(id) != nil || t.Door(gateway) != nil
 		})
 		return nil

@@ -52,9 +52,9 @@ func (h *Host) LearnLevel() error {
 // headKey returns the key of the head, before or after the rise.
 func headKey(raised bool) string {
 	if raised {
-		return keyRaisedHead
+		return topology.RaisedHeadKey
 	}
-	return keyHead
+	return topology.HeadKey
 }
 
 // raised reports whether the cache has had the rise.

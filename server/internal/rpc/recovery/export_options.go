@@ -2,6 +2,7 @@ package recovery
 
 import (
 	"github.com/perdure/perdure/internal/amqp/deadletter"
+	"github.com/perdure/perdure/internal/amqp/queuename"
 	"github.com/perdure/perdure/realm"
 )
 
@@ -21,7 +22,7 @@ func (x *export) optionsFor(name string) storeOptions {
 		switch {
 		case t.GetLetters() != nil:
 			if t.GetStore() == "" || t.GetStore() == messages {
-				c.DeadLetterRoutes[queueID(t.GetName())] = t.GetLetters().GetDurables()
+				c.DeadLetterRoutes[queuename.IDOf(t.GetName())] = t.GetLetters().GetDurables()
 			}
 		case t.GetStore() != "" && t.GetStore() != name:
 		case t.GetSuccessor() != "":
@@ -38,11 +39,11 @@ func (x *export) optionsFor(name string) storeOptions {
 // deadLetterRoutesOf returns the discarding queues that a message can reach as a dead letter, by durable. It knows only what the client has sent.
 func (c storeOptions) deadLetterRoutesOf(durables []string, deadLetteredFrom string) (letters map[string][]string) {
 	for _, name := range durables {
-		id := queueID(name)
+		id := queuename.IDOf(name)
 		if x, ok := deadletter.Parse(name); ok {
 			id = x.FromID
 		} else if name == realm.LettersDurable {
-			id = queueID(deadLetteredFrom)
+			id = queuename.IDOf(deadLetteredFrom)
 		}
 		if queues, ok := c.DeadLetterRoutes[id]; ok && id != "" {
 			if letters == nil {

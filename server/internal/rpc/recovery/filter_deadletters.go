@@ -42,7 +42,7 @@ func readPendingDeadLetters(svc *service.Service, messages, letters string) *pen
 	svc.Durables(st.ID(), func(d store.Durable) bool {
 		if x, ok := deadletter.Parse(d.Name()); ok {
 			buffers[x] = d
-		} else if id := queueID(d.Name()); id != "" {
+		} else if id := queuename.IDOf(d.Name()); id != "" {
 			h.byID[id] = d
 		}
 		return true
@@ -68,7 +68,7 @@ func (h *pendingDeadLetters) targetOf(x deadletter.Buffer) string {
 	if _, exists := h.byID[x.ToID]; exists || x.ToID == "" {
 		return x.ToID
 	}
-	return queueID(h.byName.durableOf(x.To))
+	return queuename.IDOf(h.byName.durableOf(x.To))
 }
 
 func (h *pendingDeadLetters) inFlightTo(d store.Durable) amount {
@@ -76,7 +76,7 @@ func (h *pendingDeadLetters) inFlightTo(d store.Durable) amount {
 }
 
 func (h *pendingDeadLetters) bufferedFor(d store.Durable) amount {
-	return h.waiting[queueID(d.Name())].plus(h.unrouted)
+	return h.waiting[queuename.IDOf(d.Name())].plus(h.unrouted)
 }
 
 // checkDeadLetter checks the queues that a lost dead letter may reach. x is its buffer, or zero for a message in the dead-letter store.

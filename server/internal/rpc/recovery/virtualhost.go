@@ -60,15 +60,15 @@ func indexQueues(svc *service.Service, st store.Store) queueIndex {
 
 func (index queueIndex) add(durable string) {
 	queue := queueOf(durable)
-	key := queuename.Durable(queue, "")
-	if _, twice := index[key]; twice || queue == "" || len(key) > queuename.MaxStem {
+	key := queuename.Stem(queue)
+	if _, twice := index[key]; twice || queue == "" || len(key) >= queuename.MaxStem {
 		durable = ""
 	}
 	index[key] = durable
 }
 
 // durableOf returns the durable of a queue. It returns "" if there is none, if there are two, or if the name may be truncated.
-func (index queueIndex) durableOf(queue string) string { return index[queuename.Durable(queue, "")] }
+func (index queueIndex) durableOf(queue string) string { return index[queuename.Stem(queue)] }
 
 // virtualHostStores returns the stores of the virtual host whose messages or dead letters a store has, or "".
 func virtualHostStores(v *catalog.View, name string) (messages, letters string) {
@@ -78,11 +78,6 @@ func virtualHostStores(v *catalog.View, name string) (messages, letters string) 
 		}
 	}
 	return "", ""
-}
-
-func queueID(durable string) string {
-	_, id := queuename.Split(durable)
-	return id
 }
 
 // containsQueue reports whether one of some durables is of the same queue as d. That may have been declared again.
