@@ -63,7 +63,7 @@ type Server struct {
 
 	// Of the AMQP door; zero without Config.ListenAMQP.
 	amqp     *listeners.Door
-	door     inproc.Door
+	door     inproc.ConnGateway
 	amqpAddr string
 
 	// Of the management API; zero without Config.ListenAMQPAPI.

@@ -212,13 +212,13 @@ func (c *connection) finish() {
 	c.working.Wait()
 	if c.owns.Load() {
 		owner := c.owner()
-		c.tidy(func(t *topology.Topology) []string { return t.Owned(owner) }, func(e *topology.Editor) error { return e.Disown(owner) })
+		c.tidy(func(t *topology.Topology) []string { return t.Owned(owner) }, func(e *topology.Editor) error { return e.DeleteExclusiveQueues(owner) })
 	}
 }
 
 // owner returns the connection as the topology names it.
 func (c *connection) owner() topology.Owner {
-	return topology.Owner{Door: c.vhost.host.Self(), Connection: c.number}
+	return topology.Owner{Gateway: c.vhost.host.Self(), Connection: c.number}
 }
 
 func (c *connection) allChannels() []*channel {

@@ -124,7 +124,7 @@ func (d *Definition) edit(e *topology.Editor, newID func() string) error {
 		return e.Bind(routing.Binding{Source: d.Source, Key: d.Key, Args: topology.AnyWidth(q.Args), Target: to}, topology.Owner{})
 	}
 	q = e.WithDefaultType(q)
-	old, err := e.JudgeWithPolicy(&q)
+	old, err := e.CheckImport(&q)
 	if err != nil {
 		return err
 	}

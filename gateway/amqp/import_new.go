@@ -16,6 +16,6 @@ func PlanFirstImport(v realm.VirtualHost, level uint32, all []Definition) []Verd
 		return self + "-" + strconv.Itoa(ids)
 	}
 	e := topology.New(v.Name).Edit(self, newID)
-	e.MayGoBack = level < noWayBackFrom
+	e.MayDowngrade = level < noWayBackFrom
 	return planOn(e, newID, all)
 }

@@ -12,7 +12,7 @@ func limitOfWork() Definition {
 
 func TestImportRefusesPoliciesBelowTheirLevel(t *testing.T) {
 	e := topology.New("/").Edit("", nil)
-	e.MayGoBack = true
+	e.MayDowngrade = true
 	v := planOn(e, nil, []Definition{limitOfWork(), {Kind: KindPolicy, Name: "ha", Arguments: map[string]any{"ha-mode": "all"}}})
 	equal(t, "a limit", v[0].Refusal, LevelTooLow)
 	equal(t, "a policy without an effect", v[1].Refusal, "")

@@ -369,7 +369,7 @@ func (ch *channel) consumerRows(from amqpview.Origin, q *query) (rows []amqpview
 	ch.host.View(func(t *topology.Topology) {
 		for i, id := range ids {
 			if !rows[i].Active {
-				_, rows[i].Active = t.Standing(id)
+				_, rows[i].Active = t.ConsumerState(id)
 			}
 		}
 	})

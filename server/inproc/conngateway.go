@@ -14,17 +14,15 @@ import (
 )
 
 // ConnGateway is a gateway whose protocol is not HTTP. It serves whole connections, while a [Gateway] serves requests.
-type ConnGateway interface {
+type ConnGateway = Door
+
+// Door is the name under which the offered server.Network has a ConnGateway. Use [ConnGateway] everywhere else.
+type Door interface {
 	// Serve blocks for one connection, after any TLS handshake. The server closes c afterwards. The connection has no deadline.
 	Serve(c net.Conn)
 	// Stop is as for [Gateway]. The server then closes the connections that are left, and waits for Serve.
 	Stop()
 }
-
-// Door is the name that server.Network had for a ConnGateway in release 0.5.0.
-//
-// Deprecated: Use [ConnGateway].
-type Door = ConnGateway
 
 // VirtualHost is a virtual host of AMQP. The last three fields name its stores, and their endpoints.
 type VirtualHost struct{ Name, Messages, Topology, Letters string }

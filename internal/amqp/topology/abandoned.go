@@ -12,19 +12,19 @@ import (
 // as abandoned. The sweeper deletes it a little later, unless a client has declared or used it. For example, a client that recovers declares its
 // exchange, waits for the name of its exclusive queue, and binds the two. The old queue was the exchange's last one, and the binding must not fail.
 
-// RemoveDoor removes a gateway with its consumers and its exclusive queues.
-func (e *Editor) RemoveDoor(id string) error {
+// RemoveGateway removes a gateway with its consumers and its exclusive queues.
+func (e *Editor) RemoveGateway(id string) error {
 	defer func(before bool) { e.Abandons = before }(e.Abandons)
 	e.Abandons = true
 	for owner := range e.owned {
-		if owner.Door == id {
-			if err := e.Disown(owner); err != nil {
+		if owner.Gateway == id {
+			if err := e.DeleteExclusiveQueues(owner); err != nil {
 				return err
 			}
 		}
 	}
 	for _, c := range e.consumers {
-		if c.Owner.Door == id {
+		if c.Owner.Gateway == id {
 			if err := e.RemoveConsumers(c.ID); err != nil {
 				return err
 			}
@@ -40,8 +40,8 @@ func (e *Editor) RemoveDoor(id string) error {
 // A gateway that has taken a new id has lost the consumers of its former id.
 // Release 0.4.0 ignores the mark, so there an abandoned queue would fill for ever. While that release may return, only durable queues stay.
 func (e *Editor) outlives(c *Consumer) bool {
-	lost := e.Abandons || c.Owner.Door != e.Self
-	return lost && e.Alive(c.Queue) && (e.queues[c.Queue].Durable || !e.MayGoBack)
+	lost := e.Abandons || c.Owner.Gateway != e.Self
+	return lost && e.Alive(c.Queue) && (e.queues[c.Queue].Durable || !e.MayDowngrade)
 }
 
 // abandon removes the last consumer of a queue with auto-delete, after the loss of its gateway.
@@ -49,7 +49,7 @@ func (e *Editor) outlives(c *Consumer) bool {
 func (e *Editor) abandon(c *Consumer) {
 	e.put(ConsumerPrefix+c.ID, "")
 	e.Use(c.Queue)
-	q, gateway := *e.queues[c.Queue], e.gateways[c.Owner.Door]
+	q, gateway := *e.queues[c.Queue], e.gateways[c.Owner.Gateway]
 	if !q.Durable || gateway != nil && !gateway.Answers {
 		q.Abandoned = true
 		e.PutQueue(q)

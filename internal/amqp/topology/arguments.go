@@ -35,8 +35,8 @@ type Settings struct {
 	DeadKey              *string // nil keeps the routing keys
 }
 
-// Roomless reports whether a limit of the queue is 0.
-func (s *Settings) Roomless() bool { return s.MaxLength == 0 || s.MaxBytes == 0 }
+// HasZeroLimit reports whether a limit of the queue is 0.
+func (s *Settings) HasZeroLimit() bool { return s.MaxLength == 0 || s.MaxBytes == 0 }
 
 func settingsOf(args wire.Table) (s Settings) {
 	number := func(name string) int64 {

@@ -44,7 +44,7 @@ func TestArgumentsOfNewQueues(t *testing.T) {
 		args("x-dead-letter-exchange", strings.Repeat("x", 256)): "may have 255",
 		args("note", strings.Repeat("x", MaxArguments)):          "the arguments have",
 	} {
-		_, err := New("/").Judge(&Declaration{Name: "q", Durable: true, Args: table})
+		_, err := New("/").CheckDeclaration(&Declaration{Name: "q", Durable: true, Args: table})
 		checkError(t, err, wire.PreconditionFailed, says)
 	}
 	for says, d := range map[string]Declaration{
@@ -52,13 +52,13 @@ func TestArgumentsOfNewQueues(t *testing.T) {
 		"server-named": {Durable: true, Generated: true},
 	} {
 		d.Name, d.Args = "q", ofQuorum
-		_, err := New("/").Judge(&d)
+		_, err := New("/").CheckDeclaration(&d)
 		checkError(t, err, wire.PreconditionFailed, says)
 	}
 }
 
 func TestSettings(t *testing.T) {
-	if s := settingsOf(""); s.TTL >= 0 || s.Expires >= 0 || s.ConsumerTimeout >= 0 || s.DeliveryLimit >= 0 || s.Roomless() || s.DeadLetters || s.Levels != 0 {
+	if s := settingsOf(""); s.TTL >= 0 || s.Expires >= 0 || s.ConsumerTimeout >= 0 || s.DeliveryLimit >= 0 || s.HasZeroLimit() || s.DeadLetters || s.Levels != 0 {
 		t.Errorf("a queue without arguments has %+v", s)
 	}
 	got := settingsOf(args("x-queue-type", quorum, "x-single-active-consumer", true, "x-message-ttl", wire.Value{Kind: 's', Raw: "\x03\xe8"},
@@ -90,7 +90,7 @@ func TestEquivalenceOfQueues(t *testing.T) {
 		{Durable: true, Args: ttl + args("x-queue-type", quorum)}: "'x-queue-type'",
 	} {
 		d.Name = "q"
-		q, err := s.Judge(&d)
+		q, err := s.CheckDeclaration(&d)
 		if checkError(t, err, wire.PreconditionFailed, says); err == nil && q != s.Queue("q") {
 			t.Errorf("%+v gives the new queue %+v", d, q)
 		}

@@ -20,7 +20,7 @@
 //
 // No entry refers to a missing one. A deleted queue stays as "gone" until its durable is deleted, and no dead letter from it or for it waits.
 // A deletion with if-empty first sets "unless". The store then decides, and until then the queue is [Undecided].
-// [Taken] explains "asked". The loss of a gateway sets "abandoned" instead of deleting a queue or an exchange. Release 0.4.0 ignores both fields.
+// [ExclusiveConflict] explains "asked". The loss of a gateway sets "abandoned" instead of deleting a queue or an exchange. Release 0.4.0 ignores both fields.
 // [Topology.Recent] explains the key v/recent, and [PoliciesKey] the key v/policies. The key v/queue-type has the default queue type in its field "type".
 //
 // # Versions

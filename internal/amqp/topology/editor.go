@@ -20,18 +20,18 @@ func Reserved(name string) bool {
 }
 
 // Editor tries changes on a topology. Each operation sees those before it. An operation that fails has changed nothing, except with [ErrAgain].
-// All other errors are of type *wire.Error, [Taken] or [Undecided].
+// All other errors are of type *wire.Error, [ExclusiveConflict] or [Undecided].
 type Editor struct {
 	*Topology
 	// Self is the id of the gateway that makes the changes.
 	Self string
 	// Abandons says that clients do not leave on purpose: their gateway stops, or is lost.
 	Abandons bool
-	// MayGoBack says that the servers can still return to release 0.4.0.
-	MayGoBack   bool
-	newID       func() string
-	undo        Changes
-	size, edits int
+	// MayDowngrade says that the servers can still return to release 0.4.0.
+	MayDowngrade bool
+	newID        func() string
+	undo         Changes
+	size, edits  int
 }
 
 // Edit begins changes in the name of a gateway. newID returns an id that no entry ever had. Nothing else may use the topology until Finish.
@@ -87,7 +87,7 @@ func (t *Topology) Missing(kind, name string) error {
 	return wire.Errorf(wire.NotFound, "no %s", t.describe(kind, name))
 }
 
-// Enter gives the editor's gateway its entry.
-func (e *Editor) Enter(server string) {
-	e.put(GatewayPrefix+e.Self, encode((&Door{Server: server, Answers: true}).fields()))
+// AddGateway gives the editor's gateway its entry.
+func (e *Editor) AddGateway(server string) {
+	e.put(GatewayPrefix+e.Self, encode((&Gateway{Server: server, Answers: true}).fields()))
 }

@@ -66,8 +66,8 @@ func (s *stored) change(gateway string, do func(*Editor) error) error {
 	for {
 		before := s.Clone()
 		e := s.Edit(gateway, s.newID)
-		if e.Door(gateway) == nil {
-			e.Enter("server")
+		if e.Gateway(gateway) == nil {
+			e.AddGateway("server")
 		}
 		if s.room != nil {
 			for i := len(e.undo) + s.room(); i < stepKeys; i++ {
@@ -136,19 +136,19 @@ func (s *stored) checkRules() {
 		require(b.Target.Exchange && s.Exchange(b.Target.Name) != nil || !b.Target.Exchange && s.QueueByID(b.Target.Name) != nil, "a binding has its target", b)
 	}
 	for c := range s.AllConsumers() {
-		require(s.QueueByID(c.Queue) != nil && s.Door(c.Owner.Door) != nil, "a consumer has its queue and its gateway", c)
+		require(s.QueueByID(c.Queue) != nil && s.Gateway(c.Owner.Gateway) != nil, "a consumer has its queue and its gateway", c)
 		require(!c.Exclusive || s.Consumers(c.Queue) == 1, "an exclusive consumer is alone", c)
 		require(s.queues[c.Queue].Owner == Owner{} || s.queues[c.Queue].Owner == c.Owner, "only its owner uses an exclusive queue", c)
 	}
 	for _, q := range s.queues {
 		require(q.Gone || s.Queue(q.Name) == q, "a name has one queue", q)
-		require(q.Gone || q.Owner == Owner{} || s.Door(q.Owner.Door) != nil, "an exclusive queue has its gateway", q)
+		require(q.Gone || q.Owner == Owner{} || s.Gateway(q.Owner.Gateway) != nil, "an exclusive queue has its gateway", q)
 		if q.Gone {
 			continue // its consumers go in further steps
 		}
 		active, want := 0, s.Consumers(q.ID)
 		for id := range s.consuming[q.ID] {
-			if _, is := s.Standing(id); is {
+			if _, is := s.ConsumerState(id); is {
 				active++
 			}
 		}
@@ -158,7 +158,7 @@ func (s *stored) checkRules() {
 
 // declare is what a host does for queue.declare.
 func (e *Editor) declare(d Declaration) error {
-	q, err := e.Judge(&d)
+	q, err := e.CheckDeclaration(&d)
 	if err == nil && q.ID == "" {
 		q.ID = e.newID()
 		e.PutQueue(*q)
@@ -207,9 +207,9 @@ func (s *stored) operation(r *rand.Rand, by Owner) func(*Editor) error {
 	case n < 95:
 		return func(e *Editor) error { return e.Forget([]string{id}) }
 	case n < 96:
-		return func(e *Editor) error { return e.Disown(by) }
+		return func(e *Editor) error { return e.DeleteExclusiveQueues(by) }
 	case n < 97:
-		return func(e *Editor) error { return e.RemoveDoor(by.Door) }
+		return func(e *Editor) error { return e.RemoveGateway(by.Gateway) }
 	}
 	policy := args(alternateExchange, of("x2", "x3"))
 	return func(e *Editor) error { // as an import does
@@ -232,7 +232,7 @@ func TestSeededEdits(t *testing.T) {
 			var codes []wire.Code
 			for _, s := range []*stored{whole, cut} {
 				s.what = fmt.Sprintf("seed %d, step %d", seed, step)
-				codes = append(codes, codeOf(s.change(by.Door, s.operation(rand.New(rand.NewPCG(choice, 0)), by))))
+				codes = append(codes, codeOf(s.change(by.Gateway, s.operation(rand.New(rand.NewPCG(choice, 0)), by))))
 			}
 			if codes[0] != codes[1] || !slices.Equal(whole.living(), cut.living()) {
 				t.Fatalf("%s: one transaction gives %v and %v; several give %v and %v", whole.what, codes[0], whole.living(), codes[1], cut.living())
@@ -308,7 +308,7 @@ func TestLargeDeletionTakesSeveralTransactions(t *testing.T) {
 	}
 	id := s.Queue("q").ID
 	s.must(func(e *Editor) error { return e.DeleteQueue(id) })
-	s.must(func(e *Editor) error { return errors.Join(e.Forget([]string{id}), e.RemoveDoor("d1")) })
+	s.must(func(e *Editor) error { return errors.Join(e.Forget([]string{id}), e.RemoveGateway("d1")) })
 	s.sameAs(New("/"), "at the end")
 }
 
@@ -328,7 +328,7 @@ func TestFormatOfEntries(t *testing.T) {
 	s.checkRules()
 	q := s.Queue("q")
 	for _, pair := range [][2]any{
-		{*s.Door("d1"), Door{ID: "d1", Server: "s1"}},
+		{*s.Gateway("d1"), Gateway{ID: "d1", Server: "s1"}},
 		{*s.Exchange("x"), Exchange{ID: "1", Name: "x", Type: "topic", Durable: true, AutoDelete: true, Internal: true, Args: args("a", 1)}},
 		{[]any{q.ID, q.AutoDelete, q.Owner, q.MaxLength, q.Uses}, []any{"2", true, Owner{"d1", 7}, int64(3), int64(2)}},
 		{[]bool{s.QueueByID("3").Gone, s.QueueByID("3").Durable}, []bool{true, true}},

@@ -6,15 +6,15 @@ import (
 	"github.com/perdure/perdure/internal/amqp/wire"
 )
 
-// Door is the entry of a gateway, which may own consumers and exclusive queues. It loses them with its entry, and then takes a new id.
-type Door struct {
+// Gateway is the entry of a gateway, which may own consumers and exclusive queues. It loses them with its entry, and then takes a new id.
+type Gateway struct {
 	ID, Server string
 	Answers    bool // it answers the questions of [Editor.Ask]; a gateway of release 0.4.0 does not
 }
 
 // Owner is a connection. The zero Owner stands for none.
 type Owner struct {
-	Door       string
+	Gateway    string
 	Connection int64
 }
 
@@ -42,7 +42,7 @@ type Queue struct {
 	Uses                int64      // rises whenever x-expires begins again
 	Gone                bool
 	Unless              int64 // if above 0: the queue is to be deleted, unless its durable has ever got this many messages
-	Asked               int64 // see Taken
+	Asked               int64 // see ExclusiveConflict
 	Abandoned           bool  // it has auto-delete, and its last consumer was lost with a gateway
 	DroppedLetters      int64 // how many of its dead letters had no route, and were deleted
 	Settings                  // from Policy and Args
@@ -58,7 +58,7 @@ type Consumer struct {
 	Exclusive, NoAck bool
 	Prefetch         int64
 	Turn             int64 // of a queue's consumers, the one with the lowest turn is the single active one
-	Asked            int64 // see Taken
+	Asked            int64 // see ExclusiveConflict
 }
 
 // entryField is a field of an entry. at points to a string, a bool, an int64 or a wire.Table.
@@ -67,7 +67,7 @@ type entryField struct {
 	at   any
 }
 
-func (g *Door) fields() []entryField {
+func (g *Gateway) fields() []entryField {
 	return []entryField{{"server", &g.Server}, {"answers", &g.Answers}}
 }
 
@@ -84,7 +84,7 @@ func (x *Exchange) fields() []entryField {
 
 func (q *Queue) fields() []entryField {
 	return []entryField{
-		{"name", &q.Name}, {"durable", &q.Durable}, {"auto-delete", &q.AutoDelete}, {"door", &q.Owner.Door}, {"connection", &q.Owner.Connection},
+		{"name", &q.Name}, {"durable", &q.Durable}, {"auto-delete", &q.AutoDelete}, {"door", &q.Owner.Gateway}, {"connection", &q.Owner.Connection},
 		{"args", &q.Args}, {"policy", &q.Policy}, {"uses", &q.Uses}, {"gone", &q.Gone}, {"unless", &q.Unless},
 		{"asked", &q.Asked}, {"abandoned", &q.Abandoned}, {"dropped", &q.DroppedLetters},
 		{"governed", &q.Governed}, {"policy-name", &q.Effect.Policy}, {"operator-policy", &q.Effect.OperatorPolicy},
@@ -98,7 +98,7 @@ func bindingFields(b *routing.Binding) []entryField {
 
 func (c *Consumer) fields() []entryField {
 	return []entryField{
-		{"queue", &c.Queue}, {"door", &c.Owner.Door}, {"connection", &c.Owner.Connection}, {"name", &c.Name}, {"channel", &c.Channel}, {"tag", &c.Tag},
+		{"queue", &c.Queue}, {"door", &c.Owner.Gateway}, {"connection", &c.Owner.Connection}, {"name", &c.Name}, {"channel", &c.Channel}, {"tag", &c.Tag},
 		{"exclusive", &c.Exclusive}, {"no-ack", &c.NoAck}, {"prefetch", &c.Prefetch}, {"turn", &c.Turn}, {"asked", &c.Asked},
 	}
 }

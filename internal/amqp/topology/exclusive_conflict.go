@@ -5,19 +5,19 @@ import (
 	"slices"
 )
 
-// Taken is the refusal of a method because of the exclusive queue or the consumer of a connection. That connection may be dead, and only its gateway knows.
+// ExclusiveConflict is the refusal of a method because of the exclusive queue or the consumer of a connection. That connection may be dead, and only its gateway knows.
 //
 // So the entry has the counter "asked". Another gateway asks by making it odd. The owner's gateway answers by making it even, but only for an open
 // connection. Many callers share one question, and it ends with its entry.
-type Taken struct {
+type ExclusiveConflict struct {
 	Refusal   error
 	Key       string // of the entry that is in the way
 	Owner, By Owner  // of that entry, and of the method
 }
 
-func (t Taken) Error() string { return t.Refusal.Error() }
+func (t ExclusiveConflict) Error() string { return t.Refusal.Error() }
 
-func (t Taken) Unwrap() error { return t.Refusal }
+func (t ExclusiveConflict) Unwrap() error { return t.Refusal }
 
 func unanswered(asked int64) bool { return asked%2 == 1 }
 
@@ -57,7 +57,7 @@ func (e *Editor) Ask(key string) int64 {
 
 // Questions returns the connections of a gateway for which an answer is missing.
 func (t *Topology) Questions(gateway string) []Owner {
-	return slices.DeleteFunc(slices.Collect(maps.Keys(t.questions)), func(o Owner) bool { return o.Door != gateway })
+	return slices.DeleteFunc(slices.Collect(maps.Keys(t.questions)), func(o Owner) bool { return o.Gateway != gateway })
 }
 
 // Answer says that connections are open.

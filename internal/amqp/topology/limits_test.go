@@ -29,7 +29,7 @@ func TestTopologyBeyondTheRoutersLimit(t *testing.T) {
 		}
 	}
 	e := top.Edit("door", func() string { return "door-1" })
-	e.Enter("s1")
+	e.AddGateway("s1")
 	bind := func(key string) error {
 		return e.Bind(routing.Binding{Source: "amq.direct", Key: key, Target: routing.Target{Name: "work"}}, Owner{})
 	}

@@ -9,14 +9,14 @@ func (q *Queue) WithPolicy(policy wire.Table) *Queue {
 	return &changed
 }
 
-// JudgeWithPolicy is Judge for an import. It also checks the values of the policy.
-func (t *Topology) JudgeWithPolicy(d *Declaration) (*Queue, error) {
+// CheckImport is CheckDeclaration for an import. It also checks the values of the policy.
+func (t *Topology) CheckImport(d *Declaration) (*Queue, error) {
 	effective := *d
 	effective.Args = d.Policy + d.Args
 	if err := validate(&effective, t.describe("queue", d.Name)); err != nil {
 		return nil, err
 	}
-	return t.Judge(d)
+	return t.CheckDeclaration(d)
 }
 
 // Imported returns a queue after an import that has some values for it. The policies of the topology come first.

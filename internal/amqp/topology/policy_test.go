@@ -55,7 +55,7 @@ func TestRefusedPoliciesChangeNothing(t *testing.T) {
 	}
 	checkError(t, e.PutPolicies(many...), wire.PreconditionFailed, "may have 1000 policies")
 	checkError(t, e.SetDefaultQueueType(stream), wire.PreconditionFailed, "classic or quorum")
-	e.MayGoBack = true
+	e.MayDowngrade = true
 	checkError(t, e.PutPolicies(many[0]), wire.PreconditionFailed, "realm upgrade")
 	checkError(t, e.SetDefaultQueueType(quorum), wire.PreconditionFailed, "realm upgrade")
 	if changes := e.Finish(); len(changes) > 0 {

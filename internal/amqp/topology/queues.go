@@ -41,7 +41,7 @@ func (t *Topology) locked(q *Queue, by Owner) error {
 	if q.Owner == (Owner{}) {
 		return refusal
 	}
-	return Taken{Refusal: refusal, Key: QueuePrefix + q.ID, Owner: q.Owner, By: by}
+	return ExclusiveConflict{Refusal: refusal, Key: QueuePrefix + q.ID, Owner: q.Owner, By: by}
 }
 
 // Declaration asks for a queue.
@@ -53,8 +53,8 @@ type Declaration struct {
 	By                             Owner // the connection that asks
 }
 
-// Judge returns the queue of a declaration. If it does not exist yet, Judge returns a new one without an id.
-func (t *Topology) Judge(d *Declaration) (*Queue, error) {
+// CheckDeclaration returns the queue of a declaration. If it does not exist yet, CheckDeclaration returns a new one without an id.
+func (t *Topology) CheckDeclaration(d *Declaration) (*Queue, error) {
 	what := t.describe("queue", d.Name)
 	if Reserved(d.Name) && !d.Generated {
 		return nil, reservedName("queue", d.Name)
@@ -83,7 +83,7 @@ func (t *Topology) Judge(d *Declaration) (*Queue, error) {
 	return t.policies.Wanted(q), t.roomToGrow(d.Args, q)
 }
 
-// PutQueue adds a queue that Judge has returned, and whose durable exists. If the queue is gone, only its durable is to be deleted.
+// PutQueue adds a queue that CheckDeclaration has returned, and whose durable exists. If the queue is gone, only its durable is to be deleted.
 func (e *Editor) PutQueue(q Queue) { e.put(QueuePrefix+q.ID, encode(q.fields())) }
 
 // RecordsUse reports whether [Editor.Use] changes the entry of the queue.
@@ -164,8 +164,8 @@ func (e *Editor) Forget(ids []string) error {
 	return nil
 }
 
-// Disown deletes the exclusive queues of a connection.
-func (e *Editor) Disown(owner Owner) error {
+// DeleteExclusiveQueues deletes the exclusive queues of a connection.
+func (e *Editor) DeleteExclusiveQueues(owner Owner) error {
 	for _, id := range e.owned.sorted(owner) {
 		if e.Full() {
 			return ErrAgain
@@ -192,7 +192,7 @@ func (e *Editor) AddConsumer(queue string, c Consumer) (*Queue, error) {
 		other := e.consumers[id]
 		if c.Exclusive || other.Exclusive {
 			other = e.consumers[slices.Min(slices.Collect(maps.Keys(e.consuming[q.ID])))] // so all callers ask about the same one
-			return nil, Taken{Refusal: taken, Key: ConsumerPrefix + other.ID, Owner: other.Owner, By: c.Owner}
+			return nil, ExclusiveConflict{Refusal: taken, Key: ConsumerPrefix + other.ID, Owner: other.Owner, By: c.Owner}
 		}
 		if !q.SingleActive {
 			break // an exclusive consumer is the only one

@@ -53,7 +53,7 @@ type Topology struct {
 	router      routing.Router
 	routerBytes int64 // of all bindings
 
-	gateways  map[string]*Door
+	gateways  map[string]*Gateway
 	exchanges map[string]*Exchange // by name
 	queues    map[string]*Queue    // by id, also those that are gone
 	named     map[string]*Queue    // the others by name
@@ -78,7 +78,7 @@ type Topology struct {
 // New returns the topology of a virtual host without entries.
 func New(name string) *Topology {
 	t := &Topology{
-		name: name, entries: map[string]string{}, gateways: map[string]*Door{}, exchanges: map[string]*Exchange{},
+		name: name, entries: map[string]string{}, gateways: map[string]*Gateway{}, exchanges: map[string]*Exchange{},
 		queues: map[string]*Queue{}, named: map[string]*Queue{}, watched: map[string]*Queue{},
 		bindings: map[string]routing.Binding{}, bound: map[routing.Binding]string{}, consumers: map[string]*Consumer{},
 		from: index[string]{}, to: index[routing.Target]{}, consuming: index[string]{}, owned: index[Owner]{}, questions: index[Owner]{},
@@ -149,7 +149,7 @@ func (t *Topology) set(key, value string) (queue string) {
 func (t *Topology) list(key, value string, present bool) (queue string) {
 	switch prefix, id := splitKey(key); prefix {
 	case GatewayPrefix:
-		g := &Door{ID: id}
+		g := &Gateway{ID: id}
 		decode(value, g.fields())
 		place(t.gateways, id, g, present)
 	case PolicyPrefix:
@@ -235,8 +235,8 @@ func (t *Topology) route(b routing.Binding, present bool) {
 // Router returns the router. Its targets are ids of queues.
 func (t *Topology) Router() *routing.Router { return &t.router }
 
-// Door returns a gateway by its id, or nil.
-func (t *Topology) Door(id string) *Door { return t.gateways[id] }
+// Gateway returns a gateway by its id, or nil.
+func (t *Topology) Gateway(id string) *Gateway { return t.gateways[id] }
 
 // Exchange returns an exchange by its name, or nil.
 func (t *Topology) Exchange(name string) *Exchange { return t.exchanges[name] }
@@ -263,8 +263,8 @@ func (t *Topology) FirstConsumer(queue string) (first *Consumer) {
 	return first
 }
 
-// Standing reports whether the consumer with an id exists, and whether it may get messages.
-func (t *Topology) Standing(consumer string) (exists, active bool) {
+// ConsumerState reports whether the consumer with an id exists, and whether it may get messages.
+func (t *Topology) ConsumerState(consumer string) (exists, active bool) {
 	c := t.consumers[consumer]
 	if c == nil || !t.Alive(c.Queue) {
 		return false, false
@@ -284,8 +284,8 @@ func (t *Topology) Counts() (queues, exchanges, bindings, consumers int) {
 	return len(t.named), len(t.exchanges), len(t.bindings), len(t.consumers)
 }
 
-// AllDoors yields the gateways in any order.
-func (t *Topology) AllDoors() iter.Seq[*Door] { return maps.Values(t.gateways) }
+// AllGateways yields the gateways in any order.
+func (t *Topology) AllGateways() iter.Seq[*Gateway] { return maps.Values(t.gateways) }
 
 // AllExchanges yields the exchanges in any order.
 func (t *Topology) AllExchanges() iter.Seq[*Exchange] { return maps.Values(t.exchanges) }

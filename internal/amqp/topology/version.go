@@ -46,7 +46,7 @@ func Raised(value string) bool {
 func (t *Topology) Raised() bool { return Raised(t.entries[VersionKey]) }
 
 // MayRaise reports whether RaiseVersion would succeed.
-func (e *Editor) MayRaise() bool { return !e.MayGoBack || e.Raised() }
+func (e *Editor) MayRaise() bool { return !e.MayDowngrade || e.Raised() }
 
 // RaiseVersion prepares the topology for an entry of version 2, which what describes. It must come after all other checks of an operation.
 func (e *Editor) RaiseVersion(what string) error {

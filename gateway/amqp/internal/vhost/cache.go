@@ -73,7 +73,7 @@ func (h *Host) advance(changes topology.Changes, whole bool, version client.Vers
 	v := &h.view
 	v.Lock()
 	_, named := changes[topology.GatewayPrefix+h.Self()] // its entry may have come and gone unseen
-	entered := named || v.Door(h.Self()) != nil
+	entered := named || v.Gateway(h.Self()) != nil
 	if whole {
 		v.Complete(changes)
 	}
@@ -100,7 +100,7 @@ func (h *Host) advance(changes topology.Changes, whole bool, version client.Vers
 		}
 	}
 	// In another history, as after a restore, entries of this gateway may have returned or vanished.
-	lost := entered && v.Door(h.Self()) == nil || v.known && whole && v.version.Lineage != version.Lineage
+	lost := entered && v.Gateway(h.Self()) == nil || v.known && whole && v.version.Lineage != version.Lineage
 	if lost {
 		h.self.Store(new(randomID()))
 		h.wakeSweeper()

@@ -68,7 +68,7 @@ func (h *Host) change(do Operation) error {
 func (h *Host) Draft() (e *topology.Editor, err error) {
 	err = h.Read(func(t *topology.Topology) error {
 		e = t.Clone().Edit(h.Self(), h.NewID)
-		e.MayGoBack = h.mayGoBack()
+		e.MayDowngrade = h.mayGoBack()
 		return nil
 	})
 	return e, err
@@ -165,12 +165,12 @@ func (h *Host) plan(requests []*request) (n int, changes topology.Changes, versi
 	defer v.Unlock()
 	e := v.Edit(h.Self(), h.NewID)
 	e.Abandons = h.Stopping != nil && h.Stopping()
-	e.MayGoBack = h.mayGoBack()
+	e.MayDowngrade = h.mayGoBack()
 	for ; n < len(requests) && !e.Full(); n++ {
 		requests[n].err = requests[n].do(e)
 	}
-	if e.Edits() > 0 && e.Door(e.Self) == nil {
-		e.Enter(h.Server)
+	if e.Edits() > 0 && e.Gateway(e.Self) == nil {
+		e.AddGateway(h.Server)
 	}
 	if e.Edits() > 0 {
 		e.StateVersion()

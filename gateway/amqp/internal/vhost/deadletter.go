@@ -158,7 +158,7 @@ func (h *Host) dropWithLetters(queues map[string]bool, last message.ID) error {
 
 func reasonOf(why string, q *topology.Queue) string {
 	switch {
-	case why == message.ReasonDiscarded, why == message.ReasonExpired && q.Roomless() && q.TTL != 0:
+	case why == message.ReasonDiscarded, why == message.ReasonExpired && q.HasZeroLimit() && q.TTL != 0:
 		return reasonMaxLen
 	case why == message.ReasonExpired:
 		return reasonExpired

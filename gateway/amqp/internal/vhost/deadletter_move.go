@@ -43,7 +43,7 @@ func (w *deadLetterWorker) plan(budget *routing.Budget, t *topology.Topology, l 
 	default:
 		var open []string
 		for _, id := range p.routed.Queues {
-			if q := t.QueueByID(id); w.full[id] || q.Refuses && q.Roomless() || w.retrySets[retryKey{to: id}].hasWork() {
+			if q := t.QueueByID(id); w.full[id] || q.Refuses && q.HasZeroLimit() || w.retrySets[retryKey{to: id}].hasWork() {
 				waits.ToID, waits.To = id, q.Name
 				p.buffers = append(p.buffers, waits)
 			} else {

@@ -96,7 +96,7 @@ func (set *retrySet) targetStateOf(d *client.DurableInfo) targetState {
 
 // room returns how many letters the target may take. d is its durable, or nil.
 func (set *retrySet) room(d *client.DurableInfo) int {
-	if d == nil || set.target.Refuses && set.target.Roomless() || set.refused == set.targetStateOf(d) {
+	if d == nil || set.target.Refuses && set.target.HasZeroLimit() || set.refused == set.targetStateOf(d) {
 		return 0
 	}
 	room := int64(cmp.Or(set.most, waitingAtOnce))
@@ -163,7 +163,7 @@ func (w *deadLetterWorker) moveToTarget(set *retrySet, d *client.DurableInfo) er
 	}
 	var plans []movePlan
 	w.View(func(t *topology.Topology) {
-		if q := t.QueueByID(set.target.ID); q == nil || q.Gone || q.Refuses && q.Roomless() { // a deletion makes room too
+		if q := t.QueueByID(set.target.ID); q == nil || q.Gone || q.Refuses && q.HasZeroLimit() { // a deletion makes room too
 			return
 		}
 		for _, l := range letters {

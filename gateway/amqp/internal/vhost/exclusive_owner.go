@@ -12,7 +12,7 @@ import (
 // The entries of a dead connection stay until the sweeper has removed its gateway. Its client returns sooner, and many clients try only once.
 //
 // So a gateway refuses a method for another connection's sake only when it knows that this connection is open. It asks that connection's gateway:
-// see [topology.Taken]. Without an answer, the method waits until the entry is gone. For example, a server dies, and 2 s later its client declares
+// see [topology.ExclusiveConflict]. Without an answer, the method waits until the entry is gone. For example, a server dies, and 2 s later its client declares
 // its exclusive queue at another one. No answer comes, the sweeper removes the old queue 6 s later, and the declaration succeeds.
 //
 // A method that waits takes nothing from an owner. So no timing can give a queue two owners.
@@ -25,7 +25,7 @@ func (h *Host) retryWhileLocked(work func() error) error {
 	var waited time.Duration
 	for {
 		err := h.deciding(work)
-		taken, ok := errors.AsType[topology.Taken](err)
+		taken, ok := errors.AsType[topology.ExclusiveConflict](err)
 		if !ok {
 			return err
 		}
@@ -40,7 +40,7 @@ func (h *Host) retryWhileLocked(work func() error) error {
 
 // awaitUnlock returns nil when the entry in the way is gone. It adds its pauses to waited.
 // A wait for the cluster does not count, because leases stand still then.
-func (h *Host) awaitUnlock(taken topology.Taken, waited *time.Duration) error {
+func (h *Host) awaitUnlock(taken topology.ExclusiveConflict, waited *time.Duration) error {
 	isOpen, err := h.pingOwner(taken)
 	if errors.Is(err, client.ErrReadOnly) { // the sweeper cannot remove the entry either
 		return taken.Refusal
@@ -80,16 +80,16 @@ func (h *Host) awaitCluster() error {
 }
 
 // pingOwner returns a function that reports whether the owner of an entry is known to be open. That function takes the entry's present counter.
-func (h *Host) pingOwner(taken topology.Taken) (isOpen func(asked int64) bool, err error) {
+func (h *Host) pingOwner(taken topology.ExclusiveConflict) (isOpen func(asked int64) bool, err error) {
 	owner := taken.Owner
-	if owner.Door == h.Self() {
+	if owner.Gateway == h.Self() {
 		return func(int64) bool { return h.IsOpen(owner.Connection) }, nil
 	}
-	var gateway *topology.Door
-	h.View(func(t *topology.Topology) { gateway = t.Door(owner.Door) })
+	var gateway *topology.Gateway
+	h.View(func(t *topology.Topology) { gateway = t.Gateway(owner.Gateway) })
 	if gateway != nil && !gateway.Answers { // of release 0.4.0; the group notices its death only after a while
 		return func(int64) bool {
-			return slices.ContainsFunc(h.members(), func(m client.Member) bool { return m.Descriptor == owner.Door && m.Connected })
+			return slices.ContainsFunc(h.members(), func(m client.Member) bool { return m.Descriptor == owner.Gateway && m.Connected })
 		}, nil
 	}
 	var question int64

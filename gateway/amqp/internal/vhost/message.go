@@ -191,7 +191,7 @@ func (m *Message) lifetime(q *topology.Queue, consumers bool) lifetime {
 	if q.TTL >= 0 && q.TTL < shortTTL && (ttl < 0 || q.TTL < ttl) {
 		ttl = q.TTL
 	}
-	if q.Roomless() {
+	if q.HasZeroLimit() {
 		ttl = 0
 	}
 	switch {
@@ -216,7 +216,7 @@ func (m *Message) Copies(t *topology.Topology, queues []string) (copies []Copy, 
 	for _, id := range queues {
 		q := t.QueueByID(id)
 		k := kind{m.lifetime(q, t.Consumers(id) > 0), q.MaxBytes > 0, q.Refuses && (q.MaxLength > 0 || q.MaxBytes > 0)}
-		if q.Refuses && q.Roomless() {
+		if q.Refuses && q.HasZeroLimit() {
 			refused = true
 			continue
 		}

@@ -37,15 +37,15 @@ func (h *Host) DeclareQueueWith(d topology.Declaration, defaults realm.QuorumDef
 	}()
 	judge := func(t *topology.Topology) (*topology.Queue, error) { return h.judge(t, d, defaults) }
 	declare := func(e *topology.Editor) (err error) {
-		d.By.Door, gateway = e.Self, e.Self
+		d.By.Gateway, gateway = e.Self, e.Self
 		q, err = judge(e.Topology)
 		switch created = false; {
 		case err != nil:
 		case q.ID != "":
 			created = made != nil && q.ID == made.ID // by an earlier try whose outcome was unknown
 			e.Use(q.ID)
-		case e.Door(e.Self) == nil:
-			e.Enter(h.Server)
+		case e.Gateway(e.Self) == nil:
+			e.AddGateway(h.Server)
 			return errNoDurable
 		case made == nil || queuename.GatewayOf(made.ID) != e.Self || e.QueueByID(made.ID) != nil:
 			return errNoDurable
@@ -60,7 +60,7 @@ func (h *Host) DeclareQueueWith(d topology.Declaration, defaults realm.QuorumDef
 		return err
 	}
 	h.View(func(t *topology.Topology) { // for a new queue, this guess saves a round trip
-		if q, err = judge(t); err == nil && q.ID == "" && t.Door(h.Self()) != nil {
+		if q, err = judge(t); err == nil && q.ID == "" && t.Gateway(h.Self()) != nil {
 			gateway, err = h.Self(), errNoDurable
 		}
 	})

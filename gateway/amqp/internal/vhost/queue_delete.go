@@ -21,7 +21,7 @@ func (h *Host) DeleteQueue(wanted context.Context, name string, connection int64
 	var q *topology.Queue
 	err = h.Read(func(t *topology.Topology) (err error) {
 		if q = nil; t.Queue(name) != nil {
-			q, err = t.FindQueue(name, topology.Owner{Door: h.Self(), Connection: connection})
+			q, err = t.FindQueue(name, topology.Owner{Gateway: h.Self(), Connection: connection})
 		}
 		return err
 	})

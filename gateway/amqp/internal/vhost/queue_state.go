@@ -64,13 +64,13 @@ func (h *Host) InspectQueue(find func(*topology.Topology) (*topology.Queue, erro
 // Redeclare is InspectQueue for a declaration that is not passive. It sets the gateway of d.By itself.
 func (h *Host) Redeclare(d topology.Declaration, defaults realm.QuorumDefaults) (_ *topology.Queue, ready uint64, _ error) {
 	return h.InspectQueue(func(t *topology.Topology) (*topology.Queue, error) {
-		d.By.Door = h.Self()
+		d.By.Gateway = h.Self()
 		return h.judge(t, d, defaults)
 	})
 }
 
-// judge is [topology.Topology.Judge] with the defaults of the virtual host. The caller holds the lock of the view.
+// judge is [topology.Topology.CheckDeclaration] with the defaults of the virtual host. The caller holds the lock of the view.
 func (h *Host) judge(t *topology.Topology, d topology.Declaration, defaults realm.QuorumDefaults) (*topology.Queue, error) {
 	recent := t.Recent() || h.view.head == ""
-	return t.Judge(t.WithDefaultType(d).WithDefaults(defaults == realm.QuorumRabbitMQ || defaults == 0 && recent))
+	return t.CheckDeclaration(t.WithDefaultType(d).WithDefaults(defaults == realm.QuorumRabbitMQ || defaults == 0 && recent))
 }

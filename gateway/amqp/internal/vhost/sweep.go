@@ -132,7 +132,7 @@ func (s *sweeper) sweep(state client.GroupState) error {
 	round := min(now.Sub(s.swept), longestRound)
 	var expired, gone, undecided []*topology.Queue
 	s.View(func(t *topology.Topology) {
-		for d := range t.AllDoors() {
+		for d := range t.AllGateways() {
 			if !slices.ContainsFunc(state.Members, func(m client.Member) bool { return m.Descriptor == d.ID }) {
 				absent[d.ID] = cmp.Or(s.absent[d.ID], now)
 			}
@@ -163,7 +163,7 @@ func (s *sweeper) sweep(state client.GroupState) error {
 	for id, since := range absent {
 		if now.Sub(since) >= absence {
 			s.recheck.Store(true) // the gateway may have left durables without entries
-			errs = append(errs, s.Change(func(e *topology.Editor) error { return e.RemoveDoor(id) }))
+			errs = append(errs, s.Change(func(e *topology.Editor) error { return e.RemoveGateway(id) }))
 		}
 	}
 	for _, q := range undecided { // their gateway may have crashed
@@ -345,7 +345,7 @@ func (s *sweeper) check() error {
 		unused = slices.DeleteFunc(unused, func(name string) bool {
 			id := queuename.IDOf(name)
 			gateway := queuename.GatewayOf(id)
-			return t.QueueByID(id) != nil || t.Door(gateway) != nil
+			return t.QueueByID(id) != nil || t.Gateway(gateway) != nil
 		})
 		return nil
 	})}

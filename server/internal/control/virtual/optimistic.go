@@ -12,10 +12,10 @@ import (
 	"github.com/perdure/perdure/store"
 )
 
-// IsBet reports whether a transaction of a stream to an endpoint is an optimistic publish of a gateway.
+// IsOptimistic reports whether a transaction of a stream to an endpoint is an optimistic publish of a gateway.
 // Such a transaction publishes to a virtual host, and its only condition is that the routes are unchanged.
 // That condition needs no permission on the topology. The publisher learns only a revision from it.
-func (hs *Hosts) IsBet(endpoint string, m *perdurepb.Transaction) bool {
+func (hs *Hosts) IsOptimistic(endpoint string, m *perdurepb.Transaction) bool {
 	h := hs.hostOf(endpoint)
 	if h == nil || endpoint != h.messages || len(m.GetConditions()) != 1 || len(m.GetPosts()) == 0 || len(m.GetDeletes()) > 0 {
 		return false
@@ -28,12 +28,12 @@ func (hs *Hosts) IsBet(endpoint string, m *perdurepb.Transaction) bool {
 	return c.GetEndpoint() == h.topology && c.GetDurable() == realm.TopologyDurable && c.GetLineage() != 0 && onRoutes
 }
 
-// EndBets adds the deletion of topology.RoutesKey to a transaction that changes a topology, if its writer does not know that key.
+// InvalidateRoutes adds the deletion of topology.RoutesKey to a transaction that changes a topology, if its writer does not know that key.
 // Optimistic publishes with the old routes would otherwise still succeed. Each change has a condition on the head.
 //
 // It adds nothing while the key does not exist, as below level 3. A leader of release 0.4.0 may get the same transaction then, and
 // the session recognizes that repeat only if both leaders translate it alike.
-func (hs *Hosts) EndBets(ctx context.Context, t *route.Target, m *perdurepb.Transaction) error {
+func (hs *Hosts) InvalidateRoutes(ctx context.Context, t *route.Target, m *perdurepb.Transaction) error {
 	var seen []*host
 	for _, post := range m.GetPosts() {
 		h := hs.hostOf(post.GetEndpoint())

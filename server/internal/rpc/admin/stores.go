@@ -103,7 +103,7 @@ func (adm *Admin) ListDurables(ctx context.Context, m *perdurepb.ListDurablesReq
 		r := &perdurepb.ListDurablesResponse{Total: 1}
 		err := onDurable(ctx, t, m.GetName(), func(svc *service.Service, d store.Durable) {
 			if m.GetGlance() {
-				r.Glance = adm.Virtual.Glance(t, svc, d.ID())
+				r.Glance = adm.Virtual.QueueState(t, svc, d.ID())
 			}
 			if r.Glance == nil {
 				r.Durables = append(r.Durables, durableDetails(t, svc, d))

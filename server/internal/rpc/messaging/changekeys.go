@@ -34,10 +34,10 @@ func keysOf(m *perdurepb.Transaction) (n int) {
 // keys translates what a transaction says of keys: the durables that must keep the messages of a
 // batch, the keys to delete, and the revisions that keys must have.
 func (p *publishStream) keys(ctx context.Context, m *perdurepb.Transaction, t *transaction) error {
-	if p.messaging.Virtual.IsBet(p.target.Endpoint.Name, m) {
+	if p.messaging.Virtual.IsOptimistic(p.target.Endpoint.Name, m) {
 		return p.bet(ctx, m.GetConditions()[0], t)
 	}
-	if err := p.messaging.Virtual.EndBets(ctx, p.target, m); err != nil {
+	if err := p.messaging.Virtual.InvalidateRoutes(ctx, p.target, m); err != nil {
 		return err
 	}
 	var all []namedKeys
