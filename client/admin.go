@@ -1,6 +1,7 @@
 package client
 
 import (
+	"cmp"
 	"context"
 
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
@@ -46,6 +47,8 @@ type Plan struct {
 	Unfinished []string `json:"unfinished,omitempty"`
 	// Unadministered has the clusters on which the definition does not give administer to the caller. Only PlanRealm sets it.
 	Unadministered []string `json:"-"`
+	// LockedOut is the caller's user, if that could not change the realm under the definition. Only PlanRealm sets it.
+	LockedOut string `json:"-"`
 }
 
 // GetRealm returns the given revision of the realm definition. Revision 0 means the
@@ -70,7 +73,10 @@ func (a *Admin) PlanRealm(ctx context.Context, document []byte, file string) (*P
 	if err != nil {
 		return nil, err
 	}
-	return &Plan{Revision: r.Revision, Changes: changesOf(r.Changes), Warnings: problemsOf(r.Warnings), Unadministered: r.Unadministered}, nil
+	return &Plan{
+		Revision: r.Revision, Changes: changesOf(r.Changes), Warnings: problemsOf(r.Warnings), Unadministered: r.Unadministered,
+		LockedOut: cmp.Or(r.LockedOut, earlierLockedOut(r.Warnings)),
+	}, nil
 }
 
 // ApplyOption configures ApplyRealm.

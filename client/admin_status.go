@@ -10,6 +10,7 @@ import (
 	"time"
 
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
+	"github.com/perdure/perdure/internal/findings"
 )
 
 // statusTimeout is how long Status waits for a single server.
@@ -51,6 +52,8 @@ type Status struct {
 	Warnings []string `json:"warnings,omitempty"`
 	// Problems are those of Warnings that an operator should remedy now.
 	Problems []string `json:"problems,omitempty"`
+	// Findings has Warnings and Problems with their kinds.
+	Findings []Finding `json:"findings,omitempty"`
 
 	Process *ProcessStatus `json:"process,omitempty"` // of the server that answered
 }
@@ -120,8 +123,10 @@ type ClusterStatus struct {
 	Stores     []StoreStatus   `json:"stores"`
 	Warnings   []string        `json:"warnings,omitempty"`
 	// Problems are those of Warnings that somebody should remedy now.
-	Problems  []string `json:"problems,omitempty"`
-	Suspended bool     `json:"suspended"`
+	Problems []string `json:"problems,omitempty"`
+	// Findings has Warnings and Problems with their kinds.
+	Findings  []Finding `json:"findings,omitempty"`
+	Suspended bool      `json:"suspended"`
 	// ReadOnly is nil if the cluster itself is read-write. The realm or a store may be
 	// read-only all the same.
 	ReadOnly *ReadOnly `json:"read_only,omitempty"`
@@ -405,6 +410,7 @@ func merge(answers map[string]*Status) *Status {
 		merged.Level, merged.Promotion = max(merged.Level, s.Level), max(merged.Promotion, s.Promotion)
 		merged.SetAside = append(merged.SetAside, s.SetAside...)
 		merged.Warnings, merged.Problems = appendNew(merged.Warnings, s.Warnings), appendNew(merged.Problems, s.Problems)
+		merged.Findings = mergeFindings(merged.Findings, s.Findings)
 		if merged.Realm == "" || s.Revision > merged.Revision {
 			merged.Realm, merged.RealmID, merged.Revision, merged.ReadOnly = s.Realm, s.RealmID, s.Revision, s.ReadOnly
 		}
@@ -422,6 +428,9 @@ func merge(answers map[string]*Status) *Status {
 	}
 	missed := missedPromotion(answers, merged.Promotion)
 	merged.Problems, merged.Warnings = slices.Concat(missed, merged.Problems), slices.Concat(missed, merged.Warnings)
+	for i, text := range missed {
+		merged.Findings = slices.Insert(merged.Findings, i, Finding{Kind: findings.Sites, Text: text, Problem: true})
+	}
 	for _, name := range slices.Sorted(maps.Keys(servers)) {
 		server := servers[name]
 		if own := answers[name]; own != nil {
@@ -460,7 +469,7 @@ func mergeCluster(views []*ClusterStatus, said map[*ClusterStatus]*Status) Clust
 	})
 	c := *best
 	c.Services = slices.Clone(best.Services)
-	c.Warnings, c.Problems, c.OldStates = nil, nil, nil
+	c.Warnings, c.Problems, c.Findings, c.OldStates = nil, nil, nil, nil
 	for i := range c.Services {
 		service := &c.Services[i]
 		answered := false
@@ -499,6 +508,7 @@ func mergeCluster(views []*ClusterStatus, said map[*ClusterStatus]*Status) Clust
 	for _, v := range views {
 		c.OldStates = append(c.OldStates, v.OldStates...)
 		c.Warnings, c.Problems = appendNew(c.Warnings, v.Warnings), appendNew(c.Problems, v.Problems)
+		c.Findings = mergeFindings(c.Findings, v.Findings)
 		c.Level = max(c.Level, v.Level)
 		if v.Sites != nil && v.Sites.Leader != "" && v.Term == c.Term {
 			c.Sites = v.Sites
@@ -568,7 +578,7 @@ func statusOf(r *perdurepb.StatusResponse) *Status {
 		Realm: r.Realm, RealmID: r.RealmId, Revision: r.Revision, Server: r.Server, Version: r.Version,
 		Servers: []ServerStatus{}, Clusters: []ClusterStatus{}, ReadOnly: readOnlyOf(r.ReadOnly),
 		BuildRevision: r.BuildRevision, Level: r.Level, NewestLevel: r.NewestLevel, LevelWaits: r.LevelWaits, HeldLevel: r.HeldLevel,
-		Warnings: r.Warnings, Problems: r.Problems, Promotion: r.Promotion,
+		Warnings: r.Warnings, Problems: r.Problems, Findings: findingsOf(r.Findings, r.Warnings, r.Problems), Promotion: r.Promotion,
 	}
 	for _, p := range r.Links {
 		s.Links = append(s.Links, linkOf(p, r.Server))
@@ -611,7 +621,7 @@ func clusterOf(p *perdurepb.ClusterStatus, server string) ClusterStatus {
 		ID: p.Id, Name: p.Name, PartOf: p.PartOf, Durability: durabilityOf(p.Durability).String(), Leader: p.Leader,
 		Epoch: p.Epoch, Term: p.Term, Services: []ServiceStatus{}, Stores: []StoreStatus{}, Warnings: p.Warnings,
 		Suspended: p.Suspended, Loaded: p.Loaded, Resizing: p.Resizing, Problems: p.Problems, ReadOnly: readOnlyOf(p.ReadOnly),
-		Level: p.Level, LevelWaits: p.LevelWaits, Sites: clusterSitesOf(p.Sites), Forming: p.Forming,
+		Level: p.Level, LevelWaits: p.LevelWaits, Sites: clusterSitesOf(p.Sites), Forming: p.Forming, Findings: findingsOf(p.Findings, p.Warnings, p.Problems),
 	}
 	for _, f := range p.OldStates {
 		c.OldStates = append(c.OldStates, oldStateOf(f, server))

@@ -312,7 +312,7 @@ func (b *browser) serve(l *browseLink) error {
 		}
 		f, err := newBrowseFrame(l.opened, response)
 		if err != nil {
-			return &Error{Reason: "CORRUPT", Retryable: true, cause: err, Message: fmt.Sprintf("server %s sent damaged messages: %v", l.address, err)}
+			return &Error{Reason: "CORRUPT", Retryable: true, wrapped: err, Message: fmt.Sprintf("server %s sent damaged messages: %v", l.address, err)}
 		}
 		f.endpoint, f.durable = b.request.Endpoint, b.request.Durable
 		if !f.all(b.yield) {

@@ -147,6 +147,11 @@ func (s *sentinel) Error() string { return "client: " + s.text }
 type Error struct {
 	// Reason is the stable code, such as NO_SUCH_ENDPOINT or STORE_FULL.
 	Reason string
+	// Cause tells apart the situations that share a reason, or is empty. For STORE_FULL, it is for example "store-limit",
+	// "durable-limit", "disk" or "memory". docs/errors.md lists all causes.
+	Cause string
+	// Durable is the durable whose limit has refused the messages. It is set with the cause "durable-limit".
+	Durable string
 	// Message says what happened, where, and what to do.
 	Message string
 	// Retryable says that the same request may succeed later.
@@ -166,7 +171,7 @@ type Error struct {
 	// 0.3.0 do not set it.
 	KeyReused bool
 
-	cause error // of what the client refused itself, or nil
+	wrapped error // of what the client refused itself, or nil
 }
 
 // Leader is the server that leads a cluster, and its address for clients.
@@ -207,7 +212,7 @@ func (e *Error) Is(target error) bool {
 }
 
 // Unwrap returns the underlying error, if there is one.
-func (e *Error) Unwrap() error { return e.cause }
+func (e *Error) Unwrap() error { return e.wrapped }
 
 // placed is an error with the operation in which it happened. Its text does not
 // repeat the beginning that both have in common.
@@ -257,6 +262,11 @@ func errorOf(pb *perdurepb.Error) *Error {
 		Problems:     problemsOf(pb.Problems),
 		Deletes:      changesOf(pb.Deletes),
 		KeyReused:    pb.KeyReused,
+		Cause:        pb.Cause,
+		Durable:      pb.Durable,
+	}
+	if e.Cause == "" {
+		e.Cause, e.Durable = earlierCause(e.Reason, e.Message)
 	}
 	if pb.Leader.GetAddress() != "" {
 		e.Leader = &Leader{Server: pb.Leader.Server, Address: pb.Leader.Address}
@@ -348,7 +358,7 @@ func leaderHint(err error) string {
 
 // refusal returns an *Error that the client itself raises.
 func refusal(sentinelErr, cause error, format string, args ...any) *Error {
-	return &Error{Reason: sentinelErr.(*sentinel).code, Message: fmt.Sprintf(format, args...), cause: cause}
+	return &Error{Reason: sentinelErr.(*sentinel).code, Message: fmt.Sprintf(format, args...), wrapped: cause}
 }
 
 // encodingError translates an error of encoding a message into the one that a

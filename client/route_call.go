@@ -206,7 +206,7 @@ func unanswered(server string, why error) error {
 		text = e.Message
 	}
 	return &Error{
-		Reason: "UNAVAILABLE", Retryable: true, cause: &noAnswer{why},
+		Reason: "UNAVAILABLE", Retryable: true, wrapped: &noAnswer{why},
 		Message: fmt.Sprintf("server %s does not answer: %s", server, text),
 	}
 }

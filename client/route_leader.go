@@ -255,7 +255,7 @@ func firstAnswer[R any](ctx context.Context, servers []string, what, name string
 		return nil, "", why
 	}
 	return nil, "", &Error{
-		Reason: "UNAVAILABLE", Retryable: true, cause: errs[0],
+		Reason: "UNAVAILABLE", Retryable: true, wrapped: errs[0],
 		Message: fmt.Sprintf("none of %s says where %s %q leads: %v", strings.Join(servers, ", "), what, name, errs[0]),
 	}
 }

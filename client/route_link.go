@@ -100,7 +100,7 @@ var errSilent = errors.New("client: the server is silent")
 
 func silence(address string, d time.Duration) error {
 	return &Error{
-		Reason: "UNAVAILABLE", Retryable: true, cause: errSilent,
+		Reason: "UNAVAILABLE", Retryable: true, wrapped: errSilent,
 		Message: fmt.Sprintf("server %s was silent for %v", address, d),
 	}
 }

@@ -132,7 +132,7 @@ func (l *link) lookElsewhere() {
 		}
 		if to != nil {
 			l.giveUp(&Error{
-				Reason: "UNAVAILABLE", Retryable: true, cause: errSilent, Leader: &Leader{Server: to.Server, Address: to.Address},
+				Reason: "UNAVAILABLE", Retryable: true, wrapped: errSilent, Leader: &Leader{Server: to.Server, Address: to.Address},
 				Message: fmt.Sprintf("server %s does not answer, and server %s leads now", l.address, to.Server),
 			})
 			return

@@ -157,7 +157,7 @@ func (r *router) path(ctx context.Context, address string) (*path, error) {
 		return direct, nil
 	}
 	return nil, &Error{
-		Reason: "UNAVAILABLE", Retryable: true, cause: err,
+		Reason: "UNAVAILABLE", Retryable: true, wrapped: err,
 		Message: fmt.Sprintf("none of %s relays to server %s: %v", strings.Join(r.servers, ", "), to.address, err),
 	}
 }

@@ -64,7 +64,7 @@ func (s *Subscription) receivePassed(l *subscribeLink, frame *perdurepb.Subscrib
 	if len(frame.Batch) > 0 {
 		batch, err := message.ParseBatch(frame.Batch)
 		if err != nil || batch.Count() == 0 {
-			return &Error{Reason: "CORRUPT", Retryable: true, cause: err, Message: fmt.Sprintf("non-persistent messages from server %s: %v", l.address, err)}
+			return &Error{Reason: "CORRUPT", Retryable: true, wrapped: err, Message: fmt.Sprintf("non-persistent messages from server %s: %v", l.address, err)}
 		}
 		n := batch.Count()
 		c = &chunk{

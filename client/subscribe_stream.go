@@ -474,7 +474,7 @@ func (s *Subscription) deliver(l *subscribeLink, frame *perdurepb.SubscribeRespo
 	c, err := newChunk(s, l, frame)
 	if err != nil {
 		return &Error{
-			Reason: "CORRUPT", Retryable: true, cause: err,
+			Reason: "CORRUPT", Retryable: true, wrapped: err,
 			Message: fmt.Sprintf("delivery from server %s: %v", l.address, err),
 		}
 	}

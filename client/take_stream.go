@@ -476,7 +476,7 @@ func (s *takeStream) receive(l *takeLink) error {
 		}
 		l.heard()
 		if err := s.answer(frame); err != nil {
-			return &Error{Reason: "CORRUPT", Retryable: true, cause: err, Message: "server " + l.address + " has sent messages that do not decode: " + err.Error()}
+			return &Error{Reason: "CORRUPT", Retryable: true, wrapped: err, Message: "server " + l.address + " has sent messages that do not decode: " + err.Error()}
 		}
 	}
 }

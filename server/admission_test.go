@@ -45,7 +45,7 @@ var writers = []struct {
 	{". x .... ...x", "drain", func(c *shortCluster) bool { return c.works(5, false, "a") }},
 	{". x .... ...x", "drain with the reserve", func(c *shortCluster) bool { return c.works(6, true, "a") }},
 	{". x .... ....", "move", (*shortCluster).moves},
-	{". . .... ....", "redrive", (*shortCluster).redrives},
+	{". x .... ....", "redrive", (*shortCluster).redrives},
 	{". . .... ....", "dead letter", func(c *shortCluster) bool { return c.rejects(2) }},
 	{". x ..xx xxxx", "link from a small store", func(c *shortCluster) bool { return c.forwards("small") }},
 	{". x .... xxxx", "link from a large store", func(c *shortCluster) bool { return c.forwards("large") }},

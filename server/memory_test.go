@@ -13,6 +13,8 @@ import (
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
 	"github.com/perdure/perdure/internal/heap"
 	"github.com/perdure/perdure/internal/testnet"
+	"github.com/perdure/perdure/server/fault"
+	"github.com/perdure/perdure/server/internal/state/route"
 )
 
 // setHeap is a heap whose use a test sets, in percent of 128 MiB.
@@ -66,7 +68,7 @@ func testShortOfMemory(t *testing.T) {
 		for _, store := range []string{"large", "small"} {
 			if e := n.mustPublisher(store).publish(1, 1, bodies("x")).Error; e != nil {
 				stores = append(stores, store)
-				if e.Reason != full || !strings.Contains(e.Message, "store "+store+" takes no messages now: server "+short+" is short of memory") {
+				if e.Reason != full || e.Cause != "memory" || !strings.Contains(e.Message, "store "+store+" takes no messages now: server "+short+" is short of memory") {
 					t.Errorf("the refusal is %v", e)
 				}
 			}
@@ -74,6 +76,11 @@ func testShortOfMemory(t *testing.T) {
 		if got := strings.Join(stores, " "); got != want {
 			t.Fatalf("the stores %q refuse, want %q", got, want)
 		}
+	}
+	linkRefusal := func(from, to string) *fault.Fault {
+		target := must(n.finder.Resolve(to))
+		target.Source = from
+		return target.Admit(route.Link)
 	}
 	p, big := n.mustPublisher("large"), bodies(strings.Repeat("x", 512<<10))
 	for i := range uint64(20) {
@@ -92,11 +99,11 @@ func testShortOfMemory(t *testing.T) {
 	follower.set(61)
 	time.Sleep(10 * time.Second) // longer than one report counts
 	refusing("large small")
-	if must(n.finder.Resolve("small")).ShortOfMemoryForLink("large") != nil || must(n.finder.Resolve("large")).ShortOfMemoryForLink("small") == nil {
+	if linkRefusal("large", "small") != nil || linkRefusal("small", "large") == nil {
 		t.Error("links must wait only at the large store")
 	}
 	_, topology, _ := n.realm.View().Realm.VirtualHosts[0].Stores()
-	if f := must(n.finder.Resolve(topology)).ShortOfMemory(); f != nil {
+	if f := must(n.finder.Resolve(topology)).Admit(route.Publish); f != nil {
 		t.Errorf("no door can delete a queue: %v", f)
 	}
 
@@ -120,7 +127,7 @@ func testShortOfMemory(t *testing.T) {
 	if want := []bool{false, true, false, true, true, false}; !slices.Equal(got, want) {
 		t.Errorf("the workers' transactions pass: %v, want %v", got, want)
 	}
-	if small := must(n.finder.Resolve("small")); small.ShortOfMemoryForLink("large") != nil || small.ShortOfMemoryForLink(topology) == nil {
+	if linkRefusal("large", "small") != nil || linkRefusal(topology, "small") == nil {
 		t.Error("only a link from the large store may continue")
 	}
 	if why := nodes[2].finder.MemoryRefusal("large"); !strings.HasPrefix(why, "store large takes no messages") {

@@ -28,7 +28,7 @@ func (s *Server) answerVitals(context.Context, []byte) ([]byte, error) {
 }
 
 func (s *Server) diskAlarm() bool {
-	if s.process.Fitness.Verdicts().Disk != "" {
+	if s.process.Fitness.Verdicts().Disk.Problem {
 		return true
 	}
 	for _, engine := range s.engines.Opened() {

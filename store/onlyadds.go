@@ -42,8 +42,7 @@ func (m *Machine) mayAdd(sums additions, s *storeState, how *posting, count, byt
 		sums[d] = more
 		full := !Durable{d}.Room().Fits(more.messages, more.bytes)
 		if full && (r.Code == OK || d.id < r.Durable) { // the order of scratch.hits must not matter
-			r = Result{Code: StoreFull, Durable: d.id, Detail: fmt.Sprintf("durable %q of store %q has no room for %d more messages with %d bytes",
-				d.name, s.spec.name, more.messages, more.bytes)}
+			r = durableFull(d, "has no room for %d more messages with %d bytes", more.messages, more.bytes)
 		}
 	}
 	for _, d := range how.whole(s) {
@@ -78,7 +77,7 @@ func (t *transaction) keepsRetained() Result {
 	}
 	for _, p := range t.plans {
 		if len(p.giveUp) > 0 || p.shrinks {
-			return Result{Code: StoreFull, Detail: fmt.Sprintf("store %q would have to give up retained messages", p.s.spec.name)}
+			return storeFull(OfStore, fmt.Sprintf("store %q would have to give up retained messages", p.s.spec.name))
 		}
 	}
 	return Result{}

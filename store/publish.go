@@ -146,7 +146,7 @@ func (m *Machine) accept(s *storeState, data []byte, entry uint64, offset uint32
 		}
 		if why := m.roomForBatch(s, b.Count(), len(data), pairs); why != "" {
 			m.forgetMatches()
-			return acceptance{result: Result{Code: StoreFull, Detail: why}}
+			return acceptance{result: storeFull(OfStore, why)}
 		}
 	}
 	m.storeTrack.Touch(&s.mark, s.id)

@@ -263,8 +263,8 @@ func (m *Machine) carryOutOnce(t *transaction, index uint64, offset uint32) (Res
 	case t.Key.OnlyRepeat:
 		return Result{Code: Declined, Detail: "the leader has refused the transaction, and its publish key is new"}, nil
 	case !m.evictable(t.Key) && !m.roomForKeys(s, weight(len(t.Posts))):
-		return Result{Code: StoreFull, Detail: fmt.Sprintf("store %q has %d publish keys of the last 10 minutes, which is its limit; wait, or publish batches under one key",
-			s.spec.name, MaxPublishKeys)}, nil
+		return storeFull(OfPublishKeys, fmt.Sprintf("store %q has %d publish keys of the last 10 minutes, which is its limit; wait, or publish batches under one key",
+			s.spec.name, MaxPublishKeys)), nil
 	}
 	r, err := m.carryOut(t, index, offset)
 	if err != nil || r.Code != OK {

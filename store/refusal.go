@@ -1,7 +1,6 @@
 package store
 
 import (
-	"fmt"
 	"slices"
 
 	statepb "github.com/perdure/perdure/api/state/v1"
@@ -57,12 +56,10 @@ func refusal(list []demand, settles []*statepb.SettleIn) Result {
 			advice = "they never fit at once; publish less at a time, or raise the limit"
 		}
 		if limit := d.rules.MessageLimit; growth.messages > 0 && limit > 0 && has.messages+growth.messages > limit {
-			return Result{Code: StoreFull, Durable: d.id, Detail: fmt.Sprintf("durable %q of store %q holds %d messages; %d more pass its message_limit %d, and %s",
-				d.name, d.store.spec.name, has.messages, growth.messages, limit, advice)}
+			return durableFull(d, "holds %d messages; %d more pass its message_limit %d, and %s", has.messages, growth.messages, limit, advice)
 		}
 		if limit := d.rules.ByteLimit; growth.bytes > 0 && limit > 0 && has.bytes+growth.bytes > limit {
-			return Result{Code: StoreFull, Durable: d.id, Detail: fmt.Sprintf("durable %q of store %q holds %d bytes; %d more pass its byte_limit %d, and %s",
-				d.name, d.store.spec.name, has.bytes, growth.bytes, limit, advice)}
+			return durableFull(d, "holds %d bytes; %d more pass its byte_limit %d, and %s", has.bytes, growth.bytes, limit, advice)
 		}
 	}
 	return Result{}

@@ -1,7 +1,5 @@
 package store
 
-import "strings"
-
 // Workers empty a full store, but a worker may acknowledge its job only together with the result. If the result is
 // larger than the job, no worker could finish, although the next stage would soon delete the results.
 //
@@ -38,7 +36,10 @@ func (m *Machine) decideWithReserve(p *roomPlan) string {
 // withReserve returns limits together with their reserve.
 func (v volume) withReserve() volume { return v.plus(volume{(v.messages + 7) / 8, (v.bytes + 7) / 8}) }
 
-// BeyondReserve reports whether the text of a refusal says that a worker cannot finish its job.
-func BeyondReserve(detail string) bool {
-	return strings.Contains(detail, reserveUsedUp) || strings.Contains(detail, reserveMissing)
+// limit returns the limit at which planRoom refuses t.
+func (t *transaction) limit() Limit {
+	if t.UseReserve {
+		return OfReserve
+	}
+	return OfStore
 }

@@ -31,7 +31,7 @@ func TestReserve(t *testing.T) {
 			got := r.want(c.want, AppendTransact(nil, 0, 0, 0, &statepb.Transact{
 				UseReserve: c.asks, Posts: []*statepb.Post{post(3, b)}, Settles: []*statepb.SettleIn{{Durable: c.durable, Ranges: []uint64{1, 1}, Strict: true}},
 			}, b))
-			if BeyondReserve(got.Detail) != c.standstill {
+			if (got.Limit == OfReserve) != c.standstill {
 				t.Errorf("the refusal is %q", got.Detail)
 			}
 			r.want(StoreFull, r.batchOf(3, 1))

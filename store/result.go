@@ -122,14 +122,26 @@ func (c Code) String() string {
 	return fmt.Sprintf("code %d", uint8(c))
 }
 
+// Limit says which limit has refused a command. A session does not remember it, so the answer to a repeat has none.
+type Limit uint8
+
+// The limits.
+const (
+	OfStore       Limit = iota + 1 // its messages or bytes
+	OfDurable                      // its messages or bytes
+	OfReserve                      // a worker has asked for the reserve in vain
+	OfPublishKeys                  // their number
+)
+
 // Result is the answer to one command. The command determines which fields are set; the
 // others are zero.
 type Result struct {
 	Code       Code
-	Interested bool // Publish: some durable wants some of the batch
-	Duplicate  bool // Publish: it was accepted before; First, Count and Interested are as they were then
-	Created    bool // CreateDurable: it did not exist before
-	KeyReused  bool // Transact: the Conflict is that the store has the publish key with other content
+	Interested bool  // Publish: some durable wants some of the batch
+	Duplicate  bool  // Publish: it was accepted before; First, Count and Interested are as they were then
+	Created    bool  // CreateDurable: it did not exist before
+	KeyReused  bool  // Transact: the Conflict is that the store has the publish key with other content
+	Limit      Limit // of StoreFull
 
 	Count   uint32     // Publish: messages, their ids are First and on
 	First   message.ID // Publish: id of the first message
@@ -145,9 +157,21 @@ type Result struct {
 	Posts   Posts  // Transact: the first id of each batch
 	Detail  string // what was wrong; empty when OK
 
+	DurableName string // with the limit OfDurable
+
 	Unwanted Marks // Publish, Transact: the dropped messages, if Interested says that others are wanted
 
 	positions string // Forward: see [Result.Positions]; a string, so that results can be compared
+}
+
+func storeFull(limit Limit, detail string) Result {
+	return Result{Code: StoreFull, Limit: limit, Detail: detail}
+}
+
+// durableFull returns the refusal by a limit of d. The text continues a sentence about d.
+func durableFull(d *durableState, format string, args ...any) Result {
+	detail := fmt.Sprintf("durable %q of store %q ", d.name, d.store.spec.name) + fmt.Sprintf(format, args...)
+	return Result{Code: StoreFull, Limit: OfDurable, Durable: d.id, DurableName: d.name, Detail: detail}
 }
 
 func noDurable(id uint64) Result {

@@ -310,7 +310,7 @@ func (m *Machine) mayPost(t *transaction) Result {
 			m.forgetMatches()
 		}
 		if m.level < LevelRoom && detail != "" && !m.makeRoom(s, messages[s], bytes[s]) {
-			return Result{Code: StoreFull, Detail: detail}
+			return storeFull(OfStore, detail)
 		}
 	}
 	if r := refusal(demands, t.Settles); r.Code != OK {
@@ -320,7 +320,7 @@ func (m *Machine) mayPost(t *transaction) Result {
 	if tight {
 		var why string
 		if t.plans, why = m.planRoom(t); why != "" {
-			return Result{Code: StoreFull, Detail: why}
+			return storeFull(t.limit(), why)
 		}
 		if added != nil {
 			return t.keepsRetained()

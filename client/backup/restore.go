@@ -99,16 +99,13 @@ func (b *Backup) Restore(ctx context.Context, c *client.Client, opts ...Option) 
 }
 
 // locksOut returns an error if the caller could not work under the definition of a plan.
-// The servers would refuse that definition only after they have taken the users. No reason names this warning.
+// The servers would refuse that definition only after they have taken the users.
 func locksOut(plan *client.Plan) error {
-	for _, p := range plan.Warnings {
-		if p.Path == "security" && strings.HasPrefix(p.Message, "you are user") {
-			who, _, _ := strings.Cut(p.Message, ", and could not")
-			return &client.Error{Reason: "REALM_INVALID", Message: "nothing was changed: " + who +
-				", and may not restore this backup; log in as a user to whom it grants write-realm and administer"}
-		}
+	if plan.LockedOut == "" {
+		return nil
 	}
-	return nil
+	return &client.Error{Reason: "REALM_INVALID", Message: fmt.Sprintf("nothing was changed: you are user %q, "+
+		"and may not restore this backup; log in as a user to whom it grants write-realm and administer", plan.LockedOut)}
 }
 
 // restoration loads a verified backup into servers.

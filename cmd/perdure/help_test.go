@@ -68,7 +68,7 @@ func TestJSONKeysAreDocumented(t *testing.T) {
 		client.Sites{}, client.Site{}, client.SiteServer{}, client.ClusterSites{}, client.SiteSwitch{}, client.Promotion{}, client.PromotedCluster{}, client.SiteRelease{},
 		clustercmd.LinkView{}, client.LinkStatus{}, clustercmd.ReadOnlyView{}, cli.ReadOnlyResult{}, client.ReadOnly{},
 		contextcmd.View{}, contextcmd.List{}, contextcmd.Selection{}, topcmd.Sample{}, client.ClusterStats{}, client.ServiceLag{}, client.StoreStats{}, client.DurableStats{}, client.Flow{}, client.Rates{},
-		client.Verification{}, client.VerifiedReplica{}, messagecmd.ReplyView{},
+		client.Finding{}, client.Verification{}, client.VerifiedReplica{}, messagecmd.ReplyView{},
 		tablecmd.ReadyView{}, tablecmd.EventView{}, client.TableStatus{},
 		clustercmd.SuspendView{}, clustercmd.SuspendResult{}, realmcmd.PlanView{}, realmcmd.EndpointView{}, realmcmd.RealmView{}, realmcmd.HistoryView{}, realmcmd.DiffView{}, realmcmd.FormatView{}, client.RealmRevision{}, client.RealmLock{}, client.Held{}, client.Change{}, client.Problem{}, cli.DevState{}, devcmd.Result{}, devcmd.Succession{}, cli.VersionInfo{},
 		clustercmd.SiteRecovery{}, clustercmd.StoreRecovery{}, client.Recovered{},

@@ -186,5 +186,6 @@ func testFullDurableRefusesOnlyItsMessages(t *testing.T) {
 	r := v.Do("POST "+orders+"/publishes", several(parts...))
 	for i := range parts {
 		r.Has(fmt.Sprintf("results.%d.error.reason", i), []string{`"STORE_FULL"`, ""}[i%2])
+		r.Has(fmt.Sprintf("results.%d.error.cause", i), []string{`"durable-limit"`, ""}[i%2])
 	}
 }

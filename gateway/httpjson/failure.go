@@ -29,6 +29,8 @@ type Failure struct {
 	Message   string           `json:"message"`
 	Outcome   string           `json:"outcome"`
 	Retryable bool             `json:"retryable"`
+	Cause     string           `json:"cause,omitempty"`
+	Durable   string           `json:"durable,omitempty"`
 	Problems  []client.Problem `json:"problems,omitempty"`
 	Deletes   []client.Change  `json:"deletes,omitempty"`
 	Result    any              `json:"result,omitempty"`
@@ -100,9 +102,11 @@ func Describe(err error) *Failure {
 		return own
 	case errors.As(err, &answered):
 		f.Reason, f.Retryable, f.Problems, f.Deletes = answered.Reason, answered.Retryable, answered.Problems, answered.Deletes
+		f.Cause, f.Durable = answered.Cause, answered.Durable
 	case errors.As(err, &refusal):
 		f = Failuref(strings.TrimPrefix(refusal.Reason.String(), "REASON_"), "%s", refusal.Text)
 		f.Retryable, f.pause = f.Retryable || refusal.Proto().GetRetryable(), refusal.Pause
+		f.Cause, f.Durable = refusal.Cause, refusal.Durable
 	case errors.As(err, new(*fs.PathError)):
 		f.Reason = "FILE_FAILED"
 	case errors.Is(err, context.DeadlineExceeded), errors.Is(err, context.Canceled), errors.Is(err, client.ErrTimeout):

@@ -19,6 +19,8 @@ import (
 // Fault is an error for a client: what happened, where, and what to do.
 type Fault struct {
 	Reason   perdurepb.Reason
+	Cause    string // from package cause, or empty
+	Durable  string // with cause.DurableLimit
 	Text     string
 	Leader   *perdurepb.Leader    // the server that the client should ask instead, if it is known
 	Last     uint64               // the last sequence that the publisher's session has stored
@@ -35,6 +37,12 @@ type Fault struct {
 // Newf returns a fault with a formatted text.
 func Newf(reason perdurepb.Reason, format string, args ...any) *Fault {
 	return &Fault{Reason: reason, Text: fmt.Sprintf(format, args...)}
+}
+
+// Because gives a new fault its cause, and returns it.
+func (f *Fault) Because(cause string) *Fault {
+	f.Cause = cause
+	return f
 }
 
 // Error implements the interface error.
@@ -126,6 +134,7 @@ func (f *Fault) Proto() *perdurepb.Error {
 	return &perdurepb.Error{
 		Reason: f.Reason, Message: f.Text, Retryable: statusByReason[f.Reason].retry && !f.Final,
 		Leader: f.Leader, LastSequence: f.Last, Problems: f.Problems, Deletes: f.Deletes, Promotion: f.Promotion, KeyReused: f.KeyReused,
+		Cause: f.Cause, Durable: f.Durable,
 	}
 }
 

@@ -2,6 +2,7 @@ package fault
 
 import (
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
+	"github.com/perdure/perdure/internal/cause"
 	"github.com/perdure/perdure/store"
 )
 
@@ -20,7 +21,21 @@ func OfResult(r store.Result) *Fault {
 	default:
 		text += ": " + r.Detail
 	}
-	return &Fault{Reason: reason, Text: text, Last: r.Last, KeyReused: r.KeyReused}
+	return &Fault{Reason: reason, Cause: causeOf(r), Durable: r.DurableName, Text: text, Last: r.Last, KeyReused: r.KeyReused}
+}
+
+func causeOf(r store.Result) string {
+	if r.Code == store.DurableLimit {
+		return cause.DurableCount
+	}
+	return limitCauses[r.Limit]
+}
+
+var limitCauses = map[store.Limit]string{
+	store.OfStore:       cause.StoreLimit,
+	store.OfDurable:     cause.DurableLimit,
+	store.OfReserve:     cause.Reserve,
+	store.OfPublishKeys: cause.PublishKeys,
 }
 
 var resultReasons = map[store.Code]perdurepb.Reason{

@@ -39,7 +39,7 @@ func (w *partWindow) put(ctx context.Context, number uint64, b *statefile.Block)
 		w.l.messages.Add(uint64(messages))
 		return nil
 	}
-	if f := w.l.t.Full(); f != nil {
+	if f := w.l.t.Admit(); f != nil {
 		return f
 	}
 	command := store.AppendLoadPart(make([]byte, 0, len(b.Content)+store.LoadPartHeaderLen), w.l.load, number, b)

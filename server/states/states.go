@@ -106,9 +106,8 @@ type Target struct {
 	Loadable func(m *store.Machine, names []string, file *statefile.Manifest) error
 	// Ending, if not nil, is the place of a cluster whose epoch ends. A saved state then has the lineages.
 	Ending *store.Place
-	// Full returns an error if the cluster has no room for more messages, and nil
-	// otherwise.
-	Full func() *fault.Fault
+	// Admit returns why the cluster has no room for the next part of a load, or nil.
+	Admit func() *fault.Fault
 	// Hung, if not nil, returns a refusal once the disk hangs and another server can take the call. It ends a save.
 	Hung func() *fault.Fault
 	// MustLoad reports whether the cluster cannot continue without the load. Lack of memory then does not end it.

@@ -504,18 +504,21 @@ func (LeaseSettlement_Verb) EnumDescriptor() ([]byte, []int) {
 
 // Error is attached to every gRPC status, and part of stream frames.
 type Error struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Reason        Reason                 `protobuf:"varint,1,opt,name=reason,proto3,enum=perdure.v1.Reason" json:"reason,omitempty"`
-	Message       string                 `protobuf:"bytes,2,opt,name=message,proto3" json:"message,omitempty"` // what happened, where, what to do
-	Retryable     bool                   `protobuf:"varint,3,opt,name=retryable,proto3" json:"retryable,omitempty"`
-	Leader        *Leader                `protobuf:"bytes,4,opt,name=leader,proto3" json:"leader,omitempty"`                                   // if known
-	LastSequence  uint64                 `protobuf:"varint,5,opt,name=last_sequence,json=lastSequence,proto3" json:"last_sequence,omitempty"`  // SEQUENCE_GAP; of a transaction, whether its sequence is taken
-	Problems      []*Problem             `protobuf:"bytes,6,rep,name=problems,proto3" json:"problems,omitempty"`                               // REALM_INVALID
-	Deletes       []*Change              `protobuf:"bytes,10,rep,name=deletes,proto3" json:"deletes,omitempty"`                                // WOULD_DELETE
-	Promotion     uint64                 `protobuf:"varint,11,opt,name=promotion,proto3" json:"promotion,omitempty"`                           // as in ResolveResponse; 0 also if the error does not say
-	MessageLimit  uint64                 `protobuf:"varint,12,opt,name=message_limit,json=messageLimit,proto3" json:"message_limit,omitempty"` // STORE_FULL in a PublishOutcome: as in PublishOpened, but of now
-	ByteLimit     uint64                 `protobuf:"varint,13,opt,name=byte_limit,json=byteLimit,proto3" json:"byte_limit,omitempty"`          // the same
-	KeyReused     bool                   `protobuf:"varint,20,opt,name=key_reused,json=keyReused,proto3" json:"key_reused,omitempty"`          // CONFLICT: the store has the publish key with other content. Releases up to 0.3.0 do not say
+	state        protoimpl.MessageState `protogen:"open.v1"`
+	Reason       Reason                 `protobuf:"varint,1,opt,name=reason,proto3,enum=perdure.v1.Reason" json:"reason,omitempty"`
+	Message      string                 `protobuf:"bytes,2,opt,name=message,proto3" json:"message,omitempty"` // what happened, where, what to do
+	Retryable    bool                   `protobuf:"varint,3,opt,name=retryable,proto3" json:"retryable,omitempty"`
+	Leader       *Leader                `protobuf:"bytes,4,opt,name=leader,proto3" json:"leader,omitempty"`                                   // if known
+	LastSequence uint64                 `protobuf:"varint,5,opt,name=last_sequence,json=lastSequence,proto3" json:"last_sequence,omitempty"`  // SEQUENCE_GAP; of a transaction, whether its sequence is taken
+	Problems     []*Problem             `protobuf:"bytes,6,rep,name=problems,proto3" json:"problems,omitempty"`                               // REALM_INVALID
+	Deletes      []*Change              `protobuf:"bytes,10,rep,name=deletes,proto3" json:"deletes,omitempty"`                                // WOULD_DELETE
+	Promotion    uint64                 `protobuf:"varint,11,opt,name=promotion,proto3" json:"promotion,omitempty"`                           // as in ResolveResponse; 0 also if the error does not say
+	MessageLimit uint64                 `protobuf:"varint,12,opt,name=message_limit,json=messageLimit,proto3" json:"message_limit,omitempty"` // STORE_FULL in a PublishOutcome: as in PublishOpened, but of now
+	ByteLimit    uint64                 `protobuf:"varint,13,opt,name=byte_limit,json=byteLimit,proto3" json:"byte_limit,omitempty"`          // the same
+	KeyReused    bool                   `protobuf:"varint,20,opt,name=key_reused,json=keyReused,proto3" json:"key_reused,omitempty"`          // CONFLICT: the store has the publish key with other content. Releases up to 0.3.0 do not say
+	// Releases up to 0.5.0 send neither of these.
+	Cause         string `protobuf:"bytes,21,opt,name=cause,proto3" json:"cause,omitempty"`     // tells apart the situations with one reason, such as "disk"; docs/errors.md lists them
+	Durable       string `protobuf:"bytes,22,opt,name=durable,proto3" json:"durable,omitempty"` // whose limit refuses the messages, with the cause "durable-limit"
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -625,6 +628,20 @@ func (x *Error) GetKeyReused() bool {
 		return x.KeyReused
 	}
 	return false
+}
+
+func (x *Error) GetCause() string {
+	if x != nil {
+		return x.Cause
+	}
+	return ""
+}
+
+func (x *Error) GetDurable() string {
+	if x != nil {
+		return x.Durable
+	}
+	return ""
 }
 
 // Problem is one thing wrong with a realm definition.
@@ -6886,7 +6903,8 @@ type PlanRealmResponse struct {
 	Revision       uint64                 `protobuf:"varint,1,opt,name=revision,proto3" json:"revision,omitempty"` // the plan starts from
 	Changes        []*Change              `protobuf:"bytes,2,rep,name=changes,proto3" json:"changes,omitempty"`
 	Warnings       []*Problem             `protobuf:"bytes,3,rep,name=warnings,proto3" json:"warnings,omitempty"`
-	Unadministered []string               `protobuf:"bytes,4,rep,name=unadministered,proto3" json:"unadministered,omitempty"` // the clusters on which the definition does not give administer to the caller
+	Unadministered []string               `protobuf:"bytes,4,rep,name=unadministered,proto3" json:"unadministered,omitempty"`        // the clusters on which the definition does not give administer to the caller
+	LockedOut      string                 `protobuf:"bytes,5,opt,name=locked_out,json=lockedOut,proto3" json:"locked_out,omitempty"` // the caller's user, if that could not change the realm under the definition
 	unknownFields  protoimpl.UnknownFields
 	sizeCache      protoimpl.SizeCache
 }
@@ -6947,6 +6965,13 @@ func (x *PlanRealmResponse) GetUnadministered() []string {
 		return x.Unadministered
 	}
 	return nil
+}
+
+func (x *PlanRealmResponse) GetLockedOut() string {
+	if x != nil {
+		return x.LockedOut
+	}
+	return ""
 }
 
 type Change struct {
@@ -15539,6 +15564,7 @@ type StatusResponse struct {
 	Promotion     uint64                 `protobuf:"varint,21,opt,name=promotion,proto3" json:"promotion,omitempty"`                            // as in ResolveResponse
 	LevelWaits    string                 `protobuf:"bytes,22,opt,name=level_waits,json=levelWaits,proto3" json:"level_waits,omitempty"`         // what the newest level brings, and for which step it waits; empty if the realm has it
 	HeldLevel     uint32                 `protobuf:"varint,23,opt,name=held_level,json=heldLevel,proto3" json:"held_level,omitempty"`           // the lowest level that comes only by an operator's upgrade; 0: none
+	Findings      []*Finding             `protobuf:"bytes,24,rep,name=findings,proto3" json:"findings,omitempty"`                               // warnings and problems as data; releases up to 0.5.0 send none
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -15706,6 +15732,90 @@ func (x *StatusResponse) GetHeldLevel() uint32 {
 	return 0
 }
 
+func (x *StatusResponse) GetFindings() []*Finding {
+	if x != nil {
+		return x.Findings
+	}
+	return nil
+}
+
+// Finding is a warning or a problem of a status.
+type Finding struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Kind          string                 `protobuf:"bytes,1,opt,name=kind,proto3" json:"kind,omitempty"`        // such as "disk-full"; docs/json-output.md lists them
+	Server        string                 `protobuf:"bytes,2,opt,name=server,proto3" json:"server,omitempty"`    // for the kinds that concern one server
+	Text          string                 `protobuf:"bytes,3,opt,name=text,proto3" json:"text,omitempty"`        // what is wrong
+	Advice        string                 `protobuf:"bytes,4,opt,name=advice,proto3" json:"advice,omitempty"`    // what to do; empty if text includes it
+	Problem       bool                   `protobuf:"varint,5,opt,name=problem,proto3" json:"problem,omitempty"` // an operator should act now
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Finding) Reset() {
+	*x = Finding{}
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[200]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Finding) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Finding) ProtoMessage() {}
+
+func (x *Finding) ProtoReflect() protoreflect.Message {
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[200]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Finding.ProtoReflect.Descriptor instead.
+func (*Finding) Descriptor() ([]byte, []int) {
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{200}
+}
+
+func (x *Finding) GetKind() string {
+	if x != nil {
+		return x.Kind
+	}
+	return ""
+}
+
+func (x *Finding) GetServer() string {
+	if x != nil {
+		return x.Server
+	}
+	return ""
+}
+
+func (x *Finding) GetText() string {
+	if x != nil {
+		return x.Text
+	}
+	return ""
+}
+
+func (x *Finding) GetAdvice() string {
+	if x != nil {
+		return x.Advice
+	}
+	return ""
+}
+
+func (x *Finding) GetProblem() bool {
+	if x != nil {
+		return x.Problem
+	}
+	return false
+}
+
 // ReadOnly says that something is read-only.
 type ReadOnly struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -15717,7 +15827,7 @@ type ReadOnly struct {
 
 func (x *ReadOnly) Reset() {
 	*x = ReadOnly{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[200]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[201]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15729,7 +15839,7 @@ func (x *ReadOnly) String() string {
 func (*ReadOnly) ProtoMessage() {}
 
 func (x *ReadOnly) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[200]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[201]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15742,7 +15852,7 @@ func (x *ReadOnly) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadOnly.ProtoReflect.Descriptor instead.
 func (*ReadOnly) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{200}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{201}
 }
 
 func (x *ReadOnly) GetUntil() string {
@@ -15779,7 +15889,7 @@ type ProcessStatus struct {
 
 func (x *ProcessStatus) Reset() {
 	*x = ProcessStatus{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[201]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[202]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15791,7 +15901,7 @@ func (x *ProcessStatus) String() string {
 func (*ProcessStatus) ProtoMessage() {}
 
 func (x *ProcessStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[201]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[202]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15804,7 +15914,7 @@ func (x *ProcessStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ProcessStatus.ProtoReflect.Descriptor instead.
 func (*ProcessStatus) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{201}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{202}
 }
 
 func (x *ProcessStatus) GetIncarnation() uint64 {
@@ -15905,7 +16015,7 @@ type ServerStatus struct {
 
 func (x *ServerStatus) Reset() {
 	*x = ServerStatus{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[202]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[203]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15917,7 +16027,7 @@ func (x *ServerStatus) String() string {
 func (*ServerStatus) ProtoMessage() {}
 
 func (x *ServerStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[202]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[203]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15930,7 +16040,7 @@ func (x *ServerStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ServerStatus.ProtoReflect.Descriptor instead.
 func (*ServerStatus) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{202}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{203}
 }
 
 func (x *ServerStatus) GetId() uint64 {
@@ -16046,13 +16156,14 @@ type ClusterStatus struct {
 	Sites         *ClusterSites          `protobuf:"bytes,22,opt,name=sites,proto3" json:"sites,omitempty"`                             // set if the cluster has sites
 	Forming       bool                   `protobuf:"varint,23,opt,name=forming,proto3" json:"forming,omitempty"`                        // it has sites, and its group is new: a voter has never run, or a saved state is not loaded
 	Loaded        bool                   `protobuf:"varint,24,opt,name=loaded,proto3" json:"loaded,omitempty"`                          // it has loaded a saved state at some time; from the leader
+	Findings      []*Finding             `protobuf:"bytes,25,rep,name=findings,proto3" json:"findings,omitempty"`                       // as in StatusResponse
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *ClusterStatus) Reset() {
 	*x = ClusterStatus{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[203]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[204]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16064,7 +16175,7 @@ func (x *ClusterStatus) String() string {
 func (*ClusterStatus) ProtoMessage() {}
 
 func (x *ClusterStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[203]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[204]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16077,7 +16188,7 @@ func (x *ClusterStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ClusterStatus.ProtoReflect.Descriptor instead.
 func (*ClusterStatus) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{203}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{204}
 }
 
 func (x *ClusterStatus) GetId() uint64 {
@@ -16220,6 +16331,13 @@ func (x *ClusterStatus) GetLoaded() bool {
 	return false
 }
 
+func (x *ClusterStatus) GetFindings() []*Finding {
+	if x != nil {
+		return x.Findings
+	}
+	return nil
+}
+
 type OldState struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	File          string                 `protobuf:"bytes,1,opt,name=file,proto3" json:"file,omitempty"`
@@ -16236,7 +16354,7 @@ type OldState struct {
 
 func (x *OldState) Reset() {
 	*x = OldState{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[204]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[205]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16248,7 +16366,7 @@ func (x *OldState) String() string {
 func (*OldState) ProtoMessage() {}
 
 func (x *OldState) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[204]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[205]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16261,7 +16379,7 @@ func (x *OldState) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OldState.ProtoReflect.Descriptor instead.
 func (*OldState) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{204}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{205}
 }
 
 func (x *OldState) GetFile() string {
@@ -16346,7 +16464,7 @@ type ServiceStatus struct {
 
 func (x *ServiceStatus) Reset() {
 	*x = ServiceStatus{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[205]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[206]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16358,7 +16476,7 @@ func (x *ServiceStatus) String() string {
 func (*ServiceStatus) ProtoMessage() {}
 
 func (x *ServiceStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[205]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[206]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16371,7 +16489,7 @@ func (x *ServiceStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ServiceStatus.ProtoReflect.Descriptor instead.
 func (*ServiceStatus) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{205}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{206}
 }
 
 func (x *ServiceStatus) GetName() string {
@@ -16518,7 +16636,7 @@ type StoreStatus struct {
 
 func (x *StoreStatus) Reset() {
 	*x = StoreStatus{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[206]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[207]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16530,7 +16648,7 @@ func (x *StoreStatus) String() string {
 func (*StoreStatus) ProtoMessage() {}
 
 func (x *StoreStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[206]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[207]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16543,7 +16661,7 @@ func (x *StoreStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StoreStatus.ProtoReflect.Descriptor instead.
 func (*StoreStatus) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{206}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{207}
 }
 
 func (x *StoreStatus) GetName() string {
@@ -16643,7 +16761,7 @@ type LinkStatus struct {
 
 func (x *LinkStatus) Reset() {
 	*x = LinkStatus{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[207]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[208]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16655,7 +16773,7 @@ func (x *LinkStatus) String() string {
 func (*LinkStatus) ProtoMessage() {}
 
 func (x *LinkStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[207]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[208]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16668,7 +16786,7 @@ func (x *LinkStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LinkStatus.ProtoReflect.Descriptor instead.
 func (*LinkStatus) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{207}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{208}
 }
 
 func (x *LinkStatus) GetLink() string {
@@ -16801,7 +16919,7 @@ type StatsRequest struct {
 
 func (x *StatsRequest) Reset() {
 	*x = StatsRequest{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[208]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[209]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16813,7 +16931,7 @@ func (x *StatsRequest) String() string {
 func (*StatsRequest) ProtoMessage() {}
 
 func (x *StatsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[208]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[209]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16826,7 +16944,7 @@ func (x *StatsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StatsRequest.ProtoReflect.Descriptor instead.
 func (*StatsRequest) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{208}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{209}
 }
 
 func (x *StatsRequest) GetDurables() uint32 {
@@ -16861,7 +16979,7 @@ type StatsResponse struct {
 
 func (x *StatsResponse) Reset() {
 	*x = StatsResponse{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[209]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[210]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16873,7 +16991,7 @@ func (x *StatsResponse) String() string {
 func (*StatsResponse) ProtoMessage() {}
 
 func (x *StatsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[209]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[210]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16886,7 +17004,7 @@ func (x *StatsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StatsResponse.ProtoReflect.Descriptor instead.
 func (*StatsResponse) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{209}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{210}
 }
 
 func (x *StatsResponse) GetServer() string {
@@ -16926,7 +17044,7 @@ type ClusterStats struct {
 
 func (x *ClusterStats) Reset() {
 	*x = ClusterStats{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[210]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[211]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16938,7 +17056,7 @@ func (x *ClusterStats) String() string {
 func (*ClusterStats) ProtoMessage() {}
 
 func (x *ClusterStats) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[210]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[211]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16951,7 +17069,7 @@ func (x *ClusterStats) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ClusterStats.ProtoReflect.Descriptor instead.
 func (*ClusterStats) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{210}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{211}
 }
 
 func (x *ClusterStats) GetName() string {
@@ -17023,7 +17141,7 @@ type ServiceLag struct {
 
 func (x *ServiceLag) Reset() {
 	*x = ServiceLag{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[211]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[212]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17035,7 +17153,7 @@ func (x *ServiceLag) String() string {
 func (*ServiceLag) ProtoMessage() {}
 
 func (x *ServiceLag) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[211]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[212]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17048,7 +17166,7 @@ func (x *ServiceLag) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ServiceLag.ProtoReflect.Descriptor instead.
 func (*ServiceLag) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{211}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{212}
 }
 
 func (x *ServiceLag) GetName() string {
@@ -17097,7 +17215,7 @@ type StoreStats struct {
 
 func (x *StoreStats) Reset() {
 	*x = StoreStats{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[212]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[213]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17109,7 +17227,7 @@ func (x *StoreStats) String() string {
 func (*StoreStats) ProtoMessage() {}
 
 func (x *StoreStats) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[212]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[213]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17122,7 +17240,7 @@ func (x *StoreStats) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StoreStats.ProtoReflect.Descriptor instead.
 func (*StoreStats) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{212}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{213}
 }
 
 func (x *StoreStats) GetName() string {
@@ -17206,7 +17324,7 @@ type DurableStats struct {
 
 func (x *DurableStats) Reset() {
 	*x = DurableStats{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[213]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[214]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17218,7 +17336,7 @@ func (x *DurableStats) String() string {
 func (*DurableStats) ProtoMessage() {}
 
 func (x *DurableStats) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[213]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[214]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17231,7 +17349,7 @@ func (x *DurableStats) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DurableStats.ProtoReflect.Descriptor instead.
 func (*DurableStats) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{213}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{214}
 }
 
 func (x *DurableStats) GetName() string {
@@ -17275,7 +17393,7 @@ type Flow struct {
 
 func (x *Flow) Reset() {
 	*x = Flow{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[214]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[215]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17287,7 +17405,7 @@ func (x *Flow) String() string {
 func (*Flow) ProtoMessage() {}
 
 func (x *Flow) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[214]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[215]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17300,7 +17418,7 @@ func (x *Flow) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Flow.ProtoReflect.Descriptor instead.
 func (*Flow) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{214}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{215}
 }
 
 func (x *Flow) GetPending() uint64 {
@@ -17396,7 +17514,7 @@ type LetterFilter struct {
 
 func (x *LetterFilter) Reset() {
 	*x = LetterFilter{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[215]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[216]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17408,7 +17526,7 @@ func (x *LetterFilter) String() string {
 func (*LetterFilter) ProtoMessage() {}
 
 func (x *LetterFilter) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[215]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[216]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17421,7 +17539,7 @@ func (x *LetterFilter) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LetterFilter.ProtoReflect.Descriptor instead.
 func (*LetterFilter) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{215}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{216}
 }
 
 func (x *LetterFilter) GetStore() string {
@@ -17485,7 +17603,7 @@ type DeadLettersRequest struct {
 
 func (x *DeadLettersRequest) Reset() {
 	*x = DeadLettersRequest{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[216]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[217]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17497,7 +17615,7 @@ func (x *DeadLettersRequest) String() string {
 func (*DeadLettersRequest) ProtoMessage() {}
 
 func (x *DeadLettersRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[216]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[217]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17510,7 +17628,7 @@ func (x *DeadLettersRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeadLettersRequest.ProtoReflect.Descriptor instead.
 func (*DeadLettersRequest) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{216}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{217}
 }
 
 func (x *DeadLettersRequest) GetStore() string {
@@ -17553,7 +17671,7 @@ type DeadLettersResponse struct {
 
 func (x *DeadLettersResponse) Reset() {
 	*x = DeadLettersResponse{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[217]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[218]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17565,7 +17683,7 @@ func (x *DeadLettersResponse) String() string {
 func (*DeadLettersResponse) ProtoMessage() {}
 
 func (x *DeadLettersResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[217]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[218]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17578,7 +17696,7 @@ func (x *DeadLettersResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeadLettersResponse.ProtoReflect.Descriptor instead.
 func (*DeadLettersResponse) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{217}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{218}
 }
 
 func (x *DeadLettersResponse) GetLetters() []*DeadLetter {
@@ -17628,7 +17746,7 @@ type DeadLetter struct {
 
 func (x *DeadLetter) Reset() {
 	*x = DeadLetter{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[218]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[219]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17640,7 +17758,7 @@ func (x *DeadLetter) String() string {
 func (*DeadLetter) ProtoMessage() {}
 
 func (x *DeadLetter) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[218]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[219]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17653,7 +17771,7 @@ func (x *DeadLetter) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeadLetter.ProtoReflect.Descriptor instead.
 func (*DeadLetter) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{218}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{219}
 }
 
 func (x *DeadLetter) GetId() uint64 {
@@ -17744,7 +17862,7 @@ type RedriveDeadLettersRequest struct {
 
 func (x *RedriveDeadLettersRequest) Reset() {
 	*x = RedriveDeadLettersRequest{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[219]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[220]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17756,7 +17874,7 @@ func (x *RedriveDeadLettersRequest) String() string {
 func (*RedriveDeadLettersRequest) ProtoMessage() {}
 
 func (x *RedriveDeadLettersRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[219]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[220]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17769,7 +17887,7 @@ func (x *RedriveDeadLettersRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RedriveDeadLettersRequest.ProtoReflect.Descriptor instead.
 func (*RedriveDeadLettersRequest) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{219}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{220}
 }
 
 func (x *RedriveDeadLettersRequest) GetStore() string {
@@ -17805,7 +17923,7 @@ type RedriveDeadLettersResponse struct {
 
 func (x *RedriveDeadLettersResponse) Reset() {
 	*x = RedriveDeadLettersResponse{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[220]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[221]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17817,7 +17935,7 @@ func (x *RedriveDeadLettersResponse) String() string {
 func (*RedriveDeadLettersResponse) ProtoMessage() {}
 
 func (x *RedriveDeadLettersResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[220]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[221]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17830,7 +17948,7 @@ func (x *RedriveDeadLettersResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RedriveDeadLettersResponse.ProtoReflect.Descriptor instead.
 func (*RedriveDeadLettersResponse) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{220}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{221}
 }
 
 func (x *RedriveDeadLettersResponse) GetLetters() uint64 {
@@ -17874,7 +17992,7 @@ type LostOrigin struct {
 
 func (x *LostOrigin) Reset() {
 	*x = LostOrigin{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[221]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[222]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17886,7 +18004,7 @@ func (x *LostOrigin) String() string {
 func (*LostOrigin) ProtoMessage() {}
 
 func (x *LostOrigin) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[221]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[222]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17899,7 +18017,7 @@ func (x *LostOrigin) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LostOrigin.ProtoReflect.Descriptor instead.
 func (*LostOrigin) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{221}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{222}
 }
 
 func (x *LostOrigin) GetStore() string {
@@ -17940,7 +18058,7 @@ type PurgeDeadLettersRequest struct {
 
 func (x *PurgeDeadLettersRequest) Reset() {
 	*x = PurgeDeadLettersRequest{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[222]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[223]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17952,7 +18070,7 @@ func (x *PurgeDeadLettersRequest) String() string {
 func (*PurgeDeadLettersRequest) ProtoMessage() {}
 
 func (x *PurgeDeadLettersRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[222]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[223]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17965,7 +18083,7 @@ func (x *PurgeDeadLettersRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PurgeDeadLettersRequest.ProtoReflect.Descriptor instead.
 func (*PurgeDeadLettersRequest) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{222}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{223}
 }
 
 func (x *PurgeDeadLettersRequest) GetStore() string {
@@ -17993,7 +18111,7 @@ type PurgeDeadLettersResponse struct {
 
 func (x *PurgeDeadLettersResponse) Reset() {
 	*x = PurgeDeadLettersResponse{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[223]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[224]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18005,7 +18123,7 @@ func (x *PurgeDeadLettersResponse) String() string {
 func (*PurgeDeadLettersResponse) ProtoMessage() {}
 
 func (x *PurgeDeadLettersResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[223]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[224]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18018,7 +18136,7 @@ func (x *PurgeDeadLettersResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PurgeDeadLettersResponse.ProtoReflect.Descriptor instead.
 func (*PurgeDeadLettersResponse) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{223}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{224}
 }
 
 func (x *PurgeDeadLettersResponse) GetLetters() uint64 {
@@ -18067,7 +18185,7 @@ type DurableStatus struct {
 
 func (x *DurableStatus) Reset() {
 	*x = DurableStatus{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[224]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[225]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18079,7 +18197,7 @@ func (x *DurableStatus) String() string {
 func (*DurableStatus) ProtoMessage() {}
 
 func (x *DurableStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[224]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[225]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18092,7 +18210,7 @@ func (x *DurableStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DurableStatus.ProtoReflect.Descriptor instead.
 func (*DurableStatus) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{224}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{225}
 }
 
 func (x *DurableStatus) GetName() string {
@@ -18229,7 +18347,7 @@ type StuckKeys struct {
 
 func (x *StuckKeys) Reset() {
 	*x = StuckKeys{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[225]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[226]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18241,7 +18359,7 @@ func (x *StuckKeys) String() string {
 func (*StuckKeys) ProtoMessage() {}
 
 func (x *StuckKeys) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[225]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[226]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18254,7 +18372,7 @@ func (x *StuckKeys) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StuckKeys.ProtoReflect.Descriptor instead.
 func (*StuckKeys) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{225}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{226}
 }
 
 func (x *StuckKeys) GetCount() uint64 {
@@ -18311,7 +18429,7 @@ type EventsRequest struct {
 
 func (x *EventsRequest) Reset() {
 	*x = EventsRequest{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[226]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[227]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18323,7 +18441,7 @@ func (x *EventsRequest) String() string {
 func (*EventsRequest) ProtoMessage() {}
 
 func (x *EventsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[226]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[227]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18336,7 +18454,7 @@ func (x *EventsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EventsRequest.ProtoReflect.Descriptor instead.
 func (*EventsRequest) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{226}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{227}
 }
 
 func (x *EventsRequest) GetIncarnation() uint64 {
@@ -18381,7 +18499,7 @@ type EventsResponse struct {
 
 func (x *EventsResponse) Reset() {
 	*x = EventsResponse{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[227]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[228]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18393,7 +18511,7 @@ func (x *EventsResponse) String() string {
 func (*EventsResponse) ProtoMessage() {}
 
 func (x *EventsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[227]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[228]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18406,7 +18524,7 @@ func (x *EventsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EventsResponse.ProtoReflect.Descriptor instead.
 func (*EventsResponse) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{227}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{228}
 }
 
 func (x *EventsResponse) GetServer() string {
@@ -18466,7 +18584,7 @@ type Event struct {
 
 func (x *Event) Reset() {
 	*x = Event{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[228]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[229]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18478,7 +18596,7 @@ func (x *Event) String() string {
 func (*Event) ProtoMessage() {}
 
 func (x *Event) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[228]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[229]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18491,7 +18609,7 @@ func (x *Event) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Event.ProtoReflect.Descriptor instead.
 func (*Event) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{228}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{229}
 }
 
 func (x *Event) GetSequence() uint64 {
@@ -18551,7 +18669,7 @@ type LogLevelsRequest struct {
 
 func (x *LogLevelsRequest) Reset() {
 	*x = LogLevelsRequest{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[229]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[230]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18563,7 +18681,7 @@ func (x *LogLevelsRequest) String() string {
 func (*LogLevelsRequest) ProtoMessage() {}
 
 func (x *LogLevelsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[229]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[230]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18576,7 +18694,7 @@ func (x *LogLevelsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LogLevelsRequest.ProtoReflect.Descriptor instead.
 func (*LogLevelsRequest) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{229}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{230}
 }
 
 type SetLogLevelsRequest struct {
@@ -18590,7 +18708,7 @@ type SetLogLevelsRequest struct {
 
 func (x *SetLogLevelsRequest) Reset() {
 	*x = SetLogLevelsRequest{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[230]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[231]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18602,7 +18720,7 @@ func (x *SetLogLevelsRequest) String() string {
 func (*SetLogLevelsRequest) ProtoMessage() {}
 
 func (x *SetLogLevelsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[230]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[231]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18615,7 +18733,7 @@ func (x *SetLogLevelsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetLogLevelsRequest.ProtoReflect.Descriptor instead.
 func (*SetLogLevelsRequest) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{230}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{231}
 }
 
 func (x *SetLogLevelsRequest) GetLevels() string {
@@ -18649,7 +18767,7 @@ type LogLevelsResponse struct {
 
 func (x *LogLevelsResponse) Reset() {
 	*x = LogLevelsResponse{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[231]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[232]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18661,7 +18779,7 @@ func (x *LogLevelsResponse) String() string {
 func (*LogLevelsResponse) ProtoMessage() {}
 
 func (x *LogLevelsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[231]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[232]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18674,7 +18792,7 @@ func (x *LogLevelsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LogLevelsResponse.ProtoReflect.Descriptor instead.
 func (*LogLevelsResponse) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{231}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{232}
 }
 
 func (x *LogLevelsResponse) GetServer() string {
@@ -18703,7 +18821,7 @@ type LogLevel struct {
 
 func (x *LogLevel) Reset() {
 	*x = LogLevel{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[232]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[233]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18715,7 +18833,7 @@ func (x *LogLevel) String() string {
 func (*LogLevel) ProtoMessage() {}
 
 func (x *LogLevel) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[232]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[233]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18728,7 +18846,7 @@ func (x *LogLevel) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LogLevel.ProtoReflect.Descriptor instead.
 func (*LogLevel) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{232}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{233}
 }
 
 func (x *LogLevel) GetComponent() string {
@@ -18767,7 +18885,7 @@ type DiagnoseRequest struct {
 
 func (x *DiagnoseRequest) Reset() {
 	*x = DiagnoseRequest{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[233]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[234]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18779,7 +18897,7 @@ func (x *DiagnoseRequest) String() string {
 func (*DiagnoseRequest) ProtoMessage() {}
 
 func (x *DiagnoseRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[233]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[234]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18792,7 +18910,7 @@ func (x *DiagnoseRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DiagnoseRequest.ProtoReflect.Descriptor instead.
 func (*DiagnoseRequest) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{233}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{234}
 }
 
 type DiagnoseResponse struct {
@@ -18816,13 +18934,14 @@ type DiagnoseResponse struct {
 	Issuers       []string                `protobuf:"bytes,17,rep,name=issuers,proto3" json:"issuers,omitempty"`                                  // for each issuer whose keys the server could not read at its last attempt: which, and why
 	BacksUp       bool                    `protobuf:"varint,18,opt,name=backs_up,json=backsUp,proto3" json:"backs_up,omitempty"`                  // it has a schedule for backups that outlive it; up to release 0.4.0, any schedule
 	PlainLogins   string                  `protobuf:"bytes,19,opt,name=plain_logins,json=plainLogins,proto3" json:"plain_logins,omitempty"`       // the networks that may send passwords without TLS
+	DiskHangs     bool                    `protobuf:"varint,20,opt,name=disk_hangs,json=diskHangs,proto3" json:"disk_hangs,omitempty"`            // disk_problem is that the disk does not answer
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *DiagnoseResponse) Reset() {
 	*x = DiagnoseResponse{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[234]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[235]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18834,7 +18953,7 @@ func (x *DiagnoseResponse) String() string {
 func (*DiagnoseResponse) ProtoMessage() {}
 
 func (x *DiagnoseResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[234]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[235]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18847,7 +18966,7 @@ func (x *DiagnoseResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DiagnoseResponse.ProtoReflect.Descriptor instead.
 func (*DiagnoseResponse) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{234}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{235}
 }
 
 func (x *DiagnoseResponse) GetServer() string {
@@ -18983,6 +19102,13 @@ func (x *DiagnoseResponse) GetPlainLogins() string {
 	return ""
 }
 
+func (x *DiagnoseResponse) GetDiskHangs() bool {
+	if x != nil {
+		return x.DiskHangs
+	}
+	return false
+}
+
 type DiagnosedListener struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Name          string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"` // client, peer or ops
@@ -18995,7 +19121,7 @@ type DiagnosedListener struct {
 
 func (x *DiagnosedListener) Reset() {
 	*x = DiagnosedListener{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[235]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[236]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19007,7 +19133,7 @@ func (x *DiagnosedListener) String() string {
 func (*DiagnosedListener) ProtoMessage() {}
 
 func (x *DiagnosedListener) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[235]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[236]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19020,7 +19146,7 @@ func (x *DiagnosedListener) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DiagnosedListener.ProtoReflect.Descriptor instead.
 func (*DiagnosedListener) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{235}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{236}
 }
 
 func (x *DiagnosedListener) GetName() string {
@@ -19061,7 +19187,7 @@ type DiagnosedCertificate struct {
 
 func (x *DiagnosedCertificate) Reset() {
 	*x = DiagnosedCertificate{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[236]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[237]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19073,7 +19199,7 @@ func (x *DiagnosedCertificate) String() string {
 func (*DiagnosedCertificate) ProtoMessage() {}
 
 func (x *DiagnosedCertificate) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[236]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[237]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19086,7 +19212,7 @@ func (x *DiagnosedCertificate) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DiagnosedCertificate.ProtoReflect.Descriptor instead.
 func (*DiagnosedCertificate) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{236}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{237}
 }
 
 func (x *DiagnosedCertificate) GetFile() string {
@@ -19117,7 +19243,7 @@ type DiagnosedPeer struct {
 
 func (x *DiagnosedPeer) Reset() {
 	*x = DiagnosedPeer{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[237]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[238]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19129,7 +19255,7 @@ func (x *DiagnosedPeer) String() string {
 func (*DiagnosedPeer) ProtoMessage() {}
 
 func (x *DiagnosedPeer) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[237]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[238]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19142,7 +19268,7 @@ func (x *DiagnosedPeer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DiagnosedPeer.ProtoReflect.Descriptor instead.
 func (*DiagnosedPeer) Descriptor() ([]byte, []int) {
-	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{237}
+	return file_api_perdure_v1_perdure_proto_rawDescGZIP(), []int{238}
 }
 
 func (x *DiagnosedPeer) GetName() string {
@@ -19200,7 +19326,7 @@ type Transaction_Post struct {
 
 func (x *Transaction_Post) Reset() {
 	*x = Transaction_Post{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[238]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[239]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19212,7 +19338,7 @@ func (x *Transaction_Post) String() string {
 func (*Transaction_Post) ProtoMessage() {}
 
 func (x *Transaction_Post) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[238]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[239]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19272,7 +19398,7 @@ type Transaction_Acked struct {
 
 func (x *Transaction_Acked) Reset() {
 	*x = Transaction_Acked{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[239]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[240]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19284,7 +19410,7 @@ func (x *Transaction_Acked) String() string {
 func (*Transaction_Acked) ProtoMessage() {}
 
 func (x *Transaction_Acked) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[239]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[240]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19354,7 +19480,7 @@ type Transaction_Keys struct {
 
 func (x *Transaction_Keys) Reset() {
 	*x = Transaction_Keys{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[240]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[241]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19366,7 +19492,7 @@ func (x *Transaction_Keys) String() string {
 func (*Transaction_Keys) ProtoMessage() {}
 
 func (x *Transaction_Keys) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[240]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[241]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19420,7 +19546,7 @@ type Transaction_Condition struct {
 
 func (x *Transaction_Condition) Reset() {
 	*x = Transaction_Condition{}
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[241]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[242]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19432,7 +19558,7 @@ func (x *Transaction_Condition) String() string {
 func (*Transaction_Condition) ProtoMessage() {}
 
 func (x *Transaction_Condition) ProtoReflect() protoreflect.Message {
-	mi := &file_api_perdure_v1_perdure_proto_msgTypes[241]
+	mi := &file_api_perdure_v1_perdure_proto_msgTypes[242]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19495,7 +19621,7 @@ var File_api_perdure_v1_perdure_proto protoreflect.FileDescriptor
 const file_api_perdure_v1_perdure_proto_rawDesc = "" +
 	"\n" +
 	"\x1capi/perdure/v1/perdure.proto\x12\n" +
-	"perdure.v1\"\x9c\x03\n" +
+	"perdure.v1\"\xcc\x03\n" +
 	"\x05Error\x12*\n" +
 	"\x06reason\x18\x01 \x01(\x0e2\x12.perdure.v1.ReasonR\x06reason\x12\x18\n" +
 	"\amessage\x18\x02 \x01(\tR\amessage\x12\x1c\n" +
@@ -19510,7 +19636,9 @@ const file_api_perdure_v1_perdure_proto_rawDesc = "" +
 	"\n" +
 	"byte_limit\x18\r \x01(\x04R\tbyteLimit\x12\x1d\n" +
 	"\n" +
-	"key_reused\x18\x14 \x01(\bR\tkeyReused\"}\n" +
+	"key_reused\x18\x14 \x01(\bR\tkeyReused\x12\x14\n" +
+	"\x05cause\x18\x15 \x01(\tR\x05cause\x12\x18\n" +
+	"\adurable\x18\x16 \x01(\tR\adurable\"}\n" +
 	"\aProblem\x12\x12\n" +
 	"\x04line\x18\x01 \x01(\x05R\x04line\x12\x16\n" +
 	"\x06column\x18\x02 \x01(\x05R\x06column\x12\x12\n" +
@@ -20125,12 +20253,14 @@ const file_api_perdure_v1_perdure_proto_rawDesc = "" +
 	"\x04lock\x18\x05 \x01(\v2\x15.perdure.v1.RealmLockR\x04lock\"B\n" +
 	"\x10PlanRealmRequest\x12\x1a\n" +
 	"\bdocument\x18\x01 \x01(\fR\bdocument\x12\x12\n" +
-	"\x04file\x18\x02 \x01(\tR\x04file\"\xb6\x01\n" +
+	"\x04file\x18\x02 \x01(\tR\x04file\"\xd5\x01\n" +
 	"\x11PlanRealmResponse\x12\x1a\n" +
 	"\brevision\x18\x01 \x01(\x04R\brevision\x12,\n" +
 	"\achanges\x18\x02 \x03(\v2\x12.perdure.v1.ChangeR\achanges\x12/\n" +
 	"\bwarnings\x18\x03 \x03(\v2\x13.perdure.v1.ProblemR\bwarnings\x12&\n" +
-	"\x0eunadministered\x18\x04 \x03(\tR\x0eunadministered\"\x90\x01\n" +
+	"\x0eunadministered\x18\x04 \x03(\tR\x0eunadministered\x12\x1d\n" +
+	"\n" +
+	"locked_out\x18\x05 \x01(\tR\tlockedOut\"\x90\x01\n" +
 	"\x06Change\x12\x12\n" +
 	"\x04path\x18\x01 \x01(\tR\x04path\x12\x16\n" +
 	"\x06action\x18\x02 \x01(\tR\x06action\x12\x16\n" +
@@ -20828,7 +20958,7 @@ const file_api_perdure_v1_perdure_proto_rawDesc = "" +
 	"\bled_only\x18\x02 \x01(\bR\aledOnly\x12\x1b\n" +
 	"\tomit_idle\x18\x03 \x01(\bR\bomitIdle\x12\x1d\n" +
 	"\n" +
-	"links_only\x18\x04 \x01(\bR\tlinksOnly\"\xb9\x05\n" +
+	"links_only\x18\x04 \x01(\bR\tlinksOnly\"\xea\x05\n" +
 	"\x0eStatusResponse\x12\x14\n" +
 	"\x05realm\x18\x01 \x01(\tR\x05realm\x12\x19\n" +
 	"\brealm_id\x18\x02 \x01(\tR\arealmId\x12\x1a\n" +
@@ -20851,7 +20981,14 @@ const file_api_perdure_v1_perdure_proto_rawDesc = "" +
 	"\vlevel_waits\x18\x16 \x01(\tR\n" +
 	"levelWaits\x12\x1d\n" +
 	"\n" +
-	"held_level\x18\x17 \x01(\rR\theldLevel\"2\n" +
+	"held_level\x18\x17 \x01(\rR\theldLevel\x12/\n" +
+	"\bfindings\x18\x18 \x03(\v2\x13.perdure.v1.FindingR\bfindings\"{\n" +
+	"\aFinding\x12\x12\n" +
+	"\x04kind\x18\x01 \x01(\tR\x04kind\x12\x16\n" +
+	"\x06server\x18\x02 \x01(\tR\x06server\x12\x12\n" +
+	"\x04text\x18\x03 \x01(\tR\x04text\x12\x16\n" +
+	"\x06advice\x18\x04 \x01(\tR\x06advice\x12\x18\n" +
+	"\aproblem\x18\x05 \x01(\bR\aproblem\"2\n" +
 	"\bReadOnly\x12\x14\n" +
 	"\x05until\x18\x01 \x01(\tR\x05until\x12\x10\n" +
 	"\x03why\x18\x02 \x01(\tR\x03why\"\x91\x03\n" +
@@ -20885,7 +21022,7 @@ const file_api_perdure_v1_perdure_proto_rawDesc = "" +
 	" \x01(\tR\x04site\x12\x1b\n" +
 	"\tsite_core\x18\v \x01(\bR\bsiteCore\x12&\n" +
 	"\x0fno_realm_leader\x18\f \x01(\bR\rnoRealmLeader\x12)\n" +
-	"\x10awaits_promotion\x18\r \x01(\tR\x0fawaitsPromotion\"\xa1\x05\n" +
+	"\x10awaits_promotion\x18\r \x01(\tR\x0fawaitsPromotion\"\xd2\x05\n" +
 	"\rClusterStatus\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x126\n" +
@@ -20911,7 +21048,8 @@ const file_api_perdure_v1_perdure_proto_rawDesc = "" +
 	"\apart_of\x18\x15 \x01(\tR\x06partOf\x12.\n" +
 	"\x05sites\x18\x16 \x01(\v2\x18.perdure.v1.ClusterSitesR\x05sites\x12\x18\n" +
 	"\aforming\x18\x17 \x01(\bR\aforming\x12\x16\n" +
-	"\x06loaded\x18\x18 \x01(\bR\x06loaded\"\xd2\x01\n" +
+	"\x06loaded\x18\x18 \x01(\bR\x06loaded\x12/\n" +
+	"\bfindings\x18\x19 \x03(\v2\x13.perdure.v1.FindingR\bfindings\"\xd2\x01\n" +
 	"\bOldState\x12\x12\n" +
 	"\x04file\x18\x01 \x01(\tR\x04file\x12\x14\n" +
 	"\x05bytes\x18\x02 \x01(\x04R\x05bytes\x12\x1a\n" +
@@ -21155,7 +21293,7 @@ const file_api_perdure_v1_perdure_proto_rawDesc = "" +
 	"\x05level\x18\x02 \x01(\tR\x05level\x12\x14\n" +
 	"\x05start\x18\x03 \x01(\tR\x05start\x12\x17\n" +
 	"\aleft_ms\x18\x04 \x01(\x04R\x06leftMs\"\x11\n" +
-	"\x0fDiagnoseRequest\"\xa3\x05\n" +
+	"\x0fDiagnoseRequest\"\xc2\x05\n" +
 	"\x10DiagnoseResponse\x12\x16\n" +
 	"\x06server\x18\x01 \x01(\tR\x06server\x12\x18\n" +
 	"\aversion\x18\x02 \x01(\tR\aversion\x12\x1a\n" +
@@ -21178,7 +21316,9 @@ const file_api_perdure_v1_perdure_proto_rawDesc = "" +
 	"\rone_authority\x18\x10 \x01(\bR\foneAuthority\x12\x18\n" +
 	"\aissuers\x18\x11 \x03(\tR\aissuers\x12\x19\n" +
 	"\bbacks_up\x18\x12 \x01(\bR\abacksUp\x12!\n" +
-	"\fplain_logins\x18\x13 \x01(\tR\vplainLogins\"w\n" +
+	"\fplain_logins\x18\x13 \x01(\tR\vplainLogins\x12\x1d\n" +
+	"\n" +
+	"disk_hangs\x18\x14 \x01(\bR\tdiskHangs\"w\n" +
 	"\x11DiagnosedListener\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x18\n" +
 	"\aaddress\x18\x02 \x01(\tR\aaddress\x12\x1e\n" +
@@ -21381,7 +21521,7 @@ func file_api_perdure_v1_perdure_proto_rawDescGZIP() []byte {
 }
 
 var file_api_perdure_v1_perdure_proto_enumTypes = make([]protoimpl.EnumInfo, 5)
-var file_api_perdure_v1_perdure_proto_msgTypes = make([]protoimpl.MessageInfo, 248)
+var file_api_perdure_v1_perdure_proto_msgTypes = make([]protoimpl.MessageInfo, 249)
 var file_api_perdure_v1_perdure_proto_goTypes = []any{
 	(Reason)(0),                        // 0: perdure.v1.Reason
 	(Durability)(0),                    // 1: perdure.v1.Durability
@@ -21588,54 +21728,55 @@ var file_api_perdure_v1_perdure_proto_goTypes = []any{
 	(*StopServerResponse)(nil),         // 202: perdure.v1.StopServerResponse
 	(*StatusRequest)(nil),              // 203: perdure.v1.StatusRequest
 	(*StatusResponse)(nil),             // 204: perdure.v1.StatusResponse
-	(*ReadOnly)(nil),                   // 205: perdure.v1.ReadOnly
-	(*ProcessStatus)(nil),              // 206: perdure.v1.ProcessStatus
-	(*ServerStatus)(nil),               // 207: perdure.v1.ServerStatus
-	(*ClusterStatus)(nil),              // 208: perdure.v1.ClusterStatus
-	(*OldState)(nil),                   // 209: perdure.v1.OldState
-	(*ServiceStatus)(nil),              // 210: perdure.v1.ServiceStatus
-	(*StoreStatus)(nil),                // 211: perdure.v1.StoreStatus
-	(*LinkStatus)(nil),                 // 212: perdure.v1.LinkStatus
-	(*StatsRequest)(nil),               // 213: perdure.v1.StatsRequest
-	(*StatsResponse)(nil),              // 214: perdure.v1.StatsResponse
-	(*ClusterStats)(nil),               // 215: perdure.v1.ClusterStats
-	(*ServiceLag)(nil),                 // 216: perdure.v1.ServiceLag
-	(*StoreStats)(nil),                 // 217: perdure.v1.StoreStats
-	(*DurableStats)(nil),               // 218: perdure.v1.DurableStats
-	(*Flow)(nil),                       // 219: perdure.v1.Flow
-	(*LetterFilter)(nil),               // 220: perdure.v1.LetterFilter
-	(*DeadLettersRequest)(nil),         // 221: perdure.v1.DeadLettersRequest
-	(*DeadLettersResponse)(nil),        // 222: perdure.v1.DeadLettersResponse
-	(*DeadLetter)(nil),                 // 223: perdure.v1.DeadLetter
-	(*RedriveDeadLettersRequest)(nil),  // 224: perdure.v1.RedriveDeadLettersRequest
-	(*RedriveDeadLettersResponse)(nil), // 225: perdure.v1.RedriveDeadLettersResponse
-	(*LostOrigin)(nil),                 // 226: perdure.v1.LostOrigin
-	(*PurgeDeadLettersRequest)(nil),    // 227: perdure.v1.PurgeDeadLettersRequest
-	(*PurgeDeadLettersResponse)(nil),   // 228: perdure.v1.PurgeDeadLettersResponse
-	(*DurableStatus)(nil),              // 229: perdure.v1.DurableStatus
-	(*StuckKeys)(nil),                  // 230: perdure.v1.StuckKeys
-	(*EventsRequest)(nil),              // 231: perdure.v1.EventsRequest
-	(*EventsResponse)(nil),             // 232: perdure.v1.EventsResponse
-	(*Event)(nil),                      // 233: perdure.v1.Event
-	(*LogLevelsRequest)(nil),           // 234: perdure.v1.LogLevelsRequest
-	(*SetLogLevelsRequest)(nil),        // 235: perdure.v1.SetLogLevelsRequest
-	(*LogLevelsResponse)(nil),          // 236: perdure.v1.LogLevelsResponse
-	(*LogLevel)(nil),                   // 237: perdure.v1.LogLevel
-	(*DiagnoseRequest)(nil),            // 238: perdure.v1.DiagnoseRequest
-	(*DiagnoseResponse)(nil),           // 239: perdure.v1.DiagnoseResponse
-	(*DiagnosedListener)(nil),          // 240: perdure.v1.DiagnosedListener
-	(*DiagnosedCertificate)(nil),       // 241: perdure.v1.DiagnosedCertificate
-	(*DiagnosedPeer)(nil),              // 242: perdure.v1.DiagnosedPeer
-	(*Transaction_Post)(nil),           // 243: perdure.v1.Transaction.Post
-	(*Transaction_Acked)(nil),          // 244: perdure.v1.Transaction.Acked
-	(*Transaction_Keys)(nil),           // 245: perdure.v1.Transaction.Keys
-	(*Transaction_Condition)(nil),      // 246: perdure.v1.Transaction.Condition
-	nil,                                // 247: perdure.v1.LoadOpen.RenameEntry
-	nil,                                // 248: perdure.v1.Lost.SuccessorsEntry
-	nil,                                // 249: perdure.v1.Lost.LettersEntry
-	nil,                                // 250: perdure.v1.DurableInfo.DroppedEntry
-	nil,                                // 251: perdure.v1.LinkStatus.DroppedEntry
-	nil,                                // 252: perdure.v1.DurableStatus.DroppedEntry
+	(*Finding)(nil),                    // 205: perdure.v1.Finding
+	(*ReadOnly)(nil),                   // 206: perdure.v1.ReadOnly
+	(*ProcessStatus)(nil),              // 207: perdure.v1.ProcessStatus
+	(*ServerStatus)(nil),               // 208: perdure.v1.ServerStatus
+	(*ClusterStatus)(nil),              // 209: perdure.v1.ClusterStatus
+	(*OldState)(nil),                   // 210: perdure.v1.OldState
+	(*ServiceStatus)(nil),              // 211: perdure.v1.ServiceStatus
+	(*StoreStatus)(nil),                // 212: perdure.v1.StoreStatus
+	(*LinkStatus)(nil),                 // 213: perdure.v1.LinkStatus
+	(*StatsRequest)(nil),               // 214: perdure.v1.StatsRequest
+	(*StatsResponse)(nil),              // 215: perdure.v1.StatsResponse
+	(*ClusterStats)(nil),               // 216: perdure.v1.ClusterStats
+	(*ServiceLag)(nil),                 // 217: perdure.v1.ServiceLag
+	(*StoreStats)(nil),                 // 218: perdure.v1.StoreStats
+	(*DurableStats)(nil),               // 219: perdure.v1.DurableStats
+	(*Flow)(nil),                       // 220: perdure.v1.Flow
+	(*LetterFilter)(nil),               // 221: perdure.v1.LetterFilter
+	(*DeadLettersRequest)(nil),         // 222: perdure.v1.DeadLettersRequest
+	(*DeadLettersResponse)(nil),        // 223: perdure.v1.DeadLettersResponse
+	(*DeadLetter)(nil),                 // 224: perdure.v1.DeadLetter
+	(*RedriveDeadLettersRequest)(nil),  // 225: perdure.v1.RedriveDeadLettersRequest
+	(*RedriveDeadLettersResponse)(nil), // 226: perdure.v1.RedriveDeadLettersResponse
+	(*LostOrigin)(nil),                 // 227: perdure.v1.LostOrigin
+	(*PurgeDeadLettersRequest)(nil),    // 228: perdure.v1.PurgeDeadLettersRequest
+	(*PurgeDeadLettersResponse)(nil),   // 229: perdure.v1.PurgeDeadLettersResponse
+	(*DurableStatus)(nil),              // 230: perdure.v1.DurableStatus
+	(*StuckKeys)(nil),                  // 231: perdure.v1.StuckKeys
+	(*EventsRequest)(nil),              // 232: perdure.v1.EventsRequest
+	(*EventsResponse)(nil),             // 233: perdure.v1.EventsResponse
+	(*Event)(nil),                      // 234: perdure.v1.Event
+	(*LogLevelsRequest)(nil),           // 235: perdure.v1.LogLevelsRequest
+	(*SetLogLevelsRequest)(nil),        // 236: perdure.v1.SetLogLevelsRequest
+	(*LogLevelsResponse)(nil),          // 237: perdure.v1.LogLevelsResponse
+	(*LogLevel)(nil),                   // 238: perdure.v1.LogLevel
+	(*DiagnoseRequest)(nil),            // 239: perdure.v1.DiagnoseRequest
+	(*DiagnoseResponse)(nil),           // 240: perdure.v1.DiagnoseResponse
+	(*DiagnosedListener)(nil),          // 241: perdure.v1.DiagnosedListener
+	(*DiagnosedCertificate)(nil),       // 242: perdure.v1.DiagnosedCertificate
+	(*DiagnosedPeer)(nil),              // 243: perdure.v1.DiagnosedPeer
+	(*Transaction_Post)(nil),           // 244: perdure.v1.Transaction.Post
+	(*Transaction_Acked)(nil),          // 245: perdure.v1.Transaction.Acked
+	(*Transaction_Keys)(nil),           // 246: perdure.v1.Transaction.Keys
+	(*Transaction_Condition)(nil),      // 247: perdure.v1.Transaction.Condition
+	nil,                                // 248: perdure.v1.LoadOpen.RenameEntry
+	nil,                                // 249: perdure.v1.Lost.SuccessorsEntry
+	nil,                                // 250: perdure.v1.Lost.LettersEntry
+	nil,                                // 251: perdure.v1.DurableInfo.DroppedEntry
+	nil,                                // 252: perdure.v1.LinkStatus.DroppedEntry
+	nil,                                // 253: perdure.v1.DurableStatus.DroppedEntry
 }
 var file_api_perdure_v1_perdure_proto_depIdxs = []int32{
 	0,   // 0: perdure.v1.Error.reason:type_name -> perdure.v1.Reason
@@ -21651,10 +21792,10 @@ var file_api_perdure_v1_perdure_proto_depIdxs = []int32{
 	16,  // 10: perdure.v1.RepliesResponse.outcomes:type_name -> perdure.v1.ReplyOutcome
 	5,   // 11: perdure.v1.ReplyOutcome.error:type_name -> perdure.v1.Error
 	19,  // 12: perdure.v1.PublishRequest.open:type_name -> perdure.v1.PublishOpen
-	243, // 13: perdure.v1.Transaction.posts:type_name -> perdure.v1.Transaction.Post
-	244, // 14: perdure.v1.Transaction.acked:type_name -> perdure.v1.Transaction.Acked
-	246, // 15: perdure.v1.Transaction.conditions:type_name -> perdure.v1.Transaction.Condition
-	245, // 16: perdure.v1.Transaction.deletes:type_name -> perdure.v1.Transaction.Keys
+	244, // 13: perdure.v1.Transaction.posts:type_name -> perdure.v1.Transaction.Post
+	245, // 14: perdure.v1.Transaction.acked:type_name -> perdure.v1.Transaction.Acked
+	247, // 15: perdure.v1.Transaction.conditions:type_name -> perdure.v1.Transaction.Condition
+	246, // 16: perdure.v1.Transaction.deletes:type_name -> perdure.v1.Transaction.Keys
 	44,  // 17: perdure.v1.Transaction.fences:type_name -> perdure.v1.Fence
 	21,  // 18: perdure.v1.PublishResponse.opened:type_name -> perdure.v1.PublishOpened
 	23,  // 19: perdure.v1.PublishResponse.outcomes:type_name -> perdure.v1.PublishOutcome
@@ -21724,7 +21865,7 @@ var file_api_perdure_v1_perdure_proto_depIdxs = []int32{
 	108, // 83: perdure.v1.SaveClusterResponse.progress:type_name -> perdure.v1.StateProgress
 	109, // 84: perdure.v1.SaveClusterResponse.saved:type_name -> perdure.v1.StateSaved
 	111, // 85: perdure.v1.LoadClusterRequest.open:type_name -> perdure.v1.LoadOpen
-	247, // 86: perdure.v1.LoadOpen.rename:type_name -> perdure.v1.LoadOpen.RenameEntry
+	248, // 86: perdure.v1.LoadOpen.rename:type_name -> perdure.v1.LoadOpen.RenameEntry
 	108, // 87: perdure.v1.LoadClusterResponse.progress:type_name -> perdure.v1.StateProgress
 	113, // 88: perdure.v1.LoadClusterResponse.verified:type_name -> perdure.v1.LoadVerified
 	114, // 89: perdure.v1.LoadClusterResponse.loaded:type_name -> perdure.v1.StateLoaded
@@ -21742,18 +21883,18 @@ var file_api_perdure_v1_perdure_proto_depIdxs = []int32{
 	144, // 101: perdure.v1.SiteLostResponse.deletions:type_name -> perdure.v1.Lost
 	140, // 102: perdure.v1.SiteLostResponse.left_out:type_name -> perdure.v1.LeftOut
 	141, // 103: perdure.v1.SiteLostResponse.entries:type_name -> perdure.v1.LostEntry
-	248, // 104: perdure.v1.Lost.successors:type_name -> perdure.v1.Lost.SuccessorsEntry
-	249, // 105: perdure.v1.Lost.letters:type_name -> perdure.v1.Lost.LettersEntry
+	249, // 104: perdure.v1.Lost.successors:type_name -> perdure.v1.Lost.SuccessorsEntry
+	250, // 105: perdure.v1.Lost.letters:type_name -> perdure.v1.Lost.LettersEntry
 	144, // 106: perdure.v1.RecoverMessagesRequest.messages:type_name -> perdure.v1.Lost
 	144, // 107: perdure.v1.RecoverMessagesRequest.deletions:type_name -> perdure.v1.Lost
 	149, // 108: perdure.v1.ListStoresResponse.stores:type_name -> perdure.v1.StoreInfo
-	205, // 109: perdure.v1.StoreInfo.read_only:type_name -> perdure.v1.ReadOnly
+	206, // 109: perdure.v1.StoreInfo.read_only:type_name -> perdure.v1.ReadOnly
 	152, // 110: perdure.v1.ListDurablesResponse.durables:type_name -> perdure.v1.DurableInfo
 	28,  // 111: perdure.v1.ListDurablesResponse.glance:type_name -> perdure.v1.Glance
 	2,   // 112: perdure.v1.DurableInfo.kind:type_name -> perdure.v1.Kind
-	250, // 113: perdure.v1.DurableInfo.dropped:type_name -> perdure.v1.DurableInfo.DroppedEntry
+	251, // 113: perdure.v1.DurableInfo.dropped:type_name -> perdure.v1.DurableInfo.DroppedEntry
 	155, // 114: perdure.v1.DurableInfo.subscribed:type_name -> perdure.v1.SubscriberInfo
-	230, // 115: perdure.v1.DurableInfo.stuck_keys:type_name -> perdure.v1.StuckKeys
+	231, // 115: perdure.v1.DurableInfo.stuck_keys:type_name -> perdure.v1.StuckKeys
 	152, // 116: perdure.v1.ChangeDurableResponse.durable:type_name -> perdure.v1.DurableInfo
 	51,  // 117: perdure.v1.RewindDurableRequest.from:type_name -> perdure.v1.From
 	6,   // 118: perdure.v1.EnsureEndpointResponse.warnings:type_name -> perdure.v1.Problem
@@ -21762,197 +21903,199 @@ var file_api_perdure_v1_perdure_proto_depIdxs = []int32{
 	184, // 121: perdure.v1.CoreServersResponse.servers:type_name -> perdure.v1.CoreServer
 	197, // 122: perdure.v1.ListUsersResponse.users:type_name -> perdure.v1.User
 	200, // 123: perdure.v1.ExportUsersResponse.users:type_name -> perdure.v1.UserHash
-	207, // 124: perdure.v1.StatusResponse.servers:type_name -> perdure.v1.ServerStatus
-	208, // 125: perdure.v1.StatusResponse.clusters:type_name -> perdure.v1.ClusterStatus
-	206, // 126: perdure.v1.StatusResponse.process:type_name -> perdure.v1.ProcessStatus
-	209, // 127: perdure.v1.StatusResponse.set_aside:type_name -> perdure.v1.OldState
-	212, // 128: perdure.v1.StatusResponse.links:type_name -> perdure.v1.LinkStatus
-	205, // 129: perdure.v1.StatusResponse.read_only:type_name -> perdure.v1.ReadOnly
-	1,   // 130: perdure.v1.ClusterStatus.durability:type_name -> perdure.v1.Durability
-	210, // 131: perdure.v1.ClusterStatus.services:type_name -> perdure.v1.ServiceStatus
-	211, // 132: perdure.v1.ClusterStatus.stores:type_name -> perdure.v1.StoreStatus
-	209, // 133: perdure.v1.ClusterStatus.old_states:type_name -> perdure.v1.OldState
-	205, // 134: perdure.v1.ClusterStatus.read_only:type_name -> perdure.v1.ReadOnly
-	129, // 135: perdure.v1.ClusterStatus.sites:type_name -> perdure.v1.ClusterSites
-	229, // 136: perdure.v1.StoreStatus.durables:type_name -> perdure.v1.DurableStatus
-	205, // 137: perdure.v1.StoreStatus.read_only:type_name -> perdure.v1.ReadOnly
-	251, // 138: perdure.v1.LinkStatus.dropped:type_name -> perdure.v1.LinkStatus.DroppedEntry
-	215, // 139: perdure.v1.StatsResponse.clusters:type_name -> perdure.v1.ClusterStats
-	207, // 140: perdure.v1.StatsResponse.servers:type_name -> perdure.v1.ServerStatus
-	216, // 141: perdure.v1.ClusterStats.services:type_name -> perdure.v1.ServiceLag
-	217, // 142: perdure.v1.ClusterStats.stores:type_name -> perdure.v1.StoreStats
-	219, // 143: perdure.v1.StoreStats.flow:type_name -> perdure.v1.Flow
-	218, // 144: perdure.v1.StoreStats.durables:type_name -> perdure.v1.DurableStats
-	219, // 145: perdure.v1.DurableStats.flow:type_name -> perdure.v1.Flow
-	220, // 146: perdure.v1.DeadLettersRequest.which:type_name -> perdure.v1.LetterFilter
-	223, // 147: perdure.v1.DeadLettersResponse.letters:type_name -> perdure.v1.DeadLetter
-	220, // 148: perdure.v1.RedriveDeadLettersRequest.which:type_name -> perdure.v1.LetterFilter
-	226, // 149: perdure.v1.RedriveDeadLettersResponse.lost:type_name -> perdure.v1.LostOrigin
-	220, // 150: perdure.v1.PurgeDeadLettersRequest.which:type_name -> perdure.v1.LetterFilter
-	252, // 151: perdure.v1.DurableStatus.dropped:type_name -> perdure.v1.DurableStatus.DroppedEntry
-	230, // 152: perdure.v1.DurableStatus.stuck_keys:type_name -> perdure.v1.StuckKeys
-	233, // 153: perdure.v1.EventsResponse.events:type_name -> perdure.v1.Event
-	207, // 154: perdure.v1.EventsResponse.servers:type_name -> perdure.v1.ServerStatus
-	237, // 155: perdure.v1.LogLevelsResponse.components:type_name -> perdure.v1.LogLevel
-	240, // 156: perdure.v1.DiagnoseResponse.listeners:type_name -> perdure.v1.DiagnosedListener
-	241, // 157: perdure.v1.DiagnoseResponse.certificates:type_name -> perdure.v1.DiagnosedCertificate
-	242, // 158: perdure.v1.DiagnoseResponse.peers:type_name -> perdure.v1.DiagnosedPeer
-	139, // 159: perdure.v1.Lost.LettersEntry.value:type_name -> perdure.v1.LetterQueues
-	8,   // 160: perdure.v1.Messages.Resolve:input_type -> perdure.v1.ResolveRequest
-	10,  // 161: perdure.v1.Messages.ResolveSubjects:input_type -> perdure.v1.ResolveSubjectsRequest
-	17,  // 162: perdure.v1.Messages.Publish:input_type -> perdure.v1.PublishRequest
-	24,  // 163: perdure.v1.Messages.Subscribe:input_type -> perdure.v1.SubscribeRequest
-	24,  // 164: perdure.v1.Messages.SubscribeInTurn:input_type -> perdure.v1.SubscribeRequest
-	62,  // 165: perdure.v1.Messages.Take:input_type -> perdure.v1.TakeRequest
-	40,  // 166: perdure.v1.Messages.Join:input_type -> perdure.v1.JoinRequest
-	13,  // 167: perdure.v1.Messages.Inbox:input_type -> perdure.v1.RepliesRequest
-	13,  // 168: perdure.v1.Messages.Reply:input_type -> perdure.v1.RepliesRequest
-	71,  // 169: perdure.v1.Messages.Browse:input_type -> perdure.v1.BrowseRequest
-	32,  // 170: perdure.v1.Messages.GetKeys:input_type -> perdure.v1.GetKeysRequest
-	34,  // 171: perdure.v1.Messages.WatchKeys:input_type -> perdure.v1.WatchKeysRequest
-	74,  // 172: perdure.v1.Admin.GetRealm:input_type -> perdure.v1.GetRealmRequest
-	76,  // 173: perdure.v1.Admin.PlanRealm:input_type -> perdure.v1.PlanRealmRequest
-	81,  // 174: perdure.v1.Admin.ApplyRealm:input_type -> perdure.v1.ApplyRealmRequest
-	81,  // 175: perdure.v1.Admin.ApplyRealmKeeping:input_type -> perdure.v1.ApplyRealmRequest
-	45,  // 176: perdure.v1.Admin.ListRosters:input_type -> perdure.v1.ListRostersRequest
-	49,  // 177: perdure.v1.Admin.ReleaseGroup:input_type -> perdure.v1.ReleaseGroupRequest
-	83,  // 178: perdure.v1.Admin.RealmHistory:input_type -> perdure.v1.RealmHistoryRequest
-	86,  // 179: perdure.v1.Admin.LockRealm:input_type -> perdure.v1.LockRealmRequest
-	89,  // 180: perdure.v1.Admin.UnlockRealm:input_type -> perdure.v1.UnlockRealmRequest
-	91,  // 181: perdure.v1.Admin.SuspendCluster:input_type -> perdure.v1.SuspendClusterRequest
-	93,  // 182: perdure.v1.Admin.ResumeCluster:input_type -> perdure.v1.ResumeClusterRequest
-	95,  // 183: perdure.v1.Admin.SetReadOnly:input_type -> perdure.v1.SetReadOnlyRequest
-	97,  // 184: perdure.v1.Admin.PauseLink:input_type -> perdure.v1.PauseLinkRequest
-	99,  // 185: perdure.v1.Admin.HoldLinks:input_type -> perdure.v1.HoldLinksRequest
-	101, // 186: perdure.v1.Admin.LeadCluster:input_type -> perdure.v1.LeadClusterRequest
-	103, // 187: perdure.v1.Admin.VerifyCluster:input_type -> perdure.v1.VerifyClusterRequest
-	221, // 188: perdure.v1.Admin.DeadLetters:input_type -> perdure.v1.DeadLettersRequest
-	224, // 189: perdure.v1.Admin.RedriveDeadLetters:input_type -> perdure.v1.RedriveDeadLettersRequest
-	227, // 190: perdure.v1.Admin.PurgeDeadLetters:input_type -> perdure.v1.PurgeDeadLettersRequest
-	106, // 191: perdure.v1.Admin.SaveCluster:input_type -> perdure.v1.SaveClusterRequest
-	110, // 192: perdure.v1.Admin.LoadCluster:input_type -> perdure.v1.LoadClusterRequest
-	116, // 193: perdure.v1.Admin.ReadState:input_type -> perdure.v1.ReadStateRequest
-	118, // 194: perdure.v1.Admin.MarkLoaded:input_type -> perdure.v1.MarkLoadedRequest
-	120, // 195: perdure.v1.Admin.DiscardState:input_type -> perdure.v1.DiscardStateRequest
-	122, // 196: perdure.v1.Admin.ForceQuorum:input_type -> perdure.v1.ForceQuorumRequest
-	125, // 197: perdure.v1.Admin.ListSites:input_type -> perdure.v1.ListSitesRequest
-	130, // 198: perdure.v1.Admin.SwitchSite:input_type -> perdure.v1.SwitchSiteRequest
-	132, // 199: perdure.v1.Admin.PromoteSite:input_type -> perdure.v1.PromoteSiteRequest
-	135, // 200: perdure.v1.Admin.ReleaseSite:input_type -> perdure.v1.ReleaseSiteRequest
-	137, // 201: perdure.v1.Admin.SiteLost:input_type -> perdure.v1.SiteLostRequest
-	145, // 202: perdure.v1.Admin.RecoverMessages:input_type -> perdure.v1.RecoverMessagesRequest
-	147, // 203: perdure.v1.Admin.ListStores:input_type -> perdure.v1.ListStoresRequest
-	150, // 204: perdure.v1.Admin.ListDurables:input_type -> perdure.v1.ListDurablesRequest
-	36,  // 205: perdure.v1.Admin.EnsureDurable:input_type -> perdure.v1.SubscribeOpen
-	153, // 206: perdure.v1.Admin.ChangeDurable:input_type -> perdure.v1.ChangeDurableRequest
-	156, // 207: perdure.v1.Admin.DeleteDurable:input_type -> perdure.v1.DeleteDurableRequest
-	158, // 208: perdure.v1.Admin.DeleteIdleDurable:input_type -> perdure.v1.DeleteIdleDurableRequest
-	159, // 209: perdure.v1.Admin.Purge:input_type -> perdure.v1.PurgeRequest
-	161, // 210: perdure.v1.Admin.PurgeMessages:input_type -> perdure.v1.PurgeMessagesRequest
-	163, // 211: perdure.v1.Admin.MoveMessages:input_type -> perdure.v1.MoveMessagesRequest
-	165, // 212: perdure.v1.Admin.PauseDurable:input_type -> perdure.v1.PauseDurableRequest
-	167, // 213: perdure.v1.Admin.RewindDurable:input_type -> perdure.v1.RewindDurableRequest
-	169, // 214: perdure.v1.Admin.Unsubscribe:input_type -> perdure.v1.UnsubscribeRequest
-	170, // 215: perdure.v1.Admin.UnsubscribeOnce:input_type -> perdure.v1.UnsubscribeOnceRequest
-	172, // 216: perdure.v1.Admin.EnsureEndpoint:input_type -> perdure.v1.EnsureEndpointRequest
-	174, // 217: perdure.v1.Admin.ListClients:input_type -> perdure.v1.ListClientsRequest
-	178, // 218: perdure.v1.Admin.DisconnectClient:input_type -> perdure.v1.DisconnectClientRequest
-	182, // 219: perdure.v1.Admin.CoreServers:input_type -> perdure.v1.CoreServersRequest
-	185, // 220: perdure.v1.Admin.ChangeCoreServers:input_type -> perdure.v1.ChangeCoreServersRequest
-	187, // 221: perdure.v1.Admin.RemoveServer:input_type -> perdure.v1.RemoveServerRequest
-	189, // 222: perdure.v1.Admin.RaiseLevel:input_type -> perdure.v1.RaiseLevelRequest
-	191, // 223: perdure.v1.Admin.PutUser:input_type -> perdure.v1.PutUserRequest
-	193, // 224: perdure.v1.Admin.RemoveUser:input_type -> perdure.v1.RemoveUserRequest
-	195, // 225: perdure.v1.Admin.ListUsers:input_type -> perdure.v1.ListUsersRequest
-	198, // 226: perdure.v1.Admin.ExportUsers:input_type -> perdure.v1.ExportUsersRequest
-	201, // 227: perdure.v1.Admin.StopServer:input_type -> perdure.v1.StopServerRequest
-	203, // 228: perdure.v1.Admin.Status:input_type -> perdure.v1.StatusRequest
-	213, // 229: perdure.v1.Admin.Stats:input_type -> perdure.v1.StatsRequest
-	231, // 230: perdure.v1.Admin.Events:input_type -> perdure.v1.EventsRequest
-	180, // 231: perdure.v1.Admin.AskGateway:input_type -> perdure.v1.AskGatewayRequest
-	234, // 232: perdure.v1.Admin.LogLevels:input_type -> perdure.v1.LogLevelsRequest
-	235, // 233: perdure.v1.Admin.SetLogLevels:input_type -> perdure.v1.SetLogLevelsRequest
-	238, // 234: perdure.v1.Admin.Diagnose:input_type -> perdure.v1.DiagnoseRequest
-	9,   // 235: perdure.v1.Messages.Resolve:output_type -> perdure.v1.ResolveResponse
-	11,  // 236: perdure.v1.Messages.ResolveSubjects:output_type -> perdure.v1.ResolveSubjectsResponse
-	20,  // 237: perdure.v1.Messages.Publish:output_type -> perdure.v1.PublishResponse
-	57,  // 238: perdure.v1.Messages.Subscribe:output_type -> perdure.v1.SubscribeResponse
-	57,  // 239: perdure.v1.Messages.SubscribeInTurn:output_type -> perdure.v1.SubscribeResponse
-	66,  // 240: perdure.v1.Messages.Take:output_type -> perdure.v1.TakeResponse
-	41,  // 241: perdure.v1.Messages.Join:output_type -> perdure.v1.JoinResponse
-	14,  // 242: perdure.v1.Messages.Inbox:output_type -> perdure.v1.RepliesResponse
-	14,  // 243: perdure.v1.Messages.Reply:output_type -> perdure.v1.RepliesResponse
-	72,  // 244: perdure.v1.Messages.Browse:output_type -> perdure.v1.BrowseResponse
-	33,  // 245: perdure.v1.Messages.GetKeys:output_type -> perdure.v1.GetKeysResponse
-	35,  // 246: perdure.v1.Messages.WatchKeys:output_type -> perdure.v1.WatchKeysResponse
-	75,  // 247: perdure.v1.Admin.GetRealm:output_type -> perdure.v1.GetRealmResponse
-	77,  // 248: perdure.v1.Admin.PlanRealm:output_type -> perdure.v1.PlanRealmResponse
-	82,  // 249: perdure.v1.Admin.ApplyRealm:output_type -> perdure.v1.ApplyRealmResponse
-	82,  // 250: perdure.v1.Admin.ApplyRealmKeeping:output_type -> perdure.v1.ApplyRealmResponse
-	46,  // 251: perdure.v1.Admin.ListRosters:output_type -> perdure.v1.ListRostersResponse
-	50,  // 252: perdure.v1.Admin.ReleaseGroup:output_type -> perdure.v1.ReleaseGroupResponse
-	84,  // 253: perdure.v1.Admin.RealmHistory:output_type -> perdure.v1.RealmHistoryResponse
-	87,  // 254: perdure.v1.Admin.LockRealm:output_type -> perdure.v1.LockRealmResponse
-	90,  // 255: perdure.v1.Admin.UnlockRealm:output_type -> perdure.v1.UnlockRealmResponse
-	92,  // 256: perdure.v1.Admin.SuspendCluster:output_type -> perdure.v1.SuspendClusterResponse
-	94,  // 257: perdure.v1.Admin.ResumeCluster:output_type -> perdure.v1.ResumeClusterResponse
-	96,  // 258: perdure.v1.Admin.SetReadOnly:output_type -> perdure.v1.SetReadOnlyResponse
-	98,  // 259: perdure.v1.Admin.PauseLink:output_type -> perdure.v1.PauseLinkResponse
-	100, // 260: perdure.v1.Admin.HoldLinks:output_type -> perdure.v1.HoldLinksResponse
-	102, // 261: perdure.v1.Admin.LeadCluster:output_type -> perdure.v1.LeadClusterResponse
-	104, // 262: perdure.v1.Admin.VerifyCluster:output_type -> perdure.v1.VerifyClusterResponse
-	222, // 263: perdure.v1.Admin.DeadLetters:output_type -> perdure.v1.DeadLettersResponse
-	225, // 264: perdure.v1.Admin.RedriveDeadLetters:output_type -> perdure.v1.RedriveDeadLettersResponse
-	228, // 265: perdure.v1.Admin.PurgeDeadLetters:output_type -> perdure.v1.PurgeDeadLettersResponse
-	107, // 266: perdure.v1.Admin.SaveCluster:output_type -> perdure.v1.SaveClusterResponse
-	112, // 267: perdure.v1.Admin.LoadCluster:output_type -> perdure.v1.LoadClusterResponse
-	117, // 268: perdure.v1.Admin.ReadState:output_type -> perdure.v1.ReadStateResponse
-	119, // 269: perdure.v1.Admin.MarkLoaded:output_type -> perdure.v1.MarkLoadedResponse
-	121, // 270: perdure.v1.Admin.DiscardState:output_type -> perdure.v1.DiscardStateResponse
-	123, // 271: perdure.v1.Admin.ForceQuorum:output_type -> perdure.v1.ForceQuorumResponse
-	126, // 272: perdure.v1.Admin.ListSites:output_type -> perdure.v1.ListSitesResponse
-	131, // 273: perdure.v1.Admin.SwitchSite:output_type -> perdure.v1.SwitchSiteResponse
-	133, // 274: perdure.v1.Admin.PromoteSite:output_type -> perdure.v1.PromoteSiteResponse
-	136, // 275: perdure.v1.Admin.ReleaseSite:output_type -> perdure.v1.ReleaseSiteResponse
-	142, // 276: perdure.v1.Admin.SiteLost:output_type -> perdure.v1.SiteLostResponse
-	146, // 277: perdure.v1.Admin.RecoverMessages:output_type -> perdure.v1.RecoverMessagesResponse
-	148, // 278: perdure.v1.Admin.ListStores:output_type -> perdure.v1.ListStoresResponse
-	151, // 279: perdure.v1.Admin.ListDurables:output_type -> perdure.v1.ListDurablesResponse
-	58,  // 280: perdure.v1.Admin.EnsureDurable:output_type -> perdure.v1.SubscribeOpened
-	154, // 281: perdure.v1.Admin.ChangeDurable:output_type -> perdure.v1.ChangeDurableResponse
-	157, // 282: perdure.v1.Admin.DeleteDurable:output_type -> perdure.v1.DeleteDurableResponse
-	157, // 283: perdure.v1.Admin.DeleteIdleDurable:output_type -> perdure.v1.DeleteDurableResponse
-	160, // 284: perdure.v1.Admin.Purge:output_type -> perdure.v1.PurgeResponse
-	162, // 285: perdure.v1.Admin.PurgeMessages:output_type -> perdure.v1.PurgeMessagesResponse
-	164, // 286: perdure.v1.Admin.MoveMessages:output_type -> perdure.v1.MoveMessagesResponse
-	166, // 287: perdure.v1.Admin.PauseDurable:output_type -> perdure.v1.PauseDurableResponse
-	168, // 288: perdure.v1.Admin.RewindDurable:output_type -> perdure.v1.RewindDurableResponse
-	171, // 289: perdure.v1.Admin.Unsubscribe:output_type -> perdure.v1.UnsubscribeResponse
-	171, // 290: perdure.v1.Admin.UnsubscribeOnce:output_type -> perdure.v1.UnsubscribeResponse
-	173, // 291: perdure.v1.Admin.EnsureEndpoint:output_type -> perdure.v1.EnsureEndpointResponse
-	175, // 292: perdure.v1.Admin.ListClients:output_type -> perdure.v1.ListClientsResponse
-	179, // 293: perdure.v1.Admin.DisconnectClient:output_type -> perdure.v1.DisconnectClientResponse
-	183, // 294: perdure.v1.Admin.CoreServers:output_type -> perdure.v1.CoreServersResponse
-	186, // 295: perdure.v1.Admin.ChangeCoreServers:output_type -> perdure.v1.ChangeCoreServersResponse
-	188, // 296: perdure.v1.Admin.RemoveServer:output_type -> perdure.v1.RemoveServerResponse
-	190, // 297: perdure.v1.Admin.RaiseLevel:output_type -> perdure.v1.RaiseLevelResponse
-	192, // 298: perdure.v1.Admin.PutUser:output_type -> perdure.v1.PutUserResponse
-	194, // 299: perdure.v1.Admin.RemoveUser:output_type -> perdure.v1.RemoveUserResponse
-	196, // 300: perdure.v1.Admin.ListUsers:output_type -> perdure.v1.ListUsersResponse
-	199, // 301: perdure.v1.Admin.ExportUsers:output_type -> perdure.v1.ExportUsersResponse
-	202, // 302: perdure.v1.Admin.StopServer:output_type -> perdure.v1.StopServerResponse
-	204, // 303: perdure.v1.Admin.Status:output_type -> perdure.v1.StatusResponse
-	214, // 304: perdure.v1.Admin.Stats:output_type -> perdure.v1.StatsResponse
-	232, // 305: perdure.v1.Admin.Events:output_type -> perdure.v1.EventsResponse
-	181, // 306: perdure.v1.Admin.AskGateway:output_type -> perdure.v1.AskGatewayResponse
-	236, // 307: perdure.v1.Admin.LogLevels:output_type -> perdure.v1.LogLevelsResponse
-	236, // 308: perdure.v1.Admin.SetLogLevels:output_type -> perdure.v1.LogLevelsResponse
-	239, // 309: perdure.v1.Admin.Diagnose:output_type -> perdure.v1.DiagnoseResponse
-	235, // [235:310] is the sub-list for method output_type
-	160, // [160:235] is the sub-list for method input_type
-	160, // [160:160] is the sub-list for extension type_name
-	160, // [160:160] is the sub-list for extension extendee
-	0,   // [0:160] is the sub-list for field type_name
+	208, // 124: perdure.v1.StatusResponse.servers:type_name -> perdure.v1.ServerStatus
+	209, // 125: perdure.v1.StatusResponse.clusters:type_name -> perdure.v1.ClusterStatus
+	207, // 126: perdure.v1.StatusResponse.process:type_name -> perdure.v1.ProcessStatus
+	210, // 127: perdure.v1.StatusResponse.set_aside:type_name -> perdure.v1.OldState
+	213, // 128: perdure.v1.StatusResponse.links:type_name -> perdure.v1.LinkStatus
+	206, // 129: perdure.v1.StatusResponse.read_only:type_name -> perdure.v1.ReadOnly
+	205, // 130: perdure.v1.StatusResponse.findings:type_name -> perdure.v1.Finding
+	1,   // 131: perdure.v1.ClusterStatus.durability:type_name -> perdure.v1.Durability
+	211, // 132: perdure.v1.ClusterStatus.services:type_name -> perdure.v1.ServiceStatus
+	212, // 133: perdure.v1.ClusterStatus.stores:type_name -> perdure.v1.StoreStatus
+	210, // 134: perdure.v1.ClusterStatus.old_states:type_name -> perdure.v1.OldState
+	206, // 135: perdure.v1.ClusterStatus.read_only:type_name -> perdure.v1.ReadOnly
+	129, // 136: perdure.v1.ClusterStatus.sites:type_name -> perdure.v1.ClusterSites
+	205, // 137: perdure.v1.ClusterStatus.findings:type_name -> perdure.v1.Finding
+	230, // 138: perdure.v1.StoreStatus.durables:type_name -> perdure.v1.DurableStatus
+	206, // 139: perdure.v1.StoreStatus.read_only:type_name -> perdure.v1.ReadOnly
+	252, // 140: perdure.v1.LinkStatus.dropped:type_name -> perdure.v1.LinkStatus.DroppedEntry
+	216, // 141: perdure.v1.StatsResponse.clusters:type_name -> perdure.v1.ClusterStats
+	208, // 142: perdure.v1.StatsResponse.servers:type_name -> perdure.v1.ServerStatus
+	217, // 143: perdure.v1.ClusterStats.services:type_name -> perdure.v1.ServiceLag
+	218, // 144: perdure.v1.ClusterStats.stores:type_name -> perdure.v1.StoreStats
+	220, // 145: perdure.v1.StoreStats.flow:type_name -> perdure.v1.Flow
+	219, // 146: perdure.v1.StoreStats.durables:type_name -> perdure.v1.DurableStats
+	220, // 147: perdure.v1.DurableStats.flow:type_name -> perdure.v1.Flow
+	221, // 148: perdure.v1.DeadLettersRequest.which:type_name -> perdure.v1.LetterFilter
+	224, // 149: perdure.v1.DeadLettersResponse.letters:type_name -> perdure.v1.DeadLetter
+	221, // 150: perdure.v1.RedriveDeadLettersRequest.which:type_name -> perdure.v1.LetterFilter
+	227, // 151: perdure.v1.RedriveDeadLettersResponse.lost:type_name -> perdure.v1.LostOrigin
+	221, // 152: perdure.v1.PurgeDeadLettersRequest.which:type_name -> perdure.v1.LetterFilter
+	253, // 153: perdure.v1.DurableStatus.dropped:type_name -> perdure.v1.DurableStatus.DroppedEntry
+	231, // 154: perdure.v1.DurableStatus.stuck_keys:type_name -> perdure.v1.StuckKeys
+	234, // 155: perdure.v1.EventsResponse.events:type_name -> perdure.v1.Event
+	208, // 156: perdure.v1.EventsResponse.servers:type_name -> perdure.v1.ServerStatus
+	238, // 157: perdure.v1.LogLevelsResponse.components:type_name -> perdure.v1.LogLevel
+	241, // 158: perdure.v1.DiagnoseResponse.listeners:type_name -> perdure.v1.DiagnosedListener
+	242, // 159: perdure.v1.DiagnoseResponse.certificates:type_name -> perdure.v1.DiagnosedCertificate
+	243, // 160: perdure.v1.DiagnoseResponse.peers:type_name -> perdure.v1.DiagnosedPeer
+	139, // 161: perdure.v1.Lost.LettersEntry.value:type_name -> perdure.v1.LetterQueues
+	8,   // 162: perdure.v1.Messages.Resolve:input_type -> perdure.v1.ResolveRequest
+	10,  // 163: perdure.v1.Messages.ResolveSubjects:input_type -> perdure.v1.ResolveSubjectsRequest
+	17,  // 164: perdure.v1.Messages.Publish:input_type -> perdure.v1.PublishRequest
+	24,  // 165: perdure.v1.Messages.Subscribe:input_type -> perdure.v1.SubscribeRequest
+	24,  // 166: perdure.v1.Messages.SubscribeInTurn:input_type -> perdure.v1.SubscribeRequest
+	62,  // 167: perdure.v1.Messages.Take:input_type -> perdure.v1.TakeRequest
+	40,  // 168: perdure.v1.Messages.Join:input_type -> perdure.v1.JoinRequest
+	13,  // 169: perdure.v1.Messages.Inbox:input_type -> perdure.v1.RepliesRequest
+	13,  // 170: perdure.v1.Messages.Reply:input_type -> perdure.v1.RepliesRequest
+	71,  // 171: perdure.v1.Messages.Browse:input_type -> perdure.v1.BrowseRequest
+	32,  // 172: perdure.v1.Messages.GetKeys:input_type -> perdure.v1.GetKeysRequest
+	34,  // 173: perdure.v1.Messages.WatchKeys:input_type -> perdure.v1.WatchKeysRequest
+	74,  // 174: perdure.v1.Admin.GetRealm:input_type -> perdure.v1.GetRealmRequest
+	76,  // 175: perdure.v1.Admin.PlanRealm:input_type -> perdure.v1.PlanRealmRequest
+	81,  // 176: perdure.v1.Admin.ApplyRealm:input_type -> perdure.v1.ApplyRealmRequest
+	81,  // 177: perdure.v1.Admin.ApplyRealmKeeping:input_type -> perdure.v1.ApplyRealmRequest
+	45,  // 178: perdure.v1.Admin.ListRosters:input_type -> perdure.v1.ListRostersRequest
+	49,  // 179: perdure.v1.Admin.ReleaseGroup:input_type -> perdure.v1.ReleaseGroupRequest
+	83,  // 180: perdure.v1.Admin.RealmHistory:input_type -> perdure.v1.RealmHistoryRequest
+	86,  // 181: perdure.v1.Admin.LockRealm:input_type -> perdure.v1.LockRealmRequest
+	89,  // 182: perdure.v1.Admin.UnlockRealm:input_type -> perdure.v1.UnlockRealmRequest
+	91,  // 183: perdure.v1.Admin.SuspendCluster:input_type -> perdure.v1.SuspendClusterRequest
+	93,  // 184: perdure.v1.Admin.ResumeCluster:input_type -> perdure.v1.ResumeClusterRequest
+	95,  // 185: perdure.v1.Admin.SetReadOnly:input_type -> perdure.v1.SetReadOnlyRequest
+	97,  // 186: perdure.v1.Admin.PauseLink:input_type -> perdure.v1.PauseLinkRequest
+	99,  // 187: perdure.v1.Admin.HoldLinks:input_type -> perdure.v1.HoldLinksRequest
+	101, // 188: perdure.v1.Admin.LeadCluster:input_type -> perdure.v1.LeadClusterRequest
+	103, // 189: perdure.v1.Admin.VerifyCluster:input_type -> perdure.v1.VerifyClusterRequest
+	222, // 190: perdure.v1.Admin.DeadLetters:input_type -> perdure.v1.DeadLettersRequest
+	225, // 191: perdure.v1.Admin.RedriveDeadLetters:input_type -> perdure.v1.RedriveDeadLettersRequest
+	228, // 192: perdure.v1.Admin.PurgeDeadLetters:input_type -> perdure.v1.PurgeDeadLettersRequest
+	106, // 193: perdure.v1.Admin.SaveCluster:input_type -> perdure.v1.SaveClusterRequest
+	110, // 194: perdure.v1.Admin.LoadCluster:input_type -> perdure.v1.LoadClusterRequest
+	116, // 195: perdure.v1.Admin.ReadState:input_type -> perdure.v1.ReadStateRequest
+	118, // 196: perdure.v1.Admin.MarkLoaded:input_type -> perdure.v1.MarkLoadedRequest
+	120, // 197: perdure.v1.Admin.DiscardState:input_type -> perdure.v1.DiscardStateRequest
+	122, // 198: perdure.v1.Admin.ForceQuorum:input_type -> perdure.v1.ForceQuorumRequest
+	125, // 199: perdure.v1.Admin.ListSites:input_type -> perdure.v1.ListSitesRequest
+	130, // 200: perdure.v1.Admin.SwitchSite:input_type -> perdure.v1.SwitchSiteRequest
+	132, // 201: perdure.v1.Admin.PromoteSite:input_type -> perdure.v1.PromoteSiteRequest
+	135, // 202: perdure.v1.Admin.ReleaseSite:input_type -> perdure.v1.ReleaseSiteRequest
+	137, // 203: perdure.v1.Admin.SiteLost:input_type -> perdure.v1.SiteLostRequest
+	145, // 204: perdure.v1.Admin.RecoverMessages:input_type -> perdure.v1.RecoverMessagesRequest
+	147, // 205: perdure.v1.Admin.ListStores:input_type -> perdure.v1.ListStoresRequest
+	150, // 206: perdure.v1.Admin.ListDurables:input_type -> perdure.v1.ListDurablesRequest
+	36,  // 207: perdure.v1.Admin.EnsureDurable:input_type -> perdure.v1.SubscribeOpen
+	153, // 208: perdure.v1.Admin.ChangeDurable:input_type -> perdure.v1.ChangeDurableRequest
+	156, // 209: perdure.v1.Admin.DeleteDurable:input_type -> perdure.v1.DeleteDurableRequest
+	158, // 210: perdure.v1.Admin.DeleteIdleDurable:input_type -> perdure.v1.DeleteIdleDurableRequest
+	159, // 211: perdure.v1.Admin.Purge:input_type -> perdure.v1.PurgeRequest
+	161, // 212: perdure.v1.Admin.PurgeMessages:input_type -> perdure.v1.PurgeMessagesRequest
+	163, // 213: perdure.v1.Admin.MoveMessages:input_type -> perdure.v1.MoveMessagesRequest
+	165, // 214: perdure.v1.Admin.PauseDurable:input_type -> perdure.v1.PauseDurableRequest
+	167, // 215: perdure.v1.Admin.RewindDurable:input_type -> perdure.v1.RewindDurableRequest
+	169, // 216: perdure.v1.Admin.Unsubscribe:input_type -> perdure.v1.UnsubscribeRequest
+	170, // 217: perdure.v1.Admin.UnsubscribeOnce:input_type -> perdure.v1.UnsubscribeOnceRequest
+	172, // 218: perdure.v1.Admin.EnsureEndpoint:input_type -> perdure.v1.EnsureEndpointRequest
+	174, // 219: perdure.v1.Admin.ListClients:input_type -> perdure.v1.ListClientsRequest
+	178, // 220: perdure.v1.Admin.DisconnectClient:input_type -> perdure.v1.DisconnectClientRequest
+	182, // 221: perdure.v1.Admin.CoreServers:input_type -> perdure.v1.CoreServersRequest
+	185, // 222: perdure.v1.Admin.ChangeCoreServers:input_type -> perdure.v1.ChangeCoreServersRequest
+	187, // 223: perdure.v1.Admin.RemoveServer:input_type -> perdure.v1.RemoveServerRequest
+	189, // 224: perdure.v1.Admin.RaiseLevel:input_type -> perdure.v1.RaiseLevelRequest
+	191, // 225: perdure.v1.Admin.PutUser:input_type -> perdure.v1.PutUserRequest
+	193, // 226: perdure.v1.Admin.RemoveUser:input_type -> perdure.v1.RemoveUserRequest
+	195, // 227: perdure.v1.Admin.ListUsers:input_type -> perdure.v1.ListUsersRequest
+	198, // 228: perdure.v1.Admin.ExportUsers:input_type -> perdure.v1.ExportUsersRequest
+	201, // 229: perdure.v1.Admin.StopServer:input_type -> perdure.v1.StopServerRequest
+	203, // 230: perdure.v1.Admin.Status:input_type -> perdure.v1.StatusRequest
+	214, // 231: perdure.v1.Admin.Stats:input_type -> perdure.v1.StatsRequest
+	232, // 232: perdure.v1.Admin.Events:input_type -> perdure.v1.EventsRequest
+	180, // 233: perdure.v1.Admin.AskGateway:input_type -> perdure.v1.AskGatewayRequest
+	235, // 234: perdure.v1.Admin.LogLevels:input_type -> perdure.v1.LogLevelsRequest
+	236, // 235: perdure.v1.Admin.SetLogLevels:input_type -> perdure.v1.SetLogLevelsRequest
+	239, // 236: perdure.v1.Admin.Diagnose:input_type -> perdure.v1.DiagnoseRequest
+	9,   // 237: perdure.v1.Messages.Resolve:output_type -> perdure.v1.ResolveResponse
+	11,  // 238: perdure.v1.Messages.ResolveSubjects:output_type -> perdure.v1.ResolveSubjectsResponse
+	20,  // 239: perdure.v1.Messages.Publish:output_type -> perdure.v1.PublishResponse
+	57,  // 240: perdure.v1.Messages.Subscribe:output_type -> perdure.v1.SubscribeResponse
+	57,  // 241: perdure.v1.Messages.SubscribeInTurn:output_type -> perdure.v1.SubscribeResponse
+	66,  // 242: perdure.v1.Messages.Take:output_type -> perdure.v1.TakeResponse
+	41,  // 243: perdure.v1.Messages.Join:output_type -> perdure.v1.JoinResponse
+	14,  // 244: perdure.v1.Messages.Inbox:output_type -> perdure.v1.RepliesResponse
+	14,  // 245: perdure.v1.Messages.Reply:output_type -> perdure.v1.RepliesResponse
+	72,  // 246: perdure.v1.Messages.Browse:output_type -> perdure.v1.BrowseResponse
+	33,  // 247: perdure.v1.Messages.GetKeys:output_type -> perdure.v1.GetKeysResponse
+	35,  // 248: perdure.v1.Messages.WatchKeys:output_type -> perdure.v1.WatchKeysResponse
+	75,  // 249: perdure.v1.Admin.GetRealm:output_type -> perdure.v1.GetRealmResponse
+	77,  // 250: perdure.v1.Admin.PlanRealm:output_type -> perdure.v1.PlanRealmResponse
+	82,  // 251: perdure.v1.Admin.ApplyRealm:output_type -> perdure.v1.ApplyRealmResponse
+	82,  // 252: perdure.v1.Admin.ApplyRealmKeeping:output_type -> perdure.v1.ApplyRealmResponse
+	46,  // 253: perdure.v1.Admin.ListRosters:output_type -> perdure.v1.ListRostersResponse
+	50,  // 254: perdure.v1.Admin.ReleaseGroup:output_type -> perdure.v1.ReleaseGroupResponse
+	84,  // 255: perdure.v1.Admin.RealmHistory:output_type -> perdure.v1.RealmHistoryResponse
+	87,  // 256: perdure.v1.Admin.LockRealm:output_type -> perdure.v1.LockRealmResponse
+	90,  // 257: perdure.v1.Admin.UnlockRealm:output_type -> perdure.v1.UnlockRealmResponse
+	92,  // 258: perdure.v1.Admin.SuspendCluster:output_type -> perdure.v1.SuspendClusterResponse
+	94,  // 259: perdure.v1.Admin.ResumeCluster:output_type -> perdure.v1.ResumeClusterResponse
+	96,  // 260: perdure.v1.Admin.SetReadOnly:output_type -> perdure.v1.SetReadOnlyResponse
+	98,  // 261: perdure.v1.Admin.PauseLink:output_type -> perdure.v1.PauseLinkResponse
+	100, // 262: perdure.v1.Admin.HoldLinks:output_type -> perdure.v1.HoldLinksResponse
+	102, // 263: perdure.v1.Admin.LeadCluster:output_type -> perdure.v1.LeadClusterResponse
+	104, // 264: perdure.v1.Admin.VerifyCluster:output_type -> perdure.v1.VerifyClusterResponse
+	223, // 265: perdure.v1.Admin.DeadLetters:output_type -> perdure.v1.DeadLettersResponse
+	226, // 266: perdure.v1.Admin.RedriveDeadLetters:output_type -> perdure.v1.RedriveDeadLettersResponse
+	229, // 267: perdure.v1.Admin.PurgeDeadLetters:output_type -> perdure.v1.PurgeDeadLettersResponse
+	107, // 268: perdure.v1.Admin.SaveCluster:output_type -> perdure.v1.SaveClusterResponse
+	112, // 269: perdure.v1.Admin.LoadCluster:output_type -> perdure.v1.LoadClusterResponse
+	117, // 270: perdure.v1.Admin.ReadState:output_type -> perdure.v1.ReadStateResponse
+	119, // 271: perdure.v1.Admin.MarkLoaded:output_type -> perdure.v1.MarkLoadedResponse
+	121, // 272: perdure.v1.Admin.DiscardState:output_type -> perdure.v1.DiscardStateResponse
+	123, // 273: perdure.v1.Admin.ForceQuorum:output_type -> perdure.v1.ForceQuorumResponse
+	126, // 274: perdure.v1.Admin.ListSites:output_type -> perdure.v1.ListSitesResponse
+	131, // 275: perdure.v1.Admin.SwitchSite:output_type -> perdure.v1.SwitchSiteResponse
+	133, // 276: perdure.v1.Admin.PromoteSite:output_type -> perdure.v1.PromoteSiteResponse
+	136, // 277: perdure.v1.Admin.ReleaseSite:output_type -> perdure.v1.ReleaseSiteResponse
+	142, // 278: perdure.v1.Admin.SiteLost:output_type -> perdure.v1.SiteLostResponse
+	146, // 279: perdure.v1.Admin.RecoverMessages:output_type -> perdure.v1.RecoverMessagesResponse
+	148, // 280: perdure.v1.Admin.ListStores:output_type -> perdure.v1.ListStoresResponse
+	151, // 281: perdure.v1.Admin.ListDurables:output_type -> perdure.v1.ListDurablesResponse
+	58,  // 282: perdure.v1.Admin.EnsureDurable:output_type -> perdure.v1.SubscribeOpened
+	154, // 283: perdure.v1.Admin.ChangeDurable:output_type -> perdure.v1.ChangeDurableResponse
+	157, // 284: perdure.v1.Admin.DeleteDurable:output_type -> perdure.v1.DeleteDurableResponse
+	157, // 285: perdure.v1.Admin.DeleteIdleDurable:output_type -> perdure.v1.DeleteDurableResponse
+	160, // 286: perdure.v1.Admin.Purge:output_type -> perdure.v1.PurgeResponse
+	162, // 287: perdure.v1.Admin.PurgeMessages:output_type -> perdure.v1.PurgeMessagesResponse
+	164, // 288: perdure.v1.Admin.MoveMessages:output_type -> perdure.v1.MoveMessagesResponse
+	166, // 289: perdure.v1.Admin.PauseDurable:output_type -> perdure.v1.PauseDurableResponse
+	168, // 290: perdure.v1.Admin.RewindDurable:output_type -> perdure.v1.RewindDurableResponse
+	171, // 291: perdure.v1.Admin.Unsubscribe:output_type -> perdure.v1.UnsubscribeResponse
+	171, // 292: perdure.v1.Admin.UnsubscribeOnce:output_type -> perdure.v1.UnsubscribeResponse
+	173, // 293: perdure.v1.Admin.EnsureEndpoint:output_type -> perdure.v1.EnsureEndpointResponse
+	175, // 294: perdure.v1.Admin.ListClients:output_type -> perdure.v1.ListClientsResponse
+	179, // 295: perdure.v1.Admin.DisconnectClient:output_type -> perdure.v1.DisconnectClientResponse
+	183, // 296: perdure.v1.Admin.CoreServers:output_type -> perdure.v1.CoreServersResponse
+	186, // 297: perdure.v1.Admin.ChangeCoreServers:output_type -> perdure.v1.ChangeCoreServersResponse
+	188, // 298: perdure.v1.Admin.RemoveServer:output_type -> perdure.v1.RemoveServerResponse
+	190, // 299: perdure.v1.Admin.RaiseLevel:output_type -> perdure.v1.RaiseLevelResponse
+	192, // 300: perdure.v1.Admin.PutUser:output_type -> perdure.v1.PutUserResponse
+	194, // 301: perdure.v1.Admin.RemoveUser:output_type -> perdure.v1.RemoveUserResponse
+	196, // 302: perdure.v1.Admin.ListUsers:output_type -> perdure.v1.ListUsersResponse
+	199, // 303: perdure.v1.Admin.ExportUsers:output_type -> perdure.v1.ExportUsersResponse
+	202, // 304: perdure.v1.Admin.StopServer:output_type -> perdure.v1.StopServerResponse
+	204, // 305: perdure.v1.Admin.Status:output_type -> perdure.v1.StatusResponse
+	215, // 306: perdure.v1.Admin.Stats:output_type -> perdure.v1.StatsResponse
+	233, // 307: perdure.v1.Admin.Events:output_type -> perdure.v1.EventsResponse
+	181, // 308: perdure.v1.Admin.AskGateway:output_type -> perdure.v1.AskGatewayResponse
+	237, // 309: perdure.v1.Admin.LogLevels:output_type -> perdure.v1.LogLevelsResponse
+	237, // 310: perdure.v1.Admin.SetLogLevels:output_type -> perdure.v1.LogLevelsResponse
+	240, // 311: perdure.v1.Admin.Diagnose:output_type -> perdure.v1.DiagnoseResponse
+	237, // [237:312] is the sub-list for method output_type
+	162, // [162:237] is the sub-list for method input_type
+	162, // [162:162] is the sub-list for extension type_name
+	162, // [162:162] is the sub-list for extension extendee
+	0,   // [0:162] is the sub-list for field type_name
 }
 
 func init() { file_api_perdure_v1_perdure_proto_init() }
@@ -21966,7 +22109,7 @@ func file_api_perdure_v1_perdure_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_api_perdure_v1_perdure_proto_rawDesc), len(file_api_perdure_v1_perdure_proto_rawDesc)),
 			NumEnums:      5,
-			NumMessages:   248,
+			NumMessages:   249,
 			NumExtensions: 0,
 			NumServices:   2,
 		},

@@ -651,10 +651,13 @@ class Join(Base):
 
         def full(_: Call) -> Answer:
             passed[0] = 300
-            return 200, {"results": [refusal("STORE_FULL", True)[1]] * 2}
+            error = refusal("STORE_FULL", True)[1]["error"]
+            named = error | {"cause": "durable-limit", "durable": "work"}
+            return 200, {"results": [{"error": named}, {"error": error}]}
 
         _, b, c = (f.exception() for f in self.publishes(*"abc", then=full))
         self.assertEqual((b.reason, c.reason, len(self.server.calls)), ("STORE_FULL", "STORE_FULL", 2))
+        self.assertEqual({(e.cause, e.durable) for e in (b, c)}, {("durable-limit", "work"), (None, None)})
 
     def alone(self, client: Any) -> None:
         go, before = self.gate(), len(self.server.calls)

@@ -1,5 +1,10 @@
 /** A call has failed. Branch on the subclass, and on `reason`, which `perdure explain REASON` describes. */
 export class PerdureError extends Error {
+  /** Tells apart the situations that share a reason, such as "disk" and "durable-limit" for STORE_FULL. JavaScript has taken the name `cause`. */
+  declare causeCode?: string;
+  /** The durable whose limit has refused the message, with the cause "durable-limit". */
+  declare durable?: string;
+
   constructor(
     readonly reason: string,
     message: string,
@@ -27,7 +32,7 @@ export class OutcomeUnknownError extends PerdureError {
 }
 
 export interface ErrorJson {
-  error: { reason: string; message: string; outcome: string; retryable: boolean };
+  error: { reason: string; message: string; outcome: string; retryable: boolean; cause?: string; durable?: string };
 }
 
 export function fromJson({ error }: ErrorJson): PerdureError {
@@ -42,9 +47,11 @@ export function fromJson({ error }: ErrorJson): PerdureError {
     return new NotDoneError("UNSUPPORTED", "the server can neither give a durable rules nor change one; upgrade it");
   }
   // After KEY_FORGOTTEN, this attempt has stored nothing. Transport.change knows whether an earlier one may have.
-  return error.outcome === "not_done" || error.reason === "KEY_FORGOTTEN"
-    ? new NotDoneError(error.reason, error.message, error.retryable)
-    : new OutcomeUnknownError(error.message, error.retryable);
+  if (error.outcome !== "not_done" && error.reason !== "KEY_FORGOTTEN") return new OutcomeUnknownError(error.message, error.retryable);
+  const refusal = new NotDoneError(error.reason, error.message, error.retryable);
+  if (error.cause) refusal.causeCode = error.cause;
+  if (error.durable) refusal.durable = error.durable;
+  return refusal;
 }
 
 const foreign = new WeakMap<PerdureError, number>();

@@ -663,6 +663,12 @@ for (const [name, fault] of [["stored", lose], ["not stored", forever]]) {
   });
 }
 
+modelled("a refusal has its cause and its durable", async ({ server, client }) => {
+  const error = { reason: "STORE_FULL", message: "x", outcome: "not_done", retryable: true, cause: "durable-limit", durable: "work" };
+  server.fault = () => answer(503, { error });
+  await rejects(client.publish("jobs", "a"), { name: "NotDoneError", causeCode: "durable-limit", durable: "work" });
+});
+
 modelled("a forgotten key is replaced only if it is new", async ({ server, client }) => {
   const error = { reason: "KEY_FORGOTTEN", message: "evicted", outcome: "unknown", retryable: false };
   const evicted = ({ body, headers }, serve) => {

@@ -156,7 +156,9 @@ export async function afterPromotion(user) {
     const json = await (await route.fetch()).json();
     json.promotion = 2;
     json.servers[0].site = 'east';
-    json.clusters.find(cluster => cluster.name === 'main').warnings = [kept, 'another warning'];
+    const main = json.clusters.find(cluster => cluster.name === 'main');
+    main.warnings = [kept, 'another warning'];
+    main.findings = [{kind: 'lost-in-promotion', text: kept}, {kind: 'damage', text: 'another warning'}];
     await route.fulfill({json});
   });
   await user.open('Overview');

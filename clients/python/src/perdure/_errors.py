@@ -12,6 +12,11 @@ _TOO_NEW = re.compile(r'^PUT \S+ has no parameter "rules"|^this path takes .*, n
 class Error(Exception):
     """A call has failed. Branch on the subclass, and on reason, which `perdure explain REASON` describes."""
 
+    cause: str | None = None
+    """Tells apart the situations that share a reason, such as "disk" and "durable-limit" for STORE_FULL."""
+    durable: str | None = None
+    """The durable whose limit has refused the message, with the cause "durable-limit"."""
+
     _foreign = False  # the way to a server has failed, and Perdure itself has said nothing
 
     def __init__(self, reason: str, message: str, retryable: bool = False) -> None:
@@ -66,7 +71,9 @@ def from_json(error: dict[str, Any]) -> Error:
         return NotDoneError("NO_SUCH_PATH", error["message"])
     if error["reason"] == "INVALID_ARGUMENT" and _TOO_NEW.search(error["message"]):
         return NotDoneError("UNSUPPORTED", "the server can neither give a durable rules nor change one; upgrade it")
-    return NotDoneError(error["reason"], error["message"], error["retryable"])
+    refusal = NotDoneError(error["reason"], error["message"], error["retryable"])
+    refusal.cause, refusal.durable = error.get("cause"), error.get("durable")
+    return refusal
 
 
 def is_refusal(error: Error) -> bool:

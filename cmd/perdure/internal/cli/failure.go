@@ -105,6 +105,8 @@ type ErrorView struct {
 	Reason    string           `json:"reason"`
 	Message   string           `json:"message"`
 	Retryable bool             `json:"retryable"`
+	Cause     string           `json:"cause,omitempty"`
+	Durable   string           `json:"durable,omitempty"`
 	Leader    *client.Leader   `json:"leader,omitempty"`
 	Problems  []client.Problem `json:"problems,omitempty"`
 	Deletes   []Deletion       `json:"deletes,omitempty"` // of WOULD_DELETE
@@ -196,6 +198,7 @@ func Describe(err error) ErrorView {
 		}
 	case errors.As(err, &answered):
 		c.Reason, c.Retryable, c.Leader, c.Problems = answered.Reason, answered.Retryable, answered.Leader, answered.Problems
+		c.Cause, c.Durable = answered.Cause, answered.Durable
 	case errors.As(err, &deletes):
 		c.Reason, c.Retryable, c.Deletes = reasonWouldDelete, deletes.unknown(), deletes.Deletes
 	case errors.As(err, &invalid):
@@ -214,7 +217,7 @@ func Describe(err error) ErrorView {
 	}
 	// An unknown outcome matters more than its cause.
 	if errors.Is(err, client.ErrOutcomeUnknown) {
-		c.Reason = "OUTCOME_UNKNOWN"
+		c.Reason, c.Cause, c.Durable = "OUTCOME_UNKNOWN", "", ""
 	}
 	c.Message = plainText(c.Message)
 	return c

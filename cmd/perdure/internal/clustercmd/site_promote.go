@@ -13,6 +13,7 @@ import (
 
 	"github.com/perdure/perdure/client"
 	"github.com/perdure/perdure/cmd/perdure/internal/cli"
+	"github.com/perdure/perdure/internal/cause"
 	"github.com/perdure/perdure/internal/usertext"
 )
 
@@ -65,7 +66,7 @@ func sitePromoteCommand(p *cli.Program) *cobra.Command {
 			done, err = c.Admin().PromoteCluster(ctx, site, *cluster, plan.Realm, *release)
 			return err
 		}); err != nil {
-			return partlyPromoted(err)
+			return partlyPromoted(err, site, *cluster)
 		}
 		return p.Print(*output, done, func(w io.Writer) {
 			if done.Cluster != "" {
@@ -78,14 +79,17 @@ func sitePromoteCommand(p *cli.Program) *cobra.Command {
 	})
 }
 
-// partlyPromoted makes a partial result of a promotion after which a cluster does not serve. The server has only its text for that.
-func partlyPromoted(err error) error {
-	if refusal, ok := errors.AsType[*client.Error](err); ok {
-		if what, lacks, partly := strings.Cut(refusal.Message, " is promoted, but "); partly {
-			return cli.Incomplete(what+" is promoted", []string{lacks})
-		}
+// partlyPromoted makes a partial result of a promotion after which a cluster does not serve.
+func partlyPromoted(err error, site, cluster string) error {
+	refusal, ok := errors.AsType[*client.Error](err)
+	if !ok || refusal.Cause != cause.PartlyPromoted {
+		return err
 	}
-	return err
+	done := "site " + site + " is promoted"
+	if cluster != "" {
+		done = "cluster " + cluster + " is promoted"
+	}
+	return cli.Incomplete(done, []string{strings.TrimPrefix(refusal.Message, done+", but ")})
 }
 
 // printPromotion says what a promotion would keep and lose.

@@ -27,11 +27,13 @@ func TestSwitchLacks(t *testing.T) {
 
 func TestPartOfAPromotion(t *testing.T) {
 	refused := &client.Error{Reason: "SITE_REFUSED", Message: "site west is not promoted yet"}
-	if err := partlyPromoted(refused); !errors.Is(err, refused) {
+	if err := partlyPromoted(refused, "west", ""); !errors.Is(err, refused) {
 		t.Errorf("a refusal has become %v", err)
 	}
-	err := partlyPromoted(&client.Error{Reason: "SITE_REFUSED", Message: "site west is promoted, but cluster main does not serve yet"})
-	if want := cli.Incomplete("site west is promoted", []string{"cluster main does not serve yet"}); !reflect.DeepEqual(err, want) {
-		t.Errorf("a partial result has become %v", err)
+	for text, lacks := range map[string]string{"site west is promoted, but cluster main does not serve yet": "cluster main does not serve yet", "x": "x"} {
+		err := partlyPromoted(&client.Error{Reason: "SITE_REFUSED", Cause: "partly-promoted", Message: text}, "west", "")
+		if want := cli.Incomplete("site west is promoted", []string{lacks}); !reflect.DeepEqual(err, want) {
+			t.Errorf("a partial result has become %v", err)
+		}
 	}
 }

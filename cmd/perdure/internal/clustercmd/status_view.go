@@ -27,6 +27,7 @@ type StatusView struct {
 	// SetAside are files with messages of clusters that the definition lacks.
 	SetAside []client.SetAsideState `json:"set_aside,omitempty"`
 	Warnings []string               `json:"warnings,omitempty"` // about the realm as a whole
+	Findings []client.Finding       `json:"findings,omitempty"` // the warnings with their kinds
 }
 
 // ServerStatusView is a server in the output of `status -o json`.
@@ -71,6 +72,7 @@ type ClusterStatusView struct {
 	Services   []ServiceStatusView `json:"services"`
 	Stores     []StoreStatusView   `json:"stores"`
 	Warnings   []string            `json:"warnings,omitempty"`
+	Findings   []client.Finding    `json:"findings,omitempty"`
 	// Unavailable says why the cluster has no leader, and what to do.
 	Unavailable []string `json:"unavailable,omitempty"`
 	Level       uint32   `json:"level"`
@@ -167,6 +169,7 @@ func viewOf(s *client.Status) StatusView {
 	v := StatusView{Realm: s.Realm, Revision: s.Revision, Servers: []ServerStatusView{}, Clusters: []ClusterStatusView{}, ReadOnly: s.ReadOnly}
 	v.Level, v.LevelWaits, v.HeldLevel = s.Level, s.LevelWaits, s.HeldLevel
 	v.Links, v.SetAside, v.Warnings, v.Promotion = s.Links, s.SetAside, s.Warnings, s.Promotion
+	v.Findings = s.Findings
 	for _, x := range s.Servers {
 		server := ServerStatusView{Name: x.Name, Client: x.Client, Peer: x.Peer, Ops: x.Ops, Up: x.Up, Region: x.Region, Site: x.Site, Problem: x.Problem}
 		server.Version, server.BuildRevision, server.NewestLevel = x.Version, x.BuildRevision, x.NewestLevel
@@ -182,6 +185,7 @@ func viewOf(s *client.Status) StatusView {
 		c := ClusterStatusView{
 			Name: x.Name, PartOf: x.PartOf, Durability: x.Durability, Leader: x.Leader, Epoch: x.Epoch, Term: x.Term, Suspended: x.Suspended, ReadOnly: x.ReadOnly,
 			Services: []ServiceStatusView{}, Stores: []StoreStatusView{}, Warnings: x.Warnings, Level: x.Level, LevelWaits: x.LevelWaits, Sites: x.Sites,
+			Findings: x.Findings,
 		}
 		if h := judged[i]; h.Leader == "" {
 			for _, problem := range h.Problems {

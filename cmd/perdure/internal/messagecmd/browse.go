@@ -15,6 +15,7 @@ import (
 
 	"github.com/perdure/perdure/client"
 	"github.com/perdure/perdure/cmd/perdure/internal/cli"
+	"github.com/perdure/perdure/internal/cause"
 	"github.com/perdure/perdure/internal/usertext"
 	"github.com/perdure/perdure/message"
 	"github.com/perdure/perdure/realm"
@@ -97,7 +98,7 @@ func browsing(p *cli.Program, cmd *cobra.Command, o *browseOptions, find func(ct
 			if err == nil {
 				printHints(p.Stderr, o.match, o.subjects, found)
 			}
-			if errors.Is(err, client.ErrPermissionDenied) && strings.Contains(err.Error(), "only its own durables") {
+			if refusal, ok := errors.AsType[*client.Error](err); ok && refusal.Cause == cause.ConfinedEndpoint {
 				return fmt.Errorf("%w: perdure browse %s --durable DURABLE", err, cli.ShellQuote(endpoint))
 			}
 			return suggestDurable(ctx, c, endpoint, o.durable, err)

@@ -35,6 +35,8 @@ type finding struct {
 type report struct {
 	Healthy  bool      `json:"healthy"`
 	Findings []finding `json:"findings"`
+
+	diskHangs bool // on some server
 }
 
 // add adds a finding. server is empty if it concerns no single server.

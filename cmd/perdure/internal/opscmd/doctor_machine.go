@@ -61,7 +61,7 @@ func (r *report) machine(m *perdurepb.DiagnoseResponse, now time.Time) {
 }
 
 func (r *report) fsync(m *perdurepb.DiagnoseResponse) {
-	if strings.HasPrefix(m.DiskProblem, "the disk has not answered") {
+	if m.DiskHangs {
 		r.add("fsync", broken, m.Server, "check that disk, and its other load", "%s: %s", m.Data, m.DiskProblem)
 		return
 	}

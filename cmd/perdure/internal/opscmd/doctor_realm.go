@@ -1,6 +1,7 @@
 package opscmd
 
 import (
+	"cmp"
 	"maps"
 	"slices"
 	"strings"
@@ -8,6 +9,7 @@ import (
 
 	"github.com/perdure/perdure/client"
 	"github.com/perdure/perdure/cmd/perdure/internal/cli"
+	"github.com/perdure/perdure/internal/findings"
 	"github.com/perdure/perdure/internal/usertext"
 )
 
@@ -17,17 +19,7 @@ const maxSkew = time.Second
 // judge checks what the servers say. version is that of this command.
 func (r *report) judge(e *examination, version string, now time.Time) {
 	var answered []client.Diagnosis
-	for _, text := range e.status.Problems { // such as a site that has missed a promotion
-		if what, remedy, ok := strings.Cut(usertext.Shown(text), "; "); ok && strings.HasPrefix(text, "virtual host ") {
-			r.add("queues", warning, "", remedy, "%s", what)
-			continue
-		}
-		if what, remedy, ok := strings.Cut(usertext.Shown(text), "; "); ok && hasOwnRemedy(what) {
-			r.add("status", warning, "", remedy, "%s", what)
-			continue
-		}
-		r.add("status", warning, "", "perdure status and perdure events say more", "%s", usertext.Shown(text))
-	}
+	r.problems(e.status)
 	for _, d := range e.servers {
 		if r.reach(e.status, d) {
 			answered = append(answered, d)
@@ -63,12 +55,6 @@ func (r *report) judge(e *examination, version string, now time.Time) {
 	}
 	r.otherwise("ready", "%s ready", isAre(len(answered), "server"))
 	r.otherwise("security", "all listeners use TLS")
-}
-
-// hasOwnRemedy reports whether a problem concerns the memory, the disk or the network of a server. Its text ends with the remedy.
-func hasOwnRemedy(what string) bool {
-	return strings.Contains(what, " is short of memory: ") || strings.Contains(what, " hangs: ") || strings.Contains(what, " it is cut off from ") ||
-		strings.Contains(what, " is much slower than the others: ")
 }
 
 // doors checks that clients can reach the virtual hosts.
@@ -199,36 +185,50 @@ func rounded(d time.Duration) time.Duration {
 	return d.Round(unit)
 }
 
+const seeStatus = "perdure status and perdure events say more"
+
+// problems adds those of the realm as a whole, such as a site that has missed a promotion.
+func (r *report) problems(s *client.Status) {
+	for _, f := range s.Findings {
+		if !f.Problem {
+			continue
+		}
+		check := "status"
+		if f.Kind == findings.VirtualHost {
+			check = "queues"
+		}
+		r.add(check, warning, "", usertext.Shown(cmp.Or(f.Advice, seeStatus)), "%s", usertext.Shown(f.Text))
+		r.diskHangs = r.diskHangs || f.Kind == findings.DiskHung
+	}
+}
+
 // warnings adds the warnings of perdure status, except its problems and those that the checks ready and quorum report.
 // An old state that has nothing to recover is no finding.
 func (r *report) warnings(s *client.Status) {
-	const advice = "perdure status and perdure events say more"
-	for _, text := range s.Warnings {
-		if !slices.Contains(s.Problems, text) && !slices.ContainsFunc(s.SetAside, func(f client.SetAsideState) bool { return harmless(f.OldState, text) }) {
-			r.add("status", warning, "", advice, "%s", usertext.Shown(text))
+	add := func(prefix string, f client.Finding) {
+		if !f.Problem && f.Kind != findings.NothingToRecover {
+			r.add("status", warning, "", usertext.Shown(cmp.Or(f.Advice, seeStatus)), "%s%s", prefix, usertext.Shown(f.Text))
 		}
 	}
+	for _, f := range s.Findings {
+		add("", f)
+	}
 	for _, c := range s.Clusters {
-		for _, text := range c.Warnings {
-			if !slices.Contains(c.Problems, text) && !r.sharesServer(c.Name, text) &&
-				!slices.ContainsFunc(c.OldStates, func(f client.OldState) bool { return harmless(f, text) }) {
-				r.add("status", warning, "", advice, "cluster %s: %s", c.Name, usertext.Shown(text))
+		for _, f := range c.Findings {
+			if f.Kind != findings.SharedServer || votersOn(&c, f.Server) < 2 {
+				add("cluster "+c.Name+": ", f)
 			}
 		}
 	}
 }
 
-// harmless reports whether a warning is about a file, and that has nothing to recover.
-func harmless(f client.OldState, text string) bool {
-	return f.Lossless && strings.Contains(text, f.File)
-}
-
-// sharesServer reports whether a warning is about two services of a cluster on one server, and the
-// check quorum has reported that server.
-func (r *report) sharesServer(cluster, text string) bool {
-	return slices.ContainsFunc(r.Findings, func(f finding) bool {
-		return f.Check == "quorum" && strings.Contains(f.Text, " of cluster "+cluster+",") && strings.Contains(text, " are both on server "+f.Server+":")
-	})
+func votersOn(c *client.ClusterStatus, server string) (n int) {
+	for _, svc := range c.Voters() {
+		if svc.Server == server {
+			n++
+		}
+	}
+	return n
 }
 
 // quorums checks how many failures the realm and each cluster survive.
@@ -288,7 +288,7 @@ func (r *report) cluster(c *client.ClusterStatus) {
 func (r *report) quorum(what, member string, n, running int) {
 	majority := n/2 + 1
 	restore := "start the servers that are down"
-	if slices.ContainsFunc(r.Findings, func(f finding) bool { return strings.Contains(f.Text, " hangs: ") }) {
+	if r.diskHangs {
 		restore = "repair the disk that hangs"
 	}
 	switch {

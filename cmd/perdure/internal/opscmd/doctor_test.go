@@ -81,12 +81,16 @@ type ward struct {
 	servers []*perdurepb.ServerStatus
 	cluster *perdurepb.ClusterStatus
 	warns   []string
+	finds   []*perdurepb.Finding
 	defines string // further keys of the cluster
 	section string // further keys of the realm
 }
 
 func (p *patient) Status(context.Context, *perdurepb.StatusRequest) (*perdurepb.StatusResponse, error) {
-	return &perdurepb.StatusResponse{Server: p.report.Server, Realm: "r", Revision: 1, Warnings: p.realm.warns, Servers: p.realm.servers, Clusters: []*perdurepb.ClusterStatus{p.realm.cluster}}, nil
+	return &perdurepb.StatusResponse{
+		Server: p.report.Server, Realm: "r", Revision: 1, Warnings: p.realm.warns, Findings: p.realm.finds,
+		Servers: p.realm.servers, Clusters: []*perdurepb.ClusterStatus{p.realm.cluster},
+	}, nil
 }
 
 func (p *patient) GetRealm(context.Context, *perdurepb.GetRealmRequest) (*perdurepb.GetRealmResponse, error) {
@@ -280,6 +284,40 @@ func TestDoctorReportsAWarningOnce(t *testing.T) {
 	}))
 	if strings.Count(out, "WARNING") != 2 {
 		t.Errorf("want two warnings:\n%s", out)
+	}
+}
+
+func TestDoctorReadsNoTexts(t *testing.T) {
+	out, _ := execute(t, "doctor", "-o", "json", "--connect", admit(t, func(w *ward) {
+		w.finds = []*perdurepb.Finding{
+			{Kind: "virtual-host", Text: "x", Advice: "bind a queue", Problem: true},
+			{Kind: "disk-hung", Server: "s3", Text: "x", Advice: "kill the server", Problem: true},
+			{Kind: "nothing-to-recover", Server: "s1", Text: "x"},
+		}
+		w.cluster.Findings = []*perdurepb.Finding{{Kind: "shared-server", Server: "s1", Text: "x"}, {Kind: "nothing-to-recover", Server: "s1", Text: "x"}}
+		w.cluster.Services[1].Server, w.cluster.Services[2].State = "s1", "waiting"
+		w.s[2].report.DiskProblem, w.s[2].report.DiskHangs = "x", true
+	}))
+	var r report
+	if err := json.Unmarshal([]byte(out), &r); err != nil {
+		t.Fatalf("%v: %s", err, out)
+	}
+	var got []string
+	for _, f := range r.Findings {
+		if f.Result != fine {
+			got = append(got, f.Check+": "+f.Advice)
+		}
+	}
+	slices.Sort(got)
+	want := []string{
+		"fsync: check that disk, and its other load",
+		"queues: bind a queue",
+		"quorum: move one to another server in the realm definition",
+		"quorum: repair the disk that hangs before you stop another",
+		"status: kill the server",
+	}
+	if !slices.Equal(got, want) {
+		t.Errorf("the advice is %q, want %q", got, want)
 	}
 }
 

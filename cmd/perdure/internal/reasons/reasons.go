@@ -92,5 +92,5 @@ func Page() string {
 		"```sh\nperdure explain store_full\n```\n\n" +
 		"| reason | means | what to do | retryable |\n|---|---|---|---|\n" + servers.String() +
 		"\nThe Go client, the HTTP APIs and the commands add the following reasons. A server never sends these over gRPC:\n\n" +
-		"| source | reason | means | what to do | retryable |\n|---|---|---|---|---|\n" + others.String()
+		"| source | reason | means | what to do | retryable |\n|---|---|---|---|---|\n" + others.String() + causesSection()
 }

@@ -13,6 +13,7 @@ import (
 	"github.com/perdure/perdure/internal/amqp/routing"
 	"github.com/perdure/perdure/internal/amqp/topology"
 	"github.com/perdure/perdure/internal/amqp/wire"
+	"github.com/perdure/perdure/internal/cause"
 	"github.com/perdure/perdure/message"
 )
 
@@ -152,13 +153,11 @@ func (c Copy) Size() int {
 
 // RefusingQueue returns the id of the queue whose limit has caused an error, or "". Only the first answer to a transaction names the queue.
 func RefusingQueue(err error) string {
-	if !errors.Is(err, client.ErrStoreFull) {
+	refusal, ok := errors.AsType[*client.Error](err)
+	if !ok || refusal.Cause != cause.DurableLimit {
 		return ""
 	}
-	_, rest, _ := strings.Cut(err.Error(), `durable "`)
-	quoted, _ := strconv.QuotedPrefix(`"` + rest)
-	durable, _ := strconv.Unquote(quoted) // "" after either error
-	return queuename.IDOf(durable)
+	return queuename.IDOf(refusal.Durable)
 }
 
 // Without returns the copy for all its other queues. It shares the bytes of c.

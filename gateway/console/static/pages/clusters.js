@@ -45,14 +45,14 @@ export function clustersPage({parameters, live}) {
 const whole = cluster => cluster.part_of || cluster.name;
 const part = cluster => status.data.clusters.some(other => other.part_of === cluster.name) ? `${cluster.name}/${cluster.durability}` : cluster.name;
 
-// Matches the warnings about the data that the old site has kept after a promotion. server/internal/rpc/report/oldstates.go writes them.
-const OLD_SITE = /^server .* keeps .*(: perdure site lost |has nothing to recover)/s;
+// The kinds of findings about the data that the old site has kept after a promotion.
+const OLD_SITE = ['lost-in-promotion', 'nothing-to-recover'];
 
 function clusterCard(cluster) {
   const denied = cannotAdminister(cluster.name);
   const about = cluster.name;
-  const all = [...cluster.warnings ?? [], cluster.read_only?.why].filter(Boolean);
-  const [notes, kept] = [all.filter(text => !OLD_SITE.test(text)), all.filter(text => OLD_SITE.test(text))];
+  const kept = (cluster.findings ?? []).filter(finding => OLD_SITE.includes(finding.kind)).map(finding => finding.text);
+  const notes = [...cluster.warnings ?? [], cluster.read_only?.why].filter(text => text && !kept.includes(text));
   const actions = [
     action('Move leader', () => moveLeader(cluster), {denied, about, impossible: successors(cluster).length === 0 && 'No other service of this cluster runs and has a vote.'}),
     action('Back up', () => save(cluster, true), {denied, about}),

@@ -5,6 +5,7 @@ import (
 	"sync/atomic"
 
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
+	"github.com/perdure/perdure/internal/findings"
 	"github.com/perdure/perdure/server/fault"
 )
 
@@ -36,7 +37,7 @@ type Verdicts struct {
 	Clusters map[uint64]*Verdict // by id
 	Unready  *Verdict            // why a balancer should avoid the server, or nil
 	// Disk and Network tell the operator what is wrong and what to do, or are empty.
-	Disk, Network string
+	Disk, Network findings.Finding
 }
 
 // Board has the newest verdicts. The zero value has none. Its methods may be called concurrently.

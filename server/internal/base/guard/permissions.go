@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
+	"github.com/perdure/perdure/internal/cause"
 	"github.com/perdure/perdure/realm"
 	"github.com/perdure/perdure/realm/catalog"
 	"github.com/perdure/perdure/server/access"
@@ -255,7 +256,8 @@ func reached(v *catalog.View, n need) *fault.Fault {
 	switch e := v.Endpoints[n.on.Endpoint]; {
 	case !e.Confined:
 	case n.all:
-		return fault.Newf(perdurepb.Reason_REASON_PERMISSION_DENIED, "endpoint %q reaches only its own durables, and not the whole store; name one of them", e.Name)
+		return fault.Newf(perdurepb.Reason_REASON_PERMISSION_DENIED,
+			"endpoint %q reaches only its own durables, and not the whole store; name one of them", e.Name).Because(cause.ConfinedEndpoint)
 	case n.durable != "" && !e.Reaches(n.durable):
 		return fault.Newf(perdurepb.Reason_REASON_PERMISSION_DENIED, "endpoint %q does not reach durable %.256q; its key durables in the realm definition must list it", e.Name, n.durable)
 	}

@@ -109,7 +109,7 @@ func TestGuardOnlyWarns(t *testing.T) {
 			r.upgraded.Store(!enforced)
 			r.live.Store(80)
 			r.hold(80, Exhausted)
-			if r.Shortage() != nil || r.Room() < 100*point || r.Report().Refuses() || !strings.Contains(r.Report().Problem(), advice) {
+			if r.Shortage() != nil || r.Room() < 100*point || r.Report().Refuses() || !strings.Contains(r.Report().Problem().String(), advice) {
 				t.Errorf("the shortage is %v: %s", r.Shortage(), r.Report().Problem())
 			}
 		})

@@ -5,6 +5,7 @@ import (
 	"strings"
 
 	"github.com/perdure/perdure/internal/eventlog"
+	"github.com/perdure/perdure/internal/findings"
 	"github.com/perdure/perdure/internal/usertext"
 )
 
@@ -58,12 +59,13 @@ func (r *Report) Refuses() bool {
 	return r != nil && r.enforced && (r.Stage >= Full || r.Stage == Short && len(r.limit.large(r.stores)) > 0)
 }
 
-// Problem says what is wrong, and after a semicolon what to do. It returns "" while memory is enough. r may be nil.
-func (r *Report) Problem() string {
+// Problem says what is wrong, and what to do. It is empty while memory is enough. r may be nil.
+func (r *Report) Problem() findings.Finding {
 	if r == nil || r.Stage == Enough {
-		return ""
+		return findings.Finding{}
 	}
-	text := fmt.Sprintf("server %s is short of memory: its data takes %s of %s, and %s",
+	f := findings.Finding{Kind: findings.Memory, Server: r.server, Problem: true}
+	f.Text = fmt.Sprintf("server %s is short of memory: its data takes %s of %s, and %s",
 		r.server, usertext.Bytes(r.Used), usertext.Bytes(r.limit.Bytes), r.effect())
 	var named []string
 	for _, s := range r.stores[:min(mostNamed, len(r.stores))] {
@@ -72,9 +74,13 @@ func (r *Report) Problem() string {
 		}
 	}
 	if len(named) == 0 {
-		return text + ", although no store is large; close clients, move services away, or give the server more memory"
+		f.Text += ", although no store is large"
+		f.Advice = "close clients, move services away, or give the server more memory"
+		return f
 	}
-	return text + ": " + strings.Join(named, ", ") + "; acknowledge or purge messages, or give the server more memory"
+	f.Text += ": " + strings.Join(named, ", ")
+	f.Advice = "acknowledge or purge messages, or give the server more memory"
+	return f
 }
 
 func (r *Report) effect() string {

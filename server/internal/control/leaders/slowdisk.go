@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/perdure/perdure/internal/eventlog"
+	"github.com/perdure/perdure/internal/findings"
 	"github.com/perdure/perdure/realm"
 	"github.com/perdure/perdure/realm/catalog"
 	"github.com/perdure/perdure/server/internal/base/peers"
@@ -138,22 +139,22 @@ func (mv *Mover) shun(mode realm.Durability) {
 	if disk.Slow() == 0 {
 		disk.Shun()
 		mv.disks.set(mode, disk)
-		mv.Process.Events.Add(eventlog.DiskSlow, "", "%s", mv.slowText(mode, disk.Slow()))
+		mv.Process.Events.Add(eventlog.DiskSlow, "", "%s", mv.slowProblem(mode, disk.Slow()))
 	}
 }
 
 // DiskProblems describes the disks of this server that are too slow to lead.
-func (mv *Mover) DiskProblems() (problems []string) {
+func (mv *Mover) DiskProblems() (problems []findings.Finding) {
 	for _, mode := range slices.Sorted(maps.Keys(slowSync)) {
 		if took := mv.disks.of(mode).Slow(); took > 0 {
-			problems = append(problems, mv.slowText(mode, took))
+			problems = append(problems, mv.slowProblem(mode, took))
 		}
 	}
 	return problems
 }
 
-func (mv *Mover) slowText(mode realm.Durability, took time.Duration) string {
-	return fmt.Sprintf("the disk of server %s is much slower than the others: most of its last syncs took over %v, "+
-		"so it avoids leading %s clusters; check or replace that disk",
+func (mv *Mover) slowProblem(mode realm.Durability, took time.Duration) findings.Finding {
+	text := fmt.Sprintf("the disk of server %s is much slower than the others: most of its last syncs took over %v, so it avoids leading %s clusters",
 		mv.Process.Name, took, mode)
+	return findings.Finding{Kind: findings.DiskSlow, Server: mv.Process.Name, Text: text, Advice: "check or replace that disk", Problem: true}
 }

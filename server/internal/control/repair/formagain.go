@@ -113,7 +113,7 @@ func brokenOf(c *catalog.ClusterView, members map[uint64]lostquorum.Member) stri
 }
 
 // noMajority says that a cluster cannot recover by itself.
-const noMajority = "cannot return: the cluster has lost its majority; if all disks are mounted, run perdure cluster force-quorum"
+const noMajority = hosted.NoReturn + "the cluster has lost its majority; if all disks are mounted, run perdure cluster force-quorum"
 
 // beginEpoch has a dead cluster formed again. It returns why that is not possible yet.
 func (rp *Repairer) beginEpoch(ctx context.Context, v *catalog.View, c *catalog.ClusterView, missing []uint64) string {

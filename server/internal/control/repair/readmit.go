@@ -61,7 +61,7 @@ func (rp *Repairer) readmit(ctx context.Context, v *catalog.View, c *catalog.Clu
 		return false
 	}
 	if why := rp.Engines.Broken(h.Durability); why != "" {
-		why = "cannot return: " + why
+		why = hosted.NoReturn + why
 		h.WaitsFor.Store(&why)
 		return false
 	}

@@ -1,7 +1,6 @@
 package transfer
 
 import (
-	"cmp"
 	"context"
 	"slices"
 	"sync"
@@ -90,11 +89,11 @@ func (tr *Transfer) StateTarget(c *catalog.ClusterView, h *hosted.Service) *stat
 			}
 			return nil
 		},
-		Full: func() *fault.Fault {
+		Admit: func() *fault.Fault {
 			if must() {
-				return t.Full()
+				return t.Admit(route.RequiredLoad)
 			}
-			return cmp.Or(t.Full(), t.MemorySpent("saved states"))
+			return t.Admit(route.Load)
 		},
 		Arriving: func(ctx context.Context, stores []string) string { return tr.firstArriving(ctx, c, h, stores) },
 	}

@@ -261,7 +261,8 @@ func (tr *Transfer) takeStore(ctx context.Context, h *hosted.Service, from, c *c
 		return cmp.Or(err, error(fault.OfResult(r)))
 	}
 	into := tr.StateTarget(c, h)
-	into.Full = tr.Finder.TargetOf(c, h).Full // memory does not count: the source is sealed, and only the end of the move frees it
+	// Memory does not count: the source is sealed, and only the end of the move frees it.
+	into.Admit = func() *fault.Fault { return tr.Finder.TargetOf(c, h).Admit(route.RequiredLoad) }
 	into.MustLoad = func() bool { return true }
 	if err := tr.States.LoadStore(ctx, into, file, hosted.MoveID(st.ID), map[string]uint64{st.Name: saved.Lineage}); err != nil {
 		return err

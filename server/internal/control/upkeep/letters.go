@@ -12,6 +12,7 @@ import (
 	"github.com/perdure/perdure/server/fault"
 	"github.com/perdure/perdure/server/internal/base/submit"
 	"github.com/perdure/perdure/server/internal/state/hosted"
+	"github.com/perdure/perdure/server/internal/state/route"
 	"github.com/perdure/perdure/server/service"
 	"github.com/perdure/perdure/server/service/stored"
 	"github.com/perdure/perdure/store"
@@ -97,7 +98,11 @@ func (up *Upkeep) takesLetters(ctx context.Context, h *hosted.Service, failed *s
 		return fault.Newf(perdurepb.Reason_REASON_NO_SUCH_STORE, "%s; restore that in the realm definition, or give other rules with perdure durable change", why)
 	}
 	c := cmp.Or(up.Realm.View().ClusterByID(h.Cluster), h.Known)
-	if f := up.Finder.TargetOf(c, h).ArrivingOther(ctx, to); f != nil {
+	into, f := up.Finder.TargetOf(c, h).Neighbour(ctx, to)
+	if f == nil {
+		f = into.Admit(route.DeadLetter)
+	}
+	if f != nil {
 		return f
 	}
 	return nil

@@ -11,6 +11,7 @@ import (
 	"github.com/perdure/perdure/internal/amqp/deadletter"
 	"github.com/perdure/perdure/internal/amqp/queuename"
 	"github.com/perdure/perdure/internal/amqp/topology"
+	"github.com/perdure/perdure/internal/findings"
 	"github.com/perdure/perdure/internal/usertext"
 	"github.com/perdure/perdure/realm"
 	"github.com/perdure/perdure/server/internal/state/route"
@@ -28,8 +29,7 @@ const (
 )
 
 // Problems describes the damage and the waiting dead letters of the virtual hosts that this server leads.
-// Each text begins with "virtual host", and has its remedy behind a semicolon.
-func (hs *Hosts) Problems(ctx context.Context) (problems []string) {
+func (hs *Hosts) Problems(ctx context.Context) (problems []findings.Finding) {
 	known, sound := *hs.sound.Load(), map[string]bool{}
 	for _, h := range hs.current().all {
 		t, err := hs.finder.StreamTarget(h.messages, 0)
@@ -46,7 +46,7 @@ func (hs *Hosts) Problems(ctx context.Context) (problems []string) {
 		}
 		problems = append(problems, e.problems...)
 		if e.more > 0 {
-			problems = append(problems, fmt.Sprintf("virtual host %s: it has %s; remedy the others to see them", h.name, usertext.Count(e.more, "more problem")))
+			problems = append(problems, h.problem("it has "+usertext.Count(e.more, "more problem"), "remedy the others to see them"))
 		}
 	}
 	hs.sound.Store(&sound)
@@ -69,17 +69,22 @@ type examination struct {
 	known    map[string]bool // the sound durables of the last examination
 	sound    []string
 	suspects []durableInfo
-	problems []string
+	problems []findings.Finding
 	more     int
 }
 
 // report adds a problem. It calls text only for those that the status names.
-func (e *examination) report(text func() string) {
+func (e *examination) report(text func() (what, advice string)) {
 	if len(e.problems) == mostProblems {
 		e.more++
 		return
 	}
-	e.problems = append(e.problems, strings.ToValidUTF8("virtual host "+e.name+": "+text(), "?"))
+	e.problems = append(e.problems, e.problem(text()))
+}
+
+func (h *host) problem(what, advice string) findings.Finding {
+	text := strings.ToValidUTF8("virtual host "+h.name+": "+what, "?")
+	return findings.Finding{Kind: findings.VirtualHost, Text: text, Advice: strings.ToValidUTF8(advice, "?"), Problem: true}
 }
 
 // look runs in a turn of the group.
@@ -90,8 +95,8 @@ func (e *examination) look(now cluster.Now) {
 		return
 	}
 	if headOf(entries).ID == 0 && len(entries.Values(nil, topology.QueuePrefix, "", 1)) > 0 {
-		e.report(func() string {
-			return "its topology has lost the key head, so no server can read it; add that with " +
+		e.report(func() (what, advice string) {
+			return "its topology has lost the key head, so no server can read it", "add that with " +
 				command("map put", e.topology, realm.TopologyDurable, topology.HeadKey, "restored", "--if-revision", "0")
 		})
 	}
@@ -101,7 +106,7 @@ func (e *examination) look(now cluster.Now) {
 	}
 	if st, ok := svc.StoreByName(e.letters); ok {
 		if d, ok := svc.DurableByName(st.ID(), realm.LettersDurable); ok && (d.Paused() || late(d)) {
-			e.report(func() string { return e.unmovedText(d) })
+			e.report(func() (what, advice string) { return e.unmovedText(d) })
 		}
 	}
 	var pairs []deadletter.Buffer // each gateway that was active may have left a dead-letter buffer for the same two queues
@@ -122,7 +127,7 @@ func (e *examination) look(now cluster.Now) {
 	})
 	for _, b := range pairs {
 		if slices.ContainsFunc(buffers[b], late) {
-			e.report(func() string { return e.bufferText(b, buffers[b]) })
+			e.report(func() (what, advice string) { return e.bufferText(b, buffers[b]) })
 		}
 	}
 }
@@ -131,9 +136,9 @@ func (e *examination) look(now cluster.Now) {
 func (e *examination) lookAtDelayed(svc *service.Service, d store.Durable, now cluster.Now) {
 	st, _ := svc.Store(d.Store())
 	if d.Pending().Len() > 0 && time.Duration(svc.FlowOf(st, d, now).OldestDue) >= lettersLate {
-		e.report(func() string {
-			return fmt.Sprintf("its delayed messages are over %v late; check that a server has --listen-amqp and that the store is writable, "+
-				"or count them with %s", lettersLate, e.command("delayed ls"))
+		e.report(func() (what, advice string) {
+			return fmt.Sprintf("its delayed messages are over %v late", lettersLate),
+				"check that a server has --listen-amqp and that the store is writable, or count them with " + e.command("delayed ls")
 		})
 	}
 }
@@ -145,13 +150,13 @@ func (e *examination) lookAtQueue(svc *service.Service, entries, d store.Durable
 	}
 	listed := func() bool { return valueOf(entries, topology.QueuePrefix+id).ID != 0 }
 	if d.Pending().Len() > 0 && !listed() {
-		e.report(func() string { return e.orphanText(queue, d) })
+		e.report(func() (what, advice string) { return e.orphanText(queue, d) })
 		return
 	}
 	if d.Matcher() != queuename.Matcher(id) && listed() {
-		e.report(func() string {
-			return fmt.Sprintf("queue %q does not follow its bindings, because its durable has another matcher; connect it again with %s",
-				queue, command("durable change", e.messages, d.Name(), "--match", queuename.Matcher(id)))
+		e.report(func() (what, advice string) {
+			return fmt.Sprintf("queue %q does not follow its bindings, because its durable has another matcher", queue),
+				"connect it again with " + command("durable change", e.messages, d.Name(), "--match", queuename.Matcher(id))
 		})
 	}
 	rules := d.Rules()
@@ -187,22 +192,24 @@ func (e *examination) readSuspects() {
 		if d.queue.DeadLetters && d.rules.DiscardFailed {
 			arguments = append(arguments, "--rule", "discard_failed=")
 		}
-		e.report(func() string {
-			return fmt.Sprintf("queue %q can lose messages, because the rules of its durable were changed; compare its limits and times with its arguments "+
-				"in %s, and restore the other rules with %s", d.queue.Name, e.command("queues"), command("durable change", arguments...))
+		e.report(func() (what, advice string) {
+			return fmt.Sprintf("queue %q can lose messages, because the rules of its durable were changed", d.queue.Name),
+				"compare its limits and times with its arguments in " + e.command("queues") + ", and restore the other rules with " +
+					command("durable change", arguments...)
 		})
 	}
 }
 
-func (h *host) unmovedText(d store.Durable) string {
+func (h *host) unmovedText(d store.Durable) (what, advice string) {
 	if d.Paused() {
-		return "its dead letters and delayed messages are paused; let them move with " + command("durable resume", h.letters, d.Name())
+		return "its dead letters and delayed messages are paused", "let them move with " + command("durable resume", h.letters, d.Name())
 	}
-	return fmt.Sprintf("it has %s on the way, the oldest for over %v; check that a server has --listen-amqp and that the next queues exist and have room, "+
-		"or read the dead letters with %s", usertext.Count(d.Pending().Len(), "dead letter"), lettersLate, command("durable browse", h.letters, d.Name()))
+	return fmt.Sprintf("it has %s on the way, the oldest for over %v", usertext.Count(d.Pending().Len(), "dead letter"), lettersLate),
+		"check that a server has --listen-amqp and that the next queues exist and have room, or read the dead letters with " +
+			command("durable browse", h.letters, d.Name())
 }
 
-func (h *host) bufferText(b deadletter.Buffer, buffers []store.Durable) string {
+func (h *host) bufferText(b deadletter.Buffer, buffers []store.Durable) (what, advice string) {
 	var waiting uint64
 	for _, d := range buffers {
 		waiting += d.Pending().Len()
@@ -216,27 +223,28 @@ func (h *host) bufferText(b deadletter.Buffer, buffers []store.Durable) string {
 	}
 	purge := purged + " with " + command("durable purge", h.messages, buffers[0].Name())
 	if b.ToID == "" {
-		return fmt.Sprintf("queue %q has %s without a route; bind a queue to its dead letter exchange, or delete %s", b.From, letters, purge)
+		return fmt.Sprintf("queue %q has %s without a route", b.From, letters),
+			"bind a queue to its dead letter exchange, or delete " + purge
 	}
-	return fmt.Sprintf("queue %q has %s waiting for queue %q; make room there with a consumer or %s, declare that queue if it is missing, "+
-		"or delete %s", b.From, letters, b.To, h.command("move", b.To), purge)
+	return fmt.Sprintf("queue %q has %s waiting for queue %q", b.From, letters, b.To),
+		"make room there with a consumer or " + h.command("move", b.To) + ", declare that queue if it is missing, or delete " + purge
 }
 
 // blockedText is bufferText for delayed messages that are due.
-func (h *host) blockedText(b deadletter.Buffer, waiting uint64) string {
+func (h *host) blockedText(b deadletter.Buffer, waiting uint64) (what, advice string) {
 	messages := usertext.Count(waiting, "delayed message")
 	if b.ToID == "" {
-		return fmt.Sprintf("it keeps %s without a route; declare the exchanges and their bindings again, which you find with %s",
-			messages, h.command("delayed browse"))
+		return fmt.Sprintf("it keeps %s without a route", messages),
+			"declare the exchanges and their bindings again, which you find with " + h.command("delayed browse")
 	}
-	return fmt.Sprintf("it has %s waiting for queue %q; declare that queue if it is missing, or make room there with a consumer or %s",
-		messages, b.To, h.command("move", b.To))
+	return fmt.Sprintf("it has %s waiting for queue %q", messages, b.To),
+		"declare that queue if it is missing, or make room there with a consumer or " + h.command("move", b.To)
 }
 
-func (h *host) orphanText(queue string, d store.Durable) string {
+func (h *host) orphanText(queue string, d store.Durable) (what, advice string) {
 	if len(queue) >= queuename.MaxStem || strings.HasPrefix(queue, queuename.ReservedPrefix) { // nobody can declare that name
 		queue = "QUEUE"
 	}
-	return fmt.Sprintf("durable %s has %s, but its queue was lost; declare the queue again with its bindings, and get the messages back with %s",
-		d.Name(), usertext.Count(d.Pending().Len(), "message"), h.command("move", d.Name(), queue))
+	return fmt.Sprintf("durable %s has %s, but its queue was lost", d.Name(), usertext.Count(d.Pending().Len(), "message")),
+		"declare the queue again with its bindings, and get the messages back with " + h.command("move", d.Name(), queue)
 }

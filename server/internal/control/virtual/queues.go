@@ -62,7 +62,7 @@ func headOf(entries store.Durable) store.Value {
 // describe describes the durables that choose returns in a turn of the group. t has the store of messages.
 func (h *host) describe(ctx context.Context, t *route.Target, choose func(*service.Service) []store.Durable) ([]durableInfo, error) {
 	if st := t.Cluster.StoreByName(h.topology); st != nil {
-		if f := t.ArrivingOther(ctx, st.ID); f != nil {
+		if _, f := t.Neighbour(ctx, st.ID); f != nil {
 			return nil, f
 		}
 	}

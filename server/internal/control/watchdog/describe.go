@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/perdure/perdure/internal/eventlog"
+	"github.com/perdure/perdure/internal/findings"
 	"github.com/perdure/perdure/internal/usertext"
 	"github.com/perdure/perdure/realm"
 	"github.com/perdure/perdure/realm/catalog"
@@ -67,7 +68,7 @@ func (w *Watchdog) verdict(v *catalog.View, up judge.Reached, s *judge.Sight, ca
 }
 
 // diskProblem also names a disk that has only the realm group.
-func (w *Watchdog) diskProblem() string {
+func (w *Watchdog) diskProblem() findings.Finding {
 	var dirs []string
 	for _, d := range [...]realm.Durability{realm.Sync, realm.Async, realm.Memory} {
 		if w.Engines.Hung(d) >= judge.DiskPatience {
@@ -75,22 +76,24 @@ func (w *Watchdog) diskProblem() string {
 		}
 	}
 	if len(dirs) == 0 {
-		return ""
+		return findings.Finding{}
 	}
-	return fmt.Sprintf("the disk of server %s hangs: a write or sync in %s has taken more than %v; repair that disk, or kill the server",
+	text := fmt.Sprintf("the disk of server %s hangs: a write or sync in %s has taken more than %v",
 		w.Process.Name, strings.Join(dirs, " and "), judge.DiskPatience)
+	return findings.Finding{Kind: findings.DiskHung, Server: w.Process.Name, Text: text, Advice: "repair that disk, or kill the server", Problem: true}
 }
 
 // networkProblem describes the first verdict, and counts the others. A server cannot tell a cut from the end of the other servers.
-func networkProblem(away []*fitness.Verdict) string {
+func networkProblem(away []*fitness.Verdict) findings.Finding {
 	if len(away) == 0 {
-		return ""
+		return findings.Finding{}
 	}
 	text := away[0].Text()
 	if len(away) > 1 {
 		text += " (and from " + usertext.Count(len(away)-1, "more cluster") + ")"
 	}
-	return text + "; if the servers run, repair the network between them"
+	const advice = "if the servers run, repair the network between them"
+	return findings.Finding{Kind: findings.CutOff, Server: away[0].Server, Text: text, Advice: advice, Problem: true}
 }
 
 // announce raises an event when a problem begins, and when the last one has ended.
@@ -106,13 +109,13 @@ func (w *Watchdog) announce(before, now fitness.Verdicts) {
 			}
 		})
 	}
-	if before.Disk == "" && now.Disk != "" {
-		raise(eventlog.DiskHung, now.Disk)
+	if !before.Disk.Problem && now.Disk.Problem {
+		raise(eventlog.DiskHung, now.Disk.String())
 	}
-	if before.Network == "" && now.Network != "" {
-		raise(eventlog.ServerCutOff, now.Network)
+	if !before.Network.Problem && now.Network.Problem {
+		raise(eventlog.ServerCutOff, now.Network.String())
 	}
-	if (before.Disk != "" || before.Network != "") && now.Disk == "" && now.Network == "" {
+	if (before.Disk.Problem || before.Network.Problem) && !now.Disk.Problem && !now.Network.Problem {
 		raise(eventlog.ServerFit, w.Process.Name+" serves its clusters again")
 	}
 }

@@ -75,7 +75,7 @@ func (w *Watchdog) look(ctx context.Context, counted bool) {
 	now := w.verdicts(v, up, sights, w.judge.Look(sights, up, counted))
 	w.Process.Fitness.Post(now)
 	w.announce(before, now)
-	if now.Disk != "" {
+	if now.Disk.Problem {
 		w.endStreams(v, before, now)
 		w.errand("resign", func() { w.resign(ctx) })
 	}

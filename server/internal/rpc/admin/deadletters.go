@@ -3,6 +3,7 @@ package admin
 import (
 	"context"
 	"errors"
+	"fmt"
 	"slices"
 	"strconv"
 	"strings"
@@ -12,6 +13,7 @@ import (
 	statepb "github.com/perdure/perdure/api/state/v1"
 	"github.com/perdure/perdure/cluster"
 	"github.com/perdure/perdure/internal/amqp/queuename"
+	"github.com/perdure/perdure/internal/cause"
 	"github.com/perdure/perdure/message"
 	"github.com/perdure/perdure/realm/catalog"
 	"github.com/perdure/perdure/server/fault"
@@ -412,8 +414,10 @@ func (d *redriving) page(ctx context.Context) (moved int, done bool, err error) 
 			d.box.next, d.box.letters = x.id, d.box.letters[:i]
 			return d.page(ctx)
 		} else if errors.Is(err, errNoRoom) {
-			return 0, false, fault.Newf(perdurepb.Reason_REASON_STORE_FULL, "dead letter %v would pass a limit of durable %s of store %s; "+
+			f := fault.Newf(perdurepb.Reason_REASON_STORE_FULL, "dead letter %v would pass a limit of durable %s of store %s; "+
 				"wait until its subscribers have made room, or raise its limit", x.id, x.durable, x.store)
+			f.Cause, f.Durable = cause.DurableLimit, x.durable
+			return 0, false, f
 		} else if err != nil {
 			return 0, false, fault.Newf(perdurepb.Reason_REASON_INVALID_ARGUMENT, "dead letter %v cannot be sent: %v", x.id, err)
 		}
@@ -422,7 +426,11 @@ func (d *redriving) page(ctx context.Context) (moved int, done bool, err error) 
 	t := &statepb.Transact{MustBeWanted: d.to != nil, OnlyAdds: d.to == nil}
 	var batches [][]byte
 	for _, p := range d.posts {
-		if f := d.box.target.ArrivingOther(ctx, p.store); f != nil {
+		into, f := d.box.target.Neighbour(ctx, p.store)
+		if f == nil {
+			f = into.Admit(route.Move)
+		}
+		if f != nil {
 			return 0, false, f
 		}
 		batch := p.AppendTo(nil, message.Options{})
@@ -439,8 +447,9 @@ func (d *redriving) page(ctx context.Context) (moved int, done bool, err error) 
 	done, err = d.box.take(ctx, d.letters, 0, t, batches...)
 	full := err != nil && fault.Of(err).Reason == perdurepb.Reason_REASON_STORE_FULL
 	if full && len(d.letters) == 1 {
-		return 0, false, fault.Newf(perdurepb.Reason_REASON_STORE_FULL, "dead letter %v does not fit: %s; wait for room, raise the limit, or select others",
-			d.letters[0].id, fault.Of(err).Text)
+		f := fault.Of(err)
+		f.Text = fmt.Sprintf("dead letter %v does not fit: %s; wait for room, raise the limit, or select others", d.letters[0].id, f.Text)
+		return 0, false, f
 	}
 	if full { // fewer may fit
 		half := slices.Index(d.box.letters, d.letters[len(d.letters)/2])

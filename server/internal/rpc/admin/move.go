@@ -57,7 +57,7 @@ func (adm *Admin) MoveMessages(ctx context.Context, m *perdurepb.MoveMessagesReq
 	}
 	topology, apart := adm.topologyBeside(t)
 	q := &queueMove{request: m, target: t, topology: topology}
-	if f := cmp.Or(apart, q.check(), t.Held(), t.RefusesWorkers()); f != nil {
+	if f := cmp.Or(apart, q.check(), t.Held(), t.Admit(route.Move)); f != nil {
 		return nil, f
 	}
 	ctx, cancel := context.WithTimeout(ctx, submit.Timeout)

@@ -42,7 +42,7 @@ func (in *inbound) takesBelated(ctx context.Context) error {
 	}
 	if in.level < store.LevelBelated {
 		return fault.Newf(perdurepb.Reason_REASON_INVALID_ARGUMENT, "store %s takes the recovered messages of store %s only at level %d; run perdure realm upgrade",
-			in.target.Store.Name, in.from, store.LevelBelated)
+			in.target.Store.Name, in.target.Source, store.LevelBelated)
 	}
 	return nil
 }

@@ -35,7 +35,6 @@ type inbound struct {
 	links  *Links
 	stream grpc.ServerStream
 	target *route.Target
-	from   string                            // the source
 	out    *streaming.Outbox[forward.Answer] // the window of the source bounds it
 
 	proposed atomic.Uint64 // commands
@@ -61,7 +60,8 @@ func (l *Links) serve(stream grpc.ServerStream) error {
 	if err != nil {
 		return fault.Of(err)
 	}
-	in := &inbound{links: l, stream: stream, target: t, from: f.From, out: streaming.NewOutbox[forward.Answer]()}
+	t.Source = f.From
+	in := &inbound{links: l, stream: stream, target: t, out: streaming.NewOutbox[forward.Answer]()}
 	release, err := l.Streams.AddTo(t.Store.ID, in.out.End)
 	if err != nil {
 		return err
@@ -91,7 +91,7 @@ func (in *inbound) open(ctx context.Context, keeping *service.Publisher) error {
 	if f := in.refuses(); f != nil {
 		return f
 	}
-	if err := t.ReachLevel(ctx, store.LevelLinks, "the link from store "+in.from+" to store "+t.Store.Name); err != nil {
+	if err := t.ReachLevel(ctx, store.LevelLinks, "the link from store "+in.target.Source+" to store "+t.Store.Name); err != nil {
 		return err
 	}
 	var kept error
@@ -104,11 +104,11 @@ func (in *inbound) open(ctx context.Context, keeping *service.Publisher) error {
 // refuses returns why the destination takes no commands now, or nil. It also refuses the question for the
 // position, so that the source sends no messages in vain.
 func (in *inbound) refuses() *fault.Fault {
-	if v := in.links.Realm.View(); v.Pair(in.from, in.target.Store.Name) == nil {
+	if v := in.links.Realm.View(); v.Pair(in.target.Source, in.target.Store.Name) == nil {
 		return fault.Newf(perdurepb.Reason_REASON_NO_SUCH_STORE, "server %s has revision %v of the realm, which has no link from store %s to store %s; see perdure status",
-			in.links.Process.Name, usertext.Revision(v.Revision), in.from, in.target.Store.Name)
+			in.links.Process.Name, usertext.Revision(v.Revision), in.target.Source, in.target.Store.Name)
 	}
-	return cmp.Or(in.target.RefusesWorkers(), in.target.ShortOfMemoryForLink(in.from), in.target.Held())
+	return cmp.Or(in.target.Admit(route.Link), in.target.Held())
 }
 
 // watch ends the stream if its commands wait for the standby site. It runs while commands have no answer. The first of these
@@ -187,7 +187,7 @@ func (in *inbound) done(n uint64) func(store.Result, error) {
 // check validates a command before it enters the log.
 func (in *inbound) check(ctx context.Context, command []byte) error {
 	f, ok := store.DecodeForward(command)
-	if !ok || f.Store != in.target.Store.ID || f.From != in.from {
+	if !ok || f.Store != in.target.Store.ID || f.From != in.target.Source {
 		return invalid("a command is not a Forward of its pair")
 	}
 	if f.Belated {

@@ -252,7 +252,7 @@ func (p *subscribeStream) create(ctx context.Context, open *perdurepb.SubscribeO
 		return r, fault.Newf(perdurepb.Reason_REASON_KIND_MISMATCH, "durable %s cannot be a map: link %s leads to store %s, and does not forward deletions of keys; "+
 			"use a last-value durable, or another store", name, pairs[0].Link, t.Store.Name)
 	}
-	if f := t.MemorySpent("new durables"); f != nil && guard.CallerOf(ctx).Method != access.Keeper { // a door needs trays for dead letters
+	if f := t.Admit(route.NewDurable); f != nil && guard.CallerOf(ctx).Method != access.Keeper { // a gateway needs buffers for dead letters
 		return r, f
 	}
 	own, err := ownRules(&template, w.text)

@@ -8,33 +8,21 @@ import (
 	statepb "github.com/perdure/perdure/api/state/v1"
 	"github.com/perdure/perdure/message"
 	"github.com/perdure/perdure/server/fault"
+	"github.com/perdure/perdure/server/internal/state/route"
 	"github.com/perdure/perdure/store"
 )
 
-// checkMemory returns the refusal of a transaction whose valid batches have no room in memory, or nil. Workers and
-// dead letters pass, because they drain the backlog.
-func (t *transaction) checkMemory(batches [][]byte) *fault.Fault {
-	for _, into := range t.into {
-		refused := into.ShortOfMemory()
-		if refused == nil || t.head.PassLimits {
-			continue
-		}
-		if t.drains(batches) || t.head.UseReserve && into.MemorySpent("messages") == nil {
-			return t.exhausts()
-		}
-		return refused
+// kind says what t does to the backlog.
+func (t *transaction) kind(batches [][]byte) route.Write {
+	switch {
+	case t.head.PassLimits:
+		return route.Move
+	case len(t.head.Settles) > 0 && t.drains(batches):
+		return route.Drain
+	case t.head.UseReserve:
+		return route.FanOut
 	}
-	return nil
-}
-
-// exhausts returns the refusal of a worker's transaction, or nil.
-func (t *transaction) exhausts() *fault.Fault {
-	for _, into := range t.into {
-		if refused := into.MemoryExhausted(); refused != nil {
-			return refused
-		}
-	}
-	return nil
+	return route.Publish
 }
 
 // declineAlone prepares the refusal of t for lack of memory. A usual refusal closes the attempt, and the client sends t again
@@ -51,7 +39,7 @@ func (p *publishStream) declineAlone(ctx context.Context, t *transaction) {
 func (t *transaction) drains(batches [][]byte) bool {
 	var surplus uint64
 	for _, b := range batches {
-		h, _ := message.ParseHeader(b) // it is valid
+		h, _ := message.ParseHeader(b) // checkPosts refuses an invalid one
 		surplus += uint64(h.Count)
 	}
 	for _, s := range t.head.Settles {

@@ -167,7 +167,7 @@ func (p *publishStream) open(ctx context.Context, open *perdurepb.PublishOpen) (
 		return nil, crossed.refused
 	}
 	opened.Time = p.clock.now()
-	if f := t.Refuses(); f != nil && opened.Noconfirm {
+	if f := t.Admit(route.Publish); f != nil && opened.Noconfirm {
 		return nil, f // the publisher would not learn that its batches are refused
 	}
 	p.passing.on = opened.Nonpersistent
@@ -476,7 +476,7 @@ func (p *publishStream) check(sequence uint64, batch []byte) *fault.Fault {
 			return f
 		}
 	}
-	return p.target.Refuses()
+	return p.target.Admit(route.Publish)
 }
 
 func batchFault(sequence uint64, err error, tooLarge perdurepb.Reason) *fault.Fault {

@@ -6,9 +6,9 @@ import (
 	"time"
 
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
+	"github.com/perdure/perdure/internal/cause"
 	"github.com/perdure/perdure/internal/eventlog"
 	"github.com/perdure/perdure/server/internal/state/route"
-	"github.com/perdure/perdure/store"
 )
 
 // Refusals counts refused batches by their reason.
@@ -50,7 +50,7 @@ func (o *Refusals) Counts() map[perdurepb.Reason]uint64 {
 func (msg *Messaging) noteRefusal(t *route.Target, refusal *perdurepb.Error) {
 	if refusal.GetReason() == perdurepb.Reason_REASON_STORE_FULL {
 		msg.Process.Events.AddRarely(eventlog.StoreFull, t.Store.Name, t.Cluster.Name, "store %s refuses messages: %s", t.Store.Name, refusal.GetMessage())
-		if store.BeyondReserve(refusal.GetMessage()) {
+		if refusal.GetCause() == cause.Reserve {
 			t.Service.Standstill.Note(time.Now(), refusal.GetMessage())
 		}
 	}

@@ -1,6 +1,7 @@
 package messaging
 
 import (
+	"cmp"
 	"context"
 	"encoding/binary"
 	"fmt"
@@ -12,6 +13,7 @@ import (
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
 	statepb "github.com/perdure/perdure/api/state/v1"
 	"github.com/perdure/perdure/cluster"
+	"github.com/perdure/perdure/internal/cause"
 	"github.com/perdure/perdure/message"
 	"github.com/perdure/perdure/realm"
 	"github.com/perdure/perdure/server/fault"
@@ -295,11 +297,16 @@ func (p *publishStream) checkPosts(ctx context.Context, t *transaction) (refused
 		batches[i], at = at[:post.Bytes], at[post.Bytes:]
 		inflated = inflated || inflates(batches[i])
 	}
+	kind := t.kind(batches)
+	var noMemory *fault.Fault // each other refusal comes first, because this one uses up the sequence
 	check := func() {
 		for i, b := range batches {
-			if refused = accepts(t.into[i], i, b, t.bySubject[i]); refused != nil {
+			f := cmp.Or(validatePost(t.into[i], i, b, t.bySubject[i]), t.into[i].Admit(kind))
+			if f != nil && f.Cause != cause.Memory {
+				refused = f
 				return
 			}
+			noMemory = cmp.Or(noMemory, f)
 		}
 	}
 	if !inflated {
@@ -310,15 +317,15 @@ func (p *publishStream) checkPosts(ctx context.Context, t *transaction) (refused
 	if refused != nil || err != nil {
 		return refused, err
 	}
-	if f := t.checkMemory(batches); f != nil {
+	if noMemory != nil {
 		p.declineAlone(ctx, t)
-		return f, nil
+		return noMemory, nil
 	}
 	return p.checkMatching(ctx, batches, t.into...)
 }
 
-// accepts returns why a store does not accept a batch of a transaction, or nil if it does.
-func accepts(t *route.Target, i int, batch []byte, bySubject bool) *fault.Fault {
+// validatePost returns what is wrong with a batch of a transaction, or nil.
+func validatePost(t *route.Target, i int, batch []byte, bySubject bool) *fault.Fault {
 	b, err := message.ParseBatch(batch)
 	if err != nil {
 		return batchFault(uint64(i+1), err, perdurepb.Reason_REASON_BATCH_TOO_LARGE)
@@ -327,11 +334,9 @@ func accepts(t *route.Target, i int, batch []byte, bySubject bool) *fault.Fault 
 		return batchFault(uint64(i+1), fmt.Errorf("endpoint %s: %w", t.Endpoint.Name, err), perdurepb.Reason_REASON_MESSAGE_TOO_LARGE)
 	}
 	if bySubject {
-		if f := checkSubjects(b, t.Endpoint.Name, t.Endpoint.Subjects); f != nil {
-			return f
-		}
+		return checkSubjects(b, t.Endpoint.Name, t.Endpoint.Subjects)
 	}
-	return t.RefusesWorkers()
+	return nil
 }
 
 // postsOf returns the first ids of the batches of a transaction.

@@ -35,10 +35,14 @@ func (ed *Editor) PlanRealm(ctx context.Context, m *perdurepb.PlanRealmRequest) 
 			return nil, f
 		}
 	}
-	return &perdurepb.PlanRealmResponse{
+	plan := &perdurepb.PlanRealmResponse{
 		Revision: r.Revision, Changes: ed.addHeldMessages(ctx, v, next, adopted, changesProto(r.Changes)),
 		Warnings: translate.Problems(append(r.Problems, unsecuring(m.GetFile(), r.Changes)...)), Unadministered: unadministered(ctx, next),
-	}, nil
+	}
+	if ed.canLogIn(next.Security, v.Users) {
+		plan.LockedOut = lockedOutCaller(ctx, v, next)
+	}
+	return plan, nil
 }
 
 // plan completes r, which the realm's state machine would answer to a definition. It asks the

@@ -212,15 +212,28 @@ func asWarnings(problems []realm.Problem) []realm.Problem {
 	return problems
 }
 
+// lockedOutCaller returns the user of a call if a definition takes away its permission to change the realm. Otherwise it returns "".
+func lockedOutCaller(ctx context.Context, v *catalog.View, next *realm.Realm) string {
+	who := guard.CallerOf(ctx)
+	mayWrite := func(r *realm.Realm) bool {
+		return r == nil || r.Security.Allows(who.Subject, realm.MayWriteRealm, realm.Object{})
+	}
+	if who.Name == "" || mayWrite(next) || !mayWrite(v.Realm) {
+		return ""
+	}
+	return who.Name
+}
+
 // lockedOut returns a problem if no one could log in and change the realm after a definition was
 // applied, or if the client of the call could not.
 func (ed *Editor) lockedOut(ctx context.Context, v *catalog.View, next *realm.Realm) []realm.Problem {
 	if ed.canLogIn(next.Security, v.Users) {
-		who := guard.CallerOf(ctx)
-		if who.Name == "" || next.Security.Allows(who.Subject, realm.MayWriteRealm, realm.Object{}) || v.Realm != nil && !v.Realm.Security.Allows(who.Subject, realm.MayWriteRealm, realm.Object{}) {
+		user := lockedOutCaller(ctx, v, next)
+		if user == "" {
 			return nil
 		}
-		return []realm.Problem{{Path: "security", Message: fmt.Sprintf("you are user %q, and could not change the realm any more; grant that user write-realm, or let another user apply this", who.Name)}}
+		text := fmt.Sprintf("you are user %q, and could not change the realm any more; grant that user write-realm, or let another user apply this", user)
+		return []realm.Problem{{Path: "security", Message: text}}
 	}
 	name := "NAME"
 	for _, u := range next.Security.Users {

@@ -12,6 +12,7 @@ import (
 	"github.com/perdure/perdure/realm/catalog"
 	"github.com/perdure/perdure/server/internal/base/peers"
 	"github.com/perdure/perdure/server/internal/base/submit"
+	"github.com/perdure/perdure/server/internal/state/route"
 	"github.com/perdure/perdure/server/service"
 	"github.com/perdure/perdure/store"
 	"github.com/perdure/perdure/store/statefile"
@@ -132,7 +133,7 @@ func (r *Recoverer) shortage(v *catalog.View, name string) string {
 	}
 	t := r.Finder.TargetOf(c, h)
 	t.Store = st
-	if f := cmp.Or(t.Full(), t.ShortOfMemory()); f != nil {
+	if f := t.Shortage(route.Publish); f != nil {
 		return f.Text
 	}
 	return ""

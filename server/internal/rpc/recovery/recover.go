@@ -67,7 +67,7 @@ func (r *Recoverer) RecoverMessages(ctx context.Context, m *perdurepb.RecoverMes
 		return nil, fault.Newf(perdurepb.Reason_REASON_INVALID_ARGUMENT,
 			"store %s has the queues and bindings of a virtual host, which cannot be recovered one by one; declare them again", t.Store.Name)
 	}
-	if f := cmp.Or(t.Refuses(), t.Held()); f != nil {
+	if f := cmp.Or(t.Admit(route.Publish), t.Held()); f != nil {
 		return nil, f
 	}
 	err = t.ReachLevel(ctx, store.LevelRecover, "the recovery of lost messages")

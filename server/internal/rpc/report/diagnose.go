@@ -45,7 +45,7 @@ const probePatience = 4 * time.Second
 
 // probeDisk returns the fields of a diagnosis that describe the disk.
 func (rep *Reporter) probeDisk(ctx context.Context) *perdurepb.DiagnoseResponse {
-	hangs := &perdurepb.DiagnoseResponse{DiskProblem: "the disk has not answered for " + probePatience.String() + " or more"}
+	hangs := &perdurepb.DiagnoseResponse{DiskHangs: true, DiskProblem: "the disk has not answered for " + probePatience.String() + " or more"}
 	if rep.diskHangs() {
 		return hangs
 	}

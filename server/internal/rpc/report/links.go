@@ -8,6 +8,7 @@ import (
 	"time"
 
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
+	"github.com/perdure/perdure/internal/findings"
 	"github.com/perdure/perdure/internal/usertext"
 	"github.com/perdure/perdure/realm/catalog"
 	"github.com/perdure/perdure/server/internal/rpc/link"
@@ -47,7 +48,7 @@ func addLinks(r *perdurepb.StatusResponse, m *perdurepb.StatusRequest, v *catalo
 			}
 		}
 		if len(stalled) > 0 {
-			r.Problems = append(r.Problems, stalledText(stalled))
+			addToRealm(r, findings.Problems(findings.LinkStalled, stalledText(stalled))...)
 		}
 	}
 }

@@ -50,8 +50,8 @@ func (rep *Reporter) collectServer(out *table.Scrape) {
 	out.Count(table.Revision, revision)
 	out.Flag(table.Ready, len(rep.Unready()) == 0)
 	unfit := rep.Process.Fitness.Verdicts()
-	out.Flag(table.Unfit, unfit.Disk != "", "disk")
-	out.Flag(table.Unfit, unfit.Network != "", "network")
+	out.Flag(table.Unfit, unfit.Disk.Problem, "disk")
+	out.Flag(table.Unfit, unfit.Network.Problem, "network")
 	for use, keeper := range map[string]*certs.Keeper{"clients": rep.TLS.Own, "peers": rep.TLS.Peer} {
 		if keeper != nil {
 			_, end := keeper.Ends()

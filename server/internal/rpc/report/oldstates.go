@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
+	"github.com/perdure/perdure/internal/findings"
 	"github.com/perdure/perdure/internal/usertext"
 	"github.com/perdure/perdure/realm/catalog"
 	"github.com/perdure/perdure/server/states"
@@ -17,28 +18,34 @@ func (rep *Reporter) addOld(c *perdurepb.ClusterStatus, old []states.OldState) {
 	for _, f := range old {
 		c.OldStates = append(c.OldStates, rep.oldState(c.Name, f))
 		if states.IsLossless(f.File) {
-			c.Warnings = append(c.Warnings, rep.lossless(c.Name, f.File))
+			addToCluster(c, rep.lossless(c.Name, f.File))
 		} else if f.SetAside {
 			what := fmt.Sprintf("%d old %s that the cluster may have lost", f.Messages, usertext.Plural(f.Messages, "message"))
 			if f.Messages == 0 {
 				what = "an old state without messages, whose deletions of keys the cluster may lack"
 			}
-			c.Warnings = append(c.Warnings, fmt.Sprintf("server %s keeps %s, in %s of its state directory: %s",
-				rep.Process.Name, what, f.File, rep.waysBack(c.Name, f.File)))
+			kind, ways := rep.waysBack(c.Name, f.File)
+			addToCluster(c, rep.keeps(kind, "%s, in %s of its state directory: %s", what, f.File, ways))
 		}
 	}
 }
 
 // lossless describes a file of which the cluster has lost nothing, or has recovered all.
-func (rep *Reporter) lossless(part, file string) string {
+func (rep *Reporter) lossless(part, file string) findings.Finding {
 	name, _, _ := strings.Cut(part, "/")
-	return fmt.Sprintf("server %s keeps an old state that has nothing to recover, in %s of its state directory: perdure cluster discard %s deletes the file",
-		rep.Process.Name, file, name)
+	return rep.keeps(findings.NothingToRecover,
+		"an old state that has nothing to recover, in %s of its state directory: perdure cluster discard %s deletes the file", file, name)
+}
+
+// keeps returns a warning about a file of this server.
+func (rep *Reporter) keeps(kind, format string, args ...any) findings.Finding {
+	return findings.Finding{Kind: kind, Server: rep.Process.Name, Text: "server " + rep.Process.Name + " keeps " + fmt.Sprintf(format, args...)}
 }
 
 // addSetAside adds the files of clusters that the definition lacks to a status, and the copies that
 // are not in a file yet.
 func (rep *Reporter) addSetAside(r *perdurepb.StatusResponse, v *catalog.View, old map[string][]states.OldState) {
+	var found []findings.Finding
 	for _, name := range slices.Sorted(maps.Keys(old)) {
 		if v.Cluster(name) != nil {
 			continue
@@ -47,15 +54,21 @@ func (rep *Reporter) addSetAside(r *perdurepb.StatusResponse, v *catalog.View, o
 			state := rep.oldState(name, f)
 			r.SetAside = append(r.SetAside, state)
 			if state.Lossless {
-				r.Warnings = append(r.Warnings, rep.lossless(name, f.File))
+				found = append(found, rep.lossless(name, f.File))
 			} else if f.SetAside {
-				r.Warnings = append(r.Warnings, fmt.Sprintf("server %s keeps %d messages of cluster %s, which the definition lacks, in %s of its state directory: apply a definition with the stores %s; then %s",
-					rep.Process.Name, f.Messages, name, f.File, strings.Join(state.Stores, ", "), rep.waysBack(name, f.File)))
+				kind, ways := rep.waysBack(name, f.File)
+				found = append(found, rep.keeps(kind,
+					"%d messages of cluster %s, which the definition lacks, in %s of its state directory: apply a definition with the stores %s; then %s",
+					f.Messages, name, f.File, strings.Join(state.Stores, ", "), ways))
 			}
 		}
 	}
-	r.SetAside, r.Warnings = append(r.SetAside, rep.Repair.KeptStates()...), append(r.Warnings, rep.Repair.KeptCopies()...)
-	slices.Sort(r.Warnings)
+	r.SetAside = append(r.SetAside, rep.Repair.KeptStates()...)
+	for _, text := range rep.Repair.KeptCopies() {
+		found = append(found, findings.Finding{Kind: findings.SetAside, Server: rep.Process.Name, Text: text})
+	}
+	slices.SortFunc(found, func(a, b findings.Finding) int { return strings.Compare(a.Text, b.Text) })
+	addToRealm(r, found...)
 }
 
 func (rep *Reporter) oldState(part string, f states.OldState) *perdurepb.OldState {
@@ -64,7 +77,7 @@ func (rep *Reporter) oldState(part string, f states.OldState) *perdurepb.OldStat
 }
 
 // waysBack says what an operator can do with a file that was set aside.
-func (rep *Reporter) waysBack(part, file string) string {
+func (rep *Reporter) waysBack(part, file string) (kind, text string) {
 	name, _, _ := strings.Cut(part, "/")
 	v, home, homes := rep.Realm.View(), name, map[string]bool{}
 	for _, store := range rep.States.StoresOf(file) {
@@ -75,7 +88,7 @@ func (rep *Reporter) waysBack(part, file string) string {
 		}
 	}
 	if states.IsOfBehind(file) {
-		return "they followed a damaged entry, or had lost their state; for each store, perdure state export --store prints them " +
+		return findings.SetAside, "they followed a damaged entry, or had lost their state; for each store, perdure state export --store prints them " +
 			"and perdure store import stores them again; perdure cluster discard " + name + " deletes the file"
 	}
 	c := v.Cluster(part)
@@ -88,7 +101,7 @@ func (rep *Reporter) waysBack(part, file string) string {
 		for _, cluster := range slices.Sorted(maps.Keys(homes)) { // each command reads only the stores that its cluster has now
 			ways += fmt.Sprintf("perdure site lost %s exports those that the promotion has lost, perdure cluster recover %[1]s stores them, ", cluster+which)
 		}
-		return ways + "perdure cluster discard " + name + " deletes the file"
+		return findings.LostInPromotion, ways + "perdure cluster discard " + name + " deletes the file"
 	}
 	load := func(cluster string) string {
 		return fmt.Sprintf("perdure cluster load %s --from-server %s %s --replace", cluster, rep.Process.Name, file)
@@ -98,5 +111,5 @@ func (rep *Reporter) waysBack(part, file string) string {
 	if home != name {
 		ways += fmt.Sprintf("; if you move the stores to cluster %s again first, the command is %s", name, load(name))
 	}
-	return ways
+	return findings.SetAside, ways
 }

@@ -28,7 +28,7 @@ func (rep *Reporter) problems() (problems, pauses []string) {
 	if rep.Process.Stopping() {
 		return []string{"the server is stopping"}, nil
 	}
-	if why := rep.Process.Fitness.Verdicts().Disk; why != "" {
+	if why := rep.Process.Fitness.Verdicts().Disk.String(); why != "" {
 		return []string{why}, nil
 	}
 	if expired, _ := rep.TLS.Expiring(time.Now()); len(expired) > 0 {
@@ -41,7 +41,7 @@ func (rep *Reporter) problems() (problems, pauses []string) {
 		problems = append(problems, "realm: "+fault.Of(err).Text)
 	}
 	// A server outside the core, and a read replica, would not miss a leader.
-	if why := rep.Process.Fitness.Verdicts().Network; why != "" {
+	if why := rep.Process.Fitness.Verdicts().Network.String(); why != "" {
 		problems = append(problems, why)
 	}
 	v := rep.Realm.View()

@@ -6,6 +6,7 @@ import (
 	"sync"
 
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
+	"github.com/perdure/perdure/internal/findings"
 	"github.com/perdure/perdure/server/fault"
 	"github.com/perdure/perdure/server/internal/base/datadir"
 	"github.com/perdure/perdure/server/internal/base/guard"
@@ -53,9 +54,9 @@ type Options struct {
 	// BackupFailure returns why the server's scheduled backups of the realm fail, or "".
 	BackupFailure func() string
 	// DiskProblems describes the disks that are too slow to lead.
-	DiskProblems func() []string
+	DiskProblems func() []findings.Finding
 	// QueueProblems describes the damage and the waiting letters of the virtual hosts that this server leads.
-	QueueProblems func(context.Context) []string
+	QueueProblems func(context.Context) []findings.Finding
 	// Gateway and Backlogs add the metrics of the gateways to a scrape, and Ask passes a question to one of them.
 	Backlogs table.Backlogs
 	Gateway  func(*table.Scrape)

@@ -10,6 +10,7 @@ import (
 
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
 	"github.com/perdure/perdure/cluster"
+	"github.com/perdure/perdure/internal/findings"
 	"github.com/perdure/perdure/internal/version"
 	"github.com/perdure/perdure/realm"
 	"github.com/perdure/perdure/realm/catalog"
@@ -73,7 +74,8 @@ func (rep *Reporter) Status(ctx context.Context, m *perdurepb.StatusRequest) (*p
 	if m.GetProcessOnly() || m.GetLinksOnly() {
 		return r, nil
 	}
-	r.Problems = append(r.Problems, rep.unfitness()...)
+	unfit := rep.Process.Fitness.Verdicts()
+	addToRealm(r, unfit.Disk, unfit.Network)
 	hangs := rep.diskHangs()
 	var old map[string][]states.OldState
 	if !hangs {
@@ -86,19 +88,20 @@ func (rep *Reporter) Status(ctx context.Context, m *perdurepb.StatusRequest) (*p
 	}
 	rep.addArrivals(ctx, v, r)
 	rep.addLevels(ctx, v, r)
-	var ofQueues []string
+	var ofQueues []findings.Finding
 	if !hangs {
 		rep.addSetAside(r, v, old)
 		ofQueues = rep.QueueProblems(ctx)
 	}
-	r.Problems = slices.Concat(r.Problems, rep.Realm.SiteProblems(), rep.Repair.CoreProblems(), ofQueues, rep.DiskProblems())
-	if why := rep.Process.Memory.Report().Problem(); why != "" {
-		r.Problems = append(r.Problems, why)
-	}
+	addToRealm(r, findings.Problems(findings.Sites, rep.Realm.SiteProblems()...)...)
+	addToRealm(r, findings.Problems(findings.ResizeStalled, rep.Repair.CoreProblems()...)...)
+	addToRealm(r, ofQueues...)
+	addToRealm(r, rep.DiskProblems()...)
+	addToRealm(r, rep.Process.Memory.Report().Problem())
 	if why := rep.BackupFailure(); why != "" {
-		r.Problems = append(r.Problems, fmt.Sprintf("the backup schedule of server %s has failed: %s", rep.Process.Name, strings.ToValidUTF8(why, "?")))
+		text := fmt.Sprintf("the backup schedule of server %s has failed: %s", rep.Process.Name, strings.ToValidUTF8(why, "?"))
+		addToRealm(r, findings.Finding{Kind: findings.BackupFailed, Server: rep.Process.Name, Text: text, Problem: true})
 	}
-	r.Warnings = append(r.Warnings, r.Problems...)
 	return r, nil
 }
 
@@ -113,7 +116,7 @@ func (rep *Reporter) addArrivals(ctx context.Context, v *catalog.View, r *perdur
 			continue
 		}
 		asking.Go(func() {
-			out.Warnings = append(out.Warnings, rep.Transfer.Arrivals(ctx, &v.Clusters[i])...)
+			addToCluster(out, findings.Warnings(findings.StoreMoving, rep.Transfer.Arrivals(ctx, &v.Clusters[i])...)...)
 		})
 	}
 	asking.Wait()
@@ -147,7 +150,8 @@ func (rep *Reporter) clusterStatus(ctx context.Context, m *perdurepb.StatusReque
 	var led *cluster.Status // of the service here that leads
 	for _, svc := range c.Present() {
 		if other, ok := servers[svc.ServerName]; ok {
-			out.Warnings = append(out.Warnings, fmt.Sprintf("services %s and %s are both on server %s: losing it loses both; move one", other, svc.Name, svc.ServerName))
+			text := fmt.Sprintf("services %s and %s are both on server %s: losing it loses both; move one", other, svc.Name, svc.ServerName)
+			addToCluster(out, findings.Finding{Kind: findings.SharedServer, Server: svc.ServerName, Text: text})
 		}
 		servers[svc.ServerName] = svc.Name
 		st, status := rep.serviceStatus(ctx, m, v, c, svc, out)
@@ -160,30 +164,34 @@ func (rep *Reporter) clusterStatus(ctx context.Context, m *perdurepb.StatusReque
 		addMatched(out, c, led)
 	}
 	out.Sites, out.Forming = rep.Services.SitesOf(ctx, c), c.HasSites() && c.Forming()
-	out.Problems = slices.Clone(rep.unplaced(ctx, v, c, m.GetLedOnly()))
+	warning := func(kind string, texts ...string) { addToCluster(out, findings.Warnings(kind, texts...)...) }
+	problem := func(kind string, texts ...string) { addToCluster(out, findings.Problems(kind, texts...)...) }
+	problem(findings.DefinitionWaits, rep.unplaced(ctx, v, c, m.GetLedOnly())...)
 	for _, h := range rep.Services.Of(c.ID) {
 		if h.Leads() {
-			out.Problems = slices.Concat(out.Problems, h.Stall.Problems(time.Now(), "its services"), h.Saved.Load().Problems())
-			out.Problems = append(out.Problems, h.Standstill.Problems(time.Now())...)
-			out.Warnings = append(out.Warnings, costlyMatchers(ctx, h)...)
+			warning(findings.CostlyMatchers, costlyMatchers(ctx, h)...)
+			problem(findings.ResizeStalled, h.Stall.Problems(time.Now(), "its services")...)
+			problem(findings.DefinitionWaits, h.Saved.Load().Problems()...)
+			problem(findings.WorkersStuck, h.Standstill.Problems(time.Now())...)
 		}
 		if h.Running() {
 			problems, warnings := rep.Mender.Condition(ctx, h)
-			out.Problems, out.Warnings = append(out.Problems, problems...), append(out.Warnings, warnings...)
+			warning(findings.Damage, warnings...)
+			problem(findings.Damage, problems...)
 		}
 	}
-	out.Problems = slices.Concat(out.Problems, rep.gateProblems(c, led), timeProblems(led))
-	if why, _ := rep.Finder.Room(c, out.Leader); why != "" {
-		out.Problems = append(out.Problems, why)
-	}
-	if why := rep.StartLoads.Why(c); why != "" && out.Suspended {
-		out.Problems = append(out.Problems, why)
+	problem(findings.Standby, rep.gateProblems(c, led)...)
+	problem(findings.Clock, timeProblems(led)...)
+	fullDisks, _ := rep.Finder.Room(c, out.Leader)
+	problem(findings.DiskFull, fullDisks)
+	if out.Suspended {
+		problem(findings.Loading, rep.StartLoads.Why(c))
 	}
 	if c.StateHash != "" {
-		out.Problems = append(out.Problems, "the cluster was formed again, and is loading its saved messages; clients wait")
+		problem(findings.Loading, "the cluster was formed again, and is loading its saved messages; clients wait")
 	}
-	out.Warnings = append(out.Warnings, out.Problems...)
-	out.Warnings = slices.Concat(out.Warnings, stuckLetters(out.Stores), stuckKeys(out.Stores))
+	warning(findings.DeadLettersStuck, stuckLetters(out.Stores)...)
+	warning(findings.KeysStuck, stuckKeys(out.Stores)...)
 	return out
 }
 
@@ -216,7 +224,7 @@ func (rep *Reporter) serviceStatus(ctx context.Context, m *perdurepb.StatusReque
 		return st, nil
 	case h.Lost():
 		st.State, st.Detail, st.WaitsFor = "rejoining", h.Needs()+": "+h.Err.Error(), rep.awaitedServers(ctx, c)
-		if cannotReturn(h) {
+		if h.CannotReturn() {
 			st.State = "fenced"
 		}
 		return st, nil
@@ -441,9 +449,6 @@ func readOnlyPart(v *catalog.View, p catalog.Part) *perdurepb.ReadOnly {
 	return &perdurepb.ReadOnly{Until: translate.UntilText(r.Until), Why: r.Why}
 }
 
-// cannotReturn reports whether a lost service needs an operator.
-func cannotReturn(h *hosted.Service) bool { return strings.HasPrefix(h.Needs(), "cannot return") }
-
 // addLevels adds the levels of this server's replicas to a status.
 func (rep *Reporter) addLevels(ctx context.Context, v *catalog.View, r *perdurepb.StatusResponse) {
 	r.Level, r.LevelWaits, r.HeldLevel = uint32(v.Level), rep.Realm.LevelWaits(v), rep.Realm.HeldLevel(v)
@@ -471,7 +476,7 @@ func (rep *Reporter) addLevels(ctx context.Context, v *catalog.View, r *perdurep
 				out.LevelWaits = fmt.Sprintf("%s needs level %d, which waits for %s", what, needed, step)
 			}
 			if warns && out.LevelWaits != "" {
-				out.Warnings = append(out.Warnings, out.LevelWaits)
+				addToCluster(out, findings.Warnings(findings.LevelWaits, out.LevelWaits)...)
 			}
 		}
 	}

@@ -1,8 +1,6 @@
 package report
 
 import (
-	"slices"
-
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
 	"github.com/perdure/perdure/realm/catalog"
 )
@@ -12,13 +10,7 @@ import (
 // the server may still lead a cluster in memory, and no other server can describe the links of that cluster.
 
 // diskHangs reports whether any disk of the server hangs.
-func (rep *Reporter) diskHangs() bool { return rep.Process.Fitness.Verdicts().Disk != "" }
-
-// unfitness returns the problems of the server's disks and network.
-func (rep *Reporter) unfitness() []string {
-	v := rep.Process.Fitness.Verdicts()
-	return slices.DeleteFunc([]string{v.Disk, v.Network}, func(text string) bool { return text == "" })
-}
+func (rep *Reporter) diskHangs() bool { return rep.Process.Fitness.Verdicts().Disk.Problem }
 
 // ServesNothing returns an error if the server can serve none of the realm's clusters. While it serves one, a load
 // balancer must keep it: the failure of one cluster, or of the core servers, would otherwise remove all servers.

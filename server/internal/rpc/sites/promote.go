@@ -12,6 +12,7 @@ import (
 	"time"
 
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
+	"github.com/perdure/perdure/internal/cause"
 	"github.com/perdure/perdure/internal/eventlog"
 	"github.com/perdure/perdure/realm/catalog"
 	"github.com/perdure/perdure/server/fault"
@@ -57,7 +58,7 @@ func (s *Sites) PromoteSite(ctx context.Context, m *perdurepb.PromoteSiteRequest
 		return nil, fault.SiteRefused("site %s is not promoted yet, and its servers may have stopped their replicas; repeat the command: %v", site.Name, err)
 	}
 	if err := s.awaitServing(ctx, p); err != nil {
-		return nil, fault.SiteRefused("site %s is promoted, but %v", site.Name, err)
+		return nil, fault.Newf(perdurepb.Reason_REASON_SITE_REFUSED, "site %s is promoted, but %v", site.Name, err).Because(cause.PartlyPromoted)
 	}
 	return p.report, nil
 }

@@ -9,6 +9,7 @@ import (
 
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
 	"github.com/perdure/perdure/cluster/promotion"
+	"github.com/perdure/perdure/internal/cause"
 	"github.com/perdure/perdure/internal/eventlog"
 	"github.com/perdure/perdure/realm"
 	"github.com/perdure/perdure/realm/catalog"
@@ -57,7 +58,7 @@ func (s *Sites) promoteCluster(ctx context.Context, m *perdurepb.PromoteSiteRequ
 	}
 	s.Process.Events.Add(eventlog.SitePromoted, p.only, "cluster %s is promoted in site %s%s", p.only, p.site.Name, guard.By(ctx))
 	if err := s.awaitServing(ctx, p); err != nil {
-		return nil, fault.SiteRefused("cluster %s is promoted, but %v", p.only, err)
+		return nil, fault.Newf(perdurepb.Reason_REASON_SITE_REFUSED, "cluster %s is promoted, but %v", p.only, err).Because(cause.PartlyPromoted)
 	}
 	return p.report, nil
 }

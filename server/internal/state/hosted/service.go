@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"slices"
+	"strings"
 	"sync/atomic"
 
 	"github.com/perdure/perdure/cluster"
@@ -131,6 +132,12 @@ func (h *Service) Stranded() bool {
 	leader, _ := h.Group.Leader()
 	return leader == 0
 }
+
+// NoReturn begins the text of Needs if only an operator can help.
+const NoReturn = "cannot return: "
+
+// CannotReturn reports whether a lost service needs an operator.
+func (h *Service) CannotReturn() bool { return strings.HasPrefix(h.Needs(), NoReturn) }
 
 // Needs says what a lost service waits for.
 func (h *Service) Needs() string {

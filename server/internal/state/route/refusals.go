@@ -2,36 +2,12 @@ package route
 
 import (
 	"context"
-	"slices"
-	"strings"
 
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
-	"github.com/perdure/perdure/cluster"
 	"github.com/perdure/perdure/realm/catalog"
 	"github.com/perdure/perdure/server/fault"
 	"github.com/perdure/perdure/server/internal/base/peers"
 )
-
-// Refuses returns why the cluster accepts no messages at the moment, or nil if it does.
-func (t *Target) Refuses() *fault.Fault {
-	if f := t.RefusesWorkers(); f != nil {
-		return f
-	}
-	return t.ShortOfMemory()
-}
-
-// RefusesWorkers is Refuses for messages that take the place of others, and so need no further memory.
-func (t *Target) RefusesWorkers() *fault.Fault {
-	// The state machine would refuse the batch too, but only after every replica has
-	// written it.
-	if f := t.Suspended(); f != nil {
-		return f
-	}
-	if f := t.ReadOnly(); f != nil {
-		return f
-	}
-	return t.Full()
-}
 
 // Suspended returns the error for a client whose request must wait until the operator
 // resumes the cluster. It returns nil if the cluster is not suspended, as far as this
@@ -69,76 +45,15 @@ func (t *Target) Arriving(ctx context.Context) *fault.Fault {
 	return fault.Newf(perdurepb.Reason_REASON_SUSPENDED, "store %s has moved, and is being copied to %s", t.Store.Name, t.Cluster.Name)
 }
 
-// ArrivingOther is Arriving for a store of the target's cluster, into which the server itself puts messages.
-func (t *Target) ArrivingOther(ctx context.Context, store uint64) *fault.Fault {
+// Neighbour returns the target for another store of the target's cluster, once that store has its data.
+func (t *Target) Neighbour(ctx context.Context, store uint64) (*Target, *fault.Fault) {
 	other := *t
-	if other.Store = t.Cluster.Store(store); other.Store == nil {
-		return fault.Newf(perdurepb.Reason_REASON_NO_LEADER, "server %s does not know store %d of cluster %s; try again", t.finder.Process.Name, store, t.Cluster.Name)
+	other.Store = t.Cluster.Store(store)
+	if other.Store == nil {
+		return nil, fault.Newf(perdurepb.Reason_REASON_NO_LEADER, "server %s does not know store %d of cluster %s; try again",
+			t.finder.Process.Name, store, t.Cluster.Name)
 	}
-	return other.Arriving(ctx)
-}
-
-// Full returns the error for a publisher whose messages have no room on disk, or nil if there
-// is room.
-func (t *Target) Full() *fault.Fault {
-	if t.Service.Log.Space() == cluster.SpaceEnough && !t.finder.Peers.Shortages.Any.Load() {
-		return nil
-	}
-	if why, refuses := t.finder.Room(t.Cluster, t.finder.Process.Name); refuses {
-		return fault.Newf(perdurepb.Reason_REASON_STORE_FULL, "%s", why)
-	}
-	return nil
-}
-
-// Room describes the disks of a cluster that are nearly full, and reports whether its
-// leader refuses new messages for that reason. why is "" if all have room.
-func (fd *Finder) Room(c *catalog.ClusterView, leader string) (why string, refuses bool) {
-	return judgeRoom(c, leader, fd.WithoutRoom(c), fd.Peers.Down())
-}
-
-// WithoutRoom returns the servers of a cluster whose disks have no room, as far as this
-// server knows.
-func (fd *Finder) WithoutRoom(c *catalog.ClusterView) (names []string) {
-	for _, svc := range c.Services {
-		short := false
-		for _, on := range c.All() { // while the durability changes, a server has two logs of the cluster
-			switch {
-			case on.ServerID != svc.ServerID:
-			case on.ServerName == fd.Process.Name:
-				short = short || fd.Engines.Space(on.Durability) != cluster.SpaceEnough
-			default:
-				short = short || fd.Peers.Shortages.Of(on.ServerID, on.Durability)
-			}
-		}
-		if short {
-			names = append(names, svc.ServerName)
-		}
-	}
-	return names
-}
-
-// judgeRoom is full, given the servers without room and the servers that are down.
-func judgeRoom(c *catalog.ClusterView, leader string, short []string, down map[uint64]bool) (why string, refuses bool) {
-	if len(short) == 0 {
-		return "", false
-	}
-	why = "the disk of server " + strings.Join(short, ", ") + " is nearly full"
-	var away []string
-	for _, svc := range c.Services {
-		if down[svc.ServerID] && !slices.Contains(short, svc.ServerName) {
-			away = append(away, svc.ServerName)
-		}
-	}
-	advice := "acknowledge messages, or make room"
-	switch n := len(c.Services); {
-	case slices.Contains(short, leader) || 2*(n-len(short)) <= n:
-	case 2*(n-len(short)-len(away)) <= n:
-		why += ", and server " + strings.Join(away, ", ") + " is down"
-		advice = "acknowledge messages, make room, or start server " + strings.Join(away, ", ")
-	default:
-		return why + ": make room, or its service of cluster " + c.Name + " falls behind", false
-	}
-	return "cluster " + c.Name + " takes no messages now: " + why + "; " + advice, true
+	return &other, other.Arriving(ctx)
 }
 
 // RequireDurables returns an error if a member of the cluster does not know the extended state.

@@ -24,6 +24,7 @@ type Target struct {
 	Cluster  *catalog.ClusterView
 	Store    *catalog.StoreView
 	Service  *hosted.Service
+	Source   string // the store from which a link brings messages, or empty
 	finder   *Finder
 	call     bool // see whileFit
 }

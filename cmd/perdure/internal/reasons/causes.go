@@ -1,0 +1,34 @@
+package reasons
+
+import (
+	"fmt"
+	"strings"
+
+	"github.com/perdure/perdure/internal/cause"
+)
+
+var causes = []struct{ name, reason, means string }{
+	{cause.StoreLimit, "STORE_FULL", "the store is at its `message_limit` or `byte_limit`"},
+	{cause.DurableLimit, "STORE_FULL", "a durable is at one of its [limits](durables.md#limits). The error's `durable` names it"},
+	{cause.Reserve, "STORE_FULL", "the store is at a limit, and its reserve for workers has no room either"},
+	{cause.DurableCount, "STORE_FULL", "the store has as many dynamic durables, or as many with costly matchers, as it may have"},
+	{cause.PublishKeys, "STORE_FULL", "the store has as many [publish keys](client.md#publish-keys) as it may have"},
+	{cause.Disk, "STORE_FULL", "the cluster lacks [disk space](failures.md#full-disks)"},
+	{cause.Memory, "STORE_FULL", "a server of the cluster lacks [memory](failures.md#a-server-is-short-of-memory)"},
+	{cause.ConfinedEndpoint, "PERMISSION_DENIED", "the request reads the whole store, and the endpoint reaches only some durables"},
+	{cause.PartlyPromoted, "SITE_REFUSED", "the promotion has happened, but a cluster does not serve yet"},
+}
+
+// causesSection returns the last section of docs/errors.md.
+func causesSection() string {
+	var rows strings.Builder
+	for _, c := range causes {
+		fmt.Fprintf(&rows, "| `%s` | `%s` | %s |\n", c.name, c.reason, c.means)
+	}
+	return "\n## Causes\n\n" +
+		"Some reasons cover several situations, and the error's **cause** tells them apart. It is `Cause` in Go, `causeCode` in TypeScript,\n" +
+		"and `cause` in JSON, Python and the protocol.\n\n" +
+		"| cause | reason | means |\n|---|---|---|\n" + rows.String() +
+		"\nIf the cause is missing or unknown to your program, follow the reason. It is missing, for example, if the client had to repeat a refused\n" +
+		"transaction after a lost answer. Servers up to 0.5.0 send no cause; the Go client and the commands then derive it from the text.\n"
+}
