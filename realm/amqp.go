@@ -37,7 +37,7 @@ var quorumWords = []string{"none", "rabbitmq"}
 
 func (q QuorumDefaults) String() string { return word(uint8(q), quorumWords) }
 
-// At returns the value that is in force in a realm of a level. Below level 3, a door of release 0.4.0 may serve the queue.
+// At returns the value that is in force in a realm of a level. Below level 3, a gateway of release 0.4.0 may serve the queue.
 func (q QuorumDefaults) At(level uint32) QuorumDefaults {
 	if level < 3 {
 		return QuorumNone
@@ -216,7 +216,7 @@ func (c checker) apart(r *Realm) {
 	}
 }
 
-// checkNewVirtualHosts refuses a virtual host that would take over a listed store. Its door would delete the durables there.
+// checkNewVirtualHosts refuses a virtual host that would take over a listed store. Its gateway would delete the durables there.
 func checkNewVirtualHosts(c *collector, old, new *Realm, before map[string]*indexedStore) {
 	had := positions(old.VirtualHosts)
 	for i, v := range new.VirtualHosts {

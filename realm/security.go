@@ -22,7 +22,7 @@ type Security struct {
 
 	users map[string]*User // by name; nil before the section is validated
 	roles map[string]*Role
-	inner map[string]string // the stores that only the door of a virtual host needs, each with its cluster
+	inner map[string]string // the stores that only the gateway of a virtual host needs, each with its cluster
 }
 
 // Role is a set of grants that several users have.

@@ -76,10 +76,10 @@ func (s *Server) serveData(network Network, l net.Listener) {
 	s.http.ServePrograms(s.clients.Beside(s.clientTLS().Programs(l)), s.withProbes(s.data))
 }
 
-// serveManagement serves RabbitMQ's management API on l. The AMQP door is open.
+// serveManagement serves RabbitMQ's management API on l. The AMQP gateway is open.
 func (s *Server) serveManagement(network Network, l net.Listener) {
 	s.amqpAPIAddr, s.amqpAPI = l.Addr().String(), s.newWeb(0)
-	s.management = network.AMQPAPI(s.host, s.door, inproc.Web{
+	s.management = network.AMQPAPI(s.host, s.amqpGateway, inproc.Web{
 		Address: s.amqpAPIAddr, CheckHost: s.amqpAPI.CheckHost, Door: s.amqpAddr, TLS: s.config.TLSCert != "",
 		Admit: func(r *http.Request, who access.Principal) error { return s.refusesStranger(r, who, "management API") },
 	})

@@ -61,10 +61,10 @@ type Server struct {
 	data     inproc.Gateway
 	httpAddr string
 
-	// Of the AMQP door; zero without Config.ListenAMQP.
-	amqp     *listeners.Door
-	door     inproc.ConnGateway
-	amqpAddr string
+	// Of the AMQP gateway; zero without Config.ListenAMQP.
+	amqp        *listeners.Acceptor
+	amqpGateway inproc.ConnGateway
+	amqpAddr    string
 
 	// Of the management API; zero without Config.ListenAMQPAPI.
 	amqpAPI     *ops.Listener
@@ -152,10 +152,10 @@ func OpenOn(ctx context.Context, network Network, config Config, logger *slog.Lo
 		}
 		open = append(open, ln)
 	}
-	doors := len(open) - 1 // where those of AMQP begin
+	firstAMQP := len(open) - 1 // where those of AMQP begin
 	if host, _, _ := net.SplitHostPort(config.ListenAMQP); host == "localhost" && network.Listen == nil {
 		// Some clients try only the first address of that name.
-		_, port, _ := net.SplitHostPort(open[doors].Addr().String())
+		_, port, _ := net.SplitHostPort(open[firstAMQP].Addr().String())
 		if ln, err := s.listen(network, listening{key: "listen_amqp", addr: net.JoinHostPort("::1", port)}); err == nil { // the machine may lack IPv6
 			open = append(open, ln)
 		}
@@ -168,10 +168,10 @@ func OpenOn(ctx context.Context, network Network, config Config, logger *slog.Lo
 		s.process.Logger.Info("serving the data API", "http", s.httpAddr)
 	}
 	if config.ListenAMQP != "" {
-		s.serveAMQP(network, open[doors:])
+		s.serveAMQP(network, open[firstAMQP:])
 	}
 	if config.ListenAMQPAPI != "" {
-		s.serveManagement(network, open[doors-1])
+		s.serveManagement(network, open[firstAMQP-1])
 	}
 	return s, nil
 }
@@ -194,14 +194,14 @@ func (s *Server) listen(network Network, l listening) (net.Listener, error) {
 // clientTLS returns the TLS of all listeners but that for other servers.
 func (s *Server) clientTLS() *listeners.TLS { return s.tls.PlainFrom(s.guard.PlainLogins.Reaches) }
 
-// serveAMQP gives the connections of the listeners to the AMQP door. They count among those of clients.
+// serveAMQP gives the connections of the listeners to the AMQP gateway. They count among those of clients.
 func (s *Server) serveAMQP(network Network, open []net.Listener) {
-	s.amqpAddr, s.door = open[0].Addr().String(), network.AMQP(s.host)
+	s.amqpAddr, s.amqpGateway = open[0].Addr().String(), network.AMQP(s.host)
 	bounded := make([]net.Listener, len(open))
 	for i, l := range open {
 		bounded[i] = s.clients.Beside(s.clientTLS().Frugal(l))
 	}
-	s.amqp = listeners.OpenDoor(s.process, s.door.Serve, bounded...)
+	s.amqp = listeners.OpenAcceptor(s.process, s.amqpGateway.Serve, bounded...)
 	s.process.Logger.Info("serving AMQP", "amqp", s.amqpAddr)
 }
 
@@ -318,9 +318,9 @@ func (s *Server) Close(ctx context.Context) error {
 
 func (s *Server) close(ctx context.Context) error {
 	pr := s.process
-	doorFirst := s.door != nil && s.grpc != nil && ctx.Err() == nil
-	if doorFirst { // it needs new calls to store the publishes that it has read, and a stopping server refuses these
-		s.door.Stop()
+	amqpFirst := s.amqpGateway != nil && s.grpc != nil && ctx.Err() == nil
+	if amqpFirst { // it needs new calls to store the publishes that it has read, and a stopping server refuses these
+		s.amqpGateway.Stop()
 	}
 	pr.BeginStop(ctx.Err() != nil)
 	defer pr.Levels.Reset() // stops its timers
@@ -340,8 +340,8 @@ func (s *Server) close(ctx context.Context) error {
 		if s.management != nil {
 			gateways.Go(s.management.Stop)
 		}
-		if s.door != nil && !doorFirst {
-			gateways.Go(s.door.Stop)
+		if s.amqpGateway != nil && !amqpFirst {
+			gateways.Go(s.amqpGateway.Stop)
 		}
 		if b := s.backups.Load(); b != nil {
 			gateways.Go((*b).Stop)

@@ -26,7 +26,7 @@ type belated uint8
 const (
 	forValues belated = iota + 1 // a link has sent it again, so it may discard, but replaces no newer value
 	onLinks                      // also when a limit discards it. It is not due yet, so a delayed exchange will pass it on in time
-	asLetter                     // also when the AMQP door moves it
+	asLetter                     // also when the AMQP gateway moves it
 	onExpiry                     // also when it expires, because it had expired before its recovery
 )
 
@@ -89,7 +89,7 @@ func (d *durableState) countBelated(r Range, least belated) (n uint64) {
 }
 
 // inherit finds out whether t moves belated dead letters. The machine cannot tell which post has which letter.
-// So it refuses a mixture with the code for which the leader and the AMQP door halve their transactions.
+// So it refuses a mixture with the code for which the leader and the AMQP gateway halve their transactions.
 func (m *Machine) inherit(t *transaction) Result {
 	if len(t.Posts) == 0 || t.OnlyAdds { // an operator's move discards nothing anyway
 		return Result{}

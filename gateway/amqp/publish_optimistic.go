@@ -24,7 +24,7 @@ type optimisticPublish struct {
 }
 
 // errNotAttempted says that an optimistic publish was not sent.
-var errNotAttempted = errors.New("the server does not bet now")
+var errNotAttempted = errors.New("the server does not publish optimistically now")
 
 // hadNoEffect reports whether the outcome of an optimistic publish lets the channel store its messages in another way.
 // The client repeats a transaction under its identity, so an unknown outcome means that its session or its connection has ended.

@@ -8,8 +8,8 @@ import (
 // rebindBurst is how many changes follow each other without a pause.
 const rebindBurst = 6
 
-// rebind is flip for the bets of a door. Each lone publish races with the news of the last change. Its outdated route would
-// still lead to two queues, so only the condition of its bet can stop it. Each life uses either confirms or transactions.
+// rebind is flip for the optimistic publishes of a gateway. Each lone publish races with the news of the last change. Its outdated route would
+// still lead to two queues, so only the condition on the routes can stop it. Each life uses either confirms or transactions.
 func (b *doorBook) rebind(l *life, v *visit) (err error) {
 	store := func(p post) error { return v.confirm(b.confirmedAt(v), p) }
 	if l.rng.IntN(2) == 0 {
@@ -35,7 +35,7 @@ func (b *doorBook) rebind(l *life, v *visit) (err error) {
 			return err
 		}
 		l.step()
-		if n%rebindBurst == 0 && !l.every(1500*time.Millisecond) { // longer than a door pauses after a lost bet
+		if n%rebindBurst == 0 && !l.every(1500*time.Millisecond) { // longer than a gateway pauses after such a conflict
 			break
 		}
 	}

@@ -61,35 +61,35 @@ var (
 	HTTPMostPlaces = data.gauge("http_places_limit", "These limits. Beyond them, requests get `OVERLOADED`.", "kind")
 )
 
-var door = section("AMQP", "A server with `--listen-amqp` reports these. It counts its own connections, channels, consumers and messages, so sum "+
+var amqp = section("AMQP", "A server with `--listen-amqp` reports these. It counts its own connections, channels, consumers and messages, so sum "+
 	"them over the servers. Each server knows all queues, exchanges and bindings, so take their maximum. It reports these three only after it has "+
 	"read the virtual host; without a leader they keep their last values. The [store](#stores) of a virtual host counts redeliveries.")
 
-// Metrics of the AMQP door.
+// Metrics of the AMQP gateway.
 var (
-	AMQPConnections = door.gauge("amqp_connections", "Connections that have opened the virtual host.", "vhost")
-	AMQPBlocked     = door.gauge("amqp_blocked_connections", "Of these: publishers that wait for a full store, or for a cluster that does not answer.", "vhost")
-	AMQPChannels    = door.gauge("amqp_channels", "Open channels.", "vhost")
-	AMQPConsumers   = door.gauge("amqp_consumers", "Consumers of these channels.", "vhost")
-	AMQPQueues      = door.gauge("amqp_queues", "Queues of the virtual host.", "vhost")
-	AMQPExchanges   = door.gauge("amqp_exchanges", "Its exchanges, with the six that always exist.", "vhost")
-	AMQPBindings    = door.gauge("amqp_bindings", "Its bindings, without those of the default exchange.", "vhost")
-	AMQPOpened      = door.counter("amqp_accepted_connections_total", "Connections to the AMQP port, also those that did not log in.")
-	AMQPPublished   = door.counter("amqp_published_messages_total", "Messages from publishers, also in transactions that were rolled back.")
-	AMQPUnroutable  = door.counter("amqp_unroutable_messages_total", "Of these: messages that reached no queue.")
-	AMQPReturned    = door.counter("amqp_returned_messages_total", "Of the unroutable messages: mandatory ones that went back to their publisher.")
-	AMQPRefused     = door.counter("amqp_refused_messages_total", "Messages that a queue or the store refused, or whose outcome is unknown.")
-	AMQPGivenUp     = door.counter("amqp_given_up_messages_total", "Messages without confirms that the server gave up. Their publishers may not know it.")
-	AMQPBets        = door.counter("amqp_bet_messages_total",
+	AMQPConnections = amqp.gauge("amqp_connections", "Connections that have opened the virtual host.", "vhost")
+	AMQPBlocked     = amqp.gauge("amqp_blocked_connections", "Of these: publishers that wait for a full store, or for a cluster that does not answer.", "vhost")
+	AMQPChannels    = amqp.gauge("amqp_channels", "Open channels.", "vhost")
+	AMQPConsumers   = amqp.gauge("amqp_consumers", "Consumers of these channels.", "vhost")
+	AMQPQueues      = amqp.gauge("amqp_queues", "Queues of the virtual host.", "vhost")
+	AMQPExchanges   = amqp.gauge("amqp_exchanges", "Its exchanges, with the six that always exist.", "vhost")
+	AMQPBindings    = amqp.gauge("amqp_bindings", "Its bindings, without those of the default exchange.", "vhost")
+	AMQPOpened      = amqp.counter("amqp_accepted_connections_total", "Connections to the AMQP port, also those that did not log in.")
+	AMQPPublished   = amqp.counter("amqp_published_messages_total", "Messages from publishers, also in transactions that were rolled back.")
+	AMQPUnroutable  = amqp.counter("amqp_unroutable_messages_total", "Of these: messages that reached no queue.")
+	AMQPReturned    = amqp.counter("amqp_returned_messages_total", "Of the unroutable messages: mandatory ones that went back to their publisher.")
+	AMQPRefused     = amqp.counter("amqp_refused_messages_total", "Messages that a queue or the store refused, or whose outcome is unknown.")
+	AMQPGivenUp     = amqp.counter("amqp_given_up_messages_total", "Messages without confirms that the server gave up. Their publishers may not know it.")
+	AMQPOptimistic  = amqp.counter("amqp_bet_messages_total",
 		"Messages sent on the condition that no route has changed: `won`, or `lost` and routed again.", "outcome")
-	AMQPDelivered = door.counter("amqp_delivered_messages_total", "Messages sent to consumers or for `basic.get`, with repeats.")
-	AMQPLetters   = door.counter("amqp_dead_letters_total", "Dead letters that were `routed`, or `dropped` for lack of a queue.", "vhost", "outcome")
-	AMQPErrors    = door.counter("amqp_errors_total", "Errors with which the server has closed a `channel` or a `connection`.", "closed")
+	AMQPDelivered = amqp.counter("amqp_delivered_messages_total", "Messages sent to consumers or for `basic.get`, with repeats.")
+	AMQPLetters   = amqp.counter("amqp_dead_letters_total", "Dead letters that were `routed`, or `dropped` for lack of a queue.", "vhost", "outcome")
+	AMQPErrors    = amqp.counter("amqp_errors_total", "Errors with which the server has closed a `channel` or a `connection`.", "closed")
 
-	AMQPExchangeUnroutable = door.counter("amqp_exchange_unroutable_messages_total", "Unroutable messages by the exchange to which they were published; "+
+	AMQPExchangeUnroutable = amqp.counter("amqp_exchange_unroutable_messages_total", "Unroutable messages by the exchange to which they were published; "+
 		"`amq.default` is the default exchange. Replies to a gone queue whose name the server chose do not count. A series begins with its first message.",
 		"vhost", "exchange")
-	AMQPStore = door.gauge("amqp_store_info", "Always 1, for the stores with the messages and the dead letters of a virtual host.", "vhost", "store")
+	AMQPStore = amqp.gauge("amqp_store_info", "Always 1, for the stores with the messages and the dead letters of a virtual host.", "vhost", "store")
 )
 
 var queues = section("Queues of AMQP", "The leader of the virtual host's cluster reports the metrics below for [a limited number of queues](#limits), "+

@@ -165,7 +165,7 @@ func printQueued(w io.Writer, output cli.Format, stored client.Stored, m *messag
 	if v.Count > 0 {
 		line("deliveries", "%d", v.Count)
 	}
-	if e := v.AMQP; e == nil { // a program of another door has published it
+	if e := v.AMQP; e == nil { // a program of another gateway has published it
 		line("fields", "%s", m.AppendJSON(nil))
 	} else {
 		line("exchange", "%s with routing key %s", nameText(e.Exchange), nameText(e.RoutingKey))

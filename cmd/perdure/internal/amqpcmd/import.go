@@ -207,9 +207,9 @@ func nameOf(d amqp.Definition) string {
 	return name
 }
 
-// omission explains why the door has refused a definition.
+// omission explains why the gateway has refused a definition.
 func omission(vhost string, d amqp.Definition, refusal string) rabbit.Omission {
-	// The text of the door has the name, which the omission has already.
+	// The text of the gateway has the name, which the omission has already.
 	why := strings.Replace(refusal, fmt.Sprintf(" for %s '%s' in vhost '%s'", d.Kind, d.Name, vhost), "", 1)
 	o := rabbit.Omission{VHost: vhost, Kind: d.Kind, Name: nameOf(d), Why: why, Do: "change it in the file and in your programs, and import the file again"}
 	switch {

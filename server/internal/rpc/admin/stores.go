@@ -336,7 +336,7 @@ func retainedFrom(ctx context.Context, t *route.Target, from message.ID) message
 	return first
 }
 
-// routine reports whether a door makes a call. The door knows the real user, and makes the event itself.
+// routine reports whether a gateway makes a call. The gateway knows the real user, and makes the event itself.
 func routine(ctx context.Context) bool { return guard.CallerOf(ctx).Method == access.Keeper }
 
 func levelOf(ctx context.Context) slog.Level {

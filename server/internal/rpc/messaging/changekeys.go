@@ -35,7 +35,7 @@ func keysOf(m *perdurepb.Transaction) (n int) {
 // batch, the keys to delete, and the revisions that keys must have.
 func (p *publishStream) keys(ctx context.Context, m *perdurepb.Transaction, t *transaction) error {
 	if p.messaging.Virtual.IsOptimistic(p.target.Endpoint.Name, m) {
-		return p.bet(ctx, m.GetConditions()[0], t)
+		return p.conditionOnRoutes(ctx, m.GetConditions()[0], t)
 	}
 	if err := p.messaging.Virtual.InvalidateRoutes(ctx, p.target, m); err != nil {
 		return err

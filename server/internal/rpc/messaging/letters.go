@@ -8,7 +8,7 @@ import (
 	"github.com/perdure/perdure/server/internal/base/guard"
 )
 
-// movesLetters reports whether a transaction moves the dead letters of a virtual host. A door's own client asks for the reserve only for that.
+// movesLetters reports whether a transaction moves the dead letters of a virtual host. A gateway's own client asks for the reserve only for that.
 func movesLetters(ctx context.Context, m *perdurepb.Transaction) bool {
 	return m.GetUseReserve() && guard.CallerOf(ctx).Method == access.Keeper
 }

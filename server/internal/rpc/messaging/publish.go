@@ -44,7 +44,7 @@ type publishStream struct {
 	passing    passing
 	unresolved atomic.Int64 // proposed batches whose outcome is unknown
 	liveness   *streaming.Liveness
-	lastBet    atomic.Pointer[translatedBet]
+	lastRoutes atomic.Pointer[routesCondition]
 
 	frame      perdurepb.PublishFrame // used by the receiver, again and again
 	view       *catalog.View          // source of limit; used by the receiver
@@ -61,15 +61,15 @@ type publishStream struct {
 
 // published is the outcome of a batch.
 type published struct {
-	sequence uint64
-	attempt  uint32
-	refused  *fault.Fault // why this server proposed it without its messages
-	result   store.Result
-	stores   []string // of the batches of a transaction
-	stored   func()   // see transaction
-	bet      bool     // see transaction
-	missed   uint64   // of a batch that is not stored
-	time     int64    // not 0: this is the answer to a request for the time, and has nothing else
+	sequence   uint64
+	attempt    uint32
+	refused    *fault.Fault // why this server proposed it without its messages
+	result     store.Result
+	stores     []string // of the batches of a transaction
+	stored     func()   // see transaction
+	optimistic bool     // see transaction
+	missed     uint64   // of a batch that is not stored
+	time       int64    // not 0: this is the answer to a request for the time, and has nothing else
 }
 
 // Publish implements perdurepb.MessagesServer.
@@ -386,7 +386,7 @@ func (p *publishStream) submit(ctx context.Context, sequence uint64, attempt uin
 	} else {
 		p.unresolved.Add(1)
 		stores, stored := t.aftermath()
-		bet := t != nil && t.bet
+		optimistic := t != nil && t.optimistic
 		done = func(r store.Result, err error) {
 			p.timed(began, r, err)
 			p.unresolved.Add(-1)
@@ -397,9 +397,9 @@ func (p *publishStream) submit(ctx context.Context, sequence uint64, attempt uin
 			if r.Code == store.OK {
 				p.last.Store(r.Last)
 			} else {
-				p.lastBet.Store(nil)
+				p.lastRoutes.Store(nil)
 			}
-			p.out.Put(published{sequence: sequence, attempt: attempt, refused: refused, result: r, stores: stores, stored: stored, bet: bet})
+			p.out.Put(published{sequence: sequence, attempt: attempt, refused: refused, result: r, stores: stores, stored: stored, optimistic: optimistic})
 		}
 	}
 	if t != nil && t.standIn {
@@ -504,7 +504,7 @@ func (p *publishStream) send(all []published) error {
 		o := &p.outcomes[:len(all)][i]
 		all[i].outcome(o)
 		if o.Error != nil {
-			if !all[i].bet { // the door sends its messages again
+			if !all[i].optimistic { // the gateway sends its messages again
 				p.messaging.Refusals.Add(o.Error.GetReason())
 			}
 			p.messaging.noteRefusal(p.target, o.Error)

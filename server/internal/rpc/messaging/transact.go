@@ -77,14 +77,14 @@ func (p *publishStream) transact(ctx context.Context, m *perdurepb.PublishFrame)
 
 // transaction is a transaction of a client in the terms of the state machine.
 type transaction struct {
-	head      *statepb.Transact
-	body      []byte // the batches
-	into      []*route.Target
-	bySubject []bool // for each batch: its endpoint must have the subject of each message
-	stored    func() // if not nil, it runs after the commit, and may block
-	standIn   bool   // its key is from declineAlone
-	posted    bool   // head has all posts
-	bet       bool   // see virtual.Hosts.IsBet
+	head       *statepb.Transact
+	body       []byte // the batches
+	into       []*route.Target
+	bySubject  []bool // for each batch: its endpoint must have the subject of each message
+	stored     func() // if not nil, it runs after the commit, and may block
+	standIn    bool   // its key is from declineAlone
+	posted     bool   // head has all posts
+	optimistic bool   // see virtual.Hosts.IsOptimistic
 }
 
 // onlyBatches returns what lets a session recognize a repeat that the leader can no longer translate. t may be nil.

@@ -11,33 +11,33 @@ import (
 	"github.com/perdure/perdure/store"
 )
 
-// An AMQP door publishes single messages with a condition on its topology. The translation of such a condition takes a turn of the group,
+// An AMQP gateway publishes single messages with a condition on its topology. The translation of such a condition takes a turn of the group,
 // which would delay each message. So a stream remembers its last translation.
 //
 // The state machine checks all that the stream remembers, and the stream forgets it after each refusal. For example, an operator
 // loads a saved state. The next transaction names the former load, and is refused. The one after it gets a new translation.
-type translatedBet struct {
+type routesCondition struct {
 	lineage uint64 // that the client has named
 	store   uint64
 	durable uint64
 	load    uint64
 }
 
-// bet is keys for a transaction that virtual.Hosts.IsBet accepts.
-func (p *publishStream) bet(ctx context.Context, c *perdurepb.Transaction_Condition, t *transaction) error {
-	t.bet = true
+// conditionOnRoutes is keys for a transaction that virtual.Hosts.IsOptimistic accepts.
+func (p *publishStream) conditionOnRoutes(ctx context.Context, c *perdurepb.Transaction_Condition, t *transaction) error {
+	t.optimistic = true
 	of, err := p.neighbour(ctx, c.GetEndpoint())
 	if err != nil {
 		return err
 	}
-	if last := p.lastBet.Load(); last != nil && last.lineage == c.GetLineage() && last.store == of.Store.ID && t.head.Load == nil {
+	if last := p.lastRoutes.Load(); last != nil && last.lineage == c.GetLineage() && last.store == of.Store.ID && t.head.Load == nil {
 		t.head.Load = &last.load
 		t.head.Conditions = append(t.head.Conditions, &statepb.Condition{Durable: last.durable, Key: c.GetKey(), Revision: c.GetRevision()})
 		return nil
 	}
 	var wrong error
 	err = p.target.Do(ctx, func(svc *service.Service) {
-		if svc.Level() < store.LevelRepeats { // the door knows only the level of the realm, which rises first
+		if svc.Level() < store.LevelRepeats { // the gateway knows only the level of the realm, which rises first
 			wrong = fault.Newf(perdurepb.Reason_REASON_CONFLICT, "cluster %s takes a condition on the routes from level %d on; run perdure realm upgrade",
 				p.target.Cluster.Name, store.LevelRepeats)
 			return
@@ -47,7 +47,7 @@ func (p *publishStream) bet(ctx context.Context, c *perdurepb.Transaction_Condit
 			err = p.conditionOnKey(d, c, t)
 		}
 		if err == nil {
-			p.lastBet.Store(&translatedBet{c.GetLineage(), of.Store.ID, d.ID(), svc.LastLoad()})
+			p.lastRoutes.Store(&routesCondition{c.GetLineage(), of.Store.ID, d.ID(), svc.LastLoad()})
 		}
 		wrong = err
 	})

@@ -12,14 +12,14 @@ import (
 )
 
 const (
-	// handshakeTimeout bounds the TLS handshake of a door's connection.
+	// handshakeTimeout bounds the TLS handshake of a gateway's connection.
 	handshakeTimeout = 10 * time.Second
 	// acceptPause follows a failure to accept, such as a lack of descriptors.
 	acceptPause = 50 * time.Millisecond
 )
 
-// Door runs the listeners of a gateway that reads its connections itself. Each connection has a goroutine.
-type Door struct {
+// Acceptor runs the listeners of a gateway that reads its connections itself. Each connection has a goroutine.
+type Acceptor struct {
 	process   *process.Process
 	listeners []net.Listener
 	serve     func(net.Conn)
@@ -32,26 +32,26 @@ type Door struct {
 	}
 }
 
-// OpenDoor calls serve for each connection of the listeners, after its TLS handshake. They come from [Bounded.Beside].
-func OpenDoor(pr *process.Process, serve func(net.Conn), listeners ...net.Listener) *Door {
-	d := &Door{process: pr, listeners: listeners, serve: serve}
-	d.mu.conns = map[net.Conn]struct{}{}
+// OpenAcceptor calls serve for each connection of the listeners, after its TLS handshake. They come from [Bounded.Beside].
+func OpenAcceptor(pr *process.Process, serve func(net.Conn), listeners ...net.Listener) *Acceptor {
+	a := &Acceptor{process: pr, listeners: listeners, serve: serve}
+	a.mu.conns = map[net.Conn]struct{}{}
 	for _, l := range listeners {
-		d.running.Go(func() { d.accept(l) })
+		a.running.Go(func() { a.accept(l) })
 	}
-	return d
+	return a
 }
 
-func (d *Door) accept(l net.Listener) {
+func (a *Acceptor) accept(l net.Listener) {
 	for {
 		c, err := l.Accept()
-		d.mu.Lock()
-		closed := d.mu.closed
+		a.mu.Lock()
+		closed := a.mu.closed
 		if err == nil && !closed {
-			d.mu.conns[c] = struct{}{}
-			d.running.Go(func() { d.run(c) })
+			a.mu.conns[c] = struct{}{}
+			a.running.Go(func() { a.run(c) })
 		}
-		d.mu.Unlock()
+		a.mu.Unlock()
 		switch {
 		case closed && err == nil:
 			_ = c.Close() // no one has used it
@@ -63,19 +63,19 @@ func (d *Door) accept(l net.Listener) {
 	}
 }
 
-func (d *Door) run(c net.Conn) {
+func (a *Acceptor) run(c net.Conn) {
 	defer func() {
 		_ = c.Close() // the gateway has said all
-		d.mu.Lock()
-		defer d.mu.Unlock()
-		delete(d.mu.conns, c)
+		a.mu.Lock()
+		defer a.mu.Unlock()
+		delete(a.mu.conns, c)
 	}()
 	var err error
-	defer d.process.Recovered("door", &err)
+	defer a.process.Recovered("door", &err)
 	if err = handshake(c); err == nil {
-		d.serve(c)
+		a.serve(c)
 	} else if !errors.Is(err, io.EOF) && !errors.Is(err, net.ErrClosed) {
-		d.process.ClientLog.Warn("a client could not connect", "address", c.RemoteAddr().String(), "err", err)
+		a.process.ClientLog.Warn("a client could not connect", "address", c.RemoteAddr().String(), "err", err)
 	}
 }
 
@@ -105,19 +105,19 @@ func securedOf(conn net.Conn) *secure.Conn {
 }
 
 // Close closes the listeners and the connections, and waits until serve has returned for each.
-func (d *Door) Close() (err error) {
-	d.mu.Lock()
-	again := d.mu.closed
-	d.mu.closed = true
-	for c := range d.mu.conns {
+func (a *Acceptor) Close() (err error) {
+	a.mu.Lock()
+	again := a.mu.closed
+	a.mu.closed = true
+	for c := range a.mu.conns {
 		_ = c.Close() // its goroutine may have closed it
 	}
-	d.mu.Unlock()
-	for _, l := range d.listeners {
+	a.mu.Unlock()
+	for _, l := range a.listeners {
 		if e := l.Close(); !again && !errors.Is(e, net.ErrClosed) {
 			err = errors.Join(err, e)
 		}
 	}
-	d.running.Wait()
+	a.running.Wait()
 	return err
 }
