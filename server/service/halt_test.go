@@ -99,6 +99,47 @@ func TestTheHaltOfARewindEndsWithTheTerm(t *testing.T) {
 	r.subscribe(delays, 1, 10).wantIDs(t, 1, 2, 3)
 }
 
+// The next leader may commit the commands of a lost term. The service then applies them as a follower, which ends no halt.
+func TestHaltsEndWhenAnotherLeaderCommits(t *testing.T) {
+	r := newHaltRig(t)
+	old := r.subscribe(delays, 1, 1)
+	move, err := r.beginMove(2)
+	if err != nil {
+		t.Fatal(err)
+	}
+	r.seal(store.AppendRewind(nil, delays, &statepb.Start{Id: 4}))
+	r.s.Settle(old.ID, acks(1, 1), r.now())
+	if err := r.s.PurgeUnheld(&statepb.Purge{Durable: audit, Last: 2}, r.now(), func(store.Result, bool) {}); err != nil {
+		t.Fatal(err)
+	}
+	r.seal()
+	r.commit() // the rewind
+	r.s.Unlead()
+	r.commit() // the purge and the acknowledgement
+	r.s.EndMove(move)
+	r.lead()
+	r.subscribe(delays, 1, 10).wantIDs(t, 2, 3)
+	r.subscribe(audit, 2, 10).wantIDs(t, 3)
+}
+
+// A load ends the dispatch, but not the term. The transaction of a move may still be applied after it.
+func TestTheHaltOfAMoveOutlastsALoad(t *testing.T) {
+	r := newRig(t)
+	r.publish(3)
+	move, err := r.beginMove(1)
+	if err != nil {
+		t.Fatal(err)
+	}
+	r.suspend()
+	r.load(savedState(t))
+	r.resume()
+	s := r.subscribe(delays, 1, 10)
+	s.wantIDs(t)
+	r.s.EndMove(move)
+	r.settle()
+	s.wantIDs(t, 1, 2, 3, 4, 5)
+}
+
 // An acknowledged message is pending until its settlement is applied. If a move took it, two programs would process it.
 func TestAMoveLeavesAnAcknowledgedMessage(t *testing.T) {
 	r := newHaltRig(t)
