@@ -1,8 +1,6 @@
 package service
 
 import (
-	"errors"
-
 	"github.com/perdure/perdure/cluster"
 	"github.com/perdure/perdure/message"
 	"github.com/perdure/perdure/store"
@@ -13,9 +11,6 @@ import (
 //
 // So both durables halt as for a purge, from the leader's look until the result. Meanwhile no subscriber gets a chosen message,
 // and no second move counts on the same room. If a worker holds 1 and 2, a move of 1 to 5 takes 3 to 5, and the worker then gets 6.
-
-// ErrHalted means that another move or a purge is under way in a durable.
-var ErrHalted = errors.New("service: another move or a purge has halted the durable")
 
 // Move is the leader's look at the messages that an operator has named.
 type Move struct {

@@ -120,24 +120,3 @@ func (s *Service) unleadSuspended() {
 	s.answerQuiet(cluster.ErrNotLeader)
 	s.suspension = suspension{}
 }
-
-// Loaded implements [cluster.Machine].
-func (s *Service) Loaded(applied uint64) error {
-	err := s.Machine.Loaded(applied)
-	s.tell()
-	s.watchers.wakeAll()
-	return err
-}
-
-// tell calls OnSuspend if the cluster was suspended or resumed, and OnReadOnly if other
-// stores are read-only.
-func (s *Service) tell() {
-	if entry := s.Machine.Switched(); entry != s.switched {
-		s.switched = entry
-		s.OnReadOnly(entry, s.Machine.ReadOnly())
-	}
-	if on := s.Machine.Suspended(); on != s.told {
-		s.told = on
-		s.OnSuspend(on)
-	}
-}
