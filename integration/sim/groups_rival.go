@@ -20,7 +20,7 @@ type rival struct {
 	steals      bool
 	holds       bool // the lock, as far as it knows
 	conn        *conn
-	seat        *service.Seat
+	joined      *service.RosterStream
 	asked       int64 // its next token is granted after this
 
 	holder, token uint64 // of its last grant
@@ -64,7 +64,7 @@ func (r *rival) connect() {
 		return
 	}
 	r.streams++
-	seat := &service.Seat{
+	joined := &service.RosterStream{
 		Join: &statepb.Join{
 			Lock: name.Lock, Name: name.Name, Member: r.id, Stream: r.streams, Weight: r.weight, Lease: clientTimeout / 2,
 			Sticky: name.Name == "M2", Resume: r.holds, Steal: r.steals,
@@ -79,12 +79,12 @@ func (r *rival) connect() {
 			c.end(errNotLeader)
 		},
 	}
-	r.conn, r.seat, c.ended = c, seat, ended
+	r.conn, r.joined, c.ended = c, joined, ended
 	c.toServer(func() {
 		n := c.node
-		c.released = func() { n.call(func(cluster.Now) { n.svc.Vacate(seat, func() {}) }) }
+		c.released = func() { n.call(func(cluster.Now) { n.svc.LeaveRoster(joined, func() {}) }) }
 		n.call(func(cluster.Now) {
-			if n.svc.Sit(seat) != nil {
+			if n.svc.JoinRoster(joined) != nil {
 				c.end(errNotLeader)
 			}
 		})
@@ -96,7 +96,7 @@ func (r *rival) changed(roster *store.Roster) {
 	switch {
 	case r.holds && (!first || roster.Token != r.token):
 		w.judge.Failf("a client holds the lock with token %d, and is told %#v", r.token, roster)
-	case r.holds && r.seat.Join.Resume:
+	case r.holds && r.joined.Join.Resume:
 		w.seen.hit(LockKept)
 	case first && (roster.Token != r.token || r.holder != r.id):
 		r.holder, r.token, r.holds = r.id, roster.Token, r.name().Lock
@@ -108,12 +108,12 @@ func (r *rival) changed(roster *store.Roster) {
 func (r *rival) act() {
 	switch w := r.g.w; {
 	case r.holds && r.conn != nil && w.chance(0.25):
-		c, seat, token, began := r.conn, r.seat, r.token, r.now()
+		c, joined, token, began := r.conn, r.joined, r.token, r.now()
 		left := func() {
 			c.toClient(func() { r.g.histories[r.roster].Returned(began, r.now(), token) })
 			c.end(errForced)
 		}
-		c.toServer(func() { c.node.call(func(cluster.Now) { c.node.svc.Vacate(seat, left) }) })
+		c.toServer(func() { c.node.call(func(cluster.Now) { c.node.svc.LeaveRoster(joined, left) }) })
 	case w.chance(0.02):
 		r.vanish()
 	case r.token != 0 && r.idle() && (r.name().Lock || w.chance(0.2)):

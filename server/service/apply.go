@@ -26,7 +26,7 @@ func (s *Service) Apply(e cluster.Entry, out []store.Result) ([]store.Result, er
 		}
 	}
 	s.OnApplied(e, out[from:])
-	s.tell()
+	s.reportAccess()
 	events := s.Machine.Events()
 	if events.Replaced {
 		s.watchers.wakeAll()
@@ -47,7 +47,7 @@ func (s *Service) Apply(e cluster.Entry, out []store.Result) ([]store.Result, er
 		s.tellThin(e)
 	}
 	if events.Replaced {
-		s.restart()
+		s.restartDispatch()
 	}
 	s.tellDispatchers(events.Ripe, events.Lost)
 	for _, id := range events.Touched {
@@ -59,11 +59,11 @@ func (s *Service) Apply(e cluster.Entry, out []store.Result) ([]store.Result, er
 	}
 	for _, id := range append(events.Sealed, events.Adopted...) {
 		s.watchers.wake(id)
-		s.adopted(id)
+		s.restartDurable(id)
 	}
 	if len(events.Rewound) > 0 {
 		for _, id := range events.Rewound {
-			s.adopted(id)
+			s.restartDurable(id)
 		}
 		s.OnReplay()
 	}
@@ -128,20 +128,20 @@ func (s *Service) applied(results []store.Result) {
 // Loaded implements [cluster.Machine].
 func (s *Service) Loaded(applied uint64) error {
 	err := s.Machine.Loaded(applied)
-	s.tell()
+	s.reportAccess()
 	s.watchers.wakeAll()
 	return err
 }
 
-// tell calls OnSuspend if the cluster was suspended or resumed, and OnReadOnly if other
+// reportAccess calls OnSuspend if the cluster was suspended or resumed, and OnReadOnly if other
 // stores are read-only.
-func (s *Service) tell() {
-	if entry := s.Machine.Switched(); entry != s.switched {
-		s.switched = entry
+func (s *Service) reportAccess() {
+	if entry := s.Machine.Switched(); entry != s.reportedReadOnly {
+		s.reportedReadOnly = entry
 		s.OnReadOnly(entry, s.Machine.ReadOnly())
 	}
-	if on := s.Machine.Suspended(); on != s.told {
-		s.told = on
+	if on := s.Machine.Suspended(); on != s.reportedSuspended {
+		s.reportedSuspended = on
 		s.OnSuspend(on)
 	}
 }

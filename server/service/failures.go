@@ -80,13 +80,13 @@ func (t *durableDispatch) explain(n Nack, failed uint64) {
 	}
 }
 
-// seek starts the dispatch of durables that need one even without a subscriber: those with failed
+// scanDurables starts the dispatch of durables that need one even without a subscriber: those with failed
 // messages, holders, leases or an excess.
-func (s *Service) seek() {
-	if s.sought == s.Machine.Revision() {
+func (s *Service) scanDurables() {
+	if s.scannedRevision == s.Machine.Revision() {
 		return
 	}
-	s.sought = s.Machine.Revision()
+	s.scannedRevision = s.Machine.Revision()
 	for _, id := range slices.Concat(s.Machine.Failing(), s.Machine.WithHolders(), s.Machine.WithLeases()) {
 		if t, err := s.dispatchOf(id); err == nil {
 			s.markReady(t)

@@ -7,5 +7,5 @@ var ErrHalted = errors.New("service: another move or a purge has halted the dura
 
 // halted reports whether a durable hands out nothing for now.
 func (s *Service) halted(t *durableDispatch) bool {
-	return s.Machine.Paused(t.id) || s.outdated[t.id] > 0 || s.purges[t.id] > 0
+	return s.Machine.Paused(t.id) || s.outdated[t.id] > 0 || s.halts[t.id] > 0
 }

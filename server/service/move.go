@@ -29,7 +29,7 @@ func (s *Service) BeginMove(from, to store.Durable, ids []uint64, now cluster.No
 		return Move{}, cluster.ErrNotLeader
 	case s.Machine.Suspended():
 		return Move{}, ErrSuspended
-	case s.purges[from.ID()] > 0 || s.purges[to.ID()] > 0:
+	case s.halts[from.ID()] > 0 || s.halts[to.ID()] > 0:
 		return Move{}, ErrHalted
 	}
 	t, err := s.dispatchOf(from.ID())
@@ -53,7 +53,7 @@ func (s *Service) BeginMove(from, to store.Durable, ids []uint64, now cluster.No
 		}
 	}
 	for _, id := range move.durables {
-		s.purges[id]++
+		s.halts[id]++
 	}
 	return move, nil
 }
@@ -64,9 +64,9 @@ func (s *Service) EndMove(move Move) {
 		return
 	}
 	for _, id := range move.durables {
-		s.purges[id]--
-		if s.purges[id] == 0 {
-			delete(s.purges, id)
+		s.halts[id]--
+		if s.halts[id] == 0 {
+			delete(s.halts, id)
 		}
 		if t := s.durables[id]; t != nil {
 			s.markReady(t)

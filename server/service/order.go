@@ -50,10 +50,10 @@ func (s *Service) order(t *durableDispatch) {
 
 // reorder starts the dispatch of durables again whose order or redelivery has changed with the definition.
 func (s *Service) reorder() {
-	if s.Machine.Revision() == s.ordered {
+	if s.Machine.Revision() == s.orderRevision {
 		return
 	}
-	s.ordered = s.Machine.Revision()
+	s.orderRevision = s.Machine.Revision()
 	for _, id := range sorted(s.durables) {
 		s.reorderOne(id)
 	}
@@ -68,7 +68,7 @@ func (s *Service) reorderOne(id uint64) {
 	}
 	field, ordered := orderOf(d)
 	if field != t.field || ordered != t.ordered || d.Rules().GetByGroup() != t.owners.on || d.Ranks() != t.ranks || d.Reranked() != t.reranked {
-		s.adopted(id)
+		s.restartDurable(id)
 	} else if t.owners.on {
 		s.markReady(t) // the lease may have changed
 	}
@@ -78,7 +78,7 @@ func (s *Service) reorderOne(id uint64) {
 func (s *Service) changed(id uint64) {
 	s.reorderOne(id)
 	if d, ok := s.Machine.Durable(id); ok && d.Counted() && s.durables[id] == nil {
-		s.sought = 0 // its messages may have failed often enough now
+		s.scannedRevision = 0 // its messages may have failed often enough now
 	}
 	if t := s.durables[id]; t != nil {
 		t.failing.due = 0

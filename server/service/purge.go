@@ -42,13 +42,13 @@ func (s *Service) PurgeUnheld(c *statepb.Purge, now cluster.Now, done func(r sto
 		c.Spared = append(c.Spared, uint64(id), uint64(id)+n-1)
 		return true
 	})
-	s.purges[t.id]++
+	s.halts[t.id]++
 	var result store.Result
 	s.enqueue(store.AppendPurge(nil, c), issued{
 		then: func(r store.Result) {
 			result = r
-			if s.purges[t.id]--; s.purges[t.id] == 0 {
-				delete(s.purges, t.id)
+			if s.halts[t.id]--; s.halts[t.id] == 0 {
+				delete(s.halts, t.id)
 			}
 			if present := s.durables[t.id]; present != nil { // the dispatch may have started again
 				s.markReady(present)

@@ -238,7 +238,7 @@ func TestAPurgeHaltsTheNextDispatch(t *testing.T) {
 	if err := r.s.PurgeUnheld(&statepb.Purge{Durable: delays, Last: 2}, r.now(), func(store.Result, bool) {}); err != nil {
 		t.Fatal(err)
 	}
-	r.s.adopted(delays)
+	r.s.restartDurable(delays)
 	r.seal()
 	s := r.make(delays, 2)
 	if err := r.s.Attach(s.Subscription, dispatch.Credit{Messages: 5, Bytes: 1 << 20}); err != nil {
@@ -258,7 +258,7 @@ func TestANackBehindNewPrioritiesCountsOnce(t *testing.T) {
 	s := r.holder(delays, 7, 1)
 	r.s.Settle(s.ID, nack(1, 0, Failed), r.now())
 	r.seal()
-	r.s.adopted(delays)
+	r.s.restartDurable(delays)
 	s = r.make(delays, 7)
 	s.Holder, s.Stream, s.Resumes, s.Held = 7, s.ID, true, []Held{has(1, 1)}
 	if err := r.s.Attach(s.Subscription, dispatch.Credit{}); !errors.Is(err, cluster.ErrNotLeader) {

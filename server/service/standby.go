@@ -31,8 +31,8 @@ type Standby struct {
 	Turn func()
 }
 
-// bench has the standbys of a durable.
-type bench struct {
+// standbyQueue has the standbys of a durable.
+type standbyQueue struct {
 	standbys []*Standby // the next one first
 	absent   uint64     // an attachment whose subscriber has no stream
 	kept     int64      // it keeps the durable until then, in the time of dispatch
@@ -187,10 +187,10 @@ func (s *Service) callActive(t *durableDispatch) {
 	})
 }
 
-// dismiss ends the streams of the standbys.
-func (b *bench) dismiss(why perdurepb.Reason) {
-	for _, x := range b.standbys {
+// endStreams ends the streams of the standbys.
+func (q *standbyQueue) endStreams(why perdurepb.Reason) {
+	for _, x := range q.standbys {
 		x.Ended(why)
 	}
-	*b = bench{}
+	*q = standbyQueue{}
 }

@@ -7,11 +7,11 @@ import (
 	"github.com/perdure/perdure/durable/dispatch"
 )
 
-// restart forgets all dispatch state after a saved state has replaced stores.
+// restartDispatch forgets all dispatch state after a saved state has replaced stores.
 // Subscribers and publishers start again. Commands that are still being replicated no
 // longer belong to any durable.
-func (s *Service) restart() {
-	s.dismiss()
+func (s *Service) restartDispatch() {
+	s.endStreams()
 	on := s.issued.All()
 	for i := range on {
 		id := on[i].outdated
@@ -31,15 +31,15 @@ func (s *Service) restart() {
 	}
 }
 
-// dismiss ends all dispatch and all streams of clients.
-func (s *Service) dismiss() {
+// endStreams ends all dispatch and all streams of clients.
+func (s *Service) endStreams() {
 	var waiters []waiter
 	for _, is := range s.issued.All() {
 		waiters = append(waiters, is.waiters...)
 	}
 	for _, id := range sorted(s.durables) {
 		waiters = append(waiters, s.durables[id].waiters...)
-		s.durables[id].dismiss(perdurepb.Reason_REASON_NOT_LEADER)
+		s.durables[id].endStreams(perdurepb.Reason_REASON_NOT_LEADER)
 	}
 	for _, w := range waiters {
 		w.done(w.owner, true)
@@ -56,7 +56,7 @@ func (s *Service) dismiss() {
 	clear(s.subs)
 	clear(s.publishers)
 	s.ready, s.waiting, s.delayed, s.wasReady, s.unread = nil, nil, nil, nil, nil
-	s.failing, s.sought = nil, 0
+	s.failing, s.scannedRevision = nil, 0
 	s.ackDue, s.ackUnset, s.urgent = 0, false, false
 }
 

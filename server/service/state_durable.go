@@ -19,7 +19,7 @@ type durableDispatch struct {
 	rules    dispatch.Rules // that d follows
 	revision uint64         // of the definition, when rules.Patience was set
 	subs     []uint64       // attached, ascending
-	bench
+	standbyQueue
 	owners  ownership
 	holding holding
 	rivals  rivals
@@ -82,15 +82,15 @@ func (s *Service) removed(id uint64) {
 	for _, sub := range slices.Clone(t.subs) {
 		s.end(sub, perdurepb.Reason_REASON_DURABLE_DELETED)
 	}
-	t.dismiss(perdurepb.Reason_REASON_DURABLE_DELETED)
-	for _, w := range s.drop(t) {
+	t.endStreams(perdurepb.Reason_REASON_DURABLE_DELETED)
+	for _, w := range s.dropDurable(t) {
 		w.done(w.owner, false) // the messages cannot be redelivered any more, so they count as settled
 	}
 }
 
-// adopted ends the subscriptions of a durable that was rewound or sealed, or whose id has changed, in
+// restartDurable ends the subscriptions of a durable that was rewound or sealed, or whose id has changed, in
 // the same way as a change of leader does: settlements that were not applied before are lost.
-func (s *Service) adopted(id uint64) {
+func (s *Service) restartDurable(id uint64) {
 	t := s.durables[id]
 	if t == nil {
 		return
@@ -104,10 +104,10 @@ func (s *Service) adopted(id uint64) {
 			s.outdated[id]++
 		}
 	}
-	for _, w := range append(waiters, s.drop(t)...) {
+	for _, w := range append(waiters, s.dropDurable(t)...) {
 		w.done(w.owner, true)
 	}
-	t.dismiss(perdurepb.Reason_REASON_NOT_LEADER)
+	t.endStreams(perdurepb.Reason_REASON_NOT_LEADER)
 	for _, id := range t.subs {
 		sub := s.subs[id]
 		delete(s.subs, id)
@@ -123,19 +123,19 @@ func (s *Service) caughtUp(durable uint64) {
 		return
 	}
 	delete(s.outdated, durable)
-	s.sought = 0
+	s.scannedRevision = 0
 	if t := s.durables[durable]; t != nil {
 		s.restoreLeases(t)
 		s.markReady(t)
 	}
 }
 
-// drop ends the dispatch of a durable. It returns the waiters whose settlements were
+// dropDurable ends the dispatch of a durable. It returns the waiters whose settlements were
 // not proposed yet.
-func (s *Service) drop(t *durableDispatch) []waiter {
+func (s *Service) dropDurable(t *durableDispatch) []waiter {
 	delete(s.durables, t.id)
 	t.d.Close()
-	s.sought = 0
+	s.scannedRevision = 0
 	s.delayed = slices.DeleteFunc(s.delayed, func(o *durableDispatch) bool { return o == t })
 	s.queued = slices.DeleteFunc(s.queued, func(q queued) bool { return q.durable == t })
 	waiters := t.waiters
@@ -144,8 +144,8 @@ func (s *Service) drop(t *durableDispatch) []waiter {
 	return waiters
 }
 
-// dismiss ends the streams of the standbys and the takers.
-func (t *durableDispatch) dismiss(why perdurepb.Reason) {
-	t.bench.dismiss(why)
-	t.taking.dismiss(why)
+// endStreams ends the streams of the standbys and the takers.
+func (t *durableDispatch) endStreams(why perdurepb.Reason) {
+	t.standbyQueue.endStreams(why)
+	t.taking.endStreams(why)
 }

@@ -27,9 +27,9 @@ func (s *Service) Unlead() {
 		s.issued.Push(q.issued)
 	}
 	s.queued = nil
-	clear(s.purges)
-	s.dismiss()
-	s.dismissSeats()
+	clear(s.halts)
+	s.endStreams()
+	s.endRosterStreams()
 	s.unleadSuspended()
 	s.issued, s.entries = fifo.Queue[issued]{}, fifo.Queue[int]{}
 	s.watchers.wakeAll()

@@ -35,7 +35,7 @@ func TestTheEndOfATermAnswersEachCallerOnce(t *testing.T) {
 	err = errors.Join(err,
 		r.s.Keep(&Publisher{ID: 1, Ended: ended("publisher")}),
 		r.s.OpenTaker(&Taker{Durable: delays, Ended: ended("taker")}),
-		r.s.Sit(&Seat{Join: &statepb.Join{Name: "M1"}, Observer: true, Changed: func(*store.Roster) {}, Ended: ended("observer")}),
+		r.s.JoinRoster(&RosterStream{Join: &statepb.Join{Name: "M1"}, Observer: true, Changed: func(*store.Roster) {}, Ended: ended("observer")}),
 	)
 	if err != nil {
 		t.Fatal(err)

@@ -68,7 +68,7 @@ func (s *Service) suspended(now cluster.Now) bool {
 					t.d.Recall(sub.ID)
 				}
 			}
-			t.taking.dismiss(perdurepb.Reason_REASON_SUSPENDED)
+			t.taking.endStreams(perdurepb.Reason_REASON_SUSPENDED)
 			s.markReady(t) // to hand out after the cluster is resumed
 		}
 	}

@@ -140,8 +140,8 @@ func (s *Service) CloseTaker(x *Taker, unanswered []uint64) {
 	}
 }
 
-// dismiss ends the streams of the takers. Their owners then call CloseTaker.
-func (x *taking) dismiss(why perdurepb.Reason) {
+// endStreams ends the streams of the takers. Their owners then call CloseTaker.
+func (x *taking) endStreams(why perdurepb.Reason) {
 	for _, o := range x.takers {
 		o.end()
 		o.Ended(why)
@@ -322,7 +322,7 @@ func (s *Service) lend(t *durableDispatch) {
 // looking reports whether the leader is still finding out what a durable can deliver.
 func (s *Service) looking(t *durableDispatch) bool {
 	d, _ := s.Machine.Durable(t.id)
-	return !d.Paused() && (t.d.Blocked() || t.unread || t.taking.kept != 0 || d.Replaying() || s.purges[t.id] > 0)
+	return !d.Paused() && (t.d.Blocked() || t.unread || t.taking.kept != 0 || d.Replaying() || s.halts[t.id] > 0)
 }
 
 // answerHurried gives empty answers to the hurried takes. While the leader is still finding out what is

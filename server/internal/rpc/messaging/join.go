@@ -29,19 +29,19 @@ type joinStream struct {
 	messaging *Messaging
 	stream    perdurepb.Messages_JoinServer
 	target    *route.Target
-	seat      service.Seat
+	roster    service.RosterStream
 	liveness  *streaming.Liveness
 	out       *streaming.Outbox[struct{}]  // has one item while unsent is set
 	unsent    atomic.Pointer[store.Roster] // a slow client gets only the newest
 	answered  atomic.Bool                  // the client has sent a frame after the first
-	unseat    context.CancelFunc           // ends the wait of beat
+	stopBeat  context.CancelFunc           // ends the wait of beat
 	sent      *store.Roster                // the last one, if the client understands kept members; send owns it
 	keeps     bool                         // it does
 
 	// Turns of the group own these fields.
 	resumes bool        // the client was a member before this stream
-	over    bool        // the service has ended the seat
-	kept    *time.Timer // vacates a seat that outlasts its stream
+	over    bool        // the service has ended the roster stream
+	kept    *time.Timer // ends a membership that outlasts its stream
 }
 
 // Join implements perdurepb.MessagesServer.
@@ -56,9 +56,9 @@ func (msg *Messaging) Join(stream perdurepb.Messages_JoinServer) error {
 	}
 	ctx := stream.Context()
 	p := &joinStream{messaging: msg, stream: stream, target: t, out: streaming.NewOutbox[struct{}](), keeps: open.GetUnderstandsKept()}
-	seated, unseat := context.WithCancel(ctx)
-	defer unseat()
-	p.unseat = unseat
+	beating, stopBeat := context.WithCancel(ctx)
+	defer stopBeat()
+	p.stopBeat = stopBeat
 	if err := p.prepare(ctx, open); err != nil {
 		return t.StreamFault(err)
 	}
@@ -68,22 +68,22 @@ func (msg *Messaging) Join(stream perdurepb.Messages_JoinServer) error {
 	}
 	defer release()
 	t.Service.Group.Go(func(cluster.Now) {
-		j := p.seat.Join
+		j := p.roster.Join
 		p.resumes = t.Service.Machine.Roster(store.RosterName{Lock: j.Lock, Name: j.Name}).Ordinal(j.Member) > 0
-		if err := t.Service.Machine.Sit(&p.seat); err != nil {
+		if err := t.Service.Machine.JoinRoster(&p.roster); err != nil {
 			p.forget()
 			p.out.End(err)
 		}
 	})
 	msg.Process.SpawnThen(p.out.End, p.receive)
-	err = streaming.Converse(ctx, msg.Process.Spawn, p.out, p.liveness, p.send, func() error { return p.beat(seated) })
+	err = streaming.Converse(ctx, msg.Process.Spawn, p.out, p.liveness, p.send, func() error { return p.beat(beating) })
 	if !msg.Process.Stopping() { // else the client keeps its place, and continues at the next leader
 		p.ended(msg.Relay.Interrupted(ctx, err), errors.As(err, new(*fault.Fault)))
 	}
 	return t.StreamEnd(ctx, err)
 }
 
-// ended vacates the seat after the end of its stream. If the client will probably resume, the seat
+// ended ends the membership after the end of its stream. If the client will probably resume, the membership
 // stays for its lease. The next stream of the client replaces it. byServer is false if the client
 // has ended the stream.
 func (p *joinStream) ended(interrupted, byServer bool) {
@@ -92,23 +92,23 @@ func (p *joinStream) ended(interrupted, byServer bool) {
 		impatient := !byServer && p.resumes && !p.answered.Load()
 		switch {
 		case p.over:
-		case !p.seat.Observer && (interrupted || impatient):
-			p.kept = time.AfterFunc(time.Duration(p.seat.Join.Lease), p.vacate)
+		case !p.roster.Observer && (interrupted || impatient):
+			p.kept = time.AfterFunc(time.Duration(p.roster.Join.Lease), p.scheduleLeave)
 		default:
 			p.leave()
 		}
 	})
 }
 
-// forget records that the service has no seat for this stream. It runs in a turn of the group.
+// forget records that the service no longer has this stream. It runs in a turn of the group.
 func (p *joinStream) forget() {
-	p.unseat()
+	p.stopBeat()
 	if p.over = true; p.kept != nil {
 		p.kept.Stop()
 	}
 }
 
-// prepare checks the request, and makes the seat.
+// prepare checks the request, and makes the roster stream.
 func (p *joinStream) prepare(ctx context.Context, m *perdurepb.JoinRequest) error {
 	t, name := p.target, store.RosterName{Lock: m.GetLock(), Name: m.GetName()}
 	bad := func(format string, args ...any) error {
@@ -147,7 +147,7 @@ func (p *joinStream) prepare(ctx context.Context, m *perdurepb.JoinRequest) erro
 	// often as it promises, so that the client has most of its lease left when the leader fails.
 	p.liveness = streaming.NewLiveness(min(t.Cluster.Tuning.ClientHeartbeat, lease/5)/2, lease*9/10)
 	client := m.GetClient()
-	p.seat = service.Seat{
+	p.roster = service.RosterStream{
 		Join: &statepb.Join{
 			Lock: name.Lock, Name: name.Name, Member: m.GetMember(), Stream: m.GetStream(), Process: m.GetProcess(), About: m.GetAbout(), Weight: m.GetWeight(),
 			Client: strings.ToValidUTF8(client[:min(len(client), message.MaxNameLen)], ""),
@@ -195,20 +195,22 @@ func (p *joinStream) receive() error {
 		p.answered.Store(true)
 		if p.liveness.Beat(); m.GetLeave() && !left {
 			left = true
-			p.vacate()
+			p.scheduleLeave()
 		}
 	}
 }
 
-// vacate takes the client out of its roster. The stream ends without an error when that is stored.
-func (p *joinStream) vacate() { p.target.Service.Group.Go(func(cluster.Now) { p.leave() }) }
+// scheduleLeave takes the client out of its roster. The stream ends without an error when that is stored.
+func (p *joinStream) scheduleLeave() { p.target.Service.Group.Go(func(cluster.Now) { p.leave() }) }
 
-// leave is vacate in a turn of the group.
-func (p *joinStream) leave() { p.target.Service.Machine.Vacate(&p.seat, func() { p.out.End(io.EOF) }) }
+// leave does the work of scheduleLeave, in a turn of the group.
+func (p *joinStream) leave() {
+	p.target.Service.Machine.LeaveRoster(&p.roster, func() { p.out.End(io.EOF) })
+}
 
 func (p *joinStream) send([]struct{}) error {
-	r, member := p.unsent.Swap(nil), p.seat.Join.Member
-	place := &perdurepb.Place{HeartbeatMs: uint64((2 * p.liveness.Heartbeat).Milliseconds()), LeaseMs: uint64(p.seat.Join.Lease / 1e6)}
+	r, member := p.unsent.Swap(nil), p.roster.Join.Member
+	place := &perdurepb.Place{HeartbeatMs: uint64((2 * p.liveness.Heartbeat).Milliseconds()), LeaseMs: uint64(p.roster.Join.Lease / 1e6)}
 	if r.Lock {
 		place.Ordinal = uint32(r.Ordinal(member))
 	} else {

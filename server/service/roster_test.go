@@ -46,25 +46,25 @@ func TestGroupSubscriberEndsWithItsToken(t *testing.T) {
 
 func TestOnlyTheNextHolderHearsOfALock(t *testing.T) {
 	r := newRig(t)
-	seats, told := make([]*Seat, 50), 0
+	streams, told := make([]*RosterStream, 50), 0
 	holder := uint64(0)
-	for i := range seats {
+	for i := range streams {
 		member := uint64(i + 1)
-		seats[i] = &Seat{Join: &statepb.Join{Lock: true, Name: "one", Member: member, Lease: 3600e9}, Changed: func(roster *store.Roster) {
+		streams[i] = &RosterStream{Join: &statepb.Join{Lock: true, Name: "one", Member: member, Lease: 3600e9}, Changed: func(roster *store.Roster) {
 			if told++; roster.Ordinal(member) == 1 {
 				holder = member
 			}
 		}}
-		if err := r.s.Sit(seats[i]); err != nil {
+		if err := r.s.JoinRoster(streams[i]); err != nil {
 			t.Fatal(err)
 		}
 		r.settle()
 	}
-	for i, x := range seats {
-		if holder != x.Join.Member || told != len(seats)+i {
+	for i, x := range streams {
+		if holder != x.Join.Member || told != len(streams)+i {
 			t.Fatalf("after %d returns, member %d holds the lock, and clients were told %d times", i, holder, told)
 		}
-		r.s.Vacate(x, func() {})
+		r.s.LeaveRoster(x, func() {})
 		r.settle()
 	}
 }

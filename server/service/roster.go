@@ -9,9 +9,9 @@ import (
 	"github.com/perdure/perdure/store"
 )
 
-// Seat is the stream of a client in a group or at a lock. Its functions run in turns of the group
-// and must not block. Refused and Ended end the seat.
-type Seat struct {
+// RosterStream is the stream of a client in a group or at a lock. Its functions run in turns of the group
+// and must not block. Refused and Ended end the stream.
+type RosterStream struct {
 	Join     *statepb.Join
 	Observer bool // it watches the roster that Join names, and does not enter it
 
@@ -30,44 +30,48 @@ type Seat struct {
 }
 
 // hasNews reports whether a change of r concerns the client, which is a member or an observer.
-func (x *Seat) hasNews(r *store.Roster) bool {
+func (x *RosterStream) hasNews(r *store.Roster) bool {
 	return !x.told || !x.Join.Lock || r.Members[0].ID == x.Join.Member && r.Token != x.token
 }
 
 // tell gives the client a copy of its roster.
-func (x *Seat) tell(r *store.Roster) {
-	if x.told = true; len(r.Members) > 0 && r.Members[0].ID == x.Join.Member {
+func (x *RosterStream) tell(r *store.Roster) {
+	x.told = true
+	if len(r.Members) > 0 && r.Members[0].ID == x.Join.Member {
 		x.token = r.Token
 	}
 	x.Changed(r)
 }
 
-func (x *Seat) name() store.RosterName { return store.RosterName{Lock: x.Join.Lock, Name: x.Join.Name} }
+func (x *RosterStream) name() store.RosterName {
+	return store.RosterName{Lock: x.Join.Lock, Name: x.Join.Name}
+}
 
-// Sit adds a seat, and replicates its Join. The servers of all replicas must know that command.
-func (s *Service) Sit(x *Seat) error {
+// JoinRoster adds a stream, and replicates its Join. The servers of all replicas must know that command.
+func (s *Service) JoinRoster(x *RosterStream) error {
 	if !s.led {
 		return cluster.ErrNotLeader
 	}
 	key := x.name().String()
-	s.seats[key] = append(s.seats[key], x)
+	s.rosterStreams[key] = append(s.rosterStreams[key], x)
 	if x.Observer {
 		x.joined = true
 		x.tell(s.copyRoster(x.name()))
 		return nil
 	}
 	s.enqueue(store.AppendJoin(nil, x.Join), issued{then: func(r store.Result) {
-		if x.joined = r.Code == store.OK; !x.joined && s.unseat(x) {
+		x.joined = r.Code == store.OK
+		if !x.joined && s.removeRosterStream(x) {
 			x.Refused(r)
 		}
 	}})
 	return nil
 }
 
-// Vacate ends a seat, and takes its client out of the roster. If the service still leads when that
-// is applied, it calls done. It does nothing if the seat has ended before.
-func (s *Service) Vacate(x *Seat, done func()) {
-	if !s.unseat(x) {
+// LeaveRoster ends a stream, and takes its client out of the roster. If the service still leads when that
+// is applied, it calls done. It does nothing if the stream has ended before.
+func (s *Service) LeaveRoster(x *RosterStream, done func()) {
+	if !s.removeRosterStream(x) {
 		return
 	}
 	if x.Observer {
@@ -84,15 +88,16 @@ func (s *Service) Vacate(x *Seat, done func()) {
 	}}}})
 }
 
-// unseat forgets a seat, and reports whether it was there.
-func (s *Service) unseat(x *Seat) bool {
+// removeRosterStream forgets a stream, and reports whether it was there.
+func (s *Service) removeRosterStream(x *RosterStream) bool {
 	key := x.name().String()
-	at := slices.Index(s.seats[key], x)
+	at := slices.Index(s.rosterStreams[key], x)
 	if at < 0 {
 		return false
 	}
-	if s.seats[key] = slices.Delete(s.seats[key], at, at+1); len(s.seats[key]) == 0 {
-		delete(s.seats, key)
+	s.rosterStreams[key] = slices.Delete(s.rosterStreams[key], at, at+1)
+	if len(s.rosterStreams[key]) == 0 {
+		delete(s.rosterStreams, key)
 	}
 	return true
 }
@@ -106,14 +111,14 @@ func (s *Service) copyRoster(name store.RosterName) *store.Roster {
 	return c
 }
 
-// revised tells the seats and the subscribers of a roster that it has changed.
+// revised tells the streams and the subscribers of a roster that it has changed.
 func (s *Service) revised(name store.RosterName) {
 	r := s.copyRoster(name)
 	streams := make(map[uint64]uint64, len(r.Members)) // by member
 	for _, m := range r.Members {
 		streams[m.ID] = m.Stream
 	}
-	for _, x := range slices.Clone(s.seats[name.String()]) {
+	for _, x := range slices.Clone(s.rosterStreams[name.String()]) {
 		switch stream, there := streams[x.Join.Member]; {
 		case !x.joined:
 		case x.Observer || there && stream == x.Join.Stream:
@@ -121,10 +126,10 @@ func (s *Service) revised(name store.RosterName) {
 				x.tell(r)
 			}
 		case !there && name.Lock:
-			s.unseat(x)
+			s.removeRosterStream(x)
 			x.Ended(perdurepb.Reason_REASON_FORCE_CLOSED)
 		default: // a later stream of the same client has replaced it
-			s.unseat(x)
+			s.removeRosterStream(x)
 			x.Ended(perdurepb.Reason_REASON_NOT_LEADER)
 		}
 	}
@@ -133,12 +138,12 @@ func (s *Service) revised(name store.RosterName) {
 	}
 }
 
-// dismissSeats ends all seats. Their clients stay in the rosters, and continue at the next leader.
-func (s *Service) dismissSeats() {
-	for _, key := range sorted(s.seats) {
-		for _, x := range s.seats[key] {
+// endRosterStreams ends the streams of all groups and locks. Their clients stay in the rosters, and continue at the next leader.
+func (s *Service) endRosterStreams() {
+	for _, key := range sorted(s.rosterStreams) {
+		for _, x := range s.rosterStreams[key] {
 			x.Ended(perdurepb.Reason_REASON_NOT_LEADER)
 		}
 	}
-	clear(s.seats)
+	clear(s.rosterStreams)
 }
