@@ -48,7 +48,8 @@ func (s *Service) Attach(sub *Subscription, credit dispatch.Credit) error {
 	if err := t.d.Attach(sub.ID, credit); err != nil {
 		return err
 	}
-	if t.d.Belong(sub.ID, &s.clients, sub.Process); t.owners.on && sub.Group != "" {
+	t.d.Belong(sub.ID, &s.clients, sub.Process)
+	if t.owners.on && sub.Group != "" {
 		t.d.Enrol(sub.ID, sub.Group)
 	}
 	if sub.Holder != 0 { // earlier clients keep their whole batches

@@ -15,6 +15,16 @@
 // their credit, unsettled deliveries) is volatile: losing it loses no message and
 // acknowledges none.
 //
+// Each field belongs to the struct that lasts as long as the field must. Each struct
+// contains the next one:
+//
+//	Service          service.go         as long as the replica
+//	termState        state_term.go      one term as leader
+//	dispatchState    state_dispatch.go  until a load replaces stores
+//	durableDispatch  state_durable.go   until its durable is deleted, rewound or otherwise restarted
+//
+// The service first answers the callers that wait in a struct, and then discards it whole.
+//
 // A service does not read bodies, write to sockets, or know a clock. It passes
 // deliveries to each subscription's Deliver function, which must not block. Package
 // server reads the bodies from the log and sends them.

@@ -28,7 +28,7 @@ const (
 // failing is what the leader knows of the failed messages of a durable, beside the dispatcher.
 type failing struct {
 	most    uint32           // failed deliveries of a message; the dispatcher has the same number
-	listed  bool             // in Service.failing
+	listed  bool             // in dispatchState.failing
 	reasons dispatch.Reasons // of rejected messages
 	errors  dispatch.Reasons // of the last delivery of other failed messages
 	from    message.ID       // what is below was tried in this round

@@ -53,7 +53,7 @@ func (s *Service) BeginMove(from, to store.Durable, ids []uint64, now cluster.No
 		}
 	}
 	for _, id := range move.durables {
-		s.halts[id]++
+		s.beginHalt(id)
 	}
 	return move, nil
 }
@@ -64,12 +64,6 @@ func (s *Service) EndMove(move Move) {
 		return
 	}
 	for _, id := range move.durables {
-		s.halts[id]--
-		if s.halts[id] == 0 {
-			delete(s.halts, id)
-		}
-		if t := s.durables[id]; t != nil {
-			s.markReady(t)
-		}
+		s.endHalt(id)
 	}
 }

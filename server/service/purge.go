@@ -28,7 +28,8 @@ func (s *Service) PurgeUnheld(c *statepb.Purge, now cluster.Now, done func(r sto
 	if c.Last != 0 {
 		last = min(last, message.ID(c.Last))
 	}
-	if s.markReady(t); d.Pending().Overlaps(first, min(last, s.uncertain(t, d, now))) {
+	s.markReady(t)
+	if d.Pending().Overlaps(first, min(last, s.uncertain(t, d, now))) {
 		return ErrHoldersUnknown
 	}
 	spared := waitingLetters(t, d)
@@ -42,17 +43,12 @@ func (s *Service) PurgeUnheld(c *statepb.Purge, now cluster.Now, done func(r sto
 		c.Spared = append(c.Spared, uint64(id), uint64(id)+n-1)
 		return true
 	})
-	s.halts[t.id]++
+	s.beginHalt(t.id)
 	var result store.Result
 	s.enqueue(store.AppendPurge(nil, c), issued{
 		then: func(r store.Result) {
 			result = r
-			if s.halts[t.id]--; s.halts[t.id] == 0 {
-				delete(s.halts, t.id)
-			}
-			if present := s.durables[t.id]; present != nil { // the dispatch may have started again
-				s.markReady(present)
-			}
+			s.endHalt(t.id)
 		},
 		waiters: []waiter{{done: func(_, lost bool) { done(result, !lost) }}},
 	})

@@ -145,5 +145,4 @@ func (s *Service) endRosterStreams() {
 			x.Ended(perdurepb.Reason_REASON_NOT_LEADER)
 		}
 	}
-	clear(s.rosterStreams)
 }

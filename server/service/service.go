@@ -6,67 +6,39 @@ import (
 
 	"github.com/perdure/perdure/cluster"
 	"github.com/perdure/perdure/durable/dispatch"
-	"github.com/perdure/perdure/internal/fifo"
 	"github.com/perdure/perdure/store"
 )
 
 // Service is one persistence service. See the package comment. Only turns of its group
 // may use it. Turns run one at a time, though not always on the same goroutine.
+//
+// Its own fields last as long as the replica. A field that only a leader needs belongs in [termState].
 type Service struct {
 	*store.Machine
 	Hooks
+	termState
 
-	led               bool
-	term              uint64
-	durables          map[uint64]*durableDispatch
-	subs              map[uint64]*Subscription
-	clients           dispatch.Clients
-	pools             dispatch.Pools
-	claims            map[claim]*Subscription
-	outdated          map[uint64]int     // by durable: commands of its earlier dispatch that are not applied yet
-	halts             map[uint64]int     // by durable: those that spare held messages, and are not applied yet
-	ready             []*durableDispatch // may have something to hand out
-	waiting           []*durableDispatch // have commands to issue
-	delayed           []*durableDispatch // have messages that a nack delays
-	unread            []*durableDispatch // must know the keys of more messages
-	orderRevision     uint64             // the revision that reorder has seen
-	failing           []*durableDispatch // have failed messages
-	scannedRevision   uint64             // the revision for which scanDurables has looked; 0 for none
-	issued            fifo.Queue[issued]
-	entries           fifo.Queue[int] // internal commands of each entry issued in this term
-	ackDue            int64           // Mono; 0 if no acknowledgement waits
-	ackUnset          bool            // acknowledgements arrived since the last call of Commands
-	urgent            bool            // something must be issued at once
-	quorum            bool            // as of the last call of Settled
-	now               int64           // the time of dispatch, as of the last call of Settled or Supersede
-	unlisted          bool            // the record may lack the holders of some subscribers
-	listAgain         int64           // Mono; see listAll
-	upkeep            upkeep
-	suspension        suspension
-	advancing         advancing
-	raising           raising
-	compacting        compacting
-	reportedSuspended bool   // the last argument of OnSuspend
-	reportedReadOnly  uint64 // the last entry that OnReadOnly got
+	term              uint64   // in which the service leads, or has led last
+	reportedSuspended bool     // the last argument of OnSuspend
+	reportedReadOnly  uint64   // the last entry that OnReadOnly got
+	watchers          watchers // followers have them too
 
-	publishers    map[uint64]*Publisher
-	refusing      map[claim]struct{} // joining subscribers that refuse the messages of their own client
-	watchers      watchers
-	rosterStreams map[string][]*RosterStream // by the name of the roster
-	queued        []queued                   // for the next entry; bounded by the streams and their credit
-	assigned      []assigned                 // by the entry that is being applied
+	// A subscriber may still be attaching when a term ends. Its stream removes these entries with Unclaim.
+	claims   map[claim]*Subscription
+	refusing map[claim]struct{} // joining subscribers that refuse the messages of their own client
 
-	wasReady []*durableDispatch  // scratch
-	next     []dispatch.Delivery // scratch
+	next []dispatch.Delivery // scratch
 }
 
 // New returns a service with an empty machine.
 func New() *Service {
 	return &Service{
-		Machine: store.New(), Hooks: defaultHooks,
-		durables: map[uint64]*durableDispatch{}, subs: map[uint64]*Subscription{}, claims: map[claim]*Subscription{}, outdated: map[uint64]int{},
-		publishers: map[uint64]*Publisher{}, refusing: map[claim]struct{}{}, watchers: watchers{}, rosterStreams: map[string][]*RosterStream{},
-		purges: map[uint64]int{},
+		Machine:   store.New(),
+		Hooks:     defaultHooks,
+		termState: newTermState(),
+		watchers:  watchers{},
+		claims:    map[claim]*Subscription{},
+		refusing:  map[claim]struct{}{},
 	}
 }
 

@@ -42,7 +42,8 @@ func (s *Service) Settle(id uint64, m Settlement, now cluster.Now) {
 		owner = owner && v == dispatch.OK
 	}
 	for _, n := range m.Nacks {
-		if owner = s.giveBack(t, sub, n, now) && owner; n.How != Extended {
+		owner = s.giveBack(t, sub, n, now) && owner
+		if n.How != Extended {
 			s.hastenFailing(t)
 		}
 	}

@@ -7,11 +7,51 @@ import (
 	"github.com/perdure/perdure/durable/dispatch"
 )
 
+// dispatchState has the fields that last until the term ends, or until a load replaces stores.
+//
+// After a load, an id may name another message. A subscriber that held message 3 must not acknowledge the loaded message 3.
+//
+// Invariant: no stream or dispatcher in it is older than the last load. restartDispatch replaces the whole struct, so a
+// new field needs no reset. If callers wait in the field, endStreams must answer them.
+type dispatchState struct {
+	durables   map[uint64]*durableDispatch
+	subs       map[uint64]*Subscription
+	publishers map[uint64]*Publisher
+	clients    dispatch.Clients
+	pools      dispatch.Pools
+	outdated   map[uint64]int // by durable: commands of its earlier dispatch that are not applied yet
+	assigned   []assigned     // deliveries that wait until the log has their group
+
+	scannedRevision uint64 // the revision that scanDurables has seen; 0 for none
+
+	// Work lists. They may name a dispatch that has ended.
+	ready    []*durableDispatch // may have something to hand out
+	wasReady []*durableDispatch // scratch
+	waiting  []*durableDispatch // have commands to issue
+	delayed  []*durableDispatch // have messages that a nack delays
+	unread   []*durableDispatch // must know the keys of more messages
+	failing  []*durableDispatch // have failed messages
+
+	ackDue   int64 // Mono; 0 if no acknowledgement waits
+	ackUnset bool  // acknowledgements arrived since the last call of Commands
+	urgent   bool  // something must be issued at once
+}
+
+func newDispatchState() dispatchState {
+	return dispatchState{
+		durables:   map[uint64]*durableDispatch{},
+		subs:       map[uint64]*Subscription{},
+		publishers: map[uint64]*Publisher{},
+		outdated:   map[uint64]int{},
+	}
+}
+
 // restartDispatch forgets all dispatch state after a saved state has replaced stores.
 // Subscribers and publishers start again. Commands that are still being replicated no
 // longer belong to any durable.
 func (s *Service) restartDispatch() {
 	s.endStreams()
+	s.dispatchState = newDispatchState()
 	on := s.issued.All()
 	for i := range on {
 		id := on[i].outdated
@@ -31,7 +71,8 @@ func (s *Service) restartDispatch() {
 	}
 }
 
-// endStreams ends all dispatch and all streams of clients.
+// endStreams ends the streams of subscribers, takers and publishers, and tells the waiters that their outcome is unknown.
+// The caller then replaces the dispatchState.
 func (s *Service) endStreams() {
 	var waiters []waiter
 	for _, is := range s.issued.All() {
@@ -50,14 +91,6 @@ func (s *Service) endStreams() {
 	for _, id := range sorted(s.publishers) {
 		s.publishers[id].Ended(perdurepb.Reason_REASON_NOT_LEADER)
 	}
-	clear(s.durables)
-	s.clients, s.pools = dispatch.Clients{}, dispatch.Pools{}
-	clear(s.outdated)
-	clear(s.subs)
-	clear(s.publishers)
-	s.ready, s.waiting, s.delayed, s.wasReady, s.unread = nil, nil, nil, nil, nil
-	s.failing, s.scannedRevision = nil, 0
-	s.ackDue, s.ackUnset, s.urgent = 0, false, false
 }
 
 func (s *Service) markReady(t *durableDispatch) {

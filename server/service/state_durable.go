@@ -9,8 +9,8 @@ import (
 	"github.com/perdure/perdure/durable/dispatch"
 )
 
-// durableDispatch is the dispatch of one durable. It exists from the durable's first
-// subscriber in this term.
+// durableDispatch is the dispatch of one durable. dispatchOf creates it when the leader first needs it.
+// It ends with the [dispatchState], or earlier in dropDurable.
 type durableDispatch struct {
 	id       uint64
 	standard bool
@@ -19,6 +19,7 @@ type durableDispatch struct {
 	rules    dispatch.Rules // that d follows
 	revision uint64         // of the definition, when rules.Patience was set
 	subs     []uint64       // attached, ascending
+	unissued
 	standbyQueue
 	owners  ownership
 	holding holding
@@ -27,26 +28,30 @@ type durableDispatch struct {
 	leasing leasing
 	steers  []*steering // that have no answer yet
 
-	acks     []Range          // accepted, not in a command yet
-	compact  int              // length of acks at which they are merged
-	releases []Range          // given back, not in a command yet
-	holds    []hold           // the same, of those that the record delays
-	waiters  []waiter         // for the results of acks and releases
-	detached []uint64         // attachments to end
-	mark     uint64           // watermark to propose; 0 for none
-	raises   []dispatch.Raise // the same for priority levels
-	ranks    int              // how many levels d has; 0 without priorities
-	reranked int              // see store.Durable.Reranked
-	began    int64            // when a command first needed to know its holders, in the time of dispatch
-	newest   uint64           // the newest attachment under this leader
-	ordered  bool             // by key
-	field    string           // that is the key; empty for the messages' own keys
-	unread   bool             // its next messages are being read
+	ranks    int    // how many levels d has; 0 without priorities
+	reranked int    // see store.Durable.Reranked
+	began    int64  // when a command first needed to know its holders, in the time of dispatch
+	newest   uint64 // the newest attachment under this leader
+	ordered  bool   // by key
+	field    string // that is the key; empty for the messages' own keys
+	unread   bool   // its next messages are being read
 	failing  failing
 	ready    bool
 	waits    bool
 	delays   bool
 	missed   uint64 // messages that were not stored
+}
+
+// unissued has the changes of a durable that are not in a command yet.
+type unissued struct {
+	acks     []Range          // accepted
+	compact  int              // length of acks at which they are merged
+	releases []Range          // given back
+	holds    []hold           // the same, of those that the record delays
+	waiters  []waiter         // for the results of acks and releases
+	detached []uint64         // attachments to end
+	mark     uint64           // watermark to propose; 0 for none
+	raises   []dispatch.Raise // the same for priority levels
 }
 
 // users returns how many subscribers and workers there are.
@@ -119,7 +124,8 @@ func (s *Service) restartDurable(id uint64) {
 // does not learn what such commands change, so it hands out nothing before the last one. A new
 // leader waits for the commands of earlier terms in the same way.
 func (s *Service) caughtUp(durable uint64) {
-	if s.outdated[durable]--; s.outdated[durable] > 0 {
+	s.outdated[durable]--
+	if s.outdated[durable] > 0 {
 		return
 	}
 	delete(s.outdated, durable)
@@ -139,8 +145,7 @@ func (s *Service) dropDurable(t *durableDispatch) []waiter {
 	s.delayed = slices.DeleteFunc(s.delayed, func(o *durableDispatch) bool { return o == t })
 	s.queued = slices.DeleteFunc(s.queued, func(q queued) bool { return q.durable == t })
 	waiters := t.waiters
-	t.holds, t.raises, t.leasing = nil, nil, leasing{}
-	t.acks, t.releases, t.mark, t.detached, t.waiters = nil, nil, 0, nil, nil
+	t.unissued, t.leasing = unissued{}, leasing{} // t may still be in s.waiting, and must issue nothing
 	return waiters
 }
 

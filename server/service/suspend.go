@@ -114,9 +114,3 @@ func (s *Service) answerQuiet(err error) {
 		done(s.suspension.recalled, err)
 	}
 }
-
-// unleadSuspended ends the leader's part in a suspension.
-func (s *Service) unleadSuspended() {
-	s.answerQuiet(cluster.ErrNotLeader)
-	s.suspension = suspension{}
-}

@@ -23,8 +23,8 @@ type upkeep struct {
 	tick     int64
 }
 
-func (u *upkeep) lead(now cluster.Now) {
-	*u = upkeep{checksum: now.Mono + checksumEvery, tick: now.Mono + tickEvery}
+func newUpkeep(now cluster.Now) upkeep {
+	return upkeep{checksum: now.Mono + checksumEvery, tick: now.Mono + tickEvery}
 }
 
 func (u *upkeep) deadline() int64 {
