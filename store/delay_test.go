@@ -161,7 +161,7 @@ func TestTimesAgreeWithModel(t *testing.T) {
 				r.pass(time.Duration(r.rng.Int64N(3e9)))
 			}
 			r.pass(0)
-			if err := r.m.check(); err != nil {
+			if err := r.m.Check(); err != nil {
 				t.Fatalf("seed %d, step %d: %v", seed, step, err)
 			}
 			for _, d := range []uint64{10, 11} {

@@ -115,7 +115,7 @@ func (h *historian) apply(acts ...act) {
 	}
 	clear(h.busy)
 	for _, m := range []*Machine{h.a, h.b} {
-		if err := m.check(); err != nil {
+		if err := m.Check(); err != nil {
 			h.t.Fatalf("entry %d: %v after %s", h.index, err, describe(acts))
 		}
 		if err := h.c.compare(m); err != nil {

@@ -41,7 +41,7 @@ func (l *loader) want(code Code, command []byte) Result {
 	l.t.Helper()
 	result := l.unchecked(code, command)
 	for _, m := range []*Machine{l.m, l.twin} {
-		if err := m.check(); err != nil {
+		if err := m.Check(); err != nil {
 			l.t.Fatalf("after %s: %v", Command(command), err)
 		}
 	}

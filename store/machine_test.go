@@ -37,7 +37,7 @@ func (r *rig) entry(commands ...[]byte) []Result {
 	if err != nil {
 		r.t.Fatal(err)
 	}
-	if err := r.m.check(); err != nil {
+	if err := r.m.Check(); err != nil {
 		r.t.Fatal(err)
 	}
 	return out

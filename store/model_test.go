@@ -342,7 +342,7 @@ func (p *player) step() {
 func (p *player) compare() {
 	p.t.Helper()
 	for _, m := range []*Machine{p.a, p.b} {
-		if err := m.check(); err != nil {
+		if err := m.Check(); err != nil {
 			p.t.Fatalf("entry %d: %v", p.index, err)
 		}
 		if err := p.o.compare(m); err != nil {

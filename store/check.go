@@ -4,16 +4,14 @@ import (
 	"fmt"
 	"math/bits"
 	"slices"
-	"testing"
-
-	"github.com/cespare/xxhash/v2"
 
 	"github.com/perdure/perdure/durable"
 	"github.com/perdure/perdure/message"
 )
 
-// check reports the first broken invariant of m, recomputing everything.
-func (m *Machine) check() error {
+// Check returns the first broken invariant of m, or nil. State hashes miss a mistake that all replicas share, so Check
+// counts everything again. Its time grows with the backlog: only tests and the simulator call it.
+func (m *Machine) Check() error {
 	entryLives := make(map[uint64]uint32)
 	for _, s := range m.stores {
 		if err := m.checkStore(s, entryLives); err != nil {
@@ -109,7 +107,8 @@ func (x *index) check() error {
 			return fmt.Errorf("index page %d is open and closed, empty or out of order", p.number)
 		}
 		if p.batches != nil {
-			if open++; x.hot[p.at] != p {
+			open++
+			if x.hot[p.at] != p {
 				return fmt.Errorf("index page %d is open and not hot", p.number)
 			}
 		}
@@ -272,73 +271,4 @@ func (m *Machine) checkSessions() error {
 		return fmt.Errorf("%d sessions in order, %d known", n, len(m.sessions.byID))
 	}
 	return nil
-}
-
-// disk is where pages are saved.
-type disk map[string][]byte
-
-// save writes the changed pages of m.
-func (d disk) save(t testing.TB, m *Machine) {
-	t.Helper()
-	seen := make(map[string]bool)
-	m.Changed(func(key, value []byte) {
-		if seen[string(key)] {
-			t.Fatalf("page %x is yielded twice", key)
-		}
-		seen[string(key)] = true
-		if value == nil {
-			delete(d, string(key))
-		} else {
-			d[string(key)] = slices.Clone(value)
-		}
-	})
-}
-
-// hash is what the hash of the saved state must be, computed from nothing.
-func (d disk) hash() (sum uint64) {
-	for k, v := range d {
-		sum += xxhash.Sum64(append([]byte(k), v...))
-	}
-	return sum
-}
-
-// load returns a machine made from the saved pages. It loads them in random order,
-// which must not matter.
-func (d disk) load(t testing.TB, applied uint64) *Machine {
-	t.Helper()
-	m := New()
-	for k, v := range d {
-		if err := m.LoadPage([]byte(k), v); err != nil {
-			t.Fatal(err)
-		}
-	}
-	if err := m.Loaded(applied); err != nil {
-		t.Fatal(err)
-	}
-	if _, timed := t.(*testing.B); !timed && applied%4 == 0 { // often enough to meet each kind of page
-		d.compareOutline(t, m)
-	}
-	return m
-}
-
-// newBatch returns an encoded batch of messages whose field k is each of keys.
-func newBatch(t testing.TB, tag int, keys ...string) []byte {
-	t.Helper()
-	var b message.Builder
-	for _, k := range keys {
-		m := &message.Message{Body: fmt.Appendf(nil, "body %d %s", tag, k)}
-		if k != "" {
-			m.SetString("k", k)
-		}
-		if err := b.Add(m); err != nil {
-			t.Fatal(err)
-		}
-	}
-	return b.AppendTo(nil, message.Options{})
-}
-
-// plainBatch returns a batch of n messages without fields.
-func plainBatch(t testing.TB, tag, n int) []byte {
-	t.Helper()
-	return newBatch(t, tag, slices.Repeat([]string{""}, n)...)
 }
