@@ -3,7 +3,7 @@ package store
 import (
 	"fmt"
 	"math/bits"
-	"slices"
+	"sort"
 
 	"github.com/perdure/perdure/durable"
 	"github.com/perdure/perdure/message"
@@ -12,9 +12,9 @@ import (
 // Check returns the first broken invariant of m, or nil. State hashes miss a mistake that all replicas share, so Check
 // counts everything again. Its time grows with the backlog: only tests and the simulator call it.
 func (m *Machine) Check() error {
-	entryLives := make(map[uint64]uint32)
+	uses := newEntryCount(&m.entries)
 	for _, s := range m.stores {
-		if err := m.checkStore(s, entryLives); err != nil {
+		if err := m.checkStore(s, uses); err != nil {
 			return fmt.Errorf("store %q: %w", s.spec.name, err)
 		}
 	}
@@ -23,80 +23,94 @@ func (m *Machine) Check() error {
 			if err := s.index.check(); err != nil {
 				return fmt.Errorf("staged store %q: %w", s.spec.name, err)
 			}
-			s.index.each(func(b *batch) { entryLives[b.entry]++ })
+			s.index.each(uses.add)
 		}
 		if err := g.state.checkSessions(); err != nil {
 			return fmt.Errorf("staged: %w", err)
 		}
 	}
-	for _, s := range m.deletedStores() {
-		s.index.each(func(b *batch) { entryLives[b.entry]++ })
+	for _, c := range m.chores.list {
+		if c.deleted != nil {
+			c.deleted.index.each(uses.add)
+		}
 	}
-	if err := m.entries.check(entryLives); err != nil {
+	if err := uses.checkLive(); err != nil {
 		return err
 	}
-	if err := m.checkPinned(); err != nil {
+	if err := uses.checkBytes(m.Pinned()); err != nil {
 		return err
 	}
 	return m.checkSessions()
 }
 
-// deletedStores returns the indexes that chores have.
-func (m *Machine) deletedStores() (list []*storeState) {
-	for _, c := range m.chores.list {
-		if c.deleted != nil {
-			list = append(list, &storeState{index: c.deleted.index})
-		}
-	}
-	return list
+// entryCount counts the batches of each log entry, and the bytes that they need.
+type entryCount struct {
+	of     *entries
+	chunks []entryUses // parallel to of.chunks
+	dead   []uint64    // entries that have a batch, but are not live
 }
 
-// checkPinned compares the bytes that the entries count with the batches.
-func (m *Machine) checkPinned() error {
-	stores, needs := append(m.deletedStores(), m.stores...), map[uint64]uint32{}
-	if g := m.loads.staged; g != nil {
-		stores = slices.Concat(stores, g.state.stores)
+func newEntryCount(e *entries) *entryCount {
+	return &entryCount{of: e, chunks: make([]entryUses, len(e.chunks))}
+}
+
+func (c *entryCount) add(b *batch) {
+	i, ok := c.of.find(b.entry)
+	if !ok || !c.of.chunks[i].has(b.entry) {
+		c.dead = append(c.dead, b.entry)
+		return
 	}
-	for _, s := range stores {
-		s.index.each(func(b *batch) { needs[b.entry] += b.needed() })
+	u := &c.chunks[i][b.entry%chunkEntries]
+	u.live++
+	u.needed += b.needed()
+}
+
+// each calls f with each live entry, what the machine has recorded for it, and what c has counted. It stops at an error.
+func (c *entryCount) each(f func(index uint64, recorded, counted entryUse) error) error {
+	for i, chunk := range c.of.chunks {
+		for rest := chunk.live; rest != 0; rest &= rest - 1 {
+			k := uint64(bits.TrailingZeros64(rest))
+			if err := f(chunk.number*chunkEntries+k, chunk.get(k), c.chunks[i][k]); err != nil {
+				return err
+			}
+		}
 	}
+	return nil
+}
+
+// checkLive compares the numbers of batches.
+func (c *entryCount) checkLive() error {
+	for i, chunk := range c.of.chunks {
+		if chunk.live == 0 || i > 0 && c.of.chunks[i-1].number >= chunk.number {
+			return fmt.Errorf("chunk %d has no live entry, or is out of order", chunk.number)
+		}
+	}
+	if len(c.dead) > 0 {
+		return fmt.Errorf("entry %d has a batch, but is not live", c.dead[0])
+	}
+	return c.each(func(index uint64, recorded, counted entryUse) error {
+		if recorded.live != counted.live || counted.live == 0 {
+			return fmt.Errorf("entry %d: live is %d, has %d batches", index, recorded.live, counted.live)
+		}
+		return nil
+	})
+}
+
+// checkBytes compares the bytes of each entry, and their sums with those of [Machine.Pinned].
+func (c *entryCount) checkBytes(allPinned, allNeeded uint64) error {
 	var pinned, needed uint64
-	for entry, n := range needs {
-		u := m.entries.use(entry)
-		if u.needed != n {
-			return fmt.Errorf("entry %d needs %d bytes, its batches need %d", entry, u.needed, n)
+	err := c.each(func(index uint64, recorded, counted entryUse) error {
+		if recorded.needed != counted.needed {
+			return fmt.Errorf("entry %d needs %d bytes, its batches need %d", index, recorded.needed, counted.needed)
 		}
-		pinned, needed = pinned+u.pinned(), needed+uint64(n)
+		pinned += recorded.pinned()
+		needed += uint64(counted.needed)
+		return nil
+	})
+	if err == nil && (allPinned != pinned || allNeeded != needed) {
+		return fmt.Errorf("%d bytes are pinned and %d needed, the entries have %d and %d", allPinned, allNeeded, pinned, needed)
 	}
-	if p, n := m.Pinned(); p != pinned || n != needed {
-		return fmt.Errorf("%d bytes are pinned and %d needed, the entries have %d and %d", p, n, pinned, needed)
-	}
-	return nil
-}
-
-// check compares what e counts with the truth.
-func (e *entries) check(lives map[uint64]uint32) error {
-	live := 0
-	for i, c := range e.chunks {
-		some := 0
-		for k, u := range c.uses() {
-			n := u.live
-			if index := c.number*chunkEntries + uint64(k); n != lives[index] {
-				return fmt.Errorf("entry %d: live is %d, has %d batches", index, n, lives[index])
-			}
-			if n > 0 {
-				some++
-			}
-		}
-		if some == 0 || some != bits.OnesCount64(c.live) || i > 0 && e.chunks[i-1].number >= c.number {
-			return fmt.Errorf("chunk %d counts %d live entries, has %d, or is out of order", c.number, bits.OnesCount64(c.live), some)
-		}
-		live += some
-	}
-	if live != len(lives) {
-		return fmt.Errorf("%d entries are live, %d known", len(lives), live)
-	}
-	return nil
+	return err
 }
 
 // check returns what is wrong with the pages of x.
@@ -125,17 +139,11 @@ func (x *index) check() error {
 	return nil
 }
 
-func (m *Machine) checkStore(s *storeState, entryLives map[uint64]uint32) error {
-	pairs := make(map[message.ID]uint64)
-	count := func(first message.ID, n uint64) bool {
-		for k := range n {
-			pairs[first+message.ID(k)]++
-		}
-		return true
-	}
+func (m *Machine) checkStore(s *storeState, uses *entryCount) error {
+	pairs := newPairCount(&s.index)
 	for _, c := range m.chores.list {
 		if c.ids != nil && c.store == s.id {
-			c.ids.Runs(0, ^message.ID(0), count)
+			c.ids.Runs(0, ^message.ID(0), pairs.add)
 		}
 	}
 	var dynamic uint32
@@ -155,43 +163,74 @@ func (m *Machine) checkStore(s *storeState, entryLives map[uint64]uint32) error 
 		if d.dynamic {
 			dynamic++
 		}
-		d.pending.Runs(0, ^message.ID(0), count)
+		d.pending.Runs(0, ^message.ID(0), pairs.add)
 	}
 	if dynamic != s.dynamic {
 		return fmt.Errorf("%d dynamic durables, counted %d", dynamic, s.dynamic)
 	}
-	var messages, bytes, sum uint64
-	prev := message.ID(0)
-	err := s.index.check()
-	s.index.each(func(b *batch) {
-		if b.first <= prev || b.last() > s.last() {
-			err = fmt.Errorf("batch %v after %v, last id is %v", b.first, prev, s.last())
-		}
-		prev = b.last()
-		var want uint64
-		for id := b.first; id <= b.last(); id++ {
-			want += pairs[id]
-		}
-		if b.live != want || want == 0 {
-			err = fmt.Errorf("batch %v: live is %d, %d pairs are pending", b.first, b.live, want)
-		}
-		sum += want
-		entryLives[b.entry]++
-		m0, b0 := b.usage()
-		messages, bytes = messages+m0, bytes+b0
-	})
-	if err != nil {
+	return s.checkBatches(pairs, uses)
+}
+
+// pairCount counts the pending (durable, message) pairs in each batch of a store.
+type pairCount struct {
+	batches []batchPairs // ascending
+	all     uint64       // also those in no batch
+}
+
+type batchPairs struct {
+	batch
+	pairs uint64
+}
+
+func newPairCount(x *index) *pairCount {
+	n := 0
+	for _, p := range x.pages {
+		n += p.len()
+	}
+	c := &pairCount{batches: make([]batchPairs, 0, n)}
+	x.each(func(b *batch) { c.batches = append(c.batches, batchPairs{batch: *b}) })
+	return c
+}
+
+// add counts one pair for each of the n messages from first on.
+func (c *pairCount) add(first message.ID, n uint64) bool {
+	c.all += n
+	last := first + message.ID(n-1)
+	at := sort.Search(len(c.batches), func(i int) bool { return c.batches[i].last() >= first })
+	for ; at < len(c.batches) && c.batches[at].first <= last; at++ {
+		b := &c.batches[at]
+		b.pairs += uint64(min(last, b.last())-max(first, b.first)) + 1
+	}
+	return true
+}
+
+// checkBatches compares the index and the size of s with the pending pairs.
+func (s *storeState) checkBatches(c *pairCount, uses *entryCount) error {
+	if err := s.index.check(); err != nil {
 		return err
 	}
+	var messages, bytes, sum uint64
+	prev := message.ID(0)
+	for i := range c.batches {
+		b := &c.batches[i]
+		if b.first <= prev || b.last() > s.last() {
+			return fmt.Errorf("batch %v after %v, last id is %v", b.first, prev, s.last())
+		}
+		prev = b.last()
+		if b.live != b.pairs || b.pairs == 0 {
+			return fmt.Errorf("batch %v: live is %d, %d pairs are pending", b.first, b.live, b.pairs)
+		}
+		sum += b.pairs
+		uses.add(&b.batch)
+		m0, b0 := b.usage()
+		messages, bytes = messages+m0, bytes+b0
+	}
 	if messages != s.messages || bytes != s.bytes {
-		return fmt.Errorf("accounts %d messages and %d bytes, holds %d and %d", s.messages, s.bytes, messages, bytes)
+		return fmt.Errorf("messages and bytes of a store are the sums over its index: it counts %d and %d, the index has %d and %d",
+			s.messages, s.bytes, messages, bytes)
 	}
-	var all uint64
-	for _, n := range pairs {
-		all += n
-	}
-	if all != sum {
-		return fmt.Errorf("%d pairs are pending, the index has %d", all, sum)
+	if c.all != sum {
+		return fmt.Errorf("%d pairs are pending, the index has %d", c.all, sum)
 	}
 	return nil
 }
@@ -242,6 +281,9 @@ func (m *Machine) checkMore(d *durableState) error {
 
 // check compares the set of the ids that wait with the calendar, as far as they are pending.
 func (w *waits) check(pending *durable.Pending) error {
+	if w.Len() == 0 && w.set.Len() == 0 {
+		return nil
+	}
 	var set durable.Pending
 	w.Each(func(r Range) { set.AddRange(r.First, uint64(r.Last-r.First)+1) })
 	var err error

@@ -79,11 +79,11 @@ func indexSteps(t *testing.T, rnd *rand.Rand) {
 	if live != len(needed) {
 		t.Fatalf("%d entries live, want %d", live, len(needed))
 	}
-	lives := map[uint64]uint32{}
+	lives := newEntryCount(&m.entries)
 	for e := range needed {
-		lives[e] = 1
+		lives.add(&batch{entry: e})
 	}
-	if err := errors.Join(m.entries.check(lives), s.index.check()); err != nil {
+	if err := errors.Join(lives.checkLive(), s.index.check()); err != nil {
 		t.Fatal(err)
 	}
 	seen := map[uint64]bool{}
