@@ -121,7 +121,7 @@ type Totals struct {
 
 // Dispatcher hands out the messages of one durable. See the package comment.
 //
-// Invariants, in the order that check tests them:
+// Invariants, which [Dispatcher.Check] tests:
 //
 //  1. claims and free are sound and disjoint, so an id is in one place;
 //  2. every pending id between withheld and the cursor of its lane is in one of them, unless it is not due;

@@ -59,7 +59,7 @@ func TestFailedMessagesAreParked(t *testing.T) {
 		if ids := handed(next); !slices.Equal(ids, []message.ID{1, 3, 4, 5}) {
 			t.Fatalf("the next leader hands out %v", ids)
 		}
-		if err := next.check(rec); err != nil {
+		if err := next.check(); err != nil {
 			t.Fatal(err)
 		}
 		next.Unpark(2, 2)

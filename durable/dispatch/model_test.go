@@ -383,7 +383,7 @@ func (m *model) step() {
 		m.want()
 		m.deliver()
 	}
-	if err := m.d.check(m.rec); err != nil {
+	if err := m.d.check(); err != nil {
 		m.t.Fatal(err)
 	}
 	m.compare()

@@ -68,7 +68,7 @@ func runScript(t *testing.T, text string) string {
 		if err := s.run(words[0]); err != nil {
 			t.Fatalf("%q: %v", line, err)
 		}
-		if err := s.d.check(s.rec); err != nil {
+		if err := s.d.check(); err != nil {
 			t.Fatalf("after %q: %v", line, err)
 		}
 	}
