@@ -64,6 +64,7 @@ func (c *siteCluster) apply(command []byte) store.Result {
 	c.log = append(c.log, logged{c.term, wallStart + c.x.now, command})
 	index := uint64(len(c.log))
 	r := c.replay(c.m, index)
+	c.x.judge.Check(c.x.opts.checkMachine(c.m))
 	c.x.applied++
 	c.x.noteText(0, "apply", index, uint64(command[0]), uint64(r.First), r.Detail)
 	c.x.learn(c, index, command, r)

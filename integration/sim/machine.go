@@ -55,7 +55,9 @@ func (m *machine) Apply(e cluster.Entry, out []store.Result) ([]store.Result, er
 		Content: m.contentOf(e), Results: m.resultsOf(results), State: m.Hash(),
 	})
 	w.note(m.n.id, "apply", e.Index, e.Term, uint64(len(e.Commands)))
+	m.n.checkDispatchers(m.Service)
 	if first {
+		w.judge.Check(w.opts.checkMachine(m.Machine))
 		w.work.learn(m, e, results)
 		w.checkStamp(e, steady)
 		if r := w.reigns[e.Term]; r != nil && m.StateTime() > e.Stamp { // the stamps continue from a loaded state

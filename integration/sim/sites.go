@@ -179,6 +179,7 @@ func (x *twins) learn(m *twinMachine, e cluster.Entry, results []store.Result) {
 		return
 	}
 	x.entries[m.last] = got
+	x.judge.Check(x.opts.checkMachine(m.Machine))
 	for i, r := range results {
 		switch number := x.commands[string(e.Commands[i])]; {
 		case number == 0:
