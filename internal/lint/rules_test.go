@@ -13,7 +13,7 @@ import (
 var pure = []string{
 	"message", "durable", "durable/dispatch", "store", "store/forward", "store/statefile", "realm/catalog", "cluster/promotion",
 	"internal/lostquorum", "server/service", "server/internal/control/placement", "server/internal/control/watchdog/judge",
-	"internal/amqp/wire", "gateway/amqp/internal/channel", "internal/amqp/routing", "internal/amqp/topology",
+	"internal/amqp/wire", "gateway/amqp/internal/channelstate", "internal/amqp/routing", "internal/amqp/topology",
 }
 
 // isPure reports whether a file must not use the clock, random numbers or I/O. In

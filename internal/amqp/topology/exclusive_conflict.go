@@ -5,7 +5,8 @@ import (
 	"slices"
 )
 
-// ExclusiveConflict is the refusal of a method because of the exclusive queue or the consumer of a connection. That connection may be dead, and only its gateway knows.
+// ExclusiveConflict is the refusal of a method because of the exclusive queue or the consumer of a connection.
+// That connection may be dead, and only its gateway knows.
 //
 // So the entry has the counter "asked". Another gateway asks by making it odd. The owner's gateway answers by making it even, but only for an open
 // connection. Many callers share one question, and it ends with its entry.
