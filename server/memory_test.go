@@ -78,7 +78,7 @@ func testShortOfMemory(t *testing.T) {
 		}
 	}
 	linkRefusal := func(from, to string) *fault.Fault {
-		target := must(n.finder.Resolve(to))
+		target := must(n.finder.StreamTarget(to, 0))
 		target.Source = from
 		return target.Admit(route.Link)
 	}
@@ -103,7 +103,7 @@ func testShortOfMemory(t *testing.T) {
 		t.Error("links must wait only at the large store")
 	}
 	_, topology, _ := n.realm.View().Realm.VirtualHosts[0].Stores()
-	if f := must(n.finder.Resolve(topology)).Admit(route.Publish); f != nil {
+	if f := must(n.finder.StreamTarget(topology, 0)).Admit(route.Publish); f != nil {
 		t.Errorf("no door can delete a queue: %v", f)
 	}
 

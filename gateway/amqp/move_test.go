@@ -96,7 +96,7 @@ func TestMoveChooses(t *testing.T) {
 		n.moves(amqptool.Moving{From: "from", To: "to", Search: "TASK: 4711"}, 1)
 		n.moves(amqptool.Moving{From: "from", To: "to", Until: plan.Until, Lineage: plan.Lineage}, 2)
 		for says, what := range map[string]amqptool.Moving{
-			`no queue "x"`: {From: "x"}, `no queue "y"`: {From: "from", To: "y"}, `no queue "x#a-1"`: {From: "x#a-1"}, "already": {From: "from", To: "from"},
+			`no queue "x"`: {From: "x"}, `no queue "y"`: {From: "from", To: "y"}, `no queue "x#tej7m2ec6e-1"`: {From: "x#tej7m2ec6e-1"}, "already": {From: "from", To: "from"},
 			"browse again": {From: "from", To: "to", Lineage: plan.Lineage + 1},
 		} {
 			if _, err := amqptool.Move(t.Context(), n.Connect(), slashHost, what); err == nil || !strings.Contains(err.Error(), says) {

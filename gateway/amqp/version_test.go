@@ -50,7 +50,7 @@ func TestUnknownVersionOfTopology(t *testing.T) {
 				idle.closedWith(wire.ConnectionForced, newer.says)
 				_, planning := PlanImport(ctx, c, realm.VirtualHost{Name: "/"}, nil)
 				_, listing := n.gateway.answerQuery(ctx, []byte(`{"kind": "queues", "limit": 10}`))
-				for _, err := range []error{planning, listing, DeleteQueue(ctx, c, "/", "dead#a-1")} {
+				for _, err := range []error{planning, listing, DeleteQueue(ctx, c, "/", "dead#tej7m2ec6e-1")} {
 					if !strings.Contains(fmt.Sprint(err), newer.says) {
 						t.Errorf("a command ends with %v, want %q", err, newer.says)
 					}

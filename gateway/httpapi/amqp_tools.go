@@ -99,7 +99,7 @@ func exportDefinitions(ctx context.Context, c *call) (*definitionsFile, error) {
 // deleteQueue takes the name of the durable, so it spares a new queue that has taken the name meanwhile.
 func deleteQueue(ctx context.Context, c *call) (nothing, error) {
 	if !amqptool.IsDurableOfQueue(c.Text("stored_as")) {
-		return nothing{}, httpjson.Invalid("stored_as must have the form NAME#ID; take it from GET /amqp/queues")
+		return nothing{}, httpjson.Invalid("stored_as is not the durable of a queue; take it from GET /amqp/queues")
 	}
 	v, err := c.virtualHost()
 	if err != nil {

@@ -67,7 +67,7 @@ var (
 		"endpoint": "greedy", "store": "greedy", "subject": "greedy.news", "durable": "everyone", "map": "seats", "key": "large",
 		"cluster": "main", "server": "s1", "revision": "1", "client": "1", "link": "none", "site": "none",
 	}
-	inQueries = map[string]string{"limit": "1000", "max_body": "1048576", "timeout": "2m", "queue": deep(0), "stored_as": "gone%23a-1", "policy": "spare"}
+	inQueries = map[string]string{"limit": "1000", "max_body": "1048576", "timeout": "2m", "queue": deep(0), "stored_as": "gone%23tej7m2ec6e-1", "policy": "spare"}
 	inBodies  = map[string]string{
 		"endpoint": `"greedy"`, "id": "0", "ids": `["1"]`, "max": "1000", "lease": `"1s"`, "kind": `"shared"`, "subjects": `["greedy.spare"]`,
 		"publish": `[{"endpoint":"greedy","messages":[{}]}]`, "receipt": `"RECEIPT"`, "release": `["RECEIPT"]`,

@@ -60,7 +60,7 @@ func FindQueue(ctx context.Context, c *client.Client, virtualHost, name string) 
 	return "", "", noQueue(list.VHost, name)
 }
 
-// IsDurableOfQueue reports whether a name has the form NAME#ID.
+// IsDurableOfQueue reports whether a name has the form that a gateway gives to the durable of a queue.
 func IsDurableOfQueue(name string) bool {
 	return queuename.IDOf(name) != ""
 }

@@ -32,7 +32,7 @@ const (
 	triesAtFront = 3
 )
 
-// waitlist is a gateway's copy of the list, and its own part in it.
+// waitlist is a gateway's cache of the list, and its own part in it.
 type waitlist struct {
 	key     string        // of this gateway
 	changed chan struct{} // wakes awaitFront
@@ -96,7 +96,7 @@ func (w *waitlist) mustJoin() bool {
 	return time.Since(w.contested) < passAfter || len(w.mu.others) > 0
 }
 
-// first returns the key and the revision of the first gateway, given the revision of this one. It returns "" if the copy cannot tell yet.
+// first returns the key and the revision of the first gateway, given the revision of this one. It returns "" if the cache cannot tell yet.
 func (w *waitlist) first(own message.ID) (key string, least message.ID) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
