@@ -48,7 +48,8 @@ func settingsOf(args wire.Table) (s Settings) {
 	milliseconds := func(name string) time.Duration {
 		return time.Duration(min(number(name), MaxTime.Milliseconds())) * time.Millisecond
 	}
-	s.Quorum, s.SingleActive = queueType(args) == quorum, args.Get("x-single-active-consumer").True()
+	s.Quorum = args.Get(typeArgument).Plain() == wire.String(quorum) // queueType would format a value of any size
+	s.SingleActive = args.Get("x-single-active-consumer").True()
 	s.TTL, s.Expires, s.ConsumerTimeout = milliseconds("x-message-ttl"), milliseconds("x-expires"), milliseconds("x-consumer-timeout")
 	s.MaxLength, s.MaxBytes, s.Refuses = number("x-max-length"), number("x-max-length-bytes"), args.Get("x-overflow") == wire.String("reject-publish")
 	s.DeliveryLimit = number("x-delivery-limit")

@@ -35,3 +35,20 @@ func FuzzEntry(f *testing.F) {
 		}
 	})
 }
+
+// A leader decodes the entries of a transaction before it refuses them.
+func TestDecodingFormatsNoValue(t *testing.T) {
+	kind := wire.String(quorum)
+	allocations := func() float64 {
+		args := wire.NewTable(wire.Field{Name: typeArgument, Value: kind})
+		entry := string(wire.NewTable(wire.Field{Name: "args", Value: wire.Nested(args)}))
+		return testing.AllocsPerRun(10, func() { DecodeQueue("1", entry) })
+	}
+	usual := allocations()
+	for range 100 {
+		kind = wire.Nested(wire.NewTable(wire.Field{Name: "k", Value: kind}))
+	}
+	if got := allocations(); got > usual {
+		t.Errorf("a nested queue type takes %v allocations, and a usual one %v", got, usual)
+	}
+}

@@ -196,8 +196,13 @@ func (v Value) Plain() Value {
 	return v
 }
 
-// String returns the value for people.
-func (v Value) String() string {
+// String returns the value for people. It shows at most MaxDepth levels, because nobody has checked the depth of a stored value.
+func (v Value) String() string { return v.format(MaxDepth) }
+
+func (v Value) format(depth int) string {
+	if depth < 0 {
+		return "..."
+	}
 	if n, ok := v.Int(); ok {
 		return strconv.FormatInt(n, 10)
 	}
@@ -217,12 +222,12 @@ func (v Value) String() string {
 		return strconv.Itoa(int(int32(unsigned(v.Raw[1:])))) + "e-" + strconv.Itoa(int(v.Raw[0]))
 	case KindArray:
 		for item := range v.Items() {
-			parts = append(parts, item.String())
+			parts = append(parts, item.format(depth-1))
 		}
 		return "[" + strings.Join(parts, ", ") + "]"
 	case KindTable:
 		for name, item := range v.Table().All() {
-			parts = append(parts, name+": "+item.String())
+			parts = append(parts, name+": "+item.format(depth-1))
 		}
 		return "{" + strings.Join(parts, ", ") + "}"
 	}

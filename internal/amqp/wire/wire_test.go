@@ -277,3 +277,12 @@ func TestDecodersDoNotAllocate(t *testing.T) {
 		t.Errorf("the decoders allocate %v times", n)
 	}
 }
+
+func TestTextOfDeepValueEnds(t *testing.T) {
+	for depth, cut := range map[int]bool{MaxDepth: false, 2000: true} {
+		text := Nested(deep(depth)).String()
+		if strings.Contains(text, "...") != cut || len(text) > 10*MaxDepth {
+			t.Errorf("a value with %d levels has the text %.400s", depth, text)
+		}
+	}
+}
