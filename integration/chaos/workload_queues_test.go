@@ -3,6 +3,7 @@ package chaos
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -221,10 +222,23 @@ func fillTight(l *life, g *ledger) (err error) {
 			l.step()
 		} else if is(failed, client.ErrStoreFull) {
 			l.count("queues: refusals")
+			judgeCause(l, failed)
 		}
 		err = l.endure(except(failed, client.ErrStoreFull))
 	}
 	return err
+}
+
+// judgeCause checks a refusal of fillTight. It must name the durable as data exactly if it does so in its text.
+func judgeCause(l *life, err error) {
+	e, ok := errors.AsType[*client.Error](err)
+	if !ok {
+		return
+	}
+	named := e.Cause == "durable-limit" && e.Durable == "work"
+	if named != strings.Contains(e.Message, `durable "work"`) {
+		l.violate(withinLimit, "%s gets the cause %q and the durable %q with: %v", l.name, e.Cause, e.Durable, err)
+	}
 }
 
 // emptyTight takes all that the durable has, which must be within its limit.
