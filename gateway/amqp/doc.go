@@ -23,10 +23,10 @@
 //	publish*.go              basic.publish; the table in publish.go compares its five ways
 //	consume.go, get.go       basic.consume and basic.get, which receive through subscription*.go
 //	settle.go, tx.go         acknowledgements, rejections and transactions
-//	clients*.go              the clients through which a connection reaches the stores
+//	goclients*.go            the clients through which a connection reaches the stores
 //	query*.go, metrics*.go   what operators see; queue_purpose.go recognizes delay queues and parking queues
 //	audit.go                 audit records and events; refusal_log.go logs refusals
-//	import*.go, delete.go    calls for the command line
+//	import*.go, admin_*.go   calls for the command line
 //	errors.go, limits.go     reply codes, timeouts and sizes
 //
 // # Goroutines

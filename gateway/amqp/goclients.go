@@ -29,7 +29,7 @@ func closeNow(c *client.Client) {
 type sharedClients struct {
 	sync.Mutex
 	open map[sharedKey]*sharedClient
-	idle map[*sharedClient]time.Time // the open ones without users, and since when; see clients_idle.go
+	idle map[*sharedClient]time.Time // the open ones without users, and since when; see goclients_idle.go
 }
 
 // The window of a shared publisher. Each message of 64 KiB fills a batch, and with the usual eight, too few of them would share an fsync.
