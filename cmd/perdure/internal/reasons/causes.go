@@ -19,6 +19,18 @@ var causes = []struct{ name, reason, means string }{
 	{cause.PartlyPromoted, "SITE_REFUSED", "the promotion has happened, but a cluster does not serve yet"},
 }
 
+// findCause is Find for the letters of a cause.
+func findCause(name string) (Reason, bool) {
+	for _, c := range causes {
+		if letters(c.name) == name {
+			r, ok := Find(c.reason)
+			r.Means = c.means
+			return r, ok
+		}
+	}
+	return Reason{}, false
+}
+
 // causesSection returns the last section of docs/errors.md.
 func causesSection() string {
 	var rows strings.Builder

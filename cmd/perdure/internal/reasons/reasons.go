@@ -45,12 +45,12 @@ func letters(name string) string {
 }
 
 // Find returns the reason that a user has typed or pasted, such as store-full, (STORE_FULL),
-// REASON_STORE_FULL or ErrStoreFull.
+// REASON_STORE_FULL or ErrStoreFull. For a cause, such as durable-limit, it returns the reason with the meaning of that cause.
 func Find(name string) (Reason, bool) {
 	name = letters(name)
 	i := slices.IndexFunc(all, func(r Reason) bool { return letters(r.Name) == name })
 	if i < 0 {
-		return Reason{}, false
+		return findCause(name)
 	}
 	return all[i], true
 }

@@ -53,3 +53,11 @@ func TestFind(t *testing.T) {
 		}
 	}
 }
+
+func TestFindKnowsCauses(t *testing.T) {
+	for _, c := range causes {
+		if r, ok := Find(c.name); !ok || r.Name != c.reason || r.Means != c.means {
+			t.Errorf("the cause %s leads to %+v", c.name, r)
+		}
+	}
+}

@@ -51,8 +51,9 @@ var all = []Reason{
 		Means: "the bytes are not a batch, or a checksum differs",
 		Do:    "Check how the client encodes batches, and send the batch again"},
 	{Name: "STORE_FULL", From: Server, Retry: "yes",
-		Means: "a limit of the store is reached, also that of its [publish keys](client.md#publish-keys), " +
-			"or its cluster lacks [disk space](failures.md#full-disks) or [memory](failures.md#a-server-is-short-of-memory)",
+		Means: "a limit of the store, of its [publish keys](client.md#publish-keys) or of a durable is reached, " +
+			"or its cluster lacks [disk space](failures.md#full-disks) or [memory](failures.md#a-server-is-short-of-memory). " +
+			"The [cause](errors.md#causes) says which",
 		Do: "Acknowledge or purge messages, raise the limit, or free space. `perdure durable ls` shows which durable holds the backlog"},
 	{Name: "SEQUENCE_GAP", From: Server, Retry: "yes",
 		Means: "batches before this one are missing; `last_sequence` names the last one that the store has",
