@@ -26,9 +26,14 @@ var earlierCauses = []struct{ reason, phrase, cause string }{
 	{"SITE_REFUSED", " is promoted, but ", cause.PartlyPromoted},
 }
 
+var earlierRedrive = regexp.MustCompile(`^dead letter \S+ would pass a limit of durable (.+) of store `)
+
 // earlierCause returns the cause and the durable of an error.
 func earlierCause(reason, text string) (why, durable string) {
 	durable = quotedAfter(text, "store full: durable ")
+	if m := earlierRedrive.FindStringSubmatch(text); m != nil {
+		durable = m[1]
+	}
 	if reason == "STORE_FULL" && durable != "" {
 		return cause.DurableLimit, durable
 	}

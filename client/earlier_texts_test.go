@@ -23,6 +23,7 @@ func TestCausesOfEarlierServers(t *testing.T) {
 		{full, `durable limit: store "s" has 2 dynamic durables, its dynamic_durable_limit`, "durable-count", ""},
 		{full, "cluster main takes no messages now: the disk of server s1 is nearly full; acknowledge messages, or make room", "disk", ""},
 		{full, "store s takes no messages now: server s1 is short of memory; acknowledge or purge messages", "memory", ""},
+		{full, "dead letter 1:7 would pass a limit of durable w of store s; wait", "durable-limit", "w"},
 		{full, "store full: transaction 7 was refused: store full", "", ""},
 		{perdurepb.Reason_REASON_PERMISSION_DENIED, `endpoint "e" reaches only its own durables, and not the whole store`, "confined-endpoint", ""},
 		{perdurepb.Reason_REASON_SITE_REFUSED, "site west is promoted, but cluster main does not serve yet", "partly-promoted", ""},

@@ -41,4 +41,10 @@ func testOwnPermissionStays(t *testing.T) {
 	if e := wantReason(t, err, perdurepb.Reason_REASON_REALM_INVALID); !strings.Contains(e.Problems[0].Message, `you are user "root"`) {
 		t.Errorf("%v", e.Problems)
 	}
+	for user, want := range map[string]string{"root": "", "Root": "root"} {
+		document := replace(t, secured(), "{name: root,", "{name: "+user+",")
+		if plan := must(n.admin.PlanRealm(n.ctx(), &perdurepb.PlanRealmRequest{Document: []byte(document)})); plan.LockedOut != want {
+			t.Errorf("a definition with the user %s locks out %q, want %q", user, plan.LockedOut, want)
+		}
+	}
 }

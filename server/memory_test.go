@@ -93,6 +93,7 @@ func testShortOfMemory(t *testing.T) {
 	if problems := fmt.Sprint(must(nodes[1].admin.Status(n.ctx(), &perdurepb.StatusRequest{})).Problems); !strings.Contains(problems, "20 messages in durable audit") {
 		t.Errorf("the problems are %s", problems)
 	}
+	nodes[1].warns(`kind:"memory"`)
 	refusing("")
 	follower.set(51)
 	refusing("large")

@@ -513,7 +513,7 @@ func TestWayBackOfAMoveThatStays(t *testing.T) {
 		}
 		w.lists(ofLocal, "")
 		w.has("b", "b1 b2")
-		if status := w.marks(ofMain, "e1"); !strings.Contains(status, "nothing to recover") {
+		if status := w.marks(ofMain, "e1"); !strings.Contains(status, "nothing to recover") || !strings.Contains(status, `"nothing-to-recover"`) {
 			t.Errorf("the status of the east is %s", status)
 		}
 		if status := w.marks(ofLocal, "w1"); strings.Contains(status, "may have lost") {

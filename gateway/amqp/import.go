@@ -35,6 +35,7 @@ type Definition struct {
 type Verdict struct {
 	Creates, Changes bool // only a policy changes
 	Refusal          string
+	Inequivalent     bool           // the refusal is that it exists with other arguments
 	Warnings         []string       // the last verdict also has those about the whole import
 	Policy           map[string]any // what a new or changed queue or exchange gets beside its arguments
 }
@@ -85,6 +86,7 @@ func planOn(e *topology.Editor, newID func() string, all []Definition) []Verdict
 			verdicts[i].Refusal = "its source or its destination is left out"
 		} else if refusal, ok := errors.AsType[*wire.Error](d.edit(e, newID)); ok {
 			verdicts[i].Refusal, refused[[2]string{d.Kind, d.Name}] = refusal.Text, true
+			verdicts[i].Inequivalent = refusal.Inequivalent
 		} else if e.Edits() > before {
 			policy, _ := d.lookUp(e.Topology)
 			verdicts[i] = Verdict{Creates: !exists, Changes: exists, Policy: policyValues(policy)}

@@ -4,11 +4,13 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+
+	"github.com/perdure/perdure/internal/findings"
 )
 
 // forgotten is part of a server's message about a fenced service that cannot return, so
 // do not wait for it.
-const forgotten = "cannot return: "
+const forgotten = findings.NoReturn
 
 // FencedError means that a server runs, and that only its fenced services keep it
 // from being ready.

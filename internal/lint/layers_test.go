@@ -25,7 +25,7 @@ var layers = []layer{
 	{"internal/tablelog", of("api/table/v1", "internal/wholefile")},
 	{"integration/bitrot", of("cluster", "store")},
 	{"internal/firstrealm", nil},
-	{"internal/fleet", nil},
+	{"internal/fleet", of("internal/findings")},
 	{"internal/flights", nil},
 	{"internal/lint", nil},
 	{"internal/testtier", nil},
@@ -159,6 +159,7 @@ var layers = []layer{
 	{"cmd/perdure/internal/benchcmd", of("cmd/perdure/internal/cli", "client", "bench", "realm", "internal/usertext")},
 	{"cmd/perdure", of("cmd/perdure/internal/...", "client/backup/backups", "embedded", "server", "internal/fleet", "internal/loglevel")},
 
+	{"server/internal/sitemodel", nil},
 	{"integration/...", of("api/...", "message", "realm/...", "durable/...", "store/...", "cluster/...", "server/...",
 		"client", "bench", "embedded", "gateway/amqp", "gateway/dataapi", "internal/fleet", "internal/flights", "internal/heap", "internal/lean",
 		"internal/lostquorum", "integration/...", "internal/amqp/queuename")},
@@ -172,7 +173,7 @@ var rows = [][]string{
 	{"server/internal/state/..."},
 	{"server/internal/control/...", "server/history"},
 	{"server/internal/rpc/...", "server/inproc"},
-	{"server", "server/internal/sitemodel"},
+	{"server"},
 }
 
 var belowServer = of("api/...", "cluster/...", "durable/...", "internal/...", "message/...", "realm/...", "store/...")
@@ -289,6 +290,8 @@ func TestLayersSeePlantedImports(t *testing.T) {
 		{"client", module + "store", 1},
 		{"cluster/raftlog", module + "cluster", 0},
 		{"cluster/raftlog", module + "api/state/v1", 1},
+		{"server", module + "cluster/clustertest", 1},
+		{"server", module + "client", 1},
 		{"integration/sim", module + "cluster/clustertest", 0},
 		{"server/internal/control/fresh", module + "store", 0},
 		{"server/internal/control/fresh", module + "server/fault", 0},

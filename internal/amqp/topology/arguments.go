@@ -220,8 +220,8 @@ func inequivalent(what string, all []difference) error {
 	}
 	for _, d := range all {
 		if d.received.Plain() != d.current.Plain() {
-			return wire.Errorf(wire.PreconditionFailed, "inequivalent arg '%s' for %s: received %s but current is %s",
-				d.name, what, show(d.received), show(d.current))
+			text := fmt.Sprintf("inequivalent arg '%s' for %s: received %s but current is %s", d.name, what, show(d.received), show(d.current))
+			return &wire.Error{Code: wire.PreconditionFailed, Text: text, Inequivalent: true}
 		}
 	}
 	return nil

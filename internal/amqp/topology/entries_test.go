@@ -3,6 +3,8 @@ package topology
 import (
 	"testing"
 	"unicode/utf8"
+
+	"github.com/perdure/perdure/internal/amqp/wire"
 )
 
 const sample = "\x04nameS\x00\x00\x00\x04work" + "\x04argsF\x00\x00\x00\x22" + "\x01vV\x00B\x07\x16x-dead-letter-exchangeS\x00\x00\x00\x00" +

@@ -46,6 +46,8 @@ type Error struct {
 	Code  Code
 	Text  string
 	Cause ID // the method that failed, or 0
+
+	Inequivalent bool // a declaration differs from the first one
 }
 
 // Errorf returns an [*Error] with a formatted text.

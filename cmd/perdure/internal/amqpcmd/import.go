@@ -169,7 +169,7 @@ func planImport(ctx context.Context, c *client.Client, b *rabbit.Broker, logins 
 			hp.Warnings = append(hp.Warnings, verdicts[i].Warnings...)
 			switch v := verdicts[i]; {
 			case v.Refusal != "":
-				plan.LeftOut = append(plan.LeftOut, omission(h.Name, d, v.Refusal))
+				plan.LeftOut = append(plan.LeftOut, omission(h.Name, d, v))
 			case d.Governs():
 				hp.addPolicy(d, v)
 			case v.Creates:
@@ -208,18 +208,18 @@ func nameOf(d amqp.Definition) string {
 }
 
 // omission explains why the gateway has refused a definition.
-func omission(vhost string, d amqp.Definition, refusal string) rabbit.Omission {
+func omission(vhost string, d amqp.Definition, v amqp.Verdict) rabbit.Omission {
 	// The text of the gateway has the name, which the omission has already.
-	why := strings.Replace(refusal, fmt.Sprintf(" for %s '%s' in vhost '%s'", d.Kind, d.Name, vhost), "", 1)
+	why := strings.Replace(v.Refusal, fmt.Sprintf(" for %s '%s' in vhost '%s'", d.Kind, d.Name, vhost), "", 1)
 	o := rabbit.Omission{VHost: vhost, Kind: d.Kind, Name: nameOf(d), Why: why, Do: "change it in the file and in your programs, and import the file again"}
 	switch {
-	case refusal == amqp.LevelTooLow:
+	case v.Refusal == amqp.LevelTooLow:
 		o.Do = "run perdure realm upgrade, and import the file again"
 	case d.Kind == "binding":
 		o.Do = "import the file again when both exist, or correct the binding"
 	case d.Kind == "queue" && d.Type == "stream":
 		o.Kind, o.Why, o.Do = "stream", "AMQP queues keep no acknowledged messages", "use a store with retention, through HTTP or the Go client"
-	case strings.HasPrefix(why, "inequivalent"):
+	case v.Inequivalent:
 		o.Why, o.Do = "it exists, and differs: "+why, "delete it, or change the file; then import the file again"
 	}
 	return o

@@ -1,9 +1,12 @@
 package vhost
 
 import (
+	"fmt"
 	"strconv"
 	"testing"
 
+	"github.com/perdure/perdure/client"
+	"github.com/perdure/perdure/internal/amqp/queuename"
 	"github.com/perdure/perdure/internal/amqp/topology"
 	"github.com/perdure/perdure/internal/amqp/wire"
 )
@@ -32,5 +35,18 @@ func TestCopiesForQueuesWithLimitOfBytes(t *testing.T) {
 	}
 	if served != len(queues) || len(properties) != 1 {
 		t.Errorf("the copies serve %d queues, and have the properties %d times", served, len(properties))
+	}
+}
+
+func TestRefusingQueueReadsNoText(t *testing.T) {
+	const id = "tej7m2ec6e-2"
+	durable := queuename.Durable("work", id)
+	for want, refusal := range map[string]*client.Error{
+		id: {Reason: "STORE_FULL", Cause: "durable-limit", Durable: durable, Message: "x"},
+		"": {Reason: "STORE_FULL", Cause: "store-limit", Message: "store full: durable " + strconv.Quote(durable)},
+	} {
+		if got := RefusingQueue(fmt.Errorf("transaction: %w", refusal)); got != want {
+			t.Errorf("%v names the queue %q, want %q", refusal, got, want)
+		}
 	}
 }

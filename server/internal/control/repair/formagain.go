@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/perdure/perdure/internal/eventlog"
+	"github.com/perdure/perdure/internal/findings"
 	"github.com/perdure/perdure/internal/lostquorum"
 	"github.com/perdure/perdure/internal/usertext"
 	"github.com/perdure/perdure/realm"
@@ -113,7 +114,7 @@ func brokenOf(c *catalog.ClusterView, members map[uint64]lostquorum.Member) stri
 }
 
 // noMajority says that a cluster cannot recover by itself.
-const noMajority = hosted.NoReturn + "the cluster has lost its majority; if all disks are mounted, run perdure cluster force-quorum"
+const noMajority = findings.NoReturn + "the cluster has lost its majority; if all disks are mounted, run perdure cluster force-quorum"
 
 // beginEpoch has a dead cluster formed again. It returns why that is not possible yet.
 func (rp *Repairer) beginEpoch(ctx context.Context, v *catalog.View, c *catalog.ClusterView, missing []uint64) string {

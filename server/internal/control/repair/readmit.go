@@ -10,6 +10,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/perdure/perdure/internal/findings"
 	"github.com/perdure/perdure/realm/catalog"
 	"github.com/perdure/perdure/server/internal/base/datadir"
 	"github.com/perdure/perdure/server/internal/base/peers"
@@ -61,7 +62,7 @@ func (rp *Repairer) readmit(ctx context.Context, v *catalog.View, c *catalog.Clu
 		return false
 	}
 	if why := rp.Engines.Broken(h.Durability); why != "" {
-		why = hosted.NoReturn + why
+		why = findings.NoReturn + why
 		h.WaitsFor.Store(&why)
 		return false
 	}

@@ -9,6 +9,7 @@ import (
 
 	"github.com/perdure/perdure/cluster"
 	"github.com/perdure/perdure/cluster/raftlog"
+	"github.com/perdure/perdure/internal/findings"
 	"github.com/perdure/perdure/internal/histogram"
 	"github.com/perdure/perdure/realm"
 	"github.com/perdure/perdure/realm/catalog"
@@ -133,11 +134,8 @@ func (h *Service) Stranded() bool {
 	return leader == 0
 }
 
-// NoReturn begins the text of Needs if only an operator can help.
-const NoReturn = "cannot return: "
-
 // CannotReturn reports whether a lost service needs an operator.
-func (h *Service) CannotReturn() bool { return strings.HasPrefix(h.Needs(), NoReturn) }
+func (h *Service) CannotReturn() bool { return strings.HasPrefix(h.Needs(), findings.NoReturn) }
 
 // Needs says what a lost service waits for.
 func (h *Service) Needs() string {

@@ -11,6 +11,7 @@ import (
 
 	"github.com/perdure/perdure/cluster"
 	"github.com/perdure/perdure/internal/eventlog"
+	"github.com/perdure/perdure/internal/findings"
 	"github.com/perdure/perdure/realm/catalog"
 	"github.com/perdure/perdure/server/internal/base/datadir"
 	"github.com/perdure/perdure/server/internal/base/peers"
@@ -118,7 +119,7 @@ func (n *Node) cannotReturn(ctx context.Context, why error) error {
 	if 2*lost < len(n.known().core) {
 		return why
 	}
-	return fmt.Errorf("cannot return: a majority of the core servers has lost its data; run perdure realm force-quorum%s: %w", n.OrPromote(), why)
+	return fmt.Errorf(findings.NoReturn+"a majority of the core servers has lost its data; run perdure realm force-quorum%s: %w", n.OrPromote(), why)
 }
 
 // askForReplica asks the other core servers, one of which leads the realm group.

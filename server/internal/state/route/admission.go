@@ -11,8 +11,8 @@ import (
 // could refuse only after every replica has written the messages. But some writes drain a backlog, and so end the shortage.
 //
 // So each writer names its kind of write, and only the table admission says what stops that kind. For example, a server
-// in the stage memory.Full stops each Publish, while a Drain continues. internal/lint finds a writer that names no kind.
-// docs/failures.md explains the table to operators.
+// in the stage memory.Full stops each Publish, while a Drain continues. internal/lint finds a file that proposes messages and never
+// calls Admit. docs/failures.md explains the table to operators.
 
 // Write is a kind of write.
 type Write uint8
