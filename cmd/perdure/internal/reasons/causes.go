@@ -1,6 +1,7 @@
 package reasons
 
 import (
+	"cmp"
 	"fmt"
 	"strings"
 
@@ -9,7 +10,7 @@ import (
 
 var causes = []struct{ name, reason, means string }{
 	{cause.StoreLimit, "STORE_FULL", "the store is at its `message_limit` or `byte_limit`"},
-	{cause.DurableLimit, "STORE_FULL", "a durable is at one of its [limits](durables.md#limits). The error's `durable` names it"},
+	{cause.DurableLimit, "STORE_FULL", "a durable is at one of its [limits](durables.md#limits). The error's `durable` names it. For too many durables, see `durable-count`"},
 	{cause.Reserve, "STORE_FULL", "the store is at a limit, and its reserve for workers has no room either"},
 	{cause.DurableCount, "STORE_FULL", "the store has as many dynamic durables, or as many with costly matchers, as it may have"},
 	{cause.PublishKeys, "STORE_FULL", "the store has as many [publish keys](client.md#publish-keys) as it may have"},
@@ -19,12 +20,19 @@ var causes = []struct{ name, reason, means string }{
 	{cause.PartlyPromoted, "SITE_REFUSED", "the promotion has happened, but a cluster does not serve yet"},
 }
 
+// ownRemedies has the causes for which the remedy of their reason would be wrong.
+var ownRemedies = map[string]string{
+	cause.DurableCount:     "Delete unused durables, or raise the limit that the text names",
+	cause.PublishKeys:      "Wait, or publish batches under one key",
+	cause.ConfinedEndpoint: "Name one of the endpoint's durables, or use another endpoint",
+}
+
 // findCause is Find for the letters of a cause.
 func findCause(name string) (Reason, bool) {
 	for _, c := range causes {
 		if letters(c.name) == name {
 			r, ok := Find(c.reason)
-			r.Means = c.means
+			r.Means, r.Do = c.means, cmp.Or(ownRemedies[c.name], r.Do)
 			return r, ok
 		}
 	}

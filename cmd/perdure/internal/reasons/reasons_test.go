@@ -5,6 +5,7 @@ import (
 	"os"
 	"regexp"
 	"slices"
+	"strings"
 	"testing"
 )
 
@@ -59,5 +60,8 @@ func TestFindKnowsCauses(t *testing.T) {
 		if r, ok := Find(c.name); !ok || r.Name != c.reason || r.Means != c.means {
 			t.Errorf("the cause %s leads to %+v", c.name, r)
 		}
+	}
+	if r, _ := Find("publish-keys"); strings.Contains(r.Do, "purge") {
+		t.Errorf("a purge frees no publish key, but the remedy is %q", r.Do)
 	}
 }
