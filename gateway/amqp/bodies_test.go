@@ -69,7 +69,7 @@ func TestTheWholeBufferOfABodyCounts(t *testing.T) {
 func TestPaddingIsNotUnfinished(t *testing.T) {
 	onOne(t, func(t *testing.T, n *node) {
 		n.channel()
-		a := &n.gateway.connections()[0].admission
+		a := &n.gateway.connections()[0].inputMemory
 		a.pad(1 << 20)
 		equal(t, "with padding", a.keep(maxUnfinished+1<<20, 0), nil)
 		a.pad(-1 << 20)

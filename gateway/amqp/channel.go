@@ -34,7 +34,7 @@ type channel struct {
 	mu struct {
 		sync.Mutex
 		state          channelstate.State[unacked, *publish]
-		inbox          []command // the admission bounds it
+		inbox          []command // the input memory bounds it
 		before         int       // how many unfinished commands precede settlements
 		changing       int       // how many unfinished methods precede basic.nack and basic.reject
 		working        bool
@@ -60,7 +60,7 @@ type channel struct {
 // command is one of a method, a publish, or work that the gateway itself has for the channel.
 type command struct {
 	method  *wire.Method
-	cost    int64 // of the method, in the admission
+	cost    int64 // of the method, in the input memory
 	publish *publish
 	do      func() error
 }
@@ -166,7 +166,7 @@ func (ch *channel) run(commands []command) int {
 		if cmd.method.ID == wire.ChannelClose && !ch.draining && (ch.loss() == nil || ch.conn.ctx.Err() == nil) { // else the connection's end is the answer
 			ch.send(&wire.Method{ID: wire.ChannelCloseOK})
 		}
-		ch.conn.admission.release(cmd.cost)
+		ch.conn.inputMemory.release(cmd.cost)
 	case !ended:
 		ch.fail(cmd.do(), 0)
 	}

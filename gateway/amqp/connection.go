@@ -36,7 +36,7 @@ type connection struct {
 	cancel        context.CancelCauseFunc
 	methodsCtx    context.Context // ends when its unfinished methods must have no effect; see cancelPending
 	cancelMethods context.CancelCauseFunc
-	admission     admission
+	inputMemory   inputMemory
 	sendBacklog   sendBacklog
 	out           output
 	clients       clients
@@ -86,7 +86,7 @@ func newConnection(g *gateway, socket net.Conn) *connection {
 	c := &connection{gateway: g, socket: socket, number: g.numbers.Add(1), since: time.Now()}
 	c.ctx, c.cancel = context.WithCancelCause(context.Background())
 	c.methodsCtx, c.cancelMethods = context.WithCancelCause(context.Background())
-	c.admission.c, c.sendBacklog.c, c.admission.line = c, c, g.server.Meter().Open(socket)
+	c.inputMemory.c, c.sendBacklog.c, c.inputMemory.line = c, c, g.server.Meter().Open(socket)
 	c.out.init(c.sendBacklog.write, c.fail)
 	c.in, c.mu.channels, c.mu.ownConns = bufio.NewReaderSize(c.unwrap(), readBuffer), map[uint16]*channel{}, map[net.Conn]bool{}
 	return c
@@ -106,7 +106,7 @@ func (c *connection) unwrap() io.Reader {
 func (c *connection) Read(p []byte) (int, error) {
 	c.reads.Add(1)
 	defer c.reads.Add(1)
-	return c.admission.read(p)
+	return c.inputMemory.read(p)
 }
 
 // fail ends the connection, from any goroutine. The client gets the first reason, if that is a [*wire.Error].
@@ -257,7 +257,7 @@ func (c *connection) tick(n int) {
 		c.out.answer(wire.AppendHeartbeat)
 		p.written, p.writeIdle = c.out.position(), -1
 	}
-	waits, progress := c.admission.waiting()
+	waits, progress := c.inputMemory.waiting()
 	same(&p.progress, progress, &p.stalled, waits && c.publishes.Load())
 	if blocked := p.stalled >= blockedTicks; c.blocked.Swap(blocked) != blocked && c.notifyBlocked {
 		m := &wire.Method{ID: wire.ConnectionUnblocked}
@@ -285,5 +285,5 @@ func (c *connection) tick(n int) {
 // owesHeartbeat reports whether the gateway must send a heartbeat after it has sent nothing for some time. While the reader waits
 // for room, only a write shows that a client has died. So a client that may hold messages then gets some without having asked.
 func (c *connection) owesHeartbeat(writeIdle time.Duration) bool {
-	return c.heartbeat > 0 && writeIdle+tickEvery >= c.heartbeat/2 || writeIdle >= probeEvery && c.subscriptions.Load() > 0 && c.admission.stopsReader()
+	return c.heartbeat > 0 && writeIdle+tickEvery >= c.heartbeat/2 || writeIdle >= probeEvery && c.subscriptions.Load() > 0 && c.inputMemory.stopsReader()
 }

@@ -126,10 +126,10 @@ var errRequestEnded = wire.Errorf(wire.ConnectionForced, "the request has ended"
 
 func (c *connection) loginDirect(p *pipeEnd) error {
 	var r meter.Request // as in identify
-	c.admission.line.Begin(&r, 0, &c.admission)
+	c.inputMemory.line.Begin(&r, 0, &c.inputMemory)
 	defer r.Close()
-	c.admission.party.User = p.who.Name
-	if err := r.Enter(c.ctx, meter.Delivers, c.admission.party, nil); err != nil {
+	c.inputMemory.party.User = p.who.Name
+	if err := r.Enter(c.ctx, meter.Delivers, c.inputMemory.party, nil); err != nil {
 		return wire.Errorf(wire.ResourceError, "%v", err)
 	}
 	c.who.Store(&p.who)

@@ -16,7 +16,7 @@
 //	gateway.go               opens the virtual hosts, and accepts connections
 //	connection*.go           heartbeats, connection.blocked, shutdown, and direct connections for the management API
 //	login.go                 the handshake and the permissions; impersonate.go checks user_id
-//	frames.go, admission.go  read the socket, and bound the memory for that
+//	frames.go                reads the socket; input_memory.go bounds the memory for that
 //	output*.go               write the socket, and bound the memory for that
 //	channel.go               runs the methods of a channel in order, and has their table
 //	declare*.go              the methods for queues, exchanges and bindings

@@ -98,7 +98,7 @@ func Open(host *inproc.Host) inproc.ConnGateway {
 // Serve implements [inproc.ConnGateway].
 func (g *gateway) Serve(socket net.Conn) {
 	c := newConnection(g, socket)
-	defer c.admission.close()
+	defer c.inputMemory.close()
 	g.mu.Lock()
 	if g.stopping.Load() {
 		g.mu.Unlock()

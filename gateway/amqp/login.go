@@ -116,12 +116,12 @@ func (c *connection) identify(m *wire.Method) error {
 		return wire.Errorf(wire.AccessRefused, "unknown authentication mechanism '%s'; use PLAIN, AMQPLAIN or EXTERNAL", m.Mechanism)
 	}
 	var r meter.Request // the meter spares a stranger with a request, and the place makes the connection a user's
-	c.admission.line.Begin(&r, 0, &c.admission)
+	c.inputMemory.line.Begin(&r, 0, &c.inputMemory)
 	defer r.Close()
 	who, err := c.gateway.server.LoginWith(c.socket, user, password)
-	c.admission.party.User = who.Name
+	c.inputMemory.party.User = who.Name
 	if err == nil {
-		err = r.Enter(c.ctx, meter.Delivers, c.admission.party, nil)
+		err = r.Enter(c.ctx, meter.Delivers, c.inputMemory.party, nil)
 	}
 	can := m.Args.Get("capabilities").Table()
 	if err != nil && !can.Get("authentication_failure_close").True() {
@@ -183,7 +183,7 @@ func (c *connection) open(m *wire.Method) error {
 	if err := c.vhost.unreadable(); err != nil {
 		return err
 	}
-	c.admission.party.Store = c.vhost.Messages
+	c.inputMemory.party.Store = c.vhost.Messages
 	detach, err := c.gateway.server.Attach(c.name, c.disconnect)
 	if err != nil {
 		return wire.Errorf(wire.ConnectionForced, "%v", err)

@@ -53,7 +53,7 @@ func (b *sendBacklog) count(moved int) {
 		held = max(held, 2*b.mu.bytes)
 	}
 	if b.mu.request == nil && held > meter.FreeBytes {
-		b.mu.request, _ = b.c.admission.begin(meter.Delivers) // each connection has such a place
+		b.mu.request, _ = b.c.inputMemory.begin(meter.Delivers) // each connection has such a place
 	}
 	b.mu.request.Count(held)
 	b.mu.expect(moved, b.mu.left > 0, false)

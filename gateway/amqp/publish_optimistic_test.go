@@ -408,7 +408,7 @@ func TestPostponedPublishKeepsItsMoment(t *testing.T) {
 		n.optimisticWere(0, 0)
 		time.Sleep(time.Second)
 		for _, c := range n.gateway.connections() {
-			waits, _ := c.admission.waiting()
+			waits, _ := c.inputMemory.waiting()
 			equal(t, "a connection holds memory", waits, false)
 		}
 	})

@@ -26,7 +26,7 @@ import (
 //
 // An outbox has one transaction under way. So no later message can pass one that the store has refused.
 type outbox struct {
-	steps   []outboxStep  // the admission bounds the publishes, and the prefetch bounds the settlements
+	steps   []outboxStep  // the input memory bounds the publishes, and the prefetch bounds the settlements
 	fields  int64         // the fieldBytes of its publishes
 	acked   chan struct{} // tells of a new settlement, which may make room
 	settled chan struct{} // if the channel waits for its settlements: closed when none is left
@@ -247,7 +247,7 @@ func (ch *channel) storeWithAcks(steps []outboxStep, n int, full error) (int, er
 // holdsUpSettlements reports whether a settlement may wait for the outbox: in it, behind a method, or unread in the socket.
 // One that cannot join the transaction, such as a rejection, makes its room just afterwards.
 func (ch *channel) holdsUpSettlements() bool {
-	unread := ch.conn.admission.stopsReader()
+	unread := ch.conn.inputMemory.stopsReader()
 	ch.mu.Lock()
 	defer ch.mu.Unlock()
 	return slices.ContainsFunc(ch.mu.outbox.steps, outboxStep.isSettlement) || (unread || ch.mu.changing > 0) && ch.mu.state.Unsettled() > 0

@@ -10,9 +10,9 @@ import (
 )
 
 // A copy names each of its queues. So a message of one byte takes 375 KiB once it has its route to 3,000 queues, and it keeps
-// them while the store is full. The admission cannot wait for that memory: unrouted messages may have filled its room already.
+// them while the store is full. The input memory cannot wait for that memory: unrouted messages may have filled its room already.
 //
-// So copies have a quota of their own. A channel reserves their memory before it builds them, unless they take less than the admission
+// So copies have a quota of their own. A channel reserves their memory before it builds them, unless they take less than the input memory
 // has counted for their message. It waits only after it has begun to store all its earlier copies. So each reservation ends without another one.
 //
 // A share may hold as much as stays free, and always one message. So a full store stops neither other virtual hosts nor the workers that empty it.
@@ -156,7 +156,7 @@ func copyCost(queues int) int64 { return 256 + 128*int64(queues) }
 // reservation is the memory that a publish has for its copies.
 type reservation struct {
 	bytes int64
-	// share is nil in a transaction. Its copies wait for the client, so they are a part of the publish's cost in the admission.
+	// share is nil in a transaction. Its copies wait for the client, so they are a part of the publish's cost in the input memory.
 	share *shareKey
 }
 
@@ -167,7 +167,7 @@ func (ch *channel) shareKey() *shareKey {
 	if ch.mu.state.Transacting() {
 		return nil
 	}
-	return &shareKey{ch.conn.vhost, ch.conn.admission.party.User, ch.mu.state.Unsettled() > 0, ch.mu.state.Confirming()}
+	return &shareKey{ch.conn.vhost, ch.conn.inputMemory.party.User, ch.mu.state.Unsettled() > 0, ch.mu.state.Confirming()}
 }
 
 // reserveCopies reports whether a publish may build copies of so many bytes. It does not wait.
@@ -190,7 +190,7 @@ var errNoCopies = wire.Errorf(wire.ConnectionForced, "the connection ends, and i
 func (ch *channel) awaitCopies(p *publish, bytes int64) error {
 	r := &p.reserved
 	if r.share == nil {
-		if !ch.conn.admission.grow(ch.conn.publishContext(), bytes-r.bytes) {
+		if !ch.conn.inputMemory.grow(ch.conn.publishContext(), bytes-r.bytes) {
 			return errNoCopies
 		}
 		p.cost += bytes - r.bytes
@@ -231,7 +231,7 @@ func (c *connection) keepsCopiesFromOthers() bool {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	for key, s := range q.mu.shares {
-		if key.vhost == c.vhost && key.user == c.admission.party.User && slices.ContainsFunc(s.waiting, func(w *copyWait) bool { return w.by != c }) {
+		if key.vhost == c.vhost && key.user == c.inputMemory.party.User && slices.ContainsFunc(s.waiting, func(w *copyWait) bool { return w.by != c }) {
 			return true
 		}
 	}

@@ -168,7 +168,7 @@ func TestFirstPublishIsToldThatItWaits(t *testing.T) {
 
 // takeAllMemory fills the meter's room for bodies. The gateway must have a connection.
 func (n *node) takeAllMemory() (giveBack func()) {
-	a := &n.gateway.connections()[0].admission
+	a := &n.gateway.connections()[0].inputMemory
 	halves := []*meter.Request{must(a.begin(meter.Works)), must(a.begin(meter.Works))}
 	each(halves, func(r *meter.Request) { r.Count(meter.MostBytes) })
 	return func() { each(halves, (*meter.Request).Close) }

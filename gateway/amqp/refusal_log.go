@@ -73,7 +73,7 @@ func cutForLog(text string) string {
 }
 
 // userName returns the user for logs. After a refused login, it is empty unless the realm has that user: the given name may be a password.
-func (c *connection) userName() string { return cutForLog(cmp.Or(c.userID, c.admission.party.User)) }
+func (c *connection) userName() string { return cutForLog(cmp.Or(c.userID, c.inputMemory.party.User)) }
 
 // logger returns a logger that names the connection.
 func (c *connection) logger() *slog.Logger {

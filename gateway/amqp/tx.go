@@ -24,7 +24,7 @@ func (ch *channel) rollback(*wire.Method) (*wire.Method, error) {
 // dropKept gives back the memory of publishes that a transaction has kept.
 func (ch *channel) dropKept(publishes []*publish) {
 	for _, p := range publishes {
-		ch.conn.admission.finish(p.cost)
+		ch.conn.inputMemory.finish(p.cost)
 	}
 	ch.release(publishes)
 }

@@ -9,9 +9,9 @@ import (
 	"github.com/perdure/perdure/server/meter"
 )
 
-// admission tells the server's meter what a connection has read. It makes the reader wait instead of refusing, as publishers of AMQP expect.
+// inputMemory tells the server's meter what a connection has read. It makes the reader wait instead of refusing, as publishers of AMQP expect.
 // An idle connection has no place, and neither has one that holds only a few small messages.
-type admission struct {
+type inputMemory struct {
 	c     *connection
 	line  *meter.Line
 	party meter.Party // the login sets it
@@ -56,14 +56,14 @@ var errStalled = wire.Errorf(wire.ResourceError, "the server is short of memory,
 	"it leaves a message or a transaction unfinished, or does not read its deliveries")
 
 // Interrupt implements [meter.Interrupter]. A frame cannot be given up alone.
-func (a *admission) Interrupt(reading bool) {
+func (a *inputMemory) Interrupt(reading bool) {
 	if a.c.fail(errStalled); !reading {
 		_ = a.c.socket.Close() // the client would not read the reason; the server closes it again
 	}
 }
 
 // begin returns a request with a place.
-func (a *admission) begin(k meter.Kind) (*meter.Request, error) {
+func (a *inputMemory) begin(k meter.Kind) (*meter.Request, error) {
 	r := new(meter.Request)
 	a.line.Begin(r, 0, a)
 	if err := r.Enter(a.c.ctx, k, a.party, nil); err != nil {
@@ -77,7 +77,7 @@ var errUnfinished = wire.Errorf(wire.ResourceError, "the connection has more tha
 	maxUnfinished>>20)
 
 // keep says that n bytes wait for the client again, and have grown by more. The reader's next frame waits until the meter has room for them.
-func (a *admission) keep(n, more int64) error {
+func (a *inputMemory) keep(n, more int64) error {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	a.mu.bytes, a.mu.unfinished = a.mu.bytes+more, a.mu.unfinished+n+more
@@ -92,7 +92,7 @@ func (a *admission) keep(n, more int64) error {
 }
 
 // reserve waits for room for n more bytes, which count as unfinished. Only the reader calls it.
-func (a *admission) reserve(ctx context.Context, n int64) error {
+func (a *inputMemory) reserve(ctx context.Context, n int64) error {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	for a.mu.bytes-a.mu.unfinished > maxAhead && ctx.Err() == nil {
@@ -118,7 +118,7 @@ func (a *admission) reserve(ctx context.Context, n int64) error {
 }
 
 // pad changes the padding. That counts for the meter, but not for maxUnfinished, because a client cannot know it.
-func (a *admission) pad(n int64) {
+func (a *inputMemory) pad(n int64) {
 	if n == 0 {
 		return
 	}
@@ -128,7 +128,7 @@ func (a *admission) pad(n int64) {
 }
 
 // grow waits for room for n more bytes of a message that the gateway has read. It reports false if ctx has ended first.
-func (a *admission) grow(ctx context.Context, n int64) bool {
+func (a *inputMemory) grow(ctx context.Context, n int64) bool {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	for !a.fits(ctx, a.mu.bytes+n) {
@@ -141,7 +141,7 @@ func (a *admission) grow(ctx context.Context, n int64) bool {
 }
 
 // fits asks the meter for so many bytes in all. It releases the lock while it waits.
-func (a *admission) fits(ctx context.Context, bytes int64) bool {
+func (a *inputMemory) fits(ctx context.Context, bytes int64) bool {
 	r := a.mu.request
 	if bytes <= meter.FreeBytes || r != nil && (bytes <= r.Held()+spareBytes || a.mu.holding == nil && r.Fits(bytes)) || a.c.isDirect() {
 		return true
@@ -182,7 +182,7 @@ func (a *admission) fits(ctx context.Context, bytes int64) bool {
 }
 
 // count tells the meter that the connection holds less. The caller holds the lock.
-func (a *admission) count() {
+func (a *inputMemory) count() {
 	switch r := a.mu.request; {
 	case r == nil || a.mu.holding != nil:
 	case a.mu.bytes == 0:
@@ -193,7 +193,7 @@ func (a *admission) count() {
 }
 
 // finish says that n bytes wait for the cluster now.
-func (a *admission) finish(n int64) {
+func (a *inputMemory) finish(n int64) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	behindOthers := a.mu.bytes > a.mu.unfinished
@@ -206,7 +206,7 @@ func (a *admission) finish(n int64) {
 }
 
 // release gives back bytes that are finished.
-func (a *admission) release(n int64) {
+func (a *inputMemory) release(n int64) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	a.mu.bytes -= n
@@ -215,11 +215,11 @@ func (a *admission) release(n int64) {
 }
 
 // watch lets the meter end a client that is slow to send what memory waits for. The caller holds the lock.
-func (a *admission) watch(moved int) {
+func (a *inputMemory) watch(moved int) {
 	a.mu.expect(moved, a.mu.reading && a.mu.holding == nil && a.mu.unfinished > meter.FreeBytes, true)
 }
 
-func (a *admission) wake() {
+func (a *inputMemory) wake() {
 	a.watch(0)
 	if a.mu.progress++; a.mu.fewer != nil {
 		close(a.mu.fewer)
@@ -228,21 +228,21 @@ func (a *admission) wake() {
 }
 
 // waiting reports whether something waits for the cluster. progress changes whenever something has moved.
-func (a *admission) waiting() (waits bool, progress uint64) {
+func (a *inputMemory) waiting() (waits bool, progress uint64) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	return a.mu.bytes > a.mu.unfinished || a.mu.holding != nil, a.mu.progress
 }
 
 // stopsReader reports whether the reader waits for room.
-func (a *admission) stopsReader() bool {
+func (a *inputMemory) stopsReader() bool {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	return a.mu.fewer != nil || a.mu.holding != nil
 }
 
 // read reads from the socket.
-func (a *admission) read(p []byte) (int, error) {
+func (a *inputMemory) read(p []byte) (int, error) {
 	a.mu.Lock()
 	a.mu.reading = true
 	a.watch(0)
@@ -257,7 +257,7 @@ func (a *admission) read(p []byte) (int, error) {
 }
 
 // close follows the last use.
-func (a *admission) close() {
+func (a *inputMemory) close() {
 	a.c.sendBacklog.close()
 	a.mu.close()
 	a.line.Close()
