@@ -19,16 +19,16 @@ race: ## all tests of the packages that have goroutines, also the long ones, und
 watermill: ## Watermill's own tests in all modes; those that restart servers run without the race detector
 	cd integration/watermill && CGO_ENABLED=1 go test -race -count 1 . && go test -count 1 -run 'Test/TestReconnect' . && go test -count 1 -run OverHTTP . -whole
 
-amqp: ## four suites of other projects, Celery and six clients, on RabbitMQ and on the AMQP door; ARGS='java -side door -only Confirm'
+amqp: ## four suites of other projects, Celery and six clients, on RabbitMQ and on the AMQP gateway; ARGS='java -side door -only Confirm'
 	integration/amqp/run $(ARGS)
 
-amqp-differential: ## 2,000 seeded sequences of AMQP methods get the same answers from RabbitMQ and from the door; ARGS='-seed 7 -seeds 1'
+amqp-differential: ## 2,000 seeded sequences of AMQP methods get the same answers from RabbitMQ and from the gateway; ARGS='-seed 7 -seeds 1'
 	integration/amqp/run exec go test -tags amqp -count 1 -timeout 1h -v ./integration/amqp/differential $(ARGS)
 
 amqp-delayed: ## 1,000,000 delayed messages through killed leaders, a backup with its restore, and a switch of sites
 	go test -tags integration ./gateway/amqp -run DelayedMessagesOutliveFaults -count 1 -timeout 2h -v -delayed 1000000
 
-amqp-scale: ## the AMQP door with 100,000 bindings, 10,000 connections, 100,000 temporary queues, and an idle queue beside a busy one
+amqp-scale: ## the AMQP gateway with 100,000 bindings, 10,000 connections, 100,000 temporary queues, and an idle queue beside a busy one
 	cd bench/peers && go test -run '^$$' -bench Door -benchtime 1x -timeout 0 -v .
 	go test -tags integration ./gateway/amqp -run 'TemporaryQueues|BesideBusyOne' -count 1 -timeout 0 -v -temporary 100000 -busy 1000
 

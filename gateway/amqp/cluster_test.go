@@ -55,7 +55,7 @@ func (ch testChannel) exists(queue string) bool {
 }
 
 // The cache of the publisher's gateway lags by a slow link, so only its read of the head can make the route right.
-func TestConfirmedBindingRoutesAtAnotherDoor(t *testing.T) {
+func TestConfirmedBindingRoutesAtAnotherGateway(t *testing.T) {
 	onSeveral(t, 3, func(t *testing.T, nodes []*node) {
 		lead(nodes, 0)
 		binder, publisher := nodes[0].channel(), nodes[2].channel().confirms()
@@ -77,7 +77,7 @@ func TestConfirmedBindingRoutesAtAnotherDoor(t *testing.T) {
 	})
 }
 
-func TestDoorsDeclareOneQueueAtOnce(t *testing.T) {
+func TestGatewaysDeclareOneQueueAtOnce(t *testing.T) {
 	onSeveral(t, 3, func(t *testing.T, nodes []*node) {
 		var channels []testChannel
 		for _, n := range nodes {
@@ -184,7 +184,7 @@ func TestChangeOfLeaderDisturbsNothing(t *testing.T) {
 	})
 }
 
-func TestOwnershipAcrossDoors(t *testing.T) {
+func TestOwnershipAcrossGateways(t *testing.T) {
 	onSeveral(t, 3, func(t *testing.T, nodes []*node) {
 		first, second, third := nodes[0].channel(), nodes[1].channel(), nodes[2].channel()
 		first.queue("single", "x-single-active-consumer", true)
@@ -226,7 +226,7 @@ func TestOwnershipAcrossDoors(t *testing.T) {
 }
 
 // A gateway that is cut off keeps its clients for some seconds. It must send them nothing, while another gateway takes over what it has owned.
-func TestDoorIsLost(t *testing.T) {
+func TestGatewayIsLost(t *testing.T) {
 	t.Parallel()
 	for _, how := range []string{"dies", "dies as the leader", "is cut off"} {
 		t.Run(how, func(t *testing.T) {
@@ -272,7 +272,7 @@ func TestDoorIsLost(t *testing.T) {
 }
 
 // The active gateway moves dead letters and expires queues. Whichever gateway dies, another one continues.
-func TestWorkOutlivesEachDoor(t *testing.T) {
+func TestWorkOutlivesEachGateway(t *testing.T) {
 	testtier.Long(t)
 	t.Parallel()
 	for victim := range 3 {

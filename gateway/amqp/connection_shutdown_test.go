@@ -12,7 +12,7 @@ import (
 )
 
 // The messages cross the gateway's connection.close, as those of any busy publisher do.
-func TestStoppingDoorReadsUntilItsCloseIsAnswered(t *testing.T) {
+func TestStoppingGatewayReadsUntilItsCloseIsAnswered(t *testing.T) {
 	onSeveral(t, 3, func(t *testing.T, nodes []*node) {
 		answers, silent := nodes[2].channel(), nodes[2].channel()
 		answers.queue("first")
@@ -51,7 +51,7 @@ func TestStopKeepsDurableQueueWithAutoDelete(t *testing.T) {
 	})
 }
 
-func TestStoppingDoorStoresTheLastPublishesOfAWorker(t *testing.T) {
+func TestStoppingGatewayStoresTheLastPublishesOfAWorker(t *testing.T) {
 	onSeveral(t, 3, func(t *testing.T, nodes []*node) {
 		worker := carelessWorker(nodes[2], 1, 0)
 		careful := worker.channel().confirms()

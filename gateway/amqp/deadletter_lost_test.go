@@ -51,9 +51,9 @@ func TestRecoveredLettersKeepNewerMessages(t *testing.T) {
 		routed bool
 		left   string
 	}{
-		"store of letters":     {2, true, "amqp-letters the dead-letter target of queue work full 2"},
-		"tray for a queue":     {3, true, "amqp queue parked full 2"},
-		"tray without a route": {3, false, "amqp the dead-letter target of queue work full 2"},
+		"store of letters":       {2, true, "amqp-letters the dead-letter target of queue work full 2"},
+		"buffer for a queue":     {3, true, "amqp queue parked full 2"},
+		"buffer without a route": {3, false, "amqp the dead-letter target of queue work full 2"},
 	} {
 		declare := func(n *node, ch testChannel) {
 			ch.keeping("work", "amq.fanout")

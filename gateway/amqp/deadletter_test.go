@@ -207,7 +207,7 @@ func TestWaitingLettersCountForByteLimit(t *testing.T) {
 	})
 }
 
-func TestNextDoorContinuesWaitingLetters(t *testing.T) {
+func TestNextGatewayContinuesWaitingLetters(t *testing.T) {
 	onSeveral(t, 3, func(t *testing.T, nodes []*node) {
 		ch := nodes[0].channel()
 		ch.fanned("full", refusesAbove(2)...)
@@ -224,7 +224,7 @@ func TestNextDoorContinuesWaitingLetters(t *testing.T) {
 	})
 }
 
-func TestLettersBelowLevelNeedNoTray(t *testing.T) {
+func TestLettersBelowLevelNeedNoBuffer(t *testing.T) {
 	onOne(t, func(t *testing.T, n *node) {
 		ch, admin := n.channel(), n.Connect().Admin()
 		ch.fanned("full", refusesAbove(1)...)

@@ -134,7 +134,7 @@ func TestImportChangesThePolicyOfABacklog(t *testing.T) {
 	})
 }
 
-func TestImportRefusesAsTheDoorDoes(t *testing.T) {
+func TestImportRefusesAsTheGatewayDoes(t *testing.T) {
 	onOne(t, func(t *testing.T, n *node) {
 		ch := n.channel()
 		ch.queue("taken", "x-max-length", 1)

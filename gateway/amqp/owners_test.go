@@ -21,7 +21,7 @@ var (
 )
 
 // Each client repeats its methods once, in the order of the Java client's recovery: exchanges, queues, bindings, consumers.
-func TestClientReturnsBeforeItsDoorIsRemoved(t *testing.T) {
+func TestClientReturnsBeforeItsGatewayIsRemoved(t *testing.T) {
 	t.Parallel()
 	clients := [][]method{{
 		{ID: wire.ExchangeDeclare, Exchange: "events", Type: "fanout", AutoDelete: true},

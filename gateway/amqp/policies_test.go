@@ -37,7 +37,7 @@ func (n *node) queueEntry(name string) (q *topology.Queue) {
 }
 
 // The policy is the first entry of its map, so each gateway has an empty cache at the rise of the version.
-func TestPolicyReachesLaterQueuesAtEveryDoor(t *testing.T) {
+func TestPolicyReachesLaterQueuesAtEveryGateway(t *testing.T) {
 	onSeveral(t, 3, func(t *testing.T, nodes []*node) {
 		equal(t, "action", nodes[0].changePolicy(workPolicy(toDead)).Action, "create")
 		equal(t, "a repeat", nodes[1].changePolicy(workPolicy(toDead)).Action, "none")
@@ -110,7 +110,7 @@ func TestPolicyAppliesWhatNeedNotWait(t *testing.T) {
 }
 
 // The test plays a gateway that dies between its steps, and whose last call arrives again later.
-func TestPolicyOfADeadDoorIsUndone(t *testing.T) {
+func TestPolicyOfADeadGatewayIsUndone(t *testing.T) {
 	onOne(t, func(t *testing.T, n *node) {
 		ch, keeper := n.channel(), n.keeper()
 		ch.queue("other")

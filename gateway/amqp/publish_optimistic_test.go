@@ -101,7 +101,7 @@ func onLagging(t *testing.T, test func(t *testing.T, nodes []*node, admin testCh
 	})
 }
 
-func TestLostBetKeepsOrderAndProperties(t *testing.T) {
+func TestReroutedOptimisticPublishKeepsOrderAndProperties(t *testing.T) {
 	onLagging(t, func(t *testing.T, nodes []*node, admin testChannel, pub *syncPublisher) {
 		admin.call(method{ID: wire.QueueUnbind, Queue: "old", Exchange: "x", Key: "k"})
 		admin.bind("new", "x", "k")
@@ -143,7 +143,7 @@ func TestOnlyCurrentRoutesReturnOrRefuse(t *testing.T) {
 	})
 }
 
-func TestConsumersLoseNoBet(t *testing.T) {
+func TestConsumersRerouteNoOptimisticPublish(t *testing.T) {
 	onLagging(t, func(_ *testing.T, nodes []*node, admin testChannel, pub *syncPublisher) {
 		other := nodes[1].channel()
 		tag := other.consume("old")
@@ -163,7 +163,7 @@ func TestConsumersLoseNoBet(t *testing.T) {
 }
 
 // The client changes the topology as a gateway of release 0.4.0 does.
-func TestWriterThatMovesOnlyTheHeadEndsBets(t *testing.T) {
+func TestWriterThatMovesOnlyTheHeadEndsOptimisticPublishes(t *testing.T) {
 	onLagging(t, func(t *testing.T, nodes []*node, admin testChannel, pub *syncPublisher) {
 		admin.bind("new", "amq.fanout", "")
 		time.Sleep(time.Second)
@@ -185,7 +185,7 @@ func TestWriterThatMovesOnlyTheHeadEndsBets(t *testing.T) {
 	})
 }
 
-func TestBetWithoutAnswerIsStoredOnce(t *testing.T) {
+func TestOptimisticPublishWithoutAnswerIsStoredOnce(t *testing.T) {
 	onLagging(t, func(_ *testing.T, nodes []*node, admin testChannel, pub *syncPublisher) {
 		nodes[0].Network().Set(testnet.OneWay("s1", "s3"), testnet.Link{Silent: true})
 		pub.begin("x", "k", "once", wire.Properties{})
@@ -217,7 +217,7 @@ func (n *node) publishFromAfar() {
 	s.mu.client = far
 }
 
-func TestBetWithoutAnswerOutlivesMoveOfItsStore(t *testing.T) {
+func TestOptimisticPublishWithoutAnswerOutlivesMoveOfItsStore(t *testing.T) {
 	t.Parallel()
 	for lost, name := range []string{"won", "lost"} {
 		t.Run(name, func(t *testing.T) {
@@ -256,7 +256,7 @@ func moveDuringOptimisticPublish(t *testing.T, n *node, pub *syncPublisher, abor
 }
 
 // Such a body is in recycled memory, which these tests overwrite when the gateway gives it back.
-func TestBetKeepsItsRecycledBody(t *testing.T) {
+func TestOptimisticPublishKeepsItsRecycledBody(t *testing.T) {
 	onLagging(t, func(t *testing.T, nodes []*node, admin testChannel, pub *syncPublisher) {
 		body := noise(40 << 10)
 		pub.store("x", "k", body)
@@ -271,7 +271,7 @@ func TestBetKeepsItsRecycledBody(t *testing.T) {
 	})
 }
 
-func TestBetsOutliveMoveOfTheirStore(t *testing.T) {
+func TestOptimisticPublishesOutliveMoveOfTheirStore(t *testing.T) {
 	onLagging(t, func(t *testing.T, nodes []*node, _ testChannel, pub *syncPublisher) {
 		moved := make(chan struct{})
 		go func() {
@@ -291,7 +291,7 @@ func TestBetsOutliveMoveOfTheirStore(t *testing.T) {
 	})
 }
 
-func TestSharedBetGivesEachMessageItsReceipt(t *testing.T) {
+func TestGroupOfOptimisticPublishesGivesEachMessageItsReceipt(t *testing.T) {
 	onSeveral(t, 3, func(t *testing.T, nodes []*node) {
 		lead(nodes, 0)
 		var channels []testChannel
@@ -321,7 +321,7 @@ func TestSharedBetGivesEachMessageItsReceipt(t *testing.T) {
 	})
 }
 
-func TestBetDoesNotWaitForRoom(t *testing.T) {
+func TestOptimisticPublishDoesNotWaitForRoom(t *testing.T) {
 	onOneWith(t, ", byte_limit: 64KiB, max_message_size: 16KiB", func(_ *testing.T, n *node) {
 		pub, body := n.syncPublisher("confirms"), strings.Repeat("x", 10<<10)
 		pub.queue("work")
@@ -341,7 +341,7 @@ func TestBetDoesNotWaitForRoom(t *testing.T) {
 	})
 }
 
-func TestBetDoesNotWaitForSuspendedCluster(t *testing.T) {
+func TestOptimisticPublishDoesNotWaitForSuspendedCluster(t *testing.T) {
 	inEachMode(t, func(t *testing.T, mode string) {
 		onOne(t, func(t *testing.T, n *node) {
 			admin, first, second := n.Connect().Admin(), n.syncPublisher(mode), n.syncPublisher(mode)
@@ -361,7 +361,7 @@ func TestBetDoesNotWaitForSuspendedCluster(t *testing.T) {
 }
 
 // The first optimistic publish is under way, and the second waits for the next group commit.
-func TestOrphanedBetsEnd(t *testing.T) {
+func TestOrphanedOptimisticPublishesEnd(t *testing.T) {
 	onSeveral(t, 3, func(t *testing.T, nodes []*node) {
 		lead(nodes, 0)
 		first, second := nodes[2].syncPublisher("confirms"), nodes[2].syncPublisher("confirms")
@@ -414,7 +414,7 @@ func TestPostponedPublishKeepsItsMoment(t *testing.T) {
 	})
 }
 
-func TestWorkerBetsWithItsAcknowledgement(t *testing.T) {
+func TestWorkerPublishesOptimisticallyWithItsAcknowledgement(t *testing.T) {
 	onLagging(t, func(t *testing.T, nodes []*node, admin testChannel, pub *syncPublisher) {
 		admin.queue("jobs")
 		admin.publish("", "jobs", "won", "lost")
@@ -468,7 +468,7 @@ func TestPublisherMayNameOnlyTheRoutes(t *testing.T) {
 	})
 }
 
-func TestNoBetsBelowLevel(t *testing.T) {
+func TestNoOptimisticPublishesBelowLevel(t *testing.T) {
 	onOne(t, func(t *testing.T, n *node) {
 		pub := n.syncPublisher("confirms")
 		time.Sleep(time.Second)

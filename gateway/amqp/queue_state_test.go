@@ -165,7 +165,7 @@ func TestAcknowledgementsThatGetHasPassedOutliveTheLeader(t *testing.T) {
 	})
 }
 
-func TestOnlyQueuesHaveAGlance(t *testing.T) {
+func TestOnlyQueuesHaveAState(t *testing.T) {
 	onOne(t, func(t *testing.T, n *node) {
 		n.channel().queue("work")
 		c := n.Connect()

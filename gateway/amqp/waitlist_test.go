@@ -139,7 +139,7 @@ func TestWaitlistOpensNoOtherKey(t *testing.T) {
 	})
 }
 
-func TestDeadDoorDelaysOneChange(t *testing.T) {
+func TestDeadGatewayDelaysOneChange(t *testing.T) {
 	onSeveral(t, 3, func(t *testing.T, nodes []*node) {
 		all := rebinders(nodes...)
 		must(topologyMap(t, nodes[0].keeper()).Put(t.Context(), "waiting/dead", nil))
@@ -166,7 +166,7 @@ func TestInterruptedCommandLeavesTheWaitlist(t *testing.T) {
 	})
 }
 
-func TestStoppingDoorPassesADeadOne(t *testing.T) {
+func TestStoppingGatewayPassesADeadOne(t *testing.T) {
 	onSeveral(t, 3, func(t *testing.T, nodes []*node) {
 		lead(nodes, 0)
 		nodes[2].channel().call(method{ID: wire.QueueDeclare, Queue: "own", Exclusive: true})
@@ -189,7 +189,7 @@ func TestUsersOfAVirtualHostCannotJoinTheWaitlist(t *testing.T) {
 }
 
 // Two gateways declare one exchange. The second finds nothing to change at the front of the list, and must still leave it.
-func TestDoorWithoutAChangeLeavesTheWaitlist(t *testing.T) {
+func TestGatewayWithoutAChangeLeavesTheWaitlist(t *testing.T) {
 	onSeveral(t, 3, func(t *testing.T, nodes []*node) {
 		all, m := rebinders(nodes...), topologyMap(t, nodes[0].keeper())
 		must(m.Put(t.Context(), "waiting/test", nil))

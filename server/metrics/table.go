@@ -41,9 +41,10 @@ var (
 	MemoryLimit  = servers.gauge("memory_limit_bytes", "Memory that the server may have: see `--memory-limit`.")
 	MemoryFull   = servers.gauge("memory_full", "1 if stores refuse messages, because this server is short of memory.")
 	ValueCache   = servers.gauge("value_cache_bytes", "Memory that caches the values of keys, their places, and batches for partial deliveries.")
-	Refusals     = servers.counter("publish_refusals_total", "Batches that the server or its data API refused, by reason. Lost AMQP bets do not count.", "reason")
-	Unconfirmed  = servers.counter("publish_noconfirm_dropped_total", "Batches of noconfirm publishers that may not be stored.")
-	Panics       = servers.counter("panics_total", "Requests that ended with an internal error. The log has the stack.")
+	Refusals     = servers.counter("publish_refusals_total",
+		"Batches that the server or its data API refused, by reason. Optimistic AMQP publishes that are routed again do not count.", "reason")
+	Unconfirmed = servers.counter("publish_noconfirm_dropped_total", "Batches of noconfirm publishers that may not be stored.")
+	Panics      = servers.counter("panics_total", "Requests that ended with an internal error. The log has the stack.")
 
 	RealmBackupAge   = servers.gauge("backup_age_seconds", "Age of the realm's last good backup in `--backup-to`; without one, the time since the server started.")
 	RealmBackupEvery = servers.gauge("backup_interval_seconds", "The value of `--backup-every`.")
