@@ -10,7 +10,8 @@ import (
 
 var causes = []struct{ name, reason, means string }{
 	{cause.StoreLimit, "STORE_FULL", "the store is at its `message_limit` or `byte_limit`"},
-	{cause.DurableLimit, "STORE_FULL", "a durable is at one of its [limits](durables.md#limits). The error's `durable` names it. For too many durables, see `durable-count`"},
+	{cause.DurableLimit, "STORE_FULL",
+		"a durable is at one of its [limits](durables.md#limits). The error's `durable` names it. For too many durables, see `durable-count`"},
 	{cause.Reserve, "STORE_FULL", "the store is at a limit, and its reserve for workers has no room either"},
 	{cause.DurableCount, "STORE_FULL", "the store has as many dynamic durables, or as many with costly matchers, as it may have"},
 	{cause.PublishKeys, "STORE_FULL", "the store has as many [publish keys](client.md#publish-keys) as it may have"},
