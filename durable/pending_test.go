@@ -379,3 +379,16 @@ func BenchmarkPending(b *testing.B) {
 		}
 	})
 }
+
+func TestOverlapsIncludesBothEnds(t *testing.T) {
+	var p Pending
+	p.AddRange(10, 3)
+	for _, c := range []struct {
+		first, last message.ID
+		want        bool
+	}{{1, 9, false}, {1, 10, true}, {11, 11, true}, {12, 20, true}, {13, 20, false}} {
+		if got := p.Overlaps(c.first, c.last); got != c.want {
+			t.Errorf("%v overlaps %d to %d: %v, want %v", &p, c.first, c.last, got, c.want)
+		}
+	}
+}
