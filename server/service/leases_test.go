@@ -391,3 +391,20 @@ func TestLeaseEndsWhileALoadBegins(t *testing.T) {
 	r.settle()
 	r.taker(delays).take(1, 1)
 }
+
+// The next leader restores the leases from the record. A joined change would give a message its neighbour's time.
+func TestOnlyEqualChangesOfLeasesAreJoined(t *testing.T) {
+	change := func(first, last message.ID, lease uint64, d time.Duration) store.Lease {
+		return store.Lease{Range: Range{First: first, Last: last}, ID: lease, For: int64(d)}
+	}
+	var l leasing
+	l.record(change(1, 1, 7, time.Second))
+	l.record(change(2, 2, 7, time.Second))
+	l.record(change(3, 3, 7, time.Hour))
+	l.record(change(4, 4, 8, time.Hour))
+	l.record(change(6, 6, 8, time.Hour))
+	want := []store.Lease{change(1, 2, 7, time.Second), change(3, 3, 7, time.Hour), change(4, 4, 8, time.Hour), change(6, 6, 8, time.Hour)}
+	if !slices.Equal(l.changes, want) {
+		t.Errorf("changes %v, want %v", l.changes, want)
+	}
+}
