@@ -164,6 +164,9 @@ func TestBackupsOfLaterVersion(t *testing.T) {
 	advisesUpgrade(t, f, "FAILED", "restore", g.dir, "--check")
 	advisesUpgrade(t, f, "FAILED", "restore", series, "--check")
 	advisesUpgrade(t, f, "FAILED", "restore", series, "--check", "--newest")
+	if r := try(t, *newProgram, f, "restore", series, "--check"); !strings.Contains(r.errors, "folder of an older backup") {
+		t.Errorf("the refusal does not name the way to an older backup: %+v", r)
+	}
 	run(t, *newProgram, f, "restore", older.dir, "--check")
 	run(t, *newProgram, f, "backup", "--all", series, "--keep-last", "1")
 	if r := try(t, *newProgram, f, "backup", "ls", series, "-o", "json"); !strings.Contains(r.output, `"unreadable"`) {

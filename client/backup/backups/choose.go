@@ -88,6 +88,9 @@ func (p *Place) finished(ctx context.Context) ([]*Entry, error) {
 	}
 	list, err := p.entries(ctx, names, func(e *Entry) bool { return e.State == Good || e.unread != nil })
 	if n := len(list); n > 0 && list[n-1].unread != nil { // it may be the newest good one
+		if errors.Is(list[n-1].unread, backup.ErrNewer) {
+			return nil, fmt.Errorf("%w, or give the folder of an older backup that perdure backup ls shows", list[n-1].unread)
+		}
 		return nil, list[n-1].unread
 	}
 	return slices.DeleteFunc(list, func(e *Entry) bool { return e.State == Unfinished }), err
