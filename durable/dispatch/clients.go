@@ -5,6 +5,8 @@ package dispatch
 //
 // The first trial of a suspect holds back only its own durable. Most suspects are healthy, and their handlers may need the other
 // durables. After a further loss the trial is strict: the client must hold nothing at all. That matters only if deliveries have a limit.
+// The strict trials of all durables together hold a client back once, for Rules.Patience. If it then gets other messages and is lost,
+// the trial is undecided, and no delivery has failed.
 //
 // No Dispatcher calls another one. It looks again after a short time instead, while it waits for a client.
 
@@ -30,6 +32,7 @@ type client struct {
 	// Until a time, only this Dispatcher gives the client a message, for a strict trial.
 	court *Dispatcher
 	until int64
+	freed int64 // from then on, no trial holds it back; 0 before its first strict one
 }
 
 // Belong says that a subscriber or take belongs to a client; 0 is unknown. Call it before the subscriber holds anything.
@@ -107,6 +110,17 @@ func (d *Dispatcher) barred(c *client) bool {
 	return d.pass.now < c.until && c.court != d || c == d.trials.next || len(d.trials.running) > 0 && d.trials.running[c]
 }
 
+// holdBack keeps the messages of other durables from a client, at most until a time.
+func (d *Dispatcher) holdBack(c *client, until int64) {
+	if c.freed == 0 {
+		c.freed = d.pass.now + d.rules.Patience
+	}
+	c.court, c.until = d, min(until, c.freed)
+}
+
+// mayHoldBack reports whether a trial of a client can still be strict.
+func (d *Dispatcher) mayHoldBack(c *client) bool { return c.freed == 0 || d.pass.now < c.freed }
+
 // bench sets a subscriber aside while its client is barred.
 func (d *Dispatcher) bench(slot int32) {
 	d.subs[slot].benched = true
@@ -142,19 +156,22 @@ func (d *Dispatcher) idlest(strict bool, among [][]int32) (slot int32, ok bool) 
 	var busy *client
 	for _, list := range among {
 		for _, slot := range list {
-			switch s := &d.subs[slot]; {
+			s := &d.subs[slot]
+			alone := strict && d.mayHoldBack(s.client)
+			switch {
 			case !s.open(), s.lacksRoom():
 			case d.barred(s.client):
 				d.recheck = d.pass.now + recheckStep
-			case s.client.held == 0, !strict && !holdsHere[s.client]:
+			case s.client.held == 0, !alone && !holdsHere[s.client]:
 				return slot, true
-			case busy == nil || s.client.held < busy.held:
+			case alone && (busy == nil || s.client.held < busy.held):
 				busy = s.client
 			}
 		}
 	}
-	if strict && busy != nil && busy.slots > 1 {
-		busy.court, busy.until, d.recheck = d, d.pass.now+4*recheckStep, d.pass.now+recheckStep
+	if busy != nil && busy.slots > 1 {
+		d.holdBack(busy, d.pass.now+4*recheckStep)
+		d.recheck = d.pass.now + recheckStep
 	}
 	return 0, false
 }

@@ -94,6 +94,19 @@ func (d *Dispatcher) Losses(id message.ID) uint32 {
 	return 0
 }
 
+// Suspects returns how many messages are on trial, or wait for one. It is 0 while the time of the trials does not run.
+func (d *Dispatcher) Suspects() (n uint64) {
+	if d.trials.until == 0 {
+		return 0
+	}
+	for s, ok := d.trials.suspects.find(0); ok; s, ok = d.trials.suspects.find(s.last + 1) {
+		if s.ended >= firstTried {
+			n += s.size()
+		}
+	}
+	return n
+}
+
 // renewTrials gives the trials their whole time again, because a client was lost.
 func (d *Dispatcher) renewTrials() {
 	t := &d.trials
@@ -168,7 +181,7 @@ func (d *Dispatcher) try(dst []Delivery, patience int64, among ...[]int32) ([]De
 	}
 	t.running[s.client] = true
 	if strict {
-		s.client.court, s.client.until = d, d.pass.now+t.allowed-t.spent
+		d.holdBack(s.client, d.pass.now+t.allowed-t.spent)
 	}
 	d.closeDelivery(dst)
 	return dst, true

@@ -91,3 +91,12 @@ func (s *Service) Unacked(durable uint64) (held, subscribers uint64) {
 	}
 	return 0, 0
 }
+
+// Suspects returns how many messages of a durable are on trial, or wait for one. It is 0 while no trial holds up a subscriber.
+func (s *Service) Suspects(durable uint64) uint64 {
+	t := s.durables[durable]
+	if t == nil {
+		return 0
+	}
+	return t.d.Suspects()
+}

@@ -12242,6 +12242,7 @@ type DurableInfo struct {
 	ExpiresMs    uint64            `protobuf:"varint,22,opt,name=expires_ms,json=expiresMs,proto3" json:"expires_ms,omitempty"`            // how long it will still exist without subscribers
 	Subscribed   []*SubscriberInfo `protobuf:"bytes,23,rep,name=subscribed,proto3" json:"subscribed,omitempty"`
 	StuckKeys    *StuckKeys        `protobuf:"bytes,60,opt,name=stuck_keys,json=stuckKeys,proto3" json:"stuck_keys,omitempty"` // as in DurableStatus
+	Suspects     uint64            `protobuf:"varint,78,opt,name=suspects,proto3" json:"suspects,omitempty"`                   // of pending: they were held during crashes, and a subscriber now gets them one at a time
 	// In all answers:
 	Levels        []uint64 `protobuf:"varint,70,rep,packed,name=levels,proto3" json:"levels,omitempty"`             // of a durable with priorities: the pending messages of each level, the lowest first, without leaving
 	Leaving       uint64   `protobuf:"varint,71,opt,name=leaving,proto3" json:"leaving,omitempty"`                  // of pending: expired or discarded. They wait for their holders, or for the dead-letter store
@@ -12437,6 +12438,13 @@ func (x *DurableInfo) GetStuckKeys() *StuckKeys {
 		return x.StuckKeys
 	}
 	return nil
+}
+
+func (x *DurableInfo) GetSuspects() uint64 {
+	if x != nil {
+		return x.Suspects
+	}
+	return 0
 }
 
 func (x *DurableInfo) GetLevels() []uint64 {
@@ -20702,7 +20710,7 @@ const file_api_perdure_v1_perdure_proto_rawDesc = "" +
 	"\bdurables\x18\x01 \x03(\v2\x17.perdure.v1.DurableInfoR\bdurables\x12\x12\n" +
 	"\x04next\x18\x02 \x01(\tR\x04next\x12\x14\n" +
 	"\x05total\x18\x03 \x01(\x04R\x05total\x12*\n" +
-	"\x06glance\x18\x04 \x01(\v2\x12.perdure.v1.GlanceR\x06glance\"\xe1\a\n" +
+	"\x06glance\x18\x04 \x01(\v2\x12.perdure.v1.GlanceR\x06glance\"\xfd\a\n" +
 	"\vDurableInfo\x12\x18\n" +
 	"\acluster\x18\x01 \x01(\tR\acluster\x12\x14\n" +
 	"\x05store\x18\x02 \x01(\tR\x05store\x12\x12\n" +
@@ -20730,7 +20738,8 @@ const file_api_perdure_v1_perdure_proto_rawDesc = "" +
 	"subscribed\x18\x17 \x03(\v2\x1a.perdure.v1.SubscriberInfoR\n" +
 	"subscribed\x124\n" +
 	"\n" +
-	"stuck_keys\x18< \x01(\v2\x15.perdure.v1.StuckKeysR\tstuckKeys\x12\x16\n" +
+	"stuck_keys\x18< \x01(\v2\x15.perdure.v1.StuckKeysR\tstuckKeys\x12\x1a\n" +
+	"\bsuspects\x18N \x01(\x04R\bsuspects\x12\x16\n" +
 	"\x06levels\x18F \x03(\x04R\x06levels\x12\x18\n" +
 	"\aleaving\x18G \x01(\x04R\aleaving\x12\x14\n" +
 	"\x05rules\x18H \x01(\tR\x05rules\x12\x1b\n" +

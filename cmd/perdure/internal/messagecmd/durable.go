@@ -192,6 +192,10 @@ func printDurable(p *cli.Program, d *client.DurableInfo, rules []field) error {
 			fields = append(fields, field{dropped.why, cli.Grouped(dropped.n)})
 		}
 	}
+	if d.Suspects > 0 {
+		text := "subscribers were lost with " + cli.CountOf(d.Suspects, "message") + "; one subscriber gets each alone, until it has settled that"
+		fields = append(fields, field{"trial", text})
+	}
 	if text := d.StuckKeys.String(); text != "" {
 		fields = append(fields, field{"stuck", usertext.Shown(text)})
 	}

@@ -198,7 +198,7 @@ func durableInfo(t *route.Target, svc *service.Service, d store.Durable) *perdur
 // durableDetails is durableInfo with what costs more.
 func durableDetails(t *route.Target, svc *service.Service, d store.Durable) *perdurepb.DurableInfo {
 	p := durableInfo(t, svc, d)
-	p.Bytes = svc.Size(d)
+	p.Bytes, p.Suspects = svc.Size(d), svc.Suspects(d.ID())
 	if ttl := d.Rules().GetDurableTtl(); ttl > 0 && d.Dynamic() {
 		unused := d.Unused(svc.Machine)
 		if p.Subscribers > 0 {
