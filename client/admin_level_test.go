@@ -142,10 +142,10 @@ func testRaiseLevels(t *testing.T) {
 	if _, err := r.c.Admin().RaiseLevel(r.ctx, "other"); !errors.Is(err, client.ErrNoSuchCluster) {
 		t.Errorf("another cluster: %v", err)
 	}
-	for _, before := range []uint32{0, 3} {
+	for _, before := range []uint32{0, 4} {
 		got, err := r.c.Admin().RaiseLevels(r.ctx)
 		r.check(err)
-		if want := []client.Raised{{Before: before, Level: 3}, {Cluster: "main", Before: before, Level: 3}}; !slices.Equal(got, want) {
+		if want := []client.Raised{{Before: before, Level: 4}, {Cluster: "main", Before: before, Level: 4}}; !slices.Equal(got, want) {
 			t.Errorf("raised %v, want %v", got, want)
 		}
 		r.wantLevels(3, 3, 3)

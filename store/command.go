@@ -295,6 +295,8 @@ func Command(c []byte) string {
 		return fmt.Sprintf("hold durable=%d delay=%dns ranges=%d", le.Uint64(c[1:]), le.Uint64(c[9:]), (len(c)-holdHeader)/rangeLen)
 	case c[0] == kindWatermark && len(c) == watermarkLen:
 		return fmt.Sprintf("watermark durable=%d id=%v", le.Uint64(c[1:]), message.ID(le.Uint64(c[9:])))
+	case c[0] == kindIdle && len(c) == idleLen:
+		return fmt.Sprintf("idle durable=%d", le.Uint64(c[1:]))
 	case c[0] == kindHolder && len(c) == holderLen:
 		return fmt.Sprintf("holder durable=%d id=%016x holds=%d", le.Uint64(c[1:]), le.Uint64(c[9:]), c[17])
 	case c[0] == kindRankWatermark && len(c) == rankWatermarkLen:

@@ -29,6 +29,7 @@ func FuzzApply(f *testing.F) {
 		{AppendCreateDurable(nil, &statepb.CreateDurable{Store: 1, Name: "x", Kind: 1}), AppendPublish(nil, 1, 0, 0, 0, batch), AppendAdoptDurable(nil, &statepb.AdoptDurable{Revision: 1, Store: 1, Durable: standard(12, "x")})},
 		{{}, {kindPublish}, {kindDeploy, 1, 2, 3}},
 		fuzzRules(f),
+		fuzzRules(f, AppendIdle(nil, 11)),
 		fuzzRules(f, AppendEvictKeys(nil, 1, 0), AppendHold(nil, 11, 5e9, []Range{{1, 9}}), AppendSuspend(nil, 0), AppendTick(nil, nil), AppendResume(nil), AppendAdvance(nil, []uint64{dynamicBit | 1})),
 		fuzzRules(f, AppendSettle(nil, 10, []Range{{1, 2}}), AppendRewind(nil, 10, &statepb.Start{Id: 1}), AppendBackfill(nil, &statepb.Backfill{Durable: 10, Next: 1, End: 2, All: true})),
 		fuzzRules(f, AppendRaise(nil, LevelLeases), AppendLease(nil, 11, 0, []Lease{{Range{1, 9}, leaseA, 5e9}, {Range{2, 2}, 0, 0}}), AppendSettle(nil, 11, []Range{{1, 1}})),

@@ -25,7 +25,7 @@ const (
 	LevelNewKeys Level = 1
 
 	// NewestLevel is the highest level that this version knows.
-	NewestLevel Level = 3
+	NewestLevel Level = 4
 )
 
 // raiseLen is the length of a Raise.

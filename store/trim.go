@@ -49,6 +49,9 @@ func (m *Machine) trims(d *durableState) bool {
 	return limits(r) && r.SpareHeld && !r.DiscardRefuse && !r.DiscardNewest && m.level >= LevelTrim && d.options.Kind == durable.KindShared
 }
 
+// Trims reports whether the leader chooses what the limits of a durable discard.
+func (m *Machine) Trims(v Durable) bool { return m.trims(v.d) }
+
 // mayBeHeld reports whether a subscriber may hold a message to which the limits of d apply.
 func (d *durableState) mayBeHeld() bool {
 	oldest, _, ok := d.open().NextRun(d.reprieve().last + 1)

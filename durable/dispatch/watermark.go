@@ -124,3 +124,12 @@ func (d *Dispatcher) want(l *lane, runs int) (message.ID, bool) {
 	l.asked, l.askedAt = want, w
 	return want, true
 }
+
+// AwaitsWatermark reports whether a subscriber has credit, and the watermark that was asked for is not applied yet.
+func (d *Dispatcher) AwaitsWatermark() bool {
+	l := d.current()
+	return len(d.ready) > 0 && l != nil && l.asked > l.src.Limit()
+}
+
+// InUse reports whether a subscriber, a take or a lease is attached.
+func (d *Dispatcher) InUse() bool { return len(d.slots) > 0 }

@@ -205,6 +205,8 @@ func (k *kinds) learnCommand(c []byte) {
 		})
 	case kindTrim:
 		pending(9, k.trim)
+	case kindIdle:
+		k.durables[binary.LittleEndian.Uint64(c[1:])].idle(k.calendar.entry.term)
 	case kindRelease:
 		pending(10, fail)
 	case kindHold:

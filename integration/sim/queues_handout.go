@@ -13,7 +13,7 @@ import (
 //
 //   - No message passes a free one of a higher level, or an earlier free one of its own level. kinds_order.go has the exception.
 //   - No condemned message is handed out.
-//   - The count of a delivery is at least the number of earlier leaders that have handed out the message.
+//   - The count of a delivery is at least the number of earlier leaders that have handed out the message, and issued no Idle afterwards.
 //   - A purge spares no free message.
 //   - The leader removes no message that it knows to be held, or whose lease runs, or whose holder has always returned in time.
 
@@ -36,6 +36,16 @@ func (a *account) ended(at tenure) {
 func (a *account) handedIn(term uint64, id message.ID) {
 	if !slices.Contains(a.terms[id], term) {
 		a.terms[id] = append(a.terms[id], term)
+	}
+}
+
+// idle forgets the hand-outs of a term. The log has counted those that a program has begun, and the others were given back unseen.
+func (a *account) idle(term uint64) {
+	if a == nil {
+		return
+	}
+	for id, terms := range a.terms { // the order does not matter
+		a.terms[id] = slices.DeleteFunc(terms, func(t uint64) bool { return t == term })
 	}
 }
 

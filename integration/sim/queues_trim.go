@@ -6,7 +6,10 @@ import (
 	"github.com/perdure/perdure/store"
 )
 
-const kindTrim = 50
+const (
+	kindTrim = 50
+	kindIdle = 53
+)
 
 // deliverySight is what the ledger sees of a shared durable after an entry.
 type deliverySight struct {

@@ -132,10 +132,10 @@ func TestOneServerHoldsTheLevel(t *testing.T) {
 
 	s3.Start()
 	s3.Ready()
-	if got := run(t, *newProgram, f, "realm", "upgrade", "--yes"); got != "the realm rose from level 0 to 3\ncluster main rose from level 0 to 3\n" {
+	if got := run(t, *newProgram, f, "realm", "upgrade", "--yes"); got != "the realm rose from level 0 to 4\ncluster main rose from level 0 to 4\n" {
 		t.Errorf("the upgrade says\n%s", got)
 	}
-	if got := run(t, *newProgram, f, "events", "--kind", "level-raised"); !strings.Contains(got, "cluster main has level 3") {
+	if got := run(t, *newProgram, f, "events", "--kind", "level-raised"); !strings.Contains(got, "cluster main has level 4") {
 		t.Errorf("the events are\n%s", got)
 	}
 	wantLevel(t, f, 3)
@@ -160,5 +160,5 @@ endpoints: [{name: notes, store: notes}, `, 1))
 	wantLevel(t, f, 3)
 	run(t, *newProgram, f, "pub", "notes", "one")
 	f.AwaitIdentical("old")
-	statusSays(t, f, "level 3 in the realm, main; 0 in old", "level 3 waits for the upgrade of a1")
+	statusSays(t, f, "level 4 in the realm, main; 0 in old", "level 4 waits for the upgrade of a1")
 }

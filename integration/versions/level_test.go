@@ -82,7 +82,7 @@ func TestLevelWaits(t *testing.T) {
 	for range 3 {
 		run(t, *newProgram, f, "pub", "history", "x")
 	}
-	statusSays(t, f, "0.1.0 or 0.2.0 on s3", "\nlevel 0\n", "level 3 waits for the upgrade of s3", `store "history" waits for level 1, which these servers do not know: s3`)
+	statusSays(t, f, "0.1.0 or 0.2.0 on s3", "\nlevel 0\n", "level 4 waits for the upgrade of s3", `store "history" waits for level 1, which these servers do not know: s3`)
 	if r := try(t, *newProgram, f, "doctor"); !strings.Contains(r.output, "0.2.0 on s3") {
 		t.Errorf("doctor says\n%s%s", r.output, r.errors)
 	}
@@ -129,7 +129,7 @@ func TestLevelClosesWayBack(t *testing.T) {
 	before, after := t.TempDir()+"/before", t.TempDir()+"/after"
 	run(t, *newProgram, f, "backup", "--all", before)
 	run(t, *newProgram, f, "realm", "upgrade", "--yes")
-	statusSays(t, f, "\nlevel 3\n")
+	statusSays(t, f, "\nlevel 4\n")
 	run(t, *newProgram, f, "backup", "--all", after)
 	refuses(t, programOf("0.2.0"), f, "state file is of a newer version", "state", "verify", after+"/main.state")
 

@@ -58,7 +58,7 @@ const (
 	LevelSetUp Level = 3
 
 	// NewestLevel is the highest level that this version knows.
-	NewestLevel Level = 3
+	NewestLevel Level = 4
 )
 
 // keyLevels has those of realm.LaterKeys that a definition may use only from a level on, each with words for errors.

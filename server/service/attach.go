@@ -114,6 +114,7 @@ func (s *Service) release(t *durableDispatch, sub *Subscription) {
 		t.releases = t.d.Detach(sub.ID, t.releases)
 	}
 	s.unlist(t, sub.Holder)
+	t.announcement.left = true
 	s.hastenFailing(t)
 	if d, ok := s.Machine.Durable(sub.Durable); ok && sub.Attach != 0 && d.Attachment().Number == sub.Attach {
 		t.detached = append(t.detached, sub.Attach)

@@ -12,7 +12,7 @@ var ErrHalted = errors.New("service: another move or a purge has halted the dura
 
 // halted reports whether a durable hands out nothing for now.
 func (s *Service) halted(t *durableDispatch) bool {
-	return s.Machine.Paused(t.id) || s.outdated[t.id] > 0 || s.halts[t.id] > 0
+	return s.Machine.Paused(t.id) || s.outdated[t.id] > 0 || s.halts[t.id] > 0 || t.announcement.pending
 }
 
 // beginHalt stops the deliveries of a durable.

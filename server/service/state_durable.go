@@ -28,6 +28,8 @@ type durableDispatch struct {
 	leasing leasing
 	steers  []*steering // that have no answer yet
 
+	announcement announcement
+
 	ranks    int    // how many levels d has; 0 without priorities
 	reranked int    // see store.Durable.Reranked
 	began    int64  // when a command first needed to know its holders, in the time of dispatch
@@ -145,7 +147,7 @@ func (s *Service) dropDurable(t *durableDispatch) []waiter {
 	s.delayed = slices.DeleteFunc(s.delayed, func(o *durableDispatch) bool { return o == t })
 	s.queued = slices.DeleteFunc(s.queued, func(q queued) bool { return q.durable == t })
 	waiters := t.waiters
-	t.unissued, t.leasing = unissued{}, leasing{} // t may still be in s.waiting, and must issue nothing
+	t.unissued, t.leasing, t.announcement = unissued{}, leasing{}, announcement{} // t may still be in s.waiting, and must issue nothing
 	return waiters
 }
 

@@ -322,7 +322,7 @@ func (s *Service) lend(t *durableDispatch) {
 // looking reports whether the leader is still finding out what a durable can deliver.
 func (s *Service) looking(t *durableDispatch) bool {
 	d, _ := s.Machine.Durable(t.id)
-	return !d.Paused() && (t.d.Blocked() || t.unread || t.taking.kept != 0 || d.Replaying() || s.halts[t.id] > 0)
+	return !d.Paused() && (t.d.Blocked() || t.unread || t.taking.kept != 0 || d.Replaying() || s.halts[t.id] > 0 || t.announcement.pending)
 }
 
 // answerHurried gives empty answers to the hurried takes. While the leader is still finding out what is

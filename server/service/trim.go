@@ -8,7 +8,7 @@ import (
 )
 
 // Only the leader knows which messages subscribers hold, so it chooses what an overfull durable discards: see store/trim.go.
-// It chooses before it hands out, and withdraws the chosen messages at once. So no subscriber holds one when the Trim is applied.
+// It chooses after it has served the subscribers, and withdraws the chosen messages at once. So no subscriber holds one when the Trim is applied.
 
 // noteOverfull makes the leader look at the limits of durables, also of those without a subscriber.
 func (s *Service) noteOverfull(durables []uint64) {
@@ -23,6 +23,9 @@ func (s *Service) noteOverfull(durables []uint64) {
 func (s *Service) trim(t *durableDispatch, now cluster.Now) {
 	d, ok := s.Machine.Durable(t.id)
 	if !ok || t.failing.trimmed >= store.TrimPiece || !s.Machine.Overfull(d) {
+		return
+	}
+	if t.announcement.pending || t.d.AwaitsWatermark() { // a subscriber takes its part of the excess after the next entry
 		return
 	}
 	uncertain := s.uncertain(t, d, now)

@@ -82,6 +82,7 @@ var features = []Feature{
 	FeatureLevel(1),
 	FeatureLevel(2),
 	FeatureLevel(3),
+	FeatureLevel(4),
 }
 
 // AskTimeout bounds the wait for a server's answer about its features.
