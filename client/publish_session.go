@@ -92,9 +92,9 @@ func (p *Publisher) doubt(err error) error {
 }
 
 // broken ends a bound publisher, because the numbers no longer belong to the right
-// batches. The lock is held.
+// batches. It also ends one whose later batches must not pass a failed one. The lock is held.
 func (p *Publisher) broken(why error) {
-	if p.bound() {
+	if p.bound() || p.cfg.endsAtRefusal {
 		p.end(why)
 		p.stop(why)
 	}

@@ -10,12 +10,17 @@ import (
 // Package unstable gives these functions to gateways, and describes them.
 func init() {
 	hook.With = withGatewaySettings
+	hook.EndAtRefusal = endAtRefusal
 	hook.ReceiveNow = (*Subscription).receiveNow
 	hook.InspectQueue = (*Admin).inspectQueue
 }
 
 func withGatewaySettings(s hook.Settings) SubscribeOption {
 	return subscribeOption(func(c *subscribeConfig) { c.gateway = s })
+}
+
+func endAtRefusal() PublisherOption {
+	return publisherOption(func(c *publisherConfig) { c.failFast, c.endsAtRefusal = true, true })
 }
 
 func (a *Admin) inspectQueue(ctx context.Context, store, durable string) (hook.QueueState, *DurableInfo, error) {

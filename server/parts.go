@@ -203,7 +203,7 @@ func (s *Server) build(ctx context.Context, network Network, core []CoreServer, 
 		Services: s.services, Finder: s.finder, States: saved, StartLoads: loads, Transfer: s.transfer, Repair: s.repair, Mender: s.mender,
 		Messaging: h.Messaging, Links: s.links, Data: c.Data, Clients: s.clients, Describe: func() *perdurepb.DiagnoseResponse { return c.describe(s.tls) },
 		Gateway: s.host.Collect, Backlogs: s.host.CollectBacklogs, Ask: s.host.Ask, BackupFailure: func() string { return s.backupStatus().Failure },
-		QueueProblems: vhosts.Problems, DiskProblems: s.leaders.DiskProblems,
+		QueueProblems: vhosts.Problems, GatewayProblems: s.host.Findings, DiskProblems: s.leaders.DiskProblems,
 	})
 	h.Editor = realmedit.New(realmedit.Options{
 		Process: pr, Peers: s.peers, Guard: s.guard, Realm: s.realm, Services: s.services, Transfer: s.transfer, ClientCertificates: c.TLSCA != "",

@@ -130,6 +130,13 @@ groups:
         annotations:
           summary: "Queue {{ $labels.queue }} of virtual host {{ $labels.vhost }} has no consumer. Ready messages: {{ $value | humanize }}."
           description: "Start its consumers; the server's log says if it refuses them. If nobody needs the queue, run perdure amqp delete."
+      - alert: PerdureVirtualHostFull
+        expr: sum by (job, vhost) (perdure_amqp_stalled_channels) > 0
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "Virtual host {{ $labels.vhost }} is full, and its publishers stay blocked."
+          description: "Raise its byte_limit, or empty a queue that perdure amqp queues shows. Workers that wait for their own publishes cannot empty it."
       - alert: PerdureLettersWait
         expr: max by (job, vhost, queue, target) (perdure_amqp_oldest_letter_seconds > 300)
         for: 1m

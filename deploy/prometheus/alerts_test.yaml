@@ -175,6 +175,8 @@ tests:
       - {series: 'perdure_amqp_queue_consumers{job="p",server="s1",vhost="/",queue="polled"}', values: 0x60}
       - {series: 'perdure_amqp_queue_oldest_seconds{job="p",server="s1",vhost="/",queue="polled"}', values: 901x60}
       - {series: 'perdure_amqp_queue_acknowledged_messages_total{job="p",server="s1",vhost="/",queue="polled"}', values: 0+1x60}
+      - {series: 'perdure_amqp_stalled_channels{job="p",server="s1",vhost="/"}', values: 1x60}
+      - {series: 'perdure_amqp_stalled_channels{job="p",server="s1",vhost="b"}', values: 0x59 1}
       - {series: 'perdure_amqp_oldest_letter_seconds{job="p",server="s1",vhost="/",queue="work",target="full"}', values: 301x60}
       - {series: 'perdure_amqp_queue_dropped_letters_total{job="p",server="s1",vhost="/",queue="work"}', values: 0x50 1x9}
       - {series: 'perdure_amqp_dead_letters_total{job="p",server="s1",vhost="/",outcome="dropped"}', values: 0x50 1x9}
@@ -191,6 +193,7 @@ tests:
           - {labels: '{alertname="PerdureQueueStuck",vhost="/",queue="hung.dlq"}', value: 1}
           - {labels: '{alertname="PerdureQueueWithoutConsumer",vhost="/",queue="left"}', value: 1}
           - {labels: '{alertname="PerdureQueueWithoutConsumer",vhost="/",queue="polled"}', value: 1}
+          - {labels: '{alertname="PerdureVirtualHostFull",vhost="/"}', value: 1}
           - {labels: '{alertname="PerdureLettersWait",vhost="/",queue="work"}', value: 1}
           - {labels: '{alertname="PerdureLettersDropped",vhost="/",queue="work"}', value: 1}
           - {labels: '{alertname="PerdureLettersDropped",vhost="b"}', value: 1}

@@ -22,12 +22,15 @@ type channel struct {
 	// Only the connection's reader uses these.
 	assembler channelstate.Assembler
 	incoming  *publish
+	repeats   bool // the client has selected confirms or transactions, so it learns the outcomes of its publishes
 
 	// Only the worker uses these.
 	lastQueue string // an empty name stands for it
 	reply     *consumer
 	pool      *client.Pool
 	postponed postponed
+	pipeline  *pipeline      // that has got all copies of the outbox, or nil
+	after     uint64         // of its present command
 	draining  bool           // it has ended, but still stores publishes; see connection_shutdown.go
 	unstored  sync.WaitGroup // publishes without an outcome
 
@@ -42,10 +45,13 @@ type channel struct {
 		prefetch       int // of each new consumer; 0 for no limit
 		globalPrefetch int // of all consumers together; 0 for none
 
-		storing    []*publish    // with confirms, in their order
-		outbox     outbox        // without confirms
-		confirming chan struct{} // while a goroutine waits for the outcomes of either; closed afterwards
-		lost       error         // why a message without a confirmation was not stored
+		outbox  outbox
+		storing chan struct{} // while a goroutine empties the outbox; closed afterwards
+		lost    error         // why a message without a confirmation was not stored
+
+		waiting []waitingSettlement // in their order; the prefetch bounds them
+		dropped []settlement        // those that have followed a lost publish
+		invalid bool                // see lostPublish
 
 		consumers     map[string]*consumer       // by tag
 		getters       map[string]*subscription   // by the id of their queue, or by the name that stands for a durable
@@ -60,7 +66,8 @@ type channel struct {
 // command is one of a method, a publish, or work that the gateway itself has for the channel.
 type command struct {
 	method  *wire.Method
-	cost    int64 // of the method, in the input memory
+	cost    int64  // of the method, in the input memory
+	after   uint64 // the number of the last publish before the method; see settle_order.go
 	publish *publish
 	do      func() error
 }
@@ -93,6 +100,10 @@ func (ch *channel) send(m *wire.Method) { ch.conn.out.send(ch.number, m) }
 func (ch *channel) submit(cmd command) {
 	ch.mu.Lock()
 	defer ch.mu.Unlock()
+	ch.submitLocked(cmd)
+}
+
+func (ch *channel) submitLocked(cmd command) {
 	if ch.mu.ended && cmd.do != nil { // so nothing begins after the connection has waited for its channels
 		return
 	}
@@ -157,6 +168,7 @@ func (ch *channel) run(commands []command) int {
 		}
 		return len(run)
 	case cmd.method != nil:
+		ch.after = cmd.after
 		if !ended {
 			ch.fail(ch.handle(cmd.method), cmd.method.ID)
 		}
@@ -198,7 +210,7 @@ func (ch *channel) handle(m *wire.Method) error {
 	case wire.BasicAck, wire.BasicNack, wire.BasicReject:
 		ch.mu.Lock()
 		defer ch.mu.Unlock()
-		return ch.settle(m)
+		return ch.settle(m, ch.after)
 	case wire.ChannelClose:
 		return ch.end()
 	}
@@ -221,20 +233,20 @@ func (ch *channel) handle(m *wire.Method) error {
 	return err
 }
 
-// stalls waits a while for the outcomes of the channel's publishes, and reports whether some still lack one.
+// stalls waits a while until the channel's publishes have their outcomes, and its settlements have followed. It reports whether some still wait.
 func (ch *channel) stalls() bool {
 	ch.mu.Lock()
-	confirming := ch.mu.confirming
+	storing := ch.mu.storing
 	ch.mu.Unlock()
-	if confirming == nil {
-		return false
+	late := time.After(blockedTicks * tickEvery)
+	if storing != nil {
+		select {
+		case <-storing:
+		case <-late:
+			return true
+		}
 	}
-	select {
-	case <-confirming:
-		return false
-	case <-time.After(blockedTicks * tickEvery):
-		return true
-	}
+	return !ch.awaitSettlements(late)
 }
 
 // methods has those that return their answer, or nil if they have sent it or have none.
@@ -268,6 +280,7 @@ func (ch *channel) sync() error { return ch.catchUp(true) }
 // catchUp is sync. Without all, it need not wait for most acknowledgements: see noteSettled. So basic.get waits for no write.
 func (ch *channel) catchUp(all bool) error {
 	ch.unstored.Wait()
+	ch.awaitSettlements(nil)
 	ch.mu.Lock()
 	settled := ch.mu.settled
 	ch.mu.settled = false
@@ -288,6 +301,20 @@ func (ch *channel) loss() error {
 	return ch.mu.lost
 }
 
+// closeFor notes a loss, and lets the worker close the channel for it. The caller holds the lock.
+func (ch *channel) closeFor(lost error) {
+	if ch.mu.lost == nil {
+		ch.mu.lost = lost
+		ch.submitLocked(command{do: ch.sync})
+	}
+}
+
+func (ch *channel) confirms() bool {
+	ch.mu.Lock()
+	defer ch.mu.Unlock()
+	return ch.mu.state.Confirming()
+}
+
 // end stores what the channel has published and settled, and gives back the messages that it holds. Calling it again is harmless.
 func (ch *channel) end() error {
 	if ch.mu.ended {
@@ -297,7 +324,7 @@ func (ch *channel) end() error {
 	ch.conn.ending.Add(1)
 	consumers := ch.stopConsumers()
 	ch.conn.ending.Add(-1)
-	ch.endOutbox(consumers)
+	ch.endSettlements(consumers)
 	ch.flush()
 	ch.mu.Lock()
 	ch.mu.ended = true

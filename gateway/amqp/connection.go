@@ -40,8 +40,11 @@ type connection struct {
 	sendBacklog   sendBacklog
 	out           output
 	clients       clients
+	order         publishOrder
 	working       sync.WaitGroup // the goroutines of its channels
 	subscriptions atomic.Int64   // of all channels
+	held          atomic.Int64   // deliveries of all channels whose settlements have not taken effect
+	progressed    atomic.Int64   // see noteProgress
 	copyBytes     atomic.Int64   // that its publishes hold of the gateway's copyQuota
 
 	// Only the reader uses these.

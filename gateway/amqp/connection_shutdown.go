@@ -94,18 +94,29 @@ func (c *connection) checkFitness() {
 	}
 }
 
-// giveUpLater calls giveUp when the publishes of a connection that has ended have waited for orphanTime. The time begins
+// giveUpLater calls giveUp when the publishes of a connection that has ended have made no progress for orphanTime. The time begins
 // again while the server is unfit: a client without confirms cannot repeat its publishes, and no new client adds any.
-func (c *connection) giveUpLater(giveUp func()) {
+func (c *connection) giveUpLater(after time.Duration, giveUp func()) {
 	unfit := func() bool { return c.vhost.ctx.Err() == nil && c.gateway.unfit(c.vhost) != nil }
 	wasUnfit := unfit()
-	time.AfterFunc(orphanTime, func() {
-		if (wasUnfit || unfit()) && slices.ContainsFunc(c.allChannels(), (*channel).neverRepeats) {
-			c.giveUpLater(giveUp)
-		} else {
+	time.AfterFunc(after, func() {
+		left := time.Duration(c.progressed.Load()) + orphanTime - time.Since(c.since)
+		switch {
+		case (wasUnfit || unfit()) && slices.ContainsFunc(c.allChannels(), (*channel).neverRepeats):
+			c.giveUpLater(orphanTime, giveUp)
+		case left > 0:
+			c.giveUpLater(left, giveUp)
+		default:
 			giveUp()
 		}
 	})
+}
+
+// noteProgress tells giveUpLater of publishes that have their outcome.
+func (c *connection) noteProgress(run []*publish) {
+	if c.ctx.Err() != nil && slices.ContainsFunc(run, func(p *publish) bool { return p.err == nil }) {
+		c.progressed.Store(int64(time.Since(c.since)))
+	}
 }
 
 // neverRepeats reports whether the client cannot know which publishes of the channel it must repeat.

@@ -20,9 +20,9 @@
 //	output*.go               write the socket, and bound the memory for that
 //	channel.go               runs the methods of a channel in order, and has their table
 //	declare*.go              the methods for queues, exchanges and bindings
-//	publish*.go              basic.publish; the table in publish.go compares its five ways
+//	publish*.go              basic.publish; the table in publish.go compares its four ways
 //	consume.go, get.go       basic.consume and basic.get, which receive through subscription*.go
-//	settle.go, tx.go         acknowledgements, rejections and transactions
+//	settle*.go, tx.go        acknowledgements, rejections and transactions
 //	goclients*.go            the clients through which a connection reaches the stores
 //	query*.go, metrics*.go   what operators see; queue_purpose.go recognizes delay queues and parking queues
 //	audit.go                 audit records and events; refusal_log.go logs refusals
@@ -34,10 +34,10 @@
 // An idle connection has one goroutine, which reads its frames, and hands each method to its channel. The others run only while they have work:
 //
 //   - A channel's worker carries out its methods in order.
-//   - A second goroutine of the channel waits for the outcomes of publishes, or empties the outbox.
+//   - A second goroutine of the channel empties its outbox.
 //   - One for each connection writes.
 //   - One for each consumer passes on its messages.
 //   - One for each login commits its optimistic publishes.
 //
-// The lock of a channel comes before that of the output, so tags reach the socket in their order.
+// The lock of a channel comes before that of the output, so tags reach the socket in their order. It also comes before that of publishOrder.
 package amqp

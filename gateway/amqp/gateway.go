@@ -59,6 +59,8 @@ type virtualHost struct {
 	opened chan struct{}
 	ctx    context.Context
 	close  context.CancelFunc
+
+	stalled atomic.Int64 // channels that have waited for room for standstillTime
 }
 
 var errStopping = wire.Errorf(wire.ConnectionForced, "the server is stopping; connect to another one")
@@ -74,6 +76,7 @@ func Open(host *inproc.Host) inproc.ConnGateway {
 	host.OnQuestion(amqpview.Gateway, g.answerQuery)
 	host.OnScrape(g.collect)
 	host.OnBacklogs(g.collectQueues)
+	host.OnStatus(g.standstills)
 	g.running.Go(func() {
 		tick, changed := time.Tick(tickEvery), g.reconcileVirtualHosts()
 		for n := 0; ; n++ {

@@ -25,18 +25,12 @@ func closeNow(c *client.Client) {
 	_ = c.Close(ended) // each publish has its own outcome
 }
 
-// sharedClients has a client for each login that publishes to a virtual host. So the messages of many connections share batches, or without confirms a session.
+// sharedClients has a client for each login that publishes to a virtual host. So the messages of many connections share batches, or a session.
 type sharedClients struct {
 	sync.Mutex
 	open map[sharedKey]*sharedClient
 	idle map[*sharedClient]time.Time // the open ones without users, and since when; see goclients_idle.go
 }
-
-// The window of a shared publisher. Each message of 64 KiB fills a batch, and with the usual eight, too few of them would share an fsync.
-const (
-	sharedBatches = 32
-	sharedBytes   = 8 << 20
-)
 
 type sharedKey struct {
 	login access.Login
@@ -54,8 +48,9 @@ type sharedClient struct {
 
 	mu struct {
 		longlock.Mutex
-		client    *client.Client
-		publisher *client.Publisher
+		client   *client.Client
+		pipeline *pipeline
+		resumes  time.Time // before it, the login opens no pipeline
 	}
 }
 
@@ -73,28 +68,14 @@ func (s *sharedClients) get(key sharedKey, who access.Principal) *sharedClient {
 	return s.open[key]
 }
 
-// open returns the client, and its publisher for the virtual host if publisher is set.
-func (s *sharedClient) open(g *gateway, publisher bool) (_ *client.Client, _ *client.Publisher, err error) {
+// open returns the client.
+func (s *sharedClient) open(g *gateway) (_ *client.Client, err error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	v := s.key.vhost
 	if s.mu.client == nil {
-		s.mu.client, err = g.connect(v.ctx, "amqp-publishers", func() net.Conn { return g.server.DialLean(s.who) })
+		s.mu.client, err = g.connect(s.key.vhost.ctx, "amqp-publishers", func() net.Conn { return g.server.DialLean(s.who) })
 	}
-	if err == nil && publisher && s.mu.publisher == nil {
-		s.mu.publisher, err = s.mu.client.Publisher(v.ctx, v.Messages, client.WithWindow(sharedBatches, sharedBytes))
-	}
-	return s.mu.client, s.mu.publisher, err
-}
-
-// retire closes a publisher that has failed, and may have ended. The next one opens only afterwards, so messages keep their order.
-func (s *sharedClient) retire(p *client.Publisher) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if s.mu.publisher == p {
-		_ = p.Close(s.key.vhost.ctx) // each publish has its own outcome
-		s.mu.publisher = nil
-	}
+	return s.mu.client, err
 }
 
 // clients has the clients of a connection. Each comes with its first use, so an idle connection has none.
@@ -122,7 +103,7 @@ func (all *clients) abort() {
 	}()
 }
 
-// orphanTime is how long the publishes of a connection that has ended may wait for the store. Its messages and queues wait for them.
+// orphanTime is how long the publishes of a connection that has ended may wait without progress. Its messages and queues wait for them.
 const orphanTime = 10 * time.Second
 
 // publishContext returns the context for the connection's publishes.
@@ -132,7 +113,7 @@ func (c *connection) publishContext() context.Context {
 	if c.clients.ctx == nil {
 		ctx, cancel := context.WithCancel(c.vhost.ctx)
 		c.clients.ctx = ctx
-		context.AfterFunc(c.ctx, func() { c.giveUpLater(cancel) })
+		context.AfterFunc(c.ctx, func() { c.giveUpLater(orphanTime, cancel) })
 	}
 	return c.clients.ctx
 }

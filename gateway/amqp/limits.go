@@ -57,11 +57,22 @@ const (
 const (
 	// outboxCopies bounds the copies in one transaction of an outbox. Each may need a batch, and a transaction has at most 4,096.
 	outboxCopies = 2048
+	// outboxBytes bounds that transaction, unless it has one copy. So the gateway reads on while it is under way.
+	outboxBytes = maxAhead / 2
 	// batchBytes is about the size of these batches, as with a publisher. The leader reads a whole batch to deliver one message.
 	batchBytes = 64 << 10
-	// An outbox doubles its pause after each refusal, from firstRetry to lastRetry. That is well below stopTime.
+	// A publish that waits for its store doubles its pause after each refusal, from firstRetry to lastRetry. That is well below stopTime.
 	firstRetry = 5 * time.Millisecond
 	lastRetry  = 500 * time.Millisecond
+	// standstillTime is how long one publish waits for a full virtual host before the status names that.
+	standstillTime = 5 * time.Second
+)
+
+// A message of a quorum queue without a delivery limit waits for yieldTime after each requeue, from yieldFailures failed deliveries on.
+// Otherwise it would stay first, and a consumer with a prefetch of 1 would get no other one.
+const (
+	yieldFailures = 20
+	yieldTime     = 50 * time.Millisecond
 )
 
 // While a server has maxGatewayChannels, a connection may open only fewChannels. So a greedy client locks nobody out.

@@ -26,6 +26,7 @@ func (g *gateway) collect(out *metrics.Scrape) {
 	for name, v := range hosts {
 		out.Count(metrics.AMQPConnections, uses[v].connections, name)
 		out.Count(metrics.AMQPBlocked, uses[v].blocked, name)
+		out.Count(metrics.AMQPStalled, uint64(v.stalled.Load()), name)
 		out.Count(metrics.AMQPChannels, uses[v].channels, name)
 		out.Count(metrics.AMQPConsumers, uses[v].consumers, name)
 		if h := v.known(); h != nil {

@@ -196,6 +196,20 @@ func TestMoveStopsAtADeletedTarget(t *testing.T) {
 	})
 }
 
+func TestMoveWarnsOfMessagesThatExpire(t *testing.T) {
+	onOne(t, func(t *testing.T, n *node) {
+		ch := n.channel()
+		ch.queue("from")
+		ch.queue("aside")
+		ch.publishWith(method{Key: "from"}, wire.Properties{Present: wire.HasExpiration, Expiration: "60000"}, "1")
+		ch.awaitCount("from", 1)
+		for _, dry := range []bool{true, false} {
+			r := n.moves(amqptool.Moving{From: "from", To: "aside", DryRun: dry}, 1)
+			equal(t, "warnings", fmt.Sprint(r.Warnings), `[messages have the property expiration, and queue "aside" deletes each when that time has passed again]`)
+		}
+	})
+}
+
 // With its old x-death, the gateway would drop the letter on its second way through the queue second.
 func TestMovedLetterMayDieAgain(t *testing.T) {
 	onOne(t, func(t *testing.T, n *node) {

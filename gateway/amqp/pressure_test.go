@@ -194,14 +194,14 @@ func TestAcknowledgementPassesAMethodThatWaitsForRoom(t *testing.T) {
 		ch, body := n.channel(), strings.Repeat("x", 10<<10)
 		ch.queue("work")
 		ch.consume("work")
-		for range 7 {
+		for range 8 { // the last one passes the reserve, too
 			ch.publish("", "work", body)
 		}
 		ch.on(0).expect(wire.ConnectionBlocked)
 		ch.send(method{ID: wire.BasicQos, Prefetch: 5})
 		ch.ackAll()
 		ch.listen(20 * time.Second)
-		equal(t, "replies", len(ch.replies[1]), 8)
+		equal(t, "replies", len(ch.replies[1]), 9)
 	})
 }
 

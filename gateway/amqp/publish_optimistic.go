@@ -99,7 +99,7 @@ func (ch *channel) mayBeOptimistic(run []*publish) bool {
 func (ch *channel) routesPlainly(p *publish) bool {
 	lacks, err := ch.routeOne(p)
 	return err == nil && lacks == 0 && p.routed && !p.refused && p.fits() == nil && p.delayed() == 0 &&
-		!slices.ContainsFunc(p.copies, p.alone) && !slices.ContainsFunc(p.copies, vhost.Copy.DependsOnConsumers)
+		!slices.ContainsFunc(p.copies, func(c vhost.Copy) bool { return c.Refusable || c.ByteLimited || c.DependsOnConsumers() })
 }
 
 // unroute takes back the routes of messages, and the memory for their copies.

@@ -110,7 +110,7 @@ func (op *optimisticPublish) addTo(tx *client.Tx) (copies int) {
 // So the acknowledgements behind an optimistic publish never wait for room, or for the end of a suspension.
 func (s *sharedClient) commitOptimistic(by *connection, op optimisticPublish) ([]client.Receipt, error) {
 	ctx := by.publishContext()
-	c, _, err := s.open(by.gateway, false)
+	c, err := s.open(by.gateway)
 	if err != nil || ctx.Err() != nil {
 		return nil, errNotAttempted
 	}

@@ -73,6 +73,10 @@ func (ch *channel) resume(op optimisticPublish) error {
 
 // commitPostponed is commit for a transaction that may have postponed publishes. It then has no others.
 func (ch *channel) commitPostponed(m *wire.Method) (*wire.Method, error) {
+	err := ch.awaitEarlierPublishes()
+	if err != nil {
+		return nil, err
+	}
 	op := ch.takePostponed()
 	if len(op.run) == 0 {
 		return ch.commit(m)

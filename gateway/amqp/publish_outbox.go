@@ -2,69 +2,65 @@ package amqp
 
 import (
 	"cmp"
-	"context"
 	"errors"
+	"math"
 	"slices"
-	"time"
 
 	"github.com/perdure/perdure/client"
-	"github.com/perdure/perdure/gateway/amqp/internal/channelstate"
 	"github.com/perdure/perdure/gateway/amqp/internal/vhost"
-	"github.com/perdure/perdure/internal/amqp/wire"
-	"github.com/perdure/perdure/message"
 )
 
-// A worker without confirms publishes its result, and acknowledges its job at once. It never repeats that publish. If the gateway
-// applied the acknowledgement and then lost the result, the job would be in neither queue.
+// A store can refuse a message for now, a queue can refuse it for good, and the messages of a channel must still keep their order.
 //
-// So a channel without confirms has an outbox, with its publishes and settlements in the client's order. A settlement takes effect
-// only after all earlier publishes are stored, or in one transaction with them. If a publish is lost, the gateway drops the later
-// settlements, and their messages come again.
+// So a channel has an outbox with its routed publishes. The invariant: at most one transaction is under way, and it begins with the oldest
+// copy. After a refusal, the outbox tries that copy alone, and so learns whether it must wait, leave out a queue, or fail.
 //
-// For example, the outbox has "result 1, ack 1, result 2, ack 2". The gateway stores both results in one transaction, and then applies
-// both acknowledgements. If the store is full, it commits all four together. If the store is read-only, all four wait.
-//
-// An outbox has one transaction under way. So no later message can pass one that the store has refused.
+// For example, 500 messages wait for the queues a and b, and b is full. The store refuses all together, and then the first one.
+// The outbox takes b out of all 500, and stores them for a.
 type outbox struct {
-	steps   []outboxStep  // the input memory bounds the publishes, and the prefetch bounds the settlements
-	fields  int64         // the fieldBytes of its publishes
-	acked   chan struct{} // tells of a new settlement, which may make room
-	settled chan struct{} // if the channel waits for its settlements: closed when none is left
-	dropped []settlement  // those that came after a lost publish
-	invalid bool          // the store has refused a message for what it is, so a repeat of its job would fail again
+	steps  []outboxStep // the input memory bounds them
+	fields int64        // the fieldBytes of its publishes
 }
 
-// outboxStep is one of: a copy to store, the end of a publish after all its copies, or a settlement.
+// outboxStep is a copy to store. Without a message, it is the end of a publish after all its copies.
 type outboxStep struct {
-	copy       routedCopy
-	end        *publish
-	settlement *settlement
+	*publish
+	vhost.Copy
+	through *pipeline // that has got the copy, or nil
+	sent    client.Future
 }
 
-func (s outboxStep) isCopy() bool       { return s.copy.publish != nil }
-func (s outboxStep) isSettlement() bool { return s.settlement != nil }
+func (s outboxStep) isCopy() bool { return s.Copy.Message != nil }
 
-// makesRoom reports whether the step is an acknowledgement that can join a transaction for an endpoint.
-func (s outboxStep) makesRoom(endpoint string) bool {
-	w := s.settlement
-	return w != nil && w.Verdict == channelstate.Ack && w.Delivery.sub.endpoint == endpoint
+// refusedByQueue tells the limit of a queue with reject-publish from a full store. Only the first refusal names the queue's durable.
+func refusedByQueue(c vhost.Copy, err error) bool {
+	return c.Refusable && slices.Contains(c.Queues, vhost.RefusingQueue(err))
 }
 
 // addToOutbox adds routed publishes to the outbox.
 func (ch *channel) addToOutbox(run []*publish) {
-	ch.mu.Lock()
-	o := &ch.mu.outbox
+	steps := make([]outboxStep, 0, 2*len(run))
+	var fields int64
 	for _, p := range run {
 		for _, c := range p.copies {
-			o.steps = append(o.steps, outboxStep{copy: routedCopy{p, c}})
+			steps = append(steps, outboxStep{publish: p, Copy: c})
 		}
-		o.steps = append(o.steps, outboxStep{end: p})
-		o.fields += p.fieldBytes()
+		steps = append(steps, outboxStep{publish: p})
+		fields += p.fieldBytes()
+	}
+	ch.sendAhead(steps)
+	ch.mu.Lock()
+	o := &ch.mu.outbox
+	o.fields += fields
+	if len(o.steps) == 0 {
+		o.steps = steps
+	} else {
+		o.steps = append(o.steps, steps...)
 	}
 	ch.unstored.Add(len(run))
-	if ch.mu.confirming == nil {
-		ch.mu.confirming, o.acked = make(chan struct{}), make(chan struct{}, 1)
-		ch.unstored.Add(1) // a method that waits for the publishes also waits for the settlements behind them
+	if ch.mu.storing == nil {
+		ch.mu.storing = make(chan struct{})
+		ch.unstored.Add(1) // a method that waits for the publishes then finds the channel idle
 		ch.conn.working.Go(ch.emptyOutbox)
 	}
 	crowded := o.fields > maxAhead
@@ -74,130 +70,125 @@ func (ch *channel) addToOutbox(run []*publish) {
 	}
 }
 
-// applyInOrder is apply for settlements that must not pass the outbox. The caller holds the lock.
-func (ch *channel) applyInOrder(settlements []settlement) {
-	o := &ch.mu.outbox
-	if len(o.steps) == 0 {
-		ch.applyUnlessLost(settlements...)
-		return
-	}
-	for _, s := range settlements {
-		o.steps = append(o.steps, outboxStep{settlement: &s})
-	}
-	select {
-	case o.acked <- struct{}{}:
-	default:
-	}
-}
-
-// applyUnlessLost applies settlements whose earlier publishes all have an outcome. The caller holds the lock.
-func (ch *channel) applyUnlessLost(settlements ...settlement) {
-	if ch.mu.lost == nil || ch.mu.state.Confirming() {
-		ch.apply(settlements)
-		return
-	}
-	ch.mu.outbox.dropped = append(ch.mu.outbox.dropped, settlements...)
-}
-
 // emptyOutbox runs while the outbox has steps. After a refusal it continues with a single copy, and doubles that number after each success.
 func (ch *channel) emptyOutbox() {
 	defer ch.unstored.Done()
-	most, pause := outboxCopies, firstRetry
+	wait := storeWait{ch: ch}
+	defer wait.end()
+	most, afterSuccess := outboxCopies, outboxCopies
 	for steps := ch.finishSteps(nil); len(steps) > 0; {
-		n, copies := nextTransaction(steps, most)
-		err := ch.storeSteps(steps[:n], false)
-		lost := ch.loss() != nil || len(copies) > 0 && copies[0].err != nil // then no acknowledgement may take effect, and the channel must close
+		done := ch.awaitPipeline(steps)
+		if done > 0 {
+			steps = ch.finishSteps(steps[:done])
+			continue
+		}
+		n, copies, first := ch.nextTransaction(steps, most)
+		err := ch.storeSteps(steps[:n], nil)
+		lost := ch.loss() != nil || copies > 0 && first.err != nil // then no acknowledgement may take effect, and the channel must close
 		if errors.Is(err, client.ErrStoreFull) && !lost {
 			n, err = ch.storeWithAcks(steps, n, err)
 		}
 		switch {
 		case err == nil:
-			most, pause = min(2*most, outboxCopies), firstRetry
+			most, afterSuccess = afterSuccess, min(2*afterSuccess, outboxCopies)
+			wait.end()
 		case errors.Is(err, client.ErrOutcomeUnknown):
 			failCopies(steps[:n], err)
-		case len(copies) > 1:
-			most, n = 1, 0
-		case copies[0].refusedByQueue(err):
-			copies[0].refused = true
-			if len(copies[0].Copy.Queues) > 1 {
-				steps = ch.leaveOut(vhost.RefusingQueue(err))
-				most = 1
-				continue
-			}
-		case lost, !isAny(err, client.ErrStoreFull, client.ErrReadOnly, client.ErrOverloaded):
+		case copies > 1:
+			n, most, afterSuccess = 0, 1, 2
+		case refusedByQueue(first.Copy, err):
+			ch.leaveOut(vhost.RefusingQueue(err), first, len(steps))
+			n, most, afterSuccess = 0, 1, outboxCopies
+			wait.end()
+		case lost, !mustWait(err):
 			failCopies(steps[:n], err)
-		case ch.awaitRetry(pause):
-			most, n, pause = 1, 0, min(2*pause, lastRetry)
+		case wait.pause(first.endpoint, err):
+			n, most, afterSuccess = 0, 1, 2
 		default:
 			n = len(steps)
-			failCopies(steps, wire.Errorf(wire.ConnectionForced, "the connection ends, and its messages were not stored: %v", err))
+			failCopies(steps, errGivenUp(err))
 		}
 		steps = ch.finishSteps(steps[:n])
 	}
 }
 
-// leaveOut takes a queue out of the first copy of the outbox, and returns the steps.
-func (ch *channel) leaveOut(queue string) []outboxStep {
+// leaveOut follows the refusal of a copy by a full queue. It takes the queue out of those among the first n steps that would not fit either.
+// These steps were in the outbox before that refusal, so the client cannot have seen room in the queue since.
+func (ch *channel) leaveOut(queue string, refused outboxStep, n int) {
+	room := ch.nextSettlement(refused.number, queue)
 	ch.mu.Lock()
 	defer ch.mu.Unlock()
-	steps := ch.mu.outbox.steps
-	first := &steps[slices.IndexFunc(steps, outboxStep.isCopy)].copy
-	first.Copy = first.Without(queue)
-	return steps
+	o, size := &ch.mu.outbox, refused.Size()
+	for i, s := range o.steps[:n] {
+		mayFit := s.number > room || s.ByteLimited && s.Size() < size
+		if s.Refusable && !mayFit && slices.Contains(s.Queues, queue) {
+			s.refused = true
+			o.steps[i].Copy = s.Without(queue)
+		}
+	}
+	o.steps = slices.DeleteFunc(o.steps, func(s outboxStep) bool { return s.Refusable && len(s.Queues) == 0 })
 }
 
-// nextTransaction returns how many steps the next transaction covers, and their copies. These are at most so many, and have one endpoint.
-func nextTransaction(steps []outboxStep, most int) (n int, copies []routedCopy) {
-	size, settles := 0, false
+// nextSettlement returns the number of the publish after which the channel next settles a message of a queue, from a publish on.
+// An empty queue stands for all.
+func (ch *channel) nextSettlement(from uint64, queue string) uint64 {
+	ch.mu.Lock()
+	defer ch.mu.Unlock()
+	for _, s := range ch.mu.waiting {
+		q := s.Delivery.sub.queue
+		if s.after >= from && (queue == "" || q != nil && q.ID == queue) {
+			return s.after
+		}
+	}
+	return math.MaxUint64
+}
+
+// nextTransaction returns how many steps and copies the next transaction covers, and its first copy. All its copies have one endpoint.
+func (ch *channel) nextTransaction(steps []outboxStep, most int) (n, copies int, first outboxStep) {
+	size, settles := 0, ch.nextSettlement(steps[0].number, "")
 	for i, s := range steps {
-		settles = settles || s.isSettlement()
 		if !s.isCopy() {
 			continue
 		}
-		size += s.copy.Size()
-		if len(copies) > 0 && (len(copies) == most || size > maxAhead || s.copy.endpoint != copies[0].endpoint) {
-			return i, copies
+		size += s.Size()
+		if s.ByteLimited && s.number > settles { // the limit of its queue must not count a message that the client has settled before
+			return i, copies, first
 		}
-		if settles && s.copy.ByteLimited { // the limit of its queue must not count a message that the client has settled before
-			return i, copies
+		if copies == 0 {
+			first = s
+		} else if copies == most || size > outboxBytes || s.endpoint != first.endpoint || !s.needsTransaction() {
+			return i, copies, first
 		}
-		copies = append(copies, s.copy)
+		copies++
 	}
-	return len(steps), copies
+	return len(steps), copies, first
 }
 
-// storeSteps stores the copies among some steps in one transaction, which does not wait for room. For a worker at a full store,
-// it also has their acknowledgements, and may use the reserve.
-func (ch *channel) storeSteps(steps []outboxStep, worker bool) error {
-	first := slices.IndexFunc(steps, outboxStep.isCopy)
-	if first < 0 {
+// storeSteps stores the copies among some steps in one transaction, together with acknowledgements. It does not wait for room.
+func (ch *channel) storeSteps(steps []outboxStep, acks []waitingSettlement) error {
+	if !slices.ContainsFunc(steps, outboxStep.isCopy) {
 		return nil
 	}
-	c, _, err := ch.conn.sharedClient().open(ch.conn.gateway, false)
-	if worker {
-		c, err = ch.conn.ownClient()
+	if slices.ContainsFunc(steps, func(s outboxStep) bool { return s.Refusable || s.ByteLimited }) {
+		ch.flush() // an acknowledgement makes room in its queue
 	}
+	tx, err := ch.conn.beginTx(len(acks) > 0)
 	if err != nil {
 		return err
 	}
-	if slices.ContainsFunc(steps, func(s outboxStep) bool { return s.copy.Refusable || s.copy.ByteLimited }) {
-		ch.flush() // an acknowledgement makes room in its queue
+	for _, s := range acks {
+		tx.Ack(s.Delivery.Delivery)
 	}
-	tx, endpoint, batch := c.Tx().NoWait(), steps[first].copy.endpoint, 0
-	if worker {
-		tx.UseReserve()
-	}
+	batch := 0
 	for _, s := range steps {
 		switch {
-		case worker && s.makesRoom(endpoint):
-			tx.Ack(s.settlement.Delivery.Delivery)
 		case !s.isCopy():
 		case batch >= batchBytes: // this ends the batch
-			tx.PublishAlone(endpoint, s.copy.Copy.Message)
+			tx.PublishAlone(s.endpoint, s.Copy.Message)
 			batch = 0
 		default:
-			s.copy.AddTo(tx, endpoint)
-			batch += s.copy.Size()
+			s.AddTo(tx, s.endpoint)
+			batch += s.Size()
 		}
 	}
 	receipts, err := ch.host.Commit(ch.conn.publishContext(), tx)
@@ -206,175 +197,81 @@ func (ch *channel) storeSteps(steps []outboxStep, worker bool) error {
 	}
 	for _, s := range steps {
 		if s.isCopy() {
-			ch.stored(s.copy, receipts[0])
+			ch.stored(s, receipts[0])
 			receipts = receipts[1:]
 		}
 	}
 	return nil
 }
 
-// storeWithAcks follows a refusal of the first n steps for lack of room. It tries them again with their acknowledgements. If they have none,
-// it adds the steps up to the next ones. It returns the number of steps and their outcome, or n and full if nothing has happened.
+// storeWithAcks follows a refusal of the first n steps for lack of room. The acknowledgements that wait for them would make room,
+// so it tries both together, and adds the steps up to the first one. It returns the number of steps and their outcome,
+// or n and full if nothing has happened.
 func (ch *channel) storeWithAcks(steps []outboxStep, n int, full error) (int, error) {
-	limit, copies := nextTransaction(steps, outboxCopies)
-	makesRoom := func(s outboxStep) bool { return s.makesRoom(copies[0].endpoint) }
-	end := slices.IndexFunc(steps[:limit], makesRoom)
-	if end < 0 && ch.holdsUpSettlements() {
-		return n, ch.storeSteps(steps[:n], true)
-	}
-	if end < 0 {
+	limit, _, first := ch.nextTransaction(steps, outboxCopies)
+	acks := ch.conn.order.acksBehind(endedBy(steps[:limit]), first.endpoint)
+	if len(acks) == 0 {
 		return n, full
 	}
-	end = max(end, n)
-	for end < limit && !steps[end].isCopy() {
+	earliest := slices.MinFunc(acks, func(a, b waitingSettlement) int { return cmp.Compare(a.after, b.after) })
+	end := n
+	for end < limit && steps[end].number <= earliest.after {
 		end++
 	}
-	err := ch.storeSteps(steps[:end], true)
+	err := ch.storeSteps(steps[:end], ch.conn.order.acksBehind(endedBy(steps[:end]), first.endpoint))
 	if err == nil || errors.Is(err, client.ErrOutcomeUnknown) {
 		return end, err
 	}
-	if errors.Is(err, client.ErrStoreFull) && !slices.ContainsFunc(steps[:end], func(s outboxStep) bool { return s.copy.refusedByQueue(err) }) {
-		return n, full
-	}
-	// The cause is a later copy, or an acknowledgement whose queue was deleted. So the first copy goes ahead alone.
-	first := slices.IndexFunc(steps, outboxStep.isCopy) + 1
-	if slices.ContainsFunc(steps[first:n], outboxStep.isCopy) {
-		return n, full // the caller tries a single one next
-	}
-	return first, ch.storeSteps(steps[:first], true)
+	return n, full // the cause may be a later copy, or an acknowledgement whose queue was deleted
 }
 
-// holdsUpSettlements reports whether a settlement may wait for the outbox: in it, behind a method, or unread in the socket.
-// One that cannot join the transaction, such as a rejection, makes its room just afterwards.
-func (ch *channel) holdsUpSettlements() bool {
-	unread := ch.conn.inputMemory.stopsReader()
-	ch.mu.Lock()
-	defer ch.mu.Unlock()
-	return slices.ContainsFunc(ch.mu.outbox.steps, outboxStep.isSettlement) || (unread || ch.mu.changing > 0) && ch.mu.state.Unsettled() > 0
-}
-
-// refusedByQueue tells the limit of a queue with reject-publish from a full store. Only the first refusal names the queue's durable.
-func (p routedCopy) refusedByQueue(err error) bool {
-	return p.Refusable && slices.Contains(p.Copy.Queues, vhost.RefusingQueue(err))
+// stored takes the receipt that a transaction has given for a copy.
+func (ch *channel) stored(s outboxStep, r client.Receipt) {
+	switch {
+	case r.Unwanted && s.Delayed():
+		s.err = cmp.Or[error](s.err, errNotDelayed)
+	case r.Unwanted && !s.native:
+		s.err = cmp.Or(s.err, ch.unwanted(s.publish))
+	default:
+		s.routed = !r.Unwanted
+	}
 }
 
 func failCopies(steps []outboxStep, err error) {
 	for _, s := range steps {
 		if s.isCopy() {
-			s.copy.err = cmp.Or(s.copy.err, err)
+			s.err = cmp.Or(s.err, err)
 		}
 	}
 }
 
-// awaitRetry waits for a time, or for a new settlement. It reports false if the gateway must give up. A server that stops gives up
-// after one more try, so that it still has the time to give the messages back.
-func (ch *channel) awaitRetry(pause time.Duration) bool {
-	if ch.conn.gateway.stopping.Load() {
-		return false
-	}
-	ctx, cancel := context.WithTimeout(ch.conn.publishContext(), pause)
-	defer cancel()
-	ch.mu.Lock()
-	acked := ch.mu.outbox.acked
-	ch.mu.Unlock()
-	select {
-	case <-acked:
-	case <-ctx.Done():
-	}
-	return ch.conn.publishContext().Err() == nil
-}
-
-// settlements returns how many settlements wait.
-func (o *outbox) settlements() (n int) {
-	for _, s := range o.steps {
-		if s.isSettlement() {
-			n++
+// endedBy returns the publishes that end among some steps.
+func endedBy(steps []outboxStep) (run []*publish) {
+	for _, s := range steps {
+		if !s.isCopy() {
+			run = append(run, s.publish)
 		}
 	}
-	return n
+	return run
 }
 
 // finishSteps removes the first steps of the outbox, whose copies have their outcomes. It returns the remaining ones.
 func (ch *channel) finishSteps(done []outboxStep) []outboxStep {
-	var ended []*publish
-	for _, s := range done {
-		if s.end != nil {
-			ended = append(ended, s.end)
-		}
-	}
+	ended := endedBy(done)
 	if len(ended) > 0 {
 		ch.reportOutcomes(ended)
 	}
 	ch.mu.Lock()
 	defer ch.mu.Unlock()
-	o, n := &ch.mu.outbox, len(done)
-	for n < len(o.steps) && o.steps[n].isSettlement() {
-		n++
-	}
-	for _, s := range o.steps[:n] {
-		if s.isSettlement() {
-			ch.applyUnlessLost(*s.settlement)
-		}
-	}
+	o := &ch.mu.outbox
 	for _, p := range ended {
 		o.fields -= p.fieldBytes()
-		o.invalid = o.invalid || p.err != nil && isAny(p.err, client.ErrMessageTooLarge, client.ErrBatchTooLarge, client.ErrUnwanted)
 	}
-	clear(o.steps[:n])
-	o.steps = o.steps[n:]
-	if o.settled != nil && !slices.ContainsFunc(o.steps, outboxStep.isSettlement) {
-		close(o.settled)
-		o.settled = nil
-	}
+	clear(o.steps[:len(done)])
+	o.steps = o.steps[len(done):]
 	if len(o.steps) == 0 {
-		close(ch.mu.confirming)
-		ch.mu.confirming, o.steps = nil, nil
+		close(ch.mu.storing)
+		ch.mu.storing, o.steps = nil, nil
 	}
 	return o.steps
-}
-
-// endOutbox waits until the outbox of a channel that ends has no settlement left, and gives back the messages of the dropped ones.
-// If that takes long, it first gives the unsettled messages to other consumers, who may make the room that is missing.
-func (ch *channel) endOutbox(stopped []*consumer) {
-	ch.mu.Lock()
-	ch.mu.before++ // so the reader adds no settlement from now on
-	waits := slices.ContainsFunc(ch.mu.outbox.steps, outboxStep.isSettlement)
-	settled := make(chan struct{})
-	ch.mu.outbox.settled = settled
-	ch.mu.Unlock()
-	if waits {
-		select {
-		case <-settled:
-		case <-time.After(blockedTicks * tickEvery):
-			ch.interrupt(stopped)
-			<-settled
-		}
-	}
-	ch.mu.Lock()
-	dropped := len(ch.mu.outbox.dropped) > 0
-	ch.mu.Unlock()
-	if dropped {
-		ch.interrupt(stopped)
-	}
-}
-
-// interrupt gives back the unsettled messages of a channel that ends, and those of its dropped settlements. The store has held up
-// the worker, so none of these deliveries has failed. After an invalid message all have, as with any error of a channel.
-func (ch *channel) interrupt(stopped []*consumer) {
-	each(stopped, func(k *consumer) { _ = k.sub.SetPrefetch(ch.conn.vhost.ctx, 0) }) // a subscription that has ended gets no messages either
-	ch.mu.Lock()
-	defer ch.mu.Unlock()
-	for _, s := range append(ch.mu.outbox.dropped, ch.mu.state.Recover()...) {
-		switch {
-		case s.Delivery.instant:
-			_ = s.Delivery.Reject(message.ReasonExpired)
-		case ch.mu.outbox.invalid:
-			_ = s.Delivery.Nack()
-		default:
-			_ = s.Delivery.Interrupt() // after a failure, the message comes again too
-		}
-		ch.markUnflushed(s.Delivery.sub)
-		ch.unref(s.Delivery.sub)
-	}
-	ch.mu.outbox.dropped = nil
 }

@@ -43,13 +43,11 @@ func (n *node) setReadOnly(on bool) {
 
 func TestReadOnlyBlocksAWorkerWithoutConfirms(t *testing.T) {
 	onOne(t, func(t *testing.T, n *node) {
-		worker, careful := carelessWorker(n, 20, 0), n.channel().confirms()
+		worker, careful := carelessWorker(n, 20, 0), n.channel()
 		n.setReadOnly(true)
 		passOn(worker, 5, 0)
 		worker.on(0).expect(wire.ConnectionBlocked)
 		worker.quiet()
-		careful.publish("", "out", "refused")
-		equal(t, "a publish with confirms", careful.outcomes(1, 1), "-")
 		n.setReadOnly(false)
 		passOn(worker, 15, 0)
 		worker.close()

@@ -32,8 +32,8 @@ type copyQuota struct {
 type shareKey struct {
 	vhost    *virtualHost
 	user     string
-	holds    bool // deliveries, whose acknowledgements may wait behind its publishes
-	confirms bool // without them, a worker can publish to a full store; see outbox
+	holds    bool // its connection has deliveries, so it may use the reserve of a full store
+	confirms bool // without them, a worker can also pass a reserve that is used up; see storeWithAcks
 }
 
 type copyShare struct {
@@ -82,7 +82,7 @@ func (q *copyQuota) takeLocked(key shareKey, n int64) bool {
 	return true
 }
 
-// await reserves n bytes. It reports false if ctx has ended first, or if the channel has got its first delivery and so belongs to another share.
+// await reserves n bytes. It reports false if ctx has ended first, or if the connection has got its first delivery and so belongs to another share.
 func (q *copyQuota) await(ctx context.Context, ch *channel, key shareKey, n int64) bool {
 	q.mu.Lock()
 	defer q.mu.Unlock()
@@ -107,11 +107,9 @@ func (q *copyQuota) await(ctx context.Context, ch *channel, key shareKey, n int6
 // awaitGrant is the part of await that runs without the lock of the quota.
 func (ch *channel) awaitGrant(ctx context.Context, w *copyWait, key shareKey) {
 	var look <-chan time.Time
-	ch.mu.Lock()
-	if !key.holds && len(ch.mu.consumers) > 0 {
+	if !key.holds && ch.conn.subscriptions.Load() > 0 {
 		look = time.Tick(tickEvery)
 	}
-	ch.mu.Unlock()
 	for {
 		select {
 		case <-w.granted:
@@ -167,7 +165,7 @@ func (ch *channel) shareKey() *shareKey {
 	if ch.mu.state.Transacting() {
 		return nil
 	}
-	return &shareKey{ch.conn.vhost, ch.conn.inputMemory.party.User, ch.mu.state.Unsettled() > 0, ch.mu.state.Confirming()}
+	return &shareKey{ch.conn.vhost, ch.conn.inputMemory.party.User, ch.conn.holdsDeliveries(), ch.mu.state.Confirming()}
 }
 
 // reserveCopies reports whether a publish may build copies of so many bytes. It does not wait.

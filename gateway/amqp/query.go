@@ -340,7 +340,7 @@ func (ch *channel) channelRow(from amqpview.Origin) (amqpview.Channel, bool) {
 	defer ch.mu.Unlock()
 	row := amqpview.Channel{
 		Origin: from, Channel: int(ch.number), Prefetch: ch.mu.prefetch, GlobalPrefetch: ch.mu.globalPrefetch,
-		Consumers: len(ch.mu.consumers), Unacked: ch.mu.state.Unsettled() + ch.mu.outbox.settlements(),
+		Consumers: len(ch.mu.consumers), Unacked: ch.mu.state.Unsettled() + len(ch.mu.waiting),
 	}
 	if ch.mu.state.Confirming() {
 		row.Mode = "confirm"

@@ -258,9 +258,11 @@ func TestConsumersComeAndGoWhileReadOnly(t *testing.T) {
 			ch.bind("work", "amq.direct", cluster)
 			ch.refused(method{ID: wire.QueueDeclare, Queue: "new"}, wire.PreconditionFailed, "read-only")
 			confirmed := n.channel().confirms()
-			confirmed.publish("", "work", "refused")
-			equal(t, "confirmation", confirmed.outcomes(1, 1), "-")
+			confirmed.publish("", "work", "waits")
+			confirmed.on(0).expect(wire.ConnectionBlocked)
 			must(admin.SetReadOnly(t.Context(), cluster, "", false))
+			equal(t, "confirmation", confirmed.outcomes(1, 1), "+")
+			ch.has("work", "waits")
 		}
 		ch.has("work")
 		must(admin.SetReadOnly(t.Context(), "main", "amqp-topology", true))

@@ -29,6 +29,24 @@ func (ch *channel) dropKept(publishes []*publish) {
 	ch.release(publishes)
 }
 
+// awaitEarlierPublishes keeps the settlements of a transaction behind the publishes without confirms on other channels.
+func (ch *channel) awaitEarlierPublishes() error {
+	if ch.after == 0 {
+		return nil
+	}
+	ch.mu.Lock()
+	_, settlements, _ := ch.mu.state.Transaction() // commit reports a channel without a transaction
+	ch.mu.Unlock()
+	if len(settlements) == 0 {
+		return nil
+	}
+	lost, _ := ch.conn.order.await(ch.after, nil)
+	if slices.ContainsFunc(settlements, func(s settlement) bool { return lost.affects(s.Delivery) }) {
+		return lost.why
+	}
+	return nil
+}
+
 // commit stores the publishes and acknowledgements of a transaction in one step. Its other settlements follow.
 func (ch *channel) commit(*wire.Method) (*wire.Method, error) {
 	ch.mu.Lock()
@@ -78,21 +96,40 @@ func (ch *channel) commit(*wire.Method) (*wire.Method, error) {
 	return &wire.Method{ID: wire.TxCommitOK}, nil
 }
 
-func (ch *channel) transact(publishes []*publish, acks []settlement) (err error) {
+// transact stores publishes and acknowledgements together, and waits for the store.
+func (ch *channel) transact(publishes []*publish, acks []settlement) error {
+	endpoint := ch.conn.vhost.Messages
+	if len(publishes) > 0 {
+		endpoint = publishes[0].endpoint
+	}
+	wait := storeWait{ch: ch}
+	defer wait.end()
+	for {
+		err := ch.transactOnce(publishes, acks)
+		atQueueLimit := func(p *publish) bool {
+			return slices.ContainsFunc(p.copies, func(c vhost.Copy) bool { return refusedByQueue(c, err) })
+		}
+		if !mustWait(err) || slices.ContainsFunc(publishes, atQueueLimit) {
+			return err
+		}
+		if !wait.pause(endpoint, err) {
+			return errGivenUp(err)
+		}
+	}
+}
+
+func (ch *channel) transactOnce(publishes []*publish, acks []settlement) error {
 	if slices.ContainsFunc(publishes, func(p *publish) bool { return p.refused }) {
 		return wire.Errorf(wire.PreconditionFailed, "the transaction has no effect: a queue with x-overflow reject-publish has no room")
 	}
-	var c *client.Client
-	switch {
-	case len(acks) > 0:
-		c, err = ch.conn.ownClient()
-	case slices.ContainsFunc(publishes, func(p *publish) bool { return p.routed }):
-		c, _, err = ch.conn.sharedClient().open(ch.conn.gateway, false)
+	if len(acks) == 0 && !slices.ContainsFunc(publishes, func(p *publish) bool { return p.routed }) {
+		return nil
 	}
-	if c == nil || err != nil {
+	tx, err := ch.conn.beginTx(len(acks) > 0)
+	if err != nil {
 		return err
 	}
-	tx, size, sizes := c.Tx(), 0, map[string]int64{}
+	size, sizes := 0, map[string]int64{}
 	for _, p := range publishes {
 		if p.delayed() > 0 {
 			tx.MustBeWanted() // see errNotDelayed
@@ -105,9 +142,7 @@ func (ch *channel) transact(publishes []*publish, acks []settlement) (err error)
 			if p.storeLimit > 0 && sizes[p.endpoint] > p.storeLimit { // it would wait for ever
 				return wire.Errorf(wire.PreconditionFailed, "the transaction has no effect: its messages pass the byte_limit %d of the whole store", p.storeLimit)
 			}
-			if c.AddTo(tx, p.endpoint); c.Refusable {
-				tx.NoWait()
-			}
+			c.AddTo(tx, p.endpoint)
 		}
 	}
 	for _, s := range acks {

@@ -64,9 +64,23 @@ func (s *shop) troubleQueues(p *prometheus) {
 	b.send("amq.topic", "typo", "")
 	p.fires("PerdureMessagesUnroutable", `exchange="amq.topic"`, nil)
 	b.send("amq.topic", "typo", "")
+	b.fillVirtualHost(p)
 	if _, err := ch.QueuePurge("missing", false); err == nil {
 		s.t.Error("the server has purged a missing queue")
 	}
+}
+
+// fillVirtualHost gives the virtual host a limit that its backlog and the reserve pass, and lifts it again.
+func (b broker) fillVirtualHost(p *prometheus) {
+	b.declare("ballast", nil)
+	b.must(b.ch.PublishWithContext(b.ctx, "", "ballast", false, false, amqp091.Publishing{Body: make([]byte, 128<<10)}))
+	b.declare("ballast", nil) // the answer follows the publish
+	b.Apply(linkedDefinition + "amqp: {vhosts: [{name: /, cluster: main, byte_limit: 64KiB}]}\n")
+	p.fires("PerdureVirtualHostFull", `vhost="/"`, func() { b.send("", "ballast", "") })
+	b.Apply(linkedDefinition + "amqp: {vhosts: [{name: /, cluster: main}]}\n")
+	p.ends("PerdureVirtualHostFull")
+	_, err := b.ch.QueueDelete("ballast", false, false, false)
+	b.must(err)
 }
 
 // keepHealthyQueues runs a retry loop, two delay queues and a parking queue beyond all thresholds.

@@ -114,7 +114,7 @@ var layers = []layer{
 		"gateway/amqp/internal/vhost", "internal/amqp/wire", "message", "realm", "internal/amqp/deadletter", "internal/amqp/queuename")},
 	{"gateway/amqp", of("gateway/amqp/internal/...", "internal/amqp/...", "internal/rest", "server/inproc", "server/access", "server/meter", "server/metrics", "client", "realm", "message",
 		"gateway/amqp/amqpview", "internal/longlock", "internal/version", "gateway/amqp/amqptool", "internal/eventlog", "internal/amqp/deadletter",
-		"client/unstable", "internal/recycle", "internal/socket", "internal/usertext", "server/audit")},
+		"client/unstable", "internal/recycle", "internal/socket", "internal/usertext", "server/audit", "internal/cause", "internal/findings")},
 	{"embedded/internal/autobackup", of("client", "client/backup", "client/backup/backups", "server/inproc", "server/metrics", "server/states")},
 	{"embedded/internal/setup", of("client", "gateway/amqp", "gateway/amqp/rabbit", "internal/firstrealm", "internal/passwords", "internal/usertext",
 		"realm", "realm/catalog", "server", "server/fault", "server/inproc")},

@@ -17,6 +17,7 @@ import (
 	grpcpeer "google.golang.org/grpc/peer"
 
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
+	"github.com/perdure/perdure/internal/findings"
 	"github.com/perdure/perdure/message"
 	"github.com/perdure/perdure/realm"
 	"github.com/perdure/perdure/realm/catalog"
@@ -46,6 +47,7 @@ type Host struct {
 	refused func(perdurepb.Reason)
 	collect atomic.Pointer[func(*metrics.Scrape)]
 	backlog atomic.Pointer[metrics.Backlogs]
+	status  atomic.Pointer[func() []findings.Finding]
 	answers sync.Map // of Answerer, by the name of a gateway
 }
 
@@ -295,6 +297,18 @@ func (h *Host) CollectBacklogs(out *metrics.Scrape, read metrics.ReadBacklogs) {
 	if collect := h.backlog.Load(); collect != nil {
 		(*collect)(out, read)
 	}
+}
+
+// OnStatus lets one gateway add findings to the status of its server. The function must not block.
+func (h *Host) OnStatus(find func() []findings.Finding) { h.status.Store(&find) }
+
+// Findings calls the function that OnStatus has got.
+func (h *Host) Findings() []findings.Finding {
+	find := h.status.Load()
+	if find == nil {
+		return nil
+	}
+	return (*find)()
 }
 
 // Answerer answers a question of a user who may read the realm. Its error says what is wrong with the question. Calls may overlap.

@@ -70,6 +70,7 @@ var amqp = section("AMQP", "A server with `--listen-amqp` reports these. It coun
 var (
 	AMQPConnections = amqp.gauge("amqp_connections", "Connections that have opened the virtual host.", "vhost")
 	AMQPBlocked     = amqp.gauge("amqp_blocked_connections", "Of these: publishers that wait for a full store, or for a cluster that does not answer.", "vhost")
+	AMQPStalled     = amqp.gauge("amqp_stalled_channels", "Channels whose oldest publish has waited for 5 s, because the virtual host is full.", "vhost")
 	AMQPChannels    = amqp.gauge("amqp_channels", "Open channels.", "vhost")
 	AMQPConsumers   = amqp.gauge("amqp_consumers", "Consumers of these channels.", "vhost")
 	AMQPQueues      = amqp.gauge("amqp_queues", "Queues of the virtual host.", "vhost")

@@ -3,7 +3,7 @@ package hook
 import "github.com/perdure/perdure/internal/rest"
 
 // Package client sets these functions. Package unstable describes them.
-var With, ReceiveNow, InspectQueue any
+var With, EndAtRefusal, ReceiveNow, InspectQueue any
 
 // Settings are the options that only a gateway may choose. The zero value changes nothing.
 type Settings struct {

@@ -221,7 +221,9 @@ func (m *mover) collect(id message.ID, s *message.Message) bool {
 	case m.DryRun:
 		m.taken++
 		m.count(t, 1)
+		t.expiring = t.expiring || letter.Has(wire.HasExpiration)
 	default:
+		t.expiring = t.expiring || letter.Has(wire.HasExpiration)
 		readdress(&letter, deaths, name)
 		moved := letter.MovedTo(t.Queue)
 		moved.Body = bytes.Clone(moved.Body) // it would keep its whole batch in memory

@@ -16,10 +16,11 @@ const maxConflicts = 100
 // target is a queue that gets messages of a move.
 type target struct {
 	*topology.Queue
-	ids    []message.ID // of the messages that wait for a step
-	copies []*message.Message
-	moved  uint64
-	closed string // why it gets no more. Later messages must not pass those that stay
+	ids      []message.ID // of the messages that wait for a step
+	copies   []*message.Message
+	moved    uint64
+	expiring bool   // a message for it has the property expiration
+	closed   string // why it gets no more. Later messages must not pass those that stay
 }
 
 // flush moves all collected messages.
@@ -106,6 +107,9 @@ func (t *target) dangers() (texts []string) {
 	}
 	if t.TTL >= 0 {
 		texts = append(texts, fmt.Sprintf("queue %q %s the messages that wait in it for %v", t.Name, fate, t.TTL))
+	}
+	if t.expiring {
+		texts = append(texts, fmt.Sprintf("messages have the property expiration, and queue %q %s each when that time has passed again", t.Name, fate))
 	}
 	if !t.Refuses && (t.MaxLength > 0 || t.MaxBytes > 0) {
 		texts = append(texts, fmt.Sprintf("queue %q has a limit. The move stops there, but a later publish then %s its oldest message", t.Name, fate))

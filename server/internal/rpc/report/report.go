@@ -57,6 +57,8 @@ type Options struct {
 	DiskProblems func() []findings.Finding
 	// QueueProblems describes the damage and the waiting letters of the virtual hosts that this server leads.
 	QueueProblems func(context.Context) []findings.Finding
+	// GatewayProblems names the full virtual hosts whose publishers stay blocked at this server.
+	GatewayProblems func() []findings.Finding
 	// Gateway and Backlogs add the metrics of the gateways to a scrape, and Ask passes a question to one of them.
 	Backlogs table.Backlogs
 	Gateway  func(*table.Scrape)

@@ -96,6 +96,7 @@ func (rep *Reporter) Status(ctx context.Context, m *perdurepb.StatusRequest) (*p
 	addToRealm(r, findings.Problems(findings.Sites, rep.Realm.SiteProblems()...)...)
 	addToRealm(r, findings.Problems(findings.ResizeStalled, rep.Repair.CoreProblems()...)...)
 	addToRealm(r, ofQueues...)
+	addToRealm(r, rep.GatewayProblems()...)
 	addToRealm(r, rep.DiskProblems()...)
 	addToRealm(r, rep.Process.Memory.Report().Problem())
 	if why := rep.BackupFailure(); why != "" {
