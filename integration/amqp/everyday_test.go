@@ -19,7 +19,8 @@ import (
 // chainsEach is how many chains of two tasks meet each operation.
 const chainsEach = 200
 
-// A chainWorker is a Celery worker with the tasks and settings of programs/chains.py. It publishes the second task of each chain itself.
+// A chainWorker is a Celery worker with the tasks and settings of programs/chains.py. It publishes the second task of each chain itself,
+// and with confirms also one retry of that task.
 type chainWorker struct{ *worker }
 
 // TestEveryday runs real programs through an operator's commands, and through the crash of their server.
@@ -40,6 +41,15 @@ func TestEveryday(t *testing.T) {
 
 func celeryLosesNoChain(t *testing.T, s side) {
 	w := chainWorker{startWorker(t, s, "chains")}
+	w.throughOperations(t, s)
+	w.through(t, "crash", func(func(int)) { // no publish is under way, because a crash may lose one that has no confirm
+		s.dev(t, "kill", s.serverOf(t, "celery"))
+	})
+	w.python(t, "chains.py")
+}
+
+// throughOperations takes the worker through a read-only window, a full virtual host and a rolling restart.
+func (w chainWorker) throughOperations(t *testing.T, s side) {
 	w.through(t, "read-only", func(allow func(int)) {
 		s.operate(t, "cluster", "read-only", "main")
 		allow(chainsEach)
@@ -49,7 +59,10 @@ func celeryLosesNoChain(t *testing.T, s side) {
 	w.through(t, "full", func(allow func(int)) {
 		s.fill(t)
 		allow(chainsEach)
-		w.awaitBlocked(t)
+		w.Await(t, "stand still, so that doctor advises a higher limit", func() bool {
+			out, _ := s.door.Perdure("doctor", "--connect", s.door.Connect) // it fails when it finds a problem
+			return strings.Contains(out, "virtual host / is full") && strings.Contains(out, "raise its byte_limit")
+		})
 		s.limitBytes(t, 0)
 	})
 	w.through(t, "restarts", func(allow func(int)) {
@@ -61,15 +74,12 @@ func celeryLosesNoChain(t *testing.T, s side) {
 			s.operate(t, "status", "--check")
 		}
 	})
-	w.through(t, "crash", func(func(int)) { // no publish is under way, because a crash may lose one that has no confirm
-		s.dev(t, "kill", s.serverOf(t, "celery"))
-	})
-	w.python(t, "chains.py")
 }
 
-// celeryWithConfirms stops the worker's server while its publishes wait. Celery acknowledges on another connection, so only confirms save them.
+// celeryWithConfirms also stops the worker's server while its publishes wait. Celery acknowledges on another connection, so only confirms save them.
 func celeryWithConfirms(t *testing.T, s side) {
 	w := chainWorker{startWorker(t, s, "chains", "CONFIRMS=1")}
+	w.throughOperations(t, s)
 	w.through(t, "both", func(allow func(int)) {
 		s.fill(t)
 		allow(chainsEach)

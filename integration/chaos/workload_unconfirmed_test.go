@@ -18,7 +18,7 @@ import (
 )
 
 // unconfirmed has AMQP workers with default settings. Each receives a job, publishes its result without confirms, and acknowledges the job on the
-// same channel. So a job must have its result, or still be in its queue. It may have several results.
+// same channel. So a job must have its result, or still be in its queue. It may have several results. A third worker takes the other shapes in turn.
 var unconfirmed = workload{
 	name:   "unconfirmed",
 	stores: overAMQP.stores,
@@ -32,6 +32,9 @@ var unconfirmed = workload{
 		r.sources("unconfirmed-publisher", 1, atDoors(b.order))
 		for i := range 2 {
 			r.sinks(fmt.Sprint("unconfirmed-worker", i+1), 1, atDoors(b.work))
+		}
+		if r.old == "" { // release 0.5.0 protects no second channel
+			r.sinks("unconfirmed-shapes", 1, atDoors(b.workInAnyShape))
 		}
 		return checks{drained: choresDrained, audit: b.audit}
 	},
@@ -79,6 +82,46 @@ func (b choreBook) work(l *life, v *visit) error {
 		}
 		l.step()
 		return d.Ack(l.rng.IntN(4) == 0)
+	})
+	if err == nil && l.rng.IntN(3) == 0 {
+		v.hangUp()
+	}
+	return err
+}
+
+// workInAnyShape publishes on a second channel, with confirms on either channel, or in transactions. It ends as work does.
+func (b choreBook) workInAnyShape(l *life, v *visit) (err error) {
+	apart, mode, out := l.rng.IntN(2) == 0, l.rng.IntN(3), *v
+	confirms, commits := mode == 1, mode == 2 && !apart
+	if apart {
+		out.Channel, err = v.conn.Channel()
+	}
+	if err == nil && confirms {
+		err = out.Confirm(false)
+	}
+	if err == nil && commits {
+		err = v.Tx()
+	}
+	if err != nil {
+		return err
+	}
+	err = v.consume(choreQueue, 8, 1+l.rng.IntN(4*visitSteps), func(d amqp.Delivery) (err error) {
+		b.jobs.saw(0, d.Body)
+		result := post{"", firstWord(string(d.Body)), string(d.Body)}
+		if confirms {
+			err = out.confirm(func(post) {}, result)
+		} else {
+			_, err = out.send(result)
+		}
+		if err != nil {
+			return err
+		}
+		l.step()
+		err = d.Ack(false)
+		if err == nil && commits {
+			err = v.TxCommit()
+		}
+		return err
 	})
 	if err == nil && l.rng.IntN(3) == 0 {
 		v.hangUp()

@@ -19,7 +19,7 @@ import (
 )
 
 // The table of states plays every door in every state that servers have on an ordinary day. Its workers are not careful: they
-// keep the defaults of their door, and use no transaction. Each receives a job, publishes a result, and acknowledges the job.
+// keep the defaults of their door, and repeat no refused publish. Each receives a job, publishes a result, and acknowledges the job.
 //
 // A row has three servers, and one worker for each column. The state begins while each worker is in the middle of its backlog,
 // with a job in its hands. A pipeline judges its cell. A new state needs a row in states, and a new door a row in columns.
@@ -87,6 +87,12 @@ var columns = []column{
 	{name: "management API", run: (*shift).manage, jobs: fewJobs, queue: map[string]any{}},
 	{name: amqpDoor, run: amqpWorker{}.run, jobs: fewJobs, queue: map[string]any{}},
 	{name: "AMQP with confirms", run: amqpWorker{confirms: true}.run, jobs: fewJobs, queue: map[string]any{}},
+	{name: "AMQP with a second channel", run: amqpWorker{apart: true}.run, jobs: fewJobs, queue: map[string]any{}},
+	{name: "AMQP with a second connection", run: amqpWorker{confirms: true}.runOnTwo, jobs: fewJobs, queue: map[string]any{}},
+	{
+		name: "AMQP with transactions", run: amqpWorker{commits: true}.run, jobs: fewJobs,
+		queue: map[string]any{"x-queue-type": "quorum", "x-delivery-limit": 2}, // a refused commit closes the channel, and fails its deliveries
+	},
 	{name: "AMQP with a policy", run: amqpWorker{confirms: true}.run, jobs: fewJobs, queue: map[string]any{}, policy: `{"max-length":100000}`},
 	{name: "AMQP with delayed results", run: amqpWorker{delays: true}.run, jobs: fewJobs, queue: map[string]any{}},
 	// Frameworks have defaults of their own.

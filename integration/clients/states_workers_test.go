@@ -160,19 +160,25 @@ func (s *shift) post(web *http.Client, path string, request, answer any) error {
 	return json.NewDecoder(response.Body).Decode(answer)
 }
 
-// withChannel closes only the connection at the end, as many libraries do.
-func (s *shift) withChannel(work func(*amqp.Channel) error) error {
+func (s *shift) withConnection(work func(*amqp.Connection) error) error {
 	dial := func(_, address string) (net.Conn, error) { return s.world.network.Host(s.host).Dial(s.alive, address) }
 	c, err := amqp.DialConfig("amqp://"+s.server().ListenAMQP, amqp.Config{Dial: dial})
 	if err != nil {
 		return err
 	}
 	defer c.Close()
-	ch, err := c.Channel()
-	if err != nil {
-		return err
-	}
-	return work(ch)
+	return work(c)
+}
+
+// withChannel closes only the connection at the end, as many libraries do.
+func (s *shift) withChannel(work func(*amqp.Channel) error) error {
+	return s.withConnection(func(c *amqp.Connection) error {
+		ch, err := c.Channel()
+		if err != nil {
+			return err
+		}
+		return work(ch)
+	})
 }
 
 // fillQueue declares the queues, and publishes the jobs.
@@ -194,63 +200,90 @@ func (s *shift) fillQueue(ttl time.Duration) error {
 	})
 }
 
-// amqpWorker receives, publishes and acknowledges on one channel.
+// amqpWorker receives, publishes and acknowledges. Like Celery, it also acknowledges a job whose result has got basic.nack.
 type amqpWorker struct {
 	confirms bool
+	commits  bool // each result and acknowledgement are a transaction
+	apart    bool // it publishes on a second channel
 	delays   bool // its results pass a delayed exchange that routes by a hash
 	prefetch int  // 0 is no limit
 	batches  bool // it acknowledges when no job has come for a second
 	standbys int  // further consumers, which must get no job
 }
 
+// run works on one connection.
 func (a amqpWorker) run(s *shift) error {
-	return s.withChannel(func(ch *amqp.Channel) error {
-		if a.confirms {
-			if err := ch.Confirm(false); err != nil {
-				return err
-			}
+	return s.withConnection(func(c *amqp.Connection) error {
+		ch, err := c.Channel()
+		out := ch
+		if err == nil && a.apart {
+			out, err = c.Channel()
 		}
-		if err := ch.Qos(a.prefetch, 0, false); err != nil {
+		if err != nil {
 			return err
 		}
-		jobs, err := ch.Consume(s.source, "", false, false, false, false, nil)
-		for i := 0; i < a.standbys && err == nil; i++ {
-			_, err = ch.Consume(s.source, "", false, false, false, false, nil)
-		}
-		var flush <-chan time.Time
-		var last amqp.Delivery
-		for err == nil && s.wanted.Err() == nil {
-			select {
-			case <-s.wanted.Done():
-			case <-flush:
-				err = last.Ack(true)
-			case job, open := <-jobs:
-				if !open {
-					return amqp.ErrClosed
-				}
-				err = a.work(s, ch, job)
-				if a.batches {
-					last, flush = job, time.After(time.Second)
-				}
-			}
-		}
-		return err
+		return a.consume(s, ch, out)
 	})
 }
 
-func (a amqpWorker) work(s *shift, ch *amqp.Channel, job amqp.Delivery) error {
+// runOnTwo publishes on a second connection.
+func (a amqpWorker) runOnTwo(s *shift) error {
+	return s.withChannel(func(ch *amqp.Channel) error {
+		return s.withChannel(func(out *amqp.Channel) error { return a.consume(s, ch, out) })
+	})
+}
+
+// consume receives and acknowledges on ch, and publishes on out.
+func (a amqpWorker) consume(s *shift, ch, out *amqp.Channel) error {
+	err := ch.Qos(a.prefetch, 0, false)
+	if a.confirms {
+		err = errors.Join(err, out.Confirm(false))
+	}
+	if a.commits {
+		err = errors.Join(err, ch.Tx())
+	}
+	if err != nil {
+		return err
+	}
+	jobs, err := ch.Consume(s.source, "", false, false, false, false, nil)
+	for i := 0; i < a.standbys && err == nil; i++ {
+		_, err = ch.Consume(s.source, "", false, false, false, false, nil)
+	}
+	var flush <-chan time.Time
+	var last amqp.Delivery
+	for err == nil && s.wanted.Err() == nil {
+		select {
+		case <-s.wanted.Done():
+		case <-flush:
+			err = last.Ack(true)
+		case job, open := <-jobs:
+			if !open {
+				return amqp.ErrClosed
+			}
+			err = a.work(s, out, job)
+			if a.batches {
+				last, flush = job, time.After(time.Second)
+			}
+		}
+	}
+	return err
+}
+
+func (a amqpWorker) work(s *shift, out *amqp.Channel, job amqp.Delivery) error {
 	s.handle(string(job.Body), job.Redelivered)
 	result := amqp.Publishing{Body: []byte(string(job.Body) + doneSuffix), Expiration: job.Expiration}
 	exchange := ""
 	if a.delays {
 		exchange, result.Headers = "later", amqp.Table{"x-delay": 50}
 	}
-	confirmation, err := ch.PublishWithDeferredConfirm(exchange, "results", false, false, result)
+	confirmation, err := out.PublishWithDeferredConfirm(exchange, "results", false, false, result)
 	switch {
 	case err != nil || a.batches:
 		return err
-	case a.confirms && !confirmation.Wait():
-		return job.Reject(true)
+	case a.confirms && !confirmation.Wait() && out.IsClosed():
+		return amqp.ErrClosed
+	case a.commits:
+		return errors.Join(job.Ack(false), out.TxCommit())
 	}
 	return job.Ack(false)
 }

@@ -36,6 +36,8 @@ def first(name: str, number: int) -> str:
 
 @app.task(name="second")
 def second(chain: str) -> None:
+    if "CONFIRMS" in os.environ and not second.request.retries:
+        raise second.retry(countdown=0)
     record(f"second-{chain}")
 
 
