@@ -148,6 +148,6 @@ func testRaiseLevels(t *testing.T) {
 		if want := []client.Raised{{Before: before, Level: 4}, {Cluster: "main", Before: before, Level: 4}}; !slices.Equal(got, want) {
 			t.Errorf("raised %v, want %v", got, want)
 		}
-		r.wantLevels(3, 3, 3)
+		r.wantLevels(4, 4, 4)
 	}
 }

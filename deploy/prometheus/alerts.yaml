@@ -136,7 +136,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "Virtual host {{ $labels.vhost }} is full, and its publishers stay blocked."
-          description: "Raise its byte_limit, or empty a queue that perdure amqp queues shows. Workers that wait for their own publishes cannot empty it."
+          description: "Raise its byte_limit, or remove a backlog that perdure amqp queues or perdure amqp delayed ls shows."
       - alert: PerdureLettersWait
         expr: max by (job, vhost, queue, target) (perdure_amqp_oldest_letter_seconds > 300)
         for: 1m

@@ -31,6 +31,7 @@ type channel struct {
 	postponed postponed
 	pipeline  *pipeline      // that has got all copies of the outbox, or nil
 	after     uint64         // of its present command
+	failure   error          // that has closed the channel
 	draining  bool           // it has ended, but still stores publishes; see connection_shutdown.go
 	unstored  sync.WaitGroup // publishes without an outcome
 
@@ -162,7 +163,7 @@ func (ch *channel) run(commands []command) int {
 		}
 		clear(commands[:len(run)]) // so a long run does not keep the copies of its finished messages
 		if ended && (!ch.draining || ch.loss() != nil) {
-			ch.discard(run, errChannelEnded)
+			ch.discard(run, cmp.Or[error](ch.failure, errChannelEnded))
 		} else {
 			ch.fail(ch.publish(run), wire.BasicPublish)
 		}
@@ -191,6 +192,7 @@ func (ch *channel) fail(err error, cause wire.ID) {
 		return
 	}
 	ch.conn.noteFailure(err)
+	ch.failure = cmp.Or(ch.failure, err)
 	e := amqpError(err, cause)
 	if !e.Code.Soft() {
 		ch.conn.fail(e)

@@ -29,6 +29,12 @@ func isAny(err error, targets ...error) bool {
 	return slices.ContainsFunc(targets, func(target error) bool { return errors.Is(err, target) })
 }
 
+// isMistake reports whether the gateway has refused a method for what the client has asked. No store or server has failed then.
+func isMistake(err error) bool {
+	e, ok := errors.AsType[*wire.Error](err)
+	return ok && e.Code.Soft()
+}
+
 // amqpError returns an error as AMQP tells it, with the method that has caused it.
 func amqpError(err error, cause wire.ID) *wire.Error {
 	if e, ok := errors.AsType[*wire.Error](err); ok {

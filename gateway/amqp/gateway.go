@@ -60,7 +60,8 @@ type virtualHost struct {
 	ctx    context.Context
 	close  context.CancelFunc
 
-	stalled atomic.Int64 // channels that have waited for room for standstillTime
+	waiting atomic.Int64 // channels whose publishes wait for a store
+	stalled atomic.Int64 // of these: they have waited for room for standstillTime
 }
 
 var errStopping = wire.Errorf(wire.ConnectionForced, "the server is stopping; connect to another one")

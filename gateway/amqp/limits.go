@@ -64,15 +64,19 @@ const (
 	// A publish that waits for its store doubles its pause after each refusal, from firstRetry to lastRetry. That is well below stopTime.
 	firstRetry = 5 * time.Millisecond
 	lastRetry  = 500 * time.Millisecond
+	// If many channels of a virtual host wait, each pauses for retryGap times their number instead, up to longestRetry.
+	retryGap     = 20 * time.Millisecond
+	longestRetry = 5 * time.Second
 	// standstillTime is how long one publish waits for a full virtual host before the status names that.
 	standstillTime = 5 * time.Second
 )
 
-// A message of a quorum queue without a delivery limit waits for yieldTime after each requeue, from yieldFailures failed deliveries on.
-// Otherwise it would stay first, and a consumer with a prefetch of 1 would get no other one.
+// A message of a quorum queue without a delivery limit waits after each requeue, from yieldFailures failed deliveries on. Otherwise it would
+// stay first, and a consumer with a prefetch of 1 would get no other one. The wait doubles, because several slow failures would take turns.
 const (
 	yieldFailures = 20
-	yieldTime     = 50 * time.Millisecond
+	firstYield    = 50 * time.Millisecond
+	longestYield  = time.Minute
 )
 
 // While a server has maxGatewayChannels, a connection may open only fewChannels. So a greedy client locks nobody out.

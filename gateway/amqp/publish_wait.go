@@ -71,20 +71,34 @@ func (w *storeWait) pause(endpoint string, refusal error) bool {
 	}
 	if w.next == 0 {
 		w.next, w.began = firstRetry, time.Now()
+		c.vhost.waiting.Add(1)
 	}
 	w.stall(endpoint == c.vhost.Messages && atLimit(refusal) && time.Since(w.began) >= standstillTime)
 	ctx := c.publishContext()
-	select {
-	case <-time.After(w.next):
-	case <-ctx.Done():
+	for paused := time.Duration(0); paused == 0 || w.yields(paused); paused += w.next {
+		select {
+		case <-time.After(w.next):
+		case <-ctx.Done():
+			return false
+		}
 	}
 	w.next = min(2*w.next, lastRetry)
-	return ctx.Err() == nil
+	return true
+}
+
+// yields reports whether a long wait must pause further. Each try costs an entry in the log, so the channels of a virtual host share one rate.
+func (w *storeWait) yields(paused time.Duration) bool {
+	c := w.ch.conn
+	share := min(time.Duration(c.vhost.waiting.Load())*retryGap, longestRetry)
+	return w.next == lastRetry && paused < share && !c.gateway.stopping.Load()
 }
 
 // end follows the outcome of the publish.
 func (w *storeWait) end() {
 	w.stall(false)
+	if w.next != 0 {
+		w.ch.conn.vhost.waiting.Add(-1)
+	}
 	w.next = 0
 }
 
@@ -112,7 +126,7 @@ func (g *gateway) standstills() (list []findings.Finding) {
 			list = append(list, findings.Finding{
 				Kind: findings.WorkersStuck, Problem: true,
 				Text: fmt.Sprintf("virtual host %s is full, and its publishers stay blocked", name),
-				Advice: "raise its byte_limit with perdure realm apply, or empty a queue that perdure amqp queues shows; " +
+				Advice: "raise its byte_limit with perdure realm apply, or remove a backlog that perdure amqp queues or perdure amqp delayed ls shows; " +
 					"workers that wait for their own publishes cannot empty it",
 			})
 		}

@@ -210,6 +210,71 @@ func TestLostResultClosesTheChannelOfItsJob(t *testing.T) {
 	})
 }
 
+// The client does not wait for the answer to its declaration, so the channel ends with results behind that.
+func TestResultsBehindARefusedDeclarationKeepTheirJobs(t *testing.T) {
+	onOne(t, func(t *testing.T, n *node) {
+		jobs := carelessWorker(n, 1, 0)
+		job, results := jobs.next(), jobs.channel()
+		n.setReadOnly(true)
+		results.send(method{ID: wire.QueueDeclare, Queue: "new", Durable: true})
+		results.publish("", "new", "lost")
+		jobs.ack(job.Tag)
+		jobs.closedWith(wire.PreconditionFailed, "read-only")
+		n.channel().has("in", "0*")
+	})
+}
+
+// The first delayed message of a virtual host needs a new durable.
+func TestReadOnlyBlocksTheFirstDelayedMessage(t *testing.T) {
+	onOne(t, func(t *testing.T, n *node) {
+		ch := n.channel().confirms()
+		ch.queue("work")
+		n.setReadOnly(true)
+		ch.exchange("later", "x-delayed-message", "x-delayed-type", "fanout")
+		ch.bind("work", "later", "")
+		ch.publishWith(method{Exchange: "later"}, wire.Properties{Present: wire.HasHeaders, Headers: args("x-delay", 100)}, "waits")
+		ch.on(0).expect(wire.ConnectionBlocked)
+		n.setReadOnly(false)
+		equal(t, "confirmation", ch.outcomes(1, 1), "+")
+		ch.awaitCount("work", 1)
+	})
+}
+
+// Libraries have a timeout for blocked connections. The queue would delete the job after one failed delivery.
+func TestBlockedWorkerThatLeavesFailsNoJob(t *testing.T) {
+	onOne(t, func(t *testing.T, n *node) {
+		worker := carelessWorker(n, 1, 0).confirms()
+		worker.next()
+		n.setReadOnly(true)
+		worker.publish("", "out", "waits")
+		worker.on(0).expect(wire.ConnectionBlocked)
+		_ = worker.Close()
+		ch := n.channel()
+		ch.listen(2 * orphanTime)
+		ch.has("in", "0*")
+	})
+}
+
+func TestWaitingChannelsShareOneRateOfRetries(t *testing.T) {
+	onOneWith(t, smallHost, func(t *testing.T, n *node) {
+		const channels, seconds = 100, 4
+		ch := n.channel()
+		ch.queue("work")
+		ch.publish("", "work", slices.Repeat([]string{strings.Repeat("x", 10500)}, 12)...)
+		ch.count("work")
+		for range channels {
+			ch.channel().publish("", "work", strings.Repeat("x", 5000))
+		}
+		ch.listen(2 * time.Second)
+		before := n.logEntries()
+		ch.listen(seconds * time.Second)
+		tries, most := n.logEntries()-before, uint64(seconds*time.Second/retryGap+channels)
+		if tries == 0 || tries > most {
+			t.Errorf("%d tries, want 1 to %d", tries, most)
+		}
+	})
+}
+
 // RabbitMQ does the same, and programs try out exchanges on a spare channel.
 func TestMistakeOnOneChannelDropsNoSettlementOfAnother(t *testing.T) {
 	onOne(t, func(t *testing.T, n *node) {

@@ -133,6 +133,26 @@ func TestOthersPassAMessageThatKeepsReturning(t *testing.T) {
 	}
 }
 
+// While the consumer fails on one message, a short wait of the others would end.
+func TestOthersPassSeveralSlowFailures(t *testing.T) {
+	onOne(t, func(t *testing.T, n *node) {
+		ch := n.channel()
+		ch.queue("work", "x-queue-type", "quorum")
+		ch.publish("", "work", "bad", "bad", "bad", "good")
+		ch.qos(1, false)
+		ch.consume("work")
+		for range 3 * (yieldFailures + 10) {
+			r := ch.next()
+			if r.body == "good" {
+				return
+			}
+			ch.listen(300 * time.Millisecond)
+			ch.reject(r.Tag, true)
+		}
+		t.Error("the good message has not come")
+	})
+}
+
 // A worker holds messages of two queues through each restart, as Celery holds tasks with an eta.
 func TestTrialsHoldUpAnotherQueueOnlyBriefly(t *testing.T) {
 	onOne(t, func(t *testing.T, n *node) {

@@ -210,7 +210,7 @@ func each[T any](items []T, do func(T)) {
 //
 // If only the channel ends, each delivery has failed, as in RabbitMQ. With the connection, the program may have died of one of them.
 // The gateway then reports a crash: only a message that was held alone has failed.
-// No delivery fails if the server itself stops, but the next one is marked as a repeat.
+// No delivery fails if the server itself stops or has blocked the connection, but the next one is marked as a repeat.
 func (ch *channel) closeSubscriptions(deliveries []unacked) {
 	ch.conn.held.Add(-int64(len(deliveries)))
 	crashed := map[*subscription]bool{}
@@ -218,7 +218,7 @@ func (ch *channel) closeSubscriptions(deliveries []unacked) {
 		switch { // after a failure, the message comes again too
 		case d.instant:
 			_ = d.Reject(message.ReasonExpired)
-		case ch.conn.closedByServer():
+		case ch.conn.closedByServer(), ch.conn.blocked.Load():
 			_ = d.Interrupt()
 		case !ch.conn.finishing.Load() && ch.conn.ctx.Err() == nil:
 			_ = d.Nack()

@@ -193,7 +193,7 @@ func printDurable(p *cli.Program, d *client.DurableInfo, rules []field) error {
 		}
 	}
 	if d.Suspects > 0 {
-		text := "subscribers were lost with " + cli.CountOf(d.Suspects, "message") + "; one subscriber gets each alone, until it has settled that"
+		text := "subscribers were lost with " + cli.CountOf(d.Suspects, "message") + "; for a limited time, one subscriber gets them one by one"
 		fields = append(fields, field{"trial", text})
 	}
 	if text := d.StuckKeys.String(); text != "" {
