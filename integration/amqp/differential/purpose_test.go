@@ -147,13 +147,14 @@ var purposes = []purpose{
 		},
 	},
 	{
-		name:   "a limit applies before waiting consumers get the messages",
-		reason: "The store applies a whole batch before the leader delivers. It matters if more messages arrive at once than the limit allows.",
+		name:   "a limit meets several messages at once in front of a consumer",
+		reason: "The store applies a whole batch. reject-publish counts all of it, and drop-head spares only the bytes that a consumer gets at once.",
 		example: `1 queue.declare {"queue":"$q","arguments":{"x-max-length":1}}
 			1 basic.consume {"queue":"$q"}
 			2 tx.select
-			2 basic.publish {"routing-key":"$q","body":"m1"}
-			2 basic.publish {"routing-key":"$q","body":"m2"}
+			2 basic.publish {"routing-key":"$q","body":"m1","repeat":150000}
+			2 basic.publish {"routing-key":"$q","body":"m2","repeat":150000}
+			2 basic.publish {"routing-key":"$q","body":"m3","repeat":150000}
 			2 tx.commit`,
 		explains: func(o outcome) bool {
 			several := o.last().method == "tx.commit" || givesBack(o)
