@@ -22,7 +22,9 @@ var source = flag.String("source", "", "the folder with the source of the last r
 
 // differences has the tests of the release that fail with this version, as folder/TestName, each with its reason.
 // A reason says why a program can live with the difference. The table is empty after a release.
-var differences = map[string]string{}
+var differences = map[string]string{
+	"client/TestRaiseLevels": "it expects the number 3, but RaiseLevels raises to the newest level that the servers know",
+}
 
 // tags selects all tests of the release. Releases up to 0.5.0 have the tag long, and later ones have integration.
 const tags = "long,integration"
