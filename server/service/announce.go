@@ -6,7 +6,7 @@ import "github.com/perdure/perdure/store"
 // watermark, when a message is due. This file withdraws the announcement after the last subscriber, and makes it early in two cases:
 //
 //   - After an Idle. The dispatcher may have returned messages, and needs no watermark for these.
-//   - For an empty durable that trims. Below no watermark, the machine would discard the first burst in front of a waiting subscriber.
+//   - For an empty durable that trims. Without the announcement, the machine would discard the first burst, although a subscriber waits.
 //
 // The invariant: from an Idle until the next announcement is applied, the durable hands out nothing. For example, a subscriber leaves,
 // and gives back message 1 unseen. The next one gets it only when the log has the announcement, so a new leader marks it.
