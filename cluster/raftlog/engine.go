@@ -149,7 +149,7 @@ func (e *Engine) Open(group uint64) (*Log, error) {
 		}
 		return e.openGone(known)
 	}
-	v, err := e.shelf.recover(r.generation)
+	v, err := e.recoverCopy(group, copies)
 	if err != nil {
 		var corrupt *CorruptError
 		if errors.As(err, &corrupt) {
@@ -243,6 +243,18 @@ func (e *Engine) Groups() ([]Group, error) {
 	}
 	slices.SortFunc(groups, func(a, b Group) int { return cmp.Compare(a.ID, b.ID) })
 	return groups, nil
+}
+
+// recoverCopy reads the copy of a group. It refuses one whose generation a release up to 0.5.0 has also given to another group,
+// because the two have overwritten each other's pages and entries.
+func (e *Engine) recoverCopy(group uint64, copies map[uint64]copyRecord) (view, error) {
+	generation := copies[group].generation
+	for other, r := range copies {
+		if other != group && r.generation == generation {
+			return view{}, &CorruptError{What: fmt.Sprintf("its data is mixed with that of group %d", other)}
+		}
+	}
+	return e.shelf.recover(generation)
 }
 
 // Remove deletes a group's copy, durably, and closes its Log. Removing a copy that

@@ -25,6 +25,9 @@ type pebbleShelf struct {
 	disk *disk
 	next atomic.Uint32 // generation
 
+	// counting is held from a rise of next until Pebble has it, so the stored counter never falls. It comes before life.
+	counting sync.Mutex
+
 	damaged atomic.Uint64 // reports of damage from Pebble
 	failed  atomic.Int64  // when a failure in the background was logged last, in seconds since 1970
 
@@ -175,6 +178,9 @@ func (s *pebbleShelf) begin(created bool) error {
 	if err != nil {
 		return err
 	}
+	for _, r := range copies { // releases up to 0.5.0 can have stored a counter that is too low
+		s.next.Store(max(s.next.Load(), r.generation+1))
+	}
 	return s.sweep(copies)
 }
 
@@ -230,16 +236,18 @@ func (s *pebbleShelf) value(from pebble.Reader, key []byte) ([]byte, error) {
 }
 
 func (s *pebbleShelf) generation() uint32 {
+	s.counting.Lock()
+	defer s.counting.Unlock()
 	g := s.next.Add(1) - 1
 	// Everything written under g comes later in the same log, so the counter needs no
-	// sync of its own. If a higher counter was written before, it is kept.
+	// sync of its own.
 	s.life.RLock()
 	defer s.life.RUnlock()
 	if s.life.closed {
 		return g
 	}
 	key := appendKey(nil, 0, kindCounter)
-	if err := s.db.Set(key, sealed(key, binary.BigEndian.AppendUint32(nil, s.next.Load())), pebble.NoSync); err != nil {
+	if err := s.db.Set(key, sealed(key, binary.BigEndian.AppendUint32(nil, g+1)), pebble.NoSync); err != nil {
 		fatal(s.disk.opts, fmt.Errorf("raftlog: count generations: %w", err))
 	}
 	return g
