@@ -41,6 +41,7 @@ type connection struct {
 	out           output
 	clients       clients
 	order         publishOrder
+	paused        pausedOutboxes
 	working       sync.WaitGroup // the goroutines of its channels
 	subscriptions atomic.Int64   // of all channels
 	held          atomic.Int64   // deliveries of all channels whose settlements have not taken effect

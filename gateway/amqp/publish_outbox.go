@@ -102,11 +102,9 @@ func (ch *channel) emptyOutbox() {
 			wait.end()
 		case lost, !mustWait(err):
 			failCopies(steps[:n], err)
-		case wait.pause(first.endpoint, err):
-			n, most, afterSuccess = 0, 1, 2
 		default:
-			n = len(steps)
-			failCopies(steps, errGivenUp(err))
+			n = ch.pauseOutbox(steps, &wait, err)
+			most, afterSuccess = 1, 2
 		}
 		steps = ch.finishSteps(steps[:n])
 	}
@@ -202,27 +200,6 @@ func (ch *channel) storeSteps(steps []outboxStep, acks []waitingSettlement) erro
 		}
 	}
 	return nil
-}
-
-// storeWithAcks follows a refusal of the first n steps for lack of room. The acknowledgements that wait for them would make room,
-// so it tries both together, and adds the steps up to the first one. It returns the number of steps and their outcome,
-// or n and full if nothing has happened.
-func (ch *channel) storeWithAcks(steps []outboxStep, n int, full error) (int, error) {
-	limit, _, first := ch.nextTransaction(steps, outboxCopies)
-	acks := ch.conn.order.acksBehind(endedBy(steps[:limit]), first.endpoint)
-	if len(acks) == 0 {
-		return n, full
-	}
-	earliest := slices.MinFunc(acks, func(a, b waitingSettlement) int { return cmp.Compare(a.after, b.after) })
-	end := n
-	for end < limit && steps[end].number <= earliest.after {
-		end++
-	}
-	err := ch.storeSteps(steps[:end], ch.conn.order.acksBehind(endedBy(steps[:end]), first.endpoint))
-	if err == nil || errors.Is(err, client.ErrOutcomeUnknown) {
-		return end, err
-	}
-	return n, full // the cause may be a later copy, or an acknowledgement whose queue was deleted
 }
 
 // stored takes the receipt that a transaction has given for a copy.

@@ -147,6 +147,45 @@ func TestAcknowledgementOfAnotherChannelMakesRoom(t *testing.T) {
 	})
 }
 
+// Several threads share a connection. No result fits into the reserve, and each acknowledgement waits for the results of several channels.
+func TestResultsOfSeveralChannelsUseTheRoomOfTheirJobs(t *testing.T) {
+	t.Parallel()
+	// A letter publishes the next result on that channel, and a dot acknowledges the next job.
+	for _, order := range []string{"ab..ab..a.", "abcab.....", "ab.a.b.a..", "aab..c.b.."} {
+		t.Run(order, func(t *testing.T) {
+			onOneWith(t, ", byte_limit: 128KiB, max_message_size: 32KiB", func(t *testing.T, n *node) {
+				jobs := carelessWorker(n, 5, 25<<10)
+				channels := map[rune]testChannel{'a': jobs, 'b': jobs.channel(), 'c': jobs.channel()}
+				var bodies []string
+				for range 5 {
+					bodies = append(bodies, jobs.next().body)
+				}
+				published, tag := 0, uint64(0)
+				for _, step := range order {
+					if step == '.' {
+						tag++
+						jobs.ack(tag)
+						continue
+					}
+					channels[step].publish("", "out", bodies[published])
+					published++
+				}
+				jobs.listen(10 * time.Second)
+				ch := n.channel()
+				equal(t, "results", ch.count("out"), 5)
+				jobs.close()
+				equal(t, "jobs", ch.count("in"), 0)
+				var results []string
+				for range 5 {
+					results = append(results, ch.get("out").body)
+				}
+				slices.Sort(results)
+				equal(t, "each job has its result", slices.Equal(results, bodies), true)
+			})
+		})
+	}
+}
+
 func TestSettlementsWaitForThePublishesOfOtherChannels(t *testing.T) {
 	t.Parallel()
 	for name, settle := range map[string]func(testChannel, uint64){

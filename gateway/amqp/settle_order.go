@@ -141,10 +141,10 @@ func (o *publishOrder) await(number uint64, late <-chan time.Time) (lost lostPub
 	}
 }
 
-// acksBehind returns the acknowledgements for an endpoint that wait only for some open publishes of one channel.
+// acksBehind returns the acknowledgements for an endpoint that wait only for some open publishes, which ascend.
 // They stay in their channels until these publishes have their outcome.
 func (o *publishOrder) acksBehind(run []*publish, endpoint string) (acks []waitingSettlement) {
-	if len(run) == 0 || run[0].place == nil {
+	if len(run) == 0 {
 		return nil
 	}
 	o.mu.Lock()
