@@ -18,7 +18,11 @@ func (s *States) Piece(name string, offset int64) ([]byte, error) {
 		return nil, err
 	}
 	defer func() { _ = f.Close() }() // it was only read
-	piece := make([]byte, pieceBytes)
+	info, err := f.Stat()
+	if err != nil {
+		return nil, s.dir.failed("read "+name, err)
+	}
+	piece := make([]byte, min(pieceBytes, max(0, info.Size()-offset)))
 	n, err := f.ReadAt(piece, offset)
 	if err != nil && !errors.Is(err, io.EOF) {
 		return nil, s.dir.failed("read "+name, err)
