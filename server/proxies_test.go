@@ -50,7 +50,9 @@ func testProxiesNameTheCallersOfGRPC(t *testing.T, list string, trusted bool) {
 	request := &perdurepb.ApplyRealmRequest{Document: []byte(testRealm), File: "test.yaml"}
 	must(n.admin.ApplyRealm(metadata.AppendToOutgoingContext(n.ctx(), "x-forwarded-for", "192.0.2.1"), request))
 	behind := perdurepb.NewAdminClient(dialGRPC(t, n.ClientAddr(), grpc.WithContextDialer(viaProxy(t, "192.0.2.2"))))
-	if _, err := behind.ApplyRealm(metadata.AppendToOutgoingContext(n.ctx(), "x-forwarded-for", "192.0.2.3"), request); (err == nil) != trusted {
+	soon, cancel := context.WithTimeout(n.ctx(), 2*time.Second) // after a refusal, gRPC dials again without a pause until the deadline
+	defer cancel()
+	if _, err := behind.ApplyRealm(metadata.AppendToOutgoingContext(soon, "x-forwarded-for", "192.0.2.3"), request); (err == nil) != trusted {
 		t.Errorf("a call behind a PROXY header: %v", err)
 	}
 	n.stop()
