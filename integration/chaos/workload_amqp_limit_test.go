@@ -45,3 +45,39 @@ func overfill(l *life, v *visit) error {
 	l.every(2 * time.Second)
 	return nil
 }
+
+// requeueForEver always requeues the first message of a temporary quorum queue without a delivery limit. With a prefetch of 1,
+// the second one comes only if the first lets it pass. That begins at the 20th failure, but a fault may cost some of the count.
+func requeueForEver(l *life, v *visit) error {
+	const mostRequeues = 100
+	name := temporaryName + "-" + l.name + "-"
+	args := amqp.Table{"x-queue-type": "quorum", "x-delivery-limit": -1, "x-expires": 2000}
+	if err := errors.Join(v.Confirm(false), v.Qos(1, 0, false), failure(v.QueueDeclare(name, true, false, false, false, args))); err != nil {
+		return err
+	}
+	deliveries, err := v.Consume(name, "", false, false, false, false, nil)
+	if err != nil {
+		return err
+	}
+	if err := v.confirm(func(post) {}, post{"", name, "returns"}, post{"", name, "passes"}); err != nil {
+		return err
+	}
+	for range mostRequeues {
+		d, ok := <-deliveries
+		if !ok {
+			return fmt.Errorf("the consumer of queue %s has ended", name)
+		}
+		v.renew()
+		l.step()
+		if string(d.Body) == "passes" {
+			l.count("amqp messages that have passed a requeued one")
+			l.every(2 * time.Second)
+			return nil
+		}
+		if err := d.Reject(true); err != nil {
+			return err
+		}
+	}
+	l.violate(clientsContinue, "one message still blocks queue %s after %d requeues", name, mostRequeues)
+	return nil
+}
