@@ -62,4 +62,15 @@ func TestCopiesThatShareAGenerationAreDamaged(t *testing.T) {
 	if _, err := r.engine.Open(7); err != nil {
 		t.Errorf("a group with its own generation opens with %v", err)
 	}
+	// The server replaces one copy after the other, and may restart in between.
+	if err := errors.Join(r.engine.Remove(8), r.engine.Close()); err != nil {
+		t.Fatal(err)
+	}
+	r.open()
+	if _, err := r.engine.Open(9); !errors.Is(err, ErrCorrupt) {
+		t.Errorf("the remaining copy opens with %v", err)
+	}
+	if _, err := r.engine.Open(7); err != nil {
+		t.Errorf("beside the remaining copy, a sound one opens with %v", err)
+	}
 }

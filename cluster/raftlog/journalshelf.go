@@ -211,7 +211,13 @@ func (s *journalShelf) count() error {
 	w := &s.mu
 	named := map[uint32]bool{}
 	for _, r := range copies {
-		named[r.generation] = true
+		content, err := s.value(s.db, appendKey(nil, r.generation, kindEdge))
+		if err != nil {
+			return err
+		}
+		if content != nil { // otherwise recover refuses only this copy, and its records are orphans
+			named[r.generation] = true
+		}
 	}
 	maps.DeleteFunc(w.hot, func(g uint32, _ *hotEnd) bool { return !named[g] })
 	maps.DeleteFunc(w.hard, func(g uint32, _ hardPlace) bool { return !named[g] })
