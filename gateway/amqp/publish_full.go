@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"github.com/perdure/perdure/client"
+	"github.com/perdure/perdure/internal/amqp/topology"
 	"github.com/perdure/perdure/internal/longlock"
 )
 
@@ -33,7 +34,7 @@ type offer struct {
 }
 
 func (ch *channel) newOffer(steps []outboxStep) *offer {
-	n, _, first := ch.nextTransaction(steps, outboxCopies)
+	n, _, first := ch.nextTransaction(steps, outboxCopies, maxAhead)
 	return &offer{steps: steps[:n], endpoint: first.endpoint}
 }
 
@@ -76,6 +77,15 @@ func (ch *channel) pauseOutbox(steps []outboxStep, wait *storeWait, refusal erro
 	return own.done
 }
 
+// acksFor returns the acknowledgements that may join a transaction with some steps. One for a deleted queue would make it fail.
+func (ch *channel) acksFor(steps []outboxStep, endpoint string) []waitingSettlement {
+	acks := ch.conn.order.acksBehind(endedBy(steps), endpoint)
+	ch.host.View(func(t *topology.Topology) {
+		acks = slices.DeleteFunc(acks, func(s waitingSettlement) bool { return s.Delivery.sub.deletedIn(t) })
+	})
+	return acks
+}
+
 // storeWithAcks follows a refusal of the first n steps for lack of room. It tries them together with the acknowledgements that wait for
 // them, and with the other steps before these. It returns the number of its steps and their outcome, or n and full if nothing has happened.
 func (ch *channel) storeWithAcks(steps []outboxStep, n int, full error) (int, error) {
@@ -91,7 +101,7 @@ func (ch *channel) storeWithAcks(steps []outboxStep, n int, full error) (int, er
 			offers = append(offers, o)
 		}
 	}
-	acks := ch.conn.order.acksBehind(endedBy(mergeOffers(offers, math.MaxUint64)), own.endpoint)
+	acks := ch.acksFor(mergeOffers(offers, math.MaxUint64), own.endpoint)
 	if len(acks) == 0 {
 		return n, full
 	}
@@ -100,9 +110,9 @@ func (ch *channel) storeWithAcks(steps []outboxStep, n int, full error) (int, er
 	refused := steps[n-1].number
 	for _, last := range slices.Compact([]uint64{max(refused, acks[0].after), max(refused, acks[len(acks)-1].after)}) {
 		together := mergeOffers(offers, last)
-		err := ch.storeSteps(together, ch.conn.order.acksBehind(endedBy(together), own.endpoint))
+		err := ch.storeSteps(together, ch.acksFor(together, own.endpoint))
 		if err != nil && !errors.Is(err, client.ErrOutcomeUnknown) {
-			continue // the cause may also be a later copy, or an acknowledgement whose queue was deleted
+			continue // the cause may also be a later copy
 		}
 		for _, o := range offers {
 			o.done, o.err = len(o.through(last)), err

@@ -82,7 +82,7 @@ func (ch *channel) emptyOutbox() {
 			steps = ch.finishSteps(steps[:done])
 			continue
 		}
-		n, copies, first := ch.nextTransaction(steps, most)
+		n, copies, first := ch.nextTransaction(steps, most, outboxBytes)
 		err := ch.storeSteps(steps[:n], nil)
 		lost := ch.loss() != nil || copies > 0 && first.err != nil // then no acknowledgement may take effect, and the channel must close
 		if errors.Is(err, client.ErrStoreFull) && !lost {
@@ -128,13 +128,12 @@ func (ch *channel) leaveOut(queue string, refused outboxStep, n int) {
 }
 
 // nextSettlement returns the number of the publish after which the channel next settles a message of a queue, from a publish on.
-// An empty queue stands for all.
 func (ch *channel) nextSettlement(from uint64, queue string) uint64 {
 	ch.mu.Lock()
 	defer ch.mu.Unlock()
 	for _, s := range ch.mu.waiting {
 		q := s.Delivery.sub.queue
-		if s.after >= from && (queue == "" || q != nil && q.ID == queue) {
+		if s.after >= from && q != nil && q.ID == queue {
 			return s.after
 		}
 	}
@@ -142,19 +141,27 @@ func (ch *channel) nextSettlement(from uint64, queue string) uint64 {
 }
 
 // nextTransaction returns how many steps and copies the next transaction covers, and its first copy. All its copies have one endpoint.
-func (ch *channel) nextTransaction(steps []outboxStep, most int) (n, copies int, first outboxStep) {
-	size, settles := 0, ch.nextSettlement(steps[0].number, "")
+func (ch *channel) nextTransaction(steps []outboxStep, most, mostBytes int) (n, copies int, first outboxStep) {
+	size, settles := 0, map[string]uint64{}
+	followsSettlement := func(s outboxStep) bool {
+		return slices.ContainsFunc(s.Queues, func(queue string) bool {
+			if settles[queue] == 0 {
+				settles[queue] = ch.nextSettlement(steps[0].number, queue)
+			}
+			return s.number > settles[queue]
+		})
+	}
 	for i, s := range steps {
 		if !s.isCopy() {
 			continue
 		}
 		size += s.Size()
-		if s.ByteLimited && s.number > settles { // the limit of its queue must not count a message that the client has settled before
+		if s.ByteLimited && followsSettlement(s) { // the limit of its queue must not count a message that the client has settled before
 			return i, copies, first
 		}
 		if copies == 0 {
 			first = s
-		} else if copies == most || size > outboxBytes || s.endpoint != first.endpoint || !s.needsTransaction() {
+		} else if copies == most || size > mostBytes || s.endpoint != first.endpoint || !s.needsTransaction() {
 			return i, copies, first
 		}
 		copies++

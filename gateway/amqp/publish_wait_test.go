@@ -154,7 +154,7 @@ func TestResultsOfSeveralChannelsUseTheRoomOfTheirJobs(t *testing.T) {
 	for _, order := range []string{"ab..ab..a.", "abcab.....", "ab.a.b.a..", "aab..c.b.."} {
 		t.Run(order, func(t *testing.T) {
 			onOneWith(t, ", byte_limit: 128KiB, max_message_size: 32KiB", func(t *testing.T, n *node) {
-				jobs := carelessWorker(n, 5, 25<<10)
+				jobs := carelessWorker(n, 5, 25<<10, "x-max-length-bytes", 1<<30)
 				channels := map[rune]testChannel{'a': jobs, 'b': jobs.channel(), 'c': jobs.channel()}
 				var bodies []string
 				for range 5 {
@@ -184,6 +184,34 @@ func TestResultsOfSeveralChannelsUseTheRoomOfTheirJobs(t *testing.T) {
 			})
 		})
 	}
+}
+
+func TestResultsBeyondAUsualTransactionUseTheRoomOfTheirJobs(t *testing.T) {
+	onOneWith(t, ", byte_limit: 3MiB, max_message_size: 2MiB", func(t *testing.T, n *node) {
+		worker, body := carelessWorker(n, 0, 0), strings.Repeat("x", 1500<<10)
+		n.channel().publish("", "in", body, body)
+		first, second := worker.next(), worker.next()
+		worker.publish("", "out", first.body, second.body)
+		worker.ack(first.Tag)
+		worker.ack(second.Tag)
+		equal(t, "results", worker.count("out"), 2)
+	})
+}
+
+func TestAcknowledgementForADeletedQueueHoldsUpNoResult(t *testing.T) {
+	onOneWith(t, ", byte_limit: 64KiB, max_message_size: 32KiB", func(t *testing.T, n *node) {
+		worker := carelessWorker(n, 2, 30<<10)
+		job, other := worker.next(), worker.channel()
+		other.queue("gone")
+		other.publish("", "gone", "held")
+		held := other.get("gone")
+		other.call(method{ID: wire.QueueDelete, Queue: "gone"})
+		other.listen(time.Second)
+		worker.publish("", "out", job.body)
+		other.ack(held.Tag)
+		worker.ack(job.Tag)
+		equal(t, "results", worker.count("out"), 1)
+	})
 }
 
 func TestSettlementsWaitForThePublishesOfOtherChannels(t *testing.T) {

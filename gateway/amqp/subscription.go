@@ -35,6 +35,11 @@ type subscription struct {
 	renewed   time.Time // when basic.get has last counted as a use of the queue
 }
 
+// deletedIn reports whether the subscription belongs to a queue that a topology no longer has.
+func (s *subscription) deletedIn(t *topology.Topology) bool {
+	return s.queue != nil && !t.Alive(s.queue.ID)
+}
+
 // locate returns a subscription that is not open yet, and the name of its durable. q is nil for a name that stands for a durable.
 func (ch *channel) locate(name string, q *topology.Queue) (s *subscription, durable string, err error) {
 	if q != nil {

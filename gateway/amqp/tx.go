@@ -71,7 +71,7 @@ func (ch *channel) commit(*wire.Method) (*wire.Method, error) {
 		// The messages of a deleted queue need no acknowledgement. Without publishes, neither do those that another consumer has finished.
 		err = ch.host.Read(func(t *topology.Topology) error {
 			acks = slices.DeleteFunc(acks, func(s settlement) bool {
-				return len(publishes) == 0 || s.Delivery.sub.queue != nil && !t.Alive(s.Delivery.sub.queue.ID)
+				return len(publishes) == 0 || s.Delivery.sub.deletedIn(t)
 			})
 			return nil
 		})
