@@ -5,6 +5,7 @@ import (
 	"errors"
 	"math"
 	"slices"
+	"time"
 
 	"github.com/perdure/perdure/client"
 	"github.com/perdure/perdure/internal/amqp/topology"
@@ -22,6 +23,20 @@ import (
 type pausedOutboxes struct {
 	longlock.Mutex // held during such a transaction; it comes before the locks of channels
 	offers         []*offer
+
+	tried map[uint64]bool // the last publishes of the transactions with several offers
+	since time.Time       // of the first of these
+}
+
+// mayTry reports whether several offers may be tried up to a publish now. A refused transaction also costs its bytes in the log,
+// so the channels must not all repeat it.
+func (p *pausedOutboxes) mayTry(last uint64) bool {
+	if time.Since(p.since) >= lastRetry {
+		p.tried, p.since = map[uint64]bool{}, time.Now()
+	}
+	again := p.tried[last]
+	p.tried[last] = true
+	return !again
 }
 
 // offer has the first steps of an outbox. All their copies have one endpoint.
@@ -107,8 +122,15 @@ func (ch *channel) storeWithAcks(steps []outboxStep, n int, full error) (int, er
 	}
 	// The earliest acknowledgement needs the fewest results. But if the workers overlap, only all their jobs make enough room.
 	slices.SortFunc(acks, func(a, b waitingSettlement) int { return cmp.Compare(a.after, b.after) })
-	refused := steps[n-1].number
-	for _, last := range slices.Compact([]uint64{max(refused, acks[0].after), max(refused, acks[len(acks)-1].after)}) {
+	ends := []uint64{acks[0].after, acks[len(acks)-1].after}
+	ends = slices.DeleteFunc(ends, func(after uint64) bool { return after < steps[0].number }) // other outboxes try these
+	for i := range ends {
+		ends[i] = max(ends[i], steps[n-1].number)
+	}
+	for _, last := range slices.Compact(ends) {
+		if len(offers) > 1 && !paused.mayTry(last) {
+			continue
+		}
 		together := mergeOffers(offers, last)
 		err := ch.storeSteps(together, ch.acksFor(together, own.endpoint))
 		if err != nil && !errors.Is(err, client.ErrOutcomeUnknown) {

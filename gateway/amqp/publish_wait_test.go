@@ -342,6 +342,27 @@ func TestWaitingChannelsShareOneRateOfRetries(t *testing.T) {
 	})
 }
 
+// The results are too large even for the room of their jobs. Each channel retries its own one, and they share the tries with all.
+func TestWaitingChannelsShareTheirJointRetries(t *testing.T) {
+	onOneWith(t, ", byte_limit: 128KiB, max_message_size: 32KiB", func(t *testing.T, n *node) {
+		const channels, rounds = 20, 10
+		jobs := carelessWorker(n, 5, 25<<10)
+		job := jobs.next()
+		for range channels {
+			jobs.channel().publish("", "out", job.body)
+			jobs.listen(lastRetry / channels)
+		}
+		jobs.ack(job.Tag)
+		jobs.listen(2 * time.Second)
+		before := n.logEntries()
+		jobs.listen(rounds * lastRetry)
+		tries, most := n.logEntries()-before, uint64((rounds+1)*(channels+2))
+		if tries == 0 || tries > most {
+			t.Errorf("%d tries, want 1 to %d", tries, most)
+		}
+	})
+}
+
 // RabbitMQ does the same, and programs try out exchanges on a spare channel.
 func TestMistakeOnOneChannelDropsNoSettlementOfAnother(t *testing.T) {
 	onOne(t, func(t *testing.T, n *node) {
