@@ -34,19 +34,23 @@ func Memory(root fs.FS) (resident, limit uint64) {
 	}
 	limit = kibibytes(read("proc/meminfo"), "MemTotal:")
 	for line := range strings.Lines(read("proc/self/cgroup")) {
-		var mount, file string
+		var mount string
+		var files []string
 		parts := strings.SplitN(strings.TrimSpace(line), ":", 3)
 		switch {
 		case len(parts) == 3 && parts[1] == "": // version 2
-			mount, file = "sys/fs/cgroup", "memory.max"
+			mount, files = "sys/fs/cgroup", []string{"memory.max", "memory.high"} // above the second, the kernel throttles the process
 		case len(parts) == 3 && parts[1] == "memory":
-			mount, file = "sys/fs/cgroup/memory", "memory.limit_in_bytes"
+			mount, files = "sys/fs/cgroup/memory", []string{"memory.limit_in_bytes"}
 		default:
 			continue
 		}
 		for group, last := path.Join("/", parts[2]), false; !last; group, last = path.Dir(group), group == "/" {
-			if n, err := strconv.ParseUint(strings.TrimSpace(read(path.Join(mount, group, file))), 10, 64); err == nil {
-				limit = min(limit, n)
+			for _, file := range files {
+				n, err := strconv.ParseUint(strings.TrimSpace(read(path.Join(mount, group, file))), 10, 64)
+				if err == nil {
+					limit = min(limit, n)
+				}
 			}
 		}
 	}

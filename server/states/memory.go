@@ -26,7 +26,7 @@ func (v *saving) withRoom(ctx context.Context, load func() error) error {
 	release, fits := v.s.options.Memory.Reserve(estimate)
 	if !fits {
 		return fault.Newf(perdurepb.Reason_REASON_FILE_FAILED, "cluster %s was not saved: it has not adopted the newest definition, and server %s "+
-			"lacks the memory for a second copy of its state; resume the cluster, or give the server more memory", v.t.Cluster.Name, v.s.options.Server)
+			"lacks the memory for a second copy of its state; resume the cluster, or restart the server with more memory", v.t.Cluster.Name, v.s.options.Server)
 	}
 	defer release()
 	return load()

@@ -19,7 +19,7 @@ func (t *Topology) roomToGrow(args wire.Table, q *Queue) error {
 	}
 	if short, limit := t.ShortOfMemory(); short && bytes > limit/share {
 		return wire.Errorf(wire.PreconditionFailed, "the server is short of memory, and the queues, exchanges and bindings of vhost '%s' take %d of %d MiB; "+
-			"delete some, or give the server more memory", t.name, bytes>>20, limit>>20)
+			"delete some, or restart the server with more memory", t.name, bytes>>20, limit>>20)
 	}
 	return t.room(args)
 }

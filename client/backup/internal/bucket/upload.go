@@ -37,7 +37,7 @@ const (
 func (p *Prefix) Expect(size, memory uint64) error {
 	largest, advice := uint64(largestPart), "back up to a directory, or move stores to another cluster"
 	if share := memory / memoryShare >> 20 << 20; memory > 0 && share < largest {
-		largest, advice = max(share, leastPart), "give the server more memory, "+advice
+		largest, advice = max(share, leastPart), "restart the server with more memory, "+advice
 	}
 	if most := largest * messageParts; size > most {
 		return fmt.Errorf("it has %d GiB, and a file with parts of %d MiB holds at most %d GiB; %s", size>>30, largest>>20, most>>30, advice)

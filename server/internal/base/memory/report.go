@@ -75,11 +75,11 @@ func (r *Report) Problem() findings.Finding {
 	}
 	if len(named) == 0 {
 		f.Text += ", although no store is large"
-		f.Advice = "close clients, move services away, or give the server more memory"
+		f.Advice = "close clients, move services away, or restart the server with more memory"
 		return f
 	}
 	f.Text += ": " + strings.Join(named, ", ")
-	f.Advice = "acknowledge or purge messages, or give the server more memory"
+	f.Advice = "acknowledge or purge messages, or restart the server with more memory"
 	return f
 }
 

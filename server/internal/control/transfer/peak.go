@@ -57,7 +57,7 @@ type peakRoom struct {
 
 // refusal returns why the peak does not fit, or "".
 func (r peakRoom) refusal(p loadPeak) string {
-	need, advice := p.Commit+p.State-min(p.State, r.staged), "give the server more memory"
+	need, advice := p.Commit+p.State-min(p.State, r.staged), "restart the server with more memory"
 	if r.buffers {
 		need += p.State
 		advice += " or more room on its disk"

@@ -78,7 +78,7 @@ func (ed *Editor) lacksMemory(ctx context.Context, v *catalog.View, next *realm.
 			}
 			needs[id] += size
 			if room := answers[id].Room; needs[id] > room {
-				return fmt.Sprintf("server %s needs about %s of memory, and has room for %s; acknowledge or purge messages, or give the server more memory",
+				return fmt.Sprintf("server %s needs about %s of memory, and has room for %s; acknowledge or purge messages, or restart the server with more memory",
 					servers[id], usertext.Bytes(needs[id]), usertext.Bytes(room))
 			}
 		}

@@ -65,7 +65,7 @@ func (t *Target) KeysOfStore() (least uint64) {
 
 func noMemory(refusal, server string) *fault.Fault {
 	return fault.Newf(perdurepb.Reason_REASON_STORE_FULL,
-		"%s now: server %s is short of memory; acknowledge or purge messages, or give the server more memory", refusal, server).Because(cause.Memory)
+		"%s now: server %s is short of memory; acknowledge or purge messages, or restart the server with more memory", refusal, server).Because(cause.Memory)
 }
 
 // shortServer returns a server of the target's cluster whose shortage stops a request, or "".
