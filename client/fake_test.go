@@ -60,6 +60,7 @@ type world struct {
 	credits   []*perdurepb.Credit                           // all that came
 	frames    []string                                      // kinds of subscribe requests, in order
 	resolves  int
+	commit    time.Duration // that the opening of a publish stream takes
 	twoSites  bool
 	onBrowse  func()   // after s1 has opened a stream of messages
 	browsed   []string // servers that were asked for messages, which are none
@@ -353,6 +354,13 @@ func (s *fakeServer) Publish(stream perdurepb.Messages_PublishServer) error {
 	}
 	if err := s.leads(stream.Context()); err != nil {
 		return err
+	}
+	if commit := s.w.commitTime(); commit > 0 {
+		select {
+		case <-time.After(commit):
+		case <-stream.Context().Done():
+			return stream.Context().Err()
+		}
 	}
 	opened, err := s.open(first.Open)
 	if err != nil {

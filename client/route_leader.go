@@ -17,6 +17,8 @@ const (
 	// openTimeout limits one try at one server: a server that hangs must not
 	// keep a client from asking the next.
 	openTimeout = 2 * time.Second
+	// longestOpening limits that try at a leader that answers other calls.
+	longestOpening = 20 * time.Second
 	// hedge is how long to wait for a server's answer before another server is asked,
 	// too.
 	hedge = 150 * time.Millisecond

@@ -39,7 +39,7 @@ func (t target) newLink(parent context.Context, address string) *link {
 // the first answer. It ends the link if that takes too long, if ctx ends or if it fails.
 func (l *link) handshake(ctx context.Context, open func(perdurepb.MessagesClient) error) error {
 	l.suspect()
-	timer := time.AfterFunc(openTimeout, func() { l.cancel(silence(l.address, openTimeout)) })
+	endOpening := l.limitOpening()
 	stop := context.AfterFunc(ctx, func() { l.cancel(context.Cause(ctx)) })
 	p, err := l.router.path(l.ctx, l.address)
 	if err != nil {
@@ -48,7 +48,7 @@ func (l *link) handshake(ctx context.Context, open func(perdurepb.MessagesClient
 		l.path.Store(p)
 		err = open(perdurepb.NewMessagesClient(p))
 	}
-	inTime := timer.Stop()
+	inTime := endOpening()
 	inContext := stop()
 	if err == nil && inTime && inContext {
 		return nil
@@ -60,6 +60,37 @@ func (l *link) handshake(ctx context.Context, open func(perdurepb.MessagesClient
 	l.cancel(err)
 	l.trust()
 	return err
+}
+
+// limitOpening ends the link if the first answer of its stream is late. The caller calls end when it stops waiting.
+//
+// A leader may have to commit before it answers, and slow disks make that take longer than openTimeout. A new try would
+// only begin again. So the link waits, up to longestOpening, while the server says each second that it leads.
+func (l *link) limitOpening() (end func() (inTime bool)) {
+	opening, stop := context.WithCancel(l.ctx)
+	late := make(chan bool, 1)
+	timer := time.AfterFunc(openTimeout/2, func() { late <- l.outwait(opening) })
+	return func() bool {
+		stop()
+		return timer.Stop() || !<-late
+	}
+}
+
+// outwait returns when the opening has ended, or ends the link before that. It reports whether it did.
+func (l *link) outwait(opening context.Context) bool {
+	for waited := openTimeout; ; waited += openTimeout / 2 {
+		period, cancel := context.WithTimeout(opening, openTimeout/2)
+		_, err := l.router.resolveAtLeader(period, l.address, l.endpoint)
+		<-period.Done()
+		cancel()
+		if opening.Err() != nil {
+			return false
+		}
+		if err != nil || waited >= longestOpening {
+			l.cancel(silence(l.address, waited))
+			return true
+		}
+	}
 }
 
 // watch starts to count silence.

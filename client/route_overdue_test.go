@@ -145,3 +145,24 @@ func TestSilentLeaderWithoutSuccessor(t *testing.T) {
 		}
 	})
 }
+
+func (w *world) commitTime() time.Duration {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return w.commit
+}
+
+// With slow disks, a new session takes longer than the client waits for a silent server.
+func TestASlowLeaderGetsTimeToOpenAStream(t *testing.T) {
+	inWorld(t, func(t *testing.T, w *world) {
+		c := w.connect()
+		defer closeAll(t, c)
+		w.with(func() { w.commit = 5 * time.Second })
+		ctx, cancel := context.WithTimeout(t.Context(), 6*time.Second)
+		defer cancel()
+		_, err := c.Publish(ctx, "flights", text("1"))
+		if err != nil {
+			t.Error(err)
+		}
+	})
+}

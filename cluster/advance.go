@@ -17,7 +17,6 @@ func (r *Replica) Advance(now Now, eff *Effects) error {
 		return r.failed
 	}
 	from := len(eff.Messages)
-	r.yield(now, eff)
 	for {
 		r.leap()
 		r.keepGate(now, eff)
@@ -73,7 +72,6 @@ func (r *Replica) ready(now Now, eff *Effects) error {
 			r.voting(now, w.responses)
 			r.gate.appending(m.GetEntries())
 			eff.Writes = append(eff.Writes, w)
-			r.stall.writes++
 		case m.GetTo() == raft.LocalApplyThread:
 			r.toApply = append(r.toApply, m.GetEntries()...)
 			r.toStep = append(r.toStep, m.GetResponses()...)
@@ -90,11 +88,13 @@ func (r *Replica) ready(now Now, eff *Effects) error {
 		case leads && isQuestion(m):
 			r.addClock(now, m)
 			r.addCommitTerm(m)
+			r.addApplied(m)
 			eff.Messages = r.followers.ask(m, r.maySpare(), now, eff.Messages)
 		default:
 			r.addQuietNote(now, m)
 			r.addClock(now, m)
 			r.addCommitTerm(m)
+			r.addApplied(m)
 			eff.Messages = append(eff.Messages, m)
 		}
 	}

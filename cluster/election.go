@@ -30,17 +30,53 @@ import (
 //     get that replica's vote: a late append has made the replica follow the dead
 //     leader and ignore the request, or has made its log longer.
 //
+// A vote counts only when it is on disk, and that may take longer than the election timeout. Each
+// timeout would then begin a new term, and discard the votes that are on their way. So:
+//
+//   - While its own disk lacks its term, a replica does not time out, campaign or promise a vote.
+//   - A candidate that has given up just before a vote arrived waits twice as long the next time.
+//
+// For example, each sync takes 1.5 s. The candidate and its voters write the term together, so it
+// leads after 1.5 s. If only the voters are that slow, it leads at its second or third try.
+//
 // None of this affects safety. A campaign begins with PreVote, which changes no term,
 // and no replica that hears a leader grants it.
 
 // mostTies bounds how far ties spread the ranks: to 64 times their usual distance.
 const mostTies = 5
 
+// mostLate bounds how long a candidate waits for slow voters: 32 election timeouts.
+const mostLate = 5
+
 // election is a replica's part in finding a leader.
 type election struct {
 	due   int64  // Mono at which to campaign, 0 never
 	ties  int    // since there was a leader, at most mostTies
 	voted uint64 // term in which it voted, since there was a leader; 0 none
+	late  int    // votes that came after it had given up, since there was a leader; at most mostLate
+	ticks int    // as a candidate, since there was a leader
+}
+
+// storesTerm reports whether an election waits for this replica's own disk.
+func (r *Replica) storesTerm() bool { return r.leader == 0 && r.stored < r.term }
+
+// awaitsDisks reports whether Raft must miss a tick, so that the votes of slow disks still count.
+func (r *Replica) awaitsDisks() bool {
+	if r.storesTerm() {
+		return true
+	}
+	if r.role != raft.StateCandidate {
+		return false
+	}
+	r.election.ticks++
+	return r.election.ticks%(1<<r.election.late) != 0
+}
+
+// noteLateVote counts a vote for a campaign that this replica has given up.
+func (r *Replica) noteLateVote(m *pb.Message) {
+	if m.GetType() == pb.MsgVoteResp && !m.GetReject() && m.GetTerm() == r.term && r.role == raft.StatePreCandidate {
+		r.election.late = min(r.election.late+1, mostLate)
+	}
 }
 
 // PeerDown says that the process of another replica has ended. If that replica led,
@@ -88,6 +124,10 @@ func (r *Replica) scheduleCampaign(now Now, after time.Duration, spread int64) {
 // election timeout remains.
 func (r *Replica) campaignDue(now Now) bool {
 	if r.election.due == 0 || now.Mono < r.election.due {
+		return false
+	}
+	if r.storesTerm() {
+		r.scheduleCampaign(now, standBack, 2<<r.election.ties)
 		return false
 	}
 	r.election.due = 0

@@ -37,6 +37,7 @@ type seat struct {
 	dead    bool
 	armed   int64         // Mono of the turn that is to come at the latest, 0 none
 	stalled int64         // Mono until which it does nothing
+	slow    time.Duration // what each write of something takes on top
 	written int64         // when the last write is done
 	last    map[int]int64 // when the last message to another arrives
 	hears   map[int]bool  // the others from which messages arrive
@@ -145,7 +146,11 @@ func (h *hustings) turn(i int) {
 		h.t.Fatal(err)
 	}
 	for _, w := range eff.Writes {
-		s.written = max(s.written+1, h.now.Mono+int64(h.up(h.write)))
+		took := h.up(h.write)
+		if w.Write.HardState != nil || len(w.Write.Entries) > 0 {
+			took += s.slow
+		}
+		s.written = max(s.written+1, h.now.Mono+int64(took))
 		h.at(s.written, func() {
 			if s.dead {
 				return
@@ -329,6 +334,24 @@ func TestFarReplicasElect(t *testing.T) {
 				if !h.run(3*time.Second, led) {
 					t.Errorf("%d replicas, %v apart, seed %d: nobody leads 3 s after the kill", replicas, far, seed)
 				}
+			}
+		}
+	}
+}
+
+// Disks need three or six election timeouts for a write. The first election has all replicas, and the second lacks the leader.
+func TestSlowDisksElect(t *testing.T) {
+	for _, slow := range [][]time.Duration{{3, 3, 3}, {6, 6, 6}, {0, 3, 3}, {0, 0, 6}, {0, 3, 3, 6, 6}, {0, 0, 6, 6, 6}} {
+		for seed := range uint64(20) {
+			h := newHustings(t, seed, len(slow), time.Millisecond)
+			for i, s := range h.seats {
+				s.slow = slow[i] * 500 * time.Millisecond
+			}
+			for election := range 2 {
+				if !h.run(45*time.Second, func() bool { return h.leader() >= 0 }) {
+					t.Fatalf("disks %d, seed %d: nobody wins election %d", slow, seed, election)
+				}
+				h.kill(h.leader())
 			}
 		}
 	}

@@ -83,16 +83,17 @@ type Group struct {
 	done chan struct{} // closed when run has returned
 	err  error         // why run returned; read only after done
 
-	leader atomic.Uint64 // replica id
-	term   atomic.Uint64
-	led    atomic.Bool
-	voters atomic.Pointer[[]uint64]
-	learns atomic.Bool
-	held   atomic.Bool
-	gated  atomic.Bool
-	gating atomic.Pointer[Gating] // the latest one that the replica was given
-	rank   atomic.Int64           // the latest one that the replica was given
-	site   atomic.Pointer[Site]   // the same
+	leader   atomic.Uint64 // replica id
+	term     atomic.Uint64
+	led      atomic.Bool
+	voters   atomic.Pointer[[]uint64]
+	learns   atomic.Bool
+	caughtUp atomic.Bool
+	held     atomic.Bool
+	gated    atomic.Bool
+	gating   atomic.Pointer[Gating] // the latest one that the replica was given
+	rank     atomic.Int64           // the latest one that the replica was given
+	site     atomic.Pointer[Site]   // the same
 
 	receiving   atomic.Bool   // a snapshot is on its way in
 	arrived     atomic.Uint64 // bytes of it so far
@@ -403,6 +404,9 @@ func (g *Group) envelope(m *pb.Message) Envelope {
 // publish makes role and term visible to other goroutines.
 func (g *Group) publish() {
 	r := g.replica
+	if r.current && !g.caughtUp.Load() {
+		g.caughtUp.Store(true)
+	}
 	if g.leader.Load() != r.leader || g.term.Load() != r.term {
 		if r.leader == 0 {
 			g.logger.Info("no leader", "term", r.term, "role", r.role.String())

@@ -55,9 +55,6 @@ type Effects struct {
 	Writes    []StorageWrite
 	Messages  []*pb.Message
 	Snapshots []SnapshotSend
-	// YieldsTo is the replica that this leader asks to lead because its own disk stalls;
-	// 0 if none. It is for the log only.
-	YieldsTo uint64
 }
 
 // StorageWrite is a write of the log, with the messages that may leave after it.
@@ -150,7 +147,6 @@ type Replica struct {
 	followers  followers
 	site       site
 	quiescence quiescence
-	stall      stall
 	past       past
 	loans      loans
 	trimmed    uint64 // edges.total when the log was last trimmed
@@ -165,6 +161,7 @@ type Replica struct {
 	votes      []*pb.Message // that came before the term of this candidate was on disk
 	readers    []reader
 	contact    int64  // Mono of the last message of a leader that this replica followed; 0 if there was none
+	current    bool   // it has caught up once; see caughtup.go
 	told       uint64 // commit index in the last append of a leader; nothingTold if none came since the start or a snapshot
 }
 
@@ -323,12 +320,13 @@ func (r *Replica) Tick(now Now) {
 	}
 	r.countIdle(now)
 	r.forgetSilentLeader(now)
-	r.stall.tick()
 	r.trim(now)
 	if r.beforeEra() || !r.formed && r.term == 0 && r.opts.Rank > 0 && now.Mono-r.born < int64(formationGrace) {
 		return
 	}
-	r.rn.Tick()
+	if !r.awaitsDisks() {
+		r.rn.Tick()
+	}
 }
 
 // Step takes a message from another replica. It drops messages that Raft refuses.
@@ -366,12 +364,17 @@ func (r *Replica) step(now Now, m *pb.Message) {
 	if m.GetType() == pb.MsgReadIndex && r.startsToLead() {
 		return // the reader asks again
 	}
+	if m.GetType() == pb.MsgPreVote && r.storesTerm() {
+		return // its promise would leave together with its vote, and end the term of the winner
+	}
+	r.noteLateVote(m)
 	if m.GetType() == pb.MsgVoteResp && m.GetTerm() > r.stored {
 		r.votes = append(r.votes, m)
 		return
 	}
 	if m = r.throughGate(m); m != nil && !r.postpones(now, m) {
 		_ = r.rn.Step(m) // Raft ignores stale messages; the sender expects no answer to them
+		r.noteCaughtUp(m)
 	}
 }
 
@@ -446,7 +449,6 @@ func (p Proposal) finish(err error) {
 // Stored says that a write is now as durable as the log promises. If the write
 // installed a snapshot, the replica loads its state.
 func (r *Replica) Stored(w StorageWrite, eff *Effects) error {
-	r.stall.stored()
 	if w.Write.Install != nil {
 		meta := w.Write.Install.Meta()
 		if err := r.load(); err != nil {
@@ -503,6 +505,7 @@ func (r *Replica) observe(rd raft.Ready) {
 	}
 	if role == raft.StateLeader && (r.role != role || term != r.term) {
 		r.since = r.now.Mono
+		r.current = true
 		clear(r.still)
 		clear(r.echoed)
 		r.past.wary, r.past.leaps = false, false

@@ -253,9 +253,6 @@ func (g *Group) perform(eff *Effects, write bool) (waits bool) {
 	for _, s := range eff.Snapshots {
 		g.send(s)
 	}
-	if eff.YieldsTo != 0 {
-		g.logger.Warn("this server's disk has completed no write for longer than an election timeout: another replica is asked to lead", "to", eff.YieldsTo)
-	}
 	clear(eff.Messages)
 	clear(eff.Writes)
 	*eff = Effects{Messages: eff.Messages[:0], Writes: eff.Writes[:0]}

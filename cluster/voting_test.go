@@ -178,11 +178,8 @@ func TestACandidateStoresItsTermFirst(t *testing.T) {
 func TestACandidateWaitsForItsOwnTerm(t *testing.T) {
 	p := widow(t, 0, 1, 2, 3)
 	p.hears(pb.MsgAppResp, 3, 2)
-	for range 100 {
-		if p.role == raft.StateFollower {
-			p.advance(20 * time.Millisecond)
-		}
-	}
+	_ = p.rn.Campaign() // by itself it would wait for that write, but a leader can urge it
+	p.advance(0)
 	p.hears(pb.MsgPreVoteResp, 2, 3)
 	p.hears(pb.MsgPreVoteResp, 3, 3)
 	p.hears(pb.MsgVoteResp, 2, 3)

@@ -160,7 +160,7 @@ func (s *Server) build(ctx context.Context, network Network, core []CoreServer, 
 	})
 	s.watchdog = watchdog.New(watchdog.Options{
 		Process: pr, Engines: s.engines, Streams: s.streams, Peers: s.peers, Realm: s.realm, Services: s.services, Data: c.Data,
-		Resign: s.leaders.Resign, Changed: func() {
+		Outdone: s.leaders.Outdone, Changed: func() {
 			s.links.Wake.Send()
 			s.report.Health.Refresh()
 		},

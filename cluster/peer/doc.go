@@ -117,6 +117,10 @@
 // A MsgReadIndexResp without entries has a testimony in its context: see past.go in package cluster. RejectHint
 // in a MsgHeartbeat is the term of the entry that Commit names. Earlier versions ignore both.
 //
+// # Catching up
+//
+// Vote in a MsgHeartbeat is the leader's applied index, if that is above Commit. Earlier versions ignore it.
+//
 // # Who owns bytes
 //
 // Send encodes control messages at once and keeps nothing. An append's entries are kept

@@ -236,21 +236,21 @@ groups:
         expr: max by (job, server, cause) (perdure_server_unfit) == 1
         labels: {severity: critical}
         annotations:
-          summary: "Server {{ $labels.server }} runs, but sends its clients away. The cause is its {{ $labels.cause }}."
+          summary: "Server {{ $labels.server }} runs, but cannot serve its clients. The cause is its {{ $labels.cause }}."
           description: "perdure status names the disk that hangs, or the servers that it does not reach. The server returns by itself after the repair."
       - alert: PerdureMemoryFull
         expr: max by (job, server) (perdure_memory_full) == 1
         labels: {severity: critical}
         annotations:
           summary: "Stores refuse messages, because server {{ $labels.server }} is short of memory."
-          description: "perdure status names the largest stores. Acknowledge or purge messages, or give the server more memory."
+          description: "perdure status names the largest stores. Acknowledge or purge messages, or restart the server with more memory."
       - alert: PerdureMemoryLow
         expr: max by (job, server) (perdure_memory_used_bytes / perdure_memory_limit_bytes) >= 0.4
         for: 1m
         labels: {severity: warning}
         annotations:
           summary: "The data of server {{ $labels.server }} takes {{ $value | humanizePercentage }} of its memory."
-          description: "Large stores refuse messages from 50%. perdure status names them. Acknowledge or purge messages, or give the server more memory."
+          description: "Large stores refuse messages from 50%. perdure status names them. Acknowledge or purge messages, or restart the server with more memory."
       - alert: PerdureDataDamaged
         expr: max by (job, server, cluster) (perdure_cluster_damaged_entries) > 0
         for: 1m

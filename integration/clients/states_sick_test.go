@@ -142,7 +142,7 @@ func (w *realWorld) cure() {
 	w.links.Heal()
 }
 
-func (w *virtualWorld) hang(what faulty.Hang) { w.hung.Store(int32(what)) }
+func (w *virtualWorld) hang(what faulty.Hang) { w.trouble[0].hang.Store(int32(what)) }
 
 func (w *virtualWorld) cut(from ...int) {
 	for _, i := range from {
@@ -168,20 +168,29 @@ func (f *fillable) OpenReadWrite(name string, category vfs.DiskWriteCategory, op
 func (f *fillable) mayHang(name string, file vfs.File) vfs.File {
 	for dir := name; file != nil && dir != filepath.Dir(dir); dir = filepath.Dir(dir) {
 		if hung, ok := f.hung.Load(dir); ok {
-			return hangingFile{file, hung.(*atomic.Int32)}
+			return hangingFile{file, hung.(*diskTrouble)}
 		}
 	}
 	return file
 }
 
+// diskTrouble is what ails the disk of a server in this process.
+type diskTrouble struct {
+	hang atomic.Int32 // a faulty.Hang
+	slow atomic.Bool  // each sync takes slowSync
+}
+
 // hangingFile is a file of a server in this process, on a disk that can hang.
 type hangingFile struct {
 	vfs.File
-	hung *atomic.Int32 // a faulty.Hang
+	trouble *diskTrouble
 }
 
 func (f hangingFile) after(kind faulty.Hang) vfs.File {
-	for faulty.Hang(f.hung.Load()) >= kind {
+	if kind == faulty.HangSyncs && f.trouble.slow.Load() {
+		harness.Pause(slowSync)
+	}
+	for faulty.Hang(f.trouble.hang.Load()) >= kind {
 		harness.Pause(50 * time.Millisecond)
 	}
 	return f.File

@@ -34,6 +34,8 @@ type state struct {
 	sick  string       // what the status says of the first server, which stays half alive; see states_sick_test.go
 	hangs bool         // goroutines wait for mutexes meanwhile, which would stop virtual time
 	async bool         // the durability of the cluster
+	alone bool         // the realm has one server
+	keeps bool         // no connection may close
 }
 
 var states = []state{
@@ -76,6 +78,8 @@ type column struct {
 // manyJobs reach beyond what a leader may deliver without a further entry in its log.
 const fewJobs, manyJobs = 80, 1300
 
+const managementAPI = "management API"
+
 var columns = []column{
 	{name: "Go subscription", run: (*shift).subscribe, jobs: manyJobs},
 	{name: "Merge", run: (*shift).merge, jobs: fewJobs},
@@ -84,7 +88,7 @@ var columns = []column{
 	{name: "Python threads", program: []string{"python", "threads"}, jobs: fewJobs, polls: true},
 	{name: "Python asyncio", program: []string{"python", "asyncio"}, jobs: fewJobs, polls: true},
 	{name: "TypeScript", program: []string{"typescript"}, jobs: fewJobs, polls: true},
-	{name: "management API", run: (*shift).manage, jobs: fewJobs, queue: map[string]any{}},
+	{name: managementAPI, run: (*shift).manage, jobs: fewJobs, queue: map[string]any{}},
 	{name: amqpDoor, run: amqpWorker{}.run, jobs: fewJobs, queue: map[string]any{}},
 	{name: "AMQP with confirms", run: amqpWorker{confirms: true}.run, jobs: fewJobs, queue: map[string]any{}},
 	{name: "AMQP with a second channel", run: amqpWorker{apart: true}.run, jobs: fewJobs, queue: map[string]any{}},
@@ -115,14 +119,14 @@ func TestStatesInVirtualTime(t *testing.T) {
 		}
 	}
 	disks := installDisks(t)
-	for _, row := range states {
+	for _, row := range slices.Concat(states, badDiskStates()) {
 		t.Run(row.name, func(t *testing.T) {
 			limit := faulty.MemoryLimit
 			if !row.heap {
 				limit = ""
 				t.Parallel()
 			}
-			play := func(t *testing.T) { row.play(t, newVirtualWorld(t, disks, limit, row.hangs)) }
+			play := func(t *testing.T) { row.play(t, newVirtualWorld(t, disks, limit, row.hangs, len(row.servers()))) }
 			if row.hangs {
 				play(t)
 			} else {
@@ -149,12 +153,20 @@ type scene struct {
 	client     *client.Client
 	ttl        time.Duration // of the jobs
 	pipelines  []*pipeline
+	servers    []string
 	durability string
 	idle       bool // the realm has a second cluster, without traffic
 }
 
+func (row state) servers() []string {
+	if row.alone {
+		return []string{"s1"}
+	}
+	return []string{"s1", "s2", "s3"}
+}
+
 func (row state) play(t *testing.T, w world) {
-	s := &scene{world: w, t: t, client: w.connect(), durability: "sync", idle: row.hangs}
+	s := &scene{world: w, t: t, client: w.connect(), servers: row.servers(), durability: "sync", idle: row.hangs && !row.keeps}
 	if row.async {
 		s.durability = "async"
 	}
@@ -166,12 +178,17 @@ func (row state) play(t *testing.T, w world) {
 		if row.hangs {
 			c.jobs = min(c.jobs, 300) // they take real time
 		}
+		if row.keeps {
+			c.jobs = min(c.jobs, fewJobs)
+		}
 		if (c.run != nil) == functions {
 			s.pipelines = append(s.pipelines, newPipeline(c))
 		}
 	}
 	s.define("")
-	s.lead("s2")
+	if !row.alone {
+		s.lead("s2")
+	}
 	for _, p := range s.pipelines {
 		s.publishJobs(p)
 		p.worker = s.hire(p)
@@ -207,6 +224,9 @@ func (row state) play(t *testing.T, w world) {
 		row.end(s)
 	}
 	s.judge()
+	if row.keeps {
+		s.checkConnections()
+	}
 }
 
 func (s *scene) await(what string, check func(context.Context) error) {
@@ -223,10 +243,14 @@ func (s *scene) fillStores() {
 
 // define applies the definition, with a limit for the stores of the results.
 func (s *scene) define(limit string) {
+	var services []string
+	for _, name := range s.servers {
+		services = append(services, fmt.Sprintf("{name: %s, server: %[1]s}", name))
+	}
 	text := "realm: tests\namqp: {vhosts: [{name: /, cluster: main" + limit + "}]}\n" + `clusters:
   - name: main
     durability: ` + s.durability + `
-    services: [{name: s1, server: s1}, {name: s2, server: s2}, {name: s3, server: s3}]
+    services: [` + strings.Join(services, ", ") + `]
     stores:
       - {name: results, endpoint: true, durables: [{name: all, type: shared}]` + limit + `}
       - name: jobs

@@ -12,7 +12,6 @@ import (
 	"slices"
 	"strings"
 	"sync"
-	"sync/atomic"
 	"syscall"
 	"testing"
 	"time"
@@ -27,7 +26,7 @@ import (
 	"github.com/perdure/perdure/server"
 )
 
-// world has the three servers of a row of states, and starts its workers.
+// world has the servers of a row of states, and starts its workers.
 type world interface {
 	connect() *client.Client
 	start(servers ...int) // and wait until they are ready
@@ -63,15 +62,18 @@ type virtualWorld struct {
 	t       *testing.T
 	network *testnet.Network
 	disks   *fillable
-	configs [3]server.Config
-	servers [3]*server.Server
+	configs []server.Config
+	servers []*server.Server
 	shifts  int
-	hung    atomic.Int32 // a faulty.Hang, of the first server
-	mayHang bool         // then the world is in no bubble
+	trouble []diskTrouble // of each server
+	mayHang bool          // then the world is in no bubble
 }
 
-func newVirtualWorld(t *testing.T, disks *fillable, memoryLimit string, mayHang bool) *virtualWorld {
-	w := &virtualWorld{t: t, network: testnet.New(), disks: disks, mayHang: mayHang}
+func newVirtualWorld(t *testing.T, disks *fillable, memoryLimit string, mayHang bool, size int) *virtualWorld {
+	w := &virtualWorld{
+		t: t, network: testnet.New(), disks: disks, mayHang: mayHang,
+		configs: make([]server.Config, size), servers: make([]*server.Server, size), trouble: make([]diskTrouble, size),
+	}
 	var core []string
 	for i := range w.configs {
 		free, name := w.network.FreeAddress, fmt.Sprint("s", i+1)
@@ -83,12 +85,13 @@ func newVirtualWorld(t *testing.T, disks *fillable, memoryLimit string, mayHang 
 	}
 	for i := range w.configs {
 		w.configs[i].Core = strings.Join(core, ",")
+		if mayHang {
+			disks.hung.Store(w.configs[i].Data, &w.trouble[i])
+		}
 	}
-	if mayHang {
-		disks.hung.Store(w.configs[0].Data, &w.hung)
-	}
-	t.Cleanup(func() { w.kill(0, 1, 2) })
-	w.start(0, 1, 2)
+	all := []int{0, 1, 2}[:size]
+	t.Cleanup(func() { w.kill(all...) })
+	w.start(all...)
 	return w
 }
 
@@ -101,8 +104,11 @@ func (w *virtualWorld) times() worldTimes {
 }
 
 func (w *virtualWorld) connectFrom(ctx context.Context, host string) (*client.Client, error) {
-	addresses := w.configs[0].ListenClient + "," + w.configs[1].ListenClient + "," + w.configs[2].ListenClient
-	return client.Connect(ctx, addresses, client.WithDialer(w.network.Host(host).Dial))
+	var addresses []string
+	for i := range w.configs {
+		addresses = append(addresses, w.configs[i].ListenClient)
+	}
+	return client.Connect(ctx, strings.Join(addresses, ","), client.WithDialer(w.network.Host(host).Dial))
 }
 
 func (w *virtualWorld) connect() *client.Client {
@@ -191,7 +197,7 @@ func (w *virtualWorld) hire(p *pipeline) employee {
 type fillable struct {
 	vfs.FS
 	full sync.Map
-	hung sync.Map // virtualWorld.hung, by data directory
+	hung sync.Map // virtualWorld.trouble, by data directory
 }
 
 func installDisks(t *testing.T) *fillable {

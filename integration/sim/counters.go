@@ -69,7 +69,6 @@ const (
 	Grown
 	Shrunk
 	Moved
-	LeaderYielded
 	MajorityLost
 	ColdStart
 	ColdStartResizing
@@ -171,7 +170,6 @@ var eventNames = [events]string{
 	"durable adopted", "adoption waited for a server that does not know it",
 	"new replica took over a seat", "new replica replaced one that had taken over",
 	"group of three grew to five", "group of five shrank to three", "node replaced by another",
-	"leader with a stalled disk handed over",
 	"majority lost its data", "cold start", "cold start while the group was getting other nodes",
 	"forced quorum", "forced quorum without a missing server", "forced quorum while the group was getting other nodes",
 	"stranded replica ended",

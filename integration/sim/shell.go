@@ -198,9 +198,6 @@ func (n *node) perform() bool {
 		}
 		n.log.Append(w.Write, n.stored(w))
 	}
-	if n.eff.YieldsTo != 0 {
-		n.w.seen.hit(LeaderYielded)
-	}
 	snapshots := n.eff.Snapshots
 	n.eff = cluster.Effects{Messages: n.eff.Messages[:0], Writes: n.eff.Writes[:0]}
 	for _, s := range snapshots {

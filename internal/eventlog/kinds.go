@@ -38,7 +38,7 @@ var (
 	ServerDown     = shared("server-down", Warning, "servers have lost their connection to another one")
 	ServerUp       = shared("server-up", Info, "the connection is back")
 	ServerCutOff   = kind("server-cut-off", Warning, "a server sends clients away, because it reaches no majority of a cluster, or not its leader")
-	DiskHung       = kind("disk-hung", Error, "a server sends clients away, because a write or sync does not return")
+	DiskHung       = kind("disk-hung", Error, "a write or sync does not return; the server sends clients away if others can serve them")
 	ServerFit      = kind("server-fit", Info, "it serves its clusters again")
 	LeaderElected  = kind("leader-elected", Info, "a cluster or the realm has a new leader")
 	LeaderLost     = shared("leader-lost", Warning, "servers have lost the leader of a cluster or the realm")

@@ -30,7 +30,7 @@ var servers = section("Server", "")
 var (
 	Info         = servers.gauge("server_info", "Always 1. The labels describe the server.", "version", "realm", "region")
 	Ready        = servers.gauge("server_ready", "1 if /readyz reports that the server is ready.")
-	Unfit        = servers.gauge("server_unfit", "1 if the server sends clients away: because its disk hangs, or because the network cuts it off.", "cause")
+	Unfit        = servers.gauge("server_unfit", "1 if the server cannot serve clients: because its disk hangs, or because the network cuts it off.", "cause")
 	Revision     = servers.gauge("realm_revision", "Revision of the realm definition that the server knows.")
 	Certificate  = servers.gauge("certificate_expiry_timestamp_seconds", "When the server's certificate for clients or peers expires.", "use")
 	Connections  = servers.gauge("client_connections", "Open connections of clients.")

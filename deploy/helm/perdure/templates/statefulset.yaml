@@ -151,12 +151,11 @@ spec:
             periodSeconds: 10
             timeoutSeconds: 5
             failureThreshold: 6
-          # Paces updates and evictions. Three successes give a restarted server time to catch up.
+          # Paces updates and evictions. A restarted server is ready when it has caught up.
           readinessProbe:
             httpGet: {path: /readyz, port: ops, scheme: HTTPS}
             periodSeconds: 3
             timeoutSeconds: 3
-            successThreshold: 3
             failureThreshold: 2
           # No limit for processors: a throttled leader misses its heartbeats.
           resources:

@@ -35,6 +35,7 @@ func (v *Verdict) Refusal() *fault.Fault {
 // Verdicts are the result of one look. Nobody changes them once they are posted.
 type Verdicts struct {
 	Clusters map[uint64]*Verdict // by id
+	Hung     map[uint64]bool     // the clusters whose disk hangs here, with a verdict or without
 	Unready  *Verdict            // why a balancer should avoid the server, or nil
 	// Disk and Network tell the operator what is wrong and what to do, or are empty.
 	Disk, Network findings.Finding
@@ -62,10 +63,7 @@ func (b *Board) Of(cluster uint64) *Verdict { return b.Verdicts().Clusters[clust
 
 // Hangs reports whether the disk of the server's replica of a cluster hangs. That replica may get no turn, so its
 // opinion of the leader does not count.
-func (b *Board) Hangs(cluster uint64) bool {
-	v := b.Of(cluster)
-	return v != nil && v.Disk
-}
+func (b *Board) Hangs(cluster uint64) bool { return b.Verdicts().Hung[cluster] }
 
 // Post replaces the verdicts, and ends the watched work that they concern.
 func (b *Board) Post(v Verdicts) {

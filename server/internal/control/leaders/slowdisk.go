@@ -5,29 +5,37 @@ import (
 	"context"
 	"fmt"
 	"maps"
+	"math"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/perdure/perdure/internal/eventlog"
 	"github.com/perdure/perdure/internal/findings"
 	"github.com/perdure/perdure/realm"
 	"github.com/perdure/perdure/realm/catalog"
+	"github.com/perdure/perdure/server/internal/base/datadir"
 	"github.com/perdure/perdure/server/internal/base/peers"
+	"github.com/perdure/perdure/server/internal/base/process"
 	"github.com/perdure/perdure/server/internal/control/placement"
 	"github.com/perdure/perdure/server/internal/state/hosted"
 )
 
-// This file moves leadership away from a slow disk. [placement.Disk] decides.
+// This file moves leadership away from a disk that is slow or hangs. [placement.Disk] decides. The watchdog uses the same decision.
 
 // slowSync is the time of a sync from which a voter compares its disk with the others. Mode async waits only for very late syncs.
-var slowSync = map[realm.Durability]time.Duration{realm.Sync: 25 * time.Millisecond, realm.Async: time.Second}
+var slowSync = map[realm.Durability]time.Duration{realm.Sync: 25 * time.Millisecond, realm.Async: time.Second, realm.Memory: math.MaxInt64}
 
 // diskCall asks a server about its disk for a mode. Release 0.4.0 refuses it, and so counts as neither quick nor shunned.
 const diskCall = peers.Call[realm.Durability, placement.DiskReport](peers.CallDisk)
 
 // disks has this server's disk for each mode. Only watchDisks changes it.
-type disks struct{ byMode sync.Map }
+type disks struct {
+	byMode  sync.Map
+	outdone atomic.Pointer[map[uint64]bool] // by cluster
+	leaving process.Busy[realm.Durability]
+}
 
 func (d *disks) of(mode realm.Durability) *placement.Disk {
 	found, _ := d.byMode.Load(mode)
@@ -38,9 +46,9 @@ func (d *disks) of(mode realm.Durability) *placement.Disk {
 func (d *disks) set(mode realm.Durability, disk *placement.Disk) { d.byMode.Store(mode, *disk) }
 
 func (mv *Mover) onDisk(_ context.Context, mode realm.Durability) (placement.DiskReport, error) {
-	r := mv.disks.of(mode).Report(time.Since(mv.Process.Began))
-	r.Shunned = r.Shunned || mv.Engines.Hung(mode) >= time.Second
-	return r, nil
+	disk, now := mv.disks.of(mode), time.Since(mv.Process.Began)
+	disk.SeeWait(now, mv.Engines.Hung(mode))
+	return disk.Report(now), nil
 }
 
 func (mv *Mover) askDisk(ctx context.Context, server uint64, mode realm.Durability) (placement.DiskReport, error) {
@@ -49,89 +57,152 @@ func (mv *Mover) askDisk(ctx context.Context, server uint64, mode realm.Durabili
 	return diskCall.Ask(ctx, mv.Peers, server, mode)
 }
 
-// watchDisks measures the syncs, and hands over the clusters that a slow disk delays, until ctx ends.
+// Outdone reports whether this server's disk hangs, while a majority of a cluster has much quicker ones.
+func (mv *Mover) Outdone(cluster uint64) bool {
+	outdone := mv.disks.outdone.Load()
+	return outdone != nil && (*outdone)[cluster]
+}
+
+// watchDisks measures the disks, and hands over the groups that a bad one delays, until ctx ends. It waits for no disk and no group.
 func (mv *Mover) watchDisks(ctx context.Context) {
 	tick := time.NewTicker(placeEvery)
 	defer tick.Stop()
-	left := map[realm.Durability]time.Time{}
+	compared := map[realm.Durability]time.Time{}
 	for {
 		select {
 		case <-ctx.Done():
 			return
 		case <-tick.C:
 		}
+		outdone := map[uint64]bool{}
 		for mode, slow := range slowSync {
-			disk := mv.disks.of(mode)
-			disk.See(time.Since(mv.Process.Began), mv.Engines.SyncTimes(mode))
+			disk, now := mv.disks.of(mode), time.Since(mv.Process.Began)
+			disk.See(now, mv.Engines.SyncTimes(mode))
+			disk.SeeWait(now, mv.Engines.Hung(mode))
 			mv.disks.set(mode, disk)
-			if disk.Sync() >= slow && time.Since(left[mode]) >= leaveEvery {
-				mv.leaveSlowDisk(ctx, mode)
-				left[mode] = time.Now()
+			if disk.Hangs() || disk.Sync() >= slow && time.Since(compared[mode]) >= leaveEvery {
+				mv.handOverAll(mode, mv.compareDisks(ctx, mode, outdone))
+				compared[mode] = time.Now()
 			}
 		}
+		mv.disks.outdone.Store(&outdone)
 	}
 }
 
-// leaveSlowDisk hands over those clusters of a mode whose majority has much quicker disks.
-// A follower compares its disk too, so that it gets no leadership.
-func (mv *Mover) leaveSlowDisk(ctx context.Context, mode realm.Durability) {
+// compareDisks returns a handover for each group of a mode that this server leads, and whose majority has much quicker disks.
+// A follower compares its disk too, so that it gets no leadership. If the disk hangs, the clusters with such a majority enter outdone.
+func (mv *Mover) compareDisks(ctx context.Context, mode realm.Durability, outdone map[uint64]bool) (handovers []func()) {
 	v := mv.Realm.View()
 	if v == nil {
-		return
+		return nil
 	}
-	voters := slices.DeleteFunc(slices.Clone(mv.Services.All()), func(h *hosted.Service) bool {
-		c := v.ClusterByID(h.Cluster)
-		return c == nil || c.Durability != mode || !h.Running() || !c.Votes(h.Seat) || h.Yields(c)
+	services := slices.DeleteFunc(slices.Clone(mv.Services.All()), func(h *hosted.Service) bool {
+		return v.ClusterByID(h.Cluster) == nil || h.Durability != mode
 	})
-	asked := map[uint64]bool{}
-	for _, h := range voters {
-		for _, svc := range v.ClusterByID(h.Cluster).Services {
-			asked[svc.ServerID] = true
-		}
+	disk, core := mv.disks.of(mode), mv.coreLedOn(mode)
+	asked := slices.Collect(maps.Keys(core))
+	for _, h := range services {
+		asked = append(asked, voterServers(v.ClusterByID(h.Cluster))...)
 	}
-	reports := peers.Gather(maps.Keys(asked), func(server uint64) (placement.DiskReport, error) { return mv.askDisk(ctx, server, mode) })
-	var wg sync.WaitGroup
-	slots := make(chan struct{}, movesAtOnce)
-	for _, h := range voters {
+	slices.Sort(asked)
+	reports := peers.Gather(slices.Values(slices.Compact(asked)), func(server uint64) (placement.DiskReport, error) {
+		return mv.askDisk(ctx, server, mode)
+	})
+	for _, h := range services {
 		c := v.ClusterByID(h.Cluster)
-		quick := quickHeirs(c, mv.disks.of(mode), reports)
-		if len(quick) == 0 {
-			continue
-		}
-		mv.shun(mode)
-		if !h.Leads() || h.Suspended.Load() {
-			continue
-		}
-		slots <- struct{}{}
-		wg.Go(func() {
-			defer func() { <-slots }()
-			for _, to := range quick {
-				err := mv.moveLead(ctx, c, h, to)
-				if err == nil || !h.Leads() {
-					return
-				}
-				mv.Process.Logger.Warn("leadership not handed over", "cluster", c.Name, "err", err)
+		quick := disk.Quicker(slowSync[mode], voterServers(c), reports)
+		switch {
+		case len(quick) == 0:
+		case disk.Hangs():
+			outdone[c.ID] = true
+			if h.Leads() {
+				weights := heirs(c, func(svc *catalog.ServiceView) bool { return !slices.Contains(quick, svc.ServerID) })
+				handovers = append(handovers, func() { resign(ctx, h.Group, weights) })
 			}
-		})
+		case h.Running() && c.Durability == mode && c.Votes(h.Seat) && !h.Yields(c):
+			mv.shun(mode)
+			if h.Leads() && !h.Suspended.Load() {
+				handovers = append(handovers, func() { mv.leaveSlowDisk(ctx, c, h, quick) })
+			}
+		}
 	}
-	wg.Wait()
+	weights := map[uint64]int{}
+	for _, server := range disk.Quicker(slowSync[mode], slices.Sorted(maps.Keys(core)), reports) {
+		weights[core[server]] = 1
+	}
+	if g := mv.Realm.Group(); g != nil && disk.Hangs() && len(weights) > 0 {
+		handovers = append(handovers, func() { resign(ctx, g, weights) })
+	}
+	return handovers
 }
 
-// quickHeirs returns the services that should lead instead of the one on a disk, the best first.
-func quickHeirs(c *catalog.ClusterView, disk *placement.Disk, reports map[uint64]placement.DiskReport) (heirs []*catalog.ServiceView) {
-	voters := make([]uint64, len(c.Services))
-	for i, svc := range c.Services {
-		voters[i] = svc.ServerID
+// coreLedOn returns the seats of the core servers by their ids, if this server leads the realm on the disk of a mode.
+func (mv *Mover) coreLedOn(mode realm.Durability) map[uint64]uint64 {
+	seats := map[uint64]uint64{}
+	if g := mv.Realm.Group(); g != nil && g.Leads() && mode == datadir.RealmMode {
+		for _, c := range mv.Realm.Core() {
+			seats[c.ID] = c.Seat
+		}
 	}
-	quick := disk.Quicker(voters, reports)
+	return seats
+}
+
+func voterServers(c *catalog.ClusterView) []uint64 {
+	servers := make([]uint64, len(c.Services))
+	for i := range c.Services {
+		servers[i] = c.Services[i].ServerID
+	}
+	return servers
+}
+
+// handOverAll runs handovers in the background, unless earlier ones of the mode still run.
+func (mv *Mover) handOverAll(mode realm.Durability, handovers []func()) {
+	if len(handovers) == 0 || !mv.disks.leaving.Begin(mode) {
+		return
+	}
+	atOnce := movesAtOnce
+	if mv.disks.of(mode).Hangs() {
+		atOnce = len(handovers) // a group without turns would hold up the others
+	}
+	mv.Process.Go(func() {
+		defer mv.disks.leaving.End(mode)
+		var wg sync.WaitGroup
+		slots := make(chan struct{}, atOnce)
+		for _, handOver := range handovers {
+			slots <- struct{}{}
+			wg.Go(func() {
+				defer func() { <-slots }()
+				handOver()
+			})
+		}
+		wg.Wait()
+	})
+}
+
+// resign hands a group over at once, because its disk hangs. It writes no log line, because that could hang too.
+func resign(ctx context.Context, g leading, weights map[uint64]int) {
+	ctx, cancel := context.WithTimeout(ctx, handOverTime)
+	defer cancel()
+	_ = g.HandOver(ctx, weights) // the next comparison tries again
+}
+
+// leaveSlowDisk hands a cluster to the best service on one of the quick servers.
+func (mv *Mover) leaveSlowDisk(ctx context.Context, c *catalog.ClusterView, h *hosted.Service, quick []uint64) {
+	var candidates []*catalog.ServiceView
 	for i := range c.Services {
 		svc := &c.Services[i]
 		if !svc.NoLead && slices.Contains(quick, svc.ServerID) {
-			heirs = append(heirs, svc)
+			candidates = append(candidates, svc)
 		}
 	}
-	slices.SortStableFunc(heirs, func(a, b *catalog.ServiceView) int { return cmp.Compare(b.Preference(), a.Preference()) })
-	return heirs
+	slices.SortStableFunc(candidates, func(a, b *catalog.ServiceView) int { return cmp.Compare(b.Preference(), a.Preference()) })
+	for _, to := range candidates {
+		err := mv.moveLead(ctx, c, h, to)
+		if err == nil || !h.Leads() {
+			return
+		}
+		mv.Process.Logger.Warn("leadership not handed over", "cluster", c.Name, "err", err)
+	}
 }
 
 func (mv *Mover) shun(mode realm.Durability) {

@@ -17,7 +17,7 @@ import (
 
 // verdicts puts findings into words.
 func (w *Watchdog) verdicts(v *catalog.View, up judge.Reached, sights []judge.Sight, found []judge.Finding) fitness.Verdicts {
-	out := fitness.Verdicts{Clusters: map[uint64]*fitness.Verdict{}, Disk: w.diskProblem()}
+	out := fitness.Verdicts{Clusters: map[uint64]*fitness.Verdict{}, Hung: map[uint64]bool{}, Disk: w.diskProblem()}
 	if !slices.ContainsFunc(found, func(f judge.Finding) bool { return !f.Warns() }) {
 		out.Unready = w.verdict(v, up, &sights[0], found[0].Cause)
 	}
@@ -27,6 +27,9 @@ func (w *Watchdog) verdicts(v *catalog.View, up judge.Reached, sights []judge.Si
 	}
 	var away []*fitness.Verdict
 	for i, f := range found {
+		if sights[i].Hangs() {
+			out.Hung[sights[i].Cluster] = true
+		}
 		if !f.Unfit {
 			continue
 		}
@@ -102,9 +105,12 @@ func (w *Watchdog) announce(before, now fitness.Verdicts) {
 		w.Process.Events.Add(kind, "", "%s", text)
 		w.errand("announce "+kind.Name, func() { // the log may be on the disk that hangs
 			w.Changed()
-			if kind == eventlog.ServerFit {
+			switch kind {
+			case eventlog.ServerFit:
 				w.Process.Logger.Info("the server serves its clusters again")
-			} else {
+			case eventlog.DiskHung:
+				w.Process.Logger.Warn("the disk hangs; the server sends clients away if others can serve them", "why", text)
+			default:
 				w.Process.Logger.Warn("the server sends clients away", "why", text)
 			}
 		})

@@ -2,7 +2,6 @@ package watchdog
 
 import (
 	"context"
-	"sync"
 
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
 	"github.com/perdure/perdure/realm/catalog"
@@ -13,9 +12,9 @@ import (
 )
 
 // A leader that is cut off steps down, and that ends its streams. A leader with a hung disk may get no turn for it.
-// And the leader of a quiet group writes nothing, so it would lead for ever while its server refuses all clients.
+// Its quiet followers would not miss it, because its server still sends keepalives.
 
-// endStreams ends the streams of the clusters whose disk has just been found to hang.
+// endStreams ends the streams of the clusters for which a hung disk has just made the server unfit.
 func (w *Watchdog) endStreams(v *catalog.View, before, now fitness.Verdicts) {
 	ends := map[uint64]error{} // by store
 	for i := range v.Clusters {
@@ -37,18 +36,11 @@ func (w *Watchdog) endStreams(v *catalog.View, before, now fitness.Verdicts) {
 // hungCall names the clusters whose leader at the calling server gets no turn.
 const hungCall = peers.Call[[]uint64, peers.None](peers.CallHung)
 
-// resign gives away the leadership of the clusters whose disk hangs. If that fails, it wakes their followers.
-func (w *Watchdog) resign(ctx context.Context) {
-	var resigning sync.WaitGroup
-	for _, h := range w.Services.All() {
-		if h.Leads() && w.Process.Fitness.Hangs(h.Cluster) {
-			resigning.Go(func() { w.Resign(ctx, h) })
-		}
-	}
-	resigning.Wait()
+// wakeFollowers lets the followers replace a leader that should give way, and has not handed over.
+func (w *Watchdog) wakeFollowers(ctx context.Context) {
 	var stuck []uint64
 	for _, h := range w.Services.All() {
-		if h.Leads() && w.Process.Fitness.Hangs(h.Cluster) {
+		if h.Leads() && w.Process.Fitness.Hangs(h.Cluster) && w.Process.Fitness.Of(h.Cluster) != nil {
 			stuck = append(stuck, h.Cluster)
 		}
 	}

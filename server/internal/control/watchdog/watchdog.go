@@ -26,8 +26,8 @@ type Options struct {
 	Services *hosted.Table
 	Data     string // the data directory
 
-	Resign  func(context.Context, *hosted.Service) // hands the leadership of a service over
-	Changed func()                                 // runs when the server has become fit or unfit; it may wait
+	Outdone func(cluster uint64) bool // reports whether a majority of a cluster has much quicker disks than the one that hangs here
+	Changed func()                    // runs when the server has become fit or unfit; it may wait
 }
 
 // Watchdog watches one server.
@@ -77,7 +77,7 @@ func (w *Watchdog) look(ctx context.Context, counted bool) {
 	w.announce(before, now)
 	if now.Disk.Problem {
 		w.endStreams(v, before, now)
-		w.errand("resign", func() { w.resign(ctx) })
+		w.errand("wake", func() { w.wakeFollowers(ctx) })
 	}
 	if counted {
 		w.hearWitnesses(ctx, sights, up)
@@ -120,6 +120,7 @@ func (w *Watchdog) sights(v *catalog.View, up judge.Reached) []judge.Sight {
 		for _, h := range w.Services.Of(c.ID) {
 			s.Hung = max(s.Hung, w.Engines.Hung(h.Durability))
 		}
+		s.Outdone = w.Outdone(c.ID)
 		if reported != nil {
 			s.Reported = (*reported)[c.ID].Server
 		}

@@ -170,6 +170,8 @@ func Unready(h *Service) string {
 		return "catches up, and has no vote yet"
 	case !h.Settled.Load() && h.Replica != h.Seat:
 		return "has its vote back, and the others learn that now"
+	case !h.Group.CaughtUp():
+		return "catches up with its leader"
 	}
 	return ""
 }

@@ -135,7 +135,7 @@ func (fd *Finder) StreamTarget(endpoint string, store uint64) (*Target, error) {
 
 // ready completes a target with the service that leads its cluster, if that is here and may use the store.
 func (fd *Finder) ready(t *Target) (*Target, error) {
-	if f := cmp.Or(fd.betterElsewhere(t.Cluster), fd.hung(t.Cluster), t.Held()); f != nil {
+	if f := cmp.Or(fd.hung(t.Cluster), t.Held()); f != nil {
 		return nil, f
 	}
 	if t.Service = fd.Services.LeaderHere(t.Cluster.ID); t.Service == nil {
@@ -168,7 +168,7 @@ func (fd *Finder) ReadTarget(endpoint string) (*Target, error) {
 	if t.Cluster.StateHash != "" {
 		return nil, fault.Newf(perdurepb.Reason_REASON_SUSPENDED, "cluster %s was formed again, and is loading its saved messages", t.Cluster.Name)
 	}
-	if f := fd.betterElsewhere(t.Cluster); f != nil {
+	if f := fd.hung(t.Cluster); f != nil {
 		return nil, f
 	}
 	for _, h := range fd.Services.Of(t.Cluster.ID) {
@@ -264,7 +264,7 @@ func (fd *Finder) ClusterTarget(name string) (*Target, error) {
 	if err != nil {
 		return nil, err
 	}
-	if f := fd.betterElsewhere(c); f != nil {
+	if f := fd.hung(c); f != nil {
 		return nil, f
 	}
 	t := fd.TargetOf(c, fd.Services.LeaderHere(c.ID))

@@ -2,37 +2,25 @@ package route
 
 import (
 	"context"
-	"slices"
 
 	"github.com/perdure/perdure/realm/catalog"
 	"github.com/perdure/perdure/server/fault"
 )
 
-// hung returns the refusal of a server whose disk hangs under its replica of a cluster, or nil. A server that is cut
+// hung returns the refusal of a server that gives way because its disk hangs, or nil. A server that is cut
 // off needs no such check: it does not lead, and NotLeader names the cause.
 func (fd *Finder) hung(c *catalog.ClusterView) *fault.Fault {
-	if v := fd.Process.Fitness.Of(c.ID); v != nil && v.Disk {
-		return v.Refusal()
-	}
-	return nil
-}
-
-// betterElsewhere is hung for readers and operators. They need no write, so the last server of a cluster still tries.
-func (fd *Finder) betterElsewhere(c *catalog.ClusterView) *fault.Fault {
-	f := fd.hung(c)
-	if f == nil {
+	v := fd.Process.Fitness.Of(c.ID)
+	if v == nil || !v.Disk {
 		return nil
 	}
-	down := fd.Peers.Down()
-	if !slices.ContainsFunc(c.Services, func(s catalog.ServiceView) bool { return s.ServerName != fd.Process.Name && !down[s.ServerID] }) {
-		return nil
-	}
+	f := v.Refusal()
 	f.Leader = fd.anotherServer(c) // the client may know only this one
 	return f
 }
 
 // Hung returns the refusal that a new call of an operator would get because of the disk, or nil. A long call asks repeatedly.
-func (t *Target) Hung() *fault.Fault { return t.finder.betterElsewhere(t.Cluster) }
+func (t *Target) Hung() *fault.Fault { return t.finder.hung(t.Cluster) }
 
 // whileFit returns a context for a call that waits for the leader's group. It ends if the server becomes unfit meanwhile.
 // Streams need none, because the watchdog ends the open ones, and clients bound the opening.

@@ -20,7 +20,7 @@ type Cause uint8
 // The causes.
 const (
 	None       Cause = iota
-	HungDisk         // the disk of the server's own replica does not answer
+	HungDisk         // the disk of the server's own replica does not answer, and others can do better
 	CutOff           // the server reaches neither the leader nor a majority
 	LeaderAway       // it reaches a majority, but not the leader
 )
@@ -29,11 +29,15 @@ const (
 type Sight struct {
 	Cluster  uint64
 	Hung     time.Duration // for how long the disk of a replica here has not answered
+	Outdone  bool          // a majority of the voters has much quicker disks
 	Voters   []uint64      // one for each service with a vote
 	Leaving  []uint64      // of the services that leave the cluster
 	Leader   uint64        // as a replica here knows it, or 0
 	Reported uint64        // the leader that other servers name, or 0
 }
+
+// Hangs reports whether the disk of a replica here has exhausted the patience.
+func (s *Sight) Hangs() bool { return s.Hung >= DiskPatience }
 
 // Reached has the server itself, and the servers to which it has a connection. It never has 0.
 type Reached map[uint64]bool
@@ -94,7 +98,7 @@ func (j *Judge) Look(sights []Sight, up Reached, counted bool) []Finding {
 			away[s.Cluster] = lasted
 			found[i] = Finding{cause, lasted > NetworkPatience}
 		}
-		if s.Hung >= DiskPatience { // a hung write can also block connections, so the disk comes first
+		if s.Hangs() && (s.Outdone || found[i].Unfit) { // a hung write can also block connections, so the disk comes first
 			found[i] = Finding{HungDisk, true}
 		}
 	}

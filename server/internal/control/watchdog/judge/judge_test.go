@@ -26,13 +26,17 @@ func TestCauses(t *testing.T) {
 		"the leader is away":           {Sight{Voters: three, Reported: 3}, two, LeaderAway, []uint64{1, 2}},
 		"an outsider at the leader":    {Sight{Voters: []uint64{2, 3, 4}, Reported: 2}, two, None, []uint64{2}},
 		"the members change":           {Sight{Voters: []uint64{4, 5, 6}, Leaving: three}, two, None, []uint64{1, 2}},
-		"a slow disk":                  {Sight{Voters: three, Hung: DiskPatience - 1}, all, None, nil},
-		"a hung leader":                {Sight{Voters: three, Leader: 1, Hung: DiskPatience}, all, HungDisk, nil},
+		"a slow disk":                  {Sight{Voters: three, Hung: DiskPatience - 1, Outdone: true}, all, None, nil},
+		"a hung leader":                {Sight{Voters: three, Leader: 1, Hung: DiskPatience, Outdone: true}, all, HungDisk, nil},
+		"no server is better":          {Sight{Voters: three, Leader: 1, Hung: DiskPatience}, all, None, nil},
 		"hung and alone":               {Sight{Voters: three, Hung: DiskPatience}, alone, HungDisk, []uint64{1}},
 	} {
 		var j Judge
 		for look := range 3 * patientLooks {
 			want := Finding{c.want, c.want == HungDisk || c.want != None && look >= patientLooks}
+			if c.want == HungDisk && !c.sight.Outdone && look < patientLooks {
+				want = Finding{CutOff, false}
+			}
 			if got := j.Look([]Sight{c.sight}, c.up, true)[0]; got != want {
 				t.Fatalf("%s, look %d: %+v, want %+v", name, look, got, want)
 			}
