@@ -12,6 +12,8 @@ import (
 const (
 	// readAhead is the size of the buffers for reading. One system call reads a batch of usual size.
 	readAhead = 128 << 10
+	// waitBuffer is the size of the buffer with which a connection without a socket waits. Most connections are idle.
+	waitBuffer = 2 << 10
 	// OwnBuffer is the size from which a Read needs no shared buffer, and no copy.
 	OwnBuffer = 32 << 10
 	// busyFor is how long after its last data a connection hides its reads. The first data after a pause
@@ -42,7 +44,9 @@ type Conn struct {
 	raw  syscall.RawConn // nil if the bytes do not come from a socket
 	pipe *pipe           // nil if they do not come from a Pipe
 
-	buf  *[readAhead]byte
+	buf  []byte // a shared buffer, or own
+	own  []byte // of waitBuffer bytes, if there is no socket
+	more bool   // the last read has filled its buffer, so the next one will hardly wait
 	r, w int
 	in   call
 	got  time.Time // when data came last
@@ -66,7 +70,8 @@ func New(c net.Conn) *Conn {
 	s.pipe, _ = c.(*pipe)
 	tcp, ahead := Of(c)
 	if len(ahead) > 0 {
-		s.w = copy(s.target(), ahead)
+		s.buf = buffers.Get().(*[readAhead]byte)[:]
+		s.w = copy(s.buf, ahead)
 	}
 	if tcp != nil && direct {
 		s.raw, _ = tcp.SyscallConn() // without it, Read waits with a buffer
@@ -83,6 +88,7 @@ func (c *Conn) Read(p []byte) (int, error) {
 	}
 	if c.r == c.w {
 		if len(p) >= OwnBuffer || c.raw == nil && len(p) >= 4<<10 || c.pipe != nil {
+			c.more = false
 			return c.read(p)
 		}
 		var err error
@@ -90,6 +96,7 @@ func (c *Conn) Read(p []byte) (int, error) {
 			c.release()
 			return 0, err
 		}
+		c.more = c.w == len(c.buf)
 	}
 	n := copy(p, c.buf[c.r:c.w])
 	if c.r += n; c.r == c.w {
@@ -99,13 +106,13 @@ func (c *Conn) Read(p []byte) (int, error) {
 }
 
 func (c *Conn) release() {
-	if c.buf != nil {
-		buffers.Put(c.buf)
+	if len(c.buf) == readAhead {
+		buffers.Put((*[readAhead]byte)(c.buf))
 	}
 	c.buf, c.r, c.w = nil, 0, 0
 }
 
-// read waits for data, and reads it into p. If p is nil, it takes a shared buffer.
+// read waits for data, and reads it into p. If p is nil, it takes a buffer.
 func (c *Conn) read(p []byte) (int, error) {
 	in := &c.in
 	in.b, in.err = p, nil
@@ -127,8 +134,15 @@ func (c *Conn) target() []byte {
 	if c.in.b != nil {
 		return c.in.b
 	}
-	c.buf = buffers.Get().(*[readAhead]byte)
-	return c.buf[:]
+	if c.raw != nil || c.more {
+		c.buf = buffers.Get().(*[readAhead]byte)[:]
+		return c.buf
+	}
+	if c.own == nil {
+		c.own = make([]byte, waitBuffer)
+	}
+	c.buf = c.own
+	return c.buf
 }
 
 // readNow reads what has arrived. It returns false if that is nothing.

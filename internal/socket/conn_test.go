@@ -83,3 +83,33 @@ func TestReady(t *testing.T) {
 		})
 	}
 }
+
+// asking records how much each read of a connection asks for.
+type asking struct {
+	net.Conn
+	sizes []int
+}
+
+func (a *asking) Read(p []byte) (int, error) {
+	a.sizes = append(a.sizes, len(p))
+	return a.Conn.Read(p)
+}
+
+// A connection without a socket waits with its buffer. So only a read that follows a full one may take the large buffer.
+func TestAWrappedPipeWaitsWithASmallBuffer(t *testing.T) {
+	near, far := Pipe()
+	wrapped := &asking{Conn: near}
+	r := New(wrapped)
+	for _, size := range []int{9, 50_000, 9} {
+		_, err := far.Write(make([]byte, size))
+		for got := 0; got < size && err == nil; got++ {
+			_, err = r.Read(make([]byte, 1))
+		}
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+	if want := []int{waitBuffer, waitBuffer, readAhead, waitBuffer}; !slices.Equal(wrapped.sizes, want) {
+		t.Errorf("the reads ask for %v bytes, want %v", wrapped.sizes, want)
+	}
+}
