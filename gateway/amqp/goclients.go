@@ -124,6 +124,9 @@ func (c *connection) ownClient() (_ *client.Client, err error) {
 	defer c.clients.Unlock()
 	if c.clients.own == nil {
 		c.clients.own, err = c.gateway.connect(c.vhost.ctx, c.name, c.dial)
+		if c.clients.own != nil {
+			c.gateway.subscriptions.clients.Add(1)
+		}
 	}
 	return c.clients.own, err
 }
@@ -148,6 +151,7 @@ func (c *connection) sharedClient() *sharedClient {
 func (c *connection) closeClients() {
 	if c.clients.own != nil {
 		closeNow(c.clients.own)
+		c.gateway.subscriptions.clients.Add(-1)
 	}
 	gaveUp := c.closedByServer() || c.clients.ctx != nil && c.clients.ctx.Err() != nil
 	for _, s := range c.clients.shared {

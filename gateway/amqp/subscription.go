@@ -217,7 +217,7 @@ func each[T any](items []T, do func(T)) {
 // The gateway then reports a crash: only a message that was held alone has failed.
 // No delivery fails if the server itself stops or has blocked the connection, but the next one is marked as a repeat.
 func (ch *channel) closeSubscriptions(deliveries []unacked) {
-	ch.conn.held.Add(-int64(len(deliveries)))
+	ch.conn.countHeld(-int64(len(deliveries)))
 	crashed := map[*subscription]bool{}
 	for _, d := range deliveries {
 		switch { // after a failure, the message comes again too

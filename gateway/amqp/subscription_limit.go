@@ -1,7 +1,9 @@
 package amqp
 
 import (
+	"context"
 	"sync/atomic"
+	"time"
 
 	"github.com/perdure/perdure/internal/amqp/topology"
 	"github.com/perdure/perdure/internal/amqp/wire"
@@ -10,20 +12,31 @@ import (
 
 // A server that is short of memory refuses messages, but that does not help if consumers take the memory. Yet only consumers drain a backlog.
 //
-// So the gateway counts its subscriptions. It refuses a further one only while memory is short, and while they take a quarter of the limit.
-// Even then, a queue with ready messages gets its first consumer.
+// So the gateway counts its subscriptions, and the client that each consuming connection has. It refuses a further subscription only while memory is short,
+// and while they take a quarter of the limit. Even then, a queue with ready messages gets its first consumer.
 //
-// For example, a server has 1 GiB. Its gateway always takes 4,681 consumers, and further ones until the server's data reaches 512 MiB.
+// For example, a server has 1 GiB. Its gateway always takes 4,681 consumers on few connections, or 2,184 with a connection each.
+// It takes further ones until the server's data reaches 512 MiB.
 type subscriptionLimit struct {
-	open  atomic.Int64 // with those that are opening
-	short func() (short bool, limit uint64)
-	ramp  rest.Ramp // on which they return after a failure
+	open    atomic.Int64 // with those that are opening
+	clients atomic.Int64 // of connections
+	held    atomic.Int64 // deliveries that wait for their settlement; see awaitRoomToHold
+	short   func() (short bool, limit uint64)
+	ramp    rest.Ramp // on which they return after a failure
 }
 
 const (
 	// subscriptionBytes is what a subscription takes that holds messages, or whose stream this server relays. One that rests at the leader takes
 	// half of that, but may stop resting at any time. BenchmarkIdleConsumers measures it.
 	subscriptionBytes = 56 << 10
+	// clientBytes is what a connection with a client of its own takes beside its subscriptions.
+	clientBytes = 64 << 10
+	// heldBytes is what a delivery takes until it is settled, if it was published alone.
+	heldBytes = 700
+	// heldShare divides the server's memory limit into the budget of such deliveries.
+	heldShare = 8
+	// heldPause is the time between two looks of a consumer that waits for that budget.
+	heldPause = 20 * time.Millisecond
 	// subscriptionsShare divides the server's memory limit into the part that subscriptions may always have.
 	subscriptionsShare = 4
 )
@@ -33,12 +46,13 @@ func (ch *channel) admitSubscription(q *topology.Queue) error {
 	all := &ch.conn.gateway.subscriptions
 	open := all.open.Add(1)
 	short, limit := all.short()
-	if !short || uint64(open)*subscriptionBytes <= limit/subscriptionsShare || ch.drainsAlone(q) {
+	bytes := open*subscriptionBytes + all.clients.Load()*clientBytes
+	if !short || uint64(bytes) <= limit/subscriptionsShare || ch.drainsAlone(q) {
 		return nil
 	}
 	all.open.Add(-1)
 	return wire.Errorf(wire.PreconditionFailed, "server %s is short of memory, and its %d consumers take about %d of %d MiB; "+
-		"cancel some, connect to another server, or give this one more memory", ch.conn.gateway.server.Name(), open-1, (open-1)*subscriptionBytes>>20, limit>>20)
+		"cancel some, connect to another server, or restart this one with more memory", ch.conn.gateway.server.Name(), open-1, bytes>>20, limit>>20)
 }
 
 // drainsAlone reports whether a backlog may depend on a new subscription. The gateway knows nothing about a durable, so each connection may have one.
@@ -75,4 +89,38 @@ func (ch *channel) hasSubscription(q *topology.Queue) bool {
 func (c *connection) subscriptionEnded() {
 	c.subscriptions.Add(-1)
 	c.gateway.subscriptions.open.Add(-1)
+}
+
+// countHeld adds to the deliveries that the connection holds, or subtracts from them.
+func (c *connection) countHeld(n int64) {
+	c.held.Add(n)
+	c.gateway.subscriptions.held.Add(n)
+}
+
+// awaitRoomToHold returns when a subscription may pass on more messages, or when ctx has ended.
+//
+// A consumer without a prefetch would hold 65,536 messages, and a few of them would fill a small server. So held deliveries have a budget.
+// While it is used up, a consumer waits if it holds more than an even share. All together thus hold about twice the budget at most,
+// and a new worker always gets messages.
+//
+// For example, the budget of a server with 256 MiB is 47,934 deliveries. If one consumer holds them all, nine more get 4,793 each.
+func (ch *channel) awaitRoomToHold(ctx context.Context, s *subscription) {
+	for ctx.Err() == nil && ch.holdsTooMuch(s) {
+		select {
+		case <-time.After(heldPause):
+		case <-ctx.Done():
+		}
+	}
+}
+
+func (ch *channel) holdsTooMuch(s *subscription) bool {
+	all := &ch.conn.gateway.subscriptions
+	_, limit := all.short()
+	budget := int64(limit / heldShare / heldBytes)
+	if limit == 0 || all.held.Load() < budget {
+		return false
+	}
+	ch.mu.Lock()
+	defer ch.mu.Unlock()
+	return int64(s.refs-1) > budget/max(1, all.open.Load())
 }

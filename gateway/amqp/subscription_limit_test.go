@@ -3,8 +3,11 @@
 package amqp
 
 import (
+	"slices"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	"github.com/perdure/perdure/internal/amqp/wire"
 )
@@ -13,7 +16,7 @@ func TestConsumersCountWhileMemoryIsShort(t *testing.T) {
 	onOne(t, func(t *testing.T, n *node) {
 		var short atomic.Bool
 		short.Store(true)
-		n.gateway.subscriptions.short = func() (bool, uint64) { return short.Load(), 2 * subscriptionBytes * subscriptionsShare }
+		n.gateway.subscriptions.short = func() (bool, uint64) { return short.Load(), 2 * (subscriptionBytes + clientBytes) * subscriptionsShare }
 		ch, late := n.channel(), n.channel()
 		ch.queue("idle")
 		ch.queue("work")
@@ -32,5 +35,34 @@ func TestConsumersCountWhileMemoryIsShort(t *testing.T) {
 		late.call(method{ID: wire.BasicCancel, Consumer: late.consume("idle")})
 		ch.close()
 		eventually(t, "no consumer counts", func() bool { return n.gateway.subscriptions.open.Load() == 0 })
+	})
+}
+
+func TestConsumersWithoutAPrefetchShareABudget(t *testing.T) {
+	onOne(t, func(t *testing.T, n *node) {
+		const budget, backlog = 300, 2000
+		all := &n.gateway.subscriptions
+		all.short = func() (bool, uint64) { return false, budget * heldBytes * heldShare }
+		first, late := n.channel(), n.channel()
+		first.queue("large")
+		first.queue("small")
+		first.publish("", "large", slices.Repeat([]string{"job"}, backlog)...)
+		first.publish("", "small", "other")
+		first.count("small")
+		first.consume("large")
+		first.receive(slices.Repeat([]string{"job"}, budget)...)
+		time.Sleep(time.Second)
+		synctest.Wait()
+		if held := all.held.Load(); held > budget+deliveriesAtOnce {
+			t.Errorf("one consumer holds %d deliveries", held)
+		}
+		late.consume("small")
+		late.receive("other")
+		for range backlog - budget {
+			first.send(method{ID: wire.BasicAck, Tag: first.next().Tag, Multiple: true})
+		}
+		first.close()
+		late.close()
+		eventually(t, "no delivery counts", func() bool { return all.held.Load() == 0 })
 	})
 }
