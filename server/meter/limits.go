@@ -20,6 +20,7 @@ const (
 	Watches                 // it follows changes for as long as its caller likes
 	Administers             // it is of an operator
 	Delivers                // it is a connection for which messages wait; each connection may have one such place
+	Relays                  // it is a delivery on its way to another server; it has no place
 	Kinds                   // their number
 )
 
@@ -39,12 +40,18 @@ const (
 	// DeliveryBytes bounds the messages that wait for connections. It is a room of its own, so publishes that wait for a full
 	// store never stop the consumers that would empty it.
 	DeliveryBytes = 128 << 20
+	// relayBytes bounds the deliveries that wait for other servers. These may wait for their own DeliveryBytes, so with one room for
+	// both, two leaders could wait for each other.
+	relayBytes = 64 << 20
 	// FreeBytes of each request count in no room, so that large requests never delay small ones.
 	FreeBytes = 16 << 10
 
 	// roomPatience is how long a request waits for memory, or an operator for a place. It leaves the meter time to end
 	// the requests of callers that stall.
 	roomPatience = 3 * patience
+	// longSilence is how long a consumer may read nothing while others of its user wait for their deliveries. Many workers
+	// do not read during a job.
+	longSilence = time.Minute
 	// stride is how much a caller must move for each second that it lets the server wait. Otherwise it stalls.
 	stride = 256 << 10
 	// bodyGrowth is how much larger the memory of a body may be than the part that has arrived.
@@ -100,11 +107,13 @@ func (m *Meter) newRooms() rooms {
 			Polls: waiting, Asks: waiting, Watches: with(&room{lends: true}, MostWatching, "watches"),
 			Administers: with(&room{patience: roomPatience}, MostAdministering, "requests of the admin API"),
 			Delivers:    with(&room{}, math.MaxInt32, "connections"),
+			Relays:      with(&room{}, 0, "relayed deliveries"),
 		},
 		bytes: [Kinds]*room{
 			Works: bytes, Settles: reserve, Polls: reserve, Asks: bytes, Watches: bytes, Administers: bytes,
 			// Another server sends without asking for room, so one connection may have to count more than a share.
-			Delivers: with(&room{memory: true, largest: math.MaxInt64, patience: roomPatience}, DeliveryBytes, ""),
+			Delivers: with(&room{memory: true, largest: math.MaxInt64, patience: roomPatience, silence: longSilence}, DeliveryBytes, ""),
+			Relays:   with(&room{memory: true, largest: relayBytes / 2, patience: roomPatience, silence: 2 * longSilence}, relayBytes, ""),
 		},
 	}
 }

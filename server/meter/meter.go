@@ -203,6 +203,14 @@ type debtor struct {
 	end   func()
 }
 
+// address returns that of the client. The debtor of a Feed has no connection.
+func (d debtor) address() string {
+	if d.conn == nil {
+		return ""
+	}
+	return d.conn.RemoteAddr().String()
+}
+
 // endOldest ends the debtors that have kept the server waiting longest, until they make up an amount. It returns them.
 func endOldest(all []debtor, amount int64) []debtor {
 	slices.SortFunc(all, func(a, b debtor) int { return a.since.Compare(b.since) })

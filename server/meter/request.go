@@ -342,48 +342,7 @@ func (r *Request) end() {
 		r.interrupter.Interrupt(reading)
 	}
 	r.mu.Unlock()
-	if waits && at != 0 && now-at >= patience {
+	if waits && at != 0 && now-at >= patience && r.line.conn != nil {
 		r.line.disconnect()
-	}
-}
-
-// Feed is the memory of a handler that loads data for a gateway's watch or consumer. Otherwise one large value would be loaded for
-// all of them at once. A nil Feed counts nothing.
-type Feed struct{ r Request }
-
-// Feed returns a Feed that holds nothing yet, in the shares of a party. The kind is Watches or Delivers.
-func (m *Meter) Feed(k Kind, p Party) *Feed {
-	f := new(Feed)
-	f.r.line, f.r.kind, f.r.party, f.r.bytes.request = &Line{meter: m}, k, p, &f.r
-	return f
-}
-
-// Counts reports whether so many bytes need room. Fewer are part of the watch's window.
-func (f *Feed) Counts(bytes int64) bool { return f != nil && bytes > stride }
-
-// Load is Hold for a delivery. It counts twice, because the gateway copies it. A small one needs no room while clients hold little.
-func (f *Feed) Load(ctx context.Context, bytes int64) error {
-	if f == nil || bytes <= FreeBytes && f.r.line.meter.held.Load() <= DeliveryBytes/8 {
-		return nil
-	}
-	return f.r.Hold(ctx, FreeBytes+min(2*bytes+1, DeliveryBytes/4))
-}
-
-// Hold gets room for at least so many bytes, as [Request.Hold] does.
-func (f *Feed) Hold(ctx context.Context, bytes int64) error {
-	if !f.Counts(bytes) {
-		return nil
-	}
-	return f.r.Hold(ctx, min(bytes, MostBytes/4))
-}
-
-// Holds reports whether Release would give anything back.
-func (f *Feed) Holds() bool { return f != nil && f.r.held.Load() > 0 }
-
-// Release gives everything back.
-func (f *Feed) Release() {
-	if f != nil {
-		f.r.held.Store(0)
-		f.r.bytes.leave()
 	}
 }

@@ -22,6 +22,7 @@ type room struct {
 	patience time.Duration // how long a request waits for room
 	memory   bool          // it has bytes, not places
 	largest  int64         // that one request counts
+	silence  time.Duration // if not 0: how long a caller may stall while only its own user waits for room
 	// lends says that one party may use the whole room, because its requests lose nothing if they end early. Then a request
 	// with a smaller claim takes the place of one of them.
 	lends bool
@@ -319,24 +320,39 @@ func (o *room) short() bool {
 	return len(o.mu.queue) > 0
 }
 
-// relieve makes room for the waiting requests. It ends those whose callers have kept the server waiting longest, but none
-// that claims less than all waiting ones.
+// relieve makes room for the waiting requests. It ends those whose callers have kept the server waiting longest.
 func (o *room) relieve() {
 	var all []debtor
 	var wanted int64
 	o.mu.Lock()
-	least, before := 2*o.mu.used, o.meter.clock()-patience
+	least := map[*tally]int64{} // the smallest claim that waits, by owner
 	for _, s := range o.mu.queue {
-		least, wanted = min(least, s.party.claim(0)), wanted+s.want-s.n
+		wanted += s.want - s.n
+		claim, known := least[s.party.owner()]
+		if !known || s.party.claim(0) < claim {
+			least[s.party.owner()] = s.party.claim(0)
+		}
 	}
+	now := o.meter.clock()
 	for _, s := range o.mu.stakes {
-		if since, ok := s.request.overdue(before); ok && s.n > 0 && s.party.claim(0) >= least {
+		since, ok := s.request.overdue(now - patience)
+		if ok && s.n > 0 && o.givesWay(s, now-since, least) {
 			all = append(all, s.request.debtor(since, int(s.n)))
 		}
 	}
 	o.mu.Unlock()
 	if ended := endOldest(all, wanted); len(ended) > 0 {
 		o.meter.logger.Warn("ended requests: others wait for room, and their callers have not read the answers, or not finished the requests, for the longest time",
-			"requests", len(ended), "address", ended[0].conn.RemoteAddr().String())
+			"requests", len(ended), "address", ended[0].address())
 	}
+}
+
+// givesWay reports whether a stake that has stalled for a time must end for one that waits. It never ends for one that claims more.
+func (o *room) givesWay(s *stake, stalled time.Duration, least map[*tally]int64) bool {
+	for owner, claim := range least {
+		if s.party.claim(0) >= claim && (owner != s.party.owner() || stalled >= o.silence) {
+			return true
+		}
+	}
+	return false
 }

@@ -371,3 +371,41 @@ func TestAConnectionLearnsItsFirstUser(t *testing.T) {
 		}
 	})
 }
+
+// deaf begins a delivery of 15 MiB to a consumer that does not read. The channel gets the result.
+func (g *gateway) deaf(ctx context.Context, user string) <-chan error {
+	ctx, end := context.WithCancelCause(ctx)
+	result := make(chan error, 1)
+	c := &Consumer{Heartbeat: func() error { return nil }, Every: time.Second, End: end}
+	go func() {
+		result <- g.Feed(Delivers, Party{user, "a"}).Deliver(ctx, c, 15<<20, func() error {
+			<-ctx.Done()
+			return context.Cause(ctx)
+		})
+	}()
+	synctest.Wait()
+	return result
+}
+
+func TestAConsumerGivesWayToItsOwnUserOnlyAfterALongSilence(t *testing.T) {
+	for user, want := range map[string]time.Duration{"ada": longSilence, "bob": patience} {
+		withGateway(t, func(t *testing.T, g *gateway) {
+			ctx, cancel := context.WithCancel(t.Context())
+			defer synctest.Wait()
+			defer cancel()
+			first, second := g.deaf(ctx, "ada"), g.deaf(ctx, "ada")
+			g.deaf(ctx, "eve") // claims less than ada, and leaves no room for a fourth
+			began, heartbeats := time.Now(), time.Duration(0)
+			c := &Consumer{Every: time.Second, Heartbeat: func() error {
+				heartbeats++
+				return nil
+			}}
+			err := g.Feed(Delivers, Party{user, "a"}).Deliver(t.Context(), c, 15<<20, func() error { return nil })
+			synctest.Wait()
+			waited := time.Since(began) // the time of the bubble passes only while all wait
+			if err != nil || waited.Round(time.Second) != want || heartbeats < want/time.Second || len(first)+len(second) == 0 {
+				t.Errorf("%s has waited %v, with %d heartbeats: %v", user, waited, heartbeats, err)
+			}
+		})
+	}
+}

@@ -18,7 +18,7 @@ import (
 const (
 	relayedPrincipal = "perdure-relay-principal-bin"
 	relayedClient    = "perdure-relay-client"
-	relayedGateway   = "perdure-relay-gateway"
+	relayedReserves  = "perdure-relay-gateway"
 )
 
 // relayedCall says where a call comes from that another server relays.
@@ -26,7 +26,7 @@ type relayedCall struct {
 	Server    string // that relays it
 	Client    string // address from which the client has connected to that server
 	Principal string // for whom the client acts, as access.Principal writes it
-	Gateway   bool   // the client is a gateway of that server
+	Reserves  bool   // that server takes room for the large frames that this one announces
 }
 
 type relayedKey struct{}
@@ -64,7 +64,7 @@ func marked(ctx context.Context) context.Context {
 		}
 		return ""
 	}
-	c := relayedCall{Client: first(relayedClient), Principal: first(relayedPrincipal), Gateway: first(relayedGateway) != ""}
+	c := relayedCall{Client: first(relayedClient), Principal: first(relayedPrincipal), Reserves: first(relayedReserves) != ""}
 	if p, ok := grpcpeer.FromContext(ctx); ok {
 		c.Server = p.Addr.String()
 	}
@@ -99,17 +99,24 @@ func OperatorAddress(who access.Principal, disconnected func(why string)) net.Ad
 	return &operator{who, disconnected}
 }
 
-// ForGateway adds to a context from OnBehalf that the call is of a gateway of this server.
-func ForGateway(ctx context.Context) context.Context {
-	return metadata.AppendToOutgoingContext(ctx, relayedGateway, "1")
+// Reserving adds to a context from OnBehalf that the other server must announce its large frames.
+func Reserving(ctx context.Context) context.Context {
+	return metadata.AppendToOutgoingContext(ctx, relayedReserves, "1")
 }
 
-// Deliveries is Feed for a subscription within the process.
-func (gd *Guard) Deliveries(ctx context.Context, store string) *meter.Feed {
+// Deliveries returns what counts the memory of a consumer's deliveries, whether it is local, remote or relayed.
+// announced says that a relay expects announcements.
+func (gd *Guard) Deliveries(ctx context.Context, store string) (_ *meter.Feed, announced bool) {
+	party := meter.Party{Store: store}
 	if o := operatorOf(ctx); o != nil {
-		return gd.Meter.Feed(meter.Delivers, meter.Party{User: o.who.Name, Store: store})
+		party.User = o.who.Name
+	} else if c := callerIn(ctx); c != nil {
+		party.User = c.principal().Name
 	}
-	return nil
+	if c, relayed := relayedBy(ctx); relayed {
+		return gd.Meter.Feed(meter.Relays, party), c.Reserves
+	}
+	return gd.Meter.Feed(meter.Delivers, party), false
 }
 
 // Feed returns what counts the memory of a stream that a gateway has opened at a store. For other streams, it returns nil.
@@ -118,7 +125,7 @@ func (gd *Guard) Feed(ctx context.Context, store string) (_ *meter.Feed, relayed
 	if o := operatorOf(ctx); o != nil {
 		return gd.Meter.Feed(meter.Watches, meter.Party{User: o.who.Name, Store: store}), false
 	}
-	if c, _ := relayedBy(ctx); c.Gateway {
+	if c, _ := relayedBy(ctx); c.Reserves {
 		return gd.Meter.Feed(meter.Watches, meter.Party{User: callerIn(ctx).principal().Name, Store: store}), true
 	}
 	return nil, false

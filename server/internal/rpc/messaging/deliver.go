@@ -3,14 +3,27 @@ package messaging
 import (
 	"errors"
 
+	"google.golang.org/grpc"
+
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
 	"github.com/perdure/perdure/cluster"
 	"github.com/perdure/perdure/message"
 	"github.com/perdure/perdure/server/fault"
+	"github.com/perdure/perdure/server/internal/base/streaming"
 	"github.com/perdure/perdure/server/internal/state/route"
 	"github.com/perdure/perdure/server/meter"
 	"github.com/perdure/perdure/server/service"
 )
+
+// feed returns what a stream needs to reserve the memory of its deliveries. heartbeat is a frame of that stream.
+func (msg *Messaging) feed(stream grpc.ServerStream, t *route.Target, heartbeat any, end func(error)) (*meter.Feed, meter.Consumer) {
+	feed, announced := msg.Guard.Deliveries(stream.Context(), t.Store.Name)
+	c := meter.Consumer{Heartbeat: func() error { return stream.SendMsg(heartbeat) }, Every: t.Cluster.Tuning.ClientHeartbeat, End: end}
+	if announced {
+		c.Announce = func(bytes int64) error { return streaming.Announce(stream, t.Store.Name, bytes) }
+	}
+	return feed, c
+}
 
 func (p *subscribeStream) send(items []delivered) error {
 	read := cutter{log: p.target.Service.Log, cache: &p.messaging.cuts, at: p.at}
@@ -59,19 +72,21 @@ func (p *subscribeStream) deliver(read *cutter, d *service.Delivery) error {
 	if err := meter.Of(ctx).Room(ctx); err != nil {
 		return err
 	}
-	defer p.feed.Release()
-	for p.feed.Load(ctx, int64(d.Bytes)) != nil {
-		if ctx.Err() != nil || p.over.Load() {
-			return ctx.Err()
-		}
+	err := p.feed.Deliver(ctx, &p.consumer, int64(d.Bytes), func() error { return p.loadAndSend(read, d) })
+	if errors.Is(err, cluster.ErrCollected) {
+		return p.deliverMoved(read, d)
+	}
+	return err
+}
+
+func (p *subscribeStream) loadAndSend(read *cutter, d *service.Delivery) error {
+	if p.over.Load() {
+		return nil // the message was released during the wait for room
 	}
 	if d.Passed != nil {
 		return p.deliverPassed(d)
 	}
 	batch, err := load(p.target, read, d, &p.described)
-	if errors.Is(err, cluster.ErrCollected) {
-		return p.deliverMoved(read, d)
-	}
 	if err != nil {
 		return err
 	}
@@ -80,15 +95,9 @@ func (p *subscribeStream) deliver(read *cutter, d *service.Delivery) error {
 	defer func() { r.Batch = nil }()
 	p.sent.Store(p.described.Ids[len(p.described.Ids)-1])
 	if p.messaging.Tracing != nil {
-		err = p.sendTraced(r)
-	} else {
-		err = p.stream.Send(r)
+		return p.sendTraced(r)
 	}
-	if err != nil || !p.feed.Counts(int64(d.Bytes)) {
-		return err
-	}
-	// gRPC takes a further frame when the delivery has left. Only then does the gateway count it, so the feed keeps its room until then.
-	return p.stream.Send(&perdurepb.SubscribeResponse{Heartbeat: true})
+	return p.stream.Send(r)
 }
 
 // load returns the batch of a delivery, and describes it in out as a client gets it. It uses the memory of out again.

@@ -31,6 +31,9 @@ const (
 	maxNackDelay = 365 * 24 * 3600 * 1000
 )
 
+// subscribeHeartbeat is shared, so nobody changes it.
+var subscribeHeartbeat = &perdurepb.SubscribeResponse{Heartbeat: true}
+
 // delivered is an item for a subscribe stream: a delivery, or the answer to a
 // settlement.
 type delivered struct {
@@ -62,7 +65,8 @@ type subscribeStream struct {
 	withholds bool       // a delivery was damaged; used by the sender
 	rests     bool       // the last frame was a shared heartbeat; used by the sender
 
-	feed      *meter.Feed                 // nil unless the subscriber is a gateway of this server; used by the sender
+	feed      *meter.Feed // used by the sender
+	consumer  meter.Consumer
 	response  perdurepb.SubscribeResponse // used by the sender, again and again
 	described perdurepb.Delivery
 
@@ -94,7 +98,7 @@ func (msg *Messaging) Subscribe(stream perdurepb.Messages_SubscribeServer) error
 	defer cancel(nil)
 	p := &subscribeStream{messaging: msg, stream: stream}
 	defer p.close()
-	if err := msg.Process.Aside(func() error { return p.begin(ctx) }); err != nil {
+	if err := msg.Process.Aside(func() error { return p.begin(ctx, cancel) }); err != nil {
 		return err
 	}
 	err := streaming.Converse(ctx, msg.Process.Spawn, p.out, p.liveness, p.send, p.heartbeat)
@@ -104,7 +108,7 @@ func (msg *Messaging) Subscribe(stream perdurepb.Messages_SubscribeServer) error
 }
 
 // begin answers the first frame, and starts the receiver.
-func (p *subscribeStream) begin(ctx context.Context) error {
+func (p *subscribeStream) begin(ctx context.Context, end func(error)) error {
 	msg := p.messaging
 	first, err := p.stream.Recv()
 	if err != nil {
@@ -120,7 +124,8 @@ func (p *subscribeStream) begin(ctx context.Context) error {
 	}
 	p.target, p.out, p.liveness = t, streaming.NewOutbox[delivered](), liveness(t)
 	p.window, p.steers, p.posted = make(streaming.Window, settleWindow), make(streaming.Window, settleWindow), make(chan struct{}, maxPosted)
-	p.idle, p.feed = open.GetIdle(), msg.Guard.Deliveries(ctx, t.Store.Name)
+	p.idle = open.GetIdle()
+	p.feed, p.consumer = msg.feed(p.stream, t, subscribeHeartbeat, end)
 	if p.release, err = msg.Streams.AddTo(t.Store.ID, p.out.End); err != nil {
 		return err
 	}

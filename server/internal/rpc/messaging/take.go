@@ -65,8 +65,10 @@ type takeStream struct {
 	over      atomic.Bool // the service has ended the stream
 
 	// Of the goroutine that sends.
-	frame *perdurepb.TakeResponse
-	bytes int // of its batches
+	frame    *perdurepb.TakeResponse
+	bytes    int // of its batches
+	feed     *meter.Feed
+	consumer meter.Consumer
 
 	mu struct {
 		sync.Mutex
@@ -94,6 +96,7 @@ func (msg *Messaging) Take(stream perdurepb.Messages_TakeServer) error {
 		window: make(streaming.Window, ticketWindow), posted: make(streaming.Window, maxPosted), liveness: liveness(t),
 	}
 	p.mu.unanswered = map[uint64]struct{}{}
+	p.feed, p.consumer = msg.feed(stream, t, &perdurepb.TakeResponse{}, cancel)
 	who := guard.CallerOf(ctx)
 	p.own = dispatch.Caller{
 		ID: cmp.Or(first.GetProcess(), rand.Uint64()|1), Name: first.GetName(), Address: who.Address, User: who.Name, Endpoint: first.GetEndpoint(), Brief: true,
@@ -389,8 +392,7 @@ func (p *takeStream) add(ctx context.Context, read *cutter, lease uint64, d *ser
 	if err := meter.Of(ctx).Room(ctx); err != nil {
 		return err
 	}
-	described := new(perdurepb.Delivery)
-	batch, err := load(p.target, read, d, described)
+	err := p.feed.Deliver(ctx, &p.consumer, int64(d.Bytes), func() error { return p.loadAndAdd(read, lease, d) })
 	if errors.Is(err, cluster.ErrCollected) { // compaction has moved the messages, or they were deleted
 		var moved service.Delivery
 		err := p.target.Do(ctx, func(svc *service.Service) { moved = svc.StillPending(p.taker.Durable, *d) })
@@ -404,6 +406,12 @@ func (p *takeStream) add(ctx context.Context, read *cutter, lease uint64, d *ser
 		}
 		return p.add(ctx, read, lease, &moved)
 	}
+	return err
+}
+
+func (p *takeStream) loadAndAdd(read *cutter, lease uint64, d *service.Delivery) error {
+	described := new(perdurepb.Delivery)
+	batch, err := load(p.target, read, d, described)
 	if err == nil && p.bytes > 0 && p.bytes+len(batch) > takeFrameBytes {
 		err = p.flush()
 	}

@@ -44,6 +44,9 @@ const (
 	// narrowWindow does that for the watches of a gateway, which have a connection of their own.
 	narrowWindow = 64 << 10
 
+	// waitingHeartbeat is the time between the heartbeats for a consumer whose delivery waits for room.
+	waitingHeartbeat = 250 * time.Millisecond
+
 	// relayIdle is how long a connection to another server stays open without calls.
 	relayIdle = time.Minute
 	// reachTimeout bounds the wait for a connection to another server.
@@ -248,9 +251,13 @@ func (r *Relay) Carry(_ any, stream grpc.ServerStream) error {
 	if err != nil {
 		return fault.Of(err)
 	}
-	window, copyBack := int32(relayWindow), back
+	window, copyBack, codec := int32(relayWindow), back, streaming.FrameCodec()
+	heartbeat := heartbeats[method]
+	if heartbeat != nil {
+		behalf = guard.Reserving(behalf)
+	}
 	if meter.Of(stream.Context()) == nil && method == perdurepb.Messages_WatchKeys_FullMethodName {
-		window, copyBack, behalf = narrowWindow, r.feed, guard.ForGateway(behalf)
+		window, copyBack, codec, behalf = narrowWindow, r.feed, perdurepb.Codec(), guard.Reserving(behalf)
 	}
 	c, err := r.conn(to, window)
 	if err != nil {
@@ -258,6 +265,11 @@ func (r *Relay) Carry(_ any, stream grpc.ServerStream) error {
 	}
 	ctx, cancel := context.WithCancelCause(behalf)
 	defer cancel(nil)
+	if heartbeat != nil {
+		copyBack = func(from grpc.ClientStream, to grpc.ServerStream) error {
+			return r.deliver(ctx, from, to, heartbeat, cancel)
+		}
+	}
 	release, err := r.Streams.Add(func(why error) { cancel(fault.Unrelayed(why)) })
 	if err != nil {
 		return fault.Of(err)
@@ -269,7 +281,7 @@ func (r *Relay) Carry(_ any, stream grpc.ServerStream) error {
 	}
 	onward, end := r.onward(ctx, c, method)
 	defer end()
-	there, err := c.NewStream(onward, &grpc.StreamDesc{ClientStreams: true, ServerStreams: true}, method)
+	there, err := c.NewStream(onward, &grpc.StreamDesc{ClientStreams: true, ServerStreams: true}, method, grpc.ForceCodecV2(codec))
 	if err == nil {
 		r.Process.Spawn(func() { forward(stream, there, cancel) })
 		err = copyBack(there, stream)
@@ -303,22 +315,56 @@ func forward(from grpc.ServerStream, to grpc.ClientStream, cancel context.Cancel
 
 // back copies what the server sends, and returns the status with which it ends.
 func back(from grpc.ClientStream, to grpc.ServerStream) error {
+	return statusOf(copyFrames(from, to, new(streaming.Frame)))
+}
+
+func statusOf(err error) error {
+	if errors.Is(err, io.EOF) {
+		return nil
+	}
+	return err
+}
+
+// copyFrames copies what the server sends, until f has an announcement or the stream ends.
+func copyFrames(from grpc.ClientStream, to grpc.ServerStream, f *streaming.Frame) error {
 	held := meter.Of(to.Context())
-	var f perdurepb.RawFrame
 	for {
 		if err := held.Room(to.Context()); err != nil {
 			return err
 		}
-		err := from.RecvMsg(&f)
-		if errors.Is(err, io.EOF) {
-			return nil
+		err := from.RecvMsg(f)
+		if err != nil || f.Announces {
+			return err
+		}
+		if err := held.Behind(relayWindow, func() error { return to.SendMsg(&f.Raw) }); err != nil {
+			f.Raw.Release()
+			return err
+		}
+	}
+}
+
+// heartbeats has a heartbeat for each method that delivers messages.
+var heartbeats = map[string]any{
+	perdurepb.Messages_Subscribe_FullMethodName: &perdurepb.SubscribeResponse{Heartbeat: true},
+	perdurepb.Messages_Take_FullMethodName:      &perdurepb.TakeResponse{},
+}
+
+// deliver is back for a consumer. It takes room for each large delivery before it reads that, as a leader does before it loads one.
+func (r *Relay) deliver(ctx context.Context, from grpc.ClientStream, to grpc.ServerStream, heartbeat any, cancel context.CancelCauseFunc) error {
+	c := &meter.Consumer{Heartbeat: func() error { return to.SendMsg(heartbeat) }, Every: waitingHeartbeat}
+	c.End = func(why error) {
+		cancel(why)
+		meter.Of(to.Context()).Disconnect() // nothing else ends a send to a remote client
+	}
+	f := new(streaming.Frame)
+	for {
+		err := copyFrames(from, to, f)
+		if err == nil {
+			feed, _ := r.Guard.Deliveries(to.Context(), f.Store)
+			err = feed.Deliver(ctx, c, f.Bytes, func() error { return copyFrames(from, to, f) })
 		}
 		if err != nil {
-			return err
-		}
-		if err := held.Behind(relayWindow, func() error { return to.SendMsg(&f) }); err != nil {
-			f.Release()
-			return err
+			return statusOf(err)
 		}
 	}
 }
