@@ -27,7 +27,7 @@ import (
 // slowSync is the time of a sync from which a voter compares its disk with the others. Mode async waits only for very late syncs.
 var slowSync = map[realm.Durability]time.Duration{realm.Sync: 25 * time.Millisecond, realm.Async: time.Second, realm.Memory: math.MaxInt64}
 
-// diskCall asks a server about its disk for a mode. Release 0.4.0 refuses it, and so counts as neither quick nor shunned.
+// diskCall asks a server about its disk for a mode. Release 0.4.0 refuses it.
 const diskCall = peers.Call[realm.Durability, placement.DiskReport](peers.CallDisk)
 
 // disks has this server's disk for each mode. Only watchDisks changes it.
@@ -35,7 +35,21 @@ type disks struct {
 	byMode  sync.Map
 	outdone atomic.Pointer[map[uint64]bool] // by cluster
 	leaving process.Busy[realm.Durability]
+	heard   sync.Map // a heardReport for each diskID
 }
+
+type diskID struct {
+	server uint64
+	mode   realm.Durability
+}
+
+type heardReport struct {
+	placement.DiskReport
+	at time.Time
+}
+
+// reportLasts is how long a report stands in for a late one. Otherwise one late answer would lift the verdict on a hung disk.
+const reportLasts = 4 * placeEvery
 
 func (d *disks) of(mode realm.Durability) *placement.Disk {
 	found, _ := d.byMode.Load(mode)
@@ -55,6 +69,24 @@ func (mv *Mover) askDisk(ctx context.Context, server uint64, mode realm.Durabili
 	ctx, cancel := context.WithTimeout(ctx, placeEvery)
 	defer cancel()
 	return diskCall.Ask(ctx, mv.Peers, server, mode)
+}
+
+// reportOf is askDisk for a comparison.
+func (mv *Mover) reportOf(ctx context.Context, server uint64, mode realm.Durability) (placement.DiskReport, error) {
+	r, err := mv.askDisk(ctx, server, mode)
+	switch {
+	case err == nil:
+		mv.disks.heard.Store(diskID{server, mode}, heardReport{r, time.Now()})
+		return r, nil
+	case peers.IsRefusal(err):
+		return placement.Unreported(), nil
+	}
+	found, _ := mv.disks.heard.Load(diskID{server, mode})
+	last, ok := found.(heardReport)
+	if ok && time.Since(last.at) < reportLasts {
+		return last.DiskReport, nil
+	}
+	return r, err
 }
 
 // Outdone reports whether this server's disk hangs, while a majority of a cluster has much quicker ones.
@@ -106,7 +138,7 @@ func (mv *Mover) compareDisks(ctx context.Context, mode realm.Durability, outdon
 	}
 	slices.Sort(asked)
 	reports := peers.Gather(slices.Values(slices.Compact(asked)), func(server uint64) (placement.DiskReport, error) {
-		return mv.askDisk(ctx, server, mode)
+		return mv.reportOf(ctx, server, mode)
 	})
 	for _, h := range services {
 		c := v.ClusterByID(h.Cluster)

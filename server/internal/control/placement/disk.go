@@ -47,8 +47,11 @@ type Disk struct {
 type DiskReport struct {
 	Sync    time.Duration `json:"sync"` // the worse of the last two medians
 	Shunned bool          `json:"shunned"`
-	Waited  time.Duration `json:"waited"` // the longest recent call; releases up to 0.5.0 report none
+	Waited  time.Duration `json:"waited"` // the longest recent call; 0 only from release 0.5.0
 }
+
+// Unreported stands for the report of a server up to release 0.4.0. Its disk counts as quicker only than one that has hung for 5 s.
+func Unreported() DiskReport { return DiskReport{Shunned: true, Waited: time.Second} }
 
 // SeeWait takes for how long the oldest call of the disk has not returned.
 func (d *Disk) SeeWait(now, hung time.Duration) {
@@ -101,7 +104,7 @@ func (d *Disk) Shun() { d.slow = d.Sync() }
 
 // Report describes the disk to a leader.
 func (d *Disk) Report(now time.Duration) DiskReport {
-	return DiskReport{Sync: max(d.medians[0], d.medians[1]), Shunned: d.slow > 0 || now < d.shunnedUntil || d.Hangs(), Waited: d.waited}
+	return DiskReport{Sync: max(d.medians[0], d.medians[1]), Shunned: d.slow > 0 || now < d.shunnedUntil || d.Hangs(), Waited: max(1, d.waited)}
 }
 
 // Quicker returns the servers with much quicker disks, if they have a majority of the votes. voters has the server of each
@@ -120,6 +123,9 @@ func (d *Disk) Quicker(slow time.Duration, voters []uint64, reports map[uint64]D
 }
 
 func (d *Disk) muchSlowerThan(other DiskReport, slow time.Duration) bool {
+	if d.Hangs() && other.Waited == 0 {
+		return !other.Shunned // release 0.5.0 reports a hung disk only in this way
+	}
 	if d.Hangs() {
 		return muchSlower*other.Waited <= d.hung
 	}
