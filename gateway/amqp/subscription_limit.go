@@ -21,6 +21,7 @@ type subscriptionLimit struct {
 	open    atomic.Int64 // with those that are opening
 	clients atomic.Int64 // of connections
 	held    atomic.Int64 // deliveries that wait for their settlement; see awaitRoomToHold
+	holders atomic.Int64 // connections that have some of them
 	short   func() (short bool, limit uint64)
 	ramp    rest.Ramp // on which they return after a failure
 }
@@ -93,17 +94,23 @@ func (c *connection) subscriptionEnded() {
 
 // countHeld adds to the deliveries that the connection holds, or subtracts from them.
 func (c *connection) countHeld(n int64) {
-	c.held.Add(n)
-	c.gateway.subscriptions.held.Add(n)
+	all := &c.gateway.subscriptions
+	all.held.Add(n)
+	switch now := c.held.Add(n); {
+	case n > 0 && now == n:
+		all.holders.Add(1)
+	case n < 0 && now == 0:
+		all.holders.Add(-1)
+	}
 }
 
 // awaitRoomToHold returns when a subscription may pass on more messages, or when ctx has ended.
 //
 // A consumer without a prefetch would hold 65,536 messages, and a few of them would fill a small server. So held deliveries have a budget.
-// While it is used up, a consumer waits if it holds more than an even share. All together thus hold about twice the budget at most,
-// and a new worker always gets messages.
+// While it is used up, a consumer waits if it holds more than its part of its connection's share. The connections that hold
+// something have equal shares. So each worker gets messages, and the shares shrink as more workers take some.
 //
-// For example, the budget of a server with 256 MiB is 47,934 deliveries. If one consumer holds them all, nine more get 4,793 each.
+// For example, the budget of a server with 256 MiB is 47,934 deliveries. If one consumer holds them all, nine more get about 4,793 each.
 func (ch *channel) awaitRoomToHold(ctx context.Context, s *subscription) {
 	for ctx.Err() == nil && ch.holdsTooMuch(s) {
 		select {
@@ -122,5 +129,5 @@ func (ch *channel) holdsTooMuch(s *subscription) bool {
 	}
 	ch.mu.Lock()
 	defer ch.mu.Unlock()
-	return int64(s.refs-1) > budget/max(1, all.open.Load())
+	return int64(s.refs-1) > budget/max(1, all.holders.Load()*ch.conn.subscriptions.Load())
 }

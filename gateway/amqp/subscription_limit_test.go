@@ -63,6 +63,6 @@ func TestConsumersWithoutAPrefetchShareABudget(t *testing.T) {
 		}
 		first.close()
 		late.close()
-		eventually(t, "no delivery counts", func() bool { return all.held.Load() == 0 })
+		eventually(t, "no delivery counts", func() bool { return all.held.Load() == 0 && all.holders.Load() == 0 })
 	})
 }
