@@ -28,21 +28,39 @@ type Consumer struct {
 	Heartbeat func() error  // sends one; it blocks until the frames before it have left
 	Every     time.Duration // the time between two heartbeats
 	End       func(error)   // ends the stream, and so a send that blocks; it must not wait
-	// Announce, unless it is nil, tells a relay the size of a large delivery before it, and 0 after it. It blocks as Heartbeat does.
-	Announce func(bytes int64) error
+	// Ended, unless it is nil, returns an error if the stream needs no further delivery.
+	Ended func() error
+	// Announce, unless it is nil, tells a relay of a large delivery before it, and of the zero Delivery after it. It blocks as Heartbeat does.
+	Announce func(Delivery) error
+}
+
+// Delivery describes what a Feed is about to load.
+type Delivery struct {
+	Bytes int64
+	// Timed says that its time for an acknowledgement runs already. So it does not wait a long silence for a consumer of its own user.
+	Timed bool
+}
+
+// keepWaiting tells the client that the server lives, unless the stream has ended.
+func (c *Consumer) keepWaiting() error {
+	if c.Ended != nil && c.Ended() != nil {
+		return c.Ended()
+	}
+	return c.Heartbeat()
 }
 
 // Interrupt implements [Interrupter].
 func (c *Consumer) Interrupt(bool) { c.End(ErrStalled) }
 
-// Deliver waits for room, and calls send, which loads and sends so many bytes. They count twice, because they are copied.
+// Deliver waits for room, and calls send, which loads and sends a delivery. Its bytes count twice, because they are copied.
 // A small delivery needs no room while clients hold little. The meter may end a consumer that keeps others waiting.
-func (f *Feed) Deliver(ctx context.Context, c *Consumer, bytes int64, send func() error) error {
+func (f *Feed) Deliver(ctx context.Context, c *Consumer, d Delivery, send func() error) error {
+	bytes := d.Bytes
 	if bytes <= FreeBytes && f.r.line.meter.held.Load() <= DeliveryBytes/8 {
 		return send()
 	}
 	defer f.Release()
-	f.r.interrupter = c
+	f.r.interrupter, f.r.bytes.timed = c, d.Timed
 	need := FreeBytes + min(2*bytes+1, DeliveryBytes/4)
 	for !f.r.Fits(need) {
 		waiting, cancel := context.WithTimeout(ctx, c.Every)
@@ -52,7 +70,7 @@ func (f *Feed) Deliver(ctx context.Context, c *Consumer, bytes int64, send func(
 			return context.Cause(ctx)
 		}
 		if err != nil {
-			err = c.Heartbeat() // otherwise the client would take the server for dead
+			err = c.keepWaiting()
 		}
 		if err != nil {
 			return err
@@ -61,11 +79,15 @@ func (f *Feed) Deliver(ctx context.Context, c *Consumer, bytes int64, send func(
 	if !f.Counts(bytes) {
 		return f.r.Await(int(bytes), send)
 	}
-	return f.r.Await(int(bytes), func() error { return c.sendLarge(bytes, send) })
+	return f.r.Await(int(bytes), func() error {
+		// A feed sees no progress, so the consumer stalls only after the time that the slowest reader may take.
+		f.r.since.Add(int64(min(time.Duration(bytes/stride)*patience, longSilence)))
+		return c.sendLarge(d, send)
+	})
 }
 
 // sendLarge returns when the delivery has left. A stream takes a further frame only then.
-func (c *Consumer) sendLarge(bytes int64, send func() error) error {
+func (c *Consumer) sendLarge(d Delivery, send func() error) error {
 	if c.Announce == nil {
 		err := send()
 		if err != nil {
@@ -73,11 +95,11 @@ func (c *Consumer) sendLarge(bytes int64, send func() error) error {
 		}
 		return c.Heartbeat()
 	}
-	err := c.Announce(bytes)
+	err := c.Announce(d)
 	if err != nil {
 		return err
 	}
-	return cmp.Or(send(), c.Announce(0)) // the stream may outlive an error of the load
+	return cmp.Or(send(), c.Announce(Delivery{})) // the stream may outlive an error of the load
 }
 
 // Hold gets room for at least so many bytes, as [Request.Hold] does.

@@ -63,6 +63,7 @@ type stake struct {
 	at      int           // in stakes
 	granted chan struct{} // nil unless it waits for want
 	window  bool          // it is for data that others must load first
+	timed   bool          // see Delivery.Timed
 }
 
 // block says whether the stake waits, with 1, or waits no longer, with -1.
@@ -325,12 +326,16 @@ func (o *room) relieve() {
 	var all []debtor
 	var wanted int64
 	o.mu.Lock()
-	least := map[*tally]int64{} // the smallest claim that waits, by owner
+	least := map[*tally]int64{} // the smallest claim that waits, by owner; timed ones have none
 	for _, s := range o.mu.queue {
 		wanted += s.want - s.n
-		claim, known := least[s.party.owner()]
+		owner := s.party.owner()
+		if s.timed {
+			owner = nil
+		}
+		claim, known := least[owner]
 		if !known || s.party.claim(0) < claim {
-			least[s.party.owner()] = s.party.claim(0)
+			least[owner] = s.party.claim(0)
 		}
 	}
 	now := o.meter.clock()

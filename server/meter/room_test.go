@@ -378,7 +378,7 @@ func (g *gateway) deaf(ctx context.Context, user string) <-chan error {
 	result := make(chan error, 1)
 	c := &Consumer{Heartbeat: func() error { return nil }, Every: time.Second, End: end}
 	go func() {
-		result <- g.Feed(Delivers, Party{user, "a"}).Deliver(ctx, c, 15<<20, func() error {
+		result <- g.Feed(Delivers, Party{user, "a"}).Deliver(ctx, c, Delivery{Bytes: 15 << 20}, func() error {
 			<-ctx.Done()
 			return context.Cause(ctx)
 		})
@@ -388,7 +388,13 @@ func (g *gateway) deaf(ctx context.Context, user string) <-chan error {
 }
 
 func TestAConsumerGivesWayToItsOwnUserOnlyAfterALongSilence(t *testing.T) {
-	for user, want := range map[string]time.Duration{"ada": longSilence, "bob": patience} {
+	const transfer = 15 << 20 / stride * patience
+	for _, tt := range []struct {
+		user  string
+		timed bool
+		want  time.Duration
+	}{{"ada", false, transfer + longSilence}, {"ada", true, transfer + patience}, {"bob", false, transfer + patience}} {
+		user, want := tt.user, tt.want
 		withGateway(t, func(t *testing.T, g *gateway) {
 			ctx, cancel := context.WithCancel(t.Context())
 			defer synctest.Wait()
@@ -400,7 +406,7 @@ func TestAConsumerGivesWayToItsOwnUserOnlyAfterALongSilence(t *testing.T) {
 				heartbeats++
 				return nil
 			}}
-			err := g.Feed(Delivers, Party{user, "a"}).Deliver(t.Context(), c, 15<<20, func() error { return nil })
+			err := g.Feed(Delivers, Party{user, "a"}).Deliver(t.Context(), c, Delivery{15 << 20, tt.timed}, func() error { return nil })
 			synctest.Wait()
 			waited := time.Since(began) // the time of the bubble passes only while all wait
 			if err != nil || waited.Round(time.Second) != want || heartbeats < want/time.Second || len(first)+len(second) == 0 {
@@ -408,4 +414,19 @@ func TestAConsumerGivesWayToItsOwnUserOnlyAfterALongSilence(t *testing.T) {
 			}
 		})
 	}
+}
+
+func TestAStreamThatHasEndedWaitsForNoRoom(t *testing.T) {
+	withGateway(t, func(t *testing.T, g *gateway) {
+		ctx, cancel := context.WithCancel(t.Context())
+		defer synctest.Wait()
+		defer cancel()
+		g.deaf(ctx, "ada")
+		g.deaf(ctx, "ada")
+		c := &Consumer{Every: time.Second, Heartbeat: func() error { return nil }, Ended: func() error { return io.EOF }}
+		err := g.Feed(Delivers, Party{"ada", "a"}).Deliver(ctx, c, Delivery{Bytes: 15 << 20}, func() error { return nil })
+		if !errors.Is(err, io.EOF) {
+			t.Errorf("the delivery ends with %v", err)
+		}
+	})
 }

@@ -180,3 +180,10 @@ func (p *Liveness) send(f func() error) error {
 	}
 	return err
 }
+
+// Ended returns the error that End has got, or nil.
+func (o *Outbox[T]) Ended() error {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	return o.err
+}

@@ -20,7 +20,7 @@ func (msg *Messaging) feed(stream grpc.ServerStream, t *route.Target, heartbeat 
 	feed, announced := msg.Guard.Deliveries(stream.Context(), t.Store.Name)
 	c := meter.Consumer{Heartbeat: func() error { return stream.SendMsg(heartbeat) }, Every: t.Cluster.Tuning.ClientHeartbeat, End: end}
 	if announced {
-		c.Announce = func(bytes int64) error { return streaming.Announce(stream, t.Store.Name, bytes) }
+		c.Announce = func(d meter.Delivery) error { return streaming.Announce(stream, t.Store.Name, d) }
 	}
 	return feed, c
 }
@@ -72,11 +72,22 @@ func (p *subscribeStream) deliver(read *cutter, d *service.Delivery) error {
 	if err := meter.Of(ctx).Room(ctx); err != nil {
 		return err
 	}
-	err := p.feed.Deliver(ctx, &p.consumer, int64(d.Bytes), func() error { return p.loadAndSend(read, d) })
+	err := p.feed.Deliver(ctx, &p.consumer, meter.Delivery{Bytes: int64(d.Bytes), Timed: d.Timeout > 0}, func() error { return p.loadAndSend(read, d) })
 	if errors.Is(err, cluster.ErrCollected) {
 		return p.deliverMoved(read, d)
 	}
 	return err
+}
+
+// errReleased ends the wait of a delivery whose subscription is over. No client gets it.
+var errReleased = errors.New("the message was released")
+
+// whyOver returns an error if the stream needs no further delivery.
+func (p *subscribeStream) whyOver() error {
+	if p.over.Load() {
+		return errReleased
+	}
+	return p.out.Ended()
 }
 
 func (p *subscribeStream) loadAndSend(read *cutter, d *service.Delivery) error {

@@ -126,6 +126,7 @@ func (p *subscribeStream) begin(ctx context.Context, end func(error)) error {
 	p.window, p.steers, p.posted = make(streaming.Window, settleWindow), make(streaming.Window, settleWindow), make(chan struct{}, maxPosted)
 	p.idle = open.GetIdle()
 	p.feed, p.consumer = msg.feed(p.stream, t, subscribeHeartbeat, end)
+	p.consumer.Ended = p.whyOver
 	if p.release, err = msg.Streams.AddTo(t.Store.ID, p.out.End); err != nil {
 		return err
 	}

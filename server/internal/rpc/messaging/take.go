@@ -97,6 +97,7 @@ func (msg *Messaging) Take(stream perdurepb.Messages_TakeServer) error {
 	}
 	p.mu.unanswered = map[uint64]struct{}{}
 	p.feed, p.consumer = msg.feed(stream, t, &perdurepb.TakeResponse{}, cancel)
+	p.consumer.Ended = p.out.Ended
 	who := guard.CallerOf(ctx)
 	p.own = dispatch.Caller{
 		ID: cmp.Or(first.GetProcess(), rand.Uint64()|1), Name: first.GetName(), Address: who.Address, User: who.Name, Endpoint: first.GetEndpoint(), Brief: true,
@@ -392,7 +393,7 @@ func (p *takeStream) add(ctx context.Context, read *cutter, lease uint64, d *ser
 	if err := meter.Of(ctx).Room(ctx); err != nil {
 		return err
 	}
-	err := p.feed.Deliver(ctx, &p.consumer, int64(d.Bytes), func() error { return p.loadAndAdd(read, lease, d) })
+	err := p.feed.Deliver(ctx, &p.consumer, meter.Delivery{Bytes: int64(d.Bytes), Timed: true}, func() error { return p.loadAndAdd(read, lease, d) })
 	if errors.Is(err, cluster.ErrCollected) { // compaction has moved the messages, or they were deleted
 		var moved service.Delivery
 		err := p.target.Do(ctx, func(svc *service.Service) { moved = svc.StillPending(p.taker.Durable, *d) })

@@ -315,7 +315,7 @@ func forward(from grpc.ServerStream, to grpc.ClientStream, cancel context.Cancel
 
 // back copies what the server sends, and returns the status with which it ends.
 func back(from grpc.ClientStream, to grpc.ServerStream) error {
-	return statusOf(copyFrames(from, to, new(streaming.Frame)))
+	return statusOf(copyFrames(from, to, new(streaming.Frame), false))
 }
 
 func statusOf(err error) error {
@@ -325,14 +325,16 @@ func statusOf(err error) error {
 	return err
 }
 
-// copyFrames copies what the server sends, until f has an announcement or the stream ends.
-func copyFrames(from grpc.ClientStream, to grpc.ServerStream, f *streaming.Frame) error {
+// copyFrames copies what the server sends, until f has an announcement or the stream ends. reserved says that the frames have their room.
+func copyFrames(from grpc.ClientStream, to grpc.ServerStream, f *streaming.Frame, reserved bool) (err error) {
 	held := meter.Of(to.Context())
 	for {
-		if err := held.Room(to.Context()); err != nil {
-			return err
+		if !reserved {
+			err = held.Room(to.Context())
 		}
-		err := from.RecvMsg(f)
+		if err == nil {
+			err = from.RecvMsg(f)
+		}
 		if err != nil || f.Announces {
 			return err
 		}
@@ -358,10 +360,10 @@ func (r *Relay) deliver(ctx context.Context, from grpc.ClientStream, to grpc.Ser
 	}
 	f := new(streaming.Frame)
 	for {
-		err := copyFrames(from, to, f)
+		err := copyFrames(from, to, f, false)
 		if err == nil {
 			feed, _ := r.Guard.Deliveries(to.Context(), f.Store)
-			err = feed.Deliver(ctx, c, f.Bytes, func() error { return copyFrames(from, to, f) })
+			err = feed.Deliver(ctx, c, f.Delivery, func() error { return copyFrames(from, to, f, true) })
 		}
 		if err != nil {
 			return statusOf(err)
