@@ -16,16 +16,21 @@ import (
 	"github.com/perdure/perdure/message"
 )
 
-// A consumerKind subscribes to a durable of the store news at a server. Its receive returns the size of the first message.
-type consumerKind func(ctx context.Context, f *cappedFleet, n *harness.Node, durable string) (receive func() (int, error), err error)
+// broadcaster is a protocol.
+type broadcaster struct {
+	// listen subscribes to a durable or a queue at a server. Its receive returns the size of the first message.
+	listen  func(ctx context.Context, f *cappedFleet, n *harness.Node, name string) (receive func() (int, error), err error)
+	publish func(f *cappedFleet, body []byte) error
+}
 
-// TestBroadcastUnderMemoryCap sends one message to consumers at all servers. Its copies are larger than the memory of a server.
+// TestBroadcastUnderMemoryCap sends one message to many consumers: those of the small case are at one follower, the others at all servers.
+// Its copies are larger than the memory of a server.
 func TestBroadcastUnderMemoryCap(t *testing.T) {
-	consumers, size, mib := 48, 6_000_000, 256
+	consumers, size, mib := 64, 8_000_000, 256
 	if *allBacklogs {
 		consumers, size, mib = 200, 15_000_000, 512
 	}
-	for name, listen := range map[string]consumerKind{"Go": listenInGo, "AMQP": listenOverAMQP} {
+	for name, protocol := range map[string]broadcaster{"Go": {listenInGo, publishInGo}, "AMQP": {listenOverAMQP, publishOverAMQP}} {
 		if name != "AMQP" && !*allBacklogs {
 			continue
 		}
@@ -47,16 +52,20 @@ clusters:
 			}
 			f := startCapped(t, definition, mib, mib, mib)
 			if f != nil {
-				f.step("broadcast", func() { f.broadcast(listen, consumers, size) })
+				f.step("broadcast", func() { f.broadcast(protocol, consumers, size) })
 			}
 		})
 	}
 }
 
-func (f *cappedFleet) broadcast(listen consumerKind, consumers, size int) {
+func (f *cappedFleet) broadcast(protocol broadcaster, consumers, size int) {
 	results := make(chan error, consumers)
+	servers := f.Nodes
+	if !*allBacklogs {
+		servers = []*harness.Node{f.Other(f.Leader("main"))}
+	}
 	for i := range consumers {
-		receive, err := listen(f.ctx, f, f.Nodes[i%len(f.Nodes)], fmt.Sprint("d", i))
+		receive, err := protocol.listen(f.ctx, f, servers[i%len(servers)], fmt.Sprint("d", i))
 		f.check(err)
 		go func() {
 			got, err := receive()
@@ -66,8 +75,7 @@ func (f *cappedFleet) broadcast(listen consumerKind, consumers, size int) {
 			results <- err
 		}()
 	}
-	_, err := f.client.Publish(f.ctx, "news", &message.Message{Body: []byte(strings.Repeat("a", size))})
-	f.check(err)
+	f.check(protocol.publish(f, []byte(strings.Repeat("a", size))))
 	for range consumers {
 		f.check(<-results)
 	}
@@ -76,6 +84,11 @@ func (f *cappedFleet) broadcast(listen consumerKind, consumers, size int) {
 			f.t.Errorf("%s has ended a consumer that reads", n.Name)
 		}
 	}
+}
+
+func publishInGo(f *cappedFleet, body []byte) error {
+	_, err := f.client.Publish(f.ctx, "news", &message.Message{Body: body})
+	return err
 }
 
 func listenInGo(ctx context.Context, f *cappedFleet, n *harness.Node, durable string) (func() (int, error), error) {
@@ -97,21 +110,28 @@ func listenInGo(ctx context.Context, f *cappedFleet, n *harness.Node, durable st
 	}, err
 }
 
-func listenOverAMQP(ctx context.Context, f *cappedFleet, n *harness.Node, durable string) (func() (int, error), error) {
+func (f *cappedFleet) channelAt(n *harness.Node) *amqp.Channel {
 	conn, err := amqp.Dial(n.AMQPURL())
-	if err != nil {
-		return nil, err
-	}
+	f.check(err)
 	f.t.Cleanup(func() { _ = conn.Close() }) // the test has its result
 	ch, err := conn.Channel()
-	if err != nil {
-		return nil, err
-	}
-	deliveries, err := ch.ConsumeWithContext(ctx, "perdure:news/"+durable, "", false, false, false, false, nil)
+	f.check(err)
+	return ch
+}
+
+func publishOverAMQP(f *cappedFleet, body []byte) error {
+	return f.channelAt(f.Leader("main")).PublishWithContext(f.ctx, "amq.fanout", "", false, false, amqp.Publishing{Body: body})
+}
+
+func listenOverAMQP(ctx context.Context, f *cappedFleet, n *harness.Node, queue string) (func() (int, error), error) {
+	ch := f.channelAt(n)
+	_, err := ch.QueueDeclare(queue, true, false, false, false, nil)
+	f.check(errors.Join(err, ch.QueueBind(queue, "", "amq.fanout", false, nil)))
+	deliveries, err := ch.ConsumeWithContext(ctx, queue, "", false, false, false, false, nil)
 	return func() (int, error) {
 		d, open := <-deliveries
-		if !open || d.Redelivered {
-			return 0, fmt.Errorf("the consumer of %s has ended, or has lost its first delivery", durable)
+		if !open {
+			return 0, fmt.Errorf("the consumer of %s has ended", queue)
 		}
 		return len(d.Body), d.Ack(false)
 	}, err

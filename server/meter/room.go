@@ -326,16 +326,16 @@ func (o *room) relieve() {
 	var all []debtor
 	var wanted int64
 	o.mu.Lock()
-	least := map[*tally]int64{} // the smallest claim that waits, by owner; timed ones have none
+	least := map[*tally]int64{} // the smallest claim that waits, by user; timed ones have none
 	for _, s := range o.mu.queue {
 		wanted += s.want - s.n
-		owner := s.party.owner()
+		user := s.party.user // all anonymous callers are one user
 		if s.timed {
-			owner = nil
+			user = nil
 		}
-		claim, known := least[owner]
+		claim, known := least[user]
 		if !known || s.party.claim(0) < claim {
-			least[owner] = s.party.claim(0)
+			least[user] = s.party.claim(0)
 		}
 	}
 	now := o.meter.clock()
@@ -354,8 +354,8 @@ func (o *room) relieve() {
 
 // givesWay reports whether a stake that has stalled for a time must end for one that waits. It never ends for one that claims more.
 func (o *room) givesWay(s *stake, stalled time.Duration, least map[*tally]int64) bool {
-	for owner, claim := range least {
-		if s.party.claim(0) >= claim && (owner != s.party.owner() || stalled >= o.silence) {
+	for user, claim := range least {
+		if s.party.claim(0) >= claim && (user != s.party.user || stalled >= o.silence) {
 			return true
 		}
 	}
