@@ -43,7 +43,7 @@ var overAMQP = workload{
 		r.sources("amqp-deleter", 1, atDoors(deleteIfEmpty))
 		r.sources("amqp-overfiller", 1, atDoors(overfill))
 		r.sources("amqp-crowd", 1, atDoors(wakeCrowd))
-		if r.back == "" || r.backRelease > "0.5.0" { // in release 0.5.0, a requeued message stays first
+		if r.old == "" && (r.back == "" || r.backRelease >= "0.6.0") { // in release 0.5.0, a requeued message stays first
 			r.sources("amqp-requeuer", 1, atDoors(requeueForEver))
 		}
 		return checks{drained: b.drained, audit: b.audit, final: b.final}

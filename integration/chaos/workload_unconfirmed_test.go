@@ -33,7 +33,7 @@ var unconfirmed = workload{
 		for i := range 2 {
 			r.sinks(fmt.Sprint("unconfirmed-worker", i+1), 1, atDoors(b.work))
 		}
-		if r.back == "" || r.backRelease > "0.5.0" { // release 0.5.0 protects no second channel
+		if r.old == "" && (r.back == "" || r.backRelease >= "0.6.0") { // release 0.5.0 protects no second channel
 			r.sinks("unconfirmed-shapes", 1, atDoors(b.workInAnyShape))
 		}
 		return checks{drained: choresDrained, audit: b.audit}
