@@ -14,17 +14,14 @@ import (
 // A relay learns the size of a frame only when it has the frame in memory. So a leader announces each large delivery to a
 // relay that has asked for that, and the relay takes room before it reads on.
 //
-// Invariant: no client gets an announcement. It begins with a zero byte, which begins no message of protobuf. A byte that
-// says whether the delivery is timed, the size, and the name of the store follow. The size 0 says that the delivery is complete.
+// Invariant: no client gets an announcement. It begins with a zero byte, which begins no message of protobuf. The size and
+// the name of the store follow. The size 0 says that the delivery is complete.
 //
 // Example: the leader sends "8 MB of store orders", the delivery, and "0". The relay waits for room after the first frame.
 
 // Announce sends an announcement.
 func Announce(to grpc.ServerStream, store string, d meter.Delivery) error {
-	text := append(binary.AppendUvarint([]byte{0, 0}, uint64(d.Bytes)), store...)
-	if d.Timed {
-		text[1] = 1
-	}
+	text := append(binary.AppendUvarint([]byte{0}, uint64(d.Bytes)), store...)
 	var f perdurepb.RawFrame
 	err := perdurepb.Codec().Unmarshal(mem.BufferSlice{mem.SliceBuffer(text)}, &f)
 	if err != nil {
@@ -49,7 +46,7 @@ type frameCodec struct{ encoding.CodecV2 }
 // Unmarshal implements [encoding.CodecV2].
 func (c frameCodec) Unmarshal(data mem.BufferSlice, v any) error {
 	f := v.(*Frame)
-	first := [2]byte{1}
+	first := [1]byte{1}
 	data.CopyTo(first[:])
 	f.Announces = first[0] == 0 && data.Len() > len(first)
 	if !f.Announces {
@@ -57,6 +54,6 @@ func (c frameCodec) Unmarshal(data mem.BufferSlice, v any) error {
 	}
 	text := data.Materialize()[len(first):]
 	bytes, n := binary.Uvarint(text)
-	f.Delivery, f.Store = meter.Delivery{Bytes: int64(bytes), Timed: first[1] != 0}, string(text[max(n, 0):])
+	f.Delivery, f.Store = meter.Delivery{Bytes: int64(bytes)}, string(text[max(n, 0):])
 	return nil
 }

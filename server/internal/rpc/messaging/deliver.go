@@ -9,6 +9,7 @@ import (
 	"github.com/perdure/perdure/cluster"
 	"github.com/perdure/perdure/message"
 	"github.com/perdure/perdure/server/fault"
+	"github.com/perdure/perdure/server/internal/base/guard"
 	"github.com/perdure/perdure/server/internal/base/streaming"
 	"github.com/perdure/perdure/server/internal/state/route"
 	"github.com/perdure/perdure/server/meter"
@@ -72,7 +73,12 @@ func (p *subscribeStream) deliver(read *cutter, d *service.Delivery) error {
 	if err := meter.Of(ctx).Room(ctx); err != nil {
 		return err
 	}
-	err := p.feed.Deliver(ctx, &p.consumer, meter.Delivery{Bytes: int64(d.Bytes), Timed: d.Timeout > 0}, func() error { return p.loadAndSend(read, d) })
+	var err error
+	if d.Timeout > 0 && !guard.InProcess(ctx) {
+		err = p.loadAndSend(read, d) // its ack_timeout runs already, so a wait for room could fail it unseen
+	} else {
+		err = p.feed.Deliver(ctx, &p.consumer, meter.Delivery{Bytes: int64(d.Bytes), Timed: d.Timeout > 0}, func() error { return p.loadAndSend(read, d) })
+	}
 	if errors.Is(err, cluster.ErrCollected) {
 		return p.deliverMoved(read, d)
 	}

@@ -65,10 +65,8 @@ type takeStream struct {
 	over      atomic.Bool // the service has ended the stream
 
 	// Of the goroutine that sends.
-	frame    *perdurepb.TakeResponse
-	bytes    int // of its batches
-	feed     *meter.Feed
-	consumer meter.Consumer
+	frame *perdurepb.TakeResponse
+	bytes int // of its batches
 
 	mu struct {
 		sync.Mutex
@@ -96,8 +94,6 @@ func (msg *Messaging) Take(stream perdurepb.Messages_TakeServer) error {
 		window: make(streaming.Window, ticketWindow), posted: make(streaming.Window, maxPosted), liveness: liveness(t),
 	}
 	p.mu.unanswered = map[uint64]struct{}{}
-	p.feed, p.consumer = msg.feed(stream, t, &perdurepb.TakeResponse{}, cancel)
-	p.consumer.Ended = p.out.Ended
 	who := guard.CallerOf(ctx)
 	p.own = dispatch.Caller{
 		ID: cmp.Or(first.GetProcess(), rand.Uint64()|1), Name: first.GetName(), Address: who.Address, User: who.Name, Endpoint: first.GetEndpoint(), Brief: true,
@@ -393,7 +389,8 @@ func (p *takeStream) add(ctx context.Context, read *cutter, lease uint64, d *ser
 	if err := meter.Of(ctx).Room(ctx); err != nil {
 		return err
 	}
-	err := p.feed.Deliver(ctx, &p.consumer, meter.Delivery{Bytes: int64(d.Bytes), Timed: true}, func() error { return p.loadAndAdd(read, lease, d) })
+	described := new(perdurepb.Delivery)
+	batch, err := load(p.target, read, d, described)
 	if errors.Is(err, cluster.ErrCollected) { // compaction has moved the messages, or they were deleted
 		var moved service.Delivery
 		err := p.target.Do(ctx, func(svc *service.Service) { moved = svc.StillPending(p.taker.Durable, *d) })
@@ -407,12 +404,6 @@ func (p *takeStream) add(ctx context.Context, read *cutter, lease uint64, d *ser
 		}
 		return p.add(ctx, read, lease, &moved)
 	}
-	return err
-}
-
-func (p *takeStream) loadAndAdd(read *cutter, lease uint64, d *service.Delivery) error {
-	described := new(perdurepb.Delivery)
-	batch, err := load(p.target, read, d, described)
 	if err == nil && p.bytes > 0 && p.bytes+len(batch) > takeFrameBytes {
 		err = p.flush()
 	}

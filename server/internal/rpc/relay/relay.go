@@ -345,10 +345,9 @@ func copyFrames(from grpc.ClientStream, to grpc.ServerStream, f *streaming.Frame
 	}
 }
 
-// heartbeats has a heartbeat for each method that delivers messages.
+// heartbeats has a heartbeat for each method whose deliveries the leader announces.
 var heartbeats = map[string]any{
 	perdurepb.Messages_Subscribe_FullMethodName: &perdurepb.SubscribeResponse{Heartbeat: true},
-	perdurepb.Messages_Take_FullMethodName:      &perdurepb.TakeResponse{},
 }
 
 // deliver is back for a consumer. It takes room for each large delivery before it reads that, as a leader does before it loads one.
