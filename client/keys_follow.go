@@ -225,7 +225,7 @@ func (f *follower) gone() (events []keyEvent) {
 // keyChunk returns the deliveries of some events.
 func keyChunk(o *perdurepb.KeysOpened, events []keyEvent) *chunk {
 	opened := &perdurepb.SubscribeOpened{Store: o.GetStore(), Durable: o.GetDurable(), DurableId: o.GetDurableId(), Kind: o.GetKind(), Lineage: o.GetLineage()}
-	return &chunk{link: &subscribeLink{opened: opened}, events: events, drained: make(chan struct{})}
+	return &chunk{payload: noPayload, counts: noCounts, link: &subscribeLink{opened: opened}, events: events, drained: make(chan struct{})}
 }
 
 // popEvent is pop for the changes of keys.

@@ -12,17 +12,13 @@ import (
 // chunk is one frame of deliveries. The subscription's lock guards the fields after
 // link.
 type chunk struct {
-	sub      *Subscription
-	link     *subscribeLink
-	batch    message.Batch
-	memory   []byte // that has the batch, if the subscription recycles it
-	count    int    // of the messages in batch, also after forgo has freed it
-	ids      idRanges
-	stamp    int64
-	counted  []uint32 // positions with a count, ascending
-	ended    []uint32
-	possible []uint32
-	lost     []uint32
+	sub  *Subscription
+	link *subscribeLink
+	*payload
+	count int // of the messages in batch, also after forgo has freed it
+	ids   idRanges
+	stamp int64
+	*counts
 	each     uint64        // credit in bytes that each message takes
 	passed   bool          // the messages are not stored: see NonPersistent
 	timeout  time.Duration // the ack_timeout of the durable; 0 for none
@@ -50,6 +46,24 @@ type chunk struct {
 	oneRange [1]idRange
 	oneWord  [1]uint64
 }
+
+// payload has the messages of a chunk. A chunk has noPayload after forgo, so a message that was shed takes little memory.
+type payload struct {
+	batch  message.Batch
+	memory []byte // that has the batch, if the subscription recycles it
+}
+
+// counts has the earlier deliveries of the messages of a chunk. Most chunks share noCounts.
+type counts struct {
+	counted               []uint32 // positions with a count, ascending
+	ended, possible, lost []uint32
+}
+
+// Nobody changes these.
+var (
+	noPayload = new(payload)
+	noCounts  = new(counts)
+)
 
 // mark sets the bit of a position, and reports whether it was not set before.
 func (c *chunk) mark(pos int) bool {
@@ -117,8 +131,11 @@ func newChunk(s *Subscription, l *subscribeLink, frame *perdurepb.SubscribeRespo
 	}
 	d := frame.Delivery
 	c := &chunk{
-		sub: s, link: l, batch: batch, count: batch.Count(), stamp: d.Stamp, timeout: time.Duration(d.AckTimeoutMs) * time.Millisecond,
-		counted: d.Counted, ended: d.Ended, possible: d.Possible, lost: d.Lost, lifetime: lifetimeOf(d),
+		sub: s, link: l, payload: &payload{batch: batch}, count: batch.Count(), counts: noCounts, stamp: d.Stamp,
+		timeout: time.Duration(d.AckTimeoutMs) * time.Millisecond, lifetime: lifetimeOf(d),
+	}
+	if len(d.Counted) > 0 {
+		c.counts = &counts{d.Counted, d.Ended, d.Possible, d.Lost}
 	}
 	if c.ids, err = appendRanges(c.oneRange[:0], d.Ids, batch.Count()); err != nil {
 		return nil, err

@@ -43,8 +43,8 @@ func TestPartsOfADelivery(t *testing.T) {
 		nothing = " ,false 0,false 0,false 0,false false,false ,false ,false | 0,false ,false ,false true\n"
 	)
 	other := new(message.Message).SetString("item", "pasta").SetHeader("source", "phone")
-	plain := &chunk{batch: encodedOrders(t, message.Options{}, &message.Message{Body: []byte("x")}, other)}
-	packed := &chunk{batch: encodedOrders(t, message.Options{Head: message.CompressS2, Body: message.CompressS2}, other, other, other, other)}
+	plain := &chunk{payload: &payload{batch: encodedOrders(t, message.Options{}, &message.Message{Body: []byte("x")}, other)}}
+	packed := &chunk{payload: &payload{batch: encodedOrders(t, message.Options{Head: message.CompressS2, Body: message.CompressS2}, other, other, other, other)}}
 	value := deliveryOfKey(&perdurepb.KeyedValue{Key: "ada", Message: encodedOrders(t, message.Options{}).Bytes()})
 	for name, c := range map[string]struct {
 		d    Delivery
@@ -67,7 +67,7 @@ func TestPartsOfADelivery(t *testing.T) {
 }
 
 func TestPartsOfADeliveryAllocateNothing(t *testing.T) {
-	d := Delivery{c: &chunk{batch: encodedOrders(t, message.Options{})}}
+	d := Delivery{c: &chunk{payload: &payload{batch: encodedOrders(t, message.Options{})}}}
 	var item, source, key string
 	var cents int64
 	// AllocsPerRun rounds down, so other goroutines do not disturb so many runs.

@@ -68,7 +68,7 @@ func (s *Subscription) receivePassed(l *subscribeLink, frame *perdurepb.Subscrib
 		}
 		n := batch.Count()
 		c = &chunk{
-			sub: s, link: l, batch: batch, count: n, stamp: d.Stamp, passed: true, ids: idRanges{{0, message.ID(n - 1)}},
+			sub: s, link: l, payload: &payload{batch: batch}, count: n, counts: noCounts, stamp: d.Stamp, passed: true, ids: idRanges{{0, message.ID(n - 1)}},
 			left: n, settled: make([]uint64, (n+63)/64), each: d.Bytes / uint64(n), rest: d.Bytes % uint64(n),
 		}
 	}

@@ -1,9 +1,6 @@
 package client
 
-import (
-	"github.com/perdure/perdure/internal/recycle"
-	"github.com/perdure/perdure/message"
-)
+import "github.com/perdure/perdure/internal/recycle"
 
 // Shed says that the program no longer needs the content of the message. The message then counts no longer for PrefetchBytes. The
 // subscription still holds it, and it counts for the prefetch. Settle it as usual, also in a transaction.
@@ -42,6 +39,6 @@ func (c *chunk) wasShed(pos int) bool { return c.shed != nil && c.shed[pos/64]&(
 func (c *chunk) forgo() {
 	if c.forgone++; c.forgone == c.count {
 		recycle.Give(c.memory)
-		c.batch, c.memory = message.Batch{}, nil
+		c.payload = noPayload
 	}
 }

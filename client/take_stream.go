@@ -159,7 +159,8 @@ func (s *takeStream) await(ctx context.Context, settle *settleCall, take *takeCa
 	case <-ctx.Done():
 		s.leaveTake(take, s.gaveUp(ctx), false)
 	}
-	return settle.results, take.taken, take.err
+	taken, take.taken = take.taken, nil // the runtime keeps a stopped timer for a while, and with it the take
+	return settle.results, taken, take.err
 }
 
 // gaveUp returns the error of a call whose ctx has ended.
