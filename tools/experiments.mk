@@ -119,7 +119,7 @@ greedy: ## what one greedy client with 10,000 connections costs the others; then
 guards: ## every route under every misuse at a server with 1 GiB: three times the requests of CI, and all kinds at once; ARGS=
 	go test -tags integration ./integration/greedy -run TestGuards -v -count 1 -timeout 1h -times 3 -stay 5s -mixed $(ARGS)
 
-backlogs: ## servers under a memory cap: each kind of backlog, and 5,000,000 automatic keys; needs the right to make control groups, and TMPDIR on a disk
+backlogs: ## servers under a memory cap: each kind of backlog, broadcasts, 2,000 idle workers, and 5,000,000 automatic keys; needs the right to make control groups, and TMPDIR on a disk
 	go test -tags integration,disks ./integration/greedy -run UnderMemoryCap -v -count 1 -timeout 2h -backlogs
 
 unguarded: ## each kind of misuse fails against a server that is built without its guard

@@ -67,7 +67,7 @@ func (d *Dispatcher) checkSpan(s span, free bool) error {
 		return fmt.Errorf("%+v is in the wrong list", s)
 	case s.state == held && s.first < d.subs[s.slot].low:
 		return fmt.Errorf("%+v is below the lowest that its holder has", s)
-	case s.due != 0 && !slices.Contains(d.delays, delay{s.due, s.first}):
+	case s.due != 0 && !slices.ContainsFunc(d.delays, func(e delay) bool { return e.due == s.due && e.first == s.first }):
 		return fmt.Errorf("%+v would never return", s)
 	case free:
 		if c, ok := d.claims.find(s.first); ok && c.first <= s.last {

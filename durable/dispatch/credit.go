@@ -28,6 +28,7 @@ type subscriber struct {
 	client   *client
 	worker   *Worker // of a lease, if it is known
 	seat     *Seat   // nil unless it shares a limit
+	clock    *Clock  // nil unless it has a stream
 	term     int64   // of a lease: the time that it got last
 	messages int64   // of credit; below 0 after Shift or Ask
 	bytes    int64   // of credit; below 0 after a message larger than all of it

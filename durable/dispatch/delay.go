@@ -16,13 +16,14 @@ const minSweep = 64
 // delay says when the span that begins at first returns: a delayed one, or one that a
 // subscriber must settle in time. It is stale if no span of that time begins there any more.
 type delay struct {
-	due   int64
+	at    int64 // in the time of Next; the span returns then, or later
+	due   int64 // of the span
 	first message.ID
 }
 
 // before orders delays by time, and by id where that is equal.
 func (a delay) before(b delay) bool {
-	return a.due < b.due || (a.due == b.due && a.first < b.first)
+	return a.at < b.at || (a.at == b.at && a.first < b.first)
 }
 
 // Deadline is when the first message returns that is delayed or must be settled in time, or when trials end. It is
@@ -32,9 +33,9 @@ func (d *Dispatcher) Deadline() int64 {
 	if d.recheck != 0 && (until == 0 || d.recheck < until) {
 		until = d.recheck
 	}
-	for len(d.delays) > 0 && (until == 0 || d.delays[0].due < until) {
+	for len(d.delays) > 0 && (until == 0 || d.delays[0].at < until) {
 		if _, ok := d.delayedAt(d.delays[0]); ok {
-			return d.delays[0].due
+			return d.delays[0].at
 		}
 		d.popDelay()
 	}
@@ -43,13 +44,16 @@ func (d *Dispatcher) Deadline() int64 {
 
 // expire ends the delays and the deliveries whose time has passed.
 func (d *Dispatcher) expire(now int64) {
-	for len(d.delays) > 0 && d.delays[0].due <= now {
+	for len(d.delays) > 0 && d.delays[0].at <= now {
 		c, ok := d.delayedAt(d.delays[0])
 		d.popDelay()
 		if !ok {
 			continue
 		}
 		switch {
+		case d.returnsAt(c, now) > now:
+			d.pushDelay(c)
+			continue
 		case c.state != held:
 			d.takeClaim(c.first, c.last)
 			d.setFree(c)
@@ -78,7 +82,7 @@ func (d *Dispatcher) pushDelay(c span) {
 	if len(d.delays) >= d.sweepAt {
 		d.sweep()
 	}
-	d.delays = append(d.delays, delay{c.due, c.first})
+	d.delays = append(d.delays, delay{d.returnsAt(c, d.pass.now), c.due, c.first})
 	h := d.delays
 	for i := len(h) - 1; i > 0; {
 		parent := (i - 1) / 2

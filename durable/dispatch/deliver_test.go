@@ -95,7 +95,7 @@ func (m *model) take(s *member, sub uint64, id message.ID, ended uint32, size in
 	s.held++
 	s.last = max(s.last, id)
 	m.seen++
-	m.at[id] = place{state: held, due: m.rules.due(m.now), sub: sub, ended: ended, nacked: p.nacked}
+	m.at[id] = place{state: held, due: m.due(), sub: sub, ended: ended, nacked: p.nacked}
 	return ended > 0 || m.rec.ended[id] > 0
 }
 
@@ -144,4 +144,12 @@ func TestModel(t *testing.T) {
 			})
 		}
 	}
+}
+
+// due returns when a message must be settled that is handed out now; 0 is never.
+func (m *model) due() int64 {
+	if m.rules.Timeout == 0 {
+		return 0
+	}
+	return timeoutAt(m.now + m.rules.Timeout)
 }

@@ -141,7 +141,7 @@ type Dispatcher struct {
 	claims  runs // held, delayed, settling
 	free    runs // returned
 	total   [states]uint64
-	delays  []delay // a heap by due; may hold entries of spans that are gone
+	delays  []delay // a heap by time; may hold entries of spans that are gone
 	sweepAt int     // length of delays at which those are swept out
 
 	slots  map[uint64]int32 // by subscriber; never ranged over
@@ -233,7 +233,7 @@ func (d *Dispatcher) vacate(slot int32) {
 	if d.addCredit(s, -s.messages); s.seat != nil {
 		s.seat.d = nil
 	}
-	s.bytes, s.attached, s.worker, s.seat = 0, false, nil, nil
+	s.bytes, s.attached, s.worker, s.seat, s.clock = 0, false, nil, nil, nil
 	d.vacant = append(d.vacant, slot)
 }
 

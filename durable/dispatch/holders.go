@@ -90,7 +90,7 @@ func (d *Dispatcher) Claim(sub uint64, h Held, now int64) (claimed uint64) {
 		if at = c.last + 1; !taken {
 			d.takeFree(c.first, c.last)
 			d.trials.acquit(c.first, c.last)
-			d.addClaim(span{first: c.first, last: c.last, slot: slot, due: d.subs[slot].due(d.rules.due(now)), ended: c.ended, state: held})
+			d.addClaim(span{first: c.first, last: c.last, slot: slot, due: d.due(&d.subs[slot], now), ended: c.ended, state: held})
 			d.order.claim(c.first, c.last)
 		}
 	}

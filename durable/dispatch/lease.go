@@ -72,7 +72,7 @@ func (d *Dispatcher) RestoreParked(r Range) {
 func (d *Dispatcher) Start(lease uint64, r Range, now, term int64) {
 	d.each(lease, r.First, r.Last, func(c span) {
 		if s := &d.subs[c.slot]; c.due == 0 {
-			c.due, s.term = timeoutAt(max(1, now+term)), term
+			c.due, s.term = s.clock.dueAt(now+term, now), term
 		}
 		d.addClaim(c)
 	})

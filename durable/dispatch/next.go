@@ -14,7 +14,6 @@ type pass struct {
 	batch Batch
 	size  int64 // bytes of one message of batch
 	now   int64
-	due   int64  // when deliveries of this call fail; 0 is never
 	spans []Span // of all deliveries; reused by the next call
 
 	// The delivery that is being filled, always the last of dst.
@@ -31,7 +30,7 @@ type pass struct {
 // For each subscriber, the deliveries are in the order in which they must arrive.
 func (d *Dispatcher) Next(now int64, dst []Delivery) []Delivery {
 	p := &d.pass
-	p.now, p.due, d.recheck = now, d.rules.due(now), 0
+	p.now, d.recheck = now, 0
 	d.expire(now)
 	d.adjourn(now)
 	d.beginTurns()
@@ -239,7 +238,7 @@ func (d *Dispatcher) closeDelivery(dst []Delivery) {
 func (d *Dispatcher) handOut(to *Delivery, last message.ID) {
 	p := &d.pass
 	s := &d.subs[p.slot]
-	c := span{first: p.head.first, last: last, slot: p.slot, due: s.due(p.due), ended: p.head.ended, state: held}
+	c := span{first: p.head.first, last: last, slot: p.slot, due: d.due(s, p.now), ended: p.head.ended, state: held}
 	fresh := d.takeHead(last)
 	d.addClaim(c)
 

@@ -24,7 +24,7 @@ const (
 // span is a run of ids in one state. Both ends are included.
 type span struct {
 	first, last message.ID
-	due         int64  // when it returns, in the caller's monotonic ns; 0 is never
+	due         int64  // when it returns, in the caller's monotonic ns, or by its holder's Clock; 0 is never
 	slot        int32  // held: the subscriber; reserved: the group
 	ended       uint16 // releases that are not applied yet
 	state       state

@@ -28,23 +28,15 @@ type Rules struct {
 // Follow sets the rules. They apply to what happens from now on.
 func (d *Dispatcher) Follow(r Rules) { d.rules = r }
 
-// due returns when a message that is handed out at now must be settled; 0 is never.
-func (r *Rules) due(now int64) int64 {
-	if r.Timeout <= 0 {
-		return 0
-	}
-	return timeoutAt(now + r.Timeout)
-}
-
 // timeoutAt rounds a time up to a multiple of TimeoutStep.
 func timeoutAt(t int64) int64 { return (t + TimeoutStep - 1) / TimeoutStep * TimeoutStep }
 
-// due returns when s must settle a message for which the rules give a time.
-func (s *subscriber) due(byRules int64) int64 {
-	if s.take {
+// due returns when s must settle a message that it gets now, in its own clock; 0 is never.
+func (d *Dispatcher) due(s *subscriber, now int64) int64 {
+	if s.take || d.rules.Timeout <= 0 {
 		return 0
 	}
-	return byRules
+	return s.clock.dueAt(now+d.rules.Timeout, now)
 }
 
 // fail ends the delivery of c without success.
@@ -161,11 +153,11 @@ func (d *Dispatcher) Release(sub uint64, first, last message.ID) Verdict {
 }
 
 // Extend gives sub more time to settle the ids from first to last that it holds: until a time in
-// the clock of Next. It changes nothing if the subscriber has for ever. The result is as for Nack.
-func (d *Dispatcher) Extend(sub uint64, first, last message.ID, until int64) Verdict {
+// the clock of Next, as now is. It changes nothing if the subscriber has for ever. The result is as for Nack.
+func (d *Dispatcher) Extend(sub uint64, first, last message.ID, now, until int64) Verdict {
 	return d.each(sub, first, last, func(c span) {
 		if s := &d.subs[c.slot]; c.due != 0 || s.lease {
-			c.due, s.term = timeoutAt(until), until-s.client.heard
+			c.due, s.term = s.clock.dueAt(until, now), until-s.client.heard
 		}
 		d.addClaim(c)
 	})

@@ -98,7 +98,7 @@ func (m *model) hand() {
 	}
 	var got Verdict
 	if until != 0 {
-		got = m.d.Extend(sub, first, last, until)
+		got = m.d.Extend(sub, first, last, m.now, until)
 	} else {
 		got = m.d.Release(sub, first, last)
 	}

@@ -169,7 +169,8 @@ func (c *connection) open(m *wire.Method) error {
 		return wire.Errorf(wire.NotAllowed,
 			"vhost %s not found, or user '%s' has no permission on it; the section amqp of the realm definition lists the virtual hosts", m.Text, c.userID)
 	}
-	if err := c.gateway.unfit(c.vhost); err != nil {
+	err := cmp.Or(c.gateway.unfit(c.vhost), c.admitConnection())
+	if err != nil {
 		return err
 	}
 	select {

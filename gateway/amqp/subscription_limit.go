@@ -32,8 +32,10 @@ const (
 	subscriptionBytes = 56 << 10
 	// clientBytes is what a connection with a client of its own takes beside its subscriptions.
 	clientBytes = 64 << 10
+	// connectionBytes is what any idle connection takes.
+	connectionBytes = 25 << 10
 	// heldBytes is what a delivery takes until it is settled, if it was published alone.
-	heldBytes = 700
+	heldBytes = 500
 	// heldShare divides the server's memory limit into the budget of such deliveries.
 	heldShare = 8
 	// heldPause is the time between two looks of a consumer that waits for that budget.
@@ -41,6 +43,22 @@ const (
 	// subscriptionsShare divides the server's memory limit into the part that subscriptions may always have.
 	subscriptionsShare = 4
 )
+
+// admitConnection applies the rule for subscriptions to connections, which have a share of their own. So a worker can connect unless
+// idle connections themselves take the memory. The management API is exempt, because operators use it.
+func (c *connection) admitConnection() error {
+	g := c.gateway
+	short, limit := g.subscriptions.short()
+	if !short || c.isDirect() {
+		return nil
+	}
+	others := uint64(len(g.openConnections()))
+	if others*connectionBytes < limit/subscriptionsShare {
+		return nil
+	}
+	return wire.Errorf(wire.ResourceError, "server %s is short of memory, and its %d connections take about %d of %d MiB; "+
+		"close some, connect to another server, or restart this one with more memory", g.server.Name(), others, others*connectionBytes>>20, limit>>20)
+}
 
 // admitSubscription counts a subscription before it opens. q is nil for a name that stands for a durable.
 func (ch *channel) admitSubscription(q *topology.Queue) error {
@@ -110,7 +128,7 @@ func (c *connection) countHeld(n int64) {
 // While it is used up, a consumer waits if it holds more than its part of its connection's share. The connections that hold
 // something have equal shares. So each worker gets messages, and the shares shrink as more workers take some.
 //
-// For example, the budget of a server with 256 MiB is 47,934 deliveries. If one consumer holds them all, nine more get about 4,793 each.
+// For example, the budget of a server with 256 MiB is 67,108 deliveries. If two consumers hold them all, eight more get about 6,710 each.
 func (ch *channel) awaitRoomToHold(ctx context.Context, s *subscription) {
 	for ctx.Err() == nil && ch.holdsTooMuch(s) {
 		select {

@@ -38,6 +38,19 @@ func TestConsumersCountWhileMemoryIsShort(t *testing.T) {
 	})
 }
 
+func TestConnectionsCountWhileMemoryIsShort(t *testing.T) {
+	onOne(t, func(t *testing.T, n *node) {
+		var short atomic.Bool
+		short.Store(true)
+		n.gateway.subscriptions.short = func() (bool, uint64) { return short.Load(), 2 * connectionBytes * subscriptionsShare }
+		n.connect()
+		n.connect()
+		n.dial().refusedLogin(hello{}, wire.ResourceError, "its 2 connections")
+		short.Store(false)
+		n.connect()
+	})
+}
+
 func TestConsumersWithoutAPrefetchShareABudget(t *testing.T) {
 	onOne(t, func(t *testing.T, n *node) {
 		const budget, backlog = 300, 2000

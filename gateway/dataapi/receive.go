@@ -68,6 +68,7 @@ func (c *call) answerReceive(
 	} else if err == nil && len(taken) == 0 {
 		err = c.noWait // after an empty answer, the caller would ask again at once
 	}
+	waits := o.Wait > 0
 	for err == nil {
 		var answer encoded
 		if answer, err = c.encodeReceived(taken, results); err == nil {
@@ -76,13 +77,26 @@ func (c *call) answerReceive(
 			break
 		}
 		// Not even the first message has room. It waits in its durable, and not in memory that nothing counts.
-		c.unsent, o.Wait = nil, 0
-		c.release(releasesOf(taken))
-		if err = c.held.Hold(ctx, c.wanted); err == nil {
+		releases := releasesOf(taken)
+		c.unsent, o.Wait, taken = nil, 0, nil
+		c.release(releases)
+		err = c.awaitRoom(ctx, waits)
+		if err == nil {
 			taken, err = c.client.Take(ctx, c.endpoint, c.name("durable"), *o)
 		}
 	}
 	return nil, c.receiveFailed(err, len(results) > 0)
+}
+
+// awaitRoom gets the room that the answer has lacked. A receive that waits for messages also waits for room, until its deadline.
+// If it failed earlier, its caller would ask again, and the server would fetch the large message once more in vain.
+func (c *call) awaitRoom(ctx context.Context, waits bool) error {
+	for {
+		err := c.held.Hold(ctx, c.wanted)
+		if err == nil || !waits || ctx.Err() != nil {
+			return err
+		}
+	}
 }
 
 // acknowledge repeats the acknowledgements of a receive that has lost its place. The first attempt may have arrived.

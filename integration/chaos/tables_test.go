@@ -16,7 +16,7 @@ var faults = []fault{
 	moveStores, rematch, pauseLink, weightZero, memoryReplica,
 	// Alone.
 	minorityDown, lostMajority, slowDisk, failedSync, fullDisks, classBehindLink, backupAtDeposed, durabilityAndWipe, onlyAtWeightZero, olderDisk,
-	shortOfMemory, hungWrites, hungSyncs, cutFromAll, cutFromLeader,
+	shortOfMemory, hungWrites, hungSyncs, cutFromAll, cutFromLeader, pausedDisks,
 	// Last.
 	lostTail,
 	// With -sites.

@@ -3,9 +3,12 @@
 package greedy
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
+	"io"
+	"net/http"
 	"strings"
 	"testing"
 
@@ -23,6 +26,10 @@ type broadcaster struct {
 	publish func(f *cappedFleet, body []byte) error
 }
 
+var broadcasters = map[string]broadcaster{
+	"Go": {listenInGo, publishInGo}, "HTTP": {listenOverHTTP, publishInGo}, "AMQP": {listenOverAMQP, publishOverAMQP},
+}
+
 // TestBroadcastUnderMemoryCap sends one message to many consumers: those of the small case are at one follower, the others at all servers.
 // Its copies are larger than the memory of a server.
 func TestBroadcastUnderMemoryCap(t *testing.T) {
@@ -30,7 +37,7 @@ func TestBroadcastUnderMemoryCap(t *testing.T) {
 	if *allBacklogs {
 		consumers, size, mib = 200, 15_000_000, 512
 	}
-	for name, protocol := range map[string]broadcaster{"Go": {listenInGo, publishInGo}, "AMQP": {listenOverAMQP, publishOverAMQP}} {
+	for name, protocol := range broadcasters {
 		if name != "AMQP" && !*allBacklogs {
 			continue
 		}
@@ -48,7 +55,7 @@ clusters:
         durables:
 `
 			for i := range consumers {
-				definition += fmt.Sprintf("          - {name: d%d, type: shared}\n", i)
+				definition += fmt.Sprintf("          - {name: d%d, type: shared, ack_timeout: 10s}\n", i) // most deliveries wait longer for room
 			}
 			f := startCapped(t, definition, mib, mib, mib)
 			if f != nil {
@@ -108,6 +115,30 @@ func listenInGo(ctx context.Context, f *cappedFleet, n *harness.Node, durable st
 		}
 		return len(d.Body()), d.AckSync(ctx)
 	}, err
+}
+
+// listenOverHTTP repeats a receive that has no message, or that the server says to repeat, as the packages do.
+func listenOverHTTP(ctx context.Context, _ *cappedFleet, n *harness.Node, durable string) (func() (int, error), error) {
+	url := n.URL() + "/v1/endpoints/news/durables/" + durable + "/receive?lease=1h"
+	return func() (int, error) {
+		for {
+			answer, err := http.DefaultClient.Do(must(http.NewRequestWithContext(ctx, http.MethodPost, url, nil)))
+			if err != nil {
+				return 0, err
+			}
+			text, err := io.ReadAll(answer.Body)
+			_ = answer.Body.Close() // it was read
+			_, body, found := bytes.Cut(text, []byte(`"failed_deliveries":0,"fields":{},"headers":{},"body":"`))
+			switch {
+			case err != nil:
+				return 0, err
+			case found:
+				return bytes.IndexByte(body, '"'), nil
+			case !bytes.Contains(text, []byte(`"messages":[]`)) && !bytes.Contains(text, []byte(`"retryable":true`)):
+				return 0, fmt.Errorf("%s: %.300s", durable, text)
+			}
+		}
+	}, nil
 }
 
 func (f *cappedFleet) channelAt(n *harness.Node) *amqp.Channel {

@@ -30,15 +30,10 @@ type Consumer struct {
 	End       func(error)   // ends the stream, and so a send that blocks; it must not wait
 	// Ended, unless it is nil, returns an error if the stream needs no further delivery.
 	Ended func() error
-	// Announce, unless it is nil, tells a relay of a large delivery before it, and of the zero Delivery after it. It blocks as Heartbeat does.
-	Announce func(Delivery) error
-}
-
-// Delivery describes what a Feed is about to load.
-type Delivery struct {
-	Bytes int64
-	// Timed says that its time for an acknowledgement runs already. So it does not wait a long silence for a consumer of its own user.
-	Timed bool
+	// Announce, unless it is nil, tells a relay the bytes of a large delivery before it, and 0 after it. It blocks as Heartbeat does.
+	Announce func(bytes int64) error
+	// Waits, unless it is nil, learns when a wait for room begins, and when it ends. It must not block.
+	Waits func(begins bool)
 }
 
 // keepWaiting tells the client that the server lives, unless the stream has ended.
@@ -54,27 +49,18 @@ func (c *Consumer) Interrupt(bool) { c.End(ErrStalled) }
 
 // Deliver waits for room, and calls send, which loads and sends a delivery. Its bytes count twice, because they are copied.
 // A small delivery needs no room while clients hold little. The meter may end a consumer that keeps others waiting.
-func (f *Feed) Deliver(ctx context.Context, c *Consumer, d Delivery, send func() error) error {
-	bytes := d.Bytes
+func (f *Feed) Deliver(ctx context.Context, c *Consumer, bytes int64, send func() error) error {
 	if bytes <= FreeBytes && f.r.line.meter.held.Load() <= DeliveryBytes/8 {
 		return send()
 	}
 	defer f.Release()
-	f.r.interrupter, f.r.bytes.timed = c, d.Timed
-	need := FreeBytes + min(2*bytes+1, DeliveryBytes/4)
-	for !f.r.Fits(need) {
-		waiting, cancel := context.WithTimeout(ctx, c.Every)
-		err := f.r.Hold(waiting, need)
-		cancel()
-		if ctx.Err() != nil {
-			return context.Cause(ctx)
-		}
-		if err != nil {
-			err = c.keepWaiting()
-		}
-		if err != nil {
-			return err
-		}
+	f.r.interrupter, f.r.bytes.turn = c, 0
+	if f.Counts(bytes) {
+		f.r.bytes.turn = f.r.line.meter.turns.Add(1)
+	}
+	err := f.reserve(ctx, c, FreeBytes+min(2*bytes+1, DeliveryBytes/4))
+	if err != nil {
+		return err
 	}
 	if !f.Counts(bytes) {
 		return f.r.Await(int(bytes), send)
@@ -82,12 +68,41 @@ func (f *Feed) Deliver(ctx context.Context, c *Consumer, d Delivery, send func()
 	return f.r.Await(int(bytes), func() error {
 		// A feed sees no progress, so the consumer stalls only after the time that the slowest reader may take.
 		f.r.since.Add(int64(min(time.Duration(bytes/stride)*patience, longSilence)))
-		return c.sendLarge(d, send)
+		return c.sendLarge(bytes, send)
 	})
 }
 
+// reserve returns when the feed has so many bytes, or when the stream has ended.
+func (f *Feed) reserve(ctx context.Context, c *Consumer, need int64) error {
+	if f.r.Fits(need) {
+		return nil
+	}
+	c.wait(true)
+	defer c.wait(false)
+	for {
+		waiting, cancel := context.WithTimeout(ctx, c.Every)
+		err := f.r.Hold(waiting, need)
+		cancel()
+		if err == nil || ctx.Err() != nil {
+			return context.Cause(ctx)
+		}
+		c.wait(false) // a heartbeat waits for the client, and not for the server
+		err = c.keepWaiting()
+		c.wait(true)
+		if err != nil {
+			return err
+		}
+	}
+}
+
+func (c *Consumer) wait(begins bool) {
+	if c.Waits != nil {
+		c.Waits(begins)
+	}
+}
+
 // sendLarge returns when the delivery has left. A stream takes a further frame only then.
-func (c *Consumer) sendLarge(d Delivery, send func() error) error {
+func (c *Consumer) sendLarge(bytes int64, send func() error) error {
 	if c.Announce == nil {
 		err := send()
 		if err != nil {
@@ -95,11 +110,11 @@ func (c *Consumer) sendLarge(d Delivery, send func() error) error {
 		}
 		return c.Heartbeat()
 	}
-	err := c.Announce(d)
+	err := c.Announce(bytes)
 	if err != nil {
 		return err
 	}
-	return cmp.Or(send(), c.Announce(Delivery{})) // the stream may outlive an error of the load
+	return cmp.Or(send(), c.Announce(0)) // the stream may outlive an error of the load
 }
 
 // Hold gets room for at least so many bytes, as [Request.Hold] does.

@@ -37,8 +37,9 @@ type Meter struct {
 
 	strangers strangers
 	rooms     rooms
-	halted    atomic.Int32 // bodies whose rest waits for memory
-	epoch     time.Time    // of clock
+	halted    atomic.Int32  // bodies whose rest waits for memory
+	turns     atomic.Uint64 // large deliveries so far
+	epoch     time.Time     // of clock
 
 	sweeping atomic.Bool
 	sweeps   sync.WaitGroup

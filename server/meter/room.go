@@ -63,7 +63,7 @@ type stake struct {
 	at      int           // in stakes
 	granted chan struct{} // nil unless it waits for want
 	window  bool          // it is for data that others must load first
-	timed   bool          // see Delivery.Timed
+	turn    uint64        // of a large delivery, otherwise 0; see passes
 }
 
 // block says whether the stake waits, with 1, or waits no longer, with -1.
@@ -165,7 +165,7 @@ func (o *room) fits(s *stake, n int64) bool {
 	switch {
 	case more <= 0:
 		return true
-	case more > free:
+	case more > free, o.passes(s):
 		return false
 	case o.lends || withinShare(s.party.claim(more), free-more+1):
 		return true
@@ -176,7 +176,23 @@ func (o *room) fits(s *stake, n int64) bool {
 	if s.granted == nil {
 		running -= s.n
 	}
-	return o.memory && !s.window && running == 0 && free-more >= o.mu.most/8
+	return o.memory && !s.window && running <= o.minor(s) && free-more >= o.mu.most/8
+}
+
+// passes reports whether a large delivery would pass an earlier one of its user. Otherwise a steady flow of 1 MB would keep out
+// one of 15 MB for ever. Small deliveries do pass, so that a few stalled workers do not stop them.
+func (o *room) passes(s *stake) bool {
+	return s.turn != 0 && slices.ContainsFunc(o.mu.queue, func(other *stake) bool {
+		return other.granted != nil && other.turn != 0 && other.turn < s.turn && other.party.user == s.party.user
+	})
+}
+
+// minor returns how much the other requests of a user may have while a stake goes beyond the share.
+func (o *room) minor(s *stake) int64 {
+	if s.turn == 0 {
+		return 0
+	}
+	return o.mu.most / 8 // small deliveries never all end at once
 }
 
 // grant serves the waiting requests that fit now.
@@ -326,13 +342,10 @@ func (o *room) relieve() {
 	var all []debtor
 	var wanted int64
 	o.mu.Lock()
-	least := map[*tally]int64{} // the smallest claim that waits, by user; timed ones have none
+	least := map[*tally]int64{} // the smallest claim that waits, by user
 	for _, s := range o.mu.queue {
 		wanted += s.want - s.n
 		user := s.party.user // all anonymous callers are one user
-		if s.timed {
-			user = nil
-		}
 		claim, known := least[user]
 		if !known || s.party.claim(0) < claim {
 			least[user] = s.party.claim(0)

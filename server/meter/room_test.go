@@ -378,7 +378,7 @@ func (g *gateway) deaf(ctx context.Context, user string) <-chan error {
 	result := make(chan error, 1)
 	c := &Consumer{Heartbeat: func() error { return nil }, Every: time.Second, End: end}
 	go func() {
-		result <- g.Feed(Delivers, Party{user, "a"}).Deliver(ctx, c, Delivery{Bytes: 15 << 20}, func() error {
+		result <- g.Feed(Delivers, Party{user, "a"}).Deliver(ctx, c, 15<<20, func() error {
 			<-ctx.Done()
 			return context.Cause(ctx)
 		})
@@ -390,10 +390,9 @@ func (g *gateway) deaf(ctx context.Context, user string) <-chan error {
 func TestAConsumerGivesWayToItsOwnUserOnlyAfterALongSilence(t *testing.T) {
 	const transfer = 15 << 20 / stride * patience
 	for _, tt := range []struct {
-		user  string
-		timed bool
-		want  time.Duration
-	}{{"ada", false, transfer + longSilence}, {"ada", true, transfer + patience}, {"bob", false, transfer + patience}} {
+		user string
+		want time.Duration
+	}{{"ada", transfer + longSilence}, {"bob", transfer + patience}} {
 		user, want := tt.user, tt.want
 		withGateway(t, func(t *testing.T, g *gateway) {
 			ctx, cancel := context.WithCancel(t.Context())
@@ -406,7 +405,7 @@ func TestAConsumerGivesWayToItsOwnUserOnlyAfterALongSilence(t *testing.T) {
 				heartbeats++
 				return nil
 			}}
-			err := g.Feed(Delivers, Party{user, "a"}).Deliver(t.Context(), c, Delivery{15 << 20, tt.timed}, func() error { return nil })
+			err := g.Feed(Delivers, Party{user, "a"}).Deliver(t.Context(), c, 15<<20, func() error { return nil })
 			synctest.Wait()
 			waited := time.Since(began) // the time of the bubble passes only while all wait
 			if err != nil || waited.Round(time.Second) != want || heartbeats < want/time.Second || len(first)+len(second) == 0 {
@@ -424,9 +423,39 @@ func TestAStreamThatHasEndedWaitsForNoRoom(t *testing.T) {
 		g.deaf(ctx, "ada")
 		g.deaf(ctx, "ada")
 		c := &Consumer{Every: time.Second, Heartbeat: func() error { return nil }, Ended: func() error { return io.EOF }}
-		err := g.Feed(Delivers, Party{"ada", "a"}).Deliver(ctx, c, Delivery{Bytes: 15 << 20}, func() error { return nil })
+		err := g.Feed(Delivers, Party{"ada", "a"}).Deliver(ctx, c, 15<<20, func() error { return nil })
 		if !errors.Is(err, io.EOF) {
 			t.Errorf("the delivery ends with %v", err)
 		}
 	})
+}
+
+// Some deliveries of the same user are always under way.
+func TestSmallerDeliveriesDoNotKeepOutALargeOne(t *testing.T) {
+	for _, size := range []int64{64 << 10, 1 << 20} {
+		withGateway(t, func(t *testing.T, g *gateway) {
+			g.rooms.bytes[Delivers].mu.most /= 2 // as at a small server
+			ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+			defer time.Sleep(time.Second)
+			defer cancel()
+			deliver := func(bytes int64, takes time.Duration) error {
+				c := &Consumer{Every: time.Second, Heartbeat: func() error { return nil }}
+				return g.Feed(Delivers, Party{"ada", "a"}).Deliver(ctx, c, bytes, func() error {
+					time.Sleep(takes)
+					return ctx.Err()
+				})
+			}
+			for i := range time.Duration(12) {
+				go func() {
+					for deliver(size, 100*time.Millisecond+i*7*time.Millisecond) == nil {
+					}
+				}()
+			}
+			synctest.Wait()
+			err := deliver(16<<20, 0)
+			if err != nil {
+				t.Errorf("beside deliveries of %d bytes: %v", size, err)
+			}
+		})
+	}
 }

@@ -49,6 +49,7 @@ func (s *Service) Attach(sub *Subscription, credit dispatch.Credit) error {
 		return err
 	}
 	t.d.Belong(sub.ID, &s.clients, sub.Process)
+	t.d.SetClock(sub.ID, &sub.Clock)
 	if t.owners.on && sub.Group != "" {
 		t.d.Enrol(sub.ID, sub.Group)
 	}

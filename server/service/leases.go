@@ -207,7 +207,7 @@ func (s *Service) settleLeased(t *durableDispatch, x *Receipts, now cluster.Now)
 		s.endLeases(t, t.d.Return(x.Lease, x.Range, nil))
 	case perdurepb.LeaseSettlement_VERB_EXTEND:
 		time := s.leaseTime(t, x.Time)
-		t.d.Extend(x.Lease, x.First, x.Last, s.clock(now)+time)
+		t.d.Extend(x.Lease, x.First, x.Last, s.clock(now), s.clock(now)+time)
 		t.leasing.record(store.Lease{Range: x.Range, ID: x.Lease, For: time})
 	case perdurepb.LeaseSettlement_VERB_REJECT:
 		t.releases, _ = t.d.Reject(x.Lease, x.First, x.Last, t.releases)

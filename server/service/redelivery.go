@@ -74,7 +74,7 @@ func (s *Service) giveBack(t *durableDispatch, from *Subscription, n Nack, now c
 		}
 		return v == dispatch.OK
 	case n.How == Extended:
-		return t.d.Extend(sub, n.First, n.Last, s.clock(now)+n.Delay) == dispatch.OK
+		return t.d.Extend(sub, n.First, n.Last, s.clock(now), s.clock(now)+n.Delay) == dispatch.OK
 	case t.rules.Backoff || s.mayHold(from, n.Delay):
 		notBefore = dispatch.Hold
 	case n.Delay > 0:

@@ -24,6 +24,11 @@ func (s *Service) SetBurst(id uint64, messages uint32) {
 	}
 }
 
+// StopClock stops the clock of a stream while that waits for memory, or ends such a wait.
+func (s *Service) StopClock(c *dispatch.Clock, stops bool, now cluster.Now) {
+	c.Wait(stops, s.clock(now))
+}
+
 // Settle applies a subscriber's acknowledgements and nacks. A subscription that has
 // ended owns no messages.
 func (s *Service) Settle(id uint64, m Settlement, now cluster.Now) {

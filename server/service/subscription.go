@@ -91,6 +91,9 @@ type Subscription struct {
 	// Room is the credit for messages that are not stored, in bytes.
 	Room uint64
 
+	// Clock times the messages that the subscriber holds. The owner stops it with Service.StopClock.
+	Clock dispatch.Clock
+
 	left     int64 // messages of credit; see Steer for less than 0
 	listed   bool  // the record lists its holder
 	consumes bool  // it has had credit, or has asked for a message

@@ -2389,7 +2389,9 @@ type SubscribeRequest struct {
 	Steer     *Steer                 `protobuf:"bytes,7,opt,name=steer,proto3" json:"steer,omitempty"`  // only if SubscribeOpened.steers is set. It takes effect after settle, and before credit
 	// With heartbeat alone, and only if SubscribeOpened.shares_heartbeats is set: a random number, always the same on one stream.
 	// Until its next frame, this stream lives on the heartbeats with that number on any stream of the connection.
-	Pulse         uint64 `protobuf:"fixed64,8,opt,name=pulse,proto3" json:"pulse,omitempty"`
+	Pulse uint64 `protobuf:"fixed64,8,opt,name=pulse,proto3" json:"pulse,omitempty"`
+	// Only a server that relays the stream sends it, in a frame of its own: it has begun or ceased to wait for memory.
+	RelayWaits    *bool `protobuf:"varint,9,opt,name=relay_waits,json=relayWaits,proto3,oneof" json:"relay_waits,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2478,6 +2480,13 @@ func (x *SubscribeRequest) GetPulse() uint64 {
 		return x.Pulse
 	}
 	return 0
+}
+
+func (x *SubscribeRequest) GetRelayWaits() bool {
+	if x != nil && x.RelayWaits != nil {
+		return *x.RelayWaits
+	}
+	return false
 }
 
 // Steer changes the limits of a subscriber, or asks for one message. The server answers each one with Steered.
@@ -5724,7 +5733,8 @@ type TakeRequest struct {
 	// Leases of takes that must not wait for new messages. They get what is deliverable after the settlements
 	// of this frame, or nothing.
 	Hurry         []uint64 `protobuf:"fixed64,8,rep,packed,name=hurry,proto3" json:"hurry,omitempty"`
-	Ticket        uint64   `protobuf:"varint,9,opt,name=ticket,proto3" json:"ticket,omitempty"` // not 0 if the frame has abandon or settlements; the result repeats it
+	Ticket        uint64   `protobuf:"varint,9,opt,name=ticket,proto3" json:"ticket,omitempty"`                                  // not 0 if the frame has abandon or settlements; the result repeats it
+	RelayWaits    *bool    `protobuf:"varint,10,opt,name=relay_waits,json=relayWaits,proto3,oneof" json:"relay_waits,omitempty"` // as in SubscribeRequest
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -5820,6 +5830,13 @@ func (x *TakeRequest) GetTicket() uint64 {
 		return x.Ticket
 	}
 	return 0
+}
+
+func (x *TakeRequest) GetRelayWaits() bool {
+	if x != nil && x.RelayWaits != nil {
+		return *x.RelayWaits
+	}
+	return false
 }
 
 // Take asks for messages. It waits for the first one until the client hurries or abandons it.
@@ -19850,7 +19867,7 @@ const file_api_perdure_v1_perdure_proto_rawDesc = "" +
 	"\x06missed\x18\t \x01(\x04R\x06missed\x12\x16\n" +
 	"\x06stores\x18\n" +
 	" \x03(\tR\x06stores\x12\x1a\n" +
-	"\bunwanted\x18\v \x01(\fR\bunwanted\"\xb5\x02\n" +
+	"\bunwanted\x18\v \x01(\fR\bunwanted\"\xeb\x02\n" +
 	"\x10SubscribeRequest\x12-\n" +
 	"\x04open\x18\x01 \x01(\v2\x19.perdure.v1.SubscribeOpenR\x04open\x12*\n" +
 	"\x06settle\x18\x02 \x01(\v2\x12.perdure.v1.SettleR\x06settle\x12*\n" +
@@ -19859,7 +19876,10 @@ const file_api_perdure_v1_perdure_proto_rawDesc = "" +
 	"\x05close\x18\x05 \x01(\bR\x05close\x12'\n" +
 	"\x05begun\x18\x06 \x01(\v2\x11.perdure.v1.BegunR\x05begun\x12'\n" +
 	"\x05steer\x18\a \x01(\v2\x11.perdure.v1.SteerR\x05steer\x12\x14\n" +
-	"\x05pulse\x18\b \x01(\x06R\x05pulse\"p\n" +
+	"\x05pulse\x18\b \x01(\x06R\x05pulse\x12$\n" +
+	"\vrelay_waits\x18\t \x01(\bH\x00R\n" +
+	"relayWaits\x88\x01\x01B\x0e\n" +
+	"\f_relay_waits\"p\n" +
 	"\x05Steer\x12\x14\n" +
 	"\x05token\x18\x01 \x01(\x04R\x05token\x12\x14\n" +
 	"\x05shift\x18\x02 \x01(\x03R\x05shift\x12\x10\n" +
@@ -20153,7 +20173,7 @@ const file_api_perdure_v1_perdure_proto_rawDesc = "" +
 	"messageTtl\"H\n" +
 	"\aSettled\x12\x14\n" +
 	"\x05token\x18\x01 \x01(\x04R\x05token\x12'\n" +
-	"\x05error\x18\x02 \x01(\v2\x11.perdure.v1.ErrorR\x05error\"\xa0\x02\n" +
+	"\x05error\x18\x02 \x01(\v2\x11.perdure.v1.ErrorR\x05error\"\xd6\x02\n" +
 	"\vTakeRequest\x12\x1a\n" +
 	"\bendpoint\x18\x01 \x01(\tR\bendpoint\x12\x18\n" +
 	"\adurable\x18\x02 \x01(\tR\adurable\x12\x12\n" +
@@ -20163,7 +20183,11 @@ const file_api_perdure_v1_perdure_proto_rawDesc = "" +
 	"\vsettlements\x18\x06 \x03(\v2\x1b.perdure.v1.LeaseSettlementR\vsettlements\x12&\n" +
 	"\x05takes\x18\a \x03(\v2\x10.perdure.v1.TakeR\x05takes\x12\x14\n" +
 	"\x05hurry\x18\b \x03(\x06R\x05hurry\x12\x16\n" +
-	"\x06ticket\x18\t \x01(\x04R\x06ticket\"\xbb\x01\n" +
+	"\x06ticket\x18\t \x01(\x04R\x06ticket\x12$\n" +
+	"\vrelay_waits\x18\n" +
+	" \x01(\bH\x00R\n" +
+	"relayWaits\x88\x01\x01B\x0e\n" +
+	"\f_relay_waits\"\xbb\x01\n" +
 	"\x04Take\x12\x14\n" +
 	"\x05lease\x18\x01 \x01(\x06R\x05lease\x12!\n" +
 	"\fmax_messages\x18\x02 \x01(\rR\vmaxMessages\x12\x1b\n" +
@@ -22112,6 +22136,8 @@ func file_api_perdure_v1_perdure_proto_init() {
 	if File_api_perdure_v1_perdure_proto != nil {
 		return
 	}
+	file_api_perdure_v1_perdure_proto_msgTypes[19].OneofWrappers = []any{}
+	file_api_perdure_v1_perdure_proto_msgTypes[57].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{

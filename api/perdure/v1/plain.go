@@ -171,7 +171,7 @@ func (d *Delivery) decodePlain(b []byte, room []uint64) bool {
 }
 
 func (m *SubscribeRequest) appendPlain(b []byte) ([]byte, bool) {
-	if m.Open != nil || m.Heartbeat || m.Pulse != 0 || m.Close || m.Begun != nil || m.Steer != nil || len(m.unknownFields) > 0 {
+	if m.Open != nil || m.Heartbeat || m.Pulse != 0 || m.Close || m.Begun != nil || m.Steer != nil || m.RelayWaits != nil || len(m.unknownFields) > 0 {
 		return nil, false
 	}
 	if s, from := m.Settle, len(b); s != nil {

@@ -93,9 +93,6 @@ func operatorOf(ctx context.Context) *operator {
 	return o
 }
 
-// InProcess reports whether a call comes from a gateway of this server.
-func InProcess(ctx context.Context) bool { return operatorOf(ctx) != nil }
-
 // OperatorAddress returns the remote address of a connection within the process, whose calls are those of who.
 // disconnected, unless it is nil, learns that an operator has ended or refused a stream, before the client does. It must not block.
 func OperatorAddress(who access.Principal, disconnected func(why string)) net.Addr {

@@ -8,7 +8,6 @@ import (
 	"google.golang.org/grpc/mem"
 
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
-	"github.com/perdure/perdure/server/meter"
 )
 
 // A relay learns the size of a frame only when it has the frame in memory. So a leader announces each large delivery to a
@@ -20,8 +19,8 @@ import (
 // Example: the leader sends "8 MB of store orders", the delivery, and "0". The relay waits for room after the first frame.
 
 // Announce sends an announcement.
-func Announce(to grpc.ServerStream, store string, d meter.Delivery) error {
-	text := append(binary.AppendUvarint([]byte{0}, uint64(d.Bytes)), store...)
+func Announce(to grpc.ServerStream, store string, bytes int64) error {
+	text := append(binary.AppendUvarint([]byte{0}, uint64(bytes)), store...)
 	var f perdurepb.RawFrame
 	err := perdurepb.Codec().Unmarshal(mem.BufferSlice{mem.SliceBuffer(text)}, &f)
 	if err != nil {
@@ -35,7 +34,7 @@ type Frame struct {
 	Raw       perdurepb.RawFrame
 	Announces bool
 	Store     string
-	Delivery  meter.Delivery
+	Bytes     int64
 }
 
 // FrameCodec returns a codec that decodes only into a [Frame].
@@ -54,6 +53,6 @@ func (c frameCodec) Unmarshal(data mem.BufferSlice, v any) error {
 	}
 	text := data.Materialize()[len(first):]
 	bytes, n := binary.Uvarint(text)
-	f.Delivery, f.Store = meter.Delivery{Bytes: int64(bytes)}, string(text[max(n, 0):])
+	f.Bytes, f.Store = int64(bytes), string(text[max(n, 0):])
 	return nil
 }

@@ -3,28 +3,13 @@ package messaging
 import (
 	"errors"
 
-	"google.golang.org/grpc"
-
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
 	"github.com/perdure/perdure/cluster"
 	"github.com/perdure/perdure/message"
 	"github.com/perdure/perdure/server/fault"
-	"github.com/perdure/perdure/server/internal/base/guard"
-	"github.com/perdure/perdure/server/internal/base/streaming"
 	"github.com/perdure/perdure/server/internal/state/route"
-	"github.com/perdure/perdure/server/meter"
 	"github.com/perdure/perdure/server/service"
 )
-
-// feed returns what a stream needs to reserve the memory of its deliveries. heartbeat is a frame of that stream.
-func (msg *Messaging) feed(stream grpc.ServerStream, t *route.Target, heartbeat any, end func(error)) (*meter.Feed, meter.Consumer) {
-	feed, announced := msg.Guard.Deliveries(stream.Context(), t.Store.Name)
-	c := meter.Consumer{Heartbeat: func() error { return stream.SendMsg(heartbeat) }, Every: t.Cluster.Tuning.ClientHeartbeat, End: end}
-	if announced {
-		c.Announce = func(d meter.Delivery) error { return streaming.Announce(stream, t.Store.Name, d) }
-	}
-	return feed, c
-}
 
 func (p *subscribeStream) send(items []delivered) error {
 	read := cutter{log: p.target.Service.Log, cache: &p.messaging.cuts, at: p.at}
@@ -69,16 +54,7 @@ func (p *subscribeStream) send(items []delivered) error {
 // deliver reads the bodies from the log and sends them: the whole stored batch, or only
 // the messages of it that were handed out.
 func (p *subscribeStream) deliver(read *cutter, d *service.Delivery) error {
-	ctx := p.stream.Context()
-	if err := meter.Of(ctx).Room(ctx); err != nil {
-		return err
-	}
-	var err error
-	if d.Timeout > 0 && !guard.InProcess(ctx) {
-		err = p.loadAndSend(read, d) // its ack_timeout runs already, so a wait for room could fail it unseen
-	} else {
-		err = p.feed.Deliver(ctx, &p.consumer, meter.Delivery{Bytes: int64(d.Bytes), Timed: d.Timeout > 0}, func() error { return p.loadAndSend(read, d) })
-	}
+	err := p.feed.deliver(p.stream.Context(), d.Bytes, func() error { return p.loadAndSend(read, d) })
 	if errors.Is(err, cluster.ErrCollected) {
 		return p.deliverMoved(read, d)
 	}

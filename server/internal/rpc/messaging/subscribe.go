@@ -65,8 +65,7 @@ type subscribeStream struct {
 	withholds bool       // a delivery was damaged; used by the sender
 	rests     bool       // the last frame was a shared heartbeat; used by the sender
 
-	feed      *meter.Feed // used by the sender
-	consumer  meter.Consumer
+	feed      feed
 	response  perdurepb.SubscribeResponse // used by the sender, again and again
 	described perdurepb.Delivery
 
@@ -125,8 +124,6 @@ func (p *subscribeStream) begin(ctx context.Context, end func(error)) error {
 	p.target, p.out, p.liveness = t, streaming.NewOutbox[delivered](), liveness(t)
 	p.window, p.steers, p.posted = make(streaming.Window, settleWindow), make(streaming.Window, settleWindow), make(chan struct{}, maxPosted)
 	p.idle = open.GetIdle()
-	p.feed, p.consumer = msg.feed(p.stream, t, subscribeHeartbeat, end)
-	p.consumer.Ended = p.whyOver
 	if p.release, err = msg.Streams.AddTo(t.Store.ID, p.out.End); err != nil {
 		return err
 	}
@@ -138,6 +135,8 @@ func (p *subscribeStream) begin(ctx context.Context, end func(error)) error {
 		return t.StreamFault(err)
 	}
 	p.attached = true
+	heartbeat := func() error { return p.stream.Send(subscribeHeartbeat) }
+	p.feed.open(msg, p.stream, t, &p.sub.Clock, meter.Consumer{Heartbeat: heartbeat, End: end, Ended: p.whyOver})
 	opened.Steers, opened.SharesHeartbeats, opened.ClusterId = true, true, t.Cluster.ID
 	guard.DescribeStream(ctx, hosted.Subscriber{Durable: p.name, Service: t.Service, ID: p.sub.ID})
 	if err := p.stream.Send(&perdurepb.SubscribeResponse{Opened: opened}); err != nil {
@@ -235,6 +234,8 @@ func (p *subscribeStream) take(ctx context.Context, m *perdurepb.SubscribeReques
 	switch {
 	case m.GetOpen() != nil:
 		return fault.Newf(perdurepb.Reason_REASON_INVALID_ARGUMENT, "this subscribe stream is open already")
+	case m.RelayWaits != nil:
+		return p.liveness.Hold(func() error { return p.feed.hearRelay(ctx, m.GetRelayWaits()) })
 	case m.GetSettle() == nil && m.GetCredit() == nil && m.GetSteer() == nil:
 		return nil
 	}

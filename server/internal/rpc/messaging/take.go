@@ -63,6 +63,7 @@ type takeStream struct {
 	posted    streaming.Window // of frames that wait for their turn
 	liveness  *streaming.Liveness
 	over      atomic.Bool // the service has ended the stream
+	feed      feed
 
 	// Of the goroutine that sends.
 	frame *perdurepb.TakeResponse
@@ -107,6 +108,7 @@ func (msg *Messaging) Take(stream perdurepb.Messages_TakeServer) error {
 		p.close()
 		return t.StreamFault(err)
 	}
+	p.feed.open(msg, stream, t, &p.taker.Clock, meter.Consumer{Heartbeat: p.flushAndBeat, End: cancel, Ended: p.out.Ended})
 	opened := &perdurepb.TakeOpened{
 		Lineage: p.lineage, Ordered: p.ordered, HeartbeatMs: uint64(p.liveness.Heartbeat.Milliseconds()), TimeoutMs: uint64(p.liveness.Timeout.Milliseconds()),
 	}
@@ -186,7 +188,10 @@ func (p *takeStream) close() {
 	p.mu.unanswered = nil
 	p.mu.Unlock()
 	h := p.target.Service
-	h.Group.Go(func(cluster.Now) { h.Machine.CloseTaker(p.taker, unanswered) })
+	h.Group.Go(func(now cluster.Now) {
+		p.feed.close(now) // the leases outlast the stream
+		h.Machine.CloseTaker(p.taker, unanswered)
+	})
 }
 
 // receive passes the client's frames to the group, and returns why the stream ends.
@@ -208,6 +213,9 @@ func (p *takeStream) receive(ctx context.Context) error {
 
 // post hands a frame to the group.
 func (p *takeStream) post(ctx context.Context, m *perdurepb.TakeRequest) error {
+	if m.RelayWaits != nil {
+		return p.liveness.Hold(func() error { return p.feed.hearRelay(ctx, m.GetRelayWaits()) })
+	}
 	call, weight, err := p.call(m)
 	if err != nil || weight == 0 {
 		return err
@@ -341,6 +349,15 @@ func (p *takeStream) heartbeat() error {
 	return p.stream.Send(&perdurepb.TakeResponse{})
 }
 
+// flushAndBeat is the heartbeat of a stream that waits for room.
+func (p *takeStream) flushAndBeat() error {
+	err := p.flush()
+	if err != nil {
+		return err
+	}
+	return p.stream.Send(&perdurepb.TakeResponse{})
+}
+
 // send sends answers in as few frames as their size allows. The answers that the log has not recorded come
 // last, when a majority has confirmed that this server still leads.
 func (p *takeStream) send(ctx context.Context, items []taken) error {
@@ -360,19 +377,10 @@ func (p *takeStream) send(ctx context.Context, items []taken) error {
 			opinions = append(opinions, outcome)
 			continue
 		}
-		for j := range a.Deliveries {
-			if err := p.add(ctx, &read, a.Lease, &a.Deliveries[j]); err != nil {
-				refused, err := p.cutShort(*a, j, err)
-				if err != nil {
-					return err
-				}
-				if refused != nil {
-					outcome.Error = refused.Proto()
-				}
-				break
-			}
+		err := p.deliver(ctx, &read, a, outcome)
+		if err != nil {
+			return err
 		}
-		p.frame.Outcomes = append(p.frame.Outcomes, outcome)
 	}
 	if err := p.flush(); err != nil || opinions == nil {
 		return err
@@ -384,11 +392,49 @@ func (p *takeStream) send(ctx context.Context, items []taken) error {
 	return p.flush()
 }
 
-// add reads the messages of a delivery, and adds them to the frame.
-func (p *takeStream) add(ctx context.Context, read *cutter, lease uint64, d *service.Delivery) error {
-	if err := meter.Of(ctx).Room(ctx); err != nil {
+// deliver waits until the messages of an answer have room, and adds them and the outcome to the frame. A large answer leaves at once.
+func (p *takeStream) deliver(ctx context.Context, read *cutter, a *service.Answer, outcome *perdurepb.TakeOutcome) error {
+	var bytes uint64
+	for i := range a.Deliveries {
+		bytes += a.Deliveries[i].Bytes
+	}
+	if !p.feed.Counts(int64(bytes)) {
+		return p.feed.deliver(ctx, bytes, func() error { return p.addAll(ctx, read, a, outcome) })
+	}
+	err := p.flush() // the earlier answers need not wait
+	if err != nil {
 		return err
 	}
+	return p.feed.deliver(ctx, bytes, func() error {
+		err := p.addAll(ctx, read, a, outcome)
+		if err != nil {
+			return err
+		}
+		return p.flush()
+	})
+}
+
+func (p *takeStream) addAll(ctx context.Context, read *cutter, a *service.Answer, outcome *perdurepb.TakeOutcome) error {
+	for i := range a.Deliveries {
+		err := p.add(ctx, read, a.Lease, &a.Deliveries[i])
+		if err == nil {
+			continue
+		}
+		refused, err := p.cutShort(*a, i, err)
+		if err != nil {
+			return err
+		}
+		if refused != nil {
+			outcome.Error = refused.Proto()
+		}
+		break
+	}
+	p.frame.Outcomes = append(p.frame.Outcomes, outcome)
+	return nil
+}
+
+// add reads the messages of a delivery, and adds them to the frame.
+func (p *takeStream) add(ctx context.Context, read *cutter, lease uint64, d *service.Delivery) error {
 	described := new(perdurepb.Delivery)
 	batch, err := load(p.target, read, d, described)
 	if errors.Is(err, cluster.ErrCollected) { // compaction has moved the messages, or they were deleted

@@ -44,9 +44,6 @@ const (
 	// narrowWindow does that for the watches of a gateway, which have a connection of their own.
 	narrowWindow = 64 << 10
 
-	// waitingHeartbeat is the time between the heartbeats for a consumer whose delivery waits for room.
-	waitingHeartbeat = 250 * time.Millisecond
-
 	// relayIdle is how long a connection to another server stays open without calls.
 	relayIdle = time.Minute
 	// reachTimeout bounds the wait for a connection to another server.
@@ -252,8 +249,8 @@ func (r *Relay) Carry(_ any, stream grpc.ServerStream) error {
 		return fault.Of(err)
 	}
 	window, copyBack, codec := int32(relayWindow), back, streaming.FrameCodec()
-	heartbeat := heartbeats[method]
-	if heartbeat != nil {
+	frames, delivers := consumers[method]
+	if delivers {
 		behalf = guard.Reserving(behalf)
 	}
 	if meter.Of(stream.Context()) == nil && method == perdurepb.Messages_WatchKeys_FullMethodName {
@@ -265,11 +262,6 @@ func (r *Relay) Carry(_ any, stream grpc.ServerStream) error {
 	}
 	ctx, cancel := context.WithCancelCause(behalf)
 	defer cancel(nil)
-	if heartbeat != nil {
-		copyBack = func(from grpc.ClientStream, to grpc.ServerStream) error {
-			return r.deliver(ctx, from, to, heartbeat, cancel)
-		}
-	}
 	release, err := r.Streams.Add(func(why error) { cancel(fault.Unrelayed(why)) })
 	if err != nil {
 		return fault.Of(err)
@@ -283,8 +275,13 @@ func (r *Relay) Carry(_ any, stream grpc.ServerStream) error {
 	defer end()
 	there, err := c.NewStream(onward, &grpc.StreamDesc{ClientStreams: true, ServerStreams: true}, method, grpc.ForceCodecV2(codec))
 	if err == nil {
-		r.Process.Spawn(func() { forward(stream, there, cancel) })
-		err = copyBack(there, stream)
+		up := &upstream{ClientStream: there}
+		r.Process.Spawn(func() { forward(stream, up, cancel) })
+		if delivers {
+			err = r.deliver(ctx, up, stream, frames, cancel)
+		} else {
+			err = copyBack(there, stream)
+		}
 	}
 	if cause := context.Cause(ctx); cause != nil && stream.Context().Err() == nil {
 		return cause
@@ -341,31 +338,6 @@ func copyFrames(from grpc.ClientStream, to grpc.ServerStream, f *streaming.Frame
 		if err := held.Behind(relayWindow, func() error { return to.SendMsg(&f.Raw) }); err != nil {
 			f.Raw.Release()
 			return err
-		}
-	}
-}
-
-// heartbeats has a heartbeat for each method whose deliveries the leader announces.
-var heartbeats = map[string]any{
-	perdurepb.Messages_Subscribe_FullMethodName: &perdurepb.SubscribeResponse{Heartbeat: true},
-}
-
-// deliver is back for a consumer. It takes room for each large delivery before it reads that, as a leader does before it loads one.
-func (r *Relay) deliver(ctx context.Context, from grpc.ClientStream, to grpc.ServerStream, heartbeat any, cancel context.CancelCauseFunc) error {
-	c := &meter.Consumer{Heartbeat: func() error { return to.SendMsg(heartbeat) }, Every: waitingHeartbeat}
-	c.End = func(why error) {
-		cancel(why)
-		meter.Of(to.Context()).Disconnect() // nothing else ends a send to a remote client
-	}
-	f := new(streaming.Frame)
-	for {
-		err := copyFrames(from, to, f, false)
-		if err == nil {
-			feed, _ := r.Guard.Deliveries(to.Context(), f.Store)
-			err = feed.Deliver(ctx, c, f.Delivery, func() error { return copyFrames(from, to, f, true) })
-		}
-		if err != nil {
-			return statusOf(err)
 		}
 	}
 }

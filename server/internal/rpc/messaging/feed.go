@@ -1,0 +1,70 @@
+package messaging
+
+import (
+	"context"
+
+	"google.golang.org/grpc"
+
+	"github.com/perdure/perdure/cluster"
+	"github.com/perdure/perdure/durable/dispatch"
+	"github.com/perdure/perdure/server/internal/base/streaming"
+	"github.com/perdure/perdure/server/internal/state/route"
+	"github.com/perdure/perdure/server/meter"
+)
+
+// feed reserves the memory of a stream's deliveries. It stops the clock of the stream while this server or a relay waits for room.
+type feed struct {
+	*meter.Feed // used by the sender
+	consumer    meter.Consumer
+	target      *route.Target
+	clock       *dispatch.Clock // used in turns
+	relayWaits  bool            // used in turns
+	closed      bool            // used in turns
+}
+
+// open prepares the feed of a stream. The consumer needs only Heartbeat, End and Ended.
+func (f *feed) open(msg *Messaging, stream grpc.ServerStream, t *route.Target, clock *dispatch.Clock, c meter.Consumer) {
+	var announced bool
+	f.Feed, announced = msg.Guard.Deliveries(stream.Context(), t.Store.Name)
+	if announced {
+		c.Announce = func(bytes int64) error { return streaming.Announce(stream, t.Store.Name, bytes) }
+	}
+	c.Every, c.Waits = t.Cluster.Tuning.ClientHeartbeat, f.wait
+	f.consumer, f.target, f.clock = c, t, clock
+}
+
+// deliver calls send when so many bytes have room. A client that has not shown that it reads gets none.
+func (f *feed) deliver(ctx context.Context, bytes uint64, send func() error) error {
+	err := meter.Of(ctx).Room(ctx)
+	if err != nil {
+		return err
+	}
+	return f.Deliver(ctx, &f.consumer, int64(bytes), send)
+}
+
+func (f *feed) wait(begins bool) {
+	h := f.target.Service
+	h.Group.Go(func(now cluster.Now) { h.Machine.StopClock(f.clock, begins, now) })
+}
+
+// hearRelay takes the field relay_waits of a frame. It returns after the turn, so such frames cannot pile up.
+func (f *feed) hearRelay(ctx context.Context, waits bool) error {
+	if f.consumer.Announce == nil {
+		return nil // no relay has sent it
+	}
+	return f.target.Service.Group.Do(ctx, func(now cluster.Now) { f.setRelayWaits(waits, now) })
+}
+
+// setRelayWaits runs in a turn of the group.
+func (f *feed) setRelayWaits(waits bool, now cluster.Now) {
+	if waits != f.relayWaits && !f.closed {
+		f.relayWaits = waits
+		f.target.Service.Machine.StopClock(f.clock, waits, now)
+	}
+}
+
+// close ends the wait of a relay, because it can no longer say so. It runs in a turn of the group.
+func (f *feed) close(now cluster.Now) {
+	f.setRelayWaits(false, now)
+	f.closed = true
+}

@@ -1,0 +1,99 @@
+package relay
+
+import (
+	"context"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"google.golang.org/grpc"
+
+	perdurepb "github.com/perdure/perdure/api/perdure/v1"
+	"github.com/perdure/perdure/server/internal/base/streaming"
+	"github.com/perdure/perdure/server/meter"
+)
+
+// waitingHeartbeat is the time between the heartbeats for a consumer whose delivery waits for room.
+const waitingHeartbeat = 250 * time.Millisecond
+
+// ownFrames are the frames that a relay itself sends on the stream of a consumer.
+type ownFrames struct {
+	heartbeat any                  // to the client
+	waits     func(waits bool) any // to the leader, which stops the clock of the stream meanwhile
+}
+
+// consumers has each method whose deliveries the leader announces.
+var consumers = map[string]ownFrames{
+	perdurepb.Messages_Subscribe_FullMethodName: {
+		&perdurepb.SubscribeResponse{Heartbeat: true}, func(waits bool) any { return &perdurepb.SubscribeRequest{RelayWaits: &waits} },
+	},
+	perdurepb.Messages_Take_FullMethodName: {
+		&perdurepb.TakeResponse{}, func(waits bool) any { return &perdurepb.TakeRequest{RelayWaits: &waits} },
+	},
+}
+
+// deliver is back for a consumer. It takes room for each large delivery before it reads that, as a leader does before it loads one.
+func (r *Relay) deliver(ctx context.Context, from *upstream, to grpc.ServerStream, own ownFrames, cancel context.CancelCauseFunc) error {
+	c := &meter.Consumer{Heartbeat: func() error { return to.SendMsg(own.heartbeat) }, Every: waitingHeartbeat}
+	c.End = func(why error) {
+		cancel(why)
+		meter.Of(to.Context()).Disconnect() // nothing else ends a send to a remote client
+	}
+	c.Waits = func(begins bool) {
+		from.waits.Store(begins)
+		if from.telling.CompareAndSwap(false, true) {
+			r.Process.Spawn(func() { from.tell(own) }) // the leader may not read until its delivery has left
+		}
+	}
+	f := new(streaming.Frame)
+	for {
+		err := copyFrames(from, to, f, false)
+		if err == nil {
+			feed, _ := r.Guard.Deliveries(to.Context(), f.Store)
+			err = feed.Deliver(ctx, c, f.Bytes, func() error { return copyFrames(from, to, f, true) })
+		}
+		if err != nil {
+			return statusOf(err)
+		}
+	}
+}
+
+// upstream is the stream to the other server. The relay sends on it beside its client.
+type upstream struct {
+	grpc.ClientStream
+	waits   atomic.Bool // the relay waits for room
+	telling atomic.Bool // a call of tell has yet to read waits
+
+	mu struct {
+		sync.Mutex
+		told   bool // what the leader knows of waits
+		closed bool // a further send would fail the whole stream
+	}
+}
+
+// SendMsg implements [grpc.ClientStream].
+func (u *upstream) SendMsg(m any) error {
+	u.mu.Lock()
+	defer u.mu.Unlock()
+	return u.ClientStream.SendMsg(m)
+}
+
+// CloseSend implements [grpc.ClientStream].
+func (u *upstream) CloseSend() error {
+	u.mu.Lock()
+	defer u.mu.Unlock()
+	u.mu.closed = true
+	return u.ClientStream.CloseSend()
+}
+
+// tell tells the leader whether the relay waits now, unless it knows that.
+func (u *upstream) tell(own ownFrames) {
+	u.mu.Lock()
+	defer u.mu.Unlock()
+	u.telling.Store(false)
+	waits := u.waits.Load()
+	if waits != u.mu.told && !u.mu.closed {
+		u.mu.told = waits
+		_ = u.ClientStream.SendMsg(own.waits(waits)) // the other direction has the reason
+	}
+}
