@@ -3,6 +3,8 @@
 package dataapi
 
 import (
+	"context"
+	"errors"
 	"strings"
 	"testing"
 	"time"
@@ -95,6 +97,29 @@ func TestAReceiveWaitsForTheRoomOfItsAnswer(t *testing.T) {
 		got := messagesOf(v.Do("POST "+kitchen+"/receive", nil))
 		if len(got) != 1 || got[0].FailedDeliveries != 0 {
 			t.Errorf("the receive has %d messages", len(got))
+		}
+	})
+}
+
+func TestAnAbandonedTakeIsNotLoaded(t *testing.T) {
+	t.Parallel()
+	testnet.Bubble(t, func(t *testing.T) {
+		const size = 1 << 20
+		n, v := single(t)
+		v.Do("POST "+orders+"/messages", bodies(strings.Repeat("a", size)))
+		n.fillRoom(meter.Delivers, 10*time.Second)
+		c, before := n.Connect(), n.Traffic()
+		for range 3 {
+			ctx, cancel := context.WithTimeout(t.Context(), 2*time.Second)
+			_, err := c.Take(ctx, "orders", "kitchen", client.TakeOptions{Wait: time.Minute})
+			cancel()
+			if !errors.Is(err, context.DeadlineExceeded) {
+				t.Fatalf("a take without room: %v", err)
+			}
+		}
+		taken := must(c.Take(t.Context(), "orders", "kitchen", client.TakeOptions{Wait: time.Minute}))
+		if moved := n.Traffic() - before; len(taken) != 1 || moved > 2*size {
+			t.Errorf("%d messages have come in %d bytes", len(taken), moved)
 		}
 	})
 }

@@ -212,7 +212,10 @@ func (c *Call) Left() bool {
 // Room waits until there is room for data that the caller is about to load and send, and until
 // the client has shown that it reads. It returns an error if ctx ends before. A client
 // that has read much, and everything, waits only if clients hold twice as much as the limit.
-func (c *Call) Room(ctx context.Context) error {
+func (c *Call) Room(ctx context.Context) error { return c.RoomFor(ctx, &Consumer{}) }
+
+// RoomFor is Room for a consumer, which learns of a wait for the other clients.
+func (c *Call) RoomFor(ctx context.Context, consumer *Consumer) error {
 	if c == nil {
 		return nil
 	}
@@ -228,7 +231,9 @@ func (c *Call) Room(ctx context.Context) error {
 		most = -1 // it may never read
 	}
 	c.conn.mu.Unlock()
+	consumer.wait(true)
 	c.conn.meter.wait(c.conn, &c.out.held, most)
+	consumer.wait(false)
 	return context.Cause(ctx)
 }
 

@@ -179,11 +179,16 @@ func (o *room) fits(s *stake, n int64) bool {
 	return o.memory && !s.window && running <= o.minor(s) && free-more >= o.mu.most/8
 }
 
-// passes reports whether a large delivery would pass an earlier one of its user. Otherwise a steady flow of 1 MB would keep out
-// one of 15 MB for ever. Small deliveries do pass, so that a few stalled workers do not stop them.
+// passes reports whether a large delivery would pass an earlier one that it must not pass. Otherwise a steady flow of 1 MB would keep out
+// one of 15 MB for ever. It may pass one that waits for the share of another owner, and a small delivery may pass any. So a few stalled
+// workers stop only the large deliveries of their own owner.
 func (o *room) passes(s *stake) bool {
 	return s.turn != 0 && slices.ContainsFunc(o.mu.queue, func(other *stake) bool {
-		return other.granted != nil && other.turn != 0 && other.turn < s.turn && other.party.user == s.party.user
+		if other.granted == nil || other.turn == 0 || other.turn >= s.turn {
+			return false
+		}
+		owner := other.party.owner()
+		return owner == s.party.owner() || owner.used <= o.minor(other)
 	})
 }
 

@@ -430,31 +430,34 @@ func TestAStreamThatHasEndedWaitsForNoRoom(t *testing.T) {
 	})
 }
 
-// Some deliveries of the same user are always under way.
+// Some deliveries are always under way: of the same user, or of another one.
 func TestSmallerDeliveriesDoNotKeepOutALargeOne(t *testing.T) {
-	for _, size := range []int64{64 << 10, 1 << 20} {
+	for _, flow := range []struct {
+		user string
+		size int64
+	}{{"ada", 64 << 10}, {"ada", 1 << 20}, {"bob", 1 << 20}} {
 		withGateway(t, func(t *testing.T, g *gateway) {
-			g.rooms.bytes[Delivers].mu.most /= 2 // as at a small server
+			g.rooms.bytes[Delivers].mu.most /= 3 // as at a small server
 			ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 			defer time.Sleep(time.Second)
 			defer cancel()
-			deliver := func(bytes int64, takes time.Duration) error {
+			deliver := func(user string, bytes int64, takes time.Duration) error {
 				c := &Consumer{Every: time.Second, Heartbeat: func() error { return nil }}
-				return g.Feed(Delivers, Party{"ada", "a"}).Deliver(ctx, c, bytes, func() error {
+				return g.Feed(Delivers, Party{user, user}).Deliver(ctx, c, bytes, func() error {
 					time.Sleep(takes)
 					return ctx.Err()
 				})
 			}
 			for i := range time.Duration(12) {
 				go func() {
-					for deliver(size, 100*time.Millisecond+i*7*time.Millisecond) == nil {
+					for deliver(flow.user, flow.size, 100*time.Millisecond+i*7*time.Millisecond) == nil {
 					}
 				}()
 			}
 			synctest.Wait()
-			err := deliver(16<<20, 0)
+			err := deliver("ada", 16<<20, 0)
 			if err != nil {
-				t.Errorf("beside deliveries of %d bytes: %v", size, err)
+				t.Errorf("beside deliveries of %v: %v", flow, err)
 			}
 		})
 	}

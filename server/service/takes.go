@@ -39,8 +39,8 @@ type Taker struct {
 	Ended func(perdurepb.Reason)
 	// Served, if not nil, gets each delivery of a take before the log has its lease. A simulation judges the choice then.
 	Served func(Delivery)
-	// Clock times the leases that the stream has taken. The owner stops it with Service.StopClock.
-	Clock dispatch.Clock
+	// Clock, if not nil, times the leases that the stream has taken, and so outlasts it. The owner stops it with Service.StopClock.
+	Clock *dispatch.Clock
 
 	of    *durableDispatch // nil unless the stream is open
 	leave func()           // see Clients.Attend
@@ -301,7 +301,7 @@ func (s *Service) lend(t *durableDispatch) {
 	for _, k := range served {
 		t.taking.dequeue(k)
 		t.d.Assign(k.Lease, k.worker)
-		t.d.SetClock(k.Lease, &k.by.Clock)
+		t.d.SetClock(k.Lease, k.by.Clock)
 		t.d.Lend(k.Lease)
 		k.For = s.leaseTime(t, k.For)
 		for i := range k.deliveries {

@@ -35,7 +35,7 @@ func (f *feed) open(msg *Messaging, stream grpc.ServerStream, t *route.Target, c
 
 // deliver calls send when so many bytes have room. A client that has not shown that it reads gets none.
 func (f *feed) deliver(ctx context.Context, bytes uint64, send func() error) error {
-	err := meter.Of(ctx).Room(ctx)
+	err := meter.Of(ctx).RoomFor(ctx, &f.consumer)
 	if err != nil {
 		return err
 	}

@@ -90,7 +90,7 @@ func (p *subscribeStream) end(ctx context.Context, err error) {
 		switch svc.Withdraw(p.sub); {
 		case silent:
 			svc.Lose(p.sub.ID)
-		case interrupted || p.sub.Resumes && !heard:
+		case interrupted || p.feed.relayWaits || p.sub.Resumes && !heard: // a client is not to blame for the wait of its relay
 			svc.Await(p.sub.ID, now)
 		default:
 			svc.Detach(p.sub.ID)

@@ -67,11 +67,12 @@ type takeStream struct {
 
 	// Of the goroutine that sends.
 	frame *perdurepb.TakeResponse
-	bytes int // of its batches
+	bytes int    // of its batches
+	lease uint64 // of the answer that it delivers
 
 	mu struct {
 		sync.Mutex
-		unanswered map[uint64]struct{} // the leases of takes; nil once the stream has given them up
+		unanswered map[uint64]bool // by the lease of a take: the client has abandoned it; nil once the stream has given them up
 	}
 }
 
@@ -94,7 +95,7 @@ func (msg *Messaging) Take(stream perdurepb.Messages_TakeServer) error {
 		messaging: msg, stream: stream, first: first, target: t, out: streaming.NewOutbox[taken](), frame: new(perdurepb.TakeResponse),
 		window: make(streaming.Window, ticketWindow), posted: make(streaming.Window, maxPosted), liveness: liveness(t),
 	}
-	p.mu.unanswered = map[uint64]struct{}{}
+	p.mu.unanswered = map[uint64]bool{}
 	who := guard.CallerOf(ctx)
 	p.own = dispatch.Caller{
 		ID: cmp.Or(first.GetProcess(), rand.Uint64()|1), Name: first.GetName(), Address: who.Address, User: who.Name, Endpoint: first.GetEndpoint(), Brief: true,
@@ -108,7 +109,7 @@ func (msg *Messaging) Take(stream perdurepb.Messages_TakeServer) error {
 		p.close()
 		return t.StreamFault(err)
 	}
-	p.feed.open(msg, stream, t, &p.taker.Clock, meter.Consumer{Heartbeat: p.flushAndBeat, End: cancel, Ended: p.out.Ended})
+	p.feed.open(msg, stream, t, p.taker.Clock, meter.Consumer{Heartbeat: p.flushAndBeat, End: cancel, Ended: p.whyUnwanted})
 	opened := &perdurepb.TakeOpened{
 		Lineage: p.lineage, Ordered: p.ordered, HeartbeatMs: uint64(p.liveness.Heartbeat.Milliseconds()), TimeoutMs: uint64(p.liveness.Timeout.Milliseconds()),
 	}
@@ -133,6 +134,7 @@ func (p *takeStream) open(ctx context.Context) error {
 	}
 	p.taker = &service.Taker{
 		Process: p.first.GetProcess(),
+		Clock:   new(dispatch.Clock),
 		Answer:  func(a service.Answer) { p.out.Put(taken{answer: a}) },
 		Ended: func(why perdurepb.Reason) {
 			p.over.Store(true)
@@ -231,7 +233,7 @@ func (p *takeStream) post(ctx context.Context, m *perdurepb.TakeRequest) error {
 	if err := p.liveness.Hold(func() error { return p.posted.Acquire(ctx) }); err != nil {
 		return err
 	}
-	if err := p.expect(call.Takes); err != nil {
+	if err := p.expect(call.Takes, call.Abandon); err != nil {
 		return err
 	}
 	h := p.target.Service
@@ -249,8 +251,8 @@ func (p *takeStream) post(ctx context.Context, m *perdurepb.TakeRequest) error {
 // lightCall is the weight up to which frames wait for their turn without being counted.
 const lightCall = 8 << 10
 
-// expect notes takes that need an answer.
-func (p *takeStream) expect(takes []service.Take) error {
+// expect notes takes that need an answer, and those whose answer needs no messages.
+func (p *takeStream) expect(takes []service.Take, abandoned []uint64) error {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.mu.unanswered == nil {
@@ -259,11 +261,17 @@ func (p *takeStream) expect(takes []service.Take) error {
 	if len(p.mu.unanswered)+len(takes) > maxOpenTakes {
 		return fault.Newf(perdurepb.Reason_REASON_OVERLOADED, "the stream has more than %d takes without an answer; read the answers, or wait with fewer takes", maxOpenTakes)
 	}
+	for _, lease := range abandoned {
+		_, open := p.mu.unanswered[lease]
+		if open {
+			p.mu.unanswered[lease] = true
+		}
+	}
 	for _, k := range takes {
 		if _, twice := p.mu.unanswered[k.Lease]; twice {
 			return fault.Of(service.ErrLeaseInUse)
 		}
-		p.mu.unanswered[k.Lease] = struct{}{}
+		p.mu.unanswered[k.Lease] = false
 	}
 	return nil
 }
@@ -378,7 +386,9 @@ func (p *takeStream) send(ctx context.Context, items []taken) error {
 			continue
 		}
 		err := p.deliver(ctx, &read, a, outcome)
-		if err != nil {
+		if errors.Is(err, errAbandoned) {
+			p.frame.Outcomes = append(p.frame.Outcomes, &perdurepb.TakeOutcome{Lease: a.Lease})
+		} else if err != nil {
 			return err
 		}
 	}
@@ -394,6 +404,11 @@ func (p *takeStream) send(ctx context.Context, items []taken) error {
 
 // deliver waits until the messages of an answer have room, and adds them and the outcome to the frame. A large answer leaves at once.
 func (p *takeStream) deliver(ctx context.Context, read *cutter, a *service.Answer, outcome *perdurepb.TakeOutcome) error {
+	p.lease = a.Lease
+	err := p.ifAbandoned()
+	if err != nil {
+		return err
+	}
 	var bytes uint64
 	for i := range a.Deliveries {
 		bytes += a.Deliveries[i].Bytes
@@ -401,7 +416,7 @@ func (p *takeStream) deliver(ctx context.Context, read *cutter, a *service.Answe
 	if !p.feed.Counts(int64(bytes)) {
 		return p.feed.deliver(ctx, bytes, func() error { return p.addAll(ctx, read, a, outcome) })
 	}
-	err := p.flush() // the earlier answers need not wait
+	err = p.flush() // the earlier answers need not wait
 	if err != nil {
 		return err
 	}
@@ -413,6 +428,22 @@ func (p *takeStream) deliver(ctx context.Context, read *cutter, a *service.Answe
 		return p.flush()
 	})
 }
+
+// errAbandoned ends the wait of an answer. Otherwise callers that give up and take again would keep the stream busy with messages that nobody reads.
+var errAbandoned = errors.New("the client has abandoned the take")
+
+// ifAbandoned returns errAbandoned if the client has abandoned the answer that the stream delivers.
+func (p *takeStream) ifAbandoned() error {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.mu.unanswered[p.lease] {
+		return errAbandoned
+	}
+	return nil
+}
+
+// whyUnwanted returns an error if the answer that waits for room is no longer needed.
+func (p *takeStream) whyUnwanted() error { return cmp.Or(p.out.Ended(), p.ifAbandoned()) }
 
 func (p *takeStream) addAll(ctx context.Context, read *cutter, a *service.Answer, outcome *perdurepb.TakeOutcome) error {
 	for i := range a.Deliveries {

@@ -47,10 +47,10 @@ func (r *Relay) deliver(ctx context.Context, from *upstream, to grpc.ServerStrea
 	}
 	f := new(streaming.Frame)
 	for {
-		err := copyFrames(from, to, f, false)
+		err := copyFrames(from, to, f, c)
 		if err == nil {
 			feed, _ := r.Guard.Deliveries(to.Context(), f.Store)
-			err = feed.Deliver(ctx, c, f.Bytes, func() error { return copyFrames(from, to, f, true) })
+			err = feed.Deliver(ctx, c, f.Bytes, func() error { return copyFrames(from, to, f, nil) })
 		}
 		if err != nil {
 			return statusOf(err)

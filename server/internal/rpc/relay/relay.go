@@ -312,7 +312,7 @@ func forward(from grpc.ServerStream, to grpc.ClientStream, cancel context.Cancel
 
 // back copies what the server sends, and returns the status with which it ends.
 func back(from grpc.ClientStream, to grpc.ServerStream) error {
-	return statusOf(copyFrames(from, to, new(streaming.Frame), false))
+	return statusOf(copyFrames(from, to, new(streaming.Frame), &meter.Consumer{}))
 }
 
 func statusOf(err error) error {
@@ -322,12 +322,12 @@ func statusOf(err error) error {
 	return err
 }
 
-// copyFrames copies what the server sends, until f has an announcement or the stream ends. reserved says that the frames have their room.
-func copyFrames(from grpc.ClientStream, to grpc.ServerStream, f *streaming.Frame, reserved bool) (err error) {
+// copyFrames copies what the server sends, until f has an announcement or the stream ends. waiting is nil if the frames have their room.
+func copyFrames(from grpc.ClientStream, to grpc.ServerStream, f *streaming.Frame, waiting *meter.Consumer) (err error) {
 	held := meter.Of(to.Context())
 	for {
-		if !reserved {
-			err = held.Room(to.Context())
+		if waiting != nil {
+			err = held.RoomFor(to.Context(), waiting)
 		}
 		if err == nil {
 			err = from.RecvMsg(f)
