@@ -374,7 +374,7 @@ func (s *Server) close(ctx context.Context) error {
 	if s.services != nil {
 		for _, h := range s.services.All() {
 			if h.Group != nil {
-				_ = h.Group.Close() // the reason was logged when it stopped
+				s.transfer.Stop(h)
 			}
 		}
 		if g := s.realm.Group(); g != nil {

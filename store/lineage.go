@@ -4,8 +4,10 @@ import (
 	"crypto/sha256"
 	"encoding/binary"
 	"fmt"
+	"slices"
 
 	"github.com/perdure/perdure/message"
+	"github.com/perdure/perdure/store/statefile"
 )
 
 // A lineage identifies a history within which an id names one message. All servers compute the same
@@ -60,7 +62,7 @@ func (m *Machine) epochOf(store uint64) uint16 {
 
 // Lineage returns the lineage of a store, which is never 0. It changes when a saved state is loaded
 // into the store, because the store then assigns ids again that it had assigned after the file was
-// saved. It stays when the store moves, and when a cluster that is formed again loads its last state.
+// saved. It stays when the store moves, when a cluster that is formed again loads its last state, and when the store is [Machine.AsSaved].
 func (m *Machine) Lineage(at Place, store uint64) uint64 {
 	if s := m.store(store); s != nil && s.history.lineage != 0 {
 		return s.history.lineage
@@ -108,4 +110,19 @@ func (m *Machine) keepHistories(g *staging, plan []adoption) {
 	for i := range plan {
 		plan[i].to.history = plan[i].continued(g.targets[i].history, g.state.session, m.level)
 	}
+}
+
+// AsSaved reports whether a store has neither gained nor lost a message since a state was saved from it. at is the place of m.
+func (m *Machine) AsSaved(at Place, file *statefile.Manifest, saved *statefile.StoreSummary) bool {
+	v, ok := m.StoreByName(saved.Name)
+	if !ok || file.Lineages[saved.Name] != m.Lineage(at, v.ID()) {
+		return false
+	}
+	if v.s.newest() != newest(saved.LastID, file.Histories[saved.Name].Forks) || len(v.s.durables) != len(saved.Durables) {
+		return false
+	}
+	return !slices.ContainsFunc(saved.Durables, func(was statefile.DurableSummary) bool {
+		d := v.s.names[was.Name]
+		return d == nil || d.pending.Len() != was.Pending || d.matched != was.Matched
+	})
 }

@@ -17,8 +17,8 @@ type adoption struct {
 	epoch    uint16 // of the ids that it will assign
 	counter  uint64
 	heirs    []heir
-	// replaces says that the store has been used. It opens a new epoch, so that the ids which it has
-	// assigned never name other messages. No session of the file continues.
+	// replaces says that the store has been used, and that the load may take messages from it. No session of the file
+	// continues then. Any used store opens a new epoch, so that the ids which it has assigned never name other messages.
 	replaces bool
 }
 
@@ -96,7 +96,7 @@ func (m *Machine) planAdoption(g *staging) ([]adoption, Result) {
 		if r.Code != OK {
 			return nil, r
 		}
-		a := adoption{to: to, from: from, epoch: from.epoch, counter: from.counter, replaces: to.newest() != 0}
+		a := adoption{to: to, from: from, epoch: from.epoch, counter: from.counter, replaces: to.newest() != 0 && !m.continues(&g.targets[i], to, from)}
 		switch epoch := to.epochAfterLoad(from.epoch); {
 		case epoch > math.MaxUint16:
 			return nil, refuse("store %q has no epochs left", to.spec.name)
@@ -120,6 +120,14 @@ func (m *Machine) planAdoption(g *staging) ([]adoption, Result) {
 		}
 	}
 	return plan, Result{}
+}
+
+// LevelLossless lets the sessions of publishers outlast a load that keeps the lineage and all ids of a used store.
+const LevelLossless Level = 4
+
+// continues reports whether a loaded store ends where the one ends that it replaces, in the same history.
+func (m *Machine) continues(t *target, to, from *storeState) bool {
+	return m.level >= LevelLossless && t.history.lineage != 0 && to.newest() == newest(from.last(), t.history.forks)
 }
 
 // heir returns the durable of s that takes over a loaded one of the same name, or nil.

@@ -380,7 +380,7 @@ func (m *Machine) stage(r statefile.Record, index uint64, end uint32) error {
 // there, since a copy of that store may be loaded beside it.
 func (m *Machine) unopened(id uint64, to *storeState) error {
 	x := m.sessions.byID[id]
-	if x == nil || to != nil && (to.newest() != 0 || x.store != to.id) { // the sessions of a replaced store are not loaded
+	if x == nil || to != nil && (to.newest() != 0 || x.store != to.id) { // a used store loses its sessions at the commit
 		return nil
 	}
 	return fmt.Errorf("session %d is open here, for store %d: load where no publisher is connected", id, x.store)

@@ -41,7 +41,8 @@ rehearsal: ## the chaos test with everything at once, on an idle machine with Li
 	echo 1000000 >/proc/self/timerslack_ns; $(MAKE) chaos-packages TIME=$(TIME) MODE=sync \
 		ARGS='-rehearsal -sites sync -tls on -backup-every 4m -pace $(or $(PACE),20) -slow $(or $(SLOW),2) $(ARGS)'
 
-disasters: ## a site is lost in a bad moment, twice, and the tools must tell the truth; SEED= SEEDS= ARGS=
+disasters: ## 30 restores under running programs; then a site is lost in a bad moment, twice, and the tools must tell the truth; SEED= SEEDS= ARGS=
+	go test -tags integration ./integration/setup -run TestRestoresUnderRunningPrograms -count 1 -timeout 0 -v -restores 30
 	go test ./integration/chaos -run TestDisasters -count 1 -timeout 0 -v -seed $(SEED) -drills $(SEEDS) $(ARGS)
 
 starved: ## ten minutes of full load beside a busy loop on each core: no server may close or refuse anything

@@ -11,6 +11,7 @@ import (
 	"strings"
 
 	"github.com/perdure/perdure/client"
+	"github.com/perdure/perdure/internal/firstrealm"
 	"github.com/perdure/perdure/internal/usertext"
 	"github.com/perdure/perdure/realm"
 )
@@ -125,11 +126,11 @@ type restoration struct {
 	running map[string]bool
 }
 
-// define gives a realm without a definition the users and the definition.
+// define gives a realm without a definition the users and the definition. Its clusters begin suspended, so programs wait.
 func (r *restoration) define(ctx context.Context) error {
 	err := r.addUsers(ctx)
 	if err == nil {
-		_, err = r.client.Admin().ApplyRealm(ctx, r.document, r.Manifest.File.Name, client.IfRevision(r.vacant))
+		_, err = r.client.Admin().ApplyRealm(ctx, r.document, firstrealm.Restored, client.IfRevision(r.vacant))
 	}
 	if r.vacant != 0 && errors.Is(err, client.ErrUnauthenticated) {
 		return fmt.Errorf("your user now has the password that it had in the backup; repeat the restore with that one: %w", err)
@@ -205,7 +206,7 @@ func (r *restoration) usedByLinks(ctx context.Context, name string, l load) bool
 // loadAll loads all clusters, and then resumes them. It returns the clusters that it leaves as they
 // are, because they were resumed after an earlier load.
 func (r *restoration) loadAll(ctx context.Context) (kept []string, err error) {
-	var suspended []*realm.Cluster
+	var empty, suspended []*realm.Cluster
 	for i := range r.realm.Clusters {
 		c := &r.realm.Clusters[i]
 		if r.running[c.Name] {
@@ -219,12 +220,16 @@ func (r *restoration) loadAll(ctx context.Context) (kept []string, err error) {
 			}
 		}
 		switch {
-		case last == nil: // it has no stores
+		case last == nil: // it has no stores, or the backup lacks it
+			empty = append(empty, c)
 		case last.Resumed: // an operator may have suspended it again, and must resume it
 			kept = append(kept, c.Name)
 		default:
 			suspended = append(suspended, c)
 		}
+	}
+	if len(suspended) > 0 || len(kept) == 0 { // they go first, so an earlier attempt that has resumed all others has resumed them too
+		suspended = append(empty, suspended...)
 	}
 	var resumed string
 	for _, c := range suspended {

@@ -24,7 +24,7 @@ func (r *restoration) replaceSetup(ctx context.Context) error {
 		return nil
 	case err != nil:
 		return err
-	case (now.Revision != 1 || now.File != firstrealm.Author) && (now.Revision != 2 || now.File != firstrealm.Vacated):
+	case !firstrealm.OnlySetUp(now.Revision, now.File) && !firstrealm.IsVacated(now.Revision, now.File):
 		return nil
 	}
 	present, err := realm.ParseAccepted(now.File, now.Document)

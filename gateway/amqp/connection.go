@@ -55,6 +55,7 @@ type connection struct {
 	// The login sets these. Other goroutines read them only after opened or owns is set.
 	who                         atomic.Pointer[access.Principal]
 	userID                      string // what the property user_id must be
+	unserved                    error  // why the server has skipped the login; then connection.open fails
 	name, product               string
 	notifyCancel, notifyBlocked bool
 	channelMax                  uint16

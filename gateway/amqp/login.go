@@ -14,6 +14,7 @@ import (
 	"github.com/perdure/perdure/realm"
 	"github.com/perdure/perdure/server/access"
 	"github.com/perdure/perdure/server/audit"
+	"github.com/perdure/perdure/server/fault"
 	"github.com/perdure/perdure/server/meter"
 )
 
@@ -115,6 +116,11 @@ func (c *connection) identify(m *wire.Method) error {
 	default:
 		return wire.Errorf(wire.AccessRefused, "unknown authentication mechanism '%s'; use PLAIN, AMQPLAIN or EXTERNAL", m.Mechanism)
 	}
+	c.unserved = c.gateway.server.Unserved()
+	if c.unserved != nil { // many libraries give up after a refused login, so the refusal waits for connection.open
+		c.out.send(0, &wire.Method{ID: wire.ConnectionTune, ChannelMax: maxChannels, FrameMax: maxFrame, Heartbeat: heartbeatSeconds})
+		return nil
+	}
 	var r meter.Request // the meter spares a stranger with a request, and the place makes the connection a user's
 	c.inputMemory.line.Begin(&r, 0, &c.inputMemory)
 	defer r.Close()
@@ -154,6 +160,9 @@ func (c *connection) tune(m *wire.Method) error {
 }
 
 func (c *connection) open(m *wire.Method) error {
+	if c.unserved != nil {
+		return wire.Errorf(wire.ConnectionForced, "%s", fault.Of(c.unserved).Text)
+	}
 	c.vhost = c.gateway.virtualHost(m.Text)
 	if c.vhost == nil {
 		c.gateway.server.RecordChange(c.user(), audit.Record{

@@ -10,6 +10,8 @@ const (
 	VirtualHost  = "virtual-host"
 	LinkStalled  = "link-stalled"
 	Sites        = "sites"
+	AwaitsData   = "awaits-data"
+	PassedOver   = "passed-over"
 )
 
 // The kinds that usually concern a cluster.

@@ -13,9 +13,23 @@ const (
 	Author = "the setup"
 	// Vacated is the revision without clusters by which a restore removes a setup. A repeated restore continues from it.
 	Vacated = "perdure restore, in place of the setup"
+	// Restored is the definition of a backup. Its clusters begin suspended.
+	Restored = "perdure restore"
 	// OfDev is that of perdure dev, and the name of its file for the setup. No restore replaces it.
 	OfDev = "the default realm"
 )
+
+// The last line of a setup's definition may say that the realm takes the place of another one. Earlier releases read a comment there.
+const (
+	SawBackups = "\n# The setup has found the backups of another realm. Delete this line to begin empty.\n"
+	SawServers = "\n# A server of another realm has called the setup's realm. Delete this line to begin empty.\n"
+)
+
+// OnlySetUp reports whether a realm with this newest revision has nothing but its setup. A second revision may add [SawServers].
+func OnlySetUp(revision uint64, file string) bool { return revision <= 2 && file == Author }
+
+// IsVacated reports whether a restore has removed the setup of a realm with this newest revision, and has applied no definition yet.
+func IsVacated(revision uint64, file string) bool { return revision <= 3 && file == Vacated }
 
 // VirtualHost may follow the result of [Default].
 const VirtualHost = "amqp:\n  vhosts: [{name: /, cluster: main}]\n"

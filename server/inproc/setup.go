@@ -32,6 +32,9 @@ func (s *Setup) Logger() *slog.Logger { return s.host.process.Logger }
 // Watch returns the newest view, which may be nil, and a channel that is closed when it changes.
 func (s *Setup) Watch() (*catalog.View, <-chan struct{}) { return s.host.realm.Watch() }
 
+// AwaitsData returns why the realm serves no program, or "".
+func (s *Setup) AwaitsData() string { return s.host.realm.AwaitsData(s.host.realm.View()) }
+
 // Leads reports whether the server believes that it leads the realm.
 func (s *Setup) Leads() bool {
 	g := s.host.realm.Group()

@@ -2,19 +2,41 @@ package states
 
 import (
 	"context"
+	"fmt"
 	"slices"
 
+	"github.com/perdure/perdure/realm/catalog"
 	"github.com/perdure/perdure/store"
 	"github.com/perdure/perdure/store/statefile"
 )
 
-// lineage returns the lineage that a store continues when it loads a store of the file, or 0. The state with
-// which an epoch begins continues its lineages, but only behind a fork: without one, ids are used again.
-func (l *loading) lineage(name string, to store.Store) uint64 {
-	if c := l.t.Cluster; l.lineages == nil && c.StateHash == l.manifest.StateHash && to.Name() == name && to.Untouched() && len(to.Forks()) > 0 {
-		return l.manifest.Lineages[name]
+// place returns where the machines of a cluster run.
+func (s *States) place(c *catalog.ClusterView) store.Place {
+	at := store.Place{Cluster: c.ID, Epoch: c.Epoch}
+	v, _ := s.options.Realm()
+	if v != nil {
+		at.Realm = v.RealmID
 	}
-	return l.lineages[name]
+	return at
+}
+
+// clusterID returns [statefile.Manifest.ClusterID].
+func clusterID(at store.Place) string { return fmt.Sprintf("%x-%d", at.Realm, at.Cluster) }
+
+// lineage returns the lineage that a store continues when it loads a store of the file, or 0. It continues one only if its ids jump,
+// so that it uses none again. They do in a used store, and behind the fork with which an epoch begins.
+func (l *loading) lineage(m *store.Machine, saved *statefile.StoreSummary, to store.Store) uint64 {
+	c, file := l.t.Cluster, l.manifest
+	if l.lineages != nil || to.Name() != saved.Name {
+		return l.lineages[saved.Name]
+	}
+	at := l.s.place(c)
+	own := file.ClusterID == "" || file.ClusterID == clusterID(at)
+	beginsEpoch := c.StateHash == file.StateHash && to.Untouched() && len(to.Forks()) > 0
+	if own && (beginsEpoch || m.AsSaved(at, file, saved)) {
+		return file.Lineages[saved.Name]
+	}
+	return 0
 }
 
 // prepareIDs lets the realm and the cluster record where the ids of the file end. Only programs that keep

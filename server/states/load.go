@@ -291,7 +291,7 @@ func (l *loading) assign(m *store.Machine) error {
 			return fault.Newf(perdurepb.Reason_REASON_INVALID_ARGUMENT, "stores %q and %q of the file would both become %q", used[name], from.Name, name)
 		}
 		used[name] = from.Name
-		l.targets = append(l.targets, store.TargetOf(l.manifest, from.Name, to.ID(), l.lineage(from.Name, to)))
+		l.targets = append(l.targets, store.TargetOf(l.manifest, from.Name, to.ID(), l.lineage(m, &from, to)))
 		l.names = append(l.names, name)
 	}
 	for from := range rename {

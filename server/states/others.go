@@ -64,11 +64,16 @@ type loadedState struct {
 // start could load them over newer data.
 func (s *States) markOlder(m loadedState) {
 	loaded := stateAge{Found: true, savedAt: m.savedAt, Hash: m.Hash}
-	list, _ := s.savedFiles(m.Cluster)
+	want := s.wanted(m.Cluster)
+	if m.savedAt != (savedAt{}) {
+		want = ""
+	}
+	list, _ := s.filesWith(m.Cluster, want)
 	for _, f := range list {
 		if f.age().compare(loaded) > 0 || IsOfSite(f.name) {
 			continue
 		}
+		s.dropNote(f.name)
 		if _, err := s.dir.markLoaded(f.name); err != nil {
 			s.options.Logger.Warn("a loaded state file was not renamed", "file", f.name, "err", err)
 		}

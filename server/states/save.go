@@ -5,6 +5,7 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
+	"maps"
 	"slices"
 	"sync/atomic"
 	"time"
@@ -165,11 +166,14 @@ func (v *saving) run(ctx context.Context) (*perdurepb.StateSaved, error) {
 // write writes an image into the file, or to the client.
 func (v *saving) write(image *service.Image) (*perdurepb.StateSaved, error) {
 	about := statefile.Manifest{Cluster: v.t.Cluster.Name, Epoch: uint64(v.t.Cluster.Epoch), Definition: v.s.definition(v.t.Cluster, image.Machine())}
-	if view, _ := v.s.options.Realm(); view != nil && image.Machine().Level() >= store.LevelSteady {
-		about.ClusterID = fmt.Sprintf("%x-%d", view.RealmID, v.t.Cluster.ID)
+	at := v.t.Ending
+	if image.Machine().Level() >= store.LevelSteady {
+		own := v.s.place(v.t.Cluster)
+		about.ClusterID, at = clusterID(own), cmp.Or(at, &own)
 	}
-	if at := v.t.Ending; at != nil {
+	if at != nil {
 		about.Lineages = image.Machine().Lineages(*at)
+		maps.DeleteFunc(about.Lineages, func(name string, _ uint64) bool { return !v.has(name) })
 	}
 	out := newChunked(&v.bytes, v.send)
 	saved := &perdurepb.StateSaved{Server: v.s.options.Server, Service: v.t.Service, Doubt: cmp.Or(v.doubt, v.t.Doubt)}

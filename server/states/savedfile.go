@@ -36,6 +36,11 @@ func (s *States) wanted(cluster string) string {
 // which this cluster's services on this server are saved. For any other unreadable
 // file, the cluster is not known.
 func (s *States) savedFiles(cluster string) (list []*savedFile, bad []string) {
+	return s.filesWith(cluster, s.wanted(cluster))
+}
+
+// filesWith is savedFiles for the states with a hash. With "", any hash will do.
+func (s *States) filesWith(cluster, want string) (list []*savedFile, bad []string) {
 	entries, err := os.ReadDir(s.options.Dir)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil, nil
@@ -43,7 +48,6 @@ func (s *States) savedFiles(cluster string) (list []*savedFile, bad []string) {
 	if err != nil {
 		return nil, []string{s.dir.failed("read the state directory", err).Text}
 	}
-	want := s.wanted(cluster)
 	for _, e := range entries {
 		promoted := want != "" && IsOfSite(e.Name()) // see Remains
 		if !e.Type().IsRegular() || !strings.HasSuffix(e.Name(), stateSuffix) && !promoted || checkName(e.Name()) != nil {

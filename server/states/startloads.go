@@ -295,7 +295,7 @@ func (l *StartLoads) finish(ctx context.Context, t *Target, own *savedFile, resu
 		l.s.options.Logger.Info("cluster resumed with its saved state", "cluster", t.Cluster.Name, "hash", own.manifest.StateHash)
 	}
 	m := loadedState{Cluster: t.Cluster.Name, Hash: own.manifest.StateHash}
-	if t.Cluster.StateHash == "" { // else older files stay: nobody asked for them
+	if t.Cluster.StateHash == "" || l.s.savesInto(t.Cluster.Name, own.name) { // else older files stay: nobody asked for them
 		m.savedAt = own.age().savedAt
 	}
 	l.s.markOlder(m)

@@ -104,7 +104,7 @@ type Target struct {
 	Reserve func(ctx context.Context, file *statefile.Manifest, stores []*statepb.LoadTarget) error
 	// Loadable, if not nil, returns why the stores of a file may not replace those with some names. It runs on the loop of the group.
 	Loadable func(m *store.Machine, names []string, file *statefile.Manifest) error
-	// Ending, if not nil, is the place of a cluster whose epoch ends. A saved state then has the lineages.
+	// Ending, if not nil, is the place of a cluster whose epoch ends. A saved state then has the lineages at any level.
 	Ending *store.Place
 	// Admit returns why the cluster has no room for the next part of a load, or nil.
 	Admit func() *fault.Fault

@@ -18960,6 +18960,7 @@ type DiagnoseResponse struct {
 	BacksUp       bool                    `protobuf:"varint,18,opt,name=backs_up,json=backsUp,proto3" json:"backs_up,omitempty"`                  // it has a schedule for backups that outlive it; up to release 0.4.0, any schedule
 	PlainLogins   string                  `protobuf:"bytes,19,opt,name=plain_logins,json=plainLogins,proto3" json:"plain_logins,omitempty"`       // the networks that may send passwords without TLS
 	DiskHangs     bool                    `protobuf:"varint,20,opt,name=disk_hangs,json=diskHangs,proto3" json:"disk_hangs,omitempty"`            // disk_problem is that the disk does not answer
+	SetsUp        bool                    `protobuf:"varint,21,opt,name=sets_up,json=setsUp,proto3" json:"sets_up,omitempty"`                     // it has the settings of a setup
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -19130,6 +19131,13 @@ func (x *DiagnoseResponse) GetPlainLogins() string {
 func (x *DiagnoseResponse) GetDiskHangs() bool {
 	if x != nil {
 		return x.DiskHangs
+	}
+	return false
+}
+
+func (x *DiagnoseResponse) GetSetsUp() bool {
+	if x != nil {
+		return x.SetsUp
 	}
 	return false
 }
@@ -21326,7 +21334,7 @@ const file_api_perdure_v1_perdure_proto_rawDesc = "" +
 	"\x05level\x18\x02 \x01(\tR\x05level\x12\x14\n" +
 	"\x05start\x18\x03 \x01(\tR\x05start\x12\x17\n" +
 	"\aleft_ms\x18\x04 \x01(\x04R\x06leftMs\"\x11\n" +
-	"\x0fDiagnoseRequest\"\xc2\x05\n" +
+	"\x0fDiagnoseRequest\"\xdb\x05\n" +
 	"\x10DiagnoseResponse\x12\x16\n" +
 	"\x06server\x18\x01 \x01(\tR\x06server\x12\x18\n" +
 	"\aversion\x18\x02 \x01(\tR\aversion\x12\x1a\n" +
@@ -21351,7 +21359,8 @@ const file_api_perdure_v1_perdure_proto_rawDesc = "" +
 	"\bbacks_up\x18\x12 \x01(\bR\abacksUp\x12!\n" +
 	"\fplain_logins\x18\x13 \x01(\tR\vplainLogins\x12\x1d\n" +
 	"\n" +
-	"disk_hangs\x18\x14 \x01(\bR\tdiskHangs\"w\n" +
+	"disk_hangs\x18\x14 \x01(\bR\tdiskHangs\x12\x17\n" +
+	"\asets_up\x18\x15 \x01(\bR\x06setsUp\"w\n" +
 	"\x11DiagnosedListener\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x18\n" +
 	"\aaddress\x18\x02 \x01(\tR\aaddress\x12\x1e\n" +

@@ -110,17 +110,28 @@ func TestSecondRealm(t *testing.T) {
 			t.Errorf("as during a restore, the realm has added %+v: %v", a, err)
 		}
 		must(0, restored.Admin().ResumeCluster(ctx, "b"))
-		must(p.Add(ctx, restored, 1))
+		successor := must(p.Add(ctx, restored, 1))
+		if chosen := must(p.Choose(ctx)); chosen.Dir != successor.Dir {
+			t.Errorf("after a restore, the choice is %s", chosen.Dir)
+		}
+		must(p.Add(ctx, first, 2))
+		for _, choose := range []func(context.Context) (*Choice, error){p.Choose, p.Newest} {
+			_, err := choose(ctx)
+			undecided, ok := errors.AsType[*UndecidedError](err)
+			if !ok || !undecided.TwoRealms || undecided.Backups[1].Dir != successor.Dir {
+				t.Errorf("with two realms side by side: %v", err)
+			}
+		}
 		var last *Added
 		must(p.Add(ctx, first, 1, backup.WithProgress(func(backup.Progress) {
 			if last == nil { // it must not delete the backup that is being written
 				last = must(p.Add(ctx, restored, 1))
 			}
 		})))
-		if e := must(p.OtherRealm(ctx, last.Dir)); e == nil || !strings.HasPrefix(e.Name, "000003") {
+		if e := must(p.OtherRealm(ctx, last.Dir)); e == nil || !strings.HasPrefix(e.Name, "000004") {
 			t.Errorf("the backup of the other realm is %+v", e)
 		}
-		want(t, p, "3 good, 4 good")
+		want(t, p, "4 good, 5 good")
 	})
 }
 

@@ -70,11 +70,39 @@ func (e *Entry) adds(older *Entry) bool {
 type UndecidedError struct {
 	// Backups has the newest backup, those with the newest copy of a cluster, and the best one.
 	Backups []*Entry
+	// TwoRealms says that two realms have written side by side. Backups then has the newest backup of each.
+	TwoRealms bool
 }
 
 // Error implements error.
 func (e *UndecidedError) Error() string {
+	if e.TwoRealms {
+		return fmt.Sprintf("two realms have written into the series side by side, as after a rehearsal; give the newest backup of the right one, %s or %s",
+			e.Backups[0].Dir, e.Backups[1].Dir)
+	}
 	return "the newest backup is not complete, and the older ones may lack its messages"
+}
+
+// checkRealm returns an [*UndecidedError] if another realm has finished a backup since the realm of the newest one began its first.
+// A realm that was restored only follows the lost one. names begins with the newest.
+func (p *Place) checkRealm(ctx context.Context, names []string, newest *Entry) error {
+	_, _, own := parseName(newest.Name)
+	var since, others []string
+	for _, name := range names {
+		_, _, tag := parseName(name)
+		if tag == own {
+			since = others
+		} else {
+			others = append(others, name)
+		}
+	}
+	finished := func(e *Entry) bool { return e.State != Unfinished }
+	list, err := p.entries(ctx, since, finished)
+	at := slices.IndexFunc(list, finished)
+	if at < 0 {
+		return err
+	}
+	return &UndecidedError{Backups: []*Entry{newest, list[at]}, TwoRealms: true}
 }
 
 // finished returns the finished backups of the series, from the newest one to the newest good one.
@@ -93,11 +121,16 @@ func (p *Place) finished(ctx context.Context) ([]*Entry, error) {
 		}
 		return nil, list[n-1].unread
 	}
-	return slices.DeleteFunc(list, func(e *Entry) bool { return e.State == Unfinished }), err
+	list = slices.DeleteFunc(list, func(e *Entry) bool { return e.State == Unfinished })
+	if err == nil && len(list) > 0 {
+		err = p.checkRealm(ctx, names, list[0])
+	}
+	return list, err
 }
 
 // Choose returns the backup to restore. That is the place itself, if it is a single backup. Otherwise it is the newest good one
-// of the series or, without any, the newest one with gaps. If a newer one has more, the error is an [*UndecidedError].
+// of the series or, without any, the newest one with gaps. If a newer one has more, or two realms have written side by side,
+// the error is an [*UndecidedError].
 func (p *Place) Choose(ctx context.Context) (*Choice, error) {
 	list, err := p.finished(ctx)
 	if err != nil {
@@ -121,7 +154,7 @@ func (p *Place) chooseAmong(ctx context.Context, list []*Entry) (*Choice, error)
 		for _, c := range newest {
 			shown[c.In] = true
 		}
-		return nil, &UndecidedError{slices.DeleteFunc(list, func(e *Entry) bool { return !shown[e] })}
+		return nil, &UndecidedError{Backups: slices.DeleteFunc(list, func(e *Entry) bool { return !shown[e] })}
 	}
 	choice, err := p.read(ctx, p.in, &Choice{})
 	if !errors.Is(err, backup.NoBackup) {

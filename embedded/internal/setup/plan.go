@@ -25,6 +25,7 @@ const largestFile = 512 << 20
 // Plan has the settings of a setup, and the content of their files. The goroutine of Run owns it.
 type Plan struct {
 	config   server.Config
+	environ  []string // with the settings of a bucket
 	password string
 	document []byte         // nil: the default
 	broker   *rabbit.Broker // nil without setup_definitions
@@ -34,8 +35,8 @@ type Plan struct {
 }
 
 // Read reads and checks the files of a setup, so that a mistake ends the server before it has any data.
-func Read(config server.Config) (*Plan, error) {
-	p := &Plan{config: config, password: config.SetupPassword}
+func Read(config server.Config, environ []string) (*Plan, error) {
+	p := &Plan{config: config, environ: environ, password: config.SetupPassword}
 	return p, errors.Join(under("setup_user", p.readPassword()), under("setup_realm", p.readRealm()), under("setup_definitions", p.readBroker()))
 }
 

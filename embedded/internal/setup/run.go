@@ -4,15 +4,19 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io/fs"
 	"log/slog"
 	"net"
+	"slices"
 	"strings"
 	"sync"
 	"time"
 
 	"github.com/perdure/perdure/client"
+	"github.com/perdure/perdure/client/backup/backups"
 	"github.com/perdure/perdure/gateway/amqp"
 	"github.com/perdure/perdure/gateway/amqp/rabbit"
+	"github.com/perdure/perdure/internal/firstrealm"
 	"github.com/perdure/perdure/realm"
 	"github.com/perdure/perdure/realm/catalog"
 	"github.com/perdure/perdure/server/fault"
@@ -28,6 +32,8 @@ const (
 	longestPause = 5 * time.Second
 	// quietFor is how long failures are no news: servers that start together do not answer each other at once.
 	quietFor = 2 * time.Second
+	// lookPatience is how long a place of backups that does not answer may delay the first start.
+	lookPatience = 20 * time.Second
 )
 
 // Run returns when the realm is set up, by whichever server, or when ctx ends.
@@ -41,6 +47,9 @@ func (p *Plan) Run(ctx context.Context, s *inproc.Setup) {
 		if v.IsSetUp() {
 			if v.Realm.Security == nil && !p.config.SetupOpen {
 				s.Logger().Error("the realm has another definition already, without security; the setup does not secure it")
+			}
+			if why := s.AwaitsData(); why != "" {
+				s.Logger().Error("the realm waits", "why", why)
 			}
 			s.Logger().Info("the realm is set up; the settings of the setup have no further effect")
 			return
@@ -100,8 +109,32 @@ func (p *Plan) step(ctx context.Context, s *inproc.Setup, v *catalog.View) (err 
 		if p.first, err = p.compose(v.Site(), s.Logger()); err != nil {
 			return err
 		}
+		if p.seesBackups(ctx, s.Logger()) {
+			p.first.Document = slices.Concat(p.first.Document, []byte(firstrealm.SawBackups))
+		}
 	}
 	return s.Define(ctx, *p.first)
+}
+
+// seesBackups reports whether backup_to has a finished backup. The new realm has made none, so that is of another realm.
+// With --load, the data comes from saved states instead.
+func (p *Plan) seesBackups(ctx context.Context, log *slog.Logger) bool {
+	if p.config.BackupTo == "" || p.config.Load {
+		return false
+	}
+	ctx, cancel := context.WithTimeout(ctx, lookPatience)
+	defer cancel()
+	var recent []*backups.Entry
+	place, err := backups.Open(p.config.BackupTo, p.environ)
+	if err == nil {
+		defer place.Close()
+		recent, err = place.Recent(ctx)
+	}
+	found := slices.ContainsFunc(recent, func(e *backups.Entry) bool { return e.State != backups.Unfinished })
+	if !found && err != nil && !errors.Is(err, fs.ErrNotExist) {
+		log.Warn("the setup cannot see whether backup_to has the backups of another realm, so the new realm serves programs", "err", err)
+	}
+	return found
 }
 
 // importAll fills the virtual hosts. It gives up when another server has ended the setup.

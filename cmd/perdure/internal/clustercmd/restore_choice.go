@@ -18,13 +18,17 @@ const mixedLinks = "the older copy of a link's destination lacks what has crosse
 
 // chooseBackup returns what perdure restore reads, or tells the operator how to choose.
 func chooseBackup(ctx context.Context, p *cli.Program, place *backups.Place, newest bool, output cli.Format) (*backups.Choice, error) {
+	choose := place.Choose
 	if newest {
-		return place.Newest(ctx)
+		choose = place.Newest
 	}
-	choice, err := place.Choose(ctx)
+	choice, err := choose(ctx)
 	undecided, ok := errors.AsType[*backups.UndecidedError](err)
 	if !ok {
 		return choice, err
+	}
+	if undecided.TwoRealms {
+		return nil, cli.Failuref(cli.ReasonFailed, "nothing was changed: %w; perdure backup ls shows their messages", err)
 	}
 	commands := []string{"perdure restore " + cli.ShellQuote(place.String()) + " --newest"}
 	for _, e := range undecided.Backups {

@@ -212,5 +212,8 @@ func printShutdown(p *cli.Program, view ShutdownView, output cli.Format) error {
 			}
 			fmt.Fprintf(w, "server %s: %s\n", cli.Cell(d.Name), what)
 		}
+		if len(view.Saved) > 0 && len(view.Servers) > 0 {
+			fmt.Fprintln(w, "next, start the servers once with --load; otherwise clusters in memory begin empty, and the others stay suspended")
+		}
 	})
 }

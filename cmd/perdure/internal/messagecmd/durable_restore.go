@@ -57,7 +57,8 @@ func durableRestoreCommand(p *cli.Program) *cobra.Command {
 			"store of its virtual host, such as amqp. Create a deleted durable or queue again first.\n\n" +
 			"DIR is a backup, a state file, or a series, and may begin with s3://. Of a series, the command takes\n" +
 			"the newest copy. It refuses one that may be from after the purge: then give a backup from\n" +
-			"perdure backup ls. Expired messages stay out. The command discards nothing: at a limit, it ends with 3.\n\n" +
+			"perdure backup ls. Expired messages stay out, unless they become dead letters.\n" +
+			"The command discards nothing: at a limit, it ends with 3.\n\n" +
 			"Repeat it with the same backup to continue. It stores no message twice, also after a further purge.\n" +
 			"If you have lost the restored messages too, give --round 2, and the next time --round 3.",
 		Example: "  perdure durable restore orders billing /backups/2026-11-22 --dry-run\n" +
@@ -241,14 +242,19 @@ func (r *refill) comparePurges() error {
 	return cli.Failuref(cli.ReasonFailed, "nothing was changed: the newest copy, %s, may be from after the purge; %s", r.file.Name(), olderBackup)
 }
 
-// add puts a message into the batch, unless it has expired.
+// add puts a message into the batch. One that has expired stays out, unless that makes it a dead letter. Then it is due, and the
+// store treats it as in any recovery.
 func (r *refill) add(ctx context.Context, saved *portable.Record, id message.ID) error {
-	m, age := saved.Message.Clone(), max(0, time.Since(saved.Stamp))
-	if ttl := r.durable.Rules.MessageTTL; ttl > 0 && ttl <= age || m.TTL > 0 && m.TTL <= age {
+	m, age, rules := saved.Message.Clone(), max(0, time.Since(saved.Stamp)), &r.durable.Rules
+	expired := rules.MessageTTL > 0 && rules.MessageTTL <= age || m.TTL > 0 && m.TTL <= age
+	var born int64
+	switch {
+	case expired && !rules.DeadLetterExpired:
 		r.result.Expired++
 		return nil
-	}
-	if m.TTL > 0 {
+	case expired:
+		born = -int64(age) // the time of a store is never negative, so the message is at least as old there
+	case m.TTL > 0:
 		m.TTL -= age
 	}
 	m.DeliverAt = m.DeliverAt.Add(saved.Postponed)
@@ -260,7 +266,9 @@ func (r *refill) add(ctx context.Context, saved *portable.Record, id message.ID)
 			return err
 		}
 	}
-	r.batch = append(r.batch, &client.LostMessage{Store: r.result.Store, ID: id, Durables: []string{r.durable.Name}, Unretained: true, Message: m})
+	r.batch = append(r.batch, &client.LostMessage{
+		Store: r.result.Store, ID: id, Durables: []string{r.durable.Name}, Born: born, Unretained: true, Message: m,
+	})
 	r.bytes += len(m.Body)
 	return nil
 }

@@ -21,3 +21,11 @@ func TestRefillRevivesNothing(t *testing.T) {
 		t.Errorf("%d have expired, and %d remain", r.result.Expired, len(r.batch))
 	}
 }
+
+func TestRefillBringsWhatIsDue(t *testing.T) {
+	r := &refill{durable: &client.DurableInfo{Rules: client.Rules{MessageTTL: time.Hour, DeadLetterExpired: true}}}
+	err := r.add(t.Context(), &portable.Record{Stamp: time.Now().Add(-2 * time.Hour), Message: &message.Message{}}, 1)
+	if err != nil || len(r.batch) != 1 || r.batch[0].Born > -int64(time.Hour) {
+		t.Errorf("the batch is %+v: %v", r.batch, err)
+	}
+}

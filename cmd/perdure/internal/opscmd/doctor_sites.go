@@ -31,6 +31,12 @@ func (r *report) sites(e *examination) {
 				"site %s does not protect cluster %s now (%s), so a promotion loses: %s", s.Standby, c.Name, s.State, s.Loses)
 		}
 	}
+	for _, d := range e.servers {
+		if d.Report.GetSetsUp() {
+			r.add("sites", warning, d.Server, "remove the settings that begin with setup_, because the realm needs them no longer",
+				"after the loss of its disk, this server would set up a second realm, and confirm messages until the other site calls it")
+		}
+	}
 	for _, c := range e.realm.Clusters {
 		if len(c.Sites) > 0 && !e.backsUp() {
 			r.add("sites", note, "", backupAdvice, "the standby site of cluster %s is not a backup: deletions reach it too", c.Name)

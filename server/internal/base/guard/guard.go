@@ -32,6 +32,8 @@ type Realm interface {
 	Confirm(context.Context) error
 	// MayBeSecond reports whether another realm claims this server.
 	MayBeSecond() bool
+	// AwaitsData returns why the realm of a view serves no program, or "".
+	AwaitsData(*catalog.View) string
 }
 
 // Options are what a Guard needs.
@@ -116,6 +118,7 @@ func (gd *Guard) guardCall(ctx context.Context, method string, handle unary) (an
 	var request, result any
 	defer func() { gd.record(c.principal(), method, request, result, err) }()
 	defer func() { c.hangUp(ctx, err) }()
+	defer gd.retryableWhileWaiting(gd.Realm.View(), method, &err)
 	in, err := c.enter(ctx)
 	if err != nil {
 		return nil, err
@@ -147,6 +150,7 @@ func (gd *Guard) guardStream(server any, stream grpc.ServerStream, info *grpc.St
 	defer func() { gd.record(c.principal(), info.FullMethod, guarded.first.Load(), nil, err) }()
 	defer func() { c.hangUp(stream.Context(), err) }()
 	defer func() { tellGateway(stream.Context(), err) }()
+	defer gd.retryableWhileWaiting(gd.Realm.View(), info.FullMethod, &err)
 	if err := guarded.enter(); err != nil {
 		return err
 	}

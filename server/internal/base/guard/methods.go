@@ -33,6 +33,8 @@ const (
 	diagnosis
 	// holding: through its stream, a client holds messages, a lock or a place in a group.
 	holding
+	// ofPrograms: it publishes, subscribes or declares. A realm that waits for its data refuses it.
+	ofPrograms
 )
 
 // is reports whether a method has a trait.
@@ -79,25 +81,25 @@ func anyUser(*catalog.View, any) need { return need{} }
 // methods has an entry for every method that the server offers. It does not start otherwise.
 var methods = map[string]method{
 	perdurepb.Messages_Resolve_FullMethodName:         {ofNames, onEndpoint(realm.MayPublish, realm.MaySubscribe, realm.MayCreateDurables, realm.MayBrowse, realm.MayCoordinate), unaudited},
-	perdurepb.Messages_ResolveSubjects_FullMethodName: {ofTexts, anyUser, unaudited},
-	perdurepb.Messages_Publish_FullMethodName:         {ofBatches, onEndpoint(realm.MayPublish), unaudited},
+	perdurepb.Messages_ResolveSubjects_FullMethodName: {ofTexts, anyUser, unaudited | ofPrograms},
+	perdurepb.Messages_Publish_FullMethodName:         {ofBatches, onEndpoint(realm.MayPublish), unaudited | ofPrograms},
 	perdurepb.Messages_Browse_FullMethodName:          {ofWatch, onEndpoint(realm.MayBrowse), unaudited},
 
-	perdurepb.Messages_GetKeys_FullMethodName:   {ofKeys, onEndpoint(realm.MaySubscribe), unaudited},
-	perdurepb.Messages_WatchKeys_FullMethodName: {ofWatch, onEndpoint(realm.MaySubscribe), unaudited},
+	perdurepb.Messages_GetKeys_FullMethodName:   {ofKeys, onEndpoint(realm.MaySubscribe), unaudited | ofPrograms},
+	perdurepb.Messages_WatchKeys_FullMethodName: {ofWatch, onEndpoint(realm.MaySubscribe), unaudited | ofPrograms},
 
 	// To create a durable, the handler asks for realm.MayCreateDurables too.
-	perdurepb.Messages_Subscribe_FullMethodName:       {ofSettlements, onEndpoint(realm.MaySubscribe), unaudited | holding},
-	perdurepb.Messages_SubscribeInTurn_FullMethodName: {ofSettlements, onEndpoint(realm.MaySubscribe), unaudited | holding},
+	perdurepb.Messages_Subscribe_FullMethodName:       {ofSettlements, onEndpoint(realm.MaySubscribe), unaudited | holding | ofPrograms},
+	perdurepb.Messages_SubscribeInTurn_FullMethodName: {ofSettlements, onEndpoint(realm.MaySubscribe), unaudited | holding | ofPrograms},
 
-	perdurepb.Messages_Take_FullMethodName: {ofReceipts, onEndpoint(realm.MaySubscribe), unaudited},
+	perdurepb.Messages_Take_FullMethodName: {ofReceipts, onEndpoint(realm.MaySubscribe), unaudited | ofPrograms},
 
-	perdurepb.Messages_Join_FullMethodName:      {ofSmallFrames, onClusterOfEndpoint(realm.MayCoordinate), unaudited | holding},
+	perdurepb.Messages_Join_FullMethodName:      {ofSmallFrames, onClusterOfEndpoint(realm.MayCoordinate), unaudited | holding | ofPrograms},
 	perdurepb.Admin_ListRosters_FullMethodName:  {ofNames, aboutStore, unaudited},
 	perdurepb.Admin_ReleaseGroup_FullMethodName: {ofNames, onClusterOfEndpoint(realm.MayAdminister), 0},
 
-	perdurepb.Messages_Inbox_FullMethodName: {ofSmallFrames, onEndpoint(realm.MayPublish), unaudited},
-	perdurepb.Messages_Reply_FullMethodName: {ofBatches, onEndpoint(realm.MaySubscribe), unaudited},
+	perdurepb.Messages_Inbox_FullMethodName: {ofSmallFrames, onEndpoint(realm.MayPublish), unaudited | ofPrograms},
+	perdurepb.Messages_Reply_FullMethodName: {ofBatches, onEndpoint(realm.MaySubscribe), unaudited | ofPrograms},
 
 	perdurepb.Admin_GetRealm_FullMethodName:          {ofNames, onRealm(realm.MayReadRealm), unaudited},
 	perdurepb.Admin_PlanRealm_FullMethodName:         {ofDocument, onRealm(realm.MayReadRealm), unaudited | byView},
@@ -144,11 +146,11 @@ var methods = map[string]method{
 	perdurepb.Admin_PurgeMessages_FullMethodName:     {ofTexts, onStore, 0},
 	perdurepb.Admin_PauseDurable_FullMethodName:      {ofNames, onStore, 0},
 	perdurepb.Admin_RewindDurable_FullMethodName:     {ofNames, onStore, 0},
-	perdurepb.Admin_EnsureDurable_FullMethodName:     {ofTexts, toDeclare, 0},
-	perdurepb.Admin_ChangeDurable_FullMethodName:     {ofTexts, toDeclare, 0},
-	perdurepb.Admin_UnsubscribeOnce_FullMethodName:   {ofNames, onEndpoint(realm.MayCreateDurables), 0},
-	perdurepb.Admin_Unsubscribe_FullMethodName:       {ofNames, onEndpoint(realm.MayCreateDurables), 0},
-	perdurepb.Admin_EnsureEndpoint_FullMethodName:    {ofDocument, onRealm(realm.MayWriteRealm), byView},
+	perdurepb.Admin_EnsureDurable_FullMethodName:     {ofTexts, toDeclare, ofPrograms},
+	perdurepb.Admin_ChangeDurable_FullMethodName:     {ofTexts, toDeclare, ofPrograms},
+	perdurepb.Admin_UnsubscribeOnce_FullMethodName:   {ofNames, onEndpoint(realm.MayCreateDurables), ofPrograms},
+	perdurepb.Admin_Unsubscribe_FullMethodName:       {ofNames, onEndpoint(realm.MayCreateDurables), ofPrograms},
+	perdurepb.Admin_EnsureEndpoint_FullMethodName:    {ofDocument, onRealm(realm.MayWriteRealm), byView | ofPrograms},
 
 	perdurepb.Admin_DisconnectClient_FullMethodName:   {ofNames, onAllClusters, 0},
 	perdurepb.Admin_DeadLetters_FullMethodName:        {ofIDs, onStore, unaudited},

@@ -1,6 +1,7 @@
 package guard
 
 import (
+	"cmp"
 	"context"
 	"sync"
 	"time"
@@ -21,7 +22,7 @@ const expireEvery = time.Second / 2
 func (c *caller) require(v *catalog.View, n need) error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if f := permit(v, c.who, n); f != nil {
+	if f := cmp.Or(c.mustWait(v, n), permit(v, c.who, n)); f != nil {
 		return f
 	}
 	c.needs = append(c.needs, n)
@@ -63,6 +64,13 @@ func (c *caller) review(v *catalog.View) *fault.Fault {
 // others now, the client gets the answer that a new call would get, or is told to connect again.
 // Names decide, because a store that moves is the same store.
 func (c *caller) lost(v *catalog.View, n need) *fault.Fault {
+	again := perdurepb.Reason_REASON_NOT_LEADER
+	if c.method == perdurepb.Messages_Publish_FullMethodName {
+		again = perdurepb.Reason_REASON_OUTCOME_UNKNOWN // of the batches that are on their way
+	}
+	if c.mustWait(v, n) != nil {
+		return fault.Newf(again, "%s", waitsText)
+	}
 	if v == nil || v.Realm == nil || n.on.Endpoint == "" {
 		return permit(v, c.who, n)
 	}
@@ -76,10 +84,6 @@ func (c *caller) lost(v *catalog.View, n need) *fault.Fault {
 	}
 	if f := granted(v.Realm.Security, c.who, n); f != nil {
 		return f
-	}
-	again := perdurepb.Reason_REASON_NOT_LEADER
-	if c.method == perdurepb.Messages_Publish_FullMethodName {
-		again = perdurepb.Reason_REASON_OUTCOME_UNKNOWN // of the batches that are on their way
 	}
 	switch f := reached(v, n); {
 	case n.on != was && n.on.Store == "":

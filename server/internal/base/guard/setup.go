@@ -2,8 +2,10 @@ package guard
 
 import (
 	"context"
+	"strings"
 
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
+	"github.com/perdure/perdure/realm/catalog"
 	"github.com/perdure/perdure/server/access"
 	"github.com/perdure/perdure/server/fault"
 )
@@ -35,5 +37,49 @@ func (gd *Guard) helpsSetup(ctx context.Context) bool {
 	} else if relayed, ok := relayedBy(ctx); ok {
 		who, _ = access.ParsePrincipal(relayed.Principal) // identify refuses a malformed one
 	}
+	return isServer(who)
+}
+
+// isServer reports whether a server itself makes a call.
+func isServer(who access.Principal) bool {
 	return who.Method == access.Setup || who.Method == access.Keeper
+}
+
+// waitsText tells a program, and so also a stranger, nothing about the other realm.
+const waitsText = "this realm takes the place of another one, and serves no program until it has the data; perdure status names the ways on"
+
+// AwaitsData returns the refusal for programs while the realm waits for its data, or nil.
+func (gd *Guard) AwaitsData() error {
+	if gd.Realm.AwaitsData(gd.Realm.View()) == "" {
+		return nil
+	}
+	return fault.Newf(perdurepb.Reason_REASON_REALM_FORMING, "%s", waitsText)
+}
+
+// mustWait is AwaitsData for one call. An export of a virtual host may read the keys of its topology. The caller holds the lock.
+func (c *caller) mustWait(v *catalog.View, n need) *fault.Fault {
+	if !is(c.method, ofPrograms) || c.guard.Realm.AwaitsData(v) == "" || isServer(c.who) {
+		return nil
+	}
+	readsKeys := c.method == perdurepb.Messages_GetKeys_FullMethodName || c.method == perdurepb.Messages_WatchKeys_FullMethodName
+	if readsKeys && v.Realm.VirtualStores()[n.on.Store] != nil {
+		return nil
+	}
+	return fault.Newf(perdurepb.Reason_REASON_REALM_FORMING, "%s", waitsText)
+}
+
+// retryableWhileWaiting replaces an error that would end a program, although the restore may bring its user or its endpoint.
+// v is the view with which the call began.
+func (gd *Guard) retryableWhileWaiting(v *catalog.View, method string, err *error) {
+	if *err == nil || gd.Realm.AwaitsData(v) == "" && gd.AwaitsData() == nil {
+		return
+	}
+	method = strings.TrimPrefix(method, perdurepb.RelayedPrefix)
+	if !is(method, ofPrograms) && method != perdurepb.Messages_Resolve_FullMethodName && method != perdurepb.Relay_Reach_FullMethodName {
+		return
+	}
+	switch fault.Of(*err).Reason {
+	case perdurepb.Reason_REASON_UNAUTHENTICATED, perdurepb.Reason_REASON_PERMISSION_DENIED, perdurepb.Reason_REASON_NO_SUCH_ENDPOINT:
+		*err = fault.Newf(perdurepb.Reason_REASON_REALM_FORMING, "%s", waitsText)
+	}
 }

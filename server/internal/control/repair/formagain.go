@@ -149,6 +149,13 @@ func (rp *Repairer) beginEpoch(ctx context.Context, v *catalog.View, c *catalog.
 			return "the messages of a damaged log are not set aside yet: " + err.Error()
 		}
 	}
+	if saves && c.StateHash == "" && c.Durability == realm.Memory && len(missing) == 0 && c.Resizing == 0 && !c.HasSites() {
+		next.StateHash, err = rp.askForFinal(ctx, c)
+		if err != nil {
+			return "a server has not said whether it has a saved state: " + err.Error()
+		}
+		next.Lossless = next.StateHash != "" && v.Level >= catalog.LevelLossless
+	}
 	for _, m := range o.Sources {
 		from := c.Service(m.Seat)
 		saved, err := rp.askForState(ctx, c, members, m)

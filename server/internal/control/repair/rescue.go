@@ -39,6 +39,8 @@ type rescue struct {
 	Behind bool `json:"behind,omitempty"`
 	// Beginning goes with End. It asks for the state with which the present epoch began, if the server has its file.
 	Beginning bool `json:"beginning,omitempty"`
+	// Final goes with End. It asks for the saved state with which a replica in memory has ended: see package states, final.go.
+	Final bool `json:"final,omitempty"`
 	// Doubt says that a later leader may have replaced the entries after Held: see doubt.go.
 	Doubt bool   `json:"doubt,omitempty"`
 	Held  uint64 `json:"held,omitempty,string"`
@@ -55,6 +57,8 @@ type rescued struct {
 	Suspended bool   `json:"suspended,omitempty"` // the cluster was
 	// Unloaded says that damage ends the log before any load. So the saved state lacks the messages with which the epoch began.
 	Unloaded bool `json:"unloaded,omitempty"`
+	// Wanted says that the server was started with --load. It answers Final.
+	Wanted bool `json:"wanted,omitempty"`
 	// Damaged says why the state can never be saved. After any other error it may be saved
 	// later.
 	Damaged string `json:"damaged,omitempty"`
@@ -104,6 +108,23 @@ func (rp *Repairer) askForState(ctx context.Context, c *catalog.ClusterView, mem
 	return rescueCall.Ask(ctx, rp.Peers, c.Service(m.Seat).ServerID, m)
 }
 
+// askForFinal returns the hash of the saved state with which all voters of a cluster in memory have ended, if a server was started
+// with --load. Otherwise it returns "".
+func (rp *Repairer) askForFinal(ctx context.Context, c *catalog.ClusterView) (hash string, _ error) {
+	wanted := false
+	for _, svc := range c.Services {
+		final, err := rescueCall.Ask(ctx, rp.Peers, svc.ServerID, rescue{Cluster: c.ID, Epoch: c.Epoch, Seat: svc.ReplicaID, End: true, Final: true})
+		if err != nil || final.StateHash == "" || hash != "" && final.StateHash != hash {
+			return "", err
+		}
+		hash, wanted = final.StateHash, wanted || final.Wanted
+	}
+	if !wanted {
+		return "", nil
+	}
+	return hash, nil
+}
+
 // askForBeginning finds the state with which the present epoch of a cluster began, and the service whose server has it.
 // It returns nil if no server has it.
 func (rp *Repairer) askForBeginning(ctx context.Context, c *catalog.ClusterView, members map[uint64]lostquorum.Member) (*catalog.ServiceView, rescued, error) {
@@ -128,6 +149,10 @@ func (rp *Repairer) onRescue(ctx context.Context, m rescue) (rescued, error) {
 	h, err := rp.retireReplica(ctx, c, m.Seat)
 	if err != nil {
 		return rescued{}, err
+	}
+	if m.End && m.Final {
+		hash, wanted := rp.StartLoads.Final(c, h.Name, h.Replica)
+		return rescued{StateHash: hash, Wanted: wanted}, nil
 	}
 	if m.End && m.Beginning {
 		file, hash, err := rp.States.Unload(c.Name, c.Epoch)

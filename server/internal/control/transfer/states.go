@@ -6,6 +6,7 @@ import (
 	"sync"
 
 	statepb "github.com/perdure/perdure/api/state/v1"
+	"github.com/perdure/perdure/realm"
 	"github.com/perdure/perdure/realm/catalog"
 	"github.com/perdure/perdure/server/fault"
 	"github.com/perdure/perdure/server/internal/base/datadir"
@@ -113,6 +114,14 @@ func (tr *Transfer) firstArriving(ctx context.Context, c *catalog.ClusterView, h
 		}
 	}
 	return ""
+}
+
+// Stop stops a service because its server stops. The saved state of one in memory may then be its final one.
+func (tr *Transfer) Stop(h *hosted.Service) {
+	err := h.Group.Close() // the reason was logged when it stopped
+	if err == nil && h.Durability == realm.Memory {
+		tr.States.NoteFinal(h.Known, h.Name, h.Replica, h.Machine.Machine)
+	}
 }
 
 // RunBackups makes the scheduled backups of the services on this server.

@@ -48,5 +48,5 @@ func (ed *Editor) SetUp(ctx context.Context, first catalog.SetUp) (applied bool,
 // vacatesSetup reports whether a restore removes the first definition of a setup. It has suspended the clusters itself, and found them unused.
 func vacatesSetup(v *catalog.View, file string) bool {
 	newest, _ := v.At(0)
-	return file == firstrealm.Vacated && v.Revision == 1 && newest.File == firstrealm.Author
+	return file == firstrealm.Vacated && firstrealm.OnlySetUp(v.Revision, newest.File)
 }

@@ -1,12 +1,14 @@
 package report
 
 import (
+	"context"
 	"fmt"
 	"maps"
 	"slices"
 	"strings"
 
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
+	"github.com/perdure/perdure/cluster"
 	"github.com/perdure/perdure/internal/findings"
 	"github.com/perdure/perdure/internal/usertext"
 	"github.com/perdure/perdure/realm/catalog"
@@ -28,6 +30,30 @@ func (rep *Reporter) addOld(c *perdurepb.ClusterStatus, old []states.OldState) {
 			addToCluster(c, rep.keeps(kind, "%s, in %s of its state directory: %s", what, f.File, ways))
 		}
 	}
+}
+
+// passedOver names the saved states on this server that a cluster has passed over, because it began empty.
+func (rep *Reporter) passedOver(ctx context.Context, c *catalog.ClusterView) (found []findings.Finding) {
+	if c.StateHash != "" || c.Began != nil {
+		return nil
+	}
+	for _, h := range rep.Services.Of(c.ID) {
+		file, messages, own := rep.States.PassedOver(c, h.Name)
+		if file == "" || !h.Running() || h.Leads() && rep.StartLoads.Refuses(c) != nil {
+			continue
+		}
+		empty := false
+		err := h.Group.Do(ctx, func(cluster.Now) { empty = h.Machine.Revision() > 0 && h.Machine.LastLoad() == 0 })
+		if err != nil || !empty {
+			continue
+		}
+		f := rep.keeps(findings.PassedOver, "%s of cluster %s in %s of its state directory, and the cluster has begun without them",
+			usertext.Count(messages, "saved message"), c.Name, file)
+		f.Advice = "perdure durable restore STORE DURABLE FILE --round 1 adds those of one durable, and keeps the newer ones; then delete the file"
+		f.Problem = own
+		found = append(found, f)
+	}
+	return found
 }
 
 // lossless describes a file of which the cluster has lost nothing, or has recovered all.

@@ -84,6 +84,9 @@ func (rep *Reporter) Status(ctx context.Context, m *perdurepb.StatusRequest) (*p
 	for i := range v.Clusters {
 		c := rep.clusterStatus(ctx, m, v, &v.Clusters[i])
 		rep.addOld(c, old[c.Name])
+		if !hangs {
+			addToRealm(r, rep.passedOver(ctx, &v.Clusters[i])...)
+		}
 		r.Clusters = append(r.Clusters, c)
 	}
 	rep.addArrivals(ctx, v, r)
@@ -93,6 +96,7 @@ func (rep *Reporter) Status(ctx context.Context, m *perdurepb.StatusRequest) (*p
 		rep.addSetAside(r, v, old)
 		ofQueues = rep.QueueProblems(ctx)
 	}
+	addToRealm(r, findings.Problems(findings.AwaitsData, rep.Realm.AwaitsData(v))...)
 	addToRealm(r, findings.Problems(findings.Sites, rep.Realm.SiteProblems()...)...)
 	addToRealm(r, findings.Problems(findings.ResizeStalled, rep.Repair.CoreProblems()...)...)
 	addToRealm(r, ofQueues...)

@@ -11,8 +11,8 @@ import (
 )
 
 // Empty servers under the names of a lost site join the realm if one of its servers calls them in time: see
-// formation.invite. Otherwise they found a second realm. The servers of both realms then report that. Neither
-// stops, because the word of another realm proves nothing.
+// formation.invite. Otherwise they found a second realm. The servers of both realms then report that. The word
+// of another realm proves nothing, so only a realm with nothing but its setup stops: see replacement.go.
 
 // remembered is how long a server reports another realm after the last sign of it.
 const remembered = 20 * exchangeEvery
@@ -26,15 +26,17 @@ type sighting struct {
 // foundOtherRealm reports that a server of another realm has the address of one of this realm, and tells that server.
 func (n *Node) foundOtherRealm(ctx context.Context, at CoreServer, m greeting) {
 	n.sight(at.Name, fmt.Sprintf("a server of another realm answers at %s, the address of server %s; if it was started empty, it has founded a second realm: "+
-		"stop it, move its data directory away, and start it with --core %s=%s", at.Addr, at.Name, n.Process.Name, n.Self.Peer))
+		"keep its messages with perdure backup, stop it, move its data directory away, and start it with --core %s=%s", at.Addr, at.Name, n.Process.Name, n.Self.Peer))
 	_, _ = otherRealmCall.AskAcross(ctx, n.Peers, at.Addr, m) // the next exchange tells it again
 }
 
 // onOtherRealm answers foundOtherRealm.
-func (n *Node) onOtherRealm(_ context.Context, m greeting) (peers.None, error) {
+func (n *Node) onOtherRealm(ctx context.Context, m greeting) (peers.None, error) {
 	if own := n.ID(); m.To == n.Process.Name && own != m.Realm && own != [16]byte{} {
 		n.sight(n.Process.Name, fmt.Sprintf("this server may have founded a second realm: server %.64q says that realm %s has a server %s at this address; "+
-			"to join that realm, stop this server, move its data directory away, and start it with --core %.64[1]s=%.128[4]s", m.Name, m.Realm, n.Process.Name, m.Addr))
+			"to join that realm, keep this one's messages with perdure backup, stop this server, move its data directory away, "+
+			"and start it with --core %.64[1]s=%.128[4]s", m.Name, m.Realm, n.Process.Name, m.Addr))
+		n.recordClaim(ctx)
 	}
 	return peers.None{}, nil
 }

@@ -1,0 +1,119 @@
+//go:build integration
+
+package setup
+
+import (
+	"bytes"
+	"context"
+	"os"
+	"strings"
+	"testing"
+	"time"
+
+	amqp "github.com/rabbitmq/amqp091-go"
+
+	"github.com/perdure/perdure/client"
+	"github.com/perdure/perdure/client/backup/backups"
+	"github.com/perdure/perdure/gateway/amqp/amqptool"
+	"github.com/perdure/perdure/internal/testnet"
+	"github.com/perdure/perdure/message"
+	"github.com/perdure/perdure/realm"
+)
+
+// refusesPrograms checks each protocol of the first server. The user shop exists only in the lost realm.
+func (r *rig) refusesPrograms() {
+	r.t.Helper()
+	for _, login := range []client.Option{asAdmin(firstPassword), client.WithCredentials(client.Password("shop", laterPassword))} {
+		c := r.connect(0, login, client.WithRetry(time.Second))
+		for _, endpoint := range []string{"default", "of-the-lost-realm"} {
+			_, published := c.Publish(r.t.Context(), endpoint, &message.Message{})
+			_, subscribed := c.Subscribe(r.t.Context(), endpoint, client.Durable("d"))
+			for _, err := range []error{published, subscribed} {
+				expect(r.t, err, "takes the place of another")
+			}
+		}
+	}
+	browser := r.browser("127.0.0.1", r.configs[0].ListenHTTP)
+	expect(r.t, answer(browser.Post("http://localhost/v1/endpoints/default/messages", "application/json", strings.NewReader("{}"))), "503")
+	socket := must(r.network.Host("test").Dial(r.t.Context(), r.configs[0].ListenAMQP))
+	defer socket.Close()
+	_, err := amqp.Open(socket, amqp.Config{SASL: []amqp.Authentication{&amqp.PlainAuth{Username: "shop"}}, Vhost: "/", Locale: "en_US"})
+	expect(r.t, err, "(320)")
+}
+
+// beginsEmpty follows the advice of the status.
+func (r *rig) beginsEmpty() {
+	r.t.Helper()
+	ctx, c := r.t.Context(), r.connect(0, asAdmin(firstPassword))
+	expect(r.t, must(c.Admin().Status(ctx)).Problems, "to really begin empty, run perdure realm edit, and delete the last line")
+	document := bytes.TrimSpace(must(c.Admin().GetRealm(ctx, 0)).Document)
+	must(c.Admin().ApplyRealm(ctx, document[:bytes.LastIndexByte(document, '\n')], "edited"))
+	must(c.Publish(ctx, "default", &message.Message{}))
+}
+
+func TestASetupThatFindsBackupsServesNoProgram(t *testing.T) {
+	t.Parallel()
+	testnet.Bubble(t, func(t *testing.T) {
+		ctx, series, lost := t.Context(), t.TempDir(), newRig(t, 1)
+		must(must(backups.Open(series, nil)).Add(ctx, lost.start().connect(0, asAdmin(firstPassword)), 1))
+		r := newRig(t, 1)
+		r.configs[0].BackupTo = series
+		r.start().refusesPrograms()
+
+		check(r.servers[0].Close(ctx))
+		r.configs[0].BackupTo = ""
+		r.start().refusesPrograms()
+		c := r.connect(0, asAdmin(firstPassword))
+		definition := must(realm.Parse("the realm", must(c.Admin().GetRealm(ctx, 0)).Document))
+		if exported := must(amqptool.Export(ctx, c, definition, "")); len(exported.Queues) != queues {
+			t.Errorf("the export has %d queues", len(exported.Queues))
+		}
+		r.beginsEmpty()
+	})
+}
+
+func TestAPlaceThatCannotBeReadDoesNotStopTheSetup(t *testing.T) {
+	t.Parallel()
+	testnet.Bubble(t, func(t *testing.T) {
+		r := newRig(t, 1)
+		r.configs[0].BackupTo = file(t, "no directory")
+		must(r.start().connect(0, asAdmin(firstPassword)).Publish(t.Context(), "default", &message.Message{}))
+	})
+}
+
+// The primary of a pair loses its disk, and sets a second realm up while the standby cannot reach it.
+func TestASetupThatAnotherRealmClaimsServesNoProgram(t *testing.T) {
+	t.Parallel()
+	testnet.Bubble(t, func(t *testing.T) {
+		ctx, r := t.Context(), newRig(t, 2)
+		for i := range r.configs {
+			r.configs[i].Core, r.configs[i].SetupDefinitions = "s1="+r.configs[0].ListenPeer, ""
+		}
+		c := r.start().connect(0, asAdmin(firstPassword))
+		present := string(must(c.Admin().GetRealm(ctx, 0)).Document)
+		pair := "realm: perdure\nsites: [{name: east, servers: [s1]}, {name: west, servers: [s2]}]\n" +
+			"clusters: [{name: main, sites: [east, west], standby: sync}]\n" + present[strings.Index(present, "security:"):]
+		must(c.Admin().ApplyRealm(ctx, []byte(pair), "pair.yaml"))
+		time.Sleep(5 * time.Second)
+		check(r.servers[0].Close(ctx))
+		check(os.RemoveAll(r.configs[0].Data))
+		r.network.Set(testnet.Between("s1", "s2"), testnet.Link{Cut: true})
+		check(r.open(0))
+		await(t, "a ready server", r.servers[0].Ready)
+		p := must(r.connect(0, asAdmin(firstPassword)).Publisher(ctx, "default"))
+		must(p.Publish(ctx, &message.Message{}))
+
+		r.network.Set(testnet.Between("s1", "s2"), testnet.Link{})
+		time.Sleep(30 * time.Second)
+		check(r.servers[1].Close(ctx))
+		time.Sleep(2 * time.Minute) // the server forgets the calls, but the realm does not
+		waiting, cancel := context.WithTimeout(ctx, 5*time.Second)
+		defer cancel()
+		_, err := p.Publish(waiting, &message.Message{})
+		if err == nil {
+			t.Error("an open stream still publishes")
+		}
+		r.refusesPrograms()
+		r.beginsEmpty()
+	})
+}
