@@ -47,7 +47,7 @@ func (c *Config) describe(t *listeners.TLS) *perdurepb.DiagnoseResponse {
 	}
 	r.OpenFiles, _ = listeners.OpenFiles()
 	r.OneAuthority, r.BacksUp = t.OneAuthority(), c.backsUpElsewhere()
-	r.SetsUp = c.AwaitsSetup()
+	r.SetsUp = c.setsUp()
 	r.PlainLogins = strings.Trim(c.PlainLogins, ", ")
 	for _, k := range []*certs.Keeper{t.Own, t.Peer} {
 		if k != nil {

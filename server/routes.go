@@ -94,7 +94,7 @@ func (s *Server) withProbes(gateway http.Handler) http.Handler {
 		var problems []string
 		switch r.URL.Path {
 		case "/readyz":
-			if err := cmp.Or(s.host.Stopping(), s.host.Unserved(), s.report.ServesNothing()); err != nil {
+			if err := cmp.Or(s.host.Stopping(), s.host.Forming(), s.report.ServesNothing()); err != nil {
 				problems = append(problems, fault.Of(err).Text)
 			}
 		case "/livez":

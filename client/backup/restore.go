@@ -122,7 +122,7 @@ type restoration struct {
 	vacant uint64
 	// done is, by cluster, how many loads precede the last one that an earlier attempt completed.
 	done map[string]int
-	// running has the clusters that an earlier attempt has resumed, and to which links may have written since.
+	// running has the clusters that an earlier attempt has resumed, and to which programs or links have written since.
 	running map[string]bool
 }
 
@@ -176,7 +176,7 @@ func (r *restoration) try(ctx context.Context) error {
 func (r *restoration) tryCluster(ctx context.Context, name string) error {
 	for i, l := range slices.Backward(r.plan.loads[name]) {
 		loaded, err := r.load(ctx, name, l, client.LoadRequest{DryRun: true})
-		if errors.Is(err, client.ErrNotEmpty) && i == len(r.plan.loads[name])-1 && r.usedByLinks(ctx, name, l) {
+		if errors.Is(err, client.ErrNotEmpty) && i == len(r.plan.loads[name])-1 && r.usedSinceResumption(ctx, name, l) {
 			r.running[name] = true
 			return nil
 		}
@@ -191,16 +191,22 @@ func (r *restoration) tryCluster(ctx context.Context, name string) error {
 	return nil
 }
 
-// usedByLinks reports whether links lead to a used cluster, and l was its last load. Links deliver as soon as both ends
-// are resumed, so that use must not keep a restoration from resuming the other clusters.
-func (r *restoration) usedByLinks(ctx context.Context, name string, l load) bool {
+// usedSinceResumption reports whether an earlier attempt has resumed a used cluster, and l was its last load. Programs and links
+// use a cluster at once, and that must not keep a restoration from resuming the other clusters.
+func (r *restoration) usedSinceResumption(ctx context.Context, name string, l load) bool {
 	fed := r.realm.Destinations()
-	if !slices.ContainsFunc(l.stores, func(store string) bool { return fed[store] }) {
+	if !slices.ContainsFunc(l.stores, func(store string) bool { return fed[store] }) && !r.otherIsSuspended(ctx, name) {
 		return false
 	}
 	// With Replace, a cluster gives this error only for the load that it has completed.
 	_, err := r.load(ctx, name, l, client.LoadRequest{DryRun: true, Replace: true})
 	return errors.Is(err, client.ErrNotEmpty)
+}
+
+// otherIsSuspended reports whether a restoration may be unfinished, because another cluster is suspended.
+func (r *restoration) otherIsSuspended(ctx context.Context, name string) bool {
+	status, err := r.client.Admin().Status(ctx)
+	return err == nil && slices.ContainsFunc(status.Clusters, func(c client.ClusterStatus) bool { return c.Suspended && c.Name != name })
 }
 
 // loadAll loads all clusters, and then resumes them. It returns the clusters that it leaves as they

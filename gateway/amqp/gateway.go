@@ -87,6 +87,7 @@ func Open(host *inproc.Host) inproc.ConnGateway {
 			case <-tick:
 				for _, c := range g.connections() {
 					c.checkVersion()
+					c.checkRealm()
 					c.checkFitness()
 					c.tick(n)
 				}
@@ -195,6 +196,14 @@ func (c *connection) checkVersion() {
 	}
 	if err := c.vhost.unreadable(); err != nil {
 		c.fail(err)
+	}
+}
+
+// checkRealm ends the connection of a program when the realm begins to wait for its data. So the client can move to the other realm.
+func (c *connection) checkRealm() {
+	err := c.gateway.server.AwaitsData()
+	if err != nil && c.opened.Load() && !c.isDirect() {
+		c.fail(wire.Errorf(wire.ConnectionForced, "%v", err))
 	}
 }
 

@@ -14,7 +14,6 @@ import (
 	"github.com/perdure/perdure/realm"
 	"github.com/perdure/perdure/server/access"
 	"github.com/perdure/perdure/server/audit"
-	"github.com/perdure/perdure/server/fault"
 	"github.com/perdure/perdure/server/meter"
 )
 
@@ -116,7 +115,7 @@ func (c *connection) identify(m *wire.Method) error {
 	default:
 		return wire.Errorf(wire.AccessRefused, "unknown authentication mechanism '%s'; use PLAIN, AMQPLAIN or EXTERNAL", m.Mechanism)
 	}
-	c.unserved = c.gateway.server.Unserved()
+	c.unserved = cmp.Or(c.gateway.server.Forming(), c.gateway.server.AwaitsData())
 	if c.unserved != nil { // many libraries give up after a refused login, so the refusal waits for connection.open
 		c.out.send(0, &wire.Method{ID: wire.ConnectionTune, ChannelMax: maxChannels, FrameMax: maxFrame, Heartbeat: heartbeatSeconds})
 		return nil
@@ -161,7 +160,7 @@ func (c *connection) tune(m *wire.Method) error {
 
 func (c *connection) open(m *wire.Method) error {
 	if c.unserved != nil {
-		return wire.Errorf(wire.ConnectionForced, "%s", fault.Of(c.unserved).Text)
+		return wire.Errorf(wire.ConnectionForced, "%v", c.unserved)
 	}
 	c.vhost = c.gateway.virtualHost(m.Text)
 	if c.vhost == nil {

@@ -97,7 +97,7 @@ func (c *call) leave() {
 // admit decides from the headers whether the server reads the request.
 func (c *call) admit() error {
 	host := c.api.host
-	if err := host.Unserved(); err != nil {
+	if err := cmp.Or(host.Forming(), host.AwaitsData()); err != nil {
 		f := httpjson.Describe(err)
 		f.Retryable = true // whatever the reason, another server may know the realm
 		return f.WithStatus(http.StatusServiceUnavailable)

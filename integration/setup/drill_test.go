@@ -22,7 +22,7 @@ amqp: {vhosts: [{name: /, cluster: c}]}
 clusters:
   - {name: a, stores: [{name: go, endpoint: true, durables: [{name: kept, type: shared}, {name: work, type: shared}]}]}
   - {name: b, stores: [{name: http, endpoint: true, durables: [{name: kept, type: shared}]}]}
-  - {name: c, stores: [{name: rabbit, endpoint: true, durables: [{name: kept, type: shared}]}]}
+  - {name: c}
 security:
   users:
     - {name: shop, allow: [{may: [publish, subscribe, create-durables], endpoints: ['*']}]}
@@ -43,11 +43,12 @@ func TestRestoresUnderRunningPrograms(t *testing.T) {
 	must(admin.Admin().AddUser(t.Context(), "shop", laterPassword))
 
 	p, shop := newPrograms(t), f.Client(client.WithCredentials(client.Password("shop", laterPassword)))
-	p.start("go", p.inGo(shop, "go"))
-	p.start("http", p.overHTTP(f.Nodes[1], "http"))
-	p.start("rabbit", p.overAMQP(f.Nodes[2], "rabbit"))
+	p.repeat("go", p.inGo(shop, "go"))
+	p.repeat("http", p.overHTTP(f.Nodes[1], "http"))
+	p.repeat("declares", p.overAMQP(f.Nodes[2], "declared", true))
+	p.repeat("publishes", p.overAMQP(f.Nodes[0], "orders", false))
 	jobs := must(shop.Subscribe(p.ctx, "go", client.Durable("work")))
-	p.start("worker", func(string) error {
+	p.repeat("worker", func(string) error {
 		d, err := jobs.Receive(p.ctx)
 		if err == nil {
 			_ = d.Ack() // a message of the lost realm can no longer be acknowledged
@@ -80,9 +81,9 @@ func TestRestoresUnderRunningPrograms(t *testing.T) {
 		p.awaitProgress()
 
 		now := p.ledger()
-		for _, store := range []string{"go", "http", "rabbit"} {
-			want[store] = append(want[store], saved[store][len(since[store]):]...)
-			missing := lacking(bodiesIn(t.Context(), admin, store), slices.Concat(want[store], now[store][len(lost[store]):]))
+		for name, store := range map[string]string{"go": "go", "http": "http", "declares": "amqp", "publishes": "amqp"} {
+			want[name] = append(want[name], saved[name][len(since[name]):]...)
+			missing := lacking(bodiesIn(t.Context(), admin, store), slices.Concat(want[name], now[name][len(lost[name]):]))
 			if missing != "" {
 				t.Fatalf("after restore %d, %s is missing", round+1, missing)
 			}

@@ -82,8 +82,8 @@ func (p *programs) end() {
 // errAgain is an error after which a usual program continues.
 var errAgain = errors.New("try again")
 
-// start calls step again and again, each time with a new body. Any error but errAgain fails the test.
-func (p *programs) start(name string, step func(body string) error) {
+// repeat calls step again and again, each time with a new body. Any error but errAgain fails the test.
+func (p *programs) repeat(name string, step func(body string) error) {
 	p.record(name)
 	p.running.Go(func() {
 		for n := 0; p.ctx.Err() == nil; n++ {
@@ -166,10 +166,11 @@ func (p *programs) overHTTP(n *harness.Node, endpoint string) func(string) error
 	}
 }
 
-// overAMQP publishes as the user shop, and declares a queue after each connect. It continues after any error.
-func (p *programs) overAMQP(n *harness.Node, endpoint string) func(string) error {
+// overAMQP publishes to a queue as the user shop. It continues after any error. It declares the queue once, or after each connect.
+func (p *programs) overAMQP(n *harness.Node, queue string, always bool) func(string) error {
 	var ch *amqp.Channel
 	var end func()
+	declares := true
 	connect := func() error {
 		conn, err := amqp.Dial("amqp://shop:" + strings.ReplaceAll(laterPassword, " ", "%20") + "@" + n.AMQP + "/")
 		if err != nil {
@@ -182,8 +183,9 @@ func (p *programs) overAMQP(n *harness.Node, endpoint string) func(string) error
 			abort()
 		}
 		ch, err = conn.Channel()
-		if err == nil {
-			_, err = ch.QueueDeclare("replies", true, false, false, false, nil)
+		if err == nil && declares {
+			_, err = ch.QueueDeclare(queue, true, false, false, false, nil)
+			declares = always || err != nil
 		}
 		if err == nil {
 			err = ch.Confirm(false)
@@ -194,7 +196,7 @@ func (p *programs) overAMQP(n *harness.Node, endpoint string) func(string) error
 		if end == nil && connect() != nil {
 			return false
 		}
-		confirmation, err := ch.PublishWithDeferredConfirm("perdure:"+endpoint, "", false, false, amqp.Publishing{Body: []byte(body)})
+		confirmation, err := ch.PublishWithDeferredConfirm("", queue, false, false, amqp.Publishing{DeliveryMode: amqp.Persistent, Body: []byte(body)})
 		return err == nil && confirmation.Wait()
 	}
 	return func(body string) error {

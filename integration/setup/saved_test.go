@@ -68,7 +68,7 @@ func TestSaveAndLoadUnderRunningPrograms(t *testing.T) {
 	stores := []string{"s1", "s2", "s3", "s4", "s5"}
 	for _, store := range stores {
 		jobs, publisher := must(c.Subscribe(p.ctx, store, client.Durable("work"))), must(c.Publisher(p.ctx, store))
-		p.start(store, func(body string) error {
+		p.repeat(store, func(body string) error {
 			_, err := publisher.Publish(p.ctx, &message.Message{Key: body, Body: []byte(body)})
 			return err
 		})
@@ -211,6 +211,9 @@ func TestAStartThatPassesOverASavedStateSaysSo(t *testing.T) {
 	}
 	o.run("durable", "restore", "jobs", "work", stateOf(f.Nodes[0], name), "--round", "1")
 	expect(t, bodiesIn(t.Context(), c, "jobs"), "map[newer:true saved:true]")
+	o.stopAll("--save")
+	o.startAll("--load")
+	expect(t, o.run("state", "export", stateOf(f.Nodes[0], "*.set-aside"), "--store", "jobs"), "saved")
 }
 
 func stateOf(n *harness.Node, name string) string {

@@ -6,6 +6,7 @@ import (
 	"bytes"
 	"context"
 	"os"
+	"path/filepath"
 	"strings"
 	"testing"
 	"time"
@@ -13,8 +14,11 @@ import (
 	amqp "github.com/rabbitmq/amqp091-go"
 
 	"github.com/perdure/perdure/client"
+	"github.com/perdure/perdure/client/backup"
 	"github.com/perdure/perdure/client/backup/backups"
 	"github.com/perdure/perdure/gateway/amqp/amqptool"
+	"github.com/perdure/perdure/integration/harness"
+	"github.com/perdure/perdure/internal/firstrealm"
 	"github.com/perdure/perdure/internal/testnet"
 	"github.com/perdure/perdure/message"
 	"github.com/perdure/perdure/realm"
@@ -95,6 +99,9 @@ func TestASetupThatAnotherRealmClaimsServesNoProgram(t *testing.T) {
 			"clusters: [{name: main, sites: [east, west], standby: sync}]\n" + present[strings.Index(present, "security:"):]
 		must(c.Admin().ApplyRealm(ctx, []byte(pair), "pair.yaml"))
 		time.Sleep(5 * time.Second)
+		if !must(c.Admin().Diagnose(ctx))[0].Report.GetSetsUp() {
+			t.Error("doctor does not learn of the settings of the setup")
+		}
 		check(r.servers[0].Close(ctx))
 		check(os.RemoveAll(r.configs[0].Data))
 		r.network.Set(testnet.Between("s1", "s2"), testnet.Link{Cut: true})
@@ -102,6 +109,9 @@ func TestASetupThatAnotherRealmClaimsServesNoProgram(t *testing.T) {
 		await(t, "a ready server", r.servers[0].Ready)
 		p := must(r.connect(0, asAdmin(firstPassword)).Publisher(ctx, "default"))
 		must(p.Publish(ctx, &message.Message{}))
+		login := []amqp.Authentication{&amqp.PlainAuth{Username: "admin", Password: firstPassword}}
+		conn := must(amqp.Open(must(r.network.Host("test").Dial(ctx, r.configs[0].ListenAMQP)), amqp.Config{SASL: login, Vhost: "/", Locale: "en_US"}))
+		defer conn.Close()
 
 		r.network.Set(testnet.Between("s1", "s2"), testnet.Link{})
 		time.Sleep(30 * time.Second)
@@ -110,10 +120,47 @@ func TestASetupThatAnotherRealmClaimsServesNoProgram(t *testing.T) {
 		waiting, cancel := context.WithTimeout(ctx, 5*time.Second)
 		defer cancel()
 		_, err := p.Publish(waiting, &message.Message{})
-		if err == nil {
-			t.Error("an open stream still publishes")
+		if err == nil || !conn.IsClosed() {
+			t.Error("an open stream or connection still works")
 		}
 		r.refusesPrograms()
 		r.beginsEmpty()
+	})
+}
+
+// The restore stops after its definition, and then after it has resumed one cluster.
+func TestAnUnfinishedRestoreShowsNoEmptyStoreAndContinues(t *testing.T) {
+	t.Parallel()
+	testnet.Bubble(t, func(t *testing.T) {
+		const definition = "realm: shop\nclusters:\n  - {name: a, stores: [{name: a, endpoint: true, durables: [{name: values, type: map}]}]}\n" +
+			"  - {name: b, stores: [{name: b, endpoint: true}]}\n"
+		ctx, dir := t.Context(), filepath.Join(t.TempDir(), "backup")
+		empty := func() *client.Client {
+			r := newRig(t, 1)
+			c := &r.configs[0]
+			c.SetupUser, c.SetupPasswordFile, c.SetupDefinitions = "", "", ""
+			return r.start().connect(0, client.WithRetry(time.Second))
+		}
+		lost := empty()
+		must(lost.Admin().ApplyRealm(ctx, []byte(definition), "realm.yaml"))
+		must(must(lost.Map(ctx, "a", "values")).Put(ctx, "tin", []byte("7")))
+		must(backup.Create(ctx, lost, dir))
+
+		c := empty()
+		must(c.Admin().ApplyRealm(ctx, must(lost.Admin().GetRealm(ctx, 0)).Document, firstrealm.Restored))
+		values, err := c.Map(ctx, "a", "values")
+		if err == nil {
+			_, err = values.Get(ctx, "tin")
+		}
+		expect(t, err, "is being restored")
+		for _, cluster := range []string{"a", "b"} {
+			expect(t, must(harness.ClusterIn(must(c.Admin().Status(ctx)), cluster)).Suspended, "true")
+		}
+
+		must(must(backup.Read(dir)).Restore(ctx, c))
+		must(c.Admin().SuspendCluster(ctx, "b"))
+		must(must(c.Map(ctx, "a", "values")).Put(ctx, "lead", []byte("1")))
+		expect(t, must(must(backup.Read(dir)).Restore(ctx, c)), "[a b]")
+		expect(t, must(must(c.Map(ctx, "a", "values")).Len(ctx)), "2")
 	})
 }

@@ -100,8 +100,8 @@ func Metered(w http.ResponseWriter) *meter.Request { return ops.Metered(w) }
 // Forming returns an error while the server does not know its realm, and so does not know who may do what.
 func (h *Host) Forming() error { return h.guard.Closed(false) }
 
-// Unserved is Forming for a gateway that serves programs. It also returns an error while the realm waits for its data.
-func (h *Host) Unserved() error { return cmp.Or(h.Forming(), h.guard.AwaitsData()) }
+// AwaitsData returns the refusal for programs while the realm waits for its data, or nil.
+func (h *Host) AwaitsData() error { return h.guard.AwaitsData() }
 
 // Promotion returns the number of the newest promotion that the server knows. sited is false if the realm has no
 // sites, and never had a promotion.

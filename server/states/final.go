@@ -85,10 +85,10 @@ func (s *States) dropNote(file string) {
 }
 
 // PassedOver describes the saved state of a service, if it has messages, and is from before the present epoch of its cluster. The caller
-// knows that this epoch began empty. own is false for the state of a cluster that only had the same name.
-func (s *States) PassedOver(c *catalog.ClusterView, service string) (file string, messages uint64, own bool) {
+// knows that the cluster has loaded nothing. own is false for the state of a cluster that only had the same name.
+func (s *States) PassedOver(c *catalog.ClusterView, service string) (path string, messages uint64, own bool) {
 	f := s.ownSave(c, service)
-	if f == nil {
+	if f == nil || c.StateHash != "" || c.Began != nil {
 		return "", 0, false
 	}
 	own = f.manifest.ClusterID == "" || f.manifest.ClusterID == clusterID(s.place(c))
@@ -96,5 +96,18 @@ func (s *States) PassedOver(c *catalog.ClusterView, service string) (file string
 	if messages == 0 || own && f.manifest.Epoch >= uint64(c.Epoch) {
 		return "", 0, false
 	}
-	return f.name, messages, own
+	return filepath.Join(s.options.Dir, f.name), messages, own
+}
+
+// keepPassedOver sets such a state aside, so that the next save of the service does not replace it.
+func (s *States) keepPassedOver(c *catalog.ClusterView, service string) error {
+	path, _, own := s.PassedOver(c, service)
+	if !own {
+		return nil
+	}
+	err := os.Rename(path, filepath.Join(s.options.Dir, FileSetAside(c.Name, service, c.Epoch)))
+	if err != nil {
+		return s.dir.failed("set "+filepath.Base(path)+" aside", err)
+	}
+	return nil
 }

@@ -178,6 +178,12 @@ func (v *saving) write(image *service.Image) (*perdurepb.StateSaved, error) {
 	out := newChunked(&v.bytes, v.send)
 	saved := &perdurepb.StateSaved{Server: v.s.options.Server, Service: v.t.Service, Doubt: cmp.Or(v.doubt, v.t.Doubt)}
 	done := func(err error) error { return err }
+	if v.m.GetToServer() && v.file == "" && image.Machine().LastLoad() == 0 {
+		err := v.s.keepPassedOver(v.t.Cluster, v.t.Service)
+		if err != nil {
+			return nil, err
+		}
+	}
 	if v.m.GetToServer() {
 		saved.File = cmp.Or(v.file, fileName(v.t.Cluster.Name, v.t.Service))
 		f, end, err := v.s.dir.create(saved.File)

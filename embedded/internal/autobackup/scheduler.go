@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io/fs"
 	"math/rand/v2"
 	"net"
 	"runtime/pprof"
@@ -59,6 +60,22 @@ func (o Options) Open(host *inproc.Host, plan inproc.BackupPlan) inproc.Backups 
 	host.OnQuestion(gateway, s.answer)
 	go pprof.Do(ctx, pprof.Labels("part", "backups"), s.run)
 	return s
+}
+
+// HasBackups reports whether a place has a finished backup. It waits at most lookPatience for a bucket.
+func (o Options) HasBackups(ctx context.Context, name string) (bool, error) {
+	place, err := backups.Open(name, o.Environ)
+	if err != nil {
+		return false, err
+	}
+	defer place.Close()
+	ctx, cancel := context.WithTimeout(ctx, lookPatience)
+	defer cancel()
+	recent, err := place.Recent(ctx)
+	if errors.Is(err, fs.ErrNotExist) {
+		err = nil
+	}
+	return slices.ContainsFunc(recent, func(e *backups.Entry) bool { return e.State != backups.Unfinished }), err
 }
 
 // scheduler follows a plan. The goroutine of run makes all changes.

@@ -2,6 +2,7 @@ package setup
 
 import (
 	"bytes"
+	"context"
 	"errors"
 	"fmt"
 	"io"
@@ -24,19 +25,22 @@ const largestFile = 512 << 20
 
 // Plan has the settings of a setup, and the content of their files. The goroutine of Run owns it.
 type Plan struct {
-	config   server.Config
-	environ  []string // with the settings of a bucket
-	password string
-	document []byte         // nil: the default
-	broker   *rabbit.Broker // nil without setup_definitions
-	logins   *rabbit.Logins
+	config     server.Config
+	hasBackups BackupFinder
+	password   string
+	document   []byte         // nil: the default
+	broker     *rabbit.Broker // nil without setup_definitions
+	logins     *rabbit.Logins
 
 	first *catalog.SetUp // the result of compose; hashes are costly
 }
 
+// BackupFinder reports whether a place has a finished backup. It gives up after a short time.
+type BackupFinder func(ctx context.Context, place string) (bool, error)
+
 // Read reads and checks the files of a setup, so that a mistake ends the server before it has any data.
-func Read(config server.Config, environ []string) (*Plan, error) {
-	p := &Plan{config: config, environ: environ, password: config.SetupPassword}
+func Read(config server.Config, hasBackups BackupFinder) (*Plan, error) {
+	p := &Plan{config: config, hasBackups: hasBackups, password: config.SetupPassword}
 	return p, errors.Join(under("setup_user", p.readPassword()), under("setup_realm", p.readRealm()), under("setup_definitions", p.readBroker()))
 }
 

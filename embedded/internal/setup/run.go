@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io/fs"
 	"log/slog"
 	"net"
 	"slices"
@@ -13,7 +12,6 @@ import (
 	"time"
 
 	"github.com/perdure/perdure/client"
-	"github.com/perdure/perdure/client/backup/backups"
 	"github.com/perdure/perdure/gateway/amqp"
 	"github.com/perdure/perdure/gateway/amqp/rabbit"
 	"github.com/perdure/perdure/internal/firstrealm"
@@ -32,8 +30,6 @@ const (
 	longestPause = 5 * time.Second
 	// quietFor is how long failures are no news: servers that start together do not answer each other at once.
 	quietFor = 2 * time.Second
-	// lookPatience is how long a place of backups that does not answer may delay the first start.
-	lookPatience = 20 * time.Second
 )
 
 // Run returns when the realm is set up, by whichever server, or when ctx ends.
@@ -122,16 +118,8 @@ func (p *Plan) seesBackups(ctx context.Context, log *slog.Logger) bool {
 	if p.config.BackupTo == "" || p.config.Load {
 		return false
 	}
-	ctx, cancel := context.WithTimeout(ctx, lookPatience)
-	defer cancel()
-	var recent []*backups.Entry
-	place, err := backups.Open(p.config.BackupTo, p.environ)
-	if err == nil {
-		defer place.Close()
-		recent, err = place.Recent(ctx)
-	}
-	found := slices.ContainsFunc(recent, func(e *backups.Entry) bool { return e.State != backups.Unfinished })
-	if !found && err != nil && !errors.Is(err, fs.ErrNotExist) {
+	found, err := p.hasBackups(ctx, p.config.BackupTo)
+	if !found && err != nil {
 		log.Warn("the setup cannot see whether backup_to has the backups of another realm, so the new realm serves programs", "err", err)
 	}
 	return found

@@ -162,8 +162,10 @@ var all = []Reason{
 		Means: "another owner has [locked the realm](realm.md#lock-the-realm); the text says who, and until when",
 		Do:    "Wait, or ask the owner to run `perdure realm unlock`"},
 	{Name: "REALM_FORMING", From: Server, Retry: "yes",
-		Means: "core servers are missing, which the text names, or no definition has been applied yet",
-		Do:    "Start all core servers with the same `--core` list, then run `perdure realm apply FILE`"},
+		Means: "core servers are missing, which the text names; no definition has been applied yet; " +
+			"or the realm [waits for a restore](setup.md#restore-a-backup)",
+		Do:    "Start all core servers with the same `--core` list. " +
+			"Then run `perdure restore` if you have lost a realm, and otherwise `perdure realm apply FILE`"},
 	{Name: "UNAUTHENTICATED", From: Server,
 		Means: "the realm has [permissions](security.md#permissions), and the client has not shown who it is, or its credentials are not valid",
 		Do:    "Give a certificate, a user with a password, or a token, and check that it has not expired"},

@@ -46,7 +46,7 @@ func isServer(who access.Principal) bool {
 }
 
 // waitsText tells a program, and so also a stranger, nothing about the other realm.
-const waitsText = "this realm takes the place of another one, and serves no program until it has the data; perdure status names the ways on"
+const waitsText = "this realm takes the place of another one, and serves no program until it has the data; an operator finds the next step with perdure status"
 
 // AwaitsData returns the refusal for programs while the realm waits for its data, or nil.
 func (gd *Guard) AwaitsData() error {

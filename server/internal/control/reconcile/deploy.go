@@ -9,7 +9,6 @@ import (
 
 	statepb "github.com/perdure/perdure/api/state/v1"
 	"github.com/perdure/perdure/cluster"
-	"github.com/perdure/perdure/internal/firstrealm"
 	"github.com/perdure/perdure/realm/catalog"
 	"github.com/perdure/perdure/server/internal/base/peers"
 	"github.com/perdure/perdure/server/internal/base/process"
@@ -17,6 +16,7 @@ import (
 	"github.com/perdure/perdure/server/internal/base/translate"
 	"github.com/perdure/perdure/server/internal/control/readonly"
 	"github.com/perdure/perdure/server/internal/state/hosted"
+	"github.com/perdure/perdure/server/internal/state/realmnode"
 	"github.com/perdure/perdure/store"
 )
 
@@ -208,15 +208,11 @@ func (r *Reconciler) yield(ctx context.Context, h *hosted.Service, c *catalog.Cl
 // beginsSuspended suspends a new cluster before it gets its stores, if a restore has defined it, or if it is a part of a suspended one.
 // It returns false if that has failed.
 func (r *Reconciler) beginsSuspended(ctx context.Context, h *hosted.Service, v *catalog.View, c *catalog.ClusterView) bool {
-	if c.Epoch > 0 || !ofRestore(v, c) && !r.partOfSuspended(ctx, v, c) {
+	if c.Epoch > 0 || !realmnode.OfRestore(v, c) && !r.partOfSuspended(ctx, v, c) {
 		return true
 	}
 	result, err := submit.One[store.Result](ctx, h.Group, store.AppendSuspend(nil, int64(c.Tuning.SuspendGrace)))
 	return err == nil && result.Code == store.OK
-}
-
-func ofRestore(v *catalog.View, c *catalog.ClusterView) bool {
-	return slices.ContainsFunc(v.History, func(r catalog.Revision) bool { return r.Number == c.CreatedRevision && r.File == firstrealm.Restored })
 }
 
 func (r *Reconciler) partOfSuspended(ctx context.Context, v *catalog.View, c *catalog.ClusterView) bool {

@@ -149,7 +149,11 @@ func (rp *Repairer) beginEpoch(ctx context.Context, v *catalog.View, c *catalog.
 			return "the messages of a damaged log are not set aside yet: " + err.Error()
 		}
 	}
-	if saves && c.StateHash == "" && c.Durability == realm.Memory && len(missing) == 0 && c.Resizing == 0 && !c.HasSites() {
+	ofShutdown := c.Durability == realm.Memory && !c.HasSites() && (c.StateHash == "" || len(c.LosslessSeats) > 0)
+	if saves && ofShutdown {
+		next.StateHash = "" // an earlier final state may be loaded already, and its files renamed
+	}
+	if saves && ofShutdown && len(missing) == 0 && c.Resizing == 0 {
 		next.StateHash, err = rp.askForFinal(ctx, c)
 		if err != nil {
 			return "a server has not said whether it has a saved state: " + err.Error()

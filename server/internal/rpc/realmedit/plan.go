@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
+	"github.com/perdure/perdure/internal/firstrealm"
 	"github.com/perdure/perdure/internal/usertext"
 	"github.com/perdure/perdure/realm"
 	"github.com/perdure/perdure/realm/catalog"
@@ -137,6 +138,10 @@ func (ed *Editor) checkDefinition(ctx context.Context, v *catalog.View, file str
 		return findings{}, realmnode.Fault(catalog.Result{Code: catalog.Invalid, Problems: problems})
 	}
 	warnings := slices.Concat(realm.CheckReach(next), realm.CheckLinkReach(next), realm.CheckRerouting(v.Realm, next), unheard(silent), costly)
+	if ed.Realm.AwaitsData(v) != "" && file != firstrealm.Vacated && file != firstrealm.Restored {
+		warnings = append(warnings, realm.Problem{Path: "realm", Warning: true,
+			Message: "this definition ends the wait for a restore: programs get an empty realm without the old users, and a restore then refuses it"})
+	}
 	return findings{resizes, made, warnings}, nil
 }
 

@@ -34,9 +34,6 @@ func (rep *Reporter) addOld(c *perdurepb.ClusterStatus, old []states.OldState) {
 
 // passedOver names the saved states on this server that a cluster has passed over, because it began empty.
 func (rep *Reporter) passedOver(ctx context.Context, c *catalog.ClusterView) (found []findings.Finding) {
-	if c.StateHash != "" || c.Began != nil {
-		return nil
-	}
 	for _, h := range rep.Services.Of(c.ID) {
 		file, messages, own := rep.States.PassedOver(c, h.Name)
 		if file == "" || !h.Running() || h.Leads() && rep.StartLoads.Refuses(c) != nil {
@@ -47,9 +44,10 @@ func (rep *Reporter) passedOver(ctx context.Context, c *catalog.ClusterView) (fo
 		if err != nil || !empty {
 			continue
 		}
-		f := rep.keeps(findings.PassedOver, "%s of cluster %s in %s of its state directory, and the cluster has begun without them",
+		f := rep.keeps(findings.PassedOver, "%s of cluster %s in %s, and the cluster has begun without them",
 			usertext.Count(messages, "saved message"), c.Name, file)
-		f.Advice = "perdure durable restore STORE DURABLE FILE --round 1 adds those of one durable, and keeps the newer ones; then delete the file"
+		f.Advice = "with one copy of the file, run perdure durable restore STORE DURABLE FILE --round 1 for each durable of perdure state show FILE; " +
+			"that keeps the newer messages; for maps, use perdure state export and perdure store import; when you have all, delete the files"
 		f.Problem = own
 		found = append(found, f)
 	}

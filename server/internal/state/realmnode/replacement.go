@@ -33,14 +33,19 @@ func (n *Node) AwaitsData(v *catalog.View) string {
 		return waits + "a restore has begun; if that has failed, repeat perdure restore; to really begin empty, run perdure realm apply FILE"
 	case !firstrealm.OnlySetUp(v.Revision, newest.File):
 		return ""
+	case bytes.HasSuffix(newest.Document, []byte(firstrealm.SawServers)) || n.MayBeSecond(): // that realm has newer data than its backups
+		return waits + "a server of another realm claims its servers; keep what it has confirmed with perdure backup, and let the servers join that realm; " +
+			"if that realm is lost, run perdure restore; " + beginEmpty
 	case bytes.HasSuffix(newest.Document, []byte(firstrealm.SawBackups)):
 		return waits + "its setup has found the backups of another realm; run perdure restore with the place in backup_to; " +
 			beginEmpty + ", and give the servers a new backup_to"
-	case bytes.HasSuffix(newest.Document, []byte(firstrealm.SawServers)) || n.MayBeSecond():
-		return waits + "a server of another realm claims its servers; keep what it has confirmed with perdure backup, and let the servers join that realm; " +
-			"if that realm is lost, run perdure restore; " + beginEmpty
 	}
 	return ""
+}
+
+// OfRestore reports whether a restore has defined a cluster.
+func OfRestore(v *catalog.View, c *catalog.ClusterView) bool {
+	return slices.ContainsFunc(v.History, func(r catalog.Revision) bool { return r.Number == c.CreatedRevision && r.File == firstrealm.Restored })
 }
 
 // recordClaim makes the wait of a realm that has only its setup outlast the calls of the other realm. Their next call repeats it.
@@ -50,7 +55,7 @@ func (n *Node) recordClaim(ctx context.Context) {
 		return
 	}
 	first, _ := v.At(1)
-	if first.File != firstrealm.Author || bytes.HasSuffix(first.Document, []byte(firstrealm.SawBackups)) {
+	if first.File != firstrealm.Author {
 		return
 	}
 	claimed := catalog.Apply{Document: slices.Concat(first.Document, []byte(firstrealm.SawServers)), File: first.File, Expected: 1, Check: true}

@@ -26,7 +26,8 @@ type sighting struct {
 // foundOtherRealm reports that a server of another realm has the address of one of this realm, and tells that server.
 func (n *Node) foundOtherRealm(ctx context.Context, at CoreServer, m greeting) {
 	n.sight(at.Name, fmt.Sprintf("a server of another realm answers at %s, the address of server %s; if it was started empty, it has founded a second realm: "+
-		"keep its messages with perdure backup, stop it, move its data directory away, and start it with --core %s=%s", at.Addr, at.Name, n.Process.Name, n.Self.Peer))
+		"keep its messages with perdure backup, stop it, move its data directory away, and start it with --core %s=%s",
+		at.Addr, at.Name, n.Process.Name, n.Self.Peer))
 	_, _ = otherRealmCall.AskAcross(ctx, n.Peers, at.Addr, m) // the next exchange tells it again
 }
 

@@ -4,9 +4,11 @@ import (
 	"context"
 
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
+	"github.com/perdure/perdure/cluster"
 	"github.com/perdure/perdure/realm/catalog"
 	"github.com/perdure/perdure/server/fault"
 	"github.com/perdure/perdure/server/internal/base/peers"
+	"github.com/perdure/perdure/server/internal/state/realmnode"
 )
 
 // Suspended returns the error for a client whose request must wait until the operator
@@ -39,10 +41,29 @@ func (t *Target) Held() *fault.Fault {
 
 // Arriving returns the error for clients of a store whose data has not arrived yet, or nil.
 func (t *Target) Arriving(ctx context.Context) *fault.Fault {
+	if t.awaitsRestore(ctx) {
+		return fault.Newf(perdurepb.Reason_REASON_SUSPENDED, "store %s is being restored; if the restore has failed, repeat it", t.Store.Name)
+	}
 	if t.finder.Services.Arrived(ctx, t.Service, t.Store) {
 		return nil
 	}
 	return fault.Newf(perdurepb.Reason_REASON_SUSPENDED, "store %s has moved, and is being copied to %s", t.Store.Name, t.Cluster.Name)
+}
+
+// awaitsRestore reports whether a restore has yet to load the target's store. A suspension alone lets clients read. A map would then seem
+// empty, and a gateway for AMQP would confirm messages for which it finds no queue.
+func (t *Target) awaitsRestore(ctx context.Context) bool {
+	h := t.Service
+	if !h.Suspended.Load() || t.Cluster.Epoch > 0 || !realmnode.OfRestore(t.finder.Realm.View(), t.Cluster) {
+		return false
+	}
+	var waits bool
+	err := h.Group.Do(ctx, func(cluster.Now) {
+		st, ok := h.Machine.Store(t.Store.ID)
+		_, resumed := h.Machine.LoadBefore()
+		waits = !ok || st.Untouched() && !resumed
+	})
+	return err != nil || waits
 }
 
 // Neighbour returns the target for another store of the target's cluster, once that store has its data.
