@@ -25,6 +25,7 @@ import (
 type subscription struct {
 	*client.Subscription
 	queue       *topology.Queue // nil if its name stands for a durable
+	name        string          // only if it stands for a durable
 	endpoint    string
 	outsidePool bool // it should be in the channel's pool, but its store is in another cluster
 
@@ -50,7 +51,7 @@ func (ch *channel) locate(name string, q *topology.Queue) (s *subscription, dura
 		return nil, "", wire.Errorf(wire.NotFound, "no queue '%s' in vhost '%s': a name for a durable has the form %sENDPOINT/DURABLE",
 			name, ch.conn.vhost.Name, topology.NativePrefix)
 	}
-	return &subscription{endpoint: endpoint}, durable, ch.conn.checkNativeEndpoint(endpoint)
+	return &subscription{name: name, endpoint: endpoint}, durable, ch.conn.checkNativeEndpoint(endpoint)
 }
 
 // subscribe opens a subscription with one reference. pooled makes it count for the limit of the channel. alarm is that of its consumer, or nil.
@@ -66,14 +67,16 @@ func (ch *channel) subscribe(name string, q *topology.Queue, prefetch int, poole
 		return nil, wire.Errorf(wire.PreconditionFailed, "a channel may have %d consumers, and a connection %d; "+
 			"a queue counts too while the channel gets or holds its messages", maxSubscriptions, maxConnectionSubscriptions)
 	}
+	err = ch.admitSubscription(s) // first, so that a refused consumer costs no client
+	if err != nil {
+		return nil, err
+	}
 	c, err := ch.conn.ownClient()
 	if err == nil && pooled && ch.pool == nil {
 		ch.pool, err = c.NewPool(poolLimit(limit))
 	}
-	if err == nil {
-		err = ch.admitSubscription(q)
-	}
 	if err != nil {
+		ch.conn.gateway.subscriptions.count(s, -1)
 		return nil, err
 	}
 	bytes := max(consumerBytes>>(ch.conn.subscriptions.Load()/64), 8<<10) // later consumers get less, because a leader on another server fills each window at once
@@ -102,7 +105,7 @@ func (ch *channel) subscribe(name string, q *topology.Queue, prefetch int, poole
 		ch.host.RecheckDurables()
 	}
 	if err != nil {
-		ch.conn.gateway.subscriptions.open.Add(-1)
+		ch.conn.gateway.subscriptions.count(s, -1)
 		return nil, err
 	}
 	ch.conn.subscriptions.Add(1)
@@ -153,7 +156,7 @@ func (ch *channel) unref(s *subscription) {
 		ch.markUnflushed(s)
 		ch.conn.working.Go(func() {
 			_ = s.Drain(ch.conn.vhost.ctx) // after a failure, its messages come again
-			ch.conn.subscriptionEnded()
+			ch.conn.subscriptionEnded(s)
 		})
 	}
 }
@@ -242,6 +245,6 @@ func (ch *channel) closeSubscriptions(deliveries []unacked) {
 		} else {
 			_ = s.Drain(ch.conn.vhost.ctx)
 		}
-		ch.conn.subscriptionEnded()
+		ch.conn.subscriptionEnded(s)
 	})
 }

@@ -2,6 +2,7 @@ package amqp
 
 import (
 	"context"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -24,6 +25,28 @@ type subscriptionLimit struct {
 	holders atomic.Int64 // connections that have some of them
 	short   func() (short bool, limit uint64)
 	ramp    rest.Ramp // on which they return after a failure
+
+	mu       sync.Mutex
+	durables map[string]int // the subscriptions for each name that stands for a durable
+}
+
+// count adds a subscription, or takes it away. It returns the number of all, and of those for the same name of a durable.
+func (all *subscriptionLimit) count(s *subscription, n int) (open int64, same int) {
+	open = all.open.Add(int64(n))
+	if s.queue != nil {
+		return open, 0
+	}
+	all.mu.Lock()
+	defer all.mu.Unlock()
+	if all.durables == nil {
+		all.durables = map[string]int{}
+	}
+	same = all.durables[s.name] + n
+	all.durables[s.name] = same
+	if same == 0 {
+		delete(all.durables, s.name)
+	}
+	return open, same
 }
 
 const (
@@ -60,25 +83,22 @@ func (c *connection) admitConnection() error {
 		"close some, connect to another server, or restart this one with more memory", g.server.Name(), others, others*connectionBytes>>20, limit>>20)
 }
 
-// admitSubscription counts a subscription before it opens. q is nil for a name that stands for a durable.
-func (ch *channel) admitSubscription(q *topology.Queue) error {
+// admitSubscription counts a subscription before it opens. The gateway knows nothing about the messages of a durable, so each one gets its first consumer.
+func (ch *channel) admitSubscription(s *subscription) error {
 	all := &ch.conn.gateway.subscriptions
-	open := all.open.Add(1)
+	open, same := all.count(s, 1)
 	short, limit := all.short()
 	bytes := open*subscriptionBytes + all.clients.Load()*clientBytes
-	if !short || uint64(bytes) <= limit/subscriptionsShare || ch.drainsAlone(q) {
+	if !short || uint64(bytes) <= limit/subscriptionsShare || same == 1 || s.queue != nil && ch.drainsAlone(s.queue) {
 		return nil
 	}
-	all.open.Add(-1)
+	all.count(s, -1)
 	return wire.Errorf(wire.PreconditionFailed, "server %s is short of memory, and its %d consumers take about %d of %d MiB; "+
 		"cancel some, connect to another server, or restart this one with more memory", ch.conn.gateway.server.Name(), open-1, bytes>>20, limit>>20)
 }
 
-// drainsAlone reports whether a backlog may depend on a new subscription. The gateway knows nothing about a durable, so each connection may have one.
+// drainsAlone reports whether a backlog may depend on a new subscription.
 func (ch *channel) drainsAlone(q *topology.Queue) bool {
-	if q == nil {
-		return ch.conn.subscriptions.Load() == 0
-	}
 	first := true
 	ch.host.View(func(t *topology.Topology) {
 		if c := t.FirstConsumer(q.ID); c != nil { // a new consumer has its entry already
@@ -105,9 +125,9 @@ func (ch *channel) hasSubscription(q *topology.Queue) bool {
 }
 
 // subscriptionEnded follows the end of a subscription.
-func (c *connection) subscriptionEnded() {
+func (c *connection) subscriptionEnded(s *subscription) {
 	c.subscriptions.Add(-1)
-	c.gateway.subscriptions.open.Add(-1)
+	c.gateway.subscriptions.count(s, -1)
 }
 
 // countHeld adds to the deliveries that the connection holds, or subtracts from them.

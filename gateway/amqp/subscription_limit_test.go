@@ -38,6 +38,25 @@ func TestConsumersCountWhileMemoryIsShort(t *testing.T) {
 	})
 }
 
+func TestOnlyTheFirstConsumerOfADurableIsExempt(t *testing.T) {
+	onOne(t, func(t *testing.T, n *node) {
+		const name = "perdure:orders/kitchen"
+		all := &n.gateway.subscriptions
+		var short atomic.Bool
+		all.short = func() (bool, uint64) { return short.Load(), subscriptionBytes }
+		first, late := n.channel(), n.channel()
+		short.Store(true)
+		first.consume(name)
+		late.refused(method{ID: wire.BasicConsume, Queue: name}, wire.PreconditionFailed, "its 1 consumers")
+		if clients := all.clients.Load(); clients != 1 {
+			t.Errorf("%d connections have a client, but only one consumes", clients)
+		}
+		first.close()
+		eventually(t, "no consumer counts", func() bool { return all.open.Load() == 0 })
+		late.consume(name)
+	})
+}
+
 func TestConnectionsCountWhileMemoryIsShort(t *testing.T) {
 	onOne(t, func(t *testing.T, n *node) {
 		var short atomic.Bool

@@ -21,13 +21,14 @@ func lost(err error) bool {
 	return errors.Is(err, cluster.ErrDamaged) && errors.Is(err, cluster.ErrCorrupt)
 }
 
-// Reader reads messages from a log. It keeps the last batch, because many messages are in one. One
-// goroutine uses it.
+// Reader reads messages from a log. It keeps the last batch and its entry, because a batch may have many messages, and an entry
+// many batches. One goroutine uses it.
 type Reader struct {
 	Log Log
 
 	at    store.Batch
 	batch message.Batch
+	entry []byte // at at.Index
 }
 
 // Batch returns a stored batch. It shares the bytes of the log.
@@ -35,7 +36,10 @@ func (r *Reader) Batch(at store.Batch) (b message.Batch, err error) {
 	if r.at == at {
 		return r.batch, nil
 	}
-	data, err := r.Log.Command(at.Index)
+	data := r.entry
+	if data == nil || r.at.Index != at.Index {
+		data, err = r.Log.Command(at.Index)
+	}
 	if err != nil {
 		return b, err
 	}
@@ -50,7 +54,7 @@ func (r *Reader) Batch(at store.Batch) (b message.Batch, err error) {
 	if err != nil {
 		return b, fmt.Errorf("the batch of message %v in entry %d is damaged: %w", at.First, at.Index, err)
 	}
-	r.at, r.batch = at, b
+	r.at, r.batch, r.entry = at, b, data
 	return b, nil
 }
 

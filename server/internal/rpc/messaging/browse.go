@@ -8,6 +8,7 @@ import (
 
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
 	"github.com/perdure/perdure/cluster"
+	"github.com/perdure/perdure/cluster/raftlog"
 	"github.com/perdure/perdure/message"
 	"github.com/perdure/perdure/server/fault"
 	"github.com/perdure/perdure/server/internal/base/process"
@@ -22,7 +23,7 @@ import (
 // A browser reads messages without settling them. Every service of a cluster can serve it,
 // because all have the data; but only the leader knows which messages are free. The service first
 // makes sure that it has what the browser may expect. Then it looks for messages in short turns of
-// the group, and reads and sends them outside of these. It holds one batch in memory, however slowly
+// the group, and reads and sends them outside of these. It holds one log entry in memory, however slowly
 // the browser reads.
 
 const (
@@ -49,6 +50,7 @@ type browsing struct {
 	chosen    []int     // scratch
 	held      *meter.Call
 	delays    []store.RunningDelays // for each batch of the last look
+	entry     raftlog.EntryReader   // kept while the next batch lies in the same entry
 }
 
 // Browse implements perdurepb.MessagesServer.
@@ -124,6 +126,9 @@ func (b *browsing) run(ctx context.Context) error {
 				more, err = b.deliver(&found[i], b.delays[i])
 				return err
 			})
+			if i+1 == len(found) || found[i+1].Index != found[i].Index {
+				b.entry = raftlog.EntryReader{}
+			}
 			if errors.Is(err, cluster.ErrCollected) {
 				if next, err = b.miss(ctx, &found[i]); err == nil {
 					break
@@ -217,15 +222,17 @@ func (b *browsing) miss(ctx context.Context, f *store.Found) (from message.ID, e
 // deliver reads a batch from the log, and sends the messages of it that the browser wants. more
 // is false if the limit is reached.
 func (b *browsing) deliver(f *store.Found, delays store.RunningDelays) (more bool, err error) {
-	data, err := b.target.Service.Group.Log().Command(f.Index)
+	if b.entry.Index() != f.Index {
+		b.entry = b.target.Service.Log.EntryReader(f.Index, nil)
+	}
+	data, err := b.entry.Read(int(f.Offset), int(f.Offset)+int(f.Bytes))
+	if errors.Is(err, raftlog.ErrOutside) {
+		return false, fault.Damaged(f, err)
+	}
 	if err != nil {
 		return false, err
 	}
-	from, to := uint64(f.Offset), uint64(f.Offset)+uint64(f.Bytes)
-	if to > uint64(len(data)) {
-		return false, fault.Damaged(f, fmt.Errorf("the entry has %d bytes, the batch ends at %d", len(data), to))
-	}
-	r := &perdurepb.BrowseResponse{Delivery: &perdurepb.Delivery{Stamp: f.Stamp}, Batch: data[from:to:to]}
+	r := &perdurepb.BrowseResponse{Delivery: &perdurepb.Delivery{Stamp: f.Stamp}, Batch: data}
 	moved, by := delays.Moved(r.Batch)
 	r.MovedBy = by
 	for _, run := range moved {
