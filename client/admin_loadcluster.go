@@ -46,6 +46,8 @@ type LoadedState struct {
 	// was done now. Resumed says that the cluster has been resumed since then.
 	AlreadyLoaded, Resumed bool
 	// Before is an alias of AlreadyLoaded: both have the same value.
+	//
+	// Deprecated: Use AlreadyLoaded.
 	Before bool
 }
 

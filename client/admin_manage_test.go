@@ -86,7 +86,7 @@ func TestManaging(t *testing.T) {
 			t.Errorf("a server of this version refuses a definition with %v", err)
 		}
 		stores, err := a.Stores(ctx)
-		if err != nil || len(stores) != many+1 {
+		if err != nil || len(stores) != many+2 {
 			t.Errorf("%d stores, %v", len(stores), err)
 		}
 	})

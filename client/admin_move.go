@@ -26,7 +26,9 @@ type MoveCounts struct {
 	Full   string // all others stay, because the store has no room for this reason; fewer may fit
 }
 
-// MoveMessages carries out one step of perdure amqp move. Programs move messages with a [Tx].
+// MoveMessages is for gateways; applications can ignore it.
+//
+// It carries out one step of perdure amqp move. Programs move messages with a [Tx].
 //
 // The counts are exact although an answer was lost. With an error, Moved has the messages that have moved for certain.
 // After ErrConflict, read the entry again, and repeat the step. With servers up to 0.4.0, the error is ErrUnsupported.

@@ -3,7 +3,7 @@
 //
 // # Start here
 //
-// Most programs need only these 15 names:
+// Most programs need only these names:
 //
 //   - [Connect] returns the one client that a program needs, and [Client.Close] ends it.
 //   - A [message.Message] has fields, headers and a body. [Client.Publisher] opens an endpoint, and
@@ -12,9 +12,15 @@
 //     program share them; otherwise the newest instance takes over.
 //   - [Subscription.Consume] calls a handler for each message, in several [Workers]. It acknowledges the
 //     message, or retries it after an error. [Subscription.Drain] lets the handlers finish.
+//   - Failures are silent and endless by default. [OnFailure] shows them, [WithRules] limits the tries and names a store for
+//     dead letters, and [CancelOnLoss] ends a handler whose time is over. [Prefetch] sets how many messages a subscription holds.
 //   - A [Delivery] is a received message: d.Body(), d.Text("item"), d.Int("cents"), d.Header("source").
-//   - [Client.Map] opens a table of keys and values.
-//   - [Client.Tx] publishes, changes keys and acknowledges in one step: all of it, or nothing.
+//   - [Client.Map] opens a table of keys and values. Its store needs the key "maps: independent".
+//   - [Client.Tx] publishes, changes keys and acknowledges in one step: all of it, or nothing. After [ErrDeliveryGone], stop;
+//     after another [ErrConflict], read again and retry.
+//
+// "perdure dev" starts servers at 127.0.0.1:7400,127.0.0.1:7410,127.0.0.1:7420, and package perduretest starts some in a test. Both have
+// the endpoint "default", where programs can create durables and maps, and the store "dead-letters".
 //
 // # The rest
 //
@@ -50,7 +56,8 @@
 // unknown and not stored. If errors.Is(err, ErrOutcomeUnknown), the message may or
 // may not be stored. Any other error means that it is not stored and will not be.
 // When a context ends, only the waiting stops: a message that was already taken is
-// still sent.
+// still sent. After a deadline, the error's text says why the call waited. Close returns
+// a failure to store that no call has reported.
 //
 // A subscription delivers each message at least once, in the order of the store;
 // only redelivered messages come out of order. The client never holds more
@@ -72,8 +79,8 @@
 //
 // All methods may be called from several goroutines. A publisher encodes a message
 // before the call returns, so the caller may reuse the message. The data of a
-// Delivery shares the bytes of the received frame: keep it as long as you like, but
-// do not change it.
+// Delivery shares the bytes of the received frame, so do not change it. Whatever you keep holds the
+// whole frame in memory: copy a small part with strings.Clone or bytes.Clone.
 //
 // Every Close may be called repeatedly, and returns when its goroutines have ended.
 // The context limits how long Close waits, but unsent data always gets one second. So

@@ -23,6 +23,10 @@ var earlierCauses = []struct{ reason, phrase, cause string }{
 	{"STORE_FULL", " is nearly full", cause.Disk},
 	{"STORE_FULL", `store full: store "`, cause.StoreLimit},
 	{"PERMISSION_DENIED", " reaches only its own durables", cause.ConfinedEndpoint},
+	{"CONFLICT", " are pending in durable ", cause.DeliveryGone},
+	{"CONFLICT", " was rewound since the messages were delivered", cause.DeliveryGone},
+	{"CONFLICT", " after a rejection", cause.DeliveryGone},
+	{"CONFLICT", " that the transaction acknowledges", cause.DeliveryGone},
 	{"SITE_REFUSED", " is promoted, but ", cause.PartlyPromoted},
 }
 

@@ -10,6 +10,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
+	"github.com/perdure/perdure/internal/cause"
 	"github.com/perdure/perdure/message"
 )
 
@@ -64,8 +65,8 @@ var (
 	ErrReceiptForgotten = newSentinel("RECEIPT_FORGOTTEN", "the batch was stored before, but the store no longer has its receipt") // with ErrOutcomeUnknown: a transaction that may have been refused
 	ErrAborted          = newSentinel("ABORTED", "an earlier batch was rejected")
 	ErrSessionUnknown   = newSentinel("SESSION_UNKNOWN", "the publisher session is unknown")
-	// ErrConflict means that a condition of a transaction does not hold, or that a message which it
-	// acknowledges is not pending any more. Nothing of the transaction was done.
+	// ErrConflict means that nothing of a transaction was done. Check for ErrDeliveryGone first, which also matches ErrConflict.
+	// Otherwise a condition does not hold: read the present state, and build the transaction again.
 	ErrConflict     = newSentinel("CONFLICT", "a condition of the transaction does not hold")
 	ErrEpochChanged = newSentinel("EPOCH_CHANGED", "the store was replaced, or began a new epoch")
 	// ErrKeyForgotten comes with ErrOutcomeUnknown. The call has stored nothing, but an earlier one with its automatic key may have.
@@ -126,6 +127,17 @@ var (
 	ErrRealmForming     = newSentinel("REALM_FORMING", "the realm is still forming")
 	ErrInternal         = newSentinel("INTERNAL", "internal error of the server")
 )
+
+// ErrDeliveryGone means that a transaction acknowledges a message which is not pending any more, for example because another worker
+// has finished it. No further try can succeed, so stop working on the message. It is ErrConflict with the cause "delivery-gone".
+var ErrDeliveryGone = errors.New("client: the delivery is gone")
+
+// deliveryGone returns an error that matches ErrDeliveryGone.
+func deliveryGone(format string, args ...any) *Error {
+	e := refusal(ErrConflict, nil, format, args...)
+	e.Cause = cause.DeliveryGone
+	return e
+}
 
 // sentinels has the sentinel of each code. newSentinel fills it; later it is only
 // read.
@@ -201,9 +213,11 @@ func (e *Error) Error() string {
 	return fmt.Sprintf("client: %s: %s", e.Reason, text)
 }
 
-// Is reports whether target is the Err variable of the reason, or of its group
-// (ErrNotFound).
+// Is reports whether target is the Err variable of the reason, of its group (ErrNotFound), or of the cause (ErrDeliveryGone).
 func (e *Error) Is(target error) bool {
+	if target == ErrDeliveryGone {
+		return e.Cause == cause.DeliveryGone
+	}
 	if target == ErrNotFound {
 		return strings.HasPrefix(e.Reason, "NO_SUCH_")
 	}

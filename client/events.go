@@ -85,6 +85,9 @@ const (
 	// ReasonFormedAgain is a reason of EventDataLoss: the cluster was formed again without messages
 	// that it had confirmed to a publisher of this client. Subscribers may have received them before.
 	ReasonFormedAgain = "CLUSTER_FORMED_AGAIN"
+	// ReasonDurableGone is a reason of EventDataLoss: a subscription has reconnected, and its durable had expired or was lost.
+	// It continues with a new one. Lost is 0, because nobody knows the number.
+	ReasonDurableGone = "DURABLE_GONE"
 )
 
 // maxEvents bounds the events that wait for the program's function. When it is reached, the

@@ -85,7 +85,7 @@ func (g *gets) get(ctx context.Context, key string, omit uint64) (Entry, error) 
 	case <-ctx.Done():
 		one.left.Store(true)
 		one.leave()
-		return Entry{}, context.Cause(ctx)
+		return Entry{}, waited(ctx, g.m.seen.down.or(errUnanswered))
 	}
 }
 

@@ -33,6 +33,7 @@ type mapSeen struct {
 	creates bool                                 // the map is created again if its cluster has lost it
 	existed atomic.Pointer[perdurepb.KeysOpened] // when the durable was opened last
 	watched atomic.Uint64                        // the lineage of the last watch
+	down    lastFailure                          // why the last call is still trying
 }
 
 // Entry is a key with its value.
@@ -86,6 +87,10 @@ type mapConfig struct{ mustExist bool }
 // Map opens a map: a durable of an endpoint's store, by its name. If the durable does not exist, it
 // is created from the endpoint's template for maps, unless the option MustExist is given. A last-value
 // durable can be read and written in the same way.
+//
+// Give the store the key "maps: independent" in the realm definition; perdure dev and perduretest have it. Then a put reaches
+// only its map. Without the key, a put is a publish: all maps of the store get the value, and so do its other durables.
+// The logger of WithLogger then gets a warning. The template for maps is ftl.map.template.
 func (c *Client) Map(ctx context.Context, endpoint, durable string, opts ...MapOption) (*Map, error) {
 	var cfg mapConfig
 	for _, o := range opts {
@@ -107,12 +112,18 @@ func (c *Client) Map(ctx context.Context, endpoint, durable string, opts ...MapO
 		return nil, during(err, "open map %q of %q", durable, endpoint)
 	}
 	m.opened = r.GetOpened()
+	if m.SharesWith() != "" {
+		c.cfg.log.Warn("two maps share their values; give their store the key maps: independent", "endpoint", endpoint, "map", durable, "other", m.SharesWith())
+	}
 	m.gets.m = m
 	m.seen.creates = !cfg.mustExist && r.GetLineage() != 0 // an earlier server would also create a deleted one
 	m.seen.existed.Store(m.opened)
 	m.seen.watched.Store(m.opened.GetLineage())
 	return m, nil
 }
+
+// SharesWith returns the name of another map that got the same values when this one was opened, or "". See [Client.Map].
+func (m *Map) SharesWith() string { return m.opened.GetSharesWith() }
 
 // recreates creates the map again if err says that it is missing, and a load or a fork may have lost it.
 // It reports whether the map exists now.
@@ -153,8 +164,8 @@ type readConfig struct {
 	err      error
 }
 
-// OmitAbove makes Get and GetMany leave out each value that may have more than so many bytes: see [Entry.Omitted].
-// It is for gateways, which take memory before they fetch. Servers of 0.3.0 and earlier ignore it.
+// OmitAbove is for gateways, which take memory before they fetch. It makes Get and GetMany leave out each value that
+// may have more than so many bytes: see [Entry.Omitted]. Servers of 0.3.0 and earlier ignore it.
 func OmitAbove(bytes int) ReadOption { return omitAbove(max(bytes, 1)) }
 
 type omitAbove uint64
@@ -170,7 +181,7 @@ func readOptions(opts []ReadOption) (cfg readConfig, err error) {
 
 // call calls the leader, or any server for stale reads, until it answers or an error is permanent.
 func (m *Map) call(ctx context.Context, stale bool, f func(context.Context, perdurepb.MessagesClient) error) error {
-	s := seeking{target: m.c.router.leaderOf(m.endpoint), resumes: m.opened != nil}
+	s := seeking{target: m.c.router.leaderOf(m.endpoint), resumes: m.opened != nil, failed: m.seen.down.set}
 	s.member = stale
 	if at := m.leader.Load(); at != nil && !stale {
 		s.hint = *at
@@ -189,6 +200,7 @@ func (m *Map) call(ctx context.Context, stale bool, f func(context.Context, perd
 		err = f(l.ctx, perdurepb.NewMessagesClient(p))
 		switch {
 		case err == nil:
+			m.seen.down.clear()
 			if s.hint != address && !stale {
 				m.leader.Store(&address)
 			}
@@ -292,7 +304,9 @@ func WithNewSnapshots() WatchOption {
 	return watchOption(func(c *watchConfig) { c.snapshots = true })
 }
 
-// WithMapID names the map to which the position of AfterVersion belongs: the MapID of the same delivery. If the map
+// WithMapID is for gateways; applications can ignore it.
+//
+// It names the map to which the position of AfterVersion belongs: the MapID of the same delivery. If the map
 // was deleted and created again since, all present values come first. It needs WithNewSnapshots.
 func WithMapID(id uint64) WatchOption {
 	return watchOption(func(c *watchConfig) { c.mapID = id })

@@ -56,6 +56,8 @@ type Publisher struct {
 		expiry     *time.Timer   // set while there is no link and retrying ends some day
 		hold       time.Time     // after a rejection: nothing is sent before this time
 		rejections retries       // of the oldest batch
+		rejected   error         // the last of them
+		unreported *unreported   // nil if nothing has failed
 		space      chan struct{} // closed when there may be room; nil if nobody waits
 		flush      bool          // the open batch is to go as soon as there is room
 		named      bool          // the program knows the session, and may continue it elsewhere
@@ -129,7 +131,7 @@ func (p *Publisher) Publish(ctx context.Context, m *message.Message) (Receipt, e
 // window is full, PublishAsync waits for room until ctx ends; with WithFailWhenFull
 // it fails with ErrWindowFull instead.
 func (p *Publisher) PublishAsync(ctx context.Context, m *message.Message) Future {
-	return p.add(ctx, m, false)
+	return p.handOut(p.add(ctx, m, false))
 }
 
 // add is PublishAsync. waits says that the caller is Publish, which passes the Future to nobody.
@@ -168,8 +170,11 @@ func (p *Publisher) add(ctx context.Context, m *message.Message, waits bool) Fut
 		p.mu.opening.share()
 	} else {
 		p.mu.opening = p.begin(waits)
-		p.mu.opening.born = time.Now()
+		p.mu.opening.born, p.mu.opening.of = time.Now(), p
 		p.armExpiry()
+	}
+	if !waits {
+		p.mu.opening.async = true
 	}
 	f := Future{b: p.mu.opening, i: p.mu.open.Len() - 1}
 	p.kick()
@@ -263,7 +268,7 @@ func (p *Publisher) pushBatch(ctx context.Context, b *batch) error {
 			return err
 		}
 	}
-	b.born = time.Now()
+	b.born, b.of = time.Now(), p
 	p.mu.win.push(b)
 	p.armExpiry()
 	p.kick()
@@ -283,7 +288,9 @@ func (p *Publisher) Flush(ctx context.Context) error {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	err := p.mu.firstErr
-	p.mu.firstErr = nil
+	if err != nil {
+		p.mu.firstErr, p.mu.unreported = nil, nil
+	}
 	return err
 }
 
@@ -306,7 +313,7 @@ func (p *Publisher) await(ctx context.Context) error {
 	case <-last.done:
 		return nil
 	case <-ctx.Done():
-		return errors.Join(ErrOutcomeUnknown, context.Cause(ctx))
+		return errors.Join(ErrOutcomeUnknown, waited(ctx, p.whyWaiting()))
 	}
 }
 
@@ -325,6 +332,8 @@ func (p *Publisher) last() *batch {
 // session. If ctx ends first, Close gives up the remaining messages and returns the
 // reason; those that were sent end with ErrOutcomeUnknown. They always get at least
 // one second, even if ctx has already ended. Further calls wait for the first.
+//
+// Close also returns an error if a message has failed, and neither a Future nor Flush has reported that.
 //
 // The session stays for another publisher if the program has used WithSession, or has called Session.
 //
@@ -350,13 +359,17 @@ func (p *Publisher) Close(ctx context.Context) error {
 			err = context.Cause(ctx)
 		}
 	}
+	var earlier error
+	if first {
+		earlier = p.takeUnreported()
+	}
 	p.stop(ErrClosed)
 	<-p.done
 	p.c.release(p)
 	if err != nil {
-		return during(err, "publisher to %q closed early", p.endpoint)
+		return errors.Join(during(err, "publisher to %q closed early", p.endpoint), earlier)
 	}
-	return nil
+	return earlier
 }
 
 // refused returns why the publisher accepts no more messages, or nil.
@@ -420,7 +433,8 @@ func (p *Publisher) recycle(b *batch) {
 // waitForSpace waits, without the lock, until something has changed.
 func (p *Publisher) waitForSpace(ctx context.Context) error {
 	if p.cfg.failWhenFull {
-		return refusal(ErrWindowFull, nil, "%d batches of endpoint %q are unconfirmed; nothing was sent", len(p.mu.win.batches), p.endpoint)
+		why := sentence(p.waitsFor(), "%d batches of endpoint %q are unconfirmed", len(p.mu.win.batches), p.endpoint)
+		return refusal(ErrWindowFull, nil, "%s; nothing was sent", why)
 	}
 	if p.mu.space == nil {
 		p.mu.space = make(chan struct{})
@@ -432,7 +446,7 @@ func (p *Publisher) waitForSpace(ctx context.Context) error {
 	case <-space:
 		return nil
 	case <-ctx.Done():
-		return refusal(ErrWindowFull, context.Cause(ctx), "no room for endpoint %q in time, nothing was sent: %v", p.endpoint, context.Cause(ctx))
+		return refusal(ErrWindowFull, context.Cause(ctx), "no room for endpoint %q in time, nothing was sent: %v", p.endpoint, waited(ctx, p.whyWaiting()))
 	}
 }
 
@@ -452,6 +466,10 @@ func (p *Publisher) settle(b *batch, r Receipt, err error) {
 	if err != nil && !b.complete && !b.transaction && p.mu.firstErr == nil {
 		p.mu.firstErr = err
 	}
+	if err != nil && !b.complete && b.async {
+		b.unread.Store(p.noteFailure(err))
+	}
+	p.mu.rejected = nil
 	b.finish(r, err)
 	p.wakeWaiting()
 }

@@ -3,6 +3,7 @@ package client
 import (
 	"context"
 	"errors"
+	"sync/atomic"
 	"time"
 
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
@@ -85,6 +86,10 @@ type batch struct {
 	handed   int       // how often to a stream
 	complete bool
 	refused  bool // never taken: nothing of it was or will be sent
+
+	of     *Publisher                 // that has taken it; nil if it was refused
+	async  bool                       // the program has a Future of it
+	unread atomic.Pointer[unreported] // that counts its failure, until the program reads it
 
 	divisible bool     // the publisher has gathered its messages, and the program has not
 	halves    []*batch // that have taken its place; it is complete when both are
@@ -171,7 +176,7 @@ func (f Future) Done() <-chan struct{} { return f.b.done }
 // affected.
 func (f Future) Refused() error {
 	if f.b.refused {
-		return f.b.err
+		return f.b.report()
 	}
 	return nil
 }
@@ -188,12 +193,12 @@ func (f Future) await(ctx context.Context, done <-chan struct{}) (Receipt, error
 		select {
 		case <-done:
 		case <-ctx.Done():
-			return Receipt{}, errors.Join(ErrOutcomeUnknown, context.Cause(ctx))
+			return Receipt{}, errors.Join(ErrOutcomeUnknown, waited(ctx, f.b.of.whyWaiting()))
 		}
 	}
 	b, i := f.b.holder(f.i)
 	if b.err != nil {
-		return Receipt{}, b.err
+		return Receipt{}, b.report()
 	}
 	return b.receiptOf(i), nil
 }

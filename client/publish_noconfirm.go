@@ -78,13 +78,14 @@ func (u *unheard) rest() int {
 
 // tells takes what the server says about messages that it does not confirm.
 func (p *Publisher) tells(r *perdurepb.PublishResponse) {
-	if p.c.events == nil || len(r.Outcomes) == 0 && r.Done == 0 {
+	if len(r.Outcomes) == 0 && (p.c.events == nil || r.Done == 0) {
 		return
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	for _, o := range r.Outcomes {
 		if o.Error != nil {
+			p.noteFailure(errorOf(o.Error))
 			p.c.events.dropped(p, p.mu.unheard.of(o.Sequence), ReasonDiscard, errorOf(o.Error))
 		}
 		p.mu.unheard.heard(o.Sequence) // batches are done in order

@@ -287,7 +287,7 @@ func (p *Publisher) retryLater(l *publishLink, err error) bool {
 		p.c.events.gaveUp(p, oldest.count, err)
 		return false
 	}
-	p.mu.hold = time.Now().Add(pause)
+	p.mu.hold, p.mu.rejected = time.Now().Add(pause), err
 	time.AfterFunc(pause, l.wake.nudge)
 	return true
 }

@@ -50,6 +50,10 @@ func (p *Publisher) Session() Session {
 // for room in the window. The Future is that of the first message; the other
 // messages have the ids that follow.
 func (p *Publisher) PublishBatchAsync(ctx context.Context, ms []*message.Message) Future {
+	return p.handOut(p.addBatch(ctx, ms))
+}
+
+func (p *Publisher) addBatch(ctx context.Context, ms []*message.Message) Future {
 	if ctx.Err() != nil {
 		return Future{b: failedBatch(context.Cause(ctx))} // definite: not sent
 	}
@@ -58,6 +62,7 @@ func (p *Publisher) PublishBatchAsync(ctx context.Context, ms []*message.Message
 	}
 	b, err := p.encodeBatch(ms)
 	if err == nil {
+		b.async = true
 		err = p.pushBatch(ctx, b)
 	}
 	if err != nil {

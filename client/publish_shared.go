@@ -91,17 +91,23 @@ type sharedPublisher struct {
 
 func newSharedPublisher() *sharedPublisher { return &sharedPublisher{opening: make(chan struct{}, 1)} }
 
+var errOpening = errors.New("another call is still looking for the leader of the endpoint's store")
+
 // get returns the publisher. It calls open if there is none.
 func (s *sharedPublisher) get(ctx context.Context, open func() (*Publisher, error)) (*Publisher, error) {
 	if p := s.current.Load(); p != nil && !p.ended() && ctx.Err() == nil {
 		return p, nil
 	}
+	behind := ctx.Err() == nil
 	select {
 	case s.opening <- struct{}{}:
+		behind = false
 		defer func() { <-s.opening }()
 	case <-ctx.Done():
 	}
 	switch p := s.current.Load(); {
+	case ctx.Err() != nil && behind:
+		return nil, waited(ctx, errOpening)
 	case ctx.Err() != nil:
 		return nil, context.Cause(ctx)
 	case p != nil && !p.ended():

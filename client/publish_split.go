@@ -29,6 +29,7 @@ func (p *Publisher) keepWithin(messageLimit, byteLimit uint64) {
 func (b *batch) part(from, to int) *batch {
 	part := newBatch()
 	part.whole, part.divisible, part.count, part.born, part.origin = b, true, to-from, b.born, b.origin
+	part.async = b.async
 	positions := make([]int, part.count)
 	for i := range positions {
 		at := from + i

@@ -260,7 +260,7 @@ func (s *replyStream) expectNumber(ctx context.Context, number uint64) (<-chan r
 	select {
 	case s.places <- struct{}{}:
 	case <-ctx.Done():
-		return nil, context.Cause(ctx)
+		return nil, waited(ctx, errors.New("too many requests wait for their replies"))
 	}
 	answer := make(chan replyAnswer, 1)
 	s.mu.Lock()

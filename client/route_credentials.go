@@ -7,6 +7,8 @@ import (
 	"fmt"
 	"net"
 	"net/netip"
+	"os"
+	"strconv"
 	"strings"
 
 	"google.golang.org/grpc/metadata"
@@ -81,9 +83,24 @@ func (c Credentials) GoString() string { return c.String() }
 // WithCredentials makes the client log in. Servers need that if the realm definition has the section
 // security. The credentials come before a certificate of the client.
 //
-// The client sends credentials only over TLS (see [WithTLS]), or to servers on the same machine.
+// The client sends credentials only over TLS (see [WithTLS]), or to servers on the same machine. [WithPlainLogin] changes that for passwords.
 func WithCredentials(credentials Credentials) Option {
 	return clientOption(func(c *clientConfig) { c.login = credentials })
+}
+
+// plainLoginVariable gives the default of WithPlainLogin.
+const plainLoginVariable = "PERDURE_CLIENT_PLAIN_LOGIN"
+
+// WithPlainLogin lets the client send its password to another machine without TLS, where others can read it. The server accepts that
+// only from the networks in its setting plain_logins. Tokens still need TLS. The default is the variable PERDURE_CLIENT_PLAIN_LOGIN,
+// which is true or 1 to allow it.
+func WithPlainLogin(allowed bool) Option {
+	return clientOption(func(c *clientConfig) { c.plainLogin = allowed })
+}
+
+func plainLoginByVariable() bool {
+	allowed, _ := strconv.ParseBool(strings.TrimSpace(os.Getenv(plainLoginVariable))) // otherwise the refusal names the right value
+	return allowed
 }
 
 // PasswordUser returns the user whose [Password] the client sends. It is empty with a token, a certificate alone, or no login.
@@ -91,10 +108,14 @@ func (c *Client) PasswordUser() string { return c.cfg.login.user }
 
 // mayLogIn returns an error if others could read the credentials on the way to a server.
 func (c *clientConfig) mayLogIn(address string) error {
-	if c.login.header == nil || c.tls != nil || onThisMachine(address) {
+	const text = "the %s is not sent to %s without TLS, because others could read it on the way: use client.WithTLS or --tls-ca"
+	switch {
+	case c.login.header == nil, c.tls != nil, onThisMachine(address), c.login.password && c.plainLogin:
 		return nil
+	case c.login.password:
+		return refusal(ErrInvalidArgument, nil, text+"; or allow it with client.WithPlainLogin, --plain-login or %s=true", "password", address, plainLoginVariable)
 	}
-	return refusal(ErrInvalidArgument, nil, "the password or token is not sent to %s without TLS, because others could read it on the way: use client.WithTLS or --tls-ca", address)
+	return refusal(ErrInvalidArgument, nil, text, "token", address)
 }
 
 func onThisMachine(address string) bool {

@@ -59,6 +59,27 @@ func TestCredentialsNeedTLS(t *testing.T) {
 	}
 }
 
+func TestPlainLoginAllowsOnlyPasswords(t *testing.T) {
+	t.Setenv(plainLoginVariable, "true")
+	dials := func(opts ...Option) bool {
+		ctx, cancel := context.WithCancel(t.Context())
+		defer cancel()
+		_, err := Connect(ctx, "192.0.2.1:7400", append(opts, WithDialer(func(context.Context, string) (net.Conn, error) {
+			cancel()
+			return nil, errors.New("offline")
+		}))...)
+		return !errors.Is(err, ErrInvalidArgument)
+	}
+	password := WithCredentials(Password("alice", "canary"))
+	if !dials(password) || dials(password, WithPlainLogin(false)) || dials(WithCredentials(Token("x")), WithPlainLogin(true)) {
+		t.Error("the variable must allow a password, the option must override it, and neither may allow a token")
+	}
+	t.Setenv(plainLoginVariable, "")
+	if dials(password) || !dials(password, WithPlainLogin(true)) {
+		t.Error("without the variable, only the option may allow a password")
+	}
+}
+
 func TestCredentialsRefused(t *testing.T) {
 	t.Parallel()
 	for what, c := range map[string]Credentials{

@@ -28,7 +28,7 @@ func (s *Subscription) AckAll(ctx context.Context, deliveries []Delivery) error 
 		select {
 		case <-a.done:
 		case <-ctx.Done():
-			return errors.Join(err, ErrOutcomeUnknown, context.Cause(ctx))
+			return errors.Join(err, ErrOutcomeUnknown, waited(ctx, s.down.or(errUnanswered)))
 		}
 		if a.err != nil {
 			err = errors.Join(err, during(a.err, "acknowledge %d of %d messages", out.messages[a], len(deliveries)))

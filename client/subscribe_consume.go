@@ -1,9 +1,12 @@
 package client
 
 import (
+	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
+	"runtime"
 	"runtime/debug"
 	"sync"
 	"time"
@@ -19,6 +22,7 @@ type consumeConfig struct {
 	workers     int
 	failed      func(Delivery, error)
 	first, most time.Duration // of the pauses between tries
+	cancels     bool          // see CancelOnLoss
 }
 
 type consumeOption func(*consumeConfig)
@@ -35,6 +39,15 @@ func Workers(n int) ConsumeOption {
 // or panicked. It runs in the worker's goroutine. A panic is a *PanicError, with its stack.
 func OnFailure(report func(d Delivery, err error)) ConsumeOption {
 	return consumeOption(func(c *consumeConfig) { c.failed = report })
+}
+
+// CancelOnLoss ends the context of a handler whose message is lost to it: the durable's ack_timeout has passed, another subscriber
+// has taken over, or the subscription has ended. context.Cause then says why, and matches ErrNotOwner. So one job that hangs cannot
+// occupy one worker after the other. [Delivery.Extend] gives a handler more time. The context also ends when its handler returns.
+//
+// Without the option, the handler runs on, and only the logger of WithLogger gets a warning.
+func CancelOnLoss() ConsumeOption {
+	return consumeOption(func(c *consumeConfig) { c.cancels = true })
 }
 
 // Backoff sets how long to wait before a message is redelivered after its handler
@@ -71,6 +84,10 @@ func (e *PanicError) Error() string { return fmt.Sprintf("client: handler panick
 // dead letter carries the last error. A handler may also settle its message itself.
 // Consume prints nothing, even for a panic: OnFailure and WithLogger show the failures.
 //
+// On a shared durable, the prefetch follows the pace of the handler, so that other subscribers get their share of slow jobs. It begins
+// at Workers, and grows by what the workers finish in 100 ms, up to 256. That ends if the program sets a prefetch or calls Receive,
+// or if the definition has another prefetch than 256.
+//
 // The end of ctx cancels the running handlers. If they return an error then, their deliveries
 // have not failed. To let them finish, keep ctx alive and call Drain.
 //
@@ -78,7 +95,7 @@ func (e *PanicError) Error() string { return fmt.Sprintf("client: handler panick
 // second for the server to confirm the acknowledgements. It returns the reason for
 // its end, or nil after Drain or Close. Only Drain reports a missing confirmation.
 func (s *Subscription) Consume(ctx context.Context, handle Handler, opts ...ConsumeOption) error {
-	return consume(ctx, s, handle, opts)
+	return consume(ctx, s, []*Subscription{s}, handle, opts)
 }
 
 // source is a Subscription or a Merged.
@@ -89,11 +106,25 @@ type source interface {
 }
 
 func (s *Subscription) next(ctx context.Context) (*Subscription, Delivery, error) {
-	d, err := s.Receive(ctx)
+	d, err := s.receiveFor(ctx, true)
 	return s, d, err
 }
 
-func consume(ctx context.Context, from source, handle Handler, opts []ConsumeOption) error {
+// consumer is one call of Consume.
+type consumer struct {
+	consumeConfig
+	ctx    context.Context
+	from   source
+	subs   []*Subscription // of from
+	handle Handler
+	paced  *Subscription // whose prefetch follows the handlers, or nil
+
+	drains   sync.WaitGroup // that handlers have begun
+	mu       sync.Mutex
+	drainErr error
+}
+
+func consume(ctx context.Context, from source, subs []*Subscription, handle Handler, opts []ConsumeOption) error {
 	cfg := consumeConfig{workers: 1, failed: func(Delivery, error) {}, first: 100 * time.Millisecond, most: 30 * time.Second}
 	for _, o := range opts {
 		o.applyConsume(&cfg)
@@ -104,45 +135,78 @@ func consume(ctx context.Context, from source, handle Handler, opts []ConsumeOpt
 	if cfg.first < 0 || cfg.most < cfg.first || cfg.most > MaxNackDelay {
 		return refusal(ErrInvalidArgument, nil, "backoff from %v to %v: want 0 <= first <= most <= %v", cfg.first, cfg.most, MaxNackDelay)
 	}
-	errs := make(chan error, cfg.workers) // one each, so that none blocks
-	cancelled := make([]Delivery, cfg.workers)
-	var workers sync.WaitGroup
-	for i := range cfg.workers {
-		workers.Go(func() { errs <- work(ctx, from, handle, &cfg, &cancelled[i]) })
+	c := &consumer{consumeConfig: cfg, ctx: ctx, from: from, subs: subs, handle: handle}
+	if s, alone := from.(*Subscription); alone {
+		if s.addWorkers(cfg.workers) {
+			c.paced = s
+		}
+		defer s.addWorkers(-cfg.workers)
 	}
-	workers.Wait()
-	for _, d := range cancelled { // together, so that the server counts one possible delivery
-		if d.c != nil {
-			d.giveUp(&nack{release: true, begun: true})
+	return c.run()
+}
+
+func (c *consumer) run() error {
+	errs := make(chan error, c.workers) // one each, so that none blocks
+	workers := make([]*worker, c.workers)
+	var working sync.WaitGroup
+	for i := range workers {
+		workers[i] = newWorker(c)
+		working.Go(func() { errs <- workers[i].work() })
+	}
+	working.Wait()
+	for _, w := range workers { // together, so that the server counts one possible delivery
+		if w.cancelled.c != nil {
+			w.cancelled.giveUp(&nack{release: true, begun: true})
 		}
 	}
-	from.flushed(ctx)
+	c.drains.Wait()
+	c.from.flushed(c.ctx)
 	err := <-errs // all end for the same reason
 	if errors.Is(err, ErrClosed) {
-		return nil
+		return c.drainErr
 	}
 	return err
 }
 
-// work handles messages. It puts the one whose handler it has cancelled into cancelled.
-func work(ctx context.Context, from source, handle Handler, cfg *consumeConfig, cancelled *Delivery) error {
-	for {
-		s, d, err := from.next(ctx)
-		if err != nil {
-			return err
-		}
-		switch err := protect(ctx, handle, d); {
-		case err == nil:
-			_ = d.Ack() // fails only when the subscription has ended: Receive says so
-		case ctx.Err() != nil && !errors.As(err, new(*PanicError)):
-			*cancelled = d
-		default:
-			delay := cfg.delay(d.FailedDeliveries())
-			s.c.cfg.log.Warn("handler failed", "endpoint", s.endpoint, "id", d.ID().String(), "count", d.DeliveryCount(), "again_after", delay, "err", err)
-			cfg.failed(d, err)
-			d.giveUp(&nack{delay: delay, reason: boundedReason(err.Error())})
-		}
+// drainLater finishes the Drain of a handler, which cannot wait for its own message.
+func (c *consumer) drainLater(s *Subscription) {
+	c.drains.Go(func() {
+		err := s.drainFrom(c.ctx, nil)
+		c.mu.Lock()
+		defer c.mu.Unlock()
+		c.drainErr = cmp.Or(c.drainErr, err)
+	})
+}
+
+// goroutineID tells the calling goroutine from all others. A context cannot: OnFailure has none, and a handler may use another one.
+func goroutineID() string {
+	var head [40]byte // "goroutine 123 [running]:"
+	id, _, _ := bytes.Cut(head[:runtime.Stack(head[:], false)], []byte("["))
+	return string(id)
+}
+
+// enrol records that the calling goroutine is a worker of c, until it calls the result.
+func (s *Subscription) enrol(c *consumer) (leave func()) {
+	id := goroutineID()
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.mu.workers == nil {
+		s.mu.workers = map[string]*consumer{}
 	}
+	s.mu.workers[id] = c
+	return func() {
+		s.mu.Lock()
+		defer s.mu.Unlock()
+		delete(s.mu.workers, id)
+	}
+}
+
+// callingConsumer returns the consumer of s for which the calling goroutine works, or nil.
+func (s *Subscription) callingConsumer() *consumer {
+	id := goroutineID()
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.mu.workers[id]
 }
 
 // giveUp gives back a message that its handler has not finished. Values of keys come only once.

@@ -74,7 +74,9 @@ func (d Delivery) FailedDeliveries() int {
 	return failed
 }
 
-// LostDeliveries returns how many earlier deliveries ended with the loss of their subscriber, and have not failed. An example is
+// LostDeliveries is for gateways; applications can ignore it.
+//
+// It returns how many earlier deliveries ended with the loss of their subscriber, and have not failed. An example is
 // a crash with several messages. Only the present leader counts them, so the number begins at 0 again after a change of leader.
 func (d Delivery) LostDeliveries() int {
 	if d.c == nil {
@@ -85,6 +87,8 @@ func (d Delivery) LostDeliveries() int {
 }
 
 // EndedDeliveries is an alias of FailedDeliveries.
+//
+// Deprecated: Use FailedDeliveries.
 func (d Delivery) EndedDeliveries() int { return d.FailedDeliveries() }
 
 // countsOf returns how many deliveries of the message at a position have failed, and how many more
@@ -169,7 +173,7 @@ func (d Delivery) AckSync(ctx context.Context) error {
 	case <-a.done:
 		return a.err
 	case <-ctx.Done():
-		return errors.Join(ErrOutcomeUnknown, context.Cause(ctx))
+		return errors.Join(ErrOutcomeUnknown, waited(ctx, d.c.sub.down.or(errUnanswered)))
 	}
 }
 

@@ -30,8 +30,7 @@ func testDurableTTL(t *testing.T) {
 	}
 	apply := func(more string) {
 		t.Helper()
-		text := strings.Replace(string(r.Document), "        durables:\n", "        templates: [{name: t, type: shared"+more+"}]\n        durables:\n", 1)
-		text = strings.Replace(text, "ftl.shared.template", "t", 1)
+		text := strings.Replace(string(r.Document), "name: shared, type: shared", "name: shared, type: shared"+more, 1)
 		if _, err := a.ApplyRealm(ctx, []byte(text), "template"); err != nil {
 			t.Fatal(err)
 		}

@@ -8,6 +8,7 @@ import (
 
 // Text returns a field that is a string. It reports false if the message has no such field, or if the
 // field is of another kind. Text, Int, Float, Bool and Header decode nothing else, and copy nothing.
+// So a string keeps all messages in memory that arrived with it: use strings.Clone for one that you store.
 func (d Delivery) Text(name string) (string, bool) { return d.Field(name).AsString() }
 
 // Int returns a field that is an integer, as Text returns a string.

@@ -39,7 +39,9 @@ func (s *Subscription) Flush(ctx context.Context) error {
 	return nil
 }
 
-// Abandon flushes, and then ends the subscription as a crash does. Use it if the program cannot say which of its messages it has begun.
+// Abandon is for gateways; applications can ignore it.
+//
+// It flushes, and then ends the subscription as a crash does. Use it if the program cannot say which of its messages it has begun.
 // All of them are delivered again with a higher DeliveryCount, also those that were only prefetched. They count as lost, and a delivery
 // fails only if the client held no other message. The client's other subscriptions continue.
 //

@@ -42,8 +42,8 @@ func TestExpiredMessagesStayInTheQueue(t *testing.T) {
 				if err != nil {
 					t.Fatal(err)
 				}
-				text := strings.Replace(string(r.Document), "        durables:\n", "        templates: [{name: t, type: shared"+rule+"}]\n        durables:\n", 1)
-				servers.Apply(strings.Replace(text, "ftl.shared.template", "t", 1))
+				text := strings.Replace(string(r.Document), "name: shared, type: shared", "name: shared, type: shared"+rule, 1)
+				servers.Apply(text)
 				s := newTimedStore(t, servers)
 				brief := &message.Message{Body: []byte("brief")}
 				if rule == "" {

@@ -88,9 +88,10 @@ func (m *Merged) Fetch(ctx context.Context, n int) ([]Delivery, error) {
 // All is as [Subscription.All].
 func (m *Merged) All(ctx context.Context) iter.Seq2[Delivery, error] { return allOf(ctx, m.Receive) }
 
-// Consume is as [Subscription.Consume]. The subscriptions share its workers.
+// Consume is as [Subscription.Consume]. The subscriptions share its workers. They keep their whole prefetch also with slow handlers,
+// because urgent messages must be there when a worker is free.
 func (m *Merged) Consume(ctx context.Context, handle Handler, opts ...ConsumeOption) error {
-	return consume(ctx, m, handle, opts)
+	return consume(ctx, m, m.subs, handle, opts)
 }
 
 // Err returns why m hands out no more messages, or nil.
@@ -102,7 +103,11 @@ func (m *Merged) Err() error {
 
 // Drain drains all subscriptions at once: see [Subscription.Drain].
 func (m *Merged) Drain(ctx context.Context) error {
-	return m.end(func(s *Subscription) error { return s.Drain(ctx) })
+	callers := map[*Subscription]*consumer{}
+	for _, s := range m.subs {
+		callers[s] = s.callingConsumer()
+	}
+	return m.end(func(s *Subscription) error { return s.drainFrom(ctx, callers[s]) })
 }
 
 // Close closes all subscriptions at once: see [Subscription.Close].
@@ -231,7 +236,11 @@ func (m *Merged) wait(ctx context.Context) error {
 	case <-m.arrived:
 		return nil
 	case <-ctx.Done():
-		return context.Cause(ctx)
+		var down error
+		for _, s := range m.subs {
+			down = s.down.or(down)
+		}
+		return waited(ctx, down)
 	}
 }
 
@@ -239,6 +248,7 @@ func (m *Merged) wait(ctx context.Context) error {
 func (s *Subscription) poll() (Delivery, bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	s.endPacing()
 	d, ok := s.pop()
 	if !ok && s.mu.err == nil {
 		s.beginWait()

@@ -2,7 +2,9 @@ package client
 
 import "github.com/perdure/perdure/internal/recycle"
 
-// Shed says that the program no longer needs the content of the message. The message then counts no longer for PrefetchBytes. The
+// Shed is for gateways; applications can ignore it.
+//
+// It says that the program no longer needs the content of the message. The message then counts no longer for PrefetchBytes. The
 // subscription still holds it, and it counts for the prefetch. Settle it as usual, also in a transaction.
 //
 // After Shed, do not call the methods that read the content, such as Message, Body and Field. Their earlier results stay valid. Messages

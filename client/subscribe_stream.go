@@ -162,6 +162,7 @@ func (s *Subscription) openLink(ctx context.Context, to *link) (*subscribeLink, 
 	if err != nil {
 		return nil, tooOldFor(open.Matcher, err, s.c.router.namer(ctx, address))
 	}
+	l.idle = l.idle && l.opened.Steers
 	l.watch(l.opened.HeartbeatMs, l.opened.TimeoutMs)
 	l.joinPulse()
 	s.attach(l)
@@ -187,6 +188,10 @@ func (s *Subscription) checkTerm(l *subscribeLink) error {
 // stream did not confirm are sent first.
 func (s *Subscription) attach(l *subscribeLink) {
 	s.c.cfg.log.Info("subscription connected", "endpoint", s.endpoint, "durable", l.opened.Durable, "server", l.address, "relay", l.path.Load().relay())
+	s.down.clear()
+	if before := s.opened(); before != nil && before.Store == l.opened.Store && (l.opened.Created || l.opened.Expired) {
+		s.reportExpiry(l.opened)
+	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.mu.opened != nil && !continues(s.mu.opened, l.opened) {
@@ -220,12 +225,22 @@ func (s *Subscription) attach(l *subscribeLink) {
 	s.c.observer.look()
 }
 
+// reportExpiry tells the program that it continues with a new durable.
+func (s *Subscription) reportExpiry(o *perdurepb.SubscribeOpened) {
+	s.c.cfg.log.Warn("the durable had expired or was lost, and its messages are gone", "endpoint", s.endpoint, "durable", o.Durable)
+	s.c.events.add(Event{
+		Name: EventDataLoss, Reason: ReasonDurableGone, Endpoint: s.endpoint, Store: o.Store, Durable: o.Durable,
+		Message: fmt.Sprintf("durable %q of store %q had expired or was lost; the new one lacks the messages until now", o.Durable, o.Store),
+	})
+}
+
 // detach drops the stream and its deliveries that were not handed out. It reports
 // whether the subscription is over, because it is being closed and needs no other
 // stream to send acknowledgements.
 func (s *Subscription) detach(err error) bool {
 	if s.ctx.Err() == nil {
 		s.c.cfg.log.Info("subscription's stream ended", "endpoint", s.endpoint, "err", err)
+		s.down.set(err)
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -166,7 +166,8 @@ func (t *Table) Get(key string) (row TableRow, found bool, err error) {
 func (t *Table) Wait(ctx context.Context, id message.ID) error {
 	for {
 		t.mu.Lock()
-		reached := t.unusable() == nil && t.mu.rows.position >= id
+		unusable := t.unusable()
+		reached := unusable == nil && t.mu.rows.position >= id
 		changed, err := t.mu.changed, t.mu.err
 		t.mu.Unlock()
 		if reached || err != nil {
@@ -175,7 +176,7 @@ func (t *Table) Wait(ctx context.Context, id message.ID) error {
 		select {
 		case <-changed:
 		case <-ctx.Done():
-			return context.Cause(ctx)
+			return waited(ctx, unusable)
 		}
 	}
 }

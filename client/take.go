@@ -48,7 +48,7 @@ type TakeOptions struct {
 	Caller *Caller
 }
 
-// Caller describes the program for which a gateway calls. Do not change it after its first use.
+// Caller is for gateways. It describes the program for which one calls. Do not change it after its first use.
 type Caller struct {
 	// ID is not 0, and is the same in all calls of the program.
 	ID uint64

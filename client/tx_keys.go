@@ -94,6 +94,9 @@ func (m *Map) sharesStore(o *Map) bool {
 
 // sharesKeys reports whether a change of a key in one map also changes it in the other.
 func (m *Map) sharesKeys(o *Map) bool {
+	if m.opened.GetIndependent() || o.opened.GetIndependent() {
+		return m.sharesStore(o) && m.durable() == o.durable()
+	}
 	return m.sharesStore(o) && m.opened.GetKeyField() == o.opened.GetKeyField()
 }
 

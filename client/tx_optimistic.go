@@ -6,7 +6,9 @@ import (
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
 )
 
-// ExpectVersionIn is ExpectVersion for a map that this client has not opened. Only the leader checks its endpoint and its name.
+// ExpectVersionIn is for gateways; applications can ignore it.
+//
+// It is ExpectVersion for a map that this client has not opened. Only the leader checks its endpoint and its name.
 // The transaction must have another part, too.
 func (t *Tx) ExpectVersionIn(endpoint, durable, key string, v Version) *Tx {
 	if t.frozen() {

@@ -4,6 +4,7 @@ clusters:
   - name: main
     stores:
       - name: default
+        maps: independent
         durables:
           - {name: d, type: standard}
         templates: # for the durables that programs create
@@ -11,7 +12,7 @@ clusters:
           - {name: shared, type: shared, own_rules: all, dead_letter_stores: [dead-letters]}
       - name: dead-letters
 endpoints:
-  - {name: default, store: default, default_durable: d, templates: [standard, shared]}
+  - {name: default, store: default, default_durable: d, templates: [standard, shared, ftl.map.template]}
 amqp:
   vhosts:
     - {name: /, cluster: main}

@@ -1,8 +1,24 @@
 // Package message defines the format of messages and of the batches that carry
 // them. It also has matchers, which select messages by their fields.
 //
-// A [Message] has typed fields, headers and an opaque body. A [Builder] packs
-// messages into a batch. The same bytes of that batch travel over the network, are
+// # Start here
+//
+// An application needs only a [Message], which has an opaque body, typed fields and headers:
+//
+//		m := &message.Message{Body: []byte(`{"extra": "cheese"}`), Key: "order-17"}
+//		m.SetString("item", "pizza").SetInt("count", 2)
+//
+//	  - Body has the content, in any format. Servers never read it.
+//	  - Fields are for what servers must see, to filter messages: [Message.SetString], [Message.SetInt], [Message.Get].
+//	  - Headers are texts about the message: [Message.SetHeader], [Message.Header].
+//	  - Key orders messages, and selects their place in a map. TTL and DeliverAfter say when a message expires, and when it is due.
+//	  - An [ID] numbers a stored message.
+//
+// Package client publishes and receives messages. All other names of this package are for servers, gateways and tools.
+//
+// # Batches
+//
+// A [Builder] packs messages into a batch. The same bytes of that batch travel over the network, are
 // stored in the log and reach the subscribers. A [Batch] is a read-only view of
 // these bytes. Servers cut batches ([AppendSelection]), match them ([Matcher],
 // [Index], [Search]) and check them ([ParseBatch], [Batch.Validate]) without

@@ -74,6 +74,8 @@ type Cluster struct {
 	network *network
 	members []*member
 	admin   *client.Client
+
+	subscriptions map[string]*client.Subscription // of Delivery, by endpoint
 }
 
 // Start starts one server.
@@ -100,7 +102,7 @@ func StartCluster(t TB, servers int, opts ...Option) *Cluster {
 		t.Fatalf("perduretest: sockets would stop the clock of this synctest bubble; start the servers with the option MemoryNetwork")
 	}
 	dir := directory(t, o.onDisk) // before Cleanup: it is to be removed after the servers ended
-	c := &Cluster{t: t, network: newNetwork(o.memory)}
+	c := &Cluster{t: t, network: newNetwork(o.memory), subscriptions: map[string]*client.Subscription{}}
 	t.Cleanup(c.end)
 	var core []string
 	for i := range servers {
@@ -154,7 +156,7 @@ func directory(t TB, onDisk bool) string {
 	return t.TempDir()
 }
 
-// defaultRealm has an endpoint with a durable, and lets subscribers create others.
+// defaultRealm has an endpoint with a durable, and lets programs create others. It has the stores and templates of perdure dev.
 func defaultRealm(servers int) string {
 	var b strings.Builder
 	b.WriteString("realm: test\nclusters:\n  - name: main\n    durability: async\n    profile: fast\n    services:\n")
@@ -163,10 +165,15 @@ func defaultRealm(servers int) string {
 	}
 	b.WriteString(`    stores:
       - name: default
+        maps: independent
         durables:
           - {name: default, type: standard}
+        templates:
+          - {name: standard, type: standard, own_rules: all, dead_letter_stores: [dead-letters]}
+          - {name: shared, type: shared, own_rules: all, dead_letter_stores: [dead-letters]}
+      - name: dead-letters
 endpoints:
-  - {name: default, store: default, default_durable: default, templates: [ftl.standard.template, ftl.shared.template]}
+  - {name: default, store: default, default_durable: default, templates: [standard, shared, ftl.map.template]}
 `)
 	return b.String()
 }

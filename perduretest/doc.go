@@ -10,7 +10,8 @@
 //
 // The cluster has an endpoint default, and a durable of the same name that keeps the
 // published messages. Subscribers create further durables by naming them
-// ([client.Durable]). [Realm] and [Cluster.Apply] apply another definition, for the
+// ([client.Durable]). As in perdure dev, they can also open maps, and send dead letters to the store
+// dead-letters. [Cluster.Delivery] makes a message for the test of a handler. [Realm] and [Cluster.Apply] apply another definition, for the
 // servers s1, s2 and so on. The clients, servers and files end with the test. A test that
 // failed shows the last lines of the servers' logs. Tests may run in parallel, each with
 // a cluster of its own.

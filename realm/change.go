@@ -147,7 +147,7 @@ func CheckServers(r *Realm, registered func(server string) bool) []Problem {
 // that came with it, for own_rules and dead_letter_stores, and for the key template of a durable.
 var LaterKeys = []string{
 	"prefer", "security", "voter", "read_write", "rules", "durability", "audiences", "durables", "subjects", "operators", "links", "no-lead",
-	"service-durability", "sites", "unwanted", "queues", "refuse", "amqp", "many-priorities", "quorum_defaults",
+	"service-durability", "sites", "unwanted", "queues", "refuse", "amqp", "many-priorities", "quorum_defaults", "maps",
 }
 
 // Uses returns where a definition has one of [LaterKeys].
@@ -227,9 +227,11 @@ func CheckMade(r *Realm, made []Made) []Problem {
 	fed := r.Destinations()
 	for _, m := range made {
 		byName[[3]string{m.Cluster, m.Store, m.Name}] = m
-		if m.Kind == Map && fed[m.Store] {
+		_, s := r.Store(m.Store)
+		if m.Kind == Map && fed[m.Store] && (s == nil || !s.IndependentMaps) {
 			at := slices.IndexFunc(r.Links, func(l Link) bool { return slices.Contains(l.To, m.Store) })
-			c.errorf(fmt.Sprintf("links[%d].to", at), "a client made the map %q in store %q, and a link does not forward deletions of keys; delete the map, or link to another store", m.Name, m.Store)
+			c.errorf(fmt.Sprintf("links[%d].to", at), "a client made the map %q in store %q, and a link does not forward deletions of keys; "+
+				"give the store maps: independent, or delete the map", m.Name, m.Store)
 		}
 	}
 	for i, cluster := range r.Clusters {

@@ -42,7 +42,7 @@ type indexedStore struct {
 	home      *Cluster
 	durables  map[string]*Durable
 	templates map[string]Template // its own, without the built-in ones
-	someMap   string              // one of these of type map, if there is one
+	someMap   string              // one of these of type map, unless its maps are independent
 }
 
 // indexStores returns the stores by name. Of several elements with one name, the first counts.
@@ -56,13 +56,13 @@ func indexStores(r *Realm) map[string]*indexedStore {
 			}
 			for k, d := range slices.Backward(s.Durables) {
 				indexed.durables[d.Name] = &s.Durables[k]
-				if d.Kind == Map {
+				if d.Kind == Map && !s.IndependentMaps {
 					indexed.someMap = d.Name
 				}
 			}
 			for _, t := range slices.Backward(s.Templates) {
 				indexed.templates[t.Name] = t
-				if t.Kind == Map {
+				if t.Kind == Map && !s.IndependentMaps {
 					indexed.someMap = t.Name
 				}
 			}

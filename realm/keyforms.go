@@ -233,24 +233,28 @@ func lettersForm(which string) form[bool] {
 	return optionalFlag.destroying(which+" messages that are not dead letters yet", func(old, new bool) bool { return old && !new }).since("queues")
 }
 
-// unwantedForm shows Store.RefuseUnwanted.
-var unwantedForm = scalar(decoder.unwanted, unlessZero(unwantedWord), unwantedWord)
+// unwantedForm shows Store.RefuseUnwanted, and mapsForm shows Store.IndependentMaps.
+var (
+	unwantedForm = eitherForm("drop", "refuse")
+	mapsForm     = eitherForm("shared", "independent")
+)
 
-var unwantedWords = []string{"drop", "refuse"}
-
-func unwantedWord(refuse bool) string {
-	if refuse {
-		return unwantedWords[1]
+// eitherForm shows a flag as one of two words. The first is the default.
+func eitherForm(off, on string) form[bool] {
+	word := func(flag bool) string {
+		if flag {
+			return on
+		}
+		return off
 	}
-	return unwantedWords[0]
-}
-
-func (d decoder) unwanted(refuse *bool) reader {
-	return func(n *node, path string) {
-		var which uint8
-		choice(d, &which, unwantedWords)(n, path)
-		*refuse = which == 2
+	read := func(d decoder, flag *bool) reader {
+		return func(n *node, path string) {
+			var which uint8
+			choice(d, &which, []string{off, on})(n, path)
+			*flag = which == 2
+		}
 	}
+	return scalar(read, unlessZero(word), word)
 }
 
 func (d decoder) redelivery(r *Redelivery) reader {

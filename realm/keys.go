@@ -90,6 +90,7 @@ var storeKeys = keyTable[Store]{
 	keyOf("max_message_size", required(sizeFrom(1), FormatSize), func(s *Store) *int64 { return &s.MaxMessageSize }),
 	keyOf("dynamic_durable_limit", storeCount, func(s *Store) *int64 { return &s.DynamicDurableLimit }),
 	keyOf("unwanted", unwantedForm.since("unwanted"), func(s *Store) *bool { return &s.RefuseUnwanted }),
+	keyOf("maps", mapsForm.since("maps"), func(s *Store) *bool { return &s.IndependentMaps }),
 	keyOf("read_write", windowsForm, func(s *Store) *[]Window { return &s.ReadWrite }),
 	keyOf("retention", retentionForm.sinceIf("rules", Retention.Any), func(s *Store) *Retention { return &s.Retention }),
 	keyOf("durables", listOf(durableKeys, durableText).readWith(itemsOf(decoder.durable)), func(s *Store) *[]Durable { return &s.Durables }),

@@ -223,10 +223,11 @@ func (k *reachCheck) exposed(other int, e *Endpoint, p Permission) bool {
 	if s == nil || !k.spend(len(s.Durables)*(1+len(k.own[other])+len(e.Durables)+len(e.Subscribers))) {
 		return false
 	}
+	shares := func(kind Kind) bool { return kind.Current() && (kind != Map || !s.IndependentMaps) }
 	keyed := func(name string) bool {
 		t, _ := s.Template(name)
-		return t.Kind.Current()
+		return shares(t.Kind)
 	}
 	return slices.ContainsFunc(o.Templates, keyed) ||
-		slices.ContainsFunc(s.Durables, func(d Durable) bool { return d.Kind.Current() && o.owns(d.Name) && !e.owns(d.Name) })
+		slices.ContainsFunc(s.Durables, func(d Durable) bool { return shares(d.Kind) && o.owns(d.Name) && !e.owns(d.Name) })
 }

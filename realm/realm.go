@@ -140,6 +140,7 @@ type Store struct {
 	MaxMessageSize      int64 // bytes of one message
 	DynamicDurableLimit int64 // dynamic durables; 0 is no limit
 	RefuseUnwanted      bool  // it refuses the messages that it would drop. In documents it is unwanted: refuse
+	IndependentMaps     bool  // a put reaches only its map, and a publish reaches no map. In documents it is maps: independent
 	Retention           Retention
 	Durables            []Durable
 	Templates           []Template

@@ -161,7 +161,8 @@ func (c checker) destinations(path string, sources, destinations []*indexedStore
 			c.errorf(path, "store %q takes messages of up to %s, and its source %q of up to %s; give it a max_message_size of at least that",
 				s.Name, FormatSize(s.MaxMessageSize), largest.Name, FormatSize(largest.MaxMessageSize))
 		case s.someMap != "":
-			c.errorf(path, "store %q has the map %q, and a link does not forward deletions of keys; move the map to another store, or use type: last-value", s.Name, s.someMap)
+			c.errorf(path, "store %q has the map %q, and a link does not forward deletions of keys; "+
+				"give the store maps: independent, or use type: last-value", s.Name, s.someMap)
 		case s.ByteLimit != 0 && s.ByteLimit < largest.MaxMessageSize:
 			c.warnf(path, "store %q has a byte_limit of %s, and its source %q takes messages of up to %s; a message that never fits stalls the pair, "+
 				"so raise that limit, or lower the source's max_message_size", s.Name, FormatSize(s.ByteLimit), largest.Name, FormatSize(largest.MaxMessageSize))

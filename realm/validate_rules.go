@@ -127,7 +127,7 @@ func unfit(key string, kind Kind, r *Rules) string {
 		}
 	case "key_order":
 		if kind == Standard {
-			return "a standard durable delivers all messages in order, so remove it"
+			return "use type shared, because on a standard durable later messages pass one that has failed"
 		}
 		if kind.Current() {
 			return "it is for shared"

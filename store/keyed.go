@@ -50,12 +50,12 @@ func (m *Machine) create(d *durableState) {
 }
 
 // latest finds out which messages of a batch are the newest of their keys for the keyed
-// durables of s. It follows match. As that does, it puts the durables into scratch.hits.
-func (m *Machine) latest(s *storeState, b message.Batch, first message.ID, how *posting) (pairs uint64) {
-	for _, d := range s.keyed {
-		next := d.extend().table.next[:0]
+// durables in scratch. It follows match. As that does, it puts the durables into scratch.hits.
+func (m *Machine) latest(b message.Batch, first message.ID, how *posting) (pairs uint64) {
+	for _, d := range m.scratch.keyed {
+		next, matched := d.extend().table.next[:0], d.matcher != nil && !d.independent
 		wanted, ids := b.Count(), m.wantedIDs(d, first)
-		if d.matcher != nil {
+		if matched {
 			wanted = len(ids)
 		}
 		if wanted == 0 {
@@ -65,7 +65,7 @@ func (m *Machine) latest(s *storeState, b message.Batch, first message.ID, how *
 		keys := b.Keys(d.rules.GetKey())
 		clear(m.scratch.latest)
 		for i := range wanted {
-			if d.matcher != nil {
+			if matched {
 				i = int(ids[i] - first)
 			}
 			m.scratch.text = keys.Key(i, m.scratch.text[:0])
@@ -173,7 +173,7 @@ func (m *Machine) relieved(s *storeState) (messages, bytes uint64) {
 		return 0, 0
 	}
 	var old []message.ID
-	for _, d := range s.keyed {
+	for _, d := range m.scratch.keyed {
 		if d.scratch.count == 0 {
 			continue
 		}
@@ -263,7 +263,7 @@ func (m *Machine) mayRemove(c *statepb.RemoveKeys) Result {
 // durable had.
 func (m *Machine) removeKeys(c *statepb.RemoveKeys) (had uint32, err error) {
 	target, lost := m.byID[c.Durable], m.lostDeletion(c)
-	for _, d := range target.store.keyed {
+	for _, d := range target.sharers() {
 		if d.rules.GetKey() != target.rules.GetKey() || lost != 0 && d != target {
 			continue
 		}

@@ -98,12 +98,13 @@ func (m *Machine) forward(c []byte, index uint64, offset uint32) Result {
 		return noStore(f.Store)
 	}
 	have := s.extensions().inlets.of(f.From)
-	someMap := slices.IndexFunc(s.keyed, func(d *durableState) bool { return d.options.Kind == durable.KindMap })
+	someMap := slices.IndexFunc(s.sharing, func(d *durableState) bool { return d.options.Kind == durable.KindMap })
 	switch at := have.index(f.Last.Branch); {
 	case m.suspended: // a load may follow, so the positions mean nothing yet
 		return isSuspended("no link delivers")
 	case someMap >= 0: // a client has created it just before the link, or a load has brought it
-		return Result{Code: KindMismatch, Detail: fmt.Sprintf("store %q has the map %q, and a link does not forward deletions of keys; delete the map", s.spec.name, s.keyed[someMap].name)}
+		const text = "store %q has the map %q, and a link does not forward deletions of keys; delete the map"
+		return Result{Code: KindMismatch, Detail: fmt.Sprintf(text, s.spec.name, s.sharing[someMap].name)}
 	case len(f.Batch) == 0:
 		var list []byte
 		for _, p := range have {

@@ -165,7 +165,7 @@ func (m *Machine) accept(s *storeState, data []byte, entry uint64, offset uint32
 	if left := m.scratch.left; left.count > 0 {
 		m.countUnwanted(s, how.via, left.count)
 	}
-	for _, d := range s.keyed {
+	for _, d := range m.scratch.keyed {
 		m.beforeSupersede(d, b, first)
 		m.scratch.err = cmp.Or(m.scratch.err, m.supersede(d))
 	}
@@ -218,6 +218,9 @@ func (m *Machine) accept(s *storeState, data []byte, entry uint64, offset uint32
 
 // whole returns the durables that get whole batches.
 func (h *posting) whole(s *storeState) []*durableState {
+	if h.only != nil && h.only.independent {
+		return nil
+	}
 	if h.only != nil {
 		return []*durableState{h.only}
 	}
@@ -264,13 +267,17 @@ func (m *Machine) leaveOut(pairs uint64, how *posting) uint64 {
 // durables that want only some of the messages into scratch.hits, and describes the unwanted messages in scratch.left.
 func (m *Machine) wants(s *storeState, b message.Batch, first message.ID, how posting) uint64 {
 	m.scratch.left, m.scratch.replaced = leftOver{}, m.scratch.replaced[:0]
+	m.scratch.keyed = m.keyedFor(s, &how)
+	if how.only != nil && how.only.independent {
+		return m.latest(b, first, &how)
+	}
 	if how.only != nil {
 		return uint64(b.Count())
 	}
 	whole := len(how.whole(s))
 	pairs := uint64(b.Count())*uint64(whole) + m.leaveOut(m.match(s, b), &how)
-	if len(s.keyed) > 0 {
-		pairs += m.latest(s, b, first, &how)
+	if len(m.scratch.keyed) > 0 {
+		pairs += m.latest(b, first, &how)
 	}
 	if whole == 0 && how.recovery == nil {
 		m.scratch.left = m.leftOver(first, b.Count())

@@ -259,6 +259,9 @@ func levelOf(r *statepb.Rules) Level {
 // LevelOfRules returns the level that the rules of a definition need, if that is [LevelQueues] or above. Otherwise it returns 0.
 func LevelOfRules(set *statepb.RuleSet) (level Level) {
 	for _, s := range set.GetStores() {
+		if s.IndependentMaps {
+			level = max(level, LevelIndependentMaps)
+		}
 		for _, r := range slices.Concat(s.Durables, s.Templates) {
 			level = max(level, levelOf(r))
 		}

@@ -173,7 +173,7 @@ func (v Store) KeysOf(b message.Batch, i int, durables []string) (keys map[strin
 // It leaves out the outlets whose destinations have had it. crossed has their positions, by outlet.
 func (v Store) Receivers(id message.ID, crossed map[string]Positions) (names []string) {
 	for _, d := range v.s.durables {
-		if passed, ours := v.s.passed(id, crossed[d.name]); !d.retains() && !(passed && ours) {
+		if passed, ours := v.s.passed(id, crossed[d.name]); !d.retains() && !d.independent && !(passed && ours) {
 			names = append(names, d.name)
 		}
 	}
@@ -237,7 +237,7 @@ func (m *Machine) deleteMissing(d *durableState, key string) {
 
 // posting returns how a transaction stores one of its batches.
 func (m *Machine) posting(t *transaction, p *statepb.Post) posting {
-	how := posting{only: m.byID[p.Durable], from: t.session, mustBeWanted: t.MustBeWanted}
+	how := posting{only: m.onlyFor(p), from: t.session, mustBeWanted: t.MustBeWanted}
 	if m.level >= LevelRecover {
 		how.recovery = p.Recovery
 	}

@@ -141,6 +141,7 @@ type Result struct {
 	Duplicate  bool  // Publish: it was accepted before; First, Count and Interested are as they were then
 	Created    bool  // CreateDurable: it did not exist before
 	KeyReused  bool  // Transact: the Conflict is that the store has the publish key with other content
+	Gone       bool  // Transact: with Conflict, a message that it acknowledges can no longer be acknowledged
 	Limit      Limit // of StoreFull
 
 	Count   uint32     // Publish: messages, their ids are First and on

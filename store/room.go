@@ -74,9 +74,9 @@ type departure struct {
 type loss struct{ pairs, retained uint64 }
 
 // post adds a batch whose matches are in scratch.
-func (p *roomPlan) post(count, bytes int, pairs uint64) {
+func (p *roomPlan) post(x *scratch, count, bytes int, pairs uint64) {
 	p.fresh = append(p.fresh, batch{live: pairs, count: uint32(count), bytes: uint32(bytes)})
-	for _, d := range p.s.keyed {
+	for _, d := range x.keyed {
 		if d.scratch.count == 0 {
 			continue
 		}
@@ -102,7 +102,7 @@ func (p *roomPlan) replace(k plannedKey, stored entry, by int) {
 
 // remove adds what Machine.removeKeys does.
 func (p *roomPlan) remove(target *durableState, keys []string) {
-	for _, d := range p.s.keyed {
+	for _, d := range target.sharers() {
 		if d.rules.GetKey() != target.rules.GetKey() {
 			continue
 		}
@@ -246,7 +246,7 @@ func (m *Machine) roomForBatch(s *storeState, count, bytes int, pairs uint64) st
 		return ""
 	}
 	p := &roomPlan{s: s}
-	p.post(count, bytes, pairs)
+	p.post(&m.scratch, count, bytes, pairs)
 	why := m.decide(p)
 	if why == "" {
 		m.scratch.err = cmp.Or(m.scratch.err, m.giveUp(p))
@@ -268,7 +268,7 @@ func (m *Machine) planRoom(t *transaction) (plans []*roomPlan, why string) {
 			of[s] = &roomPlan{s: s}
 			plans = append(plans, of[s])
 		}
-		of[s].post(b.Count(), len(t.batches[i]), m.wants(s, b, s.last()+1, m.posting(t, post)))
+		of[s].post(&m.scratch, b.Count(), len(t.batches[i]), m.wants(s, b, s.last()+1, m.posting(t, post)))
 		m.forgetMatches()
 	}
 	for _, c := range t.Removes {

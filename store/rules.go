@@ -29,6 +29,8 @@ type ruleBook struct {
 	letters   map[uint64]bool          // the stores that take dead letters
 	refusing  map[uint64]bool          // the stores that refuse unwanted messages
 	links     map[uint64]*statepb.Link // by outlet
+
+	independent map[uint64]bool // the stores whose maps are independent
 }
 
 type templateOf struct {
@@ -71,7 +73,9 @@ func (b *ruleBook) take(raw []byte, set *statepb.RuleSet) {
 	b.raw = bytes.Clone(raw)
 	b.durables, b.templates = map[uint64]*statepb.Rules{}, map[templateOf]*statepb.Rules{}
 	b.letters, b.refusing, b.links = map[uint64]bool{}, map[uint64]bool{}, map[uint64]*statepb.Link{}
+	b.independent = map[uint64]bool{}
 	for _, s := range set.Stores {
+		b.independent[s.Store] = s.IndependentMaps
 		if s.RefuseUnwanted {
 			b.refusing[s.Store] = true
 		}
@@ -130,6 +134,7 @@ func (m *Machine) rerule(d *durableState) {
 // rule gives d its rules. If they are new to d, call rerank when it has its messages.
 func (m *Machine) rule(d *durableState) {
 	d.rules, d.link = m.inForce(d), m.rules.links[d.id]
+	m.refile(d)
 	if d.rules == nil {
 		d.quota.forget()
 		return

@@ -30,6 +30,7 @@ type storeState struct {
 	vacant    []uint64        // slots without a durable
 	unindexed int             // how many of their matchers are [message.Matcher.Unindexed]
 	keyed     []*durableState // last-value and map durables, ascending by id; they are not in unmatched
+	sharing   []*durableState // those of them that are not independent
 	outlets   []*durableState // of links, ascending by id; they are in the lists above too
 	names     map[string]*durableState
 	dynamic   uint32           // how many are dynamic
@@ -69,6 +70,8 @@ type durableState struct {
 	matcher  *message.Matcher // nil: every message
 	dynamic  bool
 	template string
+
+	independent bool // see independent.go; no matcher of such a map is in store.matchers
 
 	pending   durable.Pending
 	counts    durable.Counts
@@ -200,6 +203,12 @@ func (s *storeState) file(d *durableState) {
 	} else if d.matcher == nil {
 		s.unmatched = insertDurable(s.unmatched, d)
 	}
+	if d.independent {
+		return
+	}
+	if d.keyed() {
+		s.sharing = insertDurable(s.sharing, d)
+	}
 	if d.matcher != nil {
 		s.assignSlot(d)
 		s.matchers.Add(d.slot, d.matcher)
@@ -247,6 +256,10 @@ func (s *storeState) unfile(d *durableState) {
 	} else if d.matcher == nil {
 		s.unmatched = removeDurable(s.unmatched, d)
 	}
+	if d.independent {
+		return
+	}
+	s.sharing = removeDurable(s.sharing, d)
 	if d.matcher != nil {
 		s.matchers.Remove(d.slot)
 		s.slots[d.slot] = nil

@@ -113,7 +113,7 @@ func (m *Machine) transact(c []byte, index uint64, offset uint32) (Result, error
 	m.useSession(x)
 	r, err := m.transactIn(x, &t, p, index, offset)
 	r.Session, r.Last, r.Attempt = x.id, x.last, x.attempt
-	return r, err
+	return m.markGone(&t, r), err
 }
 
 // transactIn decides whether t is new, repeated or out of order in session x.
@@ -223,6 +223,17 @@ func (m *Machine) possible(t *transaction) Result {
 			return r
 		}
 	}
+	if r := m.maySettle(t); r.Code != OK {
+		return r
+	}
+	if r := m.inherit(t); r.Code != OK {
+		return r
+	}
+	return m.mayPost(t)
+}
+
+// maySettle returns why the messages that t acknowledges or removes cannot leave, or a result that is OK.
+func (m *Machine) maySettle(t *transaction) Result {
 	if t.Load != nil && *t.Load != m.LastLoad() {
 		return Result{Code: Conflict, Detail: "a saved state was loaded since the messages were delivered"}
 	}
@@ -250,10 +261,19 @@ func (m *Machine) possible(t *transaction) Result {
 			}
 		}
 	}
-	if r := m.inherit(t); r.Code != OK {
+	return Result{}
+}
+
+// markGone tells a conflict after which another try may succeed from one after which none can. If a key has changed and the
+// delivery is gone too, the second counts. A session does not remember the mark, so a repeat gets that of the present state.
+func (m *Machine) markGone(t *transaction, r Result) Result {
+	if r.Code != Conflict || r.KeyReused || len(t.Settles) == 0 {
 		return r
 	}
-	return m.mayPost(t)
+	if gone := m.maySettle(t); gone.Code == Conflict {
+		r.Gone, r.Detail = true, gone.Detail
+	}
+	return r
 }
 
 // mayPost returns why the batches of t cannot be stored, or a result that is OK.
@@ -268,6 +288,8 @@ func (m *Machine) mayPost(t *transaction) Result {
 			return noStore(p.Store)
 		case p.Durable != 0 && only == nil:
 			return noDurable(p.Durable)
+		case p.Map != 0 && m.rules.independent[s.id] && m.onlyFor(p) == nil:
+			return noDurable(p.Map)
 		case only != nil && (only.store != s || only.options.Kind.Keyed()):
 			return invalid(fmt.Sprintf("durable %q does not take single messages of store %q", only.name, s.spec.name))
 		}

@@ -44,7 +44,7 @@ func (m *Machine) repeatedTransaction(x *session, t *transaction, sequence uint6
 		return Result{Code: SequenceReused, Detail: fmt.Sprintf("sequence %d was used for another transaction", sequence)}
 	}
 	r := Result{First: o.first, Count: o.count, Interested: o.interested, Posts: o.posts, Duplicate: true}
-	if m.level >= LevelRepeats && r.Interested && r.Count > 1 && len(t.Posts) == 1 && t.Posts[0].Durable == 0 {
+	if m.level >= LevelRepeats && r.Interested && r.Count > 1 && len(t.Posts) == 1 && t.Posts[0].Durable == 0 && m.onlyFor(t.Posts[0]) == nil {
 		r.Unwanted = m.WouldDrop(t.Posts[0].Store, t.batches[0]) // as for a batch
 	}
 	return r

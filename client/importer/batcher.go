@@ -26,6 +26,11 @@ type batch struct {
 	columns     []portable.Column     // of CSV
 	warnings    []string              // about the input up to the end of the batch
 	err         error                 // why there are no more batches, io.EOF at the end; only warnings is set then
+
+	puts     map[string][]*message.Message // by independent map; a batch with nothing else has the number 0
+	putBytes int
+	onlyPut  int    // lines that are not among the messages
+	missing  string // see mapping.missing
 }
 
 // batcher cuts an input into batches. Only the input and the head of the session decide where a batch
@@ -37,6 +42,7 @@ type batcher struct {
 	in      *portable.Reader
 	subject *portable.SubjectTemplate // nil: none
 	queues  *addressing               // nil: the target has none
+	maps    mapping                   // nil: the target has no independent ones
 	bounds  bounds
 	builder message.Builder
 	ofLost  message.Builder // for lost messages, which may be dead letters; the server cuts their batches to fit
@@ -48,6 +54,9 @@ type batcher struct {
 	bound       bound               // of held
 	raw         []byte              // of held
 	first, last int                 // lines of held
+	into        []string            // the maps that get held
+	published   bool                // held is not only for these
+	missing     string              // of held
 
 	warnings []string // of the last batch that each has seen; the caller of each owns them
 }
@@ -68,7 +77,7 @@ func (b *batcher) next() *batch {
 	for builder.Size() < client.DefaultBatchTarget {
 		if b.held == nil {
 			if err := b.read(); err != nil {
-				if err == io.EOF && len(out.messages) > 0 {
+				if err == io.EOF && out.last > 0 {
 					break
 				}
 				return &batch{err: err}
@@ -76,6 +85,13 @@ func (b *batcher) next() *batch {
 		}
 		if len(out.messages) > 0 && (b.lost == nil) != (out.lost == nil) {
 			break
+		}
+		if out.putBytes > 0 && out.putBytes+len(b.raw) > client.DefaultBatchTarget {
+			break
+		}
+		if !b.published {
+			b.pass(out)
+			continue
 		}
 		limit = limit.and(b.bound)
 		b.builder.SetBatchLimit(limit.Messages, limit.Bytes)
@@ -87,17 +103,13 @@ func (b *batcher) next() *batch {
 		} else if err != nil {
 			return &batch{err: refusal(invalidArgument, err, "%s:%d: %v", b.name, b.first, err)}
 		}
-		if len(out.messages) == 0 {
-			out.first = b.first
-		}
-		out.last = b.last
-		if out.messages = append(out.messages, b.held); b.lost != nil {
+		out.messages = append(out.messages, b.held)
+		if b.lost != nil {
 			out.lost = append(out.lost, b.lost)
 		}
-		b.sum.Write(b.raw)
-		b.held = nil
+		b.pass(out)
 	}
-	if out.lost == nil {
+	if out.lost == nil && len(out.messages) > 0 {
 		b.number++
 		out.number = b.number
 	}
@@ -105,6 +117,17 @@ func (b *batcher) next() *batch {
 	out.buffers = b.queues.buffersOf(out.messages)
 	out.columns = b.in.Columns()
 	return out
+}
+
+// pass ends the lines of the held message in a batch.
+func (b *batcher) pass(out *batch) {
+	b.addPuts(out)
+	if out.last == 0 {
+		out.first = b.first
+	}
+	out.last = b.last
+	b.sum.Write(b.raw)
+	b.held = nil
 }
 
 // read reads the next message.
@@ -115,11 +138,11 @@ func (b *batcher) read() error {
 		b.lost, err = b.lostOf(m)
 	}
 	var durables []string
-	if err == nil && b.lost == nil && b.queues != nil {
+	if err == nil && b.lost == nil && (b.queues != nil || b.maps != nil) {
 		durables, err = b.in.Durables()
-		if err == nil {
-			err = b.address(m, durables)
-		}
+	}
+	if err == nil && b.lost == nil && b.queues != nil {
+		err = b.address(m, durables)
 	}
 	var wrong *portable.Error
 	switch {
@@ -132,7 +155,8 @@ func (b *batcher) read() error {
 	case err != nil:
 		return fmt.Errorf("%s: %w", b.name, err)
 	}
-	b.held = m
+	b.held, b.missing = m, b.maps.missing(m, durables)
+	b.into, b.published = b.maps.sort(durables)
 	b.raw = append(b.raw[:0], b.in.Raw()...)
 	if err := b.subject.Apply(m); err != nil {
 		return refusal(invalidArgument, err, "%s:%d: %v", b.name, b.first, err)

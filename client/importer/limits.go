@@ -19,6 +19,7 @@ import (
 
 // durableLimits is what the durables of a store had and allowed at one moment.
 type durableLimits struct {
+	durables mapping   // all of them
 	all      bound     // of the refusing durables that get all messages
 	some     *refusing // of the other ones; nil: there are none
 	matching []*discarding
@@ -35,11 +36,12 @@ type discarding struct {
 
 // ReadLimits lets Check warn of durables that would discard messages. Run reads the limits itself.
 func (t *Target) ReadLimits(ctx context.Context, c *client.Client) error {
-	l := &durableLimits{queues: map[string]*discarding{}, ids: map[string]string{}}
+	l := &durableLimits{queues: map[string]*discarding{}, ids: map[string]string{}, durables: mapping{}}
 	for d, err := range c.Admin().Durables(ctx, t.Store, "") {
 		if err != nil {
 			return err
 		}
+		l.durables[d.Name] = d.Type == client.KindMap.String()
 		if d.Rules.Discard == client.DiscardRefuse {
 			l.addRefusing(&d, t.queues)
 			continue

@@ -58,9 +58,9 @@ func (i *Import) Run(ctx context.Context, c *client.Client, to *Target) (report 
 	if err = i.session.open(head); err != nil {
 		return nil, err
 	}
-	r := &run{Import: i, client: c, publisher: p, stored: i.session.stored, linked: to.Linked}
+	r := &run{Import: i, client: c, publisher: p, stored: i.session.stored, linked: to.Linked, endpoint: to.Endpoint}
 	r.recovered = client.Recovery{Store: to.Store, Patience: cmp.Or(i.options.Timeout, usualPatience)}
-	i.input.store, i.input.queues = to.Store, addressingOf(ctx, c, to)
+	i.input.store, i.input.queues, i.input.maps = to.Store, addressingOf(ctx, c, to), to.mapping()
 	i.input.builder.SetMaxMessageSize(to.MaxMessageSize)
 	err = r.publish(ctx)
 	if err == nil || !begun && r.report.Published+r.report.Unknown == 0 {
@@ -136,6 +136,10 @@ type run struct {
 	inFlight  [2]int          // the first and the last lost line that this run has stored without its old id
 	known     int             // lost messages that the store had again
 
+	endpoint     string
+	onlyPut      int // lines that this run has put into maps, and has not published
+	warnedOfMaps bool
+
 	// awaitOutcomes sets these; others read them when it has returned.
 	report Report
 	failed error // the first outcome that is an error
@@ -161,6 +165,12 @@ func (r *run) publish(ctx context.Context) error {
 	}()
 	skipped, skippedLine := 0, 0
 	stopped := r.input.each(publishing, func(b *batch) error {
+		if b.number == 0 || b.number > max(r.stored, r.session.confirmed) {
+			err := r.put(publishing, b)
+			if err != nil || len(b.messages) == 0 {
+				return err
+			}
+		}
 		if b.lost != nil {
 			return r.recover(publishing, b, sent)
 		}
@@ -174,16 +184,21 @@ func (r *run) publish(ctx context.Context) error {
 			if err := r.warnOfLimits(b); err != nil {
 				return err
 			}
+			if b.puts != nil {
+				const text = "%s, lines %d to %d: the store may have lost their values of maps too; import them again"
+				r.warnings = append(r.warnings, fmt.Sprintf(text, r.input.name, b.first, b.last))
+			}
 			return r.recover(publishing, b.asLost(r.input.store, receipt), sent)
 		}
 		if b.number <= r.stored {
-			skipped, skippedLine = skipped+len(b.messages), b.last
+			skipped, skippedLine = skipped+len(b.messages)+b.onlyPut, b.last
 			return nil
 		}
 		return r.send(publishing, b, sent)
 	})
 	close(sent)
 	<-done
+	r.report.Published += r.onlyPut
 	r.warnOfLinks()
 	r.warnOfExpired()
 	r.report.Skipped, r.report.SkippedLine = skipped+r.known, skippedLine

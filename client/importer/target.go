@@ -22,6 +22,8 @@ type Target struct {
 
 	queues bool           // the store has the messages of a virtual host
 	limits *durableLimits // nil until ReadLimits
+
+	independent bool // its maps are
 }
 
 // Find looks up a store and its endpoint in the current realm definition. cluster may be empty. Its errors
@@ -66,6 +68,7 @@ func find(r *realm.Realm, cluster, store string) (*Target, error) {
 		names = append(names, s.Name)
 		if s.Name == store {
 			t.MaxMessageSize, t.MessageLimit, t.ByteLimit = int(s.MaxMessageSize), uint64(s.MessageLimit), uint64(s.ByteLimit)
+			t.independent = s.IndependentMaps
 		}
 	}
 	if t.MaxMessageSize < 0 {

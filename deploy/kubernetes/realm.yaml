@@ -8,13 +8,14 @@ clusters:
       - {name: main-3, server: perdure-2}
     stores:
       - name: default
+        maps: independent
         templates:
           - {name: standard, type: standard}
           - {name: shared, type: shared}
         durables:
           - {name: d, type: standard}
 endpoints:
-  - {name: default, store: default, default_durable: d, templates: [standard, shared]}
+  - {name: default, store: default, default_durable: d, templates: [standard, shared, ftl.map.template]}
 amqp:
   vhosts:
     - {name: /, cluster: main}

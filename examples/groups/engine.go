@@ -32,7 +32,7 @@ func engine(ctx context.Context, servers, group, name string, ready func(), work
 		// The result and the acknowledgement are one step, and only the active member can take it.
 		result := (&message.Message{Body: job.Body()}).SetString("engine", name)
 		_, err := c.Tx().Publish("results", result).Ack(job).Commit(ctx)
-		if errors.Is(err, client.ErrConflict) {
+		if errors.Is(err, client.ErrDeliveryGone) {
 			return nil // the job was delivered twice, and is complete
 		}
 		return err

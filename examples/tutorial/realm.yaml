@@ -6,12 +6,13 @@ clusters:
     services: [{name: main-1, server: s1}, {name: main-2, server: s2}, {name: main-3, server: s3}]
     stores:
       - name: default
+        maps: independent
         templates:
           - {name: standard, type: standard, own_rules: all, dead_letter_stores: [dead-letters]}
           - {name: shared, type: shared, own_rules: all, dead_letter_stores: [dead-letters]}
       - name: dead-letters
 endpoints:
-  - {name: default, store: default, templates: [standard, shared]}
+  - {name: default, store: default, templates: [standard, shared, ftl.map.template]}
 amqp:
   vhosts: [{name: /, cluster: main}]
 security:

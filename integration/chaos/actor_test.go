@@ -23,7 +23,7 @@ type workload struct {
 	links  []string    // of the definition
 	drains []string    // STORE/DURABLE: these have no backlog in the end
 	proves []invariant // the run must judge these during maintenance
-	notOld bool        // the previous release has a known defect here
+	notOld bool        // the previous release has a known defect here, or lacks the feature
 	since  string      // the first release with all that it needs; no server may go back further
 	start  func(*run) checks
 }

@@ -21,7 +21,7 @@ const (
 	pickyStore // wants only some messages, and may refuse the others
 )
 
-// Its durables. All but the last two are in the store of jobs.
+// Its durables. All but the last three are in the store of jobs.
 const (
 	auditDurable   = 1 + iota // standard; rewound and purged
 	orderedDurable            // shared, ordered by key; rewound and purged
@@ -29,6 +29,7 @@ const (
 	latestDurable             // last-value
 	tableDurable              // map
 	pickyDurable              // last-value, with a matcher
+	otherDurable              // a second map with the same keys, if the maps are independent
 )
 
 // kinds is the workload Kinds. Producers publish jobs, workers process them, and watchers follow
@@ -60,6 +61,7 @@ type kinds struct {
 func (k *kinds) open() {
 	w := k.w
 	k.keys = 4 + w.rng.IntN(60)
+	w.independent = w.opts.Seed%6 == 2
 	if k.define(); w.queues {
 		k.defineQueues()
 	}
@@ -151,6 +153,11 @@ func (k *kinds) define() {
 		{Store: letterStore, All: &statepb.Rules{}},
 		{Store: pickyStore, RefuseUnwanted: w.opts.Seed%4 == 0},
 	}}
+	if w.independent {
+		maps := w.definition.Stores[mapStore-1]
+		maps.Durables = append(maps.Durables, &statepb.Durable{Id: otherDurable, Name: "other", Kind: uint32(durable.KindMap)})
+		k.rules.Stores = append(k.rules.Stores, &statepb.StoreRules{Store: mapStore, IndependentMaps: true})
+	}
 }
 
 func (k *kinds) act() {

@@ -60,6 +60,8 @@ type account struct {
 	deleted  map[string]message.ID // the last deletion of each key
 	paused   bool
 
+	independent bool // only its own puts reach this map
+
 	rewinds   uint64
 	replayed  map[message.ID]uint64 // by which rewind, last
 	next, end message.ID            // of the replay; next is 0 if there is none
@@ -82,6 +84,9 @@ func (a *account) wants(m *item) bool {
 
 // gets reports whether the durable with an id gets a message of a post.
 func (a *account) gets(id uint64, p *statepb.Post, m *item) bool {
+	if a.independent {
+		return p.Map == id
+	}
 	return a.store == p.Store && !a.absent && (p.Durable == id || p.Durable == 0 && a.wants(m))
 }
 
@@ -103,6 +108,7 @@ func (k *kinds) openLedger() {
 		for _, d := range s.Durables {
 			if a := open(s.Id, d.Id, d.Matcher); durable.Kind(d.Kind).Keyed() {
 				a.newest, a.deleted = map[string]message.ID{}, map[string]message.ID{}
+				a.independent = k.w.independent && s.Id == mapStore
 			}
 		}
 	}

@@ -106,7 +106,11 @@ func (t *table) write(u *tableUser) {
 			tx.Removes = append(tx.Removes, &statepb.RemoveKeys{Durable: tableDurable, Keys: []string{m.Key}})
 		} else {
 			tx.post(mapStore, 0, m)
+			tx.Posts[len(tx.Posts)-1].Map = tableDurable
 		}
+	}
+	if w.independent {
+		t.disturb(tx)
 	}
 	began := t.tick()
 	u.call(tx, func(r store.Result, known bool) {
@@ -116,6 +120,23 @@ func (t *table) write(u *tableUser) {
 		}
 		t.history = append(t.history, o)
 	})
+}
+
+// disturb adds a change that must not reach the map: a put into the other map, a deletion from it, or a publish.
+func (t *table) disturb(tx *transaction) {
+	w := t.k.w
+	w.numbers++
+	m := numbered(w.numbers)
+	m.Key = tableKeys[w.rng.IntN(len(tableKeys))]
+	switch w.rng.IntN(3) {
+	case 0:
+		tx.Removes = append(tx.Removes, &statepb.RemoveKeys{Durable: otherDurable, Keys: []string{m.Key}})
+	case 1:
+		tx.post(mapStore, 0, m)
+		tx.Posts[len(tx.Posts)-1].Map = otherDurable
+	default:
+		tx.post(mapStore, 0, m)
+	}
 }
 
 // get reads all keys at some node. A read that fails has no effect, and is not in the history.

@@ -50,6 +50,8 @@ type world struct {
 	takes bool // some workers take messages under leases
 	// queues says that the durables have the rules of work queues.
 	queues bool
+	// independent says that the store of the map has a second one, and that both are independent.
+	independent bool
 	// compacts says that leaders raise the level, and compact.
 	compacts bool
 	ledger   *ledger // of the workloads that have one

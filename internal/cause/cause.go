@@ -15,4 +15,5 @@ const (
 const (
 	ConfinedEndpoint = "confined-endpoint" // PERMISSION_DENIED
 	PartlyPromoted   = "partly-promoted"   // SITE_REFUSED
+	DeliveryGone     = "delivery-gone"     // CONFLICT
 )

@@ -37,19 +37,20 @@ const VirtualHost = "amqp:\n  vhosts: [{name: /, cluster: main}]\n"
 // defaultStores ends the default realm.
 const defaultStores = `    stores:
       - name: default
+        maps: independent
         templates:
           - {name: standard, type: standard, own_rules: all, dead_letter_stores: [dead-letters]}
           - {name: shared, type: shared, own_rules: all, dead_letter_stores: [dead-letters]}
       - name: dead-letters
 endpoints:
-  - {name: default, store: default, templates: [standard, shared]}
+  - {name: default, store: default, templates: [standard, shared, ftl.map.template]}
 `
 
 // bare matches the usual names of servers, which YAML takes for texts without quotes.
 var bare = regexp.MustCompile(`^[a-z][a-z-]*[0-9]+$`)
 
 // Default returns a definition with one cluster on all these servers. It has a store and an endpoint of the same name.
-// Subscribers create durables as they need them, with any rules. A second store takes their dead letters.
+// Subscribers create durables and maps as they need them, with any rules. A second store takes their dead letters.
 func Default(name string, servers []string) string {
 	var b strings.Builder
 	fmt.Fprintf(&b, "realm: %s\nclusters:\n  - name: main\n    services:\n", name)

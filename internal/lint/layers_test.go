@@ -93,7 +93,7 @@ var layers = []layer{
 	{"bench/internal/chart", nil},
 	{"bench/internal/delay", nil},
 	{"bench", of("client", "message", "bench/internal/chart", "bench/internal/delay", "internal/fleet", "internal/certs")},
-	{"perduretest", of("embedded", "server", "client", "api/perdure/v1", "internal/testnet")},
+	{"perduretest", of("embedded", "server", "client", "message", "api/perdure/v1", "internal/testnet")},
 
 	// The APIs over HTTP are clients of their own server. Package embedded gives them to package server.
 	{"gateway/httpjson", of("server/fault", "server/meter", "client", "realm", "message", "api/perdure/v1", "internal/usertext",

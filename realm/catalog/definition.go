@@ -59,7 +59,8 @@ func clusterDefinition(c *realm.Cluster) *statepb.CatalogDefinedCluster {
 		page := &statepb.CatalogDefinedStore{
 			Name: s.Name, PublisherMode: uint32(s.PublisherMode), ByteLimit: s.ByteLimit, MessageLimit: s.MessageLimit,
 			MaxMessageSize: s.MaxMessageSize, DynamicDurableLimit: s.DynamicDurableLimit, RefuseUnwanted: s.RefuseUnwanted,
-			ReadWrite: windowPages(s.ReadWrite), Retention: retentionPage(s.Retention),
+			IndependentMaps: s.IndependentMaps,
+			ReadWrite:       windowPages(s.ReadWrite), Retention: retentionPage(s.Retention),
 		}
 		for _, d := range s.Durables {
 			page.Durables = append(page.Durables, &statepb.CatalogDefinedDurable{
@@ -140,7 +141,8 @@ func definedCluster(p *statepb.CatalogDefinedCluster) realm.Cluster {
 			Name: s.GetName(), PublisherMode: realm.PublisherMode(narrow(s.GetPublisherMode())),
 			ByteLimit: s.GetByteLimit(), MessageLimit: s.GetMessageLimit(),
 			MaxMessageSize: s.GetMaxMessageSize(), DynamicDurableLimit: s.GetDynamicDurableLimit(), RefuseUnwanted: s.GetRefuseUnwanted(),
-			ReadWrite: definedWindows(s.GetReadWrite()), Retention: definedRetention(s.GetRetention()),
+			IndependentMaps: s.GetIndependentMaps(),
+			ReadWrite:       definedWindows(s.GetReadWrite()), Retention: definedRetention(s.GetRetention()),
 		}
 		for _, d := range s.GetDurables() {
 			out.Durables = append(out.Durables, realm.Durable{

@@ -56,6 +56,8 @@ const (
 	LevelDigests Level = 3
 	// LevelSetUp adds [SetUp] and [EndSetUp].
 	LevelSetUp Level = 3
+	// LevelIndependentMaps accepts the key maps of a store.
+	LevelIndependentMaps Level = 4
 
 	// NewestLevel is the highest level that this version knows.
 	NewestLevel Level = 4
@@ -80,6 +82,7 @@ var keyLevels = []struct {
 	{"refuse", LevelQueues, "discard: refuse"},
 	{"many-priorities", LevelManyPriorities, "a durable with more than 32 priorities"},
 	{"quorum_defaults", LevelQuorumDefaults, ""},
+	{"maps", LevelIndependentMaps, "maps: independent"},
 }
 
 // LevelOf returns the level that a definition needs, and what needs it. Below that level, the machine refuses the

@@ -192,6 +192,7 @@ type StoreView struct {
 	MaxMessageSize      int64
 	DynamicDurableLimit int64 // 0: none
 	RefuseUnwanted      bool
+	IndependentMaps     bool
 	Retention           realm.Retention
 	Durables            []DurableView
 	Templates           []realm.Template // without the built-in ones
@@ -543,7 +544,7 @@ func (m *Machine) viewService(page *statepb.CatalogCluster, s realm.Service) Ser
 func viewStore(page *statepb.CatalogStore, s *realm.Store) StoreView {
 	out := StoreView{
 		ID: page.GetId(), Name: s.Name, PublisherMode: s.PublisherMode,
-		ByteLimit: s.ByteLimit, MessageLimit: s.MessageLimit, RefuseUnwanted: s.RefuseUnwanted,
+		ByteLimit: s.ByteLimit, MessageLimit: s.MessageLimit, RefuseUnwanted: s.RefuseUnwanted, IndependentMaps: s.IndependentMaps,
 		MaxMessageSize: s.MaxMessageSize, DynamicDurableLimit: s.DynamicDurableLimit, Retention: s.Retention,
 		Templates: s.Templates, ReadWrite: s.ReadWrite, CreatedRevision: page.GetCreated(), MovedFrom: page.GetMovedFrom(), MovedID: page.GetMovedId(), Epochs: page.GetMovedEpochs(),
 	}

@@ -55,6 +55,7 @@ clusters:
       - name: returns
         durability: async
         unwanted: refuse
+        maps: independent
         read_write: [{days: [tue, thu], from: "01:30", to: "02:30", zone: UTC}]
       - name: failed
         durability: async

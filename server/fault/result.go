@@ -28,6 +28,9 @@ func causeOf(r store.Result) string {
 	if r.Code == store.DurableLimit {
 		return cause.DurableCount
 	}
+	if r.Gone {
+		return cause.DeliveryGone
+	}
 	return limitCauses[r.Limit]
 }
 

@@ -2934,6 +2934,8 @@ type KeysOpened struct {
 	TimeoutMs     uint64                 `protobuf:"varint,10,opt,name=timeout_ms,json=timeoutMs,proto3" json:"timeout_ms,omitempty"`
 	NewSnapshot   bool                   `protobuf:"varint,11,opt,name=new_snapshot,json=newSnapshot,proto3" json:"new_snapshot,omitempty"` // after_id says nothing about the present keys, so all of them come first
 	DurableId     uint64                 `protobuf:"varint,12,opt,name=durable_id,json=durableId,proto3" json:"durable_id,omitempty"`       // with once: only if the server obeys ordered; the values are then those at last_id
+	Independent   bool                   `protobuf:"varint,13,opt,name=independent,proto3" json:"independent,omitempty"`                    // it is a map, and its store has maps: independent
+	SharesWith    string                 `protobuf:"bytes,14,opt,name=shares_with,json=sharesWith,proto3" json:"shares_with,omitempty"`     // another map of the store that gets the same values, if this durable is a map
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3050,6 +3052,20 @@ func (x *KeysOpened) GetDurableId() uint64 {
 		return x.DurableId
 	}
 	return 0
+}
+
+func (x *KeysOpened) GetIndependent() bool {
+	if x != nil {
+		return x.Independent
+	}
+	return false
+}
+
+func (x *KeysOpened) GetSharesWith() string {
+	if x != nil {
+		return x.SharesWith
+	}
+	return ""
 }
 
 type GetKeysRequest struct {
@@ -5261,6 +5277,7 @@ type SubscribeOpened struct {
 	Kept             uint64   `protobuf:"varint,24,opt,name=kept,proto3" json:"kept,omitempty"`                                                 // with resumed: how many of these messages the subscriber holds now
 	Warnings         []string `protobuf:"bytes,50,rep,name=warnings,proto3" json:"warnings,omitempty"`                                          // about SubscribeOpen.matcher, such as a pattern that no published subject matches
 	Rules            string   `protobuf:"bytes,51,opt,name=rules,proto3" json:"rules,omitempty"`                                                // as in DurableInfo
+	Expired          bool     `protobuf:"varint,63,opt,name=expired,proto3" json:"expired,omitempty"`                                           // the durable of SubscribeOpen.resumes_durable has expired, and this one is new
 	unknownFields    protoimpl.UnknownFields
 	sizeCache        protoimpl.SizeCache
 }
@@ -5475,6 +5492,13 @@ func (x *SubscribeOpened) GetRules() string {
 		return x.Rules
 	}
 	return ""
+}
+
+func (x *SubscribeOpened) GetExpired() bool {
+	if x != nil {
+		return x.Expired
+	}
+	return false
 }
 
 // Delivery describes the messages in batch, in the batch's order.
@@ -19920,7 +19944,7 @@ const file_api_perdure_v1_perdure_proto_rawDesc = "" +
 	"\adeleted\x18\x05 \x01(\bR\adeleted\x12\x12\n" +
 	"\x04body\x18\x06 \x01(\fR\x04body\x12\x18\n" +
 	"\amessage\x18\a \x01(\fR\amessage\x12#\n" +
-	"\romitted_bytes\x18\b \x01(\x04R\fomittedBytes\"\xe8\x02\n" +
+	"\romitted_bytes\x18\b \x01(\x04R\fomittedBytes\"\xab\x03\n" +
 	"\n" +
 	"KeysOpened\x12\x16\n" +
 	"\x06server\x18\x01 \x01(\tR\x06server\x12\x14\n" +
@@ -19937,7 +19961,10 @@ const file_api_perdure_v1_perdure_proto_rawDesc = "" +
 	" \x01(\x04R\ttimeoutMs\x12!\n" +
 	"\fnew_snapshot\x18\v \x01(\bR\vnewSnapshot\x12\x1d\n" +
 	"\n" +
-	"durable_id\x18\f \x01(\x04R\tdurableId\"\xff\x01\n" +
+	"durable_id\x18\f \x01(\x04R\tdurableId\x12 \n" +
+	"\vindependent\x18\r \x01(\bR\vindependent\x12\x1f\n" +
+	"\vshares_with\x18\x0e \x01(\tR\n" +
+	"sharesWith\"\xff\x01\n" +
 	"\x0eGetKeysRequest\x12\x1a\n" +
 	"\bendpoint\x18\x01 \x01(\tR\bendpoint\x12\x18\n" +
 	"\adurable\x18\x02 \x01(\tR\adurable\x12\x12\n" +
@@ -20129,7 +20156,7 @@ const file_api_perdure_v1_perdure_proto_rawDesc = "" +
 	"\bdelivery\x18\x05 \x01(\v2\x14.perdure.v1.DeliveryR\bdelivery\x12-\n" +
 	"\asteered\x18\x06 \x01(\v2\x13.perdure.v1.SteeredR\asteered\x12\x14\n" +
 	"\x05rests\x18\a \x01(\bR\x05rests\x12\x14\n" +
-	"\x05batch\x18\x0f \x01(\fR\x05batch\"\x8c\x06\n" +
+	"\x05batch\x18\x0f \x01(\fR\x05batch\"\xa6\x06\n" +
 	"\x0fSubscribeOpened\x12\"\n" +
 	"\fsubscription\x18\x01 \x01(\x04R\fsubscription\x12\x1d\n" +
 	"\n" +
@@ -20161,7 +20188,8 @@ const file_api_perdure_v1_perdure_proto_rawDesc = "" +
 	"cluster_id\x18= \x01(\x04R\tclusterId\x12\x12\n" +
 	"\x04kept\x18\x18 \x01(\x04R\x04kept\x12\x1a\n" +
 	"\bwarnings\x182 \x03(\tR\bwarnings\x12\x14\n" +
-	"\x05rules\x183 \x01(\tR\x05rules\"\xd8\x02\n" +
+	"\x05rules\x183 \x01(\tR\x05rules\x12\x18\n" +
+	"\aexpired\x18? \x01(\bR\aexpired\"\xd8\x02\n" +
 	"\bDelivery\x12\x10\n" +
 	"\x03ids\x18\x01 \x03(\x04R\x03ids\x12\x14\n" +
 	"\x05stamp\x18\x02 \x01(\x03R\x05stamp\x12\x18\n" +

@@ -2684,8 +2684,9 @@ type CatalogDefinedStore struct {
 	Durables            []*CatalogDefinedDurable `protobuf:"bytes,7,rep,name=durables,proto3" json:"durables,omitempty"`
 	Templates           []*CatalogDefinedDurable `protobuf:"bytes,8,rep,name=templates,proto3" json:"templates,omitempty"` // without matcher
 	ReadWrite           []*CatalogWindow         `protobuf:"bytes,12,rep,name=read_write,json=readWrite,proto3" json:"read_write,omitempty"`
-	Retention           *CatalogRetention        `protobuf:"bytes,20,opt,name=retention,proto3" json:"retention,omitempty"`                                  // only in CatalogCommand.extended
-	RefuseUnwanted      bool                     `protobuf:"varint,40,opt,name=refuse_unwanted,json=refuseUnwanted,proto3" json:"refuse_unwanted,omitempty"` // needs level 2
+	Retention           *CatalogRetention        `protobuf:"bytes,20,opt,name=retention,proto3" json:"retention,omitempty"`                                     // only in CatalogCommand.extended
+	RefuseUnwanted      bool                     `protobuf:"varint,40,opt,name=refuse_unwanted,json=refuseUnwanted,proto3" json:"refuse_unwanted,omitempty"`    // needs level 2
+	IndependentMaps     bool                     `protobuf:"varint,41,opt,name=independent_maps,json=independentMaps,proto3" json:"independent_maps,omitempty"` // needs level 4
 	unknownFields       protoimpl.UnknownFields
 	sizeCache           protoimpl.SizeCache
 }
@@ -2793,6 +2794,13 @@ func (x *CatalogDefinedStore) GetRetention() *CatalogRetention {
 func (x *CatalogDefinedStore) GetRefuseUnwanted() bool {
 	if x != nil {
 		return x.RefuseUnwanted
+	}
+	return false
+}
+
+func (x *CatalogDefinedStore) GetIndependentMaps() bool {
+	if x != nil {
+		return x.IndependentMaps
 	}
 	return false
 }
@@ -5555,7 +5563,7 @@ const file_api_state_v1_catalog_proto_rawDesc = "" +
 	"\ano_lead\x18\a \x01(\bR\x06noLead\x12\x1e\n" +
 	"\n" +
 	"durability\x18\b \x01(\rR\n" +
-	"durability\"\xa9\x04\n" +
+	"durability\"\xd4\x04\n" +
 	"\x13CatalogDefinedStore\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12%\n" +
 	"\x0epublisher_mode\x18\x02 \x01(\rR\rpublisherMode\x12\x1d\n" +
@@ -5569,7 +5577,8 @@ const file_api_state_v1_catalog_proto_rawDesc = "" +
 	"\n" +
 	"read_write\x18\f \x03(\v2\x1f.perdure.state.v1.CatalogWindowR\treadWrite\x12@\n" +
 	"\tretention\x18\x14 \x01(\v2\".perdure.state.v1.CatalogRetentionR\tretention\x12'\n" +
-	"\x0frefuse_unwanted\x18( \x01(\bR\x0erefuseUnwanted\"\xa4\x02\n" +
+	"\x0frefuse_unwanted\x18( \x01(\bR\x0erefuseUnwanted\x12)\n" +
+	"\x10independent_maps\x18) \x01(\bR\x0findependentMaps\"\xa4\x02\n" +
 	"\x15CatalogDefinedDurable\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x12\n" +
 	"\x04kind\x18\x02 \x01(\rR\x04kind\x12\x18\n" +

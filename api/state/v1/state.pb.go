@@ -1507,15 +1507,16 @@ func (x *RuleSet) GetStores() []*StoreRules {
 }
 
 type StoreRules struct {
-	state          protoimpl.MessageState `protogen:"open.v1"`
-	Store          uint64                 `protobuf:"varint,1,opt,name=store,proto3" json:"store,omitempty"`
-	All            *Rules                 `protobuf:"bytes,2,opt,name=all,proto3" json:"all,omitempty"`                                              // the store keeps every message, for as long as these rules say
-	Durables       []*Rules               `protobuf:"bytes,3,rep,name=durables,proto3" json:"durables,omitempty"`                                    // with durable, ascending
-	Templates      []*Rules               `protobuf:"bytes,4,rep,name=templates,proto3" json:"templates,omitempty"`                                  // with template
-	Links          []*Link                `protobuf:"bytes,5,rep,name=links,proto3" json:"links,omitempty"`                                          // that leave the store; they count from level 1 on
-	RefuseUnwanted bool                   `protobuf:"varint,6,opt,name=refuse_unwanted,json=refuseUnwanted,proto3" json:"refuse_unwanted,omitempty"` // has an effect from level 2 on; see store/unwanted.go
-	unknownFields  protoimpl.UnknownFields
-	sizeCache      protoimpl.SizeCache
+	state           protoimpl.MessageState `protogen:"open.v1"`
+	Store           uint64                 `protobuf:"varint,1,opt,name=store,proto3" json:"store,omitempty"`
+	All             *Rules                 `protobuf:"bytes,2,opt,name=all,proto3" json:"all,omitempty"`                                                 // the store keeps every message, for as long as these rules say
+	Durables        []*Rules               `protobuf:"bytes,3,rep,name=durables,proto3" json:"durables,omitempty"`                                       // with durable, ascending
+	Templates       []*Rules               `protobuf:"bytes,4,rep,name=templates,proto3" json:"templates,omitempty"`                                     // with template
+	Links           []*Link                `protobuf:"bytes,5,rep,name=links,proto3" json:"links,omitempty"`                                             // that leave the store; they count from level 1 on
+	RefuseUnwanted  bool                   `protobuf:"varint,6,opt,name=refuse_unwanted,json=refuseUnwanted,proto3" json:"refuse_unwanted,omitempty"`    // has an effect from level 2 on; see store/unwanted.go
+	IndependentMaps bool                   `protobuf:"varint,7,opt,name=independent_maps,json=independentMaps,proto3" json:"independent_maps,omitempty"` // needs level 4; see store/independent.go
+	unknownFields   protoimpl.UnknownFields
+	sizeCache       protoimpl.SizeCache
 }
 
 func (x *StoreRules) Reset() {
@@ -1586,6 +1587,13 @@ func (x *StoreRules) GetLinks() []*Link {
 func (x *StoreRules) GetRefuseUnwanted() bool {
 	if x != nil {
 		return x.RefuseUnwanted
+	}
+	return false
+}
+
+func (x *StoreRules) GetIndependentMaps() bool {
+	if x != nil {
+		return x.IndependentMaps
 	}
 	return false
 }
@@ -2443,6 +2451,7 @@ type Post struct {
 	Bytes         uint32                 `protobuf:"varint,2,opt,name=bytes,proto3" json:"bytes,omitempty"`      // of the batch
 	Durable       uint64                 `protobuf:"varint,3,opt,name=durable,proto3" json:"durable,omitempty"`  // only this durable gets the messages, whatever its matcher says; 0: all that want them
 	Recovery      *Recovery              `protobuf:"bytes,4,opt,name=recovery,proto3" json:"recovery,omitempty"` // has an effect from level 2 on
+	Map           uint64                 `protobuf:"varint,5,opt,name=map,proto3" json:"map,omitempty"`          // into which a client puts the messages; has an effect if the store's maps are independent
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2503,6 +2512,13 @@ func (x *Post) GetRecovery() *Recovery {
 		return x.Recovery
 	}
 	return nil
+}
+
+func (x *Post) GetMap() uint64 {
+	if x != nil {
+		return x.Map
+	}
+	return 0
 }
 
 // Recovery says that a fork has cut the messages of a batch off; see store/recover.go.
@@ -4015,7 +4031,7 @@ const file_api_state_v1_state_proto_rawDesc = "" +
 	"\x06deploy\x18\x01 \x01(\v2\x18.perdure.state.v1.DeployR\x06deploy\x12\x14\n" +
 	"\x05rules\x18\x02 \x01(\fR\x05rules\"?\n" +
 	"\aRuleSet\x124\n" +
-	"\x06stores\x18\x01 \x03(\v2\x1c.perdure.state.v1.StoreRulesR\x06stores\"\x90\x02\n" +
+	"\x06stores\x18\x01 \x03(\v2\x1c.perdure.state.v1.StoreRulesR\x06stores\"\xbb\x02\n" +
 	"\n" +
 	"StoreRules\x12\x14\n" +
 	"\x05store\x18\x01 \x01(\x04R\x05store\x12)\n" +
@@ -4023,7 +4039,8 @@ const file_api_state_v1_state_proto_rawDesc = "" +
 	"\bdurables\x18\x03 \x03(\v2\x17.perdure.state.v1.RulesR\bdurables\x125\n" +
 	"\ttemplates\x18\x04 \x03(\v2\x17.perdure.state.v1.RulesR\ttemplates\x12,\n" +
 	"\x05links\x18\x05 \x03(\v2\x16.perdure.state.v1.LinkR\x05links\x12'\n" +
-	"\x0frefuse_unwanted\x18\x06 \x01(\bR\x0erefuseUnwanted\"\xec\x05\n" +
+	"\x0frefuse_unwanted\x18\x06 \x01(\bR\x0erefuseUnwanted\x12)\n" +
+	"\x10independent_maps\x18\a \x01(\bR\x0findependentMaps\"\xec\x05\n" +
 	"\x05Rules\x12\x18\n" +
 	"\adurable\x18\x01 \x01(\x04R\adurable\x12\x1a\n" +
 	"\btemplate\x18\x02 \x01(\tR\btemplate\x12\x1f\n" +
@@ -4115,12 +4132,13 @@ const file_api_state_v1_state_proto_rawDesc = "" +
 	"\bchecksum\x18\x03 \x01(\x06R\bchecksum\x12\x1f\n" +
 	"\vonly_repeat\x18\x04 \x01(\bR\n" +
 	"onlyRepeat\x12\x17\n" +
-	"\amade_ms\x18\x05 \x01(\x04R\x06madeMs\"\x84\x01\n" +
+	"\amade_ms\x18\x05 \x01(\x04R\x06madeMs\"\x96\x01\n" +
 	"\x04Post\x12\x14\n" +
 	"\x05store\x18\x01 \x01(\x04R\x05store\x12\x14\n" +
 	"\x05bytes\x18\x02 \x01(\rR\x05bytes\x12\x18\n" +
 	"\adurable\x18\x03 \x01(\x04R\adurable\x126\n" +
-	"\brecovery\x18\x04 \x01(\v2\x1a.perdure.state.v1.RecoveryR\brecovery\"\xfa\x01\n" +
+	"\brecovery\x18\x04 \x01(\v2\x1a.perdure.state.v1.RecoveryR\brecovery\x12\x10\n" +
+	"\x03map\x18\x05 \x01(\x04R\x03map\"\xfa\x01\n" +
 	"\bRecovery\x12\x10\n" +
 	"\x03ids\x18\x01 \x03(\x04R\x03ids\x12\x1a\n" +
 	"\bdurables\x18\x02 \x03(\tR\bdurables\x12\x16\n" +

@@ -16,6 +16,7 @@ from contextlib import closing, contextmanager, suppress
 from datetime import UTC, datetime
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from types import SimpleNamespace
+from unittest import mock
 
 import doors
 
@@ -220,9 +221,23 @@ class Scenarios(unittest.TestCase):
         [d] = self.work.receive()
         done = self.client.transact(publish={BILLS: ["1", "2"], ORDERS: "b"}, ack=[d], expect_last={ORDERS: d.id})
         self.assertEqual((len(done.ids[BILLS]), done.ids[ORDERS], d.settled), (2, [d.id + 1], True))
-        with self.fails(NotDoneError, "CONFLICT"):
+        with self.assertRaises(NotDoneError) as gone:
             self.client.transact(publish={BILLS: "3"}, ack=[d.receipt])
+        with self.assertRaises(NotDoneError) as changed:
+            self.client.transact(publish={BILLS: "3"}, expect_last={ORDERS: d.id})
+        self.assertEqual((gone.exception.reason, gone.exception.cause), ("CONFLICT", "delivery-gone"))
+        self.assertEqual((changed.exception.reason, changed.exception.cause), ("CONFLICT", None))
         self.assertEqual((self.drain(bills), self.drain(self.work)), (["1", "2"], ["b"]))
+
+    def test_password_without_tls_needs_consent(self):
+        far, login = "http://broker.invalid:7403", {"user": "shop", "password": "secret"}  # nothing is sent
+        with self.assertRaisesRegex(ValueError, "plain_login=True or PERDURE_CLIENT_PLAIN_LOGIN=true"):
+            Client(far, **login)
+        Client(far, **login, plain_login=True).close()
+        with mock.patch.dict(os.environ, PERDURE_CLIENT_PLAIN_LOGIN="true"):
+            Client(far, **login).close()
+            self.assertRaises(ValueError, Client, far, **login, plain_login=False)
+            self.assertRaises(ValueError, Client, far, token="token")
 
     def test_delivery_can_be_published(self):
         self.client.publish(ORDERS, Message("a", key="k", fields={"n": 7}, headers={"h": "v"}))

@@ -80,7 +80,7 @@ export class Client {
     return described(this.durable(answer.endpoint, name), answer);
   }
 
-  /** Publishes to endpoints and acknowledges deliveries in one step. After CONFLICT, nothing was done. */
+  /** Publishes to endpoints and acknowledges deliveries in one step. After CONFLICT, nothing was done. With the causeCode "delivery-gone", no further try can succeed. */
   async transact(transaction: Transaction): Promise<Transacted> {
     checkOptions(transaction, "publish", "ack", "expectLast", "mustBeWanted", "idempotencyKey", "signal", "timeout");
     const { publish = {}, ack = [], expectLast = {}, idempotencyKey, signal, timeout } = transaction;

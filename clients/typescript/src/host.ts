@@ -36,6 +36,11 @@ export function proxyVariable(url: string): string | undefined {
   return [name, name.toUpperCase()].find((variable) => env[variable]);
 }
 
+/** Reports whether a variable of the environment says yes. */
+export function isTrue(variable: string): boolean {
+  return /^(true|t|1)$/i.test(host.process?.env?.[variable]?.trim() ?? "");
+}
+
 export function isLoopback(hostname: string): boolean {
   return /^(localhost|127\.[\d.]+|\[::1])$/.test(hostname);
 }

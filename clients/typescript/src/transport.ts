@@ -3,7 +3,7 @@
 import { Addresses } from "./addresses.js";
 import { type Answer, type Dispatcher, isIntercepted, type Outgoing, resolvingAgent, sendDirectly, type Stopper } from "./direct.js";
 import { type ErrorJson, foreignStatus, fromJson, markForeign, NotDoneError, OutcomeUnknownError, PerdureError } from "./errors.js";
-import { instance, isLoopback, onNode, programName, proxyVariable } from "./host.js";
+import { instance, isLoopback, isTrue, onNode, programName, proxyVariable } from "./host.js";
 import { duration, isPlain, toBase64 } from "./message.js";
 import { plainForm } from "./paths.js";
 import { Places, type Target, targetOf } from "./places.js";
@@ -23,6 +23,8 @@ export interface ClientOptions {
   name?: string;
   user?: string;
   password?: string;
+  /** Sends the password to another machine also without TLS, where others can read it. The default is PERDURE_CLIENT_PLAIN_LOGIN. */
+  plainLogin?: boolean;
   /** The client calls a function for each request. */
   token?: string | (() => string | Promise<string>);
   /** The client begins no attempt later than this after the first: 30,000 by default. */
@@ -206,7 +208,7 @@ export class Transport {
   #current = 0; // the server to ask first
 
   constructor(addresses: string | readonly string[], options: ClientOptions) {
-    checkOptions(options, "name", "user", "password", "token", "timeout", "autoKeys", "join", "numbers", "fetch");
+    checkOptions(options, "name", "user", "password", "plainLogin", "token", "timeout", "autoKeys", "join", "numbers", "fetch");
     const listed = typeof addresses === "string" ? addresses.split(",") : [addresses].flat();
     const urls = listed.every((address) => URL.canParse(address)) ? listed.map((address) => new URL(address)) : [];
     const { name, user, token, timeout = 30_000 } = options;
@@ -215,7 +217,10 @@ export class Transport {
     }
     if (user !== undefined && token !== undefined) throw new TypeError("give a user or a token, not both");
     if ((user ?? token) && urls.some((u) => u.protocol === "http:" && !isLoopback(u.hostname))) {
-      throw new TypeError("passwords and tokens leave this machine only over TLS; give https addresses");
+      const refusal = "passwords and tokens leave this machine only over TLS; give https addresses";
+      if (user === undefined) throw new TypeError(refusal);
+      const allowed: unknown = options.plainLogin ?? isTrue("PERDURE_CLIENT_PLAIN_LOGIN");
+      if (allowed !== true) throw new TypeError(`${refusal}, or allow it with plainLogin: true or PERDURE_CLIENT_PLAIN_LOGIN=true`);
     }
     checkTimeout(timeout);
     // A browser may send only the headers that the server lists, and servers of 0.3.0 do not list this one.

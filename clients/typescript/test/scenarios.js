@@ -176,7 +176,7 @@ scenario("transaction", async ({ t, work }) => {
   const [d] = await work.receive();
   const { ids } = await client.transact({ publish: { [bills]: ["1", "2"], [orders]: "b" }, ack: [d], expectLast: { [orders]: d.id } });
   same([ids[bills].length, ids[orders], d.settled], [2, [d.id + 1n], true]);
-  await notDone(client.transact({ publish: { [bills]: "3" }, ack: [d.receipt] }), "CONFLICT");
+  await rejects(client.transact({ publish: { [bills]: "3" }, ack: [d.receipt] }), { reason: "CONFLICT", causeCode: "delivery-gone" });
   same([await drain(billed), await drain(work)], [["1", "2"], ["b"]]);
 });
 
@@ -476,6 +476,18 @@ scenario("logins", async ({ t }) => {
   await notDone(publish({ ca, cert, key }, { token: "wrong" }), "UNAUTHENTICATED");
   await publish({ ca, cert, key }, { user: "shop", password: rig.password });
   await publish({ ca, cert, key }, { token: async () => rig.token });
+});
+
+test("a password without TLS needs consent", (t) => {
+  const far = (options) => new Client("http://broker.invalid:7403", options); // nothing is sent
+  const login = { user: "shop", password: "secret" };
+  throws(() => far(login), /plainLogin: true or PERDURE_CLIENT_PLAIN_LOGIN=true/);
+  far({ ...login, plainLogin: true });
+  process.env.PERDURE_CLIENT_PLAIN_LOGIN = "true";
+  t.after(() => delete process.env.PERDURE_CLIENT_PLAIN_LOGIN);
+  far(login);
+  throws(() => far({ ...login, plainLogin: false }), TypeError);
+  throws(() => far({ token: "token" }), TypeError);
 });
 
 test("a promotion is followed", async () => {

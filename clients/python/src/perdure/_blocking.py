@@ -277,6 +277,7 @@ class Client:
     it fails. After a temporary failure it repeats a call, until timeout has passed. Each call can have its own.
 
     token may be a function, which the client calls for each request. tls has the authority and a client certificate.
+    plain_login sends a password to another machine also without TLS. Its default is PERDURE_CLIENT_PLAIN_LOGIN.
 
     With auto_keys, each change has an idempotency key, so that the client can repeat it if the answer is lost.
     Concurrent publishes share requests, unless join is False. Each keeps its own key, result and error.
@@ -299,6 +300,7 @@ class Client:
         name: str | None = None,
         proxy: str | bool = True,
         join: bool | None = None,
+        plain_login: bool | None = None,
     ) -> None:
         self._transport = Transport(
             Threads,
@@ -313,6 +315,7 @@ class Client:
             name=name or program(),
             proxy=proxy,
             join=join,
+            plain_login=plain_login,
         )
         self._calls = Calls(self._transport)
 
@@ -413,7 +416,10 @@ class Client:
         idempotency_key: str | None = None,
         timeout: float | None = None,
     ) -> Transacted:
-        """Publishes to endpoints and acknowledges deliveries in one step. After CONFLICT, nothing was done."""
+        """Publishes to endpoints and acknowledges deliveries in one step.
+
+        After CONFLICT, nothing was done. With the cause "delivery-gone", no further try can succeed.
+        """
         return run(
             self._calls.transact(
                 publish=publish,

@@ -160,6 +160,7 @@ class AsyncClient(Calls):
         name: str | None = None,
         proxy: str | bool = True,
         join: bool | None = None,
+        plain_login: bool | None = None,
     ) -> None:
         try:
             from ._tasks import Tasks
@@ -178,6 +179,7 @@ class AsyncClient(Calls):
             name=name or program(),
             proxy=proxy,
             join=join,
+            plain_login=plain_login,
         )
 
     async def __aenter__(self) -> Self:

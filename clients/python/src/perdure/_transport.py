@@ -70,6 +70,16 @@ def check_key(key: str) -> str:
     return key
 
 
+def _check_plain_login(has_password: bool, allowed: bool | None) -> None:
+    refusal = "passwords and tokens leave this machine only over TLS; give https addresses"
+    if not has_password:
+        raise ValueError(refusal)
+    if allowed is None:
+        allowed = os.environ.get("PERDURE_CLIENT_PLAIN_LOGIN", "").strip().lower() in ("true", "t", "1")
+    if allowed is not True:
+        raise ValueError(f"{refusal}, or allow it with plain_login=True or PERDURE_CLIENT_PLAIN_LOGIN=true")
+
+
 def _check_timeout(timeout: float) -> float:
     if not 0 < timeout <= MAX_TIMEOUT:
         raise ValueError(f"give a timeout of at most {MAX_TIMEOUT:g} s, because stores forget idempotency keys")
@@ -109,6 +119,7 @@ class Transport:
         name: str,
         proxy: str | bool,
         join: bool | None,
+        plain_login: bool | None,
     ) -> None:
         if user is not None and token is not None:
             raise ValueError("give a user or a token, not both")
@@ -119,7 +130,7 @@ class Transport:
             raise ValueError("give addresses such as http://127.0.0.1:7403, without a user; user= and password= log in")
         self._servers = [Server(url, proxy) for url in urls]
         if self._login and any(s.url.scheme == "http" and (s.proxy or not is_loopback(s.host)) for s in self._servers):
-            raise ValueError("passwords and tokens leave this machine only over TLS; give https addresses")
+            _check_plain_login(user is not None, plain_login)
         if not isinstance(tls, ssl.SSLContext | None):
             raise TypeError("tls is an ssl.SSLContext, such as ssl.create_default_context(cafile=FILE)")
         self._timeout, self._auto_keys = _check_timeout(timeout), auto_keys

@@ -89,6 +89,7 @@ func connectionOf(cmd *cobra.Command, timeout time.Duration) *Connection {
 		tls: certs.Files{CA: text("tls-ca"), Cert: text("tls-cert"), Key: text("tls-key")}, tlsDir: text("tls-dir"), region: text("region"),
 		login: login{user: text("user"), passwordFile: text("password-file"), tokenFile: text("token-file")},
 	}
+	c.login.plain, _ = cmd.Flags().GetBool("plain-login") // false if the command does not have it
 	if f := cmd.Flags().Lookup("proxy"); f != nil {
 		c.Proxy, _ = client.ParseProxy(f.Value.String()) // the flag has checked it
 	}
@@ -197,7 +198,7 @@ func (c *Connection) Open(ctx context.Context, name string) (*client.Client, err
 		options = append(options, client.WithTLSSource(func() (*tls.Config, error) { return keeper.Client(), nil }))
 	}
 	if credentials != nil {
-		options = append(options, client.WithCredentials(*credentials))
+		options = append(options, client.WithCredentials(*credentials), client.WithPlainLogin(c.login.plain))
 	}
 	cl, err := client.Connect(ctx, c.Addresses, options...)
 	if !errors.Is(err, client.ErrUnavailable) || errors.Is(err, client.ErrTLS) {

@@ -11,15 +11,17 @@ import (
 	"github.com/perdure/perdure/client"
 )
 
-// login has the values of --user, --password-file and --token-file.
+// login has the values of --user, --password-file, --token-file and --plain-login.
 type login struct {
 	user, passwordFile, tokenFile string
+	plain                         bool
 }
 
 func (l *login) flags(f *pflag.FlagSet) {
 	f.StringVar(&l.user, "user", "", "log in as this user, with the password from --password-file, PERDURE_CLIENT_PASSWORD or the terminal")
 	f.StringVar(&l.passwordFile, "password-file", "", "file with the password of --user")
 	f.StringVar(&l.tokenFile, "token-file", "", "log in with the bearer token in this file, which is read again for each call")
+	f.BoolVar(&l.plain, "plain-login", false, "send the password to another machine also without TLS, where others can read it")
 }
 
 // passwordKey is the key of the context in which FromEnvironment puts PERDURE_CLIENT_PASSWORD. There is no

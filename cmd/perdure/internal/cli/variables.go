@@ -97,7 +97,7 @@ func shortVariable(cmd *cobra.Command, flag string) string {
 		return variable(cmd.Name() + "-" + flag) // this --output is an alias of --file
 	}
 	switch flag {
-	case "proxy", "region", "tls-ca", "tls-cert", "tls-key", "tls-dir", "user", "password-file", "token-file":
+	case "proxy", "region", "tls-ca", "tls-cert", "tls-key", "tls-dir", "user", "password-file", "token-file", "plain-login":
 		return variable("client-" + flag) // the variables without client are those of a server
 	}
 	top, _, _ := strings.Cut(commandName(cmd), " ")

@@ -24,10 +24,12 @@ func MapCommand(p *cli.Program) *cobra.Command {
 		Use:   "map",
 		Short: "Read and change the keys of a map",
 		Long: "A map is a durable of the type map: it keeps the newest message of each key. The commands need an endpoint of\n" +
-			"its store. They also read and change last-value durables.",
-		Example: "  perdure map put orders seats 12A Ada 12B Bob\n" +
-			"  perdure map get orders seats 12A\n" +
-			"  perdure map ls orders seats --prefix 12",
+			"its store. They also read and change last-value durables.\n\n" +
+			"Give the store the key \"maps: independent\", as perdure dev does. Without it, a put is a publish, which all\n" +
+			"maps and other durables of the store get.",
+		Example: "  perdure map put default seats 12A Ada 12B Bob\n" +
+			"  perdure map get default seats 12A\n" +
+			"  perdure map ls default seats --prefix 12",
 	})
 	cmd.AddCommand(mapListCommand(p), mapGetCommand(p), mapPutCommand(p), mapDeleteCommand(p), mapWatchCommand(p))
 	return cmd
@@ -54,6 +56,9 @@ func mapping(p *cli.Program, cmd *cobra.Command, long bool, opts []client.MapOpt
 		}
 		return call(cmd.Context(), "map", func(ctx context.Context, c *client.Client) error {
 			m, err := c.Map(ctx, args[0], args[1], opts...)
+			if err == nil && m.SharesWith() != "" {
+				fmt.Fprintf(p.Stderr, "perdure: warning: the maps %q and %q share their values; give their store the key maps: independent\n", args[1], m.SharesWith())
+			}
 			if err == nil {
 				err = do(ctx, m, args[2:], *output)
 			}
@@ -94,7 +99,7 @@ func mapListCommand(p *cli.Program) *cobra.Command {
 		Short: "Print keys with their messages, in order",
 		Long: "Prints the keys as they were at one moment. Each line has the key, the id of its message, and the message.\n" +
 			"With -o json it prints JSON Lines, as perdure sub does.",
-		Example: "  perdure map ls orders seats\n  perdure map ls orders seats --prefix 12 -o json\n  perdure map ls orders seats --from 12B --count 10",
+		Example: "  perdure map ls default seats\n  perdure map ls default seats --prefix 12 -o json\n  perdure map ls default seats --from 12B --count 10",
 		Args:    mapArgs,
 	}
 	prefix := cmd.Flags().String("prefix", "", "only keys that begin so")
@@ -125,7 +130,7 @@ func mapGetCommand(p *cli.Program) *cobra.Command {
 		Long: "Prints the body of the message of each KEY, as it is, and a line end. Of a message without a body, it prints\n" +
 			"the fields as JSON. With -o json it prints JSON Lines, as perdure sub does.\n" +
 			"If there is no such key, the command fails, after it has printed the others.",
-		Example: "  perdure map get orders seats 12A\n  perdure map get orders seats 12A 12B -o json",
+		Example: "  perdure map get default seats 12A\n  perdure map get default seats 12A 12B -o json",
 		Args:    keyArgs,
 	}
 	return mapping(p, cmd, false, existing, func(ctx context.Context, m *client.Map, keys []string, output cli.Format) error {
@@ -168,9 +173,9 @@ func mapPutCommand(p *cli.Program) *cobra.Command {
 		Long: "Sets the value of each KEY. Either all values are set, or none. With --if-revision the command sets one key,\n" +
 			"and only if its message has that id; 0 means that there is no such key yet. If the map does not exist, the\n" +
 			"command creates it. After a restore, an id may belong to another value; --if-version notices that.",
-		Example: "  perdure map put orders seats 12A Ada 12B Bob\n" +
-			"  perdure map put orders seats 14C Cid --if-revision 0\n" +
-			"  perdure map put orders seats 14C Cid --ttl 15m",
+		Example: "  perdure map put default seats 12A Ada 12B Bob\n" +
+			"  perdure map put default seats 14C Cid --if-revision 0\n" +
+			"  perdure map put default seats 14C Cid --ttl 15m",
 		Args: func(cmd *cobra.Command, args []string) error {
 			if len(args) < 4 || len(args)%2 != 0 {
 				return cli.Usagef(cmd, "give ENDPOINT DURABLE, and a VALUE after each KEY; you gave %s", cli.CountOf(len(args), "argument"))
@@ -265,7 +270,7 @@ func mapDeleteCommand(p *cli.Program) *cobra.Command {
 		Use:     "delete ENDPOINT DURABLE KEY...",
 		Short:   "Delete keys, all at once",
 		Long:    "Deletes keys with their values. Keys that do not exist are no error.",
-		Example: "  perdure map delete orders seats 12A 12B",
+		Example: "  perdure map delete default seats 12A 12B",
 		Args:    keyArgs,
 	}
 	version := ifVersionFlag(cmd)
@@ -284,7 +289,7 @@ func mapWatchCommand(p *cli.Program) *cobra.Command {
 		Short: "Print the keys, and then their changes",
 		Long: "Prints the present keys in the order in which they were set, and then each change, until Ctrl-C. If keys change\n" +
 			"faster than the command prints them, it leaves out values that newer ones have replaced.",
-		Example: "  perdure map watch orders seats\n  perdure map watch orders seats --prefix 12 -o json",
+		Example: "  perdure map watch default seats\n  perdure map watch default seats --prefix 12 -o json",
 		Args:    mapArgs,
 	}
 	prefix := cmd.Flags().String("prefix", "", "only keys that begin so")

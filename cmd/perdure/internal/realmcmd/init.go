@@ -26,6 +26,7 @@ clusters:
       - name: orders
         endpoint: true # clients use the name of the store, and may create durables
         # byte_limit: 1GiB # publishing beyond it is refused
+        # maps: independent # a put reaches only its map
         # durables:
         #   - {name: billing, type: shared, max_deliveries: 5, dead_letter: failed}
       # - {name: failed, byte_limit: 1GiB} # keeps the messages that could not be processed

@@ -19,6 +19,8 @@ var causes = []struct{ name, reason, means string }{
 	{cause.Memory, "STORE_FULL", "a server of the cluster lacks [memory](failures.md#a-server-is-short-of-memory)"},
 	{cause.ConfinedEndpoint, "PERMISSION_DENIED", "the request reads the whole store, and the endpoint reaches only some durables"},
 	{cause.PartlyPromoted, "SITE_REFUSED", "the promotion has happened, but a cluster does not serve yet"},
+	{cause.DeliveryGone, "CONFLICT",
+		"a message that the transaction acknowledges is not pending any more, so no further try can succeed. In Go, it is `ErrDeliveryGone`"},
 }
 
 // ownRemedies has the causes for which the remedy of their reason would be wrong.
@@ -26,6 +28,7 @@ var ownRemedies = map[string]string{
 	cause.DurableCount:     "Delete unused durables, or raise the limit that the text names",
 	cause.PublishKeys:      "Wait, or publish batches under one key",
 	cause.ConfinedEndpoint: "Name one of the endpoint's durables, or use another endpoint",
+	cause.DeliveryGone:     "Stop working on the message",
 }
 
 // findCause is Find for the letters of a cause.
@@ -50,7 +53,7 @@ func causesSection() string {
 		"Some reasons cover several situations, and the error's **cause** tells them apart. It is `Cause` in Go, `causeCode` in TypeScript,\n" +
 		"and `cause` in JSON, Python and the protocol.\n\n" +
 		"| cause | reason | means |\n|---|---|---|\n" + rows.String() +
-		"\nIf the cause is missing or unknown to your program, follow the reason. It is missing, for example, if the client had to repeat a refused\n" +
-		"transaction after a lost answer, or if a recovery finds no room.\n" +
+		"\nIf the cause is missing or unknown to your program, follow the reason. It is missing, for example, if the client had to repeat a\n" +
+		"transaction that a full store had refused, or if a recovery finds no room.\n" +
 		"Servers up to 0.5.0 send no cause; the Go client and the commands then derive it from the text.\n"
 }

@@ -78,7 +78,8 @@ var all = []Reason{
 		Do:    "Check which messages the store has, and publish the missing ones again. Expect redeliveries"},
 	{Name: "CONFLICT", From: Server,
 		Means: "nothing of a [transaction](durables.md#transactions) was done: the store has newer messages than expected, a message that it acknowledges is not pending any more, or a key of a [map](durables.md#map) has another revision or version. Or a [publish key](client.md#publish-keys) was used for other content",
-		Do:    "Read the present state, and build the transaction again. Give new content a new key"},
+		Do: "With the [cause](errors.md#causes) `delivery-gone`, stop. Otherwise read the present state, and build the transaction again. " +
+			"Give new content a new key"},
 	{Name: "WRONG_ENDPOINT", From: Server,
 		Means: "a new definition has [moved a subject](subjects.md#move-a-subject) away from the endpoint that the client had found for it. Nothing of the batch was stored",
 		Do:    "Find the endpoint again, and publish there. `PublishTo` does that by itself"},
@@ -164,7 +165,7 @@ var all = []Reason{
 	{Name: "REALM_FORMING", From: Server, Retry: "yes",
 		Means: "core servers are missing, which the text names; no definition has been applied yet; " +
 			"or the realm [waits for a restore](setup.md#restore-a-backup)",
-		Do:    "Start all core servers with the same `--core` list. " +
+		Do: "Start all core servers with the same `--core` list. " +
 			"Then run `perdure restore` if you have lost a realm, and otherwise `perdure realm apply FILE`"},
 	{Name: "UNAUTHENTICATED", From: Server,
 		Means: "the realm has [permissions](security.md#permissions), and the client has not shown who it is, or its credentials are not valid",

@@ -17,21 +17,25 @@ func main() {
 	if err != nil {
 		log.Fatal(err)
 	}
-	pizzas, err := c.Subscribe(ctx, "default", client.Durable("pizzas"), client.Shared(), client.Prefetch(1))
+	pizzas, err := c.Subscribe(ctx, "default", client.Durable("pizzas"), client.Shared())
 	if err != nil {
 		log.Fatal(err)
 	}
 	fmt.Println("worker", os.Getpid(), "waits for orders")
-	log.Fatal(pizzas.Consume(ctx, bake))
+	log.Fatal(pizzas.Consume(ctx, bake, client.CancelOnLoss()))
 }
 
-func bake(_ context.Context, order client.Delivery) error {
+func bake(ctx context.Context, order client.Delivery) error {
 	pizza := string(order.Body())
 	fmt.Println("baking", pizza)
+	baking := time.Second
 	if pizza == "calzone" {
-		time.Sleep(20 * time.Second)
-	} else {
-		time.Sleep(time.Second)
+		baking = 20 * time.Second
+	}
+	select {
+	case <-time.After(baking):
+	case <-ctx.Done():
+		return context.Cause(ctx)
 	}
 	fmt.Println("baked", pizza)
 	return nil // acknowledges the order

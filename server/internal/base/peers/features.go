@@ -59,6 +59,7 @@ var KeyFeatures = map[string]Feature{
 	"amqp":               FeatureLevel(uint32(catalog.LevelAMQP)),
 	"many-priorities":    FeatureLevel(uint32(catalog.LevelManyPriorities)),
 	"quorum_defaults":    FeatureLevel(uint32(catalog.LevelQuorumDefaults)),
+	"maps":               FeatureLevel(uint32(catalog.LevelIndependentMaps)),
 }
 
 // features are the features of this version. A server reports them when another asks

@@ -40,7 +40,7 @@ func RuleSet(v *catalog.View, c *catalog.ClusterView) (set *statepb.RuleSet, nee
 	letters := letterStores(c)
 	for i := range stores {
 		s := &stores[i]
-		p := &statepb.StoreRules{Store: s.ID, RefuseUnwanted: s.RefuseUnwanted}
+		p := &statepb.StoreRules{Store: s.ID, RefuseUnwanted: s.RefuseUnwanted, IndependentMaps: s.IndependentMaps}
 		if s.Retention.Any() || letters[s.Name] {
 			p.All = &statepb.Rules{
 				MessageTtl: int64(s.Retention.Time), ByteLimit: uint64(s.Retention.Bytes), MessageLimit: uint64(s.Retention.Messages),
@@ -56,7 +56,7 @@ func RuleSet(v *catalog.View, c *catalog.ClusterView) (set *statepb.RuleSet, nee
 		}
 		slices.SortFunc(p.Durables, func(a, b *statepb.Rules) int { return cmp.Compare(a.Durable, b.Durable) })
 		p.Links = linksOf(s)
-		needed = needed || p.All != nil || p.RefuseUnwanted || len(p.Durables)+len(p.Links) > 0
+		needed = needed || p.All != nil || p.RefuseUnwanted || p.IndependentMaps || len(p.Durables)+len(p.Links) > 0
 		for _, t := range templatesOf(v, s) {
 			needed = needed || t.Any() || !durableKind(t.Kind).First()
 			r := rulesOf(c, &t.Rules)
@@ -70,7 +70,7 @@ func RuleSet(v *catalog.View, c *catalog.ClusterView) (set *statepb.RuleSet, nee
 			r.DeadLetterStores = slices.Compact(r.DeadLetterStores)
 			p.Templates = append(p.Templates, r)
 		}
-		if p.All != nil || p.RefuseUnwanted || len(p.Durables)+len(p.Templates)+len(p.Links) > 0 {
+		if p.All != nil || p.RefuseUnwanted || p.IndependentMaps || len(p.Durables)+len(p.Templates)+len(p.Links) > 0 {
 			set.Stores = append(set.Stores, p)
 		}
 	}

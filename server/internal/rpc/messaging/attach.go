@@ -40,6 +40,7 @@ type durableInfo struct {
 	matcher  string
 	prefetch uint32
 	rules    realm.Rules // in force
+	expired  bool        // the subscriber has had an earlier one of this name
 }
 
 // open finds or creates the durable and attaches the subscriber to it.
@@ -92,7 +93,7 @@ func (p *subscribeStream) open(ctx context.Context, open *perdurepb.SubscribeOpe
 		Rejects: p.rejects, WaitsSince: since, Token: p.token, Resumed: p.sub.Resumes, Kept: p.sub.Kept, Warnings: t.Warnings(guard.CallerOf(ctx), open.GetMatcher()),
 		Subscription: p.sub.ID, DurableId: d.id, Durable: name, Kind: perdurepb.Kind(d.kind), Matcher: d.matcher, Rules: translate.RulesText(&d.rules),
 		Term: term, CreditMessages: credit.Messages, CreditBytes: credit.Bytes, Created: created, Store: t.Store.Name, Lineage: lineage, LastingLineage: p.lasting, FromId: uint64(p.from), NoLocal: p.noLocal,
-		HeartbeatMs: uint64(p.liveness.Heartbeat.Milliseconds()), TimeoutMs: uint64(p.liveness.Timeout.Milliseconds()),
+		HeartbeatMs: uint64(p.liveness.Heartbeat.Milliseconds()), TimeoutMs: uint64(p.liveness.Timeout.Milliseconds()), Expired: d.expired,
 	}, nil
 }
 
@@ -164,7 +165,7 @@ func (p *subscribeStream) durable(ctx context.Context, open *perdurepb.Subscribe
 	look := func(svc *service.Service) {
 		var v store.Durable
 		if v, found = svc.DurableByName(t.Store.ID, name); found {
-			d = durableInfo{v.ID(), v.Name(), v.Kind(), v.Matcher(), t.Prefetch(v), t.Rules(svc, v)}
+			d = durableInfo{v.ID(), v.Name(), v.Kind(), v.Matcher(), t.Prefetch(v), t.Rules(svc, v), false}
 		}
 		// In the same lineage, a durable that existed was deleted since. In another one, the
 		// cluster has lost or replaced it. Another subscriber may have created one of the same name.
@@ -207,6 +208,7 @@ func (p *subscribeStream) durable(ctx context.Context, open *perdurepb.Subscribe
 	if k := open.GetKind(); open.GetTurn() == nil && k != perdurepb.Kind_KIND_UNSPECIFIED && durable.Kind(k) != d.kind {
 		return d, false, fault.Newf(perdurepb.Reason_REASON_KIND_MISMATCH, "durable %s is %v, not %v; ask for its kind, or use another name", name, d.kind, durable.Kind(k))
 	}
+	d.expired = deleted
 	if created || resumes { // matcher and rules may have changed since the subscriber began
 		return d, created, nil
 	}
@@ -226,6 +228,12 @@ func (w *wish) differs(d *durableInfo) error {
 	return nil
 }
 
+// builtinTemplates has a template that every store has, for each kind.
+var builtinTemplates = map[durable.Kind]string{
+	durable.KindStandard: realm.BuiltinStandard, durable.KindShared: realm.BuiltinShared,
+	durable.KindLastValue: realm.BuiltinLastValue, durable.KindMap: realm.BuiltinMap,
+}
+
 // create proposes a durable that did not exist a moment ago. deleted says that the subscriber has had one of that name.
 func (p *subscribeStream) create(ctx context.Context, open *perdurepb.SubscribeOpen, w *wish, deleted bool) (r store.Result, err error) {
 	t, name := p.target, w.name
@@ -241,16 +249,16 @@ func (p *subscribeStream) create(ctx context.Context, open *perdurepb.SubscribeO
 	}
 	template, ok := t.Endpoint.Template(translate.RealmKind(kind))
 	if !ok {
-		advice := "add one under templates, or create the durable in the realm"
+		advice := fmt.Sprintf("add %s to its templates with \"perdure realm edit\", or create the durable in the realm", builtinTemplates[kind])
 		if offered := t.Endpoint.Templates; len(offered) > 0 {
 			advice = fmt.Sprintf("ask for the type %s, %s", offered[0].Kind, advice)
 		}
 		return r, fault.Newf(perdurepb.Reason_REASON_NO_TEMPLATE, "durable %s does not exist, and endpoint %s has no template to make a %v one; %s",
 			name, t.Endpoint.Name, kind, advice)
 	}
-	if pairs := t.Store.Incoming; kind == durable.KindMap && len(pairs) > 0 {
+	if pairs := t.Store.Incoming; kind == durable.KindMap && len(pairs) > 0 && !t.Store.IndependentMaps {
 		return r, fault.Newf(perdurepb.Reason_REASON_KIND_MISMATCH, "durable %s cannot be a map: link %s leads to store %s, and does not forward deletions of keys; "+
-			"use a last-value durable, or another store", name, pairs[0].Link, t.Store.Name)
+			"give the store maps: independent, or use a last-value durable", name, pairs[0].Link, t.Store.Name)
 	}
 	if f := t.Admit(route.NewDurable); f != nil && guard.CallerOf(ctx).Method != access.Keeper { // a gateway needs buffers for dead letters
 		return r, f

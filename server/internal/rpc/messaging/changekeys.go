@@ -8,6 +8,7 @@ import (
 
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
 	statepb "github.com/perdure/perdure/api/state/v1"
+	"github.com/perdure/perdure/durable"
 	"github.com/perdure/perdure/message"
 	"github.com/perdure/perdure/realm"
 	"github.com/perdure/perdure/server/fault"
@@ -47,6 +48,9 @@ func (p *publishStream) keys(ctx context.Context, m *perdurepb.Transaction, t *t
 		at = at[post.GetBytes():]
 		if post.GetDurable() != "" {
 			all = append(all, namedKeys{post.GetEndpoint(), post.GetDurable(), func(d store.Durable) error {
+				if d.Kind() == durable.KindMap && p.target.Service.Machine.Level() >= store.LevelRepeats { // below it, a repeat must have the same head
+					t.head.Posts[i].Map = d.ID()
+				}
 				return keptBy(d, i, batch)
 			}})
 		}

@@ -245,13 +245,14 @@ func (p *publishStream) acked(ctx context.Context, m *perdurepb.Transaction, t *
 			}
 			switch {
 			case !ok || d.Store() != from[i].Store.ID:
-				foreign = fault.Newf(perdurepb.Reason_REASON_CONFLICT, "the durable of a message that the transaction acknowledges is not in store %s any more", from[i].Store.Name)
+				foreign = deliveryGone("the durable of a message that the transaction acknowledges is not in store %s any more", from[i].Store.Name)
 			case !from[i].Endpoint.Reaches(d.Name()):
 				beyond = from[i]
 			case d.Internal() || d.Kind().Keyed():
 				foreign = fault.Newf(perdurepb.Reason_REASON_INVALID_ARGUMENT, "the transaction acknowledges messages of a durable of store %s whose messages nobody acknowledges", from[i].Store.Name)
 			case !same:
-				foreign = fault.Newf(perdurepb.Reason_REASON_CONFLICT, "durable %s was rewound or moved, or a saved state was loaded, since it delivered the messages that the transaction acknowledges; it delivers the pending ones again", d.Name())
+				foreign = deliveryGone("durable %s was rewound or moved, or a saved state was loaded, "+
+					"since it delivered the messages that the transaction acknowledges; it delivers the pending ones again", d.Name())
 			default:
 				t.head.Settles[i].Durable, t.head.Settles[i].Rewinds = d.ID(), proto.Uint64(d.Rewinds())
 			}
@@ -264,6 +265,10 @@ func (p *publishStream) acked(ctx context.Context, m *perdurepb.Transaction, t *
 		return p.denied(ctx, beyond.Endpoint.Name, unreached(beyond))
 	}
 	return foreign
+}
+
+func deliveryGone(format string, args ...any) *fault.Fault {
+	return fault.Newf(perdurepb.Reason_REASON_CONFLICT, format, args...).Because(cause.DeliveryGone)
 }
 
 func (p *publishStream) conditions(ctx context.Context, m *perdurepb.Transaction, t *transaction) error {

@@ -107,7 +107,7 @@ func newlyListed(c *catalog.ClusterView, next *realm.Cluster, fed map[string]boo
 		if was == nil {
 			continue
 		}
-		q := madeQuery{Cluster: c.ID, Store: was.ID, Maps: fed[st.Name] && len(was.Incoming) == 0}
+		q := madeQuery{Cluster: c.ID, Store: was.ID, Maps: fed[st.Name] && !st.IndependentMaps && (len(was.Incoming) == 0 || was.IndependentMaps)}
 		for _, d := range st.Durables {
 			if was.Durable(d.Name) == nil {
 				q.Names = append(q.Names, d.Name)

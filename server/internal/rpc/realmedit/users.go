@@ -63,7 +63,7 @@ func (ed *Editor) refusesUser(ctx context.Context, v *catalog.View, m *perdurepb
 	}
 	switch {
 	case !guard.CallerOf(ctx).Private:
-		return refuse("the hash of a password is only accepted over TLS, or from a client on the same machine")
+		return refuse("the hash of a password is only accepted over TLS, or from a client on the same machine; "+inContainer, "user passwd NAME")
 	case m.GetCreate() && had != "" && had != m.GetHash(): // it is equal if the client repeats the call
 		return refuse("user %q has a password already; perdure user passwd changes it", name)
 	case m.GetChange() && had == "":
@@ -134,7 +134,8 @@ func (ed *Editor) ExportUsers(ctx context.Context, _ *perdurepb.ExportUsersReque
 		r.Users = append(r.Users, &perdurepb.UserHash{Name: name, Hash: v.Users[name]})
 	}
 	if len(r.Users) > 0 && !guard.CallerOf(ctx).Private {
-		return nil, fault.Newf(perdurepb.Reason_REASON_INVALID_ARGUMENT, "the hashes of passwords are only sent over TLS, or to a client on the same machine")
+		return nil, fault.Newf(perdurepb.Reason_REASON_INVALID_ARGUMENT,
+			"the hashes of passwords are only sent over TLS, or to a client on the same machine; "+inContainer, "backup /var/lib/perdure/backup")
 	}
 	return r, nil
 }
@@ -259,3 +260,6 @@ func unadministered(ctx context.Context, next *realm.Realm) (names []string) {
 	}
 	return names
 }
+
+// inContainer ends a refusal. Through a published port, a server in a container sees even its host as another machine.
+const inContainer = "for a server in a container, run the command there, as in: docker exec -it CONTAINER perdure %s --user USER"

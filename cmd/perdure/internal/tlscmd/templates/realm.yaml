@@ -5,13 +5,14 @@ clusters:
     stores:
       - name: default
         byte_limit: {{printf "%q" .ByteLimit}}
+        maps: independent # a put reaches only its map
         templates: # for the durables that programs create
           - {name: standard, type: standard, own_rules: all, dead_letter_stores: [dead-letters]}
           - {name: shared, type: shared, own_rules: all, dead_letter_stores: [dead-letters]}
       - name: dead-letters
         byte_limit: {{printf "%q" .ByteLimit}}
 endpoints:
-  - {name: default, store: default, templates: [standard, shared]}
+  - {name: default, store: default, templates: [standard, shared, ftl.map.template]}
 amqp:
   vhosts:
     - {name: /, cluster: main, byte_limit: {{printf "%q" .ByteLimit}}}

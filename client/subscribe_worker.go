@@ -1,0 +1,165 @@
+package client
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"sync"
+	"time"
+)
+
+// A handler can lose its message in many ways, and the server does not tell of an ack_timeout. So one rule covers all ways:
+// while a handler runs, a timer looks at its delivery every checkEvery. An idle worker has no timer, and a quick one never resets it.
+//
+// For example, a handler hangs at a dead service. Its ack_timeout passes, and the next look logs that and may cancel the handler.
+
+const checkEvery = paceHorizon
+
+// worker is one goroutine of Consume.
+type worker struct {
+	*consumer
+	born      time.Time // reading the time since then is cheaper than time.Now
+	cancelled Delivery  // whose handler the end of Consume has cancelled
+
+	spent        time.Duration // in the handler, since the last report of the pace
+	handled, due int           // messages since then, and at the next report
+
+	mu struct { // taken before the lock of a subscription
+		sync.Mutex
+		timer   *time.Timer
+		armed   bool
+		running Delivery // zero if no handler runs, or if its loss is reported
+		began   time.Duration
+		cancel  context.CancelCauseFunc // nil without CancelOnLoss
+	}
+}
+
+func newWorker(c *consumer) *worker {
+	w := &worker{consumer: c, born: time.Now()}
+	w.mu.timer = time.AfterFunc(time.Hour, w.check)
+	w.mu.timer.Stop()
+	return w
+}
+
+// work handles messages until the context or the source ends.
+func (w *worker) work() error {
+	defer w.mu.timer.Stop()
+	for _, s := range w.subs {
+		defer s.enrol(w.consumer)()
+	}
+	for {
+		s, d, err := w.from.next(w.ctx)
+		if err != nil {
+			return err
+		}
+		err = w.call(d)
+		switch {
+		case err == nil:
+			_ = d.Ack() // fails only when the subscription has ended: Receive says so
+		case w.ctx.Err() != nil && !errors.As(err, new(*PanicError)):
+			w.cancelled = d
+		default:
+			delay := w.delay(d.FailedDeliveries())
+			s.c.cfg.log.Warn("handler failed", "endpoint", s.endpoint, "id", d.ID().String(), "count", d.DeliveryCount(), "again_after", delay, "err", err)
+			w.failed(d, err)
+			d.giveUp(&nack{delay: delay, reason: boundedReason(err.Error())})
+		}
+	}
+}
+
+// call runs the handler under the timer, and measures it.
+func (w *worker) call(d Delivery) error {
+	ctx, cancel := w.ctx, context.CancelCauseFunc(nil)
+	if w.cancels {
+		ctx, cancel = context.WithCancelCause(ctx)
+		defer cancel(nil)
+	}
+	var began time.Duration
+	if w.paced != nil || d.c.timeout > 0 {
+		began = time.Since(w.born)
+	}
+	w.mu.Lock()
+	w.mu.running, w.mu.began, w.mu.cancel = d, began, cancel
+	if !w.mu.armed {
+		w.mu.armed = true
+		w.mu.timer.Reset(checkEvery)
+	}
+	w.mu.Unlock()
+
+	err := protect(ctx, w.handle, d)
+
+	w.mu.Lock()
+	w.mu.running = Delivery{}
+	w.mu.Unlock()
+	if w.paced != nil {
+		w.measure(time.Since(w.born) - began)
+	}
+	return err
+}
+
+// measure reports the mean time of the handler now and then.
+func (w *worker) measure(took time.Duration) {
+	w.spent += took
+	w.handled++
+	if w.handled >= w.due || w.spent >= paceHorizon {
+		w.due = w.paced.notePace(w.spent / time.Duration(w.handled))
+		w.spent, w.handled = 0, 0
+	}
+}
+
+// check looks at the running handler.
+func (w *worker) check() {
+	w.mu.Lock()
+	d, began, cancel := w.mu.running, w.born.Add(w.mu.began), w.mu.cancel
+	var why string
+	if d.c != nil {
+		why = d.c.sub.lossOf(d, began)
+	}
+	w.mu.armed = d.c != nil && why == ""
+	if w.mu.armed {
+		w.mu.timer.Reset(checkEvery)
+	} else {
+		w.mu.running = Delivery{}
+	}
+	w.mu.Unlock()
+	if why == "" {
+		return
+	}
+	s := d.c.sub
+	if cancel != nil {
+		cancel(refusal(ErrNotOwner, nil, "the handler has lost message %v: %s", d.id, why))
+	}
+	s.c.cfg.log.Warn("a running handler has lost its message", "endpoint", s.endpoint, "id", d.id.String(), "why", why)
+}
+
+// lossOf returns why the program no longer has a delivery that it got at some time, or "".
+func (s *Subscription) lossOf(d Delivery, got time.Time) string {
+	if d.c.passed || d.event() != nil { // nobody else gets these
+		return ""
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	l := s.mu.link
+	switch {
+	case d.c.marked(d.pos):
+		return ""
+	case s.mu.endErr != nil:
+		return sentence(s.mu.endErr, "the subscription has ended")
+	case d.c.lapsed(d.pos), l != nil && s.overdue(d, got):
+		return fmt.Sprintf("its ack_timeout of %v has passed", d.c.timeout)
+	case !d.stands(), l != nil && l != d.c.link && l.opened.Resumed && l.opened.Kept == 0:
+		return "the leader has taken the message back, and may deliver it to another subscriber"
+	}
+	return ""
+}
+
+// overdue reports whether the ack_timeout of a delivery has passed. A new stream starts it again. The caller holds the lock.
+func (s *Subscription) overdue(d Delivery, got time.Time) bool {
+	if d.c.timeout == 0 {
+		return false
+	}
+	if n := d.c.notes[d.pos]; n != nil && !n.until.IsZero() {
+		return time.Until(n.until) < 0
+	}
+	return min(time.Since(got), time.Since(s.mu.termSeen)) > d.c.timeout
+}
