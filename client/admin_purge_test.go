@@ -296,6 +296,9 @@ func TestPurgeMessagesEverywhere(t *testing.T) {
 		out := func() (io.Writer, error) { file.Reset(); return &file, nil }
 		must[*client.SavedState](t)(r.c.Admin().SaveCluster(r.ctx, "main", client.SaveRequest{Stores: []string{"full"}, Out: out}))
 		open := func() (io.ReadCloser, error) { return io.NopCloser(bytes.NewReader(file.Bytes())), nil }
+		r.check(r.c.Admin().ResumeCluster(r.ctx, "main"))
+		r.purge("full", "d", 5) // so the load changes the store
+		must[*client.Suspension](t)(r.c.Admin().SuspendCluster(r.ctx, "main"))
 		must[*client.LoadedState](t)(r.c.Admin().LoadCluster(r.ctx, "main", client.LoadRequest{Open: open, Replace: true}))
 		r.check(r.c.Admin().ResumeCluster(r.ctx, "main"))
 		_, err := r.c.Admin().PurgeMessages(r.ctx, "full", "d", which)

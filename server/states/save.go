@@ -169,7 +169,10 @@ func (v *saving) write(image *service.Image) (*perdurepb.StateSaved, error) {
 	at := v.t.Ending
 	if image.Machine().Level() >= store.LevelSteady {
 		own := v.s.place(v.t.Cluster)
-		about.ClusterID, at = clusterID(own), cmp.Or(at, &own)
+		about.ClusterID = clusterID(own)
+		if at == nil && image.Machine().Suspended() { // a running cluster also has leases, which a later load would lose unseen
+			at = &own
+		}
 	}
 	if at != nil {
 		about.Lineages = image.Machine().Lineages(*at)
