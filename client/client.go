@@ -86,7 +86,7 @@ func Connect(ctx context.Context, addrs string, opts ...Option) (*Client, error)
 // Close closes every publisher and subscription of the client, then the
 // connections. It waits for unconfirmed messages until ctx ends, and then returns the
 // reason; but it gives them, and acknowledgements, one second even if ctx has ended
-// before. It also returns the failures that [Publisher.Close] would return. Further calls wait for the first.
+// before. It also returns the failures that [Publisher.Close] would return. Further calls wait for the first, and return nil.
 func (c *Client) Close(ctx context.Context) error {
 	c.mu.Lock()
 	if c.mu.closed {

@@ -13,7 +13,8 @@
 //   - [Subscription.Consume] calls a handler for each message, in several [Workers]. It acknowledges the
 //     message, or retries it after an error. [Subscription.Drain] lets the handlers finish.
 //   - Failures are silent and endless by default. [OnFailure] shows them, [WithRules] limits the tries and names a store for
-//     dead letters, and [CancelOnLoss] ends a handler whose time is over. [Prefetch] sets how many messages a subscription holds.
+//     dead letters, and [CancelOnLoss] ends a handler after the AckTimeout of those rules.
+//     [Prefetch] sets how many messages a subscription holds.
 //   - A [Delivery] is a received message: d.Body(), d.Text("item"), d.Int("cents"), d.Header("source").
 //   - [Client.Map] opens a table of keys and values. Its store needs the key "maps: independent".
 //   - [Client.Tx] publishes, changes keys and acknowledges in one step: all of it, or nothing. After [ErrDeliveryGone], stop;

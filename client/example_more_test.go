@@ -75,7 +75,7 @@ func ExampleCancelOnLoss() {
 	orPanic(err)
 	hang := func(ctx context.Context, _ client.Delivery) error {
 		<-ctx.Done()
-		return context.Cause(ctx)
+		return ctx.Err()
 	}
 	report := func(_ client.Delivery, err error) {
 		fmt.Println("lost:", errors.Is(err, client.ErrNotOwner))

@@ -43,7 +43,8 @@ func OnFailure(report func(d Delivery, err error)) ConsumeOption {
 
 // CancelOnLoss ends the context of a handler whose message is lost to it: the durable's ack_timeout has passed, another subscriber
 // has taken over, or the subscription has ended. context.Cause then says why, and matches ErrNotOwner. So one job that hangs cannot
-// occupy one worker after the other. [Delivery.Extend] gives a handler more time. The context also ends when its handler returns.
+// occupy one worker after the other. That needs an ack_timeout, such as the AckTimeout of [WithRules]; by default there is none.
+// [Delivery.Extend] gives a handler more time. The context also ends when its handler returns.
 //
 // Without the option, the handler runs on, and only the logger of WithLogger gets a warning.
 func CancelOnLoss() ConsumeOption {
@@ -169,9 +170,16 @@ func (c *consumer) run() error {
 }
 
 // drainLater finishes the Drain of a handler, which cannot wait for its own message.
-func (c *consumer) drainLater(s *Subscription) {
+// The handler's context may end when it returns, so only its deadline counts.
+func (c *consumer) drainLater(caller context.Context, s *Subscription) {
 	c.drains.Go(func() {
-		err := s.drainFrom(c.ctx, nil)
+		ctx := c.ctx
+		if deadline, ok := caller.Deadline(); ok {
+			var cancel context.CancelFunc
+			ctx, cancel = context.WithDeadline(ctx, deadline)
+			defer cancel()
+		}
+		err := s.drainFrom(ctx, nil)
 		c.mu.Lock()
 		defer c.mu.Unlock()
 		c.drainErr = cmp.Or(c.drainErr, err)
@@ -185,15 +193,15 @@ func goroutineID() string {
 	return string(id)
 }
 
-// enrol records that the calling goroutine is a worker of c, until it calls the result.
-func (s *Subscription) enrol(c *consumer) (leave func()) {
+// enrol records that the calling goroutine is that of w, until it calls the result.
+func (s *Subscription) enrol(w *worker) (leave func()) {
 	id := goroutineID()
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.mu.workers == nil {
-		s.mu.workers = map[string]*consumer{}
+		s.mu.workers = map[string]*worker{}
 	}
-	s.mu.workers[id] = c
+	s.mu.workers[id] = w
 	return func() {
 		s.mu.Lock()
 		defer s.mu.Unlock()
@@ -201,12 +209,20 @@ func (s *Subscription) enrol(c *consumer) (leave func()) {
 	}
 }
 
-// callingConsumer returns the consumer of s for which the calling goroutine works, or nil.
+// callingConsumer returns the consumer for which the calling goroutine holds an unsettled message of s, or nil.
 func (s *Subscription) callingConsumer() *consumer {
 	id := goroutineID()
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return s.mu.workers[id]
+	w := s.mu.workers[id]
+	if w == nil {
+		return nil
+	}
+	d := w.current
+	if d.c.sub != s || d.c.passed || d.event() != nil || d.c.marked(d.pos) {
+		return nil
+	}
+	return w.consumer
 }
 
 // giveUp gives back a message that its handler has not finished. Values of keys come only once.

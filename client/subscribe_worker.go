@@ -19,6 +19,7 @@ const checkEvery = paceHorizon
 type worker struct {
 	*consumer
 	born      time.Time // reading the time since then is cheaper than time.Now
+	current   Delivery  // the last one; only the worker's goroutine uses it
 	cancelled Delivery  // whose handler the end of Consume has cancelled
 
 	spent        time.Duration // in the handler, since the last report of the pace
@@ -45,13 +46,14 @@ func newWorker(c *consumer) *worker {
 func (w *worker) work() error {
 	defer w.mu.timer.Stop()
 	for _, s := range w.subs {
-		defer s.enrol(w.consumer)()
+		defer s.enrol(w)()
 	}
 	for {
 		s, d, err := w.from.next(w.ctx)
 		if err != nil {
 			return err
 		}
+		w.current = d
 		err = w.call(d)
 		switch {
 		case err == nil:
@@ -91,6 +93,9 @@ func (w *worker) call(d Delivery) error {
 	w.mu.Lock()
 	w.mu.running = Delivery{}
 	w.mu.Unlock()
+	if cancel != nil && errors.Is(err, context.Canceled) && w.ctx.Err() == nil && ctx.Err() != nil {
+		err = fmt.Errorf("%w: %w", err, context.Cause(ctx)) // so a dead letter names the loss
+	}
 	if w.paced != nil {
 		w.measure(time.Since(w.born) - began)
 	}

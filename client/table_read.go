@@ -36,9 +36,15 @@ func isStoreGap(err error) bool {
 func (f *tableFeed) browse(ctx context.Context, r *perdurepb.BrowseRequest, take func(Stored, *perdurepb.BrowseOpened) error) (*perdurepb.BrowseOpened, error) {
 	var refused error
 	opened, err := f.t.c.browse(ctx, f.t.endpoint, r, func(m Stored, _ error) bool {
-		refused = take(m, m.f.opened)
-		return refused == nil
+		if !m.f.opened.IndependentMaps {
+			refused = take(m, m.f.opened)
+		}
+		return refused == nil && !m.f.opened.IndependentMaps
 	})
+	if opened.GetIndependentMaps() {
+		return nil, refusal(ErrKindMismatch, nil, "store %s has independent maps, and a table of all its messages cannot tell their values from others; "+
+			"give the maps another store, or follow one durable with OfLastValues or --last-values", opened.Store)
+	}
 	return opened, cmp.Or(refused, err)
 }
 

@@ -441,3 +441,41 @@ func TestConflictHasOneReaction(t *testing.T) {
 		commit(purged, 7, true)
 	})
 }
+
+// After its own acknowledgement, the Drain of a handler is the usual one. Before it, the drain keeps its deadline.
+func TestDrainFromAHandlerKeepsItsPromises(t *testing.T) {
+	inBubble(t, 1, workStore("type: shared"), func(t *testing.T, servers *perduretest.Cluster) {
+		c := servers.Connect(t)
+		publishJobs(t, c, 3)
+		s := subscribe(t, c)
+		check(t, "consume", s.Consume(t.Context(), func(ctx context.Context, d client.Delivery) error {
+			check(t, "drain", errors.Join(d.Ack(), s.Drain(ctx)), nil)
+			check(t, "the ended subscription", d.Nack(), client.ErrClosed)
+			return nil
+		}), nil)
+		s = subscribe(t, c)
+		check(t, "consume beside a handler that hangs", s.Consume(t.Context(), func(ctx context.Context, d client.Delivery) error {
+			if d.ID() == 2 {
+				<-ctx.Done()
+				return ctx.Err()
+			}
+			ctx, cancel := context.WithTimeout(ctx, time.Second)
+			defer cancel()
+			return s.Drain(ctx)
+		}, client.Workers(2), client.CancelOnLoss()), context.DeadlineExceeded)
+	})
+}
+
+func TestTableTakesNoValueOfAnIndependentMap(t *testing.T) {
+	inBubble(t, 1, "{name: flights, endpoint: true, maps: independent}", func(t *testing.T, servers *perduretest.Cluster) {
+		ctx, c := t.Context(), servers.Connect(t)
+		whole := must[*client.Table](t)(c.Table(ctx, "flights"))
+		revision := must[message.ID](t)(must[*client.Map](t)(c.Map(ctx, "flights", "stock")).Put(ctx, "tin", []byte("7")))
+		check(t, "the running table", whole.Wait(ctx, revision), client.ErrKindMismatch)
+		check(t, "a new table", second(c.Table(ctx, "flights")), client.ErrKindMismatch)
+		_, found, err := must[*client.Table](t)(c.Table(ctx, "flights", client.OfLastValues("stock"))).Get("tin")
+		if !found {
+			t.Errorf("the table of the map lacks its key: %v", err)
+		}
+	})
+}

@@ -151,7 +151,7 @@ func (d *recordReader) retype(p *scanner, at int) error {
 
 func (d *recordReader) take(p *scanner, at int, name string) (err error) {
 	switch name {
-	case "store", "durables", "id", "version", "stamp", "count", "lost", "amqp":
+	case "store", "durables", "maps", "id", "version", "stamp", "count", "lost", "amqp":
 		if d.place == "" {
 			d.place, d.placeAt = name, at
 		}

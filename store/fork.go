@@ -237,7 +237,7 @@ func (m *Machine) describe(about *statefile.Manifest) {
 	if m.level < LevelFork {
 		return
 	}
-	about.LastToken, about.Histories = m.rosters.token, nil
+	about.LastToken, about.Histories, about.IndependentMaps = m.rosters.token, nil, m.independentMaps(about.Stores)
 	for _, saved := range about.Stores {
 		if s, _ := m.StoreByName(saved.Name); len(s.s.history.forks) > 0 || s.s.history.reused != 0 {
 			if about.Histories == nil {

@@ -1,8 +1,11 @@
 package store
 
 import (
+	"slices"
+
 	statepb "github.com/perdure/perdure/api/state/v1"
 	"github.com/perdure/perdure/durable"
+	"github.com/perdure/perdure/store/statefile"
 )
 
 // A put is a publish, so all keyed durables of a store get it, and its queues too. A program that opens two maps does not expect that.
@@ -54,6 +57,27 @@ func (d *durableState) sharers() []*durableState {
 	}
 	return d.store.sharing
 }
+
+// independentMaps returns [statefile.Manifest.IndependentMaps].
+func (m *Machine) independentMaps(stores []statefile.StoreSummary) (names map[string][]string) {
+	for _, saved := range stores {
+		v, _ := m.StoreByName(saved.Name)
+		for _, d := range v.s.keyed {
+			if !d.independent {
+				continue
+			}
+			if names == nil {
+				names = map[string][]string{}
+			}
+			names[saved.Name] = append(names[saved.Name], d.name)
+		}
+		slices.Sort(names[saved.Name])
+	}
+	return names
+}
+
+// HasIndependentMaps reports whether some ids of the store may belong to puts that reached only their maps.
+func (v Store) HasIndependentMaps() bool { return len(v.s.keyed) > len(v.s.sharing) }
 
 // Independent reports whether the durable is a map that only its own puts reach.
 func (v Durable) Independent() bool { return v.d.independent }

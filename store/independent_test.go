@@ -1,6 +1,7 @@
 package store
 
 import (
+	"bytes"
 	"fmt"
 	"math/rand/v2"
 	"testing"
@@ -8,6 +9,7 @@ import (
 	statepb "github.com/perdure/perdure/api/state/v1"
 	"github.com/perdure/perdure/durable"
 	"github.com/perdure/perdure/message"
+	"github.com/perdure/perdure/store/statefile"
 )
 
 const (
@@ -133,5 +135,34 @@ func BenchmarkIndependentPut(b *testing.B) {
 				r.m.Dead(func(uint64) {})
 			}
 		})
+	}
+}
+
+// A recovery must not take a publish for acknowledged because a map lacks it, and must keep puts from retention.
+func TestRemainsOfIndependentMaps(t *testing.T) {
+	r := newRig(t)
+	r.want(OK, AppendRaise(nil, LevelIndependentMaps))
+	r.define(&statepb.Store{}, &statepb.StoreRules{IndependentMaps: true, All: &statepb.Rules{}}, keyedDurable(firstMap, "stock", durable.KindMap))
+	batch, bodies := keyBatch(t, 1, "tin"), map[uint64][]byte{}
+	var ids []message.ID
+	for _, into := range []uint64{0, firstMap} {
+		c := putInto(into, batch)
+		ids = append(ids, r.want(OK, c).First)
+		bodies[r.index] = append(make([]byte, 100), c...)
+	}
+	var file bytes.Buffer
+	_, _, err := r.m.Save(&file, statefile.Manifest{}, func(entry uint64) ([]byte, error) { return bodies[entry], nil })
+	if err != nil {
+		t.Fatal(err)
+	}
+	all, err := ReadRemains(&file, map[string]func(message.ID) bool{"flights": func(message.ID) bool { return true }})
+	if err != nil {
+		t.Fatal(err)
+	}
+	b, _ := message.ParseBatch(batch)
+	published, acknowledged := all["flights"].Message(b, 0, ids[0])
+	put, _ := all["flights"].Message(b, 0, ids[1])
+	if acknowledged || published.Unretained || !put.Unretained {
+		t.Errorf("the publish is %+v, and acknowledged: %v; the put is %+v", published, acknowledged, put)
 	}
 }

@@ -20,6 +20,8 @@ type Remains struct {
 	durables []*remainingDurable
 	pages    storeExtensions
 	sent     *Publications
+
+	independent []string // its maps that no publish reaches
 }
 
 // Publications is what a saved state remembers of the batches that publishers have sent to one store, by their first ids.
@@ -83,6 +85,7 @@ type remainingDurable struct {
 	keys    map[message.ID]string // of the messages that are cut off
 	deleted []LostMessage
 	changed map[string]bool // the keys of both
+	alone   bool            // it is an independent map
 }
 
 // ReadRemains reads a whole state. cut has a function for each store that the caller asks for. It reports whether an id is cut off.
@@ -98,11 +101,13 @@ func ReadRemains(in io.Reader, cut map[string]func(message.ID) bool) (map[string
 		switch r := r.(type) {
 		case *statefile.Store:
 			s := &Remains{cut: cut[r.Name], level: Level(file.Manifest().Level), time: file.Manifest().Time, sent: newPublications(cut[r.Name])}
+			s.independent = file.Manifest().IndependentMaps[r.Name]
 			if stores = append(stores, s); s.cut != nil {
 				all[r.Name] = s
 			}
 		case *statefile.Durable:
 			d := &remainingDurable{Remains: stores[r.Store], name: r.Name, keys: map[message.ID]string{}, changed: map[string]bool{}}
+			d.alone = slices.Contains(d.independent, r.Name)
 			if durables, d.durables = append(durables, d), append(d.durables, d); r.Matcher != "" {
 				d.matcher, err = message.ParseMatcher(r.Matcher)
 			}
@@ -187,13 +192,14 @@ func (r *Remains) Message(b message.Batch, i int, id message.ID) (l LostMessage,
 		case d.name == statefile.RetainedName:
 		case d.pending.Contains(id):
 			l.Durables, backlog = append(l.Durables, d.name), backlog || outlet
+			l.Unretained = l.Unretained || d.alone && !r.Retains(id)
 			if key, ok := d.keys[id]; ok {
 				if l.Keys == nil {
 					l.Keys = map[string]string{}
 				}
 				l.Keys[d.name] = key
 			}
-		case !outlet && !acknowledged && id > d.rematch.through:
+		case !outlet && !d.alone && !acknowledged && id > d.rematch.through:
 			acknowledged = d.matcher.All() || d.matcher.Match(b, i)
 		}
 	}

@@ -29,8 +29,7 @@ type batch struct {
 
 	puts     map[string][]*message.Message // by independent map; a batch with nothing else has the number 0
 	putBytes int
-	onlyPut  int    // lines that are not among the messages
-	missing  string // see mapping.missing
+	onlyPut  int // lines that are not among the messages
 }
 
 // batcher cuts an input into batches. Only the input and the head of the session decide where a batch
@@ -56,7 +55,6 @@ type batcher struct {
 	first, last int                 // lines of held
 	into        []string            // the maps that get held
 	published   bool                // held is not only for these
-	missing     string              // of held
 
 	warnings []string // of the last batch that each has seen; the caller of each owns them
 }
@@ -137,9 +135,9 @@ func (b *batcher) read() error {
 		b.first, b.last = b.in.Line()
 		b.lost, err = b.lostOf(m)
 	}
-	var durables []string
+	var durables, maps []string
 	if err == nil && b.lost == nil && (b.queues != nil || b.maps != nil) {
-		durables, err = b.in.Durables()
+		durables, maps, err = b.in.Holders()
 	}
 	if err == nil && b.lost == nil && b.queues != nil {
 		err = b.address(m, durables)
@@ -155,8 +153,8 @@ func (b *batcher) read() error {
 	case err != nil:
 		return fmt.Errorf("%s: %w", b.name, err)
 	}
-	b.held, b.missing = m, b.maps.missing(m, durables)
-	b.into, b.published = b.maps.sort(durables)
+	b.held = m
+	b.into, b.published = b.maps.sort(durables, maps)
 	b.raw = append(b.raw[:0], b.in.Raw()...)
 	if err := b.subject.Apply(m); err != nil {
 		return refusal(invalidArgument, err, "%s:%d: %v", b.name, b.first, err)

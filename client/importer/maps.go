@@ -10,10 +10,11 @@ import (
 	"github.com/perdure/perdure/message"
 )
 
-// No publish reaches an independent map. So a line whose durables name such a map becomes a put into it, and is published only if it
-// names another durable too. For example, an export of the maps stock and price returns each value to its own map.
+// No publish reaches an independent map. So the import puts a line into each such map that its durables name, and publishes it only if it
+// names another durable too. It creates the maps that the export has marked. For example, an export of the maps stock and price
+// returns each value to its own map.
 //
-// The puts of a batch precede its messages, so a stored batch proves that its puts are done. Other puts are repeated by the next run.
+// The session file records how far the puts have come, so the next run repeats at most those of one batch.
 
 // mapping has the durables of a store with independent maps. true marks a map.
 type mapping map[string]bool
@@ -29,26 +30,14 @@ func (t *Target) mapping() mapping {
 	return t.limits.durables
 }
 
-// sort returns the maps that a line names, and whether it is to be published.
-func (m mapping) sort(durables []string) (into []string, published bool) {
+// sort returns the maps that a line names, and whether it is to be published. marked are those that the export calls maps.
+func (m mapping) sort(durables, marked []string) (into []string, published bool) {
 	for _, name := range durables {
-		if m[name] {
+		if m[name] || m != nil && slices.Contains(marked, name) {
 			into = append(into, name)
 		}
 	}
 	return into, len(into) == 0 || len(into) < len(durables)
-}
-
-// missing returns the name of a durable that may be a map, if the store has none of the durables of a line.
-func (m mapping) missing(line *message.Message, durables []string) string {
-	exists := func(name string) bool {
-		_, ok := m[name]
-		return ok
-	}
-	if m == nil || line.Key == "" || len(durables) == 0 || slices.ContainsFunc(durables, exists) {
-		return ""
-	}
-	return durables[0]
 }
 
 // addPuts adds the held message to the puts of a batch.
@@ -63,20 +52,21 @@ func (b *batcher) addPuts(out *batch) {
 	if !b.published {
 		out.onlyPut++
 	}
-	if out.missing == "" {
-		out.missing = b.missing
-	}
 }
 
-// put carries out the puts of a batch.
-func (r *run) put(ctx context.Context, b *batch) error {
-	if b.missing != "" && !r.warnedOfMaps {
-		r.warnedOfMaps = true
-		r.warnings = append(r.warnings, fmt.Sprintf("%s:%d: the store has no durable %q, so the import has published its lines; "+
-			"if it is a map, create it with perdure durable create --type map, and import its lines again", r.input.name, b.first, b.missing))
+// put carries out the puts of a batch, and reports its lines that are not published.
+func (r *run) put(ctx context.Context, b *batch, sent chan<- sentBatch) error {
+	switch done := r.session.put; {
+	case b.puts == nil:
+		return nil
+	case b.last == done.Put && b.sum != done.Sum:
+		return refusal(invalidArgument, nil, "%s has changed: its first %d lines are imported, and differ from the present ones", r.input.name, done.Put)
+	case b.last <= done.Put:
+		r.known += b.onlyPut
+		return nil
 	}
 	for _, name := range slices.Sorted(maps.Keys(b.puts)) {
-		m, err := r.client.Map(ctx, r.endpoint, name, client.MustExist())
+		m, err := r.client.Map(ctx, r.endpoint, name)
 		if err == nil {
 			err = m.PutMessages(ctx, b.puts[name]...)
 		}
@@ -84,6 +74,13 @@ func (r *run) put(ctx context.Context, b *batch) error {
 			return fmt.Errorf("%s, lines %d to %d: %w", r.input.name, b.first, b.last, err)
 		}
 	}
-	r.onlyPut += b.onlyPut
-	return nil
+	if b.onlyPut > 0 {
+		last := b.last
+		if len(b.messages) > 0 { // the lines count as done only with these
+			last = b.first
+		}
+		receipt := client.Receipt{Store: r.input.store, Confirmed: true, Interested: true}
+		sent <- sentBatch{Pending: settled(receipt), first: b.first, last: last, messages: b.onlyPut}
+	}
+	return r.session.append(sessionLine{Put: b.last, Sum: b.sum})
 }

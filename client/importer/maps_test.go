@@ -4,6 +4,7 @@ package importer
 
 import (
 	"fmt"
+	"path/filepath"
 	"strings"
 	"testing"
 
@@ -30,27 +31,41 @@ func testValuesReturn(t *testing.T) {
 	}
 	var lines strings.Builder
 	line := func(key, body, durables string) {
-		fmt.Fprintf(&lines, `{"store":"default","durables":[%s],"key":%q,"body":%q}`+"\n", durables, key, body)
+		fmt.Fprintf(&lines, `{"store":"default","durables":[%s],"key":%q,"fields":{},"headers":{},"body":%q}`+"\n", durables, key, body)
 	}
 	line("tin", "7", `"stock"`)
 	line("tin", "3300", `"price"`)
 	line("tin", "an order", `"default"`)
 	line("gold", "both", `"default","stock"`)
-	line("lead", "1", `"weights"`)
+	lines.WriteString(`{"store":"default","durables":["weights"],"maps":["weights"],"key":"lead","fields":{},"headers":{},"body":"1"}` + "\n")
 	for i := range 3 { // these need batches of their own
 		line(fmt.Sprint(i), strings.Repeat("x", 600_000), `"price"`)
 	}
 	to, err := Find(ctx, c, "", "default")
 	check(err)
-	i, err := New("export.jsonl", strings.NewReader(lines.String()), Options{})
-	check(err)
-	defer i.Close()
-	report, err := i.Run(ctx, c, to)
-	check(err)
-	if report.Published != 8 || len(i.Warnings()) != 1 || !strings.Contains(i.Warnings()[0], `no durable "weights"`) {
-		t.Errorf("%+v, with the warnings %q", report, i.Warnings())
+	options := Options{Session: filepath.Join(t.TempDir(), "session")}
+	run := func(text string) (*Report, error) {
+		i, err := New("export.jsonl", strings.NewReader(text), options)
+		check(err)
+		defer i.Close()
+		return i.Run(ctx, c, to)
 	}
-	for _, want := range [][3]string{{"stock", "tin", "7"}, {"price", "tin", "3300"}, {"stock", "gold", "both"}, {"price", "gold", ""}, {"price", "2", "xxxx"}} {
+	first, err := run(lines.String() + "a bad line\n")
+	if err == nil || !first.Resumable {
+		t.Fatalf("%+v, %v", first, err)
+	}
+	_, err = maps["stock"].Put(ctx, "tin", []byte("8")) // the next run must not replace this
+	check(err)
+	second, err := run(lines.String())
+	check(err)
+	if first.Published+second.Published != 8 || second.Skipped != first.Published {
+		t.Errorf("the runs report %+v and %+v", first, second)
+	}
+	maps["weights"], err = c.Map(ctx, "default", "weights", client.MustExist())
+	check(err)
+	for _, want := range [][3]string{
+		{"weights", "lead", "1"}, {"stock", "tin", "8"}, {"price", "tin", "3300"}, {"stock", "gold", "both"}, {"price", "gold", ""}, {"price", "2", "xxxx"},
+	} {
 		e, err := maps[want[0]].Get(ctx, want[1])
 		check(err)
 		if got := fmt.Sprintf("%.4s", e.Value); got != want[2] {
@@ -59,7 +74,7 @@ func testValuesReturn(t *testing.T) {
 	}
 	queue, err := c.Admin().Durable(ctx, "default", "default")
 	check(err)
-	if queue.Pending != 3 {
-		t.Errorf("the queue has %d messages, want 3", queue.Pending)
+	if queue.Pending != 2 {
+		t.Errorf("the queue has %d messages, want 2", queue.Pending)
 	}
 }

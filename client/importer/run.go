@@ -134,11 +134,9 @@ type run struct {
 	recovered client.Recovery // of the lost messages in the input
 	linked    bool            // as in Target
 	inFlight  [2]int          // the first and the last lost line that this run has stored without its old id
-	known     int             // lost messages that the store had again
+	known     int             // lost messages that the store had again, and puts of an earlier run
 
-	endpoint     string
-	onlyPut      int // lines that this run has put into maps, and has not published
-	warnedOfMaps bool
+	endpoint string
 
 	// awaitOutcomes sets these; others read them when it has returned.
 	report Report
@@ -165,11 +163,9 @@ func (r *run) publish(ctx context.Context) error {
 	}()
 	skipped, skippedLine := 0, 0
 	stopped := r.input.each(publishing, func(b *batch) error {
-		if b.number == 0 || b.number > max(r.stored, r.session.confirmed) {
-			err := r.put(publishing, b)
-			if err != nil || len(b.messages) == 0 {
-				return err
-			}
+		err := r.put(publishing, b, sent)
+		if err != nil || len(b.messages) == 0 {
+			return err
 		}
 		if b.lost != nil {
 			return r.recover(publishing, b, sent)
@@ -191,14 +187,13 @@ func (r *run) publish(ctx context.Context) error {
 			return r.recover(publishing, b.asLost(r.input.store, receipt), sent)
 		}
 		if b.number <= r.stored {
-			skipped, skippedLine = skipped+len(b.messages)+b.onlyPut, b.last
+			skipped, skippedLine = skipped+len(b.messages), b.last
 			return nil
 		}
 		return r.send(publishing, b, sent)
 	})
 	close(sent)
 	<-done
-	r.report.Published += r.onlyPut
 	r.warnOfLinks()
 	r.warnOfExpired()
 	r.report.Skipped, r.report.SkippedLine = skipped+r.known, skippedLine

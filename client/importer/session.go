@@ -80,6 +80,8 @@ type sessionLine struct {
 	Lineage uint64 `json:"lineage,omitempty"` // of the store, when the batch was sent
 	LastID  uint64 `json:"last_id,omitempty"` // of the confirmed batch
 	Alias   uint64 `json:"alias,omitempty"`   // of a batch that was in flight at a fork, in place of LastID
+
+	Put int `json:"put,omitempty"` // the last line whose puts into maps are done; Sum goes with it
 }
 
 // session is a session file and its content.
@@ -91,6 +93,7 @@ type session struct {
 	confirmed uint64                 // the highest
 	stored    uint64                 // the last batch that the store has; confirmed, until the store has answered
 	lost      map[uint64]sessionLine // the receipts of the batches that return through a recovery, by number
+	put       sessionLine            // the last one with Put
 	file      *os.File               // to append to; nil until open
 	size      int64                  // of the complete lines
 }
@@ -149,6 +152,9 @@ func (s *session) read(n int, text []byte) error {
 	}
 	if line.Sent > 0 {
 		s.marks = append(s.marks, line)
+	}
+	if line.Put > 0 {
+		s.put = line
 	}
 	if line.Confirmed > 0 {
 		s.receipts, s.confirmed = append(s.receipts, line), max(s.confirmed, line.Confirmed)

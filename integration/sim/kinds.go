@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"encoding/binary"
 	"fmt"
+	"slices"
 	"time"
 
 	statepb "github.com/perdure/perdure/api/state/v1"
@@ -156,7 +157,7 @@ func (k *kinds) define() {
 	if w.independent {
 		maps := w.definition.Stores[mapStore-1]
 		maps.Durables = append(maps.Durables, &statepb.Durable{Id: otherDurable, Name: "other", Kind: uint32(durable.KindMap)})
-		k.rules.Stores = append(k.rules.Stores, &statepb.StoreRules{Store: mapStore, IndependentMaps: true})
+		k.rules.Stores = slices.Insert(k.rules.Stores, mapStore-1, &statepb.StoreRules{Store: mapStore, IndependentMaps: true})
 	}
 }
 

@@ -143,7 +143,7 @@ func (r *Reader) column(i int, name string) (column, error) {
 		}}, nil
 	case !strings.HasPrefix(name, "_"):
 		return fieldColumn(name)
-	case slices.Contains(placeColumns, name) || name == columnLost:
+	case slices.Contains(placeColumns, name) || name == columnLost || name == columnMaps:
 		if !slices.ContainsFunc(r.cells, func(c cell) bool { return slices.Contains(contentColumns, strings.ToLower(string(c.text))) }) {
 			return column{}, fmt.Errorf("%w: in an export it says where a message was, and this file has no column of an export "+
 				"with what was in it, such as _fields or _body: name it without '_' to make it a field", message.ErrName)

@@ -1,7 +1,9 @@
 package portable
 
 import (
+	"bytes"
 	"encoding/json"
+	"errors"
 	"fmt"
 
 	"github.com/perdure/perdure/message"
@@ -9,18 +11,27 @@ import (
 
 // Durables returns the durables that had not acknowledged the record that Next has just returned. It returns nil if the record does not say that.
 func (r *Reader) Durables() ([]string, error) {
-	var place struct{ Durables []string }
-	var err error
-	if r.format == JSONLines {
+	durables, _, err := r.Holders()
+	return durables, err
+}
+
+// Holders is Durables, and also returns those of the durables that are independent maps.
+func (r *Reader) Holders() (durables, maps []string, err error) {
+	var place struct{ Durables, Maps []string }
+	if r.format == JSONLines && bytes.Contains(r.raw, []byte(`"durables"`)) {
 		err = json.Unmarshal(r.raw[r.began:], &place)
 	}
 	for i, c := range r.columns {
-		if r.format == CSV && c.name == columnDurables && len(r.cells[i].text) > 0 {
-			err = json.Unmarshal(r.cells[i].text, &place.Durables)
+		switch {
+		case r.format != CSV, len(r.cells[i].text) == 0:
+		case c.name == columnDurables:
+			err = errors.Join(err, json.Unmarshal(r.cells[i].text, &place.Durables))
+		case c.name == columnMaps:
+			err = errors.Join(err, json.Unmarshal(r.cells[i].text, &place.Maps))
 		}
 	}
 	if err != nil {
-		return nil, r.wrong(0, fmt.Errorf("%w: durables must be a list of names", message.ErrValue))
+		return nil, nil, r.wrong(0, fmt.Errorf("%w: durables and maps must be lists of names", message.ErrValue))
 	}
-	return place.Durables, nil
+	return place.Durables, place.Maps, nil
 }

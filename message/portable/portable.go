@@ -45,6 +45,7 @@ func FindFormat(name, file string) (Format, error) {
 type Record struct {
 	Store    string
 	Durables []string // that have not acknowledged it
+	Maps     []string // those of them that are independent maps; CSV has the column if this is not nil in the first record
 	ID       message.ID
 	Stamp    time.Time
 	Count    uint64 // deliveries that ended without an acknowledgement
@@ -95,6 +96,7 @@ const (
 	columnStamp     = "_stamp"
 	columnCount     = "_count"
 	columnLost      = "_lost"
+	columnMaps      = "_maps"
 	columnKey       = "_key"
 	columnTTL       = "_ttl"
 	columnDeliverAt = "_deliver_at"

@@ -18,6 +18,7 @@ type Writer struct {
 	sheet   bool // see ForSpreadsheet
 	headed  bool
 	lost    bool // the first record has a Lost, so CSV has its column
+	maps    bool // the same for Maps
 	buf     []byte
 	cell    []byte
 	guarded []byte
@@ -37,6 +38,7 @@ func (w *Writer) Write(r *Record) error {
 	w.buf = w.buf[:0]
 	if w.csv {
 		w.lost = w.lost || !w.headed && r.Lost != nil
+		w.maps = w.maps || !w.headed && r.Maps != nil
 		w.head()
 		w.row(r)
 	} else {
@@ -61,6 +63,9 @@ func (w *Writer) Close() error {
 func (w *Writer) object(r *Record) {
 	b := append(message.AppendText(append(w.buf, `{"store":`...), r.Store), `,"durables":`...)
 	b = appendNames(b, r.Durables)
+	if len(r.Maps) > 0 {
+		b = appendNames(append(b, `,"maps":`...), r.Maps)
+	}
 	b = strconv.AppendUint(append(b, `,"id":`...), uint64(r.ID), 10)
 	b = append(r.Stamp.UTC().AppendFormat(append(b, `,"stamp":"`...), time.RFC3339Nano), '"')
 	b = strconv.AppendUint(append(b, `,"count":`...), r.Count, 10)
@@ -94,6 +99,9 @@ func (w *Writer) head() {
 		}
 		if w.buf = append(w.buf, strings.Join(columns, ",")...); w.lost {
 			w.buf = append(w.buf, ","+columnLost...)
+		}
+		if w.maps {
+			w.buf = append(w.buf, ","+columnMaps...)
 		}
 		w.buf = append(w.buf, '\n')
 	}
@@ -137,6 +145,9 @@ func (w *Writer) row(r *Record) {
 	}
 	if w.lost {
 		w.put(r.Lost.appendTo(w.cell[:0]))
+	}
+	if w.maps {
+		w.put(appendNames(w.cell[:0], r.Maps))
 	}
 	w.buf[len(w.buf)-1] = '\n'
 }

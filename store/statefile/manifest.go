@@ -29,6 +29,8 @@ type Manifest struct {
 	LastToken uint64 `json:"last_token,omitempty"`
 	// Histories are those of the stores whose ids have jumped, or were restored. The keys are names.
 	Histories map[string]History `json:"histories,omitempty"`
+	// IndependentMaps has the names of those maps, by store.
+	IndependentMaps map[string][]string `json:"independent_maps,omitempty"`
 	// Lineages are those of the stores, by name. The state with which an epoch begins has them, and after release 0.5.0 also that of a suspended cluster.
 	Lineages map[string]uint64 `json:"lineages,omitempty"`
 	Summary

@@ -6668,17 +6668,18 @@ func (x *BrowseResponse) GetBatch() []byte {
 }
 
 type BrowseOpened struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Server        string                 `protobuf:"bytes,1,opt,name=server,proto3" json:"server,omitempty"` // which answers
-	Store         string                 `protobuf:"bytes,2,opt,name=store,proto3" json:"store,omitempty"`
-	LastId        uint64                 `protobuf:"varint,3,opt,name=last_id,json=lastId,proto3" json:"last_id,omitempty"` // the last message that the browser gets is not above it
-	Lineage       uint64                 `protobuf:"fixed64,4,opt,name=lineage,proto3" json:"lineage,omitempty"`            // of the store, never 0. While it is the same, an id names the same message.
-	HeartbeatMs   uint64                 `protobuf:"varint,5,opt,name=heartbeat_ms,json=heartbeatMs,proto3" json:"heartbeat_ms,omitempty"`
-	TimeoutMs     uint64                 `protobuf:"varint,6,opt,name=timeout_ms,json=timeoutMs,proto3" json:"timeout_ms,omitempty"`
-	Forks         []*Fork                `protobuf:"bytes,7,rep,name=forks,proto3" json:"forks,omitempty"` // of the store
-	Free          bool                   `protobuf:"varint,8,opt,name=free,proto3" json:"free,omitempty"`  // as requested; earlier servers ignore the request
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	state           protoimpl.MessageState `protogen:"open.v1"`
+	Server          string                 `protobuf:"bytes,1,opt,name=server,proto3" json:"server,omitempty"` // which answers
+	Store           string                 `protobuf:"bytes,2,opt,name=store,proto3" json:"store,omitempty"`
+	LastId          uint64                 `protobuf:"varint,3,opt,name=last_id,json=lastId,proto3" json:"last_id,omitempty"` // the last message that the browser gets is not above it
+	Lineage         uint64                 `protobuf:"fixed64,4,opt,name=lineage,proto3" json:"lineage,omitempty"`            // of the store, never 0. While it is the same, an id names the same message.
+	HeartbeatMs     uint64                 `protobuf:"varint,5,opt,name=heartbeat_ms,json=heartbeatMs,proto3" json:"heartbeat_ms,omitempty"`
+	TimeoutMs       uint64                 `protobuf:"varint,6,opt,name=timeout_ms,json=timeoutMs,proto3" json:"timeout_ms,omitempty"`
+	Forks           []*Fork                `protobuf:"bytes,7,rep,name=forks,proto3" json:"forks,omitempty"`                                             // of the store
+	Free            bool                   `protobuf:"varint,8,opt,name=free,proto3" json:"free,omitempty"`                                              // as requested; earlier servers ignore the request
+	IndependentMaps bool                   `protobuf:"varint,9,opt,name=independent_maps,json=independentMaps,proto3" json:"independent_maps,omitempty"` // the store has some, so an id may belong to a put that no other durable got
+	unknownFields   protoimpl.UnknownFields
+	sizeCache       protoimpl.SizeCache
 }
 
 func (x *BrowseOpened) Reset() {
@@ -6763,6 +6764,13 @@ func (x *BrowseOpened) GetForks() []*Fork {
 func (x *BrowseOpened) GetFree() bool {
 	if x != nil {
 		return x.Free
+	}
+	return false
+}
+
+func (x *BrowseOpened) GetIndependentMaps() bool {
+	if x != nil {
+		return x.IndependentMaps
 	}
 	return false
 }
@@ -20299,7 +20307,7 @@ const file_api_perdure_v1_perdure_proto_rawDesc = "" +
 	"\bdelivery\x18\x03 \x01(\v2\x14.perdure.v1.DeliveryR\bdelivery\x12\x14\n" +
 	"\x05moved\x18\x04 \x03(\x04R\x05moved\x12\x19\n" +
 	"\bmoved_by\x18\x05 \x01(\x12R\amovedBy\x12\x14\n" +
-	"\x05batch\x18\x0f \x01(\fR\x05batch\"\xed\x01\n" +
+	"\x05batch\x18\x0f \x01(\fR\x05batch\"\x98\x02\n" +
 	"\fBrowseOpened\x12\x16\n" +
 	"\x06server\x18\x01 \x01(\tR\x06server\x12\x14\n" +
 	"\x05store\x18\x02 \x01(\tR\x05store\x12\x17\n" +
@@ -20309,7 +20317,8 @@ const file_api_perdure_v1_perdure_proto_rawDesc = "" +
 	"\n" +
 	"timeout_ms\x18\x06 \x01(\x04R\ttimeoutMs\x12&\n" +
 	"\x05forks\x18\a \x03(\v2\x10.perdure.v1.ForkR\x05forks\x12\x12\n" +
-	"\x04free\x18\b \x01(\bR\x04free\"-\n" +
+	"\x04free\x18\b \x01(\bR\x04free\x12)\n" +
+	"\x10independent_maps\x18\t \x01(\bR\x0findependentMaps\"-\n" +
 	"\x0fGetRealmRequest\x12\x1a\n" +
 	"\brevision\x18\x01 \x01(\x04R\brevision\"\xa8\x01\n" +
 	"\x10GetRealmResponse\x12\x1a\n" +

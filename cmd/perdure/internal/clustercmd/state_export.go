@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"slices"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -106,6 +107,7 @@ func (f *StateFile) Records(meter *cli.Meter, sel statefile.Selection) (_ *state
 	if err != nil {
 		return nil, nil, fmt.Errorf("%s: %w", f.Name(), err)
 	}
+	mapsAmong := independentMaps(manifest)
 	return manifest, func(yield func(*portable.Record) error) error {
 		f.Show(meter, "exporting")
 		in, err := f.Start()
@@ -115,10 +117,26 @@ func (f *StateFile) Records(meter *cli.Meter, sel statefile.Selection) (_ *state
 		return statefile.Export(in, sel, func(m *statefile.Message) error {
 			return yield(&portable.Record{
 				Store: m.Store, Durables: m.Durables, ID: m.ID, Stamp: time.Unix(0, m.Stamp), Count: uint64(m.Ended), Message: &m.Message,
-				Postponed: delays.Postponed(m),
+				Postponed: delays.Postponed(m), Maps: mapsAmong(m),
 			})
 		})
 	}, nil
+}
+
+// independentMaps returns a function that finds the independent maps among the durables of a message. Its result is nil if the file has none.
+func independentMaps(manifest *statefile.Manifest) func(*statefile.Message) []string {
+	maps := map[[2]string]bool{}
+	for store, names := range manifest.IndependentMaps {
+		for _, name := range names {
+			maps[[2]string{store, name}] = true
+		}
+	}
+	return func(m *statefile.Message) []string {
+		if len(maps) == 0 {
+			return nil
+		}
+		return slices.DeleteFunc(append([]string{}, m.Durables...), func(name string) bool { return !maps[[2]string{m.Store, name}] })
+	}
 }
 
 // print prints the records that fill writes.

@@ -25,7 +25,8 @@ func stateSalvageCommand(p *cli.Program) *cobra.Command {
 			"of a server's data directory. Use it as the last resort, if no other server and no backup has the messages.\n" +
 			"Stop the server first. The command changes nothing.\n\n" +
 			"The output may also have messages that were acknowledged, deleted or never confirmed, and loaded ones twice.\n" +
-			"It numbers the messages of each store from 1, because their ids are unknown. perdure store import publishes it again.",
+			"It numbers the messages of each store from 1, because their ids are unknown. perdure store import publishes it again,\n" +
+			"so first take out the values of independent maps, which look like other messages here.",
 		Example: "  perdure state salvage data/sync --store flights",
 		Args:    cli.OneArg("DIR"),
 	}

@@ -41,7 +41,8 @@ func storeImportCommand(p *cli.Program) *cobra.Command {
 			"messages that were in flight may then be stored twice. Lines that a promotion has lost\n" +
 			"are stored once, by this command or by cluster recover. If the store cannot take lost lines in that\n" +
 			"way, the command names them, and --new-session publishes them again.\n\n" +
-			"A store takes its own lines of site lost as cluster recover does: once, and only for their durables.",
+			"A store takes its own lines of site lost as cluster recover does: once, and only for their durables.\n" +
+			"In a store with independent maps, each exported value is put into its map, and replaces the present one.",
 		Example: "  perdure store import flights flights.jsonl\n" +
 			"  perdure store import flights flights.csv -o json\n" +
 			"  perdure store import flights flights.csv --dry-run\n" +

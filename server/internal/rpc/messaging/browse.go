@@ -43,6 +43,7 @@ type browsing struct {
 	matcher   *message.Matcher
 	lineage   uint64
 	forks     []*perdurepb.Fork
+	hasMaps   bool   // independent ones
 	left      uint64 // messages to send; 0 is no limit
 	beat      time.Duration
 	sent      time.Time // the last frame
@@ -112,7 +113,7 @@ func (b *browsing) run(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	opened.LastId, opened.Lineage, opened.Forks = uint64(b.reading.Until), b.lineage, b.forks
+	opened.LastId, opened.Lineage, opened.Forks, opened.IndependentMaps = uint64(b.reading.Until), b.lineage, b.forks, b.hasMaps
 	if err := b.send(&perdurepb.BrowseResponse{Opened: opened}); err != nil {
 		return err
 	}
@@ -174,7 +175,7 @@ func (b *browsing) look(ctx context.Context) (found []store.Found, next message.
 			err = fault.Newf(perdurepb.Reason_REASON_EPOCH_CHANGED, "the cluster of store %s was formed again while the store was read, and has lost message %v; begin again", t.Store.Name, b.reading.Until)
 			return
 		}
-		b.lineage, b.forks = lineage, forksProto(st)
+		b.lineage, b.forks, b.hasMaps = lineage, forksProto(st), st.HasIndependentMaps()
 		if b.reading.Until == 0 {
 			b.reading.Until = st.LastID()
 		} else if b.reading.Until > st.LastID() { // possible only if staleness is allowed
