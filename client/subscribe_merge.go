@@ -1,6 +1,7 @@
 package client
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"iter"
@@ -103,11 +104,11 @@ func (m *Merged) Err() error {
 
 // Drain drains all subscriptions at once: see [Subscription.Drain].
 func (m *Merged) Drain(ctx context.Context) error {
-	callers := map[*Subscription]*consumer{}
+	var caller *consumer
 	for _, s := range m.subs {
-		callers[s] = s.callingConsumer()
+		caller = cmp.Or(caller, s.callingConsumer())
 	}
-	return m.end(func(s *Subscription) error { return s.drainFrom(ctx, callers[s]) })
+	return m.end(func(s *Subscription) error { return s.drainFrom(ctx, caller) })
 }
 
 // Close closes all subscriptions at once: see [Subscription.Close].

@@ -31,6 +31,8 @@ type worker struct {
 		armed   bool
 		running Delivery // zero if no handler runs, or if its loss is reported
 		began   time.Duration
+		respite time.Time               // until then, no ack_timeout passes
+		stood   bool                    // the cluster was suspended when the timeout last passed
 		cancel  context.CancelCauseFunc // nil without CancelOnLoss
 	}
 }
@@ -81,7 +83,7 @@ func (w *worker) call(d Delivery) error {
 		began = time.Since(w.born)
 	}
 	w.mu.Lock()
-	w.mu.running, w.mu.began, w.mu.cancel = d, began, cancel
+	w.mu.running, w.mu.began, w.mu.cancel, w.mu.stood = d, began, cancel, false
 	if !w.mu.armed {
 		w.mu.armed = true
 		w.mu.timer.Reset(checkEvery)
@@ -115,11 +117,8 @@ func (w *worker) measure(took time.Duration) {
 // check looks at the running handler.
 func (w *worker) check() {
 	w.mu.Lock()
-	d, began, cancel := w.mu.running, w.born.Add(w.mu.began), w.mu.cancel
-	var why string
-	if d.c != nil {
-		why = d.c.sub.lossOf(d, began)
-	}
+	why := w.loss()
+	d, cancel := w.mu.running, w.mu.cancel
 	w.mu.armed = d.c != nil && why == ""
 	if w.mu.armed {
 		w.mu.timer.Reset(checkEvery)
@@ -137,25 +136,57 @@ func (w *worker) check() {
 	s.c.cfg.log.Warn("a running handler has lost its message", "endpoint", s.endpoint, "id", d.id.String(), "why", why)
 }
 
-// lossOf returns why the program no longer has a delivery that it got at some time, or "".
-func (s *Subscription) lossOf(d Delivery, got time.Time) string {
-	if d.c.passed || d.event() != nil { // nobody else gets these
+// loss returns why the running handler no longer has its message, or "". The caller holds the lock, but not during a question.
+//
+// A suspension stops the ack_timeout, and only the leader knows of it. So the worker asks before it trusts its own clock.
+// After a suspension, the handler gets a whole ack_timeout again.
+func (w *worker) loss() string {
+	d := w.mu.running
+	if d.c == nil {
 		return ""
+	}
+	s := d.c.sub
+	why, byClock := s.lossOf(d, w.born.Add(w.mu.began))
+	if !byClock {
+		return why
+	}
+	if time.Now().Before(w.mu.respite) {
+		return ""
+	}
+	w.mu.Unlock()
+	route, err := s.c.askLeader(s.endpoint, d.c.link.address)
+	w.mu.Lock()
+	if w.mu.running != d {
+		return ""
+	}
+	stands := isRetryable(err) || route.GetState().GetSuspended()
+	if stands || w.mu.stood {
+		w.mu.stood, w.mu.respite = stands, time.Now().Add(d.c.timeout)
+		return ""
+	}
+	why, _ = s.lossOf(d, w.born.Add(w.mu.began)) // the handler may have settled or extended it meanwhile
+	return why
+}
+
+// lossOf returns why the program no longer has a delivery that it got at some time, or "". byClock says that only the time tells so.
+func (s *Subscription) lossOf(d Delivery, got time.Time) (why string, byClock bool) {
+	if d.c.passed || d.event() != nil { // nobody else gets these
+		return "", false
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	l := s.mu.link
 	switch {
 	case d.c.marked(d.pos):
-		return ""
+		return "", false
 	case s.mu.endErr != nil:
-		return sentence(s.mu.endErr, "the subscription has ended")
-	case d.c.lapsed(d.pos), l != nil && s.overdue(d, got):
-		return fmt.Sprintf("its ack_timeout of %v has passed", d.c.timeout)
+		return sentence(s.mu.endErr, "the subscription has ended"), false
+	case d.c.lapsed(d.pos), d.stands() && l != nil && s.overdue(d, got):
+		return fmt.Sprintf("its ack_timeout of %v has passed", d.c.timeout), !d.c.lapsed(d.pos)
 	case !d.stands(), l != nil && l != d.c.link && l.opened.Resumed && l.opened.Kept == 0:
-		return "the leader has taken the message back, and may deliver it to another subscriber"
+		return "the leader has taken the message back, and may deliver it to another subscriber", false
 	}
-	return ""
+	return "", false
 }
 
 // overdue reports whether the ack_timeout of a delivery has passed. A new stream starts it again. The caller holds the lock.

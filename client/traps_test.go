@@ -479,3 +479,36 @@ func TestTableTakesNoValueOfAnIndependentMap(t *testing.T) {
 		}
 	})
 }
+
+func TestHandlersOfSeveralSubscriptionsDrain(t *testing.T) {
+	inBubble(t, 1, "{name: flights, endpoint: true, durables: [{name: a, type: shared}, {name: b, type: shared}]}", func(t *testing.T, servers *perduretest.Cluster) {
+		c := servers.Connect(t)
+		publishJobs(t, c, 1)
+		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+		defer cancel()
+		m := client.Merge(subscribe(t, c, client.Durable("a")), subscribe(t, c, client.Durable("b")))
+		check(t, "consume", m.Consume(ctx, func(ctx context.Context, _ client.Delivery) error {
+			time.Sleep(time.Second)
+			check(t, "drain", m.Drain(ctx), nil)
+			return nil
+		}, client.Workers(2)), nil)
+	})
+}
+
+func TestSuspensionCancelsNoHandler(t *testing.T) {
+	inBubble(t, 1, workStore("type: shared, ack_timeout: 5s"), func(t *testing.T, servers *perduretest.Cluster) {
+		c := servers.Connect(t)
+		publishJobs(t, c, 1)
+		s := subscribe(t, c)
+		check(t, "consume", s.Consume(t.Context(), func(ctx context.Context, _ client.Delivery) error {
+			check(t, "suspend", second(c.Admin().SuspendCluster(t.Context(), "main")), nil)
+			time.Sleep(14 * time.Second)
+			check(t, "resume", c.Admin().ResumeCluster(t.Context(), "main"), nil)
+			time.Sleep(3 * time.Second)
+			check(t, "the handler's context", context.Cause(ctx), nil)
+			time.Sleep(10 * time.Second)
+			check(t, "the handler's context, later", context.Cause(ctx), client.ErrNotOwner)
+			return s.Drain(t.Context())
+		}, client.CancelOnLoss()), nil)
+	})
+}

@@ -29,7 +29,11 @@ type batch struct {
 
 	puts     map[string][]*message.Message // by independent map; a batch with nothing else has the number 0
 	putBytes int
-	onlyPut  int // lines that are not among the messages
+
+	firstMessage *message.Message // published or put
+
+	doubted []string // see mapping.mayBeMap
+	onlyPut int      // lines that are not among the messages
 }
 
 // batcher cuts an input into batches. Only the input and the head of the session decide where a batch
@@ -54,6 +58,7 @@ type batcher struct {
 	raw         []byte              // of held
 	first, last int                 // lines of held
 	into        []string            // the maps that get held
+	doubted     string              // of held
 	published   bool                // held is not only for these
 
 	warnings []string // of the last batch that each has seen; the caller of each owns them
@@ -121,7 +126,7 @@ func (b *batcher) next() *batch {
 func (b *batcher) pass(out *batch) {
 	b.addPuts(out)
 	if out.last == 0 {
-		out.first = b.first
+		out.first, out.firstMessage = b.first, b.held
 	}
 	out.last = b.last
 	b.sum.Write(b.raw)
@@ -153,7 +158,7 @@ func (b *batcher) read() error {
 	case err != nil:
 		return fmt.Errorf("%s: %w", b.name, err)
 	}
-	b.held = m
+	b.held, b.doubted = m, b.maps.mayBeMap(m, durables)
 	b.into, b.published = b.maps.sort(durables, maps)
 	b.raw = append(b.raw[:0], b.in.Raw()...)
 	if err := b.subject.Apply(m); err != nil {

@@ -24,6 +24,7 @@ func (i *Import) Check(ctx context.Context, to *Target) (*Summary, error) {
 	if to != nil {
 		maxMessage, i.input.store = to.MaxMessageSize, to.Store
 		i.input.queues, i.crowding.limits = addressingOf(ctx, nil, to), to.limits
+		i.input.maps = to.mapping()
 		if err := i.session.belongs(to, i.options); err != nil {
 			return nil, err
 		}
@@ -34,10 +35,14 @@ func (i *Import) Check(ctx context.Context, to *Target) (*Summary, error) {
 	}
 	s := &Summary{}
 	err := i.input.each(ctx, func(b *batch) error {
-		if s.Messages == 0 {
+		s.Messages += len(b.messages) + b.onlyPut
+		i.warnOfMaps(b)
+		if s.First == nil {
 			s.describe(b)
 		}
-		s.Messages += len(b.messages)
+		if len(b.messages) == 0 {
+			return nil
+		}
 		if b.number <= i.session.confirmed {
 			return i.session.same(b, i.input.name)
 		}
@@ -51,7 +56,7 @@ func (i *Import) Check(ctx context.Context, to *Target) (*Summary, error) {
 
 // describe notes the first message and the columns.
 func (s *Summary) describe(b *batch) {
-	s.First = b.messages[0]
+	s.First = b.firstMessage
 	if s.Columns = b.columns; len(s.Columns) > 0 {
 		return
 	}

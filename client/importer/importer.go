@@ -82,6 +82,7 @@ type Import struct {
 
 	crowding crowding
 	warnings []string // about the target
+	doubted  []string // see warnOfMaps
 }
 
 // Open opens a file and reads the session file of an earlier run, if there is one.

@@ -40,6 +40,38 @@ func (m mapping) sort(durables, marked []string) (into []string, published bool)
 	return into, len(into) == 0 || len(into) < len(durables)
 }
 
+// mayBeMap returns the first durable of a line with a key, if the store has none of them. An export of shared maps marks no map.
+func (m mapping) mayBeMap(line *message.Message, durables []string) string {
+	exists := func(name string) bool {
+		_, ok := m[name]
+		return ok
+	}
+	if m == nil || line.Key == "" || len(durables) == 0 || slices.ContainsFunc(durables, exists) {
+		return ""
+	}
+	return durables[0]
+}
+
+// warnOfMaps warns once of each such durable, before a batch is published.
+func (i *Import) warnOfMaps(b *batch) {
+	for _, name := range b.doubted {
+		if slices.Contains(i.doubted, name) || len(i.doubted) == maxDoubted {
+			continue
+		}
+		i.doubted = append(i.doubted, name)
+		text := fmt.Sprintf("%s has lines of the durable %q, which the store lacks, so the import publishes them; "+
+			"if it is a map, create it first with perdure durable create --type map", i.input.name, name)
+		if i.options.OnWarning != nil {
+			i.options.OnWarning(text)
+		} else {
+			i.warnings = append(i.warnings, text)
+		}
+	}
+}
+
+// maxDoubted limits these warnings.
+const maxDoubted = 10
+
 // addPuts adds the held message to the puts of a batch.
 func (b *batcher) addPuts(out *batch) {
 	if out.puts == nil && len(b.into) > 0 {
@@ -52,10 +84,14 @@ func (b *batcher) addPuts(out *batch) {
 	if !b.published {
 		out.onlyPut++
 	}
+	if b.doubted != "" && b.into == nil && len(out.doubted) < maxDoubted && !slices.Contains(out.doubted, b.doubted) {
+		out.doubted = append(out.doubted, b.doubted)
+	}
 }
 
 // put carries out the puts of a batch, and reports its lines that are not published.
 func (r *run) put(ctx context.Context, b *batch, sent chan<- sentBatch) error {
+	r.warnOfMaps(b)
 	switch done := r.session.put; {
 	case b.puts == nil:
 		return nil

@@ -78,3 +78,25 @@ func testValuesReturn(t *testing.T) {
 		t.Errorf("the queue has %d messages, want 2", queue.Pending)
 	}
 }
+
+func TestDryRunWarnsOfAMissingMap(t *testing.T) { testnet.Bubble(t, testDryRunWarnsOfAMissingMap) }
+
+func testDryRunWarnsOfAMissingMap(t *testing.T) {
+	ctx, c := t.Context(), perduretest.Start(t, perduretest.MemoryNetwork()).Connect(t)
+	const lines = `{"store":"s","durables":["marked"],"maps":["marked"],"key":"tin","fields":{},"headers":{},"body":"7"}
+{"store":"s","durables":["unmarked"],"key":"tin","fields":{},"headers":{},"body":"8"}
+`
+	to, err := Find(ctx, c, "", "default")
+	if err != nil {
+		t.Fatal(err)
+	}
+	i, err := New("export.jsonl", strings.NewReader(lines), Options{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer i.Close()
+	s, err := i.Check(ctx, to)
+	if err != nil || s.Messages != 2 || string(s.First.Body) != "7" || len(i.Warnings()) != 1 || !strings.Contains(i.Warnings()[0], `"unmarked"`) {
+		t.Errorf("%+v, %v, with the warnings %q", s, err, i.Warnings())
+	}
+}
