@@ -7,12 +7,13 @@ type Evictable interface{ Evict() }
 // the segment's cache memory for the next writes. Data that is not on disk yet stays
 // in the cache.
 func (j *Journal) Evict(number uint64) {
-	f := &j.files
-	f.RLock()
-	defer f.RUnlock()
-	if s := f.segments[number]; s != nil {
-		if file, ok := s.file.(Evictable); ok {
-			file.Evict()
-		}
+	j.reads.RLock()
+	defer j.reads.RUnlock()
+	s, err := j.find(number)
+	if err != nil {
+		return
+	}
+	if file, ok := s.file.(Evictable); ok {
+		file.Evict()
 	}
 }

@@ -57,9 +57,7 @@ func (j *Journal) create() (*segment, error) {
 	j.write.named = true
 	f.Lock()
 	defer f.Unlock()
-	if spare != "" {
-		f.spares = f.spares[:len(f.spares)-1]
-	}
+	f.spares = slices.DeleteFunc(f.spares, func(name string) bool { return name == spare })
 	f.last = s.number
 	f.segments[s.number] = s
 	return s, nil
@@ -67,31 +65,21 @@ func (j *Journal) create() (*segment, error) {
 
 // reuse turns a spare file into the file of a segment.
 func (j *Journal) reuse(s *segment, spare string) error {
-	f := &j.files
-	f.RLock()
-	moved := f.moved
-	f.RUnlock()
-	if moved {
-		// Otherwise a crash could give the file its former name back, with the new content.
-		if err := j.syncDir(); err != nil {
-			return markNoRoom(err)
-		}
-	}
-	if err := j.opts.FS.Rename(j.path(spare), j.path(s.name)); oserror.IsNotExist(err) {
+	err := j.opts.FS.Rename(j.path(spare), j.path(s.name))
+	if oserror.IsNotExist(err) {
 		return j.begin(s) // the spare was deleted
-	} else if err != nil {
+	}
+	if err != nil {
 		return markNoRoom(fmt.Errorf("journal: reuse %s as %s: %w", spare, s.name, err))
 	}
-	err := j.openNew(s)
-	back := err != nil
-	if back {
-		if e := j.opts.FS.Rename(j.path(s.name), j.path(spare)); e != nil {
-			return fmt.Errorf("journal: keep %s: %w", spare, errors.Join(e, err))
-		}
+	err = j.openNew(s)
+	if err == nil {
+		return nil
 	}
-	f.Lock()
-	defer f.Unlock()
-	f.moved = back
+	back := j.opts.FS.Rename(j.path(s.name), j.path(spare))
+	if back != nil {
+		return fmt.Errorf("journal: keep %s: %w", spare, errors.Join(back, err))
+	}
 	return markNoRoom(err)
 }
 
@@ -226,10 +214,9 @@ func (j *Journal) Header(p Position) (r Record, sum uint32, ok bool) {
 
 // readAt reads what is at p, and returns the nonce of its segment.
 func (j *Journal) readAt(b []byte, p Position) (nonce uint32, err error) {
-	f := &j.files
-	f.RLock()
-	defer f.RUnlock()
-	s, err := j.there(p.Segment)
+	j.reads.RLock()
+	defer j.reads.RUnlock()
+	s, err := j.find(p.Segment)
 	if err != nil {
 		return 0, err
 	}
@@ -237,6 +224,13 @@ func (j *Journal) readAt(b []byte, p Position) (nonce uint32, err error) {
 		return 0, fmt.Errorf("journal: read %s at %d: %d of %d bytes: %w", s.name, p.Offset, n, len(b), err)
 	}
 	return s.nonce, nil
+}
+
+// find returns a segment, or ErrReleased. Its file stays open while the caller holds reads.
+func (j *Journal) find(number uint64) (*segment, error) {
+	j.files.RLock()
+	defer j.files.RUnlock()
+	return j.there(number)
 }
 
 // there returns a segment, or ErrReleased. The caller holds files.
@@ -257,20 +251,34 @@ func (j *Journal) there(number uint64) (*segment, error) {
 //
 // Release syncs if no record on disk says yet that the segment was there. Otherwise a
 // crash could make the gap look like the end of the journal.
+//
+// Appends and syncs do not wait while the system frees the file.
 func (j *Journal) Release(number uint64) error {
-	j.syncs.Lock()
-	defer j.syncs.Unlock()
-	f := &j.files
-	f.RLock()
-	s := f.segments[number]
-	f.RUnlock()
+	j.releases.Lock()
+	defer j.releases.Unlock()
+	s, err := j.giveUp(number)
 	if s == nil {
-		return nil
-	}
-	if err := j.tell(s); err != nil {
 		return err
 	}
-	return j.drop(s)
+	return j.dispose(s)
+}
+
+// giveUp takes a segment out of the journal. It returns nil if the segment is gone already.
+func (j *Journal) giveUp(number uint64) (*segment, error) {
+	j.syncs.Lock()
+	defer j.syncs.Unlock()
+	s, err := j.find(number)
+	if errors.Is(err, ErrReleased) {
+		return nil, nil
+	}
+	if err == nil {
+		err = j.tell(s)
+	}
+	if err != nil {
+		return nil, err
+	}
+	j.forget(s)
+	return s, nil
 }
 
 // Raise makes sure that a record on disk says that everything before a segment was on
@@ -325,32 +333,30 @@ func (j *Journal) tell(s *segment) error {
 	return j.syncLocked(false)
 }
 
-// drop gives up the file of a segment. The caller holds syncs.
-func (j *Journal) drop(gone *segment) error {
-	number := gone.number
+// forget hides a segment from later reads and syncs. The caller holds syncs.
+func (j *Journal) forget(s *segment) {
 	j.write.Lock()
 	defer j.write.Unlock()
-	f := &j.files
-	f.Lock()
-	s := f.segments[number]
-	closed := f.closed
-	delete(f.segments, number)
-	f.Unlock()
-	switch {
-	case closed:
-		return ErrClosed
-	case s == nil:
-		return nil
-	}
+	j.files.Lock()
+	defer j.files.Unlock()
+	delete(j.files.segments, s.number)
 	j.write.dirty = slices.DeleteFunc(j.write.dirty, func(d *segment) bool { return d == s })
-	if err := s.file.Close(); err != nil {
+}
+
+// dispose closes the file of a forgotten segment, and keeps it as a spare or removes it.
+func (j *Journal) dispose(s *segment) error {
+	j.reads.Lock()
+	err := s.file.Close()
+	j.reads.Unlock()
+	if err != nil {
 		return fmt.Errorf("journal: close %s: %w", s.name, err)
 	}
-	j.dropHead(number)
-	if err := j.recycle(s.name); !oserror.IsNotExist(err) {
-		return err
+	j.dropHead(s.number)
+	err = j.recycle(s.name)
+	if oserror.IsNotExist(err) {
+		return nil // the file was deleted, and nothing in it is needed
 	}
-	return nil // the file was deleted, and nothing in it is needed
+	return err
 }
 
 // recycle keeps a file as a spare, or removes it.
@@ -362,17 +368,25 @@ func (j *Journal) recycle(name string) error {
 	spare := fmt.Sprintf("%016x%s", f.spare, spareSuffix)
 	f.Unlock()
 	if !keep {
-		if err := j.opts.FS.Remove(j.path(name)); err != nil {
-			return fmt.Errorf("journal: remove %s: %w", name, err)
-		}
-		return nil
+		return j.remove(name)
 	}
 	if err := j.opts.FS.Rename(j.path(name), j.path(spare)); err != nil {
 		return fmt.Errorf("journal: keep %s as %s: %w", name, spare, err)
 	}
+	// Otherwise a crash could give the file its former name back, with new content.
+	if j.syncDir() != nil {
+		return j.remove(spare)
+	}
 	f.Lock()
 	defer f.Unlock()
-	f.spares, f.moved = append(f.spares, spare), true
+	f.spares = append(f.spares, spare)
+	return nil
+}
+
+func (j *Journal) remove(name string) error {
+	if err := j.opts.FS.Remove(j.path(name)); err != nil {
+		return fmt.Errorf("journal: remove %s: %w", name, err)
+	}
 	return nil
 }
 
@@ -400,6 +414,8 @@ func (j *Journal) Stats() Stats {
 // Close syncs and closes the journal. Later calls do nothing; everything else
 // then returns ErrClosed.
 func (j *Journal) Close() error {
+	j.releases.Lock()
+	defer j.releases.Unlock()
 	j.syncs.Lock()
 	defer j.syncs.Unlock()
 	f := &j.files
@@ -410,6 +426,8 @@ func (j *Journal) Close() error {
 		return nil
 	}
 	err := j.syncLocked(true)
+	j.reads.Lock()
+	defer j.reads.Unlock()
 	f.Lock()
 	defer f.Unlock()
 	f.closed = true

@@ -95,8 +95,12 @@ type Journal struct {
 	stable  atomic.Uint64 // every record below this sequence is on disk
 	next    atomic.Uint64 // the system has every record below this sequence
 	known   uint64        // a record on disk says that every record below this one is on disk; syncs is held
-	syncs   sync.Mutex    // held while files are synced or closed
 	mended  []uint64      // see Mended
+
+	// The locks, in their order. An append needs only write and files, so it waits for no read and no removal.
+	releases sync.Mutex   // held by Release and Close
+	syncs    sync.Mutex   // held while files are synced
+	reads    sync.RWMutex // held for reading while a file is read, and for writing while one is closed
 
 	write struct {
 		sync.Mutex
@@ -114,13 +118,12 @@ type Journal struct {
 		err   error // why nothing can be written any more
 	}
 	files struct {
-		sync.RWMutex // held for reading while a file is read
-		segments     map[uint64]*segment
-		spares       []string
-		spare        uint64 // number of the last name of a spare
-		moved        bool   // a segment became a spare since the directory was synced
-		last         uint64 // number of the last segment
-		closed       bool
+		sync.RWMutex
+		segments map[uint64]*segment
+		spares   []string
+		spare    uint64 // number of the last name of a spare
+		last     uint64 // number of the last segment
+		closed   bool
 	}
 }
 
@@ -290,12 +293,24 @@ func (j *Journal) ahead(s *segment) error {
 	return nil
 }
 
+// pad fills the last page of a write with zeros, if the write enters that page of a reused file. The system would
+// otherwise read the page from the disk first. For example, a write of 600 bytes at 4,000 gets 3,592 zeros.
+func (j *Journal) pad(s *segment) {
+	const page = int64(len(zeros))
+	end := s.size + j.write.size
+	last := (end - 1) / page * page
+	if last >= s.size && end < s.blocks {
+		j.write.buf = append(j.write.buf, zeros[:min(last+page, s.blocks)-end]...)
+	}
+}
+
 // writeAt writes the records that were put behind the present content of a segment.
 func (j *Journal) writeAt(s *segment) error {
 	w := &j.write
 	if err := j.ahead(s); err != nil {
 		return err
 	}
+	j.pad(s)
 	if len(w.loose) == 0 {
 		_, err := s.file.WriteAt(w.buf, s.size)
 		return err

@@ -199,7 +199,7 @@ func TestCrashes(t *testing.T) {
 	for seed := range seeds {
 		rng := rand.New(rand.NewPCG(seed, 7))
 		fs := vfs.NewCrashableMem()
-		r := newRig(t, fs, MinSegmentBytes)
+		r := newRig(t, fs, MinSegmentBytes<<(seed%3)) // a crash tears the pages of larger segments apart
 		synced := 0
 		for range 120 {
 			switch rng.IntN(12) {

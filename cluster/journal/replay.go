@@ -316,7 +316,9 @@ func (j *Journal) settle(whole []*scan, torn *scan, numbers []uint64, known uint
 		if slices.ContainsFunc(whole, func(k *scan) bool { return k.number == n }) {
 			continue
 		}
-		if err := j.drop(j.files.segments[n]); err != nil {
+		s := j.files.segments[n]
+		j.forget(s)
+		if err := j.dispose(s); err != nil {
 			return err
 		}
 		dropped = true

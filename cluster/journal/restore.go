@@ -163,9 +163,11 @@ func (j *Journal) copyBack(number uint64) error {
 	if err := j.opts.FS.Rename(temp, j.path(s.name)); err != nil {
 		return errors.Join(err, file.Close(), j.opts.FS.Remove(temp))
 	}
+	j.reads.Lock()
 	j.files.Lock()
 	j.files.segments[number].file = file // the segment is full and synced, so only readers use its file
 	j.files.Unlock()
+	j.reads.Unlock()
 	if s.head.number == number {
 		j.keepHead(s.head)
 	}

@@ -260,10 +260,7 @@ func (s *scan) ahead(others map[uint32]bool) (known uint64, err error) {
 // damaged data, and with SkipsDamage those with damaged headers. Other damage is a CorruptError.
 // Yield must not keep the data.
 func (j *Journal) Scan(number uint64, yield func(Record, Position) error) error {
-	f := &j.files
-	f.RLock()
-	s, err := j.there(number)
-	f.RUnlock()
+	s, err := j.find(number)
 	if err != nil {
 		return err
 	}
@@ -310,10 +307,9 @@ type unreleased struct {
 
 // ReadAt implements io.ReaderAt.
 func (u unreleased) ReadAt(b []byte, at int64) (int, error) {
-	f := &u.journal.files
-	f.RLock()
-	defer f.RUnlock()
-	s, err := u.journal.there(u.number)
+	u.journal.reads.RLock()
+	defer u.journal.reads.RUnlock()
+	s, err := u.journal.find(u.number)
 	if err != nil {
 		return 0, err
 	}

@@ -43,6 +43,7 @@ type EntryReader struct {
 	index uint64
 	sums  *Sums
 	whole []byte // once all of the entry was read
+	all   bool   // see ReadWhole
 }
 
 // EntryReader returns a reader of the entry at index. sums come from SumsOf, or from an earlier
@@ -50,6 +51,16 @@ type EntryReader struct {
 func (l *Log) EntryReader(index uint64, sums *Sums) EntryReader {
 	return EntryReader{log: l, index: index, sums: sums}
 }
+
+// InMemory reports whether a read of the entry at index needs no file now.
+func (l *Log) InMemory(index uint64) bool {
+	l.mu.RLock()
+	defer l.mu.RUnlock()
+	return l.engine.journal == nil || l.mu.cache.get(index) != nil
+}
+
+// ReadWhole lets the next Read read all of the entry, for a caller that needs many parts.
+func (r *EntryReader) ReadWhole() { r.all = true }
 
 // Index returns the index of the entry.
 func (r *EntryReader) Index() uint64 { return r.index }
@@ -92,7 +103,7 @@ func (r *EntryReader) Sums() *Sums {
 // readPart reads from the journal, and reports whether the bytes are there and intact.
 func (r *EntryReader) readPart(from, to int) ([]byte, bool) {
 	s := journalOf(r.log.engine)
-	if r.sums == nil || s == nil {
+	if r.sums == nil || r.all || s == nil {
 		return nil, false
 	}
 	r.log.mu.RLock()
@@ -106,7 +117,7 @@ func (r *EntryReader) readPart(from, to int) ([]byte, bool) {
 	p := r.sums.place.Load()
 	if p == nil {
 		var err error
-		if p, err = s.lookUpUnlocked(generation, r.index); err != nil || p == nil {
+		if p, err = s.lookUp(generation, r.index); err != nil || p == nil {
 			return nil, false
 		}
 		r.sums.place.Store(p)
@@ -118,15 +129,4 @@ func (r *EntryReader) readPart(from, to int) ([]byte, bool) {
 		r.sums.place.Store(nil)
 	}
 	return part, err == nil
-}
-
-// lookUpUnlocked is lookUp without holding mu while Pebble reads, because appends wait for mu.
-func (s *journalShelf) lookUpUnlocked(generation uint32, index uint64) (*placed, error) {
-	s.mu.RLock()
-	if p := s.mu.hot[generation].find(index); p != nil {
-		defer s.mu.RUnlock()
-		return new(*p), nil
-	}
-	s.mu.RUnlock()
-	return s.coldOne(s.db, generation, index)
 }

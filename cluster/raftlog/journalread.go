@@ -51,13 +51,15 @@ func (s *journalShelf) readAgain(generation uint32, index uint64, was placed) (*
 	}
 }
 
-// lookUp returns the present position of an entry, or nil if it has none.
+// lookUp returns the present position of an entry, or nil if it has none. It does not hold mu while Pebble reads,
+// because appends wait for mu.
 func (s *journalShelf) lookUp(generation uint32, index uint64) (*placed, error) {
 	s.mu.RLock()
-	defer s.mu.RUnlock()
 	if p := s.mu.hot[generation].find(index); p != nil {
+		defer s.mu.RUnlock()
 		return new(*p), nil
 	}
+	s.mu.RUnlock()
 	return s.coldOne(s.db, generation, index)
 }
 
@@ -108,7 +110,7 @@ func (s *journalShelf) scanAfter(generation uint32, r cluster.Range, before func
 
 // scanOne yields the entry at an index, if there is one.
 func (s *journalShelf) scanOne(generation uint32, index uint64, yield func(*pb.Entry) bool) error {
-	p, err := s.lookUpUnlocked(generation, index)
+	p, err := s.lookUp(generation, index)
 	if err != nil || p == nil {
 		return err
 	}

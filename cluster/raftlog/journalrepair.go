@@ -51,7 +51,7 @@ func (s *journalShelf) restore(was *spot, e *pb.Entry) (stored bool, err error) 
 	if s.life.closed {
 		return false, ErrClosed
 	}
-	if p, err := s.lookUpUnlocked(was.generation, e.GetIndex()); err != nil || p == nil || p.at != was.at {
+	if p, err := s.lookUp(was.generation, e.GetIndex()); err != nil || p == nil || p.at != was.at {
 		return false, err
 	}
 	if s.disk.reserve.exhausted() {

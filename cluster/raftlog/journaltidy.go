@@ -352,8 +352,6 @@ func (s *journalShelf) moveTo(moves []moving) (err error) {
 	defer func() { err = errors.Join(err, b.Close()) }()
 	s.keeping.Lock()
 	defer s.keeping.Unlock()
-	s.mu.Lock()
-	defer s.mu.Unlock()
 	for i := range moves {
 		if err := s.moved(b, &moves[i], at[i]); err != nil {
 			return err
@@ -378,31 +376,35 @@ func (s *journalShelf) appendMoved(moves []moving) (at []journal.Position, err e
 	return at, nil
 }
 
-// moved records the new position of an entry, if it is still needed. The caller holds
-// mu.
+// moved records the new position of an entry, if it is still needed. The caller holds keeping.
 func (s *journalShelf) moved(b *pebble.Batch, m *moving, to journal.Position) error {
-	w := &s.mu
-	p := w.hot[m.record.Generation].find(m.record.Index)
-	isHot := p != nil
-	if !isHot {
-		var err error
-		if p, err = s.coldOne(s.db, m.record.Generation, m.record.Index); err != nil {
-			return err
-		}
-	}
-	if p == nil || p.at != m.from {
+	if s.movedHot(m, to) {
 		return nil
 	}
-	if isHot {
-		p.at = to
-		w.live[m.from.Segment] -= m.size
-		w.live[to.Segment] += m.size
-		return nil
+	p, err := s.coldOne(s.db, m.record.Generation, m.record.Index)
+	if err != nil || p == nil || p.at != m.from {
+		return err
 	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
 	if !s.coldGoes(m.record.Generation, m.record.Index, p) {
 		return nil
 	}
 	p.at = to
 	s.coldComes(m.record.Generation, m.record.Index, p)
 	return putPosition(b, m.record.Generation, m.record.Index, p)
+}
+
+// movedHot is moved for an entry whose position is in memory. It reports whether the entry is such a one.
+func (s *journalShelf) movedHot(m *moving, to journal.Position) bool {
+	w := &s.mu
+	w.Lock()
+	defer w.Unlock()
+	p := w.hot[m.record.Generation].find(m.record.Index)
+	if p != nil && p.at == m.from {
+		p.at = to
+		w.live[m.from.Segment] -= m.size
+		w.live[to.Segment] += m.size
+	}
+	return p != nil
 }
