@@ -25,7 +25,7 @@ const (
 type cutCache struct {
 	batches  placeCache[message.Batch] // verified; those that were read last
 	outlines placeCache[outlined]      // of many more batches
-	sums     placeCache[*raftlog.Sums] // of entries with small batches, for scattered deliveries
+	sums     placeCache[*raftlog.Sums] // of entries with small batches that were read from the disk
 }
 
 // outlined has the means to read single messages of a batch.
@@ -76,17 +76,29 @@ type cutter struct {
 	log   *raftlog.Log
 	cache *cutCache
 	entry raftlog.EntryReader
+	parts int   // how many batches of entry were read
 	at    []int // scratch
 	// Priorities take a few messages from each entry, and return much later for the next few. No cache of batches lasts that long.
 	scattered bool
 }
 
-// whole returns a stored batch as it is. Scattered deliveries of small batches read each entry completely only once.
+// mostParts is how many batches of an entry a cutter reads one by one. If it needs more, the whole entry is cheaper.
+const mostParts = 16
+
+// whole returns a stored batch as it is.
+//
+// An entry has the small batches of many publishers, and each may go to another subscriber. So only the first delivery reads all
+// of an entry from the disk, and keeps its sums. For example, 80 workers then read 1 or 2 KiB each, and not 40 KiB.
 func (c *cutter) whole(b dispatch.Batch) ([]byte, error) {
 	if c.entry.Index() == b.Index {
+		c.parts++
+		if c.parts == mostParts {
+			c.entry.ReadWhole()
+		}
 		return readBatch(&c.entry, b, 0, int(b.Bytes))
 	}
-	if !c.scattered || b.Bytes >= aloneCost {
+	c.parts = 0
+	if b.Bytes >= aloneCost || c.log.InMemory(b.Index) {
 		c.entry = c.log.EntryReader(b.Index, nil)
 		return readBatch(&c.entry, b, 0, int(b.Bytes))
 	}
@@ -94,7 +106,8 @@ func (c *cutter) whole(b dispatch.Batch) ([]byte, error) {
 	sums, _ := c.cache.sums.get(at)
 	c.entry = c.log.EntryReader(b.Index, sums)
 	data, err := readBatch(&c.entry, b, 0, int(b.Bytes))
-	if sums = c.entry.NewSums(); sums != nil {
+	sums = c.entry.NewSums()
+	if sums != nil {
 		c.cache.sums.put(at, sums, sums.Bytes(), cutOutlinesMost)
 	}
 	return data, err

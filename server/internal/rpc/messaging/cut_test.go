@@ -70,7 +70,7 @@ func TestCachesTellLogsApart(t *testing.T) {
 
 func TestWholeDeliveriesShareTheirEntry(t *testing.T) {
 	r := newValueRig(t, raftlog.Async, 1, false, message.Options{})
-	c := cutter{log: r.log}
+	c := cutter{log: r.log, cache: new(cutCache)}
 	for _, v := range r.found {
 		if data, err := c.whole(dispatch.Batch(v.Batch)); err != nil || len(data) != int(v.Batch.Bytes) {
 			t.Fatalf("%d bytes: %v", len(data), err)
@@ -117,15 +117,26 @@ func TestThinBatchesAreNotReadWhole(t *testing.T) {
 	}
 }
 
-// A durable with priorities returns to an entry once for each level, after the caches of batches have forgotten it.
+// Each worker takes one small batch of an entry. And a durable with priorities returns to an entry once for each level, after the caches of batches have forgotten it.
 func TestScatteredDeliveriesReadOnlyTheirPartOfAnEntry(t *testing.T) {
 	r, cache := newValueRig(t, raftlog.Async, 1, false, message.Options{}), new(cutCache)
 	for i, v := range r.found {
 		before := r.fs.bytes.Load()
-		data, err := (&cutter{log: r.log, cache: cache, scattered: true}).whole(dispatch.Batch(v.Batch))
+		data, err := (&cutter{log: r.log, cache: cache}).whole(dispatch.Batch(v.Batch))
 		if _, parsed := message.ParseBatch(data); err != nil || parsed != nil || i > 0 && r.fs.bytes.Load()-before > 4<<10 {
 			t.Fatalf("batch %d took %d bytes: %v, %v", i, r.fs.bytes.Load()-before, err, parsed)
 		}
+	}
+
+	// One subscriber takes them all.
+	all, before := &cutter{log: r.log, cache: cache}, r.fs.reads.Load()
+	for _, v := range r.found {
+		if _, err := all.whole(dispatch.Batch(v.Batch)); err != nil {
+			t.Fatal(err)
+		}
+	}
+	if n := r.fs.reads.Load() - before; n > mostParts+1 || len(r.found) < 2*mostParts {
+		t.Errorf("%d batches took %d reads", len(r.found), n)
 	}
 
 	r, cache = newValueRig(t, raftlog.Async, 500, true, message.Options{}), new(cutCache)
