@@ -37,6 +37,7 @@ type API struct {
 	mux       *http.ServeMux
 	sessions  *sessions
 	backingUp atomic.Bool
+	profiling atomic.Bool
 	document  func() (json.RawMessage, error) // OpenAPI
 
 	storeRates, durableRates *recentStats
@@ -196,6 +197,11 @@ func (c *call) name(key string) string { return httpjson.PathName(c.r, key) }
 
 // finish sends the answer.
 func (c *call) finish(answer any, err error) {
+	file, isFile := answer.(profile)
+	if isFile {
+		file.send(c.w)
+		return
+	}
 	var body []byte
 	if document, shared := answer.(json.RawMessage); shared {
 		body = document

@@ -357,6 +357,7 @@ func testEvents(t *testing.T, v visitor, _ *client.Client) {
 }
 
 func testRest(_ *testing.T, v visitor, _ *client.Client) {
+	v.Do("GET /profile?kind=goroutine", nil)
 	v.Do("GET /session", nil).Has("secured", "false")
 	v.Do("DELETE /session", nil)
 	v.Raw("GET "+prefix+"/openapi.json", nil).Has("openapi", `"3.1.0"`)

@@ -27,6 +27,17 @@ const (
 	ratesMost  = 15 * time.Second
 )
 
+// Limits of profiles.
+const (
+	defaultProfileSeconds = 5
+	// maxProfileSeconds leaves time for the answer, because the listener allows a request 30 seconds.
+	maxProfileSeconds = 20
+	// maxProfile is the size at which a trace ends early.
+	maxProfile = 16 << 20
+	// profilePoll is the time between two looks at that size.
+	profilePoll = 50 * time.Millisecond
+)
+
 // Limits of sessions. A new session replaces the one that was not used for the longest time.
 const (
 	maxSessions       = 4096

@@ -29,6 +29,9 @@ func describe() (json.RawMessage, error) {
 		if r.long {
 			o.Gives = linesType
 		}
+		if r.serve.answer == nil {
+			o.Gives = profileType
+		}
 		api.Operations = append(api.Operations, o)
 	}
 	document, err := api.Document()

@@ -90,7 +90,7 @@ var kinds = map[string]httpjson.Kind{
 	"ids": httpjson.List[message.ID](httpjson.ID), "stores": httpjson.List[string](httpjson.Text), "messages": httpjson.List[*message.Message](httpjson.Record),
 	"matcher": httpjson.Matcher, "fields": httpjson.OneOf("json", "text"), "free": httpjson.Flag, "lineage": lineageKind, "rules": rulesKind,
 	"brief": httpjson.Flag, "sum": httpjson.Flag, "rates": httpjson.Flag, "endpoints": httpjson.Flag, "newest_first": httpjson.Flag, "release": httpjson.Flag,
-	"inner": httpjson.Flag, "detail": httpjson.Flag,
+	"inner": httpjson.Flag, "detail": httpjson.Flag, "kind": profileKinds, "seconds": httpjson.Number(1, maxProfileSeconds),
 	"count": httpjson.Number(1, math.MaxInt32), "headers": objectKind, "properties": objectKind,
 	"definition": objectKind, "operator": httpjson.Flag, "priority": httpjson.Number(math.MinInt, math.MaxInt),
 }

@@ -29,7 +29,7 @@ type route struct {
 // handler serves a route, and knows the type of its answer.
 type handler struct {
 	run    func(context.Context, *call) (any, error)
-	answer reflect.Type
+	answer reflect.Type // nil for a profile
 }
 
 // typed takes the type of the answer from the function, so that the two cannot differ.
@@ -149,4 +149,5 @@ var routes = []route{
 	{pattern: "GET /events", name: "listEvents", serve: typed(listEvents), params: "after since limit severity kinds server cluster"},
 	{pattern: "GET /log-levels", name: "getLogLevels", serve: typed(getLogLevels), params: "server"},
 	{pattern: "POST /log-levels", name: "setLogLevels", serve: typed(setLogLevels), params: "levels for reset server"},
+	{pattern: "GET /profile", name: "getProfile", serve: handler{run: getProfile}, params: "kind! seconds", needs: []realm.Permission{realm.MayAdminister}},
 }

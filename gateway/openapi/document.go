@@ -48,10 +48,11 @@ var explained = map[string]string{
 	"Last-Event-ID":   "The id of the last event that you have.",
 	"Perdure-Client":  "A random word for each process, and perhaps a space and a name for operators. With it, a crash fails only the message that caused it.",
 
-	"application/octet-stream": "The body of one message.",
-	"application/x-ndjson":     "A line with the progress every second, then a line with the result or the error.",
-	"application/yaml":         "A realm definition.",
-	"text/event-stream":        "Server-sent events: reset, put, ready, delete and error.",
+	"application/octet-stream":   "The body of one message.",
+	"application/vnd.go.profile": "A file for go tool pprof, or for go tool trace.",
+	"application/x-ndjson":       "A line with the progress every second, then a line with the result or the error.",
+	"application/yaml":           "A realm definition.",
+	"text/event-stream":          "Server-sent events: reset, put, ready, delete and error.",
 }
 
 // refusal is the answer to a request that has failed.
