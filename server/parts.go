@@ -149,6 +149,7 @@ func (s *Server) build(ctx context.Context, network Network, core []CoreServer, 
 	saved := states.New(states.Options{
 		Server: c.Name, Dir: c.stateDir(), LogDir: c.Data, Logger: loglevel.Of(pr.Logger, loglevel.States), Events: pr.Events,
 		Realm: s.realm.Watch, Register: s.streams.Add, Go: pr.Spawn, Memory: &pr.Memory,
+		Appended: func() uint64 { return s.services.Appended() },
 	})
 	loads := transfer.NewStartLoads(pr, s.peers, saved, c.Load)
 	s.services = hosted.New(hosted.Options{Engines: s.engines, Peers: s.peers, Realm: s.realm})

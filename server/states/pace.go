@@ -2,38 +2,19 @@ package states
 
 import (
 	"context"
-	"time"
+	"runtime"
+
+	"github.com/perdure/perdure/server/internal/base/pace"
 )
 
-// Limits of background work: how long it runs at a time, and its largest share of one
-// processor.
-const (
-	paceSlice  = 2 * time.Millisecond
-	paceShare  = 4 // a quarter
-	paceLonger = 50 * time.Millisecond
-)
+// processorsForSave is the number of processors from which a save has one for itself, also beside clients.
+const processorsForSave = 8
 
-// paced throttles background work, which calls the returned function between small
-// pieces. The function sleeps for three times as long as the piece ran, so that urgent
-// work finds the processor free. It measures elapsed time, not processor time: the
-// busier the machine, the longer the background work sleeps. It returns an error when
-// ctx ends.
-func paced(ctx context.Context) func() error {
-	since := time.Now()
-	return func() error {
-		worked := time.Since(since)
-		if worked < paceSlice {
-			return context.Cause(ctx)
-		}
-		// A piece that took long was waiting for something else, which does not count
-		// as work.
-		rest := time.NewTimer((paceShare - 1) * min(worked, paceLonger))
-		defer rest.Stop()
-		select {
-		case <-ctx.Done():
-		case <-rest.C:
-		}
-		since = time.Now()
-		return context.Cause(ctx)
+// paced returns the function that a save beside clients calls between its pieces.
+func (s *States) paced(ctx context.Context) func() error {
+	share := min(max(float64(runtime.GOMAXPROCS(0))/processorsForSave, pace.Quarter), 1)
+	if s.options.Appended == nil {
+		return func() error { return context.Cause(ctx) }
 	}
+	return pace.Yielding(ctx, share, s.options.Appended)
 }

@@ -131,7 +131,7 @@ func (v *saving) run(ctx context.Context) (*perdurepb.StateSaved, error) {
 	}
 	breathe := func() error { return context.Cause(ctx) }
 	if v.m.GetOnline() {
-		breathe = paced(ctx) // leave processor time for clients
+		breathe = v.s.paced(ctx) // leave processor time for clients
 	}
 	image, err := service.OpenImage(capture, breathe)
 	if err != nil {

@@ -76,7 +76,7 @@ func (s *States) SaveStopped(ctx context.Context, c *catalog.ClusterView, file s
 	if err != nil {
 		return err
 	}
-	breathe := paced(ctx)
+	breathe := s.paced(ctx)
 	m.Breathe(func(_, _ uint64) error { return breathe() })
 	out := bufio.NewWriterSize(writerFunc(s.dir.into(f, file)), chunkBytes)
 	if _, _, err = m.Save(out, statefile.Manifest{Cluster: c.Name, Epoch: uint64(c.Epoch), Definition: s.definition(c, m)}, bodies); err == nil {

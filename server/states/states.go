@@ -43,6 +43,8 @@ type Options struct {
 	// Go runs part of a call on a goroutine that the server joins. A panic in f does not
 	// end the process.
 	Go func(f func())
+	// Appended returns a number that changes when the server appends to a log. If it is nil, saves never rest.
+	Appended func() uint64
 }
 
 // States saves and loads the states of the services on one server. Its methods may be

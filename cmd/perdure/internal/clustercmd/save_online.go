@@ -16,7 +16,7 @@ func clusterBackupCommand(p *cli.Program) *cobra.Command {
 		Use:   "backup {CLUSTER | --all}",
 		Short: "Copy a cluster while clients continue",
 		Long: "The leader, or each service that --service names, writes a file with its state at one entry of\n" +
-			"the cluster's log. Clients continue, and the copy takes at most a quarter of one processor. The\n" +
+			"the cluster's log. Clients continue, and the copy leaves them most of the processors. The\n" +
 			"file goes into the state directory of the server as CLUSTER.SERVICE.state, and the previous one\n" +
 			"becomes .backup. With --file the file is written on this machine instead. Use perdure cluster\n" +
 			"restore to load it.\n\n" +

@@ -18,6 +18,7 @@ import (
 	"github.com/perdure/perdure/realm"
 	"github.com/perdure/perdure/realm/catalog"
 	"github.com/perdure/perdure/server/fault"
+	"github.com/perdure/perdure/server/internal/base/pace"
 	"github.com/perdure/perdure/server/internal/base/peers"
 	"github.com/perdure/perdure/server/internal/base/process"
 	"github.com/perdure/perdure/server/internal/state/hosted"
@@ -65,23 +66,25 @@ func (m *Mender) verifySome(ctx context.Context, q share) (verified, error) {
 	if a.Until == 0 {
 		a.Until, a.Total = end(h.Log), h.Log.StoredBytes()
 	}
+	yield := pace.Yielding(ctx, pace.Quarter, m.Services.Appended)
 	var err error
 	for began := time.Now(); err == nil && a.Next < a.Until; {
 		if a.Bytes >= shareBytes || time.Since(began) >= shareTime {
 			return a, nil
 		}
 		var v raftlog.Verified
-		v, err = h.Log.Verify(cluster.Range{Lo: a.Next, Hi: a.Until}, 4*stepEntries, 4*stepBytes)
+		v, err = h.Log.Verify(cluster.Range{Lo: a.Next, Hi: a.Until}, stepEntries, stepBytes)
 		a.Next, a.Entries, a.Bytes, a.Repaired = v.Next, a.Entries+v.Entries, a.Bytes+v.Bytes, a.Repaired+v.Repaired
+		err = cmp.Or(err, yield())
 	}
 	if err == nil {
 		raftlog.SyncCheckpoints(h.Log) // the verdict leaves out the entries that no message needs, so no start may need them
-		err = h.Log.VerifyPages(func(int) error { return ctx.Err() })
+		err = h.Log.VerifyPages(func(int) error { return yield() })
 	}
 	m.judge(h, err)
 	if err == nil || errors.Is(err, raftlog.ErrCorrupt) {
 		var restored uint64
-		restored, err = m.verifyFiles(ctx, startNeeds(h), func(int) error { return ctx.Err() })
+		restored, err = m.verifyFiles(ctx, startNeeds(h), func(int) error { return yield() })
 		a.Repaired += restored
 	}
 	if err != nil {

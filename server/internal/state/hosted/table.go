@@ -82,6 +82,17 @@ func (tb *Table) At(cluster, seat uint64) *Service { return tb.services.Load().f
 // All returns the services. The caller must not change the list.
 func (tb *Table) All() []*Service { return tb.services.Load().list }
 
+// Appended returns a number that changes when a service appends to its log.
+func (tb *Table) Appended() (sum uint64) {
+	for _, h := range tb.All() {
+		if h.Running() {
+			last, _ := h.Log.LastIndex() // it never fails
+			sum += last
+		}
+	}
+	return sum
+}
+
 // Set replaces the services. Only the reconciler calls it.
 func (tb *Table) Set(list []*Service) { tb.services.Store(newServices(list)) }
 
