@@ -52,8 +52,7 @@ func ParseCompression(s string) (Compression, error) {
 
 // zstd coders are large. In these modes they are safe for concurrent use and start no
 // goroutines, so the process has one of each. Their concurrency is set here, because
-// otherwise it would be the number of processors at this moment, and a server may be
-// running on only one.
+// otherwise it would be the number of processors at this moment, and that can change.
 var (
 	zstdEncoder = lazy.Value(func() *zstd.Encoder {
 		e, err := zstd.NewWriter(nil,
