@@ -25,6 +25,7 @@ const (
 	DefaultCount    = 1_000_000 // of publish on the command line
 	DefaultRate     = 20_000
 	DefaultKeys     = 100_000 // of map
+	DefaultWindow   = 8       // batches; the loads of other systems have the same
 
 	DefaultBackupRate = 100_000 // of backup
 	DefaultSteadyRate = 50_000  // of rejoin and resize
@@ -273,7 +274,7 @@ func (l Load) withDefaults() Load {
 		set(&l.Rate, DefaultRate)
 	}
 	set(&l.Publishers, 1)
-	set(&l.Window, client.DefaultWindowBatches)
+	set(&l.Window, DefaultWindow)
 	set(&l.Batch, client.DefaultBatchTarget)
 	set(&l.Queues, 1)
 	set(&l.Durables, 1)

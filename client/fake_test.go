@@ -61,10 +61,9 @@ type world struct {
 	frames    []string                                      // kinds of subscribe requests, in order
 	resolves  int
 	commit    time.Duration // that the opening of a publish stream takes
-	twoSites  bool
-	onBrowse  func()   // after s1 has opened a stream of messages
-	browsed   []string // servers that were asked for messages, which are none
-	script    *script  // nil: the servers speak the whole protocol
+	onBrowse  func()        // after s1 has opened a stream of messages
+	browsed   []string      // servers that were asked for messages, which are none
+	script    *script       // nil: the servers speak the whole protocol
 }
 
 // verdict says what the fake server does with a batch.
@@ -448,7 +447,6 @@ func (s *fakeServer) open(open *perdurepb.PublishOpen) (*perdurepb.PublishOpened
 		Session: session, StoreId: 1, Store: "flights", Epoch: s.w.epoch, LastSequence: x.last, Attempt: x.attempt,
 		MaxMessageSize: message.MaxMessageSize, Durability: perdurepb.Durability_DURABILITY_ASYNC,
 		Noconfirm: s.w.noconfirm, ReportsDone: s.w.noconfirm, HeartbeatMs: heartbeatMillis, TimeoutMs: timeoutMillis, Term: s.w.term,
-		TwoSites: s.w.twoSites,
 	}, nil
 }
 

@@ -7,22 +7,20 @@ import (
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
 )
 
-// Only behind a far standby site does a small batch leave before the previous one is confirmed.
+// Only where commits are slow does a small batch leave before the previous one is confirmed.
 func TestPublisherSpreadsItsWindowOverTheRoundTrip(t *testing.T) {
 	for name, tc := range map[string]struct {
-		twoSites bool
-		takes    time.Duration
-		batches  int
+		takes, apart time.Duration
+		batches      int
 	}{
-		"a far site":     {true, 40 * time.Millisecond, 5},
-		"a near site":    {true, 8 * time.Millisecond, 3},
-		"a slow cluster": {false, 40 * time.Millisecond, 3},
+		"slow commits":               {4 * time.Millisecond, 800 * time.Microsecond, 5},
+		"slow commits, many callers": {4 * time.Millisecond, 200 * time.Microsecond, 4},
+		"quick commits":              {time.Millisecond, 200 * time.Microsecond, 3},
 	} {
 		t.Run(name, func(t *testing.T) {
 			inWorld(t, func(t *testing.T, w *world) {
 				batches := 0
 				w.with(func() {
-					w.twoSites = tc.twoSites
 					w.onBatch = func(*perdurepb.PublishRequest) verdict { batches++; return verdict{pause: tc.takes} }
 				})
 				c := w.connect()
@@ -32,7 +30,7 @@ func TestPublisherSpreadsItsWindowOverTheRoundTrip(t *testing.T) {
 				}
 				for _, body := range bodies[1:] {
 					p.PublishAsync(t.Context(), text(body))
-					pass(tc.takes / 5)
+					pass(tc.apart)
 				}
 				closeAll(t, c)
 				if wantStored(t, w, bodies); batches != tc.batches {

@@ -137,8 +137,7 @@ func (s *sharedPublisher) stop(ctx context.Context, why error) {
 
 // confirmedPublisher opens a publisher whose batches are confirmed also by an endpoint that confirms no messages.
 func (c *Client) confirmedPublisher(ctx context.Context, endpoint string, retry time.Duration, more ...PublisherOption) (*Publisher, error) {
-	return c.Publisher(ctx, endpoint, append(more, WithRetry(retry), WithWindow(MaxWindowBatches, DefaultWindowBytes),
-		publisherOption(func(cfg *publisherConfig) { cfg.confirm = true }))...)
+	return c.Publisher(ctx, endpoint, append(more, WithRetry(retry), publisherOption(func(cfg *publisherConfig) { cfg.confirm = true }))...)
 }
 
 // ended reports whether the publisher takes no more messages.

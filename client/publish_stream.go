@@ -29,6 +29,7 @@ type publishLink struct {
 	inFlight int           // batches and requests that the server has not answered
 	progress time.Time     // when it answered last, or began to owe an answer
 	fastest  time.Duration // the least time for a confirmation; 0 before the first one
+	wakes    time.Time     // the moment of the last timer that due has set
 	drained  chan struct{} // Close waits here until the stream has ended
 	handed   uint64        // the last batch that was sent to an endpoint that confirms nothing
 	done     uint64        // the last of these that the server has reported; used by the receiver

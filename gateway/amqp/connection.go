@@ -44,6 +44,7 @@ type connection struct {
 	paused        pausedOutboxes
 	working       sync.WaitGroup // the goroutines of its channels
 	subscriptions atomic.Int64   // of all channels
+	windows       atomic.Int64   // the sum of their windows
 	held          atomic.Int64   // deliveries of all channels whose settlements have not taken effect
 	progressed    atomic.Int64   // see noteProgress
 	copyBytes     atomic.Int64   // that its publishes hold of the gateway's copyQuota

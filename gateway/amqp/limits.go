@@ -90,6 +90,10 @@ const (
 	maxHeld = 65536
 	// consumerBytes bounds the messages that are on their way from the leader to the socket, for each consumer.
 	consumerBytes = 256 << 10
+	// A window must cover the round trip to a leader in another zone, but a consumer that does not read may hold all of it.
+	// So a consumer gets wideConsumerBytes only if its server has at most wideConsumers.
+	wideConsumerBytes = 2 << 20
+	wideConsumers     = 8
 	// deliveriesAtOnce bounds the messages of one consumer in one write.
 	deliveriesAtOnce = 256
 	// maxSubscriptions bounds the consumers of a channel, together with the queues from which it gets or holds messages. A pool has no more.

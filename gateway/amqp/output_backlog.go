@@ -75,7 +75,7 @@ func (b *sendBacklog) write(frames []byte, splices []splice) (err error) {
 		b.mu.Lock()
 		b.mu.written += uint64(n)
 		if len(pieces) == 0 || err != nil {
-			most := b.c.subscriptions.Load()*consumerBytes + int64(b.c.out.position()-b.mu.written) // so errors of the estimate do not add up
+			most := b.c.windows.Load() + int64(b.c.out.position()-b.mu.written) // so errors of the estimate do not add up
 			b.mu.bytes, b.mu.left = min(max(b.mu.bytes-int64(b.mu.left), 0), most), 0
 		}
 		if b.mu.waits {

@@ -19,10 +19,19 @@ const (
 	maxOptimisticPause    = time.Second
 )
 
-// groupCommit joins the optimistic publishes of all connections of a login. One transaction is under way, and the next one takes all that wait.
+// Where even the fastest commit takes slowCommit, up to overlappingCommits transactions share that time, as the batches of a Go
+// publisher do. A channel has only one optimistic publish under way, so its order holds.
+const (
+	slowCommit         = 10 * time.Millisecond
+	overlappingCommits = 8
+)
+
+// groupCommit joins the optimistic publishes of all connections of a login. While a transaction is under way, the next one takes all that wait.
 // These have one revision of the routes, and at most batchBytes. A channel whose publish does not fit reads the head instead.
 type groupCommit struct {
 	resumes atomic.Pointer[time.Time] // the end of the last pause
+	fastest atomic.Int64              // the least time for a commit; 0 before the first one
+	flying  atomic.Int32              // transactions under way
 
 	mu struct {
 		sync.Mutex
@@ -51,6 +60,11 @@ func (gc *groupCommit) note(began time.Time, err error) {
 	if err != nil {
 		pause := min(max(optimisticPauseFactor*time.Since(began), minOptimisticPause), maxOptimisticPause)
 		gc.resumes.Store(new(time.Now().Add(pause)))
+		return
+	}
+	took, was := int64(max(time.Since(began), 1)), gc.fastest.Load()
+	if was == 0 || took < was {
+		gc.fastest.CompareAndSwap(was, took)
 	}
 }
 
@@ -133,22 +147,37 @@ func (s *sharedClient) commitOptimistic(by *connection, op optimisticPublish) ([
 
 // runGroupCommit runs while requests wait. The end of the client or of the virtual host ends its transaction.
 func (s *sharedClient) runGroupCommit(g *gateway, c *client.Client) {
-	for v := s.key.vhost; ; {
+	for {
 		requests, tx := s.optimistic.take(c)
 		if len(requests) == 0 {
 			return
 		}
-		began := time.Now()
-		receipts, err := v.host.Commit(v.ctx, v.host.ExpectRoutes(tx, requests[0].revision).FailFast())
-		s.optimistic.note(began, err)
-		for _, r := range requests {
-			g.counts.optimistic.add(len(r.run), err)
-			r.err = err
-			if err == nil {
-				r.receipts, receipts = receipts[:r.copies], receipts[r.copies:]
-			}
-			close(r.done)
+		fastest, flying := time.Duration(s.optimistic.fastest.Load()), s.optimistic.flying.Add(1)
+		if fastest < slowCommit || flying > overlappingCommits {
+			s.commitGroup(g, requests, tx)
+			continue
 		}
+		g.running.Go(func() { s.commitGroup(g, requests, tx) })
+		select {
+		case <-time.After(fastest / overlappingCommits):
+		case <-s.key.vhost.ctx.Done():
+		}
+	}
+}
+
+// commitGroup commits a transaction, and gives its requests their outcomes.
+func (s *sharedClient) commitGroup(g *gateway, requests []*commitRequest, tx *client.Tx) {
+	v, began := s.key.vhost, time.Now()
+	receipts, err := v.host.Commit(v.ctx, v.host.ExpectRoutes(tx, requests[0].revision).FailFast())
+	s.optimistic.flying.Add(-1)
+	s.optimistic.note(began, err)
+	for _, r := range requests {
+		g.counts.optimistic.add(len(r.run), err)
+		r.err = err
+		if err == nil {
+			r.receipts, receipts = receipts[:r.copies], receipts[r.copies:]
+		}
+		close(r.done)
 	}
 }
 

@@ -23,13 +23,8 @@ type pipeline struct {
 	shared *sharedClient
 }
 
-const (
-	// The window of a pipeline. Each message of 64 KiB fills a batch, and with the usual eight, too few of them would share an fsync.
-	pipelineBatches = 32
-	pipelineBytes   = 8 << 20
-	// pipelinePause is how long a login has no pipeline after a refusal. Each new one costs a session.
-	pipelinePause = time.Second
-)
+// pipelinePause is how long a login has no pipeline after a refusal. Each new one costs a session.
+const pipelinePause = time.Second
 
 // openPipeline returns the pipeline of a login, or nil.
 func (s *sharedClient) openPipeline(g *gateway) *pipeline {
@@ -43,7 +38,7 @@ func (s *sharedClient) openPipeline(g *gateway) *pipeline {
 		return s.mu.pipeline
 	}
 	v := s.key.vhost
-	p, err := c.Publisher(v.ctx, v.Messages, client.WithWindow(pipelineBatches, pipelineBytes), unstable.EndAtRefusal())
+	p, err := c.Publisher(v.ctx, v.Messages, unstable.EndAtRefusal())
 	if err != nil {
 		s.mu.resumes = time.Now().Add(pipelinePause)
 		return nil

@@ -4,6 +4,7 @@ package amqp
 
 import (
 	"slices"
+	"sync"
 	"testing"
 	"time"
 
@@ -114,4 +115,29 @@ func connectionStep(n *node, _ testChannel, queue string) func() {
 func getAndAckStep(_ *node, ch testChannel, queue string) func() {
 	ch.publish("", queue, numbers(0, timedSteps)...)
 	return func() { ch.ack(ch.get(queue).Tag) }
+}
+
+// A publish does not wait for the commit of another connection of its login.
+func TestPublishersOfOneLoginOverlap(t *testing.T) {
+	onSeveral(t, 3, func(t *testing.T, nodes []*node) {
+		lead(nodes, 0)
+		betweenServers := func(from, to string) bool { return from != "test" && to != "test" && from != to }
+		nodes[0].Network().Set(betweenServers, testnet.Link{Latency: roundTrip / 2})
+		var steps []func()
+		for _, queue := range []string{"first", "second"} {
+			ch := nodes[0].channel()
+			ch.queue(queue)
+			steps = append(steps, confirmedPublishStep(nodes[0], ch, queue))
+		}
+		times := timeSteps(func() {
+			var first sync.WaitGroup
+			first.Go(steps[0])
+			time.Sleep(roundTrip / 4)
+			steps[1]()
+			first.Wait()
+		})
+		if got := times[timedSteps/2] / roundTrip; got != 1 {
+			t.Errorf("two publishes that overlap take %d round trips of %v; the steps took %v", got, roundTrip, times)
+		}
+	})
 }

@@ -27,6 +27,7 @@ type subscription struct {
 	queue       *topology.Queue // nil if its name stands for a durable
 	name        string          // only if it stands for a durable
 	endpoint    string
+	window      int  // in bytes; see consumerBytes
 	outsidePool bool // it should be in the channel's pool, but its store is in another cluster
 
 	// The lock of the channel guards these.
@@ -79,11 +80,11 @@ func (ch *channel) subscribe(name string, q *topology.Queue, prefetch int, poole
 		ch.conn.gateway.subscriptions.count(s, -1)
 		return nil, err
 	}
-	bytes := max(consumerBytes>>(ch.conn.subscriptions.Load()/64), 8<<10) // later consumers get less, because a leader on another server fills each window at once
+	s.window = ch.conn.nextWindow()
 	ctx := ch.conn.vhost.ctx
 	settings := unstable.With(unstable.Settings{Ramp: &ch.conn.gateway.subscriptions.ramp, Alarm: alarm, Recycle: true})
 	try := func(kind ...client.SubscribeOption) (err error) {
-		options := append(kind, settings, client.Durable(durable), client.MustExist(), client.PrefetchBytes(bytes), client.NoPrefetch())
+		options := append(kind, settings, client.Durable(durable), client.MustExist(), client.PrefetchBytes(s.window), client.NoPrefetch())
 		if prefetch > 0 {
 			options[len(options)-1] = client.Prefetch(prefetch)
 		}
@@ -109,6 +110,7 @@ func (ch *channel) subscribe(name string, q *topology.Queue, prefetch int, poole
 		return nil, err
 	}
 	ch.conn.subscriptions.Add(1)
+	ch.conn.windows.Add(int64(s.window))
 	ch.mu.Lock()
 	defer ch.mu.Unlock()
 	s.refs, ch.mu.subscriptions[s] = 1, struct{}{}

@@ -124,9 +124,18 @@ func (ch *channel) hasSubscription(q *topology.Queue) bool {
 	return false
 }
 
+// nextWindow returns the window of an admitted subscription. Later ones get less, because a leader on another server fills each window at once.
+func (c *connection) nextWindow() int {
+	if c.gateway.subscriptions.open.Load() <= wideConsumers {
+		return wideConsumerBytes
+	}
+	return max(consumerBytes>>(c.subscriptions.Load()/64), 8<<10)
+}
+
 // subscriptionEnded follows the end of a subscription.
 func (c *connection) subscriptionEnded(s *subscription) {
 	c.subscriptions.Add(-1)
+	c.windows.Add(-int64(s.window))
 	c.gateway.subscriptions.count(s, -1)
 }
 

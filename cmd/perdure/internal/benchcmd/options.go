@@ -79,7 +79,7 @@ func (o *benchOptions) loadFlags(v benchVerb) *pflag.FlagSet {
 	f.SortFlags = false
 	numbersFlag(f, &o.sizes, "size", cmp.Or(v.size, 128), "bytes of a body")
 	numbersFlag(f, &o.publishers, "publishers", max(1, v.clients), "publishers, each with a connection")
-	f.IntVar(&o.load.Window, "window", client.DefaultWindowBatches, "batches of a publisher in its window")
+	f.IntVar(&o.load.Window, "window", bench.DefaultWindow, "batches of a publisher in its window")
 	f.IntVar(&o.load.Batch, "batch", client.DefaultBatchTarget, "bytes at which a batch is sent")
 	f.StringSliceVar(&o.durability, "durability", []string{"async"}, "durability of the store: memory, async or sync")
 	f.StringSliceVar(&o.tls, "tls", []string{"off"}, "whether clients and servers use TLS: off or on")
