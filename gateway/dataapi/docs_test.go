@@ -10,22 +10,9 @@ import (
 
 	"github.com/perdure/perdure/client"
 	"github.com/perdure/perdure/gateway/apitest"
+	"github.com/perdure/perdure/internal/firstrealm"
 	"github.com/perdure/perdure/internal/testnet"
 )
-
-// devRealm is the realm of perdure dev, with the endpoint that the page adds.
-const devRealm = `realm: dev
-clusters:
-  - name: main
-    services: [{name: main-1, server: s1}]
-    stores:
-      - {name: default, templates: [{name: shared, type: shared, own_rules: all, dead_letter_stores: [dead-letters]}]}
-      - {name: dead-letters}
-      - {name: cinema}
-endpoints:
-  - {name: default, store: default, templates: [ftl.standard.template, shared]}
-  - {name: cinema, store: cinema, templates: [ftl.map.template]}
-`
 
 // The test reads the options of curl itself. If the machine has curl, it also runs that. In the printed answers,
 // ... stands for any text, and RECEIPT and VERSION for texts that later commands use.
@@ -39,7 +26,7 @@ func TestCurlExamples(t *testing.T) {
 		t.Fatalf("%d examples", len(examples))
 	}
 	follow := func(t *testing.T, n *node, run func(visitor, []string) string) {
-		n.Apply(devRealm)
+		n.Apply(firstrealm.Default("dev", []string{"s1"}))
 		must(n.Connect().Admin().EnsureDurable(t.Context(), "default", "work", client.Shared()))
 		v := n.visit(nil)
 		known := map[string]string{"http://127.0.0.1:7403": v.Origin}

@@ -439,7 +439,8 @@ func TestSmallerDeliveriesDoNotKeepOutALargeOne(t *testing.T) {
 		withGateway(t, func(t *testing.T, g *gateway) {
 			g.rooms.bytes[Delivers].mu.most /= 3 // as at a small server
 			ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
-			defer time.Sleep(time.Second)
+			var flows sync.WaitGroup
+			defer flows.Wait()
 			defer cancel()
 			deliver := func(user string, bytes int64, takes time.Duration) error {
 				c := &Consumer{Every: time.Second, Heartbeat: func() error { return nil }}
@@ -449,10 +450,10 @@ func TestSmallerDeliveriesDoNotKeepOutALargeOne(t *testing.T) {
 				})
 			}
 			for i := range time.Duration(12) {
-				go func() {
+				flows.Go(func() {
 					for deliver(flow.user, flow.size, 100*time.Millisecond+i*7*time.Millisecond) == nil {
 					}
-				}()
+				})
 			}
 			synctest.Wait()
 			err := deliver("ada", 16<<20, 0)
