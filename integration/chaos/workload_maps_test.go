@@ -17,6 +17,7 @@ import (
 var independentMaps = workload{
 	name:   "maps",
 	notOld: true,
+	since:  "0.6.0",
 	stores: []store{{name: "maps", keys: "maps: independent, durables: [{name: jobs, type: shared}" + listedMaps() + "]"}},
 	drains: []string{"maps/jobs"},
 	start: func(r *run) checks {
