@@ -55,9 +55,9 @@ func (r *reader) validateClusters(b block) {
 func (r *reader) getKeys(b block) {
 	door := r.address("door", forClients)
 	r.alone("perdure server", []string{"PERDURE_LISTEN_HTTP=" + door}, func() {
-		r.write("alone.yaml", "realm: shop\nclusters: [{name: main, stores: [{name: cinema}]}]\nendpoints: [{name: cinema, store: cinema, templates: [ftl.map.template]}]\n")
+		r.write("alone.yaml", "realm: shop\nclusters: [{name: main, stores: [{name: cinema}]}]\nendpoints: [{name: default, store: cinema, templates: [ftl.map.template]}]\n")
 		r.run("perdure realm apply alone.yaml")
-		r.run("perdure map put cinema links https://example.com found")
+		r.run("perdure map put default links https://example.com found")
 		for path := range strings.FieldsSeq(b.text) {
 			shows("curl -sS --noproxy '*' http://"+door+path, `"body":"found"`)(r)
 		}
