@@ -422,7 +422,7 @@ func (p *Publisher) dropOpen() {
 func (p *Publisher) recycle(b *batch) {
 	switch n := cap(b.memory); {
 	case b.handed != 1 || n == 0:
-	case n <= keptBuffer && len(p.mu.buffers) <= p.cfg.windowBatches:
+	case n <= keptBuffer && len(p.mu.buffers) <= min(p.cfg.windowBatches, overlapping):
 		p.mu.buffers = append(p.mu.buffers, b.memory)
 	default:
 		recycle.Give(b.memory)

@@ -7,7 +7,7 @@ import "time"
 // some batches over the time of one commit.
 //
 // It judges by the fastest confirmation of its stream, because more batches would harm a cluster that is slow from
-// overload. For example, the fastest one took 4 ms. Then a caller waits at most 0.5 ms before its message leaves.
+// overload. For example, the fastest one took 4 ms. Then a batch may leave every 0.5 ms.
 
 const (
 	// slowCommit is the time for a confirmation from which batches overlap. Below it, smaller batches cost more than they save.

@@ -48,7 +48,7 @@ const (
 	nativeGrowth = 16
 	// writeStep is how much the gateway writes before it tells the meter that the client reads.
 	writeStep = 256 << 10
-	// maxLate bounds the messages that still come for a connection that has failed. Then the gateway ends its subscriptions as a crash does.
+	// maxLate bounds the messages that still come for a connection that has failed, beyond the windows. Then the gateway ends its subscriptions as a crash does.
 	maxLate = 16 << 20
 	// maxAnswers bounds the frames other than deliveries that a client has not read. Then the gateway stops reading.
 	maxAnswers = 1 << 20
@@ -88,12 +88,12 @@ const (
 const (
 	// maxHeld is the prefetch of a consumer without a limit: the most that a subscription can hold.
 	maxHeld = 65536
-	// consumerBytes bounds the messages that are on their way from the leader to the socket, for each consumer.
+	// consumerBytes is the usual window of a consumer: the messages that may be on their way from the leader to the socket.
 	consumerBytes = 256 << 10
 	// A window must cover the round trip to a leader in another zone, but a consumer that does not read may hold all of it.
-	// So a consumer gets wideConsumerBytes only if its server has at most wideConsumers.
+	// So only the first consumers of a server get wideConsumerBytes: one for each roomPerWide of its memory for deliveries.
 	wideConsumerBytes = 2 << 20
-	wideConsumers     = 8
+	roomPerWide       = 16 << 20
 	// deliveriesAtOnce bounds the messages of one consumer in one write.
 	deliveriesAtOnce = 256
 	// maxSubscriptions bounds the consumers of a channel, together with the queues from which it gets or holds messages. A pool has no more.

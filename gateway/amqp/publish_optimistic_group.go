@@ -157,10 +157,14 @@ func (s *sharedClient) runGroupCommit(g *gateway, c *client.Client) {
 			s.commitGroup(g, requests, tx)
 			continue
 		}
-		g.running.Go(func() { s.commitGroup(g, requests, tx) })
+		done := make(chan struct{})
+		g.running.Go(func() {
+			defer close(done)
+			s.commitGroup(g, requests, tx)
+		})
 		select {
 		case <-time.After(fastest / overlappingCommits):
-		case <-s.key.vhost.ctx.Done():
+		case <-done: // the earlier commits may have waited for an election
 		}
 	}
 }

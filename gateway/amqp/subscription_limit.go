@@ -9,6 +9,7 @@ import (
 	"github.com/perdure/perdure/internal/amqp/topology"
 	"github.com/perdure/perdure/internal/amqp/wire"
 	"github.com/perdure/perdure/internal/rest"
+	"github.com/perdure/perdure/server/meter"
 )
 
 // A server that is short of memory refuses messages, but that does not help if consumers take the memory. Yet only consumers drain a backlog.
@@ -126,7 +127,8 @@ func (ch *channel) hasSubscription(q *topology.Queue) bool {
 
 // nextWindow returns the window of an admitted subscription. Later ones get less, because a leader on another server fills each window at once.
 func (c *connection) nextWindow() int {
-	if c.gateway.subscriptions.open.Load() <= wideConsumers {
+	_, room := c.gateway.server.Meter().Bytes(meter.Delivers)
+	if c.gateway.subscriptions.open.Load() <= room/roomPerWide {
 		return wideConsumerBytes
 	}
 	return max(consumerBytes>>(c.subscriptions.Load()/64), 8<<10)

@@ -47,6 +47,7 @@ func getProfile(_ context.Context, c *call) (any, error) {
 	if err != nil {
 		return nil, err
 	}
+	c.api.server.Record(c.who, "Profile", "profile "+c.Text("kind"), nil)
 	c.held.Count(c.held.Held() + file.size.Load())
 	return profile(file.content.Bytes()), nil
 }

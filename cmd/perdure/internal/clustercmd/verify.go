@@ -16,7 +16,7 @@ func clusterVerifyCommand(p *cli.Program) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "verify [CLUSTER...]",
 		Short: "Read all stored messages on all replicas, and repair damage",
-		Long: "Each replica reads its data from the disk at full speed, and gets damaged entries from the others.\n" +
+		Long: "Each replica reads its data from the disk, more slowly while clients write, and gets damaged entries from the others.\n" +
 			"Its server also checks the files that its next start needs, and writes a missing or damaged one again if it can.\n" +
 			"Clients continue meanwhile. Servers do the same by themselves, slowly, about once a week.\n" +
 			"Without a CLUSTER, all are verified. The exit status is 4 if damage remains, or a replica was not read.",

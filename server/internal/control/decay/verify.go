@@ -66,7 +66,7 @@ func (m *Mender) verifySome(ctx context.Context, q share) (verified, error) {
 	if a.Until == 0 {
 		a.Until, a.Total = end(h.Log), h.Log.StoredBytes()
 	}
-	yield := pace.Yielding(ctx, pace.Quarter, m.Services.Appended)
+	yield := pace.Yielding(ctx, pace.Quarter, m.Services.Appended) // only for the entries, because the last share has a time limit
 	var err error
 	for began := time.Now(); err == nil && a.Next < a.Until; {
 		if a.Bytes >= shareBytes || time.Since(began) >= shareTime {
@@ -79,12 +79,12 @@ func (m *Mender) verifySome(ctx context.Context, q share) (verified, error) {
 	}
 	if err == nil {
 		raftlog.SyncCheckpoints(h.Log) // the verdict leaves out the entries that no message needs, so no start may need them
-		err = h.Log.VerifyPages(func(int) error { return yield() })
+		err = h.Log.VerifyPages(func(int) error { return ctx.Err() })
 	}
 	m.judge(h, err)
 	if err == nil || errors.Is(err, raftlog.ErrCorrupt) {
 		var restored uint64
-		restored, err = m.verifyFiles(ctx, startNeeds(h), func(int) error { return yield() })
+		restored, err = m.verifyFiles(ctx, startNeeds(h), func(int) error { return ctx.Err() })
 		a.Repaired += restored
 	}
 	if err != nil {
