@@ -287,7 +287,13 @@ func (r *backlogRun) askDoors() {
 	}
 }
 
+// publishBeside publishes to a small store. On a busy machine, the filling may have passed the stage at which all stores refuse.
 func (r *backlogRun) publishBeside() {
+	tenth := int(r.pending() / 10)
+	for n := tenth; r.anyAbove(0.58); n += tenth {
+		r.drain(r, n)
+		harness.Pause(3 * time.Second) // until the servers have measured again
+	}
 	_, err := r.client.Publish(r.ctx, "small", &message.Message{})
 	r.check(err)
 }
