@@ -15,6 +15,13 @@ import (
 
 const checkEvery = paceHorizon
 
+// Reading the clock twice costs a twentieth of a message with an empty handler. So after a call that took less than quickCall, a worker
+// does not measure the next untimedCalls, unless its timer comes first.
+const (
+	quickCall    = 10 * time.Microsecond
+	untimedCalls = 15
+)
+
 // worker is one goroutine of Consume.
 type worker struct {
 	*consumer
@@ -31,6 +38,7 @@ type worker struct {
 		armed   bool
 		running Delivery // zero if no handler runs, or if its loss is reported
 		began   time.Duration
+		untimed int                     // how many further calls are not measured
 		respite time.Time               // until then, no ack_timeout passes
 		stood   bool                    // the cluster was suspended when the timeout last passed
 		cancel  context.CancelCauseFunc // nil without CancelOnLoss
@@ -78,11 +86,13 @@ func (w *worker) call(d Delivery) error {
 		ctx, cancel = context.WithCancelCause(ctx)
 		defer cancel(nil)
 	}
-	var began time.Duration
-	if w.paced != nil || d.c.timeout > 0 {
+	w.mu.Lock()
+	timed := w.paced != nil && w.mu.untimed == 0
+	w.mu.untimed = max(w.mu.untimed-1, 0)
+	var began, took time.Duration
+	if timed || d.c.timeout > 0 {
 		began = time.Since(w.born)
 	}
-	w.mu.Lock()
 	w.mu.running, w.mu.began, w.mu.cancel, w.mu.stood = d, began, cancel, false
 	if !w.mu.armed {
 		w.mu.armed = true
@@ -94,12 +104,18 @@ func (w *worker) call(d Delivery) error {
 
 	w.mu.Lock()
 	w.mu.running = Delivery{}
+	if timed {
+		took = time.Since(w.born) - began
+	}
+	if timed && took < quickCall {
+		w.mu.untimed = untimedCalls
+	}
 	w.mu.Unlock()
 	if cancel != nil && errors.Is(err, context.Canceled) && w.ctx.Err() == nil && ctx.Err() != nil {
 		err = fmt.Errorf("%w: %w", err, context.Cause(ctx)) // so a dead letter names the loss
 	}
-	if w.paced != nil {
-		w.measure(time.Since(w.born) - began)
+	if timed {
+		w.measure(took)
 	}
 	return err
 }
@@ -117,6 +133,7 @@ func (w *worker) measure(took time.Duration) {
 // check looks at the running handler.
 func (w *worker) check() {
 	w.mu.Lock()
+	w.mu.untimed = 0
 	why := w.loss()
 	d, cancel := w.mu.running, w.mu.cancel
 	w.mu.armed = d.c != nil && why == ""
