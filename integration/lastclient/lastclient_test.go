@@ -23,7 +23,8 @@ var source = flag.String("source", "", "the folder with the source of the last r
 // differences has the tests of the release that fail with this version, as folder/TestName, each with its reason.
 // A reason says why a program can live with the difference. The table is empty after a release.
 var differences = map[string]string{
-	"client/TestRaiseLevels": "it expects the number 3, but RaiseLevels raises to the newest level that the servers know",
+	"client/TestPublisherSpreadsItsWindowOverTheRoundTrip": "it counts batches, and these now overlap wherever commits are slow, also without a standby site",
+	"client/TestRaiseLevels":                               "it expects the number 3, but RaiseLevels raises to the newest level that the servers know",
 
 	"client/TestPurgeMessagesEverywhere":       "it expects a new lineage after a load that loses nothing; now the ids stay valid, and the purge works",
 	"client/TestManaging":                      "it counts the stores of perduretest, which now include dead-letters",
