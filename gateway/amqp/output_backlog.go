@@ -38,7 +38,8 @@ func (f countedConn) Read(p []byte) (int, error) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	b.mu.recent += int64(n)
-	if b.mu.bytes += int64(n); b.mu.ended && b.mu.bytes > maxLate+min(b.c.windows.Load(), maxLate) {
+	b.mu.bytes += int64(n)
+	if b.mu.ended && b.mu.bytes > maxLate+min(b.c.windows.Load(), maxLate) {
 		b.c.clients.abort() // it can read no more, so it would try for ever to end its subscriptions in order
 		return 0, errUnwritten
 	}

@@ -27,6 +27,7 @@ var claims = []claim{
 	{page: "docs/backup.md", lang: "yaml", begins: "clusters:", use: (*reader).validateClusters},
 	{page: "docs/cli.md", lang: "yaml", begins: "current:", use: (*reader).editContexts},
 	{page: "docs/http.md", lang: "text", begins: "/v1/", use: (*reader).getKeys},
+	{page: "docs/operations.md", lang: "console", begins: "$ curl -fo cpu.pprof", use: (*reader).takeProfile},
 	{page: "docs/security.md", begins: `{"time":`, use: (*reader).compareAuditRecord},
 	{page: "docs/security.md", lang: "yaml", begins: "env:", use: (*reader).startInPod},
 	{page: "docs/sites.md", lang: "yaml", begins: "realm: shop\nsites:\n  - {name: east", use: (*reader).applySites},

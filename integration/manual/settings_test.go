@@ -63,3 +63,13 @@ func (r *reader) getKeys(b block) {
 		}
 	})
 }
+
+// takeProfile takes a shorter profile of a server, and reads it.
+func (r *reader) takeProfile(b block) {
+	short := strings.NewReplacer("127.0.0.1:7402", r.address("alone", forOperators), "seconds=10", "seconds=1", "curl ", "curl --noproxy '*' ")
+	r.alone("perdure server", nil, func() {
+		commands := b.commands()
+		r.run(short.Replace(commands[0]))
+		shows("gzip -dc <cpu.pprof | grep -ao nanoseconds", "nanoseconds")(r) // go tool pprof would first compile itself, for a minute
+	})
+}
