@@ -5,6 +5,7 @@ package setup
 import (
 	"fmt"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"sync"
 	"testing"
@@ -191,6 +192,34 @@ func TestOnlyALoadThatLosesNothingKeepsTheLineage(t *testing.T) {
 	o.startAll("--load")
 	step("an old file after a crash", false)
 }
+
+// Each of the servers leads for the first time since its start, and finds a file with the content of the cluster.
+func TestANewLeaderWithLoadDoesNotResumeASavedCluster(t *testing.T) {
+	o := newOperator(t)
+	f := o.fleet
+	for _, n := range f.Nodes {
+		n.StartWith("--load")
+	}
+	f.Apply(memoryRealm)
+	c := f.Client()
+	versionOf(t, c, "first")
+	o.run("cluster", "suspend", "main")
+	o.run("cluster", "save", "main")
+	for i, n := range f.Nodes {
+		o.run("cluster", "lead", "main", fmt.Sprint("main-", i+1))
+		await(t, "the decision of "+n.Name, func() bool { return decided.MatchString(n.LogText()) })
+		if !f.Cluster("main").Suspended {
+			t.Fatalf("server %s has resumed the cluster", n.Name)
+		}
+	}
+	o.stopAll()
+	o.startAll("--load")
+	if !bodiesIn(t.Context(), c, "jobs")["first"] {
+		t.Error("the next start has not loaded the state")
+	}
+}
+
+var decided = regexp.MustCompile("the cluster begins empty|the cluster keeps its content|cluster resumed with its saved state")
 
 func TestAStartThatPassesOverASavedStateSaysSo(t *testing.T) {
 	o := newOperator(t)

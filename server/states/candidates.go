@@ -57,7 +57,7 @@ func (l *StartLoads) ask(cluster string) *candidate {
 
 // choose finds the newest file that can be loaded.
 func (l *StartLoads) choose(cluster string) *candidate {
-	list, bad := l.s.savedFiles(cluster)
+	list, bad := l.files(cluster)
 	found := &candidate{bad: bad}
 	slices.SortStableFunc(list, func(a, b *savedFile) int { return -a.age().compare(b.age()) })
 	for _, f := range list {

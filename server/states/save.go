@@ -199,6 +199,9 @@ func (v *saving) write(image *service.Image) (*perdurepb.StateSaved, error) {
 	if err == nil {
 		err = out.flush()
 	}
+	if err == nil && v.m.GetToServer() {
+		v.s.starts.saves(v.t.Cluster, saved.File, manifest.StateHash)
+	}
 	if err := done(err); err != nil {
 		return nil, err
 	}

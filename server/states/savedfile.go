@@ -108,10 +108,10 @@ func (s *States) openSaved(name string) (*savedFile, error) {
 
 // newestSaved returns the newest state file of a cluster on this server, or nil if
 // there is none. The file has not been checked.
-func (s *States) newestSaved(cluster string) (newest *savedFile) {
-	list, _ := s.savedFiles(cluster)
+func (l *StartLoads) newestSaved(cluster string) (newest *savedFile) {
+	list, _ := l.files(cluster)
 	for _, f := range list {
-		if (s.wanted(cluster) != "" || len(f.missing()) == 0) && (newest == nil || f.age().compare(newest.age()) > 0) {
+		if (l.s.wanted(cluster) != "" || len(f.missing()) == 0) && (newest == nil || f.age().compare(newest.age()) > 0) {
 			newest = f
 		}
 	}

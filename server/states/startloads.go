@@ -32,6 +32,7 @@ type StartLoads struct {
 
 	mu       sync.Mutex
 	clusters map[uint64]*decision
+	own      map[string]savedHere // by file
 }
 
 // decision is how far this server has decided whether to load a state into a cluster.
@@ -77,7 +78,7 @@ type StartOptions struct {
 
 // NewStartLoads returns the StartLoads of a server.
 func NewStartLoads(s *States, o StartOptions) *StartLoads {
-	s.starts = &StartLoads{s: s, options: o, candidates: newCandidates(), clusters: map[uint64]*decision{}}
+	s.starts = &StartLoads{s: s, options: o, candidates: newCandidates(), clusters: map[uint64]*decision{}, own: map[string]savedHere{}}
 	return s.starts
 }
 
@@ -219,7 +220,7 @@ func (l *StartLoads) load(ctx context.Context, t *Target) error {
 	}
 	want := t.Cluster.StateHash
 	if !untouched || want != "" && last != 0 {
-		return l.leave(ctx, t, l.s.newestSaved(t.Cluster.Name), stores, last, suspended)
+		return l.leave(ctx, t, l.newestSaved(t.Cluster.Name), stores, last, suspended)
 	}
 	found := l.choose(t.Cluster.Name)
 	own := found.file
