@@ -29,6 +29,9 @@ type Proposal struct {
 	// Term, if not 0, is the term in which the command was decided. The replica
 	// refuses the command in any other term, so a deposed leader cannot act.
 	Term uint64
+	// Check, if not nil, runs in the turn that gives the command its place in the log. An error
+	// means that the command was decided by a state that is gone. The replica then refuses it with that error.
+	Check func() error
 	// Done, if not nil, runs once in a turn of the group and must not block. Its
 	// error is ErrNotLeader or ErrStopped if nothing happened, and ErrUnknownOutcome
 	// if the command may still be carried out.
@@ -423,9 +426,15 @@ func (r *Replica) Transfer(to uint64) {
 // Propose queues p. Its Done runs in a later Advance, or at once if this
 // replica does not lead.
 func (r *Replica) Propose(p Proposal) {
+	var stale error
+	if p.Check != nil {
+		stale = p.Check()
+	}
 	switch {
 	case r.role != raft.StateLeader || p.Term != 0 && p.Term != r.term:
 		r.refuse(p, ErrNotLeader)
+	case stale != nil:
+		r.refuse(p, stale)
 	case p.size() > MaxCommand:
 		r.refuse(p, fmt.Errorf("%w: %d bytes, at most %d", ErrTooLarge, p.size(), MaxCommand))
 	default:

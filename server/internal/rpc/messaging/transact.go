@@ -72,7 +72,7 @@ func (p *publishStream) transact(ctx context.Context, m *perdurepb.PublishFrame)
 	if decided {
 		t.stored = nil
 	}
-	return p.submit(ctx, sequence, attempt, refused, t, cluster.Proposal{Command: head, Body: t.body, Memory: memory, Release: release})
+	return p.submit(ctx, sequence, attempt, refused, t, cluster.Proposal{Command: head, Body: t.body, Memory: memory, Release: release, Check: t.check})
 }
 
 // transaction is a transaction of a client in the terms of the state machine.
@@ -80,11 +80,12 @@ type transaction struct {
 	head       *statepb.Transact
 	body       []byte // the batches
 	into       []*route.Target
-	bySubject  []bool // for each batch: its endpoint must have the subject of each message
-	stored     func() // if not nil, it runs after the commit, and may block
-	standIn    bool   // its key is from declineAlone
-	posted     bool   // head has all posts
-	optimistic bool   // see virtual.Hosts.IsOptimistic
+	bySubject  []bool       // for each batch: its endpoint must have the subject of each message
+	stored     func()       // if not nil, it runs after the commit, and may block
+	check      func() error // see cluster.Proposal.Check
+	standIn    bool         // its key is from declineAlone
+	posted     bool         // head has all posts
+	optimistic bool         // see virtual.Hosts.IsOptimistic
 }
 
 // onlyBatches returns what lets a session recognize a repeat that the leader can no longer translate. t may be nil.
