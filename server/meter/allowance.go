@@ -49,3 +49,17 @@ func (s *shared) take(now time.Time, most, rate float64) time.Duration {
 	}
 	return d
 }
+
+// pause waits for a time, or until one of two channels is closed.
+func pause(d time.Duration, one, other <-chan struct{}) {
+	if d <= 0 {
+		return
+	}
+	timer := time.NewTimer(d)
+	defer timer.Stop()
+	select {
+	case <-timer.C:
+	case <-one:
+	case <-other:
+	}
+}

@@ -101,11 +101,10 @@ func (c *Conn) receives(f frame) {
 func (c *Conn) begin(stream uint32) {
 	now := time.Now()
 	switch {
-	case c.calls.take(now) == 0:
-	case c.known.Load():
-		c.pause(c.meter.calls.take(now, moreCalls, moreRate), nil)
-	default:
-		c.pause(c.meter.strangers.calls.take(now, strangerCalls, strangerRate), c.admitted)
+	case !c.known.Load():
+		pause(c.meter.strangers.wait(&c.calls, now), c.admitted, c.closed)
+	case c.calls.take(now) > 0:
+		pause(c.meter.calls.take(now, moreCalls, moreRate), nil, c.closed)
 	}
 	c.room()
 	c.newest = &Call{conn: c, begun: now}
@@ -114,20 +113,6 @@ func (c *Conn) begin(stream uint32) {
 	if !c.gone {
 		c.open[stream] = c.newest
 		c.hold(callCost)
-	}
-}
-
-// pause waits for a time, or until over is closed.
-func (c *Conn) pause(d time.Duration, over <-chan struct{}) {
-	if d == 0 {
-		return
-	}
-	timer := time.NewTimer(d)
-	defer timer.Stop()
-	select {
-	case <-timer.C:
-	case <-over:
-	case <-c.closed:
 	}
 }
 

@@ -92,6 +92,7 @@ var (
 func (m *Meter) newRooms() rooms {
 	with := func(o *room, most int64, full string) *room {
 		o.meter, o.mu.most, o.mu.tallies, o.full = m, most, map[tallyKey]*tally{}, errNoMemory
+		o.mu.least = map[*tally]int64{}
 		if !o.memory {
 			o.full = overloaded("the server has reached its limit of " + full + ", in all or of this user or store")
 		}

@@ -15,7 +15,8 @@ import (
 type Line struct {
 	meter *Meter
 	conn  net.Conn
-	known atomic.Bool // changes under mu
+	known atomic.Bool   // changes under mu
+	free  chan struct{} // closed when the line is known, or gone
 
 	mu struct {
 		sync.Mutex
@@ -25,12 +26,14 @@ type Line struct {
 		since    time.Duration // when the first of them came, or else when the last request ended
 		gone     bool
 		fewer    sync.Cond // a request waits for its login no longer
+		calls    allowance
+		due      time.Time // before then, a stranger's line reads no more
 	}
 }
 
 // Open returns the line of a connection. The gateway closes the line when the connection is closed.
 func (m *Meter) Open(conn net.Conn) *Line {
-	l := &Line{meter: m, conn: conn}
+	l := &Line{meter: m, conn: conn, free: make(chan struct{})}
 	l.mu.fewer.L = &l.mu
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -45,7 +48,15 @@ func (l *Line) Close() {
 	l.meter.mu.Unlock()
 	l.mu.Lock()
 	defer l.mu.Unlock()
+	l.release()
 	l.mu.gone = true
+}
+
+// release lets a stranger's line hold nothing, and wait no more. The caller has locked l.mu, and then marks it as known or gone.
+func (l *Line) release() {
+	if !l.mu.gone && !l.known.Load() {
+		close(l.free)
+	}
 	l.hold(0)
 	l.mu.fewer.Broadcast()
 }
@@ -56,11 +67,16 @@ func (l *Line) hold(n int) {
 	l.mu.held = n
 }
 
-// Received counts n bytes that the gateway has read. It blocks while too many requests of a stranger's line await their login.
+// Received counts n bytes that the gateway has read. It blocks while too many requests of a stranger's line await their login,
+// and while the line has begun more requests than strangers may.
 func (l *Line) Received(n int) {
 	if n == 0 || l.known.Load() {
 		return
 	}
+	l.mu.Lock()
+	due := l.mu.due
+	l.mu.Unlock()
+	pause(time.Until(due), l.free, nil)
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	for !l.mu.gone && !l.known.Load() {
@@ -103,6 +119,10 @@ func (l *Line) Begin(r *Request, headers int, i Interrupter) {
 	defer l.mu.Unlock()
 	r.at, l.mu.requests = len(l.mu.requests), append(l.mu.requests, r)
 	r.holdAsStranger(callCost + headers)
+	if !l.known.Load() {
+		now := time.Now()
+		l.mu.due = now.Add(l.meter.strangers.wait(&l.mu.calls, now))
+	}
 }
 
 // holdAsStranger sets what a request without a place holds. The caller has locked the line.
@@ -117,10 +137,9 @@ func (l *Line) admit(r *Request, user string) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if r.holdAsStranger(0); !l.known.Load() {
+		l.release()
 		l.known.Store(true)
 		tellUser(l.conn, user)
-		l.hold(0)
-		l.mu.fewer.Broadcast()
 	}
 }
 

@@ -37,6 +37,9 @@ type room struct {
 		stakes     []*stake // that have something, or wait
 		queue      []*stake // that wait, the oldest first
 		searches   int      // for a victim
+		// least has, for each party in the queue, no more than any of its stakes waits for. Thousands of requests may wait for
+		// one user's share. With this, the releases of other users do not look at each of them.
+		least map[*tally]int64
 	}
 }
 
@@ -122,6 +125,7 @@ func (o *room) forget(t *tally) {
 		o.forget(t.store)
 	}
 	delete(o.mu.tallies, t.key)
+	delete(o.mu.least, t)
 	*t, o.mu.spare = tally{}, append(o.mu.spare, t)
 }
 
@@ -202,8 +206,13 @@ func (o *room) minor(s *stake) int64 {
 
 // grant serves the waiting requests that fit now.
 func (o *room) grant() {
+	if !o.mayGrant() {
+		return
+	}
+	clear(o.mu.least)
 	o.mu.queue = slices.DeleteFunc(o.mu.queue, func(s *stake) bool {
 		if !o.fits(s, s.want) {
+			o.waits(s)
 			return false
 		}
 		close(s.granted)
@@ -212,6 +221,28 @@ func (o *room) grant() {
 		o.set(s, s.want)
 		return true
 	})
+}
+
+// waits notes in least that a stake waits.
+func (o *room) waits(s *stake) {
+	more := s.want - s.n
+	least, known := o.mu.least[s.party]
+	if !known || more < least {
+		o.mu.least[s.party] = more
+	}
+}
+
+// mayGrant reports false only if no waiting stake fits.
+func (o *room) mayGrant() bool {
+	free := o.mu.most - o.mu.used
+	for p, more := range o.mu.least {
+		owner := p.owner()
+		mayExceed := o.lends || owner.used-owner.blocked <= o.mu.most/8
+		if more <= 0 || more <= free && (mayExceed || withinShare(p.claim(more), free-more+1)) {
+			return true
+		}
+	}
+	return false
 }
 
 // victim returns the stake that must give its place to s, or nil. That is the one whose caller has kept the server waiting
@@ -269,6 +300,7 @@ func (o *room) take(ctx context.Context, s *stake, p Party, n int64, wait bool) 
 	granted := make(chan struct{})
 	s.want, s.granted, o.mu.queue = n, granted, append(o.mu.queue, s)
 	s.block(1)
+	o.waits(s)
 	o.mu.Unlock()
 	return o.await(ctx, s, granted)
 }
@@ -299,6 +331,9 @@ func (o *room) force(s *stake, p Party, n int64) {
 	defer o.mu.Unlock()
 	o.join(s, p)
 	o.set(s, n)
+	if s.granted != nil {
+		o.waits(s)
+	}
 	o.grant()
 }
 

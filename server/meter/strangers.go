@@ -31,6 +31,14 @@ type strangers struct {
 
 func (s *strangers) short() bool { return s.held.Load() > StrangersLimit }
 
+// wait counts a call or request of a connection with its own allowance. It returns how long the connection must pause.
+func (s *strangers) wait(own *allowance, now time.Time) time.Duration {
+	if own.take(now) == 0 {
+		return 0
+	}
+	return s.calls.take(now, strangerCalls, strangerRate)
+}
+
 // Admit runs check, which finds out whether the client may use the server. If it returns nil, the
 // connection is a user's from then on.
 func (c *Call) Admit(check func() error) error {
