@@ -169,10 +169,10 @@ func (o *room) fits(s *stake, n int64) bool {
 	switch {
 	case more <= 0:
 		return true
-	case more > free, o.passes(s):
+	case more > free:
 		return false
 	case o.lends || withinShare(s.party.claim(more), free-more+1):
-		return true
+		return !o.passes(s)
 	}
 	// If all requests of a user wait for more memory, one goes beyond the share. Otherwise they would wait for each other.
 	owner := s.party.owner()
@@ -180,7 +180,7 @@ func (o *room) fits(s *stake, n int64) bool {
 	if s.granted == nil {
 		running -= s.n
 	}
-	return o.memory && !s.window && running <= o.minor(s) && free-more >= o.mu.most/8
+	return o.memory && !s.window && running <= o.minor(s) && free-more >= o.mu.most/8 && !o.passes(s)
 }
 
 // passes reports whether a large delivery would pass an earlier one that it must not pass. Otherwise a steady flow of 1 MB would keep out
@@ -330,11 +330,14 @@ func (o *room) force(s *stake, p Party, n int64) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	o.join(s, p)
+	frees := n < s.n || s.granted != nil
 	o.set(s, n)
 	if s.granted != nil {
 		o.waits(s)
 	}
-	o.grant()
+	if frees {
+		o.grant()
+	}
 }
 
 // move lets a stake of memory count for another store of its user. It waits while that store has its share already.
@@ -382,6 +385,7 @@ func (o *room) relieve() {
 	var all []debtor
 	var wanted int64
 	o.mu.Lock()
+	o.grant()                   // a stake that has grown, or has stopped waiting, may let a large delivery pass
 	least := map[*tally]int64{} // the smallest claim that waits, by user
 	for _, s := range o.mu.queue {
 		wanted += s.want - s.n
