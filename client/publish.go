@@ -37,34 +37,35 @@ type Publisher struct {
 
 	mu struct {
 		sync.Mutex
-		open       message.Builder // messages that are in no batch yet
-		delayed    []int           // the positions of those that have a delay
-		opening    *batch          // their completion; nil if there are none
-		win        window
-		unheard    unheard   // used if the program wants events
-		confirmed  confirmed // the same
-		place      storePlace
-		history    History
-		buffers    [][]byte // of confirmed batches, to be used again
-		link       *publishLink
-		maxMessage int           // bytes, as the server says
-		receipt    Receipt       // the part that all receipts of the session have in common
-		clock      clusterClock  // of the cluster
-		down       error         // why there is no link
-		cut        error         // why the last batch may not have arrived, if the endpoint confirms nothing
-		doubted    time.Time     // when a server first did not know the session; zero if they know it
-		expiry     *time.Timer   // set while there is no link and retrying ends some day
-		hold       time.Time     // after a rejection: nothing is sent before this time
-		rejections retries       // of the oldest batch
-		rejected   error         // the last of them
-		unreported *unreported   // nil if nothing has failed
-		space      chan struct{} // closed when there may be room; nil if nobody waits
-		flush      bool          // the open batch is to go as soon as there is room
-		named      bool          // the program knows the session, and may continue it elsewhere
-		closed     bool
-		err        error // set when the publisher has ended
-		firstErr   error // of a batch, since the last Flush
-		missed     uint64
+		open        message.Builder // messages that are in no batch yet
+		delayed     []int           // the positions of those that have a delay
+		opening     *batch          // their completion; nil if there are none
+		win         window
+		unheard     unheard   // used if the program wants events
+		confirmed   confirmed // the same
+		place       storePlace
+		history     History
+		buffers     [][]byte // of confirmed batches, to be used again
+		link        *publishLink
+		maxMessage  int                 // bytes, as the server says
+		compression message.Compression // of the option, or else of the store
+		receipt     Receipt             // the part that all receipts of the session have in common
+		clock       clusterClock        // of the cluster
+		down        error               // why there is no link
+		cut         error               // why the last batch may not have arrived, if the endpoint confirms nothing
+		doubted     time.Time           // when a server first did not know the session; zero if they know it
+		expiry      *time.Timer         // set while there is no link and retrying ends some day
+		hold        time.Time           // after a rejection: nothing is sent before this time
+		rejections  retries             // of the oldest batch
+		rejected    error               // the last of them
+		unreported  *unreported         // nil if nothing has failed
+		space       chan struct{}       // closed when there may be room; nil if nobody waits
+		flush       bool                // the open batch is to go as soon as there is room
+		named       bool                // the program knows the session, and may continue it elsewhere
+		closed      bool
+		err         error // set when the publisher has ended
+		firstErr    error // of a batch, since the last Flush
+		missed      uint64
 	}
 }
 
@@ -233,6 +234,7 @@ func (p *Publisher) encodeBatch(ms []*message.Message) (*batch, error) {
 	var builder message.Builder
 	p.mu.Lock()
 	builder.SetMaxMessageSize(p.mu.maxMessage)
+	compression := p.mu.compression
 	p.mu.Unlock()
 	var delayed []int
 	for i, m := range ms {
@@ -247,7 +249,7 @@ func (p *Publisher) encodeBatch(ms []*message.Message) (*batch, error) {
 		}
 	}
 	b := newBatch()
-	b.encode(&builder, delayed, p.cfg.compression, nil)
+	b.encode(&builder, delayed, compression, nil)
 	b.memory = nil // only the buffers of the open batch are used again
 	return b, nil
 }
@@ -396,7 +398,7 @@ func (p *Publisher) seal() bool {
 	}
 	b := p.mu.opening
 	b.divisible = !p.cfg.impatient // its callers try alone instead
-	b.encode(&p.mu.open, p.mu.delayed, p.cfg.compression, next)
+	b.encode(&p.mu.open, p.mu.delayed, p.mu.compression, next)
 	p.mu.win.push(b)
 	p.dropOpen()
 	return true

@@ -58,12 +58,8 @@ func checkMessage(m *message.Message) error {
 
 // encode makes the messages of a builder the data of b. next is as for Builder.Finish.
 func (b *batch) encode(from *message.Builder, delayed []int, how message.Compression, next []byte) {
-	o := message.Options{Head: how, Body: how}
-	if len(delayed) > 0 {
-		o.Head = message.CompressNone // the times are set in place
-	}
 	b.count = from.Len()
-	b.data, b.memory = from.Finish(o, next)
+	b.data, b.memory = from.Finish(encoding(how, delayed), next)
 	if len(delayed) > 0 {
 		b.delays = []delays{{to: len(b.data), positions: delayed}}
 	}

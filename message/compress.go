@@ -2,6 +2,7 @@ package message
 
 import (
 	"fmt"
+	"hash/crc32"
 	"runtime"
 	"slices"
 	"sync"
@@ -146,4 +147,26 @@ type lazyBody struct {
 func (l *lazyBody) bytes() ([]byte, error) {
 	l.once.Do(func() { l.raw, l.err = decompress(l.stored, l.how, l.rawLen) })
 	return l.raw, l.err
+}
+
+// Uncompressed returns an encoded batch with the same messages and no compression. That is data itself if it has none.
+// Errors wrap those of ParseBatch.
+func Uncompressed(data []byte) ([]byte, error) {
+	h, err := ParseHeader(data)
+	if err != nil || h.HeadCompression == CompressNone && h.BodyCompression == CompressNone {
+		return data, err
+	}
+	b, err := ParseBatch(data)
+	if err != nil {
+		return nil, err
+	}
+	bodies, err := b.bodies()
+	if err != nil {
+		return nil, err
+	}
+	h.HeadCompression, h.HeadLen, h.HeadCRC = CompressNone, len(b.head), crc32.Checksum(b.head, castagnoli)
+	h.BodyCompression, h.BodyLen, h.BodyCRC = CompressNone, len(bodies), crc32.Checksum(bodies, castagnoli)
+	out := slices.Concat(data[:HeaderSize], b.head, bodies)
+	h.put(out)
+	return out, nil
 }

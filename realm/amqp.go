@@ -22,7 +22,8 @@ type VirtualHost struct {
 	Durability     Durability // the storage class of its stores; 0: that of the cluster
 	ByteLimit      int64      // of its messages; 0 is no limit
 	MaxMessageSize int64
-	QuorumDefaults QuorumDefaults // 0: QuorumNone if release 0.4.0 was the first to use the virtual host, else QuorumRabbitMQ
+	QuorumDefaults QuorumDefaults      // 0: QuorumNone if release 0.4.0 was the first to use the virtual host, else QuorumRabbitMQ
+	Compression    message.Compression // of its messages
 }
 
 // QuorumDefaults says what a new quorum queue gets without arguments.
@@ -76,7 +77,7 @@ func (v VirtualHost) parts() ([]Store, []Endpoint) {
 	messages, topology, letters := v.Stores()
 	stores := []Store{
 		{
-			Name: messages, Durability: v.Durability, ByteLimit: v.ByteLimit, DynamicDurableLimit: MaxQueues,
+			Name: messages, Durability: v.Durability, ByteLimit: v.ByteLimit, DynamicDurableLimit: MaxQueues, Compression: v.Compression,
 			MaxMessageSize: min(v.MaxMessageSize+MessageRoom, message.HardMaxMessageSize),
 			Templates:      []Template{{Name: QueueTemplate, Kind: Shared, Prefetch: queuePrefetch, OwnRules: []string{AllRules}, DeadLetterStores: []string{letters}}},
 		},
@@ -180,6 +181,7 @@ func (c checker) virtualHost(path string, r *Realm, v *VirtualHost, hosts *names
 	if v.QuorumDefaults != 0 {
 		c.choice(join(path, "quorum_defaults"), uint8(v.QuorumDefaults), quorumWords)
 	}
+	c.compression(path, v.Compression)
 	c.notNegative(join(path, "byte_limit"), v.ByteLimit)
 	c.messageSize(join(path, "max_message_size"), v.MaxMessageSize)
 }

@@ -147,7 +147,7 @@ func CheckServers(r *Realm, registered func(server string) bool) []Problem {
 // that came with it, for own_rules and dead_letter_stores, and for the key template of a durable.
 var LaterKeys = []string{
 	"prefer", "security", "voter", "read_write", "rules", "durability", "audiences", "durables", "subjects", "operators", "links", "no-lead",
-	"service-durability", "sites", "unwanted", "queues", "refuse", "amqp", "many-priorities", "quorum_defaults", "maps",
+	"service-durability", "sites", "unwanted", "queues", "refuse", "amqp", "many-priorities", "quorum_defaults", "maps", "compression",
 }
 
 // Uses returns where a definition has one of [LaterKeys].

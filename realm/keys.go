@@ -4,6 +4,8 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"github.com/perdure/perdure/message"
 )
 
 // The keys of a definition. A new key needs a field, and one row here. Mark its form with since and
@@ -91,6 +93,7 @@ var storeKeys = keyTable[Store]{
 	keyOf("dynamic_durable_limit", storeCount, func(s *Store) *int64 { return &s.DynamicDurableLimit }),
 	keyOf("unwanted", unwantedForm.since("unwanted"), func(s *Store) *bool { return &s.RefuseUnwanted }),
 	keyOf("maps", mapsForm.since("maps"), func(s *Store) *bool { return &s.IndependentMaps }),
+	keyOf("compression", compressionForm, func(s *Store) *message.Compression { return &s.Compression }),
 	keyOf("read_write", windowsForm, func(s *Store) *[]Window { return &s.ReadWrite }),
 	keyOf("retention", retentionForm.sinceIf("rules", Retention.Any), func(s *Store) *Retention { return &s.Retention }),
 	keyOf("durables", listOf(durableKeys, durableText).readWith(itemsOf(decoder.durable)), func(s *Store) *[]Durable { return &s.Durables }),
@@ -184,6 +187,7 @@ var virtualHostKeys = keyTable[VirtualHost]{
 	keyOf("byte_limit", storeSize, func(v *VirtualHost) *int64 { return &v.ByteLimit }),
 	keyOf("max_message_size", required(sizeFrom(1), FormatSize), func(v *VirtualHost) *int64 { return &v.MaxMessageSize }),
 	keyOf("quorum_defaults", quorumForm.since("quorum_defaults"), func(v *VirtualHost) *QuorumDefaults { return &v.QuorumDefaults }),
+	keyOf("compression", compressionForm, func(v *VirtualHost) *message.Compression { return &v.Compression }),
 }
 
 var securityKeys = keyTable[Security]{

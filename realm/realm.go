@@ -135,12 +135,13 @@ type Store struct {
 	Name                string     // unique in the realm
 	Durability          Durability // its storage class; 0: that of the cluster
 	PublisherMode       PublisherMode
-	ByteLimit           int64 // bytes kept; 0 is no limit
-	MessageLimit        int64 // messages kept; 0 is no limit
-	MaxMessageSize      int64 // bytes of one message
-	DynamicDurableLimit int64 // dynamic durables; 0 is no limit
-	RefuseUnwanted      bool  // it refuses the messages that it would drop. In documents it is unwanted: refuse
-	IndependentMaps     bool  // a put reaches only its map, and a publish reaches no map. In documents it is maps: independent
+	ByteLimit           int64               // bytes kept; 0 is no limit
+	MessageLimit        int64               // messages kept; 0 is no limit
+	MaxMessageSize      int64               // bytes of one message
+	DynamicDurableLimit int64               // dynamic durables; 0 is no limit
+	RefuseUnwanted      bool                // it refuses the messages that it would drop. In documents it is unwanted: refuse
+	IndependentMaps     bool                // a put reaches only its map, and a publish reaches no map. In documents it is maps: independent
+	Compression         message.Compression // that it asks of its publishers
 	Retention           Retention
 	Durables            []Durable
 	Templates           []Template

@@ -10,6 +10,7 @@ import (
 
 func (c checker) store(path string, s *Store) {
 	c.choice(join(path, "publisher_mode"), uint8(s.PublisherMode), modeWords)
+	c.compression(path, s.Compression)
 	c.notNegative(join(path, "byte_limit"), s.ByteLimit)
 	c.notNegative(join(path, "message_limit"), s.MessageLimit)
 	c.notNegative(join(path, "dynamic_durable_limit"), s.DynamicDurableLimit)

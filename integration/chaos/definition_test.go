@@ -61,7 +61,11 @@ func (r *run) definition() []byte {
 		fmt.Fprintf(&b, "links: [%s]\n", strings.Join(links, ", "))
 	}
 	if r.hasDoors() {
-		b.WriteString("amqp: {vhosts: [{name: /, cluster: main}]}\n")
+		more := ""
+		if r.seed%2 == 1 && slices.ContainsFunc(r.workloads, func(w workload) bool { return w.name == compressed.name }) {
+			more = ", compression: s2"
+		}
+		b.WriteString("amqp: {vhosts: [{name: /, cluster: main" + more + "}]}\n")
 	}
 	return []byte(b.String() + r.security.section())
 }

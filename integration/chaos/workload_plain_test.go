@@ -13,35 +13,49 @@ import (
 // plain publishes to five durables, with a matcher and with standbys. Each durable gets every confirmed
 // message that it wants, and no other. A standard durable delivers in the order of the store. A message
 // does not return after AckSync.
-var plain = workload{
-	name: "plain",
-	stores: []store{{name: "plain", mayLimit: true, keys: `durables: [` + archive + `, {name: all, type: standard}, {name: work, type: shared},
+var plain = plainIn("plain", "", "")
+
+// compressed is plain in a store that asks for compression. Its matcher and its prefetch make the servers cut compressed batches.
+var compressed = plainIn("compressed", "compression: zstd, ", "0.6.0")
+
+// plainIn returns the workload for a store with further keys, which need a release.
+func plainIn(name, keys, since string) workload {
+	return workload{
+		name: name, notOld: since != "", since: since,
+		stores: []store{{name: name, mayLimit: true, keys: keys + `durables: [` + archive + `, {name: all, type: standard}, {name: work, type: shared},
           {name: odd, type: standard, matcher: '{"odd":1}'}, {name: spare, type: standard}]`}},
-	drains: []string{"plain/all", "plain/work", "plain/odd", "plain/spare"},
-	start: func(r *run) checks {
-		g := r.ledger("plain")
-		r.sources("plain-publisher", 2, func(l *life) error { return publishBursts(l, g) })
-		all, work, odd, spare := newReader(g, "all"), newReader(g, "work"), newReader(g, "odd"), newReader(g, "spare", client.Standby())
-		r.sinks("plain-all", 1, all.read)
-		r.sinks("plain-work", 2, work.read)
-		r.sinks("plain-odd", 1, odd.read)
-		r.rivals("plain-spare", 2, spare.read)
-		return checks{
-			audit: func(a *audit) { a.archive(g) },
-			final: func() {
-				for _, d := range []*reader{all, work, odd, spare} {
-					has := func(w write) bool { _, got := d.acked[w.body]; return got || !d.wants(w.body) }
-					if text := lacking(g.confirmed(time.Now()), has); text != "" {
-						r.violate(noLoss, "durable %s of store plain has not delivered %s", d.durable, text)
-					}
+		drains: []string{name + "/all", name + "/work", name + "/odd", name + "/spare"},
+		start:  func(r *run) checks { return startPlain(r, name) },
+	}
+}
+
+func startPlain(r *run, name string) checks {
+	g := r.ledger(name)
+	r.sources(name+"-publisher", 2, func(l *life) error { return publishBursts(l, g) })
+	all, work, odd, spare := newReader(g, "all"), newReader(g, "work"), newReader(g, "odd"), newReader(g, "spare", client.Standby())
+	r.sinks(name+"-all", 1, all.read)
+	r.sinks(name+"-work", 2, work.read)
+	r.sinks(name+"-odd", 1, odd.read)
+	r.rivals(name+"-spare", 2, spare.read)
+	return checks{
+		audit: func(a *audit) { a.archive(g) },
+		final: func() {
+			for _, d := range []*reader{all, work, odd, spare} {
+				has := func(w write) bool {
+					_, got := d.acked[w.body]
+					return got || !d.wants(w.body)
 				}
-			},
-		}
-	},
+				text := lacking(g.confirmed(time.Now()), has)
+				if text != "" {
+					r.violate(noLoss, "durable %s of store %s has not delivered %s", d.durable, name, text)
+				}
+			}
+		},
+	}
 }
 
 func publishBursts(l *life, g *ledger) error {
-	p, err := l.c.Publisher(l.ctx, "plain")
+	p, err := l.c.Publisher(l.ctx, g.store)
 	for err == nil && l.every(150*time.Millisecond) {
 		var sent []*message.Message
 		var futures []client.Future
@@ -55,7 +69,7 @@ func publishBursts(l *life, g *ledger) error {
 			err = cmp.Or(err, g.end(sent[i], receipt.ID, failed))
 		}
 		if err == nil && l.breaks(noLoss) {
-			_, err = l.c.Admin().PurgeStore(l.ctx, "plain", 0)
+			_, err = l.c.Admin().PurgeStore(l.ctx, g.store, 0)
 		} else if err == nil && l.breaks(storedOnce) {
 			err = g.publish(l, p, sent[0])
 		} else if err == nil {
@@ -83,7 +97,7 @@ func (d *reader) wants(body string) bool { return d.durable != "odd" || body[0] 
 
 func (d *reader) read(l *life) error {
 	opened := time.Now() // a copy that was on its way at the acknowledgement may still arrive
-	s, err := l.c.Subscribe(l.ctx, "plain", d.options...)
+	s, err := l.c.Subscribe(l.ctx, d.g.store, d.options...)
 	var newest message.ID
 	for err == nil && l.rng.IntN(300) > 0 {
 		var m client.Delivery

@@ -4,6 +4,7 @@ package greedy
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -37,14 +38,16 @@ func TestBroadcastUnderMemoryCap(t *testing.T) {
 	if *allBacklogs {
 		consumers, size, mib = 200, 15_000_000, 512
 	}
-	for name, protocol := range broadcasters {
-		if name != "AMQP" && !*allBacklogs {
+	for _, name := range []string{"Go", "HTTP", "AMQP", "Go zstd", "HTTP zstd", "AMQP zstd"} {
+		way, compression, _ := strings.Cut(name, " ")
+		if way != "AMQP" && !*allBacklogs {
 			continue
 		}
+		protocol, key := broadcasters[way], "compression: "+cmp.Or(compression, "none")
 		t.Run(name, func(t *testing.T) {
 			definition := `
 realm: tests
-amqp: {vhosts: [{name: /, cluster: main}]}
+amqp: {vhosts: [{name: /, cluster: main, ` + key + `}]}
 clusters:
   - name: main
     election_timeout: 3s
@@ -52,6 +55,7 @@ clusters:
       - name: news
         endpoint: true
         max_message_size: 16MiB
+        ` + key + `
         durables:
 `
 			for i := range consumers {

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	statepb "github.com/perdure/perdure/api/state/v1"
+	"github.com/perdure/perdure/message"
 	"github.com/perdure/perdure/realm"
 )
 
@@ -31,7 +32,7 @@ func definitionPage(r *realm.Realm) *statepb.CatalogDefinition {
 	for _, v := range r.VirtualHosts {
 		out.VirtualHosts = append(out.VirtualHosts, &statepb.CatalogVirtualHost{
 			Name: v.Name, Cluster: v.Cluster, Durability: uint32(v.Durability), ByteLimit: v.ByteLimit, MaxMessageSize: v.MaxMessageSize,
-			QuorumDefaults: uint32(v.QuorumDefaults),
+			QuorumDefaults: uint32(v.QuorumDefaults), Compression: uint32(v.Compression),
 		})
 	}
 	out.Links = linkPages(r.Links)
@@ -59,8 +60,8 @@ func clusterDefinition(c *realm.Cluster) *statepb.CatalogDefinedCluster {
 		page := &statepb.CatalogDefinedStore{
 			Name: s.Name, PublisherMode: uint32(s.PublisherMode), ByteLimit: s.ByteLimit, MessageLimit: s.MessageLimit,
 			MaxMessageSize: s.MaxMessageSize, DynamicDurableLimit: s.DynamicDurableLimit, RefuseUnwanted: s.RefuseUnwanted,
-			IndependentMaps: s.IndependentMaps,
-			ReadWrite:       windowPages(s.ReadWrite), Retention: retentionPage(s.Retention),
+			IndependentMaps: s.IndependentMaps, Compression: uint32(s.Compression),
+			ReadWrite: windowPages(s.ReadWrite), Retention: retentionPage(s.Retention),
 		}
 		for _, d := range s.Durables {
 			page.Durables = append(page.Durables, &statepb.CatalogDefinedDurable{
@@ -112,6 +113,7 @@ func definition(p *statepb.CatalogDefinition) *realm.Realm {
 		r.VirtualHosts = append(r.VirtualHosts, realm.VirtualHost{
 			Name: v.GetName(), Cluster: v.GetCluster(), Durability: realm.Durability(narrow(v.GetDurability())),
 			ByteLimit: v.GetByteLimit(), MaxMessageSize: v.GetMaxMessageSize(), QuorumDefaults: realm.QuorumDefaults(narrow(v.GetQuorumDefaults())),
+			Compression: message.Compression(narrow(v.GetCompression())),
 		})
 	}
 	r.Links = definedLinks(p.GetLinks())
@@ -141,8 +143,8 @@ func definedCluster(p *statepb.CatalogDefinedCluster) realm.Cluster {
 			Name: s.GetName(), PublisherMode: realm.PublisherMode(narrow(s.GetPublisherMode())),
 			ByteLimit: s.GetByteLimit(), MessageLimit: s.GetMessageLimit(),
 			MaxMessageSize: s.GetMaxMessageSize(), DynamicDurableLimit: s.GetDynamicDurableLimit(), RefuseUnwanted: s.GetRefuseUnwanted(),
-			IndependentMaps: s.GetIndependentMaps(),
-			ReadWrite:       definedWindows(s.GetReadWrite()), Retention: definedRetention(s.GetRetention()),
+			IndependentMaps: s.GetIndependentMaps(), Compression: message.Compression(narrow(s.GetCompression())),
+			ReadWrite: definedWindows(s.GetReadWrite()), Retention: definedRetention(s.GetRetention()),
 		}
 		for _, d := range s.GetDurables() {
 			out.Durables = append(out.Durables, realm.Durable{

@@ -58,6 +58,8 @@ const (
 	LevelSetUp Level = 3
 	// LevelIndependentMaps accepts the key maps of a store.
 	LevelIndependentMaps Level = 4
+	// LevelCompression accepts the key compression of a store or a virtual host.
+	LevelCompression Level = 4
 
 	// NewestLevel is the highest level that this version knows.
 	NewestLevel Level = 4
@@ -83,6 +85,7 @@ var keyLevels = []struct {
 	{"many-priorities", LevelManyPriorities, "a durable with more than 32 priorities"},
 	{"quorum_defaults", LevelQuorumDefaults, ""},
 	{"maps", LevelIndependentMaps, "maps: independent"},
+	{"compression", LevelCompression, ""},
 }
 
 // LevelOf returns the level that a definition needs, and what needs it. Below that level, the machine refuses the

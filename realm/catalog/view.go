@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	statepb "github.com/perdure/perdure/api/state/v1"
+	"github.com/perdure/perdure/message"
 	"github.com/perdure/perdure/realm"
 )
 
@@ -193,6 +194,7 @@ type StoreView struct {
 	DynamicDurableLimit int64 // 0: none
 	RefuseUnwanted      bool
 	IndependentMaps     bool
+	Compression         message.Compression
 	Retention           realm.Retention
 	Durables            []DurableView
 	Templates           []realm.Template // without the built-in ones
@@ -545,7 +547,7 @@ func viewStore(page *statepb.CatalogStore, s *realm.Store) StoreView {
 	out := StoreView{
 		ID: page.GetId(), Name: s.Name, PublisherMode: s.PublisherMode,
 		ByteLimit: s.ByteLimit, MessageLimit: s.MessageLimit, RefuseUnwanted: s.RefuseUnwanted, IndependentMaps: s.IndependentMaps,
-		MaxMessageSize: s.MaxMessageSize, DynamicDurableLimit: s.DynamicDurableLimit, Retention: s.Retention,
+		MaxMessageSize: s.MaxMessageSize, DynamicDurableLimit: s.DynamicDurableLimit, Retention: s.Retention, Compression: s.Compression,
 		Templates: s.Templates, ReadWrite: s.ReadWrite, CreatedRevision: page.GetCreated(), MovedFrom: page.GetMovedFrom(), MovedID: page.GetMovedId(), Epochs: page.GetMovedEpochs(),
 	}
 	out.LetterStores = slices.Compact(slices.Sorted(s.LetterStores()))

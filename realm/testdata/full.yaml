@@ -56,6 +56,7 @@ clusters:
         durability: async
         unwanted: refuse
         maps: independent
+        compression: zstd
         read_write: [{days: [tue, thu], from: "01:30", to: "02:30", zone: UTC}]
       - name: failed
         durability: async
@@ -78,7 +79,7 @@ links:
   - {name: back, from: [orders], to: returns, matcher: '{"state":"returned"}', subjects: [orders.uk], relay: true, message_ttl: 24h, message_limit: 100, byte_limit: 1MiB, discard: newest}
 amqp:
   vhosts:
-    - {name: tills, cluster: main, durability: memory, byte_limit: 1GiB, max_message_size: 1MiB, quorum_defaults: rabbitmq}
+    - {name: tills, cluster: main, durability: memory, byte_limit: 1GiB, max_message_size: 1MiB, quorum_defaults: rabbitmq, compression: s2}
 security:
   roles:
     - name: trading

@@ -854,6 +854,7 @@ type ResolveResponse struct {
 	// greater number in this realm should leave the server.
 	Promotion     uint64 `protobuf:"varint,21,opt,name=promotion,proto3" json:"promotion,omitempty"`
 	RealmId       string `protobuf:"bytes,22,opt,name=realm_id,json=realmId,proto3" json:"realm_id,omitempty"` // as in StatusResponse; only with a promotion, or if the realm has sites
+	Compression   uint32 `protobuf:"varint,23,opt,name=compression,proto3" json:"compression,omitempty"`       // as in PublishOpened
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -998,6 +999,13 @@ func (x *ResolveResponse) GetRealmId() string {
 		return x.RealmId
 	}
 	return ""
+}
+
+func (x *ResolveResponse) GetCompression() uint32 {
+	if x != nil {
+		return x.Compression
+	}
+	return 0
 }
 
 // ResolveSubjectsRequest asks for the one endpoint that has all these subjects. The server looks only at
@@ -1975,6 +1983,7 @@ type PublishOpened struct {
 	ReusedId      uint64 `protobuf:"varint,54,opt,name=reused_id,json=reusedId,proto3" json:"reused_id,omitempty"`               // the first id after those of a restored file; 0 if there is none, or if a fork followed
 	MessageLimit  uint64 `protobuf:"varint,55,opt,name=message_limit,json=messageLimit,proto3" json:"message_limit,omitempty"`   // of the store; 0: none
 	ByteLimit     uint64 `protobuf:"varint,56,opt,name=byte_limit,json=byteLimit,proto3" json:"byte_limit,omitempty"`            // the same
+	Compression   uint32 `protobuf:"varint,57,opt,name=compression,proto3" json:"compression,omitempty"`                         // that the store asks of its publishers; numbered as in a batch
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2194,6 +2203,13 @@ func (x *PublishOpened) GetMessageLimit() uint64 {
 func (x *PublishOpened) GetByteLimit() uint64 {
 	if x != nil {
 		return x.ByteLimit
+	}
+	return 0
+}
+
+func (x *PublishOpened) GetCompression() uint32 {
+	if x != nil {
+		return x.Compression
 	}
 	return 0
 }
@@ -19716,7 +19732,7 @@ const file_api_perdure_v1_perdure_proto_rawDesc = "" +
 	"\x06region\x18\x03 \x01(\tR\x06region\"@\n" +
 	"\x0eResolveRequest\x12\x1a\n" +
 	"\bendpoint\x18\x01 \x01(\tR\bendpoint\x12\x12\n" +
-	"\x04name\x18\x02 \x01(\tR\x04name\"\xcc\x04\n" +
+	"\x04name\x18\x02 \x01(\tR\x04name\"\xee\x04\n" +
 	"\x0fResolveResponse\x12\x1f\n" +
 	"\vendpoint_id\x18\x01 \x01(\x04R\n" +
 	"endpointId\x12\x19\n" +
@@ -19741,7 +19757,8 @@ const file_api_perdure_v1_perdure_proto_rawDesc = "" +
 	"timeout_ms\x18\r \x01(\x04R\ttimeoutMs\x12,\n" +
 	"\x05state\x18\x14 \x01(\v2\x16.perdure.v1.StoreStateR\x05state\x12\x1c\n" +
 	"\tpromotion\x18\x15 \x01(\x04R\tpromotion\x12\x19\n" +
-	"\brealm_id\x18\x16 \x01(\tR\arealmId\"4\n" +
+	"\brealm_id\x18\x16 \x01(\tR\arealmId\x12 \n" +
+	"\vcompression\x18\x17 \x01(\rR\vcompression\"4\n" +
 	"\x16ResolveSubjectsRequest\x12\x1a\n" +
 	"\bsubjects\x18\x01 \x03(\tR\bsubjects\"Q\n" +
 	"\x17ResolveSubjectsResponse\x12\x1a\n" +
@@ -19856,7 +19873,7 @@ const file_api_perdure_v1_perdure_proto_rawDesc = "" +
 	"\x04done\x18\x04 \x01(\x04R\x04done\x12\x12\n" +
 	"\x04time\x18\x05 \x01(\x03R\x04time\x12\x1d\n" +
 	"\n" +
-	"asked_time\x182 \x01(\x03R\taskedTime\"\xe4\x06\n" +
+	"asked_time\x182 \x01(\x03R\taskedTime\"\x86\a\n" +
 	"\rPublishOpened\x12\x18\n" +
 	"\asession\x18\x01 \x01(\x04R\asession\x12\x19\n" +
 	"\bstore_id\x18\x02 \x01(\x04R\astoreId\x12\x14\n" +
@@ -19889,7 +19906,8 @@ const file_api_perdure_v1_perdure_proto_rawDesc = "" +
 	"\treused_id\x186 \x01(\x04R\breusedId\x12#\n" +
 	"\rmessage_limit\x187 \x01(\x04R\fmessageLimit\x12\x1d\n" +
 	"\n" +
-	"byte_limit\x188 \x01(\x04R\tbyteLimit\"5\n" +
+	"byte_limit\x188 \x01(\x04R\tbyteLimit\x12 \n" +
+	"\vcompression\x189 \x01(\rR\vcompression\"5\n" +
 	"\x04Fork\x12\x17\n" +
 	"\alast_id\x18\x01 \x01(\x04R\x06lastId\x12\x14\n" +
 	"\x05epoch\x18\x02 \x01(\rR\x05epoch\"\xc0\x02\n" +

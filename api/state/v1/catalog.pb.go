@@ -1028,6 +1028,7 @@ type CatalogVirtualHost struct {
 	ByteLimit      int64                  `protobuf:"varint,4,opt,name=byte_limit,json=byteLimit,proto3" json:"byte_limit,omitempty"`
 	MaxMessageSize int64                  `protobuf:"varint,5,opt,name=max_message_size,json=maxMessageSize,proto3" json:"max_message_size,omitempty"`
 	QuorumDefaults uint32                 `protobuf:"varint,6,opt,name=quorum_defaults,json=quorumDefaults,proto3" json:"quorum_defaults,omitempty"` // needs level 3
+	Compression    uint32                 `protobuf:"varint,7,opt,name=compression,proto3" json:"compression,omitempty"`                             // needs level 4; as in a batch
 	unknownFields  protoimpl.UnknownFields
 	sizeCache      protoimpl.SizeCache
 }
@@ -1100,6 +1101,13 @@ func (x *CatalogVirtualHost) GetMaxMessageSize() int64 {
 func (x *CatalogVirtualHost) GetQuorumDefaults() uint32 {
 	if x != nil {
 		return x.QuorumDefaults
+	}
+	return 0
+}
+
+func (x *CatalogVirtualHost) GetCompression() uint32 {
+	if x != nil {
+		return x.Compression
 	}
 	return 0
 }
@@ -2687,6 +2695,7 @@ type CatalogDefinedStore struct {
 	Retention           *CatalogRetention        `protobuf:"bytes,20,opt,name=retention,proto3" json:"retention,omitempty"`                                     // only in CatalogCommand.extended
 	RefuseUnwanted      bool                     `protobuf:"varint,40,opt,name=refuse_unwanted,json=refuseUnwanted,proto3" json:"refuse_unwanted,omitempty"`    // needs level 2
 	IndependentMaps     bool                     `protobuf:"varint,41,opt,name=independent_maps,json=independentMaps,proto3" json:"independent_maps,omitempty"` // needs level 4
+	Compression         uint32                   `protobuf:"varint,42,opt,name=compression,proto3" json:"compression,omitempty"`                                // needs level 4; as in a batch
 	unknownFields       protoimpl.UnknownFields
 	sizeCache           protoimpl.SizeCache
 }
@@ -2803,6 +2812,13 @@ func (x *CatalogDefinedStore) GetIndependentMaps() bool {
 		return x.IndependentMaps
 	}
 	return false
+}
+
+func (x *CatalogDefinedStore) GetCompression() uint32 {
+	if x != nil {
+		return x.Compression
+	}
+	return 0
 }
 
 type CatalogDefinedDurable struct {
@@ -5434,7 +5450,7 @@ const file_api_state_v1_catalog_proto_rawDesc = "" +
 	"\x05links\x18\t \x03(\v2$.perdure.state.v1.CatalogDefinedLinkR\x05links\x12:\n" +
 	"\x05sites\x18\n" +
 	" \x03(\v2$.perdure.state.v1.CatalogDefinedSiteR\x05sites\x12I\n" +
-	"\rvirtual_hosts\x18\v \x03(\v2$.perdure.state.v1.CatalogVirtualHostR\fvirtualHosts\"\xd4\x01\n" +
+	"\rvirtual_hosts\x18\v \x03(\v2$.perdure.state.v1.CatalogVirtualHostR\fvirtualHosts\"\xf6\x01\n" +
 	"\x12CatalogVirtualHost\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x18\n" +
 	"\acluster\x18\x02 \x01(\tR\acluster\x12\x1e\n" +
@@ -5444,7 +5460,8 @@ const file_api_state_v1_catalog_proto_rawDesc = "" +
 	"\n" +
 	"byte_limit\x18\x04 \x01(\x03R\tbyteLimit\x12(\n" +
 	"\x10max_message_size\x18\x05 \x01(\x03R\x0emaxMessageSize\x12'\n" +
-	"\x0fquorum_defaults\x18\x06 \x01(\rR\x0equorumDefaults\"V\n" +
+	"\x0fquorum_defaults\x18\x06 \x01(\rR\x0equorumDefaults\x12 \n" +
+	"\vcompression\x18\a \x01(\rR\vcompression\"V\n" +
 	"\x12CatalogDefinedSite\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x18\n" +
 	"\aservers\x18\x02 \x03(\tR\aservers\x12\x12\n" +
@@ -5563,7 +5580,7 @@ const file_api_state_v1_catalog_proto_rawDesc = "" +
 	"\ano_lead\x18\a \x01(\bR\x06noLead\x12\x1e\n" +
 	"\n" +
 	"durability\x18\b \x01(\rR\n" +
-	"durability\"\xd4\x04\n" +
+	"durability\"\xf6\x04\n" +
 	"\x13CatalogDefinedStore\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12%\n" +
 	"\x0epublisher_mode\x18\x02 \x01(\rR\rpublisherMode\x12\x1d\n" +
@@ -5578,7 +5595,8 @@ const file_api_state_v1_catalog_proto_rawDesc = "" +
 	"read_write\x18\f \x03(\v2\x1f.perdure.state.v1.CatalogWindowR\treadWrite\x12@\n" +
 	"\tretention\x18\x14 \x01(\v2\".perdure.state.v1.CatalogRetentionR\tretention\x12'\n" +
 	"\x0frefuse_unwanted\x18( \x01(\bR\x0erefuseUnwanted\x12)\n" +
-	"\x10independent_maps\x18) \x01(\bR\x0findependentMaps\"\xa4\x02\n" +
+	"\x10independent_maps\x18) \x01(\bR\x0findependentMaps\x12 \n" +
+	"\vcompression\x18* \x01(\rR\vcompression\"\xa4\x02\n" +
 	"\x15CatalogDefinedDurable\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x12\n" +
 	"\x04kind\x18\x02 \x01(\rR\x04kind\x12\x18\n" +

@@ -119,6 +119,12 @@ func (gd *Guard) Deliveries(ctx context.Context, store string) (_ *meter.Feed, a
 	return gd.Meter.Feed(meter.Delivers, party), false
 }
 
+// OfGateway reports whether a gateway may have opened a stream, at this server or through a relay.
+func OfGateway(ctx context.Context) bool {
+	c, _ := relayedBy(ctx)
+	return operatorOf(ctx) != nil || c.Reserves
+}
+
 // Feed returns what counts the memory of a stream that a gateway has opened at a store. For other streams, it returns nil.
 // relayed says that the gateway is of another server.
 func (gd *Guard) Feed(ctx context.Context, store string) (_ *meter.Feed, relayed bool) {

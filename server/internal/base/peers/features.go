@@ -60,6 +60,7 @@ var KeyFeatures = map[string]Feature{
 	"many-priorities":    FeatureLevel(uint32(catalog.LevelManyPriorities)),
 	"quorum_defaults":    FeatureLevel(uint32(catalog.LevelQuorumDefaults)),
 	"maps":               FeatureLevel(uint32(catalog.LevelIndependentMaps)),
+	"compression":        FeatureLevel(uint32(catalog.LevelCompression)),
 }
 
 // features are the features of this version. A server reports them when another asks

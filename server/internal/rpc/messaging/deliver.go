@@ -5,9 +5,9 @@ import (
 
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
 	"github.com/perdure/perdure/cluster"
+	"github.com/perdure/perdure/cluster/raftlog"
 	"github.com/perdure/perdure/message"
 	"github.com/perdure/perdure/server/fault"
-	"github.com/perdure/perdure/server/internal/state/route"
 	"github.com/perdure/perdure/server/service"
 )
 
@@ -79,7 +79,7 @@ func (p *subscribeStream) loadAndSend(read *cutter, d *service.Delivery) error {
 	if d.Passed != nil {
 		return p.deliverPassed(d)
 	}
-	batch, err := load(p.target, read, d, &p.described)
+	batch, err := p.feed.load(read, d, &p.described)
 	if err != nil {
 		return err
 	}
@@ -94,14 +94,19 @@ func (p *subscribeStream) loadAndSend(read *cutter, d *service.Delivery) error {
 }
 
 // load returns the batch of a delivery, and describes it in out as a client gets it. It uses the memory of out again.
-func load(t *route.Target, read *cutter, d *service.Delivery, out *perdurepb.Delivery) ([]byte, error) {
+func (f *feed) load(read *cutter, d *service.Delivery, out *perdurepb.Delivery) ([]byte, error) {
 	batch, ids, err := read.delivery(d, out.Ids[:0])
 	if err != nil {
 		return nil, err
 	}
+	batch, err = f.prepare(batch)
+	if err != nil {
+		read.entry = raftlog.EntryReader{} // nothing counts it during a wait for room
+		return nil, explained(d, err)
+	}
 	*out = perdurepb.Delivery{Ids: ids, Stamp: d.Batch.Stamp, Bytes: d.Bytes, AckTimeoutMs: uint64(d.Timeout / 1e6), Awaited: d.Awaited}
 	if l := d.Lifetime; l.Mortal && (l.TTL != 0 || hasControl(batch)) {
-		out.Lifetime = &perdurepb.Lifetime{Age: t.Service.Group.Mono() - l.Born, MessageTtl: l.TTL}
+		out.Lifetime = &perdurepb.Lifetime{Age: f.target.Service.Group.Mono() - l.Born, MessageTtl: l.TTL}
 	}
 	for _, c := range d.Counts {
 		out.Counted = append(out.Counted, position(d, c.ID))
@@ -133,10 +138,16 @@ func (c *cutter) delivery(d *service.Delivery, ids []uint64) (batch []byte, _ []
 		}
 		batch, err = c.some(d.Batch, c.at)
 	}
-	if bad, ok := errors.AsType[damage](err); ok {
-		return nil, nil, corrupt(d, bad.error)
+	return batch, ids, explained(d, err)
+}
+
+// explained turns damage into the fault that a client gets.
+func explained(d *service.Delivery, err error) error {
+	bad, ok := errors.AsType[damage](err)
+	if ok {
+		return corrupt(d, bad.error)
 	}
-	return batch, ids, err
+	return err
 }
 
 // position returns the position of a message among those that are sent.

@@ -2,11 +2,15 @@ package messaging
 
 import (
 	"context"
+	"errors"
+	"fmt"
 
 	"google.golang.org/grpc"
 
 	"github.com/perdure/perdure/cluster"
 	"github.com/perdure/perdure/durable/dispatch"
+	"github.com/perdure/perdure/message"
+	"github.com/perdure/perdure/server/internal/base/guard"
 	"github.com/perdure/perdure/server/internal/base/streaming"
 	"github.com/perdure/perdure/server/internal/state/route"
 	"github.com/perdure/perdure/server/meter"
@@ -18,8 +22,10 @@ type feed struct {
 	consumer    meter.Consumer
 	target      *route.Target
 	clock       *dispatch.Clock // used in turns
-	relayWaits  bool            // used in turns
-	closed      bool            // used in turns
+	ofGateway   bool
+	reserved    int64 // by the present delivery; used by the sender
+	relayWaits  bool  // used in turns
+	closed      bool  // used in turns
 }
 
 // open prepares the feed of a stream. The consumer needs only Heartbeat, End and Ended.
@@ -29,17 +35,51 @@ func (f *feed) open(msg *Messaging, stream grpc.ServerStream, t *route.Target, c
 	if announced {
 		c.Announce = func(bytes int64) error { return streaming.Announce(stream, t.Store.Name, bytes) }
 	}
+	f.ofGateway = guard.OfGateway(stream.Context())
 	c.Every, c.Waits = t.Cluster.Tuning.ClientHeartbeat, f.wait
 	f.consumer, f.target, f.clock = c, t, clock
 }
 
 // deliver calls send when so many bytes have room. A client that has not shown that it reads gets none.
+//
+// The state knows only the stored bytes of a batch, and the stream may send it decompressed. So if send fails with needsRoom,
+// deliver gets that much room, and calls it again. For example, 200 consumers then get 15 MB of zeros one after another.
 func (f *feed) deliver(ctx context.Context, bytes uint64, send func() error) error {
 	err := meter.Of(ctx).RoomFor(ctx, &f.consumer)
 	if err != nil {
 		return err
 	}
-	return f.Deliver(ctx, &f.consumer, int64(bytes), send)
+	for {
+		f.reserved = int64(bytes)
+		err = f.Deliver(ctx, &f.consumer, f.reserved, send)
+		need, ok := errors.AsType[needsRoom](err)
+		if !ok {
+			return err
+		}
+		bytes = uint64(need)
+	}
+}
+
+// needsRoom is the size of a batch that is much larger than its reservation.
+type needsRoom int64
+
+func (n needsRoom) Error() string { return fmt.Sprintf("the batch needs room for %d bytes", int64(n)) }
+
+// prepare returns a loaded batch as the stream sends it. A gateway counts the bytes that it receives, so it gets no compressed ones.
+// prepare returns needsRoom if the result would be large, and the present delivery has reserved much less.
+func (f *feed) prepare(batch []byte) ([]byte, error) {
+	size := int64(len(batch))
+	if f.ofGateway {
+		h, _ := message.ParseHeader(batch) // Uncompressed returns the error
+		size = int64(h.HeadRawLen + h.BodyRawLen)
+	}
+	switch {
+	case f.Counts(size) && size > f.reserved+f.reserved/4:
+		return nil, needsRoom(size)
+	case f.ofGateway:
+		return damaged(message.Uncompressed(batch))
+	}
+	return batch, nil
 }
 
 func (f *feed) wait(begins bool) {

@@ -137,7 +137,7 @@ func (p *publishStream) open(ctx context.Context, open *perdurepb.PublishOpen) (
 	}
 	opened := &perdurepb.PublishOpened{
 		StoreId: t.Store.ID, Store: t.Store.Name, MaxMessageSize: uint64(t.Store.MaxMessageSize), Durability: translate.Durability(t.Cluster.Durability),
-		MessageLimit: uint64(t.Store.MessageLimit), ByteLimit: uint64(t.Store.ByteLimit),
+		MessageLimit: uint64(t.Store.MessageLimit), ByteLimit: uint64(t.Store.ByteLimit), Compression: uint32(t.Store.Compression),
 		Transactions: true, AnswersTime: true, PublishKeys: true, Closes: true, TwoSites: t.Cluster.Standby == realm.StandbySync,
 		Noconfirm: t.Noconfirm() && !open.GetConfirm() && !open.GetNonpersistent(), Nonpersistent: open.GetNonpersistent(), HeartbeatMs: uint64(p.liveness.Heartbeat.Milliseconds()), TimeoutMs: uint64(p.liveness.Timeout.Milliseconds()),
 	}
@@ -325,14 +325,22 @@ func (p *publishStream) follow() error {
 		return nil
 	}
 	p.limit = int(st.MaxMessageSize)
-	if p.session == 0 || translate.Durability(c.Durability) == p.durability {
+	var change string
+	switch {
+	case p.session == 0:
+		return nil
+	case translate.Durability(c.Durability) != p.durability:
+		change = fmt.Sprint("durability ", c.Durability)
+	case st.Compression != p.target.Store.Compression:
+		change = fmt.Sprint("compression ", st.Compression)
+	default:
 		return nil
 	}
 	why := perdurepb.Reason_REASON_NOT_LEADER
 	if p.unresolved.Load() > 0 {
 		why = perdurepb.Reason_REASON_OUTCOME_UNKNOWN
 	}
-	return fault.Newf(why, "publishing to store %s ended: messages have durability %v from now on; connect again", st.Name, c.Durability)
+	return fault.Newf(why, "publishing to store %s ended: messages have %s from now on; connect again", st.Name, change)
 }
 
 // This fails to compile if an entry cannot be built in the memory of a received frame.

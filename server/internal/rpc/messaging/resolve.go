@@ -21,7 +21,7 @@ func (msg *Messaging) Resolve(ctx context.Context, m *perdurepb.ResolveRequest) 
 	r := &perdurepb.ResolveResponse{
 		EndpointId: t.Endpoint.ID, StoreId: t.Store.ID, Store: t.Store.Name, ClusterId: t.Cluster.ID, Cluster: t.Cluster.Name,
 		RealmRevision: v.Revision, Leader: msg.Finder.Leader(t.Cluster), Durability: translate.Durability(t.Cluster.Durability),
-		MaxMessageSize: uint64(t.Store.MaxMessageSize), Noconfirm: t.Noconfirm(),
+		MaxMessageSize: uint64(t.Store.MaxMessageSize), Noconfirm: t.Noconfirm(), Compression: uint32(t.Store.Compression),
 		HeartbeatMs: uint64(t.Cluster.Tuning.ClientHeartbeat.Milliseconds()), TimeoutMs: uint64(t.Cluster.Tuning.ClientTimeout.Milliseconds()),
 		State: msg.stateOf(t),
 	}

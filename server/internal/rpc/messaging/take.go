@@ -413,16 +413,16 @@ func (p *takeStream) deliver(ctx context.Context, read *cutter, a *service.Answe
 	for i := range a.Deliveries {
 		bytes += a.Deliveries[i].Bytes
 	}
-	if !p.feed.Counts(int64(bytes)) {
-		return p.feed.deliver(ctx, bytes, func() error { return p.addAll(ctx, read, a, outcome) })
-	}
-	err = p.flush() // the earlier answers need not wait
-	if err != nil {
-		return err
-	}
-	return p.feed.deliver(ctx, bytes, func() error {
-		err := p.addAll(ctx, read, a, outcome)
+	if p.feed.Counts(int64(bytes)) {
+		err = p.flush() // the earlier answers need not wait
 		if err != nil {
+			return err
+		}
+	}
+	added := 0
+	return p.feed.deliver(ctx, bytes, func() error {
+		err := p.addAll(ctx, read, a, &added, outcome)
+		if err != nil || !p.feed.Counts(p.feed.reserved) {
 			return err
 		}
 		return p.flush()
@@ -445,13 +445,18 @@ func (p *takeStream) ifAbandoned() error {
 // whyUnwanted returns an error if the answer that waits for room is no longer needed.
 func (p *takeStream) whyUnwanted() error { return cmp.Or(p.out.Ended(), p.ifAbandoned()) }
 
-func (p *takeStream) addAll(ctx context.Context, read *cutter, a *service.Answer, outcome *perdurepb.TakeOutcome) error {
-	for i := range a.Deliveries {
-		err := p.add(ctx, read, a.Lease, &a.Deliveries[i])
+// addAll adds the deliveries of an answer that are not added yet, and then its outcome.
+func (p *takeStream) addAll(ctx context.Context, read *cutter, a *service.Answer, added *int, outcome *perdurepb.TakeOutcome) error {
+	for ; *added < len(a.Deliveries); *added++ {
+		err := p.add(ctx, read, a.Lease, &a.Deliveries[*added])
 		if err == nil {
 			continue
 		}
-		refused, err := p.cutShort(*a, i, err)
+		_, larger := errors.AsType[needsRoom](err)
+		if larger {
+			return cmp.Or(p.flush(), err)
+		}
+		refused, err := p.cutShort(*a, *added, err)
 		if err != nil {
 			return err
 		}
@@ -467,7 +472,7 @@ func (p *takeStream) addAll(ctx context.Context, read *cutter, a *service.Answer
 // add reads the messages of a delivery, and adds them to the frame.
 func (p *takeStream) add(ctx context.Context, read *cutter, lease uint64, d *service.Delivery) error {
 	described := new(perdurepb.Delivery)
-	batch, err := load(p.target, read, d, described)
+	batch, err := p.feed.load(read, d, described)
 	if errors.Is(err, cluster.ErrCollected) { // compaction has moved the messages, or they were deleted
 		var moved service.Delivery
 		err := p.target.Do(ctx, func(svc *service.Service) { moved = svc.StillPending(p.taker.Durable, *d) })
