@@ -65,6 +65,7 @@ type Guard struct {
 	attached attached
 	barred   barred
 	lists    *listRoom
+	surveys  surveyTurns
 }
 
 // Open checks the linked gRPC, and opens the audit log. A server does not start without the log.
@@ -124,6 +125,8 @@ func (gd *Guard) guardCall(ctx context.Context, method string, handle unary) (an
 		return nil, err
 	}
 	var v *catalog.View
+	endTurn := func() {}
+	defer func() { endTurn() }()
 	result, err = handle(context.WithValue(ctx, callerKey{}, &c), func(m any) error {
 		if err := in.next(m); err != nil {
 			return err
@@ -131,6 +134,13 @@ func (gd *Guard) guardCall(ctx context.Context, method string, handle unary) (an
 		request = opening(m)
 		if err := c.check(m); err != nil {
 			return err
+		}
+		if is(method, survey) {
+			end, err := gd.surveys.await(ctx, c.principal().Name)
+			if err != nil {
+				return err
+			}
+			endTurn = end
 		}
 		if v = gd.viewFor(ctx, method); is(method, byView) {
 			if err := c.again(ctx); err != nil { // that view may have other permissions

@@ -35,6 +35,8 @@ const (
 	holding
 	// ofPrograms: it publishes, subscribes or declares. A realm that waits for its data refuses it.
 	ofPrograms
+	// survey: it looks at every durable, so the calls of a user take turns.
+	survey
 )
 
 // is reports whether a method has a trait.
@@ -102,7 +104,7 @@ var methods = map[string]method{
 	perdurepb.Messages_Reply_FullMethodName: {ofBatches, onEndpoint(realm.MaySubscribe), unaudited | ofPrograms},
 
 	perdurepb.Admin_GetRealm_FullMethodName:          {ofNames, onRealm(realm.MayReadRealm), unaudited},
-	perdurepb.Admin_PlanRealm_FullMethodName:         {ofDocument, onRealm(realm.MayReadRealm), unaudited | byView},
+	perdurepb.Admin_PlanRealm_FullMethodName:         {ofDocument, onRealm(realm.MayReadRealm), unaudited | byView | survey},
 	perdurepb.Admin_ApplyRealm_FullMethodName:        {ofDocument, onRealm(realm.MayWriteRealm), 0},
 	perdurepb.Admin_ApplyRealmKeeping_FullMethodName: {ofDocument, onRealm(realm.MayWriteRealm), 0},
 	perdurepb.Admin_RealmHistory_FullMethodName:      {ofNames, onRealm(realm.MayReadRealm), unaudited | byView},
@@ -111,7 +113,7 @@ var methods = map[string]method{
 	perdurepb.Admin_CoreServers_FullMethodName:       {ofNames, onRealm(realm.MayReadRealm), unaudited},
 	perdurepb.Admin_ChangeCoreServers_FullMethodName: {ofTexts, onRealm(realm.MayWriteRealm), byView},
 	perdurepb.Admin_RemoveServer_FullMethodName:      {ofNames, onRealm(realm.MayWriteRealm), 0},
-	perdurepb.Admin_Status_FullMethodName:            {ofNames, onRealm(realm.MayReadRealm), unaudited | diagnosis},
+	perdurepb.Admin_Status_FullMethodName:            {ofNames, onRealm(realm.MayReadRealm), unaudited | diagnosis | survey},
 	perdurepb.Admin_Stats_FullMethodName:             {ofNames, onRealm(realm.MayReadRealm), unaudited},
 	perdurepb.Admin_PutUser_FullMethodName:           {ofNames, onRealm(realm.MayWriteRealm), byView},
 	perdurepb.Admin_RemoveUser_FullMethodName:        {ofNames, onRealm(realm.MayWriteRealm), byView},
