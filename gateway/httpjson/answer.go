@@ -19,6 +19,10 @@ func (Verbatim) verbatim() {}
 
 // Encode returns the JSON of an answer, with ids as strings.
 func Encode(answer any) ([]byte, error) {
+	page, isPage := answer.(*Browsed)
+	if isPage {
+		return page.encode()
+	}
 	text, err := json.Marshal(answer)
 	if _, ok := answer.(interface{ verbatim() }); ok {
 		return text, err

@@ -3,6 +3,7 @@ package httpjson
 import (
 	"bytes"
 	"context"
+	"encoding/json"
 	"errors"
 	"reflect"
 	"slices"
@@ -48,6 +49,31 @@ type Browsed struct {
 	Lineage  string                   `json:"lineage,omitempty"` // of the messages' store
 	Messages []Encoded[storedMessage] `json:"messages" types:"array"`
 	Next     message.ID               `json:"next,string,omitempty"` // where the next page begins
+}
+
+// encode returns what json.Marshal would. That would parse each message again, which takes longer than all else.
+func (b *Browsed) encode() ([]byte, error) {
+	frame := *b
+	frame.Messages = []Encoded[storedMessage]{}
+	empty, err := json.Marshal(frame)
+	before, after, _ := bytes.Cut(empty, []byte("[]"))
+	size := len(empty)
+	for _, m := range b.Messages {
+		size += len(m) + 1
+	}
+	var text bytes.Buffer
+	text.Grow(size + 1) // with the line end of the answer
+	text.Write(before)
+	text.WriteByte('[')
+	for i, m := range b.Messages {
+		if i > 0 {
+			text.WriteByte(',')
+		}
+		json.HTMLEscape(&text, m)
+	}
+	text.WriteByte(']')
+	text.Write(after)
+	return text.Bytes(), err
 }
 
 // storedMessage is a message of a page.

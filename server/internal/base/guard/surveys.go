@@ -9,11 +9,15 @@ import (
 // A status or a plan looks at every durable. Go shares the processors among goroutines, so a user with thousands of such calls
 // would get nearly all of them.
 //
-// Invariant: a survey begins only after the one before it of the same user has ended, or has run for longestTurn.
+// Invariant: a survey begins only after the one before it of the same user has ended, or has run for longestTurn. If it had to wait,
+// it also leaves a rest after that one.
 //
-// For example, a broken monitor asks for the status 5,000 times at once. One goroutine works for it, and publishers keep their share.
+// For example, a broken monitor asks for the status 5,000 times at once. It gets a quarter of one goroutine's time.
 // A status that waits for a dead server delays the next one by longestTurn.
-const longestTurn = 50 * time.Millisecond
+const (
+	longestTurn = 50 * time.Millisecond
+	surveyRest  = 3 // times as long as the survey took
+)
 
 // surveyTurns has the queue of each user with a survey in progress.
 type surveyTurns struct {
@@ -39,11 +43,22 @@ func (s *surveyTurns) await(ctx context.Context, user string) (end func(), err e
 		<-q.turn
 		s.leave(user, q)
 	})
-	late := time.AfterFunc(longestTurn, pass)
+	began, late := time.Now(), time.AfterFunc(longestTurn, pass)
 	return func() {
+		took := time.Since(began)
+		if s.othersWait(q) {
+			late.Reset(min(surveyRest*took, longestTurn-took))
+			return
+		}
 		late.Stop()
 		pass()
 	}, nil
+}
+
+func (s *surveyTurns) othersWait(q *surveyQueue) bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return q.members > 1
 }
 
 func (s *surveyTurns) join(user string) *surveyQueue {

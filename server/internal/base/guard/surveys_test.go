@@ -31,7 +31,9 @@ func TestSurveysOfAUserTakeTurns(t *testing.T) {
 		}
 		next := begins("monitor", longestTurn)
 		hanging()
-		next()
+		time.AfterFunc(time.Millisecond, next)
+		begins("monitor", longestTurn+(1+surveyRest)*time.Millisecond)()
+		synctest.Wait()
 		if len(s.byUser) != 0 {
 			t.Errorf("%d queues remain", len(s.byUser))
 		}
