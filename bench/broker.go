@@ -15,7 +15,7 @@ import (
 // the broker closes when ctx ends.
 type Broker interface {
 	// Publisher returns a function that publishes a message and waits for its confirmation.
-	// The function does not keep the body.
+	// The function does not keep the body. With Load.OneClient, several goroutines call it.
 	Publisher(ctx context.Context, queue int) (publish func(body []byte) error, err error)
 	// Worker subscribes to a queue, and holds at most prefetch messages. work calls handle
 	// for one message after the other and acknowledges each, until ctx ends or an error occurs.

@@ -63,6 +63,9 @@ type Load struct {
 	Keys     int // of the map, in the scenario map; 100,000
 	Queues   int // stores among which everyday divides its publishers and workers; at least one for each cluster
 
+	OneClient bool // in everyday, the publishers of a queue are callers of one client
+	Age       int  // bytes that pass through the first queue before everyday begins, so that the servers reuse their files
+
 	Warmup, Duration time.Duration // 2 s and 5 s; a negative Warmup is none
 	Count            int           // instead of Duration: number of messages, besides a twentieth for the warm-up
 	Backlog          int           // messages to drain, or the limit of unconsumed messages in a stream; 100,000 there

@@ -42,6 +42,10 @@ func everyday(r *run) (*Figures, error) {
 func carry(r *run, broker Broker) (*Figures, error) {
 	l := &r.load
 	t := &traffic{r: r, broker: broker, toConfirm: newTimes(), toHandle: newTimes()}
+	err := age(r, broker)
+	if err != nil {
+		return nil, fmt.Errorf("age the queue: %w", err)
+	}
 	connected, disconnect := context.WithCancel(r.ctx)
 	defer disconnect()
 	sending, stop := context.WithCancel(r.ctx)
@@ -146,6 +150,10 @@ func (t *traffic) time(h *hdrhistogram.Histogram, body []byte) bool {
 func (t *traffic) startPublishers(connected, sending context.Context) error {
 	var all []func([]byte) error
 	for i := range t.r.load.Publishers {
+		if t.r.load.OneClient && i >= t.r.load.Queues {
+			all = append(all, all[i%t.r.load.Queues])
+			continue
+		}
 		publish, err := t.broker.Publisher(connected, i%t.r.load.Queues)
 		if err != nil {
 			return fmt.Errorf("publisher %d: %w", i+1, err)

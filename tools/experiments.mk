@@ -136,7 +136,7 @@ flights: ## workers in Python, TypeScript and Go process the 20,000 flights behi
 bench-packages: ## the processor time of the packages for Python and TypeScript, beside pika and amqplib on RabbitMQ; ARGS='--rounds 5'
 	bench/packages/run $(ARGS)
 
-figures: ## measures Perdure beside NATS and RabbitMQ for at most 15 minutes, and writes the tables and the chart; needs an idle machine
+figures: ## measures Perdure beside NATS and RabbitMQ for at most 40 minutes, and writes the tables and the chart; needs an idle machine
 	integration/amqp/run exec bench/peers/figures/run
 
 figures-smoke: ## make figures with five short loads, into a temporary folder

@@ -15,6 +15,9 @@ import (
 type load struct {
 	ratio.Load
 	everyday   *everyday.Shape // if it is set, only warm and time apply besides
+	oneClient  bool            // with everyday; see bench.Load
+	age        int             // likewise
+	tls        bool            // likewise; only Perdure and NATS have it
 	amqp       bool            // Perdure gets it through its AMQP door, and the clients of both sides are spread over the servers
 	pattern    pattern         // what these clients do, unless everyday is set
 	publishers int             // each with a connection
@@ -44,7 +47,14 @@ func (l load) drained() (n int) {
 	return n
 }
 
-func (l load) everydayLoad() bench.Load { return l.everyday.Load(l.Size, l.warm, l.time) }
+// longestWarmup suffices for hundreds of connections.
+const longestWarmup = 3 * time.Second
+
+func (l load) everydayLoad() bench.Load {
+	b := l.everyday.Load(l.Size, l.warm, l.time)
+	b.OneClient, b.Age, b.TLS, b.Warmup = l.oneClient, l.age, l.tls, max(l.warm, min(b.Warmup, longestWarmup))
+	return b
+}
 
 // A system runs loads on three servers. One goroutine uses it.
 type system interface {
@@ -85,7 +95,7 @@ var (
 // scenarios returns all scenarios, in the order of the table.
 func scenarios() []scenario {
 	others := []scenario{publish(), publishSync(), stream(), latency(), drain(), drainShared(), drainWildcard(), mapGet(), mapPut()}
-	return slices.Concat(everydayLoads(), others, amqpLoads())
+	return slices.Concat(everydayLoads(), others, productionLoads(), amqpLoads())
 }
 
 // sizes returns the sizes of the scenario's loads.

@@ -11,6 +11,7 @@ import (
 
 	"github.com/perdure/perdure/bench/limit/everyday"
 	"github.com/perdure/perdure/bench/limit/program"
+	"github.com/perdure/perdure/bench/limit/ratio"
 )
 
 func main() {
@@ -38,12 +39,15 @@ func serve(args []string) (served bool, err error) {
 	return false, nil
 }
 
+const longTimes = 5
+
 // options are the values of the flags.
 type options struct {
 	program.Options
-	trial  time.Duration // of a run that tries a path
-	trials int           // of each path
-	rabbit string        // the program that starts a node of RabbitMQ
+	trial  time.Duration    // of a run that tries a path
+	trials int              // of each path
+	longer *ratio.Selection // loads that run longTimes as long, or nil
+	rabbit string           // the program that starts a node of RabbitMQ
 }
 
 func parse(args []string, progress io.Writer) (options, error) {
@@ -61,9 +65,15 @@ func parse(args []string, progress io.Writer) (options, error) {
 	}
 	o := options{trials: 2}
 	var err error
+	var longer string
 	o.Options, err = table.Parse(args, progress, func(f *flag.FlagSet) {
 		f.StringVar(&o.rabbit, rabbitName, rabbitProgram, "the script of RabbitMQ that starts a node; without it the peer is skipped")
+		f.StringVar(&longer, "longer", "", "loads that run five times as long, written as for --only")
 	})
+	if err == nil && longer != "" {
+		o.longer = new(ratio.Selection)
+		*o.longer, err = ratio.ParseSelection(longer, table.Known)
+	}
 	if o.Quick {
 		o.trials, o.Warm = 1, o.Time/4
 	}

@@ -42,13 +42,13 @@ func (p *natsPeer) close() {
 
 // cluster returns a running cluster for a load.
 func (p *natsPeer) cluster(ctx context.Context, l load) (*natsCluster, error) {
-	if p.current != nil && p.current.durability == l.Durability && p.current.roundTrip == l.Distance() {
+	if p.current != nil && p.current.durability == l.Durability && p.current.roundTrip == l.Distance() && p.current.tls == l.tls {
 		return p.current, nil
 	}
 	p.close()
 	var failed error
 	for range formTries {
-		c, err := startNATS(ctx, l.Durability, l.Distance())
+		c, err := startNATS(ctx, l)
 		if err == nil {
 			p.current = c
 			return c, nil
@@ -103,6 +103,8 @@ func serveNATS(args []string) error {
 type natsCluster struct {
 	durability string
 	roundTrip  time.Duration
+	tls        bool
+	options    []nats.Option // of clients
 	apart      *delay.Proxies
 	dir        string
 	urls       []string
@@ -125,12 +127,14 @@ cluster {
   listen: 127.0.0.1:%d
   advertise: %q
   routes: [%s]
+  %s
 }
+%[8]s
 `
 
 // startNATS starts three servers, and waits until a stream can be created.
-func startNATS(ctx context.Context, durability string, roundTrip time.Duration) (c *natsCluster, err error) {
-	c = &natsCluster{durability: durability, roundTrip: roundTrip, apart: delay.New(roundTrip)}
+func startNATS(ctx context.Context, l load) (c *natsCluster, err error) {
+	c = &natsCluster{durability: l.Durability, roundTrip: l.Distance(), tls: l.tls, apart: delay.New(l.Distance())}
 	defer func() {
 		if err != nil {
 			err = fmt.Errorf("start NATS: %w; its log ends with: %s", err, lastWords(c.log(0)))
@@ -153,13 +157,17 @@ func startNATS(ctx context.Context, durability string, roundTrip time.Duration) 
 		dialled, routes = append(dialled, proxy), append(routes, fmt.Sprintf("%q", "nats://"+proxy))
 	}
 	always := ""
-	if durability == synced {
+	if c.durability == synced {
 		always = "sync_interval: always"
+	}
+	secure, err := c.secure()
+	if err != nil {
+		return c, err
 	}
 	for i := range 3 {
 		c.urls = append(c.urls, fmt.Sprintf("nats://127.0.0.1:%d", ports[i]))
 		config := fmt.Sprintf(natsConfig, i+1, ports[i], filepath.Join(c.dir, fmt.Sprint("n", i+1)), always,
-			ports[3+i], dialled[i], strings.Join(routes, ", "))
+			ports[3+i], dialled[i], strings.Join(routes, ", "), secure)
 		if err := c.start(i, config); err != nil {
 			return c, err
 		}
@@ -245,7 +253,7 @@ const streamName = "S"
 
 // newStream creates a stream, and waits until both followers have caught up.
 func (c *natsCluster) newStream(ctx context.Context, name string, o streamOptions) (_ *natsStream, err error) {
-	admin, err := nats.Connect(c.urls[0])
+	admin, err := nats.Connect(c.urls[0], c.options...)
 	if err != nil {
 		return nil, err
 	}

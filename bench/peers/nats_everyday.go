@@ -64,8 +64,8 @@ func (b natsBroker) each(do func(int, *natsQueue) error) error {
 }
 
 // connectUntil returns a client whose connection ends with ctx.
-func connectUntil(ctx context.Context, url string) (jetstream.JetStream, error) {
-	conn, err := nats.Connect(url)
+func (c *natsCluster) connectUntil(ctx context.Context, url string) (jetstream.JetStream, error) {
+	conn, err := nats.Connect(url, c.options...)
 	if err != nil {
 		return nil, fmt.Errorf("connect: %w", err)
 	}
@@ -74,7 +74,7 @@ func connectUntil(ctx context.Context, url string) (jetstream.JetStream, error) 
 }
 
 func (b natsBroker) Publisher(ctx context.Context, queue int) (func([]byte) error, error) {
-	js, err := connectUntil(ctx, b[queue].url)
+	js, err := b[queue].cluster.connectUntil(ctx, b[queue].url)
 	if err != nil {
 		return nil, err
 	}
@@ -86,7 +86,7 @@ func (b natsBroker) Publisher(ctx context.Context, queue int) (func([]byte) erro
 }
 
 func (b natsBroker) Worker(ctx context.Context, queue, prefetch int, handle func([]byte)) (func() error, error) {
-	js, err := connectUntil(ctx, b[queue].durableURL)
+	js, err := b[queue].cluster.connectUntil(ctx, b[queue].durableURL)
 	if err != nil {
 		return nil, err
 	}

@@ -72,6 +72,9 @@ func (o options) comparisons(peer string) []comparison {
 			}
 			for _, size := range s.sizes() {
 				l := load{Load: o.Load(s.name, size, durability), warm: o.Warm, time: o.Time}
+				if o.longer != nil && o.longer.Wants(l.Load, peer) {
+					l.time *= longTimes
+				}
 				if s.set(&l, o.Quick); o.Only.Wants(l.Load, peer) {
 					all = append(all, comparison{s, l})
 				}

@@ -60,6 +60,9 @@ func Figures(f *bench.Figures, err error) (ratio.Figures, error) {
 		ratio.MsgsPerSecond: f.MsgsPerSec, ratio.P50: float64(f.ReceiveP50), ratio.P99: float64(f.ReceiveP99),
 		ratio.CPU: f.ServersCPU, ratio.ClientsCPU: f.ClientsCPU,
 	}
+	if f.ReceiveTimes != nil {
+		figures[ratio.P999], figures[ratio.Longest] = float64(f.ReceiveTimes.ValueAtQuantile(99.9)), float64(f.ReceiveMax)
+	}
 	figures.SetCurve(f.ReceivePercentiles)
 	return figures, nil
 }

@@ -62,7 +62,7 @@ func (b *Binary) StartDoor(ctx context.Context, row ratio.Load) (*bench.Servers,
 func (b *Binary) Run(ctx context.Context, row ratio.Load, l bench.Load) (f *bench.Figures, err error) {
 	l.RoundTrip = row.Distance()
 	s, err := bench.StartServers(ctx, b.path, servers, row.Durability, bench.ServerOptions{
-		Realm: l.Realm(row.Durability, servers).Document(), RoundTrip: l.RoundTrip,
+		Realm: l.Realm(row.Durability, servers).Document(), RoundTrip: l.RoundTrip, TLS: l.TLS,
 	})
 	if err != nil {
 		return nil, err

@@ -18,6 +18,8 @@ const (
 	MBPerSecond   = "mb_per_s"          // of bodies, 1 MB = 1,000,000 bytes
 	P50           = "p50_us"            // microseconds
 	P99           = "p99_us"            // microseconds
+	P999          = "p999_us"           // microseconds
+	Longest       = "max_us"            // microseconds
 	CPU           = "cpu_s_per_million" // of all servers, for a million messages
 
 	// ClientsCPU is the same of the process that makes the load.
@@ -29,7 +31,7 @@ const (
 )
 
 // units has the units in the order of the table.
-var units = []string{MsgsPerSecond, MBPerSecond, P50, P99, CPU, ClientsCPU}
+var units = []string{MsgsPerSecond, MBPerSecond, P50, P99, P999, Longest, CPU, ClientsCPU}
 
 // Figures are the results of one run of one system, by unit.
 type Figures map[string]float64

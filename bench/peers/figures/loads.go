@@ -34,8 +34,10 @@ var (
 	bulkSync  = load{nats, "publish", 1024, "sync", "publish 1 KiB in bulk"}
 	bulkBoth  = load{nats, "stream", 1024, "async", "publish and consume 1 KiB in bulk"}
 	bulkDrain = load{nats, "drain", 1024, "async", "drain a backlog of 1 KiB messages"}
+	aged      = load{nats, "production/aged", 0, "sync", "a minute at 500 messages a second, on an aged store"}
 	fewAMQP   = load{rabbit, "amqp/16x16", 0, "sync", "16 publishers, 16 workers"}
 	manyAMQP  = load{rabbit, "amqp/256x64", 0, "sync", "256 publishers, 64 workers"}
+	temporary = load{rabbit, "amqp/rpc-temp9", 0, "sync", "nine callers, a new queue for each call"}
 	declare   = load{rabbit, "amqp/declare", 0, "sync", "declare the queue before each publish"}
 )
 
@@ -47,6 +49,11 @@ var tables = []table{
 		manySync,
 		{nats, "everyday/256x64", 0, "async", "256 publishers, 64 workers"},
 		paced,
+	}},
+	{"production", "In three zones with TLS, beside NATS JetStream", []string{rate, p50, p99, p999, longest}, []load{
+		{nats, "production/zones", 0, "sync", "16 publishers, 16 workers"},
+		{nats, "production/one_client", 0, "sync", "16 callers of one client, 4 workers"},
+		aged,
 	}},
 	{"bulk", "Bulk, beside NATS JetStream", []string{rate, serversCPU}, []load{
 		bulkSync,
@@ -63,13 +70,17 @@ var tables = []table{
 		{rabbit, "amqp/get", 0, "sync", "basic.get from a backlog"},
 		{rabbit, "amqp/64KiB", 0, "sync", "messages of 64 KiB"},
 		{rabbit, "amqp/rpc-direct", 0, "sync", "calls with direct reply-to"},
-		{rabbit, "amqp/rpc-temp9", 0, "sync", "nine callers, a new queue for each call"},
+		temporary,
 		declare,
 	}},
 }
 
-// forms has the loads of each form of the script run.
+// headlines are the loads of the README, beside the one in which Perdure does worst.
+var headlines = []load{fewSync, fewAsync, bulkSync, fewAMQP}
+
+// forms has the loads of each form of the script run. It measures the long ones for five times as long.
 var forms = map[string][]load{
+	"long":  append(slices.Clip(headlines), declare, temporary),
 	"all":   allLoads(),
 	"smoke": {fewAsync, bulkBoth, bulkDrain, fewAMQP, declare},
 }
@@ -81,10 +92,12 @@ func allLoads() (all []load) {
 	return all
 }
 
-// atFullSpeed leaves out the load with a fixed rate, which says nothing about throughput.
+// atFullSpeed leaves out the loads with a fixed rate, which say nothing about throughput.
 func atFullSpeed(loads []load) []load {
-	return slices.DeleteFunc(slices.Clone(loads), func(l load) bool { return l == paced })
+	return slices.DeleteFunc(slices.Clone(loads), load.isPaced)
 }
+
+func (l load) isPaced() bool { return l == paced || l == aged }
 
 // selection returns the value for --only of peers.
 func selection(loads []load) string {

@@ -17,7 +17,8 @@ const (
 )
 
 var headings = map[string]string{
-	rate: "messages a second", p50: "p50, ms", p99: "p99, ms", serversCPU: "servers' CPU, µs", clientsCPU: "clients' CPU, µs",
+	rate: "messages a second", p50: "p50, ms", p99: "p99, ms", p999: "p99.9, ms", longest: "longest wait, ms",
+	serversCPU: "servers' CPU, µs", clientsCPU: "clients' CPU, µs",
 }
 
 // A block is the text between two markers of a page.
@@ -75,12 +76,13 @@ func (r *results) machine() string {
 	return fmt.Sprintf("* **Machine.** %d cores (%s), %d GiB, %s, with the files on disk (%s).\n",
 		w.Host.Processors, w.Host.CPU, w.Host.MemoryGiB, w.Host.System, r.FileSystem) +
 		fmt.Sprintf("* **Versions.** Perdure %s, NATS %s and RabbitMQ %s, measured on %s.\n", r.Perdure, r.NATS, r.RabbitMQ, w.Time.Format(time.DateOnly)) +
-		fmt.Sprintf("* **Runs.** Each figure is the median of %d runs. A run lasts %g s after its warm-up, or until it has drained its backlog.\n", w.Runs, r.Seconds)
+		fmt.Sprintf("* **Runs.** Each figure is the median of %d runs. A run lasts %g s after its warm-up, or until it has drained its backlog. "+
+			"Those of the README's table, and those that declare queues, last %g s.\n", w.Runs, r.Seconds, 5*r.Seconds)
 }
 
 // headline always has the load in which Perdure does worst.
 func (r *results) headline() string {
-	loads := []load{fewSync, fewAsync, bulkSync, fewAMQP}
+	loads := slices.Clone(headlines)
 	if worst, _ := r.worst(); !slices.Contains(loads, worst) {
 		loads = append(loads, worst)
 	}
@@ -134,11 +136,11 @@ func (r *results) cell(l load, unit string) string {
 	}
 	text := number(w.Ours) + " / " + number(w.Peer)
 	switch {
-	case unit == rate && l == paced:
+	case unit == rate && l.isPaced():
 		return text
 	case unit == rate:
 		text += " (" + w.factor() + ")"
-	case unit == p50 || unit == p99:
+	case unit == p50 || unit == p99 || unit == p999 || unit == longest:
 		text = number(w.Ours/1000) + " / " + number(w.Peer/1000)
 	}
 	if w.lost() {

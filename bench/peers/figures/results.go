@@ -13,6 +13,8 @@ const (
 	rate       = "msgs_per_s"
 	p50        = "p50_us"
 	p99        = "p99_us"
+	p999       = "p999_us"
+	longest    = "max_us"
 	serversCPU = "cpu_s_per_million"
 	clientsCPU = "clients_cpu_s_per_million"
 )
