@@ -643,6 +643,19 @@ class Join(Base):
         never.set()
         stuck.result(PATIENCE)
 
+    def test_slow_commits_overlap(self) -> None:
+        self.enterContext(patch("perdure._join.SLOW_COMMIT", 0))
+        held = self.gate()
+
+        def hold(call: Call) -> Answer:
+            if '"c"' not in json.dumps(call.body):  # c finds the request of b in flight, and does not wait for it
+                self.beside(self.client.publish, "e", "c").add_done_callback(lambda _: held.set())
+                held.wait()
+            return self.server.usual(call)
+
+        self.publishes(*"ab", then=hold)
+        self.assertEqual(self.server.stored, list("acb"))
+
     def test_publish_is_not_repeated_after_its_timeout(self) -> None:
         passed = [0]
         self.enterContext(

@@ -1,6 +1,7 @@
 """Joins concurrent calls into one request."""
 
 import threading
+import time
 from collections.abc import Awaitable, Callable, Hashable
 from dataclasses import dataclass, field
 
@@ -12,6 +13,8 @@ MAX_ITEMS = 1000  # of one request
 MAX_ITEM = 32 << 10  # bytes; a larger message gains nothing from company
 MAX_BYTES = 512 << 10  # half of the largest batch of a store
 MAX_DELAY = 0.1  # a group waits so long for the request before it
+SLOW_COMMIT = 0.01  # if even the fastest request of a lane takes so long, it mostly waits for a network or a disk
+OVERLAPPING = 4  # so many requests then share that time
 MIN_TIMEOUT = 1.0  # a call with less cannot spare that time
 
 
@@ -48,6 +51,16 @@ class Group:
 class Lane:
     requests: int = 0  # in flight, about to be, or with callers that have not yet taken their result
     open: Group | None = None
+    fastest: float | None = None  # seconds, of its requests that have got an answer
+
+    def overlap(self) -> float | None:
+        """Returns how long a group waits if commits are slow. More requests would harm a server that is overloaded."""
+        if self.fastest is None or self.fastest < SLOW_COMMIT:
+            return None
+        return min(self.fastest / OVERLAPPING, MAX_DELAY)
+
+    def answered(self, took: float) -> None:
+        self.fastest = took if self.fastest is None else min(self.fastest, took)
 
 
 class Joiner:
@@ -107,7 +120,9 @@ class Joiner:
         self, name: Hashable, lane: Lane, group: Group, send: Callable[[Group], Awaitable[None]], wait: bool
     ) -> None:
         try:
-            stuck = wait and not await group.go.wait(MAX_DELAY)
+            overlap = lane.overlap()
+            late = wait and not await group.go.wait(overlap or MAX_DELAY)
+            stuck = late and overlap is None
             with self._lock:
                 if stuck and self._lanes.get(name) is lane:  # later calls need not wait for that request, too
                     del self._lanes[name]
@@ -117,7 +132,9 @@ class Joiner:
                     member.index = len(group.items)
                     group.items.append(member.item)
             if group.items:
+                began = time.monotonic()
                 await send(group)
+                lane.answered(time.monotonic() - began)
         except WithdrawnError:
             pass
         except Error as e:
