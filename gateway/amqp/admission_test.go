@@ -282,6 +282,16 @@ func TestLimitsOfChannelsAndConsumers(t *testing.T) {
 	})
 }
 
+func TestChannelsFitTheMemory(t *testing.T) {
+	for memory, want := range map[uint64]int64{0: maxGatewayChannels, 256 << 20: 21_845, 2 << 30: maxGatewayChannels} {
+		g := new(gateway)
+		g.subscriptions.short = func() (bool, uint64) { return false, memory }
+		if g.mostChannels() != want {
+			t.Errorf("%d bytes allow %d channels, want %d", memory, g.mostChannels(), want)
+		}
+	}
+}
+
 func TestConnectionsCountForTheFileLimit(t *testing.T) {
 	onOne(t, func(t *testing.T, n *node) {
 		web := http.Client{Transport: &http.Transport{

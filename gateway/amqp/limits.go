@@ -79,11 +79,22 @@ const (
 	longestYield  = time.Minute
 )
 
-// While a server has maxGatewayChannels, a connection may open only fewChannels. So a greedy client locks nobody out.
+// While a server has its most channels, a connection may open only fewChannels. So a greedy client locks nobody out.
 const (
 	maxGatewayChannels = 1 << 17
 	fewChannels        = 16
+	// memoryPerChannel is eight times what an idle channel takes.
+	memoryPerChannel = 12 << 10
 )
+
+// mostChannels returns how many channels fit into the server's memory.
+func (g *gateway) mostChannels() int64 {
+	_, memory := g.subscriptions.short()
+	if memory == 0 {
+		return maxGatewayChannels
+	}
+	return int64(min(memory/memoryPerChannel, maxGatewayChannels))
+}
 
 const (
 	// maxHeld is the prefetch of a consumer without a limit: the most that a subscription can hold.

@@ -4,6 +4,9 @@ import (
 	"context"
 	"sync"
 	"time"
+
+	perdurepb "github.com/perdure/perdure/api/perdure/v1"
+	"github.com/perdure/perdure/server/fault"
 )
 
 // A status or a plan looks at every durable. Go shares the processors among goroutines, so a user with thousands of such calls
@@ -16,7 +19,8 @@ import (
 // A status that waits for a dead server delays the next one by longestTurn.
 const (
 	longestTurn = 50 * time.Millisecond
-	surveyRest  = 3 // times as long as the survey took
+	surveyRest  = 3    // times as long as the survey took
+	mostSurveys = 1000 // of one user; each has a goroutine
 )
 
 // surveyTurns has the queue of each user with a survey in progress.
@@ -33,6 +37,9 @@ type surveyQueue struct {
 // await returns when a survey of the user may begin. The caller calls end afterwards, unless there is an error.
 func (s *surveyTurns) await(ctx context.Context, user string) (end func(), err error) {
 	q := s.join(user)
+	if q == nil {
+		return nil, fault.Newf(perdurepb.Reason_REASON_OVERLOADED, "%d requests of this user for a status or a plan are waiting; try again soon", mostSurveys)
+	}
 	select {
 	case q.turn <- struct{}{}:
 	case <-ctx.Done():
@@ -61,6 +68,7 @@ func (s *surveyTurns) othersWait(q *surveyQueue) bool {
 	return q.members > 1
 }
 
+// join returns nil if the queue is full.
 func (s *surveyTurns) join(user string) *surveyQueue {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -71,6 +79,9 @@ func (s *surveyTurns) join(user string) *surveyQueue {
 	if q == nil {
 		q = &surveyQueue{turn: make(chan struct{}, 1)}
 		s.byUser[user] = q
+	}
+	if q.members == mostSurveys {
+		return nil
 	}
 	q.members++
 	return q

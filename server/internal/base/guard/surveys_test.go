@@ -3,6 +3,7 @@ package guard
 import (
 	"context"
 	"errors"
+	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -38,4 +39,15 @@ func TestSurveysOfAUserTakeTurns(t *testing.T) {
 			t.Errorf("%d queues remain", len(s.byUser))
 		}
 	})
+}
+
+func TestTheQueueOfSurveysIsBounded(t *testing.T) {
+	var s surveyTurns
+	for range mostSurveys {
+		s.join("monitor")
+	}
+	_, err := s.await(t.Context(), "monitor")
+	if err == nil || !strings.Contains(err.Error(), "try again") {
+		t.Errorf("one survey too many gets %v", err)
+	}
 }
