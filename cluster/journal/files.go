@@ -367,20 +367,51 @@ func (j *Journal) recycle(name string) error {
 	f.spare++
 	spare := fmt.Sprintf("%016x%s", f.spare, spareSuffix)
 	f.Unlock()
-	if !keep {
-		return j.remove(name)
+	err := j.opts.FS.Rename(j.path(name), j.path(spare))
+	if err != nil && !keep {
+		return j.remove(name) // a full disk may have no room for a name
 	}
-	if err := j.opts.FS.Rename(j.path(name), j.path(spare)); err != nil {
+	if err != nil {
 		return fmt.Errorf("journal: keep %s as %s: %w", name, spare, err)
 	}
-	// Otherwise a crash could give the file its former name back, with new content.
+	// Otherwise a crash could give the file its former name back, with other content.
 	if j.syncDir() != nil {
+		return j.remove(spare)
+	}
+	if !keep {
+		j.shrink(spare)
 		return j.remove(spare)
 	}
 	f.Lock()
 	defer f.Unlock()
 	f.spares = append(f.spares, spare)
 	return nil
+}
+
+// Shrinker is a file that can become shorter. Shrink returns when the system has freed the rest.
+type Shrinker interface{ Shrink(size int64) error }
+
+// shrinkBytes is how much of a file the system frees at a time.
+const shrinkBytes = 2 << 20
+
+// shrink frees a spare file in steps. The file system makes all syncs wait while it frees blocks, above all if it discards them.
+// For example, removing 32 MiB at once delayed a sync of another file by 25 ms. A spare of any length is valid, so a crash does no harm.
+func (j *Journal) shrink(name string) {
+	file, err := j.opts.FS.OpenReadWrite(j.path(name), vfs.WriteCategoryUnspecified)
+	if err != nil {
+		return // the removal frees the file, or reports the error
+	}
+	defer func() { _ = file.Close() }() // its content is not needed
+	short, ok := file.(Shrinker)
+	info, err := file.Stat()
+	if !ok || err != nil {
+		return
+	}
+	for size := info.Size() - shrinkBytes; size > 0; size -= shrinkBytes {
+		if short.Shrink(size) != nil {
+			return
+		}
+	}
 }
 
 func (j *Journal) remove(name string) error {

@@ -44,6 +44,7 @@ type disk struct {
 	spares   spares
 	patient  atomic.Bool // the engine is open, so operations that find no room wait
 	creating atomic.Bool // the engine makes its first files
+	closing  atomic.Bool
 
 	complained atomic.Int64 // when it last logged that an operation waits
 
@@ -149,7 +150,6 @@ type diskFile struct {
 	vfs.File
 	disk *disk
 	name string
-	part [][]byte // of WriteVec, which runs on one goroutine at a time
 }
 
 func (f *diskFile) fail(what string, err error) {

@@ -306,6 +306,7 @@ func (e *Engine) Close() error {
 		return nil
 	}
 	e.mu.closed = true
+	e.disk.closing.Store(true)
 	var last []*change
 	for _, l := range e.mu.logs {
 		l.close()
