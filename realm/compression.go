@@ -2,6 +2,9 @@ package realm
 
 import "github.com/perdure/perdure/message"
 
+// Compression is how a store asks its publishers to compress.
+type Compression = message.Compression
+
 // compressionWords are in the order of [message.Compression], whose values begin at 0.
 var compressionWords = []string{"none", "s2", "zstd"}
 

@@ -31,7 +31,7 @@ func TestAReleasedSegmentShrinksAsASpare(t *testing.T) {
 	fs := &removals{FS: vfs.Default}
 	o := testOptions(t, Sync, fs)
 	d := newDisk(&Options{FS: fs, Mode: Sync, Logger: o.Logger, Fatal: o.Fatal})
-	j, err := journal.Open(journal.Options{Dir: t.TempDir(), FS: d, Nonce: 1, SegmentBytes: segment}, func(journal.Record, journal.Position) error { return nil })
+	j, err := journal.Open(journal.Options{Dir: t.TempDir(), FS: d, Nonce: 1, SegmentBytes: segment, Spares: -1}, func(journal.Record, journal.Position) error { return nil })
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -6,7 +6,6 @@ import (
 	"time"
 
 	statepb "github.com/perdure/perdure/api/state/v1"
-	"github.com/perdure/perdure/message"
 	"github.com/perdure/perdure/realm"
 )
 
@@ -113,7 +112,7 @@ func definition(p *statepb.CatalogDefinition) *realm.Realm {
 		r.VirtualHosts = append(r.VirtualHosts, realm.VirtualHost{
 			Name: v.GetName(), Cluster: v.GetCluster(), Durability: realm.Durability(narrow(v.GetDurability())),
 			ByteLimit: v.GetByteLimit(), MaxMessageSize: v.GetMaxMessageSize(), QuorumDefaults: realm.QuorumDefaults(narrow(v.GetQuorumDefaults())),
-			Compression: message.Compression(narrow(v.GetCompression())),
+			Compression: realm.Compression(narrow(v.GetCompression())),
 		})
 	}
 	r.Links = definedLinks(p.GetLinks())
@@ -143,7 +142,7 @@ func definedCluster(p *statepb.CatalogDefinedCluster) realm.Cluster {
 			Name: s.GetName(), PublisherMode: realm.PublisherMode(narrow(s.GetPublisherMode())),
 			ByteLimit: s.GetByteLimit(), MessageLimit: s.GetMessageLimit(),
 			MaxMessageSize: s.GetMaxMessageSize(), DynamicDurableLimit: s.GetDynamicDurableLimit(), RefuseUnwanted: s.GetRefuseUnwanted(),
-			IndependentMaps: s.GetIndependentMaps(), Compression: message.Compression(narrow(s.GetCompression())),
+			IndependentMaps: s.GetIndependentMaps(), Compression: realm.Compression(narrow(s.GetCompression())),
 			ReadWrite: definedWindows(s.GetReadWrite()), Retention: definedRetention(s.GetRetention()),
 		}
 		for _, d := range s.GetDurables() {

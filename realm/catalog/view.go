@@ -5,7 +5,6 @@ import (
 	"slices"
 
 	statepb "github.com/perdure/perdure/api/state/v1"
-	"github.com/perdure/perdure/message"
 	"github.com/perdure/perdure/realm"
 )
 
@@ -194,7 +193,7 @@ type StoreView struct {
 	DynamicDurableLimit int64 // 0: none
 	RefuseUnwanted      bool
 	IndependentMaps     bool
-	Compression         message.Compression
+	Compression         realm.Compression
 	Retention           realm.Retention
 	Durables            []DurableView
 	Templates           []realm.Template // without the built-in ones
