@@ -24,7 +24,7 @@ type spyFile struct {
 }
 
 func (fs *spyFS) Remove(name string) error {
-	if fs.remove != nil && strings.HasSuffix(name, segmentSuffix) {
+	if fs.remove != nil && strings.HasSuffix(name, spareSuffix) {
 		fs.remove()
 	}
 	return fs.FS.Remove(name)

@@ -8,6 +8,8 @@ import (
 	"time"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"github.com/perdure/perdure/cluster"
 )
 
 // WriteVec implements journal.Vectored.
@@ -38,7 +40,8 @@ func (f *diskFile) Shrink(size int64) error {
 		inner = watched.File
 	}
 	file, ok := inner.(interface{ Truncate(int64) error })
-	if !ok || f.disk.closing.Load() {
+	short := f.disk.reserve != nil && f.disk.reserve.says() != cluster.SpaceEnough
+	if !ok || short || f.disk.closing.Load() {
 		return errors.ErrUnsupported
 	}
 	call := f.disk.calls.begin()
