@@ -34,7 +34,7 @@ func TestEachWayToPublishObeysTheCompressionOfItsStore(t *testing.T) {
 		} {
 			publish()
 			stored := storedBytes(t, c)
-			if stored == 0 || stored > 10_000 {
+			if stored < uint64(len(body)/8) || stored > uint64(len(body)/7) {
 				t.Errorf("%s: the store has %d bytes for %d", way, stored, len(body))
 			}
 			d := must[client.Delivery](t)(s.Receive(ctx))
@@ -57,8 +57,13 @@ func TestAnOpenPublisherFollowsTheCompressionOfItsStore(t *testing.T) {
 		before := storedBytes(t, c)
 		must[client.Receipt](t)(p.Publish(ctx, m))
 		more := storedBytes(t, c) - before
-		if more == 0 || more > 1000 {
+		if more == 0 || more > 3000 {
 			t.Errorf("the store has %d more bytes for %d", more, len(m.Body))
+		}
+		own := must[*client.Publisher](t)(c.Publisher(ctx, "flights", client.WithCompression(message.CompressNone)))
+		must[client.Receipt](t)(own.Publish(ctx, m))
+		if storedBytes(t, c) < before+more+uint64(len(m.Body)) {
+			t.Error("a publisher that has chosen no compression compresses")
 		}
 	})
 }

@@ -57,7 +57,7 @@ func checkMessage(m *message.Message) error {
 }
 
 // encode makes the messages of a builder the data of b. next is as for Builder.Finish.
-func (b *batch) encode(from *message.Builder, delayed []int, how message.Compression, next []byte) {
+func (b *batch) encode(from *message.Builder, delayed []int, how message.Options, next []byte) {
 	b.count = from.Len()
 	b.data, b.memory = from.Finish(encoding(how, delayed), next)
 	if len(delayed) > 0 {

@@ -209,7 +209,7 @@ func (p *Publisher) attach(l *publishLink) error {
 	p.mu.doubted = time.Time{}
 	p.mu.maxMessage = int(min(l.opened.MaxMessageSize, message.HardMaxMessageSize))
 	p.mu.open.SetMaxMessageSize(p.mu.maxMessage)
-	p.mu.compression = cmp.Or(p.cfg.compression, compressionOf(l.opened.Compression))
+	p.mu.compression = p.cfg.compressionAt(l.opened.Compression)
 	p.mu.open.SetBatchLimit(shareOf(l.opened.MessageLimit), shareOf(l.opened.ByteLimit))
 	p.mu.receipt = Receipt{Store: l.opened.Store, Durability: durabilityOf(l.opened.Durability), Confirmed: !l.opened.Noconfirm && !l.opened.Nonpersistent}
 	p.mu.clock.set(l.opened.Time)

@@ -11,6 +11,9 @@ import (
 // Options tell a Builder how to write its batch.
 type Options struct {
 	Head, Body Compression // used only if it makes the section smaller
+	// Bounded lets a section shrink to no less than an eighth. It then becomes a zstd frame with padding, also with CompressS2.
+	// Windows and limits count stored bytes, so this bounds the memory that a receiver needs for them.
+	Bounded bool
 }
 
 // Builder packs messages into a batch. The zero Builder is ready for use. It copies
@@ -154,12 +157,12 @@ func (b *Builder) AppendTo(dst []byte, opts Options) []byte {
 	} else {
 		b.head = b.appendHead(b.head[:0])
 		h.HeadRawLen = len(b.head)
-		dst, h.HeadCompression = appendCompressed(dst, b.head, opts.Head)
+		dst, h.HeadCompression = opts.appendSection(dst, b.head, opts.Head)
 	}
 	h.HeadLen = len(dst) - at - HeaderSize
 	h.HeadCRC = crc32.Checksum(dst[at+HeaderSize:], castagnoli)
 	bodyAt := len(dst)
-	dst, h.BodyCompression = appendCompressed(dst, b.bodies, opts.Body)
+	dst, h.BodyCompression = opts.appendSection(dst, b.bodies, opts.Body)
 	h.BodyLen = len(dst) - bodyAt
 	h.BodyCRC = crc32.Checksum(dst[bodyAt:], castagnoli)
 	h.put(dst[at:])

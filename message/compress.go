@@ -1,6 +1,7 @@
 package message
 
 import (
+	"encoding/binary"
 	"fmt"
 	"hash/crc32"
 	"runtime"
@@ -100,6 +101,29 @@ func appendCompressed(dst, src []byte, c Compression) ([]byte, Compression) {
 		return append(dst[:at], src...), CompressNone
 	}
 	return dst, c
+}
+
+// boundedTimes is how many times smaller a section may become with Options.Bounded.
+const boundedTimes = 8
+
+// The header of a frame that decoders of zstd skip: a magic number, and the length of the rest.
+const skippableMagic, skippableHeader = 0x184D2A50, 8
+
+// appendSection is appendCompressed within the bound of the options.
+func (o Options) appendSection(dst, src []byte, c Compression) ([]byte, Compression) {
+	at, least := len(dst), len(src)/boundedTimes
+	dst, c = appendCompressed(dst, src, c)
+	if o.Bounded && c == CompressS2 && len(dst)-at < least { // a block of S2 has no padding
+		dst, c = appendCompressed(dst[:at], src, CompressZstd)
+	}
+	lacking := least - (len(dst) - at)
+	if !o.Bounded || lacking <= 0 {
+		return dst, c
+	}
+	padding := max(0, lacking-skippableHeader)
+	dst = binary.LittleEndian.AppendUint32(dst, skippableMagic)
+	dst = binary.LittleEndian.AppendUint32(dst, uint32(padding))
+	return append(dst, make([]byte, padding)...), c
 }
 
 // decompress returns the raw bytes of a section. It allocates rawLen bytes,

@@ -29,3 +29,20 @@ func TestUncompressed(t *testing.T) {
 		}
 	}
 }
+
+func TestBoundedCompression(t *testing.T) {
+	for _, how := range []Compression{CompressS2, CompressZstd} {
+		for size := 250; size < 1<<20; size += 1 + size/20 {
+			var b Builder
+			err := b.Add(&Message{Body: make([]byte, size)})
+			if err != nil {
+				t.Fatal(err)
+			}
+			data := b.AppendTo(nil, Options{Body: how, Bounded: true})
+			got, err := Uncompressed(data)
+			if err != nil || !bytes.Equal(got, b.AppendTo(nil, Options{})) || len(data) < size/8 || size > 1000 && len(data) > size/4 {
+				t.Fatalf("%v makes %d bytes of %d: %v", how, len(data), size, err)
+			}
+		}
+	}
+}

@@ -23,6 +23,7 @@ type feed struct {
 	target      *route.Target
 	clock       *dispatch.Clock // used in turns
 	ofGateway   bool
+	subscribes  bool  // otherwise it takes, and a gateway decompresses only what fits into its answer
 	reserved    int64 // by the present delivery; used by the sender
 	relayWaits  bool  // used in turns
 	closed      bool  // used in turns
@@ -65,7 +66,7 @@ type needsRoom int64
 
 func (n needsRoom) Error() string { return fmt.Sprintf("the batch needs room for %d bytes", int64(n)) }
 
-// prepare returns a loaded batch as the stream sends it. A gateway counts the bytes that it receives, so it gets no compressed ones.
+// prepare returns a loaded batch as the stream sends it. A gateway counts the bytes that its subscriptions receive, so those get no compressed ones.
 // prepare returns needsRoom if the result would be large, and the present delivery has reserved much less.
 func (f *feed) prepare(batch []byte) ([]byte, error) {
 	size := int64(len(batch))
@@ -76,7 +77,7 @@ func (f *feed) prepare(batch []byte) ([]byte, error) {
 	switch {
 	case f.Counts(size) && size > f.reserved+f.reserved/4:
 		return nil, needsRoom(size)
-	case f.ofGateway:
+	case f.ofGateway && f.subscribes:
 		return damaged(message.Uncompressed(batch))
 	}
 	return batch, nil

@@ -136,6 +136,7 @@ func (p *subscribeStream) begin(ctx context.Context, end func(error)) error {
 	}
 	p.attached = true
 	heartbeat := func() error { return p.stream.Send(subscribeHeartbeat) }
+	p.feed.subscribes = true
 	p.feed.open(msg, p.stream, t, &p.sub.Clock, meter.Consumer{Heartbeat: heartbeat, End: end, Ended: p.whyOver})
 	opened.Steers, opened.SharesHeartbeats, opened.ClusterId = true, true, t.Cluster.ID
 	guard.DescribeStream(ctx, hosted.Subscriber{Durable: p.name, Service: t.Service, ID: p.sub.ID})
