@@ -47,21 +47,21 @@ type Publisher struct {
 		history     History
 		buffers     [][]byte // of confirmed batches, to be used again
 		link        *publishLink
-		maxMessage  int             // bytes, as the server says
-		compression message.Options // of the option, or else of the store
-		receipt     Receipt         // the part that all receipts of the session have in common
-		clock       clusterClock    // of the cluster
-		down        error           // why there is no link
-		cut         error           // why the last batch may not have arrived, if the endpoint confirms nothing
-		doubted     time.Time       // when a server first did not know the session; zero if they know it
-		expiry      *time.Timer     // set while there is no link and retrying ends some day
-		hold        time.Time       // after a rejection: nothing is sent before this time
-		rejections  retries         // of the oldest batch
-		rejected    error           // the last of them
-		unreported  *unreported     // nil if nothing has failed
-		space       chan struct{}   // closed when there may be room; nil if nobody waits
-		flush       bool            // the open batch is to go as soon as there is room
-		named       bool            // the program knows the session, and may continue it elsewhere
+		maxMessage  int                 // bytes, as the server says
+		compression message.Compression // of the option, or else of the store
+		receipt     Receipt             // the part that all receipts of the session have in common
+		clock       clusterClock        // of the cluster
+		down        error               // why there is no link
+		cut         error               // why the last batch may not have arrived, if the endpoint confirms nothing
+		doubted     time.Time           // when a server first did not know the session; zero if they know it
+		expiry      *time.Timer         // set while there is no link and retrying ends some day
+		hold        time.Time           // after a rejection: nothing is sent before this time
+		rejections  retries             // of the oldest batch
+		rejected    error               // the last of them
+		unreported  *unreported         // nil if nothing has failed
+		space       chan struct{}       // closed when there may be room; nil if nobody waits
+		flush       bool                // the open batch is to go as soon as there is room
+		named       bool                // the program knows the session, and may continue it elsewhere
 		closed      bool
 		err         error // set when the publisher has ended
 		firstErr    error // of a batch, since the last Flush
@@ -249,6 +249,7 @@ func (p *Publisher) encodeBatch(ms []*message.Message) (*batch, error) {
 		}
 	}
 	b := newBatch()
+	b.chosen = p.cfg.compresses
 	b.encode(&builder, delayed, compression, nil)
 	b.memory = nil // only the buffers of the open batch are used again
 	return b, nil
@@ -398,6 +399,7 @@ func (p *Publisher) seal() bool {
 	}
 	b := p.mu.opening
 	b.divisible = !p.cfg.impatient // its callers try alone instead
+	b.chosen = p.cfg.compresses
 	b.encode(&p.mu.open, p.mu.delayed, p.mu.compression, next)
 	p.mu.win.push(b)
 	p.dropOpen()

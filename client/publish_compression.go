@@ -2,25 +2,26 @@ package client
 
 import "github.com/perdure/perdure/message"
 
-// compressionOf returns the options that a store asks for. This client ignores a compression that it does not know.
-func compressionOf(asked uint32) message.Options {
-	if asked == uint32(message.CompressNone) || asked > uint32(message.CompressZstd) {
-		return message.Options{}
+// compressionOf returns the compression that a store asks for. This client ignores one that it does not know.
+func compressionOf(asked uint32) message.Compression {
+	if asked > uint32(message.CompressZstd) {
+		return message.CompressNone
 	}
-	how := message.Compression(asked)
-	return message.Options{Head: how, Body: how, Bounded: true}
+	return message.Compression(asked)
 }
 
-// compressionAt returns the options of a publisher at a store.
-func (c *publisherConfig) compressionAt(asked uint32) message.Options {
+// compressionAt returns the compression of a publisher at a store.
+func (c *publisherConfig) compressionAt(asked uint32) message.Compression {
 	if c.compresses {
-		return message.Options{Head: c.compression, Body: c.compression}
+		return c.compression
 	}
 	return compressionOf(asked)
 }
 
 // encoding returns the options of one batch. delayed has the positions of its messages with a delay.
-func encoding(o message.Options, delayed []int) message.Options {
+// Only a compression that the program has chosen may shrink a batch without a bound.
+func encoding(how message.Compression, chosen bool, delayed []int) message.Options {
+	o := message.Options{Head: how, Body: how, Bounded: !chosen && how != message.CompressNone}
 	if len(delayed) > 0 {
 		o.Head = message.CompressNone // the times are set in place
 	}

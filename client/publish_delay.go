@@ -57,9 +57,9 @@ func checkMessage(m *message.Message) error {
 }
 
 // encode makes the messages of a builder the data of b. next is as for Builder.Finish.
-func (b *batch) encode(from *message.Builder, delayed []int, how message.Options, next []byte) {
+func (b *batch) encode(from *message.Builder, delayed []int, how message.Compression, next []byte) {
 	b.count = from.Len()
-	b.data, b.memory = from.Finish(encoding(how, delayed), next)
+	b.data, b.memory = from.Finish(encoding(how, b.chosen, delayed), next)
 	if len(delayed) > 0 {
 		b.delays = []delays{{to: len(b.data), positions: delayed}}
 	}

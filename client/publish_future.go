@@ -91,6 +91,7 @@ type batch struct {
 	async  bool                       // the program has a Future of it
 	unread atomic.Pointer[unreported] // that counts its failure, until the program reads it
 
+	chosen    bool     // the program has chosen its compression
 	divisible bool     // the publisher has gathered its messages, and the program has not
 	halves    []*batch // that have taken its place; it is complete when both are
 	whole     *batch   // of which it is a half
