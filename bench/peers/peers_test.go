@@ -61,7 +61,7 @@ func TestComparisons(t *testing.T) {
 		only, peer string
 		want       int
 	}{
-		{"", natsName, 47},
+		{"", natsName, 50},
 		{"", rabbitName, 18},
 		{"amqp", rabbitName, 12},
 		{"amqp/1MiB,rpc-temp", rabbitName, 2},

@@ -51,6 +51,9 @@ func (r *results) chart() string {
 	y += rowHeight
 	text("", margin, "Left of the line, Perdure is slower. The scale is logarithmic. ≈ marks a difference that may be chance.")
 	for _, t := range tables {
+		if !r.has(t) {
+			continue
+		}
 		y += rowHeight * 3 / 2
 		text("head", margin, t.title)
 		top := y

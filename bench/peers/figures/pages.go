@@ -72,12 +72,14 @@ func (b block) into(page string) (string, error) {
 func image(path string) string { return "![" + chartTitle + "](" + path + ")\n" }
 
 func (r *results) machine() string {
-	w := r.rows[0]
+	w, long := r.rows[0], ""
+	if r.LongSeconds > 0 {
+		long = fmt.Sprintf(" Those of the README's table, and those that declare queues, last %g s.", r.LongSeconds)
+	}
 	return fmt.Sprintf("* **Machine.** %d cores (%s), %d GiB, %s, with the files on disk (%s).\n",
 		w.Host.Processors, w.Host.CPU, w.Host.MemoryGiB, w.Host.System, r.FileSystem) +
 		fmt.Sprintf("* **Versions.** Perdure %s, NATS %s and RabbitMQ %s, measured on %s.\n", r.Perdure, r.NATS, r.RabbitMQ, w.Time.Format(time.DateOnly)) +
-		fmt.Sprintf("* **Runs.** Each figure is the median of %d runs. A run lasts %g s after its warm-up, or until it has drained its backlog. "+
-			"Those of the README's table, and those that declare queues, last %g s.\n", w.Runs, r.Seconds, 5*r.Seconds)
+		fmt.Sprintf("* **Runs.** Each figure is the median of %d runs. A run lasts %g s after its warm-up, or until it has drained its backlog.%s\n", w.Runs, r.Seconds, long)
 }
 
 // headline always has the load in which Perdure does worst.
@@ -113,7 +115,15 @@ func (r *results) ownRates() string {
 	return text
 }
 
+// has reports whether the results have a load of a table.
+func (r *results) has(t table) bool {
+	return slices.ContainsFunc(t.loads, func(l load) bool { return r.find(l, rate) != nil })
+}
+
 func (r *results) table(t table) string {
+	if !r.has(t) {
+		return "The kept results do not have these loads. `make figures` measures them.\n"
+	}
 	names := []string{"Perdure / " + peerNames[t.loads[0].peer]}
 	for _, unit := range t.units {
 		names = append(names, headings[unit])

@@ -24,6 +24,7 @@ type results struct {
 	Perdure, NATS, RabbitMQ string  // versions
 	FileSystem              string  `json:"file_system"`
 	Seconds                 float64 // of a run
+	LongSeconds             float64 `json:"long_seconds"` // of the runs of the form long
 	rows                    []row
 }
 
