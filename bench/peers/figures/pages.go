@@ -79,7 +79,8 @@ func (r *results) machine() string {
 	return fmt.Sprintf("* **Machine.** %d cores (%s), %d GiB, %s, with the files on disk (%s).\n",
 		w.Host.Processors, w.Host.CPU, w.Host.MemoryGiB, w.Host.System, r.FileSystem) +
 		fmt.Sprintf("* **Versions.** Perdure %s, NATS %s and RabbitMQ %s, measured on %s.\n", r.Perdure, r.NATS, r.RabbitMQ, w.Time.Format(time.DateOnly)) +
-		fmt.Sprintf("* **Runs.** Each figure is the median of %d runs. A run lasts %g s after its warm-up, or until it has drained its backlog.%s\n", w.Runs, r.Seconds, long)
+		fmt.Sprintf("* **Runs.** Each figure is the median of %d runs. A run lasts %g s after its warm-up, or until it has drained its backlog.%s\n",
+			w.Runs, r.Seconds, long)
 }
 
 // headline always has the load in which Perdure does worst.
