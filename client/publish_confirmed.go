@@ -82,6 +82,9 @@ func (p *Publisher) reportLoss(o *perdurepb.PublishOpened) {
 			c.runs = nil
 		}
 	} else {
+		if len(c.runs) > 0 { // a stream outlasts a load that loses nothing, and then confirms ids from after that fork
+			was.epoch = max(was.epoch, message.ID(c.runs[len(c.runs)-1].last).Epoch())
+		}
 		at := slices.IndexFunc(o.Forks, func(f *perdurepb.Fork) bool { return f.Epoch > uint32(was.epoch) })
 		if at >= 0 && (o.Lineage == was.lineage || o.StoreId == was.store && o.Forks[at].LastId == 0) {
 			lost := c.cut(o.Forks[at].LastId)
