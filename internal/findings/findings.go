@@ -12,6 +12,7 @@ const (
 	Sites        = "sites"
 	AwaitsData   = "awaits-data"
 	PassedOver   = "passed-over"
+	NotCore      = "not-core"
 )
 
 // The kinds that usually concern a cluster.

@@ -20,6 +20,8 @@ type View struct {
 	CoreRevision uint64
 	CoreChanging bool
 	CoreLeaving  []CoreServer
+	// CoreSeats counts how often a server has become a core server. The realm has never had more of them at once.
+	CoreSeats uint64
 
 	// Lock is the edit lock. It may have expired: only the log's time decides that.
 	Lock         *Lock
@@ -412,12 +414,15 @@ func (m *Machine) View() *View {
 	v.Undecodable = m.meta.GetUndecodable()
 	v.Core, v.CoreLeaving = m.viewCore(m.meta.GetCore()), m.viewCore(m.meta.GetCoreLeaving())
 	v.CoreRevision, v.CoreChanging = m.meta.GetCoreRevision(), m.meta.GetCoreChanging()
+	v.CoreSeats = max(m.meta.GetLastSeat(), uint64(len(v.Core)))
 	v.Lock, v.LockRevision = lockOf(m.meta.GetLock()), m.meta.GetLockRevision()
 	for _, c := range m.meta.GetClaims() {
 		v.Claims = append(v.Claims, ClaimView{Replica: c.GetReplica(), Server: c.GetServer(), Tag: c.GetTag()})
 	}
 	for _, s := range m.servers {
-		v.Servers = append(v.Servers, serverOf(s))
+		srv := serverOf(s)
+		srv.Core = m.keepsRealm(srv.Name) // the page may have only what the server's own --core said
+		v.Servers = append(v.Servers, srv)
 	}
 	m.viewSites(v)
 	defined := m.names()

@@ -99,6 +99,7 @@ func (rep *Reporter) Status(ctx context.Context, m *perdurepb.StatusRequest) (*p
 	addToRealm(r, findings.Problems(findings.AwaitsData, rep.Realm.AwaitsData(v))...)
 	addToRealm(r, findings.Problems(findings.Sites, rep.Realm.SiteProblems()...)...)
 	addToRealm(r, findings.Problems(findings.ResizeStalled, rep.Repair.CoreProblems()...)...)
+	addToRealm(r, rep.Realm.UnfinishedGrowth(v))
 	addToRealm(r, ofQueues...)
 	addToRealm(r, rep.GatewayProblems()...)
 	addToRealm(r, rep.DiskProblems()...)
