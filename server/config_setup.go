@@ -11,8 +11,11 @@ import (
 	"github.com/perdure/perdure/realm/catalog"
 )
 
-func (c *Config) setsUp() bool {
-	return c.SetupRealm != "" || c.SetupUser != "" || c.SetupDefinitions != "" || c.SetupOpen
+func (c *Config) setsUp() bool { return c.hasFirstContent() || c.SetupOpen }
+
+// hasFirstContent reports whether a setting gives a new realm its definition, users or queues. Unlike these, setup_open counts at each start.
+func (c *Config) hasFirstContent() bool {
+	return c.SetupRealm != "" || c.SetupUser != "" || c.SetupDefinitions != ""
 }
 
 // AwaitsSetup reports whether the configuration has the settings of a setup, and its data directory does not know a realm that is set up.

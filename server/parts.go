@@ -6,6 +6,7 @@ import (
 	"path/filepath"
 
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
+	"github.com/perdure/perdure/internal/firstrealm"
 	"github.com/perdure/perdure/internal/loglevel"
 	"github.com/perdure/perdure/realm/catalog"
 	"github.com/perdure/perdure/server/access"
@@ -137,6 +138,9 @@ func (s *Server) build(ctx context.Context, network Network, core []CoreServer, 
 	}
 	for _, text := range c.Warnings() {
 		pr.Logger.Warn("a setting has no effect", "why", text)
+	}
+	if network.SetUp == nil && c.hasFirstContent() {
+		pr.Logger.Info("the realm exists already, so the server ignores the settings of the setup", "advice", firstrealm.LaterChanges)
 	}
 	if s.guard, err = guard.Open(guard.Options{
 		Process: pr, TLS: s.tls, Meter: s.meter, Realm: s.realm, AuditLog: cmp.Or(c.AuditLog, filepath.Join(c.Data, "audit.log")),

@@ -110,11 +110,12 @@ type rig struct {
 	network *testnet.Network
 	configs []server.Config
 	servers []*server.Server
+	log     io.Writer // of the servers that start next
 }
 
 // newRig prepares n servers with a first user and RabbitMQ's definitions.
 func newRig(t *testing.T, n int) *rig {
-	r := &rig{t: t, network: testnet.New(), servers: make([]*server.Server, n)}
+	r := &rig{t: t, network: testnet.New(), servers: make([]*server.Server, n), log: t.Output()}
 	free := r.network.FreeAddress
 	var core []string
 	for i := range n {
@@ -132,7 +133,7 @@ func newRig(t *testing.T, n int) *rig {
 
 func (r *rig) open(i int) error {
 	host := r.network.Host(r.configs[i].Name)
-	log := slog.New(slog.NewTextHandler(r.t.Output(), nil))
+	log := slog.New(slog.NewTextHandler(r.log, nil))
 	s, err := embedded.Open(r.t.Context(), r.configs[i], embedded.Options{Logger: log, Listen: host.Listen, Dial: host.Dial})
 	if err == nil {
 		r.servers[i] = s

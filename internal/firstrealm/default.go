@@ -25,6 +25,9 @@ const (
 	SawServers = "\n# A server of another realm has called the setup's realm. Delete this line to begin empty.\n"
 )
 
+// LaterChanges names the commands that take the place of a setup's settings, once the realm exists.
+const LaterChanges = "change the definition with perdure realm edit, a password with perdure user passwd, and queues with perdure amqp import"
+
 // OnlySetUp reports whether a realm with this newest revision has nothing but its setup. A second revision may add [SawServers].
 func OnlySetUp(revision uint64, file string) bool { return revision <= 2 && file == Author }
 

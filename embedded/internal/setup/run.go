@@ -47,7 +47,7 @@ func (p *Plan) Run(ctx context.Context, s *inproc.Setup) {
 			if why := s.AwaitsData(); why != "" {
 				s.Logger().Error("the realm waits", "why", why)
 			}
-			s.Logger().Info("the realm is set up; the settings of the setup have no further effect")
+			s.Logger().Info("the realm is set up; the settings of the setup have no further effect", "advice", firstrealm.LaterChanges)
 			return
 		}
 		if s.Leads() || time.Since(began) > headStart {
