@@ -19,6 +19,7 @@ import (
 
 	"github.com/perdure/perdure/internal/certs"
 	"github.com/perdure/perdure/internal/loglevel"
+	"github.com/perdure/perdure/internal/usertext"
 	"github.com/perdure/perdure/message"
 	"github.com/perdure/perdure/realm/catalog"
 	"github.com/perdure/perdure/server/internal/base/guard"
@@ -208,9 +209,12 @@ func (c Config) Complete() (Config, error) {
 	return c, errors.Join(errs...)
 }
 
-// validate makes paths absolute and returns what is wrong. source says under
+// validate makes paths absolute, puts each list on one line, and returns what is wrong. source says under
 // which name the value of a key was given.
 func (c *Config) validate(source func(key string) string) []error {
+	for _, list := range []*string{&c.Core, &c.HTTPOrigins, &c.OpsHosts, &c.TrustedProxies, &c.PlainLogins, &c.IssuerTokens, &c.LogLevel} {
+		*list = usertext.OneLineList(*list)
+	}
 	errs := c.unmeant(source)
 	bad := func(key, format string, args ...any) {
 		errs = append(errs, fmt.Errorf("%s: "+format, append([]any{source(key)}, args...)...))

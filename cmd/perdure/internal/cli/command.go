@@ -138,6 +138,7 @@ func Finish(root *cobra.Command) {
 		cmd.Flags().VisitAll(func(f *pflag.Flag) {
 			nameVariable(cmd, f)
 			readTyped(f)
+			readLines(f)
 		})
 	})
 }

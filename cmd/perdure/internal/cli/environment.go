@@ -8,6 +8,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/perdure/perdure/internal/usertext"
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 )
@@ -34,7 +35,7 @@ func (p *Program) FromEnvironment(cmd *cobra.Command) error {
 		e := cmd.Flags().SetAnnotation(f.Name, FromVariable, []string{name})
 		values := []string{value}
 		if _, repeatable := f.Value.(pflag.SliceValue); repeatable && e == nil {
-			if values, e = csv.NewReader(strings.NewReader(value)).Read(); e != nil {
+			if values, e = csv.NewReader(strings.NewReader(usertext.OneLineList(value))).Read(); e != nil {
 				err = Usagef(cmd, "environment: %s: %q: it must be a list with commas between; quote what has one itself: %v", name, value, e)
 				return
 			}

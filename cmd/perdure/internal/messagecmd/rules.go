@@ -88,7 +88,7 @@ func ruleValue(key, value string) any {
 	case value == "":
 		return nil
 	case key == "backoff":
-		return strings.FieldsFunc(value, func(r rune) bool { return strings.ContainsRune("[, ]", r) }) // durable show prints brackets
+		return strings.FieldsFunc(value, func(r rune) bool { return strings.ContainsRune("[, ]\r\n", r) }) // durable show prints brackets
 	case key == "key", key == "priority", key == "dead_letter": // a name may look like a number
 		return value
 	case value == "true", value == "false":

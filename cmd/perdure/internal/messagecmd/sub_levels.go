@@ -32,6 +32,7 @@ func (f durablesFlag) String() string { return f.o.durable }
 func (f durablesFlag) Type() string   { return "string" }
 
 func (f durablesFlag) Set(names string) error {
+	names = usertext.OneLineList(names)
 	if f.o.repeated = f.o.durable != ""; f.o.repeated {
 		names = f.o.durable + "," + names
 	}

@@ -13,6 +13,7 @@ import (
 	"github.com/perdure/perdure/client"
 	"github.com/perdure/perdure/cmd/perdure/internal/cli"
 	"github.com/perdure/perdure/internal/loglevel"
+	"github.com/perdure/perdure/internal/usertext"
 )
 
 func logCommand(p *cli.Program) *cobra.Command {
@@ -56,7 +57,7 @@ func levelCommand(p *cli.Program) *cobra.Command {
 	conn := cli.ConnectionFlags(cmd)
 	output := cli.OutputFlag(cmd)
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
-		change.Levels = strings.Join(strings.FieldsFunc(strings.Join(args, ","), func(r rune) bool { return r == ',' }), ",")
+		change.Levels = strings.Join(strings.FieldsFunc(usertext.OneLineList(strings.Join(args, ",")), func(r rune) bool { return r == ',' }), ",")
 		_, err := loglevel.Parse(change.Levels)
 		switch timed := cmd.Flags().Changed("for"); {
 		case change.Reset && (len(args) > 0 || timed):

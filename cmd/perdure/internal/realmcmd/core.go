@@ -10,6 +10,7 @@ import (
 
 	"github.com/perdure/perdure/client"
 	"github.com/perdure/perdure/cmd/perdure/internal/cli"
+	"github.com/perdure/perdure/internal/usertext"
 )
 
 func realmCoreCommand(p *cli.Program) *cobra.Command {
@@ -32,7 +33,7 @@ func realmCoreCommand(p *cli.Program) *cobra.Command {
 	return conn.Run(func(cmd *cobra.Command, args []string) error {
 		var names []string
 		for _, arg := range args {
-			for name := range strings.SplitSeq(arg, ",") {
+			for name := range strings.SplitSeq(usertext.OneLineList(arg), ",") {
 				if name = strings.TrimSpace(name); name != "" {
 					names = append(names, name)
 				}
