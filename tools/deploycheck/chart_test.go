@@ -178,6 +178,29 @@ func TestChartWithPlainLogins(t *testing.T) {
 	output(t, k.network.pika("put", "amqp://admin:"+firstPassword+"@"+address, "hello"))
 	failsWith(t, k.network.pika("get", "amqp://guest:guest@"+address), "ACCESS_REFUSED")
 	contains(t, k.operator("amqp", "queues"), "jobs")
+	doctorIsContent(t, k.forwarded("doctor", "-o", "json"))
+
+	// As under kubectl exec, a command in the pod has only the pod's variables, and its login.
+	pod := k.pods[0]
+	check(t, pod.exec(slices.Concat(k.image.entrypoint, []string{"status", "--check", "--user", "admin", "--password-file", "/run/setup/password"}, patient)...))
+}
+
+// doctorIsContent runs perdure doctor -o json. Only the machine of the test, with its load, may need attention.
+func doctorIsContent(t *testing.T, doctor *exec.Cmd) {
+	t.Helper()
+	out, problem := try(doctor)
+	var report struct {
+		Findings []struct{ Check, Result, Text string }
+	}
+	if err := json.Unmarshal([]byte(out), &report); err != nil || len(report.Findings) == 0 {
+		t.Fatal(errors.Join(problem, err))
+	}
+	for _, f := range report.Findings {
+		if f.Result != "ok" && f.Result != "note" && !slices.Contains([]string{"fsync", "disk", "files", "clock"}, f.Check) &&
+			!strings.Contains(f.Text, "slow") {
+			t.Errorf("doctor finds %+v", f)
+		}
+	}
 }
 
 // lineCounter counts the lines that a program prints.

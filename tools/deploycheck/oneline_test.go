@@ -72,6 +72,7 @@ func TestOneLine(t *testing.T) {
 			return exec.Command("env", "PERDURE_CLIENT_PASSWORD="+password, m.program(), "pub", "default", "hello", "--user", user, "--timeout", patience.String())
 		}
 		output(t, publish(firstPassword))
+		doctorIsContent(t, exec.Command("env", "PERDURE_CLIENT_PASSWORD="+firstPassword, m.program(), "doctor", "-o", "json", "--user", user))
 		failsWith(t, publish("wrong-password"), "UNAUTHENTICATED")
 	})
 	t.Run("any host name", func(t *testing.T) {

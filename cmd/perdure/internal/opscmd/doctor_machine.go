@@ -25,11 +25,13 @@ const (
 	renewBefore = 30 * 24 * time.Hour
 )
 
+const plainAdvice = "if others can read that traffic, change the programs to TLS, and remove --plain-logins"
+
 // machine checks one server, which runs or is about to start.
 func (r *report) machine(m *perdurepb.DiagnoseResponse, now time.Time) {
 	r.listeners(m)
 	if m.PlainLogins != "" {
-		r.add("security", warning, m.Server, "change their programs to TLS, and remove --plain-logins",
+		r.add("security", note, m.Server, plainAdvice,
 			"these networks may send passwords without TLS: %s", m.PlainLogins)
 	}
 	if m.OneAuthority {
@@ -93,6 +95,9 @@ func (r *report) listeners(m *perdurepb.DiagnoseResponse) {
 		}
 	}
 	switch {
+	case len(open) > 0 && m.PlainLogins != "" && !slices.Contains(open, "peer"):
+		// The operator has chosen clients without TLS, as in a single container. Peers have no login, so only TLS protects their port.
+		r.add("security", note, m.Server, plainAdvice, "other machines can connect without TLS (listeners: %s)", strings.Join(open, ", "))
 	case len(open) > 0:
 		r.add("security", warning, m.Server, "create certificates with perdure tls, and remove --insecure", "other machines can connect without TLS (listeners: %s)", strings.Join(open, ", "))
 	case plain:

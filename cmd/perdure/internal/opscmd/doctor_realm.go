@@ -83,8 +83,12 @@ func isAre(n int, noun string) string {
 // reach checks the way from this machine to a server, and reports whether the server has described itself.
 func (r *report) reach(s *client.Status, d client.Diagnosis) bool {
 	switch {
+	case d.Problem == nil && d.Relayed && strings.HasSuffix(d.Address, ":0"): // a standalone server has chosen that
+		r.add("reach", note, d.Server, "for faster calls, set PERDURE_ADVERTISE_CLIENT to the address at which clients reach the server",
+			"does not know its published address, so it relays the calls of clients to itself")
 	case d.Problem == nil && d.Relayed:
-		r.add("reach", warning, d.Server, "open the way to that address, or correct --advertise-client; relayed calls are slower", "%s accepts no connection from this machine; another server relays the calls", d.Address)
+		r.add("reach", note, d.Server, "if programs run on this machine, open the way to that address, or correct --advertise-client; relayed calls are slower",
+			"%s accepts no connection from this machine; another server relays the calls", d.Address)
 	case d.Problem == nil:
 	case d.Problem.Reason == "UNSUPPORTED":
 		r.add("versions", warning, d.Server, "finish the upgrade", "runs an earlier version, 0.1.0, so its machine is not checked")
