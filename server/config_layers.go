@@ -123,7 +123,7 @@ func (l *layers) readEnvironment(env map[string]string) {
 		case key == "config" || strings.TrimSpace(env[key]) == "":
 		case l.flags[key] != nil:
 			l.set(key, env[key], name)
-		case key == "init_trusted_proxies":
+		case key == "init_trusted_proxies", key == "init_plain_logins":
 			// of perdure init
 		case strings.HasPrefix(key, "client_tls_"), slices.Contains([]string{"client_user", "client_password", "client_password_file", "client_token_file"}, key):
 			// of commands that connect to servers

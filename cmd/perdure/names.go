@@ -52,6 +52,7 @@ var names = map[string]string{
 	"init --byte-limit":      "TEXT",
 	"init --realm":           "TEXT",
 	"init --trusted-proxies": "TEXT",
+	"init --plain-logins":    "TEXT",
 
 	"realm core":                   "SERVER-LIST",
 	"realm force-quorum --missing": "SERVER-LIST",

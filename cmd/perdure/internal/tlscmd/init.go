@@ -30,7 +30,8 @@ func InitCommand(p *cli.Program) *cobra.Command {
 			"variables of this command. So give it keys that are meant for the servers.\n\n" +
 			"The command connects to nothing, and never replaces a file.",
 		Example: "  perdure init --servers mq1,mq2,mq3 --backup-to s3://acme-backups/perdure\n" +
-			"  perdure init --servers mq1,mq2,mq3 --balancer mq.example.com --trusted-proxies 10.0.0.9",
+			"  perdure init --servers mq1,mq2,mq3 --balancer mq.example.com --trusted-proxies 10.0.0.9\n" +
+			"  perdure init --servers mq1,mq2,mq3 --plain-logins 10.0.0.0/24",
 		Args: cli.NoArgs,
 	}
 	var in installation
@@ -38,6 +39,7 @@ func InitCommand(p *cli.Program) *cobra.Command {
 	servers := f.StringSlice("servers", nil, "machines of the core servers, as HOST or NAME=HOST; may be repeated")
 	f.StringVar(&in.Balancer, "balancer", "", "DNS name or address at which clients reach the load balancer")
 	proxies := f.StringSlice("trusted-proxies", nil, "IP addresses from which the balancer connects to the servers; may be repeated")
+	plain := f.StringSlice("plain-logins", nil, "networks whose programs may send passwords without TLS, as IP or NETWORK/BITS; may be repeated")
 	f.StringVar(&in.BackupTo, "backup-to", "", "s3://BUCKET/PREFIX for hourly backups, or a directory that all servers mount")
 	f.StringVar(&in.Realm, "realm", "production", "name of the realm")
 	f.StringVar(&in.ByteLimit, "byte-limit", "4GiB", "limit of each of the two stores, and of the virtual host")
@@ -48,7 +50,8 @@ func InitCommand(p *cli.Program) *cobra.Command {
 			return err
 		}
 		in.Dir, in.proxies = filepath.Clean(in.Dir), strings.Join(*proxies, ",")
-		if err := errors.Join(in.checkServers(), in.checkBalancer(), in.readBackupSettings(p)); err != nil {
+		in.PlainLogins = strings.Trim(strings.Join(*plain, ","), ", ")
+		if err := errors.Join(in.checkServers(), in.checkBalancer(), in.checkNetworks(), in.readBackupSettings(p)); err != nil {
 			return cli.Usagef(cmd, "%w", err)
 		}
 		if err := in.checkDefinition(); err != nil {
@@ -132,10 +135,14 @@ func (in *installation) checkBalancer() error {
 	case strings.Trim(in.proxies, ", ") == "":
 		return errors.New("--balancer needs --trusted-proxies with the IP address of its machine; otherwise the servers take all its callers for one")
 	}
-	// Only the list can be wrong in this configuration.
-	_, err := server.Config{Name: "s1", Data: in.Dir, Core: "s1=127.0.0.1:" + peerPort, TrustedProxies: in.proxies}.Complete()
+	return nil
+}
+
+func (in *installation) checkNetworks() error {
+	// Only the lists can be wrong in this configuration.
+	_, err := server.Config{Name: "s1", Data: in.Dir, Core: "s1=127.0.0.1:" + peerPort, TrustedProxies: in.proxies, PlainLogins: in.PlainLogins}.Complete()
 	if err != nil {
-		return errors.New(strings.Replace(err.Error(), "trusted_proxies", "--trusted-proxies", 1))
+		return errors.New(strings.NewReplacer("trusted_proxies", "--trusted-proxies", "plain_logins", "--plain-logins").Replace(err.Error()))
 	}
 	return nil
 }

@@ -24,6 +24,7 @@ type installation struct {
 	Dir, Realm, ByteLimit string
 	Servers               []coreServer
 	Balancer              string
+	PlainLogins           string // the networks of programs without TLS
 	BackupTo              string
 	BackupDir             string   // BackupTo, if that is a directory
 	Variables             []string // the names in the servers' file of variables
@@ -65,6 +66,14 @@ func (in *installation) render(name string) ([]byte, error) {
 // BalancedPorts returns the ports that the balancer passes on, by name.
 func (*installation) BalancedPorts() map[string]string {
 	return map[string]string{"grpc": clientPort, "console": opsPort, "http": httpPort, "amqp": amqpPort, "amqp-api": amqpAPIPort}
+}
+
+// PlainPorts returns the ports at which programs for RabbitMQ expect no TLS, by name. The balancer passes them on to the ports with TLS, which accept both.
+func (in *installation) PlainPorts() map[string]string {
+	if in.PlainLogins == "" || in.Balancer == "" {
+		return nil
+	}
+	return map[string]string{"amqp": "5672", "amqp-api": "15672"}
 }
 
 // Connect returns the value of --connect for all servers.
@@ -119,6 +128,10 @@ func (in *installation) writeServer(s coreServer) error {
 		setting("setup_realm", path.Join(usualPlace, definitionFile))
 	if in.proxies != "" {
 		config += setting("trusted_proxies", in.proxies)
+	}
+	if in.PlainLogins != "" {
+		// Behind a balancer, the password travels without TLS twice, so the server must know both ways.
+		config += setting("plain_logins", strings.Trim(in.PlainLogins+","+in.proxies, ","))
 	}
 	if in.BackupTo != "" {
 		config += setting("backup_to", in.BackupTo)

@@ -60,7 +60,7 @@ else
 		printf '%s\n' "$report" >&2
 		fail "the server was not started; correct that and repeat this command, or accept it with: systemctl enable --now perdure"
 	fi
-	printf '%s\n' "$report" | grep '^note  *production' || true
+	printf '%s\n' "$report" | grep -E '^note +(production|security)' || true
 	systemctl --quiet enable --now perdure
 	perdure probe --config $place/server.yaml --live --wait --timeout 2m >/dev/null || fail "the server does not answer; see: journalctl -u perdure"
 	echo "The server runs. A new realm is ready when all its servers run."

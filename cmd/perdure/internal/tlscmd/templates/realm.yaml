@@ -30,3 +30,4 @@ security:
   users:
     - {name: admin, roles: [operators]}
     - {name: app, roles: [programs]}
+    - {name: prometheus, allow: [{may: [read-realm]}]}
