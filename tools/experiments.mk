@@ -2,7 +2,7 @@
 
 .PHONY: help-all cross race watermill amqp amqp-differential amqp-delayed amqp-scale chaos-packages rehearsal disasters starved buckets members
 .PHONY: moves decay decay-cost fuzz storm soak long-soak poison fencing takeover urgent priorities links sites scaling ways greedy guards backlogs
-.PHONY: unguarded polls flights bench-packages figures figures-smoke figures-render newest-grpc images manifests vulncheck deploy-check deploy-all
+.PHONY: unguarded polls flights bench-packages figures figures-smoke figures-render newest-grpc images manifests vulncheck deploy-check deploy-all chart-upgrade
 
 GREEDY := $(or $(TMPDIR),/tmp)/perdure-greedy
 
@@ -165,6 +165,9 @@ deploy-check: ## runs the files of deploy/ in namespaces, as root; PROGRAM= name
 	dir=$$(mktemp -d) && trap 'rm -rf "$$dir"' EXIT && program='$(abspath $(or $(PROGRAM),bin/perdure))' && \
 		$(MAKE) images TARGETS="linux/$$(go env GOARCH)" DIST="$$dir" PROGRAM="$$program" && \
 		tools/deploycheck/with go -C tools test -tags deploy -count 1 -parallel 4 -timeout 30m -v ./deploycheck -program "$$program" -images "$$dir" $(ARGS)
+
+chart-upgrade: ## upgrades the Helm chart of 0.5.0 to this one, and rolls it back, at a real API server; needs root
+	tools/deploycheck/with go -C tools test -tags deploy,chartupgrade -count 1 -v ./deploycheck -run TestChartUpgrade
 
 deploy-all: ## make deploy-check with the image's own build, the installations of make release-check, and the types of Kubernetes
 	PROGRAM= tools/deploycheck/run

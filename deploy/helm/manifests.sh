@@ -8,6 +8,7 @@ for file in services.yaml statefulset.yaml disruption-budget.yaml network-policy
   text=$(helm template perdure "$here/perdure" --values "$here/plain.yaml" --show-only "templates/$file")
   {
     echo '# Generated from deploy/helm/perdure by "make manifests". In a checkout, edit the chart.'
-    printf '%s\n' "$text" | sed -e 1d -e '/^# Source: /d' -e '/^$/d'
+    # kustomization.yaml chooses the version, so a label here could be wrong.
+    printf '%s\n' "$text" | sed -e 1d -e '/^# Source: /d' -e '/^$/d' -e '/app.kubernetes.io\/version:/d'
   } >"${1:-$here/../kubernetes}/$file"
 done

@@ -4,7 +4,9 @@ apiVersion: policy/v1
 kind: PodDisruptionBudget
 metadata:
   name: perdure
-  labels: {app.kubernetes.io/name: perdure}
+  labels:
+    app.kubernetes.io/instance: perdure
+    app.kubernetes.io/name: perdure
 spec:
   maxUnavailable: 1
   selector:

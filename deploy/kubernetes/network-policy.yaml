@@ -3,7 +3,9 @@ apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
 metadata:
   name: perdure
-  labels: {app.kubernetes.io/name: perdure}
+  labels:
+    app.kubernetes.io/instance: perdure
+    app.kubernetes.io/name: perdure
 spec:
   podSelector:
     matchLabels: {app.kubernetes.io/name: perdure}

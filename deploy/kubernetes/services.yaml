@@ -4,7 +4,9 @@ apiVersion: v1
 kind: Service
 metadata:
   name: perdure-servers
-  labels: {app.kubernetes.io/name: perdure}
+  labels:
+    app.kubernetes.io/instance: perdure
+    app.kubernetes.io/name: perdure
 spec:
   clusterIP: None
   # A server becomes ready only after it has found the others.
@@ -22,7 +24,9 @@ apiVersion: v1
 kind: Service
 metadata:
   name: perdure
-  labels: {app.kubernetes.io/name: perdure}
+  labels:
+    app.kubernetes.io/instance: perdure
+    app.kubernetes.io/name: perdure
 spec:
   # While one cluster is suspended or has no leader, none of its servers is ready. Clients must
   # still reach the other clusters, and operators must be able to resume or repair that one.

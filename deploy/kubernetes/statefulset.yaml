@@ -3,7 +3,9 @@ apiVersion: apps/v1
 kind: StatefulSet
 metadata:
   name: perdure
-  labels: {app.kubernetes.io/name: perdure}
+  labels:
+    app.kubernetes.io/instance: perdure
+    app.kubernetes.io/name: perdure
   annotations: {perdure/servers: "3", perdure/tls: secret}
 spec:
   serviceName: perdure-servers
@@ -17,6 +19,7 @@ spec:
   template:
     metadata:
       labels:
+        app.kubernetes.io/instance: perdure
         app.kubernetes.io/name: perdure
     spec:
       # Kubernetes would add variables that begin with PERDURE_, as those of the configuration do.
@@ -32,13 +35,14 @@ spec:
         runAsUser: 65532
         seccompProfile:
           type: RuntimeDefault
+      # Two servers on one node would fail together.
       affinity:
         podAntiAffinity:
-          # Two servers on one node would fail together.
           requiredDuringSchedulingIgnoredDuringExecution:
-            - topologyKey: kubernetes.io/hostname
-              labelSelector:
-                matchLabels: {app.kubernetes.io/name: perdure}
+          - labelSelector:
+              matchLabels:
+                app.kubernetes.io/name: perdure
+            topologyKey: kubernetes.io/hostname
       topologySpreadConstraints:
         - topologyKey: topology.kubernetes.io/zone
           maxSkew: 1
@@ -73,6 +77,8 @@ spec:
             - {name: PERDURE_PEER_TLS_CERT, value: "/run/tls/$(POD).peer.crt"}
             - {name: PERDURE_PEER_TLS_KEY, value: "/run/tls/$(POD).peer.key"}
             - {name: PERDURE_PEER_TLS_CA, value: /run/tls/peer-ca.crt}
+            # For commands under "kubectl exec".
+            - {name: PERDURE_CLIENT_TLS_CA, value: /run/tls/ca.crt}
           ports:
             - {name: client, containerPort: 7400}
             - {name: peer, containerPort: 7401}
@@ -97,10 +103,13 @@ spec:
             periodSeconds: 3
             timeoutSeconds: 3
             failureThreshold: 2
-          # No limit for processors: a throttled leader misses its heartbeats.
+          # By default no limit for processors: a throttled leader misses its heartbeats.
           resources:
-            requests: {cpu: "500m", memory: 2Gi}
-            limits: {memory: 2Gi}
+            limits:
+              memory: 2Gi
+            requests:
+              cpu: 500m
+              memory: 2Gi
           securityContext:
             allowPrivilegeEscalation: false
             readOnlyRootFilesystem: true
@@ -113,7 +122,10 @@ spec:
         - name: tls
           secret: {secretName: "perdure-tls", defaultMode: 288} # 0440
   volumeClaimTemplates:
-    - metadata:
+    # The API server adds apiVersion and kind. Without them here, Argo CD would see a difference for ever.
+    - apiVersion: v1
+      kind: PersistentVolumeClaim
+      metadata:
         name: data
       spec:
         # Choose a storageClassName with block storage. The server refuses NFS.

@@ -68,6 +68,7 @@ func TestChartRefusesWrongValues(t *testing.T) {
 		"backups.every=1d":           "every",
 		"plainLogins={all}":          "plainLogins",
 		"image.repository=perdure:1": "repository",
+		"resources.limit.cpu=1":      "limit",
 		"fullnameOverride=my.broker": "cannot name the pods",
 		"setup.password=":            "has no password",
 		"setup.password=short":       "at least 8",
@@ -83,6 +84,7 @@ func TestChartRefusesWrongValues(t *testing.T) {
 		"backups.to=s3://bucket,backups.claim=shared":      "both to and claim",
 		"setup.definitionsSecret=rabbit,listen.amqp=false": "needs listen.amqp",
 		`podLabels.app\.kubernetes\.io/name=other`:         "selects the pods",
+		`commonLabels.app\.kubernetes\.io/name=other`:      "remove it from commonLabels",
 	} {
 		failsWith(t, helmTemplate(t, "perdure", withPassword, "--set", values), want)
 	}

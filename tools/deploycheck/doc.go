@@ -3,6 +3,7 @@
 //
 //	make deploy-check PROGRAM=./perdure   with a program that is built already
 //	make release-check PROGRAM=./perdure  installs each file of a release, and from a Git URL
+//	make chart-upgrade                    from the chart of 0.5.0, with the further tag chartupgrade
 //	make deploy-all                       all of it, and builds as users do
 //
 // The tests use no container engine, node of Kubernetes or running systemd. They read the files of deploy/

@@ -6,6 +6,8 @@ servers: 3
 resize: ""
 # The name of the objects, called NAME below. Unless given, the name of the release, with -perdure if it lacks that word.
 fullnameOverride: ""
+# Further labels of all objects and of the pods, but not of the volume claims.
+commonLabels: {}
 
 image:
   # No registry has the image yet. Push it to yours.
@@ -58,6 +60,10 @@ listen:
 service:
   type: ClusterIP
   annotations: {}
+  # For the type LoadBalancer: the networks that may connect.
+  loadBalancerSourceRanges: []
+  # For the types NodePort and LoadBalancer: Cluster, or Local, with which the servers see the addresses of their clients.
+  externalTrafficPolicy: ""
   # No pod is ready while one of its clusters is suspended. With several clusters, consider false.
   onlyReadyPods: true
 
@@ -80,6 +86,9 @@ volume:
 memory: 2Gi
 # Only a request.
 cpu: 500m
+# As in a container. Each entry overrides that of memory and cpu, and the others stay.
+# Give a limit for cpu only if you must, and a generous one: a throttled leader misses its heartbeats.
+resources: {}
 
 backups:
   # s3://BUCKET/PREFIX
@@ -109,6 +118,8 @@ startupSeconds: 600
 disruptionBudget: true
 # With false, servers may share a node. That is only for trials.
 oneServerPerNode: true
+# As in a pod. The chart adds the rule of oneServerPerNode.
+affinity: {}
 
 # These values go into the pods unchanged.
 nodeSelector: {}

@@ -2,9 +2,16 @@
 {{ .Values.fullnameOverride | default (ternary .Release.Name (print .Release.Name "-perdure") (contains "perdure" .Release.Name)) }}
 {{- end }}
 
-{{/* The labels of all objects, and the selector. It has one label, as that of deploy/kubernetes always had: Kubernetes refuses to change it. */}}
-{{- define "perdure.labels" -}}
+{{/* It has one label, as that of deploy/kubernetes always had: Kubernetes refuses to change it. */}}
+{{- define "perdure.selector" -}}
 {app.kubernetes.io/name: {{ include "perdure.name" . }}}
+{{- end }}
+
+{{/* The labels of all objects, as YAML. The volume claims get none, because Kubernetes refuses to change their template. */}}
+{{- define "perdure.labels" -}}
+{{- $version := .Values.image.tag | default .Chart.AppVersion | splitList "@" | first | trunc 63 | trimAll "-_." }}
+{{- $usual := dict "app.kubernetes.io/instance" .Release.Name "app.kubernetes.io/version" $version }}
+{{- mergeOverwrite $usual (.Values.commonLabels | default dict) (include "perdure.selector" . | fromYaml) | toYaml }}
 {{- end }}
 
 {{/* The Secret whose key ca.crt lets a client check the servers. */}}

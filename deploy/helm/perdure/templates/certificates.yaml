@@ -6,7 +6,7 @@ apiVersion: cert-manager.io/v1
 kind: Issuer
 metadata:
   name: {{ $name }}-self-signed
-  labels: {{ $labels }}
+  labels: {{- $labels | nindent 4 }}
 spec:
   selfSigned: {}
 {{- range list $name (print $name "-peers") }}
@@ -15,7 +15,7 @@ apiVersion: cert-manager.io/v1
 kind: Certificate
 metadata:
   name: {{ . }}-ca
-  labels: {{ $labels }}
+  labels: {{- $labels | nindent 4 }}
 spec:
   secretName: {{ . }}-ca
   issuerRef: {name: {{ $name }}-self-signed}
@@ -29,7 +29,7 @@ apiVersion: cert-manager.io/v1
 kind: Issuer
 metadata:
   name: {{ . }}
-  labels: {{ $labels }}
+  labels: {{- $labels | nindent 4 }}
 spec:
   ca: {secretName: {{ . }}-ca}
 {{- end }}
@@ -38,7 +38,7 @@ apiVersion: cert-manager.io/v1
 kind: Certificate
 metadata:
   name: {{ $name }}-server
-  labels: {{ $labels }}
+  labels: {{- $labels | nindent 4 }}
 spec:
   secretName: {{ include "perdure.tlsSecret" . }}
   issuerRef: {{ .Values.tls.issuerRef | default (dict "name" $name) | toJson }}
@@ -68,7 +68,7 @@ apiVersion: cert-manager.io/v1
 kind: Certificate
 metadata:
   name: {{ $name }}-{{ . }}-peer
-  labels: {{ $labels }}
+  labels: {{- $labels | nindent 4 }}
 spec:
   secretName: {{ $name }}-{{ . }}-peer
   issuerRef: {name: {{ $name }}-peers}

@@ -41,6 +41,8 @@
 {{- if and .Values.monitoring.scrape .Values.setup.enabled (not .Values.monitoring.loginSecret) }}
   {{- fail "the metrics need a login; name a Secret with the keys username and password in monitoring.loginSecret" }}
 {{- end }}
-{{- if hasKey (.Values.podLabels | default dict) "app.kubernetes.io/name" }}
-  {{- fail "the label app.kubernetes.io/name selects the pods; remove it from podLabels" }}
+{{- range list "podLabels" "commonLabels" }}
+  {{- if hasKey (get $.Values . | default dict) "app.kubernetes.io/name" }}
+    {{- fail (print "the label app.kubernetes.io/name selects the pods; remove it from " .) }}
+  {{- end }}
 {{- end }}

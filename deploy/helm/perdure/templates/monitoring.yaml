@@ -9,7 +9,7 @@ metadata:
   labels: {{ $labels }}
 spec:
   selector:
-    matchLabels: {{ include "perdure.labels" . }}
+    matchLabels: {{ include "perdure.selector" . }}
   podMetricsEndpoints:
     - port: ops
       path: /metrics

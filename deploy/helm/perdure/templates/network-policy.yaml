@@ -1,15 +1,16 @@
 {{- $name := include "perdure.name" . }}
 {{- $labels := include "perdure.labels" . }}
+{{- $selector := include "perdure.selector" . }}
 {{- $ports := include "perdure.ports" . | fromYamlArray }}
 {{- if .Values.networkPolicy.enabled }}
 apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
 metadata:
   name: {{ $name }}
-  labels: {{ $labels }}
+  labels: {{- $labels | nindent 4 }}
 spec:
   podSelector:
-    matchLabels: {{ $labels }}
+    matchLabels: {{ $selector }}
   policyTypes: [Ingress]
   ingress:
     # Clients need a certificate or credentials.
@@ -20,7 +21,7 @@ spec:
     - ports: [{port: peer}]
       from:
         - podSelector:
-            matchLabels: {{ $labels }}
+            matchLabels: {{ $selector }}
     {{- with .Values.networkPolicy.operators }}
     # Metrics, and the admin API. The probes and "kubectl port-forward" need no rule.
     - ports: [{port: ops}]

@@ -3,7 +3,7 @@ apiVersion: v1
 kind: Secret
 metadata:
   name: {{ include "perdure.name" . }}-setup
-  labels: {{ include "perdure.labels" . }}
+  labels: {{- include "perdure.labels" . | nindent 4 }}
 data:
   {{- with .Values.setup.password }}
   password: {{ b64enc . | quote }}

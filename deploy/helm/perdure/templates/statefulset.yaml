@@ -1,5 +1,6 @@
 {{- $name := include "perdure.name" . }}
 {{- $labels := include "perdure.labels" . }}
+{{- $selector := include "perdure.selector" . }}
 {{- $ports := include "perdure.ports" . | fromYamlArray }}
 {{- $setup := .Values.setup }}
 {{- $backups := .Values.backups }}
@@ -11,7 +12,7 @@ apiVersion: apps/v1
 kind: StatefulSet
 metadata:
   name: {{ $name }}
-  labels: {{ $labels }}
+  labels: {{- $labels | nindent 4 }}
   annotations: {perdure/servers: {{ quote .Values.servers }}, perdure/tls: {{ .Values.tls.from }}}
 spec:
   serviceName: {{ $name }}-servers
@@ -21,14 +22,10 @@ spec:
   # Replaces one pod at a time, and continues when the new one is ready.
   updateStrategy: {type: RollingUpdate}
   selector:
-    matchLabels: {{ $labels }}
+    matchLabels: {{ $selector }}
   template:
     metadata:
-      labels:
-        {{- fromYaml $labels | toYaml | nindent 8 }}
-        {{- with .Values.podLabels }}
-        {{- toYaml . | nindent 8 }}
-        {{- end }}
+      labels: {{- mergeOverwrite (fromYaml $labels) (.Values.podLabels | default dict) | toYaml | nindent 8 }}
       {{- with .Values.podAnnotations }}
       annotations: {{- toYaml . | nindent 8 }}
       {{- end }}
@@ -59,21 +56,23 @@ spec:
       {{- with .Values.tolerations }}
       tolerations: {{- toYaml . | nindent 8 }}
       {{- end }}
+      {{- $affinity := deepCopy (.Values.affinity | default dict) }}
       {{- if .Values.oneServerPerNode }}
-      affinity:
-        podAntiAffinity:
-          # Two servers on one node would fail together.
-          requiredDuringSchedulingIgnoredDuringExecution:
-            - topologyKey: kubernetes.io/hostname
-              labelSelector:
-                matchLabels: {{ $labels }}
+      {{- $required := "requiredDuringSchedulingIgnoredDuringExecution" }}
+      {{- $apart := $affinity.podAntiAffinity | default dict }}
+      {{- $term := dict "topologyKey" "kubernetes.io/hostname" "labelSelector" (dict "matchLabels" (fromYaml $selector)) }}
+      {{- $_ := set $affinity "podAntiAffinity" (set $apart $required (append (get $apart $required | default list) $term)) }}
+      # Two servers on one node would fail together.
+      {{- end }}
+      {{- with $affinity }}
+      affinity: {{- toYaml . | nindent 8 }}
       {{- end }}
       topologySpreadConstraints:
         - topologyKey: topology.kubernetes.io/zone
           maxSkew: 1
           whenUnsatisfiable: ScheduleAnyway
           labelSelector:
-            matchLabels: {{ $labels }}
+            matchLabels: {{ $selector }}
       containers:
         - name: perdure
           image: {{ .Values.image.repository }}:{{ .Values.image.tag | default .Chart.AppVersion }}
@@ -110,6 +109,10 @@ spec:
             - {name: PERDURE_PEER_TLS_CERT, value: "/run/tls/$(POD).peer.crt"}
             - {name: PERDURE_PEER_TLS_KEY, value: "/run/tls/$(POD).peer.key"}
             - {name: PERDURE_PEER_TLS_CA, value: /run/tls/peer-ca.crt}
+            {{- if not (contains "\"PERDURE_CLIENT_TLS_CA\"" (toJson .Values.extraEnv)) }}
+            # For commands under "kubectl exec".
+            - {name: PERDURE_CLIENT_TLS_CA, value: /run/tls/{{ if .Values.tls.issuerRef }}server-{{ end }}ca.crt}
+            {{- end }}
             {{- if $setup.enabled }}
             - {name: PERDURE_SETUP_USER, value: {{ quote $setup.user }}}
             - {name: PERDURE_SETUP_PASSWORD_FILE, value: /run/setup/password}
@@ -157,10 +160,9 @@ spec:
             periodSeconds: 3
             timeoutSeconds: 3
             failureThreshold: 2
-          # No limit for processors: a throttled leader misses its heartbeats.
-          resources:
-            requests: {cpu: {{ quote .Values.cpu }}, memory: {{ .Values.memory }}}
-            limits: {memory: {{ .Values.memory }}}
+          # By default no limit for processors: a throttled leader misses its heartbeats.
+          {{- $resources := dict "requests" (dict "cpu" (toString .Values.cpu) "memory" .Values.memory) "limits" (dict "memory" .Values.memory) }}
+          resources: {{- mergeOverwrite $resources (.Values.resources | default dict) | toYaml | nindent 12 }}
           securityContext:
             allowPrivilegeEscalation: false
             readOnlyRootFilesystem: true
@@ -193,6 +195,10 @@ spec:
               - secret:
                   name: {{ include "perdure.tlsSecret" . }}
                   items: [{key: tls.crt, path: server.crt}, {key: tls.key, path: server.key}]
+              {{- if .Values.tls.issuerRef }}
+              # Not every issuer gives its CA.
+              - secret: {name: {{ include "perdure.tlsSecret" . }}, items: [{key: ca.crt, path: server-ca.crt}], optional: true}
+              {{- end }}
               {{- range until (int .Values.servers) }}
               - secret:
                   name: {{ $name }}-{{ . }}-peer
@@ -222,7 +228,10 @@ spec:
         {{- toYaml . | nindent 8 }}
         {{- end }}
   volumeClaimTemplates:
-    - metadata:
+    # The API server adds apiVersion and kind. Without them here, Argo CD would see a difference for ever.
+    - apiVersion: v1
+      kind: PersistentVolumeClaim
+      metadata:
         name: data
       spec:
         # Choose a storageClassName with block storage. The server refuses NFS.
