@@ -45,6 +45,7 @@ const PAGES = new Map(Object.entries({
   'overview': overviewPage,
   'charts': chartsPage,
   'events': eventsPage,
+  'queues': amqpPage,
   'endpoints': endpointsPage,
   'stores': storesPage,
   'store': storePage,

@@ -26,7 +26,7 @@ async function hostileProgram(address) {
 }
 
 export async function amqp(user, servers) {
-  await user.open('AMQP');
+  await user.open('Queues');
   await user.see('No virtual hosts');
   await addVirtualHosts(servers);
   const hostile = await hostileProgram(servers.amqp('s2'));
@@ -36,6 +36,7 @@ export async function amqp(user, servers) {
   await shows('Unacked', /^2$/);
   await shows('Arguments', `${HOSTILE}: ${HOSTILE}`);
   await user.look('amqp-queues');
+  await user.open('AMQP');
   for (const [kind, column, text] of [
     ['Exchanges', 'Type', 'direct'], ['Bindings', 'Routing key', HOSTILE], ['Consumers', 'Prefetch', /^2$/],
     ['Connections', 'User', 'guest'], ['Channels', 'Unacked', /^2$/],
@@ -45,7 +46,8 @@ export async function amqp(user, servers) {
     await user.look(`amqp-${kind.toLowerCase()}`);
   }
 
-  await user.press('Queues');
+  await user.page.goto(`${user.origin}/#/amqp`); // bookmarks of earlier versions have this address
+  await user.arrived('Queues');
   await shows('Ready', /^3$/);
   await user.field('Virtual host').selectOption('spare');
   await user.see('No queues');
@@ -54,6 +56,7 @@ export async function amqp(user, servers) {
   await user.see('The consumers acknowledge nothing');
   await user.see('as many messages as its prefetch allows');
   await user.look('queue-hung');
+  assert.equal(await user.page.locator('#menu [aria-current]').innerText(), 'Queues');
   await user.region('Consumers').getByRole('button').nth(1).click();
   await user.see(/^Message [\d:]+$/, user.dialog);
   await user.closeDialog();

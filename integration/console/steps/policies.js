@@ -5,7 +5,7 @@ import {addVirtualHosts} from './amqp.js';
 
 export async function policies(user, servers) {
   await addVirtualHosts(servers);
-  await user.open('AMQP');
+  await user.open('Queues');
   await user.follow('Policies');
   await user.press('Add a policy');
   await user.field('Name', user.dialog).fill(HOSTILE);

@@ -145,7 +145,6 @@ export async function routesAndExport(user, servers) {
   const file = readFileSync(await download.path(), 'utf8');
   assert.ok(JSON.parse(file).queues.some(q => q.name === 'audit') && file.includes(String(LARGE)), file);
   await user.notice('Exported');
-  await user.press('Exchanges');
   await user.follow('events');
   const answer = user.region('Where would this routing key go?').getByRole('status');
   await enter(user, 'Routing key', 'order.paid');

@@ -1,4 +1,5 @@
 // The queues, exchanges, bindings, consumers, connections and channels of AMQP. The servers search and page them.
+// The queues have their own entry in the menu. The other lists share the entry AMQP.
 
 import * as api from '../lib/api.js';
 import {h} from '../lib/dom.js';
@@ -14,23 +15,31 @@ import {loaded, warnings} from '../parts/problem.js';
 import {Listing} from '../parts/table.js';
 import {badge, card, choices, empty, heading, nameField} from '../parts/widgets.js';
 
+const QUEUES = {section: 'queues', title: 'Queues', about: 'The queues that programs for RabbitMQ have declared.'};
+const OTHERS = {section: 'amqp', title: 'AMQP', about: 'How programs for RabbitMQ route their messages, and what they do now.'};
+const TABS = {Topology: ['exchanges', 'bindings'], Programs: ['consumers', 'connections', 'channels']};
+
 export function amqpPage(page) {
   const {vhost = '', queue = '', show} = page.parameters;
   const kind = KINDS.has(show) ? show : 'queues';
   const {title, columns, key, shared, ofQueue} = KINDS.get(kind);
+  const entry = kind === 'queues' ? QUEUES : OTHERS;
   const more = {vhost, queue: ofQueue ? queue : '', detail: kind === 'queues' || null};
   const rates = new QueueRates();
   const list = new Listing(page, `/amqp/${kind}`, {order: kind === 'queues' ? 'name' : '', more});
 
   function rows(data) {
-    if (data.vhosts.length === 0) return empty('No virtual hosts', 'The section "amqp" of the realm definition lists them.');
+    if (data.vhosts.length === 0) {
+      return empty('No virtual hosts', ['The section "amqp" of the realm definition lists them. Without AMQP, programs read from ',
+        h('a', {href: href('durables')}, 'durables'), '.']);
+    }
     const none = data.warnings.length > 0 ? empty(`No ${kind} seen`, 'Some may exist.') :
       list.search ? empty(`No ${kind} found`, 'None has this text in its names.') : empty(`No ${kind}`, 'Programs for RabbitMQ create them.');
     return list.table(data.total, {label: title, rows: data[kind], key: row => JSON.stringify(key(row)), columns: columns(data, rates.after(list.rows)), empty: none});
   }
 
   function chooser({vhosts, vhost: value = ''}) {
-    const attributes = {name: 'vhost', value, short: true, onchange: event => go('amqp', {show: kind, vhost: event.target.value})};
+    const attributes = {name: 'vhost', value, short: true, onchange: event => go(entry.section, {show, vhost: event.target.value})};
     return vhosts.length > 1 && nameField('Virtual host', shared ? vhosts : ['', ...vhosts], attributes);
   }
 
@@ -41,13 +50,15 @@ export function amqpPage(page) {
     action('Export', () => exportDefinitions(host.name), {denied: cannotAdminister(host.cluster)}),
   ];
 
+  const tabs = () => Object.entries(TABS).map(([label, names]) =>
+    choices(label, names.map(name => [name, KINDS.get(name).title]), kind, name => go('amqp', {show: name, vhost})));
+
   return {
-    title: 'AMQP',
+    title: entry.title,
+    section: entry.section,
     view: () => [
-      heading('AMQP', {about: 'What programs for RabbitMQ have declared, and what they do now.', actions: shared && actions(hostNamed(vhost))}),
-      h('div.row.bottom', [true, false].map(part => choices(part ? 'Topology' : 'Programs',
-        [...KINDS].filter(([, k]) => k.shared === part).map(([name, k]) => [name, k.title]), kind, name => go('amqp', {show: name, vhost}))),
-      list.searchField(`Search ${kind}`), list.rows.data && chooser(list.rows.data)),
+      heading(entry.title, {about: entry.about, actions: shared && actions(hostNamed(vhost))}),
+      h('div.row.bottom', entry === OTHERS && tabs(), list.searchField(`Search ${kind}`), list.rows.data && chooser(list.rows.data)),
       ofQueue && queue && h('p.muted', 'Only those of the queue ', h('b', queue), '.'),
       loaded(list.rows, data => [warnings(data.warnings), card({}, rows(data))]),
     ],

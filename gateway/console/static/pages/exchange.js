@@ -69,6 +69,7 @@ export const exchangePage = inHost((page, host) => {
 
   return {
     title,
+    section: 'amqp',
     view: () => [
       heading(title, {
         trail: [['Exchanges', href('amqp', {show: 'exchanges', vhost: host.name})]], about: `Exchange in the virtual host ${host.name}`,

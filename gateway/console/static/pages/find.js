@@ -72,7 +72,9 @@ export const findPage = inHost(({parameters, live}, host) => {
   return {
     title: 'Find a message',
     view: () => [
-      heading('Find a message', {trail: [['Queues', href('amqp', {vhost: host.name})]], about: `Searches all queues of the virtual host ${host.name}, and takes no message.`}),
+      heading('Find a message', {
+        trail: [['Queues', href('queues', {vhost: host.name})]], about: `Searches all queues of the virtual host ${host.name}, and takes no message.`,
+      }),
       h('div.card', h('form.padded.filters', {role: 'search', onsubmit},
         allHosts().length > 1 && nameField('Virtual host', allHosts().map(({name}) => name),
           {name: 'vhost', value: host.name, short: true, onchange: event => go('find', {vhost: event.target.value, text})}),

@@ -92,14 +92,15 @@ function withoutQueues({notices, more}) {
 }
 
 function queueItems({notices, total}) {
-  const rest = total > notices.length ? [[`And ${format.number(total - notices.length)} more. See `, h('a', {href: href('amqp', {order: '-oldest'})}, 'all queues'), '.']] : [];
+  const all = h('a', {href: href('queues', {order: '-oldest'})}, 'all queues');
+  const rest = total > notices.length ? [[`And ${format.number(total - notices.length)} more. See `, all, '.']] : [];
   return [...notices.map(noticeText), ...rest].map(text => h('li', h('p', text)));
 }
 
 function longestQueues(list, rates) {
   const {vhost, queues = []} = list.data ?? {};
   if (queues.length === 0 || !hostNamed(vhost)) return null;
-  const links = [['Find a message', 'find'], ['All queues', 'amqp']].map(([text, page]) => h('a.button.small', {href: href(page, {vhost})}, text));
+  const links = [['Find a message', 'find'], ['All queues', 'queues']].map(([text, page]) => h('a.button.small', {href: href(page, {vhost})}, text));
   return card({title: 'Longest queues', badges: allHosts().length > 1 && badge('plain', `in ${vhost}`), actions: links},
     table({label: 'Longest queues', rows: queues, key: q => q.name, columns: queueColumns(vhost, rates.after(list)).map(column => ({...column, sort: null}))}));
 }

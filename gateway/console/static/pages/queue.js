@@ -59,7 +59,7 @@ export const queuePage = inHost(({parameters, live}, host) => {
     title: name,
     view: () => [
       heading(name, {
-        trail: [['Queues', href('amqp', {vhost: host.name})]], about: `Queue in the virtual host ${host.name}`,
+        trail: [['Queues', href('queues', {vhost: host.name})]], about: `Queue in the virtual host ${host.name}`,
         badges: queue.data && queueBadges(queue.data), actions: queue.data && actions(host, queue.data),
       }),
       loaded(queue, content),

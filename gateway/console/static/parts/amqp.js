@@ -100,12 +100,12 @@ export const noticeText = notice => [
 export function partOfHost(store) {
   const vhost = hostOf(store)?.name;
   return vhost && banner('info', `This is a part of the virtual host ${vhost}`,
-    h('p', 'Publish, move and delete messages at ', h('a', {href: href('amqp', {vhost})}, 'its queues'), '.'));
+    h('p', 'Publish, move and delete messages at ', h('a', {href: href('queues', {vhost})}, 'its queues'), '.'));
 }
 
 /** Makes a page of one that needs the virtual host of its address as a second argument. */
 export const inHost = make => page => {
   const host = hostNamed(page.parameters.vhost);
-  const about = ['The realm definition does not list it. See ', h('a', {href: href('amqp')}, 'the queues that exist'), '.'];
-  return {section: 'amqp', ...host ? make(page, host) : {title: 'No such virtual host', view: () => heading('No such virtual host', {about})}};
+  const about = ['The realm definition does not list it. See ', h('a', {href: href('queues')}, 'the queues that exist'), '.'];
+  return {section: 'queues', ...host ? make(page, host) : {title: 'No such virtual host', view: () => heading('No such virtual host', {about})}};
 };

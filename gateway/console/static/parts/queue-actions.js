@@ -87,7 +87,7 @@ export async function deleteQueue(host, name) {
     confirm: 'Delete', danger: true,
     async run(_, call) {
       await api.remove(`/amqp/queues?${new URLSearchParams({vhost: host.name, stored_as: durable})}`, call);
-      go('amqp', {vhost: host.name});
+      go('queues', {vhost: host.name});
       return `Deleted the queue ${name}.`;
     },
   });

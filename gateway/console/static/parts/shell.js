@@ -11,12 +11,12 @@ import {icon} from './icons.js';
 import {problem} from './problem.js';
 import {banner, choices} from './widgets.js';
 
-// Each entry is [page, name, icon].
+// Each entry is [page, name, icon, parameters].
 const MENU = {
   Watch: [['overview', 'Overview', 'overview'], ['charts', 'Charts', 'charts'], ['events', 'Events', 'events']],
-  Data: [['endpoints', 'Endpoints', 'endpoints'], ['stores', 'Stores', 'stores'], ['durables', 'Durables', 'durables'],
-    ['messages', 'Messages', 'messages'], ['dead-letters', 'Dead letters', 'letters']],
-  Programs: [['clients', 'Clients', 'clients'], ['groups', 'Groups and locks', 'groups'], ['amqp', 'AMQP', 'exchange']],
+  Data: [['queues', 'Queues', 'queues'], ['endpoints', 'Endpoints', 'endpoints'], ['stores', 'Stores', 'stores'],
+    ['durables', 'Durables', 'durables'], ['messages', 'Messages', 'messages'], ['dead-letters', 'Dead letters', 'letters']],
+  Programs: [['clients', 'Clients', 'clients'], ['groups', 'Groups and locks', 'groups'], ['amqp', 'AMQP', 'exchange', {show: 'exchanges'}]],
   Manage: [['clusters', 'Clusters', 'clusters'], ['links', 'Links', 'links'], ['realm', 'Realm editor', 'realm'], ['history', 'Realm history', 'history'],
     ['users', 'Users', 'lock'], ['log-levels', 'Log levels', 'levels']],
 };
@@ -53,8 +53,8 @@ function skipMenu(event) {
 function navigation(section) {
   return h('nav', {'aria-label': 'Pages'}, Object.entries(MENU).map(([group, entries]) => [
     h('p', {id: `menu-${group}`}, group),
-    h('ul', {'aria-labelledby': `menu-${group}`}, entries.map(([page, name, symbol]) =>
-      h('li', h('a', {href: href(page), 'aria-current': page === section && 'page', onclick: closeMenu}, icon(symbol), name)))),
+    h('ul', {'aria-labelledby': `menu-${group}`}, entries.map(([page, name, symbol, parameters]) =>
+      h('li', h('a', {href: href(page, parameters), 'aria-current': page === section && 'page', onclick: closeMenu}, icon(symbol), name)))),
   ]));
 }
 
