@@ -34,7 +34,7 @@ export async function amqp(user, servers) {
   const shows = (column, text) => row.locator(`[data-label="${column}"]`).filter({hasText: text}).waitFor();
   await shows('Ready', /^3$/);
   await shows('Unacked', /^2$/);
-  await shows('Arguments', `${HOSTILE}: ${HOSTILE}`);
+  await user.see(`${HOSTILE}: ${HOSTILE}`, user.field('Arguments', row));
   await user.look('amqp-queues');
   await user.open('AMQP');
   for (const [kind, column, text] of [

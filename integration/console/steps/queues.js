@@ -171,3 +171,36 @@ export async function routesAndExport(user, servers) {
   await user.see('This queue has no consumer');
   for (const [name, ready] of [['audit', 1], ['urgent', 0]]) await has(servers, name, 'ready', ready);
 }
+
+export async function argumentsAsBadges(user, servers) {
+  const worker = await connect(user, servers);
+  const ordinary = {
+    'x-queue-type': 'quorum', 'x-message-ttl': 60_000, 'x-max-length': 10_000, 'x-overflow': 'reject-publish', 'x-delivery-limit': 5, ...lettersTo('bills.dlq'),
+  };
+  const awkward = '_' + 'größe#'.repeat(25);
+  worker.queue('bills', ordinary);
+  worker.queue(awkward, {
+    'x-max-length-bytes': 2 ** 30, 'x-expires': 86_400_000, 'x-max-priority': 9, constructor: 'x'.repeat(300),
+    ...Object.fromEntries([1, 2, 3, 4, 5, 6].map(n => [`${HOSTILE}${n}`, HOSTILE])),
+  });
+  await has(servers, awkward, 'ready', 0);
+  worker.close();
+
+  await user.open('Queues');
+  const row = name => user.page.getByRole('row').filter({has: user.page.getByRole('link', {name, exact: true})});
+  const badges = name => user.field('Arguments', row(name)).getByRole('listitem');
+  await row('bills').waitFor();
+  assert.deepEqual(await badges('bills').allInnerTexts(),
+    ['quorum', 'TTL 1 min', 'max 10,000', 'reject-publish', 'DLX (default)', 'DLK bills.dlq', 'delivery limit 5']);
+  const tops = await badges('bills').evaluateAll(all => all.map(badge => badge.offsetTop));
+  assert.ok(new Set(tops).size <= 2, `the badges begin at the heights ${tops}`);
+  const texts = await badges(awkward).allInnerTexts();
+  assert.deepEqual([...texts.slice(0, 3), texts.at(-1)], ['expires 1 d', 'max 1 GiB', 'priority 9', '2 more']);
+  assert.match(await badges(awkward).last().getAttribute('title'), /^constructor: x{300}$/m);
+
+  await servers.cli('amqp', 'policy', 'set', 'cap', '^bills$', '{"max-length": 500}', '--operator', '--yes');
+  await user.see('max 500', row('bills'));
+  assert.equal(await row('bills').getByText('max 10,000').count(), 0);
+  assert.equal(await row('bills').getByText('max 500').getAttribute('title'), 'x-max-length: 500 (policy)');
+  await user.look('queues-arguments');
+}

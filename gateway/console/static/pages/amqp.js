@@ -73,7 +73,7 @@ async function exportDefinitions(vhost) {
 
 // shared: every server knows all rows. ofQueue: the parameter queue narrows the list.
 const KINDS = new Map(Object.entries({
-  queues: {title: 'Queues', shared: true, key: q => q.name, columns: ({vhost}, rates) => [...queueColumns(vhost, rates), ARGUMENTS]},
+  queues: {title: 'Queues', shared: true, key: q => q.name, columns: ({vhost}, rates) => queueColumns(vhost, rates)},
   exchanges: {title: 'Exchanges', shared: true, key: x => x.name, columns: ({vhost}) => [
     {title: 'Exchange', cell: x => [exchangeLink(x.name, vhost), h('small', features(x))]},
     {title: 'Type', cell: x => x.type},

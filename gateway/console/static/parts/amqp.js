@@ -5,6 +5,7 @@ import * as format from '../lib/format.js';
 import {href} from '../lib/route.js';
 import {allHosts, hostNamed, hostOf} from '../lib/vhosts.js';
 import {loaded} from './problem.js';
+import {argumentBadges} from './queue-arguments.js';
 import {badge, banner, card, heading} from './widgets.js';
 
 export const count = n => n === undefined ? 'unknown' : format.number(n);
@@ -60,7 +61,10 @@ export const oldest = q => q.detail?.oldest_age ? age(q.detail.oldest_age) : q.r
 
 /** rates come from QueueRates. */
 export const queueColumns = (vhost, rates) => [
-  {title: 'Queue', sort: 'name', cell: q => [h('div.row', queueLink(q.name, vhost), queueBadges(q)), h('small', features(q))]},
+  {title: 'Queue', kind: 'half', sort: 'name', cell: q => [
+    h('div.row', queueLink(q.name, vhost), queueBadges(q), h('small', features(q))),
+    argumentBadges(q),
+  ]},
   number('Ready', q => count(q.ready), '-ready'),
   number('Unacked', q => count(q.unacked), '-unacked'),
   number('Consumers', q => count(q.consumers), '-consumers'),
