@@ -59,6 +59,9 @@ export async function findAndRetry(user, servers) {
 
   await user.open('Dead letters');
   await user.see('Parked', user.region('In queues'));
+  assert.deepEqual(await user.region('In queues').locator('td[data-label="Dead letters"]').allInnerTexts(), ['29']);
+  await user.button('Retry all').waitFor();
+  assert.doesNotMatch(await user.page.getByRole('main').innerText(), /redrive/i);
   assert.doesNotMatch(await user.field('Dead-letter store').innerText(), /amqp/);
   await user.look('dead-letters-queues');
   await user.follow('parked');

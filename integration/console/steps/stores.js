@@ -281,8 +281,8 @@ export async function deadLetters(user, servers) {
   await hasRows(user, 'Dead letters', 5);
   await user.press('First');
 
-  await user.press('Redrive dead letter 1');
-  await user.confirm('Redrive', 'Redrove 1 dead letter.');
+  await user.press('Retry dead letter 1');
+  await user.confirm('Retry', 'Retried 1 dead letter.');
   await user.press('Delete dead letter 2');
   await user.confirm('Delete', 'Deleted 1 dead letter.');
   assert.equal(await left(), 28);
@@ -295,8 +295,8 @@ export async function deadLetters(user, servers) {
   await user.see('No dead letters found');
   await user.field('Matcher').fill('');
   await user.press('Search');
-  await user.press('Redrive all');
-  await user.confirm('Redrive', `Redrove ${28 - turin} dead letters.`);
+  await user.press('Retry all');
+  await user.confirm('Retry', `Retried ${28 - turin} dead letters.`);
   assert.equal(await left(), 0);
   assert.equal((await servers.json('durable', 'show', 'returns', 'refunds')).pending, 29 - turin);
 }

@@ -71,7 +71,7 @@ export function deadLettersPage({parameters, live}) {
     const denied = cannotSee(query.store);
     const which = filtered() ? 'found' : 'all';
     return [
-      action(`Redrive ${which}`, () => redrive(query.store, filter()), {denied}),
+      action(`Retry ${which}`, () => retry(query.store, filter()), {denied}),
       action(`Delete ${which}`, () => purge(query.store, filter()), {denied, looks: 'danger'}),
     ];
   }
@@ -79,7 +79,10 @@ export function deadLettersPage({parameters, live}) {
   return {
     title: 'Dead letters',
     view: () => [
-      heading('Dead letters', {about: 'Messages that a subscriber rejected, or that failed too often. Redrive them once you have fixed the cause.', actions: query.store && allHosts().length === 0 && actions()}),
+      heading('Dead letters', {
+        about: 'Messages that a subscriber rejected, or that failed too often. Retry them once you have fixed the cause.',
+        actions: query.store && allHosts().length === 0 && actions(),
+      }),
       allHosts().length > 0 && [queues(), query.store && h('div.heading', h('h2', 'In stores'), h('div.row', actions()))],
       loaded(stores, names => !query.store
         ? allHosts().length === 0 && card({}, empty('No dead-letter stores', ['Give a durable the key ', h('code', 'dead_letter'), ' in the ', h('a', {href: href('realm')}, 'realm editor'), '.']))
@@ -94,7 +97,7 @@ const columns = store => [
   {title: 'Reason', kind: 'text', cell: l => [h('span.excerpt', l.error ? `${l.reason}: ${l.error}` : l.reason), h('small', format.count(l.deliveries, 'failed delivery', 'failed deliveries'))]},
   {title: 'Content', kind: 'text', cell: l => excerpt(l.message)},
   {title: 'Actions', kind: 'actions', cell: l => h('div.row',
-    action('Redrive', () => redrive(store, {ids: [l.id]}), {looks: 'small', about: `dead letter ${format.messageID(l.id)}`}),
+    action('Retry', () => retry(store, {ids: [l.id]}), {looks: 'small', about: `dead letter ${format.messageID(l.id)}`}),
     action('Delete', () => purge(store, {ids: [l.id]}), {looks: 'small danger', about: `dead letter ${format.messageID(l.id)}`}))},
 ];
 
@@ -117,25 +120,25 @@ async function counted(store, verb, selection) {
   return {letters, selection: {...selection, until_id: until}};
 }
 
-async function redrive(store, wanted) {
+async function retry(store, wanted) {
   const {letters, selection} = await counted(store, 'redrive', wanted);
   if (letters === 0) return;
   ask({
-    title: `Redrive ${format.count(letters, 'dead letter')}?`,
+    title: `Retry ${format.count(letters, 'dead letter')}?`,
     body: () => [
       h('p', 'Each dead letter returns to the durable that it came from, and to no other. Its deliveries are counted from the beginning.'),
       field('Publish to this endpoint instead', {name: 'endpoint', hint: 'Optional. All durables of its store then get the messages.'}),
     ],
-    confirm: 'Redrive',
+    confirm: 'Retry',
     async run({endpoint}, call, progress) {
       const {letters: sent, lost} = await api.post(route(store) + '/redrive', {...selection, endpoint}, {...call, progress});
-      if (!lost?.length) return `Redrove ${format.count(sent, 'dead letter')}.`;
+      if (!lost?.length) return `Retried ${format.count(sent, 'dead letter')}.`;
       return {
-        title: `Redrove ${format.count(sent, 'dead letter')}`,
+        title: `Retried ${format.count(sent, 'dead letter')}`,
         body: () => banner('warning', 'Some dead letters stay',
           h('ul', lost.map(origin => h('li', `${format.count(origin.letters, 'dead letter')} from ${origin.durable} of ${origin.store}`))),
           h('p', endpoint ? 'No durable at that endpoint wants them.'
-            : 'Their durable no longer exists, or keeps only the newest message of each key. Redrive them to an endpoint.')),
+            : 'Their durable no longer exists, or keeps only the newest message of each key. Retry them, and give an endpoint.')),
       };
     },
   });

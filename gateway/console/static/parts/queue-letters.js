@@ -58,11 +58,11 @@ export function waitingCard(host, queue, pages) {
     pages.footer(rows.length));
 }
 
+// A dead letter has only one of these states. The notice letters-sent would count it again, at the queue in which it died.
 const STATES = {
   'letters-wait': ['warning', 'Waiting', 'They died here, and wait for room or for a route.'],
   'dead-letters': ['info', 'Parked', 'This queue gets the dead letters of others.'],
   'letters-dropped': ['bad', 'Dropped', 'They died here, and had no route.'],
-  'letters-sent': ['plain', 'Sent so far', 'They died here. The page of the queue says where they go.'],
 };
 
 // Waiting dead letters may outlast their queue, so their button leads to their durable.
@@ -87,7 +87,8 @@ export function lettersOfQueues(live) {
   return () => loaded(list, data => [warnings(data.warnings), card({title: 'In queues'},
     table({
       label: 'Dead letters in queues', rows: data.notices, key: n => JSON.stringify([n.vhost, n.queue, n.kind, n.stored_as]), columns,
-      empty: data.warnings.length > 0 ? empty('None seen', 'Some may exist.') : empty('No dead letters in queues', 'The page of a queue says where its dead letters go.'),
+      empty: data.warnings.length > 0 ? empty('None seen', 'Some may exist.')
+        : empty('No dead letters are parked or waiting', 'The page of a queue says how many messages have died there, and where they go.'),
     }),
     pages.footer(data.total))]);
 }
