@@ -3,10 +3,12 @@ package console
 import (
 	"net/http"
 	"regexp"
+	"strings"
 	"testing"
 
 	"github.com/perdure/perdure/internal/amqp/deadletter"
 	"github.com/perdure/perdure/internal/amqp/queuename"
+	"github.com/perdure/perdure/internal/amqp/storename"
 )
 
 // patternOf returns a regular expression that lib/vhosts.js declares.
@@ -43,5 +45,14 @@ func TestPagesReadNamesAsServersDo(t *testing.T) {
 		if _, want := deadletter.Parse(durable); buffer.MatchString(durable) != want {
 			t.Errorf("lib/vhosts.js takes %q for a dead-letter buffer: %v, want %v", durable, !want, want)
 		}
+	}
+}
+
+func TestPagesFindAllInnerStores(t *testing.T) {
+	script := fetch(http.MethodGet, "/lib/vhosts.js", nil).Body.String()
+	found := regexp.MustCompile(`const INNER_PREFIX = '(.*)';`).FindStringSubmatch(script)
+	_, topology, letters := storename.Of("shop")
+	if found == nil || !strings.HasPrefix(topology, found[1]) || !strings.HasPrefix(letters, found[1]) {
+		t.Errorf("lib/vhosts.js has %q, which must begin %s and %s", found, topology, letters)
 	}
 }

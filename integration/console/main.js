@@ -29,7 +29,7 @@ const STEPS = [
   clusters.suspendSaveResume, clusters.backUp, clusters.scheduledBackups, clusters.moveLeader, clusters.links,
   failures.leaderIsKilled, failures.ownServerIsKilled,
   clusters.sites, clusters.afterPromotion, stores.endpoints, stores.manyStores, amqp, policies,
-  queues.findAndRetry, queues.waitingLetters, queues.routesAndExport, queues.argumentsAsBadges,
+  queues.findAndRetry, queues.waitingLetters, queues.routesAndExport, queues.argumentsAsBadges, queues.overviewCountsOnlyMessages,
   security.loginAndPermissions,
 ];
 

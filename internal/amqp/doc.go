@@ -37,5 +37,6 @@
 //	routing     the queues that the bindings choose for a message
 //	wire        the encoding of tables and properties, and of the frames around them
 //
-// The console cannot import Go, so its file lib/vhosts.js has two patterns for the names of durables. A test compares them with these packages.
+// The console cannot import Go, so its file lib/vhosts.js has two patterns for the names of durables, and the prefix of the inner stores.
+// Tests compare them with these packages.
 package amqp

@@ -207,3 +207,31 @@ export async function argumentsAsBadges(user, servers) {
   assert.equal(await row('bills').getByText('max 500').getAttribute('title'), 'x-max-length: 500 (policy)');
   await user.look('queues-arguments');
 }
+
+export async function overviewCountsOnlyMessages(user, servers) {
+  await servers.kill('traffic');
+  const worker = await connect(user, servers);
+  worker.queue('counted');
+  worker.publish('', 'counted', 'one');
+  await has(servers, 'counted', 'ready', 1);
+  worker.close();
+
+  await user.open('Overview');
+  await until('the overview to count the messages of the stores that the console lists', async () => {
+    const {stores} = await servers.json('store', 'ls');
+    assert.ok(stores.find(store => store.name === 'amqp-topology').messages > 0);
+    const sum = stores.filter(store => !store.name.startsWith('amqp-')).reduce((n, store) => n + store.messages, 0);
+    return (await user.page.locator('.tile').filter({hasText: 'Stored'}).innerText()).includes(`in ${sum.toLocaleString('en-US')} message`);
+  });
+  await user.look('overview-counts');
+  await user.open('Clusters');
+  await user.see('Messages and inner records', user.region('Scheduled backups of the realm'));
+
+  // Without the notices of queues, the overview falls back on those of their durables.
+  const notice = {kind: 'no-subscriber', store: 'amqp', durable: (await queueOf(servers, 'counted')).stored_as, messages: 1, age: 0};
+  await user.page.route('**/api/v1/health*', route => route.fulfill({json: {attention: [], clusters: [], notices: [notice]}}));
+  await user.page.route('**/api/v1/amqp/notices*', route => route.fulfill({json: {notices: [], total: 0, warnings: ['no server answers']}}));
+  await user.open('Overview');
+  await user.see('The durable counted of amqp has 1 due message');
+  await user.page.unrouteAll();
+}

@@ -6,6 +6,9 @@ import {session} from './state.js';
 const QUEUE = /^(%5F)?(.*)#[a-z\d]{10,11}-[a-z\d]+$/s;
 const BUFFER = /^(letters:[^#]*|amq\.delayed)$/;
 
+/** A search for this text finds all inner stores, and perhaps others. */
+export const INNER_PREFIX = 'amqp-';
+
 export const allHosts = () => session.data?.vhosts ?? [];
 
 /** Without a name, it returns the virtual host that the API chooses: /, or else the first one. */

@@ -5,6 +5,7 @@ import {h} from '../lib/dom.js';
 import * as format from '../lib/format.js';
 import {remember} from '../lib/route.js';
 import {cannotAdminister, cannotAdministerAll, cannotWriteRealm, session, status} from '../lib/state.js';
+import {allHosts} from '../lib/vhosts.js';
 import {action, ask, done} from '../parts/dialog.js';
 import {loaded} from '../parts/problem.js';
 import {clusterBadges, leaderOf, runs, serviceState, serviceTone, standbyLag} from '../parts/states.js';
@@ -146,7 +147,8 @@ function scheduleCard({place, every_seconds: every, keep, running, last_good: go
     h('div.padded.stack',
       failure && banner('bad', `The last attempt of ${session.data.server} has failed`, h('p', format.sentence(failure))),
       facts(['Last good backup', good ? format.dateTime(good.made) : 'none yet'], ['Size', good && format.bytes(good.bytes)],
-        ['Messages', good && format.number(good.messages)], ['Interval', format.duration(every)], ['Backups to keep', keep || 'all'],
+        [allHosts().length > 0 ? 'Messages and inner records' : 'Messages', good && format.number(good.messages)],
+        ['Interval', format.duration(every)], ['Backups to keep', keep || 'all'],
         good ? ['Folder', h('code', good.dir), 'long'] : ['Place', h('code', place), 'long'])));
 }
 

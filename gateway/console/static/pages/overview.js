@@ -6,7 +6,7 @@ import * as format from '../lib/format.js';
 import {QueueRates} from '../lib/queue-flow.js';
 import {href} from '../lib/route.js';
 import {session, status, unreachable} from '../lib/state.js';
-import {allHosts, hostNamed, hostOf} from '../lib/vhosts.js';
+import {INNER_PREFIX, allHosts, hostNamed, hostOf, isInner, plainName} from '../lib/vhosts.js';
 import {noticeText, queueColumns} from '../parts/amqp.js';
 import {loaded} from '../parts/problem.js';
 import {charts, watch} from '../parts/realm-charts.js';
@@ -23,6 +23,7 @@ export function overviewPage({live}) {
   const amqp = (route, parameters) => live(async () => allHosts().length > 0 ? api.peek(route, parameters) : undefined, 3000);
   const ofQueues = amqp('/amqp/notices', {kinds: 'stuck,no-consumer,letters-wait,dead-letters', limit: MOST_PROBLEMS});
   const [queues, rates] = [amqp('/amqp/queues', {sort: '-ready', detail: true, limit: MOST_QUEUES}), new QueueRates()];
+  const innerStores = amqp('/stores', {search: INNER_PREFIX});
   const samples = watch(live);
   const [serverPages, clusterPages, sitePages, linkPages] = [10, 10, 10, 5].map(size => new Pages(size));
   return {
@@ -31,7 +32,7 @@ export function overviewPage({live}) {
       heading('Overview'),
       loaded(status, realm => [
         h('div', {role: 'status'}, verdict(realm, health, ofQueues)),
-        figures(samples.newest?.values ?? {}, realm.links ?? []),
+        figures(withoutInner(samples.newest?.values ?? {}, innerStores), realm.links ?? []),
         !queues.error && longestQueues(queues, rates),
         sites(realm, sitePages),
         haltedLinks(realm, linkPages),
@@ -111,10 +112,18 @@ function noticeItems({notices, more}) {
     const time = format.duration(Math.floor(age / 1e9));
     return h('li', h('p', kind === 'dead-letters'
       ? ['The store ', h('b', store), ' holds ', h('a', {href: href('dead-letters', {store})}, format.count(messages, 'dead letter')), `. The newest arrived ${time} ago.`]
-      : ['The durable ', h('a', {href: href('durable', {store, name: durable})}, durable), ' of ', h('b', store), ` has ${format.count(messages, 'due message')} and no subscriber.`,
-        age > 0 && ` The oldest has waited ${time}.`]));
+      : ['The durable ', h('a', {href: href('durable', {store, name: durable})}, plainName(store, durable)), ' of ', h('b', store),
+        ` has ${format.count(messages, 'due message')} and no subscriber.`, age > 0 && ` The oldest has waited ${time}.`]));
   });
   return hidden > 0 ? [...items, h('li', h('p', `And ${format.number(hidden)} more. See `, h('a', {href: href('durables')}, 'all durables'), '.'))] : items;
+}
+
+// The sums of the servers include the records of inner stores. The two answers are from different moments, so a difference can be negative.
+function withoutInner(total, list) {
+  if (allHosts().length === 0) return total;
+  const stores = !list.error && list.data?.stores.filter(store => isInner(store.name));
+  const outer = key => stores && total[key] != null ? Math.max(stores.reduce((rest, store) => rest - store[key], total[key]), 0) : null;
+  return {...total, messages: outer('messages'), bytes: outer('bytes')};
 }
 
 // The backlog of links is not in that of durables. The charts lack it too, so the tile names it apart.
