@@ -71,6 +71,8 @@ func testDeletionRefusesOnlyTheKeysOfOldPackages(t *testing.T) {
 		v.With("Idempotency-Key", key).Do("DELETE "+work, nil)
 	}
 	for _, key := range []string{uuid, "0123456789abcdef0123456789abcdef", "q83vEjRWeJCrze8SNFZ4+/Cr"} {
-		v.With("Idempotency-Key", key).Ask("DELETE "+work+"?timeout=8000ms", nil).Refused(400, "INVALID_ARGUMENT", "proxy")
+		v.With("Idempotency-Key", key).Ask("DELETE "+work+"?timeout=8000ms", nil).Refused(400, "INVALID_ARGUMENT", "add a prefix such as delete-")
+		v.Do("PUT "+work, nil).Has("created", "true")
+		v.With("Idempotency-Key", "delete-"+key).Do("DELETE "+work+"?timeout=8000ms", nil)
 	}
 }

@@ -120,8 +120,9 @@ func deleteDurable(ctx context.Context, c *call) (any, error) {
 	case key == "":
 		return done{}, c.own.Admin().Unsubscribe(ctx, c.endpoint, c.name("durable"))
 	case keyOfOldPackage.MatchString(key) && (c.Has("timeout") || !bareUUID.MatchString(key)):
-		return nil, httpjson.Invalid("this Idempotency-Key looks like that of a package of 0.3.0 which deletes a key of a map, " +
-			"so a proxy may have changed the path; upgrade the package, or give a key of another form, such as a UUID with hyphens")
+		return nil, httpjson.Invalid("nothing was deleted: add a prefix such as delete- to this Idempotency-Key, or give a UUID with hyphens. " +
+			"This route refuses keys of this form, because the packages of 0.3.0 send them to delete a key of a map, " +
+			"and a proxy that decodes paths can send such a request here")
 	}
 	return done{}, c.own.Admin().UnsubscribeOnce(ctx, key, c.endpoint, c.name("durable"))
 }
