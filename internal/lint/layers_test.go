@@ -135,7 +135,7 @@ var layers = []layer{
 	// The command line. The kit comes first, then the groups of commands.
 	{"cmd/perdure/internal/contexts", of("client", "realm", "internal/usertext", "internal/wholefile")},
 	{"cmd/perdure/internal/cli", of("internal/wholefile", "internal/version", "cmd/perdure/internal/contexts", "store/statefile", "realm", "client", "message", "api/perdure/v1", "internal/fleet", "internal/usertext", "internal/certs",
-		"internal/amqp/queuename", "internal/amqp/storename")},
+		"internal/amqp/queuename", "internal/amqp/deadletter", "internal/amqp/storename")},
 	{"cmd/perdure/internal/tlscmd", of("cmd/perdure/internal/cli", "internal/certs", "internal/wholefile", "message", "realm", "server",
 		"client/backup/backups")},
 	{"cmd/perdure/internal/usercmd", of("cmd/perdure/internal/cli", "client")},
@@ -151,7 +151,7 @@ var layers = []layer{
 	{"cmd/perdure/internal/amqpcmd", of("cmd/perdure/internal/cli", "client", "realm", "gateway/amqp/amqpview", "internal/usertext",
 		"gateway/amqp/rabbit", "gateway/amqp", "gateway/amqp/amqptool", "message", "internal/amqp/queuename", "internal/amqp/deadletter")},
 	{"cmd/perdure/internal/contextcmd", of("cmd/perdure/internal/cli", "cmd/perdure/internal/contexts", "client")},
-	{"cmd/perdure/internal/topcmd", of("cmd/perdure/internal/cli", "client", "internal/usertext", "internal/amqp/queuename", "internal/amqp/deadletter", "internal/amqp/storename")},
+	{"cmd/perdure/internal/topcmd", of("cmd/perdure/internal/cli", "client", "internal/usertext", "internal/amqp/storename")},
 	{"cmd/perdure/internal/opscmd", of("internal/findings", "cmd/perdure/internal/cli", "client", "server", "realm", "api/perdure/v1", "client/backup/backups", "internal/certs", "internal/loglevel", "cmd/perdure/internal/reasons", "internal/usertext",
 		"internal/amqp/deadletter", "internal/amqp/queuename")},
 	{"examples/...", of("client", "message", "internal/fleet")},

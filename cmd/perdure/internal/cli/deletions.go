@@ -96,5 +96,10 @@ func (d Deletion) Effect() string {
 	if d.Messages > 0 && topologyPath.MatchString(d.Path) {
 		return "deletes all queues, exchanges and bindings of its virtual host"
 	}
+	_, store, _ := strings.Cut(strings.TrimSuffix(d.Path, "]"), "].stores[")
+	d.Dynamic = slices.Clone(d.Dynamic)
+	for i := range d.Dynamic {
+		d.Dynamic[i].Name, _ = PlainDurable(store, d.Dynamic[i].Name)
+	}
 	return d.String()
 }

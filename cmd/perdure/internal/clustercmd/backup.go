@@ -51,7 +51,8 @@ func BackupCommand(p *cli.Program) *cobra.Command {
 		if *keep < 0 || *keep == 0 && cmd.Flags().Changed("keep-last") {
 			return cli.Usagef(cmd, "--keep-last %d: it must be at least 1", *keep)
 		}
-		place, err := PlacesOf(p, cmd, conn).open(args[0])
+		places := PlacesOf(p, cmd, conn)
+		place, err := places.open(args[0])
 		if err != nil {
 			return err
 		}
@@ -89,7 +90,8 @@ func BackupCommand(p *cli.Program) *cobra.Command {
 					fmt.Fprintln(p.Stderr, "perdure: warning: "+usertext.Shown(warning.Error()))
 				}
 			}
-			if err := printBackup(p, "backed up", BackupResult{Dir: made.Dir, Manifest: made.Manifest, Deleted: made.Deleted}, *output); err != nil {
+			result := BackupResult{Dir: made.Dir, Manifest: made.Manifest, Deleted: made.Deleted, messages: places.messagesIn(made.Dir)}
+			if err := printBackup(p, "backed up", result, *output); err != nil {
 				return err
 			}
 		}
@@ -133,15 +135,9 @@ func backupListCommand(p *cli.Program) *cobra.Command {
 			return backupFailure(err)
 		}
 		list := BackupList{Backups: append([]*backups.Entry{}, found...)}
-		var rows [][]any
 		var unread []string // newer than the last good one
 		summary := args[0] + " holds no good backup"
 		for _, e := range found {
-			made := "-"
-			if !e.Made.IsZero() {
-				made = e.Made.UTC().Format(time.RFC3339)
-			}
-			rows = append(rows, []any{e.Name, string(e.State), made, e.Realm, cli.BytesText(e.Bytes), cli.Grouped(e.Messages)})
 			if e.State == backups.Good {
 				list.LastGood, summary, unread = e.Name, "the last good backup is "+e.Dir, nil
 			} else if e.State == backups.Unreadable {
@@ -149,14 +145,7 @@ func backupListCommand(p *cli.Program) *cobra.Command {
 			}
 		}
 		if err := p.Print(*output, list, func(w io.Writer) {
-			if len(rows) > 0 {
-				cli.PrintTable(w, []string{"name", "state", "made", "realm", "size", "messages"}, rows)
-			}
-			for _, e := range found {
-				if e.Why != "" {
-					fmt.Fprintln(w, usertext.Shown(e.Name+": "+e.Why))
-				}
-			}
+			printBackups(cmd.Context(), w, found)
 			if len(unread) == 0 {
 				fmt.Fprintln(w, usertext.Shown(summary))
 			}
@@ -166,6 +155,26 @@ func backupListCommand(p *cli.Program) *cobra.Command {
 		return cli.Incomplete("the last good backup is not known, because these cannot be read", unread)
 	}
 	return cmd
+}
+
+// printBackups prints a table of backups, and what is wrong with them.
+func printBackups(ctx context.Context, w io.Writer, found []*backups.Entry) {
+	var rows [][]any
+	for _, e := range found {
+		made := "-"
+		if !e.Made.IsZero() {
+			made = e.Made.UTC().Format(time.RFC3339)
+		}
+		rows = append(rows, []any{e.Name, string(e.State), made, e.Realm, cli.BytesText(e.Bytes), messagesOfBackup(ctx, e)})
+	}
+	if len(rows) > 0 {
+		cli.PrintTable(w, []string{"name", "state", "made", "realm", "size", "messages"}, rows)
+	}
+	for _, e := range found {
+		if e.Why != "" {
+			fmt.Fprintln(w, usertext.Shown(e.Name+": "+e.Why))
+		}
+	}
 }
 
 // backupFailure adds the command line's reason to an error of package backup.
@@ -204,6 +213,8 @@ type BackupResult struct {
 	Left    []string `json:"left_as_is,omitempty"`
 	Servers []string `json:"servers,omitempty"` // that a restoration needs; only of restore --check
 	Deleted []string `json:"deleted,omitempty"` // the older backups of a series
+
+	messages func(backup.Cluster) string // only in the table
 }
 
 // printBackup prints the clusters that were backed up or restored.
@@ -212,7 +223,8 @@ func printBackup(p *cli.Program, what string, r BackupResult, output cli.Format)
 	return p.Print(output, r, func(w io.Writer) {
 		var rows [][]any
 		for _, c := range m.Clusters {
-			rows = append(rows, []any{c.Name, c.File.Name, cli.BytesText(c.Bytes), cli.Grouped(c.Messages), cli.Grouped(c.Applied), c.StateHash[:min(16, len(c.StateHash))]})
+			hash := c.StateHash[:min(16, len(c.StateHash))]
+			rows = append(rows, []any{c.Name, c.File.Name, cli.BytesText(c.Bytes), r.messages(c), cli.Grouped(c.Applied), hash})
 		}
 		if len(rows) > 0 {
 			cli.PrintTable(w, []string{"cluster", "file", "size", "messages", "entry", "state hash"}, rows)

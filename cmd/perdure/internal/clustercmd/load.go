@@ -12,6 +12,7 @@ import (
 	"github.com/perdure/perdure/client"
 	"github.com/perdure/perdure/client/backup/backups"
 	"github.com/perdure/perdure/cmd/perdure/internal/cli"
+	"github.com/perdure/perdure/internal/amqp/storename"
 )
 
 // loadOptions are the flags and the file of `cluster load` and `cluster restore`.
@@ -281,7 +282,9 @@ func printLoaded(p *cli.Program, v LoadedView, o *loadOptions, output cli.Format
 	}
 	return p.Print(output, v, func(w io.Writer) {
 		var rows [][]any
-		for _, s := range v.Stores {
+		var messages uint64
+		for _, s := range storename.WithoutInner(v.Stores, func(s LoadedStore) string { return s.Name }) {
+			messages += s.Messages
 			rows = append(rows, []any{cli.Cell(s.From), cli.Cell(s.Name), cli.Grouped(s.Messages), cli.Grouped(s.Durables), cli.Grouped(s.Pending)})
 		}
 		cli.PrintTable(w, []string{"saved", "store", "messages", "durables", "pending"}, rows)
@@ -292,7 +295,7 @@ func printLoaded(p *cli.Program, v LoadedView, o *loadOptions, output cli.Format
 		case !v.Suspended:
 			what = "loaded, and resumed"
 		}
-		fmt.Fprintf(w, "cluster %s: %s in %s %s\n", cli.Cell(v.Cluster), cli.CountOf(v.Messages, "message"), cli.BytesText(v.Bytes), what)
+		fmt.Fprintf(w, "cluster %s: %s in %s %s\n", cli.Cell(v.Cluster), cli.CountOf(messages, "message"), cli.BytesText(v.Bytes), what)
 		if v.Renamed != "" {
 			fmt.Fprintf(w, "the file on server %s is now %s\n", cli.Cell(o.source.server), v.Renamed)
 		}

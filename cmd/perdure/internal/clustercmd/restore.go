@@ -70,13 +70,14 @@ func RestoreCommand(p *cli.Program) *cobra.Command {
 		if err := verifyChoice(cmd.Context(), p, place, b, !*check); err != nil { // find damage before waiting for servers
 			return backupFailure(err)
 		}
-		dir := b.Dir
+		result := BackupResult{Dir: b.Dir, Manifest: b.Manifest}
+		result.messages = func(c backup.Cluster) string { return messagesText(cmd.Context(), b.File(c).Open) }
 		needed, err := b.Servers(backup.WithServerMap(servers))
 		if err != nil {
 			return backupFailure(err)
 		}
 		if *check {
-			if err := printChecked(p, dir, b.Manifest, needed, *output); err != nil {
+			if err := printChecked(p, result, needed, *output); err != nil {
 				return err
 			}
 			gaps := b.Manifest.Gaps()
@@ -85,15 +86,14 @@ func RestoreCommand(p *cli.Program) *cobra.Command {
 			}
 			return cli.Incomplete("the backup is not complete", gaps)
 		}
-		var kept []string
 		notices := backup.WithNotices(func(text string) { fmt.Fprintf(p.Stderr, "perdure: %s\n", text) })
 		if err := conn.Work(cmd.Context(), "restore", func(ctx context.Context, c *client.Client) (err error) {
-			kept, err = b.Restore(ctx, c, backup.WithServerMap(servers), backup.WithProgress(backupMeter(p, "checked")), notices)
+			result.Left, err = b.Restore(ctx, c, backup.WithServerMap(servers), backup.WithProgress(backupMeter(p, "checked")), notices)
 			return err
 		}); err != nil {
 			return choiceFailure(p, place, b, err)
 		}
-		return printBackup(p, "restored", BackupResult{Dir: dir, Manifest: b.Manifest, Left: kept}, *output)
+		return printBackup(p, "restored", result, *output)
 	}
 	return cmd
 }
@@ -110,15 +110,13 @@ func refuseCheckVariable(p *cli.Program, cmd *cobra.Command) error {
 }
 
 // printChecked prints the result of --check.
-func printChecked(p *cli.Program, dir string, m *backup.Manifest, servers []string, output cli.Format) error {
-	if output == cli.FormatJSON {
-		return p.WriteJSON(p.Stdout, BackupResult{Dir: dir, Manifest: m, Servers: servers})
-	}
+func printChecked(p *cli.Program, result BackupResult, servers []string, output cli.Format) error {
+	result.Servers = servers
 	what := "can be restored"
 	if len(servers) > 0 {
 		what += " to " + cli.Cell(strings.Join(servers, ", "))
 	}
-	return printBackup(p, what, BackupResult{Dir: dir, Manifest: m}, output)
+	return printBackup(p, what, result, output)
 }
 
 // choiceFailure is RestoreFailure for a backup that the command may have chosen.

@@ -45,7 +45,7 @@ func chooseBackup(ctx context.Context, p *cli.Program, place *backups.Place, new
 			rows = append(rows, []any{e.Name, ageOfBackup(e), "-", "-", string(e.State)})
 		}
 		for _, c := range e.Copies() {
-			rows = append(rows, []any{e.Name, ageOfBackup(e), c.Name, cli.Grouped(c.Messages), stateOfCopy(c)})
+			rows = append(rows, []any{e.Name, ageOfBackup(e), c.Name, messagesText(ctx, c.Open), stateOfCopy(c)})
 		}
 		for _, c := range e.Missing() {
 			rows = append(rows, []any{e.Name, ageOfBackup(e), c.Name, "-", "missing"})

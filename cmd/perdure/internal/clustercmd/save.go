@@ -159,6 +159,8 @@ type SavedFile struct {
 	Messages  uint64 `json:"messages"`
 	Pending   uint64 `json:"pending"`
 	Doubt     string `json:"doubt,omitempty"` // why the file may lack confirmed messages
+
+	outerMessages, outerPending uint64 // only in the table
 }
 
 func newSavedFile(s *client.SavedState) (SavedFile, error) {
@@ -167,9 +169,11 @@ func newSavedFile(s *client.SavedState) (SavedFile, error) {
 		return SavedFile{}, fmt.Errorf("the manifest that server %s sent: %w", s.Server, err)
 	}
 	_, messages, _, pending := m.Totals()
+	_, outerMessages, _, outerPending := outerSummary(&m).Totals()
 	return SavedFile{
 		Server: s.Server, Service: s.Service, File: s.File, Bytes: s.Bytes, SHA256: hex.EncodeToString(s.SHA256),
 		Applied: m.Applied, StateHash: m.StateHash, Stores: len(m.Stores), Messages: messages, Pending: pending, Doubt: s.Doubt,
+		outerMessages: outerMessages, outerPending: outerPending,
 	}, nil
 }
 
@@ -182,7 +186,10 @@ func printSaved(p *cli.Program, v SavedView, output cli.Format) error {
 		}
 		var rows [][]any
 		for _, f := range v.Files {
-			row := []any{cli.Cell(f.Server), cli.Cell(f.Service), f.File, cli.BytesText(f.Bytes), cli.Grouped(f.Messages), cli.Grouped(f.Pending), cli.Grouped(f.Applied), f.StateHash[:min(16, len(f.StateHash))]}
+			row := []any{
+				cli.Cell(f.Server), cli.Cell(f.Service), f.File, cli.BytesText(f.Bytes), cli.Grouped(f.outerMessages), cli.Grouped(f.outerPending),
+				cli.Grouped(f.Applied), f.StateHash[:min(16, len(f.StateHash))],
+			}
 			if several || v.Cluster == "" {
 				row = slices.Insert(row, 0, any(cli.Cell(f.Cluster)))
 			}

@@ -108,9 +108,11 @@ func stateVerifyCommand(p *cli.Program) *cobra.Command {
 			Valid: true, StateHash: m.StateHash, Totals: totals,
 			Stores: len(m.Stores), Batches: batches, Messages: messages, Bytes: bytes, Pending: pending,
 		}
+		outer := outerSummary(m)
+		batches, messages, bytes, pending = outer.Totals()
 		return p.Printf(*output, verified, "%s: valid: %s, %s messages in %s batches of %s, %s pending, %s in %s; state hash %s\n",
-			usertext.Shown(args[0]), cli.CountOf(len(m.Stores), "store"), cli.Grouped(messages), cli.Grouped(batches), cli.BytesText(bytes), cli.Grouped(pending),
-			cli.BytesText(uint64(totals.Size)), cli.CountOf(int(totals.Blocks), "block"), m.StateHash)
+			usertext.Shown(args[0]), cli.CountOf(len(outer.Stores), "store"), cli.Grouped(messages), cli.Grouped(batches), cli.BytesText(bytes),
+			cli.Grouped(pending), cli.BytesText(uint64(totals.Size)), cli.CountOf(int(totals.Blocks), "block"), m.StateHash)
 	}
 	return cmd
 }

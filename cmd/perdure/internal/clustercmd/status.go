@@ -239,6 +239,7 @@ func printServices(l *layout, services []ServiceStatusView, led bool) {
 
 func printStores(l *layout, stores []StoreStatusView) {
 	var rows [][]any
+	var paused []string
 	for _, s := range stores {
 		cells := []any{cli.Cell(s.Name), cli.Grouped(s.Messages), cli.BytesText(s.Bytes), idsText(s.Messages, s.FirstID, s.LastID)}
 		if len(s.Durables) == 0 {
@@ -248,7 +249,14 @@ func printStores(l *layout, stores []StoreStatusView) {
 			if i > 0 {
 				cells = []any{"", "", "", ""}
 			}
-			rows = append(rows, append(cells[:4:4], cli.Cell(d.Name), typeText(&d), cli.PendingText(d.Pending, d.Delayed), cli.Grouped(d.Unacked), cli.Grouped(d.Subscribers), cli.Cell(d.matcher)))
+			if name, kind := cli.PlainDurable(s.Name, d.Name); kind != "" {
+				d.Name, d.Type, d.matcher = name, kind, ""
+			}
+			if d.Paused {
+				paused = append(paused, fmt.Sprintf("durable %s of store %s is paused", cli.Cell(d.Name), cli.Cell(s.Name)))
+			}
+			rows = append(rows, append(cells[:4:4], cli.Cell(d.Name), typeText(&d), cli.PendingText(d.Pending, d.Delayed),
+				cli.Grouped(d.Unacked), cli.Grouped(d.Subscribers), cli.Cell(d.matcher)))
 		}
 	}
 	l.say("")
@@ -258,11 +266,9 @@ func printStores(l *layout, stores []StoreStatusView) {
 		{Title: "subscribers", Spare: 3}, {Title: "matcher", Elastic: true, Spare: 5},
 	}, rows)
 	// A paused durable must not look like one that works, also without the column for the type.
-	for _, s := range stores {
-		for _, d := range s.Durables {
-			if d.Paused && slices.Contains(l.omitted, "type") {
-				l.say("durable %s of store %s is paused", cli.Cell(d.Name), cli.Cell(s.Name))
-			}
+	if slices.Contains(l.omitted, "type") {
+		for _, text := range paused {
+			l.say("%s", text)
 		}
 	}
 }

@@ -253,8 +253,8 @@ func (b *board) storeLines(width int, now time.Time) []string {
 		case width == 0:
 			cells = append(cells, r.name)
 		case r.store == nil:
-			r.name, kind = forPeople(s.name, r.name, kind)
-			cells[0] = "  " + r.name
+			name, plainKind := cli.PlainDurable(s.name, r.name)
+			cells[0], kind = "  "+name, cmp.Or(plainKind, kind)
 		}
 		for _, c := range columns[1:] {
 			cells = append(cells, c.cell(r))
