@@ -24,6 +24,7 @@ func TestAliases(t *testing.T) {
 		{"sub", "type", "kind", "PERDURE_TYPE", "PERDURE_KIND", "shared", "map"},
 		{"events", "count", "limit", "PERDURE_COUNT", "PERDURE_LIMIT", "5", "6"},
 		{"store export", "match", "matcher", "PERDURE_MATCH", "PERDURE_MATCHER", "{}", `{"a":1}`},
+		{"restore", "check", "dry-run", "PERDURE_RESTORE_CHECK", "PERDURE_RESTORE_DRY_RUN", "true", "false"},
 		{"cluster save", "file", "output", "PERDURE_SAVE_FILE", "PERDURE_SAVE_OUTPUT", "a", "b"},
 	} {
 		check := func(want string, environ []string, args ...string) {

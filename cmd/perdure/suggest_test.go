@@ -12,7 +12,7 @@ import (
 func TestSuggestions(t *testing.T) {
 	for typed, want := range map[string]string{
 		"statsu":                `did you mean "status"? See perdure --help`,
-		"publish default hi":    `did you mean "pub"?`,
+		"store create orders":   `did you mean "perdure endpoint create"?`,
 		"subscribe default":     `did you mean "sub"?`,
 		"apply realm.yaml":      `did you mean "realm apply"?`,
 		"export main":           `did you mean "amqp export" or "state export" or "store export"?`,

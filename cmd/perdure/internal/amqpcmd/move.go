@@ -19,8 +19,9 @@ import (
 func moveCommand(p *cli.Program) *cobra.Command {
 	var vhost string
 	cmd := &cobra.Command{
-		Use:   "move QUEUE [TARGET]",
-		Short: "Retry dead letters, or move messages to another queue",
+		Use:     "move QUEUE [TARGET]",
+		Aliases: []string{"redrive"},
+		Short:   "Retry dead letters, or move messages to another queue",
 		Long: "Moves the messages of QUEUE to the end of the queue TARGET. Without TARGET, each dead letter returns to the\n" +
 			"queue in which it died last. The command counts the messages, asks, and spares those that arrive later.\n\n" +
 			"Each message is in exactly one queue at all times, also if the command or a server dies. A message stays\n" +

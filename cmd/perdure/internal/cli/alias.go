@@ -15,6 +15,7 @@ var synonyms = map[string][]string{
 	"create": {"add"},
 	"delete": {"remove", "rm"},
 	"browse": {"peek"},
+	"pub":    {"publish"},
 }
 
 // Alias gives a flag another name, on the command line and in the environment. Help does not show

@@ -17,9 +17,18 @@ import (
 const abbreviation = 4
 
 // meantCommands returns the commands below cmd that a mistyped word may mean: a command whose name
-// begins the word, as pub begins publish; else all deeper commands with that name; else the
-// command with the most similar name.
+// begins the word, as sub begins subscribe; else all deeper commands with that name; else the
+// command with the most similar name. Any command comes first whose SuggestFor has the typed words.
 func meantCommands(cmd *cobra.Command, word string) []string {
+	var elsewhere []string
+	EachCommand(cmd.Root(), func(c *cobra.Command) {
+		if slices.Contains(c.SuggestFor, commandName(cmd)+" "+word) {
+			elsewhere = append(elsewhere, c.CommandPath())
+		}
+	})
+	if len(elsewhere) > 0 {
+		return elsewhere
+	}
 	names := verbs(cmd)
 	for _, name := range names {
 		if len(name) >= 3 && strings.HasPrefix(word, name) {

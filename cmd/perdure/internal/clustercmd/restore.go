@@ -42,6 +42,7 @@ func RestoreCommand(p *cli.Program) *cobra.Command {
 		Args: cli.OneArg("DIR"),
 	}
 	check := cmd.Flags().Bool("check", false, "only prove that DIR can be restored; needs no server")
+	cli.Alias(cmd, "check", "dry-run")
 	newest := cmd.Flags().Bool("newest", false, "of a series, take the newest copy of each cluster, also from several backups")
 	pairs := cmd.Flags().StringArray("map-server", nil, "OLD=NEW,...: server NEW gets the services of server OLD; repeatable")
 	conn := cli.ConnectionFlags(cmd)

@@ -70,8 +70,9 @@ func endpointListCommand(p *cli.Program) *cobra.Command {
 
 func endpointCreateCommand(p *cli.Program) *cobra.Command {
 	cmd := &cobra.Command{
-		Use:   "create ENDPOINT",
-		Short: "Create an endpoint, and its store if that is missing",
+		Use:        "create ENDPOINT",
+		SuggestFor: []string{"store create", "store add"},
+		Short:      "Create an endpoint, and its store if that is missing",
 		Long: "Adds an endpoint to the realm definition. Many programs can do that at once. If the endpoint exists already\n" +
 			"with the same properties, nothing changes.",
 		Example: "  perdure endpoint create orders --cluster main   # creates the store orders, too\n" +

@@ -182,22 +182,27 @@ func realmPlanCommand(p *cli.Program) *cobra.Command {
 			return err
 		}
 		return conn.Call(cmd.Context(), "realm plan", func(ctx context.Context, c *client.Client) error {
-			seen, err := planImpact(ctx, c, f)
-			if err != nil {
-				return err
-			}
-			if err := printChanges(p, f.Name, "the plan starts from", seen, *output); err != nil {
-				return err
-			}
-			if *output == cli.FormatTable && seen.refusal(f.Name) != nil {
-				fmt.Fprintln(p.Stderr, "perdure: applying it would delete messages; realm apply refuses that without --allow-delete")
-			}
-			if *output == cli.FormatTable && seen.opens() {
-				fmt.Fprintln(p.Stderr, "perdure: applying it would remove all permissions; realm apply refuses that without --allow-open")
-			}
-			return nil
+			return printPlan(ctx, p, c, f, *output)
 		})
 	})
+}
+
+// printPlan prints what applying a file would change.
+func printPlan(ctx context.Context, p *cli.Program, c *client.Client, f *File, output cli.Format) error {
+	seen, err := planImpact(ctx, c, f)
+	if err != nil {
+		return err
+	}
+	if err := printChanges(p, f.Name, "the plan starts from", seen, output); err != nil {
+		return err
+	}
+	if output == cli.FormatTable && seen.refusal(f.Name) != nil {
+		fmt.Fprintln(p.Stderr, "perdure: applying it would delete messages; realm apply refuses that without --allow-delete")
+	}
+	if output == cli.FormatTable && seen.opens() {
+		fmt.Fprintln(p.Stderr, "perdure: applying it would remove all permissions; realm apply refuses that without --allow-open")
+	}
+	return nil
 }
 
 func realmApplyCommand(p *cli.Program) *cobra.Command {
@@ -223,6 +228,7 @@ func realmApplyCommand(p *cli.Program) *cobra.Command {
 	_ = cmd.RegisterFlagCompletionFunc("expected-revision", completeRevision(p))
 	how := applyFlags(cmd)
 	owner := cli.EditFlags(cmd)
+	dryRun := cmd.Flags().Bool("dry-run", false, "only show the changes, as perdure realm plan does")
 	return conn.Run(func(cmd *cobra.Command, args []string) error {
 		f, err := ReadValid(p, args[0])
 		if err != nil {
@@ -233,6 +239,9 @@ func realmApplyCommand(p *cli.Program) *cobra.Command {
 		}
 		how.edit = owner.ApplyOptions(p)
 		return conn.Call(cmd.Context(), "realm apply", func(ctx context.Context, c *client.Client) error {
+			if *dryRun {
+				return printPlan(ctx, p, c, f, *output)
+			}
 			defer p.Meter(cli.Step{What: "applying " + f.Name, Note: "waiting for the clusters"}).End()
 			applied, err := Apply(ctx, c, f, *how)
 			if err != nil {
