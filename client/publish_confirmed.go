@@ -82,7 +82,7 @@ func (p *Publisher) reportLoss(o *perdurepb.PublishOpened) {
 			c.runs = nil
 		}
 	} else {
-		if len(c.runs) > 0 { // a stream outlasts a load that loses nothing, and then confirms ids from after that fork
+		if len(c.runs) > 0 { // a stream that opens during a load without loss can miss that fork, and confirms ids from after it
 			was.epoch = max(was.epoch, message.ID(c.runs[len(c.runs)-1].last).Epoch())
 		}
 		at := slices.IndexFunc(o.Forks, func(f *perdurepb.Fork) bool { return f.Epoch > uint32(was.epoch) })

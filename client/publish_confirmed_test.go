@@ -1,6 +1,11 @@
 package client
 
-import "testing"
+import (
+	"log/slog"
+	"testing"
+
+	perdurepb "github.com/perdure/perdure/api/perdure/v1"
+)
 
 func TestConfirmedCountsWhatIsCut(t *testing.T) {
 	var c confirmed
@@ -25,5 +30,24 @@ func TestConfirmedCountsWhatIsCut(t *testing.T) {
 		if got := c.cut(step.fork); got != step.want {
 			t.Errorf("a fork at %d cuts off %+v, want %+v", step.fork, got, step.want)
 		}
+	}
+}
+
+// A stream that opens while a load without loss commits has the epoch from before it, and confirms ids from after it.
+func TestIDsFromAfterAForkAreNotLostByIt(t *testing.T) {
+	const after = 1<<48 + 1 // the first id of epoch 1
+	p := &Publisher{c: &Client{events: &events{wake: newWakeUp()}}}
+	p.c.cfg.log = slog.New(slog.DiscardHandler)
+	p.mu.place = storePlace{store: 1, lineage: 7}
+	p.mu.confirmed.add(1, 3)
+	p.mu.confirmed.add(after, 13)
+	forks := []*perdurepb.Fork{{Epoch: 1, LastId: 3}}
+	p.reportLoss(&perdurepb.PublishOpened{StoreId: 1, Lineage: 7, Epoch: 1, Forks: forks})
+	if told := p.c.events.mu.queue; len(told) > 0 {
+		t.Fatalf("the publisher reports %+v", told)
+	}
+	p.reportLoss(&perdurepb.PublishOpened{StoreId: 1, Lineage: 7, Epoch: 2, Forks: append(forks, &perdurepb.Fork{Epoch: 2, LastId: after + 9})})
+	if told := p.c.events.mu.queue; len(told) != 1 || told[0].Lost != 3 {
+		t.Errorf("a later fork has cut off 3 messages, and the publisher reports %+v", told)
 	}
 }
