@@ -58,8 +58,8 @@ const (
 	clientBytes = 64 << 10
 	// connectionBytes is what any idle connection takes.
 	connectionBytes = 25 << 10
-	// heldBytes is what a delivery takes until it is settled, if it was published alone.
-	heldBytes = 500
+	// heldBytes is what a delivery takes until it is settled, here and at a leader on the same server, if it was published alone.
+	heldBytes = 1000
 	// heldShare divides the server's memory limit into the budget of such deliveries.
 	heldShare = 8
 	// heldPause is the time between two looks of a consumer that waits for that budget.
@@ -159,7 +159,7 @@ func (c *connection) countHeld(n int64) {
 // While it is used up, a consumer waits if it holds more than its part of its connection's share. The connections that hold
 // something have equal shares. So each worker gets messages, and the shares shrink as more workers take some.
 //
-// For example, the budget of a server with 256 MiB is 67,108 deliveries. If two consumers hold them all, eight more get about 6,710 each.
+// For example, the budget of a server with 256 MiB is 33,554 deliveries. If two consumers hold them all, eight more get about 3,355 each.
 func (ch *channel) awaitRoomToHold(ctx context.Context, s *subscription) {
 	for ctx.Err() == nil && ch.holdsTooMuch(s) {
 		select {
