@@ -24,6 +24,10 @@ type VirtualHost struct {
 	MaxMessageSize int64
 	QuorumDefaults QuorumDefaults      // 0: QuorumNone if release 0.4.0 was the first to use the virtual host, else QuorumRabbitMQ
 	Compression    message.Compression // of its messages
+
+	// RabbitMQ's management API keeps these. They have no effect.
+	Description string
+	Tags        string // with commas between them
 }
 
 // QuorumDefaults says what a new quorum queue gets without arguments.

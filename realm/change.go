@@ -145,9 +145,11 @@ func CheckServers(r *Realm, registered func(server string) bool) []Problem {
 // matchers with lists or operators, "no-lead" for weight: 0, and "service-durability" for that key of a service.
 // "sites" also stands for standby and standby_log. "refuse" is that value of discard. "queues" stands for the rules
 // that came with it, for own_rules and dead_letter_stores, and for the key template of a durable.
+// "patterns" stands for the four keys of a grant with patterns, for tags, and for the description of a virtual host.
 var LaterKeys = []string{
 	"prefer", "security", "voter", "read_write", "rules", "durability", "audiences", "durables", "subjects", "operators", "links", "no-lead",
 	"service-durability", "sites", "unwanted", "queues", "refuse", "amqp", "many-priorities", "quorum_defaults", "maps", "compression",
+	"patterns",
 }
 
 // Uses returns where a definition has one of [LaterKeys].

@@ -73,8 +73,14 @@ var (
 	subjectsForm  = oneOrMoreForm.since("subjects")
 	backoffForm   = required(itemsOf(decoder.duration), inBrackets(plain[time.Duration]))
 	windowsForm   = scalar(itemsOf(decoder.window), asItems(Window.String), spaced).since("read_write")
-	grantsForm    = scalar(itemsOf(grantKeys.read), asItems(Grant.String), spaced)
+	grantsForm    = shownWhole(listOf(grantKeys, grantKeys.inBraces), spaced)
 )
+
+// shownWhole returns f for a value that a plan shows as one text.
+func shownWhole[V any](f form[V], show func(V) string) form[V] {
+	f.compare = func(d *differ, key string, old, new *V) { d.set(key, show(*old), show(*new)) }
+	return f
+}
 
 // textList returns the form of a list of texts. A plan shows short lists whole, and of long ones the difference.
 func textList(read func(decoder, *[]string) reader) form[[]string] {
@@ -296,6 +302,19 @@ func (d decoder) audiences(value *string) reader {
 			all = append(all, strings.Fields(one)...)
 		})
 		*value = strings.Join(all, " ")
+	}
+}
+
+// tagsForm shows texts with commas between them as a list.
+var tagsForm = required(decoder.tags, func(s string) string { return inBrackets(quote)(tagsOf(s)) }).since("patterns")
+
+func tagsOf(s string) []string { return strings.FieldsFunc(s, func(r rune) bool { return r == ',' }) }
+
+func (d decoder) tags(value *string) reader {
+	return func(n *node, path string) {
+		var all []string
+		d.oneOrMore(&all)(n, path)
+		*value = strings.Join(tagsOf(strings.Join(all, ",")), ",")
 	}
 }
 

@@ -188,6 +188,8 @@ var virtualHostKeys = keyTable[VirtualHost]{
 	keyOf("max_message_size", required(sizeFrom(1), FormatSize), func(v *VirtualHost) *int64 { return &v.MaxMessageSize }),
 	keyOf("quorum_defaults", quorumForm.since("quorum_defaults"), func(v *VirtualHost) *QuorumDefaults { return &v.QuorumDefaults }),
 	keyOf("compression", compressionForm, func(v *VirtualHost) *message.Compression { return &v.Compression }),
+	keyOf("description", textForm.since("patterns"), func(v *VirtualHost) *string { return &v.Description }),
+	keyOf("tags", tagsForm, func(v *VirtualHost) *string { return &v.Tags }),
 }
 
 var securityKeys = keyTable[Security]{
@@ -203,15 +205,20 @@ var roleKeys = keyTable[Role]{
 
 var userKeys = keyTable[User]{
 	keyOf("name", textForm.sinceIf("audiences", func(name string) bool { return strings.HasPrefix(name, "_") }), func(u *User) *string { return &u.Name }),
+	keyOf("tags", tagsForm, func(u *User) *string { return &u.Tags }),
 	keyOf("roles", textsForm, func(u *User) *[]string { return &u.Roles }),
 	keyOf("allow", grantsForm, func(u *User) *[]Grant { return &u.Allow }),
 }
 
 var grantKeys = keyTable[Grant]{
-	keyOf("may", required(itemsOf(oneOf[Permission](permissionWords)), func(may []Permission) string { return bracketed(may, plain) }), func(g *Grant) *[]Permission { return &g.May }),
+	keyOf("may", required(itemsOf(oneOf[Permission](permissionWords)), inBrackets(plain[Permission])), func(g *Grant) *[]Permission { return &g.May }),
 	keyOf("endpoints", textsForm, func(g *Grant) *[]string { return &g.Endpoints }),
 	keyOf("stores", textsForm, func(g *Grant) *[]string { return &g.Stores }),
 	keyOf("clusters", textsForm, func(g *Grant) *[]string { return &g.Clusters }),
+	keyOf("vhost", textForm.since("patterns"), func(g *Grant) *string { return &g.VHost }),
+	keyOf("configure", textForm.since("patterns"), func(g *Grant) *string { return &g.Configure }),
+	keyOf("write", textForm.since("patterns"), func(g *Grant) *string { return &g.Write }),
+	keyOf("read", textForm.since("patterns"), func(g *Grant) *string { return &g.Read }),
 }
 
 var issuerKeys = keyTable[Issuer]{

@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+
+	"github.com/perdure/perdure/internal/amqp/pattern"
 )
 
 // Limits of a security section.
@@ -23,6 +25,8 @@ type Security struct {
 	users map[string]*User // by name; nil before the section is validated
 	roles map[string]*Role
 	inner map[string]string // the stores that only the gateway of a virtual host needs, each with its cluster
+
+	patterns map[string]pattern.Pattern // of all grants, by their text
 }
 
 // Role is a set of grants that several users have.
@@ -36,6 +40,7 @@ type User struct {
 	Name  string // unique in the realm: of the password, of the client certificate, or in the token
 	Roles []string
 	Allow []Grant
+	Tags  string // for RabbitMQ's management API, with commas between them; they permit nothing
 }
 
 // Grant permits actions on what it names. A name may end in a separator and *, and then
@@ -45,6 +50,10 @@ type Grant struct {
 	Endpoints []string
 	Stores    []string // all endpoints of these stores
 	Clusters  []string // to administer
+
+	// A grant with a virtual host has only three patterns, as a permission of RabbitMQ: see [Security.AllowsName].
+	VHost                  string
+	Configure, Write, Read string
 }
 
 // String returns the grant as in a document.

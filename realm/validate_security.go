@@ -36,6 +36,7 @@ func (c checker) security(r *Realm) {
 		}
 		c.grants(join(at, "allow"), user.Allow, defined)
 	}
+	s.patterns = defined.patterns.compiled
 	for i, issuer := range s.Issuers {
 		at := fmt.Sprintf("%s.issuers[%d]", path, i)
 		if !strings.HasPrefix(issuer.URL, "https://") && !(issuer.Keys != "" && issuer.URL != "") {
@@ -55,10 +56,19 @@ func (c checker) security(r *Realm) {
 }
 
 // defined are the names of a realm to which grants can refer, sorted.
-type defined struct{ endpoints, stores, clusters, hosts []string }
+type defined struct {
+	endpoints, stores, clusters, hosts []string
 
-func definedIn(r *Realm) defined {
-	d := defined{namesOf(r.Endpoints), storeNames(r), namesOf(r.Clusters), namesOf(r.VirtualHosts)}
+	patterns patternSet // of the grants so far
+}
+
+func (d *defined) hasHost(name string) bool {
+	_, found := slices.BinarySearch(d.hosts, name)
+	return found
+}
+
+func definedIn(r *Realm) *defined {
+	d := &defined{endpoints: namesOf(r.Endpoints), stores: storeNames(r), clusters: namesOf(r.Clusters), hosts: namesOf(r.VirtualHosts)}
 	slices.Sort(d.hosts)
 	slices.Sort(d.endpoints)
 	slices.Sort(d.stores)
@@ -66,9 +76,13 @@ func definedIn(r *Realm) defined {
 	return d
 }
 
-func (c checker) grants(path string, grants []Grant, d defined) {
+func (c checker) grants(path string, grants []Grant, d *defined) {
 	for i, g := range grants {
 		at := fmt.Sprintf("%s[%d]", path, i)
+		if g.hasPatterns() {
+			c.namePatterns(at, g, d)
+			continue
+		}
 		if len(g.May) == 0 {
 			c.errorf(join(at, "may"), "is missing; list what is permitted, such as [publish]")
 			continue

@@ -31,7 +31,7 @@ func definitionPage(r *realm.Realm) *statepb.CatalogDefinition {
 	for _, v := range r.VirtualHosts {
 		out.VirtualHosts = append(out.VirtualHosts, &statepb.CatalogVirtualHost{
 			Name: v.Name, Cluster: v.Cluster, Durability: uint32(v.Durability), ByteLimit: v.ByteLimit, MaxMessageSize: v.MaxMessageSize,
-			QuorumDefaults: uint32(v.QuorumDefaults), Compression: uint32(v.Compression),
+			QuorumDefaults: uint32(v.QuorumDefaults), Compression: uint32(v.Compression), Description: v.Description, Tags: v.Tags,
 		})
 	}
 	out.Links = linkPages(r.Links)
@@ -112,7 +112,7 @@ func definition(p *statepb.CatalogDefinition) *realm.Realm {
 		r.VirtualHosts = append(r.VirtualHosts, realm.VirtualHost{
 			Name: v.GetName(), Cluster: v.GetCluster(), Durability: realm.Durability(narrow(v.GetDurability())),
 			ByteLimit: v.GetByteLimit(), MaxMessageSize: v.GetMaxMessageSize(), QuorumDefaults: realm.QuorumDefaults(narrow(v.GetQuorumDefaults())),
-			Compression: realm.Compression(narrow(v.GetCompression())),
+			Compression: realm.Compression(narrow(v.GetCompression())), Description: v.GetDescription(), Tags: v.GetTags(),
 		})
 	}
 	r.Links = definedLinks(p.GetLinks())

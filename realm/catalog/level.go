@@ -60,6 +60,8 @@ const (
 	LevelIndependentMaps Level = 4
 	// LevelCompression accepts the key compression of a store or a virtual host.
 	LevelCompression Level = 4
+	// LevelPatterns accepts grants with patterns, the key tags, and the description of a virtual host.
+	LevelPatterns Level = 4
 
 	// NewestLevel is the highest level that this version knows.
 	NewestLevel Level = 4
@@ -86,6 +88,7 @@ var keyLevels = []struct {
 	{"quorum_defaults", LevelQuorumDefaults, ""},
 	{"maps", LevelIndependentMaps, "maps: independent"},
 	{"compression", LevelCompression, ""},
+	{"patterns", LevelPatterns, ""},
 }
 
 // LevelOf returns the level that a definition needs, and what needs it. Below that level, the machine refuses the

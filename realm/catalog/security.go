@@ -17,7 +17,7 @@ func securityPage(s *realm.Security) *statepb.CatalogSecurity {
 		out.Roles = append(out.Roles, &statepb.CatalogRole{Name: r.Name, Allow: grantPages(r.Allow)})
 	}
 	for _, u := range s.Users {
-		out.Users = append(out.Users, &statepb.CatalogRole{Name: u.Name, Roles: u.Roles, Allow: grantPages(u.Allow)})
+		out.Users = append(out.Users, &statepb.CatalogRole{Name: u.Name, Roles: u.Roles, Allow: grantPages(u.Allow), Tags: u.Tags})
 	}
 	for _, i := range s.Issuers {
 		out.Issuers = append(out.Issuers, &statepb.CatalogIssuer{Url: i.URL, Audience: i.Audience, Keys: i.Keys, UserClaim: i.UserClaim, RolesClaim: i.RolesClaim,
@@ -29,6 +29,7 @@ func securityPage(s *realm.Security) *statepb.CatalogSecurity {
 func grantPages(grants []realm.Grant) (out []*statepb.CatalogGrant) {
 	for _, g := range grants {
 		page := &statepb.CatalogGrant{Endpoints: g.Endpoints, Stores: g.Stores, Clusters: g.Clusters}
+		page.Vhost, page.Configure, page.Write, page.Read = g.VHost, g.Configure, g.Write, g.Read
 		for _, p := range g.May {
 			page.May = append(page.May, uint32(p))
 		}
@@ -46,7 +47,7 @@ func definedSecurity(p *statepb.CatalogSecurity) *realm.Security {
 		s.Roles = append(s.Roles, realm.Role{Name: r.GetName(), Allow: definedGrants(r.GetAllow())})
 	}
 	for _, u := range p.GetUsers() {
-		s.Users = append(s.Users, realm.User{Name: u.GetName(), Roles: u.GetRoles(), Allow: definedGrants(u.GetAllow())})
+		s.Users = append(s.Users, realm.User{Name: u.GetName(), Roles: u.GetRoles(), Allow: definedGrants(u.GetAllow()), Tags: u.GetTags()})
 	}
 	for _, i := range p.GetIssuers() {
 		s.Issuers = append(s.Issuers, realm.Issuer{URL: i.GetUrl(), Audience: i.GetAudience(), Keys: i.GetKeys(), UserClaim: i.GetUserClaim(), RolesClaim: i.GetRolesClaim(),
@@ -58,6 +59,7 @@ func definedSecurity(p *statepb.CatalogSecurity) *realm.Security {
 func definedGrants(pages []*statepb.CatalogGrant) (grants []realm.Grant) {
 	for _, p := range pages {
 		g := realm.Grant{Endpoints: p.GetEndpoints(), Stores: p.GetStores(), Clusters: p.GetClusters()}
+		g.VHost, g.Configure, g.Write, g.Read = p.GetVhost(), p.GetConfigure(), p.GetWrite(), p.GetRead()
 		for _, may := range p.GetMay() {
 			g.May = append(g.May, realm.Permission(narrow(may)))
 		}

@@ -79,20 +79,23 @@ links:
   - {name: back, from: [orders], to: returns, matcher: '{"state":"returned"}', subjects: [orders.uk], relay: true, message_ttl: 24h, message_limit: 100, byte_limit: 1MiB, discard: newest}
 amqp:
   vhosts:
-    - {name: tills, cluster: main, durability: memory, byte_limit: 1GiB, max_message_size: 1MiB, quorum_defaults: rabbitmq, compression: s2}
+    - {name: tills, cluster: main, durability: memory, byte_limit: 1GiB, max_message_size: 1MiB, quorum_defaults: rabbitmq, compression: s2, description: shops, tags: [eu]}
 security:
   roles:
     - name: trading
       allow:
         - {may: [publish, subscribe], endpoints: [orders], stores: [returns]}
         - {may: [administer], clusters: [main]}
+        - {vhost: tills, configure: a, write: b, read: c}
     - {name: reading, allow: [{may: [read-realm]}]}
   users:
     - name: till
+      tags: [management]
       roles: [trading]
       allow:
         - {may: [browse], endpoints: [returns], stores: [orders]}
         - {may: [administer], clusters: [main]}
+        - {vhost: tills, configure: a, write: b, read: c}
     - {name: admin, allow: [{may: [write-realm]}]}
   issuers:
     - {url: 'https://login.example.com', audience: shop, audiences: [store], keys: /etc/perdure/keys.json, user_claim: email, roles_claim: groups}

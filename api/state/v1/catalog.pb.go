@@ -1029,6 +1029,8 @@ type CatalogVirtualHost struct {
 	MaxMessageSize int64                  `protobuf:"varint,5,opt,name=max_message_size,json=maxMessageSize,proto3" json:"max_message_size,omitempty"`
 	QuorumDefaults uint32                 `protobuf:"varint,6,opt,name=quorum_defaults,json=quorumDefaults,proto3" json:"quorum_defaults,omitempty"` // needs level 3
 	Compression    uint32                 `protobuf:"varint,7,opt,name=compression,proto3" json:"compression,omitempty"`                             // needs level 4; as in a batch
+	Description    string                 `protobuf:"bytes,8,opt,name=description,proto3" json:"description,omitempty"`                              // needs level 4
+	Tags           string                 `protobuf:"bytes,9,opt,name=tags,proto3" json:"tags,omitempty"`                                            // needs level 4; with commas between them
 	unknownFields  protoimpl.UnknownFields
 	sizeCache      protoimpl.SizeCache
 }
@@ -1110,6 +1112,20 @@ func (x *CatalogVirtualHost) GetCompression() uint32 {
 		return x.Compression
 	}
 	return 0
+}
+
+func (x *CatalogVirtualHost) GetDescription() string {
+	if x != nil {
+		return x.Description
+	}
+	return ""
+}
+
+func (x *CatalogVirtualHost) GetTags() string {
+	if x != nil {
+		return x.Tags
+	}
+	return ""
 }
 
 type CatalogDefinedSite struct {
@@ -1685,6 +1701,7 @@ type CatalogRole struct {
 	Name          string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
 	Allow         []*CatalogGrant        `protobuf:"bytes,2,rep,name=allow,proto3" json:"allow,omitempty"`
 	Roles         []string               `protobuf:"bytes,3,rep,name=roles,proto3" json:"roles,omitempty"`
+	Tags          string                 `protobuf:"bytes,4,opt,name=tags,proto3" json:"tags,omitempty"` // needs level 4; with commas between them
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1740,12 +1757,23 @@ func (x *CatalogRole) GetRoles() []string {
 	return nil
 }
 
+func (x *CatalogRole) GetTags() string {
+	if x != nil {
+		return x.Tags
+	}
+	return ""
+}
+
 type CatalogGrant struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	May           []uint32               `protobuf:"varint,1,rep,packed,name=may,proto3" json:"may,omitempty"` // publish 1, subscribe 2, create-durables 3, browse 4, administer 5, read-realm 6, write-realm 7
 	Endpoints     []string               `protobuf:"bytes,2,rep,name=endpoints,proto3" json:"endpoints,omitempty"`
 	Stores        []string               `protobuf:"bytes,3,rep,name=stores,proto3" json:"stores,omitempty"`
 	Clusters      []string               `protobuf:"bytes,4,rep,name=clusters,proto3" json:"clusters,omitempty"`
+	Vhost         string                 `protobuf:"bytes,5,opt,name=vhost,proto3" json:"vhost,omitempty"` // this field and the three patterns need level 4
+	Configure     string                 `protobuf:"bytes,6,opt,name=configure,proto3" json:"configure,omitempty"`
+	Write         string                 `protobuf:"bytes,7,opt,name=write,proto3" json:"write,omitempty"`
+	Read          string                 `protobuf:"bytes,8,opt,name=read,proto3" json:"read,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1806,6 +1834,34 @@ func (x *CatalogGrant) GetClusters() []string {
 		return x.Clusters
 	}
 	return nil
+}
+
+func (x *CatalogGrant) GetVhost() string {
+	if x != nil {
+		return x.Vhost
+	}
+	return ""
+}
+
+func (x *CatalogGrant) GetConfigure() string {
+	if x != nil {
+		return x.Configure
+	}
+	return ""
+}
+
+func (x *CatalogGrant) GetWrite() string {
+	if x != nil {
+		return x.Write
+	}
+	return ""
+}
+
+func (x *CatalogGrant) GetRead() string {
+	if x != nil {
+		return x.Read
+	}
+	return ""
 }
 
 type CatalogIssuer struct {
@@ -5450,7 +5506,7 @@ const file_api_state_v1_catalog_proto_rawDesc = "" +
 	"\x05links\x18\t \x03(\v2$.perdure.state.v1.CatalogDefinedLinkR\x05links\x12:\n" +
 	"\x05sites\x18\n" +
 	" \x03(\v2$.perdure.state.v1.CatalogDefinedSiteR\x05sites\x12I\n" +
-	"\rvirtual_hosts\x18\v \x03(\v2$.perdure.state.v1.CatalogVirtualHostR\fvirtualHosts\"\xf6\x01\n" +
+	"\rvirtual_hosts\x18\v \x03(\v2$.perdure.state.v1.CatalogVirtualHostR\fvirtualHosts\"\xac\x02\n" +
 	"\x12CatalogVirtualHost\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x18\n" +
 	"\acluster\x18\x02 \x01(\tR\acluster\x12\x1e\n" +
@@ -5461,7 +5517,9 @@ const file_api_state_v1_catalog_proto_rawDesc = "" +
 	"byte_limit\x18\x04 \x01(\x03R\tbyteLimit\x12(\n" +
 	"\x10max_message_size\x18\x05 \x01(\x03R\x0emaxMessageSize\x12'\n" +
 	"\x0fquorum_defaults\x18\x06 \x01(\rR\x0equorumDefaults\x12 \n" +
-	"\vcompression\x18\a \x01(\rR\vcompression\"V\n" +
+	"\vcompression\x18\a \x01(\rR\vcompression\x12 \n" +
+	"\vdescription\x18\b \x01(\tR\vdescription\x12\x12\n" +
+	"\x04tags\x18\t \x01(\tR\x04tags\"V\n" +
 	"\x12CatalogDefinedSite\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x18\n" +
 	"\aservers\x18\x02 \x03(\tR\aservers\x12\x12\n" +
@@ -5496,16 +5554,21 @@ const file_api_state_v1_catalog_proto_rawDesc = "" +
 	"\x0fCatalogSecurity\x123\n" +
 	"\x05roles\x18\x01 \x03(\v2\x1d.perdure.state.v1.CatalogRoleR\x05roles\x123\n" +
 	"\x05users\x18\x02 \x03(\v2\x1d.perdure.state.v1.CatalogRoleR\x05users\x129\n" +
-	"\aissuers\x18\x03 \x03(\v2\x1f.perdure.state.v1.CatalogIssuerR\aissuers\"m\n" +
+	"\aissuers\x18\x03 \x03(\v2\x1f.perdure.state.v1.CatalogIssuerR\aissuers\"\x81\x01\n" +
 	"\vCatalogRole\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x124\n" +
 	"\x05allow\x18\x02 \x03(\v2\x1e.perdure.state.v1.CatalogGrantR\x05allow\x12\x14\n" +
-	"\x05roles\x18\x03 \x03(\tR\x05roles\"r\n" +
+	"\x05roles\x18\x03 \x03(\tR\x05roles\x12\x12\n" +
+	"\x04tags\x18\x04 \x01(\tR\x04tags\"\xd0\x01\n" +
 	"\fCatalogGrant\x12\x10\n" +
 	"\x03may\x18\x01 \x03(\rR\x03may\x12\x1c\n" +
 	"\tendpoints\x18\x02 \x03(\tR\tendpoints\x12\x16\n" +
 	"\x06stores\x18\x03 \x03(\tR\x06stores\x12\x1a\n" +
-	"\bclusters\x18\x04 \x03(\tR\bclusters\"\xaf\x01\n" +
+	"\bclusters\x18\x04 \x03(\tR\bclusters\x12\x14\n" +
+	"\x05vhost\x18\x05 \x01(\tR\x05vhost\x12\x1c\n" +
+	"\tconfigure\x18\x06 \x01(\tR\tconfigure\x12\x14\n" +
+	"\x05write\x18\a \x01(\tR\x05write\x12\x12\n" +
+	"\x04read\x18\b \x01(\tR\x04read\"\xaf\x01\n" +
 	"\rCatalogIssuer\x12\x10\n" +
 	"\x03url\x18\x01 \x01(\tR\x03url\x12\x1a\n" +
 	"\baudience\x18\x02 \x01(\tR\baudience\x12\x12\n" +

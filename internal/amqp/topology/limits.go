@@ -23,10 +23,6 @@ const (
 	maxPolicyBytes = 2 << 20
 	maxPattern     = 32 << 10
 	maxDefinition  = 2 << 10
-	// A pattern may compile to two instructions for each of its bytes, and to patternAllowance more.
-	patternAllowance = 4096
-	// maxCostlyParts bounds the look-arounds and Unicode classes of a pattern. These cost much before its size is known.
-	maxCostlyParts = 100
 	// stepKeys and stepBytes bound the changes of an Editor, which must fit into one transaction.
 	stepKeys  = 1000
 	stepBytes = 4 << 20

@@ -9,6 +9,7 @@ import (
 	"slices"
 	"unicode/utf8"
 
+	"github.com/perdure/perdure/internal/amqp/pattern"
 	"github.com/perdure/perdure/internal/amqp/wire"
 )
 
@@ -21,7 +22,7 @@ type Policy struct {
 	// Unsupported names a key or a value that Perdure lacks. The policy then sets nothing, but still hides those of a lower priority.
 	Unsupported string
 
-	pattern pattern
+	pattern pattern.Pattern
 	kinds   []string // that it applies to: exchangeKind, and types of queues
 }
 
@@ -75,8 +76,8 @@ func (p *Policy) Prepare() (err error) {
 	case len(p.Pattern) > maxPattern || len(p.Definition) > maxDefinition:
 		return fmt.Errorf("its pattern may have %d bytes, and its definition %d", maxPattern, maxDefinition)
 	}
-	p.pattern, err = compile(p.Pattern)
-	if errors.Is(err, errLargePattern) {
+	p.pattern, err = pattern.Compile(p.Pattern)
+	if errors.Is(err, pattern.ErrLarge) {
 		return err
 	}
 	if err != nil {
@@ -125,7 +126,7 @@ func (p *Policy) Acts() bool {
 }
 
 func (p *Policy) fits(name, kind string) bool {
-	return slices.Contains(p.kinds, kind) && p.pattern.matches(name)
+	return slices.Contains(p.kinds, kind) && p.pattern.Matches(name)
 }
 
 // PassedOver says why a policy does not apply to a queue that its pattern and its apply-to select. Otherwise it returns "".
@@ -135,7 +136,7 @@ func (p *Policy) PassedOver(q *Queue) string {
 		return ""
 	}
 	for _, key := range foreignKeys[kind] {
-		if p.Definition.Get(key).Kind != 0 && p.pattern.matches(q.Name) {
+		if p.Definition.Get(key).Kind != 0 && p.pattern.Matches(q.Name) {
 			return fmt.Sprintf("%s queues ignore the whole policy, because they cannot have %s; give them a policy without that key", kind, key)
 		}
 	}

@@ -61,6 +61,7 @@ var KeyFeatures = map[string]Feature{
 	"quorum_defaults":    FeatureLevel(uint32(catalog.LevelQuorumDefaults)),
 	"maps":               FeatureLevel(uint32(catalog.LevelIndependentMaps)),
 	"compression":        FeatureLevel(uint32(catalog.LevelCompression)),
+	"patterns":           FeatureLevel(uint32(catalog.LevelPatterns)),
 }
 
 // features are the features of this version. A server reports them when another asks

@@ -25,7 +25,8 @@ var levelBrings = [...]string{
 	"leases, publish keys, links, sites, and corrections of delivery and of full stores",
 	"delays and times to live that no wall clock affects, stamps that follow a corrected clock, and errors for unwanted messages",
 	"256 priorities, RabbitMQ's defaults for new virtual hosts, and corrections of length limits and of full stores",
-	"independent maps, loads that keep the lineage, and no marks of redelivery for messages that arrive while their durable has no subscriber",
+	"independent maps, compression, permissions by name, loads that keep the lineage, " +
+		"and no marks of redelivery for messages that arrive while their durable has no subscriber",
 }
 
 // This fails to compile if a level has no text.
