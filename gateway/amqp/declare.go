@@ -5,6 +5,7 @@ import (
 	"context"
 	"crypto/rand"
 	"encoding/base64"
+	"errors"
 	"strings"
 	"unicode/utf8"
 
@@ -47,11 +48,12 @@ func (ch *channel) queueName(name string) (string, error) {
 
 // change carries out an operation for a user who may change the topology. It concerns one exchange, or the two ends of a binding.
 func (ch *channel) change(m *wire.Method, ends []routing.Target, do vhost.Operation) error {
-	object := ends[0].Name
+	object, uses := ends[0].Name, []use{configuring(ends[0].Name)}
 	if len(ends) > 1 {
 		object += " -> " + ends[1].Name
+		uses = []use{writing(ends[1].Name), reading(ends[0].Name)}
 	}
-	if err := ch.conn.permit(realm.MayCreateDurables, m.ID, object); err != nil {
+	if err := ch.conn.permit(realm.MayCreateDurables, m.ID, object, uses...); err != nil {
 		return err
 	}
 	changed, temporary := false, false
@@ -83,9 +85,17 @@ func (ch *channel) declareExchange(m *wire.Method) (*wire.Method, error) {
 	if err := validName(name); err != nil {
 		return nil, err
 	}
-	return ok, ch.change(m, []routing.Target{{Name: name, Exchange: true}}, func(e *topology.Editor) error {
+	denied := ch.conn.judgeForwarding(realm.MayCreateDurables, name, m.Args.Get("alternate-exchange"))
+	err := ch.change(m, []routing.Target{{Name: name, Exchange: true}}, func(e *topology.Editor) error {
+		if denied != nil && e.Exchange(name) == nil {
+			return topology.ErrMustExist
+		}
 		return e.DeclareExchange(topology.Exchange{Name: name, Type: m.Type, Durable: m.Durable, AutoDelete: m.AutoDelete, Internal: m.Internal, Args: m.Args})
 	})
+	if errors.Is(err, topology.ErrMustExist) {
+		err = ch.conn.deny(m.ID, name, denied)
+	}
+	return ok, err
 }
 
 // findEndpoint returns why the user cannot publish to an endpoint, or nil. The permission comes first, so that nobody learns other names.
@@ -201,16 +211,16 @@ func (ch *channel) inspectQueue(name string, counts bool) (q *topology.Queue, re
 // createQueue is inspectQueue for a declaration that is not passive.
 func (ch *channel) createQueue(d topology.Declaration, counts bool) (q *topology.Queue, ready uint64, err error) {
 	c := ch.conn
-	if err = validName(d.Name); err == nil {
-		err = c.permit(realm.MayCreateDurables, wire.QueueDeclare, d.Name)
-	}
-	if err == nil && d.Args.Get("x-dead-letter-exchange").Kind != 0 { // the gateway publishes the letters under its own identity
-		err = c.permit(realm.MayPublish, wire.QueueDeclare, d.Name)
+	err = validName(d.Name)
+	if err == nil {
+		err = c.permit(realm.MayCreateDurables, wire.QueueDeclare, d.Name, configuring(d.Name))
 	}
 	if err != nil {
 		return nil, 0, err
 	}
-	if d.By = c.owner(); d.Exclusive {
+	denied := c.judgeForwarding(realm.MayPublish, d.Name, d.Args.Get("x-dead-letter-exchange")) // the gateway publishes the letters under its own identity
+	d.By, d.MustExist = c.owner(), denied != nil
+	if d.Exclusive {
 		c.owns.Store(true)
 	}
 	defaults := c.gateway.server.QuorumDefaults(c.vhost.Name)
@@ -219,9 +229,12 @@ func (ch *channel) createQueue(d topology.Declaration, counts bool) (q *topology
 		return q, ready, err
 	}
 	q, created, err := ch.host.DeclareQueueWith(d, defaults)
-	if created {
+	switch {
+	case errors.Is(err, topology.ErrMustExist):
+		err = c.deny(wire.QueueDeclare, d.Name, denied)
+	case created:
 		c.recordChange(wire.QueueDeclare, d.Name, q.Temporary(), nil)
-	} else if err == nil && counts {
+	case err == nil && counts:
 		ready, err = ch.host.Count(q)
 	}
 	return q, ready, err
@@ -249,7 +262,7 @@ func (ch *channel) renewExpiry(q *topology.Queue) error {
 }
 
 // ownQueue returns the name of a queue that a method changes, if the user has the permission for that.
-func (ch *channel) ownQueue(m *wire.Method, name string, p realm.Permission) (string, error) {
+func (ch *channel) ownQueue(m *wire.Method, name string, p realm.Permission, r realm.Right) (string, error) {
 	name, err := ch.queueName(name)
 	if err != nil {
 		return "", err
@@ -257,11 +270,11 @@ func (ch *channel) ownQueue(m *wire.Method, name string, p realm.Permission) (st
 	if strings.HasPrefix(name, topology.NativePrefix) {
 		return "", wire.Errorf(wire.AccessRefused, "%v is not for '%s', which stands for a durable; use the command perdure durable", m.ID, name)
 	}
-	return name, ch.conn.permit(p, m.ID, name)
+	return name, ch.conn.permit(p, m.ID, name, use{r, name})
 }
 
 func (ch *channel) deleteQueue(m *wire.Method) (*wire.Method, error) {
-	name, err := ch.ownQueue(m, stripped(m.Queue), realm.MayCreateDurables)
+	name, err := ch.ownQueue(m, stripped(m.Queue), realm.MayCreateDurables, realm.ToConfigure)
 	if err != nil {
 		return nil, err
 	}
@@ -279,7 +292,7 @@ func (ch *channel) deleteQueue(m *wire.Method) (*wire.Method, error) {
 }
 
 func (ch *channel) purge(m *wire.Method) (*wire.Method, error) {
-	name, err := ch.ownQueue(m, m.Queue, realm.MaySubscribe)
+	name, err := ch.ownQueue(m, m.Queue, realm.MaySubscribe, realm.ToRead)
 	if err != nil {
 		return nil, err
 	}

@@ -15,7 +15,7 @@
 //
 //	gateway.go               opens the virtual hosts, and accepts connections
 //	connection*.go           heartbeats, connection.blocked, shutdown, and direct connections for the management API
-//	login.go                 the handshake and the permissions; impersonate.go checks user_id
+//	login.go                 the handshake; permissions.go judges each method, and impersonate.go checks user_id
 //	frames.go                reads the socket; input_memory.go bounds the memory for that
 //	output*.go               write the socket, and bound the memory for that
 //	channel.go               runs the methods of a channel in order, and has their table

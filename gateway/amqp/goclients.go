@@ -142,7 +142,7 @@ func (c *connection) sharedClient() *sharedClient {
 			return s
 		}
 	}
-	s := c.gateway.clients.get(key, who.Shared(c.socket.LocalAddr().String()))
+	s := c.gateway.clients.get(key, c.judged(c.socket.LocalAddr().String()))
 	all.shared = append(all.shared, s)
 	return s
 }

@@ -38,6 +38,20 @@ type Verdict struct {
 	Inequivalent     bool           // the refusal is that it exists with other arguments
 	Warnings         []string       // the last verdict also has those about the whole import
 	Policy           map[string]any // what a new or changed queue or exchange gets beside its arguments
+
+	// Only the last verdict has these: see [amqptool.ImportEffects].
+	ByteLimits []string // they are among its warnings
+	Overdue    error
+}
+
+// addEffects gives the last verdict what concerns the whole import.
+func addEffects(verdicts []Verdict, e amqptool.ImportEffects) []Verdict {
+	if len(verdicts) > 0 {
+		last := &verdicts[len(verdicts)-1]
+		last.Warnings = slices.Concat(last.Warnings, e.Notes, e.ByteLimits)
+		last.ByteLimits, last.Overdue = e.ByteLimits, e.Overdue
+	}
+	return verdicts
 }
 
 // openAsUser opens a virtual host for a short time, in the name of a client's user.
@@ -66,13 +80,11 @@ func PlanImport(ctx context.Context, c *client.Client, v realm.VirtualHost, all 
 	if e.Edits() == 0 {
 		return verdicts, nil
 	}
-	notes, err := amqptool.ImportNotes(ctx, h, e.Topology, before, queues)
+	effects, err := amqptool.EffectsOfImport(ctx, h, e.Topology, before, queues)
 	if err != nil {
 		return nil, err
 	}
-	last := &verdicts[len(verdicts)-1]
-	last.Warnings = append(last.Warnings, notes...)
-	return verdicts, nil
+	return addEffects(verdicts, effects), nil
 }
 
 func planOn(e *topology.Editor, newID func() string, all []Definition) []Verdict {
@@ -125,7 +137,7 @@ func (d *Definition) edit(e *topology.Editor, newID func() string) error {
 		to := routing.Target{Name: d.Name, Exchange: d.Type == "exchange"}
 		return e.Bind(routing.Binding{Source: d.Source, Key: d.Key, Args: topology.AnyWidth(q.Args), Target: to}, topology.Owner{})
 	}
-	q = e.WithDefaultType(q)
+	q = e.WithDefaultType(d.typed(e.Topology, q))
 	old, err := e.CheckImport(&q)
 	if err != nil {
 		return err
@@ -135,6 +147,15 @@ func (d *Definition) edit(e *topology.Editor, newID func() string) error {
 		e.PutQueue(changed)
 	}
 	return nil
+}
+
+// typed adds the type of a queue to its arguments, unless it is classic by default. Terraform replaces a queue whose arguments differ from its own.
+func (d *Definition) typed(t *topology.Topology, q topology.Declaration) topology.Declaration {
+	const argument, classic = "x-queue-type", "classic"
+	if d.Type != "" && q.Args.Get(argument).Kind == 0 && (d.Type != classic || t.DefaultQueueType() != classic) {
+		q.Args = q.Args.With(wire.Field{Name: argument, Value: wire.String(d.Type)})
+	}
+	return q
 }
 
 // declaration encodes the tables of a definition. It checks what the form of a frame ensures for clients.
@@ -254,6 +275,7 @@ func (d *Definition) store(h *vhost.Host, defaults realm.QuorumDefaults, policie
 	if err != nil {
 		return err
 	}
+	h.View(func(t *topology.Topology) { declaration = d.typed(t, declaration) })
 	q, _, err := h.DeclareQueueWith(declaration, defaults)
 	if err != nil || !policies || q.Policy == declaration.Policy {
 		return err

@@ -3,6 +3,7 @@ package amqp
 import (
 	"strconv"
 
+	"github.com/perdure/perdure/gateway/amqp/amqptool"
 	"github.com/perdure/perdure/internal/amqp/topology"
 	"github.com/perdure/perdure/realm"
 )
@@ -17,5 +18,6 @@ func PlanFirstImport(v realm.VirtualHost, level uint32, all []Definition) []Verd
 	}
 	e := topology.New(v.Name).Edit(self, newID)
 	e.MayDowngrade = level < noWayBackFrom
-	return planOn(e, newID, all)
+	verdicts := planOn(e, newID, all)
+	return addEffects(verdicts, amqptool.EffectsOfFirstImport(e.Topology))
 }

@@ -11,7 +11,6 @@ import (
 
 	"github.com/perdure/perdure/internal/amqp/wire"
 	"github.com/perdure/perdure/internal/version"
-	"github.com/perdure/perdure/realm"
 	"github.com/perdure/perdure/server/access"
 	"github.com/perdure/perdure/server/audit"
 	"github.com/perdure/perdure/server/meter"
@@ -211,8 +210,7 @@ func (c *connection) user() access.Principal { return *c.who.Load() }
 func (c *connection) dial() net.Conn {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	who := c.user()
-	inner := c.gateway.server.DialFor(who.Shared(who.Address), func(why string) {
+	inner := c.gateway.server.DialFor(c.judged(c.user().Address), func(why string) {
 		c.disconnect(why)
 		c.clients.abort()
 	})
@@ -232,53 +230,6 @@ func (p ownClientConn) Close() error {
 	delete(p.of.mu.ownConns, p.Conn)
 	p.of.mu.Unlock()
 	return p.Conn.Close()
-}
-
-// mayUse returns why the user has no permission at all on the virtual host, or nil.
-func (c *connection) mayUse() (err error) {
-	for _, p := range [...]realm.Permission{realm.MayCreateDurables, realm.MaySubscribe, realm.MayPublish} {
-		if err = c.gateway.server.Permit(c.user(), p, c.vhost.Messages); err == nil {
-			break
-		}
-	}
-	return err
-}
-
-// permitted returns why the user may no longer use the virtual host, or nil.
-func (c *connection) permitted() error {
-	err := c.gateway.server.Still(c.user())
-	if err == nil {
-		err = c.mayUse()
-	}
-	if err == nil {
-		return nil
-	}
-	return c.revokeAccess(err)
-}
-
-func (c *connection) revokeAccess(err error) error {
-	c.gateway.server.Record(c.user(), wire.ConnectionClose.String(), c.vhost.Messages, err)
-	ended := wire.Errorf(wire.ConnectionForced, "access to vhost '%s' has ended: %v", c.vhost.Name, err)
-	c.logRefusal(0, ended.Error())
-	return ended
-}
-
-// permit returns why the user lacks a permission on the virtual host, or nil. The gateway acts under its own identity afterwards, or the core checks again.
-func (c *connection) permit(p realm.Permission, method wire.ID, object string) error {
-	return c.permitOn(c.vhost.Messages, p, method, object)
-}
-
-// permitOn is permit for any endpoint. It does not wait for tick to notice an expired token.
-func (c *connection) permitOn(endpoint string, p realm.Permission, method wire.ID, object string) error {
-	who, server := c.user(), c.gateway.server
-	if err := server.Still(who); err != nil {
-		return c.revokeAccess(err)
-	}
-	if err := server.Permit(who, p, endpoint); err != nil {
-		c.record(method, object, err)
-		return wire.Errorf(wire.AccessRefused, "access to '%s' in vhost '%s' refused: %v", object, c.vhost.Name, err)
-	}
-	return nil
 }
 
 // record writes to the audit log what the gateway has refused.

@@ -6,7 +6,6 @@ import (
 
 	"github.com/perdure/perdure/client"
 	"github.com/perdure/perdure/gateway/amqp/internal/vhost"
-	"github.com/perdure/perdure/realm"
 )
 
 // A publish must follow every confirmed binding. A read of the head ensures that, but doubles the time for a client that waits for each message.
@@ -90,9 +89,9 @@ func (ch *channel) mayBeOptimistic(run []*publish) bool {
 			return false
 		}
 	}
-	server, who, endpoint := ch.conn.gateway.server, ch.conn.user(), ch.conn.vhost.Messages
-	return !server.HasStandby(endpoint) && server.Still(who) == nil && server.Permit(who, realm.MayPublish, endpoint) == nil &&
-		!ch.conn.sharedClient().optimistic.pauses()
+	server := ch.conn.gateway.server
+	_, denied := ch.conn.judgeExchanges(run)
+	return denied == nil && !server.HasStandby(ch.conn.vhost.Messages) && server.Still(ch.conn.user()) == nil && !ch.conn.sharedClient().optimistic.pauses()
 }
 
 // routesPlainly routes a message. It reports whether the message has queues, and only the routes decide what becomes of it.

@@ -56,7 +56,7 @@ func (ch *channel) commit(*wire.Method) (*wire.Method, error) {
 		return nil, err
 	}
 	acks := slices.DeleteFunc(slices.Clone(settlements), func(s settlement) bool { return s.Verdict != channelstate.Ack })
-	if len(publishes) == 0 && len(acks) > 0 && ch.conn.gateway.server.Permit(ch.conn.user(), realm.MayPublish, acks[0].Delivery.sub.endpoint) != nil {
+	if len(publishes) == 0 && len(acks) > 0 && ch.conn.gateway.server.Permit(ch.conn.judged(""), realm.MayPublish, acks[0].Delivery.sub.endpoint) != nil {
 		acks = nil // a transaction of the store needs that permission, so they follow one by one
 	}
 	ch.host.View(func(t *topology.Topology) {

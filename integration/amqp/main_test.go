@@ -80,7 +80,10 @@ security:
 `
 
 // secure gives the door the only user that a new RabbitMQ has.
-func (s side) secure(t *testing.T) {
+func (s side) secure(t *testing.T) { s.secureWith(t, guestOnly) }
+
+// secureWith gives the door a section security, and the password of guest.
+func (s side) secureWith(t *testing.T, section string) {
 	if s.door == nil {
 		return
 	}
@@ -99,7 +102,7 @@ func (s side) secure(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "realm.yaml")
 	out, err := s.door.Perdure("realm", "get", "--connect", s.door.Connect)
 	if err == nil {
-		err = os.WriteFile(file, []byte(out+guestOnly), 0o600)
+		err = os.WriteFile(file, []byte(out+section), 0o600)
 	}
 	if err == nil {
 		out, err = s.door.Perdure("realm", "apply", file, "--connect", s.door.Connect)

@@ -49,6 +49,27 @@ func openManaged(t *testing.T, name string) side {
 	return s
 }
 
+// openProvisioned is openManaged with logins. guest administers, and has patterns, so that a tool can change them.
+func openProvisioned(t *testing.T, name string) side {
+	s := openManaged(t, name)
+	s.secureWith(t, `
+security:
+  users:
+    - name: guest
+      allow:
+        - {may: [write-realm]}
+        - {may: [administer], clusters: ['*']}
+        - {vhost: /, configure: .*, write: .*, read: .*}
+        - {vhost: rabbit/hole, configure: .*, write: .*, read: .*}
+    - {name: policymaker, tags: policymaker, allow: [{vhost: /, configure: .*, write: .*, read: .*}]}
+`)
+	if s.door != nil {
+		_, err := s.askAPI(t.Context(), "PUT", "/users/policymaker", `{"password": "policymaker", "tags": "policymaker"}`)
+		must(t, err)
+	}
+	return s
+}
+
 func (s side) askAPI(ctx context.Context, method, path, body string) ([]byte, error) {
 	ctx, cancel := context.WithTimeout(ctx, *limit)
 	defer cancel()

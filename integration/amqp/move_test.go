@@ -23,7 +23,7 @@ import (
 // All these addresses exist only on the loopback device of the test's own network namespace.
 const (
 	oldHost      = "127.0.0.1"
-	newHost      = "10.0.0.1" // as in the manual
+	newHost      = "10.0.0.1"
 	programHost  = "10.0.0.9"
 	unlistedHost = "10.0.1.9"
 
@@ -52,12 +52,17 @@ func TestMove(t *testing.T) {
 	for _, p := range tenants {
 		m.settle(p)
 	}
+	m.fillCapped()
 	m.startPerdure()
 	m.follow(m.block("rabbitmqctl export_definitions"))
+	if m.warned != 2 {
+		t.Errorf("%d commands have ended with 3, and not the plan and the import of a limit of bytes", m.warned)
+	}
 	if out := m.perdure("amqp", "import", "definitions.json", "--users"); !strings.Contains(out, "nothing to change") {
 		t.Errorf("a second import has work:\n%s", out)
 	}
 	m.follow(m.block("perdure user create mover"))
+	m.moveCapped()
 	for _, p := range tenants {
 		m.shovel("in", p)
 		ch := m.start(p, newHost)
@@ -92,6 +97,7 @@ type migration struct {
 	tool      func(name string, args ...string) string // of RabbitMQ
 	server    *broker.Process
 	dir, page string
+	warned    int // commands that have ended with 3 for a limit of bytes
 }
 
 func newMigration(t *testing.T) *migration {
@@ -100,7 +106,7 @@ func newMigration(t *testing.T) *migration {
 	m := &migration{t: t, ctx: ctx, network: broker.Isolate(t), dir: t.TempDir()}
 	page, err := os.ReadFile("../../docs/from-rabbitmq.md")
 	m.check(err)
-	m.page = strings.ReplaceAll(string(page), "PASSWORD", moverPassword)
+	m.page = strings.NewReplacer("PASSWORD", moverPassword, "mq.example.com", newHost).Replace(string(page))
 	m.network.AddAddresses(t, newHost, programHost, unlistedHost)
 	_, m.tool = broker.StartRabbitWithTools(t, m.network)
 	return m
@@ -135,7 +141,7 @@ func (m *migration) follow(block string) {
 		words := shellWord.FindAllString(call, -1)
 		for i, word := range words {
 			words[i] = strings.Trim(word, "'")
-			if word == "definitions.json" {
+			if word == "definitions.json" || word == "devices.json" {
 				words[i] = filepath.Join(m.dir, word)
 			}
 		}
@@ -167,7 +173,9 @@ func (m *migration) perdureInto(stdout io.Writer, args ...string) string {
 	cmd.Stdout = stdout
 	cmd.Env = append(cmd.Env, "PERDURE_CONNECT="+newHost+":7400", "PERDURE_CLIENT_TLS_DIR=tls/admin")
 	out, err := m.network.Run(cmd)
-	if err != nil {
+	if cmd.ProcessState.ExitCode() == 3 && strings.Contains(out, "a new limit of bytes") {
+		m.warned++
+	} else if err != nil {
 		m.t.Fatalf("perdure %q: %v\n%s", args, err, out)
 	}
 	return out
@@ -179,7 +187,7 @@ func (m *migration) startPerdure() {
 	m.perdure("tls", "init", "--servers", "s1="+newHost, "--clients", "admin", "--place", place)
 	config, err := os.ReadFile(filepath.Join(place, "server.yaml"))
 	m.check(err)
-	m.write("server.yaml", string(config)+m.block("listen_amqp:"))
+	m.write("server.yaml", string(config)+"listen_amqp: "+newHost+":5672\nplain_logins: 10.0.0.0/24\n")
 	m.server = m.network.Start(m.t, m.command("server", "--config", "server.yaml", "--data", "data"), filepath.Join(m.dir, "server.log"))
 	m.server.Await(m.t, "start the server", func() bool { return strings.Contains(m.server.Output(), "server s1 is ready") })
 	m.write("mover.password", moverPassword)
@@ -203,6 +211,43 @@ func (m *migration) settle(p tenant) {
 		m.check(ch.QueueBind(queue, "#", exchange, false, nil))
 	}
 	m.publish(ch, p, "events", "old", movedBacklog)
+}
+
+// capped is a queue whose backlog fits its limit of bytes only in RabbitMQ.
+var capped = tenant{"clerk", "ledger-2026", "billing", "billing", "capped", "classic"}
+
+const cappedBacklog = 1000
+
+func (m *migration) fillCapped() {
+	m.tool("rabbitmqctl", "set_policy", "-p", capped.vhost, "cap", "^capped$", `{"max-length-bytes": 10000}`)
+	m.publish(m.start(capped, oldHost), capped, "", capped.queue, cappedBacklog)
+}
+
+// moveCapped follows the guide, but raises the limit too late. No message may be lost.
+func (m *migration) moveCapped() {
+	here, there := m.start(capped, newHost), m.start(capped, oldHost)
+	count := func(ch *rabbit.Channel) int {
+		q, err := ch.QueueDeclarePassive(capped.queue, true, false, false, false, nil)
+		m.check(err)
+		return q.Messages
+	}
+	m.follow(m.block("perdure amqp policy set moving"))
+	m.shovel("in", capped)
+	if count(here) >= cappedBacklog {
+		m.t.Fatal("the backlog fits its limit")
+	}
+	m.perdure("amqp", "policy", "set", "cap", "^capped$", `{"max-length-bytes": 10000000}`, "--vhost", capped.vhost, "--yes")
+	m.shovel("in", capped)
+	m.follow(m.block("perdure amqp policy delete moving"))
+	bodies := map[string]bool{}
+	for range count(here) {
+		d, _, err := here.Get(capped.queue, true)
+		m.check(err)
+		bodies[string(d.Body)] = true
+	}
+	if len(bodies) != cappedBacklog || count(there) > 0 {
+		m.t.Errorf("%d of %d messages have moved, and %d are left", len(bodies), cappedBacklog, count(there))
+	}
 }
 
 // shovel moves a tenant's queue in or back, and waits until the shovel has deleted itself.

@@ -41,7 +41,7 @@ func TestRabbitHole(t *testing.T) {
 	t.Parallel()
 	outcomes := map[string]map[string]holeSpec{}
 	for _, name := range sides(t) {
-		t.Run(name, func(t *testing.T) { outcomes[name] = openManaged(t, name).runHole(t) })
+		t.Run(name, func(t *testing.T) { outcomes[name] = openProvisioned(t, name).runHole(t) })
 	}
 	for _, name := range slices.Sorted(maps.Keys(outcomes[rabbitmq])) {
 		if spec := outcomes[rabbitmq][name]; spec.State != "passed" && spec.State != "skipped" {

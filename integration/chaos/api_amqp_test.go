@@ -46,7 +46,11 @@ func (r *run) visit(ctx context.Context, n *harness.Node, patience time.Duration
 		return c, err
 	}}
 	if r.secure {
-		url, config.TLSClientConfig = fmt.Sprintf("amqps://app:%s@%s/", r.doorSecret(n.Name), n.AMQP), r.security.config.Clone()
+		secret := r.doorSecret(n.Name)
+		if user, other := ctx.Value(doorUser{}).(string); other {
+			secret = r.security.tokenOf(user, time.Hour)
+		}
+		url, config.TLSClientConfig = fmt.Sprintf("amqps://app:%s@%s/", secret, n.AMQP), r.security.config.Clone()
 	}
 	var err error
 	if v.conn, err = amqp.DialConfig(url, config); err == nil {
@@ -92,14 +96,24 @@ func (v *visit) leave(err error) error {
 }
 
 // atDoors returns an actor whose lives go from door to door. Each second or third door is in the other site.
-func atDoors(act func(*life, *visit) error) func(*life) error {
+func atDoors(act func(*life, *visit) error) func(*life) error { return atDoorsAs("", act) }
+
+// doorUser is the key under which the context of a visit names a user other than app.
+type doorUser struct{}
+
+// atDoorsAs is atDoors for a user of a secured realm. The empty name stands for app.
+func atDoorsAs(user string, act func(*life, *visit) error) func(*life) error {
 	at := -1
 	return func(l *life) error {
+		ctx := l.ctx
+		if user != "" {
+			ctx = context.WithValue(ctx, doorUser{}, user)
+		}
 		if at < 0 {
 			at = l.rng.IntN(len(l.fleet.Nodes))
 		}
 		at = (at + 3) % len(l.fleet.Nodes)
-		v, err := l.visit(l.ctx, l.fleet.Nodes[at], l.stretch(doorPatience+time.Duration(l.rng.Int64N(int64(doorPatience)))), l.wire.dial)
+		v, err := l.visit(ctx, l.fleet.Nodes[at], l.stretch(doorPatience+time.Duration(l.rng.Int64N(int64(doorPatience)))), l.wire.dial)
 		if err == nil {
 			err = v.leave(act(l, v))
 		}

@@ -67,7 +67,11 @@ func (r *run) definition() []byte {
 		}
 		b.WriteString("amqp: {vhosts: [{name: /, cluster: main" + more + "}]}\n")
 	}
-	return []byte(b.String() + r.security.section())
+	section := r.security.section()
+	if slices.ContainsFunc(r.workloads, func(w workload) bool { return w.name == namedUser }) {
+		section = strings.Replace(section, "  users:\n", "  users:\n    - {name: "+namedUser+", allow: ["+namedGrant+"]}\n", 1)
+	}
+	return []byte(b.String() + section)
 }
 
 func (r *run) hasDoors() bool { return slices.Contains(storesOf(r.workloads), virtualStore) }

@@ -162,7 +162,8 @@ func fromFlags(t *testing.T) options {
 	})
 	o.workloads = choose(t, workloads, func(w workload) string { return w.name }, *workloadsFlag)
 	o.workloads = slices.DeleteFunc(o.workloads, func(w workload) bool {
-		return w.notOld && o.old != "" || o.back != "" && o.backRelease < w.since || w.name == packages.name && !*packagesFlag
+		return w.notOld && o.old != "" || o.back != "" && o.backRelease < w.since || w.name == packages.name && !*packagesFlag ||
+			w.name == named.name && !o.secure
 	})
 	if !slices.ContainsFunc(o.workloads, func(w workload) bool { return w.name == packages.name }) {
 		o.faults = slices.DeleteFunc(o.faults, func(f fault) bool { return f.name == killWorker.name })

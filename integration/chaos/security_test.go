@@ -65,8 +65,10 @@ func (s *security) write(name string, content []byte) (path string) {
 	return path
 }
 
-func (s *security) token(life time.Duration) string {
-	claims := fmt.Appendf(nil, `{"iss":%q,"aud":"perdure","sub":"app","exp":%d}`, issuer, time.Now().Add(life-leeway).Unix())
+func (s *security) token(life time.Duration) string { return s.tokenOf("app", life) }
+
+func (s *security) tokenOf(user string, life time.Duration) string {
+	claims := fmt.Appendf(nil, `{"iss":%q,"aud":"perdure","sub":%q,"exp":%d}`, issuer, user, time.Now().Add(life-leeway).Unix())
 	text := encode([]byte(`{"alg":"EdDSA","kid":"1"}`)) + "." + encode(claims)
 	return text + "." + encode(ed25519.Sign(s.key, []byte(text)))
 }

@@ -19,6 +19,7 @@ var inManagement = map[string]string{
 	"POST get":     `{"count":100,"ackmode":"ack_requeue_true"}`,
 	"POST publish": `{"routing_key":"nowhere","payload":"text","properties":{}}`,
 	"PUT {policy}": `{"pattern":"^none$","definition":{"max-length":1}}`, "POST definitions": `{"queues":[]}`, "POST {vhost}": `{"queues":[]}`,
+	"PUT {name}": `{"tags":[]}`, "PUT {user}": `{"tags":[],"configure":"","write":"","read":""}`,
 }
 
 // managementRoutes returns the routes of RabbitMQ's management API. Its deletions name nothing that another route needs.

@@ -45,6 +45,9 @@ type Principal struct {
 	// uses TLS, or is on the same machine. The caller sets it with [Private].
 	Private bool
 
+	// JudgedIn names the virtual host in which the AMQP gateway checks the user's patterns before each call. Only that gateway sets it.
+	JudgedIn string `json:",omitempty"`
+
 	bare   bool         // the client has no certificate, on a connection with TLS or under PlainLogins
 	proof  sum          // of the password's hash, to notice that the password was changed
 	issuer realm.Issuer // of the token

@@ -1,11 +1,14 @@
 package inproc
 
 import (
+	"context"
 	"net"
 	"time"
 
+	perdurepb "github.com/perdure/perdure/api/perdure/v1"
 	"github.com/perdure/perdure/realm"
 	"github.com/perdure/perdure/server/access"
+	"github.com/perdure/perdure/server/fault"
 	"github.com/perdure/perdure/server/internal/base/listeners"
 )
 
@@ -36,4 +39,12 @@ func Encrypted(c net.Conn) bool { return listeners.TLSOf(c) != nil }
 // PermitAll returns why a user does not have a permission on the realm, or on all clusters.
 func (h *Host) PermitAll(who access.Principal, p realm.Permission) error {
 	return h.guard.PermitAll(who, p)
+}
+
+// AwaitDefinition waits until [Host.Definition] has every change that the realm had confirmed before the call.
+func (h *Host) AwaitDefinition(ctx context.Context) error { return h.realm.Confirm(ctx) }
+
+// Deniedf returns the error for a permission that the gateway has checked itself.
+func (h *Host) Deniedf(format string, args ...any) error {
+	return fault.Newf(perdurepb.Reason_REASON_PERMISSION_DENIED, format, args...)
 }

@@ -123,8 +123,8 @@ func TestBadInputChangesNothing(t *testing.T) {
 			{"PUT /policies/%2F/p", `{"pattern":"(","definition":{"max-length":0}}`, 400, "pattern"},
 			{"POST /definitions/%2F", `{"queues":[{"name":"new"},{"name":"q","durable":false}]}`, 400, "nothing was imported"},
 			{"GET /queues?page=2", "", 400, "page_out_of_range"},
-			{"GET /queues?use_regex=true&name=" + url.QueryEscape("(abc){1000}"), "", 400, "repeats"},
-			{"GET /queues?use_regex=true&name=" + url.QueryEscape("((abc){1000}){0,}"), "", 400, "repeats"},
+			{"GET /queues?use_regex=true&name=" + url.QueryEscape("(abc){1000}"), "", 400, "too complex"},
+			{"GET /queues?use_regex=true&name=" + url.QueryEscape("((abc){1000}){0,}"), "", 400, "too complex"},
 			{"DELETE /users/guest", "", 405, "perdure user"},
 			{"PUT /vhosts/new", "", 405, "perdure realm apply"},
 		} {
@@ -231,6 +231,10 @@ func TestPermissions(t *testing.T) {
 		anyName := regexp.MustCompile(`\{\w+\}`)
 		for _, pattern := range Patterns() {
 			request := anyName.ReplaceAllString(strings.Replace(pattern, "{vhost}", "%2F", 1), "q")
+			if (&route{pattern: pattern}).public() {
+				n.expect(request, "", 200)
+				continue
+			}
 			n.expect(request, "", 401)
 			if strings.Contains(pattern, "{vhost}") {
 				as("nobody").expect(request, "", 401)

@@ -31,6 +31,17 @@ func propertiesKey(b routing.Binding) string {
 	return key + "~" + base64.RawURLEncoding.EncodeToString(sum[:9])
 }
 
+// hasKey reports whether a binding has a properties key. Some tools give the routing key in its place, so only the decoded keys count, as in RabbitMQ.
+func hasKey(b routing.Binding, given string) bool {
+	escaped, sum, _ := strings.Cut(given, "~")
+	key, err := url.QueryUnescape(escaped)
+	if err != nil {
+		key = escaped
+	}
+	_, ownSum, _ := strings.Cut(propertiesKey(b), "~")
+	return key == b.Key && sum == ownSum
+}
+
 // target returns the end of the path to which bindings lead, if it has one.
 func (c *call) target() (_ routing.Target, given bool) {
 	if c.has("queue") {
@@ -51,9 +62,6 @@ func (c *call) bindings() (all []binding, _ error) {
 	}
 	target, given := c.target()
 	for _, h := range hosts {
-		if !c.exists(h) {
-			return nil, errNotFound
-		}
 		h.View(func(t *topology.Topology) {
 			eachBinding(t, func(b routing.Binding) {
 				if (!given || b.Target == target) && c.wants("exchange", b.Source) {
@@ -63,7 +71,7 @@ func (c *call) bindings() (all []binding, _ error) {
 		})
 	}
 	if c.has("key") {
-		all = slices.DeleteFunc(all, func(b binding) bool { return propertiesKey(b.Binding) != c.names["key"] })
+		all = slices.DeleteFunc(all, func(b binding) bool { return !hasKey(b.Binding, c.names["key"]) })
 	}
 	slices.SortFunc(all, func(a, b binding) int {
 		return cmp.Or(cmp.Compare(a.host.Name, b.host.Name), cmp.Compare(a.Source, b.Source), cmp.Compare(a.Target.Name, b.Target.Name),

@@ -2,6 +2,7 @@ package amqpapi
 
 import (
 	"cmp"
+	"encoding/json"
 	"fmt"
 	"slices"
 	"strconv"
@@ -112,6 +113,25 @@ func (b *body) number(name string, least, otherwise int64) int64 {
 		b.failf(name, "it must be at least %d", least)
 	}
 	return n
+}
+
+// tags reads a list of texts, or a text with commas.
+func (b *body) tags() []string {
+	var list []string
+	if b.has("tags") && json.Unmarshal(b.given["tags"], &list) != nil {
+		list = []string{b.text("tags")}
+	}
+	return splitTags(strings.Join(list, ","))
+}
+
+func splitTags(text string) []string {
+	tags := []string{}
+	for tag := range strings.SplitSeq(text, ",") {
+		if strings.TrimSpace(tag) != "" {
+			tags = append(tags, strings.TrimSpace(tag))
+		}
+	}
+	return tags
 }
 
 // members returns an object. RabbitMQ and PHP write an empty one as [].

@@ -12,8 +12,8 @@ import (
 
 	"github.com/perdure/perdure/client"
 	"github.com/perdure/perdure/gateway/amqp"
-	"github.com/perdure/perdure/gateway/amqp/amqptool"
 	"github.com/perdure/perdure/gateway/amqp/internal/vhost"
+	"github.com/perdure/perdure/gateway/amqp/rabbit"
 	"github.com/perdure/perdure/gateway/httpjson"
 	"github.com/perdure/perdure/internal/amqp/topology"
 	"github.com/perdure/perdure/realm"
@@ -30,11 +30,12 @@ type api struct {
 	rates   rates
 	running context.Context // ends in Stop
 	stop    context.CancelFunc
+	editing chan struct{} // has a value while a request changes the realm; see provision.go
 }
 
 // Open returns the management API of a server. It is the value for server.Network.AMQPAPI.
 func Open(host *inproc.Host, gateway inproc.ConnGateway, web inproc.Web) inproc.Gateway {
-	a := &api{host: host, gateway: amqp.DirectOf(gateway), web: web}
+	a := &api{host: host, gateway: amqp.DirectOf(gateway), web: web, editing: make(chan struct{}, 1)}
 	a.running, a.stop = context.WithCancel(context.Background())
 	return a
 }
@@ -101,8 +102,11 @@ func (c *call) run() (any, error) {
 	if err := c.admit(); err != nil {
 		return nil, err
 	}
+	if c.route.public() {
+		return c.route.serve(c)
+	}
 	limit := requestTime
-	if slices.Contains(c.route.needs, realm.MayAdminister) {
+	if slices.Contains(c.route.needs, realm.MayAdminister) || c.route.changesRealm() {
 		limit = bulkTime
 	}
 	ctx, cancel := context.WithTimeout(c.r.Context(), limit)
@@ -145,7 +149,7 @@ func (c *call) admit() (err error) {
 		return refusef(http.StatusServiceUnavailable, "%s", httpjson.Describe(err).Message)
 	}
 	c.route, c.names, err = findRoute(c.r)
-	if err != nil {
+	if err != nil || c.route.public() {
 		return err
 	}
 	who, err := c.host.Login(c.r)
@@ -163,12 +167,27 @@ func (c *call) admit() (err error) {
 		return err
 	}
 	if c.has("vhost") {
-		c.vhost, err = amqptool.FindHost(c.host.Definition(), c.names["vhost"])
-		if err != nil {
-			return errNotFound
+		if err := c.findHost(); err != nil {
+			return err
 		}
 	}
 	return httpjson.CheckEncoding(c.r)
+}
+
+// findHost finds the virtual host of the path. Another server may have just created it.
+func (c *call) findHost() error {
+	v := rabbit.HostIn(c.host.Definition(), c.names["vhost"])
+	if v == nil {
+		if err := c.host.AwaitDefinition(c.r.Context()); err != nil {
+			return unavailable(c.names["vhost"], err)
+		}
+		v = rabbit.HostIn(c.host.Definition(), c.names["vhost"])
+	}
+	if v == nil {
+		return errNotFound
+	}
+	c.vhost = *v
+	return nil
 }
 
 // permit comes before the search for the virtual host, so that nobody learns other names. The gateway or the guard checks each change again.
@@ -179,10 +198,11 @@ func (c *call) permit() error {
 	}
 	for _, p := range c.route.needs {
 		err := c.host.PermitAll(c.who, p)
-		if c.has("vhost") && p != realm.MayReadRealm {
+		if c.has("vhost") && p != realm.MayReadRealm && p != realm.MayWriteRealm {
 			err = c.host.Permit(c.who, p, endpointOf(v))
 		}
-		if err != nil {
+		judgedByName := p <= realm.MayCreateDurables && c.hasPatterns(v) // these routes go through the gateway
+		if err != nil && !judgedByName {
 			return err
 		}
 	}
@@ -191,6 +211,9 @@ func (c *call) permit() error {
 
 // maySee returns why the user may not list the objects of a virtual host, or nil.
 func (c *call) maySee(v realm.VirtualHost) error {
+	if c.hasPatterns(v) {
+		return nil
+	}
 	err := c.host.PermitAll(c.who, realm.MayReadRealm)
 	for _, p := range [...]realm.Permission{realm.MayAdminister, realm.MayBrowse, realm.MayCreateDurables, realm.MayPublish, realm.MaySubscribe} {
 		if err != nil {
@@ -198,6 +221,10 @@ func (c *call) maySee(v realm.VirtualHost) error {
 		}
 	}
 	return err
+}
+
+func (c *call) hasPatterns(v realm.VirtualHost) bool {
+	return c.host.Definition().Security.HasPatterns(c.who.Subject, v.Name)
 }
 
 // has reports whether the path has a name of a kind.

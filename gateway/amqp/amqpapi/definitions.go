@@ -37,7 +37,7 @@ func exportDefinitions(c *call) (any, error) {
 	file := append(identity(), member{"rabbit_version", dialect})
 	if c.has("vhost") {
 		delete(parts, "vhosts")
-		file = append(file, member{"original_vhost_name", c.vhost.Name}, member{"metadata", metadataOf(hosts[0])})
+		file = append(file, member{"original_vhost_name", c.vhost.Name}, member{"metadata", c.metadataOf(hosts[0])})
 	}
 	for _, name := range slices.Sorted(maps.Keys(parts)) {
 		var part any = parts[name]
@@ -141,6 +141,9 @@ func (c *call) planImport(v realm.VirtualHost, from *rabbit.Host) (work []amqp.D
 	for i, d := range from.Definitions {
 		if verdicts[i].Refusal != "" {
 			return nil, leftOut(d.Kind, d.Name, verdicts[i].Refusal)
+		}
+		if verdicts[i].Overdue != nil {
+			return nil, verdicts[i].Overdue
 		}
 		if verdicts[i].Creates || verdicts[i].Changes {
 			work = append(work, d)

@@ -23,7 +23,7 @@ const (
 	maxDefinitions = 16 << 20
 	maxPageSize    = 500
 	maxColumns     = 100
-	maxPattern     = 2000 // characters of a regular expression, with its repeats written out
+	maxPattern     = 2000 // characters of a regular expression, and the instructions that its repeats may add
 )
 
 // About what the parts of a request take. The meter admits them.
@@ -32,6 +32,7 @@ const (
 	itemBytes       = 512       // an object of a list, before it is encoded
 	definitionBytes = 2 << 10   // an object in a copy of the topology, and in a file
 	decodedGrowth   = 40        // of JSON that has only tiny values
+	editBytes       = 8 << 20   // the copies of a large realm definition, or the hashing of a password
 	// chunkBytes is how much of a list the server encodes before it writes.
 	chunkBytes = 32 << 10
 )

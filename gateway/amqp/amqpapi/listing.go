@@ -34,7 +34,7 @@ func named[T any](c *call, all []T, name func(T) string) ([]T, error) {
 	if c.query.name == nil {
 		return all, nil
 	}
-	all = slices.DeleteFunc(all, func(item T) bool { return c.ctx.Err() != nil || !c.query.name.MatchString(name(item)) })
+	all = slices.DeleteFunc(all, func(item T) bool { return c.ctx.Err() != nil || !c.query.name.Matches(name(item)) })
 	return all, c.ctx.Err()
 }
 

@@ -26,7 +26,11 @@ func publish(c *call) (any, error) {
 		}
 		payload = decoded
 	}
-	properties, err := amqptool.EncodeForGateway(b.members("properties"))
+	given := b.members("properties")
+	if list, isList := given["headers"].([]any); isList && len(list) == 0 { // PHP writes an empty object so
+		delete(given, "headers")
+	}
+	properties, err := amqptool.EncodeForGateway(given)
 	if err := cmp.Or(b.err, err); err != nil {
 		return nil, err
 	}

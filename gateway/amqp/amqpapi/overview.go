@@ -1,11 +1,13 @@
 package amqpapi
 
 import (
+	"cmp"
 	"slices"
 	"strings"
 
 	"github.com/perdure/perdure/gateway/amqp/amqpview"
 	"github.com/perdure/perdure/gateway/amqp/internal/vhost"
+	"github.com/perdure/perdure/gateway/amqp/rabbit"
 	"github.com/perdure/perdure/internal/amqp/topology"
 	"github.com/perdure/perdure/internal/version"
 	"github.com/perdure/perdure/realm"
@@ -96,10 +98,14 @@ func featureFlags(c *call) (any, error) {
 	return list(c, "", all, asIs)
 }
 
-func metadataOf(h *vhost.Host) object {
-	var kind string
+func (c *call) metadataOf(h *vhost.Host) object {
+	v := cmp.Or(rabbit.HostIn(c.host.Definition(), h.Name), &realm.VirtualHost{})
+	return object{{"description", v.Description}, {"tags", splitTags(v.Tags)}, {"default_queue_type", defaultTypeOf(h)}}
+}
+
+func defaultTypeOf(h *vhost.Host) (kind string) {
 	h.View(func(t *topology.Topology) { kind = t.DefaultQueueType() })
-	return object{{"description", ""}, {"tags", []string{}}, {"default_queue_type", kind}}
+	return kind
 }
 
 func listHosts(c *call) (any, error) {
@@ -113,7 +119,7 @@ func listHosts(c *call) (any, error) {
 	}
 	queues := byHost(all)
 	return list(c, "vhost", hosts, func(h *vhost.Host) object {
-		sum, metadata := sumOf(queues[h]), metadataOf(h)
+		sum, metadata := sumOf(queues[h]), c.metadataOf(h)
 		return slices.Concat(object{
 			{"name", h.Name}, {"metadata", metadata}, {"tracing", false}, {"cluster_state", object{{nodeName(c.host.Name()), "running"}}},
 			{"message_stats", sum.stats(&c.query)},

@@ -64,7 +64,7 @@ func (c *call) changePolicy(change amqptool.PolicyChange) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	change.Name, change.Operator = c.names["policy"], c.ofOperator()
+	change.Name, change.Operator, change.KeepBacklog = c.names["policy"], c.ofOperator(), true
 	switch plan, err := amqptool.ChangePolicy(c.ctx, own, c.vhost, change); {
 	case err != nil && httpjson.Describe(err).Reason == "NOT_FOUND":
 		return nil, errNotFound

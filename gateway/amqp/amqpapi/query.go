@@ -5,16 +5,17 @@ import (
 	"math"
 	"net/url"
 	"regexp"
-	"regexp/syntax"
 	"slices"
 	"strconv"
 	"strings"
+
+	"github.com/perdure/perdure/internal/amqp/pattern"
 )
 
 // query has the parameters of a request. As in RabbitMQ, unknown ones have no effect.
 type query struct {
-	page, pageSize int            // page is 0 for a plain list
-	name           *regexp.Regexp // or nil
+	page, pageSize int              // page is 0 for a plain list
+	name           *pattern.Pattern // or nil
 	sort           string
 	columns        []string
 
@@ -51,48 +52,33 @@ func (c *call) readQuery() error {
 	if len(c.query.columns) > maxColumns {
 		return invalidf("the parameter columns may have %d names; leave it out to get all", maxColumns)
 	}
-	pattern := given.Get("name")
+	text := given.Get("name")
 	if !flag("use_regex") {
-		pattern = regexp.QuoteMeta(pattern)
+		text = regexp.QuoteMeta(text)
 	}
-	if err != nil || pattern == "" {
+	if err != nil || text == "" {
 		return err
 	}
-	return c.readPattern(pattern)
+	return c.readPattern(text)
 }
 
-func (c *call) readPattern(pattern string) error {
-	tooLong := invalidf("the parameter name may have %d characters, with its repeats written out", maxPattern)
-	if len(pattern) > maxPattern {
-		return tooLong
+func (c *call) readPattern(text string) error {
+	if len(text) > maxPattern {
+		return invalidf("the parameter name may have %d characters", maxPattern)
 	}
 	const characterBytes = 4 << 10 // a class such as \pL has hundreds of ranges
-	if err := c.hold(len(pattern) * characterBytes); err != nil {
+	if err := c.hold(len(text) * characterBytes); err != nil {
 		return err
 	}
-	parsed, err := syntax.Parse(pattern, syntax.Perl)
-	if err == nil && lengthOf(parsed) > maxPattern {
-		return tooLong
+	p, err := pattern.CompileAnyCase(text)
+	if err == nil && p.Size > maxPattern+len(text) {
+		err = pattern.ErrLarge
 	}
-	c.query.name, err = regexp.Compile("(?i)" + pattern)
 	if err != nil {
 		return invalidf("the parameter name: %v; use the syntax of RE2", err)
 	}
+	c.query.name = &p
 	return nil
-}
-
-// lengthOf returns about how long a regular expression is with its repeats written out.
-func lengthOf(r *syntax.Regexp) (n int) {
-	if r.Op == syntax.OpLiteral {
-		return len(r.Rune)
-	}
-	for _, part := range r.Sub {
-		n += lengthOf(part)
-	}
-	if r.Op == syntax.OpRepeat {
-		n *= max(r.Min, r.Max, 1) // Max is -1 without a bound
-	}
-	return n + 1
 }
 
 // needsRates reports whether the answer has a rate, or is sorted by one.

@@ -81,5 +81,8 @@ func (f *refusal) write(w http.ResponseWriter, r *http.Request) {
 		answer = append(answer, member{"status", "failed"})
 	}
 	fault.Advise(w.Header(), r, f.status, 0)
+	for i, challenge := range w.Header()["Www-Authenticate"] { // the checks for Nagios answer only RabbitMQ's realm
+		w.Header()["Www-Authenticate"][i] = strings.Replace(challenge, `Basic realm="perdure"`, `Basic realm="RabbitMQ Management"`, 1)
+	}
 	httpjson.Write(w, f.status, appendJSON(nil, answer))
 }

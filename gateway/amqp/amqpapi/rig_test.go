@@ -13,6 +13,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/rabbitmq/amqp091-go"
 
@@ -152,3 +153,6 @@ func (n tool) program() *amqp091.Connection {
 	n.T.Cleanup(func() { _ = c.Close() }) // the test may have closed it
 	return c
 }
+
+// pass lets the time of the bubble pass.
+func pass(d time.Duration) { time.Sleep(d) }

@@ -25,6 +25,7 @@ var (
 	subscribes  = []realm.Permission{realm.MaySubscribe}
 	administers = []realm.Permission{realm.MayAdminister}
 	monitors    = []realm.Permission{realm.MayReadRealm}
+	provisions  = []realm.Permission{realm.MayWriteRealm}
 )
 
 var routes = []route{
@@ -34,9 +35,23 @@ var routes = []route{
 	{"GET /feature-flags", nil, featureFlags},
 	{"GET /vhosts", nil, listHosts},
 	{"GET /vhosts/{vhost}", nil, listHosts},
+	{"PUT /vhosts/{name}", nil, putHost},
+	{"DELETE /vhosts/{vhost}", provisions, deleteHost},
 	{"GET /nodes", monitors, listNodes},
 	{"GET /nodes/{node}", monitors, listNodes},
 	{"GET /nodes/{node}/memory", monitors, nodeMemory},
+
+	{"GET /users", provisions, listUsers},
+	{"GET /users/without-permissions", provisions, listUsers},
+	{"GET /users/{user}", provisions, listUsers},
+	{"PUT /users/{user}", provisions, putUser},
+	{"DELETE /users/{user}", provisions, deleteUser},
+	{"GET /permissions", monitors, listPermissions},
+	{"GET /users/{user}/permissions", monitors, listPermissions},
+	{"GET /vhosts/{vhost}/permissions", monitors, listPermissions},
+	{"GET /permissions/{vhost}/{user}", monitors, listPermissions},
+	{"PUT /permissions/{vhost}/{user}", provisions, putPermission},
+	{"DELETE /permissions/{vhost}/{user}", provisions, deletePermission},
 
 	{"GET /queues", nil, listQueues},
 	{"GET /queues/{vhost}", nil, listQueues},
@@ -100,6 +115,7 @@ var routes = []route{
 	{"GET /health/checks/virtual-hosts", nil, checkHosts},
 	{"GET /health/checks/is-in-service", nil, checkService},
 	{"GET /health/checks/ready-to-serve-clients", nil, checkService},
+	{"GET /healthchecks/node", nil, checkService},
 	{"GET /health/checks/local-alarms", nil, checkLocalAlarms},
 	{"GET /health/checks/alarms", monitors, checkAlarms},
 	{"GET /health/checks/node-is-quorum-critical", monitors, checkQuorum},
@@ -110,6 +126,13 @@ var routes = []route{
 	// Monitors ask for these, and stop at an error.
 	{"GET /federation-links", nil, listNothing},
 	{"GET /shovels", nil, listNothing},
+	{"GET /vhost-limits", nil, listNothing},
+	{"GET /vhost-limits/{vhost}", nil, listNothing},
+}
+
+// public reports whether the route needs no login, as in RabbitMQ. It tells a stranger no more than /readyz does.
+func (r *route) public() bool {
+	return r.pattern == "GET /health/checks/is-in-service" || r.pattern == "GET /health/checks/ready-to-serve-clients"
 }
 
 // Patterns returns the routes, such as "GET /queues/{vhost}". Tests use it in place of an OpenAPI document.
@@ -122,9 +145,9 @@ func Patterns() (all []string) {
 
 // instead has the advice for the routes that the API lacks, by the first part of their path.
 var instead = map[string]string{
-	"users":             "use perdure user, or perdure amqp import --users",
-	"permissions":       "grant them in the section security of the realm definition, with perdure realm apply",
-	"topic-permissions": "a grant covers a whole virtual host; change it with perdure realm apply",
+	"users":             "change one user at a time, or use perdure amqp import --users",
+	"permissions":       "name a virtual host and a user in the path",
+	"topic-permissions": "a permission covers all routing keys of an exchange; give the topics exchanges of their own",
 	"vhosts":            "change the section amqp of the realm definition, with perdure realm apply",
 	"vhost-limits":      "give the virtual host a byte_limit, with perdure realm apply",
 	"user-limits":       "each user has a fixed share of a server; perdure amqp connections shows who uses it",

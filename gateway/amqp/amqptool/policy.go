@@ -88,6 +88,7 @@ type PolicyChange struct {
 	Priority         int64
 	Definition       json.RawMessage
 	DryRun           bool
+	KeepBacklog      bool // refuse a time to live that removes messages at once
 }
 
 // operation checks the change, and returns what carries it out.
@@ -132,6 +133,9 @@ func ChangePolicy(ctx context.Context, c *client.Client, v realm.VirtualHost, ch
 	plan, err := planPolicy(ctx, h, &change, do)
 	if err != nil || change.DryRun {
 		return plan, asInvalid(err)
+	}
+	if err := plan.refuseOverdue(); err != nil && change.KeepBacklog {
+		return nil, err
 	}
 	if err := h.ChangeOrUnknown(do); err != nil {
 		return nil, asInvalid(err)

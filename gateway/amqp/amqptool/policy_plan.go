@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"time"
 
 	"github.com/perdure/perdure/client"
 	"github.com/perdure/perdure/gateway/amqp/internal/vhost"
@@ -28,6 +29,7 @@ type PolicyPlan struct {
 	Waiting   []string     `json:"waiting"` // as in PolicyList, after the change
 
 	concerns map[string]bool // the names of queues
+	overdue  []string        // the queues whose oldest message is beyond their new time to live
 }
 
 // PolicyLoss counts the ready messages that a queue loses by stricter limits.
@@ -79,11 +81,51 @@ func planPolicy(ctx context.Context, h *vhost.Host, change *PolicyChange, do vho
 	return plan, nil
 }
 
-// ImportNotes says what an import does to existing queues and their messages. t is the topology after it; the policies and queues are those before it.
-func ImportNotes(ctx context.Context, h *vhost.Host, t *topology.Topology, before topology.PolicySet, queues []*topology.Queue) ([]string, error) {
+// ImportEffects is what an import does to queues and their messages.
+type ImportEffects struct {
+	Notes      []string
+	ByteLimits []string // a warning for each queue that gets a limit of bytes at which it drops messages
+	Overdue    error    // not nil if a new time to live removes messages at once
+}
+
+// byteLimits warns of the queues of t that get a first or a lower limit of bytes, and drop their oldest messages at it.
+// RabbitMQ counts only bodies, so a backlog that fits there may not fit here. The policies and queues are those before the import.
+func byteLimits(t *topology.Topology, before topology.PolicySet, queues []*topology.Queue) (warnings []string) {
+	had := make(map[string]*topology.Queue, len(queues))
+	for _, q := range queues {
+		had[q.ID] = before.Wanted(q)
+	}
+	unlimited := &topology.Queue{Settings: topology.Settings{MaxBytes: -1}}
+	for q := range t.AllQueues() {
+		next := t.Policies().Wanted(q)
+		if next.LoweredFrom(&cmp.Or(had[q.ID], unlimited).Settings).Bytes {
+			warnings = append(warnings, fmt.Sprintf("queue %q drops its oldest messages beyond %d bytes, and Perdure also counts their properties, "+
+				"which can be eight times as much; raise max-length-bytes before you move a backlog", q.Name, next.MaxBytes))
+		}
+	}
+	slices.Sort(warnings)
+	return warnings
+}
+
+// EffectsOfFirstImport is [EffectsOfImport] for a virtual host that does not exist yet.
+func EffectsOfFirstImport(t *topology.Topology) ImportEffects {
+	return ImportEffects{ByteLimits: byteLimits(t, nil, nil)}
+}
+
+// refuseOverdue returns an error if a new time to live removes messages at once. RabbitMQ would keep them, so its tools expect no loss.
+func (plan *PolicyPlan) refuseOverdue() error {
+	if len(plan.overdue) == 0 {
+		return nil
+	}
+	return refusef("WOULD_DELETE", "nothing was changed: unlike in RabbitMQ, the message-ttl would also remove the older messages of queue %q (queues: %d); "+
+		"consume them first, or accept the loss with perdure amqp policy or perdure amqp import", slices.Min(plan.overdue), len(plan.overdue))
+}
+
+// EffectsOfImport says what an import does. t is the topology after it; the policies and queues are those before it.
+func EffectsOfImport(ctx context.Context, h *vhost.Host, t *topology.Topology, before topology.PolicySet, queues []*topology.Queue) (ImportEffects, error) {
 	plan := &PolicyPlan{concerns: map[string]bool{}}
 	if err := plan.countLosses(ctx, h, t, plan.compareQueues(t, before, queues)); err != nil {
-		return nil, fmt.Errorf("cannot count the messages that the policies remove, so nothing was changed: %w", err)
+		return ImportEffects{}, fmt.Errorf("cannot count the messages that the policies remove, so nothing was changed: %w", err)
 	}
 	notes := plan.Warnings
 	if len(plan.Losses) > 1 {
@@ -96,7 +138,7 @@ func ImportNotes(ctx context.Context, h *vhost.Host, t *topology.Topology, befor
 		}
 		notes = append(notes, fmt.Sprintf("the limits of queue %q remove %d of its messages, and put %d more at risk; they %s", l.Queue, l.Removes, l.AtRisk, fate))
 	}
-	return notes, nil
+	return ImportEffects{notes, byteLimits(t, before, queues), plan.refuseOverdue()}, nil
 }
 
 // Kind returns "policy" or "operator policy".
@@ -149,8 +191,14 @@ func (plan *PolicyPlan) compareQueues(t *topology.Topology, before topology.Poli
 }
 
 func (plan *PolicyPlan) countLosses(ctx context.Context, h *vhost.Host, t *topology.Topology, queues []*topology.Queue) error {
-	ready, rules := make([]uint64, len(queues)), make([]client.Rules, len(queues))
-	if err := h.Describe(ctx, queues, func(i int, d *client.DurableInfo) { ready[i], rules[i] = vhost.Ready(d), d.Rules }); err != nil {
+	ready, rules, ages := make([]uint64, len(queues)), make([]client.Rules, len(queues)), make([]time.Duration, len(queues))
+	err := h.Describe(ctx, queues, func(i int, d *client.DurableInfo) {
+		ready[i], rules[i] = vhost.Ready(d), d.Rules
+		if d.Pending > 0 && d.FirstStamp > 0 {
+			ages[i] = time.Since(time.Unix(0, d.FirstStamp))
+		}
+	})
+	if err != nil {
 		return err
 	}
 	letters := map[letterWay]uint64{}
@@ -161,6 +209,9 @@ func (plan *PolicyPlan) countLosses(ctx context.Context, h *vhost.Host, t *topol
 		loss, lowered := PolicyLoss{Queue: q.Name, DeadLetters: next.DeadLetters}, next.LoweredFrom(&q.Settings)
 		if lowered.Length {
 			loss.Removes = ready[i] - min(ready[i], uint64(next.MaxLength))
+		}
+		if lowered.TTL && ages[i] > next.TTL {
+			plan.overdue = append(plan.overdue, q.Name)
 		}
 		if lowered.TTL || lowered.Expires || lowered.Deliveries || lowered.Bytes && q.MaxBytes > 0 { // a first limit of bytes waits for an empty queue
 			loss.AtRisk = ready[i] - loss.Removes

@@ -20,7 +20,15 @@ type Access struct {
 	Hosts   []realm.VirtualHost `json:"-"`
 	Users   []realm.User        `json:"-"` // with their new grants
 	Lacking []Omission          `json:"-"`
+
+	level uint32 // of the realm
 }
+
+// PatternsLevel is the level from which a realm takes grants with patterns. PatternsTooEarly says why a plan lacks one below it.
+const (
+	PatternsLevel    = 4
+	PatternsTooEarly = "below level 4, a permission holds for a whole virtual host"
+)
 
 // Step is one change of an [Access].
 type Step struct {
@@ -32,9 +40,9 @@ type Step struct {
 	Login *User `json:"-"` // nil unless the step sets a password
 }
 
-// PlanAccess returns what a file adds to a realm. hashes are those of the realm's passwords, by user.
-func PlanAccess(r *realm.Realm, hosts []*Host, logins *Logins, hashes map[string]string) Access {
-	a := Access{Changes: []Step{}, Lacking: slices.Clone(logins.Lacking)}
+// PlanAccess returns what a file adds to a realm of a level. hashes are those of the realm's passwords, by user.
+func PlanAccess(r *realm.Realm, level uint32, hosts []*Host, logins *Logins, hashes map[string]string) Access {
+	a := Access{Changes: []Step{}, Lacking: slices.Clone(logins.Lacking), level: level}
 	a.addHosts(r, hosts)
 	a.addUsers(r, logins.Users, hashes)
 	return a
@@ -47,8 +55,8 @@ func hasHost(hosts []realm.VirtualHost, name string) bool {
 	return slices.ContainsFunc(hosts, func(v realm.VirtualHost) bool { return v.Name == name })
 }
 
-// addHosts puts the missing virtual hosts into the cluster of the others, or into the only cluster. It leaves any other choice to the operator.
-func (a *Access) addHosts(r *realm.Realm, hosts []*Host) {
+// clusterForHosts returns the cluster of the realm's virtual hosts, or its only cluster. It leaves any other choice to the operator, and returns "".
+func clusterForHosts(r *realm.Realm) string {
 	var clusters []string
 	for _, v := range r.VirtualHosts {
 		clusters = append(clusters, v.Cluster)
@@ -58,13 +66,23 @@ func (a *Access) addHosts(r *realm.Realm, hosts []*Host) {
 			clusters = append(clusters, c.Name)
 		}
 	}
-	if clusters = slices.Compact(clusters); len(clusters) != 1 {
+	clusters = slices.Compact(clusters)
+	if len(clusters) != 1 {
+		return ""
+	}
+	return clusters[0]
+}
+
+// addHosts adds the missing virtual hosts.
+func (a *Access) addHosts(r *realm.Realm, hosts []*Host) {
+	cluster := clusterForHosts(r)
+	if cluster == "" {
 		return
 	}
 	for _, h := range hosts {
 		if !hasHost(r.VirtualHosts, h.Name) {
-			a.Hosts = append(a.Hosts, realm.VirtualHost{Name: h.Name, Cluster: clusters[0]})
-			a.Changes = append(a.Changes, Step{Action: "create", Kind: "virtual host", Name: h.Name, Detail: "in cluster " + clusters[0]})
+			a.Hosts = append(a.Hosts, realm.VirtualHost{Name: h.Name, Cluster: cluster})
+			a.Changes = append(a.Changes, Step{Action: "create", Kind: "virtual host", Name: h.Name, Detail: "in cluster " + cluster})
 		}
 	}
 }
@@ -144,10 +162,26 @@ func (a *Access) missingGrants(r *realm.Realm, u *User) (grants []realm.Grant) {
 			grants = append(grants, realm.Grant{May: missing, Endpoints: []string{endpoint}})
 		}
 	}
+	for _, g := range u.Patterns {
+		has := slices.ContainsFunc(slices.Collect(r.Security.GrantsIn(who, g.VHost)), func(had *realm.Grant) bool { return samePatterns(*had, g) })
+		switch {
+		case has || !hasHost(r.VirtualHosts, g.VHost) && !hasHost(a.Hosts, g.VHost):
+		case a.level < PatternsLevel:
+			a.Lacking = append(a.Lacking, Omission{
+				VHost: g.VHost, Kind: "permission", Name: u.Name, Why: PatternsTooEarly, Do: "run perdure realm upgrade, and import the file again",
+			})
+		default:
+			grants = append(grants, g)
+		}
+	}
 	if u.Monitors && !r.Security.Allows(who, realm.MayReadRealm, realm.Object{}) {
 		grants = append(grants, realm.Grant{May: []realm.Permission{realm.MayReadRealm}})
 	}
 	return grants
+}
+
+func samePatterns(a, b realm.Grant) bool {
+	return a.VHost == b.VHost && a.Configure == b.Configure && a.Write == b.Write && a.Read == b.Read
 }
 
 // exceeds reports whether a user of the realm may have a permission that the file does not give.
@@ -158,6 +192,9 @@ func exceeds(listed *realm.User, u *User) bool {
 		given[endpoint] = may
 	}
 	for _, g := range listed.Allow {
+		if g.VHost != "" && !slices.ContainsFunc(u.Patterns, func(given realm.Grant) bool { return samePatterns(given, g) }) {
+			return true
+		}
 		names := slices.Concat(g.Endpoints, g.Stores)
 		for _, p := range g.May {
 			if p == realm.MayReadRealm && u.Monitors {

@@ -192,10 +192,14 @@ func (r *reader) readQueues() {
 	for i, x := range r.Queues {
 		if h, taken := r.host(x.VHost); taken {
 			d := r.definition("queue", i, x)
-			if _, given := d.Arguments["x-queue-type"]; !given {
-				d.Arguments["x-queue-type"] = h.queueType(&d)
+			if kind, given := d.Arguments["x-queue-type"]; given {
+				d.Type, _ = kind.(string)
+			} else {
+				d.Type = h.queueType(&d)
+				if d.Type != "classic" || h.defaultType == "quorum" {
+					d.Arguments["x-queue-type"] = d.Type
+				}
 			}
-			d.Type, _ = d.Arguments["x-queue-type"].(string)
 			h.applyToQueue(&d)
 			h.Definitions = append(h.Definitions, d)
 		}

@@ -12,8 +12,9 @@ import (
 	"github.com/perdure/perdure/realm"
 )
 
-// RabbitMQ permits by the names of queues and exchanges, and Perdure for a whole virtual host. A user must never get more than it had.
-// So only a pattern for all names becomes a permission. For example, write ".*" with read "^orders" gives publish, and nothing else.
+// A user must never get more than it had in RabbitMQ. So only a pattern for all names becomes a permission on the whole virtual host.
+// Every release knows these. Where they give less than RabbitMQ did, the user also gets its three patterns.
+// For example, write ".*" with read "^orders" gives publish, and the patterns.
 
 const (
 	withoutLogins = "users and permissions move only on request"
@@ -36,6 +37,7 @@ type Logins struct {
 type User struct {
 	Name     string
 	May      map[string][]realm.Permission // by virtual host
+	Patterns []realm.Grant                 // where May gives less than RabbitMQ did
 	Monitors bool
 	Warnings []string
 
@@ -214,7 +216,7 @@ func (u *User) readTags(tags any) error {
 		}
 		for tag := range strings.SplitSeq(text, ",") {
 			tag = strings.TrimSpace(tag)
-			u.Monitors = u.Monitors || tag == "monitoring" || tag == "administrator"
+			u.Monitors = u.Monitors || monitors(tag)
 			switch tag {
 			case "", "none", "management", "monitoring":
 			case "administrator", "policymaker", "impersonator":
@@ -227,40 +229,48 @@ func (u *User) readTags(tags any) error {
 	return nil
 }
 
-// permit gives a user what its patterns permit in all of a virtual host.
+// monitors reports whether a tag gives read-realm.
+func monitors(tag string) bool { return tag == "monitoring" || tag == "administrator" }
+
+// permit gives a user its permission in a virtual host.
 func (l *Logins) permit(u *User, p patterns, topics []patterns) {
 	const advice = "if the user may have the whole virtual host, grant that with perdure realm edit; or give its programs a virtual host of their own"
 	if strings.HasSuffix(p.host, "*") {
 		l.lack(p.host, "permission", u.Name, "a grant would take the * of this name for a pattern", "rename the virtual host in the file and in its programs")
 		return
 	}
-	whole := func(key, pattern string) bool {
-		all := slices.Contains(allNames, pattern)
-		if !all && !slices.Contains(noNames, pattern) {
-			l.lack(p.host, "permission", fmt.Sprintf("%s to %s %s", u.Name, key, pattern), "Perdure's permissions hold for a whole virtual host", advice)
-		}
-		return all
-	}
-	configures, writes, reads := whole("configure", p.configure), whole("write", p.write), whole("read", p.read)
-	binds := writes && reads
+	configures, writes, reads := matchesAll(p.configure), matchesAll(p.write), matchesAll(p.read)
+	binds, byTopic := writes && reads, false
 	for _, t := range topics {
-		if anyKey := slices.Contains(allNames, t.write); t.host == p.host && (!anyKey || !slices.Contains(allNames, t.read)) {
-			writes, binds = writes && anyKey, false
+		if t.host == p.host && (!matchesAll(t.write) || !matchesAll(t.read)) {
+			writes, binds, byTopic = writes && matchesAll(t.write), false, true
 			l.lack(p.host, "topic permission", u.Name+" on "+t.exchange, "Perdure has no permissions for routing keys, so it withholds what they limit", advice)
 		}
 	}
+	var may []realm.Permission
 	if writes {
-		u.May[p.host] = append(u.May[p.host], realm.MayPublish)
+		may = append(may, realm.MayPublish)
 	}
 	if reads {
-		u.May[p.host] = append(u.May[p.host], realm.MaySubscribe)
+		may = append(may, realm.MaySubscribe)
 	}
-	switch {
-	case configures && binds:
-		u.May[p.host] = append(u.May[p.host], realm.MayCreateDurables)
-	case configures:
-		l.lack(p.host, "permission", u.Name+" to configure", "create-durables would also let it bind everything, which RabbitMQ does not", advice)
-	case binds:
-		u.Warnings = append(u.Warnings, fmt.Sprintf("it cannot bind in virtual host %q, because create-durables would also let it declare and delete", p.host))
+	if configures && binds {
+		may = append(may, realm.MayCreateDurables)
 	}
+	if may != nil {
+		u.May[p.host] = may
+	}
+	narrow := func(text string) bool { return !matchesAll(text) && !slices.Contains(noNames, text) }
+	exact := may != nil && configures == binds && !slices.ContainsFunc([]string{p.configure, p.write, p.read}, narrow)
+	if exact || byTopic { // patterns would give what the topic permissions limit
+		return
+	}
+	g := realm.Grant{VHost: p.host, Configure: p.configure, Write: p.write, Read: p.read}
+	if err := realm.CheckPatterns(g); err != nil {
+		l.lack(p.host, "permission", u.Name, err.Error(), "write the pattern in the syntax of RE2, and import the file again")
+		return
+	}
+	u.Patterns = append(u.Patterns, g)
 }
+
+func matchesAll(pattern string) bool { return slices.Contains(allNames, pattern) }

@@ -22,7 +22,7 @@ func TestLoginsOfAnExport(t *testing.T) {
 	if len(l.Users) != 1 || !l.Users[0].HasDigest() || len(l.Users[0].May) != 0 || !slices.Equal(omitted(l.Needless), []string{"user guest"}) {
 		t.Errorf("got %+v", l)
 	}
-	want := []string{"permission shop to configure", "permission shop to read ^orders", "topic permission shop on amq.topic"}
+	want := []string{"topic permission shop on amq.topic"}
 	if got := omitted(l.Lacking); !slices.Equal(got, want) {
 		t.Errorf("got %q, want %q", got, want)
 	}
@@ -35,20 +35,22 @@ func TestPermissionsNeverWiden(t *testing.T) {
 	const all = ".*"
 	for _, c := range []struct {
 		host, configure, write, read, writeKey, readKey, want string
-		lacks                                                 bool
+		lacks, copies                                         bool
 	}{
-		{"/", all, "^.*$", all, all, all, "[publish subscribe create-durables]", false},
-		{"/", "", all, "^$", all, all, "[publish]", false},
-		{"/", "", all, all, all, all, "[publish subscribe]", false},
-		{"/", all, "", all, all, all, "[subscribe]", true},
-		{"/", "^a.*", "a.*", ".*a", all, all, "[]", true},
-		{"/", all, all, all, "^a", all, "[subscribe]", true},
-		{"/", all, all, all, all, "", "[publish subscribe]", true},
-		{"*", all, all, all, all, all, "[]", true},
+		{"/", all, "^.*$", all, all, all, "[publish subscribe create-durables]", false, false},
+		{"/", "", all, "^$", all, all, "[publish]", false, false},
+		{"/", "", all, all, all, all, "[publish subscribe]", false, true},
+		{"/", all, "", all, all, all, "[subscribe]", false, true},
+		{"/", "^a.*", "a.*", ".*a", all, all, "[]", false, true},
+		{"/", "^$", "^$", "^$", all, all, "[]", false, true},
+		{"/", "", "", "a(?!b)", all, all, "[]", true, false},
+		{"/", all, all, all, "^a", all, "[subscribe]", true, false},
+		{"/", all, all, all, all, "", "[publish subscribe]", true, false},
+		{"*", all, all, all, all, all, "[]", true, false},
 	} {
 		l := loginsOf(t, fmt.Sprintf(`{"users":[{"name":"u"}],"permissions":[{"user":"u","configure":%q,"write":%q,"read":%q}],
 			"topic_permissions":[{"user":"u","exchange":"x","write":%q,"read":%q}]}`, c.configure, c.write, c.read, c.writeKey, c.readKey), c.host)
-		if got := fmt.Sprint(l.Users[0].May[c.host]); got != c.want || (len(l.Lacking) > 0) != c.lacks {
+		if got := fmt.Sprint(l.Users[0].May[c.host]); got != c.want || (len(l.Lacking) > 0) != c.lacks || (len(l.Users[0].Patterns) > 0) != c.copies {
 			t.Errorf("%+v: got %s without %v", c, got, l.Lacking)
 		}
 	}

@@ -47,6 +47,8 @@ func TestDifferential(t *testing.T) {
 	t.Run("Seeds", func(t *testing.T) { testSeeds(t, pairs) })
 	if !*self {
 		t.Run("Policies", func(t *testing.T) { testPolicies(t, pairs, control, door) })
+		t.Run("Limits", func(t *testing.T) { testLimits(t, pairs[0], control, door) })
+		t.Run("Permissions", func(t *testing.T) { testPermissions(t, pairs[0], control, door) }) // it secures the door
 	}
 }
 

@@ -3,11 +3,17 @@
 package differential
 
 import (
+	"cmp"
+	"errors"
 	"flag"
 	"fmt"
 	"iter"
 	"math/rand/v2"
+	"os/exec"
 	"testing"
+	"time"
+
+	amqp "github.com/rabbitmq/amqp091-go"
 
 	"github.com/perdure/perdure/integration/amqp/internal/broker"
 )
@@ -42,6 +48,9 @@ func (m *policyMaker) change() {
 	rank := m.rng.IntN(3)
 	name, kind, applyTo := fmt.Sprint(m.stem, rank), "policy", "all"
 	keys := fmt.Sprintf(`"max-length":%d`, 1+m.rng.IntN(6))
+	if m.rng.IntN(2) == 0 { // no message reaches it; testLimits has those that do
+		keys += fmt.Sprintf(`,"message-ttl":%d`, 600_000*(1+m.rng.IntN(3)))
+	}
 	if rank == 2 {
 		kind, applyTo = "operator_policy", "queues"
 	} else {
@@ -94,6 +103,64 @@ func (m *policyMaker) script(*session) iter.Seq[step] {
 			for range 4 {
 				do(`1 basic.get {"queue":%q,"no-ack":true}`, dead)
 			}
+		}
+	}
+}
+
+// backlogChanges are policies for a queue that has 10 bodies of 100 bytes, which are older than a second. The queue then gets 10 more.
+// Each case has the number of messages at both brokers. docs/amqp.md lists those that differ.
+var backlogChanges = []struct {
+	what, before, after string
+	theirs, ours        int
+}{
+	{"a time to live that no message has reached", `{"max-length":99}`, `{"message-ttl":600000}`, 20, 20},
+	{"a raised limit of bytes", `{"max-length-bytes":90000}`, `{"max-length-bytes":99000}`, 20, 20},
+	{"a removed limit of bytes", `{"max-length-bytes":90000}`, `{"max-length":15}`, 15, 15},
+	{"the door also applies a time to live to older messages", `{"max-length":99}`, `{"message-ttl":1000}`, 20, 0},
+	{"the door also counts properties and its own fields", `{"max-length-bytes":90000}`, `{"max-length-bytes":1000}`, 10, 4},
+	{"a first limit of bytes waits for an empty queue, under the old length limit", `{"max-length":12}`, `{"max-length-bytes":1500}`, 15, 12},
+}
+
+func testLimits(t *testing.T, p pair, control func(...string) string, door *broker.Door) {
+	channels := [2]*amqp.Channel{channelAt(t, p.rabbit, "guest"), channelAt(t, p.door, "guest")}
+	name := func(i int) string { return fmt.Sprint("backlog-", i) }
+	set := func(i int, definition string) {
+		control("set_policy", name(i), "^"+name(i)+"$", definition)
+		out, err := door.Perdure("amqp", "policy", "set", name(i), "^"+name(i)+"$", definition, "--yes", "--connect", door.Connect)
+		if exit, ok := errors.AsType[*exec.ExitError](err); err != nil && (!ok || exit.ExitCode() != 3) {
+			t.Fatalf("%v\n%s", err, out)
+		}
+	}
+	fill := func(i int) {
+		for _, ch := range channels {
+			_, err := ch.QueueDeclare(name(i), true, false, false, false, nil)
+			for range 10 {
+				err = cmp.Or(err, publishTo(ch, "", name(i)))
+			}
+			if err != nil {
+				t.Fatal(err)
+			}
+		}
+	}
+	for i, c := range backlogChanges {
+		set(i, c.before)
+		fill(i)
+	}
+	pause(time.Second)
+	for i, c := range backlogChanges {
+		set(i, c.after)
+		fill(i)
+	}
+	for i, c := range backlogChanges {
+		var got [2]int
+		for late := time.Now().Add(10 * *patience); got != [2]int{c.theirs, c.ours} && time.Now().Before(late); pause(100 * time.Millisecond) {
+			for side, ch := range channels {
+				q, _ := ch.QueueDeclarePassive(name(i), true, false, false, false, nil) // a failure shows in the count
+				got[side] = q.Messages
+			}
+		}
+		if got != [2]int{c.theirs, c.ours} {
+			t.Errorf("%s: RabbitMQ and the door have %v messages, want %d and %d", c.what, got, c.theirs, c.ours)
 		}
 	}
 }

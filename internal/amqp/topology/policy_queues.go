@@ -141,3 +141,16 @@ func (s *Settings) LoweredFrom(old *Settings) Lowered {
 		TTL: lower(int64(s.TTL), int64(old.TTL)), Expires: lower(int64(s.Expires), int64(old.Expires)),
 	}
 }
+
+// WithoutByteLimit returns a copy of the queue whose first limit of bytes must wait. If that limit replaces the length limit of old,
+// the copy keeps the latter, so that it has one of the two. A queue that has refused publishes at its limit still refuses them.
+func (q *Queue) WithoutByteLimit(old *Queue) *Queue {
+	policy := q.Policy.Without("x-max-length-bytes")
+	if q.MaxLength < 0 && old.MaxLength >= 0 {
+		policy = keeping(policy, old.Policy, "x-max-length")
+		if old.Refuses {
+			policy = keeping(policy, old.Policy, "x-overflow")
+		}
+	}
+	return q.WithPolicy(policy)
+}

@@ -51,7 +51,11 @@ type Declaration struct {
 	Args, Policy                   wire.Table
 	Generated                      bool  // the gateway has chosen the name, so it may be a reserved one
 	By                             Owner // the connection that asks
+	MustExist                      bool  // its user may declare the queue, but not create it
 }
+
+// ErrMustExist refuses to create a queue or an exchange that the user may only declare again.
+var ErrMustExist error = wire.Errorf(wire.AccessRefused, "the user may not create it")
 
 // CheckDeclaration returns the queue of a declaration. If it does not exist yet, CheckDeclaration returns a new one without an id.
 func (t *Topology) CheckDeclaration(d *Declaration) (*Queue, error) {
@@ -71,6 +75,9 @@ func (t *Topology) CheckDeclaration(d *Declaration) (*Queue, error) {
 			return nil, t.locked(old, d.By)
 		}
 		return old, inequivalent(what, differences(q, old))
+	}
+	if d.MustExist {
+		return nil, ErrMustExist
 	}
 	if err := validate(d, what); err != nil {
 		return nil, err

@@ -27,10 +27,11 @@ func importCommand(p *cli.Program) *cobra.Command {
 		Long: "Reads the definitions that RabbitMQ has exported, of the whole broker or of one virtual host; - is standard\n" +
 			"input. Shows a plan, asks, and creates what is missing. A second run changes nothing, or completes a first\n" +
 			"one that has failed. It needs administer on the cluster of each virtual host.\n\n" +
-			"With --users it also adds virtual hosts, users with their passwords, and permissions for whole virtual\n" +
-			"hosts. That needs write-realm too. It never widens a permission, and replaces no password.\n\n" +
+			"With --users it also adds virtual hosts, and users with their passwords and permissions. That needs\n" +
+			"write-realm too. It never widens a permission, and replaces no password.\n\n" +
 			"It names what it cannot carry over. It ends with 3 if that changes the flow of messages or, with --users,\n" +
-			"takes a login or a permission from a program.",
+			"takes a login or a permission from a program. It also ends with 3 if it gives a queue a limit of bytes at\n" +
+			"which the queue drops messages, because Perdure counts more bytes than RabbitMQ.",
 		Example: "  perdure amqp import definitions.json --dry-run\n" +
 			"  perdure amqp import definitions.json --users\n" +
 			"  perdure amqp import definitions.json --vhost billing --yes",
@@ -71,9 +72,6 @@ func importCommand(p *cli.Program) *cobra.Command {
 			}
 			if err := p.Print(*output, plan, text); err != nil {
 				return err
-			}
-			if *dryRun && plan.steps() == 0 { // scripts for release 0.4.0 check an earlier import in this way
-				plan.LeftOut = slices.DeleteFunc(plan.LeftOut, func(o rabbit.Omission) bool { return o.Why == amqp.LevelTooLow })
 			}
 			return plan.incomplete()
 		})
@@ -123,7 +121,8 @@ type importPlan struct {
 	LeftOut []rabbit.Omission `json:"left_out"`
 	Realm   *realmPlan        `json:"realm,omitempty"` // nil without --users
 
-	waiting []string // queues that get a part of their policies later
+	waiting    []string // queues that get a part of their policies later
+	byteLimits []string // the warnings of queues that may drop a moved backlog
 }
 
 type hostPlan struct {
@@ -167,6 +166,7 @@ func planImport(ctx context.Context, c *client.Client, b *rabbit.Broker, logins 
 		hp := &hostPlan{Name: h.Name, Changes: []importStep{}, Warnings: h.Warnings, host: r.VirtualHosts[at]}
 		for i, d := range h.Definitions {
 			hp.Warnings = append(hp.Warnings, verdicts[i].Warnings...)
+			plan.byteLimits = append(plan.byteLimits, verdicts[i].ByteLimits...)
 			switch v := verdicts[i]; {
 			case v.Refusal != "":
 				plan.LeftOut = append(plan.LeftOut, omission(h.Name, d, v))
@@ -258,19 +258,25 @@ func (plan *importPlan) apply(ctx context.Context, p *cli.Program, c *client.Cli
 
 // incomplete returns an error if messages will flow differently than in RabbitMQ. They do if a program loses its login or a permission.
 func (plan *importPlan) incomplete() error {
-	var kinds []string
-	for _, o := range plan.LeftOut {
-		if o.ChangesDelivery() {
-			kinds = append(kinds, o.Kind)
-		}
-	}
+	omitted := slices.DeleteFunc(slices.Clone(plan.LeftOut), func(o rabbit.Omission) bool { return !o.ChangesDelivery() })
 	if plan.Realm != nil {
-		for _, o := range plan.Realm.Lacking {
+		omitted = append(omitted, plan.Realm.Lacking...)
+	}
+	var kinds []string
+	for _, o := range omitted {
+		awaitsLevel := o.Why == amqp.LevelTooLow || o.Why == rabbit.PatternsTooEarly
+		if !awaitsLevel || plan.steps() > 0 { // scripts repeat an earlier import, also amid an upgrade
 			kinds = append(kinds, o.Kind)
 		}
 	}
-	if len(kinds) == 0 {
-		return cli.Incomplete("the import is stored", plan.waiting)
+	if len(plan.byteLimits) > 0 {
+		plan.waiting = append(plan.waiting, "a new limit of bytes can drop a moved backlog, in "+cli.CountOf(len(plan.byteLimits), "queue")+" of the plan")
 	}
-	return cli.Incomplete("the import leaves out what changes the flow of messages", append([]string{counted(kinds)}, plan.waiting...))
+	if len(kinds) > 0 {
+		return cli.Incomplete("the import leaves out what changes the flow of messages", append([]string{counted(kinds)}, plan.waiting...))
+	}
+	if !plan.Applied {
+		return cli.Incomplete("the import would be stored", plan.waiting)
+	}
+	return cli.Incomplete("the import is stored", plan.waiting)
 }

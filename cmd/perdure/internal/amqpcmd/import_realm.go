@@ -107,7 +107,7 @@ func (rp *realmPlan) extend(ctx context.Context, c *client.Client, present []byt
 
 // add plans the virtual hosts and the users of a file.
 func (rp *realmPlan) add(r *realm.Realm, hosts []*rabbit.Host, logins *rabbit.Logins, hashes map[string]string) error {
-	rp.Access = rabbit.PlanAccess(r, hosts, logins, hashes)
+	rp.Access = rabbit.PlanAccess(r, rp.level, hosts, logins, hashes)
 	if rp.level < digestLevel && slices.ContainsFunc(rp.Changes, func(s rabbit.Step) bool { return s.Login != nil && s.Login.HasDigest() }) {
 		return cli.Failuref("INVALID_ARGUMENT",
 			"nothing was changed: RabbitMQ's hashes of passwords need level %d; upgrade all servers, and run perdure realm upgrade", digestLevel)

@@ -152,7 +152,7 @@ func (h *Host) possible(q, wanted *topology.Queue, letters LetterCounts) (*topol
 	d, err := h.durable(q)
 	next := wanted
 	if needsEmpty(d, WithLimits(next, q.Unchanged(next.Policy), d.Rules)) {
-		next = next.WithPolicy(next.Policy.Without("x-max-length-bytes"))
+		next = next.WithoutByteLimit(q)
 		next.Governed, next.Hindrance = true, errNotEmpty.Error()
 	}
 	if q.DeadLetters && !next.DeadLetters && (hasLetters(q, d) || letters.From > 0) {

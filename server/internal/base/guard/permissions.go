@@ -205,7 +205,7 @@ func granted(s *realm.Security, who access.Principal, n need) *fault.Fault {
 	if len(n.any) == 0 || slices.ContainsFunc(n.any, func(p realm.Permission) bool { return s.Allows(who.Subject, p, n.on) }) {
 		return nil
 	}
-	if n.backup && s.Allows(who.Subject, realm.MayBackup, realm.Object{}) {
+	if n.backup && s.Allows(who.Subject, realm.MayBackup, realm.Object{}) || judgedByGateway(s, who, n) {
 		return nil
 	}
 	if s.Inner(n.on.Endpoint) {
@@ -221,6 +221,15 @@ func granted(s *realm.Security, who access.Principal, n need) *fault.Fault {
 		what += " on " + n.what
 	}
 	return fault.Newf(perdurepb.Reason_REASON_PERMISSION_DENIED, "user %q does not have the permission %s; the section security of the realm definition must grant it%s", who.Name, what, tokenRoles(who))
+}
+
+// judgedByGateway reports whether a call publishes or receives for a connection of AMQP whose user has patterns. The gateway has checked the names.
+func judgedByGateway(s *realm.Security, who access.Principal, n need) bool {
+	if !s.HasPatterns(who.Subject, who.JudgedIn) {
+		return false
+	}
+	messages, _, _ := realm.VirtualHost{Name: who.JudgedIn}.Stores()
+	return n.on.Endpoint == messages && (slices.Contains(n.any, realm.MayPublish) || slices.Contains(n.any, realm.MaySubscribe))
 }
 
 // kept returns why the keeper of a virtual host may not do something, or nil.
