@@ -10,7 +10,7 @@ import (
 	"github.com/perdure/perdure/cluster"
 )
 
-// How many positions are counted while writers wait, and in one call of countCold.
+// How many positions are counted while checkpoints wait, and in one call of countCold.
 const (
 	countAtOnce = 1 << 10
 	countInTurn = 1 << 16
@@ -35,56 +35,73 @@ func (s *journalShelf) countCold() (all bool) {
 }
 
 // countSome counts positions of one generation. It reports whether none were left.
+// It reads Pebble only under keeping, so appends do not wait for the disk.
 func (s *journalShelf) countSome() bool {
 	s.keeping.Lock()
 	defer s.keeping.Unlock()
 	w := &s.mu
-	w.Lock()
-	defer w.Unlock()
-	for generation, from := range w.uncounted {
-		if w.blind {
-			return false
-		}
-		next, err := s.countFrom(generation, from)
-		if err != nil {
-			s.report(err)  // as a read of the entries does
-			w.blind = true // until the damaged positions may have been deleted
-		}
-		if w.uncounted[generation] = next; next == math.MaxUint64 {
-			delete(w.uncounted, generation)
+	w.RLock()
+	generations, blind := maps.Clone(w.uncounted), w.blind
+	w.RUnlock()
+	for generation, from := range generations {
+		if !blind {
+			positions, next, err := s.positionsFrom(generation, from)
+			s.enterCounted(generation, positions, next, err)
 		}
 		return false
 	}
 	return true
 }
 
-// countFrom counts some positions of a generation from an index on. It returns the
-// index behind them, or math.MaxUint64 after the last one. The caller holds mu.
-func (s *journalShelf) countFrom(generation uint32, from uint64) (next uint64, err error) {
+// enterCounted enters the result of positionsFrom in the account. The caller holds keeping.
+func (s *journalShelf) enterCounted(generation uint32, positions []placed, next uint64, err error) {
+	w := &s.mu
+	w.Lock()
+	defer w.Unlock()
+	if w.dropped[generation] {
+		return
+	}
+	if err != nil {
+		s.report(err)  // as a read of the entries does
+		w.blind = true // until the damaged positions may have been deleted
+	}
+	for i := range positions {
+		if p := &positions[i]; s.isLost(p.at.Segment) {
+			s.lost[p.at.Segment] += p.size()
+		} else {
+			s.enter(generation, p)
+		}
+	}
+	w.uncounted[generation] = next
+	if next == math.MaxUint64 {
+		delete(w.uncounted, generation)
+	}
+}
+
+// positionsFrom reads some positions of a generation from an index on. It returns the
+// index behind them, or math.MaxUint64 after the last one.
+func (s *journalShelf) positionsFrom(generation uint32, from uint64) (positions []placed, next uint64, err error) {
 	it, err := s.positionsIn(s.db, generation, cluster.Range{Lo: from, Hi: math.MaxUint64})
 	if err != nil {
-		return from, err
+		return nil, from, err
 	}
 	n := 0
 	for ok := it.First(); ok && n < countAtOnce; ok = it.Next() {
 		index, p, err := parsePosition(it)
 		n, from = n+1, index+1
-		switch {
-		case err != nil:
+		if err != nil {
 			s.report(err) // as a read of the entry does
-		case s.isLost(p.at.Segment):
-			s.lost[p.at.Segment] += p.size()
-		default:
-			s.enter(generation, &p)
+		} else {
+			positions = append(positions, p)
 		}
 	}
 	if err := errors.Join(it.Error(), it.Close()); err != nil {
-		return from, s.corrupt(err, from)
+		return positions, from, s.corrupt(err, from)
 	}
 	if n < countAtOnce {
 		from = math.MaxUint64
 	}
-	return from, nil
+	return positions, from, nil
 }
 
 // isLost reports whether a segment is older than this opening, which did not find it.

@@ -212,12 +212,12 @@ func (s *journalShelf) capture(group uint64) (cluster.Capture, error) {
 	defer s.life.RUnlock()
 	s.keeping.Lock() // so that no change is half carried out
 	defer s.keeping.Unlock()
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	c, err := s.pin(group)
+	c, err := s.pin(group) // it reads Pebble, so appends must not wait for it
 	if err != nil {
 		return nil, err
 	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
 	jc := &journalCapture{pebbleCapture: c, shelf: s, base: c.edge.first}
 	// Everything that the capture sees is on the account now. Entries that move later
 	// stay readable in their old segments. The capture does not see later entries, so

@@ -104,13 +104,14 @@ func (s *journalShelf) replace(was *spot, e *pb.Entry) (stored bool, err error) 
 	s.keeping.Lock()
 	defer s.keeping.Unlock()
 	w.Lock()
-	defer w.Unlock()
-	if p := w.hot[generation].find(index); p != nil {
-		if stored = p.at == was.at; stored {
-			w.live[p.at.Segment] -= p.size()
-			w.live[now.at.Segment] += now.size()
-			*p = now
-		}
+	hot := w.hot[generation].find(index)
+	if hot != nil && hot.at == was.at {
+		w.live[hot.at.Segment] -= hot.size()
+		w.live[now.at.Segment] += now.size()
+		*hot, stored = now, true
+	}
+	w.Unlock()
+	if hot != nil {
 		return stored, nil
 	}
 	p, err := s.coldOne(s.db, generation, index)
@@ -119,8 +120,10 @@ func (s *journalShelf) replace(was *spot, e *pb.Entry) (stored bool, err error) 
 	}
 	b := s.newBatch()
 	defer func() { err = errors.Join(err, b.Close()) }()
+	w.Lock()
 	s.coldGoes(generation, index, p)
 	s.coldComes(generation, index, &now)
+	w.Unlock()
 	if err := putPosition(b, generation, index, &now); err != nil {
 		return false, err
 	}
