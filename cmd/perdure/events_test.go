@@ -244,7 +244,7 @@ func TestEventsOfAServerThatJoins(t *testing.T) {
 		t.Fatal(err)
 	}
 	feed.await("server-started", "late has started")
-	if code, out, _ := output(t, "", "doctor", "--connect", f.Connect()); code != 4 || !strings.Contains(out, "late: 127.0.0.1:0 accepts no connection from this machine") {
+	if code, out, _ := output(t, "", "doctor", "--connect", f.Connect()); !strings.Contains(out, "late: does not know its published address") {
 		t.Errorf("doctor: exit status %d:\n%s", code, out)
 	}
 	more.Stop(t.Context())

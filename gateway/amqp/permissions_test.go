@@ -84,7 +84,13 @@ func TestChangedPatternsReachOpenConnections(t *testing.T) {
 		equal(t, "the confirmation", publisher.outcomes(1, 1), "+")
 		worker.ack(worker.receive("first").Tag)
 
+		open := g.channel(g.as("narrow"))
+		open.call(method{ID: wire.TxSelect})
+		open.publish("cwr", "", "uncommitted")
+		open.quiet()
+
 		g.addNarrow(`{vhost: /, write: stays, read: stays}`)
+		open.refused(method{ID: wire.TxCommit}, wire.AccessRefused, "write pattern")
 		worker.testConn.closedWith(wire.ConnectionForced, "read pattern")
 		other.quiet()
 		publisher.publish("cwr-stays", "", "second")

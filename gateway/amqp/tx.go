@@ -55,6 +55,9 @@ func (ch *channel) commit(*wire.Method) (*wire.Method, error) {
 	if err != nil {
 		return nil, err
 	}
+	if at, denied := ch.conn.judgeExchanges(publishes); denied != nil { // the transaction may be older than the user's patterns
+		return nil, ch.conn.deny(wire.TxCommit, publishes[at].Exchange, denied)
+	}
 	acks := slices.DeleteFunc(slices.Clone(settlements), func(s settlement) bool { return s.Verdict != channelstate.Ack })
 	if len(publishes) == 0 && len(acks) > 0 && ch.conn.gateway.server.Permit(ch.conn.judged(""), realm.MayPublish, acks[0].Delivery.sub.endpoint) != nil {
 		acks = nil // a transaction of the store needs that permission, so they follow one by one

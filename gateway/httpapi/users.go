@@ -24,6 +24,10 @@ type shownGrant struct {
 	Endpoints []string `json:"endpoints,omitempty"`
 	Stores    []string `json:"stores,omitempty"`
 	Clusters  []string `json:"clusters,omitempty"`
+	VHost     string   `json:"vhost,omitempty"`
+	Configure string   `json:"configure,omitempty"`
+	Write     string   `json:"write,omitempty"`
+	Read      string   `json:"read,omitempty"`
 }
 
 type userList struct {
@@ -59,7 +63,7 @@ func listUsers(_ context.Context, c *call) (*userList, error) {
 func (u *userRow) add(role string, grants []realm.Grant) {
 	u.GrantCount += len(grants)
 	for _, g := range grants[:min(len(grants), maxGrants-len(u.Allow))] {
-		shown := shownGrant{role, []string{}, g.Endpoints, g.Stores, g.Clusters}
+		shown := shownGrant{role, []string{}, g.Endpoints, g.Stores, g.Clusters, g.VHost, g.Configure, g.Write, g.Read}
 		for _, p := range g.May {
 			shown.May = append(shown.May, p.String())
 		}

@@ -17,16 +17,15 @@ import (
 // holeFilter must stay: some of the tests that it skips give the broker the names of outside hosts.
 const holeFilter = "parameters|federation|shovel|nit tests|feature flags"
 
-// exportOfUsers is the test that expects users in the exported definitions.
-const exportOfUsers = "definition export returns exported definitions"
+// needsHashes matches the two tests that expect the hashes of passwords in an answer.
+var needsHashes = regexp.MustCompile(`definition export returns exported definitions$|updates the user with a password hash and hashing function$`)
 
-// holeExceptions has the tests that the door may fail, by what they need. Except for exportOfUsers, each must fail at a refused route.
+// holeExceptions has the tests that the door may fail, by what they need. Unless it needs hashes, each must fail at a refused route.
 var holeExceptions = map[string]*regexp.Regexp{
-	"users":                      regexp.MustCompile(`(GET|PUT|DELETE|POST) /users|` + exportOfUsers + "$"),
-	"permissions":                regexp.MustCompile(`/(topic-)?permissions`),
-	"a change of a virtual host": regexp.MustCompile(`(PUT|DELETE|POST) /vhosts/`),
-	"limits":                     regexp.MustCompile(`(vhost|user)-limits`),
-	"another name of the realm":  regexp.MustCompile(`PUT /cluster-name`),
+	"hashes":                    needsHashes,
+	"topic permissions":         regexp.MustCompile(`/topic-permissions`),
+	"limits":                    regexp.MustCompile(`(vhost|user)-limits`),
+	"another name of the realm": regexp.MustCompile(`PUT /cluster-name`),
 }
 
 // holeSpec is a test in the report of Ginkgo.
@@ -59,7 +58,7 @@ func TestRabbitHole(t *testing.T) {
 		}
 		switch {
 		case spec.State == "passed", spec.State == "skipped" && reference.State != "passed":
-		case needs != "" && (strings.Contains(spec.Failure.Message, "Perdure has no route") || strings.HasSuffix(name, exportOfUsers)):
+		case needs != "" && (strings.Contains(spec.Failure.Message, "Perdure has no route") || needsHashes.MatchString(name)):
 			t.Logf("needs %s: %s", needs, name)
 		case compared && reference.State != "passed":
 			t.Logf("fails on RabbitMQ too: %s", name)
@@ -92,7 +91,7 @@ func (s side) runHole(t *testing.T) map[string]holeSpec {
 		}
 	}
 	t.Log(states)
-	if states["passed"] < 60 {
+	if states["passed"] < 85 {
 		t.Errorf("only %d tests have passed", states["passed"])
 	}
 	return specs

@@ -125,8 +125,8 @@ func TestBadInputChangesNothing(t *testing.T) {
 			{"GET /queues?page=2", "", 400, "page_out_of_range"},
 			{"GET /queues?use_regex=true&name=" + url.QueryEscape("(abc){1000}"), "", 400, "too complex"},
 			{"GET /queues?use_regex=true&name=" + url.QueryEscape("((abc){1000}){0,}"), "", 400, "too complex"},
-			{"DELETE /users/guest", "", 405, "perdure user"},
-			{"PUT /vhosts/new", "", 405, "perdure realm apply"},
+			{"DELETE /users/guest", "", 405, "perdure realm edit"},
+			{"PUT /vhost-limits/%2F/max-queues", "", 405, "perdure realm apply"},
 		} {
 			n.expect(c.request, c.body, c.status, c.says)
 		}

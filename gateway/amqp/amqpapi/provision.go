@@ -1,6 +1,7 @@
 package amqpapi
 
 import (
+	"context"
 	"errors"
 	"net/http"
 	"slices"
@@ -88,15 +89,20 @@ func (c *call) edit(edit func(*realm.Realm) error) error {
 		if err != nil || edited == nil {
 			return err
 		}
-		_, err = c.apply(edited, now.Revision)
+		_, err = c.apply(edited, client.IfRevision(now.Revision), client.NoWait()) // a cluster without a leader must not delay a revocation
+		if err == nil {
+			_ = c.currentRealm() // otherwise this server learns of the change a moment later
+		}
 		if !errors.Is(err, client.ErrRevisionConflict) {
 			return err
 		}
 	}
 }
 
-func (c *call) apply(document []byte, revision uint64) (*client.Plan, error) {
-	plan, err := c.own.Admin().ApplyRealm(c.ctx, document, author, client.IfRevision(revision))
+func (c *call) apply(document []byte, options ...client.ApplyOption) (*client.Plan, error) {
+	ctx, cancel := context.WithTimeout(c.ctx, requestTime)
+	defer cancel()
+	plan, err := c.own.Admin().ApplyRealm(ctx, document, author, options...)
 	if e, ok := errors.AsType[*client.Error](err); ok && len(e.Problems) > 0 {
 		return nil, refusef(http.StatusConflict, "nothing was changed: %s: %s", e.Problems[0].Path, e.Problems[0].Message)
 	}

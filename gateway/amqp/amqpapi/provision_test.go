@@ -29,6 +29,7 @@ func onProvisioned(t *testing.T, count int, test func(*testing.T, []tool)) {
     - {name: root, allow: [{may: [write-realm]}, {may: [administer], clusters: ['*']}, {may: [publish, subscribe, create-durables], endpoints: ['*']}]}
     - {name: imported, allow: [{may: [publish, subscribe], endpoints: [amqp, amqp.a/b]}, {may: [read-realm]}]}
     - {name: wide, roles: [everywhere]}
+    - {name: binder, allow: [{may: [create-durables], endpoints: ['*']}]}
 `)
 		for i := range tools {
 			tools[i].await("GET /whoami", 401)
@@ -130,6 +131,8 @@ func TestRefusedEntriesChangeNothing(t *testing.T) {
 		for _, pattern := range []string{"(", "(aaaaaaaaaa){1000}", strings.Repeat("a", 9000)} {
 			n.changesNothing("PUT /permissions/%2F/imported", `{"configure":"","write":"","read":"`+pattern+`"}`, 400, "read pattern")
 		}
+		n.changesNothing("PUT /permissions/%2F/binder", `{"configure":".*","write":"","read":""}`, 409, "create-durables")
+		n.changesNothing("PUT /vhosts/%2A", "", 400, "pattern")
 		n.changesNothing("PUT /vhosts/new", `{"default_queue_type":"stream"}`, 400)
 	})
 }
@@ -225,6 +228,20 @@ func TestADeletionLosesNoMessageThatIsConfirmedMeanwhile(t *testing.T) {
 		}
 		if outcomes[204] == 0 || outcomes[409] == 0 || strings.Contains(string(n.realm().Document), "byte_limit") {
 			t.Errorf("the outcomes are %v, and the definition is\n%s", outcomes, n.realm().Document)
+		}
+	})
+}
+
+func TestAClusterWithoutALeaderDelaysNoChangeOfAUser(t *testing.T) {
+	onProvisioned(t, 3, func(t *testing.T, tools []tool) {
+		n, root := tools[0], client.WithCredentials(client.Password("root", rootPassword))
+		n.Apply(strings.Replace(string(n.realm().Document), "clusters: [{name: main", "clusters: [{name: lone, services: [{name: l, server: s3}]}, {name: main", 1), root)
+		tools[2].Kill()
+		pass(time.Minute)
+		began := time.Now() // of the bubble
+		n.expect("PUT /users/shop", `{"tags":"","password":"secret"}`, 201)
+		if time.Since(began) > requestTime/2 {
+			t.Error("the request has waited for the cluster")
 		}
 	})
 }

@@ -158,12 +158,14 @@ func (c *call) closeAndDelete(limit *int64) error {
 }
 
 func (c *call) deleteClosed(closed []byte, before uint64) error {
-	plan, err := c.apply(closed, before)
+	plan, err := c.apply(closed, client.IfRevision(before))
 	if err != nil {
 		return err
 	}
-	if len(plan.Unfinished) > 0 {
-		return failedf("cluster %s does not follow the realm definition now; see perdure status, and try again", plan.Unfinished[0])
+	for _, w := range plan.Warnings { // a cluster that lacks the revision has one, and so has each of its parts
+		if w.Path == "clusters["+c.vhost.Cluster+"]" || strings.HasPrefix(w.Path, "clusters["+c.vhost.Cluster+"/") {
+			return failedf("cluster %s does not follow the realm definition now; see perdure status, and try again", c.vhost.Cluster)
+		}
 	}
 	revision, document, err := c.withoutHost()
 	if err != nil {
@@ -172,7 +174,7 @@ func (c *call) deleteClosed(closed []byte, before uint64) error {
 	if revision != plan.Revision {
 		return client.ErrRevisionConflict
 	}
-	_, err = c.apply(document, revision)
+	_, err = c.apply(document, client.IfRevision(revision), client.NoWait())
 	return err
 }
 

@@ -141,7 +141,9 @@ func PutPermission(r *realm.Realm, user string, g realm.Grant) error {
 		return ErrMissing
 	}
 	u := userIn(r.Security, user)
-	if had, ok := PermissionOf(r.Security, user, g.VHost); ok && samePatterns(had, g) {
+	had, ok := PermissionOf(r.Security, user, g.VHost)
+	bindsAll := r.Security.Allows(realm.Subject{Name: user}, realm.MayCreateDurables, objectOf(g.VHost))
+	if ok && samePatterns(had, g) && (coversAll(g) || !bindsAll) {
 		return nil
 	}
 	u.Allow = withoutHost(u.Allow, g.VHost)
@@ -168,22 +170,29 @@ func keepsNoMore(s *realm.Security, user string, wanted realm.Grant) error {
 	if s.HasPatterns(who, wanted.VHost) {
 		return conflictf("user %q has patterns for virtual host %q through a role", user, wanted.VHost)
 	}
-	for r := realm.ToConfigure; r <= realm.ToRead; r++ {
-		if err := withoutGrant(s, who, wholeRights[r], on); err != nil && !matchesAll(wanted.Pattern(r)) {
+	for _, kept := range []struct {
+		realm.Permission
+		covered bool
+	}{
+		{realm.MayCreateDurables, coversAll(wanted)}, // it also permits each binding
+		{realm.MayPublish, matchesAll(wanted.Write)}, {realm.MaySubscribe, matchesAll(wanted.Read)}, {realm.MayBrowse, matchesAll(wanted.Read)},
+	} {
+		if err := withoutGrant(s, who, kept.Permission, on); err != nil && !kept.covered {
 			return err
 		}
 	}
-	if matchesAll(wanted.Read) {
-		return nil
-	}
-	return withoutGrant(s, who, realm.MayBrowse, on)
+	return nil
+}
+
+func coversAll(g realm.Grant) bool {
+	return matchesAll(g.Configure) && matchesAll(g.Write) && matchesAll(g.Read)
 }
 
 // withoutHost returns grants that no longer name a virtual host.
 func withoutHost(grants []realm.Grant, virtualHost string) (kept []realm.Grant) {
 	endpoint := objectOf(virtualHost).Endpoint
 	without := func(names []string) []string {
-		return slices.DeleteFunc(slices.Clone(names), func(name string) bool { return name == endpoint })
+		return slices.DeleteFunc(slices.Clone(names), func(name string) bool { return name == endpoint && !strings.HasSuffix(name, "*") })
 	}
 	for _, g := range grants {
 		g.Endpoints, g.Stores = without(g.Endpoints), without(g.Stores)
@@ -207,6 +216,9 @@ func HostIn(r *realm.Realm, name string) *realm.VirtualHost {
 
 // AddHost adds a virtual host where an import would. As in RabbitMQ, its creator may do everything in it.
 func AddHost(r *realm.Realm, name string, creator realm.Subject) error {
+	if strings.HasSuffix(name, "*") {
+		return errors.New("a grant would take the * of this name for a pattern; choose another name")
+	}
 	cluster := clusterForHosts(r)
 	if cluster == "" {
 		return conflictf("the realm has several clusters, so amqp.vhosts must name the one for virtual host %q", name)

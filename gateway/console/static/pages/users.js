@@ -32,5 +32,10 @@ const COLUMNS = [
 
 function grant(g) {
   const objects = ['endpoints', 'stores', 'clusters'].filter(kind => g[kind]).map(kind => `the ${kind} ${format.names(g[kind], 10)}`);
-  return h('li', g.may.join(', '), objects.length > 0 && ` on ${objects.join('; ')}`, g.role && h('span.muted', `, by the role ${g.role}`));
+  const role = g.role && h('span.muted', `, by the role ${g.role}`);
+  if (g.vhost) {
+    const rights = ['configure', 'write', 'read'].filter(right => g[right]).map(right => [`, ${right} `, h('code', g[right])]);
+    return h('li', `connect to the virtual host ${g.vhost}`, rights, role);
+  }
+  return h('li', g.may.join(', '), objects.length > 0 && ` on ${objects.join('; ')}`, role);
 }
