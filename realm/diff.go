@@ -328,6 +328,9 @@ func (d *differ) security(old, new *Security) {
 // rights describes what a user has.
 func (u *User) rights() string {
 	var parts []string
+	if u.Tags != "" {
+		parts = append(parts, "tags "+list(tagsOf(u.Tags)))
+	}
 	if len(u.Roles) > 0 {
 		parts = append(parts, "roles "+list(u.Roles))
 	}

@@ -28,6 +28,7 @@ func onProvisioned(t *testing.T, count int, test func(*testing.T, []tool)) {
     # the operator
     - {name: root, allow: [{may: [write-realm]}, {may: [administer], clusters: ['*']}, {may: [publish, subscribe, create-durables], endpoints: ['*']}]}
     - {name: imported, allow: [{may: [publish, subscribe], endpoints: [amqp, amqp.a/b]}, {may: [read-realm]}]}
+    - {name: labelled, tags: monitoring}
     - {name: wide, roles: [everywhere]}
     - {name: binder, allow: [{may: [create-durables], endpoints: ['*']}]}
 `)
@@ -87,6 +88,8 @@ func TestEntriesReadBackAndRepeatsChangeNothing(t *testing.T) {
 		n.shows("/permissions/%2F/imported", `{"user":"imported","vhost":"/","configure":"","write":".*","read":".*"}`)
 		n.changesNothing("PUT /permissions/%2F/imported", `{"configure":"","write":".*","read":".*"}`, 204)
 
+		n.expect("PUT /users/labelled", `{"password":"short","tags":"monitoring"}`, 204) // the definition has the tag without the grant
+		n.loggedIn("labelled", "short").expect("GET /nodes", "", 200)
 		shop := n.loggedIn("shop", "short")
 		shop.expect("GET /nodes", "", 200)
 		shop.expect("PUT /queues/new/shop.orders", "{}", 201)

@@ -128,6 +128,8 @@ var routes = []route{
 	{"GET /shovels", nil, listNothing},
 	{"GET /vhost-limits", nil, listNothing},
 	{"GET /vhost-limits/{vhost}", nil, listNothing},
+	{"GET /user-limits", nil, listNothing},
+	{"GET /user-limits/{user}", nil, listNothing},
 }
 
 // public reports whether the route needs no login, as in RabbitMQ. It tells a stranger no more than /readyz does.
@@ -145,7 +147,7 @@ func Patterns() (all []string) {
 
 // instead has the advice for the routes that the API lacks, by the first part of their path.
 var instead = map[string]string{
-	"users":             "change one user at a time, or use perdure amqp import --users",
+	"users":             "change one user at a time, or use perdure amqp import --users; there are no topic permissions",
 	"permissions":       "name a virtual host and a user in the path",
 	"topic-permissions": "a permission covers all routing keys of an exchange; give the topics exchanges of their own",
 	"vhosts":            "change the section amqp of the realm definition, with perdure realm apply",

@@ -31,6 +31,7 @@ func TestRequestsOfTools(t *testing.T) {
 		n.fill("jobs.DEAD")
 		n.shows("/queues?columns=name&use_regex=true&name="+url.QueryEscape("^(?!.*dead).*$"), `[{"name":"jobs"}]`)
 		n.shows("/vhost-limits/%2F", "[]")
+		n.shows("/user-limits/shop", "[]")
 		n.expect("GET /healthchecks/node", "", 200)
 		n.expect("PUT /vhosts/%2F", "", 204)
 		n.expect("POST /exchanges/%2F/amq.default/publish", `{"routing_key":"jobs","payload":"","properties":{"headers":[]}}`, 200)

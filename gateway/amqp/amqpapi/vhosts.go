@@ -210,7 +210,7 @@ func (c *call) withoutHost() (revision uint64, document []byte, _ error) {
 	}
 	if messages > 0 {
 		return 0, nil, refusef(http.StatusConflict, "virtual host %q still has %d messages, with those that are held, delayed, or dead letters on their way; "+
-			"consume or purge them, or delete it with perdure realm apply", c.vhost.Name, messages)
+			"consume or purge them, or delete it with perdure realm apply --allow-delete", c.vhost.Name, messages)
 	}
 	return now.Revision, document, nil
 }

@@ -1,6 +1,7 @@
 package rabbit
 
 import (
+	"fmt"
 	"maps"
 	"slices"
 	"strings"
@@ -170,6 +171,10 @@ func (a *Access) missingGrants(r *realm.Realm, u *User) (grants []realm.Grant) {
 			a.Lacking = append(a.Lacking, Omission{
 				VHost: g.VHost, Kind: "permission", Name: u.Name, Why: PatternsTooEarly, Do: "run perdure realm upgrade, and import the file again",
 			})
+		case r.Security.HasPatterns(who, g.VHost):
+			a.Warnings = append(a.Warnings, fmt.Sprintf("user %s: it also keeps its earlier patterns in virtual host %q; remove them with perdure realm edit",
+				u.Name, g.VHost))
+			fallthrough
 		default:
 			grants = append(grants, g)
 		}

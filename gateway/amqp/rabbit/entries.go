@@ -69,19 +69,18 @@ func userIn(s *realm.Security, name string) *realm.User {
 func PutUser(r *realm.Realm, name string, tags []string) error {
 	u := userIn(r.Security, name)
 	s, who, had := r.Security, realm.Subject{Name: name}, TagsOf(r.Security, u)
-	if slices.Equal(had, tags) {
-		return nil
+	if !slices.Equal(had, tags) {
+		u.Tags = strings.Join(tags, ",")
 	}
-	u.Tags = strings.Join(tags, ",")
+	if slices.Contains(had, "administrator") && !slices.Contains(tags, "administrator") && s.Allows(who, realm.MayWriteRealm, realm.Object{}) {
+		return conflictf("user %q has write-realm, and so needs the tag administrator", name)
+	}
 	switch watches := slices.ContainsFunc(tags, monitors); {
 	case watches && !s.Allows(who, realm.MayReadRealm, realm.Object{}):
 		u.Allow = append(u.Allow, realm.Grant{May: []realm.Permission{realm.MayReadRealm}})
 	case !watches && slices.ContainsFunc(had, monitors):
 		u.Allow = slices.DeleteFunc(u.Allow, func(g realm.Grant) bool { return slices.Equal(g.May, []realm.Permission{realm.MayReadRealm}) })
 		return withoutGrant(s, who, realm.MayReadRealm, realm.Object{})
-	}
-	if slices.Contains(had, "administrator") && !slices.Contains(tags, "administrator") {
-		return withoutGrant(s, who, realm.MayWriteRealm, realm.Object{})
 	}
 	return nil
 }

@@ -270,13 +270,13 @@ func (plan *importPlan) incomplete() error {
 		}
 	}
 	if len(plan.byteLimits) > 0 {
-		plan.waiting = append(plan.waiting, "a new limit of bytes can drop a moved backlog, in "+cli.CountOf(len(plan.byteLimits), "queue")+" of the plan")
+		plan.waiting = append(plan.waiting, "a new limit of bytes can drop the moved backlog of "+cli.CountOf(len(plan.byteLimits), "queue")+"; see the notes")
 	}
 	if len(kinds) > 0 {
 		return cli.Incomplete("the import leaves out what changes the flow of messages", append([]string{counted(kinds)}, plan.waiting...))
 	}
 	if !plan.Applied {
-		return cli.Incomplete("the import would be stored", plan.waiting)
+		return cli.Incomplete("the plan needs attention", plan.waiting)
 	}
 	return cli.Incomplete("the import is stored", plan.waiting)
 }

@@ -148,6 +148,11 @@ func judge(r *realm.Realm, who realm.Subject, may realm.Permission, name, durabl
 	default:
 		a.Reason = fmt.Sprintf("%s has the role %s, which has %s", who.Name, role, g)
 	}
+	if v := r.VirtualStores()[on.Store]; v != nil && !ok {
+		for g := range r.Security.GrantsIn(who, v.Name) {
+			a.Reason += fmt.Sprintf("; but over AMQP, %s has %s", who.Name, g)
+		}
+	}
 	switch {
 	case endpoint == nil || may == realm.MayPublish && durable == "":
 	case ok && (durable == "" || endpoint.Reaches(durable)):
