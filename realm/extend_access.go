@@ -87,8 +87,8 @@ func (r *Realm) editAccess(file string, document []byte, edit func(*Realm) error
 	if err != nil {
 		return nil, err
 	}
-	if had, err := Marshal(r); err != nil || bytes.Equal(had, want) {
-		return nil, err
+	if string(want) == writtenRealmKeys.inLines(r.listed())+"\n" { // Marshal would refuse a first definition that lacks its administrator
+		return nil, nil
 	}
 	typed, err := decodeText(Portable(document))
 	if err != nil {

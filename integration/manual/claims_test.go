@@ -56,6 +56,7 @@ var claims = []claim{
 
 	{page: "docs/concepts.md", begins: `cluster "main"`, why: "it is a drawing"},
 	{page: "docs/from-rabbitmq.md", lang: "text", test: "integration/amqp/move_test.go TestMove"},
+	{page: "docs/from-rabbitmq.md", lang: "json", begins: `{"queues"`, test: "integration/amqp/devices_test.go TestDevices"},
 	{page: "docs/monitoring.md", begins: "level=WARN ", why: "it is a line of the log; the tests of gateway/amqp cause such lines"},
 	{page: "docs/failures.md", begins: "no server has a whole copy", why: "it is an error message; server/decay_test.go causes that error"},
 }
