@@ -98,7 +98,7 @@ type Journal struct {
 	mended  []uint64      // see Mended
 
 	// The locks, in their order. An append needs only write and files, so it waits for no read and no removal.
-	releases sync.Mutex   // held by Release and Close
+	releases sync.Mutex   // held by Release, Prepare and Close
 	syncs    sync.Mutex   // held while files are synced
 	reads    sync.RWMutex // held for reading while a file is read, and for writing while one is closed
 
@@ -117,9 +117,11 @@ type Journal struct {
 		plain int   // how many further small appends go without zeros
 		err   error // why nothing can be written any more
 	}
-	files struct {
+	creates sync.Mutex // held while the files of a segment are made; it comes between write and files
+	files   struct {
 		sync.RWMutex
 		segments map[uint64]*segment
+		prepared *segment // the next one, which segments does not have yet
 		spares   []string
 		spare    uint64 // number of the last name of a spare
 		last     uint64 // number of the last segment
@@ -139,6 +141,8 @@ type segment struct {
 	room   int64  // up to here the disk has reserved room for it
 	next   uint64 // sequence behind that
 	dirty  bool
+
+	headCopy vfs.File // open until the segment has its header, or nil
 }
 
 // Append appends records with one write, in order, and appends their positions to to.
@@ -365,7 +369,7 @@ func (j *Journal) roll() error {
 	s.nonce = j.opts.Nonce
 	h := head{number: s.number, first: w.next, chain: w.chain, nonce: j.opts.Nonce, stable: j.stable.Load()}
 	s.head = h
-	j.keepHead(h)
+	keepHead(s.headCopy, h)
 	w.cur, w.buf = s, h.append(w.buf)
 	w.size += segmentHeader
 	j.current.Store(s.number)

@@ -202,7 +202,11 @@ func TestCrashes(t *testing.T) {
 		r := newRig(t, fs, MinSegmentBytes<<(seed%3)) // a crash tears the pages of larger segments apart
 		synced := 0
 		for range 120 {
-			switch rng.IntN(12) {
+			switch rng.IntN(14) {
+			case 12, 13:
+				if err := r.j.Prepare(); err != nil {
+					t.Fatal(err)
+				}
 			case 0, 1, 2, 3, 4, 5, 6:
 				var recs []Record
 				for range 1 + rng.IntN(4) {

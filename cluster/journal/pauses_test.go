@@ -12,6 +12,7 @@ import (
 type spyFS struct {
 	vfs.FS
 	remove func()
+	name   func() // a file gets a name, or is opened
 	read   func()
 	write  func(f *spyFile, from, to int64)
 }
@@ -30,7 +31,24 @@ func (fs *spyFS) Remove(name string) error {
 	return fs.FS.Remove(name)
 }
 
+func (fs *spyFS) named() {
+	if fs.name != nil {
+		fs.name()
+	}
+}
+
+func (fs *spyFS) Rename(from, to string) error {
+	fs.named()
+	return fs.FS.Rename(from, to)
+}
+
+func (fs *spyFS) Create(name string, c vfs.DiskWriteCategory) (vfs.File, error) {
+	fs.named()
+	return fs.FS.Create(name, c)
+}
+
 func (fs *spyFS) OpenReadWrite(name string, c vfs.DiskWriteCategory, o ...vfs.OpenOption) (vfs.File, error) {
+	fs.named()
 	f, err := fs.FS.OpenReadWrite(name, c, o...)
 	if err != nil {
 		return nil, err
@@ -88,6 +106,39 @@ func TestAppendsWaitForNoRemovalAndNoRead(t *testing.T) {
 	got, err := r.j.Read(r.at[last])
 	if err != nil || !same(got, r.all[last]) || filled != 2 {
 		t.Errorf("the read returns %v, and %d segments were filled meanwhile", err, filled)
+	}
+	r.close()
+}
+
+// Appends run inside each operation of Prepare. If that held one of their locks, the test would hang.
+func TestAppendsMakeNoFileAfterPrepare(t *testing.T) {
+	rng := rand.New(rand.NewPCG(10, 1))
+	fs := &spyFS{FS: vfs.NewMem()}
+	r := newRig(t, fs, 4*MinSegmentBytes)
+	r.fill(rng)
+	for round := range 4 { // the later rounds reuse files
+		for range 12 {
+			r.append(Record{Kind: 1, Data: make([]byte, 700)})
+		}
+		beside := 0
+		fs.name = func() {
+			r.append(Record{Kind: 1})
+			r.sync()
+			beside++
+		}
+		err := r.j.Prepare()
+		if err != nil || beside < 2 {
+			t.Fatalf("round %d: Prepare returns %v after %d operations on files", round, err, beside)
+		}
+		fs.name = func() { t.Errorf("round %d: an append makes a file", round) }
+		r.fill(rng)
+		fs.name = nil
+		if _, ok := r.j.copyOf(r.j.Current()); !ok {
+			t.Errorf("round %d: the header has no copy", round)
+		}
+		if err := r.j.Release(r.j.Current() - 1); err != nil {
+			t.Fatal(err)
+		}
 	}
 	r.close()
 }

@@ -169,7 +169,7 @@ func (j *Journal) copyBack(number uint64) error {
 	j.files.Unlock()
 	j.reads.Unlock()
 	if s.head.number == number {
-		j.keepHead(s.head)
+		keepHead(j.createHead(s.number), s.head)
 	}
 	return errors.Join(j.syncDir(), s.file.Close())
 }

@@ -44,7 +44,7 @@ func (s *journalShelf) mostMoved() int64 { return int64(s.thrift.share * float64
 // flush syncs everything that was appended.
 func (s *journalShelf) flush() error { return s.journal.Sync() }
 
-// tidy releases the segments in which nothing is needed, and moves entries out of
+// tidy prepares the next segment, releases the segments in which nothing is needed, and moves entries out of
 // segments in which little is needed. It does not wait for a step of VerifyFiles, because the next sync would wait too.
 func (s *journalShelf) tidy() error {
 	if !s.tidying.TryLock() {
@@ -53,10 +53,13 @@ func (s *journalShelf) tidy() error {
 	defer s.tidying.Unlock()
 	s.life.RLock()
 	defer s.life.RUnlock()
-	full := []uint64(nil)
-	if !s.life.closed {
-		full = s.journal.Full()
+	if s.life.closed {
+		return nil
 	}
+	if err := s.prepareSegment(); err != nil {
+		return err
+	}
+	full := s.journal.Full()
 	if len(full) == 0 {
 		return nil
 	}
@@ -85,6 +88,18 @@ func (s *journalShelf) tidy() error {
 		return s.relocate(full[from], true)
 	}
 	return nil
+}
+
+// prepareSegment makes the next segment early, unless the disk is short of room.
+func (s *journalShelf) prepareSegment() error {
+	if s.disk.reserve.says() != cluster.SpaceEnough {
+		return nil
+	}
+	err := s.journal.Prepare()
+	if errors.Is(err, journal.ErrNoRoom) {
+		return nil // the append that needs the segment reports that
+	}
+	return err
 }
 
 // release releases segments in which nothing is needed, after the records that say so
