@@ -1,6 +1,6 @@
 # The everyday targets. The long runs and the experiments are in tools/experiments.mk.
 
-.PHONY: help demo test fmt lint check ci proto sim chaos bench release release-check
+.PHONY: help demo test fmt lint check ci proto reference docs sim chaos bench release release-check
 
 SEED ?= 1
 SEEDS ?= 1
@@ -38,13 +38,19 @@ ci: ## all checks that decide whether a change lands; as root on Debian, where i
 proto: ## regenerate the code of api/
 	cd tools && go run ./protogen
 
+reference: ## regenerate the tables and pages of the manual that come from the code
+	go test -p 1 $$(git grep -l '^func TestManualIsCurrent' -- '*_test.go' | sed 's|^|./|; s|/[^/]*$$||') -run TestManualIsCurrent -update
+
+docs: ## the manual as a site with search, in site/; needs mdbook
+	cd tools && go run ./docsite
+
 sim: ## make sim SEED=42 replays a seed; SEEDS= STEPS= FAULTS=default|all WORKLOAD=streams|kinds|queues|groups|pieces|links|sites
 	go test ./integration/sim -run TestSim -seed $(SEED) -seeds $(SEEDS) -steps $(STEPS) -workload $(WORKLOAD) -faults $(FAULTS) -timeout 0
 
 chaos: ## all workloads under all faults, on real servers; TIME= for each seed, SEED= SEEDS= MODE=memory|async|sync ARGS=
 	go test ./integration/chaos -run 'TestChaos$$' -count 1 -timeout 0 -v -time $(TIME) -seed $(SEED) -seeds $(SEEDS) -mode '$(MODE)' $(ARGS)
 
-bench: ## one load on three servers of its own; docs/bench.md has the others
+bench: ## one load on three servers of its own; docs/reference/benchmarks.md has the others
 	go run ./cmd/perdure bench publish
 
 release: ## archives, Debian packages, images, the Helm chart, the wheel, the npm file, SBOMs and SHA256SUMS in dist/; VERSION=1.2.3 TARGETS="linux/amd64 ..." DIST=

@@ -8,7 +8,7 @@ import (
 
 // Finding is a warning or a problem of a status, as data.
 type Finding struct {
-	// Kind is a stable name such as "disk-full"; docs/json-output.md lists them. It may be empty with servers up to 0.5.0.
+	// Kind is a stable name such as "disk-full"; docs/reference/json-output.md lists them. It may be empty with servers up to 0.5.0.
 	Kind string `json:"kind"`
 	// Server is set for the kinds that concern one server.
 	Server string `json:"server,omitempty"`

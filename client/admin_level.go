@@ -18,7 +18,7 @@ type Raised struct {
 
 // RaiseLevel raises the realm group to the newest level if cluster is empty. Otherwise it raises a cluster with all
 // its parts to the level of the realm, and at least to 1. A level says which corrections of replicated behaviour are in force. Releases that do not
-// know the level cannot open the group's data afterwards: see docs/upgrading.md.
+// know the level cannot open the group's data afterwards: see docs/operate/upgrading.md.
 //
 // If a server does not know the level, the error names it. While the level is held, only the realm group may begin.
 // RaiseLevel may be called again.

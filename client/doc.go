@@ -1,4 +1,4 @@
-// Package client is the Go client of a Perdure realm. docs/client.md is the guide, and
+// Package client is the Go client of a Perdure realm. docs/develop/go.md is the guide, and
 // examples/orders is a whole application with its test.
 //
 // # Start here

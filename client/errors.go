@@ -160,7 +160,7 @@ type Error struct {
 	// Reason is the stable code, such as NO_SUCH_ENDPOINT or STORE_FULL.
 	Reason string
 	// Cause tells apart the situations that share a reason, or is empty. For STORE_FULL, it is for example "store-limit",
-	// "durable-limit", "disk" or "memory". docs/errors.md lists all causes.
+	// "durable-limit", "disk" or "memory". docs/reference/errors.md lists all causes.
 	Cause string
 	// Durable is the durable whose limit has refused the messages. It is set with the cause "durable-limit".
 	Durable string

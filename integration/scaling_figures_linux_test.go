@@ -33,7 +33,7 @@ const (
 	scalingWarmup  = 2 * time.Second
 )
 
-// BenchmarkScaling measures the table in docs/scaling.md: the rate of several clusters on servers with capped bandwidth.
+// BenchmarkScaling measures, for make scaling, the rate of several clusters on servers with capped bandwidth.
 // It fails if a message does not arrive exactly once, and never because of a rate. Run it with -benchtime 1x, as root.
 func BenchmarkScaling(b *testing.B) {
 	mbit := *scalingMbit

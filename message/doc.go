@@ -50,7 +50,7 @@
 // # Format
 //
 // The format is a part of the public protocol. The section "Batches" of
-// docs/protocol.md specifies it to the byte, and a test pins its example. A batch is
+// api/perdure/v1/README.md specifies it to the byte, and a test pins its example. A batch is
 //
 //	header | head | bodies
 //

@@ -8,10 +8,10 @@ import (
 	"testing"
 )
 
-// TestExampleOfTheProtocol pins the batch that docs/protocol.md takes apart. Each of its lines has
+// TestExampleOfTheProtocol pins the batch that api/perdure/v1/README.md takes apart. Each of its lines has
 // bytes, and a comment after two spaces.
 func TestExampleOfTheProtocol(t *testing.T) {
-	page, err := os.ReadFile("../docs/protocol.md")
+	page, err := os.ReadFile("../api/perdure/v1/README.md")
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -57,7 +57,7 @@ func Realm(definition string) Option { return func(o *options) { o.realm = defin
 // for tests that publish gigabytes.
 func OnDisk() Option { return func(o *options) { o.onDisk = true } }
 
-// HTTP makes the servers serve the data API of docs/http.md. [Cluster.URLs] says where.
+// HTTP makes the servers serve the data API of docs/develop/http.md. [Cluster.URLs] says where.
 func HTTP() Option { return func(o *options) { o.http = true } }
 
 // AMQP makes the servers serve AMQP 0-9-1, and gives the default definition the virtual host /. [Cluster.AMQPAddresses] says where.

@@ -29,7 +29,7 @@
 //	})
 //
 // Start and use the cluster in the same bubble. A client that you build yourself needs [Cluster.Dial].
-// The option also works outside a bubble, on the real clock. docs/testing.md has an example and the limits.
+// The option also works outside a bubble, on the real clock. docs/develop/testing.md has an example and the limits.
 //
 // # Kill and Restart
 //

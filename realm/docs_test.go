@@ -1,12 +1,12 @@
 package realm
 
 import (
-	"os"
-	"path/filepath"
+	"flag"
 	"regexp"
-	"slices"
 	"strings"
 	"testing"
+
+	"github.com/perdure/perdure/internal/docpage"
 )
 
 // partEnds divides pages and archives into parts, some of which are definitions.
@@ -16,18 +16,14 @@ var yamlBlocks = regexp.MustCompile("(?s)```yaml\n(.*?)```")
 
 // Every definition that the documentation shows is valid.
 func TestDocumentedDefinitionsAreValid(t *testing.T) {
-	files, err := filepath.Glob("../docs/*.md")
+	pages, err := docpage.Pages("..")
 	if err != nil {
 		t.Fatal(err)
 	}
 	found := 0
-	for _, file := range append(files, "../README.md") {
-		text, err := os.ReadFile(file)
-		if err != nil {
-			t.Fatal(err)
-		}
-		for _, m := range yamlBlocks.FindAllSubmatch(text, -1) {
-			document := string(m[1])
+	for file, text := range pages {
+		for _, m := range yamlBlocks.FindAllStringSubmatch(text, -1) {
+			document := m[1]
 			switch key, _, _ := strings.Cut(document, ":"); {
 			case key == "issuers" || key == "users": // parts of the section security
 				document = "users:\n  - {name: admin, allow: {may: write-realm}}\n" + strings.TrimPrefix(document, "users:\n")
@@ -46,28 +42,39 @@ func TestDocumentedDefinitionsAreValid(t *testing.T) {
 	}
 }
 
-// Every key that the parser knows has a row in the documentation.
-func TestEveryKeyIsDocumented(t *testing.T) {
+// Each key that the parser knows has help, and each row of the help has a key.
+func TestEveryKeyHasHelp(t *testing.T) {
 	known, err := describe()
 	if err != nil {
 		t.Fatal(err)
 	}
-	docs, err := os.ReadFile("../docs/realm.md")
-	if err != nil {
-		t.Fatal(err)
-	}
-	var check func(s *schema)
-	check = func(s *schema) {
-		if s.Items != nil {
-			check(s.Items)
+	known.addHelp()
+	used := map[helpRow]bool{}
+	known.eachKey("", func(parent string, p property) {
+		row, _ := findHelp(parent, p.key)
+		used[row] = true
+		if p.value.Description == "" || strings.Contains(p.value.Description, "](") {
+			t.Errorf("%s below %q has the description %q; correct keyHelp", p.key, parent, p.value.Description)
 		}
-		for _, p := range s.Properties {
-			check(p.value)
-			explained := slices.Contains([]string{"realm", "clusters", "security"}, p.key) // the document itself
-			if !explained && !strings.Contains(string(docs), "| `"+p.key+"` |") {
-				t.Errorf("docs/realm.md does not explain %s", p.key)
+	})
+	for _, table := range keyHelp {
+		for _, row := range table.rows {
+			if !used[row] {
+				t.Errorf("the table %s explains %s, which the parser does not know there", table.name, row.key)
 			}
 		}
 	}
-	check(known)
+}
+
+func TestManualIsCurrent(t *testing.T) {
+	update := flag.Lookup("update").Value.String() == "true" // parse_test.go defines it
+	for _, table := range keyHelp {
+		rows := [][]string{{"key", "values", "default", "meaning"}}
+		for _, r := range table.rows {
+			rows = append(rows, []string{"`" + r.key + "`", r.values, r.byDefault, r.meaning})
+		}
+		if err := docpage.Check("../docs/reference/definition.md", table.name, docpage.Table(rows...), update); err != nil {
+			t.Error(err)
+		}
+	}
 }

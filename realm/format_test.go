@@ -99,7 +99,7 @@ clusters: # one
 func samples(t *testing.T) map[string][]byte {
 	t.Helper()
 	found := map[string][]byte{}
-	for _, pattern := range []string{"../*.md", "../docs/*.md", "../cmd/perdure/testdata/script/*.txtar", "../cmd/perdure/internal/*/*.yaml", "testdata/*.yaml"} {
+	for _, pattern := range []string{"../*.md", "../docs/*/*.md", "../cmd/perdure/testdata/script/*.txtar", "../cmd/perdure/internal/*/*.yaml", "testdata/*.yaml"} {
 		files, err := filepath.Glob(pattern)
 		if err != nil {
 			t.Fatal(err)

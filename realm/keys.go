@@ -8,7 +8,7 @@ import (
 	"github.com/perdure/perdure/message"
 )
 
-// The keys of a definition. A new key needs a field, and one row here. Mark its form with since and
+// The keys of a definition. A new key needs a field, one row here, and one in keyHelp. Mark its form with since and
 // add the name to LaterKeys, so that no earlier release gets a definition that it cannot read. Defaults
 // are in Realm.fill. The checks that go beyond a form are in the files validate*.go. Package catalog
 // must also carry the field through the log: see its definition.go.

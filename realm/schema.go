@@ -19,6 +19,7 @@ func Schema() ([]byte, error) {
 		return nil, err
 	}
 	s.Dialect, s.Title = "https://json-schema.org/draft/2020-12/schema", "Perdure realm definition"
+	s.addHelp()
 	var out bytes.Buffer
 	e := json.NewEncoder(&out)
 	e.SetEscapeHTML(false)
@@ -47,15 +48,16 @@ var knownKeys = sync.OnceValue(func() *schema {
 
 // schema is the part of JSON Schema that definitions need.
 type schema struct {
-	Dialect    string     `json:"$schema,omitempty"`
-	Title      string     `json:"title,omitempty"`
-	Type       types      `json:"type,omitempty"`
-	Enum       []string   `json:"enum,omitempty"`
-	Minimum    *int64     `json:"minimum,omitempty"`
-	Maximum    *int64     `json:"maximum,omitempty"`
-	Pattern    string     `json:"pattern,omitempty"` // of text
-	Items      *schema    `json:"items,omitempty"`
-	Properties properties `json:"properties,omitempty"`
+	Dialect     string     `json:"$schema,omitempty"`
+	Title       string     `json:"title,omitempty"`
+	Description string     `json:"description,omitempty"`
+	Type        types      `json:"type,omitempty"`
+	Enum        []string   `json:"enum,omitempty"`
+	Minimum     *int64     `json:"minimum,omitempty"`
+	Maximum     *int64     `json:"maximum,omitempty"`
+	Pattern     string     `json:"pattern,omitempty"` // of text
+	Items       *schema    `json:"items,omitempty"`
+	Properties  properties `json:"properties,omitempty"`
 	// Others describes the values of all other keys; false permits none.
 	Others any `json:"additionalProperties,omitempty"`
 	// If and Else let one item stand for a list. Else refers to Items, because copies would double the schema at each level.

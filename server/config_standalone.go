@@ -8,7 +8,7 @@ import (
 // The image has the setting standalone. It acts only without a name and core servers, which every earlier configuration has.
 // Such a server listens on all addresses without TLS. So it starts only if its realm has or gets security, or with setup_open.
 
-// containerLine is the command of the README.
+// containerLine is the command of docs/operate/container.md.
 const containerLine = `docker run -d --name perdure -v perdure:/var/lib/perdure \
   -e PERDURE_SETUP_USER=admin -e PERDURE_SETUP_PASSWORD="$PASSWORD" -e PERDURE_PLAIN_LOGINS=0.0.0.0/0 \
   -p 127.0.0.1:7400:7400 -p 127.0.0.1:7402:7402 -p 127.0.0.1:7403:7403 \

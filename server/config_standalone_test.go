@@ -39,14 +39,14 @@ func TestImageStandsAloneOnlyWithoutAName(t *testing.T) {
 	}
 }
 
-func TestImagePrintsTheLineOfTheReadme(t *testing.T) {
-	if text, err := os.ReadFile("../README.md"); err != nil || !strings.Contains(string(text), containerLine) {
-		t.Errorf("README.md lacks the line (%v):\n%s", err, containerLine)
+func TestImagePrintsTheLineOfTheManual(t *testing.T) {
+	if text, err := os.ReadFile("../docs/operate/container.md"); err != nil || !strings.Contains(string(text), containerLine) {
+		t.Errorf("the page lacks the line (%v):\n%s", err, containerLine)
 	}
 }
 
 func TestImageAcceptsTheDocumentedVariables(t *testing.T) {
-	text, err := os.ReadFile("../docs/testing.md")
+	text, err := os.ReadFile("../docs/develop/testing.md")
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -235,7 +235,7 @@ func freeAddresses(t testing.TB, n int) (out []string) {
 	return out
 }
 
-// The limits that docs/protocol.md states.
+// The limits that api/perdure/v1/README.md states.
 const (
 	smallRequest    = 8 << 10
 	maxText         = 4 << 10

@@ -324,7 +324,7 @@ func testRestoreWithoutTheStandbySite(t *testing.T) {
 	r.want("e", "a")
 }
 
-// The source of a link is promoted while a publisher lacks a confirmation. Its message has crossed, and crosses again, as docs/links.md says.
+// The source of a link is promoted while a publisher lacks a confirmation. Its message has crossed, and crosses again, as docs/operate/recovery.md says.
 func TestUnconfirmedMessageCrossesAgain(t *testing.T) {
 	t.Parallel()
 	testnet.Bubble(t, testUnconfirmedMessageCrossesAgain)

@@ -20,7 +20,7 @@ func liveHeap() int64 {
 	return int64(s.HeapAlloc)
 }
 
-// BenchmarkMemory measures the table in docs/scaling.md: the heap for each further pending message with an entry of its own.
+// BenchmarkMemory measures the table in docs/operate/sizing.md: the heap for each further pending message with an entry of its own.
 func BenchmarkMemory(b *testing.B) {
 	const few, many, month = 200_000, 1_000_000, 30 * 24 * time.Hour
 	for _, kind := range []string{"plain", "ttl", "priorities", "delayed", "ttls", "rare", "map"} {

@@ -4,5 +4,5 @@
 //
 // The package uses only OpenTelemetry's API. The program brings the SDK, with a sampler and an
 // exporter. Package client does not import this package, so other programs link nothing of
-// OpenTelemetry. docs/tracing.md lists the spans and their attributes.
+// OpenTelemetry. docs/develop/tracing.md lists the spans and their attributes.
 package tracing

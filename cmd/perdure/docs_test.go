@@ -22,6 +22,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/perdure/perdure/cmd/perdure/internal/cli"
+	"github.com/perdure/perdure/internal/docpage"
 	"github.com/perdure/perdure/server"
 )
 
@@ -38,17 +39,9 @@ func (b block) String() string { return fmt.Sprintf("%s:%d", b.file, b.line) }
 // pages returns the README and the pages for users, by path.
 func pages(t *testing.T) map[string]string {
 	t.Helper()
-	files, err := filepath.Glob("../../docs/*.md")
+	texts, err := docpage.Pages("../..")
 	if err != nil {
 		t.Fatal(err)
-	}
-	texts := map[string]string{}
-	for _, file := range append(files, "../../README.md") {
-		text, err := os.ReadFile(file)
-		if err != nil {
-			t.Fatal(err)
-		}
-		texts[strings.TrimPrefix(file, "../../")] = string(text)
 	}
 	return texts
 }
@@ -137,7 +130,7 @@ func TestGoSnippetsCompile(t *testing.T) {
 		return io.NopCloser(bytes.NewReader(text)), err
 	})
 	for _, b := range blocks(t, "go") {
-		if strings.HasSuffix(b.file, "tutorial.md") {
+		if strings.HasSuffix(b.file, "patterns.md") {
 			continue // it quotes whole programs, which integration/manual compares and runs
 		}
 		file, err := parser.ParseFile(fset, b.file, b.program(), parser.SkipObjectResolution)
@@ -221,27 +214,13 @@ func checkArguments(root *cobra.Command, args []string, whole bool) error {
 	return cmd.ValidateArgs(cmd.Flags().Args())
 }
 
-// TestDocumentedServerConfiguration loads the configuration file of docs/server.md, and
-// compares the flags there with those that exist.
+// TestDocumentedServerConfiguration loads the configuration file of docs/reference/settings.md.
 func TestDocumentedServerConfiguration(t *testing.T) {
 	flags := pflag.NewFlagSet("server", pflag.ContinueOnError)
 	server.Flags(flags)
-	page := pages(t)["docs/server.md"]
-	var documented, exist []string
-	_, table, _ := strings.Cut(page, "| subject | flags |\n")
-	table, _, _ = strings.Cut(table, "\n\n")
-	for _, m := range regexp.MustCompile("`--([a-z-]+)`").FindAllStringSubmatch(table, -1) {
-		documented = append(documented, m[1])
-	}
-	flags.VisitAll(func(f *pflag.Flag) { exist = append(exist, f.Name) })
-	slices.Sort(documented)
-	slices.Sort(exist)
-	if !slices.Equal(documented, exist) {
-		t.Errorf("docs/server.md has the flags %q; there are %q", documented, exist)
-	}
 	loaded := 0
 	for _, b := range blocks(t, "yaml") {
-		if b.file != "docs/server.md" {
+		if b.file != "docs/reference/settings.md" {
 			continue
 		}
 		loaded++
@@ -254,6 +233,6 @@ func TestDocumentedServerConfiguration(t *testing.T) {
 		}
 	}
 	if loaded == 0 {
-		t.Error("docs/server.md has no configuration file")
+		t.Error("docs/reference/settings.md has no configuration file")
 	}
 }

@@ -50,9 +50,9 @@ func TestHelp(t *testing.T) {
 	})
 }
 
-// TestJSONKeysAreDocumented looks for each key that -o json prints in docs/json-output.md.
+// TestJSONKeysAreDocumented looks for each key that -o json prints in docs/reference/json-output.md.
 func TestJSONKeysAreDocumented(t *testing.T) {
-	text, err := os.ReadFile(filepath.Join("..", "..", "docs", "json-output.md"))
+	text, err := os.ReadFile(filepath.Join("..", "..", "docs", "reference", "json-output.md"))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -78,7 +78,7 @@ func TestJSONKeysAreDocumented(t *testing.T) {
 		for field := range reflect.TypeOf(v).Fields() {
 			key, _, _ := strings.Cut(field.Tag.Get("json"), ",")
 			if documented := regexp.MustCompile("[`.]" + key + "(\\[\\])?[`.]"); key != "" && key != "-" && !documented.Match(text) {
-				t.Errorf("docs/json-output.md does not explain %s of %T", key, v)
+				t.Errorf("docs/reference/json-output.md does not explain %s of %T", key, v)
 			}
 		}
 	}

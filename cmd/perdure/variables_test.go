@@ -208,7 +208,7 @@ func TestVariablesWithAnotherMeaningAreNamed(t *testing.T) {
 	all, before := rootFor(t, &cli.Program{}), released(t, "0.2.0")
 	known := variablesOf(before)
 	narrowing := []string{"perdure site lost PERDURE_STORE", "perdure site release PERDURE_CLUSTER", "perdure site switch PERDURE_CLUSTER"}
-	manual, err := os.ReadFile("../../docs/upgrading.md")
+	manual, err := os.ReadFile("../../docs/operate/upgrading.md")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -227,7 +227,7 @@ func TestVariablesWithAnotherMeaningAreNamed(t *testing.T) {
 			if want && !slices.ContainsFunc(strings.Split(string(manual), "\n"), func(row string) bool {
 				return strings.Contains(row, "`"+s.variable+"`") && strings.Contains(row, "`"+strings.TrimPrefix(cmd.CommandPath(), "perdure ")+"`")
 			}) {
-				t.Errorf("docs/upgrading.md does not say that %s warns of %s", cmd.CommandPath(), s.variable)
+				t.Errorf("docs/operate/upgrading.md does not say that %s warns of %s", cmd.CommandPath(), s.variable)
 			}
 		}
 	}

@@ -1,5 +1,5 @@
 # Scrapes the three servers of perdure dev. Give each realm a job of its own: the alerts and
-# dashboards tell realms apart by the label job. docs/monitoring.md has the keys for TLS and users.
+# dashboards tell realms apart by the label job. docs/operate/monitoring.md has the keys for TLS and users.
 global:
   scrape_interval: 15s
 rule_files:

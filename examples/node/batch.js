@@ -1,4 +1,4 @@
-// The batch format: see "Batches" in docs/protocol.md. A message is { body, fields, headers }, and each
+// The batch format: see "Batches" in api/perdure/v1/README.md. A message is { body, fields, headers }, and each
 // of these may be missing. This file does not know compression.
 
 const HEADER = 44;

@@ -1,4 +1,4 @@
-// Streams to the leader: see "Connect", "Errors", "Find the leader" and "Heartbeats" in docs/protocol.md.
+// Streams to the leader: see "Connect", "Errors", "Find the leader" and "Heartbeats" in api/perdure/v1/README.md.
 
 import { randomBytes } from 'node:crypto';
 import { readFileSync } from 'node:fs';

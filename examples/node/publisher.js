@@ -1,4 +1,4 @@
-// A publisher session: see "Publish" in docs/protocol.md.
+// A publisher session: see "Publish" in api/perdure/v1/README.md.
 
 import { encode } from './batch.js';
 import { Reason } from './generated/perdure/v1/perdure_pb.js';

@@ -1,4 +1,4 @@
-// A subscription: see "Subscribe" in docs/protocol.md.
+// A subscription: see "Subscribe" in api/perdure/v1/README.md.
 
 import { decode } from './batch.js';
 import { Reason } from './generated/perdure/v1/perdure_pb.js';

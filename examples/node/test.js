@@ -82,7 +82,7 @@ async function start(t, ...flags) {
 }
 
 test('batches are those of the page and of the Go package', () => {
-  const shown = source('docs/protocol.md').split('### Example')[1].split('```')[1].replace(/ {2}.*/g, '');
+  const shown = source('api/perdure/v1/README.md').split('### Example')[1].split('```')[1].replace(/ {2}.*/g, '');
   assert.deepEqual(encode([{ fields: { item: 'pizza', count: 2n }, headers: { source: 'shop' }, body: 'hot' }, { body: 'hi' }]), hex(shown));
   assert.deepEqual(encode([{ body: 'one' }, {}, { body: 'three' }]), golden('v1-opaque'));
   assert.deepEqual(decode(golden('v1-everything'))[0], {

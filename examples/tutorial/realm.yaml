@@ -1,4 +1,4 @@
-# The definition of perdure dev --amqp, with permissions. The programs of docs/tutorial.md need no more on your own servers.
+# The definition of perdure dev --amqp, with permissions. The programs of docs/start/patterns.md need no more on your own servers.
 # The templates let them create durables of both types, with retries and dead letters.
 realm: tutorial
 clusters:

@@ -1,4 +1,4 @@
-// Package amqp serves AMQP 0-9-1, as RabbitMQ speaks it. docs/amqp.md describes it for users.
+// Package amqp serves AMQP 0-9-1, as RabbitMQ speaks it. docs/rabbitmq/behaviour.md describes it for users.
 //
 // This package is not offered to users, and may change in any version.
 //

@@ -43,7 +43,7 @@ func Open(host *inproc.Host, web inproc.Web) inproc.Gateway {
 		a.mux.HandleFunc(pattern, func(w http.ResponseWriter, r *http.Request) { a.serve(route, &a.tallies[i], w, r) })
 		patterns = append(patterns, pattern)
 	}
-	httpjson.RefuseOthers(a.mux, patterns, "docs/http.md lists the paths, such as /v1/endpoints/default/messages", a.refuse)
+	httpjson.RefuseOthers(a.mux, patterns, "docs/reference/routes.md lists the paths, such as /v1/endpoints/default/messages", a.refuse)
 	host.OnScrape(a.collect)
 	return a
 }

@@ -1,4 +1,4 @@
-// Package dataapi serves the data API over HTTP and JSON. docs/http.md describes it for users.
+// Package dataapi serves the data API over HTTP and JSON. docs/develop/http.md describes it for users.
 //
 // This package is not offered to users, and may change in any version.
 //

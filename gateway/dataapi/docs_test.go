@@ -3,6 +3,7 @@
 package dataapi
 
 import (
+	"os"
 	"os/exec"
 	"regexp"
 	"strings"
@@ -20,7 +21,7 @@ import (
 //lint:ignore house the program curl connects through sockets
 func TestCurlExamples(t *testing.T) {
 	t.Parallel()
-	page := strings.ReplaceAll(manual(), "\\\n", "")
+	page := strings.ReplaceAll(string(must(os.ReadFile("../../docs/develop/http.md"))), "\\\n", "")
 	examples := regexp.MustCompile(`(?m)^\$ curl (.*)\n(.*)`).FindAllStringSubmatch(page, -1)
 	if len(examples) < 3 || len(examples) != strings.Count(page, "\n$ ") {
 		t.Fatalf("%d examples", len(examples))

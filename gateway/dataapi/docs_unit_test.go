@@ -1,40 +1,42 @@
 package dataapi
 
 import (
-	"os"
-	"regexp"
+	"flag"
 	"strings"
 	"testing"
+
+	"github.com/perdure/perdure/internal/docpage"
 )
 
-func manual() string {
-	return strings.NewReplacer("\r\n", "\n").Replace(string(must(os.ReadFile("../../docs/http.md"))))
+var update = flag.Bool("update", false, "write the generated parts of the manual")
+
+// checkedByHandler has the permissions of the routes whose path names no endpoint.
+var checkedByHandler = map[string]string{
+	"publishTo":       "`publish`",
+	"publishJoinedTo": "`publish`",
+	"requestTo":       "`publish`",
+	"subscribeTo":     "`create-durables`",
+	"transact":        "those of its publishes and acknowledgements",
+	"getOpenAPI":      "no login",
 }
 
-func TestEveryRouteIsDocumented(t *testing.T) {
-	rows := map[string][]string{}
-	for _, m := range regexp.MustCompile("(?m)^\\| `([A-Z]+ [E/][^`]*)` \\|([^|]*)\\|([^|]*)\\|").FindAllStringSubmatch(manual(), -1) {
-		rows[strings.Replace(m[1], " E/", " "+endpointPath+"/", 1)] = m[2:]
-	}
+func TestManualIsCurrent(t *testing.T) {
+	rows := [][]string{{"route", "needs", "parameters and headers"}}
 	for _, route := range routes {
-		row := rows[route.pattern]
-		if delete(rows, route.pattern); row == nil {
-			t.Errorf("docs/http.md has no row for %s", route.pattern)
-			continue
-		}
+		var needs []string
 		for _, p := range route.needs {
-			if !strings.Contains(row[0], "`"+p.String()+"`") {
-				t.Errorf("docs/http.md: %s needs %v", route.pattern, p)
-			}
+			needs = append(needs, "`"+p.String()+"`")
 		}
-		for name := range strings.FieldsSeq(route.params + " " + route.headers) {
-			name, required := strings.CutSuffix(name, "!")
-			if !strings.Contains(row[1], "`"+name+"`") || required != strings.Contains(row[1], "**`"+name+"`**") {
-				t.Errorf("docs/http.md: %s takes %s; required: %v", route.pattern, name, required)
-			}
+		if text, ok := checkedByHandler[route.name]; ok {
+			needs = append(needs, text)
 		}
+		if len(needs) == 0 {
+			t.Errorf("add the permissions of %s to checkedByHandler", route.name)
+		}
+		pattern := "`" + strings.Replace(route.pattern, endpointPath, "E", 1) + "`"
+		rows = append(rows, []string{pattern, strings.Join(needs, ", "), docpage.Names(route.params + " " + route.headers)})
 	}
-	for pattern := range rows {
-		t.Errorf("docs/http.md has %s, and the API does not", pattern)
+	if err := docpage.Check("../../docs/reference/routes.md", "data", docpage.Table(rows...), *update); err != nil {
+		t.Error(err)
 	}
 }

@@ -13,7 +13,7 @@ import (
 func describe() (json.RawMessage, error) {
 	api := openapi.API{
 		Title: "Perdure data API", Kinds: kinds,
-		Description: "Publishes, receives and settles messages, and keeps maps, through any server. docs/http.md explains the routes.",
+		Description: "Publishes, receives and settles messages, and keeps maps, through any server. docs/develop/http.md explains the routes.",
 	}
 	for _, r := range routes {
 		o := openapi.Operation{

@@ -49,7 +49,7 @@ func testBadInputChangesNothing(t *testing.T) {
 		{"POST /v1/endpoints/_/messages", `{"messages":[{}]}`, "", 400, "INVALID_NAME", "endpoint"},
 		{"POST /v1/endpoints//messages", `{"messages":[{}]}`, "", 400, "", "empty part"},
 		{"PUT " + orders + "/messages", ``, "", 405, "", "POST, GET, HEAD"},
-		{"GET /v1/status", ``, "", 404, "NO_SUCH_PATH", "docs/http.md"},
+		{"GET /v1/status", ``, "", 404, "NO_SUCH_PATH", "docs/reference/routes.md"},
 		{receive + "?max=0", ``, "", 400, "", "1 to 1000"},
 		{receive + "?wait=2m", ``, "", 400, "", "limit"},
 		{receive, `{"wait":20}`, "", 400, "", "30s"},

@@ -41,7 +41,7 @@ var (
 	toChangeMap = []realm.Permission{realm.MayPublish, realm.MaySubscribe}
 )
 
-// routes has all operations. The OpenAPI document comes from them, and docs/http.md has a row for each.
+// routes has all operations. The OpenAPI document and docs/reference/routes.md come from them.
 var routes = []route{
 	{pattern: "GET /v1/openapi.json", name: "getOpenAPI", serve: getOpenAPI, answer: json.RawMessage{}, open: true},
 

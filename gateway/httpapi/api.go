@@ -56,7 +56,7 @@ func New(g *server.Gateway, o Options) *API {
 		a.mux.HandleFunc(route.fullPattern(), func(w http.ResponseWriter, r *http.Request) { a.serve(route, w, r) })
 		patterns = append(patterns, route.fullPattern())
 	}
-	httpjson.RefuseOthers(a.mux, patterns, "docs/http-api.md lists the paths, such as "+prefix+"/status", httpjson.WriteFailure)
+	httpjson.RefuseOthers(a.mux, patterns, "docs/reference/routes.md lists the paths, such as "+prefix+"/status", httpjson.WriteFailure)
 	return a
 }
 

@@ -1,4 +1,4 @@
-// Package httpapi serves the admin API over HTTP and JSON. docs/http-api.md describes it for users.
+// Package httpapi serves the admin API over HTTP and JSON. docs/reference/admin-api.md describes it for users.
 //
 // This package is not offered to users, and may change in any version.
 //

@@ -30,7 +30,7 @@ endpoints:
 //lint:ignore house the program curl connects through sockets
 func TestCurlExamples(t *testing.T) {
 	t.Parallel()
-	page := strings.ReplaceAll(manual(), "\\\n", "")
+	page := strings.ReplaceAll(string(must(os.ReadFile("../../docs/reference/admin-api.md"))), "\\\n", "")
 	dir := t.TempDir()
 	if err := os.WriteFile(filepath.Join(dir, "realm.yaml"), []byte(devRealm+"  - {name: second, store: default}\n"), 0o600); err != nil {
 		t.Fatal(err)

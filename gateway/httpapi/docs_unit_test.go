@@ -1,44 +1,80 @@
 package httpapi
 
 import (
-	"os"
-	"regexp"
-	"strings"
+	"flag"
+	"slices"
 	"testing"
+
+	"github.com/perdure/perdure/internal/docpage"
 )
 
-func manual() string {
-	return strings.ReplaceAll(string(must(os.ReadFile("../../docs/http-api.md"))), "\r\n", "\n")
+var update = flag.Bool("update", false, "write the generated parts of the manual")
+
+// routesByNeed has the permissions that the manual names for each route. The server checks most of them in the calls
+// that a route makes, so the table of routes cannot know them. The tests of security compare them with a running server.
+var routesByNeed = map[string][]string{
+	"nothing": {
+		"getSession", "logIn", "logOut", "getOpenAPI",
+	},
+	"`read-realm`": {
+		"getStatus", "getHealth", "getStats", "getHistory", "getBackupSchedule", "listAllDurables", "listStores", "getStore", "listDurables",
+		"getDurable", "listEndpoints", "listDeadLetterStores", "listLinks", "listSites", "listClients", "listGroups", "listLocks", "listAMQPQueues",
+		"listAMQPExchanges", "listAMQPBindings", "listAMQPConsumers", "listAMQPConnections", "listAMQPChannels", "listAMQPNotices", "getRealm",
+		"listRevisions", "getRevision", "validateRealm", "planRealm", "listUsers", "listEvents", "getLogLevels",
+	},
+	"`administer`": {
+		"suspendCluster", "resumeCluster", "leadCluster", "verifyCluster", "saveCluster", "purgeStore", "purgeStoreMessages", "deleteDurable",
+		"pauseDurable", "resumeDurable", "purgeDurable", "purgeMessages", "rewindDurable", "listDeadLetters", "redriveDeadLetters",
+		"purgeDeadLetters", "deleteAMQPQueue", "listAMQPPolicies", "setAMQPPolicy", "deleteAMQPPolicy", "setAMQPQueueType", "exportAMQPDefinitions",
+	},
+	"`administer` on `'*'`, and `write-realm`": {
+		"createBackup", "upgradeRealm",
+	},
+	"`administer` on `'*'`": {
+		"listBackups", "pauseLink", "resumeLink", "disconnectClient", "setLogLevels", "getProfile",
+	},
+	"`create-durables`": {
+		"changeDurable",
+	},
+	"`browse`": {
+		"browse",
+	},
+	"`publish`": {
+		"publish",
+	},
+	"`write-realm`": {
+		"switchSite", "promoteSite", "releaseSite", "applyRealm", "removeServer",
+	},
+	"`browse`, and `read-realm`": {
+		"browseAMQPQueue",
+	},
+	"`publish`, and `read-realm`": {
+		"publishAMQP",
+	},
+	"`administer`, and `browse`": {
+		"moveAMQPMessages",
+	},
 }
 
-// documentedRoute is a row of the table of routes.
-type documentedRoute struct{ needs, params string }
-
-func documentedRoutes(t *testing.T) map[string]documentedRoute {
-	t.Helper()
-	rows := map[string]documentedRoute{}
-	for _, m := range regexp.MustCompile("(?m)^\\| `([A-Z]+ /[^`]*)` \\|([^|]*)\\|([^|]*)\\|").FindAllStringSubmatch(manual(), -1) {
-		rows[m[1]] = documentedRoute{strings.TrimSpace(m[2]), m[3]}
+// needOf returns the key of routesByNeed that has a route.
+func needOf(r route) string {
+	for need, names := range routesByNeed {
+		if slices.Contains(names, r.name) {
+			return need
+		}
 	}
-	return rows
+	return ""
 }
 
-func TestEveryRouteIsDocumented(t *testing.T) {
-	rows := documentedRoutes(t)
+func TestManualIsCurrent(t *testing.T) {
+	rows := [][]string{{"route", "needs", "parameters and headers"}}
 	for _, route := range routes {
-		row, ok := rows[route.pattern]
-		if _, known := permitted[row.needs]; !ok || !known && !route.open {
-			t.Errorf("docs/http-api.md does not say what %s needs", route.pattern)
+		if _, known := permitted[needOf(route)]; !known && !route.open {
+			t.Errorf("add %s to routesByNeed", route.name)
 		}
-		for name := range strings.FieldsSeq(route.params) {
-			name, required := strings.CutSuffix(name, "!")
-			if !strings.Contains(row.params, "`"+name+"`") || required != strings.Contains(row.params, "**`"+name+"`**") {
-				t.Errorf("docs/http-api.md: %s has the parameter %s; required: %v", route.pattern, name, required)
-			}
-		}
-		delete(rows, route.pattern)
+		rows = append(rows, []string{"`" + route.pattern + "`", needOf(route), docpage.Names(route.params + " " + route.headers)})
 	}
-	for pattern := range rows {
-		t.Errorf("docs/http-api.md has %s, and the API does not", pattern)
+	if err := docpage.Check("../../docs/reference/routes.md", "admin", docpage.Table(rows...), *update); err != nil {
+		t.Error(err)
 	}
 }

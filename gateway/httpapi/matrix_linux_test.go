@@ -223,7 +223,7 @@ func allRPCs(t *testing.T) (all []rpc) {
 		_, _ = fmt.Sscan(text, &n, &unit) // an empty cell is 0
 		return n << map[string]int{"KiB": 10, "MiB": 20}[unit]
 	}
-	_, table, _ := strings.Cut(string(must(os.ReadFile("../../docs/protocol.md"))), "| calls | first request | later requests |\n")
+	_, table, _ := strings.Cut(string(must(os.ReadFile("../../api/perdure/v1/README.md"))), "| calls | first request | later requests |\n")
 	table, _, _ = strings.Cut(table, "\n\n")
 	limits := map[string][2]int{}
 	for line := range strings.Lines(table) {

@@ -14,7 +14,8 @@ import (
 func describe() (json.RawMessage, error) {
 	api := openapi.API{
 		Title: "Perdure admin API", Kinds: kinds,
-		Description: "Administers a realm through any of its servers. docs/http-api.md explains the routes, and says which permission each needs.",
+		Description: "Administers a realm through any of its servers. " +
+			"docs/reference/admin-api.md explains the routes, and docs/reference/routes.md has their permissions.",
 	}
 	for _, r := range routes {
 		o := openapi.Operation{

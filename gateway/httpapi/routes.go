@@ -59,7 +59,7 @@ const (
 
 var readRealm = []realm.Permission{realm.MayReadRealm}
 
-// routes are all routes. The OpenAPI document comes from them, and a test compares them with docs/http-api.md.
+// routes are all routes. The OpenAPI document and docs/reference/routes.md come from them.
 var routes = []route{
 	{pattern: "GET /session", name: "getSession", serve: typed(getSession), params: "endpoints", open: true},
 	{pattern: "POST /session", name: "logIn", serve: typed(logIn), params: "user password token", open: true},

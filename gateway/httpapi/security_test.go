@@ -59,9 +59,8 @@ func testEveryRouteNeedsItsPermission(t *testing.T) {
 	anonymous, forged := nodes[0].visit(a.Trusted()), nodes[0].visit(a.Trusted(apitest.NewAuthority(t).Issue("root")))
 	names := strings.NewReplacer("{cluster}", "main", "{store}", "orders", "{durable}", "kitchen", "{endpoint}", "orders", "{client}", "nobody", "{revision}", "1", "{link}", "up", "{site}", "west")
 	values := object{"service": "main-1", "messages": []any{object{}}, "document": document, "from_id": 1, "ids": []any{1}, "reset": true}
-	documented := documentedRoutes(t)
 	for _, route := range routes {
-		needs := documented[route.pattern].needs
+		needs := needOf(route)
 		if route.open != (needs == "nothing") {
 			t.Errorf("%s needs %s", route.pattern, needs)
 		}

@@ -5,7 +5,7 @@ import (
 	"time"
 )
 
-// permitted has the users that may use a route, by what docs/http-api.md says that it needs.
+// permitted has the users that may use a route, by the keys of routesByNeed.
 var permitted = map[string][]string{
 	"`read-realm`":          {"read-realm", "write-realm", "administer", "keeper", "backup"},
 	"`write-realm`":         {"write-realm"},

@@ -1,5 +1,5 @@
 // Package httpjson has the JSON that the admin API and the data API share: parameters, messages, pages and
-// errors. docs/http-api.md describes these conventions for users.
+// errors. docs/reference/admin-api.md describes these conventions for users.
 //
 // This package is not offered to users, and may change in any version.
 //

@@ -12,7 +12,7 @@ import (
 	rabbit "github.com/rabbitmq/amqp091-go"
 )
 
-// A device speaks MQTT with a small RabbitMQ, which the shovels of docs/from-rabbitmq.md join to Perdure. Its readings outlast an outage of Perdure.
+// A device speaks MQTT with a small RabbitMQ, which the shovels of docs/rabbitmq/moving.md join to Perdure. Its readings outlast an outage of Perdure.
 func TestDevices(t *testing.T) {
 	if len(sides(t)) < 2 {
 		t.Log("NOT RUN: it needs both brokers")

@@ -14,7 +14,7 @@ import (
 	"github.com/perdure/perdure/integration/internal/tutorial"
 )
 
-// TestTutorialFirstQueue follows docs/tutorial-java.md. It has a network of its own, and so the default ports.
+// TestTutorialFirstQueue follows docs/start/first-queue-java.md. It has a network of its own, and so the default ports.
 func TestTutorialFirstQueue(t *testing.T) {
 	t.Parallel()
 	if !slices.Contains(sides(t), door) {

@@ -8,10 +8,10 @@ import (
 	"testing"
 )
 
-// TestManual runs the program with which docs/amqp.md begins.
+// TestManual runs the program with which docs/rabbitmq/behaviour.md begins.
 func TestManual(t *testing.T) {
 	t.Parallel()
-	page, err := os.ReadFile("../../docs/amqp.md")
+	page, err := os.ReadFile("../../docs/rabbitmq/behaviour.md")
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -42,7 +42,7 @@ type tenant struct{ user, password, vhost, path, queue, queueType string }
 
 var tenants = []tenant{{"shop", "pizza", "/", "%2F", "orders", "classic"}, {"clerk", "ledger-2026", "billing", "billing", "invoices", "quorum"}}
 
-// A secured RabbitMQ moves to Perdure and back, by the commands of docs/from-rabbitmq.md. Its programs change only the host.
+// A secured RabbitMQ moves to Perdure and back, by the commands of docs/rabbitmq/moving.md. Its programs change only the host.
 func TestMove(t *testing.T) {
 	if len(sides(t)) < 2 {
 		t.Log("NOT RUN: it needs both brokers")
@@ -104,7 +104,7 @@ func newMigration(t *testing.T) *migration {
 	ctx, cancel := context.WithTimeout(t.Context(), 15*time.Minute)
 	t.Cleanup(cancel)
 	m := &migration{t: t, ctx: ctx, network: broker.Isolate(t), dir: t.TempDir()}
-	page, err := os.ReadFile("../../docs/from-rabbitmq.md")
+	page, err := os.ReadFile("../../docs/rabbitmq/moving.md")
 	m.check(err)
 	m.page = strings.NewReplacer("PASSWORD", moverPassword, "mq.example.com", newHost).Replace(string(page))
 	m.network.AddAddresses(t, newHost, programHost, unlistedHost)

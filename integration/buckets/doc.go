@@ -5,5 +5,5 @@
 //
 // make buckets runs it with a backup of 5 GB. Each process gets the test's own address and credentials.
 //
-// TestProduction follows docs/production.md. It needs root, iproute2 and haproxy; "integration/clients/run exec" provides the last.
+// TestProduction follows docs/operate/machines.md. It needs root, iproute2 and haproxy; "integration/clients/run exec" provides the last.
 package buckets

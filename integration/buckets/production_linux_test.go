@@ -27,12 +27,12 @@ const (
 
 var serverNames = []string{"mq1", "mq2", "mq3"}
 
-// TestProduction runs each command of docs/production.md on the machine of its prompt, and compares what it prints.
+// TestProduction runs each command of docs/operate/machines.md on the machine of its prompt, and compares what it prints.
 func TestProduction(t *testing.T) {
 	if !isolated(t) {
 		return
 	}
-	page, err := os.ReadFile("../../docs/production.md")
+	page, err := os.ReadFile("../../docs/operate/machines.md")
 	check(t, err)
 	var blocks []string
 	for _, found := range regexp.MustCompile("(?s)```console\n(.*?)```").FindAllSubmatch(page, -1) {

@@ -74,7 +74,7 @@ func storesOf(list []workload) (names []string) {
 	return names
 }
 
-// move applies a change that moves the stores of workloads, as docs/realm.md says. It resumes the clusters in a
+// move applies a change that moves the stores of workloads, as docs/reference/definition.md says. It resumes the clusters in a
 // random order. If that fails, heals repeats it.
 func (u *turn) move(admin *client.Admin, clusters []string, moving []workload, change func(*realm.Realm) error) (err error) {
 	u.unsettles(timeStood)

@@ -20,7 +20,7 @@ func (r *run) upgradeInStorm(storm context.Context, share float64) {
 }
 
 // beforeUpgrade spends two thirds of the time on rounds with servers of two releases, if the run has an old
-// program. Then it upgrades the remaining servers as docs/upgrading.md says. It reports whether the realm works.
+// program. Then it upgrades the remaining servers as docs/operate/upgrading.md says. It reports whether the realm works.
 func (r *run) beforeUpgrade() bool {
 	if r.old == "" {
 		return true

@@ -12,7 +12,7 @@ import (
 	"github.com/perdure/perdure/integration/internal/tutorial"
 )
 
-// TestTutorialFirstQueue follows docs/tutorial-python.md and docs/tutorial-typescript.md, in the script's copies of their folders.
+// TestTutorialFirstQueue follows docs/start/first-queue-python.md and docs/start/first-queue-typescript.md, in the script's copies of their folders.
 func TestTutorialFirstQueue(t *testing.T) {
 	for _, folder := range []string{"python", "typescript"} {
 		t.Run(folder, func(t *testing.T) {

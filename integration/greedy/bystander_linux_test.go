@@ -155,7 +155,7 @@ type answer struct {
 	Error    struct{ Reason, Message string }
 }
 
-// post repeats a request where docs/http.md says so: after 503, after 504, and without an answer.
+// post repeats a request where docs/develop/http.md says so: after 503, after 504, and without an answer.
 func (w *worker) post(ctx context.Context, web *http.Transport, path, body string) (got answer, err error) {
 	r, key := &route{listener: dataListener, method: "POST", path: "/v1/endpoints/" + w.endpoint + path}, rand.Text()
 	for i := range attempts {

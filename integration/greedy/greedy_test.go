@@ -54,7 +54,7 @@ endpoints:
   - {name: greedy, store: greedy, default_durable: everyone, templates: [ftl.shared.template]}
 `
 
-// bound is the memory that docs/server.md states for clients, with so many connections of which
+// bound is the memory that docs/reference/limits.md states for clients, with so many connections of which
 // one in len(wastes) subscribes.
 func bound(connections int) int64 {
 	return 512<<20 + int64(connections)*64<<10 + int64(connections/len(wastes)+1)*deafStreams*32<<10

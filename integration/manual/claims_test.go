@@ -22,31 +22,30 @@ type claim struct {
 
 // claims has all blocks but the commands and the Go code that TestPages runs. The first row that selects a block holds.
 var claims = []claim{
-	{page: "docs/backup.md", lang: "text", begins: "backup_to:", use: (*reader).scheduleBackups},
-	{page: "docs/backup.md", lang: "json", use: (*reader).parseForBucket},
-	{page: "docs/backup.md", lang: "yaml", begins: "clusters:", use: (*reader).validateClusters},
-	{page: "docs/cli.md", lang: "yaml", begins: "current:", use: (*reader).editContexts},
-	{page: "docs/http.md", lang: "text", begins: "/v1/", use: (*reader).getKeys},
-	{page: "docs/operations.md", lang: "console", begins: "$ curl -fo cpu.pprof", use: (*reader).takeProfile},
-	{page: "docs/security.md", begins: `{"time":`, use: (*reader).compareAuditRecord},
-	{page: "docs/security.md", lang: "yaml", begins: "env:", use: (*reader).startInPod},
-	{page: "docs/sites.md", lang: "yaml", begins: "realm: shop\nsites:\n  - {name: east", use: (*reader).applySites},
-	{page: "docs/tables.md", begins: "begin ", use: func(r *reader, b block) { r.contains("the last command", r.printed, b.text) }},
+	{page: "docs/operate/backup.md", lang: "text", begins: "backup_to:", use: (*reader).scheduleBackups},
+	{page: "docs/operate/backup.md", lang: "json", use: (*reader).parseForBucket},
+	{page: "docs/reference/state-files.md", lang: "yaml", begins: "clusters:", use: (*reader).validateClusters},
+	{page: "docs/reference/cli.md", lang: "yaml", begins: "current:", use: (*reader).editContexts},
+	{page: "docs/reference/http-details.md", lang: "text", begins: "/v1/", use: (*reader).getKeys},
+	{page: "docs/operate/monitoring.md", lang: "console", begins: "$ curl -fo cpu.pprof", use: (*reader).takeProfile},
+	{page: "docs/operate/security.md", begins: `{"time":`, use: (*reader).compareAuditRecord},
+	{page: "docs/operate/security.md", lang: "yaml", begins: "env:", use: (*reader).startInPod},
+	{page: "docs/operate/sites.md", lang: "yaml", begins: "realm: shop\nsites:\n  - {name: east", use: (*reader).applySites},
+	{page: "docs/develop/tables.md", begins: "begin ", use: func(r *reader, b block) { r.contains("the last command", r.printed, b.text) }},
 
 	{lang: "yaml", begins: "realm:", test: validDefinitions},
 	{lang: "yaml", begins: "issuers:", test: validDefinitions},
 	{lang: "yaml", begins: "users:", test: validDefinitions},
-	{page: "README.md", lang: "python", test: "integration/manual/pages_test.go TestPythonIsTheExampleOfItsPackage"},
-	{page: "docs/amqp.md", lang: "python", begins: "import pika", test: "integration/amqp/manual_test.go TestManual"},
-	{page: "docs/production.md", lang: "console", test: "integration/buckets/production_linux_test.go TestProduction"},
-	{page: "docs/http-api.md", lang: "console", begins: "$ curl ", test: "gateway/httpapi/docs_test.go TestCurlExamples"},
-	{page: "docs/http.md", lang: "console", begins: "$ curl ", test: "gateway/dataapi/docs_test.go TestCurlExamples"},
-	{page: "docs/monitoring.md", lang: "console", begins: "prometheus ", test: "integration/manual/prometheus_test.go TestPrometheus"},
-	{page: "docs/monitoring.md", lang: "yaml", begins: "scrape_configs:", test: "integration/manual/prometheus_test.go TestPrometheus"},
-	{page: "README.md", lang: "console", begins: "$ docker run", test: "server/config_standalone_test.go TestImagePrintsTheLineOfTheReadme"},
-	{page: "docs/testing.md", lang: "yaml", test: "server/config_standalone_test.go TestImageAcceptsTheDocumentedVariables"},
-	{page: "docs/testing.md", lang: "java", test: "server/config_standalone_test.go TestImageAcceptsTheDocumentedVariables"},
-	{page: "docs/server.md", lang: "yaml", test: "cmd/perdure/docs_test.go TestDocumentedServerConfiguration"},
+	{page: "docs/reference/commands.md", lang: "text", test: "cmd/perdure/manual_test.go TestManualIsCurrent"},
+	{page: "docs/rabbitmq/behaviour.md", lang: "python", begins: "import pika", test: "integration/amqp/manual_test.go TestManual"},
+	{page: "docs/operate/machines.md", lang: "console", test: "integration/buckets/production_linux_test.go TestProduction"},
+	{page: "docs/reference/admin-api.md", lang: "console", begins: "$ curl ", test: "gateway/httpapi/docs_test.go TestCurlExamples"},
+	{page: "docs/develop/http.md", lang: "console", begins: "$ curl ", test: "gateway/dataapi/docs_test.go TestCurlExamples"},
+	{page: "docs/operate/monitoring.md", lang: "console", begins: "prometheus ", test: "integration/manual/prometheus_test.go TestPrometheus"},
+	{page: "docs/operate/monitoring.md", lang: "yaml", begins: "scrape_configs:", test: "integration/manual/prometheus_test.go TestPrometheus"},
+	{page: "docs/develop/testing.md", lang: "yaml", test: "server/config_standalone_test.go TestImageAcceptsTheDocumentedVariables"},
+	{page: "docs/develop/testing.md", lang: "java", test: "server/config_standalone_test.go TestImageAcceptsTheDocumentedVariables"},
+	{page: "docs/reference/settings.md", lang: "yaml", test: "cmd/perdure/docs_test.go TestDocumentedServerConfiguration"},
 	{page: tutorial.Page, lang: "sh", begins: "perdure dev --", test: "integration/manual/tutorial_test.go TestTutorial"},
 	{page: tutorial.Page, lang: "text", test: "integration/manual/tutorial_test.go TestTutorial"},
 	{page: tutorial.Page, lang: "go", test: quotedPrograms},
@@ -54,11 +53,11 @@ var claims = []claim{
 	{page: tutorial.Page, lang: "ts", test: quotedPrograms},
 	{page: tutorial.Page, lang: "java", test: quotedPrograms},
 
-	{page: "docs/concepts.md", begins: `cluster "main"`, why: "it is a drawing"},
-	{page: "docs/from-rabbitmq.md", lang: "text", test: "integration/amqp/move_test.go TestMove"},
-	{page: "docs/from-rabbitmq.md", lang: "json", begins: `{"queues"`, test: "integration/amqp/devices_test.go TestDevices"},
-	{page: "docs/monitoring.md", begins: "level=WARN ", why: "it is a line of the log; the tests of gateway/amqp cause such lines"},
-	{page: "docs/failures.md", begins: "no server has a whole copy", why: "it is an error message; server/decay_test.go causes that error"},
+	{page: "docs/start/concepts.md", begins: `cluster "main"`, why: "it is a drawing"},
+	{page: "docs/rabbitmq/moving.md", lang: "text", test: "integration/amqp/move_test.go TestMove"},
+	{page: "docs/rabbitmq/moving.md", lang: "json", begins: `{"queues"`, test: "integration/amqp/devices_test.go TestDevices"},
+	{page: "docs/operate/monitoring.md", begins: "level=WARN ", why: "it is a line of the log; the tests of gateway/amqp cause such lines"},
+	{page: "docs/operate/recovery.md", begins: "no server has a whole copy", why: "it is an error message; server/decay_test.go causes that error"},
 }
 
 const (
@@ -83,13 +82,18 @@ func (r *reader) followBlock(b block) {
 	case b.lang == "go":
 		r.followCode(b)
 	default:
-		r.inside = "" // each block begins in the reader's directory
-		for _, command := range b.commands() {
-			if lacksDirection(r.page, b, command) {
-				r.t.Fatalf("%s needs a direction", command)
-			}
-			r.follow(command)
+		r.followCommands(b)
+	}
+}
+
+// followCommands runs the commands of a block, which begins in the reader's directory.
+func (r *reader) followCommands(b block) {
+	r.inside = ""
+	for _, command := range b.commands() {
+		if lacksDirection(r.page, b, command) {
+			r.t.Fatalf("%s needs a direction", command)
 		}
+		r.follow(command)
 	}
 }
 

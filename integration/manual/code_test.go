@@ -37,7 +37,7 @@ func (r *reader) followCode(b block) {
 
 var modEdit = regexp.MustCompile("`(go mod edit [^`]*)`")
 
-// module returns the directory of a module that uses the checkout, made as the README says.
+// module returns the directory of a module that uses the checkout, made as the manual says.
 // In place of go mod tidy, which needs the network, it has all requirements of the checkout.
 func (r *reader) module() string {
 	dir := r.path("module")
@@ -49,7 +49,7 @@ func (r *reader) module() string {
 		r.t.Fatal(err)
 	}
 	texts := map[string]string{}
-	for _, name := range []string{"go.mod", "go.sum", "README.md"} {
+	for _, name := range []string{"go.mod", "go.sum", "docs/start/install.md"} {
 		text, err := os.ReadFile(filepath.Join(root, name))
 		if err != nil {
 			r.t.Fatal(err)
@@ -58,9 +58,9 @@ func (r *reader) module() string {
 	}
 	r.write("module/go.mod", texts["go.mod"])
 	r.write("module/go.sum", texts["go.sum"])
-	edit := modEdit.FindStringSubmatch(texts["README.md"])
+	edit := modEdit.FindStringSubmatch(texts["docs/start/install.md"])
 	if edit == nil {
-		r.t.Fatal("README.md does not say how a module uses the checkout")
+		r.t.Fatal("docs/start/install.md does not say how a module uses the checkout")
 	}
 	r.run("go -C " + dir + " mod edit -module example.com/shop")
 	r.run(strings.Replace(strings.Replace(edit[1], "/path/to/checkout", root, 1), "go ", "go -C "+dir+" ", 1))

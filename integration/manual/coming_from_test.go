@@ -9,23 +9,24 @@ import (
 
 // The pages for people who come from other systems.
 func init() {
-	for _, system := range []string{"ftl", "nats", "kafka", "rabbitmq"} {
-		definitions[system+".yaml"] = "docs/from-" + system + ".md"
+	for _, system := range []string{"ftl", "nats", "kafka"} {
+		definitions[system+".yaml"] = "docs/start/from-" + system + ".md"
 	}
-	directions["docs/from-ftl.md"] = map[string]direction{
+	definitions["rabbitmq.yaml"] = "docs/rabbitmq/moving.md"
+	directions["docs/start/from-ftl.md"] = map[string]direction{
 		"perdure sub orders --subscriber biller --ack --count 1": {prints: "one pizza"},
 		"perdure sub orders --durable europe --ack --count 1":    {prints: "2026-03-04"},
 	}
-	directions["docs/from-nats.md"] = map[string]direction{
+	directions["docs/start/from-nats.md"] = map[string]direction{
 		"perdure browse orders":                    {prints: "pizza"},
 		"perdure store import orders stream.jsonl": {prints: "1 message"},
 	}
-	directions["docs/from-kafka.md"] = map[string]direction{
+	directions["docs/start/from-kafka.md"] = map[string]direction{
 		kcat + toLines: {instead: "cat kcat.jsonl" + toLines, why: "there is no Kafka", before: (*reader).readTopic, after: (*reader).importTopic},
 
 		"perdure store import orders topic.jsonl": {prints: "1 message"},
 	}
-	directions["docs/from-rabbitmq.md"] = map[string]direction{
+	directions["docs/rabbitmq/moving.md"] = map[string]direction{
 		"perdure amqp import definitions.json --dry-run": {before: (*reader).exportDefinitions, status: 3, prints: "virtual host legacy"},
 		"perdure amqp import definitions.json": {
 			instead: "perdure amqp import definitions.json --yes", why: "it asks", status: 3, prints: "10 queues",

@@ -31,88 +31,94 @@ type direction struct {
 // without one as they are.
 var directions = map[string]map[string]direction{
 	"README.md": {
-		"CGO_ENABLED=0 go test ./...":                     {instead: "go list ./...", why: "this test is one of them"},
-		"perdure browse default":                          {prints: "hello"},
-		"perdure sub default --durable d --ack --count 2": {prints: "hello"},
-		"perdure dev kill leader":                         {prints: "was killed"},
-		"perdure realm apply shop.yaml":                   {prints: "stores[orders]"},
-		"perdure dev restart":                             {prints: "was restarted"},
+		"CGO_ENABLED=0 go test ./...": {instead: "go list ./...", why: "this test is one of them"},
 	},
-	"docs/backup.md": {
-		"perdure restore /backups/2026-11-22": {before: (*reader).replaceServers},
+	"docs/operate/backup.md": {
+		"perdure backup /backups/2026-11-22":  {prints: ": backed up"},
+		"perdure restore /backups/2026-11-22": {before: (*reader).replaceServers, prints: ": restored"},
 		"perdure restore /backups/2026-11-22 --map-server s1=n1 --map-server s2=n2 --map-server s3=n3": {before: (*reader).renameServers},
 
 		"perdure durable restore flights audit /backups/2026-11-22": {
 			before: func(r *reader) { r.run("perdure durable purge flights audit --yes") }, prints: "restored",
 		},
-
-		"perdure cluster restore main --from-server s1 " + scheduled: {before: (*reader).findScheduledBackup},
-		"perdure cluster restore main main.state":                    {before: (*reader).replaceRealm},
 	},
-	"docs/durables.md": {
-		"perdure map get prices table gold":                      {prints: "2410"},
+	"docs/develop/durables.md": {
 		"perdure sub orders --durable audit --ack --count 3":     {prints: "three"},
 		"perdure sub orders --durable mailing --idle-timeout 1s": {prints: "one"},
 	},
-	"docs/subjects.md": {
+	"docs/develop/maps.md": {
+		"perdure sub prices --durable latest --idle-timeout 1s": {prints: "gold  2  2410"},
+		"perdure map get prices table gold":                     {prints: "2420"},
+	},
+	"docs/develop/filters.md": {
 		"perdure sub --subject 'orders.*.new' --durable new --ack --count 1": {prints: "one pizza"},
 	},
-	"docs/groups.md": {
+	"docs/develop/groups.md": {
 		"perdure sub orders --durable billing --standby --ack --count 1": {prints: "one"},
 		"perdure group show orders M1":                                   {prints: "keeps 1 unfinished message"},
 		"perdure group release orders M1":                                {prints: "released 1 message"},
 	},
-	"docs/realm.md": {
+	"docs/operate/realm.md": {
+		"perdure realm plan shop.yaml": {prints: "stores[orders]"},
 		"perdure realm edit":           {instead: "EDITOR=true perdure realm edit --yes", why: "there is nobody to edit"},
 		"perdure realm rollback 1":     {instead: "perdure realm rollback 1 --yes", why: asks},
-		"perdure cluster suspend main": {before: (*reader).changeClass},
+		"perdure cluster suspend main": {before: (*reader).changeDurability},
 	},
-	"docs/security.md": {
-		"scp -r tls/s1 10.0.0.1:/etc/perdure":                              {instead: "cp tls/s1/server.yaml .", why: "there is no other machine"},
-		"scp -r tls/s2 10.0.0.2:/etc/perdure":                              {instead: "ls tls/s2/peer.key", why: "there is no other machine"},
-		"scp -r tls/s3 10.0.0.3:/etc/perdure":                              {instead: "ls tls/s3/peer.key", why: "there is no other machine"},
-		"export PERDURE_CONNECT=10.0.0.1:7400,10.0.0.2:7400,10.0.0.3:7400": {why: "the servers run on this machine"},
+	"docs/operate/security.md": {
+		"perdure realm can-i shop publish orders --file secure.yaml": {prints: "yes: shop has {may: [publish, subscribe], endpoints: [orders]}"},
 
-		"perdure browse orders --tls-dir tls/admin":        {prints: "one pizza"},
 		"perdure user create admin --tls-dir tls/admin":    {instead: "echo 'a long secret' | perdure user create admin --tls-dir tls/admin", why: asksPassword},
 		"perdure user ls --user admin --tls-ca tls/ca.crt": {instead: "PERDURE_CLIENT_PASSWORD='a long secret' perdure user ls --user admin --tls-ca tls/ca.crt", why: asksPassword, prints: "admin"},
 	},
-	"docs/tables.md": {
+	"docs/develop/tables.md": {
 		"perdure table serve orders --key guest --log-dir b --listen 127.0.0.1:7501 --peers 127.0.0.1:7500": {prints: "source: peer"},
 
 		`perdure table query 127.0.0.1:7510 '{"state":"open"}' --once`: {prints: "message 3\nrow     bob  2  " + `{"guest":"bob","state":"open"}` + "\nend"},
 		"perdure table query 127.0.0.1:7502 --once -o json":            {prints: `"body":"2410"}` + "\n" + `{"event":"end"`},
 	},
-	"docs/state-files.md": {
+	"docs/reference/state-files.md": {
 		"perdure state diff main.state old.state": {status: 1, prints: "flights"},
+		"perdure state show main.state":           {prints: "cluster main, realm revision "},
+		"perdure state verify main.state":         {prints: "main.state: valid: "},
+
+		"perdure cluster restore main --from-server s1 " + scheduled: {before: (*reader).findScheduledBackup},
 	},
 }
 
 // preparations are what readers have done before they open a page.
 var preparations = map[string]func(*reader){
-	"docs/client.md": func(r *reader) {
+	"docs/develop/go.md": func(r *reader) {
 		r.run("perdure dev --realm shop.yaml")
 	},
-	"docs/backup.md": func(r *reader) {
+	"docs/operate/backup.md": func(r *reader) {
 		r.replaceRealm()
 		r.publishFlights()
 	},
-	"docs/failures.md":    (*reader).replaceRealm,
-	"docs/realm.md":       func(r *reader) { r.run("perdure dev") },
-	"docs/state-files.md": (*reader).saveStates,
-	"docs/upgrading.md":   (*reader).replaceRealm,
+	"docs/operate/failures.md":    (*reader).replaceRealm,
+	"docs/operate/recovery.md":    (*reader).replaceRealm,
+	"docs/operate/maintenance.md": (*reader).replaceRealm,
+	"docs/operate/monitoring.md":  (*reader).replaceRealm,
+	"docs/operate/security.md": func(r *reader) {
+		r.run("perdure tls init --servers s1=127.0.0.1,s2=127.0.0.1,s3=127.0.0.1 --clients admin,shop")
+		r.run("perdure server")
+		r.run("perdure realm apply secure.yaml --tls-dir tls/admin")
+	},
+	"docs/operate/realm.md":         runs("perdure dev"),
+	"docs/reference/state-files.md": (*reader).saveStates,
+	"docs/operate/upgrading.md":     (*reader).replaceRealm,
 }
 
 // definitions has the page of each file that readers save. The content is the first
 // block of language yaml on that page.
 var definitions = map[string]string{
-	"shop.yaml":     "README.md",
-	"durables.yaml": "docs/durables.md",
-	"groups.yaml":   "docs/groups.md",
-	"realm.yaml":    "docs/realm.md",
-	"server.yaml":   "docs/server.md",
-	"tables.yaml":   "docs/tables.md",
-	"secure.yaml":   "docs/security.md",
+	"shop.yaml":     "docs/operate/realm.md",
+	"maps.yaml":     "docs/develop/maps.md",
+	"durables.yaml": "docs/develop/durables.md",
+	"groups.yaml":   "docs/develop/groups.md",
+	"realm.yaml":    "docs/reference/definition.md",
+	"server.yaml":   "docs/reference/settings.md",
+	"tables.yaml":   "docs/develop/tables.md",
+	"secure.yaml":   "docs/operate/security.md",
 }
 
 // TestDirectionsNameCommands finds directions for commands that no page has any more.
@@ -152,11 +158,11 @@ func runs(command string) func(*reader) {
 // publishFlights publishes the sample data.
 func (r *reader) publishFlights() { r.run("perdure pub flights --jsonl flights.jsonl") }
 
-// changeClass gives a store another storage class in the file of the definition that the servers have.
-func (r *reader) changeClass() {
-	r.run("perdure realm apply realm.yaml")
-	r.run("perdure pub flights one")
-	r.run("sed -i.bak 's/publisher_mode: confirm/durability: async/' realm.yaml")
+// changeDurability gives a store another durability in the file of the definition that the servers have.
+func (r *reader) changeDurability() {
+	r.run("perdure realm apply shop.yaml")
+	r.run("perdure pub orders one")
+	r.run("sed -i.bak 's/byte_limit: 1GiB/durability: async/' shop.yaml && ! cmp shop.yaml shop.yaml.bak")
 }
 
 // replaceServers stops the servers, and starts new ones with empty data directories.
@@ -192,14 +198,14 @@ const scheduled = "main.main-1.20261122T130000Z.state"
 // findScheduledBackup starts new servers, one of which has a scheduled backup.
 func (r *reader) findScheduledBackup() {
 	r.replaceRealm()
-	text, err := os.ReadFile(r.path("backups/2026-11-22/main.state"))
+	text, err := os.ReadFile(r.path("main.state"))
 	if err != nil {
 		r.t.Fatal(err)
 	}
 	r.write("servers/s1/state/"+scheduled, string(text))
 }
 
-// saveStates makes the files that docs/state-files.md looks into.
+// saveStates makes the files that docs/reference/state-files.md looks into.
 func (r *reader) saveStates() {
 	r.run("perdure dev --realm realm.yaml")
 	r.publishFlights()

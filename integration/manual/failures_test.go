@@ -9,7 +9,10 @@ import (
 
 func init() {
 	const rescued = "the last pizza"
-	directions["docs/failures.md"] = map[string]direction{
+	directions["docs/operate/failures.md"] = map[string]direction{
+		"perdure cluster verify main": {prints: "cluster main, service main-1 on server s1: whole; "},
+	}
+	directions["docs/operate/recovery.md"] = map[string]direction{
 		"perdure realm force-quorum demo": {
 			before: func(r *reader) { r.loseMajority(rescued) }, instead: "perdure realm force-quorum demo --yes-lose-data demo", why: asks,
 		},

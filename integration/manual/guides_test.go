@@ -4,6 +4,7 @@ package manual
 
 import (
 	"os"
+	"slices"
 	"strings"
 	"testing"
 
@@ -11,35 +12,33 @@ import (
 	"github.com/perdure/perdure/internal/testtier"
 )
 
-// firstQueues are the pages docs/tutorial-FOLDER.md, with the file of the test that follows each.
-var firstQueues = []struct{ folder, lang, test string }{
-	{"go", "go", "integration/manual/guides_test.go"},
-	{"python", "python", "integration/clients/firstqueue_test.go"},
-	{"typescript", "ts", "integration/clients/firstqueue_test.go"},
-	{"java", "java", "integration/amqp/firstqueue_test.go"},
-}
-
 // The guides show the output of their commands, and the tests compare it.
 func init() {
 	for _, q := range firstQueues {
-		for _, lang := range []string{q.lang, "console", "text"} {
-			claims = append(claims, claim{page: "docs/tutorial-" + q.folder + ".md", lang: lang, test: q.test + " TestTutorialFirstQueue"})
+		for _, lang := range []string{q.Lang, "console", "text"} {
+			claims = append(claims, claim{page: q.page(), lang: lang, test: q.test + " TestTutorialFirstQueue"})
 		}
 	}
 	claims = append(claims,
-		claim{page: "docs/containers.md", lang: "console", begins: "$ docker build", use: (*reader).startAsContainer},
-		claim{page: "docs/containers.md", lang: "console", use: (*reader).followGuide},
-		claim{page: "docs/from-rabbitmq.md", lang: "console", use: (*reader).followGuide},
-		claim{page: "docs/on-call.md", lang: "console", use: (*reader).followGuide},
+		claim{page: "docs/operate/container.md", lang: "console", begins: "$ docker build", use: (*reader).startAsContainer},
+		claim{page: "docs/operate/container.md", lang: "console", begins: "$ cd deploy/compose", use: (*reader).followCompose},
+		claim{page: "docs/operate/container.md", lang: "console", use: (*reader).followGuide},
+		claim{page: "docs/rabbitmq/moving.md", lang: "console", use: (*reader).followGuide},
+		claim{page: "docs/operate/on-call.md", lang: "console", use: (*reader).followGuide},
 	)
-	directions["docs/containers.md"] = map[string]direction{
+	directions["docs/operate/container.md"] = map[string]direction{
 		`export PERDURE_CLIENT_PASSWORD="$PASSWORD"`: {by: func(r *reader, _ string) string {
 			r.environ = append(r.environ, "PERDURE_CLIENT_PASSWORD="+containerPassword)
 			return ""
 		}},
-		"docker restart -t 45 perdure": {before: runs(containerServer), instead: "echo perdure", why: "there is no container engine"},
+		"docker restart -t 45 perdure": {before: runs(containerServer), instead: "echo perdure", why: noDocker},
+
+		"docker compose up --build --wait":                      {before: newServers("s1", "s2", "s3"), instead: "perdure realm apply ../realm.yaml", why: noDocker},
+		"docker compose stop s1":                                {before: func(r *reader) { r.stop(r.servers["s1"]) }, why: noDocker},
+		"perdure sub default --durable kitchen --ack --count 1": {prints: "hello"},
+		"docker compose down --volumes":                         {why: noDocker},
 	}
-	directions["docs/on-call.md"] = map[string]direction{
+	directions["docs/operate/on-call.md"] = map[string]direction{
 		"perdure status --check":                       {status: 4},
 		"perdure doctor":                               {status: 4},
 		"perdure events --since 1h --severity warning": {status: 3},
@@ -65,35 +64,32 @@ func (r *reader) followGuide(b block) {
 const (
 	containerServer   = "perdure server --setup-user admin"
 	containerPassword = "a long secret"
+	noDocker          = "there is no container engine; TestContainer and TestCompose of tools/deploycheck stand in for one"
 )
 
-// startAsContainer starts a server on loopback in place of the container.
-// The block must have the README's command, which TestOneLine of tools/deploycheck runs with the real image.
-func (r *reader) startAsContainer(b block) {
-	readme, err := os.ReadFile(checkout + "/README.md")
-	if err != nil {
+// followCompose runs the block with servers that have no users.
+func (r *reader) followCompose(b block) {
+	if err := os.CopyFS(r.path("deploy"), os.DirFS(checkout+"/deploy")); err != nil {
 		r.t.Fatal(err)
 	}
-	for _, command := range b.commands() {
-		r.contains("README.md", continuation.ReplaceAllString(string(readme), " "), command)
-	}
+	r.environ = slices.DeleteFunc(r.environ, func(kv string) bool { return strings.HasSuffix(kv, "="+containerPassword) })
+	r.followCommands(b)
+}
+
+// startAsContainer starts a server on loopback in place of the container.
+// TestOneLine of tools/deploycheck runs the block's command with the real image.
+func (r *reader) startAsContainer(block) {
 	r.core = []string{"s1"}
 	r.environ = append(r.environ, "PERDURE_SETUP_PASSWORD="+containerPassword)
 	r.run(containerServer)
 }
 
-func TestFirstQueuesShowTheirPrograms(t *testing.T) {
-	for _, q := range firstQueues {
-		tutorial.ReadFirstQueue(t, q.folder)
-	}
-}
-
-// TestTutorialFirstQueue follows docs/tutorial-go.md, with the programs pasted into a new module.
+// TestTutorialFirstQueue follows docs/start/first-queue-go.md, with the programs pasted into a new module.
 func TestTutorialFirstQueue(t *testing.T) {
 	testtier.Long(t)
 	t.Parallel()
 	q := tutorial.ReadFirstQueue(t, "go")
-	r := newReader(t, page{name: "docs/tutorial-go.md"}, install(t), nil)
+	r := newReader(t, page{name: "docs/start/first-queue-go.md"}, install(t), nil)
 	if printed := r.run(q.Dev.Command); !q.Dev.Matches(printed) {
 		t.Errorf("%s printed\n%s\nbut the page shows\n%s", q.Dev.Command, printed, q.Dev.Shown)
 	}

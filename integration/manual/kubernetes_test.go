@@ -7,7 +7,7 @@ import "os"
 // Servers of the reader stand in for the pods of the plain manifests. tools/deploycheck runs the chart.
 func init() {
 	const (
-		page        = "docs/kubernetes.md"
+		page        = "docs/operate/kubernetes.md"
 		noCluster   = "there is no Kubernetes; TestKubernetes of tools/deploycheck stands in for it"
 		portForward = " --connect 127.0.0.1:7400 --tls-dir tls/admin"
 	)

@@ -3,8 +3,8 @@
 package manual
 
 func init() {
-	definitions["links.yaml"] = "docs/links.md"
-	directions["docs/links.md"] = map[string]direction{
+	definitions["links.yaml"] = "docs/develop/links.md"
+	directions["docs/develop/links.md"] = map[string]direction{
 		"perdure link ls": {prints: "paused"},
 		"perdure sub hq --durable books --ack --count 1": {prints: "pizza"},
 	}

@@ -15,26 +15,26 @@ import (
 
 // The pages whose commands log in.
 func init() {
-	preparations["docs/cli.md"] = func(r *reader) {
+	preparations["docs/reference/cli.md"] = func(r *reader) {
 		r.startSecured("alice")
 		r.places = []string{"10.0.0.1:7400,10.0.0.2:7400", r.connect}
 		r.environ = append(slices.DeleteFunc(r.environ, func(kv string) bool { return kv == "PERDURE_CONTEXT=none" }), "XDG_CONFIG_HOME="+r.path("config"))
 		r.run("perdure context create test --connect " + r.connect + " --tls-dir tls/admin")
 		r.connect = "" // it would override the contexts
 	}
-	directions["docs/cli.md"] = map[string]direction{
+	directions["docs/reference/cli.md"] = map[string]direction{
 		"perdure context use prod":      {after: shows("perdure browse orders", "one pizza")},
 		"perdure status --context test": {prints: "main-1"},
 		"perdure context use none":      {after: runs("! grep '^current: prod' config/perdure/contexts.yaml")},
 	}
 
 	const curl, status = "curl --cacert tls/admin/ca.crt ", " https://10.0.0.1:7402/api/v1/status"
-	preparations["docs/http-api.md"] = func(r *reader) {
+	preparations["docs/reference/admin-api.md"] = func(r *reader) {
 		r.startSecured("admin")
 		r.places = []string{"10.0.0.1:7402", r.address("s1", forOperators)}
 		r.environ = append(r.environ, "no_proxy=*")
 	}
-	directions["docs/http-api.md"] = map[string]direction{
+	directions["docs/reference/admin-api.md"] = map[string]direction{
 		curl + "--cert tls/admin/client.crt --key tls/admin/client.key" + status: {prints: `"main-1"`},
 		curl + `-H "Authorization: Bearer $TOKEN"` + status:                      {prints: `"main-1"`},
 

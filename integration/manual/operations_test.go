@@ -8,18 +8,25 @@ import (
 )
 
 func init() {
-	directions["docs/operations.md"] = map[string]direction{
+	directions["docs/operate/monitoring.md"] = map[string]direction{
+		"perdure status": {prints: "realm demo, revision 1"},
 		"perdure doctor": {before: func(r *reader) { r.stop(r.servers["s2"]) }, status: 4, prints: "ERROR    reach         s2: "},
 		"perdure doctor --config /etc/perdure/server.yaml": {by: (*reader).examineAndStart, prints: "ok       config"},
 
 		"perdure events --kinds":  {prints: "a server has started"},
 		"perdure events --follow": {by: (*reader).followEvents, prints: "leads cluster main"},
-
+	}
+	directions["docs/operate/maintenance.md"] = map[string]direction{
 		"perdure server drain s1":           {before: (*reader).addServers, prints: "server s1: 1 service moved"},
 		"perdure server replace s1 s4":      {before: runs("perdure realm apply realm.yaml"), after: shows("perdure realm get", "main-1, server: s4")},
 		"perdure server delete s1":          {before: (*reader).retireServer, after: func(r *reader) { r.launch("s1", "perdure server").await() }},
 		"perdure realm core s1,s2,s4":       {prints: "s1=127.0.0.1"},
 		"perdure realm core s1,s2,s3,s4,s5": {prints: "s5=127.0.0.1"},
+
+		"perdure cluster suspend main":                  {prints: "cluster main: suspended"},
+		"perdure cluster resume main":                   {prints: "cluster main: resumed"},
+		"perdure cluster backup main --file main.state": {before: (*reader).publishFlights},
+		"perdure cluster restore main main.state":       {before: (*reader).replaceRealm},
 
 		"perdure store export flights -o csv > flights.csv": {before: (*reader).publishFlights},
 	}

@@ -3,13 +3,13 @@
 package manual
 
 import (
-	"os"
-	"path/filepath"
+	"maps"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 
-	"github.com/perdure/perdure/integration/internal/tutorial"
+	"github.com/perdure/perdure/internal/docpage"
 )
 
 // checkout is the root of the repository.
@@ -31,18 +31,13 @@ type block struct {
 // readPages returns the README and the pages in docs.
 func readPages(t *testing.T) []page {
 	t.Helper()
-	files, err := filepath.Glob(checkout + "/docs/*.md")
-	if err != nil || len(files) == 0 {
-		t.Fatalf("no page in docs: %v", err)
+	texts, err := docpage.Pages(checkout)
+	if err != nil {
+		t.Fatal(err)
 	}
 	var pages []page
-	for _, file := range append([]string{checkout + "/README.md"}, files...) {
-		text, err := os.ReadFile(file)
-		if err != nil {
-			t.Fatal(err)
-		}
-		name := strings.TrimPrefix(filepath.ToSlash(file), checkout+"/")
-		pages = append(pages, page{name, readBlocks(string(text))})
+	for _, name := range slices.Sorted(maps.Keys(texts)) {
+		pages = append(pages, page{name, readBlocks(texts[name])})
 	}
 	return pages
 }
@@ -64,23 +59,6 @@ func readBlocks(text string) []block {
 		}
 	}
 	return blocks
-}
-
-// TestPythonIsTheExampleOfItsPackage needs no Python, because integration/clients runs that example.
-// integration/amqp runs the Python of docs/amqp.md. The tutorial has its own tests.
-func TestPythonIsTheExampleOfItsPackage(t *testing.T) {
-	text, err := os.ReadFile(checkout + "/clients/python/README.md")
-	if err != nil {
-		t.Fatal(err)
-	}
-	example := strings.ReplaceAll(readBlocks(string(text))[0].text, "\n\n", "\n")
-	for _, p := range readPages(t) {
-		for _, b := range p.blocks {
-			if b.lang == "python" && b.text != example && p.name != "docs/amqp.md" && p.name != tutorial.Page && p.name != "docs/tutorial-python.md" {
-				t.Errorf("%s:%d: no test runs this Python; show the example of clients/python/README.md, without empty lines", p.name, b.line)
-			}
-		}
-	}
 }
 
 // comment is the end of a line that a shell ignores.

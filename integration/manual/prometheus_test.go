@@ -12,12 +12,16 @@ import (
 	"testing"
 )
 
-// TestPrometheus runs the blocks of docs/monitoring.md with the program prometheus in PATH.
+// TestPrometheus runs the blocks of docs/operate/monitoring.md with the program prometheus in PATH.
 func TestPrometheus(t *testing.T) {
 	pages := readPages(t)
-	p := pages[slices.IndexFunc(pages, func(p page) bool { return p.name == "docs/monitoring.md" })]
-	if len(p.blocks) != 3 {
-		t.Fatalf("%s has %d blocks; this test knows a command, a configuration and a line of the log", p.name, len(p.blocks))
+	p := pages[slices.IndexFunc(pages, func(p page) bool { return p.name == "docs/operate/monitoring.md" })]
+	p.blocks = slices.DeleteFunc(p.blocks, func(b block) bool {
+		i := claimOf(p, b)
+		return i < 0 || !strings.HasSuffix(claims[i].test, " TestPrometheus")
+	})
+	if len(p.blocks) != 2 {
+		t.Fatalf("%s has %d blocks for Prometheus; this test knows a command and a configuration", p.name, len(p.blocks))
 	}
 	command, bin := strings.TrimSpace(p.blocks[0].text), install(t)
 	const file = "deploy/prometheus/prometheus.yml"

@@ -6,13 +6,13 @@ package manual
 func init() {
 	const scripts = "it shows one run; the scripts of cmd/perdure/testdata/script test these commands"
 	claims = append(claims,
-		claim{page: "docs/amqp.md", lang: "python", begins: "channel.queue_declare(", why: "it is a fragment; the tests of gateway/amqp declare such queues"},
-		claim{page: "docs/amqp.md", lang: "console", begins: "$ perdure amqp ", why: scripts},
-		claim{page: "docs/amqp-api.md", lang: "console", begins: "$ curl ", why: "it takes a fixed port; gateway/amqp/amqpapi tests the route"},
-		claim{page: "docs/amqp-policies.md", lang: "console", begins: "$ perdure amqp policy ", why: scripts},
-		claim{page: "docs/cli.md", lang: "console", begins: "$ perdure durable create ", why: scripts},
-		claim{page: "docs/cli.md", lang: "console", begins: "$ perdure pub nowhere ", why: scripts},
-		claim{page: "docs/cli.md", lang: "console", begins: "$ perdure store export ", why: scripts},
-		claim{page: "docs/deploy.md", lang: "console", begins: "$ perdure probe", why: "its server has stopped by then; the blocks on systemd run the command"},
+		claim{page: "docs/rabbitmq/behaviour.md", lang: "python", begins: "channel.queue_declare(", why: "it is a fragment; the tests of gateway/amqp declare such queues"},
+		claim{page: "docs/rabbitmq/behaviour.md", lang: "console", begins: "$ perdure amqp ", why: scripts},
+		claim{page: "docs/rabbitmq/queues.md", lang: "console", begins: "$ perdure amqp ", why: scripts},
+		claim{page: "docs/rabbitmq/management-api.md", lang: "console", begins: "$ curl ", why: "it takes a fixed port; gateway/amqp/amqpapi tests the route"},
+		claim{page: "docs/rabbitmq/policies.md", lang: "console", begins: "$ perdure amqp policy ", why: scripts},
+		claim{page: "docs/reference/cli.md", lang: "console", begins: "$ perdure pub nowhere ", why: scripts},
+		claim{page: "docs/reference/cli.md", lang: "console", begins: "$ perdure store export ", why: scripts},
+		claim{page: "docs/reference/http-details.md", lang: "text", begins: `{"publishes"`, why: "it shows the shape of a request and its answer"},
 	)
 }

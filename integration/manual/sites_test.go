@@ -7,8 +7,8 @@ import "strings"
 func init() {
 	const lost = "perdure site lost main --store default > lost.jsonl"
 	const place = " --data /var/lib/perdure --core e1=e1.example:7401,e2=e2.example:7401,e3=e3.example:7401"
-	preparations["docs/sites.md"] = func(r *reader) { r.core = []string{"e1", "e2", "e3"} }
-	directions["docs/sites.md"] = map[string]direction{
+	preparations["docs/operate/sites.md"] = func(r *reader) { r.core = []string{"e1", "e2", "e3"} }
+	directions["docs/operate/sites.md"] = map[string]direction{
 		"perdure server --name e1" + place: {prints: "e3"},
 		"perdure server --name w1" + place: {by: (*reader).startWest, prints: "w3"},
 

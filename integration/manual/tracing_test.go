@@ -23,7 +23,7 @@ func init() {
 			}
 		}
 	}
-	directions["docs/tracing.md"] = map[string]direction{
+	directions["docs/develop/tracing.md"] = map[string]direction{
 		"perdure server --trace-endpoint http://localhost:4318 ...": {before: collect, after: func(r *reader) {
 			r.run("perdure realm apply shop.yaml")
 			r.run("perdure pub orders hello --header traceparent=00-4bf92f3577b34da6a3ce929d0e0e4736-00f067aa0ba902b7-01")

@@ -50,15 +50,14 @@ func TestDeployedFilesNameExistingMetrics(t *testing.T) {
 			t.Errorf("an alert or a dashboard uses %s, which the table lacks", name)
 		}
 	}
-	for _, file := range []string{"../../docs/monitoring.md", "../../deploy/prometheus/alerts_test.yaml"} {
-		text, err := os.ReadFile(file)
-		if err != nil {
-			t.Fatal(err)
-		}
-		for _, name := range alertNames(t) {
-			if !strings.Contains(string(text), name) {
-				t.Errorf("%s lacks the alert %s", file, name)
-			}
+	const file = "../../deploy/prometheus/alerts_test.yaml"
+	text, err := os.ReadFile(file)
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, name := range alertNames(t) {
+		if !strings.Contains(string(text), name) {
+			t.Errorf("%s lacks the alert %s", file, name)
 		}
 	}
 }

@@ -213,7 +213,7 @@ func TestOpenServerChecksHostNamesAndNeedsItsWordAgain(t *testing.T) {
 	})
 }
 
-// standAlone gives the first server the settings of the README's container.
+// standAlone gives the first server the settings of the manual's container.
 func (r *rig) standAlone() error {
 	c, flags := &r.configs[0], pflag.NewFlagSet("server", pflag.ContinueOnError)
 	server.Flags(flags)

@@ -266,7 +266,7 @@ func resize(u *turn) bool {
 	})
 }
 
-// move moves a store to the other cluster, as docs/realm.md says. It takes effect when only that cluster has the store.
+// move moves a store to the other cluster, as docs/reference/definition.md says. It takes effect when only that cluster has the store.
 func move(u *turn) bool {
 	store, from, to := pick(u.rng, stores), "", ""
 	u.say("store %s", store)

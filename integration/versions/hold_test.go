@@ -67,7 +67,7 @@ func tempt(t *testing.T, f *harness.Fleet) {
 	wantLevel(t, f, 0)
 }
 
-// TestHeldLevelKeepsWayBack follows docs/upgrading.md from release 0.2.0 to this version and back. Clients do what
+// TestHeldLevelKeepsWayBack follows docs/operate/upgrading.md from release 0.2.0 to this version and back. Clients do what
 // raises a level, also while a server is down for its way back.
 func TestHeldLevelKeepsWayBack(t *testing.T) {
 	mixes(t, "0.2.0")

@@ -10,7 +10,7 @@ import (
 )
 
 // TestUpgradeFromSavedStates upgrades a realm with a cluster in memory, as
-// docs/upgrading.md says: release 0.1.0 saves all clusters when it stops, and this
+// docs/operate/upgrading.md says: release 0.1.0 saves all clusters when it stops, and this
 // one loads them.
 func TestUpgradeFromSavedStates(t *testing.T) {
 	mixes(t, "0.1.0")

@@ -31,7 +31,7 @@ func shared(name, severity, meaning string) Kind {
 	return kinds[len(kinds)-1]
 }
 
-// The kinds that servers report. A test compares the table in docs/operations.md with them.
+// The kinds that servers report. make reference writes docs/reference/events.md from them.
 var (
 	ServerStarted  = kind("server-started", Info, "a server has started")
 	ServerStopping = kind("server-stopping", Info, "a server hands its leaderships over and stops")

@@ -1,13 +1,15 @@
 package eventlog
 
 import (
+	"flag"
 	"fmt"
-	"os"
 	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
 	"unicode/utf8"
+
+	"github.com/perdure/perdure/internal/docpage"
 )
 
 func TestRingOverwritesTheOldest(t *testing.T) {
@@ -82,21 +84,15 @@ func TestTextIsBoundedAndValid(t *testing.T) {
 	}
 }
 
-func TestManualListsTheKinds(t *testing.T) {
-	page, err := os.ReadFile("../../docs/operations.md")
-	if err != nil {
-		t.Fatal(err)
-	}
-	names := map[string][]string{}
+var update = flag.Bool("update", false, "write the generated parts of the manual")
+
+func TestManualIsCurrent(t *testing.T) {
+	rows := [][]string{{"kind", "severity", "meaning"}}
 	for _, k := range Kinds() {
-		names[k.Severity] = append(names[k.Severity], "`"+k.Name+"`")
+		rows = append(rows, []string{"`" + k.Name + "`", k.Severity, k.Meaning})
 	}
-	table := "| severity | kinds |\n|---|---|\n"
-	for _, severity := range []string{Error, Warning, Info} {
-		table += fmt.Sprintf("| %s | %s |\n", severity, strings.Join(names[severity], ", "))
-	}
-	if !strings.Contains(string(page), table+"\n") {
-		t.Errorf("docs/operations.md must have this table:\n%s", table)
+	if err := docpage.Check("../../docs/reference/events.md", "events", docpage.Table(rows...), *update); err != nil {
+		t.Error(err)
 	}
 }
 

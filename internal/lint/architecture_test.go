@@ -36,7 +36,7 @@ func repository(t *testing.T) (paths map[string]bool, pages []page) {
 			return err
 		}
 		hidden := name != "." && name != ".ci" && strings.HasPrefix(d.Name(), ".")
-		if d.IsDir() && (hidden || name == "dist" || d.Name() == "node_modules") {
+		if d.IsDir() && (hidden || name == "dist" || name == "site" || name == "bin" || d.Name() == "node_modules") {
 			return fs.SkipDir
 		}
 		paths[name] = true

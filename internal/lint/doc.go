@@ -14,7 +14,7 @@
 //     fmt.Print and no package-wide logger outside commands (rules_test.go);
 //   - shape: package comments that go doc shows, package names, size of
 //     interfaces (shape_test.go);
-//   - offers: users can import only the packages that docs/promises.md offers, and shared or older
+//   - offers: users can import only the packages that docs/reference/promises.md offers, and shared or older
 //     ones that say that they are not offered (offered_test.go);
 //   - ignore comments: each gives its reason (ignore_test.go);
 //   - pages: the symbols, files and links that they name exist (architecture_test.go,

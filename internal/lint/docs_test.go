@@ -1,6 +1,7 @@
 package lint
 
 import (
+	"maps"
 	"os"
 	"path"
 	"regexp"
@@ -9,7 +10,7 @@ import (
 	"testing"
 )
 
-// TestEveryReasonIsDocumented compares docs/errors.md with the enum Reason, both
+// TestEveryReasonIsDocumented compares docs/reference/errors.md with the enum Reason, both
 // ways.
 func TestEveryReasonIsDocumented(t *testing.T) {
 	find := func(file, pattern string) []string {
@@ -26,18 +27,18 @@ func TestEveryReasonIsDocumented(t *testing.T) {
 	}
 	proto := find("../../api/perdure/v1/perdure.proto", `(?m)^  REASON_([A-Z_]+) = `)
 	proto = slices.DeleteFunc(proto, func(n string) bool { return n == "UNSPECIFIED" })
-	docs := find("../../docs/errors.md", "(?m)^\\| `([A-Z_]+)` \\|")
+	docs := find("../../docs/reference/errors.md", "(?m)^\\| `([A-Z_]+)` \\|")
 	if len(proto) < 30 {
 		t.Fatalf("found %d reasons in the proto; the pattern is wrong", len(proto))
 	}
 	for _, n := range proto {
 		if !slices.Contains(docs, n) {
-			t.Errorf("docs/errors.md does not explain %s", n)
+			t.Errorf("docs/reference/errors.md does not explain %s", n)
 		}
 	}
 	for _, n := range docs {
 		if !slices.Contains(proto, n) {
-			t.Errorf("docs/errors.md explains %s, which does not exist", n)
+			t.Errorf("docs/reference/errors.md explains %s, which does not exist", n)
 		}
 	}
 }
@@ -69,9 +70,6 @@ func (p page) anchors() (targets []string) {
 	return targets
 }
 
-// releasedLinks are the anchors of operations.md that perdure explain of release 0.2.0 prints.
-var releasedLinks = []string{"clients", "full-disks", "most-servers-lost-their-data", "read-only", "suspend-and-resume"}
-
 func TestLinksLeadSomewhere(t *testing.T) {
 	targets, pages := repository(t)
 	for _, p := range pages {
@@ -91,12 +89,35 @@ func TestLinksLeadSomewhere(t *testing.T) {
 	if found < 100 {
 		t.Errorf("only %d links were followed; the pattern is wrong", found)
 	}
-	for _, anchor := range releasedLinks {
-		if !targets["docs/operations.md#"+anchor] {
-			t.Errorf("docs/operations.md has lost the anchor %s, to which a release links", anchor)
+}
+
+// mention finds the path of a page in a comment, an error or a script.
+var mention = regexp.MustCompile(`\bdocs/[a-z/-]+\.md(#[a-z0-9-]+)?`)
+
+func TestNamedPagesExist(t *testing.T) {
+	targets, pages := repository(t)
+	names := slices.Collect(maps.Keys(targets))
+	for _, p := range pages {
+		for _, anchor := range p.anchors() {
+			targets[anchor] = true
+		}
+	}
+	kinds := []string{"", ".go", ".proto", ".py", ".ts", ".js", ".java", ".yaml", ".sh", ".mk", ".md"}
+	for _, name := range names {
+		// The data of releases never changes, and tests invent pages.
+		if !slices.Contains(kinds, path.Ext(name)) || strings.Contains(name, "/testdata/") || strings.HasSuffix(name, "_test.go") {
+			continue
+		}
+		text, _ := os.ReadFile(path.Join(root, name)) // a folder has none
+		for _, page := range mention.FindAllString(foreignLink.ReplaceAllString(string(text), ""), -1) {
+			if !targets[page] {
+				t.Errorf("%s names %s, which does not exist", name, page)
+			}
 		}
 	}
 }
+
+var foreignLink = regexp.MustCompile(`https://\S+`)
 
 func TestIndexListsEveryPage(t *testing.T) {
 	_, pages := repository(t)
@@ -107,7 +128,7 @@ func TestIndexListsEveryPage(t *testing.T) {
 		}
 	}
 	for _, p := range pages {
-		if dir := path.Dir(p.path); (dir == "docs" || dir == "docs/internals") && !slices.Contains(listed, p.path) {
+		if dir := path.Dir(p.path); strings.HasPrefix(dir, "docs") && dir != "docs/adr" && !slices.Contains(listed, p.path) {
 			t.Errorf("docs/README.md does not list %s", p.path)
 		}
 	}

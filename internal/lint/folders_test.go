@@ -88,7 +88,7 @@ func TestEmbedderImportsOnlyOfferedPackages(t *testing.T) {
 			}
 			found++
 			if !slices.Contains(listed, imported) {
-				t.Errorf("%s imports %s, which docs/promises.md does not offer", s.path, imported)
+				t.Errorf("%s imports %s, which docs/reference/promises.md does not offer", s.path, imported)
 			}
 		}
 	}

@@ -28,6 +28,7 @@ var layers = []layer{
 	{"internal/fleet", of("internal/findings")},
 	{"internal/flights", nil},
 	{"internal/lint", nil},
+	{"internal/docpage", nil},
 	{"internal/testtier", nil},
 	{"internal/lazy", nil},
 	{"internal/amqp", nil},
@@ -191,7 +192,10 @@ func partMayImport(dir, imported string) bool {
 
 // testOnly packages hold harnesses. Only tests, integration and other harnesses import them, so
 // that no testing code is linked into the program.
-var testOnly = []string{"cluster/clustertest", "gateway/openapi/openapitest", "gateway/apitest", "integration/bitrot", "internal/testnet", "internal/testtier", "perduretest"}
+var testOnly = []string{
+	"cluster/clustertest", "gateway/openapi/openapitest", "gateway/apitest", "integration/bitrot",
+	"internal/docpage", "internal/testnet", "internal/testtier", "perduretest",
+}
 
 type layer struct {
 	dir string

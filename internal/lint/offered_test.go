@@ -8,7 +8,7 @@ import (
 	"testing"
 )
 
-// notOffered is the sentence in the comment of each importable package that docs/promises.md does not list.
+// notOffered is the sentence in the comment of each importable package that docs/reference/promises.md does not list.
 const notOffered = "This package is not offered to users, and may change in any version."
 
 // exposed has the packages that release 0.3.0 let users import without offering them. The list never grows.
@@ -18,9 +18,9 @@ var exposed = strings.Fields(`
 	integration/sim realm/catalog server/access server/audit server/console server/fault server/history server/httpapi server/inproc
 	server/meter server/metrics server/service server/states store store/forward`)
 
-// offered returns the packages in the table of docs/promises.md. The section api of .ci/run reads the same cells.
+// offered returns the packages in the table of docs/reference/promises.md. The section api of .ci/run reads the same cells.
 func offered(t *testing.T) (dirs []string) {
-	text, err := os.ReadFile(root + "/docs/promises.md")
+	text, err := os.ReadFile(root + "/docs/reference/promises.md")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -37,10 +37,10 @@ func offerProblem(dir, name, comment string, shared bool, offered []string) stri
 	case name == "main" || slices.Contains(strings.Split(dir, "/"), "internal"):
 	case slices.Contains(offered, dir):
 		if says {
-			return dir + ": docs/promises.md offers it, and its comment says the opposite"
+			return dir + ": docs/reference/promises.md offers it, and its comment says the opposite"
 		}
 	case !shared && !slices.Contains(exposed, dir):
-		return dir + ": no other top folder needs it; move it below a folder internal in its own, or offer it for good in docs/promises.md"
+		return dir + ": no other top folder needs it; move it below a folder internal in its own, or offer it for good in docs/reference/promises.md"
 	case !says:
 		return dir + ": add to its package comment: " + notOffered
 	}
@@ -74,7 +74,7 @@ func TestPackagesAreOfferedOrSaySo(t *testing.T) {
 		}
 	}
 	for _, dir := range missing(all, slices.Concat(listed, exposed)) {
-		t.Errorf("docs/promises.md or the list exposed names %s, which is not a package", dir)
+		t.Errorf("docs/reference/promises.md or the list exposed names %s, which is not a package", dir)
 	}
 }
 

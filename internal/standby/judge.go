@@ -8,7 +8,7 @@ import (
 	"github.com/perdure/perdure/internal/usertext"
 )
 
-// The states of a cluster with sites. docs/sites.md explains them.
+// The states of a cluster with sites. docs/operate/sites.md explains them.
 const (
 	Waiting     = "waiting"
 	Promoting   = "promoting"

@@ -22,7 +22,8 @@ func TestCopiesFollowNext(t *testing.T) {
 		{"deploy/kubernetes/kustomization.yaml", `(newTag: )\S+`, release},
 		{"deploy/kubernetes/statefulset.yaml", `(image: perdure:)\S+`, release},
 		{"deploy/helm/perdure/Chart.yaml", `(?m)^(version: |appVersion: )\S+`, release},
-		{"docs/deploy.md", `(-xf perdure-|make release VERSION=)[0-9.]+(?:-rc\.[0-9]+)?`, release},
+		{"docs/start/install.md", `(-xf perdure-)[0-9.]+(?:-rc\.[0-9]+)?`, release},
+		{"CONTRIBUTING.md", `(make release VERSION=)[0-9.]+(?:-rc\.[0-9]+)?`, release},
 	} {
 		path, pattern := "../../"+c.file, regexp.MustCompile(c.pattern)
 		text, err := os.ReadFile(path)

@@ -60,18 +60,18 @@ func TestCodesAgreeWithRetrying(t *testing.T) {
 
 // The manual says which errors are retryable, and agrees with what servers send.
 func TestManualAgreesWithRetrying(t *testing.T) {
-	manual, err := os.ReadFile("../../docs/errors.md")
+	manual, err := os.ReadFile("../../docs/reference/errors.md")
 	if err != nil {
 		t.Fatal(err)
 	}
 	rows := regexp.MustCompile("(?m)^\\| `([A-Z_]+)` \\|.*\\|([^|]*)\\|$").FindAllStringSubmatch(string(manual), -1)
 	if len(rows) != len(statusByReason) {
-		t.Errorf("docs/errors.md has %d reasons, there are %d", len(rows), len(statusByReason))
+		t.Errorf("docs/reference/errors.md has %d reasons, there are %d", len(rows), len(statusByReason))
 	}
 	for _, row := range rows {
 		reason := perdurepb.Reason(perdurepb.Reason_value["REASON_"+row[1]])
 		if says := strings.HasPrefix(strings.TrimSpace(row[2]), "yes"); says != statusByReason[reason].retry {
-			t.Errorf("docs/errors.md: %s is retryable: %v; servers say %v", row[1], says, statusByReason[reason].retry)
+			t.Errorf("docs/reference/errors.md: %s is retryable: %v; servers say %v", row[1], says, statusByReason[reason].retry)
 		}
 	}
 }

@@ -1,5 +1,5 @@
 // Package metrics has the table of all metrics of a server, and serves them in the formats of
-// Prometheus. The same table generates docs/metrics.md.
+// Prometheus. The same table generates docs/reference/metrics.md.
 //
 // This package is not offered to users, and may change in any version.
 //

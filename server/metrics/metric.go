@@ -75,20 +75,16 @@ func All() (all []*Metric) {
 	return all
 }
 
-// Manual returns the text of docs/metrics.md.
+// Manual returns the text of docs/reference/metrics.md.
 func Manual() string {
 	var b strings.Builder
 	fmt.Fprintf(&b, `# Metrics
 
-<!-- Generated from server/metrics/table.go: go test ./server/metrics -update -->
+<!-- Generated from server/metrics/table.go by make reference -->
 
-Every server has these metrics at `+"`/metrics`"+` on its ops port. [Monitoring](monitoring.md) explains scraping,
+Every server has these metrics at `+"`/metrics`"+` on its ops port. [Monitoring](../operate/monitoring.md) explains scraping,
 dashboards and alerts. Each series has the label `+"`server`"+`, besides those in the tables. The usual `+"`go_*` and `process_*`"+`
 metrics report memory, processor time and open files.
-
-The tables use these [words of Perdure](concepts.md). A **cluster** replicates **stores** of messages under an elected leader, and a **service**
-is one server's member of a cluster. A **durable** is like a queue on a store. A **link** copies messages from a source store to a
-destination store, which together are a **pair**.
 
 ## Limits
 

@@ -5,31 +5,21 @@ import (
 	"log/slog"
 	"net/http"
 	"net/http/httptest"
-	"os"
 	"strings"
 	"testing"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus/testutil/promlint"
 
+	"github.com/perdure/perdure/internal/docpage"
 	"github.com/perdure/perdure/internal/histogram"
 )
 
-var update = flag.Bool("update", false, "write docs/metrics.md")
+var update = flag.Bool("update", false, "write docs/reference/metrics.md")
 
 func TestManualIsCurrent(t *testing.T) {
-	const page = "../../docs/metrics.md"
-	if *update {
-		if err := os.WriteFile(page, []byte(Manual()), 0o644); err != nil {
-			t.Fatal(err)
-		}
-	}
-	text, err := os.ReadFile(page)
-	if err != nil {
-		t.Fatal(err)
-	}
-	if strings.ReplaceAll(string(text), "\r\n", "\n") != Manual() {
-		t.Error("docs/metrics.md differs from the table; run go test ./server/metrics -update")
+	if err := docpage.CheckPage("../../docs/reference/metrics.md", Manual(), *update); err != nil {
+		t.Error(err)
 	}
 }
 

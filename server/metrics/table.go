@@ -57,7 +57,7 @@ var data = section("Data API", "A server with `--listen-http` reports these. `ro
 var (
 	HTTPRequests = data.counter("http_requests_total", "Requests that have ended. The reason is `OK`, that of the error, or `CALLER_LEFT`.", "route", "reason")
 	HTTPTime     = data.histogram("http_request_seconds", "Time until the answer is ready, for the routes that do not wait for messages.", "route")
-	HTTPPlaces   = data.gauge("http_places", "Use of the [limits](http.md#limits): requests `working`, `settling`, `waiting` and `watching`; "+
+	HTTPPlaces   = data.gauge("http_places", "Use of the [limits](limits.md#the-data-api): requests `working`, `settling`, `waiting` and `watching`; "+
 		"their `bytes`, `settling_bytes` and `logins`.", "kind")
 	HTTPMostPlaces = data.gauge("http_places_limit", "These limits. Beyond them, requests get `OVERLOADED`.", "kind")
 )
@@ -104,7 +104,8 @@ var (
 	AMQPQueueUnacked   = queues.gauge("amqp_queue_unacked_messages", "Messages that channels hold.", "vhost", "queue")
 	AMQPQueueConsumers = queues.gauge("amqp_queue_consumers", "Consumers at all servers.", "vhost", "queue")
 	AMQPQueueOldest    = queues.gauge("amqp_queue_oldest_seconds", "How long the oldest message has been in the queue, delivered or not.", "vhost", "queue")
-	AMQPQueuePurpose   = queues.gauge("amqp_queue_purpose_info", "1 for a queue that [needs no consumer](monitoring.md#alerts-by-queue): `delay` or `parking`.",
+	AMQPQueuePurpose   = queues.gauge("amqp_queue_purpose_info",
+		"1 for a queue that [needs no consumer](../operate/monitoring.md#alerts-by-queue): `delay` or `parking`.",
 		"vhost", "queue", "purpose")
 
 	AMQPQueueAcknowledged = queues.counter("amqp_queue_acknowledged_messages_total", "Messages that consumers acknowledged.", "vhost", "queue")
@@ -185,7 +186,7 @@ var (
 	Published      = stores.counter("store_published_messages_total", "Messages that the store accepted, wanted or not. Dead letters and non-persistent messages count.", "cluster", "store")
 	PublishedBytes = stores.counter("store_published_bytes_total", "Size of their batches.", "cluster", "store")
 	Unwanted       = stores.counter("store_unwanted_messages_total", "Messages that the store dropped, because "+
-		"[nothing wanted them](subjects.md#unwanted-messages). "+
+		"[nothing wanted them](../develop/filters.md#unwanted-messages). "+
 		"Only the leader reports it, and a new leader continues it.", "cluster", "store")
 	Store = stores.flow("store_", "cluster", "store")
 )
@@ -195,7 +196,7 @@ var Durable = repetition("Durables", "These have the type and meaning of the sto
 	flow("durable_", "cluster", "store", "durable")
 
 var keys = section("Ordering by key", "The leader reports these for each durable with `key_order` that has series of its own. "+
-	"[Durables](durables.md#ordering-by-key) says when a key is stuck.")
+	"[Durables](../develop/durables.md#ordering-by-key) says when a key is stuck.")
 
 // Metrics of durables with an order of keys.
 var (
@@ -218,7 +219,7 @@ func (s *group) flow(prefix string, labels ...string) Flow {
 		Delayed:      s.gauge(prefix+"delayed_messages", "Pending messages that wait for their delivery time, a back-off or the delay of a nack. The rest of the backlog is due.", labels...),
 		OldestDue:    s.gauge(prefix+"oldest_due_seconds", "The longest time for which a pending message has been due. After a restart, it counts from publishing for the messages that were due before.", labels...),
 		Unacked:      s.gauge(prefix+"unacked_messages", "Messages that subscribers hold and have not acknowledged.", labels...),
-		Subscribers:  s.gauge(prefix+"subscribers", "Connected subscribers, and the [workers](durables.md#workers) that take messages.", labels...),
+		Subscribers:  s.gauge(prefix+"subscribers", "Connected subscribers, and the [workers](../develop/durables.md#workers) that take messages.", labels...),
 		Credit:       s.gauge(prefix+"credit_messages", "Messages that subscribers and workers ask for. With a backlog, 0 means that they are the bottleneck.", labels...),
 		Delivered:    s.counter(prefix+"delivered_messages_total", "Deliveries, first and repeated ones.", labels...),
 		Redelivered:  s.counter(prefix+"redelivered_messages_total", "Deliveries of messages that may have been delivered before.", labels...),
@@ -229,7 +230,7 @@ func (s *group) flow(prefix string, labels ...string) Flow {
 	}
 }
 
-var links = section("Links", "The leader of the source's cluster reports each pair of a [link](links.md). "+
+var links = section("Links", "The leader of the source's cluster reports each pair of a [link](../develop/links.md). "+
 	"A new leader continues the counters of messages, so use `max` over the servers, not `sum`.")
 
 // Metrics of the pairs of links.

@@ -21,7 +21,7 @@ import (
 )
 
 const (
-	chartPage    = "docs/kubernetes.md"
+	chartPage    = "docs/operate/kubernetes.md"
 	withPassword = "--set=setup.password=" + firstPassword
 )
 

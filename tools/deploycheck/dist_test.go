@@ -49,17 +49,16 @@ func only(t *testing.T, pattern ...string) string {
 	return names[0]
 }
 
-// installCommands returns the commands in a row of the README's table, for root and for this machine.
+// installCommands returns the commands in a row of the table in docs/start/install.md, for root and for this machine.
 func installCommands(t *testing.T, row string) (commands []string) {
 	t.Helper()
-	_, text, _ := strings.Cut(read(t, root, "README.md"), "\n## Install\n")
-	_, text, _ = strings.Cut(text, "\n| "+row+" |")
+	_, text, _ := strings.Cut(read(t, root, "docs/start/install.md"), "\n| "+row+" |")
 	text, _, _ = strings.Cut(text, "\n")
 	for _, m := range regexp.MustCompile("`([^`]+)`").FindAllStringSubmatch(text, -1) {
 		commands = append(commands, strings.NewReplacer("sudo ", "", "amd64", runtime.GOARCH, "/path/to/checkout/dist", *dist).Replace(m[1]))
 	}
 	if commands == nil {
-		t.Fatalf("the section Install of README.md has no row %q with a command", row)
+		t.Fatalf("docs/start/install.md has no row %q with a command", row)
 	}
 	return commands
 }
@@ -245,7 +244,7 @@ func followsContainerfile(t *testing.T, m *image, file imageFile) {
 	}))
 }
 
-// shell runs commands of the README in a directory.
+// shell runs commands of the manual in a directory.
 func shell(t *testing.T, dir string, env []string, commands ...string) string {
 	t.Helper()
 	cmd := exec.Command("sh", "-ec", strings.Join(commands, "\n"))

@@ -12,7 +12,7 @@
 // inside namespaces of the test, which end with it. They have no network, so the script run first
 // makes the release and a Debian root. The tests that install from Git use the last commit.
 //
-// The tests of the README's container and of Kubernetes run the image of make images, under runc.
+// The tests of the manual's container and of Kubernetes run the image of make images, under runc.
 // A real API server checks the chart's objects, and the type kubelet starts the pods that they describe.
 //
 // A test that the machine does not allow prints NOT RUN with the reason. Under make deploy-all it

@@ -118,15 +118,15 @@ func read(t *testing.T, path ...string) string {
 	return string(text)
 }
 
-// typed returns the first command of docs/deploy.md that begins with prefix, as root types it.
+// typed returns the first command of docs/start/install.md that begins with prefix, as root types it.
 func typed(t *testing.T, prefix string) string {
 	t.Helper()
-	for line := range strings.Lines(strings.NewReplacer("\\\n", "", "sudo ", "").Replace(read(t, root, "docs/deploy.md"))) {
+	for line := range strings.Lines(strings.NewReplacer("\\\n", "", "sudo ", "").Replace(read(t, root, "docs/start/install.md"))) {
 		if strings.HasPrefix(line, "$ "+prefix) {
 			return strings.TrimSpace(line[len("$ "):])
 		}
 	}
-	t.Fatalf("docs/deploy.md has no command that begins with %q", prefix)
+	t.Fatalf("docs/start/install.md has no command that begins with %q", prefix)
 	return ""
 }
 

@@ -15,13 +15,16 @@ import (
 	"time"
 )
 
-const firstPassword = "correct-horse-7"
+const (
+	firstPassword = "correct-horse-7"
+	containerPage = "docs/operate/container.md"
+)
 
-// readmeLine returns the README's docker run, on one line.
-func readmeLine(t *testing.T) string {
-	line := regexp.MustCompile(`(?m)^(\$ )?docker run .*`).FindString(strings.ReplaceAll(read(t, root, "README.md"), "\\\n", ""))
+// manualLine returns the manual's docker run, on one line.
+func manualLine(t *testing.T) string {
+	line := regexp.MustCompile(`(?m)^(\$ )?docker run .*`).FindString(strings.ReplaceAll(read(t, root, containerPage), "\\\n", ""))
 	if line == "" {
-		t.Fatal("README.md has no docker run")
+		t.Fatal(containerPage + " has no docker run")
 	}
 	return line
 }
@@ -30,7 +33,7 @@ func readmeLine(t *testing.T) string {
 func TestOneLine(t *testing.T) {
 	m := releasedImage(t)
 	needPika(t)
-	line := readmeLine(t)
+	line := manualLine(t)
 	contains(t, line, ":"+m.volumes[0]+" ")
 	n := newNetwork(t, 20)
 	c := &runcContainer{container: n.container(t, m, "broker")}
@@ -104,12 +107,12 @@ func TestOneLine(t *testing.T) {
 	contains(t, output(t, n.pika("get", "amqp://"+login+"successor")), "kept")
 }
 
-// runReadmePython runs the README's program with a login, until it prints its message.
+// runReadmePython runs the program of the package's README with a login, until it prints its message.
 func runReadmePython(t *testing.T, user string) {
 	ctx, cancel := context.WithTimeout(t.Context(), patience)
 	defer cancel()
 	python := func(password string) *exec.Cmd {
-		program := strings.Replace(firstBlock(t, "README.md", "python"), `7403")`, fmt.Sprintf(`7403", user=%q, password=%q)`, user, password), 1)
+		program := strings.Replace(firstBlock(t, "clients/python/README.md", "python"), `7403")`, fmt.Sprintf(`7403", user=%q, password=%q)`, user, password), 1)
 		cmd := exec.CommandContext(ctx, debianPython, "-B", "-u", "-c", program)
 		cmd.Env = []string{"PYTHONPATH=" + filepath.Join(root, "clients/python/src")}
 		return cmd

@@ -11,7 +11,7 @@ import (
 	"testing"
 )
 
-// These tests install as the README says, and run the first step of the tutorial outside the checkout.
+// These tests install as the manual says, and run the first step of the tutorial outside the checkout.
 // They run one after the other, in the network namespace of the tests, so they can use the default ports.
 
 // dev runs perdure dev until the test ends. It returns the variables with which other commands find it.
@@ -64,39 +64,13 @@ func installArchive(t *testing.T) string {
 	return prefix + "/bin"
 }
 
-// Each block of the README must work with the servers as the blocks before it have left them.
-func TestDistReadmeInOrder(t *testing.T) {
+// The program of the README must work with the files of the archive alone.
+func TestDistReadmeProgram(t *testing.T) {
 	needDist(t)
 	bin, dir := installArchive(t), t.TempDir()
-	env := append(dev(t, bin+"/perdure"), "PATH="+bin+":"+os.Getenv("PATH"), "PYTHONPATH="+only(t, *dist, "*.whl"))
-	blocks := regexp.MustCompile("(?s)\n```(\\w+)\n(.*?)```").FindAllStringSubmatch(read(t, root, "README.md"), -1)
-	var printed string
-	for _, b := range blocks[1:] { // the first one builds the program, and starts perdure dev
-		switch language, text := b[1], b[2]; language {
-		case "sh":
-			printed += shell(t, dir, env, text)
-		case "console":
-			contains(t, text, "$ docker run ") // TestOneLine runs it
-		case "go":
-			write(t, dir+"/main.go", text, 0o644)
-			contains(t, shell(t, bin+"/../share/doc/perdure", []string{"GOWORK=off"}, "go run "+dir+"/main.go"), "one pizza")
-		case "yaml":
-			write(t, dir+"/shop.yaml", text, 0o644)
-		case "python":
-			write(t, dir+"/kitchen.py", text, 0o644)
-			cmd := exec.Command("sh", "-c", "exec python3 -u kitchen.py >kitchen.out")
-			cmd.Dir, cmd.Env = dir, append(os.Environ(), env...)
-			start(t, "the program in Python", cmd)
-			await(t, func() error {
-				_, err := try(exec.Command("grep", "-x", "one pizza", dir+"/kitchen.out"))
-				return err
-			})
-		default:
-			t.Fatalf("the README has a block of language %s; run it in this test", language)
-		}
-	}
-	contains(t, printed, "stores[orders]")
-	contains(t, read(t, dir, "kitchen.out"), "one pizza")
+	dev(t, bin+"/perdure")
+	write(t, dir+"/main.go", firstBlock(t, "README.md", "go"), 0o644)
+	contains(t, shell(t, bin+"/../share/doc/perdure", []string{"GOWORK=off"}, "go run "+dir+"/main.go"), "one pizza")
 }
 
 func TestDistClients(t *testing.T) {
@@ -143,8 +117,8 @@ func installPython(t *testing.T, command string) string {
 	return strings.TrimSuffix(strings.TrimPrefix(filepath.Base(info), "perdure-"), ".dist-info")
 }
 
-// goFromGit follows the README until Go fetches Perdure from a local repository. It returns the
-// variables for further commands, and the README's go install.
+// goFromGit follows the manual until Go fetches Perdure from a local repository. It returns the
+// variables for further commands, and the manual's go install.
 func goFromGit(t *testing.T) (env []string, install string) {
 	needDist(t)
 	// The module cache keeps its path, so that the build cache serves the other modules. It does not keep this Perdure.

@@ -83,6 +83,9 @@ func (r *release) copyClient(language, pattern, version string, manifests ...str
 			stamped++
 			f.content = place.ReplaceAll(f.content, []byte("${1}"+version))
 		}
+		if name == from+"/README.md" {
+			f.content = withoutLinks(name, f.content)
+		}
 		files = append(files, f)
 	}
 	if stamped != len(manifests) {

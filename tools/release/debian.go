@@ -76,7 +76,7 @@ func (s *source) snapshot() string {
 // changelog returns Debian's changelog, with one entry.
 func (r *release) changelog() []byte {
 	version := strings.TrimSuffix(strings.Replace(r.name, "-", "~", 1)+"+"+r.snapshot(), "+")
-	return fmt.Appendf(nil, "perdure (%s) unstable; urgency=medium\n\n  * See /usr/%sdocs/upgrading.md for the changes.\n\n -- %s  %s\n",
+	return fmt.Appendf(nil, "perdure (%s) unstable; urgency=medium\n\n  * See /usr/%sdocs/operate/upgrading.md for the changes.\n\n -- %s  %s\n",
 		version, docDir, maintainer(), r.time.Format(time.RFC1123Z))
 }
 

@@ -94,7 +94,7 @@ func run(root, out, version, program string, onlyImages bool, targets []string) 
 }
 
 // prepare makes out ready for the files of a version. It refuses a directory with another version,
-// because the patterns in the README's commands would match both.
+// because the patterns in the manual's commands would match both.
 func prepare(out, version string) error {
 	if err := os.MkdirAll(out, 0o755); err != nil {
 		return err

@@ -75,3 +75,12 @@ func (s *source) tutorialModule() ([]string, error) {
 	}
 	return names, err
 }
+
+// withoutLinks returns a page for a package, which has no other page. In place of each link, it names the page.
+func withoutLinks(page string, text []byte) []byte {
+	link := regexp.MustCompile(`\[([^][]+)\]\((\.\./[^\s#)]+)[^)]*\)`)
+	return link.ReplaceAllFunc(text, func(whole []byte) []byte {
+		m := link.FindSubmatch(whole)
+		return fmt.Appendf(nil, "%s (`%s` of Perdure)", m[1], path.Join(path.Dir(page), string(m[2])))
+	})
+}

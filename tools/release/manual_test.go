@@ -45,3 +45,19 @@ func TestManualNeedsNoCheckout(t *testing.T) {
 		must(err)
 	}
 }
+
+func TestPackagesHaveNoLinkToOtherFiles(t *testing.T) {
+	for _, page := range []string{"clients/python/README.md", "clients/typescript/README.md"} {
+		text, err := os.ReadFile(filepath.Join("../..", page))
+		if err != nil {
+			t.Fatal(err)
+		}
+		packed := withoutLinks(page, text)
+		if left := relativeLink.Find(markdownCode.ReplaceAll(packed, nil)); left != nil {
+			t.Errorf("%s keeps the link %s", page, left)
+		}
+		if !strings.Contains(string(packed), "HTTP data API (`docs/develop/http.md` of Perdure)") {
+			t.Errorf("%s does not name the page of its API", page)
+		}
+	}
+}

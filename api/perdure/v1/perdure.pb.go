@@ -517,7 +517,7 @@ type Error struct {
 	ByteLimit    uint64                 `protobuf:"varint,13,opt,name=byte_limit,json=byteLimit,proto3" json:"byte_limit,omitempty"`          // the same
 	KeyReused    bool                   `protobuf:"varint,20,opt,name=key_reused,json=keyReused,proto3" json:"key_reused,omitempty"`          // CONFLICT: the store has the publish key with other content. Releases up to 0.3.0 do not say
 	// Releases up to 0.5.0 send neither of these.
-	Cause         string `protobuf:"bytes,21,opt,name=cause,proto3" json:"cause,omitempty"`     // tells apart the situations with one reason, such as "disk"; docs/errors.md lists them
+	Cause         string `protobuf:"bytes,21,opt,name=cause,proto3" json:"cause,omitempty"`     // tells apart the situations with one reason, such as "disk"; docs/reference/errors.md lists them
 	Durable       string `protobuf:"bytes,22,opt,name=durable,proto3" json:"durable,omitempty"` // whose limit refuses the messages, with the cause "durable-limit"
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -15815,7 +15815,7 @@ func (x *StatusResponse) GetFindings() []*Finding {
 // Finding is a warning or a problem of a status.
 type Finding struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
-	Kind          string                 `protobuf:"bytes,1,opt,name=kind,proto3" json:"kind,omitempty"`        // such as "disk-full"; docs/json-output.md lists them
+	Kind          string                 `protobuf:"bytes,1,opt,name=kind,proto3" json:"kind,omitempty"`        // such as "disk-full"; docs/reference/json-output.md lists them
 	Server        string                 `protobuf:"bytes,2,opt,name=server,proto3" json:"server,omitempty"`    // for the kinds that concern one server
 	Text          string                 `protobuf:"bytes,3,opt,name=text,proto3" json:"text,omitempty"`        // what is wrong
 	Advice        string                 `protobuf:"bytes,4,opt,name=advice,proto3" json:"advice,omitempty"`    // what to do; empty if text includes it
@@ -18646,7 +18646,7 @@ type Event struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Sequence      uint64                 `protobuf:"varint,1,opt,name=sequence,proto3" json:"sequence,omitempty"`
 	Time          int64                  `protobuf:"varint,2,opt,name=time,proto3" json:"time,omitempty"`        // nanoseconds since 1970
-	Kind          string                 `protobuf:"bytes,3,opt,name=kind,proto3" json:"kind,omitempty"`         // docs/operations.md lists them; later versions add more
+	Kind          string                 `protobuf:"bytes,3,opt,name=kind,proto3" json:"kind,omitempty"`         // docs/reference/events.md lists them; later versions add more
 	Severity      string                 `protobuf:"bytes,4,opt,name=severity,proto3" json:"severity,omitempty"` // info, warning or error
 	Cluster       string                 `protobuf:"bytes,5,opt,name=cluster,proto3" json:"cluster,omitempty"`
 	Text          string                 `protobuf:"bytes,6,opt,name=text,proto3" json:"text,omitempty"`

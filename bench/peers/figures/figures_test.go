@@ -37,7 +37,7 @@ func read(t *testing.T, root, name string) string {
 func folder(t *testing.T, rows ...string) string {
 	t.Helper()
 	root := t.TempDir()
-	must(t, os.Mkdir(filepath.Join(root, "docs"), 0o777))
+	must(t, os.MkdirAll(filepath.Join(root, "docs/reference"), 0o777))
 	files := map[string]string{
 		"setup.json": `{"perdure":"1.1","nats":"2.2","rabbitmq":"3.3","file_system":"ext4","seconds":2}`,
 		"rows.json":  "[" + strings.Join(rows, ",") + "]",
@@ -56,14 +56,13 @@ func TestPages(t *testing.T) {
 		rowOf(declare, rate, 500, 1000), rowOf(manyAMQP, rate, 1100, 1000), rowOf(paced, rate, 100, 2000), rowOf(bulkBoth, rate, 2e6, 1e5),
 		rowOf(load{nats, "publish", 16384, "async", ""}, rate, 30, 10))
 	for page, wanted := range map[string][]string{
-		"README.md": {"| AMQP: declare the queue before each publish, `sync` | 500 | RabbitMQ: 1,000 | 0.50× |", "](docs/figures.svg)"},
-		"docs/bench.md": {
+		"README.md": {"| AMQP: declare the queue before each publish, `sync` | 500 | RabbitMQ: 1,000 | 0.50× |", "last 2 s", "](docs/reference/figures.svg)"},
+		"docs/reference/benchmarks.md": {
 			"| 12,300 / 5,000 (2.5×) | 0.25 / 1.5 | **9 / 3** | not measured |",
 			"| **500 / 1,000 (0.50×)** |", "(≈1.1×)", "| 100 / 2,000 |", "| 2,000,000 / 100,000 (20×) |",
 			"16 KiB in bulk, `async` | 30 / 10", "128 B in bulk, `async` | not measured",
 			"2 cores (Abacus), 8 GiB, linux/amd64, with the files on disk (ext4)", "Perdure 1.1, NATS 2.2 and RabbitMQ 3.3, measured on 2020-02-03",
 		},
-		"docs/scaling.md": {"| AMQP: 256 publishers, 64 workers, `sync` | 1,100 |"},
 	} {
 		must(t, run([]string{"render", root, root}, io.Discard))
 		text := read(t, root, page)
@@ -109,15 +108,15 @@ func TestChartWithoutALossIsReported(t *testing.T) {
 }
 
 func TestBadInputChangesNoPage(t *testing.T) {
-	good, begin := rowOf(fewSync, rate, 2, 1), block{marker: "rates"}.begin()
+	good, begin := rowOf(fewSync, rate, 2, 1), block{marker: "chart"}.begin()
 	for _, tc := range []struct{ file, text, want string }{
 		{"rows.json", "[]", "no rate"},
 		{"rows.json", "[" + good, "unexpected end"},
 		{"rows.json", "[" + good + "," + strings.Replace(good, "2020", "2021", 1) + "]", "several runs"},
 		{"rows.json", "[" + good + "," + strings.Replace(good, "Abacus", "Other", 1) + "]", "several runs"},
-		{"docs/scaling.md", "text", "must have"},
-		{"docs/scaling.md", begin + "text<!-- figures: next -->" + endMarker, "must have"},
-		{"docs/scaling.md", begin + endMarker + begin + endMarker, "must have"},
+		{"docs/reference/benchmarks.md", "text", "must have"},
+		{"docs/reference/benchmarks.md", begin + "text<!-- figures: next -->" + endMarker, "must have"},
+		{"docs/reference/benchmarks.md", begin + endMarker + begin + endMarker, "must have"},
 	} {
 		root := folder(t, good)
 		must(t, os.WriteFile(filepath.Join(root, tc.file), []byte(tc.text), 0o666))

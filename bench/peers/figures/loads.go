@@ -18,7 +18,7 @@ type load struct {
 	label          string
 }
 
-// A table is one table of docs/bench.md, and one part of the chart.
+// A table is one table of docs/reference/benchmarks.md, and one part of the chart.
 type table struct {
 	marker, title string
 	units         []string

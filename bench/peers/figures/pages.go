@@ -11,7 +11,7 @@ import (
 )
 
 const (
-	chartFile = "docs/figures.svg"
+	chartFile = "docs/reference/figures.svg"
 	endMarker = "<!-- end of figures -->"
 	missing   = "not measured"
 )
@@ -27,12 +27,11 @@ type block struct{ page, marker, text string }
 func (r *results) blocks() []block {
 	all := []block{
 		{"README.md", "headline", r.headline()},
-		{"docs/bench.md", "chart", image("figures.svg")},
-		{"docs/bench.md", "machine", r.machine()},
-		{"docs/scaling.md", "rates", r.ownRates()},
+		{"docs/reference/benchmarks.md", "chart", image("figures.svg")},
+		{"docs/reference/benchmarks.md", "machine", r.machine()},
 	}
 	for _, t := range tables {
-		all = append(all, block{"docs/bench.md", t.marker, r.table(t)})
+		all = append(all, block{"docs/reference/benchmarks.md", t.marker, r.table(t)})
 	}
 	return all
 }
@@ -83,6 +82,12 @@ func (r *results) machine() string {
 			w.Runs, r.Seconds, long)
 }
 
+// lengths says how long the runs of the headline and of the chart last.
+func (r *results) lengths() string {
+	return fmt.Sprintf("Each figure is the median of %d runs. The runs of the table last %g s, and most others in the chart %g s.",
+		r.rows[0].Runs, max(r.LongSeconds, r.Seconds), r.Seconds)
+}
+
 // headline always has the load in which Perdure does worst.
 func (r *results) headline() string {
 	loads := slices.Clone(headlines)
@@ -91,7 +96,7 @@ func (r *results) headline() string {
 	}
 	host := r.rows[0].Host
 	text := fmt.Sprintf("Three servers and all clients shared one machine with %d cores (%s), with the files on disk.\n", host.Processors, host.CPU) +
-		"Unless a load says otherwise, each publisher sends one message of 512 B at a time.\n\n" +
+		"Unless a load says otherwise, each publisher sends one message of 512 B at a time.\n" + r.lengths() + "\n\n" +
 		header("load", headings[rate], "other system", "ratio")
 	for _, l := range loads {
 		w := r.find(l, rate)
@@ -102,18 +107,6 @@ func (r *results) headline() string {
 		text += line(l.nameWithClient(), number(w.Ours), peerNames[l.peer]+": "+number(w.Peer), w.factor())
 	}
 	return text + "\n" + image(chartFile)
-}
-
-func (r *results) ownRates() string {
-	text := header("load on one cluster", headings[rate])
-	for _, l := range []load{manySync, manyAMQP, bulkBoth} {
-		figure := missing
-		if w := r.find(l, rate); w != nil {
-			figure = number(w.Ours)
-		}
-		text += line(l.nameWithClient(), figure)
-	}
-	return text
 }
 
 // has reports whether the results have a load of a table.

@@ -69,7 +69,7 @@ class Call:
 
 def no_path(call: Call) -> Answer:
     """Is the answer of release 0.3.0 to an unknown path."""
-    text = f'the API has no path "{urlsplit(call.target).path}"; docs/http.md lists the paths'
+    text = f'the API has no path "{urlsplit(call.target).path}"; docs/reference/routes.md lists the paths'
     return 404, {"error": refusal("NOT_FOUND")[1]["error"] | {"message": text}}
 
 

@@ -145,7 +145,7 @@ class Server {
     return answer(200, { [verb]: body[verb].map((receipt) => this.#settle(verb, receipt, body)) });
   }
 
-  // As the table of receipts in docs/durables.md says.
+  // As the table of receipts in docs/develop/durables.md says.
   #settle(verb, receipt, { lease = "30000", delay = "0", reason }) {
     this.lapse();
     const [id, count] = receipt.split("/").map(Number);

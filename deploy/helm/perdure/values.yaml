@@ -1,4 +1,4 @@
-# docs/kubernetes.md has examples. Only the first user's password has no default.
+# docs/operate/kubernetes.md has examples. Only the first user's password has no default.
 
 # 1, 3 or 5. Helm refuses a later change, and prints its steps.
 servers: 3

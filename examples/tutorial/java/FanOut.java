@@ -6,7 +6,7 @@ import com.rabbitmq.client.ConnectionFactory;
 import com.rabbitmq.client.GetResponse;
 import java.util.List;
 
-/** Step 2 of docs/tutorial.md: each of two queues gets the same message. The optional argument is the URL of a server. */
+/** Step 2 of docs/start/patterns.md: each of two queues gets the same message. The optional argument is the URL of a server. */
 public class FanOut {
     public static void main(String[] args) throws Exception {
         ConnectionFactory factory = new ConnectionFactory();

@@ -8,7 +8,7 @@ import com.rabbitmq.client.Delivery;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.TimeUnit;
 
-/** Step 5 of docs/tutorial.md: a caller waits for the answer of a worker. The optional argument is the URL of a server. */
+/** Step 5 of docs/start/patterns.md: a caller waits for the answer of a worker. The optional argument is the URL of a server. */
 public class RequestReply {
     public static void main(String[] args) throws Exception {
         ConnectionFactory factory = new ConnectionFactory();

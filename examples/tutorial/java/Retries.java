@@ -7,7 +7,7 @@ import java.util.List;
 import java.util.Map;
 import java.util.concurrent.CountDownLatch;
 
-/** Step 4 of docs/tutorial.md: an order that fails three times becomes a dead letter. The optional argument is the URL of a server. */
+/** Step 4 of docs/start/patterns.md: an order that fails three times becomes a dead letter. The optional argument is the URL of a server. */
 public class Retries {
     public static void main(String[] args) throws Exception {
         ConnectionFactory factory = new ConnectionFactory();

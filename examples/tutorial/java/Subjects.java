@@ -6,7 +6,7 @@ import com.rabbitmq.client.ConnectionFactory;
 import com.rabbitmq.client.GetResponse;
 import java.util.List;
 
-/** Step 3 of docs/tutorial.md: queues choose their messages by patterns. The optional argument is the URL of a server. */
+/** Step 3 of docs/start/patterns.md: queues choose their messages by patterns. The optional argument is the URL of a server. */
 public class Subjects {
     public static void main(String[] args) throws Exception {
         ConnectionFactory factory = new ConnectionFactory();

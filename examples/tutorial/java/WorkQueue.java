@@ -8,7 +8,7 @@ import java.util.Set;
 import java.util.concurrent.ConcurrentSkipListSet;
 import java.util.concurrent.CountDownLatch;
 
-/** Step 1 of docs/tutorial.md: two workers share the orders of one queue. The optional argument is the URL of a server. */
+/** Step 1 of docs/start/patterns.md: two workers share the orders of one queue. The optional argument is the URL of a server. */
 public class WorkQueue {
     public static void main(String[] args) throws Exception {
         ConnectionFactory factory = new ConnectionFactory();

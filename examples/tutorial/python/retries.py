@@ -1,4 +1,4 @@
-"""Step 4 of docs/tutorial.md: an order that fails three times becomes a dead letter.
+"""Step 4 of docs/start/patterns.md: an order that fails three times becomes a dead letter.
 
 The optional argument has the URLs of the servers.
 """

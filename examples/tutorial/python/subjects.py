@@ -1,4 +1,4 @@
-"""Step 3 of docs/tutorial.md: durables choose their messages by patterns.
+"""Step 3 of docs/start/patterns.md: durables choose their messages by patterns.
 
 The optional argument has the URLs of the servers.
 """

@@ -1,4 +1,4 @@
-// Step 2 of docs/tutorial.md: each of two durables gets the same message.
+// Step 2 of docs/start/patterns.md: each of two durables gets the same message.
 // The optional argument has the URLs of the servers.
 
 import { Client } from "perdure";

@@ -1,4 +1,4 @@
-// Step 5 of docs/tutorial.md: a caller waits for the answer of a worker.
+// Step 5 of docs/start/patterns.md: a caller waits for the answer of a worker.
 // The optional argument has the URLs of the servers.
 
 import { Client, type Delivery } from "perdure";

@@ -1,4 +1,4 @@
-// Step 1 of docs/tutorial.md: two workers share the orders of one durable.
+// Step 1 of docs/start/patterns.md: two workers share the orders of one durable.
 // The optional argument has the URLs of the servers.
 
 import { Client, type Delivery } from "perdure";

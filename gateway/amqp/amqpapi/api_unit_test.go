@@ -1,11 +1,13 @@
 package amqpapi
 
 import (
-	"os"
+	"flag"
 	"slices"
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/perdure/perdure/internal/docpage"
 )
 
 func TestRates(t *testing.T) {
@@ -27,15 +29,29 @@ func TestRates(t *testing.T) {
 	}
 }
 
-func TestPageHasEachRoute(t *testing.T) {
-	rows := strings.Split(string(must(os.ReadFile("../../../docs/amqp-api.md"))), "\n")
-	for _, pattern := range Patterns() {
-		method, path, _ := strings.Cut(pattern, " ")
-		has := func(row string) bool {
-			return strings.Contains(row, "`"+path+"`") && (method == "GET" || strings.Contains(row, method))
+var update = flag.Bool("update", false, "write the generated parts of the manual")
+
+// The table has one row for each path and permission.
+func TestManualIsCurrent(t *testing.T) {
+	rows := [][]string{{"path", "methods", "needs"}}
+	for _, route := range routes {
+		method, path, _ := strings.Cut(route.pattern, " ")
+		var needs []string
+		for _, p := range route.needs {
+			needs = append(needs, "`"+p.String()+"`")
 		}
-		if !slices.ContainsFunc(rows, has) {
-			t.Errorf("docs/amqp-api.md lacks %s", pattern)
+		if route.public() {
+			needs = append(needs, "no login")
 		}
+		row := []string{"`" + path + "`", method, strings.Join(needs, ", ")}
+		i := slices.IndexFunc(rows, func(other []string) bool { return other[0] == row[0] && other[2] == row[2] })
+		if i < 0 {
+			rows = append(rows, row)
+		} else {
+			rows[i][1] += ", " + method
+		}
+	}
+	if err := docpage.Check("../../../docs/reference/routes.md", "management", docpage.Table(rows...), *update); err != nil {
+		t.Error(err)
 	}
 }

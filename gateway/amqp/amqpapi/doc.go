@@ -1,4 +1,4 @@
-// Package amqpapi serves RabbitMQ's management API. docs/amqp-api.md describes it for users.
+// Package amqpapi serves RabbitMQ's management API. docs/rabbitmq/management-api.md describes it for users.
 //
 // This package is not offered to users, and may change in any version.
 //

@@ -196,7 +196,7 @@ func findRoute(r *http.Request) (*route, map[string]string, error) {
 	if known { // tools take 404 for "deleted already", and do not show its reason
 		status = http.StatusMethodNotAllowed
 	} else {
-		advice = "write / in a name as %2F, or use perdure amqp; docs/amqp-api.md lists the routes"
+		advice = "write / in a name as %2F, or use perdure amqp; docs/reference/routes.md lists the routes"
 	}
 	return nil, nil, refusef(status, "Perdure has no route %.10s %.200s; %s", r.Method, path, advice)
 }

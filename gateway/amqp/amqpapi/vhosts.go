@@ -29,7 +29,7 @@ func (c *call) readHostRequest() (want hostRequest, _ error) {
 		want.tags = new(strings.Join(b.tags(), ","))
 	}
 	if b.flag("tracing", false) {
-		b.failf("tracing", "Perdure has no firehose; docs/tracing.md describes its own traces")
+		b.failf("tracing", "Perdure has no firehose; docs/develop/tracing.md describes its own traces")
 	}
 	if kind := b.choice("default_queue_type", "undefined", "classic", "quorum"); kind != "undefined" {
 		want.queueType = kind

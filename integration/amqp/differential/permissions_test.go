@@ -177,7 +177,7 @@ func testPermissions(t *testing.T, p pair, control func(...string) string, door 
 	t.Log("the reply codes:", codes)
 }
 
-// onlyPublishes reports whether an import gives a user the permission publish, and no patterns. docs/from-rabbitmq.md says that it lacks direct reply-to.
+// onlyPublishes reports whether an import gives a user the permission publish, and no patterns. docs/rabbitmq/moving.md says that it lacks direct reply-to.
 func onlyPublishes(permission map[string]string) bool {
 	none := []string{"", "^$"}
 	return permission["write"] == ".*" && slices.Contains(none, permission["configure"]) && slices.Contains(none, permission["read"])

@@ -108,7 +108,7 @@ func (m *policyMaker) script(*session) iter.Seq[step] {
 }
 
 // backlogChanges are policies for a queue that has 10 bodies of 100 bytes, which are older than a second. The queue then gets 10 more.
-// Each case has the number of messages at both brokers. docs/amqp.md lists those that differ.
+// Each case has the number of messages at both brokers. docs/rabbitmq/differences.md lists those that differ.
 var backlogChanges = []struct {
 	what, before, after string
 	theirs, ours        int

@@ -23,14 +23,14 @@ type FirstQueue struct {
 }
 
 var (
-	program    = regexp.MustCompile("(?s)\nThis is `(?:examples/tutorial/\\w+/)?([^`]+)`.*?```\\w+\n(.*?)```")
+	program    = regexp.MustCompile("(?s)\nThis is `examples/tutorial/\\w+/([^`]+)`.*?```\\w+\n(.*?)```")
 	transcript = regexp.MustCompile("(?s)```(console|text)\n(.*?)```")
 )
 
 // ReadFirstQueue reads the page for a folder of examples/tutorial. The page must show the whole files of its two programs.
 func ReadFirstQueue(t *testing.T, folder string) FirstQueue {
 	t.Helper()
-	name := "docs/tutorial-" + folder + ".md"
+	name := "docs/start/first-queue-" + folder + ".md"
 	page := read(t, filepath.Join(checkout, name))
 	blocks := transcript.FindAllStringSubmatch(page, -1)
 	q := FirstQueue{Dev: Exchanges(blocks[0][2])[0], Programs: map[string]string{}, blocks: blocks[1:]}

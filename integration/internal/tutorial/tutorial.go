@@ -10,7 +10,7 @@ import (
 
 const (
 	// Page is the path of the tutorial in the repository.
-	Page = "docs/tutorial.md"
+	Page = "docs/start/patterns.md"
 	// Runs is how often Follow runs each program. The second run meets what the first has left.
 	Runs = 2
 

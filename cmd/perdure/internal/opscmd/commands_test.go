@@ -18,7 +18,7 @@ import (
 func TestCommandsWithoutServers(t *testing.T) {
 	for args, want := range map[string]string{
 		"explain reason_store_full":      "What to do: Acknowledge",
-		"explain store full":             "docs/failures.md#full-disks",
+		"explain store full":             "docs/operate/failures.md#full-disks",
 		"explain tls -o json":            `"source": "client"`,
 		"explain":                        "WINDOW_FULL ",
 		"explain NO_LAEDER":              "did you mean NO_LEADER?",

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"io"
+	"path"
 	"regexp"
 	"strings"
 
@@ -29,7 +30,7 @@ var markdownLink = regexp.MustCompile(`\[([^]]*)\]\(([^)]*)\)`)
 func explanationOf(r reasons.Reason) explanation {
 	e := explanation{Reason: r.Name, Source: r.From, Retryable: r.Retry != "", See: []string{}}
 	for _, link := range markdownLink.FindAllStringSubmatch(r.Means+r.Do, -1) {
-		e.See = append(e.See, "docs/"+link[2])
+		e.See = append(e.See, path.Join("docs/reference", link[2]))
 	}
 	e.Means, e.Do = markdownLink.ReplaceAllString(r.Means, "$1"), markdownLink.ReplaceAllString(r.Do, "$1")
 	return e

@@ -11,12 +11,12 @@ import (
 var causes = []struct{ name, reason, means string }{
 	{cause.StoreLimit, "STORE_FULL", "the store is at its `message_limit` or `byte_limit`"},
 	{cause.DurableLimit, "STORE_FULL",
-		"a durable is at one of its [limits](durables.md#limits). The error's `durable` names it. For too many durables, see `durable-count`"},
+		"a durable is at one of its [limits](../develop/durables.md#limits). The error's `durable` names it. For too many durables, see `durable-count`"},
 	{cause.Reserve, "STORE_FULL", "the store is at a limit, and its reserve for workers has no room either"},
 	{cause.DurableCount, "STORE_FULL", "the store has as many dynamic durables, or as many with costly matchers, as it may have"},
-	{cause.PublishKeys, "STORE_FULL", "the store has as many [publish keys](client.md#publish-keys) as it may have"},
-	{cause.Disk, "STORE_FULL", "the cluster lacks [disk space](failures.md#full-disks)"},
-	{cause.Memory, "STORE_FULL", "a server of the cluster lacks [memory](failures.md#a-server-is-short-of-memory)"},
+	{cause.PublishKeys, "STORE_FULL", "the store has as many [publish keys](../develop/go.md#publish-keys) as it may have"},
+	{cause.Disk, "STORE_FULL", "the cluster lacks [disk space](../operate/failures.md#full-disks)"},
+	{cause.Memory, "STORE_FULL", "a server of the cluster lacks [memory](../operate/failures.md#a-server-is-short-of-memory)"},
 	{cause.ConfinedEndpoint, "PERMISSION_DENIED", "the request reads the whole store, and the endpoint reaches only some durables"},
 	{cause.PartlyPromoted, "SITE_REFUSED", "the promotion has happened, but a cluster does not serve yet"},
 	{cause.DeliveryGone, "CONFLICT",
@@ -43,7 +43,7 @@ func findCause(name string) (Reason, bool) {
 	return Reason{}, false
 }
 
-// causesSection returns the last section of docs/errors.md.
+// causesSection returns the last section of docs/reference/errors.md.
 func causesSection() string {
 	var rows strings.Builder
 	for _, c := range causes {

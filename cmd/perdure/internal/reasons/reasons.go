@@ -71,7 +71,7 @@ func Similar(name string) (similar []string) {
 	return similar
 }
 
-// Page returns docs/errors.md.
+// Page returns docs/reference/errors.md.
 func Page() string {
 	var servers, others strings.Builder
 	for _, r := range all {
@@ -84,7 +84,7 @@ func Page() string {
 		}
 	}
 	return "# Errors\n\n" +
-		"<!-- Generated from cmd/perdure/internal/reasons by: go test ./cmd/perdure/internal/reasons -update -->\n\n" +
+		"<!-- Generated from cmd/perdure/internal/reasons by make reference -->\n\n" +
 		"Every error has a stable code, its **reason**. You find it in the errors of the Go client (`client.Error.Reason`, and a sentinel for `errors.Is`), in\n" +
 		"the output of commands (`-o json`), in status details on the wire (`api/perdure/v1`), and in logs. The error's text says what happened, where,\n" +
 		"and what to do. *Retryable* errors are temporary: the Go client retries within its retry duration.\n\n" +

@@ -7,19 +7,15 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/perdure/perdure/internal/docpage"
 )
 
-var update = flag.Bool("update", false, "write docs/errors.md")
+var update = flag.Bool("update", false, "write docs/reference/errors.md")
 
 func TestManualIsCurrent(t *testing.T) {
-	const file = "../../../../docs/errors.md"
-	if *update {
-		if err := os.WriteFile(file, []byte(Page()), 0o644); err != nil {
-			t.Fatal(err)
-		}
-	}
-	if page, err := os.ReadFile(file); err != nil || string(page) != Page() {
-		t.Errorf("docs/errors.md differs from table.go (%v); edit table.go, and run go test ./cmd/perdure/internal/reasons -update", err)
+	if err := docpage.CheckPage("../../../../docs/reference/errors.md", Page(), *update); err != nil {
+		t.Error(err)
 	}
 }
 

@@ -1,4 +1,4 @@
-// Command fanout is step 2 of docs/tutorial.md: each of two durables gets the same message.
+// Command fanout is step 2 of docs/start/patterns.md: each of two durables gets the same message.
 // Its optional argument has the addresses of the servers.
 package main
 

@@ -1,4 +1,4 @@
-// Command requestreply is step 5 of docs/tutorial.md: a caller waits for the answer of a worker.
+// Command requestreply is step 5 of docs/start/patterns.md: a caller waits for the answer of a worker.
 // Its optional argument has the addresses of the servers.
 package main
 

@@ -1,4 +1,4 @@
-// Command retries is step 4 of docs/tutorial.md: an order that fails three times becomes a dead letter.
+// Command retries is step 4 of docs/start/patterns.md: an order that fails three times becomes a dead letter.
 // Its optional argument has the addresses of the servers.
 package main
 

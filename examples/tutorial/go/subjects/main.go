@@ -1,4 +1,4 @@
-// Command subjects is step 3 of docs/tutorial.md: durables choose their messages by patterns.
+// Command subjects is step 3 of docs/start/patterns.md: durables choose their messages by patterns.
 // Its optional argument has the addresses of the servers.
 package main
 

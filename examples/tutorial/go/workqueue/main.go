@@ -1,4 +1,4 @@
-// Command workqueue is step 1 of docs/tutorial.md: two workers share the orders of one durable.
+// Command workqueue is step 1 of docs/start/patterns.md: two workers share the orders of one durable.
 // Its optional argument has the addresses of the servers.
 package main
 

@@ -1,4 +1,4 @@
-// Calls the HTTP API of the server that served the console. docs/http-api.md describes it.
+// Calls the HTTP API of the server that served the console. docs/reference/admin-api.md describes it.
 
 /** An error of the API, with its reason, message and outcome. If the server does not answer, the reason is UNREACHABLE. */
 export class ApiError extends Error {

@@ -1,4 +1,4 @@
-// Shows errors: what happened, the reason, and what to do. docs/errors.md lists the reasons.
+// Shows errors: what happened, the reason, and what to do. docs/reference/errors.md lists the reasons.
 
 import {h} from '../lib/dom.js';
 import * as format from '../lib/format.js';

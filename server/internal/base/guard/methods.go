@@ -61,7 +61,7 @@ const (
 	documentRequest = 4 * realm.MaxDocument
 )
 
-// The sizes of the methods. docs/protocol.md lists them.
+// The sizes of the methods. api/perdure/v1/README.md lists them.
 var (
 	ofProbe       = sizes{first: 1 << 10}
 	ofNames       = sizes{first: smallRequest}

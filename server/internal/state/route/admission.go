@@ -12,7 +12,7 @@ import (
 //
 // So each writer names its kind of write, and only the table admission says what stops that kind. For example, a server
 // in the stage memory.Full stops each Publish, while a Drain continues. internal/lint finds a file that proposes messages and never
-// calls Admit. docs/failures.md explains the table to operators.
+// calls Admit. docs/operate/failures.md explains the table to operators.
 
 // Write is a kind of write.
 type Write uint8

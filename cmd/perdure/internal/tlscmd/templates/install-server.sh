@@ -20,7 +20,7 @@ if [ -d $data ] && [ -n "$(find $data -mindepth 1 -maxdepth 1 ! -name lost+found
 		fail "$data has data, but $place/server.yaml does not name this server, so nothing was changed; check that this is the right machine"
 	cmp -s peer-ca.crt $place/peer-ca.crt ||
 		fail "the server on this machine has another CA, so nothing was changed; use the directory from which it was installed." \
-			"To replace the CA, follow \"Renew certificates\" in security.md, and copy peer-ca.crt to $place yourself"
+			"To replace the CA, follow \"Replace the CAs\" in docs/operate/security.md, and copy peer-ca.crt to $place yourself"
 fi
 
 id perdure >/dev/null 2>&1 || systemd-sysusers # the archive has not created the user
