@@ -37,7 +37,7 @@ type TakeOptions struct {
 	// MaxBytes bounds their stored size, but one message always fits. Each counts as its share of its batch.
 	// 0 means DefaultTakeBytes.
 	MaxBytes int
-	// Wait is how long to wait for the first message.
+	// Wait is how long to wait for the first message. Without a leader, Take can block for longer, so give ctx a deadline.
 	Wait time.Duration
 	// Lease is how long the messages stay with their taker. 0 means the durable's ack_timeout, or else DefaultLease.
 	Lease time.Duration

@@ -16,8 +16,7 @@ var keyHelp = []helpTable{
 	{"cluster", []string{"clusters"}, []helpRow{
 		{"name", "unique in the realm", "", ""},
 		{"durability", "`memory`, `async`, `sync`", "`sync`",
-			"how its stores [use the disk](../operate/realm.md#change-the-durability). You can [change " +
-				"it](../operate/realm.md#change-the-durability)"},
+			"how its stores [use the disk](../start/concepts.md#durability). You can [change it](../operate/realm.md#change-the-durability)"},
 		{"services", "1, 3, 5 or 7", "see [short forms](#short-forms)",
 			"the voting members, plus up to 8 [read replicas](../operate/sizing.md#read-replicas). You can [change " +
 				"them](../operate/maintenance.md#move-add-and-remove-services)"},
@@ -58,7 +57,7 @@ var keyHelp = []helpTable{
 	{"store", []string{"stores"}, []helpRow{
 		{"name", "unique in the realm", "", ""},
 		{"endpoint", "`true`, or keys of an endpoint", "`false`", "gives the store [an endpoint of the same name](#short-forms)"},
-		{"durability", "`memory`, `async`, `sync`", "that of the cluster", "how the store [uses the disk](../operate/realm.md#change-the-durability)"},
+		{"durability", "`memory`, `async`, `sync`", "that of the cluster", "how the store [uses the disk](../start/concepts.md#durability)"},
 		{"publisher_mode", "`confirm`, `noconfirm`", "`confirm`",
 			"with `confirm`, publishers wait until a majority of the cluster has the message. With `noconfirm`, they only send it"},
 		{"byte_limit", "size", "none", "the store refuses publishes beyond this many stored bytes"},
@@ -97,7 +96,7 @@ var keyHelp = []helpTable{
 			"the field that has a message's key, for `last-value`, `map` and `key_order`. By default, the durable uses the key that the publisher " +
 				"sets"},
 		{"message_ttl", "time, 100 ms or more", "", "a message expires this long after it was published"},
-		{"durable_ttl", "time, 1 s or more", "", "templates only: a dynamic durable is deleted when nobody has used it for this long"},
+		{"durable_ttl", "time, 1 s or more", "", "templates only: a dynamic durable is deleted with its messages when nobody has used it for this long"},
 		{"backoff", "a list of up to 32 durations", "", "the waits before the first retry, the second, and so on. The last one repeats"},
 		{"max_deliveries", "1 to 1,000,000", "",
 			"the durable gives a message up after this many [failed deliveries](../develop/durables.md#failures-and-dead-letters). Needs " +
@@ -188,7 +187,7 @@ var keyHelp = []helpTable{
 			"the name that clients give. Renaming or omitting a virtual host deletes its messages, queues, exchanges and bindings"},
 		{"cluster", "name", "", "the cluster that stores the virtual host"},
 		{"durability", "`memory`, `async`, `sync`", "that of the cluster",
-			"the [durability](../operate/realm.md#change-the-durability) of all its messages, whatever their `delivery_mode`"},
+			"the [durability](../start/concepts.md#durability) of all its messages, whatever their `delivery_mode`"},
 		{"byte_limit", "size", "none",
 			"publishers [wait](../rabbitmq/behaviour.md#when-publishers-must-wait) beyond this many stored bytes. [Waiting dead " +
 				"letters](../rabbitmq/behaviour.md#dead-letters) count too"},

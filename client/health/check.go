@@ -30,7 +30,7 @@ type Examination struct {
 }
 
 // Examine judges the realm with all its servers and clusters. The result is healthy if nothing needs
-// attention.
+// attention. An unhealthy realm is no error, so read Healthy.
 func Examine(ctx context.Context, c *client.Client) (*Examination, error) {
 	var first, last *client.Status
 	report, err := awaitHealth(ctx, func(ctx context.Context) (*client.Status, error) {
