@@ -138,7 +138,7 @@ func TestOneServerHoldsTheLevel(t *testing.T) {
 	if got := run(t, *newProgram, f, "events", "--kind", "level-raised"); !strings.Contains(got, "cluster main has level 4") {
 		t.Errorf("the events are\n%s", got)
 	}
-	wantLevel(t, f, 3)
+	wantLevel(t, f, 4)
 	run(t, *newProgram, f, keyed...)
 	if status := run(t, *newProgram, f, "status"); strings.Contains(status, "waits for") {
 		t.Errorf("after the upgrade, status says\n%s", status)
@@ -157,7 +157,7 @@ func TestNewClusterBeginsAtLevelOfRealm(t *testing.T) {
     services: [{name: old-1, server: s1, prefer: true}, {name: old-2, server: s2}, {name: old-3, server: a1}]
     stores: [{name: notes, durables: [{name: audit, type: standard}]}]
 endpoints: [{name: notes, store: notes}, `, 1))
-	wantLevel(t, f, 3)
+	wantLevel(t, f, 4)
 	run(t, *newProgram, f, "pub", "notes", "one")
 	f.AwaitIdentical("old")
 	statusSays(t, f, "level 4 in the realm, main; 0 in old", "level 4 waits for the upgrade of a1")
