@@ -31,18 +31,54 @@ func numberOf(name, suffix string) (uint64, bool) {
 
 func (j *Journal) path(name string) string { return j.opts.FS.PathJoin(j.opts.Dir, name) }
 
+// create makes the file of the next segment, from a spare file if there is one. The
+// caller holds write. If the error is ErrNoRoom, nothing has changed.
+func (j *Journal) create() (*segment, error) {
+	f := &j.files
+	f.RLock()
+	closed, spare := f.closed, ""
+	s := &segment{number: f.last + 1, name: segmentName(f.last + 1)}
+	if n := len(f.spares); n > 0 {
+		spare = f.spares[n-1]
+	}
+	f.RUnlock()
+	if closed {
+		return nil, ErrClosed
+	}
+	var err error
+	if spare != "" {
+		err = j.reuse(s, spare)
+	} else {
+		err = j.begin(s)
+	}
+	if err != nil {
+		return nil, err
+	}
+	j.write.named = true
+	f.Lock()
+	defer f.Unlock()
+	f.spares = slices.DeleteFunc(f.spares, func(name string) bool { return name == spare })
+	f.last = s.number
+	f.segments[s.number] = s
+	return s, nil
+}
+
 // reuse turns a spare file into the file of a segment.
-func (j *Journal) reuse(s *segment, spare string, ahead int64) error {
+func (j *Journal) reuse(s *segment, spare string) error {
 	err := j.opts.FS.Rename(j.path(spare), j.path(s.name))
 	if oserror.IsNotExist(err) {
-		return j.begin(s, ahead) // the spare was deleted
+		return j.begin(s) // the spare was deleted
 	}
 	if err != nil {
 		return markNoRoom(fmt.Errorf("journal: reuse %s as %s: %w", spare, s.name, err))
 	}
 	err = j.openNew(s)
 	if err == nil {
-		return nil
+		err = j.reserve(s, segmentHeader, 0) // a spare may be empty
+		if err == nil {
+			return nil
+		}
+		_ = s.file.Close() // it has no new content
 	}
 	back := j.opts.FS.Rename(j.path(s.name), j.path(spare))
 	if back != nil {
@@ -51,12 +87,16 @@ func (j *Journal) reuse(s *segment, spare string, ahead int64) error {
 	return markNoRoom(err)
 }
 
-// begin makes a new file for a segment, and reserves up to ahead bytes for it.
-func (j *Journal) begin(s *segment, ahead int64) error {
+// begin makes a new file for a segment.
+func (j *Journal) begin(s *segment) error {
 	if err := j.openNew(s); err != nil {
 		return markNoRoom(err)
 	}
 	s.room = 0
+	ahead := j.opts.SegmentBytes
+	if j.write.cur == nil {
+		ahead = min(idleBytes, ahead)
+	}
 	err := j.reserve(s, segmentHeader, ahead)
 	if err != nil {
 		if e := errors.Join(s.file.Close(), j.opts.FS.Remove(j.path(s.name))); e != nil {
@@ -326,11 +366,10 @@ func (j *Journal) dispose(s *segment) error {
 // recycle keeps a file as a spare, or removes it.
 func (j *Journal) recycle(name string) error {
 	f := &j.files
-	f.Lock()
+	f.RLock()
 	keep := len(f.spares) < j.opts.Spares
-	f.spare++
-	spare := fmt.Sprintf("%016x%s", f.spare, spareSuffix)
-	f.Unlock()
+	f.RUnlock()
+	spare := j.nameSpare()
 	err := j.opts.FS.Rename(j.path(name), j.path(spare))
 	if err != nil && !keep {
 		return j.remove(name) // a full disk may have no room for a name
@@ -420,7 +459,7 @@ func (j *Journal) Close() error {
 	if closed {
 		return nil
 	}
-	err := errors.Join(j.syncLocked(true), j.unprepare())
+	err := j.syncLocked(true)
 	j.reads.Lock()
 	defer j.reads.Unlock()
 	f.Lock()

@@ -1,6 +1,7 @@
 package journal
 
 import (
+	"errors"
 	"math/rand/v2"
 	"testing"
 
@@ -37,4 +38,29 @@ func TestForgedRecords(t *testing.T) {
 	if _, err := Open(o, func(Record, Position) error { return nil }); err != nil {
 		t.Fatal("kill -9, then: ", err)
 	}
+}
+
+// A crash may come when a reused file has its new name, and not yet its header.
+func TestForgedRecordsInASegmentWithoutHeader(t *testing.T) {
+	fs := vfs.NewMem()
+	r := newRig(t, fs, MinSegmentBytes)
+	r.opts.Nonce = 7
+	r.close()
+	r.open()
+	evil, _ := appendRecordHeader(nil, &Record{Kind: 1}, 1<<60, 1<<61, 0, 0)
+	r.append(Record{Kind: 1, Data: evil})
+	first := r.j.Current()
+	err := errors.Join(r.j.Leave(first), r.j.Release(first), r.j.Leave(first+1))
+	if err != nil {
+		t.Fatal(err)
+	}
+	_, err = r.j.write.cur.file.WriteAt(make([]byte, segmentHeader), 0)
+	if err != nil {
+		t.Fatal(err)
+	}
+	j, err := Open(r.opts, func(Record, Position) error { return nil })
+	if err != nil {
+		t.Fatal(err)
+	}
+	_ = j.Close()
 }

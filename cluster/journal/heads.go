@@ -29,18 +29,12 @@ func (j *Journal) copyOf(number uint64) (h head, ok bool) {
 	return h, errors.Join(err, file.Close()) == nil && wrong == "" && h.number == number
 }
 
-// createHead creates the file for the copy of a header. It returns nil after a failure.
-func (j *Journal) createHead(number uint64) vfs.File {
-	file, err := j.opts.FS.Create(j.path(headName(number)), vfs.WriteCategoryUnspecified)
-	if err != nil {
-		return nil
-	}
-	return file
-}
-
-// keepHead writes the copy of a header to a result of createHead, and closes that.
-func keepHead(file vfs.File, h head) {
-	if file != nil {
+// keepHead writes the copy of a header.
+func (j *Journal) keepHead(h head) {
+	path := j.path(headName(h.number))
+	_ = j.opts.FS.Rename(j.path(spareHead), path) // without a spare, the next call creates the file
+	file, err := j.opts.FS.OpenReadWrite(path, vfs.WriteCategoryUnspecified)
+	if err == nil {
 		_, _ = file.Write(h.append(nil))
 		_ = file.Close()
 	}
@@ -82,7 +76,7 @@ func (j *Journal) tidyHeads(copies []uint64) {
 	}
 	for number, s := range j.files.segments {
 		if h, _ := j.copyOf(number); s.head != h && s.head.number == number {
-			keepHead(j.createHead(number), s.head)
+			j.keepHead(s.head)
 		}
 	}
 }

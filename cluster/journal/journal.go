@@ -97,6 +97,8 @@ type Journal struct {
 	known   uint64        // a record on disk says that every record below this one is on disk; syncs is held
 	mended  []uint64      // see Mended
 
+	prepared uint64 // the segment during which Prepare last ran; releases guards it
+
 	// The locks, in their order. An append needs only write and files, so it waits for no read and no removal.
 	releases sync.Mutex   // held by Release, Prepare and Close
 	syncs    sync.Mutex   // held while files are synced
@@ -117,11 +119,9 @@ type Journal struct {
 		plain int   // how many further small appends go without zeros
 		err   error // why nothing can be written any more
 	}
-	creates sync.Mutex // held while the files of a segment are made; it comes between write and files
-	files   struct {
+	files struct {
 		sync.RWMutex
 		segments map[uint64]*segment
-		prepared *segment // the next one, which segments does not have yet
 		spares   []string
 		spare    uint64 // number of the last name of a spare
 		last     uint64 // number of the last segment
@@ -141,8 +141,6 @@ type segment struct {
 	room   int64  // up to here the disk has reserved room for it
 	next   uint64 // sequence behind that
 	dirty  bool
-
-	headCopy vfs.File // open until the segment has its header, or nil
 }
 
 // Append appends records with one write, in order, and appends their positions to to.
@@ -369,7 +367,7 @@ func (j *Journal) roll() error {
 	s.nonce = j.opts.Nonce
 	h := head{number: s.number, first: w.next, chain: w.chain, nonce: j.opts.Nonce, stable: j.stable.Load()}
 	s.head = h
-	keepHead(s.headCopy, h)
+	j.keepHead(h)
 	w.cur, w.buf = s, h.append(w.buf)
 	w.size += segmentHeader
 	j.current.Store(s.number)

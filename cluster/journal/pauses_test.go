@@ -12,7 +12,7 @@ import (
 type spyFS struct {
 	vfs.FS
 	remove func()
-	name   func() // a file gets a name, or is opened
+	create func()
 	read   func()
 	write  func(f *spyFile, from, to int64)
 }
@@ -31,24 +31,18 @@ func (fs *spyFS) Remove(name string) error {
 	return fs.FS.Remove(name)
 }
 
-func (fs *spyFS) named() {
-	if fs.name != nil {
-		fs.name()
-	}
-}
-
-func (fs *spyFS) Rename(from, to string) error {
-	fs.named()
-	return fs.FS.Rename(from, to)
-}
-
 func (fs *spyFS) Create(name string, c vfs.DiskWriteCategory) (vfs.File, error) {
-	fs.named()
+	if fs.create != nil {
+		fs.create()
+	}
 	return fs.FS.Create(name, c)
 }
 
 func (fs *spyFS) OpenReadWrite(name string, c vfs.DiskWriteCategory, o ...vfs.OpenOption) (vfs.File, error) {
-	fs.named()
+	_, missing := fs.Stat(name)
+	if missing != nil && fs.create != nil {
+		fs.create()
+	}
 	f, err := fs.FS.OpenReadWrite(name, c, o...)
 	if err != nil {
 		return nil, err
@@ -121,18 +115,18 @@ func TestAppendsMakeNoFileAfterPrepare(t *testing.T) {
 			r.append(Record{Kind: 1, Data: make([]byte, 700)})
 		}
 		beside := 0
-		fs.name = func() {
+		fs.create = func() {
 			r.append(Record{Kind: 1})
 			r.sync()
 			beside++
 		}
 		err := r.j.Prepare()
-		if err != nil || beside < 2 {
-			t.Fatalf("round %d: Prepare returns %v after %d operations on files", round, err, beside)
+		if err != nil || beside == 0 {
+			t.Fatalf("round %d: Prepare returns %v after creating %d files", round, err, beside)
 		}
-		fs.name = func() { t.Errorf("round %d: an append makes a file", round) }
+		fs.create = func() { t.Errorf("round %d: an append makes a file", round) }
 		r.fill(rng)
-		fs.name = nil
+		fs.create = nil
 		if _, ok := r.j.copyOf(r.j.Current()); !ok {
 			t.Errorf("round %d: the header has no copy", round)
 		}
@@ -141,6 +135,44 @@ func TestAppendsMakeNoFileAfterPrepare(t *testing.T) {
 		}
 	}
 	r.close()
+}
+
+// An operator may delete files of a running journal. No later record may go into a deleted file.
+func TestDeletedSparesTakeNoRecords(t *testing.T) {
+	fs := vfs.NewMem()
+	r := newRig(t, fs, 4*MinSegmentBytes)
+	for range 12 {
+		r.append(Record{Kind: 1, Data: make([]byte, 700)})
+	}
+	err := r.j.Prepare()
+	if err != nil {
+		t.Fatal(err)
+	}
+	names, err := fs.List(r.opts.Dir)
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, name := range names {
+		err = fs.Remove(r.j.path(name))
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+	_, err = r.j.Restore(r.j.Current())
+	if err != nil {
+		t.Fatal(err)
+	}
+	r.append(Record{Kind: 1})
+	r.close()
+	found := 0
+	j, err := Open(r.opts, func(Record, Position) error {
+		found++
+		return nil
+	})
+	if err != nil || found != 13 {
+		t.Fatalf("the opening finds %d of 13 records: %v", found, err)
+	}
+	_ = j.Close()
 }
 
 // The system reads an old page from the disk before it changes a part of it.

@@ -1,99 +1,74 @@
 package journal
 
 import (
-	"errors"
-	"slices"
+	"fmt"
+
+	"github.com/cockroachdb/pebble/v2/vfs"
 )
 
-// The file system may need long to create or rename a file, above all while it frees blocks. No append should wait for that.
-// So Prepare makes the files of the next segment early, and the append that fills a segment only writes to them.
+// The file system may need long to create a file and to reserve its room, above all while it frees blocks. No append should wait for that.
+// So Prepare creates the files of the next segment early, and the append that fills a segment only renames them.
 //
-// Invariant: a prepared segment has no header. A crash thus leaves what a crash in the middle of roll leaves, and Open drops the file.
+// Invariant: a prepared file is a spare. Nothing depends on it, and only roll gives a file the name of a segment.
 //
-// Example: segment 7 is half full, and Prepare renames a spare to segment 8. Later, an append ends 7, and writes the header of 8.
+// Example: segment 7 is half full, and the journal has no spare. Prepare creates one. Later, an append ends 7, and renames the spare to 8.
 
-// Prepare makes the files of the next segment, if the current one is half full. It may run beside all other methods.
-// Without Prepare, the append that needs the files makes them. If the error is ErrNoRoom, nothing has changed.
+// spareHead is an empty file for the next copy of a header. An opening ignores it.
+const spareHead = "head" + spareSuffix
+
+// Prepare creates the files that the next segment needs, if the current one is half full. It may run beside all other methods.
+// Without Prepare, the append that needs the files creates them. If the error is ErrNoRoom, the journal still works.
 func (j *Journal) Prepare() error {
 	j.releases.Lock()
 	defer j.releases.Unlock()
 	w := &j.write
 	w.Lock()
-	due := w.err == nil && w.cur != nil && w.cur.size >= j.opts.SegmentBytes/2
+	cur := w.cur
+	due := w.err == nil && cur != nil && cur.size >= j.opts.SegmentBytes/2
 	w.Unlock()
-	if !due {
+	if !due || j.prepared == cur.number {
 		return nil
 	}
-	return j.prepare(j.opts.SegmentBytes)
-}
-
-// prepare makes the files of the next segment, unless they exist. It takes a spare file if there is one.
-// A new file reserves up to ahead bytes.
-func (j *Journal) prepare(ahead int64) error {
-	j.creates.Lock()
-	defer j.creates.Unlock()
-	f := &j.files
-	f.RLock()
-	done, spare := f.prepared != nil, ""
-	s := &segment{number: f.last + 1, name: segmentName(f.last + 1)}
-	if n := len(f.spares); n > 0 {
-		spare = f.spares[n-1]
-	}
-	f.RUnlock()
-	if done {
-		return nil
-	}
-	var err error
-	if spare != "" {
-		err = j.reuse(s, spare, ahead)
-	} else {
-		err = j.begin(s, ahead)
-	}
+	j.prepared = cur.number
+	err := j.createSpare(spareHead, 0)
 	if err != nil {
 		return err
 	}
-	s.headCopy = j.createHead(s.number)
+	f := &j.files
+	f.RLock()
+	spares := len(f.spares)
+	f.RUnlock()
+	if spares > 0 {
+		return nil
+	}
+	name := j.nameSpare()
+	err = j.createSpare(name, j.opts.SegmentBytes)
+	if err != nil {
+		return err
+	}
 	f.Lock()
 	defer f.Unlock()
-	f.spares = slices.DeleteFunc(f.spares, func(name string) bool { return name == spare })
-	f.last = s.number
-	f.prepared = s
+	f.spares = append(f.spares, name)
 	return nil
 }
 
-// create adds the next segment to the journal. The caller holds write. If the error is ErrNoRoom, nothing has changed.
-func (j *Journal) create() (*segment, error) {
-	ahead := j.opts.SegmentBytes
-	if j.write.cur == nil {
-		ahead = min(idleBytes, ahead)
-	}
-	err := j.prepare(ahead)
-	if err != nil {
-		return nil, err
-	}
-	j.write.named = true
+// nameSpare returns a name that no spare has had.
+func (j *Journal) nameSpare() string {
 	f := &j.files
 	f.Lock()
 	defer f.Unlock()
-	s := f.prepared
-	f.prepared = nil
-	f.segments[s.number] = s
-	return s, nil
+	f.spare++
+	return fmt.Sprintf("%016x%s", f.spare, spareSuffix)
 }
 
-// unprepare turns a prepared segment into a spare. The caller holds releases, and the journal refuses writes.
-func (j *Journal) unprepare() error {
-	f := &j.files
-	f.Lock()
-	s := f.prepared
-	f.prepared = nil
-	f.Unlock()
-	if s == nil {
-		return nil
+// createSpare creates an empty file, and tries to reserve room for it.
+func (j *Journal) createSpare(name string, room int64) error {
+	file, err := j.opts.FS.OpenReadWrite(j.path(name), vfs.WriteCategoryUnspecified)
+	if err != nil {
+		return markNoRoom(fmt.Errorf("journal: create %s: %w", name, err))
 	}
-	var err error
-	if s.headCopy != nil {
-		err = s.headCopy.Close()
+	if room > 0 {
+		_ = file.Preallocate(0, room) // an append reserves what it needs, and reports a failure
 	}
-	return errors.Join(err, j.dispose(s))
+	return file.Close()
 }

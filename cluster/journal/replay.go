@@ -261,11 +261,13 @@ func (j *Journal) judge(s *scan, behind []uint64) (known uint64, err error) {
 	return known, nil
 }
 
-// nonces returns the nonces of all open segments.
+// nonces returns the nonces of all open segments that have a header. Anybody could forge a record for the zero value of the others.
 func (j *Journal) nonces() map[uint32]bool {
 	nonces := map[uint32]bool{}
 	for _, s := range j.files.segments {
-		nonces[s.nonce] = true
+		if s.head.number == s.number {
+			nonces[s.nonce] = true
+		}
 	}
 	return nonces
 }

@@ -169,7 +169,7 @@ func (j *Journal) copyBack(number uint64) error {
 	j.files.Unlock()
 	j.reads.Unlock()
 	if s.head.number == number {
-		keepHead(j.createHead(s.number), s.head)
+		j.keepHead(s.head)
 	}
 	return errors.Join(j.syncDir(), s.file.Close())
 }

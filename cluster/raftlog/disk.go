@@ -131,6 +131,10 @@ func isLogFile(name string) bool { return strings.HasSuffix(name, ".log") }
 
 func isSegment(name string) bool { return strings.HasSuffix(name, ".seg") }
 
+func isJournalFile(name string) bool {
+	return isSegment(name) || strings.HasSuffix(name, ".head") || strings.HasSuffix(name, ".spare")
+}
+
 // syncDeferred syncs what mode async has deferred.
 func (d *disk) syncDeferred() {
 	d.mu.Lock()

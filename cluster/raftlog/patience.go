@@ -42,7 +42,7 @@ func (d *disk) again(name string, err error, tries int) bool {
 		return true
 	}
 	patient := d.patient.Load() || d.creating.Load() && isLogFile(name) && tries < creationTries
-	if !journal.IsFull(err) && !journal.IsOutOfFiles(err) || !patient || isSegment(name) {
+	if !journal.IsFull(err) && !journal.IsOutOfFiles(err) || !patient || isJournalFile(name) {
 		return false
 	}
 	return d.wait(name, err, tries)
