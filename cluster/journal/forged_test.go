@@ -55,6 +55,7 @@ func TestForgedRecordsInASegmentWithoutHeader(t *testing.T) {
 		t.Fatal(err)
 	}
 	_, err = r.j.write.cur.file.WriteAt(make([]byte, segmentHeader), 0)
+	err = errors.Join(err, fs.Remove(r.j.path(headName(r.j.Current()))))
 	if err != nil {
 		t.Fatal(err)
 	}
