@@ -44,17 +44,13 @@ func TestForgedRecords(t *testing.T) {
 func TestForgedRecordsInASegmentWithoutHeader(t *testing.T) {
 	fs := vfs.NewMem()
 	r := newRig(t, fs, MinSegmentBytes)
-	r.opts.Nonce = 7
-	r.close()
-	r.open()
-	evil, _ := appendRecordHeader(nil, &Record{Kind: 1}, 1<<60, 1<<61, 0, 0)
-	r.append(Record{Kind: 1, Data: evil})
-	first := r.j.Current()
-	err := errors.Join(r.j.Leave(first), r.j.Release(first), r.j.Leave(first+1))
+	r.append(Record{Kind: 1})
+	err := r.j.Leave(r.j.Current())
 	if err != nil {
 		t.Fatal(err)
 	}
-	_, err = r.j.write.cur.file.WriteAt(make([]byte, segmentHeader), 0)
+	old, _ := appendRecordHeader(make([]byte, 1024), &Record{Kind: 1}, 1<<60, 1<<61, 0, 0)
+	_, err = r.j.write.cur.file.WriteAt(old, 0)
 	err = errors.Join(err, fs.Remove(r.j.path(headName(r.j.Current()))))
 	if err != nil {
 		t.Fatal(err)
