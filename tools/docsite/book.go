@@ -17,13 +17,14 @@ const index = "docs/README.md"
 // book is the source of the site.
 type book struct {
 	repository fs.FS
+	tracked    []string          // the files that Git knows
 	files      map[string]string // by their path in the site
 	broken     []error           // links that lead to no file
 }
 
 // collect returns the README, and all that its links reach.
-func collect(repository fs.FS) (*book, error) {
-	b := &book{repository: repository, files: map[string]string{}}
+func collect(repository fs.FS, tracked []string) (*book, error) {
+	b := &book{repository: repository, tracked: tracked, files: map[string]string{}}
 	_, err := b.add("README.md")
 	return b, errors.Join(append(b.broken, err)...)
 }
@@ -77,7 +78,12 @@ func (b *book) page(name string) (string, error) {
 	return text, err
 }
 
-// list returns a page with a link to each file of a folder. It leaves out what tools have put there.
+// tracks reports whether Git knows a file, or any file in a folder.
+func (b *book) tracks(name string) bool {
+	return slices.ContainsFunc(b.tracked, func(file string) bool { return file == name || strings.HasPrefix(file, name+"/") })
+}
+
+// list returns a page with a link to each tracked file of a folder. Other files may be secrets.
 func (b *book) list(dir string) (string, error) {
 	entries, err := fs.ReadDir(b.repository, dir)
 	if err != nil {
@@ -86,7 +92,7 @@ func (b *book) list(dir string) (string, error) {
 	text := fmt.Sprintf("<!doctype html>\n<meta charset=utf-8>\n<title>%[1]s</title>\n<h1>%[1]s</h1>\n", html.EscapeString(dir))
 	for _, entry := range entries {
 		name := entry.Name()
-		if name[0] == '.' || slices.Contains([]string{"node_modules", "venv", "dist", "tls", "testdata", "__pycache__"}, name) {
+		if name[0] == '.' || name == "testdata" || !b.tracks(path.Join(dir, name)) {
 			continue
 		}
 		suffix, err := b.add(path.Join(dir, name))

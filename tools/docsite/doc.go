@@ -1,4 +1,4 @@
-// Command docsite builds the manual as a site with search, for make docs. It needs mdbook in PATH.
+// Command docsite builds the manual as a site with search, for make docs. It needs git and mdbook in PATH.
 //
 // The pages are written for the repository, and link to files outside docs. So the site has the layout of the
 // repository, and every file that a link reaches from the README. For example, the link ../../examples/orders

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
@@ -20,8 +21,9 @@ func TestBookHasAllThatLinksReach(t *testing.T) {
 		"README.md", "[manual](docs/README.md#start)",
 		"docs/README.md", "## Start\n\n* [First](start/a.md): text\n\n## Internals\n\n* [Design](b.md)\n",
 		"docs/start/a.md", "[folder](../../examples) [file](../../examples/a.go) `[code](x)` [top](../../README.md) [web](https://example.com)",
-		"docs/b.md", "# The design\n", "examples/a.go", "package a", "examples/tls/ca.key", "secret", "unlinked.md", "")
-	b, err := collect(repository)
+		"docs/b.md", "# The design\n", "examples/a.go", "package a", "examples/admin.token", "secret", "unlinked.md", "")
+	tracked := []string{"examples/a.go"}
+	b, err := collect(repository, tracked)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -39,7 +41,7 @@ func TestBookHasAllThatLinksReach(t *testing.T) {
 		t.Errorf("the book has %d files, and %q beside the manual", len(b.files), others)
 	}
 	delete(repository, "docs/b.md")
-	if _, err := collect(repository); err == nil || !strings.Contains(err.Error(), "docs/README.md: ") {
+	if _, err := collect(repository, tracked); err == nil || !strings.Contains(err.Error(), "docs/README.md: ") {
 		t.Errorf("a link to a missing page gives %v", err)
 	}
 }
@@ -50,5 +52,23 @@ func TestDeadLinks(t *testing.T) {
 		"d/b.html", `<h2 id="x"><a href="../a.html"><a href="#top">`))
 	if want := []string{"a.html: d/b.html#y", "a.html: gone.png", "d/b.html: #top"}; err != nil || !slices.Equal(dead, want) {
 		t.Errorf("got %q, %v; want %q", dead, err, want)
+	}
+}
+
+func TestOnlyASiteIsReplaced(t *testing.T) {
+	for file, want := range map[string]bool{"toc.html": true, "notes.txt": false} {
+		out := filepath.Join(t.TempDir(), "site")
+		err := checkReplaceable(out)
+		if err != nil {
+			t.Fatal("a missing directory: ", err)
+		}
+		err = write(filepath.Join(out, file), "text")
+		if err != nil {
+			t.Fatal(err)
+		}
+		err = checkReplaceable(out)
+		if (err == nil) != want {
+			t.Errorf("a directory with %s gives %v", file, err)
+		}
 	}
 }

@@ -26,7 +26,7 @@ enable = false
 `
 
 func main() {
-	out := flag.String("out", "../site", "directory for the site; its content is replaced")
+	out := flag.String("out", "../site", "an empty directory for the site, or an earlier site")
 	flag.Parse()
 	if err := build("..", *out); err != nil {
 		fmt.Fprintln(os.Stderr, "docsite:", err)
@@ -42,7 +42,15 @@ func build(root, out string) error {
 	if _, err := exec.LookPath("mdbook"); err != nil {
 		return fmt.Errorf("%w; install mdBook 0.5, for example with: micromamba install -c conda-forge mdbook", err)
 	}
-	b, err := collect(os.DirFS(root))
+	err = checkReplaceable(out)
+	if err != nil {
+		return err
+	}
+	tracked, err := exec.Command("git", "-C", root, "ls-files", "-z").Output()
+	if err != nil {
+		return fmt.Errorf("git ls-files: %w; build the site in a clone of the repository", err)
+	}
+	b, err := collect(os.DirFS(root), strings.Split(string(tracked), "\x00"))
 	if err != nil {
 		return err
 	}
@@ -76,6 +84,16 @@ func build(root, out string) error {
 		return fmt.Errorf("these links of the site lead nowhere:\n%s", strings.Join(dead, "\n"))
 	}
 	fmt.Printf("open %s\n", filepath.Join(out, "index.html"))
+	return nil
+}
+
+// checkReplaceable refuses a directory that has other content than a site. mdBook would delete that content.
+func checkReplaceable(out string) error {
+	entries, _ := os.ReadDir(out) // mdBook creates a missing directory
+	_, err := os.Stat(filepath.Join(out, "toc.html"))
+	if len(entries) > 0 && err != nil {
+		return fmt.Errorf("%s has files, and is no earlier site; name an empty directory in -out", out)
+	}
 	return nil
 }
 
