@@ -74,7 +74,7 @@ func (j *Journal) reuse(s *segment, spare string) error {
 	}
 	err = j.openNew(s)
 	if err == nil {
-		err = j.reserve(s, segmentHeader, 0) // a spare may be empty
+		err = j.reserveFirst(s) // a spare may be empty
 		if err == nil {
 			return nil
 		}
@@ -93,11 +93,7 @@ func (j *Journal) begin(s *segment) error {
 		return markNoRoom(err)
 	}
 	s.room = 0
-	ahead := j.opts.SegmentBytes
-	if j.write.cur == nil {
-		ahead = min(idleBytes, ahead)
-	}
-	err := j.reserve(s, segmentHeader, ahead)
+	err := j.reserveFirst(s)
 	if err != nil {
 		if e := errors.Join(s.file.Close(), j.opts.FS.Remove(j.path(s.name))); e != nil {
 			return fmt.Errorf("journal: remove %s: %w", s.name, errors.Join(e, err))
@@ -116,6 +112,15 @@ func (j *Journal) openNew(s *segment) error {
 	}
 	s.file, s.room = file, min(s.blocks, j.opts.SegmentBytes)
 	return nil
+}
+
+// reserveFirst reserves the room with which a segment begins.
+func (j *Journal) reserveFirst(s *segment) error {
+	ahead := j.opts.SegmentBytes
+	if j.write.cur == nil {
+		ahead = min(idleBytes, ahead)
+	}
+	return j.reserve(s, segmentHeader, ahead)
 }
 
 // idleBytes is how much the first segment after an opening reserves at first, because

@@ -1,11 +1,14 @@
 package journal
 
 import (
+	"errors"
 	"math/rand/v2"
 	"strings"
 	"testing"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"github.com/perdure/perdure/cluster/clustertest"
 )
 
 // spyFS calls its functions before the operations on segments.
@@ -173,6 +176,31 @@ func TestDeletedSparesTakeNoRecords(t *testing.T) {
 		t.Fatalf("the opening finds %d of 13 records: %v", found, err)
 	}
 	_ = j.Close()
+}
+
+// A spare may have got no room. If an append moved into it, the journal could not even note a release.
+func TestSpareWithoutRoomLeavesTheSegmentOpen(t *testing.T) {
+	disk := clustertest.NewSmallDisk(vfs.NewMem(), 1<<30, 100)
+	r := newRig(t, disk, 1<<20)
+	large := Record{Kind: 1, Data: make([]byte, 600<<10)}
+	r.append(large)
+	r.append(large)
+	r.sync()
+	usage, err := disk.GetDiskUsage("")
+	disk.Resize(int64(usage.UsedBytes) + 100<<10)
+	err = errors.Join(err, r.j.Prepare())
+	if err != nil {
+		t.Fatal(err)
+	}
+	_, err = r.j.Append(nil, []Record{large})
+	if !errors.Is(err, ErrNoRoom) {
+		t.Fatalf("an append to the full disk returns %v", err)
+	}
+	err = r.j.Release(1)
+	if err != nil {
+		t.Fatal(err)
+	}
+	r.close()
 }
 
 // The system reads an old page from the disk before it changes a part of it.

@@ -17,7 +17,7 @@ import (
 const spareHead = "head" + spareSuffix
 
 // Prepare creates the files that the next segment needs, if the current one is half full. It may run beside all other methods.
-// Without Prepare, the append that needs the files creates them. If the error is ErrNoRoom, the journal still works.
+// Without Prepare, the append that needs the files creates them. After an error, the journal still works.
 func (j *Journal) Prepare() error {
 	j.releases.Lock()
 	defer j.releases.Unlock()

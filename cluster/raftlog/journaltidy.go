@@ -4,6 +4,7 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
+	"log/slog"
 	"slices"
 
 	"github.com/cockroachdb/pebble/v2"
@@ -56,9 +57,7 @@ func (s *journalShelf) tidy() error {
 	if s.life.closed {
 		return nil
 	}
-	if err := s.prepareSegment(); err != nil {
-		return err
-	}
+	s.prepareSegment()
 	full := s.journal.Full()
 	if len(full) == 0 {
 		return nil
@@ -90,16 +89,16 @@ func (s *journalShelf) tidy() error {
 	return nil
 }
 
-// prepareSegment makes the next segment early, unless the disk is short of room.
-func (s *journalShelf) prepareSegment() error {
-	if s.disk.reserve.says() != cluster.SpaceEnough {
-		return nil
+// prepareSegment makes the files of the next segment early, if the disk has plenty of room. Nothing depends on them.
+// The append that needs the segment reports a lasting fault.
+func (s *journalShelf) prepareSegment() {
+	if s.disk.reserve.says() != cluster.SpaceEnough || !s.disk.reserve.free(4*s.segment) {
+		return
 	}
 	err := s.journal.Prepare()
-	if errors.Is(err, journal.ErrNoRoom) {
-		return nil // the append that needs the segment reports that
+	if err != nil {
+		s.disk.opts.Logger.Warn("log engine: cannot create a spare file", slog.Any("err", err))
 	}
-	return err
 }
 
 // release releases segments in which nothing is needed, after the records that say so
