@@ -113,7 +113,7 @@ func (d *Definition) lookUp(t *topology.Topology) (policy wire.Table, exists boo
 	case d.Governs():
 		return "", d.Kind == KindQueueType || t.Policies().Find(d.Name, d.Kind == KindOperatorPolicy) != nil
 	case d.Kind == "queue" && t.Queue(d.Name) != nil:
-		return t.Queue(d.Name).Policy, true
+		return t.Queue(d.Name).Unmarked(), true
 	case d.Kind == "exchange" && t.Exchange(d.Name) != nil:
 		return t.Exchange(d.Name).Policy, true
 	}

@@ -12,6 +12,7 @@ import (
 
 	"github.com/perdure/perdure/client"
 	"github.com/perdure/perdure/gateway/amqp/amqptool"
+	"github.com/perdure/perdure/gateway/amqp/amqpview"
 	"github.com/perdure/perdure/internal/amqp/topology"
 	"github.com/perdure/perdure/internal/testnet"
 	"github.com/perdure/perdure/realm"
@@ -125,6 +126,8 @@ func TestPolicyOfADeadGatewayIsUndone(t *testing.T) {
 			e.PutQueue(*marked)
 			return nil
 		}), nil)
+		listed := must(operator{n.Connect(), t}.try(amqpview.Query{Kind: amqpview.Queues, VHost: "/"})).Queues[0].Policy
+		equal(t, "the marks in the list", listed["changing"]+listed["unchanged"], "")
 		equal(t, "the second step", limit(), nil)
 		n.changePolicy(workPolicy(toDead))
 		equal(t, "the late call is refused", errors.Is(limit(), client.ErrInvalidArgument), true)

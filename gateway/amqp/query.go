@@ -236,7 +236,7 @@ func (q *query) listQueues(ctx context.Context, h *vhost.Host) {
 	q.answer.Queues = fitting(all, func(c *countedQueue) amqpview.Queue {
 		row := amqpview.Queue{
 			Name: c.Name, Consumers: int(c.consumers), Durable: c.Durable, Exclusive: c.Owner != topology.Owner{}, AutoDelete: c.AutoDelete,
-			Arguments: arguments(c.Args), Policy: arguments(c.Policy), StoredAs: c.DurableName(), Detail: c.detail,
+			Arguments: arguments(c.Args), Policy: arguments(c.Unmarked()), StoredAs: c.DurableName(), Detail: c.detail,
 			LettersWaiting: c.letters.From, LettersUnrouted: c.letters.Unrouted, LettersIncoming: c.letters.For, LettersDoomed: c.letters.Doomed,
 			LettersDropped: uint64(c.DroppedLetters), PolicyName: c.Effect.Policy, OperatorPolicy: c.Effect.OperatorPolicy, PolicyWaits: c.Hindrance,
 		}

@@ -124,6 +124,9 @@ func (q *Queue) Towards(policy wire.Table) wire.Table {
 // Changing reports whether the entry has the result of Towards.
 func (q *Queue) Changing() bool { return q.Policy.Get(changingMark).True() }
 
+// Unmarked returns Policy as users see it: without the marks of Towards.
+func (q *Queue) Unmarked() wire.Table { return q.Policy.Without(changingMark, unchangedMark) }
+
 // Unfinished yields the queues that have begun to follow their policies, and are changing or hindered.
 func (t *Topology) Unfinished() iter.Seq[*Queue] { return maps.Values(t.unfinished) }
 
