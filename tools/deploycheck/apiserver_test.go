@@ -136,7 +136,7 @@ func (a apiServer) acceptsValues(t *testing.T) {
 	failsWith(t, a.createPod(t, space, asRoot), `violates PodSecurity "restricted`)
 }
 
-// followsTheManual runs the page's commands that need no pod.
+// followsTheManual runs the page's commands that need no pod. Each is a first installation.
 func (a apiServer) followsTheManual(t *testing.T) {
 	write(t, a.dir+"/values.yaml", firstBlock(t, chartPage, "yaml"), 0o644)
 	write(t, a.dir+"/dist/"+filepath.Base(packedChart(t)), read(t, packedChart(t)), 0o644)
@@ -147,6 +147,7 @@ func (a apiServer) followsTheManual(t *testing.T) {
 	}
 	for _, command := range commands {
 		contains(t, output(t, a.command("sh", "-c", "PASSWORD="+firstPassword+"; "+command[1])), "amqps://perdure.manual.svc:5671")
+		output(t, a.command("helm", "uninstall", "perdure", "-n", "manual"))
 	}
 }
 
