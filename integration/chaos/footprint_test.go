@@ -36,7 +36,9 @@ const (
 )
 
 // inCaches names the code whose memory fills up to a limit of its own.
-var inCaches = regexp.MustCompile(`pebble|raftlog|zstd|server/history|messaging\.\(\*(keyReader|cutter)\)`)
+// The second line has the open pages of each store's index, and the recent logins.
+var inCaches = regexp.MustCompile(`pebble|raftlog|zstd|server/history|messaging\.\(\*(keyReader|cutter)\)|` +
+	`store\.\(\*index\)\.batches|access\.\(\*recent\[`)
 
 // footprint is what a process holds.
 type footprint struct {
