@@ -82,11 +82,13 @@ func TestChaos(t *testing.T) {
 	if o.command = commandProgram(t); *packagesFlag {
 		o.packages = installPackages(t)
 	}
+	chosen := o.workloads
 	for o.seed = *seedFlag; o.seed < *seedFlag+*seedsFlag; o.seed++ {
 		if o.mode = *modeFlag; o.mode == "" {
 			o.mode = []string{"memory", "sync", "async"}[o.seed%3]
 		}
 		o.secure = *tlsFlag == "on" || *tlsFlag == "" && o.seed%4 == 2
+		o.workloads = runnable(chosen, o.secure)
 		t.Run(fmt.Sprintf("%d-%s", o.seed, o.mode), func(t *testing.T) {
 			t.Cleanup(func() {
 				if t.Failed() {
@@ -97,6 +99,23 @@ func TestChaos(t *testing.T) {
 				t.Error(v)
 			}
 		})
+	}
+}
+
+// runnable returns the workloads that a seed can run. Only a run with TLS has users.
+func runnable(chosen []workload, secure bool) []workload {
+	return slices.DeleteFunc(slices.Clone(chosen), func(w workload) bool { return w.name == named.name && !secure })
+}
+
+func TestARunWithTLSHasTheUserWithPatterns(t *testing.T) {
+	if *workloadsFlag != "" || *oldFlag != "" {
+		return // these flags leave workloads out
+	}
+	for _, secure := range []bool{false, true} {
+		has := slices.ContainsFunc(runnable(fromFlags(t).workloads, secure), func(w workload) bool { return w.name == named.name })
+		if has != secure {
+			t.Errorf("TLS is %v, and the run has the workload %s: %v", secure, named.name, has)
+		}
 	}
 }
 
@@ -162,8 +181,7 @@ func fromFlags(t *testing.T) options {
 	})
 	o.workloads = choose(t, workloads, func(w workload) string { return w.name }, *workloadsFlag)
 	o.workloads = slices.DeleteFunc(o.workloads, func(w workload) bool {
-		return w.notOld && o.old != "" || o.back != "" && o.backRelease < w.since || w.name == packages.name && !*packagesFlag ||
-			w.name == named.name && !o.secure
+		return w.notOld && o.old != "" || o.back != "" && o.backRelease < w.since || w.name == packages.name && !*packagesFlag
 	})
 	if !slices.ContainsFunc(o.workloads, func(w workload) bool { return w.name == packages.name }) {
 		o.faults = slices.DeleteFunc(o.faults, func(f fault) bool { return f.name == killWorker.name })

@@ -76,6 +76,7 @@ func assertPermission(l *life) error {
 		switch {
 		case status == http.StatusNoContent:
 			l.count("permissions asserted through the management API")
+			l.step()
 		case !slices.Contains(managementMayRefuse, status) && status != http.StatusGatewayTimeout && !strings.Contains(text, "try again"):
 			l.violate(adminAnswers, "the management API of %s answers an unchanged permission with the status %d: %.300s", n.Name, status, text)
 		}
