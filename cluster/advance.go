@@ -106,6 +106,9 @@ func (r *Replica) ready(now Now, eff *Effects) error {
 			return fmt.Errorf("cluster: group %d: %w", r.opts.Group, err)
 		}
 	}
+	// Each entry keeps the whole message in memory that brought it.
+	clear(r.toApply)
+	clear(r.toStep)
 	return nil
 }
 

@@ -89,3 +89,23 @@ func TestRefusedMessageHoldsNoOtherMemory(t *testing.T) {
 	l.append(1, 7, 10, 10)
 	l.want(3, 6, 9, 10)
 }
+
+// A large message is applied, and only small ones follow. Its entries must not keep its memory for ever.
+func TestReplicaForgetsAppliedEntries(t *testing.T) {
+	l := newLender(t)
+	l.append(1, 1, 100, 100)
+	l.append(1, 101, 101, 101)
+	if l.applied != 101 {
+		t.Fatalf("entry %d is applied, want 101", l.applied)
+	}
+	for _, e := range l.toApply[:cap(l.toApply)] {
+		if e != nil {
+			t.Fatalf("the replica still has entry %d", e.GetIndex())
+		}
+	}
+	for _, m := range l.toStep[:cap(l.toStep)] {
+		if m != nil {
+			t.Fatalf("the replica still has a message with %d entries", len(m.GetEntries()))
+		}
+	}
+}
