@@ -19,23 +19,32 @@ const surveyTime = 100 * time.Millisecond
 
 // watchMemory runs the guard of memory until ctx ends. watchSpace tells the other servers what the guard demands.
 func (mv *Mover) watchMemory(ctx context.Context) {
-	var last map[*hosted.Service][]memory.Store
+	var last estimates
 	mv.Process.Memory.Run(ctx, memory.Server{
 		Name: mv.Process.Name, Events: mv.Process.Events, Changed: mv.memoryChanged.Send,
 		Upgraded: func() bool {
 			v := mv.Realm.View()
 			return v != nil && v.Level >= catalog.LevelMemoryGuard
 		},
-		Survey: func(ctx context.Context) (all []memory.Store) {
-			last = peers.Gather(slices.Values(mv.Services.All()), func(h *hosted.Service) ([]memory.Store, error) {
-				return survey(ctx, h, last[h]), nil
-			})
-			for _, stores := range last {
-				all = append(all, stores...)
-			}
-			return all
-		},
+		Survey: func(ctx context.Context) []memory.Store { return last.renew(ctx, mv.Services.All()) },
 	})
+}
+
+// estimates has the stores of each service, as the last survey found them. No survey follows the end of a shortage.
+// So the key is the number of the copy: a pointer would keep the whole state of a service that has ended since.
+type estimates map[uint64][]memory.Store
+
+// renew surveys the services, and returns all their stores.
+func (e *estimates) renew(ctx context.Context, services []*hosted.Service) (all []memory.Store) {
+	found := peers.Gather(slices.Values(services), func(h *hosted.Service) ([]memory.Store, error) {
+		return survey(ctx, h, (*e)[h.Copy]), nil
+	})
+	*e = estimates{}
+	for h, stores := range found {
+		(*e)[h.Copy] = stores
+		all = append(all, stores...)
+	}
+	return all
 }
 
 // survey estimates the stores of a service. It returns their last estimates if the group is busy.
