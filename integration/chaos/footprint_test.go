@@ -12,6 +12,7 @@ import (
 	"runtime"
 	"runtime/pprof"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -39,6 +40,20 @@ const (
 // The second line has the open pages of each store's index, and the recent logins.
 var inCaches = regexp.MustCompile(`pebble|raftlog|zstd|server/history|messaging\.\(\*(keyReader|cutter)\)|` +
 	`store\.\(\*index\)\.batches|access\.\(\*recent\[`)
+
+// isCached reports whether the memory that a stack has allocated belongs to a cache. The innermost function comes first, and decides.
+// A log calls LoadPage for each page of a machine's state. That state is no cache, just as when commands have built it.
+func isCached(stack []string) bool {
+	for _, function := range stack {
+		if strings.HasSuffix(function, ".LoadPage") {
+			return false
+		}
+		if inCaches.MatchString(function) {
+			return true
+		}
+	}
+	return false
+}
 
 // footprint is what a process holds.
 type footprint struct {
@@ -114,13 +129,16 @@ func liveHeap() (outside, cached int64) {
 		n, whole = runtime.MemProfile(records, false)
 	}
 	for _, record := range records[:n] {
-		sum, frames := &outside, runtime.CallersFrames(record.Stack())
+		var stack []string
+		frames := runtime.CallersFrames(record.Stack())
 		for more := true; more; {
 			var frame runtime.Frame
 			frame, more = frames.Next()
-			if inCaches.MatchString(frame.Function) {
-				sum = &cached
-			}
+			stack = append(stack, frame.Function)
+		}
+		sum := &outside
+		if isCached(stack) {
+			sum = &cached
 		}
 		*sum += max(record.InUseBytes(), record.InUseObjects()*int64(runtime.MemProfileRate))
 	}
@@ -204,6 +222,23 @@ func TestChecksOfFootprints(t *testing.T) {
 	for _, leaky := range []footprint{{Goroutines: 100}, {Files: 50}, {Folders: 42}, {Heap: 32 << 20}, {Cached: 1 << 30}} {
 		if !leaky.exceeds(footprint{}) || leaky.exceeds(leaky) {
 			t.Errorf("%v must be a leak, unless a new process has as much", leaky)
+		}
+	}
+}
+
+func TestLoadedStateIsNoCache(t *testing.T) {
+	reading := []string{"store.(*Machine).LoadPage", "cluster.(*Replica).load.func1", "cluster/raftlog.(*Log).Pages"}
+	for _, c := range []struct {
+		stack  []string
+		cached bool
+	}{
+		{[]string{"store.(*session).record", "store.(*Machine).Apply"}, false},
+		{append([]string{"store.(*session).decode"}, reading...), false},
+		{append([]string{"store.(*index).batches"}, reading...), true},
+		{[]string{"bytes.Clone", "cluster/raftlog.(*Log).Append"}, true},
+	} {
+		if isCached(c.stack) != c.cached {
+			t.Errorf("isCached(%v) must be %t", c.stack, c.cached)
 		}
 	}
 }
