@@ -17,6 +17,7 @@ import (
 	"github.com/perdure/perdure/client/health"
 	"github.com/perdure/perdure/cluster/raftlog"
 	"github.com/perdure/perdure/internal/testnet"
+	"github.com/perdure/perdure/realm"
 	"github.com/perdure/perdure/realm/catalog"
 )
 
@@ -529,6 +530,50 @@ func oneClusterCases() subtests {
 			r.want("w", "a", "c")
 			r.start("e2")
 			r.nodes["e2"].warns("main.main-e2.before-epoch-1")
+		},
+		"a change of the durability leaves the file of a missing service alone": func(t *testing.T) {
+			r := sitesWith(t, 2, 1, "standby: async")
+			r.stop("w1")
+			r.post("e", "flights", "lost")
+			r.stop("e2")
+			r.start("w1")
+			must(r.nodes["w1"].promoteMain(false))
+			r.start("e2")
+			e2 := r.nodes["e2"]
+			e2.warns("main.main-e2.before-epoch-1")
+			r.publish("w", "c", "e2")
+			files := filepath.Join(e2.config.Data, "state", "*.set-aside")
+			before := must(filepath.Glob(files))
+			content := must(os.ReadFile(before[0]))
+
+			id := e2.realm.View().Cluster("main").ID
+			engine, saved := filepath.Join(e2.config.Data, "sync"), t.TempDir()
+			r.stop("e2")
+			if err := os.CopyFS(saved, os.DirFS(engine)); err != nil {
+				t.Fatal(err)
+			}
+			r.nodes["e1"].define(replace(t, r.document, "standby: async", "standby: async, durability: async"))
+			settle := func(body string) {
+				r.start("e2")
+				e2 = r.nodes["e2"]
+				e2.until("it has only a copy of the class async", func() bool {
+					return len(e2.engines.Of(realm.Async, id)) == 1 && len(e2.engines.Of(realm.Sync, id)) == 0
+				})
+				r.publish("w", body, "e2")
+				r.stop("e2")
+			}
+			settle("d")
+			// The earlier copy is still there, as if the server had ended just before deleting it.
+			if err := errors.Join(os.RemoveAll(engine), os.CopyFS(engine, os.DirFS(saved))); err != nil {
+				t.Fatal(err)
+			}
+			settle("e")
+			if after := must(filepath.Glob(files)); !slices.Equal(after, before) {
+				t.Errorf("the files %q are set aside, want only %q", after, before)
+			}
+			if !slices.Equal(must(os.ReadFile(before[0])), content) {
+				t.Errorf("%s is replaced, and had the only copy of a message", before[0])
+			}
 		},
 		"an ended standby has asked for a new replica": func(t *testing.T) {
 			r := sitesWith(t, 2, 1, "standby: sync")

@@ -6,6 +6,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"time"
 
 	"github.com/perdure/perdure/realm/catalog"
 	"github.com/perdure/perdure/store"
@@ -105,7 +106,8 @@ func (s *States) keepPassedOver(c *catalog.ClusterView, service string) error {
 	if !own {
 		return nil
 	}
-	err := os.Rename(path, filepath.Join(s.options.Dir, FileSetAside(c.Name, service, c.Epoch)))
+	aside := s.Unused(FileSetAside(c.Name, service, c.Epoch), uint64(time.Now().UnixMicro()))
+	err := os.Rename(path, filepath.Join(s.options.Dir, aside))
 	if err != nil {
 		return s.dir.failed("set "+filepath.Base(path)+" aside", err)
 	}

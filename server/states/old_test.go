@@ -3,6 +3,7 @@ package states
 import (
 	"context"
 	"log/slog"
+	"math"
 	"os"
 	"path/filepath"
 	"strings"
@@ -25,6 +26,29 @@ func TestNamesOfEpochFiles(t *testing.T) {
 		}
 		if !isOld(saved+loadedSuffix) || !isOld(aside) || isOld(saved) {
 			t.Errorf("%s and %s: which of them are old?", saved, aside)
+		}
+	}
+}
+
+// A second state of a service gets another name, which says the same about it.
+func TestNoStateReplacesOneThatIsSetAside(t *testing.T) {
+	t.Parallel()
+	s := newStates(t.TempDir())
+	for _, name := range []string{"main", strings.Repeat("long", 16)} {
+		for _, first := range []string{FileSetAside(name, name, 7), FileOfLosslessEpoch(name, name, 7), FileOfAstray(name, name, 7)} {
+			if got := s.Unused(first, math.MaxUint64); got != first {
+				t.Errorf("the first state is %s, want %s", got, first)
+			}
+			if err := os.WriteFile(filepath.Join(s.options.Dir, first), nil, 0o600); err != nil {
+				t.Fatal(err)
+			}
+			second := s.Unused(first, math.MaxUint64)
+			if second == first || checkName(second) != nil || !isOld(second) {
+				t.Errorf("%s follows %s", second, first)
+			}
+			if IsOfMissing(second) != IsOfMissing(first) || IsLossless(second) != IsLossless(first) {
+				t.Errorf("%s is of another kind than %s", second, first)
+			}
 		}
 	}
 }

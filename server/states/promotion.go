@@ -39,10 +39,7 @@ func (s *States) MarkLossless(file string) error {
 	if at == nil || checkName(file) != nil {
 		return fmt.Errorf("%.100q is not a state with lost messages", file)
 	}
-	marked := file[:at[0]] + losslessMark + file[at[0]+1:]
-	if over := len(marked) - longestName; over > 0 {
-		marked = "_" + marked[over+1:]
-	}
+	marked := withMark(file, at[0], losslessMark)
 	root, err := s.dir.open()
 	if err != nil {
 		return err

@@ -5,8 +5,10 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"hash/crc32"
 	"io/fs"
 	"os"
+	"path/filepath"
 	"regexp"
 	"strconv"
 	"strings"
@@ -61,6 +63,28 @@ func IsOfMissing(file string) bool { return missingFile.MatchString(file) }
 // FileOfAstray is FileSetAside for a service that has given used ids to other messages. Its ids do not tell what the cluster has lost.
 func FileOfAstray(cluster, service string, epoch uint16) string {
 	return fileAside(cluster, service, fmt.Sprintf(".astray-%d", epoch))
+}
+
+// epochFile matches the names of FileSetAside, FileOfLosslessEpoch and FileOfAstray.
+var epochFile = regexp.MustCompile(`\.(?:before-epoch|astray)-[0-9]+\.state\.set-aside$`)
+
+// Unused returns such a name if no file has it, and otherwise adds a checksum of id. A service may leave several states behind
+// when one epoch begins, and each may have the only copy of a message. So none of them replaces another.
+func (s *States) Unused(file string, id uint64) string {
+	_, err := os.Lstat(filepath.Join(s.options.Dir, file))
+	if errors.Is(err, fs.ErrNotExist) {
+		return file
+	}
+	return withMark(file, epochFile.FindStringIndex(file)[0], fmt.Sprintf(".%08x.", crc32.ChecksumIEEE(fmt.Append(nil, id))))
+}
+
+// withMark replaces the dot at a position of a name by a mark. A name that gets too long loses its beginning.
+func withMark(file string, dot int, mark string) string {
+	marked := file[:dot] + mark + file[dot+1:]
+	if over := len(marked) - longestName; over > 0 {
+		return "_" + marked[over+1:]
+	}
+	return marked
 }
 
 func fileAside(cluster, service, which string) string {

@@ -383,11 +383,27 @@ func (rp *Repairer) outdated(d realm.Durability, c *catalog.ClusterView) []uint6
 	})
 }
 
-// discard deletes a copy from an earlier epoch. If the service was missing when the present
-// epoch began, or had gone astray, the copy may have messages that the cluster has lost, so its state is saved
-// first. The same holds if the realm has lost the copy's revision.
+// leftBehind reports whether the present epoch began without a copy of a service, or the copy has gone astray.
+// A copy that the present group has filled is not such a copy. A change of the durability replaces it, and loses nothing.
+func (rp *Repairer) leftBehind(c *catalog.ClusterView, h *hosted.Service, copyID uint64) (bool, error) {
+	if _, last, _ := rp.Engines.Position(h.Durability, copyID); last == 0 {
+		return false, nil
+	}
+	log, err := rp.Engines.Log(h.Durability, copyID)
+	if err != nil {
+		return false, err
+	}
+	return log.Astray() || h.Late && !cluster.AssignedIn(log.Copy().ReplicaID, c.Epoch), nil
+}
+
+// discard deletes a copy that no service has any more. A copy that was left behind may have messages that the cluster has lost,
+// so its state is saved first. The same holds if the realm has lost the copy's revision.
 func (rp *Repairer) discard(ctx context.Context, v *catalog.View, c *catalog.ClusterView, h *hosted.Service, copyID uint64) error {
-	if _, last, _ := rp.Engines.Position(h.Durability, copyID); last > 0 && (h.Late || rp.Engines.Astray(h.Durability, copyID)) {
+	behind, err := rp.leftBehind(c, h, copyID)
+	if err != nil {
+		return err
+	}
+	if behind {
 		log, err := rp.Engines.Log(h.Durability, copyID)
 		if err != nil {
 			return err
@@ -398,7 +414,7 @@ func (rp *Repairer) discard(ctx context.Context, v *catalog.View, c *catalog.Clu
 		}
 		old := *h
 		old.Copy, old.Replica = copyID, log.Copy().ReplicaID
-		file := rp.fileOfMissing(c, h.Name, copyID, log)
+		file := rp.States.Unused(rp.fileOfMissing(c, h.Name, copyID, log), old.Replica)
 		if err := rp.alone(ctx, c, &old, func(h *hosted.Service) error {
 			_, err := rp.States.SaveLast(ctx, rp.Transfer.StateTarget(c, h), file)
 			return err
