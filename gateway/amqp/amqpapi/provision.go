@@ -90,9 +90,6 @@ func (c *call) edit(edit func(*realm.Realm) error) error {
 			return err
 		}
 		_, err = c.apply(edited, client.IfRevision(now.Revision), client.NoWait()) // a cluster without a leader must not delay a revocation
-		if err == nil {
-			_ = c.currentRealm() // otherwise this server learns of the change a moment later
-		}
 		if !errors.Is(err, client.ErrRevisionConflict) {
 			return err
 		}
@@ -105,6 +102,9 @@ func (c *call) apply(document []byte, options ...client.ApplyOption) (*client.Pl
 	plan, err := c.own.Admin().ApplyRealm(ctx, document, author, options...)
 	if e, ok := errors.AsType[*client.Error](err); ok && len(e.Problems) > 0 {
 		return nil, refusef(http.StatusConflict, "nothing was changed: %s: %s", e.Problems[0].Path, e.Problems[0].Message)
+	}
+	if err == nil {
+		_ = c.currentRealm() // otherwise this server learns of the change a moment later
 	}
 	return plan, httpjson.Doubtful(err)
 }

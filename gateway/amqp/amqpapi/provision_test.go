@@ -208,6 +208,19 @@ func TestAVirtualHostWithMessagesStays(t *testing.T) {
 }
 
 // Each round begins its publish a little later in the deletion.
+// A server that does not lead the realm hears of a change only after the leader has answered.
+func TestEachServerShowsItsOwnDeletionAtOnce(t *testing.T) {
+	onProvisioned(t, 3, func(_ *testing.T, all []tool) {
+		for range 10 {
+			for _, n := range all {
+				n.expect("PUT /vhosts/new", "", 201)
+				n.expect("DELETE /vhosts/new", "", 204)
+				n.expect("GET /vhosts/new", "", 404)
+			}
+		}
+	})
+}
+
 func TestADeletionLosesNoMessageThatIsConfirmedMeanwhile(t *testing.T) {
 	onProvisioned(t, 1, func(t *testing.T, tools []tool) {
 		n, outcomes := tools[0], map[int]int{}
