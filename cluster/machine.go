@@ -83,7 +83,7 @@ type Previewing interface {
 }
 
 // NewestLevel is the highest level that a machine of this version can have.
-const NewestLevel = 4
+const NewestLevel = 5
 
 // Dated is implemented by machines that can load a state with a time of its own.
 type Dated interface {

@@ -11,7 +11,7 @@ import (
 type Level uint32
 
 // The levels, named for the changes that need them. Release 0.2.0 and those before it know only level 0.
-// Release 0.3.0 has level 1, 0.4.0 has level 2, and 0.5.0 has level 3, so these levels are frozen.
+// Release 0.3.0 has level 1, 0.4.0 has level 2, 0.5.0 has level 3, and 0.6.0 has level 4, so these levels are frozen.
 const (
 	// LevelSeal adds the command Seal.
 	LevelSeal Level = 1
@@ -25,7 +25,7 @@ const (
 	LevelNewKeys Level = 1
 
 	// NewestLevel is the highest level that this version knows.
-	NewestLevel Level = 4
+	NewestLevel Level = 5
 )
 
 // raiseLen is the length of a Raise.

@@ -9,4 +9,4 @@ images:
   # Build deploy/container/Containerfile, push the image, and name it here.
   - name: perdure
     newName: registry.example.com/perdure
-    newTag: 0.6.0
+    newTag: 0.7.0

@@ -51,7 +51,7 @@ spec:
             matchLabels: {app.kubernetes.io/name: perdure}
       containers:
         - name: perdure
-          image: perdure:0.6.0
+          image: perdure:0.7.0
           imagePullPolicy: IfNotPresent
           args: [server]
           env:

@@ -8,7 +8,7 @@ import (
 )
 
 // Next is the version that this source will have when it is released.
-const Next = "0.6.0-dev"
+const Next = "0.7.0-dev"
 
 const modulePath = "github.com/perdure/perdure"
 

@@ -15,7 +15,8 @@ import (
 type Level uint32
 
 // The levels, by what needs them. Release 0.2.0 and those before it know only level 0.
-// Release 0.3.0 has level 1, 0.4.0 has level 2, and 0.5.0 has level 3, so these levels are frozen. From level 2 on, the stamps of entries may fall.
+// Release 0.3.0 has level 1, 0.4.0 has level 2, 0.5.0 has level 3, and 0.6.0 has level 4, so these levels are frozen.
+// From level 2 on, the stamps of entries may fall.
 const (
 	// LevelRemoveServer adds the command that forgets a server.
 	LevelRemoveServer Level = 1
@@ -64,7 +65,7 @@ const (
 	LevelPatterns Level = 4
 
 	// NewestLevel is the highest level that this version knows.
-	NewestLevel Level = 4
+	NewestLevel Level = 5
 )
 
 // keyLevels has those of realm.LaterKeys that a definition may use only from a level on, each with words for errors.

@@ -8,7 +8,7 @@ import (
 )
 
 // newestLevel is store.NewestLevel.
-const newestLevel = 4
+const newestLevel = 5
 
 // levelIn returns the level in a manifest that may not decode as a whole. It returns 0 if it finds none.
 func levelIn(manifest []byte) uint32 {

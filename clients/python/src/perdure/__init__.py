@@ -11,7 +11,7 @@ from ._message import Field, Message, Received
 from ._publish import Published
 from ._rules import Rules
 
-__version__ = "0.6.0.dev0"
+__version__ = "0.7.0.dev0"
 
 __all__ = [
     "Action",

@@ -86,6 +86,7 @@ var features = []Feature{
 	FeatureLevel(2),
 	FeatureLevel(3),
 	FeatureLevel(4),
+	FeatureLevel(5),
 }
 
 // AskTimeout bounds the wait for a server's answer about its features.

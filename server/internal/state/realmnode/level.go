@@ -27,6 +27,7 @@ var levelBrings = [...]string{
 	"256 priorities, RabbitMQ's defaults for new virtual hosts, and corrections of length limits and of full stores",
 	"independent maps, compression, permissions by name, loads that keep the lineage, " +
 		"and no marks of redelivery for messages that arrive while their durable has no subscriber",
+	"safe defaults: a limit refuses instead of deleting, a retention keeps its time, failed messages are kept, and each map is independent",
 }
 
 // This fails to compile if a level has no text.
