@@ -12572,9 +12572,10 @@ type ChangeDurableRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Endpoint      string                 `protobuf:"bytes,1,opt,name=endpoint,proto3" json:"endpoint,omitempty"`
 	Durable       string                 `protobuf:"bytes,2,opt,name=durable,proto3" json:"durable,omitempty"`
-	Matcher       string                 `protobuf:"bytes,3,opt,name=matcher,proto3" json:"matcher,omitempty"`    // for later messages; "": it stays; "{}": every message
-	Rules         string                 `protobuf:"bytes,4,opt,name=rules,proto3" json:"rules,omitempty"`        // as in SubscribeOpen, in place of all its own rules; "": they stay; "{}": none
-	Policies      uint64                 `protobuf:"varint,5,opt,name=policies,proto3" json:"policies,omitempty"` // for AMQP doors: CONFLICT unless the key v/policies of the topology has this revision; 0: no condition
+	Matcher       string                 `protobuf:"bytes,3,opt,name=matcher,proto3" json:"matcher,omitempty"`                             // for later messages; "": it stays; "{}": every message
+	Rules         string                 `protobuf:"bytes,4,opt,name=rules,proto3" json:"rules,omitempty"`                                 // as in SubscribeOpen, in place of all its own rules; "": they stay; "{}": none
+	Policies      uint64                 `protobuf:"varint,5,opt,name=policies,proto3" json:"policies,omitempty"`                          // for AMQP doors: CONFLICT unless the key v/policies of the topology has this revision; 0: no condition
+	AllowDelete   bool                   `protobuf:"varint,6,opt,name=allow_delete,json=allowDelete,proto3" json:"allow_delete,omitempty"` // without it, a change that deletes messages fails with WOULD_DELETE
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -12642,6 +12643,13 @@ func (x *ChangeDurableRequest) GetPolicies() uint64 {
 		return x.Policies
 	}
 	return 0
+}
+
+func (x *ChangeDurableRequest) GetAllowDelete() bool {
+	if x != nil {
+		return x.AllowDelete
+	}
+	return false
 }
 
 type ChangeDurableResponse struct {
@@ -20839,13 +20847,14 @@ const file_api_perdure_v1_perdure_proto_rawDesc = "" +
 	"\rfirst_expires\x18M \x01(\bR\ffirstExpires\x1a:\n" +
 	"\fDroppedEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\x04R\x05value:\x028\x01\"\x98\x01\n" +
+	"\x05value\x18\x02 \x01(\x04R\x05value:\x028\x01\"\xbb\x01\n" +
 	"\x14ChangeDurableRequest\x12\x1a\n" +
 	"\bendpoint\x18\x01 \x01(\tR\bendpoint\x12\x18\n" +
 	"\adurable\x18\x02 \x01(\tR\adurable\x12\x18\n" +
 	"\amatcher\x18\x03 \x01(\tR\amatcher\x12\x14\n" +
 	"\x05rules\x18\x04 \x01(\tR\x05rules\x12\x1a\n" +
-	"\bpolicies\x18\x05 \x01(\x04R\bpolicies\"f\n" +
+	"\bpolicies\x18\x05 \x01(\x04R\bpolicies\x12!\n" +
+	"\fallow_delete\x18\x06 \x01(\bR\vallowDelete\"f\n" +
 	"\x15ChangeDurableResponse\x121\n" +
 	"\adurable\x18\x01 \x01(\v2\x17.perdure.v1.DurableInfoR\adurable\x12\x1a\n" +
 	"\bwarnings\x18\x02 \x03(\tR\bwarnings\"\xe2\x02\n" +

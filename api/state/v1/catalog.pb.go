@@ -1406,7 +1406,7 @@ type CatalogDefinedLink struct {
 	To            []string               `protobuf:"bytes,3,rep,name=to,proto3" json:"to,omitempty"`
 	Matcher       string                 `protobuf:"bytes,4,opt,name=matcher,proto3" json:"matcher,omitempty"` // canonical; "": every message
 	Relay         bool                   `protobuf:"varint,5,opt,name=relay,proto3" json:"relay,omitempty"`
-	Limits        *CatalogRules          `protobuf:"bytes,6,opt,name=limits,proto3" json:"limits,omitempty"` // only message_ttl, message_limit, byte_limit and discard_newest
+	Limits        *CatalogRules          `protobuf:"bytes,6,opt,name=limits,proto3" json:"limits,omitempty"` // only message_ttl, message_limit, byte_limit, discard_newest and, from level 5 on, discard_refuse
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3191,6 +3191,7 @@ type CatalogRetention struct {
 	Time          int64                  `protobuf:"varint,1,opt,name=time,proto3" json:"time,omitempty"` // ns; 0: no limit, also below
 	Bytes         int64                  `protobuf:"varint,2,opt,name=bytes,proto3" json:"bytes,omitempty"`
 	Messages      int64                  `protobuf:"varint,3,opt,name=messages,proto3" json:"messages,omitempty"`
+	Refuse        bool                   `protobuf:"varint,4,opt,name=refuse,proto3" json:"refuse,omitempty"` // needs level 5
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3244,6 +3245,13 @@ func (x *CatalogRetention) GetMessages() int64 {
 		return x.Messages
 	}
 	return 0
+}
+
+func (x *CatalogRetention) GetRefuse() bool {
+	if x != nil {
+		return x.Refuse
+	}
+	return false
 }
 
 type CatalogDefinedEndpoint struct {
@@ -5702,11 +5710,12 @@ const file_api_state_v1_catalog_proto_rawDesc = "" +
 	"\x13dead_letter_expired\x18\x12 \x01(\bR\x11deadLetterExpired\x122\n" +
 	"\x15dead_letter_discarded\x18\x13 \x01(\bR\x13deadLetterDiscarded\x12\x1d\n" +
 	"\n" +
-	"spare_held\x18\x14 \x01(\bR\tspareHeld\"X\n" +
+	"spare_held\x18\x14 \x01(\bR\tspareHeld\"p\n" +
 	"\x10CatalogRetention\x12\x12\n" +
 	"\x04time\x18\x01 \x01(\x03R\x04time\x12\x14\n" +
 	"\x05bytes\x18\x02 \x01(\x03R\x05bytes\x12\x1a\n" +
-	"\bmessages\x18\x03 \x01(\x03R\bmessages\"\xab\x02\n" +
+	"\bmessages\x18\x03 \x01(\x03R\bmessages\x12\x16\n" +
+	"\x06refuse\x18\x04 \x01(\bR\x06refuse\"\xab\x02\n" +
 	"\x16CatalogDefinedEndpoint\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x14\n" +
 	"\x05store\x18\x02 \x01(\tR\x05store\x12\x1c\n" +

@@ -1515,6 +1515,7 @@ type StoreRules struct {
 	Links           []*Link                `protobuf:"bytes,5,rep,name=links,proto3" json:"links,omitempty"`                                             // that leave the store; they count from level 1 on
 	RefuseUnwanted  bool                   `protobuf:"varint,6,opt,name=refuse_unwanted,json=refuseUnwanted,proto3" json:"refuse_unwanted,omitempty"`    // has an effect from level 2 on; see store/unwanted.go
 	IndependentMaps bool                   `protobuf:"varint,7,opt,name=independent_maps,json=independentMaps,proto3" json:"independent_maps,omitempty"` // needs level 4; see store/independent.go
+	DeadLetter      uint64                 `protobuf:"varint,8,opt,name=dead_letter,json=deadLetter,proto3" json:"dead_letter,omitempty"`                // needs level 5: the store that keeps failed messages if a durable names none; see store/letters.go
 	unknownFields   protoimpl.UnknownFields
 	sizeCache       protoimpl.SizeCache
 }
@@ -1598,6 +1599,13 @@ func (x *StoreRules) GetIndependentMaps() bool {
 	return false
 }
 
+func (x *StoreRules) GetDeadLetter() uint64 {
+	if x != nil {
+		return x.DeadLetter
+	}
+	return 0
+}
+
 // Rules say what becomes of the messages of a durable. Times are in nanoseconds, and 0 is none.
 type Rules struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -1609,7 +1617,7 @@ type Rules struct {
 	ByteLimit     uint64                 `protobuf:"varint,6,opt,name=byte_limit,json=byteLimit,proto3" json:"byte_limit,omitempty"`
 	DiscardNewest bool                   `protobuf:"varint,7,opt,name=discard_newest,json=discardNewest,proto3" json:"discard_newest,omitempty"`
 	MaxDeliveries uint32                 `protobuf:"varint,8,opt,name=max_deliveries,json=maxDeliveries,proto3" json:"max_deliveries,omitempty"` // that failed
-	DeadLetter    uint64                 `protobuf:"varint,9,opt,name=dead_letter,json=deadLetter,proto3" json:"dead_letter,omitempty"`          // a store; 0: failed messages are deleted
+	DeadLetter    uint64                 `protobuf:"varint,9,opt,name=dead_letter,json=deadLetter,proto3" json:"dead_letter,omitempty"`          // a store; 0: that of StoreRules, or else failed messages are deleted
 	Backoff       []int64                `protobuf:"varint,10,rep,packed,name=backoff,proto3" json:"backoff,omitempty"`                          // before the second, third and later deliveries
 	AckTimeout    int64                  `protobuf:"varint,11,opt,name=ack_timeout,json=ackTimeout,proto3" json:"ack_timeout,omitempty"`
 	Key           string                 `protobuf:"bytes,12,opt,name=key,proto3" json:"key,omitempty"` // the field that is the key; "": the message's Key
@@ -1624,6 +1632,7 @@ type Rules struct {
 	DeadLetterDiscarded bool     `protobuf:"varint,20,opt,name=dead_letter_discarded,json=deadLetterDiscarded,proto3" json:"dead_letter_discarded,omitempty"` // those beyond a limit do
 	SpareHeld           bool     `protobuf:"varint,21,opt,name=spare_held,json=spareHeld,proto3" json:"spare_held,omitempty"`                                 // times to live, limits and purges delete no message that a subscriber holds
 	DeadLetterStores    []uint64 `protobuf:"varint,22,rep,packed,name=dead_letter_stores,json=deadLetterStores,proto3" json:"dead_letter_stores,omitempty"`   // of a template: those that OwnRules may name, ascending
+	DiscardFailed       bool     `protobuf:"varint,23,opt,name=discard_failed,json=discardFailed,proto3" json:"discard_failed,omitempty"`                     // only beside StoreRules.dead_letter: failed messages are deleted all the same
 	unknownFields       protoimpl.UnknownFields
 	sizeCache           protoimpl.SizeCache
 }
@@ -1812,6 +1821,13 @@ func (x *Rules) GetDeadLetterStores() []uint64 {
 	return nil
 }
 
+func (x *Rules) GetDiscardFailed() bool {
+	if x != nil {
+		return x.DiscardFailed
+	}
+	return false
+}
+
 // OwnRules are the rules that a program has given to one dynamic durable. They lie over those of its template.
 type OwnRules struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -1819,8 +1835,11 @@ type OwnRules struct {
 	DeadLetter    string                 `protobuf:"bytes,2,opt,name=dead_letter,json=deadLetter,proto3" json:"dead_letter,omitempty"`           // the name of a store
 	DiscardFailed bool                   `protobuf:"varint,3,opt,name=discard_failed,json=discardFailed,proto3" json:"discard_failed,omitempty"` // in place of the template's dead_letter
 	MayDiscard    bool                   `protobuf:"varint,4,opt,name=may_discard,json=mayDiscard,proto3" json:"may_discard,omitempty"`          // the template had discard_failed when the program gave these rules
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	// The fields from here on need level 5.
+	DiscardOldest  bool `protobuf:"varint,5,opt,name=discard_oldest,json=discardOldest,proto3" json:"discard_oldest,omitempty"`    // the program has named it, so it holds in place of the template's discard
+	DiscardAssumed bool `protobuf:"varint,6,opt,name=discard_assumed,json=discardAssumed,proto3" json:"discard_assumed,omitempty"` // the program has named no discard, and the leader has set discard_refuse
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
 }
 
 func (x *OwnRules) Reset() {
@@ -1877,6 +1896,20 @@ func (x *OwnRules) GetDiscardFailed() bool {
 func (x *OwnRules) GetMayDiscard() bool {
 	if x != nil {
 		return x.MayDiscard
+	}
+	return false
+}
+
+func (x *OwnRules) GetDiscardOldest() bool {
+	if x != nil {
+		return x.DiscardOldest
+	}
+	return false
+}
+
+func (x *OwnRules) GetDiscardAssumed() bool {
+	if x != nil {
+		return x.DiscardAssumed
 	}
 	return false
 }
@@ -3777,7 +3810,7 @@ type Link struct {
 	To            string                 `protobuf:"bytes,2,opt,name=to,proto3" json:"to,omitempty"`           // the name of the destination store
 	Matcher       string                 `protobuf:"bytes,3,opt,name=matcher,proto3" json:"matcher,omitempty"` // "": every message
 	Relay         bool                   `protobuf:"varint,4,opt,name=relay,proto3" json:"relay,omitempty"`    // also messages that other links have brought, except from the destination
-	Limits        *Rules                 `protobuf:"bytes,5,opt,name=limits,proto3" json:"limits,omitempty"`   // of the backlog: only message_ttl, message_limit, byte_limit and discard_newest
+	Limits        *Rules                 `protobuf:"bytes,5,opt,name=limits,proto3" json:"limits,omitempty"`   // of the backlog: only message_ttl, message_limit, byte_limit, discard_newest and, from level 5 on, discard_refuse
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -4031,7 +4064,7 @@ const file_api_state_v1_state_proto_rawDesc = "" +
 	"\x06deploy\x18\x01 \x01(\v2\x18.perdure.state.v1.DeployR\x06deploy\x12\x14\n" +
 	"\x05rules\x18\x02 \x01(\fR\x05rules\"?\n" +
 	"\aRuleSet\x124\n" +
-	"\x06stores\x18\x01 \x03(\v2\x1c.perdure.state.v1.StoreRulesR\x06stores\"\xbb\x02\n" +
+	"\x06stores\x18\x01 \x03(\v2\x1c.perdure.state.v1.StoreRulesR\x06stores\"\xdc\x02\n" +
 	"\n" +
 	"StoreRules\x12\x14\n" +
 	"\x05store\x18\x01 \x01(\x04R\x05store\x12)\n" +
@@ -4040,7 +4073,9 @@ const file_api_state_v1_state_proto_rawDesc = "" +
 	"\ttemplates\x18\x04 \x03(\v2\x17.perdure.state.v1.RulesR\ttemplates\x12,\n" +
 	"\x05links\x18\x05 \x03(\v2\x16.perdure.state.v1.LinkR\x05links\x12'\n" +
 	"\x0frefuse_unwanted\x18\x06 \x01(\bR\x0erefuseUnwanted\x12)\n" +
-	"\x10independent_maps\x18\a \x01(\bR\x0findependentMaps\"\xec\x05\n" +
+	"\x10independent_maps\x18\a \x01(\bR\x0findependentMaps\x12\x1f\n" +
+	"\vdead_letter\x18\b \x01(\x04R\n" +
+	"deadLetter\"\x93\x06\n" +
 	"\x05Rules\x12\x18\n" +
 	"\adurable\x18\x01 \x01(\x04R\adurable\x12\x1a\n" +
 	"\btemplate\x18\x02 \x01(\tR\btemplate\x12\x1f\n" +
@@ -4073,14 +4108,17 @@ const file_api_state_v1_state_proto_rawDesc = "" +
 	"\x15dead_letter_discarded\x18\x14 \x01(\bR\x13deadLetterDiscarded\x12\x1d\n" +
 	"\n" +
 	"spare_held\x18\x15 \x01(\bR\tspareHeld\x12,\n" +
-	"\x12dead_letter_stores\x18\x16 \x03(\x04R\x10deadLetterStores\"\xa2\x01\n" +
+	"\x12dead_letter_stores\x18\x16 \x03(\x04R\x10deadLetterStores\x12%\n" +
+	"\x0ediscard_failed\x18\x17 \x01(\bR\rdiscardFailed\"\xf2\x01\n" +
 	"\bOwnRules\x12-\n" +
 	"\x05rules\x18\x01 \x01(\v2\x17.perdure.state.v1.RulesR\x05rules\x12\x1f\n" +
 	"\vdead_letter\x18\x02 \x01(\tR\n" +
 	"deadLetter\x12%\n" +
 	"\x0ediscard_failed\x18\x03 \x01(\bR\rdiscardFailed\x12\x1f\n" +
 	"\vmay_discard\x18\x04 \x01(\bR\n" +
-	"mayDiscard\"\xae\x01\n" +
+	"mayDiscard\x12%\n" +
+	"\x0ediscard_oldest\x18\x05 \x01(\bR\rdiscardOldest\x12'\n" +
+	"\x0fdiscard_assumed\x18\x06 \x01(\bR\x0ediscardAssumed\"\xae\x01\n" +
 	"\rChangeDurable\x12\x18\n" +
 	"\adurable\x18\x01 \x01(\x04R\adurable\x12\x1d\n" +
 	"\amatcher\x18\x02 \x01(\tH\x00R\amatcher\x88\x01\x01\x12\x15\n" +
