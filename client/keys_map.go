@@ -112,18 +112,12 @@ func (c *Client) Map(ctx context.Context, endpoint, durable string, opts ...MapO
 		return nil, during(err, "open map %q of %q", durable, endpoint)
 	}
 	m.opened = r.GetOpened()
-	if m.SharesWith() != "" {
-		c.cfg.log.Warn("two maps share their values; give their store the key maps: independent", "endpoint", endpoint, "map", durable, "other", m.SharesWith())
-	}
 	m.gets.m = m
 	m.seen.creates = !cfg.mustExist && r.GetLineage() != 0 // an earlier server would also create a deleted one
 	m.seen.existed.Store(m.opened)
 	m.seen.watched.Store(m.opened.GetLineage())
 	return m, nil
 }
-
-// SharesWith returns the name of another map that got the same values when this one was opened, or "". See [Client.Map].
-func (m *Map) SharesWith() string { return m.opened.GetSharesWith() }
 
 // recreates creates the map again if err says that it is missing, and a load or a fork may have lost it.
 // It reports whether the map exists now.

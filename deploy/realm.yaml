@@ -8,8 +8,8 @@ clusters:
         durables:
           - {name: d, type: standard}
         templates: # for the durables that programs create
-          - {name: standard, type: standard, own_rules: all, dead_letter_stores: [dead-letters]}
-          - {name: shared, type: shared, own_rules: all, dead_letter_stores: [dead-letters]}
+          - {name: standard, type: standard, own_rules: all, dead_letter: dead-letters}
+          - {name: shared, type: shared, own_rules: all, dead_letter: dead-letters}
       - name: dead-letters
 endpoints:
   - {name: default, store: default, default_durable: d, templates: [standard, shared, ftl.map.template]}

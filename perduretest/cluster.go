@@ -169,8 +169,8 @@ func defaultRealm(servers int) string {
         durables:
           - {name: default, type: standard}
         templates:
-          - {name: standard, type: standard, own_rules: all, dead_letter_stores: [dead-letters]}
-          - {name: shared, type: shared, own_rules: all, dead_letter_stores: [dead-letters]}
+          - {name: standard, type: standard, own_rules: all, dead_letter: dead-letters}
+          - {name: shared, type: shared, own_rules: all, dead_letter: dead-letters}
       - name: dead-letters
 endpoints:
   - {name: default, store: default, default_durable: default, templates: [standard, shared, ftl.map.template]}

@@ -146,10 +146,11 @@ func CheckServers(r *Realm, registered func(server string) bool) []Problem {
 // "sites" also stands for standby and standby_log. "refuse" is that value of discard. "queues" stands for the rules
 // that came with it, for own_rules and dead_letter_stores, and for the key template of a durable.
 // "patterns" stands for the four keys of a grant with patterns, for tags, and for the description of a virtual host.
+// "safe" stands for the key discard of a retention, and for discard: refuse of a link.
 var LaterKeys = []string{
 	"prefer", "security", "voter", "read_write", "rules", "durability", "audiences", "durables", "subjects", "operators", "links", "no-lead",
 	"service-durability", "sites", "unwanted", "queues", "refuse", "amqp", "many-priorities", "quorum_defaults", "maps", "compression",
-	"patterns",
+	"patterns", "safe",
 }
 
 // Uses returns where a definition has one of [LaterKeys].

@@ -13,6 +13,8 @@ type Addition struct {
 	Cluster string
 	// Definition has the keys of that store, without its name, as YAML or JSON. Empty: none.
 	Definition string
+	// SafeDefaults is that of a [Site], for the new store.
+	SafeDefaults bool
 }
 
 // newStore returns the store that the addition describes, and its text.
@@ -29,9 +31,10 @@ func (a *Addition) newStore() (Store, item, error) {
 		if i := slices.IndexFunc(n.entries, func(e entry) bool { return e.key == "name" }); i >= 0 {
 			c.errorAt(n.entries[i].at, "name", "is given separately; remove it here")
 		}
-		for _, e := range n.entries {
-			it = append(it, pair{key: e.key, node: e.value})
+		if a.SafeDefaults && c.errors == 0 {
+			s.makeSafe(n)
 		}
+		it = append(it, itemOf(n)...)
 	}
 	if c.errors > 0 {
 		problems := c.sorted()
@@ -39,6 +42,14 @@ func (a *Addition) newStore() (Store, item, error) {
 	}
 	s.Name = a.Store
 	return s, it, nil
+}
+
+// itemOf returns the keys of a mapping.
+func itemOf(n *node) (it item) {
+	for _, e := range n.entries {
+		it = append(it, pair{key: e.key, node: e.value})
+	}
+	return it
 }
 
 // Lacks reports whether the endpoint must be added. It returns an error if the realm has another one
@@ -122,8 +133,16 @@ func (r *Realm) with(list []*Addition) (want *Realm, groups []group, err error) 
 				return nil, nil, err
 			}
 			i := indexOf(want.Clusters, a.Cluster)
-			want.Clusters[i].Stores = append(want.Clusters[i].Stores, s)
+			cluster := &want.Clusters[i]
+			class := cluster.ownClass(&s)
+			beginsPart := !slices.ContainsFunc(cluster.Stores, func(other Store) bool { return cluster.ownClass(&other) == class })
+			cluster.Stores = append(cluster.Stores, s)
 			stores[i] = append(stores[i], it)
+			if a.SafeDefaults && beginsPart {
+				letters := placedChoice{Choice: Choice{Kind: FailedMessages, Store: cluster.builtinLetters(class)}, cluster: i, class: class}
+				letters.setSafe(want)
+				stores[i] = append(stores[i], itemOf(letters.builtinNode()))
+			}
 		}
 		want.Endpoints = append(want.Endpoints, a.Endpoint)
 		it := item{{key: "name", values: []string{a.Name}}, {key: "store", values: []string{a.Store}}, {key: "templates", values: a.Templates, list: true}}

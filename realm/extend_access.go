@@ -41,6 +41,7 @@ func EditAccess(file string, document []byte, edit func(*Realm) error) ([]byte, 
 // A site without core servers only checks data, as [ReadOffline] does, and adds nothing.
 func (s Site) ReadWithAdministrator(file string, data []byte, name string) (*Realm, []byte, error) {
 	s.getsWriter, s.offline = true, len(s.Core) == 0
+	s.SafeDefaults = s.SafeDefaults || s.offline
 	r, document, err := s.Read(file, data)
 	if err != nil {
 		return nil, nil, err

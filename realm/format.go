@@ -32,7 +32,7 @@ func Format(file string, data []byte) ([]byte, error) {
 	}
 	typed, _ := decodeText(data) // ReadOffline has decoded both
 	text, _ := decodeText(document)
-	if out, err := canonical(text, Site{}.collector(""), false); err == nil {
+	if out, err := canonicalAfter(text, Site{}.collector(""), func(*node) bool { return true }); err == nil {
 		again, stored, err := ReadOffline(file, out)
 		if err == nil && again.equal(r) && bytes.Equal(stored, out) && slices.Equal(commentsOf(string(typed)), commentsOf(string(out))) {
 			return out, nil
@@ -43,13 +43,8 @@ func Format(file string, data []byte) ([]byte, error) {
 
 var errUnusual = errors.New("its text has an unusual form; write the long forms")
 
-// canonical returns the canonical form of a valid document. With long, it writes the short forms out. The
-// caller checks the result, because a text can have any form.
-func canonical(text []byte, c *collector, long bool) ([]byte, error) {
-	return canonicalAfter(text, c, func(root *node) bool { return !long || expand(root, c) })
-}
-
-// canonicalAfter is canonical for any change of the tree. change reports whether it has succeeded.
+// canonicalAfter returns the canonical form of a valid document, after a change of its tree. change reports whether it has
+// succeeded. The caller checks the result, because a text can have any form.
 func canonicalAfter(text []byte, c *collector, change func(root *node) bool) (out []byte, err error) {
 	known, turn := knownKeys(), turnOf(text)
 	turn.Lock()

@@ -195,16 +195,17 @@ func (d decoder) voter(reads *bool) reader {
 	}
 }
 
-// discardForm shows Link.DiscardNewest.
-var discardForm = optional(decoder.discard, func(bool) string { return discardWords[1] })
+var discardWords = []string{"oldest", "newest", "refuse"}
 
-var discardWords = []string{"oldest", "newest", "refuse"} // a link cannot refuse
+// linkDiscardForm shows LinkRules.DiscardNewest and LinkRules.DiscardRefuse.
+var linkDiscardForm = required(decoder.linkDiscard, func(l LinkRules) string { return strings.TrimPrefix(discardWord(l.Limits()), discardWords[0]) }).
+	sinceIf("safe", func(l LinkRules) bool { return l.DiscardRefuse })
 
-func (d decoder) discard(newest *bool) reader {
+func (d decoder) linkDiscard(l *LinkRules) reader {
 	return func(n *node, path string) {
-		var which uint8
-		choice(d, &which, discardWords[:2])(n, path)
-		*newest = which == 2
+		var r Rules
+		d.ruleDiscard(&r)(n, path)
+		l.DiscardNewest, l.DiscardRefuse = r.DiscardNewest, r.DiscardRefuse
 	}
 }
 

@@ -95,17 +95,22 @@ var storeKeys = keyTable[Store]{
 	keyOf("maps", mapsForm.since("maps"), func(s *Store) *bool { return &s.IndependentMaps }),
 	keyOf("compression", compressionForm, func(s *Store) *message.Compression { return &s.Compression }),
 	keyOf("read_write", windowsForm, func(s *Store) *[]Window { return &s.ReadWrite }),
-	keyOf("retention", retentionForm.sinceIf("rules", Retention.Any), func(s *Store) *Retention { return &s.Retention }),
+	keyOf("retention", retentionForm.sinceIf("rules", Retention.Any).needs("safe", retentionDiscards), func(s *Store) *Retention { return &s.Retention }),
 	keyOf("durables", listOf(durableKeys, durableText).readWith(itemsOf(decoder.durable)), func(s *Store) *[]Durable { return &s.Durables }),
 	keyOf("templates", listOf(templateKeys, templateKeys.inBraces), func(s *Store) *[]Template { return &s.Templates }),
 }
 
 var retentionForm = required(retentionKeys.read, Retention.String).destroying("messages that it no longer covers and no durable wants", Retention.cuts)
 
+func retentionDiscards(u *usage, key string, r *Retention) bool {
+	return r.Refuse || r.Any() && u.source.has(join(u.path(key), "discard"))
+}
+
 var retentionKeys = keyTable[Retention]{
 	keyOf("time", optionalDuration, func(r *Retention) *time.Duration { return &r.Time }),
 	keyOf("bytes", optionalSize, func(r *Retention) *int64 { return &r.Bytes }),
 	keyOf("messages", optionalCount, func(r *Retention) *int64 { return &r.Messages }),
+	keyOf("discard", eitherForm("oldest", "refuse"), func(r *Retention) *bool { return &r.Refuse }),
 }
 
 var durableKeys = append(keyTable[Durable]{
@@ -173,7 +178,7 @@ var linkKeys = keyTable[Link]{
 	keyOf("message_ttl", optionalDuration, func(l *Link) *time.Duration { return &l.MessageTTL }),
 	keyOf("message_limit", optionalCount, func(l *Link) *int64 { return &l.MessageLimit }),
 	keyOf("byte_limit", optionalSize, func(l *Link) *int64 { return &l.ByteLimit }),
-	keyOf("discard", discardForm, func(l *Link) *bool { return &l.DiscardNewest }),
+	keyOf("discard", linkDiscardForm, func(l *Link) *LinkRules { return &l.LinkRules }),
 }
 
 var amqpKeys = keyTable[[]VirtualHost]{

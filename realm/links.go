@@ -37,6 +37,12 @@ type LinkRules struct {
 	MessageLimit  int64
 	ByteLimit     int64
 	DiscardNewest bool
+	DiscardRefuse bool // at a limit, the source refuses its publishers
+}
+
+// Limits returns the rules of the backlog.
+func (l LinkRules) Limits() Rules {
+	return Rules{MessageTTL: l.MessageTTL, MessageLimit: l.MessageLimit, ByteLimit: l.ByteLimit, DiscardNewest: l.DiscardNewest, DiscardRefuse: l.DiscardRefuse}
 }
 
 // Pair is a source and a destination. A realm has at most one link for them. So the two names identify a
@@ -142,13 +148,20 @@ type backlogLoss struct {
 
 // backlogLosses returns the losses of a link's pairs. next has the rules of all pairs that stay.
 func (l *Link) backlogLosses(next map[Pair]*LinkRules) (losses []backlogLoss) {
+	was := l.LinkRules
+	if was.DiscardRefuse { // its backlog may be beyond its limits
+		was.ByteLimit, was.MessageLimit = 0, 0
+	}
 	for p := range l.Pairs() {
 		switch n := next[p]; {
 		case n == nil:
 			losses = append(losses, backlogLoss{Pair: p, ends: true})
-		case lower(l.MessageTTL, n.MessageTTL) || lower(l.ByteLimit, n.ByteLimit):
+		case lower(l.MessageTTL, n.MessageTTL):
 			losses = append(losses, backlogLoss{Pair: p})
-		case lower(l.MessageLimit, n.MessageLimit):
+		case n.DiscardRefuse:
+		case lower(was.ByteLimit, n.ByteLimit):
+			losses = append(losses, backlogLoss{Pair: p})
+		case lower(was.MessageLimit, n.MessageLimit):
 			losses = append(losses, backlogLoss{Pair: p, keeps: n.MessageLimit})
 		}
 	}

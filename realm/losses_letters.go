@@ -6,11 +6,14 @@ import (
 	"slices"
 )
 
-// letterStores returns the stores to which durables of the cluster send their failed messages. Such a
+// LetterStores returns the stores to which durables of the cluster send their failed messages. Such a
 // store keeps them without any other durable.
-func (c *Cluster) letterStores() map[string]bool {
+func (c *Cluster) LetterStores() map[string]bool {
 	stores := map[string]bool{}
 	for _, s := range c.Stores {
+		if IsBuiltinLetters(s.Name) {
+			stores[s.Name] = true
+		}
 		for name := range s.LetterStores() {
 			stores[name] = true
 		}
@@ -18,7 +21,7 @@ func (c *Cluster) letterStores() map[string]bool {
 	return stores
 }
 
-// LetterStores yields the stores to which durables of s may send dead letters. It may yield a name several times.
+// LetterStores yields the stores that the durables of s name for their dead letters. It may yield a name several times.
 func (s *Store) LetterStores() iter.Seq[string] {
 	return func(yield func(string) bool) {
 		stops := func(name string) bool { return name != "" && !yield(name) }
@@ -38,7 +41,7 @@ func (s *Store) LetterStores() iter.Seq[string] {
 // letterLoss returns a function that reports whether a store that kept every dead letter keeps fewer of
 // them in the new definition of its cluster.
 func letterLoss(oldCluster, newCluster *Cluster) func(old, new *Store) bool {
-	took, takes := oldCluster.letterStores(), newCluster.letterStores()
+	took, takes := oldCluster.LetterStores(), newCluster.LetterStores()
 	return func(old, new *Store) bool {
 		if old == nil || new == nil || old.Retention.Any() || !took[old.Name] {
 			return false
@@ -47,11 +50,11 @@ func letterLoss(oldCluster, newCluster *Cluster) func(old, new *Store) bool {
 	}
 }
 
-// letterStores returns the names of the stores that take dead letters.
-func (r *Realm) letterStores() map[string]bool {
+// LetterStores returns the names of the stores that take dead letters.
+func (r *Realm) LetterStores() map[string]bool {
 	names := map[string]bool{}
 	for i := range r.Clusters {
-		maps.Copy(names, r.Clusters[i].letterStores())
+		maps.Copy(names, r.Clusters[i].LetterStores())
 	}
 	return names
 }

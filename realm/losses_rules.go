@@ -31,7 +31,7 @@ func (d *differ) newLimit(old, new int64, r *Rules) (string, bool) {
 	switch {
 	case !lower(old, new):
 		return "", false
-	case r.DiscardRefuse && !d.template.allows("discard"):
+	case r.DiscardRefuse && !d.template.Allows("discard"):
 		return "publishers wait until the durable is below it", false
 	}
 	return d.removes("pending messages beyond it", r, r.DeadLetterDiscarded)
@@ -39,7 +39,7 @@ func (d *differ) newLimit(old, new int64, r *Rules) (string, bool) {
 
 // newDiscard is an effect, because a durable that refuses may be beyond its limits.
 func newDiscard(d *differ, old, new *Rules) (string, bool) {
-	if !old.DiscardRefuse || !new.limited() && len(d.template.OwnRules) == 0 {
+	if !old.DiscardRefuse || !new.Limited() && len(d.template.OwnRules) == 0 {
 		return "", false
 	}
 	return d.removes("pending messages beyond the limits", new, new.DeadLetterDiscarded)
@@ -47,7 +47,7 @@ func newDiscard(d *differ, old, new *Rules) (string, bool) {
 
 // removes returns the effect of a change that takes messages from a durable. With letters, its rules make dead letters of them.
 func (d *differ) removes(which string, r *Rules, letters bool) (string, bool) {
-	if letters && !d.template.allows("discard_failed") {
+	if letters && !d.template.Allows("discard_failed") {
 		return "moves " + which + " to store " + r.DeadLetter, false
 	}
 	return "deletes " + which, true

@@ -13,11 +13,22 @@ import (
 // equal realms give equal bytes. Parse reads it back to an equal realm. It
 // fails if the realm is not valid, and does not change it.
 func Marshal(r *Realm) ([]byte, error) {
+	named := r.choices(true)
 	r = r.Clone()
 	if err := r.Validate(); err != nil {
 		return nil, fmt.Errorf("realm: not written, because it is not valid: %w", err)
 	}
-	return []byte(writtenRealmKeys.inLines(r.listed()) + "\n"), nil
+	text := []byte(writtenRealmKeys.inLines(r.listed()) + "\n")
+	if len(named) == 0 {
+		return text, nil
+	}
+	// A server would give these elements the safe value if the keys were missing.
+	return canonicalAfter(text, newCollector(source{}), func(root *node) bool {
+		for _, choice := range named {
+			choice.write(root, false)
+		}
+		return true
+	})
 }
 
 // Clone returns a copy that shares nothing that Validate changes.

@@ -39,6 +39,7 @@ func parse(data []byte, c *collector) (*Realm, error) {
 				return
 			}
 			realmKeys.read(decoder{c}, r)(root, "")
+			c.makeSafe(r)
 			checker{c}.addVirtualHosts(r, false)
 			r.fill()
 			if root.shape == mapping {

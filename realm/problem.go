@@ -72,6 +72,8 @@ type source struct {
 	// moved has the original paths of clusters and stores, if Split has moved them.
 	moved map[string]string
 	short bool // the document has short forms
+	// defaults says that the document leaves out keys that a server may write in; see defaults.go.
+	defaults bool
 }
 
 // of returns the position of path. If the document does not contain it, it returns the
@@ -114,6 +116,7 @@ type collector struct {
 	site      Site // for the short forms of a typed document
 	rewritten bool // the document is a result of rewrite
 	respelled []respelling
+	madeSafe  []placedChoice
 	root      *node // of the document
 	tokens    int   // that a typed document has
 

@@ -25,13 +25,13 @@ func Read(file string, data []byte) (*Realm, []byte, error) { return Site{}.Read
 // Read is like the function [Read], and also gives services to clusters that list none. The document to
 // store has no short forms.
 func (s Site) Read(file string, data []byte) (*Realm, []byte, error) {
-	return read(data, s.collector(file))
+	return read(data, s.withOpenChoices().collector(file))
 }
 
 // ReadOffline is [Read] for a document that a server will read again. It accepts a cluster without
 // services, and leaves it so. The document that it returns keeps its short forms.
 func ReadOffline(file string, data []byte) (*Realm, []byte, error) {
-	return Site{offline: true}.Read(file, data)
+	return Site{offline: true, SafeDefaults: true}.Read(file, data)
 }
 
 // collector returns a collector for a document that a user gives to the site.
@@ -47,9 +47,9 @@ func read(data []byte, c *collector) (*Realm, []byte, error) {
 		return nil, nil, err
 	}
 	switch {
-	case r.HasShortForms() && c.site.offline:
+	case r.source.short && c.site.offline:
 		return r, data, nil
-	case r.HasShortForms():
+	case r.source.short, len(c.madeSafe) > 0 && !c.site.offline:
 		document, err := c.rewrite(r, text)
 		if err != nil {
 			c.errorAt(position{1, 1}, "", "cannot be stored with its short forms written out: %v", err)
@@ -70,7 +70,7 @@ func read(data []byte, c *collector) (*Realm, []byte, error) {
 	}
 	for _, document := range documents {
 		asStored := newCollector(source{file: c.source.file})
-		asStored.site.getsWriter = c.site.getsWriter
+		asStored.site = c.site.later()
 		if stored, err := parse(document, asStored); err == nil && stored.equal(r) {
 			return r, document, nil
 		}
@@ -84,14 +84,30 @@ func read(data []byte, c *collector) (*Realm, []byte, error) {
 	return r, document, err
 }
 
+// later returns the site under which the document that s returns is read again. One that was read offline still lacks its defaults.
+func (s Site) later() Site {
+	return Site{getsWriter: s.getsWriter, offline: s.offline, SafeDefaults: s.offline && s.SafeDefaults}
+}
+
 // rewrite returns the document to store for r, which was read from text. It has the canonical form, with
 // the comments and without short forms.
 func (c *collector) rewrite(r *Realm, text []byte) ([]byte, error) {
-	long, err := canonical(text, c.site.collector(""), true)
+	tree := c.site.collector("")
+	long, err := canonicalAfter(text, tree, func(root *node) bool {
+		if !expand(root, tree) {
+			return false
+		}
+		if !c.site.offline {
+			for _, choice := range c.madeSafe {
+				choice.write(root, true)
+			}
+		}
+		return true
+	})
 	if err != nil {
 		return nil, err
 	}
-	again := Site{getsWriter: c.site.getsWriter}.collector("")
+	again := c.site.later().collector("")
 	again.rewritten = true
 	stored, document, err := read(long, again)
 	if problems, ok := errors.AsType[*Problems](err); ok {

@@ -3,7 +3,6 @@ package realm
 import (
 	"cmp"
 	"fmt"
-	"slices"
 	"time"
 
 	"github.com/perdure/perdure/message"
@@ -263,7 +262,7 @@ func (s *Store) Template(name string) (Template, bool) {
 
 // Builtin returns the built-in template of that name.
 func Builtin(name string) (Template, bool) {
-	t := Template{Name: name, OwnRules: builtinOwnRules}
+	t := Template{Name: name, OwnRules: []string{AllRules}}
 	switch name {
 	case BuiltinStandard:
 		t.Kind = Standard
@@ -281,9 +280,6 @@ func Builtin(name string) (Template, bool) {
 	t.Prefetch = DefaultPrefetch(t.Kind)
 	return t, true
 }
-
-// builtinOwnRules lack discard, because with refuse one subscriber could stop all publishers.
-var builtinOwnRules = slices.Clip(ruleKeys.without("discard").names())
 
 // laterTemplate reports whether a template is built in, and earlier versions do not know it.
 func laterTemplate(name string) bool {

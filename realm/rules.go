@@ -85,8 +85,13 @@ func (r *Rules) Complete() Rules {
 	return out
 }
 
-// limited reports whether the rules limit the pending messages.
-func (r *Rules) limited() bool { return r.MessageLimit > 0 || r.ByteLimit > 0 }
+// Limited reports whether the rules limit the pending messages.
+func (r *Rules) Limited() bool { return r.MessageLimit > 0 || r.ByteLimit > 0 }
+
+// DropsOldest reports whether the rules delete the oldest messages at a limit. Those that become dead letters do not count.
+func (r *Rules) DropsOldest() bool {
+	return r.Limited() && !r.DiscardNewest && !r.DiscardRefuse && !r.DeadLetterDiscarded
+}
 
 // Retention says which messages a store keeps, also if no durable wants them: the newest ones that
 // are within all limits. A limit that is 0 does not apply. If all are 0, the store keeps only what
@@ -95,10 +100,14 @@ type Retention struct {
 	Time     time.Duration
 	Bytes    int64
 	Messages int64
+	// Refuse makes Time a promise: at its limit the store refuses publishers, and drops no retained message. In documents it is discard: refuse.
+	Refuse bool
 }
 
 // Any reports whether the store keeps messages that no durable wants.
-func (r Retention) Any() bool { return r != Retention{} }
+func (r Retention) Any() bool { return r.Time != 0 || r.Bytes != 0 || r.Messages != 0 }
+
+func (r Retention) onlyTime() bool { return r.Time != 0 && r.Bytes == 0 && r.Messages == 0 }
 
 // String is empty if the store keeps only what a durable wants.
 func (r Retention) String() string {

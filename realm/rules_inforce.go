@@ -30,13 +30,18 @@ type Rule struct {
 func (r *Rules) InForce() []Rule {
 	complete := r.Complete()
 	complete.DurableTTL = 0
-	return complete.list(r.limited())
+	return complete.list(r.Limited())
 }
 
 // Text returns the rules as a JSON object with the keys and values of a definition. Equal rules give equal texts.
 // [ParseRules] reads it.
-func (r *Rules) Text() string {
-	return "{" + strings.Join(textsOf(r.list(false), func(rule Rule) string {
+func (r *Rules) Text() string { return r.text(false) }
+
+// TextWithDiscard is Text for rules whose discard: oldest is no default, because a program has named it.
+func (r *Rules) TextWithDiscard() string { return r.text(true) }
+
+func (r *Rules) text(oldest bool) string {
+	return "{" + strings.Join(textsOf(r.list(oldest), func(rule Rule) string {
 		value, _ := json.Marshal(rule.Value) // texts, numbers and truth values can always be encoded
 		return fmt.Sprintf("%q:%s", rule.Key, value)
 	}), ",") + "}"

@@ -111,3 +111,13 @@ func (c *collector) settleRules(r Rules) (Rules, error) {
 	}
 	return Rules{}, &problems
 }
+
+// NamesOldest reports whether a text for [ParseRules] has discard: oldest. [Rules] cannot tell that from no discard.
+func NamesOldest(text string) bool {
+	if !strings.Contains(text, "oldest") {
+		return false // most texts need no second reading
+	}
+	var r Rules
+	c := readRules(text, &r)
+	return c.source.has(join(rulesPath, "discard")) && !r.DiscardNewest && !r.DiscardRefuse
+}

@@ -13,6 +13,9 @@ import (
 // AllRules stands for the keys of all rules, in Template.OwnRules.
 const AllRules = "all"
 
+// RuleKeys returns the keys of all rules.
+func RuleKeys() []string { return ruleKeys.names() }
+
 // over returns r with the rules of a template for which it has no value, except those that are off. It leaves out the
 // template's rules that have lost the rule that they need.
 func (r *Rules) over(t Rules, kind Kind, off []string) Rules {
@@ -28,7 +31,7 @@ func (r *Rules) over(t Rules, kind Kind, off []string) Rules {
 	if !out.KeyOrder && !kind.Current() {
 		out.Key = r.Key
 	}
-	if !out.limited() {
+	if !out.Limited() {
 		takeDiscard(&out, r)
 	}
 	if out.DeadLetter == "" {
@@ -71,8 +74,8 @@ func durableText(d *Durable) string {
 	return "{" + strings.Join(entries, ", ") + "}"
 }
 
-// allows reports whether a program may give a rule to a durable of the template.
-func (t *Template) allows(key string) bool {
+// Allows reports whether a program may give a rule to a durable of the template.
+func (t *Template) Allows(key string) bool {
 	return slices.Contains(t.OwnRules, key) || slices.Contains(t.OwnRules, AllRules)
 }
 
@@ -97,7 +100,7 @@ func (c checker) ownRules(path string, t *Template) {
 	case len(t.DeadLetterStores) == 0:
 	case t.Kind.Current():
 		c.errorf(at, "is not for type %s; %s", t.Kind, neverFits("dead_letter", t.Kind))
-	case !t.allows("dead_letter"):
+	case !t.Allows("dead_letter"):
 		c.errorf(at, "has no effect, because programs may not give dead_letter; add it to own_rules, or remove the key")
 	}
 }
@@ -119,9 +122,10 @@ func (t *Template) Own(text string) (own Rules, err error) {
 		case k.write(&own) != "":
 			if advice := neverFits(k.name, t.Kind); advice != "" {
 				c.errorf(at, "is not for type %s; %s", t.Kind, advice)
-			} else if !t.allows(k.name) {
+			} else if !t.Allows(k.name) {
 				c.errorf(at, "is not allowed by template %q; %s", t.Name, t.allowed())
 			}
+		case k.name == "discard" && t.DiscardRefuse && t.Allows(k.name): // discard: oldest names a deletion, so the program may choose it
 		case set != "" && (k.name != "discard_failed" || own.DeadLetter == "") && (k.name != "dead_letter" || !own.DiscardFailed):
 			c.errorf(at, "would switch off %s: %s of template %q, and a program cannot do that; leave it out, or use another template", k.name, set, t.Name)
 		default:
@@ -139,9 +143,6 @@ func (t *Template) Own(text string) (own Rules, err error) {
 
 // allowed returns advice for a rule that the template does not allow.
 func (t *Template) allowed() string {
-	if _, builtin := Builtin(t.Name); builtin {
-		return "leave it out, or give the endpoint a template of its store that has it in own_rules"
-	}
 	return "leave it out, or add it to the template's own_rules, which has " + cmp.Or(list(t.OwnRules), "none")
 }
 
@@ -176,8 +177,8 @@ func (c checker) ownLetters(t *Template, own *Rules) {
 	switch at := join(rulesPath, "dead_letter"); {
 	case own.DeadLetter == "" || slices.Contains(stores, own.DeadLetter):
 	case len(stores) == 0:
-		c.errorf(at, "template %q names no store for dead letters; use discard_failed: true, or use perdure realm edit to give the endpoint a template "+
-			"such as {name: workers, type: %s, own_rules: all, dead_letter_stores: [%s]}", t.Name, t.Kind, quote(own.DeadLetter))
+		c.errorf(at, "template %q names no store for dead letters; leave it out for the built-in store, or use perdure realm edit "+
+			"to give the endpoint a template such as {name: workers, type: %s, own_rules: all, dead_letter_stores: [%s]}", t.Name, t.Kind, quote(own.DeadLetter))
 	default:
 		c.errorf(at, "template %q does not allow store %q; %s", t.Name, own.DeadLetter, didYouMean(own.DeadLetter, "its stores for dead letters", stores))
 	}

@@ -35,13 +35,19 @@ type Site struct {
 	// Present is the definition to replace, or nil. Its clusters keep their services. So applying the
 	// same file again never moves data, and never undoes the replacement of a server.
 	Present *Realm
+	// Document is the stored document of Present.
+	Document []byte
+	// SafeDefaults says that missing keys get their safe values, as from level 5 on: see defaults.go.
+	SafeDefaults bool
 
-	offline    bool // see ReadOffline
-	getsWriter bool // ReadWithAdministrator adds a user who may change the realm
+	open       map[Choice]bool // of Document
+	offline    bool            // see ReadOffline
+	getsWriter bool            // ReadWithAdministrator adds a user who may change the realm
 }
 
-// HasShortForms reports whether the document that was read has short forms.
-func (r *Realm) HasShortForms() bool { return r.source.short }
+// HasShortForms reports whether the document that was read has short forms, or leaves out keys that get safe defaults.
+// The document to store then depends on the [Site].
+func (r *Realm) HasShortForms() bool { return r.source.short || r.source.defaults }
 
 // expander replaces the short forms of a tree. It ignores nodes of the wrong shape: the decoder reports them.
 type expander struct {

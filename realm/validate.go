@@ -38,6 +38,7 @@ func (c checker) realm(r *Realm) {
 		c.endpoint(path, r, targets, &r.Endpoints[i])
 	}
 	c.apart(r)
+	c.builtinLettersApart(r)
 	c.subjects(r)
 	c.links(r, targets)
 	c.unindexed(r)
@@ -111,6 +112,7 @@ func (c checker) cluster(path string, r *Realm, cluster *Cluster, stores *names)
 		at := fmt.Sprintf("%s.stores[%d]", path, i)
 		c.unique(stores, join(at, "name"), cluster.Stores[i].Name)
 		c.store(at, &cluster.Stores[i])
+		c.failedMessages(at, cluster, &cluster.Stores[i])
 	}
 }
 

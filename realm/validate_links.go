@@ -48,7 +48,7 @@ func (c checker) links(r *Realm, stores map[string]*indexedStore) {
 
 // deadEnds warns of the first destination of each link that keeps no message.
 func (c checker) deadEnds(r *Realm, stores map[string]*indexedStore) {
-	keeps := r.letterStores()
+	keeps := r.LetterStores()
 	for i := range r.Links {
 		for _, from := range r.Links[i].From {
 			keeps[from] = keeps[from] || r.Links[i].Relay
@@ -129,13 +129,14 @@ func (c checker) item(path string, i, n int) string {
 	return path
 }
 
-// backlogLimits checks the limits of a link. Without one that is low enough, a link that is cut fills its source.
+// backlogLimits checks the limits of a link. One that drops messages must be low enough to keep room in the source.
 func (c checker) backlogLimits(path string, l *Link, sources []*indexedStore) {
-	c.limits(path, l.MessageLimit, l.ByteLimit, l.DiscardNewest)
+	c.limits(path, l.MessageLimit, l.ByteLimit, l.DiscardNewest || l.DiscardRefuse)
 	if l.MessageTTL != 0 {
 		c.age(join(path, "message_ttl"), l.MessageTTL, MinMessageTTL)
-	} else if l.MessageLimit == 0 && l.ByteLimit == 0 {
-		c.warnf(path, "has no limit, so a long outage fills the source, which then refuses its publishers; to drop messages instead, add byte_limit, message_limit or message_ttl")
+	}
+	if l.DiscardRefuse {
+		return
 	}
 	const full = "is not below the %s of store %q, so a long outage fills that store, which then refuses its publishers; use less than %s"
 	if i := slices.IndexFunc(sources, func(s *indexedStore) bool { return s.ByteLimit != 0 && l.ByteLimit >= s.ByteLimit }); i >= 0 {

@@ -49,11 +49,8 @@ func (c checker) rules(path string, kind Kind, r *Rules) {
 	if r.MaxDeliveries != 0 {
 		c.within(join(path, "max_deliveries"), int64(r.MaxDeliveries), 1, maxTries)
 	}
-	switch {
-	case r.DeadLetter != "" && r.DiscardFailed:
+	if r.DeadLetter != "" && r.DiscardFailed {
 		c.errorf(join(path, "discard_failed"), "is given beside dead_letter; failed messages are either moved or discarded, keep one")
-	case r.MaxDeliveries != 0 && r.DeadLetter == "" && !r.DiscardFailed && !c.reported[join(path, "dead_letter")]:
-		c.errorf(join(path, "max_deliveries"), "leaves open what happens to a message after %d failed deliveries; add dead_letter: STORE, or discard_failed: true", r.MaxDeliveries)
 	}
 	if n, err := strconv.Atoi(r.Priority); err == nil {
 		c.errorf(join(path, "priority"), "is the name of a field, and %d looks like a number of levels; write priorities: %d", n, n)
@@ -169,6 +166,9 @@ func (c checker) retention(path string, s *Store) {
 	}
 	if r.Time != 0 {
 		c.age(join(at, "time"), r.Time, MinAge)
+	}
+	if r.Refuse && !r.onlyTime() {
+		c.errorf(join(at, "discard"), "is refuse, and bytes or messages let the store drop retained messages; remove one of them")
 	}
 	c.notNegative(join(at, "bytes"), r.Bytes)
 	c.notNegative(join(at, "messages"), r.Messages)

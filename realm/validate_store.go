@@ -37,7 +37,6 @@ func (c checker) store(path string, s *Store) {
 			c.errorf(join(at, durableTTL), "is for templates; remove it, because a durable exists as long as the definition lists it")
 		}
 	}
-	c.sharedMaps(path, s)
 	templates := newNames("template", "a store")
 	for i, t := range s.Templates {
 		at := fmt.Sprintf("%s.templates[%d]", path, i)
@@ -53,31 +52,6 @@ func (c checker) store(path string, s *Store) {
 			c.errorf(join(at, "name"), "%q is built in; choose another name", t.Name)
 		}
 	}
-}
-
-// sharedMaps warns once if two listed maps get each other's values. Two different matchers may keep them apart.
-func (c checker) sharedMaps(path string, s *Store) {
-	if s.IndependentMaps {
-		return
-	}
-	earlier := map[string]*Durable{} // by the field that is the key
-	for i := range s.Durables {
-		d := &s.Durables[i]
-		if d.Kind != Map {
-			continue
-		}
-		o := earlier[d.Key]
-		if o != nil && (o.takesAll() || d.takesAll() || o.Matcher == d.Matcher && slices.Equal(o.Subjects, d.Subjects)) {
-			c.warnf(fmt.Sprintf("%s.durables[%d]", path, i), "the maps %q and %q share their values: a put into one changes the other; "+
-				"give store %q the key maps: independent", o.Name, d.Name, s.Name)
-			return
-		}
-		earlier[d.Key] = d
-	}
-}
-
-func (d *Durable) takesAll() bool {
-	return (d.Matcher == "" || d.Matcher == "{}") && len(d.Subjects) == 0
 }
 
 func (c checker) messageSize(path string, size int64) {

@@ -76,7 +76,7 @@ func offeredSubjects(r *Realm) map[string][]string {
 			delete(offered, to)
 		}
 	}
-	for name := range r.letterStores() {
+	for name := range r.LetterStores() {
 		delete(offered, name)
 	}
 	return offered

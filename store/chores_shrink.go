@@ -21,7 +21,7 @@ func (m *Machine) freesRoom(s *storeState) bool {
 // mayGiveUp reports whether s gives up retained messages when it is full.
 func (m *Machine) mayGiveUp(s *storeState) bool {
 	all := m.retained(s)
-	return all != nil && ends(all.rules) && !m.rules.letters[s.id]
+	return all != nil && ends(all.rules) && !all.rules.DiscardRefuse && !m.rules.letters[s.id]
 }
 
 // mayOverdraw reports whether a store that frees room may pass its limits, and give up retained messages afterwards. A store whose

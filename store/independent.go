@@ -81,18 +81,3 @@ func (v Store) HasIndependentMaps() bool { return len(v.s.keyed) > len(v.s.shari
 
 // Independent reports whether the durable is a map that only its own puts reach.
 func (v Durable) Independent() bool { return v.d.independent }
-
-// SharesWith returns the name of another map that gets the values of this map, or "". Two different matchers may keep maps apart.
-func (v Durable) SharesWith() string {
-	d := v.d
-	if d.options.Kind != durable.KindMap {
-		return ""
-	}
-	for _, o := range d.sharers() {
-		apart := d.matcher != nil && o.matcher != nil && d.options.Matcher != o.options.Matcher
-		if o != d && o.options.Kind == durable.KindMap && o.rules.GetKey() == d.rules.GetKey() && !apart {
-			return o.name
-		}
-	}
-	return ""
-}

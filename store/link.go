@@ -65,7 +65,9 @@ func limitsOf(link *statepb.Link) *statepb.Rules {
 	if !ends(l) {
 		return nil
 	}
-	return &statepb.Rules{MessageTtl: l.MessageTtl, MessageLimit: l.MessageLimit, ByteLimit: l.ByteLimit, DiscardNewest: l.DiscardNewest}
+	return &statepb.Rules{
+		MessageTtl: l.MessageTtl, MessageLimit: l.MessageLimit, ByteLimit: l.ByteLimit, DiscardNewest: l.DiscardNewest, DiscardRefuse: l.DiscardRefuse,
+	}
 }
 
 // outletRecord says how far the destination has confirmed the messages of an outlet.

@@ -70,6 +70,9 @@ func (o *ownRules) decodeAt(raw []byte, level Level) error {
 func LevelOfOwn(raw []byte) Level {
 	var own ownRules
 	_ = own.decode(raw) // the machine refuses such rules at every level
+	if own.rules.GetDiscardOldest() || own.rules.GetDiscardAssumed() {
+		return LevelSafe
+	}
 	return max(LevelQueues, levelOf(own.rules.GetRules()))
 }
 
@@ -152,12 +155,18 @@ func (m *Machine) inForce(d *durableState) *statepb.Rules {
 	}
 	r := overlay(cmp.Or(own.Rules, new(statepb.Rules)), cmp.Or(template, new(statepb.Rules)))
 	switch {
+	case own.DiscardOldest:
+		r.DiscardNewest, r.DiscardRefuse = false, false
+	case own.DiscardAssumed && limits(template): // a template that has got a limit says what happens at it
+		r.DiscardNewest, r.DiscardRefuse = template.DiscardNewest, template.DiscardRefuse
+	}
+	switch {
 	case own.DiscardFailed && !r.DeadLetterExpired && !r.DeadLetterDiscarded: // a template that has got these rules wins
 		r.DeadLetter = 0
 	case own.DeadLetter != "":
 		r.DeadLetter = m.letterStore(own.DeadLetter, template)
 	case r.DeadLetter != 0:
-	case r.DeadLetterExpired || r.DeadLetterDiscarded, own.Rules.GetMaxDeliveries() > 0 && !own.MayDiscard:
+	case r.DeadLetterExpired || r.DeadLetterDiscarded, own.Rules.GetMaxDeliveries() > 0 && !own.MayDiscard && m.rules.builtin[d.store.id] == 0:
 		r.DeadLetter = NoLetterStore // the program has relied on the store of the template
 	}
 	return r

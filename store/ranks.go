@@ -259,6 +259,10 @@ func levelOf(r *statepb.Rules) Level {
 // LevelOfRules returns the level that the rules of a definition need, if that is [LevelQueues] or above. Otherwise it returns 0.
 func LevelOfRules(set *statepb.RuleSet) (level Level) {
 	for _, s := range set.GetStores() {
+		refuses := func(l *statepb.Link) bool { return l.Limits.GetDiscardRefuse() }
+		if s.DeadLetter != 0 || s.All.GetDiscardRefuse() || slices.ContainsFunc(s.Links, refuses) {
+			level = max(level, LevelSafe)
+		}
 		if s.IndependentMaps {
 			level = max(level, LevelIndependentMaps)
 		}

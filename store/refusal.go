@@ -52,6 +52,9 @@ func refusal(list []demand, settles []*statepb.SettleIn) Result {
 			has.messages = d.open().Len()
 		}
 		advice := "it refuses publishes until its subscribers have made room"
+		if d.link != nil {
+			advice = "its source refuses publishes until the destination has taken some"
+		}
 		if !growth.within(volume{d.rules.MessageLimit, d.rules.ByteLimit}) {
 			advice = "they never fit at once; publish less at a time, or raise the limit"
 		}

@@ -34,6 +34,9 @@ func (m *Machine) rewind(c *statepb.Rewind) Result {
 		return Result{Code: NoRetention, Durable: id, Detail: fmt.Sprintf("store %q keeps only what its durables want; give it retention in the realm definition", d.store.spec.name)}
 	}
 	from := d.store.position(c.Start)
+	if r := m.roomForReplay(d.store, from); r.Code != OK {
+		return r
+	}
 	r := &d.extend().record
 	r.touch()
 	r.replay.number++
@@ -76,6 +79,9 @@ func (m *Machine) createDurableFrom(c *statepb.CreateDurableFrom) Result {
 		}
 		if durableKind(c.Create.Kind).Keyed() {
 			return Result{Code: KindMismatch, Detail: fmt.Sprintf("a %v durable begins with new messages", durableKind(c.Create.Kind))}
+		}
+		if r := m.roomForReplay(s, s.position(c.Start)); r.Code != OK {
+			return r
 		}
 	}
 	r := m.makeDurable(c.Create, durable.Kind.Valid)

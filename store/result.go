@@ -172,6 +172,9 @@ func storeFull(limit Limit, detail string) Result {
 // durableFull returns the refusal by a limit of d. The text continues a sentence about d.
 func durableFull(d *durableState, format string, args ...any) Result {
 	detail := fmt.Sprintf("durable %q of store %q ", d.name, d.store.spec.name) + fmt.Sprintf(format, args...)
+	if d.link != nil {
+		detail = fmt.Sprintf("link %q from store %q to %q ", d.link.Name, d.store.spec.name, d.link.To) + fmt.Sprintf(format, args...)
+	}
 	return Result{Code: StoreFull, Limit: OfDurable, Durable: d.id, DurableName: d.name, Detail: detail}
 }
 

@@ -2,7 +2,9 @@ package store
 
 import (
 	"cmp"
+	"fmt"
 	"slices"
+	"time"
 
 	"github.com/perdure/perdure/message"
 )
@@ -171,8 +173,10 @@ func (m *Machine) decide(p *roomPlan) string {
 			return ""
 		}
 		return why + stillFreeing
-	case why == "" || !m.mayGiveUp(s):
-		return why
+	case why == "":
+		return ""
+	case !m.mayGiveUp(s):
+		return why + m.keptPromise(s)
 	}
 	limits, large := s.limitsFor(growth), m.large(s)
 	beyond := large && !s.held().within(limits)
@@ -194,6 +198,25 @@ func (m *Machine) decide(p *roomPlan) string {
 	}
 	p.shrinks = !after.within(limits)
 	return ""
+}
+
+// keptPromise returns the end of the refusal of a store whose retention does not give way, or "" for other stores.
+func (m *Machine) keptPromise(s *storeState) string {
+	all := m.retained(s)
+	if all == nil || !all.rules.GetDiscardRefuse() {
+		return ""
+	}
+	return fmt.Sprintf("; its retention keeps every message for %s, so raise the store's limit, or give the retention discard: oldest to drop old messages early",
+		inDays(time.Duration(all.rules.MessageTtl)))
+}
+
+// inDays writes a long time as a definition does, such as 7d.
+func inDays(d time.Duration) string {
+	const day = 24 * time.Hour
+	if d%day != 0 {
+		return d.String()
+	}
+	return fmt.Sprintf("%dd", d/day)
 }
 
 // choose adds retained batches to p.giveUp, the oldest first, until that is enough. after is what the store would hold

@@ -30,7 +30,8 @@ type ruleBook struct {
 	refusing  map[uint64]bool          // the stores that refuse unwanted messages
 	links     map[uint64]*statepb.Link // by outlet
 
-	independent map[uint64]bool // the stores whose maps are independent
+	independent map[uint64]bool   // the stores whose maps are independent
+	builtin     map[uint64]uint64 // by store: the one for the failed messages of durables that name none
 }
 
 type templateOf struct {
@@ -73,8 +74,9 @@ func (b *ruleBook) take(raw []byte, set *statepb.RuleSet) {
 	b.raw = bytes.Clone(raw)
 	b.durables, b.templates = map[uint64]*statepb.Rules{}, map[templateOf]*statepb.Rules{}
 	b.letters, b.refusing, b.links = map[uint64]bool{}, map[uint64]bool{}, map[uint64]*statepb.Link{}
-	b.independent = map[uint64]bool{}
+	b.independent, b.builtin = map[uint64]bool{}, map[uint64]uint64{}
 	for _, s := range set.Stores {
+		b.builtin[s.Store], b.letters[s.DeadLetter] = s.DeadLetter, true
 		b.independent[s.Store] = s.IndependentMaps
 		if s.RefuseUnwanted {
 			b.refusing[s.Store] = true

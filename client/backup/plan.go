@@ -119,7 +119,7 @@ func misfit(c *realm.Cluster, store *realm.Store, d *statefile.Durable) string {
 		return "" // a load drops the backlog of a link that the definition lacks
 	}
 	if d.Name == statefile.RetainedName {
-		if store.Retention.Any() || takesDeadLetters(c, store.Name) {
+		if store.Retention.Any() || c.LetterStores()[store.Name] {
 			return ""
 		}
 		return "it was saved with retention, or as a store for dead letters"
@@ -135,13 +135,6 @@ func misfit(c *realm.Cluster, store *realm.Store, d *statefile.Durable) string {
 		return fmt.Sprintf("durable %s is %v with matcher %q, the saved one is %v with matcher %q", d.Name, o.Kind, o.Matcher, d.Kind, d.Matcher)
 	}
 	return ""
-}
-
-// takesDeadLetters reports whether a durable of the cluster moves failed messages to the store.
-func takesDeadLetters(c *realm.Cluster, store string) bool {
-	return slices.ContainsFunc(c.Stores, func(s realm.Store) bool {
-		return slices.Contains(slices.Collect(s.LetterStores()), store)
-	})
 }
 
 // whole reports whether the load takes all stores of its file.

@@ -2,6 +2,7 @@ package httpapi
 
 import (
 	"context"
+	"maps"
 	"slices"
 
 	"github.com/perdure/perdure/client"
@@ -14,14 +15,8 @@ type letterStores struct {
 }
 
 func listLetterStores(_ context.Context, c *call) (*letterStores, error) {
-	var names []string
-	for _, cluster := range c.api.server.Definition().Clusters {
-		for _, store := range cluster.Stores {
-			names = slices.AppendSeq(names, store.LetterStores())
-		}
-	}
-	slices.Sort(names)
-	return &letterStores{httpjson.ListOf(slices.Compact(names))}, nil
+	names := slices.Sorted(maps.Keys(c.api.server.Definition().LetterStores()))
+	return &letterStores{httpjson.ListOf(names)}, nil
 }
 
 // letters returns the dead letters that the parameters select.

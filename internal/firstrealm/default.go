@@ -42,8 +42,8 @@ const defaultStores = `    stores:
       - name: default
         maps: independent
         templates:
-          - {name: standard, type: standard, own_rules: all, dead_letter_stores: [dead-letters]}
-          - {name: shared, type: shared, own_rules: all, dead_letter_stores: [dead-letters]}
+          - {name: standard, type: standard, own_rules: all, dead_letter: dead-letters}
+          - {name: shared, type: shared, own_rules: all, dead_letter: dead-letters}
       - name: dead-letters
 endpoints:
   - {name: default, store: default, templates: [standard, shared, ftl.map.template]}

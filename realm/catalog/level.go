@@ -63,6 +63,9 @@ const (
 	LevelCompression Level = 4
 	// LevelPatterns accepts grants with patterns, the key tags, and the description of a virtual host.
 	LevelPatterns Level = 4
+	// LevelSafe accepts the key discard of a retention, and a link that refuses. From it on, servers write safe defaults
+	// into new definitions, and failed messages go to the built-in stores.
+	LevelSafe Level = 5
 
 	// NewestLevel is the highest level that this version knows.
 	NewestLevel Level = 5
@@ -90,6 +93,7 @@ var keyLevels = []struct {
 	{"maps", LevelIndependentMaps, "maps: independent"},
 	{"compression", LevelCompression, ""},
 	{"patterns", LevelPatterns, ""},
+	{"safe", LevelSafe, "the key discard of a retention, or discard: refuse of a link,"},
 }
 
 // LevelOf returns the level that a definition needs, and what needs it. Below that level, the machine refuses the

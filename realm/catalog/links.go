@@ -121,7 +121,7 @@ func linkPages(links []realm.Link) (pages []*statepb.CatalogDefinedLink) {
 	for _, l := range links {
 		pages = append(pages, &statepb.CatalogDefinedLink{
 			Name: l.Name, From: l.From, To: l.To, Matcher: l.Matcher, Relay: l.Relay,
-			Limits: rulesPage(&realm.Rules{MessageTTL: l.MessageTTL, MessageLimit: l.MessageLimit, ByteLimit: l.ByteLimit, DiscardNewest: l.DiscardNewest}),
+			Limits: rulesPage(new(l.Limits())),
 		})
 	}
 	return pages
@@ -132,7 +132,7 @@ func definedLinks(pages []*statepb.CatalogDefinedLink) (links []realm.Link) {
 		r := definedRules(p.GetLimits())
 		links = append(links, realm.Link{Name: p.GetName(), From: p.GetFrom(), To: p.GetTo(), LinkRules: realm.LinkRules{
 			Matcher: p.GetMatcher(), Relay: p.GetRelay(),
-			MessageTTL: r.MessageTTL, MessageLimit: r.MessageLimit, ByteLimit: r.ByteLimit, DiscardNewest: r.DiscardNewest,
+			MessageTTL: r.MessageTTL, MessageLimit: r.MessageLimit, ByteLimit: r.ByteLimit, DiscardNewest: r.DiscardNewest, DiscardRefuse: r.DiscardRefuse,
 		}})
 	}
 	return links

@@ -47,9 +47,9 @@ func retentionPage(r realm.Retention) *statepb.CatalogRetention {
 	if !r.Any() {
 		return nil
 	}
-	return &statepb.CatalogRetention{Time: int64(r.Time), Bytes: r.Bytes, Messages: r.Messages}
+	return &statepb.CatalogRetention{Time: int64(r.Time), Bytes: r.Bytes, Messages: r.Messages, Refuse: r.Refuse}
 }
 
 func definedRetention(p *statepb.CatalogRetention) realm.Retention {
-	return realm.Retention{Time: time.Duration(p.GetTime()), Bytes: p.GetBytes(), Messages: p.GetMessages()}
+	return realm.Retention{Time: time.Duration(p.GetTime()), Bytes: p.GetBytes(), Messages: p.GetMessages(), Refuse: p.GetRefuse()}
 }

@@ -200,6 +200,7 @@ type StoreView struct {
 	Durables            []DurableView
 	Templates           []realm.Template // without the built-in ones
 	LetterStores        []string         // to which its durables may send dead letters, ascending
+	BuiltinLetters      string           // the one of them for durables that name none; "": these delete their failed messages
 	ReadWrite           []realm.Window
 	Endpoints           []string    // that lead to it, ascending by id
 	Outgoing, Incoming  []*PairView // the pairs of links from it and to it, in the order of the definition
@@ -367,7 +368,10 @@ func (v *View) Foresee(file string, document []byte) (Result, *realm.Realm) {
 
 // Site returns what the short forms of a definition need to know about the realm.
 func (v *View) Site() realm.Site {
-	s := realm.Site{Present: v.Realm}
+	s := realm.Site{Present: v.Realm, SafeDefaults: v.Level >= LevelSafe}
+	if newest, ok := v.At(0); ok {
+		s.Document = newest.Document
+	}
 	for _, c := range v.Core {
 		s.Core = append(s.Core, c.Name)
 	}
@@ -439,6 +443,7 @@ func (m *Machine) View() *View {
 	for _, e := range m.endpoints {
 		v.addEndpoint(e, defined)
 	}
+	v.addBuiltinLetters()
 	v.addMoves(m.clusters)
 	v.addLinks(m.links, defined)
 	v.later = defined.later || v.TokenFloor() > 0
@@ -569,6 +574,27 @@ func viewStore(page *statepb.CatalogStore, s *realm.Store) StoreView {
 		}
 	}
 	return out
+}
+
+// addBuiltinLetters gives each store the built-in store of its cluster. AMQP's queues follow their protocol instead.
+func (v *View) addBuiltinLetters() {
+	if v.Level < LevelSafe || v.Realm == nil {
+		return
+	}
+	virtual := v.Realm.VirtualStores()
+	for i := range v.Clusters {
+		c := &v.Clusters[i]
+		name := realm.BuiltinLetters(c.Name)
+		if c.StoreByName(name) == nil {
+			continue
+		}
+		for j := range c.Stores {
+			if s := &c.Stores[j]; virtual[s.Name] == nil && !realm.IsBuiltinLetters(s.Name) {
+				s.BuiltinLetters = name
+				s.LetterStores = slices.Compact(slices.Sorted(slices.Values(append(s.LetterStores, name))))
+			}
+		}
+	}
 }
 
 func (v *View) addEndpoint(page *statepb.CatalogEndpoint, defined *names) {

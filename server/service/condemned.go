@@ -88,9 +88,9 @@ func (s *Service) unheldCondemned(t *durableDispatch, d store.Durable, n uint64,
 var ErrHoldersUnknown = errors.New("service: the holders of some messages are not known yet")
 
 // waitingLetters returns the messages that a durable has given up, and that wait for its dead-letter store.
-func waitingLetters(t *durableDispatch, d store.Durable) *durable.Pending {
+func (s *Service) waitingLetters(t *durableDispatch, d store.Durable) *durable.Pending {
 	letters := new(durable.Pending)
-	if d.Rules().GetDeadLetter() == 0 {
+	if s.Machine.LetterStore(d) == 0 {
 		return letters
 	}
 	for _, r := range t.d.Parked(0, t.d.Failures(), nil) {

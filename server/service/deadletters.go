@@ -195,13 +195,14 @@ func (s *Service) failuresOf(t *durableDispatch, n uint64, now cluster.Now) Fail
 	slices.SortStableFunc(f.Messages, func(a, b Failure) int { return cmp.Compare(a.ID, b.ID) })
 	f.Messages = slices.CompactFunc(f.Messages, func(a, b Failure) bool { return a.ID == b.ID })
 	f.Messages = f.Messages[:min(uint64(len(f.Messages)), n)]
+	to := s.Machine.LetterStore(d)
 	for i := range f.Messages {
 		x := &f.Messages[i]
 		ended, _ := d.Counts(x.ID)
 		x.Failed += ended
 		x.Batch, _ = s.Machine.Batch(d.Store(), x.ID)
-		if x.Letter = d.Rules().GetDeadLetter() != 0 && d.Letters(x.Why); x.Letter {
-			f.To = d.Rules().GetDeadLetter()
+		if x.Letter = to != 0 && d.Letters(x.Why); x.Letter {
+			f.To = to
 		}
 	}
 	return f

@@ -37,7 +37,7 @@ func (s *Service) BeginMove(from, to store.Durable, ids []uint64, now cluster.No
 		return Move{}, err
 	}
 	s.markReady(t)
-	uncertain, letters := s.uncertain(t, from, now), waitingLetters(t, from)
+	uncertain, letters := s.uncertain(t, from, now), s.waitingLetters(t, from)
 	move := Move{Term: s.term, durables: [2]uint64{from.ID(), to.ID()}}
 	for i, number := range ids {
 		id := message.ID(number)

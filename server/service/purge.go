@@ -32,7 +32,7 @@ func (s *Service) PurgeUnheld(c *statepb.Purge, now cluster.Now, done func(r sto
 	if d.Pending().Overlaps(first, min(last, s.uncertain(t, d, now))) {
 		return ErrHoldersUnknown
 	}
-	spared := waitingLetters(t, d)
+	spared := s.waitingLetters(t, d)
 	for _, r := range append(t.d.Unheld(first, last, nil), Range{First: last + 1, Last: last + 1}) {
 		if first < r.First {
 			spared.AddRange(first, uint64(r.First-first))

@@ -16,6 +16,7 @@ import (
 	"github.com/perdure/perdure/cluster"
 	"github.com/perdure/perdure/internal/eventlog"
 	"github.com/perdure/perdure/message"
+	"github.com/perdure/perdure/realm"
 	"github.com/perdure/perdure/server/fault"
 	"github.com/perdure/perdure/server/service"
 	"github.com/perdure/perdure/store"
@@ -280,7 +281,10 @@ func (l *loading) assign(m *store.Machine) error {
 	})
 	for _, from := range l.manifest.Stores {
 		name := from.Name
-		if to, ok := rename[name]; ok {
+		if _, listed := m.StoreByName(name); !listed && realm.IsBuiltinLetters(name) { // it has the name of the saved cluster
+			name = realm.BuiltinLetters(l.t.Cluster.Name)
+		}
+		if to, ok := rename[from.Name]; ok {
 			name = to
 		}
 		to, ok := m.StoreByName(name)

@@ -2951,7 +2951,6 @@ type KeysOpened struct {
 	NewSnapshot   bool                   `protobuf:"varint,11,opt,name=new_snapshot,json=newSnapshot,proto3" json:"new_snapshot,omitempty"` // after_id says nothing about the present keys, so all of them come first
 	DurableId     uint64                 `protobuf:"varint,12,opt,name=durable_id,json=durableId,proto3" json:"durable_id,omitempty"`       // with once: only if the server obeys ordered; the values are then those at last_id
 	Independent   bool                   `protobuf:"varint,13,opt,name=independent,proto3" json:"independent,omitempty"`                    // it is a map, and its store has maps: independent
-	SharesWith    string                 `protobuf:"bytes,14,opt,name=shares_with,json=sharesWith,proto3" json:"shares_with,omitempty"`     // another map of the store that gets the same values, if this durable is a map
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3075,13 +3074,6 @@ func (x *KeysOpened) GetIndependent() bool {
 		return x.Independent
 	}
 	return false
-}
-
-func (x *KeysOpened) GetSharesWith() string {
-	if x != nil {
-		return x.SharesWith
-	}
-	return ""
 }
 
 type GetKeysRequest struct {
@@ -6694,6 +6686,7 @@ type BrowseOpened struct {
 	Forks           []*Fork                `protobuf:"bytes,7,rep,name=forks,proto3" json:"forks,omitempty"`                                             // of the store
 	Free            bool                   `protobuf:"varint,8,opt,name=free,proto3" json:"free,omitempty"`                                              // as requested; earlier servers ignore the request
 	IndependentMaps bool                   `protobuf:"varint,9,opt,name=independent_maps,json=independentMaps,proto3" json:"independent_maps,omitempty"` // the store has some, so an id may belong to a put that no other durable got
+	PutsFrom        uint64                 `protobuf:"varint,10,opt,name=puts_from,json=putsFrom,proto3" json:"puts_from,omitempty"`                     // with independent_maps: each id from here on that the store lacks was such a put; 0: not known
 	unknownFields   protoimpl.UnknownFields
 	sizeCache       protoimpl.SizeCache
 }
@@ -6789,6 +6782,13 @@ func (x *BrowseOpened) GetIndependentMaps() bool {
 		return x.IndependentMaps
 	}
 	return false
+}
+
+func (x *BrowseOpened) GetPutsFrom() uint64 {
+	if x != nil {
+		return x.PutsFrom
+	}
+	return 0
 }
 
 type GetRealmRequest struct {
@@ -19978,7 +19978,7 @@ const file_api_perdure_v1_perdure_proto_rawDesc = "" +
 	"\adeleted\x18\x05 \x01(\bR\adeleted\x12\x12\n" +
 	"\x04body\x18\x06 \x01(\fR\x04body\x12\x18\n" +
 	"\amessage\x18\a \x01(\fR\amessage\x12#\n" +
-	"\romitted_bytes\x18\b \x01(\x04R\fomittedBytes\"\xab\x03\n" +
+	"\romitted_bytes\x18\b \x01(\x04R\fomittedBytes\"\x90\x03\n" +
 	"\n" +
 	"KeysOpened\x12\x16\n" +
 	"\x06server\x18\x01 \x01(\tR\x06server\x12\x14\n" +
@@ -19996,9 +19996,7 @@ const file_api_perdure_v1_perdure_proto_rawDesc = "" +
 	"\fnew_snapshot\x18\v \x01(\bR\vnewSnapshot\x12\x1d\n" +
 	"\n" +
 	"durable_id\x18\f \x01(\x04R\tdurableId\x12 \n" +
-	"\vindependent\x18\r \x01(\bR\vindependent\x12\x1f\n" +
-	"\vshares_with\x18\x0e \x01(\tR\n" +
-	"sharesWith\"\xff\x01\n" +
+	"\vindependent\x18\r \x01(\bR\vindependentJ\x04\b\x0e\x10\x0f\"\xff\x01\n" +
 	"\x0eGetKeysRequest\x12\x1a\n" +
 	"\bendpoint\x18\x01 \x01(\tR\bendpoint\x12\x18\n" +
 	"\adurable\x18\x02 \x01(\tR\adurable\x12\x12\n" +
@@ -20333,7 +20331,7 @@ const file_api_perdure_v1_perdure_proto_rawDesc = "" +
 	"\bdelivery\x18\x03 \x01(\v2\x14.perdure.v1.DeliveryR\bdelivery\x12\x14\n" +
 	"\x05moved\x18\x04 \x03(\x04R\x05moved\x12\x19\n" +
 	"\bmoved_by\x18\x05 \x01(\x12R\amovedBy\x12\x14\n" +
-	"\x05batch\x18\x0f \x01(\fR\x05batch\"\x98\x02\n" +
+	"\x05batch\x18\x0f \x01(\fR\x05batch\"\xb5\x02\n" +
 	"\fBrowseOpened\x12\x16\n" +
 	"\x06server\x18\x01 \x01(\tR\x06server\x12\x14\n" +
 	"\x05store\x18\x02 \x01(\tR\x05store\x12\x17\n" +
@@ -20344,7 +20342,9 @@ const file_api_perdure_v1_perdure_proto_rawDesc = "" +
 	"timeout_ms\x18\x06 \x01(\x04R\ttimeoutMs\x12&\n" +
 	"\x05forks\x18\a \x03(\v2\x10.perdure.v1.ForkR\x05forks\x12\x12\n" +
 	"\x04free\x18\b \x01(\bR\x04free\x12)\n" +
-	"\x10independent_maps\x18\t \x01(\bR\x0findependentMaps\"-\n" +
+	"\x10independent_maps\x18\t \x01(\bR\x0findependentMaps\x12\x1b\n" +
+	"\tputs_from\x18\n" +
+	" \x01(\x04R\bputsFrom\"-\n" +
 	"\x0fGetRealmRequest\x12\x1a\n" +
 	"\brevision\x18\x01 \x01(\x04R\brevision\"\xa8\x01\n" +
 	"\x10GetRealmResponse\x12\x1a\n" +

@@ -148,17 +148,7 @@ func completeLetterStore(p *cli.Program) func(*cobra.Command, []string, string) 
 	}
 }
 
-func letterStores(r *realm.Realm) []string {
-	stores := map[string]bool{}
-	for _, c := range r.Clusters {
-		for _, s := range c.Stores {
-			for name := range s.LetterStores() {
-				stores[name] = true
-			}
-		}
-	}
-	return slices.Sorted(maps.Keys(stores))
-}
+func letterStores(r *realm.Realm) []string { return slices.Sorted(maps.Keys(r.LetterStores())) }
 
 func lettersCommand(p *cli.Program) *cobra.Command {
 	cmd := &cobra.Command{

@@ -56,9 +56,6 @@ func mapping(p *cli.Program, cmd *cobra.Command, long bool, opts []client.MapOpt
 		}
 		return call(cmd.Context(), "map", func(ctx context.Context, c *client.Client) error {
 			m, err := c.Map(ctx, args[0], args[1], opts...)
-			if err == nil && m.SharesWith() != "" {
-				fmt.Fprintf(p.Stderr, "perdure: warning: the maps %q and %q share their values; give their store the key maps: independent\n", args[1], m.SharesWith())
-			}
 			if err == nil {
 				err = do(ctx, m, args[2:], *output)
 			}

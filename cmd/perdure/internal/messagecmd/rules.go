@@ -100,8 +100,7 @@ func ruleValue(key, value string) any {
 }
 
 func completeRule(_ *cobra.Command, _ []string, prefix string) (keys []string, _ cobra.ShellCompDirective) {
-	builtin, _ := realm.Builtin(realm.BuiltinShared)
-	for _, key := range slices.Sorted(slices.Values(append([]string{"discard"}, builtin.OwnRules...))) {
+	for _, key := range slices.Sorted(slices.Values(realm.RuleKeys())) {
 		if strings.HasPrefix(key, prefix) {
 			keys = append(keys, key+"=")
 		}

@@ -50,7 +50,7 @@ func (r *report) production(definition *realm.Realm, s *client.Status, backsUp b
 	created, unread := subscribed(s, stores, virtual)
 	r.lacking("store", "no limit, and can fill the disk", "set byte_limit", unlimited)
 	r.lacking("durable", "no max_deliveries, so a message that always fails is delivered for ever",
-		"set max_deliveries and dead_letter, for durables that subscribers create in a template or as their own rules", append(endless, created...))
+		"set max_deliveries, for durables that subscribers create in a template or as their own rules", append(endless, created...))
 	r.lacking("durable", "no subscriber, so messages pile up", "start the subscribers, or delete durables that nobody needs", unread)
 	r.virtualHosts(definition.VirtualHosts, s)
 	r.lacking("cluster", "no scheduled backups that outlive the servers", backupAdvice, unsaved)

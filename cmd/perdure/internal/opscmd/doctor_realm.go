@@ -31,7 +31,7 @@ func (r *report) judge(e *examination, version string, now time.Time) {
 	r.warnings(e.status)
 	if e.realm != nil {
 		r.production(e.realm, e.status, e.backsUp())
-		r.maps(e.realm, e.status)
+		r.defaults(e.realm)
 		r.sites(e)
 	}
 	if len(answered) == 0 {

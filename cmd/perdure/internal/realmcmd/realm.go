@@ -13,6 +13,7 @@ import (
 	"github.com/perdure/perdure/cmd/perdure/internal/cli"
 	"github.com/perdure/perdure/internal/usertext"
 	"github.com/perdure/perdure/realm"
+	"github.com/perdure/perdure/realm/catalog"
 )
 
 // File is a valid realm definition from a file.
@@ -79,8 +80,17 @@ func (f *File) stored(ctx context.Context, c *client.Client, revision uint64) (*
 			site.Core = append(site.Core, s.Name)
 		}
 	}
-	// The argument is invalid if the realm has no definition yet.
-	if site.Present, err = cli.Definition(ctx, c, revision, "the present definition"); err != nil && !errors.Is(err, client.ErrInvalidArgument) {
+	status, err := c.Admin().BriefStatus(ctx, true)
+	if err != nil {
+		return nil, err
+	}
+	site.SafeDefaults = status.Level >= uint32(catalog.LevelSafe)
+	present, err := c.Admin().GetRealm(ctx, revision)
+	if err == nil {
+		site.Document = present.Document
+		site.Present, err = realm.ParseAccepted("the present definition", present.Document)
+	}
+	if err != nil && !errors.Is(err, client.ErrInvalidArgument) { // the argument is invalid if the realm has no definition yet
 		return nil, err
 	}
 	parsed, data, err := site.Read(f.Name, f.data)

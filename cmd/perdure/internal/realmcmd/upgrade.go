@@ -14,48 +14,98 @@ import (
 // UpgradeView is the output of `realm upgrade -o json`.
 type UpgradeView struct {
 	Raised []client.Raised `json:"raised"`
+	// Defaults have got their safe value, or would get it with --dry-run.
+	Defaults []OldDefault `json:"defaults"`
 }
+
+const closesWayBack = "This closes the way back: releases that lack the level then refuse the data directories and saved states."
 
 // upgradeCommand returns perdure realm upgrade.
 func upgradeCommand(p *cli.Program) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "upgrade",
-		Short: "Raise the realm and all clusters to the newest level",
-		Long: "This closes the way back: releases that lack the level then refuse the data directories and saved states.\n\n" +
+		Short: "Raise the realm to the newest level, and make its defaults safe",
+		Long: closesWayBack + "\n\n" +
 			"A level says which corrections of replicated behaviour are in force. A new realm begins at the newest one.\n" +
-			"After an upgrade, this command raises it everywhere, and ends a hold by perdure server --hold-level. Only\n" +
-			"level 1 also rises by itself. All servers must run this release. You can repeat the command.",
-		Example: "  perdure realm upgrade\n" +
+			"After an upgrade, this command raises it everywhere, and ends a hold by perdure server --hold-level.\n" +
+			"All servers must run this release.\n\n" +
+			"It then gives the safe default to each element of release 0.6, also in a restored backup: limits refuse,\n" +
+			"retentions keep their time, maps are independent, and failed messages are kept. If the old behaviour of\n" +
+			"an element is in use, it changes no default, and prints the line for either choice. It deletes no message\n" +
+			"and no value. You can repeat the command.",
+		Example: "  perdure realm upgrade --dry-run\n" +
 			"  perdure realm upgrade --yes -o json",
 		Args: cli.NoArgs,
 	}
 	conn := cli.ConnectionFlags(cmd)
 	output := cli.OutputFlag(cmd)
 	yes := cli.YesFlag(cmd)
+	dryRun := cmd.Flags().Bool("dry-run", false, "only list the defaults that would change, and those that need your choice")
 	return conn.Run(func(cmd *cobra.Command, _ []string) error {
-		if *output == cli.FormatTable || !*yes && p.Interactive() {
-			fmt.Fprintln(p.Stderr, "This closes the way back: releases that lack the level then refuse the data directories and saved states.")
-		}
-		if err := p.CheckYes(cmd, *yes); err != nil {
+		if err := p.CheckYes(cmd, *yes || *dryRun); err != nil {
 			return err
 		}
-		if !*yes && p.Ask("Continue? [y/N]") != "y" {
-			return errDeclined
+		if !*yes && !*dryRun {
+			fmt.Fprintln(p.Stderr, closesWayBack)
+			if p.Ask("Continue? [y/N]") != "y" {
+				return errDeclined
+			}
 		}
 		return conn.Call(cmd.Context(), "realm upgrade", func(ctx context.Context, c *client.Client) error {
-			done, err := c.Admin().RaiseLevels(ctx)
-			if *output == cli.FormatJSON && err == nil {
-				return p.WriteJSON(p.Stdout, UpgradeView{done})
-			}
-			if *output == cli.FormatTable {
-				printRaised(p, done)
-			}
-			if err != nil && len(done) > 0 {
-				return fmt.Errorf("the realm has level %d, but not all clusters have; repeat the command: %w", done[0].Level, err)
-			}
-			return err
+			return upgrade(ctx, p, c, *output, *dryRun)
 		})
 	})
+}
+
+// upgrade raises the levels first, because some choices need the newest one.
+func upgrade(ctx context.Context, p *cli.Program, c *client.Client, output cli.Format, dryRun bool) (err error) {
+	view := UpgradeView{Raised: []client.Raised{}}
+	if !dryRun {
+		view.Raised, err = c.Admin().RaiseLevels(ctx)
+	}
+	if output == cli.FormatTable {
+		printRaised(p, view.Raised)
+	}
+	if err != nil && len(view.Raised) > 0 {
+		return fmt.Errorf("the realm has level %d, but not all clusters have; repeat the command: %w", view.Raised[0].Level, err)
+	}
+	if err != nil {
+		return err
+	}
+	s, err := takeSurvey(ctx, c.Admin())
+	if err != nil {
+		return err
+	}
+	if !dryRun {
+		if err := s.undecided(); err != nil {
+			return err
+		}
+		if err := s.makeSafe(ctx, c); err != nil {
+			return err
+		}
+	}
+	view.Defaults = s.defaults
+	if output == cli.FormatJSON {
+		return p.WriteJSON(p.Stdout, view)
+	}
+	printDefaults(p, s.defaults, dryRun)
+	return nil
+}
+
+func printDefaults(p *cli.Program, list []OldDefault, dryRun bool) {
+	if len(list) == 0 && dryRun {
+		fmt.Fprintln(p.Stdout, "all defaults are safe")
+	}
+	for _, d := range list {
+		switch {
+		case d.InUse != "":
+			fmt.Fprintln(p.Stdout, d.choices())
+		case dryRun:
+			fmt.Fprintf(p.Stdout, "%s would become safe: %s\n", usertext.Shown(d.Element), d.Becomes)
+		default:
+			fmt.Fprintf(p.Stdout, "%s is safe now: %s\n", usertext.Shown(d.Element), d.Becomes)
+		}
+	}
 }
 
 func printRaised(p *cli.Program, list []client.Raised) {

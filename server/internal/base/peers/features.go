@@ -62,6 +62,7 @@ var KeyFeatures = map[string]Feature{
 	"maps":               FeatureLevel(uint32(catalog.LevelIndependentMaps)),
 	"compression":        FeatureLevel(uint32(catalog.LevelCompression)),
 	"patterns":           FeatureLevel(uint32(catalog.LevelPatterns)),
+	"safe":               FeatureLevel(uint32(catalog.LevelSafe)),
 }
 
 // features are the features of this version. A server reports them when another asks

@@ -44,22 +44,27 @@ func RuleSet(v *catalog.View, c *catalog.ClusterView) (set *statepb.RuleSet, nee
 		if s.Retention.Any() || letters[s.Name] {
 			p.All = &statepb.Rules{
 				MessageTtl: int64(s.Retention.Time), ByteLimit: uint64(s.Retention.Bytes), MessageLimit: uint64(s.Retention.Messages),
+				DiscardRefuse: s.Retention.Refuse,
 			}
+		}
+		if to := c.StoreByName(s.BuiltinLetters); to != nil {
+			p.DeadLetter = to.ID
 		}
 		for _, d := range s.Durables {
 			needed = needed || !durableKind(d.Kind).First()
 			if d.Any() {
-				r := rulesOf(c, &d.Rules)
+				r := rulesOf(c, s, &d.Rules)
 				r.Durable = d.ID
 				p.Durables = append(p.Durables, r)
 			}
 		}
 		slices.SortFunc(p.Durables, func(a, b *statepb.Rules) int { return cmp.Compare(a.Durable, b.Durable) })
 		p.Links = linksOf(s)
-		needed = needed || p.All != nil || p.RefuseUnwanted || p.IndependentMaps || len(p.Durables)+len(p.Links) > 0
+		own := p.All != nil || p.RefuseUnwanted || p.IndependentMaps || p.DeadLetter != 0
+		needed = needed || own || len(p.Durables)+len(p.Links) > 0
 		for _, t := range templatesOf(v, s) {
 			needed = needed || t.Any() || !durableKind(t.Kind).First()
-			r := rulesOf(c, &t.Rules)
+			r := rulesOf(c, s, &t.Rules)
 			r.Template = t.Name
 			for _, name := range t.DeadLetterStores {
 				if to := c.StoreByName(name); to != nil {
@@ -70,7 +75,7 @@ func RuleSet(v *catalog.View, c *catalog.ClusterView) (set *statepb.RuleSet, nee
 			r.DeadLetterStores = slices.Compact(r.DeadLetterStores)
 			p.Templates = append(p.Templates, r)
 		}
-		if p.All != nil || p.RefuseUnwanted || p.IndependentMaps || len(p.Durables)+len(p.Templates)+len(p.Links) > 0 {
+		if own || len(p.Durables)+len(p.Templates)+len(p.Links) > 0 {
 			set.Stores = append(set.Stores, p)
 		}
 	}
@@ -80,9 +85,7 @@ func RuleSet(v *catalog.View, c *catalog.ClusterView) (set *statepb.RuleSet, nee
 // linksOf returns the links that leave a store, by their destinations.
 func linksOf(s *catalog.StoreView) (links []*statepb.Link) {
 	for _, p := range s.Outgoing {
-		links = append(links, &statepb.Link{Name: p.Link, To: p.To.Store, Matcher: p.Matcher, Relay: p.Relay, Limits: &statepb.Rules{
-			MessageTtl: int64(p.MessageTTL), MessageLimit: uint64(p.MessageLimit), ByteLimit: uint64(p.ByteLimit), DiscardNewest: p.DiscardNewest,
-		}})
+		links = append(links, &statepb.Link{Name: p.Link, To: p.To.Store, Matcher: p.Matcher, Relay: p.Relay, Limits: rulesWithoutIDs(p.Limits())})
 	}
 	slices.SortFunc(links, func(a, b *statepb.Link) int { return cmp.Compare(a.To, b.To) })
 	return links
@@ -92,6 +95,9 @@ func linksOf(s *catalog.StoreView) (links []*statepb.Link) {
 func letterStores(c *catalog.ClusterView) map[string]bool {
 	stores := map[string]bool{}
 	for i := range c.Stores {
+		if name := c.Stores[i].Name; realm.IsBuiltinLetters(name) { // also one that takes no new letters
+			stores[name] = true
+		}
 		for _, name := range c.Stores[i].LetterStores {
 			stores[name] = true
 		}
@@ -110,8 +116,9 @@ func templatesOf(v *catalog.View, s *catalog.StoreView) []realm.Template {
 	return slices.CompactFunc(list, func(a, b realm.Template) bool { return a.Name == b.Name })
 }
 
-func rulesOf(c *catalog.ClusterView, r *realm.Rules) *statepb.Rules {
+func rulesOf(c *catalog.ClusterView, of *catalog.StoreView, r *realm.Rules) *statepb.Rules {
 	p := rulesWithoutIDs(r.Complete())
+	p.DiscardFailed = r.DiscardFailed && of.BuiltinLetters != ""
 	if s := c.StoreByName(r.DeadLetter); s != nil {
 		p.DeadLetter = s.ID
 	}
@@ -131,15 +138,15 @@ func rulesWithoutIDs(r realm.Rules) *statepb.Rules {
 	return p
 }
 
-// RealmRules returns the rules of a cluster's durable as a definition names them, complete. p may be nil. A cluster
-// knows discard_failed only together with max_deliveries.
+// RealmRules returns the rules of a cluster's durable as a definition names them, complete. p may be nil.
+// The result lacks discard_failed, which a cluster does not always know.
 func RealmRules(c *catalog.ClusterView, p *statepb.Rules) realm.Rules {
 	if p == nil {
 		return realm.Rules{}
 	}
 	r := realm.Rules{
 		MessageTTL: time.Duration(p.MessageTtl), DurableTTL: time.Duration(p.DurableTtl), MessageLimit: int64(p.MessageLimit), ByteLimit: int64(p.ByteLimit),
-		DiscardNewest: p.DiscardNewest, MaxDeliveries: int(p.MaxDeliveries), DiscardFailed: p.MaxDeliveries > 0 && p.DeadLetter == 0,
+		DiscardNewest: p.DiscardNewest, MaxDeliveries: int(p.MaxDeliveries),
 		AckTimeout: time.Duration(p.AckTimeout), Key: p.Key, KeyOrder: p.KeyOrder, Priorities: int(p.Priorities), Priority: p.Priority,
 		DiscardRefuse: p.DiscardRefuse, DeadLetterExpired: p.DeadLetterExpired, DeadLetterDiscarded: p.DeadLetterDiscarded, SpareHeld: p.SpareHeld,
 	}

@@ -29,6 +29,10 @@ func OwnText(own *statepb.OwnRules) string {
 	}
 	r := RealmRules(new(catalog.ClusterView), own.Rules)
 	r.DeadLetter, r.DiscardFailed = own.DeadLetter, own.DiscardFailed
+	r.DiscardRefuse = r.DiscardRefuse && !own.DiscardAssumed
+	if own.DiscardOldest {
+		return r.TextWithDiscard()
+	}
 	return r.Text()
 }
 
@@ -49,15 +53,15 @@ func RulesText(r *realm.Rules) string {
 }
 
 // Difference describes the rules of a valid text that differ from those in force, as in "max_deliveries: 3, not 5". It returns ""
-// if there are none.
-func Difference(inForce *realm.Rules, text string) string {
+// if there are none. deletesFailed says that the durable deletes a rejected message, also without discard_failed.
+func Difference(inForce *realm.Rules, deletesFailed bool, text string) string {
 	if text == "" {
 		return ""
 	}
 	rules, _ := realm.ParseRules(text)
 	have, want, given := byKey(inForce.Text()), byKey(rules.Text()), byKey(text) // only given has values such as false
-	if inForce.DeadLetter == "" && rules.DiscardFailed {
-		delete(given, "discard_failed") // a rejected message is deleted, also without that rule
+	if deletesFailed && rules.DiscardFailed {
+		delete(given, "discard_failed")
 	}
 	var list []string
 	for _, key := range slices.Sorted(maps.Keys(given)) {

@@ -41,6 +41,10 @@ type durableInfo struct {
 	prefetch uint32
 	rules    realm.Rules // in force
 	expired  bool        // the subscriber has had an earlier one of this name
+
+	template      string            // of a dynamic durable
+	own           *statepb.OwnRules // not to be changed
+	deletesFailed bool
 }
 
 // open finds or creates the durable and attaches the subscriber to it.
@@ -165,7 +169,10 @@ func (p *subscribeStream) durable(ctx context.Context, open *perdurepb.Subscribe
 	look := func(svc *service.Service) {
 		var v store.Durable
 		if v, found = svc.DurableByName(t.Store.ID, name); found {
-			d = durableInfo{v.ID(), v.Name(), v.Kind(), v.Matcher(), t.Prefetch(v), t.Rules(svc, v), false}
+			d = durableInfo{
+				id: v.ID(), name: v.Name(), kind: v.Kind(), matcher: v.Matcher(), prefetch: t.Prefetch(v), rules: t.Rules(svc, v),
+				template: v.Template(), own: v.Own(), deletesFailed: svc.LetterStore(v) == 0,
+			}
 		}
 		// In the same lineage, a durable that existed was deleted since. In another one, the
 		// cluster has lost or replaced it. Another subscriber may have created one of the same name.
@@ -208,6 +215,9 @@ func (p *subscribeStream) durable(ctx context.Context, open *perdurepb.Subscribe
 	if k := open.GetKind(); open.GetTurn() == nil && k != perdurepb.Kind_KIND_UNSPECIFIED && durable.Kind(k) != d.kind {
 		return d, false, fault.Newf(perdurepb.Reason_REASON_KIND_MISMATCH, "durable %s is %v, not %v; ask for its kind, or use another name", name, d.kind, durable.Kind(k))
 	}
+	if err := p.messaging.chooseOldest(ctx, t, &w, &d); err != nil {
+		return d, false, err
+	}
 	d.expired = deleted
 	if created || resumes { // matcher and rules may have changed since the subscriber began
 		return d, created, nil
@@ -222,7 +232,7 @@ func (w *wish) differs(d *durableInfo) error {
 	if have := translate.OrAll(d.matcher); w.matcher != "" && w.matcher != have {
 		return fault.Newf(perdurepb.Reason_REASON_MATCHER_MISMATCH, "durable %s has the matcher %s, not %s; %s", w.name, have, w.matcher, advice)
 	}
-	if text := translate.Difference(&d.rules, w.text); text != "" {
+	if text := translate.Difference(&d.rules, d.deletesFailed, w.text); text != "" {
 		return fault.Newf(perdurepb.Reason_REASON_RULES_MISMATCH, "durable %s has %s; %s", w.name, text, advice)
 	}
 	return nil
@@ -263,7 +273,7 @@ func (p *subscribeStream) create(ctx context.Context, open *perdurepb.SubscribeO
 	if f := t.Admit(route.NewDurable); f != nil && guard.CallerOf(ctx).Method != access.Keeper { // a gateway needs buffers for dead letters
 		return r, f
 	}
-	own, err := ownRules(&template, w.text)
+	own, err := p.messaging.ownRules(t, &template, w.text)
 	if err == nil && len(own) > 0 {
 		err = t.ReachLevel(ctx, store.LevelOfOwn(own), "a durable with rules of its own")
 	}

@@ -2,9 +2,7 @@ package messaging
 
 import (
 	"context"
-	"errors"
 	"slices"
-	"strings"
 
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
 	statepb "github.com/perdure/perdure/api/state/v1"
@@ -62,7 +60,7 @@ func (msg *Messaging) change(ctx context.Context, t *route.Target, m *perdurepb.
 		}
 	}
 	if m.GetRules() != "" {
-		if c.Own, err = changedRules(t, before, m.GetRules()); err != nil {
+		if c.Own, err = msg.changedRules(t, before, m.GetRules()); err != nil {
 			return nil, err
 		}
 	}
@@ -113,12 +111,12 @@ func changeable(ctx context.Context, t *route.Target, name string) (id uint64, d
 
 // changedRules returns the encoded own rules that are to replace those of d. The result is empty for none, and never nil.
 // The template must be one of the endpoint, so that a user gets only the rules that the user's endpoint offers.
-func changedRules(t *route.Target, d *perdurepb.DurableInfo, text string) ([]byte, error) {
+func (msg *Messaging) changedRules(t *route.Target, d *perdurepb.DurableInfo, text string) ([]byte, error) {
 	given, err := realm.ParseRules(text)
 	if err != nil {
 		return nil, badRules(err)
 	}
-	if !given.Any() {
+	if !given.Any() && !realm.NamesOldest(text) {
 		return []byte{}, nil
 	}
 	at := slices.IndexFunc(t.Endpoint.Templates, func(x realm.Template) bool {
@@ -128,29 +126,6 @@ func changedRules(t *route.Target, d *perdurepb.DurableInfo, text string) ([]byt
 		return nil, fault.Newf(perdurepb.Reason_REASON_NO_TEMPLATE, "durable %s is made from template %s, which endpoint %s does not have; "+
 			"add it under templates, or use an endpoint that has it", d.Name, d.Template, t.Endpoint.Name)
 	}
-	return ownRules(&t.Endpoint.Templates[at], text)
-}
-
-// ownRules judges the rules that a program gives to a durable of a template, and encodes them. It returns nil if there are none.
-func ownRules(template *realm.Template, text string) ([]byte, error) {
-	if text == "" {
-		return nil, nil
-	}
-	own, err := template.Own(text)
-	if err != nil {
-		return nil, badRules(err)
-	}
-	if !own.Any() {
-		return nil, nil
-	}
-	return store.EncodeOwn(translate.OwnRules(template, own)), nil
-}
-
-// badRules returns the refusal of rules, with the place of each problem.
-func badRules(err error) error {
-	f := fault.Newf(perdurepb.Reason_REASON_INVALID_ARGUMENT, "%s", strings.ReplaceAll(err.Error(), "\n", ". "))
-	if problems, ok := errors.AsType[*realm.Problems](err); ok {
-		f.Problems = translate.Problems(*problems)
-	}
-	return f
+	own, err := msg.ownRules(t, &t.Endpoint.Templates[at], text)
+	return append([]byte{}, own...), err
 }

@@ -57,10 +57,7 @@ func (msg *Messaging) openKeyed(ctx context.Context, t *route.Target, name strin
 		}
 		if d, found = svc.DurableByName(t.Store.ID, name); found {
 			o.Kind, o.KeyField = perdurepb.Kind(d.Kind()), d.KeyField()
-			o.Independent, o.SharesWith = d.Independent(), d.SharesWith()
-			if o.SharesWith != "" && !t.Endpoint.Reaches(o.SharesWith) {
-				o.SharesWith = "(of another endpoint)"
-			}
+			o.Independent = d.Independent()
 		}
 	}
 	if err := t.Do(ctx, look); err != nil {

@@ -51,6 +51,7 @@ func (ed *Editor) localDynamicDurables(ctx context.Context, queries []madeQuery)
 				for _, name := range names {
 					if d, made := h.Machine.DurableByName(q.Store, name); ok && made && d.Dynamic() {
 						rules := translate.RealmRules(c, d.Rules())
+						rules.DiscardFailed = rules.MaxDeliveries > 0 && h.Machine.LetterStore(d) == 0
 						a.Made = append(a.Made, realm.Made{
 							Cluster: c.Name, Store: st.Name(), Name: name, Kind: translate.RealmKind(d.Kind()), Matcher: d.Matcher(), Key: rules.Key, Rules: rules.Text(),
 						})

@@ -4,6 +4,7 @@ import (
 	"errors"
 
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
+	"github.com/perdure/perdure/internal/firstrealm"
 	"github.com/perdure/perdure/realm"
 	"github.com/perdure/perdure/realm/catalog"
 	"github.com/perdure/perdure/server/fault"
@@ -24,13 +25,20 @@ type candidate struct {
 
 func readCandidate(v *catalog.View, file string, typed []byte) candidate {
 	c := candidate{file: file, typed: typed, view: v}
-	c.read, c.document, c.err = v.Site().Read(file, typed)
+	site := v.Site()
+	if file == firstrealm.Restored { // a stored document, whose elements keep their behaviour
+		site.SafeDefaults = false
+	}
+	c.read, c.document, c.err = site.Read(file, typed)
 	return c
 }
 
 // replacing returns the candidate that replaces the definition of v. Short forms take their meaning from
-// that definition and from the core servers, so a change of these needs another reading.
+// that definition, the level and the core servers, so a change of these needs another reading.
 func (c candidate) replacing(v *catalog.View) candidate {
+	if c.view != nil && c.view.Level != v.Level {
+		return readCandidate(v, c.file, c.typed)
+	}
 	if c.view == nil || c.read != nil && !c.read.HasShortForms() || c.view.Revision == v.Revision && c.view.CoreRevision == v.CoreRevision {
 		return c
 	}

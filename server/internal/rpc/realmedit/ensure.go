@@ -11,6 +11,7 @@ import (
 
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
 	"github.com/perdure/perdure/realm"
+	"github.com/perdure/perdure/realm/catalog"
 	"github.com/perdure/perdure/server/fault"
 	"github.com/perdure/perdure/server/internal/base/guard"
 	"github.com/perdure/perdure/server/internal/base/translate"
@@ -135,6 +136,7 @@ func (ed *Editor) ensure(ctx context.Context, own *ensured) {
 				if len(e.addition.Templates) == 0 {
 					e.addition.Templates = []string{realm.BuiltinStandard, realm.BuiltinShared}
 				}
+				e.addition.SafeDefaults = v.Level >= catalog.LevelSafe
 				list, additions = append(list, e), append(additions, e.addition)
 			}
 		}

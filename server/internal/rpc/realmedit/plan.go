@@ -148,6 +148,9 @@ func (ed *Editor) checkDefinition(ctx context.Context, v *catalog.View, file str
 // levelFor returns the level that the realm needs for its next definition, and what needs it.
 func levelFor(v *catalog.View, next *realm.Realm) (level catalog.Level, what string) {
 	level, what = catalog.LevelOf(next)
+	if level < catalog.LevelSafe && next.HasBuiltinLetters() {
+		level, what = catalog.LevelSafe, "a built-in store for dead letters"
+	}
 	if level < catalog.LevelConfine && next.Confines() {
 		level, what = catalog.LevelConfine, "a confined endpoint"
 	}

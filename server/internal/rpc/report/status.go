@@ -346,7 +346,7 @@ func addLetters(ctx context.Context, c *catalog.ClusterView, h *hosted.Service, 
 	}
 	var boxes []*perdurepb.StoreStatus
 	for _, p := range list {
-		if p.Retained > 0 && takes[p.Name] {
+		if p.Retained > 0 && (takes[p.Name] || realm.IsBuiltinLetters(p.Name)) {
 			boxes = append(boxes, p)
 		}
 	}

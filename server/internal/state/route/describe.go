@@ -14,7 +14,8 @@ import (
 func (t *Target) Rules(svc *service.Service, d store.Durable) realm.Rules {
 	r, to := translate.RealmRules(t.Cluster, d.Rules()), d.Rules().GetDeadLetter()
 	if to == 0 {
-		r.DiscardFailed = r.DiscardFailed || d.Own().GetDiscardFailed() || t.discardsFailed(d)
+		deletes := svc.LetterStore(d) == 0
+		r.DiscardFailed = deletes && (r.MaxDeliveries > 0 || d.Own().GetDiscardFailed() || t.discardsFailed(d))
 		return r
 	}
 	if st, ok := svc.Store(to); ok { // the view may be older than the log
@@ -24,7 +25,7 @@ func (t *Target) Rules(svc *service.Service, d store.Durable) realm.Rules {
 	return r
 }
 
-// discardsFailed reports whether the definition gives a durable the rule discard_failed. The state machine does not have it.
+// discardsFailed reports whether the definition gives a durable the rule discard_failed. The state machine may not have it.
 func (t *Target) discardsFailed(d store.Durable) bool {
 	if d.Dynamic() {
 		template, _ := (&realm.Store{Templates: t.Store.Templates}).Template(d.Template())

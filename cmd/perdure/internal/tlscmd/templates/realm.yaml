@@ -7,8 +7,8 @@ clusters:
         byte_limit: {{printf "%q" .ByteLimit}}
         maps: independent # a put reaches only its map
         templates: # for the durables that programs create
-          - {name: standard, type: standard, own_rules: all, dead_letter_stores: [dead-letters]}
-          - {name: shared, type: shared, own_rules: all, dead_letter_stores: [dead-letters]}
+          - {name: standard, type: standard, own_rules: all, dead_letter: dead-letters}
+          - {name: shared, type: shared, own_rules: all, dead_letter: dead-letters}
       - name: dead-letters
         byte_limit: {{printf "%q" .ByteLimit}}
 endpoints:

@@ -1,0 +1,237 @@
+package realmcmd
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/perdure/perdure/client"
+	"github.com/perdure/perdure/cmd/perdure/internal/cli"
+	"github.com/perdure/perdure/internal/usertext"
+	"github.com/perdure/perdure/realm"
+)
+
+// A realm of release 0.6 has elements that delete or overwrite messages although nobody has named that (see realm.Choice).
+// The upgrade gives them the safe value. But a full ring buffer would then block its publishers, and a program that feeds a
+// map by publishing would feed nothing. So the upgrade changes nothing while such an element is in use and lacks its key.
+
+// upgradeAuthor is the name of the upgrade's revision.
+const upgradeAuthor = "perdure realm upgrade"
+
+// OldDefault is an element that has a default of release 0.6.
+type OldDefault struct {
+	Element string `json:"element"`
+	Becomes string `json:"becomes"`          // its safe value
+	InUse   string `json:"in_use,omitempty"` // why the operator must choose
+	// Keep and Safe are the two choices, if it is in use.
+	Keep string `json:"keep,omitempty"`
+	Safe string `json:"safe,omitempty"`
+
+	endpoint string              // through which the upgrade changes a durable with own rules
+	durable  *client.DurableInfo // nil for an element of the definition
+}
+
+// choices says why an element needs the operator, and has the line for either choice.
+func (d *OldDefault) choices() string {
+	return fmt.Sprintf("%s %s\n  to keep that:  %s\n  to be safe:    %s", usertext.Shown(d.Element), d.InUse, usertext.Shown(d.Keep), usertext.Shown(d.Safe))
+}
+
+// survey has what the upgrade knows of a realm.
+type survey struct {
+	stored     *client.Realm // nil without a definition
+	definition *realm.Realm
+	durables   map[string][]client.DurableInfo // by store
+	links      []client.LinkStatus
+	defaults   []OldDefault
+}
+
+// takeSurvey finds the old defaults of a realm. It fails if a leader cannot say whether one is in use.
+func takeSurvey(ctx context.Context, a *client.Admin) (*survey, error) {
+	s := &survey{durables: map[string][]client.DurableInfo{}, defaults: []OldDefault{}}
+	status, err := a.BriefStatus(ctx, true)
+	if err != nil || status.Revision == 0 {
+		return s, err
+	}
+	if s.stored, err = a.GetRealm(ctx, 0); err != nil {
+		return nil, err
+	}
+	if s.definition, err = realm.ParseAccepted("the present definition", s.stored.Document); err != nil {
+		return nil, err
+	}
+	var stores []string
+	virtual := s.definition.VirtualStores()
+	for _, c := range s.definition.Clusters {
+		for _, store := range c.Stores {
+			if virtual[store.Name] == nil {
+				stores = append(stores, store.Name)
+			}
+		}
+	}
+	for _, store := range stores {
+		for d, err := range a.Durables(ctx, store, "") {
+			if err != nil {
+				return nil, fmt.Errorf("the durables of store %s are not known: %w", store, err)
+			}
+			s.durables[store] = append(s.durables[store], d)
+		}
+	}
+	if len(s.definition.Links) > 0 {
+		if s.links, err = a.Links(ctx); err != nil {
+			return nil, err
+		}
+	}
+	for _, choice := range s.definition.OpenChoices() {
+		s.defaults = append(s.defaults, s.judge(choice))
+	}
+	for _, store := range stores {
+		s.addOwnLimits(store)
+	}
+	return s, nil
+}
+
+// judge describes an open choice of the definition.
+func (s *survey) judge(c realm.Choice) OldDefault {
+	if c.Kind == realm.FailedMessages {
+		return OldDefault{Element: c.String(), Becomes: "it keeps the failed messages of durables without dead_letter or discard_failed"}
+	}
+	key, old, safe := c.Key()
+	d := OldDefault{Element: c.String(), Becomes: key + ": " + safe, InUse: s.use(c)}
+	if d.InUse != "" {
+		d.Keep, d.Safe = key+": "+old, key+": "+safe
+	}
+	return d
+}
+
+// use says how the old behaviour of an element is in use, or returns "".
+func (s *survey) use(c realm.Choice) string {
+	switch c.Kind {
+	case realm.RetentionLimit:
+		return "may have dropped messages before their time, to stay within the store's limit"
+	case realm.LinkLimit:
+		return s.useOfLink(c.Name)
+	}
+	_, store := s.definition.Store(c.Store)
+	var discarded uint64
+	for _, d := range s.durables[c.Store] {
+		template := d.Template
+		if listed := store.Durable(d.Name); listed != nil && !d.Dynamic {
+			template = listed.Template
+		}
+		switch {
+		case c.Kind == realm.StoreMaps && d.Type == realm.Map.String():
+			return fmt.Sprintf("has the map %q, which gets each publish with a key, and shares its values with other maps and durables", d.Name)
+		case !dropsUnasked(&d):
+		case c.Kind == realm.DurableLimit && d.Name == c.Name, c.Kind == realm.TemplateLimit && template == c.Name:
+			discarded += d.Dropped.Discarded
+		}
+	}
+	return hasDropped(discarded)
+}
+
+func (s *survey) useOfLink(name string) string {
+	var discarded uint64
+	for _, pair := range s.links {
+		if pair.Link != name {
+			continue
+		}
+		if pair.FromServer == "" {
+			return "may have dropped messages at its limit; no leader of store " + pair.From + " has answered"
+		}
+		discarded += pair.Dropped.Discarded
+	}
+	return hasDropped(discarded)
+}
+
+func hasDropped(messages uint64) string {
+	if messages == 0 {
+		return ""
+	}
+	return "has dropped " + cli.CountOf(messages, "message") + " at its limit"
+}
+
+// dropsUnasked reports whether a durable deletes its oldest messages at a limit, and its own rules do not name that.
+func dropsUnasked(d *client.DurableInfo) bool {
+	var own client.Rules
+	_ = json.Unmarshal([]byte(d.OwnRules), &own) // it is empty without own rules
+	return d.Rules.Discard == client.DiscardOldest && !d.Rules.DeadLetterDiscarded && own.Discard == ""
+}
+
+// addOwnLimits adds the durables of a store to which a program has given a limit. The definition does not have these.
+func (s *survey) addOwnLimits(name string) {
+	_, store := s.definition.Store(name)
+	for _, d := range s.durables[name] {
+		template, _ := store.Template(d.Template)
+		if !d.Dynamic || !dropsUnasked(&d) || template.Limited() {
+			continue
+		}
+		x := OldDefault{
+			Element: fmt.Sprintf("durable %s of store %s", cli.ShellQuote(d.Name), cli.ShellQuote(name)), Becomes: "discard: refuse",
+			InUse: hasDropped(d.Dropped.Discarded), durable: &d,
+		}
+		at := slices.IndexFunc(s.definition.Endpoints, func(e realm.Endpoint) bool {
+			return e.Store == name && slices.Contains(e.Templates, d.Template) && e.Reaches(d.Name)
+		})
+		change := "perdure durable change ENDPOINT "
+		if at >= 0 {
+			x.endpoint = s.definition.Endpoints[at].Name
+			change = "perdure durable change " + cli.ShellQuote(x.endpoint) + " "
+		}
+		change += cli.ShellQuote(d.Name) + " --rule discard="
+		x.Keep, x.Safe = change+"oldest", change+"refuse"
+		switch {
+		case at < 0:
+			x.InUse = "has a limit of its own; first add its template " + d.Template + " to an endpoint, or delete the durable"
+		case !template.Allows("discard"):
+			x.InUse = cmp.Or(x.InUse, "has a limit of its own")
+			x.Safe = "add discard to the own_rules of template " + d.Template + ", then run " + x.Safe
+		case x.InUse == "":
+			x.Keep, x.Safe = "", ""
+		}
+		s.defaults = append(s.defaults, x)
+	}
+}
+
+// undecided returns the error that asks the operator to choose, or nil if no old default is in use.
+func (s *survey) undecided() error {
+	var b strings.Builder
+	for _, d := range s.defaults {
+		if d.InUse != "" {
+			b.WriteString("\n" + d.choices())
+		}
+	}
+	if b.Len() == 0 {
+		return nil
+	}
+	return cli.Failuref("INVALID_ARGUMENT", "the defaults stay as they are, because these are in use. "+
+		"Add one of the two lines to each with perdure realm edit, or run its command; then repeat perdure realm upgrade:%s", b.String())
+}
+
+// makeSafe gives all old defaults their safe value: those of the definition in one revision, and then the own rules of durables.
+func (s *survey) makeSafe(ctx context.Context, c *client.Client) error {
+	if s.stored != nil && len(s.definition.OpenChoices()) > 0 {
+		_, document, err := realm.Site{SafeDefaults: true}.Read("the present definition", realm.Portable(s.stored.Document))
+		if err != nil {
+			return err
+		}
+		applied, err := c.Admin().ApplyRealm(ctx, document, upgradeAuthor, client.IfRevision(s.stored.Revision))
+		if err != nil {
+			return err
+		}
+		if len(applied.Unfinished) > 0 {
+			return fmt.Errorf("these clusters do not have the safe definition yet: %s; repeat the command", strings.Join(applied.Unfinished, ", "))
+		}
+	}
+	for _, d := range s.defaults {
+		if d.durable == nil {
+			continue
+		}
+		// The leader gives rules without a discard the safe one.
+		if _, err := c.ChangeDurable(ctx, d.endpoint, d.durable.Name, client.WithRulesText(d.durable.OwnRules)); err != nil {
+			return fmt.Errorf("%s still drops messages at its limit; repeat the command: %w", d.Element, err)
+		}
+	}
+	return nil
+}

@@ -1,0 +1,101 @@
+package messaging
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"slices"
+	"strings"
+
+	"google.golang.org/protobuf/proto"
+
+	perdurepb "github.com/perdure/perdure/api/perdure/v1"
+	statepb "github.com/perdure/perdure/api/state/v1"
+	"github.com/perdure/perdure/internal/amqp/storename"
+	"github.com/perdure/perdure/realm"
+	"github.com/perdure/perdure/realm/catalog"
+	"github.com/perdure/perdure/server/fault"
+	"github.com/perdure/perdure/server/internal/base/guard"
+	"github.com/perdure/perdure/server/internal/base/translate"
+	"github.com/perdure/perdure/server/internal/state/route"
+	"github.com/perdure/perdure/store"
+)
+
+// ownRules judges the rules that a program gives to a durable of a template, and encodes them. It returns nil if there are none.
+func (msg *Messaging) ownRules(t *route.Target, template *realm.Template, text string) ([]byte, error) {
+	if text == "" {
+		return nil, nil
+	}
+	own, err := template.Own(text)
+	if err != nil {
+		return nil, badRules(err)
+	}
+	all, upgraded := template.With(own), t.Store.BuiltinLetters != ""
+	if all.LeavesFailedOpen() && !upgraded {
+		return nil, badRule("max_deliveries", realm.NoBuiltinLetters)
+	}
+	encoded := translate.OwnRules(template, own)
+	switch {
+	case !all.Limited():
+	case realm.NamesOldest(text):
+		encoded.DiscardOldest = template.DiscardRefuse || msg.recordsOldest(t)
+	case !upgraded, template.Limited(), !all.DropsOldest():
+	case !template.Allows("discard"):
+		return nil, badRule("discard", "is missing, and template "+template.Name+" does not allow refuse; "+
+			"give discard: oldest to drop messages at the limit, or add discard to the template's own_rules")
+	default:
+		encoded.Rules.DiscardRefuse, encoded.DiscardAssumed = true, true
+	}
+	if !own.Any() && !encoded.DiscardOldest {
+		return nil, nil
+	}
+	return store.EncodeOwn(encoded), nil
+}
+
+// recordsOldest reports whether own rules can say that a program has named discard: oldest. A queue of AMQP needs no such record.
+func (msg *Messaging) recordsOldest(t *route.Target) bool {
+	v := msg.Realm.View()
+	if storename.MayBeVirtual(t.Store.Name) && v.Realm.VirtualStores()[t.Store.Name] != nil {
+		return false
+	}
+	return v.Level >= catalog.LevelSafe
+}
+
+// chooseOldest gives discard: oldest to a durable that refuses only because no program has named a discard, if the subscriber
+// names it and agrees with all other rules. So a ring buffer needs only that rule in its program. It updates d.
+func (msg *Messaging) chooseOldest(ctx context.Context, t *route.Target, w *wish, d *durableInfo) error {
+	named := d.own.GetRules().GetDiscardRefuse() && !d.own.GetDiscardAssumed()
+	if !d.rules.DiscardRefuse || named || !realm.NamesOldest(w.text) {
+		return nil
+	}
+	offers := func(x realm.Template) bool { return x.Name == d.template && x.Allows("discard") }
+	chosen := *d
+	chosen.rules.DiscardRefuse = false
+	if !slices.ContainsFunc(t.Endpoint.Templates, offers) || w.differs(&chosen) != nil || guard.MayCreate(ctx, t.Endpoint.Name) != nil {
+		return nil // the caller reports the difference
+	}
+	own := proto.CloneOf(cmp.Or(d.own, new(statepb.OwnRules)))
+	own.Rules = cmp.Or(own.Rules, new(statepb.Rules))
+	own.Rules.DiscardRefuse, own.DiscardAssumed, own.DiscardOldest = false, false, true
+	if err := t.ReachLevel(ctx, store.LevelSafe, "discard: oldest in place of refuse"); err != nil {
+		return err
+	}
+	if _, err := t.Propose(ctx, store.AppendChangeDurable(nil, &statepb.ChangeDurable{Durable: d.id, Own: store.EncodeOwn(own)})); err != nil {
+		return err
+	}
+	*d = chosen
+	return nil
+}
+
+// badRules returns the refusal of rules, with the place of each problem.
+func badRules(err error) error {
+	f := fault.Newf(perdurepb.Reason_REASON_INVALID_ARGUMENT, "%s", strings.ReplaceAll(err.Error(), "\n", ". "))
+	if problems, ok := errors.AsType[*realm.Problems](err); ok {
+		f.Problems = translate.Problems(*problems)
+	}
+	return f
+}
+
+func badRule(key, problem string) error {
+	return badRules(&realm.Problems{{Path: "rules." + key, Message: problem}})
+}

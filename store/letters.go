@@ -1,0 +1,17 @@
+package store
+
+// LevelSafe has the safe defaults: a store for the failed messages of durables that name none, links and retentions that
+// refuse at their limit, own rules that name discard: oldest, and the refusal of a replay that would fill its store.
+const LevelSafe Level = 5
+
+// LetterStore returns the store to which the durable moves its failed messages, or 0 if it deletes them.
+func (m *Machine) LetterStore(v Durable) uint64 {
+	d := v.d
+	if to := d.rules.GetDeadLetter(); to != 0 {
+		return to
+	}
+	if m.rules.of(d).GetDiscardFailed() || v.Own().GetDiscardFailed() {
+		return 0
+	}
+	return m.rules.builtin[d.store.id]
+}
