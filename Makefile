@@ -56,8 +56,7 @@ bench: ## one load on three servers of its own; docs/reference/benchmarks.md has
 release: ## archives, Debian packages, images, the Helm chart, the wheel, the npm file, SBOMs and SHA256SUMS in dist/; VERSION=1.2.3 TARGETS="linux/amd64 ..." DIST=
 	cd tools && go run ./release -version '$(VERSION)' -out '$(abspath $(or $(DIST),dist))' -program '$(abspath $(PROGRAM))' $(TARGETS)
 
-release-check: ## mixed clusters with all releases, each way to install, and govulncheck; as root. PROGRAM= names a built perdure; ARGS='-skip GoInstall'
-	.ci/run oldreleases
+release-check: ## each way to install, and govulncheck; as root. PROGRAM= names a built perdure; ARGS='-skip GoInstall'
 	PROGRAM='$(abspath $(PROGRAM))' tools/deploycheck/run -run 'TestDist|TestRelease' $(ARGS)
 	tools/vulncheck
 

@@ -30,7 +30,7 @@ jobs:
     steps:
       - uses: actions/checkout@v4
         with:
-          fetch-depth: 0 # the tests build the releases from their commits
+          fetch-depth: 0 # the tests build the last release from its commit
           persist-credentials: false
       - uses: actions/setup-go@v5
         with:

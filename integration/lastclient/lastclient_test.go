@@ -22,20 +22,10 @@ var source = flag.String("source", "", "the folder with the source of the last r
 
 // differences has the tests of the release that fail with this version, as folder/TestName, each with its reason.
 // A reason says why a program can live with the difference. The table is empty after a release.
-var differences = map[string]string{
-	"client/TestPublisherSpreadsItsWindowOverTheRoundTrip": "it counts batches, and these now overlap wherever commits are slow, also without a standby site",
-	"client/TestRaiseLevels":                               "it expects the number 3, but RaiseLevels raises to the newest level that the servers know",
+var differences = map[string]string{}
 
-	"client/TestPurgeMessagesEverywhere":       "it expects a new lineage after a load that loses nothing; now the ids stay valid, and the purge works",
-	"client/TestManaging":                      "it counts the stores of perduretest, which now include dead-letters",
-	"client/TestDurableTTL":                    editsDefault,
-	"client/TestExpiredMessagesStayInTheQueue": editsDefault,
-}
-
-const editsDefault = "it replaces lines in the text of perduretest's definition, which now has templates for dead letters"
-
-// tags selects all tests of the release. Releases up to 0.5.0 have the tag long, and later ones have integration.
-const tags = "long,integration"
+// tags selects all tests of the release.
+const tags = "integration"
 
 // retries is how often a test with an unexpected result runs again, alone. The tests of a release use the real clock, so a busy
 // machine can fail one, and nobody can correct it any more. A difference shows in every run.

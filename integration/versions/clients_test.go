@@ -13,14 +13,14 @@ import (
 func TestCommands(t *testing.T) {
 	both(t)
 	for _, test := range []struct{ name, program, servers string }{
-		{"old commands, new servers", programOf("0.1.0"), *newProgram},
-		{"new commands, old servers", *newProgram, programOf("0.1.0")},
+		{"old commands, new servers", *oldProgram, *newProgram},
+		{"new commands, old servers", *newProgram, *oldProgram},
 	} {
 		t.Run(test.name, func(t *testing.T) {
 			t.Parallel()
 			f := prepare(t, test.servers)
 			if test.servers == *newProgram {
-				startAtLevel0(f) // the old store export reads a saved state
+				startUpgraded(f)
 			} else {
 				f.StartAll()
 			}

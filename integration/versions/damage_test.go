@@ -17,45 +17,23 @@ import (
 	"github.com/perdure/perdure/integration/harness"
 )
 
-// TestDamagedVirtualHosts lets release 0.4.0 damage virtual hosts. One upgraded server then leads, and the test runs the commands that doctor names.
-// The doors and commands of 0.4.0 must work under that leader.
+// TestDamagedVirtualHosts opens virtual hosts that release 0.4.0 has damaged, and runs the commands that doctor names.
+// The README of testdata/frozen lists the damages.
 func TestDamagedVirtualHosts(t *testing.T) {
-	mixes(t, "0.4.0")
 	both(t)
-	f := prepare(t, programOf("0.4.0"))
+	f := thaw(t, "damaged-hosts")
 	f.ServeAMQP()
 	f.StartAll()
-	upgraded, old := f.Nodes[0], f.Nodes[1]
-	damages := map[string]string{
-		"purged":   "durable purge amqp-topology.purged topology --yes",
-		"headless": "map delete amqp-topology.headless topology head",
-		"paused":   "durable pause amqp-letters.paused letters",
-		"matcher":  "durable change amqp.matcher WORK --subject a.b",
-		"reset":    "durable change amqp.reset WORK --reset-rules --rule durable_ttl=1h --yes",
-		"letters":  "durable change amqp.letters WORK --reset-rules --rule spare_held=true --yes",
-	}
-	definition := harness.Definition(harness.Cluster{Name: "main"}) + "amqp:\n  vhosts:\n"
-	for name := range damages {
-		definition += "    - {name: " + name + ", cluster: main}\n"
-	}
-	f.Apply(definition)
-	for name, damage := range damages {
-		w := openWorkQueue(t, old, name)
-		w.publish("before")
-		for d, err := range f.Client().Admin().Durables(t.Context(), "amqp."+name, "work#") {
-			w.check(err)
-			run(t, programOf("0.4.0"), f, strings.Fields(strings.Replace(damage, "WORK", d.Name, 1))...)
-		}
-	}
-
-	restartAs(*newProgram, upgraded)
+	door := f.Nodes[1]
+	damaged := []string{"purged", "headless", "paused", "matcher", "reset", "letters"}
+	f.AwaitIdentical("main")
 	run(t, *newProgram, f, "cluster", "lead", "main", "main-1")
 	if r := try(t, *newProgram, f, "status", "--check"); r.code != 4 || strings.Contains(r.output, "\namqp-topology") {
 		t.Errorf("status --check ends with %d: %s", r.code, r.output)
 	}
-	openWorkQueue(t, old, "purged")
+	openWorkQueue(t, door, "purged")
 	remedies := remediesOf(t, f)
-	if len(remedies) != len(damages) {
+	if len(remedies) != len(damaged) {
 		t.Errorf("doctor names %q", remedies)
 	}
 	for _, remedy := range remedies {
@@ -67,8 +45,8 @@ func TestDamagedVirtualHosts(t *testing.T) {
 	if left := remediesOf(t, f); len(left) > 0 {
 		t.Errorf("doctor still names %q", left)
 	}
-	for name := range damages {
-		w := openWorkQueue(t, old, name)
+	for _, name := range damaged {
+		w := openWorkQueue(t, door, name)
 		w.publish("after")
 		for _, body := range []string{"before", "after"} {
 			w.check(w.get("work", body).Reject(false))
@@ -87,12 +65,15 @@ func commandsOfLastRelease(t *testing.T, f *harness.Fleet) {
 	), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	run(t, programOf("0.4.0"), f, "amqp", "import", file, "--yes")
-	if shown := run(t, programOf("0.4.0"), f, "durable", "show", "amqp.reset", "parked"); !strings.Contains(shown, "amqp-letters.reset") {
+	// The realm has level 2. So the policy reaches only the queues of the file, and the import says that it is incomplete.
+	if r := try(t, *oldProgram, f, "amqp", "import", file, "--yes"); r.code != 3 || !strings.Contains(r.output, "created 1 queue; changed 1 queue") {
+		t.Fatalf("amqp import: %+v", r)
+	}
+	if shown := run(t, *oldProgram, f, "durable", "show", "amqp.reset", "parked"); !strings.Contains(shown, "amqp-letters.reset") {
 		t.Errorf("the queue lacks its policy: %s", shown)
 	}
-	run(t, programOf("0.4.0"), f, "amqp", "purge", "new", "--vhost", "reset", "--yes")
-	run(t, programOf("0.4.0"), f, "amqp", "delete", "new", "--vhost", "reset", "--yes")
+	run(t, *oldProgram, f, "amqp", "purge", "new", "--vhost", "reset", "--yes")
+	run(t, *oldProgram, f, "amqp", "delete", "new", "--vhost", "reset", "--yes")
 	for _, list := range []string{"store", "durable", "endpoint"} {
 		for output, want := range map[string]bool{"table": false, "json": true} {
 			if text := run(t, *newProgram, f, list, "ls", "-o", output); strings.Contains(text, "amqp-topology") != want {

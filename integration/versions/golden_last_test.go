@@ -32,8 +32,15 @@ func TestGoldenOfRelease(t *testing.T) {
 			"stopped": "data", "killed": "data", "backup": "backup", "state": "state",
 			"behind": "behind", "returned": "returned", "importing": "importing", "vacated": "vacated",
 		},
+		"0.6.0": {
+			"stopped": "data", "killed": "data", "backup": "backup", "state": "state",
+			"behind": "behind", "export": "export", "memory": "memory", "habits": "habits",
+		},
 	}
-	for _, release := range since("0.5.0") {
+	if ways[lastRelease] == nil {
+		t.Errorf("release %s has no golden files; add them to testdata, and list their ways", lastRelease)
+	}
+	for release := range ways {
 		t.Run(release, func(t *testing.T) {
 			t.Parallel()
 			lookAtGolden(t, release, ways[release])
@@ -43,9 +50,6 @@ func TestGoldenOfRelease(t *testing.T) {
 
 // lookAtGolden runs the script look.py of a release once for each way. The map gives each way its file of expected facts.
 func lookAtGolden(t *testing.T, release string, ways map[string]string) {
-	if len(ways) == 0 {
-		t.Fatalf("release %s has no golden files; add them to testdata, and list their ways", release)
-	}
 	folder, err := filepath.Abs("testdata/golden-" + release)
 	if err != nil {
 		t.Fatal(err)
@@ -57,7 +61,7 @@ func lookAtGolden(t *testing.T, release string, ways map[string]string) {
 	for way, facts := range ways {
 		t.Run(way, func(t *testing.T) {
 			t.Parallel()
-			ports, err := fleet.FreePorts(5) // 15 ports: five for each of three servers
+			ports, err := fleet.FreePorts(6) // 18 ports: up to six for each of three servers
 			if err != nil {
 				t.Fatal(err)
 			}

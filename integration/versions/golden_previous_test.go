@@ -43,6 +43,12 @@ func values(t *testing.T, r io.Reader) (list []any) {
 // packedValues is values for a compressed file.
 func packedValues(t *testing.T, file string) []any {
 	t.Helper()
+	return values(t, bytes.NewReader(unzip(t, file)))
+}
+
+// unzip returns the content of a compressed file.
+func unzip(t *testing.T, file string) []byte {
+	t.Helper()
 	packed, err := os.ReadFile(file)
 	if err != nil {
 		t.Fatal(err)
@@ -51,7 +57,9 @@ func packedValues(t *testing.T, file string) []any {
 	if err != nil {
 		t.Fatal(err)
 	}
-	return values(t, r)
+	content, err := io.ReadAll(r)
+	must(t, err)
+	return content
 }
 
 // has reports whether got has all of want. A later version may add keys to objects.
@@ -195,7 +203,7 @@ func (x *inspection) table(dir string) {
 // unpack unpacks an archive into dir, without its first directory. Tar restores sparse files as such.
 func unpack(t *testing.T, archive, dir string) {
 	t.Helper()
-	if out, err := exec.CommandContext(within(t, time.Minute), "tar", "-xzf", archive, "--strip-components", "1", "-C", dir).CombinedOutput(); err != nil {
+	if out, err := exec.CommandContext(within(t, time.Minute), "tar", "-xf", archive, "--strip-components", "1", "-C", dir).CombinedOutput(); err != nil {
 		t.Fatalf("unpack: %v\n%s", err, out)
 	}
 }

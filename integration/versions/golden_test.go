@@ -26,7 +26,7 @@ var golden = map[string]uint64{
 }
 
 // hasGolden waits until the servers have everything that testdata/golden has, and compares
-// the messages with those in the state files.
+// the messages with those that release 0.1.0 has exported from the state files.
 func hasGolden(t *testing.T, f *harness.Fleet) {
 	t.Helper()
 	harness.Await(t, 30*time.Second, "the stores of the golden copies", func(ctx context.Context) error {
@@ -48,7 +48,7 @@ func hasGolden(t *testing.T, f *harness.Fleet) {
 		return nil
 	})
 	for store, cluster := range map[string]string{"flights": "main", "loose": "main", "events": "quick", "imports": "held"} {
-		want := run(t, programOf("0.1.0"), f, "state", "export", "testdata/golden/backup/"+cluster+".state", "--store", store)
+		want := string(unzip(t, "testdata/golden/expected/"+store+".jsonl.gz"))
 		if got := run(t, *newProgram, f, "store", "export", cluster, store); got != want {
 			t.Errorf("store %s has other messages than release 0.1.0 has saved: %d bytes of text, and %d", store, len(got), len(want))
 		}

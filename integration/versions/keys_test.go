@@ -11,11 +11,11 @@ import (
 )
 
 // TestJSONKeys compares what both versions print with -o json. Scripts depend on every key
-// of release 0.1.0.
+// of the last release.
 func TestJSONKeys(t *testing.T) {
 	both(t)
 	f := prepare(t, *newProgram)
-	startAtLevel0(f)
+	startUpgraded(f)
 	definition := harness.Definition(harness.Cluster{Name: "main"})
 	f.Apply(definition)
 	run(t, *newProgram, f, "pub", "main", "one", "two", "three", "four")
@@ -34,7 +34,7 @@ func TestJSONKeys(t *testing.T) {
 		{"version"},
 	} {
 		args = append(args, "-o", "json")
-		old, now := try(t, programOf("0.1.0"), f, args...), try(t, *newProgram, f, args...)
+		old, now := try(t, *oldProgram, f, args...), try(t, *newProgram, f, args...)
 		if old.code != now.code {
 			t.Errorf("%d: %q ends with %d, and ended with %d\n%s", i, args, now.code, old.code, now.errors)
 		}

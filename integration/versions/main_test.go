@@ -8,8 +8,6 @@ import (
 	"flag"
 	"os"
 	"os/exec"
-	"path/filepath"
-	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -18,48 +16,32 @@ import (
 	"github.com/perdure/perdure/integration/harness"
 )
 
-// releases lists all releases, the oldest first.
-var releases = []string{"0.1.0", "0.2.0", "0.3.0", "0.4.0", "0.5.0"}
-
-var lastRelease = releases[len(releases)-1]
-
-var (
-	releasesFolder = flag.String("releases", "", "folder with the program of each release, such as perdure-0.1.0")
-	newProgram     = flag.String("new", "", "file of the program perdure of this version")
-	allReleases    = flag.Bool("all-releases", false, "also mix and upgrade the servers of the releases before the last one")
+// The last release, and its newest level.
+const (
+	lastRelease = "0.6.0"
+	lastLevel   = 4
 )
 
-// programOf returns the file of a release's program.
-func programOf(release string) string { return filepath.Join(*releasesFolder, "perdure-"+release) }
-
-// since returns a release and all later ones.
-func since(release string) []string { return releases[slices.Index(releases, release):] }
+var (
+	oldProgram = flag.String("old", "", "file of the program perdure of the last release")
+	newProgram = flag.String("new", "", "file of the program perdure of this version")
+)
 
 // both begins a test that needs the programs.
 func both(t *testing.T) {
 	t.Helper()
-	if *releasesFolder == "" || *newProgram == "" {
-		t.Fatal("-releases and -new must name the programs of all versions; .ci/run versions builds them")
+	if *oldProgram == "" || *newProgram == "" {
+		t.Fatal("-old and -new must name the programs of both versions; .ci/run versions builds them")
 	}
 	t.Parallel()
 }
 
-// .ci/run has its own list of the releases, from which it builds the programs.
-func TestEachProgramIsListed(t *testing.T) {
+// .ci/run names the last release, too, and builds its program.
+func TestOldProgramIsLastRelease(t *testing.T) {
 	both(t)
-	programs, err := filepath.Glob(programOf("*"))
-	if err != nil || len(programs) != len(releases) {
-		t.Errorf("the folder has %v (%v), and the tests know %v; add the new release to the variable releases", programs, err, releases)
-	}
-}
-
-// mixes marks a test whose realm has servers of a release and of this version, together or in turn.
-// Without -all-releases, such a test runs only with the last release.
-func mixes(t *testing.T, release string) {
-	t.Helper()
-	if release != lastRelease && !*allReleases {
-		//lint:ignore house make release-check runs these tests
-		t.Skipf("servers of release %s need -all-releases", release)
+	said, err := exec.CommandContext(within(t, time.Minute), *oldProgram, "version").Output()
+	if err != nil || !strings.Contains(string(said), lastRelease) {
+		t.Errorf("the old program says %q (%v), and the tests expect %s; correct lastRelease and lastLevel", said, err, lastRelease)
 	}
 }
 
@@ -71,6 +53,26 @@ func prepare(t *testing.T, program string) *harness.Fleet {
 		n.Program = program
 	}
 	return f
+}
+
+// restartAs restarts servers with a program, one after the other.
+func restartAs(program string, servers ...*harness.Node) {
+	for _, n := range servers {
+		n.Stop()
+		n.Program = program
+		n.Start()
+		n.Ready()
+	}
+}
+
+// startUpgraded lets the last release found the realm, and then gives all servers this version. The realm keeps the level
+// of the release, and so its behaviour. A realm that this version founds has the newest level.
+func startUpgraded(f *harness.Fleet) {
+	for _, n := range f.Nodes {
+		n.Program = *oldProgram
+	}
+	f.StartAll()
+	restartAs(*newProgram, f.Nodes...)
 }
 
 // within is a context for one call.
@@ -121,6 +123,14 @@ func run(t *testing.T, program string, f *harness.Fleet, args ...string) string 
 		t.Fatalf("%s: exit status %d\n%s%s", strings.Join(args, " "), r.code, r.output, r.errors)
 	}
 	return r.output
+}
+
+// refuses runs a command that must fail, and say why.
+func refuses(t *testing.T, program string, f *harness.Fleet, why string, args ...string) {
+	t.Helper()
+	if r := try(t, program, f, args...); r.code != 1 || !strings.Contains(r.errors, why) {
+		t.Errorf("%q ends with %d, and must say %q:\n%s%s", args, r.code, why, r.output, r.errors)
+	}
 }
 
 // write writes a file of the test, and returns its path.

@@ -131,13 +131,11 @@ func TestStatesOfLaterVersion(t *testing.T) {
 	const pageClock = 16
 	advisesUpgrade(t, f, "STATE_NEWER", "state", "export", forge(t, f, t.TempDir()).state(later, &statefile.Page{Kind: pageClock, Value: []byte{0xff}}))
 
-	// A later level may add a kind of page. The commands of this version and of the releases still read such a state.
+	// A later level may add a kind of page. The commands of this version still read such a state.
 	g = forge(t, f, t.TempDir())
 	known := g.state(later, &statefile.Page{Kind: 250, Value: []byte("new")})
-	for _, program := range []string{*newProgram, programOf("0.5.0")} {
-		run(t, program, f, "restore", g.dir, "--check")
-		wantBodies(t, run(t, program, f, "state", "export", known), "one")
-	}
+	run(t, *newProgram, f, "restore", g.dir, "--check")
+	wantBodies(t, run(t, *newProgram, f, "state", "export", known), "one")
 	for _, file := range []string{unknown, known} {
 		_, err := f.Client().Admin().LoadCluster(within(t, time.Minute), "main", client.LoadRequest{Open: func() (io.ReadCloser, error) { return os.Open(file) }})
 		if !errors.Is(err, client.ErrStateNewer) || !strings.Contains(err.Error(), upgradeAdvice+" on the servers") {

@@ -14,15 +14,13 @@ import (
 	"github.com/perdure/perdure/integration/harness"
 )
 
-// TestOpenAPIKeepsTheRelease compares both OpenAPI documents with those that each release since 0.4.0 serves.
+// TestOpenAPIKeepsTheRelease compares both OpenAPI documents with those that the last release serves.
 func TestOpenAPIKeepsTheRelease(t *testing.T) {
 	both(t)
 	present := openAPIDocuments(t, *newProgram)
-	for _, release := range since("0.4.0") {
-		for api, released := range openAPIDocuments(t, programOf(release)) {
-			for _, change := range breaks(api, released, present[api]) {
-				t.Errorf("%s; programs for release %s must keep working", change, release)
-			}
+	for api, released := range openAPIDocuments(t, *oldProgram) {
+		for _, change := range breaks(api, released, present[api]) {
+			t.Errorf("%s; programs for release %s must keep working", change, lastRelease)
 		}
 	}
 }

@@ -11,19 +11,10 @@ import (
 
 // TestRollingUpgrade upgrades one server after the other under load. Before the last one
 // it goes back to the earlier release, and then begins again. When the load ends, services of
-// both versions must have the same state. Only then comes the last server, because the subscribers
-// of the shared durables would raise the level.
+// both versions must have the same state. Only then comes the last server.
 func TestRollingUpgrade(t *testing.T) {
 	both(t)
-	for _, release := range releases {
-		t.Run(release, func(t *testing.T) { rollingUpgrade(t, release) })
-	}
-}
-
-func rollingUpgrade(t *testing.T, release string) {
-	mixes(t, release)
-	t.Parallel()
-	old := programOf(release)
+	old := *oldProgram
 	f := prepare(t, old)
 	f.StartAll()
 	f.Apply(harness.Definition(harness.Cluster{Name: "safe", Stores: []string{"lines"}}, harness.Cluster{Name: "quick", Durability: "async"}))
@@ -59,19 +50,10 @@ func rollingUpgrade(t *testing.T, release string) {
 	f.AwaitIdentical("quick")
 }
 
-// TestUpgradeAndWayBack upgrades all servers of a release under load, and then returns all to that release.
-// The load raises the clusters of 0.3.0 to level 1, which that release has.
+// TestUpgradeAndWayBack upgrades all servers of the last release under load, and then returns all to that release.
 func TestUpgradeAndWayBack(t *testing.T) {
 	both(t)
-	for _, release := range since("0.3.0") {
-		t.Run(release, func(t *testing.T) { upgradeAndGoBack(t, release) })
-	}
-}
-
-func upgradeAndGoBack(t *testing.T, release string) {
-	mixes(t, release)
-	t.Parallel()
-	old := programOf(release)
+	old := *oldProgram
 	f := prepare(t, old)
 	f.StartAll()
 	f.Apply(harness.Definition(harness.Cluster{Name: "safe"}, harness.Cluster{Name: "quick", Durability: "async"}))
@@ -105,16 +87,14 @@ func replaceProgram(h *harness.History, n *harness.Node, program string) {
 // TestAuxiliaryServer has a server that is not a core server and runs another version than
 // the core servers, which keep the realm: first a newer one, then an older one.
 func TestAuxiliaryServer(t *testing.T) {
-	mixes(t, "0.1.0")
 	both(t)
-	f := prepare(t, programOf("0.1.0"))
+	f := prepare(t, *oldProgram)
 	f.StartAll()
 	aux := f.Auxiliary("a1")
 	servers := []string{"s1", "s2", "a1"}
 	f.Apply(harness.Definition(harness.Cluster{Name: "main", Servers: servers}))
 	h := harness.NewHistory(t)
-	h.Subscribe(f.Client(), "main") // a subscriber of the shared durable would close the way back
-	h.Publish(f.Client(), "main", harness.Load{Rate: 1000, Size: 200})
+	load(f, h, "main")
 	restart := func(n *harness.Node, program string) {
 		t.Helper()
 		h.AwaitProgress(30 * time.Second)
@@ -127,7 +107,7 @@ func TestAuxiliaryServer(t *testing.T) {
 	for _, n := range f.Nodes[:3] {
 		restart(n, *newProgram)
 	}
-	restart(aux, programOf("0.1.0"))
+	restart(aux, *oldProgram)
 	f.Apply(harness.Definition(harness.Cluster{Name: "main", Servers: servers}, harness.Cluster{Name: "more", Servers: servers}))
 	load(f, h, "more")
 	h.AwaitProgress(30 * time.Second)

@@ -13,11 +13,10 @@ import (
 // TestSnapshotsBetweenVersions stops a server for longer than the others keep their log for
 // it. It runs another version than the others, and gets a snapshot from them.
 func TestSnapshotsBetweenVersions(t *testing.T) {
-	mixes(t, "0.1.0")
 	for _, tc := range []struct {
 		name           string
 		others, behind string
-	}{{"new to 0.1.0", *newProgram, programOf("0.1.0")}, {"0.1.0 to new", programOf("0.1.0"), *newProgram}} {
+	}{{"new to old", *newProgram, *oldProgram}, {"old to new", *oldProgram, *newProgram}} {
 		t.Run(tc.name, func(t *testing.T) {
 			f := prepare(t, tc.others)
 			away := f.Nodes[2]

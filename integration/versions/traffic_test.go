@@ -17,10 +17,9 @@ import (
 	"github.com/perdure/perdure/client"
 	"github.com/perdure/perdure/integration/harness"
 	"github.com/perdure/perdure/message"
-	"github.com/perdure/perdure/store"
 )
 
-// trafficRealm has only keys that release 0.4.0 knows.
+// trafficRealm has only keys that the last release knows.
 const trafficRealm = `realm: tests
 clusters:
   - name: main
@@ -42,14 +41,13 @@ var trafficBodies = map[string]string{
 	"amqp.shop": "rejected confirmed unconfirmed first second managed postponed",
 }
 
-// TestReleasedCommandsAtNewestLevel runs the commands of releases with servers of this version, after traffic through every protocol.
-// The traffic uses only features of 0.5.0. Its clients stay connected, so the state also has their sessions.
+// TestReleasedCommandsBeforeRealmUpgrade runs the commands of the last release with upgraded servers, after traffic through every protocol.
+// The realm still has the level of that release. The clients stay connected, so the state also has their sessions.
 // If the test fails after a change of a format, read "Keep old commands working" in docs/internals/upgrades.md.
-func TestReleasedCommandsAtNewestLevel(t *testing.T) {
+func TestReleasedCommandsBeforeRealmUpgrade(t *testing.T) {
 	both(t)
 	f := startWithAllProtocols(t)
 	f.Apply(trafficRealm)
-	run(t, *newProgram, f, "realm", "upgrade", "--yes")
 	empty := t.TempDir()
 	run(t, *newProgram, f, "backup", "--all", empty)
 	trafficOfGo(t, f)
@@ -57,18 +55,10 @@ func TestReleasedCommandsAtNewestLevel(t *testing.T) {
 	trafficOfAMQP(t, f.Nodes[2])
 	trafficOfManagement(t, f.Nodes[0])
 	f.AwaitIdentical("main")
-	for _, release := range since("0.5.0") {
-		program := programOf(release)
-		t.Run(release+"/status", func(t *testing.T) { releasedStatus(t, program, f) })
-		t.Run(release+"/export", func(t *testing.T) { releasedExport(t, program, f) })
-		t.Run(release+"/state", func(t *testing.T) { releasedState(t, program, f, empty+"/main.state") })
-		t.Run(release+"/backup", func(t *testing.T) { releasedBackup(t, program, f) })
-	}
-	// Level 3 has changed a record that only traffic creates. The test must have enough traffic to show such a change.
-	t.Run("0.4.0 fails", func(t *testing.T) {
-		run(t, programOf("0.4.0"), f, "state", "verify", empty+"/main.state")
-		refuses(t, programOf("0.4.0"), f, "STATE_ALTERED", "backup", "--all", t.TempDir())
-	})
+	t.Run("status", func(t *testing.T) { releasedStatus(t, *oldProgram, f) })
+	t.Run("export", func(t *testing.T) { releasedExport(t, *oldProgram, f) })
+	t.Run("state", func(t *testing.T) { releasedState(t, *oldProgram, f, empty+"/main.state") })
+	t.Run("backup", func(t *testing.T) { releasedBackup(t, *oldProgram, f) })
 }
 
 func must(t *testing.T, err error) {
@@ -83,7 +73,7 @@ func startWithAllProtocols(t *testing.T) *harness.Fleet {
 	for _, n := range f.Nodes {
 		n.ServesHTTP, n.ServesAMQP, n.ServesAMQPAPI = true, true, true
 	}
-	f.StartAll()
+	startUpgraded(f)
 	return f
 }
 
@@ -197,7 +187,7 @@ func printsAlike(t *testing.T, program string, f *harness.Fleet, args ...string)
 
 func releasedStatus(t *testing.T, program string, f *harness.Fleet) {
 	for line, want := range map[string]string{
-		"status":                      fmt.Sprintf("\nlevel %d\n", store.NewestLevel),
+		"status":                      fmt.Sprintf("\nlevel %d\n", lastLevel),
 		"realm get":                   "name: shop",
 		"map get seats table 2A":      "Grace",
 		"browse orders":               "committed",
@@ -232,8 +222,8 @@ func releasedState(t *testing.T, program string, f *harness.Fleet, empty string)
 	dir := t.TempDir()
 	file := dir + "/main.state"
 	run(t, *newProgram, f, "backup", "--all", dir)
-	if shown := run(t, program, f, "state", "show", file, "-o", "json"); !strings.Contains(shown, fmt.Sprintf(`"level": %d,`, store.NewestLevel)) {
-		t.Errorf("the state lacks the newest level: %s", shown)
+	if shown := run(t, program, f, "state", "show", file, "-o", "json"); !strings.Contains(shown, fmt.Sprintf(`"level": %d,`, lastLevel)) {
+		t.Errorf("the state lacks the level of the release: %s", shown)
 	}
 	printsAlike(t, program, f, "state", "verify", file)
 	printsAlike(t, program, f, "state", "export", file)
@@ -245,7 +235,7 @@ func releasedState(t *testing.T, program string, f *harness.Fleet, empty string)
 	}
 }
 
-// releasedBackup lets a release back up the realm, and restore it on new servers.
+// releasedBackup lets a release back up the realm, and restore it on empty servers.
 func releasedBackup(t *testing.T, program string, f *harness.Fleet) {
 	dir := t.TempDir()
 	run(t, program, f, "backup", "--all", dir)
