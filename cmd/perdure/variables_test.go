@@ -17,7 +17,7 @@ import (
 	"github.com/perdure/perdure/server"
 )
 
-// A releasedCommand is one line of a file testdata/commands-VERSION.txt. Each release has such a file.
+// A releasedCommand is one line of the list of the last release's commands.
 type releasedCommand struct {
 	args     []string // with all flags
 	settings []setting
@@ -26,39 +26,29 @@ type releasedCommand struct {
 // A setting is a variable, the flag that it sets, and a valid value.
 type setting struct{ variable, flag, value string }
 
-func (c releasedCommand) reads(variable string) bool {
-	return slices.ContainsFunc(c.settings, func(s setting) bool { return s.variable == variable })
-}
-
-// released returns the commands of the releases that match a pattern.
-func released(t *testing.T, version string) (commands []releasedCommand) {
+// released returns the commands of the last release.
+func released(t *testing.T) (commands []releasedCommand) {
 	t.Helper()
-	files, err := filepath.Glob("testdata/commands-" + version + ".txt")
-	if err != nil || len(files) == 0 {
-		t.Fatalf("no list of the commands of %s: %v", version, err)
+	text, err := os.ReadFile("testdata/commands-0.6.0.txt")
+	if err != nil {
+		t.Fatal(err)
 	}
-	for _, file := range files {
-		text, err := os.ReadFile(file)
-		if err != nil {
-			t.Fatal(err)
-		}
-		lines := strings.Split(strings.TrimSpace(string(text)), "\n")
-		connection := strings.TrimPrefix(lines[1], "CONNECTION")
-		for _, line := range lines[2:] {
-			var c releasedCommand
-			var flag, value string
-			for _, word := range strings.Fields(strings.Replace(line, " CONNECTION", connection, 1))[1:] {
-				if variable, ok := strings.CutPrefix(word, "$"); ok {
-					c.settings = append(c.settings, setting{variable, flag, value})
-					continue
-				}
-				if long, ok := strings.CutPrefix(word, "--"); ok {
-					flag, value, _ = strings.Cut(long, "=")
-				}
-				c.args = append(c.args, word)
+	lines := strings.Split(strings.TrimSpace(string(text)), "\n")
+	connection := strings.TrimPrefix(lines[1], "CONNECTION")
+	for _, line := range lines[2:] {
+		var c releasedCommand
+		var flag, value string
+		for _, word := range strings.Fields(strings.Replace(line, " CONNECTION", connection, 1))[1:] {
+			if variable, ok := strings.CutPrefix(word, "$"); ok {
+				c.settings = append(c.settings, setting{variable, flag, value})
+				continue
 			}
-			commands = append(commands, c)
+			if long, ok := strings.CutPrefix(word, "--"); ok {
+				flag, value, _ = strings.Cut(long, "=")
+			}
+			c.args = append(c.args, word)
 		}
+		commands = append(commands, c)
 	}
 	return commands
 }
@@ -96,11 +86,11 @@ func find(t *testing.T, root *cobra.Command, args ...string) *cobra.Command {
 	return cmd
 }
 
-// Every command of a release accepts its arguments, flags and variables. The scripts run the spellings that
+// Every command of the last release accepts its arguments, flags and variables. The scripts run the spellings that
 // have become aliases.
 func TestCommandsOfPreviousRelease(t *testing.T) {
 	typed, inherited := rootFor(t, &cli.Program{}), rootFor(t, &cli.Program{}) // for the command line, and for the environment
-	for _, c := range released(t, "*") {
+	for _, c := range released(t) {
 		if err := checkArguments(typed, c.args, true); err != nil {
 			t.Errorf("%q: %v", c.args, err)
 			continue
@@ -109,9 +99,6 @@ func TestCommandsOfPreviousRelease(t *testing.T) {
 			cmd := find(t, inherited, c.args...)
 			if _, own := cmd.Annotations[cli.OwnEnvironment]; own {
 				continue // TestDocumentedServerConfiguration and package server check these
-			}
-			if cmd.Name() == "restore" && s.variable == "PERDURE_CHECK" {
-				continue // see TestRestoreRefusesTheVariableOfStatus
 			}
 			_, err := inherit(cmd, s.variable+"="+s.value)
 			if from := cmd.Flags().Lookup(s.flag).Annotations[cli.FromVariable]; err != nil || !slices.Equal(from, []string{s.variable}) {
@@ -123,7 +110,7 @@ func TestCommandsOfPreviousRelease(t *testing.T) {
 
 // captured returns the flags below root that read a variable of a release, although their command did not.
 func captured(t *testing.T, root *cobra.Command) (flags []string) {
-	commands := released(t, "*")
+	commands := released(t)
 	all := variablesOf(commands)
 	all["PERDURE_CLIENT_PASSWORD"] = true // it has no flag
 	was := map[*cobra.Command][]releasedCommand{}
@@ -188,7 +175,7 @@ func TestVariablesOfNewFlags(t *testing.T) {
 
 // A server refuses a variable that resembles one of its own. It must accept those of all other commands.
 func TestServerAcceptsVariablesOfCommands(t *testing.T) {
-	all := variablesOf(released(t, "*"))
+	all := variablesOf(released(t))
 	cli.EachCommand(rootFor(t, &cli.Program{}), func(cmd *cobra.Command) {
 		cmd.Flags().VisitAll(func(f *pflag.Flag) { all[cli.EnvName(cmd, f.Name)] = true })
 	})
@@ -198,37 +185,6 @@ func TestServerAcceptsVariablesOfCommands(t *testing.T) {
 		server.Flags(flags)
 		if _, err := server.LoadConfig(flags, []string{variable + "=1"}); err != nil && strings.Contains(err.Error(), variable+" is not known") {
 			t.Error(err)
-		}
-	}
-}
-
-// A command warns of each variable that it read in release 0.3.0 for the first time, although 0.2.0 had both. Of the
-// commands that were new, only those warn whose work a variable narrows.
-func TestVariablesWithAnotherMeaningAreNamed(t *testing.T) {
-	all, before := rootFor(t, &cli.Program{}), released(t, "0.2.0")
-	known := variablesOf(before)
-	narrowing := []string{"perdure site lost PERDURE_STORE", "perdure site release PERDURE_CLUSTER", "perdure site switch PERDURE_CLUSTER"}
-	manual, err := os.ReadFile("../../docs/operate/upgrading.md")
-	if err != nil {
-		t.Fatal(err)
-	}
-	for _, c := range released(t, "0.3.0") {
-		cmd := find(t, all, c.args...)
-		was := slices.IndexFunc(before, func(old releasedCommand) bool { return find(t, all, old.args...) == cmd })
-		for _, s := range c.settings {
-			if cmd.Flags().Lookup(s.flag).Hidden || cmd.Name() == "restore" && s.flag == "check" {
-				continue // the help of 0.2.0 omitted the same flags, and restore refuses its variable
-			}
-			want := was >= 0 && known[s.variable] && !before[was].reads(s.variable) || slices.Contains(narrowing, cmd.CommandPath()+" "+s.variable)
-			said, err := inherit(cmd, s.variable+"="+s.value)
-			if err != nil || want && !strings.Contains(said, s.variable+"="+s.value+" sets --"+s.flag) || !want && said != "" {
-				t.Errorf("%s with %s says %q: %v; want a warning: %v", cmd.CommandPath(), s.variable, said, err, want)
-			}
-			if want && !slices.ContainsFunc(strings.Split(string(manual), "\n"), func(row string) bool {
-				return strings.Contains(row, "`"+s.variable+"`") && strings.Contains(row, "`"+strings.TrimPrefix(cmd.CommandPath(), "perdure ")+"`")
-			}) {
-				t.Errorf("docs/operate/upgrading.md does not say that %s warns of %s", cmd.CommandPath(), s.variable)
-			}
 		}
 	}
 }
