@@ -12,8 +12,8 @@ import (
 	"testing"
 )
 
-// oldCommit is release 0.5.0. No later release has added a line that breaks a lineRule.
-const oldCommit = "6c8370e0"
+// oldCommit is release 0.6.0. No later release has added a line that breaks a lineRule.
+const oldCommit = "ce69a61e"
 
 // A lineRule is a rule for the product's lines that older code still breaks. A line may break it only if oldCommit
 // has the same line. For example, a wide line may move to another file, but a change or a copy of it must be wrapped.
