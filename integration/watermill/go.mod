@@ -4,7 +4,7 @@ go 1.26.0
 
 require (
 	github.com/ThreeDotsLabs/watermill v1.5.1
-	github.com/perdure/perdure v0.0.0-20270102164358-6c8370e045a6
+	github.com/perdure/perdure v0.0.0-20270106071341-ce69a61e92eb
 )
 
 require (
