@@ -16,7 +16,7 @@
 //     dead letters, and [CancelOnLoss] ends a handler after the AckTimeout of those rules.
 //     [Prefetch] sets how many messages a subscription holds.
 //   - A [Delivery] is a received message: d.Body(), d.Text("item"), d.Int("cents"), d.Header("source").
-//   - [Client.Map] opens a table of keys and values. Its store needs the key "maps: independent".
+//   - [Client.Map] opens a table of keys and values.
 //   - [Client.Tx] publishes, changes keys and acknowledges in one step: all of it, or nothing. After [ErrDeliveryGone], stop;
 //     after another [ErrConflict], read again and retry.
 //

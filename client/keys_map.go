@@ -88,9 +88,8 @@ type mapConfig struct{ mustExist bool }
 // is created from the endpoint's template for maps, unless the option MustExist is given. A last-value
 // durable can be read and written in the same way.
 //
-// Give the store the key "maps: independent" in the realm definition; perdure dev and perduretest have it. Then a put reaches
-// only its map. Without the key, a put is a publish: all maps of the store get the value, and so do its other durables.
-// The logger of WithLogger then gets a warning. The template for maps is ftl.map.template.
+// A put reaches only its map. If the store has the key "maps: shared", a put is a publish: all maps of the store get the value,
+// and so do its other durables. The template for maps is ftl.map.template.
 func (c *Client) Map(ctx context.Context, endpoint, durable string, opts ...MapOption) (*Map, error) {
 	var cfg mapConfig
 	for _, o := range opts {

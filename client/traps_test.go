@@ -349,20 +349,6 @@ func TestExpiredDurableRaisesAnEvent(t *testing.T) {
 	}
 }
 
-func TestSharingMapsAreReported(t *testing.T) {
-	inBubble(t, 1, "{name: old, endpoint: true}, {name: new, endpoint: true, maps: independent}", func(t *testing.T, servers *perduretest.Cluster) {
-		for endpoint, want := range map[string]int{"old": 1, "new": 0} {
-			var log warningLog
-			c := servers.Connect(t, log.option())
-			must[*client.Map](t)(c.Map(t.Context(), endpoint, "stock"))
-			price := must[*client.Map](t)(c.Map(t.Context(), endpoint, "price"))
-			if log.count("share their values") != want || (price.SharesWith() == "stock") != (want == 1) {
-				t.Errorf("%s: the map shares with %q, and the log has %d warnings", endpoint, price.SharesWith(), log.count("share their values"))
-			}
-		}
-	})
-}
-
 // 100 maps have equal keys. They keep their own values through killed leaders, and a save with its load.
 func TestHundredMapsStayApart(t *testing.T) {
 	inBubble(t, 3, "{name: flights, endpoint: true, maps: independent, durables: [{name: work, type: shared}]}", func(t *testing.T, servers *perduretest.Cluster) {

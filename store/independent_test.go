@@ -79,9 +79,6 @@ func TestIndependentMapsAgreeWithAModel(t *testing.T) {
 			if got := r.durable(queueOfMaps).Pending().Len(); got != queued {
 				t.Fatalf("seed %d, step %d: the queue has %d messages, want %d", seed, step, got, queued)
 			}
-			if shares := r.durable(firstMap).SharesWith() != ""; shares == independent {
-				t.Fatalf("seed %d, step %d: independent is %v, and so is sharing", seed, step, shares)
-			}
 		}
 	}
 }

@@ -37,7 +37,8 @@ func DeadLetterCommand(p *cli.Program) *cobra.Command {
 		Use:   "deadletter",
 		Short: "Manage messages that could not be processed",
 		Long: "A durable gives up a message that a subscriber rejects, or whose deliveries have failed as often as\n" +
-			"max_deliveries allows. The message then goes to the store that the durable names as its dead_letter.\n" +
+			"max_deliveries allows. The message then goes to the store that the durable names as its dead_letter,\n" +
+			"or else to the built-in store of its cluster, such as perdure.dead-letters.main.\n" +
 			"With dead_letter_expired and dead_letter_discarded, so do messages that expire or pass a limit.",
 		Example: "  perdure deadletter ls failed\n" +
 			"  perdure deadletter show failed 12\n" +
@@ -407,7 +408,8 @@ func redrive(ctx context.Context, p *cli.Program, a *client.Admin, store string,
 		return errors.Join(err, cli.Incomplete(why, lost))
 	}
 	return errors.Join(err,
-		cli.Incomplete("these dead letters stay, because their durable is in another cluster; redrive them from the dead-letter store there, or send them with --to ENDPOINT", distant),
+		cli.Incomplete("these dead letters stay, because their durable is in another cluster; redrive them from the dead-letter store there if a link has brought them, "+
+			"or send them with --to ENDPOINT", distant),
 		cli.Incomplete("these dead letters stay, because their durable does not exist any more or takes no single messages; send them with --to ENDPOINT", lost))
 }
 

@@ -5,7 +5,6 @@ clusters:
     stores:
       - name: default
         byte_limit: {{printf "%q" .ByteLimit}}
-        maps: independent # a put reaches only its map
         templates: # for the durables that programs create
           - {name: standard, type: standard, own_rules: all, dead_letter: dead-letters}
           - {name: shared, type: shared, own_rules: all, dead_letter: dead-letters}
