@@ -116,9 +116,9 @@ func doctorCommand(p *cli.Program) *cobra.Command {
 			"queues and waiting dead letters. The exit status is 4 if something needs attention.\n\n" +
 			"A checklist for production adds notes, which do not change the exit status: stores without\n" +
 			"limits, durables without max_deliveries or subscribers, clusters without backups, and no TLS.\n\n" +
-			"With --config, it checks a server before its start instead: the file, the PERDURE_ variables\n" +
-			"and this machine. Run it as the user of the server. If only PERDURE_CONFIG names the file,\n" +
-			"doctor checks it when no server answers.",
+			"With --config, it checks a server before its start or restart instead: the file, the PERDURE_\n" +
+			"variables and this machine. Run it as the user of the server. If only PERDURE_CONFIG names\n" +
+			"the file, doctor checks it when no server answers.",
 		Example: "  perdure doctor\n" +
 			"  perdure doctor --config /etc/perdure/server.yaml\n" +
 			"  perdure doctor -o json",

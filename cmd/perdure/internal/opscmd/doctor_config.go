@@ -9,6 +9,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"syscall"
 	"time"
 
 	"github.com/spf13/pflag"
@@ -37,11 +38,12 @@ func (r *report) examineConfig(ctx context.Context, file string, environ []strin
 	if err != nil {
 		r.add("certificates", broken, config.Name, "correct the files; perdure tls show describes certificates", "%v", err)
 	}
+	running := findRunning(config.Data)
 	for _, l := range m.Listeners {
 		// The listeners stay open until the end, so that two with the same address collide.
 		listener, err := net.Listen("tcp", l.Address)
 		if err != nil {
-			r.add("config", broken, config.Name, "choose another address, or stop what uses it; if this server runs already, run doctor without --config", "listen_%s: %v", l.Name, err)
+			r.cannotListen(config.Name, l, err, running)
 			continue
 		}
 		defer func() { _ = listener.Close() }() // it has accepted nothing
@@ -62,8 +64,26 @@ func (r *report) examineConfig(ctx context.Context, file string, environ []strin
 		}
 	}
 	r.machine(m, time.Now())
+	if running != nil {
+		r.otherwise("config", "%s is valid; its server runs, and no other program has its addresses", file)
+	}
 	r.otherwise("config", "%s is valid, and its addresses are free", file)
 	r.otherwise("security", "all listeners use TLS")
+}
+
+// cannotListen reports an address that doctor could not take, unless the running server has it. running is nil if there is none.
+func (r *report) cannotListen(server string, l *perdurepb.DiagnosedListener, why error, running *runningServer) {
+	addr, err := net.ResolveTCPAddr("tcp", l.Address)
+	mayBeOwn := running != nil && err == nil && errors.Is(why, syscall.EADDRINUSE)
+	switch {
+	case mayBeOwn && running.take(addr):
+		r.boundToLoopback(server, l, addr)
+	case mayBeOwn && running.hidden != nil:
+		r.add("config", note, server, "to be sure, run doctor on Linux as the user of the server, or after the server has stopped",
+			"listen_%s: %s is taken, probably by this server, which runs: %v", l.Name, l.Address, running.hidden)
+	default:
+		r.add("config", broken, server, "choose another address, or stop what uses it", "listen_%s: %v", l.Name, why)
+	}
 }
 
 // boundToLoopback reports a listener whose host name means a loopback address here. Debian gives a machine's own name the address 127.0.1.1.
