@@ -136,3 +136,19 @@ func TestLostDeadLettersComeInOneBatch(t *testing.T) {
 		}
 	})
 }
+
+// No list of durables shows the backlog of a link.
+func TestImportKeepsToTheLimitOfALink(t *testing.T) {
+	t.Parallel()
+	testnet.Bubble(t, func(t *testing.T) {
+		const document = `realm: test
+clusters: [{name: main, stores: [{name: flights, endpoint: {}}, {name: copy, retention: {messages: 100}}]}]
+links: [{name: up, from: flights, to: copy, message_limit: 8}]`
+		cluster := perduretest.Start(t, perduretest.MemoryNetwork(), perduretest.Realm(document))
+		r, largest := &rig{client: cluster.Connect(t), dir: t.TempDir()}, 0
+		o := Options{Timeout: time.Minute, OnOutcome: func(o Outcome) { largest = max(largest, o.Messages) }}
+		if _, err := r.run(t, "flights", numbered(50, false), o); err != nil || largest != 2 {
+			t.Errorf("the largest batch has %d messages: %v", largest, err)
+		}
+	})
+}

@@ -54,7 +54,7 @@ func (s *session) headOf(to *Target, o Options) sessionHead {
 	h.MostMessages, h.MostBytes, h.Refusing = s.head.MostMessages, s.head.MostBytes, s.head.Refusing
 	if !s.begun() {
 		limits := cmp.Or(to.limits, &durableLimits{})
-		all := boundFor(to.MessageLimit, to.ByteLimit).and(limits.all)
+		all := boundFor(to.MessageLimit, to.ByteLimit).and(to.links).and(limits.all)
 		h.MostMessages, h.MostBytes, h.Refusing = all.Messages, all.Bytes, limits.some
 	}
 	return h

@@ -22,6 +22,7 @@ type Target struct {
 
 	queues bool           // the store has the messages of a virtual host
 	limits *durableLimits // nil until ReadLimits
+	links  bound          // for the limits of all links from the store, which may refuse
 
 	independent bool // its maps are
 }
@@ -80,7 +81,10 @@ func find(r *realm.Realm, cluster, store string) (*Target, error) {
 	}
 	for _, l := range r.Links {
 		for p := range l.Pairs() {
-			t.Linked = t.Linked || p.From == store
+			if p.From == store {
+				t.Linked = true
+				t.links = t.links.and(boundFor(uint64(l.MessageLimit), uint64(l.ByteLimit)))
+			}
 		}
 	}
 	for _, e := range r.Endpoints {
