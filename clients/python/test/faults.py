@@ -608,6 +608,12 @@ class Consume(Base):
 
 
 class Join(Base):
+    def test_wait_for_room_is_logged_once(self) -> None:
+        self.first("messages", *[refusal("STORE_FULL", True)] * 3)
+        with self.assertLogs("perdure", logging.WARNING) as logged:
+            self.client.publish("e", "a")
+        self.assertEqual(logged.output, ["WARNING:perdure:a call waits for room: STORE_FULL: says the test"])
+
     def test_publishes_go_alone_on_request(self) -> None:
         self.alone(self.connect(self.server.url, join=False))
 

@@ -17,6 +17,8 @@ const maxSilence = 45_000;
 const minPatience = 1250;
 /** A timer that is so late shows that the program has blocked the event loop. */
 const blocked = 250;
+/** A client logs the waits for room at one path so seldom. */
+const waitLogEvery = 60_000;
 
 export interface ClientOptions {
   /** Names the program in each request. The default is the name of its file. */
@@ -205,6 +207,7 @@ export class Transport {
   readonly #sites: Sites;
   readonly #identity: string | undefined;
   readonly #places = { calls: new Places(256, 32), settling: new Places(64, 8), requests: new Places(384, 16) };
+  readonly #loggedWaits = new Map<string, number>(); // by path
   #current = 0; // the server to ask first
 
   constructor(addresses: string | readonly string[], options: ClientOptions) {
@@ -368,8 +371,19 @@ export class Transport {
         const pause = (Math.min(25 * 2 ** (failures / servers), 1000) * (1 + Math.random())) / 2;
         if (failures % servers === 0 && left() > needed) await sleep(Math.min(pause, left()), stop);
         if (call.stop?.aborted || left() <= needed) throw verdict(call, error);
+        if (error.reason === "STORE_FULL") this.#logWait(call.path, error);
       }
     }
+  }
+
+  #logWait(path: string, why: PerdureError): void {
+    const now = performance.now();
+    for (const [logged, at] of this.#loggedWaits) {
+      if (now - at >= waitLogEvery) this.#loggedWaits.delete(logged);
+    }
+    if (this.#loggedWaits.has(path)) return;
+    this.#loggedWaits.set(path, now);
+    console.warn(`perdure: a call waits for room: ${why.reason}: ${why.message}`);
   }
 
   /** Sends a request, and gives `read` an answer that has the status 200. If `read` succeeds, it owns the limit. */

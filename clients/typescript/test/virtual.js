@@ -669,6 +669,16 @@ modelled("a refusal has its cause and its durable", async ({ server, client }) =
   await rejects(client.publish("jobs", "a"), { name: "NotDoneError", causeCode: "durable-limit", durable: "work" });
 });
 
+modelled("a publish that waits for room says why, once a minute", async ({ server, connect }) => {
+  const { warn } = console;
+  const warnings = [];
+  server.room = 0;
+  console.warn = (text) => warnings.push(text);
+  const client = connect({ timeout: 90_000 });
+  await outcomes(numbers(3).map((n) => client.publish("jobs", n))).finally(() => (console.warn = warn));
+  same(warnings.map((text) => text.startsWith("perdure: a call waits for room: STORE_FULL")), [true, true]);
+});
+
 modelled("a forgotten key is replaced only if it is new", async ({ server, client }) => {
   const error = { reason: "KEY_FORGOTTEN", message: "evicted", outcome: "unknown", retryable: false };
   const evicted = ({ body, headers }, serve) => {

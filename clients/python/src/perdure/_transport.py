@@ -14,7 +14,7 @@ from dataclasses import dataclass, field
 from typing import Literal, TypeAlias
 from urllib.parse import quote, urlencode, urlsplit
 
-from ._errors import Error, NotDoneError, foreign, from_json, of_proxy, unknown
+from ._errors import Error, NotDoneError, foreign, from_json, log, of_proxy, unknown
 from ._host import Answer, Attempt, Host, Server, basic, is_loopback
 from ._join import MIN_TIMEOUT, Joiner, WithdrawnError
 from ._message import Json, dumps, duration
@@ -26,6 +26,7 @@ from ._threads import Dialer
 # A store remembers an idempotency key for 600 s, so the last attempt ends in time.
 MAX_TIMEOUT = 300.0
 MIN_ATTEMPT = 1.25  # a server retries for at least 1 s, and must give up first
+WAIT_LOG_EVERY = 60.0  # a client logs the waits for room at one path so seldom
 # The size and the step of each kind of places. No burst of publishes delays a settlement or a receive.
 PLACES = {"work": (256, 32), "settle": (64, 8), "wait": (384, 16)}
 
@@ -139,6 +140,7 @@ class Transport:
         self._new_host, self._loop, self._tls, self._name = new_host, loop, tls, quote(name, safe="")
         self._current = 0  # the server to ask first
         self._locals: dict[tuple[str, Hashable], Local] = {}
+        self._logged_waits: dict[str, float] = {}  # by path; threads replace it, and never change it
 
     def local(self) -> Local:
         """The child of a fork leaves what it has inherited alone: a thread of its parent may have held a lock."""
@@ -234,6 +236,8 @@ class Transport:
             again = error.retryable or (error._foreign and failures < len(self._servers))
             if not again or (doubtful and request.repeat == "unsafe") or request.give_up(error):
                 break
+            if error.reason == "STORE_FULL":
+                self._log_wait(request.path, error)
             rounds, rest = divmod(failures, len(self._servers))
             if not rest:
                 pause = min(0.025 * 2 ** min(rounds, 6), 1) * random.uniform(0.5, 1)
@@ -248,6 +252,13 @@ class Transport:
         # The refusal of a repeat says nothing about the earlier attempt.
         text = error.message if doubtful else f"an answer was lost, and then: {error}"
         raise unknown(text, error.retryable, request.headers.get("Idempotency-Key")) from error
+
+    def _log_wait(self, path: str, why: Error) -> None:
+        now = time.monotonic()
+        if now - self._logged_waits.get(path, -math.inf) < WAIT_LOG_EVERY:
+            return
+        self._logged_waits = {p: at for p, at in self._logged_waits.items() if now - at < WAIT_LOG_EVERY} | {path: now}
+        log.warning("a call waits for room: %s", why)
 
     async def _attempt(self, local: Local, server: int, request: Request, body: bytes | None, patience: float) -> Json:
         url, sites = self._servers[server].url, local.sites
