@@ -141,12 +141,12 @@ func (m *Machine) accept(s *storeState, data []byte, entry uint64, offset uint32
 		if m.scratch.demands = m.demands(m.scratch.demands[:0], s, &how, b.Count(), len(data)); len(m.scratch.demands) > 0 {
 			if r := refusal(m.scratch.demands, nil); r.Code != OK {
 				m.forgetMatches()
-				return acceptance{result: r}
+				return acceptance{result: m.noteFull(s, r)}
 			}
 		}
 		if why := m.roomForBatch(s, b.Count(), len(data), pairs); why != "" {
 			m.forgetMatches()
-			return acceptance{result: storeFull(OfStore, why)}
+			return acceptance{result: m.noteFull(s, storeFull(OfStore, why))}
 		}
 	}
 	m.storeTrack.Touch(&s.mark, s.id)

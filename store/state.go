@@ -37,6 +37,7 @@ type storeState struct {
 	ext       *storeExtensions // nil if the store needs none
 	crammed   bool             // see makeRoom
 	spare     spare
+	refused   []refused // the newest last; not saved
 	tally     Tally
 	taken     *Tally // of tally, by TakeTally; nil until that has found something
 

@@ -22,10 +22,12 @@ const sizeWork = 4096
 
 // Size returns how many bytes the pending messages of a durable have. For many batches, that is an
 // estimate from the first of them.
-func (m *Machine) Size(v Durable) (bytes uint64) {
-	s, counted := v.d.store, uint64(0)
-	id := v.d.pending.Floor()
-	for range sizeWork {
+func (m *Machine) Size(v Durable) (bytes uint64) { return v.d.store.sizeOf(&v.d.pending, sizeWork) }
+
+// sizeOf returns the bytes of some stored messages. It weighs at most so many batches, and estimates the rest.
+func (s *storeState) sizeOf(ids *durable.Pending, batches int) (bytes uint64) {
+	id, counted := ids.Floor(), uint64(0)
+	for range batches {
 		if id == 0 {
 			return bytes
 		}
@@ -33,13 +35,13 @@ func (m *Machine) Size(v Durable) (bytes uint64) {
 		if !ok {
 			return bytes // Loaded refuses a state with such damage
 		}
-		n := v.d.pending.Count(id, b.last())
+		n := ids.Count(id, b.last())
 		bytes, counted = bytes+n*b.share(), counted+n
-		if id, _, ok = v.d.pending.NextRun(b.last() + 1); !ok {
+		if id, _, ok = ids.NextRun(b.last() + 1); !ok {
 			return bytes
 		}
 	}
-	return uint64(float64(bytes) / float64(counted) * float64(v.d.pending.Len()))
+	return uint64(float64(bytes) / float64(counted) * float64(ids.Len()))
 }
 
 // Totals describes a store in lists. It does not name the durables, of which there may be many.

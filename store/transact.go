@@ -279,7 +279,8 @@ func (m *Machine) markGone(t *transaction, r Result) Result {
 // mayPost returns why the batches of t cannot be stored, or a result that is OK.
 func (m *Machine) mayPost(t *transaction) Result {
 	messages, bytes := map[*storeState]uint64{}, map[*storeState]uint64{} // for look-ups only
-	tight, demands := false, []demand(nil)
+	var tight *storeState                                                 // would pass its limits; of several, one that cannot give way
+	var demands []demand
 	added := m.additionsOf(t)
 	for i, p := range t.Posts {
 		s, only := m.store(p.Store), m.byID[p.Durable]
@@ -326,23 +327,25 @@ func (m *Machine) mayPost(t *transaction) Result {
 			detail = m.full(s, messages[s], bytes[s])
 		} else if !m.passesLimits(t) {
 			detail = m.passes(s, volume{messages[s], bytes[s]})
-			tight = tight || detail != ""
+			if detail != "" && (tight == nil || m.mayGiveUp(tight)) {
+				tight = s
+			}
 		}
 		if t.matched, t.pairs = len(t.Posts) == 1 && detail == "", pairs; !t.matched {
 			m.forgetMatches()
 		}
 		if m.level < LevelRoom && detail != "" && !m.makeRoom(s, messages[s], bytes[s]) {
-			return storeFull(OfStore, detail)
+			return m.noteFull(s, storeFull(OfStore, detail))
 		}
 	}
 	if r := refusal(demands, t.Settles); r.Code != OK {
 		m.forgetMatches()
-		return r
+		return m.noteFull(nil, r)
 	}
-	if tight {
+	if tight != nil {
 		var why string
 		if t.plans, why = m.planRoom(t); why != "" {
-			return storeFull(t.limit(), why)
+			return m.noteFull(tight, storeFull(t.limit(), why))
 		}
 		if added != nil {
 			return t.keepsRetained()

@@ -74,13 +74,15 @@ groups:
           summary: "Servers refuse messages with the reason {{ $labels.reason }}."
           description: "perdure explain {{ $labels.reason }} says what to do."
       - alert: PerdureStoreNearlyFull
-        # Fires when a store is above 90 % of a limit.
-        expr: perdure_store_bytes / perdure_store_limit_bytes > 0.9 or perdure_store_messages / perdure_store_limit_messages > 0.9
+        # Fires when the messages that a store cannot give up take over 90 % of a limit.
+        expr: |
+          (perdure_store_bytes - perdure_store_spare_bytes) / perdure_store_limit_bytes > 0.9
+          or (perdure_store_messages - perdure_store_spare_messages) / perdure_store_limit_messages > 0.9
         for: 2m
         labels: {severity: warning}
         annotations:
           summary: "Store {{ $labels.store }} is at {{ $value | humanizePercentage }} of its limit."
-          description: "perdure top shows which durable keeps the messages. Consume them, or raise the limit."
+          description: "perdure top shows which durable keeps the messages. Consume them, shorten the retention, or raise the limit."
       - alert: PerdureMessagesWait
         # Fires when a message is unacknowledged after 15 minutes, not counting delays and back-offs.
         expr: max by (job, cluster, store) (perdure_store_oldest_due_seconds unless on (job, server, store) max_over_time(perdure_amqp_store_info[10m])) > 900

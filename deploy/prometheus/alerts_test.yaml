@@ -13,6 +13,7 @@ tests:
       - {series: 'perdure_cluster_suspended{job="p",server="s1",cluster="c"}', values: 1x60}
       - {series: 'perdure_publish_refusals_total{job="p",server="s1",reason="STORE_FULL"}', values: 0+1x60}
       - {series: 'perdure_store_bytes{job="p",server="s1",cluster="c",store="o"}', values: 91x60}
+      - {series: 'perdure_store_spare_bytes{job="p",server="s1",cluster="c",store="o"}', values: 0x60}
       - {series: 'perdure_store_limit_bytes{job="p",server="s1",cluster="c",store="o"}', values: 100x60}
       - {series: 'perdure_store_oldest_due_seconds{job="p",server="s1",cluster="c",store="o"}', values: 901x60}
       - {series: 'perdure_store_redelivered_messages_total{job="p",server="s1",cluster="c",store="o"}', values: 0+26x60}
@@ -95,7 +96,8 @@ tests:
       - {series: 'perdure_cluster_term{job="p",server="s1",cluster="c"}', values: 1x55 2+1x4}
       - {series: 'perdure_cluster_suspended{job="p",server="s1",cluster="c"}', values: 0x20 1x40}
       - {series: 'perdure_publish_refusals_total{job="p",server="s1",reason="STORE_FULL"}', values: 7x60}
-      - {series: 'perdure_store_bytes{job="p",server="s1",cluster="c",store="o"}', values: 90x60}
+      - {series: 'perdure_store_bytes{job="p",server="s1",cluster="c",store="o"}', values: 99x60}
+      - {series: 'perdure_store_spare_bytes{job="p",server="s1",cluster="c",store="o"}', values: 9x60}
       - {series: 'perdure_store_limit_bytes{job="p",server="s1",cluster="c",store="o"}', values: 100x60}
       - {series: 'perdure_store_oldest_due_seconds{job="p",server="s1",cluster="c",store="o"}', values: 900x60}
       - {series: 'perdure_store_oldest_pending_seconds{job="p",server="s1",cluster="c",store="o"}', values: 86400x60}

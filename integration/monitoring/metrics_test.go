@@ -50,8 +50,9 @@ func TestMetricsCountWhatHappens(t *testing.T) {
 	}
 	s.expect(map[string]float64{
 		`durable_expired_messages_total durable="hasty"`: 3, `store_discarded_messages_total`: 2, `store_backlog_messages store="brief"`: 1,
-		`publish_refusals_total reason="STORE_FULL"`: 1,
+		`publish_refusals_total reason="STORE_FULL"`: 1, `store_evicted_messages_total store="brief"`: 1, `store_spare_messages`: 1,
 	})
+	s.expectSome(`store_spare_bytes store="brief"`)
 
 	// The next leader must not count again what the first one has counted.
 	first := s.Leader("main")

@@ -40,6 +40,8 @@ clusters:
         durables:
           - {name: idle, type: standard}
       - name: brief
+        byte_limit: 1MiB
+        retention: {messages: 2}
         durables:
           - {name: hasty, type: shared, message_ttl: 100ms}
           - {name: narrow, type: shared, message_limit: 1}

@@ -13,6 +13,8 @@ const (
 	AwaitsData   = "awaits-data"
 	PassedOver   = "passed-over"
 	NotCore      = "not-core"
+
+	PublishersRefused = "publishers-refused"
 )
 
 // The kinds that usually concern a cluster.

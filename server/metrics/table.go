@@ -176,8 +176,11 @@ var stores = section("Stores", "Only the leader reports gauges. Every service re
 
 // Metrics of stores.
 var (
-	Messages       = stores.gauge("store_messages", "Stored messages.", "cluster", "store")
-	Bytes          = stores.gauge("store_bytes", "Size of the stored messages.", "cluster", "store")
+	Messages      = stores.gauge("store_messages", "Stored messages.", "cluster", "store")
+	Bytes         = stores.gauge("store_bytes", "Size of the stored messages.", "cluster", "store")
+	SpareMessages = stores.gauge("store_spare_messages", "Stored messages that the store would give up at its limits: "+
+		"only a retention with `bytes` or `messages` keeps them. An estimate.", "cluster", "store")
+	SpareBytes     = stores.gauge("store_spare_bytes", "Size of these messages.", "cluster", "store")
 	MessageLimit   = stores.gauge("store_limit_messages", "The store's message_limit, if it has one.", "cluster", "store")
 	ByteLimit      = stores.gauge("store_limit_bytes", "The store's byte_limit, if it has one.", "cluster", "store")
 	PublishKeys    = stores.gauge("store_publish_keys", "Publish keys in use, `chosen` or `automatic`.", "cluster", "store", "kind")
@@ -188,6 +191,8 @@ var (
 	Unwanted       = stores.counter("store_unwanted_messages_total", "Messages that the store dropped, because "+
 		"[nothing wanted them](../develop/filters.md#unwanted-messages). "+
 		"Only the leader reports it, and a new leader continues it.", "cluster", "store")
+	Evicted = stores.counter("store_evicted_messages_total", "Messages that the retention dropped before their time, because of its size "+
+		"or the store's limits. Only the leader reports it, and a new leader continues it.", "cluster", "store")
 	Store = stores.flow("store_", "cluster", "store")
 )
 

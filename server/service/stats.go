@@ -27,10 +27,12 @@ type Flow struct {
 
 // StoreFlow describes a store.
 type StoreFlow struct {
-	ID              uint64
-	Name            string
-	Messages, Bytes uint64
-	EverUnwanted    uint64 // under all leaders; see store.Machine.Unwanted
+	ID                        uint64
+	Name                      string
+	Messages, Bytes           uint64
+	EverUnwanted              uint64 // under all leaders; see store.Machine.Unwanted
+	Evicted                   uint64 // the same; see store.Machine.Evicted
+	SpareMessages, SpareBytes uint64 // see store.Machine.Spare
 	Flow
 	DurableCount uint64
 	Durables     []DurableFlow // the chosen ones, in the order of the choice
@@ -71,7 +73,8 @@ func (s *Service) Flows(c Choice, now cluster.Now) []StoreFlow {
 		if c.Store == "" || c.Store == st.Name() {
 			v := &surveyed{store: st, StoreFlow: StoreFlow{ID: st.ID(), Name: st.Name(), Flow: Flow{Tally: st.Tally()}}}
 			v.Messages, v.Bytes = st.Size()
-			v.EverUnwanted = s.Machine.Unwanted(st, "")
+			v.EverUnwanted, v.Evicted = s.Machine.Unwanted(st, ""), s.Machine.Evicted(st)
+			v.SpareMessages, v.SpareBytes = s.Machine.Spare(st)
 			v.ChosenKeys, v.AutomaticKeys = uint64(st.PublishKeys()), uint64(st.AutomaticKeys())
 			all, byID[st.ID()] = append(all, v), v
 		}
@@ -267,6 +270,9 @@ func (f *StoreFlow) Add(other *StoreFlow, present bool) {
 	f.Messages += other.Messages
 	f.Bytes += other.Bytes
 	f.EverUnwanted += other.EverUnwanted
+	f.Evicted += other.Evicted
+	f.SpareMessages += other.SpareMessages
+	f.SpareBytes += other.SpareBytes
 	f.ChosenKeys, f.AutomaticKeys = f.ChosenKeys+other.ChosenKeys, f.AutomaticKeys+other.AutomaticKeys
 	f.DurableCount += other.DurableCount
 	f.Pending += other.Pending

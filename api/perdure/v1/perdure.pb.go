@@ -11943,11 +11943,14 @@ type StoreInfo struct {
 	Unacked       uint64                 `protobuf:"varint,13,opt,name=unacked,proto3" json:"unacked,omitempty"` // delivered and not settled
 	Subscribers   uint64                 `protobuf:"varint,14,opt,name=subscribers,proto3" json:"subscribers,omitempty"`
 	ReadOnly      *ReadOnly              `protobuf:"bytes,15,opt,name=read_only,json=readOnly,proto3" json:"read_only,omitempty"`
-	Endpoints     []string               `protobuf:"bytes,16,rep,name=endpoints,proto3" json:"endpoints,omitempty"`                         // that lead to the store
-	PinnedBytes   uint64                 `protobuf:"varint,17,opt,name=pinned_bytes,json=pinnedBytes,proto3" json:"pinned_bytes,omitempty"` // of settled messages that the log still keeps; only if the request names the store
-	Distinct      uint64                 `protobuf:"varint,18,opt,name=distinct,proto3" json:"distinct,omitempty"`                          // messages, each counted once; only if the request names the store
-	Unwanted      uint64                 `protobuf:"varint,19,opt,name=unwanted,proto3" json:"unwanted,omitempty"`                          // messages that the store has dropped, because nothing wanted them
-	Delayed       uint64                 `protobuf:"varint,50,opt,name=delayed,proto3" json:"delayed,omitempty"`                            // of pending, as in Flow
+	Endpoints     []string               `protobuf:"bytes,16,rep,name=endpoints,proto3" json:"endpoints,omitempty"`                               // that lead to the store
+	PinnedBytes   uint64                 `protobuf:"varint,17,opt,name=pinned_bytes,json=pinnedBytes,proto3" json:"pinned_bytes,omitempty"`       // of settled messages that the log still keeps; only if the request names the store
+	Distinct      uint64                 `protobuf:"varint,18,opt,name=distinct,proto3" json:"distinct,omitempty"`                                // messages, each counted once; only if the request names the store
+	Unwanted      uint64                 `protobuf:"varint,19,opt,name=unwanted,proto3" json:"unwanted,omitempty"`                                // messages that the store has dropped, because nothing wanted them
+	Evicted       uint64                 `protobuf:"varint,20,opt,name=evicted,proto3" json:"evicted,omitempty"`                                  // messages that the retention has dropped before their time
+	SpareMessages uint64                 `protobuf:"varint,21,opt,name=spare_messages,json=spareMessages,proto3" json:"spare_messages,omitempty"` // of messages: the store would give them up at its limits; an estimate
+	SpareBytes    uint64                 `protobuf:"varint,22,opt,name=spare_bytes,json=spareBytes,proto3" json:"spare_bytes,omitempty"`          // of these
+	Delayed       uint64                 `protobuf:"varint,50,opt,name=delayed,proto3" json:"delayed,omitempty"`                                  // of pending, as in Flow
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -12111,6 +12114,27 @@ func (x *StoreInfo) GetDistinct() uint64 {
 func (x *StoreInfo) GetUnwanted() uint64 {
 	if x != nil {
 		return x.Unwanted
+	}
+	return 0
+}
+
+func (x *StoreInfo) GetEvicted() uint64 {
+	if x != nil {
+		return x.Evicted
+	}
+	return 0
+}
+
+func (x *StoreInfo) GetSpareMessages() uint64 {
+	if x != nil {
+		return x.SpareMessages
+	}
+	return 0
+}
+
+func (x *StoreInfo) GetSpareBytes() uint64 {
+	if x != nil {
+		return x.SpareBytes
 	}
 	return 0
 }
@@ -20769,7 +20793,7 @@ const file_api_perdure_v1_perdure_proto_rawDesc = "" +
 	"\x05store\x18\x02 \x01(\tR\x05store\"_\n" +
 	"\x12ListStoresResponse\x12\x1a\n" +
 	"\bclusters\x18\x01 \x03(\tR\bclusters\x12-\n" +
-	"\x06stores\x18\x02 \x03(\v2\x15.perdure.v1.StoreInfoR\x06stores\"\xd1\x04\n" +
+	"\x06stores\x18\x02 \x03(\v2\x15.perdure.v1.StoreInfoR\x06stores\"\xb3\x05\n" +
 	"\tStoreInfo\x12\x18\n" +
 	"\acluster\x18\x01 \x01(\tR\acluster\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x1a\n" +
@@ -20792,6 +20816,10 @@ const file_api_perdure_v1_perdure_proto_rawDesc = "" +
 	"\fpinned_bytes\x18\x11 \x01(\x04R\vpinnedBytes\x12\x1a\n" +
 	"\bdistinct\x18\x12 \x01(\x04R\bdistinct\x12\x1a\n" +
 	"\bunwanted\x18\x13 \x01(\x04R\bunwanted\x12\x18\n" +
+	"\aevicted\x18\x14 \x01(\x04R\aevicted\x12%\n" +
+	"\x0espare_messages\x18\x15 \x01(\x04R\rspareMessages\x12\x1f\n" +
+	"\vspare_bytes\x18\x16 \x01(\x04R\n" +
+	"spareBytes\x12\x18\n" +
 	"\adelayed\x182 \x01(\x04R\adelayed\"\xb5\x01\n" +
 	"\x13ListDurablesRequest\x12\x18\n" +
 	"\acluster\x18\x01 \x01(\tR\acluster\x12\x14\n" +

@@ -80,12 +80,19 @@ func storeShowCommand(p *cli.Program) *cobra.Command {
 		if s.PinnedBytes >= 1<<10 { // less is within the error of the estimate
 			pinned = cli.BytesText(s.PinnedBytes) + " of settled messages; the cluster frees them from 4 MiB on, at level 0 from 64 MiB"
 		}
+		var spare, evicted string
+		if s.SpareMessages > 0 {
+			spare = cli.CountOf(s.SpareMessages, "retained message") + ", " + cli.BytesText(s.SpareBytes) + "; the store gives them up at its limits"
+		}
+		if s.Evicted > 0 {
+			evicted = cli.CountOf(s.Evicted, "message") + " left the retention early, because of its size or the store's limits"
+		}
 		fields := []field{
 			{"store", cli.Cell(s.Name)}, {"cluster", cli.Cell(s.Cluster)},
 			{"messages", cli.Grouped(s.Messages) + limit(s.MessageLimit, cli.Grouped(s.MessageLimit))},
 			{"size", cli.BytesText(s.Bytes) + limit(s.ByteLimit, cli.BytesText(s.ByteLimit))},
 			{"pinned", pinned},
-			{"retained", some(s.Retained)},
+			{"retained", some(s.Retained)}, {"spare", spare}, {"evicted", evicted},
 			{"unwanted", some(s.Unwanted)},
 			{"last id", s.LastID},
 			{"durables", fmt.Sprintf("%s, %s of them dynamic", cli.Grouped(s.Durables), cli.Grouped(s.Dynamic))},

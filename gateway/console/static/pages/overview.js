@@ -77,9 +77,14 @@ function verdict(realm, health, ofQueues) {
       problems.length > MOST_PROBLEMS && h('li', `And ${problems.length - MOST_PROBLEMS} more. "perdure status --check" lists all.`), waiting));
 }
 
-// Links a problem to its link or its durable. The text escapes or quotes unusual names, so these lead to the list.
+// Links a problem to its link, store or durable. The text escapes or quotes unusual names, so these lead to the list.
 function linked(text) {
-  if (text.startsWith('link ')) return h('p', `The ${text} See `, h('a', {href: href('links', {search: 'stalled'})}, 'the stalled links'), '.');
+  if (text.startsWith('link ')) {
+    const [search, label] = text.includes(' is stalled ') ? ['stalled', 'the stalled links'] : ['', 'all links'];
+    return h('p', `The ${text} See `, h('a', {href: href('links', {search})}, label), '.');
+  }
+  const [, full, why] = /^store ([\w.-]+): (.*)$/s.exec(text) ?? [];
+  if (full) return h('p', 'The store ', h('a', {href: href('store', {name: full})}, full), `: ${why}`);
   if (!text.startsWith('durable ')) return text;
   const [, name, store, rest] = /^durable ([\w.-]+) of store ([\w.-]+): (.*)$/s.exec(text) ?? [];
   return h('p', name

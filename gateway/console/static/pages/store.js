@@ -50,9 +50,11 @@ export function storePage({parameters, live}) {
 function figures(store, oldest) {
   const limit = (value, write) => value ? `of at most ${write(value)}` : 'without a limit';
   const backlog = [store.delayed && `${format.number(store.delayed)} delayed`, store.pending && oldest && `oldest: ${format.duration(oldest)}`];
+  const evicted = store.evicted ? `, ${format.number(store.evicted)} evicted early` : '';
+  const spare = store.spare_bytes ? `, ${format.bytes(store.spare_bytes)} can give way` : '';
   return tiles(
-    ['Messages', format.number(store.messages), limit(store.message_limit, format.number)],
-    ['Size', format.bytes(store.bytes), limit(store.byte_limit, format.bytes)],
+    ['Messages', format.number(store.messages), limit(store.message_limit, format.number) + evicted],
+    ['Size', format.bytes(store.bytes), limit(store.byte_limit, format.bytes) + spare],
     ['Pending', format.number(store.pending), backlog.filter(Boolean).join(', ') || 'on all durables'],
     ['Subscribers', format.number(store.subscribers), `hold ${format.count(store.unacked, 'message')}`]);
 }

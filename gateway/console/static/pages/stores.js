@@ -28,7 +28,8 @@ const COLUMNS = [
   {title: 'Published/s', kind: 'number', sort: '-published', cell: s => format.approximate(s.rates?.published)},
   {title: 'Delivered/s', kind: 'number', sort: '-delivered', cell: s => format.approximate(s.rates?.delivered)},
   {title: 'Pending', kind: 'number', sort: '-pending', cell: s => [format.number(s.pending), s.delayed > 0 && h('small', `${format.number(s.delayed)} delayed`)]},
-  {title: 'Messages', kind: 'number', sort: '-messages', cell: s => [format.number(s.messages), meter(s.messages, s.message_limit, format.approximate)]},
-  {title: 'Size', kind: 'number', sort: '-bytes', cell: s => [format.bytes(s.bytes), meter(s.bytes, s.byte_limit, format.bytes)]},
+  {title: 'Messages', kind: 'number', sort: '-messages',
+    cell: s => [format.number(s.messages), meter(s.messages, s.message_limit, format.approximate, s.spare_messages)]},
+  {title: 'Size', kind: 'number', sort: '-bytes', cell: s => [format.bytes(s.bytes), meter(s.bytes, s.byte_limit, format.bytes, s.spare_bytes)]},
   {title: 'Durables', kind: 'number', sort: '-durables', cell: s => format.number(s.durables)},
 ];

@@ -34,12 +34,13 @@ export function facts(...all) {
   return h('dl.facts', all.map(([name, value, width]) => (value || value === 0) && h('div', {class: width}, h('dt', name), h('dd', value))));
 }
 
-/** A bar that shows how much of a limit is used. It is nothing without a limit. */
-export function meter(used, limit, write) {
+/** A bar that shows how much of a limit is used. It is nothing without a limit. Its colour ignores the spare part, which gives way. */
+export function meter(used, limit, write, spare = 0) {
   if (!limit) return null;
   const share = Math.min(used / limit, 1);
+  const needed = (used - spare) / limit;
   return [
-    h('span.meter', {class: share >= 0.95 ? 'bad' : share >= 0.8 ? 'warning' : 'info', 'aria-hidden': 'true'}, h('span', {style: {width: `${share * 100}%`}})),
+    h('span.meter', {class: needed >= 0.95 ? 'bad' : needed >= 0.8 ? 'warning' : 'info', 'aria-hidden': 'true'}, h('span', {style: {width: `${share * 100}%`}})),
     h('small', `of ${write(limit)}`),
   ];
 }

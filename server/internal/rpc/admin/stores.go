@@ -66,7 +66,9 @@ func (adm *Admin) ListStores(ctx context.Context, m *perdurepb.ListStoresRequest
 				ReadOnly: t.Service.ReadOnlyStore(st.ID), Endpoints: endpoints[st.Name],
 			}
 			is, _ := svc.Store(st.ID)
-			if p.Unwanted = svc.Unwanted(is, ""); t.Store != nil {
+			p.Unwanted, p.Evicted = svc.Unwanted(is, ""), svc.Evicted(is)
+			p.SpareMessages, p.SpareBytes = svc.Spare(is)
+			if t.Store != nil {
 				p.PinnedBytes, p.Distinct = svc.PinnedBy(is), svc.Distinct(st.ID, st.LastID)
 			}
 			if d := t.Cluster.Store(st.ID); d != nil {

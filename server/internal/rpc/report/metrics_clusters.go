@@ -205,6 +205,9 @@ func reportStore(out *table.Scrape, cluster string, st *service.StoreFlow, leads
 		out.Count(table.Durables, st.DurableCount, cluster, st.Name)
 		out.Count(table.Unlisted, st.DurableCount-uint64(len(st.Durables)), cluster, st.Name)
 		out.Count(table.Unwanted, st.EverUnwanted, cluster, st.Name)
+		out.Count(table.Evicted, st.Evicted, cluster, st.Name)
+		out.Count(table.SpareMessages, st.SpareMessages, cluster, st.Name)
+		out.Count(table.SpareBytes, st.SpareBytes, cluster, st.Name)
 	}
 	out.Count(table.Published, st.Published, cluster, st.Name)
 	out.Count(table.PublishedBytes, st.PublishedBytes, cluster, st.Name)

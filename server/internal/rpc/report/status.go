@@ -87,6 +87,7 @@ func (rep *Reporter) Status(ctx context.Context, m *perdurepb.StatusRequest) (*p
 		if !hangs {
 			addToRealm(r, rep.passedOver(ctx, &v.Clusters[i])...)
 		}
+		addToRealm(r, rep.refusing(ctx, v, &v.Clusters[i])...)
 		r.Clusters = append(r.Clusters, c)
 	}
 	rep.addArrivals(ctx, v, r)
