@@ -6,6 +6,7 @@ import (
 	"crypto/tls"
 	"errors"
 	"fmt"
+	"log/slog"
 	"os"
 	"sync"
 	"time"
@@ -179,7 +180,7 @@ func (s *Servers) Addresses() string { return s.fleet.Connect() }
 // retries temporary failures for 30 seconds.
 func (s *Servers) Connect(ctx context.Context, name string) (*client.Client, error) {
 	return client.Connect(ctx, s.Addresses(), s.Secure(), client.WithName(name),
-		client.WithConnectTimeout(Patience), client.WithRetry(Patience))
+		client.WithConnectTimeout(Patience), client.WithRetry(Patience), client.WithLogger(slog.New(slog.DiscardHandler)))
 }
 
 // Secure returns the option with which clients use TLS, if the servers do.

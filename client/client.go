@@ -3,7 +3,6 @@ package client
 import (
 	"context"
 	"errors"
-	"log/slog"
 	"math/rand/v2"
 	"sync"
 	"time"
@@ -25,6 +24,8 @@ type Client struct {
 
 	events   *events   // nil if the program does not want them
 	observer *observer // the same
+
+	waits loggedWaits
 
 	mu struct {
 		sync.Mutex
@@ -54,7 +55,7 @@ type child interface {
 func Connect(ctx context.Context, addrs string, opts ...Option) (*Client, error) {
 	c := &Client{
 		cfg: clientConfig{
-			retry: RetryForever, connectTimeout: connectTimeout, streamWindow: streamWindow, log: slog.New(slog.DiscardHandler),
+			retry: RetryForever, connectTimeout: connectTimeout, streamWindow: streamWindow, log: defaultLogger(),
 			plainLogin: plainLoginByVariable(),
 		},
 		process: rand.Uint64() | 1,

@@ -58,10 +58,12 @@ type Publisher struct {
 		hold        time.Time           // after a rejection: nothing is sent before this time
 		rejections  retries             // of the oldest batch
 		rejected    error               // the last of them
-		unreported  *unreported         // nil if nothing has failed
-		space       chan struct{}       // closed when there may be room; nil if nobody waits
-		flush       bool                // the open batch is to go as soon as there is room
-		named       bool                // the program knows the session, and may continue it elsewhere
+		unlogged    *Error              // the same, until the receiver has logged the wait
+		throttle    throttle
+		unreported  *unreported   // nil if nothing has failed
+		space       chan struct{} // closed when there may be room; nil if nobody waits
+		flush       bool          // the open batch is to go as soon as there is room
+		named       bool          // the program knows the session, and may continue it elsewhere
 		closed      bool
 		err         error // set when the publisher has ended
 		firstErr    error // of a batch, since the last Flush

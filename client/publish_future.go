@@ -91,10 +91,11 @@ type batch struct {
 	async  bool                       // the program has a Future of it
 	unread atomic.Pointer[unreported] // that counts its failure, until the program reads it
 
-	chosen    bool     // the program has chosen its compression
-	divisible bool     // the publisher has gathered its messages, and the program has not
-	halves    []*batch // that have taken its place; it is complete when both are
-	whole     *batch   // of which it is a half
+	chosen    bool        // the program has chosen its compression
+	divisible bool        // the publisher has gathered its messages, and the program has not
+	halves    []*batch    // that have taken its place; it is complete when both are
+	whole     *batch      // of which it is a half
+	halved    atomic.Bool // halves is set, so a caller without the lock may read it
 
 	delays []delays // until they are delivery times
 	asked  bool     // the publisher has asked for the time since the batch came into the window
@@ -191,9 +192,15 @@ func (f Future) await(ctx context.Context, done <-chan struct{}) (Receipt, error
 	select {
 	case <-done:
 	default:
+		if f.b.halved.Load() {
+			return f.inPart(ctx)
+		}
 		select {
 		case <-done:
 		case <-ctx.Done():
+			if f.b.halved.Load() {
+				return f.inPart(ctx)
+			}
 			return Receipt{}, errors.Join(ErrOutcomeUnknown, waited(ctx, f.b.of.whyWaiting()))
 		}
 	}
@@ -202,6 +209,12 @@ func (f Future) await(ctx context.Context, done <-chan struct{}) (Receipt, error
 		return Receipt{}, b.report()
 	}
 	return b.receiptOf(i), nil
+}
+
+// inPart waits only for the part of a halved batch that has the message. The other parts may wait for room much longer.
+func (f Future) inPart(ctx context.Context) (Receipt, error) {
+	b, i := f.b.holder(f.i)
+	return Future{b, i}.Wait(ctx)
 }
 
 // Unwanted returns how many messages of the batch of [Publisher.PublishBatchAsync] the store has dropped,

@@ -38,6 +38,9 @@ func (p *Publisher) ready() bool {
 		}
 		p.mu.hold = time.Time{}
 	}
+	if most := p.mu.throttle.inFlight; most > 0 && p.mu.win.handed >= most {
+		return false
+	}
 	if p.mu.win.waiting() {
 		return !p.mu.win.needsTime() || !p.mu.link.asking
 	}
@@ -65,6 +68,9 @@ func (p *Publisher) sendNext(l *publishLink) {
 			p.askTime(l)
 		}
 		return
+	}
+	if p.mu.throttle.inFlight > 0 {
+		p.cutNext()
 	}
 	b, sequence, attempt := p.mu.win.take()
 	b.left = time.Now()
@@ -195,7 +201,12 @@ func (p *Publisher) receive(l *publishLink) error {
 			}
 		}
 		p.kick()
+		why := p.mu.unlogged
+		p.mu.unlogged = nil
 		p.mu.Unlock()
+		if why != nil {
+			p.c.logRefusal(p.endpoint, why)
+		}
 	}
 }
 
@@ -221,6 +232,9 @@ func (p *Publisher) outcome(l *publishLink, o *perdurepb.PublishOutcome) error {
 		p.remember(o)
 		b := w.confirm()
 		l.measure(l.progress.Sub(b.left))
+		if p.mu.throttle.inFlight > 0 {
+			p.mu.throttle.confirmed(p.cfg.windowBatches, l.progress)
+		}
 		r := p.mu.receipt
 		r.Duplicate, r.Interested = o.Duplicate || o.Error != nil, o.Interested
 		r.ID, b.posts, b.stores, b.unwanted = message.ID(o.FirstId), o.Posts, o.Stores, o.Unwanted
@@ -244,8 +258,14 @@ func (p *Publisher) outcome(l *publishLink, o *perdurepb.PublishOutcome) error {
 		return err
 	case perdurepb.Reason_REASON_STORE_FULL, perdurepb.Reason_REASON_OVERLOADED, perdurepb.Reason_REASON_SUSPENDED:
 		w.reject()
-		p.keepWithin(o.Error.MessageLimit, o.Error.ByteLimit)
+		cut := p.keepWithin(o.Error.MessageLimit, o.Error.ByteLimit)
 		if waits := !p.cfg.impatient || !errors.Is(err, ErrStoreFull); waits && !p.cfg.failFast && p.retryLater(l, err) {
+			if errors.Is(err, ErrStoreFull) {
+				p.mu.throttle.inFlight = 1
+			}
+			if !cut { // the smaller batch may fit at once
+				p.mu.unlogged = err
+			}
 			return nil
 		}
 	case perdurepb.Reason_REASON_ABORTED:
@@ -280,7 +300,7 @@ func (p *Publisher) outcome(l *publishLink, o *perdurepb.PublishOutcome) error {
 // It returns false if the retry duration of that batch is over.
 func (p *Publisher) retryLater(l *publishLink, err error) bool {
 	oldest, tries := p.mu.win.batches[0], &p.mu.rejections
-	tries.duration, tries.since = p.cfg.retry, oldest.born
+	tries.duration, tries.since = p.cfg.retry, p.mu.throttle.waitsSince(oldest)
 	pause, ok := tries.next()
 	if !ok {
 		p.mu.rejections = retries{}

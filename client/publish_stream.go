@@ -44,12 +44,28 @@ func (p *Publisher) stream() *resumable[*publishLink] {
 	return &resumable[*publishLink]{
 		target: target{router: p.c.router, endpoint: p.endpoint, retry: p.cfg.retry},
 		life:   p.ctx, policy: resumeForever, open: p.openLink, serve: p.serve,
-		failed: func(err error) {
-			p.mu.Lock()
-			defer p.mu.Unlock()
-			p.mu.down = err
-		},
+		failed: p.noteOutage,
 	}
+}
+
+// noteOutage records why a try to connect has failed. It logs that if a message has waited for long.
+func (p *Publisher) noteOutage(err error) {
+	p.mu.Lock()
+	p.mu.down = err
+	oldest := p.oldest()
+	waits := oldest != nil && time.Since(oldest.born) >= quietOutage
+	p.mu.Unlock()
+	if waits {
+		p.c.logWait(waitKind{endpoint: p.endpoint}, err)
+	}
+}
+
+// oldest returns the oldest batch that has no outcome, or nil.
+func (p *Publisher) oldest() *batch {
+	if len(p.mu.win.batches) > 0 {
+		return p.mu.win.batches[0]
+	}
+	return p.mu.opening
 }
 
 // run serves the stream until the publisher ends.
@@ -281,14 +297,11 @@ func (p *Publisher) armExpiry() {
 	if p.mu.link != nil || p.cfg.retry == RetryForever || p.mu.err != nil {
 		return
 	}
-	oldest := p.mu.opening
-	if len(p.mu.win.batches) > 0 {
-		oldest = p.mu.win.batches[0]
-	}
+	oldest := p.oldest()
 	if oldest == nil {
 		return
 	}
-	wait := time.Until(oldest.born.Add(p.cfg.retry))
+	wait := time.Until(p.mu.throttle.waitsSince(oldest).Add(p.cfg.retry))
 	if p.mu.expiry == nil {
 		p.mu.expiry = time.AfterFunc(wait, func() {
 			p.mu.Lock()
@@ -308,6 +321,10 @@ func (p *Publisher) expire() {
 	}
 	why := timedOut(p.cfg.retry, p.mu.down)
 	limit := time.Now().Add(-p.cfg.retry)
+	if p.mu.throttle.advanced.After(limit) {
+		p.armExpiry()
+		return
+	}
 	unstored, unknown := p.mu.win.expired(limit)
 	p.endUnknown(unknown, why)
 	p.giveUp(unstored, why)

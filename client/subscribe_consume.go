@@ -46,7 +46,7 @@ func OnFailure(report func(d Delivery, err error)) ConsumeOption {
 // occupy one worker after the other. That needs an ack_timeout, such as the AckTimeout of [WithRules]; by default there is none.
 // [Delivery.Extend] gives a handler more time. The context also ends when its handler returns.
 //
-// Without the option, the handler runs on, and only the logger of WithLogger gets a warning.
+// Without the option, the handler runs on, and the client only logs a warning.
 func CancelOnLoss() ConsumeOption {
 	return consumeOption(func(c *consumeConfig) { c.cancels = true })
 }
@@ -83,7 +83,7 @@ func (e *PanicError) Error() string { return fmt.Sprintf("client: handler panick
 // handle returns nil, Consume acknowledges the message. If it returns an error or
 // panics, Consume gives the message back, to be redelivered after the backoff. A
 // dead letter carries the last error. A handler may also settle its message itself.
-// Consume prints nothing, even for a panic: OnFailure and WithLogger show the failures.
+// The client logs each failure as a warning, and a panic with its stack: see [WithLogger] and [OnFailure].
 //
 // On a shared durable, the prefetch follows the pace of the handler, so that other subscribers get their share of slow jobs. It begins
 // at Workers, and grows by what the workers finish in 100 ms, up to 256. That ends if the program sets a prefetch or calls Receive,

@@ -72,11 +72,20 @@ func (w *worker) work() error {
 			w.cancelled = d
 		default:
 			delay := w.delay(d.FailedDeliveries())
-			s.c.cfg.log.Warn("handler failed", "endpoint", s.endpoint, "id", d.ID().String(), "count", d.DeliveryCount(), "again_after", delay, "err", err)
+			s.logFailure(d, delay, err)
 			w.failed(d, err)
 			d.giveUp(&nack{delay: delay, reason: boundedReason(err.Error())})
 		}
 	}
+}
+
+// logFailure logs the error or the panic of a handler.
+func (s *Subscription) logFailure(d Delivery, delay time.Duration, err error) {
+	attrs := []any{"endpoint", s.endpoint, "id", d.ID().String(), "count", d.DeliveryCount(), "again_after", delay, "err", err}
+	if panicked, ok := errors.AsType[*PanicError](err); ok {
+		attrs = append(attrs, "stack", string(panicked.Stack))
+	}
+	s.c.cfg.log.Warn("handler failed", attrs...)
 }
 
 // call runs the handler under the timer, and measures it.

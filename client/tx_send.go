@@ -122,6 +122,9 @@ func (t *transacting) wait(ctx context.Context) (transacted, error) {
 		if !t.tries.wait(ctx) {
 			return transacted{}, err
 		}
+		if why, ok := errors.AsType[*Error](err); ok {
+			t.c.logRefusal(t.endpoint, why)
+		}
 	}
 }
 

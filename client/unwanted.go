@@ -21,8 +21,8 @@ func (t *Tx) MustBeWanted() *Tx {
 }
 
 // OnWarning makes Subscribe or EnsureDurable call f for each probable mistake in the options Match and Subjects, before it
-// returns without an error. An example is the pattern "orders.#", in which # is not a wildcard. The logger of
-// WithLogger gets the warnings too.
+// returns without an error. An example is the pattern "orders.#", in which # is not a wildcard. The client
+// logs the warnings too.
 func OnWarning(f func(text string)) SubscribeOption {
 	return subscribeOption(func(c *subscribeConfig) { c.onWarning = f })
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
 	"net"
 	"path/filepath"
 	"slices"
@@ -125,7 +126,7 @@ func StartCluster(t TB, servers int, opts ...Option) *Cluster {
 	defer cancel()
 	c.awaitAddresses(ctx)
 	var err error
-	if c.admin, err = client.Connect(ctx, c.Addresses(), client.WithName("perduretest"), client.WithDialer(c.Dial)); err != nil {
+	if c.admin, err = client.Connect(ctx, c.Addresses(), client.WithName("perduretest"), client.WithDialer(c.Dial), silent()); err != nil {
 		t.Fatalf("perduretest: %v", err)
 	}
 	if o.realm != "" {
@@ -246,12 +247,14 @@ func (c *Cluster) Dial(ctx context.Context, address string) (net.Conn, error) {
 	return c.network.dial(ctx, address)
 }
 
-// Connect returns a client, which the end of t closes.
+func silent() client.Option { return client.WithLogger(slog.New(slog.DiscardHandler)) }
+
+// Connect returns a client, which the end of t closes. It logs nothing, unless opts has [client.WithLogger].
 func (c *Cluster) Connect(t TB, opts ...client.Option) *client.Client {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(context.Background(), patience)
 	defer cancel()
-	cl, err := client.Connect(ctx, c.Addresses(), append([]client.Option{client.WithDialer(c.Dial)}, opts...)...)
+	cl, err := client.Connect(ctx, c.Addresses(), append([]client.Option{client.WithDialer(c.Dial), silent()}, opts...)...)
 	if err != nil {
 		t.Fatalf("perduretest: %v", err)
 	}

@@ -2,6 +2,7 @@ package amqp
 
 import (
 	"context"
+	"log/slog"
 	"net"
 	"sync"
 	"sync/atomic"
@@ -15,7 +16,7 @@ import (
 // connect opens a client within the process. It reaches other servers only through this one.
 func (g *gateway) connect(ctx context.Context, name string, dial func() net.Conn) (*client.Client, error) {
 	return client.Connect(ctx, g.server.Address(), client.WithName(name), client.WithProxy(client.ProxyAlways),
-		client.WithDialer(func(context.Context, string) (net.Conn, error) { return dial(), nil }))
+		client.WithDialer(func(context.Context, string) (net.Conn, error) { return dial(), nil }), client.WithLogger(slog.New(slog.DiscardHandler)))
 }
 
 // closeNow gives the calls of a client only the second that Close always gives them.

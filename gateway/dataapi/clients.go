@@ -2,6 +2,7 @@ package dataapi
 
 import (
 	"context"
+	"log/slog"
 	"net"
 	"slices"
 	"sync"
@@ -82,6 +83,7 @@ func (p *clients) connect(who access.Principal, retry time.Duration, narrow bool
 	options := []client.Option{
 		client.WithName(clientName), client.WithRetry(retry), client.WithProxy(client.ProxyAlways), client.WithRoomWaiters(roomWaiters),
 		client.WithDialer(func(context.Context, string) (net.Conn, error) { return p.host.Dial(who), nil }), client.WithoutLeanTransport(),
+		client.WithLogger(slog.New(slog.DiscardHandler)),
 	}
 	if narrow {
 		options = append(options, client.WithStreamWindow(narrowWindow))

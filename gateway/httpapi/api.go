@@ -185,7 +185,8 @@ func (c *call) run() (_ any, err error) {
 func (c *call) connect(ctx context.Context, retry time.Duration) (err error) {
 	g := c.api.server
 	c.client, err = client.Connect(ctx, g.Address(), client.WithName("http-api"), client.WithRetry(retry), client.WithProxy(client.ProxyAlways),
-		client.WithoutLeanTransport(), client.WithDialer(func(context.Context, string) (net.Conn, error) { return g.Dial(c.who), nil }))
+		client.WithoutLeanTransport(), client.WithDialer(func(context.Context, string) (net.Conn, error) { return g.Dial(c.who), nil }),
+		client.WithLogger(slog.New(slog.DiscardHandler)))
 	if err == nil {
 		c.admin = c.client.Admin()
 	}

@@ -50,9 +50,12 @@ func TestTutorial(t *testing.T) {
 	tutorial.Follow(t, "go", tutorial.Command(t, "go run "), func(t *testing.T, command string) string {
 		// The reader's patience does not apply, because go run first builds the program.
 		command = fmt.Sprintf("go -C examples/tutorial/go %s %s", strings.TrimPrefix(command, "go "), servers)
-		out, err := r.command(t.Context(), command, nil).CombinedOutput()
+		var logged strings.Builder // the client logs the failures of the step with retries
+		program := r.command(t.Context(), command, nil)
+		program.Stderr = &logged
+		out, err := program.Output()
 		if err != nil {
-			t.Fatalf("%s ended with %v, and printed:\n%s", command, err, out)
+			t.Fatalf("%s ended with %v, and printed:\n%s%s", command, err, out, &logged)
 		}
 		return string(out)
 	})

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"log/slog"
 	"math/rand/v2"
 	"net"
 	"runtime/pprof"
@@ -201,7 +202,7 @@ func (s *scheduler) attempt(ctx context.Context) error {
 		return errWait
 	}
 	c, err := client.Connect(ctx, s.host.Address(), client.WithName("scheduled-backup"), client.WithProxy(client.ProxyAlways), client.WithoutLeanTransport(),
-		client.WithRetry(leaderPatience),
+		client.WithRetry(leaderPatience), client.WithLogger(slog.New(slog.DiscardHandler)),
 		client.WithDialer(func(context.Context, string) (net.Conn, error) { return s.host.Dial(s.host.Scheduler()), nil }))
 	if err != nil {
 		return err

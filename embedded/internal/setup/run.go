@@ -139,7 +139,7 @@ func (p *Plan) importAll(ctx context.Context, s *inproc.Setup, r *realm.Realm) e
 		cancel()
 	})
 	c, err := client.Connect(ctx, s.Address(), client.WithName("setup"), client.WithProxy(client.ProxyAlways), client.WithoutLeanTransport(),
-		client.WithDialer(func(context.Context, string) (net.Conn, error) { return s.Dial(ctx), nil }))
+		client.WithDialer(func(context.Context, string) (net.Conn, error) { return s.Dial(ctx), nil }), client.WithLogger(slog.New(slog.DiscardHandler)))
 	if err != nil {
 		return err
 	}

@@ -3,6 +3,7 @@ package amqpapi
 import (
 	"cmp"
 	"context"
+	"log/slog"
 	"net"
 	"net/http"
 	"net/url"
@@ -301,7 +302,7 @@ func (c *call) client() (_ *client.Client, err error) {
 		return nil, err
 	}
 	c.own, err = client.Connect(c.ctx, c.host.Address(), client.WithName("amqp-api"), client.WithProxy(client.ProxyAlways),
-		client.WithRetry(httpjson.DefaultTimeout),
+		client.WithRetry(httpjson.DefaultTimeout), client.WithLogger(slog.New(slog.DiscardHandler)),
 		client.WithDialer(func(context.Context, string) (net.Conn, error) { return c.host.DialLean(c.who), nil }))
 	return c.own, err
 }

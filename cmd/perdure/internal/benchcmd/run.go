@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"log/slog"
 	"os"
 	"path/filepath"
 	"strings"
@@ -119,7 +120,7 @@ func benchOnce(ctx context.Context, p *cli.Program, o *benchOptions, pt benchPoi
 		secure = servers.Secure()
 	}
 	pt.load.Connect = func(ctx context.Context, name string) (*client.Client, error) {
-		return client.Connect(ctx, addresses, secure, client.WithName(name),
+		return client.Connect(ctx, addresses, secure, client.WithName(name), client.WithLogger(slog.New(slog.DiscardHandler)),
 			client.WithConnectTimeout(o.timeout), client.WithRetry(o.timeout), client.WithProxy(o.proxy))
 	}
 	pt.load.Progress = func(now bench.Progress) { shown.show(pt.load, now) }

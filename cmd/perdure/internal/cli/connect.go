@@ -189,6 +189,7 @@ func (c *Connection) Open(ctx context.Context, name string) (*client.Client, err
 		defer c.line().meter(Step{What: "connecting"}).End()
 	}
 	options := []client.Option{client.WithName("perdure " + name), client.WithConnectTimeout(c.Timeout), client.WithRetry(c.Timeout), client.WithProxy(c.Proxy), client.WithRegion(c.region)}
+	options = append(options, client.WithLogger(slog.New(slog.DiscardHandler))) // commands report failures in their own words
 	options = append(options, c.Options...)
 	if files := c.TLSFiles(); files.Given() {
 		keeper, err := certs.Keep(files, slog.New(slog.DiscardHandler))

@@ -5,6 +5,7 @@ import (
 	_ "embed"
 	"errors"
 	"fmt"
+	"log/slog"
 	"os"
 	"time"
 
@@ -194,7 +195,7 @@ func (d *demo) run(ctx context.Context) (*Report, error) {
 }
 
 func (d *demo) connect(ctx context.Context, name string) (*client.Client, error) {
-	return client.Connect(ctx, d.fleet.Connect(), client.WithName(name))
+	return client.Connect(ctx, d.fleet.Connect(), client.WithName(name), client.WithLogger(slog.New(slog.DiscardHandler)))
 }
 
 // settle waits until both durables have delivered all messages, or until none has arrived for too

@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"log/slog"
 	"os"
 	"path/filepath"
 	"strings"
@@ -158,7 +159,8 @@ func connect(ctx context.Context, dir, addresses string, more ...client.Option) 
 	if err != nil {
 		return nil, err
 	}
-	return client.Connect(ctx, addresses, append(append(s.options(), client.WithName("perdure dev")), more...)...)
+	options := append(s.options(), client.WithName("perdure dev"), client.WithLogger(slog.New(slog.DiscardHandler)))
+	return client.Connect(ctx, addresses, append(options, more...)...)
 }
 
 // checkRights refuses a definition with which dev could not work any more.
