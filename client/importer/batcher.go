@@ -46,6 +46,8 @@ type batcher struct {
 	subject *portable.SubjectTemplate // nil: none
 	queues  *addressing               // nil: the target has none
 	maps    mapping                   // nil: the target has no independent ones
+	mapName string                    // as Options.Map
+	peeked  *peeked                   // the first record, until read takes it
 	bounds  bounds
 	builder message.Builder
 	ofLost  message.Builder // for lost messages, which may be dead letters; the server cuts their batches to fit
@@ -65,7 +67,7 @@ type batcher struct {
 }
 
 func newBatcher(name string, input io.Reader, o Options) *batcher {
-	b := &batcher{name: name, in: portable.NewReader(input, o.Format), sum: sha256.New()}
+	b := &batcher{name: name, in: portable.NewReader(input, o.Format), sum: sha256.New(), mapName: o.Map}
 	b.ofLost.AllowReserved()
 	b.in.SetSeparator(o.Separator)
 	return b
@@ -133,9 +135,40 @@ func (b *batcher) pass(out *batch) {
 	b.held = nil
 }
 
+// peeked is the result of reading a record before its turn.
+type peeked struct {
+	m   *message.Message
+	err error
+}
+
+// beginsExported waits for the first record, and reports whether it is an exported one. After an error, a goroutine may still read.
+func (b *batcher) beginsExported(ctx context.Context) (bool, error) {
+	first := make(chan *peeked, 1)
+	go func() {
+		m, err := b.in.Next()
+		first <- &peeked{m, err}
+	}()
+	select {
+	case b.peeked = <-first:
+		return b.peeked.err == nil && b.in.Exported(), nil
+	case <-ctx.Done():
+		return false, context.Cause(ctx)
+	}
+}
+
+// record returns the message of the next record.
+func (b *batcher) record() (*message.Message, error) {
+	first := b.peeked
+	if first == nil {
+		return b.in.Next()
+	}
+	b.peeked = nil
+	return first.m, first.err
+}
+
 // read reads the next message.
 func (b *batcher) read() error {
-	m, err := b.in.Next()
+	m, err := b.record()
 	if err == nil {
 		b.first, b.last = b.in.Line()
 		b.lost, err = b.lostOf(m)
@@ -160,6 +193,10 @@ func (b *batcher) read() error {
 	}
 	b.held, b.doubted = m, b.maps.mayBeMap(m, durables)
 	b.into, b.published = b.maps.sort(durables, maps)
+	err = b.intoNamedMap(m)
+	if err != nil {
+		return err
+	}
 	b.raw = append(b.raw[:0], b.in.Raw()...)
 	if err := b.subject.Apply(m); err != nil {
 		return refusal(invalidArgument, err, "%s:%d: %v", b.name, b.first, err)

@@ -28,6 +28,9 @@
 //
 // In a virtual host of AMQP, a message goes only to the queues that its line lists as durables.
 //
+// An import of exported lines ends at the first batch with a message that nothing would keep. It refuses the
+// values of a map, as "perdure map ls" prints them, unless [Options].Map names their map.
+//
 // The first line that is not a message ends the import. None of the messages that would
 // share a batch with it is published.
 //

@@ -23,6 +23,8 @@ type Error struct {
 	// Session says that the session file cannot be used. Remove it, or choose another with
 	// Options.Session.
 	Session bool
+	// NeedsMap says that the input has values of a map. Name the map with Options.Map.
+	NeedsMap bool
 
 	cause error // or nil
 }

@@ -23,7 +23,13 @@ type Options struct {
 	// [portable.SubjectTemplate]. By default the messages stay as they are.
 	Subject string
 	// MustBeWanted ends the import at a batch with a message that no durable wants: see [client.MustBeWanted].
+	// An input that begins with an exported line is always imported in that way, unless DropUnwanted is set.
 	MustBeWanted bool
+	// DropUnwanted lets the store drop the exported lines that no durable wants.
+	DropUnwanted bool
+	// Map names a map. The import puts each message into it, under the message's key, and publishes none.
+	// The lines of perdure map ls need it.
+	Map string
 
 	// Session is the name of the session file, which records the progress. By default
 	// Open uses the name of the input with ".import" appended, and New uses no file. Run
@@ -54,6 +60,9 @@ func (o *Options) complete(input string) error {
 	o.Format = format
 	if !portable.ValidSeparator(o.Separator) {
 		errs = append(errs, fmt.Errorf("separator %q: it must be ASCII, and neither a quote nor a line end", o.Separator))
+	}
+	if o.MustBeWanted && o.DropUnwanted {
+		errs = append(errs, errors.New("unwanted messages cannot be both refused and dropped; choose one"))
 	}
 	if o.Timeout < 0 {
 		errs = append(errs, fmt.Errorf("timeout %v: it cannot be negative", o.Timeout))

@@ -72,6 +72,22 @@ func (i *Import) warnOfMaps(b *batch) {
 // maxDoubted limits these warnings.
 const maxDoubted = 10
 
+// intoNamedMap sends the held message into the map that the options name. Without one, it refuses the value of a map: workers would get it as a job.
+func (b *batcher) intoNamedMap(m *message.Message) error {
+	switch {
+	case b.mapName == "" && b.in.OfMap():
+		wrong := refusal(invalidArgument, nil, "%s:%d: the line is a value of a map, and does not say of which; name the map", b.name, b.first)
+		wrong.NeedsMap = true
+		return wrong
+	case b.mapName == "":
+	case m.Key == "" || b.lost != nil:
+		return refusal(invalidArgument, nil, "%s:%d: map %s takes only lines with a key, and none of perdure site lost", b.name, b.first, b.mapName)
+	default:
+		b.into, b.published = []string{b.mapName}, false
+	}
+	return nil
+}
+
 // addPuts adds the held message to the puts of a batch.
 func (b *batcher) addPuts(out *batch) {
 	if out.puts == nil && len(b.into) > 0 {

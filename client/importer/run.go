@@ -36,6 +36,12 @@ type Report struct {
 // If Run fails, the report says how far it came. The report is nil if Run could not begin.
 func (i *Import) Run(ctx context.Context, c *client.Client, to *Target) (report *Report, err error) {
 	begun := i.session.begun()
+	if !i.options.MustBeWanted && !i.options.DropUnwanted {
+		i.options.MustBeWanted, err = i.input.beginsExported(ctx)
+		if err != nil {
+			return nil, err
+		}
+	}
 	p, head, err := i.openPublisher(ctx, c, to)
 	if err != nil {
 		return nil, err
@@ -242,7 +248,7 @@ func (r *run) awaitOutcomes(ctx context.Context, sent <-chan sentBatch, stop con
 		case errors.Is(err, client.ErrOutcomeUnknown):
 			r.report.Unknown += b.messages
 		case errors.Is(err, client.ErrUnwanted): // the store counts the messages of the batch
-			err = fmt.Errorf("%s, lines %d to %d: %w", r.input.name, b.first, b.last, err)
+			err = fmt.Errorf("%s, lines %d to %d: %w; create the durables first, and repeat the import", r.input.name, b.first, b.last, err)
 		}
 		o := Outcome{First: b.first, Last: b.last, Messages: b.messages, Receipt: receipt, Err: err}
 		if f, ok := b.Pending.(client.Future); ok && err == nil {

@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"slices"
 
 	"github.com/perdure/perdure/message"
 )
@@ -13,6 +14,28 @@ import (
 func (r *Reader) Durables() ([]string, error) {
 	durables, _, err := r.Holders()
 	return durables, err
+}
+
+// Exported reports whether the last record says where its message was stored, as those of an export, of sub and of browse do.
+func (r *Reader) Exported() bool {
+	if r.format == CSV {
+		return slices.ContainsFunc(r.columns, func(c column) bool { return c.name == columnID || c.name == columnDurables })
+	}
+	var place struct{ Durables json.RawMessage }
+	if r.format != JSONLines || json.Unmarshal(r.raw[r.began:], &place) != nil {
+		return false
+	}
+	return place.Durables != nil || isExported(r.raw[r.began:])
+}
+
+// OfMap reports whether the last record is the value of a key, as perdure map ls prints it.
+func (r *Reader) OfMap() bool {
+	if r.format != JSONLines || !bytes.Contains(r.raw, []byte(`"version"`)) {
+		return false
+	}
+	var place struct{ Version json.RawMessage }
+	err := json.Unmarshal(r.raw[r.began:], &place)
+	return err == nil && place.Version != nil
 }
 
 // Holders is Durables, and also returns those of the durables that are independent maps.

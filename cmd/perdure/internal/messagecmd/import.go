@@ -35,6 +35,8 @@ func storeImportCommand(p *cli.Program) *cobra.Command {
 			"members of each JSON object are the fields, and with --format lines each line is a body. The\n" +
 			"first line that cannot be read ends the import. --dry-run reads the file, and shows its columns\n" +
 			"and first message. --subject gives each message a subject, as perdure pub does.\n\n" +
+			"An import of exported lines ends at the first one that no durable wants, so create the durables\n" +
+			"first. Lines of map ls need --map.\n\n" +
 			"An import that ends early leaves a session file, FILE.import or the one that --session names.\n" +
 			"Run the same command again to continue: nothing is stored twice. The servers remember the\n" +
 			"session for an hour. After that, --new-session continues behind the last confirmed message;\n" +
@@ -58,6 +60,8 @@ func storeImportCommand(p *cli.Program) *cobra.Command {
 	cmd.Flags().StringVar(&o.Session, "session", "", "file that records the progress; FILE.import unless given, none for -")
 	cmd.Flags().BoolVar(&o.Again, "new-session", false, "continue under a new publisher session if the servers have forgotten the old one")
 	cmd.Flags().BoolVar(&o.MustBeWanted, "must-be-wanted", false, wantedUsage)
+	cmd.Flags().BoolVar(&o.DropUnwanted, "drop-unwanted", false, "let the store drop exported lines that no durable wants")
+	cmd.Flags().StringVar(&o.Map, "map", "", "put each line into this map, under its key, instead of publishing it")
 	cli.Alias(cmd, "new-session", "again")
 	dryRun := cmd.Flags().Bool("dry-run", false, "only read the file, and show its columns and first message")
 	output := cli.OutputFlag(cmd)
@@ -132,6 +136,8 @@ func withImportFlags(err error) error {
 	switch {
 	case wrong.Session:
 		flag = " with --session"
+	case wrong.NeedsMap:
+		flag = " with --map"
 	case errors.Is(wrong, client.ErrSessionUnknown):
 		flag = "; continue behind the stored lines with --new-session, or remove the file to start again"
 	case errors.As(wrong, &text):
