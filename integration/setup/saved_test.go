@@ -4,6 +4,7 @@ package setup
 
 import (
 	"fmt"
+	"os"
 	"path/filepath"
 	"regexp"
 	"strings"
@@ -90,8 +91,8 @@ func TestSaveAndLoadUnderRunningPrograms(t *testing.T) {
 			o.run("cluster", "resume", cluster)
 		}
 		p.awaitProgress()
-		expect(t, o.stopAll("--save"), "--load")
-		o.startAll("--load")
+		o.stopAll("--save")
+		o.startAll()
 	}
 	p.awaitProgress()
 
@@ -228,7 +229,10 @@ func TestAStartThatPassesOverASavedStateSaysSo(t *testing.T) {
 	f.Apply(memoryRealm)
 	c := f.Client()
 	versionOf(t, c, "saved")
-	o.stopAll("--save")
+	o.run("cluster", "suspend", "main")
+	o.run("cluster", "save", "main")
+	o.run("cluster", "resume", "main") // so the files may be stale
+	o.stopAll()
 	o.startAll()
 	versionOf(t, c, "newer")
 	const name = "main.main-1.state"
@@ -243,6 +247,41 @@ func TestAStartThatPassesOverASavedStateSaysSo(t *testing.T) {
 	o.stopAll("--save")
 	o.startAll("--load")
 	expect(t, o.run("state", "export", stateOf(f.Nodes[0], "*.set-aside"), "--store", "jobs"), "saved")
+}
+
+func TestAStartLoadsTheStateOfAShutdownOnce(t *testing.T) {
+	o := newOperator(t)
+	f := o.fleet
+	f.StartAll()
+	f.Apply(memoryRealm)
+	c := f.Client()
+	versionOf(t, c, "saved")
+	o.stopAll("--save")
+	o.startAll()
+	versionOf(t, c, "newer")
+	expect(t, bodiesIn(t.Context(), c, "jobs"), "map[newer:true saved:true]")
+	for _, n := range f.Nodes {
+		await(t, "the renamed file", func() bool { return len(must(filepath.Glob(filepath.Join(n.Data, "*", "*.state")))) == 0 })
+	}
+	o.stopAll()
+	o.startAll()
+	versionOf(t, c, "newest")
+	expect(t, bodiesIn(t.Context(), c, "jobs"), "map[newest:true]")
+}
+
+// A server that was killed after the save leaves no note. The other two still prove that the cluster did not continue.
+func TestAMajorityLoadsItsSavedState(t *testing.T) {
+	o := newOperator(t)
+	f := o.fleet
+	f.StartAll()
+	f.Apply(memoryRealm)
+	c := f.Client()
+	versionOf(t, c, "saved")
+	o.stopAll("--save")
+	check(os.Remove(stateOf(f.Nodes[0], ".*.final")))
+	o.startAll()
+	versionOf(t, c, "newer")
+	expect(t, bodiesIn(t.Context(), c, "jobs"), "map[newer:true saved:true]")
 }
 
 func stateOf(n *harness.Node, name string) string {

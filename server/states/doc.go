@@ -4,7 +4,8 @@
 //
 // [States.Save] writes the state of a service to a client or into the server's state
 // directory. [States.Load] replicates a saved state into a cluster. [States.RunBackups]
-// saves services on the schedule of their clusters. [StartLoads] implements --load: it
+// saves services on the schedule of their clusters. [StartLoads] continues a cluster with the
+// state that its servers have saved at their shutdown. It also implements --load, which
 // loads the newest saved state into a cluster that is unused.
 //
 // The package reaches the other parts of the server through the functions in [Options],

@@ -19,8 +19,11 @@ import (
 // Invariant: a leader applies a message before it confirms it. So a state is final if every voter has stopped suspended, and as that state
 // describes it. Each notes that beside the file, with its replica id. A replica in memory never runs again, so the note stays true.
 //
-// For example, shutdown --all --save leaves three notes. With --load, the next epoch begins with that state, and keeps the lineages.
+// For example, shutdown --all --save leaves three notes. The next epoch begins with that state, and keeps the lineages.
 // If the operator had resumed the cluster on two of the servers, these would have no note.
+//
+// With the notes of a majority, the epoch begins with the state too, because the cluster could not continue without them. But clients
+// hear of a possible loss. A note names its epoch, so no later one begins with the same file.
 
 // noteOf returns the path of a file's note. No client can name it.
 func (s *States) noteOf(file string) string { return filepath.Join(s.options.Dir, "."+file+".final") }
@@ -44,40 +47,54 @@ func (s *States) ownSave(c *catalog.ClusterView, service string) *savedFile {
 	return f
 }
 
-// NoteFinal notes that a replica in memory has ended as its saved state describes it, if that is so. The replica has stopped.
-func (s *States) NoteFinal(c *catalog.ClusterView, service string, replica uint64, m *store.Machine) {
-	f := s.ownSave(c, service)
-	if f == nil || !m.Suspended() || len(m.Stats()) != len(f.manifest.Stores) {
-		return
+// describes reports whether a machine is suspended, and as a file describes it.
+func (s *States) describes(f *savedFile, c *catalog.ClusterView, m *store.Machine) bool {
+	if !m.Suspended() || len(m.Stats()) != len(f.manifest.Stores) {
+		return false
 	}
 	differs := func(saved statefile.StoreSummary) bool { return !m.AsSaved(s.place(c), f.manifest, &saved) }
-	if slices.ContainsFunc(f.manifest.Stores, differs) {
+	return !slices.ContainsFunc(f.manifest.Stores, differs)
+}
+
+// NoteFinal notes that a replica has ended as its saved state describes it, if that is so. The replica has stopped.
+func (s *States) NoteFinal(c *catalog.ClusterView, service string, replica uint64, m *store.Machine) {
+	f := s.ownSave(c, service)
+	if f == nil || !s.describes(f, c, m) {
 		return
 	}
 	err := os.WriteFile(s.noteOf(f.name), []byte(s.finalNote(c, replica, f)), 0o600)
 	if err != nil {
-		s.options.Logger.Warn("clients will hear of a possible loss when the saved state is loaded", "cluster", c.Name, "err", err)
+		s.options.Logger.Warn("the next start may need --load to continue with the saved state", "cluster", c.Name, "err", err)
 	}
 }
 
-// Final returns the hash of the state that this server would load into a cluster, if a replica has noted it as final. Otherwise
-// it returns "". wanted says that the server was started with --load.
-func (l *StartLoads) Final(c *catalog.ClusterView, service string, replica uint64) (hash string, wanted bool) {
-	note, err := os.ReadFile(l.s.noteOf(fileName(c.Name, service)))
+// noted returns the file of a service, if a replica has noted that it has ended with it. Otherwise it returns nil.
+func (s *States) noted(c *catalog.ClusterView, service string, replica uint64) *savedFile {
+	note, err := os.ReadFile(s.noteOf(fileName(c.Name, service)))
 	if err != nil {
-		return "", false
+		return nil
 	}
-	f := l.s.ownSave(c, service)
-	if f == nil || string(note) != l.s.finalNote(c, replica, f) {
-		return "", false
+	f := s.ownSave(c, service)
+	if f == nil || string(note) != s.finalNote(c, replica, f) {
+		return nil
+	}
+	return f
+}
+
+// Final returns the hash of the state that this server would load into a cluster, if a replica has noted it as final. Otherwise
+// it returns "". searches says that the server was started with --load.
+func (l *StartLoads) Final(c *catalog.ClusterView, service string, replica uint64) (hash string, searches bool) {
+	f := l.s.noted(c, service, replica)
+	if f == nil {
+		return "", l.options.All
 	}
 	if l.options.All && l.choose(c.Name).file.age().Hash != f.manifest.StateHash {
-		return "", false // the operator has brought a newer file, or this one is damaged
+		return "", true // the operator has brought a newer file, or this one is damaged
 	}
 	return f.manifest.StateHash, l.options.All
 }
 
-// dropNote deletes the note of a file that was loaded.
+// dropNote deletes the note of a file that was loaded or is replaced.
 func (s *States) dropNote(file string) {
 	err := os.Remove(s.noteOf(file))
 	if err != nil && !errors.Is(err, os.ErrNotExist) {

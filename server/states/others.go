@@ -17,6 +17,8 @@ type stateAge struct {
 	Hash  string   `json:"hash"` // of the state
 	Busy  bool     `json:"busy"` // it is still reading its files, and the other fields are empty
 	Bad   []string `json:"bad"`
+
+	Stopped string `json:"stopped,omitempty"` // the hash of the state with which the server has stopped; see stopped.go
 }
 
 // savedAt says when a state was saved. It has the fields of its manifest.
@@ -88,7 +90,8 @@ func (l *StartLoads) OnSaved(body []byte) ([]byte, error) {
 		return nil, err
 	}
 	var age stateAge
-	if v, _ := l.s.options.Realm(); v != nil && l.concerns(v.Cluster(cluster)) {
+	c := l.cluster(cluster)
+	if l.concerns(c) {
 		if found := l.ask(cluster); found != nil {
 			age = found.file.age()
 			age.Bad = found.bad
@@ -96,16 +99,32 @@ func (l *StartLoads) OnSaved(body []byte) ([]byte, error) {
 			age.Busy = true
 		}
 	}
+	if c != nil {
+		age.Stopped = l.s.stoppedWith(c).age().Hash
+	}
 	return json.Marshal(age)
 }
 
-// OnLoaded handles TellLoaded of another server, which has loaded a state with --load.
+// cluster returns the present view of a cluster, or nil.
+func (l *StartLoads) cluster(name string) *catalog.ClusterView {
+	v, _ := l.s.options.Realm()
+	if v == nil {
+		return nil
+	}
+	return v.Cluster(name)
+}
+
+// OnLoaded handles TellLoaded of another server, which has loaded a state or resumed the cluster.
 func (l *StartLoads) OnLoaded(body []byte) error {
 	var m loadedState
 	if err := json.Unmarshal(body, &m); err != nil {
 		return err
 	}
-	if v, _ := l.s.options.Realm(); v != nil && l.concerns(v.Cluster(m.Cluster)) {
+	c := l.cluster(m.Cluster)
+	if c == nil {
+		return nil
+	}
+	if l.concerns(c) || l.s.hasNote(c) {
 		l.s.markOlder(m)
 	}
 	return nil
@@ -136,7 +155,7 @@ func (l *StartLoads) better(ctx context.Context, t *Target, own *savedFile) (rep
 		if svc.ServerName == l.s.options.Server {
 			continue
 		}
-		age := l.askOther(ctx, t, svc, patience)
+		age, _ := l.askOther(ctx, t, svc, patience)
 		bad = append(bad, age.Bad...)
 		if age.Found && age.compare(best) > 0 {
 			best, replica = age, svc.ReplicaID
@@ -147,7 +166,7 @@ func (l *StartLoads) better(ctx context.Context, t *Target, own *savedFile) (rep
 
 // askOther asks a server which state it has, and repeats the question while that server
 // reads its files.
-func (l *StartLoads) askOther(ctx context.Context, t *Target, svc catalog.ServiceView, patience *time.Timer) stateAge {
+func (l *StartLoads) askOther(ctx context.Context, t *Target, svc catalog.ServiceView, patience *time.Timer) (_ stateAge, answered bool) {
 	body, _ := json.Marshal(t.Cluster.Name) // a string is JSON
 	for {
 		var age stateAge
@@ -156,7 +175,7 @@ func (l *StartLoads) askOther(ctx context.Context, t *Target, svc catalog.Servic
 			err = json.Unmarshal(answer, &age)
 		}
 		if err == nil && !age.Busy {
-			return age
+			return age, true
 		}
 		if err == nil {
 			patience.Reset(savedPatience)
@@ -164,7 +183,7 @@ func (l *StartLoads) askOther(ctx context.Context, t *Target, svc catalog.Servic
 		select {
 		case <-ctx.Done():
 			l.s.options.Logger.Warn("a server does not say whether it has a saved state", "cluster", t.Cluster.Name, "of", svc.ServerName, "err", err)
-			return stateAge{}
+			return stateAge{}, false
 		case <-time.After(savedAgain):
 		}
 	}

@@ -23,6 +23,7 @@ type savedHere struct {
 
 // saves notes a state that this server is about to give a name in its directory.
 func (l *StartLoads) saves(c *catalog.ClusterView, file, hash string) {
+	l.s.dropNote(file)
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.own[file] = savedHere{c.ID, c.Epoch, hash}

@@ -33,6 +33,8 @@ type StartLoads struct {
 	mu       sync.Mutex
 	clusters map[uint64]*decision
 	own      map[string]savedHere // by file
+
+	lookedAtStop sync.Map // has the ids of clusters; see lookAtStop
 }
 
 // decision is how far this server has decided whether to load a state into a cluster.
@@ -136,10 +138,13 @@ func (l *StartLoads) concerns(c *catalog.ClusterView) bool {
 // Look starts to decide for the cluster of a service that runs here, if that service
 // leads. It does not wait for the decision.
 func (l *StartLoads) Look(ctx context.Context, t *Target) {
-	if !l.concerns(t.Cluster) || !t.Group.Leads() || !l.take(t.Cluster) {
-		return
+	switch {
+	case t.Cluster == nil, !t.Group.Leads():
+	case !l.concerns(t.Cluster):
+		l.lookAtStop(ctx, t)
+	case l.take(t.Cluster):
+		l.options.Go(func() { l.give(t.Cluster, l.decide(ctx, t)) })
 	}
-	l.options.Go(func() { l.give(t.Cluster, l.decide(ctx, t)) })
 }
 
 // take reports whether the caller must decide now.

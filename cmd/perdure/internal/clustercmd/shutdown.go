@@ -37,8 +37,8 @@ func ShutdownCommand(p *cli.Program) *cobra.Command {
 			"of these services is saved into its server's state directory. A cluster without a leader is saved\n" +
 			"as each service has it. The command cannot save services that do not run, such as fenced ones: it\n" +
 			"names them, and ends with 3. If a running service cannot be saved, the command stops no server, and\n" +
-			"resumes the clusters that it suspended. Servers that start with --load continue with the saved\n" +
-			"state.",
+			"resumes the clusters that it suspended. When the servers start again, they continue with the\n" +
+			"saved state. Only other servers need --load for that.",
 		Example: "  perdure server shutdown s2\n" +
 			"  perdure server shutdown --all --save",
 	}
@@ -211,9 +211,6 @@ func printShutdown(p *cli.Program, view ShutdownView, output cli.Format) error {
 				what = "stopped"
 			}
 			fmt.Fprintf(w, "server %s: %s\n", cli.Cell(d.Name), what)
-		}
-		if len(view.Saved) > 0 && len(view.Servers) > 0 {
-			fmt.Fprintln(w, "next, start the servers once with --load; otherwise clusters in memory begin empty, and the others stay suspended")
 		}
 	})
 }

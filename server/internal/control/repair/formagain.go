@@ -154,11 +154,11 @@ func (rp *Repairer) beginEpoch(ctx context.Context, v *catalog.View, c *catalog.
 		next.StateHash = "" // an earlier final state may be loaded already, and its files renamed
 	}
 	if saves && ofShutdown && len(missing) == 0 && c.Resizing == 0 {
-		next.StateHash, err = rp.askForFinal(ctx, c)
+		hash, all, err := rp.askForFinal(ctx, c)
 		if err != nil {
 			return "a server has not said whether it has a saved state: " + err.Error()
 		}
-		next.Lossless = next.StateHash != "" && v.Level >= catalog.LevelLossless
+		next.StateHash, next.Lossless = hash, all && v.Level >= catalog.LevelLossless
 	}
 	for _, m := range o.Sources {
 		from := c.Service(m.Seat)

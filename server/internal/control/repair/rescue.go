@@ -108,21 +108,25 @@ func (rp *Repairer) askForState(ctx context.Context, c *catalog.ClusterView, mem
 	return rescueCall.Ask(ctx, rp.Peers, c.Service(m.Seat).ServerID, m)
 }
 
-// askForFinal returns the hash of the saved state with which all voters of a cluster in memory have ended, if a server was started
-// with --load. Otherwise it returns "".
-func (rp *Repairer) askForFinal(ctx context.Context, c *catalog.ClusterView) (hash string, _ error) {
-	wanted := false
+// askForFinal returns the hash of the saved state with which a majority of a cluster in memory has ended, or "". all says that every voter has.
+func (rp *Repairer) askForFinal(ctx context.Context, c *catalog.ClusterView) (hash string, all bool, _ error) {
+	votes, searches := map[string]int{}, false
 	for _, svc := range c.Services {
 		final, err := rescueCall.Ask(ctx, rp.Peers, svc.ServerID, rescue{Cluster: c.ID, Epoch: c.Epoch, Seat: svc.ReplicaID, End: true, Final: true})
-		if err != nil || final.StateHash == "" || hash != "" && final.StateHash != hash {
-			return "", err
+		if err != nil {
+			return "", false, err
 		}
-		hash, wanted = final.StateHash, wanted || final.Wanted
+		searches = searches || final.Wanted
+		votes[final.StateHash]++
+		if 2*votes[final.StateHash] > len(c.Services) {
+			hash = final.StateHash
+		}
 	}
-	if !wanted {
-		return "", nil
+	all = hash != "" && votes[hash] == len(c.Services)
+	if searches && !all {
+		return "", false, nil // the leader looks for the newest file, which may be another one
 	}
-	return hash, nil
+	return hash, all, nil
 }
 
 // askForBeginning finds the state with which the present epoch of a cluster began, and the service whose server has it.

@@ -116,11 +116,20 @@ func (tr *Transfer) firstArriving(ctx context.Context, c *catalog.ClusterView, h
 	return ""
 }
 
-// Stop stops a service because its server stops. The saved state of one in memory may then be its final one.
+// Stop stops a service because its server stops. The next start may then continue with its saved state.
 func (tr *Transfer) Stop(h *hosted.Service) {
 	err := h.Group.Close() // the reason was logged when it stopped
-	if err == nil && h.Durability == realm.Memory {
+	if err != nil {
+		return
+	}
+	if h.Durability == realm.Memory {
 		tr.States.NoteFinal(h.Known, h.Name, h.Replica, h.Machine.Machine)
+		return
+	}
+	select {
+	case <-tr.Process.StopAsked():
+		tr.StartLoads.NoteStopped(h.Known, h.Name, h.Machine.Machine)
+	default:
 	}
 }
 
