@@ -53,6 +53,11 @@ func checkMessage(m *message.Message) error {
 	case m.DeliverAfter > 0 && !m.DeliverAt.IsZero():
 		return refusal(ErrInvalidArgument, nil, "the message has both DeliverAt and DeliverAfter")
 	}
+	// The store checks this too. But it knows only the rest of a delay, and it would refuse the whole batch.
+	err := message.CheckWait(m.TTL, m.DeliverAfter)
+	if err != nil {
+		return refusal(ErrInvalidArgument, nil, "the message is refused: %v", err)
+	}
 	return nil
 }
 

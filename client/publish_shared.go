@@ -11,7 +11,7 @@ import (
 
 // Publish stores a message without a Publisher, and waits for that, also if the endpoint confirms nothing. Many
 // goroutines may call it at once. Their messages share batches, as those of [Publisher.Publish] do. But a message
-// that does not fit into the store, or that the store refuses as unwanted, neither fails nor delays the others. Unlike a
+// that does not fit into the store, or that the store refuses, neither fails nor delays the others. Unlike a
 // Publisher, Publish works again after a permanent error, such as a missing permission, has passed.
 func (c *Client) Publish(ctx context.Context, endpoint string, m *message.Message) (Receipt, error) {
 	if err := message.ValidName(endpoint); err != nil {
@@ -33,7 +33,7 @@ func (c *Client) publish(ctx context.Context, key sharedKey, m *message.Message)
 		return Receipt{}, err
 	}
 	r, err := p.Publish(ctx, m)
-	if errors.Is(err, ErrOutcomeUnknown) || !errors.Is(err, ErrStoreFull) && !errors.Is(err, ErrMessageTooLarge) && !errors.Is(err, ErrUnwanted) {
+	if errors.Is(err, ErrOutcomeUnknown) || !mayBeOfOthers(err) {
 		return r, err
 	}
 	// The cause may be another message of the batch, or a limit that has changed since the publisher learnt it. A
@@ -51,6 +51,11 @@ func (c *Client) publish(ctx context.Context, key sharedKey, m *message.Message)
 		err = alone
 	}
 	return Receipt{}, err
+}
+
+// mayBeOfOthers reports whether a store may have refused a message only for the batch in which it was.
+func mayBeOfOthers(err error) bool {
+	return errors.Is(err, ErrStoreFull) || errors.Is(err, ErrMessageTooLarge) || errors.Is(err, ErrUnwanted) || errors.Is(err, ErrInvalidArgument)
 }
 
 // sharedKey names a sharedPublisher of a client. Transactions have their own, because the refusal of a batch makes

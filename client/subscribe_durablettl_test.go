@@ -4,12 +4,14 @@ package client_test
 
 import (
 	"context"
+	"fmt"
 	"strings"
 	"testing"
 	"time"
 
 	"github.com/perdure/perdure/client"
 	"github.com/perdure/perdure/internal/testnet"
+	"github.com/perdure/perdure/message"
 )
 
 // A time to live that a template gets later applies to the durables made from it. An unused one is
@@ -43,10 +45,22 @@ func testDurableTTL(t *testing.T) {
 	if d, err := a.Durable(ctx, "default", "d"); err != nil || d.TTL != time.Hour || d.Expires == 0 || d.Expires > time.Hour {
 		t.Fatalf("%+v, %v", d, err)
 	}
+	for range 2 {
+		if _, err := servers.Connect(t).Publish(ctx, "default", &message.Message{}); err != nil {
+			t.Fatal(err)
+		}
+	}
 	apply(", durable_ttl: 1s")
 	for err == nil {
 		pass(100 * time.Millisecond)
 		_, err = a.Durable(ctx, "default", "d")
 	}
 	check(t, "the unused durable", err, client.ErrNoSuchDurable)
+	page, err := a.Events(ctx, client.EventsRequest{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	if events := fmt.Sprint(page.Events); !strings.Contains(events, "durable d of store default is deleted with 2 messages") {
+		t.Errorf("no event has the deletion: %s", events)
+	}
 }

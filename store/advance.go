@@ -167,6 +167,7 @@ func (m *Machine) expire(d *durableState, work *budget) error {
 		// Half of the time is early enough to note that the durable still has subscribers.
 		unused := m.now(s) - d.extend().record.used
 		if unused >= ttl {
+			m.events.Unused = append(m.events.Unused, Unused{Store: s.spec.name, Name: d.name, Messages: d.pending.Len(), TTL: ttl})
 			return m.dropDurable(d)
 		}
 		if unused >= ttl/2 {
@@ -179,8 +180,16 @@ func (m *Machine) expire(d *durableState, work *budget) error {
 	if ttl <= 0 || d.open().Len() == 0 {
 		return nil
 	}
+	err := m.expireRipened(d, work)
+	if err != nil {
+		return err
+	}
+	from, _, ok := d.open().NextRun(d.extensions().scanned.through + 1)
+	if !ok {
+		return nil
+	}
 	over, next := message.ID(0), int64(0)
-	for id := d.open().Floor(); ; {
+	for id := from; ; {
 		b, ok := s.index.get(id)
 		if !ok {
 			return nil // release reports such damage
@@ -208,7 +217,7 @@ func (m *Machine) expire(d *durableState, work *budget) error {
 	if over == 0 {
 		return nil
 	}
-	return m.shed(d, 0, over, Expired)
+	return m.expireScanned(d, Range{from, over})
 }
 
 // alarmAt notes that something is due at a time T.

@@ -119,6 +119,7 @@ func (d *durableState) pardon(r Range, rank int) {
 // regain notes that a replay has made n messages from first on pending and open.
 func (d *durableState) regain(first message.ID, n uint64, rank int) {
 	d.burden(first, n)
+	d.rescan(first)
 	if d.opened(Range{first, first + message.ID(n-1)}); d.ranked() {
 		d.ext.ranked.Add(min(rank, len(d.ext.ranks.list)-1), first, n)
 	}

@@ -246,6 +246,7 @@ func (m *Machine) ripen(s *storeState, w *waits, now int64, work *budget) {
 		w.set.Delete(r.First, r.Last)
 	}
 	_ = m.share(s, runs, func(d *durableState, r Range) error { // which cannot fail
+		m.noteRipe(d, r)
 		d.sortOut(r, m.time)
 		m.events.ripe(d, r)
 		return nil

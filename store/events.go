@@ -20,6 +20,8 @@ type Events struct {
 	Condemned []uint64
 	// Overfull may have an excess: see [Machine.Excess].
 	Overfull []uint64
+	// Unused were deleted by their durable_ttl. They are in Removed too.
+	Unused []Unused
 	// Replaced says that a load has begun or was committed, so that dispatch must restart. It restarts at
 	// the beginning of a load too, so that no acknowledgement of an earlier delivery follows the commit.
 	Replaced bool
@@ -45,6 +47,7 @@ func (m *Machine) Events() Events {
 	m.events.Events = Events{
 		Touched: e.Touched[:0], Removed: e.Removed[:0], Adopted: e.Adopted[:0], Sealed: e.Sealed[:0], Rewound: e.Rewound[:0],
 		Lost: e.Lost[:0], Ripe: e.Ripe[:0], Revised: e.Revised[:0], Condemned: e.Condemned[:0], Changed: e.Changed[:0], Overfull: e.Overfull[:0],
+		Unused: e.Unused[:0],
 	}
 	m.rosters.before, m.rosters.reported = m.rosters.reported, m.rosters.token
 	return e
@@ -62,6 +65,13 @@ func (e *events) forget(d *durableState) {
 	if d.touched {
 		e.touched = slices.DeleteFunc(e.touched, func(o *durableState) bool { return o == d })
 	}
+}
+
+// Unused describes a durable that its durable_ttl has deleted.
+type Unused struct {
+	Store, Name string
+	Messages    uint64 // that were pending
+	TTL         int64  // in nanoseconds
 }
 
 // Lost is some messages of one durable.

@@ -80,6 +80,8 @@ type durableExtensions struct {
 	crossed crossed // of an outlet
 	own     ownRules
 	rematch lastRematch
+	ripened waits // by the store's time: when the waits of messages have ended
+	scanned scanned
 
 	ranks     ranks
 	ranked    durable.Sets // the messages of each rank
@@ -103,6 +105,8 @@ func (x *durableExtensions) each(yield func(kind byte, p extension)) {
 		yield(pageCondemned, &x.condemned)
 		yield(pageOwnRules, &x.own)
 		yield(pageRematch, &x.rematch)
+		yield(pageRipened, &x.ripened)
+		yield(pageScanned, &x.scanned)
 	}
 }
 

@@ -61,7 +61,7 @@ func (v Store) weigh(each partBytes) uint64 {
 	runs := x.expiry.Len() + x.timed.Len() + x.delayed.Len()
 	bytes := batches*each.batch + uint64(runs)*each.run + uint64(v.PublishKeys()+v.AutomaticKeys())*each.publishKey
 	for _, d := range s.durables {
-		bytes += each.durable + uint64(d.extensions().held.Len())*each.run
+		bytes += each.durable + uint64(d.extensions().held.Len()+d.extensions().ripened.Len())*each.run
 		if d.keyed() {
 			bytes += d.pending.Len() * each.tableKey
 		}

@@ -26,6 +26,9 @@ func (m *Machine) Lifetime(durable uint64, id message.ID) (l Lifetime, ok bool) 
 	if from, renewed := (Durable{d}).Renewed(); renewed && b.last() >= from {
 		l.TTL = 0
 	}
+	if d.hasRipened(b) {
+		l.TTL = 0
+	}
 	l.Age = m.now(s) - s.born(b)
 	return l, true
 }

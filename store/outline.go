@@ -64,7 +64,7 @@ func (m *Machine) outlinePage(key, value []byte) (err error) {
 	case pageIndex:
 		m.ensureStore(owner)
 	case pageTable: // see checkKeys
-	case pageExpiry, pageTimed, pageDelayed, pageHeld:
+	case pageExpiry, pageTimed, pageDelayed, pageHeld, pageRipened:
 		err = new(durable.Calendar).LoadPage(page, value)
 	case pagePublishKeys, pageAutomaticKeys:
 		err = new(publishKeys).LoadPage(page, value)

@@ -55,6 +55,9 @@ func (m *Machine) TimeOf(v Store) StoreTime {
 	return StoreTime{Now: m.running + c.shift, time: m.time, fork: c.fork, lost: slices.Clone(c.lost)}
 }
 
+// Since returns how long ago a delivery time was. It is negative for one in the future.
+func (t StoreTime) Since(at int64) int64 { return t.time - at }
+
 // Born returns the store's time from which the times to live of a lost message count. age is from [Remains.Age].
 func (t StoreTime) Born(id message.ID, stamp, age int64) int64 {
 	since := t.time - stamp - age

@@ -8,8 +8,8 @@ import (
 	"github.com/perdure/perdure/message"
 )
 
-// timed publishes messages with delivery times, delays and times to live. None comes early. None comes if
-// its life ends before its delivery time. Long-lived messages do not expire, and expired ones leave a
+// timed publishes messages with delivery times, delays and times to live. None comes early.
+// Long-lived messages do not expire, and expired ones leave a
 // durable without subscribers.
 var timed = workload{
 	name:   "timed",
@@ -23,7 +23,7 @@ var timed = workload{
 			if early {
 				kind, wait = "at", time.Hour
 			} else if kind == "short" {
-				wait = 3 * time.Second
+				wait = 0
 			}
 			due := time.Now().Add(wait)
 			m := g.begin(l, fmt.Sprint(kind, " ", due.UnixNano())).SetString("kind", kind)
@@ -34,7 +34,7 @@ var timed = workload{
 			case kind == "at":
 				m.DeliverAt, m.TTL = due, 24*time.Hour
 			default:
-				m.DeliverAt, m.TTL = due, shortLife
+				m.TTL = shortLife
 			}
 			return m
 		}))
@@ -66,14 +66,6 @@ const (
 	unsure = 100 * time.Millisecond
 )
 
-// ranUntil reports whether the cluster has run for longer than a short life between a message and a moment. It has
-// if it confirmed many later messages. A time to live stands still while the cluster is suspended or formed again.
-func ranUntil(g *ledger, id message.ID, until time.Time) bool {
-	const many = 12
-	writes := g.confirmed(until)
-	return len(writes) >= many && writes[len(writes)-many].id > id
-}
-
 func checkTimes(l *life, g *ledger, d client.Delivery) {
 	var kind string
 	var nanos int64
@@ -85,9 +77,7 @@ func checkTimes(l *life, g *ledger, d client.Delivery) {
 	switch early := time.Until(due) - unsure - l.hazards.clocksAhead(); {
 	case kind == "after":
 		l.expect(early <= 0, delayInFull, oldRelease, sent, "gets %v, %v early", d.ID(), time.Until(due))
-	case early > 0:
+	case kind == "at" && early > 0:
 		l.expect(false, notEarly, clocksWrong, sent, "gets %v, %v before its delivery time", d.ID(), time.Until(due))
-	case kind == "short" && due.Sub(d.Stamp()) > shortLife+unsure && ranUntil(g, d.ID(), due):
-		l.expect(false, notExpired, clocksWrong, sent, "gets %v, which lives for %v and was stored %v before its delivery time", d.ID(), shortLife, due.Sub(d.Stamp()))
 	}
 }

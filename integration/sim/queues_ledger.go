@@ -57,6 +57,7 @@ type queueing struct {
 	levels        map[message.ID]int
 	condemned     map[message.ID]*verdict
 	waits         map[message.ID]int64 // after a failed delivery
+	ripened       map[*item]int64      // when the wait for a delivery time has ended
 
 	// Of the last replay. Limits count only the later messages, and the time to live begins at renewed at the earliest.
 	reprieved struct{ first, last message.ID }
@@ -69,7 +70,7 @@ type queueing struct {
 func newQueueing() queueing {
 	return queueing{
 		levels: map[message.ID]int{}, condemned: map[message.ID]*verdict{}, waits: map[message.ID]int64{},
-		outs: map[tenure]int{}, terms: map[message.ID][]uint64{},
+		outs: map[tenure]int{}, terms: map[message.ID][]uint64{}, ripened: map[*item]int64{},
 	}
 }
 
@@ -205,6 +206,27 @@ func (k *kinds) date(id message.ID, m *item) {
 	}
 }
 
+// expiresEarly reports whether a job would expire before its delivery time, so that the store must refuse it.
+func (k *kinds) expiresEarly(m *item) bool {
+	if m.TTL == 0 || m.DeliverAt.IsZero() || k.level < store.LevelDeliverable {
+		return false
+	}
+	return int64(m.TTL) <= m.DeliverAt.UnixNano()-k.calendar.entry.stamp
+}
+
+// ripen notes that the wait of a job has ended. A message_ttl that a durable has now counts from here.
+func (k *kinds) ripen(m *item) {
+	for _, d := range jobDurables {
+		a := k.durables[d]
+		if k.level < store.LevelDeliverable || a.rules.GetMessageTtl() == 0 {
+			continue
+		}
+		if slices.ContainsFunc(a.ids(), func(id message.ID) bool { return k.messages[place{jobStore, id}] == m }) {
+			a.ripened[m] = rounded(k.calendar.now)
+		}
+	}
+}
+
 // delay notes that a message waits after a failed delivery.
 func (k *kinds) delay(a *account, id message.ID, least int64) {
 	if list := a.rules.GetBackoff(); len(list) > 0 {
@@ -223,6 +245,9 @@ func (k *kinds) advance() {
 	}
 	c.timed = slices.DeleteFunc(c.timed, func(m *item) bool {
 		m.early = rounded(m.DeliverAt.UnixNano()) > c.entry.stamp
+		if !m.early {
+			k.ripen(m)
+		}
 		return !m.early
 	})
 	c.expiring = slices.DeleteFunc(c.expiring, func(id message.ID) bool {
@@ -240,7 +265,10 @@ func (k *kinds) advance() {
 		maps.DeleteFunc(a.waits, func(_ message.ID, until int64) bool { return until <= c.now })
 		for _, id := range a.ids() {
 			m := k.messages[place{jobStore, id}]
-			born := m.born
+			if m.early && k.level >= store.LevelDeliverable {
+				continue
+			}
+			born := max(m.born, a.ripened[m])
 			if a.reprieved.last != 0 && m.batchEnd >= a.reprieved.first {
 				born = max(born, a.renewed)
 			}

@@ -74,6 +74,9 @@ func (s *Service) Apply(e cluster.Entry, out []store.Result) ([]store.Result, er
 	for _, id := range events.Removed {
 		s.removed(id)
 	}
+	for _, d := range events.Unused {
+		s.OnUnused(d)
+	}
 	s.noteCondemned(events.Condemned)
 	s.noteOverfull(events.Overfull)
 	for _, name := range slices.Compact(events.Revised) {

@@ -20,6 +20,8 @@ type Hooks struct {
 	// OnThin runs on the leader for each new batch that is [store.Thin]. The batch begins at offset in the
 	// entry at index. OnThin must not keep the batch.
 	OnThin func(index uint64, offset uint32, batch []byte)
+	// OnUnused runs on the leader for each durable that its durable_ttl has deleted.
+	OnUnused func(store.Unused)
 
 	// OnUnread runs when there is work for NextUnread.
 	OnUnread func()
@@ -54,6 +56,7 @@ var defaultHooks = Hooks{
 	OnReadOnly: func(uint64, []store.ReadOnlyStore) {},
 	OnApplied:  func(cluster.Entry, []store.Result) {},
 	OnThin:     func(uint64, uint32, []byte) {},
+	OnUnused:   func(store.Unused) {},
 	OnUnread:   func() {},
 	OnReplay:   func() {},
 	OnFailed:   func() {},

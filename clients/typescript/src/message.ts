@@ -60,8 +60,6 @@ const decoder = new TextDecoder("utf-8", { fatal: true, ignoreBOM: true });
 
 /** Corrects the encoding of a received message. */
 let passOn: (message: Received, encoded: Encoded, keyed: boolean) => Encoded;
-/** Returns the time to live that passOn has given a message. */
-let inheritedTtl: (message: Received) => string | undefined;
 
 /** A message that a server has sent. If you publish it, it keeps the types of its fields and the rest of its life. */
 export class Received {
@@ -90,7 +88,6 @@ export class Received {
   }
 
   static {
-    inheritedTtl = (message) => (#ttl in message ? message.#ttl : undefined);
     passOn = (message, encoded, keyed) => {
       if (!(#ttl in message)) return encoded; // a Proxy shows only the public members
       // JavaScript cannot tell 10.0 from 10, and has no nanoseconds. So the received JSON goes on, unless the program has changed the fields.
@@ -170,15 +167,6 @@ export function duration(ms: number | undefined): string | undefined {
   if (ms === undefined) return undefined;
   if (!Number.isFinite(ms)) throw new TypeError(`a duration is a number of milliseconds, not the ${typeof ms} ${ms}`);
   return `${Math.ceil(ms)}ms`;
-}
-
-/** Warns if a message that is passed on expires before its delay ends. The caller has encoded the messages. */
-export function warnOfDelay(messages: readonly Sendable[], delay: number): void {
-  const inherited = messages.map((m) => (m instanceof Received && (m as Message).ttl === undefined ? inheritedTtl(m) : undefined));
-  const short = inherited.find((ttl) => ttl !== undefined && parseDuration(ttl) <= delay);
-  if (short === undefined) return;
-  const advice = "publish a new message with its body instead";
-  console.warn(`perdure: a message that is passed on inherits a time to live of ${short}, so it expires within its delay of ${delay}ms; ${advice}`);
 }
 
 export function toBase64(data: string | Uint8Array): string {

@@ -2,7 +2,7 @@
 
 import { type ErrorJson, fromJson, NotDoneError, OutcomeUnknownError, PerdureError } from "./errors.js";
 import { beginOf, boundsKey, Joiner, type Part } from "./join.js";
-import { duration, encodeJson, type Sendable, warnOfDelay, withJson } from "./message.js";
+import { duration, encodeJson, type Sendable, withJson } from "./message.js";
 import { type Bounded, type Call, checkKey, type Transport } from "./transport.js";
 
 export interface PublishOptions extends Bounded {
@@ -69,7 +69,6 @@ export class Publisher {
     const batch = Array.isArray(messages) ? (messages as Sendable[]) : undefined;
     const list = batch ? batch.map((m) => encodeJson(m, chosenKey, batch.length)).join(",") : encodeJson(messages as Sendable, chosenKey);
     const members = `"messages":[${list}]${optionsJson(options)}`;
-    if (options.delay !== undefined) warnOfDelay(batch ?? [messages as Sendable], options.delay);
     const { signal, timeout } = options;
     if (batch?.length === 0 || !this.#joins(options)) return this.#alone({ path, body: `{${members}}`, timeout, signal }, chosenKey);
     if (chosenKey !== undefined) checkKey(chosenKey);

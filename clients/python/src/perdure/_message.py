@@ -172,16 +172,6 @@ def _encode_again(m: Received, keyed: bool) -> Json:
     return encode(Message(m.body, key=m.key or None, headers=headers)) | rest
 
 
-def warn_of_delay(messages: Sequence[Publishable], delay: str) -> None:
-    """Warns if a message that is passed on expires before its delay ends. The caller has encoded the messages."""
-    for m in messages:
-        ttl = m._ttl if isinstance(m, Received) else None
-        if ttl and seconds_of(ttl) <= seconds_of(delay):
-            text = "a message that is passed on inherits a time to live of %s, so it expires within its delay of %s"
-            log.warning(text + "; publish a new Message with its body instead", ttl, delay)
-            return
-
-
 def _encode_changes(name: str, value: object, received: object) -> object:
     if repr(value) == repr(_decode_field(received)):  # == takes 7.0 for 7, and no NaN for itself
         return received

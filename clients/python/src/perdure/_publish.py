@@ -7,7 +7,7 @@ from dataclasses import dataclass
 
 from ._errors import NotDoneError, from_json, unknown
 from ._join import MAX_ITEM, Group
-from ._message import Json, Publishable, dumps, encode_text, warn_of_delay
+from ._message import Json, Publishable, dumps, encode_text
 from ._transport import Request, Transport, check_key, shortest_attempt
 
 ALONE_TIME = 60.0  # publishes go alone so long after a server or a proxy has not known the route that joins them
@@ -29,8 +29,6 @@ async def publish(
     timeout: float | None,
 ) -> Published:
     listed = b",".join([encode_text(message, chosen is not None, len(messages)) for message in messages])
-    if "delay" in options:
-        warn_of_delay(messages, options["delay"])
     members = b'"messages":[%s]%s' % (listed, b"," + dumps(options)[1:-1] if options else b"")
     timeout, began = transport.limit(timeout), time.monotonic()
     key, local = transport.new_key() if chosen is None else check_key(chosen), transport.local()

@@ -25,8 +25,6 @@ func timingFlags(cmd *cobra.Command) func() (message.Message, error) {
 			return m, cli.Usagef(cmd, "--delay %v: it must be a time above 0, such as 30s", *delay)
 		case changed("at") && changed("delay"):
 			return m, cli.Usagef(cmd, "both --at and --delay given; one of them is enough")
-		case *ttl > 0 && *ttl <= *delay:
-			return m, cli.Usagef(cmd, "--ttl %v: it must be longer than --delay %v, or the messages expire before they are delivered", *ttl, *delay)
 		case changed("key") && *key == "":
 			return m, cli.Usagef(cmd, "--key is empty")
 		}

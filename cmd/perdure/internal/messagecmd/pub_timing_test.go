@@ -23,8 +23,6 @@ func TestPubTiming(t *testing.T) {
 		{args: "--at=2.1.2030", want: message.Message{DeliverAt: at.Truncate(24 * time.Hour)}},
 		{args: "--ttl=-1s", wrong: "--ttl"},
 		{args: "--delay=0s", wrong: "--delay"},
-		{args: "--ttl=10m --delay=1h", wrong: "longer than --delay"},
-		{args: "--ttl=1h --delay=1h", wrong: "longer than --delay"},
 		{args: "--key=", wrong: "--key"},
 		{args: "--at=tomorrow", wrong: "--at \"tomorrow\""},
 		{args: "--at=9999-01-01T00:00:00Z", wrong: "2262"},

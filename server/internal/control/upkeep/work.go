@@ -10,6 +10,7 @@ import (
 	"github.com/perdure/perdure/server/internal/state/realmnode"
 	"github.com/perdure/perdure/server/internal/state/route"
 	"github.com/perdure/perdure/server/service"
+	"github.com/perdure/perdure/store"
 )
 
 // Options are what an Upkeep needs.
@@ -29,6 +30,7 @@ func New(o Options) *Upkeep { return &Upkeep{o} }
 func (up *Upkeep) Attend(h *hosted.Service, hooks *service.Hooks) {
 	hooks.OnReplay, hooks.OnUnread, hooks.OnFailed = up.whenAsked(h, up.replay), up.whenAsked(h, up.readKeys), up.whenAsked(h, up.moveNextFailed)
 	hooks.OnPinned = up.whenAsked(h, up.compact)
+	hooks.OnUnused = func(d store.Unused) { up.reportUnused(h, d) }
 }
 
 // The results of a step, besides a time to wait.

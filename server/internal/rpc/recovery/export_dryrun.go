@@ -34,6 +34,7 @@ type messageMeta struct {
 	Stamp      int64          `json:"Stamp"`
 	Age        int64          `json:"Age"`
 	TTL        int64          `json:"TTL"`
+	DeliverAt  int64          `json:"DeliverAt,omitempty"`
 	Bytes      uint64         `json:"Bytes"`
 	Downstream downstreamMeta `json:"Onward,omitzero"`
 }
@@ -148,7 +149,7 @@ type dryRun struct {
 
 // keeps removes the excluded targets from a message. It reports whether another target gets the message, now or later.
 func (f *dryRun) keeps(l *store.LostMessage, meta messageMeta) bool {
-	c := candidate{LostMessage: *l, ttl: meta.TTL, bytes: meta.Bytes, successors: f.Successors, downstream: meta.Downstream}
+	c := candidate{LostMessage: *l, ttl: meta.TTL, deliverAt: meta.DeliverAt, bytes: meta.Bytes, successors: f.Successors, downstream: meta.Downstream}
 	c.deadLetterRoutes = f.deadLetterRoutesOf(l.Durables, c.downstream.DeadLetteredFrom)
 	if !f.dropExcluded(&c) {
 		return false

@@ -62,12 +62,12 @@ func (x *storeExport) addBatch(ctx context.Context, b *statefile.Batch, position
 		if !due {
 			continue
 		}
-		ttl, _, _ := batch.Control(i)
+		ttl, at, _ := batch.Control(i)
 		if x.links == nil {
 			x.links = x.newCapacityPoller(x.view).pollLinks(ctx, x.name, true)
 		}
 		x.meta[id] = messageMeta{
-			Stamp: b.Stamp, Age: x.remains.Age(b.First, b.Stamp), TTL: ttl, Bytes: uint64(b.Len / b.Count),
+			Stamp: b.Stamp, Age: x.remains.Age(b.First, b.Stamp), TTL: ttl, DeliverAt: at, Bytes: uint64(b.Len / b.Count),
 			Downstream: downstreamMetaOf(x.links, batch, i, l.Durables),
 		}
 		if n := len(x.batches); n == 0 || x.batches[n-1].First != b.First {

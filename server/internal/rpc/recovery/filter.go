@@ -77,6 +77,7 @@ func noopCommand() []byte { return store.AppendTransact(nil, 0, 0, 1, &statepb.T
 type candidate struct {
 	store.LostMessage
 	born, ttl        int64 // each may be 0
+	deliverAt        int64 // the same
 	bytes            uint64
 	successors       map[string]string
 	deadLetterRoutes map[string][]string // see storeOptions.deadLetterRoutesOf
@@ -224,7 +225,13 @@ func (t *targetFilter) findTarget(c candidate, name string) (store.Durable, bool
 // expired reports whether a message has passed its own time to live, or that of a durable.
 func (t *targetFilter) expired(c candidate, d store.Durable) bool {
 	age, ttl := t.age(c), d.Rules().GetMessageTtl()
-	return c.ttl > 0 && age >= c.ttl || ttl > 0 && age >= ttl
+	if c.ttl > 0 && age >= c.ttl {
+		return true
+	}
+	if c.deliverAt != 0 && t.svc.CountsFromDue(d) {
+		age = min(age, t.time.Since(c.deliverAt))
+	}
+	return ttl > 0 && age >= ttl
 }
 
 func (t *targetFilter) decideTarget(c candidate, name string) targetDecision {

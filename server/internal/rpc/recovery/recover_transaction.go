@@ -124,8 +124,8 @@ func (tx *transaction) candidateAt(st store.Store, i int) (c candidate, needed b
 	l.Keys = st.KeysOf(tx.batch, i, l.Durables)
 	l, needed = st.Due(l)
 	body, _ := tx.batch.Body(i) // validate has checked it. The message takes at least so many bytes
-	ttl, _, _ := tx.batch.Control(i)
-	c = candidate{LostMessage: l, born: given.GetBorn(), ttl: ttl, bytes: uint64(len(body)), successors: given.GetSuccessors()}
+	ttl, at, _ := tx.batch.Control(i)
+	c = candidate{LostMessage: l, born: given.GetBorn(), ttl: ttl, deliverAt: at, bytes: uint64(len(body)), successors: given.GetSuccessors()}
 	c.deadLetterRoutes, c.downstream = map[string][]string{}, tx.downstream[i-tx.from]
 	for name, queues := range given.GetLetters() {
 		c.deadLetterRoutes[name] = queues.GetDurables()
