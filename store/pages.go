@@ -62,6 +62,8 @@ const (
 	pageCondemned   = 53
 	pageOwnRules    = 54
 	pageRematch     = 55
+	pageRipened     = 60 // of LevelSafe, as the next
+	pageScanned     = 61
 
 	// pageStaged is added to the kinds of the pages of a state that is being loaded.
 	pageStaged = 64

@@ -138,6 +138,9 @@ func (m *Machine) accept(s *storeState, data []byte, entry uint64, offset uint32
 		if r := m.refuseUnwanted(s, b, &how); r.Code != OK {
 			return acceptance{result: r}
 		}
+		if why := m.undeliverable(s, b, &how); why != "" {
+			return acceptance{result: Result{Code: Undeliverable, Detail: why}}
+		}
 		if m.scratch.demands = m.demands(m.scratch.demands[:0], s, &how, b.Count(), len(data)); len(m.scratch.demands) > 0 {
 			if r := refusal(m.scratch.demands, nil); r.Code != OK {
 				m.forgetMatches()

@@ -103,6 +103,9 @@ const (
 	// KeyForgotten means that the store may have evicted the automatic key of a transaction. Nothing changed, but
 	// the store may have carried the transaction out before.
 	KeyForgotten
+	// Undeliverable means that a message cannot wait as its publisher asks; see undeliverable.go. A refused Publish closes its
+	// attempt; nothing else changes.
+	Undeliverable
 )
 
 var codeNames = [...]string{
@@ -112,6 +115,7 @@ var codeNames = [...]string{
 	"static durable", "detached", "stale", "name taken", "diverged", "suspended",
 	"not suspended", "loading", "no such load", "not empty", "load refused",
 	"read-only", "conflict", "no retention", "fenced", "sealed", "declined", "unwanted", "key forgotten",
+	"undeliverable",
 }
 
 // String returns the code in words.

@@ -16,12 +16,6 @@ import (
 // For example, a durable has a message_ttl of 3 s, and a message has a delay of 4 s. The scan passes it after 3 s. It
 // ripens after 4 s, and expires after 7 s.
 
-// The kinds of pages that this adds to a durable.
-const (
-	pageRipened = 60
-	pageScanned = 61
-)
-
 // scanned says how far the scan for expired messages has come. It has a page only while it has skipped an open message.
 type scanned struct {
 	singlePage

@@ -281,7 +281,7 @@ func (m *Machine) mayPost(t *transaction) Result {
 	messages, bytes := map[*storeState]uint64{}, map[*storeState]uint64{} // for look-ups only
 	var tight *storeState                                                 // would pass its limits; of several, one that cannot give way
 	var demands []demand
-	added := m.additionsOf(t)
+	added, before := m.additionsOf(t), 0
 	for i, p := range t.Posts {
 		s, only := m.store(p.Store), m.byID[p.Durable]
 		switch {
@@ -314,6 +314,11 @@ func (m *Machine) mayPost(t *transaction) Result {
 		pairs := m.wants(s, b, s.last()+1, how)
 		if r := m.refuseUnwanted(s, b, &how); r.Code != OK {
 			return r
+		}
+		how.before = before
+		before += b.Count()
+		if why := m.undeliverable(s, b, &how); why != "" {
+			return Result{Code: Undeliverable, Detail: why}
 		}
 		if r := m.mayAdd(added, s, &how, b.Count(), len(t.batches[i])); r.Code != OK {
 			return r

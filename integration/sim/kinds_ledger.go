@@ -350,13 +350,14 @@ func (k *kinds) learnTransaction(c []byte, r store.Result) {
 	for i, p := range t.Posts {
 		posts[i], rest = k.parse(rest[:p.Bytes]), rest[p.Bytes:]
 	}
-	switch want := k.decide(&t, posts); {
+	switch want := k.decide(&t, posts, name[0] != 0); {
 	case r.Code == store.Fenced && len(t.Fences) > 0: // the histories of the clients check tokens
 		w.seen.hit(WriteFenced)
 	case want != r.Code:
 		w.judge.Failf("transaction %v has the result %v (%s), want %v", &t, r.Code, r.Detail, want)
 	case want == store.Conflict:
 		w.seen.hit(TransactionRefused)
+	case want == store.Undeliverable:
 	case want == store.Unwanted:
 		w.seen.hit(UnwantedRefused)
 	case want == store.StoreFull && k.overflows(&t, posts):
@@ -393,7 +394,7 @@ func settledBy(s *statepb.SettleIn) (ids []message.ID) {
 	return ids
 }
 
-func (k *kinds) decide(t *statepb.Transact, posts [][]*item) store.Code {
+func (k *kinds) decide(t *statepb.Transact, posts [][]*item, inSession bool) store.Code {
 	for _, c := range t.Conditions {
 		if c.Durable == 0 && uint64(k.assigned[c.Store]) != c.LastId || c.Durable != 0 && uint64(k.durables[c.Durable].newest[c.Key]) != c.Revision {
 			return store.Conflict
@@ -414,6 +415,9 @@ func (k *kinds) decide(t *statepb.Transact, posts [][]*item) store.Code {
 	for i, p := range t.Posts {
 		if k.refuses(t, p, posts[i]) {
 			return store.Unwanted
+		}
+		if inSession && slices.ContainsFunc(posts[i], k.expiresEarly) {
+			return store.Undeliverable
 		}
 		if limit := k.w.definition.Stores[p.Store-1].MessageLimit; limit > 0 && len(k.durables[store.RetainedBy(p.Store)].pending)+len(posts[i]) > int(limit) {
 			return store.StoreFull

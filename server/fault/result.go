@@ -16,7 +16,7 @@ func OfResult(r store.Result) *Fault {
 	switch {
 	case r.Detail == "":
 	case r.Code == store.ReadOnly, r.Code == store.Sealed, r.Code == store.Conflict, r.Code == store.NoRetention, r.Code == store.KindMismatch,
-		r.Code == store.Unwanted:
+		r.Code == store.Unwanted, r.Code == store.Undeliverable:
 		text = r.Detail // which says so itself
 	default:
 		text += ": " + r.Detail
@@ -56,6 +56,7 @@ var resultReasons = map[store.Code]perdurepb.Reason{
 	store.EpochChanged:     perdurepb.Reason_REASON_EPOCH_CHANGED,
 	store.Conflict:         perdurepb.Reason_REASON_CONFLICT,
 	store.Unwanted:         perdurepb.Reason_REASON_UNWANTED,
+	store.Undeliverable:    perdurepb.Reason_REASON_INVALID_ARGUMENT,
 	store.KindMismatch:     perdurepb.Reason_REASON_KIND_MISMATCH,
 	store.MatcherMismatch:  perdurepb.Reason_REASON_MATCHER_MISMATCH,
 	store.InvalidMatcher:   perdurepb.Reason_REASON_INVALID_MATCHER,

@@ -1016,16 +1016,6 @@ class Values(Base):
         self.assertEqual(first, "5400000ms")
         self.assertEqual((repeat, chosen), (first, "2h30m0s"))
 
-    def test_delay_beyond_the_inherited_life_gets_a_warning(self) -> None:
-        self.server.add("a", ttl="1h0m0s")
-        [d] = self.work.receive()
-        with self.assertLogs("perdure") as logs:
-            self.client.publish("e", d, delay=60)
-            self.client.publish("e", "other", d, delay=7200)
-        [warning] = logs.output
-        self.assertIn("expires within its delay of 7200000ms", warning)
-        self.assertEqual(len(self.server.stored), 3)
-
     def test_long_text_with_many_escapes_goes_as_base64(self) -> None:
         lines, plain, short = "1\n" * 300_000, "a line\n" * 90_000, "\0" * 1000
         self.client.publish("e", lines, Message(lines), plain, "\n")

@@ -475,22 +475,6 @@ modelled("a message that is passed on keeps the changes of the program", async (
   same([body, fields, ttl], ["b", '{"n":2}', "5ms"]);
 });
 
-modelled("a delay beyond the inherited life gets a warning", async ({ server, client, work }) => {
-  await client.publish("jobs", { body: "a", ttl: 5000 });
-  const [d] = await work.receive();
-  const [{ warn }, warnings] = [console, []];
-  console.warn = (text) => warnings.push(text);
-  try {
-    await client.publish("jobs", d, { delay: 1000 });
-    await client.publish("jobs", ["other", d], { delay: 6000 });
-    await client.publish("jobs", Object.assign(d, { ttl: 9000 }), { delay: 6000 });
-  } finally {
-    console.warn = warn;
-  }
-  same([warnings.length, server.messages.length], [1, 5]);
-  match(warnings[0], /expires within its delay of 6000ms/);
-});
-
 modelled("a delivery inside a Proxy can be passed on", async ({ server, client, work }) => {
   await client.publish("jobs", { body: "a", fields: { n: 1 } });
   const [d] = await work.receive();
