@@ -154,7 +154,19 @@ func (c placedChoice) steps() []step {
 	return []step{cluster}
 }
 
+// noteNamedChoices records the choices that the document names, while each element is still at its position in the document.
+func (r *Realm) noteNamedChoices() {
+	named := map[Choice]bool{}
+	for _, c := range r.choices(true) {
+		named[c.Choice] = true
+	}
+	r.source.named = named
+}
+
 func (c placedChoice) isNamed(s *source) bool {
+	if s.named != nil {
+		return s.named[c.Choice]
+	}
 	key, _, _ := c.Key()
 	u := usage{within: c.steps()}
 	return key != "" && s.has(u.path(key))
@@ -166,6 +178,7 @@ func (c *collector) makeSafe(r *Realm) {
 	if !c.site.SafeDefaults {
 		return
 	}
+	r.source = c.source // it tells which keys the document names
 	for _, choice := range r.choices(false) {
 		c.source.defaults = true
 		if !c.site.open[choice.Choice] {

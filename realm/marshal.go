@@ -13,12 +13,12 @@ import (
 // equal realms give equal bytes. Parse reads it back to an equal realm. It
 // fails if the realm is not valid, and does not change it.
 func Marshal(r *Realm) ([]byte, error) {
-	named := r.choices(true)
 	r = r.Clone()
 	if err := r.Validate(); err != nil {
 		return nil, fmt.Errorf("realm: not written, because it is not valid: %w", err)
 	}
-	text := []byte(writtenRealmKeys.inLines(r.listed()) + "\n")
+	r = r.listed()
+	text, named := []byte(writtenRealmKeys.inLines(r)+"\n"), r.choices(true)
 	if len(named) == 0 {
 		return text, nil
 	}

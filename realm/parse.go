@@ -47,13 +47,17 @@ func parse(data []byte, c *collector) (*Realm, error) {
 			}
 		})
 	}
-	return r.settle(c)
+	r, err := r.settle(c)
+	if err == nil {
+		r.noteNamedChoices()
+	}
+	return r, err
 }
 
 // Validate fills in defaults and checks a realm that was built by hand. The
 // error, if any, is a *Problems without lines.
 func (r *Realm) Validate() error {
-	c := newCollector(source{})
+	c := newCollector(source{named: r.source.named})
 	checker{c}.addVirtualHosts(r, true)
 	r.fill()
 	checker{c}.realm(r)

@@ -74,6 +74,8 @@ type source struct {
 	short bool // the document has short forms
 	// defaults says that the document leaves out keys that a server may write in; see defaults.go.
 	defaults bool
+	// named has the elements to which the document gives the old behaviour. Unlike paths, it stays true if a program moves them.
+	named map[Choice]bool
 }
 
 // of returns the position of path. If the document does not contain it, it returns the
