@@ -186,7 +186,7 @@ var errNoStored = refusal(ErrInvalidArgument, nil, "this is the zero Stored, not
 // Browse reads the messages in an endpoint's store, in the order of their ids, and changes nothing:
 // subscribers still receive them. It reads those that some durable has not acknowledged or that the
 // store retains, and ends after the last one that was stored when it began. Messages that are
-// acknowledged meanwhile may be left out.
+// acknowledged meanwhile may be left out. To read the values of an independent map, name it with [OfDurable].
 //
 // Any server with a service of the store's cluster can answer. If it fails, Browse continues at
 // another one, without gaps or repetitions. Temporary failures are retried as long as the option

@@ -24,7 +24,7 @@ const (
 
 // tableFeed fills a table. One goroutine, run, owns it.
 //
-// The ids of a store are consecutive, but for its forks. The feed applies only the message that follows the table's
+// The ids of a store are consecutive, but for its forks and independent maps. The feed applies only the message that follows the table's
 // position, so it notices every gap and every repeat. A subscription brings new messages. The feed
 // browses the store for all others.
 type tableFeed struct {
@@ -174,7 +174,7 @@ func (f *tableFeed) receive(ctx context.Context, r *tableReader, lineage uint64)
 			err = tableUnavailable("durable %s has another lineage", f.durable)
 		case d.id <= r.position: // a repeat, or a non-persistent message
 		case d.id == r.position+1:
-			err = r.add(d.id, d.c.stamp, d.c.batch, d.pos)
+			err = r.add(ctx, d.id, d.c.stamp, d.c.batch, d.pos)
 		default:
 			err = r.catchUp(ctx)
 		}
@@ -183,7 +183,7 @@ func (f *tableFeed) receive(ctx context.Context, r *tableReader, lineage uint64)
 		}
 	}
 	if r.position > f.rows.position {
-		if err := r.flush(); err != nil {
+		if err := r.flush(ctx); err != nil {
 			return err
 		}
 	}

@@ -36,16 +36,21 @@ func isStoreGap(err error) bool {
 func (f *tableFeed) browse(ctx context.Context, r *perdurepb.BrowseRequest, take func(Stored, *perdurepb.BrowseOpened) error) (*perdurepb.BrowseOpened, error) {
 	var refused error
 	opened, err := f.t.c.browse(ctx, f.t.endpoint, r, func(m Stored, _ error) bool {
-		if !m.f.opened.IndependentMaps {
+		if refused = mixesPuts(m.f.opened); refused == nil {
 			refused = take(m, m.f.opened)
 		}
-		return refused == nil && !m.f.opened.IndependentMaps
+		return refused == nil
 	})
-	if opened.GetIndependentMaps() {
-		return nil, refusal(ErrKindMismatch, nil, "store %s has independent maps, and a table of all its messages cannot tell their values from others; "+
-			"give the maps another store, or follow one durable with OfLastValues or --last-values", opened.Store)
+	return opened, cmp.Or(refused, err, mixesPuts(opened))
+}
+
+// mixesPuts returns an error if the server cannot tell the puts of independent maps from messages.
+func mixesPuts(head *perdurepb.BrowseOpened) error {
+	if !head.GetIndependentMaps() || head.PutsFrom != 0 {
+		return nil
 	}
-	return opened, cmp.Or(refused, err)
+	return refusal(ErrKindMismatch, nil, "store %s has independent maps, and a table of all its messages needs level 5 to skip their puts; "+
+		"run perdure realm upgrade, or follow one durable with OfLastValues or --last-values", head.Store)
 }
 
 // head returns the name, lineage and last id of the store. If lineage is not 0 and the store has
@@ -60,8 +65,9 @@ type tableReader struct {
 	lineage  uint64
 	position message.ID // includes the pending rows
 	sink     frameSink
-	skips    bool   // missing messages are not an error
-	gaps     uint64 // that were skipped
+	skips    bool       // missing messages are not an error
+	gaps     uint64     // that were skipped
+	firstPut message.ID // the first id that was skipped as a put since the last flush, or 0
 
 	encoder rowEncoder
 	pending []*tablepb.Row
@@ -75,7 +81,7 @@ func (f *tableFeed) reader(after *tableRows, sink frameSink) *tableReader {
 }
 
 // add takes message i of a batch as the next message.
-func (r *tableReader) add(id message.ID, stamp int64, b message.Batch, i int) error {
+func (r *tableReader) add(ctx context.Context, id message.ID, stamp int64, b message.Batch, i int) error {
 	r.position = id
 	keys := b.Keys(r.feed.cfg.key)
 	key := keys.Key(i, nil)
@@ -89,13 +95,16 @@ func (r *tableReader) add(id message.ID, stamp int64, b message.Batch, i int) er
 	row := &tablepb.Row{Key: string(key), Id: uint64(id), Stamp: stamp, Message: data}
 	r.pending = append(r.pending, row)
 	if r.bytes += rowBytes(row); r.bytes >= tableFrameBytes {
-		return r.flush()
+		return r.flush(ctx)
 	}
 	return nil
 }
 
 // flush passes the pending rows and the position to the sink.
-func (r *tableReader) flush() error {
+func (r *tableReader) flush(ctx context.Context) error {
+	if err := r.confirmPuts(ctx); err != nil {
+		return err
+	}
 	err := r.sink(&tablepb.Frame{Rows: r.pending, Position: uint64(r.position)})
 	r.pending, r.bytes, r.flushed = nil, 0, time.Now()
 	return err
@@ -109,7 +118,7 @@ func (r *tableReader) catchUp(ctx context.Context) error {
 		if err := r.skipTo(m.id-1, head); err != nil {
 			return err
 		}
-		return r.add(m.id, m.f.delivery.Stamp, m.f.batch, m.pos)
+		return r.add(ctx, m.id, m.f.delivery.Stamp, m.f.batch, m.pos)
 	})
 	if err != nil {
 		return err
@@ -117,7 +126,7 @@ func (r *tableReader) catchUp(ctx context.Context) error {
 	if err := r.skipTo(message.ID(head.LastId), head); err != nil {
 		return err
 	}
-	return r.flush()
+	return r.flush(ctx)
 }
 
 // pastFork returns an error if rows at a position include messages that the store has lost.
@@ -131,7 +140,7 @@ func pastFork(position message.ID, head *perdurepb.BrowseOpened) error {
 }
 
 // skipTo moves the position over ids for which the store has no messages, if that is allowed. The ids
-// that a fork has jumped over are no gap.
+// that a fork has jumped over are no gap, and neither are those of independent maps.
 func (r *tableReader) skipTo(id message.ID, head *perdurepb.BrowseOpened) error {
 	if id == r.position && id.Epoch() == message.ID(head.LastId).Epoch() {
 		return nil
@@ -140,19 +149,58 @@ func (r *tableReader) skipTo(id message.ID, head *perdurepb.BrowseOpened) error 
 		return err
 	}
 	for _, f := range head.Forks {
+		r.skipPuts(min(id, message.ID(f.LastId)), head)
 		if next := message.MakeID(uint16(f.Epoch), 0); r.position == message.ID(f.LastId) && next <= id {
 			r.position = next
 		}
 	}
+	r.skipPuts(id, head)
 	if id < r.position {
 		return refusal(ErrCorrupt, nil, "the table includes message %v, but its store ends at %v; delete the table's log, and start it without peers", r.position, id)
 	}
 	if id > r.position { // also at the end of an epoch, unless a fork says where that ended
-		if !r.skips {
-			return &storeGap{r.position + 1, id}
+		if err := r.miss(r.position+1, id); err != nil {
+			return err
 		}
-		r.gaps++
 	}
 	r.position = id
+	return nil
+}
+
+// miss counts a gap, or returns it as an error.
+func (r *tableReader) miss(first, last message.ID) error {
+	if !r.skips {
+		return &storeGap{first, last}
+	}
+	r.gaps++
+	return nil
+}
+
+// skipPuts moves the position to a later id of its epoch, if the missing ids up to that one belong to independent maps.
+func (r *tableReader) skipPuts(id message.ID, head *perdurepb.BrowseOpened) {
+	if id <= r.position || id.Epoch() != r.position.Epoch() {
+		return
+	}
+	if from := message.ID(head.PutsFrom); from != 0 && from <= r.position+1 {
+		r.firstPut = cmp.Or(r.firstPut, r.position+1)
+		r.position = id
+	}
+}
+
+// confirmPuts asks the store again whether the skipped ids were puts. A server describes the store only before it sends the
+// messages, so one that the store loses meanwhile looks like a put.
+func (r *tableReader) confirmPuts(ctx context.Context) error {
+	if r.firstPut == 0 {
+		return nil
+	}
+	head, err := r.feed.head(ctx, r.lineage)
+	if err != nil {
+		return err
+	}
+	first := r.firstPut
+	r.firstPut = 0
+	if lost := message.ID(head.PutsFrom) - 1; lost >= first {
+		return r.miss(first, min(lost, r.position))
+	}
 	return nil
 }

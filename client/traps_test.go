@@ -457,8 +457,12 @@ func TestTableTakesNoValueOfAnIndependentMap(t *testing.T) {
 		ctx, c := t.Context(), servers.Connect(t)
 		whole := must[*client.Table](t)(c.Table(ctx, "flights"))
 		revision := must[message.ID](t)(must[*client.Map](t)(c.Map(ctx, "flights", "stock")).Put(ctx, "tin", []byte("7")))
-		check(t, "the running table", whole.Wait(ctx, revision), client.ErrKindMismatch)
-		check(t, "a new table", second(c.Table(ctx, "flights")), client.ErrKindMismatch)
+		check(t, "the running table", whole.Wait(ctx, revision), nil)
+		for _, table := range []*client.Table{whole, must[*client.Table](t)(c.Table(ctx, "flights"))} {
+			if s := table.Status(); s.Rows != 0 {
+				t.Errorf("a table of the whole store has the put: %+v", s)
+			}
+		}
 		_, found, err := must[*client.Table](t)(c.Table(ctx, "flights", client.OfLastValues("stock"))).Get("tin")
 		if !found {
 			t.Errorf("the table of the map lacks its key: %v", err)

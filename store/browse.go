@@ -14,7 +14,7 @@ import (
 // Reading says which messages of a store a reader wants.
 type Reading struct {
 	Store   uint64
-	Durable uint64     // only messages that this durable wants; 0: those that any durable wants
+	Durable uint64     // only messages that this durable wants; 0: those that any durable wants, from [LevelSafe] on except independent maps
 	Since   int64      // only messages that were stored at or after this T
 	From    message.ID // the first id that may be read
 	Until   message.ID // the last one
@@ -96,7 +96,11 @@ func (m *Machine) wanting(r Reading) (wants []*durable.Pending) {
 	} else if r.Durable != 0 {
 		return nil
 	}
+	skipsPuts := r.Durable == 0 && m.level >= LevelSafe
 	for _, d := range list {
+		if skipsPuts && d.independent {
+			continue
+		}
 		if d.pending.Len() > 0 {
 			wants = append(wants, &d.pending)
 		}

@@ -17,6 +17,7 @@ func (m *Machine) releaseAll(d *durableState) error {
 		_, err := m.remove(d, 0, ^message.ID(0))
 		return err
 	}
+	d.noteLeaving(0, ^message.ID(0))
 	done, err := m.releasePiece(d.store, &d.pending, &m.effort)
 	if done || err != nil {
 		return err

@@ -79,6 +79,9 @@ func TestIndependentMapsAgreeWithAModel(t *testing.T) {
 			if got := r.durable(queueOfMaps).Pending().Len(); got != queued {
 				t.Fatalf("seed %d, step %d: the queue has %d messages, want %d", seed, step, got, queued)
 			}
+			if got := r.durable(firstMap).Independent(); got != independent {
+				t.Fatalf("seed %d, step %d: independent is %v, want %v", seed, step, got, independent)
+			}
 		}
 	}
 }

@@ -44,6 +44,9 @@ func (m *Machine) create(d *durableState) {
 	}
 	m.storeTrack.Touch(&s.mark, s.id)
 	s.counter++
+	if d.independent {
+		m.notePut(s, s.last())
+	}
 	t := &d.extend().table
 	t.track.Touch(&t.top, 0)
 	t.floor = s.last()
@@ -160,6 +163,7 @@ func (m *Machine) deleteKeys(d *durableState, first, last message.ID) {
 	m.storeTrack.Touch(&s.mark, s.id)
 	for _, r := range gone {
 		s.counter++
+		m.noteDeletion(d)
 		t.markDeleted(r, s.last())
 	}
 	m.hashKeys(d)

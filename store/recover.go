@@ -229,6 +229,7 @@ func (m *Machine) deleteMissing(d *durableState, key string) {
 	m.storeTrack.Touch(&s.mark, s.id)
 	d.touch()
 	s.counter++
+	m.noteDeletion(d)
 	treeOf(&t.deleted).Delete(p.id)
 	t.bury(p, key, s.last())
 	m.hashKeys(d)

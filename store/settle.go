@@ -83,6 +83,7 @@ func (m *Machine) remove(d *durableState, first, last message.ID) (uint64, error
 	s := d.store
 	var err error
 	s.crammed = false
+	d.noteLeaving(first, last)
 	d.pending.Runs(first, last, func(id message.ID, n uint64) bool {
 		d.relieveOpen(id, n)
 		s.spare.leave(d, id, n)

@@ -159,11 +159,13 @@ func (m *Machine) countUnwanted(s *storeState, via string, n uint64) {
 	}
 }
 
-// unwantedCounts has the numbers of messages that a store has dropped.
+// unwantedCounts accounts for the ids that have no message: it counts the messages that a store has dropped, and tells losses from puts.
 type unwantedCounts struct {
 	singlePage
 	all     uint64
 	sources []unwantedSource // ascending by name; at most MaxInlets
+
+	putsFrom message.ID // see independent_ids.go; it ends the page, unless it is 0
 }
 
 // unwantedSource counts those that a link has brought from one store.
@@ -198,6 +200,9 @@ func (x *unwantedCounts) AppendPage(dst []byte, page uint64) ([]byte, *durable.M
 	for _, s := range x.sources {
 		dst = putInts(putText(dst, s.from), s.count)
 	}
+	if x.putsFrom != 0 {
+		dst = putInts(dst, uint64(x.putsFrom))
+	}
 	return dst, x.has(page)
 }
 
@@ -214,6 +219,11 @@ func (x *unwantedCounts) LoadPage(page uint64, value []byte) error {
 			return errDecode
 		}
 		x.sources = append(x.sources, s)
+	}
+	if len(d.b) > 0 {
+		if x.putsFrom = message.ID(d.uint64()); x.putsFrom == 0 {
+			return errDecode
+		}
 	}
 	return d.end()
 }

@@ -29,9 +29,12 @@ clusters:
     services: [%s]
     stores:
       - {name: kept, retention: {time: 1h}}
-      - {name: short, retention: {messages: 2}}
+      - {name: short, retention: {messages: 2, discard: oldest}}
       - {name: plain}
-      - {name: keyed, durables: [{name: latest, type: map}]}
+      - {name: keyed, maps: shared, durables: [{name: latest, type: map}]}
+      - {name: maps, maps: independent, endpoint: true}
+      - {name: kept-maps, maps: independent, retention: {time: 1h}, endpoint: true}
+      - {name: short-maps, maps: independent, retention: {messages: 2, discard: oldest}, endpoint: true}
       - {name: work, durables: [{name: d, type: shared, max_deliveries: 1, dead_letter: kept}]}
 endpoints:
   - {name: kept, store: kept, template: ftl.pubsub.template}

@@ -43,6 +43,7 @@ type browsing struct {
 	matcher   *message.Matcher
 	lineage   uint64
 	forks     []*perdurepb.Fork
+	putsFrom  message.ID
 	hasMaps   bool   // independent ones
 	left      uint64 // messages to send; 0 is no limit
 	beat      time.Duration
@@ -114,6 +115,7 @@ func (b *browsing) run(ctx context.Context) error {
 		return err
 	}
 	opened.LastId, opened.Lineage, opened.Forks, opened.IndependentMaps = uint64(b.reading.Until), b.lineage, b.forks, b.hasMaps
+	opened.PutsFrom = uint64(b.putsFrom)
 	if err := b.send(&perdurepb.BrowseResponse{Opened: opened}); err != nil {
 		return err
 	}
@@ -176,6 +178,7 @@ func (b *browsing) look(ctx context.Context) (found []store.Found, next message.
 			return
 		}
 		b.lineage, b.forks, b.hasMaps = lineage, forksProto(st), st.HasIndependentMaps()
+		b.putsFrom = svc.Machine.PutsFrom(st)
 		if b.reading.Until == 0 {
 			b.reading.Until = st.LastID()
 		} else if b.reading.Until > st.LastID() { // possible only if staleness is allowed
