@@ -58,7 +58,7 @@ func (c checker) deadEnds(r *Realm, stores map[string]*indexedStore) {
 		l := &r.Links[i]
 		for j, to := range l.To {
 			if s := stores[to]; !keeps[to] && len(s.Durables) == 0 && !s.Retention.Any() && !slices.Equal(l.From, []string{to}) {
-				c.warnf(c.item(fmt.Sprintf("links[%d].to", i), j, len(l.To)), "store %q lists no durable and has no retention, so it drops the messages "+
+				c.warnf(c.item(fmt.Sprintf("links[%d].to", i), j, len(l.To)), "store %q lists no durable and has no retention, so it keeps no message "+
 					"of the link unless a subscriber has created a durable; give it durables or retention", to)
 				break
 			}

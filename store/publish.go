@@ -164,6 +164,7 @@ func (m *Machine) accept(s *storeState, data []byte, entry uint64, offset uint32
 	}
 	m.noteOrigin(s, first, offset, &how)
 	s.counter += n
+	m.noteBatch(s, first, &how)
 	m.tallyPublished(s, n, len(data))
 	if left := m.scratch.left; left.count > 0 {
 		m.countUnwanted(s, how.via, left.count)

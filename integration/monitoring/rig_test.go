@@ -44,7 +44,7 @@ clusters:
         retention: {messages: 2}
         durables:
           - {name: hasty, type: shared, message_ttl: 100ms}
-          - {name: narrow, type: shared, message_limit: 1}
+          - {name: narrow, type: shared, message_limit: 1, discard: oldest}
           - {name: prices, type: last-value, key: item}
 endpoints:
   - {name: orders, store: orders, default_durable: billing, templates: [ftl.standard.template]}
