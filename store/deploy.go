@@ -46,6 +46,7 @@ func (m *Machine) deploy(c *statepb.Deploy, rules *statepb.RuleSet) (Result, err
 		return isSuspended("no definition that deletes a store or a durable is deployed"), nil
 	}
 	m.revision = c.Revision
+	m.closure.endBefore(RealmState{Revision: c.Revision})
 	if m.level >= LevelFork {
 		m.raiseToken(c.TokenFloor)
 	}

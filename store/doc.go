@@ -106,6 +106,8 @@
 // [AppendSeal] ends all changes of a store that moves to another group. The machine then
 // answers [Sealed] to every command that names the store or one of its durables.
 //
+// [AppendCloseStores] only stops new messages, with the same answer, while a server counts what a definition would delete.
+//
 // # Forks
 //
 // [AppendFork] is the first definition of a cluster that was formed again. Each store then

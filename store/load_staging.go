@@ -253,6 +253,8 @@ func (m *Machine) target(g *staging, at int) (*storeState, Result) {
 		return nil, Result{Code: NoSuchStore, Detail: fmt.Sprintf("store %d, which %q is to become, does not exist", t.store, t.name)}
 	case s.sealed != 0:
 		return nil, isSealed(s)
+	case m.closure.holds(s.id):
+		return nil, isClosed(s)
 	case !g.replace && !s.untouched():
 		return nil, Result{Code: NotEmpty, Detail: fmt.Sprintf("store %q has given ids up to %v and has %d dynamic durables", s.spec.name, s.newest(), s.dynamic)}
 	}

@@ -113,6 +113,9 @@ func (m *Machine) changeDurable(c *statepb.ChangeDurable) Result {
 			return r
 		}
 	}
+	if r := m.stillAsJudged(d, c.Judged); r.Code != OK {
+		return r
+	}
 	var own ownRules
 	if err := own.decodeAt(c.Own, m.level); err != nil {
 		return invalid(err.Error())

@@ -25,6 +25,7 @@ const (
 
 	pageChores    = 13 // of LevelPieces
 	pageReleasing = 14 // the same
+	pageClosure   = 15 // of LevelClose
 
 	// Kinds of extensions of stores; see storeExtensions.
 	pagesOfStores   = 16
@@ -161,6 +162,7 @@ func (m *Machine) sources(visit func(kind byte, owner uint64, t *durable.Tracker
 	visit(pageRules, 0, &m.rules.track, &m.rules)
 	visit(pageRoster, 0, &m.rosters.track, &m.rosters)
 	visit(pageChores, 0, &m.chores.track, &m.chores)
+	visit(pageClosure, 0, &m.closure.track, &m.closure)
 	for _, c := range m.chores.list {
 		c.each(func(kind byte, p paged) { visit(kind, c.owner, p.Tracker(), p) })
 	}
@@ -303,6 +305,8 @@ func (m *Machine) LoadPage(key, value []byte) error {
 		err = m.chores.loadIDs(owner, page, value)
 	case pageRoster:
 		err = m.rosters.load(page, value)
+	case pageClosure:
+		err = m.closure.load(page, value)
 	case pageRules:
 		err = m.rules.LoadPage(page, value)
 	default:

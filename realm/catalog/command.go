@@ -46,6 +46,9 @@ type Apply struct {
 	// Moves lets a store that the document lists in another cluster move there. Without it, the store is
 	// deleted and begins empty. It needs [LevelMove].
 	Moves bool
+	// ClosedAt is the count of changes at which stores were closed for this definition, or 0. With another count, the
+	// result is a Conflict. It needs [LevelClose].
+	ClosedAt uint64
 }
 
 // Register records the addresses of a server. Its name determines its id.
@@ -102,7 +105,7 @@ func (c Apply) EncodeRead(r *realm.Realm) []byte {
 	r = r.Split()
 	apply := &statepb.CatalogApply{
 		Document: c.Document, File: strings.ToValidUTF8(c.File, "?"), ExpectedRevision: c.Expected, Check: c.Check,
-		Definition: definitionPage(r), Moves: c.Moves,
+		Definition: definitionPage(r), Moves: c.Moves, ClosedAt: c.ClosedAt,
 	}
 	if needsExtended(r) {
 		return encode(&statepb.CatalogCommand{Command: &statepb.CatalogCommand_Extended{Extended: apply}})

@@ -21,6 +21,9 @@ func (m *Machine) define(c *statepb.CatalogApply, stamp int64, resize bool) Resu
 		return m.result(Conflict, fmt.Sprintf("the realm is at revision %v, not %v; look at what changed and apply again",
 			usertext.Revision(m.meta.GetRevision()), usertext.Revision(c.GetExpectedRevision())))
 	}
+	if m.abandoned(c) {
+		return m.result(Conflict, "the realm has changed since the messages were counted, so nothing was applied; apply again")
+	}
 	next := definition(c.GetDefinition())
 	if err := next.Validate(); err != nil {
 		return invalid(m.meta.GetRevision(), err)

@@ -130,6 +130,8 @@ func (m *Machine) Apply(index, term uint64, stamp int64, commands [][]byte, out 
 			r = m.setUp(c.SetUp, stamp)
 		case *statepb.CatalogCommand_EndSetUp:
 			r = m.endSetUp()
+		case *statepb.CatalogCommand_Abandon:
+			r = m.abandon(c.Abandon)
 		default:
 			return out, fmt.Errorf("entry %d of term %d: %w", index, term, ErrUnknownCommand)
 		}

@@ -58,6 +58,7 @@ type CatalogCommand struct {
 	//	*CatalogCommand_RaiseTokens
 	//	*CatalogCommand_SetUp
 	//	*CatalogCommand_EndSetUp
+	//	*CatalogCommand_Abandon
 	Command       isCatalogCommand_Command `protobuf_oneof:"command"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -352,6 +353,15 @@ func (x *CatalogCommand) GetEndSetUp() *CatalogEndSetUp {
 	return nil
 }
 
+func (x *CatalogCommand) GetAbandon() *CatalogAbandon {
+	if x != nil {
+		if x, ok := x.Command.(*CatalogCommand_Abandon); ok {
+			return x.Abandon
+		}
+	}
+	return nil
+}
+
 type isCatalogCommand_Command interface {
 	isCatalogCommand_Command()
 }
@@ -468,6 +478,10 @@ type CatalogCommand_EndSetUp struct {
 	EndSetUp *CatalogEndSetUp `protobuf:"bytes,61,opt,name=end_set_up,json=endSetUp,proto3,oneof"` // as above
 }
 
+type CatalogCommand_Abandon struct {
+	Abandon *CatalogAbandon `protobuf:"bytes,70,opt,name=abandon,proto3,oneof"` // from level 5 on
+}
+
 func (*CatalogCommand_Found) isCatalogCommand_Command() {}
 
 func (*CatalogCommand_Apply) isCatalogCommand_Command() {}
@@ -524,6 +538,53 @@ func (*CatalogCommand_SetUp) isCatalogCommand_Command() {}
 
 func (*CatalogCommand_EndSetUp) isCatalogCommand_Command() {}
 
+func (*CatalogCommand_Abandon) isCatalogCommand_Command() {}
+
+// CatalogAbandon counts a change, so that the realm refuses each CatalogApply with this closed_at.
+type CatalogAbandon struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Changes       uint64                 `protobuf:"varint,1,opt,name=changes,proto3" json:"changes,omitempty"` // nothing happens unless CatalogExtended has this count
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *CatalogAbandon) Reset() {
+	*x = CatalogAbandon{}
+	mi := &file_api_state_v1_catalog_proto_msgTypes[1]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *CatalogAbandon) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*CatalogAbandon) ProtoMessage() {}
+
+func (x *CatalogAbandon) ProtoReflect() protoreflect.Message {
+	mi := &file_api_state_v1_catalog_proto_msgTypes[1]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use CatalogAbandon.ProtoReflect.Descriptor instead.
+func (*CatalogAbandon) Descriptor() ([]byte, []int) {
+	return file_api_state_v1_catalog_proto_rawDescGZIP(), []int{1}
+}
+
+func (x *CatalogAbandon) GetChanges() uint64 {
+	if x != nil {
+		return x.Changes
+	}
+	return 0
+}
+
 // CatalogSetUp gives a realm its first definition and users. It has no effect on a realm with a definition.
 type CatalogSetUp struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -536,7 +597,7 @@ type CatalogSetUp struct {
 
 func (x *CatalogSetUp) Reset() {
 	*x = CatalogSetUp{}
-	mi := &file_api_state_v1_catalog_proto_msgTypes[1]
+	mi := &file_api_state_v1_catalog_proto_msgTypes[2]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -548,7 +609,7 @@ func (x *CatalogSetUp) String() string {
 func (*CatalogSetUp) ProtoMessage() {}
 
 func (x *CatalogSetUp) ProtoReflect() protoreflect.Message {
-	mi := &file_api_state_v1_catalog_proto_msgTypes[1]
+	mi := &file_api_state_v1_catalog_proto_msgTypes[2]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -561,7 +622,7 @@ func (x *CatalogSetUp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CatalogSetUp.ProtoReflect.Descriptor instead.
 func (*CatalogSetUp) Descriptor() ([]byte, []int) {
-	return file_api_state_v1_catalog_proto_rawDescGZIP(), []int{1}
+	return file_api_state_v1_catalog_proto_rawDescGZIP(), []int{2}
 }
 
 func (x *CatalogSetUp) GetApply() *CatalogApply {
@@ -593,7 +654,7 @@ type CatalogEndSetUp struct {
 
 func (x *CatalogEndSetUp) Reset() {
 	*x = CatalogEndSetUp{}
-	mi := &file_api_state_v1_catalog_proto_msgTypes[2]
+	mi := &file_api_state_v1_catalog_proto_msgTypes[3]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -605,7 +666,7 @@ func (x *CatalogEndSetUp) String() string {
 func (*CatalogEndSetUp) ProtoMessage() {}
 
 func (x *CatalogEndSetUp) ProtoReflect() protoreflect.Message {
-	mi := &file_api_state_v1_catalog_proto_msgTypes[2]
+	mi := &file_api_state_v1_catalog_proto_msgTypes[3]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -618,7 +679,7 @@ func (x *CatalogEndSetUp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CatalogEndSetUp.ProtoReflect.Descriptor instead.
 func (*CatalogEndSetUp) Descriptor() ([]byte, []int) {
-	return file_api_state_v1_catalog_proto_rawDescGZIP(), []int{2}
+	return file_api_state_v1_catalog_proto_rawDescGZIP(), []int{3}
 }
 
 // CatalogRaise raises the level of the catalog. A version that does not know the level stops.
@@ -632,7 +693,7 @@ type CatalogRaise struct {
 
 func (x *CatalogRaise) Reset() {
 	*x = CatalogRaise{}
-	mi := &file_api_state_v1_catalog_proto_msgTypes[3]
+	mi := &file_api_state_v1_catalog_proto_msgTypes[4]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -644,7 +705,7 @@ func (x *CatalogRaise) String() string {
 func (*CatalogRaise) ProtoMessage() {}
 
 func (x *CatalogRaise) ProtoReflect() protoreflect.Message {
-	mi := &file_api_state_v1_catalog_proto_msgTypes[3]
+	mi := &file_api_state_v1_catalog_proto_msgTypes[4]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -657,7 +718,7 @@ func (x *CatalogRaise) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CatalogRaise.ProtoReflect.Descriptor instead.
 func (*CatalogRaise) Descriptor() ([]byte, []int) {
-	return file_api_state_v1_catalog_proto_rawDescGZIP(), []int{3}
+	return file_api_state_v1_catalog_proto_rawDescGZIP(), []int{4}
 }
 
 func (x *CatalogRaise) GetLevel() uint32 {
@@ -684,7 +745,7 @@ type CatalogRemoveServer struct {
 
 func (x *CatalogRemoveServer) Reset() {
 	*x = CatalogRemoveServer{}
-	mi := &file_api_state_v1_catalog_proto_msgTypes[4]
+	mi := &file_api_state_v1_catalog_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -696,7 +757,7 @@ func (x *CatalogRemoveServer) String() string {
 func (*CatalogRemoveServer) ProtoMessage() {}
 
 func (x *CatalogRemoveServer) ProtoReflect() protoreflect.Message {
-	mi := &file_api_state_v1_catalog_proto_msgTypes[4]
+	mi := &file_api_state_v1_catalog_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -709,7 +770,7 @@ func (x *CatalogRemoveServer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CatalogRemoveServer.ProtoReflect.Descriptor instead.
 func (*CatalogRemoveServer) Descriptor() ([]byte, []int) {
-	return file_api_state_v1_catalog_proto_rawDescGZIP(), []int{4}
+	return file_api_state_v1_catalog_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *CatalogRemoveServer) GetName() string {
@@ -730,7 +791,7 @@ type CatalogFound struct {
 
 func (x *CatalogFound) Reset() {
 	*x = CatalogFound{}
-	mi := &file_api_state_v1_catalog_proto_msgTypes[5]
+	mi := &file_api_state_v1_catalog_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -742,7 +803,7 @@ func (x *CatalogFound) String() string {
 func (*CatalogFound) ProtoMessage() {}
 
 func (x *CatalogFound) ProtoReflect() protoreflect.Message {
-	mi := &file_api_state_v1_catalog_proto_msgTypes[5]
+	mi := &file_api_state_v1_catalog_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -755,7 +816,7 @@ func (x *CatalogFound) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CatalogFound.ProtoReflect.Descriptor instead.
 func (*CatalogFound) Descriptor() ([]byte, []int) {
-	return file_api_state_v1_catalog_proto_rawDescGZIP(), []int{5}
+	return file_api_state_v1_catalog_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *CatalogFound) GetRealmId() []byte {
@@ -783,7 +844,7 @@ type CatalogCore struct {
 
 func (x *CatalogCore) Reset() {
 	*x = CatalogCore{}
-	mi := &file_api_state_v1_catalog_proto_msgTypes[6]
+	mi := &file_api_state_v1_catalog_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -795,7 +856,7 @@ func (x *CatalogCore) String() string {
 func (*CatalogCore) ProtoMessage() {}
 
 func (x *CatalogCore) ProtoReflect() protoreflect.Message {
-	mi := &file_api_state_v1_catalog_proto_msgTypes[6]
+	mi := &file_api_state_v1_catalog_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -808,7 +869,7 @@ func (x *CatalogCore) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CatalogCore.ProtoReflect.Descriptor instead.
 func (*CatalogCore) Descriptor() ([]byte, []int) {
-	return file_api_state_v1_catalog_proto_rawDescGZIP(), []int{6}
+	return file_api_state_v1_catalog_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *CatalogCore) GetName() string {
@@ -843,13 +904,14 @@ type CatalogApply struct {
 	Check            bool                   `protobuf:"varint,4,opt,name=check,proto3" json:"check,omitempty"`                                               // refuse unless expected_revision is the newest
 	Definition       *CatalogDefinition     `protobuf:"bytes,5,opt,name=definition,proto3" json:"definition,omitempty"`                                      // what the document means, complete
 	Moves            bool                   `protobuf:"varint,6,opt,name=moves,proto3" json:"moves,omitempty"`                                               // from level 1 on: a store that the definition puts into another cluster moves there; otherwise it is deleted
+	ClosedAt         uint64                 `protobuf:"varint,7,opt,name=closed_at,json=closedAt,proto3" json:"closed_at,omitempty"`                         // from level 5 on: refuse unless CatalogExtended has this count of changes; 0: no condition
 	unknownFields    protoimpl.UnknownFields
 	sizeCache        protoimpl.SizeCache
 }
 
 func (x *CatalogApply) Reset() {
 	*x = CatalogApply{}
-	mi := &file_api_state_v1_catalog_proto_msgTypes[7]
+	mi := &file_api_state_v1_catalog_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -861,7 +923,7 @@ func (x *CatalogApply) String() string {
 func (*CatalogApply) ProtoMessage() {}
 
 func (x *CatalogApply) ProtoReflect() protoreflect.Message {
-	mi := &file_api_state_v1_catalog_proto_msgTypes[7]
+	mi := &file_api_state_v1_catalog_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -874,7 +936,7 @@ func (x *CatalogApply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CatalogApply.ProtoReflect.Descriptor instead.
 func (*CatalogApply) Descriptor() ([]byte, []int) {
-	return file_api_state_v1_catalog_proto_rawDescGZIP(), []int{7}
+	return file_api_state_v1_catalog_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *CatalogApply) GetDocument() []byte {
@@ -919,6 +981,13 @@ func (x *CatalogApply) GetMoves() bool {
 	return false
 }
 
+func (x *CatalogApply) GetClosedAt() uint64 {
+	if x != nil {
+		return x.ClosedAt
+	}
+	return 0
+}
+
 // CatalogDefinition is a whole definition with its defaults written out.
 type CatalogDefinition struct {
 	state         protoimpl.MessageState    `protogen:"open.v1"`
@@ -936,7 +1005,7 @@ type CatalogDefinition struct {
 
 func (x *CatalogDefinition) Reset() {
 	*x = CatalogDefinition{}
-	mi := &file_api_state_v1_catalog_proto_msgTypes[8]
+	mi := &file_api_state_v1_catalog_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -948,7 +1017,7 @@ func (x *CatalogDefinition) String() string {
 func (*CatalogDefinition) ProtoMessage() {}
 
 func (x *CatalogDefinition) ProtoReflect() protoreflect.Message {
-	mi := &file_api_state_v1_catalog_proto_msgTypes[8]
+	mi := &file_api_state_v1_catalog_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -961,7 +1030,7 @@ func (x *CatalogDefinition) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CatalogDefinition.ProtoReflect.Descriptor instead.
 func (*CatalogDefinition) Descriptor() ([]byte, []int) {
-	return file_api_state_v1_catalog_proto_rawDescGZIP(), []int{8}
+	return file_api_state_v1_catalog_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *CatalogDefinition) GetName() string {
@@ -1037,7 +1106,7 @@ type CatalogVirtualHost struct {
 
 func (x *CatalogVirtualHost) Reset() {
 	*x = CatalogVirtualHost{}
-	mi := &file_api_state_v1_catalog_proto_msgTypes[9]
+	mi := &file_api_state_v1_catalog_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1049,7 +1118,7 @@ func (x *CatalogVirtualHost) String() string {
 func (*CatalogVirtualHost) ProtoMessage() {}
 
 func (x *CatalogVirtualHost) ProtoReflect() protoreflect.Message {
-	mi := &file_api_state_v1_catalog_proto_msgTypes[9]
+	mi := &file_api_state_v1_catalog_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1062,7 +1131,7 @@ func (x *CatalogVirtualHost) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CatalogVirtualHost.ProtoReflect.Descriptor instead.
 func (*CatalogVirtualHost) Descriptor() ([]byte, []int) {
-	return file_api_state_v1_catalog_proto_rawDescGZIP(), []int{9}
+	return file_api_state_v1_catalog_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *CatalogVirtualHost) GetName() string {
@@ -1139,7 +1208,7 @@ type CatalogDefinedSite struct {
 
 func (x *CatalogDefinedSite) Reset() {
 	*x = CatalogDefinedSite{}
-	mi := &file_api_state_v1_catalog_proto_msgTypes[10]
+	mi := &file_api_state_v1_catalog_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1151,7 +1220,7 @@ func (x *CatalogDefinedSite) String() string {
 func (*CatalogDefinedSite) ProtoMessage() {}
 
 func (x *CatalogDefinedSite) ProtoReflect() protoreflect.Message {
-	mi := &file_api_state_v1_catalog_proto_msgTypes[10]
+	mi := &file_api_state_v1_catalog_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1164,7 +1233,7 @@ func (x *CatalogDefinedSite) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CatalogDefinedSite.ProtoReflect.Descriptor instead.
 func (*CatalogDefinedSite) Descriptor() ([]byte, []int) {
-	return file_api_state_v1_catalog_proto_rawDescGZIP(), []int{10}
+	return file_api_state_v1_catalog_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *CatalogDefinedSite) GetName() string {
@@ -1201,7 +1270,7 @@ type CatalogSwitchSite struct {
 
 func (x *CatalogSwitchSite) Reset() {
 	*x = CatalogSwitchSite{}
-	mi := &file_api_state_v1_catalog_proto_msgTypes[11]
+	mi := &file_api_state_v1_catalog_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1213,7 +1282,7 @@ func (x *CatalogSwitchSite) String() string {
 func (*CatalogSwitchSite) ProtoMessage() {}
 
 func (x *CatalogSwitchSite) ProtoReflect() protoreflect.Message {
-	mi := &file_api_state_v1_catalog_proto_msgTypes[11]
+	mi := &file_api_state_v1_catalog_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1226,7 +1295,7 @@ func (x *CatalogSwitchSite) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CatalogSwitchSite.ProtoReflect.Descriptor instead.
 func (*CatalogSwitchSite) Descriptor() ([]byte, []int) {
-	return file_api_state_v1_catalog_proto_rawDescGZIP(), []int{11}
+	return file_api_state_v1_catalog_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *CatalogSwitchSite) GetSite() string {
@@ -1267,7 +1336,7 @@ type CatalogRelease struct {
 
 func (x *CatalogRelease) Reset() {
 	*x = CatalogRelease{}
-	mi := &file_api_state_v1_catalog_proto_msgTypes[12]
+	mi := &file_api_state_v1_catalog_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1279,7 +1348,7 @@ func (x *CatalogRelease) String() string {
 func (*CatalogRelease) ProtoMessage() {}
 
 func (x *CatalogRelease) ProtoReflect() protoreflect.Message {
-	mi := &file_api_state_v1_catalog_proto_msgTypes[12]
+	mi := &file_api_state_v1_catalog_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1292,7 +1361,7 @@ func (x *CatalogRelease) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CatalogRelease.ProtoReflect.Descriptor instead.
 func (*CatalogRelease) Descriptor() ([]byte, []int) {
-	return file_api_state_v1_catalog_proto_rawDescGZIP(), []int{12}
+	return file_api_state_v1_catalog_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *CatalogRelease) GetClusters() []*CatalogReleased {
@@ -1312,7 +1381,7 @@ type CatalogReleased struct {
 
 func (x *CatalogReleased) Reset() {
 	*x = CatalogReleased{}
-	mi := &file_api_state_v1_catalog_proto_msgTypes[13]
+	mi := &file_api_state_v1_catalog_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1324,7 +1393,7 @@ func (x *CatalogReleased) String() string {
 func (*CatalogReleased) ProtoMessage() {}
 
 func (x *CatalogReleased) ProtoReflect() protoreflect.Message {
-	mi := &file_api_state_v1_catalog_proto_msgTypes[13]
+	mi := &file_api_state_v1_catalog_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1337,7 +1406,7 @@ func (x *CatalogReleased) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CatalogReleased.ProtoReflect.Descriptor instead.
 func (*CatalogReleased) Descriptor() ([]byte, []int) {
-	return file_api_state_v1_catalog_proto_rawDescGZIP(), []int{13}
+	return file_api_state_v1_catalog_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *CatalogReleased) GetCluster() uint64 {
@@ -1364,7 +1433,7 @@ type CatalogRaiseTokens struct {
 
 func (x *CatalogRaiseTokens) Reset() {
 	*x = CatalogRaiseTokens{}
-	mi := &file_api_state_v1_catalog_proto_msgTypes[14]
+	mi := &file_api_state_v1_catalog_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1376,7 +1445,7 @@ func (x *CatalogRaiseTokens) String() string {
 func (*CatalogRaiseTokens) ProtoMessage() {}
 
 func (x *CatalogRaiseTokens) ProtoReflect() protoreflect.Message {
-	mi := &file_api_state_v1_catalog_proto_msgTypes[14]
+	mi := &file_api_state_v1_catalog_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1389,7 +1458,7 @@ func (x *CatalogRaiseTokens) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CatalogRaiseTokens.ProtoReflect.Descriptor instead.
 func (*CatalogRaiseTokens) Descriptor() ([]byte, []int) {
-	return file_api_state_v1_catalog_proto_rawDescGZIP(), []int{14}
+	return file_api_state_v1_catalog_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *CatalogRaiseTokens) GetToken() uint64 {
@@ -1413,7 +1482,7 @@ type CatalogDefinedLink struct {
 
 func (x *CatalogDefinedLink) Reset() {
 	*x = CatalogDefinedLink{}
-	mi := &file_api_state_v1_catalog_proto_msgTypes[15]
+	mi := &file_api_state_v1_catalog_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1425,7 +1494,7 @@ func (x *CatalogDefinedLink) String() string {
 func (*CatalogDefinedLink) ProtoMessage() {}
 
 func (x *CatalogDefinedLink) ProtoReflect() protoreflect.Message {
-	mi := &file_api_state_v1_catalog_proto_msgTypes[15]
+	mi := &file_api_state_v1_catalog_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1438,7 +1507,7 @@ func (x *CatalogDefinedLink) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CatalogDefinedLink.ProtoReflect.Descriptor instead.
 func (*CatalogDefinedLink) Descriptor() ([]byte, []int) {
-	return file_api_state_v1_catalog_proto_rawDescGZIP(), []int{15}
+	return file_api_state_v1_catalog_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *CatalogDefinedLink) GetName() string {
@@ -1494,7 +1563,7 @@ type CatalogPauseLink struct {
 
 func (x *CatalogPauseLink) Reset() {
 	*x = CatalogPauseLink{}
-	mi := &file_api_state_v1_catalog_proto_msgTypes[16]
+	mi := &file_api_state_v1_catalog_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1506,7 +1575,7 @@ func (x *CatalogPauseLink) String() string {
 func (*CatalogPauseLink) ProtoMessage() {}
 
 func (x *CatalogPauseLink) ProtoReflect() protoreflect.Message {
-	mi := &file_api_state_v1_catalog_proto_msgTypes[16]
+	mi := &file_api_state_v1_catalog_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1519,7 +1588,7 @@ func (x *CatalogPauseLink) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CatalogPauseLink.ProtoReflect.Descriptor instead.
 func (*CatalogPauseLink) Descriptor() ([]byte, []int) {
-	return file_api_state_v1_catalog_proto_rawDescGZIP(), []int{16}
+	return file_api_state_v1_catalog_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *CatalogPauseLink) GetName() string {
@@ -1546,7 +1615,7 @@ type CatalogLinks struct {
 
 func (x *CatalogLinks) Reset() {
 	*x = CatalogLinks{}
-	mi := &file_api_state_v1_catalog_proto_msgTypes[17]
+	mi := &file_api_state_v1_catalog_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1558,7 +1627,7 @@ func (x *CatalogLinks) String() string {
 func (*CatalogLinks) ProtoMessage() {}
 
 func (x *CatalogLinks) ProtoReflect() protoreflect.Message {
-	mi := &file_api_state_v1_catalog_proto_msgTypes[17]
+	mi := &file_api_state_v1_catalog_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1571,7 +1640,7 @@ func (x *CatalogLinks) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CatalogLinks.ProtoReflect.Descriptor instead.
 func (*CatalogLinks) Descriptor() ([]byte, []int) {
-	return file_api_state_v1_catalog_proto_rawDescGZIP(), []int{17}
+	return file_api_state_v1_catalog_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *CatalogLinks) GetPaused() []*CatalogPaused {
@@ -1592,7 +1661,7 @@ type CatalogPaused struct {
 
 func (x *CatalogPaused) Reset() {
 	*x = CatalogPaused{}
-	mi := &file_api_state_v1_catalog_proto_msgTypes[18]
+	mi := &file_api_state_v1_catalog_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1604,7 +1673,7 @@ func (x *CatalogPaused) String() string {
 func (*CatalogPaused) ProtoMessage() {}
 
 func (x *CatalogPaused) ProtoReflect() protoreflect.Message {
-	mi := &file_api_state_v1_catalog_proto_msgTypes[18]
+	mi := &file_api_state_v1_catalog_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1617,7 +1686,7 @@ func (x *CatalogPaused) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CatalogPaused.ProtoReflect.Descriptor instead.
 func (*CatalogPaused) Descriptor() ([]byte, []int) {
-	return file_api_state_v1_catalog_proto_rawDescGZIP(), []int{18}
+	return file_api_state_v1_catalog_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *CatalogPaused) GetName() string {
@@ -1646,7 +1715,7 @@ type CatalogSecurity struct {
 
 func (x *CatalogSecurity) Reset() {
 	*x = CatalogSecurity{}
-	mi := &file_api_state_v1_catalog_proto_msgTypes[19]
+	mi := &file_api_state_v1_catalog_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1658,7 +1727,7 @@ func (x *CatalogSecurity) String() string {
 func (*CatalogSecurity) ProtoMessage() {}
 
 func (x *CatalogSecurity) ProtoReflect() protoreflect.Message {
-	mi := &file_api_state_v1_catalog_proto_msgTypes[19]
+	mi := &file_api_state_v1_catalog_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1671,7 +1740,7 @@ func (x *CatalogSecurity) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CatalogSecurity.ProtoReflect.Descriptor instead.
 func (*CatalogSecurity) Descriptor() ([]byte, []int) {
-	return file_api_state_v1_catalog_proto_rawDescGZIP(), []int{19}
+	return file_api_state_v1_catalog_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *CatalogSecurity) GetRoles() []*CatalogRole {
@@ -1708,7 +1777,7 @@ type CatalogRole struct {
 
 func (x *CatalogRole) Reset() {
 	*x = CatalogRole{}
-	mi := &file_api_state_v1_catalog_proto_msgTypes[20]
+	mi := &file_api_state_v1_catalog_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1720,7 +1789,7 @@ func (x *CatalogRole) String() string {
 func (*CatalogRole) ProtoMessage() {}
 
 func (x *CatalogRole) ProtoReflect() protoreflect.Message {
-	mi := &file_api_state_v1_catalog_proto_msgTypes[20]
+	mi := &file_api_state_v1_catalog_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1733,7 +1802,7 @@ func (x *CatalogRole) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CatalogRole.ProtoReflect.Descriptor instead.
 func (*CatalogRole) Descriptor() ([]byte, []int) {
-	return file_api_state_v1_catalog_proto_rawDescGZIP(), []int{20}
+	return file_api_state_v1_catalog_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *CatalogRole) GetName() string {
@@ -1780,7 +1849,7 @@ type CatalogGrant struct {
 
 func (x *CatalogGrant) Reset() {
 	*x = CatalogGrant{}
-	mi := &file_api_state_v1_catalog_proto_msgTypes[21]
+	mi := &file_api_state_v1_catalog_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1792,7 +1861,7 @@ func (x *CatalogGrant) String() string {
 func (*CatalogGrant) ProtoMessage() {}
 
 func (x *CatalogGrant) ProtoReflect() protoreflect.Message {
-	mi := &file_api_state_v1_catalog_proto_msgTypes[21]
+	mi := &file_api_state_v1_catalog_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1805,7 +1874,7 @@ func (x *CatalogGrant) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CatalogGrant.ProtoReflect.Descriptor instead.
 func (*CatalogGrant) Descriptor() ([]byte, []int) {
-	return file_api_state_v1_catalog_proto_rawDescGZIP(), []int{21}
+	return file_api_state_v1_catalog_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *CatalogGrant) GetMay() []uint32 {
@@ -1878,7 +1947,7 @@ type CatalogIssuer struct {
 
 func (x *CatalogIssuer) Reset() {
 	*x = CatalogIssuer{}
-	mi := &file_api_state_v1_catalog_proto_msgTypes[22]
+	mi := &file_api_state_v1_catalog_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1890,7 +1959,7 @@ func (x *CatalogIssuer) String() string {
 func (*CatalogIssuer) ProtoMessage() {}
 
 func (x *CatalogIssuer) ProtoReflect() protoreflect.Message {
-	mi := &file_api_state_v1_catalog_proto_msgTypes[22]
+	mi := &file_api_state_v1_catalog_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1903,7 +1972,7 @@ func (x *CatalogIssuer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CatalogIssuer.ProtoReflect.Descriptor instead.
 func (*CatalogIssuer) Descriptor() ([]byte, []int) {
-	return file_api_state_v1_catalog_proto_rawDescGZIP(), []int{22}
+	return file_api_state_v1_catalog_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *CatalogIssuer) GetUrl() string {
@@ -1959,7 +2028,7 @@ type CatalogUser struct {
 
 func (x *CatalogUser) Reset() {
 	*x = CatalogUser{}
-	mi := &file_api_state_v1_catalog_proto_msgTypes[23]
+	mi := &file_api_state_v1_catalog_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1971,7 +2040,7 @@ func (x *CatalogUser) String() string {
 func (*CatalogUser) ProtoMessage() {}
 
 func (x *CatalogUser) ProtoReflect() protoreflect.Message {
-	mi := &file_api_state_v1_catalog_proto_msgTypes[23]
+	mi := &file_api_state_v1_catalog_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1984,7 +2053,7 @@ func (x *CatalogUser) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CatalogUser.ProtoReflect.Descriptor instead.
 func (*CatalogUser) Descriptor() ([]byte, []int) {
-	return file_api_state_v1_catalog_proto_rawDescGZIP(), []int{23}
+	return file_api_state_v1_catalog_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *CatalogUser) GetName() string {
@@ -2010,7 +2079,7 @@ type CatalogRemoveUser struct {
 
 func (x *CatalogRemoveUser) Reset() {
 	*x = CatalogRemoveUser{}
-	mi := &file_api_state_v1_catalog_proto_msgTypes[24]
+	mi := &file_api_state_v1_catalog_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2022,7 +2091,7 @@ func (x *CatalogRemoveUser) String() string {
 func (*CatalogRemoveUser) ProtoMessage() {}
 
 func (x *CatalogRemoveUser) ProtoReflect() protoreflect.Message {
-	mi := &file_api_state_v1_catalog_proto_msgTypes[24]
+	mi := &file_api_state_v1_catalog_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2035,7 +2104,7 @@ func (x *CatalogRemoveUser) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CatalogRemoveUser.ProtoReflect.Descriptor instead.
 func (*CatalogRemoveUser) Descriptor() ([]byte, []int) {
-	return file_api_state_v1_catalog_proto_rawDescGZIP(), []int{24}
+	return file_api_state_v1_catalog_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *CatalogRemoveUser) GetName() string {
@@ -2058,7 +2127,7 @@ type CatalogSetAccess struct {
 
 func (x *CatalogSetAccess) Reset() {
 	*x = CatalogSetAccess{}
-	mi := &file_api_state_v1_catalog_proto_msgTypes[25]
+	mi := &file_api_state_v1_catalog_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2070,7 +2139,7 @@ func (x *CatalogSetAccess) String() string {
 func (*CatalogSetAccess) ProtoMessage() {}
 
 func (x *CatalogSetAccess) ProtoReflect() protoreflect.Message {
-	mi := &file_api_state_v1_catalog_proto_msgTypes[25]
+	mi := &file_api_state_v1_catalog_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2083,7 +2152,7 @@ func (x *CatalogSetAccess) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CatalogSetAccess.ProtoReflect.Descriptor instead.
 func (*CatalogSetAccess) Descriptor() ([]byte, []int) {
-	return file_api_state_v1_catalog_proto_rawDescGZIP(), []int{25}
+	return file_api_state_v1_catalog_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *CatalogSetAccess) GetCluster() uint64 {
@@ -2120,7 +2189,7 @@ type CatalogSwitch struct {
 
 func (x *CatalogSwitch) Reset() {
 	*x = CatalogSwitch{}
-	mi := &file_api_state_v1_catalog_proto_msgTypes[26]
+	mi := &file_api_state_v1_catalog_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2132,7 +2201,7 @@ func (x *CatalogSwitch) String() string {
 func (*CatalogSwitch) ProtoMessage() {}
 
 func (x *CatalogSwitch) ProtoReflect() protoreflect.Message {
-	mi := &file_api_state_v1_catalog_proto_msgTypes[26]
+	mi := &file_api_state_v1_catalog_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2145,7 +2214,7 @@ func (x *CatalogSwitch) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CatalogSwitch.ProtoReflect.Descriptor instead.
 func (*CatalogSwitch) Descriptor() ([]byte, []int) {
-	return file_api_state_v1_catalog_proto_rawDescGZIP(), []int{26}
+	return file_api_state_v1_catalog_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *CatalogSwitch) GetRevision() uint64 {
@@ -2188,7 +2257,7 @@ type CatalogReadOnly struct {
 
 func (x *CatalogReadOnly) Reset() {
 	*x = CatalogReadOnly{}
-	mi := &file_api_state_v1_catalog_proto_msgTypes[27]
+	mi := &file_api_state_v1_catalog_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2200,7 +2269,7 @@ func (x *CatalogReadOnly) String() string {
 func (*CatalogReadOnly) ProtoMessage() {}
 
 func (x *CatalogReadOnly) ProtoReflect() protoreflect.Message {
-	mi := &file_api_state_v1_catalog_proto_msgTypes[27]
+	mi := &file_api_state_v1_catalog_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2213,7 +2282,7 @@ func (x *CatalogReadOnly) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CatalogReadOnly.ProtoReflect.Descriptor instead.
 func (*CatalogReadOnly) Descriptor() ([]byte, []int) {
-	return file_api_state_v1_catalog_proto_rawDescGZIP(), []int{27}
+	return file_api_state_v1_catalog_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *CatalogReadOnly) GetCluster() uint64 {
@@ -2256,7 +2325,7 @@ type CatalogAccess struct {
 
 func (x *CatalogAccess) Reset() {
 	*x = CatalogAccess{}
-	mi := &file_api_state_v1_catalog_proto_msgTypes[28]
+	mi := &file_api_state_v1_catalog_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2268,7 +2337,7 @@ func (x *CatalogAccess) String() string {
 func (*CatalogAccess) ProtoMessage() {}
 
 func (x *CatalogAccess) ProtoReflect() protoreflect.Message {
-	mi := &file_api_state_v1_catalog_proto_msgTypes[28]
+	mi := &file_api_state_v1_catalog_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2281,7 +2350,7 @@ func (x *CatalogAccess) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CatalogAccess.ProtoReflect.Descriptor instead.
 func (*CatalogAccess) Descriptor() ([]byte, []int) {
-	return file_api_state_v1_catalog_proto_rawDescGZIP(), []int{28}
+	return file_api_state_v1_catalog_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *CatalogAccess) GetHands() []*CatalogHand {
@@ -2316,7 +2385,7 @@ type CatalogHand struct {
 
 func (x *CatalogHand) Reset() {
 	*x = CatalogHand{}
-	mi := &file_api_state_v1_catalog_proto_msgTypes[29]
+	mi := &file_api_state_v1_catalog_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2328,7 +2397,7 @@ func (x *CatalogHand) String() string {
 func (*CatalogHand) ProtoMessage() {}
 
 func (x *CatalogHand) ProtoReflect() protoreflect.Message {
-	mi := &file_api_state_v1_catalog_proto_msgTypes[29]
+	mi := &file_api_state_v1_catalog_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2341,7 +2410,7 @@ func (x *CatalogHand) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CatalogHand.ProtoReflect.Descriptor instead.
 func (*CatalogHand) Descriptor() ([]byte, []int) {
-	return file_api_state_v1_catalog_proto_rawDescGZIP(), []int{29}
+	return file_api_state_v1_catalog_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *CatalogHand) GetSet() *CatalogSetAccess {
@@ -2372,7 +2441,7 @@ type CatalogExtended struct {
 
 func (x *CatalogExtended) Reset() {
 	*x = CatalogExtended{}
-	mi := &file_api_state_v1_catalog_proto_msgTypes[30]
+	mi := &file_api_state_v1_catalog_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2384,7 +2453,7 @@ func (x *CatalogExtended) String() string {
 func (*CatalogExtended) ProtoMessage() {}
 
 func (x *CatalogExtended) ProtoReflect() protoreflect.Message {
-	mi := &file_api_state_v1_catalog_proto_msgTypes[30]
+	mi := &file_api_state_v1_catalog_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2397,7 +2466,7 @@ func (x *CatalogExtended) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CatalogExtended.ProtoReflect.Descriptor instead.
 func (*CatalogExtended) Descriptor() ([]byte, []int) {
-	return file_api_state_v1_catalog_proto_rawDescGZIP(), []int{30}
+	return file_api_state_v1_catalog_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *CatalogExtended) GetChanges() uint64 {
@@ -2449,7 +2518,7 @@ type CatalogDefinedCluster struct {
 
 func (x *CatalogDefinedCluster) Reset() {
 	*x = CatalogDefinedCluster{}
-	mi := &file_api_state_v1_catalog_proto_msgTypes[31]
+	mi := &file_api_state_v1_catalog_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2461,7 +2530,7 @@ func (x *CatalogDefinedCluster) String() string {
 func (*CatalogDefinedCluster) ProtoMessage() {}
 
 func (x *CatalogDefinedCluster) ProtoReflect() protoreflect.Message {
-	mi := &file_api_state_v1_catalog_proto_msgTypes[31]
+	mi := &file_api_state_v1_catalog_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2474,7 +2543,7 @@ func (x *CatalogDefinedCluster) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CatalogDefinedCluster.ProtoReflect.Descriptor instead.
 func (*CatalogDefinedCluster) Descriptor() ([]byte, []int) {
-	return file_api_state_v1_catalog_proto_rawDescGZIP(), []int{31}
+	return file_api_state_v1_catalog_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *CatalogDefinedCluster) GetName() string {
@@ -2581,7 +2650,7 @@ type CatalogWindow struct {
 
 func (x *CatalogWindow) Reset() {
 	*x = CatalogWindow{}
-	mi := &file_api_state_v1_catalog_proto_msgTypes[32]
+	mi := &file_api_state_v1_catalog_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2593,7 +2662,7 @@ func (x *CatalogWindow) String() string {
 func (*CatalogWindow) ProtoMessage() {}
 
 func (x *CatalogWindow) ProtoReflect() protoreflect.Message {
-	mi := &file_api_state_v1_catalog_proto_msgTypes[32]
+	mi := &file_api_state_v1_catalog_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2606,7 +2675,7 @@ func (x *CatalogWindow) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CatalogWindow.ProtoReflect.Descriptor instead.
 func (*CatalogWindow) Descriptor() ([]byte, []int) {
-	return file_api_state_v1_catalog_proto_rawDescGZIP(), []int{32}
+	return file_api_state_v1_catalog_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *CatalogWindow) GetDays() uint32 {
@@ -2653,7 +2722,7 @@ type CatalogDefinedService struct {
 
 func (x *CatalogDefinedService) Reset() {
 	*x = CatalogDefinedService{}
-	mi := &file_api_state_v1_catalog_proto_msgTypes[33]
+	mi := &file_api_state_v1_catalog_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2665,7 +2734,7 @@ func (x *CatalogDefinedService) String() string {
 func (*CatalogDefinedService) ProtoMessage() {}
 
 func (x *CatalogDefinedService) ProtoReflect() protoreflect.Message {
-	mi := &file_api_state_v1_catalog_proto_msgTypes[33]
+	mi := &file_api_state_v1_catalog_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2678,7 +2747,7 @@ func (x *CatalogDefinedService) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CatalogDefinedService.ProtoReflect.Descriptor instead.
 func (*CatalogDefinedService) Descriptor() ([]byte, []int) {
-	return file_api_state_v1_catalog_proto_rawDescGZIP(), []int{33}
+	return file_api_state_v1_catalog_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *CatalogDefinedService) GetName() string {
@@ -2758,7 +2827,7 @@ type CatalogDefinedStore struct {
 
 func (x *CatalogDefinedStore) Reset() {
 	*x = CatalogDefinedStore{}
-	mi := &file_api_state_v1_catalog_proto_msgTypes[34]
+	mi := &file_api_state_v1_catalog_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2770,7 +2839,7 @@ func (x *CatalogDefinedStore) String() string {
 func (*CatalogDefinedStore) ProtoMessage() {}
 
 func (x *CatalogDefinedStore) ProtoReflect() protoreflect.Message {
-	mi := &file_api_state_v1_catalog_proto_msgTypes[34]
+	mi := &file_api_state_v1_catalog_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2783,7 +2852,7 @@ func (x *CatalogDefinedStore) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CatalogDefinedStore.ProtoReflect.Descriptor instead.
 func (*CatalogDefinedStore) Descriptor() ([]byte, []int) {
-	return file_api_state_v1_catalog_proto_rawDescGZIP(), []int{34}
+	return file_api_state_v1_catalog_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *CatalogDefinedStore) GetName() string {
@@ -2895,7 +2964,7 @@ type CatalogDefinedDurable struct {
 
 func (x *CatalogDefinedDurable) Reset() {
 	*x = CatalogDefinedDurable{}
-	mi := &file_api_state_v1_catalog_proto_msgTypes[35]
+	mi := &file_api_state_v1_catalog_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2907,7 +2976,7 @@ func (x *CatalogDefinedDurable) String() string {
 func (*CatalogDefinedDurable) ProtoMessage() {}
 
 func (x *CatalogDefinedDurable) ProtoReflect() protoreflect.Message {
-	mi := &file_api_state_v1_catalog_proto_msgTypes[35]
+	mi := &file_api_state_v1_catalog_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2920,7 +2989,7 @@ func (x *CatalogDefinedDurable) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CatalogDefinedDurable.ProtoReflect.Descriptor instead.
 func (*CatalogDefinedDurable) Descriptor() ([]byte, []int) {
-	return file_api_state_v1_catalog_proto_rawDescGZIP(), []int{35}
+	return file_api_state_v1_catalog_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *CatalogDefinedDurable) GetName() string {
@@ -3017,7 +3086,7 @@ type CatalogRules struct {
 
 func (x *CatalogRules) Reset() {
 	*x = CatalogRules{}
-	mi := &file_api_state_v1_catalog_proto_msgTypes[36]
+	mi := &file_api_state_v1_catalog_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3029,7 +3098,7 @@ func (x *CatalogRules) String() string {
 func (*CatalogRules) ProtoMessage() {}
 
 func (x *CatalogRules) ProtoReflect() protoreflect.Message {
-	mi := &file_api_state_v1_catalog_proto_msgTypes[36]
+	mi := &file_api_state_v1_catalog_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3042,7 +3111,7 @@ func (x *CatalogRules) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CatalogRules.ProtoReflect.Descriptor instead.
 func (*CatalogRules) Descriptor() ([]byte, []int) {
-	return file_api_state_v1_catalog_proto_rawDescGZIP(), []int{36}
+	return file_api_state_v1_catalog_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *CatalogRules) GetMessageTtl() int64 {
@@ -3198,7 +3267,7 @@ type CatalogRetention struct {
 
 func (x *CatalogRetention) Reset() {
 	*x = CatalogRetention{}
-	mi := &file_api_state_v1_catalog_proto_msgTypes[37]
+	mi := &file_api_state_v1_catalog_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3210,7 +3279,7 @@ func (x *CatalogRetention) String() string {
 func (*CatalogRetention) ProtoMessage() {}
 
 func (x *CatalogRetention) ProtoReflect() protoreflect.Message {
-	mi := &file_api_state_v1_catalog_proto_msgTypes[37]
+	mi := &file_api_state_v1_catalog_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3223,7 +3292,7 @@ func (x *CatalogRetention) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CatalogRetention.ProtoReflect.Descriptor instead.
 func (*CatalogRetention) Descriptor() ([]byte, []int) {
-	return file_api_state_v1_catalog_proto_rawDescGZIP(), []int{37}
+	return file_api_state_v1_catalog_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *CatalogRetention) GetTime() int64 {
@@ -3270,7 +3339,7 @@ type CatalogDefinedEndpoint struct {
 
 func (x *CatalogDefinedEndpoint) Reset() {
 	*x = CatalogDefinedEndpoint{}
-	mi := &file_api_state_v1_catalog_proto_msgTypes[38]
+	mi := &file_api_state_v1_catalog_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3282,7 +3351,7 @@ func (x *CatalogDefinedEndpoint) String() string {
 func (*CatalogDefinedEndpoint) ProtoMessage() {}
 
 func (x *CatalogDefinedEndpoint) ProtoReflect() protoreflect.Message {
-	mi := &file_api_state_v1_catalog_proto_msgTypes[38]
+	mi := &file_api_state_v1_catalog_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3295,7 +3364,7 @@ func (x *CatalogDefinedEndpoint) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CatalogDefinedEndpoint.ProtoReflect.Descriptor instead.
 func (*CatalogDefinedEndpoint) Descriptor() ([]byte, []int) {
-	return file_api_state_v1_catalog_proto_rawDescGZIP(), []int{38}
+	return file_api_state_v1_catalog_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *CatalogDefinedEndpoint) GetName() string {
@@ -3364,7 +3433,7 @@ type CatalogDefinedSubscriber struct {
 
 func (x *CatalogDefinedSubscriber) Reset() {
 	*x = CatalogDefinedSubscriber{}
-	mi := &file_api_state_v1_catalog_proto_msgTypes[39]
+	mi := &file_api_state_v1_catalog_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3376,7 +3445,7 @@ func (x *CatalogDefinedSubscriber) String() string {
 func (*CatalogDefinedSubscriber) ProtoMessage() {}
 
 func (x *CatalogDefinedSubscriber) ProtoReflect() protoreflect.Message {
-	mi := &file_api_state_v1_catalog_proto_msgTypes[39]
+	mi := &file_api_state_v1_catalog_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3389,7 +3458,7 @@ func (x *CatalogDefinedSubscriber) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CatalogDefinedSubscriber.ProtoReflect.Descriptor instead.
 func (*CatalogDefinedSubscriber) Descriptor() ([]byte, []int) {
-	return file_api_state_v1_catalog_proto_rawDescGZIP(), []int{39}
+	return file_api_state_v1_catalog_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *CatalogDefinedSubscriber) GetName() string {
@@ -3416,7 +3485,7 @@ type CatalogRegister struct {
 
 func (x *CatalogRegister) Reset() {
 	*x = CatalogRegister{}
-	mi := &file_api_state_v1_catalog_proto_msgTypes[40]
+	mi := &file_api_state_v1_catalog_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3428,7 +3497,7 @@ func (x *CatalogRegister) String() string {
 func (*CatalogRegister) ProtoMessage() {}
 
 func (x *CatalogRegister) ProtoReflect() protoreflect.Message {
-	mi := &file_api_state_v1_catalog_proto_msgTypes[40]
+	mi := &file_api_state_v1_catalog_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3441,7 +3510,7 @@ func (x *CatalogRegister) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CatalogRegister.ProtoReflect.Descriptor instead.
 func (*CatalogRegister) Descriptor() ([]byte, []int) {
-	return file_api_state_v1_catalog_proto_rawDescGZIP(), []int{40}
+	return file_api_state_v1_catalog_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *CatalogRegister) GetServer() *CatalogServer {
@@ -3466,7 +3535,7 @@ type CatalogServer struct {
 
 func (x *CatalogServer) Reset() {
 	*x = CatalogServer{}
-	mi := &file_api_state_v1_catalog_proto_msgTypes[41]
+	mi := &file_api_state_v1_catalog_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3478,7 +3547,7 @@ func (x *CatalogServer) String() string {
 func (*CatalogServer) ProtoMessage() {}
 
 func (x *CatalogServer) ProtoReflect() protoreflect.Message {
-	mi := &file_api_state_v1_catalog_proto_msgTypes[41]
+	mi := &file_api_state_v1_catalog_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3491,7 +3560,7 @@ func (x *CatalogServer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CatalogServer.ProtoReflect.Descriptor instead.
 func (*CatalogServer) Descriptor() ([]byte, []int) {
-	return file_api_state_v1_catalog_proto_rawDescGZIP(), []int{41}
+	return file_api_state_v1_catalog_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *CatalogServer) GetId() uint64 {
@@ -3556,7 +3625,7 @@ type CatalogClaim struct {
 
 func (x *CatalogClaim) Reset() {
 	*x = CatalogClaim{}
-	mi := &file_api_state_v1_catalog_proto_msgTypes[42]
+	mi := &file_api_state_v1_catalog_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3568,7 +3637,7 @@ func (x *CatalogClaim) String() string {
 func (*CatalogClaim) ProtoMessage() {}
 
 func (x *CatalogClaim) ProtoReflect() protoreflect.Message {
-	mi := &file_api_state_v1_catalog_proto_msgTypes[42]
+	mi := &file_api_state_v1_catalog_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3581,7 +3650,7 @@ func (x *CatalogClaim) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CatalogClaim.ProtoReflect.Descriptor instead.
 func (*CatalogClaim) Descriptor() ([]byte, []int) {
-	return file_api_state_v1_catalog_proto_rawDescGZIP(), []int{42}
+	return file_api_state_v1_catalog_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *CatalogClaim) GetCluster() uint64 {
@@ -3629,7 +3698,7 @@ type CatalogFormAgain struct {
 
 func (x *CatalogFormAgain) Reset() {
 	*x = CatalogFormAgain{}
-	mi := &file_api_state_v1_catalog_proto_msgTypes[43]
+	mi := &file_api_state_v1_catalog_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3641,7 +3710,7 @@ func (x *CatalogFormAgain) String() string {
 func (*CatalogFormAgain) ProtoMessage() {}
 
 func (x *CatalogFormAgain) ProtoReflect() protoreflect.Message {
-	mi := &file_api_state_v1_catalog_proto_msgTypes[43]
+	mi := &file_api_state_v1_catalog_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3654,7 +3723,7 @@ func (x *CatalogFormAgain) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CatalogFormAgain.ProtoReflect.Descriptor instead.
 func (*CatalogFormAgain) Descriptor() ([]byte, []int) {
-	return file_api_state_v1_catalog_proto_rawDescGZIP(), []int{43}
+	return file_api_state_v1_catalog_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *CatalogFormAgain) GetCluster() uint64 {
@@ -3718,7 +3787,7 @@ type CatalogReserveEpochs struct {
 
 func (x *CatalogReserveEpochs) Reset() {
 	*x = CatalogReserveEpochs{}
-	mi := &file_api_state_v1_catalog_proto_msgTypes[44]
+	mi := &file_api_state_v1_catalog_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3730,7 +3799,7 @@ func (x *CatalogReserveEpochs) String() string {
 func (*CatalogReserveEpochs) ProtoMessage() {}
 
 func (x *CatalogReserveEpochs) ProtoReflect() protoreflect.Message {
-	mi := &file_api_state_v1_catalog_proto_msgTypes[44]
+	mi := &file_api_state_v1_catalog_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3743,7 +3812,7 @@ func (x *CatalogReserveEpochs) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CatalogReserveEpochs.ProtoReflect.Descriptor instead.
 func (*CatalogReserveEpochs) Descriptor() ([]byte, []int) {
-	return file_api_state_v1_catalog_proto_rawDescGZIP(), []int{44}
+	return file_api_state_v1_catalog_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *CatalogReserveEpochs) GetCluster() uint64 {
@@ -3778,7 +3847,7 @@ type CatalogBegun struct {
 
 func (x *CatalogBegun) Reset() {
 	*x = CatalogBegun{}
-	mi := &file_api_state_v1_catalog_proto_msgTypes[45]
+	mi := &file_api_state_v1_catalog_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3790,7 +3859,7 @@ func (x *CatalogBegun) String() string {
 func (*CatalogBegun) ProtoMessage() {}
 
 func (x *CatalogBegun) ProtoReflect() protoreflect.Message {
-	mi := &file_api_state_v1_catalog_proto_msgTypes[45]
+	mi := &file_api_state_v1_catalog_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3803,7 +3872,7 @@ func (x *CatalogBegun) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CatalogBegun.ProtoReflect.Descriptor instead.
 func (*CatalogBegun) Descriptor() ([]byte, []int) {
-	return file_api_state_v1_catalog_proto_rawDescGZIP(), []int{45}
+	return file_api_state_v1_catalog_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *CatalogBegun) GetCluster() uint64 {
@@ -3830,7 +3899,7 @@ type CatalogEndMove struct {
 
 func (x *CatalogEndMove) Reset() {
 	*x = CatalogEndMove{}
-	mi := &file_api_state_v1_catalog_proto_msgTypes[46]
+	mi := &file_api_state_v1_catalog_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3842,7 +3911,7 @@ func (x *CatalogEndMove) String() string {
 func (*CatalogEndMove) ProtoMessage() {}
 
 func (x *CatalogEndMove) ProtoReflect() protoreflect.Message {
-	mi := &file_api_state_v1_catalog_proto_msgTypes[46]
+	mi := &file_api_state_v1_catalog_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3855,7 +3924,7 @@ func (x *CatalogEndMove) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CatalogEndMove.ProtoReflect.Descriptor instead.
 func (*CatalogEndMove) Descriptor() ([]byte, []int) {
-	return file_api_state_v1_catalog_proto_rawDescGZIP(), []int{46}
+	return file_api_state_v1_catalog_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *CatalogEndMove) GetStore() uint64 {
@@ -3875,7 +3944,7 @@ type CatalogSkip struct {
 
 func (x *CatalogSkip) Reset() {
 	*x = CatalogSkip{}
-	mi := &file_api_state_v1_catalog_proto_msgTypes[47]
+	mi := &file_api_state_v1_catalog_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3887,7 +3956,7 @@ func (x *CatalogSkip) String() string {
 func (*CatalogSkip) ProtoMessage() {}
 
 func (x *CatalogSkip) ProtoReflect() protoreflect.Message {
-	mi := &file_api_state_v1_catalog_proto_msgTypes[47]
+	mi := &file_api_state_v1_catalog_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3900,7 +3969,7 @@ func (x *CatalogSkip) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CatalogSkip.ProtoReflect.Descriptor instead.
 func (*CatalogSkip) Descriptor() ([]byte, []int) {
-	return file_api_state_v1_catalog_proto_rawDescGZIP(), []int{47}
+	return file_api_state_v1_catalog_proto_rawDescGZIP(), []int{48}
 }
 
 // CatalogResized says that the group of a cluster has the services of a revision.
@@ -3914,7 +3983,7 @@ type CatalogResized struct {
 
 func (x *CatalogResized) Reset() {
 	*x = CatalogResized{}
-	mi := &file_api_state_v1_catalog_proto_msgTypes[48]
+	mi := &file_api_state_v1_catalog_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3926,7 +3995,7 @@ func (x *CatalogResized) String() string {
 func (*CatalogResized) ProtoMessage() {}
 
 func (x *CatalogResized) ProtoReflect() protoreflect.Message {
-	mi := &file_api_state_v1_catalog_proto_msgTypes[48]
+	mi := &file_api_state_v1_catalog_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3939,7 +4008,7 @@ func (x *CatalogResized) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CatalogResized.ProtoReflect.Descriptor instead.
 func (*CatalogResized) Descriptor() ([]byte, []int) {
-	return file_api_state_v1_catalog_proto_rawDescGZIP(), []int{48}
+	return file_api_state_v1_catalog_proto_rawDescGZIP(), []int{49}
 }
 
 func (x *CatalogResized) GetCluster() uint64 {
@@ -3967,7 +4036,7 @@ type CatalogChangeCore struct {
 
 func (x *CatalogChangeCore) Reset() {
 	*x = CatalogChangeCore{}
-	mi := &file_api_state_v1_catalog_proto_msgTypes[49]
+	mi := &file_api_state_v1_catalog_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3979,7 +4048,7 @@ func (x *CatalogChangeCore) String() string {
 func (*CatalogChangeCore) ProtoMessage() {}
 
 func (x *CatalogChangeCore) ProtoReflect() protoreflect.Message {
-	mi := &file_api_state_v1_catalog_proto_msgTypes[49]
+	mi := &file_api_state_v1_catalog_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3992,7 +4061,7 @@ func (x *CatalogChangeCore) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CatalogChangeCore.ProtoReflect.Descriptor instead.
 func (*CatalogChangeCore) Descriptor() ([]byte, []int) {
-	return file_api_state_v1_catalog_proto_rawDescGZIP(), []int{49}
+	return file_api_state_v1_catalog_proto_rawDescGZIP(), []int{50}
 }
 
 func (x *CatalogChangeCore) GetRevision() uint64 {
@@ -4019,7 +4088,7 @@ type CatalogCoreChanged struct {
 
 func (x *CatalogCoreChanged) Reset() {
 	*x = CatalogCoreChanged{}
-	mi := &file_api_state_v1_catalog_proto_msgTypes[50]
+	mi := &file_api_state_v1_catalog_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4031,7 +4100,7 @@ func (x *CatalogCoreChanged) String() string {
 func (*CatalogCoreChanged) ProtoMessage() {}
 
 func (x *CatalogCoreChanged) ProtoReflect() protoreflect.Message {
-	mi := &file_api_state_v1_catalog_proto_msgTypes[50]
+	mi := &file_api_state_v1_catalog_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4044,7 +4113,7 @@ func (x *CatalogCoreChanged) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CatalogCoreChanged.ProtoReflect.Descriptor instead.
 func (*CatalogCoreChanged) Descriptor() ([]byte, []int) {
-	return file_api_state_v1_catalog_proto_rawDescGZIP(), []int{50}
+	return file_api_state_v1_catalog_proto_rawDescGZIP(), []int{51}
 }
 
 func (x *CatalogCoreChanged) GetRevision() uint64 {
@@ -4066,7 +4135,7 @@ type CatalogLock struct {
 
 func (x *CatalogLock) Reset() {
 	*x = CatalogLock{}
-	mi := &file_api_state_v1_catalog_proto_msgTypes[51]
+	mi := &file_api_state_v1_catalog_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4078,7 +4147,7 @@ func (x *CatalogLock) String() string {
 func (*CatalogLock) ProtoMessage() {}
 
 func (x *CatalogLock) ProtoReflect() protoreflect.Message {
-	mi := &file_api_state_v1_catalog_proto_msgTypes[51]
+	mi := &file_api_state_v1_catalog_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4091,7 +4160,7 @@ func (x *CatalogLock) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CatalogLock.ProtoReflect.Descriptor instead.
 func (*CatalogLock) Descriptor() ([]byte, []int) {
-	return file_api_state_v1_catalog_proto_rawDescGZIP(), []int{51}
+	return file_api_state_v1_catalog_proto_rawDescGZIP(), []int{52}
 }
 
 func (x *CatalogLock) GetOwner() string {
@@ -4127,7 +4196,7 @@ type CatalogGuarded struct {
 
 func (x *CatalogGuarded) Reset() {
 	*x = CatalogGuarded{}
-	mi := &file_api_state_v1_catalog_proto_msgTypes[52]
+	mi := &file_api_state_v1_catalog_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4139,7 +4208,7 @@ func (x *CatalogGuarded) String() string {
 func (*CatalogGuarded) ProtoMessage() {}
 
 func (x *CatalogGuarded) ProtoReflect() protoreflect.Message {
-	mi := &file_api_state_v1_catalog_proto_msgTypes[52]
+	mi := &file_api_state_v1_catalog_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4152,7 +4221,7 @@ func (x *CatalogGuarded) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CatalogGuarded.ProtoReflect.Descriptor instead.
 func (*CatalogGuarded) Descriptor() ([]byte, []int) {
-	return file_api_state_v1_catalog_proto_rawDescGZIP(), []int{52}
+	return file_api_state_v1_catalog_proto_rawDescGZIP(), []int{53}
 }
 
 func (x *CatalogGuarded) GetCommand() *CatalogCommand {
@@ -4188,7 +4257,7 @@ type CatalogLocked struct {
 
 func (x *CatalogLocked) Reset() {
 	*x = CatalogLocked{}
-	mi := &file_api_state_v1_catalog_proto_msgTypes[53]
+	mi := &file_api_state_v1_catalog_proto_msgTypes[54]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4200,7 +4269,7 @@ func (x *CatalogLocked) String() string {
 func (*CatalogLocked) ProtoMessage() {}
 
 func (x *CatalogLocked) ProtoReflect() protoreflect.Message {
-	mi := &file_api_state_v1_catalog_proto_msgTypes[53]
+	mi := &file_api_state_v1_catalog_proto_msgTypes[54]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4213,7 +4282,7 @@ func (x *CatalogLocked) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CatalogLocked.ProtoReflect.Descriptor instead.
 func (*CatalogLocked) Descriptor() ([]byte, []int) {
-	return file_api_state_v1_catalog_proto_rawDescGZIP(), []int{53}
+	return file_api_state_v1_catalog_proto_rawDescGZIP(), []int{54}
 }
 
 func (x *CatalogLocked) GetOwner() string {
@@ -4267,7 +4336,7 @@ type CatalogMeta struct {
 
 func (x *CatalogMeta) Reset() {
 	*x = CatalogMeta{}
-	mi := &file_api_state_v1_catalog_proto_msgTypes[54]
+	mi := &file_api_state_v1_catalog_proto_msgTypes[55]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4279,7 +4348,7 @@ func (x *CatalogMeta) String() string {
 func (*CatalogMeta) ProtoMessage() {}
 
 func (x *CatalogMeta) ProtoReflect() protoreflect.Message {
-	mi := &file_api_state_v1_catalog_proto_msgTypes[54]
+	mi := &file_api_state_v1_catalog_proto_msgTypes[55]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4292,7 +4361,7 @@ func (x *CatalogMeta) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CatalogMeta.ProtoReflect.Descriptor instead.
 func (*CatalogMeta) Descriptor() ([]byte, []int) {
-	return file_api_state_v1_catalog_proto_rawDescGZIP(), []int{54}
+	return file_api_state_v1_catalog_proto_rawDescGZIP(), []int{55}
 }
 
 func (x *CatalogMeta) GetRealmId() []byte {
@@ -4458,7 +4527,7 @@ type CatalogRevision struct {
 
 func (x *CatalogRevision) Reset() {
 	*x = CatalogRevision{}
-	mi := &file_api_state_v1_catalog_proto_msgTypes[55]
+	mi := &file_api_state_v1_catalog_proto_msgTypes[56]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4470,7 +4539,7 @@ func (x *CatalogRevision) String() string {
 func (*CatalogRevision) ProtoMessage() {}
 
 func (x *CatalogRevision) ProtoReflect() protoreflect.Message {
-	mi := &file_api_state_v1_catalog_proto_msgTypes[55]
+	mi := &file_api_state_v1_catalog_proto_msgTypes[56]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4483,7 +4552,7 @@ func (x *CatalogRevision) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CatalogRevision.ProtoReflect.Descriptor instead.
 func (*CatalogRevision) Descriptor() ([]byte, []int) {
-	return file_api_state_v1_catalog_proto_rawDescGZIP(), []int{55}
+	return file_api_state_v1_catalog_proto_rawDescGZIP(), []int{56}
 }
 
 func (x *CatalogRevision) GetNumber() uint64 {
@@ -4565,7 +4634,7 @@ type CatalogCluster struct {
 
 func (x *CatalogCluster) Reset() {
 	*x = CatalogCluster{}
-	mi := &file_api_state_v1_catalog_proto_msgTypes[56]
+	mi := &file_api_state_v1_catalog_proto_msgTypes[57]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4577,7 +4646,7 @@ func (x *CatalogCluster) String() string {
 func (*CatalogCluster) ProtoMessage() {}
 
 func (x *CatalogCluster) ProtoReflect() protoreflect.Message {
-	mi := &file_api_state_v1_catalog_proto_msgTypes[56]
+	mi := &file_api_state_v1_catalog_proto_msgTypes[57]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4590,7 +4659,7 @@ func (x *CatalogCluster) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CatalogCluster.ProtoReflect.Descriptor instead.
 func (*CatalogCluster) Descriptor() ([]byte, []int) {
-	return file_api_state_v1_catalog_proto_rawDescGZIP(), []int{56}
+	return file_api_state_v1_catalog_proto_rawDescGZIP(), []int{57}
 }
 
 func (x *CatalogCluster) GetId() uint64 {
@@ -4752,7 +4821,7 @@ type CatalogBeginning struct {
 
 func (x *CatalogBeginning) Reset() {
 	*x = CatalogBeginning{}
-	mi := &file_api_state_v1_catalog_proto_msgTypes[57]
+	mi := &file_api_state_v1_catalog_proto_msgTypes[58]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4764,7 +4833,7 @@ func (x *CatalogBeginning) String() string {
 func (*CatalogBeginning) ProtoMessage() {}
 
 func (x *CatalogBeginning) ProtoReflect() protoreflect.Message {
-	mi := &file_api_state_v1_catalog_proto_msgTypes[57]
+	mi := &file_api_state_v1_catalog_proto_msgTypes[58]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4777,7 +4846,7 @@ func (x *CatalogBeginning) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CatalogBeginning.ProtoReflect.Descriptor instead.
 func (*CatalogBeginning) Descriptor() ([]byte, []int) {
-	return file_api_state_v1_catalog_proto_rawDescGZIP(), []int{57}
+	return file_api_state_v1_catalog_proto_rawDescGZIP(), []int{58}
 }
 
 func (x *CatalogBeginning) GetSource() uint64 {
@@ -4861,7 +4930,7 @@ type CatalogKept struct {
 
 func (x *CatalogKept) Reset() {
 	*x = CatalogKept{}
-	mi := &file_api_state_v1_catalog_proto_msgTypes[58]
+	mi := &file_api_state_v1_catalog_proto_msgTypes[59]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4873,7 +4942,7 @@ func (x *CatalogKept) String() string {
 func (*CatalogKept) ProtoMessage() {}
 
 func (x *CatalogKept) ProtoReflect() protoreflect.Message {
-	mi := &file_api_state_v1_catalog_proto_msgTypes[58]
+	mi := &file_api_state_v1_catalog_proto_msgTypes[59]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4886,7 +4955,7 @@ func (x *CatalogKept) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CatalogKept.ProtoReflect.Descriptor instead.
 func (*CatalogKept) Descriptor() ([]byte, []int) {
-	return file_api_state_v1_catalog_proto_rawDescGZIP(), []int{58}
+	return file_api_state_v1_catalog_proto_rawDescGZIP(), []int{59}
 }
 
 func (x *CatalogKept) GetSeat() uint64 {
@@ -4918,7 +4987,7 @@ type CatalogLeaving struct {
 
 func (x *CatalogLeaving) Reset() {
 	*x = CatalogLeaving{}
-	mi := &file_api_state_v1_catalog_proto_msgTypes[59]
+	mi := &file_api_state_v1_catalog_proto_msgTypes[60]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4930,7 +4999,7 @@ func (x *CatalogLeaving) String() string {
 func (*CatalogLeaving) ProtoMessage() {}
 
 func (x *CatalogLeaving) ProtoReflect() protoreflect.Message {
-	mi := &file_api_state_v1_catalog_proto_msgTypes[59]
+	mi := &file_api_state_v1_catalog_proto_msgTypes[60]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4943,7 +5012,7 @@ func (x *CatalogLeaving) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CatalogLeaving.ProtoReflect.Descriptor instead.
 func (*CatalogLeaving) Descriptor() ([]byte, []int) {
-	return file_api_state_v1_catalog_proto_rawDescGZIP(), []int{59}
+	return file_api_state_v1_catalog_proto_rawDescGZIP(), []int{60}
 }
 
 func (x *CatalogLeaving) GetService() string {
@@ -4998,7 +5067,7 @@ type CatalogReplica struct {
 
 func (x *CatalogReplica) Reset() {
 	*x = CatalogReplica{}
-	mi := &file_api_state_v1_catalog_proto_msgTypes[60]
+	mi := &file_api_state_v1_catalog_proto_msgTypes[61]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5010,7 +5079,7 @@ func (x *CatalogReplica) String() string {
 func (*CatalogReplica) ProtoMessage() {}
 
 func (x *CatalogReplica) ProtoReflect() protoreflect.Message {
-	mi := &file_api_state_v1_catalog_proto_msgTypes[60]
+	mi := &file_api_state_v1_catalog_proto_msgTypes[61]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5023,7 +5092,7 @@ func (x *CatalogReplica) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CatalogReplica.ProtoReflect.Descriptor instead.
 func (*CatalogReplica) Descriptor() ([]byte, []int) {
-	return file_api_state_v1_catalog_proto_rawDescGZIP(), []int{60}
+	return file_api_state_v1_catalog_proto_rawDescGZIP(), []int{61}
 }
 
 func (x *CatalogReplica) GetService() string {
@@ -5056,7 +5125,7 @@ type CatalogStore struct {
 
 func (x *CatalogStore) Reset() {
 	*x = CatalogStore{}
-	mi := &file_api_state_v1_catalog_proto_msgTypes[61]
+	mi := &file_api_state_v1_catalog_proto_msgTypes[62]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5068,7 +5137,7 @@ func (x *CatalogStore) String() string {
 func (*CatalogStore) ProtoMessage() {}
 
 func (x *CatalogStore) ProtoReflect() protoreflect.Message {
-	mi := &file_api_state_v1_catalog_proto_msgTypes[61]
+	mi := &file_api_state_v1_catalog_proto_msgTypes[62]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5081,7 +5150,7 @@ func (x *CatalogStore) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CatalogStore.ProtoReflect.Descriptor instead.
 func (*CatalogStore) Descriptor() ([]byte, []int) {
-	return file_api_state_v1_catalog_proto_rawDescGZIP(), []int{61}
+	return file_api_state_v1_catalog_proto_rawDescGZIP(), []int{62}
 }
 
 func (x *CatalogStore) GetId() uint64 {
@@ -5151,7 +5220,7 @@ type CatalogDurable struct {
 
 func (x *CatalogDurable) Reset() {
 	*x = CatalogDurable{}
-	mi := &file_api_state_v1_catalog_proto_msgTypes[62]
+	mi := &file_api_state_v1_catalog_proto_msgTypes[63]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5163,7 +5232,7 @@ func (x *CatalogDurable) String() string {
 func (*CatalogDurable) ProtoMessage() {}
 
 func (x *CatalogDurable) ProtoReflect() protoreflect.Message {
-	mi := &file_api_state_v1_catalog_proto_msgTypes[62]
+	mi := &file_api_state_v1_catalog_proto_msgTypes[63]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5176,7 +5245,7 @@ func (x *CatalogDurable) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CatalogDurable.ProtoReflect.Descriptor instead.
 func (*CatalogDurable) Descriptor() ([]byte, []int) {
-	return file_api_state_v1_catalog_proto_rawDescGZIP(), []int{62}
+	return file_api_state_v1_catalog_proto_rawDescGZIP(), []int{63}
 }
 
 func (x *CatalogDurable) GetId() uint64 {
@@ -5211,7 +5280,7 @@ type CatalogEndpoint struct {
 
 func (x *CatalogEndpoint) Reset() {
 	*x = CatalogEndpoint{}
-	mi := &file_api_state_v1_catalog_proto_msgTypes[63]
+	mi := &file_api_state_v1_catalog_proto_msgTypes[64]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5223,7 +5292,7 @@ func (x *CatalogEndpoint) String() string {
 func (*CatalogEndpoint) ProtoMessage() {}
 
 func (x *CatalogEndpoint) ProtoReflect() protoreflect.Message {
-	mi := &file_api_state_v1_catalog_proto_msgTypes[63]
+	mi := &file_api_state_v1_catalog_proto_msgTypes[64]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5236,7 +5305,7 @@ func (x *CatalogEndpoint) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CatalogEndpoint.ProtoReflect.Descriptor instead.
 func (*CatalogEndpoint) Descriptor() ([]byte, []int) {
-	return file_api_state_v1_catalog_proto_rawDescGZIP(), []int{63}
+	return file_api_state_v1_catalog_proto_rawDescGZIP(), []int{64}
 }
 
 func (x *CatalogEndpoint) GetId() uint64 {
@@ -5271,7 +5340,7 @@ type CatalogClaimed struct {
 
 func (x *CatalogClaimed) Reset() {
 	*x = CatalogClaimed{}
-	mi := &file_api_state_v1_catalog_proto_msgTypes[64]
+	mi := &file_api_state_v1_catalog_proto_msgTypes[65]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5283,7 +5352,7 @@ func (x *CatalogClaimed) String() string {
 func (*CatalogClaimed) ProtoMessage() {}
 
 func (x *CatalogClaimed) ProtoReflect() protoreflect.Message {
-	mi := &file_api_state_v1_catalog_proto_msgTypes[64]
+	mi := &file_api_state_v1_catalog_proto_msgTypes[65]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5296,7 +5365,7 @@ func (x *CatalogClaimed) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CatalogClaimed.ProtoReflect.Descriptor instead.
 func (*CatalogClaimed) Descriptor() ([]byte, []int) {
-	return file_api_state_v1_catalog_proto_rawDescGZIP(), []int{64}
+	return file_api_state_v1_catalog_proto_rawDescGZIP(), []int{65}
 }
 
 func (x *CatalogClaimed) GetReplica() uint64 {
@@ -5334,7 +5403,7 @@ type CatalogView struct {
 
 func (x *CatalogView) Reset() {
 	*x = CatalogView{}
-	mi := &file_api_state_v1_catalog_proto_msgTypes[65]
+	mi := &file_api_state_v1_catalog_proto_msgTypes[66]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5346,7 +5415,7 @@ func (x *CatalogView) String() string {
 func (*CatalogView) ProtoMessage() {}
 
 func (x *CatalogView) ProtoReflect() protoreflect.Message {
-	mi := &file_api_state_v1_catalog_proto_msgTypes[65]
+	mi := &file_api_state_v1_catalog_proto_msgTypes[66]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5359,7 +5428,7 @@ func (x *CatalogView) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CatalogView.ProtoReflect.Descriptor instead.
 func (*CatalogView) Descriptor() ([]byte, []int) {
-	return file_api_state_v1_catalog_proto_rawDescGZIP(), []int{65}
+	return file_api_state_v1_catalog_proto_rawDescGZIP(), []int{66}
 }
 
 func (x *CatalogView) GetPages() []*CatalogPage {
@@ -5393,7 +5462,7 @@ type CatalogPage struct {
 
 func (x *CatalogPage) Reset() {
 	*x = CatalogPage{}
-	mi := &file_api_state_v1_catalog_proto_msgTypes[66]
+	mi := &file_api_state_v1_catalog_proto_msgTypes[67]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5405,7 +5474,7 @@ func (x *CatalogPage) String() string {
 func (*CatalogPage) ProtoMessage() {}
 
 func (x *CatalogPage) ProtoReflect() protoreflect.Message {
-	mi := &file_api_state_v1_catalog_proto_msgTypes[66]
+	mi := &file_api_state_v1_catalog_proto_msgTypes[67]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5418,7 +5487,7 @@ func (x *CatalogPage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CatalogPage.ProtoReflect.Descriptor instead.
 func (*CatalogPage) Descriptor() ([]byte, []int) {
-	return file_api_state_v1_catalog_proto_rawDescGZIP(), []int{66}
+	return file_api_state_v1_catalog_proto_rawDescGZIP(), []int{67}
 }
 
 func (x *CatalogPage) GetKey() []byte {
@@ -5439,7 +5508,7 @@ var File_api_state_v1_catalog_proto protoreflect.FileDescriptor
 
 const file_api_state_v1_catalog_proto_rawDesc = "" +
 	"\n" +
-	"\x1aapi/state/v1/catalog.proto\x12\x10perdure.state.v1\"\x9e\x0e\n" +
+	"\x1aapi/state/v1/catalog.proto\x12\x10perdure.state.v1\"\xdc\x0e\n" +
 	"\x0eCatalogCommand\x126\n" +
 	"\x05found\x18\x01 \x01(\v2\x1e.perdure.state.v1.CatalogFoundH\x00R\x05found\x126\n" +
 	"\x05apply\x18\x02 \x01(\v2\x1e.perdure.state.v1.CatalogApplyH\x00R\x05apply\x12?\n" +
@@ -5476,8 +5545,11 @@ const file_api_state_v1_catalog_proto_rawDesc = "" +
 	"\fraise_tokens\x184 \x01(\v2$.perdure.state.v1.CatalogRaiseTokensH\x00R\vraiseTokens\x127\n" +
 	"\x06set_up\x18< \x01(\v2\x1e.perdure.state.v1.CatalogSetUpH\x00R\x05setUp\x12A\n" +
 	"\n" +
-	"end_set_up\x18= \x01(\v2!.perdure.state.v1.CatalogEndSetUpH\x00R\bendSetUpB\t\n" +
-	"\acommand\"\x97\x01\n" +
+	"end_set_up\x18= \x01(\v2!.perdure.state.v1.CatalogEndSetUpH\x00R\bendSetUp\x12<\n" +
+	"\aabandon\x18F \x01(\v2 .perdure.state.v1.CatalogAbandonH\x00R\aabandonB\t\n" +
+	"\acommand\"*\n" +
+	"\x0eCatalogAbandon\x12\x18\n" +
+	"\achanges\x18\x01 \x01(\x04R\achanges\"\x97\x01\n" +
 	"\fCatalogSetUp\x124\n" +
 	"\x05apply\x18\x01 \x01(\v2\x1e.perdure.state.v1.CatalogApplyR\x05apply\x123\n" +
 	"\x05users\x18\x02 \x03(\v2\x1d.perdure.state.v1.CatalogUserR\x05users\x12\x1c\n" +
@@ -5494,7 +5566,7 @@ const file_api_state_v1_catalog_proto_rawDesc = "" +
 	"\vCatalogCore\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x12\n" +
 	"\x04peer\x18\x02 \x01(\tR\x04peer\x12\x12\n" +
-	"\x04seat\x18\x03 \x01(\x04R\x04seat\"\xdc\x01\n" +
+	"\x04seat\x18\x03 \x01(\x04R\x04seat\"\xf9\x01\n" +
 	"\fCatalogApply\x12\x1a\n" +
 	"\bdocument\x18\x01 \x01(\fR\bdocument\x12\x12\n" +
 	"\x04file\x18\x02 \x01(\tR\x04file\x12+\n" +
@@ -5503,7 +5575,8 @@ const file_api_state_v1_catalog_proto_rawDesc = "" +
 	"\n" +
 	"definition\x18\x05 \x01(\v2#.perdure.state.v1.CatalogDefinitionR\n" +
 	"definition\x12\x14\n" +
-	"\x05moves\x18\x06 \x01(\bR\x05moves\"\xf6\x03\n" +
+	"\x05moves\x18\x06 \x01(\bR\x05moves\x12\x1b\n" +
+	"\tclosed_at\x18\a \x01(\x04R\bclosedAt\"\xf6\x03\n" +
 	"\x11CatalogDefinition\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12C\n" +
 	"\bclusters\x18\x02 \x03(\v2'.perdure.state.v1.CatalogDefinedClusterR\bclusters\x12F\n" +
@@ -5916,156 +5989,158 @@ func file_api_state_v1_catalog_proto_rawDescGZIP() []byte {
 	return file_api_state_v1_catalog_proto_rawDescData
 }
 
-var file_api_state_v1_catalog_proto_msgTypes = make([]protoimpl.MessageInfo, 67)
+var file_api_state_v1_catalog_proto_msgTypes = make([]protoimpl.MessageInfo, 68)
 var file_api_state_v1_catalog_proto_goTypes = []any{
 	(*CatalogCommand)(nil),           // 0: perdure.state.v1.CatalogCommand
-	(*CatalogSetUp)(nil),             // 1: perdure.state.v1.CatalogSetUp
-	(*CatalogEndSetUp)(nil),          // 2: perdure.state.v1.CatalogEndSetUp
-	(*CatalogRaise)(nil),             // 3: perdure.state.v1.CatalogRaise
-	(*CatalogRemoveServer)(nil),      // 4: perdure.state.v1.CatalogRemoveServer
-	(*CatalogFound)(nil),             // 5: perdure.state.v1.CatalogFound
-	(*CatalogCore)(nil),              // 6: perdure.state.v1.CatalogCore
-	(*CatalogApply)(nil),             // 7: perdure.state.v1.CatalogApply
-	(*CatalogDefinition)(nil),        // 8: perdure.state.v1.CatalogDefinition
-	(*CatalogVirtualHost)(nil),       // 9: perdure.state.v1.CatalogVirtualHost
-	(*CatalogDefinedSite)(nil),       // 10: perdure.state.v1.CatalogDefinedSite
-	(*CatalogSwitchSite)(nil),        // 11: perdure.state.v1.CatalogSwitchSite
-	(*CatalogRelease)(nil),           // 12: perdure.state.v1.CatalogRelease
-	(*CatalogReleased)(nil),          // 13: perdure.state.v1.CatalogReleased
-	(*CatalogRaiseTokens)(nil),       // 14: perdure.state.v1.CatalogRaiseTokens
-	(*CatalogDefinedLink)(nil),       // 15: perdure.state.v1.CatalogDefinedLink
-	(*CatalogPauseLink)(nil),         // 16: perdure.state.v1.CatalogPauseLink
-	(*CatalogLinks)(nil),             // 17: perdure.state.v1.CatalogLinks
-	(*CatalogPaused)(nil),            // 18: perdure.state.v1.CatalogPaused
-	(*CatalogSecurity)(nil),          // 19: perdure.state.v1.CatalogSecurity
-	(*CatalogRole)(nil),              // 20: perdure.state.v1.CatalogRole
-	(*CatalogGrant)(nil),             // 21: perdure.state.v1.CatalogGrant
-	(*CatalogIssuer)(nil),            // 22: perdure.state.v1.CatalogIssuer
-	(*CatalogUser)(nil),              // 23: perdure.state.v1.CatalogUser
-	(*CatalogRemoveUser)(nil),        // 24: perdure.state.v1.CatalogRemoveUser
-	(*CatalogSetAccess)(nil),         // 25: perdure.state.v1.CatalogSetAccess
-	(*CatalogSwitch)(nil),            // 26: perdure.state.v1.CatalogSwitch
-	(*CatalogReadOnly)(nil),          // 27: perdure.state.v1.CatalogReadOnly
-	(*CatalogAccess)(nil),            // 28: perdure.state.v1.CatalogAccess
-	(*CatalogHand)(nil),              // 29: perdure.state.v1.CatalogHand
-	(*CatalogExtended)(nil),          // 30: perdure.state.v1.CatalogExtended
-	(*CatalogDefinedCluster)(nil),    // 31: perdure.state.v1.CatalogDefinedCluster
-	(*CatalogWindow)(nil),            // 32: perdure.state.v1.CatalogWindow
-	(*CatalogDefinedService)(nil),    // 33: perdure.state.v1.CatalogDefinedService
-	(*CatalogDefinedStore)(nil),      // 34: perdure.state.v1.CatalogDefinedStore
-	(*CatalogDefinedDurable)(nil),    // 35: perdure.state.v1.CatalogDefinedDurable
-	(*CatalogRules)(nil),             // 36: perdure.state.v1.CatalogRules
-	(*CatalogRetention)(nil),         // 37: perdure.state.v1.CatalogRetention
-	(*CatalogDefinedEndpoint)(nil),   // 38: perdure.state.v1.CatalogDefinedEndpoint
-	(*CatalogDefinedSubscriber)(nil), // 39: perdure.state.v1.CatalogDefinedSubscriber
-	(*CatalogRegister)(nil),          // 40: perdure.state.v1.CatalogRegister
-	(*CatalogServer)(nil),            // 41: perdure.state.v1.CatalogServer
-	(*CatalogClaim)(nil),             // 42: perdure.state.v1.CatalogClaim
-	(*CatalogFormAgain)(nil),         // 43: perdure.state.v1.CatalogFormAgain
-	(*CatalogReserveEpochs)(nil),     // 44: perdure.state.v1.CatalogReserveEpochs
-	(*CatalogBegun)(nil),             // 45: perdure.state.v1.CatalogBegun
-	(*CatalogEndMove)(nil),           // 46: perdure.state.v1.CatalogEndMove
-	(*CatalogSkip)(nil),              // 47: perdure.state.v1.CatalogSkip
-	(*CatalogResized)(nil),           // 48: perdure.state.v1.CatalogResized
-	(*CatalogChangeCore)(nil),        // 49: perdure.state.v1.CatalogChangeCore
-	(*CatalogCoreChanged)(nil),       // 50: perdure.state.v1.CatalogCoreChanged
-	(*CatalogLock)(nil),              // 51: perdure.state.v1.CatalogLock
-	(*CatalogGuarded)(nil),           // 52: perdure.state.v1.CatalogGuarded
-	(*CatalogLocked)(nil),            // 53: perdure.state.v1.CatalogLocked
-	(*CatalogMeta)(nil),              // 54: perdure.state.v1.CatalogMeta
-	(*CatalogRevision)(nil),          // 55: perdure.state.v1.CatalogRevision
-	(*CatalogCluster)(nil),           // 56: perdure.state.v1.CatalogCluster
-	(*CatalogBeginning)(nil),         // 57: perdure.state.v1.CatalogBeginning
-	(*CatalogKept)(nil),              // 58: perdure.state.v1.CatalogKept
-	(*CatalogLeaving)(nil),           // 59: perdure.state.v1.CatalogLeaving
-	(*CatalogReplica)(nil),           // 60: perdure.state.v1.CatalogReplica
-	(*CatalogStore)(nil),             // 61: perdure.state.v1.CatalogStore
-	(*CatalogDurable)(nil),           // 62: perdure.state.v1.CatalogDurable
-	(*CatalogEndpoint)(nil),          // 63: perdure.state.v1.CatalogEndpoint
-	(*CatalogClaimed)(nil),           // 64: perdure.state.v1.CatalogClaimed
-	(*CatalogView)(nil),              // 65: perdure.state.v1.CatalogView
-	(*CatalogPage)(nil),              // 66: perdure.state.v1.CatalogPage
+	(*CatalogAbandon)(nil),           // 1: perdure.state.v1.CatalogAbandon
+	(*CatalogSetUp)(nil),             // 2: perdure.state.v1.CatalogSetUp
+	(*CatalogEndSetUp)(nil),          // 3: perdure.state.v1.CatalogEndSetUp
+	(*CatalogRaise)(nil),             // 4: perdure.state.v1.CatalogRaise
+	(*CatalogRemoveServer)(nil),      // 5: perdure.state.v1.CatalogRemoveServer
+	(*CatalogFound)(nil),             // 6: perdure.state.v1.CatalogFound
+	(*CatalogCore)(nil),              // 7: perdure.state.v1.CatalogCore
+	(*CatalogApply)(nil),             // 8: perdure.state.v1.CatalogApply
+	(*CatalogDefinition)(nil),        // 9: perdure.state.v1.CatalogDefinition
+	(*CatalogVirtualHost)(nil),       // 10: perdure.state.v1.CatalogVirtualHost
+	(*CatalogDefinedSite)(nil),       // 11: perdure.state.v1.CatalogDefinedSite
+	(*CatalogSwitchSite)(nil),        // 12: perdure.state.v1.CatalogSwitchSite
+	(*CatalogRelease)(nil),           // 13: perdure.state.v1.CatalogRelease
+	(*CatalogReleased)(nil),          // 14: perdure.state.v1.CatalogReleased
+	(*CatalogRaiseTokens)(nil),       // 15: perdure.state.v1.CatalogRaiseTokens
+	(*CatalogDefinedLink)(nil),       // 16: perdure.state.v1.CatalogDefinedLink
+	(*CatalogPauseLink)(nil),         // 17: perdure.state.v1.CatalogPauseLink
+	(*CatalogLinks)(nil),             // 18: perdure.state.v1.CatalogLinks
+	(*CatalogPaused)(nil),            // 19: perdure.state.v1.CatalogPaused
+	(*CatalogSecurity)(nil),          // 20: perdure.state.v1.CatalogSecurity
+	(*CatalogRole)(nil),              // 21: perdure.state.v1.CatalogRole
+	(*CatalogGrant)(nil),             // 22: perdure.state.v1.CatalogGrant
+	(*CatalogIssuer)(nil),            // 23: perdure.state.v1.CatalogIssuer
+	(*CatalogUser)(nil),              // 24: perdure.state.v1.CatalogUser
+	(*CatalogRemoveUser)(nil),        // 25: perdure.state.v1.CatalogRemoveUser
+	(*CatalogSetAccess)(nil),         // 26: perdure.state.v1.CatalogSetAccess
+	(*CatalogSwitch)(nil),            // 27: perdure.state.v1.CatalogSwitch
+	(*CatalogReadOnly)(nil),          // 28: perdure.state.v1.CatalogReadOnly
+	(*CatalogAccess)(nil),            // 29: perdure.state.v1.CatalogAccess
+	(*CatalogHand)(nil),              // 30: perdure.state.v1.CatalogHand
+	(*CatalogExtended)(nil),          // 31: perdure.state.v1.CatalogExtended
+	(*CatalogDefinedCluster)(nil),    // 32: perdure.state.v1.CatalogDefinedCluster
+	(*CatalogWindow)(nil),            // 33: perdure.state.v1.CatalogWindow
+	(*CatalogDefinedService)(nil),    // 34: perdure.state.v1.CatalogDefinedService
+	(*CatalogDefinedStore)(nil),      // 35: perdure.state.v1.CatalogDefinedStore
+	(*CatalogDefinedDurable)(nil),    // 36: perdure.state.v1.CatalogDefinedDurable
+	(*CatalogRules)(nil),             // 37: perdure.state.v1.CatalogRules
+	(*CatalogRetention)(nil),         // 38: perdure.state.v1.CatalogRetention
+	(*CatalogDefinedEndpoint)(nil),   // 39: perdure.state.v1.CatalogDefinedEndpoint
+	(*CatalogDefinedSubscriber)(nil), // 40: perdure.state.v1.CatalogDefinedSubscriber
+	(*CatalogRegister)(nil),          // 41: perdure.state.v1.CatalogRegister
+	(*CatalogServer)(nil),            // 42: perdure.state.v1.CatalogServer
+	(*CatalogClaim)(nil),             // 43: perdure.state.v1.CatalogClaim
+	(*CatalogFormAgain)(nil),         // 44: perdure.state.v1.CatalogFormAgain
+	(*CatalogReserveEpochs)(nil),     // 45: perdure.state.v1.CatalogReserveEpochs
+	(*CatalogBegun)(nil),             // 46: perdure.state.v1.CatalogBegun
+	(*CatalogEndMove)(nil),           // 47: perdure.state.v1.CatalogEndMove
+	(*CatalogSkip)(nil),              // 48: perdure.state.v1.CatalogSkip
+	(*CatalogResized)(nil),           // 49: perdure.state.v1.CatalogResized
+	(*CatalogChangeCore)(nil),        // 50: perdure.state.v1.CatalogChangeCore
+	(*CatalogCoreChanged)(nil),       // 51: perdure.state.v1.CatalogCoreChanged
+	(*CatalogLock)(nil),              // 52: perdure.state.v1.CatalogLock
+	(*CatalogGuarded)(nil),           // 53: perdure.state.v1.CatalogGuarded
+	(*CatalogLocked)(nil),            // 54: perdure.state.v1.CatalogLocked
+	(*CatalogMeta)(nil),              // 55: perdure.state.v1.CatalogMeta
+	(*CatalogRevision)(nil),          // 56: perdure.state.v1.CatalogRevision
+	(*CatalogCluster)(nil),           // 57: perdure.state.v1.CatalogCluster
+	(*CatalogBeginning)(nil),         // 58: perdure.state.v1.CatalogBeginning
+	(*CatalogKept)(nil),              // 59: perdure.state.v1.CatalogKept
+	(*CatalogLeaving)(nil),           // 60: perdure.state.v1.CatalogLeaving
+	(*CatalogReplica)(nil),           // 61: perdure.state.v1.CatalogReplica
+	(*CatalogStore)(nil),             // 62: perdure.state.v1.CatalogStore
+	(*CatalogDurable)(nil),           // 63: perdure.state.v1.CatalogDurable
+	(*CatalogEndpoint)(nil),          // 64: perdure.state.v1.CatalogEndpoint
+	(*CatalogClaimed)(nil),           // 65: perdure.state.v1.CatalogClaimed
+	(*CatalogView)(nil),              // 66: perdure.state.v1.CatalogView
+	(*CatalogPage)(nil),              // 67: perdure.state.v1.CatalogPage
 }
 var file_api_state_v1_catalog_proto_depIdxs = []int32{
-	5,  // 0: perdure.state.v1.CatalogCommand.found:type_name -> perdure.state.v1.CatalogFound
-	7,  // 1: perdure.state.v1.CatalogCommand.apply:type_name -> perdure.state.v1.CatalogApply
-	40, // 2: perdure.state.v1.CatalogCommand.register:type_name -> perdure.state.v1.CatalogRegister
-	42, // 3: perdure.state.v1.CatalogCommand.claim:type_name -> perdure.state.v1.CatalogClaim
-	43, // 4: perdure.state.v1.CatalogCommand.form_again:type_name -> perdure.state.v1.CatalogFormAgain
-	7,  // 5: perdure.state.v1.CatalogCommand.resize:type_name -> perdure.state.v1.CatalogApply
-	48, // 6: perdure.state.v1.CatalogCommand.resized:type_name -> perdure.state.v1.CatalogResized
-	45, // 7: perdure.state.v1.CatalogCommand.begun:type_name -> perdure.state.v1.CatalogBegun
-	47, // 8: perdure.state.v1.CatalogCommand.skip:type_name -> perdure.state.v1.CatalogSkip
-	49, // 9: perdure.state.v1.CatalogCommand.change_core:type_name -> perdure.state.v1.CatalogChangeCore
-	50, // 10: perdure.state.v1.CatalogCommand.core_changed:type_name -> perdure.state.v1.CatalogCoreChanged
-	7,  // 11: perdure.state.v1.CatalogCommand.extended:type_name -> perdure.state.v1.CatalogApply
-	23, // 12: perdure.state.v1.CatalogCommand.put_user:type_name -> perdure.state.v1.CatalogUser
-	24, // 13: perdure.state.v1.CatalogCommand.remove_user:type_name -> perdure.state.v1.CatalogRemoveUser
-	51, // 14: perdure.state.v1.CatalogCommand.lock:type_name -> perdure.state.v1.CatalogLock
-	52, // 15: perdure.state.v1.CatalogCommand.guarded:type_name -> perdure.state.v1.CatalogGuarded
-	25, // 16: perdure.state.v1.CatalogCommand.set_access:type_name -> perdure.state.v1.CatalogSetAccess
-	26, // 17: perdure.state.v1.CatalogCommand.switch:type_name -> perdure.state.v1.CatalogSwitch
-	3,  // 18: perdure.state.v1.CatalogCommand.raise:type_name -> perdure.state.v1.CatalogRaise
-	4,  // 19: perdure.state.v1.CatalogCommand.remove_server:type_name -> perdure.state.v1.CatalogRemoveServer
-	44, // 20: perdure.state.v1.CatalogCommand.reserve_epochs:type_name -> perdure.state.v1.CatalogReserveEpochs
-	16, // 21: perdure.state.v1.CatalogCommand.pause_link:type_name -> perdure.state.v1.CatalogPauseLink
-	46, // 22: perdure.state.v1.CatalogCommand.end_move:type_name -> perdure.state.v1.CatalogEndMove
-	11, // 23: perdure.state.v1.CatalogCommand.switch_site:type_name -> perdure.state.v1.CatalogSwitchSite
-	12, // 24: perdure.state.v1.CatalogCommand.release:type_name -> perdure.state.v1.CatalogRelease
-	14, // 25: perdure.state.v1.CatalogCommand.raise_tokens:type_name -> perdure.state.v1.CatalogRaiseTokens
-	1,  // 26: perdure.state.v1.CatalogCommand.set_up:type_name -> perdure.state.v1.CatalogSetUp
-	2,  // 27: perdure.state.v1.CatalogCommand.end_set_up:type_name -> perdure.state.v1.CatalogEndSetUp
-	7,  // 28: perdure.state.v1.CatalogSetUp.apply:type_name -> perdure.state.v1.CatalogApply
-	23, // 29: perdure.state.v1.CatalogSetUp.users:type_name -> perdure.state.v1.CatalogUser
-	6,  // 30: perdure.state.v1.CatalogFound.core:type_name -> perdure.state.v1.CatalogCore
-	8,  // 31: perdure.state.v1.CatalogApply.definition:type_name -> perdure.state.v1.CatalogDefinition
-	31, // 32: perdure.state.v1.CatalogDefinition.clusters:type_name -> perdure.state.v1.CatalogDefinedCluster
-	38, // 33: perdure.state.v1.CatalogDefinition.endpoints:type_name -> perdure.state.v1.CatalogDefinedEndpoint
-	19, // 34: perdure.state.v1.CatalogDefinition.security:type_name -> perdure.state.v1.CatalogSecurity
-	32, // 35: perdure.state.v1.CatalogDefinition.read_write:type_name -> perdure.state.v1.CatalogWindow
-	15, // 36: perdure.state.v1.CatalogDefinition.links:type_name -> perdure.state.v1.CatalogDefinedLink
-	10, // 37: perdure.state.v1.CatalogDefinition.sites:type_name -> perdure.state.v1.CatalogDefinedSite
-	9,  // 38: perdure.state.v1.CatalogDefinition.virtual_hosts:type_name -> perdure.state.v1.CatalogVirtualHost
-	13, // 39: perdure.state.v1.CatalogRelease.clusters:type_name -> perdure.state.v1.CatalogReleased
-	36, // 40: perdure.state.v1.CatalogDefinedLink.limits:type_name -> perdure.state.v1.CatalogRules
-	18, // 41: perdure.state.v1.CatalogLinks.paused:type_name -> perdure.state.v1.CatalogPaused
-	20, // 42: perdure.state.v1.CatalogSecurity.roles:type_name -> perdure.state.v1.CatalogRole
-	20, // 43: perdure.state.v1.CatalogSecurity.users:type_name -> perdure.state.v1.CatalogRole
-	22, // 44: perdure.state.v1.CatalogSecurity.issuers:type_name -> perdure.state.v1.CatalogIssuer
-	21, // 45: perdure.state.v1.CatalogRole.allow:type_name -> perdure.state.v1.CatalogGrant
-	27, // 46: perdure.state.v1.CatalogSwitch.read_only:type_name -> perdure.state.v1.CatalogReadOnly
-	29, // 47: perdure.state.v1.CatalogAccess.hands:type_name -> perdure.state.v1.CatalogHand
-	27, // 48: perdure.state.v1.CatalogAccess.read_only:type_name -> perdure.state.v1.CatalogReadOnly
-	25, // 49: perdure.state.v1.CatalogHand.set:type_name -> perdure.state.v1.CatalogSetAccess
-	33, // 50: perdure.state.v1.CatalogDefinedCluster.services:type_name -> perdure.state.v1.CatalogDefinedService
-	34, // 51: perdure.state.v1.CatalogDefinedCluster.stores:type_name -> perdure.state.v1.CatalogDefinedStore
-	32, // 52: perdure.state.v1.CatalogDefinedCluster.read_write:type_name -> perdure.state.v1.CatalogWindow
-	35, // 53: perdure.state.v1.CatalogDefinedStore.durables:type_name -> perdure.state.v1.CatalogDefinedDurable
-	35, // 54: perdure.state.v1.CatalogDefinedStore.templates:type_name -> perdure.state.v1.CatalogDefinedDurable
-	32, // 55: perdure.state.v1.CatalogDefinedStore.read_write:type_name -> perdure.state.v1.CatalogWindow
-	37, // 56: perdure.state.v1.CatalogDefinedStore.retention:type_name -> perdure.state.v1.CatalogRetention
-	36, // 57: perdure.state.v1.CatalogDefinedDurable.rules:type_name -> perdure.state.v1.CatalogRules
-	39, // 58: perdure.state.v1.CatalogDefinedEndpoint.subscribers:type_name -> perdure.state.v1.CatalogDefinedSubscriber
-	41, // 59: perdure.state.v1.CatalogRegister.server:type_name -> perdure.state.v1.CatalogServer
-	0,  // 60: perdure.state.v1.CatalogGuarded.command:type_name -> perdure.state.v1.CatalogCommand
-	6,  // 61: perdure.state.v1.CatalogMeta.core:type_name -> perdure.state.v1.CatalogCore
-	64, // 62: perdure.state.v1.CatalogMeta.claims:type_name -> perdure.state.v1.CatalogClaimed
-	6,  // 63: perdure.state.v1.CatalogMeta.core_leaving:type_name -> perdure.state.v1.CatalogCore
-	53, // 64: perdure.state.v1.CatalogMeta.lock:type_name -> perdure.state.v1.CatalogLocked
-	8,  // 65: perdure.state.v1.CatalogRevision.definition:type_name -> perdure.state.v1.CatalogDefinition
-	60, // 66: perdure.state.v1.CatalogCluster.replicas:type_name -> perdure.state.v1.CatalogReplica
-	61, // 67: perdure.state.v1.CatalogCluster.stores:type_name -> perdure.state.v1.CatalogStore
-	64, // 68: perdure.state.v1.CatalogCluster.claims:type_name -> perdure.state.v1.CatalogClaimed
-	59, // 69: perdure.state.v1.CatalogCluster.leaving:type_name -> perdure.state.v1.CatalogLeaving
-	57, // 70: perdure.state.v1.CatalogCluster.beginning:type_name -> perdure.state.v1.CatalogBeginning
-	58, // 71: perdure.state.v1.CatalogBeginning.kept:type_name -> perdure.state.v1.CatalogKept
-	62, // 72: perdure.state.v1.CatalogStore.durables:type_name -> perdure.state.v1.CatalogDurable
-	66, // 73: perdure.state.v1.CatalogView.pages:type_name -> perdure.state.v1.CatalogPage
-	74, // [74:74] is the sub-list for method output_type
-	74, // [74:74] is the sub-list for method input_type
-	74, // [74:74] is the sub-list for extension type_name
-	74, // [74:74] is the sub-list for extension extendee
-	0,  // [0:74] is the sub-list for field type_name
+	6,  // 0: perdure.state.v1.CatalogCommand.found:type_name -> perdure.state.v1.CatalogFound
+	8,  // 1: perdure.state.v1.CatalogCommand.apply:type_name -> perdure.state.v1.CatalogApply
+	41, // 2: perdure.state.v1.CatalogCommand.register:type_name -> perdure.state.v1.CatalogRegister
+	43, // 3: perdure.state.v1.CatalogCommand.claim:type_name -> perdure.state.v1.CatalogClaim
+	44, // 4: perdure.state.v1.CatalogCommand.form_again:type_name -> perdure.state.v1.CatalogFormAgain
+	8,  // 5: perdure.state.v1.CatalogCommand.resize:type_name -> perdure.state.v1.CatalogApply
+	49, // 6: perdure.state.v1.CatalogCommand.resized:type_name -> perdure.state.v1.CatalogResized
+	46, // 7: perdure.state.v1.CatalogCommand.begun:type_name -> perdure.state.v1.CatalogBegun
+	48, // 8: perdure.state.v1.CatalogCommand.skip:type_name -> perdure.state.v1.CatalogSkip
+	50, // 9: perdure.state.v1.CatalogCommand.change_core:type_name -> perdure.state.v1.CatalogChangeCore
+	51, // 10: perdure.state.v1.CatalogCommand.core_changed:type_name -> perdure.state.v1.CatalogCoreChanged
+	8,  // 11: perdure.state.v1.CatalogCommand.extended:type_name -> perdure.state.v1.CatalogApply
+	24, // 12: perdure.state.v1.CatalogCommand.put_user:type_name -> perdure.state.v1.CatalogUser
+	25, // 13: perdure.state.v1.CatalogCommand.remove_user:type_name -> perdure.state.v1.CatalogRemoveUser
+	52, // 14: perdure.state.v1.CatalogCommand.lock:type_name -> perdure.state.v1.CatalogLock
+	53, // 15: perdure.state.v1.CatalogCommand.guarded:type_name -> perdure.state.v1.CatalogGuarded
+	26, // 16: perdure.state.v1.CatalogCommand.set_access:type_name -> perdure.state.v1.CatalogSetAccess
+	27, // 17: perdure.state.v1.CatalogCommand.switch:type_name -> perdure.state.v1.CatalogSwitch
+	4,  // 18: perdure.state.v1.CatalogCommand.raise:type_name -> perdure.state.v1.CatalogRaise
+	5,  // 19: perdure.state.v1.CatalogCommand.remove_server:type_name -> perdure.state.v1.CatalogRemoveServer
+	45, // 20: perdure.state.v1.CatalogCommand.reserve_epochs:type_name -> perdure.state.v1.CatalogReserveEpochs
+	17, // 21: perdure.state.v1.CatalogCommand.pause_link:type_name -> perdure.state.v1.CatalogPauseLink
+	47, // 22: perdure.state.v1.CatalogCommand.end_move:type_name -> perdure.state.v1.CatalogEndMove
+	12, // 23: perdure.state.v1.CatalogCommand.switch_site:type_name -> perdure.state.v1.CatalogSwitchSite
+	13, // 24: perdure.state.v1.CatalogCommand.release:type_name -> perdure.state.v1.CatalogRelease
+	15, // 25: perdure.state.v1.CatalogCommand.raise_tokens:type_name -> perdure.state.v1.CatalogRaiseTokens
+	2,  // 26: perdure.state.v1.CatalogCommand.set_up:type_name -> perdure.state.v1.CatalogSetUp
+	3,  // 27: perdure.state.v1.CatalogCommand.end_set_up:type_name -> perdure.state.v1.CatalogEndSetUp
+	1,  // 28: perdure.state.v1.CatalogCommand.abandon:type_name -> perdure.state.v1.CatalogAbandon
+	8,  // 29: perdure.state.v1.CatalogSetUp.apply:type_name -> perdure.state.v1.CatalogApply
+	24, // 30: perdure.state.v1.CatalogSetUp.users:type_name -> perdure.state.v1.CatalogUser
+	7,  // 31: perdure.state.v1.CatalogFound.core:type_name -> perdure.state.v1.CatalogCore
+	9,  // 32: perdure.state.v1.CatalogApply.definition:type_name -> perdure.state.v1.CatalogDefinition
+	32, // 33: perdure.state.v1.CatalogDefinition.clusters:type_name -> perdure.state.v1.CatalogDefinedCluster
+	39, // 34: perdure.state.v1.CatalogDefinition.endpoints:type_name -> perdure.state.v1.CatalogDefinedEndpoint
+	20, // 35: perdure.state.v1.CatalogDefinition.security:type_name -> perdure.state.v1.CatalogSecurity
+	33, // 36: perdure.state.v1.CatalogDefinition.read_write:type_name -> perdure.state.v1.CatalogWindow
+	16, // 37: perdure.state.v1.CatalogDefinition.links:type_name -> perdure.state.v1.CatalogDefinedLink
+	11, // 38: perdure.state.v1.CatalogDefinition.sites:type_name -> perdure.state.v1.CatalogDefinedSite
+	10, // 39: perdure.state.v1.CatalogDefinition.virtual_hosts:type_name -> perdure.state.v1.CatalogVirtualHost
+	14, // 40: perdure.state.v1.CatalogRelease.clusters:type_name -> perdure.state.v1.CatalogReleased
+	37, // 41: perdure.state.v1.CatalogDefinedLink.limits:type_name -> perdure.state.v1.CatalogRules
+	19, // 42: perdure.state.v1.CatalogLinks.paused:type_name -> perdure.state.v1.CatalogPaused
+	21, // 43: perdure.state.v1.CatalogSecurity.roles:type_name -> perdure.state.v1.CatalogRole
+	21, // 44: perdure.state.v1.CatalogSecurity.users:type_name -> perdure.state.v1.CatalogRole
+	23, // 45: perdure.state.v1.CatalogSecurity.issuers:type_name -> perdure.state.v1.CatalogIssuer
+	22, // 46: perdure.state.v1.CatalogRole.allow:type_name -> perdure.state.v1.CatalogGrant
+	28, // 47: perdure.state.v1.CatalogSwitch.read_only:type_name -> perdure.state.v1.CatalogReadOnly
+	30, // 48: perdure.state.v1.CatalogAccess.hands:type_name -> perdure.state.v1.CatalogHand
+	28, // 49: perdure.state.v1.CatalogAccess.read_only:type_name -> perdure.state.v1.CatalogReadOnly
+	26, // 50: perdure.state.v1.CatalogHand.set:type_name -> perdure.state.v1.CatalogSetAccess
+	34, // 51: perdure.state.v1.CatalogDefinedCluster.services:type_name -> perdure.state.v1.CatalogDefinedService
+	35, // 52: perdure.state.v1.CatalogDefinedCluster.stores:type_name -> perdure.state.v1.CatalogDefinedStore
+	33, // 53: perdure.state.v1.CatalogDefinedCluster.read_write:type_name -> perdure.state.v1.CatalogWindow
+	36, // 54: perdure.state.v1.CatalogDefinedStore.durables:type_name -> perdure.state.v1.CatalogDefinedDurable
+	36, // 55: perdure.state.v1.CatalogDefinedStore.templates:type_name -> perdure.state.v1.CatalogDefinedDurable
+	33, // 56: perdure.state.v1.CatalogDefinedStore.read_write:type_name -> perdure.state.v1.CatalogWindow
+	38, // 57: perdure.state.v1.CatalogDefinedStore.retention:type_name -> perdure.state.v1.CatalogRetention
+	37, // 58: perdure.state.v1.CatalogDefinedDurable.rules:type_name -> perdure.state.v1.CatalogRules
+	40, // 59: perdure.state.v1.CatalogDefinedEndpoint.subscribers:type_name -> perdure.state.v1.CatalogDefinedSubscriber
+	42, // 60: perdure.state.v1.CatalogRegister.server:type_name -> perdure.state.v1.CatalogServer
+	0,  // 61: perdure.state.v1.CatalogGuarded.command:type_name -> perdure.state.v1.CatalogCommand
+	7,  // 62: perdure.state.v1.CatalogMeta.core:type_name -> perdure.state.v1.CatalogCore
+	65, // 63: perdure.state.v1.CatalogMeta.claims:type_name -> perdure.state.v1.CatalogClaimed
+	7,  // 64: perdure.state.v1.CatalogMeta.core_leaving:type_name -> perdure.state.v1.CatalogCore
+	54, // 65: perdure.state.v1.CatalogMeta.lock:type_name -> perdure.state.v1.CatalogLocked
+	9,  // 66: perdure.state.v1.CatalogRevision.definition:type_name -> perdure.state.v1.CatalogDefinition
+	61, // 67: perdure.state.v1.CatalogCluster.replicas:type_name -> perdure.state.v1.CatalogReplica
+	62, // 68: perdure.state.v1.CatalogCluster.stores:type_name -> perdure.state.v1.CatalogStore
+	65, // 69: perdure.state.v1.CatalogCluster.claims:type_name -> perdure.state.v1.CatalogClaimed
+	60, // 70: perdure.state.v1.CatalogCluster.leaving:type_name -> perdure.state.v1.CatalogLeaving
+	58, // 71: perdure.state.v1.CatalogCluster.beginning:type_name -> perdure.state.v1.CatalogBeginning
+	59, // 72: perdure.state.v1.CatalogBeginning.kept:type_name -> perdure.state.v1.CatalogKept
+	63, // 73: perdure.state.v1.CatalogStore.durables:type_name -> perdure.state.v1.CatalogDurable
+	67, // 74: perdure.state.v1.CatalogView.pages:type_name -> perdure.state.v1.CatalogPage
+	75, // [75:75] is the sub-list for method output_type
+	75, // [75:75] is the sub-list for method input_type
+	75, // [75:75] is the sub-list for extension type_name
+	75, // [75:75] is the sub-list for extension extendee
+	0,  // [0:75] is the sub-list for field type_name
 }
 
 func init() { file_api_state_v1_catalog_proto_init() }
@@ -6102,6 +6177,7 @@ func file_api_state_v1_catalog_proto_init() {
 		(*CatalogCommand_RaiseTokens)(nil),
 		(*CatalogCommand_SetUp)(nil),
 		(*CatalogCommand_EndSetUp)(nil),
+		(*CatalogCommand_Abandon)(nil),
 	}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
@@ -6109,7 +6185,7 @@ func file_api_state_v1_catalog_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_api_state_v1_catalog_proto_rawDesc), len(file_api_state_v1_catalog_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   67,
+			NumMessages:   68,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

@@ -1921,6 +1921,7 @@ type ChangeDurable struct {
 	Matcher       *string                `protobuf:"bytes,2,opt,name=matcher,proto3,oneof" json:"matcher,omitempty"` // for later messages; "": every message
 	Own           []byte                 `protobuf:"bytes,3,opt,name=own,proto3,oneof" json:"own,omitempty"`         // encoded OwnRules, in place of the earlier ones; empty: none
 	Condition     *Condition             `protobuf:"bytes,4,opt,name=condition,proto3" json:"condition,omitempty"`   // on a key; from level 3 on
+	Judged        *Judged                `protobuf:"bytes,5,opt,name=judged,proto3" json:"judged,omitempty"`         // has an effect from level 5 on
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1983,6 +1984,188 @@ func (x *ChangeDurable) GetCondition() *Condition {
 	return nil
 }
 
+func (x *ChangeDurable) GetJudged() *Judged {
+	if x != nil {
+		return x.Judged
+	}
+	return nil
+}
+
+// Judged is what the leader has assumed when it found that new rules delete no message. If it no longer holds, nothing changes.
+type Judged struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Revision      uint64                 `protobuf:"varint,1,opt,name=revision,proto3" json:"revision,omitempty"` // of the deployed definition
+	Own           []byte                 `protobuf:"bytes,2,opt,name=own,proto3" json:"own,omitempty"`            // the encoded OwnRules that the durable has
+	MostPending   uint64                 `protobuf:"varint,3,opt,name=most_pending,json=mostPending,proto3" json:"most_pending,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Judged) Reset() {
+	*x = Judged{}
+	mi := &file_api_state_v1_state_proto_msgTypes[28]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Judged) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Judged) ProtoMessage() {}
+
+func (x *Judged) ProtoReflect() protoreflect.Message {
+	mi := &file_api_state_v1_state_proto_msgTypes[28]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Judged.ProtoReflect.Descriptor instead.
+func (*Judged) Descriptor() ([]byte, []int) {
+	return file_api_state_v1_state_proto_rawDescGZIP(), []int{28}
+}
+
+func (x *Judged) GetRevision() uint64 {
+	if x != nil {
+		return x.Revision
+	}
+	return 0
+}
+
+func (x *Judged) GetOwn() []byte {
+	if x != nil {
+		return x.Own
+	}
+	return nil
+}
+
+func (x *Judged) GetMostPending() uint64 {
+	if x != nil {
+		return x.MostPending
+	}
+	return 0
+}
+
+// CloseStores makes stores refuse messages while a definition is examined; see store/closure.go. It needs level 5.
+type CloseStores struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Revision      uint64                 `protobuf:"varint,1,opt,name=revision,proto3" json:"revision,omitempty"` // the realm accepts that definition only in this state
+	Changes       uint64                 `protobuf:"varint,2,opt,name=changes,proto3" json:"changes,omitempty"`   // as in Access
+	Stores        []uint64               `protobuf:"varint,3,rep,packed,name=stores,proto3" json:"stores,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *CloseStores) Reset() {
+	*x = CloseStores{}
+	mi := &file_api_state_v1_state_proto_msgTypes[29]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *CloseStores) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*CloseStores) ProtoMessage() {}
+
+func (x *CloseStores) ProtoReflect() protoreflect.Message {
+	mi := &file_api_state_v1_state_proto_msgTypes[29]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use CloseStores.ProtoReflect.Descriptor instead.
+func (*CloseStores) Descriptor() ([]byte, []int) {
+	return file_api_state_v1_state_proto_rawDescGZIP(), []int{29}
+}
+
+func (x *CloseStores) GetRevision() uint64 {
+	if x != nil {
+		return x.Revision
+	}
+	return 0
+}
+
+func (x *CloseStores) GetChanges() uint64 {
+	if x != nil {
+		return x.Changes
+	}
+	return 0
+}
+
+func (x *CloseStores) GetStores() []uint64 {
+	if x != nil {
+		return x.Stores
+	}
+	return nil
+}
+
+// ReopenStores opens the stores that were closed in an earlier state of the realm. It needs level 5.
+type ReopenStores struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Revision      uint64                 `protobuf:"varint,1,opt,name=revision,proto3" json:"revision,omitempty"` // nothing changes unless it is deployed
+	Changes       uint64                 `protobuf:"varint,2,opt,name=changes,proto3" json:"changes,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ReopenStores) Reset() {
+	*x = ReopenStores{}
+	mi := &file_api_state_v1_state_proto_msgTypes[30]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ReopenStores) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ReopenStores) ProtoMessage() {}
+
+func (x *ReopenStores) ProtoReflect() protoreflect.Message {
+	mi := &file_api_state_v1_state_proto_msgTypes[30]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ReopenStores.ProtoReflect.Descriptor instead.
+func (*ReopenStores) Descriptor() ([]byte, []int) {
+	return file_api_state_v1_state_proto_rawDescGZIP(), []int{30}
+}
+
+func (x *ReopenStores) GetRevision() uint64 {
+	if x != nil {
+		return x.Revision
+	}
+	return 0
+}
+
+func (x *ReopenStores) GetChanges() uint64 {
+	if x != nil {
+		return x.Changes
+	}
+	return 0
+}
+
 // DeleteIdleDurable is DeleteDurable, unless the durable has ever wanted more messages than matched. It needs level 2.
 type DeleteIdleDurable struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -1994,7 +2177,7 @@ type DeleteIdleDurable struct {
 
 func (x *DeleteIdleDurable) Reset() {
 	*x = DeleteIdleDurable{}
-	mi := &file_api_state_v1_state_proto_msgTypes[28]
+	mi := &file_api_state_v1_state_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2006,7 +2189,7 @@ func (x *DeleteIdleDurable) String() string {
 func (*DeleteIdleDurable) ProtoMessage() {}
 
 func (x *DeleteIdleDurable) ProtoReflect() protoreflect.Message {
-	mi := &file_api_state_v1_state_proto_msgTypes[28]
+	mi := &file_api_state_v1_state_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2019,7 +2202,7 @@ func (x *DeleteIdleDurable) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteIdleDurable.ProtoReflect.Descriptor instead.
 func (*DeleteIdleDurable) Descriptor() ([]byte, []int) {
-	return file_api_state_v1_state_proto_rawDescGZIP(), []int{28}
+	return file_api_state_v1_state_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *DeleteIdleDurable) GetDurable() uint64 {
@@ -2047,7 +2230,7 @@ type Advance struct {
 
 func (x *Advance) Reset() {
 	*x = Advance{}
-	mi := &file_api_state_v1_state_proto_msgTypes[29]
+	mi := &file_api_state_v1_state_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2059,7 +2242,7 @@ func (x *Advance) String() string {
 func (*Advance) ProtoMessage() {}
 
 func (x *Advance) ProtoReflect() protoreflect.Message {
-	mi := &file_api_state_v1_state_proto_msgTypes[29]
+	mi := &file_api_state_v1_state_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2072,7 +2255,7 @@ func (x *Advance) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Advance.ProtoReflect.Descriptor instead.
 func (*Advance) Descriptor() ([]byte, []int) {
-	return file_api_state_v1_state_proto_rawDescGZIP(), []int{29}
+	return file_api_state_v1_state_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *Advance) GetUsed() []uint64 {
@@ -2097,7 +2280,7 @@ type Purge struct {
 
 func (x *Purge) Reset() {
 	*x = Purge{}
-	mi := &file_api_state_v1_state_proto_msgTypes[30]
+	mi := &file_api_state_v1_state_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2109,7 +2292,7 @@ func (x *Purge) String() string {
 func (*Purge) ProtoMessage() {}
 
 func (x *Purge) ProtoReflect() protoreflect.Message {
-	mi := &file_api_state_v1_state_proto_msgTypes[30]
+	mi := &file_api_state_v1_state_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2122,7 +2305,7 @@ func (x *Purge) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Purge.ProtoReflect.Descriptor instead.
 func (*Purge) Descriptor() ([]byte, []int) {
-	return file_api_state_v1_state_proto_rawDescGZIP(), []int{30}
+	return file_api_state_v1_state_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *Purge) GetStore() uint64 {
@@ -2171,7 +2354,7 @@ type Pause struct {
 
 func (x *Pause) Reset() {
 	*x = Pause{}
-	mi := &file_api_state_v1_state_proto_msgTypes[31]
+	mi := &file_api_state_v1_state_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2183,7 +2366,7 @@ func (x *Pause) String() string {
 func (*Pause) ProtoMessage() {}
 
 func (x *Pause) ProtoReflect() protoreflect.Message {
-	mi := &file_api_state_v1_state_proto_msgTypes[31]
+	mi := &file_api_state_v1_state_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2196,7 +2379,7 @@ func (x *Pause) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Pause.ProtoReflect.Descriptor instead.
 func (*Pause) Descriptor() ([]byte, []int) {
-	return file_api_state_v1_state_proto_rawDescGZIP(), []int{31}
+	return file_api_state_v1_state_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *Pause) GetDurable() uint64 {
@@ -2235,7 +2418,7 @@ type Transact struct {
 
 func (x *Transact) Reset() {
 	*x = Transact{}
-	mi := &file_api_state_v1_state_proto_msgTypes[32]
+	mi := &file_api_state_v1_state_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2247,7 +2430,7 @@ func (x *Transact) String() string {
 func (*Transact) ProtoMessage() {}
 
 func (x *Transact) ProtoReflect() protoreflect.Message {
-	mi := &file_api_state_v1_state_proto_msgTypes[32]
+	mi := &file_api_state_v1_state_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2260,7 +2443,7 @@ func (x *Transact) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Transact.ProtoReflect.Descriptor instead.
 func (*Transact) Descriptor() ([]byte, []int) {
-	return file_api_state_v1_state_proto_rawDescGZIP(), []int{32}
+	return file_api_state_v1_state_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *Transact) GetPosts() []*Post {
@@ -2358,7 +2541,7 @@ type Resent struct {
 
 func (x *Resent) Reset() {
 	*x = Resent{}
-	mi := &file_api_state_v1_state_proto_msgTypes[33]
+	mi := &file_api_state_v1_state_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2370,7 +2553,7 @@ func (x *Resent) String() string {
 func (*Resent) ProtoMessage() {}
 
 func (x *Resent) ProtoReflect() protoreflect.Message {
-	mi := &file_api_state_v1_state_proto_msgTypes[33]
+	mi := &file_api_state_v1_state_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2383,7 +2566,7 @@ func (x *Resent) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Resent.ProtoReflect.Descriptor instead.
 func (*Resent) Descriptor() ([]byte, []int) {
-	return file_api_state_v1_state_proto_rawDescGZIP(), []int{33}
+	return file_api_state_v1_state_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *Resent) GetStore() uint64 {
@@ -2414,7 +2597,7 @@ type PublishKey struct {
 
 func (x *PublishKey) Reset() {
 	*x = PublishKey{}
-	mi := &file_api_state_v1_state_proto_msgTypes[34]
+	mi := &file_api_state_v1_state_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2426,7 +2609,7 @@ func (x *PublishKey) String() string {
 func (*PublishKey) ProtoMessage() {}
 
 func (x *PublishKey) ProtoReflect() protoreflect.Message {
-	mi := &file_api_state_v1_state_proto_msgTypes[34]
+	mi := &file_api_state_v1_state_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2439,7 +2622,7 @@ func (x *PublishKey) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PublishKey.ProtoReflect.Descriptor instead.
 func (*PublishKey) Descriptor() ([]byte, []int) {
-	return file_api_state_v1_state_proto_rawDescGZIP(), []int{34}
+	return file_api_state_v1_state_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *PublishKey) GetStore() uint64 {
@@ -2491,7 +2674,7 @@ type Post struct {
 
 func (x *Post) Reset() {
 	*x = Post{}
-	mi := &file_api_state_v1_state_proto_msgTypes[35]
+	mi := &file_api_state_v1_state_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2503,7 +2686,7 @@ func (x *Post) String() string {
 func (*Post) ProtoMessage() {}
 
 func (x *Post) ProtoReflect() protoreflect.Message {
-	mi := &file_api_state_v1_state_proto_msgTypes[35]
+	mi := &file_api_state_v1_state_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2516,7 +2699,7 @@ func (x *Post) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Post.ProtoReflect.Descriptor instead.
 func (*Post) Descriptor() ([]byte, []int) {
-	return file_api_state_v1_state_proto_rawDescGZIP(), []int{35}
+	return file_api_state_v1_state_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *Post) GetStore() uint64 {
@@ -2574,7 +2757,7 @@ type Recovery struct {
 
 func (x *Recovery) Reset() {
 	*x = Recovery{}
-	mi := &file_api_state_v1_state_proto_msgTypes[36]
+	mi := &file_api_state_v1_state_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2586,7 +2769,7 @@ func (x *Recovery) String() string {
 func (*Recovery) ProtoMessage() {}
 
 func (x *Recovery) ProtoReflect() protoreflect.Message {
-	mi := &file_api_state_v1_state_proto_msgTypes[36]
+	mi := &file_api_state_v1_state_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2599,7 +2782,7 @@ func (x *Recovery) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Recovery.ProtoReflect.Descriptor instead.
 func (*Recovery) Descriptor() ([]byte, []int) {
-	return file_api_state_v1_state_proto_rawDescGZIP(), []int{36}
+	return file_api_state_v1_state_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *Recovery) GetIds() []uint64 {
@@ -2686,7 +2869,7 @@ type SettleIn struct {
 
 func (x *SettleIn) Reset() {
 	*x = SettleIn{}
-	mi := &file_api_state_v1_state_proto_msgTypes[37]
+	mi := &file_api_state_v1_state_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2698,7 +2881,7 @@ func (x *SettleIn) String() string {
 func (*SettleIn) ProtoMessage() {}
 
 func (x *SettleIn) ProtoReflect() protoreflect.Message {
-	mi := &file_api_state_v1_state_proto_msgTypes[37]
+	mi := &file_api_state_v1_state_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2711,7 +2894,7 @@ func (x *SettleIn) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SettleIn.ProtoReflect.Descriptor instead.
 func (*SettleIn) Descriptor() ([]byte, []int) {
-	return file_api_state_v1_state_proto_rawDescGZIP(), []int{37}
+	return file_api_state_v1_state_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *SettleIn) GetDurable() uint64 {
@@ -2762,7 +2945,7 @@ type NoLocal struct {
 
 func (x *NoLocal) Reset() {
 	*x = NoLocal{}
-	mi := &file_api_state_v1_state_proto_msgTypes[38]
+	mi := &file_api_state_v1_state_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2774,7 +2957,7 @@ func (x *NoLocal) String() string {
 func (*NoLocal) ProtoMessage() {}
 
 func (x *NoLocal) ProtoReflect() protoreflect.Message {
-	mi := &file_api_state_v1_state_proto_msgTypes[38]
+	mi := &file_api_state_v1_state_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2787,7 +2970,7 @@ func (x *NoLocal) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NoLocal.ProtoReflect.Descriptor instead.
 func (*NoLocal) Descriptor() ([]byte, []int) {
-	return file_api_state_v1_state_proto_rawDescGZIP(), []int{38}
+	return file_api_state_v1_state_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *NoLocal) GetDurable() uint64 {
@@ -2825,7 +3008,7 @@ type Condition struct {
 
 func (x *Condition) Reset() {
 	*x = Condition{}
-	mi := &file_api_state_v1_state_proto_msgTypes[39]
+	mi := &file_api_state_v1_state_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2837,7 +3020,7 @@ func (x *Condition) String() string {
 func (*Condition) ProtoMessage() {}
 
 func (x *Condition) ProtoReflect() protoreflect.Message {
-	mi := &file_api_state_v1_state_proto_msgTypes[39]
+	mi := &file_api_state_v1_state_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2850,7 +3033,7 @@ func (x *Condition) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Condition.ProtoReflect.Descriptor instead.
 func (*Condition) Descriptor() ([]byte, []int) {
-	return file_api_state_v1_state_proto_rawDescGZIP(), []int{39}
+	return file_api_state_v1_state_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *Condition) GetStore() uint64 {
@@ -2900,7 +3083,7 @@ type RemoveKeys struct {
 
 func (x *RemoveKeys) Reset() {
 	*x = RemoveKeys{}
-	mi := &file_api_state_v1_state_proto_msgTypes[40]
+	mi := &file_api_state_v1_state_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2912,7 +3095,7 @@ func (x *RemoveKeys) String() string {
 func (*RemoveKeys) ProtoMessage() {}
 
 func (x *RemoveKeys) ProtoReflect() protoreflect.Message {
-	mi := &file_api_state_v1_state_proto_msgTypes[40]
+	mi := &file_api_state_v1_state_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2925,7 +3108,7 @@ func (x *RemoveKeys) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveKeys.ProtoReflect.Descriptor instead.
 func (*RemoveKeys) Descriptor() ([]byte, []int) {
-	return file_api_state_v1_state_proto_rawDescGZIP(), []int{40}
+	return file_api_state_v1_state_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *RemoveKeys) GetDurable() uint64 {
@@ -2961,7 +3144,7 @@ type Rewind struct {
 
 func (x *Rewind) Reset() {
 	*x = Rewind{}
-	mi := &file_api_state_v1_state_proto_msgTypes[41]
+	mi := &file_api_state_v1_state_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2973,7 +3156,7 @@ func (x *Rewind) String() string {
 func (*Rewind) ProtoMessage() {}
 
 func (x *Rewind) ProtoReflect() protoreflect.Message {
-	mi := &file_api_state_v1_state_proto_msgTypes[41]
+	mi := &file_api_state_v1_state_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2986,7 +3169,7 @@ func (x *Rewind) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Rewind.ProtoReflect.Descriptor instead.
 func (*Rewind) Descriptor() ([]byte, []int) {
-	return file_api_state_v1_state_proto_rawDescGZIP(), []int{41}
+	return file_api_state_v1_state_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *Rewind) GetDurable() uint64 {
@@ -3014,7 +3197,7 @@ type Start struct {
 
 func (x *Start) Reset() {
 	*x = Start{}
-	mi := &file_api_state_v1_state_proto_msgTypes[42]
+	mi := &file_api_state_v1_state_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3026,7 +3209,7 @@ func (x *Start) String() string {
 func (*Start) ProtoMessage() {}
 
 func (x *Start) ProtoReflect() protoreflect.Message {
-	mi := &file_api_state_v1_state_proto_msgTypes[42]
+	mi := &file_api_state_v1_state_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3039,7 +3222,7 @@ func (x *Start) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Start.ProtoReflect.Descriptor instead.
 func (*Start) Descriptor() ([]byte, []int) {
-	return file_api_state_v1_state_proto_rawDescGZIP(), []int{42}
+	return file_api_state_v1_state_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *Start) GetId() uint64 {
@@ -3068,7 +3251,7 @@ type CreateDurableFrom struct {
 
 func (x *CreateDurableFrom) Reset() {
 	*x = CreateDurableFrom{}
-	mi := &file_api_state_v1_state_proto_msgTypes[43]
+	mi := &file_api_state_v1_state_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3080,7 +3263,7 @@ func (x *CreateDurableFrom) String() string {
 func (*CreateDurableFrom) ProtoMessage() {}
 
 func (x *CreateDurableFrom) ProtoReflect() protoreflect.Message {
-	mi := &file_api_state_v1_state_proto_msgTypes[43]
+	mi := &file_api_state_v1_state_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3093,7 +3276,7 @@ func (x *CreateDurableFrom) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateDurableFrom.ProtoReflect.Descriptor instead.
 func (*CreateDurableFrom) Descriptor() ([]byte, []int) {
-	return file_api_state_v1_state_proto_rawDescGZIP(), []int{43}
+	return file_api_state_v1_state_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *CreateDurableFrom) GetCreate() *CreateDurable {
@@ -3133,7 +3316,7 @@ type Backfill struct {
 
 func (x *Backfill) Reset() {
 	*x = Backfill{}
-	mi := &file_api_state_v1_state_proto_msgTypes[44]
+	mi := &file_api_state_v1_state_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3145,7 +3328,7 @@ func (x *Backfill) String() string {
 func (*Backfill) ProtoMessage() {}
 
 func (x *Backfill) ProtoReflect() protoreflect.Message {
-	mi := &file_api_state_v1_state_proto_msgTypes[44]
+	mi := &file_api_state_v1_state_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3158,7 +3341,7 @@ func (x *Backfill) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Backfill.ProtoReflect.Descriptor instead.
 func (*Backfill) Descriptor() ([]byte, []int) {
-	return file_api_state_v1_state_proto_rawDescGZIP(), []int{44}
+	return file_api_state_v1_state_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *Backfill) GetDurable() uint64 {
@@ -3225,7 +3408,7 @@ type Join struct {
 
 func (x *Join) Reset() {
 	*x = Join{}
-	mi := &file_api_state_v1_state_proto_msgTypes[45]
+	mi := &file_api_state_v1_state_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3237,7 +3420,7 @@ func (x *Join) String() string {
 func (*Join) ProtoMessage() {}
 
 func (x *Join) ProtoReflect() protoreflect.Message {
-	mi := &file_api_state_v1_state_proto_msgTypes[45]
+	mi := &file_api_state_v1_state_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3250,7 +3433,7 @@ func (x *Join) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Join.ProtoReflect.Descriptor instead.
 func (*Join) Descriptor() ([]byte, []int) {
-	return file_api_state_v1_state_proto_rawDescGZIP(), []int{45}
+	return file_api_state_v1_state_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *Join) GetLock() bool {
@@ -3357,7 +3540,7 @@ type Leave struct {
 
 func (x *Leave) Reset() {
 	*x = Leave{}
-	mi := &file_api_state_v1_state_proto_msgTypes[46]
+	mi := &file_api_state_v1_state_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3369,7 +3552,7 @@ func (x *Leave) String() string {
 func (*Leave) ProtoMessage() {}
 
 func (x *Leave) ProtoReflect() protoreflect.Message {
-	mi := &file_api_state_v1_state_proto_msgTypes[46]
+	mi := &file_api_state_v1_state_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3382,7 +3565,7 @@ func (x *Leave) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Leave.ProtoReflect.Descriptor instead.
 func (*Leave) Descriptor() ([]byte, []int) {
-	return file_api_state_v1_state_proto_rawDescGZIP(), []int{46}
+	return file_api_state_v1_state_proto_rawDescGZIP(), []int{49}
 }
 
 func (x *Leave) GetLock() bool {
@@ -3425,7 +3608,7 @@ type Fence struct {
 
 func (x *Fence) Reset() {
 	*x = Fence{}
-	mi := &file_api_state_v1_state_proto_msgTypes[47]
+	mi := &file_api_state_v1_state_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3437,7 +3620,7 @@ func (x *Fence) String() string {
 func (*Fence) ProtoMessage() {}
 
 func (x *Fence) ProtoReflect() protoreflect.Message {
-	mi := &file_api_state_v1_state_proto_msgTypes[47]
+	mi := &file_api_state_v1_state_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3450,7 +3633,7 @@ func (x *Fence) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Fence.ProtoReflect.Descriptor instead.
 func (*Fence) Descriptor() ([]byte, []int) {
-	return file_api_state_v1_state_proto_rawDescGZIP(), []int{47}
+	return file_api_state_v1_state_proto_rawDescGZIP(), []int{50}
 }
 
 func (x *Fence) GetLock() bool {
@@ -3486,7 +3669,7 @@ type Assign struct {
 
 func (x *Assign) Reset() {
 	*x = Assign{}
-	mi := &file_api_state_v1_state_proto_msgTypes[48]
+	mi := &file_api_state_v1_state_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3498,7 +3681,7 @@ func (x *Assign) String() string {
 func (*Assign) ProtoMessage() {}
 
 func (x *Assign) ProtoReflect() protoreflect.Message {
-	mi := &file_api_state_v1_state_proto_msgTypes[48]
+	mi := &file_api_state_v1_state_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3511,7 +3694,7 @@ func (x *Assign) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Assign.ProtoReflect.Descriptor instead.
 func (*Assign) Descriptor() ([]byte, []int) {
-	return file_api_state_v1_state_proto_rawDescGZIP(), []int{48}
+	return file_api_state_v1_state_proto_rawDescGZIP(), []int{51}
 }
 
 func (x *Assign) GetDurable() uint64 {
@@ -3549,7 +3732,7 @@ type Seal struct {
 
 func (x *Seal) Reset() {
 	*x = Seal{}
-	mi := &file_api_state_v1_state_proto_msgTypes[49]
+	mi := &file_api_state_v1_state_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3561,7 +3744,7 @@ func (x *Seal) String() string {
 func (*Seal) ProtoMessage() {}
 
 func (x *Seal) ProtoReflect() protoreflect.Message {
-	mi := &file_api_state_v1_state_proto_msgTypes[49]
+	mi := &file_api_state_v1_state_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3574,7 +3757,7 @@ func (x *Seal) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Seal.ProtoReflect.Descriptor instead.
 func (*Seal) Descriptor() ([]byte, []int) {
-	return file_api_state_v1_state_proto_rawDescGZIP(), []int{49}
+	return file_api_state_v1_state_proto_rawDescGZIP(), []int{52}
 }
 
 func (x *Seal) GetStore() uint64 {
@@ -3625,7 +3808,7 @@ type Fork struct {
 
 func (x *Fork) Reset() {
 	*x = Fork{}
-	mi := &file_api_state_v1_state_proto_msgTypes[50]
+	mi := &file_api_state_v1_state_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3637,7 +3820,7 @@ func (x *Fork) String() string {
 func (*Fork) ProtoMessage() {}
 
 func (x *Fork) ProtoReflect() protoreflect.Message {
-	mi := &file_api_state_v1_state_proto_msgTypes[50]
+	mi := &file_api_state_v1_state_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3650,7 +3833,7 @@ func (x *Fork) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Fork.ProtoReflect.Descriptor instead.
 func (*Fork) Descriptor() ([]byte, []int) {
-	return file_api_state_v1_state_proto_rawDescGZIP(), []int{50}
+	return file_api_state_v1_state_proto_rawDescGZIP(), []int{53}
 }
 
 func (x *Fork) GetDefinition() []byte {
@@ -3694,7 +3877,7 @@ type ForkInPlace struct {
 
 func (x *ForkInPlace) Reset() {
 	*x = ForkInPlace{}
-	mi := &file_api_state_v1_state_proto_msgTypes[51]
+	mi := &file_api_state_v1_state_proto_msgTypes[54]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3706,7 +3889,7 @@ func (x *ForkInPlace) String() string {
 func (*ForkInPlace) ProtoMessage() {}
 
 func (x *ForkInPlace) ProtoReflect() protoreflect.Message {
-	mi := &file_api_state_v1_state_proto_msgTypes[51]
+	mi := &file_api_state_v1_state_proto_msgTypes[54]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3719,7 +3902,7 @@ func (x *ForkInPlace) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ForkInPlace.ProtoReflect.Descriptor instead.
 func (*ForkInPlace) Descriptor() ([]byte, []int) {
-	return file_api_state_v1_state_proto_rawDescGZIP(), []int{51}
+	return file_api_state_v1_state_proto_rawDescGZIP(), []int{54}
 }
 
 func (x *ForkInPlace) GetRealm() []byte {
@@ -3761,7 +3944,7 @@ type EpochFloor struct {
 
 func (x *EpochFloor) Reset() {
 	*x = EpochFloor{}
-	mi := &file_api_state_v1_state_proto_msgTypes[52]
+	mi := &file_api_state_v1_state_proto_msgTypes[55]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3773,7 +3956,7 @@ func (x *EpochFloor) String() string {
 func (*EpochFloor) ProtoMessage() {}
 
 func (x *EpochFloor) ProtoReflect() protoreflect.Message {
-	mi := &file_api_state_v1_state_proto_msgTypes[52]
+	mi := &file_api_state_v1_state_proto_msgTypes[55]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3786,7 +3969,7 @@ func (x *EpochFloor) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EpochFloor.ProtoReflect.Descriptor instead.
 func (*EpochFloor) Descriptor() ([]byte, []int) {
-	return file_api_state_v1_state_proto_rawDescGZIP(), []int{52}
+	return file_api_state_v1_state_proto_rawDescGZIP(), []int{55}
 }
 
 func (x *EpochFloor) GetStore() uint64 {
@@ -3817,7 +4000,7 @@ type Link struct {
 
 func (x *Link) Reset() {
 	*x = Link{}
-	mi := &file_api_state_v1_state_proto_msgTypes[53]
+	mi := &file_api_state_v1_state_proto_msgTypes[56]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3829,7 +4012,7 @@ func (x *Link) String() string {
 func (*Link) ProtoMessage() {}
 
 func (x *Link) ProtoReflect() protoreflect.Message {
-	mi := &file_api_state_v1_state_proto_msgTypes[53]
+	mi := &file_api_state_v1_state_proto_msgTypes[56]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3842,7 +4025,7 @@ func (x *Link) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Link.ProtoReflect.Descriptor instead.
 func (*Link) Descriptor() ([]byte, []int) {
-	return file_api_state_v1_state_proto_rawDescGZIP(), []int{53}
+	return file_api_state_v1_state_proto_rawDescGZIP(), []int{56}
 }
 
 func (x *Link) GetName() string {
@@ -3894,7 +4077,7 @@ type SettleLink struct {
 
 func (x *SettleLink) Reset() {
 	*x = SettleLink{}
-	mi := &file_api_state_v1_state_proto_msgTypes[54]
+	mi := &file_api_state_v1_state_proto_msgTypes[57]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3906,7 +4089,7 @@ func (x *SettleLink) String() string {
 func (*SettleLink) ProtoMessage() {}
 
 func (x *SettleLink) ProtoReflect() protoreflect.Message {
-	mi := &file_api_state_v1_state_proto_msgTypes[54]
+	mi := &file_api_state_v1_state_proto_msgTypes[57]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3919,7 +4102,7 @@ func (x *SettleLink) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SettleLink.ProtoReflect.Descriptor instead.
 func (*SettleLink) Descriptor() ([]byte, []int) {
-	return file_api_state_v1_state_proto_rawDescGZIP(), []int{54}
+	return file_api_state_v1_state_proto_rawDescGZIP(), []int{57}
 }
 
 func (x *SettleLink) GetDurable() uint64 {
@@ -4118,15 +4301,27 @@ const file_api_state_v1_state_proto_rawDesc = "" +
 	"\vmay_discard\x18\x04 \x01(\bR\n" +
 	"mayDiscard\x12%\n" +
 	"\x0ediscard_oldest\x18\x05 \x01(\bR\rdiscardOldest\x12'\n" +
-	"\x0fdiscard_assumed\x18\x06 \x01(\bR\x0ediscardAssumed\"\xae\x01\n" +
+	"\x0fdiscard_assumed\x18\x06 \x01(\bR\x0ediscardAssumed\"\xe0\x01\n" +
 	"\rChangeDurable\x12\x18\n" +
 	"\adurable\x18\x01 \x01(\x04R\adurable\x12\x1d\n" +
 	"\amatcher\x18\x02 \x01(\tH\x00R\amatcher\x88\x01\x01\x12\x15\n" +
 	"\x03own\x18\x03 \x01(\fH\x01R\x03own\x88\x01\x01\x129\n" +
-	"\tcondition\x18\x04 \x01(\v2\x1b.perdure.state.v1.ConditionR\tconditionB\n" +
+	"\tcondition\x18\x04 \x01(\v2\x1b.perdure.state.v1.ConditionR\tcondition\x120\n" +
+	"\x06judged\x18\x05 \x01(\v2\x18.perdure.state.v1.JudgedR\x06judgedB\n" +
 	"\n" +
 	"\b_matcherB\x06\n" +
-	"\x04_own\"G\n" +
+	"\x04_own\"Y\n" +
+	"\x06Judged\x12\x1a\n" +
+	"\brevision\x18\x01 \x01(\x04R\brevision\x12\x10\n" +
+	"\x03own\x18\x02 \x01(\fR\x03own\x12!\n" +
+	"\fmost_pending\x18\x03 \x01(\x04R\vmostPending\"[\n" +
+	"\vCloseStores\x12\x1a\n" +
+	"\brevision\x18\x01 \x01(\x04R\brevision\x12\x18\n" +
+	"\achanges\x18\x02 \x01(\x04R\achanges\x12\x16\n" +
+	"\x06stores\x18\x03 \x03(\x04R\x06stores\"D\n" +
+	"\fReopenStores\x12\x1a\n" +
+	"\brevision\x18\x01 \x01(\x04R\brevision\x12\x18\n" +
+	"\achanges\x18\x02 \x01(\x04R\achanges\"G\n" +
 	"\x11DeleteIdleDurable\x12\x18\n" +
 	"\adurable\x18\x01 \x01(\x04R\adurable\x12\x18\n" +
 	"\amatched\x18\x02 \x01(\x04R\amatched\"\x1d\n" +
@@ -4309,7 +4504,7 @@ func file_api_state_v1_state_proto_rawDescGZIP() []byte {
 	return file_api_state_v1_state_proto_rawDescData
 }
 
-var file_api_state_v1_state_proto_msgTypes = make([]protoimpl.MessageInfo, 55)
+var file_api_state_v1_state_proto_msgTypes = make([]protoimpl.MessageInfo, 58)
 var file_api_state_v1_state_proto_goTypes = []any{
 	(*OpenSession)(nil),       // 0: perdure.state.v1.OpenSession
 	(*CloseSession)(nil),      // 1: perdure.state.v1.CloseSession
@@ -4339,33 +4534,36 @@ var file_api_state_v1_state_proto_goTypes = []any{
 	(*Rules)(nil),             // 25: perdure.state.v1.Rules
 	(*OwnRules)(nil),          // 26: perdure.state.v1.OwnRules
 	(*ChangeDurable)(nil),     // 27: perdure.state.v1.ChangeDurable
-	(*DeleteIdleDurable)(nil), // 28: perdure.state.v1.DeleteIdleDurable
-	(*Advance)(nil),           // 29: perdure.state.v1.Advance
-	(*Purge)(nil),             // 30: perdure.state.v1.Purge
-	(*Pause)(nil),             // 31: perdure.state.v1.Pause
-	(*Transact)(nil),          // 32: perdure.state.v1.Transact
-	(*Resent)(nil),            // 33: perdure.state.v1.Resent
-	(*PublishKey)(nil),        // 34: perdure.state.v1.PublishKey
-	(*Post)(nil),              // 35: perdure.state.v1.Post
-	(*Recovery)(nil),          // 36: perdure.state.v1.Recovery
-	(*SettleIn)(nil),          // 37: perdure.state.v1.SettleIn
-	(*NoLocal)(nil),           // 38: perdure.state.v1.NoLocal
-	(*Condition)(nil),         // 39: perdure.state.v1.Condition
-	(*RemoveKeys)(nil),        // 40: perdure.state.v1.RemoveKeys
-	(*Rewind)(nil),            // 41: perdure.state.v1.Rewind
-	(*Start)(nil),             // 42: perdure.state.v1.Start
-	(*CreateDurableFrom)(nil), // 43: perdure.state.v1.CreateDurableFrom
-	(*Backfill)(nil),          // 44: perdure.state.v1.Backfill
-	(*Join)(nil),              // 45: perdure.state.v1.Join
-	(*Leave)(nil),             // 46: perdure.state.v1.Leave
-	(*Fence)(nil),             // 47: perdure.state.v1.Fence
-	(*Assign)(nil),            // 48: perdure.state.v1.Assign
-	(*Seal)(nil),              // 49: perdure.state.v1.Seal
-	(*Fork)(nil),              // 50: perdure.state.v1.Fork
-	(*ForkInPlace)(nil),       // 51: perdure.state.v1.ForkInPlace
-	(*EpochFloor)(nil),        // 52: perdure.state.v1.EpochFloor
-	(*Link)(nil),              // 53: perdure.state.v1.Link
-	(*SettleLink)(nil),        // 54: perdure.state.v1.SettleLink
+	(*Judged)(nil),            // 28: perdure.state.v1.Judged
+	(*CloseStores)(nil),       // 29: perdure.state.v1.CloseStores
+	(*ReopenStores)(nil),      // 30: perdure.state.v1.ReopenStores
+	(*DeleteIdleDurable)(nil), // 31: perdure.state.v1.DeleteIdleDurable
+	(*Advance)(nil),           // 32: perdure.state.v1.Advance
+	(*Purge)(nil),             // 33: perdure.state.v1.Purge
+	(*Pause)(nil),             // 34: perdure.state.v1.Pause
+	(*Transact)(nil),          // 35: perdure.state.v1.Transact
+	(*Resent)(nil),            // 36: perdure.state.v1.Resent
+	(*PublishKey)(nil),        // 37: perdure.state.v1.PublishKey
+	(*Post)(nil),              // 38: perdure.state.v1.Post
+	(*Recovery)(nil),          // 39: perdure.state.v1.Recovery
+	(*SettleIn)(nil),          // 40: perdure.state.v1.SettleIn
+	(*NoLocal)(nil),           // 41: perdure.state.v1.NoLocal
+	(*Condition)(nil),         // 42: perdure.state.v1.Condition
+	(*RemoveKeys)(nil),        // 43: perdure.state.v1.RemoveKeys
+	(*Rewind)(nil),            // 44: perdure.state.v1.Rewind
+	(*Start)(nil),             // 45: perdure.state.v1.Start
+	(*CreateDurableFrom)(nil), // 46: perdure.state.v1.CreateDurableFrom
+	(*Backfill)(nil),          // 47: perdure.state.v1.Backfill
+	(*Join)(nil),              // 48: perdure.state.v1.Join
+	(*Leave)(nil),             // 49: perdure.state.v1.Leave
+	(*Fence)(nil),             // 50: perdure.state.v1.Fence
+	(*Assign)(nil),            // 51: perdure.state.v1.Assign
+	(*Seal)(nil),              // 52: perdure.state.v1.Seal
+	(*Fork)(nil),              // 53: perdure.state.v1.Fork
+	(*ForkInPlace)(nil),       // 54: perdure.state.v1.ForkInPlace
+	(*EpochFloor)(nil),        // 55: perdure.state.v1.EpochFloor
+	(*Link)(nil),              // 56: perdure.state.v1.Link
+	(*SettleLink)(nil),        // 57: perdure.state.v1.SettleLink
 }
 var file_api_state_v1_state_proto_depIdxs = []int32{
 	7,  // 0: perdure.state.v1.Deploy.stores:type_name -> perdure.state.v1.Store
@@ -4380,28 +4578,29 @@ var file_api_state_v1_state_proto_depIdxs = []int32{
 	25, // 9: perdure.state.v1.StoreRules.all:type_name -> perdure.state.v1.Rules
 	25, // 10: perdure.state.v1.StoreRules.durables:type_name -> perdure.state.v1.Rules
 	25, // 11: perdure.state.v1.StoreRules.templates:type_name -> perdure.state.v1.Rules
-	53, // 12: perdure.state.v1.StoreRules.links:type_name -> perdure.state.v1.Link
+	56, // 12: perdure.state.v1.StoreRules.links:type_name -> perdure.state.v1.Link
 	25, // 13: perdure.state.v1.OwnRules.rules:type_name -> perdure.state.v1.Rules
-	39, // 14: perdure.state.v1.ChangeDurable.condition:type_name -> perdure.state.v1.Condition
-	35, // 15: perdure.state.v1.Transact.posts:type_name -> perdure.state.v1.Post
-	37, // 16: perdure.state.v1.Transact.settles:type_name -> perdure.state.v1.SettleIn
-	39, // 17: perdure.state.v1.Transact.conditions:type_name -> perdure.state.v1.Condition
-	40, // 18: perdure.state.v1.Transact.removes:type_name -> perdure.state.v1.RemoveKeys
-	47, // 19: perdure.state.v1.Transact.fences:type_name -> perdure.state.v1.Fence
-	34, // 20: perdure.state.v1.Transact.key:type_name -> perdure.state.v1.PublishKey
-	33, // 21: perdure.state.v1.Transact.resent:type_name -> perdure.state.v1.Resent
-	36, // 22: perdure.state.v1.Post.recovery:type_name -> perdure.state.v1.Recovery
-	42, // 23: perdure.state.v1.Rewind.start:type_name -> perdure.state.v1.Start
-	2,  // 24: perdure.state.v1.CreateDurableFrom.create:type_name -> perdure.state.v1.CreateDurable
-	42, // 25: perdure.state.v1.CreateDurableFrom.start:type_name -> perdure.state.v1.Start
-	52, // 26: perdure.state.v1.Fork.floors:type_name -> perdure.state.v1.EpochFloor
-	51, // 27: perdure.state.v1.Fork.in_place:type_name -> perdure.state.v1.ForkInPlace
-	25, // 28: perdure.state.v1.Link.limits:type_name -> perdure.state.v1.Rules
-	29, // [29:29] is the sub-list for method output_type
-	29, // [29:29] is the sub-list for method input_type
-	29, // [29:29] is the sub-list for extension type_name
-	29, // [29:29] is the sub-list for extension extendee
-	0,  // [0:29] is the sub-list for field type_name
+	42, // 14: perdure.state.v1.ChangeDurable.condition:type_name -> perdure.state.v1.Condition
+	28, // 15: perdure.state.v1.ChangeDurable.judged:type_name -> perdure.state.v1.Judged
+	38, // 16: perdure.state.v1.Transact.posts:type_name -> perdure.state.v1.Post
+	40, // 17: perdure.state.v1.Transact.settles:type_name -> perdure.state.v1.SettleIn
+	42, // 18: perdure.state.v1.Transact.conditions:type_name -> perdure.state.v1.Condition
+	43, // 19: perdure.state.v1.Transact.removes:type_name -> perdure.state.v1.RemoveKeys
+	50, // 20: perdure.state.v1.Transact.fences:type_name -> perdure.state.v1.Fence
+	37, // 21: perdure.state.v1.Transact.key:type_name -> perdure.state.v1.PublishKey
+	36, // 22: perdure.state.v1.Transact.resent:type_name -> perdure.state.v1.Resent
+	39, // 23: perdure.state.v1.Post.recovery:type_name -> perdure.state.v1.Recovery
+	45, // 24: perdure.state.v1.Rewind.start:type_name -> perdure.state.v1.Start
+	2,  // 25: perdure.state.v1.CreateDurableFrom.create:type_name -> perdure.state.v1.CreateDurable
+	45, // 26: perdure.state.v1.CreateDurableFrom.start:type_name -> perdure.state.v1.Start
+	55, // 27: perdure.state.v1.Fork.floors:type_name -> perdure.state.v1.EpochFloor
+	54, // 28: perdure.state.v1.Fork.in_place:type_name -> perdure.state.v1.ForkInPlace
+	25, // 29: perdure.state.v1.Link.limits:type_name -> perdure.state.v1.Rules
+	30, // [30:30] is the sub-list for method output_type
+	30, // [30:30] is the sub-list for method input_type
+	30, // [30:30] is the sub-list for extension type_name
+	30, // [30:30] is the sub-list for extension extendee
+	0,  // [0:30] is the sub-list for field type_name
 }
 
 func init() { file_api_state_v1_state_proto_init() }
@@ -4410,15 +4609,15 @@ func file_api_state_v1_state_proto_init() {
 		return
 	}
 	file_api_state_v1_state_proto_msgTypes[27].OneofWrappers = []any{}
-	file_api_state_v1_state_proto_msgTypes[32].OneofWrappers = []any{}
-	file_api_state_v1_state_proto_msgTypes[37].OneofWrappers = []any{}
+	file_api_state_v1_state_proto_msgTypes[35].OneofWrappers = []any{}
+	file_api_state_v1_state_proto_msgTypes[40].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_api_state_v1_state_proto_rawDesc), len(file_api_state_v1_state_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   55,
+			NumMessages:   58,
 			NumExtensions: 0,
 			NumServices:   0,
 		},
