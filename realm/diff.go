@@ -59,7 +59,7 @@ func Diff(old, new *Realm) []Change {
 		l := cmp.Or(n, o)
 		siteKeys.change(&d, byName("sites", l.Name), o, n, "servers "+list(l.Servers), "servers "+list(l.Servers))
 	})
-	d.leavers = leaversOf(old, new)
+	d.leavers, d.histories = leaversOf(old, new), historiesOf(old, new)
 	pairs(old.Clusters, new.Clusters, d.cluster)
 	pairs(old.Endpoints, new.Endpoints, func(o, n *Endpoint) {
 		e := cmp.Or(n, o)
@@ -105,11 +105,12 @@ func madePath(cluster string, m Made) string {
 
 // differ collects changes, and the details of the present one.
 type differ struct {
-	changes  []Change
-	details  []string
-	destroys bool
-	leavers  leavers
-	template Template // whose rules are compared, as it was; its durables may have rules of their own
+	changes   []Change
+	details   []string
+	destroys  bool
+	leavers   leavers
+	histories histories
+	template  Template // whose rules are compared, as it was; its durables may have rules of their own
 }
 
 // set records a field that differs.
@@ -233,6 +234,10 @@ func (d *differ) store(path string, old, new *Store) {
 		new = &Store{Name: old.Name}
 	default:
 		storeKeys.compare(d, old, new)
+		if d.histories.tighter(old, new) {
+			d.details = append(d.details, "deletes retained messages beyond the store's limit")
+			d.destroys = true
+		}
 		d.flush(path+"."+byName("stores", new.Name), Update)
 	}
 	path += "." + byName("stores", new.Name)

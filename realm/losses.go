@@ -32,7 +32,7 @@ func Deletions(old, next *Realm) (list []Deletion) {
 	}
 	before := indexStores(old)
 	was, is := old.joined(), next.joined()
-	leaving := leaversOf(was, is)
+	leaving, history := leaversOf(was, is), historiesOf(was, is)
 	pairs(was.Clusters, is.Clusters, func(o, n *Cluster) {
 		if o == nil {
 			o = &Cluster{Name: n.Name} // a store may move there
@@ -55,7 +55,7 @@ func Deletions(old, next *Realm) (list []Deletion) {
 			if ns == nil {
 				list = append(list, Deletion{Path: path, Cluster: home.Name, Store: os.Name})
 				ns = &Store{}
-			} else if os.Retention.cuts(ns.Retention) || losesLetters {
+			} else if os.Retention.cuts(ns.Retention) || history.tighter(os, ns) || losesLetters {
 				list = append(list, Deletion{Path: path, Cluster: home.Name, Store: os.Name, Durable: RetentionDurable})
 			}
 			list = append(list, durableDeletions(Deletion{Path: path, Cluster: home.Name, Store: os.Name}, os, ns)...)

@@ -41,6 +41,7 @@ const (
 	CallHeld        = 30
 	CallRevision    = 31
 	CallHistory     = 32
+	CallClose       = 33
 	CallUsers       = 40
 	CallSaveView    = 41
 	CallRetired     = 50

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"log/slog"
 	"slices"
+	"sync"
 	"time"
 
 	"github.com/perdure/perdure/cluster"
@@ -67,6 +68,9 @@ func New(o Options) *Reconciler { return &Reconciler{Options: o, claimTimeout: c
 // Run reconciles until ctx ends: whenever the realm changes or this server becomes a
 // leader, and periodically to retry what failed.
 func (r *Reconciler) Run(ctx context.Context) {
+	var reopening sync.WaitGroup
+	defer reopening.Wait()
+	reopening.Go(func() { r.reopenStores(ctx) })
 	timer := time.NewTimer(hosted.PassEvery)
 	defer timer.Stop()
 	for {

@@ -75,7 +75,12 @@ func (msg *Messaging) change(ctx context.Context, t *route.Target, m *perdurepb.
 	if err := t.ReachLevel(ctx, level, "a change of durable "+before.Name); err != nil {
 		return nil, err
 	}
-	if _, err := msg.budgets.propose(ctx, t, claim, store.AppendChangeDurable(nil, c)); err != nil {
+	if c.Own == nil || mayDelete(ctx, m) {
+		_, err = msg.budgets.propose(ctx, t, claim, store.AppendChangeDurable(nil, c))
+	} else {
+		err = msg.proposeKeeping(ctx, t, claim, c)
+	}
+	if err != nil {
 		return nil, err
 	}
 	_, after, err := changeable(ctx, t, m.GetDurable())

@@ -44,7 +44,7 @@ func (msg *Messaging) Unsubscribe(ctx context.Context, m *perdurepb.UnsubscribeR
 	return unsubscribe(ctx, t, m)
 }
 
-// unsubscribe deletes a dynamic durable of a target, unless another subscription uses it.
+// unsubscribe deletes a dynamic durable of a target, unless another subscription or a lease uses it.
 func unsubscribe(ctx context.Context, t *route.Target, m *perdurepb.UnsubscribeRequest) (*perdurepb.UnsubscribeResponse, error) {
 	elsewhere := fault.Newf(perdurepb.Reason_REASON_INVALID_ARGUMENT, "endpoint %s does not lead to the store of the durable", m.GetEndpoint())
 	if m.GetStore() != "" && m.GetStore() != t.Store.Name {
@@ -78,6 +78,9 @@ func unsubscribe(ctx context.Context, t *route.Target, m *perdurepb.UnsubscribeR
 			refused = fault.StaticDurable(t.Store.Name, d.Name())
 		case len(others) > 0:
 			refused = fault.Newf(perdurepb.Reason_REASON_ALREADY_SUBSCRIBED, "durable %s is not deleted, because client %q subscribes to it too", d.Name(), others[0].Name)
+		case leased(svc, d):
+			refused = fault.Newf(perdurepb.Reason_REASON_ALREADY_SUBSCRIBED, "durable %s is not deleted, because a worker has leased some of its messages; "+
+				"settle them, wait until the leases end, or use perdure durable delete", d.Name())
 		}
 	})
 	if err == nil && refused != nil {
@@ -93,6 +96,12 @@ func unsubscribe(ctx context.Context, t *route.Target, m *perdurepb.UnsubscribeR
 		return nil, t.Fault(err)
 	}
 	return &perdurepb.UnsubscribeResponse{}, nil
+}
+
+// leased reports whether a worker without a stream holds messages of a durable.
+func leased(svc *service.Service, d store.Durable) (found bool) {
+	svc.Machine.Leases(d, 0, ^message.ID(0), func(x store.Lease) { found = found || store.IsLease(x.ID) && x.For > 0 })
+	return found
 }
 
 // unreached is the refusal for a durable that a request names by its id, and that the endpoint does

@@ -49,7 +49,9 @@ func (ed *Editor) applyExamined(ctx context.Context, m *perdurepb.ApplyRealmRequ
 			return nil, doubt
 		}
 		r, err := ed.apply(ctx, examined, c, keep)
-		if f := (*fault.Fault)(nil); m.GetCheck() || !errors.As(err, &f) || f.Reason != perdurepb.Reason_REASON_REVISION_CONFLICT {
+		f, failed := errors.AsType[*fault.Fault](err)
+		overtaken := failed && f.Reason == perdurepb.Reason_REASON_REVISION_CONFLICT && !m.GetCheck()
+		if !overtaken && f != errReopened {
 			return r, err
 		}
 		select {
@@ -60,6 +62,10 @@ func (ed *Editor) applyExamined(ctx context.Context, m *perdurepb.ApplyRealmRequ
 		}
 	}
 }
+
+// errReopened means that the realm has refused a definition, because the stores that were closed for it may be open again.
+var errReopened = fault.Newf(perdurepb.Reason_REASON_REVISION_CONFLICT,
+	"the realm has changed since the messages were counted, so nothing was applied; apply again")
 
 // apply applies c if the realm has the revision that m expects. It ignores the document of m.
 func (ed *Editor) apply(ctx context.Context, m *perdurepb.ApplyRealmRequest, c candidate, keep bool) (*perdurepb.ApplyRealmResponse, error) {
@@ -89,6 +95,12 @@ func (ed *Editor) apply(ctx context.Context, m *perdurepb.ApplyRealmRequest, c c
 		return nil, f
 	}
 	var found findings
+	var closed, applied bool // stores for the definition; the definition
+	defer func() {
+		if closed && !applied {
+			ed.abandon(ctx, v)
+		}
+	}()
 	planned, next := v.Judge(c.read)
 	moves := realm.ChangesClusters(v.Realm, next)
 	if planned.Code != catalog.OK {
@@ -105,7 +117,7 @@ func (ed *Editor) apply(ctx context.Context, m *perdurepb.ApplyRealmRequest, c c
 			return nil, f
 		}
 		if keep && v.Revision == m.GetExpectedRevision() { // otherwise the realm has the definition already
-			if f := ed.wouldDelete(ctx, v, m.GetFile(), planned.Changes, next, found.made); f != nil {
+			if closed, f = ed.keepMessages(ctx, v, m.GetFile(), planned.Changes, next, found.made); f != nil {
 				return nil, f
 			}
 		}
@@ -116,11 +128,24 @@ func (ed *Editor) apply(ctx context.Context, m *perdurepb.ApplyRealmRequest, c c
 	}
 	command := catalog.Apply{
 		Document: c.document, File: m.GetFile(), Expected: m.GetExpectedRevision(), Check: m.GetCheck(), Resize: found.resizes, Moves: moves,
-	}.EncodeRead(c.read)
-	r, err := ed.Realm.SubmitAs(ctx, m, command, false)
+	}
+	if closed {
+		command.ClosedAt = v.Changes
+	}
+	r, err := ed.Realm.SubmitAs(ctx, m, command.EncodeRead(c.read), false)
+	if r.Code == catalog.Conflict && r.Revision == m.GetExpectedRevision() {
+		return nil, errReopened
+	}
 	if f := realmnode.ChangeFault(ctx, r, err, "the realm was not changed, or it is not known whether it was"); f != nil {
 		return nil, f
 	}
+	applied = true
+	return ed.finish(ctx, m, c, next, r, found)
+}
+
+// finish reports a definition that the realm has accepted with the result r, and waits for the clusters.
+func (ed *Editor) finish(ctx context.Context, m *perdurepb.ApplyRealmRequest, c candidate, next *realm.Realm, r catalog.Result,
+	found findings) (*perdurepb.ApplyRealmResponse, error) {
 	ed.Process.Logger.Info("realm definition applied", "revision", r.Revision, "changes", len(r.Changes))
 	if len(r.Changes) > 0 {
 		ed.Process.Events.Add(eventlog.RealmApplied, "", "revision %v has %s%s",
@@ -141,11 +166,11 @@ func (ed *Editor) apply(ctx context.Context, m *perdurepb.ApplyRealmRequest, c c
 		if why := ed.unsaved(ctx, func(v *catalog.View) bool { return v.Revision >= r.Revision }); why != "" {
 			r.Problems = append(r.Problems, realm.Problem{File: m.GetFile(), Path: "sites", Message: why, Warning: true})
 		}
-		var waits []realm.Problem
-		if waits, unfinished, err = ed.awaitDeployed(ctx, r.Revision); err != nil {
+		waits, behind, err := ed.awaitDeployed(ctx, r.Revision)
+		if err != nil {
 			return nil, err
 		}
-		r.Problems = append(r.Problems, waits...)
+		r.Problems, unfinished = append(r.Problems, waits...), behind
 	}
 	changes, _ := realm.Adoptions(r.Changes, next, found.made)
 	return &perdurepb.ApplyRealmResponse{

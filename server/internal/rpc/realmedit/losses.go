@@ -4,12 +4,14 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"math"
 	"slices"
 	"sync"
 	"time"
 
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
 	"github.com/perdure/perdure/cluster"
+	"github.com/perdure/perdure/internal/firstrealm"
 	"github.com/perdure/perdure/realm"
 	"github.com/perdure/perdure/realm/catalog"
 	"github.com/perdure/perdure/server/fault"
@@ -20,10 +22,8 @@ import (
 )
 
 // A definition deletes the stores, durables and links that it omits. ApplyRealmKeeping refuses that while
-// they hold messages. It asks the leaders of the clusters right before it proposes the definition,
-// and the realm group accepts the definition only for the revision that was examined. A message
-// that is published between that answer and the moment at which the cluster adopts the definition
-// is still deleted: the clusters and the realm do not share a log.
+// they hold messages. It asks the leaders of the clusters twice. The first count disturbs no publisher, and finds
+// nearly all mistakes. For the second, the leaders close the stores, so that no message can follow it.
 
 // heldStores are the messages of a cluster, as a server that leads it reports them.
 type heldStores struct {
@@ -37,6 +37,8 @@ type heldStores struct {
 	Leaving map[string]map[string]uint64 `json:"leaving,omitempty"`
 	// Rejected has the same for rejected messages.
 	Rejected map[string]map[string]uint64 `json:"rejected,omitempty"`
+	// Ages has the age of the oldest retained message, by store.
+	Ages map[string]time.Duration `json:"ages,omitempty"`
 }
 
 // The calls with which a server examines a change of the realm, and makes it known.
@@ -57,7 +59,7 @@ func (ed *Editor) heldHere(ctx context.Context, clusters []uint64) (held []heldS
 			found := heldStores{Cluster: id, Stores: stores}
 			if h.Group.Do(ctx, func(cluster.Now) {
 				m := h.Machine.Machine
-				found.Level, found.Backlogs = m.StateLevel(), backlogs(m)
+				found.Level, found.Backlogs, found.Ages = m.StateLevel(), backlogs(m), ages(m)
 				found.Leaving = byDurable(m, func(d store.Durable) uint64 { return d.Condemned().Len() })
 				found.Rejected = byDurable(m, func(d store.Durable) uint64 { return h.Machine.Rejected(d.ID()) })
 			}) != nil {
@@ -86,6 +88,18 @@ func backlogs(m *store.Machine) map[string]map[string]uint64 {
 	return counts
 }
 
+// ages returns the ages of the oldest retained messages, by store.
+func ages(m *store.Machine) map[string]time.Duration {
+	found, now := map[string]time.Duration{}, time.Now().UnixNano()
+	m.Stores(func(s store.Store) bool {
+		if age := m.RetainedAge(s, now); age > 0 {
+			found[s.Name()] = time.Duration(age)
+		}
+		return true
+	})
+	return found
+}
+
 // byDurable returns the counts above 0, by store and durable.
 func byDurable(m *store.Machine, count func(store.Durable) uint64) map[string]map[string]uint64 {
 	counts := map[string]map[string]uint64{}
@@ -106,10 +120,16 @@ func byDurable(m *store.Machine, count func(store.Durable) uint64) map[string]ma
 // election.
 const leaderTimeout = 3 * time.Second
 
-// losses returns the messages in everything that next omits or adopts, by the path of the change. It waits a
+// A counter asks a server for the messages of those clusters that it leads.
+type counter func(ctx context.Context, server uint64, clusters []uint64) ([]heldStores, error)
+
+func (ed *Editor) countAt(ctx context.Context, server uint64, clusters []uint64) ([]heldStores, error) {
+	return heldCall.Ask(ctx, ed.Peers, server, clusters)
+}
+
+// losses returns the messages of the deletions that next causes, by the path of the change. It waits a
 // little for clusters without a leader.
-func (ed *Editor) losses(ctx context.Context, v *catalog.View, next *realm.Realm, adopted []realm.Deletion) map[string]*perdurepb.Held {
-	deletions := append(realm.Deletions(v.Realm, next), adopted...)
+func (ed *Editor) losses(ctx context.Context, v *catalog.View, next *realm.Realm, deletions []realm.Deletion, count counter) map[string]*perdurepb.Held {
 	if len(deletions) == 0 {
 		return nil
 	}
@@ -120,8 +140,10 @@ func (ed *Editor) losses(ctx context.Context, v *catalog.View, next *realm.Realm
 	ctx, cancel := context.WithTimeout(ctx, patience)
 	defer cancel()
 	unarrived := ed.unarrived(ctx, v, deletions) // before the count: a store may arrive after it
+	was, is := storesOf(v.Realm), storesOf(next)
+	history := func(name string, has realm.History) uint64 { return next.HistoryLoss(was[name], is[name], has) }
 	for {
-		stores, unknown, outdated := ed.heldStores(ctx, v, deletions)
+		stores, unknown, outdated := ed.heldStores(ctx, v, deletions, count)
 		if len(unknown) > len(outdated) {
 			select {
 			case <-time.After(realmnode.Retry): // poll, because an election elsewhere causes no event here
@@ -131,7 +153,7 @@ func (ed *Editor) losses(ctx context.Context, v *catalog.View, next *realm.Realm
 		}
 		found := make(map[string]*perdurepb.Held, len(deletions))
 		for _, d := range deletions {
-			held := heldIn(v.Cluster(d.Cluster), d, stores[d.Cluster], cmp.Or(unarrived[d], unknown[d.Cluster]))
+			held := heldIn(v.Cluster(d.Cluster), d, stores[d.Cluster], cmp.Or(unarrived[d], unknown[d.Cluster]), history)
 			held.Outdated = outdated[d.Cluster]
 			if other := found[d.Path]; other != nil { // another part of the cluster, or another pair of the link
 				held.Messages, held.Bytes, held.Pending = held.Messages+other.Messages, held.Bytes+other.Bytes, held.Pending+other.Pending
@@ -146,7 +168,8 @@ func (ed *Editor) losses(ctx context.Context, v *catalog.View, next *realm.Realm
 // heldStores asks the leaders of the clusters from which something is deleted. It returns their
 // stores, or why they are not known, by the name of the cluster. outdated has the clusters of which a
 // server runs a version that cannot answer, and may lead.
-func (ed *Editor) heldStores(ctx context.Context, v *catalog.View, deletions []realm.Deletion) (stores map[string]map[string]*heldStore, unknown map[string]string, outdated map[string]bool) {
+func (ed *Editor) heldStores(ctx context.Context, v *catalog.View, deletions []realm.Deletion,
+	count counter) (stores map[string]map[string]*heldStore, unknown map[string]string, outdated map[string]bool) {
 	asked := map[uint64][]uint64{} // by server
 	unknown = map[string]string{}
 	for _, d := range deletions {
@@ -168,7 +191,7 @@ func (ed *Editor) heldStores(ctx context.Context, v *catalog.View, deletions []r
 	var wg sync.WaitGroup
 	for server, clusters := range asked {
 		wg.Go(func() {
-			held, err := heldCall.Ask(ctx, ed.Peers, server, clusters)
+			held, err := count(ctx, server, clusters)
 			mu.Lock()
 			defer mu.Unlock()
 			for _, h := range held {
@@ -202,12 +225,16 @@ type heldStore struct {
 	backlogs map[string]uint64 // by destination
 	leaving  map[string]uint64 // by durable
 	rejected map[string]uint64 // the same
+	age      time.Duration     // of the oldest retained message
+	level    store.Level       // of its cluster
 }
 
 func byName(h heldStores) map[string]*heldStore {
 	stores := make(map[string]*heldStore, len(h.Stores))
 	for _, s := range h.Stores {
-		held := &heldStore{s, map[string]*perdurepb.DurableStatus{}, h.Backlogs[s.GetName()], h.Leaving[s.GetName()], h.Rejected[s.GetName()]}
+		name := s.GetName()
+		age := cmp.Or(h.Ages[name], math.MaxInt64) // an earlier release does not report it
+		held := &heldStore{s, map[string]*perdurepb.DurableStatus{}, h.Backlogs[name], h.Leaving[name], h.Rejected[name], age, store.Level(h.Level)}
 		for _, d := range s.GetDurables() {
 			held.durables[d.GetName()] = d
 		}
@@ -216,25 +243,33 @@ func byName(h heldStores) map[string]*heldStore {
 	return stores
 }
 
+// concerned returns the stores of a cluster from which a deletion takes messages.
+func concerned(c *catalog.ClusterView, d realm.Deletion) []catalog.StoreView {
+	if d.Store == "" {
+		return c.Stores
+	}
+	if defined := c.StoreByName(d.Store); defined != nil {
+		return []catalog.StoreView{*defined}
+	}
+	return nil
+}
+
 // heldIn returns the messages of a deletion. stores are those of its cluster; why is the reason if
-// they are not known.
-func heldIn(c *catalog.ClusterView, d realm.Deletion, stores map[string]*heldStore, why string) *perdurepb.Held {
+// they are not known. history returns how many retained messages a store loses.
+func heldIn(c *catalog.ClusterView, d realm.Deletion, stores map[string]*heldStore, why string, history func(string, realm.History) uint64) *perdurepb.Held {
 	sum := &perdurepb.Held{Unknown: why}
 	if why != "" {
 		return sum
 	}
-	concerned := c.Stores
-	if d.Store != "" {
-		concerned = nil
-		if defined := c.StoreByName(d.Store); defined != nil {
-			concerned = append(concerned, *defined)
-		}
-	}
-	for _, defined := range concerned {
+	for _, defined := range concerned(c, d) {
 		held := stores[defined.Name]
 		if held == nil {
 			// The cluster may not have adopted the store's definition yet.
 			return &perdurepb.Held{Unknown: "the leader of cluster " + d.Cluster + " does not list store " + defined.Name}
+		}
+		if d.Durable == realm.RetentionDurable {
+			has := realm.History{Retained: held.GetRetained(), Age: held.age, Messages: held.GetMessages(), Bytes: held.GetBytes()}
+			return &perdurepb.Held{Messages: history(d.Store, has)}
 		}
 		if d.Durable != "" || d.To != "" {
 			return heldByDurable(d, held)
@@ -251,18 +286,8 @@ func heldIn(c *catalog.ClusterView, d realm.Deletion, stores map[string]*heldSto
 }
 
 func heldByDurable(d realm.Deletion, held *heldStore) *perdurepb.Held {
-	beyond := func(pending uint64) uint64 { return pending - min(pending, uint64(d.Keeps)) }
 	loses := func(s *perdurepb.DurableStatus) uint64 {
-		var waiting uint64 // for the dead-letter store
-		if d.Leaving {
-			waiting = held.leaving[s.GetName()]
-		}
-		if d.Failed {
-			waiting = max(waiting, s.GetFailed())
-		} else if d.Rejected {
-			waiting += held.rejected[s.GetName()]
-		}
-		return max(beyond(s.GetPending()), min(waiting, s.GetPending()))
+		return d.Loses(realm.Backlog{Pending: s.GetPending(), Leaving: held.leaving[s.GetName()], Rejected: held.rejected[s.GetName()], Failed: s.GetFailed()})
 	}
 	switch {
 	case d.To != "":
@@ -270,9 +295,7 @@ func heldByDurable(d realm.Deletion, held *heldStore) *perdurepb.Held {
 		if !listed {
 			return &perdurepb.Held{Unknown: "the leader of cluster " + d.Cluster + " does not list the link from " + d.Store + " to " + d.To}
 		}
-		return &perdurepb.Held{Pending: beyond(backlog)}
-	case d.Durable == realm.RetentionDurable:
-		return &perdurepb.Held{Messages: held.GetRetained()}
+		return &perdurepb.Held{Pending: d.Loses(realm.Backlog{Pending: backlog})}
 	case d.Template:
 		sum := &perdurepb.Held{}
 		for _, s := range held.GetDurables() {
@@ -299,20 +322,45 @@ func (ed *Editor) addHeldMessages(ctx context.Context, v *catalog.View, next *re
 	if !slices.ContainsFunc(changes, (*perdurepb.Change).GetDestroys) {
 		return changes
 	}
-	found := ed.losses(ctx, v, next, adopted)
+	found := ed.losses(ctx, v, next, append(realm.Deletions(v.Realm, next), adopted...), ed.countAt)
 	for _, c := range changes {
 		c.Holds = found[c.GetPath()]
 	}
 	return changes
 }
 
-// wouldDelete returns a fault if a definition deletes messages, or may delete some.
-func (ed *Editor) wouldDelete(ctx context.Context, v *catalog.View, file string, changes []realm.Change, next *realm.Realm, made []realm.Made) *fault.Fault {
+// keepMessages returns a fault if a definition deletes messages, or may delete some. closed reports whether it has tried to close
+// stores. They stay closed until the realm has left the state of v.
+func (ed *Editor) keepMessages(ctx context.Context, v *catalog.View, file string, changes []realm.Change, next *realm.Realm,
+	made []realm.Made) (closed bool, _ *fault.Fault) {
 	changes, adopted := realm.Adoptions(changes, next, made)
-	found := ed.losses(ctx, v, next, adopted)
-	f := fault.Newf(perdurepb.Reason_REASON_WOULD_DELETE, "%s would delete messages, so nothing was applied; add the missing parts to the definition, or allow the deletion", cmp.Or(file, "the definition"))
+	deletions := append(realm.Deletions(v.Realm, next), adopted...)
+	if len(deletions) == 0 {
+		return false, nil
+	}
+	counts := holdsAny
+	if file == firstrealm.HostDeleted {
+		if f := ed.refusesHostDeletion(ctx, v, deletions); f != nil {
+			return false, f
+		}
+		deletions, counts = withoutTopologies(v, deletions), holdsPending
+	}
+	f := wouldDelete(file, changes, ed.losses(ctx, v, next, deletions, ed.countAt), counts)
+	if f != nil || v.Level < catalog.LevelClose {
+		return false, f
+	}
+	if err := ed.Realm.Confirm(ctx); err != nil { // without a majority of the core servers, nothing could open the stores again
+		return false, fault.Of(err)
+	}
+	return true, wouldDelete(file, changes, ed.losses(ctx, v, next, deletions, ed.closeAt(closingFor(v, deletions))), counts)
+}
+
+// wouldDelete returns a fault that lists the changes whose messages count, or nil if there are none.
+func wouldDelete(file string, changes []realm.Change, found map[string]*perdurepb.Held, counts func(*perdurepb.Held) bool) *fault.Fault {
+	f := fault.Newf(perdurepb.Reason_REASON_WOULD_DELETE, "%s would delete messages, so nothing was applied; "+
+		"add the missing parts to the definition, or allow the deletion", cmp.Or(file, "the definition"))
 	for _, c := range changesProto(changes) {
-		if c.Holds = found[c.GetPath()]; holdsAny(c.GetHolds()) {
+		if c.Holds = found[c.GetPath()]; counts(c.GetHolds()) {
 			f.Deletes = append(f.Deletes, c)
 		}
 	}
@@ -323,8 +371,37 @@ func (ed *Editor) wouldDelete(ctx context.Context, v *catalog.View, file string,
 }
 
 // holdsAny reports whether messages are deleted, or may be.
-func holdsAny(h *perdurepb.Held) bool {
-	return h.GetUnknown() != "" || h.GetMessages() > 0 || h.GetPending() > 0
+func holdsAny(h *perdurepb.Held) bool { return holdsPending(h) || h.GetMessages() > 0 }
+
+// holdsPending is holdsAny for the messages that a durable wants.
+func holdsPending(h *perdurepb.Held) bool { return h.GetUnknown() != "" || h.GetPending() > 0 }
+
+// The management API deletes a virtual host with its queues, exchanges and bindings, but never with messages.
+// The entries of its topology do not count then, nor do the dead letters that have reached their queues.
+
+func withoutTopologies(v *catalog.View, deletions []realm.Deletion) []realm.Deletion {
+	topologies := map[string]bool{}
+	for _, h := range v.Realm.VirtualHosts {
+		_, topology, _ := h.Stores()
+		topologies[topology] = true
+	}
+	return slices.DeleteFunc(deletions, func(d realm.Deletion) bool { return topologies[d.Store] || d.Store == "" })
+}
+
+// refusesHostDeletion returns a fault unless the stores of the virtual host can be closed.
+func (ed *Editor) refusesHostDeletion(ctx context.Context, v *catalog.View, deletions []realm.Deletion) *fault.Fault {
+	low := v.Level < catalog.LevelClose
+	stores, _, _ := ed.heldStores(ctx, v, deletions, ed.countAt)
+	for _, byName := range stores {
+		for _, s := range byName {
+			low = low || s.level < store.LevelClose
+		}
+	}
+	if !low {
+		return nil
+	}
+	return fault.Newf(perdurepb.Reason_REASON_WOULD_DELETE, "below level %d, the virtual host could confirm a message while it is deleted; "+
+		"run perdure realm upgrade, or stop its publishers and delete it with perdure realm apply --allow-delete", store.LevelClose)
 }
 
 // losesSuspended refuses a definition that lacks a suspended cluster: applying it would

@@ -33,6 +33,7 @@ func New(o Options) *Editor {
 	ed := &Editor{Options: o}
 	roomCall.Serve(ed.Peers, ed.roomHere)
 	heldCall.Serve(ed.Peers, ed.heldHere)
+	closeCall.Serve(ed.Peers, ed.closeHere)
 	madeCall.Serve(ed.Peers, ed.localDynamicDurables)
 	matchingCall.Serve(ed.Peers, ed.matchingHere)
 	usersCall.Serve(ed.Peers, ed.onUsers)
