@@ -86,7 +86,7 @@ type ApplyOption interface {
 
 type applyRequest struct {
 	*perdurepb.ApplyRealmRequest
-	keep bool // see KeepMessages
+	allowDelete bool
 }
 
 type applyOption func(*applyRequest)
@@ -107,9 +107,9 @@ func NoWait() ApplyOption {
 }
 
 // ApplyRealm replaces the whole realm definition. Stores and durables that the new definition omits
-// are deleted, with their messages, and ApplyRealm does not ask first. With the option KeepMessages it
-// refuses that. PlanRealm says what would be deleted. A definition that omits the section security of
-// the realm needs the option AllowOpen.
+// are deleted. If that or a tighter rule would delete messages, or a leader does not answer to count them,
+// the error is ErrWouldDelete, and its Deletes say what would be deleted. The option AllowDelete allows that.
+// A definition that omits the section security of the realm needs the option AllowOpen.
 //
 // ApplyRealm returns when every affected cluster has applied the change. Shortly before ctx ends,
 // it returns with a warning for each cluster that has not. If an affected cluster is suspended, it
@@ -124,9 +124,9 @@ func (a *Admin) ApplyRealm(ctx context.Context, document []byte, file string, op
 	if request.Check {
 		does = once
 	}
-	call := rpc(perdurepb.AdminClient.ApplyRealm, request.ApplyRealmRequest)
-	if request.keep {
-		call = rpc(perdurepb.AdminClient.ApplyRealmKeeping, request.ApplyRealmRequest)
+	call := rpc(perdurepb.AdminClient.ApplyRealmKeeping, request.ApplyRealmRequest)
+	if request.allowDelete {
+		call = rpc(perdurepb.AdminClient.ApplyRealm, request.ApplyRealmRequest)
 	}
 	r, err := ask(ctx, a.c.router, "apply realm", does, call.withDefinition())
 	if err != nil {
@@ -234,7 +234,7 @@ func (a *Admin) StopServer(ctx context.Context, server string) error {
 func changesOf(pbs []*perdurepb.Change) []Change {
 	var changes []Change
 	for _, c := range pbs {
-		changes = append(changes, Change{Path: c.Path, Action: c.Action, Detail: c.Detail, Destroys: c.Destroys, Holds: heldOf(c.Holds)})
+		changes = append(changes, Change{Path: c.Path, Action: c.Action, Detail: c.Detail, Destroys: c.Destroys, Holds: heldOf(c)})
 	}
 	return changes
 }

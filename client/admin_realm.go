@@ -14,6 +14,8 @@ type Held struct {
 	Pending  uint64        `json:"pending"`  // on durables
 	Dynamic  []HeldDurable `json:"dynamic_durables,omitempty"`
 	Unknown  string        `json:"unknown,omitempty"` // why the messages are not known
+	// UpTo means that rules get tighter. The numbers are upper bounds then.
+	UpTo bool `json:"up_to,omitempty"`
 	// Stays means that nothing is deleted: the definition has not adopted the durable, which a
 	// subscriber created.
 	Stays bool `json:"stays,omitempty"`
@@ -33,28 +35,34 @@ func (h *Held) Any() bool {
 	return h != nil && (h.Unknown != "" || h.Messages > 0 || h.Pending > 0)
 }
 
-func heldOf(pb *perdurepb.Held) *Held {
+func heldOf(c *perdurepb.Change) *Held {
+	pb := c.GetHolds()
 	if pb == nil {
 		return nil
 	}
 	h := &Held{Messages: pb.Messages, Bytes: pb.Bytes, Pending: pb.Pending, Unknown: pb.Unknown, Stays: pb.Stays, Outdated: pb.Outdated}
+	h.UpTo = c.GetAction() == "update" || c.GetAction() == "create" // the latter adopts a durable
 	for _, d := range pb.Dynamic {
 		h.Dynamic = append(h.Dynamic, HeldDurable{Name: d.Name, Pending: d.Pending})
 	}
 	return h
 }
 
-// KeepMessages makes ApplyRealm refuse a definition that would delete stored messages, or that may
-// do so because a leader does not answer. The error is ErrWouldDelete, and its Deletes say what the
-// definition would delete. If all servers run earlier versions, which cannot check this, the error is
-// ErrUnsupported, and nothing changes.
+// DeleteOption is an option of ApplyRealm and ChangeDurable.
+type DeleteOption struct{}
+
+// AllowDelete lets ApplyRealm or ChangeDurable delete messages. Without it, such a call changes nothing, and
+// fails with ErrWouldDelete.
+func AllowDelete() DeleteOption { return DeleteOption{} }
+
+func (DeleteOption) applyTo(r *applyRequest) { r.allowDelete = true }
+
+func (DeleteOption) applySubscribe(*subscribeConfig) {} // only ChangeDurable looks for it
+
+// KeepMessages has no effect.
 //
-// The server looks right before it applies the definition. Messages that are published after that,
-// until the cluster has adopted the definition, are deleted. Stop the publishers of a store before
-// you delete it.
-func KeepMessages() ApplyOption {
-	return applyOption(func(r *applyRequest) { r.keep = true })
-}
+// Deprecated: ApplyRealm keeps messages unless it gets [AllowDelete].
+func KeepMessages() ApplyOption { return applyOption(func(*applyRequest) {}) }
 
 // AllowOpen lets ApplyRealm remove the section security, so that everyone who can connect may do
 // everything. Without this option, ApplyRealm refuses such a definition with ErrWouldOpen.

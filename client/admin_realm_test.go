@@ -33,8 +33,8 @@ func (s *fakeServer) UnlockRealm(ctx context.Context, r *perdurepb.UnlockRealmRe
 	return administer[*perdurepb.UnlockRealmResponse](s, ctx, r)
 }
 
-// KeepMessages never uses the call that deletes messages, even if only one server has the other.
-func TestKeepMessages(t *testing.T) {
+// Without AllowDelete, ApplyRealm never uses the call that deletes messages, even if only one server has the other.
+func TestApplyRealmKeepsMessages(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
 		c := w.connect()
 		defer closeAll(t, c)
@@ -59,7 +59,7 @@ func TestKeepMessages(t *testing.T) {
 			return nil, errors.Join(err, s.Err())
 		}
 		apply := func() error {
-			_, err := c.Admin().ApplyRealm(t.Context(), []byte("doc"), "", client.KeepMessages(), client.AsOwner("ann"), client.IgnoreLock())
+			_, err := c.Admin().ApplyRealm(t.Context(), []byte("doc"), "", client.AsOwner("ann"), client.IgnoreLock())
 			return err
 		}
 		if err := apply(); !errors.Is(err, client.ErrUnsupported) || errors.Is(err, client.ErrOutcomeUnknown) {

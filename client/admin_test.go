@@ -82,7 +82,7 @@ func TestRealmCalls(t *testing.T) {
 			t.Errorf("plan %+v, %v", plan, err)
 		}
 		want.Revision = 8
-		plan, err = c.Admin().ApplyRealm(t.Context(), []byte("doc"), "realm.yaml", client.IfRevision(7), client.NoWait())
+		plan, err = c.Admin().ApplyRealm(t.Context(), []byte("doc"), "realm.yaml", client.IfRevision(7), client.NoWait(), client.AllowDelete())
 		if err != nil || !reflect.DeepEqual(*plan, want) {
 			t.Errorf("applied %+v, %v", plan, err)
 		}

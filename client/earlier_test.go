@@ -23,7 +23,7 @@ func TestEarlierServerIsNamed(t *testing.T) {
 				return &perdurepb.StatusResponse{Server: "elder", NewestLevel: level}, nil
 			case *perdurepb.PlanRealmRequest:
 				return &perdurepb.PlanRealmResponse{Changes: changes}, nil
-			case *perdurepb.ApplyRealmRequest:
+			case keeping:
 				return nil, refuse(perdurepb.Reason_REASON_REALM_INVALID, "")
 			}
 			return nil, status.Error(codes.Unimplemented, "unknown method")

@@ -36,7 +36,7 @@ func move(t *testing.T, admin *client.Admin, definition string, meanwhile func()
 			_, err := admin.SuspendCluster(ctx, cluster)
 			return err
 		})
-		_, err := admin.ApplyRealm(ctx, []byte(definition), "realm.yaml", client.KeepMessages(), client.NoWait())
+		_, err := admin.ApplyRealm(ctx, []byte(definition), "realm.yaml", client.NoWait())
 		if errors.Is(err, client.ErrNotSuspended) { // a cluster had not adopted the last definition
 			eachCluster(t, "resume", admin.ResumeCluster)
 		}

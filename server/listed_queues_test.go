@@ -120,7 +120,7 @@ func TestListedRulesMakeLetters(t *testing.T) {
 		}
 		// The lower limit needs no permission, because it deletes nothing.
 		document = replace(t, document, "limit: 9", "limit: 2")
-		must(c.Admin().ApplyRealm(ctx, []byte(document), "", client.KeepMessages()))
+		must(c.Admin().ApplyRealm(ctx, []byte(document), ""))
 
 		// A held message that has expired is not a letter yet, so the end of the rule would delete it.
 		s := must(c.Subscribe(ctx, "jobs", client.Durable("work"), client.Shared()))
@@ -130,7 +130,7 @@ func TestListedRulesMakeLetters(t *testing.T) {
 			t.Errorf("before the messages expire: %+v", holds)
 		}
 		time.Sleep(70 * time.Second)
-		if _, err := c.Admin().ApplyRealm(ctx, ended, "", client.KeepMessages()); !errors.Is(err, client.ErrWouldDelete) {
+		if _, err := c.Admin().ApplyRealm(ctx, ended, ""); !errors.Is(err, client.ErrWouldDelete) {
 			t.Errorf("after they have expired: %v", err)
 		}
 		if err := errors.Join(held[0].Release(), held[1].Release()); err != nil {
@@ -170,7 +170,7 @@ func TestListedMatcherChangesUnderLoad(t *testing.T) {
 		}
 		time.Sleep(200 * time.Millisecond) // a backlog grows
 		oldBefore, newBefore := sent[1].Load(), sent[2].Load()
-		plan := must(c.Admin().ApplyRealm(ctx, []byte(listingWork("subjects: [both, new]")), "", client.KeepMessages()))
+		plan := must(c.Admin().ApplyRealm(ctx, []byte(listingWork("subjects: [both, new]")), ""))
 		oldAfter, newAfter := sent[1].Load()+1, sent[2].Load()+1 // one may be under way
 		if len(plan.Changes) != 1 || !strings.HasSuffix(plan.Changes[0].Detail, "(for later messages; the backlog stays)") {
 			t.Errorf("%+v", plan.Changes)
@@ -317,10 +317,10 @@ func TestAdoptionCountsWhatItDeletes(t *testing.T) {
 		if !change.Destroys || change.Holds.Pending != 2 || !strings.Contains(change.Detail, "with what is pending; message_limit: none -> 1") {
 			t.Errorf("%+v", change)
 		}
-		if _, err := c.Admin().ApplyRealm(ctx, []byte(document), "", client.KeepMessages()); !errors.Is(err, client.ErrWouldDelete) {
+		if _, err := c.Admin().ApplyRealm(ctx, []byte(document), ""); !errors.Is(err, client.ErrWouldDelete) {
 			t.Errorf("without the permission: %v", err)
 		}
-		must(c.Admin().ApplyRealm(ctx, []byte(document), ""))
+		must(c.Admin().ApplyRealm(ctx, []byte(document), "", client.AllowDelete()))
 		n.until("the limit holds", func() bool { return must(c.Admin().Durable(ctx, "jobs", "work")).Pending == 1 })
 	})
 }

@@ -44,7 +44,7 @@ func atSomeLevels(t *testing.T, levels []int, standby, stores string, test func(
 
 func (w *wayBack) redefine(from, to string) {
 	w.document = replace(w.node.t, w.document, from, to)
-	must(w.c.Admin().ApplyRealm(w.ctx(), []byte(w.document), "realm.yaml"))
+	must(w.c.Admin().ApplyRealm(w.ctx(), []byte(w.document), "realm.yaml", client.AllowDelete()))
 	time.Sleep(3 * time.Second)
 }
 

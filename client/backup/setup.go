@@ -48,7 +48,7 @@ func (r *restoration) replaceSetup(ctx context.Context) error {
 	if used, err := r.suspendUnused(ctx, present); err != nil || used {
 		return err
 	}
-	done, err := r.client.Admin().ApplyRealm(ctx, document, firstrealm.Vacated, client.IfRevision(now.Revision))
+	done, err := r.client.Admin().ApplyRealm(ctx, document, firstrealm.Vacated, client.IfRevision(now.Revision), client.AllowDelete())
 	if err != nil {
 		return fmt.Errorf("the clusters of the setup may be suspended; repeat the restore, or run perdure cluster resume for each: %w", err)
 	}

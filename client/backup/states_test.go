@@ -48,7 +48,7 @@ func suspendAndApply(t *testing.T, c *client.Client, definition string) {
 	if _, err := c.Admin().SuspendCluster(t.Context(), "main"); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := c.Admin().ApplyRealm(t.Context(), []byte(definition), "next.yaml", client.NoWait()); err != nil {
+	if _, err := c.Admin().ApplyRealm(t.Context(), []byte(definition), "next.yaml", client.NoWait(), client.AllowDelete()); err != nil {
 		t.Fatal(err)
 	}
 }

@@ -171,7 +171,7 @@ func (n *Node) Connect(options ...client.Option) *client.Client {
 
 // Apply applies a realm definition through a new client.
 func (n *Node) Apply(definition string, options ...client.Option) {
-	Must(n.Connect(options...).Admin().ApplyRealm(n.T.Context(), []byte(definition), "realm.yaml"))
+	Must(n.Connect(options...).Admin().ApplyRealm(n.T.Context(), []byte(definition), "realm.yaml", client.AllowDelete()))
 }
 
 // Audited reports whether a line of the audit log, or of its file for routine, has all the texts.

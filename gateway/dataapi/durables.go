@@ -82,7 +82,11 @@ type changed struct {
 
 func changeDurable(ctx context.Context, c *call) (any, error) {
 	var answer changed
-	info, err := c.own.ChangeDurable(ctx, c.endpoint, c.name("durable"), c.changeable(&answer.described)...)
+	options := c.changeable(&answer.described)
+	if c.Flag("allow_delete") {
+		options = append(options, client.AllowDelete())
+	}
+	info, err := c.own.ChangeDurable(ctx, c.endpoint, c.name("durable"), options...)
 	if err != nil {
 		return nil, err
 	}

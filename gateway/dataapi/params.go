@@ -107,6 +107,7 @@ var kinds = map[string]httpjson.Kind{
 	"must_be_wanted": httpjson.Flag, "publishes": httpjson.List[part](partKind),
 
 	"kind": httpjson.OneOf("standard", "shared", "last-value", "map"), "matcher": httpjson.Matcher, "subjects": subjectsKind,
+	"allow_delete": httpjson.Flag,
 	"rules": {Parse: httpjson.Matcher.Parse, Schema: httpjson.Schema{
 		"type": []string{"object", "string"}, "additionalProperties": true,
 		"description": "Rules of the durable, with the keys and values of the realm definition.", "examples": []any{`{"priorities":10}`},

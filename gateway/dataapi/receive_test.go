@@ -97,6 +97,7 @@ func testDurables(t *testing.T) {
 		v.Do("PUT "+bar, wanted).Has("created", "true")
 		v.Do("PUT "+bar, wanted).Has("created", "false")
 		v.Do("POST "+bar+"/receive?wait="+map[bool]string{true: "0s", false: "1m"}[first == ""], nil).Has("messages.0.id", first)
+		time.Sleep(time.Minute) // the lease ends
 		v.Do("DELETE "+bar, nil)
 	}
 	v.Do("PUT "+bar, nil)

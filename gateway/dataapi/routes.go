@@ -67,7 +67,7 @@ var routes = []route{
 	},
 	{
 		pattern: "PATCH " + durablePath, name: "changeDurable", serve: changeDurable, needs: toCreate, answer: changed{}, audited: true,
-		params: "matcher subjects rules",
+		params: "matcher subjects rules allow_delete",
 	},
 	{pattern: "DELETE " + durablePath, name: "deleteDurable", serve: deleteDurable, needs: toCreate, answer: done{}, audited: true, headers: "Idempotency-Key"},
 	{

@@ -124,8 +124,8 @@ func applyRealm(ctx context.Context, c *call) (*client.Plan, error) {
 	if c.Has("expected_revision") {
 		options = append(options, client.IfRevision(uint64(httpjson.Value[int](c.Params, "expected_revision"))))
 	}
-	if !c.Flag("allow_delete") {
-		options = append(options, client.KeepMessages())
+	if c.Flag("allow_delete") {
+		options = append(options, client.AllowDelete())
 	}
 	if c.Flag("allow_open") {
 		options = append(options, client.AllowOpen())

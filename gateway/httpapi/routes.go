@@ -95,7 +95,7 @@ var routes = []route{
 	{pattern: "POST " + durablePath + "/rewind", name: "rewindDurable", serve: typed(rewindDurable), params: "from_id from_time"},
 
 	{pattern: "GET /endpoints", name: "listEndpoints", serve: typed(listEndpoints), params: "search inner sort offset limit"},
-	{pattern: "POST /endpoints/{endpoint}/durables/{durable}/change", name: "changeDurable", serve: typed(changeDurable), params: "matcher rules"},
+	{pattern: "POST /endpoints/{endpoint}/durables/{durable}/change", name: "changeDurable", serve: typed(changeDurable), params: "matcher rules allow_delete"},
 	{pattern: "GET /endpoints/{endpoint}/messages", name: "browse", serve: typed(browse), params: httpjson.BrowseParams},
 	{pattern: "POST /endpoints/{endpoint}/messages", name: "publish", serve: typed(publish), params: "messages!", headers: "Idempotency-Key"},
 

@@ -82,7 +82,11 @@ type changedDurable struct {
 }
 
 func changeDurable(ctx context.Context, c *call) (*changedDurable, error) {
-	d, err := c.client.ChangeDurable(ctx, c.name("endpoint"), c.name("durable"), client.Match(c.Text("matcher")), client.WithRulesText(c.Text("rules")))
+	options := []client.SubscribeOption{client.Match(c.Text("matcher")), client.WithRulesText(c.Text("rules"))}
+	if c.Flag("allow_delete") {
+		options = append(options, client.AllowDelete())
+	}
+	d, err := c.client.ChangeDurable(ctx, c.name("endpoint"), c.name("durable"), options...)
 	if err != nil {
 		return nil, err
 	}

@@ -114,7 +114,7 @@ func editRealm(ctx context.Context, admin *client.Admin, change func(*realm.Real
 	if err != nil {
 		return err
 	}
-	_, err = admin.ApplyRealm(ctx, document, "chaos.yaml", client.IfRevision(revision))
+	_, err = admin.ApplyRealm(ctx, document, "chaos.yaml", client.IfRevision(revision), client.AllowDelete())
 	return err
 }
 

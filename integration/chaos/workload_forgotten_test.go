@@ -94,7 +94,8 @@ func forgetDurable(l *life) error {
 
 // limitForgotten gives a durable limits, and waits for their effect.
 func limitForgotten(l *life, name string) error {
-	d, err := l.c.ChangeDurable(l.ctx, "forgotten", name, client.WithRules(client.Rules{MessageLimit: forgottenLimit, ByteLimit: 1 << 20}))
+	limits := client.WithRules(client.Rules{MessageLimit: forgottenLimit, ByteLimit: 1 << 20})
+	d, err := l.c.ChangeDurable(l.ctx, "forgotten", name, limits, client.AllowDelete())
 	for err == nil && d.Pending > forgottenLimit && d.Rules.MessageLimit > 0 { // a disaster may undo the change
 		sleep(l.ctx, beat)
 		d, err = l.c.Admin().Durable(l.ctx, "forgotten", name)

@@ -193,12 +193,12 @@ func (f *Fleet) Client(opts ...client.Option) *client.Client {
 	return c
 }
 
-// Apply applies a realm definition, and returns the changes.
+// Apply applies a realm definition, also one that deletes messages, and returns the changes.
 func (f *Fleet) Apply(definition string) *client.Plan {
 	f.t.Helper()
 	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
 	defer cancel()
-	plan, err := f.Client().Admin().ApplyRealm(ctx, []byte(definition), "realm.yaml")
+	plan, err := f.Client().Admin().ApplyRealm(ctx, []byte(definition), "realm.yaml", client.AllowDelete())
 	if err != nil {
 		f.t.Fatalf("apply: %v", err)
 	}

@@ -334,7 +334,7 @@ func (s *storm) edit(change func(*realm.Realm)) bool {
 		if err != nil {
 			return err
 		}
-		return failure(s.admin.ApplyRealm(ctx, document, "storm.yaml", client.IfRevision(got.Revision)))
+		return failure(s.admin.ApplyRealm(ctx, document, "storm.yaml", client.IfRevision(got.Revision), client.AllowDelete()))
 	})
 }
 

@@ -168,7 +168,7 @@ func TestLifeOfAVirtualHost(t *testing.T) {
 			t.Errorf("after the move, the queue is %+v, and the entry %+v", d, e)
 		}
 
-		if _, err := admin.ApplyRealm(ctx, []byte(clusters), "", client.KeepMessages()); !errors.Is(err, client.ErrWouldDelete) {
+		if _, err := admin.ApplyRealm(ctx, []byte(clusters), ""); !errors.Is(err, client.ErrWouldDelete) {
 			t.Errorf("the removal does not ask: %v", err)
 		}
 		n.Apply(clusters)

@@ -68,6 +68,12 @@ class Scenarios(unittest.TestCase):
                 raise
             ended.result()
 
+    def test_new_rules_delete_messages_only_if_allowed(self):
+        self.client.publish(ORDERS, "waits")
+        with self.fails(NotDoneError, "WOULD_DELETE"):
+            self.work.change(rules={"message_ttl": 3600})
+        self.work.change(rules={"message_ttl": 3600}, allow_delete=True)
+
     def test_values_stay_exact(self):
         fields = {
             "most": 2**63 - 1,

@@ -13,9 +13,11 @@ export interface ChangeOptions extends Bounded {
   subjects?: string | readonly string[];
   /** They lie over those of the endpoint's template. */
   rules?: Rules;
+  /** Lets the new rules delete waiting messages. Without it, such a change fails with WOULD_DELETE. */
+  allowDelete?: boolean;
 }
 
-export interface CreateOptions extends ChangeOptions {
+export interface CreateOptions extends Omit<ChangeOptions, "allowDelete"> {
   /** Several workers need a shared durable. The default is standard. */
   kind?: "standard" | "shared";
   from?: "new" | "earliest" | bigint | Date;
@@ -266,12 +268,13 @@ export class Durable {
    * `rules` replace those that a program has given before.
    */
   async change(options: ChangeOptions): Promise<this> {
-    checkOptions(options, "matcher", "subjects", "rules", "signal", "timeout");
-    const call = { method: "PATCH", path: this.#path, body: describe(options), signal: options.signal, timeout: options.timeout };
+    checkOptions(options, "matcher", "subjects", "rules", "allowDelete", "signal", "timeout");
+    const body = { ...describe(options), allow_delete: options.allowDelete || undefined };
+    const call = { method: "PATCH", path: this.#path, body, signal: options.signal, timeout: options.timeout };
     return described(this, await this.#transport.call<CreatedJson>(call));
   }
 
-  /** Deletes the durable with its messages. */
+  /** Deletes the durable with its messages. It fails with ALREADY_SUBSCRIBED while a worker holds some of them. */
   async delete({ signal, timeout }: Bounded = {}): Promise<void> {
     await this.#transport.call({ method: "DELETE", path: this.#path, signal, timeout });
   }

@@ -47,6 +47,12 @@ function scenario(name, run) {
   });
 }
 
+scenario("new rules delete messages only if allowed", async ({ work }) => {
+  await client.publish(orders, "waits");
+  await notDone(work.change({ rules: { messageTtl: hour } }), "WOULD_DELETE");
+  await work.change({ rules: { messageTtl: hour }, allowDelete: true });
+});
+
 scenario("values stay exact", async () => {
   const fields = {
     most: 2n ** 63n - 1n,

@@ -89,17 +89,17 @@ func (c *call) edit(edit func(*realm.Realm) error) error {
 		if err != nil || edited == nil {
 			return err
 		}
-		_, err = c.apply(edited, client.IfRevision(now.Revision), client.NoWait()) // a cluster without a leader must not delay a revocation
+		_, err = c.apply(edited, author, client.IfRevision(now.Revision), client.NoWait()) // a cluster without a leader must not delay a revocation
 		if !errors.Is(err, client.ErrRevisionConflict) {
 			return err
 		}
 	}
 }
 
-func (c *call) apply(document []byte, options ...client.ApplyOption) (*client.Plan, error) {
+func (c *call) apply(document []byte, file string, options ...client.ApplyOption) (*client.Plan, error) {
 	ctx, cancel := context.WithTimeout(c.ctx, requestTime)
 	defer cancel()
-	plan, err := c.own.Admin().ApplyRealm(ctx, document, author, options...)
+	plan, err := c.own.Admin().ApplyRealm(ctx, document, file, options...)
 	if e, ok := errors.AsType[*client.Error](err); ok && len(e.Problems) > 0 {
 		return nil, refusef(http.StatusConflict, "nothing was changed: %s: %s", e.Problems[0].Path, e.Problems[0].Message)
 	}

@@ -2,7 +2,6 @@ package amqpapi
 
 import (
 	"cmp"
-	"context"
 	"errors"
 	"net/http"
 	"strings"
@@ -11,6 +10,7 @@ import (
 	"github.com/perdure/perdure/gateway/amqp/amqptool"
 	"github.com/perdure/perdure/gateway/amqp/rabbit"
 	"github.com/perdure/perdure/gateway/httpjson"
+	"github.com/perdure/perdure/internal/firstrealm"
 	"github.com/perdure/perdure/realm"
 )
 
@@ -95,122 +95,45 @@ func (c *call) setHost(want hostRequest, retypes bool) (any, error) {
 	return putStatus(existed), err
 }
 
-// A virtual host and the realm share no log. A publish could so be confirmed between the count of the messages and the deletion.
-//
-// So the deletion takes two revisions. The first lowers the byte limit, so that no message fits. The second deletes the virtual host, if it is still empty.
-// The invariant: the count comes after the cluster has the limit, and the deletion depends on the revision with that limit.
-// For example, a message arrives just before the limit. The second count finds it, and the virtual host gets its old limit back.
-
-// closedLimit is the byte limit of a virtual host that is about to be deleted.
-const closedLimit = 1
-
+// deleteHost deletes a virtual host with its queues, unless it has messages. The server closes its stores before it counts these.
 func deleteHost(c *call) (any, error) {
 	return c.provision("vhost.delete", endpointOf(c.vhost), func() (any, error) {
-		if _, _, err := c.withoutHost(); err != nil {
-			return nil, err
-		}
-		limit := int64(closedLimit) // the one to restore
-		err := c.closeAndDelete(&limit)
-		if err == nil || limit == closedLimit {
-			return http.StatusNoContent, err
-		}
-		ctx, cancel := context.WithTimeout(context.WithoutCancel(c.ctx), requestTime)
-		defer cancel()
-		c.ctx = ctx
-		failed := c.edit(func(r *realm.Realm) error {
-			if v := rabbit.HostIn(r, c.vhost.Name); v != nil && v.ByteLimit == closedLimit {
-				v.ByteLimit = limit
+		for {
+			now, document, err := c.newest(func(r *realm.Realm) error {
+				if rabbit.HostIn(r, c.vhost.Name) == nil {
+					return rabbit.ErrMissing
+				}
+				rabbit.DeleteHost(r, c.vhost.Name)
+				return nil
+			})
+			if err != nil {
+				return nil, err
 			}
-			return nil
-		})
-		if failed != nil {
-			return nil, refusef(http.StatusGatewayTimeout, "the virtual host may still have the byte_limit 1, and refuse all messages: %s; "+
-				"repeat the request, or restore the limit with perdure realm edit", httpjson.Plain(failed))
+			_, err = c.apply(document, firstrealm.HostDeleted, client.IfRevision(now.Revision), client.NoWait())
+			if e, ok := errors.AsType[*client.Error](err); ok && errors.Is(e, client.ErrWouldDelete) {
+				return nil, c.notEmpty(e)
+			}
+			if !errors.Is(err, client.ErrRevisionConflict) {
+				return http.StatusNoContent, err
+			}
 		}
-		return nil, err
 	})
 }
 
-// closeAndDelete carries out the two revisions. It notes the byte limit that it replaces.
-func (c *call) closeAndDelete(limit *int64) error {
-	for {
-		now, closed, err := c.newest(func(r *realm.Realm) error {
-			v := rabbit.HostIn(r, c.vhost.Name)
-			if v == nil {
-				return rabbit.ErrMissing
-			}
-			if v.ByteLimit != closedLimit {
-				*limit, v.ByteLimit = v.ByteLimit, closedLimit
-			}
-			return nil
-		})
-		if err != nil {
-			return err
-		}
-		if closed == nil {
-			closed = now.Document // applying it again waits for the cluster
-		}
-		err = c.deleteClosed(closed, now.Revision)
-		if !errors.Is(err, client.ErrRevisionConflict) {
-			return err
-		}
+// notEmpty explains why the server has not deleted the virtual host.
+func (c *call) notEmpty(refusal *client.Error) error {
+	if len(refusal.Deletes) == 0 {
+		return refusef(http.StatusConflict, "nothing was changed: %s", httpjson.Describe(refusal).Message)
 	}
-}
-
-func (c *call) deleteClosed(closed []byte, before uint64) error {
-	plan, err := c.apply(closed, client.IfRevision(before))
-	if err != nil {
-		return err
-	}
-	for _, w := range plan.Warnings { // a cluster that lacks the revision has one, and so has each of its parts
-		if w.Path == "clusters["+c.vhost.Cluster+"]" || strings.HasPrefix(w.Path, "clusters["+c.vhost.Cluster+"/") {
-			return failedf("cluster %s does not follow the realm definition now; see perdure status, and try again", c.vhost.Cluster)
-		}
-	}
-	revision, document, err := c.withoutHost()
-	if err != nil {
-		return err
-	}
-	if revision != plan.Revision {
-		return client.ErrRevisionConflict
-	}
-	_, err = c.apply(document, client.IfRevision(revision), client.NoWait())
-	return err
-}
-
-// withoutHost returns the newest revision, and its text without the virtual host. It fails unless the leader finds that empty.
-func (c *call) withoutHost() (revision uint64, document []byte, _ error) {
-	now, document, err := c.newest(func(r *realm.Realm) error {
-		if rabbit.HostIn(r, c.vhost.Name) == nil {
-			return rabbit.ErrMissing
-		}
-		rabbit.DeleteHost(r, c.vhost.Name)
-		return nil
-	})
-	if err != nil {
-		return 0, nil, err
-	}
-	plan, err := c.own.Admin().PlanRealm(c.ctx, document, author)
-	if err != nil {
-		return 0, nil, err
-	}
-	own, topology, _ := c.vhost.Stores()
 	var messages uint64
-	for _, change := range plan.Changes {
-		switch {
-		case plan.Revision != now.Revision:
-			return c.withoutHost()
-		case change.Holds == nil, strings.Contains(change.Path, "stores["+topology+"]"):
-		case strings.HasSuffix(change.Path, "].durables["+realm.LettersDurable+"]") && !strings.HasSuffix(change.Path, "stores["+own+"]"): // its store counts them
-		case change.Holds.Unknown != "":
-			return 0, nil, failedf("the virtual host may have messages: %s; try again", change.Holds.Unknown)
-		default:
+	for _, change := range refusal.Deletes {
+		if change.Holds.Unknown != "" {
+			return failedf("the virtual host may have messages: %s; try again", change.Holds.Unknown)
+		}
+		if !strings.Contains(change.Path, "].durables[") { // its store counts the messages of a durable
 			messages += change.Holds.Pending
 		}
 	}
-	if messages > 0 {
-		return 0, nil, refusef(http.StatusConflict, "virtual host %q still has %d messages, with those that are held, delayed, or dead letters on their way; "+
-			"consume or purge them, or delete it with perdure realm apply --allow-delete", c.vhost.Name, messages)
-	}
-	return now.Revision, document, nil
+	return refusef(http.StatusConflict, "virtual host %q still has %d messages, with those that are held, delayed, or dead letters on their way; "+
+		"consume or purge them, or delete it with perdure realm apply --allow-delete", c.vhost.Name, messages)
 }

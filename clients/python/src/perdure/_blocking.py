@@ -107,18 +107,20 @@ class Durable:
         matcher: Matcher | None = None,
         subjects: str | Sequence[str] | None = None,
         rules: Rules | None = None,
+        allow_delete: bool = False,
         timeout: float | None = None,
     ) -> Self:
         """Changes a durable that a program has created. Its backlog stays, and its consumers continue.
 
         matcher and subjects together replace the earlier ones, for later messages. To add a pattern, give all of them.
-        rules replace those that a program has given before.
+        rules replace those that a program has given before. If they may delete waiting messages, the call fails with
+        WOULD_DELETE, unless allow_delete is true.
         """
-        run(self._calls.change(matcher=matcher, subjects=subjects, rules=rules, timeout=timeout))
+        run(self._calls.change(matcher=matcher, subjects=subjects, rules=rules, allow_delete=allow_delete, timeout=timeout))
         return self
 
     def delete(self, *, timeout: float | None = None) -> None:
-        """Deletes the durable with its messages."""
+        """Deletes the durable with its messages. It fails with ALREADY_SUBSCRIBED while a worker holds some of them."""
         run(self._calls.delete(timeout=timeout))
 
     def receive(

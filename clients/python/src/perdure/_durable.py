@@ -115,9 +115,12 @@ class AsyncDurable:
         matcher: Matcher | None = None,
         subjects: str | Sequence[str] | None = None,
         rules: Rules | None = None,
+        allow_delete: bool = False,
         timeout: float | None = None,
     ) -> Self:
         body = changeable(matcher, subjects, rules)
+        if allow_delete:
+            body["allow_delete"] = True
         self._described(await self._transport.call(Request("PATCH", self._path, body, timeout=timeout)))
         return self
 

@@ -33,9 +33,12 @@ func (h HeldMessages) String() string {
 	if h.Pending > 0 {
 		parts = append(parts, Grouped(h.Pending)+" pending")
 	}
-	text := "holds no messages"
+	verb, text := "deletes ", "holds no messages"
+	if h.UpTo {
+		verb, text = "deletes up to ", "deletes no messages now"
+	}
 	if len(parts) > 0 {
-		text = "deletes " + strings.Join(parts, ", ")
+		text = verb + strings.Join(parts, ", ")
 	}
 	if len(h.Dynamic) > 0 {
 		names := make([]string, len(h.Dynamic))

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"io"
 	"maps"
-	"strings"
 
 	"github.com/spf13/cobra"
 
@@ -62,18 +61,18 @@ func durableChangeCommand(p *cli.Program) *cobra.Command {
 		if rules != nil || *fresh {
 			rules = changedRules(before, rules, *fresh)
 		}
-		if risk := deletions(before, rules); risk != "" && !*yes {
-			fmt.Fprintln(p.Stderr, risk)
-			if err := p.CheckYes(cmd, false); err != nil {
+		var warnings []string
+		change := func(more ...client.SubscribeOption) (*client.DurableInfo, error) {
+			warn := client.OnWarning(func(text string) { warnings = append(warnings, text) })
+			return c.ChangeDurable(ctx, endpoint, args[1], append(more, client.Match(matcher), client.WithRulesText(rules.text()), warn)...)
+		}
+		d, err := change()
+		if errors.Is(err, client.ErrWouldDelete) {
+			if err := confirmLoss(p, cmd, *yes, before, err); err != nil {
 				return err
 			}
-			if p.Ask("Continue? [y/N]") != "y" {
-				return cli.Failuref("INTERRUPTED", "nothing was changed")
-			}
+			d, err = change(client.AllowDelete())
 		}
-		var warnings []string
-		d, err := c.ChangeDurable(ctx, endpoint, args[1], client.Match(matcher), client.WithRulesText(rules.text()),
-			client.OnWarning(func(text string) { warnings = append(warnings, text) }))
 		if err != nil {
 			return err
 		}
@@ -116,24 +115,21 @@ func changedRules(d *client.DurableInfo, given ruleSet, fresh bool) ruleSet {
 	return all
 }
 
-// deletions warns if new own rules may delete messages. Otherwise it returns "".
-func deletions(d *client.DurableInfo, own ruleSet) string {
-	if own == nil || d.Pending == 0 {
-		return ""
+// confirmLoss asks whether a change may delete messages, unless yes is set. refusal is the server's ErrWouldDelete.
+func confirmLoss(p *cli.Program, cmd *cobra.Command, yes bool, d *client.DurableInfo, refusal error) error {
+	if yes {
+		return nil
 	}
-	all := ruleSetOf(d.RulesText)
-	if all == nil {
-		all = ruleSet{}
+	if e, ok := errors.AsType[*client.Error](refusal); ok {
+		for _, c := range e.Deletes {
+			fmt.Fprintf(p.Stderr, "This deletes up to %s of durable %s for good: %s.\n", cli.CountOf(c.Holds.Pending, "message"), cli.Cell(d.Name), c.Detail)
+		}
 	}
-	for key := range ruleSetOf(d.OwnRules) {
-		delete(all, key) // the template's value, if there is one, is no stricter
+	if err := p.CheckYes(cmd, false); err != nil {
+		return err
 	}
-	maps.Copy(all, own)
-	was, unknown := realm.ParseRules(d.RulesText)
-	next, wrong := realm.ParseRules(all.text())
-	list := was.Deletions(&next)
-	if unknown != nil || wrong != nil || len(list) == 0 {
-		return "" // the server explains an error
+	if p.Ask("Continue? [y/N]") != "y" {
+		return cli.Failuref("INTERRUPTED", "nothing was changed")
 	}
-	return fmt.Sprintf("Durable %s has %s. This may delete some for good: %s.", cli.Cell(d.Name), cli.CountOf(d.Pending, "message"), strings.Join(list, "; "))
+	return nil
 }

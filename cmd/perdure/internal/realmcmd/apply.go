@@ -27,7 +27,7 @@ const (
 
 // AllowDeleteFlag declares --allow-delete. Without that flag no message is deleted.
 func AllowDeleteFlag(cmd *cobra.Command, allow *bool) {
-	cmd.Flags().BoolVar(allow, "allow-delete", false, "also delete stores, durables and clusters that hold messages")
+	cmd.Flags().BoolVar(allow, "allow-delete", false, "also delete messages, by a removal or by a tighter rule")
 }
 
 // applyFlags declares --no-wait, --allow-delete and --allow-open.
@@ -287,8 +287,8 @@ func Apply(ctx context.Context, c *client.Client, f *File, a ApplyOptions) (*Imp
 
 func (a ApplyOptions) client(seen *Impact) []client.ApplyOption {
 	list := slices.Clone(a.edit)
-	if seen.guarded && !a.AllowDelete && seen.deletes() {
-		list = append(list, client.KeepMessages())
+	if a.AllowDelete {
+		list = append(list, client.AllowDelete())
 	}
 	switch {
 	case a.revision != nil:

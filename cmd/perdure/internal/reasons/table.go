@@ -108,8 +108,9 @@ var all = []Reason{
 		Means: "the store keeps only what its durables want, so there are no earlier messages to replay",
 		Do:    "Give the store a retention in the definition. It applies to later messages"},
 	{Name: "ALREADY_SUBSCRIBED", From: Server,
-		Means: "this client has already subscribed to that standard durable, or a [take](../develop/durables.md#leases) has met its subscriber",
-		Do:    "Use or close that subscription"},
+		Means: "this client has already subscribed to that standard durable, or a [take](../develop/durables.md#leases) has met its subscriber, " +
+			"or a durable is not deleted because another subscriber or a lease uses it",
+		Do: "Use or close that subscription. Settle the leased messages, or wait until their lease ends"},
 	{Name: "COMPACTED", From: Server,
 		Means: "the cluster no longer knows every [deletion](../develop/maps.md#last-value) after that revision, or has lost changes around it: " +
 			"begin with the present values. Or no server has the moment of a [range](../develop/go.md#maps-and-last-values) any more",
@@ -161,8 +162,9 @@ var all = []Reason{
 		Means: "meanwhile another definition was applied, or the cluster that you are suspending was resumed",
 		Do:    "Look at the present state, and repeat your change on top of it"},
 	{Name: "WOULD_DELETE", From: Server,
-		Means: "the definition would delete stored messages, or may do so because a leader does not answer: see [Add a store](../operate/realm.md#add-a-store)",
-		Do:    "Read `perdure realm plan FILE`. If you mean it, apply with `--allow-delete`"},
+		Means: "a definition or the new rules of a durable would delete stored messages, or may do so because a leader does not answer: " +
+			"see [Add a store](../operate/realm.md#add-a-store)",
+		Do: "Read `perdure realm plan FILE`. If you mean it, give `--allow-delete`, `allow_delete` or Go's `AllowDelete`"},
 	{Name: "WOULD_OPEN", From: Server,
 		Means: "the definition lacks the section `security` that the realm has, so everyone who can connect could do everything",
 		Do:    "Add the section; `perdure realm get` shows it. If you mean it, apply with `--allow-open`"},

@@ -26,6 +26,7 @@ export function changeList(changes) {
 function loss(holds) {
   if (!holds || holds.unknown) return format.sentence(`May delete messages: ${holds?.unknown ?? 'their number is not known'}`);
   const dynamic = holds.dynamic_durables?.length > 0 ? ` It also deletes ${format.count(holds.dynamic_durables.length, 'dynamic durable')}.` : '';
+  if (holds.up_to) return `Deletes up to ${format.count(holds.messages || holds.pending, 'message')}.`;
   if (holds.messages > 0) return `Deletes ${format.count(holds.messages, 'stored message')} (${format.bytes(holds.bytes)}).${dynamic}`;
   return `Deletes ${format.count(holds.pending, 'pending message')}.${dynamic}`;
 }
