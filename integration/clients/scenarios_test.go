@@ -68,6 +68,7 @@ clusters:
 	rig := startSecured(t)
 	rig["servers"] = []string{f.Nodes[0].URL(), f.Nodes[1].URL(), f.Nodes[2].URL()}
 	rig["proxy"], rig["dead"] = startProxy(t, f.Nodes[2].URL()), "http://"+harness.FreeAddresses(t, 1)[0]
+	rig["admin"] = "http://" + f.Nodes[0].Ops + "/api/v1"
 	text, err := json.Marshal(rig)
 	must(t, err)
 	var running []*process

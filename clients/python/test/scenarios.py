@@ -17,6 +17,7 @@ from datetime import UTC, datetime
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from types import SimpleNamespace
 from unittest import mock
+from urllib.request import Request, urlopen
 
 import doors
 
@@ -24,6 +25,11 @@ from perdure import Client, Error, Message, NotDoneError, OutcomeUnknownError
 
 rig = SimpleNamespace(**json.loads(os.environ["RIG"]))
 ORDERS, BILLS, SEATS = "python-orders", "python-bills", "python-seats"
+
+
+def remove(store, durable):
+    """Deletes a durable as an operator does, also while its messages are leased."""
+    urlopen(Request(f"{rig.admin}/stores/{store}/durables/{durable}", method="DELETE")).close()
 
 
 class Scenarios(unittest.TestCase):
@@ -42,7 +48,7 @@ class Scenarios(unittest.TestCase):
 
     def durable(self, endpoint):
         durable = self.client.durable(endpoint, self._testMethodName).create("shared")
-        self.addCleanup(durable.delete)
+        self.addCleanup(remove, endpoint, self._testMethodName)
         return durable
 
     def drain(self, durable):
@@ -113,9 +119,9 @@ class Scenarios(unittest.TestCase):
 
     def test_subjects(self):
         new = self.client.subscribe_to("python.*.new", "new", "shared")
-        self.addCleanup(new.delete)
+        self.addCleanup(remove, BILLS, "new")
         both = self.client.durable(BILLS, "both").create("shared", subjects=["python.eu.>", "python.a/b ü"])
-        self.addCleanup(both.delete)
+        self.addCleanup(remove, BILLS, "both")
         self.assertEqual(new.endpoint, "python-news")
         self.behind("lose").publish_to("python.eu.new", "a", "b")
         self.client.publish_to("python.a/b ü", "c")

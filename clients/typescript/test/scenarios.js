@@ -23,9 +23,15 @@ const behind = (faults, options) => new Client([...faults.map((fault) => `${rig.
 const notDone = (promise, reason) => rejects(promise, { name: "NotDoneError", reason });
 const aborted = (signal) => (signal.aborted ? undefined : once(signal, "abort"));
 
+/** Deletes a durable as an operator does, also while its messages are leased. */
+async function remove(store, name) {
+  const answer = await fetch(`${rig.admin}/stores/${store}/durables/${encodeURIComponent(name)}`, { method: "DELETE" });
+  ok(answer.ok, await answer.text());
+}
+
 async function durable(t, endpoint) {
   const created = await client.durable(endpoint, t.name).create({ kind: "shared" });
-  t.after(() => created.delete());
+  t.after(() => remove(endpoint, t.name));
   return created;
 }
 
@@ -104,9 +110,9 @@ scenario("bad input changes nothing", async ({ work }) => {
 
 scenario("subjects", async ({ t }) => {
   const fresh = await client.subscribeTo("typescript.*.new", "new", { kind: "shared" });
-  t.after(() => fresh.delete());
+  t.after(() => remove(bills, "new"));
   const both = await client.durable(bills, "both").create({ kind: "shared", subjects: ["typescript.eu.>", "typescript.a/b ü"] });
-  t.after(() => both.delete());
+  t.after(() => remove(bills, "both"));
   same(fresh.endpoint, "typescript-news");
   await behind(["lose"]).publishTo("typescript.eu.new", ["a", "b"]);
   await client.publishTo("typescript.a/b ü", "c");

@@ -116,7 +116,8 @@ class Durable:
         rules replace those that a program has given before. If they may delete waiting messages, the call fails with
         WOULD_DELETE, unless allow_delete is true.
         """
-        run(self._calls.change(matcher=matcher, subjects=subjects, rules=rules, allow_delete=allow_delete, timeout=timeout))
+        change = self._calls.change
+        run(change(matcher=matcher, subjects=subjects, rules=rules, allow_delete=allow_delete, timeout=timeout))
         return self
 
     def delete(self, *, timeout: float | None = None) -> None:
