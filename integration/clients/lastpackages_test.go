@@ -9,7 +9,24 @@ import (
 
 // differences has the tests of the last release's packages that fail with this version, as file/name, each with its reason.
 // A reason says why a program can live with the difference. The table is empty after a release.
-var differences = map[string]string{}
+var differences = map[string]string{
+	"scenarios.js/a message that is passed on keeps its types":   deletesLeased,
+	"scenarios.js/consume stops cleanly":                         deletesLeased,
+	"scenarios.js/delivery can be published":                     deletesLeased,
+	"scenarios.js/joined publishes stay apart":                   deletesLeased,
+	"scenarios.js/settle":                                        deletesLeased,
+	"scenarios.js/subjects":                                      deletesLeased,
+	"scenarios.py/test_delivery_can_be_published":                deletesLeased,
+	"scenarios.py/test_settle":                                   deletesLeased,
+	"scenarios.py/test_subjects":                                 deletesLeased,
+	"scenarios.py/test_consume_stops_cleanly":                    findsLeftovers,
+	"scenarios.py/test_dead_letter_has_the_error_of_the_handler": findsLeftovers,
+}
+
+const (
+	deletesLeased  = "it deletes a durable whose messages it has leased; a program settles them first"
+	findsLeftovers = "it gets the messages of a durable that an earlier test could not delete"
+)
 
 // reports says how to read the output of each language's tests.
 var reports = map[string]struct{ failure, summary *regexp.Regexp }{

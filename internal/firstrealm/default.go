@@ -15,8 +15,6 @@ const (
 	Vacated = "perdure restore, in place of the setup"
 	// Restored is the definition of a backup. Its clusters begin suspended.
 	Restored = "perdure restore"
-	// HostDeleted is the revision by which the management API deletes a virtual host. That may have queues, but no messages.
-	HostDeleted = "management API, to delete a virtual host"
 	// OfDev is that of perdure dev, and the name of its file for the setup. No restore replaces it.
 	OfDev = "the default realm"
 )

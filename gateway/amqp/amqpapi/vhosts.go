@@ -10,7 +10,7 @@ import (
 	"github.com/perdure/perdure/gateway/amqp/amqptool"
 	"github.com/perdure/perdure/gateway/amqp/rabbit"
 	"github.com/perdure/perdure/gateway/httpjson"
-	"github.com/perdure/perdure/internal/firstrealm"
+	"github.com/perdure/perdure/internal/amqp/storename"
 	"github.com/perdure/perdure/realm"
 )
 
@@ -109,7 +109,7 @@ func deleteHost(c *call) (any, error) {
 			if err != nil {
 				return nil, err
 			}
-			_, err = c.apply(document, firstrealm.HostDeleted, client.IfRevision(now.Revision), client.NoWait())
+			_, err = c.apply(document, storename.HostDeleted, client.IfRevision(now.Revision), client.NoWait())
 			if e, ok := errors.AsType[*client.Error](err); ok && errors.Is(e, client.ErrWouldDelete) {
 				return nil, c.notEmpty(e)
 			}

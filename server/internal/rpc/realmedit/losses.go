@@ -11,7 +11,7 @@ import (
 
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
 	"github.com/perdure/perdure/cluster"
-	"github.com/perdure/perdure/internal/firstrealm"
+	"github.com/perdure/perdure/internal/amqp/storename"
 	"github.com/perdure/perdure/realm"
 	"github.com/perdure/perdure/realm/catalog"
 	"github.com/perdure/perdure/server/fault"
@@ -339,7 +339,7 @@ func (ed *Editor) keepMessages(ctx context.Context, v *catalog.View, file string
 		return false, nil
 	}
 	counts := holdsAny
-	if file == firstrealm.HostDeleted {
+	if file == storename.HostDeleted {
 		if f := ed.refusesHostDeletion(ctx, v, deletions); f != nil {
 			return false, f
 		}
@@ -360,7 +360,8 @@ func wouldDelete(file string, changes []realm.Change, found map[string]*perdurep
 	f := fault.Newf(perdurepb.Reason_REASON_WOULD_DELETE, "%s would delete messages, so nothing was applied; "+
 		"add the missing parts to the definition, or allow the deletion", cmp.Or(file, "the definition"))
 	for _, c := range changesProto(changes) {
-		if c.Holds = found[c.GetPath()]; counts(c.GetHolds()) {
+		c.Holds = found[c.GetPath()]
+		if counts(c.Holds) {
 			f.Deletes = append(f.Deletes, c)
 		}
 	}
