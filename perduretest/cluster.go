@@ -274,7 +274,7 @@ func (c *Cluster) Apply(definition string) {
 	c.t.Helper()
 	ctx, cancel := context.WithTimeout(context.Background(), patience)
 	defer cancel()
-	plan, err := c.admin.Admin().ApplyRealm(ctx, []byte(definition), "realm")
+	plan, err := c.admin.Admin().ApplyRealm(ctx, []byte(definition), "realm", client.AllowDelete())
 	if err == nil {
 		for _, w := range plan.Warnings {
 			c.t.Logf("perduretest: the definition is applied, but %s: %s", w.Path, w.Message)

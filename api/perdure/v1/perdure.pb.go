@@ -85,7 +85,7 @@ const (
 	Reason_REASON_REALM_INVALID     Reason = 80 // problems lists what is wrong
 	Reason_REASON_REVISION_CONFLICT Reason = 81 // the realm was changed meanwhile
 	Reason_REASON_REALM_FORMING     Reason = 82 // core servers are still missing
-	Reason_REASON_WOULD_DELETE      Reason = 86 // deletes lists what would be deleted
+	Reason_REASON_WOULD_DELETE      Reason = 86 // of a definition or of ChangeDurable; deletes lists what would be deleted
 	Reason_REASON_REALM_LOCKED      Reason = 87 // another owner holds the edit lock
 	Reason_REASON_WOULD_OPEN        Reason = 88 // the definition removes the section security, and allow_open is not set
 	// Saved states.
@@ -6686,7 +6686,7 @@ type BrowseOpened struct {
 	Forks           []*Fork                `protobuf:"bytes,7,rep,name=forks,proto3" json:"forks,omitempty"`                                             // of the store
 	Free            bool                   `protobuf:"varint,8,opt,name=free,proto3" json:"free,omitempty"`                                              // as requested; earlier servers ignore the request
 	IndependentMaps bool                   `protobuf:"varint,9,opt,name=independent_maps,json=independentMaps,proto3" json:"independent_maps,omitempty"` // the store has some, so an id may belong to a put that no other durable got
-	PutsFrom        uint64                 `protobuf:"varint,10,opt,name=puts_from,json=putsFrom,proto3" json:"puts_from,omitempty"`                     // with independent_maps: each id from here on that the store lacks was such a put; 0: not known
+	PutsFrom        uint64                 `protobuf:"varint,10,opt,name=puts_from,json=putsFrom,proto3" json:"puts_from,omitempty"`                     // each id from here on that the store lacks was a put into an independent map; 0: not known
 	unknownFields   protoimpl.UnknownFields
 	sizeCache       protoimpl.SizeCache
 }
