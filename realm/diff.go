@@ -105,12 +105,13 @@ func madePath(cluster string, m Made) string {
 
 // differ collects changes, and the details of the present one.
 type differ struct {
-	changes   []Change
-	details   []string
-	destroys  bool
-	leavers   leavers
-	histories histories
-	template  Template // whose rules are compared, as it was; its durables may have rules of their own
+	changes     []Change
+	details     []string
+	destroys    bool
+	leavers     leavers
+	histories   histories
+	template    Template // whose rules are compared, as it was; its durables may have rules of their own
+	keepsFailed bool     // the store that is compared has a built-in store for dead letters afterwards
 }
 
 // set records a field that differs.
@@ -197,6 +198,7 @@ func (d *differ) cluster(old, new *Cluster) {
 			d.set("dead letters", "all kept", "only within retention")
 			d.destroys = true
 		}
+		d.keepsFailed = n != nil && new.BuiltinLettersOf(n) != ""
 		d.store(clusterPath(new.Name), o, n)
 	})
 }
@@ -256,7 +258,7 @@ func (d *differ) store(path string, old, new *Store) {
 	pairs(old.Templates, new.Templates, func(o, n *Template) {
 		d.template = *cmp.Or(o, n)
 		at := path + "." + byName("templates", d.template.Name)
-		if n == nil && (&Deletion{}).cuts(&o.Rules, &Rules{}, *o) {
+		if n == nil && (&Deletion{keepsFailed: d.keepsFailed}).cuts(&o.Rules, &Rules{}, *o) {
 			d.add(at, Delete, true, "durables made from it stay, and may delete the messages that its rules have kept")
 			return
 		}

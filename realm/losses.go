@@ -21,6 +21,9 @@ type Deletion struct {
 	Rejected bool  // the same for rejected messages
 	Failed   bool  // the same for all failed messages
 	Adopted  bool  // a subscriber made the durable, and it gets the rules of the definition
+
+	keepsRefusing int64 // Keeps for a durable that follows the discard of its template
+	keepsFailed   bool  // the store has a built-in store for dead letters afterwards
 }
 
 // Deletions returns the elements that would lose messages if next replaced old: one for each
@@ -58,7 +61,8 @@ func Deletions(old, next *Realm) (list []Deletion) {
 			} else if os.Retention.cuts(ns.Retention) || history.tighter(os, ns) || losesLetters {
 				list = append(list, Deletion{Path: path, Cluster: home.Name, Store: os.Name, Durable: RetentionDurable})
 			}
-			list = append(list, durableDeletions(Deletion{Path: path, Cluster: home.Name, Store: os.Name}, os, ns)...)
+			in := Deletion{Path: path, Cluster: home.Name, Store: os.Name, keepsFailed: n.BuiltinLettersOf(ns) != ""}
+			list = append(list, durableDeletions(in, os, ns)...)
 		})
 	})
 	return append(list, linkDeletions(old, next, before)...)

@@ -6,6 +6,7 @@ type Backlog struct {
 	Leaving  uint64 // those that have expired or were discarded, and wait to become dead letters
 	Rejected uint64 // the same for rejected messages
 	Failed   uint64 // the same for all failed messages
+	Follows  bool   // the durable has no discard of its own, so it refuses if its template does
 }
 
 // Loses returns how many messages the deletion takes from a backlog at most.
@@ -19,7 +20,11 @@ func (loss *Deletion) Loses(b Backlog) uint64 {
 	} else if loss.Rejected {
 		waiting += b.Rejected
 	}
-	beyond := b.Pending - min(b.Pending, uint64(loss.Keeps))
+	keeps := loss.Keeps
+	if b.Follows && loss.Template {
+		keeps = loss.keepsRefusing
+	}
+	beyond := b.Pending - min(b.Pending, uint64(keeps))
 	return max(beyond, min(waiting, b.Pending))
 }
 

@@ -9,7 +9,7 @@ type letterTakers map[string]bool
 
 // givesUpRetained reports whether a store gives up retained messages at its limit. Otherwise it refuses publishers.
 func (takers letterTakers) givesUpRetained(s *Store) bool {
-	return s.Retention.Any() && !takers[s.Name]
+	return s.Retention.Any() && !s.Retention.Refuse && !takers[s.Name]
 }
 
 // historyLimits returns the limits beyond which a store gives up retained messages. 0 is none.
@@ -23,7 +23,7 @@ func (takers letterTakers) historyLimits(s *Store) (bytes, messages int64) {
 // histories compares what the stores of two definitions retain.
 type histories struct{ old, new letterTakers }
 
-func historiesOf(old, new *Realm) histories { return histories{old.letterStores(), new.letterStores()} }
+func historiesOf(old, new *Realm) histories { return histories{old.LetterStores(), new.LetterStores()} }
 
 // tighter reports whether a store that has a history gives it up at a lower limit than before.
 func (h histories) tighter(old, new *Store) bool {
@@ -42,7 +42,7 @@ type History struct {
 // HistoryLoss returns how many retained messages a store loses at most, if its definition old gives way to the store new of r.
 func (r *Realm) HistoryLoss(old, new *Store, has History) uint64 {
 	was, is := old.Retention, new.Retention
-	bytes, messages := letterTakers(r.letterStores()).historyLimits(new)
+	bytes, messages := letterTakers(r.LetterStores()).historyLimits(new)
 	passes := func(n uint64, limit int64) bool { return limit > 0 && n > uint64(limit) }
 	switch {
 	case !is.Any(),

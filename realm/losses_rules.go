@@ -33,6 +33,8 @@ func (d *differ) newLimit(old, new int64, r *Rules) (string, bool) {
 		return "", false
 	case r.DiscardRefuse && !d.template.Allows("discard"):
 		return "publishers wait until the durable is below it", false
+	case r.DiscardRefuse:
+		return d.removes("pending messages beyond it from durables that have their own discard", r, r.DeadLetterDiscarded)
 	}
 	return d.removes("pending messages beyond it", r, r.DeadLetterDiscarded)
 }
@@ -53,9 +55,9 @@ func (d *differ) removes(which string, r *Rules, letters bool) (string, bool) {
 	return "deletes " + which, true
 }
 
-func newDeadLetter(_ *differ, _, new *Rules) (string, bool) {
+func newDeadLetter(d *differ, _, new *Rules) (string, bool) {
 	switch {
-	case new.DeadLetter != "":
+	case new.DeadLetter != "", d.keepsFailed && !new.DiscardFailed:
 		return "", false
 	case new.MaxDeliveries == 0:
 		return "deletes rejected messages that are not dead letters yet", true
@@ -91,9 +93,9 @@ func newMatcher(_ *differ, _, new *Durable) (string, bool) {
 // cuts reports whether a change of rules deletes messages. If so, it says in loss which ones. t is the template that
 // has the old rules, or zero.
 func (loss *Deletion) cuts(old, new *Rules, t Template) (deletes bool) {
-	keeps := int64(math.MaxInt64)
+	keeps, keepsRefusing := int64(math.MaxInt64), int64(math.MaxInt64)
 	for _, k := range ruleKeys {
-		d := differ{template: t}
+		d := differ{template: t, keepsFailed: loss.keepsFailed}
 		if k.compare(&d, k.name, old, new); !d.destroys {
 			continue
 		}
@@ -107,8 +109,11 @@ func (loss *Deletion) cuts(old, new *Rules, t Template) (deletes bool) {
 		default:
 			keeps = 0
 		}
+		if !new.DiscardRefuse || k.name == "message_ttl" || k.name == durableTTL {
+			keepsRefusing = keeps
+		}
 	}
-	loss.Keeps = keeps
+	loss.Keeps, loss.keepsRefusing = keeps, keepsRefusing
 	return deletes
 }
 

@@ -9,13 +9,14 @@ import (
 // LevelChangeKeeps lets a ChangeDurable depend on the durable's backlog.
 const LevelChangeKeeps Level = 5
 
-// RulesWith returns the rules that would be in force if the durable had these encoded own rules.
-func (m *Machine) RulesWith(v Durable, own []byte) (*statepb.Rules, error) {
+// RulesWith returns the rules that would be in force if the durable had these encoded own rules, and its [Machine.LetterStore].
+func (m *Machine) RulesWith(v Durable, own []byte) (_ *statepb.Rules, letters uint64, _ error) {
 	d := &durableState{id: v.d.id, store: v.d.store, dynamic: v.d.dynamic, template: v.d.template, options: v.d.options}
 	if err := d.extend().own.decode(own); err != nil {
-		return nil, err
+		return nil, 0, err
 	}
-	return m.inForce(d), nil
+	d.rules = m.inForce(d)
+	return d.rules, m.LetterStore(Durable{d}), nil
 }
 
 // Judged returns what a leader has assumed when it found that a change of the durable deletes nothing.

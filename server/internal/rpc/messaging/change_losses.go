@@ -54,11 +54,13 @@ func judgeChange(svc *service.Service, t *route.Target, c *statepb.ChangeDurable
 	if !ok {
 		return nil, nil // the state machine reports it
 	}
-	rules, err := svc.RulesWith(d, c.Own)
+	rules, letters, err := svc.RulesWith(d, c.Own)
 	if err != nil {
 		return nil, err
 	}
 	was, next := translate.RealmRules(t.Cluster, d.Rules()), translate.RealmRules(t.Cluster, rules)
+	// Rules of the state machine lack discard_failed, and the built-in store.
+	was.DeadLetter, next.DeadLetter = storeName(svc, svc.LetterStore(d)), storeName(svc, letters)
 	loss := was.Loss(&next)
 	lost := loss.Loses(realm.Backlog{
 		Pending: d.Pending().Len(), Leaving: d.Condemned().Len(), Rejected: svc.Rejected(d.ID()), Failed: t.Describe(svc, d).GetFailed(),
@@ -74,4 +76,15 @@ func judgeChange(svc *service.Service, t *route.Target, c *statepb.ChangeDurable
 		Action: string(realm.Update), Detail: detail, Destroys: true, Holds: &perdurepb.Held{Pending: lost},
 	}}
 	return nil, f
+}
+
+// storeName names a store for dead letters, or returns "" for 0.
+func storeName(svc *service.Service, id uint64) string {
+	if s, ok := svc.Store(id); ok {
+		return s.Name()
+	}
+	if id != 0 {
+		return "that the template offers"
+	}
+	return ""
 }

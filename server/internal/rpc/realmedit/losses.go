@@ -37,6 +37,8 @@ type heldStores struct {
 	Leaving map[string]map[string]uint64 `json:"leaving,omitempty"`
 	// Rejected has the same for rejected messages.
 	Rejected map[string]map[string]uint64 `json:"rejected,omitempty"`
+	// Following has a 1 for each dynamic durable with messages that has no discard of its own.
+	Following map[string]map[string]uint64 `json:"following,omitempty"`
 	// Ages has the age of the oldest retained message, by store.
 	Ages map[string]time.Duration `json:"ages,omitempty"`
 }
@@ -61,6 +63,7 @@ func (ed *Editor) heldHere(ctx context.Context, clusters []uint64) (held []heldS
 				m := h.Machine.Machine
 				found.Level, found.Backlogs, found.Ages = m.StateLevel(), backlogs(m), ages(m)
 				found.Leaving = byDurable(m, func(d store.Durable) uint64 { return d.Condemned().Len() })
+				found.Following = byDurable(m, followsTemplate)
 				found.Rejected = byDurable(m, func(d store.Durable) uint64 { return h.Machine.Rejected(d.ID()) })
 			}) != nil {
 				continue
@@ -98,6 +101,14 @@ func ages(m *store.Machine) map[string]time.Duration {
 		return true
 	})
 	return found
+}
+
+func followsTemplate(d store.Durable) uint64 {
+	drops := d.Own().GetDiscardOldest() || d.Own().GetRules().GetDiscardNewest()
+	if drops || !d.Dynamic() {
+		return 0
+	}
+	return min(1, d.Pending().Len())
 }
 
 // byDurable returns the counts above 0, by store and durable.
@@ -221,12 +232,13 @@ func (ed *Editor) heldStores(ctx context.Context, v *catalog.View, deletions []r
 // heldStore is a store with its durables by name.
 type heldStore struct {
 	*perdurepb.StoreStatus
-	durables map[string]*perdurepb.DurableStatus
-	backlogs map[string]uint64 // by destination
-	leaving  map[string]uint64 // by durable
-	rejected map[string]uint64 // the same
-	age      time.Duration     // of the oldest retained message
-	level    store.Level       // of its cluster
+	durables  map[string]*perdurepb.DurableStatus
+	backlogs  map[string]uint64 // by destination
+	leaving   map[string]uint64 // by durable
+	rejected  map[string]uint64 // the same
+	following map[string]uint64 // the same
+	age       time.Duration     // of the oldest retained message
+	level     store.Level       // of its cluster
 }
 
 func byName(h heldStores) map[string]*heldStore {
@@ -234,7 +246,9 @@ func byName(h heldStores) map[string]*heldStore {
 	for _, s := range h.Stores {
 		name := s.GetName()
 		age := cmp.Or(h.Ages[name], math.MaxInt64) // an earlier release does not report it
-		held := &heldStore{s, map[string]*perdurepb.DurableStatus{}, h.Backlogs[name], h.Leaving[name], h.Rejected[name], age, store.Level(h.Level)}
+		held := &heldStore{
+			s, map[string]*perdurepb.DurableStatus{}, h.Backlogs[name], h.Leaving[name], h.Rejected[name], h.Following[name], age, store.Level(h.Level),
+		}
 		for _, d := range s.GetDurables() {
 			held.durables[d.GetName()] = d
 		}
@@ -287,7 +301,10 @@ func heldIn(c *catalog.ClusterView, d realm.Deletion, stores map[string]*heldSto
 
 func heldByDurable(d realm.Deletion, held *heldStore) *perdurepb.Held {
 	loses := func(s *perdurepb.DurableStatus) uint64 {
-		return d.Loses(realm.Backlog{Pending: s.GetPending(), Leaving: held.leaving[s.GetName()], Rejected: held.rejected[s.GetName()], Failed: s.GetFailed()})
+		return d.Loses(realm.Backlog{
+			Pending: s.GetPending(), Leaving: held.leaving[s.GetName()], Rejected: held.rejected[s.GetName()], Failed: s.GetFailed(),
+			Follows: held.following[s.GetName()] > 0,
+		})
 	}
 	switch {
 	case d.To != "":
