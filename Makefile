@@ -44,7 +44,7 @@ reference: ## regenerate the tables and pages of the manual that come from the c
 docs: ## the manual as a site with search, in site/; needs mdbook
 	cd tools && go run ./docsite
 
-sim: ## make sim SEED=42 replays a seed; SEEDS= STEPS= FAULTS=default|all WORKLOAD=streams|kinds|queues|groups|pieces|links|sites
+sim: ## make sim SEED=42 replays a seed; SEEDS= STEPS= FAULTS=default|all WORKLOAD=streams|kinds|queues|groups|pieces|defaults|links|sites
 	go test ./integration/sim -run TestSim -seed $(SEED) -seeds $(SEEDS) -steps $(STEPS) -workload $(WORKLOAD) -faults $(FAULTS) -timeout 0
 
 chaos: ## all workloads under all faults, on real servers; TIME= for each seed, SEED= SEEDS= MODE=memory|async|sync ARGS=

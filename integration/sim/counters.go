@@ -151,6 +151,10 @@ const (
 	PromotedLossless
 	PromotionRepeated
 	ChoreLeft
+	TemplateRefused
+	RetentionRefused
+	BacklogRefused
+	BuiltinLetter
 	events
 )
 
@@ -195,6 +199,7 @@ var eventNames = [events]string{
 	"linked store moved", "source of a link restored", "link sent retained messages again",
 	"site switched", "lossless promotion", "unfinished promotion repeated",
 	"entry left a chore",
+	"publish refused by the limit of a template", "publish refused for a retention", "publish refused by a full link", "letter in the built-in store",
 }
 
 func (e Event) String() string { return eventNames[e] }

@@ -37,6 +37,9 @@
 // Its files begin with "kinds". The workload [Groups] builds on it, with a lock, groups and standbys.
 // The workload [Queues] adds priorities, expiry and limits to it, and changes these rules. Its files begin with "queues".
 //
+// The workload [Defaults] takes its rules from a document that names no deletion, as package realm completes it.
+// It checks that each confirmed message is acknowledged, pending, retained or a dead letter. Its files begin with "defaults".
+//
 // The workload [Links] has several clusters, and links between their stores. It runs the real state machines and
 // [forward.Sender], but no Raft: a cluster is its committed log and its leader. Streams break, commands come late,
 // and deposed leaders continue to send. Stores are moved, restored, purged and made again, and clusters lose their

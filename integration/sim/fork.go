@@ -21,6 +21,8 @@ func (w *world) floor() message.ID { return message.MakeID(w.epoch*store.EpochGa
 // formed again, the first one is a fork. ready is false if the command only raises the level for that, or for the rules.
 func (w *world) forking(m *store.Machine, definition []byte) (command []byte, ready bool) {
 	switch {
+	case w.opts.Workload == Defaults && m.Level() < store.LevelSafe:
+		return store.AppendRaise(nil, store.LevelSafe), false
 	case w.independent && m.Level() < store.LevelIndependentMaps:
 		return store.AppendRaise(nil, store.LevelIndependentMaps), false
 	case w.queues && m.Level() < store.LevelQueues:

@@ -77,6 +77,13 @@ const (
 	AnyGroup Mutant = "any-group" // unfinished jobs go to any group
 )
 
+// The bugs that can be planted in the workload Defaults.
+const (
+	DefaultOldest Mutant = "default-oldest" // a limit without a discard drops the oldest messages
+	DefaultShared Mutant = "default-shared" // the maps of a store share their values
+	DefaultDelete Mutant = "default-delete" // a durable without dead_letter deletes its failed messages
+)
+
 // The bugs that can be planted in the workload Links.
 const (
 	NoPosition   Mutant = "no-position"   // the destination keeps no position, so only the source's settlements prevent repeats
@@ -96,8 +103,13 @@ var kindsMutants = []Mutant{
 	PassWithheld,
 }
 
+var defaultsMutants = []Mutant{DefaultOldest, DefaultShared, DefaultDelete}
+
 // Workload returns the workload that finds the bug.
 func (m Mutant) Workload() Workload {
+	if slices.Contains(defaultsMutants, m) {
+		return Defaults
+	}
 	if slices.Contains(kindsMutants, m) {
 		return Kinds
 	}
@@ -118,12 +130,12 @@ func (m Mutant) Workload() Workload {
 
 // Mutants lists all bugs that can be planted.
 func Mutants() []Mutant {
-	return append([]Mutant{
+	return slices.Concat([]Mutant{
 		AckUnstored, ForgetHard, ApplyTwice, DropPending, DropSessions, MapOrder, KeepSuffix, CollectPending, LocalClock,
 		CompactFar, ConfirmEarly, SecondSession, LoseRelease, RejoinOld, UnknownRefused, DeafQuiet, EchoHears, AdoptUnasked, VoteEarly, PromoteEarly, ReuseReplica,
 		LeastSource, HideResize, OldMessages, OldAck, ReadLocally, HollowPending,
 		LowerFirst, ExpireHeld, NoFence, AnyGroup, NoPosition, OtherLineage, NoOrigin, NoGate, NoFork, PromoteMinority,
-	}, kindsMutants...)
+	}, kindsMutants, defaultsMutants)
 }
 
 // mutate applies the planted bug to a write.

@@ -21,13 +21,13 @@ var (
 	seedsFlag    = flag.Int("seeds", few(8, 3), "how many seeds")
 	stepsFlag    = flag.Int("steps", 2000, "steps of a run")
 	faultsFlag   = flag.String("faults", "default", "what goes wrong: none, default (a subset drawn from the seed) or all")
-	workloadFlag = flag.String("workload", "streams", "the clients: streams, kinds, queues, groups, pieces, links or sites")
+	workloadFlag = flag.String("workload", "streams", "the clients: streams, kinds, queues, groups, pieces, defaults, links or sites")
 	mutantFlag   = flag.String("mutant", "", "a bug to plant")
 	workersFlag  = flag.Int("workers", 1, "processes that share the seeds: seeds of one process run one after the other")
 	traceFlag    = flag.Bool("trace", false, "print the last events also of runs in which all is well")
 )
 
-var workloads = []Workload{Streams, Kinds, Groups, Queues, Links, Sites, Pieces}
+var workloads = []Workload{Streams, Kinds, Groups, Queues, Links, Sites, Pieces, Defaults}
 
 // few returns the number of runs: n, or raced with the race detector.
 func few(n, raced int) int {
@@ -199,6 +199,8 @@ func workloadOf(e Event) Workload {
 		return Kinds
 	case e == ChoreLeft:
 		return Pieces
+	case e >= TemplateRefused:
+		return Defaults
 	case e >= SiteSwitched:
 		return Sites
 	case e >= LinkRefused:

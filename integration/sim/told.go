@@ -62,6 +62,7 @@ type durableName struct {
 // may be needed again.
 func (w *world) tellOf(m *store.Machine, e cluster.Entry, results []store.Result) told {
 	t := told{term: w.terms + e.Term, raft: e.Term, stamp: e.Stamp, loads: w.loads, commands: e.Commands, results: results}
+	_, t.running = m.Time()
 	if w.queues {
 		t.sighting = sight(m)
 	}

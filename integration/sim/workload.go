@@ -14,13 +14,14 @@ type Workload string
 
 // The workloads.
 const (
-	Streams Workload = "streams" // publishers with windows, and standard and shared durables; the default
-	Kinds   Workload = "kinds"   // every kind of durable, transactions, dead letters and replays
-	Queues  Workload = "queues"  // the same with priorities, expiry, limits, and rules that change
-	Pieces  Workload = "pieces"  // Kinds with deletions and changed limits that work in pieces
-	Groups  Workload = "groups"  // a lock, groups with their work, and standbys
-	Links   Workload = "links"   // links between the stores of several clusters
-	Sites   Workload = "sites"   // a cluster with a standby site: switches, releases and promotions
+	Streams  Workload = "streams"  // publishers with windows, and standard and shared durables; the default
+	Kinds    Workload = "kinds"    // every kind of durable, transactions, dead letters and replays
+	Queues   Workload = "queues"   // the same with priorities, expiry, limits, and rules that change
+	Pieces   Workload = "pieces"   // Kinds with deletions and changed limits that work in pieces
+	Groups   Workload = "groups"   // a lock, groups with their work, and standbys
+	Links    Workload = "links"    // links between the stores of several clusters
+	Sites    Workload = "sites"    // a cluster with a standby site: switches, releases and promotions
+	Defaults Workload = "defaults" // a definition that names no deletion, with small limits
 )
 
 // workload is the clients of a run, with their model.

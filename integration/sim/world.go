@@ -120,6 +120,8 @@ func newWorld(o Options) *world {
 		w.work, w.queues = &kinds{w: w}, o.Workload == Queues
 	case Pieces:
 		w.work, w.setup.amnesia = &pieces{kinds: &kinds{w: w}}, 0 // its model does not follow epochs
+	case Defaults:
+		w.work = &defaults{kinds: &kinds{w: w}}
 	case Groups:
 		w.work = &teams{kinds: &kinds{w: w}}
 	default:
