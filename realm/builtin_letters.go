@@ -66,6 +66,9 @@ const NoBuiltinLetters = "leaves open what happens to a message after its failed
 
 // failedMessages checks that the durables and templates of a store have a place for the messages that they give up.
 func (c checker) failedMessages(path string, cluster *Cluster, s *Store) {
+	if c.unapplied {
+		return
+	}
 	check := func(list string, i int, r *Rules) {
 		if !r.LeavesFailedOpen() || cluster.BuiltinLettersOf(s) != "" {
 			return

@@ -14,7 +14,7 @@ import (
 // fails if the realm is not valid, and does not change it.
 func Marshal(r *Realm) ([]byte, error) {
 	r = r.Clone()
-	if err := r.Validate(); err != nil {
+	if err := r.validate(true); err != nil {
 		return nil, fmt.Errorf("realm: not written, because it is not valid: %w", err)
 	}
 	r = r.listed()

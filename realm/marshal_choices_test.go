@@ -39,3 +39,19 @@ amqp: {vhosts: [{name: /, cluster: main}]}
 		}
 	}
 }
+
+// A program need not list the built-in store, because the server adds it.
+func TestMarshalLeavesTheBuiltinStoreToTheServer(t *testing.T) {
+	jobs := Store{Name: "jobs", Durables: []Durable{{Name: "work", Kind: Shared, Rules: Rules{MaxDeliveries: 3}}}}
+	document, err := Marshal(&Realm{Name: "test", Clusters: []Cluster{{Name: "main", Services: []Service{{Name: "m1", Server: "s1"}}, Stores: []Store{jobs}}}})
+	if err != nil {
+		t.Fatal(err)
+	}
+	applied, _, err := Site{SafeDefaults: true}.Read("", document)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if !applied.HasBuiltinLetters() {
+		t.Errorf("the server adds no built-in store to\n%s", document)
+	}
+}

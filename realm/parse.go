@@ -56,8 +56,12 @@ func parse(data []byte, c *collector) (*Realm, error) {
 
 // Validate fills in defaults and checks a realm that was built by hand. The
 // error, if any, is a *Problems without lines.
-func (r *Realm) Validate() error {
+func (r *Realm) Validate() error { return r.validate(false) }
+
+// validate is Validate. With unapplied, the realm may lack the built-in stores that a server adds to a document.
+func (r *Realm) validate(unapplied bool) error {
 	c := newCollector(source{named: r.source.named})
+	c.unapplied = unapplied
 	checker{c}.addVirtualHosts(r, true)
 	r.fill()
 	checker{c}.realm(r)

@@ -106,12 +106,13 @@ func (s *source) has(path string) bool {
 // collector collects problems. It keeps at most one error for each path, because
 // further ones are usually consequences of the first.
 type collector struct {
-	source   source
-	list     []Problem
-	reported map[string]bool
-	broken   map[string]bool // paths whose value has the wrong shape
-	errors   int
-	bounded  bool // within bound
+	source    source
+	list      []Problem
+	reported  map[string]bool
+	broken    map[string]bool // paths whose value has the wrong shape
+	errors    int
+	bounded   bool // within bound
+	unapplied bool // see Realm.validate
 
 	typed     bool // the document comes from a user, and not from a store: see Read
 	tabs      bool // there are tabs within texts, which Parse reads differently
