@@ -13,18 +13,20 @@ import (
 	"time"
 
 	"github.com/perdure/perdure/client"
+	"github.com/perdure/perdure/realm/catalog"
 )
 
 // workload is a set of clients with the promises that they rely on.
 type workload struct {
 	name   string
-	stores []store     // each has an endpoint of its name
-	apart  bool        // each store may move alone; otherwise they change their class and their cluster together
-	links  []string    // of the definition
-	drains []string    // STORE/DURABLE: these have no backlog in the end
-	proves []invariant // the run must judge these during maintenance
-	notOld bool        // the previous release has a known defect here, or lacks the feature
-	since  string      // the first release with all that it needs; no server may go back further
+	stores []store       // each has an endpoint of its name
+	apart  bool          // each store may move alone; otherwise they change their class and their cluster together
+	links  []string      // of the definition
+	drains []string      // STORE/DURABLE: these have no backlog in the end
+	proves []invariant   // the run must judge these during maintenance
+	level  catalog.Level // a realm that begins below it runs without the workload
+	notOld bool          // unused
+	since  string        // unused
 	start  func(*run) checks
 }
 
@@ -159,9 +161,9 @@ func (l *life) judge(err error) {
 	switch {
 	case err == nil || l.ctx.Err() != nil:
 	case errors.Is(err, client.ErrAlreadySubscribed):
-		l.expect(false, noOwnRival, oldRelease, time.Now(), "gets: %v", err)
+		l.violate(noOwnRival, "%s gets: %v", l.name, err)
 	case errors.Is(err, client.ErrUnauthenticated) && l.secure:
-		l.expect(false, tokensAreRenewed, oldRelease, time.Now(), "gets: %v", err)
+		l.violate(tokensAreRenewed, "%s gets: %v", l.name, err)
 	case temporary(err):
 		l.note("%s gets: %s", l.name, strings.ReplaceAll(err.Error(), "\n", "; "))
 	default:

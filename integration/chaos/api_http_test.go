@@ -15,7 +15,6 @@ import (
 	"time"
 
 	"github.com/perdure/perdure/client"
-	"github.com/perdure/perdure/integration/harness"
 	"github.com/perdure/perdure/message"
 )
 
@@ -53,16 +52,11 @@ type object = map[string]any
 
 // call sends a request. headers are pairs of a name and a value.
 func (h *httpAPI) call(ctx context.Context, method, path string, question object, answer any, headers ...string) error {
-	old := h.l.oldServers()
-	servers := slices.DeleteFunc(slices.Clone(h.l.fleet.Nodes), func(n *harness.Node) bool { return slices.Contains(old, n) })
-	if len(servers) == 0 {
-		return fmt.Errorf("no server has the data API: %w", client.ErrUnsupported)
-	}
 	var body []byte
 	if question != nil {
 		body, _ = json.Marshal(question) // it has only texts and numbers
 	}
-	url := fmt.Sprintf("%s%s/v1/%s?timeout=%v", h.scheme, pick(h.l.rng, servers).HTTP, path, serverPatience)
+	url := fmt.Sprintf("%s%s/v1/%s?timeout=%v", h.scheme, pick(h.l.rng, h.l.fleet.Nodes).HTTP, path, serverPatience)
 	request, err := http.NewRequestWithContext(ctx, method, url, bytes.NewReader(body))
 	if err != nil {
 		return err

@@ -5,7 +5,6 @@ import (
 	"time"
 
 	"github.com/perdure/perdure/client"
-	"github.com/perdure/perdure/integration/harness"
 	"github.com/perdure/perdure/message"
 )
 
@@ -104,40 +103,16 @@ func (l *life) hasty() (context.Context, context.CancelFunc) {
 	if l.rng.IntN(8) == 0 {
 		return context.WithTimeout(l.ctx, time.Duration(l.rng.Int64N(int64(5*time.Millisecond))))
 	}
-	if l.lacksLevel() {
-		return context.WithTimeout(l.ctx, 2*takeWait)
-	}
 	return context.WithCancel(l.ctx)
 }
 
-// lacksLevel reports whether an old server or the hold keeps the cluster at level 0.
-func (r *run) lacksLevel() bool {
-	return len(r.oldServers()) > 0 || r.hold && !r.hazards.holdEnded.Load()
-}
-
-// oldServers returns the servers that still run the previous release.
-func (r *run) oldServers() []*harness.Node {
-	if r.old == "" {
-		return nil
-	}
-	return r.hazards.stillOld(r.fleet.Nodes)
-}
-
-// endure returns nil for an error after which the actor continues with its next call. While servers run the
-// previous release, the cluster refuses leases and publish keys. If a server is down then, a call may wait instead,
-// because that server might be a leader that knows the call. Both count as progress.
+// endure returns nil for an error after which the actor continues with its next call.
 func (l *life) endure(err error) error {
 	switch {
 	case err == nil || l.ctx.Err() != nil:
 		return err
-	case l.old != "" && is(err, client.ErrUnsupported, client.ErrInvalidArgument):
-		l.expect(false, clientsContinue, oldRelease, time.Now(), "gets: %v", err)
-		l.step()
-		sleep(l.ctx, 200*time.Millisecond)
 	case temporary(err):
-		if l.count("calls given up"); l.lacksLevel() {
-			l.step()
-		}
+		l.count("calls given up")
 	default:
 		return err
 	}

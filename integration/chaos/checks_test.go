@@ -105,7 +105,6 @@ func TestChecksOfLeases(t *testing.T) {
 		{"after the lease", "", func(s *scene) { s.lends(1, 0); time.Sleep(10 * second); s.lends(1, 0) }},
 		{"a late answer", "", func(s *scene) { s.lends(1, 0); s.lends(1, 11*second) }},
 		{"after a release", "", func(s *scene) { s.settles(s.lends(1, 0), release, nil); s.lends(1, 0) }},
-		{"a clock that is ahead", "", func(s *scene) { s.lends(1, 9*second); s.hazards.ahead = 2 * second; s.lends(1, 0) }},
 		{"an extension is lost", leaseHolds, func(s *scene) {
 			s.settles(s.lends(1, 9*second), extend, nil)
 			time.Sleep(5 * second)
@@ -173,23 +172,12 @@ func TestChecksOverHTTP(t *testing.T) {
 			h.check(s.run)
 		}
 	}
-	refused := func(upgraded bool) func(*scene) {
-		return func(s *scene) {
-			s.old = "perdure"
-			if end := s.docket.excuse(oldRelease, "", time.Now()); upgraded {
-				end()
-			}
-			time.Sleep(time.Minute)
-			s.judge(s.endure(client.ErrUnsupported))
-		}
-	}
 	playScenes(t, []script{
 		{"a key in order", "", ordered(ack)},
 		{"a message overtakes", keyOrder, ordered(nack)},
 		{"an unknown write is read", "", readAfter("unknown")},
 		{"a write that was not done is read", linearizable, readAfter("not_done")},
 		{"an error without a reason", clientsContinue, func(s *scene) { s.judge(s.endure(errorOfAnswer(500, []byte("panic")))) }},
-		{"a refusal during the upgrade", "", refused(false)},
-		{"a refusal after the upgrade", clientsContinue, refused(true)},
+		{"an unsupported call", clientsContinue, func(s *scene) { s.judge(s.endure(client.ErrUnsupported)) }},
 	})
 }

@@ -26,11 +26,12 @@ type cause uint
 const (
 	cutOff      cause = 1 << iota // a client was killed, closed, frozen or cut off, or no leader answered
 	newHistory                    // a store moved to another class, or its cluster was formed again
-	oldRelease                    // a server may have run the previous release
-	timeStood                     // the cluster was suspended, or clocks were wrong below level 2
+	timeStood                     // the cluster was suspended
 	clocksWrong                   // stamps and delivery times were wrong
 
-	unhealthy = cutOff | newHistory | oldRelease
+	unhealthy        = cutOff | newHistory
+	noExcuse   cause = 0
+	oldRelease       = noExcuse // unused
 )
 
 // span is a period. It has not ended if to is zero.
@@ -230,7 +231,7 @@ func TestExcusesAreExact(t *testing.T) {
 		"another life":      {frozen, occasion{span: at(5, 30), unless: unhealthy, who: []string{"worker-1.10", "worker-1"}}, false},
 		"before":            {frozen, occasion{span: at(5, 9), unless: unhealthy, who: []string{"worker-"}}, false},
 		"after":             {frozen, occasion{span: at(21, 22), unless: unhealthy, who: []string{"worker-"}}, false},
-		"another cause":     {frozen, occasion{span: at(5, 30), unless: oldRelease, who: []string{"worker-"}}, false},
+		"another cause":     {frozen, occasion{span: at(5, 30), unless: timeStood, who: []string{"worker-"}}, false},
 		"all, and no end":   {excuse{span: span{from: time.Unix(10, 0)}, cause: newHistory}, occasion{span: at(40, 50), unless: unhealthy}, true},
 		"before, of no end": {excuse{span: span{from: time.Unix(10, 0)}, cause: newHistory}, occasion{span: at(4, 5), unless: unhealthy}, false},
 	} {

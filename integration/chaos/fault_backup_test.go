@@ -2,9 +2,7 @@ package chaos
 
 import (
 	"cmp"
-	"errors"
 	"fmt"
-	"os/exec"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -17,13 +15,13 @@ import (
 
 // backUp makes a backup with the command. If that ends with 0, the backup restores, and has all that was
 // confirmed before it began.
-var backUp = fault{name: "backup", kind: operation, notOld: true, do: func(u *turn) error {
+var backUp = fault{name: "backup", kind: operation, do: func(u *turn) error {
 	return u.backUp(u.fleet.Connect(), "")
 }}
 
 // backupAtDeposed begins a backup at a leader that stands still and is cut off, after the others have
 // confirmed more messages. The leader continues before it has heard of them.
-var backupAtDeposed = fault{name: "backup-at-deposed", kind: alone, notOld: true, do: func(u *turn) error {
+var backupAtDeposed = fault{name: "backup-at-deposed", kind: alone, do: func(u *turn) error {
 	n := u.fleet.Node(u.partOf("witness").Leader)
 	var addresses []string
 	for _, other := range u.others(n) {
@@ -117,9 +115,7 @@ func (r *run) checkBackups(scheduled []backup) {
 	const most = 3
 	list := append(scheduled, r.mu.backups...)
 	for _, b := range list {
-		var exit *exec.ExitError
-		_, err := r.perdure(r.ctx, r.fleet.Connect(), "restore", b.dir, "--check")
-		if unknownFlag := errors.As(err, &exit) && exit.ExitCode() == harness.ExitUsage && r.program != ""; err != nil && !unknownFlag {
+		if _, err := r.perdure(r.ctx, r.fleet.Connect(), "restore", b.dir, "--check"); err != nil {
 			r.violate(backupRestores, "%v", err)
 		}
 	}

@@ -12,7 +12,7 @@ import (
 
 // changeClass gives the stores of some workloads another storage class. Stores that have moved before
 // return to the class of their cluster.
-var changeClass = fault{name: "class", kind: operation, notOld: true, do: func(u *turn) error {
+var changeClass = fault{name: "class", kind: operation, do: func(u *turn) error {
 	def, _, err := newest(u.call(), u.admin)
 	if err != nil {
 		return err
@@ -30,7 +30,7 @@ var changeClass = fault{name: "class", kind: operation, notOld: true, do: func(u
 
 // classBehindLink changes the class of stores while the leader of their part cannot hear of it. That leader is
 // an auxiliary server with a majority, and has no way to the leader of the realm, or to any core server.
-var classBehindLink = fault{name: "class-behind-link", kind: alone, notOld: true, notSites: true, do: func(u *turn) error {
+var classBehindLink = fault{name: "class-behind-link", kind: alone, notSites: true, do: func(u *turn) error {
 	def, _, err := newest(u.call(), u.admin)
 	if err != nil {
 		return err

@@ -10,7 +10,7 @@ import (
 )
 
 // changeDurability gives the cluster another durability. After a while it returns to that of the run.
-var changeDurability = fault{name: "durability", kind: operation, notOld: true, do: func(u *turn) error {
+var changeDurability = fault{name: "durability", kind: operation, do: func(u *turn) error {
 	away := slices.DeleteFunc(u.allowed(), func(d realm.Durability) bool { return d == u.home() })
 	if len(away) == 0 {
 		return errNotNow
@@ -24,7 +24,7 @@ var changeDurability = fault{name: "durability", kind: operation, notOld: true, 
 
 // durabilityAndWipe changes the durability several times in a row, and a server comes back empty before the
 // changes are complete. They must still end.
-var durabilityAndWipe = fault{name: "durability-and-wipe", kind: alone, notOld: true, do: func(u *turn) error {
+var durabilityAndWipe = fault{name: "durability-and-wipe", kind: alone, do: func(u *turn) error {
 	if err := u.gather(); err != nil {
 		return err
 	}

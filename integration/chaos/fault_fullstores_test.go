@@ -9,7 +9,7 @@ import (
 
 // fullStores gives some stores a limit that they have reached, or soon reach. If the command to lift it
 // fails, heals repeats it.
-var fullStores = fault{name: "full-stores", kind: operation, notOld: true, do: func(u *turn) error {
+var fullStores = fault{name: "full-stores", kind: operation, do: func(u *turn) error {
 	err := editRealm(u.call(), u.admin, func(def *realm.Realm) error {
 		var full []string
 		for _, w := range u.workloads {

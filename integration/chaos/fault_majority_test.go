@@ -13,7 +13,7 @@ import (
 
 // lostMajority destroys the data of two of three services, so that the cluster begins a new epoch. The
 // survivor is the leader, and has all that was confirmed. So all invariants still hold.
-var lostMajority = fault{name: "lost-majority", kind: alone, notOld: true, notSites: true, do: func(u *turn) error {
+var lostMajority = fault{name: "lost-majority", kind: alone, notSites: true, do: func(u *turn) error {
 	servers, standbys, err := u.trio()
 	if err != nil {
 		return err

@@ -14,7 +14,7 @@ const mostMoving = 6
 
 // moveStores moves the stores of some workloads to the other cluster. Their clients continue there, and all
 // their checks still hold.
-var moveStores = fault{name: "move", kind: operation, notOld: true, early: true, do: func(u *turn) error {
+var moveStores = fault{name: "move", kind: operation, early: true, do: func(u *turn) error {
 	if !u.hasSecond() {
 		return errNotNow
 	}
@@ -87,7 +87,11 @@ func (u *turn) move(admin *client.Admin, clusters []string, moving []workload, c
 		}
 	}
 	if err == nil {
-		err = editRealm(u.call(), admin, change)
+		err = editRealm(u.call(), admin, func(def *realm.Realm) error {
+			failed := change(def)
+			followClasses(def)
+			return failed
+		})
 	}
 	if err == nil && u.rng.IntN(4) == 0 && slices.ContainsFunc(u.faults, func(f fault) bool { return f.name == "backup" }) {
 		err = u.backUp(u.fleet.Connect(), "while stores move")
@@ -97,6 +101,24 @@ func (u *turn) move(admin *client.Admin, clusters []string, moving []workload, c
 		err = errors.Join(err, u.resumeMoved(admin, name))
 	}
 	return err
+}
+
+// followClasses gives the built-in store of each class that class while other stores have it, and the class of its cluster otherwise.
+// So it keeps its letters, and a part ends when the stores of the workloads have left it.
+func followClasses(def *realm.Realm) {
+	for i := range def.Clusters {
+		c := &def.Clusters[i]
+		for _, class := range classes {
+			letters := c.Store(realm.BuiltinLetters(realm.PartName(c.Name, class)))
+			if letters == nil {
+				continue
+			}
+			letters.Durability = 0
+			if slices.ContainsFunc(c.Stores, func(s realm.Store) bool { return s.Durability == class }) {
+				letters.Durability = class
+			}
+		}
+	}
 }
 
 // resumeMoved resumes a cluster. A rehearsal counts only faults that succeed, and its stores move slowly, one after the other.

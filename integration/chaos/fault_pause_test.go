@@ -6,7 +6,7 @@ import (
 )
 
 // pauseLink lets the backlog of a link grow for a while. If the command to resume it fails, heals repeats it.
-var pauseLink = fault{name: "pause-link", kind: operation, notOld: true, do: func(u *turn) error {
+var pauseLink = fault{name: "pause-link", kind: operation, do: func(u *turn) error {
 	pairs := u.last.Load().Links
 	if len(pairs) == 0 {
 		return errNotNow

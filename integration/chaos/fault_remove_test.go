@@ -12,7 +12,7 @@ import (
 
 // removeServer stops a server that the definition does not need, and lets the realm forget it. The server
 // then starts again with its data, and joins as a new one.
-var removeServer = fault{name: "remove-server", kind: operation, notOld: true, do: func(u *turn) error {
+var removeServer = fault{name: "remove-server", kind: operation, do: func(u *turn) error {
 	c, err := u.cluster(u.call())
 	if err != nil {
 		return err

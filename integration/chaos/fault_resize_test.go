@@ -8,7 +8,7 @@ import (
 )
 
 // resize puts the cluster on three other servers, or on all five. With sites, it chooses three in each.
-var resize = fault{name: "resize", kind: operation, routine: true, notOld: true, do: func(u *turn) error {
+var resize = fault{name: "resize", kind: operation, routine: true, do: func(u *turn) error {
 	servers := shuffled(u.rng, u.fleet.Nodes)[:pick(u.rng, []int{3, 3, 3, 5})]
 	if u.sites != "" {
 		servers = slices.Concat(shuffled(u.rng, u.site(east).servers)[:3], shuffled(u.rng, u.site(west).servers)[:3])
@@ -18,7 +18,7 @@ var resize = fault{name: "resize", kind: operation, routine: true, notOld: true,
 }}
 
 // readReplica adds a service without a vote, or lets one trade places with a voter.
-var readReplica = fault{name: "read-replica", kind: operation, routine: true, notOld: true, do: func(u *turn) error {
+var readReplica = fault{name: "read-replica", kind: operation, routine: true, do: func(u *turn) error {
 	return u.edit(u.call(), func(c *realm.Cluster) error {
 		i := slices.IndexFunc(c.Services, func(s realm.Service) bool { return s.Reader })
 		if other := u.rng.IntN(len(c.Services)); i >= 0 && !c.Services[other].Reader && u.together(c.Services[i].Server, c.Services[other].Server) {
@@ -34,7 +34,7 @@ var readReplica = fault{name: "read-replica", kind: operation, routine: true, no
 
 // memoryReplica puts a read replica into memory, or back. It adds one if there is none. That weakens no promise of the
 // cluster, also when readReplica gives it a vote.
-var memoryReplica = fault{name: "memory-replica", kind: operation, routine: true, notOld: true, do: func(u *turn) error {
+var memoryReplica = fault{name: "memory-replica", kind: operation, routine: true, do: func(u *turn) error {
 	return u.edit(u.call(), func(c *realm.Cluster) error {
 		u.hazards.volatile.Store(true)
 		i := slices.IndexFunc(c.Services, func(s realm.Service) bool { return s.Reader })
@@ -66,7 +66,7 @@ func (u *turn) addReader(c *realm.Cluster, d realm.Durability) error {
 }
 
 // replace moves the services of a server to another one, with the command.
-var replace = fault{name: "replace", kind: operation, routine: true, notOld: true, notSites: true, do: func(u *turn) error {
+var replace = fault{name: "replace", kind: operation, routine: true, notSites: true, do: func(u *turn) error {
 	c, err := u.cluster(u.call())
 	if err != nil {
 		return err

@@ -11,11 +11,11 @@ import (
 
 // These faults leave one voter half alive, until it names the cause itself. The actors must then make progress without it.
 var (
-	hungWrites = fault{name: "hung-writes", kind: alone, inside: true, notOld: true, do: func(u *turn) error { return u.hangDisk(faulty.HangWrites) }}
-	hungSyncs  = fault{name: "hung-syncs", kind: alone, inside: true, notOld: true, do: func(u *turn) error { return u.hangDisk(faulty.HangSyncs) }}
+	hungWrites = fault{name: "hung-writes", kind: alone, inside: true, do: func(u *turn) error { return u.hangDisk(faulty.HangWrites) }}
+	hungSyncs  = fault{name: "hung-syncs", kind: alone, inside: true, do: func(u *turn) error { return u.hangDisk(faulty.HangSyncs) }}
 )
 
-var cutFromAll = fault{name: "cut-off", kind: alone, notOld: true, do: func(u *turn) error {
+var cutFromAll = fault{name: "cut-off", kind: alone, do: func(u *turn) error {
 	n := u.sickVoter(u.partOf("witness"))
 	if n == nil {
 		return errNotNow
@@ -26,7 +26,7 @@ var cutFromAll = fault{name: "cut-off", kind: alone, notOld: true, do: func(u *t
 	return nil
 }}
 
-var cutFromLeader = fault{name: "cut-off-from-leader", kind: alone, notOld: true, do: func(u *turn) error {
+var cutFromLeader = fault{name: "cut-off-from-leader", kind: alone, do: func(u *turn) error {
 	part := u.partOf("witness")
 	followers := slices.DeleteFunc(part.Voters(), func(s client.ServiceStatus) bool { return s.Server == part.Leader })
 	if part.Leader == "" || len(followers) < 2 {

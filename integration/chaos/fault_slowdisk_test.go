@@ -21,7 +21,7 @@ var slowDisk = fault{name: "slow-disk", kind: alone, inside: true, notSites: tru
 }}
 
 // pausedDisks lets the syncs of all servers hang for longer than their watchdogs wait. No server is better than another then.
-var pausedDisks = fault{name: "paused-disks", kind: alone, inside: true, notOld: true, notSites: true, do: func(u *turn) error {
+var pausedDisks = fault{name: "paused-disks", kind: alone, inside: true, notSites: true, do: func(u *turn) error {
 	if u.mode == "memory" {
 		return errNotNow
 	}

@@ -13,7 +13,7 @@ import (
 
 // weightZero gives weight 0 to the leader, and to no other service. That lasts through the next faults. The realm
 // has healed only if that service does not lead.
-var weightZero = fault{name: "weight-zero", kind: operation, routine: true, notOld: true, do: func(u *turn) error {
+var weightZero = fault{name: "weight-zero", kind: operation, routine: true, do: func(u *turn) error {
 	leader := u.partOf("witness").Leader
 	return u.edit(u.call(), func(c *realm.Cluster) error {
 		u.say("%s", leader)
@@ -33,7 +33,7 @@ func setWeightZero(c *realm.Cluster, server string) {
 
 // onlyAtWeightZero kills the leader when only the voter with weight 0 has its newest messages. That voter must pass
 // them to the third one, which then leads. An operator cannot make it the leader.
-var onlyAtWeightZero = fault{name: "only-at-weight-zero", kind: alone, notOld: true, notSites: true, do: func(u *turn) error {
+var onlyAtWeightZero = fault{name: "only-at-weight-zero", kind: alone, notSites: true, do: func(u *turn) error {
 	servers, standbys, err := u.trio()
 	if err != nil {
 		return err

@@ -103,15 +103,7 @@ func (r *run) heals() bool {
 	if r.givesUp() && r.violated(heals, progress) {
 		return false
 	}
-	nudge := time.Now().Add(r.patience / 4)
-	err := r.await(func(ctx context.Context) error {
-		err := r.healthy(ctx)
-		if err != nil && r.hazards.mixed && time.Now().After(nudge) {
-			r.upgradeStuck(ctx)
-			nudge = time.Now().Add(r.patience / 4)
-		}
-		return err
-	})
+	err := r.await(r.healthy)
 	if err != nil {
 		r.violate(heals, "after %v: %v", r.patience, err)
 		r.noteStatus()

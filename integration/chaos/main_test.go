@@ -4,7 +4,6 @@ import (
 	"flag"
 	"fmt"
 	"os"
-	"os/exec"
 	"slices"
 	"strings"
 	"testing"
@@ -24,8 +23,7 @@ var (
 	programFlag   = flag.String("program", "", "the program perdure for servers and commands; by default the servers are this test, and their disks and clocks can fail")
 	commandFlag   = flag.String("command", "", "the program perdure for commands; by default -program, or the test builds it")
 	oldFlag       = flag.String("old", "", "the program of the previous release: the servers begin with it, and are upgraded during the run")
-	holdFlag      = flag.Bool("hold", false, "with -old of release 0.2.0: the new servers hold level 0 until all are upgraded")
-	backFlag      = flag.Bool("back", false, "with -old: the servers also go back to that release, which must have all that the run uses")
+	backFlag      = flag.Bool("back", false, "with -old: the servers also go back to that release")
 	packagesFlag  = flag.Bool("packages", false, "add the workload packages, which needs Python and Node.js; see make chaos-packages")
 	scheduleFlag  = flag.Duration("backup-every", 0, "the servers back up the realm at this interval, and these backups are checked; not with -old")
 	faultsFlag    = flag.String("faults", "", "only these faults, with commas; -NAME leaves one out; routine stands for those of maintenance")
@@ -56,9 +54,7 @@ type options struct {
 	sites                 string // the key standby; "": the realm has no sites
 	secure                bool
 	program, command, old string
-	hold                  bool
-	back                  string        // instead of old: a release that needs no excuse, and with which the servers begin and end
-	backRelease           string        // the version of that program
+	back                  string        // instead of old: the release with which the servers begin and end
 	packages              string        // the folder of installPackages
 	schedule              time.Duration // of backups by the servers; 0: they make none
 	faults                []fault
@@ -108,8 +104,8 @@ func runnable(chosen []workload, secure bool) []workload {
 }
 
 func TestARunWithTLSHasTheUserWithPatterns(t *testing.T) {
-	if *workloadsFlag != "" || *oldFlag != "" {
-		return // these flags leave workloads out
+	if *workloadsFlag != "" {
+		return // that flag leaves workloads out
 	}
 	for _, secure := range []bool{false, true} {
 		has := slices.ContainsFunc(runnable(fromFlags(t).workloads, secure), func(w workload) bool { return w.name == named.name })
@@ -145,7 +141,7 @@ func TestBrokenPromisesAreReported(t *testing.T) {
 }
 
 func fromFlags(t *testing.T) options {
-	o := options{time: *timeFlag, patience: *patienceFlag, slow: *slowFlag, sites: *sitesFlag, program: *programFlag, old: *oldFlag, hold: *holdFlag}
+	o := options{time: *timeFlag, patience: *patienceFlag, slow: *slowFlag, sites: *sitesFlag, program: *programFlag, old: *oldFlag}
 	o.pace, o.rehearsal = *paceFlag, *rehearsalFlag
 	if o.rehearsal && (o.sites == "" || o.old != "") {
 		t.Fatal("-rehearsal needs -sites, without -old")
@@ -154,13 +150,9 @@ func fromFlags(t *testing.T) options {
 		if o.old, o.back = "", o.old; o.back == "" {
 			t.Fatal("-back needs -old")
 		}
-		o.backRelease = releaseOf(t, o.back)
-	}
-	if o.hold && o.old == "" {
-		t.Fatal("-hold needs -old, without -back")
 	}
 	if o.schedule = *scheduleFlag; o.schedule > 0 && *oldFlag != "" {
-		t.Fatal("-backup-every does not work with -old: releases before 0.4.0 lack these backups")
+		t.Fatal("-backup-every does not work with -old")
 	}
 	var routine []string
 	for _, f := range faults {
@@ -177,12 +169,10 @@ func fromFlags(t *testing.T) options {
 	})
 	// The disks and clocks of a release cannot fail, it survives no damaged or older disk, and a level that it lacks would close the way back.
 	o.faults = slices.DeleteFunc(o.faults, func(f fault) bool {
-		return o.back != "" && (f.inside || slices.Contains([]string{raiseLevel.name, decay.name, olderDisk.name}, f.name))
+		return o.back != "" && (f.inside || f.notOld || f.name == raiseLevel.name)
 	})
 	o.workloads = choose(t, workloads, func(w workload) string { return w.name }, *workloadsFlag)
-	o.workloads = slices.DeleteFunc(o.workloads, func(w workload) bool {
-		return w.notOld && o.old != "" || o.back != "" && o.backRelease < w.since || w.name == packages.name && !*packagesFlag
-	})
+	o.workloads = slices.DeleteFunc(o.workloads, func(w workload) bool { return w.name == packages.name && !*packagesFlag })
 	if !slices.ContainsFunc(o.workloads, func(w workload) bool { return w.name == packages.name }) {
 		o.faults = slices.DeleteFunc(o.faults, func(f fault) bool { return f.name == killWorker.name })
 	}
@@ -196,7 +186,7 @@ func fromFlags(t *testing.T) options {
 		t.Fatal("-mode is memory, async or sync, and -tls is on or off")
 	}
 	if o.sites != "" && (o.sites != "sync" && o.sites != "async" || o.old != "") {
-		t.Fatal("-sites is sync or async, and release 0.2.0 has no sites")
+		t.Fatal("-sites is sync or async, and with -old it needs -back")
 	}
 	return o
 }
@@ -221,16 +211,6 @@ func choose[T any](t *testing.T, all []T, name func(T) string, list string) []T 
 	return slices.DeleteFunc(slices.Clone(all), func(item T) bool {
 		return slices.Contains(without, name(item)) || only != nil && !slices.Contains(only, name(item))
 	})
-}
-
-// releaseOf returns the version of a program, such as 0.4.0-dev.
-func releaseOf(t *testing.T, program string) string {
-	out, err := exec.Command(program, "version").Output()
-	words := strings.Fields(string(out))
-	if err != nil || len(words) < 2 {
-		t.Fatalf("%s version prints %q: %v", program, out, err)
-	}
-	return words[1]
 }
 
 // commandProgram returns the program that runs commands such as status --check.

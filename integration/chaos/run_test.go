@@ -36,13 +36,12 @@ type run struct {
 	admin    *client.Admin
 	last     atomic.Pointer[client.Status] // the newest one in which the leaders have answered
 
-	checks   []checks
-	witness  *ledger  // of the store in which faults write
-	jobs     *jobBook // of the workload queues, or nil
-	cast     cast
-	hazards  hazards
-	docket   docket
-	upgraded func() // ends the excuse of the previous release
+	checks  []checks
+	witness *ledger  // of the store in which faults write
+	jobs    *jobBook // of the workload queues, or nil
+	cast    cast
+	hazards hazards
+	docket  docket
 
 	mu struct {
 		sync.Mutex
@@ -64,9 +63,6 @@ func (v violation) String() string { return fmt.Sprintf("VIOLATION %s: %s", v.of
 // play does one run, and returns the promises that were broken.
 func play(t *testing.T, o options) []violation {
 	r := open(t, o)
-	if r.old != "" {
-		r.upgraded = r.docket.excuse(oldRelease, "", time.Now())
-	}
 	r.cast.open(r)
 	defer r.cast.close()
 	for _, w := range r.workloads {
@@ -145,6 +141,7 @@ func open(t *testing.T, o options) *run {
 	if err := r.moveLogin(ctx); err != nil {
 		t.Fatalf("import a user: %v", err)
 	}
+	r.skipLaterWorkloads(ctx)
 	if _, err := r.admin.ApplyRealm(ctx, r.definition(), "chaos.yaml"); err != nil {
 		t.Fatalf("apply the definition: %v", err)
 	}
@@ -152,6 +149,24 @@ func open(t *testing.T, o options) *run {
 	watching.Go(r.watch)
 	t.Cleanup(watching.Wait)
 	return r
+}
+
+// skipLaterWorkloads removes the workloads that need a higher level than the servers of a release have given to the realm.
+func (r *run) skipLaterWorkloads(ctx context.Context) {
+	if cmp.Or(r.old, r.back, r.program) == "" {
+		return
+	}
+	s, err := r.admin.Status(ctx)
+	if err != nil {
+		r.t.Fatalf("read the level of the realm: %v", err)
+	}
+	r.workloads = slices.DeleteFunc(slices.Clone(r.workloads), func(w workload) bool {
+		later := uint32(w.level) > s.Level
+		if later {
+			r.t.Logf("the realm has level %d, so the workload %s does not run", s.Level, w.name)
+		}
+		return later
+	})
 }
 
 // startServers adds two auxiliary servers to a fleet, and starts all five. A run with sites has eight.
@@ -163,9 +178,7 @@ func (r *run) startServers(f *harness.Fleet, program, logPrefix string) {
 	}
 	for _, n := range f.Nodes {
 		n.Program, n.Log = program, filepath.Join(r.dir, logPrefix+n.Name+".log")
-		n.ServesHTTP = r.old == "" || program == r.program // the previous release lacks the flag
-		n.ServesAMQP = r.hasDoors()
-		n.ServesAMQPAPI = n.ServesAMQP && r.old == "" && (r.back == "" || r.backRelease >= "0.5.0")
+		n.ServesHTTP, n.ServesAMQP, n.ServesAMQPAPI = true, r.hasDoors(), r.hasDoors()
 		r.security.equip(n)
 		if r.schedule > 0 && f == r.fleet {
 			f.Tolerate("backup failed")

@@ -11,12 +11,9 @@ import (
 // movedDigest is what RabbitMQ 4.2.5 has kept of movedPassword.
 const movedPassword, movedDigest = "guest", "wEaKRxjVH9voUOzEUVi06R6FLF3pa5OpYHL0Yng2eyUzO0sO"
 
-// movesLogin reports whether AMQP actors log in with a hash from RabbitMQ. That needs level 3 from the start.
-func (r *run) movesLogin() bool { return r.secure && r.old == "" && r.back == "" && !r.hold }
-
 // moveLogin gives the user app that hash. If a fault loses it, the AMQP workloads make no more steps.
 func (r *run) moveLogin(ctx context.Context) error {
-	if !r.movesLogin() {
+	if !r.secure {
 		return nil
 	}
 	digest, err := passwords.ParseDigest("sha256", movedDigest)
@@ -28,7 +25,7 @@ func (r *run) moveLogin(ctx context.Context) error {
 
 // doorSecret returns the password or the token for the door of a server. One door keeps the tokens under test.
 func (r *run) doorSecret(server string) string {
-	if r.movesLogin() && server != "s1" {
+	if r.secure && server != "s1" {
 		return movedPassword
 	}
 	return r.security.token(time.Hour)

@@ -21,7 +21,7 @@ type fault struct {
 	kind    kind
 	routine bool // maintenance, which healthy clients shall notice only as a pause
 	inside  bool // needs servers that are the test binary
-	notOld  bool // the previous release has a known defect here, or lacks the feature
+	notOld  bool // it needs servers of this version
 	early   bool // its deck deals it first, so that short runs have it, too
 	// A run with -sites has other faults than one without. A rehearsal has both kinds.
 	onlySites, notSites bool
@@ -272,14 +272,12 @@ type hazards struct {
 
 	clockWrong atomic.Bool
 	shunned    atomic.Pointer[site] // new AMQP connections avoid it
-	holdEnded  atomic.Bool
-	volatile   atomic.Bool // a read replica may be in memory
+	volatile   atomic.Bool          // a read replica may be in memory
 
 	mu       sync.Mutex
 	taken    map[*harness.Node]bool // a fault controls the process
 	frail    *harness.Node          // may lack its data
-	ahead    time.Duration
-	upgraded []*harness.Node // in their order; on the way back each comes a second time
+	upgraded []*harness.Node        // in their order; on the way back each comes a second time
 }
 
 // classes are the storage classes, the weakest first.

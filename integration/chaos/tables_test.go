@@ -3,7 +3,7 @@ package chaos
 var workloads = []workload{
 	plain, pipeline, bank, registers, keyed, jobs, fenced, timed, history, values, requests, rows, steps, steady, sparse, purged, console,
 	leased, once, overHTTP, subjects, unwanted, priorities, queues, overAMQP, unconfirmed, parked, exchanges, moves, policies, forgotten, mesh, hub, packages,
-	independentMaps, compressed, named,
+	independentMaps, compressed, named, defaults,
 }
 
 var faults = []fault{
@@ -91,6 +91,7 @@ var (
 	routeIsCurrent   = promise("route-is-current")
 	allOrNothing     = promise("all-or-nothing")
 	accountedFor     = promise("accounted-for")
+	noSilentLoss     = promise("no-silent-loss")
 )
 
 // The invariants of a rehearsal.

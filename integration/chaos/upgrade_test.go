@@ -29,12 +29,8 @@ func (r *run) beforeUpgrade() bool {
 	if !r.rounds(r.time*2/3) || !r.finishUpgrade() {
 		return false
 	}
-	if r.hold && !r.endHold() {
-		return false
-	}
 	r.time /= 3
 	r.hazards.mixed = false
-	r.upgraded()
 	return true
 }
 
@@ -79,22 +75,11 @@ func (r *run) upgradeOne(share float64) bool {
 func (u *turn) install(n *harness.Node, program string) {
 	u.cycle(func(n *harness.Node) {
 		n.Stop()
-		n.Program, n.ServesHTTP = program, true
-		if u.hold {
-			n.Flags = append(n.Flags, "--hold-level")
-		}
+		n.Program = program
 		u.hazards.mu.Lock()
 		defer u.hazards.mu.Unlock()
 		u.hazards.upgraded = append(u.hazards.upgraded, n)
 	}, n)
-}
-
-// upgradeStuck upgrades a server that has not returned from a loss of its data. The previous release may
-// wait for ever there.
-func (r *run) upgradeStuck(ctx context.Context) {
-	if n := r.hazards.frail; slices.Contains(r.hazards.stillOld(r.fleet.Nodes), n) && n.Readyz(ctx) != nil {
-		(&turn{run: r, name: "upgrade a server that is stuck", rng: r.rng("stuck")}).install(n, r.program)
-	}
 }
 
 func (h *hazards) stillOld(servers []*harness.Node) []*harness.Node {

@@ -24,8 +24,6 @@ import (
 var overAMQP = workload{
 	name:   "amqp",
 	stores: []store{{name: virtualStore, virtual: true}, {name: topologyStore, virtual: true}, {name: lettersStore, virtual: true}},
-	notOld: true,
-	since:  "0.4.0",
 	start: func(r *run) checks {
 		b := newDoorBook(r)
 		if err := r.await(func(ctx context.Context) error { return r.undisturbed(ctx, r.fleet.Nodes[0], declareAll) }); err != nil {
@@ -43,9 +41,7 @@ var overAMQP = workload{
 		r.sources("amqp-deleter", 1, atDoors(deleteIfEmpty))
 		r.sources("amqp-overfiller", 1, atDoors(overfill))
 		r.sources("amqp-crowd", 1, atDoors(wakeCrowd))
-		if r.old == "" && (r.back == "" || r.backRelease >= "0.6.0") { // in release 0.5.0, a requeued message stays first
-			r.sources("amqp-requeuer", 1, atDoors(requeueForEver))
-		}
+		r.sources("amqp-requeuer", 1, atDoors(requeueForEver))
 		return checks{drained: b.drained, audit: b.audit, final: b.final}
 	},
 }

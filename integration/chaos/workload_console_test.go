@@ -13,9 +13,7 @@ var adminAnswers = promise("admin-answers")
 
 // console reads the admin API of random servers, as an operator's browser does during an incident.
 var console = workload{
-	name:   "console",
-	notOld: true,
-	since:  "0.4.0",
+	name: "console",
 	start: func(r *run) checks {
 		paths := []string{"status", "health", "stats", "history", "stores", "durables", "endpoints", "dead-letters", "links", "clients", "realm", "events"}
 		r.sources("console-reader", 1, func(l *life) error {

@@ -20,8 +20,6 @@ import (
 var exchanges = workload{
 	name:   "exchanges",
 	stores: overAMQP.stores,
-	notOld: true,
-	since:  "0.5.0",
 	start: func(r *run) checks {
 		b := shardBook{r.ledger("amqp (exchanges)")}
 		if err := r.await(func(ctx context.Context) error { return r.undisturbed(ctx, r.fleet.Nodes[0], declareShards) }); err != nil {
@@ -82,8 +80,8 @@ func (b shardBook) consume(l *life, v *visit) error {
 	return v.consume(punctualQueue, 8, 3*visitSteps, func(d amqp.Delivery) error {
 		b.messages.saw(0, d.Body)
 		due := sentAt(string(d.Body))
-		early := time.Until(due) - unsure - l.hazards.clocksAhead()
-		l.expect(early <= 0, delayInFull, oldRelease, due.Add(-longestXDelay), "gets %q, %v early", d.Body, time.Until(due))
+		early := time.Until(due) - unsure
+		l.expect(early <= 0, delayInFull, noExcuse, due.Add(-longestXDelay), "gets %q, %v early", d.Body, time.Until(due))
 		l.step()
 		return d.Ack(false)
 	})

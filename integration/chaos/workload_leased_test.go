@@ -65,7 +65,7 @@ type holding struct {
 }
 
 // runs reports whether the lease certainly runs now.
-func (h *holding) runs(r *run) bool { return time.Until(h.until) > unsure+r.hazards.clocksAhead() }
+func (h *holding) runs(r *run) bool { return time.Until(h.until) > unsure }
 
 // through returns a worker.
 func (t *takers) through(open func(*life) api) func(*life) error {

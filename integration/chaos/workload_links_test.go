@@ -25,7 +25,7 @@ var hub = linked("hub",
 // linked returns a workload of three stores. The first one begins in the second cluster, and the last one has a subscriber.
 func linked(name string, links ...string) workload {
 	const keys = "retention: {time: 720h}, durables: [" + archive + "%s]" // a restored destination needs the retention
-	w := workload{name: name, links: links, apart: true, notOld: true, drains: []string{name + "-3/work"}, stores: []store{
+	w := workload{name: name, links: links, apart: true, drains: []string{name + "-3/work"}, stores: []store{
 		{name: name + "-1", mayLimit: true, keys: fmt.Sprintf(keys, ""), second: true},
 		{name: name + "-2", mayLimit: true, keys: fmt.Sprintf(keys, "")},
 		{name: name + "-3", mayLimit: true, keys: fmt.Sprintf(keys, ", {name: work, type: shared}")},

@@ -16,8 +16,6 @@ import (
 // shows a value that has strayed. The workers use Consume with its own prefetch, and must get nothing but jobs.
 var independentMaps = workload{
 	name:   "maps",
-	notOld: true,
-	since:  "0.6.0",
 	stores: []store{{name: "maps", keys: "maps: independent, durables: [{name: jobs, type: shared}" + listedMaps() + "]"}},
 	drains: []string{"maps/jobs"},
 	start: func(r *run) checks {

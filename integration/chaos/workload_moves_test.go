@@ -21,8 +21,6 @@ import (
 var moves = workload{
 	name:   "moves",
 	stores: overAMQP.stores,
-	notOld: true,
-	since:  "0.5.0",
 	start: func(r *run) checks {
 		b := parcelBook{r.ledger("amqp (parcels)")}
 		if err := r.await(func(ctx context.Context) error { return r.undisturbed(ctx, r.fleet.Nodes[0], declareDepots) }); err != nil {

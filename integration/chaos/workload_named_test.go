@@ -27,8 +27,6 @@ const (
 var named = workload{
 	name:   namedUser,
 	stores: overAMQP.stores,
-	notOld: true,
-	since:  "0.6.0",
 	start: func(r *run) checks {
 		b := namedBook{r.ledger("amqp (patterns)")}
 		declare := func(v *visit) error { return failure(v.QueueDeclare(namedForeign, true, false, false, false, nil)) }

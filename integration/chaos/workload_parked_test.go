@@ -26,8 +26,6 @@ import (
 var parked = workload{
 	name:   "parked",
 	stores: overAMQP.stores,
-	notOld: true,
-	since:  "0.5.0",
 	start: func(r *run) checks {
 		b := parkBook{r.ledger("amqp (parked)")}
 		if err := r.await(func(ctx context.Context) error { return r.undisturbed(ctx, r.fleet.Nodes[0], declareParking) }); err != nil {

@@ -13,15 +13,15 @@ import (
 // plain publishes to five durables, with a matcher and with standbys. Each durable gets every confirmed
 // message that it wants, and no other. A standard durable delivers in the order of the store. A message
 // does not return after AckSync.
-var plain = plainIn("plain", "", "")
+var plain = plainIn("plain", "")
 
 // compressed is plain in a store that asks for compression. Its matcher and its prefetch make the servers cut compressed batches.
-var compressed = plainIn("compressed", "compression: zstd, ", "0.6.0")
+var compressed = plainIn("compressed", "compression: zstd, ")
 
-// plainIn returns the workload for a store with further keys, which need a release.
-func plainIn(name, keys, since string) workload {
+// plainIn returns the workload for a store with further keys.
+func plainIn(name, keys string) workload {
 	return workload{
-		name: name, notOld: since != "", since: since,
+		name: name,
 		stores: []store{{name: name, mayLimit: true, keys: keys + `durables: [` + archive + `, {name: all, type: standard}, {name: work, type: shared},
           {name: odd, type: standard, matcher: '{"odd":1}'}, {name: spare, type: standard}]`}},
 		drains: []string{name + "/all", name + "/work", name + "/odd", name + "/spare"},

@@ -19,8 +19,6 @@ import (
 var policies = workload{
 	name:   "policies",
 	stores: overAMQP.stores,
-	notOld: true,
-	since:  "0.5.0",
 	start: func(r *run) checks {
 		b := ruledBook{r.ledger("amqp (policies)")}
 		if err := r.await(func(ctx context.Context) error { return r.undisturbed(ctx, r.fleet.Nodes[0], declareRuledTargets) }); err != nil {

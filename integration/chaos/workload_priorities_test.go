@@ -16,7 +16,6 @@ var priorities = workload{
 	name: "priorities",
 	stores: []store{{name: "priorities", keys: `durables: [{name: urgent, type: shared, matcher: '{"level":["urgent","now"]}'},
           {name: bulk, type: shared, matcher: '{"level":{"not":["urgent","now"]}}'}]`}},
-	notOld: true,
 	start: func(r *run) checks {
 		g, got := r.ledger("priorities"), guard(map[string]bool{})
 		r.sources("priorities-worker", 1, func(l *life) error {

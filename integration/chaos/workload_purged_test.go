@@ -14,7 +14,6 @@ var purged = workload{
 	name:   "purged",
 	stores: []store{{name: "purged", mayLimit: true, keys: `durables: [` + archive + `, {name: work, type: shared}]`}},
 	drains: []string{"purged/work"}, // only the operator removes the bad messages
-	notOld: true,
 	start: func(r *run) checks {
 		g := r.ledger("purged")
 		done, deleted := guard(map[string]bool{}), guard(map[message.ID]time.Time{})

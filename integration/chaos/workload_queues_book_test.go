@@ -49,7 +49,7 @@ func (q *jobBook) changeOwn(l *life) (err error) {
 }
 
 // rematch gives the listed durable of the workload queues another matcher.
-var rematch = fault{name: "rematch", kind: operation, notOld: true, early: true, do: func(u *turn) error {
+var rematch = fault{name: "rematch", kind: operation, early: true, do: func(u *turn) error {
 	q := u.jobs
 	if q == nil {
 		return errNotNow

@@ -21,9 +21,9 @@ var queues = workload{
 	name: "queues",
 	stores: []store{
 		{name: "queues", mayLimit: true, template: "worker", keys: fmt.Sprintf(`
-          templates: [{name: worker, type: shared, message_limit: 20, own_rules: all, dead_letter_stores: [queues-dead]}],
+          templates: [{name: worker, type: shared, message_limit: 20, discard: oldest, own_rules: all, dead_letter_stores: [queues-dead]}],
           durables: [{name: shelf, type: shared, priorities: %[1]d, matcher: '{"kind":"long"}'},
-            {name: work, type: shared, priorities: %[1]d, matcher: '%s', message_limit: 10,
+            {name: work, type: shared, priorities: %[1]d, matcher: '%s', message_limit: 10, discard: oldest,
              dead_letter: queues-dead, dead_letter_expired: true, dead_letter_discarded: true}]`, levels, matcherOf("work", 0))},
 		{name: "queues-done", keys: "durables: [" + archive + "]"},
 		{name: "queues-dead", mayLimit: true, keys: "retention: {time: 720h}"},
@@ -32,8 +32,6 @@ var queues = workload{
 	},
 	links:  []string{"{name: queues, from: queues-far, to: queues}"},
 	drains: []string{"queues/work", "queues/own", "queues-tight/work"},
-	notOld: true,
-	since:  "0.4.0",
 	start: func(r *run) checks {
 		q, tight, got := newJobBook(r), r.ledger("queues-tight"), guard(map[string]bool{})
 		r.jobs = q

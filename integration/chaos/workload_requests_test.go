@@ -30,14 +30,12 @@ var requests = workload{
 			}
 			return nil
 		})
-		if r.old == "" && r.back == "" {
-			r.sources("requests-repeater", 1, func(l *life) error {
-				for l.every(250 * time.Millisecond) {
-					askTwice(l, g)
-				}
-				return nil
-			})
-		}
+		r.sources("requests-repeater", 1, func(l *life) error {
+			for l.every(250 * time.Millisecond) {
+				askTwice(l, g)
+			}
+			return nil
+		})
 		r.sinks("requests-replier", 2, func(l *life) error {
 			s, err := l.c.Subscribe(l.ctx, "requests", client.Durable("repliers"))
 			for err == nil {

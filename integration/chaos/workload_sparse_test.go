@@ -24,7 +24,6 @@ var sparse = workload{
 	name:   "sparse",
 	stores: []store{{name: "sparse", keys: `durables: [{name: latest, type: last-value}, {name: work, type: shared, matcher: '{"rare":1}'}]`}},
 	drains: []string{"sparse/work"},
-	notOld: true,
 	start: func(r *run) checks {
 		g := r.ledger("sparse")
 		filler := &message.Message{Key: "filler", Body: []byte(strings.Repeat("f", sparseFiller))}

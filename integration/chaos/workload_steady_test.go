@@ -173,7 +173,7 @@ func (c *crew) begin(l *life, d client.Delivery) *custody {
 		expect(true, staysWithHolder, j.first, j.handlers, "")
 	case !before.nacked.IsZero():
 		waited := time.Since(before.nacked)
-		expect(waited > before.delay-unsure-l.hazards.clocksAhead(), delayInFull, j.first, j.handlers, "%v after a nack with a delay of %v", waited, before.delay)
+		expect(waited > before.delay-unsure, delayInFull, j.first, j.handlers, "%v after a nack with a delay of %v", waited, before.delay)
 	case before.by != l.name:
 		expect(false, staysWithHolder, j.first, j.handlers, "although %s has not given it back; its handler has ended: %v", before.by, before.over)
 	default:

@@ -65,7 +65,7 @@ func passStuckKey() func(*life) error {
 		s, err := l.c.Subscribe(l.ctx, "stuck", client.Durable("work"))
 		for err == nil && l.every(100*time.Millisecond) {
 			waiting, interval := 3, floodEvery*time.Duration(max(l.pace, 1))
-			if time.Since(flooded) > interval && l.old == "" && !slices.Contains(l.off, otherKeysFlow) { // the previous release stalls
+			if time.Since(flooded) > interval && !slices.Contains(l.off, otherKeysFlow) {
 				waiting, flooded = flood, time.Now()
 			}
 			for range waiting {

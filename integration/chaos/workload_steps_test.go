@@ -16,7 +16,6 @@ var steps = workload{
 		{name: "steps-done", keys: "durables: [" + archive + "]"},
 	},
 	drains: []string{"steps/work"},
-	notOld: true,
 	start: func(r *run) checks {
 		g := r.ledger("steps")
 		r.sources("steps-publisher", 1, g.publisher(50*time.Millisecond, func(l *life) *message.Message { return g.begin(l, "job") }))

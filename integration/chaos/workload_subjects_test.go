@@ -22,8 +22,7 @@ var subjects = workload{
 		{name: "subjects-eu", subjects: "['shop.eu.>']", mayLimit: true, keys: selectingDurables()},
 		{name: "subjects-us", subjects: "['shop.us.>']", mayLimit: true, keys: selectingDurables(), second: true},
 	},
-	apart:  true,
-	notOld: true,
+	apart: true,
 	start: func(r *run) checks {
 		regions := map[string]*ledger{"eu": r.ledger("subjects-eu"), "us": r.ledger("subjects-us")}
 		r.sources("subjects-publisher", 1, func(l *life) (err error) {

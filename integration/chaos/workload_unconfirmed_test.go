@@ -22,8 +22,6 @@ import (
 var unconfirmed = workload{
 	name:   "unconfirmed",
 	stores: overAMQP.stores,
-	notOld: true,
-	since:  "0.5.0",
 	start: func(r *run) checks {
 		b := choreBook{r.ledger("amqp (chores)")}
 		if err := r.await(func(ctx context.Context) error { return r.undisturbed(ctx, r.fleet.Nodes[0], declareChores) }); err != nil {
@@ -33,9 +31,7 @@ var unconfirmed = workload{
 		for i := range 2 {
 			r.sinks(fmt.Sprint("unconfirmed-worker", i+1), 1, atDoors(b.work))
 		}
-		if r.old == "" && (r.back == "" || r.backRelease >= "0.6.0") { // release 0.5.0 protects no second channel
-			r.sinks("unconfirmed-shapes", 1, atDoors(b.workInAnyShape))
-		}
+		r.sinks("unconfirmed-shapes", 1, atDoors(b.workInAnyShape))
 		return checks{drained: choresDrained, audit: b.audit}
 	},
 }

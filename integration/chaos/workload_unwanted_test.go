@@ -21,8 +21,6 @@ var unwanted = workload{
 		{name: "picky-out", keys: `durables: [{name: out, type: standard, matcher: '{"kind":"moved"}'}]`},
 	},
 	drains: []string{"picky/work"},
-	notOld: true,
-	since:  "0.4.0",
 	start: func(r *run) checks {
 		g := r.ledger("picky")
 		r.sources("unwanted-publisher", 1, func(l *life) error {
@@ -76,7 +74,7 @@ func publishKinds(l *life, p *client.Publisher, web *httpAPI, g *ledger) (first 
 	}
 	// The repeat of a transaction does not say which messages the store has dropped.
 	judge := func(m *message.Message, r client.Receipt, exact bool, err error) {
-		if want := dropped(string(m.Body)); err == nil && r.Unwanted != want && (exact || !want) && !l.lacksLevel() {
+		if want := dropped(string(m.Body)); err == nil && r.Unwanted != want && (exact || !want) {
 			l.violate(dropIsTold, "%q gets the receipt %+v", m.Body, r)
 		}
 		if g.end(m, r.ID, err) == nil {
@@ -100,7 +98,7 @@ func publishKinds(l *life, p *client.Publisher, web *httpAPI, g *ledger) (first 
 			judge(m, client.Receipt{Unwanted: !answer.Interested}, true, err)
 		}
 	default:
-		tx, demands := l.c.Tx().Publish("picky", ms...), way == 3 && !l.lacksLevel()
+		tx, demands := l.c.Tx().Publish("picky", ms...), way == 3
 		if demands {
 			tx.MustBeWanted()
 		}
