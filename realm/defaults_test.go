@@ -16,7 +16,7 @@ clusters:
     stores:
       - name: jobs # a comment stays
         byte_limit: 1GiB
-        retention: {time: 7d}
+        retention: {time: 168h}
         durables:
           - {name: own, type: shared, message_limit: 10}
           - {name: heir, template: worker}
@@ -105,7 +105,7 @@ func TestOpenChoicesStayOpenUntilTheUpgrade(t *testing.T) {
 // A deletion lasts only as long as the key that names it.
 func TestNamedOldValues(t *testing.T) {
 	named := strings.NewReplacer("message_limit: 10}", "message_limit: 10, discard: oldest}", "byte_limit: 1MiB}", "byte_limit: 1MiB, discard: oldest}",
-		"{time: 7d}", "{time: 7d, discard: oldest}\n        maps: shared").Replace(unnamed)
+		"{time: 168h}", "{time: 168h, discard: oldest}\n        maps: shared").Replace(unnamed)
 	isOld := func(r *realm.Realm) [5]bool {
 		_, jobs := r.Store("jobs")
 		return [5]bool{!jobs.IndependentMaps, !jobs.Retention.Refuse, jobs.Durable("own").DropsOldest(), jobs.Durable("heir").DropsOldest(), !r.Links[0].DiscardRefuse}
@@ -163,5 +163,29 @@ func TestAddedStoreIsSafe(t *testing.T) {
 	}
 	if open := parsedAsStored(t, string(next.Document)).OpenChoices(); len(open) > 0 {
 		t.Errorf("%v are open in\n%s", open, next.Document)
+	}
+}
+
+// A lower limit deletes nothing from a durable that follows its refusing template, and nor does the loss of dead_letter.
+func TestSafeChangesDeleteNothing(t *testing.T) {
+	const document = `realm: shop
+clusters:
+  - name: main
+    services: [{name: main-1, server: s1}]
+    stores:
+      - {name: jobs, templates: [{name: worker, type: shared, own_rules: all, message_limit: 100, dead_letter: failed}]}
+      - {name: history, message_limit: 900, retention: {time: 1h}}
+      - {name: failed, retention: {time: 1h}}
+`
+	old, stored := applied(t, "", document)
+	next, _ := applied(t, stored, strings.NewReplacer("100, dead_letter: failed", "10", "900", "9").Replace(document))
+	losses := realm.Deletions(old, next)
+	if len(losses) != 1 || !losses[0].Template {
+		t.Fatalf("the deletions are %+v, want one of the template", losses)
+	}
+	for follows, want := range map[bool]uint64{true: 0, false: 40} {
+		if got := losses[0].Loses(realm.Backlog{Pending: 50, Rejected: 45, Failed: 45, Follows: follows}); got != want {
+			t.Errorf("a durable that follows its template (%v) loses %d messages, want %d", follows, got, want)
+		}
 	}
 }

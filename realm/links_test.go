@@ -58,7 +58,7 @@ func TestLinksAreChecked(t *testing.T) {
 		`{name: x, from: a, to: b, message_ttl: 1h}`:                                                          "",
 		`{name: x, from: c, to: d, message_ttl: 1h}, {name: y, from: d, to: a, message_ttl: 1h}`:              "",
 		`{name: x, from: c, to: d, message_ttl: 1h}, {name: y, from: d, to: a, message_ttl: 1h, relay: true}`: `links[1]: warning: brings the dead letters of store "a" back to it: c -> d -> a;`,
-		`{name: x, from: a, to: b}`:                        "has no limit",
+		`{name: x, from: a, to: b}`:                        "",
 		`{name: x, from: [a, e], to: b, byte_limit: 1GiB}`: `is not below the byte_limit of store "e"`,
 		`{name: x, from: a, to: e, message_ttl: 1h}`:       `store "e" has a byte_limit of 1MiB, and its source "a" takes messages of up to 8MiB`,
 	} {

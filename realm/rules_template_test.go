@@ -87,9 +87,9 @@ func TestOwnRules(t *testing.T) {
 		{shared, `{"key":` + strings.Repeat("[", 4000) + strings.Repeat("]", 4000) + `}`, `rules.key: is a list where text is needed`},
 		{shared, strings.Repeat(" ", realm.MaxRulesText) + `{}`, `rules: has 8194 bytes; use at most 8KiB`},
 		{shared, `{"priorities":257}`, `rules.priorities: is 257; write a whole number from 2 to 256`},
-		{shared, `{"max_deliveries":3}`, `rules.max_deliveries: leaves open what happens`},
+		{shared, `{"max_deliveries":3}`, `{"max_deliveries":3}`},
 		{shared, `{"dead_letter_expired":true}`, `rules.dead_letter_expired: needs a store`},
-		{shared, `{"message_limit":5,"discard":"refuse"}`, `rules.discard: is not allowed by template "ftl.shared.template"`},
+		{shared, `{"message_limit":5,"discard":"refuse"}`, `{"message_limit":5,"discard":"refuse"}`},
 		{shared, `{"dead_letter":"failed"}`, `own_rules: all, dead_letter_stores: [failed]}`},
 		{realm.BuiltinStandard, `{"priorities":3}`, `rules.priorities: is not for type standard`},
 		{realm.BuiltinLastValue, `{"key":"article"}`, `{"key":"article"}`},
@@ -106,7 +106,7 @@ func TestOwnRules(t *testing.T) {
 		{"bounded", `{"key_order":true}`, `does not go with key_order, because`},
 		{"ordered", `{"dead_letter":"other","discard":"newest"}`, `{"key":"customer","key_order":true,"byte_limit":1024,"discard":"newest","dead_letter":"other"}`},
 		{"ordered", `{"key_order":false}`, `rules.key_order: would switch off`},
-		{"ordered", `{"discard":"oldest"}`, `rules.discard: would switch off`},
+		{"ordered", `{"discard":"oldest"}`, `{"key":"customer","key_order":true,"byte_limit":1024,"discard":"refuse"}`}, // the leader records it apart
 		{"ordered", `{"priority":"p"}`, `rules.priority: does not go with key_order`},
 		{"strict", `{"message_ttl":"1s"}`,
 			`rules.message_ttl: is not allowed by template "strict"; leave it out, or add it to the template's own_rules, which has backoff,`},
@@ -135,8 +135,8 @@ func TestBadRulesOfQueues(t *testing.T) {
 		{"[other]", "[jobs]", "templates[1].dead_letter_stores[0]: is the store itself"},
 		{"- name: other", "- {name: other, durability: memory}", `templates[1].dead_letter_stores[0]: store "other" has durability memory`},
 		{"- name: other", "- {name: other, durables: [{name: d, type: shared, dead_letter: jobs}]}", "in a circle (jobs, other, jobs)"},
-		{"- name: other", "- name: other\nlinks: [{name: l, from: jobs, to: other, byte_limit: 1, discard: refuse}]",
-			`links[0].discard: "refuse" is not one of oldest, newest`},
+		{"- name: other", "- name: other\nlinks: [{name: l, from: jobs, to: other, discard: refuse}]",
+			`links[0].discard: says what happens beyond a limit, and there is none`},
 	} {
 		if _, err := realm.Parse("", []byte(edit(t, queued, tc[0], tc[1]))); !strings.Contains(fmt.Sprint(err), tc[2]) {
 			t.Errorf("%s: %v; want %s", tc[1], err, tc[2])
@@ -184,7 +184,7 @@ func TestLossesOfQueues(t *testing.T) {
 		{"2MiB, message_ttl: 2h", "1MiB, message_ttl: 1h", "(moves pending messages that are older to store failed)", nil},
 		{", dead_letter_discarded: true", "", "(deletes discarded messages that are not dead letters yet)", map[string]int64{"careful": leaving}},
 		{"message_limit: 500", "message_limit: 50", "(deletes pending messages beyond it)", map[string]int64{"mail": 50, "bounded": 50}},
-		{"byte_limit: 1KiB", "byte_limit: 1KB", "(deletes pending messages beyond it)", map[string]int64{"ordered": 0}}, // a program may have replaced refuse
+		{"byte_limit: 1KiB", "byte_limit: 1KB", "from durables that have their own discard)", map[string]int64{"ordered": 0}},
 		{", dead_letter_stores: [other]", "", "dead letters: all kept -> only within retention", map[string]int64{realm.RetentionDurable: 0}},
 		{"- {name: strict,", "# ", "may delete the messages that its rules have kept", map[string]int64{"strict": leaving}},
 		{"- {name: ordered,", "# ", "may delete the messages that its rules have kept", map[string]int64{"ordered": 0, realm.RetentionDurable: 0}},
@@ -219,7 +219,7 @@ func TestAdoptionReplacesTheRules(t *testing.T) {
 	}
 	changes, losses := realm.Adoptions(realm.Diff(nil, next), next, []realm.Made{made("mail", `{"message_limit":900}`), made("full", `{}`)})
 	want := realm.Deletion{Path: "clusters[main].stores[jobs].durables[mail]", Cluster: "main", Store: "jobs", Durable: "mail", Keeps: 500, Adopted: true}
-	if !slices.Equal(losses, []realm.Deletion{want}) {
+	if !slices.Equal(realm.Exported(losses), []realm.Deletion{want}) {
 		t.Errorf("%+v", losses)
 	}
 	for _, c := range changes {

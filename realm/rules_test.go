@@ -60,7 +60,7 @@ func TestRulesThatDelete(t *testing.T) {
 			}
 			want = append(want, d)
 		}
-		if got := realm.Deletions(old, next); !slices.Equal(got, want) {
+		if got := realm.Exported(realm.Deletions(old, next)); !slices.Equal(got, want) {
 			t.Errorf("%s: got\n%+v, want\n%+v", tc.new, got, want)
 		}
 		if problems := realm.CheckChange(old, next); len(problems) > 0 {

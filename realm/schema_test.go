@@ -199,7 +199,7 @@ func noticed(t *testing.T, text string, full *Realm, l leaf, scalars []leaf) boo
 // others returns values that may replace that of a scalar.
 func others(l leaf, scalars []leaf) []string {
 	values := map[string]bool{}
-	for _, words := range [][]string{durabilityWords, kindWords, modeWords, profileWords, {"drop", "refuse"}, {"shared", "independent"}, discardWords, quorumWords, {"true", "false"}} {
+	for _, words := range [][]string{durabilityWords, kindWords, modeWords, profileWords, {"drop", "refuse", "oldest"}, {"shared", "independent"}, discardWords, quorumWords, {"true", "false"}} {
 		if slices.Contains(words, l.node.text) {
 			return slices.DeleteFunc(slices.Clone(words), func(w string) bool { return w == l.node.text })
 		}

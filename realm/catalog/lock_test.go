@@ -99,7 +99,7 @@ func TestEveryCommandIsLockableOrNot(t *testing.T) {
 		"set_access": "it changes no definition", "switch": "servers do it", "reserve_epochs": "servers do it",
 		"pause_link": "it changes no definition", "end_move": "servers do it",
 		"release": "recovery must not wait", "raise_tokens": "servers do it", "set_up": "there was no definition before", "end_set_up": "servers do it",
-		"raise": "it changes no definition", "remove_server": "RemoveServer.Encode always guards it",
+		"abandon": "servers do it", "raise": "it changes no definition", "remove_server": "RemoveServer.Encode always guards it",
 	}
 	fields := (&statepb.CatalogCommand{}).ProtoReflect().Descriptor().Fields()
 	for i := range fields.Len() {

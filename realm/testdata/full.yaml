@@ -31,7 +31,7 @@ clusters:
         message_limit: 5000
         max_message_size: 1MiB
         dynamic_durable_limit: 10
-        retention: {time: 48h}
+        retention: {time: 48h, discard: refuse}
         durables:
           - {name: billing, type: standard, matcher: '{"origin":"LAS"}', prefetch: 100}
           - {name: picking, type: shared, matcher: '{"origin":"ZRH"}'}

@@ -408,8 +408,8 @@ func redrive(ctx context.Context, p *cli.Program, a *client.Admin, store string,
 		return errors.Join(err, cli.Incomplete(why, lost))
 	}
 	return errors.Join(err,
-		cli.Incomplete("these dead letters stay, because their durable is in another cluster; redrive them from the dead-letter store there if a link has brought them, "+
-			"or send them with --to ENDPOINT", distant),
+		cli.Incomplete("these dead letters stay, because their durable is in another cluster; "+
+			"redrive them from the dead-letter store there if a link has brought them, or send them with --to ENDPOINT", distant),
 		cli.Incomplete("these dead letters stay, because their durable does not exist any more or takes no single messages; send them with --to ENDPOINT", lost))
 }
 

@@ -13,7 +13,6 @@ import (
 	"github.com/perdure/perdure/cmd/perdure/internal/cli"
 	"github.com/perdure/perdure/internal/usertext"
 	"github.com/perdure/perdure/realm"
-	"github.com/perdure/perdure/realm/catalog"
 )
 
 // File is a valid realm definition from a file.
@@ -84,7 +83,7 @@ func (f *File) stored(ctx context.Context, c *client.Client, revision uint64) (*
 	if err != nil {
 		return nil, err
 	}
-	site.SafeDefaults = status.Level >= uint32(catalog.LevelSafe)
+	site.SafeDefaults = status.Level >= safeLevel
 	present, err := c.Admin().GetRealm(ctx, revision)
 	if err == nil {
 		site.Document = present.Document

@@ -18,6 +18,9 @@ import (
 // The upgrade gives them the safe value. But a full ring buffer would then block its publishers, and a program that feeds a
 // map by publishing would feed nothing. So the upgrade changes nothing while such an element is in use and lacks its key.
 
+// safeLevel is the level from which servers write safe defaults into a definition.
+const safeLevel = 5
+
 // upgradeAuthor is the name of the upgrade's revision.
 const upgradeAuthor = "perdure realm upgrade"
 
