@@ -25,8 +25,6 @@ type workload struct {
 	drains []string      // STORE/DURABLE: these have no backlog in the end
 	proves []invariant   // the run must judge these during maintenance
 	level  catalog.Level // a realm that begins below it runs without the workload
-	notOld bool          // unused
-	since  string        // unused
 	start  func(*run) checks
 }
 

@@ -17,7 +17,7 @@ import (
 const archive = "{name: archive, type: standard}"
 
 // definition returns the first definition of the realm. Its clusters are main and second. They have the same services.
-// A run that begins with the previous release, or that has no faults, has only main.
+// A run without faults has only main.
 func (r *run) definition() []byte {
 	clusters, stores := []string{"main"}, []store{{name: "witness", keys: "durables: [" + archive + "]"}}
 	var links []string
@@ -49,7 +49,7 @@ func (r *run) definition() []byte {
 	b.WriteString("endpoints:\n")
 	for _, s := range stores {
 		more := ""
-		if s.reach != "" && r.old == "" { // earlier releases do not know the key
+		if s.reach != "" {
 			more = ", durables: " + s.reach
 		}
 		if s.subjects != "" {
@@ -76,7 +76,7 @@ func (r *run) definition() []byte {
 
 func (r *run) hasDoors() bool { return slices.Contains(storesOf(r.workloads), virtualStore) }
 
-func (r *run) hasSecond() bool { return r.old == "" && len(r.broken) == 0 }
+func (r *run) hasSecond() bool { return len(r.broken) == 0 }
 
 // newest reads the newest definition.
 func newest(ctx context.Context, admin *client.Admin) (def *realm.Realm, revision uint64, err error) {

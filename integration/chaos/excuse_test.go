@@ -29,9 +29,8 @@ const (
 	timeStood                     // the cluster was suspended
 	clocksWrong                   // stamps and delivery times were wrong
 
-	unhealthy        = cutOff | newHistory
-	noExcuse   cause = 0
-	oldRelease       = noExcuse // unused
+	unhealthy       = cutOff | newHistory
+	noExcuse  cause = 0
 )
 
 // span is a period. It has not ended if to is zero.

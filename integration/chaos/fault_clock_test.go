@@ -30,8 +30,6 @@ var clockStep = fault{name: "clock", kind: crash, inside: true, do: func(u *turn
 	return nil
 }}
 
-func (h *hazards) clocksAhead() time.Duration { return 0 } // unused
-
 // stampedAt returns a moment that is not before the storing of a message which was sent at sent. The stamp may be of wrong clocks.
 func stampedAt(sent, stamp time.Time) time.Time {
 	if now := time.Now(); stamp.Before(sent) || stamp.After(now) {

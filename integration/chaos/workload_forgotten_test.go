@@ -21,8 +21,6 @@ const (
 var forgotten = workload{
 	name:   "forgotten",
 	stores: []store{{name: "forgotten", template: "own", keys: "templates: [{name: own, type: shared, own_rules: all}]"}},
-	notOld: true,
-	since:  "0.5.0",
 	start: func(r *run) checks {
 		r.sources("forgotten-operator", 1, func(l *life) (err error) {
 			for err == nil && l.every(4*time.Second) {
@@ -94,7 +92,7 @@ func forgetDurable(l *life) error {
 
 // limitForgotten gives a durable limits, and waits for their effect.
 func limitForgotten(l *life, name string) error {
-	limits := client.WithRules(client.Rules{MessageLimit: forgottenLimit, ByteLimit: 1 << 20})
+	limits := client.WithRules(client.Rules{MessageLimit: forgottenLimit, ByteLimit: 1 << 20, Discard: client.DiscardOldest})
 	d, err := l.c.ChangeDurable(l.ctx, "forgotten", name, limits, client.AllowDelete())
 	for err == nil && d.Pending > forgottenLimit && d.Rules.MessageLimit > 0 { // a disaster may undo the change
 		sleep(l.ctx, beat)

@@ -74,9 +74,9 @@ func checkTimes(l *life, g *ledger, d client.Delivery) {
 	}
 	due := time.Unix(0, nanos)
 	sent := due.Add(-3 * time.Second) // or later
-	switch early := time.Until(due) - unsure - l.hazards.clocksAhead(); {
+	switch early := time.Until(due) - unsure; {
 	case kind == "after":
-		l.expect(early <= 0, delayInFull, oldRelease, sent, "gets %v, %v early", d.ID(), time.Until(due))
+		l.expect(early <= 0, delayInFull, noExcuse, sent, "gets %v, %v early", d.ID(), time.Until(due))
 	case kind == "at" && early > 0:
 		l.expect(false, notEarly, clocksWrong, sent, "gets %v, %v before its delivery time", d.ID(), time.Until(due))
 	}

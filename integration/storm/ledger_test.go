@@ -14,6 +14,7 @@ import (
 
 	"github.com/perdure/perdure/client"
 	"github.com/perdure/perdure/message"
+	"github.com/perdure/perdure/realm"
 )
 
 // ledger has a book for each store.
@@ -41,7 +42,9 @@ func (l *ledger) mayLose(from time.Time, clusters ...*client.ClusterStatus) (end
 	r := &risk{from: from}
 	for _, c := range clusters {
 		for _, store := range c.Stores {
-			l.with(store.Name, func(b *book) { b.risks = append(b.risks, r) })
+			if !realm.IsBuiltinLetters(store.Name) { // no client of a storm uses it
+				l.with(store.Name, func(b *book) { b.risks = append(b.risks, r) })
+			}
 		}
 	}
 	return func() {
