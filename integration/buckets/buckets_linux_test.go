@@ -167,9 +167,10 @@ func disaster(r *rig) {
 	schedule := []string{"--backup-to", r.place, "--backup-every", "4s", "--backup-keep", "2"}
 	old := r.servers(3, schedule...)
 	old.Tolerate("backup failed")
-	definition := harness.Definition(harness.Cluster{Name: "main"})
-	old.Apply(definition)
-	_, err := old.Client().Admin().AddUser(r.Context(), "alice", "correct horse")
+	old.Apply(harness.Definition(harness.Cluster{Name: "main"}))
+	stored, err := old.Client().Admin().GetRealm(r.Context(), 0)
+	check(r.T, err)
+	_, err = old.Client().Admin().AddUser(r.Context(), "alice", "correct horse")
 	check(r.T, err)
 	p, err := old.Client(client.WithRetry(patience)).Publisher(r.Context(), "main")
 	check(r.T, err)
@@ -231,7 +232,7 @@ func disaster(r *rig) {
 	check(r.T, err)
 	users, err := c.Admin().ExportUsers(r.Context())
 	check(r.T, err)
-	if string(found.Document) != definition || len(users) != 1 || users[0].Name != "alice" {
+	if string(found.Document) != string(stored.Document) || len(users) != 1 || users[0].Name != "alice" {
 		r.Errorf("%d users, and the definition\n%s", len(users), found.Document)
 	}
 	before, _ := slices.BinarySearchFunc(confirmed, newest.Made, time.Time.Compare)

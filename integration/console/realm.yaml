@@ -15,10 +15,10 @@ clusters:
         durables:
           - {name: billing, type: standard}
           - {name: picking, type: shared, prefetch: 64}
-          - {name: oslo, type: shared, matcher: '{"city":"Oslo"}', message_limit: 200}
+          - {name: oslo, type: shared, matcher: '{"city":"Oslo"}', message_limit: 200, discard: oldest}
       - name: returns
         durables:
-          - {name: refunds, type: shared, max_deliveries: 3, backoff: [1s, 1m], dead_letter: failed}
+          - {name: refunds, type: shared, max_deliveries: 3, dead_letter: failed, backoff: [1s, 1m]}
       - name: failed
       - name: notes
         message_limit: 100

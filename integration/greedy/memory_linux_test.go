@@ -37,7 +37,7 @@ clusters:
     election_timeout: 3s # on a busy machine, bulk transactions make long turns
     services: [{name: s1, server: s1}, {name: s2, server: s2}, {name: s3, server: s3, weight: 0}]
     stores:
-      - {name: backlog, endpoint: true, durables: [{name: forgotten, type: %s}]}
+      - {name: backlog, endpoint: true, maps: shared, durables: [{name: forgotten, type: %s}]} # publishers fill a map
       - {name: results, endpoint: true}
       - {name: small, endpoint: true, durables: [{name: kept, type: shared}]}
 `

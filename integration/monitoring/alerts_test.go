@@ -104,7 +104,7 @@ func (s *shop) troubleMessages(p *prometheus, sub *client.Subscription) {
 var linkedDefinition = strings.Replace(definition, "endpoints:\n", `      - {name: branch, endpoint: true}
       - {name: hub}
 links:
-  - {name: up, from: branch, to: hub, message_limit: 2}
+  - {name: up, from: branch, to: hub, message_limit: 2, discard: oldest}
 endpoints:
 `, 1)
 

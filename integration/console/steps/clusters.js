@@ -109,7 +109,7 @@ export async function moveLeader(user, servers) {
 }
 
 export async function links(user, servers) {
-  await applyElsewhere(servers, text => text.replace('      - name: failed\n', '$&      - {name: branch, endpoint: true}\n      - name: archive\n') +
+  await applyElsewhere(servers, text => text.replace('      - name: failed\n', '      - {name: branch, endpoint: true}\n      - name: archive\n$&') +
     'links:\n  - {name: up, from: branch, to: [archive, sensors], byte_limit: 1MiB}\n');
   await user.open('Links');
   const pair = user.row('branch to sensors');

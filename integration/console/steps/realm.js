@@ -41,7 +41,7 @@ export async function validateAndApply(user, servers) {
   await user.see(/^Valid$/);
 
   await edit(user, 'prefetch: 64', 'prefetch: 128');
-  await edit(user, '      - name: failed\n', `$&      - name: ${JSON.stringify(HOSTILE)}\n`);
+  await edit(user, '      - name: failed\n', `      - name: ${JSON.stringify(HOSTILE)}\n$&`);
   await user.open('Stores');
   await user.open('Realm editor'); // the edits are still there
   await user.press('Plan');

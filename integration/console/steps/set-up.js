@@ -5,6 +5,9 @@ import {HERE} from '../servers.js';
 import {HOSTILE} from '../user.js';
 import {until} from '../wait.js';
 
+// The lines that the server writes into the definition.
+const ADDED = /^ *(maps: independent|- \{name: perdure\.dead-letters\..*)\n/gm;
+
 /** A new realm gets its first definition from the console. Then the load begins. */
 export async function setUp(user, servers) {
   await user.see('The realm has no definition yet');
@@ -16,7 +19,9 @@ export async function setUp(user, servers) {
   await user.field('Realm definition').fill(definition);
   await user.press('Apply');
   await user.confirm('Apply', 'Applied revision 1.');
-  assert.equal((await servers.json('realm', 'get')).document, definition);
+  const {document} = await servers.json('realm', 'get');
+  assert.equal(document.replace(ADDED, ''), definition);
+  assert.equal(document.match(ADDED).length, 7); // for five stores and two clusters
 
   await servers.healthy();
   await user.open('Overview');

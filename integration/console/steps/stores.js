@@ -181,10 +181,10 @@ export async function incident(user, servers) {
 export async function manyStores(user, servers) {
   const each = line => Array.from({length: 120}, (_, i) => line(100 + i)).join('');
   await applyElsewhere(servers, text => text
-    .replace('      - name: sensors\n', found => found + each(n => `      - name: shelf-${n}\n`))
+    .replace('      - name: sensors\n', found => each(n => `      - name: shelf-${n}\n`) + found)
     .replace('endpoints:\n', found => found + each(n => `  - {name: shelf-${n}, store: shelf-${n}}\n`)));
   await user.open('Stores');
-  await user.see(/1 to 50 of 12\d/);
+  await user.see(/1 to 50 of 1[23]\d/);
   await user.press('Published/s');
   await user.see('orders', rowsOf(user, 'Stores').first());
 
