@@ -13,6 +13,7 @@ import (
 	"github.com/perdure/perdure/integration/harness"
 	"github.com/perdure/perdure/internal/testtier"
 	"github.com/perdure/perdure/message"
+	"github.com/perdure/perdure/realm"
 )
 
 // TestRealmChangesLive adds a store, an endpoint and a durable while clients work,
@@ -93,7 +94,7 @@ func TestRealmChangesLive(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if len(c.Stores) != 1 || len(c.Stores[0].Durables) != 2 {
+	if len(c.Stores) != 2 || len(c.Stores[0].Durables) != 2 || c.Stores[1].Name != realm.BuiltinLetters("main") {
 		t.Errorf("after the deletion there is %+v", c.Stores)
 	}
 }
@@ -104,16 +105,16 @@ func TestConcurrentApply(t *testing.T) {
 	t.Parallel()
 	f := harness.Start(t, 3, harness.Definition(harness.Cluster{Name: "main"}))
 	admin := f.Client().Admin()
-	realm, err := admin.GetRealm(within(t, 10*time.Second), 0)
+	present, err := admin.GetRealm(within(t, 10*time.Second), 0)
 	if err != nil {
 		t.Fatal(err)
 	}
 	more := []byte(harness.Definition(harness.Cluster{Name: "main", Stores: []string{"more"}}))
-	if _, err := admin.ApplyRealm(within(t, 30*time.Second), more, "a.yaml", client.IfRevision(realm.Revision)); err != nil {
+	if _, err := admin.ApplyRealm(within(t, 30*time.Second), more, "a.yaml", client.IfRevision(present.Revision)); err != nil {
 		t.Fatal(err)
 	}
 	other := []byte(harness.Definition(harness.Cluster{Name: "main", Stores: []string{"other"}}))
-	if _, err := admin.ApplyRealm(within(t, 30*time.Second), other, "b.yaml", client.IfRevision(realm.Revision)); !errors.Is(err, client.ErrRevisionConflict) {
+	if _, err := admin.ApplyRealm(within(t, 30*time.Second), other, "b.yaml", client.IfRevision(present.Revision)); !errors.Is(err, client.ErrRevisionConflict) {
 		t.Errorf("applied on a revision that was not the newest: %v", err)
 	}
 }

@@ -60,7 +60,7 @@ func TestSavedStateGoesAnywhere(t *testing.T) {
 			t.Fatalf("%s: %v", name, err)
 		}
 		c := f.Cluster(name)
-		if len(loaded.Stores) != 2 {
+		if len(loaded.Stores) != 3 { // with the built-in one
 			t.Errorf("%s: loaded %v", name, loaded)
 		}
 		// An empty cluster is suspended for the load; saving it needs that.

@@ -87,7 +87,7 @@ clusters:
     services: [{name: main-1, server: s1}]
     stores:
       - {name: greedy, byte_limit: 24MiB, durables: [{name: everyone, type: shared}]}
-      - {name: cinema, endpoint: true, byte_limit: 24MiB, durables: [{name: seats, type: map}]}
+      - {name: cinema, endpoint: true, byte_limit: 24MiB, maps: shared, durables: [{name: seats, type: map}]}
       - {name: full, message_limit: 1, durables: [{name: work, type: shared}]}
 %sendpoints:
   - {name: greedy, store: greedy, subjects: greedy.>, templates: [ftl.shared.template]}

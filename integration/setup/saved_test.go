@@ -16,14 +16,14 @@ import (
 	"github.com/perdure/perdure/message"
 )
 
-// savedRealm has five clusters. A link copies the store of the one in memory into another.
+// savedRealm has five clusters. A link copies the store of the one in memory into another. Its publisher also feeds a map.
 const savedRealm = `realm: shop
 clusters:
   - {name: c1, stores: [{name: s1, endpoint: true, durables: [{name: work, type: shared}]}]}
   - {name: c2, stores: [{name: s2, endpoint: true, durables: [{name: work, type: standard}]}]}
   - {name: c3, durability: async, stores: [{name: s3, endpoint: true, durables: [{name: work, type: shared}]}]}
   - {name: c4, stores: [{name: s4, endpoint: true, durables: [{name: work, type: shared}]}, {name: copy, endpoint: true, durables: [{name: kept, type: shared}]}]}
-  - {name: c5, durability: memory, stores: [{name: s5, endpoint: true, durables: [{name: work, type: shared}, {name: values, type: map}]}]}
+  - {name: c5, durability: memory, stores: [{name: s5, endpoint: true, maps: shared, durables: [{name: work, type: shared}, {name: values, type: map}]}]}
 links: [{name: out, from: s5, to: copy}]
 `
 
