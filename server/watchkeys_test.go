@@ -107,9 +107,13 @@ type heldMap struct {
 	keys     []string
 }
 
+func heldMapRealm(t *testing.T) string {
+	return replace(t, replace(t, testRealm, "endpoints:\n", "endpoints:\n  - {name: seats, store: seats, default_durable: table}\n"),
+		"    stores:\n", "    stores:\n      - {name: seats, durables: [{name: table, type: map}]}\n")
+}
+
 func startMap(t *testing.T) *heldMap {
-	n := start(t, replace(t, replace(t, testRealm, "endpoints:\n", "endpoints:\n  - {name: seats, store: seats, default_durable: table}\n"),
-		"    stores:\n", "    stores:\n      - {name: seats, durables: [{name: table, type: map}]}\n"))
+	n := start(t, heldMapRealm(t))
 	m := &heldMap{node: n, t: t, p: n.mustPublisher("seats")}
 	for i := range 1000 {
 		m.keys = append(m.keys, fmt.Sprintf("%03d", i))
@@ -393,4 +397,27 @@ func TestPositionOfADeletedMap(t *testing.T) {
 			})
 		})
 	}
+}
+
+// A browse of the whole store leaves out the values of an independent map. A saved state must have them,
+// also those that share a batch with replaced ones.
+func TestSavedStateHasIndependentValues(t *testing.T) {
+	t.Parallel()
+	testnet.Bubble(t, testSavedStateHasIndependentValues)
+}
+
+func testSavedStateHasIndependentValues(t *testing.T) {
+	m := startMap(t)
+	m.put(m.keys[500:]...)
+	file, _, _ := m.save(&perdurepb.SaveClusterRequest{Online: true})
+	other := &heldMap{node: start(t, heldMapRealm(t)), t: t, keys: m.keys}
+	if _, err := other.load(&perdurepb.LoadOpen{}, file); err != nil {
+		t.Fatal(err)
+	}
+	other.resume()
+	w, _, err := other.watch(&perdurepb.WatchKeysRequest{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	other.wantAllValues(w)
 }

@@ -41,7 +41,7 @@ const browseWork = 4096
 // next is where to continue; it is 0 if there is nothing more to read. The slices belong to the
 // caller.
 func (m *Machine) Browse(r Reading, batches int) (found []Found, next message.ID) {
-	s, wants := m.store(r.Store), m.wanting(r)
+	s, wants := m.store(r.Store), m.readable(r)
 	if s == nil || len(wants) == 0 {
 		return nil, 0
 	}
@@ -88,8 +88,18 @@ func (f *Found) count(d Durable) (looked int) {
 	return looked
 }
 
-// wanting returns the pending messages of the durables that a reader asks about.
-func (m *Machine) wanting(r Reading) (wants []*durable.Pending) {
+// wanting returns the pending messages of all durables of a store. A saved state and a compaction must keep these.
+func (m *Machine) wanting(s *storeState) (wants []*durable.Pending) {
+	for _, d := range m.durablesIn(s.id) {
+		if d.pending.Len() > 0 {
+			wants = append(wants, &d.pending)
+		}
+	}
+	return wants
+}
+
+// readable returns the pending messages of the durables that a reader asks about.
+func (m *Machine) readable(r Reading) (wants []*durable.Pending) {
 	list := m.durablesIn(r.Store)
 	if at, ok := findDurable(list, r.Durable); ok {
 		list = list[at : at+1]

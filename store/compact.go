@@ -63,7 +63,7 @@ func (m *Machine) Sparse(w *Sweep) (list []Sparse, more bool) {
 				continue
 			}
 			if wants == nil {
-				wants, work = m.wanting(Reading{Store: s.id}), work+uint64(len(m.durables)/16)
+				wants, work = m.wanting(s), work+uint64(len(m.durables)/16)
 			}
 			if b.entry != entry {
 				entry, read = b.entry, read+uint64(e.size)

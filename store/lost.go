@@ -40,7 +40,7 @@ func (m *Machine) InEntries(entries ...uint64) (list []Contents) {
 			_, in := slices.BinarySearch(entries, b.entry)
 			if in {
 				if wants == nil {
-					wants = m.wanting(Reading{Store: s.id})
+					wants = m.wanting(s)
 				}
 				c.add(m.wanted(s, b, wants), adjacent)
 				left--

@@ -142,7 +142,7 @@ func (m *Machine) eachBatch(s *storeState, yield func(*batch) error) error {
 	var wanted message.ID // the first pending id from the present batch on
 	releasing := m.chores.in(s, choreRelease)
 	if releasing {
-		wants = m.wanting(Reading{Store: s.id})
+		wants = m.wanting(s)
 	}
 	return m.eachIndexPage(s, func(_ *indexPage, list []batch) error {
 		for i := range list {

@@ -65,7 +65,7 @@ func (m *Machine) Save(out io.Writer, about statefile.Manifest, bodies Bodies, s
 				entry = at.entry
 			}
 			if s := sorted[b.Store]; s != of {
-				of, wants = s, m.wanting(Reading{Store: s.id})
+				of, wants = s, m.wanting(s)
 			}
 			if err := m.fill(b, at, m.wanted(of, at, wants), data); err != nil {
 				return fmt.Errorf("store: saving batch %v of entry %d: %w", at.first, at.entry, err)
