@@ -36,7 +36,7 @@ func testRestoredHubRelaysNothingTwice(t *testing.T) {
 	l.arrived()
 }
 
-// A map would get the puts of a link, but no deletions. So whichever of the two comes second is refused.
+// A shared map would get the puts of a link, but no deletions. So whichever of the two comes second is refused.
 func TestNoMapAtTheEndOfALink(t *testing.T) {
 	t.Parallel()
 	testnet.Bubble(t, testNoMapAtTheEndOfALink)
@@ -44,6 +44,7 @@ func TestNoMapAtTheEndOfALink(t *testing.T) {
 
 func testNoMapAtTheEndOfALink(t *testing.T) {
 	document := replace(t, linkRealm, "default_durable: all}", "default_durable: all, templates: [ftl.map.template]}")
+	document = replace(t, document, "name: hq, durables", "name: hq, maps: shared, durables")
 	unlinked, _, _ := strings.Cut(document, "links:")
 	l := linkedOn(unlinked, open(t, single(t)))
 	create := func() error { return second(l.client.Map(l.ctx(), "hq", "prices")) }

@@ -33,7 +33,7 @@ clusters:
       - name: jobs
         endpoint: true
         durables: [{name: work, type: shared, ` + keys + `}]
-        templates: [{name: limited, type: shared, message_limit: 50}]
+        templates: [{name: limited, type: shared, message_limit: 50, discard: oldest}]
       - name: failed
 `
 }
@@ -76,10 +76,10 @@ func TestRemovingDeadLetterNeedsConsent(t *testing.T) {
 		if d := must(c.Admin().Durable(ctx, "jobs", "work")); d.Failed != 2 || d.FailedWhy == "" {
 			t.Fatalf("%+v", d)
 		}
-		for next, want := range map[string]uint64{"max_deliveries: 1, discard_failed: true": 2, "prefetch: 256": 1} {
+		for next, want := range map[string]uint64{"max_deliveries: 1, discard_failed: true": 2, "discard_failed: true": 1, "prefetch: 256": 0} {
 			plan := must(c.Admin().PlanRealm(ctx, []byte(replace(t, document, rules, next)), ""))
 			at := slices.IndexFunc(plan.Changes, func(c client.Change) bool { return strings.HasSuffix(c.Path, "durables[work]") })
-			if holds := plan.Changes[at].Holds; holds == nil || holds.Pending != want {
+			if holds := plan.Changes[at].Holds; holds == nil && want > 0 || holds != nil && holds.Pending != want {
 				t.Errorf("%s deletes %+v, want %d", next, holds, want)
 			}
 		}
@@ -305,14 +305,14 @@ func TestWayBackServesADurableThatHasChanged(t *testing.T) {
 func TestAdoptionCountsWhatItDeletes(t *testing.T) {
 	t.Parallel()
 	testnet.Bubble(t, func(t *testing.T) {
-		document := listingWork("message_limit: 1")
+		document := listingWork("message_limit: 1, discard: oldest")
 		n := start(t, replace(t, document, "name: work", "name: other"))
 		c, ctx := clientOf(t, n), n.ctx()
 		takeListed(ctx, c) // creates the durable
 		for range 3 {
 			must(c.Publish(ctx, "jobs", new(message.Message)))
 		}
-		document = replace(t, document, "durables: [", "durables: [{name: other, type: shared, message_limit: 1}, ")
+		document = replace(t, document, "durables: [", "durables: [{name: other, type: shared, message_limit: 1, discard: oldest}, ")
 		change := must(c.Admin().PlanRealm(ctx, []byte(document), "")).Changes[0]
 		if !change.Destroys || change.Holds.Pending != 2 || !strings.Contains(change.Detail, "with what is pending; message_limit: none -> 1") {
 			t.Errorf("%+v", change)

@@ -150,7 +150,8 @@ func testSaveAndLoad(t *testing.T) {
 		for _, st := range loaded.Stores {
 			stores = append(stores, fmt.Sprintf("%s<%s %d %d %d", st.Name, st.From, st.Messages, st.Durables, st.Pending))
 		}
-		if got := fmt.Sprint(stores); got != "[flights<flights 4 4 6 loose<loose 0 1 0 small<small 2 1 2]" {
+		const want = "[flights<flights 4 4 6 loose<loose 0 1 0 perdure.dead-letters.main<perdure.dead-letters.main 0 1 0 small<small 2 1 2]"
+		if got := fmt.Sprint(stores); got != want {
 			t.Errorf("stores %s", got)
 		}
 		if other.services.All()[0].Suspended.Load() == dry {

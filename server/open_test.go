@@ -67,8 +67,8 @@ func testRealmErrors(t *testing.T) {
 	_, err = n.admin.GetRealm(n.ctx(), &perdurepb.GetRealmRequest{Revision: 9})
 	wantReason(t, err, perdurepb.Reason_REASON_INVALID_ARGUMENT)
 	got, err := n.admin.GetRealm(n.ctx(), &perdurepb.GetRealmRequest{})
-	if err != nil || string(got.Document) != testRealm || got.Revision != 1 {
-		t.Errorf("revision %d: %v", got.GetRevision(), err)
+	if err != nil || string(got.Document) != asStored(testRealm) || got.Revision != 1 {
+		t.Errorf("revision %d: %v\n%s", got.GetRevision(), err, got.GetDocument())
 	}
 }
 

@@ -100,7 +100,7 @@ func testOwnRulesAreJudged(t *testing.T) {
 	change := func(endpoint, name, rules string) error {
 		return second(c.ChangeDurable(ctx, endpoint, name, client.Subjects("a"), client.WithRulesText(rules)))
 	}
-	wantError(t, change("jobs", "work", `{"max_deliveries":3}`), client.ErrInvalidArgument, "rules.max_deliveries")
+	wantError(t, change("jobs", "work", `{"dead_letter_expired":true}`), client.ErrInvalidArgument, "rules.dead_letter_expired")
 	wantError(t, change("strict", "work", `{"priorities":3}`), client.ErrNoTemplate, "template workers")
 	wantError(t, change("jobs", "listed", ""), client.ErrInvalidArgument, "perdure realm edit")
 	wantError(t, change("jobs", "absent", ""), client.ErrNoSuchDurable, "")
@@ -136,6 +136,7 @@ func testOwnRulesKeepMessagesWithoutTheirStore(t *testing.T) {
 	n := start(t, ownRealm)
 	c, ctx := clientOf(t, n), t.Context()
 	rules := client.Rules{DeadLetter: "failed", MessageLimit: 2, MessageTTL: 5 * time.Second, DeadLetterExpired: true, DeadLetterDiscarded: true}
+	rules.Discard = client.DiscardOldest // the template refuses
 	must(c.Admin().EnsureDurable(ctx, "jobs", "work", client.Shared(), client.WithRules(rules)))
 	n.apply(replace(t, ownRealm, ", dead_letter_stores: [failed]", ""))
 	for range 3 {

@@ -55,8 +55,8 @@ func TestReadOnlyByHand(t *testing.T) {
 		cluster, store string
 		now            []string
 	}{
-		{"", "", []string{"realm", "flights", "small", "loose"}},
-		{"main", "", []string{"cluster main", "flights", "small", "loose"}},
+		{"", "", []string{"realm", "flights", "small", "loose", "perdure.dead-letters.main"}},
+		{"main", "", []string{"cluster main", "flights", "small", "loose", "perdure.dead-letters.main"}},
 		{"main", "flights", []string{"flights"}},
 	} {
 		t.Run(tc.cluster+"/"+tc.store, func(t *testing.T) {

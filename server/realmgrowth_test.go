@@ -35,7 +35,8 @@ func objectsOf(f func()) float64 {
 }
 
 // A change of the realm reads its document once, and all else that it does costs less than that, at every
-// size. The status of many stores comes in pieces, and is complete.
+// size. A document that gets defaults is also rewritten, and the result is read.
+// The status of many stores comes in pieces, and is complete.
 func TestRealmChangeReadsOnce(t *testing.T) { // not parallel: it counts the objects of the process
 	testtier.Long(t)
 	testnet.Bubble(t, testRealmChangeReadsOnce)
@@ -44,7 +45,7 @@ func TestRealmChangeReadsOnce(t *testing.T) { // not parallel: it counts the obj
 func testRealmChangeReadsOnce(t *testing.T) {
 	for _, stores := range []int{300, 1100} {
 		n := start(t, string(manyStores(0)))
-		document := manyStores(stores)
+		document := []byte(asStored(string(manyStores(stores))))
 		read := objectsOf(func() {
 			if _, _, err := realm.Read("f", document); err != nil {
 				t.Fatal(err)
@@ -62,13 +63,22 @@ func testRealmChangeReadsOnce(t *testing.T) {
 		}
 
 		status := must(n.admin.Status(n.ctx(), &perdurepb.StatusRequest{})).Clusters[0].Stores
-		if len(status) != stores+2 {
-			t.Fatalf("the status has %d of %d stores", len(status), stores+2)
+		if len(status) != stores+3 { // with first, second and the built-in store
+			t.Fatalf("the status has %d of %d stores", len(status), stores+3)
 		}
 		for i, st := range status[:stores] {
 			if st.Name != fmt.Sprint("s", i) || len(st.Durables) != 1 || st.Durables[0].Name != fmt.Sprint("d", i) {
 				t.Fatalf("store %d is %v", i, st)
 			}
+		}
+		n.stop()
+
+		n = start(t, string(manyStores(0)))
+		document = manyStores(stores)
+		apply = objectsOf(func() { must(n.admin.ApplyRealmKeeping(n.ctx(), &perdurepb.ApplyRealmRequest{Document: document})) })
+		t.Logf("%d stores without their defaults: apply costs %.1f readings", stores, apply/read)
+		if apply > 5*read {
+			t.Error("that is too much")
 		}
 		n.stop()
 	}

@@ -55,7 +55,7 @@ endpoints:
 		t.Error(err)
 	}
 	refused := wantReason(t, keeping(testRealm, 0), perdurepb.Reason_REASON_WOULD_DELETE)
-	if d := refused.GetDeletes(); len(d) != 2 || d[0].GetHolds().GetUnknown() != "cluster unborn has no leader" {
+	if d := refused.GetDeletes(); len(d) != 3 || d[0].GetHolds().GetUnknown() != "cluster unborn has no leader" { // and its two stores
 		t.Errorf("an unborn cluster: %v", d)
 	}
 	// ApplyRealm does as always.
@@ -84,8 +84,8 @@ func testDefinitionKeepsTheBacklogOfALink(t *testing.T) {
 	}
 	apply("{name: up, from: [flights, loose], to: hq}")
 	n.mustPublisher("flights").stored(1, 1, bodies("x", "y", "z"))
-	apply("{name: renamed, from: flights, to: hq, message_limit: 3}")
-	for links, want := range map[string]uint64{"": 3, "{name: renamed, from: flights, to: hq, message_limit: 1}": 2} {
+	apply("{name: renamed, from: flights, to: hq, message_limit: 3, discard: oldest}")
+	for links, want := range map[string]uint64{"": 3, "{name: renamed, from: flights, to: hq, message_limit: 1, discard: oldest}": 2} {
 		_, err := n.admin.ApplyRealmKeeping(n.ctx(), with(links))
 		if d := wantReason(t, err, perdurepb.Reason_REASON_WOULD_DELETE).GetDeletes(); len(d) != 1 || d[0].GetPath() != "links[renamed]" || d[0].GetHolds().GetPending() != want {
 			t.Errorf("the links [%s] delete %v, want %d messages", links, d, want)

@@ -48,6 +48,13 @@ func (w *wayBack) redefine(from, to string) {
 	time.Sleep(3 * time.Second)
 }
 
+// cutsHistory lets the retention give way to the limit of its store. Level 2 does so without being told.
+func (w *wayBack) cutsHistory(level int) {
+	if level > 2 {
+		w.redefine("retention: {time: 1h}", "retention: {time: 1h, discard: oldest}")
+	}
+}
+
 func TestWayBackKeepsWhatRetentionHas(t *testing.T) {
 	const work = "{name: work, endpoint: true, retention: {messages: 3}, durables: [{name: d, type: standard}]}"
 	atLevels(t, "async", work, func(_ *testing.T, w *wayBack, level int) {
@@ -72,7 +79,8 @@ func TestWayBackKeepsWhatRetentionHas(t *testing.T) {
 }
 
 func TestWayBackKeepsWhatAFullStoreRetains(t *testing.T) {
-	atLevels(t, "async", "{name: work, endpoint: true, message_limit: 3, retention: {time: 1h}}", func(_ *testing.T, w *wayBack, _ int) {
+	atLevels(t, "async", "{name: work, endpoint: true, message_limit: 3, retention: {time: 1h}}", func(_ *testing.T, w *wayBack, level int) {
+		w.cutsHistory(level)
 		w.part()
 		w.pub("work", "1", "2")
 		w.lose("west")
@@ -88,7 +96,7 @@ func TestWayBackKeepsWhatAFullStoreRetains(t *testing.T) {
 
 // The messages live for all, and have expired for retry.
 func TestWayBackKeepsNewerDeadLetters(t *testing.T) {
-	atLevels(t, "async", `{name: failed, endpoint: true, durables: [{name: parked, type: standard, message_limit: 2}]},
+	atLevels(t, "async", `{name: failed, endpoint: true, durables: [{name: parked, type: standard, message_limit: 2, discard: oldest}]},
       {name: work, endpoint: true, durables: [{name: all, type: standard},
         {name: retry, type: shared, message_ttl: 40s, dead_letter: failed, dead_letter_expired: true}]}`, func(_ *testing.T, w *wayBack, level int) {
 		w.part()
@@ -115,7 +123,10 @@ func TestWayBackKeepsNewerDeadLetters(t *testing.T) {
 }
 
 func TestWayBackDeletesWhatAnExpiredValueHadReplaced(t *testing.T) {
-	atLevels(t, "async", "{name: work, endpoint: true, durables: [{name: m, type: map}]}", func(t *testing.T, w *wayBack, _ int) {
+	atLevels(t, "async", "{name: work, endpoint: true, durables: [{name: m, type: map}]}", func(t *testing.T, w *wayBack, level int) {
+		if level > 2 { // level 2 has only shared maps
+			w.redefine("{name: work, ", "{name: work, maps: shared, ")
+		}
 		w.pub("work", "stale", "renewed", "other")
 		w.part()
 		for _, key := range []string{"stale", "renewed"} {
@@ -136,7 +147,7 @@ func TestWayBackDeletesWhatAnExpiredValueHadReplaced(t *testing.T) {
 
 // A publish is always on its way to the standby site. Level 2 is then never sure of the room in wide.
 func TestWayBackBesideSteadyPublishers(t *testing.T) {
-	atLevels(t, "sync", `{name: work, endpoint: true, durables: [{name: wide, type: standard, message_limit: 1000000},
+	atLevels(t, "sync", `{name: work, endpoint: true, durables: [{name: wide, type: standard, message_limit: 1000000, discard: oldest},
         {name: free, type: standard, matcher: {n: 1}}]}`, func(t *testing.T, w *wayBack, level int) {
 		networkOf(t).Set(func(a, b string) bool { return a != "client" && b != "client" && wan(a, b) }, testnet.Link{Latency: 10 * time.Millisecond})
 		ctx, stop := context.WithCancel(w.ctx())
@@ -197,7 +208,7 @@ func TestRedriveLosesRaceForRoom(t *testing.T) {
 	t.Parallel()
 	testnet.Bubble(t, func(t *testing.T) {
 		w := wayBackOf(openSites(t, 1, "sync"), `{name: failed, endpoint: true}, {name: work, endpoint: true,
-        durables: [{name: d, type: shared, message_limit: 1, dead_letter: failed, dead_letter_expired: true}]}`, "", "")
+        durables: [{name: d, type: shared, message_limit: 1, discard: oldest, dead_letter: failed, dead_letter_expired: true}]}`, "", "")
 		p := must(w.c.Publisher(w.ctx(), "work"))
 		time.Sleep(10 * time.Second)
 		const latency = 20 * time.Millisecond
@@ -234,7 +245,8 @@ func TestWayBackExplainsFullRetention(t *testing.T) {
 }
 
 func TestWayBackDoesNotWaitForAStoreThatRetains(t *testing.T) {
-	atLevels(t, "async", "{name: work, message_limit: 1, retention: {time: 1h}, "+withDurable, func(t *testing.T, w *wayBack, _ int) {
+	atLevels(t, "async", "{name: work, message_limit: 1, retention: {time: 1h}, "+withDurable, func(t *testing.T, w *wayBack, level int) {
+		w.cutsHistory(level)
 		w.losesUncrossed(func() { w.pub("work", "1") })
 		w.pub("work", "a")
 		w.ack("work", "d", 1)

@@ -98,7 +98,7 @@ func TestWayBackSharesRoomAmongSources(t *testing.T) {
 
 // The refusing durable gate keeps recovered messages in the hub. They take room in few, also from its own lost message.
 func TestWayBackCountsBacklogsOfLinks(t *testing.T) {
-	const end = "durables: [{name: few, type: standard, message_limit: 3}, {name: gate, type: standard, message_limit: 1, discard: refuse}]"
+	const end = "durables: [{name: few, type: standard, message_limit: 3, discard: oldest}, {name: gate, type: standard, message_limit: 1, discard: refuse}]"
 	behindLinks(t, end, viaHub, func(_ *testing.T, w *wayBack, _ int) {
 		w.losesUncrossed(func() { w.pub("work", "1", "2", "3") })
 		w.pub("end", "a")
@@ -111,7 +111,8 @@ func TestWayBackCountsBacklogsOfLinks(t *testing.T) {
 }
 
 func TestWayBackKnowsMatchersAndBytesBehindLinks(t *testing.T) {
-	const end = "durables: [{name: other, type: standard, message_limit: 1, matcher: {n: 1}}, {name: small, type: standard, byte_limit: 4KiB}]"
+	const end = "durables: [{name: other, type: standard, message_limit: 1, discard: oldest, matcher: {n: 1}}, " +
+		"{name: small, type: standard, byte_limit: 4KiB, discard: oldest}]"
 	behindLinks(t, end, toEnd, func(_ *testing.T, w *wayBack, _ int) {
 		w.losesUncrossed(func() {
 			for _, text := range []string{"1", "2", "3"} {
@@ -127,7 +128,7 @@ func TestWayBackKnowsMatchersAndBytesBehindLinks(t *testing.T) {
 }
 
 func TestWayBackKeepsWhatIsRetainedBehindLinks(t *testing.T) {
-	behindLinks(t, "message_limit: 2, retention: {time: 1h}", toEnd, func(_ *testing.T, w *wayBack, _ int) {
+	behindLinks(t, "message_limit: 2, retention: {time: 1h, discard: oldest}", toEnd, func(_ *testing.T, w *wayBack, _ int) {
 		w.losesUncrossed(func() { w.pub("work", "1", "2") })
 		w.pub("end", "a")
 		w.adds(w.plans(ofMain, behindEnd+"1"))
@@ -215,7 +216,7 @@ func TestWayBackKeepsValuesThatItCannotSee(t *testing.T) {
 
 // Both stores have lost three messages, whose crossing the source had not recorded. The link gets them late, and out of order.
 func TestWayBackStoresLateCopiesOnceBehindLinks(t *testing.T) {
-	const end = "{name: end, endpoint: true, durables: [{name: d, type: standard, message_limit: 9}]}"
+	const end = "{name: end, endpoint: true, durables: [{name: d, type: standard, message_limit: 9, discard: oldest}]}"
 	atSomeLevels(t, []int{3}, "async", end+", {name: work, "+withDurable, func(_ *testing.T, w *wayBack, _ int) {
 		w.redefine("endpoints:\n", "links: [{name: up, from: work, to: end}]\nendpoints:\n")
 		w.losesUncrossed(func() {

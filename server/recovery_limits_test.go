@@ -51,10 +51,10 @@ func onWayBack(t *testing.T, work string, test func(*testing.T, *wayBack)) {
 	})
 }
 
-const limitedWork = `durables: [{name: all, type: standard}, {name: few, type: standard, message_limit: 3}]`
+const limitedWork = `durables: [{name: all, type: standard}, {name: few, type: standard, message_limit: 3, discard: oldest}]`
 
 func TestWayBackServesEachDurableByItself(t *testing.T) {
-	onWayBack(t, `retention: {time: 1h}, durables: [{name: all, type: standard}, {name: few, type: standard, message_limit: 3},
+	onWayBack(t, `retention: {time: 1h}, durables: [{name: all, type: standard}, {name: few, type: standard, message_limit: 3, discard: oldest},
         {name: strict, type: standard, message_limit: 3, discard: refuse}]`, func(t *testing.T, w *wayBack) {
 		w.part()
 		must(w.c.Admin().EnsureDurable(w.ctx(), "work", "late"))
@@ -112,7 +112,7 @@ func TestWayBackKeepsDebtsThroughNextDisaster(t *testing.T) {
 
 func TestWayBackKeepsToBytesAndStores(t *testing.T) {
 	for name, tc := range map[string]struct{ work, full, want string }{
-		"bytes": {"durables: [{name: d, type: standard, byte_limit: 7KiB}]", "durable d", "k0 n0 k1"},
+		"bytes": {"durables: [{name: d, type: standard, byte_limit: 7KiB, discard: oldest}]", "durable d", "k0 n0 k1"},
 		"store": {"message_limit: 3, durables: [{name: d, type: standard}]", "the store", "k0 n0 k1"},
 	} {
 		t.Run(name, func(t *testing.T) {

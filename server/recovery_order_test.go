@@ -10,7 +10,7 @@ import (
 	"github.com/perdure/perdure/client"
 )
 
-const roomyDurable = "endpoint: true, durables: [{name: d, type: standard, message_limit: 9}]}"
+const roomyDurable = "endpoint: true, durables: [{name: d, type: standard, message_limit: 9, discard: oldest}]}"
 
 // losesKept lets work and hub lose three messages. The store end keeps the first two, and the third had not crossed.
 // The list owes all of them to the link to next, as if the old site had stored no confirmation.
@@ -82,7 +82,7 @@ func TestWayBackKnowsWhatASilentStoreHasKept(t *testing.T) {
 }
 
 func TestWayBackNeedsNoRoomForWhatIsKept(t *testing.T) {
-	const end = "endpoint: true, durables: [{name: d, type: standard, message_limit: 3}]}"
+	const end = "endpoint: true, durables: [{name: d, type: standard, message_limit: 3, discard: oldest}]}"
 	keptAtEnd(t, end, workToEnd, "end", func(t *testing.T, w *wayBack, lost []*client.LostMessage) {
 		if done := w.adds(lost); done.Stored != 3 || done.NoRoom != 0 {
 			t.Fatalf("recovered %+v", done)

@@ -76,9 +76,9 @@ func TestWayBackLosesRaceForAKey(t *testing.T) {
 func TestWayBackLosesRaceForRoomBehindLinks(t *testing.T) {
 	t.Parallel()
 	for name, c := range map[string]struct{ end, kept string }{
-		"durable":   {"durables: [{name: few, type: standard, message_limit: 3}, ", "a b c"},
+		"durable":   {"durables: [{name: few, type: standard, message_limit: 3, discard: oldest}, ", "a b c"},
 		"retention": {"retention: {messages: 3}, durables: [", "a b c"},
-		"store":     {"message_limit: 3, retention: {time: 1h}, durables: [", "b c old"}, // pending messages outrank retained ones
+		"store":     {"message_limit: 3, retention: {time: 1h, discard: oldest}, durables: [", "b c old"}, // pending messages outrank retained ones
 	} {
 		t.Run(name, func(t *testing.T) {
 			racing(t, c.end+gateDurable+"]", func(t *testing.T, w *wayBack) {
@@ -100,7 +100,7 @@ func TestWayBackLosesRaceForRoomBehindLinks(t *testing.T) {
 
 // The letter waits in retry. It keeps its room from a lost message of failed, but not from a publisher.
 func TestWayBackLetterLosesRaceForRoom(t *testing.T) {
-	const stores = `{name: failed, endpoint: true, durables: [{name: parked, type: standard, message_limit: 2}, ` + gateDurable + `]},
+	const stores = `{name: failed, endpoint: true, durables: [{name: parked, type: standard, message_limit: 2, discard: oldest}, ` + gateDurable + `]},
       {name: work, endpoint: true, durables: [{name: retry, type: shared, message_ttl: 40s, dead_letter: failed, dead_letter_expired: true}]}`
 	atSomeLevels(t, []int{3}, "async", stores, func(_ *testing.T, w *wayBack, _ int) {
 		w.losesUncrossed(func() { w.pubGated("work", "", "old") })
@@ -151,7 +151,7 @@ func TestWayBackStallsNoLinkWithLimits(t *testing.T) {
 
 // The fields of each message take 4 KB, so parked has room for one letter.
 func TestWayBackChargesALetterForItsFields(t *testing.T) {
-	const stores = `{name: failed, endpoint: true, durables: [{name: parked, type: standard, byte_limit: 6KiB}]},
+	const stores = `{name: failed, endpoint: true, durables: [{name: parked, type: standard, byte_limit: 6KiB, discard: oldest}]},
       {name: work, endpoint: true, durables: [{name: retry, type: shared, message_ttl: 40s, dead_letter: failed, dead_letter_expired: true}]}`
 	atSomeLevels(t, []int{3}, "async", stores, func(t *testing.T, w *wayBack, _ int) {
 		var lost []*client.LostMessage
@@ -170,7 +170,7 @@ func TestWayBackChargesALetterForItsFields(t *testing.T) {
 // One message has expired in two durables, and parked has room for one of its letters.
 func TestWayBackChargesEachLetterOfAMessage(t *testing.T) {
 	const retry = "type: shared, message_ttl: 40s, dead_letter: failed, dead_letter_expired: true}"
-	const stores = "{name: failed, endpoint: true, durables: [{name: parked, type: standard, message_limit: 1}]}, " +
+	const stores = "{name: failed, endpoint: true, durables: [{name: parked, type: standard, message_limit: 1, discard: oldest}]}, " +
 		"{name: work, endpoint: true, durables: [{name: one, " + retry + ", {name: two, " + retry + "]}"
 	atSomeLevels(t, []int{3}, "async", stores, func(_ *testing.T, w *wayBack, _ int) {
 		m := &message.Message{TTL: 1, Body: []byte("old")}
@@ -185,7 +185,7 @@ func TestWayBackChargesEachLetterOfAMessage(t *testing.T) {
 // The letter waits before the gate of failed, and keeps its room behind the link.
 func TestWayBackKeepsRoomForALetterBeforeALink(t *testing.T) {
 	const stores = `{name: failed, endpoint: true, durables: [` + gateDurable + `]},
-      {name: end, endpoint: true, durables: [{name: few, type: standard, message_limit: 2}]},
+      {name: end, endpoint: true, durables: [{name: few, type: standard, message_limit: 2, discard: oldest}]},
       {name: work, endpoint: true, durables: [{name: retry, type: shared, message_ttl: 40s, dead_letter: failed, dead_letter_expired: true}]}`
 	atSomeLevels(t, []int{3}, "async", stores, func(_ *testing.T, w *wayBack, _ int) {
 		w.redefine("endpoints:\n", "links: [{name: up, from: failed, to: end}]\nendpoints:\n")
@@ -203,7 +203,7 @@ func TestWayBackKeepsRoomForALetterBeforeALink(t *testing.T) {
 // The letter of work waits before the gate. Neither a letter of more nor a message of its link may take its room in parked.
 func TestWayBackGivesTheRoomOfALetterOnlyOnce(t *testing.T) {
 	const retry = "endpoint: true, durables: [{name: retry, type: shared, message_ttl: 40s, dead_letter: failed, dead_letter_expired: true}]}"
-	const stores = "{name: failed, endpoint: true, durables: [{name: parked, type: standard, message_limit: 2}, " + gateDurable + "]}, " +
+	const stores = "{name: failed, endpoint: true, durables: [{name: parked, type: standard, message_limit: 2, discard: oldest}, " + gateDurable + "]}, " +
 		"{name: work, " + retry + ", {name: more, " + retry
 	atSomeLevels(t, []int{3}, "async", stores, func(t *testing.T, w *wayBack, _ int) {
 		w.redefine("endpoints:\n", "links: [{name: up, from: more, to: failed}]\nendpoints:\n")
@@ -231,7 +231,8 @@ func TestWayBackGivesTheRoomOfALetterOnlyOnce(t *testing.T) {
 func TestWayBackChargesABacklogOnlyWhereItGoes(t *testing.T) {
 	const stores = "{name: more, " + withDurable + ", {name: work, endpoint: true, " + limitedWork + "}"
 	atSomeLevels(t, []int{3}, "async", stores, func(t *testing.T, w *wayBack, _ int) {
-		w.redefine("endpoints:\n", "links: [{name: up, from: more, to: work}, {name: down, from: work, to: more, relay: true, message_limit: 3}]\nendpoints:\n")
+		w.redefine("endpoints:\n", "links: [{name: up, from: more, to: work}, "+
+			"{name: down, from: work, to: more, relay: true, message_limit: 3, discard: oldest}]\nendpoints:\n")
 		must(w.c.Admin().PauseLink(w.ctx(), "up"))
 		w.has("work", "")
 		w.pub("more", "a", "b", "c")

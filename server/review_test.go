@@ -45,11 +45,12 @@ clusters:
     services: [{name: main-1, server: s1}]
     stores:
       - name: flights
+        maps: shared
         durables:
           - {name: kept, type: standard}
           - {name: idle, type: shared, matcher: '{"origin":"LAS"}'}
           - {name: table, type: map, matcher: '{"origin":"LAS"}'}
-      - {name: sandbox, durables: [{name: idle, type: shared}, {name: table, type: map}]}
+      - {name: sandbox, maps: shared, durables: [{name: idle, type: shared}, {name: table, type: map}]}
       - {name: payroll, durables: [{name: idle, type: shared}]}
 endpoints:
   - {name: inner, store: flights}

@@ -27,6 +27,7 @@ import (
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
 	"github.com/perdure/perdure/internal/testnet"
 	"github.com/perdure/perdure/internal/testtier"
+	"github.com/perdure/perdure/realm"
 	"github.com/perdure/perdure/server/internal/base/guard"
 )
 
@@ -188,6 +189,12 @@ func (n *node) apply(document string) {
 		n.t.Fatal(err, status.Convert(err).Details())
 	}
 	n.until("services run", func() bool { return len(n.report.Unready()) == 0 })
+}
+
+// asStored returns what a new realm stores for a definition that lists its services: it has the safe defaults.
+func asStored(document string) string {
+	_, stored, err := realm.Site{SafeDefaults: true}.Read("test.yaml", []byte(document))
+	return string(must(stored, err))
 }
 
 // until polls for a condition that causes no event.
