@@ -55,8 +55,10 @@ type kinds struct {
 	contested map[dispatching]bool // see noteRivals
 
 	// Of the workload Queues.
-	own     *statepb.Rules // those of the dynamic durable that never change; nil if the run has none
-	credits credits
+	own      *statepb.Rules // those of the dynamic durable that never change; nil if the run has none
+	credits  credits
+	handOuts map[handOut]int // by all leaders
+	healedAt int64
 }
 
 func (k *kinds) open() {
@@ -282,6 +284,8 @@ func (k *kinds) redrive() *transaction {
 
 func (k *kinds) enter(p phase) {
 	switch p {
+	case healing:
+		k.healedAt = k.w.now
 	case rousing:
 		k.more = 1
 	case finished:

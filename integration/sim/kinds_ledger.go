@@ -32,6 +32,10 @@ type ledger struct {
 	book     keyBook
 	calendar calendar
 	unwanted uint64 // messages that pickyStore has dropped since store.LevelUnwanted
+
+	// Of the workload Queues, whose operator may lift the limit of letterStore.
+	letterLimit    uint64
+	lettersRefused int64 // when that store was last too full
 }
 
 type place struct {
@@ -364,6 +368,7 @@ func (k *kinds) learnTransaction(c []byte, r store.Result) {
 		w.seen.hit(DurableRefused)
 	case want == store.StoreFull:
 		w.seen.hit(LettersFull)
+		k.lettersRefused = w.now
 	default:
 		k.carryOut(&t, posts, r.Posts.IDs())
 		k.useKey(t.Key, r)
@@ -419,7 +424,11 @@ func (k *kinds) decide(t *statepb.Transact, posts [][]*item, inSession bool) sto
 		if inSession && slices.ContainsFunc(posts[i], k.expiresEarly) {
 			return store.Undeliverable
 		}
-		if limit := k.w.definition.Stores[p.Store-1].MessageLimit; limit > 0 && len(k.durables[store.RetainedBy(p.Store)].pending)+len(posts[i]) > int(limit) {
+		limit := k.w.definition.Stores[p.Store-1].MessageLimit
+		if k.w.queues && p.Store == letterStore {
+			limit = k.letterLimit
+		}
+		if limit > 0 && len(k.durables[store.RetainedBy(p.Store)].pending)+len(posts[i]) > int(limit) {
 			return store.StoreFull
 		}
 	}

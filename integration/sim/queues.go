@@ -27,6 +27,7 @@ const leastLimit = 10
 // defineQueues adds the rules of work queues to the definition.
 func (k *kinds) defineQueues() {
 	w := k.w
+	k.handOuts = map[handOut]int{}
 	if w.chance(0.8) {
 		w.setup.credit, w.setup.think = w.rng.Uint64N(3), 10*ms+w.draw(60*ms)
 	}
@@ -119,6 +120,9 @@ func (k *kinds) operateQueues(n *node) {
 	w := k.w
 	switch {
 	case k.forming():
+	case k.jammed():
+		w.definition.Stores[letterStore-1].MessageLimit = 0
+		w.deployNow()
 	case w.fault(0.005):
 		k.redefine()
 	case k.own != nil && (w.fault(0.004) || k.durables[ownDurable].absent && w.fault(0.1)):
@@ -136,6 +140,12 @@ func (k *kinds) operateQueues(n *node) {
 	case w.fault(0.02):
 		k.requeue(n)
 	}
+}
+
+// jammed reports whether the store of letters still refuses some, long after the faults have ended. Redrives alone may never end that:
+// a durable that is full of failed messages refuses them, and a redriven job expires behind the waiting letters of its key.
+func (k *kinds) jammed() bool {
+	return k.w.healed && k.lettersRefused > k.healedAt+patience/8 && k.w.definition.Stores[letterStore-1].MessageLimit > 0
 }
 
 // redefine changes the rules or the matcher of a listed durable, or the template.

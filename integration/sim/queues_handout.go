@@ -11,7 +11,7 @@ import (
 
 // These checks hold in the workload Queues, for streams and for takes:
 //
-//   - No message passes a free one of a higher level, or an earlier free one of its own level. kinds_order.go has the exception.
+//   - No message passes a free one of a higher level, or an earlier free one of its own level. kinds_order.go and maySuspect have the exceptions.
 //   - No condemned message is handed out.
 //   - The count of a delivery is at least the number of earlier leaders that have handed out the message, and issued no Idle afterwards.
 //   - A purge spares no free message.
@@ -67,6 +67,7 @@ func (k *kinds) checkHandOut(n *node, durable uint64, at tenure, d *service.Deli
 	}
 	eachID(d, func(id message.ID) {
 		at.id = id
+		k.handOuts[handOut{durable, id}]++
 		if a.outs[at]++; !k.current(n) {
 			return
 		}
@@ -75,7 +76,7 @@ func (k *kinds) checkHandOut(n *node, durable uint64, at tenure, d *service.Deli
 			return
 		}
 		if a.ranks > 0 {
-			k.checkLevel(a, at, k.passable(n, durable, at.term))
+			k.checkLevel(a, at, k.passable(n, durable, at.term), n.svc.Suspects(durable))
 		}
 		var count int
 		if i := slices.IndexFunc(d.Counts, func(c service.Count) bool { return c.ID == id }); i >= 0 {
@@ -95,22 +96,37 @@ func (k *kinds) checkHandOut(n *node, durable uint64, at tenure, d *service.Deli
 	})
 }
 
-// checkLevel checks that a message is the first free one of the highest level. It may pass the ids up to passable.
-func (k *kinds) checkLevel(a *account, at tenure, passable message.ID) {
+// checkLevel checks that a message is the first free one of the highest level. It may pass the ids up to passable,
+// and as many possible suspects as its leader has.
+func (k *kinds) checkLevel(a *account, at tenure, passable message.ID, suspects uint64) {
 	id, level := at.id, a.levels[at.id]
 	var passed message.ID
+	var doubtful []message.ID
 	for at.id = range a.pending { // the order does not matter
 		switch other := a.levels[at.id]; {
 		case other == level && at.id >= id || other < level && at.id > id || !k.free(a, at):
 		case other < level:
 			k.w.seen.hit(LevelOvertook)
-		case at.id > passable:
+		case at.id <= passable:
+		case k.maySuspect(a, at.id):
+			doubtful = append(doubtful, at.id)
+		default:
 			passed = max(passed, at.id)
 		}
+	}
+	if uint64(len(doubtful)) > suspects {
+		passed = max(passed, slices.Max(doubtful))
 	}
 	if passed != 0 {
 		k.w.judge.Failf("durable %d hands out message %v of level %d before the free message %v of level %d", a.rules.Durable, id, level, passed, a.levels[passed])
 	}
+}
+
+// maySuspect reports whether a message may wait for a trial, so that other clients pass it. That needs two lost
+// deliveries, and rules by which a failure takes the message out of the way.
+func (k *kinds) maySuspect(a *account, id message.ID) bool {
+	return k.handOuts[handOut{a.rules.Durable, id}] >= 2 &&
+		slices.ContainsFunc(a.revisions, func(r *statepb.Rules) bool { return r.MaxDeliveries > 0 || len(r.Backoff) > 0 })
 }
 
 // spares reports whether a Purge leaves a message.

@@ -147,6 +147,7 @@ func (k *kinds) learnRules(c []byte) {
 		return
 	}
 	p, set := k.w.defineOf(c)
+	k.letterLimit = p.Deploy.Stores[letterStore-1].MessageLimit
 	for i, r := range set.Stores[0].Durables {
 		k.rule(k.durables[r.Durable], r)
 		k.rematch(k.durables[r.Durable], p.Deploy.Stores[0].Durables[i].Matcher)
