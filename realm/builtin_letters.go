@@ -55,6 +55,37 @@ func (c *Cluster) builtinLetters(class Durability) string {
 	return BuiltinLetters(PartName(c.Name, class))
 }
 
+// lettersLeftBehind returns the built-in stores of present that r omits, although a store moves out of their part.
+// They stay for this revision, because a move cannot go together with a deletion in its part. The next one may delete them.
+func (r *Realm) lettersLeftBehind(present *Realm) (list []placedChoice) {
+	if present == nil {
+		return nil
+	}
+	present = present.joined()
+	clusters, listed := positions(present.Clusters), map[string]bool{}
+	for _, name := range storeNames(r) {
+		listed[name] = true
+	}
+	for i := range r.Clusters {
+		at, ok := clusters[r.Clusters[i].Name]
+		if !ok {
+			continue
+		}
+		was := &present.Clusters[at]
+		for j := range was.Stores {
+			s := &was.Stores[j]
+			class := was.ownClass(s)
+			name := was.builtinLetters(class)
+			if listed[name] || !listed[s.Name] || was.Store(name) == nil || class == cmp.Or(r.Clusters[i].Durability, Sync) {
+				continue
+			}
+			listed[name] = true
+			list = append(list, placedChoice{Choice: Choice{Kind: FailedMessages, Store: name}, cluster: i, class: class})
+		}
+	}
+	return list
+}
+
 // LeavesFailedOpen reports whether the rules give messages up, and do not say where these go. They then need a built-in store.
 func (r *Rules) LeavesFailedOpen() bool {
 	return r.MaxDeliveries != 0 && r.DeadLetter == "" && !r.DiscardFailed

@@ -186,6 +186,11 @@ func (c *collector) makeSafe(r *Realm) {
 			c.madeSafe = append(c.madeSafe, choice)
 		}
 	}
+	for _, choice := range r.lettersLeftBehind(c.site.Present) {
+		c.source.defaults = true
+		choice.setSafe(r)
+		c.madeSafe = append(c.madeSafe, choice)
+	}
 }
 
 func (c placedChoice) setSafe(r *Realm) {
@@ -194,6 +199,10 @@ func (c placedChoice) setSafe(r *Realm) {
 		return
 	}
 	cluster := &r.Clusters[c.cluster]
+	if c.Kind == FailedMessages {
+		cluster.Stores = append(cluster.Stores, Store{Name: c.Store, Durability: c.class, ByteLimit: builtinLettersLimit})
+		return
+	}
 	switch s := &cluster.Stores[c.store]; c.Kind {
 	case DurableLimit:
 		s.Durables[c.item].DiscardRefuse = true
@@ -203,8 +212,6 @@ func (c placedChoice) setSafe(r *Realm) {
 		s.Retention.Refuse = true
 	case StoreMaps:
 		s.IndependentMaps = true
-	case FailedMessages:
-		cluster.Stores = append(cluster.Stores, Store{Name: c.Store, Durability: c.class, ByteLimit: builtinLettersLimit})
 	}
 }
 
@@ -213,7 +220,13 @@ func (c placedChoice) write(root *node, safe bool) {
 	n := root.below(c.steps())
 	switch key, old, new := c.Key(); {
 	case c.Kind == FailedMessages:
+		if n.child("stores") == nil {
+			n.add("stores", "")
+		}
 		stores := n.child("stores")
+		if stores.shape != sequence { // the cluster's last store has moved away
+			*stores = node{shape: sequence, at: stores.at}
+		}
 		stores.items = append(stores.items, c.builtinNode())
 	case safe:
 		n.add(key, new)
