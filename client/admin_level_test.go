@@ -142,12 +142,12 @@ func testRaiseLevels(t *testing.T) {
 	if _, err := r.c.Admin().RaiseLevel(r.ctx, "other"); !errors.Is(err, client.ErrNoSuchCluster) {
 		t.Errorf("another cluster: %v", err)
 	}
-	for _, before := range []uint32{0, 4} {
+	for _, before := range []uint32{0, 5} {
 		got, err := r.c.Admin().RaiseLevels(r.ctx)
 		r.check(err)
-		if want := []client.Raised{{Before: before, Level: 4}, {Cluster: "main", Before: before, Level: 4}}; !slices.Equal(got, want) {
+		if want := []client.Raised{{Before: before, Level: 5}, {Cluster: "main", Before: before, Level: 5}}; !slices.Equal(got, want) {
 			t.Errorf("raised %v, want %v", got, want)
 		}
-		r.wantLevels(4, 4, 4)
+		r.wantLevels(5, 5, 5)
 	}
 }

@@ -86,7 +86,7 @@ func TestManaging(t *testing.T) {
 			t.Errorf("a server of this version refuses a definition with %v", err)
 		}
 		stores, err := a.Stores(ctx)
-		if err != nil || len(stores) != many+2 {
+		if err != nil || len(stores) != many+3 { // with the built-in one
 			t.Errorf("%d stores, %v", len(stores), err)
 		}
 	})
@@ -214,7 +214,7 @@ func TestManaging(t *testing.T) {
 			t.Fatal(err)
 		}
 		for _, prefetch := range []uint64{7, 9} {
-			text := strings.Replace(string(r.Document), "{name: e2}", fmt.Sprintf("{name: e2, templates: [{name: t, type: shared, prefetch: %d}]}", prefetch), 1)
+			text := strings.Replace(string(r.Document), "{name: e2, maps: independent", fmt.Sprintf("{name: e2, templates: [{name: t, type: shared, prefetch: %d}]", prefetch), 1)
 			text = strings.Replace(text, "store: e2, templates: [ftl.standard.template, ftl.shared.template]", "store: e2, templates: [ftl.pubsub.template, t]", 1)
 			if _, err := a.ApplyRealm(ctx, []byte(text), "template"); err != nil {
 				t.Fatal(err)
@@ -241,7 +241,7 @@ func TestManaging(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		text := strings.Replace(string(r.Document), "{name: e1}", "{name: e1, durables: [{name: fixed, type: standard}]}", 1)
+		text := strings.Replace(string(r.Document), "{name: e1, maps: independent", "{name: e1, durables: [{name: fixed, type: standard}]", 1)
 		if _, err := a.ApplyRealm(ctx, []byte(text), "fixed"); err != nil {
 			t.Fatal(err)
 		}

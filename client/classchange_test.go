@@ -23,7 +23,7 @@ clusters:
     suspend_grace: 50ms
     services: [{name: main-1, server: s1}]
     stores:
-      - {name: a, durability: %[1]s, durables: [{name: m, type: map}]}
+      - {name: a, durability: %[1]s, maps: shared, durables: [{name: m, type: map}]}
       - {name: b, durability: %[1]s}
       - {name: resident, durability: memory, durables: [{name: m, type: map}]}
       - {name: stays}

@@ -6,6 +6,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -14,6 +15,7 @@ import (
 	"github.com/perdure/perdure/internal/testnet"
 	"github.com/perdure/perdure/message"
 	"github.com/perdure/perdure/perduretest"
+	"github.com/perdure/perdure/realm"
 )
 
 // classRealm has a store of each storage class in one cluster, with an endpoint of the same name.
@@ -121,7 +123,12 @@ func testStorageClasses(t *testing.T) {
 		if len(status.Clusters) != 3 {
 			t.Fatalf("the status has %d clusters", len(status.Clusters))
 		}
-		if part := status.Clusters[i]; part.Name+" "+part.Durability+" "+part.PartOf != want || len(part.Stores) != 1 || part.Stores[0].Name != classStores[i] {
+		part := status.Clusters[i]
+		var stores []string
+		for _, store := range part.Stores {
+			stores = append(stores, store.Name)
+		}
+		if part.Name+" "+part.Durability+" "+part.PartOf != want || !slices.Equal(stores, []string{classStores[i], realm.BuiltinLetters(part.Name)}) {
 			t.Errorf("part %d is %+v", i, part)
 		}
 	}

@@ -30,10 +30,10 @@ func testDurableTTL(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	apply := func(more string) {
+	apply := func(more string, opts ...client.ApplyOption) {
 		t.Helper()
 		text := strings.Replace(string(r.Document), "name: shared, type: shared", "name: shared, type: shared"+more, 1)
-		if _, err := a.ApplyRealm(ctx, []byte(text), "template"); err != nil {
+		if _, err := a.ApplyRealm(ctx, []byte(text), "template", opts...); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -50,7 +50,7 @@ func testDurableTTL(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	apply(", durable_ttl: 1s")
+	apply(", durable_ttl: 1s", client.AllowDelete())
 	for err == nil {
 		pass(100 * time.Millisecond)
 		_, err = a.Durable(ctx, "default", "d")

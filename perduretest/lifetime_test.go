@@ -26,7 +26,7 @@ clusters:
       - name: jobs
         durables:
           - {name: idle, type: standard}
-          - {name: recent, type: standard, message_limit: 5}
+          - {name: recent, type: standard, message_limit: 5, discard: oldest}
           - {name: first, type: standard, message_limit: 5, discard: newest}
           - {name: work, type: shared, matcher: '{"to":"work"}', backoff: [2s], ack_timeout: 10s}
           - {name: quick, type: shared, matcher: '{"to":"quick"}', ack_timeout: 1s}

@@ -53,7 +53,7 @@ func suspendAndApply(t *testing.T, c *client.Client, definition string) {
 	}
 }
 
-// wantRestored restores a backup twice, and compares the messages of the stores.
+// wantRestored restores a backup twice, and compares the messages of the stores. The built-in stores must be empty.
 func wantRestored(t *testing.T, dir string, want map[string]uint64, opts ...Option) {
 	t.Helper()
 	b, err := Read(dir)
@@ -75,7 +75,9 @@ func wantRestored(t *testing.T, dir string, want map[string]uint64, opts ...Opti
 				t.Errorf("cluster %s is suspended", cluster.Name)
 			}
 			for _, s := range cluster.Stores {
-				got[s.Name] = s.Messages
+				if !realm.IsBuiltinLetters(s.Name) || s.Messages > 0 {
+					got[s.Name] = s.Messages
+				}
 			}
 		}
 		if !maps.Equal(got, want) {

@@ -76,7 +76,8 @@ func TestImportPassesADurableThatRefuses(t *testing.T) {
 func TestImportWarnsBeforeADurableDiscards(t *testing.T) {
 	t.Parallel()
 	testnet.Bubble(t, func(t *testing.T) {
-		r := withDurables(t, "{name: all, type: standard, message_limit: 6}, {name: other, type: standard, message_limit: 1, matcher: {n: 77}}")
+		r := withDurables(t, "{name: all, type: standard, message_limit: 6, discard: oldest}, "+
+			"{name: other, type: standard, message_limit: 1, discard: oldest, matcher: {n: 77}}")
 		var warnings []string
 		o := Options{OnWarning: func(text string) {
 			warnings = append(warnings, text)
