@@ -52,10 +52,18 @@ func (b balancer) open(request string) *http.Response {
 
 func (n *node) held() int64 { return n.api.host.Meter().Held() }
 
+// shopWithValues returns a realm whose store orders can have maps. A publish with a key sets their values, and kitchen gets their puts.
+func shopWithValues() string {
+	return strings.NewReplacer(
+		"ftl.shared.template]", "ftl.shared.template, ftl.map.template]",
+		"retention: {time: 1h}", "retention: {time: 1h}\n        maps: shared",
+	).Replace(shop(1))
+}
+
 // withValues starts a server whose map values has so many keys k0, k1 and so on.
 func withValues(t *testing.T, count int, value string) (*node, visitor) {
 	n := start(t, 1, nil)[0]
-	n.Apply(strings.Replace(shop(1), "ftl.shared.template]", "ftl.shared.template, ftl.map.template]", 1))
+	n.Apply(shopWithValues())
 	v := n.visit(nil)
 	for i := range count {
 		v.With("Content-Type", bytesType).Do(fmt.Sprint("PUT ", values, "/keys/k", i), value)
@@ -349,7 +357,7 @@ func (n *node) occupy(bytes int64) (free func()) {
 // elsewhere returns a server that has the map values, and one that relays to it.
 func elsewhere(t *testing.T) (host, relay *node) {
 	nodes := start(t, 3, nil)
-	nodes[0].Apply(strings.Replace(shop(1), "ftl.shared.template]", "ftl.shared.template, ftl.map.template]", 1))
+	nodes[0].Apply(shopWithValues())
 	nodes[1].visit(nil).Do("PUT "+values+"/keys/small", object{"body": 1})
 	return nodes[0], nodes[1]
 }

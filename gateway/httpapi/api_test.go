@@ -19,6 +19,7 @@ import (
 	"github.com/perdure/perdure/client/backup"
 	"github.com/perdure/perdure/internal/testnet"
 	"github.com/perdure/perdure/internal/testtier"
+	"github.com/perdure/perdure/realm"
 	"github.com/perdure/perdure/server"
 )
 
@@ -203,8 +204,8 @@ func testDurables(t *testing.T, v visitor, c *client.Client) {
 	v.Do("GET "+durables+"/Zed", nil).Has("rules", "{}")
 	const change = "POST /endpoints/orders/durables/Zed/change"
 	v.Ask(change, `{"rules": {"backoff": ["soon"]}}`).Refused(400, "INVALID_ARGUMENT", "rules.backoff[0]")
-	v.Do(change, `{"rules": {"message_limit": 1000000, "durable_ttl": "1h"}, "matcher": {"id": 1}}`).Has("matcher", `"{\"id\":1}"`, "rules.discard", `"oldest"`)
-	v.Do("GET "+durables+"/Zed", nil).Has("rules", `{"discard":"oldest","message_limit":1000000}`, "own_rules.durable_ttl", `"1h0m0s"`)
+	v.Do(change, `{"rules": {"message_limit": 1000000, "durable_ttl": "1h"}, "matcher": {"id": 1}}`).Has("matcher", `"{\"id\":1}"`, "rules.discard", `"refuse"`)
+	v.Do("GET "+durables+"/Zed", nil).Has("rules", `{"discard":"refuse","message_limit":1000000}`, "own_rules.durable_ttl", `"1h0m0s"`)
 	v.Do("DELETE "+durables+"/a%2Fb%20%25", nil)
 	v.Ask("GET "+durables+"/a%2Fb%20%25", nil).Refused(404, "NO_SUCH_DURABLE", "")
 
@@ -224,7 +225,7 @@ func testDurables(t *testing.T, v visitor, c *client.Client) {
 	v.Do("POST "+durables+"/Zed/rewind", `{"from_time": "2200-01-01T00:00:00Z"}`).Has("from_id", "null")
 	v.Do("POST /stores/orders/messages/purge", `{"ids": ["1", "10"]}`).Has("messages", "2")
 	v.Do("POST /stores/orders/purge", nil).Has("messages", "8")
-	v.Do("GET /stores", nil).Has("stores.#", "2", "warnings", "[]")
+	v.Do("GET /stores", nil).Has("stores.#", "3", "warnings", "[]")
 }
 
 func testDeadLetters(t *testing.T, v visitor, c *client.Client) {
@@ -241,7 +242,7 @@ func testDeadLetters(t *testing.T, v visitor, c *client.Client) {
 		t.Fatal(err)
 	}
 	v.Do("GET /health", nil).Has("notices.0.kind", `"dead-letters"`, "notices.0.store", `"failed"`, "notices.0.messages", "3")
-	v.Do("GET /dead-letters", nil).Has("stores", `["failed"]`)
+	v.Do("GET /dead-letters", nil).Has("stores", `["failed","perdure.dead-letters.main"]`)
 	v.Do("GET "+letters+"?from_id=2&limit=1", nil).
 		Has("next", `"3"`, "letters.0.id", `"2"`, "letters.0.origin_id", `"2"`, "letters.0.reason", `"burnt"`, "letters.0.message.fields", `{"id":2}`)
 	v.Do("POST "+letters+"/purge", `{"dry_run": true}`).Has("letters", "3", "until_id", `"3"`)
@@ -316,7 +317,11 @@ func testRealm(t *testing.T, v visitor, _ *client.Client) {
 	lean := strings.NewReplacer(", dead_letter: failed", "", "      - name: failed\n", "", "\n", "\r\n").Replace(shop(3))
 	v.With("Content-Type", "application/yaml").Do("POST /realm/apply?allow_delete=true&expected_revision=1&file=lean.yaml", "\ufeff"+lean).Has("revision", "2")
 	v.Do("GET /realm/revisions", nil).Has("revisions.#", "2", "revisions.0.file", `"lean.yaml"`)
-	v.Do("GET /realm/revisions/1", nil).Has("document", fmt.Sprintf("%q", shop(3)))
+	_, stored, err := realm.Site{SafeDefaults: true}.Read("", []byte(shop(3)))
+	if err != nil {
+		t.Fatal(err)
+	}
+	v.Do("GET /realm/revisions/1", nil).Has("document", fmt.Sprintf("%q", stored))
 	v.Do("GET /realm", nil).Has("revision", "2")
 
 	v.Ask("DELETE /servers/s2", nil).Refused(400, "INVALID_ARGUMENT", "server s2 is a core server")

@@ -30,10 +30,10 @@ func testAnswersForTheConsoleStaySmall(t *testing.T) {
 	v.Do("POST /endpoints/e123/messages", `{"messages": [{"body": "a"}, {"body": "b"}]}`)
 	for request, want := range map[string][]string{
 		"/session?endpoints=false": {"revision", "1", "may.browse", "[]"},
-		"/status?brief=true":       {"clusters.0.store_count", "302", "clusters.0.stores", "[]"},
+		"/status?brief=true":       {"clusters.0.store_count", "303", "clusters.0.stores", "[]"},
 		"/stats?sum=true":          {"clusters.0.stores.#", "1", "clusters.0.stores.0.pending", "2", "clusters.0.stores.0.published", "2"},
 		"/health":                  {"notices.#", "1", "notices.0.store", `"s123"`},
-		"/stores?sort=-pending&limit=2&rates=true": {"total", "302", "stores.0.name", `"s123"`, "stores.1.name", `"failed"`},
+		"/stores?sort=-pending&limit=2&rates=true": {"total", "303", "stores.0.name", `"s123"`, "stores.1.name", `"failed"`},
 		"/stores?search=S29&offset=9":              {"total", "10", "stores.0.name", `"s299"`},
 		"/endpoints?sort=-name&offset=1&limit=2":   {"total", "301", "endpoints.#", "2", "endpoints.0.store", `"s299"`},
 		"/stores?endpoint=e007":                    {"total", "1", "stores.0.name", `"s007"`},
@@ -43,7 +43,7 @@ func testAnswersForTheConsoleStaySmall(t *testing.T) {
 			t.Errorf("%s has %d bytes", request, len(r.Text))
 		}
 	}
-	v.Do("GET /stores", nil).Has("stores.#", "302")
+	v.Do("GET /stores", nil).Has("stores.#", "303")
 	v.Do("GET /session", nil).Has("may.browse.#", "301")
 	if r := v.Do("GET /status?brief=true", nil); r.At("servers.0.process.memory_bytes") == "" {
 		t.Errorf("the status lacks the memory: %s", r.Text)

@@ -242,7 +242,8 @@ func TestADeletionLosesNoMessageThatIsConfirmedMeanwhile(t *testing.T) {
 				t.Fatalf("round %d: the deletion gets %d %s; the publish is confirmed: %v", round, status, text, stored)
 			}
 		}
-		if outcomes[204] == 0 || outcomes[409] == 0 || strings.Contains(string(n.realm().Document), "byte_limit") {
+		_, hosts, found := strings.Cut(string(n.realm().Document), "vhosts:")
+		if outcomes[204] == 0 || outcomes[409] == 0 || !found || strings.Contains(hosts, "byte_limit") {
 			t.Errorf("the outcomes are %v, and the definition is\n%s", outcomes, n.realm().Document)
 		}
 	})
