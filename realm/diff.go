@@ -198,7 +198,7 @@ func (d *differ) cluster(old, new *Cluster) {
 			d.set("dead letters", "all kept", "only within retention")
 			d.destroys = true
 		}
-		d.keepsFailed = n != nil && new.BuiltinLettersOf(n) != ""
+		d.keepsFailed = n == nil || new.BuiltinLettersOf(n) != "" // as in Deletions
 		d.store(clusterPath(new.Name), o, n)
 	})
 }

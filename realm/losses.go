@@ -55,13 +55,14 @@ func Deletions(old, next *Realm) (list []Deletion) {
 			}
 			path := path + "." + byName("stores", os.Name)
 			home := before[os.Name].home
+			keepsFailed := ns == nil || n.BuiltinLettersOf(ns) != "" // the failed messages of a deleted store count with the store
 			if ns == nil {
 				list = append(list, Deletion{Path: path, Cluster: home.Name, Store: os.Name})
 				ns = &Store{}
 			} else if os.Retention.cuts(ns.Retention) || history.tighter(os, ns) || losesLetters {
 				list = append(list, Deletion{Path: path, Cluster: home.Name, Store: os.Name, Durable: RetentionDurable})
 			}
-			in := Deletion{Path: path, Cluster: home.Name, Store: os.Name, keepsFailed: n.BuiltinLettersOf(ns) != ""}
+			in := Deletion{Path: path, Cluster: home.Name, Store: os.Name, keepsFailed: keepsFailed}
 			list = append(list, durableDeletions(in, os, ns)...)
 		})
 	})
