@@ -61,6 +61,7 @@ clusters:
     services: [{name: m1, server: s1}]
     stores:
       - name: flights
+        maps: shared
         durables:
           - {name: latest, type: last-value, key: origin}
           - {name: table, type: map, key: origin}

@@ -70,7 +70,7 @@ func changeMembers(t *testing.T, dead bool) {
 	awaitMembers(ctx, t, c, 4)
 }
 
-// awaitMembers waits until all three parts have so many services, all with the same two messages.
+// awaitMembers waits until all three parts have so many services, all with the same two messages. A part's second store is the built-in one.
 func awaitMembers(ctx context.Context, t *testing.T, c *client.Client, services int) {
 	t.Helper()
 	var last *client.Status
@@ -82,7 +82,7 @@ func awaitMembers(ctx context.Context, t *testing.T, c *client.Client, services 
 		last = s
 		done := len(s.Clusters) == 3
 		for _, part := range s.Clusters {
-			done = done && !part.Resizing && len(part.Services) == services && len(part.Stores) == 1 && part.Stores[0].Messages == 2
+			done = done && !part.Resizing && len(part.Services) == services && len(part.Stores) == 2 && part.Stores[0].Messages == 2
 			for _, svc := range part.Services {
 				done = done && svc.Running() && svc.StateHash == part.Services[0].StateHash
 			}
