@@ -154,7 +154,7 @@ func testStoreOnItsWay(t *testing.T) {
 	n := start(t, classRealm)
 	n.mustPublisher("flights").stored(1, 1, bodies("a"))
 	n.suspend()
-	const next = 3                       // the id that the store gets
+	next := n.nextStoreID()
 	n.transfer.CopyingStores.Begin(next) // so the copy does not begin
 	moved := replace(t, classRealm, "name: flights, durables", "name: flights, durability: memory, durables")
 	apply := func(document string) error {
@@ -193,7 +193,7 @@ func TestOldPartIsFormedAgainBeforeTheCopy(t *testing.T) {
 				n := start(t, classRealm)
 				first := n.mustPublisher(tc.store).stored(1, 1, bodies("a")).FirstId
 				n.suspend()
-				const next = 3 // the id that the store gets
+				next := n.nextStoreID()
 				n.transfer.CopyingStores.Begin(next)
 				if _, err := n.admin.ApplyRealm(n.ctx(), &perdurepb.ApplyRealmRequest{Document: []byte(replace(t, classRealm, tc.from, tc.to))}); err != nil {
 					t.Fatal(err)

@@ -77,7 +77,7 @@ func testRealmChangeReadsOnce(t *testing.T) {
 		document = manyStores(stores)
 		apply = objectsOf(func() { must(n.admin.ApplyRealmKeeping(n.ctx(), &perdurepb.ApplyRealmRequest{Document: document})) })
 		t.Logf("%d stores without their defaults: apply costs %.1f readings", stores, apply/read)
-		if apply > 5*read {
+		if apply > 2.4*read {
 			t.Error("that is too much")
 		}
 		n.stop()

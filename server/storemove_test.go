@@ -34,17 +34,22 @@ clusters:
 `, main, west)
 }
 
-// holdCopy suspends main and west. It keeps the next store that moves from being copied, until release is called.
-func (n *node) holdCopy() (release func()) {
-	n.t.Helper()
-	n.suspend()
-	must(n.admin.SuspendCluster(n.ctx(), &perdurepb.SuspendClusterRequest{Cluster: "west"}))
-	var next uint64
+// nextStoreID returns the id that the next new or moved store gets.
+func (n *node) nextStoreID() (next uint64) {
 	for _, c := range n.realm.View().Clusters {
 		for _, st := range c.Stores {
 			next = max(next, st.ID+1)
 		}
 	}
+	return next
+}
+
+// holdCopy suspends main and west. It keeps the next store that moves from being copied, until release is called.
+func (n *node) holdCopy() (release func()) {
+	n.t.Helper()
+	n.suspend()
+	must(n.admin.SuspendCluster(n.ctx(), &perdurepb.SuspendClusterRequest{Cluster: "west"}))
+	next := n.nextStoreID()
 	n.transfer.CopyingStores.Begin(next)
 	return func() {
 		n.transfer.CopyingStores.End(next)
