@@ -55,33 +55,39 @@ func (c *Cluster) builtinLetters(class Durability) string {
 	return BuiltinLetters(PartName(c.Name, class))
 }
 
-// lettersLeftBehind returns the built-in stores of present that r omits, although a store moves out of their part.
-// They stay for this revision, because a move cannot go together with a deletion in its part. The next one may delete them.
+// lettersLeftBehind returns the built-in stores of present that r omits, if r moves a store. They stay, because a move
+// needs suspended clusters, and these delete nothing. The next revision without a move may delete them.
 func (r *Realm) lettersLeftBehind(present *Realm) (list []placedChoice) {
 	if present == nil {
 		return nil
 	}
-	present = present.joined()
-	clusters, listed := positions(present.Clusters), map[string]bool{}
-	for _, name := range storeNames(r) {
-		listed[name] = true
+	type home struct {
+		cluster string
+		class   Durability
 	}
+	homes, clusters, moves := map[string]home{}, positions(r.Clusters), false
 	for i := range r.Clusters {
-		at, ok := clusters[r.Clusters[i].Name]
-		if !ok {
+		c := &r.Clusters[i]
+		for j := range c.Stores {
+			homes[c.Stores[j].Name] = home{c.Name, c.ownClass(&c.Stores[j])}
+		}
+	}
+	for _, was := range present.joined().Clusters {
+		i, remains := clusters[was.Name]
+		if !remains {
 			continue
 		}
-		was := &present.Clusters[at]
 		for j := range was.Stores {
-			s := &was.Stores[j]
-			class := was.ownClass(s)
-			name := was.builtinLetters(class)
-			if listed[name] || !listed[s.Name] || was.Store(name) == nil || class == cmp.Or(r.Clusters[i].Durability, Sync) {
-				continue
+			name, class := was.Stores[j].Name, was.ownClass(&was.Stores[j])
+			if is, listed := homes[name]; listed {
+				moves = moves || is != home{was.Name, class}
+			} else if name == was.builtinLetters(class) && class != cmp.Or(r.Clusters[i].Durability, Sync) {
+				list = append(list, placedChoice{Choice: Choice{Kind: FailedMessages, Store: name}, cluster: i, class: class})
 			}
-			listed[name] = true
-			list = append(list, placedChoice{Choice: Choice{Kind: FailedMessages, Store: name}, cluster: i, class: class})
 		}
+	}
+	if !moves {
+		return nil
 	}
 	return list
 }

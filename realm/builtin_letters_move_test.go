@@ -29,3 +29,18 @@ func TestTheLastStoreLeavesItsPart(t *testing.T) {
 		})
 	}
 }
+
+// The cluster is suspended for the second move too, so the part that the first one has emptied cannot be deleted.
+func TestOneMoveFollowsAnother(t *testing.T) {
+	var before *realm.Realm
+	stored := ""
+	for _, class := range []string{"async", "memory", "sync"} {
+		var next *realm.Realm
+		next, stored = applied(t, stored,
+			"realm: shop\nclusters: [{name: main, services: [{name: main-1, server: s1}], stores: [{name: a}, {name: b, durability: "+class+"}]}]\n")
+		if deletions := realm.Deletions(before, next.Split()); len(deletions) > 0 {
+			t.Errorf("the move to %s deletes %+v", class, deletions)
+		}
+		before = next.Split()
+	}
+}
