@@ -56,8 +56,8 @@ func (c *Cluster) builtinLetters(class Durability) string {
 }
 
 // lettersLeftBehind returns the built-in stores of present that r omits, if r moves a store. They stay, because a move
-// needs suspended clusters, and these delete nothing. The next revision without a move may delete them.
-func (r *Realm) lettersLeftBehind(present *Realm) (list []placedChoice) {
+// needs suspended clusters, and these delete nothing. A revision after the end of all moves may delete them.
+func (r *Realm) lettersLeftBehind(present *Realm, moving bool) (list []placedChoice) {
 	if present == nil {
 		return nil
 	}
@@ -86,7 +86,7 @@ func (r *Realm) lettersLeftBehind(present *Realm) (list []placedChoice) {
 			}
 		}
 	}
-	if !moves {
+	if !moves && !moving {
 		return nil
 	}
 	return list
@@ -141,10 +141,24 @@ func (c checker) builtinLettersApart(r *Realm) {
 		}
 	}
 	for i := range r.Clusters {
+		fitted := map[Durability]bool{}
 		for j, s := range r.Clusters[i].Stores {
+			if !fitted[s.Durability] && !IsBuiltinLetters(s.Name) {
+				fitted[s.Durability] = true
+				c.builtinLettersFit(i, &r.Clusters[i], &s)
+			}
 			if len(s.Durables)+len(s.Templates) > 0 {
 				refuse(fmt.Sprintf("clusters[%d].stores[%d]", i, j), s.Name, "durable or template")
 			}
 		}
+	}
+}
+
+// builtinLettersFit checks that the built-in store of s has the durability of s. Otherwise it could not take the failed messages.
+func (c checker) builtinLettersFit(index int, cluster *Cluster, s *Store) {
+	at := indexOf(cluster.Stores, cluster.builtinLetters(cluster.ownClass(s)))
+	if at >= 0 && cluster.ownClass(&cluster.Stores[at]) != cluster.ownClass(s) {
+		c.errorf(fmt.Sprintf("clusters[%d].stores[%d].durability", index, at), "must be %v, because this store takes the failed messages of store %q",
+			cluster.Class(s), s.Name)
 	}
 }

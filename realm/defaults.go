@@ -186,7 +186,7 @@ func (c *collector) makeSafe(r *Realm) {
 			c.madeSafe = append(c.madeSafe, choice)
 		}
 	}
-	for _, choice := range r.lettersLeftBehind(c.site.Present) {
+	for _, choice := range r.lettersLeftBehind(c.site.Present, c.site.Moving) {
 		c.source.defaults = true
 		choice.setSafe(r)
 		c.madeSafe = append(c.madeSafe, choice)

@@ -137,6 +137,28 @@ func TestBuiltinLettersHaveNoWayIn(t *testing.T) {
 	}
 }
 
+func TestBuiltinLettersStayInTheirPart(t *testing.T) {
+	document := strings.Replace(unnamed, "- {name: failed}", "- {name: failed}\n      - {name: perdure.dead-letters.main, durability: async}", 1)
+	if _, _, err := (realm.Site{SafeDefaults: true}).Read("", []byte(document)); err == nil || !strings.Contains(err.Error(), "durability: must be sync") {
+		t.Error(err)
+	}
+}
+
+// Full stores that wait for each other stay full, whatever their subscribers do.
+func TestLinksThatWaitForEachOther(t *testing.T) {
+	const document = `realm: shop
+clusters: [{name: main, services: [{name: m, server: s1}], stores: [
+  {name: a, message_limit: 10, retention: {messages: 1}}, {name: b, message_limit: 10, retention: {messages: 1}}]}]
+links: [{name: there, from: a, to: b%s}, {name: back, from: b, to: a}]
+`
+	for limit, warns := range map[string]bool{"": true, ", message_limit: 10": true, ", message_limit: 9": false, ", message_ttl: 1h": false} {
+		r, _ := applied(t, "", fmt.Sprintf(document, limit))
+		if got := fmt.Sprint(r.Warnings()); strings.Contains(got, "wait for each other") != warns {
+			t.Errorf("with %q, the warnings are %s", limit, got)
+		}
+	}
+}
+
 func TestMaxDeliveriesNeedsAPlaceForFailedMessages(t *testing.T) {
 	document := strings.Replace(unnamed, "{name: unlimited, type: shared}", "{name: unlimited, type: shared, max_deliveries: 3}", 1)
 	applied(t, "", document)

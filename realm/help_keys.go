@@ -97,7 +97,7 @@ var keyHelp = []helpTable{
 		{"key", "name of a field", "",
 			"the field that has a message's key, for `last-value`, `map` and `key_order`. By default, the durable uses the key that the publisher " +
 				"sets"},
-		{"message_ttl", "time, 100 ms or more", "", "a message expires this long after it was published"},
+		{"message_ttl", "time, 100 ms or more", "", "a message expires this long after it was published or, if it is delayed, after its delivery time"},
 		{"durable_ttl", "time, 1 s or more", "", "templates only: a dynamic durable is deleted with its messages when nobody has used it for this long"},
 		{"backoff", "a list of up to 32 durations", "", "the waits before the first retry, the second, and so on. The last one repeats"},
 		{"max_deliveries", "1 to 1,000,000", "",

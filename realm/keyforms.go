@@ -198,7 +198,7 @@ func (d decoder) voter(reads *bool) reader {
 var discardWords = []string{"oldest", "newest", "refuse"}
 
 // linkDiscardForm shows LinkRules.DiscardNewest and LinkRules.DiscardRefuse.
-var linkDiscardForm = required(decoder.linkDiscard, func(l LinkRules) string { return strings.TrimPrefix(discardWord(l.Limits()), discardWords[0]) }).
+var linkDiscardForm = discardForm(decoder.linkDiscard, LinkRules.Limits).
 	sinceIf("safe", func(l LinkRules) bool { return l.DiscardRefuse })
 
 func (d decoder) linkDiscard(l *LinkRules) reader {
@@ -210,8 +210,29 @@ func (d decoder) linkDiscard(l *LinkRules) reader {
 }
 
 // ruleDiscardForm shows Rules.DiscardNewest and Rules.DiscardRefuse.
-var ruleDiscardForm = required(decoder.ruleDiscard, func(r Rules) string { return strings.TrimPrefix(discardWord(r), discardWords[0]) }).
+var ruleDiscardForm = discardForm(decoder.ruleDiscard, func(r Rules) Rules { return r }).
 	since("rules").sinceIf("refuse", func(r Rules) bool { return r.DiscardRefuse })
+
+// discardForm returns the form of the key discard, for a value that has these rules.
+func discardForm[V any](read func(decoder, *V) reader, rules func(V) Rules) form[V] {
+	f := scalar(read, func(v V) string { return writtenDiscard(rules(v)) }, nil)
+	f.compare = func(d *differ, key string, old, new *V) {
+		if f.write(old) != f.write(new) {
+			d.set(key, shownDiscard(rules(*old)), shownDiscard(rules(*new)))
+		}
+	}
+	return f
+}
+
+func writtenDiscard(r Rules) string { return strings.TrimPrefix(discardWord(r), discardWords[0]) }
+
+// shownDiscard is the value in a plan. Without a limit, a durable discards nothing.
+func shownDiscard(r Rules) string {
+	if !r.Limited() {
+		return writtenDiscard(r)
+	}
+	return discardWord(r)
+}
 
 func discardWord(r Rules) string {
 	switch {

@@ -41,6 +41,9 @@ func (d *differ) newLimit(old, new int64, r *Rules) (string, bool) {
 
 // newDiscard is an effect, because a durable that refuses may be beyond its limits.
 func newDiscard(d *differ, old, new *Rules) (string, bool) {
+	if new.DiscardRefuse && old.Limited() {
+		return "publishers wait at the limit", false
+	}
 	if !old.DiscardRefuse || !new.Limited() && len(d.template.OwnRules) == 0 {
 		return "", false
 	}

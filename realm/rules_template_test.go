@@ -177,7 +177,7 @@ func TestLossesOfQueues(t *testing.T) {
 		losses           map[string]int64 // what each keeps
 	}{
 		{"message_limit: 100", "message_limit: 10", "(publishers wait until the durable is below it)", nil},
-		{"100, discard: refuse", "100", "discard: refuse -> none (deletes pending messages beyond the limits)", map[string]int64{"full": 100}},
+		{"100, discard: refuse", "100", "discard: refuse -> oldest (deletes pending messages beyond the limits)", map[string]int64{"full": 100}},
 		{"100, discard: refuse", "200, discard: newest", "(deletes pending messages beyond the limits)", map[string]int64{"full": 200}},
 		{"100, discard: refuse", "100, dead_letter: failed, dead_letter_discarded: true", "(moves pending messages beyond the limits to store failed)", nil},
 		{", message_limit: 100, discard: refuse", "", "discard: refuse -> none", nil},

@@ -39,6 +39,8 @@ type Site struct {
 	Document []byte
 	// SafeDefaults says that missing keys get their safe values, as from level 5 on: see defaults.go.
 	SafeDefaults bool
+	// Moving says that a store of Present is still being copied.
+	Moving bool
 
 	open       map[Choice]bool // of Document
 	offline    bool            // see ReadOffline

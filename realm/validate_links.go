@@ -42,6 +42,7 @@ func (c checker) links(r *Realm, stores map[string]*indexedStore) {
 		c.fanIn(r)
 		if c.typed {
 			c.deadEnds(r, stores)
+			c.mutualWaits(r, stores)
 		}
 	}
 }

@@ -145,7 +145,7 @@ func (s *Server) build(ctx context.Context, network Network, core []CoreServer, 
 	if s.guard, err = guard.Open(guard.Options{
 		Process: pr, TLS: s.tls, Meter: s.meter, Realm: s.realm, AuditLog: cmp.Or(c.AuditLog, filepath.Join(c.Data, "audit.log")),
 		Issuers: access.IssuerFiles{CA: c.IssuerCA, Tokens: tokens}, Now: network.credentialsClock(), Proxies: *s.proxies, PlainLogins: plain,
-		SetsUp: c.setsUp() || c.alone, NeverOpen: c.alone && !c.SetupOpen,
+		SetsUp: c.setsUp() || c.alone, NeverOpen: c.alone && !c.SetupOpen, Open: c.SetupOpen,
 	}); err != nil {
 		return err
 	}

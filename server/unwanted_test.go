@@ -135,7 +135,7 @@ func TestUnwantedMessagesAreCountedAcrossLeaders(t *testing.T) {
 
 func testUnwantedMessagesAreCountedAcrossLeaders(t *testing.T) {
 	nodes := three(t)
-	nodes[0].apply(replace(t, pickyRealm, " unwanted: refuse,", ""))
+	nodes[0].apply(pickyRealm)
 	c, ctx := clientOf(t, nodes...), nodes[0].ctx()
 	publishers := []*client.Publisher{must(c.Publisher(ctx, "orders")), must(c.Publisher(ctx, "shop"))}
 	const rounds, each = 3, 90
@@ -177,30 +177,6 @@ func testUnwantedMessagesAreCountedAcrossLeaders(t *testing.T) {
 		}) {
 			t.Errorf("no series of %s has %d", series, want)
 		}
-	}
-}
-
-func TestLinkWaitsUntilItsMessageIsWanted(t *testing.T) {
-	t.Parallel()
-	testnet.Bubble(t, testLinkWaitsUntilItsMessageIsWanted)
-}
-
-func testLinkWaitsUntilItsMessageIsWanted(t *testing.T) {
-	n := start(t, pickyRealm)
-	c, ctx := clientOf(t, n), n.ctx()
-	must(must(c.Publisher(ctx, "shop")).PublishBatch(ctx, []*message.Message{about("orders.eu"), about("orders.us"), about("orders.eu")}))
-	var pair client.LinkStatus
-	n.until("the pair stalls", func() bool {
-		pair = must(c.Admin().Links(ctx))[0]
-		return pair.State == "stalled"
-	})
-	if pair.Forwarded != 1 || pair.Backlog != 2 || !strings.Contains(pair.Error, `"orders.us"; the backlog waits in store "shop"`) {
-		t.Errorf("%+v", pair)
-	}
-	must(c.Admin().EnsureDurable(ctx, "strict", "us", client.Subjects("orders.us")))
-	n.until("the backlog has crossed", func() bool { return must(c.Admin().Links(ctx))[0].Forwarded == 3 })
-	if s := must(c.Admin().Store(ctx, "strict")); s.Messages != 3 || s.Unwanted != 0 {
-		t.Errorf("%+v", s)
 	}
 }
 

@@ -70,7 +70,7 @@ func (o *ownRules) decodeAt(raw []byte, level Level) error {
 func LevelOfOwn(raw []byte) Level {
 	var own ownRules
 	_ = own.decode(raw) // the machine refuses such rules at every level
-	if own.rules.GetDiscardOldest() || own.rules.GetDiscardAssumed() {
+	if own.rules.GetDiscardOldest() {
 		return LevelSafe
 	}
 	return max(LevelQueues, levelOf(own.rules.GetRules()))
@@ -160,8 +160,9 @@ func (m *Machine) inForce(d *durableState) *statepb.Rules {
 	switch {
 	case own.DiscardOldest:
 		r.DiscardNewest, r.DiscardRefuse = false, false
-	case own.DiscardAssumed && limits(template): // a template that has got a limit says what happens at it
-		r.DiscardNewest, r.DiscardRefuse = template.DiscardNewest, template.DiscardRefuse
+	case limits(template), r.DiscardNewest, r.DeadLetterDiscarded: // somebody has chosen, or nothing is lost
+	case limits(r) && m.rules.builtin[d.store.id] != 0: // only a store with safe defaults has a built-in store
+		r.DiscardRefuse = true
 	}
 	switch {
 	case own.DiscardFailed && !r.DeadLetterExpired && !r.DeadLetterDiscarded: // a template that has got these rules wins

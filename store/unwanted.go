@@ -13,8 +13,8 @@ import (
 // A message is unwanted if no durable, no link and no retention of its store takes it. The store gives it an id, drops it,
 // and counts it. A publisher or the definition of the store can demand that the store refuses the whole command instead.
 //
-// From [LevelSafe] on, the definition's demand also holds for a link: the pair stalls, and its backlog waits in the source. The store
-// neither refuses nor counts recovered messages, because these go only to the durables that have lost them. Nor does it refuse
+// The store never refuses the messages of a link: the refusal would stop all later messages of the pair. It neither
+// refuses nor counts recovered messages, because these go only to the durables that have lost them. Nor does it refuse
 // a publisher that has connected while the store was noconfirm: that one would lose the wanted messages of the batch in silence.
 
 // LevelUnwanted makes the counts of unwanted messages a part of the state, and adds the demands to refuse such messages.
@@ -109,7 +109,7 @@ func (m *Machine) WouldDrop(store uint64, batch []byte) Marks {
 // refuseUnwanted returns why s refuses the batch whose matches are in scratch, or a result that is OK. A refusal clears scratch.
 func (m *Machine) refuseUnwanted(s *storeState, b message.Batch, how *posting) Result {
 	left := m.scratch.left
-	if left.count == 0 || !m.refusesUnwanted(s, how) {
+	if left.count == 0 || m.level < LevelUnwanted || how.via != "" || !how.mustBeWanted && (how.unheard || !m.rules.refusing[s.id]) {
 		return Result{}
 	}
 	m.forgetMatches()
@@ -120,24 +120,7 @@ func (m *Machine) refuseUnwanted(s *storeState, b message.Batch, how *posting) R
 	if subject, ok := b.Field(left.first, message.SubjectField).AsString(); ok {
 		which += fmt.Sprintf(" with the subject %.256q", subject)
 	}
-	outcome := "nothing was stored"
-	if how.via != "" {
-		outcome = fmt.Sprintf("the backlog waits in store %q; create a durable that wants it, or remove unwanted: refuse", how.via)
-	}
-	return Result{Code: Unwanted, Detail: fmt.Sprintf("no durable of store %q wants %s; %s", s.spec.name, which, outcome)}
-}
-
-// refusesUnwanted reports whether s refuses a batch that has an unwanted message.
-func (m *Machine) refusesUnwanted(s *storeState, how *posting) bool {
-	switch {
-	case m.level < LevelUnwanted:
-		return false
-	case how.via != "":
-		return m.level >= LevelSafe && m.rules.refusing[s.id]
-	case how.mustBeWanted:
-		return true
-	}
-	return !how.unheard && m.rules.refusing[s.id]
+	return Result{Code: Unwanted, Detail: fmt.Sprintf("no durable of store %q wants %s; nothing was stored", s.spec.name, which)}
 }
 
 // countUnwanted counts messages that s has dropped. via is the store from which a link has brought them, or "".

@@ -156,19 +156,8 @@ func TestDemandsNeedTheirLevel(t *testing.T) {
 	r.want(OK, AppendTransact(nil, x, 1, 2, &statepb.Transact{MustBeWanted: true, Posts: []*statepb.Post{post(1, batch)}}, batch))
 }
 
-func TestStoreRefusesALinkUntilItWantsTheMessages(t *testing.T) {
-	r, _ := pickyRig(t, LevelSafe, true)
-	forward := AppendForward(nil, Forward{Store: 1, From: "rio", Last: Position{1, 2}, Batch: keyBatch(t, 1, "a", "x")})
-	if got := r.want(Unwanted, forward); !strings.Contains(got.Detail, `waits in store "rio"`) || r.m.store(1).last() != 0 {
-		t.Errorf("%s; the last id is %v", got.Detail, r.m.store(1).last())
-	}
-	r.define(&statepb.Store{}, &statepb.StoreRules{RefuseUnwanted: true}, standard(20, "all"))
-	r.want(OK, forward)
-	r.wantUnwanted("", 0)
-}
-
-func TestStoreRefusesNoLinkBelowLevelSafe(t *testing.T) {
-	r, _ := pickyRig(t, LevelSafe-1, true)
+func TestStoreNeverRefusesALink(t *testing.T) {
+	r, _ := pickyRig(t, LevelUnwanted, true)
 	first := AppendForward(nil, Forward{Store: 1, From: "rio", Last: Position{1, 3}, Batch: keyBatch(t, 1, "x", "a", "x")})
 	r.want(OK, first)
 	r.want(Stale, first)

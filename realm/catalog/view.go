@@ -368,7 +368,7 @@ func (v *View) Foresee(file string, document []byte) (Result, *realm.Realm) {
 
 // Site returns what the short forms of a definition need to know about the realm.
 func (v *View) Site() realm.Site {
-	s := realm.Site{Present: v.Realm, SafeDefaults: v.Level >= LevelSafe}
+	s := realm.Site{Present: v.Realm, SafeDefaults: v.Level >= LevelSafe, Moving: len(v.Moving()) > 0}
 	if newest, ok := v.At(0); ok {
 		s.Document = newest.Document
 	}

@@ -37,6 +37,8 @@ type Options struct {
 	// Members means that clients with TLS need a certificate as long as the realm has no section
 	// security.
 	Members bool
+	// Open means that other machines need no login as long as the realm has no section security, because the operator has said so.
+	Open    bool
 	Issuers IssuerFiles
 
 	PlainLogins PlainLogins
@@ -157,10 +159,17 @@ func (a *Authenticator) Still(p Principal) error {
 	return nil
 }
 
-// bare refuses a client that connected without a certificate while the realm had a section security.
+// bare refuses a client without a certificate in a realm without the section security, if it must have one. TLS alone is no login.
 func (a *Authenticator) bare(p Principal) *fault.Fault {
 	if a.options.Members && p.bare {
 		return refused("the realm has no section security any more, so clients need a certificate again; connect with one")
+	}
+	if !p.bare || a.options.Open {
+		return nil
+	}
+	if _, local := sourceOf(p.Address); !local {
+		return refused("the realm has no users, so this server serves only its own machine; " +
+			"add the section security to the definition, or start the server with --tls-ca or --setup-open")
 	}
 	return nil
 }

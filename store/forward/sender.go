@@ -293,7 +293,7 @@ func (s *Sender) Answered(a Answer) error {
 		if f.messages > 0 {
 			s.piece = f.messages
 		}
-		if a.Code == store.StoreFull || a.Code == store.Unwanted { // the destination may take the first part of the batch
+		if a.Code == store.StoreFull { // the whole batch may never fit
 			s.piece = (s.piece + 1) / 2
 		}
 		return &Refusal{Code: a.Code, Detail: a.Detail}

@@ -1835,11 +1835,9 @@ type OwnRules struct {
 	DeadLetter    string                 `protobuf:"bytes,2,opt,name=dead_letter,json=deadLetter,proto3" json:"dead_letter,omitempty"`           // the name of a store
 	DiscardFailed bool                   `protobuf:"varint,3,opt,name=discard_failed,json=discardFailed,proto3" json:"discard_failed,omitempty"` // in place of the template's dead_letter
 	MayDiscard    bool                   `protobuf:"varint,4,opt,name=may_discard,json=mayDiscard,proto3" json:"may_discard,omitempty"`          // the template had discard_failed when the program gave these rules
-	// The fields from here on need level 5.
-	DiscardOldest  bool `protobuf:"varint,5,opt,name=discard_oldest,json=discardOldest,proto3" json:"discard_oldest,omitempty"`    // the program has named it, so it holds in place of the template's discard
-	DiscardAssumed bool `protobuf:"varint,6,opt,name=discard_assumed,json=discardAssumed,proto3" json:"discard_assumed,omitempty"` // the program has named no discard, and the leader has set discard_refuse
-	unknownFields  protoimpl.UnknownFields
-	sizeCache      protoimpl.SizeCache
+	DiscardOldest bool                   `protobuf:"varint,5,opt,name=discard_oldest,json=discardOldest,proto3" json:"discard_oldest,omitempty"` // needs level 5: the program has named it, so it holds in place of any default
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *OwnRules) Reset() {
@@ -1903,13 +1901,6 @@ func (x *OwnRules) GetMayDiscard() bool {
 func (x *OwnRules) GetDiscardOldest() bool {
 	if x != nil {
 		return x.DiscardOldest
-	}
-	return false
-}
-
-func (x *OwnRules) GetDiscardAssumed() bool {
-	if x != nil {
-		return x.DiscardAssumed
 	}
 	return false
 }
@@ -4292,7 +4283,7 @@ const file_api_state_v1_state_proto_rawDesc = "" +
 	"\n" +
 	"spare_held\x18\x15 \x01(\bR\tspareHeld\x12,\n" +
 	"\x12dead_letter_stores\x18\x16 \x03(\x04R\x10deadLetterStores\x12%\n" +
-	"\x0ediscard_failed\x18\x17 \x01(\bR\rdiscardFailed\"\xf2\x01\n" +
+	"\x0ediscard_failed\x18\x17 \x01(\bR\rdiscardFailed\"\xc9\x01\n" +
 	"\bOwnRules\x12-\n" +
 	"\x05rules\x18\x01 \x01(\v2\x17.perdure.state.v1.RulesR\x05rules\x12\x1f\n" +
 	"\vdead_letter\x18\x02 \x01(\tR\n" +
@@ -4300,8 +4291,7 @@ const file_api_state_v1_state_proto_rawDesc = "" +
 	"\x0ediscard_failed\x18\x03 \x01(\bR\rdiscardFailed\x12\x1f\n" +
 	"\vmay_discard\x18\x04 \x01(\bR\n" +
 	"mayDiscard\x12%\n" +
-	"\x0ediscard_oldest\x18\x05 \x01(\bR\rdiscardOldest\x12'\n" +
-	"\x0fdiscard_assumed\x18\x06 \x01(\bR\x0ediscardAssumed\"\xe0\x01\n" +
+	"\x0ediscard_oldest\x18\x05 \x01(\bR\rdiscardOldest\"\xe0\x01\n" +
 	"\rChangeDurable\x12\x18\n" +
 	"\adurable\x18\x01 \x01(\x04R\adurable\x12\x1d\n" +
 	"\amatcher\x18\x02 \x01(\tH\x00R\amatcher\x88\x01\x01\x12\x15\n" +

@@ -57,6 +57,9 @@ func testSeries(t *testing.T) {
 	ctx := t.Context()
 	must(backup.Create(ctx, c, filepath.Join(p.String(), "mine")))
 	must(0, os.MkdirAll(filepath.Join(p.String(), "photos", "2026"), 0o700))
+	for _, cluster := range []string{"a", "b"} { // their clocks stand still, so all backups have the same states
+		must(c.Admin().SuspendCluster(ctx, cluster))
+	}
 	var added []*Added
 	for range 3 {
 		added = append(added, must(p.Add(ctx, c, 2)))

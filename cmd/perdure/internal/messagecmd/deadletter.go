@@ -409,7 +409,7 @@ func redrive(ctx context.Context, p *cli.Program, a *client.Admin, store string,
 	}
 	return errors.Join(err,
 		cli.Incomplete("these dead letters stay, because their durable is in another cluster; "+
-			"redrive them from the dead-letter store there if a link has brought them, or send them with --to ENDPOINT", distant),
+			"redrive them from the dead-letter store there if a link has brought them, or else copy them with perdure store export and import", distant),
 		cli.Incomplete("these dead letters stay, because their durable does not exist any more or takes no single messages; send them with --to ENDPOINT", lost))
 }
 

@@ -77,10 +77,10 @@ func upgrade(ctx context.Context, p *cli.Program, c *client.Client, output cli.F
 		return err
 	}
 	if !dryRun {
-		if err := s.undecided(); err != nil {
+		if err := s.undecided(p, output); err != nil {
 			return err
 		}
-		if err := s.makeSafe(ctx, c); err != nil {
+		if err := s.makeSafe(ctx, c.Admin()); err != nil {
 			return err
 		}
 	}

@@ -1,7 +1,6 @@
 package realmcmd
 
 import (
-	"cmp"
 	"context"
 	"encoding/json"
 	"fmt"
@@ -32,9 +31,6 @@ type OldDefault struct {
 	// Keep and Safe are the two choices, if it is in use.
 	Keep string `json:"keep,omitempty"`
 	Safe string `json:"safe,omitempty"`
-
-	endpoint string              // through which the upgrade changes a durable with own rules
-	durable  *client.DurableInfo // nil for an element of the definition
 }
 
 // choices says why an element needs the operator, and has the line for either choice.
@@ -170,71 +166,61 @@ func (s *survey) addOwnLimits(name string) {
 		if !d.Dynamic || !dropsUnasked(&d) || template.Limited() {
 			continue
 		}
-		x := OldDefault{
-			Element: fmt.Sprintf("durable %s of store %s", cli.ShellQuote(d.Name), cli.ShellQuote(name)), Becomes: "discard: refuse",
-			InUse: hasDropped(d.Dropped.Discarded), durable: &d,
+		x := OldDefault{Element: fmt.Sprintf("durable %s of store %s", cli.ShellQuote(d.Name), cli.ShellQuote(name)), Becomes: "discard: refuse"}
+		if x.InUse = hasDropped(d.Dropped.Discarded); x.InUse != "" {
+			change := s.changeCommand(&d)
+			x.Keep, x.Safe = change+"oldest", change+"refuse"
 		}
-		at := slices.IndexFunc(s.definition.Endpoints, func(e realm.Endpoint) bool {
-			return e.Store == name && slices.Contains(e.Templates, d.Template) && e.Reaches(d.Name)
-		})
-		change := "perdure durable change ENDPOINT "
-		if at >= 0 {
-			x.endpoint = s.definition.Endpoints[at].Name
-			change = "perdure durable change " + cli.ShellQuote(x.endpoint) + " "
-		}
-		change += cli.ShellQuote(d.Name) + " --rule discard="
-		x.Keep, x.Safe = change+"oldest", change+"refuse"
-		switch {
-		case at < 0:
-			x.InUse = "has a limit of its own; first add its template " + d.Template + " to an endpoint, or delete the durable"
-		case !template.Allows("discard"):
-			x.InUse = cmp.Or(x.InUse, "has a limit of its own")
-			x.Safe = "add discard to the own_rules of template " + d.Template + ", then run " + x.Safe
-		case x.InUse == "":
-			x.Keep, x.Safe = "", ""
+		if x.InUse != "" && !template.Allows("discard") {
+			x.Safe = "add discard to the own_rules of template " + d.Template + "; " + x.Safe
 		}
 		s.defaults = append(s.defaults, x)
 	}
 }
 
-// undecided returns the error that asks the operator to choose, or nil if no old default is in use.
-func (s *survey) undecided() error {
-	var b strings.Builder
-	for _, d := range s.defaults {
-		if d.InUse != "" {
-			b.WriteString("\n" + d.choices())
+// changeCommand returns the command that gives a dynamic durable a discard, without the value.
+func (s *survey) changeCommand(d *client.DurableInfo) string {
+	const format = "perdure durable change %s %s --rule discard="
+	for _, e := range s.definition.Endpoints {
+		if e.Store == d.Store && slices.Contains(e.Templates, d.Template) && e.Reaches(d.Name) {
+			return fmt.Sprintf(format, cli.ShellQuote(e.Name), cli.ShellQuote(d.Name))
 		}
 	}
-	if b.Len() == 0 {
-		return nil
-	}
-	return cli.Failuref("INVALID_ARGUMENT", "the defaults stay as they are, because these are in use. "+
-		"Add one of the two lines to each with perdure realm edit, or run its command; then repeat perdure realm upgrade:%s", b.String())
+	return fmt.Sprintf("give an endpoint the template %s; "+format, d.Template, "ENDPOINT", cli.ShellQuote(d.Name))
 }
 
-// makeSafe gives all old defaults their safe value: those of the definition in one revision, and then the own rules of durables.
-func (s *survey) makeSafe(ctx context.Context, c *client.Client) error {
-	if s.stored != nil && len(s.definition.OpenChoices()) > 0 {
-		_, document, err := realm.Site{SafeDefaults: true}.Read("the present definition", realm.Portable(s.stored.Document))
-		if err != nil {
-			return err
-		}
-		applied, err := c.Admin().ApplyRealm(ctx, document, upgradeAuthor, client.IfRevision(s.stored.Revision))
-		if err != nil {
-			return err
-		}
-		if len(applied.Unfinished) > 0 {
-			return fmt.Errorf("these clusters do not have the safe definition yet: %s; repeat the command", strings.Join(applied.Unfinished, ", "))
-		}
-	}
+// undecided returns the error that asks the operator to choose, or nil if no old default is in use. It prints the choices
+// first, unless the output is JSON.
+func (s *survey) undecided(p *cli.Program, output cli.Format) error {
+	var choices []string
 	for _, d := range s.defaults {
-		if d.durable == nil {
-			continue
-		}
-		// The leader gives rules without a discard the safe one.
-		if _, err := c.ChangeDurable(ctx, d.endpoint, d.durable.Name, client.WithRulesText(d.durable.OwnRules)); err != nil {
-			return fmt.Errorf("%s still drops messages at its limit; repeat the command: %w", d.Element, err)
+		if d.InUse != "" {
+			choices = append(choices, d.choices())
 		}
 	}
-	return nil
+	if len(choices) == 0 {
+		return nil
+	}
+	if output == cli.FormatTable {
+		fmt.Fprintln(p.Stderr, strings.Join(choices, "\n"))
+	}
+	return cli.Failuref("INVALID_ARGUMENT", "no default was changed, because the old behaviour of %s is in use; perdure realm upgrade --dry-run has two lines for each. "+
+		"Add one of them with perdure realm edit, or run it, and repeat the upgrade", cli.CountOf(len(choices), "element"))
+}
+
+// makeSafe gives all old defaults their safe value, in one revision. The limits that programs have given follow the built-in stores.
+func (s *survey) makeSafe(ctx context.Context, a *client.Admin) error {
+	if s.stored == nil || len(s.definition.OpenChoices()) == 0 {
+		return nil
+	}
+	_, document, err := realm.Site{SafeDefaults: true}.Read("the present definition", realm.Portable(s.stored.Document))
+	if err != nil {
+		return err
+	}
+	applied, err := a.ApplyRealm(ctx, document, upgradeAuthor, client.IfRevision(s.stored.Revision))
+	if err == nil && len(applied.Unfinished) > 0 {
+		return fmt.Errorf("the realm has the safe definition, but these clusters have not adopted it yet: %s; perdure status says why",
+			strings.Join(applied.Unfinished, ", "))
+	}
+	return err
 }

@@ -46,6 +46,8 @@ type Options struct {
 	PlainLogins access.PlainLogins
 	SetsUp      bool // the server has the settings of a setup, so it is closed while the realm has no definition
 	NeverOpen   bool // it is also closed while the definition has no section security
+	// Open is the setting setup_open: other machines need no login while the realm has no section security.
+	Open bool
 
 	Realm    Realm
 	AuditLog string // the path of the file
@@ -80,6 +82,7 @@ func Open(o Options) (gd *Guard, err error) {
 	}
 	gd.Access = access.NewAuthenticator(access.Options{
 		Logger: o.Process.ClientLog, Now: o.Now, Members: o.TLS.Members && !o.TLS.Plain, Issuers: o.Issuers, State: gd.accessState, PlainLogins: o.PlainLogins,
+		Open: o.TLS.Plain || o.Open,
 	})
 	return gd, nil
 }

@@ -29,7 +29,6 @@ func OwnText(own *statepb.OwnRules) string {
 	}
 	r := RealmRules(new(catalog.ClusterView), own.Rules)
 	r.DeadLetter, r.DiscardFailed = own.DeadLetter, own.DiscardFailed
-	r.DiscardRefuse = r.DiscardRefuse && !own.DiscardAssumed
 	if own.DiscardOldest {
 		return r.TextWithDiscard()
 	}

@@ -43,8 +43,6 @@ func (msg *Messaging) ownRules(t *route.Target, template *realm.Template, text s
 	case !template.Allows("discard"):
 		return nil, badRule("discard", "is missing, and template "+template.Name+" does not allow refuse; "+
 			"give discard: oldest to drop messages at the limit, or add discard to the template's own_rules")
-	default:
-		encoded.Rules.DiscardRefuse, encoded.DiscardAssumed = true, true
 	}
 	if !own.Any() && !encoded.DiscardOldest {
 		return nil, nil
@@ -62,25 +60,25 @@ func (msg *Messaging) recordsOldest(t *route.Target) bool {
 }
 
 // chooseOldest gives discard: oldest to a durable that refuses only because no program has named a discard, if the subscriber
-// names it and agrees with all other rules. So a ring buffer needs only that rule in its program. It updates d.
+// names it and agrees with all other rules. So a ring buffer needs only that rule in its program. It updates d,
+// and fails if the durable has more than its limit.
 func (msg *Messaging) chooseOldest(ctx context.Context, t *route.Target, w *wish, d *durableInfo) error {
-	named := d.own.GetRules().GetDiscardRefuse() && !d.own.GetDiscardAssumed()
-	if !d.rules.DiscardRefuse || named || !realm.NamesOldest(w.text) {
+	if !d.rules.DiscardRefuse || d.own.GetRules().GetDiscardRefuse() || !realm.NamesOldest(w.text) {
 		return nil
 	}
-	offers := func(x realm.Template) bool { return x.Name == d.template && x.Allows("discard") }
+	offers := func(x realm.Template) bool { return x.Name == d.template && (x.Allows("discard") || !x.Limited()) }
 	chosen := *d
 	chosen.rules.DiscardRefuse = false
 	if !slices.ContainsFunc(t.Endpoint.Templates, offers) || w.differs(&chosen) != nil || guard.MayCreate(ctx, t.Endpoint.Name) != nil {
 		return nil // the caller reports the difference
 	}
 	own := proto.CloneOf(cmp.Or(d.own, new(statepb.OwnRules)))
-	own.Rules = cmp.Or(own.Rules, new(statepb.Rules))
-	own.Rules.DiscardRefuse, own.DiscardAssumed, own.DiscardOldest = false, false, true
+	own.DiscardOldest = true
 	if err := t.ReachLevel(ctx, store.LevelSafe, "discard: oldest in place of refuse"); err != nil {
 		return err
 	}
-	if _, err := t.Propose(ctx, store.AppendChangeDurable(nil, &statepb.ChangeDurable{Durable: d.id, Own: store.EncodeOwn(own)})); err != nil {
+	change := &statepb.ChangeDurable{Durable: d.id, Own: store.EncodeOwn(own)}
+	if err := msg.proposeKeeping(ctx, t, claimant{name: d.name, changes: true}, change); err != nil {
 		return err
 	}
 	*d = chosen
