@@ -126,6 +126,9 @@ func restoredBackupIsUpgraded(t *testing.T, backup string) {
 	f.StartAll()
 	run(t, *newProgram, f, "restore", backup)
 	wantDiscards(t, f.Client(), map[[2]string]client.Discard{{"lines", "all"}: client.DiscardOldest, {"jobs", "own-unused"}: client.DiscardOldest})
+	if r := try(t, *newProgram, f, "doctor"); !strings.Contains(r.output, "run perdure realm upgrade") {
+		t.Errorf("doctor does not warn of the old defaults:\n%s%s", r.output, r.errors)
+	}
 	refuses(t, *newProgram, f, "durable ring of store ticks has dropped", "realm", "upgrade", "--yes")
 	if _, err := f.Client().Admin().Durable(within(t, time.Minute), "perdure.dead-letters.main", "x"); !errors.Is(err, client.ErrNoSuchStore) {
 		t.Errorf("the restored realm has a built-in store: %v", err)

@@ -204,8 +204,9 @@ func (s *survey) undecided(p *cli.Program, output cli.Format) error {
 	if output == cli.FormatTable {
 		fmt.Fprintln(p.Stderr, strings.Join(choices, "\n"))
 	}
-	return cli.Failuref("INVALID_ARGUMENT", "no default was changed, because the old behaviour of %s is in use; perdure realm upgrade --dry-run has two lines for each. "+
-		"Add one of them with perdure realm edit, or run it, and repeat the upgrade", cli.CountOf(len(choices), "element"))
+	return cli.Failuref("INVALID_ARGUMENT", "no default was changed, because the old behaviour of %s is in use; "+
+		"perdure realm upgrade --dry-run has two lines for each: add one with perdure realm edit, or run it, and repeat the upgrade",
+		cli.CountOf(len(choices), "element"))
 }
 
 // makeSafe gives all old defaults their safe value, in one revision. The limits that programs have given follow the built-in stores.
