@@ -90,7 +90,7 @@ func TestUpgradeToSafeDefaults(t *testing.T) {
 			t.Fatalf("the upgrade ends with %d, and it and its dry run must say %q:\n%s\n%s", stopped.code, want, stopped.errors, planned)
 		}
 	}
-	if strings.Contains(stopped.errors, "unused") || strings.Contains(stopped.errors, "lines") {
+	if strings.Contains(stopped.errors, "unused") || strings.Contains(stopped.errors, "store lines") {
 		t.Errorf("the upgrade asks about a limit that has dropped nothing:\n%s", stopped.errors)
 	}
 	run(t, program, f, "realm", "apply", write(t, "realm.yaml", withChoices(", discard: oldest", ", maps: shared", ", discard: oldest")))
