@@ -20,7 +20,10 @@ const (
 )
 
 // checks lists the checks in the order of the output.
-var checks = []string{"config", "reach", "peers", "ready", "status", "queues", "versions", "quorum", "durability", "sites", "security", "certificates", "clock", "fsync", "disk", "files", "production"}
+var checks = []string{
+	"config", "reach", "peers", "ready", "status", "queues", "versions", "defaults", "quorum", "durability", "sites",
+	"security", "certificates", "clock", "fsync", "disk", "files", "production",
+}
 
 // finding is the result of one check for one thing.
 type finding struct {

@@ -77,6 +77,7 @@ type patient struct {
 
 // ward is a realm of three patients.
 type ward struct {
+	old     bool // its definition is from before level 5
 	s       [3]*patient
 	servers []*perdurepb.ServerStatus
 	cluster *perdurepb.ClusterStatus
@@ -95,6 +96,9 @@ func (p *patient) Status(context.Context, *perdurepb.StatusRequest) (*perdurepb.
 
 func (p *patient) GetRealm(context.Context, *perdurepb.GetRealmRequest) (*perdurepb.GetRealmResponse, error) {
 	document := "realm: r\nclusters: [{name: main, services: [{name: a, server: s1}], " + p.realm.defines + "}]\n" + p.realm.section
+	if _, stored, err := (realm.Site{SafeDefaults: !p.realm.old}).Read("", []byte(document)); err == nil {
+		document = string(stored)
+	}
 	return &perdurepb.GetRealmResponse{Document: []byte(document)}, nil
 }
 
@@ -172,6 +176,7 @@ func TestDoctorFindsEachFault(t *testing.T) {
 		"versions warning s2: runs an earlier version":             func(w *ward) { w.s[1].earlier = true },
 		"versions note : this command is":                          func(w *ward) { w.s[0].report.Version, w.s[1].report.Version, w.s[2].report.Version = "9", "9", "9" },
 		"quorum error : cluster main has no majority":              func(w *ward) { w.cluster.Services[0].State, w.cluster.Services[1].State = "fenced", "fenced" },
+		"defaults warning : the definition has 2 defaults":         func(w *ward) { w.old = true },
 		"quorum warning : the realm has 2 of 3":                    func(w *ward) { w.servers[1].Problem = "fenced" },
 		"quorum warning : cluster main has 2 services":             func(w *ward) { w.cluster.Services[2].Reader = true },
 		"quorum warning s1: has the services of-s1 and of-s2":      func(w *ward) { w.cluster.Services[1].Server = "s1" },
