@@ -21,11 +21,18 @@ var differences = map[string]string{
 	"scenarios.py/test_subjects":                                 deletesLeased,
 	"scenarios.py/test_consume_stops_cleanly":                    findsLeftovers,
 	"scenarios.py/test_dead_letter_has_the_error_of_the_handler": findsLeftovers,
+
+	"scenarios.js/publish once":                                     expiresFirst,
+	"scenarios.py/test_publish_once":                                expiresFirst,
+	"faults.py/test_delay_beyond_the_inherited_life_gets_a_warning": expectsWarning,
+	"virtual.js/a delay beyond the inherited life gets a warning":   expectsWarning,
 }
 
 const (
 	deletesLeased  = "it deletes a durable whose messages it has leased; a program settles them first"
 	findsLeftovers = "it gets the messages of a durable that an earlier test could not delete"
+	expiresFirst   = "it publishes a message that expires before it is due, and so could never be delivered"
+	expectsWarning = "it expects a warning of such a message, which the server now refuses"
 )
 
 // reports says how to read the output of each language's tests.

@@ -47,10 +47,11 @@ clusters:
       - {name: values, endpoint: true, retention: {messages: 10}}
 `
 	for _, l := range languages {
-		for _, store := range []string{"orders", "bills", "seats"} {
+		for _, store := range []string{"orders", "bills"} {
 			definition += fmt.Sprintf("      - {name: %s-%s, endpoint: true, max_message_size: 64KiB}\n", l.name, store)
 		}
-		definition += fmt.Sprintf(`      - {name: %[1]s-jobs, endpoint: true, durables: [{name: once, type: shared, max_deliveries: 1, dead_letter: %[1]s-failed}]}
+		definition += fmt.Sprintf(`      - {name: %[1]s-seats, endpoint: true, max_message_size: 64KiB, maps: shared} # a publish fills its map
+      - {name: %[1]s-jobs, endpoint: true, durables: [{name: once, type: shared, max_deliveries: 1, dead_letter: %[1]s-failed}]}
       - {name: %[1]s-failed, endpoint: true, durables: [{name: letters, type: shared}]}
 `, l.name)
 	}

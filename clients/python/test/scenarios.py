@@ -156,7 +156,10 @@ class Scenarios(unittest.TestCase):
             self.client.publish(ORDERS, "c", if_last=first.ids[0])
         self.client.publish(ORDERS, "d", if_last=first.ids[1])
         self.client.publish(ORDERS, "later", delay=3600)
-        self.client.publish(ORDERS, Message("later", ttl=3600, deliver_at=datetime(2200, 1, 1, tzinfo=UTC)))
+        far = datetime(2200, 1, 1, tzinfo=UTC)
+        self.client.publish(ORDERS, Message("later", deliver_at=far))
+        with self.fails(NotDoneError, "INVALID_ARGUMENT"):
+            self.client.publish(ORDERS, Message("never", ttl=3600, deliver_at=far))
         self.assertEqual(self.drain(self.work), ["a", "b", "d"])
 
     def test_concurrent_calls_keep_their_results(self):

@@ -139,7 +139,9 @@ scenario("publish once", async ({ work }) => {
   await notDone(client.publish(orders, "c", { ifLast: ids[0] }), "CONFLICT");
   await client.publish(orders, "d", { ifLast: ids[1] });
   await client.publish(orders, "later", { delay: hour });
-  await client.publish(orders, { body: "later", ttl: hour, deliverAt: new Date("2200-01-01") });
+  const deliverAt = new Date("2200-01-01");
+  await client.publish(orders, { body: "later", deliverAt });
+  await notDone(client.publish(orders, { body: "never", ttl: hour, deliverAt }), "INVALID_ARGUMENT");
   same(await drain(work), ["a", "b", "d"]);
 });
 
