@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"os"
 	"os/exec"
+	"regexp"
 	"slices"
 	"strings"
 	"time"
@@ -146,11 +147,17 @@ func (r *run) healthy(ctx context.Context) error {
 		return fmt.Errorf("a link is %+v", s.Links[i])
 	}
 	out, err := r.perdure(ctx, r.fleet.Connect(), "status", "--check")
-	if onlyParkedLetters.MatchString(out) {
+	if onlyIntended.MatchString(out) {
 		return nil
 	}
 	return err
 }
+
+// keptFull matches a finding about the limits that workloads reach on purpose. Their checks of progress and of the drain cover these stores.
+const keptFull = `(store|durable work of store|link safe from) (steps|queues-tight|safe-\w+)( to safe-far)?: it refuses publishers `
+
+// onlyIntended matches the output of status --check if it names nothing else.
+var onlyIntended = regexp.MustCompile(`\(ATTENTION\)\n(  (` + parkedLetters + `|` + keptFull + `).*\n)+$`)
 
 // resume resumes all clusters and links. It returns an error if any was suspended or paused.
 func (r *run) resume(ctx context.Context, s *client.Status) (err error) {

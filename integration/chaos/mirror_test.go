@@ -88,8 +88,8 @@ func (m *mirror) equals(want map[string]message.ID) error {
 }
 
 // newestByKey returns the newest message of each key in a store.
-func newestByKey(ctx context.Context, c *client.Client, store string) (map[string]message.ID, error) {
-	list, err := browse(ctx, c, store)
+func newestByKey(ctx context.Context, c *client.Client, store string, opts ...client.BrowseOption) (map[string]message.ID, error) {
+	list, err := browse(ctx, c, store, opts...)
 	ids := map[string]message.ID{}
 	for _, m := range list {
 		ids[m.key] = m.id

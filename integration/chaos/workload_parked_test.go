@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -45,10 +44,9 @@ const (
 	parkDone                      = "park-done" // the worker moves the letters of parkTight here
 )
 
-// onlyParkedLetters matches the output of status --check if it names only the letters that this workload leaves waiting.
+// parkedLetters matches a finding about the letters that this workload leaves waiting.
 // On a busy machine, the worker of parkTight falls behind. The checks of progress and of the drain cover that queue.
-var onlyParkedLetters = regexp.MustCompile(
-	`\(ATTENTION\)\n(  virtual host /: queue "park-\w+" has \S+ dead letters? (waiting for queue "park-(full|tight)"|without a route);.*\n)+$`)
+const parkedLetters = `virtual host /: queue "park-\w+" has \S+ dead letters? (waiting for queue "park-(full|tight)"|without a route);`
 
 type parkBook struct{ letters *ledger }
 

@@ -34,7 +34,7 @@ var registers = workload{
 		r.sinks("registers-table", 1, func(l *life) error { return table.followTable(l, "registers", client.OfLastValues("map")) })
 		return checks{
 			drained: func(ctx context.Context, c *client.Client) error {
-				want, err := newestByKey(ctx, c, "registers")
+				want, err := newestByKey(ctx, c, "registers", client.OfDurable("map"))
 				return cmp.Or(err, watcher.equals(want), table.equals(want))
 			},
 			final: func() { h.check(r) },
