@@ -164,10 +164,7 @@ func (a *Authenticator) bare(p Principal) *fault.Fault {
 	if a.options.Members && p.bare {
 		return refused("the realm has no section security any more, so clients need a certificate again; connect with one")
 	}
-	if !p.bare || a.options.Open {
-		return nil
-	}
-	if _, local := sourceOf(p.Address); !local {
+	if p.bare && p.remote && !a.options.Open {
 		return refused("the realm has no users, so this server serves only its own machine; " +
 			"add the section security to the definition, or start the server with --tls-ca or --setup-open")
 	}
@@ -215,7 +212,7 @@ func (a *Authenticator) recall(credentials sum, c connection) (Principal, bool) 
 		return Principal{}, false
 	}
 	who := p.who
-	who.Address, who.bare = c.Address, c.bare
+	who.Address, who.bare, who.remote = c.Address, c.bare, c.remote
 	return who, true
 }
 

@@ -66,7 +66,7 @@ func (a *Authenticator) checkPassword(ctx context.Context, c connection, state S
 		*a.shown.put(link) = shown{credentials: at.credentials, until: a.options.Now().Add(passwordValid)}
 		a.mu.Unlock()
 	}
-	return Principal{Subject: realm.Subject{Name: name}, Method: Password, Address: c.Address, bare: c.bare, proof: a.sum("hash", at.hash)}, nil
+	return Principal{Subject: realm.Subject{Name: name}, Method: Password, Address: c.Address, bare: c.bare, remote: c.remote, proof: a.sum("hash", at.hash)}, nil
 }
 
 // hasShown reports whether a connection has shown this password before. Then it renews the proof.

@@ -49,6 +49,7 @@ type Principal struct {
 	JudgedIn string `json:",omitempty"`
 
 	bare   bool         // the client has no certificate, on a connection with TLS or under PlainLogins
+	remote bool         // the client is on another machine. Address cannot tell, because Shared replaces it
 	proof  sum          // of the password's hash, to notice that the password was changed
 	issuer realm.Issuer // of the token
 	login  sum          // under which later tokens or certificates of the client are found; zero: it shows none
@@ -96,13 +97,14 @@ type Login struct {
 	name, roles   string
 	method        Method
 	private, bare bool
+	remote        bool
 	proof         sum
 	issuer        realm.Issuer
 }
 
 // Login returns what the principal has in common with others that have shown the same identity.
 func (p Principal) Login() Login {
-	l := Login{name: p.Name, method: p.Method, private: p.Private, bare: p.bare, proof: p.proof, issuer: p.issuer}
+	l := Login{name: p.Name, method: p.Method, private: p.Private, bare: p.bare, remote: p.remote, proof: p.proof, issuer: p.issuer}
 	if len(p.Roles) > 0 {
 		l.roles = fmt.Sprintf("%q", p.Roles)
 	}
@@ -142,6 +144,8 @@ func connectionOf(ctx context.Context, networks PlainLogins) connection {
 		c.source, _ = sourceOf(f.Caller)
 		_, c.private = sourceOf(f.Proxy)
 	}
+	_, local := sourceOf(c.Address)
+	c.remote = !local
 	if secured, ok := remote.AuthInfo.(credentials.TLSInfo); ok {
 		c.private = true
 		if name := certs.Name(secured.State); name != "" {

@@ -19,7 +19,7 @@ func TestTLSAloneIsNoLogin(t *testing.T) {
 		a := NewAuthenticator(Options{Open: tc.open, State: func() State { return State{} }})
 		caller := &peer.Peer{Addr: net.TCPAddrFromAddrPort(netip.MustParseAddrPort(tc.address)), AuthInfo: credentials.TLSInfo{}}
 		who, err := a.Identify(peer.NewContext(t.Context(), caller))
-		if (err == nil) != tc.served || (a.Still(who) == nil) != tc.served {
+		if (err == nil) != tc.served || (a.Still(who.Shared("a gateway")) == nil) != tc.served {
 			t.Errorf("%+v: %v", tc, err)
 		}
 	}

@@ -62,7 +62,7 @@ func (a *Authenticator) checkToken(ctx context.Context, c connection, s *realm.S
 	if claims.Expiry == nil {
 		return Principal{}, refused("the token of %s is not accepted: it has no claim exp, so it would be valid for ever", issuer.URL)
 	}
-	who := Principal{Method: Token, Address: c.Address, Expires: claims.Expiry.Time(), bare: c.bare, issuer: issuer}
+	who := Principal{Method: Token, Address: c.Address, Expires: claims.Expiry.Time(), bare: c.bare, remote: c.remote, issuer: issuer}
 	key := issuer.UserClaim
 	if key == "" {
 		key = "sub"
