@@ -154,6 +154,7 @@ func (h *Host) identify(ctx context.Context, from net.Addr, state *tls.Connectio
 		return who, h.guard.Access.Still(who)
 	case invalid != nil && (len(authorization) == 0 || !h.guard.Secured()):
 		return who, unauthenticated("the certificate of the client is not accepted: %v", invalid)
+	case !h.guard.TLS.Members: // no certificate would help
 	case err != nil && h.realm.Forming() != nil:
 		return who, unauthenticated("this server accepts only clients with a certificate from its --tls-ca, because it does not know its realm and users yet; show one")
 	case err != nil && !h.guard.Secured():

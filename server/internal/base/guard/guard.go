@@ -82,7 +82,7 @@ func Open(o Options) (gd *Guard, err error) {
 	}
 	gd.Access = access.NewAuthenticator(access.Options{
 		Logger: o.Process.ClientLog, Now: o.Now, Members: o.TLS.Members && !o.TLS.Plain, Issuers: o.Issuers, State: gd.accessState, PlainLogins: o.PlainLogins,
-		Open: o.TLS.Plain || o.Open,
+		Open: o.TLS.Plain || o.TLS.Own == nil || o.Open,
 	})
 	return gd, nil
 }
