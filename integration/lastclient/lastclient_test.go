@@ -24,6 +24,10 @@ var source = flag.String("source", "", "the folder with the source of the last r
 // A reason says why a program can live with the difference. The table is empty after a release.
 var differences = map[string]string{}
 
+// withdrawn has the tests of the release that use a name which its manual does not show, and which this version lacks.
+// They would not compile. The keys are their files.
+var withdrawn = map[string]string{"client/traps_test.go": "TestSharingMapsAreReported"}
+
 // tags selects all tests of the release.
 const tags = "integration"
 
@@ -111,6 +115,9 @@ func build(t *testing.T) map[string]releasedTest {
 		}
 	}
 	work := t.TempDir()
+	for file, name := range withdrawn {
+		replace[filepath.Join(root, file)] = copyWithout(t, filepath.Join(*source, file), name)
+	}
 	overlay := filepath.Join(work, "overlay.json")
 	text, _ := json.Marshal(map[string]any{"Replace": replace}) // it has only texts
 	if err := os.WriteFile(overlay, text, 0o600); err != nil {
@@ -128,6 +135,24 @@ func build(t *testing.T) map[string]releasedTest {
 		t.Fatalf("only %d tests were found in %s", len(tests), *source)
 	}
 	return tests
+}
+
+// copyWithout returns the path of a copy of a file that lacks one function.
+func copyWithout(t *testing.T, file, function string) string {
+	text, err := os.ReadFile(file)
+	if err != nil {
+		t.Fatal(err)
+	}
+	before, rest, found := strings.Cut(string(text), "\nfunc "+function+"(")
+	_, after, ends := strings.Cut(rest, "\n}\n")
+	if !found || !ends {
+		t.Fatalf("%s has no function %s; remove it from withdrawn", file, function)
+	}
+	path := filepath.Join(t.TempDir(), filepath.Base(file))
+	if err := os.WriteFile(path, []byte(before+after), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	return path
 }
 
 // testFiles returns the test files in and below the folder client of a source, as paths below that source.
