@@ -63,6 +63,10 @@ func TestThirdGolden(t *testing.T) {
 func compareFacts(t *testing.T, found []any, file string) {
 	t.Helper()
 	want := packedValues(t, file)
+	if filepath.Base(file) == "state.jsonl.gz" {
+		// A state file holds no definition. The test applied this one to a new realm, which wrote its defaults into it.
+		found, want = slices.DeleteFunc(found, isDefinition), slices.DeleteFunc(want, isDefinition)
+	}
 	for i := range min(len(found), len(want)) {
 		if !reflect.DeepEqual(found[i], want[i]) {
 			t.Fatalf("fact %d is\n%v\nwant\n%v", i+1, found[i], want[i])
@@ -71,6 +75,11 @@ func compareFacts(t *testing.T, found []any, file string) {
 	if len(found) != len(want) {
 		t.Errorf("%d facts were found, want %d", len(found), len(want))
 	}
+}
+
+func isDefinition(fact any) bool {
+	parts, _ := fact.([]any)
+	return len(parts) > 0 && parts[0] == "definition"
 }
 
 // goldenRealm is a realm of this version that has the data of one way.

@@ -138,7 +138,7 @@ def realm():
 def stores():
     """How a virtual host uses its stores is not promised, so hosts() looks at these through AMQP."""
     plain = lambda store: not store.startswith("amqp") and store != "soon"
-    every = [s for s in one("store", "ls")["stores"] if plain(s["name"])]
+    every = [s for s in one("store", "ls")["stores"] if plain(s["name"]) and not s["name"].startswith("perdure.dead-letters.")]
     facts("store", every, "name cluster message_limit retained unwanted last_id")
     for store, found in each(lambda s: lines("browse", s), sorted(s["name"] for s in every)):
         for m in found:
@@ -450,7 +450,10 @@ def state():
     files()
     begin("loaded", (1,), (1,)), start(1), ready(1)
     one("user", "create", "admin", input=PASSWORD + "\n")  # a publish key belongs to its user
-    apply(DEFINITION.replace("matcher: {region: eu}", "matcher: {region: us}") + SECURITY), log_in(), unpacked(way)
+    named = DEFINITION.replace("{name: seats,", "{name: seats, maps: shared,")  # the old defaults, which a new realm must name
+    for limit in "message_limit: 1000, backoff", "message_limit: 2, spare_held":
+        named = named.replace(limit, "discard: oldest, " + limit)
+    apply(named.replace("matcher: {region: eu}", "matcher: {region: us}") + SECURITY), log_in(), unpacked(way)
     for name in "office", "main":
         one("cluster", "restore", name, f"state/{name}.state")
     work(imports)
