@@ -22,7 +22,15 @@ var source = flag.String("source", "", "the folder with the source of the last r
 
 // differences has the tests of the release that fail with this version, as folder/TestName, each with its reason.
 // A reason says why a program can live with the difference. The table is empty after a release.
-var differences = map[string]string{}
+var differences = map[string]string{
+	"client/TestClientsContinueThroughClassChanges":  "it feeds a map by publishing; such a program gives its store maps: shared",
+	"client/TestTableTakesNoValueOfAnIndependentMap": "it expects a table to fail beside an independent map, and the table now skips the puts",
+	"client/TestStorageClasses":                      "it counts stores, and each part now has a built-in one",
+	"client/TestManaging":                            "it counts stores, and replaces text in the stored definition, which now has the safe defaults written out",
+	"client/TestRaiseLevels":                         "it expects level 4 to be the newest",
+	"client/TestRealmCalls":                          "its fake server expects the method that deletes, which ApplyRealm now calls only with AllowDelete",
+	"client/TestEarlierServerIsNamed":                "its fake server of an early release lacks the method that ApplyRealm now calls",
+}
 
 // withdrawn has the tests of the release that use a name which its manual does not show, and which this version lacks.
 // They would not compile. The keys are their files.
