@@ -115,6 +115,9 @@ func (m *Machine) number() {
 		c := &m.current.Clusters[i]
 		m.numberCluster(c, known[c.Name])
 	}
+	for _, page := range m.clusters {
+		m.numberBuiltinStores(page)
+	}
 	var endpoints []*statepb.CatalogEndpoint
 	numbered := map[string]bool{}
 	for _, was := range m.endpoints {
@@ -176,8 +179,11 @@ func newSeat(page *statepb.CatalogCluster, late bool) uint64 {
 // numberStore is numberCluster for a store.
 func (m *Machine) numberStore(s *realm.Store, page *statepb.CatalogStore) *statepb.CatalogStore {
 	if page == nil {
-		m.meta.LastStore++
-		page = &statepb.CatalogStore{Id: m.meta.GetLastStore(), Name: s.Name, Created: m.meta.GetRevision()}
+		page = &statepb.CatalogStore{Name: s.Name, Created: m.meta.GetRevision()}
+		if builtin := m.level() >= LevelClose && realm.IsBuiltinLetters(s.Name); !builtin {
+			m.meta.LastStore++
+			page.Id = m.meta.GetLastStore()
+		}
 	}
 	known := make(map[string]*statepb.CatalogDurable, len(page.GetDurables()))
 	for _, was := range page.GetDurables() {
@@ -194,6 +200,19 @@ func (m *Machine) numberStore(s *realm.Store, page *statepb.CatalogStore) *state
 	}
 	page.Durables = durables
 	return page
+}
+
+// numberBuiltinStores assigns ids to the new built-in stores of a cluster, after all other stores have theirs.
+// So a definition gives its own stores the same ids in each new realm, with or without built-in stores.
+// A publisher names its store by id when it continues its session after a restore.
+func (m *Machine) numberBuiltinStores(page *statepb.CatalogCluster) {
+	for _, s := range page.GetStores() {
+		if s.GetId() == 0 {
+			m.meta.LastStore++
+			s.Id = m.meta.GetLastStore()
+			m.put(clusterKey(page.GetId()), page)
+		}
+	}
 }
 
 func (m *Machine) numberEndpoint(name string) {
