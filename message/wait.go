@@ -5,7 +5,8 @@ import (
 	"time"
 )
 
-// CheckWait returns an error if a message with a time to live would expire before a wait for its delivery ends. A ttl of 0 is none.
+// CheckWait returns an error if a message with a time to live would expire before a wait for its delivery ends.
+// A ttl of 0 means that the message never expires.
 func CheckWait(ttl, wait time.Duration) error {
 	if ttl <= 0 || ttl > wait {
 		return nil

@@ -12,7 +12,7 @@ func (takers letterTakers) givesUpRetained(s *Store) bool {
 	return s.Retention.Any() && !s.Retention.Refuse && !takers[s.Name]
 }
 
-// historyLimits returns the limits beyond which a store gives up retained messages. 0 is none.
+// historyLimits returns the limits beyond which a store deletes retained messages. 0 means no limit.
 func (takers letterTakers) historyLimits(s *Store) (bytes, messages int64) {
 	if !takers.givesUpRetained(s) {
 		return 0, 0

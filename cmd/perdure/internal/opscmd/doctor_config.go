@@ -71,7 +71,8 @@ func (r *report) examineConfig(ctx context.Context, file string, environ []strin
 	r.otherwise("security", "all listeners use TLS")
 }
 
-// cannotListen reports an address that doctor could not take, unless the running server has it. running is nil if there is none.
+// cannotListen reports an address on which doctor could not listen, unless the running server listens there.
+// running is nil if no server runs.
 func (r *report) cannotListen(server string, l *perdurepb.DiagnosedListener, why error, running *runningServer) {
 	addr, err := net.ResolveTCPAddr("tcp", l.Address)
 	mayBeOwn := running != nil && err == nil && errors.Is(why, syscall.EADDRINUSE)

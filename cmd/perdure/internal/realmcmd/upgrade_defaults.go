@@ -13,7 +13,7 @@ import (
 	"github.com/perdure/perdure/realm"
 )
 
-// A realm of release 0.6 has elements that delete or overwrite messages although nobody has named that (see realm.Choice).
+// A realm of release 0.6 has elements that delete or overwrite messages although its definition does not ask for it (see realm.Choice).
 // The upgrade gives them the safe value. But a full ring buffer would then block its publishers, and a program that feeds a
 // map by publishing would feed nothing. So the upgrade changes nothing while such an element is in use and lacks its key.
 
