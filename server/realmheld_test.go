@@ -117,6 +117,23 @@ func testLaterKeysNeedAllServers(t *testing.T) {
 	}
 }
 
+// The server writes maps: independent into a new store by itself. That must not need a founder whom nobody has asked since the founding.
+func TestFirstDefinitionWithoutAFounder(t *testing.T) {
+	t.Parallel()
+	testnet.Bubble(t, func(t *testing.T) {
+		nodes := three(t)
+		nodes[2].until("it is registered", func() bool { return nodes[2].process.ServerID() != 0 && len(nodes[2].report.Unready()) == 0 })
+		nodes[2].stop()
+		for _, n := range nodes[:2] {
+			n.peers.Announced.Forget(nodes[2].process.ServerID())
+		}
+		nodes[0].apply("realm: test\nclusters: [{name: main, services: [{name: m1, server: s1}], stores: [{name: a}]}]\n")
+		if _, s := nodes[0].realm.View().Realm.Store("a"); !s.IndependentMaps {
+			t.Error("the store has shared maps")
+		}
+	})
+}
+
 // checkHeld checks the deletions of the cluster main, in which two durables want two messages.
 func checkHeld(t *testing.T, changes []*perdurepb.Change) {
 	t.Helper()

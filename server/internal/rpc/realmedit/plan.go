@@ -163,13 +163,22 @@ func levelFor(v *catalog.View, next *realm.Realm) (level catalog.Level, what str
 // unknownKeys returns a problem for each key of a definition that some server of the
 // realm does not know. A core server that does not know it would stop. If the present
 // definition has the key, all servers knew it when that was applied.
+//
+// At the newest level, a server that has never answered does not count. The realm's servers write keys of that level
+// into each new store, so one that failed just after it had started would prevent every definition.
 func (ed *Editor) unknownKeys(ctx context.Context, v *catalog.View, next *realm.Realm) []realm.Problem {
 	var problems []realm.Problem
 	for _, key := range realm.LaterKeys {
 		if len(realm.Uses(next, key)) == 0 || len(realm.Uses(v.Realm, key)) > 0 {
 			continue
 		}
-		if names := ed.Peers.Lacking(ctx, peers.KeyFeatures[key], ed.Realm.Everyone(v), peers.AskAlways); len(names) > 0 {
+		names := ed.Peers.Lacking(ctx, peers.KeyFeatures[key], ed.Realm.Everyone(v), peers.AskAlways)
+		if len(names) > 0 && v.Level == catalog.NewestLevel {
+			if older, err := ed.Peers.KnownOlder(ctx, peers.KeyFeatures[key], ed.Realm.Everyone(v)); err == nil {
+				names = older
+			}
+		}
+		if len(names) > 0 {
 			problems = append(problems, realm.CheckKey(next, key, names)...)
 		}
 	}
