@@ -403,6 +403,38 @@ func (m *Map) PutMessages(ctx context.Context, messages ...*message.Message) err
 	return err
 }
 
+// KeysOf returns the keys under which PutMessages would set the messages. The key of a message without one is empty.
+func (m *Map) KeysOf(messages ...*message.Message) ([]string, error) {
+	if len(messages) == 0 {
+		return nil, nil
+	}
+	encoded, err := m.encode(messages)
+	if err != nil {
+		return nil, err
+	}
+	batch, err := message.OpenBatch(encoded)
+	if err != nil {
+		return nil, err
+	}
+	keys, finder := make([]string, len(messages)), batch.Keys(m.opened.GetKeyField())
+	for i := range keys {
+		keys[i] = string(finder.Key(i, nil))
+	}
+	return keys, nil
+}
+
+// encode returns the batch of a put.
+func (m *Map) encode(messages []*message.Message) ([]byte, error) {
+	var b message.Builder
+	b.SetMaxMessageSize(message.HardMaxMessageSize)
+	for _, one := range messages {
+		if err := b.Add(one); err != nil {
+			return nil, during(refusal(ErrInvalidArgument, err, "%v", err), "put into map %s", m.opened.GetDurable())
+		}
+	}
+	return b.AppendTo(nil, message.Options{}), nil
+}
+
 func (m *Map) message(key string, value []byte, opts []PutOption) *message.Message {
 	out := &message.Message{Key: key, Body: value}
 	if field := m.opened.GetKeyField(); field != "" {
@@ -419,15 +451,12 @@ func (m *Map) put(ctx context.Context, conditions []*perdurepb.Transaction_Condi
 	if len(messages) == 0 {
 		return 0, nil
 	}
-	var b message.Builder
-	b.SetMaxMessageSize(message.HardMaxMessageSize)
-	for _, one := range messages {
-		if err := b.Add(one); err != nil {
-			return 0, during(refusal(ErrInvalidArgument, err, "%v", err), "put into map %s", m.opened.GetDurable())
-		}
+	batch, err := m.encode(messages)
+	if err != nil {
+		return 0, err
 	}
 	post := &perdurepb.Transaction_Post{Endpoint: m.endpoint, Durable: m.opened.GetDurable()}
-	r, err := m.transact(ctx, &perdurepb.Transaction{Posts: []*perdurepb.Transaction_Post{post}, Conditions: conditions, Fences: fencesProto(m.fences...)}, b.AppendTo(nil, message.Options{}))
+	r, err := m.transact(ctx, &perdurepb.Transaction{Posts: []*perdurepb.Transaction_Post{post}, Conditions: conditions, Fences: fencesProto(m.fences...)}, batch)
 	if err != nil {
 		return 0, during(err, "put into map %s", m.opened.GetDurable())
 	}

@@ -25,6 +25,8 @@ type Error struct {
 	Session bool
 	// NeedsMap says that the input has values of a map. Name the map with Options.Map.
 	NeedsMap bool
+	// Overwrites says that a line would replace another value of a map. Allow that with Options.Overwrite.
+	Overwrites bool
 
 	cause error // or nil
 }

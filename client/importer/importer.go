@@ -30,6 +30,9 @@ type Options struct {
 	// Map names a map. The import puts each message into it, under the message's key, and publishes none.
 	// The lines of perdure map ls need it.
 	Map string
+	// Overwrite lets the import replace the values that an independent map has. Without it, the import ends at the first
+	// batch that has another value for such a key.
+	Overwrite bool
 
 	// Session is the name of the session file, which records the progress. By default
 	// Open uses the name of the input with ".import" appended, and New uses no file. Run

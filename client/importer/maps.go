@@ -14,6 +14,8 @@ import (
 // names another durable too. It creates the maps that the export has marked. For example, an export of the maps stock and price
 // returns each value to its own map.
 //
+// An export is older than the map, so a put could undo a later change. The import therefore replaces no value unless the options say so.
+//
 // The session file records how far the puts have come, so the next run repeats at most those of one batch.
 
 // mapping has the durables of a store with independent maps. true marks a map.
@@ -118,11 +120,7 @@ func (r *run) put(ctx context.Context, b *batch, sent chan<- sentBatch) error {
 		return nil
 	}
 	for _, name := range slices.Sorted(maps.Keys(b.puts)) {
-		m, err := r.client.Map(ctx, r.endpoint, name)
-		if err == nil {
-			err = m.PutMessages(ctx, b.puts[name]...)
-		}
-		if err != nil {
+		if err := r.putInto(ctx, name, b.puts[name]); err != nil {
 			return fmt.Errorf("%s, lines %d to %d: %w", r.input.name, b.first, b.last, err)
 		}
 	}
@@ -135,4 +133,50 @@ func (r *run) put(ctx context.Context, b *batch, sent chan<- sentBatch) error {
 		sent <- sentBatch{Pending: settled(receipt), first: b.first, last: last, messages: b.onlyPut}
 	}
 	return r.session.append(sessionLine{Put: b.last, Sum: b.sum})
+}
+
+// keysAtOnce is how many present values the import reads with one call.
+const keysAtOnce = 4096
+
+// putInto puts values into one map.
+func (r *run) putInto(ctx context.Context, name string, values []*message.Message) error {
+	m, err := r.client.Map(ctx, r.endpoint, name)
+	if err != nil {
+		return err
+	}
+	if !r.options.Overwrite {
+		for some := range slices.Chunk(values, keysAtOnce) {
+			if err := refuseChanges(ctx, m, name, some); err != nil {
+				return err
+			}
+		}
+	}
+	return m.PutMessages(ctx, values...)
+}
+
+// refuseChanges returns an error if the map has another value for the key of one of the messages.
+func refuseChanges(ctx context.Context, m *client.Map, name string, values []*message.Message) error {
+	keys, err := m.KeysOf(values...)
+	if err != nil {
+		return err
+	}
+	present, err := m.GetMany(ctx, keys)
+	if err != nil {
+		return fmt.Errorf("compare with the present values: %w", err)
+	}
+	for i, e := range present {
+		if !e.Exists() {
+			continue
+		}
+		has, err := e.Message()
+		if err != nil {
+			return err
+		}
+		if !has.Equal(values[i]) {
+			wrong := refusal(invalidArgument, nil, "map %s has another value for the key %q; remove that line, or let the import replace values", name, e.Key)
+			wrong.Overwrites = true
+			return wrong
+		}
+	}
+	return nil
 }

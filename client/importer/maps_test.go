@@ -3,6 +3,7 @@
 package importer
 
 import (
+	"errors"
 	"fmt"
 	"path/filepath"
 	"strings"
@@ -77,6 +78,54 @@ func testValuesReturn(t *testing.T) {
 	if queue.Pending != 2 {
 		t.Errorf("the queue has %d messages, want 2", queue.Pending)
 	}
+}
+
+func TestImportKeepsNewerValues(t *testing.T) { testnet.Bubble(t, testImportKeepsNewerValues) }
+
+func testImportKeepsNewerValues(t *testing.T) {
+	ctx, c := t.Context(), perduretest.Start(t, perduretest.MemoryNetwork()).Connect(t)
+	check := func(err error) {
+		t.Helper()
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+	to, err := Find(ctx, c, "", "default")
+	check(err)
+	stock, err := c.Map(ctx, "default", "stock")
+	check(err)
+	run := func(o Options) error {
+		const lines = `{"store":"default","durables":["stock"],"maps":["stock"],"key":"tin","fields":{"unit":"t"},"headers":{},"body":"7"}
+{"store":"default","durables":["stock"],"maps":["stock"],"key":"lead","fields":{},"headers":{},"body":"1"}
+`
+		i, err := New("export.jsonl", strings.NewReader(lines), o)
+		check(err)
+		defer i.Close()
+		_, err = i.Run(ctx, c, to)
+		return err
+	}
+	want := func(key, value string) {
+		t.Helper()
+		e, err := stock.Get(ctx, key)
+		check(err)
+		if string(e.Value) != value {
+			t.Errorf("%s is %q, want %q", key, e.Value, value)
+		}
+	}
+	check(run(Options{}))
+	check(stock.Delete(ctx, "lead"))
+	check(run(Options{})) // an equal value is no conflict
+	want("lead", "1")
+
+	_, err = stock.Put(ctx, "tin", []byte("8"))
+	check(err)
+	wrong, ok := errors.AsType[*Error](run(Options{}))
+	if !ok || !wrong.Overwrites || !strings.Contains(wrong.Message, `"tin"`) {
+		t.Errorf("the import of an older value ends with %v", wrong)
+	}
+	want("tin", "8")
+	check(run(Options{Overwrite: true}))
+	want("tin", "7")
 }
 
 func TestDryRunWarnsOfAMissingMap(t *testing.T) { testnet.Bubble(t, testDryRunWarnsOfAMissingMap) }

@@ -44,7 +44,8 @@ func storeImportCommand(p *cli.Program) *cobra.Command {
 			"are stored once, by this command or by cluster recover. If the store cannot take lost lines in that\n" +
 			"way, the command names them, and --new-session publishes them again.\n\n" +
 			"A store takes its own lines of site lost as cluster recover does: once, and only for their durables.\n" +
-			"In a store with independent maps, each exported value is put into its map, and replaces the present one.",
+			"In a store with independent maps, each exported value is put into its map. If the map has another value\n" +
+			"for that key, the import ends, unless you pass --overwrite.",
 		Example: "  perdure store import flights flights.jsonl\n" +
 			"  perdure store import flights flights.csv -o json\n" +
 			"  perdure store import flights flights.csv --dry-run\n" +
@@ -62,6 +63,7 @@ func storeImportCommand(p *cli.Program) *cobra.Command {
 	cmd.Flags().BoolVar(&o.MustBeWanted, "must-be-wanted", false, wantedUsage)
 	cmd.Flags().BoolVar(&o.DropUnwanted, "drop-unwanted", false, "let the store drop exported lines that no durable wants")
 	cmd.Flags().StringVar(&o.Map, "map", "", "put each line into this map, under its key, instead of publishing it")
+	cmd.Flags().BoolVar(&o.Overwrite, "overwrite", false, "replace the values that a map has for the keys of the file")
 	cli.Alias(cmd, "new-session", "again")
 	dryRun := cmd.Flags().Bool("dry-run", false, "only read the file, and show its columns and first message")
 	output := cli.OutputFlag(cmd)
@@ -138,6 +140,8 @@ func withImportFlags(err error) error {
 		flag = " with --session"
 	case wrong.NeedsMap:
 		flag = " with --map"
+	case wrong.Overwrites:
+		flag = " with --overwrite"
 	case errors.Is(wrong, client.ErrSessionUnknown):
 		flag = "; continue behind the stored lines with --new-session, or remove the file to start again"
 	case errors.As(wrong, &text):
