@@ -40,6 +40,9 @@ func run(root, out, version, program string, onlyImages bool, targets []string) 
 	if err := s.checkTargets(targets); err != nil {
 		return err
 	}
+	if err := s.checkGo(program); err != nil {
+		return err
+	}
 	work, err := os.MkdirTemp("", "perdure-release-")
 	if err != nil {
 		return err
