@@ -45,11 +45,13 @@ func compile(text, flags string) (p Pattern, err error) {
 	}
 	room := 2*len(text) + allowance
 	var unwanted []string
+	behind := map[int]string{} // the flags that hold for a look-behind, by its place in unwanted
 	for parts := split(text); !slices.Contains(parts, "|") && len(parts) > 1; parts = split(text) {
 		last := len(parts) - 1
 		if x, ok := inside(parts[1], "(?!"); ok && parts[0] == "^" && !repeats(parts[2:]) {
 			unwanted, text = append(unwanted, "^(?:"+x+")"), strings.Join(slices.Delete(parts, 1, 2), "")
 		} else if x, ok := inside(parts[last-1], "(?<!"); ok && parts[last] == "$" {
+			behind[len(unwanted)] = flagsIn(parts)
 			unwanted, text = append(unwanted, "(?:"+x+")$"), strings.Join(slices.Delete(parts, last-1, last), "")
 		} else if x, ok := nowhere(parts); ok {
 			unwanted, text = append(unwanted, x), ""
@@ -61,8 +63,8 @@ func compile(text, flags string) (p Pattern, err error) {
 	if err != nil {
 		return p, err
 	}
-	for _, x := range unwanted {
-		r, err := regexp.Compile(flags + x)
+	for i, x := range unwanted {
+		r, err := regexp.Compile(flags + behind[i] + x)
 		if err != nil {
 			return p, err
 		}
@@ -70,6 +72,14 @@ func compile(text, flags string) (p Pattern, err error) {
 	}
 	p.want, err = regexp.Compile(flags + text)
 	return p, err
+}
+
+// onlyFlags matches a group such as (?i), which sets flags for the rest of an expression.
+var onlyFlags = regexp.MustCompile(`^\(\?[imsU-]+\)$`)
+
+// flagsIn returns those of the outermost parts of an expression that set flags.
+func flagsIn(parts []string) string {
+	return strings.Join(slices.DeleteFunc(slices.Clone(parts), func(part string) bool { return !onlyFlags.MatchString(part) }), "")
 }
 
 // sizeOf refuses expressions that together compile to more than room instructions.

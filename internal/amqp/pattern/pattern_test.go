@@ -22,6 +22,7 @@ func TestPatterns(t *testing.T) {
 		``: "a a.dlq amq.x b.a c)", `\.a`: "b.a", `^a$|^b`: "a b.a", `^[^]a(]`: "b.a c)",
 		`^(?!amq\.).*`: "a a.dlq b.a c)", `^(?!amq\.|b)(?!c[)])`: "a a.dlq", `^(?!.*\.dlq$)a`: "a amq.x",
 		`^a.*(?<!\.dlq)$`: "a amq.x", `^((?!\.).)*$`: "a c)", `^(?:(?!dlq).)*$`: "a amq.x b.a c)",
+		`(?i)^A.*(?<!\.DLQ)$`: "a amq.x", `^(?i)a.*(?<!\.DLQ)$`: "a amq.x",
 		`^(?!a)|b`: "refused", `^(?!a)?b`: "refused", `a(?!b)`: "refused", `^(?=a)`: "refused", `(a)\1`: "refused", `^(?!a`: "refused", `^(?!a)\`: "refused",
 	} {
 		got := "refused"
