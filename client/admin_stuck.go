@@ -17,7 +17,7 @@ type StuckKeys struct {
 	Full bool `json:"full,omitempty"`
 
 	// The rest describes the key that has been stuck longest. Key is shortened, and quoted unless it is
-	// plain text.
+	// plain text. Only a [DurableInfo] has it, and only for a user who may read the durable's messages.
 	Key     string     `json:"key,omitempty"`
 	FirstID message.ID `json:"first_id,omitempty"`
 	Waiting uint64     `json:"waiting,omitempty"` // messages behind the first one; some may have expired
@@ -34,7 +34,12 @@ func stuckKeysOf(p *perdurepb.StuckKeys) StuckKeys {
 func (k StuckKeys) String() string {
 	text := ""
 	if k.Count > 0 {
-		text = fmt.Sprintf("key %s has waited %v for the acknowledgement of message %d, with %d more behind it", k.Key, time.Duration(k.Seconds)*time.Second, uint64(k.FirstID), k.Waiting)
+		key := "a key"
+		if k.Key != "" {
+			key = "key " + k.Key
+		}
+		waited := time.Duration(k.Seconds) * time.Second
+		text = fmt.Sprintf("%s has waited %v for the acknowledgement of message %d, with %d more behind it", key, waited, uint64(k.FirstID), k.Waiting)
 	}
 	if k.Count > 1 {
 		text += fmt.Sprintf("; %d keys are stuck", k.Count)

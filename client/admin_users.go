@@ -3,6 +3,7 @@ package client
 import (
 	"context"
 	"errors"
+	"time"
 
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
 	"github.com/perdure/perdure/internal/passwords"
@@ -23,6 +24,8 @@ type User struct {
 	Password bool `json:"password"`
 	// Defined means that the realm definition lists the user, and can give it rights.
 	Defined bool `json:"defined"`
+	// OldUntil is until when its previous password stays valid. It is zero if that is not valid.
+	OldUntil time.Time `json:"old_until,omitzero"`
 }
 
 // AddUser gives a new user a password. The realm definition says what the user may do, and is not
@@ -37,6 +40,28 @@ func (a *Admin) AddUser(ctx context.Context, name, password string) (defined boo
 // the user end within a second, and clients with the old password cannot open them again.
 func (a *Admin) ChangePassword(ctx context.Context, name, password string) error {
 	_, err := a.setPassword(ctx, "change password", password, &perdurepb.PutUserRequest{Name: name, Change: true})
+	return err
+}
+
+// rotationLevel is the level from which a user can have two passwords.
+const rotationLevel = 5
+
+// RotatePassword is ChangePassword without an outage: the old password stays valid for keepOld, which is at most 30 days.
+// Give the programs the new one in that time. RotatePassword refuses a user whose previous password is still valid.
+func (a *Admin) RotatePassword(ctx context.Context, name, password string, keepOld time.Duration) error {
+	const what = "rotate password"
+	if keepOld < time.Millisecond {
+		return during(refusal(ErrInvalidArgument, nil, "the old password cannot be kept for %v; choose a time such as 1h", keepOld), what)
+	}
+	// A server of 0.6 would ignore the time, and end the old password at once.
+	status, err := ask(ctx, a.c.router, what, reads, rpc(perdurepb.AdminClient.Status, &perdurepb.StatusRequest{LedOnly: true, OmitIdle: true}))
+	if err != nil {
+		return err
+	}
+	if status.GetLevel() < rotationLevel {
+		return during(refusal(ErrInvalidArgument, nil, "a second password needs level %d; upgrade all servers, and run perdure realm upgrade", rotationLevel), what)
+	}
+	_, err = a.setPassword(ctx, what, password, &perdurepb.PutUserRequest{Name: name, Change: true, KeepOldMs: uint64(keepOld.Milliseconds())})
 	return err
 }
 
@@ -71,7 +96,11 @@ func (a *Admin) Users(ctx context.Context) (*Users, error) {
 	}
 	out := &Users{Secured: r.GetSecured(), Users: []User{}}
 	for _, u := range r.GetUsers() {
-		out.Users = append(out.Users, User{Name: u.GetName(), Password: u.GetPassword(), Defined: u.GetDefined()})
+		user := User{Name: u.GetName(), Password: u.GetPassword(), Defined: u.GetDefined()}
+		if u.GetOldUntil() != 0 {
+			user.OldUntil = time.Unix(0, u.GetOldUntil()).UTC()
+		}
+		out.Users = append(out.Users, user)
 	}
 	return out, nil
 }

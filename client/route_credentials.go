@@ -14,8 +14,8 @@ import (
 	"google.golang.org/grpc/metadata"
 )
 
-// Credentials show servers who the client is: see [Password], [Token] and [TokenSource]. Printing
-// them does not show the secret.
+// Credentials show servers who the client is: see [Password], [PasswordSource], [Token] and [TokenSource].
+// Printing them does not show the secret.
 type Credentials struct {
 	header  func(context.Context) (string, error) // of each call; nil: none
 	problem string                                // why they cannot be used
@@ -27,12 +27,42 @@ type Credentials struct {
 
 // Password returns the credentials of a user with a password.
 func Password(user, password string) Credentials {
-	c := fixed("Basic " + base64.StdEncoding.EncodeToString([]byte(user+":"+password)))
-	c.user, c.password = user, true
+	header := basicHeader(user, password)
+	return ofUser(user, func(context.Context) (string, error) { return header, nil })
+}
+
+// PasswordSource returns the credentials of a user whose password may change while the program runs. The client calls next for
+// each call and each stream that it opens, from several goroutines, so next should be quick. If next fails, the client tries
+// again within its retry duration.
+//
+// When the password of an open stream ends, the client opens the stream again with the present one. See [Admin.RotatePassword].
+func PasswordSource(user string, next func(context.Context) (string, error)) Credentials {
+	return ofUser(user, func(ctx context.Context) (string, error) {
+		password, err := next(ctx)
+		if err != nil {
+			return "", noSecret(ctx, "password", err)
+		}
+		return basicHeader(user, password), nil
+	})
+}
+
+func ofUser(user string, header func(context.Context) (string, error)) Credentials {
+	c := Credentials{header: header, user: user, password: true}
 	if user == "" || strings.Contains(user, ":") {
 		c.problem = fmt.Sprintf("user %q: it needs a name without a colon", user)
 	}
 	return c
+}
+
+func basicHeader(user, password string) string {
+	return "Basic " + base64.StdEncoding.EncodeToString([]byte(user+":"+password))
+}
+
+// noSecret returns the error of a call whose source has failed.
+func noSecret(ctx context.Context, kind string, why error) error {
+	e := refusal(ErrUnauthenticated, why, "there is no %s: %v", kind, why)
+	e.Retryable = ctx.Err() == nil
+	return e
 }
 
 // maxToken is the limit of the servers for the headers of a call, in bytes.
@@ -63,9 +93,7 @@ func TokenSource(next func(context.Context) (string, error)) Credentials {
 	return Credentials{renews: true, header: func(ctx context.Context) (string, error) {
 		token, err := next(ctx)
 		if err != nil {
-			e := refusal(ErrUnauthenticated, err, "there is no token: %v", err)
-			e.Retryable = ctx.Err() == nil
-			return "", e
+			return "", noSecret(ctx, "token", err)
 		}
 		if t := Token(token); t.problem != "" {
 			return "", refusal(ErrUnauthenticated, nil, "%s", t.problem)

@@ -47,7 +47,7 @@ func TestAdviceAboutVirtualHosts(t *testing.T) {
 	}
 }
 
-func TestExtendAccess(t *testing.T) {
+func TestSetAccess(t *testing.T) {
 	const name = `a: "b" #c`
 	on := Object{Endpoint: "amqp." + name}
 	allow := []Grant{{May: []Permission{MaySubscribe}, Endpoints: []string{on.Endpoint}}}
@@ -58,7 +58,7 @@ func TestExtendAccess(t *testing.T) {
 		  "security": {"users": [{"name": "admin", "allow": [{"may": ["write-realm"]}]}, {"name": "shop"}]}}`,
 	} {
 		stored := []byte(strings.ReplaceAll(document, "\t", ""))
-		out, err := ExtendAccess("f", stored, []VirtualHost{{Name: name, Cluster: "main"}}, []User{{Name: "shop", Allow: allow}, {Name: "007", Allow: allow}})
+		out, err := SetAccess("f", stored, []VirtualHost{{Name: name, Cluster: "main"}}, []User{{Name: "shop", Allow: allow}, {Name: "007", Allow: allow}})
 		if err != nil {
 			t.Fatalf("%v\n%s", err, document)
 		}
@@ -72,7 +72,7 @@ func TestExtendAccess(t *testing.T) {
 			}
 		}
 	}
-	if _, err := ExtendAccess("f", []byte(usual), []VirtualHost{{Name: "billing", Cluster: "main"}}, nil); err == nil {
+	if _, err := SetAccess("f", []byte(usual), []VirtualHost{{Name: "billing", Cluster: "main"}}, nil); err == nil {
 		t.Error("a second virtual host of one name is accepted")
 	}
 }

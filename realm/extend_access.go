@@ -8,14 +8,14 @@ import (
 	"slices"
 )
 
-// ExtendAccess returns a stored document with further virtual hosts and grants. Of a virtual host it takes the name and the cluster, and of a user
-// the name and Allow. A user that the document lists keeps what it has. The result has the form of [Format], with all comments.
-func ExtendAccess(file string, document []byte, hosts []VirtualHost, users []User) ([]byte, error) {
+// SetAccess returns a stored document with further virtual hosts, and with other users. Of a virtual host it takes the name and the cluster.
+// Of a user it takes the grants and the tags, which replace those in the document. The result has the form of [Format], with all comments.
+func SetAccess(file string, document []byte, hosts []VirtualHost, users []User) ([]byte, error) {
 	out, err := EditAccess(file, document, func(r *Realm) error {
 		if r.Security == nil && len(users) > 0 {
 			return errors.New("the realm definition has no section security, so it takes no grants; add one with perdure realm edit")
 		}
-		r.addAccess(hosts, users)
+		r.setAccess(hosts, users)
 		return nil
 	})
 	if out == nil && err == nil {
@@ -59,7 +59,7 @@ func (s Site) ReadWithAdministrator(file string, data []byte, name string) (*Rea
 		{May: []Permission{MayPublish, MaySubscribe, MayCreateDurables, MayBrowse}, Endpoints: []string{"*"}},
 	}}
 	document, err = r.editAccess(file, document, func(r *Realm) error {
-		r.addAccess(nil, []User{first})
+		r.setAccess(nil, []User{first})
 		return nil
 	})
 	if err != nil {
@@ -112,8 +112,8 @@ func (r *Realm) editAccess(file string, document []byte, edit func(*Realm) error
 	return out, nil
 }
 
-// addAccess is the edit of ExtendAccess.
-func (r *Realm) addAccess(hosts []VirtualHost, users []User) {
+// setAccess is the edit of SetAccess.
+func (r *Realm) setAccess(hosts []VirtualHost, users []User) {
 	for _, v := range hosts {
 		r.VirtualHosts = append(r.VirtualHosts, VirtualHost{Name: v.Name, Cluster: v.Cluster})
 	}
@@ -121,9 +121,9 @@ func (r *Realm) addAccess(hosts []VirtualHost, users []User) {
 		r.Security = cmp.Or(r.Security, &Security{})
 		s := r.Security
 		if i := indexOf(s.Users, u.Name); i >= 0 {
-			s.Users[i].Allow = slices.Concat(s.Users[i].Allow, u.Allow)
+			s.Users[i].Allow, s.Users[i].Tags = u.Allow, u.Tags
 		} else {
-			s.Users = append(s.Users, User{Name: u.Name, Allow: u.Allow})
+			s.Users = append(s.Users, User{Name: u.Name, Allow: u.Allow, Tags: u.Tags})
 		}
 	}
 }

@@ -156,7 +156,8 @@ var keyHelp = []helpTable{
 		{"name", "unique in its list", "", "a user's name may begin with `_`"},
 		{"roles", "names", "none", "users only: their roles"},
 		{"tags", "texts", "",
-			"labels of a user for the [management API](../rabbitmq/management-api.md#users-permissions-and-virtual-hosts). They permit nothing"},
+			"labels of a user for the [management API](../rabbitmq/management-api.md#users-permissions-and-virtual-hosts). " +
+				"A user with patterns needs one there; they permit nothing else"},
 		{"allow", "list of grants", "", "what the role or user may do"},
 	}},
 	{"grant", []string{"allow"}, []helpRow{

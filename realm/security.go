@@ -40,7 +40,7 @@ type User struct {
 	Name  string // unique in the realm: of the password, of the client certificate, or in the token
 	Roles []string
 	Allow []Grant
-	Tags  string // for RabbitMQ's management API, with commas between them; they permit nothing
+	Tags  string // for RabbitMQ's management API, with commas between them; patterns count there only with a tag
 }
 
 // Grant permits actions on what it names. A name may end in a separator and *, and then
@@ -168,6 +168,26 @@ func (s *Security) Grant(who Subject, p Permission, on Object) (g Grant, role st
 		}
 	}
 	return Grant{}, "", false
+}
+
+// Tags returns those that the section has for a user.
+func (s *Security) Tags(user string) []string {
+	if s == nil || s.users[user] == nil {
+		return nil
+	}
+	return tagsOf(s.users[user].Tags)
+}
+
+// OnlyUser returns a section with the roles of s and a copy of one user, who has no grants if s does not list it.
+// The caller may change that user, and ask the result what the user may do, but not for which names.
+func (s *Security) OnlyUser(name string) *Security {
+	only := &Security{Roles: s.Roles, Users: []User{{Name: name}}, roles: s.roles, inner: s.inner, patterns: map[string]pattern.Pattern{}}
+	if u := s.users[name]; u != nil {
+		only.Users[0] = *u
+		only.Users[0].Allow = slices.Clone(u.Allow)
+	}
+	only.users = map[string]*User{name: &only.Users[0]}
+	return only
 }
 
 // Inner reports whether a store has the topology or the dead letters of a virtual host. No grant on endpoints or

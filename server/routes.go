@@ -114,8 +114,11 @@ func (g *Gateway) mayScrape(r *http.Request) error {
 			return err
 		}
 	}
-	if err := g.Closed(r, true); err != nil || !g.s.guard.Secured() {
+	if err := g.Closed(r, true); err != nil {
 		return err
+	}
+	if !g.s.guard.Secured() && ops.FromThisMachine(r) {
+		return nil
 	}
 	who, err := g.Identify(r, r.Header.Values("Authorization"))
 	if err == nil {

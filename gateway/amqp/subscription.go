@@ -52,6 +52,9 @@ func (ch *channel) locate(name string, q *topology.Queue) (s *subscription, dura
 		return nil, "", wire.Errorf(wire.NotFound, "no queue '%s' in vhost '%s': a name for a durable has the form %sENDPOINT/DURABLE",
 			name, ch.conn.vhost.Name, topology.NativePrefix)
 	}
+	if endpoint == ch.conn.vhost.Messages { // the server trusts the gateway there, and this name would lead to exclusive queues
+		return nil, "", wire.Errorf(wire.AccessRefused, "'%s' stands for a part of vhost '%s' itself; use the name of the queue", name, ch.conn.vhost.Name)
+	}
 	return &subscription{name: name, endpoint: endpoint}, durable, ch.conn.checkNativeEndpoint(endpoint)
 }
 

@@ -127,6 +127,30 @@ func testCertificateIsRequiredWithoutPermissions(t *testing.T) {
 	eventually(t, "the audit log has the refusal", func() bool { return audited([]*node{n}, "GET /api/v1/status", `"refused"`) })
 }
 
+func TestMetricsNeedALoginBeyondLoopback(t *testing.T) {
+	t.Parallel()
+	for _, c := range []struct {
+		ca, insecure bool
+		want         int
+	}{{false, false, 401}, {true, false, 401}, {false, true, 200}} {
+		testnet.Bubble(t, func(t *testing.T) {
+			a := apitest.NewAuthority(t)
+			n := start(t, 1, func(config *server.Config) {
+				a.Secure(config)
+				config.Insecure = c.insecure
+				if !c.ca {
+					config.TLSCA = ""
+				}
+			})[0]
+			anonymous := n.visit(a.Trusted())
+			own, far, probe := anonymous.Raw("GET /metrics", nil), anonymous.FromAfar().Raw("GET /metrics", nil), anonymous.FromAfar().Raw("GET /livez", nil)
+			if own.Status != 200 || far.Status != c.want || probe.Status != 200 {
+				t.Errorf("%+v: the own machine gets %d, another one %d, and its probe %d", c, own.Status, far.Status, probe.Status)
+			}
+		})
+	}
+}
+
 func basic(user, password string) string {
 	return "Basic " + base64.StdEncoding.EncodeToString([]byte(user+":"+password))
 }

@@ -68,8 +68,10 @@ func (r *run) definition() []byte {
 		b.WriteString("amqp: {vhosts: [{name: /, cluster: main" + more + "}]}\n")
 	}
 	section := r.security.section()
-	if slices.ContainsFunc(r.workloads, func(w workload) bool { return w.name == namedUser }) {
-		section = strings.Replace(section, "  users:\n", "  users:\n    - {name: "+namedUser+", allow: ["+namedGrant+"]}\n", 1)
+	for _, w := range r.workloads {
+		if grant := map[string]string{namedUser: namedGrant, rotatedUser: rotatedGrant}[w.name]; grant != "" {
+			section = strings.Replace(section, "  users:\n", "  users:\n    - {name: "+w.name+", allow: ["+grant+"]}\n", 1)
+		}
 	}
 	return []byte(b.String() + section)
 }

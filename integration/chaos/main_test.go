@@ -100,7 +100,7 @@ func TestChaos(t *testing.T) {
 
 // runnable returns the workloads that a seed can run. Only a run with TLS has users.
 func runnable(chosen []workload, secure bool) []workload {
-	return slices.DeleteFunc(slices.Clone(chosen), func(w workload) bool { return w.name == named.name && !secure })
+	return slices.DeleteFunc(slices.Clone(chosen), func(w workload) bool { return !secure && (w.name == named.name || w.name == rotation.name) })
 }
 
 func TestARunWithTLSHasTheUserWithPatterns(t *testing.T) {

@@ -25,8 +25,8 @@ endpoints:
   - {name: orders, store: orders}
 `
 
-// Many messages wait for the first one of a very long key. Another key is served, and the metrics, the
-// status and the durable name the stuck one.
+// Many messages wait for the first one of a very long key. Another key is served, the metrics and the
+// status report the stuck one, and the durable names it.
 func TestStuckKeyIsNamed(t *testing.T) {
 	testtier.Long(t)
 	t.Parallel()
@@ -51,7 +51,7 @@ func TestStuckKeyIsNamed(t *testing.T) {
 		t.Fatalf("%v is delivered beside %v", other.ID(), first.ID())
 	}
 	s.expect(map[string]float64{`durable_stuck_keys durable="billing"`: 1, `durable_keys_full`: 0})
-	s.expectSome(`durable_stuck_key_seconds key="` + name + `"`)
+	s.expectSome(`durable_stuck_key_seconds durable="billing"`)
 	d, err := s.client.Admin().Durable(s.ctx, "orders", "billing")
 	s.must(err)
 	if k := d.StuckKeys; k != (client.StuckKeys{Count: 1, Key: name, FirstID: first.ID(), Waiting: waiting, Seconds: k.Seconds}) {
@@ -62,7 +62,7 @@ func TestStuckKeyIsNamed(t *testing.T) {
 		if err != nil {
 			return err
 		}
-		if c := status.Clusters[0]; !strings.Contains(fmt.Sprint(c.Warnings), name) || c.Stores[0].Durables[0].StuckKeys.Key != name {
+		if c := status.Clusters[0]; !strings.Contains(fmt.Sprint(c.Warnings), "is stuck") || c.Stores[0].Durables[0].StuckKeys.FirstID != first.ID() {
 			return fmt.Errorf("the status is %+v", c)
 		}
 		return nil

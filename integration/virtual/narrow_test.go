@@ -49,7 +49,7 @@ amqp: {vhosts: [{name: v, cluster: main}]}
 	f.Apply(definition + `security:
   users:
     - {name: root, allow: [{may: [write-realm]}]}
-    - {name: narrow, allow: [{vhost: v, configure: '^(own|perdure:)', write: '^(own|perdure:)', read: '^(own|perdure:)'}]}
+    - {name: narrow, tags: management, allow: [{vhost: v, configure: '^(own|perdure:)', write: '^(own|perdure:)', read: '^(own|perdure:)'}]}
 `)
 
 	for name, c := range calls {

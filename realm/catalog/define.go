@@ -69,6 +69,7 @@ func (m *Machine) define(c *statepb.CatalogApply, stamp int64, resize bool) Resu
 	m.pack()
 	m.number()
 	m.forgetPauses()
+	m.removePasswords(before)
 	m.recordMoves(moved)
 	m.followCore()
 	if needsExtended(m.current) {

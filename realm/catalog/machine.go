@@ -32,15 +32,16 @@ const maxAddress = 1024
 //  2. no id is above its counter in meta;
 //  3. pages holds exactly the encoded state, and hash is the sum over it.
 type Machine struct {
-	meta      *statepb.CatalogMeta
-	revisions []Revision
-	clusters  []*statepb.CatalogCluster
-	endpoints []*statepb.CatalogEndpoint
-	servers   []*statepb.CatalogServer
-	links     *statepb.CatalogLinks
-	extended  *statepb.CatalogExtended
-	access    *statepb.CatalogAccess // not changed, but replaced
-	users     map[string]string      // name to hash of the password; not changed, but replaced
+	meta         *statepb.CatalogMeta
+	revisions    []Revision
+	clusters     []*statepb.CatalogCluster
+	endpoints    []*statepb.CatalogEndpoint
+	servers      []*statepb.CatalogServer
+	links        *statepb.CatalogLinks
+	extended     *statepb.CatalogExtended
+	access       *statepb.CatalogAccess // not changed, but replaced
+	users        map[string]string      // name to hash of the password; not changed, but replaced
+	oldPasswords map[string]OldPassword // the same for previous passwords, also those that have ended
 
 	current *realm.Realm             // of the newest revision; nil if there is none
 	defined *names                   // of current; nil if it must be computed again
@@ -107,7 +108,7 @@ func (m *Machine) Apply(index, term uint64, stamp int64, commands [][]byte, out 
 		case *statepb.CatalogCommand_Extended:
 			r = m.define(c.Extended, stamp, true)
 		case *statepb.CatalogCommand_PutUser:
-			r = m.putUser(c.PutUser)
+			r = m.putUser(c.PutUser, stamp)
 		case *statepb.CatalogCommand_RemoveUser:
 			r = m.removeUser(c.RemoveUser)
 		case *statepb.CatalogCommand_SetAccess:

@@ -137,7 +137,14 @@ func (m *Machine) load(key, value []byte) error {
 		if m.users == nil {
 			m.users = map[string]string{}
 		}
-		m.users[p.GetName()] = p.GetHash() // no view shares the table yet
+		m.users[p.GetName()] = p.GetHash() // no view shares the tables yet
+		if p.GetOldHash() == "" {
+			return nil
+		}
+		if m.oldPasswords == nil {
+			m.oldPasswords = map[string]OldPassword{}
+		}
+		m.oldPasswords[p.GetName()] = OldPassword{Hash: p.GetOldHash(), Until: p.GetOldUntil()}
 		return nil
 	}
 	if len(key) != 9 {

@@ -65,7 +65,7 @@ func (m *Machine) setUp(c *statepb.CatalogSetUp, stamp int64) Result {
 		m.removeUser(&statepb.CatalogRemoveUser{Name: name})
 	}
 	for _, u := range c.GetUsers() {
-		m.putUser(u) // it has passed all checks above
+		m.putUser(u, stamp) // it has passed all checks above
 	}
 	m.extended.Importing = c.GetImporting()
 	m.extend()

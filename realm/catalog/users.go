@@ -19,6 +19,17 @@ const (
 type PutUser struct {
 	Name string
 	Hash string // argon2id in the PHC string format
+	// KeepOld is for how many nanoseconds the present password stays valid. It needs [LevelPasswords].
+	KeepOld int64
+}
+
+// LevelPasswords adds PutUser.KeepOld. From it on, a definition that removes a user also removes its passwords.
+const LevelPasswords Level = 5
+
+// OldPassword is the password that a user had before a PutUser with KeepOld.
+type OldPassword struct {
+	Hash  string
+	Until int64 // when it ends, in Unix nanoseconds
 }
 
 // RemoveUser removes the password of a user.
@@ -26,7 +37,8 @@ type RemoveUser struct{ Name string }
 
 // Encode returns the command for the log.
 func (c PutUser) Encode() []byte {
-	return encode(&statepb.CatalogCommand{Command: &statepb.CatalogCommand_PutUser{PutUser: &statepb.CatalogUser{Name: c.Name, Hash: c.Hash}}})
+	user := &statepb.CatalogUser{Name: c.Name, Hash: c.Hash, KeepOld: c.KeepOld}
+	return encode(&statepb.CatalogCommand{Command: &statepb.CatalogCommand_PutUser{PutUser: user}})
 }
 
 // Encode returns the command for the log.
@@ -47,15 +59,39 @@ func unfitUser(c *statepb.CatalogUser) string {
 	return ""
 }
 
-func (m *Machine) putUser(c *statepb.CatalogUser) Result {
+func (m *Machine) putUser(c *statepb.CatalogUser, stamp int64) Result {
 	if why := unfitUser(c); why != "" {
 		return m.result(Refused, why)
+	}
+	if c.GetKeepOld() != 0 {
+		return m.rotatePassword(c, stamp)
 	}
 	if m.users[c.GetName()] == "" && len(m.users) >= maxPasswords {
 		return m.result(Refused, fmt.Sprintf("there are %d users with passwords, and no more are possible; remove some", len(m.users)))
 	}
-	m.setUser(c.GetName(), c.GetHash())
-	m.put(userKey(c.GetName()), c)
+	return m.storeUser(c.GetName(), c.GetHash(), OldPassword{})
+}
+
+// rotatePassword is putUser for a command that keeps the present password. A user has at most two passwords.
+func (m *Machine) rotatePassword(c *statepb.CatalogUser, stamp int64) Result {
+	name, present := c.GetName(), m.users[c.GetName()]
+	switch {
+	case m.level() < LevelPasswords:
+		return m.result(Refused, fmt.Sprintf("a second password needs level %d, and the realm has level %d", LevelPasswords, m.level()))
+	case present == c.GetHash(): // the caller has repeated the command
+		return m.result(OK, "")
+	case present == "":
+		return m.result(Refused, fmt.Sprintf("there is no user %q with a password", name))
+	case m.oldPasswords[name].Until > stamp:
+		return m.result(Refused, fmt.Sprintf("the previous password of user %q is still valid, and programs may use it; "+
+			"wait until the time that perdure user ls shows, or end both passwords with a change that keeps none", name))
+	}
+	return m.storeUser(name, c.GetHash(), OldPassword{Hash: present, Until: stamp + c.GetKeepOld()})
+}
+
+func (m *Machine) storeUser(name, hash string, old OldPassword) Result {
+	m.users, m.oldPasswords = replaced(m.users, name, hash), replaced(m.oldPasswords, name, old)
+	m.put(userKey(name), &statepb.CatalogUser{Name: name, Hash: hash, OldHash: old.Hash, OldUntil: old.Until})
 	m.extend()
 	return m.result(OK, "")
 }
@@ -64,22 +100,36 @@ func (m *Machine) removeUser(c *statepb.CatalogRemoveUser) Result {
 	if m.users[c.GetName()] == "" {
 		return m.result(Refused, fmt.Sprintf("there is no user %q with a password", c.GetName()))
 	}
-	m.setUser(c.GetName(), "")
+	m.users, m.oldPasswords = replaced(m.users, c.GetName(), ""), replaced(m.oldPasswords, c.GetName(), OldPassword{})
 	m.remove(userKey(c.GetName()))
 	m.extend()
 	return m.result(OK, "")
 }
 
-// setUser replaces the table, because views share it.
-func (m *Machine) setUser(name, hash string) {
-	users := maps.Clone(m.users)
-	if users == nil {
-		users = map[string]string{}
+// removePasswords removes those of the users that the present definition has lost. Otherwise they would open a later user of the same name.
+func (m *Machine) removePasswords(before *realm.Realm) {
+	if m.level() < LevelPasswords {
+		return
 	}
-	if users[name] = hash; hash == "" {
-		delete(users, name)
+	for _, name := range realm.RemovedUsers(before, m.current) {
+		if m.users[name] != "" {
+			m.removeUser(&statepb.CatalogRemoveUser{Name: name})
+		}
 	}
-	m.users = users
+}
+
+// replaced returns a table with another value for a name, or without the name for the zero value. It changes no table, because views share them.
+func replaced[V comparable](table map[string]V, name string, value V) map[string]V {
+	if table[name] == value {
+		return table
+	}
+	next := make(map[string]V, len(table)+1)
+	maps.Copy(next, table)
+	next[name] = value
+	if value == *new(V) {
+		delete(next, name)
+	}
+	return next
 }
 
 // UserNames returns the users with passwords, in ascending order.

@@ -31,12 +31,13 @@ type View struct {
 	Realm    *realm.Realm // of Revision; nil if that is 0
 	Clusters []ClusterView
 	// Endpoints are by name.
-	Endpoints map[string]EndpointView
-	Links     []LinkView        // in the order of the definition
-	Servers   []Server          // ascending ids
-	History   []Revision        // ascending; a decoded view has only the newest. See Revisions
-	Claims    []ClaimView       // of the realm group
-	Users     map[string]string // that have a password: name to its hash, see PutUser
+	Endpoints    map[string]EndpointView
+	Links        []LinkView             // in the order of the definition
+	Servers      []Server               // ascending ids
+	History      []Revision             // ascending; a decoded view has only the newest. See Revisions
+	Claims       []ClaimView            // of the realm group
+	Users        map[string]string      // that have a password: name to its hash, see PutUser
+	OldPasswords map[string]OldPassword // by user; some may have ended
 	// Changes counts the changes that are no part of the definition, such as those of Users.
 	Changes uint64
 	Access  Access
@@ -401,18 +402,19 @@ func (m *Machine) View() *View {
 		return m.view
 	}
 	v := &View{
-		Founded:   len(m.meta.GetRealmId()) > 0,
-		Revision:  m.meta.GetRevision(),
-		Realm:     m.current,
-		Endpoints: make(map[string]EndpointView, len(m.endpoints)),
-		History:   m.revisions[:len(m.revisions):len(m.revisions)],
-		Users:     m.users,
-		Changes:   m.extended.GetChanges(),
-		Access:    m.viewAccess(),
-		Level:     m.level(),
-		Secret:    m.extended.GetSecret(),
-		Importing: m.extended.GetImporting(),
-		pages:     m.viewPages(),
+		Founded:      len(m.meta.GetRealmId()) > 0,
+		Revision:     m.meta.GetRevision(),
+		Realm:        m.current,
+		Endpoints:    make(map[string]EndpointView, len(m.endpoints)),
+		History:      m.revisions[:len(m.revisions):len(m.revisions)],
+		Users:        m.users,
+		OldPasswords: m.oldPasswords,
+		Changes:      m.extended.GetChanges(),
+		Access:       m.viewAccess(),
+		Level:        m.level(),
+		Secret:       m.extended.GetSecret(),
+		Importing:    m.extended.GetImporting(),
+		pages:        m.viewPages(),
 	}
 	copy(v.RealmID[:], m.meta.GetRealmId())
 	v.Undecodable = m.meta.GetUndecodable()

@@ -17,6 +17,7 @@ import (
 
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
 	"github.com/perdure/perdure/realm"
+	"github.com/perdure/perdure/realm/catalog"
 	"github.com/perdure/perdure/server/fault"
 )
 
@@ -27,6 +28,26 @@ const remembered = 10_000
 type State struct {
 	Users    map[string]string // that have a password: name to hash
 	Security *realm.Security   // nil: everyone may do everything
+
+	OldPasswords map[string]catalog.OldPassword // by user
+}
+
+// oldHash returns that of a user's previous password while it is valid, or "".
+func (s State) oldHash(name string, now time.Time) string {
+	if old := s.OldPasswords[name]; now.UnixNano() < old.Until {
+		return old.Hash
+	}
+	return ""
+}
+
+// OldPasswordEnded reports whether the previous password of some user has ended after one time, and by another.
+func (s State) OldPasswordEnded(after, by time.Time) bool {
+	for _, old := range s.OldPasswords {
+		if after.UnixNano() < old.Until && old.Until <= by.UnixNano() {
+			return true
+		}
+	}
+	return false
 }
 
 // Options configure an Authenticator.
@@ -151,12 +172,17 @@ func (a *Authenticator) Still(p Principal) error {
 	switch {
 	case !p.Expires.IsZero() && a.options.Now().After(a.Expiry(p).Add(leeway)):
 		return refused("the %s of user %q has expired", p.Method, p.Name)
-	case p.Method == Password && a.sum("hash", state.Users[p.Name]) != p.proof:
+	case p.Method == Password && !a.hasPassword(state, p):
 		return refused("the password of user %q was changed or removed", p.Name)
 	case p.Method == Token && !slices.Contains(state.Security.Issuers, p.issuer):
 		return refused("the realm definition has changed: tokens of %s are accepted no longer, or under other conditions", p.issuer.URL)
 	}
 	return nil
+}
+
+// hasPassword reports whether the password with which a client has logged in is still valid.
+func (a *Authenticator) hasPassword(state State, p Principal) bool {
+	return a.sum("hash", state.Users[p.Name]) == p.proof || a.sum("hash", state.oldHash(p.Name, a.options.Now())) == p.proof
 }
 
 // bare refuses a client without a certificate in a realm without the section security, if it must have one. TLS alone is no login.

@@ -6,6 +6,7 @@ import (
 	"crypto/x509"
 	"crypto/x509/pkix"
 	"encoding/base64"
+	"errors"
 	"fmt"
 	"log/slog"
 	"net"
@@ -21,6 +22,7 @@ import (
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
 	"github.com/perdure/perdure/internal/passwords"
 	"github.com/perdure/perdure/realm"
+	"github.com/perdure/perdure/realm/catalog"
 	"github.com/perdure/perdure/server/fault"
 )
 
@@ -161,6 +163,40 @@ func TestPasswordChanges(t *testing.T) {
 	r.state.Users = nil
 	if err := r.Still(who); reasonOfError(err) != stranger {
 		t.Errorf("a stream of a removed user: %v", err)
+	}
+}
+
+func TestOldPasswordWorksForItsTime(t *testing.T) {
+	t.Parallel()
+	r := newRig()
+	old, next := from(t, "127.0.0.1:1", nil, basicHeader("alice", secret)), from(t, "127.0.0.1:1", nil, basicHeader("alice", "another horse"))
+	before, err := r.Identify(old)
+	if err != nil {
+		t.Fatal(err)
+	}
+	began := r.now
+	r.state.Users = map[string]string{"alice": passwords.Hash([]byte("another horse"))}
+	r.state.OldPasswords = map[string]catalog.OldPassword{"alice": {Hash: secretHash, Until: began.Add(time.Minute).UnixNano()}}
+	withOld, errOld := r.Identify(old)
+	withNext, errNext := r.Identify(next)
+	if err := errors.Join(errOld, errNext, r.Still(before), r.Still(withOld), r.Still(withNext)); err != nil {
+		t.Fatal(err)
+	}
+	if _, err := r.Identify(from(t, "127.0.0.1:1", nil, basicHeader("carol", secret))); reasonOfError(err) != stranger {
+		t.Errorf("another user with the old password: %v", err)
+	}
+	r.sleep(time.Minute)
+	_, err = r.Identify(old)
+	for _, err := range []error{err, r.Still(before), r.Still(withOld)} {
+		if reasonOfError(err) != stranger {
+			t.Errorf("the old password after its time: %v", err)
+		}
+	}
+	if _, err := r.Identify(next); errors.Join(err, r.Still(withNext)) != nil {
+		t.Errorf("the new password: %v, %v", err, r.Still(withNext))
+	}
+	if !r.state.OldPasswordEnded(began, r.now) || r.state.OldPasswordEnded(r.now, r.now.Add(time.Second)) {
+		t.Error("the end is not reported exactly once")
 	}
 }
 

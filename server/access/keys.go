@@ -9,6 +9,7 @@ import (
 	"fmt"
 	"log/slog"
 	"net/http"
+	"slices"
 	"strings"
 	"sync"
 	"time"
@@ -46,6 +47,9 @@ const (
 	errUnread   lacking = "the server cannot read the issuer's keys, and its log says why"
 	errNotAsked lacking = "the server does not know the key that signed it, and reads the issuer's keys again soon"
 )
+
+// errNoKeys means that an issuer has published a list without a usable key.
+var errNoKeys = errors.New("there is no public key with which signatures can be checked")
 
 // issuers have the keys of those who sign tokens.
 type issuers struct {
@@ -131,34 +135,40 @@ func (s *keySet) untried() bool {
 	return s.begun == 0
 }
 
-// keys returns the keys of an issuer that can have signed a token. If the token names a key, there
-// is at most that one. The error is a [lacking] if a later call may succeed.
-func (i *issuers) keys(ctx context.Context, issuer realm.Issuer, id string) ([]jose.JSONWebKey, error) {
+// signature is that of a token.
+type signature struct {
+	id    string // of its key; may be empty
+	token sum
+	fits  func(jose.JSONWebKey) bool
+}
+
+// verify returns why no key of an issuer has made a signature, or nil. The error is a [lacking] if a later call may succeed.
+func (i *issuers) verify(ctx context.Context, issuer realm.Issuer, sig signature) error {
 	s := i.set(issuer)
-	found, due, err := s.find(i.now(), id)
+	due, err := s.find(i.now(), sig)
 	if !due {
-		return found, err
+		return err
 	}
-	if len(found) > 0 { // keys that are a little old are better than waiting
+	if err == nil { // keys that are a little old are better than waiting
 		select {
 		case s.reading <- struct{}{}:
 		default:
-			return found, nil
+			return nil
 		}
 	} else {
 		select {
 		case s.reading <- struct{}{}:
 		case <-ctx.Done():
-			return nil, errUnread
+			return errUnread
 		}
 	}
 	defer func() { <-s.reading }()
-	if found, due, err = s.find(i.now(), id); due {
+	if due, err = s.find(i.now(), sig); due {
 		// Another call may need the keys too, so they are fetched even if this one ends.
 		i.refresh(context.WithoutCancel(ctx), issuer, s)
-		found, _, err = s.find(i.now(), id)
+		_, err = s.find(i.now(), sig)
 	}
-	return found, err
+	return err
 }
 
 // set returns the keys of an issuer. It forgets issuers that were changed.
@@ -178,48 +188,50 @@ func (i *issuers) set(issuer realm.Issuer) *keySet {
 	return s
 }
 
-// find returns the keys that fit or why there are none, and whether it is time to read them again.
-func (s *keySet) find(now time.Time, id string) (found []jose.JSONWebKey, due bool, err error) {
+// find returns whether it is time to read the keys again, and why none of them has made a signature.
+func (s *keySet) find(now time.Time, sig signature) (due bool, err error) {
+	s.mu.Lock()
+	keys := s.keys
+	s.mu.Unlock()
+	named := slices.DeleteFunc(slices.Clone(keys), func(k jose.JSONWebKey) bool { return sig.id != "" && k.KeyID != sig.id })
+	found := slices.ContainsFunc(named, sig.fits)
+
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	for _, k := range s.keys {
-		if id == "" || k.KeyID == id {
-			found = append(found, k)
-		}
-	}
 	pause := keysPause
 	if s.file {
 		pause = lookPause
 	} else if s.failures > 0 {
 		pause = min(lookPause<<min(s.failures-1, 8), keysPause)
 	}
-	due = now.Sub(s.tried) >= pause && (s.file || len(found) == 0 || now.Sub(s.read) >= keysFresh)
-	if len(found) == 0 {
-		err = s.miss(id)
+	due = now.Sub(s.tried) >= pause && (s.file || !found || now.Sub(s.read) >= keysFresh)
+	switch {
+	case found:
+		return due, nil
+	case len(named) > 0: // an issuer may replace a key, and keep its id
+		return due, s.miss(sig.id, sig.token, "its signature is not of a key of the issuer")
 	}
-	return found, due, err
+	return due, s.miss(sig.id, sha256.Sum256([]byte(sig.id)), "the issuer does not have the key that signed it")
 }
 
-// miss returns why there is no key with an id. The issuer may have just begun to use it. So the answer
-// is final only if the server has read the keys after the first token with that id. The caller holds
-// the lock.
-func (s *keySet) miss(id string) error {
-	key := sum(sha256.Sum256([]byte(id)))
-	if s.missed.get(key) == nil {
-		*s.missed.put(key) = s.begun
+// miss returns why there is no key for a token. The issuer may have just begun to use that key. So the answer is final
+// only if the server has read the keys after the first token with that mark. The caller holds the lock.
+func (s *keySet) miss(id string, mark sum, final string) error {
+	if s.missed.get(mark) == nil {
+		*s.missed.put(mark) = s.begun
 	}
 	switch {
 	case s.failures > 0:
 		return errUnread
 	case s.unusable[id] != nil:
 		return fmt.Errorf("the server cannot use the key that signed it: %w", s.unusable[id])
-	case s.last <= *s.missed.get(key):
+	case s.last <= *s.missed.get(mark):
 		return errNotAsked
 	}
-	return errors.New("the issuer does not have the key that signed it")
+	return errors.New(final)
 }
 
-// refresh reads the keys. If that fails, the previous ones stay. The caller has the place in s.reading.
+// refresh reads the keys. If that fails, the previous ones stay, unless the issuer has withdrawn them. The caller has the place in s.reading.
 func (i *issuers) refresh(ctx context.Context, issuer realm.Issuer, s *keySet) {
 	s.mu.Lock()
 	s.begun++
@@ -242,6 +254,9 @@ func (i *issuers) refresh(ctx context.Context, issuer realm.Issuer, s *keySet) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.tried = i.now()
+	if errors.Is(err, errNoKeys) {
+		s.jwks = jwks{}
+	}
 	if err != nil {
 		s.source = "" // the keys may have moved
 		s.failures, s.trouble = s.failures+1, err
@@ -259,7 +274,7 @@ func decodeKeys(text []byte) (jwks, error) {
 	var set struct {
 		Keys []json.RawMessage `json:"keys"`
 	}
-	if err != nil || json.Unmarshal(text, &set) != nil {
+	if err != nil || json.Unmarshal(text, &set) != nil || set.Keys == nil {
 		return jwks{}, errors.New("they are not a JWKS: a JSON object with a list of keys")
 	}
 	out := jwks{unusable: map[string]error{}}
@@ -275,7 +290,7 @@ func decodeKeys(text []byte) (jwks, error) {
 		}
 	}
 	if len(out.keys) == 0 {
-		return out, errors.New("there is no public key with which signatures can be checked")
+		return out, errNoKeys
 	}
 	return out, nil
 }

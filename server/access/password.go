@@ -24,15 +24,17 @@ const (
 type attempt struct {
 	pair
 	hash, password string
-	exists         bool // the user has a password
+	exists         bool   // the user has a password
+	oldHash        string // of its previous password; empty if that is not valid
 
-	credentials sum // of name, hash and password
+	credentials sum // of name, hashes and password
 	id          sum // of these and the source
 }
 
 // shown is the proof that a connection has shown the password of a user.
 type shown struct {
 	credentials sum
+	proof       sum // as in Principal
 	until       time.Time
 	others      int // passwords that it has tried since
 }
@@ -41,6 +43,7 @@ type shown struct {
 type check struct {
 	id        sum
 	done      chan struct{} // closed when the fields below are set
+	proof     sum           // as in Principal
 	refusal   *fault.Fault
 	abandoned bool // its caller has left before its turn
 }
@@ -55,22 +58,26 @@ func (a *Authenticator) checkPassword(ctx context.Context, c connection, state S
 	if at.hash, at.exists = state.Users[name]; !at.exists {
 		at.hash = passwords.Decoy
 	}
-	at.credentials, at.id = a.sum("password", name, at.hash, password), a.sum("attempt", c.source, name, at.hash, password)
+	at.oldHash = state.oldHash(name, a.options.Now())
+	at.credentials, at.id = a.sum("password", name, at.hash, at.oldHash, password), a.sum("attempt", c.source, name, at.hash, at.oldHash, password)
 	// Only a connection that has shown the password passes the throttle. Otherwise a guesser could
 	// tell the password of an active user from all others, as fast as it can ask.
-	if link := a.sum("shown", c.Address, c.proxy, name, at.hash); !a.hasShown(link, at) {
-		if f := a.share(ctx, at); f != nil {
+	link := a.sum("shown", c.Address, c.proxy, name, at.hash, at.oldHash)
+	proof, known := a.hasShown(link, at)
+	if !known {
+		var f *fault.Fault
+		if proof, f = a.share(ctx, at); f != nil {
 			return Principal{}, f
 		}
 		a.mu.Lock()
-		*a.shown.put(link) = shown{credentials: at.credentials, until: a.options.Now().Add(passwordValid)}
+		*a.shown.put(link) = shown{credentials: at.credentials, proof: proof, until: a.options.Now().Add(passwordValid)}
 		a.mu.Unlock()
 	}
-	return Principal{Subject: realm.Subject{Name: name}, Method: Password, Address: c.Address, bare: c.bare, remote: c.remote, proof: a.sum("hash", at.hash)}, nil
+	return Principal{Subject: realm.Subject{Name: name}, Method: Password, Address: c.Address, bare: c.bare, remote: c.remote, proof: proof}, nil
 }
 
 // hasShown reports whether a connection has shown this password before. Then it renews the proof.
-func (a *Authenticator) hasShown(link sum, at *attempt) bool {
+func (a *Authenticator) hasShown(link sum, at *attempt) (proof sum, ok bool) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	switch s, now := a.shown.get(link), a.options.Now(); {
@@ -79,19 +86,19 @@ func (a *Authenticator) hasShown(link sum, at *attempt) bool {
 		a.shown.remove(link)
 	case s.credentials == at.credentials:
 		s.until = now.Add(passwordValid)
-		return true
+		return s.proof, true
 	case a.wrong.get(at.id) == nil:
 		s.others++
 	}
-	return false
+	return sum{}, false
 }
 
-// share returns why an attempt fails, or nil. It joins the newest check of its name and source, if that has the same
+// share returns the proof of an attempt, or why it fails. It joins the newest check of its name and source, if that has the same
 // password. It joins no older one: a right guess would overtake the wrong ones before it, and escape their pause.
-func (a *Authenticator) share(ctx context.Context, at *attempt) *fault.Fault {
+func (a *Authenticator) share(ctx context.Context, at *attempt) (sum, *fault.Fault) {
 	for {
 		if f := a.admit(at, a.throttle.pause); f != nil {
-			return f
+			return sum{}, f
 		}
 		a.mu.Lock()
 		c := a.checks[at.pair]
@@ -107,16 +114,16 @@ func (a *Authenticator) share(ctx context.Context, at *attempt) *fault.Fault {
 		select {
 		case <-c.done:
 			if !c.abandoned {
-				return c.refusal
+				return c.proof, c.refusal
 			}
 		case <-ctx.Done():
-			return notInTime(context.Cause(ctx))
+			return sum{}, notInTime(context.Cause(ctx))
 		}
 	}
 }
 
 // lead carries a check out, for all attempts that share it.
-func (a *Authenticator) lead(ctx context.Context, at *attempt, c *check) *fault.Fault {
+func (a *Authenticator) lead(ctx context.Context, at *attempt, c *check) (sum, *fault.Fault) {
 	defer func() {
 		a.mu.Lock()
 		defer a.mu.Unlock()
@@ -129,24 +136,28 @@ func (a *Authenticator) lead(ctx context.Context, at *attempt, c *check) *fault.
 	case errors.Is(err, errCrowded):
 		c.refusal = fault.Newf(perdurepb.Reason_REASON_THROTTLED, "%v; try again soon", err)
 	case err != nil:
-		return notInTime(err)
+		return sum{}, notInTime(err)
 	default:
 		defer leave()
-		c.refusal = a.verifyPassword(at)
+		c.proof, c.refusal = a.verifyPassword(at)
 	}
 	c.abandoned = false
-	return c.refusal
+	return c.proof, c.refusal
 }
 
 // verifyPassword decides an attempt that has its turn, and records how it has ended.
-func (a *Authenticator) verifyPassword(at *attempt) *fault.Fault {
+func (a *Authenticator) verifyPassword(at *attempt) (sum, *fault.Fault) {
 	if f := a.admit(at, a.throttle.wait); f != nil { // other attempts may have failed meanwhile
-		return f
+		return sum{}, f
 	}
-	_, recalled := a.recall(at.credentials, connection{})
-	right := recalled || passwords.Verify(at.hash, []byte(at.password)) && at.exists
+	who, recalled := a.recall(at.credentials, connection{})
+	right := recalled
+	if !recalled {
+		hash := at.matchingHash()
+		who.proof, right = a.sum("hash", hash), hash != ""
+	}
 	if right && !recalled {
-		a.remember(at.credentials, Principal{}, a.options.Now().Add(passwordValid))
+		a.remember(at.credentials, who, a.options.Now().Add(passwordValid))
 	}
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -158,9 +169,20 @@ func (a *Authenticator) verifyPassword(at *attempt) *fault.Fault {
 	default:
 		a.wrong.put(at.id)
 		a.throttle.fail(at.name, at.source, a.options.Now())
-		return wrongPassword()
+		return sum{}, wrongPassword()
 	}
-	return nil
+	return who.proof, nil
+}
+
+// matchingHash returns the hash that has the password, or "". That takes long.
+func (at *attempt) matchingHash() string {
+	if passwords.Verify(at.hash, []byte(at.password)) && at.exists {
+		return at.hash
+	}
+	if at.oldHash != "" && passwords.Verify(at.oldHash, []byte(at.password)) {
+		return at.oldHash
+	}
+	return ""
 }
 
 func wrongPassword() *fault.Fault { return refused("the user or the password is wrong") }

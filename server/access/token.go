@@ -50,7 +50,7 @@ func (a *Authenticator) checkToken(ctx context.Context, c connection, s *realm.S
 	issuer := s.Issuers[i]
 	var claims jwt.Claims
 	var all map[string]any
-	if err := a.verify(ctx, token, issuer, &claims, &all); errors.As(err, new(lacking)) {
+	if err := a.verify(ctx, token, credentials, issuer, &claims, &all); errors.As(err, new(lacking)) {
 		return Principal{}, fault.Newf(perdurepb.Reason_REASON_ISSUER_UNAVAILABLE, "the token of %s cannot be checked now: %v; try again", issuer.URL, err)
 	} else if err != nil {
 		return Principal{}, refused("the token of %s is not accepted: %v", issuer.URL, err)
@@ -83,22 +83,12 @@ func (a *Authenticator) checkToken(ctx context.Context, c connection, s *realm.S
 	return who, nil
 }
 
-// verify checks the signature, and then reads the claims.
-func (a *Authenticator) verify(ctx context.Context, token *jwt.JSONWebToken, issuer realm.Issuer, claims ...any) error {
+// verify checks the signature, and then reads the claims. text is the sum of the token's text.
+func (a *Authenticator) verify(ctx context.Context, token *jwt.JSONWebToken, text sum, issuer realm.Issuer, claims ...any) error {
 	header := token.Headers[0] // ParseSigned accepts exactly one signature
-	keys, err := a.issuers.keys(ctx, issuer, header.KeyID)
-	if err != nil {
-		return err
-	}
-	for _, k := range keys {
-		if k.Algorithm != "" && k.Algorithm != header.Algorithm {
-			continue
-		}
-		if token.Claims(k.Key, claims...) == nil {
-			return nil
-		}
-	}
-	return errors.New("its signature is not of a key of the issuer")
+	return a.issuers.verify(ctx, issuer, signature{id: header.KeyID, token: text, fits: func(k jose.JSONWebKey) bool {
+		return (k.Algorithm == "" || k.Algorithm == header.Algorithm) && token.Claims(k.Key, claims...) == nil
+	}})
 }
 
 func reasonOf(err error, issuer realm.Issuer) string {

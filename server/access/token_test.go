@@ -21,6 +21,7 @@ import (
 	"github.com/go-jose/go-jose/v4"
 	"github.com/go-jose/go-jose/v4/jwt"
 
+	perdurepb "github.com/perdure/perdure/api/perdure/v1"
 	"github.com/perdure/perdure/realm"
 )
 
@@ -134,6 +135,10 @@ func TestTokens(t *testing.T) {
 		{"cut off", strings.TrimRight(ours.token(t, with(nil)), "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789_-"), "not a"},
 	} {
 		who, err := r.Identify(from(t, "127.0.0.1:1", nil, "bearer "+tc.token))
+		if reasonOfError(err) == perdurepb.Reason_REASON_ISSUER_UNAVAILABLE { // the issuer may have replaced its key
+			r.sleep(lookPause)
+			who, err = r.Identify(from(t, "127.0.0.1:1", nil, "bearer "+tc.token))
+		}
 		if tc.problem == "" {
 			if err != nil || who.Name != "alice" || who.Method != Token || !slices.Equal(who.Roles, []string{"trading", "desk"}) {
 				t.Errorf("%s: %+v, %v", tc.what, who, err)
@@ -277,9 +282,18 @@ func TestKeysOfProvider(t *testing.T) {
 	p.keys.Store(&keys)
 	r.sleep(keysPause)
 	step("with the new key", two, true, 1)
+	replaced := newSigner(t, "two")
+	keys = set(t, replaced)
+	step("with a replaced key that has the old id", replaced, false, 0)
+	r.sleep(keysPause)
+	step("with that key, later", replaced, true, 1)
+	step("with the key before it", two, false, 0)
 	p.keys.Store(nil)
 	r.sleep(keysFresh)
-	step("when the provider is down again", two, true, 1)
+	step("when the provider is down again", replaced, true, 1)
+	p.keys.Store(new([]byte(`{"keys": []}`)))
+	r.sleep(keysFresh)
+	step("when it has withdrawn all keys", replaced, false, 2)
 }
 
 // offline keeps a test from reaching other machines, whatever the code does.
@@ -296,7 +310,7 @@ func TestKeysFromUnsafePlaces(t *testing.T) {
 	r.issuers.client.Transport = offline{t}
 	for _, address := range []string{"http://login.example/keys", "ftp://login.example/keys"} {
 		i := realm.Issuer{URL: issuerURL, Audience: audience, Keys: address}
-		if _, err := r.issuers.keys(t.Context(), i, ""); err == nil || !strings.Contains(r.log.String(), address+" does not begin with https://") {
+		if err := r.issuers.verify(t.Context(), i, signature{}); err == nil || !strings.Contains(r.log.String(), address+" does not begin with https://") {
 			t.Errorf("%s: %v", address, err)
 		}
 	}

@@ -223,6 +223,9 @@ func unauthenticated(format string, args ...any) *fault.Fault {
 	return fault.Newf(perdurepb.Reason_REASON_UNAUTHENTICATED, format, args...)
 }
 
+// PasswordHash returns the hash of a user's password in this server's view, or "". A gateway must not pass it on.
+func (h *Host) PasswordHash(user string) string { return h.realm.View().Users[user] }
+
 // Still returns an error if a user must log in again.
 func (h *Host) Still(who access.Principal) error { return h.guard.Access.Still(who) }
 

@@ -206,7 +206,7 @@ var keys = section("Ordering by key", "The leader reports these for each durable
 // Metrics of durables with an order of keys.
 var (
 	StuckKeys = keys.gauge("durable_stuck_keys", "Keys that are stuck. The leader counts at most 10,000.", "cluster", "store", "durable")
-	StuckKey  = keys.gauge("durable_stuck_key_seconds", "How long a key has been stuck. A durable has at most one series, for the key that has been stuck longest.", "cluster", "store", "durable", "key")
+	StuckKey  = keys.gauge("durable_stuck_key_seconds", "The longest time for which a key has been stuck.", "cluster", "store", "durable")
 	KeysFull  = keys.gauge("durable_keys_full", "1 if so many keys are unfinished that no new key is served.", "cluster", "store", "durable")
 )
 

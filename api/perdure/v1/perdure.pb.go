@@ -15031,9 +15031,10 @@ func (x *RaiseLevelResponse) GetLevel() uint32 {
 type PutUserRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Name          string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
-	Hash          string                 `protobuf:"bytes,2,opt,name=hash,proto3" json:"hash,omitempty"`      // of argon2id, in the PHC string format
-	Create        bool                   `protobuf:"varint,3,opt,name=create,proto3" json:"create,omitempty"` // refuse if the user has a password already
-	Change        bool                   `protobuf:"varint,4,opt,name=change,proto3" json:"change,omitempty"` // refuse if the user has none yet
+	Hash          string                 `protobuf:"bytes,2,opt,name=hash,proto3" json:"hash,omitempty"`                               // of argon2id, in the PHC string format
+	Create        bool                   `protobuf:"varint,3,opt,name=create,proto3" json:"create,omitempty"`                          // refuse if the user has a password already
+	Change        bool                   `protobuf:"varint,4,opt,name=change,proto3" json:"change,omitempty"`                          // refuse if the user has none yet
+	KeepOldMs     uint64                 `protobuf:"varint,5,opt,name=keep_old_ms,json=keepOldMs,proto3" json:"keep_old_ms,omitempty"` // the present password stays valid for so long; needs level 5, and earlier servers ignore it
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -15094,6 +15095,13 @@ func (x *PutUserRequest) GetChange() bool {
 		return x.Change
 	}
 	return false
+}
+
+func (x *PutUserRequest) GetKeepOldMs() uint64 {
+	if x != nil {
+		return x.KeepOldMs
+	}
+	return 0
 }
 
 type PutUserResponse struct {
@@ -15311,8 +15319,9 @@ func (x *ListUsersResponse) GetSecured() bool {
 type User struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Name          string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
-	Password      bool                   `protobuf:"varint,2,opt,name=password,proto3" json:"password,omitempty"` // it has one
-	Defined       bool                   `protobuf:"varint,3,opt,name=defined,proto3" json:"defined,omitempty"`   // the realm definition lists it
+	Password      bool                   `protobuf:"varint,2,opt,name=password,proto3" json:"password,omitempty"`                 // it has one
+	Defined       bool                   `protobuf:"varint,3,opt,name=defined,proto3" json:"defined,omitempty"`                   // the realm definition lists it
+	OldUntil      int64                  `protobuf:"varint,4,opt,name=old_until,json=oldUntil,proto3" json:"old_until,omitempty"` // until when its previous password is valid, in Unix nanoseconds; 0 if it is not
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -15366,6 +15375,13 @@ func (x *User) GetDefined() bool {
 		return x.Defined
 	}
 	return false
+}
+
+func (x *User) GetOldUntil() int64 {
+	if x != nil {
+		return x.OldUntil
+	}
+	return 0
 }
 
 type ExportUsersRequest struct {
@@ -18439,13 +18455,15 @@ func (x *DurableStatus) GetMaxDeliveries() uint32 {
 
 // A key is stuck if its first message was delivered and stays unacknowledged, while others wait behind it.
 type StuckKeys struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Count         uint64                 `protobuf:"varint,1,opt,name=count,proto3" json:"count,omitempty"`                          // the leader counts at most 10,000
-	Key           string                 `protobuf:"bytes,2,opt,name=key,proto3" json:"key,omitempty"`                               // the one that has been stuck longest; shortened, and quoted unless it is plain text
-	MessageId     uint64                 `protobuf:"varint,3,opt,name=message_id,json=messageId,proto3" json:"message_id,omitempty"` // its first message
-	Waiting       uint64                 `protobuf:"varint,4,opt,name=waiting,proto3" json:"waiting,omitempty"`                      // messages behind that one; it may include some that have expired or were purged
-	ForMs         uint64                 `protobuf:"varint,5,opt,name=for_ms,json=forMs,proto3" json:"for_ms,omitempty"`             // how long they have waited for it under this leader
-	Full          bool                   `protobuf:"varint,6,opt,name=full,proto3" json:"full,omitempty"`                            // so many keys are unfinished that the durable takes no further ones
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Count uint64                 `protobuf:"varint,1,opt,name=count,proto3" json:"count,omitempty"` // the leader counts at most 10,000
+	// The one that has been stuck longest; shortened, and quoted unless it is plain text.
+	// Only DurableInfo has it, and only for a user who may read the durable's messages.
+	Key           string `protobuf:"bytes,2,opt,name=key,proto3" json:"key,omitempty"`
+	MessageId     uint64 `protobuf:"varint,3,opt,name=message_id,json=messageId,proto3" json:"message_id,omitempty"` // its first message
+	Waiting       uint64 `protobuf:"varint,4,opt,name=waiting,proto3" json:"waiting,omitempty"`                      // messages behind that one; it may include some that have expired or were purged
+	ForMs         uint64 `protobuf:"varint,5,opt,name=for_ms,json=forMs,proto3" json:"for_ms,omitempty"`             // how long they have waited for it under this leader
+	Full          bool   `protobuf:"varint,6,opt,name=full,proto3" json:"full,omitempty"`                            // so many keys are unfinished that the durable takes no further ones
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -21058,12 +21076,13 @@ const file_api_perdure_v1_perdure_proto_rawDesc = "" +
 	"\acluster\x18\x01 \x01(\tR\acluster\"B\n" +
 	"\x12RaiseLevelResponse\x12\x16\n" +
 	"\x06before\x18\x01 \x01(\rR\x06before\x12\x14\n" +
-	"\x05level\x18\x02 \x01(\rR\x05level\"h\n" +
+	"\x05level\x18\x02 \x01(\rR\x05level\"\x88\x01\n" +
 	"\x0ePutUserRequest\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x12\n" +
 	"\x04hash\x18\x02 \x01(\tR\x04hash\x12\x16\n" +
 	"\x06create\x18\x03 \x01(\bR\x06create\x12\x16\n" +
-	"\x06change\x18\x04 \x01(\bR\x06change\"+\n" +
+	"\x06change\x18\x04 \x01(\bR\x06change\x12\x1e\n" +
+	"\vkeep_old_ms\x18\x05 \x01(\x04R\tkeepOldMs\"+\n" +
 	"\x0fPutUserResponse\x12\x18\n" +
 	"\adefined\x18\x01 \x01(\bR\adefined\"'\n" +
 	"\x11RemoveUserRequest\x12\x12\n" +
@@ -21072,11 +21091,12 @@ const file_api_perdure_v1_perdure_proto_rawDesc = "" +
 	"\x10ListUsersRequest\"U\n" +
 	"\x11ListUsersResponse\x12&\n" +
 	"\x05users\x18\x01 \x03(\v2\x10.perdure.v1.UserR\x05users\x12\x18\n" +
-	"\asecured\x18\x02 \x01(\bR\asecured\"P\n" +
+	"\asecured\x18\x02 \x01(\bR\asecured\"m\n" +
 	"\x04User\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x1a\n" +
 	"\bpassword\x18\x02 \x01(\bR\bpassword\x12\x18\n" +
-	"\adefined\x18\x03 \x01(\bR\adefined\"\x14\n" +
+	"\adefined\x18\x03 \x01(\bR\adefined\x12\x1b\n" +
+	"\told_until\x18\x04 \x01(\x03R\boldUntil\"\x14\n" +
 	"\x12ExportUsersRequest\"A\n" +
 	"\x13ExportUsersResponse\x12*\n" +
 	"\x05users\x18\x01 \x03(\v2\x14.perdure.v1.UserHashR\x05users\"2\n" +

@@ -2019,9 +2019,13 @@ func (x *CatalogIssuer) GetAudiences() []string {
 
 // CatalogUser is a user with a password. It is a command and a page.
 type CatalogUser struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Name          string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
-	Hash          string                 `protobuf:"bytes,2,opt,name=hash,proto3" json:"hash,omitempty"` // argon2id in the PHC string format
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Name  string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
+	Hash  string                 `protobuf:"bytes,2,opt,name=hash,proto3" json:"hash,omitempty"` // argon2id in the PHC string format
+	// From level 5 on:
+	KeepOld       int64  `protobuf:"varint,3,opt,name=keep_old,json=keepOld,proto3" json:"keep_old,omitempty"`    // only in a command: for how many nanoseconds the present password stays valid
+	OldHash       string `protobuf:"bytes,4,opt,name=old_hash,json=oldHash,proto3" json:"old_hash,omitempty"`     // only in a page: of that password
+	OldUntil      int64  `protobuf:"varint,5,opt,name=old_until,json=oldUntil,proto3" json:"old_until,omitempty"` // when it ends, in Unix nanoseconds
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2068,6 +2072,27 @@ func (x *CatalogUser) GetHash() string {
 		return x.Hash
 	}
 	return ""
+}
+
+func (x *CatalogUser) GetKeepOld() int64 {
+	if x != nil {
+		return x.KeepOld
+	}
+	return 0
+}
+
+func (x *CatalogUser) GetOldHash() string {
+	if x != nil {
+		return x.OldHash
+	}
+	return ""
+}
+
+func (x *CatalogUser) GetOldUntil() int64 {
+	if x != nil {
+		return x.OldUntil
+	}
+	return 0
 }
 
 type CatalogRemoveUser struct {
@@ -5658,10 +5683,13 @@ const file_api_state_v1_catalog_proto_rawDesc = "" +
 	"user_claim\x18\x04 \x01(\tR\tuserClaim\x12\x1f\n" +
 	"\vroles_claim\x18\x05 \x01(\tR\n" +
 	"rolesClaim\x12\x1c\n" +
-	"\taudiences\x18\x06 \x03(\tR\taudiences\"5\n" +
+	"\taudiences\x18\x06 \x03(\tR\taudiences\"\x88\x01\n" +
 	"\vCatalogUser\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x12\n" +
-	"\x04hash\x18\x02 \x01(\tR\x04hash\"'\n" +
+	"\x04hash\x18\x02 \x01(\tR\x04hash\x12\x19\n" +
+	"\bkeep_old\x18\x03 \x01(\x03R\akeepOld\x12\x19\n" +
+	"\bold_hash\x18\x04 \x01(\tR\aoldHash\x12\x1b\n" +
+	"\told_until\x18\x05 \x01(\x03R\boldUntil\"'\n" +
 	"\x11CatalogRemoveUser\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\"_\n" +
 	"\x10CatalogSetAccess\x12\x18\n" +

@@ -24,7 +24,8 @@ export interface ClientOptions {
   /** Names the program in each request. The default is the name of its file. */
   name?: string;
   user?: string;
-  password?: string;
+  /** The client calls a function for each request, so the password can change while the program runs. */
+  password?: string | (() => string | Promise<string>);
   /** Sends the password to another machine also without TLS, where others can read it. The default is PERDURE_CLIENT_PLAIN_LOGIN. */
   plainLogin?: boolean;
   /** The client calls a function for each request. */
@@ -434,19 +435,25 @@ export class Transport {
 
   async #authorization(limit: Limit): Promise<string | undefined> {
     const { user, password = "", token } = this.options;
-    if (user !== undefined) return `Basic ${toBase64(`${user}:${password}`)}`;
+    if (user !== undefined) return `Basic ${toBase64(`${user}:${typeof password === "string" ? password : await ask(password, "passwords", limit)}`)}`;
     if (token === undefined) return undefined;
-    if (typeof token === "string") return bearer(token);
-    try {
-      const late = new Promise<never>((_, reject) => {
-        limit.onAbort(() => {
-          reject(new Error("it has not returned in time"));
-        });
+    return typeof token === "string" ? bearer(token) : ask(async () => bearer(await token()), "tokens", limit);
+  }
+}
+
+/** Returns the secret that a function of the program gives. */
+async function ask(source: () => string | Promise<string>, kind: string, limit: Limit): Promise<string> {
+  try {
+    const late = new Promise<never>((_, reject) => {
+      limit.onAbort(() => {
+        reject(new Error("it has not returned in time"));
       });
-      return bearer(await Promise.race([late, (async () => token())()]));
-    } catch (error) {
-      throw new NotDoneError("UNAUTHENTICATED", `the function that gives tokens has failed: ${String(error)}`, true, error);
-    }
+    });
+    const secret: unknown = await Promise.race([late, (async () => source())()]);
+    if (typeof secret !== "string") throw new TypeError("it has returned no string");
+    return secret;
+  } catch (error) {
+    throw new NotDoneError("UNAUTHENTICATED", `the function that gives ${kind} has failed: ${String(error)}`, true, error);
   }
 }
 

@@ -178,7 +178,7 @@ func (p *Plan) addBroker(first *catalog.SetUp, log *slog.Logger) error {
 			first.Hashes[step.Name] = step.Login.Hash()
 		}
 	}
-	document, err := realm.ExtendAccess(first.File, first.Document, added.Hosts, added.Users)
+	document, err := realm.SetAccess(first.File, first.Document, added.Hosts, added.Users)
 	if err == nil {
 		first.Realm, first.Document, err = realm.Read(first.File, document)
 	}

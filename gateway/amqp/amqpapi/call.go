@@ -193,6 +193,9 @@ func (c *call) findHost() error {
 
 // permit comes before the search for the virtual host, so that nobody learns other names. The gateway or the guard checks each change again.
 func (c *call) permit() error {
+	if c.lacksTag() {
+		return c.host.Deniedf("user %q has patterns, and no tag for the management API; give it the tag management", c.who.Name)
+	}
 	v := realm.VirtualHost{Name: c.names["vhost"]}
 	if c.has("vhost") && len(c.route.needs) == 0 {
 		return c.maySee(v)
@@ -208,6 +211,13 @@ func (c *call) permit() error {
 		}
 	}
 	return nil
+}
+
+// lacksTag reports whether the user has patterns and no tag. As in RabbitMQ, such a user may not use the API at all:
+// a list would tell it the generated names of other programs' queues, which its pattern ^amq\.gen also covers.
+func (c *call) lacksTag() bool {
+	security := c.host.Definition().Security
+	return security.HasPatternsSomewhere(c.who.Subject) && !rabbit.MayManage(security, c.who.Subject)
 }
 
 // maySee returns why the user may not list the objects of a virtual host, or nil.

@@ -78,13 +78,11 @@ func (c *call) listeners() []object {
 func (c *call) may(p realm.Permission) bool { return c.host.PermitAll(c.who, p) == nil }
 
 func whoami(c *call) (any, error) {
-	tag := "management"
-	if c.may(realm.MayAdminister) {
-		tag = "administrator"
-	} else if c.may(realm.MayReadRealm) {
-		tag = "monitoring"
+	tags := rabbit.TagsOf(c.host.Definition().Security, c.who.Subject)
+	if len(tags) == 0 {
+		tags = []string{"management"}
 	}
-	return object{{"name", c.userID()}, {"tags", []string{tag}}}, nil
+	return object{{"name", c.userID()}, {"tags", tags}}, nil
 }
 
 func clusterName(c *call) (any, error) { return object{{"name", c.host.Definition().Name}}, nil }

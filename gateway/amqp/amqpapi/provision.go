@@ -49,7 +49,11 @@ func (c *call) provision(action, name string, change func() (any, error)) (any, 
 		return nil, err
 	}
 	answer, err := change()
-	c.host.Record(c.who, action, name, err)
+	if own, ok := errors.AsType[*refusal](err); ok {
+		c.host.RecordFailure(c.who, action, name, strings.ToUpper(own.kind()))
+	} else {
+		c.host.Record(c.who, action, name, err)
+	}
 	return answer, err
 }
 
@@ -83,13 +87,14 @@ func (c *call) newest(edit func(*realm.Realm) error) (now *client.Realm, edited 
 }
 
 // edit applies an edit to the newest definition. It may call edit several times.
-func (c *call) edit(edit func(*realm.Realm) error) error {
+func (c *call) edit(edit func(*realm.Realm) error, options ...client.ApplyOption) error {
 	for {
 		now, edited, err := c.newest(edit)
 		if err != nil || edited == nil {
 			return err
 		}
-		_, err = c.apply(edited, author, client.IfRevision(now.Revision), client.NoWait()) // a cluster without a leader must not delay a revocation
+		// A cluster without a leader must not delay a revocation.
+		_, err = c.apply(edited, author, append(options, client.IfRevision(now.Revision), client.NoWait())...)
 		if !errors.Is(err, client.ErrRevisionConflict) {
 			return err
 		}

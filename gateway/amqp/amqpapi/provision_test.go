@@ -96,7 +96,7 @@ func TestEntriesReadBackAndRepeatsChangeNothing(t *testing.T) {
 		shop.expect("PUT /queues/new/other", "{}", 401, "configure pattern")
 		shop.expect("PUT /users/shop", `{"tags":"administrator"}`, 401)
 		shop.changesNothing("PUT /vhosts/new", "{}", 204)
-		n.expect("PUT /users/shop", `{"password":"short","tags":[]}`, 204)
+		n.expect("PUT /users/shop", `{"password":"short","tags":["management"]}`, 204)
 		shop.expect("GET /nodes", "", 401)
 		shop.shows("/queues?columns=name", `[{"name":"shop.orders"}]`)
 

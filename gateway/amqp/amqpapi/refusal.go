@@ -68,8 +68,13 @@ func describe(err error) *refusal {
 	return &refusal{f.Status(), f.Message}
 }
 
+// kind returns the status as a word, such as not_found.
+func (f *refusal) kind() string {
+	return strings.ReplaceAll(strings.ToLower(http.StatusText(f.status)), " ", "_")
+}
+
 func (f *refusal) write(w http.ResponseWriter, r *http.Request) {
-	kind := strings.ReplaceAll(strings.ToLower(http.StatusText(f.status)), " ", "_")
+	kind := f.kind()
 	switch f.status {
 	case http.StatusNotFound:
 		kind = "Object Not Found"

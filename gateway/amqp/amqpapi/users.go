@@ -42,11 +42,8 @@ func listUsers(c *call) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	r, listed := c.host.Definition(), map[string]*realm.User{}
+	r := c.host.Definition()
 	security := cmp.Or(r.Security, &realm.Security{})
-	for i := range security.Users {
-		listed[security.Users[i].Name] = &security.Users[i]
-	}
 	unused := strings.HasSuffix(c.route.pattern, "/without-permissions")
 	all = slices.DeleteFunc(all, func(u client.User) bool {
 		return !c.wants("user", u.Name) || unused && slices.ContainsFunc(r.VirtualHosts, func(v realm.VirtualHost) bool {
@@ -55,7 +52,7 @@ func listUsers(c *call) (any, error) {
 		})
 	})
 	return list(c, "user", all, func(u client.User) object {
-		tags := rabbit.TagsOf(security, cmp.Or(listed[u.Name], &realm.User{Name: u.Name}))
+		tags := rabbit.TagsOf(security, realm.Subject{Name: u.Name})
 		return object{{"name", u.Name}, {"tags", tags}, {"has_password", u.Password}, {"limits", object{}}}
 	})
 }
@@ -84,7 +81,7 @@ func putUser(c *call) (any, error) {
 		case had != nil && had.Password && !given.HasPassword() && given.Name == c.who.Name:
 			return nil, refusef(http.StatusConflict, "nothing was changed: the request would remove your own password; give a password")
 		}
-		if err := c.edit(func(r *realm.Realm) error { return rabbit.PutUser(r, given.Name, tags) }); err != nil {
+		if err := c.edit(func(r *realm.Realm) error { return rabbit.PutUser(r.Security, given.Name, tags) }); err != nil {
 			return nil, err
 		}
 		if !given.HasPassword() {
@@ -96,11 +93,7 @@ func putUser(c *call) (any, error) {
 
 // setPassword keeps the hash of an unchanged password. A new hash would end the connections of the user.
 func (c *call) setPassword(u *rabbit.User) error {
-	hashes, err := c.own.Admin().ExportUsers(c.ctx)
-	if err != nil {
-		return undecided(err)
-	}
-	if slices.ContainsFunc(hashes, func(h client.UserHash) bool { return h.Name == u.Name && u.Matches(h.Hash) }) {
+	if hash := c.host.PasswordHash(u.Name); hash != "" && u.Matches(hash) {
 		return nil
 	}
 	return httpjson.Doubtful(c.own.Admin().ImportUser(c.ctx, client.UserHash{Name: u.Name, Hash: u.Hash()}))
@@ -129,9 +122,12 @@ func deleteUser(c *call) (any, error) {
 		err = c.edit(func(r *realm.Realm) error {
 			rabbit.DeleteUser(r, u.Name)
 			return nil
-		})
+		}, client.AllowDelete())
 		if err != nil {
 			return nil, err
+		}
+		if u, err = c.user(); err != nil { // the password remains if the definition did not list the user, and below level 5
+			return nil, undecided(err)
 		}
 		return http.StatusNoContent, c.removePassword(u)
 	})

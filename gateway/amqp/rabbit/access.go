@@ -1,8 +1,8 @@
 package rabbit
 
 import (
+	"errors"
 	"fmt"
-	"maps"
 	"slices"
 	"strings"
 
@@ -13,16 +13,17 @@ import (
 // For example, the realm's admin has write-realm and only a certificate. RabbitMQ's admin is then left out, because its password would open the realm.
 // The import recognizes its own earlier work by the hash, so a second run can complete the first.
 
-// Access has the virtual hosts, users and permissions that a file adds to a realm.
+// Access has the virtual hosts that a file adds to a realm, and the users that it adds or changes.
 type Access struct {
 	Changes  []Step   `json:"changes"`
 	Warnings []string `json:"warnings,omitempty"`
 
 	Hosts   []realm.VirtualHost `json:"-"`
-	Users   []realm.User        `json:"-"` // with their new grants
+	Users   []realm.User        `json:"-"` // with all the grants and tags that they then have
 	Lacking []Omission          `json:"-"`
 
-	level uint32 // of the realm
+	level uint32   // of the realm
+	named []string // the virtual hosts of the file that the realm has afterwards
 }
 
 // PatternsLevel is the level from which a realm takes grants with patterns. PatternsTooEarly says why a plan lacks one below it.
@@ -45,7 +46,17 @@ type Step struct {
 func PlanAccess(r *realm.Realm, level uint32, hosts []*Host, logins *Logins, hashes map[string]string) Access {
 	a := Access{Changes: []Step{}, Lacking: slices.Clone(logins.Lacking), level: level}
 	a.addHosts(r, hosts)
+	for _, h := range hosts {
+		if hasHost(r.VirtualHosts, h.Name) || a.Adds(h.Name) { // the plan names a virtual host that it leaves out
+			a.named = append(a.named, h.Name)
+		}
+	}
 	a.addUsers(r, logins.Users, hashes)
+	for _, u := range logins.Outside {
+		if r.Security != nil && slices.ContainsFunc(a.named, func(host string) bool { return namesHost(r.Security.OnlyUser(u.Name), host) }) {
+			a.addUser(r, u, hashes[u.Name])
+		}
+	}
 	return a
 }
 
@@ -104,7 +115,8 @@ func (a *Access) addUsers(r *realm.Realm, users []*User, hashes map[string]strin
 
 // addUser plans the password and the grants of a user. stored is the hash that the realm has for its name, or "".
 func (a *Access) addUser(r *realm.Realm, u *User, stored string) {
-	listed, grants := listedUser(r, u.Name), a.missingGrants(r, u)
+	listed, next := listedUser(r, u.Name), r.Security.OnlyUser(u.Name)
+	changes := append(a.setPermissions(next, u), a.setTags(next, u)...)
 	step := Step{Action: "create", Kind: "user", Name: u.Name}
 	if listed != nil || stored != "" {
 		step.Action = "change"
@@ -120,22 +132,19 @@ func (a *Access) addUser(r *realm.Realm, u *User, stored string) {
 			Do: "rename one of them; or, if both are the same, run perdure user create",
 		})
 		return
-	case foreign && len(grants) > 0:
+	case foreign && len(changes) > 0:
 		a.Lacking = append(a.Lacking, Omission{
-			Kind: "user", Name: u.Name, Why: "the realm has a user of that name with a password of its own, which would gain these permissions",
-			Do: "rename one of them; or, if both are the same, grant the permissions with perdure realm edit",
+			Kind: "user", Name: u.Name, Why: "the realm has a user of that name with a password of its own, which would gain or lose permissions",
+			Do: "rename one of them; or, if both are the same, change the permissions with perdure realm edit",
 		})
 		return
 	case foreign:
 		a.Warnings = append(a.Warnings, "user "+u.Name+": it keeps the password that it has in the realm")
 	}
-	if len(grants) > 0 {
-		a.Users = append(a.Users, realm.User{Name: u.Name, Allow: grants})
+	if len(changes) > 0 {
+		a.Users = append(a.Users, next.Users[0])
 	}
-	for _, g := range grants {
-		details = append(details, g.String())
-	}
-	if step.Detail = strings.Join(details, ", "); step.Detail == "" {
+	if step.Detail = strings.Join(append(details, changes...), ", "); step.Detail == "" {
 		return
 	}
 	a.Changes = append(a.Changes, step)
@@ -151,38 +160,100 @@ func listedUser(r *realm.Realm, name string) *realm.User {
 	return nil
 }
 
-// missingGrants returns the permissions of the file that a user lacks in the realm.
-func (a *Access) missingGrants(r *realm.Realm, u *User) (grants []realm.Grant) {
-	who := realm.Subject{Name: u.Name}
-	for _, host := range slices.Sorted(maps.Keys(u.May)) {
-		endpoint, _, _ := realm.VirtualHost{Name: host}.Stores()
-		missing := slices.DeleteFunc(slices.Clone(u.May[host]), func(p realm.Permission) bool {
-			return r.Security.Allows(who, p, realm.Object{Endpoint: endpoint, Store: endpoint})
+// setPermissions gives the only user of s what the file has for it in each virtual host, and no more. It describes the changes.
+func (a *Access) setPermissions(s *realm.Security, u *User) (changes []string) {
+	for _, host := range a.named {
+		grants := a.grantsIn(u, host)
+		replaces := namesHost(s, host)
+		if len(grants) == 0 && !replaces || len(grants) > 0 && hasAll(s, u.Name, host, grants) {
+			continue
+		}
+		if err := replaceGrants(s, u.Name, host, grants); err != nil {
+			a.refuse(host, "permission", u.Name, err)
+			continue
+		}
+		if replaces {
+			changes = append(changes, fmt.Sprintf("no earlier permission in virtual host %q", host))
+		}
+		for _, g := range grants {
+			changes = append(changes, g.String())
+		}
+	}
+	return changes
+}
+
+// grantsIn returns those that the realm can give a user for its permission in a virtual host.
+func (a *Access) grantsIn(u *User, host string) (grants []realm.Grant) {
+	if may := u.May[host]; may != nil {
+		grants = append(grants, realm.Grant{May: may, Endpoints: []string{objectOf(host).Endpoint}})
+	}
+	at := slices.IndexFunc(u.Patterns, func(g realm.Grant) bool { return g.VHost == host })
+	switch {
+	case at < 0:
+	case a.level < PatternsLevel:
+		a.Lacking = append(a.Lacking, Omission{
+			VHost: host, Kind: "permission", Name: u.Name, Why: PatternsTooEarly, Do: "run perdure realm upgrade, and import the file again",
 		})
-		if len(missing) > 0 && (hasHost(r.VirtualHosts, host) || hasHost(a.Hosts, host)) { // the plan names a virtual host that it leaves out
-			grants = append(grants, realm.Grant{May: missing, Endpoints: []string{endpoint}})
-		}
-	}
-	for _, g := range u.Patterns {
-		has := slices.ContainsFunc(slices.Collect(r.Security.GrantsIn(who, g.VHost)), func(had *realm.Grant) bool { return samePatterns(*had, g) })
-		switch {
-		case has || !hasHost(r.VirtualHosts, g.VHost) && !hasHost(a.Hosts, g.VHost):
-		case a.level < PatternsLevel:
-			a.Lacking = append(a.Lacking, Omission{
-				VHost: g.VHost, Kind: "permission", Name: u.Name, Why: PatternsTooEarly, Do: "run perdure realm upgrade, and import the file again",
-			})
-		case r.Security.HasPatterns(who, g.VHost):
-			a.Warnings = append(a.Warnings, fmt.Sprintf("user %s: it also keeps its earlier patterns in virtual host %q; remove them with perdure realm edit",
-				u.Name, g.VHost))
-			fallthrough
-		default:
-			grants = append(grants, g)
-		}
-	}
-	if u.Monitors && !r.Security.Allows(who, realm.MayReadRealm, realm.Object{}) {
-		grants = append(grants, realm.Grant{May: []realm.Permission{realm.MayReadRealm}})
+	default:
+		grants = append(grants, u.Patterns[at])
 	}
 	return grants
+}
+
+// namesHost reports whether a grant of the only user of s names a virtual host.
+func namesHost(s *realm.Security, host string) bool {
+	return slices.ContainsFunc(s.Users[0].Allow, func(g realm.Grant) bool {
+		endpoint := objectOf(host).Endpoint
+		return g.VHost == host || slices.Contains(g.Endpoints, endpoint) || slices.Contains(g.Stores, endpoint)
+	})
+}
+
+// hasAll reports whether a user has what some grants on a virtual host give, and no more.
+func hasAll(s *realm.Security, user, host string, grants []realm.Grant) bool {
+	who := realm.Subject{Name: user}
+	for _, g := range grants {
+		lacks := slices.ContainsFunc(g.May, func(p realm.Permission) bool { return !s.Allows(who, p, objectOf(host)) })
+		if lacks || g.VHost != "" && !s.HasPatterns(who, host) {
+			return false
+		}
+	}
+	return hasExactly(s, user, patternsOf(host, grants))
+}
+
+// setTags is setPermissions for the tags.
+func (a *Access) setTags(s *realm.Security, u *User) (changes []string) {
+	who, before := realm.Subject{Name: u.Name}, s.Users[0]
+	if _, administers := powerOf(s, who); administers && slices.Contains(u.Tags, "administrator") { // no tag could give more
+		return nil
+	}
+	read := s.Allows(who, realm.MayReadRealm, realm.Object{})
+	if err := PutUser(s, u.Name, u.Tags); err != nil {
+		s.Users[0] = before
+		a.refuse("", "user", u.Name, err)
+		return nil
+	}
+	if a.level < PatternsLevel {
+		s.Users[0].Tags = ""
+	}
+	if tags := s.Users[0].Tags; tags != before.Tags {
+		changes = append(changes, "tags: ["+strings.ReplaceAll(tags, ",", ", ")+"]")
+	}
+	switch reads := s.Allows(who, realm.MayReadRealm, realm.Object{}); {
+	case reads && !read:
+		changes = append(changes, realm.Grant{May: []realm.Permission{realm.MayReadRealm}}.String())
+	case read && !reads:
+		changes = append(changes, "no read-realm")
+	}
+	return changes
+}
+
+// refuse leaves out a change after which a user would have more than the file says.
+func (a *Access) refuse(host, kind, name string, err error) {
+	why := err.Error()
+	if conflict, ok := errors.AsType[*ConflictError](err); ok {
+		why = conflict.why
+	}
+	a.Lacking = append(a.Lacking, Omission{VHost: host, Kind: kind, Name: name, Why: why, Do: "change that with perdure realm edit, and import the file again"})
 }
 
 func samePatterns(a, b realm.Grant) bool {
@@ -202,7 +273,7 @@ func exceeds(listed *realm.User, u *User) bool {
 		}
 		names := slices.Concat(g.Endpoints, g.Stores)
 		for _, p := range g.May {
-			if p == realm.MayReadRealm && u.Monitors {
+			if p == realm.MayReadRealm && slices.ContainsFunc(u.Tags, monitors) {
 				continue
 			}
 			if len(names) == 0 || slices.ContainsFunc(names, func(name string) bool { return !slices.Contains(given[name], p) }) {

@@ -12,9 +12,9 @@ import (
 
 // Tools set users, permissions and virtual hosts one by one, and compare what they read back. But the realm definition has grants that RabbitMQ lacks.
 //
-// So these functions edit only what a request can express. The invariant: after a change, the entry reads back as it was set. If another grant would leave
-// the user with more, the change is refused. For example, a role gives shop all virtual hosts.
-// Deleting its permission in one of them fails, and names that role.
+// So these functions edit only what a request or an import can express. The invariant: after a change, the entry reads back as it was set.
+// If another grant would leave the user with more, the change is refused. For example, a role gives shop all virtual hosts.
+// Deleting its permission in one of them fails, and names that role. Where RabbitMQ has no words for a grant, a listing shows more, and never less.
 
 // ErrMissing says that the realm lacks the entry that a change concerns.
 var ErrMissing = errors.New("the entry does not exist")
@@ -41,18 +41,31 @@ func ReadUser(name, password, hash, algorithm string) (*User, error) {
 	return u, err
 }
 
-// TagsOf returns the tags of a user. Without stored ones, they follow from its permissions.
-func TagsOf(s *realm.Security, u *realm.User) []string {
-	who := realm.Subject{Name: u.Name}
-	switch {
-	case u.Tags != "":
-		return strings.Split(u.Tags, ",")
-	case s.Allows(who, realm.MayWriteRealm, realm.Object{}):
-		return []string{"administrator"}
-	case s.Allows(who, realm.MayReadRealm, realm.Object{}):
-		return []string{"monitoring"}
+// TagsOf returns the stored tags of a user, and the one for which its permissions stand.
+func TagsOf(s *realm.Security, who realm.Subject) []string {
+	tags := append([]string{}, s.Tags(who.Name)...)
+	switch _, administers := powerOf(s, who); {
+	case administers && !slices.Contains(tags, "administrator"):
+		return append(tags, "administrator")
+	case s.Allows(who, realm.MayReadRealm, realm.Object{}) && !slices.ContainsFunc(tags, monitors):
+		return append(tags, "monitoring")
 	}
-	return []string{}
+	return tags
+}
+
+// powerOf returns a permission of a user for which the tag administrator stands.
+func powerOf(s *realm.Security, who realm.Subject) (_ realm.Permission, ok bool) {
+	for _, p := range [...]realm.Permission{realm.MayWriteRealm, realm.MayAdminister} {
+		if s.AllowsSomewhere(who, p) {
+			return p, true
+		}
+	}
+	return 0, false
+}
+
+// MayManage reports whether a user has a tag with which RabbitMQ lets it use the management API.
+func MayManage(s *realm.Security, who realm.Subject) bool {
+	return slices.ContainsFunc(TagsOf(s, who), func(tag string) bool { return tag == "management" || tag == "policymaker" || monitors(tag) })
 }
 
 // userIn returns the entry of a user, which it adds if the section lacks it. The section's checks see the changes of an old entry. A new one has no grants.
@@ -65,24 +78,41 @@ func userIn(s *realm.Security, name string) *realm.User {
 	return &s.Users[at]
 }
 
-// PutUser lists a user with its tags. As in an import, monitoring and administrator give read-realm, and no tag gives more.
-func PutUser(r *realm.Realm, name string, tags []string) error {
-	u := userIn(r.Security, name)
-	s, who, had := r.Security, realm.Subject{Name: name}, TagsOf(r.Security, u)
+// PutUser lists a user with its tags. monitoring and administrator give read-realm, and no tag gives more.
+func PutUser(s *realm.Security, name string, tags []string) error {
+	who := realm.Subject{Name: name}
+	had := s.Tags(name)
+	if len(had) == 0 {
+		had = TagsOf(s, who)
+	}
+	power, administers := powerOf(s, who)
+	removes := slices.ContainsFunc(had, func(tag string) bool { return !slices.Contains(tags, tag) })
+	if administers && removes && !slices.Contains(tags, "administrator") {
+		return conflictf("user %q has %v, and so needs the tag administrator", name, power)
+	}
+	u := userIn(s, name)
 	if !slices.Equal(had, tags) {
 		u.Tags = strings.Join(tags, ",")
 	}
-	if slices.Contains(had, "administrator") && !slices.Contains(tags, "administrator") && s.Allows(who, realm.MayWriteRealm, realm.Object{}) {
-		return conflictf("user %q has write-realm, and so needs the tag administrator", name)
-	}
-	switch watches := slices.ContainsFunc(tags, monitors); {
-	case watches && !s.Allows(who, realm.MayReadRealm, realm.Object{}):
+	switch watches, reads := slices.ContainsFunc(tags, monitors), s.Allows(who, realm.MayReadRealm, realm.Object{}); {
+	case administers || watches == reads:
+	case watches:
 		u.Allow = append(u.Allow, realm.Grant{May: []realm.Permission{realm.MayReadRealm}})
-	case !watches && slices.ContainsFunc(had, monitors):
-		u.Allow = slices.DeleteFunc(u.Allow, func(g realm.Grant) bool { return slices.Equal(g.May, []realm.Permission{realm.MayReadRealm}) })
+	default:
+		u.Allow = withoutReadRealm(u.Allow)
 		return withoutGrant(s, who, realm.MayReadRealm, realm.Object{})
 	}
 	return nil
+}
+
+func withoutReadRealm(grants []realm.Grant) (kept []realm.Grant) {
+	for _, g := range grants {
+		g.May = slices.DeleteFunc(slices.Clone(g.May), func(p realm.Permission) bool { return p == realm.MayReadRealm })
+		if len(g.May) > 0 || g.VHost != "" {
+			kept = append(kept, g)
+		}
+	}
+	return kept
 }
 
 // withoutGrant returns an error that names the grant through which a user keeps a permission, or nil.
@@ -112,26 +142,46 @@ func objectOf(virtualHost string) realm.Object {
 	return realm.Object{Endpoint: endpoint, Store: endpoint}
 }
 
-// PermissionOf returns all that a user may do in a virtual host, as one grant with patterns. ok is false if the user cannot connect to it.
-func PermissionOf(s *realm.Security, user, virtualHost string) (_ realm.Grant, ok bool) {
-	who, on := realm.Subject{Name: user}, objectOf(virtualHost)
-	grants := slices.Collect(s.GrantsIn(who, virtualHost))
-	ok = len(grants) > 0
+// asPatterns describes the grants in a virtual host as one with patterns. whole reports whether they have a permission on all of it.
+func asPatterns(virtualHost string, patterns []*realm.Grant, whole func(realm.Permission) bool) realm.Grant {
 	union := func(r realm.Right) string {
 		var parts []string
-		for _, g := range grants {
+		for _, g := range patterns {
 			if g.Pattern(r) != "" {
 				parts = append(parts, g.Pattern(r))
 			}
 		}
 		text := strings.Join(parts, "|")
-		if !matchesAll(text) && s.Allows(who, wholeRights[r], on) {
-			text, ok = allNames[0], true
+		if !matchesAll(text) && whole(wholeRights[r]) {
+			return allNames[0]
 		}
 		return text
 	}
-	g := realm.Grant{VHost: virtualHost, Configure: union(realm.ToConfigure), Write: union(realm.ToWrite), Read: union(realm.ToRead)}
-	return g, ok
+	return realm.Grant{VHost: virtualHost, Configure: union(realm.ToConfigure), Write: union(realm.ToWrite), Read: union(realm.ToRead)}
+}
+
+// bounds returns the patterns that a user certainly has in a virtual host, and those that cover all its grants. ok is false if it has none there.
+func bounds(s *realm.Security, user, virtualHost string) (least, most realm.Grant, ok bool) {
+	who, on := realm.Subject{Name: user}, objectOf(virtualHost)
+	patterns := slices.Collect(s.GrantsIn(who, virtualHost))
+	has := func(p realm.Permission) bool { return s.Allows(who, p, on) }
+	least = asPatterns(virtualHost, patterns, has)
+	most = asPatterns(virtualHost, patterns, func(p realm.Permission) bool {
+		return has(p) || has(realm.MayCreateDurables) || p == realm.MaySubscribe && has(realm.MayBrowse) // create-durables also permits each binding
+	})
+	return least, most, len(patterns) > 0 || most.Configure+most.Write+most.Read != ""
+}
+
+// PermissionOf returns patterns that cover all that a user may do in a virtual host. ok is false if it may do nothing there.
+func PermissionOf(s *realm.Security, user, virtualHost string) (_ realm.Grant, ok bool) {
+	_, most, ok := bounds(s, user, virtualHost)
+	return most, ok
+}
+
+// hasExactly reports whether a user has these patterns, and no more.
+func hasExactly(s *realm.Security, user string, g realm.Grant) bool {
+	least, most, ok := bounds(s, user, g.VHost)
+	return ok && samePatterns(least, g) && samePatterns(most, g)
 }
 
 // PutPermission replaces what a user may do in a virtual host with a grant that has patterns.
@@ -139,18 +189,10 @@ func PutPermission(r *realm.Realm, user string, g realm.Grant) error {
 	if !hasHost(r.VirtualHosts, g.VHost) {
 		return ErrMissing
 	}
-	u := userIn(r.Security, user)
-	had, ok := PermissionOf(r.Security, user, g.VHost)
-	bindsAll := r.Security.Allows(realm.Subject{Name: user}, realm.MayCreateDurables, objectOf(g.VHost))
-	if ok && samePatterns(had, g) && (coversAll(g) || !bindsAll) {
+	if hasExactly(r.Security, user, g) {
 		return nil
 	}
-	u.Allow = withoutHost(u.Allow, g.VHost)
-	if err := keepsNoMore(r.Security, user, g); err != nil {
-		return err
-	}
-	u.Allow = append(u.Allow, g)
-	return nil
+	return replaceGrants(r.Security, user, g.VHost, []realm.Grant{g})
 }
 
 // DeletePermission takes a virtual host from a user.
@@ -158,9 +200,30 @@ func DeletePermission(r *realm.Realm, user, virtualHost string) error {
 	if _, has := PermissionOf(r.Security, user, virtualHost); !has {
 		return ErrMissing
 	}
-	u := userIn(r.Security, user)
+	return replaceGrants(r.Security, user, virtualHost, nil)
+}
+
+// replaceGrants gives a user grants on a virtual host, in place of its own earlier ones. Each request and each import changes them in this way.
+func replaceGrants(s *realm.Security, user, virtualHost string, grants []realm.Grant) error {
+	u := userIn(s, user)
+	before := u.Allow
 	u.Allow = withoutHost(u.Allow, virtualHost)
-	return keepsNoMore(r.Security, user, realm.Grant{VHost: virtualHost})
+	if err := keepsNoMore(s, user, patternsOf(virtualHost, grants)); err != nil {
+		u.Allow = before
+		return err
+	}
+	u.Allow = append(u.Allow, grants...)
+	return nil
+}
+
+// patternsOf is asPatterns for grants that all name the virtual host.
+func patternsOf(virtualHost string, grants []realm.Grant) realm.Grant {
+	var patterns []*realm.Grant
+	var may []realm.Permission
+	for i, g := range grants {
+		patterns, may = append(patterns, &grants[i]), append(may, g.May...)
+	}
+	return asPatterns(virtualHost, patterns, func(p realm.Permission) bool { return slices.Contains(may, p) })
 }
 
 // keepsNoMore returns an error if the other grants of a user give more than some patterns.

@@ -29,6 +29,7 @@ var (
 // Logins are the users of a file.
 type Logins struct {
 	Users    []*User    // in the order of the file
+	Outside  []*User    // those that lack a permission on the only virtual host of the import, and may have had one
 	Lacking  []Omission // a program may fail without these
 	Needless []Omission // none does without these
 }
@@ -38,7 +39,7 @@ type User struct {
 	Name     string
 	May      map[string][]realm.Permission // by virtual host
 	Patterns []realm.Grant                 // where May gives less than RabbitMQ did
-	Monitors bool
+	Tags     []string                      // those that RabbitMQ knows
 	Warnings []string
 
 	password string
@@ -89,6 +90,9 @@ func (b *Broker) Logins() (*Logins, error) {
 		}
 		seen[a.Name] = true
 		if b.only != "" && permitted[a.Name] == nil {
+			var outside Logins
+			_ = outside.add(a, nil, nil) // the import does not take this user, so its mistakes do not count
+			l.Outside = append(l.Outside, outside.Users...)
 			continue
 		}
 		if err := l.add(a, permitted[a.Name], topics[a.Name]); err != nil {
@@ -216,10 +220,12 @@ func (u *User) readTags(tags any) error {
 		}
 		for tag := range strings.SplitSeq(text, ",") {
 			tag = strings.TrimSpace(tag)
-			u.Monitors = u.Monitors || monitors(tag)
 			switch tag {
-			case "", "none", "management", "monitoring":
+			case "", "none":
+			case "management", "monitoring":
+				u.Tags = append(u.Tags, tag)
 			case "administrator", "policymaker", "impersonator":
+				u.Tags = append(u.Tags, tag)
 				u.Warnings = append(u.Warnings, "the tag "+tag+" does not give administer, which covers a whole cluster; grant that with perdure realm edit")
 			default:
 				u.Warnings = append(u.Warnings, fmt.Sprintf("the tag %.40q is unknown, and has no effect; only monitoring and administrator give read-realm", tag))

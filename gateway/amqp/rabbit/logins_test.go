@@ -78,7 +78,7 @@ func TestUnusualUsers(t *testing.T) {
 		if err == nil {
 			got = fmt.Sprint(l.Lacking)
 			for _, u := range l.Users {
-				got += fmt.Sprintf("%q monitors: %t", u.Warnings, u.Monitors)
+				got += fmt.Sprintf("%q monitors: %t", u.Warnings, slices.ContainsFunc(u.Tags, monitors))
 			}
 		}
 		if !strings.Contains(got, want) || strings.Contains(got, "hush") {

@@ -279,7 +279,8 @@ class Client:
     addresses are URLs of servers or load balancers: a list, or a text with commas between. The client uses one until
     it fails. After a temporary failure it repeats a call, until timeout has passed. Each call can have its own.
 
-    token may be a function, which the client calls for each request. tls has the authority and a client certificate.
+    password and token may be functions, which the client calls for each request.
+    tls has the authority and a client certificate.
     plain_login sends a password to another machine also without TLS. Its default is PERDURE_CLIENT_PLAIN_LOGIN.
 
     With auto_keys, each change has an idempotency key, so that the client can repeat it if the answer is lost.
@@ -295,7 +296,7 @@ class Client:
         addresses: str | Sequence[str],
         *,
         user: str | None = None,
-        password: str = "",
+        password: str | Callable[[], str] = "",
         token: str | Callable[[], str] | None = None,
         tls: ssl.SSLContext | None = None,
         timeout: float = 30,

@@ -144,7 +144,8 @@ class Calls:
 class AsyncClient(Calls):
     """Is Client for asyncio, which describes the options and calls. It needs the extra "asyncio" of this package.
 
-    token may also be an async function. A call that is cancelled makes no further attempt; its outcome is unknown.
+    password and token may also be async functions.
+    A call that is cancelled makes no further attempt; its outcome is unknown.
     """
 
     def __init__(
@@ -152,7 +153,7 @@ class AsyncClient(Calls):
         addresses: str | Sequence[str],
         *,
         user: str | None = None,
-        password: str = "",
+        password: str | Callable[[], str | Awaitable[str]] = "",
         token: str | Callable[[], str | Awaitable[str]] | None = None,
         tls: ssl.SSLContext | None = None,
         timeout: float = 30,

@@ -30,7 +30,8 @@ WAIT_LOG_EVERY = 60.0  # a client logs the waits for room at one path so seldom
 # The size and the step of each kind of places. No burst of publishes delays a settlement or a receive.
 PLACES = {"work": (256, 32), "settle": (64, 8), "wait": (384, 16)}
 
-Login: TypeAlias = tuple[str, str] | str | Callable[[], str | Awaitable[str]] | None
+Secret: TypeAlias = str | Callable[[], str | Awaitable[str]]
+Login: TypeAlias = tuple[str, Secret] | Secret | None
 NewHost: TypeAlias = Callable[[Sequence[Server], Callable[[], ssl.SSLContext], Sites], Host]
 
 _instances: dict[int, str] = {}  # by process id, because a server written in C may fork without telling Python
@@ -112,8 +113,8 @@ class Transport:
         addresses: str | Sequence[str],
         *,
         user: str | None,
-        password: str,
-        token: str | Callable[[], str | Awaitable[str]] | None,
+        password: Secret,
+        token: Secret | None,
         tls: ssl.SSLContext | None,
         timeout: float,
         auto_keys: bool,
@@ -285,16 +286,19 @@ class Transport:
         return self._tls
 
 
-async def _authorization(login: Login) -> str:
-    if isinstance(login, tuple):
-        return basic(*login)
+async def _authorization(login: tuple[str, Secret] | Secret) -> str:
+    kind, secret = ("password", login[1]) if isinstance(login, tuple) else ("token", login)
     try:
-        token = login() if callable(login) else login
-        text = await token if inspect.isawaitable(token) else token
-        if not isinstance(text, str) or not re.fullmatch(r"\s*[ -~]*\s*", text):
+        given = secret() if callable(secret) else secret
+        text = await given if inspect.isawaitable(given) else given
+        if not isinstance(text, str):
+            raise TypeError(f"a {kind} is a str")
+        if isinstance(login, tuple):
+            return basic(login[0], text)
+        if not re.fullmatch(r"\s*[ -~]*\s*", text):
             raise ValueError("a token is one line of ASCII")
     except Exception as e:
-        raise NotDoneError("UNAUTHENTICATED", f"the client has got no token: {e}", callable(login)) from e
+        raise NotDoneError("UNAUTHENTICATED", f"the client has got no {kind}: {e}", callable(secret)) from e
     return "Bearer " + text.strip()
 
 

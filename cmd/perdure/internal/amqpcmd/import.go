@@ -28,7 +28,8 @@ func importCommand(p *cli.Program) *cobra.Command {
 			"input. Shows a plan, asks, and creates what is missing. A second run changes nothing, or completes a first\n" +
 			"one that has failed. It needs administer on the cluster of each virtual host.\n\n" +
 			"With --users it also adds virtual hosts, and users with their passwords and permissions. That needs\n" +
-			"write-realm too. It never widens a permission, and replaces no password.\n\n" +
+			"write-realm too. It never widens a permission, and replaces no password. In each virtual host of the file,\n" +
+			"a user of the file gets the permission that the file has, and loses its earlier ones.\n\n" +
 			"It names what it cannot carry over. It ends with 3 if that changes the flow of messages or, with --users,\n" +
 			"takes a login or a permission from a program. It also ends with 3 if it gives a queue a limit of bytes at\n" +
 			"which the queue drops messages, because Perdure counts more bytes than RabbitMQ.",

@@ -86,7 +86,7 @@ func storedHashes(ctx context.Context, c *client.Client) (map[string]string, err
 
 // extend writes the next definition, and lets a server check it.
 func (rp *realmPlan) extend(ctx context.Context, c *client.Client, present []byte) (err error) {
-	if rp.document, err = realm.ExtendAccess(definitionName, present, rp.Hosts, rp.Users); err != nil {
+	if rp.document, err = realm.SetAccess(definitionName, present, rp.Hosts, rp.Users); err != nil {
 		return cli.Failuref("INVALID_ARGUMENT", "nothing was changed: the realm cannot take the virtual hosts and users of the file: %v", err)
 	}
 	checked, err := c.Admin().PlanRealm(ctx, rp.document, importAuthor)

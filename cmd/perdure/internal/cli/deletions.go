@@ -77,6 +77,9 @@ func RefusedDeletion(file string, err error) error {
 	if !errors.Is(err, client.ErrWouldDelete) || !errors.As(err, &refused) {
 		return err
 	}
+	if len(refused.Deletes) == 0 { // it would delete passwords
+		return Failuref(refused.Reason, "%s with --allow-delete", refused.Message)
+	}
 	e := &WouldDelete{File: file}
 	for _, c := range refused.Deletes {
 		if c.Holds != nil {

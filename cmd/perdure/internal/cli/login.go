@@ -4,6 +4,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"os"
+	"sync/atomic"
 
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
@@ -19,7 +21,7 @@ type login struct {
 
 func (l *login) flags(f *pflag.FlagSet) {
 	f.StringVar(&l.user, "user", "", "log in as this user, with the password from --password-file, PERDURE_CLIENT_PASSWORD or the terminal")
-	f.StringVar(&l.passwordFile, "password-file", "", "file with the password of --user")
+	f.StringVar(&l.passwordFile, "password-file", "", "file with the password of --user, which is read again for each call")
 	f.StringVar(&l.tokenFile, "token-file", "", "log in with the bearer token in this file, which is read again for each call")
 	f.BoolVar(&l.plain, "plain-login", false, "send the password to another machine also without TLS, where others can read it")
 }
@@ -58,8 +60,22 @@ func (l *login) credentials(ctx context.Context, cmd *cobra.Command, ask bool) (
 	if err != nil {
 		return nil, err
 	}
-	c := client.Password(l.user, password)
-	return &c, nil
+	if info, err := os.Stat(l.passwordFile); err != nil || !info.Mode().IsRegular() { // a pipe has its content only once
+		return new(client.Password(l.user, password)), nil
+	}
+	return new(client.PasswordSource(l.user, following(l.passwordFile, password))), nil
+}
+
+// following returns the source of the password in a file. It keeps the last password while the file is missing or empty, as during an update.
+func following(file, first string) func(context.Context) (string, error) {
+	var last atomic.Pointer[string]
+	last.Store(&first)
+	return func(context.Context) (string, error) {
+		if password, err := ReadSecret(file); err == nil {
+			last.Store(&password)
+		}
+		return *last.Load(), nil
+	}
 }
 
 func (l *login) password(ctx context.Context, cmd *cobra.Command, ask bool) (string, error) {

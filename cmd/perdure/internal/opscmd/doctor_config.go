@@ -2,8 +2,10 @@ package opscmd
 
 import (
 	"context"
+	"crypto/tls"
 	"errors"
 	"io/fs"
+	"log/slog"
 	"net"
 	"os"
 	"path/filepath"
@@ -15,6 +17,7 @@ import (
 	"github.com/spf13/pflag"
 
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
+	"github.com/perdure/perdure/client"
 	"github.com/perdure/perdure/client/backup/backups"
 	"github.com/perdure/perdure/server"
 )
@@ -49,6 +52,7 @@ func (r *report) examineConfig(ctx context.Context, file string, environ []strin
 		defer func() { _ = listener.Close() }() // it has accepted nothing
 		r.boundToLoopback(config.Name, l, listener.Addr())
 	}
+	r.strangers(ctx, &config, m.Listeners)
 	if core, err := config.CoreServers(); err == nil { // LoadConfig has checked the list
 		r.quorum("the realm", "core server", len(core), len(core))
 		local := slices.IndexFunc(core, func(c server.CoreServer) bool { return !exposed(c.Addr) })
@@ -69,6 +73,41 @@ func (r *report) examineConfig(ctx context.Context, file string, environ []strin
 	}
 	r.otherwise("config", "%s is valid, and its addresses are free", file)
 	r.otherwise("security", "all listeners use TLS")
+}
+
+// strangers reports a server that would refuse other machines, because they have no way to log in. Only the running server knows whether the realm has users.
+func (r *report) strangers(ctx context.Context, config *server.Config, listeners []*perdurepb.DiagnosedListener) {
+	reachable := slices.ContainsFunc(listeners, func(l *perdurepb.DiagnosedListener) bool { return l.Name != "peer" && exposed(l.Address) })
+	open, hasLogins := config.Insecure || config.SetupOpen, config.TLSCA != "" || config.SetupUser != ""
+	if !reachable || open || hasLogins {
+		return
+	}
+	const advice = "before you restart it, add the section security to the definition, or set tls_ca or setup_open"
+	switch err := askWithoutLogin(ctx, config.ListenClient); {
+	case err == nil:
+		r.add("security", warning, config.Name, advice, "the realm has no users, so this server will serve only its own machine")
+	case !errors.Is(err, client.ErrUnauthenticated):
+		r.add("security", note, config.Name, advice, "unless the realm has users, this server will serve only its own machine")
+	}
+}
+
+// askWithoutLogin asks the server that listens at an address of this machine for its status.
+func askWithoutLogin(ctx context.Context, address string) error {
+	const patience = 2 * time.Second
+	ctx, cancel := context.WithTimeout(ctx, patience)
+	defer cancel()
+	host, port, _ := net.SplitHostPort(address) // LoadConfig has checked it
+	if host == "" || net.ParseIP(host).IsUnspecified() {
+		address = net.JoinHostPort("localhost", port)
+	}
+	anyServer := &tls.Config{InsecureSkipVerify: true} // the client sends no secret
+	c, err := client.Connect(ctx, address, client.WithTLS(anyServer), client.WithLogger(slog.New(slog.DiscardHandler)))
+	if err != nil {
+		return err
+	}
+	defer func() { _ = c.Close(ctx) }() // it has only read
+	_, err = c.Admin().StatusAt(ctx, address)
+	return err
 }
 
 // cannotListen reports an address on which doctor could not listen, unless the running server listens there.

@@ -85,11 +85,26 @@ func upgrade(ctx context.Context, p *cli.Program, c *client.Client, output cli.F
 		}
 	}
 	view.Defaults = s.defaults
+	noteUnlisted(ctx, p, c.Admin())
 	if output == cli.FormatJSON {
 		return p.WriteJSON(p.Stdout, view)
 	}
 	printDefaults(p, s.defaults, dryRun)
 	return nil
+}
+
+// noteUnlisted names the passwords without a user. Release 0.6 has kept those of removed users, and they would open a later user of the same name.
+func noteUnlisted(ctx context.Context, p *cli.Program, a *client.Admin) {
+	all, err := a.Users(ctx)
+	if err != nil || !all.Secured { // a dry run needs no permission to list users
+		return
+	}
+	for _, u := range all.Users {
+		if !u.Defined {
+			const format = "perdure: the definition does not list a user who has a password; unless you will add that user, run perdure user delete %s\n"
+			fmt.Fprintf(p.Stderr, format, cli.ShellQuote(u.Name))
+		}
+	}
 }
 
 func printDefaults(p *cli.Program, list []OldDefault, dryRun bool) {

@@ -162,7 +162,7 @@ var all = []Reason{
 		Means: "meanwhile another definition was applied, or the cluster that you are suspending was resumed",
 		Do:    "Look at the present state, and repeat your change on top of it"},
 	{Name: "WOULD_DELETE", From: Server,
-		Means: "a definition or the new rules of a durable would delete stored messages, or may do so because a leader does not answer: " +
+		Means: "a definition or the new rules of a durable would delete stored messages or passwords, or may do so because a leader does not answer: " +
 			"see [Add a store](../operate/realm.md#add-a-store)",
 		Do: "Read `perdure realm plan FILE`. If you mean it, give `--allow-delete`, `allow_delete` or Go's `AllowDelete`"},
 	{Name: "WOULD_OPEN", From: Server,

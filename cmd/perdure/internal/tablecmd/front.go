@@ -44,7 +44,7 @@ func frontCommand(p *cli.Program) *cobra.Command {
 		if err := (ReadyView{Address: l.Addr().String()}).print(p, *output); err != nil {
 			return err
 		}
-		return client.ServeTable(cmd.Context(), l, remote, config)
+		return client.ServeTable(cmd.Context(), l, remote, config, client.TableInsecure(network.insecure))
 	}
 	return cmd
 }

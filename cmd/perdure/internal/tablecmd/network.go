@@ -68,7 +68,7 @@ func (l *listening) flags(cmd *cobra.Command, address string) {
 	f := cmd.Flags()
 	f.StringVar(&l.address, "listen", address, "address for queries")
 	l.dialing.flags(cmd)
-	f.StringSliceVar(&l.allow, "allow", nil, "accept only certificates with these names; may be repeated")
+	f.StringSliceVar(&l.allow, "allow", nil, "names of the certificates that may read the table, or '*' for all of the CA; may be repeated")
 	f.BoolVar(&l.insecure, "insecure", false, "accept connections without TLS, also from other machines")
 }
 
@@ -89,6 +89,8 @@ func (l *listening) secure(cmd *cobra.Command, logger *slog.Logger) (*tls.Config
 		return nil, nil
 	case l.files.CA == "" || l.files.Cert == "" || l.files.Key == "":
 		return nil, cli.Usagef(cmd, "TLS needs all of %s", all)
+	case len(l.allow) == 0:
+		return nil, cli.Usagef(cmd, "the permissions of the realm do not apply to a table; list the certificates that may read it in --allow, or pass --allow '*'")
 	}
 	if l.keeper, err = certs.Keep(l.files, logger); err != nil {
 		return nil, fmt.Errorf("tls: %w", err)
@@ -96,7 +98,7 @@ func (l *listening) secure(cmd *cobra.Command, logger *slog.Logger) (*tls.Config
 	config := l.keeper.Server(true)
 	verify := config.VerifyConnection
 	config.VerifyConnection = func(s tls.ConnectionState) error {
-		if name := certs.Name(s); len(l.allow) > 0 && !slices.Contains(l.allow, name) {
+		if name := certs.Name(s); !slices.Contains(l.allow, "*") && !slices.Contains(l.allow, name) {
 			return fmt.Errorf("--allow does not list %q", name)
 		}
 		return verify(s)

@@ -20,6 +20,7 @@ func TestListeningFlags(t *testing.T) {
 		"--allow=":                             "is empty",
 		"--allow ada":                          "needs certificates",
 		"--table-tls-cert c --table-tls-key k": "needs all of",
+		"--table-tls-cert c --table-tls-key k --table-tls-ca a": "--allow '*'",
 	} {
 		var l listening
 		cmd := new(cobra.Command)

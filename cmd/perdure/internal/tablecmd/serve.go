@@ -136,7 +136,7 @@ func (s *serving) serve(ctx context.Context, t *client.Table, config *tls.Config
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	served := make(chan error, 1)
-	go func() { served <- client.ServeTable(ctx, l, t, config) }()
+	go func() { served <- client.ServeTable(ctx, l, t, config, client.TableInsecure(s.insecure)) }()
 	select {
 	case err := <-served:
 		return err

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"time"
 
 	"github.com/spf13/cobra"
 
@@ -50,12 +51,17 @@ func passwdCommand(p *cli.Program) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "passwd USER",
 		Short: "Give a user another password",
-		Long:  "Asks for the password, as perdure user create does. The old password is refused at once.",
+		Long: "Asks for the password, as perdure user create does. The servers refuse the old password at once.\n" +
+			"With --keep-old they accept both for that time, so that you can update your programs without an outage.",
 		Example: "  perdure user passwd alice\n" +
-			"  perdure user passwd alice --new-password-file alice.txt",
+			"  perdure user passwd shop --new-password-file shop.txt --keep-old 1h",
 		Args: onlyName,
 	}
+	keepOld := cmd.Flags().Duration("keep-old", 0, "accept the old password for this long, at most 30 days")
 	return changing(p, cmd, "has another password", func(ctx context.Context, c *client.Client, name, password string) error {
+		if *keepOld != 0 {
+			return c.Admin().RotatePassword(ctx, name, password, *keepOld)
+		}
 		return c.Admin().ChangePassword(ctx, name, password)
 	})
 }
@@ -162,7 +168,11 @@ func listCommand(p *cli.Program) *cobra.Command {
 			}
 			var rows [][]any
 			for _, u := range users.Users {
-				rows = append(rows, []any{u.Name, yes(u.Password), yes(u.Defined)})
+				password := yes(u.Password)
+				if !u.OldUntil.IsZero() {
+					password += ", and the old one until " + u.OldUntil.Format(time.RFC3339)
+				}
+				rows = append(rows, []any{u.Name, password, yes(u.Defined)})
 			}
 			cli.PrintTable(p.Stdout, []string{"user", "password", "in the definition"}, rows)
 			if !users.Secured {

@@ -106,7 +106,7 @@ const keyed = d => ['map', 'last-value'].includes(d.type);
 
 function stuck({name, stuck_keys: {count, full, key, first_id: id, waiting, for_s: seconds = 0}}, store) {
   return banner('warning', count > 0 ? `${format.count(count, 'key is', 'keys are')} stuck` : 'Too many keys are unfinished',
-    count > 0 && h('p', `The key ${key} has waited ${format.duration(seconds)} for the acknowledgement of `,
+    count > 0 && h('p', `${key ? `The key ${key}` : 'A key'} has waited ${format.duration(seconds)} for the acknowledgement of `,
       messageLink(`message ${format.messageID(id)}`, store, name, id), `, with ${format.number(waiting ?? 0)} more behind it.`),
     full && h('p', 'The durable serves no new key.'));
 }

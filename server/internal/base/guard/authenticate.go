@@ -12,7 +12,7 @@ func (gd *Guard) accessState() access.State {
 	if v == nil || v.Realm == nil {
 		return access.State{}
 	}
-	return access.State{Users: v.Users, Security: v.Realm.Security}
+	return access.State{Users: v.Users, OldPasswords: v.OldPasswords, Security: v.Realm.Security}
 }
 
 // fetchKeys reads the keys of each issuer when the definition names it, until ctx ends.

@@ -130,7 +130,8 @@ func (gd *Guard) guardCall(ctx context.Context, method string, handle unary) (an
 	var v *catalog.View
 	endTurn := func() {}
 	defer func() { endTurn() }()
-	result, err = handle(context.WithValue(ctx, callerKey{}, &c), func(m any) error {
+	ctx = context.WithValue(ctx, callerKey{}, &c)
+	result, err = handle(ctx, func(m any) error {
 		if err := in.next(m); err != nil {
 			return err
 		}

@@ -3,6 +3,7 @@ package guard
 import (
 	"cmp"
 	"context"
+	"slices"
 	"sync"
 	"time"
 
@@ -14,7 +15,7 @@ import (
 	"github.com/perdure/perdure/server/fault"
 )
 
-// expireEvery is how often the server looks for streams whose token or certificate has expired.
+// expireEvery is how often the server looks for streams whose token, certificate or old password has expired.
 const expireEvery = time.Second / 2
 
 // require returns why the client may not have what it needs. If it may, that is checked again
@@ -145,6 +146,36 @@ func MayCoordinate(ctx context.Context, endpoint string) error {
 	})
 }
 
+// MayRead reports whether the client of a call may read the messages of a durable, through some endpoint or by saving the cluster.
+func MayRead(ctx context.Context, store, durable string) bool {
+	c := callerIn(ctx)
+	if c == nil {
+		return false
+	}
+	v, who := c.guard.Realm.View(), c.principal()
+	if permit(v, who, onStore(v, &perdurepb.PurgeRequest{Store: store})) == nil {
+		return true
+	}
+	return slices.ContainsFunc(v.Realm.Endpoints, func(e realm.Endpoint) bool {
+		if e.Store != store {
+			return false
+		}
+		n := needOn(v, e.Name, realm.MayBrowse, realm.MaySubscribe)
+		n.durable = durable
+		return permit(v, who, n) == nil
+	})
+}
+
+// RequireAdministrator returns why the client of a call does not administer the cluster of a store. A stream ends when its client loses that permission.
+func RequireAdministrator(ctx context.Context, store string) error {
+	c := callerIn(ctx)
+	if c == nil {
+		return errUnguarded
+	}
+	v := c.guard.Realm.View()
+	return c.require(v, onStore(v, &perdurepb.PurgeRequest{Store: store}))
+}
+
 // may returns why the client of a call lacks something now, or nil.
 func may(ctx context.Context, needs func(*catalog.View) need) error {
 	c := callerIn(ctx)
@@ -223,6 +254,7 @@ func (gd *Guard) reviewRights(ctx context.Context) {
 	defer every.Stop()
 	var last *realm.Realm
 	var changes uint64
+	ticked := gd.Now()
 	for {
 		v, changed := gd.Realm.Watch()
 		if v != nil && (v.Realm != last || v.Changes != changes) {
@@ -235,6 +267,11 @@ func (gd *Guard) reviewRights(ctx context.Context) {
 		case <-changed:
 		case <-every.C:
 			gd.streams.endEach((*caller).expired)
+			before := ticked
+			ticked = gd.Now()
+			if gd.accessState().OldPasswordEnded(before, ticked) {
+				gd.Review(gd.Realm.View())
+			}
 		}
 	}
 }

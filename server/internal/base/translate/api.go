@@ -37,12 +37,12 @@ func Start(from *perdurepb.From) *statepb.Start {
 	return &statepb.Start{Id: from.GetId(), Time: from.GetTime()}
 }
 
-// Stuck returns nil if no key is stuck.
+// Stuck returns nil if no key is stuck. It leaves out the key, which is a part of a message.
 func Stuck(x service.Stuck) *perdurepb.StuckKeys {
 	if x == (service.Stuck{}) {
 		return nil
 	}
-	return &perdurepb.StuckKeys{Count: x.Keys, Key: x.Key, MessageId: uint64(x.First), Waiting: x.Waiting, ForMs: uint64(x.For / 1e6), Full: x.Full}
+	return &perdurepb.StuckKeys{Count: x.Keys, MessageId: uint64(x.First), Waiting: x.Waiting, ForMs: uint64(x.For / 1e6), Full: x.Full}
 }
 
 // UntilText returns the end of a read-only time for the API, or "" if it has none.

@@ -138,7 +138,10 @@ func (c queueCall) decide(ctx context.Context, request any) error {
 	case *perdurepb.MoveMessagesRequest:
 		return cmp.Or(c.refuseBuffer(m.GetTo()), c.refuseDelayed(m.GetDurable()), c.resolve(ctx, &m.Durable))
 	case *perdurepb.TakeRequest:
-		return c.use(ctx, &m.Durable)
+		if err := c.use(ctx, &m.Durable); err != nil {
+			return err
+		}
+		return c.permitReading(ctx, m.GetDurable(), c.lookUp)
 	case *perdurepb.SubscribeRequest:
 		return c.open(ctx, m.GetOpen())
 	case *perdurepb.SubscribeOpen:
@@ -190,21 +193,26 @@ func (c queueCall) resolve(ctx context.Context, name *string) error {
 
 // browse is resolve at any service.
 func (c queueCall) browse(ctx context.Context, m *perdurepb.BrowseRequest) error {
-	if !mayBeQueueName(m.GetDurable()) {
-		return nil
+	lookUp := func(ctx context.Context, name string) (*durableInfo, error) {
+		t, err := c.finder.ReadTarget(c.messages)
+		if err == nil {
+			err = c.finder.AwaitFresh(ctx, t, time.Duration(min(m.GetStaleMs(), route.MaxStaleMs))*time.Millisecond)
+		}
+		if err != nil {
+			return nil, fault.Of(err)
+		}
+		return c.find(ctx, t, name)
 	}
-	t, err := c.finder.ReadTarget(c.messages)
-	if err == nil {
-		err = c.finder.AwaitFresh(ctx, t, time.Duration(min(m.GetStaleMs(), route.MaxStaleMs))*time.Millisecond)
+	if mayBeQueueName(m.GetDurable()) {
+		d, err := lookUp(ctx, m.GetDurable())
+		if err != nil {
+			return err
+		}
+		if d != nil {
+			m.Durable = d.durable
+		}
 	}
-	if err != nil {
-		return fault.Of(err)
-	}
-	d, err := c.find(ctx, t, m.GetDurable())
-	if d != nil {
-		m.Durable = d.durable
-	}
-	return err
+	return c.permitReading(ctx, m.GetDurable(), lookUp)
 }
 
 // use is resolve for a call that no dead-letter buffer accepts.
@@ -250,13 +258,18 @@ func (c queueCall) ensure(ctx context.Context, m *perdurepb.SubscribeOpen) error
 // open decides a request that creates its durable if that is missing.
 func (c queueCall) open(ctx context.Context, m *perdurepb.SubscribeOpen) error {
 	if m.GetMatcher() != "" { // the client describes a durable of its own, or an import that of a new queue
-		return c.refuseBuffer(m.GetDurable())
+		if err := c.refuseBuffer(m.GetDurable()); err != nil {
+			return err
+		}
+		return c.permitOpening(ctx, m)
 	}
-	err := c.use(ctx, &m.Durable)
+	if err := c.use(ctx, &m.Durable); err != nil {
+		return err
+	}
 	if m.GetDurable() != "" && !mayBeQueueName(m.GetDurable()) {
 		m.MustExist = true // a new one would get the messages of all queues
 	}
-	return err
+	return c.permitOpening(ctx, m)
 }
 
 // delete refuses to delete the durable of a queue. An import may finish a deletion with if-empty, and then unless is what the entry has.

@@ -108,7 +108,7 @@ func (adm *Admin) ListDurables(ctx context.Context, m *perdurepb.ListDurablesReq
 				r.Glance = adm.Virtual.QueueState(t, svc, d.ID())
 			}
 			if r.Glance == nil {
-				r.Durables = append(r.Durables, durableDetails(t, svc, d))
+				r.Durables = append(r.Durables, durableDetails(ctx, t, svc, d))
 			}
 		})
 		if err != nil {
@@ -145,7 +145,7 @@ func (adm *Admin) ListDurables(ctx context.Context, m *perdurepb.ListDurablesReq
 	err = t.Do(ctx, func(svc *service.Service) {
 		for _, name := range names {
 			if d, ok := svc.DurableByName(t.Store.ID, name); ok {
-				r.Durables = append(r.Durables, durableInfo(t, svc, d))
+				r.Durables = append(r.Durables, durableInfo(ctx, t, svc, d))
 			}
 		}
 	})
@@ -179,12 +179,16 @@ func onDurable(ctx context.Context, t *route.Target, name string, f func(*servic
 }
 
 // durableInfo describes a durable, in a turn of the group.
-func durableInfo(t *route.Target, svc *service.Service, d store.Durable) *perdurepb.DurableInfo {
+func durableInfo(ctx context.Context, t *route.Target, svc *service.Service, d store.Durable) *perdurepb.DurableInfo {
 	unacked, subscribers := svc.Unacked(d.ID())
 	p := t.Describe(svc, d)
 	p.Cluster, p.Unacked, p.Subscribers = t.Cluster.Name, unacked, subscribers
 	p.FirstId, p.Matched, p.Acked, p.Delayed = uint64(d.Pending().Floor()), d.Matched(), d.Acked(), d.Backlog().Delayed
-	p.StuckKeys = translate.Stuck(svc.Stuck(d.ID()))
+	stuck := svc.Stuck(d.ID())
+	p.StuckKeys = translate.Stuck(stuck)
+	if stuck.Keys > 0 && guard.MayRead(ctx, t.Store.Name, d.Name()) {
+		p.StuckKeys.Key = stuck.Key
+	}
 	for _, why := range store.Whys() {
 		if n := d.Dropped(why); n > 0 {
 			if p.Dropped == nil {
@@ -198,8 +202,8 @@ func durableInfo(t *route.Target, svc *service.Service, d store.Durable) *perdur
 }
 
 // durableDetails is durableInfo with what costs more.
-func durableDetails(t *route.Target, svc *service.Service, d store.Durable) *perdurepb.DurableInfo {
-	p := durableInfo(t, svc, d)
+func durableDetails(ctx context.Context, t *route.Target, svc *service.Service, d store.Durable) *perdurepb.DurableInfo {
+	p := durableInfo(ctx, t, svc, d)
 	p.Bytes, p.Suspects = svc.Size(d), svc.Suspects(d.ID())
 	if ttl := d.Rules().GetDurableTtl(); ttl > 0 && d.Dynamic() {
 		unused := d.Unused(svc.Machine)

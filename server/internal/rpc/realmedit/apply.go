@@ -117,6 +117,9 @@ func (ed *Editor) apply(ctx context.Context, m *perdurepb.ApplyRealmRequest, c c
 			return nil, f
 		}
 		if keep && v.Revision == m.GetExpectedRevision() { // otherwise the realm has the definition already
+			if f := keepPasswords(v, m.GetFile(), next); f != nil {
+				return nil, f
+			}
 			if closed, f = ed.keepMessages(ctx, v, m.GetFile(), planned.Changes, next, found.made); f != nil {
 				return nil, f
 			}

@@ -26,7 +26,7 @@ func (ed *Editor) PlanRealm(ctx context.Context, m *perdurepb.PlanRealmRequest) 
 	r, next := v.Foresee(m.GetFile(), m.GetDocument())
 	var adopted []realm.Deletion
 	if r.Code == catalog.OK {
-		r, adopted = ed.plan(ctx, v, r, next)
+		r, adopted = ed.plan(ctx, v, m.GetFile(), r, next)
 	}
 	if r.Code != catalog.OK {
 		return nil, realmnode.Fault(r)
@@ -48,16 +48,17 @@ func (ed *Editor) PlanRealm(ctx context.Context, m *perdurepb.PlanRealmRequest) 
 
 // plan completes r, which the realm's state machine would answer to a definition. It asks the
 // clusters which durables subscribers created, and checks that the servers exist. It also returns what adoptions delete.
-func (ed *Editor) plan(ctx context.Context, v *catalog.View, r catalog.Result, next *realm.Realm) (_ catalog.Result, adopted []realm.Deletion) {
+func (ed *Editor) plan(ctx context.Context, v *catalog.View, file string, r catalog.Result, next *realm.Realm) (_ catalog.Result, adopted []realm.Deletion) {
 	made, silent := ed.dynamicDurables(ctx, v, next)
 	tooCostly, costly := realm.CheckMatching(v.Realm, next, ed.matchingCosts(ctx, v))
-	if problems := slices.Concat(ed.unknownKeys(ctx, v, next), realm.CheckMade(next, made), tooCostly, ed.beginsAway(ctx, v, next)); len(problems) > 0 {
+	problems := slices.Concat(ed.unknownKeys(ctx, v, next), realm.CheckMade(next, made), tooCostly, ed.beginsAway(ctx, v, next), leftGrants(v, file, next))
+	if len(problems) > 0 {
 		return catalog.Result{Code: catalog.Invalid, Revision: v.Revision, Problems: problems, Detail: "the change is not possible; see the problems"}, nil
 	}
 	r.Changes, adopted = realm.Adoptions(r.Changes, next, made)
 	r.Problems = slices.Concat(r.Problems, realm.CheckServers(next, v.Registered), realm.CheckDurability(v.Realm, next), realm.CheckReach(next),
 		realm.CheckLinkReach(next), realm.CheckRerouting(v.Realm, next), undoes(v, next), unheard(silent), refusesNow(v, next),
-		ed.movesLater(ctx, v, next), asWarnings(ed.lockedOut(ctx, v, next)), costly)
+		ed.movesLater(ctx, v, next), asWarnings(ed.lockedOut(ctx, v, next)), warnOfPasswords(v, next), costly)
 	return r, adopted
 }
 
@@ -133,16 +134,28 @@ func (ed *Editor) checkDefinition(ctx context.Context, v *catalog.View, file str
 	}
 	made, silent := ed.dynamicDurables(ctx, v, next)
 	tooCostly, costly := realm.CheckMatching(v.Realm, next, nil)
-	problems := slices.Concat(ed.unknownKeys(ctx, v, next), ed.lockedOut(ctx, v, next), realm.CheckMade(next, made), tooCostly, ed.beginsAway(ctx, v, next))
+	problems := slices.Concat(ed.unknownKeys(ctx, v, next), ed.lockedOut(ctx, v, next), realm.CheckMade(next, made), tooCostly, ed.beginsAway(ctx, v, next),
+		leftGrants(v, file, next))
 	if len(problems) > 0 {
 		return findings{}, realmnode.Fault(catalog.Result{Code: catalog.Invalid, Problems: problems})
 	}
 	warnings := slices.Concat(realm.CheckReach(next), realm.CheckLinkReach(next), realm.CheckRerouting(v.Realm, next), unheard(silent), costly)
-	if ed.Realm.AwaitsData(v) != "" && file != firstrealm.Vacated && file != firstrealm.Restored {
+	if ed.Realm.AwaitsData(v) != "" && !restores(file) {
 		warnings = append(warnings, realm.Problem{Path: "realm", Warning: true,
 			Message: "this definition ends the wait for a restore: programs get an empty realm without the old users, and a restore then refuses it"})
 	}
 	return findings{resizes, made, warnings}, nil
+}
+
+// restores reports whether a file is a step of a restore, which replaces what the servers have set up.
+func restores(file string) bool { return file == firstrealm.Vacated || file == firstrealm.Restored }
+
+// leftGrants returns the grants that would outlive a virtual host, or that have done so.
+func leftGrants(v *catalog.View, file string, next *realm.Realm) []realm.Problem {
+	if restores(file) {
+		return nil
+	}
+	return realm.CheckGrants(v.Realm, next)
 }
 
 // levelFor returns the level that the realm needs for its next definition, and what needs it.

@@ -1,6 +1,7 @@
 package realmedit
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"maps"
@@ -33,11 +34,17 @@ func (ed *Editor) PutUser(ctx context.Context, m *perdurepb.PutUserRequest) (*pe
 			return nil, fault.Of(err)
 		}
 	}
+	keepOld := time.Duration(m.GetKeepOldMs()) * time.Millisecond
+	if keepOld > 0 {
+		if err := ed.Realm.ReachRealmLevel(ctx, catalog.LevelPasswords, "a second password"); err != nil {
+			return nil, fault.Of(err)
+		}
+	}
 	done := func(v *catalog.View) bool { return v.Users[name] == hash }
-	if f := ed.changeUsers(ctx, catalog.PutUser{Name: name, Hash: hash}.Encode(), done); f != nil {
+	if f := ed.changeUsers(ctx, catalog.PutUser{Name: name, Hash: hash, KeepOld: int64(keepOld)}.Encode(), done); f != nil {
 		return nil, f
 	}
-	ed.Process.Logger.Info("an operator set the password of a user", "user", name)
+	ed.Process.Logger.Info("an operator set the password of a user", "user", name, "keep_old", keepOld)
 	if replaces := v.Users[name] != "" && !m.GetCreate(); replaces {
 		if why := ed.unsaved(ctx, done); why != "" {
 			return nil, fault.SiteRefused("user %q has the new password, but %s", name, why)
@@ -45,6 +52,9 @@ func (ed *Editor) PutUser(ctx context.Context, m *perdurepb.PutUserRequest) (*pe
 	}
 	return &perdurepb.PutUserResponse{Defined: slices.Contains(definedUsers(v), name)}, nil
 }
+
+// mostKeepOld bounds how long a user has two passwords.
+const mostKeepOld = 30 * 24 * time.Hour
 
 // refusesUser returns why a user cannot get a password, or nil.
 func (ed *Editor) refusesUser(ctx context.Context, v *catalog.View, m *perdurepb.PutUserRequest) *fault.Fault {
@@ -66,6 +76,8 @@ func (ed *Editor) refusesUser(ctx context.Context, v *catalog.View, m *perdurepb
 		return refuse("the hash of a password is only accepted over TLS, or from a client on the same machine; "+inContainer, "user passwd NAME")
 	case m.GetCreate() && had != "" && had != m.GetHash(): // it is equal if the client repeats the call
 		return refuse("user %q has a password already; perdure user passwd changes it", name)
+	case m.GetKeepOldMs() > uint64(mostKeepOld.Milliseconds()):
+		return refuse("an old password can stay valid for at most 30 days; choose a shorter time")
 	case m.GetChange() && had == "":
 		return refuse("user %q has no password yet%s; perdure user create gives it one", name, fault.Suggest(name, v.UserNames()))
 	}
@@ -111,7 +123,11 @@ func (ed *Editor) ListUsers(context.Context, *perdurepb.ListUsersRequest) (*perd
 	slices.Sort(names)
 	r := &perdurepb.ListUsersResponse{Secured: ed.Guard.Secured()}
 	for _, name := range slices.Compact(names) {
-		r.Users = append(r.Users, &perdurepb.User{Name: name, Password: v.Users[name] != "", Defined: slices.Contains(defined, name)})
+		u := &perdurepb.User{Name: name, Password: v.Users[name] != "", Defined: slices.Contains(defined, name)}
+		if until := v.OldPasswords[name].Until; until > time.Now().UnixNano() {
+			u.OldUntil = until
+		}
+		r.Users = append(r.Users, u)
 	}
 	return r, nil
 }
@@ -148,6 +164,37 @@ func definedUsers(v *catalog.View) (names []string) {
 		names = append(names, u.Name)
 	}
 	return names
+}
+
+// lostPasswords says which passwords a definition removes with their users, or returns "".
+func lostPasswords(v *catalog.View, next *realm.Realm) string {
+	names := slices.DeleteFunc(realm.RemovedUsers(v.Realm, next), func(name string) bool { return v.Users[name] == "" })
+	if len(names) == 0 || v.Level < catalog.LevelPasswords {
+		return ""
+	}
+	if len(names) == 1 {
+		return fmt.Sprintf("the user %q with its password", names[0])
+	}
+	return fmt.Sprintf("%d users with their passwords, such as %q", len(names), names[:min(len(names), 3)])
+}
+
+// warnOfPasswords is lostPasswords for a plan.
+func warnOfPasswords(v *catalog.View, next *realm.Realm) []realm.Problem {
+	lost := lostPasswords(v, next)
+	if lost == "" {
+		return nil
+	}
+	return []realm.Problem{{Path: "security", Warning: true, Message: "it removes " + lost + ", so applying it needs --allow-delete"}}
+}
+
+// keepPasswords returns a fault if a definition removes a password. An older file may just lack the user, and nothing could bring its password back.
+func keepPasswords(v *catalog.View, file string, next *realm.Realm) *fault.Fault {
+	lost := lostPasswords(v, next)
+	if lost == "" || restores(file) {
+		return nil
+	}
+	return fault.Newf(perdurepb.Reason_REASON_WOULD_DELETE, "%s would remove %s, so nothing was applied; "+
+		"add what is missing to the section security, or allow the deletion", cmp.Or(file, "the definition"), lost)
 }
 
 // changeUsers carries out a command, and waits until the servers that run know its result.

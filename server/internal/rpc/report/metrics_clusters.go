@@ -218,7 +218,7 @@ func reportStore(out *table.Scrape, cluster string, st *service.StoreFlow, leads
 			out.Count(table.StuckKeys, d.Stuck.Keys, cluster, st.Name, d.Name)
 			out.Flag(table.KeysFull, d.Stuck.Full, cluster, st.Name, d.Name)
 			if d.Stuck.Keys > 0 {
-				out.Value(table.StuckKey, time.Duration(d.Stuck.For).Seconds(), cluster, st.Name, d.Name, d.Stuck.Key)
+				out.Value(table.StuckKey, time.Duration(d.Stuck.For).Seconds(), cluster, st.Name, d.Name)
 			}
 		}
 	}

@@ -436,7 +436,7 @@ func stuckKeys(stores []*perdurepb.StoreStatus) (warnings []string) {
 			if d.StuckKeys == nil {
 				continue
 			}
-			what := "key " + d.StuckKeys.Key + " is stuck"
+			what := fmt.Sprintf("the key of message %d is stuck", d.StuckKeys.MessageId)
 			if d.StuckKeys.Full {
 				what = "too many keys are unfinished"
 			}
