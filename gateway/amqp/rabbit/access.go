@@ -115,6 +115,7 @@ func (a *Access) addUsers(r *realm.Realm, users []*User, hashes map[string]strin
 
 // addUser plans the password and the grants of a user. stored is the hash that the realm has for its name, or "".
 func (a *Access) addUser(r *realm.Realm, u *User, stored string) {
+	others := len(a.Lacking) // if the plan leaves the whole user out, it names only that
 	listed, next := listedUser(r, u.Name), r.Security.OnlyUser(u.Name)
 	changes := append(a.setPermissions(next, u), a.setTags(next, u)...)
 	step := Step{Action: "create", Kind: "user", Name: u.Name}
@@ -127,13 +128,13 @@ func (a *Access) addUser(r *realm.Realm, u *User, stored string) {
 	}
 	switch foreign := stored != "" && !u.Matches(stored); {
 	case step.Login != nil && listed != nil && exceeds(listed, u):
-		a.Lacking = append(a.Lacking, Omission{
+		a.Lacking = append(a.Lacking[:others], Omission{
 			Kind: "user", Name: u.Name, Why: "the realm has a user of that name with further permissions, which this password would gain",
 			Do: "rename one of them; or, if both are the same, run perdure user create",
 		})
 		return
 	case foreign && len(changes) > 0:
-		a.Lacking = append(a.Lacking, Omission{
+		a.Lacking = append(a.Lacking[:others], Omission{
 			Kind: "user", Name: u.Name, Why: "the realm has a user of that name with a password of its own, which would gain or lose permissions",
 			Do: "rename one of them; or, if both are the same, change the permissions with perdure realm edit",
 		})
